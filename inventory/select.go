@@ -48,7 +48,7 @@ func Select(site *Site, pattern string) ([]string, error) {
 		}
 	}
 	if terms == 0 {
-		return nil, fmt.Errorf("the pattern %q names no host", pattern)
+		return nil, fmt.Errorf("the pattern %q does not specify a host", pattern)
 	}
 	var names []string
 	for _, h := range site.Hosts {
@@ -57,7 +57,7 @@ func Select(site *Site, pattern string) ([]string, error) {
 		}
 	}
 	if len(names) == 0 {
-		return nil, fmt.Errorf("the pattern %q leaves no host", pattern)
+		return nil, fmt.Errorf("the pattern %q excludes all hosts", pattern)
 	}
 	return names, nil
 }
@@ -105,7 +105,7 @@ func (s *Site) glob(pattern string) ([]string, error) {
 	for _, h := range s.Hosts {
 		ok, err := path.Match(pattern, h.Name)
 		if err != nil {
-			return nil, fmt.Errorf("the pattern %q is not complete: a [ needs its ]", pattern)
+			return nil, fmt.Errorf("invalid pattern %q: missing ] after [", pattern)
 		}
 		if ok {
 			names = append(names, h.Name)

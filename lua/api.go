@@ -283,7 +283,7 @@ func (s *session) members(meta *lua.LTable, class *Class) {
 			l.Push(s.replayField(l, self, key, value))
 			return 1
 		}
-		l.RaiseError("a %s has no %q.%s", class.Name, key, diag.DidYouMean(key, names))
+		l.RaiseError("a %s has no field or method %q.%s", class.Name, key, diag.DidYouMean(key, names))
 		return 0
 	}))
 	meta.RawSetString("__newindex", s.state.NewFunction(func(l *lua.LState) int {

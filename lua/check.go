@@ -22,9 +22,9 @@ func tooMany(f *Func, n int) error {
 		names[i] = p.Name
 	}
 	if len(names) == 0 {
-		return fmt.Errorf("it takes no arguments and got %d", n)
+		return fmt.Errorf("expected no arguments, got %d", n)
 	}
-	return fmt.Errorf("it takes %s and got %d arguments", strings.Join(names, ", "), n)
+	return fmt.Errorf("too many arguments: the function takes (%s), but got %d", strings.Join(names, ", "), n)
 }
 
 // convert makes the value of a parameter of what the script gave.
@@ -65,7 +65,7 @@ func (p Param) fields(given map[string]Value) (Value, error) {
 	}
 	for _, name := range keysOf(given) {
 		if _, ok := made[name]; !ok {
-			return nil, fmt.Errorf("there is no %q.%s", name, diag.DidYouMean(name, known))
+			return nil, fmt.Errorf("unknown field %q.%s", name, diag.DidYouMean(name, known))
 		}
 	}
 	return made, nil

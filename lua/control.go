@@ -16,22 +16,22 @@ func control(env Environment) []Func {
 	}}
 	return []Func{
 		{
-			Name: "pass", Doc: "Ends the script: the gate is open.", Example: `if 1 < 2 then pass("lag 1s") end`,
-			Params:  []Param{{Name: "reading", Type: typeText, Optional: true, Default: "", Doc: "what was seen, for plan, journal and report"}},
+			Name: "pass", Doc: "Ends the script. The gate passes.", Example: `if 1 < 2 then pass("lag 1s") end`,
+			Params:  []Param{{Name: "reading", Type: typeText, Optional: true, Default: "", Doc: "the result of the check, shown in the plan, journal and report"}},
 			builtin: verdict(Pass),
 		},
 		{
-			Name: "retry", Doc: "Ends the script: the gate is closed for now, ask again.", Example: `if 2 > 1 then retry("lag 40s", {after = "10s"}) end`,
-			Params:  []Param{{Name: "reading", Type: typeText, Doc: "what was seen and what is waited for"}, after},
+			Name: "retry", Doc: "Ends the script. The gate stays closed, and pxrun runs the script again later.", Example: `if 2 > 1 then retry("lag 40s", {after = "10s"}) end`,
+			Params:  []Param{{Name: "reading", Type: typeText, Doc: "the current state, and the state that the gate waits for"}, after},
 			builtin: verdict(Retry),
 		},
 		{
-			Name: "fail", Doc: "Ends the script: the gate is closed, and asking again will not open it.", Example: `if 2 > 1 then fail("no replica answers") end`,
-			Params:  []Param{{Name: "reason", Type: typeText, Doc: "what was seen, what is wanted, and what to do"}},
+			Name: "fail", Doc: "Ends the script. The gate fails, and pxrun does not retry it.", Example: `if 2 > 1 then fail("no replica answers") end`,
+			Params:  []Param{{Name: "reason", Type: typeText, Doc: "the current state, the expected state, and how to fix the problem"}},
 			builtin: verdict(Fail),
 		},
 		{
-			Name: "log", Doc: "Writes a line to the run's log, as print does: -v shows it.", Example: `log("lag of pve1 is 3s")`,
+			Name: "log", Doc: "Writes a line to the run's log, like print. Use -v to show the log.", Example: `log("lag of pve1 is 3s")`,
 			Params: []Param{{Name: "text", Type: typeText, Doc: "the line"}},
 			builtin: func(s *session, l *lua.LState, args []Value) int {
 				text := args[0].(string)
@@ -41,31 +41,32 @@ func control(env Environment) []Func {
 			},
 		},
 		{
-			Name: "parallel", Doc: "Calls a function for every item of a list, several at once, and waits for all. Lua runs one at a time; what overlaps is the waiting for hosts, so a variable that the functions share may change during a host call. " +
-				"After an error no further call begins.",
+			Name: "parallel", Doc: "Calls a function for each item of a list in parallel, and waits for all calls. " +
+				"Only one call executes Lua code at a time, while the other calls wait for hosts. A shared variable can therefore change during a host call. " +
+				"After an error, no new calls start.",
 			Params: []Param{
-				{Name: "items", Type: typeList, Doc: "what to do it for, such as hosts()"},
-				{Name: "fn", Type: typeFunction, Doc: "called with an item and its number; its first result is kept"},
+				{Name: "items", Type: typeList, Doc: "the items to process, such as hosts()"},
+				{Name: "fn", Type: typeFunction, Doc: "called with an item and its index; only the first return value is kept"},
 				{Name: "options", Type: typeTable, Optional: true, Doc: "options", Fields: []Param{
-					{Name: "limit", Type: typeNumber, Optional: true, Default: 8.0, Doc: "how many at once, 1 to 64"},
+					{Name: "limit", Type: typeNumber, Optional: true, Default: 8.0, Doc: "the maximum number of parallel calls, from 1 to 64"},
 				}},
 			},
-			Returns: []Param{{Name: "results", Type: typeTable, Doc: "the results, under the numbers of their items"}},
-			Errors:  "the first error of a call, once all started calls have ended; it is nested in another parallel",
+			Returns: []Param{{Name: "results", Type: typeTable, Doc: "the results, at the same indexes as their items"}},
+			Errors:  "a call fails (the first error is raised after all started calls have finished); parallel is nested in another parallel",
 			Example: `local names = parallel(hosts(), function(host) return host.name end, {limit = 4})`,
 			builtin: parallel,
 		},
 		{
-			Name: "wait", Doc: "Calls a function until it returns a value other than nil and false, with pauses that grow up to `every`.",
+			Name: "wait", Doc: "Calls a function until it returns a value other than nil and false. The delay between calls increases up to `every`.",
 			Params: []Param{
 				{Name: "fn", Type: typeFunction, Doc: "the condition"},
-				{Name: "options", Type: typeTable, Optional: true, Doc: "how long and how often", Fields: []Param{
-					{Name: "timeout", Type: typeDuration, Optional: true, Default: time.Minute, Doc: "how long to wait at most"},
+				{Name: "options", Type: typeTable, Optional: true, Doc: "the timeout and the interval", Fields: []Param{
+					{Name: "timeout", Type: typeDuration, Optional: true, Default: time.Minute, Doc: "the maximum time to wait"},
 					{Name: "every", Type: typeDuration, Optional: true, Default: 2 * time.Second, Doc: "the longest pause, at least 10ms"},
 				}},
 			},
-			Returns: []Param{{Name: "value", Type: typeAny, Doc: "what the function returned"}},
-			Errors:  "the timeout, when the condition still does not hold; any error of the function",
+			Returns: []Param{{Name: "value", Type: typeAny, Doc: "the function's return value"}},
+			Errors:  "the timeout expires; the function raises an error",
 			Example: `local tries = 0 wait(function() tries = tries + 1 return tries == 2 end, {timeout = "5s", every = "10ms"})`,
 			builtin: waiting(env),
 		},
@@ -232,7 +233,7 @@ func waiting(env Environment) builtin {
 				s.raiseDiverged(l)
 			}
 			if s.preview != nil && !s.preview.Waits() {
-				s.noteGap(l, "waits for something that is not so yet")
+				s.noteGap(l, "waits for a condition that is not met yet")
 				l.Push(lua.LTrue)
 				return 1
 			}

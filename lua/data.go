@@ -32,12 +32,14 @@ func data() []Func {
 	value := []Param{{Name: "value", Type: typeAny, Doc: "the value; a table with the keys 1 to n is a list. `{}` is an object; an empty list from pxrun, such as `json.decode(\"[]\")`, stays a list"}}
 	return []Func{
 		{
-			Name: "json.decode", Doc: "Reads JSON. Objects and lists become tables, null becomes nil.", Params: []Param{text}, Returns: value, Errors: "the text is not valid JSON",
+			Name: "json.decode", Doc: "Parses JSON. Objects and lists become tables, null becomes nil.",
+			Params: []Param{text}, Returns: value, Errors: "the text is not valid JSON",
 			Example: `local size = json.decode('{"size": 3}').size`, Call: onText(decodeJSON),
 		},
 		{
 			encodes: true,
-			Name:    "json.encode", Doc: "Writes JSON, with keys in order.", Params: value, Returns: []Param{text}, Errors: "the value holds a function, an object or a secret; the text is too long",
+			Name:    "json.encode", Doc: "Encodes a value as JSON, with sorted keys.",
+			Params: value, Returns: []Param{text}, Errors: "the value contains a function, an object or a secret; the text is too long",
 			Example: `local text = json.encode({name = "pve1", ids = {1, 2}})`,
 			Call: func(_ context.Context, args []Value) ([]Value, error) {
 				if err := writable(args[0]); err != nil {
@@ -54,12 +56,14 @@ func data() []Func {
 			},
 		},
 		{
-			Name: "yaml.decode", Doc: "Reads YAML, one document. Mappings and lists become tables, null becomes nil.", Params: []Param{text}, Returns: value, Errors: "the text is not valid YAML",
+			Name: "yaml.decode", Doc: "Parses one YAML document. Mappings and lists become tables, null becomes nil.",
+			Params: []Param{text}, Returns: value, Errors: "the text is not valid YAML",
 			Example: `local size = yaml.decode("size: 3").size`, Call: onText(decodeYAML),
 		},
 		{
 			encodes: true,
-			Name:    "yaml.encode", Doc: "Writes YAML.", Params: value, Returns: []Param{text}, Errors: "the value holds a function, an object or a secret; the text is too long",
+			Name:    "yaml.encode", Doc: "Encodes a value as YAML.",
+			Params: value, Returns: []Param{text}, Errors: "the value contains a function, an object or a secret; the text is too long",
 			Example: `local text = yaml.encode({name = "pve1"})`,
 			Call: func(_ context.Context, args []Value) ([]Value, error) {
 				if err := writable(args[0]); err != nil {
@@ -180,7 +184,7 @@ func writable(v Value) error {
 		return err
 	}
 	if length(v) > maxText {
-		return fmt.Errorf("the text would have more than %s", size(maxText))
+		return fmt.Errorf("the text would be larger than %s", size(maxText))
 	}
 	return nil
 }
@@ -208,14 +212,14 @@ func clock(env Environment) []Func {
 	seconds := Param{Name: "seconds", Type: typeNumber, Doc: "seconds since 1970 in UTC"}
 	return append([]Func{
 		{
-			Name: "time.now", Doc: "The time.", Returns: []Param{seconds}, Example: `local before = time.now()`,
+			Name: "time.now", Doc: "The current time.", Returns: []Param{seconds}, Example: `local before = time.now()`,
 			Call: func(context.Context, []Value) ([]Value, error) {
 				return []Value{float64(env.Now().UnixMilli()) / 1000}, nil
 			},
 			builtin: tellTime,
 		},
 		{
-			Name: "time.format", Doc: "A time as text, in UTC.",
+			Name: "time.format", Doc: "Formats a time as a string, in UTC.",
 			Params:  []Param{seconds, {Name: "layout", Type: typeText, Optional: true, Default: time.RFC3339, Doc: "a Go time layout, not strftime: \"2006-01-02 15:04\""}},
 			Returns: []Param{{Name: "text", Type: typeText, Doc: "the time"}}, Errors: "the time is outside the years 1 to 9999",
 			Example: `print(time.format(0, "2006-01-02"))`,
@@ -235,17 +239,19 @@ func clock(env Environment) []Func {
 			},
 		},
 		{
-			Name: "time.parse", Doc: "Reads a time. Without an offset it is in UTC.",
+			Name: "time.parse", Doc: "Parses a time. A time without an offset is treated as UTC.",
 			Params: []Param{
 				{Name: "text", Type: typeText, Doc: "the time"},
-				{Name: "layout", Type: typeText, Optional: true, Default: "", Doc: "a Go time layout; otherwise RFC 3339, \"2006-01-02 15:04:05\", \"2006-01-02\", or as openssl writes it"},
+				{Name: "layout", Type: typeText, Optional: true, Default: "", Doc: "a Go time layout; " +
+					"the default accepts RFC 3339, \"2006-01-02 15:04:05\", \"2006-01-02\", or the format of openssl"},
 			},
 			Returns: []Param{seconds}, Errors: "the text does not match the layout",
 			Example: `local expires = time.parse("Nov  2 10:00:00 2027 GMT")`,
 			Call:    parseTime,
 		},
 		{
-			Name: "time.sleep", Doc: "Waits. To wait for something, use wait.", Params: []Param{{Name: "duration", Type: typeDuration, Doc: "how long"}},
+			Name: "time.sleep", Doc: "Sleeps for a fixed time. To wait for a condition, use wait.",
+			Params: []Param{{Name: "duration", Type: typeDuration, Doc: "how long to sleep"}},
 			Errors: "the script times out", Example: `time.sleep("10ms")`,
 			Call: func(ctx context.Context, args []Value) ([]Value, error) {
 				return nil, env.Sleep(ctx, args[0].(time.Duration))

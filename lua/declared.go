@@ -22,7 +22,7 @@ func (s *Script) Declared(ctx context.Context, call Call) (map[string]Value, err
 			return table, nil
 		}
 	}
-	return nil, &Error{File: s.Name, Message: "the file must end with return { … }, a table of what it declares"}
+	return nil, &Error{File: s.Name, Message: "the file must end with return { … }, a table with the file's declarations"}
 }
 
 // Invoke runs a script that declares something, and then a function of the table that it returns. Both have one

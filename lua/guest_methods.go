@@ -9,22 +9,25 @@ import (
 	"time"
 )
 
-const guestUnreadable = "the guest is gone, or its node cannot be read"
+const guestUnreadable = "the guest no longer exists, or its node cannot be read"
 
-var errGuestMethod = errors.New("the guests of this environment do not support it")
+var errGuestMethod = errors.New("this guest method is not supported here")
 
 func guestOf(args []Value) Guest { return args[0].(guestObject).Guest }
 
 func guestClass() Class {
 	c := Class{
-		Name: typeGuest, Doc: "A virtual machine or container: a table of these fields, with methods. Each method finds the guest on the node that has it now, and updates the fields. " +
-			"Methods that change it do nothing if it is already as wanted, wait for the result, and verify it. Gates refuse them, and `--check` only lists them.",
+		Name: typeGuest, Doc: "A virtual machine or container: a table of these fields, with methods. " +
+			"Each method finds the guest on its current node, and updates the fields. " +
+			"A method that changes the guest waits for the result and verifies it. The method does nothing if the guest is already in the requested state. " +
+			"Gates cannot call such methods, and `--check` only lists the changes.",
 		Methods: append([]Func{guestRun(), query(guestRun(), `cluster():guest(100)`), guestConfig(), guestSnapshots(), guestCanSnapshot()}, guestChanges()...),
 	}
 	for _, p := range guestFields {
 		c.Fields = append(c.Fields, Field{Param: p})
 	}
-	c.Fields = append(c.Fields, Field{Param: Param{Name: "host", Type: "host", Doc: "its node as a host; nil if the site lacks it or `--limit` hides it from a runbook. pairs and json.encode leave it out"}})
+	c.Fields = append(c.Fields, Field{Param: Param{Name: "host", Type: "host", Doc: "the guest's node as a host; " +
+		"nil if the node is not in the site or `--limit` excludes it from a runbook. pairs and json.encode omit this field"}})
 	return c
 }
 
@@ -35,15 +38,15 @@ func guestRun() Func {
 	})
 	f.Doc = "Runs a command inside the guest, as host:run does on a host: through `pct exec`, or the QEMU guest agent. For Windows, pass a list."
 	f.Params[1].Fields = slices.DeleteFunc(f.Params[1].Fields, func(p Param) bool { return p.Name == "env" })
-	f.Errors = guestUnreadable + "; it is not running, or its agent does not answer; the command fails, is refused or runs too long"
+	f.Errors = guestUnreadable + "; the guest is not running, or its agent does not respond; the command fails, is refused or times out"
 	f.Example = `cluster():guest(100):run("systemctl restart postgresql")`
 	return f
 }
 
 func guestConfig() Func {
 	return Func{
-		Name: "config", Doc: "The guest's options, including pending changes, as `qm config` shows them. The cloud-init password is left out.",
-		Params:  []Param{optionsParam(Param{Name: "current", Type: typeBool, Optional: true, Default: false, Doc: "the values in effect instead of pending ones"})},
+		Name: "config", Doc: "The guest's options, including pending changes, as `qm config` shows them. The cloud-init password is omitted.",
+		Params:  []Param{optionsParam(Param{Name: "current", Type: typeBool, Optional: true, Default: false, Doc: "return the active values instead of the pending values"})},
 		Returns: []Param{{Name: "config", Type: typeTable, Doc: "strings by option name; an option that is not set is nil"}},
 		Errors:  guestUnreadable, Example: `local autostart = cluster():guest(100):config().onboot == "1"`,
 		Call: func(ctx context.Context, args []Value) ([]Value, error) {
@@ -56,12 +59,12 @@ func guestSnapshots() Func {
 	return Func{
 		Name: "snapshots", Doc: "The guest's snapshots, oldest first.",
 		Returns: []Param{{Name: "snapshots", Type: "table[]", Doc: "the snapshots", Fields: []Param{
-			{Name: "name", Type: typeText, Doc: "its name"},
-			{Name: "time", Type: typeNumber, Doc: "when it was taken, in seconds since 1970"},
-			{Name: "description", Type: typeText, Doc: "its description"},
-			{Name: "parent", Type: typeText, Doc: "the snapshot before it; empty if none"},
-			{Name: "memory", Type: typeBool, Doc: "whether it includes the VM's memory"},
-			{Name: "complete", Type: typeBool, Doc: "false while it is being taken or deleted, and after that has failed"},
+			{Name: "name", Type: typeText, Doc: "the snapshot's name"},
+			{Name: "time", Type: typeNumber, Doc: "the creation time, in seconds since 1970"},
+			{Name: "description", Type: typeText, Doc: "the snapshot's description"},
+			{Name: "parent", Type: typeText, Doc: "the parent snapshot; empty if none"},
+			{Name: "memory", Type: typeBool, Doc: "whether the snapshot includes the VM's memory"},
+			{Name: "complete", Type: typeBool, Doc: "false while the snapshot is being created or deleted, or if that operation failed"},
 		}}},
 		Errors: guestUnreadable, Example: `for _, s in ipairs(cluster():guest(100):snapshots()) do print(s.name, time.format(s.time)) end`,
 		Call: func(ctx context.Context, args []Value) ([]Value, error) {
@@ -78,8 +81,9 @@ type SnapshotChecker interface {
 
 func guestCanSnapshot() Func {
 	return Func{
-		Name: "can_snapshot", Doc: "Whether the guest can have snapshots. A template cannot, nor can a guest with a volume whose storage or format has none.",
-		Returns: []Param{{Name: "possible", Type: typeBool, Doc: "whether it can"}},
+		Name: "can_snapshot", Doc: "Whether the guest supports snapshots. " +
+			"The result is false for a template, or if the storage or format of a volume does not support snapshots.",
+		Returns: []Param{{Name: "possible", Type: typeBool, Doc: "true if snapshots are supported"}},
 		Errors:  guestUnreadable, Example: `if not cluster():guest(100):can_snapshot() then print("back it up instead") end`,
 		Call: func(ctx context.Context, args []Value) ([]Value, error) {
 			g, ok := guestOf(args).(SnapshotChecker)
@@ -109,10 +113,10 @@ func guestChanges() []Func {
 		},
 		guestReboot(),
 		{
-			Name: "set", Doc: "Sets options, as `qm set` and `pct set` do. A change that waits for the guest's next start is reported as a warning. " +
-				"A network card keeps its MAC address unless one is given. A CD drive takes an ISO volume or `none`, as in `ide2 = \"none,media=cdrom\"`. " +
+			Name: "set", Doc: "Sets options, as `qm set` and `pct set` do. A change that takes effect only at the guest's next start is reported as a warning. " +
+				"A network card keeps its MAC address unless you specify a new address. A CD drive takes an ISO volume or `none`, as in `ide2 = \"none,media=cdrom\"`. " +
 				"Disks, cloud-init drives, locks, `template`, `cipassword` and `sshkeys` are refused. " +
-				"`memory`, `balloon` and `swap` are in MiB, and a size in bytes is refused. More `cores` for a VM with several sockets need `sockets` in the same call.",
+				"`memory`, `balloon` and `swap` are in MiB, and a size in bytes is refused. To increase `cores` on a VM with several sockets, also set `sockets` in the same call.",
 			Params:  []Param{{Name: "options", Type: typeTable, Doc: `strings, numbers and booleans by option name, and a list for tags; "" or {} removes an option`}},
 			Example: `set({onboot = true, memory = 4096, tags = {"postgres", "prod"}})`,
 			Call: func(ctx context.Context, args []Value) ([]Value, error) {
@@ -124,9 +128,10 @@ func guestChanges() []Func {
 			},
 		},
 		{
-			Name: "snapshot", Doc: "Takes a snapshot, unless there is one of that name. A guest whose storage cannot do that is refused, also with `--check`; `can_snapshot` tells beforehand.",
+			Name: "snapshot", Doc: "Takes a snapshot, unless a snapshot with this name exists. " +
+				"Fails, also with `--check`, if the guest's storage does not support snapshots. Use `can_snapshot` to check first.",
 			Params: []Param{name, optionsParam(
-				Param{Name: "description", Type: typeText, Optional: true, Default: "", Doc: "its description"},
+				Param{Name: "description", Type: typeText, Optional: true, Default: "", Doc: "the snapshot's description"},
 				Param{Name: "memory", Type: typeBool, Optional: true, Default: false, Doc: "include the memory of a running VM"},
 			)},
 			Example: `snapshot("before-update", {description = "PostgreSQL 17"})`,
@@ -143,10 +148,11 @@ func guestChanges() []Func {
 		},
 		guestRollback(name),
 		{
-			Name: "migrate", Doc: "Moves the guest to another node, as a task of the module `migrate`. Only available in runbooks.",
+			Name: "migrate", Doc: "Migrates the guest to another node, as a task of the module `migrate`. Only available in runbooks.",
 			Params: []Param{
 				{Name: "target", Type: typeText + "|host", Doc: "the node"},
-				{Name: "options", Type: typeTable, Optional: true, Default: map[string]Value{}, Doc: "more arguments of that module, such as `restart` and `with_local_disks`"},
+				{Name: "options", Type: typeTable, Optional: true, Default: map[string]Value{}, Doc: "additional arguments for the `migrate` module, " +
+					"such as `restart` and `with_local_disks`"},
 			},
 			Example: `migrate("pve2", {with_local_disks = true})`,
 			Call: func(ctx context.Context, args []Value) ([]Value, error) {
@@ -156,8 +162,8 @@ func guestChanges() []Func {
 	}
 	for i := range all {
 		f := &all[i]
-		f.Returns = []Param{{Name: "changed", Type: typeBool, Doc: "whether it changed anything"}}
-		f.Errors = guestUnreadable + "; it is locked; the script is read-only, or `--limit` excludes the node; the change fails"
+		f.Returns = []Param{{Name: "changed", Type: typeBool, Doc: "whether the guest was changed"}}
+		f.Errors = guestUnreadable + "; the guest is locked; the script is read-only, or `--limit` excludes the node; the change fails"
 		f.Example = "cluster():guest(100):" + f.Example
 	}
 	return all
@@ -165,8 +171,8 @@ func guestChanges() []Func {
 
 func shutdownParams() []Param {
 	return []Param{
-		{Name: "timeout", Type: typeDuration, Optional: true, Default: 3 * time.Minute, Doc: "how long the guest may take"},
-		{Name: "force", Type: typeBool, Optional: true, Default: false, Doc: "power it off after the timeout instead of failing"},
+		{Name: "timeout", Type: typeDuration, Optional: true, Default: 3 * time.Minute, Doc: "the time limit for the shutdown"},
+		{Name: "force", Type: typeBool, Optional: true, Default: false, Doc: "power off the guest after the timeout instead of failing"},
 	}
 }
 

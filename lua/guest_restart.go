@@ -43,7 +43,7 @@ func guestReboot() Func {
 	return Func{
 		Name: "reboot",
 		Doc: "Shuts a running guest down, starts it with its pending changes, and waits until its process runs. " +
-			"It does so every time. A guest that could not start again is refused.",
+			"Every call restarts the guest. The call is refused if the guest would be unable to start again.",
 		Params:  []Param{optionsParam(append(shutdownParams(), allowParam())...)},
 		Example: `reboot({timeout = "5m"})`,
 		Call: func(ctx context.Context, args []Value) ([]Value, error) {
@@ -60,12 +60,12 @@ func guestReboot() Func {
 func guestRollback(name Param) Func {
 	start := Param{
 		Name: "start", Type: typeBool, Optional: true,
-		Doc: "whether it runs afterwards; by default if it ran before, or the snapshot includes memory",
+		Doc: "whether to start the guest afterwards; by default true if the guest was running or the snapshot includes memory",
 	}
 	return Func{
 		Name: "rollback",
-		Doc: "Powers the guest off, and returns its disks and options to a snapshot. All later data is lost. " +
-			"It does so every time. A guest that could not start again is refused.",
+		Doc: "Powers the guest off, and rolls its disks and options back to a snapshot. All later data is lost. " +
+			"Every call performs the rollback. The call is refused if the guest would be unable to start again.",
 		Params:  []Param{name, optionsParam(start, allowParam())},
 		Example: `rollback("before-update")`,
 		Call: func(ctx context.Context, args []Value) ([]Value, error) {

@@ -108,16 +108,16 @@ func (s *session) receiver(v lua.LValue, class string) (Value, bool) {
 
 func clusterGuests() Func {
 	return Func{
-		Name: "guests", Doc: "The virtual machines and containers, by number; with a filter, those that match all its conditions.",
+		Name: "guests", Doc: "The VMs and containers, sorted by ID. A filter selects the guests that match all its conditions.",
 		Params: []Param{{Name: "filter", Type: typeTable, Optional: true, Doc: "conditions", Fields: []Param{
 			{Name: "name", Type: typeText, Optional: true, Doc: "a name, or a pattern with * and ?"},
 			{Name: "kind", Type: typeText, Optional: true, Doc: `"vm" or "ct"`},
-			{Name: "node", Type: typeText + "|host", Optional: true, Doc: "its node"},
+			{Name: "node", Type: typeText + "|host", Optional: true, Doc: "the guest's node"},
 			{Name: "status", Type: typeText, Optional: true, Doc: `"running", "stopped", …`},
-			{Name: "tag", Type: typeText, Optional: true, Doc: "one of its tags"},
-			{Name: "pool", Type: typeText, Optional: true, Doc: "its pool"},
-			{Name: "template", Type: typeBool, Optional: true, Doc: "whether it is a template"},
-			{Name: "ha", Type: typeBool, Optional: true, Doc: "whether the HA manager manages it"},
+			{Name: "tag", Type: typeText, Optional: true, Doc: "one of the guest's tags"},
+			{Name: "pool", Type: typeText, Optional: true, Doc: "the guest's pool"},
+			{Name: "template", Type: typeBool, Optional: true, Doc: "whether the guest is a template"},
+			{Name: "ha", Type: typeBool, Optional: true, Doc: "whether the HA manager manages the guest"},
 		}}},
 		Returns: []Param{{Name: "guests", Type: "guest[]", Doc: "the guests; may be empty"}}, Errors: "no node can be read",
 		Example: `for _, g in ipairs(cluster():guests({tag = "postgres", status = "running"})) do print(g.name, g.node) end`,
@@ -165,10 +165,10 @@ func guestMatches(fields, filter map[string]Value) bool {
 
 func clusterGuest() Func {
 	return Func{
-		Name: "guest", Doc: "One guest, by its number or name. For many, call cluster:guests once.",
-		Params:  []Param{{Name: "which", Type: typeNumber + "|" + typeText, Doc: "its number or name"}},
+		Name: "guest", Doc: "Finds a guest by ID or name. To read many guests, call cluster:guests once instead.",
+		Params:  []Param{{Name: "which", Type: typeNumber + "|" + typeText, Doc: "the guest's ID or name"}},
 		Returns: []Param{{Name: "guest", Type: typeGuest, Doc: "the guest"}},
-		Errors:  "no node can be read; no guest matches, or several do", Example: `print(cluster():guest("db").node)`,
+		Errors:  "no node can be read; no guest matches, or several guests match", Example: `print(cluster():guest("db").node)`,
 		Call: func(ctx context.Context, args []Value) ([]Value, error) {
 			c, which := args[0].(clusterObject), Show(args[1])
 			all, err := c.Guests(ctx)
@@ -189,7 +189,7 @@ func clusterGuest() Func {
 			case 1:
 				return found, nil
 			}
-			return nil, fmt.Errorf("%d guests match %q; use the number", len(found), which)
+			return nil, fmt.Errorf("%d guests match %q; use the guest's ID", len(found), which)
 		},
 	}
 }

@@ -30,14 +30,14 @@ func (h hostObject) String() string { return h.Name() }
 func sites(env Environment) []Func {
 	return []Func{
 		{
-			Name: "hosts", Doc: "The hosts of the site, in the order of its files; with a filter, those that match all its conditions. " +
-				"A declared runbook gets hosts that it is not for only by their name or their cluster.",
+			Name: "hosts", Doc: "The site's hosts, in the order of their declaration. A filter selects the hosts that match all its conditions. " +
+				"In a declared runbook, hosts other than the runbook's own are returned only if you filter by name or cluster.",
 			Params: []Param{{Name: "filter", Type: typeTable, Optional: true, Doc: "conditions", Fields: []Param{
 				{Name: "name", Type: typeText + "|host", Optional: true, Doc: "a host, a name, or a pattern with * and ?"},
 				{Name: "group", Type: typeText, Optional: true, Doc: "a group that the host is in"},
-				{Name: "cluster", Type: typeText, Optional: true, Doc: "the cluster that the host is a node of"},
-				{Name: "tag", Type: typeText, Optional: true, Doc: "a tag: one of the host's variable `tags`"},
-				{Name: "var", Type: typeTable, Optional: true, Doc: "values of variables of the host"},
+				{Name: "cluster", Type: typeText, Optional: true, Doc: "the cluster that the host belongs to"},
+				{Name: "tag", Type: typeText, Optional: true, Doc: "a tag in the host's variable `tags`"},
+				{Name: "var", Type: typeTable, Optional: true, Doc: "host variables and their required values"},
 			}}},
 			Returns: []Param{{Name: "hosts", Type: "host[]", Doc: "the hosts; may be empty"}},
 			Example: `for _, host in ipairs(hosts({group = "databases", var = {site = "a"}})) do print(host.name) end`,
@@ -70,7 +70,7 @@ func sites(env Environment) []Func {
 		hostByName(env),
 		siteVariable(env),
 		{
-			Name: "cluster", Doc: "The cluster that the run is for.",
+			Name: "cluster", Doc: "The cluster of the current run.",
 			Returns: []Param{{Name: "cluster", Type: "cluster", Doc: "the cluster"}}, Errors: "the run has no cluster",
 			Example: `print(cluster().name)`,
 			Call: func(context.Context, []Value) ([]Value, error) {
@@ -82,12 +82,12 @@ func sites(env Environment) []Func {
 		},
 		{
 			Name: "secret", Doc: "A secret of the site. It is shown as " + bullets + ", and can be passed to host:run (stdin, env), host:write and the http functions.",
-			Params:  []Param{{Name: "name", Type: typeText, Doc: "its name in the site's files"}},
+			Params:  []Param{{Name: "name", Type: typeText, Doc: "the secret's name in the site's files"}},
 			Returns: []Param{{Name: "value", Type: typeSecret, Doc: "the secret"}}, Errors: "there is no such secret, or it cannot be read",
 			Example: `hosts()[1]:run("psql -f -", {stdin = secret("db_password")})`,
 			Call: func(ctx context.Context, args []Value) ([]Value, error) {
 				if env.Secret == nil {
-					return nil, errors.New("there are no secrets here")
+					return nil, errors.New("secrets are not available here")
 				}
 				value, err := env.Secret(ctx, args[0].(string))
 				return []Value{value}, err
@@ -134,14 +134,14 @@ func hostClass() Class {
 		return Field{Param{Name: name, Type: kind, Doc: doc}, func(o Object) Value { return get(o.(hostObject).Host) }}
 	}
 	return Class{
-		Name: "host", Doc: "A host of the site. tostring and .. give its name; two values for the same host are equal.",
+		Name: "host", Doc: "A host of the site. tostring and the .. operator convert a host to its name. Two values for the same host are equal.",
 		Fields: []Field{
-			field("name", typeText, "its name", func(h Host) Value { return h.Name() }),
-			field("address", typeText, "the IP address or DNS name that it is reached at", func(h Host) Value { return h.Address() }),
-			field("cluster", typeText, "the cluster that it is a node of; empty if none", func(h Host) Value { return h.Cluster() }),
-			field("groups", typeTexts, "the groups that it is in", func(h Host) Value { return h.Groups() }),
-			field("tags", typeTexts, "its tags", func(h Host) Value { return h.Tags() }),
-			field("vars", typeTable, "its variables", func(h Host) Value { return h.Vars() }),
+			field("name", typeText, "the host's name", func(h Host) Value { return h.Name() }),
+			field("address", typeText, "the host's IP address or DNS name", func(h Host) Value { return h.Address() }),
+			field("cluster", typeText, "the host's cluster; empty if the host is not in a cluster", func(h Host) Value { return h.Cluster() }),
+			field("groups", typeTexts, "the host's groups", func(h Host) Value { return h.Groups() }),
+			field("tags", typeTexts, "the host's tags", func(h Host) Value { return h.Tags() }),
+			field("vars", typeTable, "the host's variables", func(h Host) Value { return h.Vars() }),
 		},
 		Methods: []Func{hostRun(), query(hostRun(), `host("pve1")`), hostRead(), hostWrite(), hostFacts()},
 	}
@@ -158,22 +158,24 @@ func runMethod(target func(self Value) (string, runner)) Func {
 	return Func{
 		Name: "run", Doc: "Runs a command on the host and waits for it to finish.",
 		Params: []Param{
-			{Name: "command", Type: typeText + "|" + typeTexts, Doc: "a line or script for sh, or a list of a program and its arguments, which no shell reads"},
+			{Name: "command", Type: typeText + "|" + typeTexts, Doc: "a command line or script for sh, or a list with a program and its arguments, " +
+				"which runs without shell expansion"},
 			{Name: "options", Type: typeTable, Optional: true, Doc: "options", Fields: []Param{
-				{Name: "stdin", Type: typeText + "|" + typeSecret, Optional: true, Doc: "what it reads from standard input; nothing otherwise"},
-				{Name: "env", Type: typeTable, Optional: true, Default: map[string]Value{}, Doc: "variables of its environment, strings or secrets"},
-				{Name: "timeout", Type: typeDuration, Optional: true, Default: time.Minute, Doc: "how long it may run; then it is killed, unless it is installing packages"},
-				{Name: "changes", Type: typeBool, Optional: true, Default: true, Doc: "whether it may change the host; gates refuse such commands. Well-known changes, such as `systemctl stop`, count as changes even with false"},
+				{Name: "stdin", Type: typeText + "|" + typeSecret, Optional: true, Doc: "the command's standard input; empty by default"},
+				{Name: "env", Type: typeTable, Optional: true, Default: map[string]Value{}, Doc: "environment variables, as strings or secrets"},
+				{Name: "timeout", Type: typeDuration, Optional: true, Default: time.Minute, Doc: "the time limit; after it, the command is killed unless it is installing packages"},
+				{Name: "changes", Type: typeBool, Optional: true, Default: true, Doc: "whether the command may change the host; gates refuse such commands. " +
+					"Known modifying commands, such as `systemctl stop`, count as changes even if this is false"},
 				{Name: "trust", Type: typeBool, Optional: true, Default: false, Doc: "accept `changes = false` even for a command that looks like a change"},
 				{Name: "check", Type: typeBool, Optional: true, Default: true, Doc: "whether a non-zero exit status is an error"},
 			}},
 		},
 		Returns: []Param{{Name: "result", Type: typeTable, Doc: "the result", Fields: []Param{
-			{Name: "stdout", Type: typeText, Doc: "its output, without the trailing newline"},
-			{Name: "stderr", Type: typeText, Doc: "its error output, without the trailing newline"},
-			{Name: "exit", Type: typeNumber, Doc: "its exit status"},
+			{Name: "stdout", Type: typeText, Doc: "the standard output, without the trailing newline"},
+			{Name: "stderr", Type: typeText, Doc: "the error output, without the trailing newline"},
+			{Name: "exit", Type: typeNumber, Doc: "the exit status"},
 		}}},
-		Errors:  "the host cannot be reached; the command fails, is refused or runs too long",
+		Errors:  "the host cannot be reached; the command fails, is refused or times out",
 		Example: `local out = hosts()[1]:run("uptime", {changes = false}).stdout`,
 		Call: func(ctx context.Context, args []Value) ([]Value, error) {
 			o := args[2].(map[string]Value)
@@ -253,9 +255,9 @@ func absolute(p string) error {
 
 func hostRead() Func {
 	return Func{
-		Name: "read", Doc: "Reads a file of the host, of up to 1 MiB.",
-		Params:  []Param{{Name: "path", Type: typeText, Doc: "its absolute path"}},
-		Returns: []Param{{Name: "text", Type: typeText, Optional: true, Doc: "its content; nil if there is no such file"}},
+		Name: "read", Doc: "Reads a file of up to 1 MiB from the host.",
+		Params:  []Param{{Name: "path", Type: typeText, Doc: "the file's absolute path"}},
+		Returns: []Param{{Name: "text", Type: typeText, Optional: true, Doc: "the file's content; nil if the file does not exist"}},
 		Errors:  "the host cannot be reached; the file cannot be read or is too long",
 		Example: `local text = hosts()[1]:read("/etc/hostname")`,
 		Call: func(ctx context.Context, args []Value) ([]Value, error) {
@@ -274,15 +276,15 @@ func hostRead() Func {
 
 func hostWrite() Func {
 	return Func{
-		Name: "write", Doc: "Replaces a file of the host, atomically. Gates refuse it.",
+		Name: "write", Doc: "Atomically replaces a file on the host. Not allowed in gates.",
 		Params: []Param{
-			{Name: "path", Type: typeText, Doc: "its absolute path"},
+			{Name: "path", Type: typeText, Doc: "the file's absolute path"},
 			{Name: "content", Type: typeText + "|" + typeSecret, Doc: "the new content"},
 			{Name: "options", Type: typeTable, Optional: true, Doc: "options", Fields: []Param{
-				{Name: "mode", Type: typeText, Optional: true, Doc: "its permissions, in octal: \"0600\"; by default unchanged, or 0600 for a new file with a secret"},
+				{Name: "mode", Type: typeText, Optional: true, Doc: "the permissions in octal, such as \"0600\"; by default unchanged, or 0600 for a new file with a secret"},
 			}},
 		},
-		Errors:  "the host cannot be reached; the file cannot be written, or may not be",
+		Errors:  "the host cannot be reached; the file cannot be written; the script is not allowed to write the file",
 		Example: `hosts()[1]:write("/etc/motd", "hello\n", {mode = "0644"})`,
 		Call: func(ctx context.Context, args []Value) ([]Value, error) {
 			f := File{Path: args[1].(string), Content: secret.Hidden(hidden(args[2]).Reveal())}
@@ -304,7 +306,7 @@ func hostWrite() Func {
 
 func hostFacts() Func {
 	return Func{
-		Name: "facts", Doc: "The facts that expressions of a runbook see as self.facts.",
+		Name: "facts", Doc: "The host's facts, the same as self.facts in a runbook.",
 		Returns: []Param{{Name: "facts", Type: typeTable, Doc: "the facts"}}, Errors: "the host cannot be reached",
 		Example: `local facts = hosts()[1]:facts()`,
 		Call: func(ctx context.Context, args []Value) ([]Value, error) {

@@ -43,16 +43,16 @@ func web(env Environment) []Func {
 }
 
 var responseParam = Param{Name: "answer", Type: typeTable, Doc: "the response, whatever the status", Fields: []Param{
-	{Name: "status", Type: typeNumber, Doc: "its status, such as 200"},
-	{Name: "body", Type: typeText, Doc: "its body, of up to 1 MiB"},
-	{Name: "headers", Type: typeTable, Doc: "its headers, under names such as Content-Type"},
+	{Name: "status", Type: typeNumber, Doc: "the status code, such as 200"},
+	{Name: "body", Type: typeText, Doc: "the response body, of up to 1 MiB"},
+	{Name: "headers", Type: typeTable, Doc: "the response headers by name, such as Content-Type"},
 }}
 
 // method declares the function of one HTTP method. body is its second parameter, if it has such a one.
 func (e *Environment) method(method, example string, body ...Param) Func {
 	options := Param{Name: "options", Type: typeTable, Optional: true, Doc: "options", Fields: []Param{
-		{Name: "headers", Type: typeTable, Optional: true, Default: map[string]Value{}, Doc: "headers of the request, strings or secrets"},
-		{Name: "timeout", Type: typeDuration, Optional: true, Default: 10 * time.Second, Doc: "how long the whole exchange may take"},
+		{Name: "headers", Type: typeTable, Optional: true, Default: map[string]Value{}, Doc: "the request headers, as strings or secrets"},
+		{Name: "timeout", Type: typeDuration, Optional: true, Default: 10 * time.Second, Doc: "the total time limit for the request and the response"},
 		{
 			Name: "changes", Type: typeBool, Optional: true, Default: method != http.MethodGet,
 			Doc: "whether the request may change something; if so, it is [a change](requests.md), and a plan does not send it",
@@ -60,15 +60,15 @@ func (e *Environment) method(method, example string, body ...Param) Func {
 	}}
 	if method == http.MethodDelete {
 		options.Fields = append(options.Fields, Param{
-			Name: "body", Type: typeText + "|" + typeSecret, Optional: true, Doc: "a request body, for the few servers that want one",
+			Name: "body", Type: typeText + "|" + typeSecret, Optional: true, Doc: "a request body, for the few servers that require one",
 		})
 	}
-	address := Param{Name: "url", Type: typeText, Doc: "the address, http or https"}
+	address := Param{Name: "url", Type: typeText, Doc: "the http or https URL"}
 	return Func{
 		Name: "http." + strings.ToLower(method), Doc: "Sends a " + method + " request.", Example: example,
 		Params: slices.Concat([]Param{address}, body, []Param{options}), Returns: []Param{responseParam},
-		Errors: "scripts may not make requests there (`http = true` in the task allows it, `--http` with `pxrun run`); " +
-			"the server does not answer in time, or redirects a request with secrets to another server; the body is too long",
+		Errors: "HTTP requests are not allowed (set `http = true` in the task, or pass `--http` to `pxrun run`); " +
+			"the server does not respond in time, or redirects a request with secrets to another server; the body is too long",
 		Call: func(ctx context.Context, args []Value) ([]Value, error) {
 			options := args[len(args)-1].(map[string]Value)
 			content := options["body"]
@@ -88,7 +88,7 @@ func unsentResponse() Value {
 
 func (e *Environment) request(ctx context.Context, method, address string, body Value, options map[string]Value) (Value, error) {
 	if e.HTTP == nil {
-		return nil, errors.New("this script may not make requests: write http = true in its task or module, or give --http to pxrun run")
+		return nil, errors.New("this script may not make requests: set http = true in its task or module, or pass --http to pxrun run")
 	}
 	x, err := newExchange(ctx, method, address, body, options)
 	if err != nil {
@@ -190,7 +190,7 @@ func (x *exchange) redirect(next *http.Request, before []*http.Request) error {
 	case len(before) >= maxRedirects:
 		return errors.New("too many redirects")
 	case x.secrets && elsewhere:
-		return fmt.Errorf("%s redirects to %s://%s, which would get its secrets: if you trust that server, request its URL directly",
+		return fmt.Errorf("%s redirects to %s://%s, which would receive the request's secrets: if you trust that server, request its URL directly",
 			first.Host, next.URL.Scheme, next.URL.Host)
 	case next.Method != method && !leadsToResult:
 		return http.ErrUseLastResponse // the 200 of a GET would pass for that of a DELETE that never happened

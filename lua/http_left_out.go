@@ -29,7 +29,7 @@ type omissions struct {
 // maxRepeats is how often a script may make the same request before it counts as waiting for another answer.
 const maxRepeats = 10
 
-var errNeedsAnswer = errors.New("the script needs the answer to a request that was left out")
+var errNeedsAnswer = errors.New("the script needs the response to a request that was skipped")
 
 func (s *session) leftOutTable(l *lua.LState, r leftOutResponse) (lua.LValue, error) {
 	if s.omitted.door == nil {
@@ -70,9 +70,9 @@ func (s *session) excuse(result Result, err error) (Result, error) {
 	if failed != nil && failed.Line > 0 {
 		what = fmt.Sprintf("%s from line %d", filepath.Base(failed.File), failed.Line)
 	}
-	what += ", which needs the server's answer"
+	what += ", which needs the server's response"
 	if raisedItself {
-		what += "; with the status 200 it says: " + failed.Message
+		what += "; with an assumed status 200, the script reports: " + failed.Message
 	}
 	s.omitted.door.LeaveOut(what)
 	return Result{LeftOut: true, Steps: result.Steps, Memory: result.Memory}, nil

@@ -10,7 +10,7 @@ import (
 // listFuncs are helpers for lists. They work on the script's own values, so that items keep their identity and methods.
 func listFuncs() []Func {
 	items := Param{Name: "items", Type: typeList, Doc: "the list; it is not changed"}
-	by := Param{Name: "by", Type: typeText + "|" + typeFunction, Doc: "a field of the items, or a function of an item"}
+	by := Param{Name: "by", Type: typeText + "|" + typeFunction, Doc: "a field name, or a function that is called with each item"}
 	bySelf := Param{Name: by.Name, Type: by.Type, Optional: true, Doc: by.Doc + "; by default the item itself"}
 	list := []Param{{Name: "result", Type: typeList, Doc: "a new list"}}
 	all := []Func{
@@ -19,15 +19,15 @@ func listFuncs() []Func {
 			Example: `assert(#list.filter({1, 5, 9}, function(n) return n > 3 end) == 2)`, builtin: listFilter,
 		},
 		{
-			Name: "list.map", Doc: "The value of `by` for each item; nil is left out.", Params: []Param{items, by}, Returns: list,
+			Name: "list.map", Doc: "The value of `by` for each item; nil values are omitted.", Params: []Param{items, by}, Returns: list,
 			Example: `assert(list.map(hosts(), "name")[1] == "pve1")`, builtin: listMap,
 		},
 		{
-			Name: "list.sort", Doc: "The items in ascending order of `by`. Equal ones keep their order.", Params: []Param{items, bySelf}, Returns: list,
+			Name: "list.sort", Doc: "The items in ascending order of `by`. Equal items keep their order.", Params: []Param{items, bySelf}, Returns: list,
 			Example: `local largest = list.sort(cluster():guests(), function(g) return -g.memory end)[1]`, builtin: listSort,
 		},
 		{
-			Name: "list.group", Doc: "The items grouped by the value of `by`; nil is left out.", Params: []Param{items, by},
+			Name: "list.group", Doc: "The items grouped by the value of `by`; items with the value nil are omitted.", Params: []Param{items, by},
 			Returns: []Param{{Name: "groups", Type: typeTable, Doc: "a list for each value"}},
 			Example: `local on_pve1 = list.group(cluster():guests(), "node").pve1`, builtin: listGroup,
 		},
@@ -38,7 +38,7 @@ func listFuncs() []Func {
 		},
 		{
 			Name: "list.contains", Doc: "Whether a list has an item.", Params: []Param{items, {Name: "item", Type: typeAny, Doc: "compared with =="}},
-			Returns: []Param{{Name: "found", Type: typeBool, Doc: "whether it does"}},
+			Returns: []Param{{Name: "found", Type: typeBool, Doc: "true if the list contains the item"}},
 			Example: `assert(list.contains({"web", "prod"}, "prod"))`, builtin: listContains,
 		},
 		{

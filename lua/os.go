@@ -15,13 +15,13 @@ func osFuncs() []Func {
 	seconds := Param{Name: "seconds", Type: typeNumber, Doc: "seconds since 1970"}
 	return []Func{
 		{
-			Name: "os.time", Doc: "The current time, or that of a date in UTC, in whole seconds.",
+			Name: "os.time", Doc: "Returns the current time, or converts a UTC date to a time, in whole seconds.",
 			Params:  []Param{{Name: "date", Type: typeTable, Optional: true, Doc: "`year`, `month` and `day`, and optionally `hour` (12), `min` and `sec`"}},
-			Returns: []Param{seconds}, Errors: "the date lacks its year, month or day",
+			Returns: []Param{seconds}, Errors: "the year, month or day is missing",
 			Example: `assert(os.time({year = 1970, month = 1, day = 2, hour = 0}) == 86400)`, builtin: osTime, raw: true,
 		},
 		{
-			Name: "os.date", Doc: "A time as text or as a table. The time zone is always UTC, and names are in English.",
+			Name: "os.date", Doc: "Formats a time as a string or as a table. The time zone is always UTC, and names are in English.",
 			Params: []Param{
 				{Name: "format", Type: typeText, Optional: true, Default: "%c", Doc: "a format of strftime, or `*t` for a table"},
 				{Name: "seconds", Type: typeNumber, Optional: true, Doc: "seconds since 1970; by default the current time"},
@@ -30,7 +30,7 @@ func osFuncs() []Func {
 			Example: `assert(os.date("%Y-%m-%d", 0) == "1970-01-01")`, builtin: osDate, raw: true,
 		},
 		{
-			Name: "os.clock", Doc: "A clock for measuring durations: subtract two readings. Unlike in Lua 5.1, it does not start at 0, and includes waiting.",
+			Name: "os.clock", Doc: "A clock for measuring durations: subtract two of its values. Unlike in Lua 5.1, it does not start at 0, and includes time spent waiting.",
 			Returns: []Param{seconds}, Example: `local started = os.clock()`, builtin: osClock, raw: true,
 		},
 		{

@@ -42,5 +42,5 @@ func (s *session) yieldHint(name string) string {
 	if !slices.Contains(s.yielded, name) {
 		return ""
 	}
-	return " The script assigns a global of this name, which hides pxrun's; rename it or make it local."
+	return " The script assigns a global with this name, which hides pxrun's built-in global. Rename your variable or make it local."
 }

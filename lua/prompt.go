@@ -23,7 +23,7 @@ type Prompt struct {
 const promptName = "input"
 
 // ErrIncomplete is a text that ends in the middle of something: there is more to come.
-var ErrIncomplete = errors.New("there is more to come")
+var ErrIncomplete = errors.New("incomplete input")
 
 // Prompt begins a session. The limits are for each piece by itself.
 func (r *Runtime) Prompt(call Call) (*Prompt, error) {

@@ -12,9 +12,9 @@ import (
 func hostByName(env Environment) Func {
 	return Func{
 		Name: "host", Doc: "One host of the site.",
-		Params:  []Param{{Name: "name", Type: typeText + "|host", Doc: "its name"}},
+		Params:  []Param{{Name: "name", Type: typeText + "|host", Doc: "the host's name"}},
 		Returns: []Param{{Name: "host", Type: "host", Doc: "the host"}},
-		Errors:  "the site has no such host, or `--limit` hides it from a runbook", Example: `print(host("pve1").address)`,
+		Errors:  "the site has no such host, or `--limit` excludes the host from a runbook", Example: `print(host("pve1").address)`,
 		Call: func(_ context.Context, args []Value) ([]Value, error) {
 			name := Show(args[0])
 			var known []string
@@ -52,13 +52,13 @@ func query(run Func, object string) Func {
 
 func clusterAPI() Func {
 	return Func{
-		Name: "api", Doc: "Reads a path of the Proxmox VE API, as `pvesh get` does. Prefer one list to a call for each guest.",
+		Name: "api", Doc: "Reads a path of the Proxmox VE API, as `pvesh get` does. One call that returns a list is faster than a call for each guest.",
 		Params: []Param{
 			{Name: "path", Type: typeText, Doc: `the path, such as "/cluster/resources"`},
-			{Name: "parameters", Type: typeTable, Optional: true, Default: map[string]Value{}, Doc: "its parameters"},
+			{Name: "parameters", Type: typeTable, Optional: true, Default: map[string]Value{}, Doc: "the request parameters"},
 		},
 		Returns: []Param{{Name: "data", Type: typeAny, Doc: "the response, of up to 16 MiB. The API's booleans are mostly 0 and 1, and both are true in Lua"}},
-		Errors:  "no node with quorum answers; the API refuses the request", Example: `local storages = cluster():api("/cluster/resources", {type = "storage"})`,
+		Errors:  "no node with quorum responds; the API refuses the request", Example: `local storages = cluster():api("/cluster/resources", {type = "storage"})`,
 		Call: func(ctx context.Context, args []Value) ([]Value, error) {
 			path := args[1].(string)
 			if !strings.HasPrefix(path, "/") || strings.Contains(path, "?") {

@@ -67,7 +67,7 @@ func tellTime(s *session, l *lua.LState, _ []Value) int {
 	return 1
 }
 
-var errDiverged = errors.New("the step was completed with other calls")
+var errDiverged = errors.New("the step made different calls when it was completed")
 
 // raiseDiverged leaves the function of a completed step. pcall does not catch it.
 func (s *session) raiseDiverged(l *lua.LState) {
@@ -221,7 +221,7 @@ func (s *session) replayResults(l *lua.LState, name, text string) int {
 	}
 	values, err := (&decoder{s: s, l: l}).decodeAll(stored.Values)
 	if err != nil {
-		s.raise(l, name, fmt.Errorf("its recorded result cannot be used: %w", err))
+		s.raise(l, name, fmt.Errorf("the recorded result cannot be used: %w", err))
 	}
 	for _, v := range values {
 		l.Push(v)

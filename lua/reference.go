@@ -46,39 +46,39 @@ func (a *API) Reference() string {
 
 const introduction = `# Lua
 
-Scripts are Lua 5.1. They run inside pxrun, each in a new interpreter. They run
+Scripts are Lua 5.1. Each script runs inside pxrun, in a new interpreter. You can use scripts
 
-- as gates, which say whether the run may continue: tasks of the module [` + "`gate`" + `](modules/gate.md), and ` + "`check`" + ` and ` + "`gate`" + ` blocks. A gate is read-only. [Some are built in](scripts.md);
-- as hooks, ` + "`before` and `after`" + ` the changes of a task, and as tasks of the module [` + "`lua`" + `](modules/lua.md). They may change hosts;
-- as [modules](../guides/lua-modules.md), which tasks use like the built-in ones;
-- as [runbooks](../guides/lua-runbooks.md) that perform tasks themselves, by ` + "`pxrun run`" + `.
+- as gates, which decide whether the run may continue: tasks of the module [` + "`gate`" + `](modules/gate.md), and ` + "`check`" + ` and ` + "`gate`" + ` blocks. A gate is read-only. [Some gates are built in](scripts.md);
+- as hooks, ` + "`before` and `after`" + ` the changes of a task, and as tasks of the module [` + "`lua`" + `](modules/lua.md). These scripts may change hosts;
+- as [modules](../guides/lua-modules.md), which tasks use like the built-in modules;
+- as [runbooks](../guides/lua-runbooks.md) that perform tasks themselves, started with ` + "`pxrun run`" + `.
 
-[The language](language.md#scripts-around-tasks-and-nodes) says when each runs. A script gets its host as ` + "`self`" + `, its arguments as ` + "`args`" + `, and a gate for certain guests gets those as ` + "`guests`" + `.
-` + "`pxrun lua types > pxrun.d.lua`" + ` writes the functions for editors.
+[The language](language.md#scripts-around-tasks-and-nodes) describes when each kind of script runs. A script gets its host as ` + "`self`" + ` and its arguments as ` + "`args`" + `. A gate that selects guests also gets the guests as ` + "`guests`" + `.
+` + "`pxrun lua types > pxrun.d.lua`" + ` writes type definitions for editors.
 
 ## What a script has
 
-A script has the whole language, the functions ` + "`assert error getmetatable ipairs next pairs pcall print rawequal rawget rawset require select setmetatable tonumber tostring type unpack xpcall`" + `,
+A script can use the whole language, the functions ` + "`assert error getmetatable ipairs next pairs pcall print rawequal rawget rawset require select setmetatable tonumber tostring type unpack xpcall`" + `,
 the libraries ` + "`math`, `table` and `string`" + ` (with ` + "`find`, `match`, `gmatch`, `gsub`, `format`, `rep`" + ` …), and the functions below.
 
-` + "`require(\"checks.disks\")`" + ` reads ` + "`lua/checks/disks.lua`" + `, and never leaves the folder ` + "`lua`" + `, even through a link. That folder is beside the script's folder, or else beside the script. Names that begin with ` + "`pxrun.`" + ` are [built-in modules](scripts.md#modules-for-your-own-scripts). ` + "`print`" + ` writes to the run's log, which ` + "`-v`" + ` shows. What a runbook prints is always shown. ` + "`math.random`" + ` gives the same numbers in the same run.
+` + "`require(\"checks.disks\")`" + ` reads ` + "`lua/checks/disks.lua`" + `, and cannot read files outside the folder ` + "`lua`" + `, even through a link. That folder is next to the script's folder, or else next to the script. Names that begin with ` + "`pxrun.`" + ` are [built-in modules](scripts.md#modules-for-your-own-scripts). ` + "`print`" + ` writes to the run's log, which ` + "`-v`" + ` shows. A runbook's output is always shown. ` + "`math.random`" + ` gives the same numbers in the same run.
 
 %DIFFERENCES%
 ## Undefined globals
 
-A global that nothing sets is nil, so a misspelt name makes a condition false. pxrun warns of each one before the script runs: in ` + "`run`, `test`, `validate`" + `,
+An undefined global is nil, so a misspelt name makes a condition false. pxrun warns about undefined globals before the script runs: in ` + "`run`, `test`, `validate`" + `,
 every command that reads a site, and the editor. The script still runs. A global counts as set if the script or a file that it requires assigns it
-anywhere, also through ` + "`_G`" + `. Where a script computes such names, only near misses of known names are reported. To read a global that may be
-missing without a warning, write ` + "`_G.name`" + `. Gates and hooks that only a built-in runbook uses are checked when that is planned.
+anywhere, also through ` + "`_G`" + `. If a script computes global names, pxrun reports only likely misspellings of known names. To read a global that may be
+missing without a warning, write ` + "`_G.name`" + `. Gates and hooks that only a built-in runbook uses are checked when that runbook is planned.
 
 ## Limits
 
 | | |
 |---|---|
 %LIMITS%
-A script that reaches a limit is stopped, whatever it catches with ` + "`pcall`" + `. The memory limit counts all that the script ever allocates, even if it is freed.
-The exception is a string of 1 KiB or more from ` + "`..` or `table.concat`" + `, which counts only while the script holds it.
-Each value counts with the largest size that it can have, so the script really uses about half of the limit.
+A script that reaches a limit is stopped, even inside ` + "`pcall`" + `. The memory limit counts all memory that the script allocates, including memory that is freed later.
+The exception is a string of 1 KiB or more from ` + "`..` or `table.concat`" + `, which counts only while the script still references the string.
+pxrun counts each value at its largest possible size, so a script at the limit really uses about half as much memory.
 
 Errors name the file and the line; an error in a required file also names the calling line. Durations are written ` + "`\"90s\"`, `\"5m\"`" + ` or as a number of seconds.
 `
@@ -86,7 +86,7 @@ Errors name the file and the line; an error in a required file also names the ca
 // limitRows are the limits that DefaultLimits gives.
 func limitRows() string {
 	l := DefaultLimits()
-	return fmt.Sprintf("| time | what its task says, otherwise %s |\n| steps | %d million instructions; work on long texts and tables counts too |\n| memory | %s |\n| output | %s |\n| nested calls | %d |\n",
+	return fmt.Sprintf("| time | set by the task, otherwise %s |\n| steps | %d million instructions; operations on long strings and tables count too |\n| memory | %s |\n| output | %s |\n| nested calls | %d |\n",
 		humanize.Span(l.Time), l.Steps/1_000_000, size(l.Memory), size(l.Output), l.Depth)
 }
 

@@ -23,8 +23,10 @@ func regexes() []Func {
 	pattern := Param{Name: "pattern", Type: typeText, Doc: "the expression, in the syntax of Go and RE2: https://github.com/google/re2/wiki/Syntax"}
 	return []Func{
 		{
-			Name: "regex.match", Doc: "The first match of a regular expression: its groups, or the whole match where there are none.", Params: []Param{text, pattern},
-			Returns: []Param{{Name: "groups", Type: typeTexts, Optional: true, Doc: "the groups, empty ones as \"\"; nil without a match"}}, Errors: "the expression is invalid",
+			Name: "regex.match", Doc: "Finds the first match of a regular expression. Returns the capture groups, or the whole match if the expression has no groups.",
+			Params:  []Param{text, pattern},
+			Returns: []Param{{Name: "groups", Type: typeTexts, Optional: true, Doc: "the groups, with \"\" for an empty group; nil without a match"}},
+			Errors:  "the expression is invalid",
 			Example: `local major = regex.match("pve-manager/9.1.4", [[/(\d+)\.(\d+)]])[1]`,
 			Call: onExpression(func(ctx context.Context, e *expression, args []Value) (Value, error) {
 				m, err := e.find(ctx, args[0].(string), 0)
@@ -35,8 +37,8 @@ func regexes() []Func {
 			}),
 		},
 		{
-			Name: "regex.all", Doc: "All matches, one after the other, each as in regex.match.", Params: []Param{text, pattern},
-			Returns: []Param{{Name: "matches", Type: typeList, Doc: "a list of lists of groups"}}, Errors: "the expression is invalid; there are very many matches",
+			Name: "regex.all", Doc: "Finds all matches. Each match has the same format as in regex.match.", Params: []Param{text, pattern},
+			Returns: []Param{{Name: "matches", Type: typeList, Doc: "a list of lists of groups"}}, Errors: "the expression is invalid; there are too many matches",
 			Example: `for _, m in ipairs(regex.all("a=1 b=2", [[(\w)=(\d)]])) do print(m[1], m[2]) end`,
 			Call: onExpression(func(ctx context.Context, e *expression, args []Value) (Value, error) {
 				all, found := []Value{}, 0
@@ -92,7 +94,7 @@ func newExpression(text string) (*expression, error) {
 		return nil, err
 	}
 	if weight(parsed) > maxWeight || parsed.MaxCap() > maxCaptures {
-		return nil, errors.New("the expression has too many groups, or repeats too much")
+		return nil, errors.New("the expression has too many groups or repetitions")
 	}
 	first, err := regexp.Compile(text)
 	return &expression{parsed: parsed, first: first}, err
@@ -216,7 +218,7 @@ func (e *expression) replace(ctx context.Context, text, with string) (Value, err
 		out = e.first.ExpandString(out, with, text, m)
 		at = m[1]
 		if len(out) > maxText {
-			return fmt.Errorf("the new text has more than %s", size(maxText))
+			return fmt.Errorf("the new text is larger than %s", size(maxText))
 		}
 		return nil
 	})

@@ -59,7 +59,8 @@ func (r *Remote) Run(ctx context.Context, c Command) (Output, error) {
 	}
 	result, err := conn.Run(ctx, command)
 	if _, refused := errors.AsType[*transport.ReadOnlyError](err); refused && c.KnownChange != "" {
-		return Output{}, &onlyLooks{fmt.Sprintf("%s: %q changes the host despite changes = false, and this script is read-only; move it to a hook or task, or add trust = true if it changes nothing", r.Info.Name, c.KnownChange), err}
+		return Output{}, &onlyLooks{fmt.Sprintf("%s: %q changes the host despite changes = false, and this script is read-only; "+
+			"move the command to a hook or task, or add trust = true if it changes nothing", r.Info.Name, c.KnownChange), err}
 	}
 	if err != nil {
 		return Output{}, r.told(err)
@@ -90,7 +91,7 @@ func (r *Remote) Read(ctx context.Context, path string) (string, bool, error) {
 	case result.Exit != 0:
 		return "", false, fmt.Errorf("%s: %s: exit %d: %s", r.Info.Name, path, result.Exit, strings.TrimSpace(string(result.Stderr)))
 	case result.Dropped > 0 || len(result.Stdout) > transport.OutputLimit:
-		return "", false, fmt.Errorf("%s: %s has more than %s", r.Info.Name, path, size(transport.OutputLimit))
+		return "", false, fmt.Errorf("%s: %s is larger than %s", r.Info.Name, path, size(transport.OutputLimit))
 	}
 	return string(result.Stdout), true, nil
 }

@@ -35,7 +35,7 @@ func formats() []Func {
 	}
 	return []Func{
 		format("report.table", "Formats rows as aligned columns.", alignedText),
-		format("report.csv", "Formats rows as CSV. A cell that a spreadsheet would take for a formula gets a leading apostrophe.", csvText),
+		format("report.csv", "Formats rows as CSV. A cell that a spreadsheet would interpret as a formula gets a leading apostrophe.", csvText),
 	}
 }
 
@@ -124,14 +124,14 @@ func csvText(rows [][]string) (string, error) {
 
 // deliveries are the functions by which a runbook's results leave the run.
 func deliveries(env Environment) []Func {
-	const rules = " Secrets are masked. `--check` only lists it, and in `pxrun test` it goes to the run's output instead. Only available in runbooks."
+	const rules = " Secrets are masked. `--check` only lists the action. In `pxrun test`, the text is written to the run's output instead. Only available in runbooks."
 	return []Func{
 		{
 			Name: "report.save", Doc: "Replaces a file on the machine that runs pxrun, atomically. A new file is readable by its owner only." + rules,
 			Params: []Param{
 				{Name: "path", Type: typeText, Doc: "a path below `reports/CLUSTER` in the state folder, or with `pxrun run` below the working directory, " +
 					"with the extension of a report: .csv, .txt, .json, .html, …"},
-				{Name: "text", Type: typeText, Doc: "the content; a final newline is added if it lacks one"},
+				{Name: "text", Type: typeText, Doc: "the content; a final newline is added if missing"},
 			},
 			Errors: "the path is not allowed; the file cannot be written", Example: `report.save("guests.csv", report.csv(cluster():guests(), {"id", "name"}))`,
 			Call: func(ctx context.Context, args []Value) ([]Value, error) {
@@ -142,12 +142,12 @@ func deliveries(env Environment) []Func {
 			},
 		},
 		{
-			Name: "notify", Doc: "Sends a message to the site's `notify` blocks that get the moment `attention`. If there is none, that is a warning. " +
-				"So is a service that does not accept it: the message then waits in the outbox." + rules,
+			Name: "notify", Doc: "Sends a message to the site's `notify` blocks that subscribe to the event `attention`. pxrun warns if there is no such block. " +
+				"If a service does not accept the message, pxrun warns and keeps the message in the outbox." + rules,
 			Params: []Param{
 				{Name: "subject", Type: typeText, Doc: "one line"},
 				{Name: "body", Type: typeText, Optional: true, Default: "", Doc: "the details"},
-				optionsParam(Param{Name: "to", Type: typeTexts, Optional: true, Default: []string{}, Doc: "send it to the blocks of these names instead"}),
+				optionsParam(Param{Name: "to", Type: typeTexts, Optional: true, Default: []string{}, Doc: "send the message to these `notify` blocks instead"}),
 			},
 			Errors: "a named block does not exist", Example: `notify("2 guests have no backup", "web1, web2")`,
 			Call: func(ctx context.Context, args []Value) ([]Value, error) {

@@ -38,7 +38,7 @@ func (f folder) Source(name string) (string, []byte, error) {
 	root, err := os.OpenRoot(string(f))
 	if err != nil {
 		if errors.Is(err, fs.ErrNotExist) {
-			return "", nil, fmt.Errorf("there is no folder %s to find %q in", f, name)
+			return "", nil, fmt.Errorf("the folder %s does not exist, so %q cannot be loaded", f, name)
 		}
 		return "", nil, err
 	}
@@ -47,7 +47,7 @@ func (f folder) Source(name string) (string, []byte, error) {
 	info, err := root.Stat(relative)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return "", nil, fmt.Errorf("there is no %s", path)
+		return "", nil, fmt.Errorf("%s does not exist", path)
 	case err != nil:
 		return "", nil, fmt.Errorf("%s cannot be used: %w", path, err)
 	case !info.Mode().IsRegular():
@@ -72,7 +72,7 @@ func (s *session) require(l *lua.LState) int {
 		l.RaiseError("require: import cycle: %s", strings.Join(append(s.loading, name), " -> "))
 	}
 	if s.script.runtime.modules == nil {
-		l.RaiseError("require: there is no folder of modules")
+		l.RaiseError("require: no module folder is available")
 	}
 	path, src, err := s.script.runtime.modules.Source(name)
 	if err != nil {

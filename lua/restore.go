@@ -74,10 +74,10 @@ func (d *decoder) decodeTagged(kind, text string, old lua.LValue) (lua.LValue, e
 		if i := slices.IndexFunc(env.Hosts, func(h Host) bool { return h.Name() == text }); i >= 0 {
 			return d.s.lua(d.l, hostObject{env.Hosts[i]})
 		}
-		return nil, fmt.Errorf("it has the host %s, which the site or --limit leaves out now", text)
+		return nil, fmt.Errorf("the value refers to the host %s, which is no longer in the site or is excluded by --limit", text)
 	case "cluster":
 		if env.Cluster == nil || env.Cluster.Name() != text {
-			return nil, fmt.Errorf("it has the cluster %s, which is not that of this run", text)
+			return nil, fmt.Errorf("the value refers to the cluster %s, which is not this run's cluster", text)
 		}
 		return d.s.lua(d.l, clusterObject{env.Cluster})
 	}
@@ -161,7 +161,7 @@ func (d *decoder) decodeAll(stored []any) (values []lua.LValue, err error) {
 func (s *session) attachGuest(t *lua.LTable, stored map[string]any) error {
 	cluster := s.environment().Cluster
 	if cluster == nil {
-		return errors.New("it has a guest, and the run has no cluster")
+		return errors.New("the value refers to a guest, but the run has no cluster")
 	}
 	fields := map[string]Value{}
 	for _, p := range guestFields {

@@ -48,7 +48,7 @@ const (
 const maxNesting = 400
 
 var (
-	errTooDeep        = errors.New("expressions or blocks are nested too deep")
+	errTooDeep        = errors.New("expressions or blocks are nested too deeply")
 	errTooManyTargets = errors.New("an assignment has too many variables")
 )
 

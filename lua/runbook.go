@@ -20,17 +20,20 @@ var errNoRunbook = errors.New(`only available in runbooks: declare runbook "NAME
 func performing(env Environment) []Func {
 	return []Func{
 		{
-			Name: "task", Doc: "Performs a task of a module, as `task \"module\" \"…\" { … }` in HCL does: plans it, makes the changes, and plans again as proof. Only available in runbooks.",
+			Name: "task", Doc: "Performs a task of a module, as `task \"module\" \"…\" { … }` in HCL does. " +
+				"pxrun plans the task, applies the changes, and plans again to verify the result. Only available in runbooks.",
 			Params: []Param{
 				{Name: "module", Type: typeText, Doc: "the module, such as \"service\", or a runbook, such as \"rolling_upgrade\""},
-				{Name: "args", Type: typeTable, Optional: true, Default: map[string]Value{}, Doc: "its arguments, named as in HCL. A block is a table, and repeated blocks are a list. " +
+				{Name: "args", Type: typeTable, Optional: true, Default: map[string]Value{}, Doc: "the task's arguments, named as in HCL. " +
+					"A block is a table, and repeated blocks are a list. " +
 					"`hosts` lists hosts or their names, and defaults to all nodes of the cluster"},
 			},
-			Returns: []Param{{Name: "result", Type: typeTable, Doc: "the result; if it was for one host or the cluster as a whole, also the module's outputs under their names", Open: true, Fields: []Param{
-				{Name: "changed", Type: typeBool, Doc: "whether it changed anything"},
-				{Name: "results", Type: typeTable, Doc: "the same for each host, under its name"},
+			Returns: []Param{{Name: "result", Type: typeTable, Doc: "the result; for a task on a single host or on the cluster as a whole, " +
+				"it also contains the module's outputs by name", Open: true, Fields: []Param{
+				{Name: "changed", Type: typeBool, Doc: "whether the task changed anything"},
+				{Name: "results", Type: typeTable, Doc: "the result for each host, by host name"},
 			}}},
-			Errors:  "there is no such module or runbook; an argument is wrong; it cannot be planned for one of its hosts, and then nothing was changed; it fails",
+			Errors:  "there is no such module or runbook; an argument is invalid; planning fails for a host (nothing is changed); the task fails",
 			Example: `if task("service", {name = "chrony", hosts = {"pve1"}}).changed then print("restarted") end`,
 			Call: func(ctx context.Context, args []Value) ([]Value, error) {
 				if env.Task == nil {
@@ -43,11 +46,11 @@ func performing(env Environment) []Func {
 		{
 			Name: "step", Doc: "Calls a function and records its results. `pxrun resume` does not repeat the work of a completed step. Only available in runbooks.",
 			Params: []Param{
-				{Name: "name", Type: typeText, Doc: "its name, unique in the run"},
-				{Name: "fn", Type: typeFunction, Doc: "what to do"},
+				{Name: "name", Type: typeText, Doc: "the step's name, unique in the run"},
+				{Name: "fn", Type: typeFunction, Doc: "the function to run"},
 			},
-			Returns: []Param{{Name: "result", Type: typeAny, Doc: "copies of all that the function returned: strings, numbers, booleans, hosts, guests, and tables of them"}},
-			Errors:  "any error of the function, and then it is called again when the run is resumed; a result that cannot be kept, such as a function, a secret or more than 1 MiB",
+			Returns: []Param{{Name: "result", Type: typeAny, Doc: "copies of the function's return values: strings, numbers, booleans, hosts, guests, and tables of them"}},
+			Errors:  "the function fails (a resumed run calls it again); a result cannot be stored, such as a function, a secret or more than 1 MiB of data",
 			Example: `local version = step("look", function() return hosts()[1]:facts().hostname end)`,
 			builtin: stepping(env),
 		},

@@ -30,13 +30,14 @@ func isSecret(v lua.LValue) bool {
 
 func secretClass() Class {
 	return Class{
-		Name: typeSecret, Doc: "A secret. tostring and print show " + bullets + ". With `..` it is concatenated with strings, and the result is a secret, such as `\"Bearer \" .. secret(\"token\")`. " +
-			"Every other operator on it, and every function but those that take secrets, is an error; only `==` with a text is always false.",
+		Name: typeSecret, Doc: "A secret. tostring and print show " + bullets + ". Concatenating a secret and a string with `..` produces a new secret, " +
+			"as in `\"Bearer \" .. secret(\"token\")`. " +
+			"Comparing a secret and a string with `==` is always false. Any other operation raises an error, as does any function that does not accept secrets.",
 		Methods: []Func{{
-			Name: "equals", Doc: "Compares the secret with a text, such as that of a file.",
-			Params:  []Param{{Name: "text", Type: typeText + "|" + typeSecret, Optional: true, Doc: "the text; nil is never the same"}},
+			Name: "equals", Doc: "Compares the secret with a string, such as the content of a file.",
+			Params:  []Param{{Name: "text", Type: typeText + "|" + typeSecret, Optional: true, Doc: "the string to compare; nil never matches"}},
 			Returns: []Param{{Name: "same", Type: typeBool, Doc: "whether they are the same"}},
-			Example: `if not secret("db_password"):equals(hosts()[1]:read("/etc/db_password")) then print("it is another one") end`,
+			Example: `if not secret("db_password"):equals(hosts()[1]:read("/etc/db_password")) then print("the password differs") end`,
 			Call: func(_ context.Context, args []Value) ([]Value, error) {
 				return []Value{args[1] != nil && args[0].(secretObject).text.Reveal() == hidden(args[1]).Reveal()}, nil
 			},
@@ -66,8 +67,8 @@ func (s *session) join(l *lua.LState) int {
 func (s *session) forbid(meta *lua.LTable) {
 	for event, what := range map[string]string{
 		"__eq": "compared", "__lt": "compared", "__le": "compared", "__len": "measured",
-		"__call": "called", "__index": "looked into", "__newindex": "changed", "__add": "calculated with", "__sub": "calculated with",
-		"__mul": "calculated with", "__div": "calculated with", "__mod": "calculated with", "__pow": "calculated with", "__unm": "calculated with",
+		"__call": "called", "__index": "indexed", "__newindex": "changed", "__add": "used in arithmetic", "__sub": "used in arithmetic",
+		"__mul": "used in arithmetic", "__div": "used in arithmetic", "__mod": "used in arithmetic", "__pow": "used in arithmetic", "__unm": "used in arithmetic",
 	} {
 		meta.RawSetString(event, s.state.NewFunction(func(l *lua.LState) int {
 			l.RaiseError("a secret cannot be %s; it can be passed to host functions, concatenated with .., and compared with secret:equals(text)", what)

@@ -96,7 +96,7 @@ func (s *session) runStep(l *lua.LState, name string, f *lua.LFunction) []lua.LV
 	results := callForResults(l, f)
 	kept, err := s.storeResults(l, scope, results)
 	if err != nil {
-		l.RaiseError("step: the result of %q cannot be kept in the journal: %s", name, err)
+		l.RaiseError("step: the result of %q cannot be stored in the journal: %s", name, err)
 	}
 	returned = true
 	defer s.keepOrder(l, "end")()
@@ -169,7 +169,7 @@ func (s *session) encodeResults(e *encoder, scope *replay.Scope, results []lua.L
 		}
 	}
 	if exact = (storedResults{Values: values}).text(); len(exact) > maxText {
-		return "", nil, fmt.Errorf("it takes more than %s", size(maxText))
+		return "", nil, fmt.Errorf("the result is larger than %s", size(maxText))
 	}
 	if scope != nil && scope.IsSecret(exact) { // the journal would mask a part of it, such as a number
 		return "", nil, errStoredSecret

@@ -30,11 +30,11 @@ func (s *session) repeatStep(l *lua.LState, name string, f *lua.LFunction, plain
 		s.must(l, s.meter.end(fmt.Errorf(cannotReplay, name, line, whyNotReplayed(scope))))
 	}
 	file, line := s.currentLine(l)
-	differs := fmt.Sprintf("%s:%d: the completed step %q now makes other calls", file, line, name)
+	differs := fmt.Sprintf("%s:%d: the completed step %q now makes different calls", file, line, name)
 	switch {
 	case scope.Divergence() == replay.Lost:
 	case !scope.FollowsRetry():
-		scope.Warn(differs + ". It keeps its results and does not run again")
+		scope.Warn(differs + ". The step keeps its recorded results and does not run again")
 	case scope.Reopen():
 		scope.Warn(differs + ", so it runs again")
 		delete(s.random, scope.Name())
@@ -62,19 +62,19 @@ func (s *session) replayFunction(l *lua.LState, name string, scope *replay.Scope
 const (
 	cannotReplay = "the run cannot be resumed: the completed step %q changes a variable outside itself in line %d, " +
 		"and cannot be replayed, because %s"
-	otherValues = "work that was tried again has given it other values, and so other calls. Start a new run"
+	otherValues = "retried work returned different values, so the step now makes different calls. Start a new run"
 )
 
 func whyNotReplayed(scope *replay.Scope) string {
 	switch {
 	case scope.Divergence() == replay.Lost:
-		return "an answer that it got contained a secret or is not on this controller. " +
-			"Resume on the controller that began the run, or start a new run"
+		return "a response that the step received contained a secret or is not stored on this controller. " +
+			"Resume on the controller that started the run, or start a new run"
 	case scope.FollowsRetry():
 		return otherValues
 	}
-	return "it makes other calls with the present arguments, variables and files. " +
-		"Resume with those that the run began with, or start a new run"
+	return "the step makes different calls with the current arguments, variables and files. " +
+		"Resume with the original arguments, variables and files, or start a new run"
 }
 
 // guestFinder is stepResults.guest for a function that was not replayed. It finds the only guest in the function's

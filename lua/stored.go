@@ -32,7 +32,7 @@ type storedTable struct {
 // maxStoredDepth bounds how deep stored tables nest.
 const maxStoredDepth = 200
 
-var errStoredSecret = errors.New("it contains a secret, which must not be in the journal")
+var errStoredSecret = errors.New("the value contains a secret, which must not be stored in the journal")
 
 // encoder turns values of one session into what encoding/json can write.
 type encoder struct {
@@ -114,7 +114,7 @@ func (e *encoder) encodeTable(path string, t *lua.LTable) (_ any, err error) {
 		return map[string]int{"ref": id}, nil
 	}
 	if e.depth++; e.depth > maxStoredDepth {
-		return nil, fmt.Errorf("tables are nested deeper than %d", maxStoredDepth)
+		return nil, fmt.Errorf("tables are nested deeper than %d levels", maxStoredDepth)
 	}
 	defer func() { e.depth-- }()
 	if e.ids == nil {

@@ -15,7 +15,7 @@ func textFuncs() []Func {
 		return Func{
 			Name: name, Doc: doc, Example: "assert(" + name + example + ")",
 			Params:  []Param{subject, {Name: "part", Type: typeText, Doc: "plain text, not a pattern"}},
-			Returns: []Param{{Name: "found", Type: typeBool, Doc: "whether it does"}},
+			Returns: []Param{{Name: "found", Type: typeBool, Doc: "true if the string matches"}},
 			Call: func(_ context.Context, args []Value) ([]Value, error) {
 				return []Value{holds(args[0].(string), args[1].(string))}, nil
 			},
@@ -24,7 +24,7 @@ func textFuncs() []Func {
 	return []Func{
 		{
 			Name: "text.trim", Doc: "Removes white space from both ends.", Params: []Param{subject},
-			Returns: []Param{{Name: "trimmed", Type: typeText, Doc: "the rest"}}, Example: `assert(text.trim(" a b\n") == "a b")`,
+			Returns: []Param{{Name: "trimmed", Type: typeText, Doc: "the trimmed string"}}, Example: `assert(text.trim(" a b\n") == "a b")`,
 			Call: func(_ context.Context, args []Value) ([]Value, error) {
 				return []Value{strings.TrimSpace(args[0].(string))}, nil
 			},
@@ -45,7 +45,7 @@ func textFuncs() []Func {
 		},
 		{
 			Name: "text.split", Doc: "Splits a string of up to 1 MiB.",
-			Params:  []Param{subject, {Name: "separator", Type: typeText, Optional: true, Default: "", Doc: "plain text; by default any run of white space"}},
+			Params:  []Param{subject, {Name: "separator", Type: typeText, Optional: true, Default: "", Doc: "plain text; by default any sequence of white space"}},
 			Returns: []Param{{Name: "parts", Type: typeTexts, Doc: "the parts; none for an empty string"}}, Example: `assert(text.split("9.1.4", ".")[2] == "1")`,
 			Call: func(_ context.Context, args []Value) ([]Value, error) {
 				s, separator := args[0].(string), args[1].(string)
@@ -62,7 +62,7 @@ func textFuncs() []Func {
 		test("text.ends", "Whether a string ends with another.", `("pve-ssl.pem", ".pem")`, strings.HasSuffix),
 		test("text.contains", "Whether a string contains another.", `("local-lvm:32", "-lvm")`, strings.Contains),
 		{
-			Name: "text.size", Doc: "A number of bytes in binary units.", Params: []Param{{Name: "bytes", Type: typeNumber, Doc: "the size"}},
+			Name: "text.size", Doc: "Formats a number of bytes in binary units.", Params: []Param{{Name: "bytes", Type: typeNumber, Doc: "the size"}},
 			Returns: []Param{{Name: "size", Type: typeText, Doc: "the size with at most one decimal"}}, Example: `assert(text.size(1536) == "1.5 KiB")`,
 			Call: func(_ context.Context, args []Value) ([]Value, error) {
 				n, units := args[0].(float64), []string{"B", "KiB", "MiB", "GiB", "TiB", "PiB"}

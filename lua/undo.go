@@ -46,18 +46,18 @@ var errNoUndos = errors.New("only available in lua tasks, hooks and runbooks, an
 func undoFuncs(env Environment) []Func {
 	always := Param{
 		Name: "always", Type: typeBool, Optional: true, Default: false,
-		Doc: "pay it however the task, turn or run ends, and not only on a revert",
+		Doc: "always run the undo when the task, the work on the host or the run finishes, not only when changes are reverted",
 	}
-	id := []Param{{Name: "id", Type: typeText, Doc: "what undo.drop takes"}}
+	id := []Param{{Name: "id", Type: typeText, Doc: "the undo's ID, for undo.drop"}}
 	return []Func{
 		{
-			Name: "undo.run", Doc: "Registers a command that takes the next change back. See [hooks and undo](../guides/undo.md).",
+			Name: "undo.run", Doc: "Registers a command that reverts the next change. See [hooks and undo](../guides/undo.md).",
 			Params: []Param{
-				{Name: "host", Type: "host", Doc: "where it runs"},
-				{Name: "command", Type: typeText + "|" + typeTexts, Doc: "as for host:run; it must be safe to run twice"},
+				{Name: "host", Type: "host", Doc: "the host that runs the command"},
+				{Name: "command", Type: typeText + "|" + typeTexts, Doc: "the command, as in host:run; it must be safe to run twice"},
 				{Name: "options", Type: typeTable, Optional: true, Doc: "options", Fields: []Param{
 					always,
-					{Name: "timeout", Type: typeDuration, Optional: true, Default: 2 * time.Minute, Doc: "how long it may run"},
+					{Name: "timeout", Type: typeDuration, Optional: true, Default: 2 * time.Minute, Doc: "the time limit for the command"},
 				}},
 			},
 			Returns: id, Errors: "the script is a gate or a module; the command contains a secret",
@@ -65,38 +65,38 @@ func undoFuncs(env Environment) []Func {
 			builtin: registering(env, "undo.run", commandUndo),
 		},
 		{
-			Name: "undo.define", Doc: "Names a function for undo.call. It must come before the script first uses a host or a server.",
+			Name: "undo.define", Doc: "Defines a named function for undo.call. Call undo.define before the script first accesses a host or a server.",
 			Params: []Param{
-				{Name: "name", Type: typeText, Doc: "what it does, for lists and reports"},
-				{Name: "fn", Type: typeFunction, Doc: "gets the values of undo.call; it must be safe to run twice"},
+				{Name: "name", Type: typeText, Doc: "a name that describes the undo in lists and reports"},
+				{Name: "fn", Type: typeFunction, Doc: "the function, which receives the values passed to undo.call; it must be safe to run twice"},
 			},
-			Errors:  "it comes too late; the name is taken",
+			Errors:  "the script has already accessed a host or a server; the name is already in use",
 			Example: `undo.define("start cron", function(values) host(values.node):run("systemctl start cron") end)`,
 			builtin: defineUndo,
 		},
 		{
-			Name: "undo.call", Doc: "Registers a call of a function of undo.define that takes the next change back.",
+			Name: "undo.call", Doc: "Registers a function call that reverts the next change. Define the function with undo.define first.",
 			Params: []Param{
 				{Name: "name", Type: typeText, Doc: "the function's name"},
 				{
 					Name: "values", Type: typeTable, Optional: true, Default: map[string]Value{},
-					Doc: "what the function gets: named numbers, booleans and single words",
+					Doc: "a table of named values for the function: numbers, booleans and single words",
 				},
 				{Name: "options", Type: typeTable, Optional: true, Doc: "options", Fields: []Param{
 					always,
 					{
 						Name: "renew", Type: typeDuration, Optional: true,
-						Doc: "run the script of the task or hook again at this interval, for a change that expires by itself",
+						Doc: "run the script of the task or hook again at this interval, to renew a change that would otherwise expire",
 					},
 				}},
 			},
-			Returns: id, Errors: "the script is a gate or a module; there is no such function; a value is not plain",
+			Returns: id, Errors: "the script is a gate or a module; there is no such function; a value is not a number, a boolean or a single word",
 			Example: "undo.define(\"say\", function(values) print(values.node) end)\nundo.call(\"say\", {node = \"pve1\"})",
 			builtin: registering(env, "undo.call", functionUndo),
 		},
 		{
-			Name: "undo.drop", Doc: "Takes an undo of this script off the record without paying it.",
-			Params:  []Param{{Name: "id", Type: typeText, Doc: "what undo.run or undo.call has returned"}},
+			Name: "undo.drop", Doc: "Removes a pending undo of this script without running it.",
+			Params:  []Param{{Name: "id", Type: typeText, Doc: "the ID returned by undo.run or undo.call"}},
 			Errors:  "the script is a gate or a module",
 			Example: `undo.drop(undo.run(host("pve1"), "systemctl start cron"))`,
 			builtin: dropUndo,
@@ -196,7 +196,7 @@ func commandUndo(_ *session, args []Value) (Undo, error) {
 func functionUndo(s *session, args []Value) (Undo, error) {
 	name, values := args[0].(string), args[1].(map[string]Value)
 	if s.undos.defined[name] == nil {
-		return Undo{}, fmt.Errorf("argument 1 (name): undo.define has named no function %q.%s",
+		return Undo{}, fmt.Errorf("argument 1 (name): no function %q was defined with undo.define.%s",
 			name, diag.DidYouMean(name, keysOf(s.undos.defined)))
 	}
 	if err := checkPlain(values); err != nil {
@@ -213,13 +213,13 @@ func defineUndo(s *session, l *lua.LState, args []Value) int {
 	name := args[0].(string)
 	switch {
 	case s.undos.typed:
-		l.RaiseError("undo.define: a function that is typed at the prompt cannot be found again: use undo.run")
+		l.RaiseError("undo.define: a function entered at the prompt cannot be reloaded later: use undo.run")
 	case s.undos.firstAct != "":
-		l.RaiseError("undo.define: move it above the first call of %s: an undo repeats only what comes before that", s.undos.firstAct)
+		l.RaiseError("undo.define: move this call above the first call of %s, because an undo runs the script only up to that point", s.undos.firstAct)
 	case name == "":
 		l.RaiseError("undo.define: argument 1 (name) is empty")
 	case s.undos.defined[name] != nil:
-		l.RaiseError("undo.define: %q is defined already", name)
+		l.RaiseError("undo.define: %q is already defined", name)
 	case s.undos.defined == nil:
 		s.undos.defined = map[string]*Function{}
 		s.undos.declared = map[string]map[slotKey]*slot{}

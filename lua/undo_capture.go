@@ -164,7 +164,7 @@ func (c *capture) encodeVariables() (err error) {
 			return nil
 		}
 	}
-	return fmt.Errorf("the function of %q uses a value that cannot be recorded: %w", c.name, err)
+	return fmt.Errorf("the undo function %q uses a value that cannot be recorded: %w", c.name, err)
 }
 
 func (c *capture) encodeGlobal(name string) error {
@@ -356,7 +356,7 @@ func (c *capture) variablesText() string {
 func (c *capture) text() (string, error) {
 	data, err := json.Marshal(c.record)
 	if err == nil && len(data) > maxUndoRecord {
-		err = fmt.Errorf("the variables that the function of %q uses take more than %s", c.name, size(maxUndoRecord))
+		err = fmt.Errorf("the variables used by the undo function %q are larger than %s", c.name, size(maxUndoRecord))
 	}
 	return string(data), err
 }

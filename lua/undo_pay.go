@@ -64,7 +64,7 @@ type dueUndo struct {
 }
 
 // errUndone ends a script after the function of its undo, in a way that pcall cannot catch.
-var errUndone = errors.New("the undo is over")
+var errUndone = errors.New("the undo has finished")
 
 // Undo calls a function that the script has given to undo.define. For that it runs the script's preamble: all that
 // comes before the first call that may reach a host or a server.
@@ -73,12 +73,12 @@ var errUndone = errors.New("the undo is over")
 // servers that the script's files or one of the texts in named spell out.
 func (s *Script) Undo(ctx context.Context, call Call, function string, values map[string]Value, named []string) error {
 	if err := checkPlain(values); err != nil {
-		return fmt.Errorf("the recorded values of %q: %w", function, err)
+		return fmt.Errorf("cannot use the recorded values of %q: %w", function, err)
 	}
 	due := &dueUndo{function: function, values: values, named: slices.Clone(named), hasValues: len(values) > 0, inputs: undo.InputsOf(ctx)}
 	if due.inputs.Record != "" {
 		if err := json.Unmarshal([]byte(due.inputs.Record), &due.record); err != nil {
-			return fmt.Errorf("the recorded variables of %q: %w", function, errDamaged)
+			return fmt.Errorf("cannot use the recorded variables of %q: %w", function, errDamaged)
 		}
 		call.Seed, _ = strconv.ParseUint(due.record.Seed, 10, 64) // any other text is as good as 0
 	}
@@ -148,7 +148,7 @@ func (s *session) endPreamble(l *lua.LState, by string) {
 func (s *session) callUndo(l *lua.LState, due *dueUndo) error {
 	f := s.undos.defined[due.function]
 	if f == nil {
-		return &Error{File: s.script.Name, Message: fmt.Sprintf("it defines no undo %q", due.function)}
+		return &Error{File: s.script.Name, Message: fmt.Sprintf("the script does not define the undo %q", due.function)}
 	}
 	if err := s.restoreVariables(l, f.f, due.record); err != nil {
 		return &Error{File: s.script.Name, Message: fmt.Sprintf("the recorded variables of %q cannot be used: %s", due.function, err)}
@@ -197,7 +197,7 @@ func checkPlain(values map[string]Value) error {
 		case string:
 			if !isPlainWord(v) {
 				return fmt.Errorf("%s must be a single word such as a name or an ID: "+
-					"the function takes URLs, paths and other texts from args or from the script's variables", name)
+					"read URLs, paths and other strings from args or from the script's variables instead", name)
 			}
 		default:
 			return fmt.Errorf("%s must be a string, a number or a boolean, got %s: "+
@@ -226,6 +226,6 @@ func checkServer(address string, named []string) error {
 			}
 		}
 	}
-	return fmt.Errorf("an undo with values may only ask servers that the site names: "+
+	return fmt.Errorf("an undo with values may only send requests to servers that are named in the site: "+
 		"write the URL of %s in the script or its args", server)
 }

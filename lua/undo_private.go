@@ -96,7 +96,7 @@ func (c *capture) encodePrivate(path, text string) (any, error) {
 				return nil, atPath(path, err)
 			}
 			if len(state.private) == 0 {
-				keeper.Warn(fmt.Sprintf("the undo %q uses a text that may be secret, so only this machine can run it", c.name))
+				keeper.Warn(fmt.Sprintf("the undo %q uses a string that may be secret, so only this machine can run the undo", c.name))
 			}
 		}
 		index = len(state.private)
@@ -106,7 +106,7 @@ func (c *capture) encodePrivate(path, text string) (any, error) {
 	return map[string]int{"private": index}, nil
 }
 
-var errPrivate = errors.New("its text may be secret, and was stored only on the controller that registered the undo: run pxrun release there")
+var errPrivate = errors.New("the value may be secret, so it was stored only on the controller that registered the undo: run pxrun release there")
 
 func decodePrivate(d *decoder, index int, old lua.LValue) (lua.LValue, error) {
 	due := d.s.undos.due

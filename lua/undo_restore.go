@@ -86,7 +86,7 @@ func (s *session) refuseUnrecorded(l *lua.LState) error {
 	for _, at := range s.survey(l, due.function).usedSlots {
 		neverRecorded := at.value.Type() == lua.LTFunction || isSecret(at.value) || s.isLibrary(at.value)
 		if at.isVariable && !neverRecorded && !due.restored[at.slotKey] {
-			return fmt.Errorf("the function now uses %s, which its run did not record: revert that edit of the script, and try again", at.path)
+			return fmt.Errorf("the function now uses %s, which the original run did not record: revert that edit of the script, and try again", at.path)
 		}
 	}
 	return nil
@@ -121,8 +121,8 @@ func (due *dueUndo) replayClock(actual float64) float64 {
 	return due.record.Now + (actual - due.firstReading)
 }
 
-const unverifiedAdvice = "the undo's record comes from the nodes, and has a text that the site does not give, so the undo may reach only " +
-	"those nodes. Run pxrun release on the controller that began the run, or give it that run's values with --arg or --var"
+const unverifiedAdvice = "the undo was read from the nodes and contains a string that is not in the site, so the undo may access only " +
+	"those nodes. Run pxrun release on the controller that started the run, or pass that run's values with --arg or --var"
 
 // readingCalls change nothing.
 var readingCalls = []string{
@@ -164,7 +164,7 @@ func (due *dueUndo) checkReach(name string, args []Value) error {
 	case due.unverified && !slices.Contains(due.inputs.Keepers, host):
 		return errors.New(unverifiedAdvice)
 	case limit != nil && mayChange(name, args) && !slices.Contains(limit, host):
-		return fmt.Errorf("the --limit of the undo's run excludes %s", host)
+		return fmt.Errorf("the --limit of the run that registered the undo excludes %s", host)
 	}
 	return nil
 }

@@ -15,11 +15,11 @@ import (
 
 // providedTo says which scripts get the globals that others lack.
 var providedTo = map[string]string{
-	"checking": " Only runbooks have it.",
-	"self":     " Only gates, hooks and lua tasks have it, and functions declared with a colon.",
-	"guests":   " Only gates have it; use cluster():guests().",
-	"args":     " Only runbooks, gates, hooks and lua tasks have it; a module's functions get it as a parameter.",
-	"arg":      " Use args for the script's arguments, and ... for a function's.",
+	"checking": " It is defined only in runbooks.",
+	"self":     " It is defined only in gates, hooks, lua tasks, and functions declared with a colon.",
+	"guests":   " It is defined only in gates; use cluster():guests().",
+	"args":     " It is defined only in runbooks, gates, hooks and lua tasks. A module's functions get it as a parameter.",
+	"arg":      " Use args for the script's arguments, and ... for a function's arguments.",
 }
 
 // UnsetGlobals warns of each global that the script, or a file that it requires, reads and none of them sets. Api and given are the
@@ -49,10 +49,10 @@ func (s *Script) UnsetGlobals(api *API, given ...string) diag.List {
 				continue
 			}
 			if slices.Contains(f.globals.locals, read.name) {
-				similar = " The local of this name is not visible here: declare it earlier, or outside its block."
+				similar = " The local variable with this name is not visible here: declare it earlier, or outside its block."
 			}
 			if similar == "" && slices.Contains(f.globals.updated, read.name) {
-				similar = fmt.Sprintf(" Its assignments need its old value: declare it first, with local %s = ….", read.name)
+				similar = fmt.Sprintf(" The variable is read before it is assigned: declare it first, with local %s = ….", read.name)
 			}
 			hint := cmp.Or(elsewhere[read.name], providedTo[read.name], similar, fmt.Sprintf(" If that is intended, write _G.%s.", read.name))
 			warnings = append(warnings, diag.Warning("Undefined global",

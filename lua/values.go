@@ -85,7 +85,7 @@ func (s *session) valueAt(v lua.LValue, depth int) (Value, error) {
 		return &Function{v}, nil
 	case *lua.LTable:
 		if depth >= maxValueDepth {
-			return nil, fmt.Errorf("tables are nested deeper than %d, or a table contains itself", maxValueDepth)
+			return nil, fmt.Errorf("tables are nested deeper than %d levels, or a table contains itself", maxValueDepth)
 		}
 		return s.tableValue(v, depth)
 	}
@@ -120,7 +120,7 @@ func (s *session) tableValue(t *lua.LTable, depth int) (Value, error) {
 		switch k.(type) {
 		case lua.LString, lua.LNumber:
 		default:
-			return nil, fmt.Errorf("a key is a %s; it must be a string", k.Type())
+			return nil, fmt.Errorf("a table key must be a string, not a %s", k.Type())
 		}
 		item, err := s.valueAt(v, depth+1)
 		if err != nil {
@@ -139,7 +139,7 @@ func (s *session) lua(l *lua.LState, v Value) (lua.LValue, error) { return s.lua
 
 func (s *session) luaAt(l *lua.LState, v Value, depth int) (lua.LValue, error) {
 	if depth > maxValueDepth {
-		return nil, fmt.Errorf("the value is nested deeper than %d", maxValueDepth)
+		return nil, fmt.Errorf("the value is nested deeper than %d levels", maxValueDepth)
 	}
 	switch v := v.(type) {
 	case nil:

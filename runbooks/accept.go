@@ -57,15 +57,15 @@ func (l *loader) loadAcceptance(b *hcl.Block) checks.Acceptance {
 	l.report(diags)
 	a := l.attributes(content, scope{})
 	if at, ok := a.text("reason", &accepted.Reason); ok && strings.TrimSpace(accepted.Reason) == "" {
-		l.report(diag.Error(diag.InvalidValue, "reason must say why the problem is accepted.", at))
+		l.report(diag.Error(diag.InvalidValue, "reason must explain why the problem is accepted.", at))
 	}
 	if at, ok := a.text("until", &accepted.Until); ok {
 		if _, err := time.Parse(time.DateOnly, accepted.Until); err != nil {
-			l.report(diag.Error(diag.InvalidValue, fmt.Sprintf(`until takes a date such as "2027-02-01", not %q.`, accepted.Until), at))
+			l.report(diag.Error(diag.InvalidValue, fmt.Sprintf(`until must be a date such as "2027-02-01", not %q.`, accepted.Until), at))
 		}
 	}
 	if attr := content.Attributes["cluster"]; attr != nil {
-		accepted.Cluster = l.nameReference(attr.Expr, "cluster", l.decls.clusters.order, "Name the cluster with cluster = cluster.NAME.")
+		accepted.Cluster = l.nameReference(attr.Expr, "cluster", l.decls.clusters.order, "Specify the cluster with cluster = cluster.NAME.")
 	}
 	return accepted
 }

@@ -16,13 +16,13 @@ func checkLink(text string) (netip.Addr, string) {
 		if _, err := input.Address(text); err != nil {
 			return netip.Addr{}, sentence(err.Error())
 		}
-		return netip.Addr{}, fmt.Sprintf("%q is a name. Corosync links need IP addresses: a name that does not resolve during a failure would take the cluster down with it.", text)
+		return netip.Addr{}, fmt.Sprintf("%q is a host name. Corosync links need IP addresses, because a name resolution failure would take the cluster down.", text)
 	case a.IsUnspecified(), a.IsMulticast():
 		return netip.Addr{}, fmt.Sprintf("%s is not the address of a single host.", text)
 	case a.IsLoopback():
 		return netip.Addr{}, fmt.Sprintf("%s is a loopback address, which other nodes cannot reach.", text)
 	case a.Zone() != "":
-		return netip.Addr{}, fmt.Sprintf("%s includes a zone. Corosync needs an address that is valid on its own.", text)
+		return netip.Addr{}, fmt.Sprintf("%s includes a zone. Corosync needs an address without a zone.", text)
 	}
 	return a, ""
 }

@@ -176,12 +176,12 @@ func (bu *builder) when(t *engine.Task, content *hcl.BodyContent, sc scope, p po
 		b, err := convert.Convert(v, cty.Bool)
 		switch {
 		case err != nil:
-			return false, nil, diag.Error("Invalid condition", fmt.Sprintf("when must be true or false, and it is %s.", describe(v)), at)
+			return false, nil, diag.Error("Invalid condition", fmt.Sprintf("when must be true or false, not %s.", describe(v)), at)
 		case !b.IsKnown():
 			return false, bu.env.unknown(m, u), nil
 		case b.IsNull():
-			return false, nil, diag.Error("Invalid condition", "when is null, neither true nor false. "+
-				"coalesce(…, false) gives a value for that case.", at)
+			return false, nil, diag.Error("Invalid condition", "when must be true or false, not null. "+
+				"Use coalesce(…, false) to treat null as false.", at)
 		}
 		return b.True(), nil, nil
 	}
@@ -207,7 +207,7 @@ func (bu *builder) itemsFunc(attr *hcl.Attribute, sc scope, p position) func(eng
 			return nil, bu.env.unknown(m, u), nil
 		}
 		if _, hidden := marks[secret.Mark]; hidden {
-			return nil, nil, diag.Error("Secret items", "The keys of for_each are shown in plans and reports, and these are secret. "+
+			return nil, nil, diag.Error("Secret items", "The keys of for_each must not be secret, because they are shown in plans and reports. "+
 				"Iterate over values that are not secret, and look the secret up by each.key.", at)
 		}
 		items, diags := itemsOf(v, marks, at)

@@ -115,9 +115,9 @@ func (a *arguments) detail(e *schema.Error) string {
 		}
 	}
 	if len(takers) == 0 {
-		return fmt.Sprintf("%s The module %q has none.", e.Detail, a.module.Spec().Name)
+		return fmt.Sprintf("%s The module %q has no argument that accepts secrets.", e.Detail, a.module.Spec().Name)
 	}
-	return fmt.Sprintf("%s The module %q takes one in %s.", e.Detail, a.module.Spec().Name, enumerate(takers))
+	return fmt.Sprintf("%s The module %q accepts secrets in %s.", e.Detail, a.module.Spec().Name, enumerate(takers))
 }
 
 // checkName lets arguments judge the task's own name, which is the default for that of what many modules make.
@@ -127,7 +127,7 @@ func (a *arguments) checkName(args any) diag.List {
 		return nil
 	}
 	if err := judge.ValidateTask(a.task); err != nil {
-		return diag.Error("Unusable name", fmt.Sprintf("The task's name is also the name of what it creates: %v.", err), a.label)
+		return diag.Error("Unusable name", fmt.Sprintf("The task's name is also used for the object that the task creates: %v.", err), a.label)
 	}
 	return nil
 }

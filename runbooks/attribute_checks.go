@@ -242,10 +242,10 @@ func (c *attributeCheck) unknownHost(at hcl.Traverser, s *shape, name, before st
 	if s.elem != nil && s.elem.attrs != nil {
 		if _, output := s.elem.attrs[name]; output {
 			before, _, _ := strings.Cut(before, "[")
-			hint = fmt.Sprintf(" Name the host: %s[self.name].%s.", before, name)
+			hint = fmt.Sprintf(" Specify the host: %s[self.name].%s.", before, name)
 		}
 	}
-	c.report(at, "%s has one entry for each host, and there is no host %q.%s", before, name, hint)
+	c.report(at, "%s has one entry for each host, but there is no host %q.%s", before, name, hint)
 	return true
 }
 

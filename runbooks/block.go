@@ -70,7 +70,7 @@ func (bu *builder) splitSections(blocks hcl.Blocks) (sections [3]hcl.Blocks) {
 	for _, b := range blocks {
 		i := slices.Index(sectionNames, b.Type) + 1
 		if reached > 0 && i <= reached {
-			bu.l.report(diag.Error("Wrong order in a block", "A block has its steps first, then at most one rescue, then at most one always.", b.DefRange))
+			bu.l.report(diag.Error("Wrong order in a block", "Put the block's steps first, then at most one rescue block, then at most one always block.", b.DefRange))
 		}
 		reached = max(reached, i)
 		if i == 0 {
@@ -96,15 +96,15 @@ func (bu *builder) checkSections(b *hcl.Block, p position, body, rescue, always 
 	serves := func(t *engine.Task) bool { return t.Module.Spec().Serves }
 	switch {
 	case slices.ContainsFunc(all, isCheckpoint):
-		bu.l.report(diag.Error(summary, "apply_runbook needs an approval of its own, so it cannot be in a block with rescue or always.", b.DefRange))
+		bu.l.report(diag.Error(summary, "apply_runbook needs a separate approval, so it cannot be in a block with rescue or always.", b.DefRange))
 	case len(rescue) > 0 && isProcedure(body):
 		bu.l.report(diag.Error(summary, "The failure of a rolling block or a built-in runbook cannot be rescued, because it may leave a "+
-			"host out of service. Use always to clean up after it, or put the block with rescue inside the rolling block or a hook.", b.DefRange))
+			"host out of service. Use always to clean up after the failure, or put the block with rescue inside the rolling block or a hook.", b.DefRange))
 	case isProcedure(slices.Concat(rescue, always)):
 		bu.l.report(diag.Error(summary, "A rolling block or a built-in runbook must not start after a failure, so it cannot be in "+
 			"rescue or always. Put it after the block.", b.DefRange))
 	case p.rolling != nil && slices.ContainsFunc(tasksIn(all...), serves):
-		bu.l.report(diag.Error(summary, "The rolling block decides when drain, node_healthy and release run. Move them out of this block.", b.DefRange))
+		bu.l.report(diag.Error(summary, "The rolling block decides when the drain, node_healthy and release tasks run. Move them out of this block.", b.DefRange))
 	case len(rescue) > 0:
 		for _, t := range tasksIn(body...) {
 			bu.checkMayFail(t, p.rolling)
@@ -120,8 +120,8 @@ func (bu *builder) checkMayFail(t *engine.Task, rolling *engine.Rolling) {
 		isGate := traits.Of(t.Module).Guards && spec.Name != "assert"
 		inMaintenance := rolling != nil && slices.ContainsFunc(tasksIn(rolling), drains)
 		if spec.Serves || (inMaintenance && (isGate || spec.Purpose == module.Procedure)) {
-			bu.l.report(diag.Error("Failure cannot be ignored or rescued", fmt.Sprintf("The run must not go on as if nothing had happened "+
-				"after %s has failed in the maintenance of a node. Use on_node_failure of the rolling block to go on with other nodes.", spec.Name), t.Range))
+			bu.l.report(diag.Error("Failure cannot be ignored or rescued", fmt.Sprintf("During node maintenance, the run cannot ignore "+
+				"a failure of %s. To continue with the other nodes, set on_node_failure in the rolling block.", spec.Name), t.Range))
 		}
 	})
 }

@@ -58,9 +58,9 @@ func (l *loader) giveArguments(declared []*Variable, values map[string]given, at
 				if at == (hcl.Range{}) {
 					continue // nobody runs it now
 				}
-				detail := fmt.Sprintf("The runbook %q needs the argument %q: %s", runbook, v.Name, v.Description)
+				detail := missingArgument(runbook, v.Name, v.Description)
 				if l.opts.CommandLine && runbook == l.opts.Runbook {
-					detail += fmt.Sprintf("\nGive it with --arg %s=VALUE", v.Name)
+					detail += fmt.Sprintf("\nSet it with --arg %s=VALUE", v.Name)
 				}
 				l.report(blame(v.Name, diag.Error("Missing argument", detail, at)))
 				continue
@@ -160,15 +160,16 @@ func (bu *builder) expand(called *hcl.Block, b *hcl.Block, p position) ([]engine
 	case l.taskCount > maxExpandedTasks, l.stopped(), l.hasTooManyErrors():
 		return nil, wrong
 	case p.rolling != nil || p.parallel:
-		l.report(diag.Error("Runbook inside a block", fmt.Sprintf("%q is a runbook with steps of its own: it cannot be used inside a parallel or rolling block.", b.Labels[0]), b.LabelRanges[0]))
+		l.report(diag.Error("Runbook inside a block", fmt.Sprintf("%q is a runbook, so it cannot be used inside a parallel or rolling block.", b.Labels[0]), b.LabelRanges[0]))
 		return nil, wrong
 	case slices.Contains(bu.calls, called.Labels[0]):
-		l.report(diag.Error("Runbook inside itself", fmt.Sprintf("The runbook %q would contain itself: %s.", called.Labels[0], strings.Join(append(bu.calls, called.Labels[0]), " → ")), b.LabelRanges[0]))
+		l.report(diag.Error("Recursive runbook",
+			fmt.Sprintf("The runbook %q would contain itself: %s.", called.Labels[0], strings.Join(append(bu.calls, called.Labels[0]), " → ")), b.LabelRanges[0]))
 		return nil, wrong
 	case hasScript(called):
-		detail := fmt.Sprintf("The tasks of %q are known only when its script runs, so it cannot stand among steps. "+
-			"Apply it by itself, or call task(%[1]q) in a script.", b.Labels[0])
-		l.report(diag.Error("Script among steps", detail, b.LabelRanges[0]))
+		detail := fmt.Sprintf("The tasks of %q are known only when its script runs, so this runbook cannot be used as a task here. "+
+			"Apply the runbook separately, or call task(%[1]q) in a script.", b.Labels[0])
+		l.report(diag.Error("Script runbook used as a task", detail, b.LabelRanges[0]))
 		return nil, wrong
 	case bu.passesOver(called, b):
 		return nil, wrong
@@ -285,4 +286,13 @@ func (l *loader) plainNames(b *hcl.Block, content *hcl.BodyContent) *bool {
 	}
 	l.attributes(content, scope{constant: true}).flag("plain_names", &plain)
 	return &plain
+}
+
+// missingArgument returns the sentence that reports a required argument. The description may be empty.
+func missingArgument(runbook, name, description string) string {
+	text := fmt.Sprintf("The runbook %q needs the argument %q", runbook, name)
+	if description = strings.TrimSpace(description); description != "" {
+		text += ": " + description
+	}
+	return sentence(text)
 }

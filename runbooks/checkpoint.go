@@ -48,7 +48,7 @@ func (bu *builder) applied(b *hcl.Block, p position) ([]engine.Step, map[string]
 		isCalled := bu.env.base.Variables["arg"].IsWhollyKnown() || (name != "" && len(bu.env.bindings["arg"]) > 0)
 		if isCalled && !diags.HasErrors() { // else nobody runs it now
 			l.report(diag.Error(diag.Unknown("runbook"),
-				fmt.Sprintf("The site has no runbook %q. Name the one that sets the cluster up; it has: %s.",
+				fmt.Sprintf("The site has no runbook %q. Specify the runbook that sets up the cluster. Available: %s.",
 					name, cmp.Or(strings.Join(l.decls.runbooks.order, ", "), "none")), content.Attributes["name"].Expr.Range()))
 		}
 		return nil, nil

@@ -49,7 +49,7 @@ func (l *loader) checkLinkCounts(c *clusterDecl) {
 		if attr, ok := n.content.Attributes["links"]; ok {
 			at = attr.Expr.Range()
 		}
-		l.report(diag.Error("Differing number of links", fmt.Sprintf("%s has %s and %s has %s. All nodes of a cluster need an address on each of its links.",
+		l.report(diag.Error("Inconsistent number of links", fmt.Sprintf("%s has %s but %s has %s. All nodes of a cluster need an address on each of its links.",
 			n.name, links(n.linkCount()), first.name, links(first.linkCount())), at))
 	}
 }
@@ -89,7 +89,8 @@ func (l *loader) checkPriorities(c *clusterDecl) {
 			case priority == 0:
 				priority, by = p, n.name
 			case p != priority:
-				l.report(diag.Error("Differing link priority", fmt.Sprintf("The priority belongs to the link, and %s gives %d for link %d where %s gives %d.", n.name, p, i, by, priority), n.linkRanges[i]))
+				l.report(diag.Error("Inconsistent link priority",
+					fmt.Sprintf("A link must have the same priority on all nodes. %s sets %d for link %d, but %s sets %d.", n.name, p, i, by, priority), n.linkRanges[i]))
 			}
 		}
 		for _, n := range c.nodes {

@@ -160,7 +160,7 @@ func (p bodyPlace) labels(d *hcl.Diagnostic) *hcl.Diagnostic {
 		what = "There is an extra label."
 	}
 	what += p.contents(*d.Subject)
-	return diag.Error("Wrong number of labels", fmt.Sprintf("A %s is written %s. %s", blockNoun(name), p.header(name), what), *d.Subject)[0]
+	return diag.Error("Wrong number of labels", fmt.Sprintf("A %s must have the form %s. %s", blockNoun(name), p.header(name), what), *d.Subject)[0]
 }
 
 // homes say where the blocks stand that may be found in the wrong place.

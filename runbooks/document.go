@@ -158,8 +158,8 @@ func (d *Document) Runbook(name string) (*engine.Runbook, diag.List) {
 	for _, a := range info.Arguments {
 		if a.Default == cty.NilVal && !info.known {
 			return nil, diag.Error("Missing argument", fmt.Sprintf(
-				"The runbook %q needs the argument %q: %s. Name the runbook and give it with --arg %s=…",
-				name, a.Name, a.Description, a.Name), info.Range)
+				"%s Specify the runbook by name, and set the argument with --arg %s=…",
+				missingArgument(name, a.Name, a.Description), a.Name), info.Range)
 		}
 	}
 	return d.built[i], nil

@@ -53,7 +53,7 @@ func dynamicSchema(labelled bool) *hcl.BodySchema {
 func readDynamic(b *hclsyntax.Block, header hcl.BlockHeaderSchema) (*dynamic, diag.List) {
 	if len(b.Body.Blocks) != 1 || b.Body.Blocks[0].Type != "content" {
 		return nil, diag.Error("One content block needed", fmt.Sprintf("Put the arguments and blocks of each %s in "+
-			"one block content { … }, beside for_each.", header.Type), b.DefRange())
+			"a single content { … } block, next to for_each.", header.Type), b.DefRange())
 	}
 	if _, diags := contentOf(b.AsHCLBlock(), dynamicSchema(len(header.LabelNames) > 0)); diags.HasErrors() {
 		return nil, diags
@@ -62,12 +62,12 @@ func readDynamic(b *hclsyntax.Block, header hcl.BlockHeaderSchema) (*dynamic, di
 	d := &dynamic{block: b, header: header, forEach: attrs["for_each"].Expr, iterator: iteratorOf(b)}
 	d.content = b.Body.Blocks[0].Body
 	if d.iterator == "" {
-		return nil, diag.Error("Invalid iterator", "The iterator is one name without quotes, such as iterator = item.",
+		return nil, diag.Error("Invalid iterator", "The iterator must be a name without quotes, such as iterator = item.",
 			attrs["iterator"].Expr.Range())
 	}
 	if labels := attrs["labels"]; labels != nil {
 		if d.labels, _ = hcl.ExprList(labels.Expr); len(d.labels) != len(header.LabelNames) { // nil if it is no list
-			return nil, diag.Error("Wrong number of labels", fmt.Sprintf("labels is a list in brackets with the %s of each "+
+			return nil, diag.Error("Wrong number of labels", fmt.Sprintf("labels must be a list in brackets with the %s of each "+
 				"%s, such as labels = [%s.key].", enumerate(header.LabelNames), header.Type, d.iterator), labels.Expr.Range())
 		}
 	}
@@ -128,7 +128,7 @@ func (a *arguments) survey(l *loader, body *hclsyntax.Body, known *schema.Body, 
 // dynamicIn reads a dynamic block in a body of the module.
 func (a *arguments) dynamicIn(b *hclsyntax.Block, known *schema.Body) (*dynamic, diag.List) {
 	if len(b.Labels) != 1 {
-		return nil, diag.Error("Wrong number of labels", `A dynamic block is written dynamic "<type of block>" { … }. `+
+		return nil, diag.Error("Wrong number of labels", `A dynamic block must have the form dynamic "<type of block>" { … }. `+
 			"The labels of the blocks that it generates go in labels = [ … ].", b.DefRange())
 	}
 	for _, header := range hcldec.ImpliedSchema(known.Spec()).Blocks {

@@ -44,7 +44,7 @@ func (x *expansion) generate(d *dynamic, ctx *hcl.EvalContext) (all []generated,
 		return nil, false, diags
 	case v.IsNull():
 		return nil, false, diag.Error(diag.WrongType, "for_each must be a map, a list or a set, not null. "+
-			"For no blocks give an empty list, as in x == null ? [] : x.", at)
+			"To generate no blocks, use an empty list, as in x == null ? [] : x.", at)
 	case !v.CanIterateElements():
 		return nil, false, wrongType("for_each", "a map, a list or a set", v, at)
 	}
@@ -105,8 +105,8 @@ func (x *expansion) label(expr hcl.Expression, ctx *hcl.EvalContext) (cty.Value,
 	switch text, err := convert.Convert(v, cty.String); {
 	case diags.HasErrors():
 	case secret.Is(v):
-		diags = diag.Error("Secret label", "Labels are shown in plans and reports, and this one is secret. "+
-			"Iterate over values that are not secret, and look the secret up in the content.", expr.Range())
+		diags = diag.Error("Secret label", "A label must not be secret, because labels are shown in plans and reports. "+
+			"Iterate over values that are not secret, and look the secret up in the content block.", expr.Range())
 	case err != nil || text.IsNull():
 		diags = wrongType("A label", "a string", v, expr.Range())
 	default:

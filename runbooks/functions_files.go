@@ -143,7 +143,7 @@ func readText(name string) ([]byte, error) {
 	info, err := os.Stat(name)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return nil, fmt.Errorf("there is no file %q; a relative path starts at the folder of the file that contains it", name)
+		return nil, fmt.Errorf("there is no file %q; paths are relative to the folder of the HCL file", name)
 	case err != nil:
 		return nil, err
 	case !info.Mode().IsRegular():
@@ -243,7 +243,7 @@ func renderTemplate(b *budget.Budget, text []byte, name string, ctx *hcl.EvalCon
 	for _, t := range expr.Variables() {
 		if _, ok := ctx.Variables[t.RootName()]; !ok {
 			known := slices.Sorted(maps.Keys(ctx.Variables))
-			return cty.NilVal, fmt.Errorf("%s: the template uses %q, which is not among its values %v", place(t.SourceRange()), t.RootName(), known)
+			return cty.NilVal, fmt.Errorf("%s: the template uses %q, which is not one of the template's variables %v", place(t.SourceRange()), t.RootName(), known)
 		}
 	}
 	v, diags := b.Evaluate(expr, ctx)
@@ -253,7 +253,7 @@ func renderTemplate(b *budget.Budget, text []byte, name string, ctx *hcl.EvalCon
 	plain, marks := v.Unmark()
 	switch {
 	case plain.IsNull():
-		return cty.NilVal, fmt.Errorf("%s: the template gives null", name)
+		return cty.NilVal, fmt.Errorf("%s: the template produces null", name)
 	case !plain.IsKnown():
 		return cty.UnknownVal(cty.String).WithMarks(marks), nil
 	case plain.Type() != cty.String:

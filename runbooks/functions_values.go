@@ -75,7 +75,7 @@ var (
 	base64DecodeFunc = stringFunc(cty.String, []string{"text"}, func(a []string) (cty.Value, error) {
 		raw, err := base64.StdEncoding.DecodeString(a[0])
 		if err != nil {
-			return cty.NilVal, function.NewArgErrorf(0, "not base64")
+			return cty.NilVal, function.NewArgErrorf(0, "the string is not valid Base64")
 		}
 		if !utf8.Valid(raw) {
 			return cty.NilVal, function.NewArgErrorf(0, "the decoded bytes are not valid UTF-8")
@@ -303,7 +303,7 @@ var oneFunc = function.New(&function.Spec{
 		case t.IsTupleType() && t.Length() == 0:
 			return cty.DynamicPseudoType, nil
 		case t.IsTupleType():
-			return cty.NilType, function.NewArgErrorf(0, "the list has %d elements, not one or none", t.Length())
+			return cty.NilType, function.NewArgErrorf(0, "the list has %d elements, but at most one is allowed", t.Length())
 		}
 		return cty.NilType, function.NewArgErrorf(0, "a list or set is required")
 	},
@@ -315,7 +315,7 @@ var oneFunc = function.New(&function.Spec{
 		case 1:
 			return list[0], nil
 		}
-		return cty.NilVal, function.NewArgErrorf(0, "the list has %d elements, not one or none", len(list))
+		return cty.NilVal, function.NewArgErrorf(0, "the list has %d elements, but at most one is allowed", len(list))
 	},
 })
 

@@ -33,7 +33,7 @@ func (bu *builder) around(t *engine.Task, blocks hcl.Blocks, when condition, sc 
 			name += fmt.Sprintf(" %q", b.Labels[0])
 		}
 		if at, twice := first[name]; twice {
-			bu.l.report(diag.Error("Duplicate "+b.Type+" block", fmt.Sprintf("The task has the block %s at %s already.", name, place(at)), b.DefRange))
+			bu.l.report(diag.Error("Duplicate "+b.Type+" block", fmt.Sprintf("The task already has the block %s at %s.", name, place(at)), b.DefRange))
 			continue
 		}
 		first[name] = b.DefRange
@@ -160,10 +160,11 @@ func (l *loader) checkGates() {
 		b := l.decls.gates.byName[name]
 		attributes, _ := b.Body.JustAttributes()
 		if _, bound := attributes["guests"]; !bound {
-			l.report(diag.Error("Missing argument", fmt.Sprintf("The gate %q selects no guests: write guests = tag(\"…\"). A gate for every host is a check block in a rolling block.", name), b.DefRange))
+			l.report(diag.Error("Missing argument",
+				fmt.Sprintf("The gate %q selects no guests: write guests = tag(\"…\"). To check every host, use a check block in a rolling block.", name), b.DefRange))
 		}
 		if len(l.skeleton.clusters) == 0 {
-			l.report(diag.Error("Gate without a cluster", "A gate block is about the guests of a cluster, and the files declare none.", b.DefRange))
+			l.report(diag.Error("Gate without a cluster", "A gate block applies to the guests of a cluster, but the site declares no cluster.", b.DefRange))
 		}
 	}
 }

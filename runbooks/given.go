@@ -40,7 +40,7 @@ func (n hostNames) check(body *schema.Body, args any) []*schema.Error {
 			report(path, diag.Unknown("host"), fmt.Sprintf("There is no host %q.%s", name,
 				suggestion(name, append(slices.Clone(n.nodes), n.hosts...))))
 		case len(n.nodes) > 0 && !slices.Contains(n.nodes, name):
-			report(path, "Not a node", fmt.Sprintf("The host %q is not a node of the cluster %q, which has %s.", name, n.cluster, enumerate(n.nodes)))
+			report(path, "Not a node", fmt.Sprintf("The host %q is not a node of the cluster %q. The nodes are %s.", name, n.cluster, enumerate(n.nodes)))
 		}
 	}
 	schema.Walk(body, args, func(path cty.Path, r inventory.Ref) {

@@ -35,7 +35,8 @@ func (l *loader) declareGuests() {
 			id, diags := wholeNumber("The ID of "+name, ids[name], firstGuestID, lastGuestID, attr.Expr.Range())
 			guest := inventory.Guest{Cluster: cluster, ID: id}
 			if other, twice := taken[guest]; twice && !diags.HasErrors() {
-				diags = diag.Error("Duplicate guest", fmt.Sprintf("%s and %s are both guest %d. Two names for one machine would be changed twice.", other, name, id), attr.Expr.Range())
+				diags = diag.Error("Duplicate guest",
+					fmt.Sprintf("%s and %s are both guest %d. Remove one of the names, or pxrun would change the same guest twice.", other, name, id), attr.Expr.Range())
 			}
 			taken[guest] = name
 			l.report(append(diags, l.skeleton.addGuest(g, name, guest, attr.Expr.Range())...))
@@ -50,7 +51,7 @@ func (l *loader) checkPlainGroup(g *groupDecl) {
 			g.block.DefRange))
 	}
 	if len(g.content.Blocks) > 0 || g.content.Attributes["cluster"] != nil {
-		l.report(diag.Error("Group without guests", "In a group, ssh and cluster apply only to its guests. Write the settings into the hosts.", g.block.DefRange))
+		l.report(diag.Error("Group without guests", "In a group, ssh and cluster apply only to its guests. Move the settings to the host blocks.", g.block.DefRange))
 	}
 }
 
@@ -58,7 +59,7 @@ func (l *loader) guestIDs(attr *hcl.Attribute) map[string]cty.Value {
 	v, at := l.eval(attr.Expr, scope{constant: true}), attr.Expr.Range()
 	for r := range l.evaluation.done {
 		if r.kind == "group" {
-			l.report(diag.Error("Guests from a group", fmt.Sprintf("guests cannot depend on %s, since they are declared first. Use a variable or a local value.", r), at))
+			l.report(diag.Error("Guests from a group", fmt.Sprintf("guests cannot depend on %s, because guests are evaluated first. Use a variable or a local value.", r), at))
 			return nil
 		}
 	}
@@ -87,13 +88,13 @@ func (l *loader) guestCluster(g *groupDecl) string {
 			}
 		}
 	}
-	l.report(diag.Error("Guests without a cluster", fmt.Sprintf("Name the cluster in which the guests of %q run: cluster = cluster.<name>.", g.name), at))
+	l.report(diag.Error("Guests without a cluster", fmt.Sprintf("Specify the cluster in which the guests of %q run: cluster = cluster.<name>.", g.name), at))
 	return ""
 }
 
 func (s *skeleton) addGuest(g *groupDecl, name string, guest inventory.Guest, at hcl.Range) diag.List {
 	if s.hostBy[name] != nil || s.clusterBy[name] != nil || s.groupBy[name] != nil {
-		return diag.Error("Duplicate name", fmt.Sprintf("The guest %q has the name of a host, group or cluster. --limit %s could mean either.", name, name), at)
+		return diag.Error("Duplicate name", fmt.Sprintf("The guest %q has the same name as a host, group or cluster, so --limit %s would be ambiguous.", name, name), at)
 	}
 	h := &hostDecl{name: name, guest: &guest, block: g.block, content: &hcl.BodyContent{Blocks: g.content.Blocks}}
 	s.hosts, s.hostBy[name], g.guests = append(s.hosts, h), h, append(g.guests, name)

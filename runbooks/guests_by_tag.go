@@ -31,7 +31,7 @@ func tagIn(guests map[string]cty.Value, expr hcl.Expression) (tag string, found 
 
 func (l *loader) declareTag(g *groupDecl, cluster, tag string, at hcl.Range) {
 	if !guestTagForm.MatchString(tag) {
-		l.report(diag.Error("Invalid tag", "Give one tag. It consists of letters, digits and the characters _ - + and a dot.", at))
+		l.report(diag.Error("Invalid tag", "Specify a single tag. A tag may contain letters, digits, dots and the characters _ - +.", at))
 	}
 	g.tag = tag
 	g.cluster = cluster

@@ -36,7 +36,7 @@ func (p bodyPlace) hint(name string, isBlock bool) string {
 		guess = didYouMean(p.form(other, !isBlock), "")
 	}
 	if guess = cmp.Or(guess, p.list(isBlock)); p.words.Open() {
-		guess += fmt.Sprintf(" A further option of Proxmox VE is written options = { %s = … }.", name)
+		guess += fmt.Sprintf(" To set another Proxmox VE option, use options = { %s = … }.", name)
 	}
 	return guess
 }
@@ -78,7 +78,7 @@ func (p bodyPlace) contents(at hcl.Range) string {
 		inside = m.Inside
 	}
 	if all := translations(body.Blocks[i], p.words, cmp.Or(inside, p.words)); len(all) > 0 {
-		return " Of what it holds, " + strings.Join(all, "; ") + "."
+		return " In this block, " + strings.Join(all, "; ") + "."
 	}
 	return ""
 }
@@ -94,7 +94,7 @@ func translations(b *hclsyntax.Block, around, inside *words.Place) (all []string
 			m, _ = inside.Meaning(name)
 		}
 		if m.Form != "" && (m.Form != strconv.Quote(name) || inside == around) {
-			all = append(all, name+" is "+m.Form)
+			all = append(all, name+" becomes "+m.Form)
 		}
 	}
 	for _, inner := range b.Body.Blocks {

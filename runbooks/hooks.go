@@ -36,7 +36,8 @@ func (bu *builder) hooked(p position, points ...string) ([]engine.Step, map[stri
 		bu.points = append(bu.points, point)
 		for _, b := range bu.l.hooksAt(bu.hooksOf, point) {
 			if again {
-				bu.l.report(diag.Error("Ambiguous point", fmt.Sprintf("Several tasks of the runbook %q have the point %q. Name one of them instead of its module.", bu.hooksOf, point), b.LabelRanges[1]))
+				bu.l.report(diag.Error("Ambiguous hook point", fmt.Sprintf("Several tasks of the runbook %q match the hook point %q. "+
+					"Use the name of a task instead of the module name.", bu.hooksOf, point), b.LabelRanges[1]))
 				continue
 			}
 			content, diags := contentOf(b, hookStepsSchema)
@@ -97,10 +98,10 @@ func (bu *builder) hooksDone() {
 		}
 		hint := suggestion(b.Labels[1], bu.points)
 		if len(bu.points) == 0 {
-			hint = " Only rolling blocks have such points, and it has none."
+			hint = " Only rolling blocks have hook points, and this runbook has no rolling block."
 		}
 		bu.l.report(diag.Error(diag.Unknown("point"),
-			fmt.Sprintf("The runbook %q has no point %q.%s", bu.hooksOf, b.Labels[1], hint), b.LabelRanges[1]))
+			fmt.Sprintf("The runbook %q has no hook point %q.%s", bu.hooksOf, b.Labels[1], hint), b.LabelRanges[1]))
 	}
 }
 
@@ -114,7 +115,8 @@ func (bu *builder) warnOfSkippedHooks() {
 	}
 	if i := first("rolling_upgrade"); i >= 0 && slices.Contains(drainingRunbooks, bu.hooksOf) && first(bu.hooksOf) < 0 {
 		b := bu.l.decls.hooks[i]
-		bu.l.report(diag.Warning("Hooks of another runbook", fmt.Sprintf(`The hooks of "rolling_upgrade" do not run in %[1]q, which has none. Declare those that it needs as hook %[1]q.`, bu.hooksOf), b.LabelRanges[0]))
+		bu.l.report(diag.Warning("Hooks of another runbook", fmt.Sprintf(`The hooks of "rolling_upgrade" do not run in %[1]q, which has no hooks of its own. `+
+			`If you need the hooks there, declare them as hook %[1]q.`, bu.hooksOf), b.LabelRanges[0]))
 	}
 }
 

@@ -31,7 +31,7 @@ func (l *loader) evalBMC(h *hostDecl) *inventory.BMC {
 		return nil
 	}
 	if len(blocks) > 1 {
-		l.report(diag.Error("Duplicate block", "A node has one bmc block.", blocks[1].DefRange))
+		l.report(diag.Error("Duplicate block", "A node can have only one bmc block.", blocks[1].DefRange))
 	}
 	content, diags := contentOf(blocks[0], bmcSchema)
 	l.report(diags)
@@ -41,7 +41,7 @@ func (l *loader) evalBMC(h *hostDecl) *inventory.BMC {
 	if at, ok := a.text("address", &address); ok {
 		bmc.Address, _ = netip.ParseAddr(address)
 		if !bmc.Address.Is4() {
-			l.report(diag.Error("Invalid address", "address must be an IPv4 address: a node can confirm no other.", at))
+			l.report(diag.Error("Invalid address", "address must be an IPv4 address, because a node can verify only the IPv4 address of its BMC.", at))
 		}
 	}
 	if at, ok := a.text("user", &bmc.User); ok && (bmc.User == "" || strings.HasPrefix(bmc.User, "-")) {

@@ -90,7 +90,8 @@ func (l *loader) evalLinks(h *hostDecl) ([]inventory.Link, []hcl.Range) {
 	expr := h.content.Attributes["links"].Expr
 	items := plain.AsValueSlice()
 	if len(items) > maxLinks {
-		l.report(diag.Error("Too many links", fmt.Sprintf("The node has %d links; corosync has %d, numbered 0 to %d.", len(items), maxLinks, maxLinks-1), elementRange(expr, maxLinks)))
+		l.report(diag.Error("Too many links",
+			fmt.Sprintf("The node has %d links, but corosync supports only %d, numbered 0 to %d.", len(items), maxLinks, maxLinks-1), elementRange(expr, maxLinks)))
 		return nil, nil
 	}
 	var (
@@ -123,7 +124,7 @@ func linkOf(v cty.Value, at hcl.Range) (inventory.Link, diag.List) {
 				link.Priority = n
 			default:
 				return link, diag.Error(diag.Unknown("attribute"),
-					fmt.Sprintf("A link has an address and a priority, but no %q.%s", name,
+					fmt.Sprintf("A link supports only address and priority, not %q.%s", name,
 						diag.DidYouMean(name, []string{"address", "priority"})), at)
 			}
 		}
@@ -202,8 +203,9 @@ func osdOf(v cty.Value, at hcl.Range) (inventory.OSD, diag.List) {
 		diags = append(diags, diag.Error("Missing device", "An OSD needs a device, named by its path in /dev/disk/by-id.", at)...)
 	}
 	if osd.Wipe != "" && !inventory.WipeWord(osd.Wipe) {
-		diags = append(diags, diag.Error("Invalid permission to wipe", fmt.Sprintf("wipe must name the current content of the disk, so that it cannot erase later data. Leave it out, and the plan "+
-			"prints the value to use, such as wipe = \"ext4-3f9a1c2e\", not %q.", osd.Wipe), at)...)
+		diags = append(diags, diag.Error("Invalid permission to wipe",
+			fmt.Sprintf("wipe must identify the current content of the disk, so that data written later is never erased. Omit wipe, and the plan "+
+				"prints the value to use, such as wipe = \"ext4-3f9a1c2e\", not %q.", osd.Wipe), at)...)
 	}
 	for name, path := range map[string]string{"device": osd.Device, "db_device": osd.DBDevice, "wal_device": osd.WALDevice} {
 		switch {
@@ -211,7 +213,8 @@ func osdOf(v cty.Value, at hcl.Range) (inventory.OSD, diag.List) {
 		case !strings.HasPrefix(path, "/dev/"):
 			diags = append(diags, diag.Error("Invalid device", fmt.Sprintf("%s must be a path in /dev, not %q.", name, path), at)...)
 		case !strings.HasPrefix(path, "/dev/disk/by-"):
-			diags = append(diags, diag.Warning("Unstable device name", fmt.Sprintf("%s is %q, which may name another disk after a reboot. Use its path in /dev/disk/by-id.", name, path), at)...)
+			diags = append(diags, diag.Warning("Unstable device name",
+				fmt.Sprintf("%s is %q, which may refer to another disk after a reboot. Use its path in /dev/disk/by-id.", name, path), at)...)
 		}
 	}
 	return osd, diags
@@ -276,11 +279,11 @@ func valuesOf[T, V any](list []T, value func(T) V) []V {
 func checkHostKey(line string) string {
 	fields := strings.Fields(line)
 	if len(fields) < 2 {
-		return `A host key has a type and a key: "ssh-ed25519 AAAA…". It is in /etc/ssh/ssh_host_ed25519_key.pub on the host.`
+		return `A host key consists of a type and a key, such as "ssh-ed25519 AAAA…". You can find it in /etc/ssh/ssh_host_ed25519_key.pub on the host.`
 	}
 	raw, err := base64.StdEncoding.DecodeString(fields[1])
 	if err != nil || len(raw) < 4 {
-		return "The second word of a host key is the key in base64, and this one is not."
+		return "The second field of the host key is not valid Base64."
 	}
 	n := binary.BigEndian.Uint32(raw)
 	if uint64(n) > uint64(len(raw)-4) || string(raw[4:4+n]) != fields[0] {

@@ -169,7 +169,7 @@ func (bu *builder) limitHosts(in inherited, own hostSelector, at hcl.Range) host
 	outer, _, _ := in.hosts(engine.Scope{})
 	names, _, _ := own(engine.Scope{})
 	if shared, _, _ := limited(engine.Scope{}); len(shared) == 0 && len(names) > 0 && len(outer) > 0 {
-		bu.l.report(diag.Warning("No hosts", fmt.Sprintf("This is for %s, but its block or caller is only for %s, so nothing will be done here. "+
+		bu.l.report(diag.Warning("No hosts", fmt.Sprintf("This step selects %s, but its block or caller is limited to %s, so nothing will be done here. "+
 			"Use delegate_to to act on another host.", summarizeHosts(names), summarizeHosts(outer)), at))
 	}
 	return limited
@@ -238,8 +238,8 @@ func (bu *builder) inheritFromCall(b *hcl.Block, declared []*Variable, p positio
 // forBuiltIn makes the inherited condition the same for all hosts, since a built-in runbook runs whole or not at all.
 func (bu *builder) forBuiltIn(in inherited, call *hcl.Block) inherited {
 	if in.hosts != nil || in.when.self {
-		bu.l.report(diag.Error("Built-in runbook for some hosts", fmt.Sprintf("The tasks of %q protect each other, so it runs whole or not at all. "+
-			"It cannot be under hosts, nor under a when that uses self. Select nodes with its arguments, or with --limit.", call.Labels[0]), call.DefRange))
+		bu.l.report(diag.Error("Built-in runbook limited to some hosts", fmt.Sprintf("The tasks of %q depend on each other for safety, so the runbook cannot run partially. "+
+			"Do not restrict it with hosts, or with a when condition that uses self. Select nodes with its arguments, or with --limit.", call.Labels[0]), call.DefRange))
 	}
 	if evaluate := in.when.evaluate; evaluate != nil {
 		in.when.evaluate = func(s engine.Scope) (bool, *engine.Unknown, diag.List) {

@@ -150,13 +150,13 @@ func (bu *builder) forEach(attr *hclsyntax.Attribute, p position, build func(ite
 	l.report(diags)
 	if !diags.HasErrors() && u.self {
 		items = nil
-		l.report(diag.Error("Items depend on the host", "The items decide the steps, hosts or settings of the run here. "+
-			"With a module, use each only in its arguments and in when. With a runbook, for_each can use self.vars, but neither "+
-			"facts nor results: pass those as an argument, and put for_each on the runbook's tasks.", attr.Expr.Range()))
+		l.report(diag.Error("Items depend on the host", "These items determine the run's steps, hosts or settings, so they must be known before the run. "+
+			"In a module's task, use each only in the arguments and in when. In a task that calls a runbook, for_each can use self.vars, but not "+
+			"facts or results. Pass such values as an argument, and put for_each on the runbook's tasks.", attr.Expr.Range()))
 	} else if !diags.HasErrors() && len(u.tasks) > 0 {
 		items = nil
 		l.report(diag.Error("Items not known before the run", "for_each cannot use a task's result here, because the items "+
-			"decide the steps, hosts or settings of the run. Iterate over a variable or local value, and look the result "+
+			"determine the steps, hosts or settings of the run. Iterate over a variable or local value, and look the result "+
 			"up with task.<name>.items[each.key].", attr.Expr.Range()))
 	}
 	bu.buildEach(items, attr, build)

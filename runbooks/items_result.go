@@ -123,6 +123,6 @@ func explainItemKey(d *hcl.Diagnostic) {
 		has = listKeys(keys)
 	}
 	d.Summary, d.Detail = diag.Unknown("item"),
-		fmt.Sprintf("%s has no such key. %s The items of a list have their index as "+
-			"the key; with for_each = toset(…) it is their value.", written(t), has)
+		fmt.Sprintf("%s has no such key. %s For a list, the key is the item's "+
+			"index. With for_each = toset(…), the key is the item's value.", written(t), has)
 }

@@ -143,7 +143,7 @@ func (s *sources) readApart(dir string) ([]string, error) {
 	s.order = nil
 	for _, name := range s.expand(dir) {
 		if s.files[name] != nil {
-			return nil, fmt.Errorf("%s is already read as a part of the site or of another library. Name its folder only once", name)
+			return nil, fmt.Errorf("%s is already read as a part of the site or of another library. Specify its folder only once", name)
 		}
 		s.read(name)
 	}
@@ -166,7 +166,7 @@ func dropForbiddenBlocks(lib *library.Library, body *hclsyntax.Body) (diags diag
 		if !slices.ContainsFunc(topLevel.Blocks, func(known hcl.BlockHeaderSchema) bool { return known.Type == b.Type }) {
 			return false // declare reports it
 		}
-		detail := fmt.Sprintf("The library %q cannot declare %s blocks: a library has only runbooks, modules, gates and locals. %s", lib.Name, b.Type, remedy)
+		detail := fmt.Sprintf("The library %q cannot declare %s blocks: a library can contain only runbooks, modules, gates and locals. %s", lib.Name, b.Type, remedy)
 		diags = append(diags, diag.Error("Not allowed in a library", detail, b.DefRange())...)
 		return true
 	})

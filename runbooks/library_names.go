@@ -100,7 +100,7 @@ func (l *loader) explainLibraryTask(task *hcl.Block) bool {
 	case l.inUnusableLibrary(name):
 		return true
 	case declared && l.leavesLibrary(task):
-		detail = fmt.Sprintf("%q is not part of this library. A library uses only its own and the built-in runbooks and modules.", name)
+		detail = fmt.Sprintf("%q is not part of this library. A library can use only built-in runbooks and modules, and the ones that it defines.", name)
 	case !declared && lib != nil && short != "":
 		detail = fmt.Sprintf("The library %q has no runbook or module %q.%s", prefix, short, suggestion(short, slices.Sorted(maps.Keys(lib.Tasks))))
 	case !declared && short != "" && !strings.Contains(short, "."):
@@ -136,9 +136,9 @@ func (l *loader) scheduledRunbook(expr hcl.Expression) string {
 		}
 		expr = &hclsyntax.ScopeTraversalExpr{Traversal: hcl.Traversal{t[0], name}, SrcRange: expr.Range()}
 	}
-	usage := "The runbook of a schedule is written runbook = runbook.<name>."
+	usage := "Specify the schedule's runbook as runbook = runbook.<name>."
 	if len(l.decls.libraries.order) > 0 {
-		usage += " One of a library is runbook.<library>.<name>."
+		usage += " For a library's runbook, use runbook.<library>.<name>."
 	}
 	return l.nameReference(expr, "runbook", known, usage)
 }
@@ -191,7 +191,7 @@ func (l *loader) placeInLibrary(place calls.Place, s *Script) calls.Place {
 }
 
 func (l *loader) libraryRunbookWithoutHosts(name string) diag.List {
-	detail := fmt.Sprintf("The runbook %q names no hosts. Use it as a task in a runbook of the site that has hosts or a cluster.", name)
+	detail := fmt.Sprintf("The runbook %q specifies no hosts. Use it as a task in a runbook of the site that has hosts or a cluster.", name)
 	if len(l.skeleton.clusters) > 1 {
 		detail += " Or choose a cluster: with --cluster, or with cluster in its schedule."
 	}

@@ -206,7 +206,7 @@ func clean(diags diag.List) diag.List {
 func interpolationHint(detail string) string {
 	switch {
 	case strings.HasSuffix(detail, "have object."):
-		return " Take one of its attributes, such as its name."
+		return " Use one of the object's attributes, such as its name."
 	case strings.HasSuffix(detail, "have tuple."), strings.Contains(detail, "have list of"):
 		return ` Join its elements: join(", ", …).`
 	}
@@ -222,7 +222,7 @@ func (l *loader) load(buildRunbooks func()) {
 	l.report(l.src.diags)
 	l.report(diags)
 	if l.decls.blocks == 0 && !l.src.diags.HasErrors() && !diags.HasErrors() {
-		l.report(diag.Warning("Empty site", "The files declare nothing at all. To start a site, in a folder without them: pxrun init", diag.Range{}))
+		l.report(diag.Warning("Empty site", "The files contain no declarations. To create a site, run this command in an empty folder: pxrun init", diag.Range{}))
 	}
 	l.skeleton, diags = newSkeleton(l.decls)
 	l.report(diags)
@@ -399,7 +399,8 @@ func (l *loader) checkAddresses() {
 			seen[e] = h
 			continue
 		}
-		l.report(diag.Error("Duplicate address", fmt.Sprintf("%s has the same address %s as %s, which is defined at %s. Two names for one machine would be changed twice.",
-			h.name, h.host.Address, first.name, place(first.block.DefRange)), h.content.Attributes["address"].Expr.Range()))
+		l.report(diag.Error("Duplicate address",
+			fmt.Sprintf("%s has the same address %s as %s, which is defined at %s. Remove one of the hosts, or pxrun would change the same machine twice.",
+				h.name, h.host.Address, first.name, place(first.block.DefRange)), h.content.Attributes["address"].Expr.Range()))
 	}
 }

@@ -53,7 +53,7 @@ func (l *loader) selectClusters(attr *hcl.Attribute) (chosen []string) {
 	items, names, at := []cty.Value{v}, l.skeleton.clusterNames(), attr.Expr.Range()
 	if t := v.Type(); v.IsKnown() && !v.IsNull() && (t.IsTupleType() || t.IsListType() || t.IsSetType()) {
 		if items = v.AsValueSlice(); len(items) == 0 {
-			l.report(diag.Error("No cluster", "clusters is empty. Name at least one.", at))
+			l.report(diag.Error("No cluster", "clusters is empty. Specify at least one cluster.", at))
 		}
 	}
 	for _, item := range items {
@@ -118,7 +118,7 @@ func alone(attr *hcl.Attribute, content *hcl.BodyContent, others ...string) (dia
 	for _, name := range others {
 		if other := content.Attributes[name]; other != nil {
 			diags = append(diags, diag.Error("Conflicting attributes",
-				fmt.Sprintf("%s and %s both say where it works. Remove one of them.", attr.Name, name), other.Range)...)
+				fmt.Sprintf("%s and %s cannot be used together. Remove one of them.", attr.Name, name), other.Range)...)
 		}
 	}
 	return diags
@@ -141,7 +141,7 @@ func notAmong(runbook string, clusters []string, cluster, who string, at hcl.Ran
 	if cluster == "" {
 		where = "hosts without a cluster"
 	}
-	return diag.Error("Runbook of other clusters", fmt.Sprintf("The runbook %q is for %s, but %s would have it work on %s.",
+	return diag.Error("Runbook of other clusters", fmt.Sprintf("The runbook %q is for %s, but %s would run it on %s.",
 		runbook, enumerate(clusters), who, where), at)
 }
 
@@ -201,7 +201,7 @@ func (l *loader) forClusters(clusters []string, evaluate func(c *clusterDecl)) {
 	}
 	for _, d := range found {
 		if some := having[d.Error()]; len(some) < len(clusters) {
-			d.Detail += fmt.Sprintf(" This concerns %s.", enumerate(some))
+			d.Detail += fmt.Sprintf(" This affects %s.", enumerate(some))
 		}
 	}
 	l.diags = append(l.diags, found...)

@@ -37,7 +37,7 @@ func explainMissingKey(d *hcl.Diagnostic) {
 }
 
 func listKeys(keys []string) string {
-	text := "It has " + enumerate(valuesOf(keys[:min(len(keys), mostKeys)], strconv.Quote)) + "."
+	text := "Available keys: " + enumerate(valuesOf(keys[:min(len(keys), mostKeys)], strconv.Quote)) + "."
 	if len(keys) > mostKeys {
 		text += fmt.Sprintf(" There are %d more.", len(keys)-mostKeys)
 	}

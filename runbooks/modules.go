@@ -31,7 +31,7 @@ func (l *loader) declareModules() {
 		content, diags := contentOf(b, moduleSchema)
 		l.report(diags)
 		if taken := l.taken(name); taken != "" {
-			l.report(diag.Error("Duplicate module", fmt.Sprintf("%q is the name of a %s.", name, taken), b.LabelRanges[0]))
+			l.report(diag.Error("Duplicate module", fmt.Sprintf("%q is already the name of a %s.", name, taken), b.LabelRanges[0]))
 			continue
 		}
 		source, at := "modules/"+withoutLibrary(name)+".lua", b.LabelRanges[0]
@@ -120,7 +120,7 @@ func (l *loader) scripted(name, source string, b *hcl.Block, at hcl.Range) modul
 	}
 	for _, f := range m.Args().Fields() {
 		if ofEveryTask(f) {
-			l.report(diag.Error("Invalid module", fmt.Sprintf("The module %q declares the argument %q, which every task has. Give it another name.", name, f.Name), at))
+			l.report(diag.Error("Invalid module", fmt.Sprintf("The module %q declares the argument %q, which is reserved for all tasks. Rename the argument.", name, f.Name), at))
 		}
 	}
 	return m

@@ -38,7 +38,7 @@ func checkName(kind, name string, at hcl.Range) diag.List {
 	case len(name) > 63:
 		return wrong("%q has %d characters; a host name may have up to 63.", name, len(name))
 	case reserved[name]:
-		return wrong("The name %q is reserved in expressions and in --limit. Choose another.", name)
+		return wrong("The name %q is reserved in expressions and in --limit. Choose another name.", name)
 	}
 	return nil
 }

@@ -35,8 +35,8 @@ func (o ownCluster) allow(cluster, who string, at hcl.Range) diag.List {
 		return nil
 	}
 	return diag.Error("Runbook of another cluster", fmt.Sprintf(
-		"The runbook %q is for the cluster %q (%s), but %s would have it work on the cluster %q. "+
-			"Run it on its own cluster, or remove that line so that it works on its caller's.",
+		"The runbook %q is for the cluster %q (%s), but %s would run it on the cluster %q. "+
+			"Run the runbook on its own cluster, or remove its cluster attribute to use the caller's cluster.",
 		o.runbook, o.name, place(o.at), who, cluster), at)
 }
 
@@ -46,7 +46,7 @@ func (bu *builder) warnOfHosts(names []string, attr *hcl.Attribute) diag.List {
 		if bu.own.name != "" && cluster != bu.own.name {
 			return diag.Warning("Node of another cluster", fmt.Sprintf(
 				"%s names a node of the cluster %q, but the runbook %q is for the cluster %q (%s). "+
-					"The run takes only that cluster's lease, and changes only that cluster's settings.",
+					"The run takes the lease and changes cluster settings only on the runbook's cluster.",
 				attr.Name, cluster, bu.own.runbook, bu.own.name, place(bu.own.at)), attr.Expr.Range())
 		}
 	}
@@ -83,8 +83,8 @@ func (bu *builder) keepToCluster(t *engine.Task, block *engine.Rolling) {
 			return nil
 		}
 		return diag.Error("Task for another cluster", fmt.Sprintf(
-			"This task is given a node of the cluster %q, but %s works with the runbook's cluster, which is %q. "+
-				"Move it to a runbook with cluster = cluster.%[1]s.", clusters[other], spec.Name, bu.cluster.name), t.Range)
+			"This task refers to a node of the cluster %q, but %s works with the runbook's cluster, which is %q. "+
+				"Move the task to a runbook with cluster = cluster.%[1]s.", clusters[other], spec.Name, bu.cluster.name), t.Range)
 	}
 	t.Hosts = func(s engine.Scope) ([]string, *engine.Unknown, diag.List) {
 		names, unknown, diags := hosts(s)

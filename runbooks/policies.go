@@ -37,7 +37,7 @@ func (bu *builder) inheritPolicies(values map[string]given, declared []*Variable
 	inherited := bu.l.defaults.inheritedBy(runbook)
 	scheduled, agreed := bu.l.scheduledPolicies(bu.cluster)
 	if !agreed {
-		bu.notes = append(bu.notes, "The cluster's upgrade schedules have different guest policies, so none of those is used.")
+		bu.notes = append(bu.notes, "The cluster's upgrade schedules have different guest policies, so pxrun does not use any of these policies.")
 	}
 	maps.Copy(inherited, scheduled)
 	bySource := map[string][]string{}

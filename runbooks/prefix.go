@@ -63,11 +63,11 @@ func (bu *builder) warnOfPrefix(call *hcl.Block, steps []engine.Step) {
 	}
 	first, more := named[0], ""
 	if len(named) > 1 {
-		more = fmt.Sprintf(" The same holds for %d more.", len(named)-1)
+		more = fmt.Sprintf(" The same applies to %d more.", len(named)-1)
 	}
 	alone := strings.TrimPrefix(first.Label, bu.objectPrefix+call.Labels[1]+".")
 	bu.l.report(diag.Warning("Names get a prefix", fmt.Sprintf(
-		"The %s %q of the runbook %q is named %q when it is used here.%s To leave the prefix out, write "+
-			"plain_names = true in the runbook %q. To keep it, as for objects that exist already, write plain_names = false.",
+		"The %s %q of the runbook %q is named %q when it is used here.%s To omit the prefix, write "+
+			"plain_names = true in the runbook %q. To keep the prefix, for example for existing objects, write plain_names = false.",
 		first.Module.Spec().Name, alone, call.Labels[0], first.Label, more, bu.hooksOf), call.DefRange))
 }

@@ -123,14 +123,15 @@ func (l *loader) checkTraversal(t hcl.Traversal, sc scope) diag.List {
 		return l.checkCluster(t, sc)
 	case "self":
 		if !sc.self {
-			return diag.Error("No current host here", "self is the host that a task runs on. It exists in a task's own arguments, when and for_each, and in a runbook's locals, not here.", at)
+			return diag.Error("No current host here",
+				"self is the host that a task runs on. It is available only in a task's arguments, when and for_each, and in a runbook's locals.", at)
 		}
 		return l.checkAttribute(t, 1, "self", selfAttributes)
 	case "each":
 		if !sc.each {
-			detail := "each is an item of for_each. It exists only inside a task that has for_each."
+			detail := "each refers to the current item of for_each. It is available only inside a task that has for_each."
 			for _, iterator := range slices.Sorted(maps.Keys(sc.iterators)) {
-				detail += fmt.Sprintf(" A dynamic block here has %s.key and %[1]s.value.", iterator)
+				detail += fmt.Sprintf(" In this dynamic block, use %s.key and %[1]s.value.", iterator)
 			}
 			return diag.Error("No item here", detail, at)
 		}
@@ -139,7 +140,7 @@ func (l *loader) checkTraversal(t hcl.Traversal, sc scope) diag.List {
 		return l.checkTask(t, sc)
 	case "arg":
 		if len(sc.args) == 0 {
-			return diag.Error("No arguments here", "arg.<name> is an argument of the runbook, which it declares with: argument \"<name>\" { … }.", at)
+			return diag.Error("No arguments here", "arg.<name> refers to a runbook argument. Declare the argument in the runbook with: argument \"<name>\" { … }.", at)
 		}
 		return l.checkStep(t, "argument", sc.args)
 	case "runbook":
@@ -193,7 +194,7 @@ func (l *loader) checkAttribute(t hcl.Traversal, i int, kind string, attributes 
 	}
 	hint := suggestion(name, attributes)
 	if kind == "host" && name == "groups" || name == "facts" {
-		hint = " Only self has it."
+		hint = " This attribute is available only on self."
 	}
 	return diag.Error(diag.Unknown("attribute"), fmt.Sprintf("%s has no attribute %q.%s", written(t[:i]), name, hint),
 		t[i].SourceRange())
@@ -215,7 +216,7 @@ func (l *loader) checkCluster(t hcl.Traversal, sc scope) diag.List {
 				hint = fmt.Sprintf(" Add cluster = cluster.%s to the runbook, or write cluster.%s.%s.", l.skeleton.clusters[0].name, l.skeleton.clusters[0].name, name)
 			}
 		}
-		return diag.Error("Which cluster?", fmt.Sprintf("cluster.%s refers to the runbook's own cluster, and there is none here.%s", name, hint), t.SourceRange())
+		return diag.Error("Which cluster?", fmt.Sprintf("cluster.%s refers to the runbook's own cluster, but no cluster is set here.%s", name, hint), t.SourceRange())
 	}
 	if diags := l.checkStep(t, "cluster", l.skeleton.clusterNames()); diags != nil {
 		return diags
@@ -253,7 +254,7 @@ func (l *loader) checkTask(t hcl.Traversal, sc scope) diag.List {
 			return diag.Error("Self-reference", fmt.Sprintf("The task %q cannot use its own result.", name), at)
 		case sc.tasks.beside.has(name):
 			return diag.Error("Task runs at the same time", fmt.Sprintf("The task %q is in the same parallel block, so it runs at the same time and its result is not known yet. "+
-				"Move one of the two out of the block.", name), at)
+				"Move one of the two tasks out of the block.", name), at)
 		case sc.tasks.later(name):
 			return diag.Error("Task runs later", fmt.Sprintf("The task %q comes later, so its result is not known here. Only results of earlier tasks can be used.", name), at)
 		}

@@ -82,7 +82,7 @@ func (c *resultCondition) evaluate(outer *hcl.EvalContext, result cty.Value) (ct
 	v, _ = v.Unmark()
 	answer, err := convert.Convert(v, cty.Bool)
 	if err != nil {
-		detail := fmt.Sprintf("%s must be true or false, and it is %s. Write one expression without quotes, such as result.exit > 1.", c.name, describe(v))
+		detail := fmt.Sprintf("%s must be true or false, not %s. Write one expression without quotes, such as result.exit > 1.", c.name, describe(v))
 		return cty.DynamicVal, diag.Error("Invalid condition", detail, c.Range())
 	}
 	return answer, nil

@@ -160,19 +160,19 @@ func (e *environment) sourceOf(d *hcl.Diagnostic, u uses, output string) taskUse
 }
 
 func (e *environment) missingOutput(m moment, user, source, output string, result cty.Value) string {
-	text := fmt.Sprintf("This uses the output %q of task %q", output, source)
+	text := fmt.Sprintf("This expression uses the output %q of task %q", output, source)
 	if user != "" {
 		text = fmt.Sprintf("Task %q uses the output %q of task %q", user, output, source)
 	}
 	shape := e.tasks[source].all()[0]
 	isTask := result.Type().HasAttribute("any_changed")
 	if isTask && shape.here(m) == nil && len(m.Results[shape.name].Hosts) > 1 {
-		return text + fmt.Sprintf(`, which ran on several other hosts. Choose one: task.%s.results["HOST"].%s.`, source, output)
+		return text + fmt.Sprintf(`, which ran on several other hosts. Specify the host: task.%s.results["HOST"].%s.`, source, output)
 	}
 	where := ""
 	if isTask && shape.hasOwnResult(m) {
 		where = " on " + m.Host.Name
 	}
-	return text + ", which did not run" + where + ". Its condition or guard, a failure, --limit or --tags may be the reason. " +
+	return text + ", which did not run" + where + ". Possible causes are a condition, a failure, --limit or --tags. " +
 		"Give both tasks the same condition, or write try(…, DEFAULT)."
 }

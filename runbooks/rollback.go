@@ -25,15 +25,15 @@ func (bu *builder) wayBack(r *engine.Rolling, b *hcl.Block, content *hcl.BodyCon
 	wanted := r.OnHostFailure == takeback.Runbook
 	if bu.hooksOf != takeback.Upgrade || !bu.l.isBuiltIn(b.DefRange.Filename) {
 		if wanted {
-			bu.l.report(diag.Error("No way back", `Only the built-in "rolling_upgrade" rolls a failed node back. `+
-				`Use that runbook as a task, with hooks for your own steps; or choose stop or skip.`,
+			bu.l.report(diag.Error("Rollback not available", `Only the built-in "rolling_upgrade" can roll back a failed node. `+
+				`Use that runbook as a task, with hooks for your own steps, or set on_node_failure to stop or skip.`,
 				content.Attributes["on_node_failure"].Expr.Range()))
 		}
 		return
 	}
 	if own, hides := bu.l.decls.runbooks.get(takeback.Runbook); hides {
-		bu.l.report(diag.Warning("The built-in rollback is hidden", `Where an upgrade advises "`+takeback.Command+
-			`", that command would run this runbook. Rename it before you take an upgrade back.`, own.LabelRanges[0]))
+		bu.l.report(diag.Warning("The built-in rollback is hidden", `When an upgrade suggests "`+takeback.Command+
+			`", that command would run your runbook instead of the built-in rollback. Rename your runbook before you roll back an upgrade.`, own.LabelRanges[0]))
 	}
 	given := bu.givenForRollback()
 	attributes := hclsyntax.Attributes{}

@@ -25,12 +25,13 @@ func (bu *builder) rolling(b *hcl.Block, p position) (engine.Step, map[string]ta
 	content, diags := contentOf(b, rollingSchema)
 	bu.l.report(diags)
 	if p.rolling != nil {
-		bu.l.report(diag.Error("Rolling inside rolling", "Rolling blocks cannot be nested: the outer one already runs host by host.", b.DefRange))
+		bu.l.report(diag.Error("Nested rolling block", "Rolling blocks cannot be nested: the outer block already runs host by host.", b.DefRange))
 	}
 	r := &engine.Rolling{Name: b.Labels[0], Range: b.DefRange, MaxUnavailable: engine.Amount{N: 1}}
 	bu.l.report(identifier("rolling block", r.Name, b.LabelRanges[0]))
 	if first, twice := bu.blocks[r.Name]; twice {
-		bu.l.report(diag.Error("Duplicate rolling block", fmt.Sprintf("The rolling block %q is already defined at %s. Their names are unique in a runbook.", r.Name, place(first)), b.LabelRanges[0]))
+		bu.l.report(diag.Error("Duplicate rolling block",
+			fmt.Sprintf("The rolling block %q is already defined at %s. Names must be unique in a runbook.", r.Name, place(first)), b.LabelRanges[0]))
 	}
 	bu.blocks[r.Name] = b.DefRange
 	if r.Origin = bu.hooksOf + "/" + r.Name; bu.blockNames[r.Name] {

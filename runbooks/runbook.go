@@ -277,7 +277,7 @@ func tasksWithoutHosts(blocks hcl.Blocks) bool {
 func (l *loader) clusterReference(attr *hcl.Attribute) *clusterDecl {
 	t, diags := hcl.AbsTraversalForExpr(attr.Expr)
 	if diags.HasErrors() || t.RootName() != "cluster" || len(t) != 2 {
-		l.report(diag.Error("Invalid cluster", "The cluster of a runbook is written cluster = cluster.<name>.", attr.Expr.Range()))
+		l.report(diag.Error("Invalid cluster", "Specify the runbook's cluster as cluster = cluster.<name>.", attr.Expr.Range()))
 		return nil
 	}
 	if wrong := l.checkStep(t, "cluster", l.skeleton.clusterNames()); wrong != nil {
@@ -315,7 +315,8 @@ func (bu *builder) collectTasks(blocks hcl.Blocks) {
 func (bu *builder) define(b *hcl.Block) {
 	name := b.Labels[1]
 	if first, twice := bu.defined[name]; twice {
-		bu.l.report(diag.Error("Duplicate task", fmt.Sprintf("The task %q is already defined at %s. Names of tasks are unique in a runbook.", name, place(first)), b.LabelRanges[1]))
+		bu.l.report(diag.Error("Duplicate task",
+			fmt.Sprintf("The task %q is already defined at %s. Task names must be unique in a runbook.", name, place(first)), b.LabelRanges[1]))
 		return
 	}
 	bu.l.report(identifier("task", name, b.LabelRanges[1]))

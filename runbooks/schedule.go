@@ -111,7 +111,7 @@ func (l scheduleLoader) evaluate(s Schedule, content *hcl.BodyContent) Schedule 
 		case inner.Type == "after" && s.After == nil:
 			s.After = l.after(inner)
 		default:
-			l.report(diag.Error("Duplicate block", fmt.Sprintf("A schedule has at most one %s block.", inner.Type), inner.DefRange))
+			l.report(diag.Error("Duplicate block", fmt.Sprintf("A schedule can have at most one %s block.", inner.Type), inner.DefRange))
 		}
 	}
 	return s
@@ -210,7 +210,8 @@ func (l scheduleLoader) cluster(s Schedule, attr *hcl.Attribute) string {
 		return names[0]
 	}
 	if s.Runbook != "" {
-		l.report(diag.Warning("Schedule without a cluster", fmt.Sprintf("The runbook %q works on one cluster, so this schedule will fail. Add cluster = cluster.<name>.", s.Runbook), s.Range))
+		l.report(diag.Warning("Schedule without a cluster",
+			fmt.Sprintf("The runbook %q requires a cluster, so this schedule will fail. Add cluster = cluster.<name>.", s.Runbook), s.Range))
 	}
 	return ""
 }
@@ -251,7 +252,8 @@ func (l scheduleLoader) arguments(s Schedule, a attributes) (texts []string) {
 			l.report(diag.Error(diag.UnknownArgument, fmt.Sprintf("The runbook %q has no argument %q.%s", s.Runbook,
 				name, suggestion(name, namesOf(declared))), at))
 		case value.ContainsMarked() || declared[i].Sensitive:
-			l.report(diag.Error("Secret argument", fmt.Sprintf("%s is secret, and the arguments of a schedule are recorded on the nodes. Use secret.<name> inside the runbook instead.", name), at))
+			l.report(diag.Error("Secret argument", fmt.Sprintf("%s must not be secret, because the arguments of a schedule are recorded on the nodes. "+
+				"Use secret.<name> inside the runbook instead.", name), at))
 		case value.IsWhollyKnown() && !value.IsNull():
 			l.report(declared[i].accept(given{value: value, from: "the schedule", at: at}, l.functions(declared[i].Range.Filename)))
 			texts = append(texts, name+"="+argumentText(value))

@@ -47,7 +47,7 @@ func (l scheduleLoader) calendar(file string, zone *time.Location, at hcl.Range)
 	if err != nil {
 		l.report(diag.Error("Invalid calendar", fmt.Sprintf("%s: %v.", file, err), at))
 	} else if len(events) == 0 {
-		l.report(diag.Warning("Empty calendar", file+" has no events, so it blocks nothing. Check its export.", at))
+		l.report(diag.Warning("Empty calendar", file+" has no events, so it blocks nothing. Check the calendar export.", at))
 	}
 	l.calendars[key] = events
 	return events
@@ -65,10 +65,10 @@ func (l scheduleLoader) approval(b *hcl.Block) *schedule.Approval {
 			list = []hcl.Expression{attr.Expr}
 		}
 		for _, expr := range list {
-			approval.Ask = append(approval.Ask, l.nameReference(expr, "notify", l.decls.notifies.order, "Name the recipients with ask = [notify.<name>]."))
+			approval.Ask = append(approval.Ask, l.nameReference(expr, "notify", l.decls.notifies.order, "Specify the recipients with ask = [notify.<name>]."))
 		}
 	} else if len(l.decls.notifies.order) == 0 {
-		l.report(diag.Warning("No recipient for approvals", "The site has no notify block, so the approval request is not sent. Add one.", b.DefRange))
+		l.report(diag.Warning("No recipient for approvals", "The site has no notify block, so the approval request is not sent. Add a notify block.", b.DefRange))
 	}
 	return approval
 }
@@ -78,7 +78,7 @@ func (l scheduleLoader) after(b *hcl.Block) *schedule.After {
 	l.report(diags)
 	after, a := &schedule.After{SameVersions: true}, l.attributes(content, scope{})
 	if attr, ok := content.Attributes["schedule"]; ok {
-		after.Schedule = l.nameReference(attr.Expr, "schedule", l.decls.schedules.order, "The schedule that goes first is written schedule = schedule.<name>.")
+		after.Schedule = l.nameReference(attr.Expr, "schedule", l.decls.schedules.order, "Specify the schedule that must succeed first as schedule = schedule.<name>.")
 	}
 	a.whole("days", 0, 365, &after.Days)
 	a.flag("same_versions", &after.SameVersions)
@@ -97,16 +97,17 @@ func (l scheduleLoader) checkAfter() {
 		}
 		if slices.ContainsFunc(l.schedules, func(o Schedule) bool { return o.Family == s.After.Schedule }) {
 			l.report(diag.Error("Invalid schedule", fmt.Sprintf(
-				"after needs a schedule of one cluster, and %q has several. Order them with wave blocks.", s.After.Schedule), s.Range))
+				"after requires a schedule with a single cluster, but %q has several clusters. Use wave blocks to order the clusters.", s.After.Schedule), s.Range))
 			continue
 		}
 		if first := byName[s.After.Schedule]; s.After.SameVersions && (s.Cluster == "" || first.Cluster == "" || s.Cluster == first.Cluster) {
-			l.report(diag.Error("Versions cannot be compared", fmt.Sprintf("%q and %q do not work on two different clusters. Set same_versions = false in the after block.", s.Name, first.Name), s.Range))
+			l.report(diag.Error("Versions cannot be compared", fmt.Sprintf("Versions can be compared only if %q and %q run on two different clusters. "+
+				"Set same_versions = false in the after block.", s.Name, first.Name), s.Range))
 		}
 		chain := []string{s.Name}
 		for next := s; next.After != nil && len(chain) <= len(l.schedules); next = byName[next.After.Schedule] {
 			if chain = append(chain, next.After.Schedule); next.After.Schedule == s.Name {
-				l.report(diag.Error("Schedules wait for each other", "None of them can go first: "+strings.Join(chain, " → ")+".", s.Range))
+				l.report(diag.Error("Schedules wait for each other", "The after blocks form a cycle: "+strings.Join(chain, " → ")+".", s.Range))
 				break
 			}
 		}

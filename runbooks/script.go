@@ -110,7 +110,7 @@ func (bu *builder) mixedBody() (wrong diag.List) {
 	if attributes["script"] == nil {
 		for _, name := range []string{"http", "timeout"} {
 			if attr := attributes[name]; attr != nil {
-				detail := fmt.Sprintf("%s is for a runbook whose body is a script. Add script, or move it into a task.", name)
+				detail := fmt.Sprintf("%s applies only to a runbook with a script. Add script, or move the attribute into a task.", name)
 				wrong = append(wrong, diag.Error("No script", detail, attr.NameRange)...)
 			}
 		}
@@ -120,13 +120,13 @@ func (bu *builder) mixedBody() (wrong diag.List) {
 		wrong = diag.Error("Script cannot be compared", scriptHasNoState, attributes["drift"].Range)
 	}
 	if i := slices.IndexFunc(bu.content.Blocks, isStep); i >= 0 {
-		const detail = "A runbook has a script or steps, not both. Call task(…) in the script, which can also run another runbook."
-		wrong = append(wrong, diag.Error("Steps beside a script", detail, bu.content.Blocks[i].DefRange)...)
+		const detail = "A runbook can have a script or steps, but not both. Use task(…) in the script to run a task or another runbook."
+		wrong = append(wrong, diag.Error("Runbook with both steps and a script", detail, bu.content.Blocks[i].DefRange)...)
 	}
 	return wrong
 }
 
-const scriptHasNoState = "A script declares no state that drift could compare. pxrun plan shows what it would change."
+const scriptHasNoState = "A script declares no state, so pxrun cannot check it for drift. Use pxrun plan to see the script's changes."
 
 func hasScript(runbook *hcl.Block) bool {
 	content, _, _ := runbook.Body.PartialContent(runbookSchema)

@@ -59,11 +59,11 @@ func (l *loader) declareSecrets() {
 			}
 		}
 		if len(given) != 1 && !diags.HasErrors() {
-			why := "it has none"
+			why := "this secret has no source"
 			if len(given) > 1 {
-				why = "it has " + enumerate(given)
+				why = "this secret has " + enumerate(given)
 			}
-			l.report(diag.Error("One source needed", fmt.Sprintf("A secret is read from one of env, file, command and age_file; %s.", why), b.DefRange))
+			l.report(diag.Error("One source needed", fmt.Sprintf("A secret needs exactly one of env, file, command and age_file; %s.", why), b.DefRange))
 			s.source = ""
 		}
 		l.secretBy[name] = s
@@ -147,12 +147,13 @@ func (l *loader) secretValue(s *secretDecl) cty.Value {
 	}
 	text := strings.TrimSuffix(strings.TrimSuffix(string(raw), "\n"), "\r")
 	if text == "" {
-		why := fmt.Sprintf("The secret %q was read, but there is nothing in it.", s.name)
+		why := fmt.Sprintf("The secret %q was read, but its value is empty.", s.name)
 		l.notRead(s.name, diag.Error("Secret is empty", why, s.at), false)
 		return unknown
 	}
 	if core := strings.TrimSpace(text); core != text && !strings.Contains(core, "\n") {
-		l.report(diag.Warning("White space in a secret", fmt.Sprintf("The secret %q starts or ends with spaces or empty lines, which are used as part of it. Remove them at its source if that is not intended.", s.name), s.at))
+		l.report(diag.Warning("White space in a secret", fmt.Sprintf("The secret %q starts or ends with spaces or empty lines, which become part of the value. "+
+			"If that is not intended, remove them from the source.", s.name), s.at))
 	}
 	l.hidden.addText(text)
 	checkout.Of(l.ctx).Value("secret."+s.name, checkout.Secret, []byte(text))
@@ -208,14 +209,14 @@ func (r secretReader) run(ctx context.Context, argv []string) ([]byte, error) {
 	err := cmd.Run()
 	switch exit := (*exec.ExitError)(nil); {
 	case ctx.Err() != nil && errors.Is(ctx.Err(), context.DeadlineExceeded):
-		return nil, fmt.Errorf("its command did not end within %s", humanize.Span(r.timeout))
+		return nil, fmt.Errorf("the command did not finish within %s", humanize.Span(r.timeout))
 	case errors.As(err, &exit):
 		// What it printed may hold the secret, so it is not shown.
-		return nil, fmt.Errorf("its command ended with status %d; run it by hand to see why", exit.ExitCode())
+		return nil, fmt.Errorf("the command exited with status %d; run the command manually to see the error", exit.ExitCode())
 	case err != nil:
-		return nil, fmt.Errorf("its command did not run: %w", err)
+		return nil, fmt.Errorf("cannot run the command: %w", err)
 	case out.over:
-		return nil, fmt.Errorf("its command printed more than %d KiB", maxSecret>>10)
+		return nil, fmt.Errorf("the command printed more than %d KiB", maxSecret>>10)
 	}
 	return out.Bytes(), nil
 }
@@ -266,7 +267,7 @@ func (r secretReader) decrypt(ctx context.Context, path, identity string) ([]byt
 		return nil, fmt.Errorf("%s is damaged: it is truncated, edited, or its line ends were converted; copy or encrypt it again", path)
 	}
 	if len(raw) > maxSecret {
-		err = fmt.Errorf("%s holds more than %d KiB", path, maxSecret>>10)
+		err = fmt.Errorf("%s contains more than %d KiB", path, maxSecret>>10)
 	}
 	return raw, err
 }
@@ -284,7 +285,7 @@ func (r secretReader) identities(ctx context.Context, path string) ([]age.Identi
 	}
 	raw, err := r.readFile(path)
 	if errors.Is(err, os.ErrNotExist) {
-		return nil, fmt.Errorf("there is no age identity in %s; name its file with identity = \"…\" in the secret or with %s", path, identityVariable)
+		return nil, fmt.Errorf("there is no age identity in %s; specify the identity file with identity = \"…\" in the secret or with %s", path, identityVariable)
 	}
 	if err != nil {
 		return nil, err
@@ -300,14 +301,14 @@ func (r secretReader) identities(ctx context.Context, path string) ([]age.Identi
 	identities, err := age.ParseIdentities(bytes.NewReader(raw))
 	if err != nil {
 		// The cause could quote a line of the key.
-		return nil, fmt.Errorf("%s holds no age identity: a line AGE-SECRET-KEY-1… is expected", path)
+		return nil, fmt.Errorf("%s contains no age identity: a line AGE-SECRET-KEY-1… is expected", path)
 	}
 	return identities, nil
 }
 
 func (r secretReader) unlock(ctx context.Context, path string, sealed []byte) ([]byte, error) {
 	if r.prompt == nil {
-		return nil, fmt.Errorf("the age identity %s has a passphrase, and there is no terminal to ask for it", path)
+		return nil, fmt.Errorf("the age identity %s has a passphrase, but there is no terminal for the passphrase prompt", path)
 	}
 	passphrase, err := r.prompt(ctx, fmt.Sprintf("Passphrase of the age identity %s: ", path))
 	if err != nil {
@@ -320,7 +321,7 @@ func (r secretReader) unlock(ctx context.Context, path string, sealed []byte) ([
 	from, _ := ageReader(sealed)
 	plain, err := age.Decrypt(from, id)
 	if err != nil {
-		return nil, fmt.Errorf("the age identity %s does not open with this passphrase", path)
+		return nil, fmt.Errorf("cannot decrypt the age identity %s with this passphrase", path)
 	}
 	return io.ReadAll(io.LimitReader(plain, maxSecret))
 }

@@ -34,7 +34,7 @@ func (l *loader) secretByName() func(context.Context, string) (secret.String, er
 		case reader.diags.HasErrors():
 			return secret.String{}, errors.New(reader.diags[0].Detail)
 		case !ok:
-			return secret.String{}, fmt.Errorf("the secret %q is not read here", name)
+			return secret.String{}, fmt.Errorf("the secret %q is not available here", name)
 		}
 		read[name] = value
 		return value, nil

@@ -29,7 +29,7 @@ func (l *loader) readSettings() {
 		case err != nil:
 			l.report(diag.Error("Invalid version constraint", sentence(err.Error()), at))
 		case released && !fits:
-			l.report(diag.Error("Unsuitable version", fmt.Sprintf("These files need pxrun %s, and this is %s. Install a matching version.", want, mine), at))
+			l.report(diag.Error("Incompatible version", fmt.Sprintf("These files need pxrun %s, but this is %s. Install a matching version.", want, mine), at))
 		}
 	}
 }

@@ -115,7 +115,8 @@ func newSkeleton(d *declarations) (*skeleton, diag.List) {
 		s.groups, s.groupBy[name] = append(s.groups, g), g
 		for kind, taken := range map[string]bool{"host": s.hostBy[name] != nil, "cluster": s.clusterBy[name] != nil} {
 			if taken {
-				diags = append(diags, diag.Error("Duplicate name", fmt.Sprintf("The group %q has the name of a %s. --limit %s could mean either.", name, kind, name), b.LabelRanges[0])...)
+				diags = append(diags, diag.Error("Duplicate name",
+					fmt.Sprintf("The group %q has the same name as a %s, so --limit %s would be ambiguous.", name, kind, name), b.LabelRanges[0])...)
 			}
 		}
 	}
@@ -137,7 +138,7 @@ func (s *skeleton) addCluster(b *hcl.Block) diag.List {
 		diags = append(diags, diag.Error("Cluster without nodes", fmt.Sprintf("The cluster %q has no node. Add a node block for each of its machines.", c.name), b.DefRange)...)
 	case n > 32:
 		diags = append(diags, diag.Warning("Large cluster", fmt.Sprintf("The cluster %q has %d nodes. Corosync is rarely run with more than 32: "+
-			"each node adds to the time that the totem ring needs.", c.name, n), b.DefRange)...)
+			"each additional node makes the totem ring slower.", c.name, n), b.DefRange)...)
 	}
 	return diags
 }
@@ -153,12 +154,13 @@ func (s *skeleton) addHost(b *hcl.Block, c *clusterDecl) diag.List {
 	h.content = content
 	diags = append(diags, more...)
 	if first, twice := s.hostBy[h.name]; twice {
-		return append(diags, diag.Error("Duplicate "+h.kind(), fmt.Sprintf("The name %q is already used by the %s at %s. Names of nodes and hosts are unique over all files.",
-			h.name, first.kind(), place(first.block.DefRange)), b.LabelRanges[0])...)
+		return append(diags, diag.Error("Duplicate "+h.kind(),
+			fmt.Sprintf("The name %q is already used by the %s at %s. Names of nodes and hosts must be unique across all files.",
+				h.name, first.kind(), place(first.block.DefRange)), b.LabelRanges[0])...)
 	}
 	// The name of a cluster's only node selects the same machine as that of the cluster.
 	if other, taken := s.clusterBy[h.name]; taken && (other != c || len(c.content.Blocks.OfType("node")) > 1) {
-		diags = append(diags, diag.Error("Duplicate name", fmt.Sprintf("The %s %q has the name of the cluster at %s. --limit %s could mean either.",
+		diags = append(diags, diag.Error("Duplicate name", fmt.Sprintf("The %s %q has the same name as the cluster at %s, so --limit %s would be ambiguous.",
 			h.kind(), h.name, place(other.block.DefRange), h.name), b.LabelRanges[0])...)
 	}
 	s.hosts, s.hostBy[h.name] = append(s.hosts, h), h

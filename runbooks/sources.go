@@ -45,7 +45,7 @@ type sources struct {
 func readSources(ctx context.Context, paths []string, base string, unsaved map[string][]byte) *sources {
 	s := &sources{base: base, budget: budget.New(ctx, budget.Default()), unsaved: unsaved, files: map[string]*hcl.File{}, broken: map[string]bool{}}
 	if len(paths) == 0 {
-		s.diags = diag.Error("No files", "No file or folder was given to read.", diag.Range{})
+		s.diags = diag.Error("No files", "No file or folder was specified.", diag.Range{})
 	}
 	seen := map[string]bool{} // by absolute path: resume has those of its run, and -i may name the same files again
 	for _, p := range paths {
@@ -102,8 +102,8 @@ func (s *sources) expand(path string) []string {
 		if IsSource(e) {
 			names = append(names, filepath.Join(path, e.Name()))
 		} else if m := nearSource.FindStringSubmatch(e.Name()); m != nil && !e.IsDir() {
-			s.add(diag.Warning("File not read", fmt.Sprintf("%q is left out: of a folder, only files that end in .hcl, in lower case, are read. "+
-				"To have it read, rename it to %q.", filepath.Join(path, e.Name()), m[1]+".hcl"), diag.Range{}))
+			s.add(diag.Warning("File not read", fmt.Sprintf("%q was skipped. In a folder, pxrun reads only files with the lower-case extension .hcl. "+
+				"To include the file, rename it to %q.", filepath.Join(path, e.Name()), m[1]+".hcl"), diag.Range{}))
 		}
 	}
 	names = append(names, s.newIn(path, names)...)
@@ -122,7 +122,7 @@ func emptyFolder(path string) string {
 	if filepath.Clean(path) != "." {
 		next = "cd " + shellescape.Quote(path) + " && " + next
 	}
-	return fmt.Sprintf("The folder %q contains no .hcl files. Name your site with -i, or write one: %s", path, next)
+	return fmt.Sprintf("The folder %q contains no .hcl files. Specify your site with -i, or create a site: %s", path, next)
 }
 
 func (s *sources) add(l diag.List) { s.diags = append(s.diags, l...) }
@@ -198,7 +198,7 @@ func readLimited(name, path string) ([]byte, diag.List) {
 	src, err := input.ReadFile(path, maxFileSize)
 	if _, large := errors.AsType[*input.SizeError](err); large {
 		return nil, diag.Error("File too large", fmt.Sprintf("%q is larger than %d KiB. "+
-			"Split it into several files of one folder, or read large data with file().", name, maxFileSize>>10), place)
+			"Split it into several files in one folder, or read large data with file().", name, maxFileSize>>10), place)
 	}
 	if err != nil {
 		return nil, diag.Error("File not read", fmt.Sprintf("%q cannot be read: %v.", name, errors.Unwrap(err)), place)

@@ -41,7 +41,8 @@ func (l *loader) sshOf(blocks hcl.Blocks, single bool) sshLayer {
 	var layer sshLayer
 	for i, b := range blocks.OfType("ssh") {
 		if i > 0 {
-			l.report(diag.Error("Duplicate ssh block", fmt.Sprintf("The settings are already given at %s. Put them into one block.", place(blocks.OfType("ssh")[0].DefRange)), b.DefRange))
+			l.report(diag.Error("Duplicate ssh block",
+				fmt.Sprintf("The SSH settings are already defined at %s. Put them into one block.", place(blocks.OfType("ssh")[0].DefRange)), b.DefRange))
 			break
 		}
 		layer = l.readSSH(b, single)
@@ -71,7 +72,7 @@ func (l *loader) readSSH(b *hcl.Block, single bool) sshLayer {
 	a.oneOf("host_keys", &policy, string(inventory.HostKeysStrict), string(inventory.HostKeysAcceptNew))
 	s.HostKeys = inventory.HostKeyPolicy(policy)
 	if attr, given := content.Attributes["host_key"]; given && !single {
-		l.report(diag.Error("Host key of many hosts", "A host key belongs to one host. Write it into the node or host.", attr.NameRange))
+		l.report(diag.Error("Host key in shared settings", "A host key belongs to one host. Move host_key to the node or host block.", attr.NameRange))
 	} else {
 		s.HostKey = l.hostKey(a)
 	}
@@ -153,7 +154,8 @@ func (l *loader) jumps(expr hcl.Expression) []string {
 			want := map[string]int{"host": 2, "cluster": 3}[t.RootName()]
 			name, ok := step(t, want-1)
 			if _, known := l.skeleton.hostBy[name]; !ok || len(t) != want || !known {
-				l.report(diag.Error("Invalid jump", "A jump is one host: host.<name>, cluster.<name>.<node>, or a string such as \"user@gate.example.com:22\".", item.Range()))
+				l.report(diag.Error("Invalid jump",
+					"A jump must be a single host: host.<name>, cluster.<name>.<node>, or a string such as \"user@gate.example.com:22\".", item.Range()))
 				continue
 			}
 			hops = append(hops, name)
@@ -181,7 +183,7 @@ func (l *loader) checkHop(text string, at hcl.Range) diag.List {
 	}
 	if !strings.ContainsAny(text, "@.:") {
 		return diag.Error(diag.Unknown("host"),
-			fmt.Sprintf("There is no host %q to use as a jump host.%s For a machine that is not in the files write user@%s.",
+			fmt.Sprintf("There is no host %q to use as a jump host.%s For a machine that is not in the site, write user@%s.",
 				text, diag.DidYouMean(text, l.skeleton.hostNames()), text), at)
 	}
 	to, err := input.ParseLogin(text)
@@ -297,7 +299,7 @@ func (l *loader) expandJumps(layers map[string]sshLayer) {
 		}
 		layer := layers[name]
 		if i := slices.Index(path, name); i >= 0 {
-			l.report(diag.Error("Jump host cycle", fmt.Sprintf("To reach one of these hosts the next must be reached first: %s.",
+			l.report(diag.Error("Jump host cycle", fmt.Sprintf("These hosts use each other as jump hosts: %s.",
 				strings.Join(append(path[i:len(path):len(path)], name), " → ")), layer.jumpAt))
 			for _, p := range path {
 				full[p] = nil // reported once

@@ -61,10 +61,11 @@ func (l *loader) hasItsCluster(name string) bool {
 		return true
 	case l.src.diags.HasErrors(): // the cluster may stand in what could not be read
 	case len(clusters) == 0:
-		l.report(diag.Error("No cluster", fmt.Sprintf(`The runbook %q works on a cluster, and the site has none. Describe it: cluster "name" { node "pve1" { … } }; or take it from a node: pxrun import root@NODE -o cluster.hcl`, name), diag.Range{}))
+		l.report(diag.Error("No cluster", fmt.Sprintf(`The runbook %q requires a cluster, but the site declares no cluster. `+
+			`Declare it with cluster "name" { node "pve1" { … } }, or import it from a node: pxrun import root@NODE -o cluster.hcl`, name), diag.Range{}))
 	default:
-		l.report(diag.Error("Which cluster?", fmt.Sprintf("The runbook %q works on a cluster, and the site has %d: %s. "+
-			"Choose with --cluster %s, or take all with --cluster '*'.",
+		l.report(diag.Error("Which cluster?", fmt.Sprintf("The runbook %q runs on one cluster, but the site has %d: %s. "+
+			"Select a cluster with --cluster %s, or all clusters with --cluster '*'.",
 			name, len(clusters), strings.Join(clusters, ", "), clusters[0]), diag.Range{}))
 	}
 	return false

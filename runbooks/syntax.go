@@ -38,7 +38,7 @@ func explainSyntax(diags diag.List, src []byte) diag.List {
 			d.Summary = "Unterminated string"
 			d.Detail = "The closing quote is missing on this line. For several lines use \\n, or a heredoc: <<-EOT, the lines, EOT."
 		case diag.MissingNewline:
-			d.Detail = "The argument ends here, and something follows on the same line. Put strings in quotes, and each argument on a line of its own."
+			d.Detail = "Unexpected text follows the argument on the same line. Put strings in quotes, and each argument on a line of its own."
 		case diag.DefinitionRequired:
 			d.Detail += hintAt(src, d.Subject)
 		}
@@ -56,11 +56,11 @@ func hintAt(src []byte, at *hcl.Range) string {
 	}
 	switch rest := src[at.Start.Byte:]; {
 	case bytes.HasPrefix(rest, []byte("/*")):
-		return " This comment has no end: */ is missing."
+		return " This comment is not closed: */ is missing."
 	case bytes.HasPrefix(rest, []byte("---")), bytes.HasPrefix(rest, []byte("- ")):
-		return " This looks like YAML, and pxrun reads HCL: see docs/reference/language.md."
+		return " This looks like YAML, but pxrun reads HCL: see docs/reference/language.md."
 	case bytes.HasPrefix(rest, []byte("{")) && at.Start.Byte == 0:
-		return " This looks like JSON, and pxrun reads HCL: see docs/reference/language.md."
+		return " This looks like JSON, but pxrun reads HCL: see docs/reference/language.md."
 	}
 	return ""
 }

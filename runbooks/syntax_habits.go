@@ -46,7 +46,7 @@ func explainHabit(diags diag.List, src []byte) diag.List {
 		return diag.Error("Space after heredoc marker", fmt.Sprintf("The line must end right after %s. Remove the trailing space.", m[1]), at)
 	}
 	if m := heredocShell.FindSubmatch(line); m != nil {
-		return diag.Error("Invalid heredoc marker", fmt.Sprintf("Write %s%s, without spaces or quotes. Inside it, $${ gives a literal ${.", m[1], m[2]), at)
+		return diag.Error("Invalid heredoc marker", fmt.Sprintf("Write %s%s, without spaces or quotes. Inside a heredoc, write $${ for a literal ${.", m[1], m[2]), at)
 	}
 	if m := yamlPair.FindSubmatch(line); m != nil && first.Summary == diag.DefinitionRequired {
 		return diag.Error("YAML syntax", "pxrun reads HCL, not YAML: an argument is name = value, with strings in quotes."+keywordEquivalents.hint(string(m[1])), at)
@@ -88,10 +88,10 @@ var labelErrors = map[string]bool{"Invalid string literal": true, "Invalid block
 // labelHint says what to write for a block whose label is an expression.
 func labelHint(block string) string {
 	if block == "task" {
-		return "The labels of a task are fixed. With for_each, its items are told apart by their keys; " +
-			"name what it creates in an argument, such as name = each.key."
+		return "The labels of a task must be constant. With for_each, each item is identified by its key. " +
+			"Set the name of the created object in an argument, such as name = each.key."
 	}
-	return fmt.Sprintf("A label is a fixed string. To compute it for a block inside a task, write dynamic %q { … } with "+
+	return fmt.Sprintf("A label must be a constant string. To compute the label of a block inside a task, write dynamic %q { … } with "+
 		`for_each = [ … ], labels = ["…${%[1]s.value}"] and the arguments in content { … }.`, block)
 }
 

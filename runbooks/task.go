@@ -120,7 +120,7 @@ func (bu *builder) module(b *hcl.Block) (module.Module, bool) {
 		hint = " " + sentence
 	}
 	if hint == "" {
-		hint = " The command `pxrun modules` lists the available ones."
+		hint = " The command `pxrun modules` lists the available modules."
 	}
 	bu.l.report(diag.Error(diag.Unknown("module"), fmt.Sprintf("%q is not a module.%s", name, hint), b.LabelRanges[0]))
 	return nil, false
@@ -210,7 +210,8 @@ func (bu *builder) taskHosts(t *engine.Task, content *hcl.BodyContent, p positio
 	if slices.Contains(bu.l.libraries.runbooks, bu.name) && !bu.clusterIsWrong() {
 		bu.l.report(bu.l.libraryRunbookWithoutHosts(bu.name))
 	} else if !bu.clusterIsWrong() && !bu.getsHostsFromCaller() {
-		bu.l.report(diag.Error("Task without hosts", "This task has no hosts. Add hosts = … to it or to the runbook, or cluster = cluster.<name> to the runbook.", t.Range))
+		bu.l.report(diag.Error("Task without hosts",
+			"This task has no hosts. Add hosts = … to the task or to the runbook, or cluster = cluster.<name> to the runbook.", t.Range))
 	}
 	return func(engine.Scope) ([]string, *engine.Unknown, diag.List) { return nil, nil, nil }
 }

@@ -78,7 +78,8 @@ func declareVariable(b *hcl.Block, functions map[string]function.Function) (*Var
 	if a, ok := content.Attributes["default"]; ok {
 		val, more := a.Expr.Value(&hcl.EvalContext{Functions: functions})
 		if len(a.Expr.Variables()) > 0 {
-			more = diag.Error("Default not constant", "The default of a variable is a constant: it cannot refer to other values. Use a local value for what is computed.", a.Expr.Range())
+			more = diag.Error("Default not constant",
+				"The default of a variable must be a constant and cannot refer to other values. Use a local value for computed values.", a.Expr.Range())
 		}
 		diags = append(diags, more...)
 		if !more.HasErrors() {
@@ -122,7 +123,7 @@ func (v *Variable) accept(g given, functions map[string]function.Function) diag.
 	}
 	if val.IsNull() && !v.nullable {
 		if v.Default == cty.NilVal {
-			return diag.Error("Value is null", fmt.Sprintf("The %s %q must not be null, and %s sets it to null.", v.word(), v.Name, g.from), g.at)
+			return diag.Error("Value is null", fmt.Sprintf("The %s %q must not be null, but %s sets it to null.", v.word(), v.Name, g.from), g.at)
 		}
 		val = v.Default
 	}
@@ -182,7 +183,7 @@ func (v *Variable) check(condition, message hcl.Expression, ctx *hcl.EvalContext
 	if m, more := message.Value(ctx); more.HasErrors() {
 		diags = append(diags, more...)
 	} else if secret.Is(m) {
-		text += " (Its error_message holds a secret and is not shown.)"
+		text += " (The error_message contains a secret and is not shown.)"
 	} else if m, err := convert.Convert(m, cty.String); err == nil && !m.IsNull() && m.IsKnown() {
 		text = m.AsString()
 	}
@@ -267,7 +268,7 @@ func (v *Variable) parseText(text, from, filename string) (cty.Value, diag.List)
 		return cty.NilVal, wrong(diags[0].Detail)
 	}
 	if len(expr.Variables()) > 0 {
-		return cty.NilVal, wrong(`strings need double quotes, and the shell removes them unless the whole is in single quotes: 'name=["a", "b"]'.`)
+		return cty.NilVal, wrong(`strings need double quotes. Put the whole argument in single quotes, so that the shell keeps the double quotes: 'name=["a", "b"]'.`)
 	}
 	val, diags := budget.New(context.Background(), budget.Default()).Evaluate(expr, nil)
 	if diags.HasErrors() {

@@ -130,7 +130,7 @@ func readVarFile(name string, src *sources, functions map[string]function.Functi
 	for _, a := range attrs {
 		val, more := a.Expr.Value(&hcl.EvalContext{Functions: functions})
 		if len(a.Expr.Variables()) > 0 {
-			more = diag.Error("Value not constant", "A variable file holds constants: they cannot refer to other values.", a.Expr.Range())
+			more = diag.Error("Value not constant", "A variable file can contain only constants, not references to other values.", a.Expr.Range())
 		}
 		*diags = append(*diags, more...)
 		if !more.HasErrors() {

@@ -29,8 +29,8 @@ func (l *loader) loadWaves() {
 		named := l.selectClusters(attr)
 		w.Clusters = slices.DeleteFunc(slices.Clone(named), func(c string) bool { return schedule.WaveOf(l.waves, c) != nil })
 		if len(named) > 0 && len(w.Clusters) == 0 {
-			l.report(diag.Error("Empty wave", "All of its clusters are in earlier waves. A cluster belongs to the first "+
-				"wave that has it, so move this wave up or remove it.", attr.Range))
+			l.report(diag.Error("Empty wave", "All clusters of this wave are in earlier waves. A cluster belongs to the first "+
+				"wave that matches it, so move this wave up or remove it.", attr.Range))
 		}
 		l.waves = append(l.waves, w)
 	}
@@ -77,7 +77,7 @@ func (l scheduleLoader) members(block Schedule, content *hcl.BodyContent, cluste
 		return all
 	}
 	if all[0].After != nil {
-		l.report(diag.Error("Invalid schedule", "The site's waves order the clusters of this schedule. Remove its after block.",
+		l.report(diag.Error("Invalid schedule", "The site's waves already order the clusters of this schedule. Remove the schedule's after block.",
 			block.Range))
 	}
 	var ordered []Schedule
@@ -99,7 +99,7 @@ func (l scheduleLoader) members(block Schedule, content *hcl.BodyContent, cluste
 	for _, s := range all {
 		if schedule.WaveOf(l.waves, s.Cluster) == nil {
 			l.report(diag.Error("Cluster in no wave", fmt.Sprintf(
-				"This schedule upgrades the cluster %q, which no wave has. Add it to one.", s.Cluster), block.Range))
+				"This schedule upgrades the cluster %q, which is not in any wave. Add the cluster to a wave.", s.Cluster), block.Range))
 		}
 	}
 	return ordered

@@ -9,30 +9,32 @@ import (
 
 // commands are the methods that run something against the lab.
 func commands() []lua.Func {
-	runbook := lua.Param{Name: "runbook", Type: "string", Optional: true, Default: "", Doc: "its name, or a file with one, from the folder of the test; otherwise the only one of the site"}
+	runbook := lua.Param{Name: "runbook", Type: "string", Optional: true, Default: "", Doc: "the runbook's name, " +
+		"or a runbook file relative to the test's folder; default: the site's only runbook"}
 	options := lua.Param{Name: "options", Type: "table", Optional: true, Doc: "command options", Fields: []lua.Param{
 		{Name: "args", Type: "table", Optional: true, Doc: "arguments of the runbook"},
 		{Name: "words", Type: "string[]", Optional: true, Default: []string{}, Doc: "more command-line arguments, such as {\"--limit\", \"pve1\"}"},
 	}}
 	return []lua.Func{
 		{
-			Name: "apply", Doc: "Applies a runbook as `pxrun apply --auto-approve` does: one of the site, or a built-in one.", Params: []lua.Param{runbook, options}, Returns: outcome,
+			Name: "apply", Doc: "Applies a site runbook or a built-in runbook, like `pxrun apply --auto-approve`.", Params: []lua.Param{runbook, options}, Returns: outcome,
 			Example: `local r = lab {nodes = 3}:apply("rolling_upgrade", {args = {soak = "1s"}})`,
 			Call:    onRunbook("apply", "--auto-approve"),
 		},
 		{
-			Name: "plan", Doc: "Plans a runbook. The exit status is 2 when there is something to do: after an apply it should be 0.", Params: []lua.Param{runbook, options}, Returns: outcome,
+			Name: "plan", Doc: "Plans a runbook. The exit status is 2 if the plan has changes. After an apply, the status should be 0.",
+			Params: []lua.Param{runbook, options}, Returns: outcome,
 			Example: `expect.equal(lab {nodes = 3}:plan("health_check").exit, 0)`,
 			Call:    onRunbook("plan", "--detailed-exitcode"),
 		},
 		{
-			Name: "task", Doc: "Applies a single task, of any module that the site has.",
+			Name: "task", Doc: "Applies a single task. The task can use any module that is available in the site.",
 			Params: []lua.Param{
-				{Name: "module", Type: "string", Doc: "the module: `pxrun modules` lists them"},
-				{Name: "args", Type: "table", Optional: true, Doc: "its arguments; blocks are tables, or lists of tables. Local paths start at the folder of the test"},
+				{Name: "module", Type: "string", Doc: "the module's name, as listed by `pxrun modules`"},
+				{Name: "args", Type: "table", Optional: true, Doc: "the task's arguments; blocks are tables, or lists of tables. Local paths are relative to the test's folder"},
 				{Name: "options", Type: "table", Optional: true, Doc: "options", Fields: []lua.Param{
-					{Name: "hosts", Type: "string[]", Optional: true, Default: []string{}, Doc: "where; otherwise on all nodes, or on all hosts of a site without a cluster"},
-					{Name: "plan", Type: "boolean", Optional: true, Default: false, Doc: "only plan it, as lab:plan does"},
+					{Name: "hosts", Type: "string[]", Optional: true, Default: []string{}, Doc: "the hosts to run on; default: all nodes, or all hosts of a site without a cluster"},
+					{Name: "plan", Type: "boolean", Optional: true, Default: false, Doc: "only plan the task, as lab:plan does"},
 				}},
 			},
 			Returns: outcome, Example: `expect.equal(lab {nodes = 3}:task("file", {path = "/etc/motd", content = "hello\n"}, {hosts = {"pve1"}}).exit, 0)`,
@@ -48,8 +50,8 @@ func commands() []lua.Func {
 		{
 			Name: "run", Doc: "Runs a Lua runbook, as `pxrun run --auto-approve` does.",
 			Params: []lua.Param{
-				{Name: "file", Type: "string", Doc: "the file, from the folder of the test"},
-				{Name: "args", Type: "string[]", Optional: true, Default: []string{}, Doc: "its arguments"},
+				{Name: "file", Type: "string", Doc: "the file, relative to the test's folder"},
+				{Name: "args", Type: "string[]", Optional: true, Default: []string{}, Doc: "the script's arguments"},
 			},
 			Returns: outcome,
 			Call: func(ctx context.Context, args []lua.Value) ([]lua.Value, error) {

@@ -47,18 +47,18 @@ func call(ctx context.Context, env lua.Environment, name string, args []lua.Valu
 func (r *running) own() *lua.API {
 	api := &lua.API{Classes: []lua.Class{labClass(), faultClass()}, Funcs: []lua.Func{
 		{
-			Name: "test", Doc: "Declares a test. Each runs in an interpreter of its own, in which the whole file is read again; its labs are gone when it ends.",
+			Name: "test", Doc: "Declares a test. Each test runs in its own interpreter, which reads the whole file again. The test's labs are deleted when the test finishes.",
 			Params: []lua.Param{
-				{Name: "name", Type: "string", Doc: "what the test shows: \"a replica that lags holds the node\""},
+				{Name: "name", Type: "string", Doc: "a description, such as \"a lagging replica blocks the upgrade\""},
 				{Name: "fn", Type: "function", Doc: "the test; it fails with the first error"},
 			},
 			Errors: "another test of the file has that name", Example: `test("one and one", function() expect.equal(1 + 1, 2) end)`, Call: r.add,
 		},
 		{
-			Name: "lab", Doc: "Builds an established cluster: nodes with quorum, their guests, and the storages local, local-lvm and shared, with Ceph also vm.",
+			Name: "lab", Doc: "Builds a running cluster with quorum, guests, and the storages `local`, `local-lvm` and `shared`. A lab with Ceph also has the storage `vm`.",
 			Params:  []lua.Param{{Name: "options", Type: "table", Optional: true, Doc: "the lab's configuration", Fields: labOptions}},
-			Returns: []lua.Param{{Name: "lab", Type: "lab", Doc: "the lab; hosts(), cluster(), wait and time are those of the last one that was built"}},
-			Errors:  "the files of the site are wrong; the cluster cannot be simulated",
+			Returns: []lua.Param{{Name: "lab", Type: "lab", Doc: "the lab; hosts(), cluster(), wait and time refer to the most recently built lab"}},
+			Errors:  "the site's files are invalid; the cluster cannot be simulated",
 			Example: `local c = lab {nodes = 3, guests = {{id = 100, node = "pve1", tags = {"postgres"}, ha = true}}}`, Call: r.build,
 		},
 	}}
@@ -67,19 +67,23 @@ func (r *running) own() *lua.API {
 }
 
 var labOptions = []lua.Param{
-	{Name: "nodes", Type: "number", Optional: true, Doc: "generate a cluster `lab` with this many nodes, pve1 and so on, instead of that of a site"},
-	{Name: "site", Type: "string", Optional: true, Doc: "the file or folder of the site, from the folder of the test; otherwise what -i names, or else that folder itself"},
-	{Name: "snapshot", Type: "string", Optional: true, Doc: "a file from `pxrun snapshot`, relative to the test. The lab copies that cluster with its guests and updates; without a site, its nodes are the inventory"},
+	{Name: "nodes", Type: "number", Optional: true, Doc: "generate a cluster `lab` with this many nodes (pve1, pve2, …) instead of using the site's cluster"},
+	{Name: "site", Type: "string", Optional: true, Doc: "the site's file or folder, relative to the test's folder; default: the value of -i, or else the test's folder"},
+	{Name: "snapshot", Type: "string", Optional: true, Doc: "a file from `pxrun snapshot`, relative to the test. " +
+		"The lab copies that cluster with its guests and updates; without a site, the snapshot's nodes are used as the inventory"},
 	{Name: "vars", Type: "table", Optional: true, Doc: "variables of the site"},
-	{Name: "env", Type: "table", Optional: true, Doc: "variables of the environment that commands see, for secrets that come from there"},
-	{Name: "fresh", Type: "boolean", Optional: true, Default: false, Doc: "nodes as they are after their installation, in no cluster: for runbooks that make one"},
-	{Name: "pve", Type: "string|number", Optional: true, Default: "9", Doc: "the version of Proxmox VE: 8, 9, or one such as \"9.1.8\""},
-	{Name: "ceph", Type: "boolean", Optional: true, Default: false, Doc: "monitors on up to three nodes, OSDs on all, the pool vm"},
-	{Name: "qdevice", Type: "boolean|string", Optional: true, Default: false, Doc: "add a QDevice: the host of that name, or a generated one"},
-	{Name: "guests", Type: "list", Optional: true, Doc: "tables of `id`, `node`, `type = \"lxc\"` and the settings of `pxrun lab guest add`. They run unless `running = false`. For HA, set `ha = true` or `{group = \"a\"}`"},
-	{Name: "files", Type: "table", Optional: true, Doc: "texts of files below /etc/pve, by their paths: \"ha/rules.cfg\", \"ha/groups.cfg\", \"storage.cfg\", \"datacenter.cfg\""},
-	{Name: "updates", Type: "string[]", Optional: true, Doc: "the pending updates, as `pxrun lab updates add` takes them. The default is the next release, and {} means none. They are added to those of a snapshot"},
-	{Name: "seed", Type: "number", Optional: true, Default: 1.0, Doc: "the random seed for faults with a chance"},
+	{Name: "env", Type: "table", Optional: true, Doc: "environment variables for the commands, such as the sources of secrets"},
+	{Name: "fresh", Type: "boolean", Optional: true, Default: false, Doc: "start with freshly installed standalone nodes, to test runbooks that create a cluster"},
+	{Name: "pve", Type: "string|number", Optional: true, Default: "9", Doc: "the version of Proxmox VE: 8, 9, or an exact version such as \"9.1.8\""},
+	{Name: "ceph", Type: "boolean", Optional: true, Default: false, Doc: "add Ceph, with monitors on up to three nodes, OSDs on all nodes, and the pool `vm`"},
+	{Name: "qdevice", Type: "boolean|string", Optional: true, Default: false, Doc: "add a QDevice: the name of its host, or true to generate a host"},
+	{Name: "guests", Type: "list", Optional: true, Doc: "tables of `id`, `node`, `type = \"lxc\"` and the settings of `pxrun lab guest add`. " +
+		"The guests are started unless `running = false`. For HA, set `ha = true` or `{group = \"a\"}`"},
+	{Name: "files", Type: "table", Optional: true, Doc: "the contents of files in /etc/pve, by path: " +
+		"\"ha/rules.cfg\", \"ha/groups.cfg\", \"storage.cfg\", \"datacenter.cfg\""},
+	{Name: "updates", Type: "string[]", Optional: true, Doc: "the pending updates, in the format of `pxrun lab updates add`, " +
+		"in addition to a snapshot's updates. The default is the next release, and {} means no updates"},
+	{Name: "seed", Type: "number", Optional: true, Default: 1.0, Doc: "the random seed for faults that set `chance`"},
 }
 
 // options reads the argument of lab. Its types have been checked.

@@ -17,7 +17,7 @@ import (
 
 // expectations are the functions that end a test when something is not as it should be. They show what they saw.
 func (r *running) expectations() []lua.Func {
-	note := lua.Param{Name: "note", Type: "string", Optional: true, Default: "", Doc: "what it is about, for the message"}
+	note := lua.Param{Name: "note", Type: "string", Optional: true, Default: "", Doc: "a note to include in the failure message"}
 	expect := func(name, doc, example string, params []lua.Param, check func(a, b lua.Value) error) lua.Func {
 		return lua.Func{
 			Name: "expect." + name, Doc: doc, Params: append(params, note), Errors: "the expectation fails", Example: example,
@@ -30,21 +30,22 @@ func (r *running) expectations() []lua.Func {
 			},
 		}
 	}
-	text := lua.Param{Name: "text", Type: "string", Doc: "such as the output of a run"}
+	text := lua.Param{Name: "text", Type: "string", Doc: "a string, such as the output of a run"}
 	return []lua.Func{
 		expect("equal", "Expects equal values; tables are compared by content.", `expect.equal(1 + 1, 2)`, []lua.Param{
 			{Name: "have", Type: "any", Optional: true, Doc: "the actual value; nil counts as a value"},
 			{Name: "want", Type: "any", Optional: true, Doc: "the expected value"},
 		}, equal),
 		expect("contains", "Expects a string to contain a substring, or a list to contain a value.", `expect.contains("pve1 is back", "back")`, []lua.Param{
-			{Name: "whole", Type: "string|list", Doc: "a text, such as the output of a run, or a list"},
-			{Name: "part", Type: "any", Doc: "what is to be in it"},
+			{Name: "whole", Type: "string|list", Doc: "a string, such as the output of a run, or a list"},
+			{Name: "part", Type: "any", Doc: "the substring or value that must be present"},
 		}, r.contains),
 		expect("lacks", "The opposite of expect.contains.", `expect.lacks("pve1 is back", "failed")`, []lua.Param{
-			{Name: "whole", Type: "string|list", Doc: "a text, such as the output of a run, or a list"},
-			{Name: "part", Type: "any", Doc: "what must not be in it"},
+			{Name: "whole", Type: "string|list", Doc: "a string, such as the output of a run, or a list"},
+			{Name: "part", Type: "any", Doc: "the substring or value that must be absent"},
 		}, r.lacks),
-		expect("matches", "A regular expression, as in regex.match, matches somewhere in a string.", `expect.matches("lag 3s", [[lag \d+s]])`, []lua.Param{
+		expect("matches", "Expects a regular expression to match part of a string. "+
+			"The syntax is the same as in regex.match.", `expect.matches("lag 3s", [[lag \d+s]])`, []lua.Param{
 			text, {Name: "pattern", Type: "string", Doc: "the expression; (?m) lets ^ and $ match at line boundaries"},
 		}, r.matches),
 	}

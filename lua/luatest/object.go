@@ -35,14 +35,14 @@ func (f *faultObject) String() string { return f.kind }
 
 // outcome is what commands return.
 var outcome = []lua.Param{{Name: "result", Type: "table", Doc: "the result", Fields: []lua.Param{
-	{Name: "exit", Type: "number", Doc: "its exit status: see docs/reference/cli.md"},
-	{Name: "output", Type: "string", Doc: "what it printed"},
-	{Name: "changes", Type: "string[]", Doc: "the changes that a run has made, or that a plan has: \"pve1: create file /etc/motd\""},
-	{Name: "gates", Type: "table[]", Doc: "what gates saw, pxrun's own included", Fields: []lua.Param{
-		{Name: "gate", Type: "string", Doc: "the gate: for one of yours the name of the script's file"},
-		{Name: "host", Type: "string", Doc: "the host that it was asked about; empty if none"},
-		{Name: "saw", Type: "string", Doc: "its reading"},
-		{Name: "open", Type: "boolean", Doc: "whether the run could go on"},
+	{Name: "exit", Type: "number", Doc: "the exit status: see docs/reference/cli.md"},
+	{Name: "output", Type: "string", Doc: "the command's output"},
+	{Name: "changes", Type: "string[]", Doc: "the applied or planned changes, such as \"pve1: create file /etc/motd\""},
+	{Name: "gates", Type: "table[]", Doc: "the results of all gates, including the built-in gates", Fields: []lua.Param{
+		{Name: "gate", Type: "string", Doc: "the gate's name; for a Lua gate, the script's file name"},
+		{Name: "host", Type: "string", Doc: "the host that the gate checked; empty if none"},
+		{Name: "saw", Type: "string", Doc: "the gate's message"},
+		{Name: "open", Type: "boolean", Doc: "whether the gate passed"},
 	}},
 }}}
 
@@ -50,47 +50,48 @@ func labClass() lua.Class {
 	methods := append(commands(), lua.Func{
 		Name: "fault", Doc: "Injects a fault, immediately or on a trigger. `pxrun lab fault list` shows the kinds.",
 		Params: []lua.Param{
-			{Name: "kind", Type: "string", Doc: "what, as for `pxrun lab fault add`"},
-			{Name: "options", Type: "table", Optional: true, Doc: "where and when", Fields: []lua.Param{
-				{Name: "host", Type: "string", Optional: true, Default: "", Doc: "the machine; some kinds need none"},
-				{Name: "value", Type: "string|number", Optional: true, Doc: "how much, or what"},
-				{Name: "match", Type: "string", Optional: true, Default: "", Doc: "when a program starts whose command line this regular expression matches"},
-				{Name: "phase", Type: "string", Optional: true, Default: "", Doc: "at this point inside a long program, such as migrate:transfer"},
-				{Name: "package", Type: "string", Optional: true, Doc: "on each node that gets this update: NAME or NAME=VERSION"},
-				{Name: "nth", Type: "number", Optional: true, Doc: "at the n-th matching call"},
-				{Name: "every", Type: "boolean", Optional: true, Default: false, Doc: "at each matching call"},
-				{Name: "chance", Type: "number", Optional: true, Doc: "how likely at a matching call, up to 1; the lab's seed decides"},
+			{Name: "kind", Type: "string", Doc: "the kind of fault, as in `pxrun lab fault add`"},
+			{Name: "options", Type: "table", Optional: true, Doc: "where and when the fault occurs", Fields: []lua.Param{
+				{Name: "host", Type: "string", Optional: true, Default: "", Doc: "the affected host; not needed for some kinds"},
+				{Name: "value", Type: "string|number", Optional: true, Doc: "the fault's parameter, which depends on the kind"},
+				{Name: "match", Type: "string", Optional: true, Default: "", Doc: "trigger when a program starts whose command line matches this regular expression"},
+				{Name: "phase", Type: "string", Optional: true, Default: "", Doc: "trigger in this phase of a long-running program, such as migrate:transfer"},
+				{Name: "package", Type: "string", Optional: true, Doc: "trigger on each node that gets this update: NAME or NAME=VERSION"},
+				{Name: "nth", Type: "number", Optional: true, Doc: "trigger at the n-th matching call"},
+				{Name: "every", Type: "boolean", Optional: true, Default: false, Doc: "trigger at each matching call"},
+				{Name: "chance", Type: "number", Optional: true, Doc: "the probability for each matching call, up to 1; the lab's seed makes it reproducible"},
 				{Name: "after", Type: "duration", Optional: true, Doc: "a delay in simulated time"},
 			}},
 		},
-		Returns: []lua.Param{{Name: "fault", Type: "fault", Doc: "the fault"}}, Errors: "there is no such kind, host or point",
+		Returns: []lua.Param{{Name: "fault", Type: "fault", Doc: "the fault"}}, Errors: "the kind, host or phase is unknown",
 		Example: `local f = lab {nodes = 3}:fault("fail", {host = "pve1", match = "qm migrate", value = "no room"})`, Call: addFault,
 	}, lua.Func{
 		Name: "guest", Doc: "Adds a guest.",
-		Params: []lua.Param{{Name: "guest", Type: "table", Doc: "as one of the option `guests`, without `ha`"}}, Errors: "the node cannot have it",
+		Params: []lua.Param{{Name: "guest", Type: "table", Doc: "a guest in the format of the option `guests`, without `ha`"}}, Errors: "the guest cannot be added to the node",
 		Example: `lab {nodes = 3}:guest {id = 200, node = "pve2", type = "lxc"}`,
 		Call: func(ctx context.Context, args []lua.Value) ([]lua.Value, error) {
 			return nil, labOf(args).AddGuest(ctx, args[1].(map[string]lua.Value))
 		},
 	}, lua.Func{
 		Name: "power", Doc: "Powers a machine off or on. Booting takes a while.",
-		Params: []lua.Param{{Name: "host", Type: "string", Doc: "its name"}, {Name: "on", Type: "boolean", Doc: "whether it has power"}},
+		Params: []lua.Param{{Name: "host", Type: "string", Doc: "the host's name"}, {Name: "on", Type: "boolean", Doc: "true to power on, false to power off"}},
 		Errors: "there is no such machine",
 		Example: "local c = lab {nodes = 3}\nc:power(\"pve3\", false)\nc:power(\"pve3\", true)\n" +
-			"wait(function() return (pcall(function() c:host(\"pve3\"):run(\"true\") end)) end, {timeout = \"10m\"}) -- until it answers",
+			"wait(function() return (pcall(function() c:host(\"pve3\"):run(\"true\") end)) end, {timeout = \"10m\"}) -- until the node responds",
 		Call: func(_ context.Context, args []lua.Value) ([]lua.Value, error) {
 			return nil, labOf(args).Power(args[1].(string), args[2].(bool))
 		},
 	}, lua.Func{
-		Name: "advance", Doc: "Advances simulated time for the test, the nodes and their gates. time.sleep and wait do so, too.",
-		Params: []lua.Param{{Name: "duration", Type: "duration", Doc: "how long"}}, Errors: "the test times out", Example: `lab {nodes = 1}:advance("10m")`,
+		Name: "advance", Doc: "Advances simulated time for the test, the nodes and their gates. time.sleep and wait also advance the time.",
+		Params: []lua.Param{{Name: "duration", Type: "duration", Doc: "the time to add"}}, Errors: "the test times out", Example: `lab {nodes = 1}:advance("10m")`,
 		Call: func(ctx context.Context, args []lua.Value) ([]lua.Value, error) {
 			return nil, labOf(args).Environment().Sleep(ctx, args[1].(time.Duration))
 		},
 	}, lua.Func{
-		Name: "host", Doc: "A machine of the lab, over SSH as pxrun has it.",
-		Params: []lua.Param{{Name: "name", Type: "string", Doc: "its name"}}, Returns: []lua.Param{{Name: "host", Type: "host", Doc: "the host, as in docs/reference/lua.md"}},
-		Errors: "there is none", Example: `local text = lab {nodes = 3}:host("pve1"):run("uname -r").stdout`,
+		Name: "host", Doc: "A host of the lab. The test connects to it over SSH, as pxrun does.",
+		Params:  []lua.Param{{Name: "name", Type: "string", Doc: "the host's name"}},
+		Returns: []lua.Param{{Name: "host", Type: "host", Doc: "the host, as in docs/reference/lua.md"}},
+		Errors:  "the host does not exist", Example: `local text = lab {nodes = 3}:host("pve1"):run("uname -r").stdout`,
 		Call: func(_ context.Context, args []lua.Value) ([]lua.Value, error) {
 			hosts := labOf(args).Environment().Hosts
 			for _, h := range hosts {
@@ -102,12 +103,13 @@ func labClass() lua.Class {
 		},
 	}, lua.Func{
 		Name: "cluster", Doc: "The cluster of the lab.", Returns: []lua.Param{{Name: "cluster", Type: "cluster", Doc: "the cluster, as in docs/reference/lua.md"}},
-		Errors: "the site has none, or several", Example: `expect.equal(lab {nodes = 3}:cluster():votes().total, 3)`,
+		Errors: "the site has no cluster, or several clusters", Example: `expect.equal(lab {nodes = 3}:cluster():votes().total, 3)`,
 		Call: func(ctx context.Context, args []lua.Value) ([]lua.Value, error) {
 			return call(ctx, labOf(args).Environment(), "cluster", nil)
 		},
 	})
-	return lua.Class{Name: "lab", Doc: "A simulated cluster. Commands run against it as `pxrun` runs them, with a state folder of its own, and reach nothing else.", Methods: methods}
+	return lua.Class{Name: "lab", Doc: "A simulated cluster. Commands behave as on the command line, " +
+		"but use a separate state folder and connect only to the lab.", Methods: methods}
 }
 
 func labOf(args []lua.Value) *labObject { return args[0].(*labObject) }
@@ -115,14 +117,14 @@ func labOf(args []lua.Value) *labObject { return args[0].(*labObject) }
 func faultClass() lua.Class {
 	return lua.Class{Name: "fault", Doc: "A fault in a lab.", Methods: []lua.Func{
 		{
-			Name: "hits", Doc: "How often it has happened.", Returns: []lua.Param{{Name: "n", Type: "number", Doc: "how often"}},
+			Name: "hits", Doc: "How many times the fault was triggered.", Returns: []lua.Param{{Name: "n", Type: "number", Doc: "the count"}},
 			Example: `local f = lab {nodes = 1}:fault("power-off", {host = "pve1"}) expect.equal(f:hits(), 1)`,
 			Call: func(_ context.Context, args []lua.Value) ([]lua.Value, error) {
 				return []lua.Value{args[0].(*faultObject).Hits()}, nil
 			},
 		},
 		{
-			Name: "clear", Doc: "Clears the fault and reverts its effects where possible.", Errors: "it is gone already",
+			Name: "clear", Doc: "Clears the fault and reverts its effects where possible.", Errors: "the fault is already cleared",
 			Example: `local f = lab {nodes = 1}:fault("disk-full", {host = "pve1"}) f:clear()`,
 			Call: func(_ context.Context, args []lua.Value) ([]lua.Value, error) {
 				return nil, args[0].(*faultObject).Clear()

@@ -54,7 +54,7 @@ func Run(ctx context.Context, script *lua.Script, n int, c Call) error {
 		at.Message = result.Verdict.Reading
 	default:
 		// It ended there, whatever stood behind it: that is no test that has passed.
-		at.Message = fmt.Sprintf("%s(%q) has ended the test: it is for gates", result.Verdict.Outcome, result.Verdict.Reading)
+		at.Message = fmt.Sprintf("%s(%q) ended the test: use this function only in gates", result.Verdict.Outcome, result.Verdict.Reading)
 	}
 	return at
 }
@@ -79,11 +79,11 @@ func (r *running) add(_ context.Context, args []lua.Value) ([]lua.Value, error) 
 	case r.begun:
 		return nil, errors.New("cannot be nested in another test")
 	case name == "" || strings.ContainsAny(name, "\n\r"):
-		return nil, errors.New("a test needs a name on one line")
+		return nil, errors.New("the test's name must be a single, non-empty line")
 	}
 	for _, t := range r.tests {
 		if t.Name == name {
-			return nil, fmt.Errorf("line %d has a test %q already", t.Line, name)
+			return nil, fmt.Errorf("line %d already declares the test %q", t.Line, name)
 		}
 	}
 	if len(r.tests) == r.wanted {

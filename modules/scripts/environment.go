@@ -46,7 +46,7 @@ func environment(t module.Target, a access) lua.Environment {
 			if value, ok := a.secrets[name]; ok {
 				return value, nil
 			}
-			return secret.String{}, fmt.Errorf("the task gives the script no secret %q: write secrets = { %s = secret.%s }", name, name, name)
+			return secret.String{}, fmt.Errorf("the task does not pass the secret %q to the script: write secrets = { %s = secret.%s }", name, name, name)
 		},
 	}
 	a.origin.hideVariables(&env)
@@ -104,7 +104,7 @@ func changing(t module.Target) func(ctx context.Context, host string) (transport
 		}
 		h, _ := t.Site().Host(host)
 		if c := t.Cluster(); c != nil && h.Cluster != "" && h.Cluster != c.Name && host != t.Host().Name {
-			t.Warn(host, fmt.Sprintf("the script uses this node of the cluster %q, and the run is for the cluster %q", h.Cluster, c.Name))
+			t.Warn(host, fmt.Sprintf("the script uses this node, which belongs to the cluster %q, but the run is for the cluster %q", h.Cluster, c.Name))
 		}
 		return t.Conn(ctx, host)
 	}
@@ -136,7 +136,7 @@ func host(h inventory.Host, connect func(ctx context.Context, host string) (tran
 				return nil, err
 			}
 			if facts == cty.NilVal {
-				return nil, errors.New(h.Name + ": no facts")
+				return nil, errors.New(h.Name + ": facts are not available")
 			}
 			return named(facts), nil
 		},

@@ -22,7 +22,7 @@ import (
 var gateDoc string
 
 type gateArgs struct {
-	Script  schema.Path              `hcl:"script" doc:"The Lua file, relative to the folder of the file that names it, or a built-in script: \"pxrun:zfs_health\"."`
+	Script  schema.Path              `hcl:"script" doc:"The Lua file, relative to the HCL file's folder, or a built-in script such as \"pxrun:zfs_health\"."`
 	Within  time.Duration            `hcl:"within,optional" default:"5m" min:"0s" doc:"How long a run keeps retrying while the script calls retry."`
 	Limit   time.Duration            `hcl:"limit,optional" default:"1m" min:"1s" doc:"Timeout for each attempt."`
 	Args    map[string]string        `hcl:"args,optional" doc:"Values for the script's global args."`
@@ -30,7 +30,7 @@ type gateArgs struct {
 	Secrets map[string]secret.String `hcl:"secrets,optional" doc:"Secrets that the script can read with secret(name)."`
 
 	Guests   *guarded `hcl:"guests,optional" doc:"Check only hosts that have a guest with this tag. The script's global guests lists all guests with the tag." example:"tag(\"postgres\")"`
-	Anywhere bool     `hcl:"anywhere,optional" doc:"With guests: also check while they are on other nodes."`
+	Anywhere bool     `hcl:"anywhere,optional" doc:"With guests, also check hosts that have none of the tagged guests."`
 
 	origin origin `hcl:"-"`
 }
@@ -73,7 +73,7 @@ func planGate(ctx context.Context, t module.Target, a gateArgs) ([]module.Change
 	g := newQuestion(t, a, script)
 	// A built-in script is skipped too: the site's arguments tell it what to run, and where to send secrets.
 	if sitecode.Skip(ctx, "task "+t.Task()+": the gate "+nameOf(a.Script)) {
-		return g.later("the plan did not run it"), nil
+		return g.later("the plan did not run the script"), nil
 	}
 	if answer := tryout.Of(ctx); answer != nil {
 		*answer = g.try(ctx, t)
@@ -84,7 +84,7 @@ func planGate(ctx context.Context, t module.Target, a gateArgs) ([]module.Change
 	}
 	early := forecast.Of(t).Any()
 	if early && (a.Guests == nil || a.Anywhere) {
-		return g.later("earlier tasks change what it checks"), nil
+		return g.later("earlier tasks change the state that the gate checks"), nil
 	}
 	v, err := g.ask(ctx, t)
 	if a.HTTP && err == nil {
@@ -95,11 +95,11 @@ func planGate(ctx context.Context, t module.Target, a gateArgs) ([]module.Change
 		return g.later(err.Error()), nil //nolint:nilerr // the run asks it
 	case err != nil || v.Outcome == lua.Pass:
 	case v.Outcome == lua.Retry:
-		t.Warn(g.host, fmt.Sprintf("%s does not pass yet: %s; the run will wait for it up to %s", g.name(), v.Reading, humanize.Span(a.Within)))
-		return g.later("it does not pass yet"), nil
+		t.Warn(g.host, fmt.Sprintf("%s does not pass yet: %s; the run will wait for up to %s", g.name(), v.Reading, humanize.Span(a.Within)))
+		return g.later("the gate does not pass yet"), nil
 	case early:
 		t.Warn(g.host, fmt.Sprintf("%s currently fails: %s; the run checks it again", g.name(), v.Reading))
-		return g.later("it does not pass at the moment"), nil
+		return g.later("the gate currently fails"), nil
 	}
 	return nil, g.closed(v, err)
 }
@@ -131,7 +131,7 @@ func newQuestion(t module.Target, a gateArgs, script *lua.Script) *question {
 }
 
 // errNoVerdict closes a gate whose script forgot to say something.
-var errNoVerdict = errors.New("the script ended without pass, retry or fail")
+var errNoVerdict = errors.New("the script ended without calling pass, retry or fail")
 
 // name is what people are told: the script alone may serve many tasks.
 func (g *question) name() string {
@@ -164,7 +164,7 @@ func (g *question) ask(ctx context.Context, t module.Target) (*lua.Verdict, erro
 func (g *question) answer(ctx context.Context) (*lua.Verdict, error) {
 	result, err := g.script.Run(ctx, g.call)
 	if result.LeftOut {
-		return &lua.Verdict{Outcome: lua.Pass, Reading: "left out, since its server cannot be asked"}, nil
+		return &lua.Verdict{Outcome: lua.Pass, Reading: "skipped, because requests to the gate's server are not sent"}, nil
 	}
 	if err == nil && result.Verdict == nil {
 		err = errNoVerdict
@@ -175,15 +175,22 @@ func (g *question) answer(ctx context.Context) (*lua.Verdict, error) {
 // closed is the refusal of a gate that did not say pass; nil if it did.
 func (g *question) closed(v *lua.Verdict, err error) error {
 	r := &module.Refusal{
-		Host: g.host, Gate: g.name(), Want: "that the script says pass", Look: lookAt(g.args.Script),
-		Fix: "remove the gate, or change the script",
+		Host: g.host, Gate: g.name(), Want: "the gate passes", Look: lookAt(g.args.Script),
+		Fix: "resolve the problem that the gate reports",
 	}
 	switch {
+	case errors.Is(err, errNoVerdict):
+		r.Saw, r.Fix = err.Error(), "end the script with a call of pass, retry or fail"
 	case err != nil:
-		if _, ok := errors.AsType[*lua.Error](err); !ok && !errors.Is(err, errNoVerdict) {
+		failed, ok := errors.AsType[*lua.Error](err)
+		if !ok {
 			return err
 		}
-		r.Saw = err.Error()
+		r.Saw, r.Want = "Lua error in "+failed.Error(), "the script runs without an error"
+		r.Fix = "resolve the error in " + failed.File
+		if failed.Line > 0 {
+			r.Fix += fmt.Sprintf(", line %d", failed.Line)
+		}
 	case v.Outcome == lua.Pass:
 		return nil
 	default:
@@ -196,7 +203,7 @@ func (g *question) closed(v *lua.Verdict, err error) error {
 func (g *question) late(closed error) error {
 	if r, ok := errors.AsType[*module.Refusal](closed); ok {
 		r.Want += " within " + humanize.Span(g.args.Within)
-		r.Fix = "wait longer (within), " + r.Fix
+		r.Fix = "increase within to wait longer, or " + r.Fix
 	}
 	return closed
 }

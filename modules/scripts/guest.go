@@ -62,11 +62,11 @@ func (g *scriptGuest) locate(ctx context.Context) (guest.Detail, error) {
 	}
 	if err == nil && d.Status == "" {
 		if d, err = ask(d.Node); err == nil && d.Status == "" {
-			err = errors.New("it is moving between nodes")
+			err = errors.New("the guest is migrating between nodes")
 		}
 	}
 	if err != nil {
-		return d, fmt.Errorf("read guest %d: %w", g.id, err)
+		return d, fmt.Errorf("cannot read guest %d: %w", g.id, err)
 	}
 	return d, nil
 }

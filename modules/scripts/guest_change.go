@@ -68,7 +68,8 @@ func (g *scriptGuest) refuseSnapshot(ctx context.Context, d guest.Detail) error 
 	if possible, err := g.CanSnapshot(ctx); possible || err != nil {
 		return err
 	}
-	return fmt.Errorf("%s cannot have snapshots: the storage or format of one of its volumes has none; see `%s config %d` on %s", d, d.Kind.Tool(), d.ID, d.Node)
+	return fmt.Errorf("%s cannot have snapshots: the storage or format of one of its volumes does not support snapshots; "+
+		"see `%s config %d` on %s", d, d.Kind.Tool(), d.ID, d.Node)
 }
 
 func (g *scriptGuest) DeleteSnapshot(ctx context.Context, name string) (bool, error) {
@@ -168,7 +169,7 @@ func (g *scriptGuest) verify(ctx context.Context, a actor, task guestTask) error
 		return fmt.Errorf("the command succeeded but had no effect; see `pvenode task list --vmid %d` on %s", g.id, d.Node)
 	}
 	if set, ok := task.Operation.(guest.Set); ok && len(set.Pending(d)) > 0 {
-		a.Warn(d.Node, fmt.Sprintf("%s: pending until its next start: %s", d, strings.Join(set.Pending(d), ", ")))
+		a.Warn(d.Node, fmt.Sprintf("%s: these options are pending until the next start: %s", d, strings.Join(set.Pending(d), ", ")))
 	}
 	return nil
 }
@@ -187,7 +188,7 @@ func (g *scriptGuest) awaitHA(ctx context.Context, a actor, task guestTask, stat
 			}
 			left, err := task.Decide(d)
 			if err == nil && (left != nil || d.Managed.Service.State != state) {
-				return fmt.Errorf("it is %s on %s, in the HA state %q", d.Status, d.Node, d.Managed.Service.State)
+				return fmt.Errorf("the guest is %s on %s, in the HA state %q", d.Status, d.Node, d.Managed.Service.State)
 			}
 			return err
 		},
@@ -200,7 +201,7 @@ func (g *scriptGuest) Migrate(ctx context.Context, node string, options map[stri
 	}
 	for name := range options {
 		if slices.Contains([]string{"guests", "with_tags", "pool", "from", "target", "targets"}, name) {
-			return false, fmt.Errorf(`%s is not an option for one guest; use task("migrate", …)`, name)
+			return false, fmt.Errorf(`%s is not an option for a single guest; use task("migrate", …)`, name)
 		}
 	}
 	args := map[string]lua.Value{"guests": []lua.Value{float64(g.id)}, "target": node}

@@ -44,7 +44,7 @@ func (g *scriptGuest) readIdle(ctx context.Context, matters func(d guest.Detail,
 			}
 			found = found || len(jobs) > 0
 			if i := slices.IndexFunc(jobs, atWork); i >= 0 {
-				return fmt.Errorf("it is still running; see `systemctl status %s` on %s", jobs[i].Unit, d.Node)
+				return fmt.Errorf("the job is still running; see `systemctl status %s` on %s", jobs[i].Unit, d.Node)
 			}
 			return nil
 		},

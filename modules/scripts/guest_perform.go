@@ -51,7 +51,7 @@ func asTask(t module.Target, h Hands) performer {
 				case c == nil || err != nil:
 					return nil, err
 				case c.Host != node:
-					return nil, fmt.Errorf("the guest moved to %s after the change was planned; run the script again", c.Host)
+					return nil, fmt.Errorf("the guest migrated to %s after the change was planned; run the script again", c.Host)
 				}
 				c.Apply = func(ctx context.Context, t module.Target) error { return c.apply(ctx, t) }
 				return []module.Change{c.Change}, nil

@@ -105,7 +105,7 @@ func (g *scriptGuest) applyRestart(ctx context.Context, a actor, task restartTas
 	failure := &transport.ExitError{Command: d.Kind.Tool(), Exit: r.Exit, Stdout: output, Stderr: string(r.Stderr)}
 	switch {
 	case r.Exit == guest.StillRuns:
-		return fmt.Errorf("it has not shut down and still runs; raise timeout, or pass force = true: %w", failure)
+		return fmt.Errorf("the guest did not shut down and is still running; increase timeout, or pass force = true: %w", failure)
 	case r.Exit != 0:
 		return failure
 	}
@@ -135,7 +135,7 @@ func (g *scriptGuest) awaitCleanup(ctx context.Context, a actor, d guest.Detail)
 		Check: func(ctx context.Context) error {
 			r, err := runOn(ctx, g.c.connect, d.Node, find)
 			if err == nil && r.Exit == 0 {
-				return fmt.Errorf("`qm cleanup` still runs on %s as process %s", d.Node, r.Out())
+				return fmt.Errorf("`qm cleanup` is still running on %s as process %s", d.Node, r.Out())
 			}
 			return err
 		},

@@ -15,7 +15,7 @@ import (
 type sendsLaterError struct{ method string }
 
 func (e *sendsLaterError) Error() string {
-	return "it calls http." + strings.ToLower(e.method) + ", which a plan does not send; pass {changes = false} if the request only reads"
+	return "the script calls http." + strings.ToLower(e.method) + ", which a plan does not send; pass {changes = false} if the request only reads"
 }
 
 // postGuard keeps a script from sending changes during planning. It remembers the attempt, since the script may catch the error.

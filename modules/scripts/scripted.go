@@ -115,7 +115,7 @@ func waits(t module.Target, err error) string {
 	_, away := errors.AsType[*transport.UnreachableError](err)
 	_, runaway := errors.AsType[*lua.LimitError](err)
 	if earlier, found := planned(t).First(); found && !careless && !away && !runaway {
-		return fmt.Sprintf("an earlier task will %s; as it is now: %s", earlier, err)
+		return fmt.Sprintf("an earlier task will %s; until then, the module reports: %s", earlier, err)
 	}
 	return ""
 }
@@ -147,7 +147,7 @@ func (m *scripted) Read(ctx context.Context, t module.Target, args any) (any, er
 	}
 	table, ok := first(values).(map[string]lua.Value)
 	if !ok {
-		return nil, m.failed("read", "it must return a table with the outputs")
+		return nil, m.failed("read", "the function must return a table with the outputs")
 	}
 	for name, v := range table {
 		if f, known := m.outputs.Field(name); known && strings.HasPrefix(f.Type, "list ") {
@@ -175,7 +175,7 @@ func (m *scripted) call(ctx context.Context, t module.Target, function string, a
 	may := access{origin: m.origin, http: m.declared.HTTP, changes: function == "apply", posts: posts}
 	env := environment(own{t, outside.DoorOf(t)}, may)
 	env.Secret = func(context.Context, string) (secret.String, error) {
-		return secret.String{}, errors.New("a module gets its secrets as arguments: declare one of the type secret")
+		return secret.String{}, errors.New("a module gets its secrets as arguments: declare an argument of type secret")
 	}
 	byName := map[string]lua.Value{}
 	for _, h := range env.Hosts {
@@ -214,7 +214,7 @@ func (m *scripted) call(ctx context.Context, t module.Target, function string, a
 	case result.Verdict.Outcome == lua.Fail:
 		return nil, &module.Refusal{Host: t.Host().Name, Gate: "the task " + t.Task(), Saw: result.Verdict.Reading, Look: "read " + m.file.Path}
 	}
-	return nil, m.failed(function, "pass and retry are for gates: return a value, or use wait(…)")
+	return nil, m.failed(function, "pass and retry are only for gates: return a value, or use wait(…)")
 }
 
 // seed makes math.random the same in the same run.

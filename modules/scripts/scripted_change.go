@@ -1,6 +1,7 @@
 package scripts
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,24 +19,24 @@ import (
 
 // change is the table with which plan announces a change.
 type change struct {
-	Summary    string     `hcl:"summary" doc:"What will be done, as plans show it."`
+	Summary    string     `hcl:"summary" doc:"A description of the change, shown in plans."`
 	Before     cty.Value  `hcl:"before,optional" doc:"The current value. Multi-line strings are shown as a diff. It is hidden if a secret replaces it."`
 	After      cty.Value  `hcl:"after,optional" doc:"The new value."`
 	Data       cty.Value  `hcl:"data,optional" doc:"Any other data for apply; it is not shown."`
 	Host       string     `hcl:"host,optional" doc:"With cluster scope, the host to change, or its name; default: the first host. In apply and verify it is always a host object."`
-	Action     string     `hcl:"action,optional" default:"update" oneof:"create update delete run reboot" doc:"What kind of change it is."`
-	Risk       string     `hcl:"risk,optional" oneof:"disruptive destructive" doc:"The risk of this change; default: the module's."`
+	Action     string     `hcl:"action,optional" default:"update" oneof:"create update delete run reboot" doc:"The kind of change."`
+	Risk       string     `hcl:"risk,optional" oneof:"disruptive destructive" doc:"The risk of this change; default: the module's risk."`
 	Imperative bool       `hcl:"imperative,optional" default:"false" doc:"Set if the change cannot be verified on the host, such as sending a message. The next plan may list it again."`
 	ID         string     `hcl:"id,optional" doc:"Identifies the change on its host and is the same in every plan; default: the summary."`
-	Predicted  string     `hcl:"predicted,optional" doc:"Why the change is only predicted: it depends on an earlier task. It is planned again before it is applied."`
-	Undo       *undoTable `hcl:"undo,optional" doc:"How to revert a temporary change: pxrun release does that when a run could not."`
-	Undoes     words      `hcl:"undoes,optional" doc:"The ids of temporary changes of the host that this one reverts."`
+	Predicted  string     `hcl:"predicted,optional" doc:"Marks the change as a forecast, and explains how it depends on an earlier task. pxrun plans the change again before applying it."`
+	Undo       *undoTable `hcl:"undo,optional" doc:"How to revert a temporary change. If the run cannot revert the change, pxrun release runs this undo."`
+	Undoes     words      `hcl:"undoes,optional" doc:"The IDs of the host's temporary changes that this change reverts."`
 }
 
 // undoTable is how a temporary change is taken back.
 type undoTable struct {
-	Summary string `hcl:"summary" doc:"What the revert does."`
-	Run     string `hcl:"run" doc:"A script for the host's sh that does it. It must be safe to run twice, and hold no secret."`
+	Summary string `hcl:"summary" doc:"A description of the undo."`
+	Run     string `hcl:"run" doc:"The sh script that reverts the change on the host. It must be safe to run twice and must not contain secrets."`
 }
 
 var changeTables = schema.For[change]()
@@ -56,7 +57,7 @@ func (m *scripted) changes(t module.Target, args any, values []lua.Value) ([]mod
 		}
 	default:
 		if v != false {
-			return nil, m.failed("plan", "it must return a change, a list of changes, or nothing")
+			return nil, m.failed("plan", "the function must return a change, a list of changes, or nothing")
 		}
 	}
 	var all []module.Change
@@ -66,7 +67,7 @@ func (m *scripted) changes(t module.Target, args any, values []lua.Value) ([]mod
 			return nil, m.failed("plan", err.Error())
 		}
 		if slices.ContainsFunc(all, func(other module.Change) bool { return other.ID == c.ID }) {
-			return nil, m.failed("plan", fmt.Sprintf("two changes are %q: give each a unique id", c.ID))
+			return nil, m.failed("plan", fmt.Sprintf("two changes have the id %q: give each change a unique id", c.ID))
 		}
 		all = append(all, c)
 	}
@@ -80,7 +81,7 @@ func (m *scripted) change(t module.Target, args any, v lua.Value) (module.Change
 	}
 	table, ok := given.(map[string]lua.Value)
 	if !ok {
-		return module.Change{}, errors.New(`a change is a table: { summary = "write /etc/motd" }`)
+		return module.Change{}, errors.New(`a change must be a table, such as { summary = "write /etc/motd" }`)
 	}
 	var c change
 	if problems := changeTables.Decode(expression(table), &c); len(problems) > 0 {
@@ -133,7 +134,7 @@ func (m *scripted) apply(ctx context.Context, t module.Target, args any, table m
 		return nil
 	}
 	if door := outside.DoorOf(t); door.Incomplete() {
-		door.LeaveOut("the proof that it took effect")
+		door.LeaveOut("the check that the change took effect")
 		return nil
 	}
 	why := "the change was applied but did not take effect"
@@ -146,10 +147,11 @@ func (m *scripted) apply(ctx context.Context, t module.Target, args any, table m
 // later stands in a plan for what only the run can find out.
 func (m *scripted) later(t module.Target, why string) []module.Change {
 	host := t.Host().Name
+	shown := "plan and apply the module " + m.file.Module + " during the run"
 	return []module.Change{{
 		ID: host + "/" + m.file.Module, Host: host, Action: module.Run, Risk: module.Risk(m.declared.Risk), Summary: "see what " + m.file.Module + " has to do", Predicted: why,
-		Shown:  maySend(m.declared.HTTP, "see what "+m.file.Module+" has to do"),
+		Shown:  cmp.Or(maySend(m.declared.HTTP, shown), shown),
 		Impact: module.Impact{Opaque: true},
-		Apply:  func(context.Context, module.Target) error { return errors.New("it must be planned again first") },
+		Apply:  func(context.Context, module.Target) error { return errors.New("the task must be planned again first") },
 	}}
 }

@@ -19,35 +19,35 @@ import (
 // declaration is the table that the file of a module returns. Its tags are its documentation, too: docs/guides/lua-modules.md.
 type declaration struct {
 	Summary string              `hcl:"summary" doc:"What the module does, in one sentence."`
-	Args    map[string]argument `hcl:"args,optional" doc:"Its arguments by their names."`
+	Args    map[string]argument `hcl:"args,optional" doc:"The module's arguments, by name."`
 	Plan    function            `hcl:"plan" doc:"Reads the current state and returns the changes to make."`
-	Apply   function            `hcl:"apply" doc:"Makes one of these changes."`
+	Apply   function            `hcl:"apply" doc:"Applies one planned change."`
 	Verify  *function           `hcl:"verify,optional" doc:"Checks right after a change whether it took effect."`
-	Scope   string              `hcl:"scope,optional" default:"host" oneof:"host cluster" doc:"Whether it works on each host of the task, or once for all of them."`
-	Risk    string              `hcl:"risk,optional" oneof:"disruptive destructive" doc:"The default risk of its changes: a service is interrupted, or data is lost permanently."`
+	Scope   string              `hcl:"scope,optional" default:"host" oneof:"host cluster" doc:"Whether the module runs on each host of the task, or once for all hosts."`
+	Risk    string              `hcl:"risk,optional" oneof:"disruptive destructive" doc:"The default risk of the module's changes: disruptive interrupts a service, and destructive deletes data permanently."`
 	Outputs map[string]output   `hcl:"outputs,optional" doc:"Values that later tasks can use as task.NAME.OUTPUT, by name."`
 	Read    *function           `hcl:"read,optional" doc:"Returns the outputs in a table."`
 	Limit   time.Duration       `hcl:"limit,optional" default:"5m" min:"1s" doc:"How long one call of a function may take."`
 	HTTP    bool                `hcl:"http,optional" default:"false" doc:"Allow HTTP requests from the machine that runs pxrun."`
 	Doc     string              `hcl:"doc,optional" doc:"A longer description for pxrun modules show."`
-	Name    string              `hcl:"name,optional" doc:"Its name; if set, it must match the module block."`
+	Name    string              `hcl:"name,optional" doc:"The module's name; if set, it must match the module block."`
 }
 
 // output declares an output, and what an argument has in common with it.
 type output struct {
 	Type string `hcl:"type,optional" default:"string" oneof:"string number integer boolean duration path secret list map" doc:"The type of the value."`
 	Of   string `hcl:"of,optional" doc:"The element type of a list or map; default: string."`
-	Doc  string `hcl:"doc" doc:"What it is for, in one sentence."`
+	Doc  string `hcl:"doc" doc:"A description of the value, in one sentence."`
 }
 
 // argument declares an argument.
 type argument struct {
 	output
 	Default  cty.Value `hcl:"default,optional" doc:"The value if a task omits it."`
-	Optional bool      `hcl:"optional,optional" default:"false" doc:"Whether it may be left out without a default: it is nil then."`
+	Optional bool      `hcl:"optional,optional" default:"false" doc:"Whether an argument without a default may be omitted. An omitted argument is nil."`
 	OneOf    words     `hcl:"oneof,optional" doc:"The allowed values."`
 	Min      bound     `hcl:"min,optional" doc:"The minimum number or duration, or the minimum length of a string, list or map."`
-	Max      bound     `hcl:"max,optional" doc:"The maximum."`
+	Max      bound     `hcl:"max,optional" doc:"The maximum value or length."`
 	Example  string    `hcl:"example,optional" doc:"An example for the documentation."`
 }
 
@@ -75,7 +75,7 @@ type words []string
 
 // FromCty reads them.
 func (w *words) FromCty(v cty.Value) error {
-	wrong := errors.New(`write a list of texts: { "a", "b" }`)
+	wrong := errors.New(`write a list of strings, such as { "a", "b" }`)
 	if !v.Type().IsTupleType() {
 		return wrong
 	}
@@ -128,7 +128,7 @@ func (r *reader) failed(err error) {
 	if e, ok := errors.AsType[*lua.Error](err); ok && e.File == r.file.Path && e.Line > 0 {
 		at, text = diag.Line(e.File, r.file.Text, e.Line), e.Message
 	}
-	r.wrong = append(r.wrong, diag.Error("Wrong module", text, at)...)
+	r.wrong = append(r.wrong, diag.Error("Invalid module", text, at)...)
 }
 
 func (r *reader) reportAll(problems []*schema.Error, under ...string) {
@@ -162,7 +162,7 @@ func (r *reader) declaration() declaration {
 		return d
 	}
 	if d.Name != "" && d.Name != r.file.Module {
-		r.report(fmt.Sprintf("the module's name is %q here, and %q in its module block", d.Name, r.file.Module), "name")
+		r.report(fmt.Sprintf("the module's name is %q here, but %q in its module block", d.Name, r.file.Module), "name")
 	}
 	if strings.ContainsAny(d.Summary, "\r\n") || d.Summary == "" {
 		r.report("the summary must be one line", "summary")

@@ -136,10 +136,10 @@ func settled(v lua.Value) (kept lua.Value, err error) {
 	kept = mapped(v, func(v lua.Value) lua.Value {
 		switch v := v.(type) {
 		case *lua.Function:
-			err = errors.New("a change cannot hold a function: apply is called later, in an interpreter of its own")
+			err = errors.New("a change cannot contain a function, because apply runs later in a separate interpreter")
 		case float64:
 			if math.IsNaN(v) || math.IsInf(v, 0) {
-				err = errors.New("a change holds a number that is infinite or NaN")
+				err = errors.New("a change contains a number that is infinite or NaN")
 			}
 		case lua.Object:
 			return v.String()

@@ -67,7 +67,7 @@ func read(path string) ([]byte, error) {
 	info, err := os.Stat(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return nil, fmt.Errorf("there is no file %s; a relative path starts at the folder of the file that contains it", path)
+		return nil, fmt.Errorf("there is no file %s; paths are relative to the folder of the HCL file", path)
 	case err != nil:
 		return nil, err
 	case !info.Mode().IsRegular():
@@ -104,7 +104,7 @@ func (o origin) checkOwn(script schema.Path, uses func(path string, text []byte)
 		return &schema.Error{Path: at, Summary: "Unreadable script", Detail: err.Error() + "."}
 	}
 	if _, problems := lua.New(nil).Compile(path, src); problems.HasErrors() {
-		return &schema.Error{Path: at, Summary: "Broken script", Detail: problems.Error() + "."}
+		return &schema.Error{Path: at, Summary: "Invalid script", Detail: problems.Error() + "."}
 	}
 	uses(path, src)
 	readLibraries(o.folderOf(script), uses)
@@ -145,7 +145,8 @@ func checkBuiltIn(path schema.Path, args map[string]string) error {
 	var wrong []error
 	for _, arg := range slices.Sorted(maps.Keys(args)) {
 		if !slices.Contains(known, arg) {
-			wrong = append(wrong, schema.At("args", fmt.Errorf("%s takes no argument %q.%s It takes %s", name, arg, diag.DidYouMean(arg, known), strings.Join(known, ", "))))
+			wrong = append(wrong, schema.At("args", fmt.Errorf("%s takes no argument %q.%s Supported arguments: %s",
+				name, arg, diag.DidYouMean(arg, known), strings.Join(known, ", "))))
 		}
 	}
 	return errors.Join(wrong...)

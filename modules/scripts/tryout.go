@@ -70,7 +70,7 @@ func briefSleep(t module.Target, stop func(reason string) error) func(context.Co
 // whyUnfinished returns "" if the script was tried to its end.
 func whyUnfinished(ctx context.Context, posts *postGuard) string {
 	if posts.refused.Load() != nil {
-		return "it sends a request that may change something"
+		return "the script sends a request that may change something"
 	}
 	if stopped, ok := errors.AsType[*stoppedError](context.Cause(ctx)); ok {
 		return stopped.Error()

@@ -97,7 +97,7 @@ type runbookUndos struct {
 // Register implements lua.Undos.
 func (k runbookUndos) Register(ctx context.Context, u lua.Undo) error {
 	if u.Renew > 0 {
-		return errors.New("renew would run the whole runbook again: it is for lua tasks and hooks")
+		return errors.New("renew is only available in lua tasks and hooks, because it would run the whole runbook again")
 	}
 	request, err := undoRequest(k.t, u)
 	if err != nil {
@@ -106,7 +106,7 @@ func (k runbookUndos) Register(ctx context.Context, u lua.Undo) error {
 	request.OfRunbook = true
 	host := cmp.Or(u.Host, firstHost(k.t))
 	if host == "" {
-		return errors.New("the run has no host that could keep the undo on record")
+		return errors.New("the run has no host on which to record the undo")
 	}
 	change := module.Change{
 		ID: host + "/undo", Host: host, Action: module.Run, Imperative: true, Summary: "register the undo: " + request.Summary,
@@ -148,7 +148,7 @@ func keeperOf(t module.Target) undo.Keeper {
 // noKeeper stands for a target outside a run.
 type noKeeper struct{}
 
-var errNoRecord = errors.New("there is no run that could keep an undo on record")
+var errNoRecord = errors.New("cannot record an undo outside a run")
 
 func (noKeeper) RegisterUndo(context.Context, undo.Request) error { return errNoRecord }
 func (noKeeper) UpdateUndo(context.Context, string, string) error { return errNoRecord }
@@ -160,7 +160,7 @@ func undoRequest(t module.Target, u lua.Undo) (undo.Request, error) {
 	r := undo.Request{Origin: undo.Origin{Key: u.ID, Always: u.Always, Steps: u.Steps}}
 	if u.Function == "" {
 		if !t.Selected(u.Host) {
-			return r, fmt.Errorf("--limit leaves %s out of the run", u.Host)
+			return r, fmt.Errorf("--limit excludes %s from the run", u.Host)
 		}
 		r.Origin.Kind, r.On = undo.Command, u.Host
 		r.Command = transport.Command{Script: u.Command.Script, Argv: u.Command.Argv, Timeout: u.Command.Timeout}
@@ -173,7 +173,7 @@ func undoRequest(t module.Target, u lua.Undo) (undo.Request, error) {
 	}
 	recorded := strings.Join(slices.Concat([]string{r.Summary, r.Command.Script, u.Record}, r.Command.Argv, u.Steps), "\n")
 	if secrets := module.SecretsOf(t); secrets != nil && secrets.RedactCommand(recorded) != recorded {
-		return r, errors.New("it contains a secret, which must not be on record: call secret(…) in a function of undo.define")
+		return r, errors.New("the undo contains a secret, which must not be recorded: call secret(…) in a function of undo.define")
 	}
 	return r, nil
 }

@@ -1,11 +1,11 @@
-# Takes Ceph to its next release. No guest moves and no node reboots.
+# Upgrades Ceph to its next release. No guest migrates and no node reboots.
 
 runbook "ceph_upgrade" {
   description = "Upgrade Ceph by one release: install it, then restart its daemons in order"
 
   argument "to" {
     type        = string
-    description = "The release after the one that the cluster runs: reef, squid or tentacle"
+    description = "The next Ceph release for this cluster: reef, squid or tentacle"
     choices     = ["reef", "squid", "tentacle"]
   }
   argument "ceph_accept" {
@@ -23,7 +23,7 @@ runbook "ceph_upgrade" {
   argument "allow_other_versions" {
     type        = list(string)
     default     = []
-    description = "Packages that may get another version if the planned one is no longer available"
+    description = "Packages that may get another version if the planned version is no longer available"
     group       = "Packages"
   }
   argument "allow_repositories" {

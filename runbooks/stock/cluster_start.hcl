@@ -1,4 +1,4 @@
-# Brings a cluster back after cluster_stop, also after one that did not finish.
+# Starts a cluster after cluster_stop, even if cluster_stop did not finish.
 
 runbook "cluster_start" {
   description = "Wake the nodes after cluster_stop, wait for quorum and Ceph, and start the guests"
@@ -6,13 +6,13 @@ runbook "cluster_start" {
   argument "dead" {
     type        = list(string)
     default     = []
-    description = "Nodes that you know to be off: they are not waited for, and HA may recover their guests"
+    description = "Nodes that you know are powered off; pxrun does not wait for them, and HA may recover their guests"
     choices     = cluster.nodes
   }
   argument "skip" {
     type        = list(number)
     default     = []
-    description = "Guests that stay stopped although they ran"
+    description = "Guests to leave stopped, although they were running before the shutdown"
   }
   argument "nodes_within" {
     type        = string
@@ -23,13 +23,13 @@ runbook "cluster_start" {
   argument "ceph_within" {
     type        = string
     default     = "15m"
-    description = "Time limit for Ceph to serve all data; 0s does not wait for it"
+    description = "Time limit for Ceph to serve all data; 0s skips the wait"
     group       = "Time limits"
   }
   argument "start_within" {
     type        = string
     default     = "5m"
-    description = "Time limit for the guests of one startup order"
+    description = "Time limit for starting each group of guests with the same startup order"
     group       = "Time limits"
   }
 

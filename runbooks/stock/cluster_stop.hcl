@@ -1,17 +1,17 @@
-# Powers a whole cluster off. With a deadline it is for a UPS: it asks nobody, and no gate stops it.
+# Powers off a whole cluster. For a UPS, set a deadline: the run then needs no approval, and gates cannot stop it.
 
 runbook "cluster_stop" {
-  description = "Record what runs, shut down all guests in order and power off all nodes"
+  description = "Record the running guests, shut down all guests in order and power off all nodes"
 
   argument "deadline" {
     type        = string
     default     = "0s"
-    description = "For a UPS: power off within this time, without approval and whatever the gates say; 0s is a planned stop"
+    description = "For a UPS: power off within this time, without approval and even if gates fail; 0s means a planned stop"
   }
   argument "last" {
     type        = list(number)
     default     = []
-    description = "Guests that run until the run has ended, such as a router"
+    description = "Guests to keep running until the run has finished, such as a router"
   }
   argument "autostart" {
     type        = bool
@@ -21,17 +21,17 @@ runbook "cluster_stop" {
   argument "shutdown_within" {
     type        = string
     default     = "5m"
-    description = "Time limit for the guests of one startup order, in a planned stop"
+    description = "Time limit for shutting down each group of guests with the same startup order, in a planned stop"
   }
   argument "force" {
     type        = bool
     default     = false
-    description = "Stop guests hard that take longer"
+    description = "Force-stop guests that do not shut down in time"
   }
   argument "ignore" {
     type        = list(string)
     default     = []
-    description = "Checks that only warn: nodes, quorum, guests, cannot_start, ceph; gates skips the site's gate blocks"
+    description = "Checks to treat as warnings: nodes, quorum, guests, cannot_start, ceph; the value gates skips the site's gate blocks"
     choices     = ["nodes", "quorum", "guests", "cannot_start", "ceph", "gates"]
   }
 

@@ -1,12 +1,12 @@
 # Reports all problems of a cluster. Changes nothing.
 
 runbook "health_check" {
-  description = "Check quorum, links, HA, Ceph, storages, guests and what earlier runs left set"
+  description = "Check quorum, links, HA, Ceph, storages, guests and leftovers from earlier runs"
 
   argument "ignore" {
     type        = list(string)
     default     = []
-    description = "Checks that only warn"
+    description = "Checks to treat as warnings"
     group       = "Old overrides"
   }
 

@@ -1,5 +1,5 @@
-# Takes one node out of service for manual work, such as a disk, a cable or firmware, and returns it when a person confirms that the
-# work is done. "pxrun maintenance NODE" runs it.
+# Takes one node out of service for manual work, such as replacing a disk. The node returns to service when you confirm that the
+# work is done. "pxrun maintenance NODE" starts this runbook.
 
 runbook "maintenance" {
   description = "Drain a node, wait while a person works on it, verify it and return it to service"
@@ -12,7 +12,7 @@ runbook "maintenance" {
   argument "notify_after" {
     type        = string
     default     = "4h"
-    description = "Notify each time the node has been out for this long; 0s is never"
+    description = "Interval between reminders while the node is out of service; 0s disables them"
     group       = "Time limits"
   }
 
@@ -28,7 +28,7 @@ runbook "maintenance" {
   # Overrides, by exact name.
   arguments "rolling_upgrade" "ceph_accept tolerate allow_quorum_loss ignore decided ignore_preflight max_nodes backups_within ignore_checks allow_failed may_stop" {}
 
-  # Time limits. The work itself has none.
+  # Time limits. The manual work has no time limit.
   arguments "rolling_upgrade" "drain_within move_within unlocked_within return_within healthy_within stalled_within release_within" {}
 
   task "preflight" "cluster" {

@@ -1,5 +1,5 @@
-# Upgrades a cluster from Proxmox VE 8 to 9, one node at a time. All nodes are checked, repaired and given their downloads before the
-# first is drained. A node cannot go back once its first package is unpacked.
+# Upgrades a cluster from Proxmox VE 8 to 9, one node at a time. pxrun checks and repairs all nodes and downloads their packages
+# before it drains the first node. A node cannot be rolled back once its first package is unpacked.
 
 runbook "major_upgrade" {
   description = "Upgrade a cluster from Proxmox VE 8 to 9, one node at a time, while its guests run"
@@ -11,7 +11,7 @@ runbook "major_upgrade" {
 
     validation {
       condition     = arg.to == 9
-      error_message = "pxrun knows only the upgrade from Proxmox VE 8 to 9."
+      error_message = "pxrun supports only the upgrade from Proxmox VE 8 to 9."
     }
   }
   argument "decided" {
@@ -22,7 +22,7 @@ runbook "major_upgrade" {
   argument "skip_repairs" {
     type        = list(string)
     default     = []
-    description = "Repairs to leave out, by their exact names"
+    description = "Repairs to skip, by their exact names"
     group       = "Packages"
   }
   argument "rotate_ceph_keys" {
@@ -38,13 +38,13 @@ runbook "major_upgrade" {
   argument "channel" {
     type        = string
     default     = null
-    description = "Proxmox repositories to use: enterprise, no-subscription or test; by default what each node has"
+    description = "Proxmox repositories to use: enterprise, no-subscription or test; by default each node's current choice"
     choices     = ["enterprise", "no-subscription", "test"]
   }
   argument "mirrors" {
     type        = map(string)
     default     = {}
-    description = "New addresses of repositories, by their present address"
+    description = "Repository mirrors, as a map from current address to new address"
     group       = "Packages"
   }
   arguments "rolling_upgrade" "allow_removals allow_repositories allow_other_versions" {}
@@ -79,12 +79,12 @@ runbook "major_upgrade" {
   }
   arguments "rolling_upgrade" "canary_nodes soak window stop_after" {}
 
-  # Overrides, by exact name. The report lists those that were needed.
+  # Overrides, by exact name. The report lists the overrides that were needed.
   arguments "rolling_upgrade" "ceph_accept tolerate allow_quorum_loss ignore ignore_preflight max_nodes backups_within ignore_checks allow_failed ignore_findings may_stop accept_incidents" {}
   argument "accept_rules" {
     type        = list(string)
     default     = []
-    description = "HA groups whose rule may differ from the group"
+    description = "HA groups that may behave differently after their conversion to HA rules"
     group       = "Overrides"
   }
 

@@ -1,8 +1,8 @@
-# Brings lost guests back from their backups, onto fresh nodes or into a living cluster. The site's runbook is applied in three
-# parts around that. If its first part has work to do, the guests get a plan and an approval of their own afterwards.
+# Restores lost guests from backups, onto new nodes or into a running cluster. The site's runbook is applied in three parts, before
+# and after the restore. If the first part has changes, the restore is planned and approved separately after that part.
 
 runbook "recover" {
-  description = "Apply the site, restore the guests that are lost, and start them in their order"
+  description = "Apply the site, restore lost guests, and start them in their startup order"
 
   argument "runbook" {
     type        = string
@@ -12,120 +12,120 @@ runbook "recover" {
   argument "from" {
     type        = list(string)
     default     = []
-    description = "The storages with the backups; by default all that take backups"
+    description = "The storages with the backups; by default all backup storages"
   }
   argument "before" {
     type        = string
     default     = ""
-    description = "Take no backup from after this time, such as 2026-03-01 14:30 (UTC)"
+    description = "Ignore backups created after this time, such as 2026-03-01 14:30 (UTC)"
   }
   argument "newest" {
     type        = bool
     default     = false
-    description = "Take the newest backup, even if an older one is verified"
+    description = "Use the newest backup, even if an older backup is verified"
   }
   argument "backups" {
     type        = map(string)
     default     = {}
-    description = "For a guest's ID, the volume ID of the backup to take"
+    description = "Specific backups to restore, as a map from guest ID to volume ID"
   }
   argument "forget" {
     type        = list(string)
     default     = []
-    description = "Arguments whose values from earlier runs of this recovery no longer hold"
+    description = "Arguments whose values from earlier runs of this recovery are discarded"
   }
   argument "old_nodes" {
     type        = list(string)
     default     = []
-    description = "Addresses of the old nodes, if the new ones have others; none may answer"
+    description = "Addresses of the old nodes, if the new nodes use different addresses; the old addresses must not respond"
   }
 
   argument "guests" {
     type        = list(number)
     default     = []
-    description = "Choose these guests; without guests, tags and pools, all are chosen"
+    description = "Guests to restore; if guests, tags and pools are empty, all guests are restored"
     group       = "Which guests"
   }
   argument "tags" {
     type        = list(string)
     default     = []
-    description = "Choose the guests with one of these tags"
+    description = "Restore the guests with one of these tags"
     group       = "Which guests"
   }
   argument "pools" {
     type        = list(string)
     default     = []
-    description = "Choose the guests of these pools"
+    description = "Restore the guests in these pools"
     group       = "Which guests"
   }
   argument "except" {
     type        = list(number)
     default     = []
-    description = "Guests that are left out"
+    description = "Guests to skip"
     group       = "Which guests"
   }
 
   argument "storages" {
     type        = map(string)
     default     = {}
-    description = "The new storage for each old one; * stands for all others"
+    description = "A map from old storage to new storage; * matches all other storages"
     group       = "Restores"
   }
   argument "bridges" {
     type        = map(string)
     default     = {}
-    description = "The new bridge for each old one; * stands for all others"
+    description = "A map from old bridge to new bridge; * matches all other bridges"
     group       = "Restores"
   }
   argument "per_node" {
     type        = number
     default     = 2
-    description = "How many restores run at once on a node"
+    description = "How many restores run in parallel on a node"
     group       = "Restores"
   }
   argument "per_storage" {
     type        = number
     default     = 2
-    description = "How many restores write to a storage at once"
+    description = "How many restores write to a storage in parallel"
     group       = "Restores"
   }
 
   argument "start" {
     type        = string
     default     = "auto"
-    description = "Which guests start: auto takes those with a task, a start at boot or a startup order"
+    description = "Which guests to start; auto starts guests that are declared in a task, start at boot or have a startup order"
     choices     = ["auto", "all", "none"]
     group       = "Starts"
   }
   argument "stay_stopped" {
     type        = list(number)
     default     = []
-    description = "Guests that are restored and not started"
+    description = "Guests to restore but not start"
     group       = "Starts"
   }
   argument "gates" {
     type        = map(string)
     default     = {}
-    description = "For a startup order, the gate block that must pass before later guests start; ask waits for a person"
+    description = "A map from startup order to the gate block that must pass before later guests start; the value ask waits for approval"
     group       = "Starts"
   }
 
   argument "old_is_off" {
     type        = bool
     default     = false
-    description = "Confirms that the old cluster and the originals are off, so that nobody is asked"
+    description = "Confirm in advance that the old cluster and the original guests are powered off"
     group       = "Overrides"
   }
   argument "reused_addresses" {
     type        = list(string)
     default     = []
-    description = "IP and MAC addresses of originals that other machines have now"
+    description = "IP and MAC addresses of the original guests that other machines now use"
     group       = "Overrides"
   }
   argument "unasked_clusters" {
     type        = list(string)
     default     = []
-    description = "Other clusters of the site that are not asked for originals"
+    description = "Other clusters of the site that are not searched for the original guests"
     group       = "Overrides"
   }
   argument "overcommit" {

@@ -1,4 +1,4 @@
-# Ends a recovery. The site is then applied with a plan of its own, which has its backup jobs and its replication.
+# Completes a recovery. pxrun then plans and applies the site separately, including its backup jobs and replication.
 
 runbook "recover_complete" {
   description = "Confirm that a recovery is complete, and resume backups, pruning and replication"
@@ -11,6 +11,6 @@ runbook "recover_complete" {
 
   task "apply_runbook" "site" {
     name       = arg.runbook
-    on_failure = "keep_going" # no other task keeps the backup jobs away
+    on_failure = "keep_going" # create the backup jobs even if another task fails
   }
 }

@@ -1,4 +1,4 @@
-# Restores the backups that a recovery would take as isolated copies, one after the other, and removes them.
+# Tests the backups that a recovery would use. Restores one guest at a time as an isolated copy, then removes the copy.
 
 runbook "recover_drill" {
   description = "Restore guests as isolated copies, and report the backups' age and the time taken"
@@ -8,7 +8,7 @@ runbook "recover_drill" {
   argument "storage" {
     type        = string
     default     = ""
-    description = "The storage of the copies; by default each guest's own, or else the first with room"
+    description = "The storage for the copies; by default each guest's own storage, or else the first storage with enough free space"
   }
 
   task "recovery" "chosen" {
@@ -26,7 +26,7 @@ runbook "recover_drill" {
     guest      = tonumber(each.key)
     backup     = each.value
     storage    = arg.storage
-    on_failure = "keep_going" # the report fails for it
+    on_failure = "keep_going" # the report task reports the failure
   }
 
   task "recovery" "report" {

@@ -9,9 +9,9 @@ const referenceHead = `<!-- Generated from the heads of the scripts in runbooks/
 
 # Built-in scripts
 
-These scripts check the preconditions of an upgrade or another change. They are part of pxrun, and all but
-[alertmanager_silence](#alertmanager_silence) only read.
-To use one, name it in a [` + "`gate`" + `](modules/gate.md) task, and pass its arguments in ` + "`args`" + `.
+These scripts check the preconditions of an upgrade or another change. They are part of pxrun, and all except
+[alertmanager_silence](#alertmanager_silence) are read-only.
+To use a script, specify it in a [` + "`gate`" + `](modules/gate.md) task, and pass its arguments in ` + "`args`" + `.
 
 ` + "```hcl" + `
 task "gate" "replicas" {
@@ -21,14 +21,14 @@ task "gate" "replicas" {
 }
 ` + "```" + `
 
-A script answers pass, retry or fail, and says what it found. After retry, pxrun runs it again until ` + "`within`" + ` is over.
-A script that cannot read what it checks never passes.
+A script returns pass, retry or fail, with a message. After retry, pxrun runs the script again until ` + "`within`" + ` expires.
+A script never passes if it cannot read the data that it needs.
 
 You can use a script in three places:
 
 - As a task of a runbook. A script that checks a host runs on each of the task's ` + "`hosts`" + `.
-  For one that checks the cluster, set ` + "`run_once = true`" + `.
-- In a ` + "`rolling`" + ` block, before the tasks that it protects. It then runs for each host.
+  For a script that checks the cluster, set ` + "`run_once = true`" + `.
+- In a ` + "`rolling`" + ` block, before the tasks that it protects. The script then runs for each host.
 - In a hook of the [rolling upgrade](../guides/rolling-upgrade.md):
 
 ` + "```hcl" + `
@@ -41,9 +41,9 @@ To adapt a script, copy it into your site: ` + "`pxrun lua show zfs_health > gat
 
 ## Databases in guests
 
-The scripts for etcd, Galera and PostgreSQL query the database servers. If those are guests of the cluster, give them a
-tag in Proxmox VE; they need no entry in your site. The script finds each guest, and runs its command in it through the node.
-In a [` + "`gate`" + ` block](language.md#scripts-around-tasks-and-nodes) it queries the guests that the block names.
+The scripts for etcd, Galera and PostgreSQL query the database servers. If the servers are guests of the cluster, give them a
+tag in Proxmox VE; they need no entry in your site. The script finds each guest, and runs commands inside the guest through the node.
+In a [` + "`gate`" + ` block](language.md#scripts-around-tasks-and-nodes), the script queries the guests that the block selects.
 
 A VM needs the QEMU guest agent, installed and enabled in its options. On Red Hat and related systems, you must also allow
 guest-exec in the agent's configuration. Containers need no preparation.
@@ -64,7 +64,7 @@ func Markdown() string {
 			fmt.Fprintf(&b, "| `%s` | %s |\n", arg.Name, arg.Doc)
 		}
 	}
-	b.WriteString("\n## Modules for your own scripts\n\nYour scripts can load the helpers of the built-in ones, as in `require(\"pxrun.members\")`.\n")
+	b.WriteString("\n## Modules for your own scripts\n\nYour scripts can load the helpers of the built-in scripts, as in `require(\"pxrun.members\")`.\n")
 	for _, m := range Modules() {
 		fmt.Fprintf(&b, "\n### %s\n\n%s\n\n%s\n", m.Name, m.Summary, m.Doc)
 	}

@@ -1,4 +1,4 @@
-# Returns nodes to service after a rolling run has left them out, if they are healthy. Use --limit to select nodes.
+# Returns healthy nodes to service after a rolling run has left them drained. Use --limit to select nodes.
 
 runbook "release_nodes" {
   description = "Return drained nodes to service: end maintenance and noout, bring guests back"

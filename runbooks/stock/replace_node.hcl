@@ -1,5 +1,5 @@
-# Replaces the machine of a living or dead node: takes it out, waits for the reinstalled machine, and applies the site's own runbook
-# to it. That part gets a plan and an approval of its own, when the new machine can be read.
+# Replaces a working or dead node. Removes the node from the cluster, waits for its reinstallation, and applies the site's runbook
+# to the node. That runbook is planned and approved separately, once the new machine is reachable.
 
 runbook "replace_node" {
   description = "Remove a working or dead node, wait for its reinstallation, and set it up again"
@@ -17,7 +17,7 @@ runbook "replace_node" {
   argument "policy" {
     type        = string
     default     = "block"
-    description = "Policy for guests with local disks on a living node: migrate_with_disks or block"
+    description = "Policy for guests with local disks on a working node: migrate_with_disks or block"
     choices     = ["migrate_with_disks", "block"]
   }
   argument "containers" {
@@ -29,12 +29,12 @@ runbook "replace_node" {
   argument "abandon" {
     type        = list(number)
     default     = []
-    description = "IDs of stopped or dead guests whose local disks are given up; their configs are kept"
+    description = "IDs of stopped or dead guests whose local disks are abandoned; their configs are kept"
   }
   argument "fingerprint" {
     type        = string
     default     = ""
-    description = "The fingerprint of the new machine's host key, from its console; without it a person is asked"
+    description = "The fingerprint of the new machine's host key, from its console; if not set, pxrun asks for confirmation"
   }
   argument "wipe_osds" {
     type        = bool
@@ -46,13 +46,13 @@ runbook "replace_node" {
   argument "again" {
     type        = string
     default     = ""
-    description = "The fingerprint of the machine that an earlier replacement brought, to replace that one"
+    description = "To replace a node again: the host key fingerprint of the machine from the earlier replacement"
     group       = "Overrides"
   }
   argument "reused_addresses" {
     type        = list(string)
     default     = []
-    description = "Addresses of a dead node that another machine answers for"
+    description = "Addresses of a dead node that another machine now uses"
     group       = "Overrides"
   }
   argument "allow_older" {
@@ -73,7 +73,7 @@ runbook "replace_node" {
   argument "ceph_within" {
     type        = string
     default     = "24h"
-    description = "How long Ceph may take to copy the node's data, away and back"
+    description = "Time limit for Ceph to move the data off the node, and later back to it"
     group       = "Time limits"
   }
   arguments "rolling_upgrade" "drain_within move_within unlocked_within" {}

@@ -1,28 +1,28 @@
-# Takes an upgrade back, one node at a time. It is the rolling upgrade with the versions that each node has kept.
+# Rolls back an upgrade, one node at a time. It works like the rolling upgrade, but installs each node's saved package versions.
 
 runbook "rollback" {
-  description = "Take the last upgrade back one node at a time: drain, downgrade, reboot, verify, release"
+  description = "Roll back the last upgrade node by node: drain, downgrade, reboot, verify, return to service"
 
-  # What is taken back.
+  # What to roll back.
   argument "run" {
     type        = string
     default     = ""
-    description = "The run whose upgrade is taken back, with any later ones; by default the last upgrade"
+    description = "The upgrade run to roll back, together with all later upgrades; by default the last upgrade"
   }
   argument "kernel_only" {
     type        = bool
     default     = false
-    description = "Take back only the kernel"
+    description = "Roll back only the kernel"
   }
   argument "packages" {
     type        = list(string)
     default     = []
-    description = "Take back only these packages, and what must go with them"
+    description = "Roll back only these packages, and any packages that must be downgraded with them"
   }
   argument "allow_unread_pools" {
     type        = bool
     default     = false
-    description = "Take back ZFS or the kernel although the features of the ZFS pools cannot be read"
+    description = "Roll back ZFS or the kernel although the features of the ZFS pools cannot be read"
     group       = "Overrides"
   }
   arguments "rolling_upgrade" "drain reboot" {}

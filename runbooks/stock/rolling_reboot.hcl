@@ -1,12 +1,12 @@
-# Reboots the nodes of a cluster that need it, one at a time. It is the rolling upgrade without packages.
+# Reboots the nodes of a cluster that need it, one at a time. It works like the rolling upgrade, but installs no packages.
 
 runbook "rolling_reboot" {
-  description = "Reboot the nodes that need it one at a time: drain, reboot, verify, release"
+  description = "Reboot the nodes that need it, one at a time: drain, reboot, verify, return to service"
 
   argument "reboot" {
     type        = string
     default     = "auto"
-    description = "Which nodes to reboot: auto for those that need it, or always"
+    description = "Which nodes to reboot: auto (only nodes that need a reboot), or always"
     choices     = ["auto", "always", "never", "major_upgrade"]
   }
   arguments "rolling_upgrade" "fallback_kernel drain" {}

@@ -1,7 +1,7 @@
-# Puts what is installed into effect without a reboot. It touches only what still runs old code.
+# Activates installed updates without a reboot. It affects only outdated processes.
 
 runbook "rolling_restart" {
-  description = "Restart the Ceph daemons and services that run old code, and migrate the VMs that do"
+  description = "Restart outdated Ceph daemons and services, and migrate VMs whose process is outdated"
 
   argument "only" {
     type        = string

@@ -1,13 +1,13 @@
 # Upgrades a cluster one node at a time, without losing quorum, a placement group or a guest. A guest that cannot migrate live
-# blocks its node unless the arguments give it a policy.
+# blocks the upgrade of its node, unless you set a policy for the guest.
 
 runbook "rolling_upgrade" {
-  description = "Upgrade the nodes of a cluster one at a time: drain, upgrade, reboot, verify, release"
+  description = "Upgrade a cluster one node at a time: drain, upgrade, reboot, verify, return to service"
 
   argument "drain" {
     type        = string
     default     = "always"
-    description = "Which nodes to drain: always, or auto for those whose update needs it"
+    description = "Which nodes to drain: always, or auto (only nodes whose update requires a drain)"
     choices     = ["always", "auto"]
   }
 
@@ -102,19 +102,19 @@ runbook "rolling_upgrade" {
   argument "allow_other_versions" {
     type        = list(string)
     default     = []
-    description = "Packages that may get another version if the planned one is no longer available"
+    description = "Packages that may get another version if the planned version is no longer available"
     group       = "Packages"
   }
   argument "allow_rejected" {
     type        = list(string)
     default     = []
-    description = "Versions that were taken back and may return: a package, package=version, kernel, a run, or all"
+    description = "Blocked (rolled back) versions to allow again: a package, package=version, kernel, a run ID, or all"
     group       = "Packages"
   }
   argument "remove_old_kernels" {
     type        = bool
     default     = false
-    description = "First remove the kernels that are neither running, pinned, the newest, nor the way back"
+    description = "Remove old kernels first; keep the running, pinned and newest kernels, and the kernel needed for a rollback"
     group       = "Packages"
   }
   argument "min_free_root" {
@@ -140,7 +140,7 @@ runbook "rolling_upgrade" {
   argument "fallback_kernel" {
     type        = bool
     default     = false
-    description = "Try a new kernel once; if it fails, the node returns to the old one by itself"
+    description = "Boot a new kernel once as a test; if it fails, the node automatically boots the previous kernel"
     group       = "Packages"
   }
   argument "restart_ceph" {
@@ -154,7 +154,7 @@ runbook "rolling_upgrade" {
   argument "max_unavailable" {
     type        = string
     default     = "1"
-    description = "How many nodes may be out of service at once: a number or a percentage"
+    description = "How many nodes may be out of service at the same time: a number or a percentage"
     group       = "Order and pace"
   }
   argument "max_unavailable_per" {
@@ -173,20 +173,20 @@ runbook "rolling_upgrade" {
   argument "canary" {
     type        = number
     default     = 0
-    description = "How many nodes go first, one at a time"
+    description = "Number of canary nodes, which are processed first and one at a time"
     group       = "Order and pace"
   }
   argument "canary_nodes" {
     type        = list(string)
     default     = []
-    description = "Nodes that go first"
+    description = "Nodes to process first"
     choices     = cluster.nodes
     group       = "Order and pace"
   }
   argument "allow_own" {
     type        = bool
     default     = false
-    description = "Drain the node that pxrun runs on even if the run could not continue after its reboot, which is then refused"
+    description = "Drain the node that pxrun runs on, even if the run could not continue after a reboot; pxrun then refuses to reboot that node"
     group       = "Order and pace"
   }
   argument "soak" {
@@ -210,27 +210,27 @@ runbook "rolling_upgrade" {
   argument "window" {
     type        = string
     default     = null
-    description = "Maintenance window in which nodes may start, such as \"22:00-05:00\""
+    description = "Maintenance window in which work on a node may start, such as \"22:00-05:00\""
   }
   argument "stop_after" {
     type        = string
     default     = null
-    description = "Time budget; a node starts only if it is expected to finish within it"
+    description = "Time limit for the run; work on a node starts only if it is expected to finish in time"
     group       = "Order and pace"
   }
   argument "on_node_failure" {
     type        = string
     default     = "stop"
-    description = "What to do when a node fails: stop, skip, or rollback, which takes its update back and stops"
+    description = "What to do when a node fails: stop, skip, or rollback (roll back that node, then stop)"
     choices     = ["stop", "skip", "rollback"]
     group       = "Order and pace"
   }
 
-  # Overrides, by exact name. The report lists those that were needed.
+  # Overrides, by exact name. The report lists the overrides that were needed.
   argument "accept_incidents" {
     type        = list(string)
     default     = []
-    description = "Incidents, by name, that do not stop the update"
+    description = "Incidents, by name, that do not stop the upgrade"
     group       = "Old overrides"
   }
   argument "ceph_accept" {
@@ -249,7 +249,7 @@ runbook "rolling_upgrade" {
   argument "allow_quorum_loss" {
     type        = bool
     default     = false
-    description = "Let one of two nodes without a QDevice go down, although the other loses quorum"
+    description = "In a two-node cluster without a QDevice, allow a node to go down although the other node loses quorum"
     group       = "Overrides"
   }
   argument "ignore" {
@@ -261,13 +261,13 @@ runbook "rolling_upgrade" {
   argument "decided" {
     type        = map(string)
     default     = {}
-    description = "Findings about a node's next boot to accept, by name, each with a reason"
+    description = "Pre-reboot warnings to ignore, as a map from warning to reason"
     group       = "Old overrides"
   }
   argument "ignore_preflight" {
     type        = list(string)
     default     = []
-    description = "Preflight checks that only warn"
+    description = "Preflight checks to treat as warnings"
     group       = "Old overrides"
   }
   argument "max_nodes" {
@@ -323,7 +323,7 @@ runbook "rolling_upgrade" {
   argument "unlocked_within" {
     type        = string
     default     = "30m"
-    description = "How long to wait for a guest's lock, such as a backup's"
+    description = "How long to wait for a locked guest, for example during a backup"
     group       = "Time limits"
   }
   argument "upgrade_within" {
@@ -443,7 +443,7 @@ runbook "rolling_upgrade" {
       allow_rejected       = arg.allow_rejected
       remove_old_kernels   = arg.remove_old_kernels
 
-      # The lists were fetched before the first node.
+      # The package lists were fetched before the first node.
       max_age = "168h"
     }
 

@@ -63,8 +63,8 @@ func repeatedKeys(
 			if isLiteral(item.KeyExpr) { // the values of variables are never printed
 				name = fmt.Sprintf("The key %q", key.AsString())
 			}
-			problems = append(problems, diag.Error("Duplicate key", fmt.Sprintf("%s has another value at %s:%d, which would be lost. "+
-				"A map has one value for each key: remove one, or join them.", name, at.Filename, at.Start.Line), item.KeyExpr.Range())...)
+			problems = append(problems, diag.Error("Duplicate key", fmt.Sprintf("%s is also set at %s:%d, and that value would be lost. "+
+				"Remove one of the two entries, or merge their values.", name, at.Filename, at.Start.Line), item.KeyExpr.Range())...)
 		}
 	}
 	return problems

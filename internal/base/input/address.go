@@ -55,7 +55,7 @@ func Address(text string) (string, error) {
 	case strings.Trim(labels[len(labels)-1], "0123456789") == "":
 		return "", fmt.Errorf("%q is not a valid IP address: use four numbers from 0 to 255 without leading zeros", text)
 	case len(name) > 253:
-		return "", fmt.Errorf("a DNS name has up to 253 characters; this one has %d", len(name))
+		return "", fmt.Errorf("the DNS name is too long: %d characters, but the limit is 253", len(name))
 	}
 	return text, nil
 }
@@ -63,23 +63,23 @@ func Address(text string) (string, error) {
 // rejectExtras names what was copied along with an address.
 func rejectExtras(text string) error {
 	if p, err := Network(text); err == nil {
-		return fmt.Errorf("%q is a network. Write the address alone: %q", text, p.Addr())
+		return fmt.Errorf("%q is a network. Write only the address: %q", text, p.Addr())
 	}
 	if err := rejectURL(text); err != nil {
 		return err
 	}
 	switch l, err := ParseLogin(text); {
 	case err == nil && l.User != "":
-		return fmt.Errorf("%q includes a user. Write the address alone, and ssh { user = %q } next to it", text, l.User)
+		return fmt.Errorf("%q includes a user. Write only the address, and set the user with ssh { user = %q }", text, l.User)
 	case err == nil && l.Port != 0:
-		return fmt.Errorf("%q includes a port. Write the address alone, and ssh { port = %d } next to it", text, l.Port)
+		return fmt.Errorf("%q includes a port. Write only the address, and set the port with ssh { port = %d }", text, l.Port)
 	}
 	return nil
 }
 
 func rejectURL(text string) error {
 	if u, err := url.Parse(text); err == nil && u.Host != "" {
-		return fmt.Errorf("%q is a URL. pxrun connects over SSH; write the address alone: %q", u.Redacted(), u.Hostname())
+		return fmt.Errorf("%q is a URL. pxrun connects over SSH; write only the address: %q", u.Redacted(), u.Hostname())
 	}
 	return nil
 }

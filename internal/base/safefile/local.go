@@ -31,7 +31,7 @@ func WriteFile(name string, data []byte, perm fs.FileMode, options ...renameio.O
 	}
 	if exists {
 		if err := inherit(f.File, name, old); err != nil {
-			return fmt.Errorf("keep the permissions of %s: %w", name, err)
+			return fmt.Errorf("cannot preserve the permissions of %s: %w", name, err)
 		}
 	}
 	if err := f.CloseAtomicallyReplace(); err != nil {

@@ -25,7 +25,7 @@ func (f *Field) readBounds() (err error) {
 	}
 	leaf := leafOf(f.typ)
 	if (f.EachMin != "" || f.EachMax != "") && leaf == f.typ {
-		return fmt.Errorf("each_min and each_max are for lists and maps")
+		return fmt.Errorf("each_min and each_max apply only to lists and maps")
 	}
 	f.each, err = f.boundsOf(f.EachMin, f.EachMax, leaf)
 	return err
@@ -56,7 +56,7 @@ func (f *Field) boundsOf(least, most string, t reflect.Type) (b bounds, err erro
 		}
 		b.unit = func(v float64) string { return humanize.Span(time.Duration(v)) }
 	default:
-		return bounds{}, fmt.Errorf("min and max mean nothing for a %s", f.typeName(t))
+		return bounds{}, fmt.Errorf("min and max do not apply to a %s", f.typeName(t))
 	}
 	for _, one := range []struct {
 		text string
@@ -89,11 +89,11 @@ func (b bounds) check(rv reflect.Value) string {
 	wanted, last := b.wanted()
 	switch {
 	case b.noun == "":
-		return fmt.Sprintf("must be %s, and is %s", wanted, b.unit(v))
+		return fmt.Sprintf("must be %s, but is %s", wanted, b.unit(v))
 	case v == 0:
-		return fmt.Sprintf("must have %s %s, and has none", wanted, b.counted(last))
+		return fmt.Sprintf("must have %s %s, but has none", wanted, b.counted(last))
 	}
-	return fmt.Sprintf("must have %s %s, and has %s", wanted, b.counted(last), b.unit(v))
+	return fmt.Sprintf("must have %s %s, but has %s", wanted, b.counted(last), b.unit(v))
 }
 
 // wanted says what the bounds allow, and the last number that it names.

@@ -202,7 +202,7 @@ func (d *decoder) setText(k kind, into reflect.Value, text string) string {
 		}
 		into.Set(reflect.ValueOf(v))
 	default:
-		return "it cannot be written in a file"
+		return "a value of this type cannot be set in a file"
 	}
 	return ""
 }

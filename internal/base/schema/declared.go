@@ -43,7 +43,7 @@ type hostPath string
 // FromCty reads it.
 func (p *hostPath) FromCty(v cty.Value) error {
 	if v.Type() != cty.String || !path.IsAbs(v.AsString()) {
-		return errors.New(`a path on the host begins with a slash, as in "/etc/motd"`)
+		return errors.New(`a path on the host must start with a slash, as in "/etc/motd"`)
 	}
 	*p = hostPath(path.Clean(v.AsString()))
 	return nil
@@ -86,15 +86,15 @@ func (a Attribute) field(i int) (field reflect.StructField, wrong string) {
 	switch {
 	case wrong != "":
 	case !hclsyntax.ValidIdentifier(a.Name):
-		wrong = "a name starts with a letter and contains only letters, digits, _ and -"
+		wrong = "the name must start with a letter and contain only letters, digits, _ and -"
 	case a.Doc == "":
-		wrong = "its doc is missing: say in a sentence what it is"
+		wrong = "doc is missing: add a description of one sentence"
 	case slices.ContainsFunc(a.OneOf, func(word string) bool { return word == "" || strings.ContainsAny(word, " \t\r\n") }):
-		wrong = "the words of oneof have no spaces"
+		wrong = "the values of oneof must not contain spaces"
 	case len(a.OneOf) > 0 && leafOf(t) != reflect.TypeFor[string]():
-		wrong = "oneof is for strings"
+		wrong = "oneof applies only to strings"
 	case a.Default != cty.NilVal && leafOf(t) == typeSecret:
-		wrong = "a secret has no default: anyone with the file could read it"
+		wrong = "a secret cannot have a default, because anyone with the file could read it"
 	}
 	if wrong != "" {
 		return field, wrong
@@ -127,7 +127,7 @@ func (a Attribute) goType() (t reflect.Type, wrong string) {
 	case composed:
 		single = a.Of
 	case a.Of != "":
-		return nil, "of says what the elements of a list or map are, and this is neither"
+		return nil, "the field \"of\" applies only to the types list and map"
 	}
 	for _, known := range attributeTypes {
 		if known.name == single {
@@ -163,10 +163,10 @@ func (a Attribute) defaultTag(t reflect.Type) (text, wrong string) {
 	})
 	switch {
 	case !writable:
-		return "", "its default is not a valid HCL value"
+		return "", "the default is not a valid HCL value"
 	case (&Field{typ: t}).writtenAsText():
 		if a.Default.Type() != cty.String || a.Default.IsNull() {
-			return "", "its default must be a string, in quotes"
+			return "", "the default must be a string, in quotes"
 		}
 		return a.Default.AsString(), ""
 	case a.Default.Type().IsObjectType() && !a.Default.IsNull():

@@ -93,7 +93,7 @@ func (d *decoder) attributes(v cty.Value, path cty.Path, wanted, shape string) (
 		return nil, true
 	case secret.Is(cty.True.WithMarks(marks)):
 		d.report(path, diag.PlainSecret,
-			"%s is secret as a whole, its names included, which would be shown. Only its values may be secret.",
+			"%s has secret keys, but keys are shown in the output. Only the values may be secret.",
 			d.subject(path))
 		return nil, false
 	case !whole.IsKnown():
@@ -165,7 +165,7 @@ func (d *decoder) blocks(f *Field, v cty.Value, into reflect.Value, path cty.Pat
 		back()
 		labels, last := f.Body.labels(into.Index(i))
 		if last != nil && first[labels] {
-			d.report(at.GetAttr(last.Name), "Duplicate block", "There is a block %s %s already. Each needs a %s of its own.", f.Name, labels, last.Name)
+			d.report(at.GetAttr(last.Name), "Duplicate block", "The block %s %s is already defined. Each block needs a unique %s.", f.Name, labels, last.Name)
 		}
 		first[labels] = true
 	}
@@ -256,7 +256,7 @@ func (d *decoder) refuseSecret(v cty.Value, path cty.Path) bool {
 		return false
 	}
 	d.report(path, diag.PlainSecret,
-		"%s holds a secret, and would be shown in plans or in the argument list of a process. Only arguments that are made for secrets take one.",
+		"%s contains a secret, which would be visible in plans or in the process list. This argument does not accept secrets.",
 		d.subject(path))
 	return true
 }

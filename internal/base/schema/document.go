@@ -28,9 +28,9 @@ func (b *Body) document(out *strings.Builder, heading, outer string, written boo
 		return
 	}
 	if written {
-		out.WriteString("| name | type | | what it is |\n|---|---|---|---|\n")
+		out.WriteString("| name | type | | description |\n|---|---|---|---|\n")
 	} else {
-		out.WriteString("| name | type | what it is |\n|---|---|---|\n")
+		out.WriteString("| name | type | description |\n|---|---|---|\n")
 	}
 	for _, f := range b.fields {
 		fmt.Fprintf(out, "| `%s` | %s | ", f.Name, f.Type)

@@ -137,7 +137,7 @@ func typeHint(k kind, v cty.Value) string {
 			return " Write it without quotes."
 		}
 	case t.IsTupleType() || t.IsListType():
-		return " It takes one value."
+		return " Specify a single value."
 	}
 	return ""
 }

@@ -38,11 +38,11 @@ func RenderTemplate(ctx context.Context, name, src string, vars cty.Value, secre
 	hidden := secret.Is(v)
 	v, _ = v.UnmarkDeep()
 	if !v.IsWhollyKnown() {
-		return secret.Text{}, fmt.Errorf("%s: a value in it is known only after earlier tasks have run", name)
+		return secret.Text{}, fmt.Errorf("%s: the template uses a value that is known only after earlier tasks have run", name)
 	}
 	text, err := convert.Convert(v, cty.String)
 	if err != nil || text.IsNull() {
-		return secret.Text{}, fmt.Errorf("%s: the template gives %s, not a string", name, describe(v))
+		return secret.Text{}, fmt.Errorf("%s: the template produces %s, not a string", name, describe(v))
 	}
 	if hidden {
 		return secret.Hidden(text.AsString()), nil
@@ -74,7 +74,7 @@ func templateError(diags hcl.Diagnostics) error {
 			continue
 		}
 		if d.Summary == diag.UnknownVariable {
-			d.Detail += " A template sees only the vars of its task: pass vars = { x = var.x } and write ${x}. For a literal ${ write $${."
+			d.Detail += " A template can use only the vars of its task: pass vars = { x = var.x } and write ${x}. For a literal ${ write $${."
 		}
 		at := ""
 		if d.Subject != nil {

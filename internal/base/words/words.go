@@ -119,7 +119,7 @@ func (p *Place) Meaning(name string) (Meaning, bool) {
 	}
 	if found.Name == "" && p.outer != nil {
 		if m, ok := p.outer.Here(name); ok && m.Form != "" {
-			return Meaning{Form: m.Form, Remark: "It stands outside this block."}, true
+			return Meaning{Form: m.Form, Remark: "It belongs outside this block."}, true
 		}
 	}
 	return found, found.Name != ""
@@ -187,7 +187,7 @@ func (p *Place) resolve(ours, word string, slot bool) (Meaning, bool) {
 		m.Form = fmt.Sprintf("%s = { %s = … }", name, strings.ReplaceAll(rest, "*", word))
 	}
 	if opposite {
-		m.Remark = "It says the opposite."
+		m.Remark = "It has the opposite meaning."
 	}
 	return m, true
 }

@@ -1,6 +1,6 @@
--- Silences a node's alerts in Alertmanager for the time of its turn.
+-- Silences a node's alerts in Alertmanager while pxrun works on the node.
 --
--- This script changes something, so it is no gate. Use it in a [`lua`](modules/lua.md) task of a hook, or as the `before`
+-- This script makes changes, so it is not a gate. Use it in a [`lua`](modules/lua.md) task of a hook, or as the `before`
 -- script of a task:
 --
 -- ```hcl
@@ -13,9 +13,9 @@
 -- }
 -- ```
 --
--- The silence is removed when the turn ends, whether it succeeds or fails: see [hooks and undo](../guides/undo.md). Until then it is
--- renewed after each third of `minutes`. If the controller dies, it expires by itself. The task's secret `token`, if it has
--- one, is sent as a bearer token, and its secret `authorization` as the whole header.
+-- pxrun removes the silence when the work on the node finishes or fails (see [hooks and undo](../guides/undo.md)). Until then, pxrun
+-- renews the silence whenever a third of `minutes` has passed. If the controller fails, the silence expires automatically.
+-- To authenticate, give the task the secret `token` (a bearer token) or `authorization` (the whole Authorization header).
 --
 -- @arg url the address of Alertmanager; required
 -- @arg label the label that names an alert's node; default: instance
@@ -52,7 +52,7 @@ local function ours()
   filter = filter:gsub("%W", function(c) return string.format("%%%02X", c:byte()) end)
   local answer = accepted("list its silences", http.get(api .. "silences?filter=" .. filter, options))
   local date = answer.headers.Date
-  if not answer.body:match("^%s*%[") then error("the server at url is no Alertmanager: it gave no list of silences", 0) end
+  if not answer.body:match("^%s*%[") then error("the server at url is not an Alertmanager: it did not return a list of silences", 0) end
   local found = list.filter(json.decode(answer.body), function(silence)
     return silence.createdBy == "pxrun" and silence.comment == comment and silence.status.state ~= "expired"
   end)
@@ -68,7 +68,7 @@ end)
 local found, now = ours()
 local old = found[1] or {}
 undo.call("remove the silence in Alertmanager", {}, {always = true, renew = seconds / 3})
-accepted("take the silence", http.post(api .. "silences", json.encode({
+accepted("accept the silence", http.post(api .. "silences", json.encode({
   id = old.id,
   matchers = {matcher},
   startsAt = old.startsAt or time.format(now),

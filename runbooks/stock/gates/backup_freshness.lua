@@ -1,7 +1,7 @@
--- Every guest of the cluster has a recent backup.
+-- Checks that every guest in the cluster has a recent backup.
 --
 -- The script searches all storages of the cluster, including Proxmox Backup Server. Templates need no backup. If a guest
--- is being backed up, the script waits for that. If your storages are slow to list, give the task a longer `limit`.
+-- is being backed up, the script waits for the backup. If your storages are slow to list, give the task a longer `limit`.
 --
 -- @arg max_hours how old the newest backup may be, in hours; default: 26, which fits a daily job
 -- @arg tag       only guests with this tag
@@ -31,16 +31,16 @@ for _, guest in ipairs(cluster():guests()) do
     count = count + 1
     local hours = newest[guest.id] and (time.now() - newest[guest.id]) / 3600
     if not hours then
-      old[#old + 1] = string.format("%d (%s) has none", guest.id, guest.name)
+      old[#old + 1] = string.format("%d (%s) has no backup", guest.id, guest.name)
     elseif hours > limit then
-      old[#old + 1] = string.format("that of %d (%s) is %.0f h old", guest.id, guest.name, hours)
+      old[#old + 1] = string.format("the backup of %d (%s) is %.0f h old", guest.id, guest.name, hours)
     end
     running = running or guest.lock == "backup"
   end
 end
 if count == 0 then fail("there is no guest to check") end
-if #old == 0 then pass(string.format("%d guests have a backup of the last %g h", count, limit)) end
-local reading = string.format("%d of %d guests have no backup of the last %g h: %s", #old, count, limit, words.some(old))
+if #old == 0 then pass(string.format("%d guests have a backup from the last %g h", count, limit)) end
+local reading = string.format("%d of %d guests have no backup from the last %g h: %s", #old, count, limit, words.some(old))
 if #unread > 0 then reading = reading .. "; " .. table.concat(unread, "; ") end
 if running then retry(reading .. "; a backup is running") end
 fail(reading)

@@ -1,9 +1,9 @@
--- The host's certificates do not expire soon.
+-- Checks that the host's certificates do not expire soon.
 --
 -- Without `files`, the script checks the node's own certificate, any uploaded or ACME certificate, and the cluster's CA.
 --
--- @arg days  how many days they must still be valid; default: 14
--- @arg files PEM files on the host, comma-separated; patterns with * are fine
+-- @arg days  how many days the certificates must still be valid; default: 14
+-- @arg files PEM files on the host, comma-separated; patterns with * are allowed
 local words = require("pxrun.words")
 
 local days = words.number("days", 14)
@@ -28,5 +28,5 @@ for file, text in out:gmatch("(%S+) notAfter=([^\n]+)") do
   end
 end
 if #wrong > 0 then fail(table.concat(wrong, "; ")) end
-if count == 0 then fail(self.name .. " has no certificate to check: name them with files in args") end
+if count == 0 then fail(self.name .. " has no certificate to check: list the certificates in args.files") end
 pass(string.format("%d certificates are valid for %.0f days or more", count, math.floor(least)))

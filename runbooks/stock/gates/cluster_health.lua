@@ -1,7 +1,7 @@
--- The cluster is healthy: quorum, links, HA, Ceph, storages, time and guests.
+-- Checks that the cluster is healthy: quorum, links, HA, Ceph, storages, time and guests.
 --
 -- The script runs the checks of `pxrun status`, and logs each problem with its fix. It waits until the problems are gone.
--- Accepted problems do not count.
+-- Accepted problems are ignored.
 --
 -- @arg severity the lowest severity that closes the gate: critical, warning or info; default: warning
 -- @arg ignore   checks to ignore, comma-separated; default: release, because versions differ during an upgrade

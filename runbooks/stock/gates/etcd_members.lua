@@ -1,17 +1,17 @@
--- All members of an etcd cluster are healthy, follow one leader and have applied its log.
+-- Checks that all etcd members are healthy, follow one leader and have applied its log.
 --
 -- The script runs `etcdctl` on every member. With `urls`, it queries the members by HTTP from the controller instead, and
--- the task needs `http = true`. A member is then healthy if its `/health` says so, which needs a leader and a current log.
+-- the task needs `http = true`. The script then checks each member's `/health` endpoint, which requires a leader and a current log.
 --
--- For a login, write `ETCDCTL_USER='reader:password'` into the file that `options` names. If a member does not listen on
+-- To authenticate, write `ETCDCTL_USER='reader:password'` into the file that `options` names. If a member does not listen on
 -- 127.0.0.1, add its address there, as in `ETCDCTL_ENDPOINTS=https://10.0.0.1:2379`.
 --
 -- @arg group   the group of hosts to query by SSH; default: the group etcd, if there is one
--- @arg tag     the tag of the guests to query through the guest agent or pct; default: that of the gate's guests, or etcd
+-- @arg tag     the tag of the guests to query through the guest agent or pct; default: the tag of the gate's guests, or etcd
 -- @arg urls    the members' client URLs, comma-separated: http://10.0.0.1:2379,http://10.0.0.2:2379
 -- @arg size    how many members must be healthy; default: all that are found
 -- @arg max_lag how many entries of the log a member may still have to apply; default: 1000
--- @arg certs   a folder on the members with ca.crt, server.crt and server.key, as /etc/kubernetes/pki/etcd; default: no TLS
+-- @arg certs   a folder on the members with ca.crt, server.crt and server.key, such as /etc/kubernetes/pki/etcd; default: no TLS
 -- @arg options a shell file on the members that sets variables for etcdctl
 local members, words = require("pxrun.members"), require("pxrun.words")
 
@@ -29,7 +29,7 @@ local function by_http(urls)
     elseif tostring(answer):find("http = true", 1, true) then
       error(answer, 0)
     else
-      waiting[#waiting + 1] = url .. " does not answer"
+      waiting[#waiting + 1] = url .. " does not respond"
     end
   end
   return healthy, waiting, count
@@ -55,7 +55,7 @@ local function by_etcdctl()
       local state = type(list) == "table" and list[1] and list[1].Status
       if not state then error(name .. ": etcdctl printed unexpected output: " .. answer, 0) end
       local id = state.header.member_id
-      if tellers[id] then error(tellers[id] .. " and " .. name .. " report the same member: ETCDCTL_ENDPOINTS must name each one's own address", 0) end
+      if tellers[id] then error(tellers[id] .. " and " .. name .. " report the same member: ETCDCTL_ENDPOINTS must be set to each member's own address", 0) end
       states[name], tellers[id], newest = state, name, math.max(newest, state.raftIndex or 0)
     end
   end
@@ -64,14 +64,14 @@ local function by_etcdctl()
     local state = states[member.name]
     if state then
       local lag = newest - (state.raftAppliedIndex or state.raftIndex or 0) -- before version 3.4 they do not tell what is applied
-      if cluster_id and cluster_id ~= state.header.cluster_id then fail(member.name .. " belongs to another cluster than the members before it") end
+      if cluster_id and cluster_id ~= state.header.cluster_id then fail(member.name .. " belongs to a different cluster than the other members") end
       cluster_id = state.header.cluster_id
       if (state.leader or 0) == 0 then
         waiting[#waiting + 1] = member.name .. " has no leader"
       elseif leader and leader ~= state.leader then
         waiting[#waiting + 1] = member.name .. " follows another leader"
       elseif state.errors and #state.errors > 0 then
-        waiting[#waiting + 1] = member.name .. " says: " .. table.concat(state.errors, ", ")
+        waiting[#waiting + 1] = member.name .. " reports: " .. table.concat(state.errors, ", ")
       elseif state.isLearner then
         waiting[#waiting + 1] = member.name .. " is still a learner"
       elseif lag > words.number("max_lag", 1000) then
@@ -88,7 +88,7 @@ end
 local healthy, waiting, count
 if args.urls then healthy, waiting, count = by_http(args.urls) else healthy, waiting, count = by_etcdctl() end
 local wanted = words.number("size") or count
-if wanted == 0 then fail("urls names no member") end
+if wanted == 0 then fail("urls contains no member") end
 if healthy < wanted then
   table.insert(waiting, 1, string.format("%d of %d members are healthy", healthy, wanted))
   retry(table.concat(waiting, "; "))

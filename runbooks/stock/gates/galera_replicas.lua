@@ -1,10 +1,10 @@
--- The servers of a Galera cluster (MariaDB, MySQL, Percona XtraDB) are in its primary component and synced.
+-- Checks that all Galera servers (MariaDB, MySQL, Percona XtraDB) are synced and in the primary component.
 --
 -- The script reads each server's `wsrep_` status with `mariadb` or `mysql`, as root through the local socket. It waits
 -- while a server is a donor, is joining or lags.
 --
 -- @arg group   the group of hosts to query by SSH; default: the group galera, if there is one
--- @arg tag     the tag of the guests to query through the guest agent or pct; default: that of the gate's guests, or galera
+-- @arg tag     the tag of the guests to query through the guest agent or pct; default: the tag of the gate's guests, or galera
 -- @arg size    how many servers must be synced; default: all that are found, and at least two
 -- @arg options a file on the servers with the client's options, such as a user and its password; default: the client's own files, such as /root/.my.cnf
 local members, words = require("pxrun.members"), require("pxrun.words")
@@ -31,7 +31,7 @@ for _, member in ipairs(found) do
     elseif tonumber(status.cluster_size) < wanted then
       waiting[#waiting + 1] = member.name .. " sees " .. status.cluster_size .. " servers"
     elseif cluster_id and cluster_id ~= status.cluster_state_uuid then
-      fail(member.name .. " belongs to another cluster than the servers before it")
+      fail(member.name .. " belongs to a different cluster than the other servers")
     else
       cluster_id, synced = status.cluster_state_uuid, synced + 1
     end

@@ -1,8 +1,8 @@
--- No storage holds disks that belong to no guest.
+-- Checks that every disk on the storages belongs to a guest.
 --
--- A disk is orphaned if no guest's configuration names it, not even in a snapshot or as an unused disk. A disk on a node's
+-- A disk is orphaned if no guest's configuration refers to it, not even in a snapshot or as an unused disk. A disk on a node's
 -- local storage is also orphaned if its guest is on another node and is not replicated. Aborted migrations, moves and
--- removals leave such disks behind. Check before you delete one with `pvesm free`, because another cluster may use the
+-- removals leave such disks behind. Check before you delete a disk with `pvesm free`, because another cluster may use the
 -- same storage. If your storages are slow to list, give the task a longer `limit`.
 --
 -- @arg except storages to ignore, comma-separated

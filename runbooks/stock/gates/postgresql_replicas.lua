@@ -1,14 +1,14 @@
--- The replicas of a PostgreSQL cluster stream from their primary and have caught up with it.
+-- Checks that the PostgreSQL replicas stream from their primary and have caught up with it.
 --
 -- The script runs `psql` on every server as the system user postgres, so it needs no password. Exactly one server must be
--- the primary. Each other server must stream from it, and be at most `max_lag` behind. If some replicas are delayed on
--- purpose or fed from an archive, set `replicas` to the number of the remaining ones.
+-- the primary. Every other server must stream from it, and be at most `max_lag` behind. If some replicas are delayed on
+-- purpose or fed from an archive, set `replicas` to the number of the other replicas.
 --
 -- @arg group    the group of hosts to query by SSH; default: the group postgresql, if there is one
--- @arg tag      the tag of the guests to query through the guest agent or pct; default: that of the gate's guests, or postgresql
+-- @arg tag      the tag of the guests to query through the guest agent or pct; default: the tag of the gate's guests, or postgresql
 -- @arg replicas how many replicas must have caught up; default: all servers but the primary, and at least one
 -- @arg max_lag  how many MiB of the log a replica may be behind; default: 16
--- @arg port     the port of the servers; default: psql's
+-- @arg port     the port of the servers; default: the default port of psql
 -- @arg user     the system user that psql runs as; default: postgres. Its role needs the right to read statistics, such as pg_monitor
 local members, words = require("pxrun.members"), require("pxrun.words")
 
@@ -31,7 +31,7 @@ for _, member in ipairs(found) do
   if answer then
     local role, id, position, state = answer:match("^(%a+)|(%d+)|(%d*)|(%a+)%s*$")
     if not role then error(member.name .. ": psql printed unexpected output: " .. answer, 0) end
-    if cluster_id and cluster_id ~= id then fail(member.name .. " belongs to another cluster than the servers before it") end
+    if cluster_id and cluster_id ~= id then fail(member.name .. " belongs to a different cluster than the other servers") end
     cluster_id = id
     if role == "replica" then
       replicas[#replicas + 1] = {name = member.name, replayed = tonumber(position) or 0, state = state}
@@ -53,7 +53,7 @@ for _, replica in ipairs(replicas) do
   if replica.state == "paused" then
     waiting[#waiting + 1] = replica.name .. " has paused its replay"
   elseif replica.state ~= "streaming" then
-    waiting[#waiting + 1] = replica.name .. " does not receive the stream of " .. primary
+    waiting[#waiting + 1] = replica.name .. " is not streaming from " .. primary
   elseif lag > max_lag then
     waiting[#waiting + 1] = string.format("%s is %.0f MiB behind", replica.name, lag / 1024 / 1024)
   else
@@ -65,4 +65,4 @@ if caught_up < wanted then
   table.insert(waiting, 1, string.format("%d of %d replicas of %s have caught up", caught_up, wanted, primary))
   retry(table.concat(waiting, "; "))
 end
-pass(string.format("%d replicas of %s have caught up, the last is %.1f MiB behind", caught_up, primary, most / 1024 / 1024))
+pass(string.format("%d replicas of %s have caught up, the slowest is %.1f MiB behind", caught_up, primary, most / 1024 / 1024))

@@ -1,19 +1,19 @@
--- Prometheus has no alerts.
+-- Checks that Prometheus has no alerts.
 --
--- The script asks Prometheus from the controller, so the task needs `http = true`. It waits while an alert fires, and
--- while Prometheus does not answer. Silences in Alertmanager do not hide an alert from it.
+-- The script queries Prometheus from the controller, so the task needs `http = true`. It waits while an alert fires, and
+-- while Prometheus does not respond. Alerts count even if they are silenced in Alertmanager.
 --
--- `labels` chooses the alerts that count, as in `severity=critical|page, team!=web, instance=pve*`. All conditions must
--- hold. `|` separates alternatives, `*` stands for any text, and a missing label is empty.
+-- `labels` selects the alerts to check, as in `severity=critical|page, team!=web, instance=pve*`. All conditions must
+-- match. `|` separates alternatives, `*` matches any text, and a missing label is empty.
 --
--- For a login, give the task `secrets = { token = secret.prometheus }` and the argument `token = "token"`.
+-- To authenticate, give the task `secrets = { token = secret.prometheus }` and the argument `token = "token"`.
 --
--- @arg url     the address of Prometheus, as http://10.0.0.9:9090; several are comma-separated, and all must answer
+-- @arg url     the address of Prometheus, such as http://10.0.0.9:9090; separate several addresses with commas, and all servers must respond
 -- @arg labels  conditions on labels, comma-separated; default: every alert counts
--- @arg ignore  names of alerts that do not count, comma-separated; Watchdog, DeadMansSwitch and InfoInhibitor never do
+-- @arg ignore  names of alerts to ignore, comma-separated; Watchdog, DeadMansSwitch and InfoInhibitor are always ignored
 -- @arg pending true to wait also for alerts that do not fire yet; default: false
 -- @arg token   the name of the task's secret that is sent in the header Authorization; default: no login
--- @arg scheme  the word before it; with Basic, the secret is USER:PASSWORD in Base64; default: Bearer
+-- @arg scheme  the authentication scheme; with Basic, the secret is USER:PASSWORD in Base64; default: Bearer
 local words = require("pxrun.words")
 
 local function trimmed(text) return text:match("^%s*(.-)%s*$") end
@@ -64,7 +64,7 @@ local function alerts_of(url)
     if tostring(answer):find("http = true", 1, true) then error(answer, 0) end
     retry(server .. " cannot be read: " .. tostring(answer):gsub("^.-http%.get: ", ""))
   end
-  local status = server .. " answers with status " .. answer.status
+  local status = server .. " responded with status " .. answer.status
   if answer.status >= 500 or answer.status == 429 then retry(status) end
   if answer.status == 401 or answer.status == 403 then fail(status .. ": check token and scheme") end
   if answer.status ~= 200 then fail(status .. ": check url") end
@@ -72,7 +72,7 @@ local function alerts_of(url)
     local body = json.decode(answer.body)
     return body.status == "success" and body.data.alerts
   end)
-  if not read or type(alerts) ~= "table" then fail(server .. " does not answer with a list of alerts: check url") end
+  if not read or type(alerts) ~= "table" then fail(server .. " did not return a list of alerts: check url") end
   return alerts
 end
 
@@ -98,5 +98,5 @@ for url in args.url:gmatch("[^%s,]+") do
 end
 table.sort(found)
 if #found > 0 then retry("Prometheus has alerts: " .. words.some(found)) end
-if others > 0 then pass("Prometheus has no alerts that count, and " .. others .. " ignored") end
+if others > 0 then pass("Prometheus has no relevant alerts (" .. others .. " ignored)") end
 pass("Prometheus has no alerts")

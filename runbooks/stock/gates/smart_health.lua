@@ -1,9 +1,9 @@
--- The disks of the host are healthy according to SMART.
+-- Checks that the host's disks are healthy according to SMART.
 --
 -- The script runs `smartctl` for every disk. It skips disks without SMART data, such as virtual ones. If no disk has
 -- SMART data, the gate is closed.
 --
--- @arg max_wear how much of its life an SSD may have used, in percent; default: 90
+-- @arg max_wear the maximum SSD wear, in percent; default: 90
 -- @arg max_bad  how many sectors may be pending, uncorrectable or have had errors; default: 0
 -- @arg except   disks to ignore, such as /dev/sdb or megaraid_disk_00, comma-separated
 local words = require("pxrun.words")
@@ -60,7 +60,7 @@ for _, device in ipairs(json.decode(self:run({"smartctl", "--scan", "-j"}, {chan
     if r.exit % 4 ~= 0 then
       local why = ((disk.smartctl.messages or {})[1] or {}).string or "smartctl: exit " .. r.exit
       -- A volume of a RAID controller is no disk: the disks in it are asked by their type.
-      if not why:find("please try adding '-d", 1, true) then error(name .. " cannot be read: " .. why .. ". To leave it out, name it in except", 0) end
+      if not why:find("please try adding '-d", 1, true) then error(name .. " cannot be read: " .. why .. ". To skip this disk, add it to except", 0) end
     end
     if not disk.smart_status then
       silent[#silent + 1] = name

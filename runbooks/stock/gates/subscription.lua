@@ -1,8 +1,8 @@
--- The node has an active Proxmox VE subscription that does not expire soon.
+-- Checks that the node has an active Proxmox VE subscription that does not expire soon.
 --
--- Without one, the enterprise repository refuses the node, so an upgrade cannot download its packages.
+-- Without a subscription, the enterprise repository refuses the node, so an upgrade cannot download its packages.
 --
--- @arg days how many days it must still last; default: 14
+-- @arg days how many days the subscription must still be valid; default: 14
 local words = require("pxrun.words")
 
 local days = words.number("days", 14)
@@ -13,5 +13,5 @@ if info.status ~= "active" then fail("the subscription of " .. self.name .. " is
 local product = info.productname or "the subscription"
 if not info.nextduedate then pass(product .. " is active") end
 local left = (time.parse(info.nextduedate) - time.now()) / 86400
-if left < days then fail(string.format("%s ends in %.0f days, on %s", product, left, info.nextduedate)) end
+if left < days then fail(string.format("%s expires in %.0f days, on %s", product, left, info.nextduedate)) end
 pass(product .. " is active until " .. info.nextduedate)

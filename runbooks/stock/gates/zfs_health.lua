@@ -1,9 +1,9 @@
--- The ZFS pools of the host are online, without errors, and have free space.
+-- Checks that the host's ZFS pools are online, have no errors, and have free space.
 --
--- The script waits while a pool is being resilvered. A host without any pool passes, unless `pools` names one.
+-- The script waits while a pool is being resilvered. A host without any pool passes, unless `pools` is set.
 -- On a node of a cluster, a pool passes if all its problems are accepted.
 --
--- @arg pools    pools that must be there, comma-separated
+-- @arg pools    pools that must exist, comma-separated
 -- @arg max_used how full a pool may be, in percent; default: 85
 local words = require("pxrun.words")
 

@@ -1,8 +1,8 @@
 -- Finds the servers of a database, whether they are hosts of the site or guests.
 --
--- `members.find("postgresql")` returns them as a list. The script's `args` may choose them: `group` names a group of hosts,
--- and `tag` a tag of guests. Otherwise it takes the gate's guests (`guests = tag("…")`), or the group of the given name, or
--- all guests with that tag, even stopped ones. Each member has a `name`, and `members.ask` runs a command on it.
+-- `members.find("postgresql")` returns the servers as a list. Select them with `args.group` (a host group) or `args.tag` (a guest tag).
+-- By default, the function uses the gate's guests (`guests = tag("…")`), or else the group with the given name, or else
+-- all guests with that tag, including stopped guests. Each member has a `name`, and `members.ask` runs a command on the members.
 local members = {}
 
 -- inside runs a command in a guest. Without an answer the second result says why.
@@ -19,7 +19,7 @@ local function inside(guest, command)
   if r.exit ~= 0 then return nil, r.stderr end
   -- qm succeeds whatever became of the command, and tells that in its answer.
   local answer = json.decode(r.stdout)
-  if answer.exited ~= 1 and answer.exited ~= true then return nil, "no answer within 30 s" end
+  if answer.exited ~= 1 and answer.exited ~= true then return nil, "no response within 30 s" end
   return {stdout = answer["out-data"] or "", stderr = answer["err-data"] or "", exit = answer.exitcode or 1}
 end
 
@@ -66,7 +66,7 @@ function members.find(name)
   elseif guests then
     found, where = of_guests(guests), "all guests of the gate are templates"
   else
-    found, where = of_group(name), "no host is in a group " .. name .. " and no guest has the tag " .. name .. ": name them with group or tag in args"
+    found, where = of_group(name), "no host is in a group " .. name .. " and no guest has the tag " .. name .. ": select the servers with group or tag in args"
     if #found == 0 then found = of_tag(name) end
   end
   if #found == 0 then fail(where) end
@@ -90,7 +90,7 @@ function members.ask(found, command, down)
       error(member.name .. ": " .. command[1] .. ": exit " .. r.exit .. ": " .. r.stderr, 0)
     else
       why = (why or r.stderr):gsub('{"level"[^\n]*\n', ""):gsub("%s+", " ") -- etcdctl logs each attempt, and then says what failed
-      silent[#silent + 1] = member.name .. " does not answer: " .. why
+      silent[#silent + 1] = member.name .. " does not respond: " .. why
     end
   end
   return answers, silent

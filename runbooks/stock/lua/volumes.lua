@@ -1,7 +1,7 @@
 -- Lists the volumes on the cluster's storages.
 --
--- `volumes.list({"backup"})` returns the volumes with those types of content. Each has `volid`, `storage`, `content` and
--- `size`. It has `node` if the storage is not shared, and `vmid` and `ctime` if Proxmox VE knows them. The second result
+-- `volumes.list({"backup"})` returns the volumes with those types of content. Each volume has `volid`, `storage`, `content` and
+-- `size`. It has `node` if the storage is not shared, and `vmid` and `ctime` if Proxmox VE reports them. The second result
 -- lists the storages that could not be read, with the reason. A shared storage is read once, from a node where it is active.
 local volumes = {}
 
@@ -9,7 +9,7 @@ local function get(node, path, parameters)
   local c = cluster()
   local ok, data = pcall(c.api, c, "/nodes/" .. node.name .. path, parameters)
   if not ok then return nil, tostring(data) end
-  return data, "the answer is empty"
+  return data, "the response is empty"
 end
 
 local function holds(storage, kinds)
