@@ -34,12 +34,12 @@ var apiObjectDoc string
 const name = "api_object"
 
 type args struct {
-	Path    string                   `hcl:"path" doc:"The path of the object itself." example:"\"/cluster/sdn/zones/lab\""`
-	Key     string                   `hcl:"key,optional" doc:"The parameter that takes the last part of the path when the object is created on its collection. Without it, the object is created on its own path." example:"\"zone\""`
+	Path    string                   `hcl:"path" doc:"The API path of the object." example:"\"/cluster/sdn/zones/lab\""`
+	Key     string                   `hcl:"key,optional" doc:"The name of the ID parameter. If set, the object is created on the parent path, with the last part of path as its ID. Otherwise it is created on path." example:"\"zone\""`
 	Values  map[string]parameter     `hcl:"values,optional" doc:"The parameters that are compared and set. A list is sent as an array."`
 	Create  map[string]parameter     `hcl:"create,optional" doc:"Parameters that are only sent at creation."`
 	Secrets map[string]secret.String `hcl:"secrets,optional" doc:"Secret parameters. They are sent at creation, and compared only if the API returns them."`
-	Always  []string                 `hcl:"always,optional" doc:"Parameters that the API wants in every update."`
+	Always  []string                 `hcl:"always,optional" doc:"Parameters that the API requires in every update."`
 	Remove  []string                 `hcl:"remove,optional" doc:"Parameters that must not be set."`
 	object.Presence
 	flows.Override
@@ -71,10 +71,10 @@ var unsuitable = []struct {
 	why  string
 }{
 	{lazy.Compile(`^/access/(users|groups|roles|acl|domains)(/|$)`),
-		"has modules of its own, which keep the last administrator: user, user_group, role, acl, api_token and realm"},
+		"must be managed with the modules that protect the last administrator: user, user_group, role, acl, api_token and realm"},
 	{lazy.Compile(`^/cluster/sdn/(zones|vnets)/([^/]{9,}|[^/]*[^/a-zA-Z0-9][^/]*|[0-9][^/]*)(/|$)`),
-		"has an invalid name: that of a zone or VNet has up to 8 letters and digits, and begins with a letter"},
-	{lazy.Compile(`/firewall/(rules|groups/[^/]+)/\d+$`), "is a position in a list, which names another rule after each edit"},
+		"has an invalid name: a zone or VNet name has up to 8 letters and digits, and starts with a letter"},
+	{lazy.Compile(`/firewall/(rules|groups/[^/]+)/\d+$`), "is a position in a list, so it can refer to a different rule after each edit"},
 	{lazy.Compile(`^/nodes/[^/]+/network(/|$)`), "would only be staged, and the next boot would activate it unchecked"},
 	{lazy.Compile(`^/nodes/[^/]+/(qemu|lxc)/\d+$`), "is a guest; its options are at …/config"},
 }
@@ -156,7 +156,7 @@ func proveFlows(ctx context.Context, t module.Target, a args, c module.Change) e
 	if refused && forecast.Of(t).Some(func(p forecast.Change) bool {
 		return p.Does(forecast.Opaque) || p.Imperative || p.Brings(forecast.Need{Thing: forecast.Rules})
 	}) {
-		t.Warn(c.Host, refusals[0].Saw+"; this task is refused unless an earlier one opens that")
+		t.Warn(c.Host, refusals[0].Saw+"; this task will be refused unless an earlier task allows this traffic")
 		return nil
 	}
 	return err
@@ -167,7 +167,7 @@ func open(ctx context.Context, t module.Target, a args) (*reconcile.Session, err
 	if rest, ok := strings.CutPrefix(a.Path, "/nodes/"); ok && t.Cluster() != nil {
 		if node, _, _ := strings.Cut(rest, "/"); slices.Contains(t.Cluster().Nodes, node) {
 			if !t.Selected(node) {
-				return nil, &module.Refusal{Gate: a.Path, Saw: node + " is left out by --limit", Fix: "add it to --limit"}
+				return nil, &module.Refusal{Gate: a.Path, Saw: node + " is excluded by --limit", Fix: "add the node to --limit"}
 			}
 			return reconcile.OpenOn(ctx, t, node, a.Path)
 		}
@@ -268,7 +268,7 @@ func read(ctx context.Context, s *reconcile.Session, a args) (object.Objects, er
 		}
 		break
 	}
-	return nil, errors.Join(fmt.Errorf("cannot tell whether %s exists (check: pvesh usage %s)", a.Path, path.Dir(a.Path)), failure)
+	return nil, errors.Join(fmt.Errorf("cannot determine whether %s exists (check: pvesh usage %s)", a.Path, path.Dir(a.Path)), failure)
 }
 
 // lists reports whether an entry of a list has a name: in its key if that is known, else in any field that may be one.

@@ -88,7 +88,7 @@ func refuseStop(ctx context.Context, t module.Target, g guest.Guest, c *module.C
 	}
 	return &module.Refusal{
 		Gate: c.Summary, Saw: fmt.Sprintf("the HA manager would stop %s, and it powers a VM off after a minute", g),
-		Want: "a shutdown that the task waits for", Fix: "use an ha_resource task; force = true there lets it power the guest off",
+		Want: "a shutdown that the task waits for", Fix: "use an ha_resource task, with force = true if the guest may be powered off",
 	}
 }
 

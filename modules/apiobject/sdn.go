@@ -52,7 +52,7 @@ func (sdnArgs) Traits() traits.Traits {
 
 func sdnApply() module.Module {
 	return module.Define(module.Spec{
-		Name: "sdn_apply", Summary: "Put pending SDN changes into effect on all nodes", Doc: sdnApplyDoc,
+		Name: "sdn_apply", Summary: "Apply pending SDN changes on all nodes", Doc: sdnApplyDoc,
 		Scope: module.PerCluster, Risk: module.RiskDisruptive, ExplicitFacts: true,
 	}, module.Funcs[sdnArgs, struct{}]{
 		Probes: func(t module.Target, _ sdnArgs) []module.Probe { return flows.Probes(t) },
@@ -174,7 +174,7 @@ func inspectNode(ctx context.Context, s *reconcile.Session, node string, conf sd
 		return err
 	}
 	if zone := conf.dhcpZone(); zone != "" && !n.dnsmasq {
-		return fmt.Errorf("zone %s uses DHCP, and %s lacks the package dnsmasq", zone, node)
+		return fmt.Errorf("zone %s uses DHCP, and %s does not have the package dnsmasq", zone, node)
 	}
 	return nil
 }
@@ -208,14 +208,14 @@ func findPending(ctx context.Context, s *reconcile.Session, path string) error {
 	}
 	if conf.pending[path] != "" {
 		finding.Report(s.Target, finding.Finding{
-			Subject: path, State: finding.Pending, Text: path + " is pending", Fix: "an sdn_apply task puts it into effect",
+			Subject: path, State: finding.Pending, Text: path + " is pending", Fix: "apply it with an sdn_apply task",
 		})
 	}
 	return err
 }
 
 const (
-	lacksFRR   = " lacks FRR, so the routing of its SDN controllers and fabrics stays pending"
+	lacksFRR   = " does not have FRR, so the routing of its SDN controllers and fabrics stays pending"
 	installFRR = "install frr-pythontools in a package task before sdn_apply"
 )
 
@@ -225,7 +225,7 @@ var frrPackages = []string{"frr", "frr-pythontools"}
 func readyForReload(ctx context.Context, s *reconcile.Session, nodes []string, conf sdnConfig) error {
 	for _, node := range nodes {
 		if !s.Target.Selected(node) {
-			return s.Refuse(node+" is left out by --limit, and its network would be reloaded too", "all nodes", "run without --limit")
+			return s.Refuse(node+" is excluded by --limit, but its network would be reloaded too", "all nodes", "run without --limit")
 		}
 		n, err := readSDNNode(ctx, s.Target, node)
 		if err != nil {
@@ -236,7 +236,7 @@ func readyForReload(ctx context.Context, s *reconcile.Session, nodes []string, c
 				"no staged network changes", "apply or revert them under the node's System > Network")
 		}
 		if zone := conf.dhcpZone(); zone != "" && !n.dnsmasq && !mayInstall(s.Target, node, "dnsmasq") {
-			return s.Refuse(fmt.Sprintf("zone %s uses DHCP, and %s lacks the package dnsmasq: its network reload would fail", zone, node),
+			return s.Refuse(fmt.Sprintf("zone %s uses DHCP, and %s does not have the package dnsmasq: its network reload would fail", zone, node),
 				"dnsmasq on all nodes, including those outside the zone",
 				"install dnsmasq in an earlier package task, and stop and disable its default service")
 		}

@@ -64,10 +64,10 @@ func readSDNNode(ctx context.Context, t module.Target, node string) (sdnNode, er
 		frame.Read{Name: "sdn_reload", Seconds: 15, Command: "sh -c " + shellescape.Quote(lastReloadScript)},
 	)})
 	if err != nil {
-		return n, fmt.Errorf("read the SDN state of %s: %w", node, err)
+		return n, fmt.Errorf("cannot read the SDN state of %s: %w", node, err)
 	}
 	if why := answers.Missing("sdn_links", "sdn_setup", "sdn_reload"); why != "" {
-		return n, fmt.Errorf("read the SDN state of %s: %s", node, why)
+		return n, fmt.Errorf("cannot read the SDN state of %s: %s", node, why)
 	}
 	n.links = strings.Fields(string(answers.Text("sdn_links")))
 	setup := strings.Fields(string(answers.Text("sdn_setup")))

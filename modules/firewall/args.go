@@ -18,19 +18,19 @@ import (
 )
 
 type args struct {
-	Node         inventory.NodeRef        `hcl:"node,optional" doc:"The node whose firewall the task declares. Without node and guest it is that of the cluster." example:"cluster.lab.pve1"`
+	Node         inventory.NodeRef        `hcl:"node,optional" doc:"The node whose firewall the task declares. If neither node nor guest is set, the task declares the cluster's firewall." example:"cluster.lab.pve1"`
 	Guest        int                      `hcl:"guest,optional" min:"100" max:"999999999" doc:"The ID of the VM or container whose firewall the task declares."`
-	Enabled      bool                     `hcl:"enabled,optional" default:"true" doc:"Whether the firewall of the scope is on."`
-	AllowCluster bool                     `hcl:"allow_cluster,optional" doc:"Whether to put a rule first that opens what the nodes need of each other. Only for the cluster."`
+	Enabled      bool                     `hcl:"enabled,optional" default:"true" doc:"Whether this firewall is enabled."`
+	AllowCluster bool                     `hcl:"allow_cluster,optional" doc:"Whether to add a first rule that allows the required traffic between the nodes. Only for the cluster."`
 	PolicyIn     string                   `hcl:"policy_in,optional" oneof:"accept drop reject" doc:"What happens to incoming packets that no rule matches (default: drop). Not for a node."`
 	PolicyOut    string                   `hcl:"policy_out,optional" oneof:"accept drop reject" doc:"What happens to outgoing packets that no rule matches (default: accept). Not for a node."`
-	Options      map[string]config.Scalar `hcl:"options,optional" doc:"Further options of the scope, by their names in Proxmox VE." example:"{ log_level_in = \"info\" }"`
-	AllowClosed  []string                 `hcl:"allow_closed,optional" doc:"The flows that need not be proved open, as a refusal names them." example:"[\"controller_web\"]"`
-	AllowFencing bool                     `hcl:"allow_fencing,optional" doc:"Whether to try rules that may close corosync although the HA watchdog could fire before the revert."`
+	Options      map[string]config.Scalar `hcl:"options,optional" doc:"Additional firewall options, by their names in Proxmox VE." example:"{ log_level_in = \"info\" }"`
+	AllowClosed  []string                 `hcl:"allow_closed,optional" doc:"Network flows that the rules may block. Use the names that the refusal shows." example:"[\"controller_web\"]"`
+	AllowFencing bool                     `hcl:"allow_fencing,optional" doc:"Whether to apply rules that may block corosync, even if the HA watchdog could reset a node before they are reverted."`
 	Aliases      []aliasBlock             `hcl:"alias,block" doc:"A name for an address or a network. Not for a node."`
-	Sets         []setBlock               `hcl:"ip_set,block" doc:"An IP set, which rules name as +NAME. Not for a node."`
-	Groups       []groupBlock             `hcl:"group,block" doc:"A security group: rules that any scope can use. Only for the cluster."`
-	Rules        []ruleBlock              `hcl:"rule,block" doc:"A rule. The first one that matches decides."`
+	Sets         []setBlock               `hcl:"ip_set,block" doc:"An IP set, which rules refer to as +NAME. Not for a node."`
+	Groups       []groupBlock             `hcl:"group,block" doc:"A security group: rules that the cluster, nodes and guests can use. Only for the cluster."`
+	Rules        []ruleBlock              `hcl:"rule,block" doc:"A firewall rule. The first matching rule applies."`
 }
 
 // Traits implements traits.Declarer.
@@ -70,14 +70,14 @@ type groupBlock struct {
 
 type ruleBlock struct {
 	Action      string          `hcl:"action,optional" oneof:"accept drop reject" doc:"What happens to a packet that matches. Required unless group is set."`
-	Group       string          `hcl:"group,optional" doc:"The security group whose rules stand in this place."`
+	Group       string          `hcl:"group,optional" doc:"The security group whose rules are inserted at this position."`
 	Direction   string          `hcl:"direction,optional" pve:"type" oneof:"in out forward" doc:"The direction of the packet (default: in). Only the nftables back end applies forward rules."`
 	Macro       string          `hcl:"macro,optional" doc:"A macro of Proxmox VE, which sets protocol and ports." example:"\"SSH\""`
 	Protocol    string          `hcl:"protocol,optional" pve:"proto" doc:"The protocol." example:"\"tcp\""`
 	Ports       []config.Scalar `hcl:"ports,optional" pve:"dport" doc:"The destination ports and ranges." example:"[443, \"8000:8010\"]"`
 	SourcePorts []config.Scalar `hcl:"source_ports,optional" pve:"sport" doc:"The source ports and ranges."`
 	ICMPType    string          `hcl:"icmp_type,optional" doc:"The ICMP type." example:"\"echo-request\""`
-	Source      string          `hcl:"source,optional" doc:"An alias, a +set, a range FIRST-LAST, or addresses and networks with commas between them." example:"\"+management\""`
+	Source      string          `hcl:"source,optional" doc:"An alias, a +set, a range FIRST-LAST, or a comma-separated list of addresses and networks." example:"\"+management\""`
 	Dest        string          `hcl:"dest,optional" doc:"The destination, written like source."`
 	Interface   string          `hcl:"interface,optional" pve:"iface" doc:"The node's interface, or the guest's NIC." example:"\"vmbr0\""`
 	Log         string          `hcl:"log,optional" oneof:"emerg alert crit err warning notice info debug nolog" doc:"The level at which matches are logged."`
@@ -89,7 +89,7 @@ type ruleBlock struct {
 func (r *ruleBlock) Validate() error {
 	for i, ports := range [][]config.Scalar{r.Ports, r.SourcePorts} {
 		if ports != nil && join(ports) == "" {
-			return schema.At([]string{"ports", "source_ports"}[i], errors.New("without a port the rule would match all: name one, or omit the argument"))
+			return schema.At([]string{"ports", "source_ports"}[i], errors.New("an empty list would match all ports: add a port, or omit the argument"))
 		}
 	}
 	if r.Group != "" && r.Action+r.Direction != "" {
@@ -107,24 +107,24 @@ func (a *args) Validate() error {
 		}
 	}
 	scope := a.place().scope
-	wrong(a.Node != "" && a.Guest != 0, "guest", "a task has one scope: give node or guest, not both")
-	wrong(scope != fw.Cluster && a.AllowCluster, "allow_cluster", "allow_cluster belongs in the task of the cluster")
-	wrong(scope != fw.Cluster && len(a.Groups) > 0, "group[0].name", "groups are defined in the task of the cluster")
-	wrong(scope == fw.Node && len(a.Aliases)+len(a.Sets) > 0, "node", "a node has no aliases or IP sets: define them in the task of the cluster")
-	wrong(scope == fw.Node && a.PolicyIn+a.PolicyOut != "", "node", "a node has no policy: set it in the task of the cluster")
-	wrong(scope == fw.Guest && len(a.AllowClosed) > 0, "allow_closed", "no flow is proved for a guest: leave allow_closed out")
+	wrong(a.Node != "" && a.Guest != 0, "guest", "set either node or guest, not both")
+	wrong(scope != fw.Cluster && a.AllowCluster, "allow_cluster", "allow_cluster is only valid in the cluster's firewall task")
+	wrong(scope != fw.Cluster && len(a.Groups) > 0, "group[0].name", "groups must be defined in the cluster's firewall task")
+	wrong(scope == fw.Node && len(a.Aliases)+len(a.Sets) > 0, "node", "a node has no aliases or IP sets: define them in the cluster's firewall task")
+	wrong(scope == fw.Node && a.PolicyIn+a.PolicyOut != "", "node", "a node has no policy: set it in the cluster's firewall task")
+	wrong(scope == fw.Guest && len(a.AllowClosed) > 0, "allow_closed", "flows are not checked for a guest: remove allow_closed")
 	for _, name := range []string{"enable", "policy_in", "policy_out"} {
 		_, set := a.Options[name]
-		wrong(set, "options", name+" is not set in options: use the arguments enabled, policy_in and policy_out")
+		wrong(set, "options", name+" cannot be set in options: use the arguments enabled, policy_in and policy_out")
 	}
 	for _, name := range a.AllowClosed {
 		wrong(!slices.Contains(fw.FlowNames, name), "allow_closed", fmt.Sprintf("%q is not a known flow: use %s", name, strings.Join(fw.FlowNames, ", ")))
 	}
 	for i, s := range a.Sets {
-		wrong(strings.EqualFold(s.Name, fw.Own), fmt.Sprintf("ip_set[%d].name", i), "allow_cluster uses this name: choose another")
+		wrong(strings.EqualFold(s.Name, fw.Own), fmt.Sprintf("ip_set[%d].name", i), "this name is reserved for allow_cluster")
 	}
 	for i, g := range a.Groups {
-		wrong(strings.EqualFold(g.Name, fw.Own), fmt.Sprintf("group[%d].name", i), "allow_cluster uses this name: choose another")
+		wrong(strings.EqualFold(g.Name, fw.Own), fmt.Sprintf("group[%d].name", i), "this name is reserved for allow_cluster")
 	}
 	if len(errs) > 0 {
 		return errors.Join(errs...)

@@ -105,9 +105,9 @@ func (w *world) blocked(t module.Target, want fw.File) (refusals module.Refusals
 	for _, n := range w.failing() {
 		if m := guestRule.FindStringSubmatch(n.failing); m != nil && w.at != (place{fw.Guest, m[1]}) {
 			refusals.Add(&module.Refusal{
-				Host: n.name, Gate: w.gate, Saw: "the firewall already cannot load its rules: " + n.failing,
+				Host: n.name, Gate: w.gate, Saw: "the firewall cannot load its current rules: " + n.failing,
 				Want: "a node that can load the change", Look: "journalctl -u pve-firewall -n 3",
-				Fix: fmt.Sprintf("first correct the firewall of guest %s, in an earlier task or by hand", m[1]),
+				Fix: fmt.Sprintf("first correct the firewall of guest %s, in an earlier task or manually", m[1]),
 			})
 		}
 	}

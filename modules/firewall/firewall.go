@@ -32,7 +32,7 @@ var doc string
 const name = "firewall"
 
 type outputs struct {
-	Path string `hcl:"path" doc:"The file that holds the scope's firewall."`
+	Path string `hcl:"path" doc:"The path of the firewall configuration file."`
 }
 
 type firewallModule struct{ module.Module }
@@ -40,7 +40,7 @@ type firewallModule struct{ module.Module }
 // All returns the modules of the package.
 func All() []module.Module {
 	return []module.Module{firewallModule{module.Define(module.Spec{
-		Name: name, Summary: "Declare the firewall of the cluster, a node or a guest, with a lock-out guard", Doc: doc,
+		Name: name, Summary: "Declare the firewall of the cluster, a node or a guest, with lockout protection", Doc: doc,
 		Scope: module.PerCluster, ExplicitFacts: true,
 	}, module.Funcs[args, outputs]{
 		Probes: probes, Plan: plan,
@@ -113,7 +113,7 @@ func look(ctx context.Context, t module.Target, a args) (*world, error) {
 	}
 	for _, file := range forecast.Each[flows.Written](forecast.Of(t)) {
 		if file.Path == w.at.path() {
-			return nil, fmt.Errorf("an earlier task also declares the firewall of %s: a task owns its whole scope, so merge the two", w.at)
+			return nil, fmt.Errorf("an earlier task also declares the firewall of %s: each task replaces all rules, so merge the two tasks", w.at)
 		}
 		w.texts[file.Path] = file.Text
 	}
@@ -222,14 +222,14 @@ func (w *world) foresee(t module.Target) (open bool, err error) {
 		return w.AllowCluster && !module.SituationOf(t).Comparing, nil
 	}
 	if w.AllowCluster && forecast.Of(t).Awaits(forecast.CallsAPI) {
-		w.forecast = cmp.Or(w.forecast, "an earlier task that is planned later may change SDN")
+		w.forecast = cmp.Or(w.forecast, "an earlier task that cannot be planned yet may change SDN")
 	}
 	return false, nil
 }
 
 func (w *world) missing(look string) error {
 	return &module.Refusal{
-		Gate: w.gate, Saw: "the cluster has no " + w.at.String(), Want: "one that exists, or that an earlier task adds", Look: look,
+		Gate: w.gate, Saw: "the cluster has no " + w.at.String(), Want: "a node or guest that exists, or that an earlier task adds", Look: look,
 		Fix: "correct the task, or put it after the task that adds the " + string(w.at.scope),
 	}
 }
@@ -266,7 +266,7 @@ func (w *world) checkNames(t module.Target, want fw.File) error {
 	}
 	switch {
 	case w.at != clusterPlace && forecast.Of(t).Awaits(forecast.Filters):
-		w.forecast = cmp.Or(w.forecast, "an earlier task that is planned later may change the cluster's firewall")
+		w.forecast = cmp.Or(w.forecast, "an earlier task that cannot be planned yet may change the cluster's firewall")
 	case w.at != clusterPlace:
 		for _, fault := range want.Check(&cluster) {
 			add(w.at, fault, "correct the name, or define it in an earlier firewall task of the cluster")
@@ -301,7 +301,7 @@ func (w *world) checkSDNSets(t module.Target, want fw.File) (refusals module.Ref
 		case i < 0:
 			finding.Report(t, finding.Finding{Subject: "IP set " + set, State: finding.Overruled, Text: saw})
 		default:
-			refusals.Add(&module.Refusal{Gate: w.gate, Saw: saw, Want: "the capitals of the VNet", Fix: "write +sdn/" + sets[i]})
+			refusals.Add(&module.Refusal{Gate: w.gate, Saw: saw, Want: "the same capitalization as the VNet name", Fix: "write +sdn/" + sets[i]})
 		}
 	}
 	return refusals
@@ -315,7 +315,7 @@ func (w *world) warn(t module.Target, want fw.File) {
 	rules := fmt.Sprint("the rules of ", w.at)
 	for _, n := range w.failing() {
 		report("the firewall", n.name, finding.Failing,
-			"the firewall cannot load its rules, so no change takes effect unless it fixes that: "+n.failing)
+			"the firewall cannot load its rules, so no change takes effect unless it fixes this error: "+n.failing)
 	}
 	switched := func(p place) string { return fmt.Sprint("the firewall of ", p) }
 	if !want.Enabled() {
@@ -344,10 +344,10 @@ func (w *world) warn(t module.Target, want fw.File) {
 	for _, n := range w.nodes {
 		if at := (place{fw.Node, n.name}); w.at == clusterPlace && !w.texts.file(at).Enabled() {
 			report(switched(at), "", finding.Disabled, switched(at)+" is off, so the cluster's rules do not protect it; "+
-				"a firewall task for the node switches it on, or declares it as off")
+				"add a firewall task for the node that enables the firewall or sets enabled = false")
 		}
 		if n.stopped {
-			report("the firewall", n.name, finding.Stopped, "pve-firewall does not run, so the node filters nothing")
+			report("the firewall", n.name, finding.Stopped, "pve-firewall is not running, so the node does not filter traffic")
 		}
 	}
 	if len(w.onNftables(want)) == 0 && slices.ContainsFunc(want.Rules, func(r fw.Rule) bool { return r.Direction == fw.Forward }) {

@@ -53,7 +53,7 @@ func (w *world) writeGuest(ctx context.Context, t module.Target, want fw.File) e
 		return failure
 	}
 	if w.mends() {
-		return fmt.Errorf("the new file stays, since the old one could not be loaded either: %w", failure)
+		return fmt.Errorf("the new file was kept, because the old file could not be loaded either: %w", failure)
 	}
 	ctx = context.WithoutCancel(ctx)
 	err := w.replace(ctx, t, text, old)
@@ -83,7 +83,7 @@ func (w *world) loadGuest(ctx context.Context, t module.Target, text string) err
 	for _, node := range w.affected() {
 		r, err := members.Try(ctx, t, node, transport.Command{Script: script, Mutates: true, Timeout: 2 * time.Minute})
 		if err != nil {
-			return fmt.Errorf("%s: the file is written, but whether its rules are loaded is not known: %w", node, err)
+			return fmt.Errorf("%s: the file was written, but pxrun cannot verify that its rules are loaded: %w", node, err)
 		}
 		if r.Exit != 0 {
 			return notLoaded{fmt.Errorf("%s: %s", node, strings.TrimSpace(string(r.Stdout)+string(r.Stderr)))}

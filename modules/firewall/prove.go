@@ -47,7 +47,7 @@ func (w *world) prove(t module.Target, want fw.File, warn func(host, text string
 	if nodes := w.onNftables(want); len(nodes) > 0 && w.at.scope != fw.Guest {
 		refusals.Add(&module.Refusal{
 			Gate: w.gate, Saw: "the option nftables is set on " + strings.Join(nodes, ", "), Look: "grep nftables /etc/pve/nodes/*/host.fw",
-			Want: "the iptables back end: pxrun cannot prove or revert the rules of the nftables back end",
+			Want: "the iptables back end: pxrun cannot verify or revert the rules of the nftables back end",
 			Fix:  "make this change in the web interface and then write it into the task, or turn nftables off there",
 		})
 	}
@@ -62,7 +62,7 @@ func (w *world) prove(t module.Target, want fw.File, warn func(host, text string
 
 func (w *world) unguarded(selected func(host string) bool) (refusals module.Refusals) {
 	for _, member := range w.view.Nodes {
-		r := &module.Refusal{Host: member, Gate: w.gate, Want: "every node within reach, to prove the new rules and to revert them"}
+		r := &module.Refusal{Host: member, Gate: w.gate, Want: "all nodes reachable, so that the new rules can be verified and reverted"}
 		i := slices.IndexFunc(w.nodes, func(n node) bool { return n.name == member })
 		switch affected := slices.Contains(w.affected(), member); {
 		case !affected && w.at.scope == fw.Guest:
@@ -70,12 +70,12 @@ func (w *world) unguarded(selected func(host string) bool) (refusals module.Refu
 		case i < 0:
 			r.Host, r.Saw, r.Look, r.Fix = "", "the member "+member+" is not in the inventory", "pvecm nodes", "add it to the cluster block"
 		case w.nodes[i].err != nil:
-			r.Saw, r.Look, r.Fix = w.nodes[i].err.Error(), "pvecm status", "bring the node back, or remove it from the cluster"
+			r.Saw, r.Look, r.Fix = w.nodes[i].err.Error(), "pvecm status", "bring the node back online, or remove it from the cluster"
 		case affected && !selected(member):
-			r.Saw, r.Fix = member+" is left out by --limit, and would load the rules too", "add it to --limit"
+			r.Saw, r.Fix = member+" is excluded by --limit, but would load the rules too", "add the node to --limit"
 		case affected && w.nodes[i].stopped:
-			r.Saw, r.Want, r.Look = "pve-firewall does not run", "a running daemon, which loads the rules", "pve-firewall status"
-			r.Fix = "run pve-firewall start; if the present rules lock you out, first set enable: 0 in " + clusterPlace.path()
+			r.Saw, r.Want, r.Look = "pve-firewall is not running", "a running daemon, which loads the rules", "pve-firewall status"
+			r.Fix = "run pve-firewall start; if the current rules lock you out, first set enable: 0 in " + clusterPlace.path()
 		default:
 			continue
 		}
@@ -98,9 +98,9 @@ func (w *world) closed(want fw.File, warn func(host, text string)) module.Refusa
 	for i := range losses {
 		losses[i].Old = losses[i].Old && losses[i].Flow.Name != fw.ControllerSSH // the trial needs a new login
 	}
-	fix := "accept it in an earlier rule: a node's rules come before those of the cluster"
+	fix := "accept this traffic in an earlier rule (node rules are evaluated before cluster rules)"
 	if w.at == clusterPlace && !w.AllowCluster {
-		fix = "set allow_cluster = true, or add a rule that accepts it"
+		fix = "set allow_cluster = true, or add a rule that accepts this traffic"
 	}
 	return flows.Gate{Name: w.gate, Host: w.actor, Allowed: w.AllowClosed}.Judge(losses, fix, warn)
 }

@@ -93,7 +93,7 @@ func (p place) patterns() string {
 func readFiles(ctx context.Context, node string, conn transport.Conn, p place, patterns string) (texts, error) {
 	answers, err := frame.Ask(ctx, conn, filesProbe(p, patterns))
 	if err != nil {
-		return nil, fmt.Errorf("%s: read the firewall's files: %w", node, err)
+		return nil, fmt.Errorf("%s: cannot read the firewall's files: %w", node, err)
 	}
 	own, why := answers.Get("own").Found()
 	files, err := flows.FilesOf(answers)

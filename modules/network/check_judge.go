@@ -134,7 +134,8 @@ func (v *networkView) judge(args networkCheckArgs) []problem {
 			}
 			if a.TooBig && a.Answer != "" {
 				add(problem{
-					saw: fmt.Sprintf("packets of %d bytes do not get from %s to %s (%s, link %d) unfragmented", a.Size, a.From, a.To, a.to, a.link), want: "that size on the whole path",
+					saw:      fmt.Sprintf("packets of %d bytes do not get from %s to %s (%s, link %d) unfragmented", a.Size, a.From, a.To, a.to, a.link),
+					want:     "a network path that carries packets of this size",
 					look:     fmt.Sprintf("ping -M do -s %d -I %s %s; corosync-cfgtool -n", a.Payload(), a.From, a.To),
 					fix:      "set the same MTU on the switch ports and interfaces of this network",
 					override: permit.Attribute("mtu").After("a lower ").Then(" in the task"),
@@ -161,27 +162,29 @@ func (a answer) judgeLink(args networkCheckArgs) (problem, bool) {
 	switch {
 	case a.Answer == "":
 		return problem{
-			saw:  fmt.Sprintf("%s on link %d (%s) does not answer from %s: %s", a.to, a.link, a.To, a.From, a.Silence()),
+			saw:  fmt.Sprintf("%s on link %d (%s) does not respond from %s: %s", a.to, a.link, a.To, a.From, a.Silence()),
 			want: "all nodes reach each other on every link", look: look, fix: a.Cure(),
 		}, true
 	case !a.Trips.Timed:
 		return problem{saw: a.Unmeasured(a.link), warn: true}, true
 	case a.lost() > 0 && a.Trips.Lost() > args.MaxLoss:
 		return problem{
-			saw: fmt.Sprintf("%d of %d packets to %s on link %d (%s) were lost", a.lost(), a.Trips.Sent, a.to, a.link, a.To), want: fmt.Sprintf("at most %g%%: corosync suffers from lost packets", args.MaxLoss), look: look,
-			fix:      "find the bad cable, port or load",
+			saw:  fmt.Sprintf("%d of %d packets to %s on link %d (%s) were lost", a.lost(), a.Trips.Sent, a.to, a.link, a.To),
+			want: fmt.Sprintf("at most %g%%: corosync is sensitive to packet loss", args.MaxLoss), look: look,
+			fix:      "check for a faulty cable or port, or an overloaded link",
 			override: permit.Attribute("max_loss").After("a higher ").Then(" in the task"),
 		}, true
 	case a.Trips.Average >= args.MaxRTT:
 		return problem{
-			saw: fmt.Sprintf("%s on link %d (%s) is %s away", a.to, a.link, a.To, a.Trips.Average), want: "less than " + args.MaxRTT.String() + " round trip", look: look,
-			fix:      "corosync needs a network with the latency of a LAN",
+			saw:  fmt.Sprintf("%s on link %d (%s) has a round-trip time of %s", a.to, a.link, a.To, a.Trips.Average),
+			want: "less than " + args.MaxRTT.String() + " round trip", look: look,
+			fix:      "use a network with LAN latency for corosync",
 			override: permit.Attribute("max_rtt").After("a higher ").Then(" in the task"),
 		}, true
 	case a.Trips.Average >= args.WarnRTT:
-		return problem{saw: fmt.Sprintf("%s on link %d (%s) is %s away", a.to, a.link, a.To, a.Trips.Average), warn: true}, true
+		return problem{saw: fmt.Sprintf("%s on link %d (%s) has a round-trip time of %s", a.to, a.link, a.To, a.Trips.Average), warn: true}, true
 	case a.Trips.Max >= 10*args.MaxRTT:
-		return problem{saw: fmt.Sprintf("a packet to %s on link %d (%s) took %s, and %s on average", a.to, a.link, a.To, a.Trips.Max, a.Trips.Average), warn: true}, true
+		return problem{saw: fmt.Sprintf("a packet to %s on link %d (%s) took %s (average: %s)", a.to, a.link, a.To, a.Trips.Max, a.Trips.Average), warn: true}, true
 	}
 	return problem{}, false
 }
@@ -205,9 +208,15 @@ func (r report) counters(v *networkView, args networkCheckArgs) []problem {
 		case parts[4] == "connected" && now == 0 && node != r.host:
 			found = append(found, problem{saw: fmt.Sprintf("corosync is not connected to %s on link %s", node, link), want: "every link connected", look: look, fix: "check UDP 5405 to 5412 on this network"})
 		case parts[4] == "down_count" && now > before:
-			found = append(found, problem{saw: fmt.Sprintf("corosync lost %s on link %s %d times while it was watched", node, link, now-before), want: "a link that stays up", look: look, fix: "find the bad cable, port or load"})
+			found = append(found, problem{
+				saw:  fmt.Sprintf("corosync lost %s on link %s %d times during the test", node, link, now-before),
+				want: "a link that stays up", look: look, fix: "check for a faulty cable or port, or an overloaded link",
+			})
 		case parts[4] == "tx_total_errors" && now > before:
-			found = append(found, problem{saw: fmt.Sprintf("corosync could not send %d packets to %s on link %s while it was watched", now-before, node, link), want: "no errors", look: look, fix: "find the bad cable, port or load"})
+			found = append(found, problem{
+				saw:  fmt.Sprintf("corosync could not send %d packets to %s on link %s during the test", now-before, node, link),
+				want: "no errors", look: look, fix: "check for a faulty cable or port, or an overloaded link",
+			})
 		}
 	}
 	return found
@@ -277,7 +286,7 @@ func (want bondArgs) judge(b pve.Bond, minSpeed int) []problem {
 			add(m.Name+" works in half duplex", "full duplex", "enable autonegotiation of speed and duplex on the card and the switch")
 		}
 		if m.Speed < minSpeed {
-			add(fmt.Sprintf("%s has %d Mbit/s", m.Name, m.Speed), fmt.Sprintf("%d at least", minSpeed), "check its cable and switch port")
+			add(fmt.Sprintf("%s has %d Mbit/s", m.Name, m.Speed), fmt.Sprintf("at least %d Mbit/s", minSpeed), "check its cable and switch port")
 			found[len(found)-1].override = permit.Attribute("min_speed").After("a lower ").Then(" in the task")
 		}
 	}
@@ -290,7 +299,7 @@ func (want bondArgs) judge(b pve.Bond, minSpeed int) []problem {
 	case len(members) > 0 && !slices.Equal(members, names):
 		add("the members are "+strings.Join(names, ", "), strings.Join(members, ", "), "change bond-slaves in /etc/network/interfaces")
 	case len(members) == 0 && len(names) < 2:
-		add(fmt.Sprintf("%d members", len(names)), "two at least", "change bond-slaves in /etc/network/interfaces")
+		add(fmt.Sprintf("%d members", len(names)), "at least two members", "change bond-slaves in /etc/network/interfaces")
 	}
 	return found
 }

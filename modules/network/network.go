@@ -78,7 +78,7 @@ func planNetwork(ctx context.Context, t module.Target, args networkArgs) ([]modu
 			if slices.Contains(w.declaredNames(), d.Name) {
 				finding.Report(t, finding.Finding{
 					Subject: "interface " + d.Name, Host: w.host, State: finding.Overruled,
-					Text: "the file is as declared, but " + d.Text + "; compare with ifquery -c -a",
+					Text: "the file matches the task, but " + d.Text + "; compare with ifquery -c -a",
 				})
 			}
 		}
@@ -103,11 +103,11 @@ func (w *rewiring) read(ctx context.Context) error {
 		return err
 	}
 	if w.nodeNetwork, err = readNetwork(ctx, conn); err != nil {
-		return fmt.Errorf("%s: read the network: %w", w.host, err)
+		return fmt.Errorf("%s: cannot read the network: %w", w.host, err)
 	}
 	for _, s := range w.sourced {
 		if strings.HasSuffix(s.path, ".pxrun~") {
-			w.t.Warn(w.host, s.path+" is a backup by an older pxrun, but ifupdown2 reads it: move it out of its directory")
+			w.t.Warn(w.host, s.path+" is a backup from an older pxrun, but ifupdown2 reads it: move it out of its directory")
 		}
 	}
 	if earlier, ok := members.PlannedNetwork(w.t, w.host); ok {
@@ -123,20 +123,20 @@ func (w *rewiring) merge() {
 	for i, d := range w.declared {
 		if path := w.definedIn(d.Name); path != "" {
 			w.refuse(interfaces.Problem{
-				Saw: d.Name + " is defined in " + path, Want: "a stanza in " + interfaces.Path + " only, or none",
-				Fix: "move the stanza there, or take " + d.Name + " out of the task",
+				Saw: d.Name + " is defined in " + path, Want: "an interface that is not defined outside " + interfaces.Path,
+				Fix: "move the stanza to " + interfaces.Path + ", or remove " + d.Name + " from the task",
 			}, "cat "+path)
 		}
 		if slices.Index(w.declaredNames(), d.Name) < i {
 			w.refuse(interfaces.Problem{
-				Saw: d.Name + " is declared under two of its names", Want: "one block for each NIC", Fix: "join the blocks",
+				Saw: d.Name + " is declared under two of its names", Want: "one block for each NIC", Fix: "merge the blocks",
 			}, "ip link show "+d.Name)
 		}
 	}
 	var err error
 	if w.merged, err = w.file.Merge(w.declared); err != nil {
 		w.refuse(interfaces.Problem{
-			Saw: err.Error(), Want: "a block of the interface's kind",
+			Saw: err.Error(), Want: "a block that matches the interface type",
 			Fix: "correct the block; Open vSwitch and VXLAN cannot be declared",
 		}, "cat "+interfaces.Path)
 		return

@@ -67,7 +67,7 @@ func (w *rewiring) apply(ctx context.Context, t module.Target) error {
 	}
 	if err := trial.Run(ctx, t, change); err != nil {
 		for _, id := range joined {
-			t.Warn(w.host, "guest "+id+" started during the failed change, and may keep its MTU or, with a tag, its uplink: "+
+			t.Warn(w.host, "guest "+id+" started during the failed change, and may still use the MTU or the VLAN uplink of that change: "+
 				"stop and start the guest")
 		}
 		return err

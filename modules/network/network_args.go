@@ -25,7 +25,7 @@ type networkArgs struct {
 	Bridges []bridgeBlock `hcl:"bridge,block" doc:"A Linux bridge."`
 	VLANs   []vlanBlock   `hcl:"vlan,block" doc:"A VLAN interface."`
 	Within  time.Duration `hcl:"revert_after,optional" default:"60s" min:"20s" max:"2m" doc:"How long a node waits for the confirmation before it reverts the change."`
-	Allow   []string      `hcl:"allow,optional" doc:"Findings that only warn, by the names that their refusals give." example:"[\"gateway:198.51.100.1\"]"`
+	Allow   []string      `hcl:"allow,optional" doc:"Problems that cause a warning instead of a refusal. Use the names that the refusal shows." example:"[\"gateway:198.51.100.1\"]"`
 }
 
 // BridgePorts tells a recovery the declared ports of each bridge.
@@ -56,15 +56,15 @@ func (*networkArgs) Traits() traits.Traits {
 
 // Block is what every kind of interface has.
 type Block struct {
-	Name     string                     `hcl:"name,label" doc:"Its name."`
-	Ensure   string                     `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the file has it."`
-	Address  *string                    `hcl:"address,optional" doc:"The IPv4 address with its prefix length; \"\" removes all, and the gateway." example:"\"192.0.2.11/24\""`
+	Name     string                     `hcl:"name,label" doc:"The interface name."`
+	Ensure   string                     `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the interface should exist in /etc/network/interfaces."`
+	Address  *string                    `hcl:"address,optional" doc:"The IPv4 address with its prefix length; \"\" removes all IPv4 addresses and the gateway." example:"\"192.0.2.11/24\""`
 	Gateway  *string                    `hcl:"gateway,optional" doc:"The IPv4 default gateway; \"\" removes it."`
-	Address6 *string                    `hcl:"address6,optional" doc:"The IPv6 address with its prefix length; \"\" removes all, and the gateway."`
+	Address6 *string                    `hcl:"address6,optional" doc:"The IPv6 address with its prefix length; \"\" removes all IPv6 addresses and the gateway."`
 	Gateway6 *string                    `hcl:"gateway6,optional" doc:"The IPv6 default gateway; \"\" removes it."`
 	MTU      int                        `hcl:"mtu,optional" min:"1280" max:"65520" doc:"The MTU."`
-	Comment  *string                    `hcl:"comment,optional" doc:"One line, which the web interface shows."`
-	Options  map[string]config.Repeated `hcl:"options,optional" doc:"Further options of ifupdown2; \"\" removes one. A list is all lines of its option, in order. A single hook such as post-up is added to existing ones." example:"{ bridge-ageing = 150 }"`
+	Comment  *string                    `hcl:"comment,optional" doc:"A one-line comment, which the web interface shows."`
+	Options  map[string]config.Repeated `hcl:"options,optional" doc:"Additional ifupdown2 options. An empty string removes an option, and a list replaces all its lines. A single string for a hook such as post-up is added to the existing lines." example:"{ bridge-ageing = 150 }"`
 }
 
 type nicBlock struct{ Block }
@@ -72,22 +72,22 @@ type nicBlock struct{ Block }
 type bondBlock struct {
 	Block
 	Members    []string `hcl:"members,optional" pve:"slaves" doc:"Its NICs. Required." example:"[\"eno1\", \"eno2\"]"`
-	Mode       string   `hcl:"mode,optional" oneof:"lacp active-backup 802.3ad balance-rr balance-xor broadcast balance-tlb balance-alb" doc:"The mode; lacp is 802.3ad. Required."`
+	Mode       string   `hcl:"mode,optional" oneof:"lacp active-backup 802.3ad balance-rr balance-xor broadcast balance-tlb balance-alb" doc:"The bond mode; lacp is another name for 802.3ad. Required."`
 	HashPolicy string   `hcl:"hash_policy,optional" oneof:"layer2 layer2+3 layer3+4" doc:"How traffic is spread over the members."`
 	Primary    string   `hcl:"primary,optional" doc:"The preferred member of an active-backup bond."`
 }
 
 type bridgeBlock struct {
 	Block
-	Ports     *[]string `hcl:"ports,optional" pve:"bridge_ports" doc:"Its NICs, bonds or VLANs." example:"[\"bond0\"]"`
-	VLANAware *bool     `hcl:"vlan_aware,optional" doc:"Whether it filters by VLAN tags."`
-	VLANs     []string  `hcl:"vlans,optional" pve:"bridge_vids" doc:"The tags and ranges that a VLAN-aware bridge carries; at first 2-4094." example:"[\"10\", \"20-30\"]"`
+	Ports     *[]string `hcl:"ports,optional" pve:"bridge_ports" doc:"The NICs, bonds or VLANs that are attached to the bridge." example:"[\"bond0\"]"`
+	VLANAware *bool     `hcl:"vlan_aware,optional" doc:"Whether the bridge filters by VLAN tags."`
+	VLANs     []string  `hcl:"vlans,optional" pve:"bridge_vids" doc:"The tags and ranges that a VLAN-aware bridge carries (initially 2-4094)." example:"[\"10\", \"20-30\"]"`
 }
 
 type vlanBlock struct {
 	Block
-	Parent string `hcl:"parent,optional" doc:"The interface that carries it, unless it has a name such as bond0.20."`
-	Tag    int    `hcl:"tag,optional" min:"1" max:"4094" doc:"Its tag, unless it has a name such as bond0.20 or vlan20."`
+	Parent string `hcl:"parent,optional" doc:"The parent interface. Not needed if the VLAN has a name such as bond0.20."`
+	Tag    int    `hcl:"tag,optional" min:"1" max:"4094" doc:"The VLAN tag. Not needed if the VLAN has a name such as bond0.20 or vlan20."`
 }
 
 // argumentOf names the argument that sets an option.
@@ -107,7 +107,7 @@ func (b Block) declare(kind interfaces.Kind) (interfaces.Declared, error) {
 	}
 	for _, key := range slices.Sorted(maps.Keys(b.Options)) {
 		if arg := argumentOf[strings.ReplaceAll(key, "_", "-")]; arg != "" {
-			return d, schema.At("options", fmt.Errorf("%s is set by the argument %s", key, arg))
+			return d, schema.At("options", fmt.Errorf("%s must be set with the argument %s", key, arg))
 		}
 		d.Options[key] = string(b.Options[key])
 	}
@@ -135,7 +135,7 @@ func family(suffix string, address, gateway *string) (f interfaces.Family, err e
 	if gateway != nil {
 		a, _ := netip.ParseAddr(*gateway) // as above
 		if f.Gateway = &a; *gateway != "" && !fits(a) {
-			return f, schema.At("gateway"+suffix, fmt.Errorf("%q is not an %s address of a host", *gateway, version))
+			return f, schema.At("gateway"+suffix, fmt.Errorf("%q is not an %s host address", *gateway, version))
 		}
 	}
 	return f, nil
@@ -240,7 +240,7 @@ func (a *networkArgs) Validate() error {
 		seen[d.Name] = true
 	}
 	if len(seen) == 0 {
-		return errors.New("it declares nothing: add a block interface, bond, bridge or vlan")
+		return errors.New("the task declares nothing: add an interface, bond, bridge or vlan block")
 	}
 	return nil
 }

@@ -24,11 +24,11 @@ var networkCheckDoc string
 
 type networkCheckArgs struct {
 	Duration time.Duration `hcl:"duration,optional" default:"10s" min:"1s" max:"10m" doc:"How long the links are measured."`
-	Links    []int         `hcl:"links,optional" each_min:"0" each_max:"7" doc:"The numbers of the links that are measured (default: all of the inventory, or else of the cluster)." example:"[0, 1]"`
+	Links    []int         `hcl:"links,optional" each_min:"0" each_max:"7" doc:"The numbers of the corosync links to measure (default: all links in the inventory, or else all links of the cluster)." example:"[0, 1]"`
 	MaxRTT   time.Duration `hcl:"max_rtt,optional" default:"5ms" min:"0s" doc:"Average round-trip time that causes a refusal."`
 	WarnRTT  time.Duration `hcl:"warn_rtt,optional" default:"2ms" min:"0s" doc:"Average round-trip time that causes a warning."`
 	MaxLoss  float64       `hcl:"max_loss,optional" default:"0" min:"0" max:"100" doc:"Maximum packet loss in percent."`
-	MTU      int           `hcl:"mtu,optional" min:"576" max:"65536" doc:"The size of packets that must pass unfragmented (default: that of each interface)."`
+	MTU      int           `hcl:"mtu,optional" min:"576" max:"65536" doc:"The size of packets that must pass unfragmented (default: the MTU of each interface)."`
 	MinSpeed int           `hcl:"min_speed,optional" min:"0" doc:"The minimum speed of each card of a bond, in Mbit/s." example:"10000"`
 	Bonds    []bondArgs    `hcl:"bond,block" doc:"Bonds that every node must have."`
 }
@@ -39,15 +39,15 @@ func (*networkCheckArgs) Traits() traits.Traits {
 }
 
 type bondArgs struct {
-	Name    string   `hcl:"name,label" doc:"Its name."`
+	Name    string   `hcl:"name,label" doc:"The name of the bond."`
 	Mode    string   `hcl:"mode" doc:"The mode, as the kernel calls it." oneof:"balance-rr active-backup balance-xor broadcast 802.3ad balance-tlb balance-alb"`
-	Members []string `hcl:"members,optional" doc:"The network cards in it (default: any, two at least)." example:"[\"eno1\", \"eno2\"]"`
+	Members []string `hcl:"members,optional" doc:"The network cards in the bond (default: any two or more)." example:"[\"eno1\", \"eno2\"]"`
 }
 
 // Validate checks what belongs together.
 func (a *networkCheckArgs) Validate() error {
 	if a.WarnRTT > a.MaxRTT {
-		return schema.At("warn_rtt", errors.New("it is more than max_rtt"))
+		return schema.At("warn_rtt", errors.New("must not be more than max_rtt"))
 	}
 	return nil
 }
@@ -57,7 +57,7 @@ func (a *networkCheckArgs) wants(link int) bool {
 }
 
 type networkCheckOut struct {
-	Links    []string `hcl:"links" doc:"What was measured between each two nodes, one line each."`
+	Links    []string `hcl:"links" doc:"The measurements, one line for each pair of nodes and link."`
 	WorstRTT float64  `hcl:"worst_rtt_ms" doc:"The longest average round trip, in milliseconds."`
 	Lost     int      `hcl:"lost" doc:"How many packets were lost."`
 	Bonds    []string `hcl:"bonds" doc:"The bonds with their state, one line each."`
@@ -119,7 +119,7 @@ func describe(b pve.Bond) string {
 	return b.Mode + ", " + strings.Join(members, ", ")
 }
 
-var errNoCluster = errors.New(`the runbook names no cluster: write "cluster = cluster.<name>" in it`)
+var errNoCluster = errors.New(`the runbook has no cluster: add "cluster = cluster.<name>" to it`)
 
 func planCheck(ctx context.Context, t module.Target, args networkCheckArgs) error {
 	if members.NetworkComing(t) != "" {
@@ -154,7 +154,7 @@ func measure(ctx context.Context, t module.Target, args networkCheckArgs) (*netw
 	var errs []error
 	for _, s := range pve.ReadCluster(ctx, t.Cluster().Nodes, pve.Options{}, t.Conn) {
 		if s.Err != nil && !t.Selected(s.Host) {
-			t.Warn(s.Host, "not checked: it does not answer, and --limit leaves it out")
+			t.Warn(s.Host, "not checked: the node is unreachable and excluded by --limit")
 			v.absent = append(v.absent, s.Host)
 			v.wanted.Nodes = slices.DeleteFunc(v.wanted.Nodes, func(n pve.WantedNode) bool { return n.Name == s.Host })
 			continue
@@ -189,7 +189,7 @@ func ask(ctx context.Context, t module.Target, host string, qs []question, durat
 	c.Script, c.Own = cardsScript+c.Script, true
 	r, err := conn.Run(ctx, c)
 	if err != nil {
-		return "", fmt.Errorf("%s: measure the network: %w", host, err)
+		return "", fmt.Errorf("%s: cannot measure the network: %w", host, err)
 	}
 	return r.Out(), nil
 }

@@ -37,7 +37,7 @@ func (w *rewiring) answer(ctx context.Context, conn transport.Conn, gateways []n
 			return err
 		}
 		if !ok {
-			return fmt.Errorf("the gateway %s does not answer a ping; if it never does, set %s", g, w.allowing(gatewayName(g)))
+			return fmt.Errorf("the gateway %s does not respond to ping; if this is expected, set %s", g, w.allowing(gatewayName(g)))
 		}
 	}
 	return nil

@@ -99,7 +99,7 @@ func (w *rewiring) unapplied() []interfaces.Difference {
 // judgeNode checks that the node can reload, and that its present file is a way back.
 func (w *rewiring) judgeNode() {
 	if !w.reloads && !w.awaits(forecast.Installs, "ifreload") {
-		w.refuse(interfaces.Problem{Saw: "there is no ifreload", Want: "ifupdown2", Fix: "install ifupdown2"}, "dpkg -l ifupdown2")
+		w.refuse(interfaces.Problem{Saw: "ifreload is not installed", Want: "ifupdown2", Fix: "install ifupdown2"}, "dpkg -l ifupdown2")
 	}
 	if w.pending {
 		w.refuse(interfaces.Problem{
@@ -109,9 +109,9 @@ func (w *rewiring) judgeNode() {
 	}
 	for _, d := range w.unapplied() {
 		w.refuse(interfaces.Problem{
-			Saw:  "the present file is not in effect, so a revert would not restore what runs now: " + d.Text,
+			Saw:  "the current file is not in effect, so a revert would not restore the running network: " + d.Text,
 			Want: "a file that describes the running network", Allow: "unapplied:" + d.Name,
-			Fix: "correct the file, or apply it with ifreload -a with the console at hand",
+			Fix: "correct the file, or apply it with ifreload -a while you have console access",
 		}, "ifquery -c -a")
 	}
 }
@@ -134,8 +134,8 @@ func (w *rewiring) judgeLasting() {
 		if keys := w.file.Lasting(d); len(keys) > 0 {
 			w.refuse(interfaces.Problem{
 				Saw:  fmt.Sprintf("a revert would not undo %s of %s", strings.Join(keys, ", "), d.Name),
-				Want: "a change that restoring the old file reverts", Allow: "lasting:" + d.Name,
-				Fix: "leave it out, or allow it once you know that it cannot cut the node off",
+				Want: "a change that can be reverted by restoring the old file", Allow: "lasting:" + d.Name,
+				Fix: "remove the option, or allow it if you are sure that the node will stay reachable",
 			}, "")
 		}
 	}
@@ -169,10 +169,10 @@ func (w *rewiring) judgeGained(peers []pve.NodeState) {
 	for _, a := range w.Gained() {
 		p := interfaces.Problem{Want: "no address on two nodes", Allow: "duplicate:" + a.String()}
 		if i := slices.IndexFunc(peers, func(s pve.NodeState) bool { return s.HasAddress(a) }); i >= 0 {
-			p.Saw, p.Fix = fmt.Sprintf("%s already has the address %s", peers[i].Host, a), "choose a free address"
+			p.Saw, p.Fix = fmt.Sprintf("%s already has the address %s", peers[i].Host, a), "choose an unused address"
 		} else if first := w.claim(a); first != w.host {
 			p.Saw = fmt.Sprintf("%s is declared for both %s and %s", a, min(first, w.host), max(first, w.host))
-			p.Fix = "give each node its own, for example from self.vars"
+			p.Fix = "give each node its own address, for example from self.vars"
 		} else {
 			continue
 		}
@@ -183,14 +183,14 @@ func (w *rewiring) judgeGained(peers []pve.NodeState) {
 func (w *rewiring) judgeCorosync(lost netip.Addr) {
 	if why := w.state.Unread["localconf"]; why != "" {
 		w.refuse(interfaces.Problem{
-			Saw:  fmt.Sprintf("%s goes, and corosync.conf cannot be read: %s", lost, why),
-			Want: "proof that corosync keeps its addresses", Fix: "repair the file",
+			Saw:  fmt.Sprintf("%s would be removed, and corosync.conf cannot be read: %s", lost, why),
+			Want: "a readable corosync.conf, to verify that corosync keeps its addresses", Fix: "repair the file",
 		}, "cat /etc/corosync/corosync.conf")
 	}
 	for _, link := range w.corosyncLinks(lost) {
 		w.refuse(interfaces.Problem{
-			Saw: fmt.Sprintf("%s goes, and corosync uses it for link %d", lost, link), Want: "corosync keeps its addresses",
-			Fix: "add the new address on another interface, move the link with a task corosync_link, then remove the old one",
+			Saw: fmt.Sprintf("%s would be removed, but corosync uses it for link %d", lost, link), Want: "corosync keeps its addresses",
+			Fix: "add the new address on another interface, move the link with a corosync_link task, then remove the old address",
 		}, "corosync-cfgtool -s")
 	}
 }
@@ -226,12 +226,12 @@ func (w *rewiring) judgeCeph(lost netip.Addr) {
 	p := interfaces.Problem{Want: "Ceph keeps its addresses", Allow: "ceph:" + lost.String()}
 	switch {
 	case why != "":
-		p.Saw, p.Fix = fmt.Sprintf("%s goes, and ceph.conf cannot be read: %s", lost, why), "start pve-cluster"
+		p.Saw, p.Fix = fmt.Sprintf("%s would be removed, and ceph.conf cannot be read: %s", lost, why), "start pve-cluster"
 	case slices.Contains(conf.MonHosts, lost.String()):
-		p.Saw, p.Allow = fmt.Sprintf("%s goes, and a Ceph monitor has it", lost), ""
+		p.Saw, p.Allow = fmt.Sprintf("%s would be removed, but a Ceph monitor uses it", lost), ""
 		p.Fix = "remove the monitor first, and create it again afterwards"
 	case inCephNetwork(conf, lost):
-		p.Saw, p.Fix = fmt.Sprintf("%s goes, and it is in a network of Ceph", lost), "keep the address; it may move to another interface"
+		p.Saw, p.Fix = fmt.Sprintf("%s would be removed, but it is in a Ceph network", lost), "keep the address; it may move to another interface"
 	default:
 		return
 	}
@@ -243,14 +243,15 @@ func (w *rewiring) followLogin(lost netip.Addr) {
 	h := w.t.Host()
 	address, _ := netip.ParseAddr(h.Address) // a name is left to the proof
 	previous, _ := netip.ParseAddr(h.PreviousAddress)
-	p := interfaces.Problem{Saw: fmt.Sprintf("%s goes, and pxrun logs in at it", lost), Want: "a node that the inventory still finds"}
+	p := interfaces.Problem{Saw: fmt.Sprintf("%s would be removed, but pxrun uses it to log in", lost),
+		Want: "a node that is reachable at its inventory address"}
 	switch {
 	case lost == address:
-		p.Fix = fmt.Sprintf("to move the node, give it its new address in the inventory, and previous_address = %q", lost)
+		p.Fix = fmt.Sprintf("to change the node's address, set the new address in the inventory and add previous_address = %q", lost)
 	case lost != previous:
 		return
 	case address.IsValid() && !slices.Contains(w.New.Addresses(), address):
-		p.Fix = fmt.Sprintf("declare %s, its address in the inventory", address)
+		p.Fix = fmt.Sprintf("declare %s, the node's address in the inventory", address)
 	default:
 		w.moves = true
 		return
@@ -273,7 +274,7 @@ func (w *rewiring) followName(lost netip.Addr) {
 		return
 	}
 	w.refuse(interfaces.Problem{
-		Saw: fmt.Sprintf("%s goes, and the node's name resolves to it", lost), Want: "a name that resolves to an address of the node",
-		Fix: "give the name an address that stays, in " + hostsPath,
+		Saw: fmt.Sprintf("%s would be removed, but the node's name resolves to it", lost), Want: "a name that resolves to an address of the node",
+		Fix: "map the node's name to an address that the node keeps, in " + hostsPath,
 	}, "getent ahosts "+w.state.Hostname)
 }

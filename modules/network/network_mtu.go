@@ -57,10 +57,10 @@ func (w *rewiring) sizes() (tried, doubts []string) {
 			tried = append(tried, i.Name)
 			if i.MTU > usualMTU {
 				doubts = append(doubts, fmt.Sprintf("MTU %d of %s cannot be tested until another node or a "+
-					"neighbour has it too: check the MTU of the switch ports", i.MTU, i.Name))
+					"neighbour has the same MTU: check the MTU of the switch ports", i.MTU, i.Name))
 			}
 		case i.Kind == interfaces.Bridge && i.MTU > usualMTU && !slices.ContainsFunc(resized, below):
-			doubts = append(doubts, fmt.Sprintf("MTU %d of %s cannot be proved without an address there", i.MTU, i.Name))
+			doubts = append(doubts, fmt.Sprintf("MTU %d of %s cannot be tested, because the interface has no address", i.MTU, i.Name))
 		}
 	}
 	return tried, doubts
@@ -79,7 +79,7 @@ func (w *rewiring) largePackets(ctx context.Context, t module.Target) *sizeProof
 				other.links, err = readLinks(ctx, conn)
 			}
 			if err != nil {
-				t.Warn(w.host, fmt.Sprintf("large packets to %s are not tried: %v", *name, err))
+				t.Warn(w.host, fmt.Sprintf("cannot test large packets to %s: %v", *name, err))
 			}
 			return other
 		})
@@ -140,8 +140,8 @@ func (p *sizeProof) prove(ctx context.Context, conn transport.Conn) error {
 	p.holds = true
 	for _, own := range alone {
 		if !p.neighbourTakes(ctx, conn, own) {
-			p.unproved = append(p.unproved, fmt.Sprintf("MTU %d of %s is not proved: no other node has it in that network, and "+
-				"no neighbour answers packets of that size. They are tried again when the next node gets it", own.MTU, own.Name))
+			p.unproved = append(p.unproved, fmt.Sprintf("MTU %d of %s was not verified: no other node has this MTU in that network, and "+
+				"no neighbour responds to packets of that size. The test is repeated when the next node gets this MTU", own.MTU, own.Name))
 		}
 	}
 	return nil
@@ -179,16 +179,16 @@ func (p *sizeProof) judge(ways []way, results map[string][]reach.Result) error {
 			}
 			override := p.w.allowing("mtu:" + w.own)
 			if !r.TooBig && p.w.mayBeAlone(w.own) {
-				p.unproved = append(p.unproved, fmt.Sprintf("%s does not answer on %s, as is expected until it has moved too",
+				p.unproved = append(p.unproved, fmt.Sprintf("%s does not respond on %s, which is expected until that node is in the new VLAN too",
 					w.peer, w.own))
 				break
 			}
 			if !r.TooBig {
-				silent = fmt.Errorf("%s (%s) does not answer on %s, not even to small packets: check its VLAN, its cable and "+
-					"the switch port; if no answer is expected, set %s", w.peer, w.To, w.own, override)
+				silent = fmt.Errorf("%s (%s) does not respond on %s, not even to small packets: check its VLAN, its cable and "+
+					"the switch port; if no response is expected, set %s", w.peer, w.To, w.own, override)
 				continue
 			}
-			err := errors.New(w.dropped(r) + "; to keep the change all the same, set " + override.String())
+			err := errors.New(w.dropped(r) + "; to keep the change anyway, set " + override.String())
 			if p.drops++; p.drops > 1 {
 				return module.Fatal(err)
 			}
@@ -200,5 +200,5 @@ func (p *sizeProof) judge(ways []way, results map[string][]reach.Result) error {
 
 func (w way) dropped(r reach.Result) string {
 	return fmt.Sprintf("packets of %d bytes do not get from %s to %s: raise the MTU of the switch ports; or declare a "+
-		"smaller one for %s, also on %s, which keeps its own until then", w.Size, r.From, r.To, w.own, w.peer)
+		"smaller MTU for %s, also on %s, which otherwise keeps its current MTU", w.Size, r.From, r.To, w.own, w.peer)
 }

@@ -77,7 +77,7 @@ func readNetwork(ctx context.Context, conn transport.Conn) (*nodeNetwork, error)
 	}
 	for _, name := range []string{interfaces.Path, "interfaces.d", "links", hostsPath} {
 		if a := answers.Get(name); a.RC != 0 {
-			return nil, fmt.Errorf("read %s: exit %d: %s", name, a.RC, strings.TrimSpace(string(a.Text)))
+			return nil, fmt.Errorf("cannot read %s: exit %d: %s", name, a.RC, strings.TrimSpace(string(a.Text)))
 		}
 	}
 	n := &nodeNetwork{

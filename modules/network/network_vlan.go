@@ -31,17 +31,17 @@ func (w *rewiring) judgeMoved(m interfaces.MovedAddress) {
 	case !m.Certain():
 	case clustered && len(links) > 0:
 		p.Saw = fmt.Sprintf("%s, and corosync uses it for link %d", saw, links[0])
-		p.Fix = "add the new VLAN with another subnet, move the link with a task corosync_link, then remove the old VLAN; " +
-			"the override helps only if the other nodes answer in the new VLAN"
+		p.Fix = "add the new VLAN with another subnet, move the link with a corosync_link task, then remove the old VLAN; " +
+			"the override helps only if the other nodes are reachable in the new VLAN"
 	case clustered && ofCeph:
 		p.Saw = saw + ", and Ceph uses it"
-		p.Fix = "let the switch join the two VLANs until all nodes have moved, and use the override"
+		p.Fix = "bridge the two VLANs on the switch until all nodes have moved, and use the override"
 	case hasPeers && slices.Contains(tried, m.Interface):
-		p.Saw = saw + ", where the nodes that have yet to move do not answer"
-		p.Fix = "pause what uses this network, and use the override"
+		p.Saw = saw + ", where it would not reach the nodes that are still in the old VLAN"
+		p.Fix = "pause everything that uses this network, and use the override"
 	}
 	if p.Saw == "" {
-		w.t.Warn(w.host, saw+": check that the switch carries its network there")
+		w.t.Warn(w.host, saw+": check that the switch carries this network in the new VLAN")
 		return
 	}
 	w.refuse(p, "cat "+interfaces.Path)

@@ -30,10 +30,10 @@ import (
 var timeSyncDoc string
 
 type timeSyncArgs struct {
-	Servers   []string      `hcl:"servers,optional" doc:"Time servers that chrony must ask, by name or address; others that it has are kept." example:"[\"192.0.2.53\"]"`
+	Servers   []string      `hcl:"servers,optional" doc:"The time servers that chrony must use, by name or address. Other configured servers are kept." example:"[\"192.0.2.53\"]"`
 	MaxOffset time.Duration `hcl:"max_offset,optional" default:"50ms" min:"1ms" doc:"Maximum clock offset. Ceph warns at 50 ms."`
-	Step      bool          `hcl:"step,optional" default:"false" doc:"Whether to step a clock with a larger offset. Running programs see the time jump."`
-	Wait      time.Duration `hcl:"wait,optional" default:"2m" min:"5s" doc:"How long the clock may take to be synchronised after something was changed."`
+	Step      bool          `hcl:"step,optional" default:"false" doc:"Whether to set the clock immediately if its offset exceeds max_offset. Running programs see the time jump."`
+	Wait      time.Duration `hcl:"wait,optional" default:"2m" min:"5s" doc:"How long to wait for the clock to synchronise after a change."`
 }
 
 // Traits implements traits.Declarer.
@@ -61,7 +61,7 @@ func (a *timeSyncArgs) Validate() error {
 type timeSyncOut struct {
 	Synced  bool     `hcl:"synced" doc:"Whether chrony is synchronised."`
 	Offset  float64  `hcl:"offset_ms" doc:"How far the clock is off, in milliseconds."`
-	Sources []string `hcl:"sources" doc:"The servers that chrony asks."`
+	Sources []string `hcl:"sources" doc:"The servers that chrony uses."`
 }
 
 func timeSync() module.Module {
@@ -126,7 +126,7 @@ type timeState struct {
 func readTime(ctx context.Context, t module.Target) (timeState, error) {
 	r, err := members.Try(ctx, t, t.Host().Name, timeProbe())
 	if err != nil {
-		return timeState{}, fmt.Errorf("%s: inspect the clock: %w", t.Host().Name, err)
+		return timeState{}, fmt.Errorf("%s: cannot inspect the clock: %w", t.Host().Name, err)
 	}
 	return parseTime(r)
 }
@@ -134,7 +134,7 @@ func readTime(ctx context.Context, t module.Target) (timeState, error) {
 func parseTime(result transport.Result) (timeState, error) {
 	frames, err := frame.Split(result)
 	if err != nil {
-		return timeState{}, fmt.Errorf("inspect the clock: %w", err)
+		return timeState{}, fmt.Errorf("cannot inspect the clock: %w", err)
 	}
 	s := timeState{
 		installed: pve.ParsePackages(frames.Get("package").Text)["chrony"] != "",
@@ -212,7 +212,8 @@ func planTime(ctx context.Context, t module.Target, a timeSyncArgs) ([]module.Ch
 	if a.wantsFile(s) {
 		if s.installed && !s.folder {
 			return nil, &module.Refusal{
-				Host: host, Gate: "time servers", Saw: "chrony.conf does not read /etc/chrony/sources.d", Want: "the line that Debian's has: sourcedir /etc/chrony/sources.d", Look: "grep sourcedir /etc/chrony/chrony.conf",
+				Host: host, Gate: "time servers", Saw: "chrony.conf does not read /etc/chrony/sources.d",
+				Want: "Debian's default line: sourcedir /etc/chrony/sources.d", Look: "grep sourcedir /etc/chrony/chrony.conf",
 				Fix: "add the line, or write the servers into chrony.conf yourself",
 			}
 		}
@@ -235,7 +236,7 @@ func planTime(ctx context.Context, t module.Target, a timeSyncArgs) ([]module.Ch
 			if source.reach == "0" && slices.Contains(a.Servers, source.name) {
 				finding.Report(t, finding.Finding{
 					Subject: "time server " + source.name, Host: host, State: finding.Unreachable, Severity: finding.Warning,
-					Text: "time server " + source.name + " has not answered (check: chronyc sources)",
+					Text: "time server " + source.name + " has not responded (check: chronyc sources)",
 				})
 			}
 		}
@@ -290,7 +291,7 @@ func (a timeSyncArgs) off(s timeState) *module.Refusal {
 	r := &module.Refusal{Gate: "time", Want: fmt.Sprintf("a synchronised clock, at most %s off", humanize.Span(a.MaxOffset)), Look: "chronyc tracking; chronyc sources"}
 	switch {
 	case s.tracking == nil:
-		r.Saw, r.Fix = "chrony does not answer", "systemctl status chrony"
+		r.Saw, r.Fix = "chrony does not respond", "systemctl status chrony"
 	case !s.tracking.Synced:
 		var silent []string
 		for _, source := range s.sources {
@@ -298,12 +299,13 @@ func (a timeSyncArgs) off(s timeState) *module.Refusal {
 				silent = append(silent, source.name)
 			}
 		}
-		r.Saw, r.Fix = "the clock is not synchronised", "let UDP 123 to the servers through, or name others in servers"
+		r.Saw, r.Fix = "the clock is not synchronised", "allow UDP port 123 to the time servers, or list other time servers in servers"
 		if len(silent) > 0 {
-			r.Saw += ": no answer from " + strings.Join(silent, ", ")
+			r.Saw += ": no response from " + strings.Join(silent, ", ")
 		}
 	case s.tracking.Offset.Abs() > a.MaxOffset:
-		r.Saw, r.Fix = fmt.Sprintf("the clock is %s off", humanize.Span(s.tracking.Offset.Round(time.Microsecond))), "wait while chrony slews the clock; step = true sets it at once"
+		r.Saw, r.Fix = fmt.Sprintf("the clock is %s off", humanize.Span(s.tracking.Offset.Round(time.Microsecond))),
+			"wait while chrony corrects the clock, or set step = true to correct it immediately"
 	default:
 		return nil
 	}
@@ -320,7 +322,7 @@ func (a timeSyncArgs) settle(ctx context.Context, t module.Target) error {
 				return err
 			}
 			if missing := a.missing(s); len(missing) > 0 {
-				return fmt.Errorf("chrony does not ask %s", strings.Join(missing, ", "))
+				return fmt.Errorf("chrony does not use %s", strings.Join(missing, ", "))
 			}
 			if why := a.off(s); why != nil {
 				return errors.New(why.Saw + " (check: " + why.Look + ")")

@@ -20,38 +20,38 @@ import (
 )
 
 type storageArgs struct {
-	ID            string                   `hcl:"id,optional" doc:"The name of the storage (default: the task's)." example:"\"nas\""`
-	Type          string                   `hcl:"type,optional" oneof:"dir nfs cifs iscsi lvm lvmthin zfspool rbd cephfs pbs" doc:"What kind of storage it is. A new one needs it, and it cannot be changed later."`
-	Path          string                   `hcl:"path,optional" doc:"The folder of a dir storage; where nfs, cifs and cephfs are mounted (default: /mnt/pve/ and the name). Fixed." example:"\"/srv/images\""`
-	Server        string                   `hcl:"server,optional" doc:"The server of nfs, cifs and pbs: a name or an address. Fixed, except for pbs." example:"\"192.0.2.9\""`
-	Export        string                   `hcl:"export,optional" doc:"The folder that an nfs server exports. Fixed." example:"\"/export/pve\""`
-	Share         string                   `hcl:"share,optional" doc:"The share of a cifs server. Fixed."`
+	ID            string                   `hcl:"id,optional" doc:"The name of the storage (default: the task's name)." example:"\"nas\""`
+	Type          string                   `hcl:"type,optional" oneof:"dir nfs cifs iscsi lvm lvmthin zfspool rbd cephfs pbs" doc:"The storage type. Required for a new storage. Cannot be changed later."`
+	Path          string                   `hcl:"path,optional" doc:"The folder of a dir storage, or the mount point of an nfs, cifs or cephfs storage (default: /mnt/pve/NAME). Cannot be changed later." example:"\"/srv/images\""`
+	Server        string                   `hcl:"server,optional" doc:"The name or address of the nfs, cifs or pbs server. Can be changed later only for pbs." example:"\"192.0.2.9\""`
+	Export        string                   `hcl:"export,optional" doc:"The folder that an nfs server exports. Cannot be changed later." example:"\"/export/pve\""`
+	Share         string                   `hcl:"share,optional" doc:"The share of a cifs server. Cannot be changed later."`
 	Subdir        string                   `hcl:"subdir,optional" doc:"The folder of a cifs share or a CephFS that is mounted."`
-	MountOptions  string                   `hcl:"mount_options,optional" doc:"Options of mount for nfs, cifs and cephfs." example:"\"vers=4.2\""`
-	Portal        string                   `hcl:"portal,optional" doc:"The portal of iscsi: an address, with a port if it is not 3260. Fixed."`
-	Target        string                   `hcl:"target,optional" doc:"The target of iscsi. Fixed."`
-	VGName        string                   `hcl:"vgname,optional" doc:"The volume group of lvm and lvmthin. Fixed."`
-	ThinPool      string                   `hcl:"thinpool,optional" doc:"The thin pool of lvmthin. Fixed."`
-	Base          string                   `hcl:"base,optional" doc:"The volume on an iscsi storage that holds the volume group of lvm. Fixed."`
-	Pool          string                   `hcl:"pool,optional" doc:"The ZFS pool or data set of zfspool (fixed), or the Ceph pool of rbd (default: rbd)." example:"\"tank/vm\""`
-	DataPool      string                   `hcl:"data_pool,optional" doc:"The erasure-coded pool of rbd that data goes to."`
-	Namespace     string                   `hcl:"namespace,optional" doc:"The namespace of rbd or pbs."`
-	Datastore     string                   `hcl:"datastore,optional" doc:"The datastore of pbs. Fixed."`
+	MountOptions  string                   `hcl:"mount_options,optional" doc:"Mount options for nfs, cifs and cephfs." example:"\"vers=4.2\""`
+	Portal        string                   `hcl:"portal,optional" doc:"The address of the iSCSI portal, with the port if it is not 3260. Cannot be changed later."`
+	Target        string                   `hcl:"target,optional" doc:"The iSCSI target. Cannot be changed later."`
+	VGName        string                   `hcl:"vgname,optional" doc:"The volume group of an lvm or lvmthin storage. Cannot be changed later."`
+	ThinPool      string                   `hcl:"thinpool,optional" doc:"The thin pool of an lvmthin storage. Cannot be changed later."`
+	Base          string                   `hcl:"base,optional" doc:"For lvm: the volume on an iscsi storage that contains the volume group. Cannot be changed later."`
+	Pool          string                   `hcl:"pool,optional" doc:"For zfspool: the ZFS pool or data set, which cannot be changed later. For rbd: the Ceph pool (default: rbd)." example:"\"tank/vm\""`
+	DataPool      string                   `hcl:"data_pool,optional" doc:"For rbd: the erasure-coded pool that stores the data."`
+	Namespace     string                   `hcl:"namespace,optional" doc:"The namespace of an rbd or pbs storage."`
+	Datastore     string                   `hcl:"datastore,optional" doc:"The datastore of a pbs storage. Cannot be changed later."`
 	FSName        string                   `hcl:"fs_name,optional" doc:"The name of the CephFS, where there are several."`
-	Monhost       []string                 `hcl:"monhost,optional" pve:"monhost" doc:"The monitors of a Ceph cluster that is not this one."`
-	Username      string                   `hcl:"username,optional" doc:"The user of cifs, pbs, or of an external Ceph cluster." example:"\"backup@pbs\""`
-	Domain        string                   `hcl:"domain,optional" doc:"The domain of cifs."`
-	SMBVersion    string                   `hcl:"smbversion,optional" doc:"The version of SMB that cifs speaks."`
-	Password      secret.String            `hcl:"password,optional" doc:"The password of cifs or pbs."`
-	Fingerprint   string                   `hcl:"fingerprint,optional" doc:"The fingerprint of the certificate of pbs, if it is self-signed."`
-	EncryptionKey secret.String            `hcl:"encryption_key,optional" doc:"The key with which backups on pbs are encrypted: the JSON text of its file."`
-	Keyring       secret.String            `hcl:"keyring,optional" doc:"The keyring of rbd or the secret of cephfs, for a Ceph cluster that is not this one."`
-	Content       []string                 `hcl:"content,optional" oneof:"backup images import iso none rootdir snippets vztmpl" doc:"What the storage holds (default: what it has; at creation what Proxmox VE takes for the type)." example:"[\"images\", \"iso\"]"`
-	Nodes         inventory.NodeRefs       `hcl:"nodes,optional" pve:"nodes" doc:"The nodes that may use it (default: unchanged; at creation all). remove = [\"nodes\"] lifts the restriction." example:"cluster.lab.nodes"`
+	Monhost       []string                 `hcl:"monhost,optional" pve:"monhost" doc:"The monitors of an external Ceph cluster."`
+	Username      string                   `hcl:"username,optional" doc:"The user name for cifs, pbs or an external Ceph cluster." example:"\"backup@pbs\""`
+	Domain        string                   `hcl:"domain,optional" doc:"The domain of a cifs storage."`
+	SMBVersion    string                   `hcl:"smbversion,optional" doc:"The SMB version of a cifs storage."`
+	Password      secret.String            `hcl:"password,optional" doc:"The password of a cifs or pbs storage."`
+	Fingerprint   string                   `hcl:"fingerprint,optional" doc:"The certificate fingerprint of the pbs server, if the certificate is self-signed."`
+	EncryptionKey secret.String            `hcl:"encryption_key,optional" doc:"The encryption key for backups on pbs, as the JSON content of the key file."`
+	Keyring       secret.String            `hcl:"keyring,optional" doc:"The keyring (rbd) or secret (cephfs) of an external Ceph cluster."`
+	Content       []string                 `hcl:"content,optional" oneof:"backup images import iso none rootdir snippets vztmpl" doc:"The allowed content types (default: unchanged; a new storage gets the Proxmox VE default for its type)." example:"[\"images\", \"iso\"]"`
+	Nodes         inventory.NodeRefs       `hcl:"nodes,optional" pve:"nodes" doc:"The nodes that may use the storage (default: unchanged; all nodes for a new storage). remove = [\"nodes\"] lifts the restriction." example:"cluster.lab.nodes"`
 	Shared        *bool                    `hcl:"shared,optional" doc:"Declares that all nodes see the same content on a dir or lvm storage. It does not make the storage shared."`
 	Disable       *bool                    `hcl:"disable,optional" doc:"Whether the storage is disabled."`
 	PruneBackups  string                   `hcl:"prune_backups,optional" doc:"Which backups are kept." example:"\"keep-last=3,keep-daily=7\""`
-	Options       map[string]config.Scalar `hcl:"options,optional" doc:"Further options by their names in Proxmox VE." example:"{ \"create-base-path\" = true }"`
+	Options       map[string]config.Scalar `hcl:"options,optional" doc:"Additional options by their names in Proxmox VE." example:"{ \"create-base-path\" = true }"`
 	Remove        []string                 `hcl:"remove,optional" doc:"Options that must not be set, by their names in Proxmox VE." example:"[\"nodes\"]"`
 	Ensure        string                   `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the entry should exist. Data on the storage is never deleted."`
 	AllowKeyLoss  bool                     `hcl:"allow_key_loss,optional" doc:"Allow removing or replacing the encryption key of pbs, or the key of an external Ceph cluster. A copy stays in /etc/pve/priv/pxrun-keys."`
@@ -83,7 +83,7 @@ func (a *storageArgs) Validate() error {
 		return nil
 	}
 	if a.Type == "" && len(a.given())+len(a.Options)+len(a.Remove) == 0 {
-		return schema.At("type", errors.New("a storage needs a type, or an option to change if it exists"))
+		return schema.At("type", errors.New("a new storage needs a type, and an existing storage needs an option to change"))
 	}
 	k, typed := storage.KindOf(a.Type)
 	if !typed { // the plan checks the rest against the storage that is there
@@ -121,7 +121,7 @@ func (a *storageArgs) checkOptions() error {
 		}
 	}
 	if a.Password.Reveal() != "" && a.Username == "" {
-		return schema.At("username", errors.New("a password needs a user"))
+		return schema.At("username", errors.New("a password needs a username"))
 	}
 	if strings.ContainsAny(a.Password.Reveal(), "\n\r") {
 		return schema.At("password", errors.New("a password must be a single line"))
@@ -140,7 +140,7 @@ func (a *storageArgs) checkContent() error {
 		return schema.At("content", errors.New(`content is empty: write ["none"] where the type allows it, or disable = true`))
 	}
 	if len(a.Content) > 1 && slices.Contains(a.Content, "none") {
-		return schema.At("content", errors.New("none cannot be combined with other content"))
+		return schema.At("content", errors.New("the content type none cannot be combined with other content"))
 	}
 	return nil
 }
@@ -153,7 +153,7 @@ func (a *storageArgs) checkRemove() error {
 		case both, !a.secrets()[option].Empty():
 			return schema.At("remove", fmt.Errorf("%s is both set and listed for removal", option))
 		case slices.Contains(k.Required, option):
-			return schema.At("remove", fmt.Errorf("a storage of type %s cannot be without %s", a.Type, option))
+			return schema.At("remove", fmt.Errorf("a storage of type %s requires %s", a.Type, option))
 		case slices.Contains(k.Fixed, option):
 			return schema.At("remove", fmt.Errorf("%s cannot be changed after the storage is created", option))
 		}

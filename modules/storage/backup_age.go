@@ -48,7 +48,7 @@ func (w *world) readAges(ctx context.Context, t module.Target, a backupJobArgs, 
 	_, hung := errors.AsType[*transport.TimeoutError](err)
 	switch refusal, refused := errors.AsType[*api.Error](err); {
 	case hung:
-		return out, fmt.Errorf("%s: storage %s does not respond (look on %s: timeout 30 pvesm list %s --content backup)", host, a.Storage, host, a.Storage)
+		return out, fmt.Errorf("%s: storage %s does not respond (check on %s: timeout 30 pvesm list %s --content backup)", host, a.Storage, host, a.Storage)
 	case refused:
 		return out, fmt.Errorf("%s: the backups on storage %s could not be listed: %s", host, a.Storage, refusal.Message)
 	case err != nil:
@@ -87,7 +87,7 @@ func (w *world) checkAges(ctx context.Context, t module.Target, a backupJobArgs,
 			Gate: "backups of job " + a.ID + " are too old", Saw: saw,
 			Want: "a backup of every guest, at most " + humanize.Span(a.NewestWithin) + " old",
 			Look: "pvesm list " + a.Storage + " --content backup",
-			Fix:  `create one: vzdump <guest> --storage ` + a.Storage,
+			Fix:  `create a backup: vzdump <guest> --storage ` + a.Storage,
 		}, permit.Set("on_stale", "warn"))
 	}
 	found, err := w.readAges(ctx, t, a, job)
@@ -109,7 +109,7 @@ func (w *world) checkAges(ctx context.Context, t module.Target, a backupJobArgs,
 		return err
 	}
 	if young {
-		t.Log(w.Actors[0], fmt.Sprintf("backup job %s is younger than %s: its guests are given the time for their first backup", a.ID, humanize.Span(a.NewestWithin)))
+		t.Log(w.Actors[0], fmt.Sprintf("backup job %s is less than %s old, so its guests do not need a backup yet", a.ID, humanize.Span(a.NewestWithin)))
 		return nil
 	}
 	found.stale = slices.DeleteFunc(found.stale, func(id int) bool {
@@ -157,10 +157,10 @@ func (f ages) tell() string {
 	for _, id := range f.stale {
 		b, there := f.newest[id]
 		if !there {
-			out = append(out, fmt.Sprintf("guest %d has none", id))
+			out = append(out, fmt.Sprintf("guest %d has no backup", id))
 			continue
 		}
-		out = append(out, fmt.Sprintf("the newest of guest %d is %s old", id, humanize.Span(f.now.Sub(b.Time).Truncate(time.Minute))))
+		out = append(out, fmt.Sprintf("the newest backup of guest %d is %s old", id, humanize.Span(f.now.Sub(b.Time).Truncate(time.Minute))))
 	}
 	return strings.Join(out, "; ")
 }

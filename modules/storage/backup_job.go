@@ -30,27 +30,27 @@ import (
 var backupJobDoc string
 
 type backupJobArgs struct {
-	ID           string                   `hcl:"id,optional" pve:"id,key" doc:"The name of the job (default: the task's)." example:"\"nightly\""`
-	Schedule     string                   `hcl:"schedule,optional" pve:"schedule" max:"128" doc:"When it runs, as a calendar event of Proxmox VE." example:"\"02:30\""`
+	ID           string                   `hcl:"id,optional" pve:"id,key" doc:"The name of the job (default: the task's name)." example:"\"nightly\""`
+	Schedule     string                   `hcl:"schedule,optional" pve:"schedule" max:"128" doc:"When the job runs, as a Proxmox VE calendar event." example:"\"02:30\""`
 	Storage      string                   `hcl:"storage,optional" pve:"storage" doc:"The storage that backups go to." example:"\"pbs\""`
 	Guests       []int                    `hcl:"guests,optional" pve:"vmid" each_min:"100" doc:"The ids of the guests that are backed up." example:"[100, 101]"`
 	Pool         string                   `hcl:"pool,optional" pve:"pool" doc:"The resource pool whose guests are backed up."`
 	All          bool                     `hcl:"all,optional" pve:"all,unset=0" default:"false" doc:"Back up every guest, except those in exclude."`
-	Exclude      []int                    `hcl:"exclude,optional" pve:"exclude" each_min:"100" doc:"Guests that are left out, with all." example:"[900]"`
-	Node         inventory.NodeRef        `hcl:"node,optional" pve:"node" doc:"The only node on which it runs (default: every node backs up its own guests)."`
-	Mode         string                   `hcl:"mode,optional" pve:"mode" oneof:"snapshot suspend stop" doc:"How a running guest is treated (default: unchanged; at creation snapshot)."`
-	Compress     string                   `hcl:"compress,optional" pve:"compress" oneof:"0 1 gzip lzo zstd" doc:"How backups are compressed; backup servers do it themselves."`
-	PruneBackups string                   `hcl:"prune_backups,optional" pve:"prune-backups,props" doc:"Which older backups are kept (default: what the storage says)." example:"\"keep-daily=7,keep-weekly=4\""`
+	Exclude      []int                    `hcl:"exclude,optional" pve:"exclude" each_min:"100" doc:"The guests to skip when all = true." example:"[900]"`
+	Node         inventory.NodeRef        `hcl:"node,optional" pve:"node" doc:"The only node on which the job runs (default: every node backs up its own guests)."`
+	Mode         string                   `hcl:"mode,optional" pve:"mode" oneof:"snapshot suspend stop" doc:"The backup mode for running guests (default: unchanged; snapshot for a new job)."`
+	Compress     string                   `hcl:"compress,optional" pve:"compress" oneof:"0 1 gzip lzo zstd" doc:"The compression of the backups. Proxmox Backup Server uses its own compression."`
+	PruneBackups string                   `hcl:"prune_backups,optional" pve:"prune-backups,props" doc:"Which older backups are kept (default: the storage's retention setting)." example:"\"keep-daily=7,keep-weekly=4\""`
 	Notes        string                   `hcl:"notes,optional" pve:"notes-template" max:"1024" doc:"The notes of each backup; {{guestname}}, {{node}}, {{vmid}} and {{cluster}} are filled in." example:"\"{{guestname}}\""`
-	Fleecing     map[string]config.Scalar `hcl:"fleecing,optional" pve:"fleecing,props=enabled" doc:"Whether writes of the guest go to a fast storage first: enabled and storage." example:"{ enabled = true, storage = \"local-lvm\" }"`
+	Fleecing     map[string]config.Scalar `hcl:"fleecing,optional" pve:"fleecing,props=enabled" doc:"Backup fleecing, which buffers data on a fast storage while the guest writes. The keys are enabled and storage." example:"{ enabled = true, storage = \"local-lvm\" }"`
 	Protected    *bool                    `hcl:"protected,optional" pve:"protected" doc:"Whether backups are protected from removal."`
 	RepeatMissed *bool                    `hcl:"repeat_missed,optional" pve:"repeat-missed" doc:"Whether a missed run is repeated."`
-	Enabled      *bool                    `hcl:"enabled,optional" pve:"enabled" doc:"Whether it runs (default: unchanged; at creation yes)."`
+	Enabled      *bool                    `hcl:"enabled,optional" pve:"enabled" doc:"Whether the job is enabled (default: unchanged; true for a new job)."`
 	Comment      string                   `hcl:"comment,optional" pve:"comment" max:"512" doc:"A note."`
-	Options      map[string]config.Scalar `hcl:"options,optional" doc:"Further options of vzdump by their names." example:"{ mailnotification = \"failure\" }"`
+	Options      map[string]config.Scalar `hcl:"options,optional" doc:"Additional vzdump options, by name." example:"{ mailnotification = \"failure\" }"`
 	Remove       []string                 `hcl:"remove,optional" doc:"Options that must not be set, by their names in Proxmox VE." example:"[\"prune-backups\"]"`
-	NewestWithin time.Duration            `hcl:"newest_within,optional" min:"1m" doc:"Every guest of the job must have a backup on the storage that is no older than this. A job that was made or rescheduled more recently than that is given its time." example:"\"26h\""`
-	OnStale      string                   `hcl:"on_stale,optional" default:"refuse" oneof:"refuse warn" doc:"Whether a guest without such a backup stops the run or causes a warning."`
+	NewestWithin time.Duration            `hcl:"newest_within,optional" min:"1m" doc:"The maximum age of each guest's newest backup on the storage. A new or rescheduled job has a grace period of the same length." example:"\"26h\""`
+	OnStale      string                   `hcl:"on_stale,optional" default:"refuse" oneof:"refuse warn" doc:"Whether a guest without a recent backup (see newest_within) stops the run or causes a warning."`
 	Ensure       string                   `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the job should exist. Its backups are never deleted."`
 }
 
@@ -70,7 +70,7 @@ var jobName = lazy.Compile(`^[A-Za-z0-9][A-Za-z0-9_.-]{0,49}$`)
 // Validate checks what needs no cluster.
 func (a *backupJobArgs) Validate() error {
 	if a.ID != "" && !jobName.MatchString(a.ID) {
-		return schema.At("id", fmt.Errorf("%q is not a valid name for a job: letters, digits, dots, - and _, at most 50", a.ID))
+		return schema.At("id", fmt.Errorf("%q is not a valid name for a job: use at most 50 letters, digits, dots, - and _", a.ID))
 	}
 	if a.Ensure == "absent" {
 		return nil
@@ -93,13 +93,13 @@ func (a *backupJobArgs) Validate() error {
 	case ways == 0:
 		return schema.At("guests", errors.New("specify which guests are backed up: guests, pool, or all = true"))
 	case ways > 1:
-		return schema.At("guests", errors.New("guests, pool and all exclude each other"))
+		return schema.At("guests", errors.New("set only one of guests, pool and all"))
 	case len(a.Exclude) > 0 && len(a.Guests) > 0:
 		return schema.At("exclude", errors.New("exclude has no effect with a list of guests"))
 	case strings.ContainsAny(a.Comment, "\n\r"):
 		return schema.At("comment", errors.New("a comment must be a single line"))
 	case strings.ContainsAny(a.Notes, "\n\r"):
-		return schema.At("notes", errors.New(`notes must be a single line; write \\n for a break`))
+		return schema.At("notes", errors.New(`notes must be a single line; write \\n for a line break`))
 	}
 	all, err := backupJobs.Objects("", *a)
 	if err != nil {
@@ -114,15 +114,15 @@ func (a *backupJobArgs) Validate() error {
 // ValidateTask checks the task's name where it is that of the job.
 func (a *backupJobArgs) ValidateTask(name string) error {
 	if a.ID == "" && !jobName.MatchString(name) {
-		return fmt.Errorf("%q is not a valid name for a job: give it one with id", name)
+		return fmt.Errorf("%q is not a valid name for a job: set id to a valid name", name)
 	}
 	return nil
 }
 
 type backupJobOut struct {
 	ID      string           `hcl:"id" doc:"The name of the job."`
-	Covered []int            `hcl:"covered" doc:"The guests that it backs up."`
-	Newest  map[string]int64 `hcl:"newest" doc:"When each of them was last backed up, by id, in seconds since 1970. Empty without newest_within."`
+	Covered []int            `hcl:"covered" doc:"The guests that the job backs up."`
+	Newest  map[string]int64 `hcl:"newest" doc:"The time of each guest's newest backup, by guest ID, in seconds since 1970. Empty without newest_within."`
 	Stale   []int            `hcl:"stale" doc:"The guests without a backup that is new enough. Empty without newest_within."`
 }
 
@@ -261,7 +261,7 @@ func (a *backupJobArgs) choice() string {
 func (w *world) backupTarget(session *reconcile.Session, a backupJobArgs) *module.Refusal {
 	s, there := w.Storage(a.Storage)
 	refuse := func(saw, fix string) *module.Refusal {
-		return &module.Refusal{Gate: "backup job " + a.ID, Saw: saw, Want: "a storage that takes backups", Look: "pvesh get /storage/" + a.Storage, Fix: fix}
+		return &module.Refusal{Gate: "backup job " + a.ID, Saw: saw, Want: "a storage that accepts backups", Look: "pvesh get /storage/" + a.Storage, Fix: fix}
 	}
 	switch coming := forecast.Of(session.Target).MayAddStorage(a.Storage); {
 	case !there && slices.Contains(w.coming, a.Storage):
@@ -271,9 +271,9 @@ func (w *world) backupTarget(session *reconcile.Session, a backupJobArgs) *modul
 	case !there:
 		return refuse(fmt.Sprintf("there is no storage %s", a.Storage), "put a storage task before this one, or correct the name")
 	case storage.Rejects(s, "backup"):
-		return refuse(fmt.Sprintf("storage %s holds %s", a.Storage, strings.Join(storage.Content(s), ", ")), "add backup to its content, or name another storage")
+		return refuse(fmt.Sprintf("storage %s allows only %s", a.Storage, strings.Join(storage.Content(s), ", ")), "add backup to its content, or choose another storage")
 	case a.Node != "" && !slices.Contains(storage.NodesOf(s, w.Nodes), string(a.Node)):
-		return refuse(fmt.Sprintf("storage %s may not be used on %s", a.Storage, a.Node), "let the node use it, or name another node")
+		return refuse(fmt.Sprintf("storage %s is not enabled on %s", a.Storage, a.Node), "enable the storage on the node, or choose another node")
 	}
 	return nil
 }
@@ -287,7 +287,7 @@ func (w *world) warnUncovered(ctx context.Context, t module.Target, a backupJobA
 	covered := storage.Covered(wanted, w.Guests, w.Pools)
 	for _, id := range a.Guests {
 		if !slices.Contains(covered, id) && w.earlier.Forecast(id, false) == "" {
-			report(fmt.Sprint("guest ", id), "", finding.Warning, fmt.Sprintf("backup job %s names guest %d, which does not exist", a.ID, id))
+			report(fmt.Sprint("guest ", id), "", finding.Warning, fmt.Sprintf("backup job %s lists guest %d, which does not exist", a.ID, id))
 		}
 	}
 	coming := forecast.Of(t).Changes("pool/"+a.Pool) || forecast.Of(t).AwaitsKind("pool")
@@ -306,7 +306,7 @@ func (w *world) warnUncovered(ctx context.Context, t module.Target, a backupJobA
 		}
 		if nodes = append(nodes, g.Node); !slices.Contains(storage.NodesOf(s, w.Nodes), g.Node) {
 			report("guest "+g.ID, g.Node, finding.Critical,
-				fmt.Sprintf("guest %d lives here, and storage %s of backup job %s may not be used here", id, a.Storage, a.ID))
+				fmt.Sprintf("guest %d is on this node, but storage %s of backup job %s is not enabled here", id, a.Storage, a.ID))
 		}
 	}
 	w.warnUnscheduled(t, nodes...)

@@ -61,12 +61,12 @@ func readDisks(ctx context.Context, t module.Target, gate string, probe transpor
 	}
 	r, err := conn.Run(ctx, probe)
 	if err != nil {
-		return nil, fmt.Errorf("%s: read the disks: %w", host, err)
+		return nil, fmt.Errorf("%s: cannot read the disks: %w", host, err)
 	}
 	if why := n.parse(r); why != "" {
 		return nil, &module.Refusal{
 			Host: host, Gate: gate, Saw: why, Want: "a node whose disks can be read", Look: "lsblk -f",
-			Fix: "repair what fails, and plan again",
+			Fix: "fix the error, and plan again",
 		}
 	}
 	return n, nil
@@ -126,7 +126,7 @@ func holders(d *ceph.Disk) []string {
 			out = append(out, fmt.Sprintf("%s is in use as %s", b.Name, mount))
 		}
 		if b.Type != "disk" && b.Type != "part" && len(b.Mounts) == 0 {
-			out = append(out, fmt.Sprintf("it is held by %s (%s)", b.Name, b.Type))
+			out = append(out, fmt.Sprintf("it is in use by %s (%s)", b.Name, b.Type))
 		}
 	}
 	return out

@@ -28,12 +28,12 @@ var localDiskDoc string
 
 type localDiskArgs struct {
 	Pool        string            `hcl:"pool,optional" doc:"The name of the pool, and of a thin pool's volume group (default: the task's name)."`
-	Type        string            `hcl:"type" oneof:"zfspool lvmthin" doc:"The kind of pool, named like the type of its storage."`
-	Disks       []string          `hcl:"disks" min:"1" doc:"The node's disks, best by their paths in /dev/disk/by-id. With raid10, each two in a row form a mirror." example:"[\"/dev/disk/by-id/ata-A1\"]"`
+	Type        string            `hcl:"type" oneof:"zfspool lvmthin" doc:"The pool type. The values match the storage types."`
+	Disks       []string          `hcl:"disks" min:"1" doc:"The node's disks, preferably as paths in /dev/disk/by-id. With raid10, each consecutive pair forms a mirror." example:"[\"/dev/disk/by-id/ata-A1\"]"`
 	RAID        string            `hcl:"raid,optional" oneof:"single mirror raid10 raidz raidz2 raidz3" doc:"The RAID level. Required for zfspool."`
 	Ashift      int               `hcl:"ashift,optional" doc:"The sector size of a new ZFS pool as a power of two, from 9 to 16 (default: 12)."`
 	Compression string            `hcl:"compression,optional" oneof:"on off gzip lz4 lzjb zle zstd" doc:"The compression of a new ZFS pool (default: on)."`
-	Wipe        map[string]string `hcl:"wipe,optional" doc:"Permissions to wipe: for a disk's path, the token that the plan prints for its content." example:"{ \"/dev/disk/by-id/ata-A1\" = \"ext4-3f9a1c2e\" }"`
+	Wipe        map[string]string `hcl:"wipe,optional" doc:"Disks that may be wiped, as a map from the disk's path to the wipe token that the plan prints." example:"{ \"/dev/disk/by-id/ata-A1\" = \"ext4-3f9a1c2e\" }"`
 }
 
 // Traits implements traits.Declarer.
@@ -69,7 +69,7 @@ func (a *localDiskArgs) Validate() error {
 	for i, disk := range a.Disks {
 		err := blockdev.CheckName(disk)
 		if slices.Contains(a.Disks[:i], disk) {
-			err = fmt.Errorf("%s is named twice", disk)
+			err = fmt.Errorf("%s is listed twice", disk)
 		}
 		if err != nil {
 			errs = append(errs, schema.At(fmt.Sprintf("disks[%d]", i), err))
@@ -92,7 +92,7 @@ func (a *localDiskArgs) checkLayout() error {
 	zfs, disks := a.Type == zfsPool, len(a.Disks)
 	switch {
 	case !zfs && (a.RAID != "" || a.Ashift != 0 || a.Compression != ""):
-		return schema.At("type", errors.New(`raid, ashift and compression are for type = "zfspool"`))
+		return schema.At("type", errors.New(`raid, ashift and compression require type = "zfspool"`))
 	case zfs && a.RAID == "":
 		return schema.At("raid", errors.New(`a ZFS pool needs a RAID level, such as raid = "mirror"`))
 	case a.Ashift != 0 && (a.Ashift < 9 || a.Ashift > 16):
@@ -196,7 +196,7 @@ func checkPoolMount(ctx context.Context, t module.Target, a localDiskArgs) error
 	const want = "an empty mount point"
 	point := "/" + a.Pool
 	if saw := x.collision(a.Pool, point); saw != "" {
-		return x.unlessEarlier(0, s.Refuse(saw, want, "move that mount away, or use another name"))
+		return x.unlessEarlier(0, s.Refuse(saw, want, "move that mount elsewhere, or use another pool name"))
 	}
 	if written := x.earlier.WrittenBelow(point); len(written) > 0 {
 		return s.Refuse("an earlier task writes "+written[0]+", which the pool would hide", want, "put this task first")
@@ -211,7 +211,7 @@ func checkPoolMount(ctx context.Context, t module.Target, a localDiskArgs) error
 			return err
 		}
 	}
-	r := s.Refuse("the pool's mount point "+point+" exists and is not empty", want, "move it away, or use another name")
+	r := s.Refuse("the pool's mount point "+point+" exists and is not empty", want, "move the files elsewhere, or use another pool name")
 	r.Look = "find " + point
 	return x.unlessEarlier(0, r)
 }

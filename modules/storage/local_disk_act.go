@@ -128,7 +128,7 @@ func (v *verdict) create(ctx context.Context, t module.Target) error {
 	case now.unfinished:
 		c = transport.Command{Argv: []string{"lvcreate", "--type", "thin-pool", "-l", "99%FREE", "-n", a.Pool, a.Pool}}
 	case v.unfinished:
-		return changedMeanwhile(a.gate(), "the volume group is gone", "vgs")
+		return changedMeanwhile(a.gate(), "the volume group no longer exists", "vgs")
 	case a.Type == zfsPool:
 		c.Argv = append(c.Argv, disks+"zfs", "--name", a.Pool, "--raidlevel", a.RAID,
 			"--ashift", strconv.Itoa(cmp.Or(a.Ashift, 12)), "--compression", cmp.Or(a.Compression, "on"), "--devices")
@@ -178,7 +178,7 @@ func (v *verdict) work(ctx context.Context, t module.Target, job string, c trans
 		// What a failed job leaves on the disks is for the next plan to judge: a wipe does not remove the cause.
 		_, refused := errors.AsType[module.Refusals](err)
 		if refused || (err == nil && !done(now)) {
-			err = errors.New("the disks do not show it (check: lsblk -f)")
+			err = errors.New("the disks do not show the expected result (check: lsblk -f)")
 		}
 		return err
 	}})

@@ -81,8 +81,8 @@ func (n *nodeDisks) declare(a localDiskArgs, devices []string) object.Declared {
 	onWholeDisks := len(devices) > 0 && len(a.Disks) == len(devices)
 	knownLayout := a.Type == thinPool || fewestDisks[a.RAID] > 0
 	if !onWholeDisks || !knownLayout || a.Validate() != nil {
-		task.Notes = []string{fmt.Sprintf("not imported: the pool %s of %s, whose layout local_disk cannot make; "+
-			"create it by hand before a recovery", a.Pool, n.Host)}
+		task.Notes = []string{fmt.Sprintf("not imported: the pool %s of %s, whose layout local_disk cannot create; "+
+			"create it manually before a recovery", a.Pool, n.Host)}
 		return task
 	}
 	task.Args = []object.Arg{{Name: "pool", Value: cty.StringVal(a.Pool)}, {Name: "type", Value: cty.StringVal(a.Type)}}

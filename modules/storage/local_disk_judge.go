@@ -79,7 +79,7 @@ func (v *verdict) findZFS(n *nodeDisks) {
 	v.exists = true
 	if raid := pool.raid(); raid != v.args.RAID {
 		v.refuse("the pool exists, and its layout is "+raid, v.args.RAID, "zpool status "+name,
-			"a pool is never rebuilt: correct raid and disks, or use another name")
+			"set raid and disks to match the pool, or use another pool name (pxrun never rebuilds a pool)")
 	}
 	if pool.state != "ONLINE" {
 		v.find(finding.Failing, fmt.Sprintf("pool %s is %s (check: zpool status %s)", name, pool.state, name))
@@ -122,7 +122,7 @@ func (v *verdict) compareDisks(n *nodeDisks, devices []string, look string) {
 		same = same && found && slices.ContainsFunc(devices, func(device string) bool { return holds(d, device) })
 	}
 	if !same {
-		v.find(finding.Overruled, fmt.Sprintf("pool %s is on %s, which differs from disks; it is left as it is (check: %s)",
+		v.find(finding.Overruled, fmt.Sprintf("pool %s is on %s, which differs from the disks in the task; pxrun does not change the pool (check: %s)",
 			v.args.Pool, strings.Join(devices, ", "), look))
 	}
 }
@@ -133,14 +133,14 @@ func (v *verdict) take(n *nodeDisks, name string, reserved map[string]string) {
 	m := ceph.MatchDisk(n.Node, nil, "", name)
 	d := m.Disk
 	if d == nil {
-		v.refuse(m.Saw, "the disk that the task names", m.Look, "correct disks")
+		v.refuse(m.Saw, "the disk that the task names", m.Look, "correct the disks argument")
 		return
 	}
 	if d.IsPartition() {
-		v.refuse(fmt.Sprintf("%s is %s, which is not a whole disk", name, d.Path), want, "lsblk", "correct disks")
+		v.refuse(fmt.Sprintf("%s is %s, which is not a whole disk", name, d.Path), want, "lsblk", "correct the disks argument")
 		return
 	}
-	users, fix := n.users(d), "name another disk, or take this one out of use first"
+	users, fix := n.users(d), "choose another disk, or stop using this disk first"
 	if saw, ending := inuse.Tell(n.uses.OfDisk(d)); saw != "" {
 		users, fix = append(users, saw), fix+": "+ending
 	}
@@ -152,11 +152,11 @@ func (v *verdict) take(n *nodeDisks, name string, reserved map[string]string) {
 	saw := fmt.Sprintf("%s (%s, %s): ", name, d.Path, d.Describe())
 	switch {
 	case slices.ContainsFunc(v.disks, func(other poolDisk) bool { return other.Path == d.Path }):
-		v.refuse(saw+"it is named twice", "each disk once", "ls -l "+blockdev.ByID, "remove one of the names")
+		v.refuse(saw+"the disk is listed twice", "each disk once", "ls -l "+blockdev.ByID, "remove one of the names")
 	case len(users) > 0:
 		v.refuse(saw+strings.Join(users, "; "), want, m.Look, fix)
 	case m.Found != ceph.Free && v.args.Wipe[name] != d.Word():
-		condition := blockdev.Outdated(v.args.Wipe[name]) + "if nothing on it is needed: "
+		condition := blockdev.Outdated(v.args.Wipe[name]) + "if the data on the disk is not needed: "
 		permit.Offer(v.refuse(saw+m.Saw, want, m.Look, ""), permit.Map("wipe", name, d.Word()).After(condition))
 	default:
 		v.disks = append(v.disks, poolDisk{Disk: d, lasting: n.Names(d), name: name, wipe: m.Found != ceph.Free})
@@ -166,7 +166,7 @@ func (v *verdict) take(n *nodeDisks, name string, reserved map[string]string) {
 // checkSizes refuses what would fail after the disks are wiped.
 func (v *verdict) checkSizes() {
 	if d := v.disks[0]; v.args.Type != zfsPool && d.Size < smallestThinDisk {
-		v.refuse(fmt.Sprintf("%s has %s", d.name, ceph.Bytes(d.Size)), "at least 3 GiB", "lsblk", "name a larger disk")
+		v.refuse(fmt.Sprintf("%s has %s", d.name, ceph.Bytes(d.Size)), "at least 3 GiB", "lsblk", "choose a larger disk")
 	}
 	width := len(v.disks)
 	if v.args.RAID == "raid10" {
@@ -176,7 +176,7 @@ func (v *verdict) checkSizes() {
 		for _, d := range vdev {
 			if first := vdev[0]; max(d.Size-first.Size, first.Size-d.Size) > sizeTolerance {
 				v.refuse(fmt.Sprintf("%s has %s, and %s has %s", first.name, ceph.Bytes(first.Size), d.name, ceph.Bytes(d.Size)),
-					"disks of one size in a mirror or RAIDZ", "lsblk -b", "name disks of the same size")
+					"disks of equal size in a mirror or RAIDZ", "lsblk -b", "choose disks of the same size")
 			}
 		}
 	}

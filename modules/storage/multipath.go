@@ -28,7 +28,7 @@ var multipathDoc string
 
 type multipathArgs struct {
 	WWIDs        []string      `hcl:"wwids" min:"1" doc:"The WWIDs of all iSCSI LUNs that the node reaches over several paths." example:"[\"36001405a1b2c3d4e5f60718293a4b5c6\"]"`
-	Paths        int           `hcl:"paths,optional" default:"2" min:"1" doc:"How many active paths each LUN must have at least."`
+	Paths        int           `hcl:"paths,optional" default:"2" min:"1" doc:"The minimum number of active paths for each LUN."`
 	ActiveWithin time.Duration `hcl:"active_within,optional" default:"1m" min:"1s" doc:"How long the paths may take to become active."`
 }
 
@@ -52,10 +52,10 @@ func (a *multipathArgs) Validate() error {
 	for i, wwid := range a.WWIDs {
 		at := fmt.Sprintf("wwids[%d]", i)
 		if !wwidForm.MatchString(wwid) {
-			errs = append(errs, schema.At(at, fmt.Errorf("%q is not a WWID: /lib/udev/scsi_id -g -u -d /dev/sdX prints it", wwid)))
+			errs = append(errs, schema.At(at, fmt.Errorf("%q is not a WWID: /lib/udev/scsi_id -g -u -d /dev/sdX prints a disk's WWID", wwid)))
 		}
 		if slices.Contains(a.WWIDs[:i], wwid) {
-			errs = append(errs, schema.At(at, fmt.Errorf("%s is named twice", wwid)))
+			errs = append(errs, schema.At(at, fmt.Errorf("%s is listed twice", wwid)))
 		}
 	}
 	return errors.Join(errs...)

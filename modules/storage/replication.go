@@ -36,15 +36,15 @@ var replicationDoc string
 
 type replicationArgs struct {
 	Guest    int               `hcl:"guest" min:"100" max:"999999999" doc:"The id of the guest." example:"100"`
-	Target   inventory.NodeRef `hcl:"target" doc:"The node that gets a copy. When the guest itself lives there, the copy is where it came from." example:"cluster.lab.pve2"`
-	Number   *int              `hcl:"number,optional" min:"0" max:"999999999" doc:"The number in the job's name, such as 0 in 100-0 (default: that of the job to this target, else the lowest free one)."`
-	Schedule string            `hcl:"schedule,optional" max:"128" doc:"When it runs, as a calendar event of Proxmox VE (default: unchanged; at creation every 15 minutes)." example:"\"*/5\""`
+	Target   inventory.NodeRef `hcl:"target" doc:"The node that stores the replica. If the guest migrates to this node, the replica is kept on the guest's previous node." example:"cluster.lab.pve2"`
+	Number   *int              `hcl:"number,optional" min:"0" max:"999999999" doc:"The number in the job's name, such as 0 in 100-0 (default: the number of the existing job for this target, or else the lowest unused number)."`
+	Schedule string            `hcl:"schedule,optional" max:"128" doc:"When the job runs, as a Proxmox VE calendar event (default: unchanged; every 15 minutes for a new job)." example:"\"*/5\""`
 	Rate     *float64          `hcl:"rate,optional" min:"1" doc:"Bandwidth limit in MB/s."`
 	Comment  string            `hcl:"comment,optional" max:"4096" doc:"A note."`
 	Disable  *bool             `hcl:"disable,optional" doc:"Whether the job is disabled."`
 	Remove   []string          `hcl:"remove,optional" oneof:"schedule rate comment disable" doc:"Options that must not be set." example:"[\"rate\"]"`
 	Ensure   string            `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the job should exist. Removing it deletes the replica, which needs both nodes online."`
-	Within   time.Duration     `hcl:"within,optional" default:"30m" min:"1m" doc:"How long the first copy may take, and the removal."`
+	Within   time.Duration     `hcl:"within,optional" default:"30m" min:"1m" doc:"How long to wait for the first sync, or for the removal of the job."`
 }
 
 // Placement asks a recovery to keep the guest off the node that is to get its copy.
@@ -105,8 +105,8 @@ type replicationOut struct {
 	Source   string `hcl:"source" doc:"The node that the guest is on."`
 	Target   string `hcl:"target" doc:"The node that has the copy."`
 	LastSync int64  `hcl:"last_sync" doc:"When the copy was last brought up to date, in seconds since 1970; 0 for never."`
-	Failures int    `hcl:"failures" doc:"How often it has failed since then."`
-	Error    string `hcl:"error" doc:"The error message of its last failure."`
+	Failures int    `hcl:"failures" doc:"The number of failures since the last successful sync."`
+	Error    string `hcl:"error" doc:"The error message of the job's last failure."`
 }
 
 func replication() module.Module {
@@ -142,7 +142,7 @@ func (w *world) decide(a replicationArgs) (decision, *module.Refusal) {
 	}
 	i := slices.IndexFunc(w.Guests, func(g pve.Guest) bool { return g.ID == strconv.Itoa(a.Guest) })
 	if i < 0 {
-		return refuse(fmt.Sprintf("there is no guest %d", a.Guest), "a guest of this id", "cat /etc/pve/.vmlist", "create the guest first, or correct the id")
+		return refuse(fmt.Sprintf("there is no guest %d", a.Guest), "a guest with this ID", "cat /etc/pve/.vmlist", "create the guest first, or correct the id")
 	}
 	d := decision{source: w.Guests[i].Node, target: string(a.Target)}
 	_, added := w.earlier.Added[a.Guest]
@@ -150,28 +150,29 @@ func (w *world) decide(a replicationArgs) (decision, *module.Refusal) {
 	matching := slices.IndexFunc(jobs, func(j storage.Job) bool { return j.Removing == "" && len(a.compare(j)) == 0 })
 	switch {
 	case d.source == d.target && added:
-		return refuse(fmt.Sprintf("an earlier task creates guest %d on %s itself", a.Guest, a.Target),
+		return refuse(fmt.Sprintf("an earlier task creates guest %d on the target node %s", a.Guest, a.Target),
 			"a target that the guest is not on", "",
-			"give the guest's task another node, or name another target")
+			"create the guest on another node, or choose another target")
 	case d.source == d.target && len(jobs) == 0:
-		return refuse(fmt.Sprintf("guest %d lives on %s itself", a.Guest, a.Target),
+		return refuse(fmt.Sprintf("guest %d is on the target node %s", a.Guest, a.Target),
 			"a target that the guest is not on", "cat /etc/pve/.vmlist",
-			"name the node that the copy is to be on, or migrate the guest away first")
+			"set target to the node for the replica, or migrate the guest away first")
 	case len(jobs) > 1 && matching < 0:
 		return decision{}, a.ambiguous(jobs)
 	case len(jobs) > 0:
 		d.job, d.exists, d.turned = jobs[max(matching, 0)], true, d.source == d.target
 		d.target = d.job.Target
 	case a.Number != nil && slices.ContainsFunc(w.Jobs, a.names):
-		return refuse("job "+a.name(*a.Number)+" has another target", "a free number", "pvesr list",
-			"leave number out, or remove that job: its target cannot be changed")
+		return refuse("job "+a.name(*a.Number)+" has another target", "an unused job number", "pvesr list",
+			"omit the number argument, or remove that job: its target cannot be changed")
 	}
 	if !slices.Contains(w.Nodes, d.target) {
-		return refuse(fmt.Sprintf("%s is not a node of the cluster, which has %s", d.target, strings.Join(w.Nodes, ", ")), "a node of the cluster", "pvecm nodes", "correct target, or join the node first")
+		return refuse(fmt.Sprintf("%s is not a node of the cluster, which has %s", d.target, strings.Join(w.Nodes, ", ")),
+			"a node of the cluster", "pvecm nodes", "correct the target argument, or join the node first")
 	}
 	if d.exists && a.Number != nil && d.job.ID != a.name(*a.Number) {
 		return refuse(fmt.Sprintf("job %s replicates guest %d to %s already", d.job.ID, a.Guest, d.target), "job "+a.name(*a.Number), "cat /etc/pve/replication.cfg",
-			"leave number out, or remove the other job; a guest has one job to a node")
+			"omit the number argument, or remove the other job; a guest can have only one job for each target")
 	}
 	if d.exists {
 		d.diffs = a.compare(d.job)
@@ -213,7 +214,7 @@ func (a *replicationArgs) ambiguous(jobs []storage.Job) *module.Refusal {
 	ids := lists.Map(jobs, func(j storage.Job) string { return j.ID + " to " + j.Target })
 	return &module.Refusal{
 		Gate: a.gate(), Saw: fmt.Sprintf("the guest is on %s, and has the jobs %s", a.Target, strings.Join(ids, ", ")),
-		Want: "one job that the task means", Look: "pvesr list", Fix: "set number to that of the job",
+		Want: "exactly one job that matches the task", Look: "pvesr list", Fix: "set number to the number of the intended job",
 	}
 }
 
@@ -261,7 +262,7 @@ func (w *world) gates(a replicationArgs, d decision) *module.Refusal {
 			Want: "every local disk on ZFS (zfspool), or marked replicate=0",
 			Look: fmt.Sprintf("grep -E '^("+diskkey.All+")[0-9]*:' "+
 				"/etc/pve/nodes/%s/*/%d.conf", d.source, a.Guest),
-			Fix: "move its disks to a storage of type zfspool, or set replicate=0 on them; remove unused ones",
+			Fix: "move its disks to a storage of type zfspool, or set replicate=0 on them; remove unused disks",
 		}
 	}
 	for _, id := range ids {
@@ -273,7 +274,7 @@ func (w *world) gates(a replicationArgs, d decision) *module.Refusal {
 			if s.Is("disable") || !slices.Contains(storage.NodesOf(s, w.Nodes), node) {
 				return &module.Refusal{
 					Gate: a.gate(), Saw: fmt.Sprintf("storage %s is not available on %s", id, node), Want: "the same ZFS storage on source and target",
-					Look: "pvesh get /storage/" + id, Fix: "let the storage be used on that node, or name another target",
+					Look: "pvesh get /storage/" + id, Fix: "enable the storage on that node, or choose another target",
 				}
 			}
 		}
@@ -349,7 +350,8 @@ func planReplication(ctx context.Context, t module.Target, a replicationArgs) ([
 		change.Apply = func(ctx context.Context, t module.Target) error { return createReplication(ctx, t, a, id) }
 	case d.job.Removing != "":
 		return nil, module.Refusals{{
-			Gate: a.gate(), Saw: "job " + id + " is being removed", Want: "a job that stays", Look: "cat /etc/pve/replication.cfg", Fix: "wait until the scheduler has removed it, then apply again",
+			Gate: a.gate(), Saw: "job " + id + " is being removed", Want: "a job that is not being removed",
+			Look: "cat /etc/pve/replication.cfg", Fix: "wait until the scheduler has removed it, then apply again",
 		}}
 	case len(d.diffs) > 0:
 		if yes, err := held.Back(ctx, t, "the change of replication job "+id, held.Replication(id)); yes || err != nil {
@@ -396,7 +398,7 @@ func plannedEarlier(t module.Target, action module.Action, job string) bool {
 // warnReplication tells of a job that is as wanted and fails.
 func (w *world) warnReplication(ctx context.Context, t module.Target, a replicationArgs, d decision) error {
 	if d.turned {
-		t.Log(d.source, fmt.Sprintf("guest %d lives where its copy was wanted; its copy is on %s", d.job.Guest, d.target))
+		t.Log(d.source, fmt.Sprintf("guest %d is on the target node, so its replica is on %s", d.job.Guest, d.target))
 	}
 	if d.job.Disabled && a.Disable == nil {
 		finding.SwitchedOff(t, "replication job "+d.job.ID, "disable = false")

@@ -80,9 +80,11 @@ func awaitFirstSync(ctx context.Context, t module.Target, a replicationArgs, d d
 			case sync.LastSync > 0:
 				return nil
 			case sync.Failures > 0:
-				return module.Fatal(fmt.Errorf("%s: replication job %s failed: %s (check: pvesr status; cat /var/log/pve/replicate/%s). Proxmox VE retries: after 5, 10, 15, then every 30 minutes", d.source, d.job.ID, sync.Error, d.job.ID))
+				return module.Fatal(fmt.Errorf("%s: replication job %s failed: %s (check: pvesr status; cat /var/log/pve/replicate/%s). "+
+					"Proxmox VE retries after 5, 10 and 15 minutes, then every 30 minutes",
+					d.source, d.job.ID, sync.Error, d.job.ID))
 			case sync.Running:
-				return errors.New("it is being copied (check: pvesr status)")
+				return errors.New("the sync is in progress (check: pvesr status)")
 			}
 			return errors.New("the scheduler has not started the job (check: systemctl status pvescheduler)")
 		},
@@ -131,7 +133,7 @@ func (w *world) planNoReplication(t module.Target, a replicationArgs) ([]module.
 	refuse := func(saw, fix string) ([]module.Change, error) {
 		return nil, module.Refusals{{
 			Gate: "remove replication job " + job.ID, Saw: saw, Look: "pvecm status; pvesr list", Fix: fix,
-			Want: "the guest's node and the target, which remove the copy together",
+			Want: "the guest's node and the target node online, because both are needed to remove the replica",
 		}}
 	}
 	switch {
@@ -139,10 +141,10 @@ func (w *world) planNoReplication(t module.Target, a replicationArgs) ([]module.
 		return refuse(fmt.Sprintf("there is no guest %d, so no node runs the job", a.Guest),
 			"pvesr delete "+job.ID+" --force, which leaves the copy on "+job.Target)
 	case !w.View.Online(job.Source):
-		return refuse(job.Source+" is unavailable", "bring the node back")
+		return refuse(job.Source+" is unavailable", "bring the node back online")
 	case !w.View.Online(job.Target) && job.Removing != "local":
 		return refuse(job.Target+" is unavailable",
-			"bring the node back, or leave the copy there: pvesr delete "+job.ID+" --keep")
+			"bring the node back online, or remove the job and keep the replica: pvesr delete "+job.ID+" --keep")
 	}
 	summary := fmt.Sprintf("remove replication job %s and the copy of guest %d on %s", job.ID, a.Guest, job.Target)
 	if job.Removing != "" {
@@ -166,14 +168,15 @@ func removeReplication(ctx context.Context, t module.Target, a replicationArgs, 
 		}
 	}
 	return t.WaitFor(ctx, module.Condition{
-		Name: "replication job " + job.ID + " is gone", Timeout: a.Within, Every: 10 * time.Second,
+		Name: "replication job " + job.ID + " is removed", Timeout: a.Within, Every: 10 * time.Second,
 		Check: func(ctx context.Context) error {
 			w, err := lookFrom(ctx, t, a.gate(), actor)
 			if err != nil {
 				return err
 			}
 			if slices.ContainsFunc(w.Jobs, func(j storage.Job) bool { return j.ID == job.ID }) {
-				return fmt.Errorf("it is still in /etc/pve/replication.cfg: the scheduler on %s removes it (check: pvesr status; systemctl status pvescheduler)", strings.TrimSpace(job.Source))
+				return fmt.Errorf("the job is still in /etc/pve/replication.cfg: the scheduler on %s removes it (check: pvesr status; systemctl status pvescheduler)",
+					strings.TrimSpace(job.Source))
 			}
 			return nil
 		},

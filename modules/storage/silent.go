@@ -44,7 +44,7 @@ func (w *world) warnSilent(ctx context.Context, t module.Target, a storageArgs, 
 		saw := ""
 		switch {
 		case slices.Contains(hanging, node):
-			saw = fmt.Sprintf("does not respond here: looking at %s took more than %d s", storage.MountOf(have), storage.HangSeconds)
+			saw = fmt.Sprintf("does not respond on this node: accessing %s took more than %d s", storage.MountOf(have), storage.HangSeconds)
 		case !changing:
 			saw = w.silent(node, have.ID)
 		}
@@ -70,7 +70,7 @@ func (w *world) warnUnscheduled(t module.Target, among ...string) {
 		if u, known := s.Units["pvescheduler"]; known && u.Installed() && !u.Running() && slices.Contains(among, s.Host) {
 			finding.Report(t, finding.Finding{
 				Subject: "pvescheduler", Host: s.Host, State: finding.Stopped,
-				Text: "pvescheduler does not run, so the node starts no backup and no replication", Fix: "systemctl start pvescheduler",
+				Text: "pvescheduler is not running, so the node starts no backup or replication jobs", Fix: "systemctl start pvescheduler",
 			})
 		}
 	}
@@ -93,10 +93,10 @@ func (w *world) silent(node, id string) string {
 	case !told && len(rows) == 0:
 		return "has an unknown state here: the node has not reported any storage for five minutes"
 	case !told:
-		return "has not been active here for five minutes"
+		return "has not been active on this node for five minutes"
 	}
 	if ago := w.Now.Sub(time.Unix(row.Time, 0)); ago > silence {
-		return fmt.Sprintf("was last reported here %s ago; the normal interval is ten seconds", humanize.Span(ago.Round(time.Second)))
+		return fmt.Sprintf("was last reported by this node %s ago; the normal interval is ten seconds", humanize.Span(ago.Round(time.Second)))
 	}
 	return ""
 }

@@ -28,13 +28,13 @@ var storageDoc string
 
 type storageOut struct {
 	ID       string   `hcl:"id" doc:"The name of the storage."`
-	Type     string   `hcl:"type" doc:"What kind of storage it is."`
-	Path     string   `hcl:"path" doc:"Where its files are; empty for block storages."`
-	Content  []string `hcl:"content" doc:"What it holds."`
-	Nodes    []string `hcl:"nodes" doc:"The nodes that may use it."`
-	ActiveOn []string `hcl:"active_on" doc:"The nodes that have reported it in the last five minutes."`
-	Total    int64    `hcl:"total" doc:"Its size in bytes, as the first of these nodes sees it."`
-	Used     int64    `hcl:"used" doc:"What of it is in use, in bytes."`
+	Type     string   `hcl:"type" doc:"The storage type."`
+	Path     string   `hcl:"path" doc:"The path of the storage's files; empty for block storages."`
+	Content  []string `hcl:"content" doc:"The allowed content types."`
+	Nodes    []string `hcl:"nodes" doc:"The nodes that may use the storage."`
+	ActiveOn []string `hcl:"active_on" doc:"The nodes that have reported the storage as active in the last five minutes."`
+	Total    int64    `hcl:"total" doc:"The size in bytes, as reported by the first node in active_on."`
+	Used     int64    `hcl:"used" doc:"The used space in bytes."`
 }
 
 func storageModule() module.Module {
@@ -222,12 +222,12 @@ func (w *world) checkPool(ctx context.Context, t module.Target, a storageArgs, a
 		s, _ := forecast.Value[forecast.Storage](c)
 		return c.Does(effects) && !otherPool || s.Options["type"] == "iscsi"
 	}) {
-		w.forecast = "an earlier task may bring the pool " + pool
+		w.forecast = "an earlier task may create the pool " + pool
 		return nil
 	}
 	return &module.Refusal{
 		Host: actor, Gate: gateOf(a.ID), Saw: "there is no ZFS pool " + pool, Look: "zpool list; zpool import",
-		Fix: "correct pool or nodes, or create the pool with an earlier local_disk task",
+		Fix: "correct the pool or nodes argument, or create the pool with an earlier local_disk task",
 	}
 }
 
@@ -236,8 +236,8 @@ func (w *world) checkNodes(a storageArgs) *module.Refusal {
 	for _, name := range a.Nodes {
 		if !slices.Contains(w.Nodes, name) {
 			return &module.Refusal{
-				Gate: gateOf(a.ID), Saw: fmt.Sprintf("%q is not a node of the cluster, which has %s", name, strings.Join(w.Nodes, ", ")), Want: "names of its nodes",
-				Look: "pvecm nodes", Fix: "correct nodes, or join the node first",
+				Gate: gateOf(a.ID), Saw: fmt.Sprintf("%q is not a node of the cluster, which has %s", name, strings.Join(w.Nodes, ", ")), Want: "nodes of the cluster",
+				Look: "pvecm nodes", Fix: "correct the nodes argument, or join the node first",
 			}
 		}
 	}
@@ -346,7 +346,7 @@ func (w *world) fixed(a storageArgs, have config.Section, diffs []storage.Differ
 	if address.Want != "" && !isServer(address.Want) {
 		return &module.Refusal{
 			Gate: gateOf(a.ID), Saw: fmt.Sprintf("%q is not a valid server", address.Want),
-			Want: "a host name or an IP address, without a port", Fix: "correct server",
+			Want: "a host name or an IP address, without a port", Fix: "correct the server argument",
 		}
 	}
 	var saw, want []string
@@ -362,18 +362,19 @@ func (w *world) fixed(a storageArgs, have config.Section, diffs []storage.Differ
 	if len(saw) == 0 {
 		return nil
 	}
-	fix := fmt.Sprintf("Proxmox VE cannot change it. Remove the entry with ensure = \"absent\", which leaves the data alone, and add it again; or use another name than %s", a.ID)
+	fix := fmt.Sprintf("Proxmox VE cannot change this setting. Remove the entry with ensure = \"absent\", which keeps the data, "+
+		"and add it again; or use a name other than %s", a.ID)
 	users := w.usersOf(a.ID)
 	saw = append(saw, users...)
 	switch {
 	case len(storage.References(w.Drives, a.ID)) > 0:
-		fix = "Proxmox VE cannot change it while guests use it: use another name, and move their disks there"
+		fix = "Proxmox VE cannot change this setting, and guests use the storage: add a storage with another name, and move their disks there"
 	case len(users) > 0:
-		fix = "Proxmox VE cannot change it, and it is in use: use another name, here and in the jobs and storages that name it"
+		fix = "Proxmox VE cannot change this setting, and the storage is in use: use another name, also in the jobs and storages that refer to it"
 	case w.keyWork(storageArgs{ID: a.ID, Ensure: "absent"}).loses:
-		fix = "Proxmox VE cannot change it, and removing the storage would delete its key: use another name"
+		fix = "Proxmox VE cannot change this setting, and removing the storage would delete its key: use another name"
 	case a.ID == "local":
-		fix = "Proxmox VE can neither change nor remove it: use another name"
+		fix = "Proxmox VE can neither change this setting nor remove the storage: use another name"
 	}
 	return &module.Refusal{
 		Gate: gateOf(a.ID), Saw: strings.Join(saw, "; "), Want: strings.Join(want, ", "), Look: "pvesh get /storage/" + a.ID, Fix: fix,
@@ -398,7 +399,8 @@ func nameSome(users []storage.Reference) string {
 // planRemoval takes an entry away, unless somebody needs it.
 func (w *world) planRemoval(a storageArgs, have config.Section, there bool) ([]module.Change, error) {
 	if a.ID == "local" {
-		return nil, module.Refusals{{Gate: "remove storage local", Saw: "Proxmox VE brings local back whenever it reads storage.cfg", Want: "another storage", Fix: "set disable = true, or change its content"}}
+		return nil, module.Refusals{{Gate: "remove storage local", Saw: "Proxmox VE recreates the storage local whenever it reads storage.cfg",
+			Want: "another storage", Fix: "set disable = true, or change its content"}}
 	}
 	if !there {
 		return nil, nil
@@ -441,7 +443,7 @@ func (w *world) needed(id string) *module.Refusal {
 	}
 	return &module.Refusal{
 		Gate: "remove storage " + id, Saw: strings.Join(saw, "; "), Want: "a storage that nothing refers to", Look: fmt.Sprintf("grep -r %s: /etc/pve/nodes/*/qemu-server /etc/pve/nodes/*/lxc", id),
-		Fix: "move the disks, eject the images, change the jobs first",
+		Fix: "first move the disks, eject the images and change the jobs that use the storage",
 	}
 }
 

@@ -46,9 +46,9 @@ func (w *world) staleSecrets(ctx context.Context, t module.Target, host string, 
 		r, err := conn.Run(ctx, c)
 		switch {
 		case err != nil:
-			return nil, fmt.Errorf("%s: compare %s of storage %s: %w", host, option, a.ID, err)
+			return nil, fmt.Errorf("%s: cannot compare %s of storage %s: %w", host, option, a.ID, err)
 		case r.Exit == 124 || r.Exit == 127:
-			return nil, fmt.Errorf("%s: compare %s of storage %s: %w", host, option, a.ID, r.Err(c))
+			return nil, fmt.Errorf("%s: cannot compare %s of storage %s: %w", host, option, a.ID, r.Err(c))
 		case r.Exit != 0:
 			out = append(out, option)
 		}
@@ -186,7 +186,7 @@ func update(ctx context.Context, t module.Target, host string, a storageArgs, pl
 		}
 		have, there := w.Storage(a.ID)
 		if !there {
-			return changedMeanwhile(gateOf(a.ID), "it no longer exists", "cat /etc/pve/storage.cfg")
+			return changedMeanwhile(gateOf(a.ID), "the storage no longer exists", "cat /etc/pve/storage.cfg")
 		}
 		diffs := storage.Compare(have, a.wanted(), a.Remove)
 		if refusal := w.fixed(a, have, diffs); refusal != nil {
@@ -259,7 +259,7 @@ func unplanned(planned, now []storage.Difference) string {
 		i := slices.IndexFunc(planned, func(p storage.Difference) bool { return p.Option == d.Option })
 		switch {
 		case i < 0:
-			return fmt.Sprintf("%s has become %s since the plan", d.Option, orNothing(d.Have))
+			return fmt.Sprintf("%s has changed to %s since the plan", d.Option, orNothing(d.Have))
 		case planned[i].Have != d.Have:
 			return fmt.Sprintf("%s was %s in the plan and is %s now", d.Option, orNothing(planned[i].Have), orNothing(d.Have))
 		}
@@ -269,7 +269,7 @@ func unplanned(planned, now []storage.Difference) string {
 
 func changedMeanwhile(gate, saw, look string) error {
 	return module.Refusals{{
-		Gate: gate, Saw: saw + ": it was changed outside this run", Want: "what the plan was made for", Look: look, Fix: "plan and apply again",
+		Gate: gate, Saw: saw + ": it was changed outside this run", Want: "the same state as when the plan was created", Look: look, Fix: "plan and apply again",
 	}}
 }
 
@@ -292,7 +292,7 @@ func prove(ctx context.Context, t module.Target, host string, a storageArgs) err
 	var nodes []string
 	for _, node := range storage.NodesOf(have, w.Nodes) {
 		if !w.View.Online(node) {
-			t.Warn(node, fmt.Sprintf("is unavailable: whether it can use storage %s is not known", a.ID))
+			t.Warn(node, fmt.Sprintf("the node is unavailable, so pxrun cannot verify that it can use storage %s", a.ID))
 			continue
 		}
 		nodes = append(nodes, node)
@@ -318,7 +318,7 @@ func awaitActive(ctx context.Context, t module.Target, a storageArgs, nodes []st
 			nodes = slices.DeleteFunc(slices.Clone(nodes), func(n string) bool { return states[n] == nil })
 			for _, node := range nodes {
 				hangs = hangs || errors.Is(states[node], storage.ErrHangs)
-				problems = append(problems, fmt.Errorf("%s: storage %s: %w (look on %s: timeout 30 pvesm status; %s)", node, a.ID, states[node], node, lookAt(a)))
+				problems = append(problems, fmt.Errorf("%s: storage %s: %w (check on %s: timeout 30 pvesm status; %s)", node, a.ID, states[node], node, lookAt(a)))
 			}
 			err := errors.Join(problems...)
 			if hangs {

@@ -56,7 +56,7 @@ func setAddress(ctx context.Context, t module.Target, host, id, from, to string)
 	return err
 }
 
-var errAddressReverted = errors.New("the change of its address was reverted")
+var errAddressReverted = errors.New("the address change was reverted")
 
 // moveServer changes the address, and reverts it if the storage does not work there.
 func moveServer(ctx context.Context, t module.Target, host string, a storageArgs, address storage.Difference) error {

@@ -63,8 +63,8 @@ func (w *world) keyWork(a storageArgs) keyWork {
 func (w *world) guardKey(t module.Target, a storageArgs, changes []module.Change) error {
 	k := w.keyWork(a)
 	if k.reencoded {
-		t.Warn(w.From, fmt.Sprintf("encryption_key has the fingerprint of %s but other data, and the cluster keeps its key. "+
-			"Unless your copy has a passphrase, one of the two is damaged", k.Path))
+		t.Warn(w.From, fmt.Sprintf("encryption_key has the fingerprint of %s but different key data. The cluster keeps its key. "+
+			"Unless your copy has a passphrase, one of the two keys is damaged", k.Path))
 	}
 	given := a.EncryptionKey.Reveal()
 	switch {
@@ -77,7 +77,7 @@ func (w *world) guardKey(t module.Target, a storageArgs, changes []module.Change
 	case k.writes && a.Type == "pbs" && given != generatedKey && storage.KeyDigest(a.Type, given) == "":
 		return module.Refusals{{
 			Gate: gateOf(a.ID), Saw: "encryption_key is not a valid key", Want: `JSON text with the field "data"`,
-			Fix: "give the content of the file that proxmox-backup-client key create --kdf none writes",
+			Fix: "use the content of the file that proxmox-backup-client key create --kdf none writes",
 		}}
 	case !k.loses:
 		return nil
@@ -91,9 +91,9 @@ func (w *world) guardKey(t module.Target, a storageArgs, changes []module.Change
 func (k keyWork) remedy(a storageArgs) string {
 	switch {
 	case a.Ensure == "absent":
-		return "keep the storage with disable = true. If only its address has changed, set the new one in the task"
+		return "keep the storage with disable = true. If only its address has changed, set the new address in the task"
 	case slices.Contains(a.Remove, k.option):
-		return "take " + k.option + " out of remove"
+		return "delete " + k.option + " from the remove list"
 	}
 	return "set " + attributeOf(k.option) + " to the content of that file, or add a storage with another name"
 }
@@ -105,7 +105,7 @@ func (w *world) checkKeyUnchanged(a storageArgs, planned keyWork) error {
 		return fmt.Errorf("%s: %s", w.From, why)
 	}
 	if now.loses && now != planned {
-		return changedMeanwhile(gateOf(a.ID), now.Name+" is not the one that the plan saw", "ls -l "+now.Path)
+		return changedMeanwhile(gateOf(a.ID), now.Name+" has changed since the plan", "ls -l "+now.Path)
 	}
 	return nil
 }

@@ -35,10 +35,10 @@ func (w *world) checkVersions(id, actor string, diffs []storage.Difference) modu
 	for _, d := range diffs {
 		o, listed := versionedOptions[d.Option]
 		f := pve.Feature{Package: "libpve-storage-perl", Since: o.version}
-		want, fix := f.Want(), "leave the option out until the upgrade"
+		want, fix := f.Want(), "omit the option until the node is upgraded"
 		known := f.In(installed)
 		if o.successor != "" {
-			known, want, fix = !known, "an option of this version", "use "+o.successor
+			known, want, fix = !known, "an option that this version supports", "use "+o.successor
 		}
 		if listed && !known && d.Want != "" && installed[f.Package] != "" {
 			out = append(out, &module.Refusal{
@@ -71,7 +71,7 @@ func (w *world) checkBlockSize(a storageArgs, actor string, diffs []storage.Diff
 	}
 	return &module.Refusal{
 		Gate: gateOf(a.ID), Saw: fmt.Sprintf("blocksize is %q", text),
-		Want: `a power of two from 512 to 16m, written like "16k"`, Fix: "correct blocksize",
+		Want: `a power of two from 512 to 16m, written like "16k"`, Fix: "correct the blocksize option",
 	}
 }
 

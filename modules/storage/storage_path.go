@@ -94,12 +94,12 @@ func refusePath(problem, at string) *module.Refusal {
 		}
 	case "late":
 		return permit.With(&module.Refusal{
-			Saw:  at + " is encrypted or mounted by hand, so after a boot Proxmox VE would write beneath it",
-			Want: "a storage that waits for its mount", Fix: "name the mount point in options",
+			Saw:  at + " is encrypted or mounted manually, so after a reboot Proxmox VE would write to the underlying file system",
+			Want: "a storage that waits for its mount", Fix: "set the option is_mountpoint to the mount point",
 		}, permit.Map("options", "is_mountpoint", at))
 	}
 	return &module.Refusal{
-		Saw: at + " is not mounted, so Proxmox VE would write to the disk beneath it", Want: "a mounted file system",
-		Look: "findmnt " + at, Fix: "mount it first (a data set: zfs mount -l NAME), or leave this node out of nodes",
+		Saw: at + " is not mounted, so Proxmox VE would write to the underlying file system", Want: "a mounted file system",
+		Look: "findmnt " + at, Fix: "mount it first (for a data set: zfs mount -l NAME), or remove this node from nodes",
 	}
 }

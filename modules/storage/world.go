@@ -147,7 +147,7 @@ func lookFrom(ctx context.Context, t module.Target, gate, writer string) (*world
 		failed = append(failed, err.Error())
 	}
 	return nil, module.Refusals{{
-		Gate: gate, Saw: strings.Join(failed, "; "), Want: "a quorate node whose /etc/pve answers", Look: "timeout 5 cat /etc/pve/storage.cfg",
+		Gate: gate, Saw: strings.Join(failed, "; "), Want: "a quorate node whose /etc/pve responds", Look: "timeout 5 cat /etc/pve/storage.cfg",
 	}}
 }
 

@@ -36,11 +36,11 @@ const (
 
 type datasetArgs struct {
 	Name         string              `hcl:"name" pve:"name,key" doc:"The data set, with its pool." example:"\"tank/media\""`
-	Properties   map[string]zfsValue `hcl:"properties,optional" doc:"Properties as for zfs set. Others stay as they are. With volsize it is a volume." example:"{ quota = \"1T\" }"`
+	Properties   map[string]zfsValue `hcl:"properties,optional" doc:"ZFS properties, as for zfs set. Other properties are not changed. Set volsize to create a volume." example:"{ quota = \"1T\" }"`
 	Inherit      []string            `hcl:"inherit,optional" doc:"Properties that must not be set on the data set itself."`
-	AllowDestroy []string            `hcl:"allow_destroy,optional" doc:"Data sets whose data and snapshots a removal may destroy: this one, and each below it."`
-	AllowInUse   []string            `hcl:"allow_in_use,optional" doc:"Users that do not keep it from being destroyed or moved, as the refusal names them." example:"[\"guest 100\"]"`
-	AllowHide    []string            `hcl:"allow_hide,optional" doc:"Directories whose files the change may cover or unmount."`
+	AllowDestroy []string            `hcl:"allow_destroy,optional" doc:"Data sets whose data and snapshots a removal may destroy. List this data set and each of its descendants."`
+	AllowInUse   []string            `hcl:"allow_in_use,optional" doc:"Uses of the data set to ignore when it is destroyed or moved. Use the names that the refusal shows." example:"[\"guest 100\"]"`
+	AllowHide    []string            `hcl:"allow_hide,optional" doc:"Directories whose files the change may hide or unmount."`
 	AllowExpose  []string            `hcl:"allow_expose,optional" doc:"Data sets that may inherit a share, lose ACLs or extended attributes, or lack the encryption of their parent."`
 	object.Presence
 }
@@ -71,7 +71,7 @@ var (
 // Validate checks what needs no node.
 func (a *datasetArgs) Validate() error {
 	if !datasetName.MatchString(a.Name) || len(a.Name) > longestDatasetName {
-		return schema.At("name", fmt.Errorf("%q is not a name such as tank/media", a.Name))
+		return schema.At("name", fmt.Errorf("%q is not a valid data set name, such as tank/media", a.Name))
 	}
 	for name, value := range a.Properties {
 		if !propertyName.MatchString(name) || value.Scalar == "" || strings.ContainsAny(string(value.Scalar), "\t\n") {
@@ -81,11 +81,11 @@ func (a *datasetArgs) Validate() error {
 	for _, name := range a.Inherit {
 		_, fixed := zfsFixed[name]
 		if _, set := a.Properties[name]; set || fixed || zfsNoHeir.MatchString(name) || !propertyName.MatchString(name) {
-			return schema.At("inherit", fmt.Errorf("%s cannot be inherited: give it a value in properties alone, such as \"none\"", name))
+			return schema.At("inherit", fmt.Errorf("%s cannot be inherited: set it only in properties, to a value such as \"none\"", name))
 		}
 	}
 	if p := a.Properties; p["keyformat"].Scalar != "" && !strings.Contains(string(p["keylocation"].Scalar), "://") {
-		return schema.At("properties", errors.New(`nobody can type a key: write keylocation = "file:///PATH"`))
+		return schema.At("properties", errors.New(`a key cannot be entered interactively: set keylocation = "file:///PATH"`))
 	}
 	return nil
 }
@@ -260,9 +260,9 @@ func updateDataset(ctx context.Context, s *reconcile.Session, step reconcile.Ste
 	}
 	saw := fmt.Sprintf("ZFS could not mount %s on %s", lost, expected[lost][mountedAt])
 	if err := moveBack(ctx, s, step, before.sets, moved); err != nil {
-		return errors.Join(failure, fmt.Errorf("%s, nor put it back (check: zfs mount %s): %w", saw, lost, err))
+		return errors.Join(failure, fmt.Errorf("%s, and could not restore the previous mount (check: zfs mount %s): %w", saw, lost, err))
 	}
-	return errors.Join(failure, fmt.Errorf("%s, so it is back on %s", saw, before.sets[lost][mountedAt]))
+	return errors.Join(failure, fmt.Errorf("%s, so it was mounted again on %s", saw, before.sets[lost][mountedAt]))
 }
 
 func moveBack(ctx context.Context, s *reconcile.Session, step reconcile.Step, before zfsTree, moved []string) error {
@@ -331,7 +331,7 @@ func importDatasets(_ *reconcile.Session, all object.Objects, usual []object.Dec
 			task.Args = append(task.Args, object.Arg{Name: "properties", Value: cty.ObjectVal(properties)})
 		}
 		if origin := cmp.Or(have["origin"], "-"); origin != "-" {
-			task.Notes = []string{"not imported: that " + task.Name + " is a clone of " + origin}
+			task.Notes = []string{"not imported: the fact that " + task.Name + " is a clone of " + origin}
 		}
 		for above := path.Dir(task.Name); above != "."; above = path.Dir(above) {
 			if zfsTree(all).encrypted(above) {

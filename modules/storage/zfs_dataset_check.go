@@ -68,7 +68,7 @@ func checkDataset(ctx context.Context, s *reconcile.Session, a datasetArgs, step
 	case step.Action == "":
 		return nil
 	case step.Action == module.Delete && (!below || under(a.Name, "rpool/ROOT")):
-		return s.Refuse("it is a pool, or holds the system", "a data set that may be destroyed", "correct name")
+		return s.Refuse("the data set is a pool, or contains the operating system", "a data set that may be destroyed", "correct the name")
 	case step.Action == module.Delete:
 		return checkChange(ctx, s, a, step)
 	case all[pool] == nil:
@@ -84,7 +84,7 @@ func checkDataset(ctx context.Context, s *reconcile.Session, a datasetArgs, step
 			return nil
 		}
 		r := s.Refuse("there is no ZFS pool "+pool+"."+diag.DidYouMean(pool, slices.Sorted(maps.Keys(all))), "a pool",
-			"correct name or hosts, or create the pool with an earlier local_disk task")
+			"correct the name or hosts argument, or create the pool with an earlier local_disk task")
 		r.Look = "zpool list; zpool import"
 		return r
 	}
@@ -110,9 +110,9 @@ func reportUnmounted(ctx context.Context, s *reconcile.Session, step reconcile.S
 
 func (l layout) mountAdvice(name string) string {
 	if point := l.sets.mountPoint(name); point != "" && l.taken(point, name) {
-		return "it would hide what is mounted on " + point + `: give it another mountpoint, or "none"`
+		return "the data set would hide the file system that is mounted on " + point + `: give it another mountpoint, or "none"`
 	}
-	return "zfs mount -l " + name + " mounts it, or says why not"
+	return "mount it with zfs mount -l " + name
 }
 
 // inTurn runs checks until one refuses.
@@ -152,7 +152,7 @@ func (x *transition) checkPool(ctx context.Context) error {
 	if err != nil || readOnly != "on" {
 		return err
 	}
-	r := x.Refuse("the pool is imported read-only", "a writable pool", "export it, and import it again")
+	r := x.Refuse("the pool is imported read-only", "a writable pool", "export the pool, and import it again")
 	return x.unlessEarlier(0, r)
 }
 
@@ -177,25 +177,25 @@ func (x *transition) checkFixed(step reconcile.Step) error {
 		fixed = fixed || (property == "volsize" && have == "")
 		switch {
 		case fixed && isNewParent && want != cmp.Or(x.before.sets[name][property], usual):
-			return x.Refuse("an earlier task creates it, and "+property+" cannot be changed after creation",
-				property+" "+want, "put this task before those of its children")
+			return x.Refuse("an earlier task creates the data set, and "+property+" cannot be changed after creation",
+				property+" "+want, "put this task before the tasks for its child data sets")
 		case step.Action != module.Update:
 		case fixed:
 			return x.Refuse(fmt.Sprintf("%s is %s, and cannot be changed after creation", property, cmp.Or(have, "not set")),
-				property+" "+want, "declare the present value, or copy the data to a new data set")
+				property+" "+want, "declare the current value, or copy the data to a new data set")
 		case property == "keylocation" && step.Have["encryptionroot"] != name:
-			return x.Refuse("it has no key of its own", "keylocation only where the encryption begins", "remove keylocation")
+			return x.Refuse("the data set has no key of its own", "keylocation only on an encryption root", "remove keylocation")
 		case property == "keylocation" && want == "none":
-			return x.Refuse("it has a key of its own", "a keylocation", `name a file, or write "prompt"`)
+			return x.Refuse("the data set has a key of its own", "a keylocation", `set keylocation to a file or to "prompt"`)
 		case property == "version" && want != "current" && zfsBytes(want) < zfsBytes(have):
-			return x.Refuse("it has version "+have+", and cannot go back", "version "+want, "remove version")
+			return x.Refuse("the data set has version "+have+", and cannot be downgraded", "version "+want, "remove version")
 		case property != "volsize":
 		case zfsBytes(want) < zfsBytes(have):
-			return x.Refuse("the volume has "+have+" bytes, and would lose its end",
+			return x.Refuse("the volume has "+have+" bytes, and shrinking it would destroy data",
 				"a volume that does not shrink", "correct volsize")
 		case x.before.sets[name]["readonly"] == "on" && x.after.sets[name]["readonly"] == "on":
 			return x.Refuse("the volume is read-only, so its volsize cannot change", "a writable volume",
-				"switch readonly off in properties")
+				"set readonly to off in properties")
 		case want != step.Want.Values[property]:
 			x.Target.Warn(x.Node, "volsize of "+name+" is rounded up to a multiple of its block size: "+want)
 		}
@@ -221,7 +221,7 @@ func (x *transition) checkProperties(ctx context.Context, step reconcile.Step) e
 			return err
 		}
 		if said != "" {
-			return x.Refuse("ZFS says: "+said, "valid properties", "correct properties: man zfsprops lists them")
+			return x.Refuse("ZFS reports: "+said, "valid properties", "correct the properties (see man zfsprops)")
 		}
 		grows := after.bytes(name, "refreservation") > x.before.sets.bytes(name, "refreservation")
 		if exact := reservedInDryRun.FindStringSubmatch(out); exact != nil && grows {
@@ -254,14 +254,14 @@ func (x *transition) checkParent(context.Context) error {
 		return x.unlessEarlier(forecast.Services, r)
 	case nearest == name:
 	case sets.isVolume(nearest):
-		return x.Refuse(nearest+" is a volume, which cannot have children", "a file system as its parent", "correct name")
+		return x.Refuse(nearest+" is a volume, which cannot have children", "a file system as its parent", "correct the name")
 	case encrypted && !ownKey && !sets.encrypted(nearest):
-		r := x.Refuse("it has no key, and inherits none", "a key for its encryption", "set keyformat and keylocation")
+		r := x.Refuse("the data set has no key, and does not inherit a key", "a key for its encryption", "set keyformat and keylocation")
 		return x.unlessEarlier(0, r)
 	case ownKey && !encrypted:
-		return x.Refuse("it has a key, and no encryption", "both or neither", "switch encryption on in properties")
+		return x.Refuse("the data set has a key, but no encryption", "a key only with encryption", "set encryption to on in properties")
 	case !ownKey && cmp.Or(x.fields["keylocation"], "none") != "none":
-		return x.Refuse("it has a keylocation, and no keyformat", "both or neither", "set keyformat")
+		return x.Refuse("the data set has a keylocation, but no keyformat", "keylocation only with keyformat", "set keyformat")
 	}
 	return nil
 }
@@ -286,7 +286,7 @@ func (x *transition) checkKey(ctx context.Context) error {
 	case !isFile:
 		return nil
 	case under(x.after.holder(file), name) && x.after.sets.place(x.after.holder(file)) != "/":
-		return x.Refuse("the key "+file+" would be locked in with the data", want, "keep the key elsewhere")
+		return x.Refuse("the key "+file+" would be inside the data set that it unlocks", want, "keep the key elsewhere")
 	case slices.Contains(x.earlier.WrittenBelow("/"), path.Clean(file)), x.earlier.Awaits(forecast.Files):
 		return nil
 	}

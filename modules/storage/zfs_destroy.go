@@ -65,14 +65,14 @@ func (x *transition) checkLoss(ctx context.Context) error {
 		return name != top || data || slices.Contains(owners, top)
 	})
 	if slices.ContainsFunc(lost, func(name string) bool { return !slices.Contains(x.args.AllowDestroy, name) }) {
-		r := x.Refuse("that would destroy what is in "+strings.Join(lost, ", "), "no files, snapshots or children",
+		r := x.Refuse("the removal would destroy the contents of "+strings.Join(lost, ", "), "no files, snapshots or children",
 			"move the data away first, and remove children in an earlier task")
 		r.Look = "zfs list -r -t all " + top
 		return permit.With(r, permit.List("allow_destroy", lost...))
 	}
 	if len(held) > 0 { // the dry run overlooks them
 		r := x.Refuse("there is a hold on "+strings.Join(held, ", "), "snapshots without holds",
-			"if its owner no longer needs it: zfs release TAG "+held[0])
+			"if the hold is no longer needed: zfs release TAG "+held[0])
 		r.Look = "zfs holds " + held[0]
 		return x.unlessEarlier(0, r)
 	}
@@ -84,7 +84,7 @@ func (x *transition) checkLoss(ctx context.Context) error {
 	if err != nil || said == "" {
 		return err
 	}
-	r := x.Refuse("ZFS says: "+said, "a removal that can finish",
+	r := x.Refuse("ZFS reports: "+said, "a removal that can finish",
 		"remove each clone first, or make it independent with zfs promote")
 	r.Look = "zfs list -o name,origin"
 	return x.unlessEarlier(0, r)

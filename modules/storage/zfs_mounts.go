@@ -117,7 +117,7 @@ func (x *transition) unlessEarlier(effects forecast.Effect, r *module.Refusal) e
 	if !x.earlier.May(effects | forecast.Opaque) {
 		return r
 	}
-	x.Forecast = "it is refused unless an earlier task changes this: " + r.Saw
+	x.Forecast = "this task will be refused unless an earlier task fixes this: " + r.Saw
 	return nil
 }
 
@@ -261,7 +261,7 @@ func (x *transition) checkArrival(ctx context.Context, name, point string) error
 	allowed := slices.Contains(x.args.AllowHide, point)
 	permission := x.allowHide(point)
 	if saw := x.collision(name, point); saw != "" && !allowed {
-		r := x.Refuse(saw, "a mount point of its own", "choose another mountpoint, or mount the outer one first")
+		r := x.Refuse(saw, "a mount point that no other mount overlaps", "choose another mountpoint, or mount the outer file system first")
 		r.Look = "findmnt; zfs list -o name,mountpoint,mounted,keystatus"
 		return x.unlessEarlier(0, permit.With(r, permission))
 	}
@@ -282,7 +282,7 @@ func (x *transition) checkArrival(ctx context.Context, name, point string) error
 	case found == noFolder:
 		return x.Refuse(point+" is not a directory", want, "move it away, or choose another mountpoint")
 	case found == cannotBeMade:
-		r := x.Refuse("ZFS cannot create "+point+": what lies above it is read-only, immutable or no directory", want,
+		r := x.Refuse("ZFS cannot create "+point+": its parent is read-only, immutable or not a directory", want,
 			"create the directory first, or choose another mountpoint")
 		return x.unlessEarlier(0, r)
 	case found == someFiles && !allowed:
@@ -296,7 +296,7 @@ func (x *transition) checkArrival(ctx context.Context, name, point string) error
 			"empty the directory, or choose another mountpoint")
 	case found == nothingThere && sets[holder]["readonly"] == "on":
 		return x.Refuse(fmt.Sprintf("%s is read-only, so ZFS cannot create %s for %s", holder, point, name), want,
-			`choose another mountpoint, give it a canmount of "noauto", or make the parent read-only afterwards`)
+			`choose another mountpoint, set canmount to "noauto", or make the parent read-only afterwards`)
 	}
 	return nil
 }
@@ -348,7 +348,7 @@ func (x *transition) checkVanishing(ctx context.Context) error {
 	}
 	saw := fmt.Sprintf("%s would be unmounted, now or by the next boot, which would hide the files in %s",
 		strings.Join(names, ", "), strings.Join(points, ", "))
-	r := x.Refuse(saw, "files that stay in reach", "correct properties, or move the files away first")
+	r := x.Refuse(saw, "files that stay accessible", "correct the properties, or move the files away first")
 	return permit.With(r, x.allowHide(points...))
 }
 
@@ -359,7 +359,7 @@ func (x *transition) opening(name, property string) string {
 	switch {
 	case !x.changes(name, property):
 	case property == "acltype" && was == "posix":
-		return fmt.Sprintf("%s would get acltype=%s, so the ACLs of its files no longer hold", name, is)
+		return fmt.Sprintf("%s would get acltype=%s, so the ACLs of its files would no longer apply", name, is)
 	case property == "xattr" && is == "off":
 		return name + " would get xattr=off, which hides the extended attributes of its files"
 	case spelledOut, x.after.sets.place(name) == "":
@@ -387,7 +387,7 @@ func (x *transition) exposure(ctx context.Context, name string) (string, error) 
 	outer := is.crossingShare(name)
 	wasShared := was[name]["sharenfs"] != "off" || was.crossingShare(name) == outer
 	if outer != "" && is[name]["sharenfs"] == "off" && !wasShared {
-		saw = fmt.Sprintf(`the NFS share of %s would reach %s through crossmnt, which "on" includes`, outer, name)
+		saw = fmt.Sprintf(`the NFS share of %s would also export %s through crossmnt, which "on" includes`, outer, name)
 	}
 	if saw == "" {
 		return "", nil
@@ -428,7 +428,7 @@ func (x *transition) checkExposure(ctx context.Context) error {
 		return nil
 	}
 	r := x.Refuse(strings.Join(seen, "; "), "data that stays protected",
-		"correct properties, or give a child a value of its own with zfs set")
+		"correct the properties, or set the property on the child data set with zfs set")
 	return permit.With(r, permit.List("allow_expose", slices.Concat(x.args.AllowExpose, names)...))
 }
 

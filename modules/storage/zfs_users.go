@@ -186,7 +186,7 @@ func (x *transition) checkUsers(ctx context.Context) error {
 		return nil
 	}
 	saw := strings.Join(slices.Sorted(maps.Values(users)), "; ")
-	r := x.Refuse(saw, "a data set that nothing uses", "end these uses with earlier tasks")
+	r := x.Refuse(saw, "a data set that nothing uses", "stop using the data set in earlier tasks")
 	allowed := slices.Concat(x.args.AllowInUse, slices.Sorted(maps.Keys(users)))
 	return permit.With(r, permit.List("allow_in_use", allowed...))
 }
@@ -218,7 +218,7 @@ func (x *transition) checkBusy(ctx context.Context) error {
 		if slices.Contains(x.unmounted, name) {
 			if inner := x.mountInTheWay(name); inner != "" {
 				saw := fmt.Sprintf("%s is busy: %s is mounted in it", name, inner)
-				return x.unlessEarlier(0, x.Refuse(saw, want, "unmount that first"))
+				return x.unlessEarlier(0, x.Refuse(saw, want, "remove that mount first"))
 			}
 			calls = append(calls, "holders", at, "")
 		}
@@ -228,7 +228,7 @@ func (x *transition) checkBusy(ctx context.Context) error {
 		switch {
 		case x.after.sets[name] == nil && snapshot.active:
 			saw := fmt.Sprintf("%s is busy: it is mounted on %s", snapshot.source, snapshot.point)
-			return x.unlessEarlier(0, x.Refuse(saw, want, "unmount that first"))
+			return x.unlessEarlier(0, x.Refuse(saw, want, "unmount the snapshot first"))
 		case x.losesDevice(name):
 			calls = append(calls, "volume_holders", volumeFolder+name, "")
 		case x.after.sets[name] == nil:
@@ -245,9 +245,9 @@ func (x *transition) checkBusy(ctx context.Context) error {
 	if err != nil || out == "" {
 		return err
 	}
-	r := x.Refuse("it is busy: "+strings.ReplaceAll(out, "\n", "; "), want, "end these uses first")
+	r := x.Refuse("the data set is busy: "+strings.ReplaceAll(out, "\n", "; "), want, "stop using the data set first")
 	if forecast.Of(x.Target).May(forecast.Guests|forecast.Moves) || len(x.before.others) < len(x.now.others) {
-		x.Forecast = "an earlier task may end what keeps it busy"
+		x.Forecast = "the data set is busy, but an earlier task may free it"
 		return nil
 	}
 	return x.unlessEarlier(forecast.Services|forecast.Drains|forecast.Reboots, r)

@@ -29,30 +29,30 @@ var accountDoc string
 
 type accountArgs struct {
 	Name         string   `hcl:"name" doc:"The Linux user." example:"ann"`
-	Groups       []string `hcl:"groups,optional" doc:"All its supplementary groups; left alone when not given."`
-	CreateGroups bool     `hcl:"create_groups,optional" doc:"Create those of group and groups that do not exist." default:"false"`
-	Shell        string   `hcl:"shell,optional" doc:"The login shell; left alone when not given. New accounts get /bin/bash, system accounts /usr/sbin/nologin."`
+	Groups       []string `hcl:"groups,optional" doc:"The complete list of supplementary groups (default: unchanged)."`
+	CreateGroups bool     `hcl:"create_groups,optional" doc:"Create any missing groups that are listed in group and groups." default:"false"`
+	Shell        string   `hcl:"shell,optional" doc:"The login shell (default: unchanged). New accounts get /bin/bash, system accounts /usr/sbin/nologin."`
 	SSHKeys      []string `hcl:"ssh_keys,optional" doc:"Public keys that may log in, as lines of authorized_keys."`
 	RevokedKeys  []string `hcl:"revoked_keys,optional" doc:"Public keys to remove."`
 	OtherKeys    string   `hcl:"other_keys,optional" doc:"What happens to keys that are not in ssh_keys." default:"keep" oneof:"keep remove"`
-	Sudo         *bool    `hcl:"sudo,optional" doc:"Whether it may run any command as root without a password; left alone when not given."`
+	Sudo         *bool    `hcl:"sudo,optional" doc:"Whether the user may run any command as root without a password (default: unchanged)."`
 	Ensure       string   `hcl:"ensure,optional" doc:"Whether the account exists." default:"present" oneof:"present absent"`
 	RemoveHome   bool     `hcl:"remove_home,optional" doc:"Delete the home directory together with the account." default:"false"`
 
-	System     bool   `hcl:"system,optional" json:",omitzero" doc:"Create it and its missing groups with IDs below 1000. Required to remove a system account." default:"false"`
-	UID        *int   `hcl:"uid,optional" json:",omitzero" doc:"The user ID; left to the host when not given."`
-	Group      string `hcl:"group,optional" json:",omitzero" doc:"The primary group; left alone when not given. New accounts get a group of their own name."`
+	System     bool   `hcl:"system,optional" json:",omitzero" doc:"Create the account and its missing groups with IDs below 1000. Required to remove a system account." default:"false"`
+	UID        *int   `hcl:"uid,optional" json:",omitzero" doc:"The user ID (default: chosen by the host)."`
+	Group      string `hcl:"group,optional" json:",omitzero" doc:"The primary group (default: unchanged). New accounts get a group with the same name."`
 	GID        *int   `hcl:"gid,optional" json:",omitzero" doc:"The ID of the primary group, which is created if it is missing."`
-	Home       string `hcl:"home,optional" json:",omitzero" doc:"The home directory; left alone when not given. New accounts get /home/NAME."`
-	CreateHome *bool  `hcl:"create_home,optional" json:",omitzero" doc:"Whether a missing home directory is created; it is when not given."`
+	Home       string `hcl:"home,optional" json:",omitzero" doc:"The home directory (default: unchanged). New accounts get /home/NAME."`
+	CreateHome *bool  `hcl:"create_home,optional" json:",omitzero" doc:"Whether a missing home directory is created (default: true)."`
 
-	SudoRules []sudoRule `hcl:"sudo_rule,block" doc:"Commands that it may run with sudo, instead of all."`
+	SudoRules []sudoRule `hcl:"sudo_rule,block" doc:"Limits sudo to specific commands."`
 
-	PasswordHash secret.Text `hcl:"password_hash,optional" doc:"The password as /etc/shadow has it, or * for no password login; left alone when not given."`
+	PasswordHash secret.Text `hcl:"password_hash,optional" doc:"The password hash in /etc/shadow format, or * to disable password login (default: unchanged)."`
 
-	AllowLost []string `hcl:"allow_lost_logins,optional" oneof:"pxrun nodes" doc:"SSH logins that the task may take away: pxrun's own, or those between the nodes."`
+	AllowLost []string `hcl:"allow_lost_logins,optional" oneof:"pxrun nodes" doc:"SSH logins that the task is allowed to break: pxrun (from the controller) or nodes (between the nodes)."`
 
-	AllowInUse []string `hcl:"allow_in_use,optional" doc:"Users of the home directory that do not keep it from being deleted, as the refusal names them." example:"[\"guest 100\"]"`
+	AllowInUse []string `hcl:"allow_in_use,optional" doc:"Uses of the home directory to ignore when it is deleted. Use the names that the refusal shows." example:"[\"guest 100\"]"`
 }
 
 // Traits implements traits.Declarer.
@@ -77,14 +77,14 @@ func (a accountArgs) Validate() error {
 	var errs problems
 	errs.add(!accountName.MatchString(a.Name), "name", "write up to 32 lower-case letters, digits and . _ -, beginning with a letter")
 	for i, group := range a.Groups {
-		errs.add(!userName.MatchString(group), fmt.Sprintf("groups[%d]", i), "it is not a valid group name")
+		errs.add(!userName.MatchString(group), fmt.Sprintf("groups[%d]", i), "not a valid group name")
 	}
-	errs.add(a.Shell != "" && (!plainPath(a.Shell) || strings.Contains(a.Shell, ":")), "shell", "it must be an absolute path")
-	errs.add(a.RemoveHome && a.Ensure != "absent", "remove_home", `it belongs to ensure = "absent"`)
-	errs.add(a.Sudo != nil && *a.Sudo && len(a.SudoRules) > 0, "sudo", "it allows every command. Remove it, or the blocks sudo_rule")
+	errs.add(a.Shell != "" && (!plainPath(a.Shell) || strings.Contains(a.Shell, ":")), "shell", "must be an absolute path")
+	errs.add(a.RemoveHome && a.Ensure != "absent", "remove_home", `requires ensure = "absent"`)
+	errs.add(a.Sudo != nil && *a.Sudo && len(a.SudoRules) > 0, "sudo", "sudo = true allows every command: remove either sudo or the sudo_rule blocks")
 	if hash := a.PasswordHash; hash.Given() && hash.Reveal() != "*" {
 		errs.add(!hash.Sensitive() || !passwordHash.MatchString(hash.Reveal()), "password_hash",
-			`it must be a secret that holds a hash, such as that of openssl passwd -6, or "*"`)
+			`must be a secret that contains a hash, such as the output of openssl passwd -6, or "*"`)
 	}
 	a.validateIdentity(&errs)
 	seen := map[string]bool{}
@@ -94,7 +94,7 @@ func (a accountArgs) Validate() error {
 			at = fmt.Sprintf("revoked_keys[%d]", n-len(a.SSHKeys))
 		}
 		key, ok := sshkey.Parse(line)
-		errs.add(!ok, at, `it must be one public key, such as "ssh-ed25519 AAAA… ann@laptop"`)
+		errs.add(!ok, at, `must be one public key, such as "ssh-ed25519 AAAA… ann@laptop"`)
 		errs.add(ok && seen[key.Fingerprint], at, "this key is listed twice")
 		seen[key.Fingerprint] = true
 	}
@@ -149,7 +149,7 @@ func planAccount(ctx context.Context, t module.Target, a accountArgs) ([]module.
 	if s.facts["expired"] != "" && (len(a.SSHKeys) > 0 || strings.HasPrefix(a.PasswordHash.Reveal(), "$")) {
 		finding.Report(t, finding.Finding{
 			Subject: "account " + a.Name, Host: host, State: finding.Disabled,
-			Text: "account " + a.Name + " has expired, and cannot log in", Fix: "chage -E -1 " + a.Name + " lifts that",
+			Text: "account " + a.Name + " has expired, and cannot log in", Fix: "remove the expiry date with chage -E -1 " + a.Name,
 		})
 	}
 	groups, coming, err := a.planNeeds(t, s)

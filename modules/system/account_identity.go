@@ -30,11 +30,11 @@ func idText(id *int) string {
 
 func (a accountArgs) validateIdentity(errs *problems) {
 	outside := func(id *int) bool { return id != nil && (*id < 0 || int64(*id) > 4294967294) }
-	errs.add(outside(a.UID), "uid", "it must be between 0 and 4294967294")
-	errs.add(outside(a.GID), "gid", "it must be between 0 and 4294967294")
-	errs.add(a.Group != "" && (!userName.MatchString(a.Group) || numeric(a.Group)), "group", "it is not a valid group name")
+	errs.add(outside(a.UID), "uid", "must be between 0 and 4294967294")
+	errs.add(outside(a.GID), "gid", "must be between 0 and 4294967294")
+	errs.add(a.Group != "" && (!userName.MatchString(a.Group) || numeric(a.Group)), "group", "not a valid group name")
 	validHome := a.Home == "" || a.Home == "/" || plainPath(strings.TrimSuffix(a.Home, "/"))
-	errs.add(!validHome || strings.Contains(a.Home, ":"), "home", "it must be an absolute path without a colon, . and ..")
+	errs.add(!validHome || strings.Contains(a.Home, ":"), "home", "must be an absolute path without colons and without . or .. components")
 }
 
 // primaryGroup is the declared primary group; "" if the task leaves that to the host.
@@ -93,9 +93,9 @@ func (a accountArgs) refuseIdentity(s accountState) *module.Refusal {
 	switch {
 	case !s.exists || a.Ensure == "absent":
 	case s.uid == 0 && a.changesIdentity(s), a.isEssential(s) && (a.changesUID(s) || a.changesGroup(s)):
-		return &module.Refusal{Saw: "the system depends on this account as it is", Fix: "leave out uid, group, gid and home"}
+		return &module.Refusal{Saw: "the system depends on this account's IDs and home directory", Fix: "omit uid, group, gid and home"}
 	case a.changesHome(s) && !a.mayAdoptHome(s):
-		return &module.Refusal{Saw: s.home + " belongs to another user, and the account would get its keys", Fix: "choose another home"}
+		return &module.Refusal{Saw: s.home + " belongs to another user, and the account would get that user's SSH keys", Fix: "choose another home"}
 	}
 	return nil
 }
@@ -124,7 +124,7 @@ func (a accountArgs) needFreeID(t module.Target, want assignedID, holder string)
 	case earlier.May(forecast.Opaque) || earlier.AwaitsKind("account"):
 		return "an earlier task may free " + what, nil
 	}
-	return "", a.refusal(t, what+" belongs to the "+want.noun+" "+holder, "choose another ID, or name that "+want.noun)
+	return "", a.refusal(t, what+" belongs to the "+want.noun+" "+holder, "choose another ID, or use that "+want.noun)
 }
 
 // checkIdentity refuses IDs and a home directory that the account cannot have. coming is the reason for a forecast.
@@ -146,7 +146,7 @@ func (a accountArgs) checkIdentity(t module.Target, s accountState) (coming stri
 	}
 	homeless := !a.createsHome() && s.facts["home"] == "" && (!s.exists || a.Home != "")
 	if homeless && len(a.SSHKeys) > 0 && !mayBringFolder(t, s.home) {
-		return "", a.refusal(t, "ssh_keys need a home directory, and "+s.home+" is not created", "let the task create a home directory")
+		return "", a.refusal(t, "ssh_keys need a home directory, and "+s.home+" would not be created", "let the task create a home directory")
 	}
 	if home := a.newHome(s); home != "" {
 		mount, err = needMount(t, "create the account "+a.Name, home+"/", s.facts["unmounted"])

@@ -65,14 +65,14 @@ func refuseKeys(s accountState, file string, before, after []string) (r *module.
 		}
 		if r == nil && s.login && (key.Fingerprint == s.loginKey || s.loginKey == "" || strings.Contains(key.Options, "cert-authority")) {
 			r = s.logins.Unless(login.OfPxrun, &module.Refusal{
-				Saw: "it would remove or restrict the key " + words(key.Fingerprint+" "+key.Comment) + ", which pxrun's login may need",
+				Saw: "the task would remove or restrict the key " + words(key.Fingerprint+" "+key.Comment) + ", which pxrun's login may need",
 				Fix: "keep that key as it is, or log in with another key first",
 			})
 		}
 		if r == nil && file == clusterKeys && slices.Contains(strings.Fields(s.facts["nodes"]), nodeOf(key)) {
 			r = s.logins.Unless(login.OfNodes, &module.Refusal{
-				Saw: "it would remove or restrict the key " + key.Comment + ", with which that node logs in to the others",
-				Fix: "leave that key to Proxmox VE",
+				Saw: "the task would remove or restrict the key " + key.Comment + ", with which that node logs in to the others",
+				Fix: "do not change that key: Proxmox VE manages it",
 			})
 		}
 	}
@@ -133,7 +133,7 @@ func (a accountArgs) planKeyFile(ctx context.Context, t module.Target, s account
 		if s.uid != 0 || !s.exists || a.OtherKeys == "remove" {
 			return nil, &module.Refusal{
 				Host: host, Gate: e.summary, Saw: "the nodes log in to each other with keys in this file",
-				Want: "a task for root that keeps other keys", Fix: "name the keys to remove in revoked_keys of the account root",
+				Want: "a task for root that keeps other keys", Fix: "list the keys to remove in revoked_keys of the account root",
 			}
 		}
 	}

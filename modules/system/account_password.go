@@ -46,8 +46,8 @@ func (a accountArgs) planPassword(ctx context.Context, t module.Target, s accoun
 	summary := "set the password of " + a.Name
 	if s.needsPassword(s.logins.Answered() || !host.SSH.Become.Password.Empty()) {
 		if r := s.logins.Unless(login.OfPxrun, &module.Refusal{
-			Host: host.Name, Gate: summary, Saw: "pxrun logs in with this account, and may need its present password",
-			Fix: "log in with a key and without a password for sudo, or as another user",
+			Host: host.Name, Gate: summary, Saw: "pxrun logs in with this account, and may need its current password",
+			Fix: "log in with a key and passwordless sudo, or as another user",
 		}); r != nil {
 			return nil, r
 		}

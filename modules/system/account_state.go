@@ -97,7 +97,7 @@ func (a accountArgs) parseAccount(out string) (accountState, error) {
 	}
 	f := strings.Split(s.facts["passwd"], ":")
 	if len(f) != 7 {
-		return s, fmt.Errorf("the entry of %s in the user database is not understood", a.Name)
+		return s, fmt.Errorf("the entry of %s in the user database cannot be parsed", a.Name)
 	}
 	uid, err := strconv.Atoi(f[2])
 	s.exists, s.uid, s.home, s.shell, s.primary = true, uid, f[5], f[6], s.facts["primary"]
@@ -124,12 +124,12 @@ func (a accountArgs) refuseNew(s accountState) *module.Refusal {
 	case a.Ensure == "absent":
 	case !a.mayAdoptHome(s):
 		return &module.Refusal{
-			Saw: s.home + " exists already, and the new account would get its keys and might not own it",
+			Saw: s.home + " already exists: the new account would get the SSH keys in it, and might not own the directory",
 			Fix: "move the directory away, or set uid to the user ID of its owner",
 		}
 	case s.facts["group"] != "" && a.primaryGroup() == "" && !slices.Contains(a.Groups, a.Name):
 		return &module.Refusal{
-			Saw: "a group " + a.Name + " exists already", Fix: "choose another name, or name it in group to make it the primary group",
+			Saw: "a group " + a.Name + " already exists", Fix: "choose another name, or set group to this name to make it the primary group",
 		}
 	}
 	return nil
@@ -144,9 +144,9 @@ func (a accountArgs) refuse(s accountState) *module.Refusal {
 	case a.Ensure == "absent" && !person && a.isEssential(s):
 		return &module.Refusal{Saw: "it is a system account", Fix: "remove the package that it belongs to"}
 	case a.Ensure == "absent" && !person && !a.System:
-		return &module.Refusal{Saw: "it is a system account", Fix: "remove the package that it belongs to, or set system = true if it is yours"}
+		return &module.Refusal{Saw: "it is a system account", Fix: "remove the package that it belongs to, or set system = true if you created the account"}
 	case s.uid == 0 && a.Shell != "" && a.Shell != s.shell && path.Base(a.Shell) != "bash":
-		return &module.Refusal{Saw: "logins and migrations need root's shell", Want: "bash", Fix: "leave out shell"}
+		return &module.Refusal{Saw: "logins and migrations need root's shell", Want: "bash", Fix: "remove the shell argument"}
 	case !s.login || s.uid == 0:
 		return nil
 	}
@@ -174,7 +174,7 @@ func (a accountArgs) loss(s accountState) string {
 	}
 	for _, group := range s.groups {
 		if a.Groups != nil && !slices.Contains(a.Groups, group) {
-			return "take it out of the group " + group
+			return "remove it from the group " + group
 		}
 	}
 	return ""

@@ -18,8 +18,8 @@ import (
 
 type sudoRule struct {
 	Commands   []string `hcl:"commands" min:"1" doc:"Programs by their absolute paths, with or without arguments; or ALL." example:"[\"/usr/sbin/qm list\"]"`
-	RunAs      string   `hcl:"run_as,optional" default:"root" doc:"As whom they may run: a user, user:group or ALL."`
-	NoPassword bool     `hcl:"nopassword,optional" default:"true" doc:"Whether they run without the account's password."`
+	RunAs      string   `hcl:"run_as,optional" default:"root" doc:"The identity that the commands may run as: a user, user:group or ALL."`
+	NoPassword bool     `hcl:"nopassword,optional" default:"true" doc:"Whether the commands run without the account's password."`
 }
 
 const (
@@ -46,7 +46,7 @@ func (r sudoRule) Validate() error {
 		errs.add(!sudoCommand.MatchString(command), fmt.Sprintf("commands[%d]", i),
 			`write ALL, or one line that begins with an absolute path, such as "/usr/sbin/qm list"`)
 		errs.add(sudoList.MatchString(command), fmt.Sprintf("commands[%d]", i),
-			`sudo would take this as one command: give each its own element, or write "\\," for a comma in an argument`)
+			`sudo would treat this as one command: list each command separately, or write "\\," for a comma in an argument`)
 	}
 	return errors.Join(errs...)
 }
@@ -180,7 +180,7 @@ func (accountModule) Existing(ctx context.Context, node string, conn transport.C
 				}}})
 			}
 		}
-		task.Notes = []string{fmt.Sprintf("of the account %s on %s, only the sudo rule is imported", a.Name, node)}
+		task.Notes = []string{fmt.Sprintf("only the sudo rule of the account %s on %s is imported", a.Name, node)}
 		if text, _ := a.sudoers(); text != files[path] {
 			task.Args, task.Notes = nil, []string{fmt.Sprintf("not imported: %s of %s", path, node)}
 		}

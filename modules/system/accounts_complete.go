@@ -32,7 +32,7 @@ type accountsCompleteArgs struct {
 	Keep   []string `hcl:"keep,optional" doc:"Accounts that are managed elsewhere, with * as a wildcard." example:"[\"ansible\"]"`
 	Ignore []string `hcl:"ignore_runbooks,optional" doc:"Runbooks whose tasks do not count as declarations." example:"[\"guest_login\"]"`
 
-	AllowLost []string `hcl:"allow_lost_logins,optional" oneof:"pxrun nodes" doc:"SSH logins that the task may take away: pxrun's own, or those between the nodes."`
+	AllowLost []string `hcl:"allow_lost_logins,optional" oneof:"pxrun nodes" doc:"SSH logins that the task is allowed to break: pxrun (from the controller) or nodes (between the nodes)."`
 }
 
 // Traits implements traits.Declarer.
@@ -47,11 +47,11 @@ func readHolders(ctx context.Context, s rights.Survey) (holders, error) {
 	c := transport.Command{Script: readHoldersFile, Timeout: probeLimit}
 	r, err := s.Conn.Run(ctx, c)
 	if err = cmp.Or(err, r.Err(c)); err != nil {
-		return holders{}, fmt.Errorf("read the accounts: %w", err)
+		return holders{}, fmt.Errorf("cannot read the accounts: %w", err)
 	}
 	found := parseHolders(string(r.Stdout))
 	if found.unread != "" {
-		return found, fmt.Errorf("read the accounts: %s does not answer", found.unread)
+		return found, fmt.Errorf("cannot read the accounts: %s does not respond", found.unread)
 	}
 	if s.Host.Node != nil {
 		found.node = s.Host.Name
@@ -207,8 +207,8 @@ func loginKeys(ctx context.Context, t module.Target, nodes []string) (keys []str
 		if err != nil {
 			return nil, &module.Refusal{
 				Host: t.Host().Name, Gate: "remove keys of root, which all nodes share",
-				Saw: "one of them may be needed to log in to " + node + ": " + transport.Explain(err),
-				Fix: `run it when that node answers, or add "root" to keep until then`,
+				Saw: "one of the keys may be needed to log in to " + node + ": " + transport.Explain(err),
+				Fix: `run the task when that node is reachable, or add "root" to the keep list until then`,
 			}
 		}
 		ofPxrun, ofNode, _ := strings.Cut(string(r.Stdout), "\n")

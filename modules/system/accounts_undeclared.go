@@ -145,7 +145,7 @@ func undeclaredAccounts(host holders, tasks rights.Tasks) (all []excess) {
 		case h.person() && !needed:
 			a.whole(v)
 		case h.uid == 0 && h.name != "root" && !needed:
-			a.add("", "has the user ID of root", rights.Right{Grave: true, Stays: "remove it by hand"})
+			a.add("", "has the user ID of root", rights.Right{Grave: true, Stays: "remove it manually"})
 		case needed, h.uid == 0:
 			a.sudoRules()
 			a.memberships()
@@ -213,7 +213,7 @@ func (a *accountAudit) whole(v rights.Verdict) {
 
 // systemLogin lists what lets a person use an account whose user ID is not that of a person.
 func (a *accountAudit) systemLogin() {
-	r := rights.Right{Grave: a.mighty(), Stays: "pxrun removes no system account"}
+	r := rights.Right{Grave: a.mighty(), Stays: "pxrun does not remove system accounts"}
 	if len(a.keys) > 0 {
 		a.add("/keys", "can log in with an SSH key", r)
 	}
@@ -243,7 +243,7 @@ func (a *accountAudit) sudoRules() {
 		}
 		if file != a.ownSudo() {
 			if a.person() { // packages bring rules for their own accounts
-				a.add(file, sudoText(a.sudo[file]), rights.Right{Grave: true, Stays: "pxrun has not written " + file})
+				a.add(file, sudoText(a.sudo[file]), rights.Right{Grave: true, Stays: "pxrun did not create " + file})
 			}
 			continue
 		}
@@ -301,7 +301,7 @@ func (a *accountAudit) authorized() {
 			r.Stays = "pxrun's login may need it"
 		}
 		if namesNode {
-			r.Stays = "it bears the node's name, but is not " + nodeKeyFile + ": declare it, or remove it by hand"
+			r.Stays = "the key has the node's name, but is not " + nodeKeyFile + ": declare it, or remove it manually"
 		}
 		text := fmt.Sprintf("accepts the SSH key %s (%s)", key.Fingerprint, cmp.Or(key.Comment, "no comment"))
 		if a.add("/keys/"+key.Fingerprint, text, r) {

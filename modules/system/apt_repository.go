@@ -28,17 +28,17 @@ import (
 var aptRepositoryDoc string
 
 type aptRepositoryArgs struct {
-	Name          string          `hcl:"name" doc:"The name of its files: /etc/apt/sources.list.d/NAME.sources and /etc/apt/keyrings/NAME.asc." example:"\"docker\""`
-	URIs          config.Repeated `hcl:"uris,optional" doc:"Its address. Required."`
-	Suites        config.Repeated `hcl:"suites,optional" doc:"Its suite (default: the host's Debian release, such as trixie). That of a flat repository ends in a slash."`
-	Components    config.Repeated `hcl:"components,optional" doc:"Its components (default: main; a flat repository has none)."`
+	Name          string          `hcl:"name" doc:"The name of the repository's files: /etc/apt/sources.list.d/NAME.sources and /etc/apt/keyrings/NAME.asc." example:"\"docker\""`
+	URIs          config.Repeated `hcl:"uris,optional" doc:"The URL of the repository. Required."`
+	Suites        config.Repeated `hcl:"suites,optional" doc:"The suite (default: the host's Debian release, such as trixie). The suite of a flat repository ends in a slash."`
+	Components    config.Repeated `hcl:"components,optional" doc:"The components (default: main; a flat repository has none)."`
 	Architectures config.Repeated `hcl:"architectures,optional" doc:"The architectures to fetch (default: the host's)."`
-	KeyURL        string          `hcl:"key_url,optional" doc:"Where the host downloads its key, armored or binary."`
+	KeyURL        string          `hcl:"key_url,optional" doc:"The URL from which the host downloads the signing key, ASCII-armored or binary."`
 	Fingerprint   string          `hcl:"fingerprint,optional" doc:"The fingerprint of the key at key_url. Other keys in the download are dropped."`
-	Key           string          `hcl:"key,optional" doc:"Its key, as armored text."`
-	KeyFile       schema.Path     `hcl:"key_file,optional" doc:"A file of the site with its key, armored or binary."`
+	Key           string          `hcl:"key,optional" doc:"The signing key, as ASCII-armored text."`
+	KeyFile       schema.Path     `hcl:"key_file,optional" doc:"A local file with the signing key, ASCII-armored or binary."`
 	SignedBy      string          `hcl:"signed_by,optional" doc:"A keyring that the host already has, by its absolute path."`
-	Ensure        string          `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the host has it. Its packages stay installed."`
+	Ensure        string          `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the repository should exist. Removing it does not remove installed packages."`
 }
 
 // Traits implements traits.Declarer.
@@ -67,18 +67,19 @@ func flat(suite string) bool { return strings.HasSuffix(suite, "/") }
 func (a aptRepositoryArgs) Validate() error {
 	var errs problems
 	uris, suites := wordsOf(a.URIs), wordsOf(a.Suites)
-	errs.add(!sourceName.MatchString(a.Name), "name", "apt reads only names of letters, digits and . _ -")
+	errs.add(!sourceName.MatchString(a.Name), "name", "must contain only letters, digits and . _ -")
 	errs.add(len(uris) == 0 && a.Ensure != "absent" || slices.ContainsFunc(uris, func(u string) bool { return !sourceURI.MatchString(u) }),
-		"uris", `give the address alone, such as "https://download.docker.com/linux/debian"`)
-	errs.add(slices.ContainsFunc(suites, flat) && len(wordsOf(a.Components)) > 0, "components", "a flat repository has none")
-	errs.add(slices.ContainsFunc(suites, func(s string) bool { return flat(s) != flat(suites[0]) }), "suites", "all or none end in a slash")
-	errs.add(a.KeyURL != "" && !sourceURI.MatchString(a.KeyURL), "key_url", "it must be a URL")
+		"uris", `specify only the URL, such as "https://download.docker.com/linux/debian"`)
+	errs.add(slices.ContainsFunc(suites, flat) && len(wordsOf(a.Components)) > 0, "components", "a flat repository has no components")
+	errs.add(slices.ContainsFunc(suites, func(s string) bool { return flat(s) != flat(suites[0]) }), "suites",
+		"suites that end in a slash cannot be mixed with other suites")
+	errs.add(a.KeyURL != "" && !sourceURI.MatchString(a.KeyURL), "key_url", "must be a URL")
 	errs.add(!keyFingerprint.MatchString(a.fingerprint()), "fingerprint", "write all 40 hexadecimal digits, as gpg --show-keys prints them")
-	errs.add(a.Fingerprint != "" && a.KeyURL == "", "fingerprint", "it belongs to key_url")
-	errs.add(a.Key != "" && armored([]byte(a.Key)) == "", "key", "it must be an armored public key. For a URL, use key_url")
-	errs.add(a.SignedBy != "" && !plainPath(a.SignedBy), "signed_by", "it must be an absolute path. For a URL, use key_url; for a text, key")
+	errs.add(a.Fingerprint != "" && a.KeyURL == "", "fingerprint", "requires key_url")
+	errs.add(a.Key != "" && armored([]byte(a.Key)) == "", "key", "must be an armored public key. For a URL, use key_url")
+	errs.add(a.SignedBy != "" && !plainPath(a.SignedBy), "signed_by", "must be an absolute path. For a URL, use key_url; for the key itself, use key")
 	if given := slices.DeleteFunc([]string{a.KeyURL, a.Key, string(a.KeyFile), a.SignedBy}, func(s string) bool { return s == "" }); len(given) > 1 {
-		errs = append(errs, errors.New("give only one of key_url, key, key_file and signed_by"))
+		errs = append(errs, errors.New("set only one of key_url, key, key_file and signed_by"))
 	}
 	return errors.Join(errs...)
 }
@@ -136,7 +137,7 @@ type aptRepositoryModule struct{ module.Module }
 
 func newAptRepository() module.Module {
 	return aptRepositoryModule{module.Define(module.Spec{
-		Name: "apt_repository", Summary: "Add a third party's apt repository with its key", Doc: aptRepositoryDoc, ExplicitFacts: true,
+		Name: "apt_repository", Summary: "Add a third-party apt repository with its key", Doc: aptRepositoryDoc, ExplicitFacts: true,
 	}, module.Funcs[aptRepositoryArgs, struct{}]{
 		Probes: func(t module.Target, a aptRepositoryArgs) []module.Probe { return probesOf(t, a.reads()...) },
 		Plan:   planAptRepository,
@@ -200,7 +201,7 @@ func (a aptRepositoryArgs) givenKey() (string, error) {
 	}
 	content, err := os.ReadFile(string(a.KeyFile))
 	if err == nil && armored(content) == "" {
-		err = fmt.Errorf("%s is not a public OpenPGP key: write one with gpg --export", a.KeyFile)
+		err = fmt.Errorf("%s is not a public OpenPGP key: export the key with gpg --export", a.KeyFile)
 	}
 	return armored(content), err
 }
@@ -209,7 +210,7 @@ func (a aptRepositoryArgs) reportUnfetched(t module.Target, s repositoryState) {
 	if slices.ContainsFunc(s.sources, func(e pve.Source) bool { return e.File == a.file() && !e.Fetched() }) {
 		finding.Report(t, finding.Finding{
 			Subject: "apt repository " + a.Name, Host: t.Host().Name, State: finding.Failing,
-			Text: "apt has no package list of the repository " + a.Name, Fix: "apt-get update fetches it, or says why not",
+			Text: "apt has no package list for the repository " + a.Name, Fix: "run apt-get update, and check its output",
 		})
 	}
 }
@@ -237,7 +238,7 @@ func (a aptRepositoryArgs) judge(t module.Target, s repositoryState, text string
 		}
 		return "", &module.Refusal{
 			Host: host, Gate: "add the apt repository " + a.Name, Saw: fmt.Sprintf("%s has %s with the same suite", e.File, e.Address()),
-			Want: "one entry for a repository: apt refuses to work if two differ in their key", Look: "cat " + e.File,
+			Want: "only one entry for the repository, because apt fails if two entries have different keys", Look: "cat " + e.File,
 			Fix: "remove that entry with an earlier task, such as a file task",
 		}
 	}

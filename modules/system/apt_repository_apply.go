@@ -38,10 +38,10 @@ func (a aptRepositoryArgs) download(ctx context.Context, t module.Target) (strin
 		key, err = base64.StdEncoding.DecodeString(out)
 	}
 	if err == nil && armored(key) == "" {
-		err = errors.New("it is not a public OpenPGP key")
+		err = errors.New("the file is not a public OpenPGP key")
 	}
 	if err != nil {
-		return "", fmt.Errorf("download the key %s: %w", shownSources(a.KeyURL), err)
+		return "", fmt.Errorf("cannot download the key %s: %w", shownSources(a.KeyURL), err)
 	}
 	return armored(key), nil
 }

@@ -19,7 +19,7 @@ func readFiles(ctx context.Context, conn transport.Conn, patterns string) (pve.S
 		Name: "files", Seconds: 10, Command: `sh -c 'for f in ` + patterns + `; do [ ! -s "$f" ] || grep -H "" "$f" || exit; done'`,
 	})})
 	if err == nil && answers.Get("files").RC != 0 {
-		err = fmt.Errorf("read %s: %s", patterns, oneLine(string(answers.Get("files").Text)))
+		err = fmt.Errorf("cannot read %s: %s", patterns, oneLine(string(answers.Get("files").Text)))
 	}
 	if err != nil {
 		return nil, err
@@ -47,7 +47,7 @@ func (aptRepositoryModule) Existing(ctx context.Context, node string, conn trans
 			}
 		}
 		if shownSources(fields) != fields {
-			task.Args, task.Notes = nil, []string{fmt.Sprintf("not imported: %s of %s, which has a login", file, node)}
+			task.Args, task.Notes = nil, []string{fmt.Sprintf("not imported: %s of %s, which contains credentials", file, node)}
 		}
 		tasks = append(tasks, task)
 	}

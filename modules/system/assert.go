@@ -16,7 +16,7 @@ var assertDoc string
 
 type assertArgs struct {
 	That    []bool `hcl:"that" doc:"The conditions, all of which must be true." min:"1"`
-	Message string `hcl:"message,optional" doc:"The message when one is false: what must hold, and what to do."`
+	Message string `hcl:"message,optional" doc:"The message to show if a condition is false. Describe the requirement and how to meet it."`
 }
 
 // Traits implements traits.Declarer.
@@ -26,7 +26,7 @@ func (assertArgs) Traits() traits.Traits {
 
 func newAssert() module.Module {
 	return module.Define(module.Spec{
-		Name: "assert", Summary: "Refuse to continue unless conditions hold", Doc: assertDoc,
+		Name: "assert", Summary: "Refuse to continue unless all conditions are true", Doc: assertDoc,
 		ExplicitFacts: true,
 		Purpose:       module.Check,
 	}, module.Funcs[assertArgs, struct{}]{Plan: planAssert})
@@ -52,6 +52,6 @@ func planAssert(_ context.Context, t module.Target, a assertArgs) ([]module.Chan
 	}
 	return nil, &module.Refusal{
 		Host: t.Host().Name, Gate: "an assertion of the runbook", Saw: fmt.Sprintf("%s%s of %d: false", noun, strings.Join(wrong, ", "), len(a.That)),
-		Want: want, Fix: "change the runbook, or what it asserts",
+		Want: want, Fix: "make the condition true, or change the assertion in the runbook",
 	}
 }

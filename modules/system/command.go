@@ -37,14 +37,14 @@ const (
 )
 
 type commandArgs struct {
-	Run      string            `hcl:"run,optional" doc:"Shell text for the host's sh. Give either this or argv." example:"systemctl reset-failed"`
-	Argv     []string          `hcl:"argv,optional" doc:"A program and its arguments, which no shell reads. Give either this or run."`
-	Stdin    secret.Text       `hcl:"stdin,optional" doc:"What the command reads from its standard input; may be secret."`
-	Env      map[string]string `hcl:"env,optional" doc:"Variables added to the environment of the command and its guards."`
-	Dir      string            `hcl:"dir,optional" doc:"The directory on the host in which the command and its guards run."`
+	Run      string            `hcl:"run,optional" doc:"A shell command, run by the host's sh. Set either run or argv." example:"systemctl reset-failed"`
+	Argv     []string          `hcl:"argv,optional" doc:"A program and its arguments, run without a shell. Set either run or argv."`
+	Stdin    secret.Text       `hcl:"stdin,optional" doc:"The standard input of the command; may be secret."`
+	Env      map[string]string `hcl:"env,optional" doc:"Variables added to the environment of the command and its conditions."`
+	Dir      string            `hcl:"dir,optional" doc:"The directory on the host in which the command and its conditions run."`
 	OKExit   []int             `hcl:"ok_exit,optional" doc:"The exit statuses that mean success." default:"[0]" min:"1"`
 	ReadOnly bool              `hcl:"read_only,optional" doc:"The command changes nothing: it is run for its output, and never counts as a change." default:"false"`
-	Detach   bool              `hcl:"detach,optional" doc:"Run it as a systemd unit that survives a lost connection and is found again by a later run." default:"false"`
+	Detach   bool              `hcl:"detach,optional" doc:"Run the command as a systemd unit. It then survives a lost connection, and a later run can reconnect to it." default:"false"`
 	guards
 	conditions
 }
@@ -67,7 +67,7 @@ const (
 )
 
 type commandResult struct {
-	Stdout string `hcl:"stdout" doc:"What the command printed, without the last newline."`
+	Stdout string `hcl:"stdout" doc:"The standard output of the command, without the last newline."`
 	Exit   int    `hcl:"exit" doc:"The exit status of the command."`
 }
 
@@ -75,16 +75,16 @@ type commandResult struct {
 func (a commandArgs) Validate() error {
 	errs := []error{a.guards.validate()}
 	if (a.Run == "") == (len(a.Argv) == 0) {
-		errs = append(errs, errors.New("give either run or argv"))
+		errs = append(errs, errors.New("set either run or argv"))
 	}
 	if len(a.Argv) > 0 && a.Argv[0] == "" {
-		errs = append(errs, schema.At("argv[0]", errors.New("the program has no name")))
+		errs = append(errs, schema.At("argv[0]", errors.New("the program name is empty")))
 	}
 	if a.Dir != "" && !path.IsAbs(a.Dir) {
-		errs = append(errs, schema.At("dir", errors.New("it must be an absolute path")))
+		errs = append(errs, schema.At("dir", errors.New("must be an absolute path")))
 	}
 	if a.ReadOnly && (a.Detach || a.guards != (guards{})) {
-		errs = append(errs, schema.At("read_only", errors.New("a command that changes nothing takes neither detach nor guards")))
+		errs = append(errs, schema.At("read_only", errors.New("a read_only command cannot have detach, creates, removes, unless or only_if")))
 	}
 	if a.ReadOnly && a.ChangedWhen != nil && !a.ChangedWhen.IsFalse() {
 		errs = append(errs, schema.At("changed_when", errors.New("a read_only command never counts as changed; remove read_only or changed_when")))
@@ -139,7 +139,7 @@ func readCommand(ctx context.Context, t module.Target, a commandArgs) (commandRe
 	if echoer, ok := t.(module.Echoer); ok {
 		shown := r.Abridged(c.Secrets)
 		if shown.Dropped > 0 {
-			shown.Stderr = fmt.Appendf(shown.Stderr, "… %d bytes were left out of the middle\n", shown.Dropped)
+			shown.Stderr = fmt.Appendf(shown.Stderr, "… %d bytes were omitted from the middle\n", shown.Dropped)
 		}
 		echoer.Echo(t.Host().Name, shown.Stdout, shown.Stderr)
 	}
@@ -262,7 +262,7 @@ func keepOutputs(t module.Target, r transport.Result) {
 	case r.Dropped == 0:
 		keeper.KeepOutputs(commandResult{Stdout: r.Out(), Exit: r.Exit})
 	case keeper.OutputsUsed():
-		t.Warn(t.Host().Name, "the command printed too much for later tasks to use its output; write it to a file instead")
+		t.Warn(t.Host().Name, "the command's output is too large for later tasks to use; write it to a file instead")
 	}
 }
 
@@ -283,7 +283,7 @@ func learnSecrets(ctx context.Context, t module.Target) error {
 // failed is the error of a status that is not wanted, which may be 0.
 func failed(r transport.Result, name string) error {
 	if r.Exit == 0 {
-		return fmt.Errorf("%s: exit 0 is not among the statuses that mean success", name)
+		return fmt.Errorf("%s: exit 0 is not listed in ok_exit", name)
 	}
 	return &transport.ExitError{Command: name, Exit: r.Exit, Stdout: string(r.Stdout), Stderr: string(r.Stderr)}
 }

@@ -13,8 +13,8 @@ import (
 
 // conditions judge the result of a command or script. omitempty keeps the digests that older versions have stored.
 type conditions struct {
-	FailedWhen  *traits.Condition `hcl:"failed_when,optional" json:",omitempty" doc:"Whether the task has failed, in place of ok_exit. It can use result.exit, result.stdout and result.stderr."`
-	ChangedWhen *traits.Condition `hcl:"changed_when,optional" json:",omitempty" doc:"Whether the task counts as changed once it has run. It can use result too."`
+	FailedWhen  *traits.Condition `hcl:"failed_when,optional" json:",omitempty" doc:"An expression that decides whether the task has failed. It replaces ok_exit, and can use result.exit, result.stdout and result.stderr."`
+	ChangedWhen *traits.Condition `hcl:"changed_when,optional" json:",omitempty" doc:"An expression that decides whether the task counts as changed. It can use result.exit, result.stdout and result.stderr."`
 }
 
 func (cs conditions) useOutput() bool {
@@ -25,7 +25,7 @@ func (cs conditions) useOutput() bool {
 // judge returns the failure of a command, and tells the target if the command does not count as a change.
 func (cs conditions) judge(t module.Target, r transport.Result, name string, okExit []int) error {
 	if r.Dropped > 0 && cs.useOutput() {
-		return errors.New("the command printed too much for failed_when or changed_when; filter its output")
+		return errors.New("the command's output is too large for failed_when or changed_when; filter the output")
 	}
 	result := traits.CommandResult{Exit: r.Exit, Stdout: r.Out(), Stderr: strings.TrimRight(string(r.Stderr), "\r\n")}
 	changed, changedErr := cs.ChangedWhen.Holds(result, true)

@@ -77,10 +77,10 @@ func (e edit) settled(text string) (string, error) {
 		return "", err
 	}
 	if len(once) > compareLimit {
-		return "", fmt.Errorf("%s would grow beyond 8 MiB: replace it as a whole with the module file", e.path)
+		return "", fmt.Errorf("%s would grow beyond 8 MiB: replace the whole file with a file task", e.path)
 	}
 	if twice, err := e.change(once); err != nil || twice != once {
-		return "", fmt.Errorf("%s would be changed again by every run: the task does not recognize what it writes", e.path)
+		return "", fmt.Errorf("%s would be changed again by every run: the task does not recognize its own result", e.path)
 	}
 	return once, nil
 }
@@ -114,7 +114,7 @@ func (e edit) apply(ctx context.Context, t module.Target) error {
 	}
 	if err = alter(ctx, t, e.before); err == nil {
 		if err = e.write(ctx, t, have, text); err != nil {
-			err = fmt.Errorf("write %s: %w", e.path, err)
+			err = fmt.Errorf("cannot write %s: %w", e.path, err)
 		}
 	}
 	if err == nil {

@@ -45,7 +45,7 @@ func textProbe(path string) transport.Command {
 func readText(ctx context.Context, t module.Target, path string, c transport.Command) (textFile, error) {
 	r, err := lookAtPath(ctx, t, c)
 	if err != nil {
-		return textFile{}, fmt.Errorf("read %s: %w", path, err)
+		return textFile{}, fmt.Errorf("cannot read %s: %w", path, err)
 	}
 	return parseText(path, r)
 }
@@ -61,11 +61,11 @@ func parseText(path string, r transport.Result) (textFile, error) {
 	parts := strings.SplitN(out, "\n", 3)
 	switch {
 	case r.Exit != 0 || len(parts) != 3:
-		return textFile{}, fmt.Errorf("read %s: exit %d: %s", path, r.Exit, oneLine(string(r.Stderr)))
+		return textFile{}, fmt.Errorf("cannot read %s: exit %d: %s", path, r.Exit, oneLine(string(r.Stderr)))
 	case len(parts[2]) > compareLimit || strings.ContainsRune(parts[2], 0):
-		return textFile{}, fmt.Errorf("%s is not a text of up to 8 MiB: replace it as a whole with the module file", path)
+		return textFile{}, fmt.Errorf("%s is not a text file of up to 8 MiB: replace the whole file with a file task", path)
 	case parts[1] != "0" && parts[1] != "1":
-		return textFile{}, fmt.Errorf("%s has %s hard links, which an edit would separate: make the others symbolic links", path, parts[1])
+		return textFile{}, fmt.Errorf("%s has %s hard links, which an edit would break: replace the other hard links with symbolic links", path, parts[1])
 	}
 	return textFile{
 		path: parts[0], exists: parts[1] == "1", text: parts[2], unmounted: point,

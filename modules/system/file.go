@@ -31,21 +31,21 @@ type fileArgs struct {
 	State     string      `hcl:"state,optional" doc:"The desired state of the path." default:"file" oneof:"file directory link absent"`
 	Content   secret.Text `hcl:"content,optional" doc:"The file's whole content; may be secret, and is then never shown."`
 	Source    schema.Path `hcl:"source,optional" doc:"A local file whose content the file must have, or a local directory whose contents are copied into path."`
-	Target    string      `hcl:"target,optional" doc:"What a link points at."`
-	Mode      fs.FileMode `hcl:"mode,optional" doc:"The permissions; left alone when not given. New files with secret content get 0600." example:"0644"`
-	Owner     string      `hcl:"owner,optional" doc:"The user that owns it; left alone when not given."`
-	Group     string      `hcl:"group,optional" doc:"The group that owns it; left alone when not given."`
+	Target    string      `hcl:"target,optional" doc:"The target of the symbolic link."`
+	Mode      fs.FileMode `hcl:"mode,optional" doc:"The permissions (default: unchanged). New files with secret content get 0600." example:"0644"`
+	Owner     string      `hcl:"owner,optional" doc:"The user that owns the path (default: unchanged)."`
+	Group     string      `hcl:"group,optional" doc:"The group that owns the path (default: unchanged)."`
 	Parents   bool        `hcl:"parents,optional" doc:"Create missing parent directories." default:"false"`
-	Backup    bool        `hcl:"backup,optional" doc:"Keep a file that is overwritten or removed beside it, with the ending .pxrun~." default:"false"`
+	Backup    bool        `hcl:"backup,optional" doc:"Keep a copy of a file that is overwritten or removed, as NAME.pxrun~ in the same directory." default:"false"`
 	Force     bool        `hcl:"force,optional" doc:"Replace a link by a file, or a file by a link. A directory is never replaced." default:"false"`
-	Validator string      `hcl:"validate,optional" doc:"A shell command that must accept the new content first; %s is the path of a copy." example:"sshd -t -f %s"`
+	Validator string      `hcl:"validate,optional" doc:"A shell command that validates the new content before it is written; %s is the path of a temporary copy." example:"sshd -t -f %s"`
 
 	// A resume compares the JSON of the arguments with that of older versions, hence omitzero.
-	DirectoryMode fs.FileMode `hcl:"directory_mode,optional" json:",omitzero" doc:"The permissions of the directories of a copied tree; mode is then for its files." example:"0755"`
+	DirectoryMode fs.FileMode `hcl:"directory_mode,optional" json:",omitzero" doc:"The permissions of the directories of a copied tree. The mode argument then applies only to files." example:"0755"`
 	Recursive     bool        `hcl:"recursive,optional" json:",omitzero" doc:"With the state absent, remove a directory and everything in it." default:"false"`
 
-	AllowLost  []string `hcl:"allow_lost_logins,optional" oneof:"pxrun nodes migration" doc:"SSH logins that the task may take away: pxrun's own, those between the nodes, or only their use for live migration."`
-	AllowInUse []string `hcl:"allow_in_use,optional" doc:"Users of the path that do not keep it from being removed or replaced, as the refusal names them." example:"[\"account www-data\"]"`
+	AllowLost  []string `hcl:"allow_lost_logins,optional" oneof:"pxrun nodes migration" doc:"SSH logins that the task is allowed to break: pxrun (from the controller), nodes (between the nodes) or migration (only live migration)."`
+	AllowInUse []string `hcl:"allow_in_use,optional" doc:"Uses of the path to ignore when it is removed or replaced. Use the names that the refusal shows." example:"[\"account www-data\"]"`
 }
 
 // Traits implements traits.Declarer.
@@ -67,32 +67,32 @@ func (a fileArgs) Validate() error {
 	}
 	switch {
 	case !path.IsAbs(a.Path):
-		wrong("path", "it must be an absolute path")
+		wrong("path", "must be an absolute path")
 	case a.Path == "/" || path.Clean(a.Path) != strings.TrimSuffix(a.Path, "/"):
-		wrong("path", "write it without . and .. and doubled slashes, and not as / itself")
+		wrong("path", "must not be /, and must not contain double slashes or . or .. components")
 	}
 	hasText := a.Content.Given() || a.Source != ""
 	switch {
 	case a.Content.Given() && a.Source != "":
-		wrong("source", "give either content or source")
+		wrong("source", "set either content or source")
 	case a.Source != "" && a.State == "directory": // the plan checks that the source is one
 	case hasText && a.State != "file":
-		wrong("state", "only a file has content, not a %s one", a.State)
+		wrong("state", "only a file can have content, but state is %s", a.State)
 	}
 	if a.Validator != "" && (!hasText || !strings.Contains(a.Validator, "%s")) {
-		wrong("validate", "it needs content or source, and must contain %%s, the file to check")
+		wrong("validate", "requires content or source, and must contain %%s as a placeholder for the file to check")
 	}
 	if a.Recursive && a.State != "absent" {
-		wrong("recursive", `it belongs to state = "absent"; a source that is a directory is always copied whole`)
+		wrong("recursive", `requires state = "absent"; a source that is a directory is always copied recursively`)
 	}
 	if a.Recursive && a.Backup {
-		wrong("backup", "a removed tree cannot be kept: leave out backup or recursive")
+		wrong("backup", "a removed tree cannot be backed up: remove either backup or recursive")
 	}
 	if a.DirectoryMode != 0 && a.Source == "" {
-		wrong("directory_mode", "it needs a source that is a directory; use mode for a single directory")
+		wrong("directory_mode", "requires a source that is a directory; use mode for a single directory")
 	}
 	if (a.State == "link") != (a.Target != "") {
-		wrong("target", "it belongs to state = \"link\", and is required there")
+		wrong("target", "is required with state = \"link\", and not allowed otherwise")
 	}
 	if a.State == "link" && a.Mode != 0 {
 		wrong("mode", "a link has no mode of its own")
@@ -104,7 +104,7 @@ func (a fileArgs) Validate() error {
 	}
 	if onPmxcfs(a.Path) {
 		if a.Mode != 0 || a.DirectoryMode != 0 || a.Owner != "" || a.Group != "" {
-			wrong("path", "/etc/pve sets modes and owners itself: leave out mode, owner and group")
+			wrong("path", "/etc/pve sets modes and owners itself: omit mode, owner and group")
 		}
 		if a.State == "link" {
 			wrong("state", "/etc/pve does not support creating links")
@@ -165,7 +165,7 @@ func (a fileArgs) planPath(ctx context.Context, t module.Target, logins *login.G
 	if a.Validator != "" {
 		facts["validate"] = a.Validator
 		if want.size > validateLimit {
-			return nil, fmt.Errorf("%s is too large for validate, which takes up to 1 MiB: leave validate out", a.Path)
+			return nil, fmt.Errorf("%s is too large for validate, which supports up to 1 MiB: remove validate", a.Path)
 		}
 	}
 	if have, err = a.foresee(ctx, t, have, want); err != nil {
@@ -191,8 +191,9 @@ func (a fileArgs) planPath(ctx context.Context, t module.Target, logins *login.G
 		return nil, err
 	}
 	if want.secret && a.Mode == 0 && !todo.replace && have.mode&0o004 != 0 {
-		t.Warn(t.Host().Name, fmt.Sprintf("%s gets a secret and has mode %s, so every user of the host can read it. Set mode = \"0600\", or mode = %[2]q to accept that",
-			a.Path, safefile.FormatMode(have.mode)))
+		t.Warn(t.Host().Name,
+			fmt.Sprintf("%s will contain a secret and has mode %s, so every user of the host can read it. Set mode = \"0600\", or mode = %[2]q to accept that",
+				a.Path, safefile.FormatMode(have.mode)))
 	}
 	before, after, err := todo.shown(ctx, t, have, a, want)
 	if err != nil {
@@ -260,13 +261,13 @@ func (c content) differsOnlyInLineEnd(have state) bool {
 }
 
 type fileResult struct {
-	State  string `hcl:"state" doc:"What is there: file, directory, link, other or absent."`
-	Mode   string `hcl:"mode" doc:"Its permissions in octal, and empty for links and what is absent."`
-	Owner  string `hcl:"owner" doc:"The user that owns it."`
-	Group  string `hcl:"group" doc:"The group that owns it."`
+	State  string `hcl:"state" doc:"The type of the path: file, directory, link, other or absent."`
+	Mode   string `hcl:"mode" doc:"The permissions in octal; empty for a link or a missing path."`
+	Owner  string `hcl:"owner" doc:"The user that owns the path."`
+	Group  string `hcl:"group" doc:"The group that owns the path."`
 	Size   int64  `hcl:"size" doc:"The size of a file in bytes."`
 	SHA256 string `hcl:"sha256" doc:"The digest of a file."`
-	Target string `hcl:"target" doc:"What a link points at."`
+	Target string `hcl:"target" doc:"The target of the symbolic link."`
 }
 
 func readFile(ctx context.Context, t module.Target, a fileArgs) (fileResult, error) {
@@ -283,13 +284,16 @@ func readFile(ctx context.Context, t module.Target, a fileArgs) (fileResult, err
 
 // protectedFiles are written by their own procedures only: a careless write splits or stops the cluster.
 var protectedFiles = []struct{ pattern, why, fix string }{
-	{`^/etc/corosync/(corosync\.conf|authkey)$`, "this copy is written by pmxcfs, and a change of it splits the node off", "change the cluster with cluster_create, node_join and the modules for links"},
-	{`^/etc/pve/corosync\.conf(\.new)?$`, "a wrong or badly numbered version stops corosync on every node", "change the cluster with cluster_create, node_join and the modules for links"},
-	{`^/etc/pve/priv/authorized_keys(/|$)`, "authentication in the cluster depends on it", `manage root's keys with the module account: task "account" "root" { ssh_keys = [KEY] }`},
-	{`^/etc/pve/priv/(authkey\.key|known_hosts|pve-root-ca\.(key|srl)|lock)(/|$)`, "authentication in the cluster depends on it", "leave this file to Proxmox VE"},
-	{`^(/etc/pve/priv|/var/lib)/pxrun-keys/`, "it may be the last copy of a key", "delete it by hand once no data needs the key"},
-	{`^/please-remove-proxmox-ve$`, "it lets apt remove Proxmox VE", ""},
-	{`^/var/lib/pve-cluster(/|$)`, "it is the database of pmxcfs", ""},
+	{`^/etc/corosync/(corosync\.conf|authkey)$`, "this copy is written by pmxcfs, and changing it would separate the node from the cluster",
+		"change the cluster with cluster_create, node_join and corosync_link"},
+	{`^/etc/pve/corosync\.conf(\.new)?$`, "an error or a wrong config_version in this file would stop corosync on every node",
+		"change the cluster with cluster_create, node_join and corosync_link"},
+	{`^/etc/pve/priv/authorized_keys(/|$)`, "authentication in the cluster depends on this file",
+		`manage root's keys with the module account: task "account" "root" { ssh_keys = [KEY] }`},
+	{`^/etc/pve/priv/(authkey\.key|known_hosts|pve-root-ca\.(key|srl)|lock)(/|$)`, "authentication in the cluster depends on this file", "let Proxmox VE manage this file"},
+	{`^(/etc/pve/priv|/var/lib)/pxrun-keys/`, "this file may be the last copy of a key", "delete the file manually once no data needs the key"},
+	{`^/please-remove-proxmox-ve$`, "this file would let apt remove Proxmox VE", ""},
+	{`^/var/lib/pve-cluster(/|$)`, "this path belongs to the pmxcfs database", ""},
 }
 
 var guestConfig = lazy.Compile(`^/etc/pve/(nodes/[^/]+/|local/)?(qemu-server|lxc)(/|$)`)
@@ -303,7 +307,7 @@ func refuseFile(host string, a fileArgs) error {
 	}
 	if a.State == "absent" && guestConfig.MatchString(a.Path) {
 		return &module.Refusal{
-			Host: host, Gate: "remove " + a.Path, Saw: "it is the configuration of a guest, whose disks would be orphaned",
+			Host: host, Gate: "remove " + a.Path, Saw: "this file is the configuration of a guest, whose disks would be orphaned",
 			Want: "another path", Look: "ls -l " + a.Path, Fix: "remove the guest with qm destroy or pct destroy",
 		}
 	}

@@ -155,7 +155,7 @@ func (a fileArgs) keepCopy(ctx context.Context, t module.Target, from string) er
 		return fmt.Errorf("%s: %w", a.Path, err)
 	}
 	if r.Out() != "" {
-		t.Log(t.Host().Name, "the old file is kept as "+r.Out()+", since a copy beside it would be read too")
+		t.Log(t.Host().Name, "the old file is kept as "+r.Out()+", because a copy in the same directory would be read as configuration")
 	}
 	return nil
 }
@@ -197,7 +197,7 @@ func (w fileWork) put(ctx context.Context, t module.Target, a fileArgs, want con
 			return module.Untouched(fmt.Errorf("the directory %s does not exist: correct the path, or create it "+
 				"with a file task that has parents = true", path.Dir(a.Path)))
 		}
-		return fmt.Errorf("write %s: %w", a.Path, err)
+		return fmt.Errorf("cannot write %s: %w", a.Path, err)
 	}
 	return nil
 }

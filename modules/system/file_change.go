@@ -70,7 +70,7 @@ func removal(have state, a fileArgs) (fileWork, error) {
 	case have.kind == "absent":
 		return fileWork{}, nil
 	case have.kind == "directory" && have.full:
-		return fileWork{}, fmt.Errorf("%s is a directory that is not empty, and is not removed: empty it first", a.Path)
+		return fileWork{}, fmt.Errorf("%s is a directory that is not empty, so it cannot be removed: empty it first", a.Path)
 	}
 	w := fileWork{action: module.Delete, replace: true}
 	if have.kind == "file" {
@@ -92,9 +92,9 @@ func forceHint(have state, a fileArgs) string {
 		return ": remove it first"
 	}
 	if have.kind == "link" {
-		return fmt.Sprintf(": it points at %s. Write that path, or force = true to replace the link", have.target)
+		return fmt.Sprintf(": it points to %s. Use that path, or set force = true to replace the link", have.target)
 	}
-	return ": write force = true to replace it"
+	return ": set force = true to replace it"
 }
 
 func (w fileWork) summary(a fileArgs) string {

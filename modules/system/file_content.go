@@ -86,7 +86,7 @@ func (r *checked) Read(p []byte) (int, error) {
 	n, err := r.f.Read(p)
 	r.read += int64(n)
 	if r.read > r.want.size || errors.Is(err, io.EOF) && r.read != r.want.size {
-		return n, fmt.Errorf("%s changed while it was sent", r.want.local)
+		return n, fmt.Errorf("%s changed while it was being uploaded", r.want.local)
 	}
 	return n, err
 }

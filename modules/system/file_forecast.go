@@ -160,7 +160,7 @@ func willBeFull(ctx context.Context, t module.Target, dir state) (bool, error) {
 	}
 	r, err := run(ctx, t, transport.Command{Script: listNames, Argv: []string{dir.path}, Timeout: probeLimit})
 	if err != nil {
-		return false, fmt.Errorf("list %s: %w", dir.path, err)
+		return false, fmt.Errorf("cannot list %s: %w", dir.path, err)
 	}
 	for name := range strings.SplitSeq(string(r.Stdout), "/") {
 		if _, removed := stays[name]; name != "" && !removed {

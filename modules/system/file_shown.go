@@ -54,15 +54,15 @@ func (c content) mark(ctx context.Context, t module.Target, file string, mode fs
 	r, err := run(ctx, t, transport.Command{Script: setMark, Argv: []string{path.Clean(file)}, Mutates: true})
 	if err == nil {
 		if r.Out() == "own" {
-			t.Warn(t.Host().Name, "only this node knows that "+file+" holds a secret, since /etc/pve cannot be written. "+
+			t.Warn(t.Host().Name, "pxrun recorded only on this node that "+file+" contains a secret, because /etc/pve cannot be written. "+
 				"A later diff on another node may show its old lines")
 		}
 		return nil
 	}
 	if open := mode == 0 || mode&0o004 != 0; open && c.secret {
-		return module.Untouched(fmt.Errorf("note that %s holds a secret: %w", file, err))
+		return module.Untouched(fmt.Errorf("cannot record that %s contains a secret: %w", file, err))
 	}
-	t.Warn(t.Host().Name, fmt.Sprintf("pxrun could not note that %s holds a secret. "+
+	t.Warn(t.Host().Name, fmt.Sprintf("pxrun could not record that %s contains a secret. "+
 		"If all users may read the file, a later diff shows its old lines: %v", file, err))
 	return nil
 }
@@ -107,7 +107,7 @@ func readOld(ctx context.Context, t module.Target, path string, withText bool) (
 		err = r.Err(c)
 	}
 	if err != nil {
-		return oldFile{}, fmt.Errorf("read %s for the diff: %w", path, err)
+		return oldFile{}, fmt.Errorf("cannot read %s for the diff: %w", path, err)
 	}
 	return parseOld(r), nil
 }

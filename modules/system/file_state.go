@@ -81,7 +81,7 @@ func readState(ctx context.Context, t module.Target, c transport.Command) (state
 		err = r.Err(c)
 	}
 	if err != nil {
-		return state{}, fmt.Errorf("inspect %s: %w", c.Argv[0], err)
+		return state{}, fmt.Errorf("cannot inspect %s: %w", c.Argv[0], err)
 	}
 	if err := needShares(c.Argv[0], r.Stdout); err != nil {
 		return state{}, err
@@ -93,7 +93,7 @@ func readState(ctx context.Context, t module.Target, c transport.Command) (state
 	share, out := cutNote(out, "share")
 	s, err := parseState(out, c.Argv[1] == "yes")
 	if err != nil {
-		return state{}, fmt.Errorf("inspect %s: %w", c.Argv[0], err)
+		return state{}, fmt.Errorf("cannot inspect %s: %w", c.Argv[0], err)
 	}
 	s.unmounted, s.hasCopy, s.noFolder = point, copied != "", dir == ""
 	s.path = path.Join(cmp.Or(dir, path.Dir(path.Clean(c.Argv[0]))), path.Base(c.Argv[0]))
@@ -111,12 +111,12 @@ func parseState(out string, summed bool) (state, error) {
 	line, rest, _ := strings.Cut(rest, "\n")
 	f := strings.Fields(line)
 	if len(f) != 6 {
-		return state{}, fmt.Errorf("not understood: %q", out)
+		return state{}, fmt.Errorf("unexpected output: %q", out)
 	}
 	mode, ok := safefile.ParseMode(f[0])
 	size, err := strconv.ParseInt(f[5], 10, 64)
 	if err != nil || !ok {
-		return state{}, fmt.Errorf("not understood: %q", line)
+		return state{}, fmt.Errorf("unexpected output: %q", line)
 	}
 	s := state{kind: kind, mode: mode, owner: f[1], group: f[2], uid: f[3], gid: f[4], size: size}
 	rest = strings.TrimSuffix(rest, "\n")
@@ -132,7 +132,7 @@ func parseState(out string, summed bool) (state, error) {
 		}
 	case "other":
 	default:
-		return state{}, fmt.Errorf("not understood: %q", out)
+		return state{}, fmt.Errorf("unexpected output: %q", out)
 	}
 	return s, nil
 }

@@ -108,7 +108,7 @@ func (b *treeBatch) readInput() (input []byte, err error) {
 				return nil, err
 			}
 			if textContent(text, false).sum != s.content.sum {
-				return nil, fmt.Errorf("%s changed while it was sent", local)
+				return nil, fmt.Errorf("%s changed while it was being uploaded", local)
 			}
 		}
 		if s.content.given {

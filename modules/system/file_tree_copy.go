@@ -101,7 +101,7 @@ func (a fileArgs) planCopy(ctx context.Context, t module.Target, logins *login.G
 		return nil, err
 	}
 	if err := inspectEntries(ctx, t, root, entries); err != nil {
-		return nil, fmt.Errorf("inspect %s: %w", a.Path, err)
+		return nil, fmt.Errorf("cannot inspect %s: %w", a.Path, err)
 	}
 	batcher := &treeBatcher{root: root.path, enter: "write_in"}
 	for _, e := range entries {
@@ -110,7 +110,7 @@ func (a fileArgs) planCopy(ctx context.Context, t module.Target, logins *login.G
 			return nil, err
 		}
 		if len(changes) > 0 && changes[0].Predicted != "" { // a plan lists each different reason
-			changes[0].Predicted = "an earlier task may change what is in " + top.Path
+			changes[0].Predicted = "an earlier task may change the contents of " + top.Path
 		}
 		all = append(all, changes...)
 	}
@@ -169,7 +169,7 @@ func inspectMounts(ctx context.Context, t module.Target, entries []*treeEntry) e
 	}
 	points := strings.Split(strings.Join(outputs, ""), "\n")
 	if len(points) != len(dirs)+1 {
-		return fmt.Errorf("not understood: %q", outputs)
+		return fmt.Errorf("unexpected output: %q", outputs)
 	}
 	for _, e := range entries {
 		e.have.unmounted = points[slices.Index(dirs, path.Dir(e.have.path))]

@@ -57,12 +57,12 @@ func parseEntries(states map[string]state, out string, summed bool) error {
 	for entry := range slices.Chunk(fields[:len(fields)-1], 3) {
 		f := strings.Split(entry[0], ":")
 		if len(entry) != 3 || len(f) != 7 || !filepath.IsLocal(entry[1]) {
-			return fmt.Errorf("not understood: %q", entry)
+			return fmt.Errorf("unexpected output: %q", entry)
 		}
 		mode, ok := safefile.ParseMode(f[1])
 		size, err := strconv.ParseInt(f[6], 10, 64)
 		if err != nil || !ok {
-			return fmt.Errorf("not understood: %q", entry)
+			return fmt.Errorf("unexpected output: %q", entry)
 		}
 		s := state{kind: cmp.Or(entryKinds[f[0]], "other"), owner: f[2], group: f[3], uid: f[4], gid: f[5], target: entry[2]}
 		if s.kind != "link" {
@@ -90,7 +90,7 @@ func readTree(ctx context.Context, t module.Target, dir string) (map[string]stat
 	r, err := lookAtPath(ctx, t, c)
 	states := map[string]state{}
 	if err = cmp.Or(err, r.Err(c), parseEntries(states, string(r.Stdout), false)); err != nil {
-		return nil, fmt.Errorf("list %s: %w", dir, err)
+		return nil, fmt.Errorf("cannot list %s: %w", dir, err)
 	}
 	return states, nil
 }

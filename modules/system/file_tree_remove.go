@@ -30,7 +30,7 @@ func (a fileArgs) planRemoval(ctx context.Context, t module.Target, logins *logi
 	root := now.afterPlanned(t, a.Path)
 	if systemTree.MatchString(root.path) {
 		return nil, &module.Refusal{
-			Host: host, Gate: removalOfTree(a.Path), Saw: "the system needs " + root.path, Fix: "name a directory below it",
+			Host: host, Gate: removalOfTree(a.Path), Saw: "the system needs " + root.path, Fix: "specify a subdirectory instead",
 		}
 	}
 	if root.kind != "directory" {
@@ -75,8 +75,8 @@ func (a fileArgs) foreseeTree(ctx context.Context, t module.Target, now, root st
 	}
 	if len(states) > treeLimit {
 		return nil, &module.Refusal{
-			Host: t.Host().Name, Gate: removalOfTree(a.Path), Saw: fmt.Sprintf("it has %d paths", len(states)),
-			Want: fmt.Sprintf("at most %d, since the plan shows each", treeLimit), Fix: "remove it with a command task",
+			Host: t.Host().Name, Gate: removalOfTree(a.Path), Saw: fmt.Sprintf("the directory contains %d paths", len(states)),
+			Want: fmt.Sprintf("at most %d paths, because the plan lists every path", treeLimit), Fix: "remove it with a command task",
 		}
 	}
 	for c := range forecast.Touching(t, root.path) {

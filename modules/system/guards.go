@@ -18,17 +18,17 @@ import (
 // guards say when there is nothing to run. They are read before, and again after: what ran and left its guard open has
 // failed.
 type guards struct {
-	Creates string `hcl:"creates,optional" doc:"Nothing is run when this path, or a match of this shell pattern, exists on the host; the run must make it."`
-	Removes string `hcl:"removes,optional" doc:"Nothing is run unless this path, or a match of this shell pattern, exists on the host; the run must remove all matches."`
-	Unless  string `hcl:"unless,optional" doc:"Shell text that changes nothing: nothing is run when it succeeds, and it must succeed after the run."`
-	OnlyIf  string `hcl:"only_if,optional" doc:"Shell text that changes nothing: nothing is run unless it succeeds."`
+	Creates string `hcl:"creates,optional" doc:"Skip the task if this path or shell pattern exists on the host. The path must exist after the task has run."`
+	Removes string `hcl:"removes,optional" doc:"Run the task only if this path or shell pattern exists on the host. The task must remove all matches."`
+	Unless  string `hcl:"unless,optional" doc:"A read-only shell command. The task is skipped if this command succeeds. It must succeed after the task has run."`
+	OnlyIf  string `hcl:"only_if,optional" doc:"A read-only shell command. The task runs only if this command succeeds."`
 }
 
 func (g guards) validate() error {
 	var errs []error
 	for name, p := range map[string]string{"creates": g.Creates, "removes": g.Removes} {
 		if p != "" && !path.IsAbs(p) {
-			errs = append(errs, schema.At(name, errors.New("it must be an absolute path")))
+			errs = append(errs, schema.At(name, errors.New("must be an absolute path")))
 		}
 	}
 	return errors.Join(errs...)
@@ -114,7 +114,7 @@ func (one guard) closed(r transport.Result) (bool, error) {
 	notInstalled := r.Exit == 127 && len(r.Stderr) == 0 && strings.HasPrefix(one.text, "command -v ") // dash's answer
 	if r.Exit >= 126 && !notInstalled {
 		shown := transport.Command{Script: cmp.Or(one.text, one.read.Script)}
-		return false, fmt.Errorf("the guard %s could not be run: %w", one.name, r.Err(shown))
+		return false, fmt.Errorf("the condition %s could not be run: %w", one.name, r.Err(shown))
 	}
 	return (r.Exit == 0) == one.closedBy, nil
 }
@@ -131,7 +131,7 @@ func (g guards) permitted(ctx context.Context, t module.Target) (_ guards, unkno
 		g.OnlyIf = ""
 	}
 	if len(conditions) > 0 {
-		unknown = "it may not be due; the plan did not run its " + strings.Join(conditions, " and ")
+		unknown = "the task may be skipped; the plan did not run its " + strings.Join(conditions, " and ")
 	}
 	return g, unknown
 }
@@ -172,7 +172,7 @@ func (g guards) due(ctx context.Context, t module.Target, w workplace) (due bool
 // mayRepair is the reason for a forecast if an earlier task may let a guard run that cannot run now, and else "".
 func mayRepair(t module.Target, guard string) string {
 	earlier := forecast.Of(t).On(t.Host().Name)
-	why := "the guard " + guard + " cannot be run yet; an earlier task may fix that"
+	why := "the condition " + guard + " cannot be run yet; an earlier task may fix that"
 	if first, found := earlier.First(); found {
 		return why + ": " + first.String()
 	}
@@ -186,11 +186,11 @@ func mayRepair(t module.Target, guard string) string {
 // That answer counts only if no task may create the directory: a build directory is often removed after its use.
 func dueWithoutDir(t module.Target, dir string, closed bool) (due bool, predicted string, err error) {
 	if mayBringFolder(t, path.Clean(dir)) {
-		return true, "its guards run in " + dir + ", which an earlier task may create", nil
+		return true, "its conditions run in " + dir + ", which an earlier task may create", nil
 	}
 	if !closed {
 		return false, "", fmt.Errorf("the directory %s does not exist or cannot be entered: correct dir, or create it with an earlier task", dir)
 	}
-	t.Warn(t.Host().Name, "the directory "+dir+" does not exist, so the guards ran in the login directory, where they skip the task")
+	t.Warn(t.Host().Name, "the directory "+dir+" does not exist, so the conditions ran in the login directory; their result there skips the task")
 	return false, "", nil
 }

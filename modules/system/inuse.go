@@ -73,7 +73,7 @@ func (k taking) check(ctx context.Context, t module.Target) (cleared clearance, 
 		switch {
 		case allowed && !isKey:
 		case forecast.Of(t).Awaits(forecast.Opaque), forecast.Of(t).Some(func(c forecast.Change) bool { return mayEnd(c, host, u) }):
-			cleared.coming = "an earlier task may end its use by " + u.Name
+			cleared.coming = "after an earlier task, the path may no longer be used by " + u.Name
 		case !allowed:
 			uses, names = append(uses, u), append(names, u.Name)
 		}

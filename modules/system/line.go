@@ -32,10 +32,10 @@ type lineArgs struct {
 	After     string      `hcl:"insert_after,optional" json:",omitzero" doc:"A regular expression. New text goes after the last line that matches, else at the end."`
 	Ensure    string      `hcl:"ensure,optional" doc:"Whether the line or block must be there." default:"present" oneof:"present absent"`
 	Create    bool        `hcl:"create,optional" doc:"Create the file if it is missing." default:"false"`
-	Validator string      `hcl:"validate,optional" doc:"A shell command that must accept the new content first; %s is the path of a copy." example:"sshd -t -f %s"`
+	Validator string      `hcl:"validate,optional" doc:"A shell command that validates the new content before it is written; %s is the path of a temporary copy." example:"sshd -t -f %s"`
 
-	AllowLost  []string `hcl:"allow_lost_logins,optional" oneof:"pxrun nodes migration" doc:"SSH logins that the task may take away: pxrun's own, those between the nodes, or only their use for live migration."`
-	AllowInUse []string `hcl:"allow_in_use,optional" doc:"Data sets, crypt devices and storages whose key file the task may change, as the refusal names them." example:"[\"key tank/safe\"]"`
+	AllowLost  []string `hcl:"allow_lost_logins,optional" oneof:"pxrun nodes migration" doc:"SSH logins that the task is allowed to break: pxrun (from the controller), nodes (between the nodes) or migration (only live migration)."`
+	AllowInUse []string `hcl:"allow_in_use,optional" doc:"Data sets, crypt devices and storages whose key file the task may change. Use the names that the refusal shows." example:"[\"key tank/safe\"]"`
 }
 
 // Traits implements traits.Declarer.
@@ -46,26 +46,26 @@ func (lineArgs) Traits() traits.Traits {
 // Validate checks what the tags can't say.
 func (a lineArgs) Validate() error {
 	var errs problems
-	errs.add(!plainPath(a.Path), "path", "it must be an absolute path below /, without . and .. and extra slashes")
+	errs.add(!plainPath(a.Path), "path", "must be an absolute path below /, without extra slashes and without . or .. components")
 	for _, re := range [][2]string{{"match", a.Match}, {"insert_before", a.Before}, {"insert_after", a.After}} {
 		if _, err := regexp.Compile(re[1]); err != nil {
 			errs.add(true, re[0], err.Error())
 		}
 	}
-	errs.add(a.Validator != "" && !strings.Contains(a.Validator, "%s"), "validate", "it must contain %s, the file to check")
+	errs.add(a.Validator != "" && !strings.Contains(a.Validator, "%s"), "validate", "must contain %s as a placeholder for the file to check")
 	if a.Replace.Given() {
 		a.validateReplace(&errs)
 		return errors.Join(errs...)
 	}
-	errs.add(a.Before != "" && a.After != "", "insert_after", "give either insert_before or insert_after")
+	errs.add(a.Before != "" && a.After != "", "insert_after", "set either insert_before or insert_after")
 	present, block := a.Ensure != "absent", a.Marker != "" || a.Block.Given()
-	errs.add(block && (a.Line.Given() || a.Match != ""), "block", "give either line and match, or block and marker")
+	errs.add(block && (a.Line.Given() || a.Match != ""), "block", "set either line and match, or block and marker")
 	errs.add(block && (a.Marker == "" || strings.TrimSpace(a.Marker) != a.Marker || strings.ContainsAny(a.Marker, "\r\n")),
-		"marker", "a block needs a name of one line, without spaces around it")
+		"marker", "a block needs a one-line name without leading or trailing spaces")
 	errs.add(block && present && a.Block.Empty(), "block", "it is required, and must not be empty")
-	errs.add(!block && a.Line.Empty() && (present || a.Match == ""), "line", "give a line, or a block with its marker")
-	errs.add(strings.ContainsAny(a.Line.Reveal(), "\r\n"), "line", "it must be one line, without a newline; use block for several")
-	errs.add(block && guestConfig.MatchString(a.Path), "block", "Proxmox VE moves the markers into the guest's notes: use line")
+	errs.add(!block && a.Line.Empty() && (present || a.Match == ""), "line", "set either line, or block and marker")
+	errs.add(strings.ContainsAny(a.Line.Reveal(), "\r\n"), "line", "must be one line, without a newline; use block for several lines")
+	errs.add(block && guestConfig.MatchString(a.Path), "block", "Proxmox VE would move the markers into the guest's notes: use line")
 	return errors.Join(errs...)
 }
 
@@ -218,7 +218,7 @@ func (a lineArgs) editLine(lines []string) ([]string, *module.Refusal) {
 		lines[found[0]] = line
 	default:
 		return nil, &module.Refusal{
-			Saw: fmt.Sprintf("%d lines match, among them lines %d and %d", len(found), found[0]+1, found[1]+1), Want: "at most one",
+			Saw: fmt.Sprintf("%d lines match, among them lines %d and %d", len(found), found[0]+1, found[1]+1), Want: "at most one matching line",
 			Fix: "narrow the regular expression, or remove the other lines with an earlier task",
 		}
 	}
@@ -240,7 +240,7 @@ func (a lineArgs) editBlock(lines []string) ([]string, *module.Refusal) {
 		return slices.Replace(lines, from[0], to[0]+1, block...), nil
 	}
 	return nil, &module.Refusal{
-		Saw: "the markers of the block are not one pair", Want: fmt.Sprintf("%q, and later %q", begin, end),
+		Saw: "the block's markers are incomplete, duplicated or in the wrong order", Want: fmt.Sprintf("%q, and later %q", begin, end),
 		Fix: "correct the markers in the file",
 	}
 }

@@ -32,9 +32,9 @@ type mountArgs struct {
 	Source  string   `hcl:"source,optional" doc:"What is mounted: UUID=…, LABEL=…, a device or a share." example:"192.0.2.40:/export/iso"`
 	Type    string   `hcl:"type,optional" doc:"The type of the file system." example:"nfs"`
 	Options []string `hcl:"options,optional" doc:"The mount options. The task adds nofail, and _netdev for network file systems."`
-	Ensure  string   `hcl:"ensure,optional" doc:"Whether it is mounted and listed in /etc/fstab." default:"present" oneof:"present absent"`
+	Ensure  string   `hcl:"ensure,optional" doc:"Whether the file system is mounted and listed in /etc/fstab." default:"present" oneof:"present absent"`
 
-	AllowInUse []string `hcl:"allow_in_use,optional" doc:"Users of the path that do not keep it from being unmounted, as the refusal names them." example:"[\"account www-data\"]"`
+	AllowInUse []string `hcl:"allow_in_use,optional" doc:"Uses of the path to ignore when it is unmounted. Use the names that the refusal shows." example:"[\"account www-data\"]"`
 }
 
 // Share tells a recovery of a file system on the network, which may hold backups.
@@ -67,15 +67,15 @@ var (
 // Validate checks what the tags can't say.
 func (a mountArgs) Validate() error {
 	var errs problems
-	errs.add(!plainPath(a.Path), "path", "it must be an absolute path below /, without . and .. and extra slashes")
+	errs.add(!plainPath(a.Path), "path", "must be an absolute path below /, without extra slashes and without . or .. components")
 	present := a.Ensure != "absent"
 	errs.add(systemMount.MatchString(a.Path), "path", "the host needs this directory to boot or run, so the task does not manage it")
-	errs.add(present && !mountSource.MatchString(a.Source), "source", "give a device or a share, without quotes inside")
-	errs.add(present && (!mountType.MatchString(a.Type) || a.Type == "swap"), "type", "give the type of a file system, such as xfs or nfs")
+	errs.add(present && !mountSource.MatchString(a.Source), "source", "specify a device or a share, without quotes inside")
+	errs.add(present && (!mountType.MatchString(a.Type) || a.Type == "swap"), "type", "specify the type of a file system, such as xfs or nfs")
 	for i, option := range a.Options {
 		at := fmt.Sprintf("options[%d]", i)
-		errs.add(!mountOption.MatchString(option), at, "give one option in each element, without spaces")
-		errs.add(passOption.MatchString(option), at, "every user can read /etc/fstab: name a file with credentials= or secretfile=")
+		errs.add(!mountOption.MatchString(option), at, "specify one option in each element, without spaces")
+		errs.add(passOption.MatchString(option), at, "every user can read /etc/fstab: put the password in a file, and use credentials= or secretfile=")
 	}
 	return errors.Join(errs...)
 }
@@ -135,7 +135,7 @@ func (a mountArgs) changes(t module.Target, s mountState) ([]module.Change, erro
 		return nil, err
 	}
 	if len(listed) > 0 && a.Ensure != "absent" && unstableDevice.MatchString(a.Source) {
-		t.Warn(host, a.Source+" can be another disk after a reboot. Write UUID=… or a path in /dev/disk/by-id")
+		t.Warn(host, a.Source+" may refer to another disk after a reboot. Use UUID=… or a path in /dev/disk/by-id")
 	}
 	edited := len(listed) > 0
 	if !edited {
@@ -155,7 +155,7 @@ func (a mountArgs) changes(t module.Target, s mountState) ([]module.Change, erro
 		c.After = map[string]any{"source": a.Source, "type": a.Type, "options": a.optionsNow()}
 	default:
 		if mounted && edited {
-			t.Warn(host, a.Path+" stays mounted as it is. Changed options take effect when it is mounted again")
+			t.Warn(host, a.Path+" is not remounted. Changed options take effect when it is mounted again")
 		} else if how := a.otherwise(s); mounted && how != "" {
 			finding.Report(t, finding.Finding{
 				Subject: "mount " + a.Path, Host: host, State: finding.Overruled,

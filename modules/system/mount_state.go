@@ -83,12 +83,12 @@ func readMount(ctx context.Context, t module.Target, a mountArgs) (mountState, e
 	results, err := lookAll(ctx, t, reads)
 	if late, ok := errors.AsType[*transport.TimeoutError](err); ok {
 		return mountState{}, &module.Refusal{
-			Host: t.Host().Name, Gate: "inspect " + a.Path, Saw: late.Error(), Want: "file systems that answer", Look: "findmnt",
-			Fix: "a share on the way to it, or pmxcfs, may hang: bring its server back, or detach the share with umount -l",
+			Host: t.Host().Name, Gate: "inspect " + a.Path, Saw: late.Error(), Want: "file systems that respond", Look: "findmnt",
+			Fix: "pmxcfs or a share in this path may be hanging: bring the share's server back online, or detach the share with umount -l",
 		}
 	}
 	if err != nil {
-		return mountState{}, fmt.Errorf("inspect %s: %w", a.Path, err)
+		return mountState{}, fmt.Errorf("cannot inspect %s: %w", a.Path, err)
 	}
 	s := mountState{facts: parseFacts(results[3].Out()), storages: storage.ParseStorages(results[2].Stdout)}
 	for line := range strings.Lines(results[1].Out()) {
@@ -126,7 +126,7 @@ func (a mountArgs) refuse(s mountState) *module.Refusal {
 		r, verb = a.refuseUnmount(s), "unmount "
 	}
 	if s.facts["real"] != a.Path {
-		r = &module.Refusal{Saw: "it leads through a symbolic link to " + s.facts["real"], Fix: "write that path"}
+		r = &module.Refusal{Saw: "the path leads through a symbolic link to " + s.facts["real"], Fix: "use that path instead"}
 	}
 	if r != nil {
 		r.Gate = verb + a.Path
@@ -143,8 +143,8 @@ func (a mountArgs) refuseMount(s mountState) *module.Refusal {
 	switch {
 	case s.facts["dead"] != "":
 		return &module.Refusal{
-			Saw: s.source + " is mounted there, and does not answer",
-			Fix: `bring its server back, or remove the mount with ensure = "absent"`,
+			Saw: s.source + " is mounted there, and does not respond",
+			Fix: `bring its server back online, or remove the mount with ensure = "absent"`,
 		}
 	case s.source == "" && s.facts["holds"] != "":
 		return &module.Refusal{
@@ -153,7 +153,7 @@ func (a mountArgs) refuseMount(s mountState) *module.Refusal {
 	case s.source != "" && !a.isMounted(s):
 		return &module.Refusal{Saw: s.source + " is mounted there", Want: a.Source, Fix: "unmount it first, or choose another path"}
 	case s.source != "" && a.otherType(s.kind):
-		return &module.Refusal{Saw: "the file system there has the type " + s.kind, Want: a.Type, Fix: "correct type"}
+		return &module.Refusal{Saw: "the file system there has the type " + s.kind, Want: a.Type, Fix: "correct the type argument"}
 	}
 	return nil
 }
@@ -211,9 +211,9 @@ func (a mountArgs) refuseUnmount(s mountState) *module.Refusal {
 	case s.source == "":
 		return nil
 	case !a.listed(s):
-		return &module.Refusal{Saw: "it is not in /etc/fstab, so something else has mounted it", Fix: "unmount it where it was mounted"}
+		return &module.Refusal{Saw: "the mount is not in /etc/fstab, so it was mounted manually or by another program", Fix: "unmount it in the same way"}
 	case s.facts["users"] != "" && !a.listedAsBind(s): // fuser names the users of the whole file system
-		return &module.Refusal{Saw: "it is in use by the processes " + words(s.facts["users"]), Fix: "stop them first"}
+		return &module.Refusal{Saw: "the mount is in use by the processes " + words(s.facts["users"]), Fix: "stop these processes first"}
 	}
 	return nil
 }

@@ -24,14 +24,14 @@ var packageDoc string
 
 type packageArgs struct {
 	Names       []string `hcl:"names" doc:"The Debian packages, without version or architecture." min:"1" example:"[\"chrony\"]"`
-	State       string   `hcl:"state,optional" doc:"Present installs what is missing, latest also brings the newest version that the lists know, absent removes." default:"present" oneof:"present latest absent"`
-	Purge       bool     `hcl:"purge,optional" doc:"With absent, delete the configuration too, also of packages that were removed before." default:"false"`
-	UpdateCache bool     `hcl:"update_cache,optional" doc:"Refresh the package lists first, when something may have to be installed and they are older than an hour or than the repositories in /etc/apt." default:"true"`
+	State       string   `hcl:"state,optional" doc:"The desired state: present installs missing packages, latest also upgrades them to the newest available version, and absent removes them." default:"present" oneof:"present latest absent"`
+	Purge       bool     `hcl:"purge,optional" doc:"With the state absent, also delete the configuration files, even of packages that were removed earlier." default:"false"`
+	UpdateCache bool     `hcl:"update_cache,optional" doc:"Refresh the package lists before an installation, if they are more than an hour old or the repositories in /etc/apt have changed." default:"true"`
 
 	Version  string            `hcl:"version,optional" doc:"The exact version of the packages, which may be older than the installed one." example:"\"4.6.1-3\""`
 	Versions map[string]string `hcl:"versions,optional" doc:"Exact versions by name, for packages that must change together." example:"{ chrony = \"4.6.1-3\" }"`
 
-	AllowLost []string `hcl:"allow_lost_logins,optional" oneof:"pxrun nodes" doc:"SSH logins that the task may take away: pxrun's own, or those between the nodes."`
+	AllowLost []string `hcl:"allow_lost_logins,optional" oneof:"pxrun nodes" doc:"SSH logins that the task is allowed to break: pxrun (from the controller) or nodes (between the nodes)."`
 }
 
 // Traits implements traits.Declarer.
@@ -60,7 +60,7 @@ func (a packageArgs) Validate() error {
 		}
 	}
 	if a.Purge && a.State != apt.Absent {
-		errs = append(errs, schema.At("purge", errors.New(`it belongs to state = "absent"`)))
+		errs = append(errs, schema.At("purge", errors.New(`requires state = "absent"`)))
 	}
 	if a.Version != "" {
 		errs = append(errs, a.checkVersion("version", a.Version))
@@ -80,7 +80,7 @@ var packageVersion = lazy.Compile(`^([0-9]+:)?[0-9]([A-Za-z0-9.+~-]*[A-Za-z0-9~]
 func (a packageArgs) checkVersion(field, version string) error {
 	switch {
 	case a.State != apt.Present:
-		return schema.At(field, errors.New(`it belongs to state = "present"`))
+		return schema.At(field, errors.New(`requires state = "present"`))
 	case !packageVersion.MatchString(version):
 		return schema.At(field, fmt.Errorf("invalid version %q: write it in full, as apt-cache policy shows it", version))
 	}
@@ -128,7 +128,7 @@ func (a packageArgs) request() apt.Request {
 }
 
 type packageResult struct {
-	Versions map[string]string `hcl:"versions" doc:"The installed version of each package; those that are not installed are missing."`
+	Versions map[string]string `hcl:"versions" doc:"The installed version of each package. Packages that are not installed are omitted."`
 }
 
 func readPackage(ctx context.Context, t module.Target, a packageArgs) (packageResult, error) {

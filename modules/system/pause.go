@@ -17,7 +17,7 @@ var pauseDoc string
 
 type pauseArgs struct {
 	Duration time.Duration `hcl:"duration,optional" doc:"How long to wait." example:"2m"`
-	Prompt   string        `hcl:"prompt,optional" doc:"A yes/no question for the person at the terminal; no ends the run."`
+	Prompt   string        `hcl:"prompt,optional" doc:"A yes/no question for the person at the terminal. Answering no stops the run."`
 }
 
 // Traits implements traits.Declarer.
@@ -28,7 +28,7 @@ func (pauseArgs) Traits() traits.Traits {
 // Validate checks what the tags can't say.
 func (a pauseArgs) Validate() error {
 	if (a.Duration == 0) == (a.Prompt == "") {
-		return errors.New("give either duration or prompt")
+		return errors.New("set either duration or prompt")
 	}
 	return nil
 }

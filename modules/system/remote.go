@@ -68,7 +68,7 @@ func lookAll(ctx context.Context, t module.Target, cs []transport.Command) ([]tr
 	}
 	results, err := conn.Batch(ctx, cs)
 	if err == nil && len(results) != len(cs) {
-		err = fmt.Errorf("%s: %d answers to %d reads", t.Host().Name, len(results), len(cs))
+		err = fmt.Errorf("%s: got %d responses to %d reads", t.Host().Name, len(results), len(cs))
 	}
 	return results, err
 }

@@ -31,11 +31,11 @@ import (
 var repositoryDoc string
 
 type repositoryArgs struct {
-	PVE         string   `hcl:"pve,optional" also:"pve-enterprise=enterprise pve-no-subscription=no-subscription pve-test=test pvetest=test" doc:"Which repository of Proxmox VE is enabled; the others are switched off (default: they are left alone)." oneof:"enterprise no-subscription test"`
-	Ceph        string   `hcl:"ceph,optional" doc:"Which repository of Ceph is enabled; the others are switched off (default: they are left alone)." oneof:"enterprise no-subscription test"`
-	CephRelease string   `hcl:"ceph_release,optional" doc:"The release of Ceph: squid, tentacle and so on (default: the one that the cluster has, else that of a new Ceph cluster)." example:"\"squid\""`
+	PVE         string   `hcl:"pve,optional" also:"pve-enterprise=enterprise pve-no-subscription=no-subscription pve-test=test pvetest=test" doc:"The Proxmox VE repository to enable. The other Proxmox VE repositories are disabled (default: unchanged)." oneof:"enterprise no-subscription test"`
+	Ceph        string   `hcl:"ceph,optional" doc:"The Ceph repository to enable. The other Ceph repositories are disabled (default: unchanged)." oneof:"enterprise no-subscription test"`
+	CephRelease string   `hcl:"ceph_release,optional" doc:"The Ceph release, such as squid or tentacle (default: the cluster's release, or else the default for a new Ceph cluster)." example:"\"squid\""`
 	Repos       []string `hcl:"allow_repositories,optional" doc:"Repositories, by address, whose suite and subscription are not checked." example:"[\"http://mirror.example.com/pve\"]"`
-	Update      bool     `hcl:"update,optional" doc:"Whether the package lists are refreshed when the repositories are newer, which proves that they can be read." default:"true"`
+	Update      bool     `hcl:"update,optional" doc:"Whether to refresh the package lists after the repositories have changed. This verifies that the repositories can be read." default:"true"`
 }
 
 // Traits implements traits.Declarer.
@@ -50,9 +50,9 @@ func (a repositoryArgs) ChosenRelease() string { return a.CephRelease }
 func (a repositoryArgs) Validate() error {
 	switch {
 	case a.PVE == "" && a.Ceph == "":
-		return errors.New("give pve, ceph or both")
+		return errors.New("set pve, ceph or both")
 	case a.Ceph == "" && a.CephRelease != "":
-		return schema.At("ceph_release", errors.New("it requires ceph"))
+		return schema.At("ceph_release", errors.New("requires ceph"))
 	case strings.Trim(a.CephRelease, "abcdefghijklmnopqrstuvwxyz") != "":
 		return schema.At("ceph_release", fmt.Errorf("%q is not a valid release name", a.CephRelease))
 	}
@@ -61,7 +61,7 @@ func (a repositoryArgs) Validate() error {
 
 type repositoryOut struct {
 	Subscription string   `hcl:"subscription" doc:"The state of the node's subscription: active, notfound, invalid, expired."`
-	Enabled      []string `hcl:"enabled" doc:"The repositories of Proxmox that are enabled: URI, suite and component."`
+	Enabled      []string `hcl:"enabled" doc:"The enabled Proxmox repositories: URI, suite and component."`
 }
 
 func newRepository() module.Module {
@@ -117,7 +117,7 @@ type repositoryState struct {
 func readRepositories(ctx context.Context, t module.Target) (repositoryState, error) {
 	r, err := run(ctx, t, repositoryProbe())
 	if err != nil {
-		return repositoryState{}, fmt.Errorf("inspect the repositories: %w", err)
+		return repositoryState{}, fmt.Errorf("cannot inspect the repositories: %w", err)
 	}
 	return parseRepositories(r)
 }
@@ -125,11 +125,11 @@ func readRepositories(ctx context.Context, t module.Target) (repositoryState, er
 func parseRepositories(result transport.Result) (repositoryState, error) {
 	frames, err := frame.Split(result)
 	if err != nil {
-		return repositoryState{}, fmt.Errorf("inspect the repositories: %w", err)
+		return repositoryState{}, fmt.Errorf("cannot inspect the repositories: %w", err)
 	}
 	for _, name := range []string{"os", "files", "stale"} {
 		if frames.Get(name).RC != 0 {
-			return repositoryState{}, fmt.Errorf("inspect the repositories: reading %q failed: %s", name, oneLine(string(frames.Get(name).Text)))
+			return repositoryState{}, fmt.Errorf("cannot inspect the repositories: reading %q failed: %s", name, oneLine(string(frames.Get(name).Text)))
 		}
 	}
 	s := repositoryState{
@@ -194,14 +194,15 @@ func (a repositoryArgs) refuse(host string, s repositoryState) module.Refusals {
 	for _, e := range s.sources {
 		if suite := e.WrongSuite(s.codename); suite != "" && !slices.ContainsFunc(a.Repos, e.At) {
 			refusal := add(fmt.Sprintf("%s has %s enabled with the suite %s", e.File, e.Address(), suite),
-				"the suites of "+s.codename+" only: any other crosses releases at the next upgrade", "cat "+e.File,
+				"the suites of "+s.codename+" only, because another suite would mix Debian releases at the next upgrade", "cat "+e.File,
 				"change or disable that entry; a release upgrade is a separate procedure")
-			permit.Offer(refusal, permit.Attribute("allow_repositories").After("name it in "))
+			permit.Offer(refusal, permit.Attribute("allow_repositories").After("list the repository in "))
 		}
 	}
 	enterprise := func(w pve.RepoWish) bool { return w.Kind == pve.RepoEnterprise && !w.Mirrored(s.files) }
 	if slices.ContainsFunc(a.wishes(s), enterprise) && s.subscription != "active" {
-		add("the subscription is "+s.subscription, "an active one: without it the enterprise repositories answer 401 and apt-get update fails", "pvesubscription get", `pvesubscription set KEY, or "no-subscription"`)
+		add("the subscription is "+s.subscription, "an active subscription: without it the enterprise repositories return HTTP 401 and apt-get update fails",
+			"pvesubscription get", `pvesubscription set KEY, or "no-subscription"`)
 	}
 	if client := s.packages["ceph-common"]; a.Ceph != "" && ceph.TooNew(client) {
 		add("Ceph "+client+" is installed", "a release of Ceph that pxrun knows", "dpkg-query -W ceph-common",
@@ -209,7 +210,8 @@ func (a repositoryArgs) refuse(host string, s repositoryState) module.Refusals {
 		return out
 	}
 	if offered := ceph.Offered(major, s.arch); a.Ceph != "" && !slices.Contains(offered, a.CephRelease) {
-		add(fmt.Sprintf("ceph_release is %q", a.CephRelease), fmt.Sprintf("one that Proxmox VE %d has: %s", major, strings.Join(offered, ", ")), "", "correct ceph_release")
+		add(fmt.Sprintf("ceph_release is %q", a.CephRelease),
+			fmt.Sprintf("a Ceph release that Proxmox VE %d supports: %s", major, strings.Join(offered, ", ")), "", "correct ceph_release")
 	}
 	for _, name := range cephDaemons {
 		if have := ceph.ReleaseOf(s.packages[name]); a.Ceph != "" && s.packages[name] != "" && have != a.CephRelease {
@@ -279,7 +281,7 @@ func (a repositoryArgs) judgeLeftOn(t module.Target, s repositoryState, refresh 
 			fix = fmt.Sprintf(`add %s = "no-subscription" to this task, or run pvesubscription set KEY`, product)
 		}
 		refusal := out.Add(&module.Refusal{
-			Host: host, Gate: "choose the repositories", Saw: saw, Want: "no repository that answers 401 to apt-get update",
+			Host: host, Gate: "choose the repositories", Saw: saw, Want: "no repository that returns HTTP 401 to apt-get update",
 			Look: "pvesubscription get", Fix: fix,
 		})
 		permit.Offer(refusal, permit.List("allow_repositories", e.Address()))
@@ -337,12 +339,12 @@ func refreshAndProve(ctx context.Context, t module.Target) error {
 	r, err := apt.Refresh(ctx, t, host)
 	switch {
 	case err != nil && strings.Contains(err.Error(), "401") && strings.Contains(err.Error(), "enterprise.proxmox.com"):
-		return fmt.Errorf("an enterprise repository answers 401: the node has no valid subscription for it (check: pvesubscription get): %w", err)
+		return fmt.Errorf("an enterprise repository returns HTTP 401: the node has no valid subscription for it (check: pvesubscription get): %w", err)
 	case err != nil:
 		return err
 	}
 	if failed := apt.Unfetched(r); len(failed) > 0 {
-		return errors.Join(fmt.Errorf("apt-get update succeeded and could not fetch everything: %s", strings.Join(failed, "; ")), apt.Mark(ctx, t, host, false))
+		return errors.Join(fmt.Errorf("apt-get update succeeded but could not fetch all package lists: %s", strings.Join(failed, "; ")), apt.Mark(ctx, t, host, false))
 	}
 	return nil
 }

@@ -26,14 +26,14 @@ import (
 var scriptDoc string
 
 type scriptArgs struct {
-	Source      schema.Path       `hcl:"source,optional" doc:"A local file that holds the script. Give either this or content."`
-	Content     secret.Text       `hcl:"content,optional" doc:"The script itself; may be secret. Give either this or source."`
+	Source      schema.Path       `hcl:"source,optional" doc:"A local file that contains the script. Set either source or content."`
+	Content     secret.Text       `hcl:"content,optional" doc:"The script itself; may be secret. Set either source or content."`
 	Args        []string          `hcl:"args,optional" doc:"The script's arguments."`
-	Interpreter []string          `hcl:"interpreter,optional" doc:"The program on the host that reads the script, with its options. By default the one in the script's #! line, or else /bin/sh." min:"1"`
-	Env         map[string]string `hcl:"env,optional" doc:"Variables added to the environment of the script and its guards."`
-	Dir         string            `hcl:"dir,optional" doc:"The directory on the host in which the script and its guards run. By default the script runs in /."`
+	Interpreter []string          `hcl:"interpreter,optional" doc:"The program on the host that runs the script, with its options (default: the program in the script's #! line, or else /bin/sh)." min:"1"`
+	Env         map[string]string `hcl:"env,optional" doc:"Variables added to the environment of the script and its conditions."`
+	Dir         string            `hcl:"dir,optional" doc:"The directory on the host in which the script and its conditions run. By default the script runs in /."`
 	OKExit      []int             `hcl:"ok_exit,optional" doc:"The exit statuses that mean success." default:"[0]" min:"1"`
-	Detach      bool              `hcl:"detach,optional" doc:"Run it as a systemd unit that survives a lost connection and is found again by a later run." default:"false"`
+	Detach      bool              `hcl:"detach,optional" doc:"Run the script as a systemd unit. It then survives a lost connection, and a later run can reconnect to it." default:"false"`
 	guards
 	conditions
 }
@@ -53,10 +53,10 @@ func (scriptArgs) Traits() traits.Traits {
 func (a scriptArgs) Validate() error {
 	errs := []error{a.guards.validate()}
 	if (a.Source == "") == !a.Content.Given() {
-		errs = append(errs, errors.New("give either source or content"))
+		errs = append(errs, errors.New("set either source or content"))
 	}
 	if a.Dir != "" && !path.IsAbs(a.Dir) {
-		errs = append(errs, schema.At("dir", errors.New("it must be an absolute path")))
+		errs = append(errs, schema.At("dir", errors.New("must be an absolute path")))
 	}
 	return errors.Join(errs...)
 }

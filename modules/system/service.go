@@ -29,10 +29,10 @@ var serviceDoc string
 type serviceArgs struct {
 	Name    string `hcl:"name" doc:"The systemd unit; .service is added to a bare name." example:"chrony"`
 	State   string `hcl:"state,optional" doc:"The desired state; restarted and reloaded act on every run." oneof:"started stopped restarted reloaded"`
-	Enabled *bool  `hcl:"enabled,optional" doc:"Whether it starts with the host; left alone when not given."`
-	Masked  *bool  `hcl:"masked,optional" doc:"Whether nothing can start it; left alone when not given."`
+	Enabled *bool  `hcl:"enabled,optional" doc:"Whether the unit starts at boot (default: unchanged)."`
+	Masked  *bool  `hcl:"masked,optional" doc:"Whether the unit is masked, so that it cannot be started (default: unchanged)."`
 
-	AllowLost []string `hcl:"allow_lost_logins,optional" oneof:"pxrun nodes" doc:"SSH logins that the task may take away: pxrun's own, or those between the nodes."`
+	AllowLost []string `hcl:"allow_lost_logins,optional" oneof:"pxrun nodes" doc:"SSH logins that the task is allowed to break: pxrun (from the controller) or nodes (between the nodes)."`
 }
 
 // Traits implements traits.Declarer.
@@ -142,7 +142,7 @@ func parseUnit(out string) (unitState, error) {
 	u.restarts, _ = strconv.Atoi(is["NRestarts"])            // only services count them
 	u.age, _ = strconv.Atoi(cmp.Or(is["Age"], "2147483647")) // ps prints a number or nothing
 	if u.load == "" || u.active == "" {
-		return u, fmt.Errorf("systemctl show said nothing of use: %q", oneLine(out))
+		return u, fmt.Errorf("unexpected output from systemctl show: %q", oneLine(out))
 	}
 	return u, nil
 }
@@ -275,7 +275,7 @@ func (a serviceArgs) decide(host string, u unitState) ([]unitStep, error) {
 		fixed := u.file == "static" || u.file == "generated" || u.file == "transient" || u.file == "indirect"
 		switch {
 		case fixed && *a.Enabled:
-			return nil, fmt.Errorf("%s is %s: other units start it, it can't be enabled. Leave out enabled", a.unit(), u.file)
+			return nil, fmt.Errorf("%s is %s: other units start it, so it can't be enabled. Remove the enabled argument", a.unit(), u.file)
 		case *a.Enabled && !enabled:
 			add("enable", module.RiskNone, false, map[string]any{"enabled": u.file}, map[string]any{"enabled": "enabled"})
 		case !*a.Enabled && (enabled || unmask): // a mask hides whether it is enabled

@@ -57,12 +57,12 @@ func (a serviceArgs) reportBoot(t module.Target, u unitState) {
 	case u.load == "bad-setting" && !u.reload:
 		report(finding.Failing, " cannot start at boot: its file has an error", "see systemctl status "+a.unit())
 	case len(u.lacks) > 0 && !u.reload:
-		report(finding.Failing, " cannot start at boot: it requires "+strings.Join(u.lacks, ", "), "install, unmask or repair that")
+		report(finding.Failing, " cannot start at boot: it requires "+strings.Join(u.lacks, ", "), "install, unmask or repair the required units")
 	case a.State != "":
 	case u.skipped:
 		report(finding.Overruled, " was skipped at its last start, because a condition was not met", "see systemctl status "+a.unit())
 	case u.active == "failed" || u.looping():
-		report(finding.Failing, fmt.Sprintf(" fails: it is %s (%s)", u.active, u.sub), "see journalctl -u "+a.unit())
+		report(finding.Failing, fmt.Sprintf(" is failing: it is %s (%s)", u.active, u.sub), "see journalctl -u "+a.unit())
 	}
 }
 
@@ -72,7 +72,7 @@ func (a serviceArgs) reportStarters(t module.Target, u unitState) {
 		if !strings.HasPrefix(u.file, "enabled") || !strings.HasSuffix(name, ".target") { // else by its own links
 			finding.Report(t, finding.Finding{
 				Subject: "the start by " + name, Host: t.Host().Name, State: finding.Overruled,
-				Text: a.unit() + " is started by " + name + " although it is not enabled", Fix: "disable what starts it, or set masked = true",
+				Text: a.unit() + " is started by " + name + " although it is not enabled", Fix: "disable the unit that starts it, or set masked = true",
 			})
 		}
 	}

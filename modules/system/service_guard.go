@@ -67,8 +67,8 @@ func (a serviceArgs) refuse(host, verb string, r transport.Result) error {
 		return nil
 	}
 	if verb == "mask" && slices.Contains(clusterUnits, a.bare()) {
-		return a.no(host, verb, "the node would boot without its cluster or its HA", "a unit that Proxmox VE can do without",
-			"systemctl status "+a.unit(), "leave out masked")
+		return a.no(host, verb, "the node would boot without its cluster or HA services", "a unit that Proxmox VE does not require",
+			"systemctl status "+a.unit(), "remove the masked argument")
 	}
 	if !a.guarded() || verb == "disable" {
 		return nil
@@ -76,16 +76,19 @@ func (a serviceArgs) refuse(host, verb string, r transport.Result) error {
 	now := parseActivity(string(r.Stdout))
 	switch {
 	case r.Exit != 0:
-		return a.no(host, verb, "the state of HA could not be read", "pve-ha-lrm without active services, read without doubt", "ha-manager status", "check why the node does not answer")
+		return a.no(host, verb, "the state of HA could not be read", "confirmation that pve-ha-lrm has no active services",
+			"ha-manager status", "check why the node does not respond")
 	case !now.pve && !now.cluster:
 		return nil
 	case now.watchdog || now.lrm == "active":
-		return a.no(host, verb, "HA guards services on this node, so it would reset itself", "no active HA services on the node", "ha-manager status",
-			"move the services away first: task \"drain\", or ha-manager crm-command node-maintenance enable "+host)
+		return a.no(host, verb, "HA services are active on this node, so the watchdog would reset the node", "no active HA services on the node", "ha-manager status",
+			"migrate the services away first: task \"drain\", or ha-manager crm-command node-maintenance enable "+host)
 	case now.lrm == "":
-		return a.no(host, verb, "the status of the local resource manager could not be read", "pve-ha-lrm that says it is idle", "ha-manager status", "retry when the state can be read")
+		return a.no(host, verb, "the status of the local resource manager could not be read",
+			"confirmation that pve-ha-lrm is idle", "ha-manager status", "retry when the state can be read")
 	case a.bare() == "corosync" && now.cluster:
-		return a.no(host, verb, "the node is a member of a cluster, and other hosts of the run may do the same at this moment", "one node after the other, each verified",
+		return a.no(host, verb, "the node is a member of a cluster, and other hosts of the run may stop corosync at the same time",
+			"one node at a time, with a check after each node",
 			"corosync-quorumtool -s", "use a command task in a rolling block with max_unavailable = 1")
 	}
 	return nil

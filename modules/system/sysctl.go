@@ -27,7 +27,7 @@ const sysctlFile = "/etc/sysctl.d/zz-pxrun.conf"
 
 type sysctlArgs struct {
 	Values map[string]config.Scalar `hcl:"values,optional" doc:"The settings and their values." example:"{ \"vm.swappiness\" = 10 }"`
-	Unset  []string                 `hcl:"unset,optional" doc:"Settings to take out of the file. Their running values stay until the next boot."`
+	Unset  []string                 `hcl:"unset,optional" doc:"Settings to remove from /etc/sysctl.d/zz-pxrun.conf. Their running values stay until the next boot."`
 }
 
 // Traits implements traits.Declarer.
@@ -41,7 +41,7 @@ var sysctlKey = lazy.Compile(`^[a-z]+(\.[A-Za-z0-9_-]+(/[A-Za-z0-9_-]+)*)+$`)
 func (a sysctlArgs) Validate() error {
 	var errs []error
 	if len(a.Values)+len(a.Unset) == 0 {
-		errs = append(errs, errors.New("give values, unset or both"))
+		errs = append(errs, errors.New("set values, unset or both"))
 	}
 	for _, key := range a.keys() {
 		if value := string(a.Values[key]); !sysctlKey.MatchString(key) || words(value) == "" || strings.ContainsAny(value, "\r\n") {
@@ -131,7 +131,7 @@ func planSysctl(ctx context.Context, t module.Target, a sysctlArgs) ([]module.Ch
 		case saw != "" && len(lasting) > 0:
 			return nil, &module.Refusal{Host: t.Host().Name, Gate: "set " + key, Saw: saw, Want: "the same value after a boot", Fix: fix}
 		case saw != "":
-			reportOverruled(t, key, key+" is overruled: "+saw, fix)
+			reportOverruled(t, key, key+" is overridden: "+saw, fix)
 		}
 	}
 	return append(running, lasting...), nil // a value that the kernel rejects never reaches the file
@@ -157,10 +157,10 @@ func (a sysctlArgs) otherOwners(t module.Target, results []transport.Result) (ta
 		case value != "" && value != spelt(string(a.Values[key])):
 			taken = append(taken, key)
 			reportOverruled(t, key, "the firewall of Proxmox VE sets "+key+" to "+value+" every 10 seconds",
-				"take it out of the task; the settings nf_conntrack_… are options of the node's firewall (host.fw)")
+				"remove the setting from the task; the settings nf_conntrack_… are options of the node's firewall (host.fw)")
 		case value == "" && late != "" && mayBring(t, late) == "":
-			reportOverruled(t, key, "at boot, "+key+" is set before the module "+late+" is loaded, and so is lost",
-				`add "`+late+`" to load in an earlier kernel task`)
+			reportOverruled(t, key, "at boot, "+key+" is set before the module "+late+" is loaded, so the value is lost",
+				`add "`+late+`" to the load list of an earlier kernel task`)
 		}
 	}
 	return taken, nil

@@ -133,16 +133,16 @@ func overruling(writes []write, key, want string) (saw string) {
 		}
 		switch value := w.leaves(key); {
 		case w.key == key && w.value == "":
-			saw = fmt.Sprintf("%s is read later at boot, and excludes it with -%s", w.file, key)
+			saw = fmt.Sprintf("%s is read later at boot, and excludes the setting with -%s", w.file, key)
 		case value == "" || w.value == "0" && unalias(w.key) == "net.ipv4.conf.all.forwarding" && w.resets(key) != "": // no change
 		case value == want:
 			saw, own = "", w.file
 		case w.file == sysctlFile && own != sysctlFile:
-			saw = fmt.Sprintf("%s sets it too, so that at boot it comes before %s, which makes it %s", own, w.key, value)
+			saw = fmt.Sprintf("%s also has this setting, so at boot it is applied before %s, which then changes it to %s", own, w.key, value)
 		case w.key == key:
 			saw = fmt.Sprintf("%s is read later at boot, and sets it to %s", w.file, value)
 		default:
-			saw = fmt.Sprintf("%s sets %s later at boot, which makes it %s", w.file, w.key, value)
+			saw = fmt.Sprintf("%s sets %s later at boot, which changes this setting to %s", w.file, w.key, value)
 		}
 	}
 	return saw

@@ -25,7 +25,7 @@ const syslogFile = "/etc/rsyslog.d/90-pxrun.conf"
 
 type syslogArgs struct {
 	Server   string `hcl:"server,optional" doc:"The address or name of the syslog server." example:"192.0.2.50"`
-	Port     int    `hcl:"port,optional" doc:"Its port." default:"514" min:"1" max:"65535"`
+	Port     int    `hcl:"port,optional" doc:"The port of the syslog server." default:"514" min:"1" max:"65535"`
 	Protocol string `hcl:"protocol,optional" doc:"How messages are sent." default:"udp" oneof:"udp tcp"`
 	Severity string `hcl:"severity,optional" doc:"The lowest severity that is sent." default:"info" oneof:"debug info notice warning err crit alert emerg"`
 	Ensure   string `hcl:"ensure,optional" doc:"Whether messages are forwarded." default:"present" oneof:"present absent"`
@@ -44,7 +44,7 @@ func (a syslogArgs) Validate() error {
 	if err == nil && address.Zone() == "" || serverName.MatchString(a.Server) || a.Server == "" && a.Ensure == "absent" {
 		return nil
 	}
-	return schema.At("server", errors.New("give an address or a name, without a port"))
+	return schema.At("server", errors.New("specify an address or a name, without a port"))
 }
 
 func rsyslogPackage() apt.Request {

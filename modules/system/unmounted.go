@@ -40,8 +40,8 @@ func needShares(file string, out []byte) error {
 		return nil
 	}
 	return &module.Refusal{
-		Gate: "read " + file, Saw: "the share at " + point + " does not respond", Want: "file systems that answer",
-		Look: "findmnt", Fix: "bring its server back",
+		Gate: "read " + file, Saw: "the share at " + point + " does not respond", Want: "file systems that respond",
+		Look: "findmnt", Fix: "bring the share's server back online",
 	}
 }
 
@@ -63,14 +63,14 @@ func needMount(t module.Target, gate, file, point string) (coming string, err er
 	if unforeseen || earlier.On(t.Host().Name).Some(mounts) {
 		return "an earlier task may mount " + point, nil
 	}
-	fix := "mount it first; if nothing belongs there, remove it from /etc/fstab, the mount units and the storages. " +
+	fix := "mount it first; if the mount is no longer needed, remove it from /etc/fstab, the mount units and the storages. " +
 		"For a ZFS data set: zfs mount -l NAME, or zfs set canmount=off NAME. For a pool: zpool import NAME. " +
-		"A bind mount of it must then be made again, with rbind if it shows a directory above"
+		"Then recreate its bind mounts. Use rbind for a bind mount of a parent directory"
 	if onPmxcfs(point) {
 		fix = "start pve-cluster.service"
 	}
 	return "", &module.Refusal{
-		Host: t.Host().Name, Gate: gate, Saw: point + " is not mounted, so the write would go to the disk beneath it",
+		Host: t.Host().Name, Gate: gate, Saw: point + " is not mounted, so the write would go to the underlying file system",
 		Want: "a mounted file system", Look: "findmnt " + point, Fix: fix,
 	}
 }
@@ -83,7 +83,7 @@ func needWritable(t module.Target, gate, file string) error {
 		return nil
 	}
 	return &module.Refusal{
-		Host: t.Host().Name, Gate: gate, Saw: point + " is read-only after the earlier tasks",
+		Host: t.Host().Name, Gate: gate, Saw: point + " would be read-only after the earlier tasks",
 		Want: "a writable file system", Fix: "keep readonly off until this task has run",
 	}
 }
@@ -105,7 +105,7 @@ func plannedBelow(t module.Target, dir string) string {
 	if len(found) == 0 {
 		return ""
 	}
-	return found[0] + ", which an earlier task makes"
+	return found[0] + ", which an earlier task creates"
 }
 
 // changesMounts reports whether a change may mount or unmount something, or alter what is declared to be mounted.

@@ -21,12 +21,12 @@ import (
 var waitForDoc string
 
 type waitForArgs struct {
-	Port    int           `hcl:"port,optional" doc:"A TCP port that must accept connections, seen from the host." min:"1" max:"65535"`
+	Port    int           `hcl:"port,optional" doc:"A TCP port that must accept connections from the host." min:"1" max:"65535"`
 	Address string        `hcl:"address,optional" doc:"The address or name that the port is on." default:"127.0.0.1"`
 	Path    string        `hcl:"path,optional" doc:"A path on the host that must exist."`
 	Service string        `hcl:"service,optional" doc:"A systemd unit that must be active."`
-	Command string        `hcl:"command,optional" doc:"Shell text that changes nothing and must succeed."`
-	Gone    bool          `hcl:"gone,optional" doc:"Wait for the opposite: none of them may hold any more." default:"false"`
+	Command string        `hcl:"command,optional" doc:"A read-only shell command that must succeed."`
+	Gone    bool          `hcl:"gone,optional" doc:"Wait until all specified conditions are false instead." default:"false"`
 	Every   time.Duration `hcl:"every,optional" doc:"The maximum interval between checks." default:"2s" min:"100ms"`
 }
 
@@ -39,16 +39,16 @@ func (waitForArgs) Traits() traits.Traits {
 func (a waitForArgs) Validate() error {
 	var errs []error
 	if a.Port == 0 && a.Path == "" && a.Service == "" && a.Command == "" {
-		errs = append(errs, errors.New("give at least one of port, path, service and command"))
+		errs = append(errs, errors.New("set at least one of port, path, service and command"))
 	}
 	if a.Path != "" && !path.IsAbs(a.Path) {
-		errs = append(errs, schema.At("path", errors.New("it must be an absolute path")))
+		errs = append(errs, schema.At("path", errors.New("must be an absolute path")))
 	}
 	if a.Service != "" && !unitName.MatchString(a.Service) {
 		errs = append(errs, schema.At("service", fmt.Errorf("%q is not a valid unit name", a.Service)))
 	}
 	if strings.HasPrefix(a.Address, "-") || a.Address == "" {
-		errs = append(errs, schema.At("address", errors.New("it must be an address or a name")))
+		errs = append(errs, schema.At("address", errors.New("must be an address or a name")))
 	}
 	return errors.Join(errs...)
 }
@@ -69,7 +69,7 @@ func newWaitFor() module.Module {
 
 func planWaitFor(ctx context.Context, t module.Target, a waitForArgs) ([]module.Change, error) {
 	if a.Command != "" && sitecode.Skip(ctx, "task "+t.Task()+": the command that it waits for") {
-		return a.waiting(t, "it may hold already; the plan did not run its command"), nil
+		return a.waiting(t, "the condition may already be true; the plan did not run its command"), nil
 	}
 	err := a.holds(ctx, t)
 	if err == nil {
@@ -187,7 +187,7 @@ func (a waitForArgs) holds(ctx context.Context, t module.Target) error {
 	for i, c := range all {
 		r := results[i]
 		if a.Port != 0 && i == 0 && r.Exit == cannotLook {
-			return &notYet{t.Host().Name + ": a port can't be tried without nc or bash on the host", true}
+			return &notYet{t.Host().Name + ": cannot test a port without nc or bash on the host", true}
 		}
 		if (r.Exit == 0) != a.Gone {
 			continue

@@ -112,7 +112,7 @@ func parseSpans(text string) (spans []span, err error) {
 		first, errFirst := netip.ParseAddr(from)
 		last, errLast := netip.ParseAddr(to)
 		if errFirst != nil || errLast != nil || last.Less(first) || first.Is4() != last.Is4() || strings.Contains(text, "%") {
-			return nil, fmt.Errorf("%q is not one range of addresses, such as 192.0.2.10-192.0.2.20", text)
+			return nil, fmt.Errorf("%q is not a single address range, such as 192.0.2.10-192.0.2.20", text)
 		}
 		return []span{{first: first, last: last}}, nil
 	}
@@ -120,7 +120,7 @@ func parseSpans(text string) (spans []span, err error) {
 		network, err := parseNetwork(item)
 		switch {
 		case err != nil:
-			return nil, fmt.Errorf("%w; an alias or a +set must stand alone", err)
+			return nil, fmt.Errorf("%w; an alias or a +set cannot be part of a list", err)
 		case network != network.Masked():
 			return nil, fmt.Errorf("%s is not the start of its network: write %s or %s", item, network.Masked(), network.Addr())
 		case len(spans) > 0 && spans[0].first.Is4() != network.Addr().Is4():

@@ -37,7 +37,7 @@ func (f File) Check(cluster *File) []Fault {
 		c.definition(at, "alias", a.Name, a.Comment, longestName)
 		network, err := parseNetwork(a.CIDR)
 		if f.Scope == Cluster && strings.EqualFold(a.Name, "local_network") && network.Bits() == 0 {
-			err = unloadable(`local_network becomes part of the IP set "management", which cannot hold all addresses`)
+			err = unloadable(`local_network becomes part of the IP set "management", which cannot contain a /0 network`)
 		}
 		c.add(at+"cidr", a.String(), err)
 	}
@@ -80,7 +80,7 @@ func (c *checker) definition(at, what, name, comment string, longest int) {
 	case !validName.MatchString(name) || len(name) > longest:
 		c.add(at+"name", name, fmt.Errorf("the name must have 2 to %d letters, digits, - or _, and begin with a letter", longest))
 	case slices.Contains(c.defined, key):
-		c.add(at+"name", name, fmt.Errorf("%s is defined twice: case does not count", key))
+		c.add(at+"name", name, fmt.Errorf("%s is defined twice: names are not case-sensitive", key))
 	}
 	c.defined = append(c.defined, key)
 	c.add(at+"comment", name, checkComment(comment))
@@ -107,7 +107,7 @@ func (c *checker) entries(at string, s Set) {
 		switch {
 		case err != nil:
 		case network.Bits() == 0:
-			err = errors.New("an IP set cannot hold all addresses: leave the source or dest out of the rule")
+			err = errors.New("an IP set cannot contain a /0 network: to match all addresses, omit source or dest in the rule")
 		case seen[value]:
 			err = fmt.Errorf("%s is in the set twice", value)
 		default:
@@ -156,17 +156,17 @@ func (c *checker) rule(r Rule, inGroup bool) (string, error) {
 		return "comment", checkComment(r.Comment)
 	case r.Interface == "":
 	case inGroup:
-		return "interface", errors.New("a rule in a group has no interface: name it in the rule that uses the group")
+		return "interface", errors.New("a rule in a group cannot have an interface: set the interface in the rule that uses the group")
 	case c.file.Scope == Guest && !guestNIC.MatchString(r.Interface):
 		return "interface", fmt.Errorf("%q is not a guest's NIC, such as net0", r.Interface)
 	case !nodeInterface.MatchString(r.Interface):
-		return "interface", fmt.Errorf("%q is not the name of an interface", r.Interface)
+		return "interface", fmt.Errorf("%q is not a valid interface name", r.Interface)
 	}
 	switch {
 	case r.Direction == Include:
 		return "group", c.include(r, inGroup)
 	case r.Direction != In && r.Direction != Out && (r.Direction != Forward || c.file.Scope == Guest):
-		return "direction", fmt.Errorf("a %s has no rules with the direction %s", c.file.Scope, strings.ToLower(r.Direction))
+		return "direction", fmt.Errorf("a %s cannot have rules with the direction %s", c.file.Scope, strings.ToLower(r.Direction))
 	case r.Action != Accept && r.Action != Drop && r.Action != Reject:
 		return "action", errors.New(`a rule needs a group, or the action "accept", "drop" or "reject"`)
 	case r.Direction == Forward && r.Action == Reject:
@@ -190,7 +190,7 @@ func (c *checker) include(r Rule, inGroup bool) error {
 	case r != Rule{Direction: Include, Action: r.Action, Interface: r.Interface, Comment: r.Comment, Disabled: r.Disabled}:
 		return errors.New("a rule with a group takes only interface, comment and enabled")
 	case !validName.MatchString(r.Action):
-		return fmt.Errorf("%q is not the name of a group", r.Action)
+		return fmt.Errorf("%q is not a valid group name", r.Action)
 	case c.cluster == nil:
 		return nil
 	}
@@ -238,7 +238,7 @@ func checkMacro(r Rule) error {
 	}
 	for _, part := range r.expand() {
 		if r.Protocol != "" && r.Protocol != part.Protocol || r.DPort != "" && r.DPort != part.DPort || r.SPort+r.ICMPType != "" {
-			return errors.New("a macro sets the protocol and the ports: leave them out, or the macro")
+			return errors.New("a macro sets the protocol and the ports: specify either the macro, or the protocol and ports")
 		}
 	}
 	return nil

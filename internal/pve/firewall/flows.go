@@ -206,7 +206,7 @@ func (t Topology) links(from, to Host) (flows []Flow) {
 		out, in := ends(Corosync, to.Links[link].String(), from, to, Packet{
 			Protocol: udp, Source: from.Links[link], Dest: to.Links[link], SourcePort: port, Ports: Ports{port, port},
 		})
-		in.Spare = "the link stays up, because the node's own packets open the way back"
+		in.Spare = "the link stays up, because the node's outgoing packets let the replies pass"
 		flows = append(flows, out, in)
 	}
 	return flows

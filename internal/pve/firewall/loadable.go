@@ -13,7 +13,7 @@ import (
 
 // ErrUnloadable marks a fault that Proxmox VE passes on and iptables refuses (1.8, legacy). One such fault, in any
 // scope, keeps all later changes of a node from taking effect.
-var ErrUnloadable = errors.New("the node could load no rules any more")
+var ErrUnloadable = errors.New("the node would be unable to load any firewall rules")
 
 func unloadable(format string, args ...any) error {
 	return fmt.Errorf("%s; %w", fmt.Sprintf(format, args...), ErrUnloadable)
@@ -24,11 +24,11 @@ func loadableRule(r Rule) (string, error) {
 	const longestWord, longestInterface = 1023, 15
 	for _, p := range []parameter{{"source", &r.Source}, {"dest", &r.Dest}} {
 		if len(*p.value) > longestWord {
-			return p.flag, unloadable("iptables takes %d characters of addresses, so use an IP set", longestWord)
+			return p.flag, unloadable("iptables accepts at most %d characters of addresses, so use an IP set", longestWord)
 		}
 	}
 	if len(r.Interface) > longestInterface && !strings.HasPrefix(r.Interface, "en") { // else it may be an alternative name
-		return "interface", unloadable("the name of an interface has at most %d characters", longestInterface)
+		return "interface", unloadable("an interface name can have at most %d characters", longestInterface)
 	}
 	if err := loadablePorts(r.Protocol, r.DPort); err != nil {
 		return "ports", err
@@ -49,7 +49,7 @@ func loadablePorts(protocol, text string) error {
 	is := func(name string) bool { return protocolNumber(protocol) == protocols[name] }
 	list := strings.Contains(text, ",")
 	if is("udplite") && !list {
-		return unloadable("iptables takes the ports of udplite only as a list of two or more")
+		return unloadable("iptables accepts udplite ports only as a list of two or more")
 	}
 	for item := range strings.SplitSeq(text, ",") {
 		first, last, _ := strings.Cut(item, ":")
@@ -59,9 +59,9 @@ func loadablePorts(protocol, text string) error {
 		case services[item] != "" && !listed && (list || is(tcp) || is("sctp")):
 			return unloadable("iptables does not know the port %s for %s, so write %s", item, protocol, services[item])
 		case len(first) > 1 && first[0] == '0', len(last) > 1 && last[0] == '0':
-			return unloadable("iptables reads %s as octal, so leave out the leading zero", item)
+			return unloadable("iptables reads %s as octal, so remove the leading zero", item)
 		case list && first == last:
-			return unloadable("in a list iptables takes no range of one port, so write %s", first)
+			return unloadable("iptables does not accept a range of one port in a list, so write %s", first)
 		}
 	}
 	return nil
@@ -72,12 +72,12 @@ func loadableOption(name, value string) error {
 	switch name {
 	case "protection_synflood_rate", "protection_synflood_burst":
 		if number(value) > mostPackets {
-			return unloadable("iptables takes a %s of at most %d", name, mostPackets)
+			return unloadable("iptables accepts a %s of at most %d", name, mostPackets)
 		}
 	case "ips_queues":
 		first, last, ranged := strings.Cut(value, ":")
 		if number(first) > lastQueue || ranged && (number(last) <= number(first) || number(last) >= lastQueue) {
-			return unloadable("ips_queues is a number or a rising range below %d", lastQueue)
+			return unloadable("ips_queues must be a number or an ascending range below %d", lastQueue)
 		}
 	case "log_ratelimit":
 		return loadableLimit(config.ParseProperties(strings.ToLower(value), "enable"))
@@ -92,7 +92,7 @@ func loadableLimit(parts map[string]string) error {
 	seconds := map[string]uint64{"second": 1, "minute": 60, "hour": 3600, "day": 86400}[unit]
 	pause, burst := ticks*seconds/max(number(count), 1), cmp.Or(number(parts["burst"]), defaultBurst)
 	if parts["enable"] != "0" && (pause == 0 || burst > mostBurst || pause*burst%(1<<32) < pause) {
-		return unloadable("iptables refuses this rate and burst of log_ratelimit, so choose values nearer to 1/second and 5")
+		return unloadable("iptables refuses this rate and burst of log_ratelimit, so choose values closer to 1/second and 5")
 	}
 	return nil
 }

@@ -24,9 +24,9 @@ type Loss struct {
 
 func (l Loss) String() string {
 	if l.Verdict.Certain {
-		return fmt.Sprintf("%s: closed by %s", l.Flow, l.Verdict.By)
+		return fmt.Sprintf("%s: would be closed by %s", l.Flow, l.Verdict.By)
 	}
-	return fmt.Sprintf("%s: cannot be decided, and may be closed by %s", l.Flow, l.Verdict.By)
+	return fmt.Sprintf("%s: may be closed by %s (pxrun cannot determine the result)", l.Flow, l.Verdict.By)
 }
 
 // Losses lists the flows that are not open after a change of the rules or of the cluster. A spare flow counts only if
@@ -47,7 +47,7 @@ func Losses(before, after State) (losses []Loss) {
 		v := is[flow.Node].Decide(flow.Packet)
 		if stale := running[flow.Node]; v.Open && stale != nil {
 			v = stale.Decide(flow.Packet)
-			v.By += fmt.Sprintf(", since pve-firewall takes %s for the local network until it restarts", stale.local)
+			v.By += fmt.Sprintf(", since pve-firewall treats %s as the local network until it restarts", stale.local)
 		}
 		if v.Open || flow.guessed && !v.Certain || flow.Spare != "" && (!v.Certain || strings.HasPrefix(v.By, "policy_")) {
 			continue

@@ -57,7 +57,7 @@ func checkOption(scope Scope, name, value string) error {
 		if similar := diag.Suggest(name, names); similar != "" {
 			return fmt.Errorf("a %s has no option %q: did you mean %q?", scope, name, similar)
 		}
-		return fmt.Errorf("a %s has no option %q: it has %s", scope, name, strings.Join(names, ", "))
+		return fmt.Errorf("a %s has no option %q: valid options are %s", scope, name, strings.Join(names, ", "))
 	}
 	if !regexp.MustCompile(`^(?i:` + o.values + `)$`).MatchString(value) {
 		return fmt.Errorf("option %s: %q does not match %s", name, value, o.values)

@@ -32,7 +32,7 @@ func (c Config) dropsBelow(links Links, name string, depth int) string {
 		return ""
 	}
 	if i.Parent != "" && l.Parent != "" && links.own(i.Parent) != l.Parent {
-		return fmt.Sprintf("%s would leave %s", name, l.Parent)
+		return fmt.Sprintf("%s would no longer be on %s", name, l.Parent)
 	}
 	for _, port := range links {
 		listed := slices.ContainsFunc(i.Ports, func(p string) bool { return links.own(p) == port.Name })

@@ -121,23 +121,23 @@ func (c Change) guestProblem(old Interface) (Problem, bool) {
 	if len(guests) == 0 {
 		return Problem{}, false
 	}
-	p := Problem{Want: "guests that keep their network", Fix: "migrate or stop them first", Allow: "guests:" + old.Name}
+	p := Problem{Want: "guests that keep their network", Fix: "migrate or stop the guests first", Allow: "guests:" + old.Name}
 	now, stays := c.New.Get(old.Name)
 	lost := cmp.Or(lostTag(old.vids(), now.vids()), lostTag(c.Old.trunk(old), c.New.trunk(now)))
 	move, moves := c.guestsMove(old)
 	switch {
 	case !stays:
-		p.Saw, p.Allow = "is removed", ""
+		p.Saw, p.Allow = "would be removed", ""
 	case len(now.Ports) == 0 && len(old.Ports) > 0:
-		p.Saw = "loses its last port"
+		p.Saw = "would lose its last port"
 	case (now.Options["bridge-vlan-aware"] == "yes") != (old.Options["bridge-vlan-aware"] == "yes"):
-		p.Saw = "changes vlan_aware, which guests with a tag follow only at their next start"
+		p.Saw = "would change vlan_aware, which applies to guests with a VLAN tag only after their next start"
 	case lost != 0:
-		p.Saw = fmt.Sprintf("no longer carries the VLAN %d", lost)
-		p.Fix = "make sure that they use no VLAN that goes, or " + p.Fix
+		p.Saw = fmt.Sprintf("would no longer carry the VLAN %d", lost)
+		p.Fix = "make sure that the guests do not use a removed VLAN, or " + p.Fix
 	case moves:
 		p.Saw = move.String()
-		p.Fix += "; if they are meant to move, check that the switch carries their network there, and use the override"
+		p.Fix += "; if the VLAN change is intended, check that the switch carries their network in the new VLAN, and use the override"
 	default:
 		return Problem{}, false
 	}

@@ -35,7 +35,7 @@ func (d Declared) Validate() error {
 	if d.Ports != nil {
 		for i, port := range *d.Ports {
 			if !validPort.MatchString(port) || port == "none" || port == d.Name || slices.Index(*d.Ports, port) < i {
-				return fmt.Errorf("%q cannot be a port here: name other interfaces, each once", port)
+				return fmt.Errorf("%q cannot be a port here: list only other interfaces, without duplicates", port)
 			}
 		}
 	}
@@ -56,9 +56,9 @@ func (d Declared) validateName() error {
 	parent, tag := vlanOf(d.Name, d.Parent, fmt.Sprint(d.Tag))
 	switch {
 	case !validName.MatchString(d.Name) && (d.Kind != NIC || !validPort.MatchString(d.Name)) || d.Name == "lo":
-		return fmt.Errorf("%q is not a valid interface name: use at most 15 letters, digits and the signs _ . -", d.Name)
+		return fmt.Errorf("%q is not a valid interface name: use at most 15 letters, digits and the characters _ . -", d.Name)
 	case byName != NIC && byName != d.Kind:
-		return fmt.Errorf("%s is the name of a %s: use a block %[2]s", d.Name, byName)
+		return fmt.Errorf("%s is the name of a %s: use a %[2]s block", d.Name, byName)
 	case d.Kind == Bond && byName != Bond:
 		return fmt.Errorf("%s is not a bond name that Proxmox VE accepts: call it bond0, bond1 and so on", d.Name)
 	case d.Kind != VLAN || d.Absent:
@@ -67,7 +67,7 @@ func (d Declared) validateName() error {
 	case tag < 1 || tag > 4094:
 		return fmt.Errorf("%s needs a tag from 1 to 4094", d.Name)
 	case d.Parent != "" && d.Parent != parent || d.Tag != 0 && d.Tag != tag:
-		return fmt.Errorf("the name %s means tag %d on %s: leave parent and tag out, or choose another name", d.Name, tag, parent)
+		return fmt.Errorf("the name %s means tag %d on %s: omit parent and tag, or choose another name", d.Name, tag, parent)
 	}
 	return nil
 }
@@ -79,7 +79,7 @@ func (d Declared) validateOption(key string) error {
 	case !validKey.MatchString(key) || endsStanza(keyOf(key)):
 		return fmt.Errorf("%q is not an interface option", key)
 	case lines.IsList() && slices.Contains(lines.Values(), ""):
-		return fmt.Errorf("the option %s has an empty element: [] removes all of its lines", key)
+		return fmt.Errorf("the option %s has an empty element: to remove all lines of the option, use []", key)
 	case slices.ContainsFunc(lines.Values(), func(v string) bool { return !oneLine(v) }):
 		return fmt.Errorf("the option %s must be one line, without a backslash at its end", key)
 	case value == "":

@@ -70,7 +70,7 @@ func Parse(text string) (*File, error) {
 		case !l.comment() && strings.HasSuffix(strings.TrimRight(physical, "\r\n"), `\`):
 			continue
 		case key == "iface" && len(l.words) < 2:
-			return nil, fmt.Errorf("line %d names no interface", number)
+			return nil, fmt.Errorf("line %d has no interface name", number)
 		}
 		f.lines, open = append(f.lines, l), ""
 	}

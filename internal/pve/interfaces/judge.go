@@ -53,10 +53,10 @@ func (c Config) Problems(nics Links) []Problem {
 
 func (j *judge) exists(i Interface) {
 	if _, taken := j.nics.Get(i.Name); taken && i.Kind == Bridge && j.isCard(i.Name) {
-		j.add("a free name", "call the bridge vmbr0, vmbr1 and so on", "%s is the name of a NIC", i.Name)
+		j.add("an unused name", "call the bridge vmbr0, vmbr1 and so on", "%s is the name of a NIC", i.Name)
 	}
 	if j.standsOn(i, i.Name, len(j.config)) {
-		j.add("no loop", "correct its ports or its parent", "%s stands on itself", i.Name)
+		j.add("no loop", "correct its ports or its parent", "%s would depend on itself", i.Name)
 	}
 	for _, name := range append([]string{i.Name}, i.lower()...) {
 		lower := j.config.describe(name)
@@ -99,17 +99,17 @@ func (j *judge) standsOn(i Interface, name string, depth int) bool {
 
 func (j *judge) port(i, port Interface, users map[string]string) {
 	if other, used := users[j.nics.own(port.Name)]; used {
-		j.add("each port in one bridge or bond", "declare both, and give the port to one",
-			"%s is a port of both %s and %s", port.Name, other, i.Name)
+		j.add("each port in one bridge or bond", "declare both interfaces, and list the port in only one of them",
+			"%s would be a port of both %s and %s", port.Name, other, i.Name)
 	}
 	users[j.nics.own(port.Name)] = i.Name
 	if len(port.Addresses) > 0 || port.Dynamic4 || port.Dynamic6 {
 		j.add("the address on "+i.Name+" instead",
-			fmt.Sprintf(`set address = "" and address6 = "" in a block %s %q`, port.Kind, port.Name),
-			"%s has an address and is a port of %s", port.Name, i.Name)
+			fmt.Sprintf(`set address = "" and address6 = "" in the block %s %q`, port.Kind, port.Name),
+			"%s would have an address and also be a port of %s", port.Name, i.Name)
 	}
 	if port.Kind == Bridge || i.Kind == Bond && port.Kind == VLAN {
-		j.add("NICs in a bond; NICs, bonds or VLANs in a bridge", "name another port",
+		j.add("NICs in a bond; NICs, bonds or VLANs in a bridge", "choose another port",
 			"the %s %s cannot be a port of %s", port.Kind, port.Name, i.Name)
 	}
 }
@@ -125,8 +125,8 @@ func (j *judge) mtu(i Interface) {
 			upper, lower = lower, upper
 		}
 		if limit := cmp.Or(lower.MTU, defaultMTU); upper.MTU > limit && (i.Kind != Bond || i.MTU != 0) {
-			j.add("no MTU above that of the parent", fmt.Sprintf("set mtu = %d in a block %s %q", upper.MTU, lower.Kind, lower.Name),
-				"%s has MTU %d, and %s only %d", upper.Name, upper.MTU, lower.Name, limit)
+			j.add("an MTU no larger than the parent's MTU", fmt.Sprintf("set mtu = %d in the block %s %q", upper.MTU, lower.Kind, lower.Name),
+				"%s would have MTU %d, but the MTU of %s is only %d", upper.Name, upper.MTU, lower.Name, limit)
 		}
 	}
 }
@@ -150,23 +150,23 @@ func (j *judge) address(i Interface, p netip.Prefix, owners map[netip.Addr][]Int
 	for _, other := range owners[a] {
 		if !i.routes(a) && !other.routes(a) {
 			j.problems = append(j.problems, Problem{
-				Saw:  fmt.Sprintf("both %s and %s have the address %s", other.Name, i.Name, a),
-				Want: "each address once, unless an interface has it as /32 or /128, or has hooks that add routes to its peers",
-				Fix:  fmt.Sprintf(`correct it, or set address = "" on %s or %s`, other.Name, i.Name), Allow: "shared:" + a.String(),
+				Saw:  fmt.Sprintf("both %s and %s would have the address %s", other.Name, i.Name, a),
+				Want: "each address on only one interface, unless an interface has it as /32 or /128, or has hooks that add routes to its peers",
+				Fix:  fmt.Sprintf(`correct the address, or set address = "" on %s or %s`, other.Name, i.Name), Allow: "shared:" + a.String(),
 			})
 		}
 	}
 	owners[a] = append(owners[a], i)
 	if p.Bits() < a.BitLen()-1 && (a == p.Masked().Addr() || a.Is4() && !p.Contains(a.Next())) {
-		j.add("the address of a host", "correct the address or its length",
-			"%s of %s is the network's own or its broadcast address", p, i.Name)
+		j.add("a host address", "correct the address or its prefix length",
+			"%s of %s is the network address or the broadcast address", p, i.Name)
 	}
 }
 
 func (j *judge) gateway(i Interface, g netip.Addr, gateways map[bool]string) {
 	if other, taken := gateways[g.Is4()]; taken && !i.has("vrf") {
 		j.add("one default gateway for each IP version", fmt.Sprintf(`set %s = "" on one of them`, gatewayWord(g)),
-			"both %s and %s have a gateway", other, i.Name)
+			"both %s and %s would have a gateway", other, i.Name)
 	}
 	if !i.has("vrf") {
 		gateways[g.Is4()] = i.Name

@@ -123,12 +123,12 @@ func (i Interface) differences(c Config, links Links) (texts []string) {
 	}
 	for _, p := range i.Addresses {
 		if !l.has(p) && !slices.ContainsFunc(l.Addrs, func(a Address) bool { return a.Local == p.Addr() && a.Peer.IsValid() }) {
-			texts = append(texts, "lacks the address "+p.String())
+			texts = append(texts, "is missing the address "+p.String())
 		}
 	}
 	for _, port := range i.Ports {
 		if p, _ := links.Get(port); p.Master != l.Name {
-			texts = append(texts, "lacks the port "+port)
+			texts = append(texts, "is missing the port "+port)
 		} else if l.filters() {
 			texts = append(texts, i.vlanDifferences(c.of(p), p)...)
 		}
@@ -182,8 +182,8 @@ func (i Interface) bondDifferences(l Link, links Links) []string {
 	case known && i.has("bond-mode") && mode != i.Options["bond-mode"]:
 		return []string{fmt.Sprintf("has the mode %s instead of %s", mode, i.Options["bond-mode"])}
 	case mode == "active-backup" && slices.Contains(i.Ports, primary) && runs.Primary != links.own(primary):
-		return []string{fmt.Sprintf("has the primary %s instead of %s (a reload gives no running bond its first primary: "+
-			"apply the mode without primary, run `ip link set %s type bond primary %[2]s`, then declare it)",
+		return []string{fmt.Sprintf("has the primary %s instead of %s (a reload cannot add a primary to a running bond: "+
+			"apply the mode without primary, run `ip link set %s type bond primary %[2]s`, then declare primary)",
 			cmp.Or(runs.Primary, "none"), primary, l.Name)}
 	case (mode == "802.3ad" || mode == "balance-xor") && policy != "" && runs.HashPolicy != policy:
 		return []string{fmt.Sprintf("has the hash policy %s instead of %s (set it with `ip link set %s type bond xmit_hash_policy %[2]s`)",
@@ -215,7 +215,7 @@ func (i Interface) vlanDifferences(stanza Interface, port Link) (texts []string)
 				"and apply with \"unapplied:%[5]s\" in allow)", saw, ranges(tags), port.Name, verb, i.Name))
 		}
 	}
-	say("lacks", "add", lacks)
+	say("is missing", "add", lacks)
 	say("still carries", "del", extra)
 	return texts
 }

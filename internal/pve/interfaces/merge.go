@@ -68,7 +68,7 @@ func (f *File) Merge(declared []Declared) (*File, error) {
 	out := &File{lines: slices.Clone(f.lines)}
 	for _, d := range declared {
 		if have := f.read(d.Name); len(f.stanzas(d.Name)) > 0 && have.Kind != d.Kind && !have.bare() {
-			return nil, fmt.Errorf("%s is declared as %s, and is of the kind %q in the file", d.Name, d.Kind, have.Kind)
+			return nil, fmt.Errorf("%s is declared as %s, but has the type %q in the file", d.Name, d.Kind, have.Kind)
 		}
 		if d.Absent {
 			out.drop(d.Name)

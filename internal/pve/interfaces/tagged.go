@@ -51,10 +51,10 @@ func (c Change) tagProblems(known []Problem) (problems []Problem) {
 			continue
 		}
 		problems = append(problems, Problem{
-			Saw: fmt.Sprintf("the uplink %s of %s does not follow this change of %s; running guests use it: %s",
+			Saw: fmt.Sprintf("the uplink %s of %s would not be updated by this change of %s; running guests use it: %s",
 				l.Name, l.Master, bridge, strings.Join(guests, ", ")),
 			Want: "guests that keep their network", Allow: "guests:" + bridge,
-			Fix: "migrate or stop them first, then run `ip link del " + l.Name + "`; their next start makes a new uplink",
+			Fix: "migrate or stop the guests first, then run `ip link del " + l.Name + "`; their next start creates a new uplink",
 		})
 	}
 	return problems
@@ -64,8 +64,8 @@ func (c Change) tagProblems(known []Problem) (problems []Problem) {
 func (c Change) IdleUplinks() (texts []string) {
 	for _, l := range c.strandedUplinks() {
 		if len(c.guestsOn(l.Master)) == 0 {
-			texts = append(texts, fmt.Sprintf("%s is left in %s from earlier guests, and may form a loop with the uplink of "+
-				"the next one: run `ip link del %[1]s`", l.Name, l.Master))
+			texts = append(texts, fmt.Sprintf("%s remains in %s from earlier guests, and may form a loop with the uplink of "+
+				"the next guest: run `ip link del %[1]s`", l.Name, l.Master))
 		}
 	}
 	return texts

@@ -95,7 +95,7 @@ func (m Move) String() string {
 	vlans := func(exits []exit) string {
 		return strings.Join(slices.Compact(slices.Sorted(slices.Values(lists.Map(exits, exit.vlan)))), " and ")
 	}
-	return fmt.Sprintf("moves from %s to %s", vlans(m.from), vlans(m.to))
+	return fmt.Sprintf("would move from %s to %s", vlans(m.from), vlans(m.to))
 }
 
 // guestsMove finds how the guests of a bridge change their VLAN: all of them, or those in a port's native VLAN.

@@ -52,9 +52,9 @@ func NodeKeyAgainstSockets(authorized string, nodes []string) string {
 }
 
 // MigrationRemedy lets live migrations through.
-const MigrationRemedy = `let root in from the other nodes, for example under "Match User root Address NODES", with ` +
+const MigrationRemedy = `allow root logins from the other nodes, for example under "Match User root Address NODES", with ` +
 	"AllowTcpForwarding local, AllowStreamLocalForwarding local, PermitOpen any, DisableForwarding no, " +
-	"and no limits on their keys"
+	"and no restrictions on the nodes' keys"
 
 //go:embed migration.sh
 var migrationScript string

@@ -68,5 +68,5 @@ func judge(id string, r transport.Result) error {
 			return fmt.Errorf("it is %s", s.Status)
 		}
 	}
-	return errors.New("pvesm status does not show it")
+	return errors.New("pvesm status does not list the storage")
 }

@@ -73,7 +73,7 @@ func ParseBackups(text []byte) ([]Backup, error) {
 		Verification verification
 	}
 	if err := json.Unmarshal(text, &raw); err != nil {
-		return nil, fmt.Errorf("list of backups: %w", err)
+		return nil, fmt.Errorf("cannot parse the list of backups: %w", err)
 	}
 	var out []Backup
 	for _, b := range raw {

@@ -89,7 +89,7 @@ func (s Source) parseSnapshots(text []byte) (all []Backup, err error) {
 		Verification verification
 	}
 	if err := json.Unmarshal(text, &listed); err != nil {
-		return nil, fmt.Errorf("list of backups: %w", err)
+		return nil, fmt.Errorf("cannot parse the list of backups: %w", err)
 	}
 	for _, one := range listed {
 		id, err := strconv.Atoi(one.ID)

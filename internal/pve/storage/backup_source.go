@@ -28,7 +28,7 @@ type Source struct {
 type Share struct{ Type, Source, Options, Path string }
 
 // ErrNoFolder says that a storage's folder for backups does not exist.
-var ErrNoFolder = errors.New("it has no folder for backups")
+var ErrNoFolder = errors.New("the storage has no folder for backups")
 
 const exitNoFolder = 66
 
@@ -86,7 +86,7 @@ func (s Source) listing() (transport.Command, error) {
 	case share.Type == "" && s.IsFolder():
 		return transport.Command{Script: listArchives, Argv: []string{folder}}, nil
 	case share.Type == "":
-		return transport.Command{}, errors.New("only a cluster that has the storage can read it")
+		return transport.Command{}, errors.New("the storage can be read only after it has been added to a cluster")
 	}
 	options := strings.Trim(share.Options+",ro", ",") // the last of two options counts
 	if strings.HasPrefix(share.Type, "nfs") {

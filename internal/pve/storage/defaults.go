@@ -71,7 +71,7 @@ func AskDefaults(ctx context.Context, conn transport.Conn, sections []config.Sec
 	var listed []listedStorage
 	err := api.Do(ctx, conn, api.Get("/storage", nil), &listed)
 	if err == nil && listed == nil {
-		err = errors.New("the answer is empty")
+		err = errors.New("the response is empty")
 	}
 	for _, s := range sections {
 		if !Incomplete(s) {
@@ -88,7 +88,7 @@ func AskDefaults(ctx context.Context, conn transport.Conn, sections []config.Sec
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("ask for the defaults of storage plugins: %w", err)
+		return fmt.Errorf("cannot query the defaults of storage plugins: %w", err)
 	}
 	return nil
 }

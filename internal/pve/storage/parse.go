@@ -45,7 +45,7 @@ func CheckID(id string) error {
 	case len(id) < 2:
 		return fmt.Errorf("storage name %q is shorter than 2 characters", id)
 	case !idForm.MatchString(id):
-		return fmt.Errorf("storage name %q: a letter first, then letters, digits, dots, - and _, a letter or digit last", id)
+		return fmt.Errorf("storage name %q must start with a letter, end with a letter or digit, and have only letters, digits and . - _", id)
 	}
 	return nil
 }

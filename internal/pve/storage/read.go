@@ -69,7 +69,7 @@ func Read(ctx context.Context, node string, conn transport.Conn) (*Site, error) 
 		answers, err = frame.Ask(ctx, conn, probe)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read storages from %s: %w", node, err)
+		return nil, fmt.Errorf("cannot read storages from %s: %w", node, err)
 	}
 	return Parse(node, answers), nil
 }
@@ -141,7 +141,7 @@ var local = transport.Command{Timeout: probeTimeout, Script: frame.Script(
 func ReadLocal(ctx context.Context, node string, conn transport.Conn) (*Local, error) {
 	answers, err := frame.Ask(ctx, conn, local)
 	if err != nil {
-		return nil, fmt.Errorf("read the jobs' states from %s: %w", node, err)
+		return nil, fmt.Errorf("cannot read the job states from %s: %w", node, err)
 	}
 	return ParseLocal(answers), nil
 }

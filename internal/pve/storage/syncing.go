@@ -34,7 +34,7 @@ func ParseSyncing(text []byte) ([]Syncing, error) {
 	}
 	var guests map[string]map[string]struct{ PID, PTime json.Number }
 	if err := json.Unmarshal([]byte(state), &guests); err != nil {
-		return nil, fmt.Errorf("the state of replication cannot be parsed: %w", err)
+		return nil, fmt.Errorf("cannot parse the replication state: %w", err)
 	}
 	var out []Syncing
 	for _, guest := range slices.Sorted(maps.Keys(guests)) {

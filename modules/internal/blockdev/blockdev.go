@@ -16,7 +16,7 @@ const ByID = "/dev/disk/by-id/"
 // CheckByID accepts only names that stay with the disk: /dev/sdb may be another one after the next start.
 func CheckByID(path string) error {
 	if name, ok := strings.CutPrefix(path, ByID); !ok || name == "" || strings.ContainsAny(name, "/ \t\n") {
-		return fmt.Errorf("%q is not a path in %s, which stays the same when disks are added or removed", path, ByID)
+		return fmt.Errorf("%q is not a path in %s: only those paths stay the same when disks are added or removed", path, ByID)
 	}
 	return nil
 }
@@ -41,9 +41,9 @@ func CheckName(path string) error {
 
 // Unstable is the warning for a disk that is taken by the kernel's name. names are those in ByID.
 func Unstable(path string, names []string) string {
-	text := path + " can be another disk after a reboot"
+	text := path + " may refer to another disk after a reboot"
 	if len(names) > 0 {
-		text += ". Now it is " + names[0] + ": write that"
+		text += ". Use the stable path of the current disk: " + names[0]
 	}
 	return text
 }
@@ -51,7 +51,7 @@ func Unstable(path string, names []string) string {
 // CheckWipe accepts tokens as plans print them. A yes would stand for whatever lies on the disk one day.
 func CheckWipe(word string) error {
 	if word != "" && !inventory.WipeWord(word) {
-		return fmt.Errorf("invalid wipe token %q: omit it, and the plan prints the token for the disk's content, such as %q",
+		return fmt.Errorf("invalid wipe token %q: remove it and plan again to see the token for this disk, such as %q",
 			word, "ext4-3f9a1c2e")
 	}
 	return nil
@@ -62,7 +62,7 @@ func Outdated(given string) string {
 	if given == "" {
 		return ""
 	}
-	return fmt.Sprintf("wipe = %q was written for other content than the disk has now: find out what has happened to the disk; ", given)
+	return fmt.Sprintf("wipe = %q does not match the current content of the disk: find out what has happened to the disk; ", given)
 }
 
 // Same is shell that exits unless $dev is a disk with $serial and $size. Between plan and act a disk can have been pulled, and

@@ -21,7 +21,7 @@ const unproved = "unproved"
 
 // Override is the argument of a task that calls Check.
 type Override struct {
-	AllowClosed []string `hcl:"allow_closed,optional" doc:"The flows that the firewall need not admit, as a refusal names them." example:"[\"migration\"]"`
+	AllowClosed []string `hcl:"allow_closed,optional" doc:"Network flows that the firewall may block. Use the names that the refusal shows." example:"[\"migration\"]"`
 }
 
 // Gate turns losses into refusals.
@@ -68,7 +68,7 @@ func (g Gate) Judge(losses []fw.Loss, fix string, warn func(host, text string)) 
 		case allowed:
 			stays[name] = append(stays[name], fmt.Sprintf("allowed by %s: %s", argument, l))
 		case l.Old:
-			stays[name] = append(stays[name], fmt.Sprint("as before this change: ", l))
+			stays[name] = append(stays[name], fmt.Sprint("not caused by this change: ", l))
 		default:
 			closes[name] = append(closes[name], l)
 		}
@@ -101,11 +101,11 @@ func more(all int) string {
 func remedy(l fw.Loss, usual string) string {
 	switch {
 	case l.Verdict.OnNftables():
-		return "pxrun cannot follow the rules of the nftables back end: check them yourself with nft list ruleset"
+		return "pxrun cannot evaluate the rules of the nftables back end: check them yourself with nft list ruleset"
 	case l.Verdict.Blacklisted():
-		return fmt.Sprintf(`take %s out of the firewall task's ip_set "blacklist", or add the exception "!%[1]s"`, l.Flow.Source)
+		return fmt.Sprintf(`remove %s from the firewall task's ip_set "blacklist", or add the exception "!%[1]s"`, l.Flow.Source)
 	case l.Flow.Name == fw.ControllerSSH || l.Flow.Name == fw.ControllerWeb:
-		return `put the controller's address into the ip_set "management" of the cluster's firewall task, and drop it in no rule`
+		return `add the controller's address to the ip_set "management" of the cluster's firewall task, and make sure that no rule drops it`
 	}
 	return usual
 }
@@ -156,12 +156,12 @@ func (g Gate) Check(ctx context.Context, t module.Target, states []pve.NodeState
 	after, _ = r.Foresee(then)
 	before.Spreading, after.Spreading = of == forecast.Rewires, of == forecast.Rewires // the nodes are planned at once
 	lost := r.Losses
-	fix := "accept it in a firewall task before this one; allow_cluster = true does, for the addresses that the nodes have then"
+	fix := "accept this traffic in an earlier firewall task (allow_cluster = true covers the addresses that the nodes have at that point)"
 	switch of { //nolint:exhaustive // the other effects need no advice of their own
 	case forecast.CallsAPI:
-		lost, fix = r.lostByEdit, "use the module firewall, whose allow_cluster = true opens it"
+		lost, fix = r.lostByEdit, "use a firewall task with allow_cluster = true, which accepts this traffic"
 	case forecast.AppliesSDN:
-		fix = "accept it in a firewall task before this one; allow_cluster = true does, after the tasks that declare SDN"
+		fix = "accept this traffic in an earlier firewall task (allow_cluster = true covers it if that task comes after the SDN tasks)"
 	case forecast.Joins:
 		lost = r.lostByJoin
 	}
@@ -186,7 +186,7 @@ func (r Reading) lostByJoin(before, after fw.State) []fw.Loss {
 		joins := l.Flow.Name == fw.NodeSSH || l.Flow.Name == fw.NodeAPI ||
 			l.Flow.Name == fw.Corosync && l.Flow.Ports.First == after.LinkPort(0)
 		if !joins && !slices.ContainsFunc(lasting, func(m fw.Loss) bool { return m.Flow == l.Flow }) {
-			losses[i].Flow.Spare = "it stays closed until the firewall task with allow_cluster runs again"
+			losses[i].Flow.Spare = "the flow stays closed until the firewall task with allow_cluster runs again"
 		}
 	}
 	return losses
@@ -211,14 +211,14 @@ func (r *Reading) complete(ctx context.Context, t module.Target, nodes []string,
 }
 
 func (g Gate) unread(t module.Target, why error) error {
-	saw := "the firewall's files cannot be read, so its flows are not proved: " + why.Error()
+	saw := "the firewall's files cannot be read, so its rules cannot be checked: " + why.Error()
 	allowed, _, override := g.allows(unproved)
 	if allowed {
 		t.Warn(g.Host, saw)
 		return nil
 	}
 	return permit.With(&module.Refusal{
-		Host: g.Host, Gate: g.Name, Saw: saw, Want: "proof that the firewall admits what the nodes need",
+		Host: g.Host, Gate: g.Name, Saw: saw, Want: "a firewall that is verified to allow the traffic between the nodes",
 		Look: "timeout 5 cat " + ClusterFile, Fix: "repair /etc/pve",
 	}, override)
 }

@@ -135,7 +135,7 @@ func (e Earlier) MayBring(effects Effect, what string, needs ...Need) string {
 		return "an earlier task may create " + what + ": " + c.String()
 	}
 	if e.Awaits(effects | Opaque) {
-		return "an earlier task that is planned later may create " + what
+		return "an earlier task that cannot be planned yet may create " + what
 	}
 	return ""
 }
@@ -144,7 +144,7 @@ func (e Earlier) MayBring(effects Effect, what string, needs ...Need) string {
 // deferred task with one of the effects, an opaque task, or the change of a path may add one unseen.
 func (e Earlier) MayAdd(deferred Effect, what string, need Need) string {
 	if e.Awaits(deferred) {
-		return "an earlier task that is planned later may create " + what
+		return "an earlier task that cannot be planned yet may create " + what
 	}
 	return e.MayBring(CallsAPI, what, need)
 }

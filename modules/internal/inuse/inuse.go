@@ -38,9 +38,9 @@ var endings = map[string]string{
 	"loop":    "run losetup -d /dev/%s",
 	"crypt":   "close %s with cryptsetup, and remove its entry from /etc/crypttab",
 	"key":     "give the data set another key file with zfs change-key or zfs set keylocation",
-	"export":  "take %s out of /etc/exports or /etc/exports.d, and run exportfs -r",
-	"storage": "remove the storage %s, or take this node out of its nodes",
-	"guest":   "take the path out of the configuration of guest %s and of its snapshots",
+	"export":  "remove %s from /etc/exports or /etc/exports.d, and run exportfs -r",
+	"storage": "remove the storage %s, or remove this node from the storage's node list",
+	"guest":   "remove the path from the configuration of guest %s and of its snapshots",
 	"account": "remove the account %s, or give it another home directory with usermod -d",
 	"unknown": "start or repair pve-cluster.service",
 

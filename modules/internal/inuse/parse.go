@@ -71,7 +71,7 @@ func (h *Host) addMounts(text string) {
 			m.root += export // NFS always gives / as the root, and the folder in the source
 		}
 		h.mounts = append(h.mounts, m)
-		h.add("mount", m.point, m.point, folder, "the files of the mount %s are there")
+		h.add("mount", m.point, m.point, folder, "the path contains the files of the mount %s")
 		h.addNeeds(m.point, m.source, s[2], "%s is mounted on "+m.point)
 	}
 }
@@ -94,7 +94,7 @@ func (h *Host) addTables(text string) {
 			h.add(kind, id, f[0], folder, "%s is in use as swap")
 		case file != "/etc/fstab":
 			loop := path.Base(path.Dir(path.Dir(file)))
-			h.add("loop", loop, strings.TrimSpace(line), folder, "%s is the file of /dev/"+loop)
+			h.add("loop", loop, strings.TrimSpace(line), folder, "%s is the backing file of /dev/"+loop)
 		case f[2] == "swap":
 			h.add(kind, id, f[0], folder, file+" has %s as swap")
 		default:

@@ -74,7 +74,7 @@ func read(ctx context.Context, t module.Target, host, name string, reads []frame
 		err = h.resolve(ctx, conn, name)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("find out who uses %s: %w", name, err)
+		return nil, fmt.Errorf("cannot determine whether %s is in use: %w", name, err)
 	}
 	return h, nil
 }
@@ -91,7 +91,7 @@ func parse(a frame.Answers) (*Host, error) {
 	h.addExports(string(a.Text("exports")))
 	h.addKeys(string(a.Text("keys")))
 	if a.Get("keys").RC != 0 {
-		const saw = "it may hold the key of a data set, since zfs list does not answer"
+		const saw = "the path may contain the key of a data set (cannot check: zfs list does not respond)"
 		h.uses = append(h.uses, Use{Kind: "key", Name: "key unknown", Saw: saw})
 	}
 	h.addGuests(string(a.Text("guests")))
@@ -100,7 +100,7 @@ func parse(a frame.Answers) (*Host, error) {
 		h.addStorages(text, node)
 	}
 	if why := a.Missing("storages", "guests"); why != "" {
-		h.uses = append(h.uses, Use{Kind: "unknown", Name: "unknown", Saw: "a storage or a guest may use it, since " + why})
+		h.uses = append(h.uses, Use{Kind: "unknown", Name: "unknown", Saw: "a storage or a guest may use the path; pxrun cannot check this because " + why})
 	}
 	if !a.Has("devices") {
 		return h, nil
@@ -151,11 +151,11 @@ func (h *Host) resolve(ctx context.Context, conn transport.Conn, name string) er
 	c := transport.Command{Script: linksScript, Argv: argv, Timeout: readSeconds * time.Second}
 	r, err := conn.Run(ctx, c)
 	if err != nil {
-		return fmt.Errorf("%w; it may be on a share that does not answer (check: findmnt)", err)
+		return fmt.Errorf("%w; the path may be on a share that does not respond (check: findmnt)", err)
 	}
 	lines := strings.Split(string(r.Stdout), "\n")
 	if r.Exit != 0 || len(lines)%2 == 0 {
-		return fmt.Errorf("the links on the way cannot be read: %s", r.Stderr)
+		return fmt.Errorf("cannot read the symbolic links in the path: %s", r.Stderr)
 	}
 	for pair := range slices.Chunk(lines[:len(lines)-1], 2) {
 		h.links[pair[0]] = pair[1]

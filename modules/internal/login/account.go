@@ -46,7 +46,7 @@ func (g *Guard) Answered() bool { return g.answered }
 // Unless adds the override to a refusal that protects a login. If the task allows that loss, it warns and returns nil.
 func (g *Guard) Unless(login string, r *module.Refusal) *module.Refusal {
 	if !g.keeps(login) {
-		g.t.Warn(g.host(), "a login may be lost, as the task allows: "+r.Saw)
+		g.t.Warn(g.host(), "this change may break a login (allowed by allow_lost_logins): "+r.Saw)
 		return nil
 	}
 	permit.Offer(r, override(append(slices.Clone(g.allowed), login)))

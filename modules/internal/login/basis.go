@@ -115,7 +115,7 @@ func New(ctx context.Context, t module.Target, allowed []string) (*Guard, error)
 	g := &Guard{t: t, allowed: allowed, user: root}
 	out, err := g.run(ctx, Probe())
 	if err != nil {
-		return nil, fmt.Errorf("find the files that a login rests on: %w", err)
+		return nil, fmt.Errorf("cannot find the files that SSH logins depend on: %w", err)
 	}
 	link := ""
 	for line := range strings.Lines(out) {

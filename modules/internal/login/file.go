@@ -87,10 +87,10 @@ func (g *Guard) File(ctx context.Context, c *module.Change, file File) error {
 	err = g.settle(c.Summary, losses)
 	better := map[role]string{network: "network", firewall: "firewall"}[r]
 	if refusal, ok := errors.AsType[*module.Refusal](err); ok && better != "" {
-		refusal.Fix = "use the module " + better + ", which reverts a change that cuts a node off"
+		refusal.Fix = "use the module " + better + ", which reverts a change that makes a node unreachable"
 	} else if better != "" && err == nil {
 		g.t.Warn(g.host(), fmt.Sprintf("a mistake in %s can lock you out, and this task cannot revert it. "+
-			"The module %s checks the change, and reverts it if the node is cut off", file.Names[0], better))
+			"The module %s checks the change, and reverts it if the node becomes unreachable", file.Names[0], better))
 	}
 	if err != nil || r >= network { // no new login would show a mistake
 		return err
@@ -184,8 +184,8 @@ func (g *Guard) KeyFiles(ctx context.Context, u sshd.User) ([]string, error) {
 	s := append(settings, nil)[0]
 	for _, source := range []string{"AuthorizedKeysCommand", "TrustedUserCAKeys"} {
 		if s.Uses(strings.ToLower(source)) && !s.Uses("revokedkeys") {
-			g.t.Warn(g.host(), fmt.Sprintf("sshd uses %s, so a key that leaves the files of %s may still log in. "+
-				"To be sure, list it in a file that sshd's setting RevokedKeys names", source, u.Name))
+			g.t.Warn(g.host(), fmt.Sprintf("sshd uses %s, so a key that is removed from the files of %s may still log in. "+
+				"To block the key, list it in sshd's RevokedKeys file", source, u.Name))
 		}
 	}
 	return slices.Concat(s.KeyFiles(u), sshd.PersonalKeyFiles(g.config, u)), err

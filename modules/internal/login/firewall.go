@@ -23,10 +23,10 @@ func (g *Guard) byFirewall(ctx context.Context, f *facts, edits []Edit) (losses 
 	}
 	closed, err := flows.ClosedByEdit(ctx, g.t, apply(edits[:len(edits)-1]), apply(edits[len(edits)-1:]))
 	if err != nil {
-		return nil, fmt.Errorf("read the firewall: %w", err)
+		return nil, fmt.Errorf("cannot read the firewall: %w", err)
 	}
 	for _, c := range closed {
-		l := loss{of: OfNodes, why: c.String(), effect: "the nodes would lose a connection"}
+		l := loss{of: OfNodes, why: c.String(), effect: "the firewall would block traffic that the nodes need"}
 		if c.Flow.Name == fw.ControllerSSH {
 			l.of, l.effect = OfPxrun, ""
 		}

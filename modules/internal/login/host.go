@@ -75,7 +75,7 @@ func (g *Guard) readFacts(ctx context.Context) (*facts, error) {
 	}
 	a, err := frame.Ask(ctx, conn, g.factsProbe())
 	if err != nil {
-		return nil, fmt.Errorf("read the logins to %s: %w", g.host(), err)
+		return nil, fmt.Errorf("cannot read the logins to %s: %w", g.host(), err)
 	}
 	words := func(name string) []string { return strings.Fields(string(a.Text(name))) }
 	f := &facts{
@@ -94,7 +94,7 @@ func (g *Guard) readFacts(ctx context.Context) (*facts, error) {
 	own.Behind = behind(g.t.Site(), g.t.Host(), g.user.Name)
 	f.logins = []expected{own}
 	if why := a.Missing("members", "datacenter"); why != "" && f.root && g.keeps(OfNodes) {
-		return nil, g.refusal("find the other nodes", []loss{{of: OfNodes, why: why}})
+		return nil, g.refusal("find the other nodes", []loss{{of: OfNodes, effect: "the other nodes might be unable to log in", why: why}})
 	}
 	if members, err := pve.ParseMembers(a.Text("members")); err == nil { // else it is no node
 		g.addNodes(f, members, pve.ParseDatacenter(a.Text("datacenter")), words("root-groups"), string(a.Text("root-key")))

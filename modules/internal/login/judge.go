@@ -25,15 +25,15 @@ type loss struct {
 	effect, connection string
 }
 
-func (l loss) what() string { return cmp.Or(l.effect, losers[l.of]) }
+func (l loss) what() string { return "after this change, " + cmp.Or(l.effect, losers[l.of]) }
 
 var losers = map[string]string{
-	OfPxrun:     "pxrun could not log in again",
-	OfNodes:     "the other nodes could not log in",
-	ofMigration: "no VM could migrate live to this node",
+	OfPxrun:     "pxrun would be unable to log in",
+	OfNodes:     "the other nodes would be unable to log in",
+	ofMigration: "live migration to this node would fail",
 }
 
-const noJump = "pxrun could not reach the hosts behind this jump host"
+const noJump = "pxrun would be unable to reach the hosts behind this jump host"
 
 // settle refuses the losses that are sure and that the task does not allow, and warns of the others.
 func (g *Guard) settle(gate string, losses []loss) error {
@@ -44,9 +44,9 @@ func (g *Guard) settle(gate string, losses []loss) error {
 		}
 		switch told = append(told, l); {
 		case !g.keeps(l.of):
-			g.t.Warn(g.host(), l.what()+", as the task allows: "+l.why)
+			g.t.Warn(g.host(), l.what()+" (allowed by allow_lost_logins): "+l.why)
 		case l.unsure:
-			g.t.Warn(g.host(), fmt.Sprintf("%s: %s. Unless an earlier task changes that, this one will be refused", l.what(), l.why))
+			g.t.Warn(g.host(), fmt.Sprintf("%s: %s. Unless an earlier task fixes the cause, this task will be refused", l.what(), l.why))
 		default:
 			refused = append(refused, l)
 		}
@@ -98,7 +98,7 @@ func (g *Guard) ask(ctx context.Context, logins []expected, edits []Edit) (setti
 	if len(edits) > 0 {
 		files, err := g.configuration(ctx, edits)
 		if err != nil {
-			return nil, "", fmt.Errorf("read the configuration of sshd: %w", err)
+			return nil, "", fmt.Errorf("cannot read the sshd configuration: %w", err)
 		}
 		flat = sshd.Flatten(files)
 		c.Argv, c.Stdin = []string{"/dev/stdin"}, []byte(flat.String())
@@ -123,7 +123,7 @@ func (g *Guard) bySSHD(ctx context.Context, f *facts, edits []Edit, unsure bool)
 	}
 	settings, rejected, err := g.ask(ctx, f.logins, edits)
 	if rejected != "" {
-		losses = f.lose("sshd rejects its configuration: " + rejected)
+		losses = f.lose("sshd would reject its configuration: " + rejected)
 		for i := range losses { // a missing host key may be on its way
 			losses[i].unsure = !strings.Contains(rejected, " line ") && (unsure || len(edits) > 1)
 		}
@@ -144,7 +144,7 @@ func (g *Guard) bySSHD(ctx context.Context, f *facts, edits []Edit, unsure bool)
 				of: l.of, why: refuses(l, cmp.Or(setting, group)), unsure: unsure && setting == "", connection: l.Spec(),
 			})
 		} else if setting = s.AgainstJumps(l.Login); setting != "" {
-			losses = append(losses, loss{of: l.of, effect: noJump, why: fmt.Sprintf("sshd has %q", setting), connection: l.Spec()})
+			losses = append(losses, loss{of: l.of, effect: noJump, why: fmt.Sprintf("sshd would have %q", setting), connection: l.Spec()})
 		}
 	}
 	if err != nil || len(losses) > 0 {
@@ -154,7 +154,7 @@ func (g *Guard) bySSHD(ctx context.Context, f *facts, edits []Edit, unsure bool)
 }
 
 func refuses(l expected, setting string) string {
-	return fmt.Sprintf("sshd would not let %s in, because of %q", l.Name, setting)
+	return fmt.Sprintf("sshd would deny access to %s because of %q", l.Name, setting)
 }
 
 // byKeys returns the logins whose key is in none of the files that sshd reads, as edits leave them.
@@ -169,7 +169,7 @@ func (g *Guard) byKeys(ctx context.Context, f *facts, settings []sshd.Settings, 
 		}
 		texts, err := g.texts(ctx, edits, files...)
 		if err != nil {
-			return nil, fmt.Errorf("read the keys of %s: %w", l.Name, err)
+			return nil, fmt.Errorf("cannot read the keys of %s: %w", l.Name, err)
 		}
 		all := strings.Join(slices.Collect(maps.Values(texts)), "\n")
 		if read = names; !slices.Contains(sshkey.Fingerprints(strings.Split(all, "\n")), l.key) && !strings.Contains(all, "cert-authority") {
@@ -210,18 +210,18 @@ func added(before, after []loss) []loss {
 // gateways are those of the files.
 func (g *Guard) byInterfaces(ctx context.Context, f *facts, edits []Edit) (losses []loss, gateways []string, err error) {
 	if f.linksUnread != nil {
-		why := fmt.Sprintf("the interfaces of %s cannot be read: %v", g.host(), f.linksUnread)
+		why := fmt.Sprintf("this is assumed because the interfaces of %s cannot be read: %v", g.host(), f.linksUnread)
 		return f.lose(why), nil, nil //nolint:nilerr // as a loss, it is refused with an override
 	}
 	texts, err := g.texts(ctx, edits, interfaces.Path, interfaces.Path+".d/*")
 	if err != nil {
-		return nil, nil, fmt.Errorf("read %s: %w", interfaces.Path, err)
+		return nil, nil, fmt.Errorf("cannot read %s: %w", interfaces.Path, err)
 	}
 	var files []*interfaces.File
 	for _, name := range slices.Sorted(maps.Keys(texts)) {
 		file, err := interfaces.Parse(texts[name])
 		if err != nil {
-			return f.lose(fmt.Sprintf("%s is not understood: %v", name, err)), nil, nil
+			return f.lose(fmt.Sprintf("this is assumed because %s cannot be parsed: %v", name, err)), nil, nil
 		}
 		files = append(files, file)
 	}
@@ -229,7 +229,7 @@ func (g *Guard) byInterfaces(ctx context.Context, f *facts, edits []Edit) (losse
 	for _, l := range f.logins {
 		for _, to := range f.destinations(l) {
 			if drops := config.Drops(f.links, to.Addr()); drops != "" {
-				losses = append(losses, loss{of: l.of, why: "with the next start of the network, " + drops})
+				losses = append(losses, loss{of: l.of, why: "when the network next starts, " + drops})
 			}
 		}
 	}
@@ -250,7 +250,7 @@ func (g *Guard) byEditedInterfaces(ctx context.Context, f *facts, edits []Edit) 
 	after, has, err := g.byInterfaces(ctx, f, edits)
 	for _, gateway := range had {
 		if !slices.Contains(has, gateway) && !f.links.OnLink(f.logins[0].From) {
-			after = append(after, loss{of: OfPxrun, why: "its packets may need the gateway " + gateway})
+			after = append(after, loss{of: OfPxrun, why: "the connection may need the gateway " + gateway})
 		}
 	}
 	return added(before, after), err

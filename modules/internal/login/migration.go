@@ -77,7 +77,7 @@ func (g *Guard) byForwarding(ctx context.Context, f *facts, logins []expected, e
 	}
 	texts, err := g.texts(ctx, edits, settings[0].KeyFiles(root)...)
 	if err != nil {
-		return nil, fmt.Errorf("read the keys of root: %w", err)
+		return nil, fmt.Errorf("cannot read the keys of root: %w", err)
 	}
 	nodes := append(lists.Map(f.peers, func(m pve.Member) string { return m.Name }), f.node) // all share the file
 	byKey := sshd.NodeKeyAgainstSockets(strings.Join(slices.Sorted(maps.Values(texts)), "\n"), nodes)

@@ -17,12 +17,12 @@ func (g *Guard) byEditedNames(ctx context.Context, f *facts, edits []Edit) ([]lo
 	for i, edits := range [][]Edit{edits[:len(edits)-1], edits} {
 		texts, err := g.texts(ctx, edits, hostnameFile, hostsFile)
 		if err != nil {
-			return nil, fmt.Errorf("read %s: %w", hostsFile, err)
+			return nil, fmt.Errorf("cannot read %s: %w", hostsFile, err)
 		}
 		name, _, _ := strings.Cut(cmp.Or(strings.TrimSpace(texts[hostnameFile]), f.node), ".")
 		if !resolves(texts[hostsFile], name) {
 			losses[i] = f.lose(fmt.Sprintf("%s would give %s no address outside the loopback network. "+
-				"pve-cluster, which serves root's keys, does not start without one", hostsFile, name))
+				"pve-cluster, which provides root's SSH keys, does not start without such an address", hostsFile, name))
 		}
 	}
 	return added(losses[0], losses[1]), nil

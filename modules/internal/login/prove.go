@@ -90,7 +90,7 @@ func (g *Guard) try(ctx context.Context, f *facts, way wayBack, change func(cont
 		},
 		Reverted: func(ctx context.Context, fresh map[string]transport.Conn) error {
 			if now, err := fresh[g.host()].Run(ctx, look); err != nil || string(now.Stdout) != state {
-				return errors.Join(err, errors.New("it is not as before the change"))
+				return errors.Join(err, errors.New("the previous state was not restored"))
 			}
 			return g.asBefore(ctx, fresh[g.host()], f, worked)
 		},
@@ -106,7 +106,7 @@ func (g *Guard) try(ctx context.Context, f *facts, way wayBack, change func(cont
 }
 
 func (g *Guard) advise(err error, way wayBack) error {
-	return fmt.Errorf("%w\n%sIf you mean to lose the login, name it in allow_lost_logins: %q or %q", err, way.leaves, OfPxrun, OfNodes)
+	return fmt.Errorf("%w\n%sIf losing the login is intended, add it to allow_lost_logins: %q or %q", err, way.leaves, OfPxrun, OfNodes)
 }
 
 // amongScript logs in to other nodes and from each back to this one, the node $1, as Proxmox VE does. Its input has a line
@@ -185,7 +185,7 @@ func (g *Guard) attend(c *module.Change, way wayBack) {
 			return change(ctx, t)
 		}
 		if err := g.logIn(ctx, loginTime); err != nil && ctx.Err() == nil {
-			t.Warn(g.host(), "a new login fails already before this change: "+err.Error())
+			t.Warn(g.host(), "a new login fails even before this change: "+err.Error())
 			return change(ctx, t)
 		}
 		return g.attended(ctx, way, change)
@@ -224,12 +224,12 @@ func (g *Guard) attended(ctx context.Context, way wayBack, change func(context.C
 		return nil
 	}
 	if way.undo == "" {
-		return fmt.Errorf("no new login works after this change: %w\nRepair that on the host's console", lost)
+		return fmt.Errorf("a new login failed after this change: %w\nRepair the login on the host's console", lost)
 	}
 	if err := errors.Join(in(way.undo+"\n"+way.reactivate), g.logIn(context.WithoutCancel(ctx), revertedTime)); err != nil {
-		return fmt.Errorf("no new login works after this change: %w\nNor does one after its revert: %w", lost, err)
+		return fmt.Errorf("a new login failed after this change: %w\nThe login also failed after the change was reverted: %w", lost, err)
 	}
-	reverted := &module.RevertedError{Cause: fmt.Errorf("the change was reverted, because no new login worked: %w", lost)}
+	reverted := &module.RevertedError{Cause: fmt.Errorf("the change was reverted, because a new login failed: %w", lost)}
 	return g.advise(module.Untouched(reverted), way)
 }
 

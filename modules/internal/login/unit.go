@@ -20,10 +20,10 @@ var (
 		"networking":            "it brings the network up",
 		"systemd-networkd":      "it brings the network up",
 		"NetworkManager":        "it brings the network up",
-		"pve-cluster":           "root's keys are in /etc/pve, which it serves",
+		"pve-cluster":           "it provides /etc/pve, which contains root's keys",
 		"sysinit.target":        "sshd needs it",
 		"multi-user.target":     "it starts sshd",
-		"systemd-user-sessions": "it lets other users than root in",
+		"systemd-user-sessions": "it allows users other than root to log in",
 		"system.slice":          "sshd runs in it",
 	}
 	// enders stop sshd when they start.
@@ -80,7 +80,7 @@ func (g *Guard) Unit(ctx context.Context, c *module.Change, verb, unit string, a
 	case name == "networking" && starts:
 		losses, _, err = g.byInterfaces(ctx, f, edits)
 	case among(enders, unit) && starts:
-		losses = f.lose(unit + " stops sshd")
+		losses = f.lose(unit + " would stop sshd")
 	case among(filters, unit) && starts:
 		way := wayBack{
 			undo:   shares.Systemctl("disable", "--now", unit),

@@ -136,7 +136,7 @@ func (p *Planner[A]) step(ctx context.Context, s *Session, want object.Object) (
 		same := true
 		if p.Holds != nil {
 			if same, err = p.Holds(ctx, s, step, name, want.Secrets[name]); err != nil {
-				return step, fmt.Errorf("compare %s of %s %s: %w", name, p.Noun, want.Key, err)
+				return step, fmt.Errorf("cannot compare %s of %s %s: %w", name, p.Noun, want.Key, err)
 			}
 		}
 		if !same {
@@ -200,13 +200,13 @@ func (p *Planner[A]) overriding(s *Session, step Step) Step {
 
 func (p *Planner[A]) check(ctx context.Context, s *Session, a A, step Step) error {
 	if step.Action == module.Delete && p.protected(step.Want.Key, step.Have) {
-		return s.Refuse("it belongs to Proxmox VE", "an object that may be removed", `remove ensure = "absent" from the task`)
+		return s.Refuse("the object is built into Proxmox VE", "an object that may be removed", `remove ensure = "absent" from the task`)
 	}
 	for _, d := range step.Diffs {
 		if p.fields().Named(d.Name).Fixed {
 			return s.Refuse(
 				fmt.Sprintf("%s is %s, and cannot be changed after creation", d.Name, orUnset(d.Have)), d.Name+" "+orUnset(d.Want),
-				`declare the present value, or remove the object with ensure = "absent" and add it again`)
+				`declare the current value, or remove the object with ensure = "absent" and add it again`)
 		}
 	}
 	if p.Check == nil {

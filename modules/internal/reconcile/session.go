@@ -66,7 +66,7 @@ func (s *Session) Get(ctx context.Context, path string, params url.Values, answe
 		})
 	if err == nil && len(data) > 0 {
 		if err = json.Unmarshal(data, answer); err != nil {
-			err = fmt.Errorf("%s: unexpected answer: %w", call, err)
+			err = fmt.Errorf("%s: unexpected response: %w", call, err)
 		}
 	}
 	if err != nil {
@@ -206,11 +206,11 @@ func (s *Session) Needs(ctx context.Context, c *Collection, keys ...string) erro
 		want := fmt.Sprintf("an existing %s", c.Noun)
 		switch {
 		case action == module.Delete:
-			return s.Refuse(fmt.Sprintf("an earlier task removes %s %s", c.Noun, key), want, "keep it, or name another")
+			return s.Refuse(fmt.Sprintf("an earlier task removes %s %s", c.Noun, key), want, "do not remove it, or use another "+c.Noun)
 		case action == module.Create:
 			s.Forecast = cmp.Or(s.Forecast, fmt.Sprintf("an earlier task adds %s %s", c.Noun, key))
 		case !exists && forecast.Of(s.Target).AwaitsKind(c.Name):
-			s.Forecast = cmp.Or(s.Forecast, fmt.Sprintf("an earlier task that is planned later adds %s %s", c.Noun, key))
+			s.Forecast = cmp.Or(s.Forecast, fmt.Sprintf("an earlier task that cannot be planned yet adds %s %s", c.Noun, key))
 		case !exists && s.mayAdd(c, key) != "":
 			s.Forecast = cmp.Or(s.Forecast, s.mayAdd(c, key))
 		case !exists:

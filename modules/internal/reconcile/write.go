@@ -36,7 +36,7 @@ func (p *Planner[A]) write(ctx context.Context, t module.Target, node string, a 
 			return err
 		}
 		if saw := changedSince(planned, step); saw != "" {
-			return s.Refuse(saw+": it was changed outside this run", "what the plan was made for", "plan and apply again")
+			return s.Refuse(saw+": it was changed outside this run", "the same state as when the plan was created", "plan and apply again")
 		}
 		if p.Write != nil {
 			return p.Write(ctx, s, step)
@@ -60,13 +60,13 @@ func (p *Planner[A]) write(ctx context.Context, t module.Target, node string, a 
 func changedSince(planned, now Step) string {
 	switch {
 	case planned.Action == module.Create && now.Action == module.Update:
-		return "it exists now, with other values"
+		return "the object now exists with different values"
 	case planned.Action != now.Action:
-		return "it no longer exists"
+		return "the object no longer exists"
 	}
 	for _, d := range now.Diffs {
 		if !slices.ContainsFunc(planned.Diffs, func(was object.Difference) bool { return was.Name == d.Name }) {
-			return fmt.Sprintf("%s has become %s since the plan", d.Name, orUnset(d.Have))
+			return fmt.Sprintf("%s has changed to %s since the plan", d.Name, orUnset(d.Have))
 		}
 	}
 	for _, name := range now.Secrets {

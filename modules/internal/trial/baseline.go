@@ -13,7 +13,7 @@ import (
 )
 
 // errEarly is a proof that has found nothing wrong, sooner than a fault would show.
-var errEarly = errors.New("corosync needs a moment to notice a dead link")
+var errEarly = errors.New("waiting for corosync to detect any failed link")
 
 // recoveryTime is how long something may stay worse than before, while links come up and the cluster forms again.
 const recoveryTime = 20 * time.Second
@@ -50,7 +50,7 @@ func (b *Before) read(one func(i int) (health, error)) ([]health, error) {
 	return iter.Mapper[string, health]{MaxGoroutines: len(b.nodes)}.MapErr(b.nodes, func(node *string) (health, error) {
 		h, err := one(slices.Index(b.nodes, *node))
 		if err != nil {
-			err = fmt.Errorf("%s: read the state of the cluster: %w", *node, err)
+			err = fmt.Errorf("%s: cannot read the state of the cluster: %w", *node, err)
 		}
 		return h, err
 	})
@@ -61,7 +61,7 @@ func (b *Before) compare(ctx context.Context, fresh map[string]transport.Conn) (
 	now, err := b.read(func(i int) (health, error) {
 		conn, ok := fresh[b.nodes[i]]
 		if !ok {
-			return health{}, module.Fatal(errors.New("it is not a node of the change"))
+			return health{}, module.Fatal(errors.New("the node is not part of the change"))
 		}
 		return readHealth(ctx, conn, b.health[i].reached)
 	})

@@ -70,10 +70,10 @@ func (r *run) conclude(ctx context.Context, failure error) error {
 	}
 	failure = r.withRestart(failure)
 	if err != nil {
-		return fmt.Errorf("the %s change failed: %w\nThe revert could not be verified: %w\nLook on the node's console: sh %s/%s/guard status",
+		return fmt.Errorf("the %s change failed: %w\nThe revert could not be verified: %w\nCheck on the node's console: sh %s/%s/guard status",
 			r.Name, failure, err, root, r.id)
 	}
-	failure = fmt.Errorf("the %s change failed and was reverted, and the old state is back: %w", r.Name, failure)
+	failure = fmt.Errorf("the %s change failed and was reverted to the previous state: %w", r.Name, failure)
 	return module.Untouched(&module.RevertedError{Cause: failure})
 }
 
@@ -107,7 +107,7 @@ func (r *run) reconnect(ctx context.Context, stays bool) {
 
 func (r *run) verifyRevert(ctx context.Context) error {
 	r.hangUp()
-	err := r.until(ctx, "the old state is back", revertTime, func(ctx context.Context) error {
+	err := r.until(ctx, "the previous state is restored", revertTime, func(ctx context.Context) error {
 		err := r.holds(ctx, r.Reverted, false)
 		if n := r.nodes[0]; r.Snapshot != "" && n.fresh != nil {
 			return errors.Join(n.compare(ctx, r.id), err)
@@ -120,7 +120,7 @@ func (r *run) verifyRevert(ctx context.Context) error {
 			r.t.Warn(n.name, "the revert replaced a file that somebody had edited meanwhile; that version is saved as "+file)
 		}
 		if n.status.State == failed {
-			return fmt.Errorf("%s: the old files are back, but putting them into effect failed: %s", n.name, strings.Join(n.status.Log, "; "))
+			return fmt.Errorf("%s: the old files were restored, but activating them failed: %s", n.name, strings.Join(n.status.Log, "; "))
 		}
 		return nil
 	}))

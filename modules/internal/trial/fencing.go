@@ -41,7 +41,7 @@ func Fencing(ctx context.Context, t module.Target, node string, everywhere bool)
 		return nil, err
 	}
 	if answers.Get("totem").Hung() {
-		return nil, fmt.Errorf("%s: corosync does not answer (check: systemctl status corosync)", node)
+		return nil, fmt.Errorf("%s: corosync does not respond (check: systemctl status corosync)", node)
 	}
 	var loss time.Duration // stays 0 without corosync
 	for _, m := range lossTimes.FindAllSubmatch(answers.Get("totem").Text, -1) {
@@ -73,7 +73,7 @@ func spare(status []byte) bool {
 }
 
 func armedAmong(state *ha.State, nodes []string, loss time.Duration) *module.Refusal {
-	fix := "disarm HA for the change: ha-manager crm-command disarm-ha freeze (from pve-ha-manager 5.1.3)"
+	fix := "disarm HA for the change: ha-manager crm-command disarm-ha freeze (pve-ha-manager 5.1.3 or later)"
 	if len(nodes) == 1 {
 		fix += "; or drain " + nodes[0] + " (ha-manager crm-command node-maintenance enable " + nodes[0] + "), " +
 			"restart its pve-ha-crm if it is the master, and apply with --limit " + nodes[0]
@@ -82,9 +82,9 @@ func armedAmong(state *ha.State, nodes []string, loss time.Duration) *module.Ref
 		if why := state.ArmedOn(node); why != "" {
 			return &module.Refusal{
 				Host: nodes[0], Look: "ha-manager status; corosync-cmapctl runtime.config.totem", Fix: fix,
-				Saw: fmt.Sprintf("corosync needs %.1f s to notice a loss, and %s: its watchdog could reset it before the revert",
+				Saw: fmt.Sprintf("corosync needs %.1f s to detect a lost node, and %s: the watchdog could reset the node before a bad change is reverted",
 					loss.Seconds(), why),
-				Want: fmt.Sprintf("no armed watchdog, or token and consensus of at most %.0f s together", slowestLoss.Seconds()),
+				Want: fmt.Sprintf("no armed watchdog, or token and consensus timeouts of at most %.0f s in total", slowestLoss.Seconds()),
 			}
 		}
 	}

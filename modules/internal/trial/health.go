@@ -73,7 +73,7 @@ var tokenLine = lazy.Compile(`totem\.token \(u32\) = (\d+)`)
 func parseHealth(answers frame.Answers, osds []netip.AddrPort) (health, error) {
 	for _, name := range []string{"quorum", "links"} {
 		if answers.Get(name).Hung() {
-			return health{}, errors.New("corosync does not answer")
+			return health{}, errors.New("corosync does not respond")
 		}
 	}
 	h := health{links: pve.ParseLinks(answers.Get("links").Text), osds: osdAddresses(answers.Get("osds").Text)}
@@ -147,11 +147,11 @@ func (h health) lostVotes(before health) error {
 	switch was := before.quorum; {
 	case was == nil:
 	case h.quorum == nil:
-		return errors.New("corosync does not answer")
+		return errors.New("corosync does not respond")
 	case was.Quorate && !h.quorum.Quorate:
 		return errors.New("quorum is lost")
 	case h.quorum.Total < was.Total:
-		return fmt.Errorf("the cluster has %d votes, and had %d", h.quorum.Total, was.Total)
+		return fmt.Errorf("the cluster has %d votes (%d before the change)", h.quorum.Total, was.Total)
 	}
 	return nil
 }
@@ -173,7 +173,7 @@ func (h health) lostPort(before health) error {
 		switch {
 		case i < 0 || was.Master == "" || !guestPort.MatchString(was.Name):
 		case h.ports[i].Master != was.Master:
-			return fmt.Errorf("the guest port %s has left the bridge %s", was.Name, was.Master)
+			return fmt.Errorf("the guest port %s is no longer on the bridge %s", was.Name, was.Master)
 		case before.hasUplink(was.Master) && !h.hasUplink(was.Master):
 			return fmt.Errorf("the bridge %s, which the guest port %s uses, has no uplink with a carrier", was.Master, was.Name)
 		}
@@ -196,11 +196,11 @@ func (h health) lostCeph(before health) error {
 	switch was := before.ceph; {
 	case was == nil:
 	case h.ceph == nil:
-		return errors.New("the Ceph monitors do not answer")
+		return errors.New("the Ceph monitors do not respond")
 	case len(h.ceph.QuorumNames) < len(was.QuorumNames):
-		return fmt.Errorf("%d Ceph monitors are in quorum, and %d were", len(h.ceph.QuorumNames), len(was.QuorumNames))
+		return fmt.Errorf("%d Ceph monitors are in quorum (%d before the change)", len(h.ceph.QuorumNames), len(was.QuorumNames))
 	case h.ceph.OSDs.Up < was.OSDs.Up:
-		return fmt.Errorf("%d Ceph OSDs are up, and %d were", h.ceph.OSDs.Up, was.OSDs.Up)
+		return fmt.Errorf("%d Ceph OSDs are up (%d before the change)", h.ceph.OSDs.Up, was.OSDs.Up)
 	}
 	return nil
 }

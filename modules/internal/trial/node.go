@@ -59,9 +59,9 @@ func (n *node) login(ctx context.Context, addresses ...string) error {
 	case n.fresh != nil:
 		return nil
 	case ctx.Err() != nil:
-		return fmt.Errorf("%s does not answer a new SSH connection, or refuses the login", n.name)
+		return fmt.Errorf("%s does not respond to a new SSH connection, or refuses the login", n.name)
 	}
-	return fmt.Errorf("no new SSH connection: %w", errs[0])
+	return fmt.Errorf("cannot open a new SSH connection: %w", errs[0])
 }
 
 func (n *node) hangUp() {
@@ -88,7 +88,7 @@ func (n *node) send(ctx context.Context, c transport.Command) ([]byte, error) {
 	if _, ran := errors.AsType[*transport.ExitError](err); err != nil && !ran {
 		n.hangUp()
 		if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-			return nil, fmt.Errorf("%s does not answer over SSH in time", n.name)
+			return nil, fmt.Errorf("%s did not respond over SSH in time", n.name)
 		}
 	}
 	return out, err

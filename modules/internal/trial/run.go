@@ -98,7 +98,7 @@ func (r *run) prepare(ctx context.Context) error {
 			err = cmp.Or(err, result.Err(commands[i]))
 		}
 		if err != nil {
-			return fmt.Errorf("%s: prepare the guard: %w", n.name, err)
+			return fmt.Errorf("%s: cannot prepare the guard: %w", n.name, err)
 		}
 		if n.moved != "" {
 			return n.dials.MayMove(ctx, n.name, n.moved)
@@ -122,7 +122,7 @@ func (r *run) try(ctx context.Context) error {
 	}
 	r.begun = true
 	if _, err := r.nodes[0].send(ctx, verb(r.id, "go")); err != nil { // the change itself may cut the answer off
-		r.t.Log(r.nodes[0].name, "no answer to the start of the change: "+err.Error())
+		r.t.Log(r.nodes[0].name, "no response after starting the change: "+err.Error())
 	}
 	err := r.until(ctx, "the "+r.Name+" change is in effect", r.Within+revertTime, func(ctx context.Context) error {
 		return r.are(ctx, r.nodes, active)
@@ -135,7 +135,7 @@ func (r *run) try(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := r.until(ctx, "the "+r.Name+" change is proved", r.Within/2, r.proved); err != nil {
+	if err := r.until(ctx, "the "+r.Name+" change is verified", r.Within/2, r.proved); err != nil {
 		return err
 	}
 	if _, err := output(ctx, r.nodes[0].fresh, r.confirmation()); err != nil {
@@ -154,7 +154,7 @@ func (r *run) make(ctx context.Context) error {
 		_, err = output(ctx, conn, verb(r.id, "begin"))
 	}
 	if err != nil {
-		return fmt.Errorf("%s: save the old state: %w", r.Nodes[0], err)
+		return fmt.Errorf("%s: cannot save the old state: %w", r.Nodes[0], err)
 	}
 	r.begun = true
 	return r.Make(ctx)
@@ -175,7 +175,7 @@ func (r *run) arm(ctx context.Context, nodes []*node) error {
 		_, err = output(ctx, conn, verb(r.id, "start"))
 		_, failed := errors.AsType[*transport.ExitError](err)
 		if n.started = !failed; err != nil {
-			return fmt.Errorf("%s: start the guard: %w", n.name, err)
+			return fmt.Errorf("%s: cannot start the guard: %w", n.name, err)
 		}
 		return nil
 	})
@@ -222,7 +222,7 @@ func (r *run) proved(ctx context.Context) error {
 	for _, n := range r.nodes {
 		if n.fresh == nil || n.at != n.moved { // the look had to take another way
 			n.hangUp()
-			guards = cmp.Or(guards, fmt.Errorf("%s does not answer on the new SSH connection", n.name))
+			guards = cmp.Or(guards, fmt.Errorf("%s does not respond on the new SSH connection", n.name))
 		}
 	}
 	if fatal(guards) && r.doubt != nil {

@@ -139,12 +139,12 @@ func (s Status) report(t module.Target, node string) error {
 			Fix: "restore quorum if it is lost, then run on the node: sh " + root + "/open/guard revert",
 		}
 	case len(s.Left) > 0:
-		t.Warn(node, what+" was reverted ("+s.Why+"), but not all is as it was: "+strings.Join(s.Left, "; "))
+		t.Warn(node, what+" was reverted ("+s.Why+"), but the previous state was not fully restored: "+strings.Join(s.Left, "; "))
 	case s.Seen:
 	case s.State == reverted:
 		t.Warn(node, what+" was reverted: "+s.reason())
 	case s.State == failed:
-		t.Warn(node, what+" was reverted, but the old files could not be put into effect: "+s.reason())
+		t.Warn(node, what+" was reverted, but the old files could not be activated: "+s.reason())
 	}
 	return nil
 }

@@ -92,13 +92,13 @@ func (t Trial) check() error {
 	case !word.MatchString(t.Name) || len(t.Nodes) == 0 || (len(t.Files) == 0) == (t.Make == nil):
 		return errors.New("a guarded change needs a name, a node, and either files or a function")
 	case t.shared() && t.Snapshot != "":
-		return errors.New("a change in /etc/pve has no snapshot")
+		return errors.New("a change in /etc/pve cannot have a snapshot")
 	case !t.shared() && len(t.Nodes) > 1:
-		return fmt.Errorf("%s: nodes that do not share a file are changed one at a time", t.Name)
+		return fmt.Errorf("%s: nodes that do not share a file must be changed one at a time", t.Name)
 	}
 	for _, f := range t.Files {
 		if !path.IsAbs(f.Path) || inPmxcfs(f.Path) != t.shared() {
-			return fmt.Errorf("%s: the paths of a guarded change are absolute, and all in /etc/pve or all outside", f.Path)
+			return fmt.Errorf("%s: the paths of a guarded change must be absolute, and either all in /etc/pve or all outside", f.Path)
 		}
 	}
 	return nil
