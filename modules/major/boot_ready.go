@@ -23,8 +23,8 @@ import (
 var bootReadyDoc string
 
 type bootReadyArgs struct {
-	Repair  bool              `hcl:"repair,optional" default:"true" doc:"Make the repairs that are safe. With false, what needs one is refused."`
-	Decided map[string]string `hcl:"decided,optional" doc:"Findings to accept as they are, by the exact name that the refusal gives, each with a reason for the report." example:"{ \"dkms:nvidia:missing\" = \"the GPU is not in use\" }"`
+	Repair  bool              `hcl:"repair,optional" default:"true" doc:"Apply safe repairs automatically. If false, pxrun refuses to continue when a repair is needed."`
+	Decided map[string]string `hcl:"decided,optional" doc:"Pre-reboot warnings to ignore, as a map from warning name to reason. The refusal shows the name, and the report shows the reason." example:"{ \"dkms:nvidia:missing\" = \"the GPU is not in use\" }"`
 }
 
 // Traits implements traits.Declarer.
@@ -38,7 +38,7 @@ func (a bootReadyArgs) rules(t module.Target) gates.BootRules {
 
 func bootReady() module.Module {
 	return module.Define(module.Spec{
-		Name: "boot_ready", Summary: "Check that a node will survive its next reboot, and fix what is safe to fix", Doc: bootReadyDoc, Serves: true,
+		Name: "boot_ready", Summary: "Check that a node is ready for its next reboot, and apply safe repairs", Doc: bootReadyDoc, Serves: true,
 		ExplicitFacts: true,
 		Purpose:       module.Check,
 	}, module.Funcs[bootReadyArgs, struct{}]{Plan: planBootReady})
@@ -74,7 +74,7 @@ func planBootReady(ctx context.Context, t module.Target, args bootReadyArgs) ([]
 	for _, f := range v.Repairs {
 		summaries, scripts = append(summaries, f.Repair.Summary), append(scripts, f.Repair.Script)
 	}
-	change.Summary = strings.Join(summaries, "; ") + "; then check again and repair what that shows"
+	change.Summary = strings.Join(summaries, "; ") + "; then check again and repair any new problems"
 	change.Repair = strings.Join(scripts, "\n")
 	return []module.Change{change}, nil
 }
@@ -86,7 +86,7 @@ func readBoot(ctx context.Context, t module.Target) (proofs []boot.Proof, stage 
 	}
 	results, err := conn.Batch(ctx, []transport.Command{boot.Probe, major.StageProbe})
 	if err != nil {
-		return nil, stage, fmt.Errorf("inspect the boot setup: %w", err)
+		return nil, stage, fmt.Errorf("cannot inspect the boot setup: %w", err)
 	}
 	s, err := boot.Read(results[0])
 	if err == nil {
@@ -103,7 +103,7 @@ func recheckProof(ctx context.Context, t module.Target) (boot.Proof, error) {
 	proof := boot.Proof{Subject: "pve8to9", Claim: "pve8to9 reports no unexpected failure", Look: "pve8to9 --full"}
 	r, err := members.Try(ctx, t, t.Host().Name, major.Checker)
 	if err != nil {
-		return proof, fmt.Errorf("run pve8to9: %w", err)
+		return proof, fmt.Errorf("cannot run pve8to9: %w", err)
 	}
 	if proof.Findings, err = major.Recheck(r.Stdout, major.Installed); err != nil {
 		proof.Findings = []major.Finding{{Name: "pve8to9:unreadable", Kind: major.Decision, Text: err.Error()}}
@@ -138,7 +138,7 @@ func (a bootReadyArgs) repair(ctx context.Context, t module.Target) error {
 		if err != nil && r.Exit == 0 {
 			return fmt.Errorf("%s: %w", f.Repair.Summary, err)
 		}
-		tried[f.Name] = "pxrun tried to " + f.Repair.Summary + ", without effect"
+		tried[f.Name] = "pxrun tried to " + f.Repair.Summary + ", but the problem remains"
 		if err != nil {
 			// Half a repair can pass its proof: a driver that is built, but not in the initramfs.
 			tried[f.Name] = "pxrun failed to " + f.Repair.Summary + ": " + err.Error()

@@ -16,7 +16,7 @@ import (
 var checkDoc string
 
 type checkArgs struct {
-	Decided map[string]string `hcl:"decided,optional" doc:"Your answers, by the exact names that the plan lists. They appear in the report. An empty answer does not count." example:"{ console = \"IPMI on all nodes\" }"`
+	Decided map[string]string `hcl:"decided,optional" doc:"Your decisions, as a map from the name in the plan to your answer. The report shows the answers. An empty answer is ignored." example:"{ console = \"IPMI on all nodes\" }"`
 }
 
 // Traits implements traits.Declarer.
@@ -26,7 +26,7 @@ func (checkArgs) Traits() traits.Traits {
 
 func majorCheck() module.Module {
 	return module.Define(module.Spec{
-		Name: "major_check", Summary: "Find what blocks the upgrade to Proxmox VE 9, on all nodes", Doc: checkDoc, Scope: module.PerCluster,
+		Name: "major_check", Summary: "Check all nodes for problems that block the upgrade to Proxmox VE 9", Doc: checkDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
 		Purpose:       module.Check,
 	}, module.Funcs[checkArgs, struct{}]{Probes: surveyProbes[checkArgs], Plan: planCheck})
@@ -72,7 +72,7 @@ func examineStopped(ctx context.Context, t module.Target, n surveyedNode) ([]maj
 		return nil, nil
 	}
 	if n.stopped.Locked {
-		return []major.Finding{{Text: "a container is locked, so the stopped ones were not mounted and checked: " + strings.Join(n.stopped.IDs, ", ")}}, nil
+		return []major.Finding{{Text: "a container is locked, so these stopped containers were not mounted and checked: " + strings.Join(n.stopped.IDs, ", ")}}, nil
 	}
 	// Detached, so that a lost connection leaves nothing mounted.
 	r, err := t.Detach(ctx, n.name, module.Job{Name: "pve8to9", Command: major.FullChecker, Timeout: major.FullChecker.Timeout})

@@ -22,7 +22,7 @@ import (
 var prepareDoc string
 
 type prepareArgs struct {
-	Skip []string `hcl:"skip,optional" doc:"Repairs to leave out, by the names in brackets in the plan. They appear in the report." example:"[\"microcode\"]"`
+	Skip []string `hcl:"skip,optional" doc:"Names of repairs to skip. The plan shows each name in brackets, and the report lists the skipped repairs." example:"[\"microcode\"]"`
 }
 
 // Traits implements traits.Declarer.
@@ -73,7 +73,7 @@ func (a prepareArgs) changes(t module.Target, nodes []surveyedNode) ([]module.Ch
 			case f.Repair.Apt && n.stage == major.Switched:
 				refusals = append(refusals, permit.With(&module.Refusal{
 					Host: n.name, Gate: f.Repair.Summary,
-					Saw: "the sources name trixie already, so apt could upgrade a part of the node",
+					Saw: "the apt sources already use trixie, so this repair could partly upgrade the node",
 					Fix: "switch the sources back to bookworm",
 				}, skip))
 			default:

@@ -23,12 +23,12 @@ import (
 var downgradeDoc string
 
 type downgradeArgs struct {
-	Run         string             `hcl:"run,optional" doc:"The run whose upgrade is taken back, with any later ones. The default is the cluster's last upgrade."`
-	KernelOnly  bool               `hcl:"kernel_only,optional" doc:"Take back only the kernel."`
-	Packages    []string           `hcl:"packages,optional" doc:"Take back only these packages, and what must go with them." example:"[\"pve-qemu-kvm\"]"`
-	UnreadPools bool               `hcl:"allow_unread_pools,optional" doc:"Take back ZFS or the kernel although the features of the ZFS pools cannot be read."`
+	Run         string             `hcl:"run,optional" doc:"ID of the run whose upgrade is rolled back. Later upgrades are rolled back too. The default is the cluster's last upgrade."`
+	KernelOnly  bool               `hcl:"kernel_only,optional" doc:"Roll back only the kernel."`
+	Packages    []string           `hcl:"packages,optional" doc:"Roll back only these packages, and the packages whose versions must match them." example:"[\"pve-qemu-kvm\"]"`
+	UnreadPools bool               `hcl:"allow_unread_pools,optional" doc:"Roll back ZFS or the kernel even if the features of the ZFS pools cannot be read."`
 	Tolerate    inventory.NodeRefs `hcl:"tolerate,optional" doc:"Other nodes that may be down or in maintenance." example:"[cluster.lab.pve5]"`
-	Ignore      []string           `hcl:"ignore,optional" doc:"As in the module upgrade." example:"[\"quorum\"]"`
+	Ignore      []string           `hcl:"ignore,optional" doc:"Gates to ignore: others, quorum. See the upgrade module." example:"[\"quorum\"]"`
 }
 
 // Traits implements traits.Declarer.
@@ -46,7 +46,7 @@ func (a *downgradeArgs) Validate() error {
 		}
 	}
 	if a.KernelOnly && len(a.Packages) > 0 {
-		err := errors.New("cannot be combined with packages: name the kernel's package there instead")
+		err := errors.New("cannot be combined with the packages argument: add the kernel package to that list instead")
 		errs = append(errs, schema.At("kernel_only", err))
 	}
 	return errors.Join(errs...)
@@ -59,7 +59,7 @@ func (a downgradeArgs) gates() *upgradeArgs {
 
 func downgrade() module.Module {
 	return module.Define(module.Spec{
-		Name: "downgrade", Summary: "Take an upgrade of a host back, without a repository", Doc: downgradeDoc,
+		Name: "downgrade", Summary: "Roll back a host's package upgrade, without needing a repository", Doc: downgradeDoc,
 		Risk:          module.RiskDisruptive,
 		ExplicitFacts: true,
 		Purpose:       module.Procedure,
@@ -113,7 +113,7 @@ func planDowngrade(ctx context.Context, t module.Target, a downgradeArgs) ([]mod
 }
 
 // onceRebooted marks a removal that rests on a reboot although its packages are known.
-const onceRebooted = "it is removed once it no longer runs"
+const onceRebooted = "the kernel is removed after the reboot"
 
 // afterReboot foresees the removal of the kernel that still runs.
 func (a downgradeArgs) afterReboot(t module.Target, b rollback) []module.Change {
@@ -153,7 +153,7 @@ func (b rollback) describe(c *module.Change) {
 	if b.Kernel != "" {
 		parts = append(parts, "boot kernel "+b.Kernel)
 	}
-	c.Summary = "take back the upgrade"
+	c.Summary = "roll back the upgrade"
 	if runs := slices.DeleteFunc(b.Runs(), func(run string) bool { return run == "" }); len(runs) > 0 {
 		c.Summary += " of run " + strings.Join(runs, " and of the later run ")
 	}
@@ -169,5 +169,5 @@ func (b rollback) describe(c *module.Change) {
 	if _, found := b.Packages.Find("pve-qemu-kvm"); found {
 		c.Impact.Effects = append(c.Impact.Effects, "running VMs keep the newer QEMU until they are migrated or restarted")
 	}
-	c.Impact.Warnings = lists.Map(b.Stay.Texts(), func(text string) string { return "not taken back: " + text })
+	c.Impact.Warnings = lists.Map(b.Stay.Texts(), func(text string) string { return "not rolled back: " + text })
 }

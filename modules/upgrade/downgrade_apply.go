@@ -105,10 +105,10 @@ func (b rollback) install(ctx context.Context, t module.Target) (rollback, error
 	missing := b.report(t, after, r)
 	err = apt.Error(r, apt.Get("install"))
 	if err == nil && len(missing) > 0 {
-		err = fmt.Errorf("apt-get succeeded, but these are not as before the upgrade: %s", strings.Join(missing, ", "))
+		err = fmt.Errorf("apt-get succeeded, but these packages were not rolled back: %s", strings.Join(missing, ", "))
 	}
 	if err != nil {
-		return b, fmt.Errorf("%w\n  check: dpkg --audit; the output is in %s\n  next: fix the cause and run this again",
+		return b, fmt.Errorf("%w\n  check: dpkg --audit; the output is in %s\n  next: fix the cause and run the rollback again",
 			err, logDir)
 	}
 	return after, nil
@@ -128,7 +128,7 @@ func (b rollback) report(t module.Target, after rollback, r transport.Result) (m
 		t.Warn(host, "skipped "+script+" of the new version, because it fails")
 	}
 	for _, text := range b.StayForSecureBoot().Texts() {
-		t.Warn(host, "not taken back: "+text)
+		t.Warn(host, "not rolled back: "+text)
 	}
 	reportKept(t, b.state, after.state, r)
 	if took, ok := duration(r.Out()); ok {

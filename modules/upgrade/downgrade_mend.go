@@ -93,7 +93,7 @@ func warnOfCrashed(ctx context.Context, t module.Target, guests []guest.Guest) {
 	down := r.StillDown()
 	for _, g := range guests {
 		if slices.Contains(down, strings.ReplaceAll(g.SID(), ":", "")) {
-			t.Warn(g.Node, fmt.Sprintf("%s has crashed, and does not run. To start it: %s start %d", g, g.Kind.Tool(), g.ID))
+			t.Warn(g.Node, fmt.Sprintf("%s has crashed and is not running. To start it: %s start %d", g, g.Kind.Tool(), g.ID))
 		}
 	}
 }

@@ -19,7 +19,7 @@ import (
 	"github.com/sourcegraph/conc/iter"
 )
 
-const rollbackGate = "take back the upgrade"
+const rollbackGate = "roll back the upgrade"
 
 // rollback is the plan of one host, with what it was made from.
 type rollback struct {
@@ -82,8 +82,8 @@ func (a downgradeArgs) readCluster(ctx context.Context, t module.Target, own way
 			return h, nil
 		}
 		refusals := accept.RefuseProblem(t, policy, pve.ReachableProblem(*node), &module.Refusal{
-			Host: host, Gate: rollbackGate, Saw: fmt.Sprintf("the upgrades of %s cannot be read: %v", *node, err),
-			Want: "to know the cluster's last upgrade", Look: "pxrun runs", Fix: "name the upgrade with the argument run",
+			Host: host, Gate: rollbackGate, Saw: fmt.Sprintf("cannot read the upgrade history of %s: %v", *node, err),
+			Want: "the upgrade history of every node", Look: "pxrun runs", Fix: "set the run argument to the upgrade's run ID",
 		})
 		if len(refusals) > 0 {
 			return h, refusals[0]
@@ -119,8 +119,8 @@ func (b rollback) check(ctx context.Context, t module.Target) error {
 	}
 	if err := cmp.Or(apt.Error(r, c), err); err != nil {
 		return module.Refusals{{
-			Host: host, Gate: rollbackGate, Saw: err.Error(), Want: "old versions that fit the other packages",
-			Look: "apt-get check", Fix: "remove the package that is in the way, or limit the rollback with packages",
+			Host: host, Gate: rollbackGate, Saw: err.Error(), Want: "old versions that are compatible with the other packages",
+			Look: "apt-get check", Fix: "remove the conflicting package, or limit the rollback with the packages argument",
 		}}
 	}
 	return nil

@@ -31,39 +31,39 @@ import (
 var drainDoc string
 
 type drainArgs struct {
-	Mode string `hcl:"mode,optional" default:"always" oneof:"always auto" doc:"With auto, a node of a rolling block keeps its guests unless its update needs a drain."`
+	Mode string `hcl:"mode,optional" default:"always" oneof:"always auto" doc:"When to drain. With auto, a node in a rolling block is drained only if its update requires a drain."`
 
 	Policy        string            `hcl:"policy,optional" default:"block" oneof:"migrate_with_disks shutdown leave block" doc:"Policy for VMs that cannot migrate live: copy their disks, shut them down temporarily, leave them running until the node goes down, or refuse."`
 	Containers    string            `hcl:"containers,optional" default:"block" oneof:"restart_container shutdown leave block" doc:"Policy for containers, which never migrate live."`
-	Tags          map[string]string `hcl:"tagged,optional" doc:"Policy by guest tag, also for guests that could migrate live: migrate, migrate_with_disks, shutdown, restart_container, leave or block." example:"{ \"k8s\" = \"shutdown\" }"`
-	Guests        map[string]string `hcl:"guests,optional" doc:"Policy by guest ID; takes precedence over tags." example:"{ \"104\" = \"shutdown\" }"`
-	IgnoreOptions []string          `hcl:"ignore_options,optional" doc:"Guest options that are not checked against the target: a name, or ID:name for one guest." example:"[\"args\", \"104:dev0\"]"`
-	BringHome     string            `hcl:"bring_home,optional" default:"never" oneof:"never moved balanced" doc:"Which guests release migrates back: none, all that were moved, or those on fuller nodes. HA guests return automatically."`
-	Permanent     bool              `hcl:"permanent,optional" doc:"The node does not come back, so refusals do not advise a policy that keeps a guest on it."`
+	Tags          map[string]string `hcl:"tagged,optional" doc:"Map from guest tag to policy. It also applies to guests that could migrate live. Policies: migrate, migrate_with_disks, shutdown, restart_container, leave or block." example:"{ \"k8s\" = \"shutdown\" }"`
+	Guests        map[string]string `hcl:"guests,optional" doc:"Map from guest ID to policy. It takes precedence over tags." example:"{ \"104\" = \"shutdown\" }"`
+	IgnoreOptions []string          `hcl:"ignore_options,optional" doc:"Guest options to ignore when pxrun checks the target node. Write NAME for all guests, or ID:NAME for one guest." example:"[\"args\", \"104:dev0\"]"`
+	BringHome     string            `hcl:"bring_home,optional" default:"never" oneof:"never moved balanced" doc:"Which guests migrate back when the node returns to service: none (never), all (moved), or guests on nodes with a higher memory load (balanced). HA guests return automatically."`
+	Permanent     bool              `hcl:"permanent,optional" doc:"Set this if the node will not return to service. Refusals then do not suggest policies that keep a guest on the node."`
 
-	Reserve    string             `hcl:"reserve,optional" default:"2GiB" doc:"Memory that stays free on every node: bytes with a unit, or a percentage of the node's." example:"\"10%\""`
-	Overcommit bool               `hcl:"overcommit,optional" doc:"Let nodes take guests with more configured memory than they have."`
-	Parallel   int                `hcl:"parallel,optional" min:"0" max:"64" doc:"Maximum concurrent migrations from the node; half as many to each target. 0 uses the datacenter's max_workers."`
+	Reserve    string             `hcl:"reserve,optional" default:"2GiB" doc:"Memory to keep free on every node, as a size with a unit or as a percentage of the node's memory." example:"\"10%\""`
+	Overcommit bool               `hcl:"overcommit,optional" doc:"Allow the configured memory of a node's guests to exceed the node's memory."`
+	Parallel   int                `hcl:"parallel,optional" min:"0" max:"64" doc:"Maximum concurrent migrations from the node. Each target node receives at most half as many. 0 uses the datacenter's max_workers."`
 	Bwlimit    int                `hcl:"bwlimit,optional" min:"0" doc:"Bandwidth limit per guest in KiB/s; 0 uses the datacenter's limit."`
-	Canary     inventory.NodeRefs `hcl:"canary,optional" doc:"Nodes that go first." example:"[cluster.lab.pve3]"`
-	AllowOwn   bool               `hcl:"allow_own,optional" doc:"Drain the node that pxrun runs on even if the run could not continue after its restart. The module reboot then refuses the restart."`
+	Canary     inventory.NodeRefs `hcl:"canary,optional" doc:"Nodes to work on first." example:"[cluster.lab.pve3]"`
+	AllowOwn   bool               `hcl:"allow_own,optional" doc:"Drain the node that pxrun runs on even if the run could not continue after that node reboots. The reboot module then refuses to reboot the node."`
 
-	DeferStops bool `hcl:"defer_stops,optional" doc:"On a single node, or two without a QDevice: guests keep running until a later reboot task of the rolling block restarts their node, and do not stop if it does not."`
-	QuorumLoss bool `hcl:"allow_quorum_loss,optional" doc:"Let one of two nodes without a QDevice go down, although the other loses quorum. Refused while HA is active."`
+	DeferStops bool `hcl:"defer_stops,optional" doc:"Keep guests running until a later reboot task in the rolling block reboots their node. Without a reboot, no guest stops. Applies to a single node, or two nodes without a QDevice."`
+	QuorumLoss bool `hcl:"allow_quorum_loss,optional" doc:"In a two-node cluster without a QDevice, allow one node to go down although the other node loses quorum. Refused while HA is active."`
 
-	Shutdown time.Duration      `hcl:"shutdown_timeout,optional" default:"3m" min:"1s" doc:"How long a guest may take to shut down, unless its option startup has a value for down. One that does not is left running, and work on the node does not start."`
-	Move     time.Duration      `hcl:"move_timeout,optional" default:"2h" min:"1m" doc:"How long one guest may take to move."`
+	Shutdown time.Duration      `hcl:"shutdown_timeout,optional" default:"3m" min:"1s" doc:"How long a guest may take to shut down. The down value of the guest's startup option takes precedence. After a timeout the guest keeps running, and work on the node does not start."`
+	Move     time.Duration      `hcl:"move_timeout,optional" default:"2h" min:"1m" doc:"How long one guest may take to migrate."`
 	Lock     time.Duration      `hcl:"lock_timeout,optional" default:"30m" min:"0s" doc:"How long to wait for locked guests, for example during a backup."`
-	OnStall  string             `hcl:"on_stall,optional" default:"block" oneof:"block shutdown" doc:"What to do when a VM reaches move_timeout because it dirties memory faster than the network transfers it: the migration is cancelled, and the VM stays or is shut down."`
+	OnStall  string             `hcl:"on_stall,optional" default:"block" oneof:"block shutdown" doc:"What to do when a VM reaches move_timeout because its memory changes faster than it can be copied. The migration is cancelled, and the VM keeps running (block) or is shut down (shutdown)."`
 	Attempts int                `hcl:"attempts,optional" default:"2" min:"1" max:"10" doc:"Number of attempts per migration."`
-	Wait     time.Duration      `hcl:"wait,optional" default:"5m" doc:"How long to retry gates that fail for a transient reason before the node is refused."`
-	Tolerate inventory.NodeRefs `hcl:"tolerate,optional" doc:"Other nodes that may be down or in maintenance, and nodes that may be drained although someone else put them in maintenance." example:"[cluster.lab.pve5]"`
+	Wait     time.Duration      `hcl:"wait,optional" default:"5m" doc:"How long to wait for a temporarily closed gate before pxrun refuses to drain the node."`
+	Tolerate inventory.NodeRefs `hcl:"tolerate,optional" doc:"Other nodes that may be down or in maintenance. A listed node can also be drained if maintenance mode was enabled outside pxrun." example:"[cluster.lab.pve5]"`
 	Accept   []string           `hcl:"ceph_accept,optional" doc:"Ceph health checks to ignore." example:"[\"POOL_TOO_MANY_PGS\"]"`
 	Ignore   []string           `hcl:"ignore,optional" doc:"Gates to ignore: others, links, clocks, ha, tasks, ceph_flags, migration_network, cannot_start." example:"[\"ha\"]"`
 
-	OnlyOld bool `hcl:"only_old_code,optional" doc:"Only VMs that run old code have to leave. For a block that does not reboot."`
+	OnlyOld bool `hcl:"only_old_code,optional" doc:"Drain only the VMs with an outdated QEMU process. Use this in a rolling block that does not reboot."`
 
-	Incidents []string `hcl:"accept_incidents,optional" doc:"Incidents, by name, that do not stop the update." example:"[\"crash:pve1:vm104\"]"`
+	Incidents []string `hcl:"accept_incidents,optional" doc:"Names of incidents that should not stop the upgrade." example:"[\"crash:pve1:vm104\"]"`
 }
 
 // Traits implements traits.Declarer.
@@ -84,7 +84,7 @@ func (a *drainArgs) Validate() error {
 	}
 	for _, id := range slices.Sorted(maps.Keys(a.Guests)) {
 		if n, err := strconv.Atoi(id); err != nil || n < 100 {
-			errs = append(errs, schema.At(fmt.Sprintf("guests[%q]", id), fmt.Errorf("%q is not the id of a guest", id)))
+			errs = append(errs, schema.At(fmt.Sprintf("guests[%q]", id), fmt.Errorf("%q is not a valid guest ID", id)))
 		}
 		check(fmt.Sprintf("guests[%q]", id), a.Guests[id])
 	}
@@ -128,8 +128,8 @@ func (a drainArgs) policies() rolling.Policies {
 }
 
 type drainOut struct {
-	Empty bool     `hcl:"empty" doc:"Whether only guests that may stay still run on the node."`
-	Left  []string `hcl:"left" doc:"The guests that run on it and may stay until it goes down."`
+	Empty bool     `hcl:"empty" doc:"Whether the node has no running guests, apart from guests that are allowed to stay."`
+	Left  []string `hcl:"left" doc:"The guests that are allowed to keep running on the node until it goes down."`
 }
 
 // drainer is the module with what it knows of the machine that pxrun runs on.
@@ -206,7 +206,7 @@ func (d drainer) decide(ctx context.Context, t module.Target, args drainArgs) (c
 		return nil, false, err
 	}
 	if !slices.Contains(w.Names(), node) {
-		return nil, false, module.Refusals{{Host: node, Gate: "drain " + node, Saw: "it is not a member of the cluster", Want: "a member", Look: "pvecm nodes"}}
+		return nil, false, module.Refusals{{Host: node, Gate: "drain " + node, Saw: "the node is not a member of the cluster", Want: "a cluster member", Look: "pvecm nodes"}}
 	}
 	if w.small() && old != nil && old.Run == t.Run() {
 		// The guests that a reboot during manual work has started are not shut down a second time.
@@ -324,16 +324,16 @@ func workersOf(w *world, args drainArgs) int {
 }
 
 var gateTitles = map[rolling.Gate]string{
-	rolling.VotesGate:   "quorum is not safe",
-	rolling.CephGate:    "Ceph cannot spare the node",
-	rolling.MemoryGate:  "the other nodes lack memory",
+	rolling.VotesGate:   "quorum is at risk",
+	rolling.CephGate:    "Ceph cannot tolerate losing the node",
+	rolling.MemoryGate:  "the other nodes do not have enough free memory",
 	rolling.GuestGate:   "a guest cannot leave its node",
-	rolling.SingleGate:  "the guests have no other node",
+	rolling.SingleGate:  "no other node can run the guests",
 	rolling.HAGate:      "HA cannot handle a guest",
 	rolling.ServerGate:  "the cluster depends on a guest",
 	rolling.OwnGate:     "pxrun would stop itself",
 	rolling.AwayGate:    "too many nodes would be out of service",
-	rolling.UnknownGate: "the state is not known",
+	rolling.UnknownGate: "the cluster state is unknown",
 }
 
 // refusalsOf makes refusals of what stands against a node, or against all.

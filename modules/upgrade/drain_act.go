@@ -43,7 +43,7 @@ func (m *mover) attempts(ctx context.Context, t module.Target, taskFailed func()
 	waited := false
 	for try := 1; try <= m.args.Attempts; try++ {
 		if last != nil {
-			t.Warn(m.node, fmt.Sprintf("%s could not be moved, trying again: %s", m.guest, moves.FirstLine(last)))
+			t.Warn(m.node, fmt.Sprintf("%s could not be migrated, trying again: %s", m.guest, moves.FirstLine(last)))
 			if err := t.Sleep(ctx, retryPause); err != nil {
 				return err
 			}
@@ -126,21 +126,21 @@ func recordBreak(t module.Target, node string, g guest.Guest, j *moves.Move, too
 func (m *mover) stall(ctx context.Context, t module.Target, stalled *moves.StallError) error {
 	if m.args.OnStall != "shutdown" {
 		if m.args.Permanent {
-			return fmt.Errorf("%w\n  next: shut it down yourself, or give it a longer move_timeout", stalled)
+			return fmt.Errorf("%w\n  next: shut down the guest manually, or increase move_timeout", stalled)
 		}
-		return fmt.Errorf("%w\n  next: give it a longer move_timeout, or guests = { \"%d\" = \"shutdown\" }, or on_stall = \"shutdown\"", stalled, m.guest.ID)
+		return fmt.Errorf("%w\n  next: increase move_timeout, or set guests = { \"%d\" = \"shutdown\" }, or on_stall = \"shutdown\"", stalled, m.guest.ID)
 	}
 	if len(m.w.servers.Roles[m.guest.ID]) > 0 {
-		return fmt.Errorf("%w\n  next: on_stall does not shut down a guest that provides %s; give it a longer move_timeout",
+		return fmt.Errorf("%w\n  next: on_stall does not shut down a guest that provides %s; increase move_timeout",
 			stalled, m.w.servers.Provides(m.guest.ID))
 	}
-	t.Warn(m.node, fmt.Sprintf("%s dirties memory faster than the network transfers it: shutting it down instead (on_stall)", m.guest))
+	t.Warn(m.node, fmt.Sprintf("the memory of %s changes faster than it can be copied: shutting down the VM instead (on_stall)", m.guest))
 	l, err := readLedger(ctx, t, m.node)
 	if err != nil {
 		return err
 	}
 	if l == nil {
-		return errors.New(m.node + ": " + ledgerFile + " is gone")
+		return errors.New(m.node + ": " + ledgerFile + " no longer exists")
 	}
 	next := l.With([]ledgerGuest{{SID: m.guest.SID(), Guest: m.guest.String(), Fate: rolling.StopsIt}})
 	if err := writeLedger(ctx, t, next); err != nil {
@@ -197,7 +197,7 @@ func (e emptying) powerDown(ctx context.Context, t module.Target, g guest.Guest,
 			return err
 		}
 		if failed := shutdownError(lastLine(r)); !failed.metALock() || waited > c.Timeout {
-			return fmt.Errorf("%s: shut down %s: %w", e.node, g, failed)
+			return fmt.Errorf("%s: cannot shut down %s: %w", e.node, g, failed)
 		}
 		if err := e.unlocked(ctx, t, g); err != nil { // a backup may have begun since the last look
 			return err
@@ -241,9 +241,11 @@ func (e emptying) shutDown(ctx context.Context, t module.Target, g guest.Guest) 
 		case failed != nil:
 			return failed
 		case runs && err != nil:
-			return module.Fatal(fmt.Errorf("%w; it still runs, and pxrun never forces a stop\n  check: %s status %d: it was asked to shut down, and may yet do so; start it then\n  next: shut it down by hand, or give it another policy", err, g.Kind.Tool(), g.ID))
+			return module.Fatal(fmt.Errorf("%w; the guest is still running, and pxrun never forces a stop\n"+
+				"  check: %s status %d: the guest may still shut down later; if it does, start it again\n"+
+				"  next: shut down the guest manually, or set another policy for it", err, g.Kind.Tool(), g.ID))
 		case runs:
-			return errors.New(g.String() + " still runs")
+			return errors.New(g.String() + " is still running")
 		}
 		return nil
 	}})

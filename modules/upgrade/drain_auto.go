@@ -32,7 +32,7 @@ func leastFor(h module.RollHost, open *ledger, kept bool) rolling.Work {
 	switch {
 	case h.Idle != "":
 	case open != nil && !open.InPlace:
-		w.Drain = "it is drained already"
+		w.Drain = "the node is already drained"
 	case kept:
 		w.InPlace, w.Reboot, w.Why = true, rolling.No, ""
 	case w.Reboot == rolling.Yes:
@@ -41,7 +41,7 @@ func leastFor(h module.RollHost, open *ledger, kept bool) rolling.Work {
 	case len(d.Foreign) > 0:
 		w.Drain, w.Why = "unknown origin of "+humanize.Few(d.Foreign, 2), ""
 	case other || !changes.Any() || h.Unknown != "":
-		w.Drain = "work of unknown effect"
+		w.Drain = "the effect of the tasks is unknown"
 	case d.Unsure:
 		w.MayStay = true
 	case w.Reboot == rolling.No:
@@ -76,7 +76,7 @@ func (a drainArgs) predict(ctx context.Context, t module.Target) ([]module.Chang
 	node := t.Host().Name
 	c := module.Change{
 		ID: node + "/drain", Host: node, Action: module.Run, Summary: "drain the running guests from " + node,
-		Predicted: "targets are recalculated when the node is drained",
+		Predicted: "the target nodes are chosen again when the node is drained",
 		Apply: func(context.Context, module.Target) error {
 			return errors.New("a predicted change cannot be applied")
 		},
@@ -92,10 +92,10 @@ func (a drainArgs) predict(ctx context.Context, t module.Target) ([]module.Chang
 	switch {
 	case work.InPlace:
 		expect.KeepInPlace(t, node)
-		c.ID, c.Summary = inPlaceID(node), "record the guests and the health of "+node+"; nothing moves"
-		c.Predicted = "they are read in its turn"
+		c.ID, c.Summary = inPlaceID(node), "record the guests and the health of "+node+"; no guest migrates"
+		c.Predicted = "the guests and the health are read when the node's upgrade starts"
 	case work.MayStay:
-		c.Summary += " if its update needs that"
+		c.Summary += " if its update requires a drain"
 	}
 	return []module.Change{c}, nil
 }
@@ -107,7 +107,7 @@ func (e emptying) inPlace(ctx context.Context, t module.Target) (_ []module.Chan
 		return nil, false, nil
 	}
 	refusals, waited, err := mayGoDown(ctx, t, e.node, gateOptions{
-		Gate: "upgrade " + e.node + " beside its guests", StaysUp: true, Settle: e.gateWait(true),
+		Gate: "upgrade " + e.node + " without a drain", StaysUp: true, Settle: e.gateWait(true),
 		Policy: e.args.gatePolicy(t),
 	})
 	if err != nil {
@@ -141,7 +141,7 @@ func refuseUndrained(host, gate string, d packages.Demand) module.Refusals {
 	}
 	return module.Refusals{{
 		Host: host, Gate: gate, Want: "an approved drain", Look: "apt-get -s dist-upgrade",
-		Saw: "the plan showed no drain, and its packages need one now: " + strings.Join(d.Drain, ", "),
+		Saw: "the plan showed no drain, but the node's update now requires a drain: " + strings.Join(d.Drain, ", "),
 		Fix: "apply the runbook again instead of resuming: the new plan shows the drain",
 	}}
 }
@@ -156,14 +156,14 @@ func deferBlocks(p *rolling.Proof, nodes []rolling.Node) {
 		}
 		what := "cannot be drained: " + b.Saw
 		if b.Guest != "" {
-			what = "cannot be drained of " + b.Guest
+			what = "cannot be drained because of " + b.Guest
 		}
 		warnings = lists.AppendNew(warnings, b.Node+" "+what)
 		return true
 	})
 	if len(warnings) > 0 {
 		p.Warnings = append(p.Warnings, "if the update needs a drain, the run stops before the first node: "+
-			humanize.Few(warnings, 3)+`. A plan with drain = "always" shows the remedies`)
+			humanize.Few(warnings, 3)+`. To see the fixes, create a plan with drain = "always"`)
 	}
 }
 

@@ -77,7 +77,7 @@ func (f *evacuation) run(ctx context.Context, t module.Target) error {
 			return err
 		}
 	}
-	err = t.WaitFor(ctx, module.Condition{Name: "the HA manager has " + f.node + " in maintenance", Timeout: takeUpWithin, Every: haEvery, Check: func(ctx context.Context) error {
+	err = t.WaitFor(ctx, module.Condition{Name: f.node + " is in maintenance mode", Timeout: takeUpWithin, Every: haEvery, Check: func(ctx context.Context) error {
 		s, err := f.read(ctx, t)
 		if err != nil {
 			return err
@@ -101,7 +101,7 @@ func (f *evacuation) awaitEmpty(ctx context.Context, t module.Target) error {
 	waited := map[string]bool{}
 	for {
 		var locked *guest.Guest
-		err := t.WaitFor(ctx, module.Condition{Name: "no HA guest is left on " + f.node, Timeout: f.limit(), Every: haEvery, Check: func(ctx context.Context) error {
+		err := t.WaitFor(ctx, module.Condition{Name: "all HA guests have left " + f.node, Timeout: f.limit(), Every: haEvery, Check: func(ctx context.Context) error {
 			s, err := f.read(ctx, t)
 			if err != nil {
 				return err
@@ -160,18 +160,18 @@ func (f *evacuation) maintenance(ctx context.Context, t module.Target, what stri
 // thaw lets services go on that were frozen when the node's LRM ended. The HA manager does that only once the LRM is active, which it is not in
 // maintenance: such a service would stay on the node for good. So a maintenance that is in place is ended, and begun anew.
 func (f *evacuation) thaw(ctx context.Context, t module.Target, s *ha.State) error {
-	t.Log(f.node, "ending maintenance briefly: "+strings.Join(f.frozenOn(s), ", ")+" cannot leave otherwise, frozen since its LRM ended")
+	t.Log(f.node, "briefly disabling maintenance mode to unfreeze "+strings.Join(f.frozenOn(s), ", ")+" (frozen since the node's HA agent stopped)")
 	if err := f.maintenance(ctx, t, "disable"); err != nil {
 		return err
 	}
 	f.enter = true
-	return t.WaitFor(ctx, module.Condition{Name: "the HA guests of " + f.node + " are not frozen any more", Timeout: takeUpWithin, Every: 2 * time.Second, Check: func(ctx context.Context) error {
+	return t.WaitFor(ctx, module.Condition{Name: "the HA guests of " + f.node + " are no longer frozen", Timeout: takeUpWithin, Every: 2 * time.Second, Check: func(ctx context.Context) error {
 		s, err := f.read(ctx, t)
 		if err != nil {
 			return err
 		}
 		if frozen := f.frozenOn(s); len(frozen) > 0 {
-			return fmt.Errorf("%s: its LRM is in mode %s (check: systemctl status pve-ha-lrm on %s)", strings.Join(frozen, ", "), s.LRMs[f.node].Mode, f.node)
+			return fmt.Errorf("%s: the node's HA agent is in mode %s (check: systemctl status pve-ha-lrm on %s)", strings.Join(frozen, ", "), s.LRMs[f.node].Mode, f.node)
 		}
 		return nil
 	}})
@@ -234,14 +234,14 @@ func (f *evacuation) entered(s *ha.State) error {
 	lrm := s.LRMs[f.node]
 	switch {
 	case pendingMaintenance(s, f.node):
-		return errors.New("the command still waits for the HA master (check: ha-manager status)")
+		return errors.New("the HA master has not processed the command yet (check: ha-manager status)")
 	case !slices.Contains(s.Manager.Maintenance, f.node) && s.Manager.Nodes[f.node] != "maintenance":
 		return fmt.Errorf("the HA master accepted the command but has not acted: it reports %s as %s (check: ha-manager status; journalctl -u pve-ha-crm on %s)", f.node, s.Manager.Nodes[f.node], s.Manager.Master)
 	case s.Manager.Nodes[f.node] == "maintenance":
 		return nil
 	case len(s.Manager.Services) > 0 || lrm.Mode != "maintenance":
 		// That its agent has the mode already is not enough: before the manager has it, no guest is taken away.
-		return fmt.Errorf("maintenance was requested, but the HA manager reports %s as %s, its agent in mode %s (check: ha-manager status)", f.node, s.Manager.Nodes[f.node], lrm.Mode)
+		return fmt.Errorf("maintenance was requested, but the HA manager reports %s as %s and its HA agent in mode %s (check: ha-manager status)", f.node, s.Manager.Nodes[f.node], lrm.Mode)
 	}
 	return nil
 }
@@ -272,14 +272,14 @@ func (f *evacuation) left(ctx context.Context, t module.Target, s *ha.State) err
 			here = append(here, sid+" "+svc.State)
 		}
 		if svc.Node == f.node && f.tries.Failed(sid) >= vainTries {
-			return module.Fatal(fmt.Errorf("the HA manager has tried %d times to move %s away from %s, and failed", f.tries.Failed(sid), sid, f.node))
+			return module.Fatal(fmt.Errorf("the HA manager failed %d times to migrate %s away from %s", f.tries.Failed(sid), sid, f.node))
 		}
 	}
 	if err := f.entered(s); err != nil {
 		return err // an agent that is restarted gives the node back for a moment
 	}
 	if len(here) > 0 {
-		return fmt.Errorf("still on it: %s (check: ha-manager status)", strings.Join(here, ", "))
+		return fmt.Errorf("still on the node: %s (check: ha-manager status)", strings.Join(here, ", "))
 	}
 	if err := f.restarted(ctx, t, s); err != nil {
 		return err
@@ -304,7 +304,7 @@ func (f *evacuation) restarting(s *ha.State) (all []guest.Guest) {
 func (f *evacuation) failedStart(s *ha.State) error {
 	for _, g := range f.restarting(s) {
 		if svc := g.Managed.Service; svc.FailedOn != "" || svc.State == "error" {
-			return module.Fatal(fmt.Errorf("%s does not start on %s\n  next: fix that, or give it the policy shutdown",
+			return module.Fatal(fmt.Errorf("%s does not start on %s\n  next: fix the cause, or set the guest's policy to shutdown",
 				g, cmp.Or(svc.FailedOn, g.Node)))
 		}
 	}
@@ -338,13 +338,13 @@ func (f *evacuation) writes(ctx context.Context, t module.Target, s *ha.State) e
 	const look = "(check: systemctl status pve-ha-lrm on %s)"
 	now := nodeTime(ctx, t, f.node)
 	if now == 0 {
-		return fmt.Errorf("the state of its LRM is unknown: the node's clock could not be read "+look, f.node)
+		return fmt.Errorf("the state of the HA agent is unknown: the node's clock could not be read "+look, f.node)
 	}
 	switch age := time.UnixMilli(now).Sub(s.LRMs[f.node].Time); {
 	case age > lrmFresh:
-		return fmt.Errorf("its LRM has not updated its status for %s "+look, humanize.Span(age.Round(time.Second)), f.node)
+		return fmt.Errorf("the node's HA agent has not updated its status for %s "+look, humanize.Span(age.Round(time.Second)), f.node)
 	case age < -lrmFresh:
-		return fmt.Errorf("its LRM has last written %s in the future: the node's clock was set back "+look, humanize.Span((-age).Round(time.Second)), f.node)
+		return fmt.Errorf("the HA agent's status is dated %s in the future: the node's clock was set back "+look, humanize.Span((-age).Round(time.Second)), f.node)
 	}
 	return nil
 }
@@ -359,7 +359,7 @@ func (f *evacuation) followAll(ctx context.Context, t module.Target, s *ha.State
 func (f *evacuation) follow(ctx context.Context, t module.Target, s *ha.State, sid string, svc ha.Service) {
 	if to, failed := f.tries.Observe(sid, svc); failed && svc.Node == f.node {
 		f.failed = append(f.failed, sid)
-		t.Record(f.node, module.Moved{Guest: f.name(s, sid), From: f.node, To: to, Way: "ha", Why: "drain", Error: "the HA manager tried and failed"})
+		t.Record(f.node, module.Moved{Guest: f.name(s, sid), From: f.node, To: to, Way: "ha", Why: "drain", Error: "the HA migration failed"})
 	}
 	switch moving := moves.Migrating(svc); {
 	case moving && svc.Node == f.node && f.started[sid].IsZero():
@@ -430,5 +430,5 @@ func (f *evacuation) explain(ctx context.Context, t module.Target, since int64, 
 	if len(said) == 0 {
 		return fmt.Errorf("%w\n  check: ha-manager status; journalctl -u pve-ha-crm -u pve-ha-lrm", err)
 	}
-	return fmt.Errorf("%w\n  the HA manager says:\n  %s", err, strings.Join(said, "\n  "))
+	return fmt.Errorf("%w\n  the HA manager logged:\n  %s", err, strings.Join(said, "\n  "))
 }

@@ -117,7 +117,7 @@ func (f filling) awaitHA(ctx context.Context, t module.Target) error {
 		for _, sid := range slices.Sorted(maps.Keys(f.l.Ignored)) {
 			r, configured := s.Resource(sid)
 			if _, known := s.Service(sid); configured && (!known || r.State == haIgnored) {
-				return fmt.Errorf("the HA manager has not picked up %s (check: ha-manager status)", sid)
+				return fmt.Errorf("the HA manager does not manage %s yet (check: ha-manager status)", sid)
 			}
 		}
 		return nil

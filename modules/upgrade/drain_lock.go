@@ -64,11 +64,11 @@ func orphanedLock(ctx context.Context, t module.Target, g guest.Guest) error {
 		if state, err := moves.QEMUState(ctx, t, g.Node, g.ID); err != nil {
 			saw = ", and it may be paused"
 		} else if state != "running" {
-			saw, cure = ", and QEMU says "+state, fmt.Sprintf("%s; qm resume %d", cure, g.ID)
+			saw, cure = ", and QEMU reports the state "+state, fmt.Sprintf("%s; qm resume %d", cure, g.ID)
 		}
 	}
-	return fmt.Errorf("%s is locked (migrate), and no migration is running: the last one has died%s\n"+
-		"  next: check that it runs on no other node; then, on %s: %s\n  then: pxrun resume", g, saw, g.Node, cure)
+	return fmt.Errorf("%s is locked (migrate), but no migration is running: the guest's last migration was interrupted%s\n"+
+		"  next: check that the guest is not running on another node; then, on %s: %s\n  then: pxrun resume", g, saw, g.Node, cure)
 }
 
 // lockedGuests are those whose locks the drains of a run would wait for.
@@ -97,7 +97,7 @@ func (w *world) refuseStaleLocks(ctx context.Context, t module.Target, ids []int
 			Saw:  fmt.Sprintf("%s is locked (%s), and no task is running for it", g, g.Lock),
 			Want: "no lock, or a task that will remove it",
 			Look: fmt.Sprintf("pvenode task list --vmid %d", g.ID),
-			Fix:  fmt.Sprintf("check what its last task has left behind; then, on %s: %s unlock %d", g.Node, g.Kind.Tool(), g.ID),
+			Fix:  fmt.Sprintf("check the result of the guest's last task; then, on %s: %s unlock %d", g.Node, g.Kind.Tool(), g.ID),
 		})...)
 	}
 	return refusals

@@ -35,9 +35,9 @@ func (w *world) droppedOut(nodes []string) (out module.Refusals) {
 		if answers && !member.Online && slices.Contains(nodes, member.Name) {
 			out = append(out, &module.Refusal{
 				Host: member.Name, Gate: "drain " + member.Name,
-				Saw: "it answers, but is out of the cluster, so its guests cannot leave", Want: "a member of the cluster",
+				Saw: "the node is reachable but disconnected from the cluster, so its guests cannot migrate", Want: "a member of the cluster",
 				Look: "systemctl status corosync pve-cluster",
-				Fix:  "on it: systemctl start pve-cluster corosync. " + inPlace(member.Name),
+				Fix:  "run on the node: systemctl start pve-cluster corosync. " + inPlace(member.Name),
 			})
 		}
 	}
@@ -46,7 +46,7 @@ func (w *world) droppedOut(nodes []string) (out module.Refusals) {
 
 // inPlace is the way back for a node that cannot be drained.
 func inPlace(node string) string {
-	return "If the update prevents that, first take it back in place, by a runbook with: " +
+	return "If this fails because of the update, first roll back without a drain. Use a runbook with: " +
 		`task "downgrade" "now" { hosts = ["` + node + `"] }`
 }
 
@@ -70,7 +70,7 @@ func (w *world) startAgents(ctx context.Context, t module.Target, nodes []string
 			Implied: true,
 			Apply: func(ctx context.Context, t module.Target) error {
 				if err := runOn(ctx, t, node, "start pve-ha-lrm", start); err != nil {
-					return fmt.Errorf("%w\n  next: start it yourself. %s", err, inPlace(node))
+					return fmt.Errorf("%w\n  next: start the service manually. %s", err, inPlace(node))
 				}
 				return nil
 			},
@@ -133,7 +133,7 @@ func blindCourse(ctx context.Context, t module.Target, r module.Roll, unread err
 		return module.Course{}, unread
 	}
 	c := module.Course{Order: lists.AppendNew(slices.Clone(drained), left...), Next: drained[:1]}
-	c.Impact.Warnings = []string{"No node has quorum and /etc/pve. The policies decide on the guests when " +
+	c.Impact.Warnings = []string{"No node has quorum and a readable /etc/pve. pxrun applies the guest policies when " +
 		drained[0] + " is back."}
 	return c, nil
 }

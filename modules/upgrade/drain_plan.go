@@ -219,7 +219,7 @@ func (e emptying) taken(t module.Target) module.Refusals {
 		return nil
 	}
 	return accept.RefuseProblem(t, e.args.gatePolicy(t), pve.MaintenanceProblem(e.node), &module.Refusal{
-		Host: e.node, Gate: "drain " + e.node, Saw: "it was put into maintenance outside pxrun: someone may be working on it", Want: "a node that no one else is working on",
+		Host: e.node, Gate: "drain " + e.node, Saw: "the node was put into maintenance outside pxrun: someone may be working on it", Want: "a node that no one else is working on",
 		Look: "ha-manager status", Fix: "ha-manager crm-command node-maintenance disable " + e.node,
 	})
 }
@@ -279,7 +279,7 @@ func (e emptying) move(g guest.Guest, p rolling.Plan, inBlock bool) module.Chang
 	c := module.Change{
 		ID: e.id(g), Host: e.node, Action: module.Update, Group: e.node + "/drain",
 		Slots:   map[string]int{"from " + e.node: out, "to " + p.To: max(out/2, 1)},
-		Summary: fmt.Sprintf("move %s to %s, %s", g, p.To, p.Way), Before: e.node, After: p.To,
+		Summary: fmt.Sprintf("migrate %s to %s, %s", g, p.To, p.Way), Before: e.node, After: p.To,
 		Facts:  []any{g.String(), string(p.Way)},
 		Recurs: true, // a guest that was skipped as stopped may run again
 		Apply: func(ctx context.Context, t module.Target) error {

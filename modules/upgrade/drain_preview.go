@@ -63,7 +63,7 @@ func reportPreview(t module.Target, v gates.Verdict, node, gate, doubt string) m
 	case !v.Stops():
 		t.Record(v.Fault.Node, v.Reading)
 	case doubt != "":
-		t.Warn(v.Fault.Node, v.Problem+": "+v.Saw+"; the run stops at this "+doubt)
+		t.Warn(v.Fault.Node, v.Problem+": "+v.Saw+"; this problem stops the run "+doubt)
 	default:
 		return module.Refusals{v.Refusal(node, gate)}
 	}

@@ -59,7 +59,7 @@ type withLedger struct {
 func (w withLedger) Run(ctx context.Context, c transport.Command) (transport.Result, error) {
 	results, err := w.Batch(ctx, []transport.Command{ledgerProbe, c})
 	if len(results) == 0 {
-		w.got(nil, nil, fmt.Errorf("%s: read %s: %w", w.node, ledgerFile, err))
+		w.got(nil, nil, fmt.Errorf("%s: cannot read %s: %w", w.node, ledgerFile, err))
 		return transport.Result{}, err
 	}
 	w.got(parseLedgers(w.node, results[0]))

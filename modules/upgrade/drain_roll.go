@@ -134,7 +134,7 @@ func withReason(c module.Course, r module.Roll, p rolling.Proof) module.Course {
 		c.Why, c.Next, c.Refusals = c.Refusals.Error(), nil, nil
 	}
 	if len(c.Next) == 0 && c.Why == "" {
-		c.Why = "no node can start: " + strings.Join(p.Summary(), " ")
+		c.Why = "work cannot start on any node: " + strings.Join(p.Summary(), " ")
 	}
 	return c
 }

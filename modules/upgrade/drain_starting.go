@@ -58,7 +58,7 @@ func startedWithin(
 ) ([]guest.Guest, error) {
 	r, err := members.Exec(ctx, t, node, transport.Command{Script: startTasksScript, Timeout: 20 * time.Second})
 	if err != nil {
-		return nil, fmt.Errorf("read the tasks of %s: %w", node, err)
+		return nil, fmt.Errorf("cannot read the tasks of %s: %w", node, err)
 	}
 	ages := startAges(r.Out())
 	return slices.DeleteFunc(slices.Clone(guests), func(g guest.Guest) bool {
@@ -86,7 +86,7 @@ func lookAfterStarts(ctx context.Context, t module.Target, node string, away []s
 			return w, err
 		}
 		if waited > startLimit {
-			return nil, fmt.Errorf("%s: %s is started again and again, and does not run", node, starting[0])
+			return nil, fmt.Errorf("%s: %s is started repeatedly but does not stay running", node, starting[0])
 		}
 		if err := t.Sleep(ctx, 2*time.Second); err != nil {
 			return nil, err

@@ -39,7 +39,7 @@ func (s successors) withhold(p rolling.Policies) rolling.Policies {
 func (s successors) warnOfWithheld(t module.Target, args drainArgs) {
 	for _, id := range slices.Sorted(maps.Keys(s)) {
 		if policy := args.policies().Guests[id]; policy != "" && policy != rolling.Refuse {
-			t.Warn("", s[id].Saw+"; to confirm it, add "+permit.Accept(s[id].Problem().Name()).String())
+			t.Warn("", s[id].Saw+"; to confirm the policy, add "+permit.Accept(s[id].Problem().Name()).String())
 		}
 	}
 }

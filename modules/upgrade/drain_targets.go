@@ -41,7 +41,7 @@ func (d *doubts) await(ctx context.Context, target string) error {
 			return context.Cause(ctx)
 		}
 		if one.failed {
-			return fmt.Errorf("not begun: the move of %s to %s has just failed", one.guest, target)
+			return fmt.Errorf("not started: the migration of %s to %s has just failed", one.guest, target)
 		}
 	}
 	return nil

@@ -155,7 +155,7 @@ func (w *world) awaitTrial(
 	}
 	if left > 0 {
 		soak := humanize.Span(rolling.Duration(trial.Soak))
-		until := fmt.Sprintf("%s has run %s for %s", trial.First, strings.Join(names, " and "), soak)
+		until := fmt.Sprintf("the canary %s has run %s for %s", trial.First, strings.Join(names, " and "), soak)
 		if err := sleep(until, rolling.Duration(left)); err != nil {
 			return err
 		}
@@ -165,7 +165,7 @@ func (w *world) awaitTrial(
 	}
 	for _, kind := range trial.Kinds {
 		if !slices.ContainsFunc(ran, func(g rolling.Witness) bool { return g.Kind == kind }) {
-			t.Warn(trial.First, fmt.Sprintf("it is not proved with a %s: none runs on it now", rolling.Noun(kind)))
+			t.Warn(trial.First, fmt.Sprintf("the canary was not tested with a %s, because no such guest is running on it", rolling.Noun(kind)))
 		}
 	}
 	return nil

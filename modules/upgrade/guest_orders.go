@@ -84,7 +84,7 @@ func heldByTask(ctx context.Context, t module.Target, g guest.Guest) bool {
 // overtaken says why a move that has failed is not needed any more; "" if it is. since is when it was decided.
 func overtaken(ctx context.Context, t module.Target, j *moves.Move, failed error, since int64) string {
 	if errors.Is(failed, moves.ErrStopped) {
-		return j.Guest.String() + " has stopped meanwhile, and stays on " + j.Guest.Node
+		return j.Guest.String() + " is no longer running, so it stays on " + j.Guest.Node
 	}
 	_, hangs := errors.AsType[*members.HungError](failed)
 	_, lost := errors.AsType[*members.LostError](failed)
@@ -98,9 +98,9 @@ func overtaken(ctx context.Context, t module.Target, j *moves.Move, failed error
 	g, exists := site.Guest(j.Guest.ID)
 	switch runs, known := site.Runs(g); {
 	case !exists:
-		return j.Guest.String() + " was removed meanwhile"
+		return j.Guest.String() + " was removed outside this run"
 	case g.Node != j.Guest.Node && g.Node != j.Target:
-		return fmt.Sprintf("%s was moved to %s outside this run", g, g.Node)
+		return fmt.Sprintf("%s was migrated to %s outside this run", g, g.Node)
 	case known && !runs:
 		if byHand, _ := stoppedByHand(ctx, t, g, since, j.Guest.Node); byHand { // in doubt the move has failed
 			return g.String() + " was stopped outside this run"

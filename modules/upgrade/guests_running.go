@@ -27,7 +27,7 @@ var guestsRunningDoc string
 
 type guestsRunningArgs struct {
 	Start   time.Duration `hcl:"start_timeout,optional" default:"5m" min:"1s" doc:"How long a guest may take to start."`
-	MayStop []string      `hcl:"may_stop,optional" doc:"Guests, by id, that may be stopped although they ran before." example:"[\"104\"]"`
+	MayStop []string      `hcl:"may_stop,optional" doc:"IDs of guests that are allowed to stay stopped although they were running before." example:"[\"104\"]"`
 }
 
 // Traits implements traits.Declarer.
@@ -36,12 +36,12 @@ func (guestsRunningArgs) Traits() traits.Traits {
 }
 
 type guestsRunningOut struct {
-	Stopped []string `hcl:"stopped" doc:"The guests that ran before and do not run now."`
+	Stopped []string `hcl:"stopped" doc:"The guests that were running before the run and are now stopped."`
 }
 
 func guestsRunning() module.Module {
 	return lossReporter{module.Define(module.Spec{
-		Name: "guests_running", Summary: "Check that all guests still run, and start those that the run took down", Doc: guestsRunningDoc,
+		Name: "guests_running", Summary: "Check that all guests still run, and start guests that the run stopped", Doc: guestsRunningDoc,
 		Scope: module.PerCluster, Risk: module.RiskDisruptive,
 		ExplicitFacts: true,
 		Purpose:       module.Check,
@@ -66,7 +66,7 @@ func guestsRunning() module.Module {
 				if !module.Performing(t) {
 					return []module.Change{guestsLater()}, nil
 				}
-				return nil, errors.New(c.lost[0].saw + ", and ran before")
+				return nil, errors.New(c.lost[0].saw + ", but was running before")
 			}
 			return changes, nil
 		},
@@ -139,17 +139,17 @@ func (a guestsRunningArgs) compare(ctx context.Context, t module.Target) (compar
 		lost := lostGuest{deadGuest: d}
 		switch byHand, err := stoppedByHand(ctx, t, g, c.ran.since[g.SID()], h.lastNode()); {
 		case err != nil:
-			lost.saw += " (its node's tasks cannot be read)"
+			lost.saw += " (cannot read the node's task list)"
 		case byHand:
 			t.Log(g.Node, d.saw+": stopped outside this run")
 			continue
 		case mayStayDown(t, c.ran.ledger, g): // the release has tried to start it
 		case c.ran.ours[g.SID()]:
-			lost.cause = "the run had stopped or moved it"
+			lost.cause = "the run had stopped or migrated it"
 		case h != nil && h.lostWithNode && h.node == g.Node && t.Selected(g.Node):
 			lost.cause = "went down with its node"
 		case h != nil && takeback.OfOwnRun(t) && t.Selected(g.Node) && crashed(ctx, t, g, h.since):
-			lost.cause = "crashed under the update"
+			lost.cause = "crashed after the update"
 		}
 		c.lost = append(c.lost, lost)
 	}
@@ -171,7 +171,7 @@ func (a guestsRunningArgs) compareAfterHA(ctx context.Context, t module.Target) 
 		return c.awaitsHA()
 	}
 	// One that stays down is among the lost ones.
-	_ = t.WaitFor(ctx, module.Condition{Name: "the HA guests run", Timeout: a.Start, Every: 5 * time.Second, Check: look})
+	_ = t.WaitFor(ctx, module.Condition{Name: "the HA guests are running", Timeout: a.Start, Every: 5 * time.Second, Check: look})
 	return c, ctx.Err()
 }
 
@@ -207,7 +207,7 @@ func (c comparison) report(t module.Target) {
 			continue
 		}
 		if h.afterBoot && h.running && g.Autostarts() {
-			t.Warn(g.Node, g.String()+" was stopped when the run began, and runs after the restart of its node: it has onboot set")
+			t.Warn(g.Node, g.String()+" was stopped when the run started, but is running now: onboot started it when its node rebooted")
 		}
 		if d, _ := c.ran.Find(g.SID()); d.StaysOnDrainedNode() {
 			continue // it went down with its node as planned
@@ -232,7 +232,7 @@ func readBaseline(ctx context.Context, t module.Target) baseline {
 			read := transport.Command{Script: `[ ! -e "$1" ] || cat "$1"`, Argv: []string{ranFile}, Timeout: 20 * time.Second}
 			r, err := members.Try(ctx, t, node, read)
 			if (err != nil || r.Exit != 0) && ctx.Err() == nil {
-				t.Warn(node, "the record of the guests that ran on "+node+" cannot be read: they may be missing from this check")
+				t.Warn(node, "cannot read which guests were running on "+node+", so these guests may be missing from this check")
 			}
 			var l ledger
 			if err == nil && json.Unmarshal(r.Stdout, &l) == nil && l.Run == t.Run() {
@@ -270,7 +270,7 @@ func (a guestsRunningArgs) changes(t module.Target, lost []lostGuest) []module.C
 	for _, l := range lost {
 		g := l.guest
 		if l.cause == "" || !l.startable() {
-			t.Warn(g.Node, fmt.Sprintf("%s, and ran before (check: %s status %d)", l.saw, g.Kind.Tool(), g.ID))
+			t.Warn(g.Node, fmt.Sprintf("%s, but was running before (check: %s status %d)", l.saw, g.Kind.Tool(), g.ID))
 			continue
 		}
 		out = append(out, module.Change{
@@ -299,6 +299,6 @@ func startAgain(ctx context.Context, t module.Target, g guest.Guest, within time
 		if failed == nil && (running[g.ID] != "" || takenOver(ctx, t, g, since)) {
 			return nil
 		}
-		return errors.Join(err, failed, fmt.Errorf("%s does not run (check: %s status %d)", g, g.Kind.Tool(), g.ID))
+		return errors.Join(err, failed, fmt.Errorf("%s is not running (check: %s status %d)", g, g.Kind.Tool(), g.ID))
 	}})
 }

@@ -20,7 +20,7 @@ func (lossReporter) ReportEarlyEnd(ctx context.Context, t module.Target) {
 	}
 	w, err := look(ctx, t, "", nil)
 	if err != nil {
-		t.Warn("", "cannot verify that all guests still run: the cluster cannot be read (check: pxrun status)")
+		t.Warn("", "cannot verify that all guests still run: the cluster state cannot be read (check: pxrun status)")
 		return
 	}
 	histories := historiesOf(t)
@@ -40,16 +40,16 @@ func (lossReporter) ReportEarlyEnd(ctx context.Context, t module.Target) {
 			t.Warn(h.node, fmt.Sprintf("%s last ran on %s, which is offline", g, h.node))
 		case h.lostWithNode:
 			if byHand, _ := stoppedByHand(ctx, t, g, h.since); !byHand { // in doubt it is reported
-				t.Warn(h.node, fmt.Sprintf("%s went down with %s and does not run (check: %s status %d on %s)", g, h.node, g.Kind.Tool(), g.ID, g.Node))
+				t.Warn(h.node, fmt.Sprintf("%s went down with %s and is not running (check: %s status %d on %s)", g, h.node, g.Kind.Tool(), g.ID, g.Node))
 				t.Record(h.node, module.Downtime{Guest: g.String(), How: "stopped", Least: true})
 			}
 		case !h.running && g.Lock == "":
 			if byHand, _ := stoppedByHand(ctx, t, g, h.since, h.node); !byHand {
-				t.Warn(g.Node, fmt.Sprintf("%s does not run on %s, and ran before (check: %s status %d)",
+				t.Warn(g.Node, fmt.Sprintf("%s is not running on %s, but was running before (check: %s status %d)",
 					g, g.Node, g.Kind.Tool(), g.ID))
 			}
 		case !h.running:
-			t.Warn(g.Node, fmt.Sprintf("%s does not run on %s, and is locked (%s)", g, g.Node, g.Lock))
+			t.Warn(g.Node, fmt.Sprintf("%s is not running on %s and is locked (%s)", g, g.Node, g.Lock))
 		}
 	}
 }

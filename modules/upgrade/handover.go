@@ -24,14 +24,14 @@ var handoverDoc string
 const handoverModule = "handover"
 
 type handoverArgs struct {
-	NotifyAfter time.Duration  `hcl:"notify_after,optional" default:"4h" min:"0s" doc:"After how long the notify blocks hear that the node is still out. It repeats at this interval; 0s is never."`
+	NotifyAfter time.Duration  `hcl:"notify_after,optional" default:"4h" min:"0s" doc:"Interval between notifications that the node is still out of service. 0s disables these notifications."`
 	Return      time.Duration  `hcl:"return_within,optional" default:"30m" min:"10s" doc:"How long the node may take to respond once the work is confirmed as done."`
-	Wait        time.Duration  `hcl:"wait,optional" default:"5m" doc:"How long to retry gates that fail for a transient reason before the node is refused."`
+	Wait        time.Duration  `hcl:"wait,optional" default:"5m" doc:"How long to wait for a temporarily closed gate before pxrun refuses to continue."`
 	Tolerate    inventory.Refs `hcl:"tolerate,optional" doc:"Other nodes that may be down or in maintenance." example:"[cluster.lab.pve5]"`
 	Accept      []string       `hcl:"ceph_accept,optional" doc:"Ceph health checks to ignore." example:"[\"OSD_DOWN\"]"`
 	Ignore      []string       `hcl:"ignore,optional" doc:"Gates to ignore: others, links, clocks, ha, tasks, ceph_flags." example:"[\"links\"]"`
 
-	Decided map[string]string `hcl:"decided,optional" doc:"Findings about the next boot to accept, by the exact name that the refusal gives, each with a reason for the report." example:"{ \"network:pending\" = \"tested on pve1\" }"`
+	Decided map[string]string `hcl:"decided,optional" doc:"Pre-reboot warnings to ignore, as a map from warning name to reason. The refusal shows the name, and the report shows the reason." example:"{ \"network:pending\" = \"tested on pve1\" }"`
 }
 
 // Traits implements traits.Declarer.
@@ -52,7 +52,7 @@ func (a *handoverArgs) Validate() error {
 
 func handover() module.Module {
 	return module.Define(module.Spec{
-		Name: handoverModule, Summary: "Check that the cluster can spare a drained node; wait for work on it", Doc: handoverDoc,
+		Name: handoverModule, Summary: "Check that a drained node can safely go down, then wait for manual work", Doc: handoverDoc,
 		Risk:          module.RiskDisruptive,
 		ExplicitFacts: true,
 		Purpose:       module.Procedure,
@@ -130,7 +130,7 @@ func (h *handing) reserve(ctx context.Context, t module.Target) error {
 
 // handoverState tells the person what they may do with the node.
 func handoverState(host string, running []string, closed module.Refusals, single, quorumLoss bool) string {
-	ready, empty, cost := "the cluster can do without "+host, host+" is empty and the cluster can do without it", ""
+	ready, empty, cost := "the cluster tolerates losing "+host, host+" is empty and the cluster tolerates losing it", ""
 	if single || quorumLoss {
 		ready, empty = host+" is ready for the work", host+" is empty"
 	}
@@ -141,7 +141,7 @@ func handoverState(host string, running []string, closed module.Refusals, single
 	case len(closed) > 0:
 		return fmt.Sprintf("%s is still out of service, but do NOT power it off now: %s", host, closed[0].Saw)
 	case len(running) > 0:
-		return fmt.Sprintf("%s, but it still runs %s: shut it down cleanly before you cut the power%s",
+		return fmt.Sprintf("%s, but the node still runs %s: shut down the node cleanly before you cut the power%s",
 			ready, strings.Join(slices.Sorted(slices.Values(running)), ", "), cost)
 	}
 	return empty + ": you may reboot it or power it off" + cost
@@ -159,7 +159,7 @@ func (h *handing) await(ctx context.Context, t module.Target) error {
 		})
 	}
 	if err != nil {
-		t.Warn(h.host, "it stays out of service. Resume the run when the work is done and the node is up.")
+		t.Warn(h.host, "the node stays out of service. Resume the run when the work is done and the node is up.")
 		return err
 	}
 	return writeConfirmation(ctx, t, h.host)

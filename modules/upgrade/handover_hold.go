@@ -42,7 +42,7 @@ func readHandover(ctx context.Context, t module.Target, host string) (heldBy, co
 	}
 	r, err := conn.Run(ctx, probe)
 	if err := cmp.Or(err, r.Err(probe)); err != nil {
-		return "", "", fmt.Errorf("read its reservation: %w", err)
+		return "", "", fmt.Errorf("cannot read the node's reservation: %w", err)
 	}
 	heldBy, confirmedIn, _ = strings.Cut(string(r.Stdout), "\n")
 	return heldBy, strings.TrimSpace(confirmedIn), nil
@@ -77,7 +77,7 @@ func (w *world) refuseHeld(node, run string, earlier forecast.Earlier) module.Re
 		return nil
 	}
 	return module.Refusals{{
-		Host: node, Gate: "maintenance of " + node, Saw: "run " + holder + " has reserved it for manual work", Want: "confirmation that the work is done",
+		Host: node, Gate: "maintenance of " + node, Saw: "run " + holder + " has reserved the node for manual work", Want: "confirmation that the work is done",
 		Look: "cat " + pve.HandoverNote, Fix: "when the work is done: pxrun resume " + holder + ", or pxrun maintenance " + node,
 	}}
 }
@@ -101,7 +101,7 @@ func (w *world) endHold(node string) []module.Change {
 	return []module.Change{{
 		ID: node + "/unhold", Host: node, Action: module.Update, Summary: undo.Summary, Undoes: []string{HoldID(node)},
 		Apply: func(ctx context.Context, t module.Target) error {
-			return runOn(ctx, t, node, "end its reservation", undo.Command)
+			return runOn(ctx, t, node, "end the node's reservation", undo.Command)
 		},
 	}}
 }

@@ -72,7 +72,7 @@ func downloadPlanned(t module.Target) bool {
 }
 
 // rejectionsFirst marks an upgrade that apt has worked out with outdated pins.
-const rejectionsFirst = "apt learns first which versions are rejected, so the versions may differ"
+const rejectionsFirst = "apt's list of blocked versions is updated first, so the versions may differ"
 
 func awaitsRejections(s packages.State) bool { return s.MayOfferOthers() && !s.Terms.Pinned }
 

@@ -26,7 +26,7 @@ func impactOf(p rolling.Proof, nodes []rolling.Node) module.Impact {
 	duration := func(seconds float64) time.Duration { return time.Duration(seconds * float64(time.Second)) }
 	impact := module.Impact{Takes: duration(p.Seconds), Moves: p.Moves, Warnings: slices.Clone(p.Warnings)}
 	if p.LosesQuorum {
-		impact.Outages = []string{"quorum, while a node is down: no guest can start, and backups fail"}
+		impact.Outages = []string{"quorum while a node is down (no guest can start, and backups fail)"}
 	}
 	var guests, notes []string
 	down, open, noted := map[string]float64{}, map[string]bool{}, map[string][]string{}

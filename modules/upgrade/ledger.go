@@ -33,7 +33,7 @@ func readLedger(ctx context.Context, t module.Target, node string) (*ledger, err
 func readLedgers(ctx context.Context, t module.Target, node string) (open, closed *ledger, err error) {
 	r, err := members.Try(ctx, t, node, ledgerProbe)
 	if err != nil {
-		return nil, nil, fmt.Errorf("%s: read %s: %w", node, ledgerFile, err)
+		return nil, nil, fmt.Errorf("%s: cannot read %s: %w", node, ledgerFile, err)
 	}
 	return parseLedgers(node, r)
 }
@@ -52,14 +52,14 @@ func parseLedgers(node string, r transport.Result) (open, closed *ledger, err er
 		return nil, closed, nil
 	}
 	if r.Exit != 0 {
-		return nil, nil, fmt.Errorf("%s: read %s: %s", node, ledgerFile, string(r.Stderr))
+		return nil, nil, fmt.Errorf("%s: cannot read %s: %s", node, ledgerFile, string(r.Stderr))
 	}
 	if len(r.Stdout) == 0 {
 		return nil, nil, nil
 	}
 	l, err := drainrecord.Parse(r.Stdout)
 	if err != nil {
-		return nil, nil, fmt.Errorf("%s: %s cannot be parsed: %w\n  check: cat %s\n  next: see what a run has left (pxrun status), then remove the file", node, ledgerFile, err, ledgerFile)
+		return nil, nil, fmt.Errorf("%s: %s cannot be parsed: %w\n  check: cat %s\n  next: check for pending undos (pxrun status), then remove the file", node, ledgerFile, err, ledgerFile)
 	}
 	return &l, nil, nil
 }
@@ -84,13 +84,13 @@ func writeLedger(ctx context.Context, t module.Target, l ledger) error {
 	}
 	data = append(data, '\n')
 	script := withBaseline(claimLedgerScript + safefile.WriteRecord(data))
-	return runOn(ctx, t, l.Node, "record the guest placement", transport.Command{
+	return runOn(ctx, t, l.Node, "write the drain record", transport.Command{
 		Script: script, Argv: []string{ledgerFile, l.Claim()}, Stdin: data, Mutates: true, Timeout: 30 * time.Second,
 	})
 }
 
 func dropLedger(ctx context.Context, t module.Target, node string) error {
-	return runOn(ctx, t, node, "remove the record of the guest placement", transport.Command{Script: dropLedgerScript, Mutates: true, Timeout: 30 * time.Second})
+	return runOn(ctx, t, node, "remove the drain record", transport.Command{Script: dropLedgerScript, Mutates: true, Timeout: 30 * time.Second})
 }
 
 // ranFile is the ledger of a node that is in service again, for the look at all guests when the run is through.
@@ -112,4 +112,4 @@ claimed && exit 0
 // stoppedNotes is where the time is noted at which a guest was stopped, one file for each.
 const stoppedNotes = notesDir + "/stopped-"
 
-var errNoCluster = errors.New(`the runbook names no cluster: write "cluster = cluster.<name>" in it`)
+var errNoCluster = errors.New(`the runbook does not specify a cluster: add "cluster = cluster.<name>" to the runbook`)

@@ -29,12 +29,12 @@ var majorDownloadDoc string
 
 // MajorArgs are the arguments that major_download and major_install share.
 type MajorArgs struct {
-	Channel     string            `hcl:"channel,optional" doc:"Proxmox's repository for 9: enterprise, no-subscription or test. By default each node keeps its own." example:"\"no-subscription\""`
-	Mirrors     map[string]string `hcl:"mirrors,optional" doc:"For mirrors that serve trixie at another address: the present address and the new one." example:"{ \"file:/mnt/pve_bookworm\" = \"file:/mnt/pve_trixie\" }"`
+	Channel     string            `hcl:"channel,optional" doc:"Repository channel for Proxmox VE 9: enterprise, no-subscription or test. By default each node keeps its current channel." example:"\"no-subscription\""`
+	Mirrors     map[string]string `hcl:"mirrors,optional" doc:"Map from current address to new address, for mirrors that serve trixie at a different address." example:"{ \"file:/mnt/pve_bookworm\" = \"file:/mnt/pve_trixie\" }"`
 	Removals    []string          `hcl:"allow_removals,optional" doc:"Manually installed packages that the upgrade may remove, by their exact names. Vital packages are never removed." example:"[\"megacli\"]"`
-	Repos       []string          `hcl:"allow_repositories,optional" doc:"Repositories, by address, that stay enabled although they are a third party's, or whose subscription is not checked." example:"[\"https://packages.example.com/agent\"]"`
-	Other       []string          `hcl:"allow_other_versions,optional" doc:"Packages that may get another version than the run has shown, or than staging has run, if that one is no longer available." example:"[\"libc6\"]"`
-	MaxAge      time.Duration     `hcl:"max_age,optional" default:"72h" min:"1m" doc:"Maximum age of the package lists of 9. Until then, nodes that fetched them together get the same versions."`
+	Repos       []string          `hcl:"allow_repositories,optional" doc:"Addresses of third-party repositories to keep enabled, or of repositories to exclude from the subscription check." example:"[\"https://packages.example.com/agent\"]"`
+	Other       []string          `hcl:"allow_other_versions,optional" doc:"Packages that may be installed in a different version if the planned version, or the version tested on staging, is no longer available." example:"[\"libc6\"]"`
+	MaxAge      time.Duration     `hcl:"max_age,optional" default:"72h" min:"1m" doc:"Maximum age of the Proxmox VE 9 package lists. Within this time, nodes that fetched the lists together get the same versions."`
 	MinFreeRoot int               `hcl:"min_free_root,optional" default:"5120" min:"0" doc:"MiB that must be free on / after the download."`
 	MinFreeBoot int               `hcl:"min_free_boot,optional" default:"300" min:"0" doc:"MiB that must be free at /boot."`
 }
@@ -124,14 +124,14 @@ func planMajorDownload(ctx context.Context, t module.Target, args MajorArgs) ([]
 // preview derives the sources of a node of 8, and judges the staged upgrade unless it says why that is not known yet.
 func (a MajorArgs) preview(ctx context.Context, t module.Target, s major.AptState) (sources major.Sources, predicted string, err error) {
 	if planned(t, forecast.Sources) {
-		return sources, "the repositories change first", nil
+		return sources, "an earlier task changes the repositories", nil
 	}
 	if sources, err = a.sources(t.Host().Name, s.Live); err != nil {
 		return sources, "", err
 	}
 	switch {
 	case !a.fetched(s, sources), !s.Staged.Stocked():
-		return sources, "the packages are known once the lists of 9 are fetched", nil
+		return sources, "the packages are known after the Proxmox VE 9 package lists are fetched", nil
 	case planned(t, forecast.Stages):
 		return sources, "the node is prepared first", nil
 	}
@@ -204,7 +204,7 @@ func (a MajorArgs) stage(ctx context.Context, t module.Target, live packages.Sta
 		}
 		t.Log(host, s.Upgrade.Count())
 		if gone := slices.Concat(removals.Manual, removals.Unneeded); len(gone) > 0 {
-			t.Warn(host, "the upgrade removes without a replacement: "+strings.Join(gone, ", "))
+			t.Warn(host, "the upgrade removes these packages without a replacement: "+strings.Join(gone, ", "))
 		}
 		return nil
 	}
@@ -236,9 +236,9 @@ func fetchStaged(ctx context.Context, t module.Target, sources major.Sources) er
 	if err != nil && r.Exit > 0 {
 		fix := "make sure that each repository serves trixie (see mirrors), and that the archive keyrings are current"
 		if len(unauthorized(string(r.Stdout)+"\n"+string(r.Stderr))) > 0 {
-			fix = `renew apt's login with pvesubscription update --force, or set channel = "no-subscription"`
+			fix = `renew apt's credentials with pvesubscription update --force, or set channel = "no-subscription"`
 		}
-		return &module.Refusal{Host: host, Gate: majorGate, Saw: err.Error(), Want: "all repositories of Proxmox VE 9 readable", Look: strings.Join(update.Argv, " "), Fix: fix}
+		return &module.Refusal{Host: host, Gate: majorGate, Saw: err.Error(), Want: "access to all Proxmox VE 9 repositories", Look: strings.Join(update.Argv, " "), Fix: fix}
 	}
 	if err != nil {
 		return err

@@ -26,7 +26,7 @@ var majorInstallDoc string
 type majorInstallArgs struct {
 	MajorArgs
 	Tolerate inventory.NodeRefs `hcl:"tolerate,optional" doc:"Other nodes that may be down or in maintenance." example:"[cluster.lab.pve5]"`
-	Ignore   []string           `hcl:"ignore,optional" doc:"Gates to ignore, as in the module upgrade: others, quorum." example:"[\"quorum\"]"`
+	Ignore   []string           `hcl:"ignore,optional" doc:"Gates to ignore: others, quorum. See the upgrade module." example:"[\"quorum\"]"`
 }
 
 // Traits implements traits.Declarer.
@@ -123,7 +123,7 @@ func (a majorInstallArgs) switchChange(host string, s major.AptState, sources ma
 				return err
 			}
 			for _, entry := range sources.Disabled {
-				t.Warn(host, "disabled the repository "+entry+"; enable it again with its suite for trixie")
+				t.Warn(host, "disabled the repository "+entry+"; change its suite to trixie before you enable it again")
 			}
 			return nil
 		},
@@ -237,7 +237,7 @@ func finishMajor(ctx context.Context, t module.Target) error {
 		return err
 	}
 	if len(s.LostFilters) > 0 {
-		return fmt.Errorf("global_filter in /etc/lvm/lvm.conf has lost %s: after a restart, LVM would activate volumes inside guests' disks\n"+
+		return fmt.Errorf("global_filter in /etc/lvm/lvm.conf has lost %s: after a reboot, LVM would activate volumes inside guests' disks\n"+
 			"  next: copy the filter from %s/lvm.conf (or delete that copy to accept the change), run update-initramfs -u -k all, then resume",
 			strings.Join(s.LostFilters, ", "), major.SourcesBackup)
 	}

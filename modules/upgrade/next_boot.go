@@ -63,7 +63,7 @@ fi
 func readNextBoot(ctx context.Context, conn transport.Conn, node string) (n nextBoot, _ error) {
 	results, err := conn.Batch(ctx, []transport.Command{ledgerProbe, nextBootProbe(), notesProbe})
 	if err != nil {
-		return n, fmt.Errorf("%s: read %s: %w", node, ledgerFile, err)
+		return n, fmt.Errorf("%s: cannot read %s: %w", node, ledgerFile, err)
 	}
 	if n.drain, _, n.damaged = parseLedgers(node, results[0]); n.drain == nil && n.damaged == nil {
 		return n, nil
@@ -86,7 +86,7 @@ func readForRelease(ctx context.Context, t module.Target, node string) (nextBoot
 	}
 	conn, err := t.Conn(ctx, node)
 	if err != nil {
-		return nextBoot{}, fmt.Errorf("%s: read %s: %w", node, ledgerFile, err)
+		return nextBoot{}, fmt.Errorf("%s: cannot read %s: %w", node, ledgerFile, err)
 	}
 	n, err := readNextBoot(ctx, conn, node)
 	return n, cmp.Or(err, n.damaged)
@@ -121,7 +121,7 @@ func (n nextBoot) hazards() (all []bootHazard) {
 		if n.failedToBoot(kernel) {
 			findings = append(findings, major.Finding{
 				Name: "kernel:failed", Kind: major.Decision,
-				Text:   "the node came back on " + n.Running + " from its reboot into kernel " + kernel,
+				Text:   "the node booted " + n.Running + " instead of kernel " + kernel,
 				Advice: "fix the cause and reboot the drained node",
 			})
 		}
@@ -258,7 +258,7 @@ func (n nextBoot) endAttempt(ctx context.Context, conn transport.Conn) (nextBoot
 	end := fallback.Undo(rejected.KernelScript(n.Boot, n.pinned.Old, n.pinned.New))
 	r, err := conn.Run(ctx, end)
 	if err := cmp.Or(err, r.Err(end)); err != nil {
-		return n, fmt.Errorf("%s: remove the kernel pins: %w", n.node, err)
+		return n, fmt.Errorf("%s: cannot remove the kernel pins: %w", n.node, err)
 	}
 	return readNextBoot(ctx, conn, n.node)
 }

@@ -34,15 +34,15 @@ var nodeHealthyDoc string
 type nodeHealthyArgs struct {
 	Within     time.Duration      `hcl:"within,optional" default:"20m" min:"5s" doc:"How long the node may take to pass all checks except Ceph's placement groups."`
 	Ceph       time.Duration      `hcl:"ceph_within,optional" default:"60m" min:"5s" doc:"How long Ceph may take until all placement groups are active and clean."`
-	Stalled    time.Duration      `hcl:"ceph_stalled,optional" default:"10m" min:"5s" doc:"How long to wait for unclean placement groups without progress: no fewer unclean groups, degraded objects or misplaced objects."`
+	Stalled    time.Duration      `hcl:"ceph_stalled,optional" default:"10m" min:"5s" doc:"How long to wait if Ceph's recovery makes no progress. Progress means fewer unclean placement groups, degraded objects or misplaced objects."`
 	MaxOffset  time.Duration      `hcl:"max_offset,optional" default:"50ms" min:"1ms" doc:"Maximum clock offset of the node. Ceph warns at 50 ms."`
 	Tolerate   inventory.NodeRefs `hcl:"tolerate,optional" doc:"Other nodes that may be down." example:"[cluster.lab.pve5]"`
-	Failed     []string           `hcl:"allow_failed,optional" doc:"Units that may have failed, with * for any part of a name." example:"[\"zfs-import@*.service\"]"`
+	Failed     []string           `hcl:"allow_failed,optional" doc:"Failed systemd units to ignore. Use * as a wildcard." example:"[\"zfs-import@*.service\"]"`
 	Inactive   bool               `hcl:"allow_inactive_storages,optional" default:"false" doc:"Accept inactive storages that were already inactive before the drain."`
 	UpgradedTo *int               `hcl:"upgraded_to,optional" min:"9" max:"9" doc:"The release that the node must run after a major upgrade. Adds the checks release, lxcfs and pve8to9." example:"9"`
 	Ignore     []string           `hcl:"ignore,optional" doc:"Checks to ignore: kernel, pmxcfs, membership, links, services, lrm, network, storages, clock, units, packages, ceph, osds, pgs, zfs, raid, multipath, bonds, shares, sshd, reloads, release, lxcfs, pve8to9." example:"[\"storages\"]"`
 
-	OnlyDrained bool `hcl:"only_drained,optional" doc:"Do not wait for a node that is not drained, which release would leave unchanged."`
+	OnlyDrained bool `hcl:"only_drained,optional" doc:"Skip nodes that are not drained. The release module skips these nodes too."`
 }
 
 // Traits implements traits.Declarer.

@@ -49,6 +49,6 @@ func warnOfForeignMaintenance(ctx context.Context, t module.Target, node string)
 	if err != nil || state.Manager == nil || !slices.Contains(state.Manager.Maintenance, node) {
 		return
 	}
-	t.Warn(node, fmt.Sprintf("it stays in a maintenance that pxrun did not begin (%s). To end that, run on any node: "+
+	t.Warn(node, fmt.Sprintf("the node stays in maintenance mode, which was enabled outside pxrun (%s). To disable it, run on any node: "+
 		"ha-manager crm-command node-maintenance disable %s", pve.MaintenanceProblem(node).Name(), node))
 }

@@ -67,10 +67,10 @@ func (e emptying) noout(buckets []string) module.Change {
 func (e emptying) setNoout(ctx context.Context, t module.Target, actor string, buckets []string) error {
 	r, err := members.Try(ctx, t, actor, transport.Command{Script: setNooutScript, Argv: buckets, Mutates: true, Timeout: 3 * time.Minute})
 	if err != nil {
-		return fmt.Errorf("%s: set noout: %w", actor, err)
+		return fmt.Errorf("%s: cannot set noout: %w", actor, err)
 	}
 	if r.Exit != 0 {
-		return fmt.Errorf("%s: set noout: exit %d: %s", actor, r.Exit, strings.TrimSpace(string(r.Stderr)))
+		return fmt.Errorf("%s: cannot set noout: exit %d: %s", actor, r.Exit, strings.TrimSpace(string(r.Stderr)))
 	}
 	theirs := strings.Fields(r.Out())
 	if len(theirs) == 0 {
@@ -91,7 +91,7 @@ func foreignNoout(where []string) string {
 	if len(where) == 0 {
 		return ""
 	}
-	return "noout is set on " + strings.Join(where, ", ") + " outside this run, and stays set (check: ceph osd dump | grep flags)"
+	return "noout was set on " + strings.Join(where, ", ") + " outside this run, and stays set (check: ceph osd dump | grep flags)"
 }
 
 // foreignFlags are the places where noout is set for the node's OSDs and not by this run: hosts of the CRUSH map, or the whole cluster.

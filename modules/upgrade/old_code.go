@@ -28,7 +28,7 @@ func (oldCodeArgs) Traits() traits.Traits { return traits.Traits{Topic: traits.S
 
 func oldCode() module.Module {
 	return module.Define(module.Spec{
-		Name: "old_code", Summary: "Report what still runs replaced code", Doc: oldCodeDoc, Scope: module.PerCluster,
+		Name: "old_code", Summary: "Report outdated kernels, services and VM processes", Doc: oldCodeDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
 		Purpose:       module.Check,
 	}, module.Funcs[oldCodeArgs, struct{}]{
@@ -77,12 +77,12 @@ func reportOldCode(ctx context.Context, t module.Target) {
 	for i, n := range wait.All(hosts, 64, func(host string) nodeCode { return readCode(ctx, t, host) }) {
 		byNode[hosts[i]] = n.old
 		if n.err != nil {
-			report(hosts[i], "processes", fmt.Sprintf("cannot tell what runs old code: %v", n.err), "pxrun status")
+			report(hosts[i], "processes", fmt.Sprintf("cannot check for outdated processes: %v", n.err), "pxrun status")
 			continue
 		}
 		for _, r := range n.boot.Reasons() {
 			if r.Code == "kernel" || r.Code == "microcode" {
-				report(hosts[i], r.Code, "a reboot is due: "+r.Text, oldcode.KernelCommand(siteNodes))
+				report(hosts[i], r.Code, "a reboot is needed: "+r.Text, oldcode.KernelCommand(siteNodes))
 			}
 		}
 	}

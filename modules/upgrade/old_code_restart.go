@@ -33,7 +33,7 @@ func (oldCodeRestartArgs) Traits() traits.Traits {
 
 func oldCodeRestart() module.Module {
 	return module.Define(module.Spec{
-		Name: "old_code_restart", Summary: "Restart the services or VMs that run replaced code", Doc: oldCodeRestartDoc,
+		Name: "old_code_restart", Summary: "Restart the services or VMs that have outdated processes", Doc: oldCodeRestartDoc,
 		Risk: module.RiskDisruptive, InTurn: true,
 		ExplicitFacts: true,
 		Purpose:       module.Procedure,
@@ -61,7 +61,7 @@ func planOldCodeRestart(ctx context.Context, t module.Target, a oldCodeRestartAr
 	}
 	return []module.Change{{
 		ID: host + "/old-vms", Host: host, Action: module.Run, Imperative: true, Facts: []any{old.Names()},
-		Summary: "bring VMs onto the installed QEMU: " + strings.Join(old.Names(), ", "),
+		Summary: "switch VMs to the installed QEMU: " + strings.Join(old.Names(), ", "),
 		Apply:   func(context.Context, module.Target) error { return nil },
 	}}, nil
 }
@@ -78,7 +78,7 @@ func restartService(host string, p oldcode.Process) module.Change {
 				return err
 			}
 			return t.WaitFor(ctx, module.Condition{
-				Name: p.Service + " runs the installed code", Timeout: serviceWithin, Every: time.Second,
+				Name: p.Service + " runs the installed version", Timeout: serviceWithin, Every: time.Second,
 				Check: func(ctx context.Context) error { return runsNewCode(ctx, t, host, p.Service) },
 			})
 		},
@@ -88,7 +88,7 @@ func restartService(host string, p oldcode.Process) module.Change {
 func runsNewCode(ctx context.Context, t module.Target, host, service string) error {
 	old, err := oldcode.Ask(ctx, host, t.Conn)
 	if slices.Contains(old.Names(), service) {
-		return fmt.Errorf("it still runs old code (check: journalctl -u %s)", service)
+		return fmt.Errorf("the service still has outdated processes (check: journalctl -u %s)", service)
 	}
 	if err != nil || service == oldcode.Manager {
 		return err

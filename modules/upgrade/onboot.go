@@ -48,7 +48,7 @@ func (e emptying) suspendOnboot(l *ledger) []module.Change {
 		} else if _, ran := l.Find(g.SID()); ran {
 			why = "it starts after a guest without onboot"
 		} else if e.w.small() {
-			why = "it is stopped, and stays so"
+			why = "the guest must stay stopped"
 		}
 		l.OnbootOff = union(l.OnbootOff, []string{g.SID()})
 		out = append(out, module.Change{

@@ -62,11 +62,11 @@ func announceOwn(c *module.Course, own rolling.Own, r module.Roll) {
 	var note string
 	switch work := workOf(h); {
 	case own.Container:
-		note = fmt.Sprintf("pxrun runs in %s, which restarts when it moves. The run continues by itself.", c.Restarts)
+		note = fmt.Sprintf("pxrun runs in %s, which restarts when it migrates. The run continues automatically.", c.Restarts)
 	case work.Manual:
-		note = fmt.Sprintf("pxrun runs on %s. If you restart it, continue with: pxrun resume", own.Node)
+		note = fmt.Sprintf("pxrun runs on %s. If you reboot this node, continue with: pxrun resume", own.Node)
 	case work.Reboot != rolling.No:
-		note = fmt.Sprintf("pxrun runs on %s. If that reboots, the run continues by itself.", own.Node)
+		note = fmt.Sprintf("pxrun runs on %s. If this node reboots, the run continues automatically.", own.Node)
 	default:
 		return
 	}

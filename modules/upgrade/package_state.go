@@ -76,7 +76,7 @@ func planned(t module.Target, effects forecast.Effect) bool {
 func old(age time.Duration) string {
 	switch {
 	case age > 1000*24*time.Hour:
-		return "older than the last change of the repositories, or missing"
+		return "missing or older than the last repository change"
 	case age > 48*time.Hour:
 		return fmt.Sprintf("%d days old", int(age.Hours()/24))
 	case age > 2*time.Hour:
@@ -97,7 +97,7 @@ func refreshLists(ctx context.Context, t module.Target, host, gate string) error
 		if uris := unauthorized(string(r.Stdout) + "\n" + string(r.Stderr)); len(uris) > 0 {
 			return refuseUnauthorized(host, gate, uris)
 		}
-		return fmt.Errorf("refresh the package lists: %w", err)
+		return fmt.Errorf("cannot refresh the package lists: %w", err)
 	}
 	lost := apt.Unfetched(r)
 	if len(lost) == 0 {
@@ -107,7 +107,7 @@ func refreshLists(ctx context.Context, t module.Target, host, gate string) error
 		return err
 	}
 	return &module.Refusal{
-		Host: host, Gate: gate, Saw: "apt-get update says: " + strings.Join(lost, "; "), Want: "every enabled repository read",
+		Host: host, Gate: gate, Saw: "apt-get update reported: " + strings.Join(lost, "; "), Want: "access to every enabled repository",
 		Look: "apt-get update", Fix: "disable the repository if it no longer exists, or wait until it responds",
 	}
 }
@@ -146,9 +146,9 @@ func unsubscribed(host, gate string, s packages.State, l packages.Limits) module
 	allowed := slices.Compact(slices.Concat(l.Repositories, uris)) // the override replaces the whole list
 	return module.Refusals{permit.With(&module.Refusal{
 		Host: host, Gate: gate, Saw: "there is no subscription key, so apt would get 401 Unauthorized from " + strings.Join(uris, ", "),
-		Want: "repositories that answer", Look: "pvesubscription get",
+		Want: "accessible repositories", Look: "pvesubscription get",
 		Problem: checks.Problem{Check: "apt", Node: host, Subject: "subscription"}.Name(),
-		Fix:     "enter a subscription, or enable repositories that need none with the module repository: " + free(uris),
+		Fix:     "enter a subscription, or enable the free repositories with the repository module: " + free(uris),
 	}, permit.List("allow_repositories", allowed...).Then(": if a proxy supplies the credentials"))}
 }
 
@@ -168,13 +168,13 @@ func free(uris []string) string {
 
 // refuseUnauthorized blames the subscription only for Proxmox's enterprise repositories.
 func refuseUnauthorized(host, gate string, uris []string) *module.Refusal {
-	r := &module.Refusal{Host: host, Gate: gate, Want: "repositories that answer", Look: "apt-get update"}
+	r := &module.Refusal{Host: host, Gate: gate, Want: "accessible repositories", Look: "apt-get update"}
 	isPaid := func(uri string) bool { return strings.Contains(uri, "enterprise.proxmox.com") }
 	var saw, fix []string
 	if paid := lists.Filter(uris, isPaid); len(paid) > 0 {
 		r.Look += "; pvesubscription get"
-		saw = append(saw, strings.Join(paid, ", ")+": the node has no valid subscription for it")
-		fix = append(fix, "enter a subscription, or enable repositories that need none with the module repository: "+free(paid))
+		saw = append(saw, strings.Join(paid, ", ")+": the node has no valid subscription for this repository")
+		fix = append(fix, "enter a subscription, or enable the free repositories with the repository module: "+free(paid))
 	}
 	if others := strings.Join(slices.DeleteFunc(slices.Clone(uris), isPaid), ", "); others != "" {
 		saw = append(saw, others+": the credentials are missing or wrong")

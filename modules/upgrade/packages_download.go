@@ -20,13 +20,13 @@ var downloadDoc string
 
 type downloadArgs struct {
 	MaxAge      time.Duration `hcl:"max_age,optional" default:"1h" min:"1m" doc:"Maximum age of the package lists before they are refreshed. Lists older than the last repository change are always refreshed."`
-	Repos       []string      `hcl:"allow_repositories,optional" doc:"Repositories, by address, whose suite, origin and subscription are not checked." example:"[\"http://mirror.example.com/pve\"]"`
-	Other       []string      `hcl:"allow_other_versions,optional" doc:"Packages that may get another version than the run has shown, or than staging has run, if that one is no longer available." example:"[\"libc6\"]"`
-	Hold        []string      `hcl:"hold,optional" doc:"As in the module upgrade. In a schedule with after, their tested versions are not asked for."`
+	Repos       []string      `hcl:"allow_repositories,optional" doc:"Addresses of repositories to exclude from the suite, origin and subscription checks." example:"[\"http://mirror.example.com/pve\"]"`
+	Other       []string      `hcl:"allow_other_versions,optional" doc:"Packages that may be installed in a different version if the planned version, or the version tested on staging, is no longer available." example:"[\"libc6\"]"`
+	Hold        []string      `hcl:"hold,optional" doc:"Packages to keep at their installed version. In a schedule that sets after, they do not have to match the tested versions."`
 	MinFreeRoot int           `hcl:"min_free_root,optional" default:"2048" min:"0" doc:"MiB that must stay free on / after the download."`
 
-	Rejected   []string `hcl:"allow_rejected,optional" doc:"As in the module upgrade."`
-	OldKernels bool     `hcl:"remove_old_kernels,optional" doc:"As in the module upgrade."`
+	Rejected   []string `hcl:"allow_rejected,optional" doc:"Blocked versions to allow again. See the upgrade module."`
+	OldKernels bool     `hcl:"remove_old_kernels,optional" doc:"Purge old kernels before the download. See the upgrade module."`
 }
 
 // Traits implements traits.Declarer.
@@ -88,7 +88,7 @@ func planDownloadOf(ctx context.Context, t module.Target, args downloadArgs, s p
 	}}
 	switch {
 	case planned(t, forecast.Sources):
-		c.Summary, c.Predicted = "refresh the package lists and download updates", "the repositories change first"
+		c.Summary, c.Predicted = "refresh the package lists and download updates", "an earlier task changes the repositories"
 	case s.ListAge > args.MaxAge:
 		c.Summary, c.Predicted = "refresh the package lists and download updates", "the package lists are "+old(s.ListAge)+": updates are known after the refresh"
 		if rs := unsubscribed(host, gate, s, args.limits()); len(rs) > 0 {
@@ -145,7 +145,7 @@ func (a downloadArgs) download(ctx context.Context, t module.Target, host, gate 
 		}
 	}
 	if s.Interrupted {
-		t.Warn(host, "dpkg was interrupted, and apt downloads nothing until that is repaired; the upgrade module repairs it")
+		t.Warn(host, "dpkg was interrupted, so apt cannot download packages yet; the upgrade module will repair dpkg")
 		return nil
 	}
 	judge := func(s packages.State) packages.Objections {
@@ -189,6 +189,6 @@ func warnOfNotOffered(t module.Target, host string, s packages.State, hold []str
 		return offered || slices.Contains(hold, name)
 	})
 	if len(names) > 0 {
-		t.Warn(host, fmt.Sprintf("older than on %s, and apt offers no update: %s", s.Terms.Tested.By, strings.Join(names, ", ")))
+		t.Warn(host, fmt.Sprintf("these packages are older than on %s, but apt offers no update: %s", s.Terms.Tested.By, strings.Join(names, ", ")))
 	}
 }

@@ -200,7 +200,7 @@ func (v *powerView) askCeph(ctx context.Context, t module.Target) (*ceph.Cluster
 		case c.Conf == nil && len(c.Unread) == 0:
 			return nil, nil
 		}
-		return nil, errors.New("no answer from Ceph: " + c.Silence)
+		return nil, errors.New("cannot query Ceph: " + c.Silence)
 	})
 }
 

@@ -25,12 +25,12 @@ import (
 var powerOffDoc string
 
 type powerOffArgs struct {
-	Deadline  time.Duration `hcl:"deadline,optional" default:"0s" doc:"For a UPS: the nodes are off this long after the command began, whatever the gates say. 0s is a planned stop."`
-	Last      []int         `hcl:"last,optional" doc:"Guests that run until the run has ended, such as a router. The guest that pxrun runs in is one of them."`
-	Within    time.Duration `hcl:"shutdown_within,optional" default:"5m" min:"5s" doc:"How long the guests of one startup order may take in a planned stop. A longer down delay extends it."`
-	Force     bool          `hcl:"force,optional" doc:"Stop guests hard that take longer. A deadline implies it."`
-	Autostart bool          `hcl:"autostart,optional" doc:"Let onboot and HA start the guests that ran when the nodes boot. A deadline implies it."`
-	Ignore    []string      `hcl:"ignore,optional" oneof:"nodes quorum guests cannot_start ceph gates" doc:"Checks that only warn, as all do under a deadline. gates skips the site's gate blocks."`
+	Deadline  time.Duration `hcl:"deadline,optional" default:"0s" doc:"Power off all nodes within this time from the start of the command, even if gates are closed. Use this with a UPS. 0s means a planned stop."`
+	Last      []int         `hcl:"last,optional" doc:"IDs of guests to shut down only after the run has finished, such as a router. The guest that pxrun runs in is always included."`
+	Within    time.Duration `hcl:"shutdown_within,optional" default:"5m" min:"5s" doc:"How long guests with the same startup order may take to shut down in a planned stop. A guest's down delay applies if it is longer."`
+	Force     bool          `hcl:"force,optional" doc:"Force guests to stop if they do not shut down in time. Always enabled with a deadline."`
+	Autostart bool          `hcl:"autostart,optional" doc:"When the nodes boot, let onboot and HA start the guests that were running before. Always enabled with a deadline."`
+	Ignore    []string      `hcl:"ignore,optional" oneof:"nodes quorum guests cannot_start ceph gates" doc:"Checks whose failure causes only a warning. With a deadline, all checks only warn. The value gates skips the site's gate blocks."`
 }
 
 // Traits implements traits.Declarer.
@@ -210,7 +210,7 @@ func (s *stopping) steps(c *ceph.Cluster) (out []module.Change) {
 		out = append(out, powerStep(s.up[0], id, summary, apply))
 	}
 	add("record", "record on all nodes which guests run", func(ctx context.Context, t module.Target) error {
-		return runOnEach(ctx, t, s.up, "write the record", power.Append(s.entries()))
+		return runOnEach(ctx, t, s.up, "write the shutdown record", power.Append(s.entries()))
 	})
 	if s.HA {
 		add("ha", "stop the HA services, so that no guest moves and no node is fenced", func(ctx context.Context, t module.Target) error {
@@ -238,13 +238,13 @@ func (s *stopping) steps(c *ceph.Cluster) (out []module.Change) {
 // powerOff gives the orders of a planned stop. A node that has restarted meanwhile runs HA and guests again.
 func (s *stopping) powerOff(ctx context.Context, t module.Target) error {
 	if err := s.steady(ctx, t); err != nil {
-		return fmt.Errorf("%w\nNo node is powered off. When all are up: pxrun apply cluster_stop", err)
+		return fmt.Errorf("%w\nNo node was powered off. When all nodes are up, run: pxrun apply cluster_stop", err)
 	}
 	err := onEach(ctx, s.up, time.Minute, func(ctx context.Context, node string) error {
-		return runOn(ctx, t, node, "order the power-off", s.Order(node, 0))
+		return runOn(ctx, t, node, "schedule the power-off", s.Order(node, 0))
 	})
 	if err = errors.Join(err, s.steady(ctx, t)); err != nil {
-		return fmt.Errorf("%w\nThe other nodes go off. Power off by hand what still runs", err)
+		return fmt.Errorf("%w\nThe other nodes will power off. Manually power off any node that stays on", err)
 	}
 	s.farewell(t)
 	return nil
@@ -256,13 +256,13 @@ func (s *stopping) steady(ctx context.Context, t module.Target) error {
 	err := v.why
 	for _, node := range v.up {
 		if n := v.nodes[node]; n.restarts() || n.boot != s.nodes[node].boot {
-			err = errors.Join(err, errors.New(node+" is restarting, or has restarted"))
+			err = errors.Join(err, errors.New(node+" is rebooting or has rebooted"))
 		}
 	}
 	return err
 }
 
-const allNodes = "all nodes, until they are switched on"
+const allNodes = "all nodes, until they are powered on"
 
 func stopsOf(guests []guest.Guest) (impact module.Impact) {
 	for _, g := range guests {
@@ -280,8 +280,8 @@ func (s *stopping) shutDown(ctx context.Context, t module.Target, stage int) err
 		within = max(within, g.Startup.Down)
 	}
 	if err := runOnEach(ctx, t, s.up, "shut down guests", s.Down(stage, within, s.args.Force)); err != nil {
-		return fmt.Errorf("%w\nNo node is powered off. To stop such guests hard: pxrun apply cluster_stop --arg force=true\n"+
-			"To start the others again: pxrun apply cluster_start", err)
+		return fmt.Errorf("%w\nNo node was powered off. To force these guests to stop: pxrun apply cluster_stop --arg force=true\n"+
+			"To start the other guests again: pxrun apply cluster_start", err)
 	}
 	if s.args.Force {
 		s.tellHard(t, lookAtNodes(ctx, t, s.up, time.Minute).record, s.Stages[stage])
@@ -292,7 +292,7 @@ func (s *stopping) shutDown(ctx context.Context, t module.Target, stage int) err
 func (s *stopping) tellHard(t module.Target, r power.Record, guests []guest.Guest) {
 	for _, g := range guests {
 		if _, hard := r[power.Entry{Stop: s.ID, Kind: power.Hard, Name: g.SID()}]; hard {
-			t.Warn(g.Node, g.String()+" did not shut down in time, and was stopped hard")
+			t.Warn(g.Node, g.String()+" did not shut down in time and was forced to stop")
 		}
 	}
 }
@@ -315,11 +315,11 @@ func (s *stopping) hold(ctx context.Context, t module.Target) error {
 
 func (s *stopping) setNoout(ctx context.Context, t module.Target, via string) error {
 	entry := power.Record{{Stop: s.ID, Kind: power.Flag, Name: "noout"}: false}
-	if err := runOn(ctx, t, via, "write the record", power.Append(entry)); err != nil {
+	if err := runOn(ctx, t, via, "write the shutdown record", power.Append(entry)); err != nil {
 		return err
 	}
 	_ = onEach(ctx, s.up, urgentPatience, func(ctx context.Context, node string) error { // copies, in case that node stays off
-		return runOn(ctx, t, node, "write the record", power.Append(entry))
+		return runOn(ctx, t, node, "write the shutdown record", power.Append(entry))
 	})
 	return runOn(ctx, t, via, "set noout", nooutCommand("set"))
 }
@@ -337,6 +337,6 @@ func (s *stopping) ending() string {
 }
 
 func (s *stopping) farewell(t module.Target) {
-	module.Tell(t, "", fmt.Sprintf("the nodes begin to power off within %s. To start the cluster: pxrun apply cluster_start",
+	module.Tell(t, "", fmt.Sprintf("the nodes start to power off within %s. To start the cluster: pxrun apply cluster_start",
 		humanize.Duration(s.Delay(len(s.Waves)-1))))
 }

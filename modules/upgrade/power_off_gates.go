@@ -52,7 +52,7 @@ func (s *stopping) closed(c *ceph.Cluster, silence error, policy checks.Policy) 
 		if s.site.Online(node) {
 			p = pve.ReachableProblem(node)
 		}
-		add("nodes", p, fmt.Sprintf("no answer from %s: %v", node, s.why), "all nodes answer", "pxrun status")
+		add("nodes", p, fmt.Sprintf("cannot reach %s: %v", node, s.why), "all nodes are reachable", "pxrun status")
 	}
 	for _, node := range s.undeclared() {
 		add("nodes", shutdownProblem("undeclared:"+node), "the site does not declare "+node,
@@ -71,7 +71,7 @@ func (s *stopping) closed(c *ceph.Cluster, silence error, policy checks.Policy) 
 	for _, id := range s.args.Last {
 		if _, exists := s.site.Guest(id); !exists && s.quorate() {
 			add("guests", shutdownProblem(fmt.Sprintf("last:%d", id)),
-				fmt.Sprintf("last names guest %d, which does not exist", id), "the guests in last exist", "pxrun status")
+				fmt.Sprintf("the argument \"last\" lists guest %d, which does not exist", id), "IDs of existing guests", "pxrun status")
 		}
 	}
 	for _, g := range s.guests(s.runs) {
@@ -106,7 +106,7 @@ func (s *stopping) siteGates(t module.Target) []module.Gate {
 		return nil
 	}
 	if down := s.guests(func(g guest.Guest) bool { return s.record.Has(power.Ran, g.SID()) && !s.runs(g) }); len(down) > 0 {
-		t.Warn("", fmt.Sprintf("the site's gates are not asked: guests are still down from the stop of %s", s.record.Since()))
+		t.Warn("", fmt.Sprintf("the site's gates are skipped: guests are still down after the cluster stop of %s", s.record.Since()))
 		return nil
 	}
 	return all

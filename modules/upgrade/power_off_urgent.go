@@ -76,9 +76,9 @@ func (h *hurrying) withOrders() []string {
 	return slices.Clone(h.ordered)
 }
 
-func (h *hurrying) despite(host, what string) { h.t.Warn(host, "going on, although "+what) }
+func (h *hurrying) despite(host, what string) { h.t.Warn(host, "continuing although "+what) }
 
-var errSlowGate = errors.New("no answer within " + urgentPatience.String())
+var errSlowGate = errors.New("no response within " + urgentPatience.String())
 
 // begin reads the cluster, and tells what would have refused a planned stop.
 func (h *hurrying) begin(ctx context.Context, t module.Target) {
@@ -123,7 +123,7 @@ func (h *hurrying) hurry(ctx context.Context, t module.Target) error {
 		}
 	}
 	if len(h.withOrders()) == 0 {
-		return errors.Join(errors.New("no node has taken its order to power off"), h.why)
+		return errors.Join(errors.New("no node has accepted the power-off command"), h.why)
 	}
 	h.farewell(t)
 	return nil
@@ -131,13 +131,13 @@ func (h *hurrying) hurry(ctx context.Context, t module.Target) error {
 
 // confirm is the run's last look at a node.
 func (h *hurrying) confirm(ctx context.Context, node string) error {
-	const byHand = "\nIf it is on, power it off by hand"
+	const byHand = "\nIf the node is still on, power it off manually"
 	ordered := h.withOrders()
 	if !slices.Contains(ordered, node) {
-		return errors.New("no order to power off has reached " + node + byHand)
+		return errors.New("the power-off command did not reach " + node + byHand)
 	}
 	if others := h.undeclared(); len(others) > 0 && node == ordered[0] {
-		return fmt.Errorf("no order to power off has reached %s, which the site does not declare%s", strings.Join(others, ", "), byHand)
+		return fmt.Errorf("the power-off command did not reach %s, which the site does not declare%s", strings.Join(others, ", "), byHand)
 	}
 	v := lookAtNodes(ctx, h.t, []string{node}, urgentPatience)
 	if err := h.recount(ordered, v); err != nil {
@@ -145,16 +145,17 @@ func (h *hurrying) confirm(ctx context.Context, node string) error {
 	}
 	switch {
 	case len(h.unsure(v)) > 0 && len(v.up) > 0:
-		return errors.New(node + " is restarting, which ends its order" + byHand)
+		return errors.New(node + " is rebooting, which cancels its scheduled power-off" + byHand)
 	case len(h.unsure(v)) > 0:
-		return errors.New(node + " took its order and no longer answers. It powers off by itself, unless it has restarted" + byHand)
+		return errors.New(node + " accepted the power-off command and is now unreachable. " +
+			"It powers off automatically unless it has rebooted" + byHand)
 	case !slices.Contains(h.withOrders(), node):
 		return onEach(ctx, v.up, urgentPatience, h.order)
 	}
 	return nil
 }
 
-var errWithdrawn = errors.New("the order to power off was withdrawn: the nodes stay on")
+var errWithdrawn = errors.New("the power-off was cancelled: the nodes stay on")
 
 // recount finds the nodes that have lost their order. One that has restarted gets it again.
 func (h *hurrying) recount(ordered []string, v *powerView) error {
@@ -170,7 +171,7 @@ func (h *hurrying) recount(ordered []string, v *powerView) error {
 		case n.boot == cmp.Or(h.boots[node], h.nodes[node].boot):
 			return errWithdrawn
 		default:
-			h.despite(node, node+" has restarted during the stop: its guests may have been cut off")
+			h.despite(node, node+" rebooted during the stop: its guests may not have shut down cleanly")
 			h.ordered, h.going = without(h.ordered, []string{node}), without(h.going, []string{node})
 		}
 	}
@@ -190,11 +191,11 @@ func (h *hurrying) order(ctx context.Context, node string) error {
 		return err
 	}
 	if err := onEach(ctx, []string{node}, urgentPatience, func(ctx context.Context, node string) error {
-		return runOn(ctx, h.t, node, "write the record", power.Append(h.entries()))
+		return runOn(ctx, h.t, node, "write the shutdown record", power.Append(h.entries()))
 	}); err != nil && ctx.Err() == nil && slices.Contains(h.up, node) {
 		h.despite(node, err.Error())
 	}
-	if err := runOn(ctx, h.t, node, "order the power-off", h.Order(node, h.spent())); err != nil {
+	if err := runOn(ctx, h.t, node, "schedule the power-off", h.Order(node, h.spent())); err != nil {
 		return err
 	}
 	h.mu.Lock()
@@ -231,7 +232,7 @@ func (h *hurrying) follow(ctx context.Context, stage int, chores <-chan struct{}
 	check := func(ctx context.Context) error {
 		ordered := h.withOrders()
 		if len(ordered) == 0 {
-			return errors.New("no node has its order")
+			return errors.New("no node has a scheduled power-off")
 		}
 		v := lookAtNodes(ctx, h.t, union(h.up, ordered), urgentPatience)
 		seen.Add(v.record.String())
@@ -251,7 +252,7 @@ func (h *hurrying) follow(ctx context.Context, stage int, chores <-chan struct{}
 		case <-chores:
 		default:
 			if last {
-				return errors.New("waiting for Ceph's noout or for onboot")
+				return errors.New("waiting for Ceph's noout flag to be set or onboot to be turned off")
 			}
 		}
 		return nil

@@ -20,8 +20,8 @@ import (
 var powerOnDoc string
 
 type powerOnArgs struct {
-	Within time.Duration `hcl:"within,optional" default:"15m" min:"10s" doc:"How long to wait for all nodes. After that, quorum is enough."`
-	Dead   []string      `hcl:"dead,optional" doc:"Nodes that stay off, and are not waited for."`
+	Within time.Duration `hcl:"within,optional" default:"15m" min:"10s" doc:"How long to wait for all nodes. After this time, pxrun continues if the cluster has quorum."`
+	Dead   []string      `hcl:"dead,optional" doc:"Nodes that stay powered off. pxrun does not wait for them."`
 }
 
 // Traits implements traits.Declarer.
@@ -46,7 +46,7 @@ func living(t module.Target, dead []string) ([]string, error) {
 	nodes, err := wholeCluster(t, startGate)
 	for _, node := range dead {
 		if err == nil && !slices.Contains(nodes, node) {
-			err = fmt.Errorf("dead: %q is not a node of the cluster. It has %s", node, strings.Join(nodes, ", "))
+			err = fmt.Errorf("dead: %q is not a node of the cluster. The nodes are %s", node, strings.Join(nodes, ", "))
 		}
 	}
 	return slices.DeleteFunc(slices.Clone(nodes), func(node string) bool { return slices.Contains(dead, node) }), err
@@ -71,7 +71,7 @@ func planPowerOn(ctx context.Context, t module.Target, args powerOnArgs) ([]modu
 	}
 	return []module.Change{powerStep(slices.Concat(v.up, t.Cluster().Nodes)[0], "on", summary, func(ctx context.Context, t module.Target) error {
 		withdraw := transport.Command{Argv: []string{"rm", "-rf", power.Orders}, Mutates: true, Timeout: time.Minute}
-		if err := runOnEach(ctx, t, ordered, "withdraw the order to power off", withdraw); err != nil {
+		if err := runOnEach(ctx, t, ordered, "cancel the scheduled power-off", withdraw); err != nil {
 			return err
 		}
 		return awaitNodes(ctx, t, nodes, args.Within)
@@ -101,7 +101,7 @@ func awaitNodes(ctx context.Context, t module.Target, nodes []string, within tim
 			}
 		}
 		if len(v.away) > 0 {
-			return fmt.Errorf("no answer from %s: switch on what is off", strings.Join(v.away, ", "))
+			return fmt.Errorf("cannot reach %s: power on any node that is off", strings.Join(v.away, ", "))
 		}
 		if !v.joined() {
 			return errors.New("not all nodes have joined the cluster")
@@ -111,6 +111,6 @@ func awaitNodes(ctx context.Context, t module.Target, nodes []string, within tim
 	if err == nil || ctx.Err() != nil || !lookAtCluster(ctx, t, nodes, startPatience).quorate() {
 		return err
 	}
-	t.Warn(nodes[0], "going on with the nodes that have quorum: "+err.Error())
+	t.Warn(nodes[0], "continuing with the nodes that have quorum: "+err.Error())
 	return nil
 }

@@ -22,10 +22,10 @@ import (
 var powerRestoreDoc string
 
 type powerRestoreArgs struct {
-	CephWithin  time.Duration `hcl:"ceph_within,optional" default:"15m" doc:"How long Ceph may take to serve all data. 0s does not wait for it."`
-	StartWithin time.Duration `hcl:"start_within,optional" default:"5m" min:"10s" doc:"How long the guests of one startup order may take to run."`
-	Dead        []string      `hcl:"dead,optional" doc:"Nodes that you know to be off. HA may then recover their guests on other nodes."`
-	Skip        []int         `hcl:"skip,optional" doc:"Guests that stay stopped although they ran."`
+	CephWithin  time.Duration `hcl:"ceph_within,optional" default:"15m" doc:"How long to wait until all Ceph data is available. 0s skips the wait."`
+	StartWithin time.Duration `hcl:"start_within,optional" default:"5m" min:"10s" doc:"How long guests with the same startup order may take to start."`
+	Dead        []string      `hcl:"dead,optional" doc:"Nodes that you have confirmed are powered off. HA may then recover their guests on other nodes."`
+	Skip        []int         `hcl:"skip,optional" doc:"IDs of guests to leave stopped although they were running before the cluster stopped."`
 }
 
 // Traits implements traits.Declarer.
@@ -56,7 +56,7 @@ func planPowerRestore(ctx context.Context, t module.Target, args powerRestoreArg
 	if forecast.Of(t).Will(forecast.PowersOn) {
 		c := powerStep(t.Cluster().Nodes[0], "restore", "start the guests that the stop has recorded, and revert its settings",
 			func(context.Context, module.Target) error { return errors.New("a forecast cannot be applied") })
-		c.Predicted = "the record is read when the nodes are on"
+		c.Predicted = "the shutdown record is read when the nodes are on"
 		return []module.Change{c}, nil
 	}
 	r := restoring{args, nodes, lookAtCluster(ctx, t, nodes, startPatience)}
@@ -64,16 +64,17 @@ func planPowerRestore(ctx context.Context, t module.Target, args powerRestoreArg
 	case len(r.up) == 0:
 		return nil, errors.Join(errNoQuorum, r.why)
 	case r.record.Since() == "":
-		t.Warn(r.up[0], "no stop is on record on "+strings.Join(r.up, ", ")+": no guest is started")
+		t.Warn(r.up[0], "no shutdown record was found on "+strings.Join(r.up, ", ")+": no guest is started")
 		return nil, nil
 	case !r.quorate() || r.site.Missing("configs") != "":
 		return nil, module.Refusals{{
-			Gate: startGate, Saw: "the guests cannot be read from a node with quorum", Want: "quorum", Look: "pvecm status", Fix: "switch more nodes on",
+			Gate: startGate, Saw: "the guests cannot be read from a node with quorum", Want: "quorum", Look: "pvecm status", Fix: "power on more nodes",
 		}}
 	}
 	for _, node := range args.Dead {
 		if r.site.Online(node) {
-			return nil, module.Refusals{{Gate: startGate, Saw: node + " is online", Want: "a dead node is off", Fix: "take it out of dead"}}
+			return nil, module.Refusals{{Gate: startGate, Saw: node + " is online",
+				Want: "all nodes that are listed as dead powered off", Fix: `remove the node from the argument "dead"`}}
 		}
 	}
 	r.recall(t)
@@ -84,11 +85,11 @@ func planPowerRestore(ctx context.Context, t module.Target, args powerRestoreArg
 // recall tells what went wrong in the stop, whose output nobody may have seen.
 func (r restoring) recall(t module.Target) {
 	if hard := r.guests(func(g guest.Guest) bool { return r.record.Has(power.Hard, g.SID()) }); len(hard) > 0 {
-		t.Warn("", "the stop has cut off "+guestList(hard)+": check the file systems and databases there")
+		t.Warn("", "the cluster stop forced "+guestList(hard)+" to power off: check the guest file systems and databases")
 	}
 	took := r.record.Open(power.Stopped)
 	if missed := without(r.all, took); len(missed) > 0 && len(took) > 0 {
-		t.Warn("", fmt.Sprintf("%s did not answer when the stop began: guests that ran there may not be on record", strings.Join(missed, ", ")))
+		t.Warn("", fmt.Sprintf("%s did not respond when the cluster stop started: guests that ran there may be missing from the shutdown record", strings.Join(missed, ", ")))
 	}
 }
 
@@ -177,7 +178,7 @@ func onlyWarn(ctx context.Context, t module.Target, err error) error {
 }
 
 func (r restoring) awaitCeph(ctx context.Context, t module.Target) error {
-	err := t.WaitFor(ctx, module.Condition{Name: "Ceph serves all data", Timeout: r.args.CephWithin, Every: 5 * time.Second, Check: func(ctx context.Context) error {
+	err := t.WaitFor(ctx, module.Condition{Name: "all Ceph data is available", Timeout: r.args.CephWithin, Every: 5 * time.Second, Check: func(ctx context.Context) error {
 		c, err := r.askCeph(ctx, t)
 		if c != nil && c.Status.Serving() != "" {
 			return errors.New(c.Status.Serving())
@@ -203,7 +204,7 @@ func (r restoring) settle(ctx context.Context, t module.Target, done func(power.
 	for e, was := range r.record {
 		r.record[e] = was || done(e)
 	}
-	return runOnEach(ctx, t, r.up, "write the record", power.Append(r.record))
+	return runOnEach(ctx, t, r.up, "write the shutdown record", power.Append(r.record))
 }
 
 // close reads the cluster again, settles what holds, and fails if anything is left.
@@ -222,9 +223,9 @@ func (r restoring) close(ctx context.Context, t module.Target) error {
 	}
 	for _, g := range r.site.Guests {
 		if r.owed(g) {
-			why := fmt.Sprintf("%s does not run on %s", g, g.Node)
+			why := fmt.Sprintf("%s is not running on %s", g, g.Node)
 			if g.Lock != "" {
-				why += fmt.Sprintf(". It is locked (%s): check it, then run there: %s unlock %d", g.Lock, g.Kind.Tool(), g.ID)
+				why += fmt.Sprintf(". It is locked (%s): check the guest, then run on its node: %s unlock %d", g.Lock, g.Kind.Tool(), g.ID)
 			}
 			leave(g.SID(), why, power.Ran, power.HAState)
 		}
@@ -232,7 +233,7 @@ func (r restoring) close(ctx context.Context, t module.Target) error {
 			leave(g.SID(), "onboot is still off for "+g.String(), power.Onboot)
 		}
 		if r.record.Has(power.Onboot, g.SID()) && !r.record.Has(power.Ran, g.SID()) && r.runs(g) {
-			t.Warn(g.Node, g.String()+" runs, and did not before the stop")
+			t.Warn(g.Node, g.String()+" is running, but was not running before the cluster stopped")
 		}
 	}
 	if r.record.Has(power.Flag, "noout") && len(r.cephNodes()) > 0 {
@@ -245,11 +246,11 @@ func (r restoring) close(ctx context.Context, t module.Target) error {
 		return err
 	}
 	if len(left) > 0 {
-		return fmt.Errorf("%s\nThe record stays open for that. Remove the cause, then: pxrun apply cluster_start\n"+
-			"If a node stays off, --arg 'dead=[\"NODE\"]' lets HA recover its guests. --arg 'skip=[ID]' gives up a guest", strings.Join(left, "\n"))
+		return fmt.Errorf("%s\nThese items stay in the shutdown record. Fix the cause, then run: pxrun apply cluster_start\n"+
+			"If a node stays off, --arg 'dead=[\"NODE\"]' lets HA recover its guests. --arg 'skip=[ID]' leaves a guest stopped", strings.Join(left, "\n"))
 	}
 	if len(r.up) < len(t.Cluster().Nodes) { // the marks must outweigh the file of a node that returns
 		return nil
 	}
-	return runOnEach(ctx, t, r.up, "remove the record", transport.Command{Argv: []string{"rm", "-f", power.File}, Mutates: true, Timeout: time.Minute})
+	return runOnEach(ctx, t, r.up, "remove the shutdown record", transport.Command{Argv: []string{"rm", "-f", power.File}, Mutates: true, Timeout: time.Minute})
 }

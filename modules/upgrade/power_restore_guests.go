@@ -34,11 +34,11 @@ func (r restoring) start(ctx context.Context, t module.Target, stage []guest.Gue
 		})
 	}
 	failed := starts.Wait()
-	err := t.WaitFor(ctx, module.Condition{Name: "the guests run", Timeout: r.args.StartWithin, Check: func(ctx context.Context) error {
+	err := t.WaitFor(ctx, module.Condition{Name: "the guests are running", Timeout: r.args.StartWithin, Check: func(ctx context.Context) error {
 		now := lookAtNodes(ctx, t, r.up, startPatience)
 		for i, g := range stage {
 			if begun[i] && !now.runs(g) {
-				return fmt.Errorf("%s does not run", g)
+				return fmt.Errorf("%s is not running", g)
 			}
 		}
 		return nil
@@ -78,16 +78,16 @@ func (r restoring) startOne(ctx context.Context, t module.Target, g guest.Guest)
 // clearError takes a resource out of the state error, where HA puts it if its storage was late at the boot.
 func (r restoring) clearError(ctx context.Context, t module.Target, g guest.Guest) error {
 	note := power.Append(power.Record{{Stop: module.WallTime(t).Unix(), Kind: power.HAState, Name: g.SID()}: false})
-	if err := runOnEach(ctx, t, r.up, "write the record", note); err != nil {
+	if err := runOnEach(ctx, t, r.up, "write the shutdown record", note); err != nil {
 		return err
 	}
 	if err := setHAState(ctx, t, r.site.From, g.SID(), "disabled"); err != nil {
 		return err
 	}
-	return t.WaitFor(ctx, module.Condition{Name: g.String() + " has left the state error", Timeout: r.args.StartWithin, Check: func(ctx context.Context) error {
+	return t.WaitFor(ctx, module.Condition{Name: g.String() + " has left the HA error state", Timeout: r.args.StartWithin, Check: func(ctx context.Context) error {
 		now := lookAtCluster(ctx, t, []string{r.site.From}, startPatience)
 		if again, _ := now.site.Guest(g.ID); !again.Managed.Known || again.Managed.Service.State == "error" {
-			return errors.New("HA has not taken note yet")
+			return errors.New("the HA manager has not processed the change yet")
 		}
 		return nil
 	}})

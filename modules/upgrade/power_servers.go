@@ -28,7 +28,7 @@ func lookWithServers(ctx context.Context, t module.Target, nodes []string, withi
 	v := lookAtCluster(ctx, t, nodes, within)
 	beside.Wait()
 	if unread != nil && len(v.up) > 0 {
-		t.Warn("", "servers among the guests may stop before their clients: "+unread.Error())
+		t.Warn("", "infrastructure guests may stop before the guests that depend on them: "+unread.Error())
 	}
 	v.orderServers(t, locations)
 	return v

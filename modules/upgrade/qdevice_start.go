@@ -34,12 +34,12 @@ func startQDevice(ctx context.Context, t module.Target) error {
 	c := transport.Command{Script: startQDeviceScript, Mutates: true, Timeout: 2 * time.Minute}
 	r, err := members.Exec(ctx, t, host, c)
 	if err != nil {
-		return fmt.Errorf("start %s after its upgrade: %w", qdevice, err)
+		return fmt.Errorf("cannot start %s after its upgrade: %w", qdevice, err)
 	}
 	if len(r.Stdout) == 0 {
 		return nil
 	}
-	t.Log(host, "started "+qdevice+", which its package leaves stopped")
+	t.Log(host, "started "+qdevice+", which the package upgrade had stopped")
 	return t.WaitFor(ctx, module.Condition{Name: "the QDevice votes again on " + host, Timeout: 2 * time.Minute, Check: func(ctx context.Context) error {
 		quorum := func(r transport.Result) (*pve.QuorumStatus, error) { return pve.ParseQuorum(r.Stdout) }
 		q, err := readParsed(ctx, t, transport.Command{Argv: []string{"corosync-quorumtool", "-s"}, Timeout: askTimeout}, quorum)
@@ -47,7 +47,7 @@ func startQDevice(ctx context.Context, t module.Target) error {
 			return err
 		}
 		if !slices.ContainsFunc(q.Members, func(m pve.QuorumMember) bool { return m.Local && m.Casting() }) {
-			return errors.New("it does not vote; look with corosync-qdevice-tool -s")
+			return errors.New("the QDevice is not voting (check: corosync-qdevice-tool -s)")
 		}
 		return nil
 	}})

@@ -32,18 +32,18 @@ import (
 var rebootDoc string
 
 type rebootArgs struct {
-	Mode     string         `hcl:"mode,optional" default:"auto" oneof:"auto always never major_upgrade" doc:"When to restart: auto, when there is a reason such as a newer kernel; always; never; major_upgrade, exactly when Proxmox VE 9 is installed and not yet booted."`
+	Mode     string         `hcl:"mode,optional" default:"auto" oneof:"auto always never major_upgrade" doc:"When to reboot: auto (if needed, such as for a newer kernel), always, never, or major_upgrade (only if Proxmox VE 9 is installed but not yet booted)."`
 	Return   time.Duration  `hcl:"return_within,optional" default:"30m" min:"10s" doc:"How long the node may take to respond again after the reboot command. Servers may need 15 minutes for their self-test."`
-	Guests   []string       `hcl:"guests,optional" doc:"Guests that may still run on the node; they are shut down with it, and start again if they are set to. Any other running guest is a refusal." example:"[\"ct:200\"]"`
-	Fallback bool           `hcl:"fallback_kernel,optional" default:"false" doc:"Try the new kernel once. If it fails, the node returns to the running kernel by itself."`
-	Wait     time.Duration  `hcl:"wait,optional" default:"5m" doc:"How long to retry gates that fail for a transient reason, such as a running backup, before the restart is refused."`
+	Guests   []string       `hcl:"guests,optional" doc:"Guests that may still run on the node. They shut down with the node, and start again if they are set to start at boot. pxrun refuses the reboot if any other guest is running." example:"[\"ct:200\"]"`
+	Fallback bool           `hcl:"fallback_kernel,optional" default:"false" doc:"Try the new kernel once. If it fails, the node automatically boots the previous kernel."`
+	Wait     time.Duration  `hcl:"wait,optional" default:"5m" doc:"How long to wait for a temporarily closed gate, for example during a backup, before pxrun refuses the reboot."`
 	Tolerate inventory.Refs `hcl:"tolerate,optional" doc:"Other nodes that may be down or in maintenance." example:"[cluster.lab.pve5]"`
 	Accept   []string       `hcl:"ceph_accept,optional" doc:"Ceph health checks to ignore." example:"[\"POOL_TOO_MANY_PGS\"]"`
 	Ignore   []string       `hcl:"ignore,optional" doc:"Gates to ignore: others, links, clocks, ha, tasks, ceph_flags." example:"[\"ha\"]"`
 
-	OnlyPlanned bool `hcl:"only_planned,optional" doc:"Plan no reboot if the packages are known to need none, and only report one that the plan did not show."`
+	OnlyPlanned bool `hcl:"only_planned,optional" doc:"Reboot only if the plan showed a reboot, and otherwise only warn. The plan omits the reboot if the packages are known not to need it."`
 
-	Decided map[string]string `hcl:"decided,optional" doc:"Findings about the next boot to accept, by the exact name that the refusal gives, each with a reason for the report." example:"{ \"network:pending\" = \"tested on pve1\" }"`
+	Decided map[string]string `hcl:"decided,optional" doc:"Pre-reboot warnings to ignore, as a map from warning name to reason. The refusal shows the name, and the report shows the reason." example:"{ \"network:pending\" = \"tested on pve1\" }"`
 }
 
 // Traits implements traits.Declarer.
@@ -71,9 +71,9 @@ type rebootOut struct {
 	Kernel     string   `hcl:"kernel" doc:"The running kernel."`
 	NextKernel string   `hcl:"next_kernel" doc:"The kernel of the next boot."`
 	BootID     string   `hcl:"boot_id" doc:"The boot ID, which changes with each boot."`
-	Required   bool     `hcl:"required" doc:"Whether there is a reason to restart."`
-	Reasons    []string `hcl:"reasons" doc:"The reasons."`
-	Signals    []string `hcl:"signals" doc:"Hints that suggest a restart but do not trigger one."`
+	Required   bool     `hcl:"required" doc:"Whether the node needs a reboot."`
+	Reasons    []string `hcl:"reasons" doc:"The reasons why the node needs a reboot."`
+	Signals    []string `hcl:"signals" doc:"Hints that suggest a reboot but do not trigger one."`
 }
 
 // rebooter is the module with what it knows of the machine that pxrun runs on.
@@ -85,7 +85,7 @@ type rebooter struct {
 func reboot(ownBootID func() string) module.Module {
 	r := rebooter{ownBootID}
 	return module.Define(module.Spec{
-		Name: "reboot", Summary: "Reboot a node if it needs it and the cluster can spare it, and wait for it", Doc: rebootDoc, Risk: module.RiskDisruptive,
+		Name: "reboot", Summary: "Reboot a node if that is needed and safe, and wait for it to boot", Doc: rebootDoc, Risk: module.RiskDisruptive,
 		ExplicitFacts: true,
 		Purpose:       module.Procedure,
 	}, module.Funcs[rebootArgs, rebootOut]{
@@ -132,7 +132,7 @@ func readStart(ctx context.Context, t module.Target, host string, more ...transp
 	}
 	results, err := conn.Batch(ctx, append([]transport.Command{packages.BootProbe(), notesProbe}, more...))
 	if err != nil {
-		return start{}, fmt.Errorf("%s: inspect its kernels: %w", host, err)
+		return start{}, fmt.Errorf("%s: cannot inspect the kernels: %w", host, err)
 	}
 	kernels, err := packages.ReadBoot(results[0])
 	if err != nil {
@@ -140,7 +140,7 @@ func readStart(ctx context.Context, t module.Target, host string, more ...transp
 	}
 	s := start{Boot: kernels, more: results[2:]}
 	if err := results[1].Err(notesProbe); err != nil {
-		return start{}, fmt.Errorf("%s: read pxrun's restart records: %w", host, err)
+		return start{}, fmt.Errorf("%s: cannot read pxrun's reboot records: %w", host, err)
 	}
 	s.sent, s.pinned = parseNotes(results[1].Out())
 	return s, nil
@@ -159,8 +159,9 @@ func (r rebooter) refuseOwn(ctx context.Context, t module.Target, host string, s
 		return nil
 	}
 	return &module.Refusal{
-		Host: host, Gate: "restart " + host, Saw: "pxrun runs on it, or in a container of it, and could not continue afterwards: " + err.Error(),
-		Want: "a run that can be resumed after the boot", Look: "hostname", Fix: "remove that cause, or run pxrun on another machine",
+		Host: host, Gate: "reboot " + host,
+		Saw:  "pxrun runs on this node or in one of its containers, and could not continue after the reboot: " + err.Error(),
+		Want: "a run that can be resumed after the boot", Look: "hostname", Fix: "fix the cause, or run pxrun on another machine",
 	}
 }
 
@@ -201,7 +202,7 @@ func (r rebooter) planSettled(ctx context.Context, t module.Target, args rebootA
 		refusals := append(alone(t, host), rejected.RefuseBoot(host, s.Boot)...)
 		if own := r.refuseOwn(ctx, t, host, s); own != nil {
 			if args.Mode != rebootMajor {
-				permit.Offer(own, permit.Set("mode", "never").Then(", which restarts no node"))
+				permit.Offer(own, permit.Set("mode", "never").Then(", which skips all reboots"))
 			}
 			refusals = append(refusals, own)
 		}
@@ -245,7 +246,7 @@ func tended(ctx context.Context, t module.Target, host string) bool {
 
 func withHost(host string, err error) error {
 	if r, ok := errors.AsType[*module.Refusal](err); ok {
-		r.Host, r.Gate = host, "restart "+host
+		r.Host, r.Gate = host, "reboot "+host
 		return module.Refusals{r}
 	}
 	return err
@@ -257,7 +258,7 @@ const comingSettings = "an earlier task changes kernel settings"
 func coming(t module.Target, host string) string {
 	earlier := forecast.Of(t).On(host)
 	if earlier.Will(forecast.Upgrades) {
-		return "an earlier task installs packages; whether they require a restart is decided afterwards"
+		return "an earlier task installs packages; pxrun then checks whether a reboot is needed"
 	}
 	if _, due := forecast.Last[kernel.NeedsReboot](earlier); due {
 		return comingSettings
@@ -282,8 +283,8 @@ func alone(t module.Target, host string) module.Refusals {
 		return nil
 	}
 	return module.Refusals{{
-		Host: host, Gate: "restart " + host, Saw: "the task is for " + strings.Join(others, ", ") + " too, and works on all of its hosts at once",
-		Want: "one node of a cluster at a time", Fix: `put the task into a rolling block, or name one host: hosts = ["` + host + `"]`,
+		Host: host, Gate: "reboot " + host, Saw: "the task would reboot " + strings.Join(others, ", ") + " at the same time",
+		Want: "one node of a cluster at a time", Fix: `put the task into a rolling block, or specify one host: hosts = ["` + host + `"]`,
 	}}
 }
 
@@ -307,11 +308,11 @@ func decide(s start, args rebootArgs, run, coming string) (decision, error) {
 		return decision{}, nil
 	case p != nil && s.passedOver():
 		return decision{}, &module.Refusal{
-			Saw:  fmt.Sprintf("it came back on kernel %s instead of %s", s.Running, p.New),
+			Saw:  fmt.Sprintf("the node booted kernel %s instead of %s", s.Running, p.New),
 			Want: "kernel " + p.New, Look: "proxmox-boot-tool status", Fix: untriedHelp,
 		}
 	case p != nil:
-		reasons := []string{"kernel " + p.New + " is pinned for the next start"}
+		reasons := []string{"kernel " + p.New + " is pinned for the next boot"}
 		return decision{pin: p.Untried, restart: true, unpin: true, reasons: reasons}, nil
 	}
 	needed, reasons := s.Reboot(args.Mode)
@@ -319,7 +320,7 @@ func decide(s start, args rebootArgs, run, coming string) (decision, error) {
 	switch {
 	case restarted && s.sent.Expect != "" && s.sent.Expect != s.Running:
 		return decision{}, &module.Refusal{
-			Saw:  fmt.Sprintf("this run has restarted it, and it came back on kernel %s instead of %s", s.Running, s.sent.Expect),
+			Saw:  fmt.Sprintf("this run has rebooted the node, but it booted kernel %s instead of %s", s.Running, s.sent.Expect),
 			Want: "kernel " + s.sent.Expect, Look: "uname -r; proxmox-boot-tool kernel list; proxmox-boot-tool status", Fix: bootLoaderHelp,
 		}
 	case restarted && slices.ContainsFunc(s.Settings, missed):
@@ -338,7 +339,7 @@ func decide(s start, args rebootArgs, run, coming string) (decision, error) {
 }
 
 // bootLoaderHelp is what to do about a boot loader that does not know the kernel.
-const bootLoaderHelp = "update the boot loader (proxmox-boot-tool refresh, or update-grub) and restart the drained node manually; then pxrun resume"
+const bootLoaderHelp = "update the boot loader (proxmox-boot-tool refresh, or update-grub) and reboot the drained node manually; then pxrun resume"
 
 func changesOf(host string, s start, args rebootArgs, d decision) []module.Change {
 	var changes []module.Change
@@ -388,7 +389,7 @@ func changesOf(host string, s start, args rebootArgs, d decision) []module.Chang
 
 // gateOptionsOf are what the gates let pass for a restart.
 func gateOptionsOf(ctx context.Context, t module.Target, host string, args rebootArgs) gateOptions {
-	o := gateOptions{Gate: "restart " + host, Empty: true, Policy: gatePolicy(t, args.Tolerate, args.Accept, args.Ignore)}
+	o := gateOptions{Gate: "reboot " + host, Empty: true, Policy: gatePolicy(t, args.Tolerate, args.Accept, args.Ignore)}
 	var others conc.WaitGroup
 	others.Go(func() { o = inBlock(ctx, t, host, o) })
 	drained := fromLedger(ctx, t, host)
@@ -397,7 +398,7 @@ func gateOptionsOf(ctx context.Context, t module.Target, host string, args reboo
 	o.Stay = slices.Concat(drained.Stay, args.Guests)
 	if t.Block() == nil { // in a block, the drain decides which guests stay
 		o.StayOverride = func(sid string) permit.Permission {
-			return permit.List("guests", sid).After("name each guest that may be shut down with the node: ")
+			return permit.List("guests", sid).After("list each guest that may be shut down with the node: ")
 		}
 	}
 	return o

@@ -88,7 +88,7 @@ func checkBootedKernel(t module.Target, host, before, expect string, now start) 
 		return nil // the next change rejects the kernel, and fails
 	}
 	if now.passedOver() && now.Running != expect {
-		return fmt.Errorf("%s came back on kernel %s instead of %s: %s", host, now.Running, expect, untriedHelp)
+		return fmt.Errorf("%s booted kernel %s instead of %s: %s", host, now.Running, expect, untriedHelp)
 	}
 	return cameBack(t, host, before, expect, now.Running)
 }
@@ -99,9 +99,10 @@ func cameBack(t module.Target, host, before, expect, running string) error {
 		t.Record(host, module.Version{Package: "kernel", Before: before, After: running})
 	}
 	if expect != "" && expect != running {
-		return fmt.Errorf("%s came back, and runs kernel %s instead of %s\n  check: uname -r; proxmox-boot-tool kernel list; proxmox-boot-tool status; journalctl -b -1 -e\n  next: if it hung on %s and was switched off and on, find out why (its console, journalctl -b -1); else %s", host, running, expect, expect, bootLoaderHelp)
+		return fmt.Errorf("%s booted kernel %s instead of %s\n  check: uname -r; proxmox-boot-tool kernel list; proxmox-boot-tool status; journalctl -b -1 -e\n"+
+			"  next: if the node hung on %s and was power-cycled, find the cause (console, journalctl -b -1); otherwise %s", host, running, expect, expect, bootLoaderHelp)
 	}
-	module.Tell(t, host, "it is up again, with kernel "+running)
+	module.Tell(t, host, "the node is up again with kernel "+running)
 	return nil
 }
 
@@ -160,26 +161,26 @@ func waitForStart(
 	var w watch
 	var took time.Duration
 	err := t.WaitFor(ctx, module.Condition{
-		Name: host + " is back from its restart", Timeout: limit, Every: 500 * time.Millisecond,
+		Name: host + " has rebooted", Timeout: limit, Every: 500 * time.Millisecond,
 		Check: func(ctx context.Context) error {
 			id, since, err := askStart(ctx, t, host)
 			switch {
 			case err != nil:
 				if !w.down {
-					t.Log(host, "it is down")
+					t.Log(host, "the node is down for its reboot")
 				}
 				w.down, w.last = true, firstOf(err.Error())
 				w.counted = w.counted || countWithout(ctx, t, host)
-				return notYetError("it does not answer: " + w.last)
+				return notYetError("Waiting for " + host + " to boot") // lostNode reports w.last after a timeout
 			case id == before:
-				return notYetError("it has not gone down yet")
+				return notYetError("Waiting for " + host + " to shut down")
 			}
 			took = since
 			return nil
 		},
 	})
 	if _, late := errors.AsType[notYetError](err); err != nil && (!late || ctx.Err() != nil) {
-		return 0, fmt.Errorf("%s restarts, and was not waited for: %w", host, err)
+		return 0, fmt.Errorf("%s is rebooting, but pxrun stopped waiting for it: %w", host, err)
 	}
 	if breaker != nil {
 		defer func() { _ = breaker.Revoke(ctx, t) }() // a cycle has used the grant up
@@ -191,9 +192,9 @@ func waitForStart(
 		return 0, lostNode(ctx, t, host, w, limit)
 	}
 	if err := breaker.Cycle(ctx, t); err != nil {
-		return 0, fmt.Errorf("%w\n  saw: no power cycle: %w", lostNode(ctx, t, host, w, limit), err)
+		return 0, fmt.Errorf("%w\n  saw: the node was not power-cycled: %w", lostNode(ctx, t, host, w, limit), err)
 	}
-	t.Warn(host, "no sign of life for "+humanize.Span(limit)+": its power was cycled at "+breaker.Address())
+	t.Warn(host, "no response for "+humanize.Span(limit)+": power-cycled the node through "+breaker.Address())
 	return waitForStart(ctx, t, host, before, limit, nil)
 }
 
@@ -262,30 +263,30 @@ func firstOf(text string) string {
 func lostNode(ctx context.Context, t module.Target, host string, w watch, limit time.Duration) error {
 	var b strings.Builder
 	if !w.down {
-		fmt.Fprintf(&b, "%s received the restart command and has not shut down within %s", host, humanize.Span(limit))
-		b.WriteString("\n  check: systemctl list-jobs; journalctl -e; ha-manager status: a guest that does not shut down, or the HA policy \"migrate\", holds it up")
-		b.WriteString("\n  next: stop what blocks the shutdown; the restart then continues")
+		fmt.Fprintf(&b, "%s received the reboot command but has not shut down within %s", host, humanize.Span(limit))
+		b.WriteString("\n  check: systemctl list-jobs; journalctl -e; ha-manager status: a guest that does not shut down, or the HA policy \"migrate\", can block the shutdown")
+		b.WriteString("\n  next: stop the guest or job that blocks the shutdown; the reboot then continues")
 		return errors.New(b.String())
 	}
 	t.Record(host, module.NodeDown{Saw: w.last})
 	seen, online := powercycle.SeenByOthers(ctx, t, host)
 	what := "has not come back"
-	look := "its console, or its management controller (fence_device reports the power state)"
-	next := "switch the power off and on if it hangs; unless fallback_kernel does so, choose the kernel that ran " +
-		"before in the boot menu"
+	look := "the node's console or management controller (fence_device reports the power state)"
+	next := "if the node hangs, power it off and on. Without fallback_kernel, select the previous " +
+		"kernel in the boot menu"
 	if online {
 		what = "is back in the cluster, but pxrun has not reached it"
-		look = "from another node, ssh to its address in /etc/pve/corosync.conf, or use its console: " +
+		look = "from another node, ssh to this node's address in /etc/pve/corosync.conf, or use its console: " +
 			"ip -br addr; ifquery -c -a; systemctl status networking ssh; pve-firewall status"
-		next = "leave its power on: it runs. Repair its management network, firewall or SSH server"
+		next = "the node is running, so do not power it off. Repair its management network, firewall or SSH server"
 	}
 	fmt.Fprintf(&b, "%s %s within %s (return_within)", host, what, humanize.Span(limit))
-	fmt.Fprintf(&b, "\n  saw: SSH from here: %s", w.last)
+	fmt.Fprintf(&b, "\n  saw: SSH from the controller: %s", w.last)
 	for _, line := range seen {
 		b.WriteString("\n  saw: " + line)
 	}
 	fmt.Fprintf(&b, "\n  check: %s\n  next: %s. Then: pxrun resume, or pxrun release %s", look, next, host)
-	b.WriteString("\n  left: what this run has set for the node (maintenance, noout, kernel pins, stopped guests) stays until then: pxrun status")
+	b.WriteString("\n  left: the node's temporary changes (maintenance, noout, kernel pins, stopped guests) remain until then: pxrun status")
 	return errors.New(b.String())
 }
 

@@ -62,8 +62,8 @@ func (d decision) withheld(t module.Target, args rebootArgs) bool {
 
 func (d decision) warnOfWithheld(t module.Target) {
 	if d.predicted == "" {
-		t.Warn(t.Host().Name, "a reboot is due that the plan did not show, and is left out: "+
-			strings.Join(d.reasons, "; ")+". To make it: pxrun apply rolling_reboot")
+		t.Warn(t.Host().Name, "a reboot is needed, but was skipped because the plan did not show it: "+
+			strings.Join(d.reasons, "; ")+". To reboot: pxrun apply rolling_reboot")
 	}
 }
 
@@ -75,5 +75,5 @@ func (d decision) shown(host string) string {
 	case d.expected.Likelihood == expect.Certain:
 		return "reboot " + host + ": " + d.expected.Why
 	}
-	return "no reboot is expected; reboot " + host + " only if one turns out to be due"
+	return "no reboot is expected; reboot " + host + " only if necessary"
 }

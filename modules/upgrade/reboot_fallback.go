@@ -32,7 +32,7 @@ func (s start) passedOver() bool {
 func planFallback(ctx context.Context, t module.Target, host string) (mayCycle bool, _ error) {
 	r, err := members.Try(ctx, t, host, fallback.Survey())
 	if err != nil {
-		return false, fmt.Errorf("%s: inspect its boot loader: %w", host, err)
+		return false, fmt.Errorf("%s: cannot inspect the boot loader: %w", host, err)
 	}
 	if limit := fallback.Limit(r.Out()); limit != "" {
 		t.Warn(host, "fallback_kernel is limited: "+limit)
@@ -44,7 +44,7 @@ func planFallback(ctx context.Context, t module.Target, host string) (mayCycle b
 	return powercycle.Allowed(t, host) != nil, nil
 }
 
-const cycleYourself = "if the new kernel hangs, you must cycle the power yourself: "
+const cycleYourself = "if the new kernel hangs, you must power-cycle the node manually: "
 
 // provedSwitch returns nil if the power must not be cycled, with a warning if the site expects otherwise.
 func provedSwitch(ctx context.Context, t module.Target, host string) *powercycle.Switch {
@@ -95,7 +95,7 @@ func endChange(host string, planned start, args rebootArgs, d decision) module.C
 	}
 	p := planned.pinned
 	if planned.fellBack() {
-		c.Summary = fmt.Sprintf("reject kernel %s, which has failed on %s, and stay on %s", p.New, host, p.Old)
+		c.Summary = fmt.Sprintf("block kernel %s, which has failed on %s, and stay on %s", p.New, host, p.Old)
 		c.Facts = []any{p.New, p.Old}
 	}
 	c.Apply = func(ctx context.Context, t module.Target) error {
@@ -106,7 +106,7 @@ func endChange(host string, planned start, args rebootArgs, d decision) module.C
 		err = endAttempt(ctx, t, host, s)
 		// A run on the node itself resumes with nobody reading its plan, so it must fail to be noticed.
 		if failed, ok := errors.AsType[fellBackError](err); ok && planned.fellBack() && !d.own {
-			t.Warn(host, failed.what()+". To take the rest of the upgrade back: pxrun apply rollback")
+			t.Warn(host, failed.what()+". To roll back the rest of the upgrade: pxrun apply rollback")
 			return nil
 		}
 		return err
@@ -122,7 +122,7 @@ func awaitVerdict(ctx context.Context, t module.Target, host string, args reboot
 		Check: func(ctx context.Context) error {
 			r, err := members.Try(ctx, t, host, fallback.Judged())
 			if err == nil && r.Exit != 0 {
-				return errors.New("pxrun-fallback.service has not finished; pxrun release ends it")
+				return errors.New("pxrun-fallback.service has not finished; pxrun release stops the service")
 			}
 			return err
 		},
@@ -161,14 +161,14 @@ func endAttempt(ctx context.Context, t module.Target, host string, s start) erro
 type fellBackError struct{ host, good, bad string }
 
 func (e fellBackError) what() string {
-	return fmt.Sprintf("kernel %s has failed on %s, which is back on %s. The cluster rejects that kernel until a "+
-		"newer one comes", e.bad, e.host, e.good)
+	return fmt.Sprintf("kernel %s has failed on %s, which is back on %s. The failed kernel is blocked on all nodes until a "+
+		"newer kernel is available", e.bad, e.host, e.good)
 }
 
 func (e fellBackError) Error() string {
 	return e.what() +
 		"\n  check: journalctl --list-boots; journalctl -b -1 -e. An early failure shows only on the console" +
-		"\n  next: pxrun apply rollback takes the upgrade back; pxrun resume continues without that kernel; " +
+		"\n  next: pxrun apply rollback rolls back the upgrade; pxrun resume continues without that kernel; " +
 		"pxrun release returns the node to service as it is"
 }
 

@@ -55,9 +55,9 @@ func decideMajor(s start, stage major.Stage, args rebootArgs, run string, ahead 
 	d, err := decide(s, args, run, "")
 	if err == nil && s.Stays() && s.Next() == s.Running && s.pinned == nil {
 		return decision{}, &module.Refusal{
-			Saw:  "it stays on " + s.Running + ", because its kernel of Proxmox VE 9 has failed and is rejected",
+			Saw:  "the node stays on " + s.Running + ", because its Proxmox VE 9 kernel failed and is blocked",
 			Want: "a kernel of Proxmox VE 9", Look: "pxrun status; apt list 'proxmox-kernel-*'",
-			Fix: "install another kernel and pin it with proxmox-boot-tool kernel pin, or pin the rejected one " +
+			Fix: "install another kernel and pin it with proxmox-boot-tool kernel pin, or pin the blocked kernel " +
 				"once the cause is fixed; then pxrun resume",
 		}
 	}

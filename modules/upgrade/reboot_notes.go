@@ -90,17 +90,17 @@ func kernelOf(f gates.Facts, run string) (v gates.Verdict, known bool) {
 	}
 	s := f.States[i]
 	if by, since, yes := s.GoingDown(); yes && by != run {
-		v = gates.Verdict{Reading: module.Reading{Gate: checkKernel, Saw: fmt.Sprintf("run %s requested its restart %s ago, and it has not gone down yet", by, humanize.Span(since.Round(time.Second))),
-			Want: "no restart under way"}, Look: "cat " + sentFile + "; systemctl list-jobs"}
+		v = gates.Verdict{Reading: module.Reading{Gate: checkKernel, Saw: fmt.Sprintf("run %s requested a reboot %s ago, but the node has not shut down yet", by, humanize.Span(since.Round(time.Second))),
+			Want: "no reboot in progress"}, Look: "cat " + sentFile + "; systemctl list-jobs"}
 		return v, true
 	}
 	if run == "" || sent.Run != run {
 		return v, false
 	}
-	v = gates.Verdict{Reading: module.Reading{Gate: checkKernel, Saw: "it runs " + s.Kernel, Want: "kernel " + sent.Expect + " after a restart", OK: true}, Look: "uname -r; proxmox-boot-tool kernel list"}
+	v = gates.Verdict{Reading: module.Reading{Gate: checkKernel, Saw: "the node runs " + s.Kernel, Want: "kernel " + sent.Expect + " after a reboot", OK: true}, Look: "uname -r; proxmox-boot-tool kernel list"}
 	switch {
 	case s.BootID == sent.BootID:
-		v.OK, v.Saw = false, "it has not restarted since this run requested it"
+		v.OK, v.Saw = false, "this run requested a reboot, but the node has not rebooted"
 	case sent.Expect != "" && s.Kernel != sent.Expect:
 		v.OK, v.Fix = false, bootLoaderHelp
 	}

@@ -26,10 +26,10 @@ func (s start) newSettingsSince() bool {
 func refuseMissed(s start) error {
 	all := slices.DeleteFunc(slices.Clone(s.Settings), func(d kernel.Difference) bool { return !missed(d) })
 	return accept.Named(&module.Refusal{
-		Saw:  "this run has restarted it, and these kernel settings are not in effect: " + kernel.List(all),
-		Want: "running values that are the configured ones",
+		Saw:  "this run has rebooted the node, but these kernel settings are not in effect: " + kernel.List(all),
+		Want: "all configured kernel settings in effect",
 		Look: "cat /proc/cmdline; modprobe -c; journalctl -b -u systemd-modules-load",
-		Fix:  "remove the cause and restart the drained node manually; then pxrun resume",
+		Fix:  "fix the cause and reboot the drained node manually; then pxrun resume",
 	}, missedProblem(s.node))
 }
 

@@ -104,7 +104,7 @@ func predictStops(ctx context.Context, t module.Target, node string) []module.Ch
 	}
 	return []module.Change{{
 		ID: node + "/stops", Host: node, Action: module.Run, Imperative: true,
-		Summary: "shut down the guests that remain on " + node + ", in their startup order", Predicted: "only if it reboots",
+		Summary: "shut down the guests that remain on " + node + ", in their startup order", Predicted: "only if the node reboots",
 		Apply: func(context.Context, module.Target) error { return errors.New("a predicted change cannot be applied") },
 	}}
 }

@@ -29,10 +29,10 @@ type releaseArgs struct {
 	Start    time.Duration `hcl:"start_timeout,optional" default:"5m" min:"1s" doc:"How long a guest that was stopped may take to start."`
 	Move     time.Duration `hcl:"move_timeout,optional" default:"2h" min:"1m" doc:"How long one guest may take to migrate back."`
 	Shutdown time.Duration `hcl:"shutdown_timeout,optional" default:"3m" min:"1s" doc:"How long a container may take to shut down before it migrates back."`
-	MayStop  []string      `hcl:"may_stop,optional" doc:"Guests, by id, that may be stopped in the end although they ran before." example:"[\"104\"]"`
-	Settle   time.Duration `hcl:"settle,optional" default:"10m" min:"0s" doc:"How long to wait for HA guests to return automatically. One that does not return causes a warning."`
+	MayStop  []string      `hcl:"may_stop,optional" doc:"IDs of guests that are allowed to stay stopped although they were running before." example:"[\"104\"]"`
+	Settle   time.Duration `hcl:"settle,optional" default:"10m" min:"0s" doc:"How long to wait for HA guests to return automatically. pxrun warns if a guest does not return."`
 
-	Decided map[string]string `hcl:"decided,optional" doc:"Findings about the next boot to accept, as in the module reboot." example:"{ \"dkms:nvidia:missing\" = \"not needed\" }"`
+	Decided map[string]string `hcl:"decided,optional" doc:"Pre-reboot warnings to ignore, as a map from warning name to reason. See the reboot module." example:"{ \"dkms:nvidia:missing\" = \"not needed\" }"`
 }
 
 // Traits implements traits.Declarer.
@@ -41,13 +41,13 @@ func (releaseArgs) Traits() traits.Traits {
 }
 
 type releaseOut struct {
-	InService bool     `hcl:"in_service" doc:"Whether all temporary changes of drain are reverted."`
+	InService bool     `hcl:"in_service" doc:"Whether all temporary changes of the drain are reverted."`
 	Home      []string `hcl:"home" doc:"The guests that run on the node."`
 }
 
 func release() module.Module {
 	return module.Define(module.Spec{
-		Name: "release", Summary: "Return a drained node to service: Ceph, HA and its guests", Doc: releaseDoc,
+		Name: "release", Summary: "Return a drained node to service, and restore its guests, HA and Ceph", Doc: releaseDoc,
 		Risk: module.RiskDisruptive, Serves: true,
 		ExplicitFacts: true,
 		Purpose:       module.Procedure,
@@ -86,7 +86,7 @@ func planReturn(ctx context.Context, t module.Target, args releaseArgs, l *ledge
 	case mendedFirst, l == nil && (planning || drained):
 		return []module.Change{{
 			ID: node + "/release", Host: node, Action: module.Update, Summary: summary,
-			Predicted: "what to revert is known after the drain",
+			Predicted: "the changes to revert are known after the drain",
 			Apply:     func(context.Context, module.Target) error { return errors.New("a predicted change cannot be applied") },
 		}}, nil
 	case l == nil:
@@ -101,9 +101,10 @@ func planReturn(ctx context.Context, t module.Target, args releaseArgs, l *ledge
 	f := filling{node: node, args: args, w: w, l: *l, stopped: map[string]bool{}, going: map[string]bool{}}
 	if n := w.Nodes[node]; n == nil || n.Err != nil || !w.Online(node) {
 		return nil, module.Refusals{{
-			Host: node, Gate: "release " + node, Saw: "the node is unavailable: the cluster does not see it, or it does not answer", Want: "a node that is online and healthy",
+			Host: node, Gate: "return " + node + " to service",
+			Saw: "the node is unavailable: it is offline in the cluster or unreachable", Want: "a node that is online and healthy",
 			Look: "pvecm status; cat /etc/pve/.members",
-			Fix:  "bring it back; then pxrun resume. After a reboot task, add node_healthy before release: it waits for the node",
+			Fix:  "bring the node online, then run pxrun resume. To wait for a node after a reboot task, add a node_healthy task before the release task",
 		}}
 	}
 	if refusals := w.refuseHeld(node, t.Run(), forecast.Of(t)); len(refusals) > 0 {
@@ -165,8 +166,9 @@ func (f filling) leaving(ctx context.Context, t module.Target) error {
 		return nil
 	}
 	return module.Refusals{{
-		Host: f.node, Gate: "release " + f.node, Saw: still[i].String() + " is still migrating away, as requested by an interrupted run", Want: "no migration in progress",
-		Look: "pvenode task list --source active", Fix: "run it again when that has ended, or pxrun release, which waits for it",
+		Host: f.node, Gate: "return " + f.node + " to service",
+		Saw: still[i].String() + " is still migrating away, as requested by an interrupted run", Want: "no migration in progress",
+		Look: "pvenode task list --source active", Fix: "try again after the migration, or run pxrun release, which waits for the migration",
 	}}
 }
 
@@ -174,10 +176,12 @@ func (f filling) leaving(ctx context.Context, t module.Target) error {
 func (f filling) unknown() module.Refusals {
 	var out module.Refusals
 	no := func(saw, want, look string) {
-		out = append(out, &module.Refusal{Host: f.node, Gate: "release " + f.node, Saw: saw, Want: want, Look: look, Fix: "run it again when it answers"})
+		out = append(out, &module.Refusal{Host: f.node, Gate: "return " + f.node + " to service",
+			Saw: saw, Want: want, Look: look, Fix: "try again when the status can be read"})
 	}
 	if f.l.Noout && f.w.ceph == nil {
-		no("noout was set for its OSDs, and Ceph does not say whether it still is: "+cmp.Or(f.w.silence, "it is not configured any more"), "an answer from Ceph", "ceph -s; ceph osd dump | grep flags")
+		no("noout was set for the node's OSDs, and its current state cannot be read: "+cmp.Or(f.w.silence, "Ceph is no longer configured"),
+			"a response from Ceph", "ceph -s; ceph osd dump | grep flags")
 	}
 	if f.l.Maintenance {
 		why := f.w.Missing("ha manager", "ha resources", "ha commands")
@@ -185,7 +189,7 @@ func (f filling) unknown() module.Refusals {
 			why = "the HA manager has written no status"
 		}
 		if why != "" {
-			no("it was put into maintenance, and whether it still is cannot be determined: "+why, "the status of the HA manager", "ha-manager status; cat /etc/pve/ha/manager_status")
+			no("cannot determine whether the node is still in maintenance mode: "+why, "the status of the HA manager", "ha-manager status; cat /etc/pve/ha/manager_status")
 		}
 	}
 	return out
@@ -258,7 +262,7 @@ func (f filling) starts() (out []module.Change, away []string) {
 		}
 		g, ok := f.guest(d.SID)
 		if !ok {
-			away = append(away, d.Guest+" no longer exists, and is not started")
+			away = append(away, d.Guest+" no longer exists, so pxrun cannot start it")
 			continue
 		}
 		runs, known := f.w.Runs(g)
@@ -267,12 +271,12 @@ func (f filling) starts() (out []module.Change, away []string) {
 		case known && runs && resumed && !f.going[d.SID]:
 			continue
 		case f.stopped[d.SID]:
-			away = append(away, g.String()+" was stopped outside this run, and is not started")
+			away = append(away, g.String()+" was stopped outside this run, so pxrun does not start it")
 			continue
 		case g.ByHA() && f.l.Ignored[d.SID] != "":
 			continue // it is back under HA, in the state that was last asked for
 		case g.Node != f.node && !g.ByHA():
-			away = append(away, fmt.Sprintf("%s was moved to %s outside this run, and is not started", g, g.Node))
+			away = append(away, fmt.Sprintf("%s was migrated to %s outside this run, so pxrun does not start it", g, g.Node))
 			continue
 		}
 		out = append(out, module.Change{
@@ -346,10 +350,10 @@ func (f filling) homecomers() (home []module.Change, stay []string) {
 		case g.Node == f.node:
 			continue
 		case g.Node != d.To:
-			stay = append(stay, fmt.Sprintf("%s is on %s, where it was moved outside this run, and stays there", g, g.Node))
+			stay = append(stay, fmt.Sprintf("%s was migrated to %s outside this run, and stays there", g, g.Node))
 			continue
 		case !started && (!known || !runs):
-			stay = append(stay, fmt.Sprintf("%s does not run on %s any more, and stays there", g, g.Node))
+			stay = append(stay, fmt.Sprintf("%s is no longer running on %s, so it stays there", g, g.Node))
 			continue
 		case f.l.Home == string(rolling.ReturnBalanced) && f.w.Committed(g.Node) <= f.w.Committed(f.node)+g.Memory:
 			continue // it is as well off where it is
@@ -411,7 +415,7 @@ func (f filling) forget(stay []string) module.Change {
 	}
 	summary := "delete the drain record of " + f.node + ": it is back in service"
 	if f.l.InPlace {
-		summary = "delete the upgrade record of " + f.node + ": its turn is over"
+		summary = "delete the upgrade record of " + f.node + ": the upgrade is complete"
 	}
 	return module.Change{
 		ID: f.node + "/forget", Host: f.node, Action: module.Delete, Undoes: undoes,

@@ -46,9 +46,9 @@ func (f filling) leaveMaintenance(ctx context.Context, t module.Target) error {
 		lrm := s.LRMs[f.node]
 		switch {
 		case slices.Contains(s.Manager.Maintenance, f.node) || s.Manager.Nodes[f.node] != "online":
-			return fmt.Errorf("the HA manager reports it as %s (check: ha-manager status)", s.Manager.Nodes[f.node])
+			return fmt.Errorf("the HA manager reports the node as %s (check: ha-manager status)", s.Manager.Nodes[f.node])
 		case lrm.Mode != "active":
-			return fmt.Errorf("its LRM is in mode %s (check: systemctl status pve-ha-lrm)", lrm.Mode)
+			return fmt.Errorf("the node's HA agent is in mode %s (check: systemctl status pve-ha-lrm)", lrm.Mode)
 		}
 		return v.writes(ctx, t, s)
 	}})
@@ -97,7 +97,7 @@ func (f filling) haHome(ctx context.Context, t module.Target, v *evacuation, bef
 			}
 		}
 		if len(waiting) > 0 {
-			return errors.New("still away: " + strings.Join(waiting, ", "))
+			return errors.New("not migrated back yet: " + strings.Join(waiting, ", "))
 		}
 		return nil
 	}})
@@ -162,7 +162,7 @@ func (f filling) start(ctx context.Context, t module.Target, g guest.Guest, d le
 		return errors.Join(err, failed)
 	}
 	if err != nil && ctx.Err() == nil && mayStayDown(t, f.l, g) {
-		t.Warn(f.node, g.String()+" stays down, as accepted: "+moves.FirstLine(err))
+		t.Warn(f.node, g.String()+" stays stopped because the problem is accepted: "+moves.FirstLine(err))
 		return nil
 	}
 	if runs := f.upAgain(ctx, t, g, err); runs != nil {
@@ -190,7 +190,7 @@ func (f filling) upAgain(ctx context.Context, t module.Target, g guest.Guest, er
 		}
 		moves.AskNodes(ctx, t, site, []string{f.node, at.Node})
 		if up, known := site.Runs(at); !known || !up {
-			return errors.Join(err, fmt.Errorf("%s does not run (check: %s status %d)", g, g.Kind.Tool(), g.ID))
+			return errors.Join(err, fmt.Errorf("%s is not running (check: %s status %d)", g, g.Kind.Tool(), g.ID))
 		}
 		return nil
 	}})

@@ -54,9 +54,9 @@ func deadGuests(l ledger, site *guest.Site) []deadGuest {
 		case state == "error":
 			out = append(out, deadGuest{guest: g, saw: fmt.Sprintf("%s is in state error on %s%s: the HA manager has stopped retrying", g, g.Node, locked), lasting: true})
 		case !known:
-			out = append(out, deadGuest{guest: g, saw: fmt.Sprintf("whether %s runs on %s cannot be determined", g, g.Node), helped: true})
+			out = append(out, deadGuest{guest: g, saw: fmt.Sprintf("cannot determine whether %s is running on %s", g, g.Node), helped: true})
 		case !runs:
-			saw := fmt.Sprintf("%s does not run on %s%s", g, g.Node, locked)
+			saw := fmt.Sprintf("%s is not running on %s%s", g, g.Node, locked)
 			out = append(out, deadGuest{guest: g, saw: saw, helped: g.ByHA(), stopped: true})
 		}
 	}
@@ -95,7 +95,7 @@ func (f filling) prove(ctx context.Context, t module.Target) error {
 		return failed
 	}
 	wait := func(limit time.Duration) error {
-		return t.WaitFor(ctx, module.Condition{Name: "the guests of " + f.node + " run", Timeout: limit, Every: 2 * time.Second, Check: look})
+		return t.WaitFor(ctx, module.Condition{Name: "the guests of " + f.node + " are running", Timeout: limit, Every: 2 * time.Second, Check: look})
 	}
 	err := wait(standsStill)
 	if err != nil && ctx.Err() == nil && f.startLate(ctx, t, dead) {
@@ -142,7 +142,7 @@ func sawOf(dead []deadGuest) []string {
 
 // judgeDead records what was seen, and refuses what no policy allows.
 func (f filling) judgeDead(t module.Target, dead []deadGuest) error {
-	const gate, want = "guests", "every guest that ran on the node before to run"
+	const gate, want = "guests", "all guests that ran on the node running again"
 	var refused, borne []deadGuest
 	var named []string
 	for _, d := range dead {
@@ -152,7 +152,7 @@ func (f filling) judgeDead(t module.Target, dead []deadGuest) error {
 		}
 		refused = append(refused, d)
 	}
-	r := module.Reading{Gate: gate, Saw: "all of them do", Want: want, OK: len(dead) == 0}
+	r := module.Reading{Gate: gate, Saw: "all guests are running", Want: want, OK: len(dead) == 0}
 	if len(dead) > 0 {
 		r.Saw = strings.Join(sawOf(dead), "; ")
 	}
@@ -164,18 +164,18 @@ func (f filling) judgeDead(t module.Target, dead []deadGuest) error {
 		return nil
 	}
 	g := refused[0].guest
-	look, cure := fmt.Sprintf("%s status %d", g.Kind.Tool(), g.ID), fmt.Sprintf("start it (%s start %d)", g.Kind.Tool(), g.ID)
+	look, cure := fmt.Sprintf("%s status %d", g.Kind.Tool(), g.ID), fmt.Sprintf("start the guest (%s start %d)", g.Kind.Tool(), g.ID)
 	if g.ByHA() {
 		look = "ha-manager status; journalctl -u pve-ha-crm -u pve-ha-lrm"
 		if refused[0].lasting {
-			cure = fmt.Sprintf("fix the cause: ha-manager set %s --state disabled, and --state started when it is stopped", g.SID())
+			cure = fmt.Sprintf("fix the cause, run ha-manager set %s --state disabled, and set --state started once the guest has stopped", g.SID())
 		}
 	}
 	if g.Lock != "" {
-		cure = fmt.Sprintf("if no task is running on it, remove the lock (%s unlock %d) and %s", g.Kind.Tool(), g.ID, cure)
+		cure = fmt.Sprintf("if no task is running for the guest, remove the lock (%s unlock %d) and %s", g.Kind.Tool(), g.ID, cure)
 	}
 	return module.Refusals{permit.With(&module.Refusal{
-		Host: f.node, Gate: "release " + f.node + " (" + gate + ")", Saw: strings.Join(sawOf(refused), "; "), Want: want, Look: look,
+		Host: f.node, Gate: "return " + f.node + " to service (" + gate + ")", Saw: strings.Join(sawOf(refused), "; "), Want: want, Look: look,
 		Fix: cure + ", then pxrun resume",
 	}, permit.List("may_stop", strconv.Itoa(g.ID)))}
 }

@@ -100,7 +100,7 @@ func lookThrough(
 		return w, nil
 	}
 	return nil, module.Refusals{{
-		Host: avoid, Gate: "read the state of the guests", Saw: w.noActor(), Want: "a quorate node whose /etc/pve answers", Look: "pvecm status; ls /etc/pve/nodes", Fix: "bring offline nodes back",
+		Host: avoid, Gate: "read the state of the guests", Saw: w.noActor(), Want: "a quorate node with a readable /etc/pve", Look: "pvecm status; ls /etc/pve/nodes", Fix: "bring offline nodes back",
 	}}
 }
 
@@ -238,7 +238,7 @@ func (w *world) consult(ctx context.Context, t module.Target, nodes []string) ma
 					}
 					out[id] = p
 				} else {
-					out[id] = guest.Preconditions{Refused: "no answer: " + err.Error()}
+					out[id] = guest.Preconditions{Refused: "no response: " + err.Error()}
 				}
 			}
 		})

@@ -131,15 +131,15 @@ func (w *world) awaitCeph(ctx context.Context, t module.Target, node string, wai
 		}
 		return nil
 	}
-	if wait > 0 && t.WaitFor(ctx, module.Condition{Name: "Ceph answers", Check: answers, Timeout: wait, Every: 5 * time.Second}) == nil {
+	if wait > 0 && t.WaitFor(ctx, module.Condition{Name: "Ceph responds", Check: answers, Timeout: wait, Every: 5 * time.Second}) == nil {
 		return nil
 	}
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
 	return module.Refusals{{
-		Host: node, Gate: "drain " + node, Saw: "Ceph does not answer: " + why, Want: "an answer from Ceph: an unknown state is not safe",
-		Look: "ceph -s; ceph health detail", Fix: "bring its monitors back", Problem: ceph.UnavailableProblem().Name(),
+		Host: node, Gate: "drain " + node, Saw: "Ceph is not responding: " + why, Want: "a response from Ceph, to verify that it is safe to continue",
+		Look: "ceph -s; ceph health detail", Fix: "bring the Ceph monitors back online", Problem: ceph.UnavailableProblem().Name(),
 	}}
 }
 

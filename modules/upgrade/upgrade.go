@@ -28,17 +28,17 @@ var upgradeDoc string
 
 type upgradeArgs struct {
 	MaxAge      time.Duration      `hcl:"max_age,optional" default:"1h" min:"1m" doc:"Maximum age of the package lists before they are refreshed. Lists older than the last repository change are always refreshed."`
-	Hold        []string           `hcl:"hold,optional" doc:"Packages that are kept at their version: they are put on hold and stay so." example:"[\"pve-qemu-kvm\"]"`
+	Hold        []string           `hcl:"hold,optional" doc:"Packages to keep at their installed version. They are put on hold, and stay on hold after the run." example:"[\"pve-qemu-kvm\"]"`
 	Removals    []string           `hcl:"allow_removals,optional" doc:"Packages that the upgrade may remove, by their exact names. Core Proxmox VE packages are never removed." example:"[\"libfoo1\"]"`
-	Repos       []string           `hcl:"allow_repositories,optional" doc:"Repositories, by address, whose suite, origin and subscription are not checked." example:"[\"http://mirror.example.com/pve\"]"`
-	Other       []string           `hcl:"allow_other_versions,optional" doc:"Packages that may get another version than the run has shown, or than staging has run, if that one is no longer available." example:"[\"libc6\"]"`
+	Repos       []string           `hcl:"allow_repositories,optional" doc:"Addresses of repositories to exclude from the suite, origin and subscription checks." example:"[\"http://mirror.example.com/pve\"]"`
+	Other       []string           `hcl:"allow_other_versions,optional" doc:"Packages that may be installed in a different version if the planned version, or the version tested on staging, is no longer available." example:"[\"libc6\"]"`
 	MinFreeRoot int                `hcl:"min_free_root,optional" default:"2048" min:"0" doc:"MiB that must be free on /, in addition to the pending download."`
-	MinFreeBoot int                `hcl:"min_free_boot,optional" default:"200" min:"0" doc:"How many MiB have to be free at /boot. A new kernel also needs a tenth more than the largest present one takes, there and on each EFI system partition of proxmox-boot-tool; a value below the default caps that."`
+	MinFreeBoot int                `hcl:"min_free_boot,optional" default:"200" min:"0" doc:"MiB that must be free on /boot. A new kernel also needs 110% of the size of the largest installed kernel, on /boot and on each EFI system partition of proxmox-boot-tool. A value below the default also limits this requirement."`
 	Tolerate    inventory.NodeRefs `hcl:"tolerate,optional" doc:"Other nodes that may be down or in maintenance." example:"[cluster.lab.pve5]"`
 	Ignore      []string           `hcl:"ignore,optional" doc:"Gates to ignore: others (no other node down or in maintenance), quorum (the cluster keeps its quorum while corosync restarts on this node)." example:"[\"quorum\"]"`
 
-	Rejected   []string `hcl:"allow_rejected,optional" doc:"Versions that were taken back and may return: a package, package=version, kernel, the run that took them back, or all." example:"[\"pve-qemu-kvm\"]"`
-	OldKernels bool     `hcl:"remove_old_kernels,optional" doc:"First purge the kernels that are neither running, pinned, the newest, nor the way back from an upgrade."`
+	Rejected   []string `hcl:"allow_rejected,optional" doc:"Blocked versions to allow again after a rollback. Each entry is a package, package=version, the ID of the rollback run, or the word kernel or all." example:"[\"pve-qemu-kvm\"]"`
+	OldKernels bool     `hcl:"remove_old_kernels,optional" doc:"Purge old kernels before the upgrade. The running, pinned and newest kernels are kept, as is the kernel needed for a rollback."`
 }
 
 // Traits implements traits.Declarer.
@@ -70,10 +70,10 @@ func (a *upgradeArgs) Validate() error {
 }
 
 type upgradeOut struct {
-	RebootRequired bool              `hcl:"reboot_required" doc:"Whether there is a reason to restart the host."`
-	RebootReasons  []string          `hcl:"reboot_reasons" doc:"The reasons: a newer kernel, microcode, libraries that corosync or pmxcfs still use."`
+	RebootRequired bool              `hcl:"reboot_required" doc:"Whether the host needs a reboot."`
+	RebootReasons  []string          `hcl:"reboot_reasons" doc:"Why a reboot is needed: a newer kernel, new microcode, or replaced libraries that corosync or pmxcfs still use."`
 	Upgraded       map[string]string `hcl:"upgraded" doc:"The packages that this run has installed or upgraded, with their new versions."`
-	KeptFiles      []string          `hcl:"kept_files" doc:"Configuration files that a package wanted to replace in this run, and that were kept."`
+	KeptFiles      []string          `hcl:"kept_files" doc:"Configuration files that were kept in this run although a package included a new version."`
 	Pending        int               `hcl:"pending" doc:"Number of packages that can still be upgraded."`
 	Kernel         string            `hcl:"kernel" doc:"The running kernel."`
 	NextKernel     string            `hcl:"next_kernel" doc:"The kernel of the next boot."`
@@ -119,7 +119,7 @@ func planUpgradeOf(ctx context.Context, t module.Target, args upgradeArgs, s pac
 	host := t.Host().Name
 	if job, ok := s.Running(Job); ok {
 		c := upgradeChange(t, args, s)
-		c.Summary, c.Predicted = fmt.Sprintf("wait for the upgrade started by run %s", job.Run), "it is still running"
+		c.Summary, c.Predicted = fmt.Sprintf("wait for the upgrade started by run %s", job.Run), "the upgrade is still running"
 		c.Facts = []any{job.Run}
 		return []module.Change{c}, nil
 	}
@@ -142,7 +142,7 @@ func planUpgradeOf(ctx context.Context, t module.Target, args upgradeArgs, s pac
 		takeback.NoteRolledBack(t, host)
 	}
 	if overtaken := s.Overtaken(); len(overtaken) > 0 {
-		t.Warn(host, "newer versions were installed meanwhile, and stay: "+strings.Join(overtaken, ", "))
+		t.Warn(host, "newer versions were installed in the meantime and are kept: "+strings.Join(overtaken, ", "))
 	}
 	// The versions are pinned when they are first shown, unless the nodes are still to be compared.
 	pin := func() {
@@ -196,8 +196,8 @@ func together(t module.Target, host string) module.Refusals {
 		return nil
 	}
 	return module.Refusals{{
-		Host: host, Gate: "upgrade " + host, Saw: "the task would upgrade " + strings.Join(nodes, ", ") + " at once", Want: "one node of a cluster at a time",
-		Look: "the hosts of the task", Fix: "put the task into a rolling block, or name one node in hosts",
+		Host: host, Gate: "upgrade " + host, Saw: "the task would upgrade " + strings.Join(nodes, ", ") + " at the same time", Want: "one node of a cluster at a time",
+		Look: "the hosts of the task", Fix: "put the task into a rolling block, or specify one node in hosts",
 	}}
 }
 

@@ -29,12 +29,12 @@ const (
 
 type upgradeCheckArgs struct {
 	Different   []string `hcl:"allow_different,optional" doc:"Packages that may end up in different versions on different nodes." example:"[\"pve-manager\"]"`
-	Hold        []string `hcl:"hold,optional" doc:"As in the module upgrade."`
-	Removals    []string `hcl:"allow_removals,optional" doc:"As in the module upgrade."`
-	Repos       []string `hcl:"allow_repositories,optional" doc:"As in the module upgrade."`
-	MinFreeRoot int      `hcl:"min_free_root,optional" default:"2048" min:"0" doc:"As in the module upgrade."`
-	MinFreeBoot int      `hcl:"min_free_boot,optional" default:"200" min:"0" doc:"As in the module upgrade."`
-	OldKernels  bool     `hcl:"remove_old_kernels,optional" doc:"As in the module upgrade."`
+	Hold        []string `hcl:"hold,optional" doc:"Packages to keep at their installed version. See the upgrade module."`
+	Removals    []string `hcl:"allow_removals,optional" doc:"Packages that the upgrade may remove. See the upgrade module."`
+	Repos       []string `hcl:"allow_repositories,optional" doc:"Addresses of repositories that are not checked. See the upgrade module."`
+	MinFreeRoot int      `hcl:"min_free_root,optional" default:"2048" min:"0" doc:"MiB that must be free on /. See the upgrade module."`
+	MinFreeBoot int      `hcl:"min_free_boot,optional" default:"200" min:"0" doc:"MiB that must be free on /boot. See the upgrade module."`
+	OldKernels  bool     `hcl:"remove_old_kernels,optional" doc:"Whether old kernels are purged before the upgrade. See the upgrade module."`
 	Final       bool     `hcl:"final,optional" doc:"Only compare the installed versions, after the upgrade, and warn of differences."`
 }
 
@@ -93,7 +93,7 @@ func readNodePackages(ctx context.Context, t module.Target) ([]packages.Node, er
 		preview, _ := frame.Split(r[1]) // it only adds a warning
 		before := gates.ParseBaseline(preview)
 		if known := before.Problems(); len(known) > 0 && !module.Performing(t) {
-			t.Warn(h.Name, fmt.Sprintf("%s: a problem that exists before the drain does not keep the node out of service afterwards (%s)",
+			t.Warn(h.Name, fmt.Sprintf("%s: this problem exists before the drain, so it will not prevent the node's return to service (%s)",
 				strings.Join(known, "; "), strings.Join(before.Names(h.Name), ", ")))
 		}
 		return n, nil
@@ -162,7 +162,7 @@ func planUpgradeCheck(ctx context.Context, t module.Target, a upgradeCheckArgs) 
 const freshLists = packages.FreshLists
 
 // upgradedAlready marks a refresh that is not expected: the others only catch up with the node. No upgrade is planned for it.
-const upgradedAlready = "it is upgraded already: only if the other nodes find still newer packages, which then need a new plan"
+const upgradedAlready = "the node is already upgraded; if other nodes find even newer packages, you must create a new plan"
 
 // refreshPlanned reports whether an earlier task of the plan is expected to fetch the package lists of a host.
 func refreshPlanned(t module.Target, host string) bool {
@@ -267,7 +267,8 @@ func lagRefusals(node string, lags []packages.Lag) module.Refusals {
 		return nil
 	}
 	return module.Refusals{permit.With(&module.Refusal{
-		Host: node, Gate: checkGate, Saw: "it would end up with " + strings.Join(saw, ", "), Want: "the same versions on all nodes: guests cannot migrate to older ones",
+		Host: node, Gate: checkGate, Saw: "the node would end up with " + strings.Join(saw, ", "),
+		Want: "the same versions on all nodes, because guests cannot migrate to a node with older versions",
 		Look: "apt-cache policy " + names[0],
 		Fix:  "give all nodes the same repositories and pins, then apt-get update",
 	}, permit.List("allow_different", names...))}

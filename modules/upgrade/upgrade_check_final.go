@@ -20,7 +20,7 @@ func (a upgradeCheckArgs) compareInstalled(ctx context.Context, t module.Target)
 	nodes := iter.Mapper[inventory.Host, packages.Node]{MaxGoroutines: 64}.Map(t.Hosts(), func(h *inventory.Host) packages.Node {
 		s, err := readPackagesOf(ctx, t, h.Name)
 		if err != nil {
-			t.Warn(h.Name, "its package versions were not compared: "+err.Error())
+			t.Warn(h.Name, "cannot compare the node's package versions: "+err.Error())
 		}
 		return packages.Node{Name: h.Name, State: packages.State{Versions: s.Versions, Held: s.Held, Boot: s.Boot}}
 	})
@@ -35,7 +35,7 @@ func (a upgradeCheckArgs) compareInstalled(ctx context.Context, t module.Target)
 	}
 	names := slices.DeleteFunc(slices.Sorted(maps.Keys(differ)), func(name string) bool { return slices.Contains(exempt, name) })
 	if len(names) > 0 {
-		t.Warn("", fmt.Sprintf("the nodes differ in %s, such as %s (%s): upgrade again, or name them in allow_different",
+		t.Warn("", fmt.Sprintf("the nodes have different versions of %s, such as %s (%s): upgrade again, or list the packages in allow_different",
 			packages.Count(len(names)), names[0], differ[names[0]]))
 	}
 }

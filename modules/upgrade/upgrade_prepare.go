@@ -115,8 +115,8 @@ func (a upgradeArgs) clusterGates(ctx context.Context, t module.Target, gate str
 		others.Wait()
 		if err != nil {
 			return module.Refusals{{
-				Host: host, Gate: gate, Saw: "the drain's record cannot be read: " + err.Error(),
-				Want: "to know which guests may run on the node", Look: "cat " + ledgerFile,
+				Host: host, Gate: gate, Saw: "cannot read the drain record: " + err.Error(),
+				Want: "a readable drain record, which lists the guests that may run on the node", Look: "cat " + ledgerFile,
 			}}
 		}
 		o.StaysUp = drained != nil && drained.InPlace && drained.Run == t.Run()

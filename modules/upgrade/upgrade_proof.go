@@ -73,7 +73,7 @@ func proved(r transport.Result, after packages.State, missing []string) error {
 		failed = append(failed, fmt.Errorf("apt-get succeeded, but not every package has its new version: %s", strings.Join(missing, "; ")))
 	}
 	if doubt := after.Boot.Doubt(); doubt != "" && after.IsNode() {
-		failed = append(failed, fmt.Errorf("the node would not boot again: %s; look with ls /boot; proxmox-boot-tool kernel list", doubt))
+		failed = append(failed, fmt.Errorf("the node would not boot again: %s (check: ls /boot; proxmox-boot-tool kernel list)", doubt))
 	}
 	return errors.Join(failed...)
 }
@@ -101,7 +101,7 @@ func nextStep(after packages.State, out string) string {
 	}
 	switch {
 	case len(after.Unfinished) > 0 || after.Interrupted:
-		fmt.Fprintf(&b, "\n  left behind: packages that dpkg has not finished with: %s\n  check: dpkg --audit; the output is in %s\n  next: fix the cause and run this again: it begins with dpkg --configure -a", names(after.Unfinished), logDir)
+		fmt.Fprintf(&b, "\n  left behind: packages that dpkg has not finished with: %s\n  check: dpkg --audit; the output is in %s\n  next: fix the cause and try again; pxrun first runs dpkg --configure -a", names(after.Unfinished), logDir)
 	default:
 		b.WriteString("\n  no package is left half installed; the output is in " + logDir)
 	}
@@ -134,7 +134,7 @@ func reportKept(t module.Target, before, after packages.State, r transport.Resul
 	host, paths := t.Host().Name, kept(before, after, string(r.Stdout)+"\n"+string(r.Stderr))
 	for _, path := range paths {
 		t.Record(host, module.KeptFile{Path: path, New: offered(after, path)})
-		t.Warn(host, fmt.Sprintf("%s was changed on this node and is kept; the version of the package is %s: compare them", path, offered(after, path)))
+		t.Warn(host, fmt.Sprintf("%s was modified on this node and is kept; compare it with the package's version in %s", path, offered(after, path)))
 	}
 	return paths
 }
@@ -178,7 +178,7 @@ func keepSummary(ctx context.Context, t module.Target, earlier, done summary) er
 		return err
 	}
 	if err := conn.Put(ctx, transport.File{Path: summaryFile, Content: bytes.NewReader(text), Mode: 0o644}); err != nil {
-		t.Warn(t.Host().Name, "what was upgraded could not be written to "+summaryFile+": "+err.Error())
+		t.Warn(t.Host().Name, "cannot write the upgrade summary to "+summaryFile+": "+err.Error())
 	}
 	return nil
 }

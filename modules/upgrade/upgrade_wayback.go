@@ -33,7 +33,7 @@ func secureWayBack(ctx context.Context, t module.Target, host string, s packages
 	if err == nil || ctx.Err() != nil || s.LacksSpace(l) {
 		return err
 	}
-	t.Warn(host, "this upgrade may have no way back: "+err.Error())
+	t.Warn(host, "a rollback of this upgrade may not be possible: "+err.Error())
 	return nil
 }
 
@@ -44,7 +44,7 @@ func keepOldVersions(ctx context.Context, t module.Target, host string, s packag
 	}
 	k := h.Secure(s, s.Needs(l))
 	if err := members.Do(ctx, t, host, k.Prepare()); err != nil {
-		return fmt.Errorf("write to %s: %w", wayback.Dir, err)
+		return fmt.Errorf("cannot write to %s: %w", wayback.Dir, err)
 	}
 	if len(k.Evicted) > 0 {
 		t.Warn(host, "to free space, the old versions from before run "+strings.Join(k.Evicted, ", ")+" were deleted")
@@ -58,7 +58,7 @@ func keepOldVersions(ctx context.Context, t module.Target, host string, s packag
 		return err
 	}
 	for _, text := range wayback.Failures(r.Out()).Texts() {
-		t.Warn(host, "no way back for "+text)
+		t.Warn(host, "no rollback is possible for "+text)
 	}
 	return r.Err(c)
 }
@@ -86,6 +86,6 @@ func describeWayBack(ctx context.Context, t module.Target, s packages.State, l p
 	}
 	impact.WayBack = "the old versions are kept on each node: pxrun apply rollback"
 	if t.Cluster() == nil {
-		impact.WayBack = "the old versions are kept for the module downgrade"
+		impact.WayBack = "the old versions are kept for the downgrade module"
 	}
 }

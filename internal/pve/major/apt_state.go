@@ -65,7 +65,7 @@ func ParseAptState(result transport.Result) (AptState, error) {
 	var s AptState
 	answers, err := frame.Split(result)
 	if err != nil {
-		return s, fmt.Errorf("inspect the packages: %w", err)
+		return s, fmt.Errorf("cannot inspect the packages: %w", err)
 	}
 	if err := requireAnswers(answers, stagingReads); err != nil {
 		return s, err
@@ -84,7 +84,7 @@ func ParseAptState(result transport.Result) (AptState, error) {
 	}
 	s.Fetched = words[1]
 	if s.FetchedAge, err = time.ParseDuration(words[2]); err != nil {
-		return s, fmt.Errorf("inspect the packages: age of the staged lists: %w", err)
+		return s, fmt.Errorf("cannot inspect the packages: age of the staged lists: %w", err)
 	}
 	staged := maps.Collect(answers.All())
 	for _, name := range solverReads {

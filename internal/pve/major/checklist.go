@@ -41,7 +41,7 @@ func ParseChecklist(output []byte) ([]Message, error) {
 	}
 	if stated["TOTAL"] == "" {
 		body = strings.TrimSpace(body)
-		return nil, fmt.Errorf("it ended without a summary, after %q", body[strings.LastIndexByte(body, '\n')+1:])
+		return nil, fmt.Errorf("the output ended without a summary, after %q", body[strings.LastIndexByte(body, '\n')+1:])
 	}
 	var messages []Message
 	seen := map[Level]int{}
@@ -60,7 +60,7 @@ func ParseChecklist(output []byte) ([]Message, error) {
 		}
 	}
 	if stated["FAILURES"] != strconv.Itoa(seen[LevelFail]) || stated["WARNINGS"] != strconv.Itoa(seen[LevelWarn]) {
-		return nil, fmt.Errorf("its summary counts %s failures and %s warnings, but it printed %d and %d", stated["FAILURES"], stated["WARNINGS"], seen[LevelFail], seen[LevelWarn])
+		return nil, fmt.Errorf("the summary counts %s failures and %s warnings, but the output contains %d and %d", stated["FAILURES"], stated["WARNINGS"], seen[LevelFail], seen[LevelWarn])
 	}
 	for i, m := range messages {
 		messages[i].Text = strings.Join(strings.Fields(m.Text), " ")

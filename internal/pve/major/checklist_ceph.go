@@ -11,7 +11,7 @@ import (
 const poolsUnknown = "/unknown"
 
 func cephTooOld(h ruleHit) []Finding {
-	return []Finding{{Name: "ceph:release", Kind: Blocker, Text: "Ceph is " + h.subject + ", and Proxmox VE 9 needs 19 Squid", Advice: "upgrade it first, one release at a time: pxrun apply ceph_upgrade --arg to=squid"}}
+	return []Finding{{Name: "ceph:release", Kind: Blocker, Text: "Ceph is " + h.subject + ", and Proxmox VE 9 needs 19 Squid", Advice: "upgrade Ceph first, one release at a time: pxrun apply ceph_upgrade --arg to=squid"}}
 }
 
 // unlessAbandoned tells the remains of a Ceph that nothing uses from one that needs an upgrade or a repair. pxrun never removes them:
@@ -30,13 +30,13 @@ func unlessAbandoned(inUse ruleJudge) ruleJudge {
 		case pools == "" || pools == ".mgr":
 			evidence = "it has no pool"
 		case strings.HasSuffix(pools, poolsUnknown) && h.node["osds"] == "":
-			evidence = "no monitor answers, this node has no OSD"
+			evidence = "no monitor responds, this node has no OSD"
 		default:
 			return inUse(h)
 		}
 		return []Finding{{
 			Name: "ceph:abandoned", Kind: Blocker, Text: "Ceph fails pve8to9 and looks abandoned: " + evidence + ", and no storage uses it",
-			Advice: "if it is, move /etc/pve/ceph.conf away and remove only the servers, after a simulation: " +
+			Advice: "if Ceph is unused, move /etc/pve/ceph.conf away and remove only the server packages. Simulate the removal first: " +
 				"apt-get -s remove ceph ceph-base ceph-mon ceph-mgr ceph-mgr-modules-core ceph-osd ceph-mds ceph-volume. Removing ceph* would remove QEMU too",
 		}}
 	}

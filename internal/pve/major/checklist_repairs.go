@@ -59,7 +59,7 @@ func addThinCheckFlag(h ruleHit) []Finding {
 	const name = "lvm:thin-check"
 	files := strings.Fields(h.node["lvm.conf"])
 	if len(files) == 0 {
-		return reportAs(Blocker, name, "add it by hand: without it a thin pool may not activate")(h)
+		return reportAs(Blocker, name, "add --clear-needs-check-flag manually, or a thin pool may not activate")(h)
 	}
 	return h.repairedBy(name, sedRepair("add --clear-needs-check-flag to LVM's thin_check_options",
 		`/^[^#]*--clear-needs-check-flag/b; /`+thinOptionsLine+`/{s/\[/[ "--clear-needs-check-flag",/; s/,\s*\]/ ]/;}`, files...))
@@ -95,7 +95,7 @@ func convertStorageRetention(h ruleHit) []Finding {
 	s, _ := config.FindSection(storages, h.subject)
 	count, err := strconv.Atoi(s.Values["maxfiles"])
 	if err != nil {
-		return reportAs(Blocker, name, "replace it with prune-backups in "+storageConf)(h)
+		return reportAs(Blocker, name, "replace maxfiles with prune-backups in "+storageConf)(h)
 	}
 	set := "pvesm set " + shellescape.Quote(h.subject)
 	r := Repair{

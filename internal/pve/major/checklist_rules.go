@@ -73,19 +73,19 @@ var checklistRules = sync.OnceValue(func() []checklistRule {
 		drop(`'proxmox-backup' package not found`, `could not match the 'proxmox-backup' package`),
 
 		rule(warn, `updates for the following packages are available: (.*)`, pendingUpdates),
-		rule(fail, `unable to retrieve list of package updates`, reportAs(Blocker, nameUpdates, "make apt-get update work")),
+		rule(fail, `unable to retrieve list of package updates`, reportAs(Blocker, nameUpdates, "fix the errors of apt-get update")),
 		rule(fail, `\S+ package is too old`, reportAs(Blocker, "version", updateFirst)),
 		rule(fail, `proxmox-ve package not found|unable to retrieve package version|unable to determine (?:running kernel|installed (?:proxmox-ve|corosync))`,
 			reportAs(Blocker, "installation", "repair the installation until pveversion -v lists all packages")),
-		rule(warn, `a suitable kernel|unexpected running and installed kernel`, reportAs(Decision, nameKernel, "boot a kernel of Proxmox, or confirm that the node works with one")),
+		rule(warn, `a suitable kernel|unexpected running and installed kernel`, reportAs(Decision, nameKernel, "boot a Proxmox kernel, or confirm that the node works with a Proxmox kernel")),
 
 		rule(fail, `systemd unit '(pve(?:proxy|daemon|scheduler|statd))\.service' is in state 'inactive'`, startService),
-		rule(either, `systemd unit '((?:pve[a-z-]+|corosync))\.service'`, reportAs(Blocker, "service:", "find the cause in the unit's journal, and start it")),
+		rule(either, `systemd unit '((?:pve[a-z-]+|corosync))\.service'`, reportAs(Blocker, "service:", "find the cause in the unit's journal, and start the unit")),
 		rule(either, `Cluster Filesystem readonly|\d+ nodes are offline|unable to get expected number of votes|total votes < expected`,
 			reportAs(Blocker, nameMembers, "bring all nodes and the QDevice back: pvecm status")),
 		rule(warn, `non-default quorum_votes|expected votes set to|cluster consists of less than three`,
-			reportAs(Decision, "cluster:votes", "confirm that the votes are intended; quorum is still checked before each restart")),
-		rule(warn, `\S+: ring\d_addr .* resolves to`, reportAs(Note, "corosync:names", "corosync_link writes addresses, but do not run it while releases are mixed")),
+			reportAs(Decision, "cluster:votes", "confirm that the votes are intended; quorum is still checked before each reboot")),
+		rule(warn, `\S+: ring\d_addr .* resolves to`, reportAs(Note, "corosync:names", "the corosync_link module replaces names with addresses; do not run it while nodes have different releases")),
 		rule(fail, `unable to retrieve nodelist|corosync\.conf \(|\S+: no (?:name entry|nodeid|ringX_addr)|\S+: unable to resolve ring|Corosync (?:transport|authentication|encryption)|corosync 2\.x|unexpected corosync version`,
 			reportAs(Blocker, "corosync", "correct corosync's setup before the first node is upgraded")),
 
@@ -95,43 +95,43 @@ var checklistRules = sync.OnceValue(func() []checklistRule {
 		rule(warn, `found newer Ceph release (\d+)`, reportAs(Decision, "ceph:release:", "confirm that the repositories of Proxmox VE 9 have this release")),
 		rule(warn, `multiple running versions detected|overall version mismatch|unable to determine overall Ceph`,
 			reportAs(Decision, nameCephVersions, "restart the outdated daemons first, monitors before managers and OSDs: see ceph versions")),
-		rule(warn, `(?:No '|'|\[global\] config section contains ')(mon_host|ms_bind_ipv6|keyring)'`, reportAs(Decision, "ceph:conf:", "edit /etc/pve/ceph.conf, or confirm that the daemons restart with it")),
+		rule(warn, `(?:No '|'|\[global\] config section contains ')(mon_host|ms_bind_ipv6|keyring)'`, reportAs(Decision, "ceph:conf:", "edit /etc/pve/ceph.conf, or confirm that the daemons restart with this setting")),
 
-		rule(warn, `storage '(\S+)' enabled but not active`, reportAs(Decision, "storage:inactive:", "repair or disable it: its volumes were not checked")),
-		rule(fail, `storage '(\S+)' does not support configured content`, reportAs(Decision, "storage:content:", "give it a content type with pvesm set --content")),
+		rule(warn, `storage '(\S+)' enabled but not active`, reportAs(Decision, "storage:inactive:", "repair or disable the storage: its volumes were not checked")),
+		rule(fail, `storage '(\S+)' does not support configured content`, reportAs(Decision, "storage:content:", "set the storage's content type with pvesm set --content")),
 		rule(warn, `(?:VM|CT) \d+ - volume '([^:]+):\S+ \(in config\) - storage does not have content type '(?:images|rootdir)'`,
 			reportAs(Decision, "storage:content:", "add the type with pvesm set --content, or confirm that these guests need not start")),
 		rule(warn, `(?:VM|CT) \d+ - volume '([^:]+):`, reportAs(Note, "storage:content:", "")),
 		rule(warn, `storage '(\S+)' uses directory .* for multiple content`, reportAs(Blocker, "storage:directories:", "give each content type its own directory")),
-		rule(fail, `found 'glusterfs' storage '(\S+)'`, reportAs(Blocker, "storage:glusterfs:", "Proxmox VE 9 cannot use it: move the disks away, or mount it yourself as a directory storage")),
+		rule(fail, `found 'glusterfs' storage '(\S+)'`, reportAs(Blocker, "storage:glusterfs:", "Proxmox VE 9 cannot use GlusterFS: move the disks to another storage, or mount the volume manually as a directory storage")),
 		rule(fail, `The Ceph configuration of the following externally .*?: (.*)`, configureKeyrings),
 		rule(warn, `storage (\S+): keyring option configured`, reportAs(Decision, "storage:keyring:", "confirm that this keyring exists on all nodes")),
 		rule(notice, `storage '\S+' has guest volumes with autoactivation`, disableAutoactivation),
 		rule(fail, `detected override for 'thin_check_options'`, addThinCheckFlag),
 
-		rule(warn, `.*LXCFS is still running with FUSE 2`, reportAs(Blocker, nameLXCFS, "restart the node")),
+		rule(warn, `.*LXCFS is still running with FUSE 2`, reportAs(Blocker, nameLXCFS, "reboot the node")),
 		rule(fail, `failed to get LXCFS`, reportAs(Note, nameLXCFS, "check lxcfs.service")),
 		rule(notice, `network interface \S+ of vm \d+ will have its mtu forced to (\d+)`,
-			reportAs(Decision, "vm:mtu:", "set mtu=1500 on these cards, or confirm that they may take the bridge's MTU at their next start")),
-		rule(notice, `Found legacy 'lxc\.cgroup' keys`, reportAs(Decision, "container:cgroup-keys", "they stop working on Proxmox VE 9: add the matching lxc.cgroup2 keys")),
+			reportAs(Decision, "vm:mtu:", "set mtu=1500 on these NICs, or confirm that they may use the bridge's MTU at their next start")),
+		rule(notice, `Found legacy 'lxc\.cgroup' keys`, reportAs(Decision, "container:cgroup-keys", "these keys stop working on Proxmox VE 9: add the matching lxc.cgroup2 keys")),
 		rule(warn, `VMs with the following IDs have an old machine version .*: ([\d,]+)`,
-			perVM("machine", "has a machine version below 6.0, and may not start on Proxmox VE 9", "raise it; Windows then sees new hardware")),
+			perVM("machine", "has a machine version below 6.0, and may not start on Proxmox VE 9", "raise the machine version; Windows then detects new hardware")),
 		rule(warn, `VMs with the following IDs are hibernated .*: ([\d,]+)`,
-			perVM("hibernated", "is hibernated with a machine version below 6.0, and may not resume on Proxmox VE 9", "resume it and shut it down")),
+			perVM("hibernated", "is hibernated with a machine version below 6.0, and may not resume on Proxmox VE 9", "resume the VM and shut it down")),
 		rule(fail, `Found at least one CT \((\d+)\)`, func(h ruleHit) []Finding { return []Finding{oldContainer(h.subject)} }),
 
-		rule(fail, `Unsupported SSH Cipher`, reportAs(Blocker, "ssh:ciphers", "remove it from the line Ciphers: migrations use this file")),
-		rule(warn, `systemd-timesyncd is not|No \(active\) time sync`, reportAs(Note, nameTime, "the module time_sync sets up chrony")),
+		rule(fail, `Unsupported SSH Cipher`, reportAs(Blocker, "ssh:ciphers", "remove the cipher from the Ciphers line: migrations use this file")),
+		rule(warn, `systemd-timesyncd is not|No \(active\) time sync`, reportAs(Note, nameTime, "set up chrony with the time_sync module")),
 		rule(either, `Failed to resolve hostname|Resolved node IP \S+ not configured`, reportAs(Blocker, "hostname", "put the node's address in /etc/hosts: pve-cluster needs it to start")),
 		rule(fail, `'pve-ssl\.pem', certificate's`, renewCertificate),
-		rule(fail, `'(\S+)', certificate's`, reportAs(Blocker, "certificate:", "replace it with one that has a longer key")),
+		rule(fail, `'(\S+)', certificate's`, reportAs(Blocker, "certificate:", "install a certificate that has a longer key")),
 		rule(fail, `/etc/vzdump\.conf - parameter 'maxfiles'`, convertDefaultRetention),
 		rule(fail, `storage '(\S+)' - parameter 'maxfiles'`, convertStorageRetention),
 		rule(fail, `/etc/pve/vzdump\.cron - parameter 'maxfiles'`, convertCronRetention),
-		rule(warn, `(?:Running )?NVIDIA vGPU Service found`, reportAs(Decision, "nvidia:vgpu", "install a driver that supports the kernel of Proxmox VE 9, and answer with its version")),
+		rule(warn, `(?:Running )?NVIDIA vGPU Service found`, reportAs(Decision, "nvidia:vgpu", "install a driver that supports the kernel of Proxmox VE 9, and enter its version as your answer")),
 		rule(fail, `found legacy '(?:filter|group)' section`, removeNotificationSections),
 		rule(fail, `found legacy 'notification-(?:policy|target)' option`, removeJobOptions),
-		rule(fail, `Not enough free space .*RRD`, reportAs(Blocker, "metrics:space", "free space on /")),
+		rule(fail, `Not enough free space .*RRD`, reportAs(Blocker, "metrics:space", "free up space on /")),
 		rule("PASS", `Enough free disk space for increased RRD .* ([\d.]+) GiB`, metricsSpace),
 		rule(fail, `Found (IPAM|MAC) DB file`, reportAs(Blocker, "sdn:", updateFirst)),
 		rule(warn, `Deprecated config '/etc/sysctl\.conf'`, moveSysctl),
@@ -151,7 +151,7 @@ func judgeMessage(program string, m Message, node nodeTexts) []Finding {
 	}
 	f := Finding{Name: program + ":" + messageName(m.Text), Text: program + ": " + m.Text}
 	if m.Level == LevelFail {
-		f.Kind, f.Advice = Decision, "pxrun does not know this failure: remove its cause, or confirm that it is harmless"
+		f.Kind, f.Advice = Decision, "pxrun does not recognize this failure: fix its cause, or confirm that it is harmless"
 	}
 	return []Finding{f}
 }
@@ -198,7 +198,7 @@ func metricsSpace(h ruleHit) []Finding {
 	needed, err := strconv.ParseFloat(h.subject, 64)
 	freeKiB, freeErr := strconv.ParseFloat(h.node["free"], 64)
 	if free := freeKiB / (1 << 20); err == nil && freeErr == nil && needed+reserveGiB > free {
-		return []Finding{{Name: "metrics:space", Kind: Blocker, Advice: "free space on /", Text: fmt.Sprintf("the metrics of Proxmox VE 9 need %.1f GiB and its packages %d GiB, but / has %.1f GiB free", needed, reserveGiB, free)}}
+		return []Finding{{Name: "metrics:space", Kind: Blocker, Advice: "free up space on /", Text: fmt.Sprintf("the metrics of Proxmox VE 9 need %.1f GiB and its packages %d GiB, but / has %.1f GiB free", needed, reserveGiB, free)}}
 	}
 	return nil
 }

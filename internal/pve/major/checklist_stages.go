@@ -38,7 +38,7 @@ func Recheck(stdout []byte, stage Stage) ([]Finding, error) {
 	}
 	var findings []Finding
 	if !slices.ContainsFunc(messages, func(m Message) bool { return m.Level == LevelPass && strings.HasPrefix(m.Text, "already upgraded") }) {
-		findings = append(findings, Finding{Name: "version", Kind: Blocker, Text: "pve8to9 does not find the node upgraded", Advice: "check proxmox-ve in pveversion -v"})
+		findings = append(findings, Finding{Name: "version", Kind: Blocker, Text: "pve8to9 does not report the node as upgraded", Advice: "check proxmox-ve in pveversion -v"})
 	}
 	for _, m := range messages {
 		for _, f := range judgeMessage("pve8to9", m, nil) {

@@ -11,7 +11,7 @@ import (
 const (
 	// finalManager is the last pve-manager of Proxmox VE 8.
 	finalManager = "8.4.21"
-	updateFirst  = "install the newest 8.4 first: pxrun apply rolling_upgrade"
+	updateFirst  = "install the latest Proxmox VE 8.4 updates first: pxrun apply rolling_upgrade"
 
 	managerQuery = `dpkg-query -W -f '${Version}' pve-manager`
 	// only8 spares upgraded nodes a slow read that is not judged there.
@@ -56,7 +56,7 @@ func judgeChecklists(node nodeTexts) ([]Finding, error) {
 	}
 	if pve.CompareVersions(version, finalManager) < 0 && !slices.ContainsFunc(findings, func(f Finding) bool { return f.Advice == updateFirst }) {
 		findings = append(findings, Finding{
-			Name: "version", Text: fmt.Sprintf("pve-manager is %s, and the last of Proxmox VE 8 is %s", version, finalManager), Advice: "if the package lists are old, " + updateFirst,
+			Name: "version", Text: fmt.Sprintf("pve-manager is %s, but the final version for Proxmox VE 8 is %s", version, finalManager), Advice: "if the package lists are old, " + updateFirst,
 		})
 	}
 	return mergeFindings(findings), nil

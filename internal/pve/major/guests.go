@@ -88,7 +88,7 @@ func judgeGuests(node nodeTexts) []Finding {
 		if len(devices) > 0 && !config.Bool(machines[id]["template"]) {
 			findings = append(findings, Finding{
 				Name: "vm:passthrough:" + id, Kind: Decision, Text: fmt.Sprintf("VM %s has PCI passthrough (%s), which may fail with the new kernel", id, strings.Join(devices, ", ")),
-				Advice: "check the device's support, and plan to test the VM after its node; pinning the old kernel is the way out",
+				Advice: "check that the new kernel supports the device, and test the VM after the node's upgrade. If it fails, pin the old kernel",
 			})
 		}
 	}
@@ -100,7 +100,7 @@ func OldContainerName(id string) string { return "container:cgroup:" + id }
 
 func oldContainer(id string) Finding {
 	return Finding{
-		Name: OldContainerName(id), Kind: Decision, Advice: "upgrade its system, move its work to a VM, or shut it down and confirm that it stays off",
+		Name: OldContainerName(id), Kind: Decision, Advice: "upgrade the container's OS, move its services to a VM, or shut it down and confirm that it stays off",
 		Text: fmt.Sprintf("container %s has a systemd older than %d, which needs cgroup v1: it will not start on Proxmox VE 9", id, systemdCgroup2),
 	}
 }
@@ -114,11 +114,11 @@ func missingNesting(id string, systemd int, options map[string]string) []Finding
 	case nesting != "" && config.Bool(nesting):
 		return nil
 	case nesting != "":
-		f.Advice = "nesting is switched off explicitly, and stays off"
+		f.Advice = "nesting is explicitly disabled, so pxrun does not enable it"
 	case !config.Bool(options["unprivileged"]):
-		f.Advice = "it stays off, because it would give a privileged container access to the node"
+		f.Advice = "nesting stays disabled, because it would give a privileged container access to the node"
 	case options["lock"] != "":
-		f.Advice = "enable it when the container is no longer locked"
+		f.Advice = "enable nesting when the container is no longer locked"
 	default:
 		set := "pct set " + id
 		f.Kind, f.Repair = Fixable, &Repair{
@@ -172,7 +172,7 @@ func JudgeContainers(stdout []byte) ([]Finding, error) {
 		}
 		findings = append(findings, judgeMessage("pve8to9", m, nil)...)
 		if m.Level == LevelFail {
-			findings = append(findings, Finding{Name: "container:unexamined", Text: "pve8to9 stops at the first container that needs cgroup v1", Advice: "check the node's other stopped containers yourself"})
+			findings = append(findings, Finding{Name: "container:unexamined", Text: "pve8to9 stops at the first container that needs cgroup v1", Advice: "check the node's other stopped containers manually"})
 		}
 	}
 	return findings, err

@@ -48,7 +48,7 @@ func RelationsProbe(s packages.Simulation, options []string) transport.Command {
 func ParseRelations(result transport.Result) (Relations, error) {
 	answers, err := frame.Split(result)
 	if err != nil {
-		return Relations{}, fmt.Errorf("inspect the packages: %w", err)
+		return Relations{}, fmt.Errorf("cannot inspect the packages: %w", err)
 	}
 	r := relationsOf(string(answers.Get("automatic").Text), string(answers.Get("candidates").Text))
 	if keep := answers.Get("keep"); answers.Has("keep") && keep.RC != 0 && !keep.Hung() {

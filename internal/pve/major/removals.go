@@ -112,7 +112,7 @@ func culprits(s packages.State, r Relations, vital []string) []string {
 		}
 	}
 	if len(out) == 0 && r.unmet != "" {
-		out = append(out, "asked to keep them, it says: "+r.unmet)
+		out = append(out, "an attempt to keep these packages fails with: "+r.unmet)
 	}
 	if len(s.Held) > 0 {
 		out = append(out, "on hold: "+strings.Join(s.Held, ", "))

@@ -26,8 +26,8 @@ func storagePlugins(files string) []Finding {
 	for _, file := range strings.Fields(files) {
 		findings = append(findings, Finding{
 			Name: "plugin:" + strings.ToLower(strings.TrimSuffix(strings.TrimSuffix(path.Base(file), ".pm"), "Plugin")), Kind: Decision,
-			Text:   file + " is a third-party storage plugin: if Proxmox VE 9 cannot load it, its disks are out of reach",
-			Advice: "install a version that supports Proxmox VE 9, and answer with that version",
+			Text:   file + " is a third-party storage plugin: if Proxmox VE 9 cannot load it, its disks are inaccessible",
+			Advice: "install a version that supports Proxmox VE 9, and enter that version as your answer",
 		})
 	}
 	return findings
@@ -66,7 +66,7 @@ func monitorRoles(lines string) []Finding {
 		if f := strings.Split(strings.TrimSpace(line), ":"); len(f) > 2 && slices.Contains(config.SplitList(f[2]), "VM.Monitor") {
 			findings = append(findings, Finding{
 				Name: "role:" + f[1], Kind: Decision, Text: "role " + f[1] + " has VM.Monitor, which Proxmox VE 9 drops: its users lose the QEMU monitor and the guest agent",
-				Advice: "choose among Sys.Audit and VM.GuestAgent.*, and add them with pveum role modify after the last node",
+				Advice: "after the last node is upgraded, add Sys.Audit or VM.GuestAgent.* privileges as needed with pveum role modify",
 			})
 		}
 	}
@@ -76,7 +76,7 @@ func monitorRoles(lines string) []Finding {
 // Precautions are the decisions of every upgrade. No command can answer them.
 func Precautions() []Finding {
 	return []Finding{
-		{Name: "console", Kind: Decision, Text: "a node that does not boot, or loses its network, can only be rescued at its console", Advice: "say how you reach the console of each node"},
-		{Name: "backups", Kind: Decision, Text: "there is no downgrade: every guest needs a backup outside this cluster", Advice: "say where the backups are, and when a restore was last tested"},
+		{Name: "console", Kind: Decision, Text: "a node that does not boot, or loses its network, can only be rescued at its console", Advice: "describe how you reach the console of each node"},
+		{Name: "backups", Kind: Decision, Text: "this upgrade cannot be rolled back: every guest needs a backup outside this cluster", Advice: "describe where the backups are, and when a restore was last tested"},
 	}
 }

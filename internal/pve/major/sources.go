@@ -47,10 +47,10 @@ type Sources struct {
 func NewSources(s packages.State, c SourceChoices) (Sources, error) {
 	out, own := c.split(s)
 	if len(own["debian"]) == 0 {
-		return out, errors.New("no enabled repository is known to be Debian's; run apt-get update, or name your mirror in mirrors")
+		return out, errors.New("cannot find an enabled Debian repository; run apt-get update, or add your mirror to the mirrors argument")
 	}
 	if len(own["pve"]) == 0 && c.Channel == "" {
-		return out, errors.New(`no repository of Proxmox VE is enabled; set channel = "no-subscription" or "enterprise"`)
+		return out, errors.New(`no Proxmox VE repository is enabled; set channel = "no-subscription" or "enterprise"`)
 	}
 	node, channel := productEntry("pve", own["pve"], c.Channel, "")
 	// A fresh node has Ceph's enterprise repository enabled, and it is often forgotten when the other one is changed.

@@ -54,7 +54,7 @@ var StageProbe = transport.Command{Script: frame.Script(stageReads...), Timeout:
 func ParseStage(result transport.Result) (Stage, error) {
 	answers, err := frame.Split(result)
 	if err != nil {
-		return Old, fmt.Errorf("read the stage of the upgrade: %w", err)
+		return Old, fmt.Errorf("cannot determine the upgrade stage: %w", err)
 	}
 	return stageOf(answers)
 }
@@ -63,7 +63,7 @@ func ParseStage(result transport.Result) (Stage, error) {
 func requireAnswers(answers frame.Answers, reads []frame.Read) error {
 	for _, r := range reads {
 		if a := answers.Get(r.Name); a.RC != 0 {
-			return fmt.Errorf("inspect the packages: reading %q failed: %q", r.Name, strings.TrimSpace(string(a.Text)))
+			return fmt.Errorf("cannot inspect the packages: reading %q failed: %q", r.Name, strings.TrimSpace(string(a.Text)))
 		}
 	}
 	return nil

@@ -63,13 +63,13 @@ func PackageBlockers(s packages.State) packages.Objections {
 func installedFindings(s packages.State) []Finding {
 	var out []Finding
 	for _, p := range []struct{ name, least, harm string }{
-		{"openssh-server", "1:9.2p1-2+deb12u7", "it accepts no logins during much of the upgrade"},
-		{"qemu-server", "8.4.3", "live migration to a node of 9 can fail"},
+		{"openssh-server", "1:9.2p1-2+deb12u7", "SSH logins fail during much of the upgrade"},
+		{"qemu-server", "8.4.3", "live migration to a Proxmox VE 9 node can fail"},
 	} {
 		if have := s.Versions[p.name]; have != "" && !packages.AtLeast(have, p.least) {
 			out = append(out, Finding{
 				Name: "package:" + p.name, Kind: Blocker, Text: fmt.Sprintf("%s %s is older than %s: %s", p.name, have, p.least, p.harm),
-				Advice: "install the last updates of 8 first: pxrun apply rolling_upgrade",
+				Advice: "install the latest Proxmox VE 8 updates first: pxrun apply rolling_upgrade",
 			})
 		}
 	}
@@ -87,7 +87,7 @@ func installedFindings(s packages.State) []Finding {
 		if strings.HasPrefix(name, "firmware-") {
 			out = append(out, Finding{
 				Name: "firmware:" + name, Kind: Decision, Advice: "apt-get remove " + name,
-				Text: name + " is installed: most of Debian's firmware packages conflict with pve-firmware, and apt then wants to remove proxmox-ve",
+				Text: name + " is installed: most of Debian's firmware packages conflict with pve-firmware, and apt would then remove proxmox-ve",
 			})
 		}
 	}
@@ -106,7 +106,7 @@ func aptPinFindings(pins, defaultRelease string) []Finding {
 	for _, path := range slices.Sorted(maps.Keys(files)) {
 		if m := preferencesName.FindStringSubmatch(path); m != nil {
 			out = append(out, Finding{
-				Name: "pin:" + m[1], Kind: Decision, Advice: "remove the pins that were meant for 8",
+				Name: "pin:" + m[1], Kind: Decision, Advice: "remove the pins that were meant for Proxmox VE 8",
 				Text: fmt.Sprintf("%s can keep packages at their old versions (%s)", path, strings.ReplaceAll(strings.TrimSpace(files[path]), "\n", "; ")),
 			})
 		}
@@ -121,8 +121,8 @@ func foreignFindings(s packages.State, obsolete string) []Finding {
 	var out []Finding
 	if sources, _ := (SourceChoices{}).split(s); len(sources.Disabled) > 0 {
 		out = append(out, Finding{
-			Name: "repositories:foreign", Kind: Note, Text: "the upgrade disables these repositories unless allow_repositories (module major_download) names them: " + strings.Join(sources.Disabled, ", "),
-			Advice: "enable them again afterwards, with their suites for trixie",
+			Name: "repositories:foreign", Kind: Note, Text: "the upgrade disables these repositories unless allow_repositories (module major_download) lists them: " + strings.Join(sources.Disabled, ", "),
+			Advice: "after the upgrade, change their suites to trixie and enable them again",
 		})
 	}
 	// Without the lists of bookworm, apt takes all of its packages for obsolete.
@@ -158,7 +158,7 @@ func rootSpaceFindings(df string) ([]Finding, error) {
 		return nil, err
 	}
 	return []Finding{{
-		Name: "space:root", Kind: Decision, Text: fmt.Sprintf("%s free at /, and the upgrade needs %s besides its download", packages.Bytes(free), packages.Bytes(needed)),
+		Name: "space:root", Kind: Decision, Text: fmt.Sprintf("%s free at /, and the upgrade needs %s in addition to the download", packages.Bytes(free), packages.Bytes(needed)),
 		Advice: "free up space (apt-get clean, old kernels, logs); to continue with less, also set a lower min_free_root (module major_download)",
 	}}, nil
 }

@@ -39,7 +39,7 @@ func (rs surveyReads) parse(result transport.Result) (nodeTexts, error) {
 		a := answers.Get(r.Name)
 		switch {
 		case !answers.Has(r.Name) || a.Hung():
-			return nil, fmt.Errorf("%s: no answer within %d s", r.Name, r.Seconds)
+			return nil, fmt.Errorf("%s: no response within %d s", r.Name, r.Seconds)
 		case a.RC != 0:
 			return nil, fmt.Errorf("%s: exit %d: %s", r.Name, a.RC, humanize.Shorten(strings.TrimSpace(string(a.Text)), 300))
 		}

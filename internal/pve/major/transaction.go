@@ -37,7 +37,7 @@ func JudgeUpgrade(s packages.State, r Relations, l packages.Limits, options []st
 	out := s.Objections(l).Only("space", "kernel")
 	if faults := resultFaults(s); len(faults) > 0 {
 		out = append(out, packages.Objection{
-			Saw: strings.Join(faults, "; "), Want: "all of Proxmox VE 9, and the same release of Ceph", Look: look,
+			Saw: strings.Join(faults, "; "), Want: "a complete upgrade to Proxmox VE 9, with the same Ceph release", Look: look,
 			Fix: "check holds (apt-mark showhold), pins (/etc/apt/preferences.d), and that the mirrors are complete and current",
 		})
 	}
@@ -60,7 +60,7 @@ func resultFaults(s packages.State) []string {
 		case !packages.AtLeast(version, least.version):
 			out = append(out, fmt.Sprintf("%s would be %s, older than %s", least.name, version, least.version))
 		case pve.Major(version) != pve.Major(least.version):
-			out = append(out, fmt.Sprintf("%s would be %s, of a later release", least.name, version))
+			out = append(out, fmt.Sprintf("%s would be %s, which belongs to a later release", least.name, version))
 		}
 	}
 	for _, name := range s.Upgrade.KeptBack {

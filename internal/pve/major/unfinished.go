@@ -94,7 +94,7 @@ func (u Unfinished) String() string {
 // Remedy says how to finish it.
 func (u Unfinished) Remedy() string {
 	if u.Stage != Old {
-		return "do not restart the node yourself; finish the upgrade with pxrun resume, or pxrun apply major_upgrade"
+		return "do not reboot the node manually; finish the upgrade with pxrun resume, or pxrun apply major_upgrade"
 	}
-	return "finish the installation with dpkg --configure -a, unless it is still running"
+	return "finish the installation with dpkg --configure -a, unless dpkg is still running"
 }

@@ -83,7 +83,7 @@ func Ask(ctx context.Context, host string, connect func(context.Context, string)
 		all, err = Of(answers)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s: look for old code: %w", host, err)
+		return nil, fmt.Errorf("%s: cannot check for outdated processes: %w", host, err)
 	}
 	return all, nil
 }
@@ -92,7 +92,7 @@ func Ask(ctx context.Context, host string, connect func(context.Context, string)
 func Of(answers frame.Answers) (Processes, error) {
 	switch a := answers.Get(Read.Name); {
 	case !answers.Has(Read.Name), a.Hung():
-		return nil, errors.New("no answer within its time limit")
+		return nil, errors.New("no response within the time limit")
 	case a.RC != 0:
 		text := strings.TrimSpace(string(a.Text))
 		return nil, fmt.Errorf("exit %d: %s", a.RC, text[strings.LastIndexByte(text, '\n')+1:])

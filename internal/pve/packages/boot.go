@@ -102,7 +102,7 @@ func BootProbe() transport.Command {
 func ReadBoot(result transport.Result) (Boot, error) {
 	frames, err := frame.Split(result)
 	if err != nil {
-		return Boot{}, fmt.Errorf("inspect the kernels: %w", err)
+		return Boot{}, fmt.Errorf("cannot inspect the kernels: %w", err)
 	}
 	return ParseBoot(frames)
 }
@@ -116,13 +116,13 @@ func ParseBoot(frames frame.Answers) (Boot, error) {
 			continue // an extra
 		}
 		if a.RC != 0 {
-			return b, fmt.Errorf("inspect the kernels: reading %q failed: %s", r.Name, strings.TrimSpace(string(a.Text)))
+			return b, fmt.Errorf("cannot inspect the kernels: reading %q failed: %s", r.Name, strings.TrimSpace(string(a.Text)))
 		}
 	}
 	text := func(name string) string { return string(frames.Get(name).Text) }
 	id := strings.Fields(text("boot_kernel"))
 	if len(id) != 2 {
-		return b, fmt.Errorf("inspect the kernels: cannot parse the running version: %q", strings.TrimSpace(text("boot_kernel")))
+		return b, fmt.Errorf("cannot inspect the kernels: cannot parse the running version: %q", strings.TrimSpace(text("boot_kernel")))
 	}
 	b.Running, b.BootID = id[0], id[1]
 	b.Since = since(text("boot_since"))
@@ -139,7 +139,7 @@ func ParseBoot(frames frame.Answers) (Boot, error) {
 	}
 	b.Rejected = rejected
 	if a := frames.Get("boot_notes"); a.RC != 0 && frames.Has("boot_notes") {
-		return b, fmt.Errorf("read which kernels must stay: %s", lastLine(string(a.Text)))
+		return b, fmt.Errorf("cannot determine which kernels to keep: %s", lastLine(string(a.Text)))
 	}
 	b.parseNotes(frames.Text("boot_notes"))
 	settings, err := kernel.Parse(frames.Get(kernel.NotedRead().Name))

@@ -106,7 +106,7 @@ func (s State) sources(l Limits) Objections {
 	if want := codenames[major]; s.IsNode() && want != s.OS.Codename {
 		out = append(out, Objection{
 			About: "sources", Saw: fmt.Sprintf("Proxmox VE %s on Debian %q", s.Installed["pve-manager"], s.OS.Codename), Want: "a supported Proxmox VE release (8, 9) on its matching Debian release",
-			Look: "cat /etc/os-release; pveversion", Fix: "make the releases of Debian and Proxmox VE match",
+			Look: "cat /etc/os-release; pveversion", Fix: "install matching releases of Debian and Proxmox VE",
 		})
 	}
 	ours := false
@@ -123,10 +123,11 @@ func (s State) sources(l Limits) Objections {
 	}
 	if s.IsNode() && !ours {
 		out = append(out, Objection{
-			About: "sources", Saw: "no repository of Proxmox VE is enabled", Want: "one: without it an upgrade keeps Proxmox VE back, or removes parts of it",
+			About: "sources", Saw: "no Proxmox VE repository is enabled",
+			Want:     "a Proxmox VE repository, so that the upgrade does not skip or remove Proxmox VE packages",
 			Look:     "apt-get update; apt-cache policy pve-manager",
-			Fix:      `enable one with the module repository: pve = "no-subscription"`,
-			Override: permit.List("allow_repositories", "ADDRESS").Then(": for a mirror of your own"),
+			Fix:      `enable a repository with the repository module: pve = "no-subscription"`,
+			Override: permit.List("allow_repositories", "ADDRESS").Then(": if you use your own mirror"),
 		})
 	}
 	return out
@@ -137,7 +138,7 @@ func majorPath(major int) string {
 	if major != 8 {
 		return "Follow the upgrade guide of the release."
 	}
-	return "To go from 8 to 9, begin with: pxrun plan major_upgrade"
+	return "To upgrade from Proxmox VE 8 to 9, start with: pxrun plan major_upgrade"
 }
 
 // RepairAdvice is for packages that dpkg cannot finish. Halfway through a large upgrade, apt-get -f install may remove Proxmox VE.
@@ -153,7 +154,7 @@ func (s State) dpkg() Objections {
 	}
 	if len(lost) > 0 {
 		out = append(out, Objection{
-			About: "dpkg", Saw: "dpkg left packages that it cannot finish by configuring them: " + strings.Join(lost, ", "), Want: "fully installed packages",
+			About: "dpkg", Saw: "these packages are broken, and dpkg --configure cannot repair them: " + strings.Join(lost, ", "), Want: "fully installed packages",
 			Look: "dpkg --audit", Fix: RepairAdvice,
 		})
 	}
@@ -181,9 +182,10 @@ func (s State) jumps() Objections {
 		switch from, next := pve.Major(withoutEpoch(have)), pve.Major(withoutEpoch(to)); {
 		case release && from != next && from > 0:
 			kind := 0
-			fix := "disable the repository that offers it: a new release is not a minor upgrade. " + majorPath(from)
+			fix := "disable the repository that offers this version: a new release is not a minor upgrade. " + majorPath(from)
 			if strings.HasPrefix(name, "ceph-") {
-				kind, fix = 1, "Ceph's next release has a procedure of its own, the runbook ceph_upgrade. Point the repository at the installed release (module repository, ceph_release)"
+				kind, fix = 1, "use the runbook ceph_upgrade to change the Ceph release. "+
+					"For this upgrade, point the repository at the installed release (module repository, ceph_release)"
 			}
 			if told[kind] {
 				continue
@@ -195,7 +197,7 @@ func (s State) jumps() Objections {
 			})
 		case compare(to, have) < 0:
 			if c, ok := s.Upgrade.Find(name); ok {
-				out = append(out, Objection{About: "release", Saw: fmt.Sprintf("apt would downgrade %s from %s to %s", name, have, c.To), Want: "no downgrade", Look: simulate, Fix: "see the pins in /etc/apt/preferences.d"})
+				out = append(out, Objection{About: "release", Saw: fmt.Sprintf("apt would downgrade %s from %s to %s", name, have, c.To), Want: "no downgrade", Look: simulate, Fix: "check the pins in /etc/apt/preferences.d"})
 			}
 		}
 	}
@@ -259,7 +261,7 @@ func (s State) removals(l Limits) Objections {
 	if len(vital) > 0 {
 		out = append(out, Objection{
 			About: "removals", Saw: "apt would remove " + strings.Join(vital, ", "), Want: "no Proxmox VE package removed", Look: simulate,
-			Fix: "most often the repositories are wrong or incomplete, or another package conflicts: see which with apt-get -s install pve-manager",
+			Fix: "check for wrong or incomplete repositories and for conflicting packages with apt-get -s install pve-manager",
 		})
 	}
 	if len(others) > 0 {
@@ -285,7 +287,7 @@ func (s State) holds(l Limits) Objections {
 		return nil
 	}
 	return Objections{{
-		About: "holds", Saw: "on hold: " + strings.Join(wrong, ", "), Want: "no part of Proxmox VE on hold: the others would be upgraded past it",
+		About: "holds", Saw: "on hold: " + strings.Join(wrong, ", "), Want: "no Proxmox VE package on hold, because these packages must be upgraded together",
 		Look: "apt-mark showhold", Fix: "apt-mark unhold " + strings.Join(wrong, " "),
 		Override: permit.List("hold", wrong...),
 	}}
@@ -304,7 +306,7 @@ func (s State) space(l Limits) Objections {
 	} else if a, ok := s.Free[archives]; ok && a.Free < s.Download() {
 		out = append(out, Objection{
 			Disk:  a,
-			About: "space", Saw: fmt.Sprintf("%s free at %s", Bytes(a.Free), archives), Want: Bytes(s.Download()) + " for the packages that are to be fetched", Look: "df -h " + archives, Fix: "free up space: apt-get clean",
+			About: "space", Saw: fmt.Sprintf("%s free at %s", Bytes(a.Free), archives), Want: Bytes(s.Download()) + " for the package download", Look: "df -h " + archives, Fix: "free up space: apt-get clean",
 		})
 	}
 	if root.Free < need {
@@ -365,11 +367,11 @@ func (s State) Warnings(l Limits) []string {
 		out = append(out, "another package manager is running: "+strings.Join(s.Busy, ", ")+"; pxrun waits for it")
 	}
 	if s.Installed["ceph-osd"]+s.Installed["ceph-mon"] != "" && !slices.ContainsFunc(s.enabled(), pve.Source.IsCeph) {
-		out = append(out, "Ceph is installed and no repository of Ceph is enabled: it stays as it is")
+		out = append(out, "Ceph is installed but no Ceph repository is enabled, so Ceph is not upgraded")
 	}
 	for _, e := range s.enabled() {
 		if e.Fetched() && e.Product() == "" && !l.accepts(e) {
-			out = append(out, "a repository that is neither Debian's nor Proxmox's is enabled: "+e.Address())
+			out = append(out, "a third-party repository is enabled: "+e.Address())
 		}
 	}
 	return out

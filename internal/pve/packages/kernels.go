@@ -23,7 +23,7 @@ func (b Boot) Needs(kernel string) string {
 	case kernel != b.Intended() && b.Selects(kernel) && !b.Rejected.HasKernel(kernel):
 		return "is the boot loader's default"
 	case kernel == b.WayBack:
-		return "is the way back from an upgrade"
+		return "is needed for a rollback"
 	}
 	return ""
 }
@@ -44,10 +44,10 @@ func (b Boot) KernelRemovals(names []string) (out Objections) {
 			out = append(out, Objection{
 				About: "removals",
 				Saw:   "apt would remove " + name + ", and that kernel " + why,
-				Want:  "no kernel removed that runs, is pinned or is the way back",
+				Want:  "no removal of a kernel that is running, pinned or needed for a rollback",
 				Look:  "uname -r; proxmox-boot-tool kernel list",
-				Fix: "leave out or hold the package that takes it away; " +
-					"once a kernel is no longer needed, it goes with: " + HowToRemoveKernels,
+				Fix: "omit or hold the package that causes the removal; " +
+					"to remove kernels that are no longer needed, run: " + HowToRemoveKernels,
 			})
 		}
 	}
@@ -127,12 +127,12 @@ func (s State) makeRoom(o Objection, l Limits, free int64) Objection {
 		o.Fix = "remove the old kernels (" + strings.Join(old, ", ") + "): " + HowToRemoveKernels
 		return o
 	}
-	o.Fix = "free up space there by hand: "
+	o.Fix = "free up space on that partition manually: "
 	for _, kernel := range s.Boot.Kernels {
 		if why := s.Boot.Needs(kernel); why != "" {
 			o.Fix += kernel + " " + why + ", "
 		}
 	}
-	o.Fix += "and no further kernel goes with " + HowToRemoveKernels
+	o.Fix += "and no other kernel can be removed by " + HowToRemoveKernels
 	return o
 }

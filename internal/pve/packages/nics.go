@@ -56,6 +56,7 @@ func (s State) nicWarning() string {
 	if len(s.Loose) == 0 || !s.newKernel() {
 		return ""
 	}
-	return "a new kernel will be installed, and nothing pins the names of " + strings.Join(s.Loose, ", ") + " to their cards: if it renames them, the node comes back without its network " +
-		"(check: ls /etc/systemd/network /usr/local/lib/systemd/network; pin them with pve-network-interface-pinning, or a .link file each)"
+	return "a new kernel will be installed, and the names of " + strings.Join(s.Loose, ", ") + " are not pinned: " +
+		"if the kernel renames a NIC, the node boots without its network " +
+		"(check: ls /etc/systemd/network /usr/local/lib/systemd/network; pin the names with pve-network-interface-pinning or .link files)"
 }

@@ -38,7 +38,7 @@ func (b Boot) Reasons() []Reason {
 	}
 	switch {
 	case len(b.Since) > 0:
-		add("microcode", "%s came after the last start: the processors still run the microcode of then", strings.Join(b.Since, ", "))
+		add("microcode", "%s was installed after the last boot: the CPUs still run the old microcode", strings.Join(b.Since, ", "))
 	case b.Needrestart != nil && b.Needrestart.Microcode == 2:
 		add("microcode", "needrestart reports newer microcode for the next boot")
 	}
@@ -49,7 +49,7 @@ func (b Boot) Reasons() []Reason {
 		for _, service := range b.Needrestart.Services {
 			name := strings.TrimSuffix(service, ".service")
 			if (name == "corosync" || name == "pve-cluster") && !b.isStale(name) {
-				add("libraries", "needrestart says that %s still uses libraries that were replaced", name)
+				add("libraries", "needrestart reports that %s still uses libraries that were replaced", name)
 			}
 		}
 	}
@@ -68,9 +68,9 @@ func (b Boot) because() string {
 	case b.Next() != b.Intended():
 		return ", because " + b.Deviation()
 	case b.OneShotPin != "":
-		return ", to which it is pinned once"
+		return " (pinned for the next boot only)"
 	case b.Pin != "":
-		return ", to which it is pinned"
+		return " (set by a kernel pin)"
 	}
 	return ""
 }
@@ -81,13 +81,13 @@ func (b Boot) Signals() []Reason {
 	if b.Flag {
 		text := "/var/run/reboot-required exists"
 		if len(b.FlaggedBy) > 0 {
-			text += ", made for " + strings.Join(b.FlaggedBy, ", ")
+			text += ", created by " + strings.Join(b.FlaggedBy, ", ")
 		}
 		out = append(out, Reason{"flag", text})
 	}
 	if b.Needrestart != nil {
 		if b.Needrestart.Kernel > 1 && b.Next() == b.Running {
-			out = append(out, Reason{"flag", "needrestart sees a newer kernel, and the next boot uses " + b.Next() + b.because()})
+			out = append(out, Reason{"flag", "needrestart reports a newer kernel, but the next boot uses " + b.Next() + b.because()})
 		}
 		var others []string
 		for _, s := range b.Needrestart.Services {
@@ -96,11 +96,11 @@ func (b Boot) Signals() []Reason {
 			}
 		}
 		if len(others) > 0 {
-			out = append(out, Reason{"flag", "needrestart says that services use replaced libraries and can be restarted alone: " + strings.Join(others, ", ")})
+			out = append(out, Reason{"flag", "needrestart reports services that use replaced libraries and can be restarted without a reboot: " + strings.Join(others, ", ")})
 		}
 	}
 	if b.Pin != "" && len(b.Kernels) > 0 && b.Pin != b.Kernels[len(b.Kernels)-1] {
-		out = append(out, Reason{"flag", fmt.Sprintf("kernel %s is installed, and the boot is pinned to %s", b.Kernels[len(b.Kernels)-1], b.Pin)})
+		out = append(out, Reason{"flag", fmt.Sprintf("kernel %s is installed, but the boot is pinned to %s", b.Kernels[len(b.Kernels)-1], b.Pin)})
 	}
 	return out
 }
@@ -127,7 +127,7 @@ func (b Boot) Reboot(mode string) (needed bool, reasons []Reason) {
 		return false, reasons
 	case RebootAlways:
 		if len(reasons) == 0 {
-			reasons = []Reason{{"always", "a restart is always requested"}}
+			reasons = []Reason{{"always", "the reboot mode is \"always\""}}
 		}
 		return true, reasons
 	}

@@ -103,7 +103,7 @@ func removeLine(f []string) Change {
 // check compares with apt's "2 upgraded, 0 newly installed, 1 downgraded, 0 to remove and 0 not upgraded."
 func (s Simulation) check(counted string) error {
 	if counted == "" {
-		return errors.New("apt-get did not say what it would do")
+		return errors.New("apt-get did not print a summary of its changes")
 	}
 	installs, removes := 0, 0
 	words := strings.Fields(strings.ReplaceAll(counted, ",", " "))
@@ -120,7 +120,7 @@ func (s Simulation) check(counted string) error {
 		}
 	}
 	if installs != len(s.Installs) || removes != len(s.Removes) {
-		return fmt.Errorf("apt-get counts %d packages to install and %d to remove, and names %d and %d", installs, removes, len(s.Installs), len(s.Removes))
+		return fmt.Errorf("apt-get counts %d packages to install and %d to remove, but lists %d and %d", installs, removes, len(s.Installs), len(s.Removes))
 	}
 	return nil
 }

@@ -29,12 +29,12 @@ func StandingProbe() transport.Command {
 func ReadStanding(result transport.Result) (State, error) {
 	frames, err := frame.Split(result)
 	if err != nil {
-		return State{}, fmt.Errorf("inspect the packages: %w", err)
+		return State{}, fmt.Errorf("cannot inspect the packages: %w", err)
 	}
 	text := func(name string) string { return string(frames.Get(name).Text) }
 	for _, name := range []string{"os", "files", "subscription", "selections"} {
 		if frames.Get(name).RC != 0 {
-			return State{}, fmt.Errorf("inspect the packages: reading %q failed: %s", name, complaint(text(name)))
+			return State{}, fmt.Errorf("cannot inspect the packages: reading %q failed: %s", name, complaint(text(name)))
 		}
 	}
 	s := State{

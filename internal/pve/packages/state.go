@@ -151,7 +151,7 @@ var probeScript = sync.OnceValue(func() string { return frame.Script(Reads()...)
 func Read(result transport.Result) (State, error) {
 	frames, err := frame.Split(result)
 	if err != nil {
-		return State{}, fmt.Errorf("inspect the packages: %w", err)
+		return State{}, fmt.Errorf("cannot inspect the packages: %w", err)
 	}
 	return Parse(frames)
 }
@@ -170,7 +170,7 @@ func Parse(frames frame.Answers) (State, error) {
 			continue // most nodes lack them
 		}
 		if a.RC != 0 {
-			return s, fmt.Errorf("inspect the packages: reading %q failed: %s", r.Name, complaint(string(a.Text)))
+			return s, fmt.Errorf("cannot inspect the packages: reading %q failed: %s", r.Name, complaint(string(a.Text)))
 		}
 	}
 	var err error
@@ -187,7 +187,7 @@ func Parse(frames frame.Answers) (State, error) {
 	s.Subscribed = strings.TrimSpace(text("subscription")) == "yes"
 	seconds, err := strconv.ParseInt(strings.TrimSpace(text("age")), 10, 64)
 	if err != nil {
-		return s, fmt.Errorf("inspect the packages: the age of the lists cannot be parsed: %q", text("age"))
+		return s, fmt.Errorf("cannot inspect the packages: the age of the lists cannot be parsed: %q", text("age"))
 	}
 	s.ListAge = time.Duration(min(max(seconds, 0), 1<<31)) * time.Second
 	if s.listsMissing() {
@@ -203,7 +203,7 @@ func Parse(frames frame.Answers) (State, error) {
 	// dpkg --audit says by its exit status, in some versions, that there is something to tell.
 	s.Unfinished = ParseAudit(text("audit"))
 	if a := frames.Get("audit"); a.RC != 0 && len(s.Unfinished) == 0 {
-		return s, fmt.Errorf("inspect the packages: dpkg --audit failed: %s", lastLine(string(a.Text)))
+		return s, fmt.Errorf("cannot inspect the packages: dpkg --audit failed: %s", lastLine(string(a.Text)))
 	}
 	s.Interrupted = strings.TrimSpace(text("interrupted")) == "yes"
 	s.Held = strings.Fields(text("held"))
@@ -240,7 +240,7 @@ func (s *State) simulation(a frame.Answer) {
 	if a.RC != 0 {
 		s.Unknown = complaint(string(a.Text))
 		if a.Hung() {
-			s.Unknown = "apt-get -s dist-upgrade did not end in time"
+			s.Unknown = "apt-get -s dist-upgrade timed out"
 		}
 		return
 	}
@@ -272,7 +272,7 @@ func complaint(text string) string {
 func lastLine(text string) string {
 	text = strings.TrimSpace(text)
 	if text == "" {
-		return "no answer"
+		return "no output"
 	}
 	return strings.TrimSpace(text[strings.LastIndexByte(text, '\n')+1:])
 }
@@ -292,7 +292,7 @@ func parseDF(text string) (map[string]Space, error) {
 		free[at] = Space{Mount: strings.Join(f[5:], " "), Free: number(f[3]), Percent: 100 * number(f[2]) / max(number(f[1]), 1)}
 	}
 	if _, ok := free["/"]; !ok {
-		return free, errors.New("inspect the packages: cannot parse the free space")
+		return free, errors.New("cannot inspect the packages: cannot parse the free space")
 	}
 	return free, nil
 }

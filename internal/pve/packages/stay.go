@@ -67,12 +67,12 @@ var rejectionReads = []frame.Read{
 // parseRejected unites the node's two copies. While pmxcfs is down or hangs, its own has to do.
 func parseRejected(frames frame.Answers) (all Rejections, _ error) {
 	if _, why := frames.Get("rejected").Found(); why != "" && frames.Has("rejected") {
-		return nil, fmt.Errorf("read %s: %s", RejectedFile, why)
+		return nil, fmt.Errorf("cannot read %s: %s", RejectedFile, why)
 	}
 	for _, file := range []struct{ read, path string }{{"rejected", RejectedFile}, {"rejected_shared", RejectedShared}} {
 		one, err := ParseRejections(frames.Text(file.read))
 		if err != nil {
-			return nil, fmt.Errorf("%s is damaged: %w; delete it, the other copies take its place", file.path, err)
+			return nil, fmt.Errorf("%s is damaged: %w; delete the file, and pxrun will use the other copies", file.path, err)
 		}
 		all = all.Merge(one)
 	}

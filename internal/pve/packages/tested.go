@@ -79,7 +79,7 @@ func (s State) fitted(t Tested) *Tested {
 		return &t
 	}
 	if s.otherRelease("pve-manager", &t) {
-		t.note("%s runs pve-manager %s, of another release, and cannot test these updates", t.By, t.Versions["pve-manager"])
+		t.note("%s runs pve-manager %s from a different release, so it cannot test these updates", t.By, t.Versions["pve-manager"])
 		t.Versions, t.otherRelease = nil, true
 		return &t
 	}
@@ -152,7 +152,7 @@ func (s State) fitCeph(t *Tested) {
 			t.note("%s has Ceph %s from another repository, and cannot test %s", t.By, tested, offer.To)
 		}
 	case differ && offered && !AtLeast(tested, offer.To):
-		t.note("Ceph %s waits until %s has its client: enable the repository %s there", offer.To, t.By, own)
+		t.note("Ceph %s is postponed until %s has this version of the Ceph client: enable the repository %s there", offer.To, t.By, own)
 	}
 }
 
@@ -175,7 +175,7 @@ func (s State) admitOlder(t *Tested) {
 			delete(t.Versions, c.Name)
 		}
 		if len(older) > 0 {
-			t.note("%s uses another repository than %s, and has run newer versions than these: %s", t.By, own,
+			t.note("%s uses a different repository than %s, and has run newer versions than these: %s", t.By, own,
 				strings.Join(lists.Map(older, func(c Change) string { return c.Name + " " + c.To }), ", "))
 		}
 	}

@@ -107,7 +107,7 @@ var rules = []rule{
 	},
 	{
 		names: []string{"intel-microcode=", "amd64-microcode="}, need: needsReboot, why: "microcode",
-		touch: Touch{"microcode", "new microcode takes effect at the next start", false},
+		touch: Touch{"microcode", "new microcode takes effect at the next boot", false},
 	},
 }
 

@@ -76,5 +76,5 @@ func (s State) spaceAdvice(l Limits) string {
 	if l.Reclaim || kept.Free == 0 || kept.Mount != s.Free["/"].Mount {
 		return advice
 	}
-	return advice + "; rm -r " + WayBackDir + " frees " + Bytes(kept.Free) + ", and gives up rollbacks"
+	return advice + "; rm -r " + WayBackDir + " frees " + Bytes(kept.Free) + ", but earlier upgrades can then no longer be rolled back"
 }

@@ -33,7 +33,7 @@ func Read(ctx context.Context, conn transport.Conn) (*Node, error) {
 	script := frame.Script(append(reads, packages.Select("installed", "rejected_pins")...)...)
 	files, err := frame.Ask(ctx, conn, transport.Command{Script: script, Timeout: 2 * time.Minute})
 	if err != nil {
-		return nil, fmt.Errorf("read the rejected versions: %w", err)
+		return nil, fmt.Errorf("cannot read the blocked versions: %w", err)
 	}
 	boot, err := packages.ParseBoot(files)
 	if err != nil {

@@ -47,25 +47,25 @@ func Unknown(cluster []Host, run string, names []string) packages.Objections {
 		}
 	}
 	o := packages.Objection{
-		Want: "an upgrade within one release of Proxmox VE whose old versions were kept",
-		Look: "less /var/log/apt/history.log", Fix: "install the old versions with the module package",
+		Want: "a minor upgrade for which the old package versions were saved",
+		Look: "less /var/log/apt/history.log", Fix: "install the old versions with the package module",
 	}
 	if len(runs) > 0 {
-		o.Fix = "set run to one of " + strings.Join(runs, ", ") + ", or " + o.Fix
+		o.Fix = "set the run argument to one of " + strings.Join(runs, ", ") + ", or " + o.Fix
 	}
 	strangers := lists.Filter(names, func(name string) bool { return !slices.Contains(upgraded, name) })
 	switch {
 	case unrecorded != "" && (run == "" || run == unrecorded) && !slices.Contains(runs, unrecorded):
-		o.Saw = "the upgrade of run " + unrecorded + " has left no way back: it led to another release, " +
+		o.Saw = "the upgrade of run " + unrecorded + " cannot be rolled back: it was a major upgrade, " +
 			"was made by an older pxrun, or could not write to " + Dir
 	case len(runs) == 0:
-		o.Saw = "no upgrade is on record in " + Dir
+		o.Saw = "no upgrade is recorded in " + Dir
 	case run != "" && !slices.Contains(runs, run):
-		o.Saw = "no upgrade of run " + run + " is on record in " + Dir
+		o.Saw = "no upgrade of run " + run + " is recorded in " + Dir
 	case len(strangers) > 0:
 		o.Saw = "the upgrade did not change " + strings.Join(strangers, ", ")
-		o.Want = "packages of the upgrade that is taken back"
-		o.Fix = "correct packages, " + o.Fix
+		o.Want = "packages that the upgrade changed"
+		o.Fix = "correct the packages argument, " + o.Fix
 	default:
 		return nil
 	}

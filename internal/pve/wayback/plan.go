@@ -132,7 +132,7 @@ func unusable(s packages.State, records []Record) packages.Objections {
 		if len(r.Entries) == 0 {
 			return packages.Objections{{
 				Saw: r.Path() + "/record.json is damaged", Want: "the versions from before the upgrade",
-				Look: "less /var/log/apt/history.log", Fix: "install the old versions with the module package",
+				Look: "less /var/log/apt/history.log", Fix: "install the old versions with the package module",
 			}}
 		}
 		manager := lists.First(r.Entries, func(e Entry) bool { return e.Name == "pve-manager" }).Old.Version
@@ -141,7 +141,7 @@ func unusable(s packages.State, records []Record) packages.Objections {
 			return packages.Objections{{
 				Saw:  fmt.Sprintf("the versions from before run %s belong to another release (%s)", r.lastStart().Run, r.Debian),
 				Want: "a rollback within one release of Proxmox VE", Look: "pveversion; cat /etc/os-release",
-				Fix: "a major upgrade cannot be taken back: reinstall the node, and use the runbook replace_node",
+				Fix: "a major upgrade cannot be rolled back: reinstall the node, and use the runbook replace_node",
 			}}
 		}
 	}
@@ -221,13 +221,13 @@ func (w *planner) against(s step) obstacle {
 	case slices.Contains(w.loaders, s.Name):
 		return obstacle{why: secureBootReason}
 	case !slices.Contains(s.versions, now.Version) && !w.named(s.Name):
-		return obstacle{why: "changed since the upgrade; name it in packages to take it back"}
+		return obstacle{why: "changed since the upgrade; to roll it back, list it in the packages argument"}
 	case needsArchive && s.archive == "":
 		return obstacle{why: notKept}
 	case s.archive != "" && slices.ContainsFunc(w.Damaged, damaged):
 		return obstacle{
-			"the kept archive is damaged or missing", "sha256sum -c " + s.archive + ".sum",
-			"restore it from a backup, or delete " + s.archive + ".sum to go on without it",
+			"the saved package file is damaged or missing", "sha256sum -c " + s.archive + ".sum",
+			"restore the file from a backup, or delete " + s.archive + ".sum to continue without this package",
 		}
 	case now.held:
 		return obstacle{"on hold", "apt-mark showhold", "apt-mark unhold " + s.Name}
@@ -269,7 +269,7 @@ func (w *planner) againstZFS(older string, known []string) obstacle {
 		}
 	}
 	if why := w.zfs.against(older, known); why != "" {
-		return obstacle{why, look, "a feature cannot be disabled: wait for a newer version, or export the pool for good"}
+		return obstacle{why, look, "a feature cannot be disabled: wait for a newer version, or export the pool permanently"}
 	}
 	return obstacle{}
 }
@@ -355,7 +355,7 @@ func (w *planner) object(p *Plan, asked, going []string) {
 			continue
 		}
 		if w.installed[name].torn {
-			o.fix = cmp.Or(o.fix, "it is half installed, which stops apt: apt-get install --reinstall "+name)
+			o.fix = cmp.Or(o.fix, "the package is half installed, which blocks apt: apt-get install --reinstall "+name)
 		}
 		if o.fix == "" && !futile && !w.named(name) {
 			p.Stay[name] = o.why
@@ -369,15 +369,15 @@ func (w *planner) object(p *Plan, asked, going []string) {
 	}
 	for _, o := range order {
 		objection := packages.Objection{
-			Saw: "cannot be taken back: " + refused[o].Texts()[0], Want: "old versions that are safe to install",
+			Saw: "cannot be rolled back: " + refused[o].Texts()[0], Want: "old versions that are safe to install",
 			Look: cmp.Or(o.look, "less /var/log/apt/history.log"),
 			Fix:  cmp.Or(o.fix, "stay on these versions until an update corrects them"),
 		}
 		if o.why == notKept && o.fix == "" {
-			objection.Fix = "if a repository still has the old version, install it with the module package"
+			objection.Fix = "if a repository still has the old version, install it with the package module"
 		}
 		if len(going) > 0 && w.whole() {
-			objection.Override = permit.List("packages", going...).Then(": takes only the others back")
+			objection.Override = permit.List("packages", going...).Then(": rolls back only the other packages")
 		}
 		p.Objections = append(p.Objections, objection)
 	}

@@ -146,11 +146,11 @@ func FullProbe() transport.Command {
 func Read(result transport.Result) (Host, error) {
 	answers, err := frame.Split(result)
 	if err != nil {
-		return Host{}, fmt.Errorf("read %s: %w", Dir, err)
+		return Host{}, fmt.Errorf("cannot read %s: %w", Dir, err)
 	}
 	for _, name := range []string{"arch", "packages", "records", "files"} {
 		if a := answers.Get(name); a.RC != 0 {
-			return Host{}, fmt.Errorf("read %s: reading %q failed: %s", Dir, name, packages.Complaint(a.Text))
+			return Host{}, fmt.Errorf("cannot read %s: reading %q failed: %s", Dir, name, packages.Complaint(a.Text))
 		}
 	}
 	text := func(name string) string { return string(answers.Text(name)) }

@@ -91,7 +91,7 @@ func clashes(selection map[string]Package, elsewhere ...offers) (all []clash) {
 			}
 		}
 		if native, found := selection[bare(name)]; found && native.Version != p.Version {
-			all = append(all, clash{bare(name) + " must have one version for all architectures", []string{name, bare(name)}})
+			all = append(all, clash{bare(name) + " must have the same version for all architectures", []string{name, bare(name)}})
 		}
 	}
 	return all

@@ -60,7 +60,7 @@ func parseZFS(answers frame.Answers) zfs {
 func (z zfs) against(older string, known []string) string {
 	for _, feature := range slices.Sorted(maps.Keys(z.used)) {
 		if !slices.Contains(known, feature) {
-			return fmt.Sprintf("ZFS pool %s has the feature %s, which %s does not know", z.used[feature], feature, older)
+			return fmt.Sprintf("ZFS pool %s has the feature %s, which %s does not support", z.used[feature], feature, older)
 		}
 	}
 	return ""

@@ -29,7 +29,7 @@ func simulate(ctx context.Context, t module.Target, host string, w work) (Effect
 	}
 	if err := Error(r, c); err != nil {
 		if len(w.versions) > 0 {
-			err = fmt.Errorf("%w; see which versions there are: apt-cache madison %s", err, strings.Join(w.names, " "))
+			err = fmt.Errorf("%w; list the available versions with: apt-cache madison %s", err, strings.Join(w.names, " "))
 		}
 		return Effects{}, err
 	}
@@ -48,8 +48,8 @@ func checkNames(names []string, simulation string) error {
 	}
 	for _, name := range names {
 		if !taken[name] {
-			return fmt.Errorf("the package lists have no package named %q, and apt would take it for a pattern, a removal "+
-				"or a virtual package: give the exact name (check: apt-get -s install %[1]s)", name)
+			return fmt.Errorf("the package lists have no package named %q, and apt would interpret the name as a pattern, a removal "+
+				"or a virtual package: specify the exact name (check: apt-get -s install %[1]s)", name)
 		}
 	}
 	return nil

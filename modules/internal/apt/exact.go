@@ -187,14 +187,14 @@ func (k Stock) resolve(ctx context.Context, t module.Target, host string, s pack
 	pins := s.Pins(k.Hold)
 	put, err := members.Exec(ctx, t, host, k.putPins(pins, s))
 	if err != nil {
-		return s, fmt.Errorf("keep the package lists of the run: %w\n  no package is left half installed; check: df -h %s", err, path.Dir(packages.StockDir))
+		return s, fmt.Errorf("cannot save the run's package lists: %w\n  no package is left half installed; check: df -h %s", err, path.Dir(packages.StockDir))
 	}
 	sim, err := k.simulate(ctx, t, host)
 	trimmed := strings.Contains(string(put.Stdout), "trimmed")
 	if trimmed && (err != nil || !k.confirms(s, sim)) {
 		restore := transport.Command{Script: restoreLists(packages.StockDir), Mutates: true}
 		if _, err := members.Exec(ctx, t, host, restore); err != nil {
-			return s, fmt.Errorf("restore the package lists of the run: %w", err)
+			return s, fmt.Errorf("cannot restore the run's package lists: %w", err)
 		}
 		sim, err = k.simulate(ctx, t, host)
 	}
@@ -216,7 +216,7 @@ func (k Stock) simulate(ctx context.Context, t module.Target, host string) (pack
 	c := k.simulation()
 	r, err := members.Exec(ctx, t, host, c)
 	if err != nil {
-		return packages.Simulation{}, fmt.Errorf("simulate the upgrade with the versions of the run: %w", cmp.Or(Error(r, c), err))
+		return packages.Simulation{}, fmt.Errorf("cannot simulate the upgrade to the planned versions: %w", cmp.Or(Error(r, c), err))
 	}
 	return packages.ParseSimulation(string(r.Stdout))
 }
@@ -272,7 +272,7 @@ func (k Stock) listMissing(
 	c := k.query("-y", "-qq", "--print-uris", "dist-upgrade")
 	r, err := members.Exec(ctx, t, host, c)
 	if err != nil {
-		return nil, fmt.Errorf("list the archives of the run: %w", cmp.Or(Error(r, c), err))
+		return nil, fmt.Errorf("cannot list the package files to download: %w", cmp.Or(Error(r, c), err))
 	}
 	return packages.ParseURIs(string(r.Stdout)), nil
 }
@@ -306,14 +306,14 @@ func (k Stock) refuse(t module.Target, host string, s packages.State, all []pack
 		return nil
 	}
 	r := permit.With(&module.Refusal{
-		Host: host, Gate: k.Gate, Saw: strings.Join(saw, "; "), Want: "the versions that this run has shown",
-		Look: "apt-cache policy " + names[0], Fix: "start a new run, which plans with what the repositories have now",
+		Host: host, Gate: k.Gate, Saw: strings.Join(saw, "; "), Want: "the versions that were planned for this run",
+		Look: "apt-cache policy " + names[0], Fix: "start a new run, which uses the versions that are available now",
 	}, permit.List("allow_other_versions", slices.Concat(k.Allow, names)...))
 	if tested := s.Terms.Tested; tested != nil && tested.Kernels != nil {
-		r.Want = "the versions that " + tested.By + " has booted and run with"
-		r.Fix = "upgrade and restart " + tested.By + " first, or use a mirror that keeps old versions"
+		r.Want = "the versions that were booted and tested on " + tested.By
+		r.Fix = "upgrade and reboot " + tested.By + " first, or use a mirror that keeps old versions"
 		if tested.OtherRepository {
-			r.Fix += fmt.Sprintf(". It uses %s, and this node %s: a version of one may never come to the other",
+			r.Fix += fmt.Sprintf(". That cluster uses %s and this node uses %s, so they may never get the same versions",
 				strings.Join(tested.Repositories, ", "), strings.Join(s.Repositories(), ", "))
 		}
 	}
@@ -352,6 +352,6 @@ func (k Stock) warn(t module.Target, host string, s packages.State, sim packages
 	}
 	WarnOfUnlike(t, host, s)
 	if len(untested) > 0 {
-		t.Warn(host, "upgraded without a test, since "+tested.By+" does not have them: "+strings.Join(untested, ", "))
+		t.Warn(host, "these packages are upgraded untested, because "+tested.By+" does not have them: "+strings.Join(untested, ", "))
 	}
 }

@@ -32,7 +32,7 @@ func (r Request) guard(ctx context.Context, t module.Target, host, gate string, 
 	script := frame.Script(append(packages.QuickBootReads(), packages.Select("held")...)...)
 	answers, err := frame.Ask(ctx, conn, transport.Command{Script: script, Timeout: 2 * time.Minute})
 	if err != nil {
-		return fmt.Errorf("inspect the kernels: %w", err)
+		return fmt.Errorf("cannot inspect the kernels: %w", err)
 	}
 	boot, err := packages.ParseBoot(answers)
 	if err != nil {
@@ -58,11 +58,11 @@ func (r Request) objections(e Effects, boot packages.Boot, held []string) packag
 			o.Saw, o.Want = "apt would change "+name+", which is on hold", "no change to a package on hold"
 			o.Look, o.Fix = "apt-mark showhold", "apt-mark unhold "+name
 		case rejected && from != to:
-			o.Saw, o.Want = "apt would install "+name+" "+to+", which is rejected", "no version that was taken back"
-			o.Fix = "name another version, or allow this one: " + packages.HowToAllow(rejection.String())
+			o.Saw, o.Want = "apt would install "+name+" "+to+", which is blocked", "no version that was rolled back"
+			o.Fix = "specify another version, or allow this version: " + packages.HowToAllow(rejection.String())
 		case len(r.Versions) > 0 && packages.LeavesRelease(name, from, to):
-			o.Saw, o.Want = "apt would take "+name+" from "+from+" to "+to, "a version of the installed release"
-			o.Fix = "name such a version; the runbooks major_upgrade and ceph_upgrade lead to the next release"
+			o.Saw, o.Want = "apt would change "+name+" from "+from+" to "+to, "a version of the installed release"
+			o.Fix = "specify a version of the installed release, or change the release with the runbook major_upgrade or ceph_upgrade"
 		default:
 			continue
 		}

@@ -51,7 +51,7 @@ func PurgeKernels(ctx context.Context, t module.Target, host string, old package
 		}
 		return &module.Refusal{
 			Host: host, Gate: gate, Saw: "apt would also change " + strings.Join(others, ", "), Want: "only old kernels removed",
-			Look: "apt-get -s purge " + strings.Join(names, " "), Fix: "remove the kernels by hand",
+			Look: "apt-get -s purge " + strings.Join(names, " "), Fix: "remove the kernels manually",
 		}
 	}
 	return work{verb: "purge", names: names}.apply(ctx, t, host, Request{Judge: onlyThose})

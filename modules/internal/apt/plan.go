@@ -58,7 +58,7 @@ func Plan(ctx context.Context, t module.Target, host string, r Request) ([]modul
 	if len(todo.names) == 0 && latest {
 		coming, err := judgeUnpaid(ctx, t, host, work{names: r.Names}.summary(r), true)
 		if coming != "" { // there is no change to carry the doubt
-			t.Warn(host, "the latest versions cannot be known without a subscription, so the run may refuse this task; "+coming)
+			t.Warn(host, "the latest versions cannot be determined without a subscription, so the run may refuse this task; "+coming)
 		}
 		return nil, err
 	}
@@ -68,7 +68,7 @@ func Plan(ctx context.Context, t module.Target, host string, r Request) ([]modul
 	if have.Interrupted {
 		return nil, &module.Refusal{
 			Host: host, Gate: todo.summary(r), Saw: "dpkg was interrupted, packages are half configured", Want: "a consistent package database",
-			Look: "dpkg --audit", Fix: "dpkg --configure -a, once you know what was interrupted",
+			Look: "dpkg --audit", Fix: "dpkg --configure -a, after you have checked which installation was interrupted",
 		}
 	}
 	coming := ""
@@ -102,7 +102,7 @@ func Plan(ctx context.Context, t module.Target, host string, r Request) ([]modul
 	case todo.refresh, earlier.On(host).AnyFor(forecast.Need{Thing: forecast.Package}),
 		earlier.Awaits(forecast.Sources | forecast.Files | forecast.Opaque):
 		// The lists may know more once they are fresh, or an earlier task has added to them.
-		c.Predicted = cmp.Or(coming, "the package lists do not know all of it yet")
+		c.Predicted = cmp.Or(coming, "some packages are not in the package lists yet")
 	default:
 		return nil, err
 	}

@@ -70,7 +70,7 @@ func (r Request) Probe() transport.Command {
 func Read(ctx context.Context, t module.Target, host string, r Request) (State, error) {
 	result, err := members.Exec(ctx, t, host, r.Probe())
 	if err != nil {
-		return State{}, fmt.Errorf("inspect the packages: %w", err)
+		return State{}, fmt.Errorf("cannot inspect the packages: %w", err)
 	}
 	return ParseState(string(result.Stdout))
 }

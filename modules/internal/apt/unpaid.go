@@ -62,7 +62,7 @@ func judgeUnpaid(ctx context.Context, t module.Target, host, gate string, stale 
 	}
 	r, err := members.Exec(ctx, t, host, transport.Command{Script: readUnpaid, Argv: []string{aptDir}})
 	if err != nil {
-		return "", fmt.Errorf("inspect the repositories: %w", err)
+		return "", fmt.Errorf("cannot inspect the repositories: %w", err)
 	}
 	for _, e := range pve.ParseSourceFiles(r.Stdout).Sources() {
 		if !e.Enabled || !e.NeedsSubscription() || changesAccess(earlier, e.File) {
@@ -73,7 +73,7 @@ func judgeUnpaid(ctx context.Context, t module.Target, host, gate string, stale 
 		}
 		return "", &module.Refusal{
 			Host: host, Gate: gate, Saw: e.File + " has an enterprise repository enabled, and there is no subscription",
-			Want: "no repository that answers 401 to apt-get update", Look: "pvesubscription get",
+			Want: "no repository that rejects apt-get update with 401 Unauthorized", Look: "pvesubscription get",
 			Fix: "put a repository task before this one, or run pvesubscription set KEY",
 		}
 	}

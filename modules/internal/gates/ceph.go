@@ -12,7 +12,7 @@ import (
 
 // silent is the verdict on a Ceph that does not answer.
 func silent(why string) Verdict {
-	return closed(Ceph, why, "an answer from Ceph: an unknown state is not safe", "ceph -s; ceph health detail", ceph.SilenceRemedy).
+	return closed(Ceph, why, "a response from Ceph, to verify that it is safe to continue", "ceph -s; ceph health detail", ceph.SilenceRemedy).
 		about(ceph.UnavailableProblem())
 }
 
@@ -62,13 +62,13 @@ func (f Facts) CephFlags(o Options) Verdict {
 		neighbour := o.InBlock && flag.Name == "noout" && flag.On != "" // another node of the block may have begun since
 		bad = append(bad, fault{
 			problem: ceph.FlagProblem(flag.Name, flag.On), saw: "set: " + flag.String(),
-			fix: "if no one is working on it: " + flag.Unset(), lasting: !neighbour && !restarting,
+			fix: "if no one is working on Ceph: " + flag.Unset(), lasting: !neighbour && !restarting,
 		})
 	}
 	if len(bad) > 0 {
 		return bad.closing(CephFlags, want, look, "")
 	}
-	return open(CephFlags, "none is set by others", want)
+	return open(CephFlags, "no flag was set outside this run", want)
 }
 
 // hasAllOfCeph reports whether the site is one node, and no other machine has a part of its Ceph.
@@ -79,10 +79,10 @@ func (f Facts) hasAllOfCeph() bool {
 }
 
 func (f Facts) cephStop(o Options) Verdict {
-	want := "Ceph to tolerate that " + strings.Join(append([]string{f.Node}, o.Away...), ", ") + " stop"
+	want := "Ceph to tolerate stopping " + strings.Join(append([]string{f.Node}, o.Away...), ", ")
 	c := f.Ceph
 	if f.hasAllOfCeph() {
-		return open(CephStop, "Ceph stops with its only node, as the guests do", want)
+		return open(CephStop, "Ceph has only this node, and stops together with the guests", want)
 	}
 	look := "ceph osd ok-to-stop " + strings.Join(c.Asked, " ")
 	if len(c.Asked) == 0 {
@@ -99,12 +99,12 @@ func (f Facts) cephStop(o Options) Verdict {
 		no = append(no, "ceph mon ok-to-stop "+strings.Join(c.AskedMons, " ")+": "+c.MonRefusal)
 	}
 	if len(no) > 0 {
-		return closed(CephStop, strings.Join(no, "; "), want, look, "bring Ceph to full redundancy first, size 3 and min_size 2 over three hosts").
+		return closed(CephStop, strings.Join(no, "; "), want, look, "restore full Ceph redundancy first (size 3 and min_size 2 across three hosts)").
 			about(rolling.CephStopProblem(f.Node))
 	}
-	saw := "it holds no OSD and no monitor"
+	saw := "the node has no OSD and no monitor"
 	if len(c.Asked)+len(c.AskedMons) > 0 {
-		saw = fmt.Sprintf("it does: OSDs %s, monitors %s", orNone(c.Asked), orNone(c.AskedMons))
+		saw = fmt.Sprintf("safe to stop: OSDs %s, monitors %s", orNone(c.Asked), orNone(c.AskedMons))
 	}
 	return open(CephStop, saw, want)
 }

@@ -106,7 +106,7 @@ func (r *reader) askCeph(ctx context.Context) {
 			continue // a node that does not answer is for another gate
 		}
 		if text, silent := r.said[s.Host].Get("ceph_conf").Found(); silent != "" {
-			why = "whether Ceph is configured cannot be read: " + silent
+			why = "cannot determine whether Ceph is configured: " + silent
 		} else if strings.TrimSpace(string(text)) == "yes" {
 			configured = true
 		}
@@ -171,9 +171,9 @@ func CephBears(ctx context.Context, t module.Target, from, node string) Verdict 
 	case err != nil:
 		return silent(err.Error())
 	case r.Exit == unused:
-		return open(CephStop, "there is no Ceph", "Ceph to tolerate that "+node+" stops")
+		return open(CephStop, "Ceph is not configured", "Ceph to tolerate stopping "+node)
 	case r.Exit != 0:
-		return silent("whether Ceph is configured cannot be read on " + from)
+		return silent("cannot determine whether Ceph is configured on " + from)
 	}
 	others := slices.DeleteFunc(slices.Clone(clusterOf(t, node)), func(host string) bool { return host == from })
 	c := askAny(ctx, t, append([]string{from}, others...), func(conn transport.Conn) (CephFacts, bool, error) {
@@ -214,9 +214,9 @@ func ParseCeph(out []byte, exit int) CephFacts {
 	_, known := parts["state"]
 	if _, ended := parts["end"]; exit != 0 || !known || !ended {
 		question := strings.TrimPrefix(last, "failed ")
-		c.Silence = "Ceph does not answer (" + question + "): " + complaint(parts[last])
+		c.Silence = "Ceph is not responding (" + question + "): " + complaint(parts[last])
 		if strings.TrimSpace(parts[last]) == "" {
-			c.Silence = "Ceph does not answer (" + question + ")"
+			c.Silence = "Ceph is not responding (" + question + ")"
 		}
 		return c
 	}
@@ -231,7 +231,7 @@ func ParseCeph(out []byte, exit int) CephFacts {
 		c.Mons, err = ceph.MonNames(ceph.JSONOf(parts["mons"]))
 	}
 	if err != nil {
-		c.Silence = "Ceph's answer cannot be parsed: " + err.Error()
+		c.Silence = "cannot parse Ceph's response: " + err.Error()
 		return c
 	}
 	c.groupOSDs()
@@ -260,7 +260,7 @@ func refusalIn(parts map[string]string, name string, asked []string) string {
 	case len(asked) == 0:
 		return ""
 	case !was:
-		return "it was not asked"
+		return "the query did not run"
 	case body == "exit 0" || strings.HasSuffix(body, "\nexit 0"):
 		return ""
 	}
@@ -276,7 +276,7 @@ func complaint(body string) string {
 		}
 	}
 	if lines[0] == "exit 124" || lines[0] == "exit 137" {
-		return "no answer within 15 s"
+		return "no response within 15 s"
 	}
 	if len(lines[0]) > 200 {
 		return lines[0][:200] + "…"

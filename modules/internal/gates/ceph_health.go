@@ -53,7 +53,7 @@ func (f Facts) outage(o Options) outage {
 		}
 		p := on(node, ceph.OSDProblem(osd.ID))
 		if osd.In {
-			out.osds.add(p, fmt.Sprintf("OSD_DOWN: osd.%d is down", osd.ID)).fix = "bring it back"
+			out.osds.add(p, fmt.Sprintf("OSD_DOWN: osd.%d is down", osd.ID)).fix = "bring the OSD back online"
 		}
 		if osd.In || len(p.Causes) > 0 { // the other nodes may be too few to replace those that are out
 			out.lost = append(out.lost, p)
@@ -63,7 +63,7 @@ func (f Facts) outage(o Options) outage {
 		if !c.Status.InQuorum(name) && !slices.Contains(away, name) {
 			p := on(name, ceph.MonProblem(name))
 			p.Legacy = checks.NoLegacy
-			out.mons.add(p, "MON_DOWN: monitor "+name+" is not in quorum").fix = "bring it back"
+			out.mons.add(p, "MON_DOWN: monitor "+name+" is not in quorum").fix = "bring the monitor back online"
 		}
 	}
 	return out
@@ -126,7 +126,7 @@ func (out outage) complaints(c *CephFacts, expected []string) (bad faults) {
 			if slices.Contains(ofOutage, complaint.Check) {
 				p = out.explain(p)
 			}
-			bad = append(bad, fault{problem: p, saw: complaint.String(), fix: "resolve the health check", lasting: stays})
+			bad = append(bad, fault{problem: p, saw: complaint.String(), fix: "fix the problem that Ceph reports", lasting: stays})
 		}
 	}
 	return bad
@@ -135,7 +135,7 @@ func (out outage) complaints(c *CephFacts, expected []string) (bad faults) {
 // CephHealth judges a Ceph that answers. expected are the health checks that the caller's own work raises.
 func (f Facts) CephHealth(o Options, expected ...string) Verdict {
 	const want = "Ceph healthy except for harmless warnings, every placement group active and clean, " +
-		"all monitors in quorum, a manager"
+		"all monitors in quorum, an active manager"
 	s, out := f.Ceph.Status, f.outage(o)
 	bad := slices.Concat(out.osds, out.mons, out.complaints(f.Ceph, expected), out.unclean(s))
 	if len(f.Ceph.Mons) < s.MonMap.NumMons && !out.working {

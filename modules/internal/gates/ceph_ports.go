@@ -41,8 +41,8 @@ func TryCephPorts(ctx context.Context, t module.Target, nodes []CephNode, public
 			}
 			return module.Refusals{{ // the other pairs would say the same
 				Host: from.Name, Gate: "Ceph's ports", Look: "pve-firewall status; cat /etc/pve/firewall/cluster.fw",
-				Saw: fmt.Sprintf("the firewall is on, and packets from %s to TCP port %d of %s get no answer, "+
-					"so a daemon that starts cannot join", from.Name, r.Ports[i], r.To),
+				Saw: fmt.Sprintf("the firewall is on, and packets from %s to TCP port %d of %s get no response, "+
+					"so a starting Ceph daemon cannot join the cluster", from.Name, r.Ports[i], r.To),
 				Problem: checks.Problem{Check: "ceph_ports", Node: from.Name}.Name(),
 				Want:    "TCP ports 3300, 6789 and 6800 to 7300 open between the nodes in Ceph's networks",
 				Fix: "apply a firewall task with allow_cluster = true first, " +

@@ -49,7 +49,7 @@ func (f Facts) clocks(o Options) Verdict {
 		}
 		span, told := f.Spans[s.Host]
 		if !told {
-			bad.add(checks.Problem{}, nameOf(s)+": its clock could not be read")
+			bad.add(checks.Problem{}, nameOf(s)+": cannot read the clock")
 			continue
 		}
 		all = append(all, clock{nameOf(s), span})
@@ -70,7 +70,7 @@ func (f Facts) clocks(o Options) Verdict {
 			if ahead < 0 {
 				side = "behind"
 			}
-			saw := fmt.Sprintf("the clock of %s is %s %s that of %s", c.name, humanize.Span(ahead.Abs()), side, middle.name)
+			saw := fmt.Sprintf("the clock of %s is %s %s the clock of %s", c.name, humanize.Span(ahead.Abs()), side, middle.name)
 			bad.add(p, saw).standing = true
 		}
 	}
@@ -78,5 +78,5 @@ func (f Facts) clocks(o Options) Verdict {
 		return bad.closing(Clocks, want, look,
 			"check that chrony runs and reaches its servers (module time_sync), then chronyc makestep")
 	}
-	return open(Clocks, "they agree", want)
+	return open(Clocks, "the clocks are in sync", want)
 }

@@ -127,13 +127,13 @@ func Check(ctx context.Context, t module.Target, node string, o Options) (refuse
 	if o.Settle <= 0 {
 		err = look(ctx)
 	} else {
-		err = t.WaitFor(ctx, module.Condition{Name: "the gates of " + node + " open", Check: look, Timeout: o.Settle, Every: 5 * time.Second})
+		err = t.WaitFor(ctx, module.Condition{Name: "the safety checks pass for " + node, Check: look, Timeout: o.Settle, Every: 5 * time.Second})
 	}
 	switch {
 	case ctx.Err() != nil:
 		return nil, false, context.Cause(ctx)
 	case looks == 0:
-		return nil, false, fmt.Errorf("%s: its safety checks could not be run: %w", node, err)
+		return nil, false, fmt.Errorf("%s: cannot run the safety checks: %w", node, err)
 	}
 	j.record(t)
 	if refusals := j.Refusals(o.Gate); len(refusals) > 0 {
@@ -177,7 +177,7 @@ func Judge(f Facts, o Options) Judgement {
 	if f.clustered() && f.conf() == nil {
 		add(closed(Quorum, "no node of the cluster could report its configuration", "quorum without the node", quorumLook, "bring the nodes back first"))
 	} else if f.clustered() && o.Policy.Allows(lost) && f.lostToItsPeer() {
-		add(open(Quorum, "its only peer has lost quorum without it already", "no loss of votes"))
+		add(open(Quorum, "the only other node has already lost quorum without this node", "no loss of votes"))
 	} else if f.clustered() {
 		if !o.StaysUp {
 			v, votes := f.quorum(o)

@@ -26,7 +26,7 @@ func (f Facts) links(o Options) Verdict {
 	if len(bad) > 0 {
 		return bad.closing(Links, want, linksLook, "check the network of that link")
 	}
-	return open(Links, "all are connected", want)
+	return open(Links, "all links are connected", want)
 }
 
 // unreportedLinks are the pairs of nodes of which one says nothing about the other.
@@ -57,7 +57,7 @@ func (w well) links() Verdict {
 	if len(bad) > 0 {
 		return bad.closing(WellLinks, want, linksLook, "")
 	}
-	return open(WellLinks, "all are connected", want)
+	return open(WellLinks, "all links are connected", want)
 }
 
 // wasDead reports whether the node saw a link down before its drain.

@@ -15,7 +15,7 @@ var harmless = []string{"vncproxy", "vncshell", "termproxy", "spiceproxy", "spic
 
 // tasks looks for work in progress on the node that its going down would cut off.
 func (f Facts) tasks() Verdict {
-	const want, look = "no backup, migration, replication or other task in progress on the node or towards it", "pvenode task list --source active"
+	const want, look = "no backup, migration, replication or other task in progress on the node or targeting the node", "pvenode task list --source active"
 	if f.WorkersErr != nil {
 		return closed(Tasks, f.WorkersErr.Error(), want, look, "")
 	}
@@ -26,7 +26,7 @@ func (f Facts) tasks() Verdict {
 		}
 	}
 	if len(busy) > 0 {
-		return busy.closing(Tasks, want, look, "wait for it, or stop it")
+		return busy.closing(Tasks, want, look, "wait for the task to finish, or stop it")
 	}
 	return open(Tasks, "none", want)
 }
@@ -47,7 +47,7 @@ func (f Facts) guests(o Options) Verdict {
 		}
 	}
 	if len(here) > 0 {
-		v := closed(Guests, strings.Join(here, ", ")+" running on it", want, look, "move or stop them first")
+		v := closed(Guests, strings.Join(here, ", ")+" running on the node", want, look, "migrate or stop these guests first")
 		v.Fault = rolling.GuestProblem(here[0])
 		if o.StayOverride != nil {
 			v.Override = o.StayOverride(here[0])
@@ -59,10 +59,10 @@ func (f Facts) guests(o Options) Verdict {
 		return lasting(v)
 	}
 	if coming := f.coming(o); o.Coming && coming != "" {
-		return closed(Guests, coming, want, "ha-manager status", "wait until they are gone again, or put the node into maintenance again").
+		return closed(Guests, coming, want, "ha-manager status", "wait until these guests have left the node, or put the node into maintenance again").
 			about(f.undrained())
 	}
-	saw := "none runs on it"
+	saw := "no guest is running on the node"
 	if len(allowed) > 0 {
 		saw = strings.Join(allowed, ", ") + " running, which is allowed"
 	}
@@ -107,13 +107,13 @@ func (f Facts) coming(o Options) string {
 	}
 	switch agent := f.HA.LRMs[f.Node].Mode; {
 	case len(coming) > 0:
-		return "the HA manager moves " + strings.Join(coming, ", ") + " to it"
+		return "the HA manager is migrating " + strings.Join(coming, ", ") + " to the node"
 	case len(m.Services) == 0 || !slices.Contains(m.Maintenance, f.Node):
 	case o.Policy.Allows(dropped):
 	case m.Nodes[f.Node] != "maintenance":
-		return "its maintenance is not in effect: the HA manager reports it as " + m.Nodes[f.Node] + ", and may bring guests back"
+		return "maintenance mode is not active: the HA manager reports the node as " + m.Nodes[f.Node] + ", and may bring guests back"
 	case agent != "maintenance":
-		return "its maintenance is not in effect: its HA agent is in mode " + agent + ", and the HA manager may bring guests back"
+		return "maintenance mode is not active: the node's HA agent is in mode " + agent + ", and the HA manager may bring guests back"
 	}
 	return ""
 }

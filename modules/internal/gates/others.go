@@ -68,14 +68,14 @@ func (f Facts) absences(o Options) map[string]fault {
 	for name, p := range f.Absent(o.Away) {
 		saw := name + " is down"
 		if p.Check == pve.ReachableProblem(name).Check {
-			saw = name + " is not answering"
+			saw = name + " is not responding"
 		}
 		all[name] = fault{problem: p, saw: saw, standing: true}
 	}
 	for _, s := range f.States {
 		if run, since, yes := s.GoingDown(); yes {
 			ago := humanize.Span(since.Round(time.Second))
-			saw := fmt.Sprintf("%s is about to go down: run %s requested its restart %s ago", nameOf(s), run, ago)
+			saw := fmt.Sprintf("%s is about to go down: run %s requested its reboot %s ago", nameOf(s), run, ago)
 			all[nameOf(s)] = fault{problem: dropout(s.Host), saw: saw}
 		}
 	}
@@ -101,11 +101,11 @@ func (f Facts) others(o Options) Verdict {
 		}
 	}
 	if len(bad) > 0 {
-		return bad.closing(Others, want, look, "bring it back")
+		return bad.closing(Others, want, look, "bring that node online and out of maintenance")
 	}
 	saw := "all other nodes are online"
 	if len(away) > 0 {
-		saw = "all other nodes but " + strings.Join(away, ", ") + " are online"
+		saw = "all other nodes except " + strings.Join(away, ", ") + " are online"
 	}
 	return open(Others, saw, want)
 }

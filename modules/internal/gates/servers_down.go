@@ -40,7 +40,7 @@ func ReadDownForDrains(ctx context.Context, t module.Target, nodes []string) (do
 		}
 		roles, err := rolesDown(answers.Get(drainRecordRead.Name))
 		if err != nil {
-			t.Warn(nodes[i], fmt.Sprintf("cannot tell whether a drain has stopped a server: read %s: %v", drainrecord.File, err))
+			t.Warn(nodes[i], fmt.Sprintf("cannot determine whether a drain stopped an infrastructure guest: cannot read %s: %v", drainrecord.File, err))
 		}
 		site := &guest.Site{Storages: storage.ParseStorages(answers.Text(health.StorageConfigRead.Name))}
 		together := infra.New(site, infra.Roles{0: roles})

@@ -97,7 +97,7 @@ func (r *reader) tasks() {
 func parseReplication(host string, a frame.Answer) ([]Worker, error) {
 	text, why := a.Found()
 	if why != "" {
-		return nil, fmt.Errorf("%s: whether replication runs cannot be read: %s", host, why)
+		return nil, fmt.Errorf("%s: cannot read the replication status: %s", host, why)
 	}
 	jobs, err := storage.ParseSyncing(text)
 	if err != nil {
@@ -113,7 +113,7 @@ func parseReplication(host string, a frame.Answer) ([]Worker, error) {
 // parseWorkers reads the answer to the question for running tasks.
 func parseWorkers(host string, a frame.Answer) ([]Worker, error) {
 	if a.RC != 0 {
-		return nil, fmt.Errorf("%s: its running tasks cannot be read: %s", host, strings.TrimSpace(string(a.Text)))
+		return nil, fmt.Errorf("%s: cannot read the running tasks: %s", host, strings.TrimSpace(string(a.Text)))
 	}
 	var out []Worker
 	current := -1

@@ -97,22 +97,22 @@ func (f Facts) disagreement(staying []pve.NodeState) string {
 	for i, s := range staying {
 		switch {
 		case s.Err != nil:
-			return s.Host + " does not answer: " + s.Err.Error()
+			return s.Host + " is unreachable: " + s.Err.Error()
 		case s.Quorum == nil && s.Unread["quorum"] != "":
 			return "corosync on " + s.Host + ": " + s.Unread["quorum"]
 		case s.Quorum == nil:
-			return "corosync does not answer on " + s.Host
+			return "corosync is not responding on " + s.Host
 		case !s.Quorum.Quorate || !s.Writable:
 			return s.Host + " is not quorate"
 		case first == nil:
 			first = &staying[i]
 		case s.Quorum.Total != first.Quorum.Total || s.Quorum.Expected != first.Quorum.Expected || !slices.Equal(ids(s), ids(*first)):
-			return fmt.Sprintf("%s counts %d of %d votes from %d nodes, %s %d of %d from %d", first.Host, first.Quorum.Total, first.Quorum.Expected, len(first.Quorum.Members),
+			return fmt.Sprintf("%s counts %d of %d votes from %d nodes, but %s counts %d of %d from %d", first.Host, first.Quorum.Total, first.Quorum.Expected, len(first.Quorum.Members),
 				s.Host, s.Quorum.Total, s.Quorum.Expected, len(s.Quorum.Members))
 		}
 	}
 	if first == nil {
-		return "none of the remaining nodes answers"
+		return "none of the remaining nodes responds"
 	}
 	return ""
 }
@@ -162,7 +162,7 @@ func (f Facts) quorum(o Options) (Verdict, *module.Votes) {
 	}
 	votes := VotesOf(q)
 	votes.Needed = needed
-	saw := fmt.Sprintf("%d of %d votes are left without %s, %d are needed", left+device, q.Expected, strings.Join(append([]string{f.Node}, o.Away...), ", "), needed)
+	saw := fmt.Sprintf("%d of %d votes remain without %s, and %d are needed", left+device, q.Expected, strings.Join(append([]string{f.Node}, o.Away...), ", "), needed)
 	if mute != "" {
 		saw += "; the QDevice is not counted: " + mute
 	}
@@ -226,7 +226,7 @@ func (f Facts) mute(staying []pve.NodeState, gone map[int]bool) string {
 			}
 		}
 		if s.Quorum.Device == nil || s.Quorum.Device.Votes == 0 {
-			return s.Host + " shows no vote of it"
+			return s.Host + " shows no QDevice vote"
 		}
 	}
 	return ""
@@ -261,7 +261,7 @@ func silence(age, limit time.Duration) string {
 	case age > limit:
 		return "has not updated its status for " + humanize.Span(age.Round(time.Second))
 	case age < -limit:
-		return "has last written " + humanize.Span((-age).Round(time.Second)) + " in the future of its node's clock, which was set back: whether it is running is unknown"
+		return "has a status dated " + humanize.Span((-age).Round(time.Second)) + " in the future because the node's clock was set back: cannot determine whether it is running"
 	}
 	return ""
 }
@@ -284,9 +284,9 @@ func (f Facts) ha(o Options) Verdict {
 		bad.add(pve.HAProblem("master"), "no HA master has written a status yet")
 	}
 	if len(bad) > 0 {
-		return bad.closing(HA, want, look, "resolve that first")
+		return bad.closing(HA, want, look, "fix the HA problem first")
 	}
-	return open(HA, "it is idle", want)
+	return open(HA, "the HA manager is idle", want)
 }
 
 // managerFaults are those that the status of the HA master shows.

@@ -97,7 +97,7 @@ func Well(f Facts, o WellOptions) []Verdict {
 			continue
 		}
 		if old.Stops() || old.Legacy {
-			old = overridden(old, "no different before the drain")
+			old = overridden(old, "already present before the drain")
 			old.Legacy = false
 		}
 		verdicts = append(slices.DeleteFunc(verdicts, func(v Verdict) bool { return v.OK && v.Gate == old.Gate }), old)
@@ -110,7 +110,7 @@ func Well(f Facts, o WellOptions) []Verdict {
 
 // localVerdicts has one for each finding that status has of the node's disks, paths, bonds, shares and sshd.
 func localVerdicts(f Facts, before Baseline) (verdicts []Verdict) {
-	const want = "nothing severe, and nothing new since the drain"
+	const want = "no severe problem, and no new problem since the drain"
 	stopping, tolerated := health.LocalOf(f.Node, f.Own).Since(before.local)
 	for _, found := range stopping {
 		verdicts = append(verdicts, closed(found.Check, found.Saw, want, found.Look, found.Remedy).about(found.Problem()))
@@ -127,7 +127,7 @@ const NotNew = "not known to be new"
 
 func wellVerdicts(f Facts, o WellOptions) []Verdict {
 	if f.Err != nil {
-		return []Verdict{closed(WellAnswers, f.Err.Error(), "an answer from the node", "ssh "+f.Node, "")}
+		return []Verdict{closed(WellAnswers, f.Err.Error(), "a response from the node", "ssh "+f.Node, "")}
 	}
 	w := well{f, o}
 	pmxcfs := checks.Problem{Check: "pmxcfs", Node: f.Node}
@@ -175,16 +175,16 @@ func (w well) pmxcfs() Verdict {
 	s := w.self()
 	switch {
 	case !s.Mounted:
-		return closed(WellPmxcfs, "it is not mounted", want, look, "")
+		return closed(WellPmxcfs, "/etc/pve is not mounted", want, look, "")
 	case !s.Writable:
-		return closed(WellPmxcfs, "it is mounted and not writable: the node is not quorate", want, look, "")
+		return closed(WellPmxcfs, "/etc/pve is mounted but not writable: the node is not quorate", want, look, "")
 	}
 	return open(WellPmxcfs, "mounted and writable", want)
 }
 
 // membership wants the node online for all others, and everybody with the same configuration and votes.
 func (w well) membership() Verdict {
-	const want, look = "the node online for all others, with the same configuration and votes", "cat /etc/pve/.members; corosync-quorumtool -s"
+	const want, look = "the node seen as online by all other nodes, with the same configuration and votes", "cat /etc/pve/.members; corosync-quorumtool -s"
 	name, self, others := w.f.own(), w.self(), w.others()
 	var bad []string
 	var all faults
@@ -196,22 +196,22 @@ func (w well) membership() Verdict {
 	for _, s := range others {
 		switch {
 		case !s.Members.Online(name):
-			bad = append(bad, s.Host+" does not see it online")
+			bad = append(bad, s.Host+" does not see the node online")
 		case s.Conf == nil || self.Conf == nil || s.Conf.Version != self.Conf.Version || s.ConfSum != self.ConfSum:
-			bad = append(bad, s.Host+" has another corosync.conf")
+			bad = append(bad, s.Host+" has a different corosync.conf")
 		}
 		if !self.Members.Online(nameOf(s)) {
-			bad = append(bad, "it does not see "+s.Host+" online")
+			bad = append(bad, "the node does not see "+s.Host+" online")
 		}
 	}
 	if self.Mounted && !self.ConfsEqual {
-		bad = append(bad, "its /etc/corosync/corosync.conf differs from the cluster's")
+		bad = append(bad, "the node's /etc/corosync/corosync.conf differs from the cluster's")
 	}
 	if why := w.f.disagreement(append(slices.Clone(others), self)); why != "" && len(bad) == 0 {
 		bad = append(bad, why)
 	}
 	if len(others) == 0 {
-		bad = append(bad, "no other node can be asked")
+		bad = append(bad, "no other node can be queried")
 	}
 	if len(bad) > 0 {
 		all.add(pve.MembershipProblem(w.f.Node), strings.Join(bad, ", "))
@@ -257,19 +257,19 @@ func (w well) services() Verdict {
 const lrmLimit = 30 * time.Second
 
 func (w well) lrm() Verdict {
-	const want, look = "a current status from the node's LRM", "ha-manager status; systemctl status pve-ha-lrm"
+	const want, look = "a current status from the node's HA agent (LRM)", "ha-manager status; systemctl status pve-ha-lrm"
 	if w.f.HA == nil {
-		return closed(WellLRM, "no other quorate node could report it", want, look, "")
+		return closed(WellLRM, "no other quorate node could report the HA agent's status", want, look, "")
 	}
 	if w.o.Before.had(WellServices, "pve-ha-lrm") && !w.self().Units["pve-ha-lrm"].Running() {
-		return open(WellLRM, "it is switched off", want)
+		return open(WellLRM, "the HA agent is turned off", want)
 	}
 	lrm, known := w.f.HA.LRMs[w.f.own()]
 	if !known {
-		return closed(WellLRM, "it has written nothing", want, look, "")
+		return closed(WellLRM, "the HA agent has not written a status", want, look, "")
 	}
 	if why := silence(w.f.age(w.f.own(), lrm.Time), lrmLimit); why != "" {
-		return closed(WellLRM, "it "+why, want, look, "")
+		return closed(WellLRM, "the HA agent "+why, want, look, "")
 	}
 	return open(WellLRM, fmt.Sprintf("%s (%s)", lrm.State, lrm.Mode), want)
 }
@@ -291,7 +291,7 @@ func (w well) network() Verdict {
 	if len(bad) > 0 {
 		return bad.closing(WellNetwork, want, look, "check whether a network card was renamed: pve-network-interface-pinning")
 	}
-	return open(WellNetwork, fmt.Sprintf("all %d are there", len(wanted)), want)
+	return open(WellNetwork, fmt.Sprintf("all %d interfaces are present", len(wanted)), want)
 }
 
 // interfacesOf reads the output of networkScript.
@@ -326,7 +326,7 @@ func (w well) storages() Verdict {
 	const want, look = "every storage of the node active", "pvesm status"
 	a := w.f.Own.Get("well_storages")
 	if a.Hung() {
-		return closed(WellStorages, "pvesm status does not answer: a storage hangs", want, look, "fix the storage, or disable it").
+		return closed(WellStorages, "pvesm status is not responding: a storage hangs", want, look, "fix the storage, or disable it").
 			about(w.hangingStorage())
 	}
 	var bad faults
@@ -350,7 +350,7 @@ func (w well) storages() Verdict {
 	if len(bad) > 0 {
 		return bad.closing(WellStorages, want, look, "fix the storage, or disable it")
 	}
-	return open(WellStorages, fmt.Sprintf("%d are active", active), want)
+	return open(WellStorages, fmt.Sprintf("%d storages are active", active), want)
 }
 
 func (w well) timeProblem() checks.Problem {
@@ -368,13 +368,13 @@ func (w well) clock() Verdict {
 	case s.Tracking == nil && !s.Units["chrony"].Installed():
 		return open(WellClock, "unknown: chrony is not installed", want)
 	case s.Tracking == nil && w.o.Before.chronyOff(), s.Tracking != nil && !s.Tracking.Synced && w.o.Before.unsynced():
-		return open(WellClock, "it is not synchronised", want)
+		return open(WellClock, "the clock is not synchronised", want)
 	case s.Tracking == nil:
-		return closed(WellClock, "chrony does not answer", want, look, "")
+		return closed(WellClock, "chrony is not responding", want, look, "")
 	case !s.Tracking.Synced:
-		return closed(WellClock, "it is not synchronised", want, look, "synchronise it with the time_sync module")
+		return closed(WellClock, "the clock is not synchronised", want, look, "synchronise the clock with the time_sync module")
 	case s.Tracking.Offset.Abs() > w.o.Before.offsetLimit(w.o.MaxOffset):
-		return closed(WellClock, "it is "+humanize.Span(s.Tracking.Offset.Round(time.Millisecond))+" off", want, look, "synchronise it with the time_sync module")
+		return closed(WellClock, "the clock is "+humanize.Span(s.Tracking.Offset.Round(time.Millisecond))+" off", want, look, "synchronise it with the time_sync module")
 	}
 	return open(WellClock, humanize.Span(s.Tracking.Offset.Round(time.Microsecond))+" off", want)
 }
@@ -395,7 +395,7 @@ func (w well) units() Verdict {
 	if len(bad) > 0 {
 		return bad.closing(WellUnits, want, "systemctl status "+strings.Join(failed, " "), "repair the unit")
 	}
-	return open(WellUnits, "none failed", want)
+	return open(WellUnits, "no unit has failed", want)
 }
 
 func (w well) packages() Verdict {
@@ -407,7 +407,7 @@ func (w well) packages() Verdict {
 	if u = w.o.Before.Since(u); u.String() != "" {
 		return closed(WellPackages, u.String(), want, look, u.Remedy()).about(checks.Problem{Check: "packages", Node: w.f.Node})
 	}
-	return open(WellPackages, "none is unfinished", want)
+	return open(WellPackages, "all installations are complete", want)
 }
 
 // failedUnits reads the list of systemctl, without those that are harmless.
@@ -426,12 +426,12 @@ func (w well) ceph() []Verdict {
 	const look = "ceph -s; ceph osd tree"
 	c := w.f.Ceph
 	if c.Silence != "" {
-		return []Verdict{closed(WellCeph, c.Silence, "an answer from Ceph", look, "").about(ceph.UnavailableProblem())}
+		return []Verdict{closed(WellCeph, c.Silence, "a response from Ceph", look, "").about(ceph.UnavailableProblem())}
 	}
 	out := []Verdict{open(WellCeph, "monitors in quorum: "+strings.Join(c.Status.QuorumNames, ", "), "the node's monitor in quorum")}
 	for _, m := range append([]string{w.f.own()}, w.f.Mons...) {
 		if slices.Contains(c.Mons, m) && !c.Status.InQuorum(m) {
-			out[0] = closed(WellCeph, "its monitor "+m+" is not in quorum", "the node's monitor in quorum", "ceph -s; systemctl status ceph-mon@"+m, "")
+			out[0] = closed(WellCeph, "the node's monitor "+m+" is not in quorum", "the node's monitor in quorum", "ceph -s; systemctl status ceph-mon@"+m, "")
 			out[0].Fault = ceph.MonProblem(m)
 		}
 	}
@@ -461,7 +461,7 @@ func (w well) osds() Verdict {
 	if len(bad) > 0 {
 		return bad.closing(WellOSDs, want, look+"; journalctl -u ceph-osd@<id>", "repair or replace the disk")
 	}
-	return open(WellOSDs, fmt.Sprintf("%d are up and in", len(own)), want)
+	return open(WellOSDs, fmt.Sprintf("%d OSDs are up and in", len(own)), want)
 }
 
 // pgs wants all placement groups clean; while other nodes are under way, what their OSDs explain does not count.
@@ -471,12 +471,12 @@ func (w well) pgs() Verdict {
 	if bad := w.f.outage(Options{Away: w.o.Away}).unclean(s); len(bad) > 0 {
 		bad[0].problem.Repairable = false // by now, a rollback has to have repaired it
 		if s.PGs.Degraded > 0 {
-			bad[0].saw += fmt.Sprintf("; %d objects lack copies", s.PGs.Degraded)
+			bad[0].saw += fmt.Sprintf("; %d objects are degraded", s.PGs.Degraded)
 		}
 		return bad.closing(WellPGs, want, look, "")
 	}
 	if unclean := s.Clean(); unclean != "" {
 		return open(WellPGs, unclean+", as expected while nodes are out of service", want)
 	}
-	return open(WellPGs, fmt.Sprintf("all %d are", s.PGs.Total), want)
+	return open(WellPGs, fmt.Sprintf("all %d placement groups are active and clean", s.PGs.Total), want)
 }

@@ -21,8 +21,8 @@ func NotBack(ctx context.Context, t module.Target, change string, id int) (bool,
 		return false, nil
 	}
 	finding.Report(t, finding.Finding{
-		Subject: change, State: finding.Pending, Text: fmt.Sprintf("%s is left out: guest %d has not come back", change, id),
-		Fix: "create the guest again, or take it out of the site",
+		Subject: change, State: finding.Pending, Text: fmt.Sprintf("%s is skipped: guest %d has not been recovered", change, id),
+		Fix: "create the guest again, or remove it from the site",
 	})
 	return true, nil
 }

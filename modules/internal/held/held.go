@@ -54,7 +54,7 @@ func Ends(t module.Target) { module.Note(t, ownWork) }
 func Back(ctx context.Context, t module.Target, change string, things ...Thing) (bool, error) {
 	by, err := By(ctx, t, things...)
 	if by != "" {
-		finding.Report(t, finding.Finding{Subject: change, State: finding.Pending, Text: change + " is left out: " + by})
+		finding.Report(t, finding.Finding{Subject: change, State: finding.Pending, Text: change + " is skipped: " + by})
 	}
 	return by != "", err
 }
@@ -94,7 +94,7 @@ func read(ctx context.Context, t module.Target) (map[Thing]string, error) {
 		}
 		r, err := conn.Run(ctx, probe)
 		if err := cmp.Or(err, r.Err(probe)); err != nil {
-			return "", fmt.Errorf("%s: read which procedures are in progress: %w", *node, err)
+			return "", fmt.Errorf("%s: cannot read which procedures are in progress: %w", *node, err)
 		}
 		return string(r.Stdout), nil
 	})
@@ -109,7 +109,7 @@ func read(ctx context.Context, t module.Target) (map[Thing]string, error) {
 			}
 		}
 	}
-	by := "the cluster has been stopped since " + stop.Since() + ", until pxrun apply cluster_start"
+	by := "the cluster has been stopped since " + stop.Since() + " (start it with pxrun apply cluster_start)"
 	for e, done := range stop {
 		if !done {
 			all[Thing{e.Kind, e.Name}] = by
@@ -158,7 +158,7 @@ func (h holders) addDrain(node, content, run string) error {
 	if run != "" && (r.Run == run || slices.Contains(r.Runs, run)) {
 		return nil
 	}
-	by := fmt.Sprintf("run %s has %s out of service (pxrun status says how to continue)", r.Run, node)
+	by := fmt.Sprintf("run %s has taken %s out of service (pxrun status shows how to continue)", r.Run, node)
 	h[Node(node)] = by
 	for sid := range r.Ignored {
 		h[HAState(sid)] = by

@@ -69,7 +69,7 @@ func BackupJob(storage string, guests []int) []Thing {
 
 var anyRecovered = Thing{"recovered", "any"}
 
-const byRecovery = "a recovery is open, until pxrun apply recover_complete"
+const byRecovery = "a recovery is in progress (finish it with pxrun apply recover_complete)"
 
 func (r Recovery) holds(thing Thing) bool {
 	id, _ := strconv.Atoi(thing.name) // no guest has the ID 0

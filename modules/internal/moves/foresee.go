@@ -65,7 +65,7 @@ func (e Edit) Foresee(ctx context.Context, t module.Target, c *module.Change) er
 	}
 	forecast.Add(c, moves)
 	if e.After.Manager != nil && e.After.Manager.Disarmed != "" {
-		c.Impact.Warnings = append(c.Impact.Warnings, "HA is disarmed: it moves the guests once it is armed again")
+		c.Impact.Warnings = append(c.Impact.Warnings, "HA is disarmed: the guests migrate when HA is armed again")
 		return nil
 	}
 	apply := c.Apply
@@ -142,7 +142,7 @@ func note(t module.Target, site *guest.Site, r rolling.Relocation, c *module.Cha
 		g = r.Guest
 	}
 	how := map[guest.Way]string{guest.Live: "live", guest.Restart: "with a restart", guest.Offline: "before it starts"}[r.Way]
-	text := fmt.Sprintf("the HA manager moves %s from %s to %s, %s", g, r.Guest.Node, r.To, how)
+	text := fmt.Sprintf("the HA manager migrates %s from %s to %s, %s", g, r.Guest.Node, r.To, how)
 	c.Impact.Moves, c.Impact.Warnings = c.Impact.Moves+1, append(c.Impact.Warnings, text)
 	c.Impact.Migrations = append(c.Impact.Migrations, module.Moved{Guest: g.String(), From: r.Guest.Node, To: r.To})
 	if r.Way == guest.Restart {
@@ -158,11 +158,11 @@ func note(t module.Target, site *guest.Site, r rolling.Relocation, c *module.Cha
 		fails := device || slices.Contains(hopeless, why.Code)
 		if fails && !mayRemove(forecast.Of(t), why.Code) && !module.SituationOf(t).Comparing {
 			return &module.Refusal{
-				Gate: c.Summary, Saw: fmt.Sprintf("the HA manager would move %s to %s, and keep failing: %s", g, r.To, why.Saw),
-				Want: why.Want, Look: why.Look, Fix: "remove that obstacle, or choose nodes that let the guest stay on " + g.Node,
+				Gate: c.Summary, Saw: fmt.Sprintf("the HA manager would repeatedly fail to migrate %s to %s: %s", g, r.To, why.Saw),
+				Want: why.Want, Look: why.Look, Fix: "fix the cause, or choose nodes that let the guest stay on " + g.Node,
 			}
 		}
-		c.Impact.Warnings = append(c.Impact.Warnings, fmt.Sprintf("the move of %s to %s may fail: %s", g, r.To, why.Saw))
+		c.Impact.Warnings = append(c.Impact.Warnings, fmt.Sprintf("the migration of %s to %s may fail: %s", g, r.To, why.Saw))
 	}
 	return nil
 }
@@ -186,7 +186,7 @@ func NoteRebalancing(ctx context.Context, t module.Target, before, after string,
 			names = append(names, guest.Named(g).String())
 		}
 	}
-	text := "from now on the HA manager moves guests to even out the load, containers with a restart"
+	text := "from now on the HA manager migrates guests to balance the load; containers restart when they migrate"
 	c.Impact.Outages = append(c.Impact.Outages, strings.TrimSuffix(text+": "+strings.Join(names, ", "), ": "))
 	return nil
 }

@@ -39,7 +39,7 @@ func (m *Move) byHA(ctx context.Context, t module.Target, w *guest.Site) error {
 		}
 	}
 	f := &following{m: m, since: since, tries: Attempts{}}
-	if err := t.WaitFor(ctx, module.Condition{Name: "the HA manager takes up the move of " + sid, Timeout: takeUpTime, Check: func(ctx context.Context) error {
+	if err := t.WaitFor(ctx, module.Condition{Name: "the HA manager starts the migration of " + sid, Timeout: takeUpTime, Check: func(ctx context.Context) error {
 		return f.takenUp(ctx, t)
 	}}); err != nil {
 		return f.explain(ctx, t, err)
@@ -47,7 +47,7 @@ func (m *Move) byHA(ctx context.Context, t module.Target, w *guest.Site) error {
 	if f.arrived {
 		return nil
 	}
-	if err := t.WaitFor(ctx, module.Condition{Name: fmt.Sprintf("the HA manager has moved %s to %s", sid, m.Target), Timeout: m.Timeout, Every: 2 * time.Second, Check: func(ctx context.Context) error {
+	if err := t.WaitFor(ctx, module.Condition{Name: fmt.Sprintf("the HA manager has migrated %s to %s", sid, m.Target), Timeout: m.Timeout, Every: 2 * time.Second, Check: func(ctx context.Context) error {
 		return f.there(ctx, t)
 	}}); err != nil {
 		return f.explain(ctx, t, err)
@@ -105,7 +105,7 @@ func (f *following) takenUp(ctx context.Context, t module.Target) error {
 	case f.arrived || f.moving:
 		return nil
 	case slices.ContainsFunc(w.HA.Pending, func(line string) bool { return strings.Contains(line, g.SID()+" ") }):
-		return errors.New("the command still waits for the HA manager's master (check: ha-manager status)")
+		return errors.New("the HA master has not processed the command yet (check: ha-manager status)")
 	}
 	if refused := f.journal(ctx, t, isRefusal); len(refused) > 0 {
 		return module.Fatal(fmt.Errorf("the HA manager rejected the command: %s", strings.Join(refused, "; ")))
@@ -122,13 +122,13 @@ func (f *following) there(ctx context.Context, t module.Target) error {
 	case f.arrived:
 		return nil
 	case service.State == "error":
-		return module.Fatal(fmt.Errorf("the HA manager has %s in state error on %s", g, service.Node))
+		return module.Fatal(fmt.Errorf("the HA manager reports %s in state error on %s", g, service.Node))
 	case service.Node == f.m.Guest.Node && (service.State == "started" || service.State == "stopped") && g.Lock == "" && g.Node == f.m.Guest.Node:
-		return module.Fatal(fmt.Errorf("the HA manager tried and failed: %s is %s on %s again", g, service.State, service.Node))
+		return module.Fatal(fmt.Errorf("the HA migration failed: %s is %s on %s again", g, service.State, service.Node))
 	case service.State == "started" && service.Node == g.Node && g.Node != f.m.Guest.Node && g.Node != f.m.Target:
 		return module.Fatal(fmt.Errorf("the HA manager has put %s on %s instead", g, g.Node))
 	case Migrating(service) && f.tries.Failed(g.SID()) > 0:
-		return module.Fatal(fmt.Errorf("the HA manager tried and failed, and keeps trying: %s is still on %s", g, service.Node))
+		return module.Fatal(fmt.Errorf("the HA migration failed, and the HA manager keeps retrying: %s is still on %s", g, service.Node))
 	default:
 		return fmt.Errorf("%s is in state %s on %s (check: ha-manager status)", g, service.State, service.Node)
 	}
@@ -146,7 +146,7 @@ func (f *following) explain(ctx context.Context, t module.Target, err error) err
 	if len(said) == 0 {
 		return fmt.Errorf("%w\nCheck: ha-manager status; journalctl -u pve-ha-crm on %s", err, f.master)
 	}
-	return fmt.Errorf("%w\nThe HA manager says (journalctl -u pve-ha-crm on %s):\n  %s", err, f.master, strings.Join(said, "\n  "))
+	return fmt.Errorf("%w\nThe HA manager logged (journalctl -u pve-ha-crm on %s):\n  %s", err, f.master, strings.Join(said, "\n  "))
 }
 
 // isRefusal reports whether a line of the CRM's journal says that it does not do what it was told.

@@ -20,7 +20,7 @@ func HandBack(ctx context.Context, t module.Target, g guest.Guest) (changes []mo
 	}
 	after, state, err := interrupted(ctx, t, g)
 	if err != nil {
-		t.Warn(g.Node, fmt.Sprintf("HA ignores %s and will not recover it; a shutdown may have left it so: %v", g, err))
+		t.Warn(g.Node, fmt.Sprintf("HA ignores %s and will not recover it, possibly because of an interrupted shutdown: %v", g, err))
 	}
 	if err != nil || state == "" {
 		return nil, g.Managed.State
@@ -83,7 +83,7 @@ func handBack(ctx context.Context, t module.Target, g guest.Guest, after, state 
 		if v.State == "stopped" || v.State == "started" && v.Running {
 			return nil
 		}
-		if err = fmt.Errorf("its HA state is %q (check: ha-manager status)", v.State); v.State == "error" {
+		if err = fmt.Errorf("the guest's HA state is %q (check: ha-manager status)", v.State); v.State == "error" {
 			return module.Fatal(err)
 		}
 		return err

@@ -56,7 +56,7 @@ type Move struct {
 }
 
 // ErrStopped is the answer to Move.OnlyRunning.
-var ErrStopped = errors.New("the guest does not run any more")
+var ErrStopped = errors.New("the guest is no longer running")
 
 // StallError is a live move that did not come to its end in time, since the machine writes memory faster than the network
 // carries. It was ended, and the machine runs where it was.
@@ -67,7 +67,7 @@ type StallError struct {
 }
 
 func (e *StallError) Error() string {
-	return fmt.Sprintf("%s did not arrive within %s and the migration was cancelled; last output: %s", e.Guest, humanize.Span(e.After), e.Progress)
+	return fmt.Sprintf("%s did not finish migrating within %s and the migration was cancelled; last output: %s", e.Guest, humanize.Span(e.After), e.Progress)
 }
 
 // landTime is how long the state may lag behind the end of a migration's task: the config is there at once, a container
@@ -84,10 +84,10 @@ func (m *Move) Refused() module.Refusals {
 	for _, r := range m.Reasons {
 		fix := r.Fix
 		if fix == "" {
-			fix = "leave the guest out"
+			fix = "exclude the guest"
 		}
 		out = append(out, permit.With(&module.Refusal{
-			Host: m.Guest.Node, Gate: fmt.Sprintf("move %s to %s", m.Guest, m.Target), Saw: r.Saw, Want: r.Want,
+			Host: m.Guest.Node, Gate: fmt.Sprintf("migrate %s to %s", m.Guest, m.Target), Saw: r.Saw, Want: r.Want,
 			Look: r.Look, Fix: fix,
 		}, r.Override))
 	}
@@ -104,7 +104,7 @@ func (m *Move) Run(ctx context.Context, t module.Target) error {
 		if try == syncRaces || !m.metSync(ctx, t, err) {
 			return err
 		}
-		t.Log(m.Guest.Node, "a replication of "+m.Guest.String()+" was in the way: trying again")
+		t.Log(m.Guest.Node, "a replication of "+m.Guest.String()+" blocked the migration: trying again")
 	}
 }
 
@@ -128,7 +128,7 @@ func (m *Move) attempt(ctx context.Context, t module.Target) error {
 		t.Log(g.Node, fmt.Sprintf("%s is on %s already", g, m.Target))
 		return nil
 	case g.Node != m.Guest.Node:
-		return fmt.Errorf("%s is on %s now, and was on %s when this was planned: plan again", g, g.Node, m.Guest.Node)
+		return fmt.Errorf("%s is on %s now, but was on %s when the plan was created: create a new plan", g, g.Node, m.Guest.Node)
 	}
 	if runs, known := site.Runs(g); m.OnlyRunning && known && !runs && g.Lock == "" {
 		return ErrStopped
@@ -143,7 +143,7 @@ func (m *Move) attempt(ctx context.Context, t module.Target) error {
 	m.Guest, m.Move, m.Mine = g, guest.CanMove(site, g, m.Target, o), o.Mine
 	if refusals := m.Refused(); len(refusals) > 0 {
 		for _, r := range refusals { // the reasons name arguments of migrate, which a drain lacks
-			r.Fix = "the guest or its target has changed: plan again, or resume the run"
+			r.Fix = "the guest or its target has changed: create a new plan, or resume the run"
 			permit.Offer(r, permit.Permission{})
 		}
 		return refusals
@@ -192,7 +192,7 @@ func JobActive(ctx context.Context, t module.Target, g guest.Guest) (bool, error
 	case "inactive", "failed", "unknown":
 		return false, nil
 	}
-	return false, fmt.Errorf("%s: whether the migration of %s runs is not known: systemctl is-active: exit %d", g.Node, g, r.Exit)
+	return false, fmt.Errorf("%s: cannot determine whether the migration of %s is running: systemctl is-active: exit %d", g.Node, g, r.Exit)
 }
 
 // follow waits for the end of a migration that an earlier run began, and judges by where the guest is then.
@@ -201,10 +201,10 @@ func (m *Move) follow(ctx context.Context, t module.Target) error {
 	if source.Kind == guest.CT {
 		m.running = false // it may be down for its restart: whether it ran before is not known
 	}
-	err := t.WaitFor(ctx, module.Condition{Name: fmt.Sprintf("the migration of %s has ended", source), Timeout: m.Timeout, Every: 2 * time.Second, Check: func(ctx context.Context) error {
+	err := t.WaitFor(ctx, module.Condition{Name: fmt.Sprintf("the migration of %s has finished", source), Timeout: m.Timeout, Every: 2 * time.Second, Check: func(ctx context.Context) error {
 		active, err := JobActive(ctx, t, source)
 		if err == nil && active {
-			err = errors.New("it is running (check: " + m.look() + ")")
+			err = errors.New("the migration is running (check: " + m.look() + ")")
 		}
 		return err
 	}})
@@ -277,7 +277,7 @@ func (m *Move) byHand(ctx context.Context, t module.Target) error {
 			defer done()
 			err := m.end(within, t, nil)
 			if _, ended := errors.AsType[*StallError](err); err != nil && !ended {
-				return fmt.Errorf("%w, and its migration could not be ended: %w", context.Cause(ctx), err)
+				return fmt.Errorf("%w, and its migration could not be cancelled: %w", context.Cause(ctx), err)
 			}
 		}
 		return context.Cause(ctx)
@@ -287,7 +287,7 @@ func (m *Move) byHand(ctx context.Context, t module.Target) error {
 	_, hangs := errors.AsType[*members.HungError](err)
 	switch {
 	case gone && lost.Node == m.Guest.Node:
-		return fmt.Errorf("%s was on %s: whether it runs is not known, and only what is under HA is started elsewhere: %w", m.Guest, m.Guest.Node, err)
+		return fmt.Errorf("%s was on %s and its state is unknown (only HA guests are restarted on another node): %w", m.Guest, m.Guest.Node, err)
 	case gone || hangs:
 		return m.stuck(ctx, t, err)
 	case err != nil && m.EndStalled && live:
@@ -335,9 +335,9 @@ func (m *Move) end(ctx context.Context, t module.Target, lines []string) error {
 		return err
 	}
 	var last verdict
-	err := t.WaitFor(ctx, module.Condition{Name: fmt.Sprintf("the migration of %s has ended", m.Guest), Timeout: endTime, Every: 2 * time.Second, Check: func(ctx context.Context) error {
+	err := t.WaitFor(ctx, module.Condition{Name: fmt.Sprintf("the migration of %s has stopped", m.Guest), Timeout: endTime, Every: 2 * time.Second, Check: func(ctx context.Context) error {
 		if active, err := JobActive(ctx, t, m.Guest); err != nil || active {
-			return errors.Join(err, errors.New("it is running (check: "+m.look()+")"))
+			return errors.Join(err, errors.New("the migration is running (check: "+m.look()+")"))
 		}
 		site, err := Again(ctx, t, m.Actor, m.Guest.Node, m.Target)
 		if err != nil {
@@ -367,7 +367,7 @@ func (m *Move) stuck(ctx context.Context, t module.Target, why error) error {
 	failed := fmt.Errorf("%s: %w", m.Guest, why)
 	if m.running && m.Guest.Kind == guest.VM {
 		if _, hangs := errors.AsType[*members.HungError](why); hangs {
-			failed = fmt.Errorf("%w\n  check: if it hung at the switch-over, the machine is paused: qm status %d --verbose", failed, m.Guest.ID)
+			failed = fmt.Errorf("%w\n  check: if the migration hung at the switch-over, the VM is paused: qm status %d --verbose", failed, m.Guest.ID)
 		}
 		if _, ended := errors.AsType[*StallError](m.end(ctx, t, nil)); ended {
 			return failed
@@ -420,9 +420,9 @@ func (m *Move) settle(ctx context.Context, t module.Target, failed error) error 
 		return nil
 	case last.done:
 		if paused := m.paused(ctx, t); paused != nil {
-			return fmt.Errorf("%s is on %s and does not run: %w\n%w", m.Guest, m.Target, paused, failed)
+			return fmt.Errorf("%s is on %s but is not running: %w\n%w", m.Guest, m.Target, paused, failed)
 		}
-		t.Warn(m.Target, fmt.Sprintf("%s has moved to %s and runs as before, although its task failed: %s", m.Guest, m.Target, FirstLine(failed)))
+		t.Warn(m.Target, fmt.Sprintf("%s has migrated to %s and is running, although the migration task failed: %s", m.Guest, m.Target, FirstLine(failed)))
 		return nil
 	case failed != nil && last.text != "":
 		return fmt.Errorf("%w\nNow %s", failed, last.text)
@@ -462,22 +462,23 @@ func (m *Move) judge(s *guest.Site) verdict {
 	case g.Node == m.Target && g.Lock == "migrate":
 		return verdict{text: fmt.Sprintf("%s is on %s and still locked (migrate). If no migration is running: %s unlock %d on %s", g, m.Target, g.Kind.Tool(), g.ID, m.Target)}
 	case g.Node == m.Target && !hereKnown:
-		return verdict{unread: true, text: fmt.Sprintf("%s is on %s, which does not say whether it runs there", g, m.Target)}
+		return verdict{unread: true, text: fmt.Sprintf("%s is on %s, but its state there is unknown", g, m.Target)}
 	case g.Node == m.Target && m.running && !here:
-		return verdict{down: true, text: fmt.Sprintf("%s is on %s and does not run there", g, m.Target)}
+		return verdict{down: true, text: fmt.Sprintf("%s is on %s but is not running there", g, m.Target)}
 	case g.Node == m.Target && stillThere:
-		return verdict{text: fmt.Sprintf("%s is on %s, and a process of it is still on %s", g, m.Target, m.Guest.Node)}
+		return verdict{text: fmt.Sprintf("%s is on %s, but one of its processes is still on %s", g, m.Target, m.Guest.Node)}
 	case g.Node == m.Target:
 		return verdict{done: true, final: true}
 	case g.Node != m.Guest.Node:
 		return verdict{final: true, text: fmt.Sprintf("%s is on %s", g, g.Node)}
 	case g.Lock == "migrate":
-		return verdict{final: true, text: fmt.Sprintf("%s is on %s and locked (migrate). If no migration is running: check that it does not run on %s (qm status %d there, qm stop %d if it waits there), then %s unlock %d on %s",
+		return verdict{final: true, text: fmt.Sprintf("%s is on %s and locked (migrate). If no migration is running: "+
+			"check that the guest is not running on %s (run qm status %d there, and qm stop %d if a process remains), then %s unlock %d on %s",
 			g, g.Node, m.Target, g.ID, g.ID, g.Kind.Tool(), g.ID, g.Node)}
 	case m.running && stillThere:
 		return verdict{final: true, text: fmt.Sprintf("%s runs on %s as before", g, g.Node)}
 	case m.running:
-		return verdict{text: fmt.Sprintf("%s is on %s and does not run. Start it there: %s start %d", g, g.Node, g.Kind.Tool(), g.ID)}
+		return verdict{text: fmt.Sprintf("%s is on %s but is not running. Start it there: %s start %d", g, g.Node, g.Kind.Tool(), g.ID)}
 	}
 	return verdict{final: true, text: fmt.Sprintf("%s is on %s as before", g, g.Node)}
 }
@@ -489,7 +490,7 @@ func (m *Move) paused(ctx context.Context, t module.Target) error {
 	}
 	state, err := QEMUState(ctx, t, m.Target, m.Guest.ID)
 	if err == nil && state != "running" {
-		return fmt.Errorf("QEMU says %s (check: qm status %d --verbose; to continue: qm resume %d)", state, m.Guest.ID, m.Guest.ID)
+		return fmt.Errorf("QEMU reports the state %s (check: qm status %d --verbose; to continue: qm resume %d)", state, m.Guest.ID, m.Guest.ID)
 	}
 	return err
 }
@@ -505,5 +506,5 @@ func QEMUState(ctx context.Context, t module.Target, node string, id int) (strin
 			return strings.TrimSpace(state), nil
 		}
 	}
-	return "", errors.New("its state cannot be read")
+	return "", errors.New("cannot read the VM's state")
 }

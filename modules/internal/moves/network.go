@@ -95,7 +95,7 @@ func routeProbes(site *guest.Site, routes []Route) (map[string][]reach.Probe, mo
 		if len(addrs) != 1 {
 			if !slices.ContainsFunc(refusals, func(known *module.Refusal) bool { return known.Host == r.To }) {
 				refusals = append(refusals, &module.Refusal{
-					Host: r.To, Saw: fmt.Sprintf("%s has %d addresses in %s", r.To, len(addrs), r.Network), Want: "exactly one",
+					Host: r.To, Saw: fmt.Sprintf("%s has %d addresses in %s", r.To, len(addrs), r.Network), Want: "exactly one address",
 					Look: "ip addr show to " + r.Network.String(), Fix: "correct the node's addresses, or the migration network",
 				})
 			}
@@ -113,7 +113,7 @@ func routeProbes(site *guest.Site, routes []Route) (map[string][]reach.Probe, mo
 }
 
 func judgeRoute(from string, r reach.Result) *module.Refusal {
-	const firewall = "the firewall passes migrations only from the management networks: add this one to " +
+	const firewall = "the firewall allows migrations only from the management networks: add this network to " +
 		"[IPSET management] in /etc/pve/firewall/cluster.fw"
 	switch {
 	case r.LoginError != "":

@@ -37,10 +37,10 @@ func AwaitSync(ctx context.Context, t module.Target, g guest.Guest, limit time.D
 		return nil
 	}
 	return t.WaitFor(ctx, module.Condition{
-		Name: "the replication of " + g.String() + " has ended", Timeout: limit, Every: 2 * time.Second,
+		Name: "the replication of " + g.String() + " has finished", Timeout: limit, Every: 2 * time.Second,
 		Check: func(ctx context.Context) error {
 			if Syncing(ctx, t, g) {
-				return errors.New("it is running (check: pvesr status on " + g.Node + ")")
+				return errors.New("the replication is running (check: pvesr status on " + g.Node + ")")
 			}
 			return nil
 		},

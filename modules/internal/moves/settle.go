@@ -72,7 +72,7 @@ func (s *settling) await(ctx context.Context, t module.Target) error {
 		return err
 	}
 	return t.WaitFor(ctx, module.Condition{
-		Name: "the HA manager has moved the guests", Timeout: settleLimit, Every: 2 * time.Second, Check: check,
+		Name: "the HA manager has migrated the guests", Timeout: settleLimit, Every: 2 * time.Second, Check: check,
 	})
 }
 
@@ -106,7 +106,7 @@ func (s *settling) failure(ctx context.Context, t module.Target, state *ha.State
 	case !known:
 		return nil
 	case failed:
-		err = fmt.Errorf("the HA manager has failed to move %s from %s to %s", f.m.Guest, v.Node, target)
+		err = fmt.Errorf("the HA manager has failed to migrate %s from %s to %s", f.m.Guest, v.Node, target)
 	case v.FailedOn != "":
 		f.m.Guest.Node, f.work = v.FailedOn, "start"
 		err = fmt.Errorf("%s does not start on %s", f.m.Guest, v.FailedOn)
@@ -116,7 +116,7 @@ func (s *settling) failure(ctx context.Context, t module.Target, state *ha.State
 		return nil
 	}
 	f.master = state.Manager.Master
-	return fmt.Errorf("%w\nThe change stays in effect, so the HA manager keeps trying: remove the cause, or take the change back",
+	return fmt.Errorf("%w\nThe change stays in effect, so the HA manager keeps trying: fix the cause, or revert the change",
 		f.explain(ctx, t, err))
 }
 
@@ -129,7 +129,7 @@ func arrived(ctx context.Context, t module.Target, state *ha.State, sid string) 
 		return nil // somebody has changed that meanwhile
 	}
 	if v.State != "started" || !v.Running || v.Node != g.Node {
-		return fmt.Errorf("%s is on %s, and the HA manager has not seen it run there yet", sid, g.Node)
+		return fmt.Errorf("%s is on %s, but the HA manager does not report it as running yet", sid, g.Node)
 	}
 	conn, err := t.Conn(ctx, g.Node)
 	if err != nil {
@@ -137,7 +137,7 @@ func arrived(ctx context.Context, t module.Target, state *ha.State, sid string) 
 	}
 	running, err := guest.ReadRunning(ctx, g.Node, conn)
 	if err == nil && running[guest.Named(g).ID] == "" {
-		err = fmt.Errorf("%s does not run on %s", sid, g.Node)
+		err = fmt.Errorf("%s is not running on %s", sid, g.Node)
 	}
 	return err
 }

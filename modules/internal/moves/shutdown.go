@@ -38,6 +38,6 @@ func NotShutDown(g guest.Guest, op guest.Shutdown, cause error) error {
 	if op.Force {
 		return cause
 	}
-	return fmt.Errorf("%s has not shut down and still runs: %w\n"+
-		"  next: raise shutdown_timeout, or set force = true to have it powered off after that time", g, cause)
+	return fmt.Errorf("%s has not shut down and is still running: %w\n"+
+		"  next: raise shutdown_timeout, or set force = true to power off the guest after the timeout", g, cause)
 }

@@ -79,6 +79,6 @@ func askSSHD(ctx context.Context, t module.Target, node string, from []string) *
 	}
 	return &module.Refusal{
 		Host: node, Saw: "live migrations to " + node + " would fail: " + why,
-		Want: "an sshd that forwards the socket of a migration", Look: look, Fix: sshd.MigrationRemedy,
+		Want: "an sshd that allows socket forwarding, which migrations need", Look: look, Fix: sshd.MigrationRemedy,
 	}
 }

@@ -106,7 +106,7 @@ func refusal(gate string, faults []fault) *module.Refusal {
 		}
 	}
 	return &module.Refusal{
-		Gate: gate, Saw: strings.Join(saw, "\n"), Want: "what the node's API accepts",
+		Gate: gate, Saw: strings.Join(saw, "\n"), Want: "options that the node's API accepts",
 		Look: fmt.Sprintf("pvesh usage %s --verbose", faults[0].call.Path),
 		Fix:  "correct the task; if it needs a newer Proxmox VE, upgrade first",
 	}

@@ -57,11 +57,11 @@ func judge(ctx context.Context, host string, questions []*question) error {
 	}
 	var a answer
 	if err := json.Unmarshal(r.Stdout, &a); err != nil {
-		return fmt.Errorf("unexpected answer: %w", err)
+		return fmt.Errorf("unexpected response: %w", err)
 	}
 	for _, f := range a.Faults {
 		if f.Call >= uint(len(requests)) {
-			return fmt.Errorf("unexpected answer: there is no call %d", f.Call)
+			return fmt.Errorf("unexpected response: there is no call %d", f.Call)
 		}
 		q := askers[f.Call]
 		q.faults = append(q.faults, fault{requests[f.Call], f.Name, f.Text, a.Names[f.Among]})

@@ -96,7 +96,7 @@ func (b *batch) verdict(ctx context.Context, q *question) error {
 		switch why := mayPass(f, forecast.Of(q.t)); {
 		case f.harmless(q.Partial):
 		case why != "":
-			q.t.Warn(q.Host, fmt.Sprintf("%s: %s would be refused now. That may change: %s", q.Gate, f.subject(), why))
+			q.t.Warn(q.Host, fmt.Sprintf("%s: %s would be refused now, but may be valid during the run: %s", q.Gate, f.subject(), why))
 		default:
 			sure = append(sure, f)
 		}
@@ -121,7 +121,7 @@ func (b *batch) send(ctx context.Context) {
 		nodes.Go(func() {
 			if err := judge(ctx, host, questions); err != nil && ctx.Err() == nil {
 				questions[0].t.Warn(host, fmt.Sprintf(
-					"%s cannot check options in advance, so a wrong one will fail only in the run: %v", host, err))
+					"%s cannot check options in advance, so an invalid option is detected only during the run: %v", host, err))
 			}
 			for _, q := range questions {
 				close(q.answered)

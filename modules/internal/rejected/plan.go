@@ -30,18 +30,18 @@ func Plan(host string, b packages.Boot, misinformed bool, words []string) []modu
 	next := packages.State{Boot: b}.Allowing(words).Boot
 	var parts []string
 	if len(lifted) > 0 {
-		parts = append(parts, "allow the rejected "+humanize.Few(lifted, 5))
+		parts = append(parts, "allow the blocked "+humanize.Few(lifted, 5))
 	} else if misinformed {
-		parts = append(parts, "tell apt which versions are rejected")
+		parts = append(parts, "update apt's list of blocked versions")
 	}
 	switch {
 	case b.SamePin(next):
 	case b.Pin == next.Pin && b.LoaderOutdated():
 		parts = append(parts, "update the boot loader's default, because "+b.Deviation())
 	case next.Stays():
-		parts = append(parts, "pin kernel "+next.Pin+", since the newer one is rejected")
+		parts = append(parts, "pin kernel "+next.Pin+", because the newer kernel is blocked")
 	default:
-		parts = append(parts, "end pxrun's kernel pin: the next boot uses "+next.Next())
+		parts = append(parts, "remove pxrun's kernel pin: the next boot uses "+next.Next())
 	}
 	if len(parts) == 0 {
 		return nil
@@ -76,7 +76,7 @@ func RefuseBoot(host string, b packages.Boot) module.Refusals {
 	if bad == "" || b.Stay.Trial || !byAdmin {
 		return nil
 	}
-	return module.Refusals{BootRefusal(host, "restart "+host, b, bad)}
+	return module.Refusals{BootRefusal(host, "reboot "+host, b, bad)}
 }
 
 // BootRefusal says what selects a rejected kernel for the next boot, and how to change that.
@@ -92,8 +92,8 @@ func BootRefusal(host, gate string, b packages.Boot, bad string) *module.Refusal
 	}
 	return &module.Refusal{
 		Host: host, Gate: gate,
-		Saw:  saw + " kernel " + bad + ", which is rejected",
-		Want: "a kernel that was not taken back",
+		Saw:  saw + " kernel " + bad + ", which is blocked",
+		Want: "a kernel that was not rolled back",
 		Look: "proxmox-boot-tool kernel list",
 		Fix:  fix + ", or allow the kernel: " + packages.HowToAllow("kernel"),
 	}
@@ -107,12 +107,13 @@ func Report(ctx context.Context, t module.Target, host string, s packages.State,
 	}))
 	for _, word := range words {
 		if len(everRejected.Named([]string{word})) == 0 {
-			t.Warn("", "allow_rejected: no rejected version matches "+word+"; pxrun status lists them")
+			t.Warn("", "allow_rejected: no blocked version matches "+word+"; pxrun status lists the blocked versions")
 		}
 	}
 	if left := s.LeftOut(); len(left) > 0 {
-		t.Warn("", "rejected, and left out until a newer version appears or allow_rejected names them: "+
-			humanize.Few(lists.Map(left, packages.Rejection.String), 10))
+		t.Warn("", "these package versions were rolled back and are blocked: "+
+			humanize.Few(lists.Map(left, packages.Rejection.String), 10)+
+			". Newer versions will be installed. To unblock a version, use allow_rejected")
 	}
 	kept := lists.Filter(s.Upgrade.KeptBack, func(name string) bool { return !slices.Contains(s.Held, name) })
 	if len(kept) == 0 || len(s.Boot.Rejected.Open(s.Versions)) == 0 {

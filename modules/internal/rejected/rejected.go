@@ -104,7 +104,7 @@ func Spread(ctx context.Context, t module.Target, host string, record packages.R
 	return n.Pin(ctx, n.Boot.Settled())
 }
 
-const unshared = "nodes that are away learn of the rejected versions only with the next upgrade: "
+const unshared = "offline nodes receive the list of blocked versions only with the next upgrade: "
 
 func read(ctx context.Context, t module.Target, host string) (*rejections.Node, error) {
 	conn, err := t.Conn(ctx, host)
@@ -144,7 +144,7 @@ func reject(ctx context.Context, t module.Target, host string, what func(package
 	})
 	for i, err := range failures {
 		if err != nil {
-			t.Warn(others[i], "it may learn of the rejected versions only with its next upgrade: "+err.Error())
+			t.Warn(others[i], "the node may not receive the list of blocked versions until its next upgrade: "+err.Error())
 		}
 	}
 	if notShared != nil && !slices.Contains(failures, nil) {
@@ -159,7 +159,7 @@ func complete(ctx context.Context, t module.Target, host string, news packages.R
 	c := transport.Command{Argv: append([]string{"apt-cache", "madison"}, names...), Timeout: 2 * time.Minute}
 	listed, err := members.Try(ctx, t, host, c)
 	if err != nil {
-		return fmt.Errorf("list the versions to reject: %w", err)
+		return fmt.Errorf("cannot list the versions to block: %w", err)
 	}
 	offered := map[string][]string{}
 	for line := range strings.Lines(listed.Out()) {
