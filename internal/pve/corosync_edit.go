@@ -86,7 +86,7 @@ func (c *CorosyncConf) WithLink(e LinkEdit) (*CorosyncConf, error) {
 			delete(s.Settings, key)
 			continue
 		case addr == "":
-			return nil, fmt.Errorf("no address of %s on link %d is known", name, e.Link)
+			return nil, fmt.Errorf("the address of %s on link %d is unknown", name, e.Link)
 		}
 		s.Settings[key] = addr
 	}

@@ -71,15 +71,15 @@ func (o DatacenterOption) CheckPart(part, value string) error {
 	}
 	switch {
 	case !known:
-		return fmt.Errorf("there is no part %q; there are %s", part, strings.Join(slices.Sorted(maps.Keys(o.Parts)), ", "))
+		return fmt.Errorf("unknown property %q; valid properties are %s", part, strings.Join(slices.Sorted(maps.Keys(o.Parts)), ", "))
 	case strings.ContainsAny(value, ",\n\r"):
-		return fmt.Errorf("%s cannot hold a comma or a line break", part)
+		return fmt.Errorf("%s must not contain a comma or a line break", part)
 	case words != nil && !slices.Contains(words, value):
-		return fmt.Errorf("%s is %q; it can be %s", part, value, strings.Join(words, ", "))
+		return fmt.Errorf("%s is %q; valid values are %s", part, value, strings.Join(words, ", "))
 	}
 	if part == "network" {
 		if _, err := netip.ParsePrefix(value); err != nil {
-			return fmt.Errorf("network is %q: write it as an address and the length of its mask, such as 10.9.0.0/24", value)
+			return fmt.Errorf("invalid network %q: use CIDR notation, such as 10.9.0.0/24", value)
 		}
 	}
 	return nil
@@ -164,7 +164,7 @@ func ProbeDatacenter() transport.Command { return datacenterProbe }
 func ReadDatacenter(ctx context.Context, node string, conn transport.Conn) (Datacenter, error) {
 	answers, err := frame.Ask(ctx, conn, datacenterProbe)
 	if err != nil {
-		return nil, fmt.Errorf("read the datacenter's options from %s: %w", node, err)
+		return nil, fmt.Errorf("cannot read the datacenter options from %s: %w", node, err)
 	}
 	a := answers.Get("datacenter")
 	text, why := a.Found()

@@ -94,7 +94,7 @@ func (d DatacenterDiff) Needs() (string, Feature) {
 		parts := config.ParseProperties(d.Want, o.Bare)
 		for _, part := range []string{"ha-auto-rebalance-threshold", "ha-auto-rebalance-margin"} {
 			if n, err := strconv.ParseFloat(parts[part], 64); err == nil && n > 1 {
-				return "crs." + part + " in percent (it takes a fraction)", since("9.1.5")
+				return "crs." + part + " in percent (that version expects a fraction)", since("9.1.5")
 			}
 		}
 		if parts["ha-auto-rebalance"] != "" {

@@ -143,7 +143,7 @@ func ParseTracking(text []byte) (Tracking, error) {
 	line, _, _ := strings.Cut(strings.TrimSpace(string(text)), "\n") // not firstLine, which shortens: a server may have a long name
 	fields := strings.Split(line, ",")
 	if len(fields) < 14 {
-		return Tracking{}, fmt.Errorf("chronyc tracking: unexpected answer %q", firstLine(text))
+		return Tracking{}, fmt.Errorf("chronyc tracking: unexpected output %q", firstLine(text))
 	}
 	seconds, err := strconv.ParseFloat(fields[4], 64)
 	if err != nil {

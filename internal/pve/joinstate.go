@@ -95,7 +95,7 @@ func ClassifyJoin(cluster string, node NodeState, members []NodeState) JoinState
 		if c != nil && c.ClusterName != cluster {
 			return JoinState{
 				Phase: PhaseOther, Saw: fmt.Sprintf("%s belongs to cluster %q", node.Host, c.ClusterName), Look: "cat /etc/pve/corosync.conf /etc/corosync/corosync.conf",
-				Remedy: "if that cluster is meant, correct its name in the files. " +
+				Remedy: "if this is the intended cluster, correct the cluster name in the site. " +
 					"pxrun never moves a node between clusters: remove it from the other cluster and reinstall it",
 			}
 		}
@@ -107,12 +107,13 @@ func ClassifyJoin(cluster string, node NodeState, members []NodeState) JoinState
 		}
 		return JoinState{
 			Phase: PhaseRunning, Saw: command + " is running on " + node.Host, Look: "pgrep -af '" + command + "'",
-			Remedy: "wait until it ends", Resumable: true,
+			Remedy: "wait until the command has finished", Resumable: true,
 		}
 	}
 	if len(members) == 0 && createCutOff(node) {
 		return JoinState{
-			Phase: PhaseCreated, Saw: fmt.Sprintf("cluster %q was written on %s and is not started or not ready", cluster, node.Host), Look: "systemctl status corosync pve-cluster; pvecm status",
+			Phase: PhaseCreated, Saw: fmt.Sprintf("cluster %q is configured on %s, but has not started or is not ready", cluster, node.Host),
+			Look:   "systemctl status corosync pve-cluster; pvecm status",
 			Remedy: "systemctl restart corosync pve-cluster", Resumable: true,
 		}
 	}
@@ -134,8 +135,8 @@ func unreadJoin(node NodeState) (JoinState, bool) {
 	for _, name := range []string{"id", "pmxcfs", "conf", "localconf", "here", "members", "joining"} {
 		if why, unread := node.Unread[name]; unread {
 			return JoinState{
-				Phase: PhaseUnknown, Saw: fmt.Sprintf("the read of %q on %s failed: %s", name, node.Host, why), Look: "systemctl status pve-cluster corosync; timeout 5 ls /etc/pve",
-				Remedy: "find out why the node does not answer, then try again",
+				Phase: PhaseUnknown, Saw: fmt.Sprintf("cannot read %q on %s: %s", name, node.Host, why), Look: "systemctl status pve-cluster corosync; timeout 5 ls /etc/pve",
+				Remedy: "find out why the node is not responding, then try again",
 			}, true
 		}
 	}
@@ -143,31 +144,34 @@ func unreadJoin(node NodeState) (JoinState, bool) {
 }
 
 func classifyUnlisted(cluster string, node NodeState) JoinState {
-	rollback := "if the node holds no guests, remove its cluster configuration: systemctl stop pve-cluster corosync; pmxcfs -l; rm -f /etc/pve/corosync.conf; rm -rf /etc/corosync/*; " +
+	rollback := "if the node has no guests, remove its cluster configuration: systemctl stop pve-cluster corosync; pmxcfs -l; " +
+		"rm -f /etc/pve/corosync.conf; rm -rf /etc/corosync/*; " +
 		"kill $(pidof pmxcfs); rm -f /var/lib/corosync/*; systemctl start pve-cluster"
 	switch {
 	case node.Conf != nil || node.LocalConf != nil:
 		return JoinState{
 			Phase:  PhaseDeleted,
-			Saw:    fmt.Sprintf("%s has the configuration of cluster %q, and no member of it lists %s", node.Host, cluster, node.Hostname),
+			Saw:    fmt.Sprintf("%s has the configuration of cluster %q, but no cluster member lists %s", node.Host, cluster, node.Hostname),
 			Look:   "cat /etc/pve/corosync.conf /etc/corosync/corosync.conf",
 			Remedy: rollback,
 		}
 	case node.Authkey:
 		return JoinState{
-			Phase:  PhaseStaleKey,
-			Saw:    "/etc/corosync/authkey is on " + node.Host + " without any cluster configuration: left over from another cluster or from a create or join that was cut off",
+			Phase: PhaseStaleKey,
+			Saw: "/etc/corosync/authkey exists on " + node.Host + " without a cluster configuration: the key is left over from " +
+				"another cluster, or from an interrupted cluster creation or join",
 			Look:   "ls -l /etc/corosync",
-			Remedy: "when you are sure that the node is in no cluster: mv /etc/corosync/authkey /root/corosync-authkey.old",
+			Remedy: "if you are sure that the node is not in a cluster: mv /etc/corosync/authkey /root/corosync-authkey.old",
 		}
 	}
-	return JoinState{Phase: PhaseFresh, Saw: node.Host + " is in no cluster"}
+	return JoinState{Phase: PhaseFresh, Saw: node.Host + " is not in a cluster"}
 }
 
 func classifyListed(cluster string, node NodeState, members []NodeState) JoinState {
 	bare := node.Conf == nil && node.LocalConf == nil
-	finish := fmt.Sprintf("finish the local part on %s: copy /etc/corosync/authkey and /etc/pve/corosync.conf of a member to /etc/corosync, systemctl stop pve-cluster, move /var/lib/pve-cluster/config.db away, "+
-		"systemctl start corosync pve-cluster, and when it is quorate pvecm updatecerts --force 1", node.Host)
+	finish := fmt.Sprintf("finish the join manually on %s: copy /etc/corosync/authkey and /etc/pve/corosync.conf of a member to "+
+		"/etc/corosync, systemctl stop pve-cluster, move /var/lib/pve-cluster/config.db away, "+
+		"systemctl start corosync pve-cluster, and once the node is quorate, run pvecm updatecerts --force 1", node.Host)
 	cert := slices.ContainsFunc(append(members, node), func(m NodeState) bool { return slices.Contains(m.Certs, node.Hostname) })
 	switch {
 	case reinstalled(node, members):
@@ -199,11 +203,13 @@ func classifyListed(cluster string, node NodeState, members []NodeState) JoinSta
 		}
 		return JoinState{
 			Phase: PhaseWaiting, Saw: saw, Look: "corosync-cfgtool -n; journalctl -u corosync -n 50",
-			Remedy: "open UDP 5405 to 5412 between the nodes on every link and compare sha256sum /etc/corosync/authkey; the node then becomes quorate by itself", Resumable: true,
+			Remedy:    "open UDP 5405 to 5412 between the nodes on every link and compare sha256sum /etc/corosync/authkey; the node then becomes quorate automatically",
+			Resumable: true,
 		}
 	case !node.Mounted || !node.Writable || node.Quorum == nil || !node.Quorum.Quorate || offline(node, members):
 		return JoinState{
-			Phase: PhaseOffline, Saw: fmt.Sprintf("%s is a member of %q and not online or not quorate", node.Host, cluster), Look: "pvecm status; corosync-cfgtool -n; systemctl status corosync pve-cluster",
+			Phase: PhaseOffline, Saw: fmt.Sprintf("%s is a member of %q but is offline or not quorate", node.Host, cluster),
+			Look:   "pvecm status; corosync-cfgtool -n; systemctl status corosync pve-cluster",
 			Remedy: "bring the node back into the cluster first",
 		}
 	case !cert:
@@ -269,13 +275,13 @@ func JoinedEverywhere(hostname string, states []NodeState) []string {
 		case s.Quorum == nil || !s.Quorum.Quorate:
 			missing = append(missing, s.Host+": not quorate")
 		case !s.ConfsEqual:
-			missing = append(missing, s.Host+": /etc/corosync/corosync.conf is not yet the cluster's")
+			missing = append(missing, s.Host+": /etc/corosync/corosync.conf does not match the cluster's version yet")
 		}
 		if !s.Members.Online(hostname) {
 			missing = append(missing, s.Host+": does not see "+hostname+" online")
 		}
 		if !slices.Contains(s.Certs, hostname) {
-			missing = append(missing, s.Host+": no certificate of "+hostname)
+			missing = append(missing, s.Host+": no certificate for "+hostname)
 		}
 		versions[s.Conf.Version] = true
 		if s.Members != nil && s.Members.Cluster != nil {
@@ -306,9 +312,9 @@ func JoinFailure(stdout, stderr string) string {
 	if len(said) == 0 {
 		lines := strings.Split(strings.TrimSpace(stdout), "\n")
 		if last := lines[len(lines)-1]; last != "" {
-			return "it ended after: " + last
+			return "the command's last output was: " + last
 		}
-		return "it ended without output"
+		return "the command exited without output"
 	}
 	return strings.Join(said, "; ")
 }

@@ -63,11 +63,11 @@ var LeftoversScript = frame.Script(
 func ParseLeftovers(node string, addrs []string, result transport.Result) ([]Leftover, error) {
 	frames, err := frame.Split(result)
 	if err != nil {
-		return nil, fmt.Errorf("look for what %s left behind: %w", node, err)
+		return nil, fmt.Errorf("cannot check for leftovers of %s: %w", node, err)
 	}
 	for name := range frames.All() {
 		if why := frames.Missing(name); why != "" {
-			return nil, fmt.Errorf("look for what %s left behind: %s", node, why)
+			return nil, fmt.Errorf("cannot check for leftovers of %s: %s", node, why)
 		}
 	}
 	text := frames.Text
@@ -121,7 +121,7 @@ func namedInLists(node, kind string, text []byte) []Leftover {
 			l.ID = s.Type + "/" + s.ID
 		}
 		if len(rest) == 0 {
-			l.Keep = "it names no other node: assign another node, or remove it"
+			l.Keep = "the entry lists no other node: assign another node, or remove the entry"
 		}
 		left = append(left, l)
 	}
@@ -139,14 +139,15 @@ func namedInJobs(node string, replication, jobs []byte) []Leftover {
 		l := Leftover{Kind: LeftReplication, ID: s.ID, Saw: fmt.Sprintf("replication job %s goes to %s", s.ID, s.Values["target"])}
 		if s.Values["target"] != node {
 			l.Saw = fmt.Sprintf("replication job %s comes from %s", s.ID, node)
-			l.Keep = "its guest lived there: recover the guest from the copy on " + s.Values["target"] + " first"
+			l.Keep = "the job's guest was on the removed node: recover the guest from the replica on " + s.Values["target"] + " first"
 		}
 		left = append(left, l)
 	}
 	sections, _ = config.ParseSections(jobs)
 	for _, s := range sections {
 		if s.Values["node"] == node {
-			left = append(left, Leftover{Kind: LeftBackup, ID: s.ID, Saw: fmt.Sprintf("backup job %s runs on %s only", s.ID, node), Keep: "assign another node, or remove it"})
+			left = append(left, Leftover{Kind: LeftBackup, ID: s.ID, Saw: fmt.Sprintf("backup job %s runs on %s only", s.ID, node),
+				Keep: "assign another node, or remove the job"})
 		}
 	}
 	return left
@@ -224,7 +225,8 @@ func folderOf(node string, text []byte) []Leftover {
 	}
 	if len(guests) > 0 {
 		l.Saw += " with the guests " + strings.Join(guests, ", ")
-		l.Keep = "it holds the only configuration of its guests: move each to a node that has its disks, when you are sure that the removed node will never run again"
+		l.Keep = "the folder contains the only config files of these guests. Once you are sure that the removed node will never " +
+			"run again, move each file to a node that has the guest's disks"
 	}
 	return []Leftover{l}
 }

@@ -22,10 +22,10 @@ func heldByHAMaster(node string, managerStatus []byte, now time.Time) string {
 		Nodes     map[string]string `json:"node_status"`
 	}
 	if err := json.Unmarshal(managerStatus, &status); err != nil {
-		return "/etc/pve/ha/manager_status cannot be parsed, so the HA master may still read it: " + err.Error()
+		return "/etc/pve/ha/manager_status cannot be parsed, so the HA master may still read this file: " + err.Error()
 	}
 	if state := status.Nodes[node]; state == "" || state == "maintenance" || now.Sub(time.Unix(status.Timestamp, 0)) > masterSilence {
 		return ""
 	}
-	return "the HA master still reads it, until an hour after the node was last online: apply with clean = true once ha-manager status no longer lists " + node
+	return "the HA master still reads this file for an hour after the node was last online: apply with clean = true once ha-manager status no longer lists " + node
 }

@@ -75,7 +75,7 @@ func (s NodeState) StaleLinks(conf *CorosyncConf) []StaleLink {
 		case conf.Nodes[i].Links[l.Link] == "":
 			stale = append(stale, StaleLink{l.Link, fmt.Sprintf("corosync still has link %d", l.Link)})
 		case AddressesDiffer(l.Local, own.Links[l.Link]) || AddressesDiffer(l.Remote, conf.Nodes[i].Links[l.Link]):
-			stale = append(stale, StaleLink{l.Link, fmt.Sprintf("corosync still has %s to %s on link %d", l.Local, l.Remote, l.Link)})
+			stale = append(stale, StaleLink{l.Link, fmt.Sprintf("corosync still connects %s to %s on link %d", l.Local, l.Remote, l.Link)})
 		}
 	}
 	return stale

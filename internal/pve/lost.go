@@ -145,11 +145,12 @@ func (l Lost) findings(states []NodeState) []Finding {
 
 // finding is the one finding about lost nodes; what follows from it names it as its cause.
 func (l Lost) finding() Finding {
-	f := Finding{Severity: Critical, Check: "membership", Cause: l.cause(), Look: "pvecm nodes", Remedy: "check its power and its network: at its console, or through its management controller"}
-	who, is, it, does, sees := strings.Join(l.Names, ", "), "is", "it", "does", "it answers"
+	f := Finding{Severity: Critical, Check: "membership", Cause: l.cause(), Look: "pvecm nodes",
+		Remedy: "check the node's power and network, at its console or through its management controller"}
+	who, is, it, does, sees := strings.Join(l.Names, ", "), "is", "it", "does", "it is reachable"
 	if len(l.Names) > 1 {
-		is, it, does, sees = "are", "them", "do", "they answer and see one another"
-		f.Remedy = "check their power and their network, and what they have in common: a switch, a power supply, a site"
+		is, it, does, sees = "are", "them", "do", "they are reachable and see each other"
+		f.Remedy = "check the power and network of these nodes, and anything that they share, such as a switch, a power supply or a location"
 	} else {
 		f.Node = l.host
 	}
@@ -161,18 +162,18 @@ func (l Lost) finding() Finding {
 	case l.join.Phase == PhaseReinstalled:
 		f.Saw, f.Look, f.Remedy = l.join.Saw, l.join.Look, l.join.Remedy
 	case len(l.Stopped) > 0:
-		f.Saw = fmt.Sprintf("%s is out of the cluster: %s does not run on it", who, strings.Join(l.Stopped, ", "))
+		f.Saw = fmt.Sprintf("%s is out of the cluster: %s is not running on the node", who, strings.Join(l.Stopped, ", "))
 		f.Look = "systemctl status " + strings.Join(l.Stopped, " ")
 		f.Remedy = "systemctl start " + strings.Join(l.Stopped, " ")
 	case l.Answers:
-		f.Saw = fmt.Sprintf("%s %s cut off from the cluster: %s, and the quorate nodes do not see %s", who, is, sees, it)
+		f.Saw = fmt.Sprintf("%s %s disconnected from the cluster: %s, but the quorate nodes do not see %s", who, is, sees, it)
 		f.Look = "corosync-cfgtool -n; pvecm status"
-		f.Remedy = "fix corosync's network between " + it + " and the others; until then nothing can be changed there, and HA recovers its guests elsewhere"
+		f.Remedy = "fix the corosync network between " + it + " and the other nodes. A disconnected node accepts no changes, and HA recovers its guests on other nodes"
 	case !l.asked:
-		f.Saw = fmt.Sprintf("%s %s offline in the view of the others", who, is)
+		f.Saw = fmt.Sprintf("%s %s offline according to the other nodes", who, is)
 	default:
 		they := map[bool]string{true: "they", false: "it"}[len(l.Names) > 1]
-		f.Saw = fmt.Sprintf("%s %s down: %s %s not answer%s, and the others do not see %s", who, is, they, does, l.why(), it)
+		f.Saw = fmt.Sprintf("%s %s down: %s %s not respond%s, and the other nodes do not see %s", who, is, they, does, l.why(), it)
 	}
 	return f
 }

@@ -93,7 +93,7 @@ func (s NodeState) GoingDown() (run string, since time.Duration, yes bool) {
 func ReadNode(ctx context.Context, host string, conn transport.Conn, o Options) NodeState {
 	answers, err := frame.Ask(ctx, conn, ProbeNode(o))
 	if err != nil {
-		return NodeState{Host: host, Err: fmt.Errorf("read the state of %s: %w", host, err)}
+		return NodeState{Host: host, Err: fmt.Errorf("cannot read the state of %s: %w", host, err)}
 	}
 	return NodeOf(host, answers)
 }
@@ -137,7 +137,7 @@ func (p parser) text(name string, okay ...int) ([]byte, bool) {
 	case f.RC == 0 || slices.Contains(okay, f.RC):
 		return f.Text, true
 	case f.Hung():
-		p.Unread[name] = "no answer within its time limit"
+		p.Unread[name] = "no response within the time limit"
 	case f.RC == 126:
 		p.Unread[name] = firstLine(f.Text)
 	case strings.Contains(string(f.Text), "No such file or directory"), f.RC == 127 && name != "addr" && name != "id":

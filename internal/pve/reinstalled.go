@@ -62,11 +62,11 @@ func classifyReinstalled(cluster string, node NodeState, members []NodeState) Jo
 		s.Saw = fmt.Sprintf("%s is a new installation, but the members of %q see a node of that name online", node.Host, cluster)
 		s.Remedy = "power the old machine off and wait a minute, or correct the node's address in the inventory"
 	case !anyWritable(members):
-		s.Saw += "; the other members have no quorum, so they cannot admit it"
+		s.Saw += "; the other members have no quorum, so the node cannot join"
 		s.Remedy = fmt.Sprintf("bring offline members back. If there are none, and the old machine is permanently off, "+
 			"run pvecm expected %d on %s; then apply the runbook with node_join", presentVotes(members[0]), members[0].Host)
 	case NewestConf(members).Device != nil:
-		s.Saw += "; a join does not bring back its certificates for the QDevice"
+		s.Saw += "; joining does not restore the node's QDevice certificates"
 		s.Remedy = replace
 	default:
 		s.Remedy = replace + "; without Ceph, node_join can also join it again"

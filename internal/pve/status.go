@@ -224,12 +224,12 @@ func (r *Report) standalone(s NodeState) {
 // unformed reports on nodes none of which is in the wanted cluster.
 func (r *Report) unformed(states []NodeState) {
 	f := Finding{
-		Severity: Info, Check: "membership", Saw: fmt.Sprintf("cluster %q does not exist yet on any of the nodes that answered", r.Cluster),
-		Look: "pvecm status", Remedy: "form it with cluster_create and node_join",
+		Severity: Info, Check: "membership", Saw: fmt.Sprintf("cluster %q does not exist yet on any of the reachable nodes", r.Cluster),
+		Look: "pvecm status", Remedy: "create the cluster with cluster_create and node_join",
 	}
 	if r.Unknown() {
-		f.Severity, f.Saw = Critical, fmt.Sprintf("the state of cluster %q is unknown: no member of it answers", r.Cluster)
-		f.Remedy = "check power, network and SSH of the nodes that do not answer"
+		f.Severity, f.Saw = Critical, fmt.Sprintf("the state of cluster %q is unknown: no member is reachable", r.Cluster)
+		f.Remedy = "check the power, network and SSH service of the unreachable nodes"
 	}
 	r.add(f)
 	r.strays(states, nil)
@@ -254,7 +254,7 @@ func (r *Report) votes(members, witnesses []NodeState, conf *CorosyncConf) {
 	case !r.Quorate:
 		r.add(Finding{
 			Severity: Critical, Check: "quorum", Cause: CauseQuorum, Fault: NoQuorumProblem(),
-			Saw:  "no node that answered is quorate: /etc/pve is read-only and nothing can be started or moved",
+			Saw:  "no reachable node is quorate: /etc/pve is read-only, and no guest can be started or migrated",
 			Look: "pvecm status", Remedy: "bring offline nodes or their network back; never lower the expected votes while another part of the cluster may be running",
 		})
 	case r.Votes.Bearable < 1 && len(conf.Nodes) > 1:
@@ -264,7 +264,7 @@ func (r *Report) votes(members, witnesses []NodeState, conf *CorosyncConf) {
 		}
 		r.add(Finding{
 			Severity: Warning, Check: "quorum", Subject: "margin", Follows: follows,
-			Saw:  fmt.Sprintf("%d of %d votes are present and %d are needed: the next node that fails stops the cluster", b.Total(), b.Expected(), b.Quorum()),
+			Saw:  fmt.Sprintf("%d of %d votes are present and %d are needed: the cluster loses quorum if one more node fails", b.Total(), b.Expected(), b.Quorum()),
 			Look: "pvecm status", Remedy: "bring offline nodes back, or add a third node or a QDevice",
 		})
 	}
@@ -272,13 +272,14 @@ func (r *Report) votes(members, witnesses []NodeState, conf *CorosyncConf) {
 		r.add(Finding{
 			Severity: Warning, Check: "qdevice", Saw: "the QDevice on " + conf.Device.Host + " casts no vote",
 			Degraded: true, Losses: []Loss{{Part: conf.Device.Host}},
-			Look: "corosync-qdevice-tool -s", Remedy: "check corosync-qnetd on the arbiter, TCP 5403 to it, and corosync-qdevice on every node",
+			Look: "corosync-qdevice-tool -s", Remedy: "check that corosync-qnetd runs on the QDevice host, that TCP port 5403 is open " +
+				"there, and that corosync-qdevice runs on every node",
 		})
 	}
 	if conf.Device == nil && len(conf.Nodes)%2 == 0 {
 		r.add(Finding{
 			Severity: Info, Check: "qdevice", Subject: "none",
-			Saw:  fmt.Sprintf("%d nodes and no QDevice: a split in two halves stops both", len(conf.Nodes)),
+			Saw:  fmt.Sprintf("%d nodes and no QDevice: if the cluster splits in half, both halves lose quorum", len(conf.Nodes)),
 			Look: "pvecm status", Remedy: "add a QDevice or another node",
 		})
 	}
@@ -309,8 +310,8 @@ func (r *Report) membership(states, members, witnesses []NodeState, conf *Corosy
 	}
 	for _, name := range r.Drift.Foreign {
 		r.add(Finding{
-			Severity: Warning, Node: name, Check: "inventory", Saw: name + " is a member and not in the inventory",
-			Look: "pvecm nodes", Remedy: "add it to the inventory, or remove it from the cluster",
+			Severity: Warning, Node: name, Check: "inventory", Saw: name + " is a cluster member but is not in the inventory",
+			Look: "pvecm nodes", Remedy: "add the node to the inventory, or remove it from the cluster",
 		})
 	}
 	for _, d := range r.Drift.Differences {
@@ -320,14 +321,14 @@ func (r *Report) membership(states, members, witnesses []NodeState, conf *Corosy
 		}
 		r.add(Finding{
 			Severity: severity, Node: d.Node, Check: "inventory", Subject: d.What, Saw: d.String(),
-			Look: "cat /etc/pve/corosync.conf", Remedy: "change the files, or the cluster by the procedure for corosync.conf",
+			Look: "cat /etc/pve/corosync.conf", Remedy: "correct the site, or edit corosync.conf as the Proxmox VE manual describes",
 		})
 	}
 	r.strays(states, witnesses)
 	for _, m := range members {
 		if len(m.QDeviceNote) > 0 {
 			r.add(Finding{
-				Severity: Warning, Check: "leftover", Saw: "the QDevice was removed for joins and not restored", Look: "cat " + QDeviceNote,
+				Severity: Warning, Check: "leftover", Saw: "the QDevice was removed to let nodes join and was not restored", Look: "cat " + QDeviceNote,
 				Remedy: "apply the runbook with node_join again", Fault: checks.Problem{Check: "qdevice", Subject: "removed"},
 			})
 			break
@@ -353,13 +354,13 @@ func (r *Report) strays(states, witnesses []NodeState) {
 		case PhaseMember:
 			continue
 		case PhaseFresh:
-			f.Severity, f.Remedy = Info, "join it with node_join"
+			f.Severity, f.Remedy = Info, "join the node with node_join"
 		case PhaseUnknown:
 			f.Severity, f.Check = Critical, "reachable"
 			if e, ok := errors.AsType[*transport.UnreachableError](s.Err); ok && e.Hint != "" {
 				f.Remedy = e.Hint
 				if e.Phase == "connect" && slices.ContainsFunc(witnesses, func(m NodeState) bool { return m.Members.Online(s.Host) }) {
-					f.Remedy = "the cluster sees it online, so leave its power on: check its management network, firewall and sshd"
+					f.Remedy = "do not power off the node, because the cluster sees it online. Check its management network, firewall and sshd"
 				}
 			}
 			if f.Follows = cause; s.Err != nil && cause != "" {
@@ -376,7 +377,7 @@ func (r *Report) strays(states, witnesses []NodeState) {
 			if cause != "" {
 				continue
 			}
-			f.Severity, f.Check, f.Follows, f.Brief = Critical, "membership", r.withoutQuorum(), "the nodes that answer have too few votes for quorum"
+			f.Severity, f.Check, f.Follows, f.Brief = Critical, "membership", r.withoutQuorum(), "the reachable nodes have too few votes for quorum"
 		default:
 			f.Severity = Critical
 		}
@@ -393,7 +394,7 @@ func (r *Report) versions(states, members []NodeState) {
 		if m.Mounted && !m.ConfsEqual && !m.Joining {
 			r.add(Finding{
 				Severity: Critical, Node: m.Host, Check: "configuration", Saw: "/etc/corosync/corosync.conf is not the same as /etc/pve/corosync.conf",
-				Look: "diff /etc/pve/corosync.conf /etc/corosync/corosync.conf", Remedy: "restart pve-cluster on this node; it copies the cluster's file",
+				Look: "diff /etc/pve/corosync.conf /etc/corosync/corosync.conf", Remedy: "restart pve-cluster on this node, which copies the file from /etc/pve",
 			})
 		}
 	}
@@ -479,7 +480,7 @@ func (r *Report) staleLinks(s NodeState) {
 				continue // it was removed, so nothing is lost
 			}
 			r.add(Finding{
-				Severity: Warning, Node: s.Host, Check: "links", Saw: l.Saw + ", unlike corosync.conf: the link is lost when a node restarts",
+				Severity: Warning, Node: s.Host, Check: "links", Saw: l.Saw + ", which differs from corosync.conf: the link will be lost when a node reboots",
 				Look: "corosync-cfgtool -n; journalctl -u corosync", Remedy: "apply a corosync_link task, which removes the link and adds it again",
 				Fault: checks.Problem{Check: "configuration", Node: s.Host, Subject: fmt.Sprint("link", l.Link)},
 			})
@@ -511,7 +512,7 @@ func (r *Report) clock(s NodeState) {
 	case t.Offset.Abs() > maxOffset:
 		r.add(Finding{
 			Severity: Warning, Node: s.Host, Check: "time", Fault: TimeProblem(s.Host, t.Offset),
-			Saw: "the clock is off by " + humanize.Span(t.Offset), Look: "chronyc tracking", Remedy: "wait for chrony, or chronyc makestep",
+			Saw: "the clock is off by " + humanize.Span(t.Offset), Look: "chronyc tracking", Remedy: "wait for chrony, or run chronyc makestep",
 		})
 	}
 }

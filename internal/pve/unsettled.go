@@ -13,7 +13,7 @@ func Unsettled(states []NodeState, host string) string {
 	name := node.ClusterName()
 	switch {
 	case node.Err != nil:
-		return "does not answer yet"
+		return "is not responding yet"
 	case name == "":
 		return ""
 	}
@@ -33,5 +33,5 @@ func Unsettled(states []NodeState, host string) string {
 	default:
 		return ""
 	}
-	return "its cluster is not quorate and complete yet"
+	return "its cluster has no quorum yet, or not all nodes are online"
 }

@@ -110,4 +110,4 @@ func (b Ballot) Pair() bool { return len(b.Nodes) == 2 && b.Device == 0 }
 
 // QuorumLossCost is what it means to take one node of a Pair down.
 const QuorumLossCost = "while one node is down, the other has no quorum: its guests keep running, but /etc/pve is " +
-	"read-only, no guest can start, backups fail, and so may logins to the web interface"
+	"read-only, no guest can start, backups fail, and logins to the web interface may fail"

@@ -25,26 +25,26 @@ import (
 var migrateDoc string
 
 type migrateArgs struct {
-	Guests   []int                        `hcl:"guests,optional" each_min:"100" doc:"Ids of the guests to move." example:"[100, 201]"`
-	WithTags []string                     `hcl:"with_tags,optional" doc:"Move the guests that have one of these tags."`
-	Pool     string                       `hcl:"pool,optional" doc:"Move the guests of this resource pool. Tags, pool and node narrow each other."`
-	From     inventory.NodeRef            `hcl:"from,optional" doc:"Move the guests of this node."`
-	Target   inventory.NodeRef            `hcl:"target,optional" doc:"The node to move them to."`
+	Guests   []int                        `hcl:"guests,optional" each_min:"100" doc:"The IDs of the guests to migrate." example:"[100, 201]"`
+	WithTags []string                     `hcl:"with_tags,optional" doc:"Migrate the guests that have one of these tags."`
+	Pool     string                       `hcl:"pool,optional" doc:"Migrate the guests in this resource pool. If you combine with_tags, pool and from, a guest must match all of them."`
+	From     inventory.NodeRef            `hcl:"from,optional" doc:"Migrate the guests on this node."`
+	Target   inventory.NodeRef            `hcl:"target,optional" doc:"The node to migrate the guests to."`
 	Targets  map[string]inventory.NodeRef `hcl:"targets,optional" doc:"Target nodes by guest ID; they take precedence over target." example:"{ \"100\" = \"pve2\" }"`
 
-	Live             bool              `hcl:"live,optional" default:"true" doc:"Whether running VMs may be migrated live. Otherwise they are refused."`
-	Restart          bool              `hcl:"restart,optional" doc:"Whether containers that run may be shut down, moved and started again: there is no other way for them."`
-	WithLocalDisks   bool              `hcl:"with_local_disks,optional" doc:"Whether disks on storages of the node may be copied over the network."`
-	TargetStorage    string            `hcl:"target_storage,optional" doc:"The storage on the target for disks that are copied (default: the one of the same name)."`
+	Live             bool              `hcl:"live,optional" default:"true" doc:"Whether running VMs may be migrated live. If false, running VMs are refused."`
+	Restart          bool              `hcl:"restart,optional" doc:"Whether running containers may be shut down, migrated and started again. Containers cannot be migrated live."`
+	WithLocalDisks   bool              `hcl:"with_local_disks,optional" doc:"Whether disks on local storages may be copied over the network."`
+	TargetStorage    string            `hcl:"target_storage,optional" doc:"The storage on the target for disks that are copied (default: the storage with the same name)."`
 	TargetStorages   map[string]string `hcl:"target_storages,optional" doc:"Target storages by source storage." example:"{ \"local-lvm\" = \"tank\" }"`
-	MigrationNetwork netip.Prefix      `hcl:"migration_network,optional" doc:"The network that the data goes over (default: that of the datacenter's options)."`
-	CheckNetwork     bool              `hcl:"check_network,optional" default:"true" doc:"Whether the plan tries the migration network, if one is set."`
+	MigrationNetwork netip.Prefix      `hcl:"migration_network,optional" doc:"The network for migration traffic (default: the migration network in the datacenter options)."`
+	CheckNetwork     bool              `hcl:"check_network,optional" default:"true" doc:"Whether the plan tests the migration network, if one is set."`
 	Bwlimit          int               `hcl:"bwlimit,optional" min:"0" doc:"Bandwidth limit per guest in KiB/s; 0 uses the datacenter's limit."`
-	Overcommit       bool              `hcl:"overcommit,optional" doc:"Move guests even if that overcommits the target's memory."`
-	IgnoreOptions    []string          `hcl:"ignore_options,optional" doc:"Guest options that are not checked against the target: a name, or ID:name for one guest." example:"[\"args\", \"104:dev0\"]"`
+	Overcommit       bool              `hcl:"overcommit,optional" doc:"Migrate guests even if that overcommits the target's memory."`
+	IgnoreOptions    []string          `hcl:"ignore_options,optional" doc:"Guest options that are not checked against the target. Use the option name, or ID:name for one guest." example:"[\"args\", \"104:dev0\"]"`
 	Parallel         int               `hcl:"parallel,optional" default:"1" min:"1" max:"8" doc:"Maximum concurrent migrations from a node, and to a node."`
-	ShutdownTimeout  time.Duration     `hcl:"shutdown_timeout,optional" default:"3m" min:"1s" doc:"How long a container may take to shut down. Proxmox VE waits as long once more; then the move fails, and the container keeps running."`
-	MoveTimeout      time.Duration     `hcl:"move_timeout,optional" default:"2h" min:"1m" doc:"How long one guest may take. After it the run fails and the migration continues: it is not cancelled."`
+	ShutdownTimeout  time.Duration     `hcl:"shutdown_timeout,optional" default:"3m" min:"1s" doc:"How long a container may take to shut down. Proxmox VE then waits for the same time again. After that, the migration fails and the container keeps running."`
+	MoveTimeout      time.Duration     `hcl:"move_timeout,optional" default:"2h" min:"1m" doc:"How long the migration of one guest may take. After this time the run fails, but the migration is not cancelled."`
 }
 
 // Traits implements traits.Declarer.
@@ -56,21 +56,21 @@ func (*migrateArgs) Traits() traits.Traits {
 func (a *migrateArgs) Validate() error {
 	var problems []error
 	if len(a.Guests) == 0 && len(a.WithTags) == 0 && a.Pool == "" && a.From == "" {
-		problems = append(problems, errors.New("no guests are named: write guests, with_tags, pool or from"))
+		problems = append(problems, errors.New("no guests are selected: set guests, with_tags, pool or from"))
 	}
 	if a.Target == "" && len(a.Targets) == 0 {
-		problems = append(problems, errors.New("no target is named: write target or targets"))
+		problems = append(problems, errors.New("no target is specified: set target or targets"))
 	}
 	if a.From != "" && a.From == a.Target {
-		problems = append(problems, schema.At("target", errors.New("the guests of a node cannot be moved to that node")))
+		problems = append(problems, schema.At("target", errors.New("from and target must be different nodes")))
 	}
 	for _, id := range slices.Sorted(maps.Keys(a.Targets)) {
 		if n, err := strconv.Atoi(id); err != nil || n < 100 {
-			problems = append(problems, schema.At(fmt.Sprintf("targets[%q]", id), fmt.Errorf("%q is not the id of a guest", id)))
+			problems = append(problems, schema.At(fmt.Sprintf("targets[%q]", id), fmt.Errorf("%q is not a valid guest ID", id)))
 		}
 	}
 	if a.TargetStorage != "" && len(a.TargetStorages) > 0 {
-		problems = append(problems, schema.At("target_storages", errors.New("write either target_storage or target_storages")))
+		problems = append(problems, schema.At("target_storages", errors.New("set either target_storage or target_storages, not both")))
 	}
 	return errors.Join(problems...)
 }
@@ -106,7 +106,7 @@ func (a migrateArgs) speed() guest.Speed {
 }
 
 type migrateOut struct {
-	Nodes map[string]string `hcl:"nodes" doc:"The node that each guest is on, by id."`
+	Nodes map[string]string `hcl:"nodes" doc:"The node that each guest is on, by guest ID."`
 }
 
 func migrate() module.Module {
@@ -144,11 +144,11 @@ func planMigrate(ctx context.Context, t module.Target, args migrateArgs) ([]modu
 			return early, nil
 		}
 		return nil, module.Refusals{{
-			Gate: "move guests", Saw: err.Error(), Want: "guests of cluster " + w.Cluster, Look: "pvesh get /cluster/resources --type vm", Fix: "correct the ids, or leave them out",
+			Gate: "move guests", Saw: err.Error(), Want: "guests of cluster " + w.Cluster, Look: "pvesh get /cluster/resources --type vm", Fix: "correct or remove the IDs",
 		}}
 	}
 	for _, g := range templates {
-		t.Warn(g.Node, fmt.Sprintf("%s is a template and stays where it is", g))
+		t.Warn(g.Node, fmt.Sprintf("%s is a template and is not migrated", g))
 	}
 	chosen = slices.DeleteFunc(chosen, func(g guest.Guest) bool {
 		return args.target(g.ID) != g.Node && leftOut(t, g, args.target(g.ID))

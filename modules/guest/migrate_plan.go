@@ -54,11 +54,12 @@ func (w *world) withFollowers(t module.Target, chosen []guest.Guest, args *migra
 			case !f.ByHA() || !slices.Contains(together, f.SID()) || !named && f.Node == to:
 			case !named:
 				chosen, targets[strconv.Itoa(f.ID)] = append(chosen, f), inventory.NodeRef(to)
-				t.Warn(f.Node, fmt.Sprintf("%s goes with %s to %s: an HA rule keeps them together", f, g, to))
+				t.Warn(f.Node, fmt.Sprintf("%s migrates with %s to %s: an HA rule keeps them together", f, g, to))
 			case args.target(f.ID) != to:
 				return nil, &module.Refusal{
-					Host: g.Node, Gate: fmt.Sprintf("move %s to %s", g, to), Saw: fmt.Sprintf("an HA rule keeps %s with it, which has another target", f),
-					Want: "one target for both", Look: "ha-manager rules config", Fix: "name one target, or disable the rule",
+					Host: g.Node, Gate: fmt.Sprintf("move %s to %s", g, to),
+					Saw:  fmt.Sprintf("an HA rule keeps %s together with this guest, but the two guests have different targets", f),
+					Want: "the same target for both guests", Look: "ha-manager rules config", Fix: "use the same target, or disable the rule",
 				}
 			}
 		}
@@ -77,7 +78,8 @@ func (w *world) decide(chosen []guest.Guest, args migrateArgs, mine map[int]bool
 			continue
 		}
 		if to == "" {
-			m := guest.Move{Reasons: []guest.Reason{{Code: guest.NoTarget, Saw: "no target is named for it", Want: "a node", Look: "pvecm nodes", Fix: fmt.Sprintf("targets = { \"%d\" = \"…\" }", g.ID)}}}
+			m := guest.Move{Reasons: []guest.Reason{{Code: guest.NoTarget, Saw: "no target is specified for the guest", Want: "a node", Look: "pvecm nodes",
+				Fix: fmt.Sprintf("targets = { \"%d\" = \"…\" }", g.ID)}}}
 			out = append(out, step{guest: g, Move: m})
 			continue
 		}
@@ -90,8 +92,8 @@ func (w *world) decide(chosen []guest.Guest, args migrateArgs, mine map[int]bool
 		running, _ := w.Runs(g)
 		if running && g.Kind == guest.VM && !args.Live {
 			m.Reasons = append(m.Reasons, guest.Reason{
-				Code: guest.NeedsRestart, Saw: "it runs, and live = false", Want: "a machine that is stopped",
-				Look: fmt.Sprintf("qm status %d", g.ID), Fix: "stop it", Override: permit.Set("live", true),
+				Code: guest.NeedsRestart, Saw: "the VM is running, and live = false", Want: "a stopped VM",
+				Look: fmt.Sprintf("qm status %d", g.ID), Fix: "stop the VM", Override: permit.Set("live", true),
 			})
 			m.Way = guest.Nowhere
 		}
@@ -110,7 +112,7 @@ func (w *world) decide(chosen []guest.Guest, args migrateArgs, mine map[int]bool
 func leftOut(t module.Target, g guest.Guest, to string) bool {
 	for _, node := range []string{g.Node, to} {
 		if node != "" && !t.Selected(node) {
-			t.Warn(g.Node, fmt.Sprintf("%s stays as it is: %s is left out by --limit", g, node))
+			t.Warn(g.Node, fmt.Sprintf("skipping %s: %s is excluded by --limit", g, node))
 			return true
 		}
 	}
@@ -231,7 +233,7 @@ func (w *world) changes(steps []step, args migrateArgs, coming map[int]string) [
 			if at == s.Target {
 				continue
 			}
-			c.Predicted = "an earlier task moves it to " + at
+			c.Predicted = "an earlier task migrates the guest to " + at
 		}
 		if w.Coming != "" {
 			c.Predicted = w.Coming

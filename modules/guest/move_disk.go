@@ -28,17 +28,17 @@ import (
 var moveDiskDoc string
 
 type moveDiskArgs struct {
-	Guest           int           `hcl:"guest" min:"100" doc:"The id of the guest."`
+	Guest           int           `hcl:"guest" min:"100" doc:"The ID of the guest."`
 	Disk            string        `hcl:"disk" doc:"The disk, by its key in the guest's config: scsi0, efidisk0, unused0, rootfs, mp0."`
-	Storage         string        `hcl:"storage" doc:"The storage to move it to."`
-	Format          string        `hcl:"format,optional" oneof:"raw qcow2 vmdk" doc:"The format of its image there, of virtual machines and on storages that keep files (default: its present one, if the storage has that)."`
-	DeleteSource    bool          `hcl:"delete_source,optional" doc:"Whether the old volume is deleted. Without, it stays in the guest's config as an unused disk."`
-	Restart         bool          `hcl:"restart,optional" doc:"Whether a container that runs may be stopped for it and started afterwards: its volumes cannot be moved while it runs."`
-	ShutdownTimeout time.Duration `hcl:"shutdown_timeout,optional" default:"3m" min:"1s" doc:"How long the container may take to shut down. After it the task fails, and the container keeps running."`
+	Storage         string        `hcl:"storage" doc:"The target storage."`
+	Format          string        `hcl:"format,optional" oneof:"raw qcow2 vmdk" doc:"The image format on the target storage. Only for VMs and file-based storages (default: the current format, if the storage supports it)."`
+	DeleteSource    bool          `hcl:"delete_source,optional" doc:"Whether the old volume is deleted. If false, the volume stays in the guest's config as an unused disk."`
+	Restart         bool          `hcl:"restart,optional" doc:"Whether a running container may be shut down for the move and started afterwards. The volumes of a running container cannot be moved."`
+	ShutdownTimeout time.Duration `hcl:"shutdown_timeout,optional" default:"3m" min:"1s" doc:"How long the container may take to shut down. After this time the task fails, and the container keeps running."`
 	Force           bool          `hcl:"force,optional" doc:"Whether a container that has not shut down after shutdown_timeout is powered off."`
-	Allow           []string      `hcl:"allow,optional" oneof:"cannot_start" doc:"Refusals to let pass, if a hook script or a newer Proxmox VE makes them wrong."`
+	Allow           []string      `hcl:"allow,optional" oneof:"cannot_start" doc:"Refusals to override. Use this if a refusal does not apply because of a hook script or a newer Proxmox VE version."`
 	Bwlimit         int           `hcl:"bwlimit,optional" min:"0" doc:"Bandwidth limit in KiB/s; 0 uses the datacenter's limit."`
-	MoveTimeout     time.Duration `hcl:"move_timeout,optional" default:"6h" min:"1m" doc:"How long it may take. After it the run fails and the copy continues: it is not cancelled."`
+	MoveTimeout     time.Duration `hcl:"move_timeout,optional" default:"6h" min:"1m" doc:"How long the move may take. After this time the run fails, but the move is not cancelled."`
 }
 
 // Traits implements traits.Declarer.
@@ -172,35 +172,38 @@ func (w *world) refuseDisk(gate string, g guest.Guest, there bool, args moveDisk
 	v, has := diskOf(g, args.Disk)
 	running, known := w.Runs(g)
 	if !has {
-		no(fmt.Sprintf("%s has no disk %s", g, args.Disk), "one of its disks", show, "correct the name of the disk")
+		no(fmt.Sprintf("%s has no disk %s", g, args.Disk), "an existing disk of the guest", show, "correct the name of the disk")
 		return out
 	}
 	if saw, fix := w.driveMove(g, v, args).obstacle(); saw != "" {
-		no(saw, "a drive that Proxmox VE can move there", show, fix)
+		no(saw, "a drive that Proxmox VE can move to this storage", show, fix)
 	}
 	if !known {
-		no("whether it runs on "+g.Node+" is not known", "its state", fmt.Sprintf("%s status %d", g.Kind.Tool(), g.ID), "bring the node back")
+		no("cannot determine whether the guest is running on "+g.Node, "a known guest state", fmt.Sprintf("%s status %d", g.Kind.Tool(), g.ID), "bring the node back")
 	}
 	if g.Lock != "" {
-		no(fmt.Sprintf("it is locked (%s)", g.Lock), "no lock", fmt.Sprintf("pvesh get /nodes/%s/tasks --vmid %d --source active", g.Node, g.ID),
-			"wait for the task that holds it; pxrun never removes a lock")
+		no(fmt.Sprintf("the guest is locked (%s)", g.Lock), "no lock", fmt.Sprintf("pvesh get /nodes/%s/tasks --vmid %d --source active", g.Node, g.ID),
+			"wait for the task that holds the lock; pxrun never removes a lock")
 	}
 	if s := g.Managed.Service.State; g.ByHA() && s != "" && s != "started" && s != "stopped" {
-		no(fmt.Sprintf("the HA manager is busy with it: state %s on %s", s, g.Managed.Service.Node), "started or stopped", "ha-manager status", "wait until it is done")
+		no(fmt.Sprintf("the HA manager is busy with the guest: state %s on %s", s, g.Managed.Service.Node), "the HA state started or stopped", "ha-manager status",
+			"wait until the HA manager has finished")
 	}
 	if g.Kind == guest.CT && running && !args.Restart {
-		refusal := no("the container runs: its volumes cannot be moved meanwhile", "a container that is stopped",
-			fmt.Sprintf("pct status %d", g.ID), "stop it first")
-		permit.Offer(refusal, permit.Set("restart", true).Then(", which stops it for as long as the copy takes"))
+		refusal := no("the volumes of a running container cannot be moved", "a container that is stopped",
+			fmt.Sprintf("pct status %d", g.ID), "stop the container first")
+		permit.Offer(refusal, permit.Set("restart", true).Then(", which stops the container during the move"))
 	}
 	if g.Kind == guest.CT && running && args.Restart && g.ByHA() {
-		no("the container runs under HA, which starts it again when it is stopped", "a container that may be stopped", "ha-manager status", "take it out of HA or set its state to stopped first")
+		no("the container is managed by HA, which would restart it after the shutdown", "a container that may be stopped", "ha-manager status",
+			"remove the container from HA, or set its HA state to stopped first")
 	}
 	if g.Kind == guest.CT && args.Format != "" {
-		no("format applies only to VM images", "no format", show, "leave format out")
+		no("format applies only to VM images", "no format", show, "remove the format argument")
 	}
 	if args.DeleteSource && v.Snapshot != "" && !v.CloudInit {
-		no(fmt.Sprintf("the snapshot %s needs the old volume", v.Snapshot), "no snapshots of the disk", fmt.Sprintf("%s listsnapshot %d", g.Kind.Tool(), g.ID), "remove the snapshot, or delete_source = false")
+		no(fmt.Sprintf("the snapshot %s needs the old volume", v.Snapshot), "no snapshots of the disk", fmt.Sprintf("%s listsnapshot %d", g.Kind.Tool(), g.ID),
+			"remove the snapshot, or set delete_source = false")
 	}
 	w.refuseStorage(no, g, args)
 	return out
@@ -217,11 +220,13 @@ func (w *world) refuseStorage(no func(saw, want, look, fix string) *module.Liste
 	case !there:
 		no(fmt.Sprintf("storage %s does not exist", args.Storage), "a storage of the cluster", look, "correct the name, or put a storage task before this one")
 	case s.Is("disable"):
-		no(fmt.Sprintf("storage %s is disabled", args.Storage), "an enabled one", look, "enable it")
+		no(fmt.Sprintf("storage %s is disabled", args.Storage), "an enabled storage", look, "enable the storage")
 	case len(storage.NodesOf(s, []string{g.Node})) == 0:
-		no(fmt.Sprintf("storage %s is not available on %s", args.Storage, g.Node), "one of the guest's node", look, "name another storage, or move the guest first")
+		no(fmt.Sprintf("storage %s is not available on %s", args.Storage, g.Node), "a storage that is available on the guest's node", look,
+			"choose another storage, or migrate the guest first")
 	case storage.Rejects(s, content):
-		no(fmt.Sprintf("storage %s does not take content %s", args.Storage, content), "one that does", look, fmt.Sprintf("add %s to its content", content))
+		no(fmt.Sprintf("storage %s does not allow the content type %s", args.Storage, content), "a storage that allows this content type", look,
+			fmt.Sprintf("add %s to the storage's content types", content))
 	}
 }
 
@@ -294,7 +299,7 @@ func (w *world) startContainer(ctx context.Context, t module.Target, g guest.Gue
 			return err
 		}
 		if running, known := now.Runs(g); !known || !running {
-			return errors.New("not yet (check: pct status " + strconv.Itoa(g.ID) + ")")
+			return errors.New("not running yet (check: pct status " + strconv.Itoa(g.ID) + ")")
 		}
 		return nil
 	}})

@@ -49,7 +49,7 @@ func (m *diskMover) move(ctx context.Context, t module.Target) error {
 	}
 	g, there := w.Guest(m.guest.ID)
 	if there && g.Node != m.guest.Node {
-		return fmt.Errorf("%s is on %s now, and was on %s when this was planned: plan again", g, g.Node, m.guest.Node)
+		return fmt.Errorf("%s is now on %s, but was on %s when the plan was created: create a new plan", g, g.Node, m.guest.Node)
 	}
 	gate := fmt.Sprintf("move %s of %s to storage %s", m.args.Disk, m.guest, m.args.Storage)
 	if refusals := w.refuseDisk(gate, g, there, m.args); len(refusals) > 0 {
@@ -97,7 +97,7 @@ func (m *diskMover) settle(ctx context.Context, t module.Target, failed error) e
 	}})
 	if err != nil {
 		if failed != nil {
-			return fmt.Errorf("%w\nNow %s", failed, err.Error())
+			return fmt.Errorf("%w\nCurrent state: %s", failed, err.Error())
 		}
 		return fmt.Errorf("the task succeeded, but: %w", err)
 	}
@@ -134,11 +134,11 @@ func (m *diskMover) oldVolume(ctx context.Context, t module.Target, now guest.Gu
 		}
 		g, _ := w.Guest(m.guest.ID)
 		if slices.ContainsFunc(g.Volumes, func(v guest.Volume) bool { return v.File == m.volume.File }) {
-			err = errors.New("it is still in the config")
+			err = errors.New("the volume is still in the config")
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("the disk has moved, and the old volume %s could not be deleted: %w\nCheck: %s config %d", m.volume.File, err, m.guest.Kind.Tool(), m.guest.ID)
+		return fmt.Errorf("the disk was moved, but the old volume %s could not be deleted: %w\nCheck: %s config %d", m.volume.File, err, m.guest.Kind.Tool(), m.guest.ID)
 	}
 	return nil
 }

@@ -30,20 +30,20 @@ func (m driveMove) obstacle() (saw, fix string) {
 	case v.CDROM && !v.CloudInit:
 		return v.Key + " is a CD drive", "correct the name of the disk"
 	case v.Storage == "":
-		return fmt.Sprintf("%s is %s of the node", v.Key, v.File), "name a disk that has a volume"
+		return fmt.Sprintf("%s is the local path %s", v.Key, v.File), "choose a disk that is a storage volume"
 	case v.Unused && m.guest.Kind == guest.CT:
 		return v.Key + " of a container cannot be moved", "attach it as a mount point first"
 	case isTPM && m.running:
-		return "the VM runs: its TPM state cannot be moved meanwhile", "stop it first"
+		return "the TPM state of a running VM cannot be moved", "stop the VM first"
 	case isTPM && converts && pve.Major(m.node.Manager) == 8:
-		return "Proxmox VE 8 keeps a TPM state only as raw", "leave format out"
+		return "Proxmox VE 8 supports only the raw format for a TPM state", "remove the format argument"
 	case m.to.Type == "iscsi" || m.to.Type == "iscsidirect":
-		return fmt.Sprintf("storage %s (%s) cannot create volumes", m.to.ID, m.to.Type), "name another storage"
+		return fmt.Sprintf("storage %s (%s) cannot create volumes", m.to.ID, m.to.Type), "choose another storage"
 	case converts && !keeps(m.to, m.format): // Proxmox VE would take another format, and the task would never be done
-		return fmt.Sprintf("storage %s (%s) cannot keep %s as %s", m.to.ID, m.to.Type, v.Key, m.format), "leave format out"
+		return fmt.Sprintf("storage %s (%s) cannot store %s as %s", m.to.ID, m.to.Type, v.Key, m.format), "remove the format argument"
 	case m.running && guestconf.CannotMirror(v.Key, v.Option, m.guest.Machine, m.node.QEMU, m.from, m.to):
-		return fmt.Sprintf("the VM runs, and %s uses io_uring, which storage %s cannot take", v.Key, m.to.ID),
-			"stop it first, or restart it with aio=threads for that disk"
+		return fmt.Sprintf("the VM is running, and %s uses io_uring, which storage %s does not support", v.Key, m.to.ID),
+			"stop the VM first, or restart it with aio=threads for that disk"
 	}
 	return "", ""
 }

@@ -49,7 +49,8 @@ func look(ctx context.Context, t module.Target, gate string) (*world, error) {
 		failed = append(failed, err)
 	}
 	return nil, module.Refusals{{
-		Gate: gate, Saw: errors.Join(failed...).Error(), Want: "a quorate member whose /etc/pve answers", Look: "pvecm status; ls /etc/pve/nodes", Fix: "bring offline nodes back, or run it again",
+		Gate: gate, Saw: errors.Join(failed...).Error(), Want: "a quorate member with a readable /etc/pve", Look: "pvecm status; ls /etc/pve/nodes",
+		Fix: "bring offline nodes back, or try again",
 	}}
 }
 

@@ -36,18 +36,18 @@ func read(ctx context.Context, t module.Target, host string) (*ha.State, error) 
 // that keep resources apart (reference §5.2).
 func awaitNodes(ctx context.Context, t module.Target, host string, timeout time.Duration) error {
 	return t.WaitFor(ctx, module.Condition{
-		Name: "the HA manager knows all nodes", Timeout: timeout, Every: 2 * time.Second,
+		Name: "the HA manager has registered all nodes", Timeout: timeout, Every: 2 * time.Second,
 		Check: func(ctx context.Context) error {
 			s, err := read(ctx, t, host)
 			if err != nil {
 				return err
 			}
 			if s.Manager == nil {
-				return errors.New("no CRM has run yet (check: ha-manager status)")
+				return errors.New("the HA manager has not run yet (check: ha-manager status)")
 			}
 			for _, name := range t.Cluster().Nodes {
 				if _, known := s.Manager.Nodes[name]; !known && slices.Contains(sortedLRMs(s), name) {
-					return fmt.Errorf("the CRM does not know %s yet", name)
+					return fmt.Errorf("the HA manager has not registered %s yet", name)
 				}
 			}
 			return nil

@@ -19,7 +19,7 @@ const removed = "removed"
 // needsManager reports whether the HA manager has to act on the guest, and not only to forget it.
 func (g goal) needsManager() bool { return g.sid != "" && g.state != removed && g.state != "ignored" }
 
-var errServiceFailed = errors.New("fix the cause, set it to disabled, then to started again")
+var errServiceFailed = errors.New("fix the cause, set the HA state to disabled, then set it to started again")
 
 // awaitTogether makes the last step that has a goal wait for the goals of all steps. The HA manager needs two or three rounds of ten
 // seconds, whether for one service or for many.
@@ -79,9 +79,9 @@ func await(ctx context.Context, t module.Target, host string, goals []goal, time
 		return err
 	}
 	for {
-		before, name := len(left), fmt.Sprintf("the HA manager has %s %s", left[0].sid, left[0].state)
+		before, name := len(left), fmt.Sprintf("the HA manager reports %s as %s", left[0].sid, left[0].state)
 		if before > 1 {
-			name = fmt.Sprintf("the HA manager has %d guests as requested", before)
+			name = fmt.Sprintf("%d guests have reached their requested HA state", before)
 		}
 		err := t.WaitFor(ctx, module.Condition{Name: name, Timeout: timeout, Every: 2 * time.Second, Check: check})
 		if len(left) == 0 || len(left) == before || ctx.Err() != nil || errors.Is(err, errServiceFailed) {
@@ -98,7 +98,7 @@ func (g goal) missing(s *ha.State) error {
 	case dropped && (!there || s.Manager.Disarmed != ""): // a disarmed manager drops it when it is armed again
 		return nil
 	case !there:
-		return fmt.Errorf("the CRM does not have %s yet", g.sid)
+		return fmt.Errorf("the HA manager has not registered %s yet", g.sid)
 	case dropped:
 	case v.State == "error":
 		return fmt.Errorf("%s is in state error on %s: %w", g.sid, v.Node, errServiceFailed)

@@ -82,7 +82,7 @@ func (w *world) changes(steps []step) []module.Change {
 		host := w.actor
 		object, _, _ := strings.Cut(s.id, "/")
 		if s.predicted == "" && w.projected[object] {
-			s.predicted = "an earlier task changes it first"
+			s.predicted = "an earlier task changes this HA setting first"
 		}
 		impact := module.Impact{Stops: s.stops}
 		if _, resource := s.leaves.(ha.Resource); resource {
@@ -119,7 +119,8 @@ func (w *world) changes(steps []step) []module.Change {
 // mixedRefusal is why nothing is changed while a cluster runs both major releases.
 func mixedRefusal(gate string) *module.Refusal {
 	return &module.Refusal{
-		Gate: gate, Saw: "the cluster's nodes run Proxmox VE 8 and 9: groups can no longer be relied on and rules cannot be made yet", Want: "one major release on all nodes",
+		Gate: gate, Saw: "the cluster has both Proxmox VE 8 and 9 nodes: HA groups are no longer reliable, and HA rules cannot be created yet",
+		Want: "one major release on all nodes",
 		Look: "pveversion", Fix: "finish the upgrade and apply again; Proxmox VE converts existing groups to rules",
 	}
 }

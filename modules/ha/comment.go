@@ -15,9 +15,9 @@ func checkComment(t module.Target, comment *string) error {
 	r := &module.Refusal{Gate: "HA settings of " + t.Task(), Want: "a comment that Proxmox VE can store"}
 	switch text := said(comment, ""); {
 	case strings.ContainsAny(text, "\r\n"):
-		r.Saw, r.Fix = "the comment must be one line", "remove its line feeds, also one at its end"
+		r.Saw, r.Fix = "the comment must be one line", "remove all line breaks from the comment, including a trailing one"
 	case utf8.RuneCountInString(ha.CommentArgument(text)) > longest:
-		r.Saw, r.Fix = fmt.Sprintf("the comment is longer than %d characters", longest), "shorten it"
+		r.Saw, r.Fix = fmt.Sprintf("the comment is longer than %d characters", longest), "shorten the comment"
 	default:
 		return nil
 	}

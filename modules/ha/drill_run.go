@@ -41,7 +41,7 @@ func runDrill(ctx context.Context, t module.Target, args failoverDrillArgs, turn
 		return err
 	}
 	if len(changes) == 0 {
-		return errors.New("there is nothing to measure any more")
+		return errors.New("the node no longer has HA guests to measure")
 	}
 	w, err := look(ctx, t)
 	if err != nil {
@@ -117,7 +117,7 @@ func (d *drill) cut(ctx context.Context, t module.Target) error {
 // measure waits until every guest runs elsewhere, and notes when each did, by the watcher's clock.
 func (d *drill) measure(ctx context.Context, t module.Target) error {
 	return t.WaitFor(ctx, module.Condition{
-		Name: fmt.Sprintf("the HA guests of %s run elsewhere", d.node), Timeout: d.args.GiveUp, Every: time.Second,
+		Name: fmt.Sprintf("the HA guests of %s run on other nodes", d.node), Timeout: d.args.GiveUp, Every: time.Second,
 		Check: func(ctx context.Context) error {
 			s, err := read(ctx, t, d.watcher)
 			if err != nil {
@@ -156,7 +156,7 @@ func (d *drill) note(s *ha.State, log func(string)) error {
 func (d *drill) bringBack(ctx context.Context, t module.Target) error {
 	if d.args.Fence != nil {
 		if err := d.powerOn(ctx, t); err != nil {
-			return fmt.Errorf("%s stays off (switch it on: fence_device with power = \"on\", or at its controller %s): %w", d.node, d.args.Fence.Address, err)
+			return fmt.Errorf("%s is still powered off (power it on with fence_device and power = \"on\", or through its BMC at %s): %w", d.node, d.args.Fence.Address, err)
 		}
 	}
 	return t.WaitFor(ctx, module.Condition{
@@ -183,7 +183,7 @@ func bootID(ctx context.Context, t module.Target, host string) (string, error) {
 	command := transport.Command{Argv: []string{"cat", "/proc/sys/kernel/random/boot_id"}, Timeout: 20 * time.Second}
 	r, err := members.Exec(ctx, t, host, command)
 	if err != nil {
-		return "", fmt.Errorf("%s: read its boot id: %w", host, err)
+		return "", fmt.Errorf("%s: cannot read the boot ID: %w", host, err)
 	}
 	return strings.TrimSpace(string(r.Stdout)), nil
 }
@@ -195,7 +195,9 @@ func (d *drill) back(ctx context.Context, t module.Target) error {
 	}
 	if now == d.boot && len(d.took) > 0 {
 		// Its guests were started elsewhere and nothing has ended them here: two of each write to the same disks.
-		return module.Fatal(fmt.Errorf("%s has not restarted, although %s run elsewhere: they may run on it too. Stop them there at once (check: qm list, pct list, ps; cut its power if in doubt), then: systemctl start corosync", d.node, names(slices.Sorted(maps.Keys(d.took)))))
+		return module.Fatal(fmt.Errorf("%s has not rebooted, although HA has started %s on other nodes. These guests may be "+
+			"running twice. Stop them on the isolated node immediately (check: qm list, pct list, ps; cut its power if in doubt), then run: systemctl start corosync",
+			d.node, names(slices.Sorted(maps.Keys(d.took)))))
 	}
 	// Harmless on a node that has restarted: the unit is started at boot.
 	start := transport.Command{Argv: []string{"systemctl", "start", "corosync"}, Mutates: true, Timeout: time.Minute}
@@ -211,7 +213,7 @@ func (d *drill) back(ctx context.Context, t module.Target) error {
 	case err != nil:
 		return err
 	case s.Manager == nil || s.Manager.Nodes[d.node] != "online":
-		return errors.New("the HA manager does not report it as available yet")
+		return errors.New("the HA manager does not report the node as available yet")
 	}
 	return nil
 }
@@ -222,11 +224,11 @@ func (d *drill) tell(t module.Target) {
 		took, ok := d.took[sid]
 		switch {
 		case !ok:
-			t.Warn(d.node, fmt.Sprintf("drill: %s did not run elsewhere within %s, target %s", sid, humanize.Span(d.args.GiveUp), humanize.Span(d.args.Target)))
+			t.Warn(d.node, fmt.Sprintf("drill: %s did not start on another node within %s, target %s", sid, humanize.Span(d.args.GiveUp), humanize.Span(d.args.Target)))
 		case took > d.args.Target:
-			t.Warn(d.node, fmt.Sprintf("drill: %s ran elsewhere after %s, target %s missed", sid, humanize.Span(took), humanize.Span(d.args.Target)))
+			t.Warn(d.node, fmt.Sprintf("drill: %s ran on another node after %s, target %s missed", sid, humanize.Span(took), humanize.Span(d.args.Target)))
 		default:
-			module.Tell(t, d.node, fmt.Sprintf("drill: %s ran elsewhere after %s, target %s met", sid, humanize.Span(took), humanize.Span(d.args.Target)))
+			module.Tell(t, d.node, fmt.Sprintf("drill: %s ran on another node after %s, target %s met", sid, humanize.Span(took), humanize.Span(d.args.Target)))
 		}
 	}
 }
@@ -243,5 +245,5 @@ func (d *drill) judge() error {
 		return nil
 	}
 	slices.Sort(late)
-	return fmt.Errorf("the node is back; the target of %s was missed: %s", humanize.Span(d.args.Target), strings.Join(late, ", "))
+	return fmt.Errorf("the node is back online, but the target of %s was missed: %s", humanize.Span(d.args.Target), strings.Join(late, ", "))
 }

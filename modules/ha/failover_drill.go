@@ -31,17 +31,17 @@ import (
 var failoverDrillDoc string
 
 type failoverDrillArgs struct {
-	Node     inventory.Refs `hcl:"node" doc:"The node that is cut off." example:"cluster.lab.pve3"`
-	Confirm  string         `hcl:"confirm" doc:"Its name once more: its HA guests stop for some minutes, and the node restarts." example:"\"pve3\""`
-	Target   time.Duration  `hcl:"target,optional" default:"4m" min:"1s" doc:"The time within which each HA guest must run elsewhere. The drill fails when one takes longer."`
+	Node     inventory.Refs `hcl:"node" doc:"The node whose failure is simulated." example:"cluster.lab.pve3"`
+	Confirm  string         `hcl:"confirm" doc:"The node's name again, as confirmation. The node's HA guests stop for several minutes, and the node reboots." example:"\"pve3\""`
+	Target   time.Duration  `hcl:"target,optional" default:"4m" min:"1s" doc:"The time within which each HA guest must run on another node. The drill fails if a guest takes longer."`
 	GiveUp   time.Duration  `hcl:"give_up,optional" default:"10m" min:"1m" doc:"How long to wait for the guests before the node is brought back."`
 	Return   time.Duration  `hcl:"return_within,optional" default:"20m" min:"1m" doc:"How long the node may take to rejoin the cluster."`
-	Guests   string         `hcl:"guests,optional" default:"refuse" oneof:"refuse lose" doc:"What to do about running guests on the node that are not under HA: refuse, or lose them with it."`
+	Guests   string         `hcl:"guests,optional" default:"refuse" oneof:"refuse lose" doc:"What to do if the node runs guests that are not managed by HA. refuse prevents the drill. lose lets these guests go down with the node."`
 	Ignore   []string       `hcl:"ignore,optional" doc:"Health checks to ignore, as in the health module." example:"[\"kernel\"]"`
 	Fence    *drillFence    `hcl:"fence,block" doc:"Cut the power through the node's management controller. Without this block corosync is stopped."`
 	Findings string         `hcl:"fail_on,optional" default:"critical" oneof:"critical warning" doc:"The lowest severity of a finding that prevents the drill."`
 
-	Decided map[string]string `hcl:"decided,optional" doc:"Findings about the next boot to accept, by the exact name that the refusal gives, each with a reason for the report." example:"{ \"network:pending\" = \"tested on pve1\" }"`
+	Decided map[string]string `hcl:"decided,optional" doc:"Pre-reboot warnings to accept, as a map from the exact name in the refusal to a reason for the report." example:"{ \"network:pending\" = \"tested on pve1\" }"`
 }
 
 // Traits implements traits.Declarer.
@@ -52,11 +52,11 @@ func (*failoverDrillArgs) Traits() traits.Traits {
 // drillFence is how the power is cut.
 type drillFence struct {
 	Address   string         `hcl:"address" doc:"The address of the node's management controller."`
-	User      string         `hcl:"user" doc:"The user name on the controller."`
+	User      string         `hcl:"user" doc:"The user name on the management controller."`
 	Password  secret.String  `hcl:"password" doc:"The password."`
 	Interface string         `hcl:"interface,optional" default:"lanplus" oneof:"lanplus lan" doc:"IPMI 2.0 (lanplus) or 1.5 (lan)."`
 	Via       inventory.Refs `hcl:"via,optional" doc:"The host that runs ipmitool (default: another node of the cluster)."`
-	Unproved  string         `hcl:"unproved,optional" default:"refuse" oneof:"refuse accept" doc:"What to do when the node cannot confirm that the controller at the address is its own: refuse, or trust the address. A controller known to belong to another machine is always refused."`
+	Unproved  string         `hcl:"unproved,optional" default:"refuse" oneof:"refuse accept" doc:"What to do if the node cannot confirm that address is its own BMC. accept trusts the address. A BMC that is known to belong to another host is always refused."`
 }
 
 func (f *drillFence) args() fenceDeviceArgs {
@@ -66,10 +66,10 @@ func (f *drillFence) args() fenceDeviceArgs {
 // Validate checks that the node is named twice.
 func (a *failoverDrillArgs) Validate() error {
 	if len(a.Node) != 1 {
-		return schema.At("node", fmt.Errorf("one node is cut off, %d are given", len(a.Node)))
+		return schema.At("node", fmt.Errorf("specify exactly one node, not %d", len(a.Node)))
 	}
 	if a.Confirm != a.Node[0] {
-		return schema.At("confirm", fmt.Errorf("confirm is %q and the node is %q: write the node's name", a.Confirm, a.Node[0]))
+		return schema.At("confirm", fmt.Errorf("confirm is %q, but the node is %q: set confirm to the node's name", a.Confirm, a.Node[0]))
 	}
 	if a.Fence != nil {
 		device := a.Fence.args()
@@ -79,12 +79,13 @@ func (a *failoverDrillArgs) Validate() error {
 }
 
 type failoverDrillOut struct {
-	HAGuests []string `hcl:"ha_guests" doc:"The guests under HA that are on the node now."`
+	HAGuests []string `hcl:"ha_guests" doc:"The HA guests that are currently on the node."`
 }
 
 func failoverDrill(turns *turns) module.Module {
 	return module.Define(module.Spec{
-		Name: "failover_drill", Summary: "Cut a node off, and measure how soon its HA guests run elsewhere", Doc: failoverDrillDoc, Scope: module.PerCluster, Risk: module.RiskDestructive,
+		Name: "failover_drill", Summary: "Simulate a node failure and measure the failover time of its HA guests", Doc: failoverDrillDoc, Scope: module.PerCluster,
+		Risk:          module.RiskDestructive,
 		ExplicitFacts: true,
 		Purpose:       module.Procedure,
 	}, module.Funcs[failoverDrillArgs, failoverDrillOut]{
@@ -120,8 +121,9 @@ func planDrill(ctx context.Context, t module.Target, args failoverDrillArgs, tur
 	node := args.Node[0]
 	if !slices.ContainsFunc(t.Hosts(), func(h inventory.Host) bool { return h.Name == node }) {
 		return nil, module.Refusals{{
-			Host: node, Gate: "cut " + node + " off", Saw: "it is not among the hosts of this run: --limit or hosts leaves it out, or it failed before", Want: "a node that the run may touch",
-			Fix: "name it in --limit and hosts, too",
+			Host: node, Gate: "cut " + node + " off", Saw: "the node is not part of this run: --limit or hosts excludes it, or it failed earlier",
+			Want: "a node that is part of the run",
+			Fix:  "add the node to --limit and hosts",
 		}}
 	}
 	if forecast.Of(t).Any() {
@@ -179,7 +181,7 @@ func fenceRefuses(ctx context.Context, t module.Target, node string, args fenceD
 func (w *world) fencesItself(node string, dog watchState, err error) *module.Refusal {
 	const look = "systemctl status watchdog-mux; ls -d /run/watchdog-mux.active; ha-manager status"
 	r := &module.Refusal{
-		Host: node, Gate: "cut " + node + " off", Want: "a watchdog that restarts the node when it has lost the cluster, held by its LRM", Look: look,
+		Host: node, Gate: "cut " + node + " off", Want: "a watchdog that the LRM has armed, so that the node reboots when it loses quorum", Look: look,
 		Fix: "fix the watchdog (module watchdog), or cut the power with a fence block",
 	}
 	lrm, known := w.LRMs[node]
@@ -187,15 +189,15 @@ func (w *world) fencesItself(node string, dog watchState, err error) *module.Ref
 	returned := lrm.State == "maintenance" && lrm.Mode == "active" && len(w.startedOn(node)) > 0
 	switch refusal := dog.refusal(node); {
 	case err != nil:
-		r.Saw = "its watchdog could not be read: " + err.Error()
+		r.Saw = "cannot read the node's watchdog state: " + err.Error()
 	case refusal != nil:
 		r.Saw = refusal.Saw
 	case !known || lrm.State != "active" && !returned:
-		r.Saw = fmt.Sprintf("its LRM is in state %q, in which it holds no watchdog", lrm.State)
+		r.Saw = fmt.Sprintf("the node's LRM is in state %q, in which it does not arm the watchdog", lrm.State)
 	case w.Now.IsZero() || w.Now.Sub(lrm.Time) > lrmAge:
-		r.Saw = "its LRM has not updated its status for " + humanize.Span(w.Now.Sub(lrm.Time).Round(time.Second))
+		r.Saw = "the node's LRM has not updated its status for " + humanize.Span(w.Now.Sub(lrm.Time).Round(time.Second))
 	case !dog.armed:
-		r.Saw = "its watchdog is not armed: /run/watchdog-mux.active does not exist"
+		r.Saw = "the node's watchdog is not armed: /run/watchdog-mux.active does not exist"
 	default:
 		return nil
 	}
@@ -243,10 +245,11 @@ func (w *world) drillGates(node string, args failoverDrillArgs, b pve.Ballot) mo
 		return refusals.Add(&module.Refusal{Host: node, Gate: gate, Saw: saw, Want: want, Look: look, Fix: fix})
 	}
 	if rest := b.Without(node); !rest.Quorate() {
-		refuse(fmt.Sprintf("without it %d of %d votes are left and %d are needed", rest.Total(), rest.Expected(), rest.Quorum()), "quorum without the node", "pvecm status", "add a node or a QDevice first")
+		refuse(fmt.Sprintf("without the node, %d of %d votes remain, but %d are needed", rest.Total(), rest.Expected(), rest.Quorum()), "quorum without the node",
+			"pvecm status", "add a node or a QDevice first")
 	}
 	if w.Manager == nil || len(w.startedOn(node)) == 0 {
-		refuse("no guest under HA runs on it", "at least one, or there is nothing to measure", "ha-manager status", "move one there, or choose another node")
+		refuse("no HA guest is running on the node", "at least one running HA guest to measure", "ha-manager status", "migrate an HA guest to the node, or choose another node")
 	}
 	if w.Manager != nil && (len(w.Manager.Maintenance) > 0 || w.Manager.Disarmed != "") {
 		refuse("nodes in maintenance: "+names(w.Manager.Maintenance)+", disarmed: "+w.Manager.Disarmed, "no node in maintenance and HA armed", "ha-manager status", "end the maintenance first")
@@ -254,15 +257,16 @@ func (w *world) drillGates(node string, args failoverDrillArgs, b pve.Ballot) mo
 	if w.Manager != nil {
 		for sid, v := range w.Manager.Services {
 			if v.State != "started" && v.State != "stopped" {
-				refuse(fmt.Sprintf("%s is in state %s on %s", sid, v.State, v.Node), "HA guests in a stable state", "ha-manager status", "wait until it is done")
+				refuse(fmt.Sprintf("%s is in state %s on %s", sid, v.State, v.Node), "HA guests in a stable state", "ha-manager status", "wait until the HA manager has finished")
 			} else if why := w.Unconfirmed(sid); why != "" {
-				refuse(why, "HA guests in a stable state", "ha-manager status", "wait until it runs")
+				refuse(why, "HA guests in a stable state", "ha-manager status", "wait until the guest is running")
 			}
 		}
 	}
 	for _, sid := range w.startedOn(node) {
 		if home, alone := ha.Stranded(w.Rules, w.nodes)[sid]; alone && home == node {
-			refuse(fmt.Sprintf("%s may run on %s only, by a strict rule", sid, node), "another node for every HA guest", "ha-manager rules config", "change the rule, or set the guest to stopped for the drill")
+			refuse(fmt.Sprintf("a strict HA rule restricts %s to %s", sid, node), "another node for every HA guest", "ha-manager rules config",
+				"change the rule, or set the guest to stopped for the drill")
 		}
 	}
 	var lost []string
@@ -274,8 +278,8 @@ func (w *world) drillGates(node string, args failoverDrillArgs, b pve.Ballot) mo
 	}
 	if len(lost) > 0 && args.Guests != "lose" {
 		slices.Sort(lost)
-		refusal := refuse(names(lost)+" on it, not under HA, running or not known to be stopped: "+
-			"they would die with the node", "no such guest", "qm list; pct list", "migrate them, or put them under HA")
+		refusal := refuse("guests without HA are or may be running, and would go down with the node: "+
+			names(lost), "no running guests without HA", "qm list; pct list", "migrate these guests, or add them to HA")
 		permit.Offer(refusal, permit.Set("guests", "lose"))
 	}
 	slices.SortStableFunc(refusals, func(a, b *module.Refusal) int { return strings.Compare(a.Saw, b.Saw) })

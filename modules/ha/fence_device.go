@@ -24,18 +24,18 @@ var fenceDeviceDoc string
 
 type fenceDeviceArgs struct {
 	Address   string         `hcl:"address" doc:"The address of the node's management controller." example:"self.vars.bmc"`
-	User      string         `hcl:"user" doc:"The user name on the controller." example:"\"fence\""`
+	User      string         `hcl:"user" doc:"The user name on the management controller." example:"\"fence\""`
 	Password  secret.String  `hcl:"password" doc:"The password. It never becomes part of a command line."`
 	Interface string         `hcl:"interface,optional" default:"lanplus" oneof:"lanplus lan" doc:"IPMI 2.0 (lanplus) or 1.5 (lan)."`
-	Via       inventory.Refs `hcl:"via,optional" doc:"The host that runs ipmitool (default: another node of the cluster that answers)."`
-	Power     string         `hcl:"power,optional" default:"check" oneof:"check on off cycle" doc:"What to do: check only reads; off and cycle cut the node's power and need confirm."`
+	Via       inventory.Refs `hcl:"via,optional" doc:"The host that runs ipmitool (default: another reachable node of the cluster)."`
+	Power     string         `hcl:"power,optional" default:"check" oneof:"check on off cycle" doc:"The action. check only reads the power status. off and cycle cut the node's power and require confirm."`
 	Confirm   string         `hcl:"confirm,optional" doc:"The name of the node whose power may be cut."`
-	Unproved  string         `hcl:"unproved,optional" default:"refuse" oneof:"refuse accept" doc:"What to do when a node whose power is to be cut cannot confirm that the controller at the address is its own: refuse, or trust the address. A controller known to belong to another machine is always refused."`
-	Guests    string         `hcl:"guests,optional" default:"refuse" oneof:"refuse lose" doc:"What to do when guests run on a node whose power is to be cut: refuse, or lose them."`
-	PowerWait time.Duration  `hcl:"power_wait,optional" default:"60s" min:"5s" doc:"How long the controller may take to do it."`
-	Return    time.Duration  `hcl:"return_within,optional" default:"20m" min:"1m" doc:"How long a power-cycled node may take to restart and be seen by every node again."`
+	Unproved  string         `hcl:"unproved,optional" default:"refuse" oneof:"refuse accept" doc:"What to do before a power cut if the node cannot confirm that address is its own BMC. accept trusts the address. A BMC that is known to belong to another host is always refused."`
+	Guests    string         `hcl:"guests,optional" default:"refuse" oneof:"refuse lose" doc:"What to do if guests are running on the node. refuse prevents the power cut. lose lets the guests go down with the node."`
+	PowerWait time.Duration  `hcl:"power_wait,optional" default:"60s" min:"5s" doc:"How long the BMC may take to change the power state."`
+	Return    time.Duration  `hcl:"return_within,optional" default:"20m" min:"1m" doc:"How long a power-cycled node may take to boot and be seen by every node again."`
 
-	Decided map[string]string `hcl:"decided,optional" doc:"Findings about the next boot to accept, by the exact name that the refusal gives, each with a reason for the report." example:"{ \"network:pending\" = \"tested on pve1\" }"`
+	Decided map[string]string `hcl:"decided,optional" doc:"Pre-reboot warnings to accept, as a map from the exact name in the refusal to a reason for the report." example:"{ \"network:pending\" = \"tested on pve1\" }"`
 }
 
 // Traits implements traits.Declarer.
@@ -49,7 +49,7 @@ func (a *fenceDeviceArgs) Validate() error {
 		return schema.At("address", fmt.Errorf("%q is not a valid IP address", a.Address))
 	}
 	if len(a.Via) > 1 {
-		return schema.At("via", fmt.Errorf("one host runs ipmitool, %d are given", len(a.Via)))
+		return schema.At("via", fmt.Errorf("specify exactly one host to run ipmitool, not %d", len(a.Via)))
 	}
 	if a.User == "" || strings.HasPrefix(a.User, "-") {
 		return schema.At("user", fmt.Errorf("%q is not a valid user name", a.User))
@@ -58,8 +58,8 @@ func (a *fenceDeviceArgs) Validate() error {
 }
 
 type fenceDeviceOut struct {
-	Power  string `hcl:"power" doc:"on or off, as the controller says."`
-	Proved bool   `hcl:"proved" doc:"Whether the node has confirmed that the address is its own controller's."`
+	Power  string `hcl:"power" doc:"The power status that the BMC reports: on or off."`
+	Proved bool   `hcl:"proved" doc:"Whether the node has confirmed that the address belongs to its own BMC."`
 }
 
 func fenceDevice(turns *turns) module.Module {
@@ -103,7 +103,7 @@ func planFence(ctx context.Context, t module.Target, args fenceDeviceArgs, turns
 	switch {
 	case args.Power == "check":
 		if !whose.proved {
-			t.Warn(node, fmt.Sprintf("the controller at %s answers, and it is not proved to be the one of %s: %s", args.Address, node, whose.saw))
+			t.Warn(node, fmt.Sprintf("the BMC at %s responds, but pxrun cannot verify that it belongs to %s: %s", args.Address, node, whose.saw))
 		}
 		return nil, nil
 	case args.Power == power:
@@ -146,7 +146,7 @@ func (d device) unread(t module.Target, turns *turns, cause error) ([]module.Cha
 		c = d.cutChange(turns, identity{proved: true})
 	}
 	c.Apply = func(context.Context, module.Target) error { return cause }
-	c.Predicted = "the controller cannot be asked from " + d.via + " yet, which an earlier task may change"
+	c.Predicted = "the BMC cannot be queried from " + d.via + " yet, which an earlier task may change"
 	return []module.Change{c}, nil
 }
 
@@ -172,8 +172,9 @@ func (d device) severalRefuse(t module.Target) *module.Refusal {
 		return nil
 	}
 	return &module.Refusal{
-		Host: d.node, Gate: "cut the power of " + d.node, Saw: fmt.Sprintf("the task is for %s of one cluster, and would leave them all off", names(all)), Want: "one node at a time",
-		Fix: "name one node in hosts; cycle takes several, one after the other",
+		Host: d.node, Gate: "cut the power of " + d.node, Saw: fmt.Sprintf("the task would power off several nodes of the same cluster: %s", names(all)),
+		Want: "one node at a time",
+		Fix:  "list only one node in hosts. Only cycle accepts several nodes, and handles them one at a time",
 	}
 }
 

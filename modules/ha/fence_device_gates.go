@@ -34,7 +34,7 @@ func (d device) bootRefuses(ctx context.Context, t module.Target) module.Refusal
 		next, err = boot.Ask(ctx, conn)
 	}
 	if err != nil {
-		t.Warn(d.node, "its next boot is not checked: "+err.Error())
+		t.Warn(d.node, "cannot check whether the node will boot again: "+err.Error())
 		return nil
 	}
 	return gates.JudgeBoot(t, d.node, next, nil, d.args.Decided, boot.Ahead{})
@@ -46,8 +46,8 @@ func (d device) unproved(whose identity) *module.Refusal {
 		return nil
 	}
 	return permit.With(&module.Refusal{
-		Host: d.node, Gate: "cut the power of " + d.node, Saw: fmt.Sprintf("that the controller at %s is its own is not proved: %s", d.args.Address, whose.saw),
-		Want: "the node itself to report its controller's address", Look: fmt.Sprintf("on %s: ipmitool lan print", d.node),
+		Host: d.node, Gate: "cut the power of " + d.node, Saw: fmt.Sprintf("cannot verify that the BMC at %s belongs to the node: %s", d.args.Address, whose.saw),
+		Want: "a BMC address that the node itself confirms", Look: fmt.Sprintf("on %s: ipmitool lan print", d.node),
 		Fix: "resolve that error",
 	}, permit.Set("unproved", "accept").Then(" if you are sure of the address"))
 }
@@ -63,7 +63,8 @@ func (d device) clusterRefuses(ctx context.Context, t module.Target) module.Refu
 	b := votesOf(states, t.Cluster().Name)
 	if rest := b.Without(d.node); b.Quorate() && !rest.Quorate() {
 		refusals = append(refusals, &module.Refusal{
-			Host: d.node, Gate: "cut the power of " + d.node, Saw: fmt.Sprintf("without it %d of %d votes are left and %d are needed", rest.Total(), rest.Expected(), rest.Quorum()),
+			Host: d.node, Gate: "cut the power of " + d.node, Saw: fmt.Sprintf("without the node, %d of %d votes remain, but %d are needed", rest.Total(), rest.Expected(),
+				rest.Quorum()),
 			Want: "quorum without the node", Look: "pvecm status", Fix: "bring the other nodes back first",
 		})
 	}
@@ -89,11 +90,11 @@ func (d device) guestsRefuse(ctx context.Context, t module.Target) *module.Refus
 	}
 	refusal := permit.With(&module.Refusal{
 		Host: d.node, Gate: "cut the power of " + d.node, Want: "a node on which no guest runs",
-		Look: "qm list; pct list", Fix: "migrate them",
+		Look: "qm list; pct list", Fix: "migrate the guests to another node",
 	}, permit.Set("guests", "lose"))
 	w, err := look(ctx, t)
 	if err != nil {
-		refusal.Saw = "whether guests run there could not be read: " + err.Error()
+		refusal.Saw = "cannot determine whether guests are running on the node: " + err.Error()
 		return refusal
 	}
 	var running []string
@@ -106,6 +107,6 @@ func (d device) guestsRefuse(ctx context.Context, t module.Target) *module.Refus
 		return nil
 	}
 	slices.Sort(running)
-	refusal.Saw = names(running) + " on it, running or not known to be stopped"
+	refusal.Saw = "guests are or may be running on the node: " + names(running)
 	return refusal
 }

@@ -29,7 +29,7 @@ func deviceOf(ctx context.Context, t module.Target, node string, args fenceDevic
 		return d, nil
 	}
 	if t.Cluster() == nil {
-		return d, errors.New(`no host is named to run ipmitool: write via = …, or "cluster = cluster.<name>" in the runbook`)
+		return d, errors.New(`no host is specified to run ipmitool: set via = …, or "cluster = cluster.<name>" in the runbook`)
 	}
 	var failed []error
 	for _, name := range t.Cluster().Nodes {
@@ -43,7 +43,7 @@ func deviceOf(ctx context.Context, t module.Target, node string, args fenceDevic
 		}
 		failed = append(failed, err)
 	}
-	return d, fmt.Errorf("no other node of the cluster answers, to run ipmitool for %s: %w", node, errors.Join(failed...))
+	return d, fmt.Errorf("no other node of the cluster is reachable to run ipmitool for %s: %w", node, errors.Join(failed...))
 }
 
 func (d device) command(what string) transport.Command {
@@ -56,7 +56,7 @@ func (d device) run(ctx context.Context, t module.Target, what string) (string, 
 		return "", err
 	}
 	if r.Exit != 0 {
-		err := fmt.Errorf("ipmitool on %s could not ask the controller of %s (%s, power %s): exit %d: %s",
+		err := fmt.Errorf("ipmitool on %s could not query the BMC of %s (%s, power %s): exit %d: %s",
 			d.via, d.node, d.args.Address, what, r.Exit, strings.TrimSpace(string(r.Stderr)))
 		if r.Exit == ipmi.NotInstalled {
 			return "", noToolError{err}
@@ -75,7 +75,7 @@ func (d device) status(ctx context.Context, t module.Target) (string, error) {
 	if state, ok := ipmi.ParsePower(text); ok {
 		return state, nil
 	}
-	return "", fmt.Errorf("%s: the controller of %s answers %q", d.via, d.node, text)
+	return "", fmt.Errorf("%s: unexpected response from the BMC of %s: %q", d.via, d.node, text)
 }
 
 // noToolError is the error of a host without ipmitool.
@@ -84,12 +84,13 @@ type noToolError struct{ error }
 // refusal is what an unreadable controller means: fencing by it would not work either.
 func (d device) refusal(err error) *module.Refusal {
 	r := &module.Refusal{
-		Host: d.node, Gate: "fence device of " + d.node, Saw: err.Error(), Want: "a controller that reports the power status",
-		Look: fmt.Sprintf("on %s: ipmitool -v -I %s -H %s -U %s -a chassis power status", d.via, d.args.Interface, d.args.Address, d.args.User), Fix: "check the controller's address, user and network",
+		Host: d.node, Gate: "fence device of " + d.node, Saw: err.Error(), Want: "a BMC that reports the power status",
+		Look: fmt.Sprintf("on %s: ipmitool -v -I %s -H %s -U %s -a chassis power status", d.via, d.args.Interface, d.args.Address, d.args.User),
+		Fix:  "check the BMC's address, user and network",
 	}
 	switch {
 	case errors.As(err, new(noToolError)):
-		r.Fix = fmt.Sprintf("install it on %s: a package task with names = [\"ipmitool\"]", d.via)
+		r.Fix = fmt.Sprintf("install ipmitool on %s: add a package task with names = [\"ipmitool\"]", d.via)
 	case strings.Contains(err.Error(), "Unable to establish"): // ipmitool's words
 		r.Fix = "run ipmitool with -v: \"RAKP 2 HMAC is invalid\" means a wrong password, \"unauthorized name\" a wrong user; otherwise check the address and the network"
 	}
@@ -106,7 +107,7 @@ func (d device) switchTo(ctx context.Context, t module.Target, what, want string
 		Check: func(ctx context.Context) error {
 			power, err := d.status(ctx, t)
 			if err == nil && power != want {
-				err = fmt.Errorf("it is %s", power)
+				err = fmt.Errorf("the power is %s", power)
 			}
 			return err
 		},
@@ -169,7 +170,8 @@ func (d device) foreign(whose identity) *module.Refusal {
 		own = append(own, a.String())
 	}
 	return &module.Refusal{
-		Host: d.node, Gate: "fence device of " + d.node, Saw: fmt.Sprintf("%s itself says that its controller is at %s, not at %s", d.node, strings.Join(own, ", "), d.args.Address),
-		Want: "the node's own controller: another one would cut another machine", Look: fmt.Sprintf("on %s: ipmitool lan print", d.node), Fix: "correct the address in the site's files",
+		Host: d.node, Gate: "fence device of " + d.node, Saw: fmt.Sprintf("%s reports that its BMC is at %s, not at %s", d.node, strings.Join(own, ", "), d.args.Address),
+		Want: "the node's own BMC, because any other BMC would power off the wrong host", Look: fmt.Sprintf("on %s: ipmitool lan print", d.node),
+		Fix: "correct the address in the site's files",
 	}
 }

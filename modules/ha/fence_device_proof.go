@@ -52,7 +52,7 @@ func (b before) gone(ctx context.Context, t module.Target, args fenceDeviceArgs)
 				defer cancel()
 				now, err := bootID(asked, t, b.node)
 				if restarted = err == nil; restarted && now == b.boot {
-					return errors.New("it is still running: its boot id is unchanged")
+					return errors.New("the node is still running: its boot ID is unchanged")
 				}
 				return nil
 			},
@@ -60,18 +60,18 @@ func (b before) gone(ctx context.Context, t module.Target, args fenceDeviceArgs)
 	}
 	if err == nil && !restarted && b.member {
 		err = t.WaitFor(ctx, module.Condition{
-			Name: "the cluster has lost " + b.node, Timeout: noticeTime, Every: time.Second,
+			Name: "the cluster no longer sees " + b.node, Timeout: noticeTime, Every: time.Second,
 			Check: func(ctx context.Context) error { return b.unseen(ctx, t) },
 		})
 	}
 	if err == nil {
 		return nil
 	}
-	hit := "no other node of the cluster went away"
+	hit := "no other node of the cluster went offline"
 	if away := b.away(ctx, t); len(away) > 0 {
-		hit = "meanwhile " + strings.Join(away, ", ") + " went away"
+		hit = "meanwhile " + strings.Join(away, ", ") + " went offline"
 	}
-	return fmt.Errorf("the controller at %s reported success, but %s did not lose power (%s; look on %s: ipmitool lan print, uptime): %w", args.Address, b.node, hit, b.node, err)
+	return fmt.Errorf("the BMC at %s reported success, but %s did not lose power (%s; check on %s: ipmitool lan print, uptime): %w", args.Address, b.node, hit, b.node, err)
 }
 
 // noticeTime is how long corosync may take to drop a dead member: 50 s in a cluster of 32 nodes.
@@ -81,7 +81,7 @@ const noticeTime = 90 * time.Second
 func (b before) unseen(ctx context.Context, t module.Target) error {
 	for _, s := range pve.ReadCluster(ctx, b.others, pve.Options{Brief: true}, t.Conn) {
 		if s.Err == nil && s.Members.Online(b.node) {
-			return fmt.Errorf("it is still running: %s sees it online", s.Host)
+			return fmt.Errorf("the node is still running: %s sees it online", s.Host)
 		}
 	}
 	return nil
@@ -103,9 +103,9 @@ func (b before) away(ctx context.Context, t module.Target) []string {
 
 // back waits until the node has restarted and takes part again, as every member sees it that did before.
 func (b before) back(ctx context.Context, t module.Target, timeout time.Duration) error {
-	name := b.node + " has restarted"
+	name := b.node + " has rebooted"
 	if b.member {
-		name += " and is in the cluster again, which is quorate on every node"
+		name += " and rejoined the cluster, and all nodes are quorate"
 	}
 	return t.WaitFor(ctx, module.Condition{
 		Name: name, Timeout: timeout, Every: 5 * time.Second,
@@ -115,7 +115,7 @@ func (b before) back(ctx context.Context, t module.Target, timeout time.Duration
 			case err != nil:
 				return err
 			case now == b.boot:
-				return fmt.Errorf("%s has not restarted: its boot id is unchanged", b.node)
+				return fmt.Errorf("%s has not rebooted: its boot ID is unchanged", b.node)
 			case !b.member:
 				return nil
 			}

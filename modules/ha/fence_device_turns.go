@@ -42,12 +42,12 @@ func (s *turns) take(ctx context.Context, t module.Target, node string, timeout 
 	mine := &turn{of: s, key: turnOf(t, node), node: node}
 	told := false
 	err := t.WaitFor(ctx, module.Condition{
-		Name: "no other node of the cluster is cut off by this run", Timeout: timeout * time.Duration(max(len(module.TaskHosts(t)), 2)), Every: time.Second,
+		Name: "no other node of the cluster is down because of this run", Timeout: timeout * time.Duration(max(len(module.TaskHosts(t)), 2)), Every: time.Second,
 		Check: func(context.Context) error {
 			err := s.try(mine)
 			if err != nil && !told {
 				told = true
-				module.Tell(t, node, "it keeps its power for now: "+err.Error())
+				module.Tell(t, node, "the power cut is postponed: "+err.Error())
 			}
 			return err
 		},
@@ -67,9 +67,9 @@ func (s *turns) try(mine *turn) error {
 		s.turns[mine.key] = mine
 		return nil
 	case other.ended:
-		return module.Fatal(fmt.Errorf("%s stays as it is: this run has cut %s, which is not proved back (check: pvecm status)", mine.node, other.node))
+		return module.Fatal(fmt.Errorf("skipping %s: this run took %s down and could not verify that it is back online (check: pvecm status)", mine.node, other.node))
 	default:
-		return fmt.Errorf("%s is being cut", other.node)
+		return fmt.Errorf("%s is being taken down", other.node)
 	}
 }
 

@@ -21,14 +21,14 @@ import (
 var haGroupDoc string
 
 type haGroupArgs struct {
-	Name       string                    `hcl:"name,optional" doc:"The name of the group (default: the task's)." example:"\"databases\""`
+	Name       string                    `hcl:"name,optional" doc:"The name of the group (default: the task's name)." example:"\"databases\""`
 	Nodes      map[inventory.NodeRef]int `hcl:"nodes,optional" doc:"The nodes with their priorities; the highest is preferred." example:"{ pve1 = 2, pve2 = 1 }"`
-	Resources  []string                  `hcl:"resources,optional" doc:"The guests of the group: exactly these, and those that ha_resource tasks of the runbook put into it (default: those that are in it stay). One that is not under HA yet is put there as it is: running or stopped." example:"[\"vm:100\"]"`
-	Restricted *bool                     `hcl:"restricted,optional" doc:"Run on no other node, even when none of these is available (default: unchanged; false for a new one)."`
-	Failback   *bool                     `hcl:"failback,optional" doc:"Whether guests return to a better node that comes back (default: unchanged; true for a new one)."`
+	Resources  []string                  `hcl:"resources,optional" doc:"All guests of the group, apart from guests that the runbook's ha_resource tasks add (default: unchanged). A guest that is not managed by HA yet is added to HA in its current state." example:"[\"vm:100\"]"`
+	Restricted *bool                     `hcl:"restricted,optional" doc:"Whether guests may run only on the listed nodes, even if none of these nodes is available (default: unchanged; false for a new group)."`
+	Failback   *bool                     `hcl:"failback,optional" doc:"Whether guests migrate back when a node with a higher priority comes online (default: unchanged; true for a new group)."`
 	Comment    *string                   `hcl:"comment,optional" doc:"A note (default: unchanged)."`
-	Ensure     string                    `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether it should exist. With absent, the group or rule is removed and its guests stay under HA."`
-	HATimeout  time.Duration             `hcl:"ha_timeout,optional" default:"5m" min:"10s" doc:"How long the HA manager may take to follow, and Proxmox VE 9 to convert groups to rules."`
+	Ensure     string                    `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the group should exist. With absent, the group or rule is removed and its guests stay under HA."`
+	HATimeout  time.Duration             `hcl:"ha_timeout,optional" default:"5m" min:"10s" doc:"How long to wait for the HA manager to apply the change, and for Proxmox VE 9 to convert groups to rules."`
 }
 
 // Traits implements traits.Declarer.
@@ -64,8 +64,8 @@ func (a *haGroupArgs) Validate() error {
 }
 
 type haGroupOut struct {
-	Kind      string   `hcl:"kind" doc:"What the group is in this cluster: group (Proxmox VE 8) or rule (9)."`
-	Resources []string `hcl:"resources" doc:"The guests in it."`
+	Kind      string   `hcl:"kind" doc:"How this cluster stores the group: group (Proxmox VE 8) or rule (Proxmox VE 9)."`
+	Resources []string `hcl:"resources" doc:"The guests in the group."`
 }
 
 func haGroup() module.Module {
@@ -198,19 +198,20 @@ func (w *world) group(args haGroupArgs) (steps []step, warnings []string, refusa
 			return nil, nil, module.Refusals{refusal}
 		}
 		if _, there := w.groupRule(args.Name); !there && !w.runbook.fills(args.Name) {
-			warnings = append(warnings, gate+" has no guests, so it has no rule on Proxmox VE 9; name its guests in resources")
+			warnings = append(warnings, gate+" has no guests, so it has no rule on Proxmox VE 9; list its guests in resources")
 		}
 		return append(added, steps...), warnings, nil
 	case ha.Mixed:
 		if len(added)+len(w.asGroup(args)) > 0 {
 			return nil, nil, module.Refusals{mixedRefusal(gate)}
 		}
-		return nil, []string{"the cluster's nodes run Proxmox VE 8 and 9: " + args.Name + " is a group as configured, and becomes a rule when all run 9"}, nil
+		return nil, []string{"the cluster has both Proxmox VE 8 and 9 nodes: HA group " + args.Name + " already matches the task, " +
+			"and becomes a rule once all nodes run version 9"}, nil
 	case ha.Migrating:
 		if steps := w.asGroup(args); len(steps) > 0 {
 			return steps, nil, nil
 		}
-		return added, []string{args.Name + " is a group as configured, which Proxmox VE 9 converts to a rule once all nodes are online and none is in maintenance"}, nil
+		return added, []string{args.Name + " already matches the task. Proxmox VE 9 converts the group to a rule once all nodes are online and none is in maintenance"}, nil
 	}
 	return append(added, w.asGroup(args)...), nil, nil
 }
@@ -314,7 +315,7 @@ func (w *world) comingFor(resources []string) string {
 func wrongType(gate string, have ha.Rule, want string) *module.Refusal {
 	return &module.Refusal{
 		Gate: gate, Saw: fmt.Sprintf("rule %s is a %s rule", have.ID, have.Type), Want: "a " + want + " rule of that name, or none", Look: "cat /etc/pve/ha/rules.cfg",
-		Fix: "choose another name; rules of others are not replaced",
+		Fix: "choose another name; pxrun does not replace a rule of a different type",
 	}
 }
 

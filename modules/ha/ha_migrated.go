@@ -103,7 +103,7 @@ func conversionBlocks(s *ha.State) module.Refusals {
 	for _, node := range s.Manager.Maintenance {
 		out = append(out, &module.Refusal{
 			Host: node, Gate: conversionGate, Saw: node + " is in maintenance, so the HA manager does not convert the groups", Want: "no node in maintenance",
-			Look: "ha-manager status", Fix: "resume the run that drained it; if none did: ha-manager crm-command node-maintenance disable " + node,
+			Look: "ha-manager status", Fix: "resume the run that drained the node. If no run drained it: ha-manager crm-command node-maintenance disable " + node,
 		})
 	}
 	if s.Manager.Disarmed != "" {
@@ -151,8 +151,9 @@ func awaitConversion(ctx context.Context, t module.Target, host string, timeout 
 			if len(w.Groups) == 0 && !stale && w.Quorate {
 				return nil
 			}
-			reasons := append([]string{"groups.cfg still holds groups"}, conversionDelays(w.State)...)
-			return fmt.Errorf("%s: every node must be online, on version 9, and none in maintenance (check: journalctl -u pve-ha-crm, ha-manager status)", strings.Join(reasons, "; "))
+			reasons := append([]string{"groups.cfg still contains groups"}, conversionDelays(w.State)...)
+			return fmt.Errorf("%s: every node must be online, on version 9 and out of maintenance mode (check: journalctl -u pve-ha-crm, ha-manager status)",
+				strings.Join(reasons, "; "))
 		},
 	})
 	return w.State, err

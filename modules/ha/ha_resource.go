@@ -24,17 +24,17 @@ var haResourceDoc string
 
 type haResourceArgs struct {
 	Resources   []string      `hcl:"resources" pve:"sid" min:"1" doc:"The guests: vm:<id> or ct:<id>." example:"[\"vm:100\", \"ct:200\"]"`
-	State       string        `hcl:"state,optional" also:"enabled=started" default:"keep" oneof:"keep started stopped disabled ignored" doc:"The requested HA state. keep adopts a guest's current state when it is added and does not change it later: nothing is started or stopped."`
-	MaxRestart  *int          `hcl:"max_restart,optional" min:"0" max:"10" doc:"How often a guest that failed is started again on its node (default: unchanged; 1 for a new one)."`
-	MaxRelocate *int          `hcl:"max_relocate,optional" min:"0" max:"10" doc:"How often it is then tried on another node (default: unchanged; 1 for a new one)."`
-	Failback    *bool         `hcl:"failback,optional" doc:"Whether it returns to a better node that comes back (Proxmox VE 9; on 8 this is a setting of ha_group)."`
-	Rebalance   *bool         `hcl:"auto_rebalance,optional" doc:"Whether automatic rebalancing may migrate it; needs pve-ha-manager 5.2.3 (default: unchanged; true for a new one)."`
-	Group       string        `hcl:"group,optional" doc:"The ha_group that it belongs to (default: unchanged)."`
+	State       string        `hcl:"state,optional" also:"enabled=started" default:"keep" oneof:"keep started stopped disabled ignored" doc:"The requested HA state. With keep, a guest is added to HA in its current state, and the task never starts or stops it."`
+	MaxRestart  *int          `hcl:"max_restart,optional" min:"0" max:"10" doc:"How many times HA restarts a failed guest on the same node (default: unchanged; 1 for a new resource)."`
+	MaxRelocate *int          `hcl:"max_relocate,optional" min:"0" max:"10" doc:"How many times HA then tries to start the guest on another node (default: unchanged; 1 for a new resource)."`
+	Failback    *bool         `hcl:"failback,optional" doc:"Whether the guest migrates back when a node with a higher priority comes online. Requires Proxmox VE 9. On version 8, set failback in ha_group."`
+	Rebalance   *bool         `hcl:"auto_rebalance,optional" doc:"Whether automatic rebalancing may migrate the guest. Requires pve-ha-manager 5.2.3 (default: unchanged; true for a new resource)."`
+	Group       string        `hcl:"group,optional" doc:"The ha_group that the guests belong to (default: unchanged)."`
 	Comment     *string       `hcl:"comment,optional" doc:"A note (default: unchanged)."`
-	Ensure      string        `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the guests are under HA. Absent, they are taken out of it and keep running."`
-	HATimeout   time.Duration `hcl:"ha_timeout,optional" default:"5m" min:"10s" doc:"How long the HA manager may take to bring a guest into its state."`
+	Ensure      string        `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the guests are managed by HA. With absent, the guests are removed from HA and keep running."`
+	HATimeout   time.Duration `hcl:"ha_timeout,optional" default:"5m" min:"10s" doc:"How long the HA manager may take to bring a guest into the requested state."`
 
-	ShutdownTimeout time.Duration `hcl:"shutdown_timeout,optional" default:"3m" min:"1s" doc:"How long a shutdown may take. After it the task fails, and the guest keeps running."`
+	ShutdownTimeout time.Duration `hcl:"shutdown_timeout,optional" default:"3m" min:"1s" doc:"How long a shutdown may take. After this time the task fails, and the guest keeps running."`
 	Force           bool          `hcl:"force,optional" doc:"Whether a guest that has not shut down after shutdown_timeout is powered off."`
 }
 
@@ -161,7 +161,7 @@ func (w *world) findUnprotected(t module.Target, args haResourceArgs) {
 		case args.State == "keep" && slices.Contains(off, have.State):
 			f.Text, f.Fix = f.Subject+" is "+have.State, "set state in its task"
 		case w.Manager != nil && w.Manager.Disarmed != "":
-			f.Subject, f.Text = "HA", "HA is disarmed, and recovers no guest (check: ha-manager status)"
+			f.Subject, f.Text = "HA", "HA is disarmed and does not recover guests (check: ha-manager status)"
 		default:
 			continue
 		}
@@ -178,7 +178,7 @@ func (w *world) findUngrouped(t module.Target, args haResourceArgs) {
 		if have, _ := w.before.Resource(sid); have.Group != args.Group {
 			finding.Report(t, finding.Finding{
 				Subject: "HA resource " + sid, State: finding.Pending, Fix: "apply again after the conversion",
-				Text: fmt.Sprintf("%s cannot enter %s until Proxmox VE has converted its HA groups to rules", sid, args.Group),
+				Text: fmt.Sprintf("%s cannot be added to %s until Proxmox VE has converted its HA groups to rules", sid, args.Group),
 			})
 		}
 	}
@@ -265,7 +265,7 @@ func (w *world) resourceFits(sid string, args haResourceArgs) *module.Refusal {
 		return mixedRefusal(gate)
 	case args.Failback != nil && w.mode == ha.ByGroups:
 		return &module.Refusal{
-			Gate: gate, Saw: "failback is given, and the cluster runs Proxmox VE 8", Want: "failback as a setting of the group",
+			Gate: gate, Saw: "failback is set, but the cluster runs Proxmox VE 8", Want: "failback as a setting of the group",
 			Look: "ha-manager groupconfig", Fix: "set failback in the ha_group task instead",
 		}
 	}
@@ -275,7 +275,7 @@ func (w *world) resourceFits(sid string, args haResourceArgs) *module.Refusal {
 			return &module.Refusal{
 				Gate: gate, Saw: fmt.Sprintf("auto_rebalance is false, and %s has %s", node, ha.OwnRebalance.Saw(installed)),
 				Want: ha.OwnRebalance.Want() + " on all nodes", Look: ha.OwnRebalance.Look(),
-				Fix: "upgrade first, or leave auto_rebalance out",
+				Fix: "upgrade first, or remove auto_rebalance",
 			}
 		}
 	}
@@ -290,7 +290,7 @@ func (w *world) resourceFits(sid string, args haResourceArgs) *module.Refusal {
 
 func noGroup(gate, group string) *module.Refusal {
 	return &module.Refusal{
-		Gate: gate, Saw: fmt.Sprintf("there is no group or rule %q", group), Want: "the group that the task names", Look: "cat /etc/pve/ha/groups.cfg /etc/pve/ha/rules.cfg",
+		Gate: gate, Saw: fmt.Sprintf("there is no group or rule %q", group), Want: "an existing HA group", Look: "cat /etc/pve/ha/groups.cfg /etc/pve/ha/rules.cfg",
 		Fix: "add an ha_group task of that name to this runbook",
 	}
 }
@@ -308,7 +308,8 @@ func (w *world) addResource(sid string, args haResourceArgs) (step, *module.Refu
 	switch {
 	case !exists && predicted != "":
 	case !exists && (w.coming == "" || w.noNewGuests):
-		return step{}, &module.Refusal{Gate: gate, Saw: sid + " does not exist in the cluster", Want: "a guest of that id", Look: "cat /etc/pve/.vmlist", Fix: "correct the id, or create the guest first"}
+		return step{}, &module.Refusal{Gate: gate, Saw: sid + " does not exist in the cluster", Want: "an existing guest", Look: "cat /etc/pve/.vmlist",
+			Fix: "correct the id, or create the guest first"}
 	case !exists:
 		predicted = sid + " does not exist yet: " + w.coming
 	case g.Template:
@@ -322,12 +323,13 @@ func (w *world) addResource(sid string, args haResourceArgs) (step, *module.Refu
 			want.State = "started"
 		case predicted == "" && w.coming == "":
 			return step{}, &module.Refusal{
-				Gate: gate, Saw: g.Node + " does not say whether " + sid + " runs, so that is not known", Want: "to know, since HA starts or stops what is not as requested",
+				Gate: gate, Saw: g.Node + " does not report whether " + sid + " is running",
+				Want: "a known guest state, because HA starts or stops a guest to match the requested state",
 				Look: "qm status, or pct status, on its node",
-				Fix:  `give its state, "started" or "stopped", in an ha_resource task before any group or rule of the guest`,
+				Fix:  `set the guest's state to "started" or "stopped" in an ha_resource task, before any group or rule that lists the guest`,
 			}
 		case predicted == "":
-			predicted = "whether " + sid + " runs is not known yet: " + w.coming
+			predicted = "the state of " + sid + " is not known yet: " + w.coming
 		}
 	}
 	overlay(&want, args)

@@ -23,15 +23,15 @@ var haRuleDoc string
 
 type haRuleArgs struct {
 	Name      string                    `hcl:"name,optional" doc:"The rule's id (default: the task's name)." example:"\"web-apart\""`
-	Type      string                    `hcl:"type" oneof:"node-affinity resource-affinity" doc:"What the rule says: where guests run (node-affinity), or which of them run together or apart (resource-affinity)."`
-	Resources []string                  `hcl:"resources" pve:"resources" min:"1" doc:"The guests: vm:<id> or ct:<id>. They must be under HA, or be put there by a task of the runbook." example:"[\"vm:100\", \"vm:101\"]"`
-	Nodes     map[inventory.NodeRef]int `hcl:"nodes,optional" doc:"Of a node-affinity: the nodes with their priorities; the highest is preferred. With negative affinity all are 0." example:"{ pve1 = 2, pve2 = 1 }"`
-	Strict    *bool                     `hcl:"strict,optional" doc:"Of a node-affinity: run on no other node, even when none of these is available (default: unchanged; false for a new one)."`
+	Type      string                    `hcl:"type" oneof:"node-affinity resource-affinity" doc:"The rule type. node-affinity sets the nodes on which guests run. resource-affinity keeps guests together or apart."`
+	Resources []string                  `hcl:"resources" pve:"resources" min:"1" doc:"The guests: vm:<id> or ct:<id>. They must be managed by HA already, or be added to HA by a task of the runbook." example:"[\"vm:100\", \"vm:101\"]"`
+	Nodes     map[inventory.NodeRef]int `hcl:"nodes,optional" doc:"For node-affinity rules: the nodes and their priorities. The highest priority is preferred. With negative affinity, all priorities must be 0." example:"{ pve1 = 2, pve2 = 1 }"`
+	Strict    *bool                     `hcl:"strict,optional" doc:"For node-affinity rules: whether guests may run only on the rule's nodes, even if none of them is available (default: unchanged; false for a new rule)."`
 	Affinity  string                    `hcl:"affinity,optional" oneof:"positive negative" doc:"In a resource-affinity, positive keeps the guests together and negative keeps them apart. In a node-affinity, positive (the default) keeps them on the nodes and negative keeps them off."`
-	Disabled  *bool                     `hcl:"disabled,optional" doc:"Keep the rule without enforcing it (default: unchanged; false for a new one)."`
+	Disabled  *bool                     `hcl:"disabled,optional" doc:"Keep the rule without enforcing it (default: unchanged; false for a new rule)."`
 	Comment   *string                   `hcl:"comment,optional" doc:"A note (default: unchanged)."`
-	Ensure    string                    `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether it should exist. With absent, the rule is removed and its guests stay under HA."`
-	HATimeout time.Duration             `hcl:"ha_timeout,optional" default:"2m" min:"10s" doc:"How long the HA manager may take to know all nodes, and to begin a move."`
+	Ensure    string                    `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the rule should exist. With absent, the rule is removed and its guests stay under HA."`
+	HATimeout time.Duration             `hcl:"ha_timeout,optional" default:"2m" min:"10s" doc:"How long the HA manager may take to register all nodes, and to start a migration."`
 }
 
 // Traits implements traits.Declarer.
@@ -64,13 +64,13 @@ func (a *haRuleArgs) Validate() error {
 	case a.Type == ha.NodeAffinity && a.Affinity == ha.Negative && nodesOf(a.Nodes).Prioritized():
 		return schema.At("nodes", errors.New("a negative node-affinity rule has no priorities: write 0 for each node"))
 	case a.Type == ha.ResourceAffinity && len(a.Nodes) > 0:
-		return schema.At("nodes", errors.New("nodes belong to a node-affinity rule"))
+		return schema.At("nodes", errors.New("nodes is valid only in a node-affinity rule"))
 	case a.Type == ha.ResourceAffinity && or(a.Strict, false):
-		return schema.At("strict", errors.New("strict belongs to a node-affinity rule"))
+		return schema.At("strict", errors.New("strict is valid only in a node-affinity rule"))
 	case a.Type == ha.ResourceAffinity && a.Affinity == "":
 		return schema.At("type", errors.New("a resource-affinity rule needs affinity: positive or negative"))
 	case a.Type == ha.ResourceAffinity && len(a.Resources) < 2:
-		return schema.At("resources", errors.New("a resource-affinity rule needs two guests at least: with one it has no effect"))
+		return schema.At("resources", errors.New("a resource-affinity rule needs at least two guests to have an effect"))
 	}
 	return nil
 }
@@ -181,12 +181,12 @@ func (w *world) rule(args haRuleArgs, unmanaged []string) ([]step, *module.Refus
 	case w.mode == ha.ByGroups:
 		return nil, &module.Refusal{
 			Gate: gate, Saw: "the cluster runs Proxmox VE 8, which has no rules", Want: "Proxmox VE 9 on all nodes", Look: "pveversion",
-			Fix: "use ha_group, which is a group on 8 and a rule on 9; guests apart or together need Proxmox VE 9",
+			Fix: "use ha_group, which works on Proxmox VE 8 and 9. Keeping guests together or apart requires Proxmox VE 9",
 		}
 	case w.mode == ha.Migrating:
 		return nil, &module.Refusal{
-			Gate: gate, Saw: "HA groups have not become rules yet", Want: "no groups", Look: "cat /etc/pve/ha/groups.cfg; journalctl -u pve-ha-crm",
-			Fix: "Proxmox VE converts them to rules within a minute or two once all nodes are online and none is in maintenance: apply again then",
+			Gate: gate, Saw: "HA groups have not been converted to rules yet", Want: "no groups", Look: "cat /etc/pve/ha/groups.cfg; journalctl -u pve-ha-crm",
+			Fix: "apply again after the conversion. Proxmox VE converts the groups a minute or two after all nodes are online and out of maintenance mode",
 		}
 	case there && have.Type != args.Type:
 		return nil, wrongType(gate, have, args.Type)
@@ -196,8 +196,8 @@ func (w *world) rule(args haRuleArgs, unmanaged []string) ([]step, *module.Refus
 		return nil, w.stays(gate, unmanaged[0])
 	case len(unmanaged) > 0:
 		return nil, &module.Refusal{
-			Gate: gate, Saw: names(unmanaged) + " not under HA", Want: "guests managed by HA", Look: "ha-manager config",
-			Fix: "add an ha_resource task for them",
+			Gate: gate, Saw: "not managed by HA: " + names(unmanaged), Want: "guests managed by HA", Look: "ha-manager config",
+			Fix: "add an ha_resource task for these guests",
 		}
 	}
 	want := args.over(w.defaults(args.Type, args.Name))

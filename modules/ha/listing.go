@@ -53,7 +53,7 @@ func lister(
 			return all, err
 		}
 		if why, bad := state.Unread[part]; bad {
-			return all, fmt.Errorf("%s: reading HA's %s failed: %s", node, part, why)
+			return all, fmt.Errorf("%s: cannot read the HA %s: %s", node, part, why)
 		}
 		add(state, &all)
 		return all, nil

@@ -58,7 +58,7 @@ func (w *world) ruleFits(gate string, want ha.Rule) *module.Refusal {
 	}
 	return &module.Refusal{
 		Gate: gate, Saw: strings.Join(found, "; "), Want: "a set of rules that Proxmox VE can satisfy", Look: "ha-manager rules config",
-		Fix: "change one of the rules, in this task or an earlier one; one that cannot be satisfied would be ignored silently",
+		Fix: "change one of the rules, in this task or an earlier one. Proxmox VE silently ignores a rule that it cannot satisfy",
 	}
 }
 
@@ -66,7 +66,7 @@ func (w *world) ruleFits(gate string, want ha.Rule) *module.Refusal {
 func otherAffinity(gate string, have ha.Rule) *module.Refusal {
 	return &module.Refusal{
 		Gate: gate, Saw: fmt.Sprintf("rule %s has the affinity %s to %s, and the task would make it positive", have.ID, have.Affinity, have.Nodes),
-		Want: "a task that names the affinity", Look: "ha-manager rules config", Fix: `an ha_rule task with affinity = "negative" or "positive"`,
+		Want: "a task that sets affinity explicitly", Look: "ha-manager rules config", Fix: `use an ha_rule task with affinity = "negative" or "positive"`,
 	}
 }
 
@@ -169,7 +169,7 @@ func inUse(ctx context.Context, t module.Target, host string, want ha.Rule) erro
 		}
 		if len(why) > 0 {
 			slices.Sort(why)
-			return fmt.Errorf("HA rule %s is stored and ignored: %s (check: ha-manager rules config)", want.ID, strings.Join(why, "; "))
+			return fmt.Errorf("HA rule %s was saved, but Proxmox VE ignores it: %s (check: ha-manager rules config)", want.ID, strings.Join(why, "; "))
 		}
 		return nil
 	}

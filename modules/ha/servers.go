@@ -26,15 +26,15 @@ func refuseLostServers(ctx context.Context, t module.Target, node, gate string, 
 	servers, err := readServers(ctx, t, lists.Map(witnesses, func(s pve.NodeState) string { return s.Host }))
 	if err != nil {
 		return module.Refusals{accept.Named(&module.Refusal{
-			Host: node, Gate: gate, Saw: err.Error(), Want: "to know which guests the cluster depends on",
-			Look: "pxrun status", Fix: "plan again when the other nodes answer",
+			Host: node, Gate: gate, Saw: err.Error(), Want: "the list of guests that the cluster depends on",
+			Look: "pxrun status", Fix: "plan again when the other nodes are reachable",
 		}, checks.Problem{Check: "unverified", Node: node, Subject: infra.Check})}
 	}
 	outage := servers.Without(node, func(guest.Guest) infra.Fate { return infra.Dies })
 	var refusals module.Refusals
 	for _, h := range outage.Harms {
 		refusals = append(refusals, accept.RefuseProblem(t, accept.PolicyOf(t), h.Problem, &module.Refusal{
-			Host: node, Gate: gate, Saw: h.Saw, Want: h.Want, Look: h.Look, Fix: "move " + h.Server.String() + " to another node first",
+			Host: node, Gate: gate, Saw: h.Saw, Want: h.Want, Look: h.Look, Fix: "migrate " + h.Server.String() + " to another node first",
 		})...)
 	}
 	rest := votesOf(states, t.Cluster().Name).Without(node)
@@ -42,8 +42,8 @@ func refuseLostServers(ctx context.Context, t module.Target, node, gate string, 
 	rest.DeviceOnline = false
 	if outage.Arbiter != "" && withDevice && !rest.Quorate() {
 		refusals = append(refusals, accept.Named(&module.Refusal{
-			Host: node, Gate: gate, Want: "quorum without the node", Look: "pvecm status", Fix: "move that guest to another node first",
-			Saw: fmt.Sprintf("the QDevice goes down with %s, so %d of %d votes are left and %d are needed",
+			Host: node, Gate: gate, Want: "quorum without the node", Look: "pvecm status", Fix: "migrate that guest to another node first",
+			Saw: fmt.Sprintf("the QDevice goes down with %s, so %d of %d votes remain, but %d are needed",
 				outage.Arbiter, rest.Total(), rest.Expected(), rest.Quorum()),
 		}, rolling.VotesProblem(node)))
 	}

@@ -69,7 +69,7 @@ func (w *world) checkServices(t module.Target, steps []step, moves []module.Move
 		Look: "systemctl status " + ha.UnitCRM + " " + ha.UnitLRM + " " + ha.UnitWatchdog, Fix: startServices,
 	}
 	if w.noManager() {
-		refusal.Saw = ha.UnitCRM + " runs on no node"
+		refusal.Saw = ha.UnitCRM + " is not running on any node"
 		return refusal
 	}
 	for _, node := range acting {

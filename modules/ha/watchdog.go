@@ -46,7 +46,7 @@ func (a *watchdogArgs) Validate() error {
 type watchdogOut struct {
 	Active     string `hcl:"active" doc:"The identity of the active watchdog, such as Software Watchdog."`
 	Configured string `hcl:"configured" doc:"The kernel module that the next boot loads."`
-	Armed      bool   `hcl:"armed" doc:"Whether an HA daemon holds it: the node restarts if the daemon stops responding."`
+	Armed      bool   `hcl:"armed" doc:"Whether an HA service has armed the watchdog. If so, the node reboots when the service stops responding."`
 }
 
 func watchdog() module.Module {
@@ -153,13 +153,17 @@ func (w watchState) refusal(host string) *module.Refusal {
 	case !w.units["watchdog-mux"].Installed():
 		return refuse("the unit watchdog-mux does not exist", "a Proxmox VE node", "systemctl status watchdog-mux", "")
 	case !w.units["watchdog-mux"].Running():
-		return refuse("watchdog-mux does not run", "watchdog-mux running since the boot", "systemctl status watchdog-mux; journalctl -u watchdog-mux", "restart the node: watchdog-mux is never restarted on one with HA guests")
+		return refuse("watchdog-mux is not running", "watchdog-mux running since the boot", "systemctl status watchdog-mux; journalctl -u watchdog-mux",
+			"reboot the node. Never restart watchdog-mux on a node with HA guests")
 	case w.units["watchdog"].Running():
-		return refuse("the unit watchdog runs and holds /dev/watchdog", "watchdog-mux as the only holder", "systemctl status watchdog", "remove the package watchdog")
+		return refuse("the watchdog service is running and uses /dev/watchdog", "watchdog-mux as the only user of the watchdog", "systemctl status watchdog",
+			"remove the package watchdog")
 	case w.systemd != "":
-		return refuse("systemd holds the watchdog: "+w.systemd, "watchdog-mux as the only holder", "grep -r RuntimeWatchdogSec /etc/systemd/system.conf*", "remove the line and restart the node")
+		return refuse("systemd uses the watchdog: "+w.systemd, "watchdog-mux as the only user of the watchdog", "grep -r RuntimeWatchdogSec /etc/systemd/system.conf*",
+			"remove the line and reboot the node")
 	case !w.device:
-		return refuse("/dev/watchdog does not exist", "a watchdog device", "ls -l /dev/watchdog; dmesg | grep -i watchdog", "choose a module that the hardware has, or softdog")
+		return refuse("/dev/watchdog does not exist", "a watchdog device", "ls -l /dev/watchdog; dmesg | grep -i watchdog",
+			"choose a module that the hardware supports, or softdog")
 	}
 	return nil
 }
@@ -171,7 +175,7 @@ func (w watchState) decide(t module.Target, args watchdogArgs) []module.Change {
 		if args.Module != "" && (args.Module == defaultWatchdog) != (w.identity == "Software Watchdog") {
 			finding.Report(t, finding.Finding{
 				Subject: "the watchdog", Host: host, State: finding.Pending,
-				Text: fmt.Sprintf("%s is chosen and %q is still active: it changes when the node is restarted", args.Module, w.identity),
+				Text: fmt.Sprintf("%s is configured, but %q stays active until the node reboots", args.Module, w.identity),
 			})
 		}
 		return nil
@@ -183,7 +187,7 @@ func (w watchState) decide(t module.Target, args watchdogArgs) []module.Change {
 			command := transport.Command{Script: chooseWatchdog, Argv: []string{watchdogFile, args.Module}, Mutates: true, Timeout: 30 * time.Second}
 			err := members.Do(ctx, t, host, command)
 			if err == nil {
-				t.Warn(host, "the watchdog changes when the node is restarted")
+				t.Warn(host, "the watchdog changes when the node reboots")
 			}
 			return err
 		},

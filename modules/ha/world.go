@@ -17,7 +17,7 @@ import (
 	family "github.com/pxrun/pxrun/modules/internal/members"
 )
 
-var errNoCluster = errors.New(`the runbook names no cluster: write "cluster = cluster.<name>" in it`)
+var errNoCluster = errors.New(`the runbook does not specify a cluster: add "cluster = cluster.<name>" to it`)
 
 // world is what a module of this family decides on: the nodes and the HA side of their cluster.
 type world struct {
@@ -173,12 +173,12 @@ func (w *world) read(ctx context.Context, t module.Target, members []pve.NodeSta
 	if len(out) > 0 && len(failed) == 0 {
 		return family.LeftOut("high availability of cluster "+w.cluster, out)
 	}
-	saw := "no member that answers is quorate"
+	saw := "no reachable member is quorate"
 	if err := errors.Join(failed...); err != nil {
 		saw = err.Error()
 	}
 	return module.Refusals{{
-		Gate: "high availability of cluster " + w.cluster, Saw: saw, Want: "a quorate member whose /etc/pve answers",
+		Gate: "high availability of cluster " + w.cluster, Saw: saw, Want: "a quorate member with a readable /etc/pve",
 		Look: "pvecm status", Fix: "bring offline nodes back",
 	}}
 }
@@ -199,7 +199,7 @@ func checkSIDs(sids []string) error {
 
 func checkID(id string) error {
 	if !idForm.MatchString(id) {
-		return fmt.Errorf("%q is not a valid name for a group or rule: a letter first, then letters, digits, - and _, at least two characters", id)
+		return fmt.Errorf("%q is not a valid name for a group or rule: use at least two characters (letters, digits, - and _), starting with a letter", id)
 	}
 	return nil
 }
@@ -211,7 +211,8 @@ func (w *world) releaseKnown(gate string) *module.Refusal {
 		return nil
 	}
 	return &module.Refusal{
-		Gate: gate, Saw: "no answer from " + strings.Join(w.silent, ", ") + ", so that it is not known whether all nodes run the same release", Want: "the release of every node, which decides between groups and rules",
+		Gate: gate, Saw: "no response from " + strings.Join(w.silent, ", ") + ", so pxrun cannot determine whether all nodes run the same release",
+		Want: "the Proxmox VE version of every node, to choose between HA groups and rules",
 		Look: "pveversion", Fix: "bring the node back, or remove it from the cluster and the inventory",
 	}
 }
@@ -221,7 +222,7 @@ func (w *world) checkNodes(gate string, nodes ha.Nodes) *module.Refusal {
 	for _, name := range nodes.Names() {
 		if !slices.Contains(w.nodes, name) {
 			return &module.Refusal{
-				Gate: gate, Saw: fmt.Sprintf("%q is not a node of the cluster, which has %s", name, strings.Join(w.nodes, ", ")), Want: "names of its nodes",
+				Gate: gate, Saw: fmt.Sprintf("%q is not a node of the cluster, whose nodes are %s", name, strings.Join(w.nodes, ", ")), Want: "names of cluster nodes",
 				Look: "pvecm nodes", Fix: "correct the names, or join the node first",
 			}
 		}

@@ -20,10 +20,10 @@ import (
 
 // Args are what all three kinds take. E is an entry of the kind.
 type Args[E block] struct {
-	Name       string   `hcl:"name,optional" pve:"id,key" doc:"The name that guests use (default: the task's)."`
+	Name       string   `hcl:"name,optional" pve:"id,key" doc:"The name that guests use (default: the task's name)."`
 	Comment    *string  `hcl:"comment,optional" pve:"description" doc:"A description."`
-	Map        []E      `hcl:"map,block" doc:"What the name stands for on a node. The blocks are all entries; without any, they stay as they are."`
-	AllowInUse []string `hcl:"allow_in_use,optional" doc:"Guests that may lose the mapping, as the refusal names them." example:"[\"guest 100\"]"`
+	Map        []E      `hcl:"map,block" doc:"The device or directory on a node. The map blocks replace all entries of the mapping. Without a map block, the entries are not changed."`
+	AllowInUse []string `hcl:"allow_in_use,optional" doc:"Guests that may lose the mapping although they use it. Copy the names from the refusal." example:"[\"guest 100\"]"`
 	object.Common
 }
 
@@ -65,8 +65,8 @@ func (dirArgs) Traits() traits.Traits {
 
 type pciArgs struct {
 	Args[pciBlock]
-	Mdev *bool `hcl:"mdev,optional" pve:"mdev,unset=0" doc:"Whether the devices provide mediated devices (default: what the first says)."`
-	Live *bool `hcl:"live_migration_capable,optional" pve:"live-migration-capable,unset=0" doc:"Whether a VM can migrate while it runs. Device and driver must support that."`
+	Mdev *bool `hcl:"mdev,optional" pve:"mdev,unset=0" doc:"Whether the devices provide mediated devices (default: read from the first device)."`
+	Live *bool `hcl:"live_migration_capable,optional" pve:"live-migration-capable,unset=0" doc:"Whether a VM with this device can be migrated live. The device and its driver must support live migration."`
 }
 
 // Traits implements traits.Declarer.
@@ -84,8 +84,8 @@ func (pciArgs) Traits() traits.Traits {
 }
 
 type pciBlock struct {
-	Node        inventory.Refs `hcl:"node" doc:"The node, or a list of nodes that are alike." example:"cluster.lab.pve1"`
-	Path        string         `hcl:"path" doc:"The address, as lspci shows it. Without the function, all functions are passed. Several are separated by semicolons." example:"\"0000:01:00.0\""`
+	Node        inventory.Refs `hcl:"node" doc:"The node, or a list of nodes with the same device." example:"cluster.lab.pve1"`
+	Path        string         `hcl:"path" doc:"The PCI address, as lspci shows it. Omit the function number to pass through all functions. Separate several addresses with semicolons." example:"\"0000:01:00.0\""`
 	ID          string         `hcl:"id,optional" doc:"VENDOR:DEVICE, as lspci -n shows it (default: read from the node)."`
 	SubsystemID string         `hcl:"subsystem_id,optional" doc:"VENDOR:DEVICE of the subsystem (default: read from the node)."`
 	IOMMUGroup  *int           `hcl:"iommu_group,optional" min:"0" doc:"The IOMMU group (default: read from the node)."`
@@ -93,14 +93,14 @@ type pciBlock struct {
 }
 
 type usbBlock struct {
-	Node    inventory.Refs `hcl:"node" doc:"The node, or a list of nodes that are alike." example:"cluster.lab.pve1"`
-	ID      string         `hcl:"id,optional" doc:"VENDOR:PRODUCT, as lsusb shows it (default: that of the device at path)."`
-	Path    string         `hcl:"path,optional" doc:"The port, as BUS-PORT. Without it, the device is taken wherever it is plugged in." example:"\"1-2.4\""`
+	Node    inventory.Refs `hcl:"node" doc:"The node, or a list of nodes with the same device." example:"cluster.lab.pve1"`
+	ID      string         `hcl:"id,optional" doc:"VENDOR:PRODUCT, as lsusb shows it (default: read from the device at path)."`
+	Path    string         `hcl:"path,optional" doc:"The USB port, as BUS-PORT. If omitted, the device is found by its ID on any port." example:"\"1-2.4\""`
 	Comment string         `hcl:"comment,optional" doc:"A description, without commas."`
 }
 
 type dirBlock struct {
-	Node inventory.Refs `hcl:"node" doc:"The node, or a list of nodes that are alike." example:"cluster.lab.nodes"`
+	Node inventory.Refs `hcl:"node" doc:"The node, or a list of nodes with the same path." example:"cluster.lab.nodes"`
 	Path string         `hcl:"path" doc:"The directory. It must exist." example:"\"/tank/media\""`
 }
 
@@ -164,10 +164,10 @@ var (
 
 func checkIDs(e entry) error {
 	if !deviceID.MatchString(e["id"]) || !deviceID.MatchString(e["subsystem-id"]) {
-		return errors.New("an ID is two numbers of four hexadecimal digits, such as 10de:2231")
+		return errors.New("an ID must be two numbers of four hexadecimal digits, such as 10de:2231")
 	}
 	if strings.ContainsAny(e["description"], ",\n") {
-		return schema.At("comment", errors.New("it cannot have a comma or a second line"))
+		return schema.At("comment", errors.New("the comment must not contain a comma or a line break"))
 	}
 	return nil
 }
@@ -184,7 +184,7 @@ func (b pciBlock) Validate() error {
 // Validate checks the forms.
 func (b usbBlock) Validate() error {
 	if !usbPath.MatchString(b.Path) || b.Path+b.ID == "" {
-		return errors.New(`it needs an id such as "1a86:7523", or a path such as "1-2.4"`)
+		return errors.New(`a USB entry needs an id such as "1a86:7523", or a path such as "1-2.4"`)
 	}
 	_, e := b.entry()
 	return checkIDs(e)
@@ -193,7 +193,7 @@ func (b usbBlock) Validate() error {
 // Validate checks the path.
 func (b dirBlock) Validate() error {
 	if !dirPath.MatchString(b.Path) {
-		return schema.At("path", errors.New("it must be an absolute path without any of ; , = ( )"))
+		return schema.At("path", errors.New("the path must be absolute and must not contain any of ; , = ( )"))
 	}
 	return nil
 }
@@ -201,7 +201,7 @@ func (b dirBlock) Validate() error {
 // ValidateTask checks the name, and that no guest finds two entries where it needs one.
 func (a Args[E]) ValidateTask(task string) error {
 	if name := cmp.Or(a.Name, task); !configID.MatchString(name) {
-		return fmt.Errorf("%q is not a valid name of a mapping: use a letter, then letters, digits, - and _", name)
+		return fmt.Errorf("%q is not a valid mapping name: use a letter, then letters, digits, - and _", name)
 	}
 	var seen []string
 	for _, e := range a.entries() {

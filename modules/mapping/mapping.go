@@ -113,11 +113,11 @@ func (k kind) resolve(ctx context.Context, s *reconcile.Session, entries []entry
 		coming := k.mayBring(earlier, cmp.Or(e["path"], e["id"]))
 		switch {
 		case err != nil:
-			state, saw, fix, coming = finding.Unreachable, "it cannot be checked: "+err.Error(), "make the node answer", ""
+			state, saw, fix, coming = finding.Unreachable, "the entry cannot be checked: "+err.Error(), "make the node reachable", ""
 		case found == nil && k.name == "dir":
-			saw, fix = "there is no directory "+e["path"], "correct path, or create it with an earlier file or zfs_dataset task"
+			saw, fix = "there is no directory "+e["path"], "correct path, or create the directory with an earlier file or zfs_dataset task"
 		case found == nil:
-			saw, fix = "there is no device "+cmp.Or(e["path"], e["id"]), "correct it, or write its id to map it all the same"
+			saw, fix = "there is no device "+cmp.Or(e["path"], e["id"]), "correct the entry, or set id to map the device anyway"
 		case k.name == "pci" && saw == "":
 			saw, fix = judgePCI(t, subject, e, found[0], want.Values)
 		}
@@ -150,12 +150,12 @@ func (k kind) mayBring(earlier forecast.Earlier, what string) string {
 	return earlier.MayBring(forecast.Devices, what)
 }
 
-const fixMdev = "leave mdev out, and load the same driver on all nodes"
+const fixMdev = "remove mdev, and load the same driver on all nodes"
 
 // judgePCI takes mdev from the first device unless it is declared.
 func judgePCI(t module.Target, subject string, e, device entry, want object.Values) (saw, fix string) {
 	if want["mdev"] = cmp.Or(want["mdev"], device["mdev"]); want["mdev"] != device["mdev"] {
-		return fmt.Sprintf("mdev of %s is %s, and that of the mapping %s", e["path"], device["mdev"], want["mdev"]), fixMdev
+		return fmt.Sprintf("the device %s has mdev=%s, but the mapping has mdev=%s", e["path"], device["mdev"], want["mdev"]), fixMdev
 	}
 	if device["iommugroup"] == "" {
 		finding.Report(t, finding.Finding{
@@ -201,9 +201,9 @@ func (k kind) check(ctx context.Context, s *reconcile.Session, allowed []string,
 	case err != nil:
 		return err
 	case !offered:
-		return s.Refuse(s.Node+" has no directory mappings", "Proxmox VE 8.4 or later", "upgrade the nodes first")
+		return s.Refuse(s.Node+" does not support directory mappings", "Proxmox VE 8.4 or later", "upgrade the nodes first")
 	case step.Want.Values["map"] == "" && s.Forecast == "":
-		return s.Refuse("it does not exist, and the task has no map block", "at least one entry", "add a map block")
+		return s.Refuse("the mapping does not exist, and the task has no map block", "at least one entry", "add a map block")
 	}
 	return nil
 }
@@ -220,7 +220,7 @@ func (k kind) checkUsers(ctx context.Context, s *reconcile.Session, allowed []st
 		return err
 	}
 	if why := site.Missing("configs"); why != "" {
-		return s.Refuse(why, "the configurations of all guests", "make /etc/pve answer")
+		return s.Refuse(why, "the configurations of all guests", "make sure that /etc/pve is readable")
 	}
 	var users []string
 	for _, g := range site.Guests {
@@ -229,7 +229,7 @@ func (k kind) checkUsers(ctx context.Context, s *reconcile.Session, allowed []st
 		switch {
 		case !uses || slices.Contains(allowed, name) || !step.Want.Absent && !slices.Contains(lost, g.Node):
 		case earlier.Changes(fmt.Sprint("guest/", g.ID)) || earlier.Awaits(forecast.Guests) || earlier.May(forecast.Moves):
-			s.Forecast = cmp.Or(s.Forecast, "an earlier task may take the mapping from "+name)
+			s.Forecast = cmp.Or(s.Forecast, "an earlier task may remove the mapping from "+name)
 		default:
 			users = append(users, name)
 		}
@@ -237,8 +237,8 @@ func (k kind) checkUsers(ctx context.Context, s *reconcile.Session, allowed []st
 	if users == nil {
 		return nil
 	}
-	r := s.Refuse(strings.Join(users, ", ")+" would not start without it", "no guest that uses what is removed",
-		"take the device from the guest first, with an earlier task")
+	r := s.Refuse(strings.Join(users, ", ")+" would not start without the mapping", "no guest that uses a removed entry",
+		"remove the device from the guest first, with an earlier task")
 	permit.Offer(r, permit.List("allow_in_use", users...))
 	return r
 }

@@ -30,17 +30,17 @@ import (
 var kernelDoc string
 
 type kernelArgs struct {
-	Arguments []string `hcl:"arguments,optional" doc:"Boot arguments to set. They replace all others with the same key." example:"[\"iommu=pt\"]"`
-	Remove    []string `hcl:"remove_arguments,optional" doc:"Boot arguments to remove: KEY for all with that key, KEY=VALUE for one." example:"[\"quiet\"]"`
+	Arguments []string `hcl:"arguments,optional" doc:"Boot arguments to set. They replace all existing arguments with the same key." example:"[\"iommu=pt\"]"`
+	Remove    []string `hcl:"remove_arguments,optional" doc:"Boot arguments to remove. KEY removes all arguments with that key. KEY=VALUE removes only that argument." example:"[\"quiet\"]"`
 	Load      []string `hcl:"load,optional" doc:"Modules to load now and at every boot." example:"[\"vfio_pci\"]"`
 	Blacklist []string `hcl:"blacklist,optional" doc:"Modules that must not be loaded automatically." example:"[\"nouveau\"]"`
-	Reset     []string `hcl:"reset_modules,optional" doc:"Modules to take off both the load lists and the blacklists."`
-	ARCMax    string   `hcl:"zfs_arc_max,optional" doc:"The largest size of the ZFS cache." example:"\"16GiB\""`
-	ARCMin    string   `hcl:"zfs_arc_min,optional" doc:"The size below which the ZFS cache does not shrink." example:"\"1GiB\""`
+	Reset     []string `hcl:"reset_modules,optional" doc:"Modules to remove from both the load lists and the blacklists."`
+	ARCMax    string   `hcl:"zfs_arc_max,optional" doc:"The maximum size of the ZFS cache (ARC)." example:"\"16GiB\""`
+	ARCMin    string   `hcl:"zfs_arc_min,optional" doc:"The minimum size of the ZFS cache (ARC)." example:"\"1GiB\""`
 	Pin       *string  `hcl:"pin,optional" doc:"The installed kernel that every boot uses. An empty string removes the pin." example:"\"6.14.11-4-pve\""`
 
-	Options map[string]map[string]config.Scalar `hcl:"module_options,optional" doc:"Options by module and name. An empty string removes one." example:"{ kvm = { ignore_msrs = 1 } }"`
-	Menu    map[string]config.Scalar            `hcl:"grub_menu,optional" doc:"GRUB's timeout in seconds, timeout_style and terminal. An empty string removes one." example:"{ timeout = 10 }"`
+	Options map[string]map[string]config.Scalar `hcl:"module_options,optional" doc:"Kernel module options, by module and option name. An empty string removes the option." example:"{ kvm = { ignore_msrs = 1 } }"`
+	Menu    map[string]config.Scalar            `hcl:"grub_menu,optional" doc:"GRUB's timeout in seconds, timeout_style and terminal. An empty string removes the setting." example:"{ timeout = 10 }"`
 }
 
 // Traits implements traits.Declarer.
@@ -77,7 +77,7 @@ func (d *declaration) set(argument string, k kernel.Setting, value string) {
 func (d *declaration) arguments(set, remove []string) {
 	for name, list := range map[string][]string{"arguments": set, "remove_arguments": remove} {
 		if i := slices.IndexFunc(list, func(a string) bool { return len(strings.Fields(a)) != 1 }); i >= 0 {
-			d.errs = append(d.errs, schema.At(name, fmt.Errorf("%q is not one boot argument: give each its own string", list[i])))
+			d.errs = append(d.errs, schema.At(name, fmt.Errorf("%q is not a single boot argument: use a separate string for each argument", list[i])))
 			return
 		}
 	}
@@ -110,7 +110,7 @@ func (d *declaration) size(argument string, k kernel.Setting, text string) {
 	case err != nil:
 		d.errs = append(d.errs, schema.At(argument, err))
 	case n == 0:
-		d.errs = append(d.errs, schema.At(argument, fmt.Errorf(`0 is no limit; to remove it, write module_options = { zfs = { %s = "" } }`, argument)))
+		d.errs = append(d.errs, schema.At(argument, fmt.Errorf(`0 is not a valid limit. To remove the limit, set module_options = { zfs = { %s = "" } }`, argument)))
 	default:
 		d.set(argument, k, strconv.FormatInt(n, 10))
 	}
@@ -169,7 +169,7 @@ func kernelProbe(want kernel.Want) transport.Command {
 func readKernel(ctx context.Context, conn transport.Conn, want kernel.Want) (kernel.State, error) {
 	answers, err := frame.Ask(ctx, conn, kernelProbe(want))
 	if err != nil {
-		return kernel.State{}, fmt.Errorf("read the kernel settings: %w", err)
+		return kernel.State{}, fmt.Errorf("cannot read the kernel settings: %w", err)
 	}
 	return kernel.Parse(answers.Get(kernel.Read().Name))
 }
@@ -233,7 +233,7 @@ func kernelChange(host string, p kernel.Plan) module.Change {
 				err = fmt.Errorf("exit %d: %s", r.Exit, strings.TrimSpace(string(r.Stderr)))
 			}
 			if err != nil {
-				return fmt.Errorf("change the kernel settings: %w\n  next: apply the task again before the node reboots", err)
+				return fmt.Errorf("cannot change the kernel settings: %w\n  next: apply the task again before the node reboots", err)
 			}
 			return nil
 		},

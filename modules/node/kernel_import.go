@@ -23,7 +23,7 @@ func (kernelModule) Existing(ctx context.Context, node string, conn transport.Co
 	own, left := s.Own()
 	task := object.Declared{Name: "kernel", Args: kernelArguments(own)}
 	if len(left) > 0 {
-		task.Notes = []string{fmt.Sprintf("not imported from %s, since not in effect or not in a plain form: %s", node, strings.Join(left, ", "))}
+		task.Notes = []string{fmt.Sprintf("these settings were not imported from %s, because they are inactive or too complex: %s", node, strings.Join(left, ", "))}
 	}
 	return []object.Declared{task}, nil
 }

@@ -34,11 +34,11 @@ func All() []module.Module { return []module.Module{nodeOptions(), kernelSetting
 var nodeOptionsDoc string
 
 type optionsArgs struct {
-	DNSServers  []string                 `hcl:"dns_servers,optional" pve:"dns_servers" doc:"The addresses of one to three name servers, in the order in which they are asked."`
+	DNSServers  []string                 `hcl:"dns_servers,optional" pve:"dns_servers" doc:"The addresses of one to three name servers, in the order in which they are queried."`
 	DNSSearch   []string                 `hcl:"dns_search,optional" pve:"dns_search" doc:"The search domains, in their order."`
 	Timezone    string                   `hcl:"timezone,optional" pve:"timezone" doc:"The time zone." example:"\"Europe/Berlin\""`
 	Description *string                  `hcl:"description,optional" pve:"description" doc:"The node's notes in the web interface."`
-	Options     map[string]config.Scalar `hcl:"options,optional" doc:"Further keys of the node's configuration, by their names in Proxmox VE."`
+	Options     map[string]config.Scalar `hcl:"options,optional" doc:"Additional keys of the node's configuration, by their names in Proxmox VE."`
 	Remove      []string                 `hcl:"remove,optional" doc:"Keys of the node's configuration that must not be set."`
 }
 
@@ -73,17 +73,17 @@ func (a *optionsArgs) Validate() error {
 		case acmeKey.MatchString(name):
 			return fmt.Errorf("%s belongs in a task of the module acme", name)
 		case slices.Contains(ownPaths, name):
-			return fmt.Errorf("%s is an argument of its own, and no key of the node's configuration", name)
+			return fmt.Errorf("%s is not a key of the node's configuration: use the argument of that name", name)
 		case maxima[name] > 0 && (err != nil || n < 0 || n > maxima[name]):
 			return schema.At("options", fmt.Errorf("%s must be a whole number from 0 to %d", name, maxima[name]))
 		case name == "wakeonlan" && value != "" && !macAddress.MatchString(config.ParseProperties(value, "mac")["mac"]):
 			return schema.At("options", errors.New("wakeonlan needs the MAC address of a network card"))
 		case name != "description" && notStorable.MatchString(value):
-			return schema.At("options", fmt.Errorf("%s must be one line of Latin-1 characters: Proxmox VE garbles others", name))
+			return schema.At("options", fmt.Errorf("%s must be one line of Latin-1 characters: Proxmox VE corrupts other characters", name))
 		}
 	}
 	if a.DNSServers != nil && len(a.DNSServers) == 0 {
-		return schema.At(dnsServers, errors.New("a node needs a name server; leave the argument out to keep the present ones"))
+		return schema.At(dnsServers, errors.New("a node needs at least one name server; omit the argument to keep the current servers"))
 	}
 	return cmp.Or(schema.At(dnsServers, checkServers(a.DNSServers)), schema.At(dnsSearch, checkDomains(a.DNSSearch)))
 }
@@ -146,7 +146,7 @@ func checkOptions(ctx context.Context, s *reconcile.Session, _ optionsArgs, step
 		switch d.Name {
 		case dnsSearch:
 			if err = checkServers(list(resulting(step, dnsServers))); err != nil {
-				err = s.Refuse("the present name servers would be lost: "+err.Error(), "servers that Proxmox VE can write", "add dns_servers")
+				err = s.Refuse("the current name servers would be lost: "+err.Error(), "servers that Proxmox VE can write", "add dns_servers")
 			}
 		case "timezone":
 			err = checkZone(ctx, s, d.Want)
@@ -162,7 +162,7 @@ func checkZone(ctx context.Context, s *reconcile.Session, zone string) error {
 	text, err := output(ctx, s, transport.Command{Argv: []string{"timedatectl", "list-timezones"}})
 	if zones := strings.Fields(text); err == nil && !slices.Contains(zones, zone) {
 		refusal := s.Refuse(fmt.Sprintf("%s has no time zone %q.%s", s.Node, zone, diag.DidYouMean(zone, zones)),
-			"a time zone that the node knows", "correct timezone")
+			"a time zone that exists on the node", "correct timezone")
 		refusal.Look = "timedatectl list-timezones"
 		return refusal
 	}

@@ -102,7 +102,7 @@ func (c *catalog) config(ctx context.Context, t module.Target, gate string, b st
 		call.Timeout, call.SecretAnswer = api.ProxyPatience+2*time.Minute, true
 		err = api.Do(ctx, conn, call, &text)
 		if _, refused := errors.AsType[*api.Error](err); refused {
-			fix := "repair it, or use another backup"
+			fix := "repair the backup, or use another backup"
 			if api.Says(err, "no permissions on", "owner check failed", "permission check failed") {
 				fix = "on the Backup Server, give the storage's user and token the role DatastoreReader"
 			}
@@ -133,7 +133,7 @@ func withoutKey(b storage.Backup, key string) *module.Refusal {
 	return &module.Refusal{
 		Gate: "restore " + name, Guest: name, Want: "the key of the backup", Look: "proxmox-backup-client key show FILE",
 		Saw: fmt.Sprintf("%s has a backup that is encrypted with the key %s, and storage %s has %s", name, b.Key, storageOf(b), has),
-		Fix: "give that key to the storage task as encryption_key",
+		Fix: "set encryption_key in the storage task to the backup's key",
 	}
 }
 
@@ -154,5 +154,5 @@ func parseMoment(text string) (time.Time, error) {
 	if text == "" {
 		return time.Time{}, nil
 	}
-	return time.Time{}, fmt.Errorf(`%q is no point in time. Write "2026-03-01" or "2026-03-01 14:30" in UTC, or "2026-03-01 14:30+01:00"`, text)
+	return time.Time{}, fmt.Errorf(`%q is not a valid time. Use "2026-03-01" or "2026-03-01 14:30" in UTC, or "2026-03-01 14:30+01:00"`, text)
 }

@@ -23,7 +23,7 @@ var archive = lazy.Compile(`^(?:/|[^/:]+:[^/]+/).*\.tar(?:\.(?:gz|bz2|xz|lzo|zst
 
 type containerArgs struct {
 	Life
-	Image string `hcl:"image,optional" doc:"What to create it from: a template of pveam (debian-13-standard), an OCI image (docker://nginx:1.27), a URL, or an archive on a storage (local:vztmpl/debian.tar.zst). It is not used afterwards."`
+	Image string `hcl:"image,optional" doc:"The image to create the container from: a pveam template (debian-13-standard), an OCI image (docker://nginx:1.27), a URL, or an archive on a storage (local:vztmpl/debian.tar.zst). Ignored once the container exists."`
 	guestconf.Download
 	guestconf.Container
 }
@@ -47,10 +47,10 @@ func (containerArgs) Traits() traits.Traits {
 func (a containerArgs) Validate() error {
 	l, err := a.declared("")
 	if a.Image != "" && a.Clone != 0 {
-		err = errors.Join(err, schema.At("image", errors.New("a container comes from an image or from a clone. Remove one of them")))
+		err = errors.Join(err, schema.At("image", errors.New("image and clone cannot be used together. Remove one of them")))
 	}
 	if a.Image != "" && !strings.Contains(a.Image, "://") && l.downloads == nil && err == nil && !archive.MatchString(a.Image) {
-		err = errors.Join(err, schema.At("image", errors.New("it must be a tar archive on a storage, such as "+
+		err = errors.Join(err, schema.At("image", errors.New("image must be a tar archive on a storage, such as "+
 			"local:vztmpl/debian.tar.zst; a name that pveam lists; a URL; or an OCI image, as docker://NAME:TAG")))
 	}
 	return errors.Join(err, a.validate(a.Name))

@@ -21,28 +21,28 @@ import (
 
 // Life are the arguments that say where a guest comes from, and whether it runs.
 type Life struct {
-	ID              int               `hcl:"id" min:"100" max:"999999999" doc:"The guest's ID. It identifies the guest on whichever node it is."`
-	Node            inventory.NodeRef `hcl:"node,optional" doc:"The node to create it on (default: chosen by HA rules and free memory). It is not used afterwards." example:"cluster.lab.pve1"`
-	Pool            string            `hcl:"pool,optional" doc:"The resource pool that it is in."`
-	Clone           int               `hcl:"clone,optional" min:"100" doc:"The ID of the template or guest to clone. It is not used afterwards."`
-	Full            bool              `hcl:"full,optional" doc:"Whether the clone of a template gets copies of its disks instead of links to them."`
-	Storage         string            `hcl:"storage,optional" doc:"The storage of the disks of a full clone or a restored guest (default: those of its source)."`
-	RestoreFrom     string            `hcl:"restore_from,optional" doc:"The storage with the backup that it comes from if it does not exist." example:"\"pbs\""`
-	RestoreBefore   string            `hcl:"restore_before,optional" doc:"Take no backup from after this time. Without an offset, it is in UTC." example:"\"2026-03-01 14:30\""`
-	RestoreNewest   bool              `hcl:"restore_newest,optional" doc:"Take the newest backup, even if an older one is verified."`
-	Overcommit      bool              `hcl:"overcommit,optional" doc:"Restore it although the full size of its disks does not fit."`
-	Reused          []string          `hcl:"reused_addresses,optional" doc:"IP and MAC addresses in its backup that other machines have now."`
-	Template        *bool             `hcl:"template,optional" doc:"Whether it is a template. A template cannot become a guest again."`
-	State           string            `hcl:"state,optional" also:"started=running" oneof:"running stopped" doc:"Whether it runs (default: a new guest is started, an existing one is left as it is)."`
-	Restart         bool              `hcl:"restart,optional" doc:"Whether it is restarted if declared changes take effect only at a start."`
-	ShutdownTimeout time.Duration     `hcl:"shutdown_timeout,optional" default:"3m" min:"1s" doc:"How long a shutdown may take. After it the task fails, and the guest keeps running."`
+	ID              int               `hcl:"id" min:"100" max:"999999999" doc:"The guest's ID (VMID). pxrun finds the guest by this ID on any node."`
+	Node            inventory.NodeRef `hcl:"node,optional" doc:"The node on which the guest is created (default: chosen by HA rules and free memory). Ignored once the guest exists." example:"cluster.lab.pve1"`
+	Pool            string            `hcl:"pool,optional" doc:"The guest's resource pool."`
+	Clone           int               `hcl:"clone,optional" min:"100" doc:"The ID of the template or guest to clone. Ignored once the guest exists."`
+	Full            bool              `hcl:"full,optional" doc:"Whether to create a full clone of a template instead of a linked clone."`
+	Storage         string            `hcl:"storage,optional" doc:"The storage for the disks of a full clone or a restored guest (default: the same storages as the source)."`
+	RestoreFrom     string            `hcl:"restore_from,optional" doc:"The backup storage from which the guest is restored if the guest does not exist." example:"\"pbs\""`
+	RestoreBefore   string            `hcl:"restore_before,optional" doc:"Ignore backups created after this time. A time without an offset is in UTC." example:"\"2026-03-01 14:30\""`
+	RestoreNewest   bool              `hcl:"restore_newest,optional" doc:"Use the newest backup instead of preferring an older, verified backup."`
+	Overcommit      bool              `hcl:"overcommit,optional" doc:"Restore the guest even if the full size of its disks exceeds the free space."`
+	Reused          []string          `hcl:"reused_addresses,optional" doc:"IP and MAC addresses from the guest's backup that other hosts now use."`
+	Template        *bool             `hcl:"template,optional" doc:"Whether the guest is a template. A template cannot be converted back."`
+	State           string            `hcl:"state,optional" also:"started=running" oneof:"running stopped" doc:"The power state (default: a new guest is started, and an existing guest keeps its state)."`
+	Restart         bool              `hcl:"restart,optional" doc:"Whether to restart the guest if a declared change needs a restart to take effect."`
+	ShutdownTimeout time.Duration     `hcl:"shutdown_timeout,optional" default:"3m" min:"1s" doc:"How long a shutdown may take. After this time the task fails, and the guest keeps running."`
 	Force           bool              `hcl:"force,optional" doc:"Whether a guest that has not shut down after shutdown_timeout is powered off."`
-	Allow           []string          `hcl:"allow,optional" oneof:"cannot_start cannot_write" doc:"Refusals to let pass, if a hook script or a newer Proxmox VE makes them wrong."`
-	OtherDevices    string            `hcl:"other_devices,optional" oneof:"ignore report" doc:"With report, an undeclared interface or drive, or such a property of one, is a finding. Nothing is removed."`
-	KnownVolumes    map[string]string `hcl:"known_volumes,optional" doc:"The name of the volume in each slot. drift lists a slot that has another. Nothing is changed." example:"{ scsi0 = \"vm-100-disk-0\" }"`
-	RenameFrom      *string           `hcl:"rename_from,optional" doc:"Its present name, to rename it. Without this, a guest with another name is refused."`
-	Ensure          string            `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether it should exist. To destroy it with its disks, give name as well as id."`
-	AllowBlank      []string          `hcl:"allow_blank,optional" doc:"What a refusal of a blank guest or disk names, to let it pass. A final * matches any rest." example:"[\"nas:backup/*\"]"`
+	Allow           []string          `hcl:"allow,optional" oneof:"cannot_start cannot_write" doc:"Refusals to override. Use this if a refusal does not apply because of a hook script or a newer Proxmox VE version."`
+	OtherDevices    string            `hcl:"other_devices,optional" oneof:"ignore report" doc:"With report, pxrun reports interfaces, drives and their properties that the task does not declare. Nothing is removed."`
+	KnownVolumes    map[string]string `hcl:"known_volumes,optional" doc:"The expected volume name for each slot. pxrun drift reports slots that contain a different volume. Nothing is changed." example:"{ scsi0 = \"vm-100-disk-0\" }"`
+	RenameFrom      *string           `hcl:"rename_from,optional" doc:"The guest's current name, if you want to rename it. Without this argument, the task refuses a guest that has a different name."`
+	Ensure          string            `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the guest should exist. absent destroys the guest and its disks, and requires both name and id."`
+	AllowBlank      []string          `hcl:"allow_blank,optional" doc:"Allow a new, empty guest or disk although older data may exist. List the names that the refusal shows. A trailing * is a wildcard." example:"[\"nas:backup/*\"]"`
 }
 
 // lifecycle is a task of the module vm or container.
@@ -87,16 +87,16 @@ func (l Life) validate(name string) error {
 			errs = append(errs, schema.At(at, errors.New(text)))
 		}
 	}
-	no(l.Clone == l.ID, "clone", "a guest cannot be its own clone. Name the ID of its source")
-	no(l.Clone == 0 && l.Full, "full", "it applies only to a clone. Set clone, or remove full")
+	no(l.Clone == l.ID, "clone", "a guest cannot be its own clone. Set clone to the ID of the source")
+	no(l.Clone == 0 && l.Full, "full", "full applies only to a clone. Set clone, or remove full")
 	no(l.Clone == 0 && l.RestoreFrom == "" && l.Storage != "", "storage",
-		"it applies only to a clone or a restore. Set storage in the block of each disk")
-	no(l.RestoreFrom == "" && (l.RestoreBefore != "" || l.RestoreNewest), "restore_from", "name the storage with the backup")
+		"storage applies only to a clone or a restore. Set storage in the block of each disk")
+	no(l.RestoreFrom == "" && (l.RestoreBefore != "" || l.RestoreNewest), "restore_from", "set restore_from to the storage that contains the backup")
 	no(l.template() && l.State == stateRunning, "state", "a template cannot run. Remove state")
 	no(l.Ensure == "absent" && l.State == stateRunning, "state", `a guest that is destroyed cannot run. Set state = "stopped"`)
 	no(l.Ensure == "absent" && name == "", "ensure", "destroying a guest needs its name as well as its id. Set name")
 	no(l.Ensure == "absent" && l.RenameFrom != nil && *l.RenameFrom != "", "rename_from",
-		"a guest is destroyed only under its present name. Put that in name, and remove rename_from")
+		"to destroy a guest, set name to its current name and remove rename_from")
 	return errors.Join(errs...)
 }
 
@@ -113,11 +113,11 @@ func guestID(id int) string { return "guest/" + strconv.Itoa(id) }
 
 type guestOut struct {
 	ID   int    `hcl:"id" doc:"Its ID."`
-	Name string `hcl:"name" doc:"Its name."`
-	Node string `hcl:"node" doc:"The node that it is on; empty if it does not exist."`
-	SID  string `hcl:"sid" doc:"Its name in HA, such as vm:101."`
+	Name string `hcl:"name" doc:"The guest's name."`
+	Node string `hcl:"node" doc:"The node that the guest is on. Empty if the guest does not exist."`
+	SID  string `hcl:"sid" doc:"The guest's HA resource ID, such as vm:101."`
 	// MACs are for DHCP reservations and the like.
-	MACs map[string]string `hcl:"macs" doc:"Its MAC addresses, by the slots of its interfaces."`
+	MACs map[string]string `hcl:"macs" doc:"The guest's MAC addresses, by interface slot."`
 }
 
 // guestArgs are the arguments of vm or container.
@@ -235,7 +235,7 @@ func declareGuest(g guest.Guest, text string) object.Declared {
 	task.Args = append(task.Args, args...)
 	task.Abouts = map[string]string{guestID(g.ID): g.String() + " on " + g.Node}
 	if leftOut = append(leftOut, guest.Besides(text)...); len(leftOut) > 0 {
-		task.Notes = []string{fmt.Sprintf("%s of %s: not imported, and left alone", strings.Join(leftOut, ", "), g)}
+		task.Notes = []string{fmt.Sprintf("%s of %s: not imported, and will not be changed", strings.Join(leftOut, ", "), g)}
 	}
 	return task
 }

@@ -81,7 +81,7 @@ func (p *planning) lacksArchitecture(node *guest.Node, need architecture) lack {
 	return lack{
 		saw:      fmt.Sprintf("the node's architecture is %s, and %s is for %s", node.Arch, need.of, need.name),
 		look:     "uname -m",
-		fix:      "use an image, a template or a backup for " + node.Arch + ", or name another node",
+		fix:      "use an image, a template or a backup for " + node.Arch + ", or choose another node",
 		override: permit.List("allow", cannotStart),
 	}
 }

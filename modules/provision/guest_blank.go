@@ -42,7 +42,7 @@ func (p *planning) withoutDoubt(look string, find func() []doubt) error {
 	for _, d := range doubts {
 		saw, fix, names = lists.AppendNew(saw, d.saw), lists.AppendNew(fix, d.fix), lists.AppendNew(names, d.name)
 	}
-	r := p.refuse(strings.Join(saw, "\n"), "nothing blank in the place of data", strings.Join(fix, "\n"))
+	r := p.refuse(strings.Join(saw, "\n"), "no existing data that an empty guest or disk would replace", strings.Join(fix, "\n"))
 	r.Look = look
 	permit.Offer(r, permit.List("allow_blank", names...))
 	return r
@@ -59,7 +59,7 @@ func (p *planning) allowed(d doubt) bool {
 func (p *planning) checkID(leftover bool) error {
 	for _, name := range slices.Sorted(maps.Keys(p.earlier.storages)) {
 		if s, _, _ := p.storage(name); slices.Contains(storage.Content(s), "backup") && !p.comparing {
-			p.warnOnce(fmt.Sprintf("an earlier task sets up storage %s; if it holds backups with a new guest's ID, that guest will not be created", name))
+			p.warnOnce(fmt.Sprintf("an earlier task sets up storage %s; if it contains backups with a new guest's ID, that guest will not be created", name))
 		}
 	}
 	return p.withoutDoubt(fmt.Sprint("pvesm list STORAGE --vmid ", p.ID), func() []doubt {
@@ -73,14 +73,14 @@ func (p *planning) checkID(leftover bool) error {
 			}
 			doubts = append(doubts, doubt{
 				found[i].Volid, fmt.Sprintf("guest %d does not exist, but has a backup: %s", p.ID, found[i]),
-				"use another id, or restore it: with restore_from, with pxrun apply recover, or with " + fmt.Sprintf(restore, found[i].Volid, p.ID),
+				"use another id, or restore the guest with restore_from, with pxrun apply recover, or with " + fmt.Sprintf(restore, found[i].Volid, p.ID),
 			})
 		}
 		for _, e := range found {
 			if e.isDisk() && !leftover && !p.want.Names(e.Volid) {
 				doubts = append(doubts, doubt{
 					e.Volid, fmt.Sprintf("guest %d does not exist, but has the volume %s", p.ID, e),
-					"attach it with volume in a block, or destroy it with pvesm free",
+					"attach the volume with the volume argument of a block, or destroy it with pvesm free",
 				})
 			}
 		}
@@ -92,13 +92,13 @@ func (p *planning) checkID(leftover bool) error {
 // writes to it: otherwise every outage of a node would stop all new guests.
 func (p *planning) unlisted(unread []shelf) (doubts []doubt) {
 	for _, at := range unread {
-		saw := fmt.Sprintf("%s may have data of a guest, and cannot be listed: %v", at, at.err)
+		saw := fmt.Sprintf("%s may contain guest data, but cannot be listed: %v", at, at.err)
 		switch _, there, planned := p.storage(at.name); {
 		case at.name != "tasks" && (planned || !there): // it is listed when an earlier task has mended it
 		case errors.Is(at.err, errAway) && !p.takesBackups(at):
 			p.warnOnce(saw)
 		default:
-			doubts = append(doubts, doubt{"unlisted:" + at.String(), saw, "make it available"})
+			doubts = append(doubts, doubt{"unlisted:" + at.String(), saw, "make the storage available"})
 		}
 	}
 	return doubts
@@ -142,7 +142,7 @@ func (p *planning) checkSlots(have guestconf.Config) error {
 			for _, e := range found { // the ID of such a task is GUEST-SLOT>GUEST-SLOT
 				from, to, given := strings.Cut(strings.TrimPrefix(e.ID, fmt.Sprint(p.ID, "-")), ">")
 				if given && !e.failed() && e.StartTime > born && (from == slot || strings.HasPrefix(from, "unused")) {
-					displaced[e.ID] = "is a task that gave a disk to guest " + strings.Replace(to, "-", ", as ", 1)
+					displaced[e.ID] = "is a task that reassigned a disk to guest " + strings.Replace(to, "-", ", as ", 1)
 				}
 			}
 			maps.DeleteFunc(displaced, func(name, _ string) bool { return p.allowed(doubt{name: name}) })
@@ -161,7 +161,7 @@ func slotDoubts(slot string, displaced map[string]string) []doubt {
 		which = "one of these"
 	}
 	saw := fmt.Sprintf("%s would get a new volume, but %s", slot, strings.Join(places, "; "))
-	fix := fmt.Sprintf("if %s is the disk, attach it as %s again, or declare the slot that it has now", which, slot)
+	fix := fmt.Sprintf("if %s is the intended disk, attach it as %s again, or declare its current slot", which, slot)
 	return lists.Map(names, func(name string) doubt { return doubt{name, saw, fix} })
 }
 
@@ -172,18 +172,18 @@ func (e entry) failed() bool {
 
 // checkWhole refuses to finish a marked guest that is not locked, and yet half-made: somebody may have unlocked it.
 func (p *planning) checkWhole(g guest.Guest, have guestconf.Config) error {
-	fix := fmt.Sprintf("destroy the half-made guest, and apply again: %[1]s set %[2]d --protection 0 && %[1]s destroy %[2]d", g.Kind.Tool(), g.ID)
+	fix := fmt.Sprintf("destroy the incomplete guest, and apply again: %[1]s set %[2]d --protection 0 && %[1]s destroy %[2]d", g.Kind.Tool(), g.ID)
 	return p.withoutDoubt(fmt.Sprintf("%s config %d; pvenode task list", g.Kind.Tool(), g.ID), func() (doubts []doubt) {
 		lacks := func(name, format string, args ...any) {
-			doubts = append(doubts, doubt{name, fmt.Sprintf("the creation of %s was cut off, and ", g) + fmt.Sprintf(format, args...), fix})
+			doubts = append(doubts, doubt{name, fmt.Sprintf("the creation of %s was interrupted, and ", g) + fmt.Sprintf(format, args...), fix})
 		}
 		src, there := p.Guest(p.Clone)
 		if p.Clone != 0 && !there {
-			lacks("source", "guest %d, which it must equal, is gone", p.Clone)
+			lacks("source", "its clone source, guest %d, no longer exists for comparison", p.Clone)
 		}
 		for _, v := range src.Volumes {
 			if !v.Unused && !v.Detached && (!v.CDROM || v.CloudInit) && have.Next[v.Key] == "" && !p.want.Drops(v.Key) {
-				lacks(v.Key, "it lacks %s of %s", v.Key, src)
+				lacks(v.Key, "%s of %s is missing from the clone", v.Key, src)
 			}
 		}
 		// A new container loses its lock before it is set up, and a VM is a template before its disks are.

@@ -53,7 +53,7 @@ func (d appendedDrives) write(ctx context.Context, t module.Target, g guest.Gues
 	return members.WhileLocked(ctx, t, g.Node+": qm set "+id, func() error {
 		r, err := t.Detach(ctx, g.Node, module.Job{Name: "cdrom-" + id, Command: c, Timeout: 5 * time.Minute})
 		if err := cmp.Or(err, r.Err(c)); err != nil {
-			return fmt.Errorf("set the CD-ROM drives of %s: %w", g, err)
+			return fmt.Errorf("cannot set the CD-ROM drives of %s: %w", g, err)
 		}
 		return nil
 	})

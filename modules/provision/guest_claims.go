@@ -24,7 +24,7 @@ func (l *lifecycle) claim(t module.Target) {
 	l.want.Claim(o)
 	if id := strconv.Itoa(l.ID); l.Pool != "" {
 		pool := claim.Of(t, "/pools/"+l.Pool, "pool "+l.Pool)
-		pool.Advice = "add " + id + " to guests in the pool's task, and put the guest's task before it; or leave guests out"
+		pool.Advice = "add " + id + " to guests in the pool's task, and put the guest's task before the pool's task; or remove the guests argument"
 		pool.Part("vms", "a member", id, func(by claim.Claim) bool {
 			return by.Part == "" && !slices.Contains(strings.Split(by.Value, ","), id)
 		})
@@ -45,7 +45,7 @@ func (p *planning) claimTagStyle() {
 		module.Note(p.t, key)
 		o := claim.Of(p.t, "/cluster/options", "datacenter options")
 		o.Same = func(_, a, b string) bool { return keeps(a) == keeps(b) }
-		o.Fix = "put the datacenter task before those that give guests their tags"
+		o.Fix = "put the datacenter task before the tasks that set guest tags"
 		o.Property("tag-style", part, "", parse)
 	}
 }

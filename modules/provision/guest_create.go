@@ -97,8 +97,8 @@ func (p *planning) planCreation(leftover bool) ([]module.Change, error) {
 	p.warnOfMemory(g)
 	c.Summary += " on " + c.Host + o.how
 	if leftover {
-		c.Summary = "wait for the unfinished creation of guest " + strconv.Itoa(p.ID) + "; if that has failed, remove what is left and " + c.Summary
-		c.Final = fmt.Sprintf("the half-made guest %d is destroyed if its creation has failed", p.ID)
+		c.Summary = "wait for the unfinished creation of guest " + strconv.Itoa(p.ID) + "; if that has failed, remove the incomplete guest and " + c.Summary
+		c.Final = fmt.Sprintf("the incomplete guest %d is destroyed if its creation has failed", p.ID)
 	}
 	c.Facts, c.Intent, c.After = append(c.Facts, strings.TrimSpace(o.how), leftover), g, withWholeKeys(p.shown(o.edit))
 	c.Impact.Access, c.Impact.Disks = accessKeys, passedDisks(g, guest.Guest{})
@@ -146,7 +146,7 @@ func (p *planning) freshEnv() guestconf.Env {
 
 func (p *planning) fromScratch() (origin, error) {
 	if p.kind == guest.CT && p.image == "" {
-		return origin{}, p.refuse(p.gate+" does not exist", "something to create it from", "set image or clone")
+		return origin{}, p.refuse(p.gate+" does not exist", "a source to create the guest from", "set image or clone")
 	}
 	arch := p.newArchitecture()
 	env := p.freshEnv()
@@ -222,11 +222,11 @@ func (p *planning) source() (src blueprint, known bool, err error) {
 	case busy != nil:
 		err = busy
 	case g.Unfinished:
-		err = p.refuse(fmt.Sprintf("the creation of %s is not finished", g), "a complete source", "apply its task first")
+		err = p.refuse(fmt.Sprintf("the creation of %s is not finished", g), "a complete source", "apply the task of the source guest first")
 	case g.Kind == guest.CT && d.Running():
-		err = p.refuse(g.String()+" is running", "a template, or a stopped container", "shut it down first")
+		err = p.refuse(g.String()+" is running", "a template, or a stopped container", "shut down the source container first")
 	case !p.t.Selected(g.Node):
-		err = p.refuse(fmt.Sprintf("%s is on %s, which --limit leaves out", g, g.Node), "a source that may be used", "add that node to --limit")
+		err = p.refuse(fmt.Sprintf("%s is on %s, which --limit excludes", g, g.Node), "a source on a node that is part of the run", "add that node to --limit")
 	}
 	return src, true, err
 }
@@ -295,9 +295,9 @@ var withBases = []string{"dir", "nfs", "cifs", "lvmthin", "zfspool", "rbd"}
 func (p *planning) judgeClone(src blueprint, full bool) (only string, err error) {
 	switch {
 	case src.Kind != p.kind:
-		return "", p.refuse("the source is "+src.String(), "a source of the same kind", "correct clone")
+		return "", p.refuse("the source is "+src.String(), "a source of the same guest type", "correct clone")
 	case !full && p.Storage != "":
-		return "", p.refuse("a linked clone stays on the storages of its template", "a full clone, for storage", "set full = true, or remove storage")
+		return "", p.refuse("a linked clone stays on the storages of its template", "a full clone if storage is set", "set full = true, or remove storage")
 	}
 	if err := p.judgeLiveClone(src); err != nil {
 		return "", err
@@ -309,11 +309,11 @@ func (p *planning) judgeClone(src blueprint, full bool) (only string, err error)
 		switch {
 		case v.Unused || v.Detached:
 		case v.Storage == "" && !v.CDROM:
-			return "", p.refuse(fmt.Sprintf("%s of %s is %s of its node", v.Key, src, v.File), "a source with volumes only", "remove it from the source")
+			return "", p.refuse(fmt.Sprintf("%s of %s is the local path %s", v.Key, src, v.File), "a source that has only storage volumes", "remove the path from the source")
 		case !full && !v.CDROM && slices.Contains(unlinkable[p.kind], s.Type):
-			return "", p.refuse(fmt.Sprintf("storage %s (%s) has no linked clones of %s", s.ID, s.Type, src), "a storage that has", "set full = true")
+			return "", p.refuse(fmt.Sprintf("storage %s (%s) does not support linked clones of %s", s.ID, s.Type, src), "a storage that supports linked clones", "set full = true")
 		case !full && !changing && !v.CDROM && v.Key != "tpmstate0" && slices.Contains(withBases, s.Type) && !strings.HasPrefix(v.Name(), "base"):
-			return "", p.refuse(fmt.Sprintf("%s of %s is not a base volume: %s", v.Key, src, v.File), "a template that can be linked to",
+			return "", p.refuse(fmt.Sprintf("%s of %s is not a base volume: %s", v.Key, src, v.File), "a template that supports linked clones",
 				fmt.Sprintf("set full = true, or convert the disk of a VM: qm template %d --disk %s", src.ID, v.Key))
 		case !storage.Shared(s) && (p.kind == guest.VM || p.Storage == ""):
 			local = cmp.Or(local, v.Storage, v.File)
@@ -340,14 +340,14 @@ func (l *lifecycle) astray(node string) bool {
 func (p *planning) judgeDetour(src blueprint, full bool, local string) error {
 	saw, stay := fmt.Sprintf("%s is on %s, and %s is not shared", src, src.Node, local), fmt.Sprintf("set node = %q", src.Node)
 	if !full {
-		return p.refuse(saw, "a full clone, for another node", "set full = true, or "+stay)
+		return p.refuse(saw, "a full clone if the target is another node", "set full = true, or "+stay)
 	}
 	tied := slices.ContainsFunc(src.Volumes, func(v guest.Volume) bool {
 		s, _, _ := p.storage(v.Storage)
 		return v.CDROM && !v.CloudInit && !storage.Shared(s)
 	})
 	if tied || len(src.Own()) > 0 {
-		return p.refuse(saw, "a source without a CD or a device of its node, for another node", "remove that from the source, or "+stay)
+		return p.refuse(saw, "a source without local CDs or devices if the target is another node", "remove the CD or device from the source, or "+stay)
 	}
 	if p.Storage == "" {
 		return nil

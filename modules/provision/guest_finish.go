@@ -89,9 +89,9 @@ func (p *planning) judgeLeftover(g guest.Guest, marked bool) error {
 
 func (l *lifecycle) foreign(g guest.Guest) *module.Refusal {
 	return &module.Refusal{
-		Host: g.Node, Gate: l.String(), Saw: fmt.Sprintf("%s is locked (%s), and nothing shows that this task made it", g, g.Lock),
+		Host: g.Node, Gate: l.String(), Saw: fmt.Sprintf("%s is locked (%s), and pxrun cannot verify that this task created it", g, g.Lock),
 		Want: "a free ID", Look: fmt.Sprintf("%s config %d; pvenode task list", g.Kind.Tool(), g.ID),
-		Fix: fmt.Sprintf("use another id; or, if it is left from a creation that failed: %[1]s unlock %[2]d && %[1]s destroy %[2]d", g.Kind.Tool(), g.ID),
+		Fix: fmt.Sprintf("use another id. If the guest is left over from a failed creation: %[1]s unlock %[2]d && %[1]s destroy %[2]d", g.Kind.Tool(), g.ID),
 	}
 }
 
@@ -161,12 +161,12 @@ func (l *lifecycle) awaitSource(ctx context.Context, t module.Target) error {
 // settle waits for the end of an earlier creation. It removes what that has left, if it has the mark and no task works on it.
 func (l *lifecycle) settle(ctx context.Context, t module.Target) (made bool, err error) {
 	var now observed
-	err = members.WaitForWork(ctx, t, fmt.Sprintf("the creation of guest %d has ended", l.ID), copyWait,
+	err = members.WaitForWork(ctx, t, fmt.Sprintf("the creation of guest %d has finished", l.ID), copyWait,
 		func(ctx context.Context) error {
 			was, err := observe(ctx, t, l.ID)
 			if err == nil {
 				if active, err := l.beingMade(ctx, t, was.Node); active || err != nil {
-					return cmp.Or[error](err, members.Working("its task is still running"))
+					return cmp.Or[error](err, members.Working("the Proxmox VE task is still running"))
 				}
 				now, err = observe(ctx, t, l.ID)
 			}
@@ -175,7 +175,7 @@ func (l *lifecycle) settle(ctx context.Context, t module.Target) (made bool, err
 				now = observed{}
 				return nil
 			case err == nil && (now.text != was.text || now.Node != was.Node):
-				return members.Working("it is still changing")
+				return members.Working("the guest is still changing")
 			}
 			return err
 		})
@@ -184,7 +184,7 @@ func (l *lifecycle) settle(ctx context.Context, t module.Target) (made bool, err
 	case err != nil || now.ID == 0:
 		return false, err
 	case !marked && now.Lock == "", now.Kind != l.kind:
-		return false, fmt.Errorf("somebody else has created %s meanwhile: use another id", now)
+		return false, fmt.Errorf("%s was created by someone else in the meantime: use another id", now)
 	case !marked:
 		return false, l.foreign(now.Guest)
 	case !creationLock(now.Guest):
@@ -205,9 +205,9 @@ func (l *lifecycle) discard(ctx context.Context, t module.Target, g observed) er
 	}
 	r, err := t.Detach(ctx, g.Node, module.Job{Name: "discard-" + id, Command: c, Timeout: copyWait})
 	if err := cmp.Or(err, r.Err(c)); err != nil {
-		return fmt.Errorf("remove the half-made %s: %w", g, err)
+		return fmt.Errorf("cannot remove the incomplete %s: %w", g, err)
 	}
-	t.Warn(g.Node, fmt.Sprintf("removed the half-made %s. A volume that was being copied may be left; check: pvesm list STORAGE --vmid %s", g, id))
+	t.Warn(g.Node, fmt.Sprintf("removed the incomplete %s. A partly copied volume may remain; check: pvesm list STORAGE --vmid %s", g, id))
 	return nil
 }
 
@@ -222,7 +222,7 @@ func (l *lifecycle) unlockSource(ctx context.Context, t module.Target) error {
 	}
 	active, err := activeTasks(ctx, t, src.Node)
 	if id := strconv.Itoa(l.Clone); err == nil && len(active[id]) == 0 {
-		_, err = members.Run(ctx, t, src.Node, "unlock the source of a lost clone", transport.Command{Argv: []string{"pct", "unlock", id}})
+		_, err = members.Run(ctx, t, src.Node, "unlock the source of an interrupted clone", transport.Command{Argv: []string{"pct", "unlock", id}})
 	}
 	return err
 }
@@ -293,7 +293,7 @@ func (l *lifecycle) arrive(ctx context.Context, t module.Target) (observed, erro
 	c := transport.Command{Argv: []string{l.kind.Tool(), "migrate", id, string(l.Node)}, Mutates: true}
 	r, err := t.Detach(ctx, now.Node, module.Job{Name: "arrive-" + id, Command: c, Timeout: copyWait})
 	if err := cmp.Or(err, r.Err(c)); err != nil {
-		return now, fmt.Errorf("migrate the new %s to %s: %w", now, l.Node, err)
+		return now, fmt.Errorf("cannot migrate the new %s to %s: %w", now, l.Node, err)
 	}
 	if now, err = observe(ctx, t, l.ID); err == nil && l.astray(now.Node) {
 		err = fmt.Errorf("%s is on %s after its migration to %s", now, now.Node, l.Node)
@@ -335,7 +335,7 @@ func (l *lifecycle) configure(ctx context.Context, t module.Target, now observed
 
 // awaitTasks waits for what an earlier run has started on the guest, such as a resize.
 func (l *lifecycle) awaitTasks(ctx context.Context, t module.Target) error {
-	return members.WaitForWork(ctx, t, fmt.Sprintf("no task works on %s", l), copyWait, func(ctx context.Context) error {
+	return members.WaitForWork(ctx, t, fmt.Sprintf("no Proxmox VE task is running for %s", l), copyWait, func(ctx context.Context) error {
 		now, err := observe(ctx, t, l.ID)
 		if errors.Is(err, errGone) {
 			return module.Fatal(err)
@@ -365,13 +365,13 @@ func makeTemplate(ctx context.Context, t module.Target, g observed) error {
 		case err != nil:
 			return err
 		case task.failed():
-			return module.Fatal(fmt.Errorf("its task has failed: %s", task.Status))
+			return module.Fatal(fmt.Errorf("the Proxmox VE task failed: %s", task.Status))
 		case task.Status == "RUNNING":
-			return members.Working("its task is still running")
+			return members.Working("the Proxmox VE task is still running")
 		}
 		now, err := observe(ctx, t, g.ID)
 		if err == nil && !now.Template {
-			return errors.New("its config does not say so")
+			return errors.New("the guest's config does not mark it as a template")
 		}
 		return err
 	})

@@ -57,7 +57,7 @@ func (l *lifecycle) addDownload(at, slot, content, image string, from guestconf.
 		a.URL, a.Template = secret.Text{}, image
 	case !strings.Contains(image, "://") && (slot != ostemplate || a.reference() == ""):
 		if from != (guestconf.Download{}) {
-			return image, schema.At(at+"image", errors.New("it is not downloaded. Remove checksum and image_storage"))
+			return image, schema.At(at+"image", errors.New("checksum and image_storage apply only to an image that is downloaded. Remove them"))
 		}
 		if content == "import" && amongISOs.MatchString(image) {
 			l.kept = append(l.kept, keptImage{slot: slot, volume: image})
@@ -67,8 +67,8 @@ func (l *lifecycle) addDownload(at, slot, content, image string, from guestconf.
 	case content == "iso":
 		ending = ".iso"
 	case content == "import" && !diskEnding.MatchString(origin), content == "vztmpl" && !tarEnding.MatchString(origin):
-		return standIn, schema.At(at+"image", errors.New("the URL must end like a disk image (.qcow2, .raw, .vmdk or .img, also "+
-			"compressed) or a container's tar archive. Fetch another with an image task that has a name"))
+		return standIn, schema.At(at+"image", errors.New("the URL must have the file extension of a disk image (.qcow2, .raw, .vmdk or .img, optionally "+
+			"compressed) or of a container's tar archive. For other URLs, use an image task and set its name argument"))
 	case ending == ".img" || ending == ".qcow":
 		a.Type, ending = "iso", ".img"
 	}
@@ -211,8 +211,8 @@ func (p *planning) planDownloads(node string, edit *guestconf.Edit, starts bool)
 func (p *planning) planDownload(node string, d *download, field string) ([]module.Change, error) {
 	f, _ := d.file() // locateDownloads has checked it
 	if l := p.lacksStorage(node, f.storage, f.content); l.saw != "" && l.coming == "" || d.store.root() == "" {
-		l.saw = cmp.Or(l.saw, "storage "+f.storage+" holds no files")
-		l.fix, l.coming = "set image_storage to a storage of the node that takes the content "+f.content, p.whyComing(l)
+		l.saw = cmp.Or(l.saw, "storage "+f.storage+" is not a file-based storage")
+		l.fix, l.coming = "set image_storage to a storage on the node that allows the content type "+f.content, p.whyComing(l)
 		return nil, p.require(node, l)
 	}
 	plan := imagePlan{imageFile: f, reader: p.From, forecast: d.store.forecast, places: []imagePlace{d.store.place(f, node)}}

@@ -113,7 +113,7 @@ func (p *planning) lacksTie(node *guest.Node, n needs) lack {
 	if !choosing {
 		fit = guest.Fits(p.ctx, n.guest, []*guest.Node{node}, p.t.Conn)[node.Name]
 	}
-	l := lack{saw: fit.Absent, fix: "provide it there, or change the option or the node"}
+	l := lack{saw: fit.Absent, fix: "add the missing resource to the node, change the option, or choose another node"}
 	g, _ := p.Guest(p.ID)
 	if runs := !p.template() && cmp.Or(p.State, g.Status, stateRunning) == stateRunning; choosing || runs {
 		l.saw = cmp.Or(l.saw, fit.Lacks)
@@ -144,12 +144,12 @@ func setupAt(name string) []forecast.Need {
 func (p *planning) mayProvide(effects forecast.Effect, needs ...forecast.Need) string {
 	earlier, thing := forecast.Of(p.t), needs[0].Thing
 	if awaits(earlier, thing) {
-		return "an earlier task is planned later, and may provide what it needs"
+		return "an earlier task cannot be planned yet, and may provide a resource that the guest needs"
 	}
 	if file, found := earlier.Activated(); found && thing != traits.Storage {
-		return "an earlier task may create what it needs: " + file.String()
+		return "an earlier task may create a file that the guest needs: " + file.String()
 	}
-	return earlier.MayBring(effects|forecast.Files|forecast.CallsAPI, "what it needs", needs...)
+	return earlier.MayBring(effects|forecast.Files|forecast.CallsAPI, "a resource that the guest needs", needs...)
 }
 
 // awaits reports whether a deferred task is of a kind that can make a thing.
@@ -201,11 +201,11 @@ func (p *planning) lacksStorage(node, name, content string) lack {
 		l.fix = "correct the name, or put a storage task before this one"
 		l.redirect = p.redirectAdvice("storages", name)
 	case s.Is("disable"):
-		l.saw, l.fix = fmt.Sprintf("storage %s is disabled", name), "enable it"
+		l.saw, l.fix = fmt.Sprintf("storage %s is disabled", name), "enable the storage"
 	case len(storage.NodesOf(s, []string{node})) == 0:
-		l.saw, l.fix = fmt.Sprintf("storage %s is only on %s", name, s.Values["nodes"]), "name another storage or node"
+		l.saw, l.fix = fmt.Sprintf("storage %s is available only on %s", name, s.Values["nodes"]), "choose another storage or node"
 	case storage.Rejects(s, content):
-		l.saw, l.fix = fmt.Sprintf("storage %s does not take the content %s", name, content), "add "+content+" to its content, or name another"
+		l.saw, l.fix = fmt.Sprintf("storage %s does not allow the content type %s", name, content), "add "+content+" to the storage's content types, or choose another storage"
 	case planned:
 		l.saw = fmt.Sprintf("storage %s is created by an earlier task", name)
 		l.coming = l.saw
@@ -265,7 +265,7 @@ func (p *planning) lacksFile(node, volume string) lack {
 	case p.earlier.makes(id) || p.earlier.makes(id+"@"+node):
 		return lack{saw: volume + " is missing", coming: volume + " is created by an earlier task"}
 	case p.earlier.removes(id) || p.earlier.removes(id+"@"+node):
-		return lack{saw: "an earlier task removes " + volume, look: look, fix: "keep it, or name another", needs: ways}
+		return lack{saw: "an earlier task removes " + volume, look: look, fix: "keep the file, or use another file", needs: ways}
 	}
 	if s, _, _ := p.storage(store); storage.Shared(s) && len(storage.NodesOf(s, []string{p.From})) > 0 {
 		node = p.From // one listing serves all nodes
@@ -292,7 +292,7 @@ func (p *planning) require(node string, l lack) error {
 	}
 	l.fix = cmp.Or(l.redirect, l.fix)
 	return permit.With(&module.Refusal{
-		Host: node, Gate: p.gate, Saw: l.saw, Want: "what the guest needs", Look: l.look, Fix: l.fix,
+		Host: node, Gate: p.gate, Saw: l.saw, Want: "all resources that the guest needs", Look: l.look, Fix: l.fix,
 	}, l.override)
 }
 

@@ -30,7 +30,7 @@ func (p *planning) approved() *module.Change {
 // place chooses the node of a new guest. only is the one node that can have it, if there is such a one.
 func (p *planning) place(n needs, only string) (string, error) {
 	if p.Node != "" && !slices.Contains(p.nodes, string(p.Node)) {
-		return "", p.refuse(fmt.Sprintf("%s is not a node of the cluster", p.Node), "one of "+strings.Join(p.nodes, ", "), "correct node")
+		return "", p.refuse(fmt.Sprintf("%s is not a node of the cluster", p.Node), "one of "+strings.Join(p.nodes, ", "), "correct the node argument")
 	}
 	if only = cmp.Or(string(p.Node), only); only != "" {
 		return p.best([]string{only}, n)
@@ -61,8 +61,8 @@ func (p *planning) place(n needs, only string) (string, error) {
 		homes = []string{src.Node}
 	}
 	if len(homes) != 1 {
-		return "", p.refuse(fmt.Sprintf("it takes %s from its node; nodes that may have it: %s", own[0],
-			cmp.Or(strings.Join(homes, ", "), "none")), "the node whose folder or device is meant",
+		return "", p.refuse(fmt.Sprintf("the guest uses the local resource %s, which may exist on these nodes: %s", own[0],
+			cmp.Or(strings.Join(homes, ", "), "none")), "the node that has the intended folder or device",
 			"set node; or use a mapping for a device, or shared=1 for a folder that is the same on all nodes")
 	}
 	n.fits = nil
@@ -119,7 +119,7 @@ func (p *planning) noNodeFits(nodes []string, lacks []lack, brief bool) *module.
 	if brief && len(by) == 1 {
 		lines = []string{lacks[0].saw}
 	}
-	r := p.refuse(strings.Join(lines, "\n"), "a node that has what the guest needs", cmp.Or(redirect, lacks[0].fix))
+	r := p.refuse(strings.Join(lines, "\n"), "a node that has all resources that the guest needs", cmp.Or(redirect, lacks[0].fix))
 	r.Look = lacks[0].look
 	permit.Offer(r, lacks[0].override)
 	return r
@@ -132,7 +132,7 @@ func (p *planning) checkInService(node string) error {
 		return err
 	}
 	if by != "" {
-		r := p.refuse(by, "a node that is in service", "apply again when "+node+" is back in service, or name another node")
+		r := p.refuse(by, "a node that is in service", "apply again when "+node+" is back in service, or choose another node")
 		r.Look = "pxrun status"
 		return r
 	}
@@ -148,7 +148,7 @@ func (p *planning) warnOfMemory(g guest.Guest) {
 		return
 	}
 	if left := p.capacityOf(p.nodes).nodes[g.Node].Available - p.earlier.placed[g.Node]; g.Memory > left {
-		p.t.Warn(g.Node, fmt.Sprintf("%s needs %d MiB of memory, and %s will have %d MiB available: it may not start, or may "+
+		p.t.Warn(g.Node, fmt.Sprintf("%s needs %d MiB of memory, but %s will have only %d MiB available: the guest may not start, or may "+
 			"take memory from other guests", g, g.Memory>>20, g.Node, max(left, 0)>>20))
 	}
 }
@@ -157,13 +157,13 @@ func (p *planning) warnOfMemory(g guest.Guest) {
 func (p *planning) unfit(node *guest.Node, n needs, ranks map[string]int, choosing bool) lack {
 	switch {
 	case node.Err != nil:
-		return lack{saw: node.Err.Error(), look: "pvecm status", fix: "bring the node back, or name another"}
+		return lack{saw: node.Err.Error(), look: "pvecm status", fix: "bring the node back online, or choose another node"}
 	case !p.t.Selected(node.Name):
-		return lack{saw: "it is left out by --limit", fix: "add it to --limit"}
+		return lack{saw: "the node is excluded by --limit", fix: "add the node to --limit"}
 	case n.readers != nil && !slices.Contains(n.readers, node.Name):
-		return lack{saw: "only " + strings.Join(n.readers, ", ") + " can read its backup", fix: "name such a node, or share the storage"}
+		return lack{saw: "only " + strings.Join(n.readers, ", ") + " can read the guest's backup", fix: "choose a node that can read the backup, or share the storage"}
 	case choosing && ranks[node.Name] < 0:
-		return lack{saw: "HA rules or maintenance keep the guest off it", look: "ha-manager status", fix: "name a node"}
+		return lack{saw: "HA rules or maintenance mode exclude this node", look: "ha-manager status", fix: "set the node argument"}
 	}
 	if choosing {
 		if by, err := held.By(p.ctx, p.t, held.Node(node.Name)); err != nil || by != "" {

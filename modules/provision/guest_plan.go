@@ -94,7 +94,7 @@ func (p *planning) decide() ([]module.Change, error) {
 	have := guestconf.Parse(g.Kind, p.texts[g.ID])
 	switch b, restored := p.earlier.restored[p.ID]; {
 	case restored:
-		g, have, p.forecast = b.Guest, b.config, "an earlier task restores it"
+		g, have, p.forecast = b.Guest, b.config, "an earlier task restores the guest"
 	case !there && p.Ensure == "absent":
 		return nil, nil
 	case !there:
@@ -123,7 +123,7 @@ func (p *planning) decide() ([]module.Change, error) {
 	}
 	if !p.t.Selected(g.Node) && !p.comparing {
 		if !module.Performing(p.t) {
-			p.t.Warn(g.Node, fmt.Sprintf("%s stays as it is: %s is left out by --limit", g, g.Node))
+			p.t.Warn(g.Node, fmt.Sprintf("skipping %s: %s is excluded by --limit", g, g.Node))
 		}
 		return nil, nil
 	}
@@ -163,7 +163,7 @@ func (p *planning) planMissing(begun *restoreNote) ([]module.Change, error) {
 		p.createAtHome()
 		return p.planCreation(false)
 	case p.restore == nil:
-		return nil, p.refuse("its restore from "+begun.Backup+" is not finished", "a whole guest", "set restore_from again, to finish it")
+		return nil, p.refuse("the guest's restore from "+begun.Backup+" is not finished", "a completely restored guest", "set restore_from again to finish the restore")
 	}
 	return p.planReturn(begun)
 }
@@ -192,9 +192,9 @@ func (p *planning) identify(g guest.Guest, have guestconf.Config) error {
 	switch {
 	case g.Kind != p.kind || p.named:
 	case strings.HasSuffix(p.name, "."+name):
-		r.Fix = "write plain_names = true in the runbook that uses this one, which leaves the prefix out"
+		r.Fix = "to omit the name prefix, set plain_names = true in the runbook that uses this runbook"
 	case strings.HasSuffix(name, "."+p.name):
-		r.Fix = fmt.Sprintf("apply the runbook that uses this one, with plain_names = false; or write name = %q", name)
+		r.Fix = fmt.Sprintf("apply the runbook that uses this runbook, with plain_names = false; or set name = %q", name)
 	}
 	if g.Kind == p.kind && p.Ensure != "absent" { // the name is all that guards a destruction
 		permit.Offer(r, permit.Set("rename_from", name))
@@ -215,12 +215,12 @@ func (p *planning) nodeOf(g guest.Guest) (*guest.Node, guest.Detail) {
 // busy is why a guest cannot be changed now; nil if it can.
 func (p *planning) busy(node *guest.Node, d guest.Detail) *module.Refusal {
 	if node.Err != nil {
-		r := p.refuse(fmt.Sprintf("%s is on %s: %v", d, d.Node, node.Err), "a node that answers", "bring the node back")
+		r := p.refuse(fmt.Sprintf("%s is on %s: %v", d, d.Node, node.Err), "a reachable node", "bring the node back")
 		r.Look = "pvecm status"
 		return r
 	}
 	if err := d.Busy(); err != nil {
-		return p.refuse(err.Error(), "a guest that nothing else works on", "wait for that to end; pxrun never removes the lock of another task")
+		return p.refuse(err.Error(), "a guest with no other operation in progress", "wait for the operation to finish; pxrun never removes the lock of another task")
 	}
 	return nil
 }

@@ -100,7 +100,7 @@ func (p *planning) planPower(d guest.Detail) ([]module.Change, error) {
 	}
 	step, err := p.toState(p.State).Decide(d)
 	if err != nil {
-		return nil, p.refuse(err.Error(), "a guest whose state can be changed", "remove the cause, or leave state out")
+		return nil, p.refuse(err.Error(), "a guest whose state can be changed", "fix the cause, or remove the state argument")
 	}
 	if step == nil {
 		return nil, nil
@@ -173,9 +173,9 @@ func (l *lifecycle) switchTo(ctx context.Context, t module.Target, d guest.Detai
 		case left == nil:
 			return nil
 		case step.HAState == "": // its task is over
-			return module.Fatal(fmt.Errorf("it is %s again; check: pvenode task list --vmid %d", now.Status, d.ID))
+			return module.Fatal(fmt.Errorf("the guest is %s again; check: pvenode task list --vmid %d", now.Status, d.ID))
 		}
-		return watch(errors.New("the HA manager has not done it yet; check: ha-manager status"))
+		return watch(errors.New("the HA manager has not changed the guest's state yet; check: ha-manager status"))
 	})
 }
 

@@ -37,10 +37,10 @@ func (l *lifecycle) writeRaw(ctx context.Context, t module.Target, edit guestcon
 		return err
 	}
 	if now.Lock != "" {
-		return fmt.Errorf("%s is locked (%s): wait for that to end", now, now.Lock)
+		return fmt.Errorf("%s is locked (%s): wait until the lock is released", now, now.Lock)
 	}
 	text, path := edit.WithRaw(now.text), pathOf(now.Guest)
-	_, err = members.Run(ctx, t, now.Node, "write the raw keys of "+now.String(), transport.Command{
+	_, err = members.Run(ctx, t, now.Node, "write the raw LXC keys of "+now.String(), transport.Command{
 		Script: underLock, Stdin: []byte(text),
 		Argv: []string{strconv.Itoa(l.ID), replaceConfig, path, "/etc/pve" + path + ".conf", now.config().Digest, strconv.Itoa(len(text))},
 	})

@@ -34,9 +34,9 @@ func (p *planning) planRemoval(g guest.Guest, protected bool) ([]module.Change, 
 		return nil, p.refuse(g.String()+" is protected", "a guest without protection", "apply protection = false first")
 	case len(clones) > 0:
 		return nil, p.refuse(fmt.Sprintf("%s is the base of %s", g, strings.Join(clones, ", ")), "a template without linked clones",
-			"remove those first, or move their disks with move_disk")
+			"remove the linked clones first, or move their disks with move_disk")
 	case (d.Running() || g.Managed.State == "started") && p.State != stateStopped:
-		r := p.refuse(g.String()+" is running", "a stopped guest", "shut it down first")
+		r := p.refuse(g.String()+" is running", "a stopped guest", "shut down the guest first")
 		permit.Offer(r, permit.Set("state", "stopped"))
 		return nil, r
 	}
@@ -162,7 +162,7 @@ func (p *planning) warnOfRemains(g guest.Guest) {
 		}
 	}
 	if len(left) > 0 {
-		p.t.Warn(g.Node, fmt.Sprintf("the destruction of %s leaves behind %s; pvesm free removes a volume", g, strings.Join(left, ", ")))
+		p.t.Warn(g.Node, fmt.Sprintf("destroying %s leaves behind %s; use pvesm free to remove a volume", g, strings.Join(left, ", ")))
 	}
 	for _, at := range unread {
 		p.warnOnce(fmt.Sprintf("volumes of destroyed guests may stay on %s, which cannot be listed: %v", at, at.err))
@@ -179,11 +179,11 @@ func proveFreed(ctx context.Context, t module.Target, g guest.Guest) error {
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(storagesOf(g)))) {
 		left, err := fetchList[entry](ctx, t, []string{g.Node}, contentCall(g.Node, name, url.Values{"vmid": {strconv.Itoa(g.ID)}}))
 		if err != nil && !api.Says(err, "does not exist") {
-			errs = append(errs, fmt.Errorf("%s is destroyed, but its volumes on %s may be left: %w", g, name, err))
+			errs = append(errs, fmt.Errorf("%s is destroyed, but its volumes on %s may remain: %w", g, name, err))
 		}
 		for _, e := range left {
 			if hasVolume(g, e.Volid) {
-				errs = append(errs, fmt.Errorf("%s is destroyed, but a volume is left; on %s: pvesm free %s", g, g.Node, e.Volid))
+				errs = append(errs, fmt.Errorf("%s is destroyed, but a volume remains; on %s: pvesm free %s", g, g.Node, e.Volid))
 			}
 		}
 	}
@@ -212,7 +212,7 @@ func (p *planning) unshared(volume string) error {
 		i := slices.IndexFunc(g.Volumes, func(v guest.Volume) bool { return v.File == volume || strings.HasPrefix(v.File, volume+"/") })
 		if i >= 0 && g.ID != p.ID && !p.earlier.removes(guestID(g.ID)) {
 			r := p.refuse(fmt.Sprintf("%s of %s needs %s", g.Volumes[i].Key, g, volume), "a volume that no other guest needs",
-				"take it from that guest in a run of its own, or destroy that guest first")
+				"detach the volume from that guest in a separate run, or destroy that guest first")
 			r.Look = fmt.Sprintf("%s config %d", g.Kind.Tool(), g.ID)
 			return r
 		}

@@ -64,11 +64,11 @@ func (p *planning) catalog(r *restoring) (*catalog, error) {
 		}
 	}
 	if len(unseen) > 0 {
-		p.warnOnce("not searched for backups, since the run cannot use their nodes: " + strings.Join(unseen, ", "))
+		p.warnOnce("these storages were not searched for backups, because the run cannot use their nodes: " + strings.Join(unseen, ", "))
 	}
 	c, err := readCatalog(p.ctx, p.t, p.answering(sources))
 	if err != nil {
-		return nil, p.refuse(err.Error(), "the lists of all backups", "repair the storage, or name only another one")
+		return nil, p.refuse(err.Error(), "the lists of all backups", "repair the storage, or restore only from another storage")
 	}
 	return c, nil
 }
@@ -144,7 +144,7 @@ func (p *planning) planReturn(begun *restoreNote) ([]module.Change, error) {
 func (r *restoring) lacks(c *catalog, l *lifecycle) string {
 	text := fmt.Sprintf("%s has no backup", l)
 	if len(c.byGuest[l.ID]) > 0 {
-		text += " that is whole, undamaged and of its kind"
+		text += " that is complete, undamaged and of the same guest type"
 	}
 	if !r.before.IsZero() {
 		text += " from before " + moment(r.before)
@@ -200,10 +200,10 @@ func (p *planning) judgeRestore(r *restoration) error {
 		p.gate = p.lifecycle.String()
 	} else if !strings.EqualFold(name, p.name) && !renamed {
 		return p.refuse(fmt.Sprintf("%s is a backup of a guest named %q", r.backup.Volume, name), "a backup of "+p.gate,
-			fmt.Sprintf("correct the task; or, if it is the same guest, write rename_from = %q in it", name))
+			fmt.Sprintf("correct the task. If this is the same guest, set rename_from = %q", name))
 	}
 	if res, managed := p.HA.Resource(guest.Guest{Kind: p.kind, ID: p.ID}.SID()); managed && res.State != "ignored" {
-		return p.refuse("HA still has the resource "+res.SID, "nothing that starts the guest before it is whole", "ha-manager remove "+res.SID)
+		return p.refuse("HA still has the resource "+res.SID, "no HA resource that could start the guest during the restore", "ha-manager remove "+res.SID)
 	}
 	want := p.want
 	for _, disk := range r.Passed {
@@ -250,10 +250,10 @@ func (p *planning) lacksRoom(node *guest.Node, sizes map[string]int64) lack {
 	for _, name := range slices.Sorted(maps.Keys(sizes)) {
 		if left, known := host.left(name); known && sizes[name] > left {
 			return lack{
-				saw: fmt.Sprintf("storage %s will have %s free, and its disks take up to %s", name, guest.FormatBytes(max(left, 0)),
+				saw: fmt.Sprintf("storage %s will have %s free, but the guest's disks need up to %s", name, guest.FormatBytes(max(left, 0)),
 					guest.FormatBytes(sizes[name])),
-				look: "pvesm status", fix: "make room, or use another storage",
-				override: permit.Set("overcommit", true).Then(", if the storage is thin"),
+				look: "pvesm status", fix: "free up space, or use another storage",
+				override: permit.Set("overcommit", true).Then(", if the storage is thin-provisioned"),
 			}
 		}
 	}
@@ -284,10 +284,10 @@ func (p *planning) warnOfRestore(r *restoration, c *catalog) {
 		}
 	}
 	if len(r.Outside) > 0 {
-		warn(" comes back without the data of %s, which its backup does not hold", strings.Join(r.Outside, ", "))
+		warn(" is restored without the data of %s, which is not in the backup", strings.Join(r.Outside, ", "))
 	}
 	if newest, _ := storage.Choose(c.byGuest[p.ID], p.restore.before, true); newest.Time.After(r.backup.Time) && !newest.Verified {
-		warn(" has a newer backup, of %s, which is not verified", moment(newest.Time))
+		warn(" has a newer backup from %s, which is not verified", moment(newest.Time))
 	}
 	if slices.ContainsFunc(c.byGuest[p.ID], func(b storage.Backup) bool { return b.Damaged && b.Time.After(r.backup.Time) }) {
 		warn(" has a newer backup that has failed its verification")
@@ -295,8 +295,8 @@ func (p *planning) warnOfRestore(r *restoration, c *catalog) {
 	found, _ := p.find(p.shelves("images", "rootdir")) // a restore overwrites no volume, so a list may be missing
 	for _, e := range found {
 		if e.isDisk() {
-			warn(" still has the volume %s, which may be newer than its backup. It stays as it is; "+
-				"if the guest lists it as unused afterwards, destroying the guest deletes it", e)
+			warn(" still has the volume %s, which may be newer than its backup. The restore does not change the volume. "+
+				"If the guest later lists it as an unused disk, destroying the guest deletes the volume", e)
 		}
 	}
 }
@@ -313,7 +313,7 @@ func (p *planning) restoreChange(r *restoration, starts, begun bool) module.Chan
 	summary := fmt.Sprintf("restore %s on %s from its backup of %s (%s)",
 		g, g.Node, moment(b.Time), guest.FormatBytes(b.Size))
 	if begun {
-		summary = "wait for the unfinished restore; if that has failed, remove what is left and " + summary
+		summary = "wait for the unfinished restore; if that has failed, remove the incomplete guest and " + summary
 	}
 	g.Status = stateStopped
 	if starts && !p.restore.recovery { // a recovery starts it in a later step

@@ -27,17 +27,17 @@ func (p *planning) redirect() guestconf.Redirect {
 // settlePassed decides for each passed disk whether the guest gets the device, or the volume with its backup.
 func (p *planning) settlePassed(r *restoration, node string) error {
 	for _, disk := range r.Passed {
-		copied := fmt.Sprintf("%s gets %s as a volume on %s, with the data of its backup, and not as %s",
+		copied := fmt.Sprintf("%s: %s is restored from the backup to a volume on %s, instead of using the device %s",
 			p.lifecycle, disk.Slot, disk.Storage, disk.Device)
 		if !disk.Declared {
 			p.warnOnce(copied)
 			continue
 		}
-		fix := fmt.Sprintf("write storage = %q for that disk in its task, in place of the device", disk.Storage)
+		fix := fmt.Sprintf("in the guest's task, replace the device of this disk with storage = %q", disk.Storage)
 		switch why := p.whyNotPassed(disk.Device, node); {
 		case why == "":
 			r.Reattach(disk)
-			p.warnOnce(fmt.Sprintf("%s gets %s back as it is now. The backup of that disk becomes an unused volume",
+			p.warnOnce(fmt.Sprintf("%s is reattached to the device %s with its current data. The backup of this disk is restored as an unused volume",
 				p.lifecycle, disk.Device))
 		case p.restore.recovery:
 			p.warnOnce(fmt.Sprintf("%s: %s; %s", copied, why, fix))
@@ -54,16 +54,16 @@ func (p *planning) whyNotPassed(device, node string) string {
 	var there bool
 	switch {
 	case !p.restore.before.IsZero():
-		return "that holds data from after the point in time"
+		return "the device contains data that is newer than the restore point"
 	case !path.IsAbs(device):
 		there = !host.Lacks(device, 0) && host.err == nil
 	case strings.HasPrefix(device, "/dev/disk/by-id/"):
 		there = host.Holds(`test -e "$1"`, device)
 	default:
-		return "that name may be another disk's by now"
+		return "the device name may now refer to a different disk"
 	}
 	if !there {
-		return node + " does not have it"
+		return node + " does not have the device"
 	}
 	return ""
 }

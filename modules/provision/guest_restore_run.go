@@ -162,9 +162,9 @@ func (l *lifecycle) comeBack(ctx context.Context, t module.Target, note restoreN
 
 // settleRestore waits for the end of the tasks about the guest, and removes the stub of a restore that has failed.
 func (l *lifecycle) settleRestore(ctx context.Context, t module.Target, node string) (made bool, err error) {
-	err = members.WaitForWork(ctx, t, fmt.Sprintf("the restore of guest %d has ended", l.ID), restoreWait, func(ctx context.Context) error {
+	err = members.WaitForWork(ctx, t, fmt.Sprintf("the restore of guest %d has finished", l.ID), restoreWait, func(ctx context.Context) error {
 		if active, err := l.beingMade(ctx, t, node); active || err != nil {
-			return cmp.Or[error](err, members.Working("its task is still running"))
+			return cmp.Or[error](err, members.Working("the Proxmox VE task is still running"))
 		}
 		return nil
 	})
@@ -178,7 +178,7 @@ func (l *lifecycle) settleRestore(ctx context.Context, t module.Target, node str
 	case err != nil:
 		return false, err
 	case !halfRestored(now.Guest, now.text):
-		return false, fmt.Errorf("somebody else has created %s meanwhile. It stays as it is", now)
+		return false, fmt.Errorf("%s was created by someone else in the meantime, and is not changed", now)
 	case now.Unfinished && !creationLock(now.Guest):
 		return true, nil
 	}

@@ -69,7 +69,7 @@ func (p *planning) admit(node *guest.Node, pr *guestconf.Proposal) error {
 	}
 	switch {
 	case host.err != nil:
-		return fmt.Errorf("check the config of %s on %s: %w", p.lifecycle, node.Name, host.err)
+		return fmt.Errorf("cannot check the config of %s on %s: %w", p.lifecycle, node.Name, host.err)
 	case len(refusals) > 0:
 		return refusals
 	case module.Performing(p.t):
@@ -87,7 +87,7 @@ func (p *planning) admit(node *guest.Node, pr *guestconf.Proposal) error {
 }
 
 func (p *planning) refusalOf(node string, f guestconf.Flaw) *module.Refusal {
-	r := p.refuse(cmp.Or(p.subject, "it")+" could not start: "+f.Saw, "a config with which it can start", f.Fix)
+	r := p.refuse(cmp.Or(p.subject, "the guest")+" could not start: "+f.Saw, "a config with which the guest can start", f.Fix)
 	r.Host = node
 	permit.Offer(r, permit.List("allow", wordOf(f)))
 	if f.AtWrite {
@@ -129,7 +129,7 @@ func (p *planning) mends(f guestconf.Flaw) string {
 	}
 	destroys := func(c forecast.Change) bool { return c.Action == module.Delete && c.Does(forecast.Guests) }
 	if forecast.Of(p.t).Some(destroys) {
-		return "an earlier task may free what it needs"
+		return "an earlier task may free a resource that the guest needs"
 	}
 	return p.mayProvide(system|forecast.Moves|forecast.Rewires|forecast.AppliesSDN, setupAt(f.Path)...)
 }
@@ -178,11 +178,11 @@ func (h *nodeHost) overdrawn(pr *guestconf.Proposal) (flaws []guestconf.Flaw) {
 		}
 		before := h.earlier.taken[h.place(name)] - h.earlier.reserved[reservation{h.ID, h.place(name)}]
 		if free, known := h.free(name); known && reserves[name]+before > free {
-			saw := fmt.Sprintf("storage %s has %s free, and its volumes need %s", name, guest.FormatBytes(free), guest.FormatBytes(reserves[name]))
+			saw := fmt.Sprintf("storage %s has %s free, but the guest's volumes need %s", name, guest.FormatBytes(free), guest.FormatBytes(reserves[name]))
 			if before > 0 {
-				saw += fmt.Sprintf(" beside the %s of earlier tasks", guest.FormatBytes(before))
+				saw += fmt.Sprintf(" in addition to the %s that earlier tasks need", guest.FormatBytes(before))
 			}
-			flaws = append(flaws, guestconf.Flaw{Saw: saw, Fix: "free space, or use another storage", AtWrite: true, OfSetup: true})
+			flaws = append(flaws, guestconf.Flaw{Saw: saw, Fix: "free up space, or use another storage", AtWrite: true, OfSetup: true})
 		}
 	}
 	return flaws
@@ -216,14 +216,14 @@ func (p *planning) judgeLiveClone(src blueprint) error {
 		return nil
 	}
 	if src.config.Current["tpmstate0"] != "" {
-		return p.refuse(src.String()+" runs and has a TPM", "a source whose TPM state can be copied", "shut it down first")
+		return p.refuse(src.String()+" is running and has a TPM", "a source whose TPM state can be copied", "shut down the source VM first")
 	}
 	node, _ := p.nodeOf(src.Guest)
 	host := &nodeHost{planning: p, node: node}
 	if key := src.config.Unmirrorable(host, host.Storage(p.Storage)); key != "" && !slices.Contains(p.Allow, cannotWrite) {
 		return p.refusalOf(src.Node, guestconf.Flaw{
-			Saw: fmt.Sprintf("%s runs, and its %s has an aio mode that storage %s cannot take", src, key, p.Storage),
-			Fix: "shut it down first, or restart it with aio=threads for that disk", AtWrite: true,
+			Saw: fmt.Sprintf("%s is running, and its %s uses an aio mode that storage %s does not support", src, key, p.Storage),
+			Fix: "shut down the source VM first, or restart it with aio=threads for that disk", AtWrite: true,
 		})
 	}
 	return nil

@@ -25,7 +25,7 @@ func StartRefusals(ctx context.Context, t module.Target, ids ...int) (refusals m
 		return nil
 	}
 	unknown := func(err error) *module.Refusal {
-		return &module.Refusal{Saw: "whether guests can start again is not known: " + err.Error(), Want: "an answer", Look: "pxrun status"}
+		return &module.Refusal{Saw: "cannot determine whether the guests can start again: " + err.Error(), Want: "a successful start check", Look: "pxrun status"}
 	}
 	e, done := earlierOf(t)
 	defer done()
@@ -93,7 +93,7 @@ func (p *planning) admitCommand(g guest.Guest) error {
 	said := strings.TrimSpace(string(r.Stderr))
 	refusal := p.refusalOf(g.Node, guestconf.Flaw{
 		Saw: said[strings.LastIndexByte(said, '\n')+1:],
-		Fix: fmt.Sprintf("it is still running. Correct the task, or drop a pending change with: qm set %d --revert OPTION", g.ID),
+		Fix: fmt.Sprintf("the VM is still running. Correct the task, or drop a pending change with: qm set %d --revert OPTION", g.ID),
 	})
 	refusal.Look = fmt.Sprint("qm pending ", g.ID)
 	return refusal

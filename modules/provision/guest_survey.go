@@ -75,7 +75,7 @@ type shelf struct {
 
 func (s shelf) String() string { return strings.TrimSuffix(s.name+"@"+s.node, "@") }
 
-var errAway = errors.New("it is disabled, or its node is offline")
+var errAway = errors.New("the storage is disabled, or its node is offline")
 
 // shelves are the storages that may hold one of the kinds of content.
 func (p *planning) shelves(contents ...string) (all []shelf) {
@@ -181,7 +181,7 @@ func fetchList[T any](ctx context.Context, t module.Target, nodes []string, c ap
 			err = api.Do(ctx, conn, c, &all)
 		}
 		if err == nil && all == nil {
-			err = fmt.Errorf("%s: the answer is empty", c)
+			err = fmt.Errorf("%s: the response is empty", c)
 		}
 		return all, err
 	})

@@ -29,7 +29,7 @@ func (p *planning) findOtherDevices(g guest.Guest, have guestconf.Config) {
 		name, _, _ := strings.Cut(other, " (")
 		finding.Report(p.t, finding.Finding{
 			Subject: name + " of " + g.String(), State: finding.Overruled,
-			Text: g.String() + " has " + other + ", which its task does not declare", Fix: "declare it, or take it off the guest",
+			Text: g.String() + " has " + other + ", which its task does not declare", Fix: "declare it in the task, or remove it from the guest",
 		})
 	}
 }

@@ -55,7 +55,7 @@ func (p *planning) planUpdate(g guest.Guest, have guestconf.Config, marked bool)
 	case len(refusals) > 0:
 		return nil, refusals
 	case len(edit.Destroy) > 0 && !p.named:
-		return nil, p.refuse("the task destroys a disk, and has no name", "the guest's name as well as its id", fmt.Sprintf("set name = %q", p.name))
+		return nil, p.refuse("the task destroys a disk, but does not set name", "the guest's name as well as its id", fmt.Sprintf("set name = %q", p.name))
 	}
 	for _, v := range edit.Destroy {
 		if err := p.unshared(v.ID); err != nil {
@@ -129,7 +129,7 @@ func (p *planning) planEdit(d guest.Detail, env guestconf.Env, edit guestconf.Ed
 	}
 	switch {
 	case p.template() && !d.Template && (env.Running || len(d.Snapshots) > 0):
-		return nil, p.refuse(d.String()+" runs or has snapshots", "a stopped guest without snapshots, to make it a template",
+		return nil, p.refuse(d.String()+" is running or has snapshots", "a stopped guest without snapshots, to make it a template",
 			`set state = "stopped", and delete its snapshots`)
 	case p.template() && !d.Template:
 		changes = append(changes, module.Change{
@@ -140,12 +140,12 @@ func (p *planning) planEdit(d guest.Detail, env guestconf.Env, edit guestconf.Ed
 	case env.Running && edit.NeedsStart() && p.Restart && (settled || !edit.Empty()):
 		changes = append(changes, p.restarting(d.Guest, env, edit.Empty()))
 	case env.Running && len(edit.Pending) > 0:
-		text := fmt.Sprintf("%s takes %s only at its next start", d, strings.Join(edit.Pending, ", "))
+		text := fmt.Sprintf("%s applies the changes to %s only at its next start", d, strings.Join(edit.Pending, ", "))
 		if len(edit.Unplugged) > 0 && settled {
-			text = fmt.Sprintf("%s has not taken %s yet", d, strings.Join(edit.Pending, ", "))
+			text = fmt.Sprintf("%s has not applied the changes to %s yet", d, strings.Join(edit.Pending, ", "))
 			changes = append(changes, p.replugging(d.Guest, env, edit))
 		}
-		p.report(d.Guest, finding.Pending, text, "restart = true restarts it")
+		p.report(d.Guest, finding.Pending, text, "set restart = true to restart the guest")
 	}
 	return append(changes, power...), nil
 }
@@ -372,7 +372,7 @@ func (l *lifecycle) restart(ctx context.Context, t module.Target, env guestconf.
 			return err
 		}
 		if edit, _ := guestconf.Compare(now.config(), l.want, env); !now.Running() || len(edit.Pending) > 0 {
-			return watch(fmt.Errorf("it has not started with its changes; check: pvenode task list --vmid %d", l.ID))
+			return watch(fmt.Errorf("the guest has not restarted with the changes; check: pvenode task list --vmid %d", l.ID))
 		}
 		return nil
 	}

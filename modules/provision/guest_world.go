@@ -101,7 +101,7 @@ func lookAtGuests(ctx context.Context, t module.Target, gate string, joins int, 
 		if err != nil {
 			return nil, &module.Refusal{
 				Gate: gate, Saw: err.Error(), Want: guest.WantReadable,
-				Look: "pvecm status; ls /etc/pve/nodes", Fix: "bring offline nodes back, or run it again",
+				Look: "pvecm status; ls /etc/pve/nodes", Fix: "bring offline nodes back, or try again",
 			}
 		}
 		w.nodes, w.coming = view.Nodes, view.Coming

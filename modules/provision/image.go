@@ -134,7 +134,7 @@ func readCopies(ctx context.Context, t module.Target, store imageStore, places [
 		if p := places[i]; err != nil && store.forecast == "" {
 			refusals = append(refusals, &module.Refusal{
 				Host: p.node, Gate: "image " + p.volume(), Saw: fmt.Sprintf("storage %s cannot be read: %v", p.storage, err),
-				Want: "an active storage", Look: "pvesm status --storage " + p.storage, Fix: "repair the storage, or leave the node out with --limit",
+				Want: "an active storage", Look: "pvesm status --storage " + p.storage, Fix: "repair the storage, or exclude the node with --limit",
 			})
 		}
 	}
@@ -182,8 +182,8 @@ func (p imagePlan) provide(ctx context.Context, t module.Target, o imageOrigin) 
 		case o.unlisted != nil && o.update == nil:
 			return nil, o.unlisted
 		case follows && have.exists && user >= 0:
-			t.Warn(at.node, fmt.Sprintf("%s may differ from what the publisher lists now, and stays: guest %d uses it. "+
-				"To fetch the listed one, set another name", p.volume(), users[user].id))
+			t.Warn(at.node, fmt.Sprintf("%s may differ from the currently published file, but is not replaced because guest %d uses it. "+
+				"To download the published file, set a different name", p.volume(), users[user].id))
 		case p.content == snippets:
 			changes = append(changes, p.writeSnippet(at, have, o, renewedBy(at, users)))
 		default:
@@ -195,13 +195,13 @@ func (p imagePlan) provide(ctx context.Context, t module.Target, o imageOrigin) 
 	}
 	if len(changes) > 0 && o.update != nil {
 		if r, ok := errors.AsType[*module.Refusal](o.unlisted); ok && !module.Performing(t) {
-			t.Warn(r.Host, fmt.Sprintf("%s: by its old index, %s", r.Gate, r.Saw))
+			t.Warn(r.Host, fmt.Sprintf("%s: according to the outdated template index, %s", r.Gate, r.Saw))
 		}
 		changes = slices.Insert(changes, 0, *o.update)
 	}
 	if len(changes) > 0 && o.hidden {
 		t.Warn("", "Proxmox VE writes the whole URL of "+p.name+" to the node's task log, with any password or token in it. "+
-			"Use one that expires, or download the file yourself and use source")
+			"Use a URL that expires, or download the file yourself and use source")
 	}
 	return changes, nil
 }
@@ -231,7 +231,7 @@ func (p imagePlan) fetchImage(at imagePlace, have imageCopy, o imageOrigin) modu
 	case o.checksum == "" && o.pin != "":
 		c.After, c.Slots[o.pin] = map[string]any{"checksum": "(recorded at the first download)", "from": o.shown}, 1
 	case o.checksum == "":
-		c.After, c.Predicted = map[string]any{"from": o.shown}, "its list of checksums cannot be read before the earlier tasks"
+		c.After, c.Predicted = map[string]any{"from": o.shown}, "the checksum list cannot be read until the earlier tasks have run"
 	}
 	c.Apply = func(ctx context.Context, t module.Target) error {
 		if done, err := at.provided(ctx, t, o); done || err != nil {
@@ -282,15 +282,15 @@ func (p imagePlan) remove(ctx context.Context, t module.Target) ([]module.Change
 	var using []string
 	for _, u := range users {
 		if u.plannedFor(t, module.Update) {
-			p.forecast = fmt.Sprintf("guest %d uses it, and is changed by an earlier task", u.id)
+			p.forecast = fmt.Sprintf("guest %d uses the file, but an earlier task changes that guest", u.id)
 		} else {
 			using = append(using, fmt.Sprintf("guest %d (%s)", u.id, u.key))
 		}
 	}
 	if len(using) > 0 {
 		return nil, &module.Refusal{
-			Gate: "remove " + p.volume(), Saw: "used by " + strings.Join(using, ", "), Want: "a file that no guest or snapshot names",
-			Look: "grep -rF " + p.volume() + " /etc/pve/nodes", Fix: "take it out of these guests and their snapshots first",
+			Gate: "remove " + p.volume(), Saw: "used by " + strings.Join(using, ", "), Want: "a file that no guest or snapshot uses",
+			Look: "grep -rF " + p.volume() + " /etc/pve/nodes", Fix: "remove the file from these guests and their snapshots first",
 		}
 	}
 	var changes []module.Change

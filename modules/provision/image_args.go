@@ -19,13 +19,13 @@ import (
 
 type imageArgs struct {
 	Storage  string      `hcl:"storage" doc:"The storage that holds the file."`
-	URL      secret.Text `hcl:"url,optional" doc:"Where the nodes download it from, by HTTP or HTTPS; or an OCI image, such as docker://nginx:1.27."`
+	URL      secret.Text `hcl:"url,optional" doc:"The HTTP or HTTPS URL from which the nodes download the file, or an OCI image such as docker://nginx:1.27."`
 	Template string      `hcl:"template,optional" doc:"A container template as pveam names it, with or without its version: debian-13-standard."`
 	Source   schema.Path `hcl:"source,optional" doc:"A local file to upload."`
-	Content  secret.Text `hcl:"content,optional" doc:"The text of a snippet; may be secret, and is then never shown."`
-	Checksum string      `hcl:"checksum,optional" doc:"The checksum of the file at url or source, before it is unpacked: sha256:HEX or sha512:HEX; the URL of the publisher's list; or none, to keep to the first download. Required with an HTTP URL."`
-	Name     string      `hcl:"name,optional" doc:"The file's name on the storage. By default it follows from url or source."`
-	Type     string      `hcl:"type,optional" doc:"The content type. By default it follows from the name." oneof:"import iso vztmpl snippets"`
+	Content  secret.Text `hcl:"content,optional" doc:"The text of a snippet. If the text is a secret, it is never shown."`
+	Checksum string      `hcl:"checksum,optional" doc:"The checksum of the file at url or source, before unpacking. Use sha256:HEX, sha512:HEX or the URL of a checksum list. With none, later downloads must match the first download. Required with an HTTP URL."`
+	Name     string      `hcl:"name,optional" doc:"The file's name on the storage. By default it is derived from url or source."`
+	Type     string      `hcl:"type,optional" doc:"The content type. By default it is derived from the name." oneof:"import iso vztmpl snippets"`
 	Ensure   string      `hcl:"ensure,optional" doc:"Whether the file must exist." default:"present" oneof:"present absent"`
 }
 
@@ -92,22 +92,22 @@ func (a imageArgs) Validate() error {
 	needed, pulled := a.Ensure != "absent", a.Template != "" || a.reference() != ""
 	switch {
 	case origins > 1 || origins == 0 && needed:
-		return errors.New("give exactly one of url, template, source and content")
+		return errors.New("set exactly one of url, template, source and content")
 	case a.URL.Given() && a.address() == nil && !pulled:
-		return schema.At("url", errors.New("write https://HOST/PATH or http://HOST/PATH, with special characters escaped; "+
-			"or docker://NAME:TAG, since Proxmox VE pulls no OCI image by its digest"))
+		return schema.At("url", errors.New("use https://HOST/PATH or http://HOST/PATH, with special characters escaped; "+
+			"or docker://NAME:TAG. Proxmox VE cannot pull an OCI image by its digest"))
 	case a.Template != "" && !templateName.MatchString(a.Template):
-		return schema.At("template", errors.New("write a name that pveam available lists, such as debian-13-standard"))
+		return schema.At("template", errors.New("use a name from the output of pveam available, such as debian-13-standard"))
 	case pulled && a.Checksum != "" && a.Checksum != noChecksum:
-		return schema.At("checksum", errors.New("pveam's index or the registry has the checksum: remove checksum"))
+		return schema.At("checksum", errors.New("remove checksum: the pveam index or the registry provides the checksum"))
 	case a.address() != nil && a.Checksum == "" && needed:
 		return schema.At("url", errors.New(`a download needs checksum = "sha256:HEX", or the URL of the publisher's SHA256SUMS or `+
-			`SHA512SUMS. If there is none, checksum = "none" records the digest at the first download and keeps to it`))
+			`SHA512SUMS. If no checksum is published, set checksum = "none": later downloads must then match the first download`))
 	case a.digest() == "" && a.list() == nil && strings.HasPrefix(a.Checksum, "sha"):
 		return schema.At("checksum", fmt.Errorf("%q is not a valid digest: write sha256: and 64 hexadecimal digits, or sha512: and 128", a.Checksum))
 	case a.Checksum != "" && a.digest() == "" && !pulled && (a.address() == nil || a.list() == nil && a.Checksum != noChecksum):
-		return schema.At("checksum", errors.New("write sha256: and 64 hexadecimal digits, or sha512: and 128; "+
-			`for a download also the URL of a list of checksums, or "none"`))
+		return schema.At("checksum", errors.New("use sha256: with 64 hexadecimal digits, or sha512: with 128. "+
+			`For a download, you can also use the URL of a checksum list, or "none"`))
 	}
 	f, err := a.file()
 	switch {
@@ -116,12 +116,12 @@ func (a imageArgs) Validate() error {
 	case a.Template != "" && (f.content != "vztmpl" || a.Name != ""):
 		return schema.At("template", errors.New("a template keeps the name that pveam gives it: remove name and type"))
 	case a.reference() != "" && (f.content != "vztmpl" || path.Ext(f.name) != ".tar"):
-		return schema.At("url", errors.New("an OCI image is a container template, and its name ends in .tar"))
+		return schema.At("url", errors.New("an OCI image is a container template, so its name must end in .tar"))
 	case a.URL.Given() && f.content == snippets:
-		return schema.At("url", fmt.Errorf("%s is not named like a disk image, an ISO or a container template, and Proxmox VE "+
-			"downloads no snippets: set name with the right ending, or use source", f.name))
+		return schema.At("url", fmt.Errorf("%s does not have the file extension of a disk image, an ISO or a container template, and Proxmox VE "+
+			"cannot download snippets: set name with the correct extension, or use source", f.name))
 	case a.Content.Given() && f.content != snippets:
-		return schema.At("content", fmt.Errorf("only a snippet has content, and %s is of type %s: use url or source", f.name, f.content))
+		return schema.At("content", fmt.Errorf("content is valid only for snippets, but %s is of type %s: use url or source", f.name, f.content))
 	}
 	return nil
 }
@@ -204,13 +204,13 @@ func (a imageArgs) file() (imageFile, error) {
 	f := imageFile{storage: a.Storage, name: cmp.Or(a.Name, a.defaultName(origin, unpacker != ""))}
 	switch safe := unsafeInName.ReplaceAllString(f.name, "_"); {
 	case f.name == "":
-		return f, schema.At("name", errors.New("set name: it does not follow from the other arguments"))
+		return f, schema.At("name", errors.New("set name: the file name cannot be derived from the other arguments"))
 	case f.name != safe:
-		return f, schema.At("name", fmt.Errorf("use letters, digits, dots, _ and -, and begin with no dot or -: name = %q", safe))
+		return f, schema.At("name", fmt.Errorf("use only letters, digits, dots, _ and -, and do not start with a dot or -. For example: name = %q", safe))
 	case len(f.name) > 180:
 		return f, schema.At("name", errors.New("set a name of at most 180 characters"))
 	case a.Type == "" && path.Ext(f.name) == ".img":
-		return f, schema.At("name", errors.New(`a disk image must end in .qcow2 or .raw, as its format is; for a CD, set type = "iso"`))
+		return f, schema.At("name", errors.New(`the name of a disk image must end in .qcow2 or .raw, matching its format. For a CD image, set type = "iso"`))
 	}
 	for _, kind := range imageTypes {
 		fits := kind.form.MatchString(f.name)

@@ -68,7 +68,7 @@ func (a imageArgs) origin(t module.Target, f imageFile) (imageOrigin, error) {
 	text := []byte(o.text.Reveal())
 	sum := fmt.Sprintf("sha256:%x", sha256.Sum256(text))
 	if o.checksum != "" && o.checksum != sum && o.checksum != fmt.Sprintf("sha512:%x", sha512.Sum512(text)) {
-		return o, fmt.Errorf("checksum: the snippet %s has another one; correct it, or leave it out", f.name)
+		return o, fmt.Errorf("the snippet %s does not match checksum: correct or remove checksum", f.name)
 	}
 	plain, err := unixText(string(text))
 	if err != nil {
@@ -87,7 +87,7 @@ func (a imageArgs) origin(t module.Target, f imageFile) (imageOrigin, error) {
 // byte order mark, and the carriage returns of a script.
 func unixText(text string) (string, error) {
 	if strings.HasPrefix(text, "\xff\xfe") || strings.HasPrefix(text, "\xfe\xff") {
-		return "", errors.New("it is UTF-16, which cloud-init ignores; save it as UTF-8")
+		return "", errors.New("the file is UTF-16, which cloud-init ignores; save it as UTF-8")
 	}
 	text = strings.TrimPrefix(text, "\uFEFF")
 	if first, _, _ := strings.Cut(text, "\n"); strings.HasPrefix(first, "#!") && strings.HasSuffix(first, "\r") {
@@ -104,7 +104,7 @@ func (o *imageOrigin) readSource(t module.Target, f imageFile) error {
 	case !info.Mode().IsRegular():
 		return fmt.Errorf("%s is not a regular file", o.source)
 	case f.content == snippets && info.Size() > snippetLimit:
-		return fmt.Errorf("%s is too large for a snippet: if it is an image, set name with the ending of its format", o.source)
+		return fmt.Errorf("%s is too large for a snippet: if it is an image, set name with the file extension of its format", o.source)
 	case f.content == snippets:
 		text, err := os.ReadFile(o.source)
 		o.text = secret.Plain(string(text))

@@ -94,15 +94,15 @@ func (s imageStore) refuse(f imageFile) *module.Refusal {
 	r := &module.Refusal{Gate: "image " + f.volume(), Want: "an enabled storage for " + f.content, Look: "cat /etc/pve/storage.cfg"}
 	switch {
 	case !s.exists:
-		r.Saw, r.Fix = "there is no storage "+s.ID, "correct storage, or add it in an earlier task"
+		r.Saw, r.Fix = "there is no storage "+s.ID, "correct the storage name, or add the storage in an earlier task"
 	case s.root() == "":
-		r.Saw = fmt.Sprintf("storage %s is of type %s, which holds no files", s.ID, s.Type)
-		r.Fix = "name a storage of type dir, nfs, cifs or cephfs"
+		r.Saw = fmt.Sprintf("storage %s is of type %s, which is not file-based", s.ID, s.Type)
+		r.Fix = "use a storage of type dir, nfs, cifs or cephfs"
 	case s.Is("disable"):
-		r.Saw, r.Fix = "storage "+s.ID+" is disabled", "enable it in an earlier task"
+		r.Saw, r.Fix = "storage "+s.ID+" is disabled", "enable the storage in an earlier task"
 	case storage.Rejects(s.Section, f.content):
 		held := storage.Content(s.Section)
-		r.Saw = fmt.Sprintf("storage %s holds only %s", s.ID, strings.Join(held, ", "))
+		r.Saw = fmt.Sprintf("storage %s allows only the content types %s", s.ID, strings.Join(held, ", "))
 		held = append(slices.DeleteFunc(slices.Clone(held), func(c string) bool { return c == "none" }), f.content)
 		kind := "of type " + s.Type
 		if s.Type == "dir" {
@@ -128,8 +128,8 @@ func (s imageStore) places(t module.Target, view *members.View, f imageFile) ([]
 	nodes := slices.DeleteFunc(slices.Clone(allowed), func(n string) bool { return !slices.Contains(hosts, n) || !t.Selected(n) })
 	if len(nodes) == 0 {
 		return nil, &module.Refusal{
-			Gate: "image " + f.volume(), Saw: fmt.Sprintf("storage %s is only on %s", s.ID, cmp.Or(strings.Join(allowed, ", "), "other nodes")),
-			Want: "a node of the task that has the storage", Look: "cat /etc/pve/storage.cfg", Fix: "add one of them to the task's hosts and to --limit",
+			Gate: "image " + f.volume(), Saw: fmt.Sprintf("storage %s is available only on %s", s.ID, cmp.Or(strings.Join(allowed, ", "), "other nodes")),
+			Want: "a node of the task that has the storage", Look: "cat /etc/pve/storage.cfg", Fix: "add one of these nodes to the task's hosts and to --limit",
 		}
 	}
 	if storage.Shared(s.Section) {
@@ -165,7 +165,7 @@ const (
 	shownLimit = 32 << 10
 )
 
-var errNotMounted = errors.New("it is not mounted")
+var errNotMounted = errors.New("the storage is not mounted")
 
 // read looks at the place. As Proxmox VE does before any use, it lets the node mount the storage if it has not.
 func (p imagePlace) read(ctx context.Context, t module.Target) (imageCopy, error) {

@@ -67,11 +67,11 @@ func listedDigest(text, file, list string) (string, error) {
 	slices.Sort(found)
 	switch found = slices.Compact(found); {
 	case len(names) == 0:
-		return "", fmt.Errorf("it has no SHA-256 or SHA-512 sums, neither of %s nor of another file", base)
+		return "", fmt.Errorf("the list has no SHA-256 or SHA-512 checksum for %s or any other file", base)
 	case len(found) == 0:
-		return "", fmt.Errorf("it does not list %s; the nearest are %s", base, nearest(base, names))
+		return "", fmt.Errorf("the list does not contain %s; the most similar names are %s", base, nearest(base, names))
 	case len(found) > 2 || len(found) == 2 && len(found[0]) == len(found[1]):
-		return "", fmt.Errorf("it lists %s with different checksums: %s", base, strings.Join(found, ", "))
+		return "", fmt.Errorf("the list contains %s with different checksums: %s", base, strings.Join(found, ", "))
 	}
 	return found[0], nil
 }
@@ -114,7 +114,7 @@ func (o imageOrigin) readList(ctx context.Context, t module.Target, node string)
 	}
 	refusal := &module.Refusal{
 		Host: node, Gate: "checksum of " + o.shown, Want: "a list with one checksum of the file", Look: "wget -O- " + shownURL(o.list),
-		Fix: `correct the URLs, or write the digest itself: checksum = "sha256:HEX"`,
+		Fix: `correct the URLs, or set the checksum directly: checksum = "sha256:HEX"`,
 	}
 	switch said := strings.Join(strings.Fields(string(r.Stderr)), " "); {
 	case r.Exit == 4:

@@ -66,16 +66,16 @@ func (x applianceIndex) find(name string) (appliance, error) {
 	}
 	r := &module.Refusal{
 		Host: x.node, Gate: "template " + name, Want: "the name of one template", Look: "pveam available",
-		Saw: "pveam has no such template; the nearest are " + nearest(name, names),
+		Saw: "pveam has no such template; the most similar names are " + nearest(name, names),
 		Fix: "correct the name; for a template that was published today, run pveam update",
 	}
 	if len(found) == 1 {
 		return entry, nil
 	} else if slices.Sort(found); len(found) > 1 {
-		r.Saw, r.Fix = "the name fits "+strings.Join(found, ", "), "write the whole name"
+		r.Saw, r.Fix = "the name matches "+strings.Join(found, ", "), "use the full name"
 	} else if len(foreign) > 0 {
-		r.Saw = "pveam has this template only for another architecture than the node's: " + strings.Join(foreign, ", ")
-		r.Fix = "choose a template that pveam lists for the node's architecture, or give the URL of one"
+		r.Saw = "pveam does not have this template for the node's architecture, only: " + strings.Join(foreign, ", ")
+		r.Fix = "choose a template that pveam lists for the node's architecture, or specify a template URL"
 	} else if len(names) == 0 {
 		r.Saw, r.Fix = "pveam lists no templates at all", "run pveam update, and see /var/log/pveam.log"
 	}
@@ -116,13 +116,13 @@ func (x applianceIndex) updating(name string) *module.Change {
 	id := "templates@" + x.node
 	return &module.Change{
 		ID: id, Host: x.node, Action: module.Run, Summary: "update the index of container templates", Slots: map[string]int{id: 1},
-		Predicted: "the index of templates is old", Invalidates: func() bool { return true },
+		Predicted: "the template index is outdated", Invalidates: func() bool { return true },
 		Apply: func(ctx context.Context, t module.Target) error {
 			update := transport.Command{Script: indexIsCurrent + " || pveam update", Timeout: 10 * time.Minute}
 			_, failed := members.Run(ctx, t, x.node, "pveam update", update) // it may fail for one of its sources only
 			now, err := readIndex(ctx, t, x.node)
 			if err == nil && !now.current {
-				err = fmt.Errorf("%s: the index of templates is still old: see /var/log/pveam.log", x.node)
+				err = fmt.Errorf("%s: the template index is still outdated: see /var/log/pveam.log", x.node)
 				return module.Untouched(errors.Join(err, failed))
 			}
 			if err == nil {
@@ -147,12 +147,12 @@ func (p imagePlace) refuseOCI(ctx context.Context, t module.Target, pulls bool) 
 		return err
 	case !ociImages.In(installed):
 		return &module.Refusal{
-			Host: p.node, Gate: gate, Saw: ociImages.Saw(installed) + " has no OCI images and no .tar templates", Look: ociImages.Look(),
+			Host: p.node, Gate: gate, Saw: ociImages.Saw(installed) + " does not support OCI images or .tar templates", Look: ociImages.Look(),
 			Want: "Proxmox VE 9.1, with " + ociImages.Want(), Fix: "upgrade the node, or use a compressed system template",
 		}
 	case pulls && r.Exit != 0:
 		return &module.Refusal{
-			Host: p.node, Gate: gate, Saw: "skopeo is not installed", Want: "the program with which Proxmox VE pulls OCI images",
+			Host: p.node, Gate: gate, Saw: "skopeo is not installed", Want: "skopeo, which Proxmox VE uses to pull OCI images",
 			Look: "dpkg-query -W skopeo", Fix: "install skopeo in an earlier package task",
 		}
 	}

@@ -39,7 +39,7 @@ func readImageUsers(ctx context.Context, t module.Target, node, volume string) (
 		return nil, err
 	}
 	if r.Exit != 0 {
-		return nil, fmt.Errorf("%s: read the guests in /etc/pve/nodes: exit %d: %s", node, r.Exit, strings.TrimSpace(string(r.Stderr)))
+		return nil, fmt.Errorf("%s: cannot read the guests in /etc/pve/nodes: exit %d: %s", node, r.Exit, strings.TrimSpace(string(r.Stderr)))
 	}
 	return slices.DeleteFunc(parseImageUsers(string(r.Stdout), volume), func(u imageUser) bool {
 		return u.plannedFor(t, module.Delete)

@@ -133,7 +133,7 @@ func (p imagePlace) fetch(ctx context.Context, t module.Target, o imageOrigin) e
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), imageReadSeconds*time.Second)
 	defer cancel()
 	if _, failed := p.run(ctx, t, "clean up after", "tidy"); failed != nil {
-		t.Warn(p.node, fmt.Sprintf("%s/%s* may be left; the next apply removes it", p.dir, p.stem()))
+		t.Warn(p.node, fmt.Sprintf("the temporary files %s/%s* may remain; the next apply removes them", p.dir, p.stem()))
 	}
 	return err
 }

@@ -118,9 +118,9 @@ func (o original) signsOfLife(h heard, reused []string) (alive module.Refusals) 
 			Host: o.from,
 			Gate: "no copy runs beside " + o.name,
 			Saw:  address + " " + saw,
-			Want: "an original that is off",
+			Want: "an original that is powered off",
 			Look: look,
-			Fix:  "switch it off. A node remembers an answer for a minute, and a MAC address for five",
+			Fix:  "power off the original, then wait: a node caches a response for one minute and a MAC address for five minutes",
 		}, permit.List("reused_addresses", address).Then(", if another machine has that address now")))
 	}
 	for _, r := range h.answers {
@@ -130,7 +130,7 @@ func (o original) signsOfLife(h heard, reused []string) (alive module.Refusals) 
 	}
 	for _, mac := range slices.Compact(slices.Sorted(slices.Values(o.macs))) {
 		if h.macs[mac] {
-			refuse(mac, "sends frames", "bridge fdb show | grep "+mac)
+			refuse(mac, "sends network traffic", "bridge fdb show | grep "+mac)
 		}
 	}
 	return alive

@@ -22,37 +22,37 @@ import (
 var recoveryDoc string
 
 type recoveryArgs struct {
-	Step string `hcl:"step" oneof:"check terms restore start complete choose report" doc:"Which step it is." example:"\"restore\""`
+	Step string `hcl:"step" oneof:"check terms restore start complete choose report" doc:"The recovery step to run." example:"\"restore\""`
 
-	From   []string `hcl:"from,optional" doc:"The storages with the backups (default: all that take backups)."`
-	Before string   `hcl:"restore_before,optional" doc:"Take no backup from after this time, as in vm."`
-	Newest bool     `hcl:"newest,optional" doc:"Take the newest backup, even if an older one is verified."`
-	Guests []int    `hcl:"guests,optional" each_min:"100" doc:"Choose these guests. Without guests, guest_tags and pools, all are chosen."`
-	Tags   []string `hcl:"guest_tags,optional" doc:"Choose the guests with one of these tags."`
-	Pools  []string `hcl:"pools,optional" doc:"Choose the guests of these pools."`
-	Except []int    `hcl:"except,optional" each_min:"100" doc:"Guests that are left out."`
+	From   []string `hcl:"from,optional" doc:"The storages with the backups (default: all backup storages)."`
+	Before string   `hcl:"restore_before,optional" doc:"Ignore backups created after this time, as in the vm module."`
+	Newest bool     `hcl:"newest,optional" doc:"Use the newest backup instead of preferring an older, verified backup."`
+	Guests []int    `hcl:"guests,optional" each_min:"100" doc:"The IDs of the guests to recover. If guests, guest_tags and pools are all omitted, all guests are selected."`
+	Tags   []string `hcl:"guest_tags,optional" doc:"Select the guests with one of these tags."`
+	Pools  []string `hcl:"pools,optional" doc:"Select the guests in these pools."`
+	Except []int    `hcl:"except,optional" each_min:"100" doc:"The IDs of guests to exclude."`
 
-	Backups map[string]string `hcl:"backups,optional" doc:"For a guest's ID, the volume ID of the backup to take."`
-	Forget  []string          `hcl:"forget,optional" doc:"Arguments of recover whose values from earlier runs no longer hold."`
-	Unasked []string          `hcl:"unasked_clusters,optional" doc:"Other clusters of the site that are not asked for originals."`
+	Backups map[string]string `hcl:"backups,optional" doc:"The backups to restore, as a map from guest ID to volume ID."`
+	Forget  []string          `hcl:"forget,optional" doc:"Arguments of recover whose saved values from earlier runs are discarded."`
+	Unasked []string          `hcl:"unasked_clusters,optional" doc:"Other clusters of the site that pxrun does not search for the original guests."`
 
-	Storages   map[string]string `hcl:"storages,optional" doc:"The new storage for each old one; * stands for all others."`
-	Bridges    map[string]string `hcl:"bridges,optional" doc:"The new bridge for each old one; * stands for all others."`
-	PerNode    int               `hcl:"per_node,optional" default:"2" min:"1" doc:"How many restores run at once on a node."`
-	PerStorage int               `hcl:"per_storage,optional" default:"2" min:"1" doc:"How many restores write to a storage at once."`
-	Overcommit bool              `hcl:"overcommit,optional" doc:"Restore although the full size of the disks does not fit."`
+	Storages   map[string]string `hcl:"storages,optional" doc:"A map from old to new storage names. The key * matches all other storages."`
+	Bridges    map[string]string `hcl:"bridges,optional" doc:"A map from old to new bridge names. The key * matches all other bridges."`
+	PerNode    int               `hcl:"per_node,optional" default:"2" min:"1" doc:"How many restores run in parallel on a node."`
+	PerStorage int               `hcl:"per_storage,optional" default:"2" min:"1" doc:"How many restores write to a storage in parallel."`
+	Overcommit bool              `hcl:"overcommit,optional" doc:"Restore guests even if the full size of their disks exceeds the free space."`
 
 	Start       string            `hcl:"start,optional" default:"auto" oneof:"auto all none" doc:"Which restored guests are started."`
 	StayStopped []int             `hcl:"stay_stopped,optional" doc:"Guests that are not started."`
-	Gates       map[string]string `hcl:"gates,optional" doc:"For a startup order, the gate block that must pass before later guests start. ask waits for a person."`
+	Gates       map[string]string `hcl:"gates,optional" doc:"A map from startup order to the gate block that must pass before later guests start. The value ask waits for your confirmation."`
 
-	OldNodes []netip.Addr `hcl:"old_nodes,optional" doc:"Addresses of the old cluster, none of which may answer."`
-	OldIsOff bool         `hcl:"old_is_off,optional" doc:"Confirms that the originals are off, so that nobody is asked."`
-	Reused   []string     `hcl:"reused_addresses,optional" doc:"IP and MAC addresses of originals that other machines have now."`
+	OldNodes []netip.Addr `hcl:"old_nodes,optional" doc:"Addresses of the old cluster's nodes. The recovery is refused if any address responds."`
+	OldIsOff bool         `hcl:"old_is_off,optional" doc:"Confirms that the old cluster and the original guests are powered off, so that pxrun does not prompt for it."`
+	Reused   []string     `hcl:"reused_addresses,optional" doc:"IP and MAC addresses of the original guests that other hosts now use."`
 
-	Lost    map[string]int `hcl:"lost_seconds,optional" doc:"For report: the age of each drilled guest's backup."`
-	Took    map[string]int `hcl:"took_seconds,optional" doc:"For report: how long each took to come back."`
-	Missing []int          `hcl:"missing,optional" doc:"For report: the chosen guests that did not come back."`
+	Lost    map[string]int `hcl:"lost_seconds,optional" doc:"For the report step: the age of each tested guest's backup."`
+	Took    map[string]int `hcl:"took_seconds,optional" doc:"For the report step: how long the recovery of each guest took."`
+	Missing []int          `hcl:"missing,optional" doc:"For the report step: the selected guests that were not recovered."`
 }
 
 // Traits implements traits.Declarer.
@@ -79,8 +79,8 @@ func (a *recoveryArgs) Recovers() bool { return a.Step == "restore" || a.Step ==
 func (*recoveryArgs) AsksGates() {}
 
 type recoveryOut struct {
-	Backups map[string]string `hcl:"backups" doc:"Of choose: the volume ID of each chosen guest's backup."`
-	Missing []int             `hcl:"missing" doc:"Of choose: the chosen guests without a backup."`
+	Backups map[string]string `hcl:"backups" doc:"From the choose step: the volume ID of each selected guest's backup."`
+	Missing []int             `hcl:"missing" doc:"From the choose step: the selected guests that have no backup."`
 }
 
 // recovery is one plan of one step. Its planning is of no guest.
@@ -101,7 +101,7 @@ type recovery struct {
 
 func recoveryModule() module.Module {
 	return module.Define(module.Spec{
-		Name: "recovery", Summary: "Do one step of restoring lost guests from their backups", Doc: recoveryDoc,
+		Name: "recovery", Summary: "Run one step of restoring lost guests from their backups", Doc: recoveryDoc,
 		Scope: module.PerCluster, ExplicitFacts: true, Purpose: module.Procedure,
 	}, module.Funcs[recoveryArgs, recoveryOut]{
 		Plan: func(ctx context.Context, t module.Target, a recoveryArgs) ([]module.Change, error) {

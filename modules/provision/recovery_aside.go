@@ -20,14 +20,14 @@ import (
 )
 
 // tryAgain is the fix of a problem that only its own words explain.
-const tryAgain = "fix the cause, then run it again"
+const tryAgain = "fix the cause, then run the recovery again"
 
 // setAside lets the run go on without a guest. It reports false in a run that stops at a failure.
 func (p *planning) setAside(g guest.Guest, why *module.Refusal) bool {
 	ledger := salvage.Of(p.t)
 	if ledger != nil && ledger.Guest(g.ID) == nil {
 		p.noteAside(g, why)
-		p.t.Warn("", fmt.Sprintf("%s is left out: %s; %s", g, why.Saw, cmp.Or(why.Fix, tryAgain)))
+		p.t.Warn("", fmt.Sprintf("%s is skipped: %s; %s", g, why.Saw, cmp.Or(why.Fix, tryAgain)))
 	}
 	return ledger != nil
 }
@@ -54,8 +54,8 @@ func (r *recovery) leaveStranded(lost []int, notes map[int]*restoreNote) {
 		}
 		if r.offline(begun.Node) || salvage.Of(r.t).Without(begun.Node) {
 			r.setAside(guest.Guest{ID: id, Kind: "guest"}, r.refuse(
-				"its restore has begun on "+begun.Node+", which is down", "a node that answers",
-				"bring that node back, then run it again"))
+				"its restore was started on "+begun.Node+", which is down", "a reachable node",
+				"bring that node back, then run the recovery again"))
 		}
 	}
 }
@@ -116,7 +116,7 @@ func (c *candidate) older() (none permit.Permission) {
 	if source, _, _ := c.storage(storageOf(b)); b.Volume == "" || !b.OpensWith(source.Values["encryption-key"]) {
 		return none
 	}
-	return permit.Map("backups", strconv.Itoa(c.ID), b.Volume).Then(", to take its older backup of " + moment(b.Time))
+	return permit.Map("backups", strconv.Itoa(c.ID), b.Volume).Then(", to use the older backup from " + moment(b.Time))
 }
 
 // withoutLiving takes out the restores of the guests whose originals give a sign of life, and refuses those.
@@ -211,7 +211,7 @@ func (p *planning) answering(sources []backupSource) (alive []backupSource) {
 		ledger.Add(salvage.Setback{
 			Subject: "storage " + s.storage, Storage: s.storage, Host: s.nodes[0], Why: why, Failed: true,
 		})
-		p.t.Warn("", why+". The guests come from the other storages, whose backups may be older")
+		p.t.Warn("", why+". The guests are restored from the other storages, whose backups may be older")
 	}
 	return alive
 }
@@ -233,7 +233,7 @@ func (p *planning) awaitsBackup() bool {
 	}
 	if unseen := ledger.Find(hidesBackups); unseen != nil {
 		p.setAside(guest.Guest{ID: p.ID, Kind: p.kind, Name: p.name}, p.refuse(
-			"no backup was found, but "+unseen.Subject+" is left out", "a look at all backups",
+			"no backup was found, but "+unseen.Subject+" was skipped", "a search of all backup storages",
 			"repair that storage, or remove it from the site and the cluster"))
 	}
 	if p.isAside(p.ID) {

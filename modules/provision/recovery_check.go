@@ -35,7 +35,7 @@ func oldCluster(nodes []netip.Addr, from string) (old []original) {
 // skippable tells how to go on without a guest.
 func (r *recovery) skippable(refusal *module.Refusal, id int) *module.Refusal {
 	if refusal.Override == "" {
-		permit.Offer(refusal, permit.List("except", id).Then(", to continue without it"))
+		permit.Offer(refusal, permit.List("except", id).Then(", to continue without this guest"))
 	}
 	return refusal
 }

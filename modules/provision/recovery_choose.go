@@ -52,7 +52,7 @@ func (r *recovery) candidates(c *catalog, lost []int, notes map[int]*restoreNote
 	}
 	others := askNeighbours(r.ctx, r.t, r.Unasked)
 	for _, n := range others.silent() {
-		r.warnOnce(fmt.Sprintf("cluster %s cannot be asked for originals: %v", n.name, n.err))
+		r.warnOnce(fmt.Sprintf("cannot search cluster %s for the original guests: %v", n.name, n.err))
 	}
 	all := iter.Mapper[int, *candidate]{MaxGoroutines: readers}.Map(lost, func(id *int) *candidate {
 		one := &candidate{planning: r.of(*id), begun: notes[*id] != nil}
@@ -136,7 +136,7 @@ func (r *recovery) backupOf(c *catalog, one *candidate, begun *restoreNote, othe
 	for _, l := range all {
 		if l.newest.Volume != own[0].newest.Volume {
 			one.passedOver = append(one.passedOver,
-				fmt.Sprintf("another guest has had the ID of %s, and is left out: %s", own[0].Identity, l))
+				fmt.Sprintf("skipping the backups of another guest that once had the ID of %s: %s", own[0].Identity, l))
 		}
 	}
 	among := lists.Filter(usable, func(b storage.Backup) bool { return b.Kind == own[0].newest.Kind })
@@ -146,28 +146,28 @@ func (r *recovery) backupOf(c *catalog, one *candidate, begun *restoreNote, othe
 
 // leaveToNeighbour passes over another cluster's guest, or refuses it if it is wanted here.
 func (r *recovery) leaveToNeighbour(one *candidate, l lineage) error {
-	saw := fmt.Sprintf("the backups under the ID %d are of %s", one.ID, l.twin)
+	saw := fmt.Sprintf("the backups under the ID %d belong to %s", one.ID, l.twin)
 	if r.wanted(one.ID) || one.begun {
 		refusal := one.askWhich(saw, []lineage{l})
-		refusal.Fix = "leave it out, and remove its task; or shut the original down and turn its onboot off"
+		refusal.Fix = "exclude the guest and remove its task; or shut down the original guest and disable its onboot option"
 		return refusal
 	}
 	one.foreign = true
-	one.passedOver = []string{saw + ", and are left out"}
+	one.passedOver = []string{saw + ", and are skipped"}
 	return nil
 }
 
 // refuseNamed says why the backup that a person has named cannot be taken.
 func (p *planning) refuseNamed(c *catalog, volume string) *module.Refusal {
-	saw := volume + " is damaged, empty, or of another kind of guest"
+	saw := volume + " is damaged, empty, or for a different guest type"
 	switch b, found := lists.Find(c.byGuest[p.ID], func(b storage.Backup) bool { return b.Volume == volume }); {
 	case !found:
 		saw = fmt.Sprintf("%s is not among the backups of guest %d", volume, p.ID)
 	case p.restore.tooLate(b.Time):
-		saw = fmt.Sprintf("%s is of %s, which is after %s", volume, moment(b.Time), moment(p.restore.before))
+		saw = fmt.Sprintf("%s was created at %s, which is after %s", volume, moment(b.Time), moment(p.restore.before))
 	}
-	refusal := p.refuse(saw, "a whole backup that fits the terms",
-		"name another one; or name none, and have the recovery forget the named backups")
+	refusal := p.refuse(saw, "an intact backup that matches the recovery's settings",
+		"specify another backup; or omit backups and discard its saved value with the forget argument")
 	refusal.Look = fmt.Sprintf("pvesm list %s --vmid %d", storageOf(storage.Backup{Volume: volume}), p.ID)
 	return refusal
 }
@@ -227,7 +227,7 @@ func (r *recovery) staysStopped(c *candidate, restored *restoration, retired boo
 	g := restored.guest
 	if retired && !g.Template && config.Bool(restored.after.Next["onboot"]) {
 		restored.after.Next["onboot"] = "0"
-		c.warnOnce(fmt.Sprintf("%s may have been removed on purpose, so it comes back with onboot off", g))
+		c.warnOnce(fmt.Sprintf("%s may have been removed on purpose, so it is restored with onboot disabled", g))
 	}
 	switch {
 	case g.Template:
@@ -278,14 +278,14 @@ func (r *recovery) unmatched(c *catalog, lost []int, chosen []*candidate, record
 		p.kind = cmp.Or(p.kind, "guest")
 		switch recovered := record != nil && slices.Contains(record.Guests, id); {
 		case there && named && !recovered:
-			r.t.Warn(g.Node, g.String()+" exists, and is never overwritten. To take its backup, destroy it first")
+			r.t.Warn(g.Node, g.String()+" already exists and is never overwritten. To restore its backup, destroy the guest first")
 		case there, p.Ensure == "absent", found, slices.Contains(r.Except, id):
 		case named:
 			refusals = append(refusals, p.refuse(r.how.lacks(c, p.lifecycle), "a backup", "correct the ID or the time"))
 		case len(c.byGuest[id]) == 0:
 			r.t.Warn("", r.how.lacks(c, p.lifecycle)+": the site creates it again, without its data")
 		case r.chosen(id, r.pools[id], func() []string { return r.Tags }):
-			r.t.Warn("", r.how.lacks(c, p.lifecycle)+", and does not come back")
+			r.t.Warn("", r.how.lacks(c, p.lifecycle)+", and is not restored")
 			salvage.Of(r.t).Remark(id, r.how.lacks(c, p.lifecycle))
 		}
 	}
@@ -300,7 +300,7 @@ func (r *recovery) unmatched(c *catalog, lost []int, chosen []*candidate, record
 func (r *recovery) nameLeftOut(c *catalog, lost []int, chosen []*candidate) {
 	for _, key := range slices.Sorted(maps.Keys(r.Backups)) {
 		if id, _ := strconv.Atoi(key); len(c.byGuest[id]) == 0 {
-			r.warnOnce(fmt.Sprintf("%s is named for guest %d, which has no backup", r.Backups[key], id))
+			r.warnOnce(fmt.Sprintf("%s is specified for guest %d, which has no backup", r.Backups[key], id))
 		}
 	}
 	left := lists.Filter(lost, func(id int) bool {
@@ -314,6 +314,6 @@ func (r *recovery) nameLeftOut(c *catalog, lost []int, chosen []*candidate) {
 	choice := lists.Filter([]string{"guests", "tags", "pools", "except"}, func(name string) bool {
 		return set[name] != nil
 	})
-	r.warnOnce(fmt.Sprintf("the choice of guests leaves out %s. To recover all, give %s",
+	r.warnOnce(fmt.Sprintf("the guest selection excludes %s. To recover all guests, pass %s",
 		strings.Join(lists.Map(left, strconv.Itoa), ", "), forgetArgument(choice...)))
 }

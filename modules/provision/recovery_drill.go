@@ -43,7 +43,7 @@ func (r *recovery) chooseForDrill() (recoveryOut, error) {
 		}
 	}
 	if len(out.Backups)+len(out.Missing) == 0 {
-		return out, r.refuse("no guest is chosen", "a guest to restore", "correct the IDs, tags or pools")
+		return out, r.refuse("no guest is selected", "a guest to restore", "correct the IDs, tags or pools")
 	}
 	return out, nil
 }
@@ -70,7 +70,7 @@ func (r *recovery) drilled(c *catalog, id int) (none storage.Backup) {
 			return l.newest
 		}
 	}
-	r.warnOnce(fmt.Sprintf("the backups under the ID of %s are of another guest", g))
+	r.warnOnce(fmt.Sprintf("the backups under the ID of %s belong to another guest", g))
 	return none
 }
 

@@ -172,7 +172,7 @@ func (p *planning) placeWithinRules(n needs) (string, error) {
 	n.rules = nil
 	node, err = p.place(n, "")
 	if err == nil {
-		p.warnOnce(fmt.Sprintf("%s comes back on %s, against the site's HA rules: no node that they allow can take it",
+		p.warnOnce(fmt.Sprintf("%s is restored on %s despite the site's HA rules, because no allowed node can run it",
 			p.lifecycle, node))
 	}
 	return node, err
@@ -180,7 +180,7 @@ func (p *planning) placeWithinRules(n needs) (string, error) {
 
 func (p *planning) warnIfAway(node, away string) {
 	if away != "" {
-		p.warnOnce(fmt.Sprintf("%s comes back on %s, and not on %s", p.lifecycle, node, away))
+		p.warnOnce(fmt.Sprintf("%s is restored on %s instead of %s", p.lifecycle, node, away))
 	}
 }
 

@@ -190,8 +190,8 @@ func (p *planning) olderBackup(c *catalog, b storage.Backup) (storage.Backup, bo
 
 // askWhich refuses to guess which backup is of this cluster's guest.
 func (p *planning) askWhich(saw string, among []lineage) *module.Refusal {
-	refusal := p.refuse(saw, "a backup that is known to be of this cluster's guest",
-		"name the right backup, or give the right guest a task")
+	refusal := p.refuse(saw, "a backup that is known to belong to this cluster's guest",
+		"specify the correct backup, or add a task for the correct guest")
 	refusal.Look = "pvesm extractconfig " + among[0].newest.Volume
 	each := lists.Map(among, func(l lineage) permit.Permission {
 		return permit.Map("backups", strconv.Itoa(p.ID), l.newest.Volume)

@@ -110,8 +110,8 @@ func (r *recovery) heldBySetback(b blueprint) bool {
 	}
 	for _, s := range salvage.Of(r.t).All() {
 		if what := d.lacks(s); what != "" {
-			saw := fmt.Sprintf("it needs %s, and %s is left out", what, s.Subject)
-			return r.setAside(b.Guest, r.refuse(saw, what, "fix that task, then run it again"))
+			saw := fmt.Sprintf("the guest needs %s, but %s was skipped", what, s.Subject)
+			return r.setAside(b.Guest, r.refuse(saw, what, "fix that task, then run the recovery again"))
 		}
 	}
 	return false

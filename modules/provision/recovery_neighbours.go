@@ -61,7 +61,7 @@ func readTwins(ctx context.Context, t module.Target, c *inventory.Cluster) (all 
 		case err != nil:
 			return nil, err
 		case w.Members.Cluster == nil && len(c.Nodes) > 1:
-			return nil, errors.New(node + " is in no cluster")
+			return nil, errors.New(node + " is not in a cluster")
 		case w.blank(): // it may have been lost too
 			return nil, errors.New(node + " is newly installed")
 		}
@@ -117,9 +117,9 @@ func (p *planning) runsElsewhere(who guestconf.Identity) error {
 	if !t.running || who.HasMAC(p.restore.reused) {
 		return nil
 	}
-	refusal := p.refuse(fmt.Sprintf("its backup is of %s, which runs", t), "an original that is off", "shut that down")
+	refusal := p.refuse(fmt.Sprintf("the backup belongs to %s, which is running", t), "an original that is powered off", "shut down the original guest")
 	if len(who.MACs) > 0 {
-		permit.Offer(refusal, permit.List("reused_addresses", who.MACs[0]).Then(", if the two cannot reach each other"))
+		permit.Offer(refusal, permit.List("reused_addresses", who.MACs[0]).Then(", if the two guests cannot reach each other"))
 	}
 	return refusal
 }

@@ -21,7 +21,7 @@ func (p *planning) redirectAdvice(argument, missing string) string {
 	if p.restore == nil || !p.restore.recovery {
 		return ""
 	}
-	return fmt.Sprintf("declare it in the site, or lead it to another one: %s = { %q = \"OTHER\" }", argument, missing)
+	return fmt.Sprintf("declare it in the site, or map it to a replacement: %s = { %q = \"OTHER\" }", argument, missing)
 }
 
 func (r *recovery) restoreAll(c *catalog, chosen []*candidate, record *held.Recovery) (
@@ -34,8 +34,9 @@ func (r *recovery) restoreAll(c *catalog, chosen []*candidate, record *held.Reco
 		awaited := record != nil && slices.Contains(record.Guests, one.ID)
 		backedUpSince := awaited && !last.Undated && last.Time.Unix() > record.Newest
 		if backedUpSince && !slices.Contains(r.recoveryArgs.Guests, one.ID) {
-			refusal := one.refuse("it has got a backup since the recovery began: "+last.Volume, "an original that is off", "switch it off")
-			permit.Offer(refusal, permit.List("guests", one.ID).Then(", once you know who made that backup"))
+			refusal := one.refuse("a new backup of the guest was created after the recovery started: "+last.Volume, "an original that is powered off",
+				"power off the original guest")
+			permit.Offer(refusal, permit.List("guests", one.ID).Then(", once you know who created that backup"))
 			refusals = append(refusals, r.refusalsOf(one, refusal)...)
 			continue
 		}
@@ -90,8 +91,8 @@ func (r *recovery) spread(changes []module.Change) {
 		node = cmp.Or(node, having[0])
 		host := &nodeHost{planning: r.planning, node: r.capacityOf(r.nodes).nodes[node]}
 		if free, known := host.free(name); known {
-			r.remark("the disks take up to %s of the %s free on %s", guest.FormatBytes(r.earlier.restores[place]), guest.FormatBytes(free), place)
+			r.remark("the disks need up to %s of the %s free on %s", guest.FormatBytes(r.earlier.restores[place]), guest.FormatBytes(free), place)
 		}
 	}
-	r.remark("the restores take about %s, if each reads %s a second", humanize.Duration(whole), guest.FormatBytes(restoreRate))
+	r.remark("the restores take about %s, if each restore reads %s per second", humanize.Duration(whole), guest.FormatBytes(restoreRate))
 }

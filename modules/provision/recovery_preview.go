@@ -201,7 +201,7 @@ func (r *recovery) earlyChoice(sources []earlySource, now *guests) (taken []stor
 			c.byGuest[b.Guest] = append(c.byGuest[b.Guest], b)
 		}
 		if s.err != nil {
-			where = " on the storages that can be read yet"
+			where = " on the storages that are readable so far"
 			module.Note(r.t, mayRestore)
 		}
 	}
@@ -211,7 +211,7 @@ func (r *recovery) earlyChoice(sources []earlySource, now *guests) (taken []stor
 			if one.archived.ID != 0 || len(c.byGuest[one.ID]) == 0 {
 				continue
 			}
-			proviso = ", and is chosen if that has one of the tags"
+			proviso = ", and is selected if that backup has one of the tags"
 		}
 		one.kind = cmp.Or(one.kind, "guest")
 		one.name = cmp.Or(one.name, one.archived.Name)
@@ -221,7 +221,7 @@ func (r *recovery) earlyChoice(sources []earlySource, now *guests) (taken []stor
 		case b.Volume != "":
 			taken = append(taken, b)
 			module.Note(r.t, mayRestore)
-			r.remark("on storage %s, %s has a backup of %s (%s)%s",
+			r.remark("on storage %s, %s has a backup from %s (%s)%s",
 				storageOf(b), one.lifecycle, moment(b.Time), guest.FormatBytes(b.Size), proviso)
 		case refused:
 			module.Note(r.t, mayRestore)
@@ -289,7 +289,7 @@ func (r *recovery) warnOfSource(s earlySource, open []storage.Backup, without bo
 	}
 	needed := len(open) > 0 || s.err != nil
 	if s.Type == "pbs" && needed {
-		warn("the Backup Server %s prunes by itself, which pxrun cannot stop: disable its prune jobs for datastore %s, "+
+		warn("the Backup Server %s prunes backups on its own, and pxrun cannot prevent that. Disable its prune jobs for datastore %s, "+
 			"and sync jobs that remove backups, until recover_complete", s.Values["server"], s.Values["datastore"])
 	}
 	if len(open) == 0 || !s.ownLogin() {
@@ -313,8 +313,8 @@ func accessAdvice(s config.Section) string {
 	if user, _, isToken := strings.Cut(login, "!"); isToken {
 		who += " and " + user
 	}
-	return fmt.Sprintf("a Backup Server gives %s only the backups that it owns or may read. Use the old login, "+
-		"or give %s the role DatastoreReader on %s there; new backups of these guests also need it as their owner",
+	return fmt.Sprintf("a Backup Server shows %s only the backups that this user owns or may read. Use the old login, "+
+		"or give %s the role DatastoreReader on %s on the server. To create new backups of these guests, this user must also own their backup groups",
 		login, who, path.Join("/datastore", s.Values["datastore"], s.Values["namespace"]))
 }
 
@@ -327,7 +327,7 @@ func (r *recovery) noBackups() error {
 		}
 	}
 	if unseen := salvage.Of(r.t).Find(hidesBackups); unseen != nil {
-		fix = unseen.Subject + " is left out: " + tryAgain
+		fix = unseen.Subject + " was skipped: " + tryAgain
 	}
 	return r.refuse("no storage has a backup of any guest", "the storage with the backups", fix)
 }

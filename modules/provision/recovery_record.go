@@ -33,7 +33,7 @@ func (r *recovery) readRecord() (*held.Recovery, error) {
 		return nil, err
 	}
 	if all[0].Format > held.RecoveryFormat {
-		return nil, fmt.Errorf("%s has format %d: use the newer pxrun that began this recovery", held.RecoveryFile, all[0].Format)
+		return nil, fmt.Errorf("%s has format %d: use the newer pxrun version that started this recovery", held.RecoveryFile, all[0].Format)
 	}
 	return all[0], nil
 }
@@ -85,7 +85,7 @@ func (r *recovery) planOpening(was *held.Recovery, c *catalog, lost []int, chose
 		Apply: func(ctx context.Context, t module.Target) error {
 			if asks {
 				if err := confirm(ctx, t, node, originalsOff); err != nil {
-					return module.Untouched(fmt.Errorf("%w\n  next: if they are off, give old_is_off", err))
+					return module.Untouched(fmt.Errorf("%w\n  next: if the original guests are powered off, set old_is_off", err))
 				}
 			}
 			err := writeShared(ctx, t, node, held.RecoveryFile, record)
@@ -111,8 +111,8 @@ func (r *recovery) guardAgain(record *held.Recovery, c *catalog) ([]module.Chang
 	return r.planOpening(record, c, nil, nil)
 }
 
-const originalsOff = "Are the old cluster and the originals of these guests off, and will they stay off? " +
-	"They do not answer, but a machine that is cut off looks the same."
+const originalsOff = "Are the old cluster and the original guests powered off, and will they stay off? " +
+	"They do not respond, but they could still be running on a disconnected network."
 
 func confirm(ctx context.Context, t module.Target, host, question string) error {
 	if person, ok := t.(module.Replacer); ok {
@@ -254,13 +254,13 @@ func (r *recovery) planCompletion() ([]module.Change, error) {
 	for _, id := range record.Guests {
 		switch g, there := r.Guest(id); {
 		case there && halfRestored(g, r.texts[id]):
-			refusals = append(refusals, r.refuse(g.String()+" is not finished", "guests that are whole", "run pxrun apply recover again"))
+			refusals = append(refusals, r.refuse(g.String()+" is not fully recovered", "fully recovered guests", "run pxrun apply recover again"))
 		case there:
 			refusals = append(refusals, r.admitRelease(g, record.Sources[id])...)
 		case r.of(id).Ensure == "absent":
 		case r.declared[id] != nil:
-			refusals = append(refusals, r.refuse(fmt.Sprintf("the site declares %s, which is still lost", r.declared[id]),
-				"all guests of the site", "recover it with pxrun apply recover, or take it out of the site"))
+			refusals = append(refusals, r.refuse(fmt.Sprintf("the site declares %s, which has not been recovered", r.declared[id]),
+				"all guests of the site", "recover the guest with pxrun apply recover, or remove it from the site"))
 		default:
 			abandoned = append(abandoned, strconv.Itoa(id))
 		}
@@ -304,7 +304,7 @@ type startingTask interface{ Starts(sid string) bool }
 func (r *recovery) admitRelease(g guest.Guest, from held.Source) module.Refusals {
 	if w := r.misfit(g, from); from.Backup != "" && w.why != "" {
 		saw := fmt.Sprintf("%s: %s", g, w.why)
-		return module.Refusals{r.refuse(saw, "guests that fit the terms", "run pxrun apply recover again")}
+		return module.Refusals{r.refuse(saw, "guests that match the recovery's settings", "run pxrun apply recover again")}
 	}
 	for task, args := range depends.Declared[startingTask](r.t) {
 		if !args.Starts(g.SID()) || g.Managed.State == "started" {
@@ -313,7 +313,7 @@ func (r *recovery) admitRelease(g guest.Guest, from held.Source) module.Refusals
 		if _, now := r.nodeOf(g); now.Running() {
 			continue
 		}
-		saw := fmt.Sprintf("the task %s has HA start %s, which the recovery has left stopped", task, g)
+		saw := fmt.Sprintf("the task %s would make HA start %s, which the recovery has left stopped", task, g)
 		stopped := arrival{blueprint: blueprint{g, guestconf.Parse(g.Kind, r.texts[g.ID])}}
 		w := r.addressTaken(stopped, r.addressesInUse())
 		if w.why == "" && from.Retired && !r.wanted(g.ID) {
@@ -321,7 +321,7 @@ func (r *recovery) admitRelease(g guest.Guest, from held.Source) module.Refusals
 			w.fix = fmt.Sprintf("start it yourself on %s: %s start %d", g.Node, g.Kind.Tool(), g.ID)
 		}
 		if w.why != "" {
-			fix := "take it out of that task; or " + w.fix
+			fix := "remove the guest from that task; or " + w.fix
 			return module.Refusals{r.refuse(saw+": "+w.why, "only guests that are meant to run", fix)}
 		}
 		r.warnOnce(saw)

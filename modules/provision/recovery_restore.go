@@ -28,8 +28,8 @@ func (r *recovery) planRestores() ([]module.Change, error) {
 	}
 	if record != nil {
 		finding.Report(r.t, finding.Finding{
-			Subject: "recovery", State: finding.Pending, Text: "the recovery is open, so its guests get no backups",
-			Fix: "check them, then run pxrun apply recover_complete",
+			Subject: "recovery", State: finding.Pending, Text: "the recovery is not complete, so its guests are not backed up",
+			Fix: "check the guests, then run pxrun apply recover_complete",
 		})
 	}
 	lost := slices.DeleteFunc(slices.Sorted(maps.Keys(c.byGuest)), func(id int) bool {
@@ -73,7 +73,7 @@ func (r *recovery) refusalsOf(c *candidate, err error) module.Refusals {
 	if one, ok := errors.AsType[*module.Refusal](err); ok && !several {
 		all = module.Refusals{one}
 	} else if !several {
-		all = module.Refusals{c.refuse(err.Error(), "a backup that can be judged", "run it again")}
+		all = module.Refusals{c.refuse(err.Error(), "a backup that can be checked", "run the recovery again")}
 	}
 	for _, refusal := range all {
 		r.refused[refusal] = c

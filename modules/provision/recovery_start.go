@@ -108,7 +108,7 @@ func (r *recovery) planWaits(from, to int, delay time.Duration) (changes []modul
 		}
 		wait(fmt.Sprint("gate/", order), summary, name, func(ctx context.Context, t module.Target) error {
 			if name == aPerson {
-				return confirm(ctx, t, t.Host().Name, fmt.Sprintf("The guests up to startup order %d run. May the next ones start?", order))
+				return confirm(ctx, t, t.Host().Name, fmt.Sprintf("The guests up to startup order %d are running. Start the next guests?", order))
 			}
 			for _, g := range slices.DeleteFunc(module.GatesOf(t), func(g module.Gate) bool { return g.Name != name }) {
 				if err := g.Ask(ctx); err != nil {

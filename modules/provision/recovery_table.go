@@ -67,7 +67,7 @@ func (r *recovery) table() (*salvage.Report, error) {
 	report.ByHand = r.chores(record != nil && !survivors)
 	if record != nil {
 		report.ByHand = append(report.ByHand, salvage.Way{
-			Text:    "check the guests. They get no backups until you run",
+			Text:    "check the guests. They are not backed up until you run",
 			Command: "pxrun apply recover_complete",
 		})
 	}
@@ -99,11 +99,11 @@ func (r *recovery) row(id int) salvage.Guest {
 	}
 	switch {
 	case node.Err != nil:
-		row.State, row.Why = salvage.Unknown, "its node does not answer"
-		row.Refusal = &module.Refusal{Fix: "bring " + g.Node + " back, then run it again"}
+		row.State, row.Why = salvage.Unknown, "its node is unreachable"
+		row.Refusal = &module.Refusal{Fix: "bring " + g.Node + " back, then run the recovery again"}
 	case row.Refusal != nil:
 	case g.Unfinished:
-		row.Why, row.Refusal = "the starts ended before its turn", &module.Refusal{Fix: tryAgain}
+		row.Why, row.Refusal = "the run stopped before this guest was started", &module.Refusal{Fix: tryAgain}
 	case g.Template:
 		row.Why = string(stopTemplate)
 	case !now.Running():
@@ -116,17 +116,17 @@ func (r *recovery) row(id int) salvage.Guest {
 func (r *recovery) beforeStart(g guest.Guest) string {
 	stopped := arrival{blueprint: blueprint{g, guestconf.Parse(g.Kind, r.texts[g.ID])}}
 	if taken := r.addressTaken(stopped, r.addressesInUse()); taken.why != "" {
-		return taken.why + ". If it is meant to run, give it another one. Then"
+		return taken.why + ". If the guest should run, give it another address. Then"
 	}
 	p := r.of(g.ID)
 	p.kind = g.Kind
 	if refusal, stuck := errors.AsType[*module.Refusal](p.admitStart(g)); stuck {
-		return refusal.Saw + ". Provide that, or take it out of the guest's config. Then"
+		return refusal.Saw + ". Provide the missing resource, or remove it from the guest's config. Then"
 	}
 	if len(g.Devices) > 0 {
-		return "see that its node has the right device for " + strings.Join(g.Devices, ", ") + ". Then"
+		return "make sure that the guest's node has the right device for " + strings.Join(g.Devices, ", ") + ". Then"
 	}
-	return "if it is meant to run"
+	return "if the guest should run"
 }
 
 // whyMissing explains a guest that is missing although no restore of this run has failed for it.
@@ -135,9 +135,9 @@ func (r *recovery) whyMissing(id int) *module.Refusal {
 		return why
 	}
 	if !r.chosen(id, r.pools[id], func() []string { return nil }) {
-		return permit.With(&module.Refusal{Saw: "it is not chosen"}, r.choosing(id))
+		return permit.With(&module.Refusal{Saw: "it is not selected"}, r.choosing(id))
 	}
-	why := &module.Refusal{Saw: "it was not restored", Fix: "fix the problems above, then run it again"}
+	why := &module.Refusal{Saw: "it was not restored", Fix: "fix the problems above, then run the recovery again"}
 	if remark := salvage.Of(r.t).RemarkOn(id); remark != "" {
 		why.Saw += "; " + remark
 	}
@@ -157,7 +157,7 @@ func (r *recovery) onlyLater(id int) *module.Refusal {
 	}
 	return &module.Refusal{
 		Saw: "all its backups are from after " + moment(how.before),
-		Fix: "restore one by hand if you trust it, or keep the guest out of the site until recover_complete. Then run",
+		Fix: "restore a backup manually if you trust it, or keep the guest out of the site until recover_complete. Then run",
 	}
 }
 
@@ -185,8 +185,8 @@ func (r *recovery) chores(rebuilt bool) (ways []salvage.Way) {
 	}
 	if rebuilt {
 		ways = append(ways, salvage.Way{
-			Text: "new nodes know no second factors, and have new certificates and host keys. " +
-				"Register the factors again, and update clients that pin a fingerprint",
+			Text: "the new nodes have no two-factor authentication entries, and have new certificates and host keys. " +
+				"Register the second factors again, and update clients that pin a fingerprint",
 		})
 	}
 	return ways

@@ -68,7 +68,7 @@ func (a *recoveryArgs) validateTerms() (errs []error) {
 	for _, name := range a.Forget {
 		id, _ := strconv.Atoi(name)
 		if !slices.Contains(termNames, name) && strconv.Itoa(id) != name {
-			err := fmt.Errorf("a recovery does not keep %q: write a guest's ID, or one of %s",
+			err := fmt.Errorf("%q is not a saved setting of a recovery: use a guest ID, or one of %s",
 				name, strings.Join(termNames, ", "))
 			errs = append(errs, schema.At("forget", err))
 		}
@@ -185,7 +185,7 @@ func readTerms(ctx context.Context, t module.Target, nodes []string) (kept keptT
 		return kept, err
 	}
 	if kept.Format > termsFormat {
-		return kept, fmt.Errorf("%s has format %d: use the newer pxrun that began this recovery", termsFile, kept.Format)
+		return kept, fmt.Errorf("%s has format %d: use the newer pxrun version that started this recovery", termsFile, kept.Format)
 	}
 	kept.behind = slices.Min(serials) < kept.Serial
 	return kept, nil
@@ -263,7 +263,7 @@ func (r *recovery) needless() bool {
 
 func (r *recovery) showTerms() {
 	if r.inherits {
-		r.warnOnce(fmt.Sprintf("the recovery keeps the terms of an earlier run: %s. To lift one, give %s",
+		r.warnOnce(fmt.Sprintf("the recovery uses saved settings from an earlier run: %s. To discard a setting, pass %s",
 			r.terms, forgetArgument("NAME")))
 	}
 }
@@ -283,9 +283,9 @@ func (r *recovery) planTerms() []module.Change {
 		nodes = selected
 	}
 	shown := cmp.Or(r.terms.String(), "none")
-	summary := "keep these terms until recover_complete: " + shown
+	summary := "keep these settings until recover_complete: " + shown
 	if was := r.kept.Terms; !was.equal(terms{}) && !was.equal(r.terms) {
-		summary = fmt.Sprintf("change the terms of the recovery from %s to %s", was, shown)
+		summary = fmt.Sprintf("change the settings of the recovery from %s to %s", was, shown)
 	}
 	return []module.Change{{
 		ID: termsChange, Host: nodes[0], Action: module.Create, Summary: summary, Facts: []any{shown},
@@ -318,7 +318,7 @@ func (r *recovery) planForgetting() []module.Change {
 	node := r.guests.From
 	return []module.Change{{
 		ID: termsChange + "/forget", Host: node, Action: module.Delete,
-		Summary: "forget the terms of the last recovery",
+		Summary: "forget the settings of the last recovery",
 		Apply:   func(ctx context.Context, t module.Target) error { return writeShared(ctx, t, node, termsFile, nil) },
 	}}
 }

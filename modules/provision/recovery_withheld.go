@@ -34,8 +34,8 @@ type withholding struct {
 
 // withhold tells of a guest that does not start.
 func (r *recovery) withhold(g guest.Guest, w withholding) {
-	if !r.setAside(g, permit.With(r.refuse(w.why, "a guest that belongs here", w.fix), w.other)) {
-		r.warnOnce(fmt.Sprintf("%s is left out: %s; %s", g, w.why, w.fix))
+	if !r.setAside(g, permit.With(r.refuse(w.why, "a guest that belongs in this recovery", w.fix), w.other)) {
+		r.warnOnce(fmt.Sprintf("%s is skipped: %s; %s", g, w.why, w.fix))
 	}
 }
 
@@ -81,7 +81,7 @@ func (r *recovery) withheld(marked map[int]blueprint) (map[int]restraint, error)
 			r.withhold(a.Guest, w)
 		case clash.why != "":
 			all[a.ID] = losesOnboot
-			r.warnOnce(fmt.Sprintf("%s comes back with onboot off: %s", a.Guest, clash.why))
+			r.warnOnce(fmt.Sprintf("%s is restored with onboot disabled: %s", a.Guest, clash.why))
 		case mayRun:
 			if !a.starts {
 				r.warnOnce(fmt.Sprintf("%s stays stopped only until its node boots. To prevent that start: "+
@@ -146,21 +146,21 @@ func (r *recovery) sourceOf(id int, volume string, record held.Recovery) held.So
 func (r *recovery) misfit(g guest.Guest, from held.Source) withholding {
 	how, at := r.of(g.ID).restore, time.Unix(from.Time, 0)
 	var why string
-	keep := permit.Map("backups", strconv.Itoa(g.ID), from.Backup).Then(", if that backup is sound")
+	keep := permit.Map("backups", strconv.Itoa(g.ID), from.Backup).Then(", if you trust that backup")
 	switch named := r.namedBackup(g.ID); {
 	case how.tooLate(at):
-		why = fmt.Sprintf("it comes from a backup of %s, which is after %s", moment(at), moment(how.before))
-		keep = permit.Set("restore_before", moment(at)).Then(", only if the backups of all guests are sound until then")
+		why = fmt.Sprintf("it was restored from a backup created at %s, which is after %s", moment(at), moment(how.before))
+		keep = permit.Set("restore_before", moment(at)).Then(", but only if you trust the backups of all guests up to that time")
 	case named == from.Backup:
 		return withholding{}
 	case named != "":
-		why = fmt.Sprintf("it comes from %s, and not from %s", from.Backup, named)
+		why = fmt.Sprintf("it was restored from %s instead of %s", from.Backup, named)
 	case from.Time == 0 && !how.before.IsZero():
-		why = fmt.Sprintf("it comes from %s, which may be from after %s", from.Backup, moment(how.before))
+		why = fmt.Sprintf("it was restored from %s, which may be newer than %s", from.Backup, moment(how.before))
 	default:
 		return withholding{}
 	}
-	return withholding{why, destroyAdvice(g) + ", then run it again", keep}
+	return withholding{why, destroyAdvice(g) + ", then run the recovery again", keep}
 }
 
 // destroyAdvice spares the volumes that no backup holds. A restore adds those that have survived to the config as
@@ -174,11 +174,11 @@ func destroyAdvice(g guest.Guest) string {
 		}
 	}
 	line := fmt.Sprintf("%[1]s stop %[2]d; %[1]s set %[2]d --protection 0; ", g.Kind.Tool(), g.ID)
-	what := "it"
+	what := "the guest"
 	if len(spared) > 0 {
 		folder := map[guest.Kind]string{guest.VM: "qemu-server", guest.CT: "lxc"}[g.Kind]
 		line += fmt.Sprintf("sed -i %s /etc/pve/%s/%d.conf && ", strings.Join(spared, " "), folder, g.ID)
-		what = "it, but not its volumes without a backup,"
+		what = "the guest, except for volumes that have no backup,"
 	}
 	line += fmt.Sprint(g.Kind.Tool(), " destroy ", g.ID)
 	if g.Managed.State != "" {
@@ -195,7 +195,7 @@ func (r *recovery) unchosen(g guest.Guest) withholding {
 	if r.stillChosen(g) {
 		return withholding{}
 	}
-	return withholding{"it is no longer chosen", destroyAdvice(g), r.choosing(g.ID)}
+	return withholding{"it is no longer selected", destroyAdvice(g), r.choosing(g.ID)}
 }
 
 // choosing are the arguments that choose a guest, and change nothing for the others.
@@ -218,7 +218,7 @@ func (r *recovery) choosing(id int) permit.Permission {
 	if slices.Contains(r.Except, id) {
 		parts = append(parts, permit.List[int]("except")) // the others are kept
 	}
-	return permit.Join(" and ", parts...).Then(", to choose it")
+	return permit.Join(" and ", parts...).Then(", to select the guest")
 }
 
 // foreign withholds a guest that another cluster has, or may have.
@@ -226,7 +226,7 @@ func (r *recovery) foreign(a arrival, others neighbours) withholding {
 	if t, _ := others.twinOf(a.config.Identity(a.ID)); t.active {
 		return withholding{
 			why: "it is a copy of " + t.String(),
-			fix: destroyAdvice(a.Guest) + "; or shut the original down and turn its onboot off",
+			fix: destroyAdvice(a.Guest) + "; or shut down the original guest and disable its onboot option",
 		}
 	}
 	silent := others.silent()
@@ -235,9 +235,9 @@ func (r *recovery) foreign(a arrival, others neighbours) withholding {
 	}
 	names := slices.Concat(r.Unasked, lists.Map(silent, func(n neighbour) string { return n.name }))
 	return withholding{
-		fmt.Sprintf("the site does not name it, and cluster %s cannot tell whether it has the original", silent[0].name),
-		"run it again when that cluster is back",
-		permit.List("unasked_clusters", names...).Then(", if no guest that is restored here belongs there"),
+		fmt.Sprintf("the site does not declare the guest, and pxrun cannot check whether the original is in cluster %s", silent[0].name),
+		"run the recovery again when that cluster is reachable",
+		permit.List("unasked_clusters", names...).Then(", if none of the restored guests belongs to that cluster"),
 	}
 }
 
@@ -260,10 +260,10 @@ func (r *recovery) addressesInUse() map[guestconf.Endpoint]guest.Guest {
 func (r *recovery) addressTaken(a arrival, users map[guestconf.Endpoint]guest.Guest) (w withholding) {
 	for _, e := range a.config.Endpoints() {
 		if user, taken := users[e]; taken && user.ID != a.ID {
-			w.why = fmt.Sprintf("%s has its address %s", user, e.Address)
-			w.fix = "give one of them another address, or disconnect it"
+			w.why = fmt.Sprintf("%s already uses the address %s", user, e.Address)
+			w.fix = "give one of the two guests another address, or disconnect it"
 			if r.declared[a.ID] == nil {
-				w.other = permit.List("stay_stopped", a.ID).Then(", to leave it stopped, also at a boot")
+				w.other = permit.List("stay_stopped", a.ID).Then(", to keep the guest stopped even when its node boots")
 			}
 			break
 		}
@@ -294,7 +294,7 @@ func (r *recovery) planAmendments(c *catalog, record *held.Recovery, restores bo
 		if w := r.misfit(g, record.Sources[id]); w.why != "" {
 			changes = append(changes, r.recalling(g, record.Sources[id], w))
 		} else if !r.stillChosen(g) {
-			r.warnOnce(g.String() + " is no longer chosen. It is recovered already, and stays as it is")
+			r.warnOnce(g.String() + " is no longer selected, but has already been recovered and is not changed")
 		}
 	}
 	return changes, nil
@@ -310,11 +310,11 @@ func (r *recovery) nameUntouched(c *catalog, record *held.Recovery, restores boo
 	if len(untouched) == 0 || module.Performing(r.t) {
 		return nil
 	}
-	saw := "these guests exist, and do not go back to an earlier backup: " +
+	saw := "these guests already exist, so they are not restored from an earlier backup: " +
 		strings.Join(lists.Map(untouched, guest.Guest.String), ", ")
-	const fix = "destroy those that are to go back, and recover again"
+	const fix = "destroy the guests that you want to restore, then run the recovery again"
 	if record == nil && !restores {
-		return r.refuse(saw, "a lost guest: one that exists is never overwritten", fix)
+		return r.refuse(saw, "a guest that does not exist, because pxrun never overwrites a guest", fix)
 	}
 	r.warnOnce(saw + ". Next: " + fix)
 	return nil
@@ -323,10 +323,10 @@ func (r *recovery) nameUntouched(c *catalog, record *held.Recovery, restores boo
 // recalling gives a finished guest its mark again. Whether to stop one that runs is for a person to decide.
 func (r *recovery) recalling(g guest.Guest, from held.Source, w withholding) module.Change {
 	if _, d := r.nodeOf(g); d.Running() {
-		w.why += ", and it still runs"
+		w.why += ", and it is still running"
 	}
 	r.withhold(g, w)
-	summary := fmt.Sprintf("keep %s from starting, also at a boot", g)
+	summary := fmt.Sprintf("keep %s from starting, even when its node boots", g)
 	underHA := g.Managed.State == "started"
 	if underHA {
 		summary += ", and set its HA state to ignored"

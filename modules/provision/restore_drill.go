@@ -27,14 +27,14 @@ type drillArgs struct {
 	From    string         `hcl:"from,optional" doc:"The storage of the backup (default: every storage for backups)." example:"\"pbs\""`
 	Backup  string         `hcl:"backup,optional" doc:"The volume ID of the backup (default: the newest)."`
 	MaxAge  time.Duration  `hcl:"newest_within,optional" min:"1s" doc:"Refuse if the newest backup is older than this." example:"\"26h\""`
-	ID      int            `hcl:"id,optional" min:"100" max:"999999999" doc:"The unused ID of the copy (default: 900000000 plus the guest's)."`
-	Node    inventory.Refs `hcl:"node,optional" doc:"The node of the copy (default: the guest's, or else the first that has the backup and room)." example:"cluster.lab.pve3"`
-	Storage string         `hcl:"storage,optional" doc:"The storage of the copy's disks (default: the guest's, or else the first with room)."`
-	Limit   int            `hcl:"bwlimit,optional" min:"1" doc:"The highest rate of the restore in KiB/s (default: the cluster's limit). Neither applies to a Backup Server."`
+	ID      int            `hcl:"id,optional" min:"100" max:"999999999" doc:"The unused ID of the copy (default: 900000000 plus the guest's ID)."`
+	Node    inventory.Refs `hcl:"node,optional" doc:"The node for the copy (default: the guest's node, otherwise the first node with access to the backup and enough free memory and space)." example:"cluster.lab.pve3"`
+	Storage string         `hcl:"storage,optional" doc:"The storage for the copy's disks (default: the guest's storage, otherwise the first storage with enough free space)."`
+	Limit   int            `hcl:"bwlimit,optional" min:"1" doc:"The bandwidth limit for the restore in KiB/s (default: the cluster's limit). Restores from a Backup Server ignore both limits."`
 	Restore time.Duration  `hcl:"restore_within,optional" default:"6h" min:"1s" doc:"How long the restore may take."`
 	Ready   time.Duration  `hcl:"ready_within,optional" default:"5m" min:"1s" doc:"How long the guest agent, and then the command, may take to succeed."`
-	StayUp  time.Duration  `hcl:"stay_up,optional" default:"30s" min:"0s" doc:"How long after its start the copy must still run."`
-	Agent   string         `hcl:"agent,optional" default:"check" oneof:"check ignore" doc:"Whether a VM's guest agent must answer if it is configured."`
+	StayUp  time.Duration  `hcl:"stay_up,optional" default:"30s" min:"0s" doc:"How long the copy must keep running after it starts."`
+	Agent   string         `hcl:"agent,optional" default:"check" oneof:"check ignore" doc:"Whether a VM's guest agent must respond if it is configured."`
 	Command []string       `hcl:"command,optional" doc:"A program and its arguments, repeated inside the copy until it exits with 0. A VM needs the guest agent." example:"[\"pg_isready\"]"`
 }
 
@@ -52,9 +52,9 @@ func (*drillArgs) Traits() traits.Traits {
 func (a *drillArgs) Validate() error {
 	switch {
 	case len(a.Node) > 1:
-		return schema.At("node", fmt.Errorf("the copy is made on one node, %d are given", len(a.Node)))
+		return schema.At("node", fmt.Errorf("specify exactly one node for the copy, not %d", len(a.Node)))
 	case a.spare() == a.Guest:
-		return schema.At("id", fmt.Errorf("the copy would have the guest's own ID %d: set id to an unused one", a.Guest))
+		return schema.At("id", fmt.Errorf("the copy would have the guest's own ID %d: set id to an unused ID", a.Guest))
 	}
 	return nil
 }
@@ -67,7 +67,7 @@ type drillOut struct {
 	Age     int    `hcl:"age_seconds" doc:"How old the backup was."`
 	Restore int    `hcl:"restore_seconds" doc:"How long the restore took."`
 	Start   int    `hcl:"start_seconds" doc:"How long the start took."`
-	Check   int    `hcl:"check_seconds" doc:"How long it then took until the guest agent and the command succeeded."`
+	Check   int    `hcl:"check_seconds" doc:"The time from the start until the guest agent and the command succeeded."`
 }
 
 // drills is what the tasks of one process share.

@@ -45,8 +45,8 @@ func planDrill(ctx context.Context, t module.Target, a drillArgs) (*drill, error
 	if len(a.Node) > 0 {
 		usable = a.Node
 		if !slices.Contains(view.Actors, a.Node[0]) {
-			return nil, d.refuse(a.Node[0]+" is not a quorate member, or --limit leaves it out", "a node that the run may use",
-				"pvecm status", "set another node, or none")
+			return nil, d.refuse(a.Node[0]+" is not a quorate member, or --limit excludes it", "a node that the run may use",
+				"pvecm status", "choose another node, or remove the node argument")
 		}
 	}
 	if err := d.look(ctx, t, view.Actors); err != nil {
@@ -57,7 +57,7 @@ func planDrill(ctx context.Context, t module.Target, a drillArgs) (*drill, error
 	}
 	if len(d.backup.unsized) > 0 {
 		t.Warn(d.backup.nodes[0], fmt.Sprintf("%s: the backup does not state the size of %s: it is estimated from the archive, "+
-			"and the copy may need much more room than shown",
+			"and the copy may need much more space than shown",
 			d.gate(), strings.Join(d.backup.unsized, ", ")))
 	}
 	if s, _ := d.site.Storage(storageOf(d.backup.Backup)); s.Type == "pbs" && d.Limit > 0 {
@@ -104,14 +104,14 @@ func (d *drill) findBackup(ctx context.Context, t module.Target, all, usable []s
 	sources, unseen := backupSources(d.site.Storages, strings.Fields(d.From), all, usable)
 	if len(sources) == 0 {
 		return d.refuse(fmt.Sprintf("no enabled storage for backups %son %s", strings.TrimLeft(d.From+" ", " "), strings.Join(usable, ", ")),
-			"a storage with backups", "pvesm status --content backup", "set from to such a storage")
+			"a storage with backups", "pvesm status --content backup", "set the from argument to a backup storage")
 	}
 	if len(unseen) > 0 && len(d.Node) == 0 {
-		t.Warn(usable[0], d.gate()+": not searched, since the run cannot use their nodes: "+strings.Join(unseen, ", "))
+		t.Warn(usable[0], d.gate()+": these storages were not searched, because the run cannot use their nodes: "+strings.Join(unseen, ", "))
 	}
 	c, err := readCatalog(ctx, t, sources)
 	if err != nil {
-		return d.refuse(err.Error(), "the lists of all backups", "pvesm status --content backup", "repair the storage, or set from to another")
+		return d.refuse(err.Error(), "the lists of all backups", "pvesm status --content backup", "repair the storage, or set the from argument to another storage")
 	}
 	b, there := storage.Newest(slices.DeleteFunc(c.byGuest[d.Guest], func(b storage.Backup) bool {
 		return d.Backup != "" && b.Volume != d.Backup
@@ -121,8 +121,8 @@ func (d *drill) findBackup(ctx context.Context, t module.Target, all, usable []s
 		for _, s := range sources {
 			searched = lists.AppendNew(searched, s.storage)
 		}
-		return d.refuse(strings.TrimSpace("it has no backup "+d.Backup)+" on "+strings.Join(searched, ", "), "a backup",
-			fmt.Sprintf("pvesm list %s --vmid %d", searched[0], d.Guest), fmt.Sprintf("create one: vzdump %d --storage %s", d.Guest, searched[0]))
+		return d.refuse(strings.TrimSpace("the guest has no backup "+d.Backup)+" on "+strings.Join(searched, ", "), "a backup",
+			fmt.Sprintf("pvesm list %s --vmid %d", searched[0], d.Guest), fmt.Sprintf("create a backup: vzdump %d --storage %s", d.Guest, searched[0]))
 	}
 	text, err := c.config(ctx, t, d.gate(), b)
 	if r, refused := errors.AsType[*module.Refusal](err); refused {
@@ -141,10 +141,10 @@ func (d *drill) judge() error {
 	show := "pvesm extractconfig " + b.Volume
 	switch {
 	case d.MaxAge > 0 && d.age() > d.MaxAge:
-		return d.refuse(fmt.Sprintf("its newest backup, %s, is %s old", b.Volume, humanize.Span(d.age())), "one no older than "+humanize.Span(d.MaxAge),
-			"pvenode task list --typefilter vzdump", fmt.Sprint("create one: vzdump ", d.Guest))
+		return d.refuse(fmt.Sprintf("the guest's newest backup, %s, is %s old", b.Volume, humanize.Span(d.age())), "a backup no older than "+humanize.Span(d.MaxAge),
+			"pvenode task list --typefilter vzdump", fmt.Sprint("create a backup: vzdump ", d.Guest))
 	case b.template:
-		return d.refuse(b.Volume+" is the backup of a template", "a guest that can be started", show, "test a clone of it instead")
+		return d.refuse(b.Volume+" is the backup of a template", "a guest that can be started", show, "test a clone of the template instead")
 	case b.size == 0 && len(b.unsized) == 0 && b.kind == guest.VM:
 		return d.refuse(b.Volume+" contains no disk", "a backup with data", show, "remove backup=0 from its disks, and create a new backup")
 	case len(d.Command) > 0 && b.kind == guest.VM && !b.agent:
@@ -152,7 +152,7 @@ func (d *drill) judge() error {
 			"enable the agent and create a new backup, or remove command")
 	case len(claims) > 0 && !slices.ContainsFunc(d.leftovers, func(c drillCopy) bool { return c.id == d.spare() }):
 		return d.refuse(fmt.Sprintf("the ID %d is in use: see %s", d.spare(), strings.Join(claims, ", ")), "an ID that nothing refers to",
-			"qm list; pct list", "set id to an unused one")
+			"qm list; pct list", "set id to an unused ID")
 	}
 	return nil
 }
@@ -197,9 +197,9 @@ func (d *drill) place() error {
 }
 
 func (d *drill) noRoom(saw string) error {
-	want := fmt.Sprintf("%s for disks with 5%% of the storage to spare, and %s of memory",
+	want := fmt.Sprintf("%s for disks plus a reserve of 5%% of the storage, and %s of memory",
 		guest.FormatBytes(d.backup.size), guest.FormatBytes(d.backup.memory))
-	return d.refuse(saw, want, "pvesm status; free -h", "make room, or set another storage or node")
+	return d.refuse(saw, want, "pvesm status; free -h", "free up space or memory, or choose another storage or node")
 }
 
 func (d *drill) takesDisks(s config.Section, node string) bool {

@@ -54,7 +54,7 @@ func (c drillCopy) remove(ctx context.Context, t module.Target) error {
 	}
 	r, err := runOn(ctx, t, c.node, c.removal())
 	if err != nil {
-		return fmt.Errorf("the copy %d may be left (pxrun release or the next drill removes it): %w", c.id, err)
+		return fmt.Errorf("the copy %d may still exist (pxrun release or the next drill removes it): %w", c.id, err)
 	}
 	if _, caveat, ok := strings.Cut(r.Out(), module.UndoCaveat); ok {
 		t.Warn(c.node, caveat)
@@ -199,7 +199,7 @@ func (d *drill) check(ctx context.Context, t module.Target, conn transport.Conn)
 	}
 	if d.asksAgent() {
 		ping := api.Call{Method: http.MethodPost, Path: d.path("agent", "ping")}
-		err := await("the guest agent of the copy answers", func(ctx context.Context) error { return api.Do(ctx, conn, ping, nil) })
+		err := await("the guest agent of the copy responds", func(ctx context.Context) error { return api.Do(ctx, conn, ping, nil) })
 		if err != nil {
 			return err
 		}

@@ -114,7 +114,7 @@ func (c Call) Decode(r transport.Result, answer any) error {
 		return err
 	}
 	if err := json.Unmarshal(data, answer); err != nil {
-		return fmt.Errorf("%s: unexpected answer: %w", c, err)
+		return fmt.Errorf("%s: unexpected response: %w", c, err)
 	}
 	return nil
 }

@@ -82,8 +82,8 @@ func (c *conn) Run(ctx context.Context, cmd transport.Command) (transport.Result
 		return r, &transport.LostError{Host: c.host, Command: cmd.String(), Cause: err}
 	case left <= 0 && unsent:
 		return r, &transport.UnreachableError{
-			Host: c.host, Phase: "connect", Cause: fmt.Errorf("no answer within %s", humanize.Span(limit)),
-			Hint: "check whether the host is up and its SSH server answers",
+			Host: c.host, Phase: "connect", Cause: fmt.Errorf("no response within %s", humanize.Span(limit)),
+			Hint: "check that the host is up and that its SSH server is running",
 		}
 	case left <= 0:
 		return r, &transport.TimeoutError{Host: c.host, Command: cmd.String(), After: limit}

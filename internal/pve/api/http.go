@@ -106,7 +106,7 @@ func roundTrip(ctx context.Context, t *tunnel, s *session, r *transport.Request)
 		return nil, err
 	}
 	if len(a.body) > transport.AnswerLimit {
-		return nil, fmt.Errorf("the answer is longer than %d MiB", transport.AnswerLimit>>20)
+		return nil, fmt.Errorf("the response is longer than %d MiB", transport.AnswerLimit>>20)
 	}
 	return a, nil
 }
@@ -128,7 +128,7 @@ func (a *response) result(r *transport.Request) (transport.Result, error) {
 	case a.text:
 		body.Data = string(a.body)
 	case err != nil:
-		return transport.Result{}, fmt.Errorf("pveproxy's answer is not JSON: %w", err)
+		return transport.Result{}, fmt.Errorf("the response from pveproxy is not valid JSON: %w", err)
 	case body.Data == nil:
 		return transport.Result{}, nil
 	}

@@ -120,11 +120,11 @@ func (p *proxy) send(ctx context.Context, r *transport.Request, limit time.Durat
 		case a.status == http.StatusUnauthorized && renewable:
 			outdated = s
 		case a.status == http.StatusUnauthorized:
-			return transport.Result{}, &unsentError{p.fail(call, errors.New("pveproxy refuses a new ticket of root@pam"))}
+			return transport.Result{}, &unsentError{p.fail(call, errors.New("pveproxy rejected a new ticket for root@pam"))}
 		case a.status == statusNoDaemon:
-			return transport.Result{}, &unsentError{fmt.Errorf("pveproxy cannot pass the call on: %s", a.reason)}
+			return transport.Result{}, &unsentError{fmt.Errorf("pveproxy cannot forward the request: %s", a.reason)}
 		case a.status > statusNoDaemon:
-			return transport.Result{}, fmt.Errorf("pveproxy passed the call on and got no answer: %s", a.reason)
+			return transport.Result{}, fmt.Errorf("pveproxy forwarded the request but got no response: %s", a.reason)
 		default:
 			return a.result(r)
 		}
@@ -133,7 +133,7 @@ func (p *proxy) send(ctx context.Context, r *transport.Request, limit time.Durat
 
 // write is exchange with the whole time limit, however long connecting has taken.
 func (p *proxy) write(ctx context.Context, t *tunnel, s *session, r *transport.Request, limit time.Duration) (*response, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("no answer within %s", humanize.Span(limit)))
+	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("no response within %s", humanize.Span(limit)))
 	defer cancel()
 	return p.exchange(ctx, t, s, r)
 }

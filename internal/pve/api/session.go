@@ -75,12 +75,12 @@ func (p *proxy) newSession(ctx context.Context) (*session, error) {
 	_ = probe.Close()
 	results, err := p.conn.Batch(ctx, loginCommands)
 	if err != nil {
-		return nil, fmt.Errorf("make a ticket: %w", err)
+		return nil, fmt.Errorf("cannot create an API ticket: %w", err)
 	}
 	lines := strings.Fields(string(results[0].Stdout))
 	if results[0].Exit != 0 || len(lines) != 2 {
 		why, _, _ := strings.Cut(string(results[0].Stderr), "\n") // never standard output
-		return nil, fmt.Errorf("make a ticket, which needs root: exit %d: %s", results[0].Exit, why)
+		return nil, fmt.Errorf("cannot create an API ticket (requires root): exit %d: %s", results[0].Exit, why)
 	}
 	s := &session{ticket: secret.New(lines[0]), csrf: secret.New(lines[1]), made: time.Now()}
 	for _, r := range results[1:] {
@@ -94,7 +94,7 @@ func (p *proxy) newSession(ctx context.Context) (*session, error) {
 	return s, nil
 }
 
-var errCertificate = errors.New("127.0.0.1:8006 shows a certificate that is not in /etc/pve/local: restart pveproxy")
+var errCertificate = errors.New("127.0.0.1:8006 presents a certificate that is not in /etc/pve/local: restart pveproxy")
 
 // verify keeps the ticket from another program that listens on the port, which any user of the node could start.
 func (s *session) verify(state tls.ConnectionState) error {

@@ -48,10 +48,10 @@ func (t Task) Status(ctx context.Context, conn transport.Conn) (s TaskStatus, er
 
 // Progress gives what holds at the task's end, and a function that says how far it is. A restore's log tells that.
 func (t Task) Progress(conn transport.Conn) (end string, progress func(context.Context) string) {
-	read, last := 0, "it is still running"
+	read, last := 0, "the task is still running"
 	task, _ := tasklog.ParseUPID(t.UPID)
 	if !strings.HasSuffix(task.Kind, "restore") {
-		return "the task " + t.UPID + " has ended", func(context.Context) string { return last }
+		return "the task " + t.UPID + " has finished", func(context.Context) string { return last }
 	}
 	return fmt.Sprintf("guest %s is restored on %s", task.ID, t.Node), func(ctx context.Context) string {
 		var log []struct {

@@ -38,8 +38,8 @@ type workers struct {
 }
 
 var (
-	errBlocked = errors.New("an earlier read got no answer, and may still block a worker of pvedaemon")
-	errStorage = errors.New("pvestatd has no recent report of the storage, which could block a worker of pvedaemon")
+	errBlocked = errors.New("an earlier request got no response and may still be blocking a pvedaemon worker")
+	errStorage = errors.New("pvestatd has no recent status for the storage, so the request could block a pvedaemon worker")
 )
 
 // send is proxy.send, but keeps a read from pveproxy if it is likely to block a worker.

@@ -120,7 +120,7 @@ func (n *node) fetch(ctx context.Context, source release, binaries []release) ([
 	if n.failure != nil {
 		return nil, n.failure
 	}
-	failure := errors.New("the package lists do not have this version")
+	failure := errors.New("this version is not in the package lists")
 	for _, a := range n.attempts(binaries) {
 		text, err := n.try(ctx, a)
 		entries := parse(text)
@@ -129,7 +129,7 @@ func (n *node) fetch(ctx context.Context, source release, binaries []release) ([
 			return entries[i:], nil
 		}
 		if a.way == fromServer {
-			failure = cmp.Or(err, errors.New("the server's text has no entry for this version"))
+			failure = cmp.Or(err, errors.New("the downloaded changelog has no entry for this version"))
 		}
 	}
 	return nil, failure
@@ -186,5 +186,5 @@ func complaint(stderr string) string {
 	if strings.Contains(stderr, "Changelog unavailable") {
 		return "its repository publishes no changelogs"
 	}
-	return cmp.Or(strings.TrimSpace(stderr), "the server's text is empty")
+	return cmp.Or(strings.TrimSpace(stderr), "the downloaded changelog is empty")
 }

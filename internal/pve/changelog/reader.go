@@ -52,7 +52,7 @@ const (
 	longest = 15
 )
 
-var errLate = errors.New("no answer in time")
+var errLate = errors.New("the request timed out")
 
 // NewReader makes a reader that waits for each answer no longer than patience.
 func NewReader(patience time.Duration) *Reader {

@@ -23,7 +23,7 @@ func CheckSchedule(text string) error {
 		words = words[:n-1]
 	}
 	if len(words) == 0 {
-		return fmt.Errorf(`a schedule is empty: write a time such as "02:30", or days and a time, "mon..fri 02:30"`)
+		return fmt.Errorf(`the schedule is empty: use a time such as "02:30", or days and a time such as "mon..fri 02:30"`)
 	}
 	checks := []func(string) error{checkWeekdays, checkDate, checkTime}
 	step := 0
@@ -63,7 +63,7 @@ func checkWeekdays(word string) error {
 			return fmt.Errorf("%q is neither a day of the week (mon, tue, …) nor a word such as daily", part)
 		}
 		if last < first {
-			return fmt.Errorf("%q ends before it begins", part)
+			return fmt.Errorf("the range %q ends before it starts", part)
 		}
 	}
 	return nil
@@ -127,7 +127,7 @@ func (l limit) check(text string) error {
 	}
 	last, err := l.number(to)
 	if err == nil && last < first {
-		err = fmt.Errorf("%q ends before it begins", value)
+		err = fmt.Errorf("the range %q ends before it starts", value)
 	}
 	return err
 }

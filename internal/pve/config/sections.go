@@ -60,7 +60,7 @@ func ParseSections(text []byte) (sections []Section, ignored []string) {
 			}
 			if _, twice := open.Values[pair[1]]; twice {
 				open.Repeated = append(open.Repeated, pair[1])
-				ignored = append(ignored, fmt.Sprintf("line %d gives %s of %s %q a second time", number, pair[1], open.Type, open.ID))
+				ignored = append(ignored, fmt.Sprintf("line %d sets %s of %s %q a second time", number, pair[1], open.Type, open.ID))
 				continue
 			}
 			open.Values[pair[1]] = pair[2]

@@ -26,7 +26,7 @@ type Listing struct {
 }
 
 // ErrElsewhere is the answer of a module that cannot list its objects on this node. The next one is asked.
-var ErrElsewhere = errors.New("the node cannot ask for them")
+var ErrElsewhere = errors.New("these objects cannot be queried from this node")
 
 // readsAtOnce bounds the load on a node, where a read may start a Perl program.
 const readsAtOnce = 8

@@ -29,9 +29,9 @@ func (a Answer) Found() (text []byte, why string) {
 	case a.RC == 0:
 		return a.Text, ""
 	case a.RC == absent:
-		return nil, "the node's answer does not have it"
+		return nil, "missing from the node's response"
 	case a.Hung():
-		return nil, "no answer within its time limit"
+		return nil, "no response within the time limit"
 	case len(said) == 0 && a.RC == 1: // grep without a match, or a test that fails
 		return nil, ""
 	case len(said) == 0:

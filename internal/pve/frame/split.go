@@ -22,7 +22,7 @@ func Ask(ctx context.Context, conn transport.Conn, c transport.Command) (Answers
 // Split is Ask for a command that has run already, as in a batch. An output that is not whole gives no answers.
 func Split(r transport.Result) (Answers, error) {
 	if r.Dropped > 0 {
-		return Answers{}, fmt.Errorf("the answer is cut: %d bytes of it are missing", r.Dropped)
+		return Answers{}, fmt.Errorf("the response is truncated: %d bytes are missing", r.Dropped)
 	}
 	all, err := parse(r.Stdout)
 	if err != nil {

@@ -18,7 +18,7 @@ type Selection struct {
 func (s *Site) Choose(sel Selection) (chosen []Guest, templates []Guest, err error) {
 	if sel.Pool != "" {
 		if _, ok := s.Pools[sel.Pool]; !ok {
-			return nil, nil, fmt.Errorf("there is no pool %q", sel.Pool)
+			return nil, nil, fmt.Errorf("pool %q does not exist", sel.Pool)
 		}
 	}
 	for _, id := range sel.IDs {

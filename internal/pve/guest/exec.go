@@ -17,7 +17,7 @@ import (
 // toolMargin is the time that qm gets beyond the command's own, so that it can report a timeout itself.
 const toolMargin = 20 * time.Second
 
-var errTruncated = errors.New("the command printed more than can be kept")
+var errTruncated = errors.New("the command's output exceeds the size limit")
 
 // Exec runs a command inside a guest; conn leads to its node. The error is nil whenever the command ran to its end.
 func Exec(ctx context.Context, conn transport.Conn, d Detail, c transport.Command) (transport.Result, error) {

@@ -66,7 +66,7 @@ func (g Gap) String() string {
 	if g.On == "" {
 		return fmt.Sprintf("HA cannot restart %s on another node: %s", guests, g.Why)
 	}
-	return fmt.Sprintf("HA cannot restart %s on %s, but may try to: %s", guests, g.On, g.Why)
+	return fmt.Sprintf("HA may try to restart %s on %s, which would fail: %s", guests, g.On, g.Why)
 }
 
 // Gaps checks some HA resources of a cluster. Guests with the same problem share a gap.
@@ -108,7 +108,7 @@ func (f *Failover) guest(s *ha.State, sid string) Guest {
 func (f *Failover) gapsOf(g Guest, recovery ha.Recovery, nodes []string) (gaps []Gap) {
 	targets, why := recovery.Targets(g.SID(), g.Node)
 	if why != "" {
-		return []Gap{{Why: why, Fix: "change the group or rule so that it leaves another node"}}
+		return []Gap{{Why: why, Fix: "change the HA group or rule so that it allows another node"}}
 	}
 	for _, need := range f.requirements(g, nodes) {
 		lacking := lists.Filter(targets, func(node string) bool { return !slices.Contains(need.nodes, node) })
@@ -140,20 +140,20 @@ func (f *Failover) requirements(g Guest, nodes []string) (all []requirement) {
 	for _, key := range g.Devices {
 		if deviceKey.MatchString(key) {
 			all = append(all, requirement{
-				why: key + " is a device of one node", fix: "remove the device, or use a resource mapping that covers other nodes",
+				why: key + " is a local device", fix: "remove the device, or use a resource mapping that covers other nodes",
 			})
 		}
 	}
 	for _, device := range g.Mapped {
 		all = append(all, requirement{
 			nodes: f.Mappings[device.Mapping],
-			why:   "the mapping " + device.Mapping + " has no device there", fix: "add the nodes to the mapping",
+			why:   "the mapping " + device.Mapping + " has no device on the target node", fix: "add the nodes to the mapping",
 		})
 	}
 	for _, tie := range g.Ties {
 		if tie.need == needOwnDevice || tie.need == needOwnFolder {
 			all = append(all, requirement{
-				why: fmt.Sprintf("%s uses %s of one node", tie.Option, tie.what), fix: "remove the option, or take the guest out of HA",
+				why: fmt.Sprintf("%s uses %s, which is local to the node", tie.Option, tie.what), fix: "remove the option, or remove the guest from HA",
 			})
 		}
 	}
@@ -165,22 +165,22 @@ func (f *Failover) requirementOf(g Guest, v Volume, nodes []string) requirement 
 	medium := v.CDROM && !v.CloudInit
 	switch {
 	case v.Storage == "" && medium:
-		return requirement{why: v.Key + " is the CD drive of one node", fix: "eject the medium"}
+		return requirement{why: v.Key + " is the node's physical CD drive", fix: "eject the medium"}
 	case v.Storage == "" && !v.Declared:
 		return requirement{
 			why: fmt.Sprintf("%s is the local path %s", v.Key, v.File),
-			fix: "move the data to a shared storage, or set shared=1 if all nodes have the same data there",
+			fix: "move the data to a shared storage, or set shared=1 if all nodes have the same data at this path",
 		}
 	case !known:
 		return requirement{nodes: nodes}
 	case !storage.NodeLocal(s), v.CloudInit: // a start creates a missing cloud-init drive
 		return requirement{
 			nodes: storage.NodesOf(s, nodes),
-			why:   "storage " + s.ID + " is not available there", fix: "add the nodes to the storage",
+			why:   "storage " + s.ID + " is not available on the target node", fix: "add the nodes to the storage",
 		}
 	case medium:
 		return requirement{
-			why: "a CD image is on the local storage " + s.ID + ", and other nodes may lack it",
+			why: "a CD image is on the local storage " + s.ID + " and may be missing on other nodes",
 			fix: "eject the image, or put it on a shared storage",
 		}
 	case s.Type != "zfspool":
@@ -194,7 +194,7 @@ func (f *Failover) requirementOf(g Guest, v Volume, nodes []string) requirement 
 	}
 	return requirement{
 		nodes: f.replicas(g),
-		why:   "a disk on the local storage " + s.ID + " is not replicated there", fix: "add or enable a replication job",
+		why:   "a disk on the local storage " + s.ID + " is not replicated to the target node", fix: "add or enable a replication job",
 	}
 }
 

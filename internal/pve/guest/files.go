@@ -101,7 +101,7 @@ func readFiles(ctx context.Context, conn transport.Conn, files []string) (map[st
 	for i, file := range files {
 		answer := answers.Get(strconv.Itoa(i))
 		if !answers.Has(strconv.Itoa(i)) {
-			return nil, errors.New("the answer is incomplete")
+			return nil, errors.New("the response is incomplete")
 		}
 		if answer.RC == 0 {
 			found[file] = string(answer.Text)

@@ -75,7 +75,7 @@ type Reason struct {
 // orElsewhere adds another target to the remedy.
 func (r *Reason) orElsewhere() *Reason {
 	r.Repair = r.Fix
-	r.Fix += ", or name another target"
+	r.Fix += ", or choose another target"
 	return r
 }
 
@@ -156,13 +156,13 @@ func canMove(s *Site, x *Index, g Guest, to string, o Options) Move {
 	running, known := d.runs()
 	d.running = running
 	if !known {
-		d.no(StateUnknown, "whether it runs on "+g.Node+" is not known", "its state", g.Kind.Tool()+" status "+fmt.Sprint(g.ID), "")
+		d.no(StateUnknown, "cannot determine whether the guest is running on "+g.Node, "a known guest state", g.Kind.Tool()+" status "+fmt.Sprint(g.ID), "")
 	}
 	if why := d.unread(); why != "" {
-		d.no(StateUnknown, why, "the files of /etc/pve", "ls /etc/pve", "")
+		d.no(StateUnknown, why, "readable files in /etc/pve", "ls /etc/pve", "")
 	}
 	if o.Returning && pve.PausedByError(g.Status) { // a migration would resume it, and leave no trace of the error
-		d.no(IsHalted, "it is paused by an error: "+g.Status, "a VM that runs", fmt.Sprintf("qm status %d", g.ID), "")
+		d.no(IsHalted, "the VM is paused because of an error: "+g.Status, "a running VM", fmt.Sprintf("qm status %d", g.ID), "")
 	}
 	d.identity()
 	d.target()
@@ -221,7 +221,7 @@ func lockHolder(lock string) string {
 	case "backup":
 		return "a backup (vzdump) is running, or one was interrupted"
 	case "snapshot", "snapshot-delete", "rollback":
-		return "a snapshot is being made, removed or rolled back to"
+		return "a snapshot is being created, deleted or rolled back"
 	case "migrate":
 		return "another migration is running, or one was interrupted"
 	case "clone", "create", "disk", "fstrim", "mounted", "destroyed":
@@ -229,12 +229,12 @@ func lockHolder(lock string) string {
 	case "suspending", "suspended":
 		return "the guest is suspended to disk"
 	}
-	return "the holder is unknown"
+	return "the cause of the lock is unknown"
 }
 
 func (d *decision) identity() {
 	if d.g.Template {
-		d.no(IsTemplate, "it is a template", "a guest that can run; templates are not moved", d.show(), "leave it out")
+		d.no(IsTemplate, "it is a template", "a regular guest; pxrun does not migrate templates", d.show(), "remove the template from the selection")
 	}
 	if d.g.Lock != "" && !(d.o.Mine && d.g.Lock == "migrate") {
 		d.no(IsLocked, fmt.Sprintf("it is locked (%s): %s", d.g.Lock, lockHolder(d.g.Lock)), "no lock",
@@ -242,8 +242,8 @@ func (d *decision) identity() {
 			fmt.Sprintf("wait for the task; pxrun never removes a lock. If no task is running: %s unlock %d", d.g.Kind.Tool(), d.g.ID))
 	}
 	if d.running && d.g.Kind == CT && !d.o.Restart {
-		d.no(NeedsRestart, "it is a running container: containers cannot move live",
-			"permission to shut it down, move it and start it again", fmt.Sprintf("pct status %d", d.g.ID),
+		d.no(NeedsRestart, "it is a running container: containers cannot be migrated live",
+			"permission to shut down, migrate and restart the container", fmt.Sprintf("pct status %d", d.g.ID),
 			"").Override = permit.Set("restart", true)
 	}
 	if d.running && d.g.Kind == VM && d.g.Clipboard {
@@ -254,11 +254,11 @@ func (d *decision) identity() {
 func (d *decision) target() {
 	switch {
 	case !d.member(d.to):
-		d.no(NoTarget, fmt.Sprintf("%s is not a node of the cluster, which has %s", d.to, strings.Join(d.s.Names(), ", ")), "a node of the cluster", "pvecm nodes", "")
+		d.no(NoTarget, fmt.Sprintf("%s is not a node of the cluster, whose nodes are %s", d.to, strings.Join(d.s.Names(), ", ")), "a node of the cluster", "pvecm nodes", "")
 		return
 	case !d.online(d.to):
 		d.no(NoTarget, d.to+" is offline", "a node that is online", "pvecm status",
-			"bring it back").orElsewhere()
+			"bring the node back online").orElsewhere()
 		return
 	}
 	if d.s.HA == nil || d.s.HA.Manager == nil || d.released(d.to) {
@@ -267,8 +267,8 @@ func (d *decision) target() {
 	status := d.s.HA.Manager.Nodes[d.to]
 	if slices.Contains(d.s.HA.Manager.Maintenance, d.to) || status == "maintenance" {
 		fix := "ha-manager crm-command node-maintenance disable " + d.to
-		d.no(NoTarget, d.to+" is in maintenance", "a node that takes guests", "ha-manager status",
-			fix+", or another target").Repair = fix
+		d.no(NoTarget, d.to+" is in maintenance", "a node that can receive guests", "ha-manager status",
+			fix+", or choose another target").Repair = fix
 	} else if d.g.ByHA() && status != "" && status != "online" {
 		d.no(NoTarget, fmt.Sprintf("the HA manager reports %s as %s", d.to, status), "online", "ha-manager status", "")
 	}
@@ -282,26 +282,27 @@ func (d *decision) managed() {
 	service := d.g.Managed.Service
 	switch manager := d.s.HA.Manager; {
 	case manager == nil:
-		d.no(StateUnknown, "it is under HA and no CRM has run yet", "a master", look, "")
+		d.no(StateUnknown, "the guest is managed by HA, but the HA manager (CRM) has not run yet", "an active HA master", look, "")
 	case manager.Disarmed != "":
-		d.no(HADisarmed, "the HA stack is disarmed ("+manager.Disarmed+"): commands are ignored", "an armed one", look, "ha-manager crm-command arm-ha")
+		d.no(HADisarmed, "the HA stack is disarmed ("+manager.Disarmed+"): commands are ignored", "an armed HA stack", look, "ha-manager crm-command arm-ha")
 	case !d.g.Managed.Known:
-		d.no(StateUnknown, "the CRM does not have it yet", "a known service", look, "")
+		d.no(StateUnknown, "the HA manager has not registered the guest yet", "a registered HA resource", look, "")
 	case service.State == "error":
-		d.no(InHAError, "the HA manager has it in state error: it does nothing with it", "a service without an error", look,
-			fmt.Sprintf("fix the cause, then ha-manager set %s --state disabled, and started again", d.g.SID()))
+		d.no(InHAError, "the guest is in the HA state error, so the HA manager does not act on it", "an HA resource without an error", look,
+			fmt.Sprintf("fix the cause, run ha-manager set %s --state disabled, then set the state to started again", d.g.SID()))
 	case service.State != "started" && service.State != "stopped":
-		d.no(StateUnknown, fmt.Sprintf("the HA manager is busy with it: state %s on %s", service.State, service.Node), "started or stopped", look, "wait until it is done")
+		d.no(StateUnknown, fmt.Sprintf("the HA manager is busy with the guest: state %s on %s", service.State, service.Node), "the HA state started or stopped", look,
+			"wait until the HA manager has finished")
 	}
 }
 
 func (d *decision) devices() {
 	// Encrypted memory binds a VM to its node only while it runs (qemu-server 9.2.6, check_non_migratable_resources).
 	if slices.ContainsFunc(d.g.Devices, func(key string) bool { return d.running || key != "amd-sev" && key != "intel-tdx" }) {
-		saw := "it uses devices of its node: " + strings.Join(d.g.Devices, ", ")
-		fix := "remove the devices from its config"
+		saw := "it uses local devices: " + strings.Join(d.g.Devices, ", ")
+		fix := "remove the devices from the guest's config"
 		if d.running {
-			fix = "stop it, or " + fix
+			fix = "stop the guest, or " + fix
 		}
 		d.no(LocalDevice, saw, "no local devices", d.show(), fix)
 	}
@@ -309,11 +310,12 @@ func (d *decision) devices() {
 		nodes := d.s.Mappings[device.Mapping]
 		switch {
 		case !slices.Contains(nodes, d.to):
-			d.no(MappingMissing, fmt.Sprintf("%s is mapped as %s, which %s does not have", device.Key, device.Mapping,
+			d.no(MappingMissing, fmt.Sprintf("%s uses the mapping %s, which has no entry for %s", device.Key, device.Mapping,
 				d.to), "a mapping for "+d.to, "cat /etc/pve/mapping/*.cfg",
-				"add it").orElsewhere()
+				"add the node to the mapping").orElsewhere()
 		case d.running && !d.s.LiveMappings[device.Mapping]:
-			d.no(LocalDevice, fmt.Sprintf("%s is a mapped device: with it a machine is not moved while it runs", device.Key), "no such device, or a machine that is stopped", d.show(), "stop it first")
+			d.no(LocalDevice, fmt.Sprintf("%s is a mapped device that prevents live migration", device.Key), "a stopped VM, or a VM without such a device", d.show(),
+				"stop the VM first")
 		}
 	}
 }

@@ -64,7 +64,7 @@ func ReadNodeFor(ctx context.Context, node string, conn transport.Conn, guests [
 func readNode(ctx context.Context, node string, conn transport.Conn, probe transport.Command) *Node {
 	answers, err := frame.Ask(ctx, conn, probe)
 	if err != nil {
-		return &Node{Name: node, Err: fmt.Errorf("read guests of %s: %w", node, err)}
+		return &Node{Name: node, Err: fmt.Errorf("cannot read the guests of %s: %w", node, err)}
 	}
 	return ParseNode(node, answers)
 }

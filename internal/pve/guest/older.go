@@ -60,15 +60,15 @@ func (s *Site) TooOld(g Guest, from, to Versions) string {
 		return ""
 	}
 	if !known || to.release() != from.release() {
-		why := fmt.Sprintf("QEMU %s and %s, pve-manager %s and %s", to.QEMU, from.QEMU, to.Manager, from.Manager)
+		why := fmt.Sprintf("QEMU %s vs. %s, pve-manager %s vs. %s", to.QEMU, from.QEMU, to.Manager, from.Manager)
 		if _, asked := s.Machines[g.ID]; asked && machine == "" {
-			why += ", and the VM does not tell its machine type"
+			why += ", and the VM does not report its machine type"
 		}
 		return why
 	}
 	sent := len(g.Bridges) > 0 && pve.CompareVersions(from.Server, sendsMTU) >= 0
 	if sent && before(to.Server, sendsMTU) {
-		return fmt.Sprintf("qemu-server %s takes no VM with a VirtIO NIC from qemu-server %s", to.Server, from.Server)
+		return fmt.Sprintf("qemu-server %s cannot receive a VM with a VirtIO NIC from qemu-server %s", to.Server, from.Server)
 	}
 	return to.Lacks(machine, from)
 }
@@ -85,7 +85,7 @@ func (v Versions) Lacks(machine string, others Versions) string {
 	case before(v.QEMU, version):
 		return fmt.Sprintf("QEMU %s cannot run the machine type %s", v.QEMU, name)
 	case revised && before(v.Server, cmp.Or(revisions[version+revision], others.Server)):
-		return fmt.Sprintf("qemu-server %s is not known to run the machine type %s", v.Server, name)
+		return fmt.Sprintf("qemu-server %s may not support the machine type %s", v.Server, name)
 	}
 	return ""
 }
@@ -98,9 +98,9 @@ func (v Versions) release() string {
 // Older is the reason against a target for which TooOld has one.
 func Older(g Guest, saw string) Reason {
 	return Reason{
-		Code: OlderTarget, Saw: saw, Want: "a node of the same release that has the VM's machine type",
+		Code: OlderTarget, Saw: saw, Want: "a node of the same release that supports the VM's machine type",
 		Look: fmt.Sprintf("qm status %d --verbose; pveversion -v", g.ID),
-		Fix:  "stop the VM: when it starts, it gets a machine type that its node has, unless its config pins one",
+		Fix:  "stop the VM. At its next start it gets a machine type that the node supports, unless its config pins the machine version",
 	}
 }
 

@@ -38,7 +38,7 @@ func (d Detail) command(verb string, args ...string) []string {
 // Busy returns an error if something else is working on the guest.
 func (d Detail) Busy() error {
 	if d.Lock != "" {
-		return fmt.Errorf("%s is locked (%s); wait for that task to end: see `pvenode task list --source active` on %s", d, d.Lock, d.Node)
+		return fmt.Errorf("%s is locked (%s); wait for that task to finish: see `pvenode task list --source active` on %s", d, d.Lock, d.Node)
 	}
 	return d.RefuseHA("migrate", "relocate", "fence", "recovery")
 }

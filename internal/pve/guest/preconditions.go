@@ -69,14 +69,14 @@ func ParsePreconditions(body string, exit int) Preconditions {
 			continue
 		}
 		for _, s := range why.Storages {
-			p.Not[node] = append(p.Not[node], Obstacle{StorageMissing, "storage " + s + " is not available there"})
+			p.Not[node] = append(p.Not[node], Obstacle{StorageMissing, "storage " + s + " is not available on that node"})
 		}
 		for _, r := range why.Resources {
 			p.Not[node] = append(p.Not[node],
-				Obstacle{MappingMissing, "the mapped device " + r + " is not available there"})
+				Obstacle{MappingMissing, "the mapped device " + r + " is not available on that node"})
 		}
 		for _, h := range why.HA {
-			saw := fmt.Sprintf("%s keeps it away by a rule (%s)", h.SID, h.Cause)
+			saw := fmt.Sprintf("an HA rule with %s excludes that node (%s)", h.SID, h.Cause)
 			p.Not[node] = append(p.Not[node], Obstacle{Saw: saw})
 		}
 		slices.SortFunc(p.Not[node], func(a, b Obstacle) int { return cmp.Compare(a.Saw, b.Saw) })
@@ -108,20 +108,22 @@ func (m *Move) Add(p Preconditions, o Options) {
 	look := "pvesh get /nodes/$(hostname)/qemu/<id>/migrate"
 	if p.Refused != "" {
 		if !m.Has(IsLocked) {
-			m.Reasons = append(m.Reasons, Reason{Code: MoveRefused, Saw: "Proxmox VE says: " + p.Refused, Want: "a successful migration precondition check", Look: look})
+			m.Reasons = append(m.Reasons, Reason{Code: MoveRefused, Saw: "Proxmox VE reports: " + p.Refused, Want: "a successful migration precondition check", Look: look})
 		}
 		m.Way = Nowhere
 		return
 	}
 	if p.Running && len(p.LocalResources) > 0 && !m.Has(LocalDevice) {
 		m.Reasons = append(m.Reasons, Reason{
-			Code: LocalDevice, Saw: "Proxmox VE says that it does not move while it runs: " + strings.Join(p.LocalResources, ", "), Want: "nothing that keeps it on its node", Look: look, Fix: "stop it where it is, or change its config",
+			Code: LocalDevice, Saw: "Proxmox VE reports local resources that prevent live migration: " + strings.Join(p.LocalResources, ", "), Want: "no local resources",
+			Look: look, Fix: "stop the VM on its current node, or change its config",
 		})
 		m.Way = Nowhere
 	}
 	if len(p.LocalMedia) > 0 && !m.Has(LocalMedium) {
 		m.Reasons = append(m.Reasons, Reason{
-			Code: LocalMedium, Saw: "Proxmox VE says that it uses local media: " + strings.Join(p.LocalMedia, ", "), Want: "no medium, or one on a shared storage", Look: look, Fix: "remove them from its drives, snapshots and pending changes",
+			Code: LocalMedium, Saw: "Proxmox VE reports that the VM uses local media: " + strings.Join(p.LocalMedia, ", "), Want: "no medium, or one on a shared storage",
+			Look: look, Fix: "remove the media from the VM's drives, snapshots and pending changes",
 		})
 		m.Way = Nowhere
 	}
@@ -132,8 +134,8 @@ func (m *Move) Add(p Preconditions, o Options) {
 			continue
 		}
 		m.Reasons = append(m.Reasons, Reason{
-			Code: PreconditionsSaid, Saw: "Proxmox VE says of " + m.Target + ": " + why.Saw,
-			Want: "a node that it allows", Look: look, Fix: "name another target",
+			Code: PreconditionsSaid, Saw: "Proxmox VE rejects the target " + m.Target + ": " + why.Saw,
+			Want: "a target that Proxmox VE allows", Look: look, Fix: "choose another target",
 		})
 		m.Way = Nowhere
 	}

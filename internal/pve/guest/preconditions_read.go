@@ -59,7 +59,7 @@ func ReadPreconditions(ctx context.Context, node string, conn transport.Conn, id
 		failed = fmt.Errorf("timed out after %.0f s", checkTimeout.Seconds())
 	}
 	unanswered := slices.DeleteFunc(slices.Clone(ids), func(id int) bool { _, answered := out[id]; return answered })
-	return out, fmt.Errorf("ask %s about the migration of %s: %w", node, idList(unanswered), failed)
+	return out, fmt.Errorf("cannot query %s for the migration preconditions of %s: %w", node, idList(unanswered), failed)
 }
 
 // reply is the JSON of a check, or what it failed with.

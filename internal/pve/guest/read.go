@@ -56,7 +56,7 @@ func Probe() transport.Command { return probe }
 func Read(ctx context.Context, node string, conn transport.Conn) (*Site, error) {
 	answers, err := frame.Ask(ctx, conn, probe)
 	if err != nil {
-		return nil, fmt.Errorf("read guests from %s: %w", node, err)
+		return nil, fmt.Errorf("cannot read the guests from %s: %w", node, err)
 	}
 	return siteOf(node, answers), nil
 }
@@ -122,7 +122,7 @@ func (s *Site) join(replication []Job) {
 	for _, known := range s.HA.Guests {
 		status[known.SID] = known
 		if !seen[known.SID] {
-			s.Unread["configs"] = known.SID + " moved, or came, while the configs were read"
+			s.Unread["configs"] = known.SID + " was migrated or created while the guest configs were being read"
 		}
 	}
 	for i := range s.Guests {

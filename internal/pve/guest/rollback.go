@@ -66,9 +66,9 @@ func (r Rollback) refuse(d Detail) error {
 	case i < 0:
 		return fmt.Errorf("%s has no snapshot %q.%s", d, r.Name, diag.DidYouMean(r.Name, d.Snapshots))
 	case d.History[i].State != "":
-		return fmt.Errorf("snapshot %s of %s is incomplete (%s); wait for its task, or choose another", r.Name, d, d.History[i].State)
+		return fmt.Errorf("snapshot %s of %s is incomplete (%s); wait for its task, or choose another snapshot", r.Name, d, d.History[i].State)
 	case r.resumes(d) && !r.starts(d):
-		return fmt.Errorf("snapshot %s includes memory, so %s runs afterwards; leave start = false out", r.Name, d)
+		return fmt.Errorf("snapshot %s includes memory, so %s will be running after the rollback; remove start = false", r.Name, d)
 	}
 	if r.starts(d) {
 		if _, err := (Start{}).Decide(d); err != nil {
@@ -164,7 +164,7 @@ func (r Rollback) blockedBy(d Detail, disk Volume, newer []string) error {
 	if len(newer) == 0 {
 		return nil
 	}
-	return fmt.Errorf("%s cannot go back to %s: %s can only return to its most recent snapshot; first delete %s",
+	return fmt.Errorf("cannot roll back %s to %s: %s can only be rolled back to its most recent snapshot; first delete %s",
 		d, r.Name, disk.File, strings.Join(newer, ", "))
 }
 

@@ -62,7 +62,7 @@ func listRunningOf(guests []Guest) string {
 	return strings.NewReplacer(" /run/qemu-server/[1-9]*.pid", files, "$(grep", "$("+source+" | grep", "/proc/net/unix", "-").Replace(listRunning)
 }
 
-var errRunningUnknown = errors.New("which guests run cannot be read")
+var errRunningUnknown = errors.New("cannot determine which guests are running")
 
 // ReadRunning asks a node which guests run on it. It is cheaper than ReadNode, and meant for polling.
 func ReadRunning(ctx context.Context, node string, conn transport.Conn) (map[int]Kind, error) {
@@ -78,7 +78,7 @@ func Runs(ctx context.Context, conn transport.Conn, g Guest) (bool, error) {
 func readRunning(ctx context.Context, node string, conn transport.Conn, script string) (map[int]Kind, error) {
 	r, err := conn.Run(ctx, transport.Command{Script: script, Timeout: 2 * readSeconds * time.Second})
 	if err != nil {
-		return nil, fmt.Errorf("read guests of %s: %w", node, err)
+		return nil, fmt.Errorf("cannot read the guests of %s: %w", node, err)
 	}
 	return parseRunning(node, r.Stdout, r.Exit)
 }

@@ -41,15 +41,15 @@ func (d *decision) check(t Tie) Reason {
 	case needOwnDevice:
 		return Reason{
 			Code: LocalDevice, Saw: fmt.Sprintf("it uses devices of its node: %s (%s)", t.Option, t.what),
-			Want: "no local devices", Fix: "remove the device from its config",
+			Want: "no local devices", Fix: "remove the device from the guest's config",
 		}
 	case needOwnFolder:
 		return Reason{
 			Code: LocalPath, Saw: fmt.Sprintf("%s is %s of the node", t.Option, t.what),
-			Want: "a volume of a storage", Fix: "use a storage, or shared=1 if every node has the same there",
+			Want: "a storage volume", Fix: "use a storage volume, or set shared=1 if all nodes have the same data at this path",
 		}
 	case needStop:
-		return Reason{Code: LocalDevice, Saw: t.what, Want: "hardware that moves live", Fix: "change " + t.Option + " and restart it"}
+		return Reason{Code: LocalDevice, Saw: t.what, Want: "hardware that supports live migration", Fix: "change " + t.Option + " and restart the guest"}
 	default:
 	}
 	lacks := d.lacks(t)
@@ -58,7 +58,7 @@ func (d *decision) check(t Tie) Reason {
 	}
 	return Reason{
 		Code: TargetLacks, Saw: fmt.Sprintf("%s %s, which its option %s needs", d.to, lacks, t.Option),
-		Want: "a node that has what its options need", Fix: "provide it there, or change the option",
+		Want: "a node that supports the guest's options", Fix: "add the missing resource to the target node, or change the option",
 	}
 }
 
@@ -137,16 +137,16 @@ func grantsIDs(text string, first, count int) bool {
 func (d *decision) machine(from, to *Node) {
 	switch {
 	case to.CPUs < 0:
-		d.no(StateUnknown, "the CPUs of "+d.to+" could not be read", "what "+d.to+" can run", "cat /proc/cpuinfo", "")
+		d.no(StateUnknown, "the CPUs of "+d.to+" could not be read", "the CPU details of "+d.to, "cat /proc/cpuinfo", "")
 	case from != nil && from.Err == nil && from.Flags["lm"] != to.Flags["lm"]: // every x86-64 processor has this flag
-		d.no(TargetLacks, d.to+" has processors of another architecture", "the architecture of "+d.g.Node, "uname -m", "name another target")
+		d.no(TargetLacks, d.to+" has a different CPU architecture", "the architecture of "+d.g.Node, "uname -m", "choose another target")
 	case d.g.Kind == CT:
 	case to.CPUs > 0 && d.g.Cores > to.CPUs:
-		d.no(TargetLacks, fmt.Sprintf("%s has %d CPUs, too few for its %d vCPUs", d.to, to.CPUs, d.g.Cores),
+		d.no(TargetLacks, fmt.Sprintf("%s has %d CPUs, too few for the VM's %d vCPUs", d.to, to.CPUs, d.g.Cores),
 			"a node with as many CPUs as the VM", d.show()+"; nproc",
-			"give it fewer cores and restart it").orElsewhere()
+			"reduce the number of cores and restart the VM").orElsewhere()
 	case from != nil && !d.g.Emulated && from.virtualizes() && !to.virtualizes():
-		d.no(TargetLacks, d.to+" has no hardware virtualization", "a node with KVM", "ls /dev/kvm", "enable it in the firmware")
+		d.no(TargetLacks, d.to+" has no hardware virtualization", "a node with KVM", "ls /dev/kvm", "enable virtualization in the node's firmware")
 	}
 }
 

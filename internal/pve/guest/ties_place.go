@@ -103,7 +103,7 @@ func (d *decision) freshProcessor(best, to *Node, all []*Node) string {
 	case strings.HasPrefix(cpu, "x86-64-v"):
 		return d.processor(best, to)
 	case namedModel(cpu) && to.Vendor != vendor && slices.ContainsFunc(all, func(n *Node) bool { return n.Vendor == vendor }):
-		return fmt.Sprintf("the processors of %s are not of the vendor of %s", d.to, cpu)
+		return fmt.Sprintf("the CPU vendor of %s does not match the CPU type %s", d.to, cpu)
 	}
 	return ""
 }

@@ -29,7 +29,7 @@ type Uptimes struct {
 func ReadUptimes(ctx context.Context, node string, conn transport.Conn) (Uptimes, error) {
 	r, err := conn.Run(ctx, transport.Command{Script: listAges, Timeout: 2 * readSeconds * time.Second})
 	if err != nil {
-		return Uptimes{}, fmt.Errorf("read guests of %s: %w", node, err)
+		return Uptimes{}, fmt.Errorf("cannot read the guests of %s: %w", node, err)
 	}
 	u := Uptimes{Ages: map[int]time.Duration{}}
 	fields(r.Stdout, " ", func(key, value string) {

@@ -26,9 +26,10 @@ func (d *decision) volumes() {
 		switch {
 		case v.Declared && strings.HasPrefix(v.File, "/"):
 		case v.Storage == "" && v.CDROM, v.File == "cdrom":
-			d.no(LocalMedium, v.place()+" is the CD drive of the node", "no medium", d.show(), d.eject(v))
+			d.no(LocalMedium, v.place()+" is the node's physical CD drive", "no medium", d.show(), d.eject(v))
 		case v.Storage == "":
-			d.no(LocalPath, fmt.Sprintf("%s is %s of the node", v.place(), v.File), "a volume of a storage", d.show(), "shared=1 on "+v.Key+", only if every node has the same there")
+			d.no(LocalPath, fmt.Sprintf("%s is the local path %s", v.place(), v.File), "a storage volume", d.show(),
+				"set shared=1 on "+v.Key+", but only if all nodes have the same data at this path")
 		default:
 			d.stored(v)
 		}
@@ -82,7 +83,7 @@ func (d *decision) stored(v Volume) {
 	}
 	if v.CDROM && !v.CloudInit {
 		if !d.shared(from) {
-			d.no(LocalMedium, fmt.Sprintf("%s holds %s, which only %s has", v.place(), v.File, d.g.Node), "no medium, or one on a shared storage", d.show(),
+			d.no(LocalMedium, fmt.Sprintf("%s contains %s, which exists only on %s", v.place(), v.File, d.g.Node), "no medium, or one on a shared storage", d.show(),
 				d.eject(v))
 		} else {
 			d.usable(v.Storage, d.to, v.File)
@@ -99,7 +100,8 @@ func (d *decision) stored(v Volume) {
 		return
 	}
 	if held := d.content(to); len(held) > 0 && !slices.Contains(held, content) && !v.Unused {
-		d.no(StorageContent, fmt.Sprintf("storage %s does not take content %s, which %s is", name, content, v.File), "a storage that does", "cat /etc/pve/storage.cfg", "set another target_storage")
+		d.no(StorageContent, fmt.Sprintf("storage %s does not allow the content type %s, which %s needs", name, content, v.File),
+			"a storage that allows this content type", "cat /etc/pve/storage.cfg", "set another target_storage")
 	}
 	if shared {
 		return
@@ -115,10 +117,10 @@ func (d *decision) usable(name, node, volume string) (config.Section, bool) {
 	case !there:
 		d.no(StorageMissing, fmt.Sprintf("storage %s of %s does not exist", name, volume), "a storage of that name", look, "set target_storage")
 	case s.Is("disable"):
-		d.no(StorageMissing, fmt.Sprintf("storage %s of %s is disabled", name, volume), "an enabled one", look, "set target_storage")
+		d.no(StorageMissing, fmt.Sprintf("storage %s of %s is disabled", name, volume), "an enabled storage", look, "set target_storage")
 	case !d.there(s, node):
 		d.no(StorageMissing, fmt.Sprintf("storage %s of %s is not available on %s", name, volume, node),
-			"a storage of both nodes", look,
+			"a storage that is available on both nodes", look,
 			"set target_storage").orElsewhere()
 	default:
 		return s, true
@@ -132,26 +134,30 @@ func (d *decision) local(v Volume, from config.Section) {
 	live := d.running && d.g.Kind == VM
 	switch {
 	case !slices.Contains(copyable, from.Type):
-		d.no(StorageKind, fmt.Sprintf("%s is on storage %s of type %s, whose volumes cannot be copied", v.File, v.Storage, from.Type), "a shared storage", "cat /etc/pve/storage.cfg", "move the disk first: move_disk")
+		d.no(StorageKind, fmt.Sprintf("%s is on storage %s of type %s, whose volumes cannot be copied", v.File, v.Storage, from.Type), "a shared storage",
+			"cat /etc/pve/storage.cfg", "move the disk first with a move_disk task")
 		return
 	case cloneForm.MatchString(v.File):
-		d.no(HasClones, v.File+" is a linked clone on a local storage", "a full copy", d.show(), "move the disk to another storage first: move_disk")
+		d.no(HasClones, v.File+" is a linked clone on a local storage", "a full copy", d.show(), "move the disk to another storage first with a move_disk task")
 	case v.CloudInit, v.Key == "vmstate": // these have no snapshots of their own
 	case v.Snapshot != "" && live && !d.replicated(v):
-		d.no(HasSnapshot, fmt.Sprintf("%s has the snapshot %s, which cannot be migrated while the VM runs", v.File, v.Snapshot), "no snapshots", fmt.Sprintf("qm listsnapshot %d", d.g.ID), "remove the snapshot, or stop the machine")
+		d.no(HasSnapshot, fmt.Sprintf("%s has the snapshot %s, which cannot be migrated while the VM runs", v.File, v.Snapshot), "no snapshots",
+			fmt.Sprintf("qm listsnapshot %d", d.g.ID), "remove the snapshot, or stop the VM")
 	case v.Snapshot != "" && !carries:
-		d.no(HasSnapshot, fmt.Sprintf("%s has the snapshot %s, which storage %s cannot send", v.File, v.Snapshot, v.Storage), "no snapshots", fmt.Sprintf("%s listsnapshot %d", d.g.Kind.Tool(), d.g.ID), "remove the snapshot")
+		d.no(HasSnapshot, fmt.Sprintf("%s has the snapshot %s, which storage %s cannot transfer", v.File, v.Snapshot, v.Storage), "no snapshots",
+			fmt.Sprintf("%s listsnapshot %d", d.g.Kind.Tool(), d.g.ID), "remove the snapshot")
 	case strings.HasPrefix(v.Name(), "base-") && d.hasClones(v):
-		d.no(HasClones, "disks of other guests are based on "+v.File, "no linked clones", "grep -r "+v.Name()+" /etc/pve/nodes", "clone them in full first")
+		d.no(HasClones, "disks of other guests are based on "+v.File, "no linked clones", "grep -r "+v.Name()+" /etc/pve/nodes",
+			"replace the linked clones with full clones first")
 	}
 	if owner := ownerForm.FindStringSubmatch(v.Name()); owner != nil && owner[1] != strconv.Itoa(d.g.ID) {
-		d.no(ForeignVolume, fmt.Sprintf("%s belongs to guest %s", v.File, owner[1]), "volumes of its own", d.show(), "")
+		d.no(ForeignVolume, fmt.Sprintf("%s belongs to guest %s", v.File, owner[1]), "only volumes that the guest owns", d.show(), "")
 	}
 	mirrored := live && !v.Unused && !v.Detached
 	copiedByHA := d.g.ByHA() && !d.replicated(v)
 	if !d.o.LocalDisks && !v.CloudInit && (mirrored || copiedByHA) {
 		d.no(LocalDisk, fmt.Sprintf("%s (%s) is on the local storage %s", v.File, FormatBytes(v.Size), v.Storage),
-			"permission to copy it over the network", d.show(), "").Override = permit.Set("with_local_disks", true)
+			"permission to copy the disk over the network", d.show(), "").Override = permit.Set("with_local_disks", true)
 	}
 	d.m.Copied = append(d.m.Copied, v)
 }
@@ -179,7 +185,7 @@ func (d *decision) replication() {
 		}
 		d.syncs(j)
 		if j.Removing != "" {
-			d.no(JobRemoved, "its replication job "+j.ID+" is about to be removed", "no pending removal of the job", look, "wait until pvescheduler has removed it")
+			d.no(JobRemoved, "its replication job "+j.ID+" is about to be removed", "no pending removal of the job", look, "wait until pvescheduler has removed the job")
 		}
 	}
 	to := slices.ContainsFunc(d.g.Jobs, func(j Job) bool { return j.Target == d.to })
@@ -188,7 +194,8 @@ func (d *decision) replication() {
 		for i, j := range d.g.Jobs {
 			targets[i] = j.Target
 		}
-		d.no(NotReplicated, "it is replicated to "+strings.Join(targets, ", ")+", not to "+d.to, "a target of its replication", look, "name one of them as target")
+		d.no(NotReplicated, "it is replicated to "+strings.Join(targets, ", ")+", not to "+d.to, "a node to which the guest is replicated", look,
+			"choose one of the replication targets")
 	}
 }
 
@@ -196,7 +203,7 @@ func (d *decision) replication() {
 func (d *decision) syncs(j Job) {
 	if j.Removing == "" && !slices.ContainsFunc(d.g.Volumes, d.replicated) {
 		d.no(JobFails, "its migration runs replication job "+j.ID+", which fails without a volume on ZFS",
-			"a job with volumes, or none", d.show(), "pvesr delete "+j.ID)
+			"a replication job that has volumes, or no replication job", d.show(), "pvesr delete "+j.ID)
 		return
 	}
 	for _, v := range d.g.Volumes {
@@ -206,7 +213,7 @@ func (d *decision) syncs(j Job) {
 		case !v.Replicate, v.CDROM, known && d.shared(s):
 		case v.Storage == "" && v.Declared, known && !onZFS:
 			d.no(JobFails, fmt.Sprintf("its migration runs replication job %s, which cannot copy %s", j.ID, v.File),
-				"local volumes on ZFS", d.show(), "set replicate=0 on "+v.Key+", or move or remove it")
+				"local volumes on ZFS", d.show(), "set replicate=0 on "+v.Key+", or move or remove the disk")
 		case onZFS && d.o.storage(v.Storage) != v.Storage:
 			d.note(NotReplicated, fmt.Sprintf("%s stays on storage %s, where its replica is", v.File, v.Storage))
 		}
@@ -220,21 +227,22 @@ func (d *decision) hardware() {
 		return // it was not asked
 	}
 	if to.Err != nil {
-		d.no(StateUnknown, to.Err.Error(), "what "+d.to+" can run", "ssh "+d.to, "")
+		d.no(StateUnknown, to.Err.Error(), "the hardware details of "+d.to, "ssh "+d.to, "")
 		return
 	}
 	for _, bridge := range d.g.Bridges {
 		if !slices.Contains(to.Interfaces, bridge) {
-			d.no(BridgeMissing, fmt.Sprintf("%s has no bridge %s", d.to, bridge), "the bridges of its network cards",
+			d.no(BridgeMissing, fmt.Sprintf("%s has no bridge %s", d.to, bridge), "all bridges that the guest's network devices use",
 				"ip link show "+bridge,
 				"create the bridge").orElsewhere()
 		}
 	}
 	capacity := max(to.Memory-to.Kept, d.o.Allowance)
 	if free := capacity - d.committed(d.to) - d.o.Promised; d.g.Memory > free && !d.o.Overcommit {
-		d.no(MemoryShort, fmt.Sprintf("%s has %s of %s left beside the guests that it runs, %s short", d.to, FormatBytes(max(free, 0)), FormatBytes(capacity), FormatBytes(d.g.Memory-max(free, 0))),
-			"its configured memory, "+FormatBytes(d.g.Memory), "pvesh get /cluster/resources --type vm",
-			"free memory there").orElsewhere().Override = permit.Set("overcommit", true)
+		d.no(MemoryShort, fmt.Sprintf("%s has only %s of %s of memory available, which is %s too little", d.to, FormatBytes(max(free, 0)), FormatBytes(capacity),
+			FormatBytes(d.g.Memory-max(free, 0))),
+			"enough free memory for the guest: "+FormatBytes(d.g.Memory), "pvesh get /cluster/resources --type vm",
+			"free up memory on the target").orElsewhere().Override = permit.Set("overcommit", true)
 	}
 	from := d.s.Nodes[d.g.Node]
 	d.machine(from, to)
@@ -246,7 +254,7 @@ func (d *decision) hardware() {
 		d.no(r.Code, r.Saw, r.Want, r.Look, r.Fix)
 	}
 	if why := d.processor(from, to); why != "" {
-		d.no(CPUDiffers, why, "processors that can run it", d.show()+"; lscpu", "name another target, or give it a portable cpu type and restart it")
+		d.no(CPUDiffers, why, "a compatible CPU", d.show()+"; lscpu", "choose another target, or set a generic CPU type and restart the VM")
 	} else if from.Vendor != to.Vendor {
 		d.note(CPUDiffers, fmt.Sprintf("%s has CPUs of another vendor: some VMs hang after such a migration", d.to))
 	} else if namedModel(d.g.CPU) {
@@ -274,10 +282,10 @@ func (d *decision) processor(from, to *Node) string {
 	switch cpu := d.g.CPU; {
 	case cpu == "host" || cpu == "max":
 		if !sameDesign(from, to) {
-			return fmt.Sprintf("its processor is the node's own (cpu: %s), and %s has %q where %s has %q", cpu, d.to, to.Model, d.g.Node, from.Model)
+			return fmt.Sprintf("the VM uses the host CPU (cpu: %s), but %s has %q and %s has %q", cpu, d.to, to.Model, d.g.Node, from.Model)
 		}
 		if flag := lostFlag(from, to); flag != "" {
-			return fmt.Sprintf("its processor is the node's own (cpu: %s), and %s lacks the flag %s", cpu, d.to, flag)
+			return fmt.Sprintf("the VM uses the host CPU (cpu: %s), but %s does not have the CPU flag %s", cpu, d.to, flag)
 		}
 	case strings.HasPrefix(cpu, "x86-64-v") && to.Arch == ARM:
 		if !d.g.Emulated {
@@ -287,7 +295,7 @@ func (d *decision) processor(from, to *Node) string {
 		for _, level := range []string{"x86-64-v2", "x86-64-v3", "x86-64-v4"} {
 			for _, flag := range levels[level] {
 				if !to.Flags[flag] {
-					return fmt.Sprintf("%s lacks the flag %s of %s", d.to, flag, cpu)
+					return fmt.Sprintf("%s does not have the CPU flag %s, which %s requires", d.to, flag, cpu)
 				}
 			}
 			if strings.HasPrefix(cpu, level) {
@@ -295,10 +303,10 @@ func (d *decision) processor(from, to *Node) string {
 			}
 		}
 		if cpu != "x86-64-v2" && !to.Flags["aes"] {
-			return d.to + " lacks the flag aes of " + cpu
+			return d.to + " does not have the CPU flag aes, required by " + cpu
 		}
 	case namedModel(cpu) && from.Vendor != to.Vendor:
-		return fmt.Sprintf("its processor is %s, and the nodes' are of %s and %s", cpu, from.Vendor, to.Vendor)
+		return fmt.Sprintf("the VM has the CPU type %s, and the nodes have different CPU vendors: %s and %s", cpu, from.Vendor, to.Vendor)
 	}
 	return ""
 }

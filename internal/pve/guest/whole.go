@@ -12,14 +12,14 @@ import (
 )
 
 // WantReadable is what a task wants that is refused because ReadWhole failed on every node.
-const WantReadable = "a quorate member whose /etc/pve answers"
+const WantReadable = "a quorate member with a readable /etc/pve"
 
 // ReadWhole is Read with the guests' whole configs, by ID, and without the cluster's statistics. If IDs are given, it reads
 // only these guests, at a cost that does not grow with the cluster. The configs hold password hashes.
 func ReadWhole(ctx context.Context, node string, conn transport.Conn, ids ...int) (*Site, map[int]string, error) {
 	answers, err := frame.Ask(ctx, conn, WholeProbe(ids...))
 	if err != nil {
-		return nil, nil, fmt.Errorf("read guests from %s: %w", node, err)
+		return nil, nil, fmt.Errorf("cannot read the guests from %s: %w", node, err)
 	}
 	s, texts := siteOf(node, answers), splitConfigs(answers.Get("configs").Text)
 	if _, unread := s.Unread["configs"]; unread { // the reason is known, and no guest has moved
@@ -32,7 +32,7 @@ func ReadWhole(ctx context.Context, node string, conn transport.Conn, ids ...int
 	}
 	for word := range strings.FieldsSeq(string(listed.Text)) {
 		if id, err := strconv.Atoi(strings.Trim(word, `":`)); err == nil && texts[id] == "" {
-			s.Unread["configs"] = fmt.Sprintf("guest %d moved, or came, while the configs were read", id)
+			s.Unread["configs"] = fmt.Sprintf("guest %d was migrated or created while the guest configs were being read", id)
 		}
 	}
 	return s, texts, nil

@@ -46,9 +46,9 @@ func reserved(kind guest.Kind, key, text string) string {
 	f := formatOf(kind, key)
 	switch {
 	case strings.HasPrefix(key, "lxc"):
-		return "raw LXC keys belong in a container's argument lxc"
+		return "set raw LXC keys in the container's lxc argument"
 	case !keyForm.MatchString(key):
-		return "it is not the name of an option"
+		return "it is not a valid option name"
 	case f.drive || key == "cdrom":
 		return "that could replace or destroy a volume. Use a disk, cdrom, uefi, tpm, rootfs or mount block"
 	case f.nic:
@@ -58,7 +58,7 @@ func reserved(kind guest.Kind, key, text string) string {
 	case slices.Contains(requests, key):
 		return "it is not part of a guest's config"
 	case key != "arch" && slices.ContainsFunc(harmful, func(full string) bool { return strings.HasPrefix(full, key) }):
-		return "pvesh would take it for the beginning of another option. Write the whole name"
+		return "pvesh would treat it as an abbreviation of another option. Use the full name"
 	case key == "password", key == "cipassword" && text != "":
 		return "it is a secret. Use the argument password"
 	case key == "ssh-public-keys":
@@ -90,7 +90,7 @@ func (b *builder) checkProperties(path, key string, further Properties) {
 func (b *builder) checkSlot(path, block, slot string, w wish) {
 	if family(slot) == "unused" && (block == "disk" || block == "mount") {
 		if w.volume == "" || w.ensure != absent {
-			b.fail(path, `unused disks change their numbers. To destroy one, set volume and ensure = "absent"`)
+			b.fail(path, `the numbers of unused disks can change. To destroy an unused disk, set volume and ensure = "absent"`)
 		}
 		return
 	}
@@ -102,7 +102,7 @@ func (b *builder) checkSlot(path, block, slot string, w wish) {
 		}
 		ranges = append(ranges, fmt.Sprintf("%s0 to %s%d", name, name, count-1))
 	}
-	b.fail(path, "%q is not a slot for a %s. Use %s", slot, block, strings.Join(ranges, ", "))
+	b.fail(path, "%q is not a valid slot for a %s. Use %s", slot, block, strings.Join(ranges, ", "))
 }
 
 // check finds what Proxmox VE would refuse, or would accept and then fail to use.
@@ -118,9 +118,9 @@ func (b *builder) check(path, key string, w wish) {
 	case key == nameKey(b.Kind) && CheckName(text) != nil:
 		b.fail(path, "%v", CheckName(text))
 	case key == "memory" && tooLittle.MatchString(text+w.props["current"]):
-		b.fail(path, `a number is MiB, and a guest needs at least 16. For GiB, write "%sG"`, text+w.props["current"])
+		b.fail(path, `a plain number means MiB, and a guest needs at least 16 MiB. For GiB, write "%sG"`, text+w.props["current"])
 	case key == "tags":
-		b.each(path, split(text), tagForm, "a tag: use letters, digits and _ + . -")
+		b.each(path, split(text), tagForm, "a valid tag: use letters, digits and _ + . -")
 	case key == "sshkeys":
 		b.checkKeys(path, config.DecodeText(text))
 	case key == "cicustom":
@@ -146,7 +146,7 @@ var (
 func (b *builder) checkKeys(path, text string) {
 	for n, line := range lines(text) {
 		if !sshkey.IsWhole(line) {
-			b.fail(path, "key %d is not a public SSH key, or is cut off. Use the whole content of a .pub file", n+1)
+			b.fail(path, "key %d is not a public SSH key, or is truncated. Use the whole content of a .pub file", n+1)
 			return
 		}
 	}
@@ -155,7 +155,7 @@ func (b *builder) checkKeys(path, text string) {
 // CheckName says why a guest cannot have a name.
 func CheckName(name string) error {
 	if !nameForm.MatchString(strings.TrimSuffix(name, ".")) {
-		return fmt.Errorf("%q is not a DNS name. Set name to letters, digits and hyphens", name)
+		return fmt.Errorf("%q is not a valid DNS name. Use only letters, digits and hyphens in name", name)
 	}
 	return nil
 }
@@ -172,22 +172,22 @@ func (b *builder) checkVolume(path string, w wish) {
 	existing := w.volume + w.props["file"]
 	switch {
 	case w.Storage != "" && !storageForm.MatchString(w.Storage):
-		b.fail(path+".storage", "%q is not the name of a storage", w.Storage)
+		b.fail(path+".storage", "%q is not a valid storage name", w.Storage)
 	case newVolume.MatchString(w.volume):
 		storage, size, _ := strings.Cut(w.volume, ":")
-		b.fail(path, "%q is not the ID of an existing volume. For a new one write storage = %q and size = %q", w.volume, storage, size+"G")
+		b.fail(path, "%q is not the ID of an existing volume. For a new volume, set storage = %q and size = %q", w.volume, storage, size+"G")
 	case strings.ContainsAny(w.volume+w.image, ",\n"), newVolume.MatchString(existing), isCloudInit(existing),
 		w.volume != "" && storageOf(w.volume) == "" && !strings.HasPrefix(w.volume, "/"):
 		b.fail(path, "%q is not the ID of an existing volume or an absolute path", existing+w.image)
 	case strings.Contains(w.volume, "://"):
-		b.fail(path+".volume", "Proxmox VE takes no URL here. Only the image of a VM's disk can be one")
+		b.fail(path+".volume", "volume must not be a URL. To download a VM disk, set image instead")
 	case slices.ContainsFunc([]string{w.image, w.props["file"]}, bareName.MatchString) && !oneOf(w.props["file"], "none cdrom"):
-		b.fail(path+".image", "%q has no storage. Write it as local:iso/NAME or local:import/NAME", w.image+existing)
+		b.fail(path+".image", "%q does not include a storage name. Use local:iso/NAME or local:import/NAME", w.image+existing)
 	case notAnImage.MatchString(w.image):
 		b.fail(path+".image", "Proxmox VE copies a disk only from the content type import, from a .img among the ISO images, "+
-			"or from another disk. Fetch a cloud image with an image task, under a name that ends in .qcow2; put an ISO in a cdrom block")
+			"or from another disk. Download a cloud image with an image task, and give it a name that ends in .qcow2. Put an ISO in a cdrom block")
 	case w.volume != "" && (w.Storage != "" || w.image != ""):
-		b.fail(path+".volume", "volume names an existing volume. Remove storage and image, which are for a new one")
+		b.fail(path+".volume", "volume refers to an existing volume. Remove storage and image, which apply only to a new volume")
 	case strings.HasPrefix(w.volume, "/") && w.Size != "":
 		b.fail(path+".size", "a path on the node cannot be resized. Remove size")
 	}
@@ -209,7 +209,7 @@ func (b *builder) checkAddresses(path string, p properties) {
 		case err != nil || router.Is6() != six:
 			b.fail(path+".gateway"+v.suffix, "%q is not an address of this IP version, without a prefix length", gateway)
 		case word:
-			b.fail(path+".gateway"+v.suffix, "a gateway needs a static address. Remove it, or replace %s", address)
+			b.fail(path+".gateway"+v.suffix, "a gateway needs a static address. Remove the gateway, or replace %s", address)
 		}
 	}
 }
@@ -218,7 +218,7 @@ func (b *builder) checkAddresses(path string, p properties) {
 func (b *builder) checkWhole() {
 	memory, _ := strconv.Atoi(b.wishes["memory"].props["current"])
 	if balloon, _ := strconv.Atoi(b.wishes["balloon"].props[""]); memory > 0 && balloon > memory {
-		b.fail("balloon", "it must not be more than memory")
+		b.fail("balloon", "balloon must not be larger than memory")
 	}
 	if b.wishes["cipassword"].gone() && b.password.Reveal() != "" {
 		b.fail("cloud_init.password", "cipassword is both set and listed for removal")

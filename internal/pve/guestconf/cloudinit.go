@@ -30,7 +30,7 @@ func (c *comparison) cloudInit() {
 	case password == "" || stored == password:
 		return
 	case isHash && c.windows():
-		c.refuse("the password is a crypt hash", "Windows takes its password in plain text", "give the password itself")
+		c.refuse("the password is a crypt hash", "a plain-text password, which Windows requires", "set the password in plain text")
 		return
 	case isHash && !c.creating() && !hashForm.MatchString(password):
 		c.refuseHash()
@@ -49,8 +49,8 @@ func (c *comparison) cloudInit() {
 }
 
 func (c *comparison) refuseHash() {
-	c.refuse("the password is a crypt hash of a form that Proxmox VE would take for the password itself",
-		"a hash that it stores as it is", "make the hash with: openssl passwd -6")
+	c.refuse("Proxmox VE does not recognize this type of crypt hash, and would use the hash as a plain-text password",
+		"a hash type that Proxmox VE recognizes", "create the hash with: openssl passwd -6")
 }
 
 func (c *comparison) newCloudInitDrive() {
@@ -65,9 +65,9 @@ func (c *comparison) newCloudInitDrive() {
 	})
 	switch storage := cmp.Or(c.want.driveStorage, c.firstStorage()); {
 	case storage == "":
-		c.refuse("the VM has no cloud-init drive and no disk", "a new cloud-init drive has a storage", "set storage in cloud_init")
+		c.refuse("the VM has no cloud-init drive and no disk", "a storage for the new cloud-init drive", "set storage in cloud_init")
 	case free < 0:
-		c.refuse("these slots are taken: "+strings.Join(slots, ", "), "one is free for the cloud-init drive", "free one of them")
+		c.refuse("these slots are in use: "+strings.Join(slots, ", "), "a free slot for the cloud-init drive", "free one of these slots")
 	default:
 		when := NewInstance
 		if c.env.Fresh || config.Bool(c.have.Current["template"]) {

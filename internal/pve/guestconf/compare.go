@@ -99,7 +99,7 @@ func Compare(have Config, want Want, env Env) (Edit, module.Refusals) {
 		c.bootOrder()
 	}
 	if len(c.Destroy) > 0 && config.Bool(c.Set["protection"]) { // volumes are destroyed after the edit
-		c.refuse("the task protects the guest and destroys "+c.Destroy[0].ID, "Proxmox VE destroys no volume of a protected guest",
+		c.refuse("the task protects the guest and destroys "+c.Destroy[0].ID, "an unprotected guest, because Proxmox VE does not destroy volumes of a protected guest",
 			"run with protection = false first, and protect the guest afterwards")
 	}
 	c.pending()
@@ -232,7 +232,7 @@ func (c *comparison) remove(key, fate string) {
 func (c *comparison) nic(key string, w wish) {
 	mac := formatOf(c.have.Kind, key).parse(c.have.latest(key))["macaddr"]
 	if wanted := w.props["macaddr"]; wanted != "" && mac != "" && !strings.EqualFold(mac, wanted) && !c.env.Fresh {
-		c.refuse(fmt.Sprintf("%s has the MAC address %s, not %s", key, mac, wanted), "a MAC address is never replaced",
+		c.refuse(fmt.Sprintf("%s has the MAC address %s, not %s", key, mac, wanted), "the current MAC address, because pxrun never replaces a MAC address",
 			fmt.Sprintf(`set mac = %q, or remove the interface first with ensure = "absent"`, mac))
 		return
 	}
@@ -245,7 +245,7 @@ func (c *comparison) nic(key string, w wish) {
 
 func (c *comparison) privilege(w wish) {
 	if have := config.Bool(c.have.Current["unprivileged"]); have != config.Bool(w.props[""]) {
-		c.refuse(fmt.Sprintf("unprivileged is %t", have), "a container keeps the setting that it was created with",
+		c.refuse(fmt.Sprintf("unprivileged is %t", have), "the current value, which cannot be changed after creation",
 			fmt.Sprintf("set unprivileged = %t, or back the container up and restore it with pct restore --unprivileged %s",
 				have, w.props[""]))
 	}
@@ -257,8 +257,8 @@ func (c *comparison) bootOrder() {
 	f, declared := formatOf(guest.VM, "boot"), split(c.want.wishes["boot"].props["order"])
 	for _, device := range declared {
 		if c.after(device) == "" && (c.Set["boot"] != "" || slices.Contains(c.Delete, device)) && len(c.refusals) == 0 {
-			c.refuse("the boot order names "+device+", which the VM will not have", "every boot device exists",
-				"remove "+device+" from boot_order, or declare it")
+			c.refuse("the boot order contains "+device+", which the VM will not have", "only existing devices in the boot order",
+				"remove "+device+" from boot_order, or declare the device")
 		}
 	}
 	before := split(f.parse(c.have.Current["boot"])["order"])

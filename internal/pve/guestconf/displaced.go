@@ -37,7 +37,7 @@ func SameVolume(a, b string) bool {
 func (w Want) Displaced(have Config, slot string, stored map[string]int64, source ...guest.Volume) map[string]string {
 	found := map[string]string{}
 	for volume := range stored {
-		found[volume] = "is in no slot of the guest"
+		found[volume] = "is not attached to the guest"
 	}
 	for _, values := range []map[string]string{have.Current, have.Next} {
 		for _, key := range sorted(values) {

@@ -32,8 +32,8 @@ func (c *comparison) drive(key string, w wish) {
 	case isCloudInit(volume):
 		c.refuse(key+" is the cloud-init drive", "the cloud-init drive is never replaced or removed", "use another slot")
 	case w.cdrom != (have["media"] == "cdrom"):
-		c.refuse(key+" holds "+volume, "a disk and a CD-ROM drive never replace each other",
-			`use another slot, or free this one first with a block of its own type and ensure = "absent"`)
+		c.refuse(key+" contains "+volume, "the same drive type, because pxrun never converts between a disk and a CD-ROM drive",
+			`use another slot, or first free this slot with a block of the matching type and ensure = "absent"`)
 	case w.gone():
 		c.removeDrive(key, w, volume)
 	case c.sameVolume(key, w, have, volume):
@@ -50,19 +50,19 @@ func (c *comparison) sameVolume(key string, w wish, have properties, volume stri
 	fixed := fixedProperties[key]
 	switch {
 	case w.volume != "" && w.volume != volume, w.Storage != "" && storageOf(volume) == "":
-		c.refuse(key+" holds "+volume, "a volume is never replaced",
+		c.refuse(key+" contains "+volume, "the declared volume, but pxrun never replaces a volume",
 			`use another slot, or detach the volume first with ensure = "detached"`)
 	case w.Storage != "" && w.Storage != storageOf(volume) && c.env.Fresh:
 		c.refuse(fmt.Sprintf("the clone's %s is on %s, not on %s", key, storageOf(volume), w.Storage),
-			"a volume is never replaced",
-			fmt.Sprintf("remove storage from the block, or make a full clone with full = true and storage = %q", w.Storage))
+			"the declared storage, but pxrun never replaces a volume",
+			fmt.Sprintf("remove storage from the block, or create a full clone with full = true and storage = %q", w.Storage))
 	case w.Storage != "" && w.Storage != storageOf(volume):
-		c.refuse(fmt.Sprintf("%s is on %s, not on %s", key, storageOf(volume), w.Storage), "a volume is never replaced",
-			fmt.Sprintf("move it first with a move_disk task: guest = %d, disk = %q, storage = %q", c.env.ID, key, w.Storage))
+		c.refuse(fmt.Sprintf("%s is on %s, not on %s", key, storageOf(volume), w.Storage), "the declared storage, but pxrun never replaces a volume",
+			fmt.Sprintf("move the volume first with a move_disk task: guest = %d, disk = %q, storage = %q", c.env.ID, key, w.Storage))
 	case w.props[fixed] != "" && !c.same(key, fixed, have[fixed], w.props[fixed]):
 		c.refuse(fmt.Sprintf("%s was not created with %s=%s", key, fixed, w.props[fixed]),
 			"an EFI disk or a TPM is never replaced, since it may hold keys",
-			fmt.Sprintf("remove the argument, or give up its content first with %s --delete %s", c.command("set"), key))
+			fmt.Sprintf("remove the argument, or delete the volume and its data first with %s --delete %s", c.command("set"), key))
 	default:
 		return true
 	}
@@ -75,23 +75,23 @@ func (c *comparison) grow(key string, w wish, have properties, volume string) {
 	case w.Size == "", size >= wanted && size-wanted < rounding && have["size"] != "":
 	case newVolume.MatchString(volume): // pending, and not allocated yet
 	case storageOf(volume) == "":
-		c.refuse(key+" is the path "+volume, "only a volume on a storage is resized", "remove size")
+		c.refuse(key+" is the path "+volume, "a storage volume, because a path cannot be resized", "remove size")
 	case have["size"] == "" && !c.env.Fresh:
-		c.refuse("the config has no size for "+key, "a volume never shrinks",
+		c.refuse("the config has no size for "+key, "a known size, to make sure that the volume does not shrink",
 			fmt.Sprintf("run %s rescan --vmid %d", c.have.Kind.Tool(), c.env.ID))
 	case size == 0 && have["size"] != "" && c.have.Kind == guest.VM:
-		c.refuse(key+" has the size 0, as from an empty or damaged image", "a disk with content",
+		c.refuse(key+" has the size 0, possibly because of an empty or damaged image", "a disk with content",
 			"check the image with qemu-img info, then create the disk again")
 	case size == 0 && have["size"] != "":
-		c.refuse(key+" has no size limit", "a volume never shrinks", "remove size")
+		c.refuse(key+" has no size limit", "no size argument, because a volume cannot shrink", "remove size")
 	case size > wanted:
-		c.refuse(fmt.Sprintf("%s has %s, more than %s", key, sizeOf(size), w.Size), string(w.Size)+", but a volume never shrinks",
+		c.refuse(fmt.Sprintf("%s has a size of %s, which is more than %s", key, sizeOf(size), w.Size), string(w.Size)+", but a volume cannot shrink",
 			fmt.Sprintf("set size = %q, or add a smaller volume and copy the data in the guest", sizeOf(size)))
 	case volume != c.have.volume(key, c.have.Current[key]):
-		c.refuse(key+" is attached only at the next start", "a volume is attached before it grows",
+		c.refuse(key+" is attached only at the next start", "a volume that is attached before it is resized",
 			"restart the guest first with "+c.command("reboot"))
 	case config.Bool(c.have.Current["template"]):
-		c.refuse(fmt.Sprintf("%s of this template has %s", key, sizeOf(size)), "the volumes of a template are read-only",
+		c.refuse(fmt.Sprintf("%s of this template has a size of %s", key, sizeOf(size)), "the volumes of a template are read-only",
 			fmt.Sprintf("set size = %q here and the larger size in the clones, or create a template with another id", sizeOf(size)))
 	default:
 		c.Resize = append(c.Resize, Resize{Disk: key, Size: string(sizeOf(wanted))})
@@ -123,18 +123,18 @@ func (c *comparison) newDrive(key string, w wish) {
 	switch {
 	case w.cdrom:
 	case family(key) == "mp" && w.props["mp"] == "":
-		c.refuse("there is no "+key, "a new mount point has a path", "set path in its block")
+		c.refuse("there is no "+key, "a path for the new mount point", "set path in its block")
 		return
 	case w.volume != "":
 		other := cmp.Or(c.holder(c.have.Current, w.volume, key), c.holder(c.have.Next, w.volume, key))
 		if other != "" && storageOf(w.volume) != "" {
-			c.refuse(w.volume+" is attached as "+other+", not as "+key, "a volume is attached once",
-				`detach it first with ensure = "detached"`)
+			c.refuse(w.volume+" is attached as "+other+", not as "+key, "a volume that is attached to only one slot",
+				`detach the volume first with ensure = "detached"`)
 			return
 		}
 		p[f.bare] = w.volume
 	case storage == "" || w.image == "" && (size == "" || size.bytes() == 0 && c.have.Kind == guest.VM):
-		c.refuse("there is no "+key, "a new volume has a storage, and a size or an image", "set storage and size in its block")
+		c.refuse("there is no "+key, "a storage, and a size or an image, for the new volume", "set storage and size in its block")
 		return
 	case w.image != "":
 		p[f.bare], p["import-from"] = storage+":0", w.image
@@ -146,7 +146,7 @@ func (c *comparison) newDrive(key string, w wish) {
 		c.Resize = append(c.Resize, Resize{Disk: key, Size: string(sizeOf(size.bytes()))})
 		c.field(key+".size", "", string(sizeOf(size.bytes())), Now)
 		if c.when(key, p) != Now {
-			c.refuse(key+" is attached only at the next start", "a volume is attached before it grows",
+			c.refuse(key+" is attached only at the next start", "a volume that is attached before it is resized",
 				"remove size until the guest has restarted, or stop it first with "+c.command("shutdown"))
 		}
 	}
@@ -206,7 +206,7 @@ func (c *comparison) removeDrive(key string, w wish, volume string) {
 	case w.ensure == detached:
 		c.remove(key, "detached")
 	case c.have.Next[key] == "" || c.when(key, nil) != Now || volume != c.have.volume(key, c.have.Current[key]):
-		c.refuse(key+" cannot be detached before the next start", "a volume is detached before it is destroyed",
+		c.refuse(key+" cannot be detached before the next start", "a volume that is detached before it is destroyed",
 			fmt.Sprintf(`stop the guest first with %s, or set ensure = "detached"`, c.command("shutdown")))
 	default:
 		c.remove(key, "destroyed")
@@ -225,7 +225,7 @@ func (c *comparison) destroyUnused(key string, w wish) {
 func (c *comparison) destroy(key, volume string) {
 	for _, name := range sorted(c.have.Snapshots) {
 		if c.holder(c.have.Snapshots[name], volume, "") != "" {
-			c.refuse(fmt.Sprintf("the snapshot %s needs %s", name, volume), "a volume that is destroyed is not in use",
+			c.refuse(fmt.Sprintf("the snapshot %s needs %s", name, volume), "a volume that is not in use, so that it can be destroyed",
 				fmt.Sprintf(`delete the snapshot first with %s %s, or set ensure = "detached"`, c.command("delsnapshot"), name))
 			return
 		}
@@ -237,7 +237,7 @@ func (c *comparison) destroy(key, volume string) {
 		}
 	}
 	if other != "" {
-		c.refuse(fmt.Sprintf("%s needs %s", other, volume), "a volume that is destroyed is not in use",
+		c.refuse(fmt.Sprintf("%s needs %s", other, volume), "a volume that is not in use, so that it can be destroyed",
 			fmt.Sprintf(`set ensure = "detached" for %s`, key))
 	} else if !slices.ContainsFunc(c.Destroy, func(v Volume) bool { return v.ID == volume }) {
 		c.Destroy = append(c.Destroy, Volume{Slot: key, ID: volume})

@@ -64,7 +64,7 @@ func wrongRaw(key string, lines []string) string {
 	switch {
 	case len(lines) == 0:
 	case !rawKey.MatchString(key):
-		return fmt.Sprintf("a container of Proxmox VE cannot have %s. Use %s", key,
+		return fmt.Sprintf("Proxmox VE does not allow %s in a container. Use %s", key,
 			cmp.Or(insteadOfRaw[key], "a key such as lxc.mount.entry or lxc.cgroup2.devices.allow"))
 	case key == idmap:
 		_, why := rootIDs(lines)
@@ -80,7 +80,7 @@ func rootIDs(lines []string) (ids, why string) {
 	for _, line := range lines {
 		m := idLine.FindStringSubmatch(line)
 		if m == nil {
-			return "", fmt.Sprintf(`%q is not u or g, an ID in the container, one on the node and a count, as in "u 0 100000 65536"`, line)
+			return "", fmt.Sprintf(`invalid ID mapping %q: use u or g, the ID in the container, the ID on the node and a count, as in "u 0 100000 65536"`, line)
 		}
 		for _, other := range earlier {
 			overlaps := func(side int) bool {
@@ -95,7 +95,7 @@ func rootIDs(lines []string) (ids, why string) {
 		}
 	}
 	if len(root) < 2 {
-		return "", `the map replaces the default one, so it must map ID 0 of users and groups, as in "u 0 100000 65536" and "g 0 100000 65536"`
+		return "", `lxc.idmap replaces the default mapping, so it must map user ID 0 and group ID 0, as in "u 0 100000 65536" and "g 0 100000 65536"`
 	}
 	return root["u"] + ":" + root["g"], ""
 }
@@ -130,7 +130,7 @@ func (c *comparison) raw() {
 		before, _ := rootIDs(c.have.rawLines(idmap)) // without a valid map it has never had another
 		after, _ := rootIDs(lines)                   // it has been validated, and is empty for a removal
 		before, after = cmp.Or(before, usual), cmp.Or(after, usual)
-		c.rootMoves = say(before != after, "its files belong to %s of the node, and lxc.idmap makes root %s", before, after)
+		c.rootMoves = say(before != after, "the container's files are owned by %s on the node, but lxc.idmap maps root to %s", before, after)
 	}
 }
 

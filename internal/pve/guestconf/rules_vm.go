@@ -22,40 +22,40 @@ PVE::QemuServer::vm_commandline(PVE::Storage::config(), $ARGV[0] || 999999999)' 
 var processorRules = []rule{
 	{atStart, "", "lower cores or sockets", func(s *subject) string {
 		cpus := s.node().CPUs
-		return say(cpus > 0 && s.cores() > cpus, "it has %d cores in all, and the node has %d CPUs", s.cores(), cpus)
+		return say(cpus > 0 && s.cores() > cpus, "the VM has %d cores in total, but the node has only %d CPUs", s.cores(), cpus)
 	}},
 	{atStart, "vcpus", "lower vcpus, or raise cores", func(s *subject) string {
-		return say(s.number("vcpus") > s.cores(), "vcpus is %s, more than its %d cores in all", s.get("vcpus"), s.cores())
+		return say(s.number("vcpus") > s.cores(), "vcpus is %s, but the VM has only %d cores in total", s.get("vcpus"), s.cores())
 	}},
-	{atUpdate, "vcpus", "restart it with the new cores first, and raise vcpus afterwards", func(s *subject) string {
+	{atUpdate, "vcpus", "restart the VM with the new number of cores first, then raise vcpus", func(s *subject) string {
 		now := s.Before.Current
 		cores := max(number(now["cores"]), 1) * max(number(now["sockets"]), 1)
 		return say(s.Running && strings.Contains(now["hotplug"], "cpu") && s.number("vcpus") > cores,
-			"%s vcpus cannot be plugged into the %d cores that it runs with", s.get("vcpus"), cores)
+			"cannot hot-plug %s vcpus: the VM was started with %d cores", s.get("vcpus"), cores)
 	}},
-	{atStart, "", "enable virtualization in the node's firmware, or switch kvm off in options", func(s *subject) string {
+	{atStart, "", "enable virtualization in the node's firmware, or disable kvm in options", func(s *subject) string {
 		flags := s.node().Flags
 		return say(s.on("kvm") && flags["lm"] && !flags["vmx"] && !flags["svm"] && s.host.Holds("! "+ShowCommand, "0"),
 			"the node has no KVM")
 	}},
-	{atWrite | atStart, "cpu", "correct cpu; a custom type begins with custom-", func(s *subject) string {
+	{atWrite | atStart, "cpu", "correct the cpu argument; the name of a custom CPU type starts with custom-", func(s *subject) string {
 		name := strings.Replace(s.get("cpu"), "Icelake-Client", "Icelake-Server", 1)
 		if oneOf(name, "host kvm64") || len(guest.CPULevel(name)) > 0 || s.get("arch") != "" {
 			return ""
 		}
 		return s.unlisted("cpu", "CPU type", name)
 	}},
-	{atWrite, "cpu", "define a custom CPU type with it in /etc/pve/virtual-guest/cpu-models.conf", func(s *subject) string {
+	{atWrite, "cpu", "define a custom CPU type with this setting in /etc/pve/virtual-guest/cpu-models.conf", func(s *subject) string {
 		flags := slices.ContainsFunc(s.After.Guest(s.ID, "").Ties, func(t guest.Tie) bool { return t.Option == "cpu.flags" })
-		return say(flags || s.p["reported-model"] != "", "cpu has a flag or a reported-model that a VM cannot set for itself")
+		return say(flags || s.p["reported-model"] != "", "cpu has a flag or a reported-model that is allowed only in a custom CPU type")
 	}},
-	{atStart, "cpu", "choose a CPU type and flags that the node has", func(s *subject) string {
+	{atStart, "cpu", "choose a CPU type and flags that the node supports", func(s *subject) string {
 		flags, needed := s.node().Flags, s.cpuFlags()
 		i := slices.IndexFunc(needed, func(flag string) bool { return !flags[flag] })
 		if i < 0 || !flags["lm"] || !s.on("kvm") || s.get("cpu") == "host" {
 			return ""
 		}
-		return fmt.Sprintf("cpu %s needs the flag %s, which the node's processors lack", s.get("cpu"), needed[i])
+		return fmt.Sprintf("cpu %s needs the flag %s, which the node's CPUs do not have", s.get("cpu"), needed[i])
 	}},
 	{atStart, "cpu", "choose a 64-bit CPU type", func(s *subject) string {
 		old := oneOf(s.get("cpu"), "486 pentium pentium2 pentium3 coreduo athlon kvm32 qemu32")
@@ -72,12 +72,12 @@ var memoryRules = []rule{
 			mapping := int64(s.bootMemory()/s.numaNodes()) << 20
 			wrong = n.Memory > 0 && mapping > n.Memory+n.Swap && s.host.Holds("! grep -qx 1 /proc/sys/vm/overcommit_memory")
 		}
-		return say(n.Memory > 0 && wrong, "it has %d MiB of memory, and the node has %d MiB", mib, n.Memory>>20)
+		return say(n.Memory > 0 && wrong, "the VM has %d MiB of memory, but the node has only %d MiB", mib, n.Memory>>20)
 	}},
 	{atUpdate, "memory balloon", "lower balloon, or raise memory", func(s *subject) string {
-		return say(s.number("balloon") > s.number("memory"), "balloon is %s MiB, more than its memory of %s MiB", s.get("balloon"), s.get("memory"))
+		return say(s.number("balloon") > s.number("memory"), "balloon is %s MiB, more than the VM's memory of %s MiB", s.get("balloon"), s.get("memory"))
 	}},
-	{atStart, "hotplug hugepages", "switch numa on in options", func(s *subject) string {
+	{atStart, "hotplug hugepages", "enable numa in options", func(s *subject) string {
 		return say(!s.on("numa") && (s.key == "hugepages" || s.plugsMemory()), "%s = %s needs NUMA", s.key, s.get(s.key))
 	}},
 	{atStart, "hotplug", "remove memory from hotplug", func(s *subject) string {
@@ -89,7 +89,7 @@ var memoryRules = []rule{
 		for n := 0; size < s.number("memory"); n++ {
 			size += module << (n / 32) // each 32 modules are twice as large as those before
 		}
-		return say(size != s.number("memory"), "memory hotplug cannot make %s MiB; the next size is %d MiB", s.get("memory"), size)
+		return say(size != s.number("memory"), "memory hotplug does not support %s MiB; the next valid size is %d MiB", s.get("memory"), size)
 	}},
 	{atStart, "numa", "change memory, sockets or the NUMA nodes", func(s *subject) string {
 		sum := 0
@@ -97,16 +97,16 @@ var memoryRules = []rule{
 			sum += number(config.ParseProperties(s.get(key), "")["memory"])
 		}
 		wrong := sum > 0 && sum != s.bootMemory() || sum == 0 && s.bootMemory()<<8%s.numaNodes() != 0 // in pages of 4 KiB
-		return say(s.key == "numa" && s.on("numa") && wrong, "its %d NUMA nodes do not add up to %d MiB", s.numaNodes(), s.bootMemory())
+		return say(s.key == "numa" && s.on("numa") && wrong, "the memory of the VM's %d NUMA nodes does not add up to %d MiB", s.numaNodes(), s.bootMemory())
 	}},
-	{atStart, "numa", "correct it", func(s *subject) string {
+	{atStart, "numa", "correct the NUMA option", func(s *subject) string {
 		if s.key == "numa" || !s.on("numa") {
 			return ""
 		}
 		p := config.ParseProperties(s.get(s.key), "")
 		return cmp.Or(
 			say(p["memory"] == "", "%s has no memory", s.key),
-			say(highest(p["cpus"]) >= s.cores(), "%s names a CPU beyond its %d cores", s.key, s.cores()),
+			say(highest(p["cpus"]) >= s.cores(), "%s refers to a CPU that does not exist: the VM has %d cores", s.key, s.cores()),
 			say(p["hostnodes"] != "" && p["policy"] == "", "%s has hostnodes and no policy", s.key),
 			say(p["hostnodes"] == "" && s.get("hugepages") != "", "%s needs hostnodes for huge pages", s.key))
 	}},
@@ -127,10 +127,10 @@ var deviceRules = []rule{
 		}
 		return s.unlisted("machines", "machine type", name)
 	}},
-	{atWrite, "machine", "correct machine", func(s *subject) string {
+	{atWrite, "machine", "correct the machine argument", func(s *subject) string {
 		intel, bits := s.p["viommu"] == "intel", s.p["aw-bits"]
 		return cmp.Or(say(intel && !s.q35(), "viommu=intel needs the machine type q35"),
-			say(bits != "" && (s.p["viommu"] == "" || intel && !oneOf(bits, "39 48")), "aw-bits needs a viommu, and for Intel's is 39 or 48"))
+			say(bits != "" && (s.p["viommu"] == "" || intel && !oneOf(bits, "39 48")), "aw-bits requires viommu, and must be 39 or 48 with viommu=intel"))
 	}},
 	{atStart, "amd-sev intel-tdx", "add a uefi block", func(s *subject) string {
 		return say(s.get("bios") != "ovmf", "%s needs UEFI", s.key)
@@ -138,17 +138,17 @@ var deviceRules = []rule{
 	{atCreate | atStart, "vga", "remove clipboard, or choose another display", func(s *subject) string {
 		return say(s.p["clipboard"] == "vnc" && oneOf(family(s.p["type"]), "none serial"), "the display %s has no VNC clipboard", s.p["type"])
 	}},
-	{atStart, "serial parallel", "name a device of the node", func(s *subject) string {
+	{atStart, "serial parallel", "specify a device that exists on the node", func(s *subject) string {
 		path := s.get(s.key)
 		return say(path != "socket" && s.missing(path), "the node has no %s for %s", path, s.key)
 	}},
-	{atStart, "hostpci usb", "give it one of them", func(s *subject) string {
+	{atStart, "hostpci usb", "set either host or mapping", func(s *subject) string {
 		return say((s.p["host"] == "") == (s.p["mapping"] == ""), "%s needs either a host or a mapping", s.key)
 	}},
 	{atStart, "hostpci", "change the device, machine or vga", func(s *subject) string {
 		legacy := config.Bool(s.p["legacy-igd"]) && (s.q35() || s.get("vga") != "none" || config.Bool(s.p["x-vga"]) || s.p["mdev"] != "")
 		return cmp.Or(say(config.Bool(s.p["pcie"]) && !s.q35(), "pcie of %s needs the machine type q35", s.key),
-			say(legacy, "legacy-igd of %s needs vga = none, and excludes q35, x-vga and mdev", s.key))
+			say(legacy, "legacy-igd of %s needs vga = none, and cannot be combined with q35, x-vga or mdev", s.key))
 	}},
 	{atStart, "hostpci", "correct the address, and enable the IOMMU; see lspci", func(s *subject) string {
 		for _, address := range split(s.p["host"]) {
@@ -159,9 +159,9 @@ var deviceRules = []rule{
 		}
 		return say(s.holds(`cd /sys/class/iommu && test -z "$(ls)"`), "%s needs an IOMMU, and the node has none", s.key)
 	}},
-	{atStart, "hostpci", "use another device, or stop the VM that has it", takenDevice},
+	{atStart, "hostpci", "use another device, or stop the VM that is using the device", takenDevice},
 	{atStart, "usb", "use usb0 to usb4, or declare a newer operating system", func(s *subject) string {
-		return say(number(s.key[len("usb"):]) > 4 && !oneOf(s.get("ostype"), "l26 win8 win10 win11"), "os_type %s has no %s", s.get("ostype"), s.key)
+		return say(number(s.key[len("usb"):]) > 4 && !oneOf(s.get("ostype"), "l26 win8 win10 win11"), "os_type %s does not support %s", s.get("ostype"), s.key)
 	}},
 	{atStart, "virtiofs", "remove expose-acl", func(s *subject) string {
 		return say(config.Bool(s.p["expose-acl"]) && strings.HasPrefix(s.get("ostype"), "w"), "Windows cannot mount %s with ACLs", s.key)

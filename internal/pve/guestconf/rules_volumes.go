@@ -29,7 +29,7 @@ const (
 )
 
 var diskRules = []rule{
-	{atWrite, "sata ide virtio", "remove it, or use a slot such as scsi0", func(s *subject) string {
+	{atWrite, "sata ide virtio", "remove the property, or use a slot such as scsi0", func(s *subject) string {
 		name := properties{"sata": "iothread", "ide": "iothread", "virtio": "ssd"}[family(s.key)]
 		return say(s.p[name] != "", "%s cannot have %s", s.key, name)
 	}},
@@ -54,25 +54,25 @@ var diskRules = []rule{
 		cached := oneOf(s.p["cache"], "writeback writethrough unsafe") && !oneOf(s.storage().Type, "rbd zfs iscsidirect")
 		return say(s.p["aio"] == "native" && cached, "aio=native of %s does not work with cache=%s", s.key, s.p["cache"])
 	}},
-	{atWrite, vmDisks, "remove format, or name a storage that keeps files", func(s *subject) string {
+	{atWrite, vmDisks, "remove format, or use a file-based storage", func(s *subject) string {
 		st, format := s.storage(), cmp.Or(s.p["format"], "raw")
 		chained := format == "qcow2" && st.Is("snapshot-as-volume-chain")
 		// An import takes the storage's own format instead.
 		return say(s.allocates() && s.p["import-from"] == "" && format != "raw" && !chained && oneOf(st.Type, blockStorages),
-			"storage %s (%s) cannot keep %s as %s", st.ID, st.Type, s.key, format)
+			"storage %s (%s) cannot store %s as %s", st.ID, st.Type, s.key, format)
 	}},
-	{atWrite, vmDisks, "add images to that storage's content, or keep the appliance on a storage that has it", func(s *subject) string {
+	{atWrite, vmDisks, "add images to the content types of that storage, or put the appliance on a storage that allows images", func(s *subject) string {
 		st := s.host.Storage(storageOf(s.p["import-from"]))
 		s.ofSetup = true
 		return say(strings.Contains(s.p["import-from"], ".ova/") && st.ID != "" && storage.Rejects(st, "images"),
-			"the appliance for %s is unpacked on storage %s, which does not take the content images", s.key, st.ID)
+			"the appliance for %s is unpacked on storage %s, which does not allow the content type images", s.key, st.ID)
 	}},
-	{atWrite, vmDisks, "correct image", func(s *subject) string {
+	{atWrite, vmDisks, "correct the image argument", func(s *subject) string {
 		image := s.p["import-from"]
 		return say(isCloudInit(image) || path.IsAbs(image) && !s.host.Fetches(image) && s.missing(image) || s.absent(image),
 			"there is no disk %s to copy into %s", image, s.key)
 	}},
-	{atWrite, vmDisks, "use the node of that guest", func(s *subject) string {
+	{atWrite, vmDisks, "use the node that the source VM is on", func(s *subject) string {
 		const elsewhere = `! test -e "/etc/pve/qemu-server/$1.conf" && ls /etc/pve/nodes/*/qemu-server/"$1".conf`
 		m := ownedDisk.FindStringSubmatch(s.p["import-from"])
 		return say(m != nil && !path.IsAbs(s.p["import-from"]) && s.holds(elsewhere, m[1]),
@@ -83,7 +83,7 @@ var diskRules = []rule{
 		return say(m != nil && (m[1] != "iso" || s.p["media"] != "cdrom"), "%s cannot be attached as %s", s.file(), s.key)
 	}},
 	// The path of a storage's file is taken, but stored as its volume ID, so that the task would never be done.
-	{atWrite, vmDisks, "name a file of a storage as STORAGE:NAME, or copy it to a new disk with image", func(s *subject) string {
+	{atWrite, vmDisks, "specify a file on a storage as STORAGE:NAME, or use image to copy the file to a new disk", func(s *subject) string {
 		outside := path.IsAbs(s.file()) && !strings.HasPrefix(s.file(), "/dev/") && !strings.Contains(s.file(), ":")
 		return say(outside && s.Edit.Set[s.key] != "", "%s is the path %s, which is not below /dev", s.key, s.file())
 	}},
@@ -94,16 +94,16 @@ var diskRules = []rule{
 }
 
 var containerRules = []rule{
-	{atStart, "", `leave ID 0 where it is; or give the container task state = "stopped", and change the owners of its files after pct mount`,
+	{atStart, "", `keep the mapping of ID 0; or set state = "stopped" in the container task, run pct mount and change the owners of the files`,
 		func(s *subject) string { return s.Edit.rootMoves }},
-	{atWrite, ctDisks, "write the path without them", func(s *subject) string {
+	{atWrite, ctDisks, "remove . and .. from the path", func(s *subject) string {
 		return say(dotted.MatchString(s.p["mp"]) || dotted.MatchString(s.file()), "a path of %s has . or .. in it", s.key)
 	}},
-	{atCreate, "hookscript", "make it executable with chmod +x", plainHook},
-	{atWrite, "net", "change mtu, or that of the bridge", func(s *subject) string {
+	{atCreate, "hookscript", "make the script executable with chmod +x", plainHook},
+	{atWrite, "net", "change mtu, or the MTU of the bridge", func(s *subject) string {
 		most := s.node().MTUs[s.p["bridge"]]
 		s.ofSetup = true
-		return say(most > 0 && number(s.p["mtu"]) > most, "%s has a larger MTU than the %d of %s", s.key, most, s.p["bridge"])
+		return say(most > 0 && number(s.p["mtu"]) > most, "the MTU of %s is larger than %d, the MTU of %s", s.key, most, s.p["bridge"])
 	}},
 	{atWrite | atStart, "net", "use dhcp or a static address", func(s *subject) string {
 		managed := config.Bool(s.p["host-managed"]) && !config.Bool(s.p["link_down"])
@@ -115,15 +115,15 @@ var containerRules = []rule{
 		}
 		return say(slices.ContainsFunc(s.all("net"), twin), "two interfaces have the name %s", s.p["name"])
 	}},
-	{atWrite, "dev", "name a device of the node", func(s *subject) string {
+	{atWrite, "dev", "specify a device that exists on the node", func(s *subject) string {
 		return say(s.holdsAt(`! test -e "$1" || test -d "$1"`, s.p["path"]),
 			"the node has no device %s for %s", s.p["path"], s.key)
 	}},
-	{atWrite, ctDisks, "give it a size", func(s *subject) string {
+	{atWrite, ctDisks, "set a size for the volume", func(s *subject) string {
 		st := s.storage()
-		return say(strings.HasSuffix(s.file(), ":0") && oneOf(st.Type, "lvm lvmthin rbd"), "storage %s (%s) has no volumes without a size", st.ID, st.Type)
+		return say(strings.HasSuffix(s.file(), ":0") && oneOf(st.Type, "lvm lvmthin rbd"), "storage %s (%s) does not support volumes without a size", st.ID, st.Type)
 	}},
-	{atResize, ctDisks, "resize it in the container that owns it", func(s *subject) string {
+	{atResize, ctDisks, "resize the volume in the container that owns it", func(s *subject) string {
 		m := ownedDisk.FindStringSubmatch(s.file())
 		return say(m != nil && m[1] != strconv.Itoa(s.ID), "%s belongs to another guest", s.file())
 	}},
@@ -133,7 +133,7 @@ var containerRules = []rule{
 }
 
 var sharedRules = []rule{
-	{atWrite, allDisks, "attach one of its LUNs with volume", func(s *subject) string {
+	{atWrite, allDisks, "set volume to one of the storage's LUNs", func(s *subject) string {
 		return say(s.allocates() && oneOf(s.storage().Type, foreignStorages), "storage %s cannot create a volume for %s", s.storage().ID, s.key)
 	}},
 	{atResize, allDisks, "remove size", func(s *subject) string {
@@ -150,20 +150,20 @@ var sharedRules = []rule{
 		return say(has-guest.ParseSize(wanted) >= rounding, "%s has %s, and %s cannot shrink to %s", source, sizeOf(has), s.key, wanted)
 	}},
 	{atWrite | atStart, allDisks, "correct the volume, or detach it", func(s *subject) string {
-		return say((s.Starts || s.Edit.Set[s.key] != "") && s.absent(s.file()), "there is no %s for %s", s.file(), s.key)
+		return say((s.Starts || s.Edit.Set[s.key] != "") && s.absent(s.file()), "the volume %s for %s does not exist", s.file(), s.key)
 	}},
-	{atUpdate, allDisks, "use ZFS or a shared storage, or switch replicate off in the disk's options", func(s *subject) string {
+	{atUpdate, allDisks, "use ZFS or a shared storage, or disable replicate in the disk's options", func(s *subject) string {
 		st := s.storage()
 		exempt := st.Type == "zfspool" || storage.Shared(st) || s.p["media"] == "cdrom" || isCloudInit(s.file()) ||
 			!config.Bool(cmp.Or(s.p["replicate"], "1"))
 		return say(!exempt && s.holds(`grep -q "^local: *$1-" /etc/pve/replication.cfg`, strconv.Itoa(s.ID)),
-			"the guest is replicated, and %s cannot be", s.key)
+			"the guest has a replication job, but %s cannot be replicated", s.key)
 	}},
 	{atStart, "net", "remove vlan, or make the VNet VLAN-aware", func(s *subject) string {
 		const plain = `grep -qx "vnet: $1" /etc/pve/sdn/vnets.cfg && grep -qx 0 "/sys/class/net/$1/bridge/vlan_filtering"`
-		return say(s.p["tag"]+s.p["trunks"] != "" && s.holds(plain, s.p["bridge"]), "the VNet %s of %s takes no VLANs", s.p["bridge"], s.key)
+		return say(s.p["tag"]+s.p["trunks"] != "" && s.holds(plain, s.p["bridge"]), "the VNet %s of %s is not VLAN-aware", s.p["bridge"], s.key)
 	}},
-	{atUpdate | atStart, "hookscript", "make it executable with chmod +x", plainHook},
+	{atUpdate | atStart, "hookscript", "make the script executable with chmod +x", plainHook},
 }
 
 func plainHook(s *subject) string {

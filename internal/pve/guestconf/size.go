@@ -29,7 +29,7 @@ func (s *Size) FromCty(v cty.Value) error {
 			}
 		}
 	}
-	return errors.New(`a size is a number and one of the units K, M, G and T, in quotes: "32G"`)
+	return errors.New(`a size must be a quoted number with the unit K, M, G or T, such as "32G"`)
 }
 
 func (s Size) bytes() int64 { return guest.ParseSize(string(s)) }
@@ -58,7 +58,7 @@ func (m *MiB) FromCty(v cty.Value) error {
 	}
 	var size Size
 	if size.FromCty(v) != nil || size.bytes()%(1<<20) != 0 {
-		return errors.New(`memory is a whole number of MiB, such as 512, or a size, such as "4G"`)
+		return errors.New(`memory must be a whole number of MiB, such as 512, or a size, such as "4G"`)
 	}
 	*m = MiB(size.bytes() >> 20)
 	return nil

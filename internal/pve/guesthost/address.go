@@ -44,7 +44,7 @@ func addressOf(ctx context.Context, node transport.Conn, d guest.Detail) (addres
 		address, err = reported(ctx, node, d, nic)
 		return address, nic, err
 	}
-	return netip.Addr{}, "", module.Fatal(errors.New("it has no network device"))
+	return netip.Addr{}, "", module.Fatal(errors.New("the guest has no network device"))
 }
 
 // hasMAC reports whether the config of a network device has a MAC address.
@@ -59,7 +59,7 @@ func owns(ctx context.Context, conn transport.Conn, nic string) error {
 	if err != nil || slices.ContainsFunc(strings.Fields(r.Out()), func(mac string) bool { return hasMAC(nic, mac) }) {
 		return err
 	}
-	return module.Fatal(errors.New("the machine there does not have the guest's MAC address"))
+	return module.Fatal(errors.New("the host at this address does not have the guest's MAC address"))
 }
 
 // device is a network device as a VM's agent or a container's node lists it.
@@ -82,7 +82,7 @@ func devicesOf(ctx context.Context, node transport.Conn, d guest.Detail) ([]devi
 	case hasAgent(d):
 		err = api.Do(ctx, node, api.Get(api.Join(path, "agent", "network-get-interfaces"), nil), &answer)
 	default:
-		err = module.Fatal(fmt.Errorf("no address is configured, and %w: give it a static address, or enable the agent", errNoAgent))
+		err = module.Fatal(fmt.Errorf("no address is configured, and %w: give the guest a static address, or enable the agent", errNoAgent))
 	}
 	return answer.Result, err
 }
@@ -116,7 +116,7 @@ func best(texts []string) (netip.Addr, error) {
 		}
 	}
 	if len(usable) == 0 {
-		return netip.Addr{}, errors.New("it has no address yet")
+		return netip.Addr{}, errors.New("the guest has no IP address yet")
 	}
 	return usable[max(slices.IndexFunc(usable, netip.Addr.Is4), 0)], nil
 }

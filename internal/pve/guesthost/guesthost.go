@@ -24,7 +24,7 @@ const askWithin = 10 * time.Second
 // stoppedError says that a guest does not run.
 type stoppedError struct{}
 
-func (stoppedError) Error() string { return "it does not run" }
+func (stoppedError) Error() string { return "the guest is not running" }
 
 // Stopped is how the engine knows this error.
 func (stoppedError) Stopped() {}
@@ -61,7 +61,7 @@ func (n Network) Dial(ctx context.Context, h inventory.Host) (transport.Conn, er
 	conn, err := n.Login(ctx, h)
 	if failed, ok := errors.AsType[*transport.UnreachableError](err); ok && failed.Phase == "host key" && unread != nil {
 		explained := *failed
-		explained.Cause = fmt.Errorf("%w, and it cannot be read through %s: %w", failed.Cause, d.Node, unread)
+		explained.Cause = fmt.Errorf("%w, and the host key cannot be read through %s: %w", failed.Cause, d.Node, unread)
 		if errors.Is(unread, errNoAgent) {
 			explained.Cause = module.Fatal(fmt.Errorf(`%w: enable the agent, or set host_keys = "accept_new"`, explained.Cause))
 		}
@@ -73,8 +73,8 @@ func (n Network) Dial(ctx context.Context, h inventory.Host) (transport.Conn, er
 	if err := owns(ctx, conn, unproven); err != nil {
 		_ = conn.Close() // nothing was done with it
 		return nil, &transport.UnreachableError{
-			Host: h.Name, Phase: fmt.Sprintf("find guest %d", h.Guest.ID), Cause: fmt.Errorf("it reports %s: %w", address, err),
-			Hint: "look for another machine with that address, or give the guest a static one",
+			Host: h.Name, Phase: fmt.Sprintf("find guest %d", h.Guest.ID), Cause: fmt.Errorf("the guest reports the address %s: %w", address, err),
+			Hint: "check whether another host uses this address, or give the guest a static address",
 		}
 	}
 	return conn, nil
@@ -107,7 +107,7 @@ func (n Network) locate(ctx context.Context, h inventory.Host) (d guest.Detail, 
 	names := append(guestname.Candidates(d.Name, h.Guest.ID, h.Guest.Cluster), label)
 	switch {
 	case !slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(name, h.Name) }):
-		err = module.Fatal(fmt.Errorf("it is named %q, not %q", d.Name, h.Name))
+		err = module.Fatal(fmt.Errorf("the guest is named %q, not %q", d.Name, h.Name))
 	case !d.Running():
 		err = stoppedError{}
 	}
@@ -119,7 +119,7 @@ func (n Network) foreign(address netip.Addr) error {
 	for _, h := range n.Site.Hosts {
 		own, _ := netip.ParseAddr(h.Address) // a name matches nothing
 		if own == address || h.Node != nil && slices.ContainsFunc(h.Node.Links, func(l inventory.Link) bool { return l.Address == address }) {
-			return module.Fatal(fmt.Errorf("its address %s is that of %s", address, h.Name))
+			return module.Fatal(fmt.Errorf("the guest's address %s belongs to %s", address, h.Name))
 		}
 	}
 	return nil
@@ -155,5 +155,5 @@ func missingGuestHint(d guest.Detail, cause error) string {
 	if errors.Is(cause, errNoAgent) {
 		return fmt.Sprintf("if qemu-guest-agent is installed in the VM, enable it and restart the VM, on %s: qm set %d --agent 1 && qm reboot %[2]d", d.Node, d.ID)
 	}
-	return "check the ID in the group's guests, and that the guest runs, or that an earlier task creates or starts it"
+	return "check the ID in the group's guests argument. The guest must be running, or an earlier task must create or start it"
 }

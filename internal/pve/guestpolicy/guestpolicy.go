@@ -86,7 +86,7 @@ func (s State) Findings(entries []guestrule.Entry) (all []pve.Finding) {
 			f.Remedy = remove + ", or confirm the policy by running the upgrade once with --accept " + f.Problem().Name()
 			all = append(all, f)
 		} else if now, read := s.Present[id]; read && !now.exists() {
-			f := finding(strconv.Itoa(id), fmt.Sprintf("a policy names guest %d, which does not exist", id))
+			f := finding(strconv.Itoa(id), fmt.Sprintf("a policy refers to guest %d, which does not exist", id))
 			f.Remedy = remove
 			all = append(all, f)
 		}

@@ -81,7 +81,7 @@ func (c *conflicts) oneHome() {
 	for _, r := range c.placed {
 		for _, sid := range r.Resources {
 			if other, taken := home[sid]; taken {
-				c.add(fmt.Sprintf("%s is in both, and a resource may be in one node affinity rule only", sid), other, r.ID)
+				c.add(fmt.Sprintf("%s is in both rules, but a resource can be in only one node affinity rule", sid), other, r.ID)
 				continue
 			}
 			home[sid] = r.ID
@@ -96,7 +96,7 @@ func (c *conflicts) negatives() {
 			continue
 		}
 		if len(r.Nodes) >= len(c.nodes) {
-			c.add(fmt.Sprintf("it avoids %d nodes and the cluster has %d", len(r.Nodes), len(c.nodes)), r.ID)
+			c.add(fmt.Sprintf("the rule excludes %d nodes, and the cluster has only %d", len(r.Nodes), len(c.nodes)), r.ID)
 		}
 		if r.Nodes.Prioritized() {
 			c.add("a negative node affinity cannot have priorities", r.ID)
@@ -108,12 +108,12 @@ func (c *conflicts) negatives() {
 func (c *conflicts) sizes() {
 	for _, r := range slices.Concat(c.together, c.apart) {
 		if len(r.Resources) < 2 {
-			c.add("it has less than two resources, so it has no effect", r.ID)
+			c.add("the rule has fewer than two resources, so it has no effect", r.ID)
 		}
 	}
 	for _, r := range c.apart {
 		if len(r.Resources) > len(c.nodes) {
-			c.add(fmt.Sprintf("%d resources must be apart and there are %d nodes", len(r.Resources), len(c.nodes)), r.ID)
+			c.add(fmt.Sprintf("%d resources must run on separate nodes, but the cluster has only %d nodes", len(r.Resources), len(c.nodes)), r.ID)
 		}
 	}
 }
@@ -153,7 +153,7 @@ func (c *conflicts) opposites() {
 	for _, b := range c.bundles() {
 		for _, n := range c.apart {
 			if both := common(n.Resources, b.resources); len(both) > 1 {
-				c.add(strings.Join(both, " and ")+" must be together by the one and apart by the other", slices.Concat(b.rules, []string{n.ID})...)
+				c.add(strings.Join(both, " and ")+" are kept together by one rule and kept apart by the other", slices.Concat(b.rules, []string{n.ID})...)
 			}
 		}
 	}
@@ -194,9 +194,11 @@ func (c *conflicts) nowhere() {
 			}
 		}
 		if len(named) < len(bound) {
-			c.add(fmt.Sprintf("%s must be apart, and one has no node left among those of their node affinity (%s)", strings.Join(sortedKeys(bound), ", "), strings.Join(named.Names(), ", ")), ids...)
+			c.add(fmt.Sprintf("%s must run on separate nodes, but their node affinity (%s) allows too few nodes", strings.Join(sortedKeys(bound), ", "),
+				strings.Join(named.Names(), ", ")), ids...)
 		} else if left := unplaced(allowed); left >= 0 && len(r.Resources) <= len(c.nodes) {
-			why := fmt.Sprintf("%s has no node left: strict rules leave %s fewer nodes than resources that must be apart", r.Resources[left], strings.Join(r.Resources, ", "))
+			why := fmt.Sprintf("no node is available for %s: %s must run on separate nodes, but strict rules allow too few nodes", r.Resources[left],
+				strings.Join(r.Resources, ", "))
 			c.found = append(c.found, Conflict{Rules: ids, Why: why, Kept: true})
 		}
 	}

@@ -36,7 +36,7 @@ func (f *Follower) Read(ctx context.Context, from string, conn transport.Conn, n
 	}
 	r, err := conn.Run(ctx, transport.Command{Script: followScript, Argv: []string{node, known}, Timeout: probeTimeout})
 	if err != nil {
-		return nil, fmt.Errorf("read HA from %s: %w", from, err)
+		return nil, fmt.Errorf("cannot read the HA state from %s: %w", from, err)
 	}
 	if known != "" && string(r.Stdout) == "same\n" {
 		return f.state, nil

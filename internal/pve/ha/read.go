@@ -45,7 +45,7 @@ func Probe() transport.Command { return probe }
 func Read(ctx context.Context, node string, conn transport.Conn) (*State, error) {
 	r, err := conn.Run(ctx, probe)
 	if err != nil {
-		return nil, fmt.Errorf("read HA from %s: %w", node, err)
+		return nil, fmt.Errorf("cannot read the HA state from %s: %w", node, err)
 	}
 	return Parse(node, r)
 }
@@ -54,7 +54,7 @@ func Read(ctx context.Context, node string, conn transport.Conn) (*State, error)
 func Parse(node string, result transport.Result) (*State, error) {
 	answers, err := frame.Split(result)
 	if err != nil {
-		return nil, fmt.Errorf("read HA from %s: %w", node, err)
+		return nil, fmt.Errorf("cannot read the HA state from %s: %w", node, err)
 	}
 	return Of(node, answers), nil
 }

@@ -81,13 +81,13 @@ func (r Recovery) Targets(sid, from string) (targets []string, why string) {
 		case 0:
 			return nil, name + " allows no node of the cluster"
 		case 1:
-			return nil, fmt.Sprintf("%s binds its guests to one node, %s", name, allowed[0])
+			return nil, fmt.Sprintf("%s restricts its guests to one node, %s", name, allowed[0])
 		}
 	}
 	taken, rules := r.taken(sid)
 	free := lists.Filter(allowed, func(node string) bool { return node != from && !taken[node] })
 	if len(free) == 0 {
-		return nil, "every other allowed node runs a guest that must stay apart by HA rule " + strings.Join(rules, " and ")
+		return nil, "every other allowed node runs a guest that must be kept separate because of HA rule " + strings.Join(rules, " and ")
 	}
 	listed := common(free, preferred.Names())
 	if len(listed) == 0 {

@@ -32,9 +32,9 @@ func (r Rule) Preferred(cluster []string) Nodes {
 func (r Rule) Unknown() string {
 	switch {
 	case r.Type != NodeAffinity && r.Type != ResourceAffinity:
-		return fmt.Sprintf("HA rule %s is of type %s, which pxrun does not know", r.ID, r.Type)
+		return fmt.Sprintf("HA rule %s is of type %s, which pxrun does not support", r.ID, r.Type)
 	case r.Affinity == Positive, r.Affinity == Negative, r.Affinity == "" && r.Type == NodeAffinity:
 		return ""
 	}
-	return fmt.Sprintf("HA rule %s has the affinity %q, which pxrun does not know", r.ID, r.Affinity)
+	return fmt.Sprintf("HA rule %s has the affinity %q, which pxrun does not support", r.ID, r.Affinity)
 }

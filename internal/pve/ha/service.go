@@ -24,9 +24,9 @@ func (s *State) Unconfirmed(sid string) string {
 	case v.State != "started":
 		return ""
 	case !known:
-		return fmt.Sprintf("%s waits for the HA agent of %s, which has written no status", sid, v.Node)
+		return fmt.Sprintf("%s is waiting for the HA agent of %s, which has not reported a status", sid, v.Node)
 	case lrm.State != "active" && lrm.State != "maintenance":
-		return fmt.Sprintf("%s waits for the HA agent of %s, which is in state %s", sid, v.Node, lrm.State)
+		return fmt.Sprintf("%s is waiting for the HA agent of %s, which is in state %s", sid, v.Node, lrm.State)
 	case lrm.Started[sid]:
 		return ""
 	}

@@ -47,7 +47,7 @@ func Parse(r transport.Result) (all []Location, err error) {
 		})
 	}
 	if r.Exit != 0 {
-		err = fmt.Errorf("find the node's servers: exit %d", r.Exit)
+		err = fmt.Errorf("cannot locate the servers that the node depends on: exit %d", r.Exit)
 	}
 	return all, err
 }

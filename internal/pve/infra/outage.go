@@ -118,7 +118,7 @@ func harmOf(server guest.Guest, topic string) Harm {
 func (s Servers) abandoned(server guest.Guest, clients []guest.Guest) Harm {
 	h := harmOf(server, "clients")
 	h.Clients = clients
-	h.Saw = fmt.Sprintf("%s provides %s, and would go down while its clients run: %s",
+	h.Saw = fmt.Sprintf("%s provides %s, and would go down while its clients are running: %s",
 		server, s.Provides(server.ID), strings.Join(lists.Map(clients, guest.Guest.String), ", "))
 	h.Want = "clients that stop before their server"
 	h.Fix = "shut the clients down yourself; or keep them on the server's node, and drain it with the policy shutdown " +
@@ -129,21 +129,21 @@ func (s Servers) abandoned(server guest.Guest, clients []guest.Guest) Harm {
 // Cycle is the harm of stopping a Circular server.
 func (s Servers) Cycle(server guest.Guest) Harm {
 	h := harmOf(server, "cycle")
-	h.Saw = fmt.Sprintf("%s could not start again: it provides %s, and needs that for its own start, directly or through "+
+	h.Saw = fmt.Sprintf("%s could not start again: it provides %s, and needs this service itself to start, directly or through "+
 		"another guest", server, s.Provides(server.ID))
 	h.Want = "a server that can start while its own services are down"
-	h.Fix = "move its disks to another storage, and eject its ISO images"
+	h.Fix = "move the guest's disks to another storage, and eject its ISO images"
 	return h
 }
 
 func (s Servers) lockout(server guest.Guest) Harm {
 	h := harmOf(server, "access")
 	h.Saw = fmt.Sprintf("%s provides %s, so pxrun could not connect to start it again", server, s.Provides(server.ID))
-	h.Want = "a guest that comes back without pxrun"
-	h.Fix = "set onboot for it, or give the nodes' IP addresses in the site"
+	h.Want = "a guest that starts again without pxrun"
+	h.Fix = "enable onboot for the guest, or specify the nodes by IP address in the site"
 	if s.Has(server.ID, Access) {
 		h.MustStay = server.Autostarts()
-		h.Fix = "set onboot for it and give it the policy leave, or run pxrun on a host in the nodes' own network"
+		h.Fix = "enable onboot for the guest and give it the policy leave, or run pxrun on a host in the nodes' own network"
 	}
 	return h
 }

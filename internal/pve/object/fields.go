@@ -89,14 +89,14 @@ func (fs Fields) Named(name string) Field {
 
 // Common are the arguments of every kind. Embed it last.
 type Common struct {
-	Options map[string]config.Scalar `hcl:"options,optional" doc:"Further parameters, by their names in Proxmox VE."`
+	Options map[string]config.Scalar `hcl:"options,optional" doc:"Additional parameters, by their names in Proxmox VE."`
 	Remove  []string                 `hcl:"remove,optional" doc:"Parameters that must not be set, by their names in Proxmox VE."`
 	Presence
 }
 
 // Presence is the argument of a kind that has no further parameters.
 type Presence struct {
-	Ensure string `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether it should exist."`
+	Ensure string `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the object should exist."`
 }
 
 // Want is the object that arguments declare. args is a struct; its fields Ensure, Options and Remove count as in Common.
@@ -119,7 +119,7 @@ func (fs Fields) Want(args any) (Object, error) {
 	}
 	for name, value := range argument[map[string]config.Scalar](all, "Options") {
 		if fs.Named(name).Secret {
-			return o, fmt.Errorf("%s is a secret and cannot be given in options", name)
+			return o, fmt.Errorf("%s is a secret and cannot be set in options", name)
 		}
 		o.Values[name] = string(value)
 	}

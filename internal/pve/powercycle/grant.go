@@ -22,12 +22,12 @@ func (p *Switch) onGrant(script string, mutates bool, args ...string) transport.
 func (p *Switch) Grant(ctx context.Context, t Hosts, run string, after time.Duration) error {
 	const script = `echo "$(($(cut -d . -f 1 /proc/uptime) + $2)) $3 $4" >"$1"`
 	seconds := fmt.Sprintf("%.0f", after.Seconds())
-	return do(ctx, t, p.via, "note the power cycle", p.onGrant(script, true, seconds, p.Address(), run))
+	return do(ctx, t, p.via, "record the power cycle", p.onGrant(script, true, seconds, p.Address(), run))
 }
 
 // Revoke ends the grant. It fails if there is none.
 func (p *Switch) Revoke(ctx context.Context, t Hosts) error {
-	return do(ctx, t, p.via, "claim the one power cycle", p.onGrant(`rm "$1"`, true))
+	return do(ctx, t, p.via, "claim the single permitted power cycle", p.onGrant(`rm "$1"`, true))
 }
 
 // Granted finds the cycle that a run has not used, and the time until it is due. It returns nil if there is none.

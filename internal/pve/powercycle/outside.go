@@ -72,7 +72,7 @@ func describeAddress(r reach.Result) string {
 		return fmt.Sprintf("%s: %s", r.To, r.Silence())
 	}
 	ssh := map[reach.Port]string{
-		reach.Open: "is open", reach.Refused: "is closed", reach.Dropped: "is filtered", reach.Untried: "was not tried",
+		reach.Open: "is open", reach.Refused: "is closed", reach.Dropped: "is filtered", reach.Untried: "was not tested",
 	}
 	return fmt.Sprintf("%s answers %s; its SSH port %s", r.To, r.Answer, ssh[r.TCP[sshPort]])
 }

@@ -64,20 +64,20 @@ func Allowed(t Hosts, host string) *inventory.BMC {
 // Prove asks the node for its controller, and finds a host that reaches it.
 func Prove(ctx context.Context, t Hosts, host string, bmc *inventory.BMC) (*Switch, error) {
 	if bmc.Password.Reveal() == "" {
-		return nil, errors.New("the password of its bmc cannot be read")
+		return nil, errors.New("cannot read the password of the node's BMC")
 	}
 	r, err := try(ctx, t, host, ipmi.LAN(bmc.Address))
 	if err != nil {
 		return nil, err
 	}
 	if r.Exit != 0 {
-		return nil, errors.New("it cannot confirm the address of its bmc: " + lastLine(r))
+		return nil, errors.New("the node cannot confirm its BMC address: " + lastLine(r))
 	}
 	if own := ipmi.ParseLAN(r.Stdout); !slices.Contains(own, bmc.Address) {
-		return nil, fmt.Errorf("its own management controller is at %v, not at %s", own, bmc.Address)
+		return nil, fmt.Errorf("the node's own management controller is at %v, not at %s", own, bmc.Address)
 	}
 	p, candidates := switchOf(t, host, bmc)
-	err = errors.New("no other node can run ipmitool: name a host in via of its bmc")
+	err = errors.New("no other node can run ipmitool: set via in the node's bmc settings to a host that can")
 	for _, p.via = range candidates {
 		if err = p.isOn(ctx, t); err == nil {
 			return p, nil
@@ -146,13 +146,13 @@ type lifeSigns struct{ clustered, asked, online bool }
 func (l lifeSigns) dead(probes []reach.Result) error {
 	switch {
 	case l.online:
-		return errors.New("the cluster sees it online")
+		return errors.New("the cluster reports the node as online")
 	case l.clustered && !l.asked:
-		return errors.New("no other node can be asked whether it runs")
+		return errors.New("no other node is available to check whether the node is running")
 	case !l.clustered && len(probes) == 0:
-		return errors.New("the site has no IP address at which to look for it")
+		return errors.New("the site has no IP address for the node, so pxrun cannot probe it")
 	case slices.ContainsFunc(probes, func(r reach.Result) bool { return r.Answer != "" }):
-		return errors.New("it answers on the network")
+		return errors.New("the node still responds on the network")
 	}
 	return nil
 }

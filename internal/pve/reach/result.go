@@ -88,17 +88,17 @@ func (r Result) Silence() string {
 	case !r.Asked():
 		return "nothing could be sent: " + strconv.Quote(cmp.Or(r.pingOutput, "no output"))
 	case r.lacksPing():
-		return "no answer to TCP or " + r.discovery() + ", and ping is not installed"
+		return "no response to TCP or " + r.discovery() + ", and ping is not installed"
 	case r.absent():
-		return "no answer to ping, TCP or " + r.discovery()
+		return "no response to ping, TCP or " + r.discovery()
 	}
-	return "no answer to ping or TCP, which a firewall may drop, and " + r.discovery() + " cannot tell"
+	return "no response to ping or TCP (a firewall may drop both), and " + r.discovery() + " gave no clear result"
 }
 
 // Cure is the advice for a link without an answer.
 func (r Result) Cure() string {
 	if r.lacksPing() && !r.absent() {
-		return "the node lacks ping; " + installPing
+		return "ping is not installed on the node; " + installPing
 	}
 	if r.absent() || !r.Asked() {
 		return "check addresses, cables and VLANs of this network"
