@@ -89,7 +89,7 @@ func (f *Fleet) CheckArguments(ctx context.Context, wanted PlanRequest) (map[str
 func withoutFlag(name, message string) string {
 	return strings.NewReplacer(
 		"--arg "+name+": ", "", ` (argument "`+name+`", from --arg)`, "", " from --arg", "", "--arg ", "",
-		`, and the shell removes them unless the whole is in single quotes: 'name=["a", "b"]'`, `: ["a", "b"]`,
+		`. Put the whole argument in single quotes, so that the shell keeps the double quotes: 'name=["a", "b"]'`, `: ["a", "b"]`,
 	).Replace(message)
 }
 
