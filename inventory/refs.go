@@ -80,7 +80,7 @@ func refName(v cty.Value) (string, error) {
 	v, _ = v.Unmark()
 	switch t := v.Type(); {
 	case v.IsNull():
-		return "", fmt.Errorf("a host is null")
+		return "", fmt.Errorf("a host must not be null")
 	case t == cty.String:
 		return v.AsString(), nil
 	case t.IsObjectType() && t.HasAttribute("name") && t.AttributeType("name") == cty.String:

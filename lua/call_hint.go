@@ -15,7 +15,7 @@ func (s *session) callHint(l *lua.LState, name string) string {
 	globals := l.G.Global
 	if owner := s.ownerOf(l, name); owner != "" {
 		if own := functionsOf(globals.RawGetString(owner)); len(own) > 0 {
-			return cmp.Or(diag.DidYouMean(name, own), fmt.Sprintf(" %s has %s.", owner, strings.Join(own, ", "))+s.sameName(name))
+			return cmp.Or(diag.DidYouMean(name, own), fmt.Sprintf(" The functions in %s are %s.", owner, strings.Join(own, ", "))+s.sameName(name))
 		}
 	}
 	var all []string
@@ -41,7 +41,7 @@ func (s *session) sameName(name string) string {
 	if len(found) == 0 {
 		return ""
 	}
-	return " There is " + strings.Join(found, " and ") + "."
+	return " Did you mean " + strings.Join(found, " or ") + "?"
 }
 
 // ownerOf is the global table of which the running line reads a field that is nil; "" if there is none.

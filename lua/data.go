@@ -29,7 +29,8 @@ func short(text string) error {
 // data are the functions on texts and values.
 func data() []Func {
 	text := Param{Name: "text", Type: typeText, Doc: "the text, of up to 1 MiB"}
-	value := []Param{{Name: "value", Type: typeAny, Doc: "the value; a table with the keys 1 to n is a list. `{}` is an object; an empty list from pxrun, such as `json.decode(\"[]\")`, stays a list"}}
+	value := []Param{{Name: "value", Type: typeAny, Doc: "the value; a table with the keys 1 to n is a list. " +
+		"`{}` is an object, but an empty list that pxrun returned, such as `json.decode(\"[]\")`, stays a list"}}
 	return []Func{
 		{
 			Name: "json.decode", Doc: "Parses JSON. Objects and lists become tables, null becomes nil.",

@@ -28,7 +28,7 @@ func (s *session) stringFormat(l *lua.LState) int {
 		}
 		flags := s.flags(l, format)
 		if len(flags) == len(format) {
-			l.RaiseError("string.format: the format ends within %%%s", flags)
+			l.RaiseError("string.format: incomplete format specifier %%%s", flags)
 		}
 		verb := format[len(flags)]
 		format = format[len(flags)+1:]
@@ -98,7 +98,7 @@ func (s *session) formatted(l *lua.LState, flags string, verb byte, arg int) str
 	case 'q':
 		return s.quoted(l, checkString(l, arg))
 	}
-	l.RaiseError("string.format: %%%c is not a format", verb)
+	l.RaiseError("string.format: %%%c is not a valid format specifier", verb)
 	return ""
 }
 

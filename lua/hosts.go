@@ -31,7 +31,7 @@ func sites(env Environment) []Func {
 	return []Func{
 		{
 			Name: "hosts", Doc: "The site's hosts, in the order of their declaration. A filter selects the hosts that match all its conditions. " +
-				"In a declared runbook, hosts other than the runbook's own are returned only if you filter by name or cluster.",
+				"A declared runbook gets only its own hosts, unless you filter by name or cluster.",
 			Params: []Param{{Name: "filter", Type: typeTable, Optional: true, Doc: "conditions", Fields: []Param{
 				{Name: "name", Type: typeText + "|host", Optional: true, Doc: "a host, a name, or a pattern with * and ?"},
 				{Name: "group", Type: typeText, Optional: true, Doc: "a group that the host is in"},

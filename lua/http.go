@@ -42,7 +42,7 @@ func web(env Environment) []Func {
 	}
 }
 
-var responseParam = Param{Name: "answer", Type: typeTable, Doc: "the response, whatever the status", Fields: []Param{
+var responseParam = Param{Name: "answer", Type: typeTable, Doc: "the response, even if it has an error status", Fields: []Param{
 	{Name: "status", Type: typeNumber, Doc: "the status code, such as 200"},
 	{Name: "body", Type: typeText, Doc: "the response body, of up to 1 MiB"},
 	{Name: "headers", Type: typeTable, Doc: "the response headers by name, such as Content-Type"},

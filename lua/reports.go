@@ -129,8 +129,8 @@ func deliveries(env Environment) []Func {
 		{
 			Name: "report.save", Doc: "Replaces a file on the machine that runs pxrun, atomically. A new file is readable by its owner only." + rules,
 			Params: []Param{
-				{Name: "path", Type: typeText, Doc: "a path below `reports/CLUSTER` in the state folder, or with `pxrun run` below the working directory, " +
-					"with the extension of a report: .csv, .txt, .json, .html, …"},
+				{Name: "path", Type: typeText, Doc: "a path inside `reports/CLUSTER` in the state folder (for `pxrun run`, inside the working directory). " +
+					"The file extension must be a report format: .csv, .txt, .json, .html, …"},
 				{Name: "text", Type: typeText, Doc: "the content; a final newline is added if missing"},
 			},
 			Errors: "the path is not allowed; the file cannot be written", Example: `report.save("guests.csv", report.csv(cluster():guests(), {"id", "name"}))`,

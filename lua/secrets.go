@@ -66,7 +66,7 @@ func (s *session) join(l *lua.LState) int {
 // forbid makes every operator on secrets but .. an error that says what to do instead.
 func (s *session) forbid(meta *lua.LTable) {
 	for event, what := range map[string]string{
-		"__eq": "compared", "__lt": "compared", "__le": "compared", "__len": "measured",
+		"__eq": "compared", "__lt": "compared", "__le": "compared", "__len": "used with the # operator",
 		"__call": "called", "__index": "indexed", "__newindex": "changed", "__add": "used in arithmetic", "__sub": "used in arithmetic",
 		"__mul": "used in arithmetic", "__div": "used in arithmetic", "__mod": "used in arithmetic", "__pow": "used in arithmetic", "__unm": "used in arithmetic",
 	} {

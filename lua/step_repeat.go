@@ -62,7 +62,7 @@ func (s *session) replayFunction(l *lua.LState, name string, scope *replay.Scope
 const (
 	cannotReplay = "the run cannot be resumed: the completed step %q changes a variable outside itself in line %d, " +
 		"and cannot be replayed, because %s"
-	otherValues = "retried work returned different values, so the step now makes different calls. Start a new run"
+	otherValues = "a retried operation returned different values, so the step now makes different calls. Start a new run"
 )
 
 func whyNotReplayed(scope *replay.Scope) string {

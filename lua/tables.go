@@ -96,7 +96,7 @@ func (s *session) set(l *lua.LState) int {
 		}
 		object = meta
 	}
-	l.RaiseError("a loop of __newindex")
+	l.RaiseError("the __newindex metamethods form a loop")
 	return 0
 }
 

@@ -40,13 +40,13 @@ type Undo struct {
 	Steps []string
 }
 
-var errNoUndos = errors.New("only available in lua tasks, hooks and runbooks, and not in a function of undo.define")
+var errNoUndos = errors.New("only available in lua tasks, hooks and runbooks, and not inside an undo function")
 
 // undoFuncs are the functions by which a script says how its changes are taken back.
 func undoFuncs(env Environment) []Func {
 	always := Param{
 		Name: "always", Type: typeBool, Optional: true, Default: false,
-		Doc: "always run the undo when the task, the work on the host or the run finishes, not only when changes are reverted",
+		Doc: "run the undo whenever the task, the work on the host or the run finishes, even if nothing is reverted",
 	}
 	id := []Param{{Name: "id", Type: typeText, Doc: "the undo's ID, for undo.drop"}}
 	return []Func{

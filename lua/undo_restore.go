@@ -121,8 +121,8 @@ func (due *dueUndo) replayClock(actual float64) float64 {
 	return due.record.Now + (actual - due.firstReading)
 }
 
-const unverifiedAdvice = "the undo was read from the nodes and contains a string that is not in the site, so the undo may access only " +
-	"those nodes. Run pxrun release on the controller that started the run, or pass that run's values with --arg or --var"
+const unverifiedAdvice = "this undo may access only the nodes that recorded it, because it contains a string that is not in " +
+	"the site. Run pxrun release on the controller that started the run, or pass that run's values with --arg or --var"
 
 // readingCalls change nothing.
 var readingCalls = []string{

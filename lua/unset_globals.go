@@ -56,7 +56,7 @@ func (s *Script) UnsetGlobals(api *API, given ...string) diag.List {
 			}
 			hint := cmp.Or(elsewhere[read.name], providedTo[read.name], similar, fmt.Sprintf(" If that is intended, write _G.%s.", read.name))
 			warnings = append(warnings, diag.Warning("Undefined global",
-				fmt.Sprintf("Nothing sets the global %q, so it is nil.%s", read.name, hint), f.wordAt(read.line, read.name))...)
+				fmt.Sprintf("The global %q is never assigned, so it is nil.%s", read.name, hint), f.wordAt(read.line, read.name))...)
 			if len(warnings) == maxUnsetGlobals {
 				return warnings
 			}

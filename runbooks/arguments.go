@@ -176,11 +176,11 @@ func (bu *builder) when(t *engine.Task, content *hcl.BodyContent, sc scope, p po
 		b, err := convert.Convert(v, cty.Bool)
 		switch {
 		case err != nil:
-			return false, nil, diag.Error("Invalid condition", fmt.Sprintf("when must be true or false, not %s.", describe(v)), at)
+			return false, nil, diag.Error("Invalid condition", fmt.Sprintf("The when condition must be true or false, not %s.", describe(v)), at)
 		case !b.IsKnown():
 			return false, bu.env.unknown(m, u), nil
 		case b.IsNull():
-			return false, nil, diag.Error("Invalid condition", "when must be true or false, not null. "+
+			return false, nil, diag.Error("Invalid condition", "The when condition must be true or false, not null. "+
 				"Use coalesce(…, false) to treat null as false.", at)
 		}
 		return b.True(), nil, nil

@@ -90,7 +90,7 @@ func (l *loader) checkBindings(t hcl.Traversal, sc scope) diag.List {
 	for _, b := range sc.bindings.find(refOf(t)) {
 		switch {
 		case b.uses.self && !sc.self:
-			return diag.Error("No current host here", fmt.Sprintf("%s depends on self (%s), but this value must be the same for all hosts.",
+			return diag.Error("Reference to self not allowed here", fmt.Sprintf("%s depends on self (%s), but this value must be the same for all hosts.",
 				b.ref, place(b.expr.Range())), at)
 		case len(b.results) > 0 && sc.tasks == nil:
 			return b.results[0].neededEarly(b.String(), at)
@@ -105,7 +105,7 @@ func (l *loader) checkBindings(t hcl.Traversal, sc scope) diag.List {
 
 // neededEarly is the error for a value that uses the result although it is needed before the run.
 func (t taskUse) neededEarly(user string, at hcl.Range) diag.List {
-	return diag.Error("No tasks here", fmt.Sprintf("%s depends on %s (%s), but this value is needed before any task runs.",
+	return diag.Error("Task result not available", fmt.Sprintf("%s depends on %s (%s), but this value is needed before any task runs.",
 		user, t.written, place(t.reference.SourceRange())), at)
 }
 

@@ -99,7 +99,7 @@ func (bu *builder) checkSections(b *hcl.Block, p position, body, rescue, always 
 		bu.l.report(diag.Error(summary, "apply_runbook needs a separate approval, so it cannot be in a block with rescue or always.", b.DefRange))
 	case len(rescue) > 0 && isProcedure(body):
 		bu.l.report(diag.Error(summary, "The failure of a rolling block or a built-in runbook cannot be rescued, because it may leave a "+
-			"host out of service. Use always to clean up after the failure, or put the block with rescue inside the rolling block or a hook.", b.DefRange))
+			"host out of service. Use an always block to clean up after the failure, or put the block with rescue inside the rolling block or a hook.", b.DefRange))
 	case isProcedure(slices.Concat(rescue, always)):
 		bu.l.report(diag.Error(summary, "A rolling block or a built-in runbook must not start after a failure, so it cannot be in "+
 			"rescue or always. Put it after the block.", b.DefRange))

@@ -61,7 +61,7 @@ var referenceEquivalents = equivalents{
 	"item count":                     "In a task with for_each, the item is each.value and its key or index is each.key.",
 	"inventory_hostname":             "The current host is self.name.",
 	"ansible_facts ansible_hostname": "Facts are in self.facts.",
-	"result":                         "result is available only in failed_when and changed_when. The result of an earlier task is task.<name>.",
+	"result":                         "The variable result is available only in failed_when and changed_when. The result of an earlier task is task.<name>.",
 	"rc stdout stderr":               "In failed_when and changed_when use result.exit, result.stdout and result.stderr.",
 	"hostvars":                       "Use self.vars or host.<name>.vars.",
 	"path":                           "Paths are already relative to the folder of this file, so path.module is not needed.",

@@ -17,7 +17,7 @@ import (
 type pendingGroups []*groupDecl
 
 // awaitsGuests is why the hosts of a pattern are unknown that may match the guests of a pending group.
-var awaitsGuests = &engine.Unknown{Reason: "its guests are selected by their tag when a run starts"}
+var awaitsGuests = &engine.Unknown{Reason: "the guests are selected by tag when the run starts"}
 
 func (s *skeleton) pendingGroups() pendingGroups {
 	return lists.Filter(s.groups, func(g *groupDecl) bool { return g.pending })

@@ -21,7 +21,7 @@ var languageDocs = map[string]string{
 	"node.previous_address": "The node's old address, which pxrun uses until a network task has set the new address.",
 	"node.votes":            "How many votes the node has. A node cannot join with 0 votes, because Proxmox VE would assign 1 vote.",
 	"node.lab": "The node's simulated hardware in the lab: an object with cpus, memory, storage and has. " +
-		"The attribute has lists bridges, storages and devices.",
+		"List the node's bridges, storages and devices in `has`.",
 	"node.osds": "Disks for Ceph OSDs: objects with device, and optionally db_device, wal_device and more.",
 
 	"group":         "A named group of hosts and nodes.",
@@ -105,7 +105,7 @@ var languageDocs = map[string]string{
 		"ignore: the failure is listed, and does not fail the run.",
 	"task.sensitive":   "Whether output and differences are hidden.",
 	"task.delegate_to": "Another host on which to run the task instead.",
-	"task.run_once":    "Whether the task runs on one host on behalf of all.",
+	"task.run_once":    "Whether the task runs on only one host, instead of on each host.",
 
 	"dynamic":          "Generates a block of the named type for each element of a collection.",
 	"dynamic.for_each": "A list, set or map. The element is TYPE.key and TYPE.value.",
@@ -116,16 +116,16 @@ var languageDocs = map[string]string{
 	"retry":          "Retries the task after a failure, but not after a refusal or a lost connection.",
 	"retry.attempts": "The maximum number of attempts.",
 	"retry.delay":    "The delay between attempts.",
-	"before":         "A Lua script that runs first.",
+	"before":         "A Lua script that runs before the changes.",
 	"before.timeout": "The time limit for the script.",
 	"check":          "A Lua script that decides whether the run may continue.",
 	"gate":           "A Lua script that decides whether work on a node may start. It applies to nodes that host the selected guests.",
 	"gate.timeout":   "The time limit for the script.",
 	"check.timeout":  "The time limit for the script.",
-	"after":          "A Lua script that runs afterwards.",
+	"after":          "A Lua script that runs after the changes.",
 	"after.timeout":  "The time limit for the script.",
 
-	"block":       "Steps that share a condition, hosts and tags, and may have rescue and always.",
+	"block":       "Steps that share a condition, hosts and tags, with optional rescue and always blocks.",
 	"block.when":  "A condition that applies to each task and host in the block.",
 	"block.hosts": "The hosts of the block's tasks.",
 	"block.tags":  "Tags for each task in the block.",
@@ -138,7 +138,7 @@ var languageDocs = map[string]string{
 	"rolling.max_unavailable":     "How many hosts may be worked on in parallel: 1, or \"20%\".",
 	"rolling.canary":              "How many hosts are processed first, one at a time.",
 	"rolling.max_failed":          "How many hosts may fail before the rollout stops.",
-	"rolling.soak":                "How long to wait after a host before it counts as done.",
+	"rolling.soak":                "How long to wait after the work on a host, before the host counts as done.",
 	"rolling.max_unavailable_per": "Whether max_unavailable counts the hosts of the whole cluster or of each site (vars.site).",
 	"rolling.pause":               "When to wait for approval: never, before_node (before each host) or after_first (once, after the first host).",
 	"rolling.pause_timeout":       "How long to wait for an approval.",
@@ -147,7 +147,7 @@ var languageDocs = map[string]string{
 	"rolling.on_node_failure":     "The action when a host fails: stop or skip. skip continues with the other hosts if the gates pass.",
 	"between":                     "Steps that run after each host except the last.",
 	"defaults":                    "The site's defaults for the arguments of a built-in runbook.",
-	"hook":                        "Steps at a point of a runbook: before_ or after_ a task of a rolling block, or between_nodes.",
+	"hook":                        "Steps to insert into a runbook's rolling block, at before_TASK, after_TASK or between_nodes.",
 
 	"library": "Runbooks, modules, gates and files that sites share. Tasks refer to a library's runbook as NAME.RUNBOOK. " +
 		"The library's folder is library.NAME.path.",
@@ -173,7 +173,7 @@ var languageDocs = map[string]string{
 	"schedule.missed":              "How to handle a scheduled run that missed its window: skip and report it (the default), or run it as soon as possible.",
 	"schedule.action":              "apply runs the runbook (the default). drift changes nothing, and reports how the cluster differs from the runbook.",
 	"schedule.undeclared":          "With the action drift: also report objects that no task declares.",
-	"schedule.ping":                "The URL of a monitor, Healthchecks or Uptime Kuma, that is pinged at start, success and failure: secret.NAME.",
+	"schedule.ping":                "A Healthchecks or Uptime Kuma URL, as secret.NAME. pxrun pings the URL at start, success and failure.",
 	"schedule.enabled":             "false turns the schedule off.",
 	"blackout":                     "Days on which the schedule starts nothing.",
 	"blackout.dates":               "Dates and ranges, such as 2026-12-24 or 2026-12-20..2027-01-06.",
@@ -198,7 +198,7 @@ var languageDocs = map[string]string{
 	"cluster.infrastructure": "Guests that the cluster depends on and that pxrun cannot detect: a list of roles for each guest ID.",
 
 	"pxrun":                  "Settings for pxrun itself.",
-	"pxrun.required_version": "The versions that can read these files: \">= 1.0\".",
+	"pxrun.required_version": "The pxrun versions that can read these files: \">= 1.0\".",
 }
 
 // languageWords are the values of attributes that take one of a few words.

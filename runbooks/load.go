@@ -87,7 +87,7 @@ func shown(diags diag.List) diag.List {
 	if diags[maxProblems:].HasErrors() {
 		severity = diag.Error
 	}
-	return append(diags[:maxProblems:maxProblems], severity("Many problems", more, diag.Range{})...)
+	return append(diags[:maxProblems:maxProblems], severity("More problems not shown", more, diag.Range{})...)
 }
 
 // loader is the work of one Load.

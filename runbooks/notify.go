@@ -35,7 +35,7 @@ func (l *loader) loadNotifies() {
 		if at, ok := a.texts("on", &n.On); ok {
 			for _, word := range n.On {
 				if !slices.Contains(event.Moments(), word) {
-					l.report(diag.Error(diag.InvalidValue, fmt.Sprintf("on takes the events %s, not %q.%s",
+					l.report(diag.Error(diag.InvalidValue, fmt.Sprintf("The argument \"on\" accepts the events %s, not %q.%s",
 						either(event.Moments()), word, diag.DidYouMean(word, event.Moments())), at))
 				}
 			}

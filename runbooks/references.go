@@ -123,7 +123,7 @@ func (l *loader) checkTraversal(t hcl.Traversal, sc scope) diag.List {
 		return l.checkCluster(t, sc)
 	case "self":
 		if !sc.self {
-			return diag.Error("No current host here",
+			return diag.Error("Reference to self not allowed here",
 				"self is the host that a task runs on. It is available only in a task's arguments, when and for_each, and in a runbook's locals.", at)
 		}
 		return l.checkAttribute(t, 1, "self", selfAttributes)
@@ -133,14 +133,14 @@ func (l *loader) checkTraversal(t hcl.Traversal, sc scope) diag.List {
 			for _, iterator := range slices.Sorted(maps.Keys(sc.iterators)) {
 				detail += fmt.Sprintf(" In this dynamic block, use %s.key and %[1]s.value.", iterator)
 			}
-			return diag.Error("No item here", detail, at)
+			return diag.Error("Loop item not available", detail, at)
 		}
 		return l.checkAttribute(t, 1, "each", []string{"key", "value"})
 	case "task":
 		return l.checkTask(t, sc)
 	case "arg":
 		if len(sc.args) == 0 {
-			return diag.Error("No arguments here", "arg.<name> refers to a runbook argument. Declare the argument in the runbook with: argument \"<name>\" { … }.", at)
+			return diag.Error("No arguments declared", "arg.<name> refers to a runbook argument. Declare the argument in the runbook with: argument \"<name>\" { … }.", at)
 		}
 		return l.checkStep(t, "argument", sc.args)
 	case "runbook":
@@ -238,7 +238,7 @@ func (l *loader) checkCluster(t hcl.Traversal, sc scope) diag.List {
 
 func (l *loader) checkTask(t hcl.Traversal, sc scope) diag.List {
 	if sc.tasks == nil {
-		return diag.Error("No tasks here", "task.<name> is the result of an earlier task, but this value is needed before any task runs.", t.SourceRange())
+		return diag.Error("Task result not available", "task.<name> is the result of an earlier task, but this value is needed before any task runs.", t.SourceRange())
 	}
 	sc.tasks.refer(t)
 	name, ok := step(t, 1)
@@ -249,7 +249,7 @@ func (l *loader) checkTask(t hcl.Traversal, sc scope) diag.List {
 	if _, visible := sc.tasks.visible.get(name); !visible {
 		switch {
 		case name == sc.tasks.current && sc.iterators[resultName] != nil:
-			return diag.Error("Self-reference", "A command's own result is result.exit, result.stdout and result.stderr.", at)
+			return diag.Error("Self-reference", "To refer to this command's own result, use result.exit, result.stdout and result.stderr.", at)
 		case name == sc.tasks.current:
 			return diag.Error("Self-reference", fmt.Sprintf("The task %q cannot use its own result.", name), at)
 		case sc.tasks.beside.has(name):

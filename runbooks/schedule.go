@@ -146,10 +146,10 @@ func (l scheduleLoader) action(s *Schedule, a attributes) {
 	a.oneOf("action", &action, languageWords["schedule.action"]...)
 	s.Drift = action == "drift"
 	if b, own := l.decls.runbooks.get(s.Runbook); own && s.Drift && hasScript(b) {
-		l.report(diag.Error("Script cannot be compared", scriptHasNoState, a.from["action"].Range))
+		l.report(diag.Error("Drift check not supported for scripts", scriptHasNoState, a.from["action"].Range))
 	}
 	if a.flag("undeclared", &s.Undeclared); s.Undeclared && !s.Drift {
-		l.report(diag.Error("Invalid schedule", `undeclared needs action = "drift".`, a.from["undeclared"].Range))
+		l.report(diag.Error("Invalid schedule", `The argument "undeclared" requires action = "drift".`, a.from["undeclared"].Range))
 	}
 }
 

@@ -97,7 +97,7 @@ func (l scheduleLoader) checkAfter() {
 		}
 		if slices.ContainsFunc(l.schedules, func(o Schedule) bool { return o.Family == s.After.Schedule }) {
 			l.report(diag.Error("Invalid schedule", fmt.Sprintf(
-				"after requires a schedule with a single cluster, but %q has several clusters. Use wave blocks to order the clusters.", s.After.Schedule), s.Range))
+				"An after block requires a schedule with a single cluster, but %q has several clusters. Use wave blocks to order the clusters.", s.After.Schedule), s.Range))
 			continue
 		}
 		if first := byName[s.After.Schedule]; s.After.SameVersions && (s.Cluster == "" || first.Cluster == "" || s.Cluster == first.Cluster) {

@@ -117,7 +117,7 @@ func (bu *builder) mixedBody() (wrong diag.List) {
 		return wrong
 	}
 	if drift := bu.info.Drift; drift != nil && *drift {
-		wrong = diag.Error("Script cannot be compared", scriptHasNoState, attributes["drift"].Range)
+		wrong = diag.Error("Drift check not supported for scripts", scriptHasNoState, attributes["drift"].Range)
 	}
 	if i := slices.IndexFunc(bu.content.Blocks, isStep); i >= 0 {
 		const detail = "A runbook can have a script or steps, but not both. Use task(…) in the script to run a task or another runbook."

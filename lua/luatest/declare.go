@@ -77,7 +77,7 @@ var labOptions = []lua.Param{
 	{Name: "pve", Type: "string|number", Optional: true, Default: "9", Doc: "the version of Proxmox VE: 8, 9, or an exact version such as \"9.1.8\""},
 	{Name: "ceph", Type: "boolean", Optional: true, Default: false, Doc: "add Ceph, with monitors on up to three nodes, OSDs on all nodes, and the pool `vm`"},
 	{Name: "qdevice", Type: "boolean|string", Optional: true, Default: false, Doc: "add a QDevice: the name of its host, or true to generate a host"},
-	{Name: "guests", Type: "list", Optional: true, Doc: "tables of `id`, `node`, `type = \"lxc\"` and the settings of `pxrun lab guest add`. " +
+	{Name: "guests", Type: "list", Optional: true, Doc: "one table per guest, with `id`, `node`, `type = \"lxc\"` and the settings of `pxrun lab guest add`. " +
 		"The guests are started unless `running = false`. For HA, set `ha = true` or `{group = \"a\"}`"},
 	{Name: "files", Type: "table", Optional: true, Doc: "the contents of files in /etc/pve, by path: " +
 		"\"ha/rules.cfg\", \"ha/groups.cfg\", \"storage.cfg\", \"datacenter.cfg\""},

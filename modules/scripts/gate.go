@@ -30,7 +30,7 @@ type gateArgs struct {
 	Secrets map[string]secret.String `hcl:"secrets,optional" doc:"Secrets that the script can read with secret(name)."`
 
 	Guests   *guarded `hcl:"guests,optional" doc:"Check only hosts that have a guest with this tag. The script's global guests lists all guests with the tag." example:"tag(\"postgres\")"`
-	Anywhere bool     `hcl:"anywhere,optional" doc:"With guests, also check hosts that have none of the tagged guests."`
+	Anywhere bool     `hcl:"anywhere,optional" doc:"If the argument guests is set, also check hosts that have none of the tagged guests."`
 
 	origin origin `hcl:"-"`
 }
@@ -164,7 +164,7 @@ func (g *question) ask(ctx context.Context, t module.Target) (*lua.Verdict, erro
 func (g *question) answer(ctx context.Context) (*lua.Verdict, error) {
 	result, err := g.script.Run(ctx, g.call)
 	if result.LeftOut {
-		return &lua.Verdict{Outcome: lua.Pass, Reading: "skipped, because requests to the gate's server are not sent"}, nil
+		return &lua.Verdict{Outcome: lua.Pass, Reading: "skipped, because this run sends no requests to the gate's server"}, nil
 	}
 	if err == nil && result.Verdict == nil {
 		err = errNoVerdict
@@ -180,7 +180,7 @@ func (g *question) closed(v *lua.Verdict, err error) error {
 	}
 	switch {
 	case errors.Is(err, errNoVerdict):
-		r.Saw, r.Fix = err.Error(), "end the script with a call of pass, retry or fail"
+		r.Saw, r.Fix = err.Error(), "end the script with a call to pass, retry or fail"
 	case err != nil:
 		failed, ok := errors.AsType[*lua.Error](err)
 		if !ok {
@@ -203,7 +203,7 @@ func (g *question) closed(v *lua.Verdict, err error) error {
 func (g *question) late(closed error) error {
 	if r, ok := errors.AsType[*module.Refusal](closed); ok {
 		r.Want += " within " + humanize.Span(g.args.Within)
-		r.Fix = "increase within to wait longer, or " + r.Fix
+		r.Fix = "increase the time limit (within), or " + r.Fix
 	}
 	return closed
 }

@@ -32,7 +32,7 @@ func (g *scriptGuest) readIdle(ctx context.Context, matters func(d guest.Detail,
 	atWork := func(j detach.Left) bool { return j.State == detach.Running && matters(d, j.Name) }
 	found := false
 	err = g.c.target.WaitFor(ctx, module.Condition{
-		Name: "an earlier job has finished with " + d.String(), Timeout: guestJobTimeout,
+		Name: "the earlier job on " + d.String() + " has finished", Timeout: guestJobTimeout,
 		Check: func(ctx context.Context) error {
 			conn, err := g.c.connect(ctx, d.Node)
 			if err != nil {

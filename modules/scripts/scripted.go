@@ -115,7 +115,7 @@ func waits(t module.Target, err error) string {
 	_, away := errors.AsType[*transport.UnreachableError](err)
 	_, runaway := errors.AsType[*lua.LimitError](err)
 	if earlier, found := planned(t).First(); found && !careless && !away && !runaway {
-		return fmt.Sprintf("an earlier task will %s; until then, the module reports: %s", earlier, err)
+		return fmt.Sprintf("an earlier task will %s; the module currently reports: %s", earlier, err)
 	}
 	return ""
 }

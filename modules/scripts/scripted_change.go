@@ -23,7 +23,7 @@ type change struct {
 	Before     cty.Value  `hcl:"before,optional" doc:"The current value. Multi-line strings are shown as a diff. It is hidden if a secret replaces it."`
 	After      cty.Value  `hcl:"after,optional" doc:"The new value."`
 	Data       cty.Value  `hcl:"data,optional" doc:"Any other data for apply; it is not shown."`
-	Host       string     `hcl:"host,optional" doc:"With cluster scope, the host to change, or its name; default: the first host. In apply and verify it is always a host object."`
+	Host       string     `hcl:"host,optional" doc:"For cluster scope: the host to change, or its name. Default: the first host. apply and verify always get a host object."`
 	Action     string     `hcl:"action,optional" default:"update" oneof:"create update delete run reboot" doc:"The kind of change."`
 	Risk       string     `hcl:"risk,optional" oneof:"disruptive destructive" doc:"The risk of this change; default: the module's risk."`
 	Imperative bool       `hcl:"imperative,optional" default:"false" doc:"Set if the change cannot be verified on the host, such as sending a message. The next plan may list it again."`

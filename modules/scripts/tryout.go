@@ -127,7 +127,7 @@ func collectPrints(call *lua.Call) func() []string {
 // stoppedError ends a script that is only tried.
 type stoppedError struct{ reason string }
 
-func (e *stoppedError) Error() string { return "stopped where it " + e.reason }
+func (e *stoppedError) Error() string { return "stopped at the point where the script " + e.reason }
 
 // discardedUndos lets a script that is only tried go on to the change that its undo is for.
 type discardedUndos struct{}

@@ -173,7 +173,7 @@ func undoRequest(t module.Target, u lua.Undo) (undo.Request, error) {
 	}
 	recorded := strings.Join(slices.Concat([]string{r.Summary, r.Command.Script, u.Record}, r.Command.Argv, u.Steps), "\n")
 	if secrets := module.SecretsOf(t); secrets != nil && secrets.RedactCommand(recorded) != recorded {
-		return r, errors.New("the undo contains a secret, which must not be recorded: call secret(…) in a function of undo.define")
+		return r, errors.New("the undo contains a secret, which must not be recorded: call secret(…) inside the function that you pass to undo.define")
 	}
 	return r, nil
 }

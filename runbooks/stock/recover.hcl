@@ -32,7 +32,7 @@ runbook "recover" {
   argument "forget" {
     type        = list(string)
     default     = []
-    description = "Arguments whose values from earlier runs of this recovery are discarded"
+    description = "Arguments to reset, instead of reusing their values from earlier runs of this recovery"
   }
   argument "old_nodes" {
     type        = list(string)

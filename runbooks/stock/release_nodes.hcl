@@ -6,13 +6,13 @@ runbook "release_nodes" {
   argument "ignore_checks" {
     type        = list(string)
     default     = []
-    description = "Checks of node_healthy to ignore"
+    description = "Node health checks to ignore (see the module node_healthy)"
     group       = "Old overrides"
   }
   argument "allow_failed" {
     type        = list(string)
     default     = []
-    description = "Failed units to ignore; * is a wildcard"
+    description = "Failed systemd units to ignore; * is a wildcard"
     group       = "Old overrides"
   }
   arguments "rolling_upgrade" "may_stop" {}

@@ -58,7 +58,7 @@ runbook "replace_node" {
   argument "allow_older" {
     type        = list(string)
     default     = []
-    description = "Packages, or kernel, that may be older on the new machine than on the other nodes"
+    description = "Packages (or the value kernel) that may be older on the new machine than on the other nodes"
     group       = "Overrides"
   }
   arguments "rolling_upgrade" "reserve overcommit ignore_options parallel ceph_accept tolerate ignore ignore_checks" {}
@@ -67,7 +67,7 @@ runbook "replace_node" {
   argument "install_within" {
     type        = string
     default     = "0s"
-    description = "How long to wait for the reinstalled machine; 0s is no limit"
+    description = "How long to wait for the reinstalled machine; 0s means no limit"
     group       = "Time limits"
   }
   argument "ceph_within" {

@@ -32,7 +32,7 @@ runbook "rolling_upgrade" {
   }
   argument "guests" {
     default     = {}
-    description = "Policies by guest ID, or a list such as [\"vm:104\"], which sets the policy leave"
+    description = "A map from guest ID to policy; a list such as [\"vm:104\"] gives those guests the policy leave"
     group       = "Guests"
   }
   argument "bring_home" {
@@ -134,7 +134,7 @@ runbook "rolling_upgrade" {
   argument "reboot" {
     type        = string
     default     = "auto"
-    description = "When to reboot nodes: auto, always, never, or major_upgrade if Proxmox VE 9 is installed and not yet booted"
+    description = "When to reboot nodes: auto, always, never, or major_upgrade (only if Proxmox VE 9 is installed but not yet booted)"
     choices     = ["auto", "always", "never", "major_upgrade"]
   }
   argument "fallback_kernel" {
@@ -273,7 +273,7 @@ runbook "rolling_upgrade" {
   argument "max_nodes" {
     type        = number
     default     = 32
-    description = "How many nodes the cluster may have"
+    description = "Maximum number of nodes in the cluster"
     group       = "Overrides"
   }
   argument "backups_within" {
@@ -285,13 +285,13 @@ runbook "rolling_upgrade" {
   argument "ignore_checks" {
     type        = list(string)
     default     = []
-    description = "Checks of node_healthy to ignore"
+    description = "Node health checks to ignore (see the module node_healthy)"
     group       = "Old overrides"
   }
   argument "allow_failed" {
     type        = list(string)
     default     = []
-    description = "Failed units to ignore; * is a wildcard"
+    description = "Failed systemd units to ignore; * is a wildcard"
     group       = "Old overrides"
   }
   argument "ignore_findings" {
@@ -303,7 +303,7 @@ runbook "rolling_upgrade" {
   argument "may_stop" {
     type        = list(string)
     default     = []
-    description = "IDs of running guests that may end up stopped"
+    description = "IDs of guests that may stay stopped although they were running before"
     group       = "Guests"
   }
 
@@ -347,7 +347,7 @@ runbook "rolling_upgrade" {
   argument "stalled_within" {
     type        = string
     default     = "10m"
-    description = "How long Ceph recovery may make no progress"
+    description = "How long to wait if Ceph recovery makes no progress"
     group       = "Time limits"
   }
   argument "release_within" {

@@ -54,7 +54,7 @@ func (b *Budget) Stopped() diag.List {
 		return diag.List{new(*first)}
 	}
 	if b.interrupted(b.started) {
-		return diag.Error(diag.Interrupted, "The files were still being read.", diag.Range{})
+		return diag.Error(diag.Interrupted, "pxrun had not finished reading the files.", diag.Range{})
 	}
 	return nil
 }

@@ -123,7 +123,7 @@ func typeHint(k kind, v cty.Value) string {
 	textual := k != kindBool && k != kindInt && k != kindFloat
 	switch t := v.Type(); {
 	case k == kindMode:
-		return ` Write it in quotes: "0644".`
+		return ` Write the mode in quotes: "0644".`
 	case k == kindDuration && t == cty.Number:
 		return ` Write a number and a unit in quotes, such as "30s".`
 	case textual && (t == cty.Number || t == cty.Bool):

@@ -5,7 +5,7 @@
 --
 -- @arg max_hours how old the newest backup may be, in hours; default: 26, which fits a daily job
 -- @arg tag       only guests with this tag
--- @arg except    ids of guests that need no backup, comma-separated
+-- @arg except    IDs of guests that need no backup, comma-separated
 local volumes, words = require("pxrun.volumes"), require("pxrun.words")
 
 local limit = words.number("max_hours", 26)

@@ -65,4 +65,4 @@ if caught_up < wanted then
   table.insert(waiting, 1, string.format("%d of %d replicas of %s have caught up", caught_up, wanted, primary))
   retry(table.concat(waiting, "; "))
 end
-pass(string.format("%d replicas of %s have caught up, the slowest is %.1f MiB behind", caught_up, primary, most / 1024 / 1024))
+pass(string.format("%d replicas of %s have caught up; the slowest is %.1f MiB behind", caught_up, primary, most / 1024 / 1024))

@@ -60,7 +60,7 @@ for _, device in ipairs(json.decode(self:run({"smartctl", "--scan", "-j"}, {chan
     if r.exit % 4 ~= 0 then
       local why = ((disk.smartctl.messages or {})[1] or {}).string or "smartctl: exit " .. r.exit
       -- A volume of a RAID controller is no disk: the disks in it are asked by their type.
-      if not why:find("please try adding '-d", 1, true) then error(name .. " cannot be read: " .. why .. ". To skip this disk, add it to except", 0) end
+      if not why:find("please try adding '-d", 1, true) then error(name .. " cannot be read: " .. why .. ". To skip this disk, add it to args.except", 0) end
     end
     if not disk.smart_status then
       silent[#silent + 1] = name
