@@ -133,7 +133,7 @@ func revoke(ctx context.Context, s reconcile.Session, st state, extras []extra) 
 			return nil, err
 		}
 		if e.of == acls && parseGrant(e.key).role == "NoAccess" && len(changes) > 0 {
-			changes[0].Impact.Warnings = []string{e.Text + ": revoking that may give it more rights"}
+			changes[0].Impact.Warnings = []string{e.Text + ": revoking NoAccess may grant additional rights"}
 		}
 		all = append(all, changes...)
 	}

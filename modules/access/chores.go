@@ -19,14 +19,14 @@ func (a *userArgs) Chore() salvage.Chore {
 	case realm == "pve" && a.Password.Empty():
 		return salvage.Chore{
 			Object:  a.ID,
-			Text:    "user " + a.ID + " has no password. Set one",
+			Text:    "user " + a.ID + " has no password. Set a password",
 			Command: shellescape.QuoteCommand([]string{"pveum", "passwd", a.ID}),
 			Done:    []string{"grep", "-qE", "^" + regexp.QuoteMeta(name) + ":", "/etc/pve/priv/shadow.cfg"},
 		}
 	case realm == "pam":
 		return salvage.Chore{
 			Object:  a.ID,
-			Text:    "user " + a.ID + " needs a Linux account with a password on each node where it logs in. Add one",
+			Text:    "user " + a.ID + " needs a Linux account with a password on each node where it logs in. Add the account",
 			Command: shellescape.QuoteCommand([]string{"adduser", name}),
 			Done:    []string{"getent", "passwd", name},
 		}
@@ -41,7 +41,7 @@ func (a *tokenArgs) Chore() salvage.Chore {
 	}
 	return salvage.Chore{
 		Object:  a.ID,
-		Text:    "API token " + a.ID + " has a new secret, which its clients need. Read it",
+		Text:    "API token " + a.ID + " has a new secret, which its clients need. Read the secret",
 		Command: shellescape.QuoteCommand([]string{"grep", "-F", a.ID + " ", tokenFile}),
 	}
 }

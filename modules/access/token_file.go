@@ -104,7 +104,7 @@ func planFile(s *reconcile.Session, a tokenArgs, current secret.String, rotates 
 			return nil, overridable(s.Refuse(path+" contains something other than the token's secret", "a file with the token's secret, or no file",
 				"remove the file if it is outdated, or correct secret_file"), permit.Set("replace_file", true))
 		}
-		c.Risk, c.Final = module.RiskDestructive, "the loss of what "+path+" holds"
+		c.Risk, c.Final = module.RiskDestructive, "the loss of the contents of "+path
 	}
 	return []module.Change{c}, nil
 }

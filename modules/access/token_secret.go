@@ -92,12 +92,12 @@ func planRotation(ctx context.Context, s *reconcile.Session, a tokenArgs, curren
 	}
 	node, how, inPlace := s.Node, "", pve.CompareVersions(version, "9.1.0") >= 0
 	if !inPlace {
-		how = ", by making it anew with its options and ACL entries"
+		how = ", by recreating the token with its options and ACL entries"
 	}
 	return []module.Change{{
 		ID: "api_token_secret/" + a.ID, Host: node, Action: module.Update, Risk: module.RiskDestructive, Setting: true,
 		Summary: "replace the secret of API token " + a.ID + how, Facts: []any{inPlace}, Predicted: s.Forecast,
-		Final: "the end of the present secret of API token " + a.ID,
+		Final: "the loss of the current secret of API token " + a.ID,
 		Apply: func(ctx context.Context, t module.Target) error {
 			s, err := reconcile.OpenOn(ctx, t, node, "API token "+a.ID)
 			if err != nil {

@@ -197,7 +197,7 @@ func (a *audit) grave(g grant) bool {
 // allows names the roles of a subject, for a user with those of its groups.
 func (a *audit) allows(kind, id string) (text string, grave bool) {
 	if id == root {
-		return "every right", true
+		return "all rights", true
 	}
 	held := a.held[[2]string{kind, id}]
 	for _, group := range without(a.st[users.Name][id]["groups"], "") {

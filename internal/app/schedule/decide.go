@@ -90,7 +90,7 @@ func (s Schedule) Decide(b *Board, due, now time.Time, h Holder) Decision {
 		if q.Message != "" && !b.Outbox.Reached(q.Message) {
 			return drop(Missed, "the approval request could not be delivered by "+s.Stamp(q.Until))
 		}
-		return drop(event.Skipped, "nobody approved it by "+s.Stamp(q.Until))
+		return drop(event.Skipped, "nobody approved the run by "+s.Stamp(q.Until))
 	case s.TooLate(due, now):
 		if other := b.occupant(due, s.LatestStart(due)); other != "" {
 			return drop(LeftOut, "a run of schedule "+other+" was still working on the cluster")

@@ -29,7 +29,7 @@ func (s Schedule) Outlook(now time.Time) (due time.Time, words string) {
 		words += ", then on " + then.Format(wordsLayout)
 	}
 	if skipped > 0 {
-		words += fmt.Sprintf("; blackouts skip %d before that", skipped)
+		words += fmt.Sprintf("; earlier runs skipped by blackouts: %d", skipped)
 	}
 	return due, words
 }

@@ -186,11 +186,11 @@ func (r Rollout) Turn(m Member, chosen []string) Turn {
 	}
 	switch stage, hold := r.stageIn(t.Round, m), r.hold(t.Round, m, nil); {
 	case stage.Done() && r.First(m):
-		t.Reason = "the later waves have yet to get its versions"
+		t.Reason = "the later waves have not installed this cluster's package versions yet"
 	case stage.Done():
-		t.Reason = "it has the versions of wave " + r[0].Wave.Name
+		t.Reason = "the cluster already has the package versions of wave " + r[0].Wave.Name
 	case stage == Failed && chosen == nil && !r.First(m):
-		t.Reason = "its upgrade has not succeeded, and is not repeated before the next round"
+		t.Reason = "the cluster's upgrade did not succeed, and will not be retried before the next round"
 	case hold.Cause != NoHold:
 		t.Reason, t.Hold = hold.Reason, hold
 	default:
@@ -210,7 +210,7 @@ func (r Rollout) queue(m Member, t *Turn) {
 	for _, o := range earlier {
 		switch stage := r.stageIn(t.Round, o); {
 		case !stage.Done():
-			t.Reason, t.Until = "wave "+o.Wave.Name+" comes first", time.Time{}
+			t.Reason, t.Until = "wave "+o.Wave.Name+" must be upgraded first", time.Time{}
 			t.Soon = slices.ContainsFunc(earlier, func(o Member) bool { return r.stageIn(t.Round, o) == Running })
 			return
 		case stage == Soaking && o.Soaked().After(t.Until):
@@ -218,7 +218,7 @@ func (r Rollout) queue(m Member, t *Turn) {
 		}
 	}
 	if t.Reason == "" && running >= m.Wave.MaxParallel {
-		t.Reason, t.Soon = "other clusters of wave "+m.Wave.Name+" are running", true
+		t.Reason, t.Soon = "other clusters of wave "+m.Wave.Name+" are being upgraded", true
 	}
 }
 

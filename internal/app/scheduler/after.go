@@ -52,7 +52,8 @@ func (w *worker) unmet(ctx context.Context) (reason, moment string) {
 	case w.hold.Cause != schedule.NoHold:
 		return w.hold.Reason, event.MomentAttention
 	case m.Now.Before(w.sch.Ready(*m.Green)):
-		return fmt.Sprintf("schedule %s has succeeded only since %s", m.Name, w.sch.Stamp(m.Green.Since)), event.MomentSkipped
+		return fmt.Sprintf("the waiting period after schedule %s has not ended; it started %s",
+			m.Name, w.sch.Stamp(m.Green.Since)), event.MomentSkipped
 	case !w.sch.After.SameVersions:
 	case m.Green.Versions == "":
 		return "the last run of schedule " + m.Name + " recorded no package versions; its next run will record them",

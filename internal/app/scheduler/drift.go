@@ -55,7 +55,7 @@ func (w *worker) storeDrift(b *schedule.Board, due, now time.Time, post post) {
 		post(notify.Message{ID: w.firingID(due) + "/" + id, Moment: moment, Subject: w.subject(what), Body: strings.Join(body, "")})
 	}
 	if len(news.New)+len(news.NewFindings) > 0 {
-		caveats := lines(state.Caveats, func(text string) string { return "Some of these objects may be declared here: " + text })
+		caveats := lines(state.Caveats, func(text string) string { return "Some of these objects may be declared by " + text })
 		tell("drift", event.MomentDrift, "found drift", lines(news.New, drift.Difference.Text), caveats,
 			lines(news.NewFindings, func(f finding.Finding) string { return "Not in effect: " + f.Line() }),
 			"Nothing was changed. Current state: ", state.Summary(), ". ", see)

@@ -69,7 +69,7 @@ func (w *worker) soakAlert(soaking schedule.Member, hold schedule.Hold) notify.M
 		w.passed = &passedOver{Turn: schedule.Turn{Hold: hold}, rollout: r}
 		return w.heldMessage(schedule.Outcome{Reason: hold.Reason})
 	}
-	lines := append([]string{"Schedule " + w.sch.Name + " waits: " + hold.Reason + "."}, w.Advice(r, hold)...)
+	lines := append([]string{"Schedule " + w.sch.Name + " is on hold: " + hold.Reason + "."}, w.Advice(r, hold)...)
 	return notify.Message{Moment: event.MomentAttention, Subject: w.subject("is on hold"), Body: w.c.Secrets.Redact(strings.Join(lines, "\n"))}
 }
 

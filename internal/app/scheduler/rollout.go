@@ -233,7 +233,7 @@ func (s *Scheduler) unwell(ctx context.Context, sch schedule.Schedule) (reason s
 	case code == engine.ExitDone:
 		return "", nil
 	case code == engine.ExitLeft && len(accept) == 0:
-		return "cluster " + sch.Cluster + " has a node out of service, or temporary changes of a run", nil
+		return "cluster " + sch.Cluster + " has a node out of service, or temporary changes that were not reverted", nil
 	}
 	return fmt.Sprintf("cluster %s is not healthy (%s)", sch.Cluster, cmp.Or(strings.Join(names, ", "), "no connection")), accept
 }

@@ -61,7 +61,7 @@ func (s *Scheduler) reportStuck(ctx context.Context, cause error) error {
 	if err != nil {
 		return err
 	}
-	reason := s.c.Secrets.Redact(fmt.Sprintf("%s cannot start it: %v", s.c.Owner, cause))
+	reason := s.c.Secrets.Redact(fmt.Sprintf("%s cannot start the run: %v", s.c.Owner, cause))
 	for _, sch := range all {
 		due, _ := ended(sch)
 		w := open.worker(sch, nil)

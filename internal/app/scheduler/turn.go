@@ -48,7 +48,7 @@ func (w *worker) awaitTurn(ctx context.Context, claim schedule.Claim) error {
 		}
 		soaking = soaking || !turn.Until.IsZero()
 		if turn.Reason != shown {
-			w.c.View.Info(w.sch.Cluster + " waits: " + turn.Reason)
+			w.c.View.Info(w.sch.Cluster + " is waiting: " + turn.Reason)
 			shown = turn.Reason
 		}
 		if err := wait.Sleep(ctx, pause+offset); err != nil {
@@ -74,7 +74,7 @@ func (w *worker) tryTurn(
 		return turn, nil
 	}
 	if !window.IsZero() && !w.c.Now().Before(window) {
-		turn.Reason = "its window closed before it could start"
+		turn.Reason = "the window closed before the upgrade could start"
 		return turn, nil
 	}
 	w.tested = nil
@@ -83,7 +83,7 @@ func (w *worker) tryTurn(
 	}
 	entered, err := w.enter(ctx, r, turn.Round)
 	if !entered {
-		turn.Reason, turn.Soon = "another cluster has started", true
+		turn.Reason, turn.Soon = "the upgrade of another cluster started at the same time", true
 	}
 	return turn, err
 }
@@ -97,7 +97,7 @@ func (w *worker) passOver(r schedule.Rollout, turn schedule.Turn, window time.Ti
 	case turn.Soon && window.IsZero():
 		turn.Reason = "cluster " + me.Cluster + " has waited " + humanize.Span(schedule.LongestWait) + ": " + turn.Reason
 	case r.First(me) && !r.Stage(me).Done(): // the whole round waits for its next firing
-		turn.Reason = "the window of cluster " + me.Cluster + " closed before it could start"
+		turn.Reason = "the window of cluster " + me.Cluster + " closed before its upgrade could start"
 	default:
 		return &passedOver{Turn: turn, rollout: r}
 	}

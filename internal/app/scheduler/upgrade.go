@@ -142,7 +142,7 @@ func (u *Upgrade) part(ctx context.Context, r schedule.Rollout, m schedule.Membe
 	p := &controller.Part{Request: u.s.Request(m.Schedule), Note: "wave " + m.Wave.Name, Wave: len(r.Before(m))}
 	stage := r.Stage(m)
 	if stage.Done() {
-		p.Skip, p.Note = true, "upgraded in this round"
+		p.Skip, p.Note = true, "already upgraded in this round"
 		return p
 	}
 	u.open[m.Cluster] = stage == schedule.Running || stage == schedule.Failed
@@ -166,7 +166,7 @@ func (u *Upgrade) part(ctx context.Context, r schedule.Rollout, m schedule.Membe
 	p.Request.Tested = u.s.testedFor(ctx, m.Cluster, leaders)
 	if leaders == nil && p.Held == "" {
 		p.Later = true
-		p.Note += ", planned again for the versions of wave " + r[0].Wave.Name
+		p.Note += ", will be planned again with the versions of wave " + r[0].Wave.Name
 	}
 	return p
 }

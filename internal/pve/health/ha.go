@@ -86,7 +86,7 @@ func (r *Report) haServices(s *ha.State, h *HA) {
 		return
 	}
 	remedies := map[string]string{
-		"error":    "fix the cause; ha-manager set <sid> --state disabled, wait until it is stopped, then --state started",
+		"error":    "fix the cause; run ha-manager set <sid> --state disabled, wait until the guest has stopped, then set --state started",
 		"fence":    "the node is being fenced: its guests start elsewhere in two or three minutes",
 		"recovery": "no node can run these guests: check the HA rules and the remaining nodes",
 		"freeze":   "HA manages these guests again when their node's HA services are running",

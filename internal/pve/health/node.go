@@ -94,7 +94,7 @@ func (r *Report) kernel(n Node, l *Load) {
 	if next == "" || next == n.Kernel {
 		return
 	}
-	saw := fmt.Sprintf("runs %s, and the next boot uses %s", n.Kernel, next)
+	saw := fmt.Sprintf("runs kernel %s, but the next boot uses %s", n.Kernel, next)
 	if deviation := kernels.Deviation(); deviation != "" {
 		saw = fmt.Sprintf("runs %s, and %s", n.Kernel, deviation)
 	}

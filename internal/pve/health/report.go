@@ -68,7 +68,7 @@ type QuorumTable struct {
 
 // QuorumRow is one arrangement of votes.
 type QuorumRow struct {
-	What     string `json:"what"` // "now", "with all nodes online", "with a QDevice"
+	What     string `json:"what"` // "now", "with all online", "with a QDevice"
 	Total    int    `json:"votes"`
 	Expected int    `json:"expected"`
 	Needed   int    `json:"needed"`

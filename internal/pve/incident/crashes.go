@@ -53,7 +53,7 @@ func (e end) describe() string {
 	case e.how != "":
 		return "crashed: " + e.how
 	case !e.suspect():
-		return "ended"
+		return "stopped"
 	case e.early:
 		return "crashed: it stopped right after starting"
 	}

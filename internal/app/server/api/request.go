@@ -132,7 +132,7 @@ func findField(t reflect.Type, noun, name string) (field, error) {
 		known = append(known, f.name)
 	}
 	if len(known) == 0 {
-		return field{}, invalid("unknown %s %.40q: this operation takes none", noun, name)
+		return field{}, invalid("unknown %s %.40q: this operation accepts no %[1]ss", noun, name)
 	}
 	return field{}, invalid("unknown %s %.40q: use %s", noun, name, strings.Join(known, ", "))
 }

@@ -39,7 +39,7 @@ func (f *Fleet) launch(person, subject string, order background.Order, done func
 	case f.cfg.Start == nil:
 		return fail(ErrConflict, "this server cannot start runs")
 	case f.starts.busy[subject]:
-		return fail(ErrConflict, "%s is starting already", subject)
+		return fail(ErrConflict, "%s is already starting", subject)
 	case len(f.starts.busy) >= maxStarting:
 		return fail(ErrBusy, "%d runs are starting; try again when one of them has started", maxStarting)
 	}

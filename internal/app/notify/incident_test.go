@@ -1,0 +1,34 @@
+package notify
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/watch"
+	"github.com/stretchr/testify/require"
+)
+
+func TestTheFirstLineNamesTheIncidentThatStoppedTheRun(t *testing.T) {
+	link := &module.Refusal{Gate: "links", Saw: "link 1 is down"}
+	crash := &module.Refusal{Gate: watch.Gate, Saw: "pve3: vm 101 crashed\npve3 got pve-qemu-kvm 10.0.2-4"}
+	for name, c := range map[string]struct {
+		refused module.Refusals
+		done    []string
+		want    string
+	}{
+		"no incident":    {module.Refusals{link}, []string{"pve3"}, "A safety check stopped the run"},
+		"no node done":   {module.Refusals{crash}, nil, "An incident stopped the run: pve3: vm 101 crashed"},
+		"two nodes done": {module.Refusals{crash}, []string{"pve3", "pve2"}, "An incident stopped the run after 2 nodes: pve3: vm 101 crashed"},
+		"second refusal": {module.Refusals{link, crash}, []string{"pve3"}, "An incident stopped the run after 1 node: pve3: vm 101 crashed"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			run := newTracker(Run{Command: "apply"})
+			run.id, run.began, run.changed, run.nodesDone = "01RUN", true, true, c.done
+			m := run.ended(event.RunDone{Status: event.Refused, Summary: event.Summary{Refused: c.refused}})
+			first, _, _ := strings.Cut(m.Body, "\n")
+			require.Equal(t, c.want+". Fix the cause, then resume: pxrun resume 01RUN", first)
+		})
+	}
+}
