@@ -12,7 +12,7 @@ import (
 // since later tasks may use its outputs.
 func (n *node) notCompared() string {
 	if n.spec.Purpose == module.Procedure || n.task.Aside || n.spec.Purpose == module.Check && n.block != nil {
-		return "the task declares no state"
+		return "the task has no desired state to compare"
 	}
 	return ""
 }

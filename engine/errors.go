@@ -32,7 +32,8 @@ func (e *BlockedError) Error() string {
 type StaleError struct{ Differences []string }
 
 func (e *StaleError) Error() string {
-	return "the plan is stale: the cluster or the files have changed since the plan was created. Create a new plan.\n" + strings.Join(e.Differences, "\n")
+	return "the plan is stale: the cluster, files or arguments have changed. Create a new plan. Differences:\n" +
+		strings.Join(e.Differences, "\n")
 }
 
 // HoldError is a change that was made and did not hold: the plan made after it still has something to do.

@@ -128,13 +128,13 @@ func (n *node) conditionText() string {
 
 func (n *node) ownConditionText() string {
 	if n.task.Condition == "" || n.task.Sensitive {
-		return "if its condition holds"
+		return "if its condition is true"
 	}
 	return "if " + n.task.Condition
 }
 
 // assumption is the condition of changes that were planned from likely results.
-func (n *node) assumption() string { return "as expected from the result of " + n.sources() }
+func (n *node) assumption() string { return "based on the expected result of " + n.sources() }
 
 // sources names the tasks whose results the task uses.
 func (n *node) sources() string {

@@ -47,7 +47,7 @@ func (e *Engine) remind(ctx context.Context, h module.Handover, block string, si
 	for next := waited.Truncate(h.RemindEvery) + h.RemindEvery; e.cfg.Clock.Sleep(ctx, next-waited) == nil; next += h.RemindEvery {
 		waited = next
 		e.tell(ctx, "", h.Host, event.Paused{
-			Block: block, Reason: fmt.Sprintf("%s has been out for maintenance for %s", h.Host, humanize.Duration(waited)),
+			Block: block, Reason: fmt.Sprintf("%s has been in maintenance for %s", h.Host, humanize.Duration(waited)),
 			Answer: "pxrun approve " + e.cfg.RunID, Handover: true, Overdue: true,
 		})
 	}

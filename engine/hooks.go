@@ -118,7 +118,7 @@ func (n *node) planPastHook(ctx context.Context, t *target, asked *call) ([]modu
 		return nil, cmp.Or(still, err)
 	}
 	for i := range changes {
-		changes[i].Predicted = "its before hook may create what it lacks"
+		changes[i].Predicted = "the task's before hook may create the missing prerequisites"
 	}
 	return changes, nil
 }

@@ -138,7 +138,7 @@ func (b *book) unguarded(n *node, changes []module.Change) error {
 		if warning != nil {
 			return &module.Refusal{
 				Gate: "task " + path.Base(n.task.Path),
-				Saw:  "this task may cause damage, and " + warning.Subject + " has not passed",
+				Saw:  "this task is risky, and " + warning.Subject + " did not succeed",
 				Want: "no failures in the earlier tasks",
 				Fix:  "fix the problem that the earlier task reports",
 			}

@@ -21,7 +21,7 @@ const (
 	// redialPause lies between two attempts to connect to a node that is off.
 	redialPause = 2 * time.Second
 	// assumedExcuse stands in for a missing acceptance, so that the refused plan shows what else is in the way.
-	assumedExcuse = "follows from a node that is off"
+	assumedExcuse = "caused by an offline node"
 )
 
 // offlineNode is a node that is switched off. The run leaves it out, as --limit would.
@@ -39,7 +39,7 @@ func (o offlineNode) problem() checks.Problem {
 func (o offlineNode) refusal() *module.Refusal {
 	return accept.Named(&module.Refusal{
 		Host: o.name,
-		Gate: "a node is off",
+		Gate: "a node is offline",
 		Saw:  o.name + " is not responding, and the other nodes report it as offline",
 		Want: "all nodes online",
 		Look: "pvecm nodes",

@@ -19,7 +19,7 @@ func (p *planner) warnOfOldReading(ctx context.Context, n *node, plans []HostPla
 	}
 	results := p.likely.view()
 	if hosts := p.readDifferently(n, p.sourcesOutside(n, n.task.Follows), plans, results); len(hosts) > 0 {
-		p.warn(ctx, owner{n: n}, "task "+n.task.Name+" follows only the changes of its own host. Earlier versions would also "+
+		p.warn(ctx, owner{n: n}, "task "+n.task.Name+" reacts only to changes on its own host. Earlier versions would also "+
 			"have acted on "+humanize.Few(hosts, 5)+". For that behaviour, use any_changed instead of changed")
 		return
 	}

@@ -220,7 +220,7 @@ func (p *planner) prepare(n *node, tp *TaskPlan) []string {
 
 // Reasons for skipping a task.
 const (
-	noHosts = "it has no hosts"
+	noHosts = "the task has no hosts"
 	noItems = "its for_each is empty"
 )
 

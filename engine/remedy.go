@@ -67,7 +67,7 @@ func (n *node) withRunbookArgument(record module.Record) module.Record {
 // warnOfUnmatched reports each --accept of this command that has covered nothing. Its subject may be misspelt.
 func (e *Engine) warnOfUnmatched(ctx context.Context) {
 	for _, name := range e.invocation().Unmatched {
-		e.tell(ctx, "", "", event.Warning{Text: "--accept " + name + " matched no problem; pxrun status shows the names"})
+		e.tell(ctx, "", "", event.Warning{Text: "--accept " + name + " matched no problem; pxrun status shows the problem names"})
 	}
 }
 

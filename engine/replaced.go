@@ -59,7 +59,7 @@ func (r *run) question(ctx context.Context, host, text string) error {
 	e := r.e
 	switch {
 	case e.cfg.Rehearsal:
-		e.tell(ctx, "", host, event.Note{Text: "a real run asks: " + text, Result: true})
+		e.tell(ctx, "", host, event.Note{Text: "a real run would ask: " + text, Result: true})
 		return nil
 	case e.cfg.Consent == nil:
 		return module.ErrUnattended

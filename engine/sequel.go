@@ -31,7 +31,7 @@ func (b *Rolling) outOfTime(began, now time.Time) string {
 		}
 	}
 	if b.StopAfter > 0 && now.After(began.Add(b.StopAfter)) {
-		return "stop_after has passed"
+		return "the stop_after time limit was reached"
 	}
 	return ""
 }

@@ -169,7 +169,7 @@ func tryModule(ctx context.Context, t *target, m module.Module, args any) (answe
 		case err != nil || answer.Outcome != "":
 			return err
 		case len(changes) > 0:
-			answer = tryout.Answer{Outcome: tryout.Skipped, Reading: "only a run does this: " + changes[0].Summary}
+			answer = tryout.Answer{Outcome: tryout.Skipped, Reading: "this change is made only in a run: " + changes[0].Summary}
 			return nil
 		}
 		answer.Outcome = tryout.Pass

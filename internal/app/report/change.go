@@ -97,7 +97,7 @@ func changeKey(c plannedChange) string {
 	return key + "\x00" + c.condition
 }
 
-// ofEach is a change as it is told of several hosts: "restart each".
+// ofEach is a change as it is told of several hosts: "reboot each host".
 func ofEach(c module.Change) module.Change {
 	if !strings.HasSuffix(c.ID, "/run") { // a user's command is shown as it will run
 		c.Summary = eachFor(c.Summary, c.Host)

@@ -260,7 +260,7 @@ func (p *Page) verdict() string {
 	var text string
 	switch {
 	case p.Running:
-		text = "The run is still running: " + done + " so far"
+		text = "The run is in progress: " + done + " so far"
 	case len(p.Attempts) == 0:
 		return "No events were recorded for this run."
 	case p.Status == "":

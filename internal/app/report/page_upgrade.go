@@ -151,7 +151,7 @@ func (p *Page) whatHappened() string {
 	}
 	switch {
 	case p.well() && len(p.Rollbacks) > 0:
-		return subject + " finished, but a rollback followed"
+		return subject + " finished, but a rollback was started later"
 	case p.well():
 		return subject + " succeeded"
 	case p.Status == "":
@@ -179,7 +179,7 @@ func (p *Page) cause() string {
 	case len(incidents) == 1:
 		return " because of an incident (" + Headline(incidents[0].Saw) + ")"
 	case len(incidents) > 1:
-		return fmt.Sprintf(" because of %d incidents (first %s)", len(incidents), Headline(incidents[0].Saw))
+		return fmt.Sprintf(" because of %d incidents (the first is %s)", len(incidents), Headline(incidents[0].Saw))
 	}
 	endings := map[event.Status]string{event.Failed: "failed", event.Refused: "was refused", event.Unreachable: "got no response"}
 	if c, found := lists.Find(p.Cells, func(c PageCell) bool { return endings[c.Status] != "" }); found {

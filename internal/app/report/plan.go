@@ -426,7 +426,7 @@ func (v *planView) total() {
 	if v.plan.ErrorsCaught {
 		v.line("%s A run would continue, and end as failed.", v.paint(bad, "The script catches these errors."))
 	} else if v.plan.Blocked() != nil {
-		v.line("%s Fix the problems above and plan again. Nothing was changed.", v.paint(bad, "This cannot be applied."))
+		v.line("%s Fix the problems above and plan again. Nothing was changed.", v.paint(bad, "This plan cannot be applied."))
 		return
 	} else if v.plan.Setbacks > 0 {
 		v.line("%s A run will apply the other changes, and end as failed.", v.paint(bad, "Some changes cannot be applied."))

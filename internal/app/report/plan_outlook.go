@@ -255,7 +255,7 @@ func (o outlook) duration() string {
 		text = "about " + roughly(o.work+o.soak)
 	}
 	if o.soak > 0 {
-		text += " (including a " + roughly(o.soak) + " soak)"
+		text += " (including " + roughly(o.soak) + " of soak time)"
 	}
 	excludes := o.excludes
 	if len(o.untimed) > 0 && o.work > 0 {

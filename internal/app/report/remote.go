@@ -29,7 +29,7 @@ func (l Look) Command(host string, b event.CommandRan) string {
 	}
 	end := Duration(b.Duration)
 	if b.Cached {
-		end = "read ahead"
+		end = "prefetched"
 	}
 	switch {
 	case b.Exit < 0:

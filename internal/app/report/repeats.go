@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
 )
 
@@ -42,16 +43,21 @@ func refusedGuestID(r *module.Refusal) string {
 	return id
 }
 
-// eachOf turns ": it is a container" into ": each is a container".
+// eachOf turns ": it is a container" into ": each guest is a container".
 func eachOf(saw string) string {
-	if rest, ok := strings.CutPrefix(saw, ": it "); ok {
-		return ": each " + rest
+	for _, subject := range []string{": it ", ": the guest "} {
+		if rest, ok := strings.CutPrefix(saw, subject); ok {
+			return ": each guest " + rest
+		}
 	}
 	return saw
 }
 
 // deferredText says what must happen before a task can be planned.
 func deferredText(reason string) string {
+	if reason == engine.SecondPlan { // saved plans contain the constant's wording
+		return "planned and approved separately, after the earlier tasks"
+	}
 	reason = Clean(reason)
 	if strings.HasPrefix(reason, "known after") || strings.HasPrefix(reason, "needs ") {
 		return reason

@@ -54,9 +54,9 @@ func (l Look) statusHead(r health.Report) []string {
 	votes := fmt.Sprintf("Votes: %d of %d, %d needed", r.Votes.Total, r.Votes.Expected, r.Votes.Quorum)
 	switch {
 	case r.Votes.Bearable > 0:
-		votes += "; " + Count(r.Votes.Bearable, "more node") + " may fail"
+		votes += "; " + Count(r.Votes.Bearable, "more node") + " may fail without loss of quorum"
 	case r.Votes.Bearable == 0 && r.Votes.Expected > 1:
-		votes += "; " + l.paint(caution, "no node may fail")
+		votes += "; " + l.paint(caution, "no node may fail without loss of quorum")
 	}
 	lines := []string{head, votes}
 	if r.Votes.Device != "" {

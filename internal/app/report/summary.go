@@ -362,7 +362,7 @@ func (t transcript) next(b event.RunDone) []string {
 	lead, command := "Fix the cause, then run:", "pxrun resume "+t.run+t.Flags
 	switch {
 	case t.start.Command == "": // release
-		lead, command = "Fix the cause, then repeat this", "pxrun release"
+		lead, command = "Fix the cause, then repeat this command with the same arguments:", "pxrun release"
 	case t.start.Command == rehearsal:
 		lead, command = "A rehearsal cannot be resumed. Start over with:", "pxrun rehearse"
 	case t.start.Urgent:

@@ -77,7 +77,7 @@ func (open) Incomplete() bool     { return false }
 // LeftOutError says that an action was not taken. It is no failure. What depends on the action is listed with Door.
 type LeftOutError struct{ Door Door }
 
-func (*LeftOutError) Error() string { return "a rehearsal sends nothing" }
+func (*LeftOutError) Error() string { return "a rehearsal does not contact external services" }
 
 // NeverLeft reports whether an error proves that the action had no effect. After a time-out, nobody knows.
 func (a Action) NeverLeft(err error) bool {

@@ -112,7 +112,7 @@ func SurveyOf(t module.Target, conn transport.Conn) (Survey, error) {
 	informed, ok := t.(Informed)
 	if !ok || informed.SiteTasks() == nil {
 		return Survey{}, &module.Refusal{
-			Gate: "revoke what no task declares", Saw: "this run cannot read all of the site's declarations",
+			Gate: "revoke undeclared access", Saw: "this run cannot read all of the site's declarations",
 			Fix: "put the task into a runbook of the site that is written in HCL",
 		}
 	}
@@ -127,7 +127,7 @@ func ReportDoubt(t module.Target, host string, r Right, holder string) {
 	}
 	finding.Report(t, finding.Finding{
 		Subject: r.Object, Host: host, State: finding.Pending, Text: r.Line() + ", so it is not revoked",
-		Fix: `keep = ["` + holder + `"] accepts it, and ` + revoke,
+		Fix: `keep = ["` + holder + `"] accepts this access, and ` + revoke,
 	})
 }
 

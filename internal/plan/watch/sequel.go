@@ -18,7 +18,7 @@ func HeldBack(t module.Target) string {
 	case !ok:
 		return ""
 	case s.Unapproved():
-		return "the approved plan did not show it"
+		return "it was not in the approved plan"
 	}
 	return s.OutOfTime()
 }

@@ -59,7 +59,7 @@ func (s State) surveyDrivers() (f findings) {
 			"check that this version supports the kernel of Proxmox VE 9, or remove the module")
 	}
 	if len(s.drivers) > 0 && !s.has("proxmox-default-headers") {
-		f.repair("headers", "nothing installs the new kernel's headers, so DKMS would skip its modules", install("proxmox-default-headers"))
+		f.repair("headers", "the new kernel's headers would not be installed, so DKMS would skip its modules", install("proxmox-default-headers"))
 	}
 	return f
 }
@@ -124,9 +124,9 @@ func (s State) foreseeDrivers(ahead Ahead) (f findings) {
 		name := "dkms:" + d.name + ":missing"
 		switch {
 		case headers != "":
-			f.repair(name, "nothing installs the new kernel's headers, so it would lack the DKMS module "+d.name, install(headers))
+			f.repair(name, "the new kernel would have no headers, so DKMS cannot build the module "+d.name, install(headers))
 		case slices.Contains(s.system["manual"], d.name):
-			f.add(major.Decision, name, "the DKMS module "+d.name+" has no AUTOINSTALL, so the new kernel would lack it",
+			f.add(major.Decision, name, "the DKMS module "+d.name+" has no AUTOINSTALL, so it would not be built for the new kernel",
 				"echo AUTOINSTALL=yes >>/etc/dkms/"+d.name+".conf")
 		}
 	}

@@ -23,7 +23,7 @@ func (s State) access() (f findings, ok bool) {
 		}
 		f.add(major.Decision, "boot:esp", "proxmox-boot-tool cannot read any of its partitions", "set up the partitions with proxmox-boot-tool init")
 	case l.has("uefi") && !l.has("mounted") && l.has("fstab") && !l.foreign():
-		f.repair("boot:mount", "/boot/efi is not mounted, so a new GRUB does not reach the EFI system partition", major.Repair{
+		f.repair("boot:mount", "/boot/efi is not mounted, so GRUB updates are not written to the EFI system partition", major.Repair{
 			Summary: "mount /boot/efi", Script: "mountpoint -q /boot/efi || mount /boot/efi", Revert: "! mountpoint -q /boot/efi || umount /boot/efi",
 		})
 	case l.has("uefi") && !l.has("mounted") && !l.foreign():
@@ -86,7 +86,7 @@ func (s State) surveyLoader() findings {
 			})
 		}
 		if !s.has(grub) {
-			f.repair("boot:grub-efi", "the node boots by UEFI, and without "+grub+" no new GRUB reaches the EFI system partition", s.installEFIGrub())
+			f.repair("boot:grub-efi", "the node boots by UEFI, and without "+grub+" GRUB updates are not written to the EFI system partition", s.installEFIGrub())
 		}
 	case l.has("lost"):
 		f.add(major.Blocker, "boot:disks", "grub-pc is set to write to "+list(l.facts["lost"])+", which does not exist: its upgrade would fail", "dpkg-reconfigure grub-pc")
@@ -126,7 +126,7 @@ func (s State) proveLoader() findings {
 		f.add(major.Decision, "boot:grub", "the installed version of GRUB has not been written to the disks", "dpkg-reconfigure grub-pc")
 	}
 	if menu := l.facts["menu"]; !slices.Contains(menu, "vmlinuz-"+next) || !slices.Contains(menu, "initrd.img-"+next) {
-		f.repair("boot:menu", "GRUB's menu lacks kernel "+next+" or its initramfs", major.Repair{Summary: "update GRUB's menu", Script: "update-grub"})
+		f.repair("boot:menu", "GRUB's menu is missing kernel "+next+" or its initramfs", major.Repair{Summary: "update GRUB's menu", Script: "update-grub"})
 	}
 	return f
 }

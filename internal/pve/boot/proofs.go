@@ -93,7 +93,7 @@ func (s State) rebuildInitramfs() string {
 
 func (s State) proveCrypttab() (f findings) {
 	if s.newSystemd() && !s.has("systemd-cryptsetup") {
-		f.repair("crypttab:systemd-cryptsetup", "without systemd-cryptsetup nothing opens "+list(s.system["encrypted"])+" at boot", install("systemd-cryptsetup"))
+		f.repair("crypttab:systemd-cryptsetup", "systemd-cryptsetup is missing, but is needed to unlock "+list(s.system["encrypted"])+" at boot", install("systemd-cryptsetup"))
 	}
 	return f
 }

@@ -54,15 +54,15 @@ func Counts(way string) bool { return way == "grub" || way == "grub-esp" || way 
 // Limit says what is left of the fallback on a node, and why; "" if all of it holds.
 func Limit(survey string) string {
 	const left = ", so the boot loader cannot count the attempt. The node still returns to its old kernel if the new " +
-		"one starts without a network. After a panic, a hang or a missing root file system, choose the old kernel " +
-		"at its console"
+		"kernel starts without a network. After a panic, a hang or a missing root file system, choose the old kernel " +
+		"at the node's console"
 	way, obstacle, _ := strings.Cut(strings.TrimSpace(survey), " ")
 	if Counts(way) {
 		return ""
 	}
 	switch obstacle {
 	case "partition":
-		return "it has no EFI system partition that the boot loader can write to" + left
+		return "the node has no EFI system partition that the boot loader can write to" + left
 	case "custom":
 		return "GRUB's menu does not read custom.cfg (see /etc/grub.d/41_custom)" + left
 	case "cmdline":
@@ -71,7 +71,7 @@ func Limit(survey string) string {
 		return "the firmware chooses systemd-boot's entry, so the node may not return to its old kernel at all. " +
 			"Clear that choice: bootctl set-default ''; bootctl set-oneshot ''"
 	}
-	return "pxrun does not know its boot loader, so the node may not return to its old kernel at all"
+	return "pxrun does not recognize the boot loader, so the node may not return to its old kernel at all"
 }
 
 // Arm makes old the default, and grants next one boot, in which it has so much time to bring up the network.

@@ -14,7 +14,7 @@ const (
 	// pinFile is where proxmox-boot-tool tells GRUB of a pin.
 	pinFile = grubFile + ".d/proxmox-kernel-pin.cfg"
 
-	fixESP = "see proxmox-boot-tool status; after a disk was replaced, use its commands format, init and clean"
+	fixESP = "see proxmox-boot-tool status; if a disk was replaced, run proxmox-boot-tool format, init and clean"
 )
 
 func overruled(k Setting, by, fix string) finding.Finding {

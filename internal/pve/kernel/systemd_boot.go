@@ -22,7 +22,7 @@ type systemdEntry struct {
 // systemdSelectors are the settings that select an entry, the strongest first. systemd-boot skips a setting that matches
 // no entry.
 var systemdSelectors = []struct{ key, chooser, fix string }{
-	{"oneshot", "the entry that systemd-boot takes once (bootctl set-oneshot)", "bootctl set-oneshot ''"},
+	{"oneshot", "systemd-boot's one-time entry (bootctl set-oneshot)", "bootctl set-oneshot ''"},
 	{"firmware", "the default entry that systemd-boot keeps in the firmware", "bootctl set-default ''"},
 	{"default", "", ""},
 }

@@ -94,7 +94,7 @@ func (m *sim) sort(i int) leaving {
 	}
 	if r.Lock != "" {
 		p.Locked = r.Lock
-		p.Notes = append(p.Notes, "currently locked ("+r.Lock+"): the run will wait until the lock is released")
+		p.Notes = append(p.Notes, "it is currently locked ("+r.Lock+"): the run will wait until the lock is released")
 	}
 	if r.transient() {
 		p.Notes = append(p.Notes, "an HA operation is in progress ("+r.Managed.Service.State+"): the run will wait until it finishes")
@@ -114,7 +114,7 @@ func (m *sim) sort(i int) leaving {
 	case suspended && r.policy != Shutdown && r.policy != Leave:
 		l.fixed = true
 		l.block(Block{
-			Gate: HAGate, Saw: "an earlier drain has suspended HA for it, and its policy is now " + string(r.policy), Want: "the policy shutdown or leave",
+			Gate: HAGate, Saw: "an earlier drain has suspended HA for the guest, and its policy is now " + string(r.policy), Want: "the policy shutdown or leave",
 			Look: "ha-manager config", Fix: "pxrun release " + p.From + " first", stayBy: Shutdown,
 		})
 	case (r.named || suspended) && r.policy == Shutdown:
@@ -181,7 +181,7 @@ func (m *sim) stop(l *leaving, why string) {
 	}
 	l.plan.Fate, l.plan.Policy, l.plan.Why = StopsIt, Shutdown, why
 	if l.plan.Deferred = m.s.DeferStops; l.plan.Deferred {
-		l.plan.Notes = append(l.plan.Notes, "the guest stops only if the node reboots")
+		l.plan.Notes = append(l.plan.Notes, "it stops only if the node reboots")
 	}
 	l.noteSuspension()
 }
@@ -199,7 +199,7 @@ func (m *sim) leave(l *leaving, why string) {
 	l.plan.Fate, l.plan.Policy, l.plan.Why = Stays, Leave, why
 	l.noteSuspension()
 	if node := m.places[m.guests[l.i].at].node; node == nil || node.Work.Reboot != No {
-		l.plan.Notes = append(l.plan.Notes, "the guest stops when the node reboots, and starts again if it is set to start at boot")
+		l.plan.Notes = append(l.plan.Notes, "it stops when the node reboots, and starts again if it is set to start at boot")
 	}
 }
 
@@ -291,18 +291,19 @@ func (m *sim) byManager(all []leaving) {
 		}
 		if to < 0 {
 			m.fall(l, []Block{{
-				Gate: HAGate, Saw: "the HA manager has no target for it: " + why + "; it would stay on the node", Want: "a node that the HA rules allow",
+				Gate: HAGate, Saw: "the HA manager has no target for the guest: " + why + "; the guest would stay on the node", Want: "a node that the HA rules allow",
 				Look: "ha-manager rules config; ha-manager status", Fix: "change the HA rules", stayBy: Shutdown,
 			}})
 			continue
 		}
 		p := &m.places[to]
 		if p.unfit != "" {
-			m.fall(l, []Block{{Gate: HAGate, Saw: "the HA manager would put it on " + p.name + ", and " + p.unfit, Want: "a node whose state is known", Look: "ha-manager status"}})
+			m.fall(l, []Block{{Gate: HAGate, Saw: "the HA manager would migrate the guest to " + p.name + ", and " + p.unfit,
+				Want: "a node whose state is known", Look: "ha-manager status"}})
 			continue
 		}
 		if why := m.goesBackTooFar(r, r.at); why != "" && m.ha.failback[r.SID()] {
-			m.fall(l, []Block{blockOf(guest.Older(r.Guest, "the HA manager would migrate it back, and "+why))})
+			m.fall(l, []Block{blockOf(guest.Older(r.Guest, "the HA manager would migrate the guest back, and "+why))})
 			continue
 		}
 		move := m.ask(r, to, l.policy.Options())
@@ -310,7 +311,7 @@ func (m *sim) byManager(all []leaving) {
 		for _, reason := range move.Reasons {
 			l.fixed = l.fixed || r.everywhere(reason)
 			b := blockOf(reason)
-			b.Saw = "the HA manager would put it on " + p.name + ": " + b.Saw
+			b.Saw = "the HA manager would migrate the guest to " + p.name + ": " + b.Saw
 			if reason.Code == guest.NotReplicated {
 				b.Fix = "replicate the guest to " + p.name + " too, or give it a node affinity for the nodes with its replicas"
 			}
@@ -319,7 +320,7 @@ func (m *sim) byManager(all []leaving) {
 		if short := r.Memory - p.free; short > 0 && !m.s.Overcommit {
 			blocks = append(blocks, Block{
 				Gate: MemoryGate, Code: guest.MemoryShort, ShortBytes: short,
-				Saw: fmt.Sprintf("it needs %s of memory, and the HA manager would put it on %s: %s",
+				Saw: fmt.Sprintf("it needs %s of memory, and the HA manager would migrate it to %s: %s",
 					guest.FormatBytes(r.Memory), p.name, p.memoryLeft()),
 				Want: "a node with enough memory for the guest", Look: "pvesh get /cluster/resources --type vm",
 				Fix:      "set a node affinity for another node, or crs: ha=static",

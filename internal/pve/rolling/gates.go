@@ -164,7 +164,7 @@ func (m *sim) lacksCeph(set []int) (said string, wrong *Block) {
 		return "no Ceph daemons", nil
 	}
 	if m.single() && slices.Equal(c.Monitors, parts) && len(c.OSDs) <= 1 {
-		return "stops with its only node", nil
+		return "Ceph stops with its only node", nil
 	}
 	names := strings.Join(parts, ", ")
 	block := func(saw, want, look string) *Block {
@@ -230,7 +230,7 @@ func (m *sim) own(at int, plans []Plan) *Block {
 	stuck := func(saw string) *Block {
 		return &Block{
 			Gate: OwnGate, Saw: saw + ", and would be unable to continue after the reboot: " + own.Obstacle,
-			Want: "a run that can be resumed after the boot", Look: "hostname",
+			Want: "a run that can be resumed after the reboot", Look: "hostname",
 			Fix: "fix the cause, run pxrun on another machine, or exclude this node with --limit",
 		}
 	}
@@ -243,7 +243,7 @@ func (m *sim) own(at int, plans []Plan) *Block {
 		case m.single() && (g.Fate != Stays || g.Policy == Leave):
 			b := &Block{
 				Gate: OwnGate, Guest: g.Guest, Saw: "pxrun itself runs in this guest, which would stop with the only node",
-				Want: "pxrun outside the guests",
+				Want: "a controller that is not a guest of this node",
 				Fix:  "install pxrun on " + p.name + " itself, where pxrun init writes the site, or use another machine",
 			}
 			if m.s.DeferStops {

@@ -73,11 +73,11 @@ func (m *sim) mayChange(p *Proof) []string {
 	note(m.s.Scheduler == dynamic,
 		"The dynamic HA scheduler chooses targets by the load at migration time; the plan uses the current load.")
 	note(slices.ContainsFunc(p.Rounds, func(r Round) bool { return len(r.Nodes) > 1 }) && p.Moves > 0,
-		"If free memory is low, the nodes of a step are drained one at a time, which takes longer.")
+		"If free memory is low, the nodes of a batch are drained one at a time, which takes longer.")
 	note(some(func(g Plan) bool { return g.Locked != "" }),
 		"The run waits for locked guests. If a guest stays locked, the run stops before draining its node.")
 	note(some(func(g Plan) bool { return g.Fate == Moves && g.RAMBytes > 0 }),
-		"A VM that dirties memory faster than the network transfers it takes longer than estimated.")
+		"A migration takes longer than estimated if the VM changes its memory faster than the network can copy it.")
 	note(slices.ContainsFunc(steps, func(s Step) bool { return s.Reboot == Perhaps }),
 		"pxrun decides whether a node needs a reboot after installing its packages.")
 	note(slices.ContainsFunc(m.s.Nodes, func(n Node) bool { return n.Work.Manual }),

@@ -39,7 +39,8 @@ func (m *sim) autostartWarnings(p *Proof) (out []string) {
 				out = append(out, fmt.Sprintf("stopped guests stay stopped: onboot is off until %s returns to service (%s)", node, strings.Join(names, ", ")))
 			}
 			if names, memory := m.autostarted(m.at[node]); len(names) > 0 {
-				out = append(out, fmt.Sprintf("a reboot of %s starts stopped guests that have onboot set: %s. Their %s of memory is counted; turn onboot off to keep them stopped",
+				out = append(out, fmt.Sprintf("a reboot of %s starts stopped guests that have onboot set: %s. "+
+					"The plan includes their %s of memory. Turn onboot off to keep them stopped",
 					node, strings.Join(names, ", "), guest.FormatBytes(memory)))
 			}
 		}

@@ -113,11 +113,11 @@ func (m *sim) because(p *place, through int64) string {
 	}
 	switch {
 	case p.inPlace():
-		return "it keeps its guests"
+		return "the node is not drained"
 	case len(p.here) == 0:
 		return "it has no guests"
 	case m.spill(p, through) == 0 && through > 0:
 		return "its guests fit on finished nodes"
 	}
-	return "the least memory to migrate twice (" + count(len(p.here), "guest") + ")"
+	return "this order minimizes the guest memory that migrates twice (" + count(len(p.here), "guest") + ")"
 }

@@ -262,7 +262,7 @@ func (m *sim) reason(v *mover) string {
 	p := &m.places[v.choice]
 	left := guest.FormatBytes(p.free-v.r.Memory) + " of memory remains free"
 	if p.free < v.r.Memory {
-		left = "its memory is overcommitted, as overcommit allows"
+		left = "the target's memory is overcommitted (allowed by overcommit)"
 	}
 	switch {
 	case len(v.r.Jobs) > 0:
@@ -272,7 +272,7 @@ func (m *sim) reason(v *mover) string {
 	case v.favors == p.name:
 		return "to test the canary with this guest; " + left
 	case p.upgraded:
-		return "upgraded already; " + left
+		return "the target is already upgraded; " + left
 	case p.back && p.node != nil:
 		return "the target needs no changes; " + left
 	case p.back && len(m.s.Nodes) > 1:

@@ -153,7 +153,7 @@ func (m *sim) gather(left []int, alone bool) set {
 			continue
 		}
 		if used := o.capacity - o.free; free < used+max(o.free, 0) && !m.s.Overcommit {
-			s.why = fmt.Sprintf("with %s as well, too little memory would be left", o.name)
+			s.why = fmt.Sprintf("adding %s to the batch would leave too little free memory", o.name)
 			continue
 		}
 		if b := m.wrong(append(s.nodes, at)); b != nil {
@@ -168,9 +168,9 @@ func (m *sim) gather(left []int, alone bool) set {
 
 func (m *sim) most(of *Node) string {
 	if m.s.Max.PerSite {
-		return fmt.Sprintf("no more than %d of site %q at a time", m.limit(of), of.Site)
+		return fmt.Sprintf("the batch size is limited to %d for site %q", m.limit(of), of.Site)
 	}
-	return fmt.Sprintf("no more than %d at a time", m.limit(of))
+	return fmt.Sprintf("the batch size is limited to %d", m.limit(of))
 }
 
 // waiting is the memory that is free on nodes that are yet to go.

@@ -54,7 +54,11 @@ func (p Proof) Summary() []string {
 	case len(p.Order)+len(p.ReleaseOnly) == 0 && len(p.Skipped) > 0:
 		out = append(out, "No node needs changes.")
 	case len(p.Order) > 0:
-		out = append(out, fmt.Sprintf("%s in %s, about %s: %s and %s.", count(len(p.Order), "node"), count(len(p.Rounds), "step"), about(p.Seconds),
+		batches := "1 batch"
+		if len(p.Rounds) != 1 {
+			batches = fmt.Sprintf("%d batches", len(p.Rounds))
+		}
+		out = append(out, fmt.Sprintf("%s in %s, about %s: %s and %s.", count(len(p.Order), "node"), batches, about(p.Seconds),
 			count(p.Moves, "migration"), count(p.Stops, "guest shutdown")))
 	}
 	if len(p.ReleaseOnly) > 0 {
@@ -67,7 +71,8 @@ func (p Proof) Summary() []string {
 		out = append(out, "A node that is not drained keeps its guests during the soak. pxrun does not test guest starts or migrations on that node.")
 	}
 	if p.Again > 0 {
-		out = append(out, "The plan includes "+count(p.Again, "extra migration")+", because some guests must migrate before an upgraded node has capacity for them.")
+		out = append(out, "The plan includes "+count(p.Again, "extra migration")+
+			": some guests migrate twice, because no upgraded node has capacity for them yet.")
 	}
 	if len(p.Blocks) > 0 { // no number, since other tasks may add refusals
 		out = append(out, "The run is blocked.")
@@ -113,8 +118,8 @@ func (p Proof) Steps() (all []Step) {
 
 // Overview has a line for each node that goes, in their order.
 func (p Proof) Overview() Table {
-	t := Table{Title: "The run", Columns: []Column{
-		{"step", true}, {"node", false}, {"work", false}, {"migrations", true}, {"longest migration", true}, {"to stop", true},
+	t := Table{Title: "Node order", Columns: []Column{
+		{"batch", true}, {"node", false}, {"work", false}, {"migrations", true}, {"longest migration", true}, {"to stop", true},
 		{"lowest free memory", false}, {"votes left", true}, {"Ceph", false}, {"time", true}, {"reason for order", false},
 	}}
 	t.Details = []string{"longest migration", "lowest free memory", "Ceph", "reason for order"}
@@ -183,7 +188,7 @@ func (h Headroom) String() string {
 // Table has a line for each guest that runs on the node, and for each that comes back.
 func (s Step) Table() Table {
 	t := Table{Detail: true, Title: "Guests of " + s.Node, Columns: []Column{
-		{"guest", false}, {"memory", true}, {"what happens", false}, {"to", false}, {"time", true}, {"why", false},
+		{"guest", false}, {"memory", true}, {"what happens", false}, {"to", false}, {"time", true}, {"reason", false},
 	}}
 	silent := 0
 	for _, g := range s.Guests {
@@ -201,7 +206,7 @@ func (s Step) Table() Table {
 		t.add(g.mark(), g.Guest, guest.FormatBytes(g.MemoryBytes), what, cmp.Or(g.To, g.From), dash(g.Seconds), g.because())
 	}
 	if silent > 0 {
-		t.Title += fmt.Sprintf(" (stopped guests that stay: %d)", silent)
+		t.Title += fmt.Sprintf(" (stopped guests that stay on the node: %d)", silent)
 	}
 	return t
 }
@@ -248,7 +253,7 @@ func (p Plan) because() string {
 // Stopping lists the guests that do not answer for a while.
 func (p Proof) Stopping() Table {
 	t := Table{Detail: true, Title: "Guests that stop", Columns: []Column{{"guest", false}, {"node", false}, {"what happens", false},
-		{"downtime", true}, {"policy", false}, {"why", false}}}
+		{"downtime", true}, {"policy", false}, {"reason", false}}}
 	for _, s := range p.Steps() {
 		for _, g := range slices.Concat(s.Guests, s.Home) {
 			if g.Stopping() {
@@ -271,7 +276,7 @@ func (p Proof) Obstacles() Table {
 
 // Idle lists the nodes on which nothing is to be done.
 func (p Proof) Idle() Table {
-	t := Table{Detail: true, Title: "Skipped nodes", Columns: headings("node", "why")}
+	t := Table{Detail: true, Title: "Skipped nodes", Columns: headings("node", "reason")}
 	for _, s := range p.Skipped {
 		t.add("", s.Node, s.Why)
 	}

@@ -67,7 +67,7 @@ func (m *sim) lacks(v *mover, to int, first *Block) (why string, short int64) {
 	case p.unfit != "":
 		return prose.WithoutSubject(p.unfit, p.name), 0
 	case p.out:
-		return "is out of service at that time", 0
+		return "will be out of service at that time", 0
 	case p.drained:
 		return "is out of service: it was drained, and not returned to service", 0
 	}
