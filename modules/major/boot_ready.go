@@ -51,7 +51,7 @@ func planBootReady(ctx context.Context, t module.Target, args bootReadyArgs) ([]
 		change.Summary, change.Predicted = "check boot loader, kernel, drivers and NIC names", "earlier tasks change the node first"
 		change.Facts = []any{args.Repair}
 		if args.Repair {
-			change.Summary += ", and repair what is safe"
+			change.Summary += ", and apply safe repairs"
 		}
 		return []module.Change{change}, nil
 	}

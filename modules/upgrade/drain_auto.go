@@ -162,7 +162,7 @@ func deferBlocks(p *rolling.Proof, nodes []rolling.Node) {
 		return true
 	})
 	if len(warnings) > 0 {
-		p.Warnings = append(p.Warnings, "if the update needs a drain, the run stops before the first node: "+
+		p.Warnings = append(p.Warnings, "if the update needs a drain, the run stops before it changes any node: "+
 			humanize.Few(warnings, 3)+`. To see the fixes, create a plan with drain = "always"`)
 	}
 }

@@ -54,7 +54,7 @@ func (s successors) refuse(blocks []rolling.Block) module.Refusals {
 	for _, id := range slices.Sorted(maps.Keys(s)) {
 		key := strconv.Quote(strconv.Itoa(id))
 		if slices.ContainsFunc(advised, func(a permit.Setting) bool { return a.Attribute == "guests" && strings.Contains(a.Value, key) }) {
-			refusal := &module.Refusal{Gate: "a policy was written for another guest", Saw: s[id].Saw, Want: "a confirmed policy", Look: s[id].Look}
+			refusal := &module.Refusal{Gate: "a guest policy was set for a different guest with the same ID", Saw: s[id].Saw, Want: "a confirmed policy", Look: s[id].Look}
 			all = append(all, accept.Named(refusal, s[id].Problem()))
 		}
 	}

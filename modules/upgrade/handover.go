@@ -135,7 +135,7 @@ func handoverState(host string, running []string, closed module.Refusals, single
 		ready, empty = host+" is ready for the work", host+" is empty"
 	}
 	if quorumLoss {
-		cost = "; the other node then has no quorum"
+		cost = "; the other node has no quorum while this node is down"
 	}
 	switch {
 	case len(closed) > 0:

@@ -62,7 +62,9 @@ func impactOf(p rolling.Proof, nodes []rolling.Node) module.Impact {
 	for _, note := range notes {
 		text := note
 		if rest, ok := strings.CutPrefix(note, "it "); ok && len(noted[note]) > 1 {
-			text = "each " + rest
+			text = "each guest " + rest
+		} else if len(noted[note]) > 1 {
+			text = strings.Replace(note, "the guest ", "each guest ", 1)
 		}
 		impact.Warnings = append(impact.Warnings, someGuests(noted[note])+": "+text)
 	}

@@ -44,9 +44,9 @@ func (e emptying) suspendOnboot(l *ledger) []module.Change {
 	for _, g := range e.heldBack(l) {
 		why := "it was stopped outside this run"
 		if e.startsAfterServer(l, g) {
-			why = "it starts when its server is ready"
+			why = "the guest must wait for an infrastructure guest"
 		} else if _, ran := l.Find(g.SID()); ran {
-			why = "it starts after a guest without onboot"
+			why = "the guest must start after another guest that has no onboot"
 		} else if e.w.small() {
 			why = "the guest must stay stopped"
 		}

@@ -114,7 +114,7 @@ func planDownloadOf(ctx context.Context, t module.Target, args downloadArgs, s p
 		return nil, nil
 	}
 	if s.Terms.Tested != nil && !s.Terms.Pinned {
-		c.Summary, c.Predicted = "download the versions that "+s.Terms.Tested.By+" has run", testedFirst(s)
+		c.Summary, c.Predicted = "download the versions that "+s.Terms.Tested.By+" has tested", testedFirst(s)
 		c.Facts = []any{s.Terms.Tested.By}
 	}
 	c.Before, c.After = versions(s.Upgrade)

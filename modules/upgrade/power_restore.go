@@ -74,7 +74,7 @@ func planPowerRestore(ctx context.Context, t module.Target, args powerRestoreArg
 	for _, node := range args.Dead {
 		if r.site.Online(node) {
 			return nil, module.Refusals{{Gate: startGate, Saw: node + " is online",
-				Want: "all nodes that are listed as dead powered off", Fix: `remove the node from the argument "dead"`}}
+				Want: "only powered-off nodes listed as dead", Fix: `remove the node from the argument "dead"`}}
 		}
 	}
 	r.recall(t)

@@ -372,7 +372,7 @@ func changesOf(host string, s start, args rebootArgs, d decision) []module.Chang
 			c.Intent = expect.Reboot{Likelihood: expect.Certain, Why: d.expected.Why}
 		}
 		if d.cycle {
-			const cycle = "; if a new kernel hangs, cycle the power once"
+			const cycle = "; if a new kernel hangs, power-cycle the node once"
 			c.Summary += cycle
 			if c.Shown != "" {
 				c.Shown += cycle

@@ -271,7 +271,7 @@ func lostNode(ctx context.Context, t module.Target, host string, w watch, limit 
 	t.Record(host, module.NodeDown{Saw: w.last})
 	seen, online := powercycle.SeenByOthers(ctx, t, host)
 	what := "has not come back"
-	look := "the node's console or management controller (fence_device reports the power state)"
+	look := "the node's console or BMC (fence_device reports the power state)"
 	next := "if the node hangs, power it off and on. Without fallback_kernel, select the previous " +
 		"kernel in the boot menu"
 	if online {

@@ -161,7 +161,7 @@ func endAttempt(ctx context.Context, t module.Target, host string, s start) erro
 type fellBackError struct{ host, good, bad string }
 
 func (e fellBackError) what() string {
-	return fmt.Sprintf("kernel %s has failed on %s, which is back on %s. The failed kernel is blocked on all nodes until a "+
+	return fmt.Sprintf("kernel %s has failed on %s, which now runs kernel %s again. The failed kernel is blocked on all nodes until a "+
 		"newer kernel is available", e.bad, e.host, e.good)
 }
 

@@ -413,9 +413,9 @@ func (f filling) forget(stay []string) module.Change {
 	for _, sid := range slices.Sorted(maps.Keys(f.l.Ignored)) {
 		undoes = append(undoes, ignoreID(f.node, sid))
 	}
-	summary := "delete the drain record of " + f.node + ": it is back in service"
+	summary := "delete the drain record of " + f.node + ": the node is back in service"
 	if f.l.InPlace {
-		summary = "delete the upgrade record of " + f.node + ": the upgrade is complete"
+		summary = "delete the upgrade record of " + f.node + ": work on the node has ended"
 	}
 	return module.Change{
 		ID: f.node + "/forget", Host: f.node, Action: module.Delete, Undoes: undoes,

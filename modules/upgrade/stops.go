@@ -138,7 +138,7 @@ func (w *world) awaitCeph(ctx context.Context, t module.Target, node string, wai
 		return context.Cause(ctx)
 	}
 	return module.Refusals{{
-		Host: node, Gate: "drain " + node, Saw: "Ceph is not responding: " + why, Want: "a response from Ceph, to verify that it is safe to continue",
+		Host: node, Gate: "drain " + node, Saw: "cannot query Ceph: " + why, Want: "a response from Ceph, to verify that it is safe to continue",
 		Look: "ceph -s; ceph health detail", Fix: "bring the Ceph monitors back online", Problem: ceph.UnavailableProblem().Name(),
 	}}
 }
@@ -189,6 +189,6 @@ func (w *world) askStops(ctx context.Context, t module.Target, c *rolling.Ceph, 
 		c.Stop = append(c.Stop, answer)
 	}
 	if !ended {
-		c.Unknown = "Ceph did not answer all queries"
+		c.Unknown = "Ceph did not respond to all queries"
 	}
 }

@@ -70,7 +70,7 @@ func resultFaults(s packages.State) []string {
 	}
 	for _, name := range []string{"ceph-mon", "ceph-osd"} {
 		if from, to := s.Versions[name], after[name]; from != "" && pve.Major(from) != pve.Major(to) {
-			out = append(out, fmt.Sprintf("%s would go from %s to %s (run ceph_upgrade first)", name, from, cmp.Or(to, "nothing")))
+			out = append(out, fmt.Sprintf("%s would change from %s to %s (run ceph_upgrade first)", name, from, cmp.Or(to, "nothing")))
 		}
 	}
 	for name, version := range after {

@@ -175,7 +175,7 @@ func (s State) admitOlder(t *Tested) {
 			delete(t.Versions, c.Name)
 		}
 		if len(older) > 0 {
-			t.note("%s uses a different repository than %s, and has run newer versions than these: %s", t.By, own,
+			t.note("%s uses a different repository than %s, and has tested newer versions of these packages: %s", t.By, own,
 				strings.Join(lists.Map(older, func(c Change) string { return c.Name + " " + c.To }), ", "))
 		}
 	}

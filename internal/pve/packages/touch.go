@@ -64,7 +64,7 @@ var rules = []rule{
 		touch: touchCorosync,
 	},
 	// pmxcfs restarts. Running guests do not need it, but an LRM that cannot renew its lock lets the watchdog expire.
-	{names: []string{"pve-cluster="}, need: needsDrainWithHA, why: "pmxcfs restarts under HA", touch: touchPmxcfs},
+	{names: []string{"pve-cluster="}, need: needsDrainWithHA, why: "pmxcfs restarts while HA is in use", touch: touchPmxcfs},
 	{names: []string{"libpve-cluster-perl="}, touch: touchPmxcfs},
 	// LRM and CRM restart, as they do for every package that triggers pve-api-updates. watchdog-mux does not.
 	{

@@ -40,7 +40,7 @@ func TryCephPorts(ctx context.Context, t module.Target, nodes []CephNode, public
 				continue
 			}
 			return module.Refusals{{ // the other pairs would say the same
-				Host: from.Name, Gate: "Ceph's ports", Look: "pve-firewall status; cat /etc/pve/firewall/cluster.fw",
+				Host: from.Name, Gate: "check the Ceph ports", Look: "pve-firewall status; cat /etc/pve/firewall/cluster.fw",
 				Saw: fmt.Sprintf("the firewall is on, and packets from %s to TCP port %d of %s get no response, "+
 					"so a starting Ceph daemon cannot join the cluster", from.Name, r.Ports[i], r.To),
 				Problem: checks.Problem{Check: "ceph_ports", Node: from.Name}.Name(),

@@ -149,7 +149,7 @@ func (f Facts) quorum(o Options) (Verdict, *module.Votes) {
 	}
 	device := 0
 	if q.Device != nil && o.Outage.Arbiter != "" {
-		mute = "it goes down with " + o.Outage.Arbiter
+		mute = "its vote depends on " + o.Outage.Arbiter + ", which would go down"
 	} else if q.Device != nil {
 		if mute = f.mute(staying, gone); mute == "" {
 			device = q.Device.Votes

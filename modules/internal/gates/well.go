@@ -123,7 +123,7 @@ func localVerdicts(f Facts, before Baseline) (verdicts []Verdict) {
 }
 
 // NotNew is the override of a finding that does not count against a node.
-const NotNew = "not known to be new"
+const NotNew = "may have existed before the drain"
 
 func wellVerdicts(f Facts, o WellOptions) []Verdict {
 	if f.Err != nil {
@@ -374,7 +374,7 @@ func (w well) clock() Verdict {
 	case !s.Tracking.Synced:
 		return closed(WellClock, "the clock is not synchronised", want, look, "synchronise the clock with the time_sync module")
 	case s.Tracking.Offset.Abs() > w.o.Before.offsetLimit(w.o.MaxOffset):
-		return closed(WellClock, "the clock is "+humanize.Span(s.Tracking.Offset.Round(time.Millisecond))+" off", want, look, "synchronise it with the time_sync module")
+		return closed(WellClock, "the clock is "+humanize.Span(s.Tracking.Offset.Round(time.Millisecond))+" off", want, look, "synchronise the clock with the time_sync module")
 	}
 	return open(WellClock, humanize.Span(s.Tracking.Offset.Round(time.Microsecond))+" off", want)
 }
@@ -450,7 +450,7 @@ func (w well) osds() Verdict {
 	for _, id := range own {
 		switch o, ok := w.f.Ceph.Map.OSD(id); {
 		case !ok:
-			bad.add(ceph.OSDProblem(id), fmt.Sprintf("osd.%d is not in the map", id))
+			bad.add(ceph.OSDProblem(id), fmt.Sprintf("osd.%d is missing from the OSD map", id))
 		case !o.In && w.o.Before.osdOut(id):
 		case !o.Up:
 			bad.add(ceph.OSDProblem(id), fmt.Sprintf("osd.%d is down", id))

@@ -425,7 +425,7 @@ func (m *Move) settle(ctx context.Context, t module.Target, failed error) error 
 		t.Warn(m.Target, fmt.Sprintf("%s has migrated to %s and is running, although the migration task failed: %s", m.Guest, m.Target, FirstLine(failed)))
 		return nil
 	case failed != nil && last.text != "":
-		return fmt.Errorf("%w\nNow %s", failed, last.text)
+		return fmt.Errorf("%w\nCurrent state: %s", failed, last.text)
 	case failed != nil:
 		return errors.Join(failed, err)
 	}

@@ -29,7 +29,7 @@ func bySSHD(ctx context.Context, t module.Target, site *guest.Site, routes []Rou
 		switch {
 		case r == nil:
 		case forecast.Of(t).On(r.Host).Some(mayEdit):
-			t.Warn(r.Host, r.Saw+", unless an earlier task changes that")
+			t.Warn(r.Host, r.Saw+", unless an earlier task fixes the problem")
 		default:
 			refusals = append(refusals, r)
 		}

@@ -40,7 +40,7 @@ func reportNeeded(ctx context.Context, t module.Target, host string, s packages.
 	finding.Report(t, finding.Finding{
 		Subject: packages.HeldBackSubject, State: finding.Pending,
 		Text: "the update of " + humanize.Few(kept, 5) + " is kept back: it needs the blocked " + humanize.Few(needed, 5),
-		Fix:  "if the fault was in another package: " + packages.HowToAllow(needed...),
+		Fix:  "if a different package caused the rollback, unblock these versions: " + packages.HowToAllow(needed...),
 	})
 	return nil
 }
