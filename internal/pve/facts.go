@@ -15,7 +15,7 @@ import (
 func Facts(ctx context.Context, conn transport.Conn) (cty.Value, error) {
 	answers, err := frame.Ask(ctx, conn, FactsProbe())
 	if err != nil {
-		return cty.NilVal, fmt.Errorf("gather facts: %w", err)
+		return cty.NilVal, fmt.Errorf("cannot gather facts: %w", err)
 	}
 	return NodeOf("", answers).facts(), nil
 }

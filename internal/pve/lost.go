@@ -146,7 +146,7 @@ func (l Lost) findings(states []NodeState) []Finding {
 // finding is the one finding about lost nodes; what follows from it names it as its cause.
 func (l Lost) finding() Finding {
 	f := Finding{Severity: Critical, Check: "membership", Cause: l.cause(), Look: "pvecm nodes",
-		Remedy: "check the node's power and network, at its console or through its management controller"}
+		Remedy: "check the node's power and network, at its console or through its BMC"}
 	who, is, it, does, sees := strings.Join(l.Names, ", "), "is", "it", "does", "it is reachable"
 	if len(l.Names) > 1 {
 		is, it, does, sees = "are", "them", "do", "they are reachable and see each other"

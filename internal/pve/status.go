@@ -270,7 +270,7 @@ func (r *Report) votes(members, witnesses []NodeState, conf *CorosyncConf) {
 	}
 	if conf.Device != nil && !casting {
 		r.add(Finding{
-			Severity: Warning, Check: "qdevice", Saw: "the QDevice on " + conf.Device.Host + " casts no vote",
+			Severity: Warning, Check: "qdevice", Saw: "the QDevice on " + conf.Device.Host + " is not voting",
 			Degraded: true, Losses: []Loss{{Part: conf.Device.Host}},
 			Look: "corosync-qdevice-tool -s", Remedy: "check that corosync-qnetd runs on the QDevice host, that TCP port 5403 is open " +
 				"there, and that corosync-qdevice runs on every node",
@@ -492,10 +492,10 @@ func (r *Report) staleLinks(s NodeState) {
 func (r *Report) linkCause(node, peer string) (cause, brief string) {
 	for _, end := range []string{peer, node} {
 		if l, ok := lostWith(r.Lost, end); ok {
-			return l.cause(), "corosync's links between " + strings.Join(l.Names, ", ") + " and the others are down"
+			return l.cause(), "the corosync links between " + strings.Join(l.Names, ", ") + " and the other nodes are down"
 		}
 	}
-	return r.withoutQuorum(), fmt.Sprintf("corosync's links between %s and %s are down", min(node, peer), max(node, peer))
+	return r.withoutQuorum(), fmt.Sprintf("the corosync links between %s and %s are down", min(node, peer), max(node, peer))
 }
 
 // maxOffset is the offset of clocks from which Ceph complains.

@@ -133,7 +133,7 @@ func migrate() module.Module {
 }
 
 func planMigrate(ctx context.Context, t module.Target, args migrateArgs) ([]module.Change, error) {
-	w, err := look(ctx, t, "move guests")
+	w, err := look(ctx, t, "migrate guests")
 	if err != nil {
 		return nil, err
 	}
@@ -144,7 +144,7 @@ func planMigrate(ctx context.Context, t module.Target, args migrateArgs) ([]modu
 			return early, nil
 		}
 		return nil, module.Refusals{{
-			Gate: "move guests", Saw: err.Error(), Want: "guests of cluster " + w.Cluster, Look: "pvesh get /cluster/resources --type vm", Fix: "correct or remove the IDs",
+			Gate: "migrate guests", Saw: err.Error(), Want: "guests of cluster " + w.Cluster, Look: "pvesh get /cluster/resources --type vm", Fix: "correct or remove the IDs",
 		}}
 	}
 	for _, g := range templates {

@@ -57,7 +57,7 @@ func (w *world) withFollowers(t module.Target, chosen []guest.Guest, args *migra
 				t.Warn(f.Node, fmt.Sprintf("%s migrates with %s to %s: an HA rule keeps them together", f, g, to))
 			case args.target(f.ID) != to:
 				return nil, &module.Refusal{
-					Host: g.Node, Gate: fmt.Sprintf("move %s to %s", g, to),
+					Host: g.Node, Gate: fmt.Sprintf("migrate %s to %s", g, to),
 					Saw:  fmt.Sprintf("an HA rule keeps %s together with this guest, but the two guests have different targets", f),
 					Want: "the same target for both guests", Look: "ha-manager rules config", Fix: "use the same target, or disable the rule",
 				}
@@ -196,7 +196,7 @@ func foretold(w *world, t module.Target, args migrateArgs) []module.Change {
 		}
 		to := args.target(id)
 		out = append(out, module.Change{
-			ID: changeID(id), Host: w.actor, Action: module.Update, Summary: fmt.Sprintf("move guest %d to %s", id, to), After: place{Node: to},
+			ID: changeID(id), Host: w.actor, Action: module.Update, Summary: fmt.Sprintf("migrate guest %d to %s", id, to), After: place{Node: to},
 			Intent:    []rolling.Relocation{{Guest: guest.Guest{ID: id}, To: to}},
 			Predicted: "the guest does not exist yet: an earlier task may create it",
 			Apply:     func(context.Context, module.Target) error { return fmt.Errorf("guest %d does not exist", id) },
@@ -213,7 +213,7 @@ func (w *world) changes(steps []step, args migrateArgs, coming map[int]string) [
 		c := module.Change{
 			ID: changeID(g.ID), Host: from, Action: module.Update, Group: "migrate",
 			Slots:   map[string]int{"from " + from: args.Parallel, "to " + s.Target: args.Parallel},
-			Summary: fmt.Sprintf("move %s from %s to %s, %s", g, from, s.Target, s.Way),
+			Summary: fmt.Sprintf("migrate %s from %s to %s, %s", g, from, s.Target, s.Way),
 			Facts:   []any{g.String(), s.Target, string(s.Way), s.ByHA},
 			Before:  place{Node: from}, After: s.place(args.speed()), Varies: true,
 			Intent: []rolling.Relocation{{Guest: g, To: s.Target, Way: s.Way}},

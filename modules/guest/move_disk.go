@@ -256,7 +256,7 @@ func (w *world) diskChanges(g guest.Guest, v guest.Volume, args moveDiskArgs) []
 	return []module.Change{
 		{
 			ID: down, Host: g.Node, Action: module.Run, Risk: module.RiskDisruptive,
-			Summary: fmt.Sprintf("shut %s down while %s is copied%s", g, args.Disk, op.Threat()),
+			Summary: fmt.Sprintf("shut down %s while %s is copied%s", g, args.Disk, op.Threat()),
 			Facts:   op.Facts(g.String(), args.Disk),
 			Impact:  module.Impact{Stops: []module.Stop{{Guest: g.String()}}},
 			Undo: &module.Undo{Host: g.Node, Summary: fmt.Sprintf("start %s", g), State: g.String() + " is shut down", Command: transport.Command{

@@ -45,7 +45,7 @@ func (w *world) plan(ctx context.Context, t module.Target, steps []step, own []s
 		if len(own) == 0 || w.Manager == nil || w.Manager.Disarmed != "" {
 			return nil, nil
 		}
-		steps = []step{{id: "settle", action: module.Run, summary: "wait until the HA manager has moved the guests"}}
+		steps = []step{{id: "settle", action: module.Run, summary: "wait until the HA manager has migrated the guests"}}
 	}
 	last := &steps[len(steps)-1]
 	then := last.then // it follows the moves, whose failure would only make it time out

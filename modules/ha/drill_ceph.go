@@ -16,6 +16,6 @@ func cephBears(ctx context.Context, t module.Target, watcher, node string) *modu
 		return nil
 	}
 	return permit.With(&module.Refusal{
-		Host: node, Gate: "cut " + node + " off", Saw: v.Saw, Want: v.Want, Look: v.Look, Fix: v.Fix,
+		Host: node, Gate: "failover drill on " + node, Saw: v.Saw, Want: v.Want, Look: v.Look, Fix: v.Fix,
 	}, v.Override)
 }

@@ -224,7 +224,7 @@ func (d *drill) tell(t module.Target) {
 		took, ok := d.took[sid]
 		switch {
 		case !ok:
-			t.Warn(d.node, fmt.Sprintf("drill: %s did not start on another node within %s, target %s", sid, humanize.Span(d.args.GiveUp), humanize.Span(d.args.Target)))
+			t.Warn(d.node, fmt.Sprintf("drill: %s did not start on another node within %s (target: %s)", sid, humanize.Span(d.args.GiveUp), humanize.Span(d.args.Target)))
 		case took > d.args.Target:
 			t.Warn(d.node, fmt.Sprintf("drill: %s ran on another node after %s, target %s missed", sid, humanize.Span(took), humanize.Span(d.args.Target)))
 		default:

@@ -38,7 +38,7 @@ type failoverDrillArgs struct {
 	Return   time.Duration  `hcl:"return_within,optional" default:"20m" min:"1m" doc:"How long the node may take to rejoin the cluster."`
 	Guests   string         `hcl:"guests,optional" default:"refuse" oneof:"refuse lose" doc:"What to do if the node runs guests that are not managed by HA. refuse prevents the drill. lose lets these guests go down with the node."`
 	Ignore   []string       `hcl:"ignore,optional" doc:"Health checks to ignore, as in the health module." example:"[\"kernel\"]"`
-	Fence    *drillFence    `hcl:"fence,block" doc:"Cut the power through the node's management controller. Without this block corosync is stopped."`
+	Fence    *drillFence    `hcl:"fence,block" doc:"Cut the power through the node's BMC. Without this block, the drill stops corosync instead."`
 	Findings string         `hcl:"fail_on,optional" default:"critical" oneof:"critical warning" doc:"The lowest severity of a finding that prevents the drill."`
 
 	Decided map[string]string `hcl:"decided,optional" doc:"Pre-reboot warnings to accept, as a map from the exact name in the refusal to a reason for the report." example:"{ \"network:pending\" = \"tested on pve1\" }"`
@@ -51,12 +51,12 @@ func (*failoverDrillArgs) Traits() traits.Traits {
 
 // drillFence is how the power is cut.
 type drillFence struct {
-	Address   string         `hcl:"address" doc:"The address of the node's management controller."`
-	User      string         `hcl:"user" doc:"The user name on the management controller."`
+	Address   string         `hcl:"address" doc:"The address of the node's BMC."`
+	User      string         `hcl:"user" doc:"The user name on the BMC."`
 	Password  secret.String  `hcl:"password" doc:"The password."`
 	Interface string         `hcl:"interface,optional" default:"lanplus" oneof:"lanplus lan" doc:"IPMI 2.0 (lanplus) or 1.5 (lan)."`
 	Via       inventory.Refs `hcl:"via,optional" doc:"The host that runs ipmitool (default: another node of the cluster)."`
-	Unproved  string         `hcl:"unproved,optional" default:"refuse" oneof:"refuse accept" doc:"What to do if the node cannot confirm that address is its own BMC. accept trusts the address. A BMC that is known to belong to another host is always refused."`
+	Unproved  string         `hcl:"unproved,optional" default:"refuse" oneof:"refuse accept" doc:"What to do if the node cannot confirm that the address belongs to its own BMC. accept trusts the address. A BMC that is known to belong to another host is always refused."`
 }
 
 func (f *drillFence) args() fenceDeviceArgs {
@@ -121,7 +121,7 @@ func planDrill(ctx context.Context, t module.Target, args failoverDrillArgs, tur
 	node := args.Node[0]
 	if !slices.ContainsFunc(t.Hosts(), func(h inventory.Host) bool { return h.Name == node }) {
 		return nil, module.Refusals{{
-			Host: node, Gate: "cut " + node + " off", Saw: "the node is not part of this run: --limit or hosts excludes it, or it failed earlier",
+			Host: node, Gate: "failover drill on " + node, Saw: "the node is not part of this run: --limit or hosts excludes it, or it failed earlier",
 			Want: "a node that is part of the run",
 			Fix:  "add the node to --limit and hosts",
 		}}
@@ -137,7 +137,7 @@ func planDrill(ctx context.Context, t module.Target, args failoverDrillArgs, tur
 	wanted := pve.WantedCluster(t.Cluster(), t.Site())
 	refusals := refuseUnhealthy(t, node, args, health.Judge(snapshot, wanted))
 	refusals = append(refusals, w.drillGates(node, args, votesOf(snapshot.States(), wanted.Cluster))...)
-	refusals = append(refusals, refuseLostServers(ctx, t, node, "cut "+node+" off", snapshot.States())...)
+	refusals = append(refusals, refuseLostServers(ctx, t, node, "failover drill on "+node, snapshot.States())...)
 	if refusal := cephBears(ctx, t, w.actor, node); refusal != nil {
 		refusals = append(refusals, refusal)
 	}
@@ -181,7 +181,7 @@ func fenceRefuses(ctx context.Context, t module.Target, node string, args fenceD
 func (w *world) fencesItself(node string, dog watchState, err error) *module.Refusal {
 	const look = "systemctl status watchdog-mux; ls -d /run/watchdog-mux.active; ha-manager status"
 	r := &module.Refusal{
-		Host: node, Gate: "cut " + node + " off", Want: "a watchdog that the LRM has armed, so that the node reboots when it loses quorum", Look: look,
+		Host: node, Gate: "failover drill on " + node, Want: "a watchdog that the LRM has armed, so that the node reboots when it loses quorum", Look: look,
 		Fix: "fix the watchdog (module watchdog), or cut the power with a fence block",
 	}
 	lrm, known := w.LRMs[node]
@@ -230,7 +230,7 @@ func refuseUnhealthy(t module.Target, node string, args failoverDrillArgs, r hea
 		severe := f.Severity == pve.Critical || (args.Findings == "warning" && f.Severity == pve.Warning)
 		if severe || (f.Check == "memory" && f.Node == node) {
 			refusals = append(refusals, accept.RefuseProblem(t, policy, f.Problem(), &module.Refusal{
-				Host: node, Gate: "cut " + node + " off", Saw: f.Saw, Want: "a healthy cluster", Look: f.Look, Fix: f.Remedy,
+				Host: node, Gate: "failover drill on " + node, Saw: f.Saw, Want: "a healthy cluster", Look: f.Look, Fix: f.Remedy,
 			})...)
 		}
 	}
@@ -240,7 +240,7 @@ func refuseUnhealthy(t module.Target, node string, args failoverDrillArgs, r hea
 // drillGates are the reasons not to cut a node off now: the drill may cost what it says, and no more.
 func (w *world) drillGates(node string, args failoverDrillArgs, b pve.Ballot) module.Refusals {
 	var refusals module.Refusals
-	gate := "cut " + node + " off"
+	gate := "failover drill on " + node
 	refuse := func(saw, want, look, fix string) *module.Listed {
 		return refusals.Add(&module.Refusal{Host: node, Gate: gate, Saw: saw, Want: want, Look: look, Fix: fix})
 	}
@@ -299,18 +299,19 @@ exec systemctl start corosync`
 func drillChange(args failoverDrillArgs, guests []string, predicted string, turns *turns) module.Change {
 	node := args.Node[0]
 	how, fence := "stop corosync on "+node, map[string]string{}
-	undo := &module.Undo{Host: node, Summary: "start corosync on " + node, State: node + " is cut off from the cluster", Command: transport.Command{Script: backInCluster, Mutates: true, Timeout: time.Minute}}
+	undo := &module.Undo{Host: node, Summary: "start corosync on " + node, State: node + " is disconnected from the cluster",
+		Command: transport.Command{Script: backInCluster, Mutates: true, Timeout: time.Minute}}
 	if args.Fence != nil {
 		how, fence["address"] = "cut the power of "+node, args.Fence.Address
 		// The password of its controller is not stored: until somebody has switched it on, the node does not answer, and this stays listed.
-		undo.Summary = "power " + node + " on again (at its controller, " + args.Fence.Address + ") and wait until it rejoins the cluster"
-		undo.State = node + " is powered off at its management controller, " + args.Fence.Address
+		undo.Summary = "power " + node + " on again (through its BMC, " + args.Fence.Address + ") and wait until it rejoins the cluster"
+		undo.State = node + " was powered off through its BMC at " + args.Fence.Address
 	}
 	// What it costs is the time of the guests, which run again: that is disruptive and can be taken back.
 	return module.Change{
 		Undo: undo, Undoes: []string{node + "/drill"},
 		ID: node + "/drill", Host: node, Action: module.Run, Risk: module.RiskDisruptive, Imperative: true, Predicted: predicted,
-		Summary: how + ", measure the failover of its HA guests, then restore it",
+		Summary: how + ", measure the failover of its HA guests, then bring the node back online",
 		Facts:   []any{fence},
 		After:   map[string]any{"ha_guests": guests, "target": args.Target.String()},
 		Apply:   func(ctx context.Context, t module.Target) error { return runDrill(ctx, t, args, turns) },

@@ -23,14 +23,14 @@ import (
 var fenceDeviceDoc string
 
 type fenceDeviceArgs struct {
-	Address   string         `hcl:"address" doc:"The address of the node's management controller." example:"self.vars.bmc"`
-	User      string         `hcl:"user" doc:"The user name on the management controller." example:"\"fence\""`
+	Address   string         `hcl:"address" doc:"The address of the node's BMC." example:"self.vars.bmc"`
+	User      string         `hcl:"user" doc:"The user name on the BMC." example:"\"fence\""`
 	Password  secret.String  `hcl:"password" doc:"The password. It never becomes part of a command line."`
 	Interface string         `hcl:"interface,optional" default:"lanplus" oneof:"lanplus lan" doc:"IPMI 2.0 (lanplus) or 1.5 (lan)."`
 	Via       inventory.Refs `hcl:"via,optional" doc:"The host that runs ipmitool (default: another reachable node of the cluster)."`
 	Power     string         `hcl:"power,optional" default:"check" oneof:"check on off cycle" doc:"The action. check only reads the power status. off and cycle cut the node's power and require confirm."`
 	Confirm   string         `hcl:"confirm,optional" doc:"The name of the node whose power may be cut."`
-	Unproved  string         `hcl:"unproved,optional" default:"refuse" oneof:"refuse accept" doc:"What to do before a power cut if the node cannot confirm that address is its own BMC. accept trusts the address. A BMC that is known to belong to another host is always refused."`
+	Unproved  string         `hcl:"unproved,optional" default:"refuse" oneof:"refuse accept" doc:"What to do before a power cut if the node cannot confirm that the address belongs to its own BMC. accept trusts the address. A BMC that is known to belong to another host is always refused."`
 	Guests    string         `hcl:"guests,optional" default:"refuse" oneof:"refuse lose" doc:"What to do if guests are running on the node. refuse prevents the power cut. lose lets the guests go down with the node."`
 	PowerWait time.Duration  `hcl:"power_wait,optional" default:"60s" min:"5s" doc:"How long the BMC may take to change the power state."`
 	Return    time.Duration  `hcl:"return_within,optional" default:"20m" min:"1m" doc:"How long a power-cycled node may take to boot and be seen by every node again."`
@@ -182,7 +182,7 @@ func (d device) severalRefuse(t module.Target) *module.Refusal {
 func (d device) cutChange(turns *turns, whose identity) module.Change {
 	summary := "cut the power of " + d.node
 	if d.args.Power == "cycle" {
-		summary = fmt.Sprintf("switch the power of %s off and on again, and wait until it rejoins the cluster", d.node)
+		summary = fmt.Sprintf("power-cycle %s, and wait until it rejoins the cluster", d.node)
 	}
 	risk, after := module.RiskDisruptive, map[string]any{"controller": d.args.Address}
 	if d.args.Guests == "lose" {

@@ -159,7 +159,7 @@ func (w *world) findUnprotected(t module.Target, args haResourceArgs) {
 		case service.State == "error":
 			f.State, f.Text = finding.Stopped, f.Subject+" is in state error (check: ha-manager status)"
 		case args.State == "keep" && slices.Contains(off, have.State):
-			f.Text, f.Fix = f.Subject+" is "+have.State, "set state in its task"
+			f.Text, f.Fix = f.Subject+" is "+have.State, "set the state argument in the guest's ha_resource task"
 		case w.Manager != nil && w.Manager.Disarmed != "":
 			f.Subject, f.Text = "HA", "HA is disarmed and does not recover guests (check: ha-manager status)"
 		default:
@@ -281,8 +281,9 @@ func (w *world) resourceFits(sid string, args haResourceArgs) *module.Refusal {
 	}
 	if v, ok := w.Service(sid); ok && v.State == "error" {
 		return &module.Refusal{
-			Gate: gate, Saw: fmt.Sprintf("%s is in state error on %s", sid, v.Node), Want: "a service that the HA manager can act on", Look: "ha-manager status; journalctl -u pve-ha-crm",
-			Fix: fmt.Sprintf("fix the cause, then: ha-manager set %s --state disabled; wait until it is stopped; ha-manager set %s --state started", sid, sid),
+			Gate: gate, Saw: fmt.Sprintf("%s is in state error on %s", sid, v.Node), Want: "an HA resource that the HA manager can act on",
+			Look: "ha-manager status; journalctl -u pve-ha-crm",
+			Fix:  fmt.Sprintf("fix the cause, then: ha-manager set %s --state disabled; wait until it is stopped; ha-manager set %s --state started", sid, sid),
 		}
 	}
 	return nil

@@ -86,7 +86,7 @@ func (w *world) warnOfRemovedRules(t module.Target) {
 		if task.group != nil {
 			argument = "restricted"
 		}
-		t.Warn("", "HA rule "+r.ID+" is removed with its last guest, and stays "+argument+" only if this run creates it again; "+
-			"write "+argument+" = true in its task to keep the setting in any case")
+		t.Warn("", "HA rule "+r.ID+" is deleted when its last guest is removed. The rule stays "+argument+" only if this run creates it again; "+
+			"set "+argument+" = true in its task to keep the setting in any case")
 	}
 }

@@ -181,7 +181,7 @@ func (w watchState) decide(t module.Target, args watchdogArgs) []module.Change {
 		return nil
 	}
 	return []module.Change{{
-		ID: host + "/watchdog", Host: host, Action: module.Update, Summary: fmt.Sprintf("choose %s as the watchdog of %s from its next boot on", args.Module, host),
+		ID: host + "/watchdog", Host: host, Action: module.Update, Summary: fmt.Sprintf("choose %s as the watchdog of %s after the next reboot", args.Module, host),
 		Before: map[string]any{"module": w.configured}, After: map[string]any{"module": args.Module},
 		Apply: func(ctx context.Context, t module.Target) error {
 			command := transport.Command{Script: chooseWatchdog, Argv: []string{watchdogFile, args.Module}, Mutates: true, Timeout: 30 * time.Second}

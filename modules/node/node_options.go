@@ -162,7 +162,7 @@ func checkZone(ctx context.Context, s *reconcile.Session, zone string) error {
 	text, err := output(ctx, s, transport.Command{Argv: []string{"timedatectl", "list-timezones"}})
 	if zones := strings.Fields(text); err == nil && !slices.Contains(zones, zone) {
 		refusal := s.Refuse(fmt.Sprintf("%s has no time zone %q.%s", s.Node, zone, diag.DidYouMean(zone, zones)),
-			"a time zone that exists on the node", "correct timezone")
+			"a time zone that exists on the node", "correct the timezone argument")
 		refusal.Look = "timedatectl list-timezones"
 		return refusal
 	}

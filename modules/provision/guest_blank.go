@@ -156,9 +156,9 @@ func (p *planning) checkSlots(have guestconf.Config) error {
 func slotDoubts(slot string, displaced map[string]string) []doubt {
 	names := slices.Sorted(maps.Keys(displaced))
 	places := lists.Map(names, func(name string) string { return name + " " + displaced[name] })
-	which := "that"
+	which := "this volume"
 	if len(names) > 1 {
-		which = "one of these"
+		which = "one of these volumes"
 	}
 	saw := fmt.Sprintf("%s would get a new volume, but %s", slot, strings.Join(places, "; "))
 	fix := fmt.Sprintf("if %s is the intended disk, attach it as %s again, or declare its current slot", which, slot)

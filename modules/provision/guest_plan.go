@@ -61,7 +61,7 @@ func (l *lifecycle) plan(ctx context.Context, t module.Target) ([]module.Change,
 	s := module.SituationOf(t)
 	p := &planning{lifecycle: l, ctx: ctx, t: t, earlier: e, gate: l.String(), comparing: s.Comparing}
 	if other, taken := e.claims[l.ID]; taken && other != s.Step {
-		return nil, p.refuse(fmt.Sprintf("the task %s has the ID %d too", other, l.ID), "one task for each guest", "give each guest its own id")
+		return nil, p.refuse(fmt.Sprintf("the task %s also uses the ID %d", other, l.ID), "one task for each guest", "give each guest its own id")
 	}
 	e.claims[l.ID] = s.Step
 	var err error

@@ -68,7 +68,7 @@ func (p *planning) planRemoval(g guest.Guest, protected bool) ([]module.Change, 
 	return append(changes, module.Change{
 		ID: guestID(g.ID), Host: g.Node, Action: module.Delete, Risk: module.RiskDestructive, Summary: "destroy " + g.String(),
 		Intent: forecast.Destroyed(g.ID),
-		Final:  g.String() + " is destroyed with its disks and snapshots, and leaves HA, replication and backup jobs" + purged,
+		Final:  g.String() + " is destroyed with its disks and snapshots, and is removed from HA, replication and backup jobs" + purged,
 		Facts:  []any{g.String()}, Before: lost, Slots: p.storageSlots(g.Node, storagesOf(g)),
 		Apply: p.withGuest(func(ctx context.Context, t module.Target, now observed) error {
 			if now.String() != g.String() { // it may have waited for its turn

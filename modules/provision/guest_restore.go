@@ -310,7 +310,7 @@ func (p *planning) restoreChange(r *restoration, starts, begun bool) module.Chan
 	note := restoreNote{Guest: p.ID, Node: g.Node, Backup: b.Volume, Then: r.Then, Moves: r.Moves}
 	note.staleDrives = p.staleDrives(r)
 
-	summary := fmt.Sprintf("restore %s on %s from its backup of %s (%s)",
+	summary := fmt.Sprintf("restore %s on %s from the backup created at %s (%s)",
 		g, g.Node, moment(b.Time), guest.FormatBytes(b.Size))
 	if begun {
 		summary = "wait for the unfinished restore; if that has failed, remove the incomplete guest and " + summary

@@ -93,7 +93,7 @@ func (p *planning) admitCommand(g guest.Guest) error {
 	said := strings.TrimSpace(string(r.Stderr))
 	refusal := p.refusalOf(g.Node, guestconf.Flaw{
 		Saw: said[strings.LastIndexByte(said, '\n')+1:],
-		Fix: fmt.Sprintf("the VM is still running. Correct the task, or drop a pending change with: qm set %d --revert OPTION", g.ID),
+		Fix: fmt.Sprintf("the VM is still running. Correct the task, or discard a pending change with: qm set %d --revert OPTION", g.ID),
 	})
 	refusal.Look = fmt.Sprint("qm pending ", g.ID)
 	return refusal

@@ -51,7 +51,7 @@ func (p *planning) planUpdate(g guest.Guest, have guestconf.Config, marked bool)
 	}
 	switch {
 	case g.Template && p.Template != nil && !*p.Template:
-		return nil, p.refuse(g.String()+" is a template", "a guest", "set template = true, or clone it under another id")
+		return nil, p.refuse(g.String()+" is a template", "a guest that is not a template", "set template = true, or clone it under another id")
 	case len(refusals) > 0:
 		return nil, refusals
 	case len(edit.Destroy) > 0 && !p.named:
@@ -396,7 +396,7 @@ func (l *lifecycle) restart(ctx context.Context, t module.Target, env guestconf.
 	if err != nil {
 		return err
 	}
-	return l.await(ctx, t, l.String()+" runs again", restarted)
+	return l.await(ctx, t, l.String()+" is running again", restarted)
 }
 
 func (p *planning) planPool(g guest.Guest) ([]module.Change, error) {

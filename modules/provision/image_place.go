@@ -108,7 +108,7 @@ func (s imageStore) refuse(f imageFile) *module.Refusal {
 		if s.Type == "dir" {
 			kind = fmt.Sprintf(`with type = "dir" and path = %q`, s.root())
 		}
-		r.Fix = fmt.Sprintf(`in an earlier task "storage" %q, %s, write content = ["%s"]`, s.ID, kind, strings.Join(held, `", "`))
+		r.Fix = fmt.Sprintf(`in an earlier task "storage" %q, %s, set content = ["%s"]`, s.ID, kind, strings.Join(held, `", "`))
 	default:
 		return nil
 	}

@@ -74,7 +74,7 @@ func (x applianceIndex) find(name string) (appliance, error) {
 	} else if slices.Sort(found); len(found) > 1 {
 		r.Saw, r.Fix = "the name matches "+strings.Join(found, ", "), "use the full name"
 	} else if len(foreign) > 0 {
-		r.Saw = "pveam does not have this template for the node's architecture, only: " + strings.Join(foreign, ", ")
+		r.Saw = "pveam does not have this template for the node's architecture; it has only " + strings.Join(foreign, ", ")
 		r.Fix = "choose a template that pveam lists for the node's architecture, or specify a template URL"
 	} else if len(names) == 0 {
 		r.Saw, r.Fix = "pveam lists no templates at all", "run pveam update, and see /var/log/pveam.log"

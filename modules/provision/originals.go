@@ -116,12 +116,12 @@ func (o original) signsOfLife(h heard, reused []string) (alive module.Refusals) 
 		}
 		alive = append(alive, permit.With(&module.Refusal{
 			Host: o.from,
-			Gate: "no copy runs beside " + o.name,
+			Gate: o.name + " must not still be running",
 			Saw:  address + " " + saw,
 			Want: "an original that is powered off",
 			Look: look,
 			Fix:  "power off the original, then wait: a node caches a response for one minute and a MAC address for five minutes",
-		}, permit.List("reused_addresses", address).Then(", if another machine has that address now")))
+		}, permit.List("reused_addresses", address).Then(", if another host has that address now")))
 	}
 	for _, r := range h.answers {
 		if r.Answer != "" && slices.Contains(o.ips, r.To) {

@@ -281,9 +281,9 @@ func (r *recovery) unmatched(c *catalog, lost []int, chosen []*candidate, record
 			r.t.Warn(g.Node, g.String()+" already exists and is never overwritten. To restore its backup, destroy the guest first")
 		case there, p.Ensure == "absent", found, slices.Contains(r.Except, id):
 		case named:
-			refusals = append(refusals, p.refuse(r.how.lacks(c, p.lifecycle), "a backup", "correct the ID or the time"))
+			refusals = append(refusals, p.refuse(r.how.lacks(c, p.lifecycle), "a backup", "correct the guest ID or restore_before"))
 		case len(c.byGuest[id]) == 0:
-			r.t.Warn("", r.how.lacks(c, p.lifecycle)+": the site creates it again, without its data")
+			r.t.Warn("", r.how.lacks(c, p.lifecycle)+": the guest's task creates the guest again, without its data")
 		case r.chosen(id, r.pools[id], func() []string { return r.Tags }):
 			r.t.Warn("", r.how.lacks(c, p.lifecycle)+", and is not restored")
 			salvage.Of(r.t).Remark(id, r.how.lacks(c, p.lifecycle))

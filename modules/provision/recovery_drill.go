@@ -77,7 +77,7 @@ func (r *recovery) drilled(c *catalog, id int) (none storage.Backup) {
 // planReport tells the result of a drill. It fails for guests that could not be recovered.
 func (a recoveryArgs) planReport() []module.Change {
 	return []module.Change{{
-		ID: "report", Action: module.Run, Imperative: true, Summary: "report the data lost and the time taken",
+		ID: "report", Action: module.Run, Imperative: true, Summary: "report the data loss and the recovery time",
 		Apply: func(_ context.Context, t module.Target) error {
 			if ids := slices.Sorted(maps.Keys(a.Lost)); len(ids) > 0 {
 				oldest, took := slices.MaxFunc(ids, func(x, y string) int { return cmp.Compare(a.Lost[x], a.Lost[y]) }), 0

@@ -81,7 +81,7 @@ func (r *recovery) planOpening(was *held.Recovery, c *catalog, lost []int, chose
 	asks, storages := len(more) > 0 && !r.OldIsOff, strings.Join(record.Storages, ", ")
 	change := module.Change{
 		ID: held.RecoveryChange, Host: node, Action: module.Create, After: shown, Facts: []any{storages, asks}, Intent: record,
-		Summary: "keep backup jobs, pruning and replication away from the backups on " + storages + ", until recover_complete",
+		Summary: "prevent backup jobs, pruning and replication from changing the backups on " + storages + ", until recover_complete",
 		Apply: func(ctx context.Context, t module.Target) error {
 			if asks {
 				if err := confirm(ctx, t, node, originalsOff); err != nil {
@@ -98,7 +98,7 @@ func (r *recovery) planOpening(was *held.Recovery, c *catalog, lost []int, chose
 		},
 	}
 	if asks {
-		change.Summary = "ask whether the originals are off; then " + change.Summary
+		change.Summary = "ask you to confirm that the original guests are powered off; then " + change.Summary
 	}
 	return []module.Change{change}, nil
 }

@@ -125,7 +125,7 @@ func (r *recovery) releasing(g guest.Guest, starts bool, restrained restraint) m
 	l, reused := r.of(g.ID).lifecycle, r.Reused
 	oldNodes := r.OldNodes
 	c := module.Change{
-		ID: guestID(g.ID) + "/finish", Host: g.Node, Action: module.Run, Summary: fmt.Sprintf("finish %s, which stays stopped", g),
+		ID: guestID(g.ID) + "/finish", Host: g.Node, Action: module.Run, Summary: fmt.Sprintf("complete the recovery of %s, which stays stopped", g),
 		Facts: []any{g.String()}, Group: fmt.Sprint("order ", g.Startup.Rank()), Slots: nodeSlots(g.Node),
 		Apply: l.withGuest(func(ctx context.Context, t module.Target, now observed) error {
 			now.Unfinished = false // only the mark is left

@@ -318,7 +318,7 @@ func (r *recovery) planForgetting() []module.Change {
 	node := r.guests.From
 	return []module.Change{{
 		ID: termsChange + "/forget", Host: node, Action: module.Delete,
-		Summary: "forget the settings of the last recovery",
+		Summary: "delete the saved settings of the last recovery",
 		Apply:   func(ctx context.Context, t module.Target) error { return writeShared(ctx, t, node, termsFile, nil) },
 	}}
 }

@@ -9,6 +9,15 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/permit"
 )
 
+// refusalWording rewords the texts of check for a refusal. As notes they must not change, because saved plans digest them.
+var refusalWording = strings.NewReplacer(
+	"cannot tell what its option", "cannot determine whether the guest's option",
+	" needs of a node", " works on another node",
+	", which its option", ", which the guest's option",
+	"could not be asked", "could not be checked",
+	"does not have the processors of", "does not have the same CPU model as",
+)
+
 // ties checks what the guest's options ask of the target. For a guest that does not run, only what binds it to its node
 // is a reason; the rest are notes.
 func (d *decision) ties() {
@@ -22,7 +31,7 @@ func (d *decision) ties() {
 		case r.Saw == "":
 		case d.running || t.need == needOwnDevice || t.need == needOwnFolder:
 			r.Look, r.Override = d.show(), permit.List("ignore_options", own)
-			r.Ignorable = true
+			r.Saw, r.Ignorable = refusalWording.Replace(r.Saw), true
 			d.m.Reasons = append(d.m.Reasons, r)
 		case t.need != needStop:
 			d.note(r.Code, r.Saw)
@@ -40,12 +49,12 @@ func (d *decision) check(t Tie) Reason {
 		}
 	case needOwnDevice:
 		return Reason{
-			Code: LocalDevice, Saw: fmt.Sprintf("it uses devices of its node: %s (%s)", t.Option, t.what),
+			Code: LocalDevice, Saw: fmt.Sprintf("it uses local devices: %s (%s)", t.Option, t.what),
 			Want: "no local devices", Fix: "remove the device from the guest's config",
 		}
 	case needOwnFolder:
 		return Reason{
-			Code: LocalPath, Saw: fmt.Sprintf("%s is %s of the node", t.Option, t.what),
+			Code: LocalPath, Saw: fmt.Sprintf("%s uses the local path %s", t.Option, t.what),
 			Want: "a storage volume", Fix: "use a storage volume, or set shared=1 if all nodes have the same data at this path",
 		}
 	case needStop:

@@ -239,7 +239,7 @@ func (d *decision) hardware() {
 	}
 	capacity := max(to.Memory-to.Kept, d.o.Allowance)
 	if free := capacity - d.committed(d.to) - d.o.Promised; d.g.Memory > free && !d.o.Overcommit {
-		d.no(MemoryShort, fmt.Sprintf("%s has only %s of %s of memory available, which is %s too little", d.to, FormatBytes(max(free, 0)), FormatBytes(capacity),
+		d.no(MemoryShort, fmt.Sprintf("%s has only %s of its %s of memory available, and the guest needs %s more", d.to, FormatBytes(max(free, 0)), FormatBytes(capacity),
 			FormatBytes(d.g.Memory-max(free, 0))),
 			"enough free memory for the guest: "+FormatBytes(d.g.Memory), "pvesh get /cluster/resources --type vm",
 			"free up memory on the target").orElsewhere().Override = permit.Set("overcommit", true)

@@ -30,7 +30,7 @@ func (c *comparison) drive(key string, w wish) {
 	case volume == "":
 		c.newDrive(key, w)
 	case isCloudInit(volume):
-		c.refuse(key+" is the cloud-init drive", "the cloud-init drive is never replaced or removed", "use another slot")
+		c.refuse(key+" is the cloud-init drive", "another slot, because pxrun never replaces or removes the cloud-init drive", "use another slot")
 	case w.cdrom != (have["media"] == "cdrom"):
 		c.refuse(key+" contains "+volume, "the same drive type, because pxrun never converts between a disk and a CD-ROM drive",
 			`use another slot, or first free this slot with a block of the matching type and ensure = "absent"`)
@@ -61,7 +61,7 @@ func (c *comparison) sameVolume(key string, w wish, have properties, volume stri
 			fmt.Sprintf("move the volume first with a move_disk task: guest = %d, disk = %q, storage = %q", c.env.ID, key, w.Storage))
 	case w.props[fixed] != "" && !c.same(key, fixed, have[fixed], w.props[fixed]):
 		c.refuse(fmt.Sprintf("%s was not created with %s=%s", key, fixed, w.props[fixed]),
-			"an EFI disk or a TPM is never replaced, since it may hold keys",
+			"the current value: pxrun never replaces an EFI disk or a TPM, because it may contain keys",
 			fmt.Sprintf("remove the argument, or delete the volume and its data first with %s --delete %s", c.command("set"), key))
 	default:
 		return true
@@ -91,7 +91,7 @@ func (c *comparison) grow(key string, w wish, have properties, volume string) {
 		c.refuse(key+" is attached only at the next start", "a volume that is attached before it is resized",
 			"restart the guest first with "+c.command("reboot"))
 	case config.Bool(c.have.Current["template"]):
-		c.refuse(fmt.Sprintf("%s of this template has a size of %s", key, sizeOf(size)), "the volumes of a template are read-only",
+		c.refuse(fmt.Sprintf("%s of this template has a size of %s", key, sizeOf(size)), "the current size, because template volumes are read-only",
 			fmt.Sprintf("set size = %q here and the larger size in the clones, or create a template with another id", sizeOf(size)))
 	default:
 		c.Resize = append(c.Resize, Resize{Disk: key, Size: string(sizeOf(wanted))})
@@ -256,7 +256,7 @@ func (c *comparison) holder(values map[string]string, volume, except string) str
 
 func (c *comparison) unprotected(key string) {
 	if config.Bool(c.have.Current["protection"]) {
-		c.refuse("the guest is protected", "Proxmox VE allows this change of "+key+" only without protection",
+		c.refuse("the guest is protected", "an unprotected guest, which Proxmox VE requires for this change of "+key,
 			"run with protection = false first, and change "+key+" afterwards")
 	}
 }

@@ -20,7 +20,7 @@ my $c = $ARGV[0] ? PVE::QemuConfig->load_current_config($ARGV[0]) : {}; *PVE::Qe
 PVE::QemuServer::vm_commandline(PVE::Storage::config(), $ARGV[0] || 999999999)' "$1"`
 
 var processorRules = []rule{
-	{atStart, "", "lower cores or sockets", func(s *subject) string {
+	{atStart, "", "reduce cores or sockets", func(s *subject) string {
 		cpus := s.node().CPUs
 		return say(cpus > 0 && s.cores() > cpus, "the VM has %d cores in total, but the node has only %d CPUs", s.cores(), cpus)
 	}},
@@ -64,7 +64,7 @@ var processorRules = []rule{
 }
 
 var memoryRules = []rule{
-	{atStart, "", "lower memory", func(s *subject) string {
+	{atStart, "", "reduce memory", func(s *subject) string {
 		n, mib := s.node(), int64(s.number("memory"))
 		wrong := mib<<20 > n.Memory // pinned memory is taken at once
 		if s.get("hugepages") == "" && len(s.all("hostpci")) == 0 {

@@ -147,7 +147,7 @@ var sharedRules = []rule{
 		}
 		s.ofSetup = true
 		has, wanted := s.host.DiskSize(source), s.After.size(s.key)
-		return say(has-guest.ParseSize(wanted) >= rounding, "%s has %s, and %s cannot shrink to %s", source, sizeOf(has), s.key, wanted)
+		return say(has-guest.ParseSize(wanted) >= rounding, "%s has a size of %s, and %s cannot shrink to %s", source, sizeOf(has), s.key, wanted)
 	}},
 	{atWrite | atStart, allDisks, "correct the volume, or detach it", func(s *subject) string {
 		return say((s.Starts || s.Edit.Set[s.key] != "") && s.absent(s.file()), "the volume %s for %s does not exist", s.file(), s.key)

@@ -41,9 +41,9 @@ func SeenByOthers(ctx context.Context, t Hosts, host string) (seen []string, onl
 		}
 		switch online = members.Online(host); {
 		case online:
-			seen = append(seen, "from "+other+": the cluster sees it online")
+			seen = append(seen, "from "+other+": the cluster sees the node online")
 		case listed:
-			seen = append(seen, "from "+other+": the cluster does not see it")
+			seen = append(seen, "from "+other+": the cluster does not see the node")
 		}
 		return seen, online
 	}

@@ -74,10 +74,10 @@ func Prove(ctx context.Context, t Hosts, host string, bmc *inventory.BMC) (*Swit
 		return nil, errors.New("the node cannot confirm its BMC address: " + lastLine(r))
 	}
 	if own := ipmi.ParseLAN(r.Stdout); !slices.Contains(own, bmc.Address) {
-		return nil, fmt.Errorf("the node's own management controller is at %v, not at %s", own, bmc.Address)
+		return nil, fmt.Errorf("the node's own BMC is at %v, not at %s", own, bmc.Address)
 	}
 	p, candidates := switchOf(t, host, bmc)
-	err = errors.New("no other node can run ipmitool: set via in the node's bmc settings to a host that can")
+	err = errors.New("no other node can run ipmitool: set via in the node's bmc settings to a host that has ipmitool")
 	for _, p.via = range candidates {
 		if err = p.isOn(ctx, t); err == nil {
 			return p, nil

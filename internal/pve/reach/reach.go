@@ -124,7 +124,7 @@ func Run(ctx context.Context, connect Connector, probes map[string][]Probe, pace
 				err = r.Err(c)
 			}
 			if err != nil {
-				return answer{err: fmt.Errorf("%s: probe the network: %w", host, err)}
+				return answer{err: fmt.Errorf("%s: cannot probe the network: %w", host, err)}
 			}
 			return answer{host: host, results: Parse(probes[host], string(r.Stdout))}
 		})
