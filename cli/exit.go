@@ -33,7 +33,7 @@ var exitCodes = []struct {
 	{exitChanges, "the plan has changes (only plan --detailed-exitcode, run --check and drift)"},
 	{exitInvalid, "invalid files or arguments; no host was contacted"},
 	{exitUnreachable, "a host could not be reached; nothing was changed"},
-	{exitPartly, "partly done: something was changed before the run stopped"},
+	{exitPartly, "partly done: some changes were made before the run stopped"},
 	{exitRefused, "refused by a safety check: continuing is unsafe, or its safety cannot be verified"},
 	{exitLeft, "no error, but a node is out of service or a temporary change is in place"},
 	{exitRestarting, "the run reboots this machine, and continues automatically afterwards"},

@@ -36,7 +36,7 @@ func listChecks(a *app) error {
 		return writeChecks(a, checkdocs.All()...)
 	}
 	rows := lists.Map(checkdocs.All(), func(p checkdocs.Page) row { return row{p.Check, p.Summary} })
-	_, err := fmt.Fprintln(a.Out, a.look().Hang(listing([]section{{"Checks", rows}})+"\nShow one with: pxrun explain NAME"))
+	_, err := fmt.Fprintln(a.Out, a.look().Hang(listing([]section{{"Checks", rows}})+"\nExplain a check with: pxrun explain NAME"))
 	return err
 }
 

@@ -178,11 +178,11 @@ func (o initOptions) newSite(ctx context.Context, a *app) (site newSite, err err
 	}
 	site = newSite{
 		notes: slices.Concat(found.Notes, chosen),
-		lead:  "It has " + report.Count(found.Nodes, "node") + ". See health and pending updates:",
+		lead:  "The site has " + report.Count(found.Nodes, "node") + ". See health and pending updates:",
 		next:  []string{a.look().Advice("pxrun status")},
 	}
 	if o.ansible {
-		site.lead, site.next = "It has "+report.Count(found.Hosts, "host")+". Check it:", []string{"pxrun inventory"}
+		site.lead, site.next = "The site has "+report.Count(found.Hosts, "host")+". Check it:", []string{"pxrun inventory"}
 	}
 	site.files, err = o.files(a, found, scaffold.SiteFile, true)
 	if err == nil && !o.ansible {

@@ -131,7 +131,7 @@ func runModulesList(ctx context.Context, a *app, o siteOptions) error {
 	if !a.OutTerminal { // scripts expect a module's name at the start of its line
 		text = strings.ReplaceAll(text, "\n  ", "\n")
 	}
-	_, err = fmt.Fprintln(a.Out, a.look().Hang(text+"\nShow one with: pxrun modules show NAME"))
+	_, err = fmt.Fprintln(a.Out, a.look().Hang(text+"\nShow a module with: pxrun modules show NAME"))
 	return err
 }
 

@@ -63,7 +63,7 @@ func (a *app) writeLosses(o rehearseOptions, result lossesObject) error {
 	if result.Incomplete != "" {
 		b.WriteString("\nrecover_complete has failed in the simulation: " + report.Clean(result.Incomplete) + "\n")
 	}
-	b.WriteString("\nAfter a recovery, this would differ from your cluster\n")
+	b.WriteString("\nAfter a recovery, the cluster would have these differences\n")
 	for _, loss := range result.Losses {
 		b.WriteString("  - " + report.Clean(loss.String()) + "\n")
 	}

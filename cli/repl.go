@@ -144,7 +144,7 @@ func (r *repl) greet() {
 	if !r.check {
 		how = "Each change needs your approval."
 	}
-	r.say(r.app.Err, r.app.look().Fold(fmt.Sprintf("Lua on %s. %s Tab completes, ?hosts shows help, Ctrl-D exits.", where, how)))
+	r.say(r.app.Err, r.app.look().Fold(fmt.Sprintf("Lua on %s. %s Tab completes names, ?hosts shows help, Ctrl-D exits.", where, how)))
 }
 
 // say writes a text, without secrets and control characters.

@@ -49,7 +49,7 @@ func runRunbooksArgs(ctx context.Context, a *app, o siteOptions, name string) er
 	text := "This runbook takes no arguments.\n"
 	if len(arguments) > 0 {
 		fold := a.OutTerminal && a.global.verbose == 0 && len(arguments) > screenOfArguments
-		text = listing(argumentSections(arguments, fold)) + "\nSet one with: pxrun apply " + name + " --arg NAME=VALUE\n"
+		text = listing(argumentSections(arguments, fold)) + "\nSet an argument with: pxrun apply " + name + " --arg NAME=VALUE\n"
 	}
 	if len(arguments) < declared {
 		text += oldArgumentsHint + "\n"
@@ -64,7 +64,7 @@ func runRunbooksArgs(ctx context.Context, a *app, o siteOptions, name string) er
 
 // argumentSections are the required arguments, the usual ones, and then each group, all in their declared order.
 func argumentSections(arguments []fleet.Argument, fold bool) []section {
-	first, groups := []section{{title: "Required arguments"}, {title: "Usual arguments"}}, []section{}
+	first, groups := []section{{title: "Required arguments"}, {title: "Common arguments"}}, []section{}
 	for _, arg := range arguments {
 		r, group := row{arg.Name, report.Clean(describeArgument(arg))}, report.Clean(arg.Group)
 		switch i := slices.IndexFunc(groups, func(s section) bool { return s.title == group }); {

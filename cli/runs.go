@@ -87,11 +87,11 @@ func runRunsList(ctx context.Context, a *app, o runOptions, most int) error {
 		}
 		status := r.Status()
 		if q, waits := store.Waiting(r.ID); waits {
-			status = "waits for an approval before " + q.Hosts()
+			status = "waiting for approval to start " + q.Hosts()
 			if q.Handover {
-				status = "waits for the work on " + q.Host
+				status = "waiting for manual work on " + q.Host
 			} else if q.Asks != "" {
-				status = "waits for a confirmation"
+				status = "waiting for confirmation"
 			}
 		}
 		if label := r.RollbackLabel(); label != "" {

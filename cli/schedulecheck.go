@@ -73,7 +73,7 @@ func (a *app) checkService(ctx context.Context, s service.Spec, cron bool, out i
 	}
 	for _, entry := range a.Environ {
 		if name, _, _ := strings.Cut(entry, "="); strings.HasPrefix(name, "PXRUN_VAR_") {
-			a.note("scheduled runs do not see your " + name + ": use --var-file")
+			a.note("scheduled runs cannot read your environment variable " + name + ": use --var-file")
 		}
 	}
 	code, err := run(ctx, s, words, out, a.Err)

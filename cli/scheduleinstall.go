@@ -94,7 +94,7 @@ func (a *app) installService(ctx context.Context, site controller.Request, o ins
 			return err
 		}
 		result.Installed = true
-		(&view{app: a}).Info(fmt.Sprintf("Installed and started %s. The schedules run as %s.\nTheir output: journalctl -u %s", s.Timer().Name, s.User.Name, s.Name))
+		(&view{app: a}).Info(fmt.Sprintf("Installed and started %s. The schedules run as %s.\nTo see their output: journalctl -u %s", s.Timer().Name, s.User.Name, s.Name))
 	}
 	if a.global.json {
 		return report.WriteObject(a.Out, result)

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# The demonstration of `make demo-night`: three controllers share a schedule, and one is killed in the middle of a node.
-# It leaves nothing behind, also when it is interrupted or something fails.
+# Demo for `make demo-night`: three controllers share a schedule, and one of them is killed while it upgrades a node.
+# The script removes its files and processes, even after an interrupt or a failure.
 set -eu
 cd "$(dirname "$0")/.."
 
@@ -8,7 +8,7 @@ pxrun=$PWD/pxrun
 site=examples/nightly-upgrade
 work=$(mktemp -d)
 
-# tree prints a process and all below it.
+# tree prints the IDs of a process and its descendants.
 tree() {
   echo "$1"
   for child in $(pgrep -P "$1"); do tree "$child"; done
@@ -41,7 +41,7 @@ say() {
   printf '\n%s%s%s\n' "$bold" "$*" "$plain"
 }
 
-# as runs pxrun on one of the machines. Each has a user and a state folder of its own.
+# as runs pxrun as one of the controllers. Each controller has its own user and state folder.
 as() { USER=$1 PXRUN_STATE_DIR=$work/$1 "$pxrun" "${@:2}" -i "$site"; }
 
 show() {
@@ -57,10 +57,10 @@ follow() {
   done
 }
 
-# The lines of a run that are shown: its plan is long.
-progress='^(Plan:|Apply|Resume|Done|Stopped|✗|x |[^ ]+ pve. (\(|ok)|[a-z]+: pve.: (move|upgrade|restart|bring))'
+# Show only these lines of a run, because the full plan is long.
+progress='^(Plan:|Apply|Resume|Done|Stopped|✗|x |[^ ]+ pve. (\(|ok)|[a-z]+: pve.: (migrate|upgrade|reboot|restart|bring))'
 
-# timer stands in for the systemd timer of a controller.
+# timer simulates the systemd timer of a controller.
 timer() {
   while sleep 2; do as "$1" schedule tick --wait --lab || true; done 2>&1 | follow "$1" "$progress" &
   jobs -p %% >"$work/$1.pid"
@@ -72,7 +72,7 @@ await() {
   local end=$((SECONDS + 300))
   until "$@"; do
     if ((SECONDS > end)); then
-      echo "The demonstration waited in vain for: $*" >&2
+      echo "The demo timed out while waiting for: $*" >&2
       tail -n 20 "$work"/*.log >&2
       exit 1
     fi
@@ -102,13 +102,13 @@ for machine in ctl1 ctl2 ctl3 laptop; do
   ln -s "$work/admin/lab" "$work/$machine/lab"
 done
 
-say "The schedule is set to this minute. This script is the timer of three controllers. The first one asks."
+say "The schedule is set to this minute. This script is the timer of three controllers. The first tick requests an approval."
 PXRUN_VAR_cron=$(date -u '+%M %H * * *')
 export PXRUN_VAR_cron
 timer ctl1
 await grep -qs 'needs an approval' "$work/message.log"
 show admin schedule approve upgrade
-say "All three tick now. One of them gets the firing."
+say "All three controllers tick now. One of them starts the scheduled run."
 timer ctl2
 timer ctl3
 
@@ -117,14 +117,14 @@ await installing
 victim=${victim%.log}
 # shellcheck disable=SC2046 # a word for each process
 kill -9 $(tree "$(cat "$work/$victim.pid")") 2>/dev/null || true
-say "kill -9: $victim is dead, in the middle of a node."
+say "kill -9: $victim was killed while it upgraded a node."
 show laptop schedule list
 
 say "Its lease lasts 120 s by the nodes' clocks. The demonstration skips 100 s of that wait by moving those clocks ahead."
 as admin lab fault add time-skip --value 100s >/dev/null
 await ended
 
-say "In the morning, on a laptop that took no part:"
+say "In the morning, on a laptop that was not involved in the run:"
 show laptop schedule list
 show laptop runs
 say "Messages to the pager: $(grep -c '^to pager' "$work/message.log")."

@@ -80,7 +80,7 @@ func (a Access) listener(addr string) (string, error) {
 	}
 	listen, ok := a.Listen[host]
 	if !ok {
-		return "", fmt.Errorf("no machine of the lab has the address or name %q", host)
+		return "", fmt.Errorf("no host in the lab has the address or name %q", host)
 	}
 	return listen, nil
 }

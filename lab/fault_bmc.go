@@ -10,7 +10,7 @@ import (
 // controller is the management controller of a host.
 func (h *host) controller() (*bmc.Controller, error) {
 	if h.bmc == nil {
-		return nil, fmt.Errorf("%s has no management controller in this lab", h.spec.Name)
+		return nil, fmt.Errorf("%s has no BMC in this lab", h.spec.Name)
 	}
 	return h.bmc, nil
 }

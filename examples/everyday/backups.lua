@@ -1,4 +1,4 @@
--- Reports guests without a recent backup on any storage. The tag "no-backup" exempts a guest.
+-- Reports guests without a recent backup on any storage. Guests with the tag "no-backup" are skipped.
 --   pxrun run backups.lua -- [hours=26]
 local hours = tonumber(args.hours or 26)
 local backups, unread = require("pxrun.volumes").list({"backup"})
@@ -11,7 +11,7 @@ for _, g in ipairs(cluster():guests({template = false})) do
     table.insert(late, {g.id, g.name, newest > 0 and time.format(newest) or "none"})
   end
 end
-if #late == 0 then pass("every guest has a backup of the last " .. hours .. " hours") end
+if #late == 0 then pass("every guest has a backup from the last " .. hours .. " hours") end
 
 local details = table.concat({report.table(late, {"id", "name", "newest"}), unpack(unread)}, "\n")
 print(details)

@@ -1,12 +1,12 @@
 -- Upgrades the packages in Debian and Ubuntu guests, one at a time: snapshot, upgrade, health check, and a rollback
--- on failure. It stops after a failure, and ends with one summary. VMs need the guest agent.
--- Without a tag it takes all containers and no VMs. With --check the package lists are not refreshed.
+-- on failure. The script stops after the first failure, and sends one summary. VMs need the guest agent.
+-- Without a tag, it upgrades all containers and no VMs. With --check, the package lists are not refreshed.
 --   pxrun run container-updates.lua -- [tag=prod] [check='curl -fs localhost']
 local SNAPSHOT = "before-patching"
 local REFRESH = "apt-get update -o APT::Update::Error-Mode=any"
 local PROBE = {changes = false, check = false}
 
--- The lock makes a resumed run wait for the command that the killed one left running.
+-- If pxrun is killed, its command keeps running in the guest. The lock makes the resumed run wait for that command.
 local function run(g, command)
   local r = g:run({"flock", "/run/patching.lock", "env", "DEBIAN_FRONTEND=noninteractive", "sh", "-c", command},
     {timeout = "1h", check = false})
@@ -16,7 +16,7 @@ end
 
 local function passes_check(g) return not args.check or g:run(args.check, PROBE).exit == 0 end
 
--- Rates the units: 2 if failed, 1 if systemd has to restart it. A unit in a restart loop may never count as failed.
+-- Scores the systemd units: 2 if failed, 1 if systemd has to restart the unit. A restart loop may never show as failed.
 local function failed_units(g, options)
   local units = {}
   local listed = g:run("systemctl show '*' -p Id,SubState,NRestarts", options).stdout
@@ -27,13 +27,13 @@ local function failed_units(g, options)
   return units
 end
 
--- Returns why a guest must be left alone, or nil.
+-- Returns the reason to skip a guest, or nil.
 local function obstacle(g)
   if not g.host then return "its node is not selected" end
   if g.status ~= "running" then return "not running" end
-  if not g:can_snapshot() then return "cannot have a snapshot" end
+  if not g:can_snapshot() then return "does not support snapshots" end
   local answers, apt = pcall(g.run, g, "command -v apt-get", PROBE)
-  if not answers then return "no answer from the guest or its agent" end
+  if not answers then return "no response from the guest or its agent" end
   if apt.exit ~= 0 then return "no apt" end
   if g.lock ~= "" then return "locked (" .. g.lock .. ")" end
   for _, s in ipairs(g:snapshots()) do
@@ -44,7 +44,7 @@ end
 
 local function count_updates(g)
   run(g, REFRESH)
-  -- An installation that was cut off leaves packages that apt no longer counts as updates.
+  -- An interrupted installation leaves packages that apt no longer counts as updates.
   local unfinished = regex.all(g:query({"dpkg-query", "-W", "-f", "${Status}\n"}), "half-|unpacked|triggers-")
   return #unfinished + #regex.all(g:query("apt-get -s --with-new-pkgs upgrade"), "(?m)^Inst ")
 end
@@ -53,13 +53,13 @@ local function upgrade(g, failed_before)
   run(g, "dpkg --force-confold --configure -a && apt-get -y -o Dpkg::Options::=--force-confold --with-new-pkgs upgrade")
   time.sleep("15s") -- a broken service may run for some seconds
   if not pcall(wait, function() return passes_check(g) end) then error("the health check failed", 0) end
-  -- As a change, this answer is in the journal, so that no resume asks again after the rollback.
+  -- Run as a change, so that the journal records the result. A resumed run then does not check again after the rollback.
   for name, rating in pairs(failed_units(g, {check = false})) do
     if rating > (failed_before[name] or 0) then error(name .. " failed", 0) end
   end
 end
 
--- Returns what became of a guest, or raises an error.
+-- Returns the result for a guest, or raises an error.
 local function patch(g)
   local reason = step("inspect " .. g.id, function() return obstacle(g) end)
   if reason then return "skipped: " .. reason end

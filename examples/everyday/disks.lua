@@ -1,10 +1,10 @@
--- Lists the disks of all nodes, and reports those that fail SMART or have little life left.
+-- Lists the disks of all nodes, and reports disks that fail SMART or are almost worn out.
 --   pxrun run disks.lua -- [life=20]
 local disks = {}
 parallel(hosts({cluster = cluster().name}), function(node)
   for _, d in ipairs(cluster():api("/nodes/" .. node .. "/disks/list")) do
     d.node, d.size = node.name, text.size(d.size)
-    d.life = tonumber(d.wearout) -- the percentage that is left; "N/A" for hard disks
+    d.life = tonumber(d.wearout) -- remaining lifetime in percent; "N/A" for hard disks
     table.insert(disks, d)
   end
 end)

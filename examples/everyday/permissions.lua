@@ -1,4 +1,4 @@
--- Lists who has been given which role, with groups resolved to their members. root@pam needs none.
+-- Lists who has which role. Groups are expanded to their members. root@pam does not need a role.
 --   pxrun run permissions.lua -- [csv=permissions.csv]
 local members, account, rows = {}, {}, {}
 for _, group in ipairs(cluster():api("/access/groups")) do

@@ -1,9 +1,9 @@
--- Shuts all guests down in reverse start order, and later starts the same ones again.
--- The tag "powered-off" remembers which were running. Guests of the same order go together.
+-- Shuts down all guests in reverse start order, and later starts the same guests again.
+-- The tag "powered-off" marks the guests that were running. Guests with the same start order are handled together.
 --   pxrun run power.lua -- off|on
 local state = args.state or args[1]
 local off, mark = state == "off", "powered-off"
-if not off and state ~= "on" then fail("say off or on") end
+if not off and state ~= "on" then fail("specify off or on") end
 
 local guests = cluster():guests(off and {status = "running"} or {tag = mark})
 local stages = list.group(guests, function(g)

@@ -1,5 +1,5 @@
--- Migrates VMs from the fullest node to the emptiest while that evens out configured memory.
--- Containers, HA guests, locked guests and those tagged "pinned" stay.
+-- Migrates VMs from the fullest node to the emptiest node, to balance the configured memory.
+-- Containers, HA guests, locked guests and guests with the tag "pinned" are not migrated.
 --   pxrun run rebalance.lua -- [moves=5]
 local guests, ha = cluster():guests({status = "running"}), cluster():ha()
 local nodes = list.filter(cluster():api("/nodes"), function(n)

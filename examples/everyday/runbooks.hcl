@@ -12,15 +12,15 @@ runbook "inventory" {
 }
 
 runbook "snapshots" {
-  description = "Snapshot guests, and delete the oldest such snapshots"
+  description = "Snapshot guests, and delete this runbook's oldest snapshots"
   script      = "snapshots.lua"
 
   argument "tag" {
-    description = "The tag of the guests."
+    description = "Select the guests with this tag."
     type        = string
   }
   argument "keep" {
-    description = "How many snapshots each keeps."
+    description = "The number of snapshots to keep for each guest."
     type        = number
     default     = 3
   }
@@ -31,7 +31,7 @@ runbook "rebalance" {
   script      = "rebalance.lua"
 
   argument "moves" {
-    description = "The most migrations in one run."
+    description = "The maximum number of migrations in one run."
     type        = number
     default     = 5
   }
@@ -42,7 +42,7 @@ runbook "power" {
   script      = "power.lua"
 
   argument "state" {
-    description = "Whether the guests are to be off or on."
+    description = "The desired power state of the guests: off or on."
     type        = string
     choices     = ["off", "on"]
   }
@@ -63,12 +63,12 @@ runbook "tags" {
     default     = null
   }
   argument "name" {
-    description = "Only guests whose name matches this pattern."
+    description = "Select only guests whose name matches this pattern."
     type        = string
     default     = null
   }
   argument "pool" {
-    description = "Only guests of this pool."
+    description = "Select only guests in this pool."
     type        = string
     default     = null
   }
@@ -79,7 +79,7 @@ runbook "container_updates" {
   script      = "container-updates.lua"
 
   argument "tag" {
-    description = "The tag of the containers and VMs. Without one, all containers and no VMs."
+    description = "Select the containers and VMs with this tag. The default is all containers and no VMs."
     type        = string
     default     = null
   }
@@ -95,7 +95,7 @@ runbook "backups" {
   script      = "backups.lua"
 
   argument "hours" {
-    description = "How old a backup may be."
+    description = "The maximum age of a guest's newest backup, in hours."
     type        = number
     default     = 26
   }
@@ -106,7 +106,7 @@ runbook "disks" {
   script      = "disks.lua"
 
   argument "life" {
-    description = "The percentage of its life that a disk must have left."
+    description = "The minimum remaining lifetime of a disk, in percent."
     type        = number
     default     = 20
   }
@@ -117,7 +117,7 @@ runbook "certificates" {
   script      = "certificates.lua"
 
   argument "days" {
-    description = "How long a certificate must stay valid."
+    description = "Report certificates that expire within this number of days."
     type        = number
     default     = 30
   }

@@ -12,11 +12,11 @@ cluster "prod" {
   node "pve3" { address = "192.0.2.83" }
 }
 
-# In the tests, this is the system inside a container.
+# The tests use this host to simulate the operating system inside a container.
 host "web" { address = "192.0.2.91" }
 
 runbook "form" {
-  description = "Make the cluster, or add a node to it"
+  description = "Create the cluster, or add a node to it"
   cluster     = cluster.prod
 
   task "cluster_create" "form" {}

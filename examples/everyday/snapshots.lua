@@ -1,4 +1,4 @@
--- Snapshots the guests with a tag before an update, and keeps only the newest such snapshots.
+-- Snapshots all guests that have a given tag, and keeps only the newest snapshots that this script created.
 --   pxrun run snapshots.lua -- tag=prod [keep=3]
 local tag = args.tag or fail("choose the guests with tag=NAME")
 local keep = tonumber(args.keep or 3)
@@ -6,7 +6,7 @@ if not keep or keep < 1 then fail("keep must be at least 1") end
 local guests = cluster():guests({tag = tag, template = false})
 if #guests == 0 then fail("no guest has the tag " .. tag) end
 
--- A step, so that a resumed run uses the same name.
+-- The result of a step is recorded, so a resumed run uses the same snapshot name.
 local name = step("name", function() return "update-" .. time.format(time.now(), "20060102-1504") end)
 for _, g in ipairs(guests) do
   g:snapshot(name, {description = "before an update"})

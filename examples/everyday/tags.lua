@@ -1,6 +1,6 @@
--- Adds a tag, removes one, or with both renames one. Other tags stay.
+-- Adds or removes a tag. To rename a tag, set both add and remove. Other tags are not changed.
 --   pxrun run tags.lua -- [add=prod] [remove=test] [name='web*'] [pool=shop]
-if not (args.add or args.remove) then fail("say add=TAG, remove=TAG or both") end
+if not (args.add or args.remove) then fail("specify add=TAG, remove=TAG or both") end
 
 for _, g in ipairs(cluster():guests({name = args.name, pool = args.pool, tag = args.remove})) do
   local tags = list.filter(g.tags, function(tag) return tag ~= args.remove end)

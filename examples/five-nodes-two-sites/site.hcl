@@ -1,38 +1,38 @@
-# Five nodes on two sites, three and two, that keep running when either site is lost: the guests of the lost site start on the other one, on disks that are there
-# already. Try it in this folder:
+# Five nodes in two locations keep running when either location is lost. Site a has three nodes, and site b has two. The guests of a lost site
+# start on the other site, which already has a copy of their disks. Try it in this folder:
 #
 #   pxrun apply --lab
 #
-# Why there is a sixth, small node. The surviving part needs a majority, of votes in the cluster and of monitors in Ceph, and of five the site with three has it
-# alone: without that site the other two lose quorum. A third site must break the tie, and a QDevice there is not enough:
+# Why is there a sixth, small node? The surviving nodes need a majority of the cluster's votes and of the Ceph monitors. With five nodes, site b
+# would lose quorum when site a fails. A third site must break the tie, and a QDevice alone is not enough:
 #
-#   - Proxmox VE sets no QDevice up for an odd number of nodes. Forced to, it would give the arbiter four votes of nine, so that when the arbiter is down no node
-#     may fail any more. The module qdevice refuses that.
-#   - Ceph counts monitors, not votes, and a QDevice is not a monitor. The tie-breaking one must run on a node of the cluster on the third site.
+#   - Proxmox VE does not set up a QDevice for an odd number of nodes. If forced, it gives the QDevice four of nine votes, so no node may fail
+#     while the QDevice host is down. The qdevice module refuses this setup.
+#   - Ceph counts monitors, not votes, and a QDevice is not a monitor. The tie-breaking monitor must run on a cluster node at the third site.
 #
-# So the third site has a small node, which carries that monitor and neither guests nor disks. Six is an even number: a QDevice is allowed. Seven votes, four
-# needed:
+# The third site therefore has a small node, the witness, which runs that monitor and has no guests or OSDs. With six nodes, a QDevice is allowed.
+# The cluster has seven votes and needs four for quorum:
 #
-#   lost            left                              votes
-#   site a          2 of b, the witness, the arbiter  4
-#   site b          3 of a, the witness, the arbiter  5
+#   lost            remaining                         votes
+#   site a          2 of b, the witness, the QDevice  4
+#   site b          3 of a, the witness, the QDevice  5
 #   the third site  3 of a, 2 of b                    5
-#   the arbiter     all six nodes                     6
+#   the QDevice     all six nodes                     6
 #
-# Without the arbiter the loss of site a would leave three of six votes, and the cluster would lose quorum.
-# A seventh node takes the arbiter's vote, so it belongs on site b: with four of seven, site a could not be lost.
+# Without the QDevice, the loss of site a would leave three of six votes, and the cluster would lose quorum.
+# A seventh node would replace the QDevice. Add it to site b: if site a had four of the seven votes, the loss of site a would stop the cluster.
 #
-# The witness speaks corosync with the others: that takes a round trip below 10 ms to the third site, better below 5. Where it is farther away, build 2 + 2 nodes
-# and a QDevice, which tolerates far more latency, and replicate guests' disks in place of Ceph.
+# The witness runs corosync, so the round-trip time to the third site must be below 10 ms, and ideally below 5 ms. If the latency is higher, use
+# 2 + 2 nodes and a QDevice, which tolerates far more latency. Use storage replication instead of Ceph in that case.
 
 variable "ceph_network" {
   default     = "10.0.3.0/24"
-  description = "Where clients and monitors talk, on all three sites."
+  description = "The network for Ceph clients and monitors, on all three sites."
 }
 
 variable "ceph_cluster_network" {
   default     = "10.0.4.0/24"
-  description = "Where OSDs copy to each other, between the two sites with disks."
+  description = "The network for OSD replication, between the two sites with disks."
 }
 
 cluster "stretched" {
@@ -41,7 +41,7 @@ cluster "stretched" {
     host_keys = "strict"
   }
 
-  # site determines where guests are placed. Each site's links are on switches of their own.
+  # vars.site determines where guests are placed. Each site has its own switches for the links.
   node "a1" {
     address = "192.0.2.61"
     links   = ["10.0.1.61", "10.0.2.61"]
@@ -91,7 +91,7 @@ cluster "stretched" {
   }
 }
 
-# A small Debian host beside the witness, which belongs to no cluster.
+# The QDevice host: a small Debian host at the third site. It is not a cluster member.
 host "arbiter" {
   address = "192.0.2.82"
 }
@@ -99,7 +99,7 @@ host "arbiter" {
 locals {
   nodes = cluster.stretched.nodes
 
-  # Priorities of guests that belong on a site: its own nodes first, then the other site's, and never the witness.
+  # HA node priorities: a guest prefers the nodes of its own site, then the nodes of the other site. It never runs on the witness.
   prefer_a = { for n in local.nodes : n.name => n.vars.site == "a" ? 2 : 1 if n.vars.site != "c" }
   prefer_b = { for n in local.nodes : n.name => n.vars.site == "b" ? 2 : 1 if n.vars.site != "c" }
 }
@@ -119,16 +119,16 @@ runbook "site" {
 
   task "qdevice" "arbiter" {
     arbiter = host.arbiter
-    ensure  = length(cluster.nodes) % 2 == 0 ? "present" : "absent" # an odd number of nodes takes none
+    ensure  = length(cluster.nodes) % 2 == 0 ? "present" : "absent" # no QDevice for an odd number of nodes
   }
 
-  # Two monitors on each site and the fifth on the witness: three are left whichever site is lost.
+  # Sites a and b have two monitors each, and the witness has the fifth. At least three monitors remain if any one site is lost.
   #
-  # Four copies, two on each site, on hosts of their own, and two are enough to write: whichever site is lost, the other one has all data and keeps running. Ceph knows
-  # of sites by the crush block, and the pool's rule takes two hosts of each. A third host with OSDs on either site changes nothing about that.
+  # The pool keeps four copies on different hosts, two per site, and needs two copies to accept writes. If a site is lost, the other site has all data and
+  # keeps running. The crush block defines the sites. The pool's rule selects two hosts per site, even if a site has a third host with OSDs.
   #
-  # size and min_size of the task are for pools that Ceph makes by itself, such as the managers'. These spread over hosts, not over sites: on four hosts with OSDs
-  # each has a copy.
+  # The task's own size and min_size apply to pools that Ceph creates automatically, such as the manager pool. These pools are spread over hosts,
+  # not over sites. With four OSD hosts, each host has one copy.
   task "ceph_init" "storage" {
     network         = var.ceph_network
     cluster_network = var.ceph_cluster_network
@@ -182,7 +182,7 @@ runbook "site" {
     state     = "started"
   }
 
-  # They return when their site does.
+  # The guests migrate back when their site is available again.
   task "ha_group" "site-a" {
     nodes      = local.prefer_a
     resources  = ["vm:100"]

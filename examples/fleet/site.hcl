@@ -49,10 +49,10 @@ schedule "weekly" {
 
 variable "soak" {
   default     = "36h"
-  description = "How long a wave must run well before the next begins."
+  description = "How long a wave must stay healthy before the next wave starts."
 }
 
-# Guests move only when an update needs that.
+# Guests migrate only if an update requires a drain.
 defaults "rolling_upgrade" {
   drain = "auto"
 }

@@ -1,5 +1,5 @@
-# Four nodes with Proxmox VE 8 and an arbiter. Four votes are even: two halves that do not see each other would both lose quorum. The same files work on
-# Proxmox VE 9: what is an HA group here is a rule there. Try it in this folder:
+# Four nodes with Proxmox VE 8 and a QDevice. Without the QDevice, both halves of a split cluster would lose quorum. The same files work on
+# Proxmox VE 9, where the HA group becomes an HA rule. Try it in this folder:
 #
 #   pxrun apply --lab --lab-pve 8.4.14
 
@@ -32,7 +32,7 @@ cluster "quad" {
   }
 }
 
-# Any small Debian host that fails independently of the nodes.
+# The QDevice host: any small Debian host that does not depend on the nodes.
 host "arbiter" {
   address = "192.0.2.40"
 }
@@ -58,10 +58,10 @@ runbook "site" {
     nodes = cluster.quad.nodes
   }
 
-  # Five votes, three needed: two nodes may be down, or one and the arbiter.
+  # Quorum needs three of five votes. The cluster tolerates the loss of two nodes, or of one node and the QDevice host.
   task "qdevice" "arbiter" {
     arbiter = host.arbiter
-    ensure  = length(cluster.nodes) % 2 == 0 ? "present" : "absent" # an odd number of nodes takes none
+    ensure  = length(cluster.nodes) % 2 == 0 ? "present" : "absent" # no QDevice for an odd number of nodes
   }
 
   # A node that is shut down or rebooted migrates its guests first, over a dedicated network.
@@ -95,7 +95,7 @@ runbook "site" {
     max_restart = 2
   }
 
-  # It runs in the left rack, and in the right one when that is down.
+  # The guest runs in the left rack, and fails over to the right rack.
   task "ha_group" "app" {
     nodes     = local.left_first
     resources = ["vm:100"]

@@ -1,8 +1,8 @@
 runbook "access" {
-  description = "Who may reach the node, and a token for a dashboard"
+  description = "Restrict access to the node, and create a token for a dashboard"
   cluster     = cluster.home
 
-  # Proxmox VE opens SSH and the web interface to the set "management". The plan proves that pxrun still gets in.
+  # Proxmox VE allows SSH and the web interface from the IP set "management". The plan checks that pxrun can still log in.
   task "firewall" "datacenter" {
     ip_set "management" { entries = [local.lan] }
     rule {
@@ -12,13 +12,13 @@ runbook "access" {
     }
   }
 
-  # The user has no password, so nobody can sign in as it.
+  # This user has no password and cannot sign in.
   task "user" "dashboard" { id = "dashboard@pve" }
 
-  # To get the secret, add secret_file.
+  # To save the token's secret, add secret_file.
   task "api_token" "widget" { id = "${task.dashboard.id}!widget" }
 
-  # A token has only the rights that both it and its user have.
+  # A permission applies only if both the token and its user have it.
   task "acl" "read_only" {
     path   = "/"
     roles  = ["PVEAuditor"]

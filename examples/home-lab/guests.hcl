@@ -13,7 +13,7 @@ runbook "guests" {
     image    = task.container_image.volume
     ssh_keys = [file("admin.pub")]
     on_boot  = true
-    startup  = { order = 1 } # the others need names
+    startup  = { order = 1 } # starts first, because the other guests need DNS
     rootfs {
       storage = "ssd"
       size    = "4G"
@@ -32,7 +32,7 @@ runbook "guests" {
 
   task "vm" "apps" {
     id      = 201
-    cpu     = "host" # it never migrates, so it can have all of the CPU's features
+    cpu     = "host" # this VM never migrates, so it can use all CPU features
     cores   = 2
     memory  = "4G"
     on_boot = true
@@ -51,7 +51,7 @@ runbook "guests" {
   task "backup_job" "nightly" {
     schedule      = "02:00"
     storage       = "nas"
-    all           = true # also guests that you add by hand
+    all           = true # includes guests that you add manually
     compress      = "zstd"
     repeat_missed = true
     prune_backups = "keep-daily=7,keep-weekly=4"

@@ -2,7 +2,7 @@ runbook "node" {
   description = "Network, packages, storages and mail of the node"
   cluster     = cluster.home
 
-  # If pxrun cannot reach the node afterwards, the node reverts the change by itself.
+  # If pxrun cannot reach the node afterwards, the node reverts the change automatically.
   task "network" "interfaces" {
     bridge "vmbr0" {
       vlan_aware = true # so that a guest can join another VLAN, such as that of smart home devices
@@ -29,7 +29,7 @@ runbook "node" {
     disks = self.vars.disks
   }
 
-  # With a second node in site.hcl, the two become a cluster.
+  # If you add a second node to site.hcl, the two nodes form a cluster.
   task "cluster_create" "form" { when = length(cluster.nodes) > 1 }
   task "node_join" "members" { when = length(cluster.nodes) > 1 }
 
@@ -59,6 +59,6 @@ runbook "node" {
 
   task "notification_matcher" "problems" {
     targets        = [task.provider.id]
-    match_severity = ["warning", "error", "unknown"] # mail to root, as from ZFS and smartd, is unknown
+    match_severity = ["warning", "error", "unknown"] # mail to root (ZFS, smartd) has the severity "unknown"
   }
 }

@@ -25,19 +25,19 @@ cluster "home" {
   }
 }
 
-# No task runs on it. Listed here, it also exists in the lab.
+# No task runs on this host. It is declared so that the lab simulates it.
 host "nas" { address = "192.0.2.20" }
 
-# The files hold placeholders, which are enough for the lab. Neither opens this node.
+# These files contain placeholders, which are enough for the lab. Neither secret gives access to this node.
 # Keep real secrets out of version control: use age_file, command or env instead of file.
 secret "smtp" { file = "secrets/smtp" }
 secret "mail_url" { file = "secrets/mail-url" }
 
-# Each part is a runbook in the file of its name. One plan covers them all.
+# Each task calls a runbook from the file with the same name. One plan covers all these runbooks.
 runbook "site" {
-  description = "Everything that must be true of the node"
+  description = "The complete configuration of the node"
   cluster     = cluster.home
-  plain_names = true # objects are named after their tasks alone, without "guests."
+  plain_names = true # object names do not get a prefix such as "guests."
 
   task "node" "node" {}
   task "guests" "guests" {}
@@ -53,7 +53,7 @@ schedule "upgrade" {
   arguments = { policy = "shutdown", containers = "shutdown" }
 }
 
-# Changes nothing. It reports what differs from these files.
+# This schedule changes nothing. It reports differences between the node and these files.
 schedule "drift" {
   runbook  = runbook.site
   action   = "drift"
@@ -61,10 +61,10 @@ schedule "drift" {
   timezone = local.timezone
 }
 
-# What pxrun reports: drift, and runs that need a person.
+# Notifications from pxrun: drift, and runs that need your attention.
 notify "me" { url = secret.mail_url }
 
-# Guests move only when an update needs that.
+# Guests migrate only if an update requires a drain.
 defaults "rolling_upgrade" {
   drain = "auto"
 }

@@ -1,5 +1,5 @@
--- Upgrades the nodes one after the other: the canaries first, then the one with the fewest guests, and none that is
--- too busy. The argument max_load sets the limit.
+-- Upgrades one node at a time: first the canaries, then the nodes with the fewest guests. The script waits while a
+-- node is too busy. The argument max_load sets the load limit.
 
 local max_load = tonumber(args.max_load or 8)
 
@@ -7,7 +7,7 @@ local function load(node)
   return tonumber(regex.match(node:read("/proc/loadavg"), [[^(\S+)]])[1])
 end
 
--- The order is kept, since guests move while the nodes are worked on: a resumed run uses the same order.
+-- Record the order in a step. A resumed run then uses the same order, even though guests have migrated.
 local order = step("order", function()
   local guests = {}
   for _, guest in ipairs(cluster():guests()) do
@@ -25,7 +25,7 @@ local order = step("order", function()
   return nodes
 end)
 
--- All nodes at once; nothing is installed yet.
+-- Runs on all nodes in parallel. Nothing is installed yet.
 task("packages_download")
 
 for _, place in ipairs(order) do

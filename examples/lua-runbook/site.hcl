@@ -23,14 +23,14 @@ runbook "patch" {
   script      = "patch.lua"
 
   argument "max_load" {
-    description = "A node waits until its load is below this."
+    description = "Wait until a node's load is below this value before upgrading the node."
     type        = number
     default     = 8
   }
 }
 
 runbook "site" {
-  description = "Make the cluster, to try it"
+  description = "Create the cluster, to try this example"
   cluster     = cluster.prod
 
   task "repository" "packages" {

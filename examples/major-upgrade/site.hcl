@@ -25,7 +25,7 @@ host "nas" { address = "192.0.2.89" }
 
 variable "pause" {
   default     = "after_first"
-  description = "When to wait for approval. Give the first node a day before the others follow."
+  description = "When to wait for approval. Let the first node run for a day before you upgrade the other nodes."
 }
 
 variable "soak" {
@@ -45,7 +45,7 @@ runbook "to_nine" {
     pause      = var.pause
     soak       = var.soak
 
-    # The plan gives the names. The answers are yours, and appear in the report.
+    # The plan lists the names of the required decisions. Write your own answers here. They appear in the report.
     decided = {
       console = "IPMI works on all three nodes"
       backups = "nightly to another site; vm 100 was restored as a test"
@@ -62,7 +62,7 @@ hook "major_upgrade" "after_reboot" {
 }
 
 runbook "form" {
-  description = "Create the cluster, to try it"
+  description = "Create the cluster, to try this example"
   cluster     = cluster.prod
 
   task "repository" "packages" {

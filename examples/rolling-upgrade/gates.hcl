@@ -1,5 +1,5 @@
-# A node with a database member waits until the script confirms that the others can do without it. The script runs again when the node
-# is back. The gate applies to every rolling block that goes over the nodes, the built-in one too; nothing else has to name it.
+# Before work on a node with a database member, pxrun waits until the script confirms that all members are running. The script runs again after
+# the work. The gate applies automatically to every rolling block over the nodes, including the built-in upgrade.
 gate "database" {
   guests = tag("database")
   script = "gates/members_run.lua"

@@ -26,16 +26,16 @@ host "nas" { address = "192.0.2.79" }
 
 variable "hours" {
   default     = null
-  description = "When nodes may be begun, such as \"sat,sun 01:00-06:00\"; null is always."
+  description = "When a node's upgrade may start, such as \"sat,sun 01:00-06:00\"; null means at any time."
 }
 
 variable "soak" {
   default     = "5m"
-  description = "How long to look on after a node, before the next."
+  description = "How long to watch an upgraded node before upgrading the next node."
 }
 
 runbook "weekly" {
-  description = "Upgrade the nodes while the guests run on"
+  description = "Upgrade the nodes while the guests keep running"
   cluster     = cluster.prod
 
   # The built-in runbook, with a policy for guests that cannot migrate live. `pxrun runbooks args rolling_upgrade` shows all its arguments.
@@ -48,9 +48,9 @@ runbook "weekly" {
   }
 }
 
-# Hooks add tasks to the built-in runbook. A hook that fails stops the run there.
+# Hooks add tasks to the built-in runbook. If a hook fails, the run stops.
 hook "rolling_upgrade" "before_drain" {
-  # The database has a replica on another node; the node is not touched before it has caught up.
+  # The database has a replica on another node. Wait until the replica has caught up before changing this node.
   task "command" "replica" {
     run       = "test ! -e /run/replica-behind"
     read_only = true
@@ -69,7 +69,7 @@ hook "rolling_upgrade" "between_nodes" {
 }
 
 runbook "form" {
-  description = "Make the cluster, to try it"
+  description = "Create the cluster, to try this example"
   cluster     = cluster.prod
 
   task "repository" "packages" {
@@ -112,7 +112,7 @@ runbook "form" {
   }
 }
 
-# Guests move only when an update needs that.
+# Guests migrate only if an update requires a drain.
 defaults "rolling_upgrade" {
   drain = "auto"
 }

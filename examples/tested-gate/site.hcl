@@ -1,5 +1,5 @@
 # A database with a replica on another node. A custom gate keeps a node from being upgraded while the replica lags
-# behind; gates/replicas_test.lua proves that it does, on simulated nodes:
+# behind. gates/replicas_test.lua tests the gate on simulated nodes:
 #
 #   pxrun test
 
@@ -35,13 +35,13 @@ hook "rolling_upgrade" "before_drain" {
   }
 }
 
-# Guests move only when an update needs that.
+# Guests migrate only if an update requires a drain.
 defaults "rolling_upgrade" {
   drain = "auto"
 }
 
 runbook "form" {
-  description = "Make the cluster, or add a node to it"
+  description = "Create the cluster, or add a node to it"
   cluster     = cluster.prod
 
   task "cluster_create" "form" {}

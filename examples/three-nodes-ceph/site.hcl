@@ -1,16 +1,16 @@
-# Three fresh Proxmox VE nodes become a hyper-converged cluster: two corosync links on networks of their own, Ceph with three monitors and OSDs whose
+# Three fresh Proxmox VE nodes become a hyper-converged cluster: two corosync links on dedicated networks, Ceph with three monitors and OSDs whose
 # databases are on NVMe, a pool for guests, a CephFS, and a guest under HA that any node can take over. Try it in this folder:
 #
 #   pxrun apply --lab
 
 variable "ceph_network" {
   default     = "10.0.3.0/24"
-  description = "Where clients and monitors talk."
+  description = "The network for Ceph clients and monitors."
 }
 
 variable "ceph_cluster_network" {
   default     = "10.0.4.0/24"
-  description = "Where OSDs copy to each other."
+  description = "The network for OSD replication."
 }
 
 cluster "lab" {
@@ -19,8 +19,8 @@ cluster "lab" {
     host_keys = "strict"
   }
 
-  # Disks are named by their paths in /dev/disk/by-id, which are stable. vars are the addresses in Ceph's networks: pxrun finds them on the nodes by
-  # itself; written down, they exist in the lab too.
+  # Disks are specified by their stable paths in /dev/disk/by-id. vars contains the addresses in Ceph's networks. pxrun detects these addresses on
+  # real nodes. They are listed here so that the lab has them too.
   node "pve1" {
     address = "192.0.2.11"
     links   = ["10.0.1.1", "10.0.2.1"]
@@ -96,7 +96,7 @@ runbook "site" {
     state     = "started"
   }
 
-  # It runs on pve1, and on pve2 or pve3 when that one is down.
+  # The guest runs on pve1, and fails over to pve2 or pve3.
   task "ha_group" "databases" {
     nodes     = { pve1 = 2, pve2 = 1, pve3 = 1 }
     resources = ["vm:100"]

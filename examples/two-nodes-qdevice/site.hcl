@@ -1,4 +1,4 @@
-# Two nodes that share their guests' disks over NFS, and an arbiter. It decides which one keeps quorum when they lose contact.
+# Two nodes with shared NFS storage and a QDevice. The QDevice decides which node keeps quorum when the nodes lose contact.
 #
 #   pxrun plan check --lab
 #   pxrun apply form --lab
@@ -14,13 +14,13 @@ cluster "pair" {
   }
 }
 
-# In another room: it must not fail together with the nodes.
+# Put the QDevice host in another room, so that it does not fail together with the nodes.
 host "arbiter" { address = "192.0.2.50" }
 
 host "nas" { address = "192.0.2.60" }
 
 runbook "check" {
-  description = "Are the nodes fit for a cluster?"
+  description = "Check that the nodes can form a cluster"
   cluster     = cluster.pair
 
   task "preflight" "ready" {
@@ -33,12 +33,12 @@ runbook "check" {
 }
 
 runbook "form" {
-  description = "Make them one."
+  description = "Create the cluster"
   cluster     = cluster.pair
 
   task "preflight" "ready" {}
 
-  # A fresh installation reads the enterprise repositories, which need a subscription.
+  # A fresh installation uses the enterprise repositories, which need a subscription.
   task "repository" "packages" {
     hosts        = cluster.pair.nodes
     pve          = "no-subscription"
@@ -58,10 +58,10 @@ runbook "form" {
     nodes = cluster.pair.nodes
   }
 
-  # With two votes the loss of one node stops the other. The arbiter's is the third.
+  # With only two votes, the cluster loses quorum when one node fails. The QDevice adds a third vote.
   task "qdevice" "third_vote" {
     arbiter = host.arbiter
-    ensure  = length(cluster.nodes) % 2 == 0 ? "present" : "absent" # an odd number of nodes takes none
+    ensure  = length(cluster.nodes) % 2 == 0 ? "present" : "absent" # no QDevice for an odd number of nodes
   }
 
   task "storage" "shared" {
@@ -80,7 +80,7 @@ runbook "form" {
 }
 
 runbook "survivor" {
-  description = "The right node is lost for good: take it out, so that the left one goes on alone."
+  description = "Remove the permanently lost right node, so that the left node continues alone"
   cluster     = cluster.pair
 
   task "node_remove" "lost" {

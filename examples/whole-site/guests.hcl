@@ -65,7 +65,7 @@ runbook "guests" {
     state     = "started"
   }
 
-  # One node's failure must not take both web servers.
+  # Keep the web servers on different nodes, so that one node failure does not stop both.
   task "ha_rule" "web-apart" {
     type      = "resource-affinity"
     affinity  = "negative"
@@ -75,7 +75,7 @@ runbook "guests" {
   task "backup_job" "nightly" {
     schedule      = "01:00"
     storage       = "pbs"
-    all           = true # also guests that somebody adds by hand
+    all           = true # includes guests that are added manually
     prune_backups = "keep-daily=7,keep-weekly=4,keep-monthly=6"
     newest_within = "26h"
     on_stale      = "warn" # a failed backup must not block other changes

@@ -4,7 +4,7 @@ locals {
   gateway  = "192.0.2.1"
   dns      = ["192.0.2.53"]
 
-  office_network = "198.51.100.0/24" # where the admins sit
+  office_network = "198.51.100.0/24" # the admins' network
   ceph_network   = "10.0.3.0/24"
   guest_network  = "203.0.113.0/24"
   guest_vlan     = 30
@@ -32,6 +32,6 @@ cluster "office" {
   }
 }
 
-# No task runs on these two. Listed here, they also exist in the lab.
+# No task runs on these two hosts. They are declared so that the lab simulates them.
 host "nas" { address = "192.0.2.21" }
 host "pbs" { address = "192.0.2.22" }

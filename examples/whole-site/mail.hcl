@@ -1,7 +1,7 @@
-# What pxrun reports: drift, and runs that need a person.
+# Notifications from pxrun: drift, and runs that need your attention.
 notify "ops" { url = secret.mail_url }
 
-# What Proxmox VE reports: failed backups, fencing, disks.
+# Notifications from Proxmox VE: failed backups, fencing and disk problems.
 runbook "mail" {
   description = "Send the warnings and errors of Proxmox VE to the admins"
   cluster     = cluster.office
@@ -17,6 +17,6 @@ runbook "mail" {
 
   task "notification_matcher" "problems" {
     targets        = [task.relay.id]
-    match_severity = ["warning", "error", "unknown"] # mail to root, as from smartd, is unknown
+    match_severity = ["warning", "error", "unknown"] # mail to root (smartd) has the severity "unknown"
   }
 }

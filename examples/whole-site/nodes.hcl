@@ -2,7 +2,7 @@ runbook "nodes" {
   description = "Network, packages and clocks of the nodes, and the cluster"
   cluster     = cluster.office
 
-  # One node after the other. A node that pxrun cannot reach afterwards reverts the change by itself.
+  # Changes one node at a time. If pxrun cannot reach a node afterwards, the node reverts the change automatically.
   task "network" "interfaces" {
     bond "bond0" {
       members = ["nic0", "nic1"]
@@ -15,7 +15,7 @@ runbook "nodes" {
       gateway    = local.gateway
     }
 
-    # Corosync needs low latency, so its first link has a NIC to itself. The second is the fallback.
+    # Corosync needs low latency, so its first link has a dedicated NIC. The second link is the fallback.
     interface "nic2" { address = "${self.links[0]}/24" }
     vlan "vmbr0.20" { address = "${self.links[1]}/24" }
 

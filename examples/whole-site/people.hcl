@@ -47,13 +47,13 @@ runbook "people" {
     groups = ["developers"]
   }
 
-  # A read-only token for monitoring. Its user has no password, so nobody can sign in as it.
+  # A read-only token for monitoring. Its user has no password and cannot sign in.
   task "user" "monitoring" { id = "monitoring@pve" }
 
-  # To get the secret, add secret_file.
+  # To save the token's secret, add secret_file.
   task "api_token" "exporter" { id = "${task.monitoring.id}!exporter" }
 
-  # A token has only the rights that both it and its user have.
+  # A permission applies only if both the token and its user have it.
   task "acl" "read_only" {
     path   = "/"
     roles  = ["PVEAuditor"]

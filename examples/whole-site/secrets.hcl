@@ -1,4 +1,4 @@
-# The files hold placeholders, which are enough for the lab. Each is a login to another system: none opens this cluster.
+# These files contain placeholders for the lab. The secrets are for other systems, and give no access to this cluster.
 # Keep real secrets out of version control: use age_file, command or env instead of file.
 
 secret "pbs" { file = "secrets/pbs" }

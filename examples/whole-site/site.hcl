@@ -9,13 +9,13 @@
 #   pxrun schedule run upgrade --lab
 #   pxrun lab down
 #
-# For your own cluster, change inventory.hcl and secrets.hcl, put your key into admin.pub, and read the rest once.
+# For your own cluster, change inventory.hcl and secrets.hcl, put your key into admin.pub, and review the other files.
 
-# Each part is a runbook in the file of its name. One plan covers them all.
+# Each task calls a runbook from the file with the same name. One plan covers all these runbooks.
 runbook "site" {
-  description = "Everything that must be true of the cluster"
+  description = "The complete configuration of the cluster"
   cluster     = cluster.office
-  plain_names = true # a pool is production, not guests.production
+  plain_names = true # a pool is named "production", not "guests.production"
 
   task "nodes" "nodes" {}
   task "security" "security" {}
@@ -33,7 +33,7 @@ schedule "upgrade" {
   arguments = { bring_home = "moved" }
 }
 
-# Changes nothing. It reports what differs from these files, and objects that they do not declare.
+# This schedule changes nothing. It reports differences from these files, and objects that the files do not declare.
 schedule "drift" {
   runbook    = runbook.site
   action     = "drift"
@@ -42,7 +42,7 @@ schedule "drift" {
   timezone   = local.timezone
 }
 
-# Guests move only when an update needs that.
+# Guests migrate only if an update requires a drain.
 defaults "rolling_upgrade" {
   drain = "auto"
 }

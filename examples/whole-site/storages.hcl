@@ -11,7 +11,7 @@ runbook "storages" {
     pool "vm" { storage = true }
   }
 
-  # The installer's storages, so that the drift report knows them.
+  # The installer's default storages. They are declared so that the drift report does not list them.
   task "storage" "local" {
     type = "dir"
     path = "/var/lib/vz"

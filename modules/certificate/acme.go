@@ -205,7 +205,7 @@ func unused(ctx context.Context, s *reconcile.Session, a acmeArgs, removals []mo
 			}
 			if i := slices.IndexFunc(config.domains, uses); i >= 0 {
 				return &module.Refusal{
-					Gate: c.Summary, Saw: fmt.Sprintf("%s needs it to renew %s", name, config.domains[i].name),
+					Gate: c.Summary, Saw: fmt.Sprintf("%s needs this account or plugin to renew %s", name, config.domains[i].name),
 					Want: "no node that uses it", Fix: fmt.Sprintf("add %s = [] to domains, or first switch the node to another account or plugin", name),
 				}
 			}

@@ -185,7 +185,7 @@ func (n *node) planRemoval(allow []string) []module.Change {
 		return []module.Change{n.restartChange(certificateID(n.name), n.own, allow)}
 	}
 	c := n.change(api.Call{Method: http.MethodDelete}, n.own, allow)
-	c.Summary = fmt.Sprintf("remove the custom certificate of %s, and restart pveproxy with the node's own", n.name)
+	c.Summary = fmt.Sprintf("remove the custom certificate of %s, and restart pveproxy with the default certificate", n.name)
 	c.Action, c.Risk, c.Final = module.Delete, module.RiskDestructive, "the removal of a certificate's private key"
 	return []module.Change{c}
 }

@@ -162,19 +162,19 @@ func (c chain) flaws(now time.Time, names []string) (flaws []flaw) {
 		which := fmt.Sprintf("certificate %d of the chain (%q)", i+1, cert.Subject)
 		if now.After(cert.NotAfter) {
 			flaws = append(flaws, flaw{"expired", which + " expired on " + day(cert.NotAfter),
-				"a valid certificate", "renew it"})
+				"a valid certificate", "renew the certificate"})
 		}
 		if now.Before(cert.NotBefore) {
 			flaws = append(flaws, flaw{"not_yet_valid", which + " is not valid before " + day(cert.NotBefore),
 				"a valid certificate", "wait, or correct the clock of this machine"})
 		}
 		if i > 0 && !issued(cert, c[i-1]) {
-			flaws = append(flaws, flaw{"chain_order", which + " has not issued the one before it",
+			flaws = append(flaws, flaw{"chain_order", which + " is not the issuer of the previous certificate",
 				"the node's certificate first, then each issuer in turn", "reorder the chain, and remove unrelated certificates"})
 		}
 	}
 	if !slices.ContainsFunc(names, func(name string) bool { return c[0].VerifyHostname(name) == nil }) {
-		flaws = append(flaws, flaw{"other_name", c.String() + " has no alternative name that fits the node",
+		flaws = append(flaws, flaw{"other_name", c.String() + " has no subject alternative name that matches the node",
 			"one of " + strings.Join(names, ", "), "use this node's certificate"})
 	}
 	return flaws

@@ -270,7 +270,7 @@ func (n *node) readAgain(ctx context.Context, t module.Target) (files, error) {
 }
 
 func (n *node) changedMeanwhile(what string) error {
-	return n.refuse(flaw{"", "somebody else has changed " + what + " meanwhile", "no change since the plan was created",
+	return n.refuse(flaw{"", "somebody else has changed " + what + " in the meantime", "no change since the plan was created",
 		"plan and apply again"})
 }
 

@@ -31,9 +31,9 @@ const otherCA = "its certificate was not ordered from this CA"
 func (f files) whyOrder(want acmeConfig, issuer string) string {
 	switch {
 	case f.custom == nil:
-		return "it has none"
+		return "the node has no custom certificate"
 	case !slices.Equal(f.custom.names(), want.names()):
-		return "it has " + f.custom.String()
+		return "the node currently has " + f.custom.String()
 	case !strings.Contains(f.custom[0].Issuer.String(), issuer):
 		return fmt.Sprintf("its certificate is issued by %q", f.custom[0].Issuer)
 	case f.outdated == f.custom.fingerprint() || issued(f.custom[0], f.custom[0]):

@@ -10,7 +10,7 @@ local function run(name, ...)
   return r
 end
 
--- Runs a script with --check and then for real: the plan must be what happens.
+-- Runs a script with and without --check, and verifies that the changes match the plan.
 local function as_planned(name, ...)
   local plan = c:pxrun {"run", "../" .. name .. ".lua", "--check", "--", ...}
   expect.equal(plan.exit, 2)
@@ -29,7 +29,7 @@ test("inventory", function()
   expect.contains(r.output, "100,db,vm,pve2,running,1,2 GiB,false,a b")
 end)
 
-test("snapshots rotate, and those of others stay", function()
+test("snapshots rotate, and unrelated snapshots are kept", function()
   site {{id = 100, node = "pve2", tags = {"prod"}, disk = "shared:8,format=qcow2"}, {id = 101, node = "pve1"}}
   local g = cluster():guest(100)
   for _, name in ipairs {"manual", "update-1-1", "update-1-2"} do g:snapshot(name) end
@@ -77,7 +77,7 @@ test("container updates", function()
   expect.equal(cluster():guest(200):snapshots(), {})
 end)
 
-test("container updates finish what was cut off", function()
+test("container updates finish an interrupted installation", function()
   site({patchable}, {"libc"})
   c:fault("die", {phase = "apt:setup"})
   host("web"):run("apt-get update; apt-get -y upgrade", {check = false})

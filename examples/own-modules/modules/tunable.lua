@@ -12,7 +12,7 @@ return {
   summary = "Set a kernel setting, now and for the next boot",
   args = {
     key   = { doc = "The name of the setting.", example = "net.ipv4.ip_forward" },
-    value = { type = "integer", doc = "What it shall be." },
+    value = { type = "integer", doc = "The desired value." },
   },
 
   plan = function(host, args)

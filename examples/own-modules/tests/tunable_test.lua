@@ -1,6 +1,6 @@
 local forwarding = {key = "net.ipv4.ip_forward", value = 1}
 
-test("the setting holds now and after a restart", function()
+test("the setting applies now and after a reboot", function()
   local c = lab {site = ".."}
   local r = c:task("tunable", forwarding, {hosts = {"web1"}})
   expect.equal(r.exit, 0)
@@ -16,7 +16,7 @@ test("a file that somebody has changed is written again", function()
   expect.equal(#c:task("tunable", forwarding, {hosts = {"web1"}}).changes, 1)
 end)
 
-test("a value that is no number is refused", function()
+test("a value that is not a number is refused", function()
   local r = lab({site = ".."}):task("tunable", {key = "fs.file-max", value = "many"})
   expect.equal(r.exit, 3)
   expect.contains(r.output, "value")

@@ -1,7 +1,7 @@
--- The members of the database hold each other's data: while one of them is down, no other may move.
+-- The database members replicate each other's data. While one member is down, no other member may migrate.
 for _, guest in ipairs(guests) do
   if guest.status ~= "running" then
     retry(guest.name .. " on " .. guest.node .. " is " .. guest.status)
   end
 end
-pass("all that have the tag run: " .. #guests)
+pass("all tagged guests are running: " .. #guests)

@@ -1,4 +1,4 @@
-# A library: what every server of the company gets. It declares no hosts, and its paths start at this folder.
+# A library with the common configuration of all company servers. It declares no hosts. Paths are relative to this folder.
 
 locals {
   notice = "Local changes will be overwritten."

@@ -1,4 +1,4 @@
-# The second site uses single parts of the library: a gate script, a runbook, a module and a template.
+# The second site uses individual parts of the library: a gate script, a runbook, a module and a template.
 
 library "base" { source = "../baseline" }
 

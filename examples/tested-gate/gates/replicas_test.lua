@@ -9,19 +9,19 @@ end
 
 local gate = {script = "replicas.lua", args = {lag = "10"}, within = "1m"}
 
-test("replicas that are close open the gate", function()
+test("replicas with little lag open the gate", function()
   local r = site(3):task("gate", gate, {hosts = {"pve1"}})
   expect.equal(r.exit, 0)
   expect.equal(r.gates[1].saw, "at most 3s behind")
 end)
 
-test("a replica that lags keeps it closed", function()
+test("a replica that lags keeps the gate closed", function()
   local r = site(40):task("gate", gate, {hosts = {"pve1"}})
   expect.equal(r.exit, 6)
   expect.equal(r.gates[1].saw, "db1 is 40s behind")
 end)
 
-test("a replica that does not answer closes it", function()
+test("a replica that does not respond closes the gate", function()
   local c = site(3)
   c:power("db2", false)
   expect.equal(c:task("gate", gate, {hosts = {"pve1"}}).exit, 6)
@@ -35,9 +35,9 @@ test("no node is drained while a replica lags", function()
   expect.matches(c:host("pve1"):run("pveversion").stdout, [[^pve-manager/9\.1\.]])
 end)
 
-test("the upgrade goes on when the replica has caught up", function()
+test("the upgrade continues when the replica has caught up", function()
   local c = site(40)
-  -- The replica has caught up when the gate has asked it four times.
+  -- The replica catches up after the gate has queried it four times.
   c:host("db1"):write("/usr/local/bin/psql", [[#!/bin/sh
 echo >>/tmp/asked
 [ $(wc -l </tmp/asked) -gt 4 ] && echo 0 || echo 40

@@ -116,7 +116,7 @@ func (w *writer) write(share bool) Site {
 	}
 	nodes := w.writeHosts(share)
 	w.writeGroups()
-	const head = "# Imported from an Ansible inventory. Where groups set the same variable, a group wins over those that contain it.\n" +
+	const head = "# Imported from an Ansible inventory. If several groups set a variable, a child group overrides its parents.\n" +
 		"# Otherwise the later group wins.\n"
 	return Site{HCL: format(head, w.file), Hosts: len(w.entries), Nodes: nodes, Notes: w.allNotes()}
 }

@@ -40,8 +40,8 @@ func (s *session) cycleHung(ctx context.Context, run string, cut []event.Unfinis
 			s.note(h.Name + ": cannot power-cycle the node: " + err.Error())
 			continue
 		}
-		s.c.View.Info("Cycling the power of " + h.Name + ".")
-		done = append(done, h.Name+": did not respond after its reboot, so it was power-cycled through "+power.Address())
+		s.c.View.Info("Power-cycling " + h.Name + ".")
+		done = append(done, h.Name+": did not respond after its reboot, so it was power-cycled through its BMC at "+power.Address())
 		cut[i].Since = s.c.Now()
 	}
 	return done, nil

@@ -58,7 +58,7 @@ var ErrNoRunbook = errors.New("the files contain no runbook")
 type AmbiguousError struct{ Runbooks []string }
 
 func (e *AmbiguousError) Error() string {
-	return fmt.Sprintf("the files contain %d runbooks; name one of them", len(e.Runbooks))
+	return fmt.Sprintf("the files contain %d runbooks; specify one of them", len(e.Runbooks))
 }
 
 // ScriptError is why a script failed. Its run has reported that as a warning.

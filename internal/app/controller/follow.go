@@ -191,7 +191,7 @@ func (f *follower) result(run journal.Info) error {
 	}
 	log := filepath.Join(f.store.Folder(run.ID), journal.StderrLog)
 	if info, err := os.Stat(log); err == nil && info.Size() > 0 {
-		advice = "\nIts last messages: " + log
+		advice = "\nThe run's last messages are in: " + log
 	}
 	if !run.Urgent && f.c.resumable(run, Request{}) == nil {
 		advice += "\nTo continue: pxrun resume " + run.ID

@@ -36,7 +36,7 @@ func (c *Controller) Resume(ctx context.Context, word string, r Request, signals
 }
 
 // errOutdated says that the invocation must be read again.
-var errOutdated = Fail(engine.ExitRefused, errors.New("another controller has resumed the run meanwhile; try again"))
+var errOutdated = Fail(engine.ExitRefused, errors.New("another controller has resumed the run in the meantime; try again"))
 
 // Incomplete reports whether a run was approved, and stopped before it had done everything.
 func Incomplete(run journal.Info, hasPlan bool) bool {

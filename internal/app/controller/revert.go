@@ -237,5 +237,5 @@ func (c *Controller) nothingLeft(o Selection) {
 		c.View.Info("Nothing is left in place.")
 		return
 	}
-	c.View.Info("Nothing is left in place by " + strings.Join(o.Words, ", ") + ".")
+	c.View.Info("Nothing is left in place for " + strings.Join(o.Words, ", ") + ".")
 }

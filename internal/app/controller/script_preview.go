@@ -103,7 +103,7 @@ func (s *scriptRun) addFailure(ctx context.Context, plan *engine.Plan, failure e
 func noteChecking(tracker *preview.Tracker, script *lua.Script) {
 	for _, use := range script.Uses() {
 		if use.Name == "checking" {
-			gap := preview.Gap{File: use.At.Filename, Line: use.At.Start.Line, Why: "uses checking, so it acts differently in the run"}
+			gap := preview.Gap{File: use.At.Filename, Line: use.At.Start.Line, Why: "uses the variable `checking`, so the run may differ from the plan"}
 			_ = tracker.Note(gap, "") // this is no loop
 		}
 	}

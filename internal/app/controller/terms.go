@@ -53,6 +53,6 @@ func (s *session) checkSources(run journal.Info, asked Request) error {
 		s.c.View.Warn(text + ". The plan below uses the current files. Commands without a condition run again.")
 		return nil
 	}
-	return Fail(engine.ExitRefused, fmt.Errorf("%s\nFix: revert these changes, or review and approve a new plan: pxrun resume %s%s\n"+
+	return Fail(engine.ExitRefused, fmt.Errorf("%s\nFix: undo your edits, or review and approve a new plan: pxrun resume %s%s\n"+
 		"Override: pxrun resume --auto-approve --accept-changes", text, run.ID, s.c.Hint(s.req)))
 }

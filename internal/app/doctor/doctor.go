@@ -40,8 +40,8 @@ func failure(subject, detail, fix string) Finding {
 func (i Installation) Check(ctx context.Context) []Finding {
 	all := slices.Concat(i.checkProgram(), i.checkState(), i.checkSSH(ctx), i.checkServices(ctx))
 	if _, err := os.Stat("/etc/pve/local"); err == nil {
-		all = append(all, warning("machine", "this is a Proxmox VE node, and pxrun refuses to reboot the node that it runs on",
-			"upgrade this cluster from another machine, or from a VM that can migrate"))
+		all = append(all, ok("machine",
+			"this is a Proxmox VE node; to upgrade its cluster from here, see docs/guides/self-upgrade.md"))
 	}
 	return all
 }

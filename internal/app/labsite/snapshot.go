@@ -45,7 +45,8 @@ func sameNodes(s *snapshot.Snapshot, site *inventory.Site) error {
 	for _, c := range site.Clusters {
 		for _, name := range c.Nodes {
 			if _, ok := s.Node(name); !ok {
-				return controller.Invalid("node %q of the site is not in the snapshot of cluster %q: the files and the snapshot are of different clusters, or the node has not joined yet.\nTake the snapshot again: pxrun snapshot", name, s.Cluster)
+				return controller.Invalid("node %q of the site is not in the snapshot of cluster %q: "+
+					"the files and the snapshot describe different clusters, or the node has not joined yet.\nTake the snapshot again: pxrun snapshot", name, s.Cluster)
 			}
 		}
 	}

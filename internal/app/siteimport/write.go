@@ -61,7 +61,7 @@ func Write(ctx context.Context, f *Found, l Login, try Planner) (text []byte, no
 	file := hclwrite.NewEmptyFile()
 	w := &writer{Found: f, root: file.Body(), tasks: map[string]int{}}
 	w.nameCluster()
-	w.comment(w.root, "Written by pxrun import. It matches the current cluster, so its plan has no changes. You can edit this file.")
+	w.comment(w.root, "Written by pxrun import. It matched the cluster at the time of the import. You can edit this file.")
 	w.inventory(l)
 	w.arbiter()
 	w.root.AppendNewline()

@@ -329,7 +329,7 @@ func connectAdvice(ep endpoint, err error) string {
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return "the host is up, but nothing listens on that port: check whether sshd runs and on which port"
 	case errors.Is(err, syscall.EHOSTUNREACH):
-		return "no response from that address: check whether the host has power (its console or management controller) and is on its network"
+		return "no response from that address: check whether the host has power (its console or BMC) and is on its network"
 	case errors.Is(err, syscall.ENETUNREACH):
 		return "this machine has no route to that network: ip route get " + ep.address
 	case errors.Is(err, syscall.ETIMEDOUT):

@@ -22,22 +22,22 @@ const (
 // Put streams a file to a temporary name beside its path and renames it into place.
 func (c *conn) Put(ctx context.Context, f transport.File) error {
 	if !path.IsAbs(f.Path) || strings.HasSuffix(f.Path, "/") || strings.ContainsRune(f.Path, 0) {
-		return fmt.Errorf("put %q: the path must be absolute and name a file", f.Path)
+		return fmt.Errorf("cannot upload %q: the path must be absolute and name a file", f.Path)
 	}
 	// A small text goes through the shared shell: one round trip and no session.
 	start, err := io.ReadAll(io.LimitReader(f.Content, inlineStdin+1))
 	if err != nil {
-		return fmt.Errorf("put %s: read the content: %w", f.Path, err)
+		return fmt.Errorf("cannot read the content for %s: %w", f.Path, err)
 	}
 	small := len(start) <= inlineStdin
 	switch {
 	case small && f.Size > 0 && f.Size != int64(len(start)):
-		return fmt.Errorf("put %s: the content has %d bytes instead of %d", f.Path, len(start), f.Size)
+		return fmt.Errorf("cannot upload %s: the content has %d bytes instead of %d", f.Path, len(start), f.Size)
 	case small:
 		f.Size = int64(len(start))
 	case f.Size <= 0:
 		// The far end could not tell the end of the content from a lost connection.
-		return fmt.Errorf("put %s: the size of the content must be known", f.Path)
+		return fmt.Errorf("cannot upload %s: the size of the content must be known", f.Path)
 	}
 	command := f.Command()
 	command.Timeout = putTimeout
@@ -63,7 +63,7 @@ func (c *conn) step(ctx context.Context, f transport.File, command transport.Com
 	case ok:
 		return &transport.LostError{Host: lost.Host, Command: "put " + f.Path, Cause: lost.Cause}
 	case err != nil:
-		return fmt.Errorf("put %s: %w", f.Path, err)
+		return fmt.Errorf("cannot upload %s: %w", f.Path, err)
 	case r.Exit != 0:
 		return &transport.ExitError{Command: "put " + f.Path, Exit: r.Exit, Stdout: string(r.Stdout), Stderr: string(r.Stderr)}
 	}
@@ -75,10 +75,10 @@ func (c *conn) Get(ctx context.Context, path string, w io.Writer) error {
 	command := transport.Command{Argv: []string{"cat", "--", path}, Timeout: transferTimeout}
 	r, err := c.alone(ctx, command, streams{out: w})
 	if err != nil {
-		return fmt.Errorf("get %s: %w", path, err)
+		return fmt.Errorf("cannot download %s: %w", path, err)
 	}
 	if err := r.Err(command); err != nil {
-		return fmt.Errorf("get %s: %w", path, err)
+		return fmt.Errorf("cannot download %s: %w", path, err)
 	}
 	return nil
 }

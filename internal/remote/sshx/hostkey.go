@@ -213,7 +213,7 @@ func (c *hostKeyCheck) hint(e *HostKeyError) string {
 		if file == os.DevNull {
 			remedy = fmt.Sprintf("pin it in the host's block, since its known hosts go to %s: host_key = %q", file, strings.TrimSpace(string(ssh.MarshalAuthorizedKey(c.shown))))
 		}
-		return fmt.Sprintf("compare the fingerprint with what `ssh-keygen -lf /etc/ssh/ssh_host_%s_key.pub` prints on the host's console; if it is the same, %s",
+		return fmt.Sprintf("compare the fingerprint with the output of `ssh-keygen -lf /etc/ssh/ssh_host_%s_key.pub` on the host's console; if it is the same, %s",
 			keyFileWord(e.Kind), remedy)
 	case "changed":
 		name := knownhosts.Normalize(c.name)

@@ -4,7 +4,7 @@ return {
   summary = "Set a kernel parameter, now and for the next boot",
   args = {
     key   = { doc = "The name of the parameter." },
-    value = { type = "integer", doc = "Its value." },
+    value = { type = "integer", doc = "The value of the parameter." },
   },
 
   plan = function(host, args)

@@ -1,4 +1,4 @@
-# The site on which the tests in this folder try the library.
+# The site for the library's tests.
 
 library "base" { source = ".." }
 
