@@ -31,7 +31,7 @@ var sdnApplyDoc string
 
 const (
 	sdn     = "/cluster/sdn"
-	sdnGate = "apply SDN"
+	sdnGate = "apply the SDN configuration"
 )
 
 type sdnArgs struct {
@@ -100,7 +100,7 @@ func planSDN(ctx context.Context, t module.Target, a sdnArgs) ([]module.Change, 
 		for _, node := range behind {
 			pending[api.Join("/nodes", node, "sdn")] = "pending"
 		}
-		summary = "bring SDN to " + strings.Join(behind, ", ")
+		summary = "apply the SDN configuration on " + strings.Join(behind, ", ")
 		s.Forecast = view.Coming
 	}
 	if err := readyForReload(ctx, s, view.Nodes, conf); err != nil {

@@ -110,7 +110,7 @@ func (a configArgs) Validate() error {
 		case !settingName.MatchString(name):
 			return fmt.Errorf("%q is not a valid setting name", name)
 		case i > 0 && all[i-1].Key == o.Key:
-			return fmt.Errorf("%s is given twice", name)
+			return fmt.Errorf("%s is specified twice", name)
 		case o.Values != nil && o.Values["value"] == "":
 			return fmt.Errorf("%s is empty: to unset the setting, list it in remove", name)
 		case strings.HasPrefix(name, "mgr/") && !o.Absent && !strings.HasPrefix(a.Who, "mgr") && a.Who != "global":

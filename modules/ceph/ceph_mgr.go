@@ -95,7 +95,7 @@ func (w *world) managers(hosts []string) []module.Change {
 
 // managerModules plans to enable modules.
 func (w *world) managerModules(names []string) (changes []module.Change) {
-	if len(names) == 0 || !w.answers("enable modules of the manager") {
+	if len(names) == 0 || !w.answers("enable manager modules") {
 		return nil
 	}
 	actor := w.actor()

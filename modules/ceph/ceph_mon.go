@@ -59,7 +59,7 @@ func (w *world) monitors(hosts []string, addresses map[string]netip.Addr, n *net
 	if len(changes) > 0 && !w.Answers {
 		return changes // they may be what is missing for an answer; the rest is planned when there is one
 	}
-	if !w.ready("make monitors") {
+	if !w.ready("create monitors") {
 		return nil
 	}
 	for _, host := range hosts {

@@ -104,14 +104,14 @@ func (w *world) verifyNode(node string, within time.Duration, earlier forecast.E
 				"declare the node's disks in the site, for a ceph_init or ceph_osd task")
 		}
 		if advice := ceph.MonAdvice(w.Status.MonMap.NumMons); advice != "" {
-			w.warn("", "Ceph has %s", advice)
+			w.warn("", "Ceph: %s", advice)
 		}
 	}
 	if !earlier.Any() && missing(w.Cluster) == "" {
 		return nil
 	}
 	return []module.Change{{
-		ID: node + "/ceph-whole", Host: w.From, Action: module.Run, Summary: "wait until Ceph has every replica and every monitor again",
+		ID: node + "/ceph-whole", Host: w.From, Action: module.Run, Summary: "wait until all Ceph replicas and monitors are available again",
 		Impact: module.Impact{Excludes: []string{"Ceph's recovery"}},
 		Apply: func(ctx context.Context, t module.Target) error {
 			return await(ctx, t, "Ceph is healthy", w.From, within, missing)
@@ -136,10 +136,10 @@ udevadm settle --timeout=30 || :`
 func (w *world) wipeOld(ctx context.Context, t module.Target, node string, permitted bool) ([]module.Change, error) {
 	c := module.Change{
 		ID: node + "/ceph-wipe", Host: node, Action: module.Run, Risk: module.RiskDestructive,
-		Summary: "WIPE the disks of the removed OSDs on " + node + ", if it still has them",
+		Summary: "WIPE the disks of the removed OSDs on " + node + ", if the node still has these disks",
 	}
 	if !permitted {
-		c.Summary += " and a person confirms it"
+		c.Summary += " and you confirm the wipe"
 	}
 	var groups map[string]string
 	if !forecast.Of(t).Any() { // else the new machine cannot be read yet

@@ -95,7 +95,7 @@ func checkDisks(disks []diskBlock) error {
 			errs = append(errs, schema.At(at+".wipe", err))
 		}
 		if seen[d.Node[0]+d.Device] {
-			errs = append(errs, schema.At(at+".device", fmt.Errorf("%s is named twice for %s", d.Device, d.Node[0])))
+			errs = append(errs, schema.At(at+".device", fmt.Errorf("%s is listed twice for %s", d.Device, d.Node[0])))
 		}
 		seen[d.Node[0]+d.Device] = true
 		if d.WALDevice != "" && d.WALDevice == d.DBDevice {

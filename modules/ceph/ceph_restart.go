@@ -159,7 +159,7 @@ func planRestart(ctx context.Context, t module.Target, a restartArgs) ([]module.
 		return changes, err
 	}
 	if ahead(t) && !p.partial {
-		return possibleRestarts(t, "if all nodes have one version by then, and Ceph allows it"), nil
+		return possibleRestarts(t, "if all nodes have the same version by then and a restart is safe"), nil
 	}
 	reportObstacle(t, err)
 	return nil, nil

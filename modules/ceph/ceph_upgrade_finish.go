@@ -33,7 +33,7 @@ func (u *upgrade) finish() []module.Change {
 		return nil
 	}
 	changes := []module.Change{{
-		ID: u.admin + "/ceph-require-release", Host: u.admin, Action: module.Update, Summary: "require " + to + " of all OSDs",
+		ID: u.admin + "/ceph-require-release", Host: u.admin, Action: module.Update, Summary: "set require_osd_release to " + to,
 		Before: map[string]any{"require_osd_release": u.running.OSDRelease}, After: map[string]any{"require_osd_release": to},
 		Final: fmt.Sprintf("after require-osd-release %s, no OSD of an older release can join the cluster", to),
 		Apply: func(ctx context.Context, t module.Target) error {

@@ -37,7 +37,7 @@ func (w *world) replacingLost(c module.Change, kind string) module.Change {
 		return c
 	}
 	create := c.Apply
-	c.Summary += ", in place of the lost one"
+	c.Summary += ", to replace the lost daemon"
 	c.Before = map[string]any{"lost": kind + "." + c.Host}
 	c.Apply = func(ctx context.Context, t module.Target) error {
 		if err := w.forgetDaemon(ctx, t, c.Host, kind); err != nil {

@@ -97,7 +97,7 @@ func (w *world) classChange(host string, o ceph.OSD, class string) module.Change
 	actor, id := w.actor(), fmt.Sprintf("osd.%d", o.ID)
 	return module.Change{
 		ID: fmt.Sprintf("%s/ceph-class/%d", host, o.ID), Host: host, Action: module.Update, Risk: module.RiskDisruptive,
-		Summary: fmt.Sprintf("give %s the device class %s", id, class), Before: map[string]any{"class": o.Class}, After: map[string]any{"class": class},
+		Summary: fmt.Sprintf("set the device class of %s to %s", id, class), Before: map[string]any{"class": o.Class}, After: map[string]any{"class": class},
 		Intent: deviceClass(class),
 		Apply: func(ctx context.Context, t module.Target) error {
 			if o.Class != "" {

@@ -138,8 +138,8 @@ func judgePoint(all []hosted, release string, unasked bool) *ceph.Obstacle {
 			}
 		case next != release || ceph.ReleaseOf(d.Version) != release:
 			return &ceph.Obstacle{
-				Saw:  fmt.Sprintf("Ceph is between releases: %s runs %s, and %s has %s", d, d.Version, d.host, d.installed),
-				Want: "one release", Look: look, Fix: "pxrun apply ceph_upgrade --arg to=" + max(next, release),
+				Saw:  fmt.Sprintf("a Ceph release upgrade is unfinished: %s runs %s, but %s has %s installed", d, d.Version, d.host, d.installed),
+				Want: "the same release installed and running", Look: look, Fix: "pxrun apply ceph_upgrade --arg to=" + max(next, release),
 			}
 		case d.installed != all[0].installed:
 			return &ceph.Obstacle{

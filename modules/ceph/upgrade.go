@@ -157,7 +157,7 @@ func (u *upgrade) noWayBack() string {
 	if u.step.From == u.step.To {
 		return ""
 	}
-	return fmt.Sprintf("a Ceph daemon that has started on %s cannot go back to %s", u.step.To, u.step.From)
+	return fmt.Sprintf("a Ceph daemon that has started on %s cannot be downgraded to %s", u.step.To, u.step.From)
 }
 
 func (u *upgrade) read(ctx context.Context, t module.Target) (*ceph.Running, error) {

@@ -22,7 +22,7 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/precheck"
 )
 
-var errNoCluster = errors.New(`the runbook names no cluster: write "cluster = cluster.<name>" in it`)
+var errNoCluster = errors.New(`the runbook has no cluster: add "cluster = cluster.<name>" to it`)
 
 // world is what the modules of this family decide on: the nodes, their part in Ceph, and the Ceph cluster as its monitors
 // see it. What earlier tasks, or earlier steps of the same plan, are going to make is in will.

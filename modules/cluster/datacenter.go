@@ -164,7 +164,7 @@ func datacenter() module.Module {
 	})
 }
 
-const datacenterGate = "options of the datacenter"
+const datacenterGate = "set datacenter options"
 
 func readDatacenter(ctx context.Context, t module.Target, host string) (pve.Datacenter, error) {
 	conn, err := t.Conn(ctx, host)

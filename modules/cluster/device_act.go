@@ -142,7 +142,7 @@ func (r *deviceRun) whole(ctx context.Context, t module.Target, host string) ([]
 }
 
 func (r *deviceRun) setUp(ctx context.Context, t module.Target, members []pve.NodeState, conf *pve.CorosyncConf, device string) error {
-	if refusals := deviceGates("set the QDevice up", members, conf); len(refusals) > 0 {
+	if refusals := deviceGates("set up the QDevice", members, conf); len(refusals) > 0 {
 		return refusals
 	}
 	if len(conf.Nodes)%2 != 0 {

@@ -61,13 +61,13 @@ func (v *deviceView) refuse(host, gate, saw, want, look, fix string) *module.Lis
 // lms, with which the cluster bears less than without a device (reference §4.1).
 func oddNodes(n int, configured bool) *module.Refusal {
 	r := &module.Refusal{
-		Gate: "set the QDevice up", Saw: fmt.Sprintf("%d nodes, an odd number", n), Want: "an even number of nodes", Look: "pvecm nodes",
-		Fix: fmt.Sprintf("do not use a QDevice with an odd number of nodes. The arbiter would get %d votes (algorithm lms), "+
-			"so the cluster would lose quorum if the arbiter and one node failed", n-1),
+		Gate: "set up the QDevice", Saw: fmt.Sprintf("%d nodes, an odd number", n), Want: "an even number of nodes", Look: "pvecm nodes",
+		Fix: fmt.Sprintf("do not use a QDevice with an odd number of nodes. The QDevice host would get %d votes (algorithm lms), "+
+			"so the cluster would lose quorum if the QDevice host and one node failed", n-1),
 	}
 	if configured {
 		r.Fix += `; ensure = "absent" removes the existing QDevice, and ` +
-			`ensure = length(cluster.nodes) % 2 == 0 ? "present" : "absent" follows the number of nodes`
+			`ensure = length(cluster.nodes) % 2 == 0 ? "present" : "absent" keeps a QDevice only while the number of nodes is even`
 	}
 	return r
 }
@@ -129,8 +129,8 @@ func (v *deviceView) wanted() []deviceStep {
 	}
 	if wrong != "" {
 		if !v.args.Replace {
-			refusal := v.refuse("", "set the QDevice up", wrong,
-				fmt.Sprintf("the arbiter %s, the algorithm ffsplit and one vote", want),
+			refusal := v.refuse("", "set up the QDevice", wrong,
+				fmt.Sprintf("the QDevice host %s, the algorithm ffsplit and one vote", want),
 				"cat /etc/pve/corosync.conf", "")
 			permit.Offer(refusal, permit.Set("replace", true).Then(" removes the QDevice and sets it up again"))
 			return nil
@@ -190,7 +190,7 @@ func (v *deviceView) fresh() []deviceStep {
 		steps = append(steps, deviceStep{kind: stepArbiterStart, host: a.Host})
 	}
 	if v.growing == "" {
-		v.refusals = append(v.refusals, deviceGates("set the QDevice up", v.members, v.conf)...)
+		v.refusals = append(v.refusals, deviceGates("set up the QDevice", v.members, v.conf)...)
 	}
 	owner := v.owner()
 	if !v.trusted {
@@ -296,7 +296,7 @@ func (v *deviceView) readTrust(ctx context.Context, t module.Target) error {
 	owner := v.owner()
 	r, err := members.Try(ctx, t, owner, loginTo(v.address))
 	if err != nil {
-		return fmt.Errorf("%s: cannot log in to the arbiter: %w", owner, err)
+		return fmt.Errorf("%s: cannot log in to the QDevice host: %w", owner, err)
 	}
 	v.trusted = r.Exit == 0
 	if !v.trusted {
@@ -311,7 +311,7 @@ func (v *deviceView) readTrust(ctx context.Context, t module.Target) error {
 	}
 	for _, m := range v.members {
 		if why, is := broken[m.Hostname]; is {
-			v.refuse(owner, "set the QDevice up", fmt.Sprintf("root cannot log in to %s: %s", m.Hostname, why),
+			v.refuse(owner, "set up the QDevice", fmt.Sprintf("root cannot log in to %s: %s", m.Hostname, why),
 				"key-based root SSH login between the nodes, which pvecm uses for every step",
 				fmt.Sprintf("ssh -o BatchMode=yes -o HostKeyAlias=%s -o UserKnownHostsFile=/etc/pve/nodes/%s/ssh_known_hosts root@%s true", m.Hostname, m.Hostname, m.Hostname), "pvecm updatecerts on "+m.Hostname+" and on "+owner)
 		}

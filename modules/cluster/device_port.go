@@ -21,7 +21,7 @@ func (v *deviceView) checkPort(t module.Target, node, stderr string) {
 		port = v.arbiter.Ports[0]
 	}
 	otherPort := port != 0 && port != sshPort
-	fix := "allow SSH from " + node + " to the arbiter, or set address in the task"
+	fix := "allow SSH from " + node + " to the QDevice host, or set address in the task"
 	if otherPort {
 		fix = fmt.Sprintf(`pvecm uses port 22 unless /root/.ssh/config on %s has the lines "Host %s" and "Port %d"`, node, v.address, port)
 	}
@@ -32,7 +32,7 @@ func (v *deviceView) checkPort(t module.Target, node, stderr string) {
 	case unreachable && mayFixNetwork(forecast.Of(t).On(node, host.Name)):
 		v.warnings = append(v.warnings, saw+"; this task is refused unless an earlier task fixes the problem: "+fix)
 	case unreachable:
-		v.refuse(node, "set the QDevice up", saw, "root's SSH login from the node to the arbiter", "ssh root@"+v.address+" true", fix)
+		v.refuse(node, "set up the QDevice", saw, "root's SSH login from the node to the QDevice host", "ssh root@"+v.address+" true", fix)
 	case otherPort:
 		v.warnings = append(v.warnings, fmt.Sprintf("%s uses SSH port %d; %s", host.Name, port, fix))
 	}

@@ -39,7 +39,7 @@ var arbiterScript = frame.Script(
 func readArbiter(ctx context.Context, t module.Target, host string) (arbiterState, error) {
 	r, err := members.Try(ctx, t, host, transport.Command{Script: arbiterScript, Env: map[string]string{"PATH": sbinPath}, Timeout: 45 * time.Second})
 	if err != nil {
-		return arbiterState{}, fmt.Errorf("%s: cannot inspect the arbiter: %w", host, err)
+		return arbiterState{}, fmt.Errorf("%s: cannot inspect the QDevice host: %w", host, err)
 	}
 	return parseArbiter(host, r)
 }
@@ -50,7 +50,7 @@ const sbinPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 func parseArbiter(host string, result transport.Result) (arbiterState, error) {
 	frames, err := frame.Split(result)
 	if err != nil {
-		return arbiterState{}, fmt.Errorf("%s: cannot inspect the arbiter: %w", host, err)
+		return arbiterState{}, fmt.Errorf("%s: cannot inspect the QDevice host: %w", host, err)
 	}
 	a := arbiterState{
 		Host: host, UID: strings.TrimSpace(string(frames.Get("uid").Text)),
@@ -82,7 +82,7 @@ func parseArbiter(host string, result transport.Result) (arbiterState, error) {
 // loginRefusal says why a node's root will not get in to the arbiter, whatever keys there are; nil if it may.
 func (a arbiterState) loginRefusal() *module.Refusal {
 	r := &module.Refusal{
-		Host: a.Host, Gate: "set the QDevice up", Want: "key-based root SSH login from a node, which pvecm qdevice setup requires",
+		Host: a.Host, Gate: "set up the QDevice", Want: "key-based root SSH login from a node, which pvecm qdevice setup requires",
 		Look: "sshd -T | grep -E 'permitrootlogin|pubkeyauthentication'",
 	}
 	switch {

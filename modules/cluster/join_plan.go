@@ -220,7 +220,8 @@ func (j *joining) mayJoin(s pve.NodeState, members []pve.NodeState, conf *pve.Co
 	}
 	for _, m := range members {
 		if s.IsPVE() && pve.Major(m.Version()) != pve.Major(s.Version()) && m.IsPVE() {
-			refuse(fmt.Sprintf("Proxmox VE %s, and %s on %s", s.Version(), m.Version(), m.Host), "the same major release", "pveversion", "upgrade the older node first")
+			refuse(fmt.Sprintf("Proxmox VE %s on this node, but %s on %s", s.Version(), m.Version(), m.Host),
+				"the same major release", "pveversion", "upgrade the older node first")
 			break
 		}
 	}
@@ -297,9 +298,9 @@ func (j *joining) withDevice(members []pve.NodeState, conf *pve.CorosyncConf, jo
 	case device == "":
 		return steps
 	case j.args.QDevice == "leave_off":
-		j.warn("the QDevice %s stays off, because the task sets qdevice = \"leave_off\"", device)
+		j.warn("the QDevice %s is not set up again, because the task sets qdevice = \"leave_off\"", device)
 	case !even:
-		j.warn("with %d nodes the QDevice %s stays off: Proxmox VE supports a QDevice only with an even number of nodes", len(conf.Nodes)+added, device)
+		j.warn("with %d nodes the QDevice %s is not set up again: Proxmox VE supports a QDevice only with an even number of nodes", len(conf.Nodes)+added, device)
 	default:
 		return append(steps, joinStep{kind: stepDeviceOn, host: owner, device: device})
 	}

@@ -29,7 +29,7 @@ type nodeRemoveArgs struct {
 	Reused        []netip.Addr  `hcl:"reused_addresses,optional" doc:"Former addresses of the node that another machine now uses. pxrun does not probe them." example:"[\"192.0.2.14\"]"`
 	AbandonOSDs   []int         `hcl:"abandon_osds,optional" doc:"IDs of the node's OSDs to abandon, even though Ceph may still need their data." example:"[3]"`
 	Allow         []string      `hcl:"allow,optional" oneof:"ceph_unknown" doc:"Refusals to override. ceph_unknown removes the node even if Ceph does not respond."`
-	Fence         *removeFence  `hcl:"fence,block" doc:"The node's management controller, which must report that the power is off. pxrun only reads the power state."`
+	Fence         *removeFence  `hcl:"fence,block" doc:"The node's BMC, which must report that the power is off. pxrun only reads the power state."`
 }
 
 // Traits implements traits.Declarer.
@@ -224,7 +224,7 @@ func (v *removal) warn(inventory []string) []string {
 		}
 	}
 	if v.conf.Device != nil && len(v.others())%2 != 0 {
-		warnings = append(warnings, fmt.Sprintf("with %d nodes the QDevice %s stays off: Proxmox VE supports a QDevice only with an even number of nodes",
+		warnings = append(warnings, fmt.Sprintf("with %d nodes the QDevice %s is not set up again: Proxmox VE supports a QDevice only with an even number of nodes",
 			len(v.others()), v.conf.Device.Host))
 	}
 	for _, l := range v.left {

@@ -47,7 +47,7 @@ func (v siteView) node(s pve.NodeState, address string) []problem {
 			add(problem{
 				subject: name,
 				check:   checkRead, saw: fmt.Sprintf("cannot read %q: %s", name, why),
-				want: "a readable node state, because it is not safe to continue otherwise", look: "systemctl status pve-cluster; timeout 5 ls /etc/pve",
+				want: "a readable node state, because an unknown state is not safe", look: "systemctl status pve-cluster; timeout 5 ls /etc/pve",
 			})
 		}
 	}

@@ -26,11 +26,11 @@ import (
 var qdeviceDoc string
 
 type qdeviceArgs struct {
-	Arbiter       inventory.Refs `hcl:"arbiter,optional" doc:"The host that runs corosync-qnetd. It must be in the inventory and must not be a node of the cluster." example:"host.arbiter"`
+	Arbiter       inventory.Refs `hcl:"arbiter,optional" doc:"The QDevice host, which runs corosync-qnetd. It must be in the inventory and must not be a node of the cluster." example:"host.arbiter"`
 	Ensure        string         `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the cluster has a QDevice."`
-	Address       string         `hcl:"address,optional" doc:"The IP address by which the nodes reach the arbiter (default: its address in the inventory)." example:"\"192.0.2.50\""`
+	Address       string         `hcl:"address,optional" doc:"The IP address by which the nodes reach the QDevice host (default: its address in the inventory)." example:"\"192.0.2.50\""`
 	Cluster       string         `hcl:"cluster,optional" doc:"The name of the cluster, if the name set in cluster_create differs from the name in the inventory." example:"\"lab\""`
-	Replace       bool           `hcl:"replace,optional" doc:"Recreate a QDevice that has another arbiter or algorithm, or that does not vote although all its daemons run." default:"false"`
+	Replace       bool           `hcl:"replace,optional" doc:"Recreate a QDevice that has another host or algorithm, or that does not vote although all its daemons run." default:"false"`
 	QuorumTimeout time.Duration  `hcl:"quorum_timeout,optional" default:"2m" min:"10s" doc:"How long to wait until every node receives the QDevice's vote."`
 	flows.Override
 }
@@ -49,7 +49,7 @@ func (*qdeviceArgs) Traits() traits.Traits {
 func (a *qdeviceArgs) Validate() error {
 	switch {
 	case a.Ensure == "present" && len(a.Arbiter) != 1:
-		return schema.At("arbiter", fmt.Errorf("a QDevice has one arbiter, but %d are specified", len(a.Arbiter)))
+		return schema.At("arbiter", fmt.Errorf("a QDevice has one host, but %d are specified", len(a.Arbiter)))
 	case a.Ensure == "absent" && (a.Replace || a.Address != ""):
 		return errors.New(`address and replace require ensure = "present"`)
 	case a.Cluster != "" && pve.CheckClusterName(a.Cluster) != nil:
@@ -64,7 +64,7 @@ func (a *qdeviceArgs) Validate() error {
 }
 
 type qdeviceOut struct {
-	Device    string `hcl:"device" doc:"The address of the arbiter, empty without a QDevice."`
+	Device    string `hcl:"device" doc:"The address of the QDevice host, empty without a QDevice."`
 	Algorithm string `hcl:"algorithm" doc:"The algorithm that decides which partition gets the QDevice's vote."`
 	Votes     int    `hcl:"votes" doc:"The current number of votes, including the QDevice's vote."`
 	Expected  int    `hcl:"expected" doc:"The number of expected votes."`
@@ -122,7 +122,7 @@ func deviceChanges(ctx context.Context, t module.Target, args qdeviceArgs, state
 		return nil, v.refusals
 	}
 	if v.conf == nil && v.growing == "" && args.Ensure == "present" {
-		return nil, module.Refusals{{Gate: "set the QDevice up", Saw: fmt.Sprintf("no node is a member of a cluster named %q", v.cluster),
+		return nil, module.Refusals{{Gate: "set up the QDevice", Saw: fmt.Sprintf("no node is a member of a cluster named %q", v.cluster),
 			Want: "a cluster", Look: "pvecm status", Fix: "put a cluster_create task before this one"}}
 	}
 	var steps []deviceStep
@@ -148,7 +148,7 @@ func deviceChanges(ctx context.Context, t module.Target, args qdeviceArgs, state
 		_, setsUp := forecast.Carried[flows.Arbiter](c)
 		return !setsUp
 	})
-	gate := flows.Gate{Name: "set the QDevice up", Host: firstMember(states, v.cluster), Allowed: args.AllowClosed}
+	gate := flows.Gate{Name: "set up the QDevice", Host: firstMember(states, v.cluster), Allowed: args.AllowClosed}
 	if err := gate.Read(ctx, t).Check(ctx, t, states, 0, setups...); err != nil {
 		return nil, err
 	}
@@ -158,7 +158,7 @@ func deviceChanges(ctx context.Context, t module.Target, args qdeviceArgs, state
 // present reads what deciding about a wanted device needs beside the nodes' states: nothing while it is there and votes.
 func (v *deviceView) present(ctx context.Context, t module.Target) ([]deviceStep, error) {
 	if slices.Contains(t.Cluster().Nodes, v.args.Arbiter[0]) {
-		return nil, fmt.Errorf("%s is a node of the cluster: an arbiter must be outside the cluster", v.args.Arbiter[0])
+		return nil, fmt.Errorf("%s is a node of the cluster: the QDevice host must be outside the cluster", v.args.Arbiter[0])
 	}
 	address, err := deviceAddress(t, v.args)
 	if err != nil {
@@ -201,7 +201,7 @@ func refusedReads(states []pve.NodeState) module.Refusals {
 	var out module.Refusals
 	for _, m := range states {
 		if why := m.Missing("id", "pmxcfs", "conf", "localconf", "here", "quorum", "units", "packages"); why != "" {
-			out = append(out, &module.Refusal{Host: m.Host, Gate: "look at the QDevice", Saw: why, Want: "a member that responds", Look: "timeout 5 ls /etc/pve"})
+			out = append(out, &module.Refusal{Host: m.Host, Gate: "check the QDevice", Saw: why, Want: "a member that responds", Look: "timeout 5 ls /etc/pve"})
 		}
 	}
 	return out
@@ -222,9 +222,9 @@ func votingAll(members []pve.NodeState) bool {
 // arbiterAway says what an arbiter that cannot be asked means.
 func (v *deviceView) arbiterAway(err error) error {
 	if v.conf == nil || v.conf.Device == nil {
-		return fmt.Errorf("cannot set up the arbiter, because it does not respond: %w", err)
+		return fmt.Errorf("cannot set up the QDevice host, because it does not respond: %w", err)
 	}
-	return fmt.Errorf("the QDevice casts no vote and its arbiter does not respond; %s: %w", v.bears(), err)
+	return fmt.Errorf("the QDevice casts no vote and its host does not respond; %s: %w", v.bears(), err)
 }
 
 // bears says what the cluster bears as it is.
@@ -308,7 +308,7 @@ func (s deviceStep) change(run *deviceRun, args qdeviceArgs) module.Change {
 		c.Implied = true // a node that joins meanwhile may bring them, and the setup replaces them
 		c.Apply = func(ctx context.Context, t module.Target) error { return cleanStore(ctx, t, s.host) }
 	case stepDaemonOff:
-		c.Summary = "stop corosync-qdevice on " + s.host + ", now and at each boot"
+		c.Summary = "stop and disable corosync-qdevice on " + s.host
 		c.Apply = func(ctx context.Context, t module.Target) error { return stopUnit(ctx, t, s.host, "corosync-qdevice") }
 	case stepDaemonReset:
 		c.Summary = "reset the failed state of corosync-qdevice on " + s.host

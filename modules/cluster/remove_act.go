@@ -144,7 +144,7 @@ func (v *removal) cleaning(actor string, l pve.Leftover) module.Change {
 		c.Action, c.Summary = module.Delete, fmt.Sprintf("remove the host keys of %s", node)
 		drop("/etc/pve/priv/known_hosts")
 	case pve.LeftFiles:
-		c.Action, c.Summary, c.Risk = module.Delete, "remove all but lrm_status from /etc/pve/nodes/"+node, module.RiskDestructive
+		c.Action, c.Summary, c.Risk = module.Delete, "remove everything except lrm_status from /etc/pve/nodes/"+node, module.RiskDestructive
 		c.Apply = func(ctx context.Context, t module.Target) error { return dropFolder(ctx, t, actor, node, "lrm_status") }
 	default:
 		c.Action, c.Summary, c.Risk = module.Delete, "remove /etc/pve/nodes/"+node, module.RiskDestructive

@@ -20,8 +20,8 @@ import (
 
 // removeFence is the management controller of the node that leaves.
 type removeFence struct {
-	Address   netip.Addr    `hcl:"address" doc:"The address of the node's management controller."`
-	User      string        `hcl:"user" doc:"The user name on the management controller."`
+	Address   netip.Addr    `hcl:"address" doc:"The address of the node's BMC."`
+	User      string        `hcl:"user" doc:"The user name on the BMC."`
 	Password  secret.String `hcl:"password" doc:"The password."`
 	Interface string        `hcl:"interface,optional" default:"lanplus" oneof:"lanplus lan" doc:"IPMI 2.0 (lanplus) or 1.5 (lan)."`
 }
@@ -115,11 +115,11 @@ func (v *removal) alive() *module.Refusal {
 	}
 	if f := v.args.Fence; f != nil && v.life.power != "off" {
 		r.Look = fmt.Sprintf("ipmitool -I %s -H %s -U %s -a chassis power status", f.Interface, f.Address, f.User)
-		r.Saw = fmt.Sprintf("the node's management controller %s reports that the power is on", f.Address)
+		r.Saw = fmt.Sprintf("the node's BMC %s reports that the power is on", f.Address)
 		if v.life.powerErr != nil {
-			r.Saw = fmt.Sprintf("the node's management controller %s cannot be read: %v", f.Address, v.life.powerErr)
-			r.Fix = "check the management controller's address, user and network"
-			permit.Offer(r, permit.Text("remove the fence block, if the management controller has failed too"))
+			r.Saw = fmt.Sprintf("the node's BMC %s cannot be read: %v", f.Address, v.life.powerErr)
+			r.Fix = "check the BMC's address, user and network"
+			permit.Offer(r, permit.Text("remove the fence block, if the BMC has failed too"))
 		}
 		return r
 	}
@@ -151,7 +151,7 @@ func (v *removal) alive() *module.Refusal {
 	case v.life.power != "off" && len(all) > 0 && !slices.ContainsFunc(all, reach.Result.Asked):
 		r.Saw, r.Look = fmt.Sprintf("none of the node's addresses could be probed; %s: %s", all[0].To, all[0].Silence()), "ip route get "+all[0].To.String()
 		r.Fix = "bring the nodes' networks up"
-		permit.Offer(r, permit.Text("add a fence block to query the node's management controller"))
+		permit.Offer(r, permit.Text("add a fence block to query the node's BMC"))
 	default:
 		return nil
 	}

@@ -201,7 +201,7 @@ func (r *replacing) moveConfig(ctx context.Context, data copies, g guest.Guest) 
 	}
 	c := r.configChange(g, `mv "$1" "$2"`, r.configOf(g, targets[0]))
 	c.Action, c.Before, c.After = module.Update, r.node, targets[0]
-	c.Summary = fmt.Sprintf("move the config of %s to %s; its disks are shared, and it is not started", g, targets[0])
+	c.Summary = fmt.Sprintf("move the config of %s to %s; the guest has shared disks and will not be started", g, targets[0])
 	return c, nil
 }
 

@@ -78,7 +78,7 @@ func (r *replacing) planRemoval(ctx context.Context, t module.Target) ([]module.
 // dropIdentity ends the removal.
 func (r *replacing) dropIdentity() module.Change {
 	folder := "/etc/pve/nodes/" + r.node + "/"
-	c := r.command("identity", "remove the certificate and the host key of the old "+r.node+"; its other settings in /etc/pve stay",
+	c := r.command("identity", "remove the certificate and the host key of the old "+r.node+"; its other settings in /etc/pve are kept",
 		"rm", "-f", folder+"pve-ssl.key", folder+"pve-ssl.pem", folder+"ssh_known_hosts")
 	remove := c.Apply
 	c.Apply = func(ctx context.Context, t module.Target) error {

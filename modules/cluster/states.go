@@ -15,7 +15,7 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
-var errNoCluster = errors.New(`the runbook names no cluster: write "cluster = cluster.<name>" in it`)
+var errNoCluster = errors.New(`the runbook has no cluster: add "cluster = cluster.<name>" to it`)
 
 // firstMember is the first node that is a member of the cluster, or else the first node.
 func firstMember(states []pve.NodeState, cluster string) string {

@@ -150,7 +150,10 @@ func (v *networkView) judge(args networkCheckArgs) []problem {
 		}
 		for _, name := range slices.Sorted(maps.Keys(r.duplex)) {
 			if r.duplex[name] == "half" {
-				add(problem{saw: name + " works in half duplex", want: "full duplex", look: "ethtool " + name, fix: "enable autonegotiation of speed and duplex on the card and the switch"})
+				add(problem{
+					saw: name + " runs in half duplex", want: "full duplex", look: "ethtool " + name,
+					fix: "enable autonegotiation of speed and duplex on the card and the switch",
+				})
 			}
 		}
 	}
@@ -283,7 +286,7 @@ func (want bondArgs) judge(b pve.Bond, minSpeed int) []problem {
 		}
 		aggregators[m.Aggregator] = true
 		if !m.FullDuplex {
-			add(m.Name+" works in half duplex", "full duplex", "enable autonegotiation of speed and duplex on the card and the switch")
+			add(m.Name+" runs in half duplex", "full duplex", "enable autonegotiation of speed and duplex on the card and the switch")
 		}
 		if m.Speed < minSpeed {
 			add(fmt.Sprintf("%s has %d Mbit/s", m.Name, m.Speed), fmt.Sprintf("at least %d Mbit/s", minSpeed), "check its cable and switch port")

@@ -176,7 +176,7 @@ func (w *rewiring) change() module.Change {
 	}
 	_, c.Impact.Warnings = w.sizes()
 	if w.newHosts != w.hosts {
-		c.Summary += "; move the node's name in " + hostsPath
+		c.Summary += "; update the node's address in " + hostsPath
 		c.Before = masked(w.file.String()) + "\n# " + hostsPath + "\n" + w.hosts
 		c.After = masked(w.merged.String()) + "\n# " + hostsPath + "\n" + w.newHosts
 	}

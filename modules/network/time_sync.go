@@ -288,7 +288,10 @@ func (a timeSyncArgs) fileChange(host string, s timeState) module.Change {
 
 // off says why the clock is not as it should be, nil if it is.
 func (a timeSyncArgs) off(s timeState) *module.Refusal {
-	r := &module.Refusal{Gate: "time", Want: fmt.Sprintf("a synchronised clock, at most %s off", humanize.Span(a.MaxOffset)), Look: "chronyc tracking; chronyc sources"}
+	r := &module.Refusal{
+		Gate: "time synchronisation", Want: fmt.Sprintf("a synchronised clock, at most %s off", humanize.Span(a.MaxOffset)),
+		Look: "chronyc tracking; chronyc sources",
+	}
 	switch {
 	case s.tracking == nil:
 		r.Saw, r.Fix = "chrony does not respond", "systemctl status chrony"

@@ -170,7 +170,7 @@ var backupJobs = reconcile.NewPlanner(reconcile.Kind[backupJobArgs]{
 			c.Summary += fmt.Sprintf(": %s to %s at %s", a.choice(), a.Storage, a.Schedule)
 			c.Impact.Access = []string{"prune*", "remove", "mode", "script"}
 		case module.Delete:
-			c.Summary += "; its backups stay"
+			c.Summary += "; its backups are kept"
 		default:
 		}
 	},

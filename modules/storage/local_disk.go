@@ -96,7 +96,7 @@ func (a *localDiskArgs) checkLayout() error {
 	case zfs && a.RAID == "":
 		return schema.At("raid", errors.New(`a ZFS pool needs a RAID level, such as raid = "mirror"`))
 	case a.Ashift != 0 && (a.Ashift < 9 || a.Ashift > 16):
-		return schema.At("ashift", errors.New("it must be from 9 to 16"))
+		return schema.At("ashift", errors.New("must be from 9 to 16"))
 	case (!zfs || a.RAID == "single") && disks > 1:
 		return schema.At("disks", fmt.Errorf("%s takes one disk, not %d", cmp.Or(a.RAID, a.Type), disks))
 	case disks < fewestDisks[a.RAID]:

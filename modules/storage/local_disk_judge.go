@@ -166,7 +166,7 @@ func (v *verdict) take(n *nodeDisks, name string, reserved map[string]string) {
 // checkSizes refuses what would fail after the disks are wiped.
 func (v *verdict) checkSizes() {
 	if d := v.disks[0]; v.args.Type != zfsPool && d.Size < smallestThinDisk {
-		v.refuse(fmt.Sprintf("%s has %s", d.name, ceph.Bytes(d.Size)), "at least 3 GiB", "lsblk", "choose a larger disk")
+		v.refuse(fmt.Sprintf("the size of %s is %s", d.name, ceph.Bytes(d.Size)), "at least 3 GiB", "lsblk", "choose a larger disk")
 	}
 	width := len(v.disks)
 	if v.args.RAID == "raid10" {
@@ -175,7 +175,7 @@ func (v *verdict) checkSizes() {
 	for vdev := range slices.Chunk(v.disks, width) {
 		for _, d := range vdev {
 			if first := vdev[0]; max(d.Size-first.Size, first.Size-d.Size) > sizeTolerance {
-				v.refuse(fmt.Sprintf("%s has %s, and %s has %s", first.name, ceph.Bytes(first.Size), d.name, ceph.Bytes(d.Size)),
+				v.refuse(fmt.Sprintf("the disk sizes differ: %s has %s, but %s has %s", first.name, ceph.Bytes(first.Size), d.name, ceph.Bytes(d.Size)),
 					"disks of equal size in a mirror or RAIDZ", "lsblk -b", "choose disks of the same size")
 			}
 		}

@@ -64,7 +64,7 @@ func patterns(configuration, section string) []string {
 func (n *nodeDisks) multipathLacks(a multipathArgs) []string {
 	unit := pve.ParseUnits([]byte(n.answers["unit"]))["multipathd"]
 	if !unit.Running() || unit.Enabled != "enabled" {
-		return []string{"multipathd is not both running and enabled"}
+		return []string{"multipathd is not running or not enabled"}
 	}
 	loaded := n.answers["loaded"]
 	unloaded := func(wwid string) bool { return !slices.Contains(patterns(loaded, exceptions), exactly(wwid)) }
@@ -123,7 +123,7 @@ func (n *nodeDisks) multipathRefusals(a multipathArgs, mayAppear bool) module.Re
 					"an iSCSI LUN", look, "remove it from wwids")
 			case len(held) > 0:
 				refuse(fmt.Sprintf("%s is used over the single path %s: %s", wwid, d.Path, strings.Join(held, "; ")),
-					"a LUN that is not in use", look, "move its guests to another node, then unmount it or deactivate its volumes")
+					"a LUN that is not in use", look, "migrate its guests to another node, then unmount it or deactivate its volumes")
 			}
 		}
 	}

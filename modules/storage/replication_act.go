@@ -146,9 +146,9 @@ func (w *world) planNoReplication(t module.Target, a replicationArgs) ([]module.
 		return refuse(job.Target+" is unavailable",
 			"bring the node back online, or remove the job and keep the replica: pvesr delete "+job.ID+" --keep")
 	}
-	summary := fmt.Sprintf("remove replication job %s and the copy of guest %d on %s", job.ID, a.Guest, job.Target)
+	summary := fmt.Sprintf("remove replication job %s and the replica of guest %d on %s", job.ID, a.Guest, job.Target)
 	if job.Removing != "" {
-		summary = "wait until replication job " + job.ID + " is gone"
+		summary = "wait until replication job " + job.ID + " is removed"
 	}
 	actor := w.Actor([]string{job.Source})
 	return []module.Change{{

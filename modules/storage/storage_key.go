@@ -72,7 +72,7 @@ func (w *world) guardKey(t module.Target, a storageArgs, changes []module.Change
 		return nil
 	case w.Missing("keys") != "":
 		return module.Refusals{{
-			Gate: gateOf(a.ID), Saw: w.Missing("keys"), Want: "to know whether the storage has a key", Look: "ls -l " + k.Path,
+			Gate: gateOf(a.ID), Saw: w.Missing("keys"), Want: "a readable list of storage keys", Look: "ls -l " + k.Path,
 		}}
 	case k.writes && a.Type == "pbs" && given != generatedKey && storage.KeyDigest(a.Type, given) == "":
 		return module.Refusals{{

@@ -330,7 +330,7 @@ func reviewDataset(
 		}
 		forecast.Add(c, x.mountPoints())
 		if parents := x.newParents(); len(parents) > 0 {
-			c.Summary += ", and above it " + strings.Join(parents, ", ")
+			c.Summary += ", and its missing parents " + strings.Join(parents, ", ")
 		}
 	}
 	return changes, nil

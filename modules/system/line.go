@@ -62,7 +62,7 @@ func (a lineArgs) Validate() error {
 	errs.add(block && (a.Line.Given() || a.Match != ""), "block", "set either line and match, or block and marker")
 	errs.add(block && (a.Marker == "" || strings.TrimSpace(a.Marker) != a.Marker || strings.ContainsAny(a.Marker, "\r\n")),
 		"marker", "a block needs a one-line name without leading or trailing spaces")
-	errs.add(block && present && a.Block.Empty(), "block", "it is required, and must not be empty")
+	errs.add(block && present && a.Block.Empty(), "block", "is required, and must not be empty")
 	errs.add(!block && a.Line.Empty() && (present || a.Match == ""), "line", "set either line, or block and marker")
 	errs.add(strings.ContainsAny(a.Line.Reveal(), "\r\n"), "line", "must be one line, without a newline; use block for several lines")
 	errs.add(block && guestConfig.MatchString(a.Path), "block", "Proxmox VE would move the markers into the guest's notes: use line")

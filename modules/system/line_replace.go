@@ -46,11 +46,11 @@ func (a lineArgs) validateReplace(errs *problems) {
 	errs.add(a.Match == "", "match", "replace needs a regular expression")
 	hasText := a.Line.Given() || a.Block.Given() || a.Marker != ""
 	errs.add(hasText || a.Before+a.After != "" || a.Create || a.Ensure == "absent", "replace",
-		"it cannot be combined with line, block, marker, insert_before, insert_after, create or ensure")
+		"cannot be combined with line, block, marker, insert_before, insert_after, create or ensure")
 	if re, err := regexp.Compile(a.Match); err == nil {
 		_, valid := expansion(re, a.Replace.Reveal())
 		errs.add(!valid, "replace", fmt.Sprintf(
-			`it has an unknown group or escape (groups in match: %d). Use \1, \g<1>, \g<name>, \n, \r, \t or \\`, re.NumSubexp()))
+			`contains an unknown group or escape (groups in match: %d). Use \1, \g<1>, \g<name>, \n, \r, \t or \\`, re.NumSubexp()))
 	}
 }
 

@@ -173,7 +173,7 @@ func (a mountArgs) unmount(ctx context.Context, t module.Target, dead bool) erro
 		return mutate(ctx, t, "umount", a.Path)
 	}
 	if err := mutate(ctx, t, "umount", "--no-canonicalize", "--internal-only", a.Path); err != nil {
-		return fmt.Errorf("%w\n  next: end the processes that wait for the share, or detach it with umount -l %s", err, a.Path)
+		return fmt.Errorf("%w\n  next: stop the processes that wait for the share, or detach it with umount -l %s", err, a.Path)
 	}
 	return nil
 }

@@ -192,9 +192,9 @@ func (a waitForArgs) holds(ctx context.Context, t module.Target) error {
 		if (r.Exit == 0) != a.Gone {
 			continue
 		}
-		text := "not yet"
+		text := "not yet true"
 		if a.Gone {
-			text = "still: " + c.name
+			text = "still true: " + c.name
 		} else if len(all) > 1 {
 			text += ": " + c.name
 		}

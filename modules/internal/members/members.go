@@ -15,7 +15,7 @@ import (
 )
 
 // ErrNoCluster says that the runbook names no cluster.
-var ErrNoCluster = errors.New(`the runbook names no cluster: write "cluster = cluster.<name>" in it`)
+var ErrNoCluster = errors.New(`the runbook has no cluster: add "cluster = cluster.<name>" to it`)
 
 // View is a cluster as it is, and as earlier tasks of the plan are going to make it.
 type View struct {

@@ -134,7 +134,7 @@ func (s Status) report(t module.Target, node string) error {
 	switch {
 	case s.Open:
 		return &module.Refusal{
-			Host: node, Gate: "change how the node is reached", Saw: what + " is neither confirmed nor reverted",
+			Host: node, Gate: "start a guarded change", Saw: what + " is neither confirmed nor reverted",
 			Want: "no unfinished change", Look: "sh " + root + "/open/guard status",
 			Fix: "restore quorum if it is lost, then run on the node: sh " + root + "/open/guard revert",
 		}
