@@ -22,8 +22,12 @@ var AwaitNewCode = frame.Read{
 	Command: `sh -c 'left=$((` + lastInstallation + ` + 15 - $(date +%s))); [ "$left" -le 0 ] || sleep "$left"'`,
 }
 
-// AwaitReport is a read that lasts for one round of pvestatd.
-var AwaitReport = frame.Read{Name: "f_wait", Seconds: 20, Command: "sleep 12"}
+// AwaitReport is a read that lasts for one round of pvestatd, from when the node's clock has passed lastOldRound.
+var AwaitReport = frame.Read{
+	Name: "f_wait", Seconds: 20,
+	Command: fmt.Sprintf(`sh -c 'old=$((%s + %.0f)); while [ "$(date +%%s)" -le "$old" ]; do sleep 5; done; sleep 12'`,
+		lastInstallation, lastOldRound.Seconds()),
+}
 
 const (
 	// staleAfter allows for the slow rounds of a pvestatd that waits for storage servers.
