@@ -9,6 +9,7 @@ FUZZTIME ?= 10s
 FOR ?=
 TESTFLAGS ?=
 PACKAGES ?=
+DIST := dist
 
 # having PATTERN,FILES: the packages whose tests have a line like that.
 having = $(patsubst %/,./%,$(sort $(dir $(shell git grep --untracked -l '$(1)' -- $(2)))))
@@ -66,6 +67,7 @@ LINTER_VERSION := 2.12.2
 LINTING := CGO_ENABLED=0 GOGC=300 GOMEMLIMIT=5GiB
 # Name an installed golangci-lint, and it is not compiled.
 LINTER ?= $(GO) run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$(LINTER_VERSION)
+ACTIONLINT ?= $(GO) run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
 
 # Scripts for nodes have no first line with #!, and no directives: their bytes are stored and compared. They are parts of longer
 # scripts, and share variables with the other parts. They split words and expand patterns on purpose.
@@ -77,7 +79,7 @@ EXPECTED := SC2034,SC2154,SC1007,SC1010,SC1090,SC2045,SC2046,SC2125,SC2254
 PLAIN_SINCE := 42e63911
 
 .DEFAULT_GOAL := help
-.PHONY: help build package quick test scenarios stories simulations race mutants soak lint fmt fuzz lab docs generate api verify cover bench e2e e2e-vm accept demo demo-night picture clean
+.PHONY: help build package release quick test scenarios stories simulations race mutants soak lint fmt fuzz lab docs generate api verify cover bench e2e e2e-vm accept demo demo-night picture clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9_-]+:.*## / { printf "  %-10s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -86,9 +88,12 @@ build: ## build the binary ./pxrun
 	$(PLAIN) $(GO) build $(STAMP) -ldflags '$(LDFLAGS)' -o pxrun .
 
 package: ## build a .deb, an archive and checksums in dist/; takes GOARCH, GOOS, VERSION, MAINTAINER
-	$(PLAIN) $(GO) build $(STAMP) -trimpath -ldflags '$(LDFLAGS)' -o dist/pxrun .
-	$(PLAIN) GOOS= GOARCH= $(GO) run -trimpath ./tools/pack -version '$(VERSION)' -out dist dist/pxrun
-	@rm dist/pxrun
+	$(PLAIN) $(GO) build $(STAMP) -trimpath -ldflags '$(LDFLAGS)' -o '$(DIST)/pxrun' .
+	$(PLAIN) GOOS= GOARCH= $(GO) run -trimpath ./tools/pack -version '$(VERSION)' -out '$(DIST)' '$(DIST)/pxrun'
+	@rm '$(DIST)/pxrun'
+
+release: ## build packages, archives, an image and an apt repository in dist/release; takes SIGNING_KEY=FILE, VERSION, MAINTAINER
+	@tools/release/release.sh '$(DIST)/release'
 
 # Property tests draw the same inputs each time. `make soak` draws new ones.
 quick test stories simulations race mutants: export RAPID_SEED ?= 1
@@ -130,6 +135,7 @@ lint: ## check formatting and suspicious code, in what is new since the first re
 	$(PLAIN) $(GO) run ./tools/conditions -since $(PLAIN_SINCE)
 	shellcheck --severity=warning $(SCRIPTS)
 	shellcheck --severity=warning --shell=dash --exclude=$(EXPECTED) $(FRAGMENTS)
+	$(PLAIN) $(ACTIONLINT)
 	$(LINTING) $(LINTER) run $(CHANGED)
 	cd bench && $(LINTING) $(LINTER) run
 

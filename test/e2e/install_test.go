@@ -39,7 +39,7 @@ func TestDebianPackageFromInstallToPurge(t *testing.T) {
 	// dpkg takes the same steps for the same version as for a newer one.
 	ctl.typed(install).exits(0).says("over (1.0.0)")
 	ctl.typed("readlink /proc/$(systemctl show --value -p MainPID " + unit + ")/exe").says("/usr/bin/pxrun (deleted)")
-	ctl.typed("dpkg --no-triggers -r pxrun").exits(1).says("a scheduled run is under way")
+	ctl.typed("dpkg --no-triggers -r pxrun").exits(1).says("a scheduled run is in progress")
 	ctl.typed("pxrun doctor").exits(0).says("running, started by version", timer+" is on")
 	app.write("/root/go", "")
 	ctl.until(serviceIsIdle)

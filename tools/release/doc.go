@@ -1,0 +1,2 @@
+// Package release has the scripts of `make release`, and their tests.
+package release
