@@ -46,3 +46,23 @@ func TestAPowerOffStaysAndACrashIsRepaired(t *testing.T) {
 		})
 	}
 }
+
+func TestAPowerOffCountsAfterAStartInTheSameSecond(t *testing.T) {
+	t.Parallel()
+	const logStart = `at=$(journalctl -q -o short-unix UNIT=100.scope | grep Deactivated | cut -d. -f1)
+printf 'UPID:pve2:000001AF:00117671:%08X:qmstart:100:root@pam: %08X OK\n' "${at:?}" "$at" >>/var/log/pve/tasks/index`
+	synctest.Test(t, func(t *testing.T) {
+		tgt := oneGuest(t, "", false)
+		tgt.Fault(lab.Fault{Kind: "guest-poweroff", Target: "pve2", Value: "100"})
+		tgt.Must("pve2", logStart)
+
+		order, err := lastOrder(t.Context(), tgt, "pve2", 100, 0)
+		require.NoError(t, err)
+		require.Equal(t, orderStop, order)
+
+		tgt.Must("pve2", "qm start 100")
+		order, err = lastOrder(t.Context(), tgt, "pve2", 100, 0)
+		require.NoError(t, err)
+		require.Equal(t, orderStart, order)
+	})
+}

@@ -24,9 +24,10 @@ off=$(timeout -k 1 10 journalctl -q --no-pager -o short-unix --since "@$((since 
 	}')
 [ -n "$off" ] || exit 0
 # A task that ran at that time may have ended the guest. The x makes awk compare texts.
+# The power-off follows the last start in the journal, so FFFFFFFF sorts it after the tasks of the same second.
 printf '%s\n' "$tasks" | awk -v id="$id" -v at="$(printf %08X "$off")" -v early="$(printf x%08X $((off - 3)))" '
 	{ split($1, upid, ":"); last = length($2) == 8 ? $2 : $3 }
 	("x" upid[5]) > ("x" at) || (last != "" && ("x" last) < early) { next }
 	upid[6] ~ /^(vzdump|qmstart)$/ && $NF == "OK" { next }
 	upid[6] ~ /^(qm|vz|stopall)/ && (upid[7] == id || upid[7] == "") { asked = 1 }
-	END { if (!asked) print "UPID::0:0:" at ":poweroff:" id ":" }'
+	END { if (!asked) print "UPID::0:FFFFFFFF:" at ":poweroff:" id ":" }'
