@@ -99,12 +99,24 @@ func (s *session) begin(m journal.Meta, signals *Interrupts) (*journal.Run, erro
 		return nil, err
 	}
 	m.Generation = records.NextGeneration(m)
-	run, err := store.Create(m)
+	run, err := s.c.createRun(store, m)
 	if err != nil {
 		return nil, stateError(err)
 	}
 	if err := s.record(run, nil, engine.Config{Command: m.Command}, signals); err != nil {
 		return nil, errors.Join(err, run.Close())
+	}
+	return run, nil
+}
+
+// createRun only warns of an invalid archive limit, since the new run does not depend on the archive.
+func (c *Controller) createRun(store *journal.Store, m journal.Meta) (*journal.Run, error) {
+	run, err := store.Create(m)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := store.ArchiveLimit(); err != nil {
+		c.View.Warn(err.Error() + ". All archived runs are kept until you fix the file.")
 	}
 	return run, nil
 }

@@ -33,18 +33,29 @@ func missing(path string) bool {
 	return errors.Is(err, fs.ErrNotExist)
 }
 
-// trimArchive deletes the oldest runs beyond the limit. No resume, undo or rollback reads an archived run.
-func (s *Store) trimArchive() error {
-	text, err := os.ReadFile(filepath.Join(s.Dir, limitFile))
+// ArchiveLimit returns the number of runs that the archive keeps, or 0 if it keeps all runs.
+func (s *Store) ArchiveLimit() (int, error) {
+	path := filepath.Join(s.Dir, limitFile)
+	content, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil
+		return 0, nil
 	}
 	if err != nil {
-		return fmt.Errorf("journal: %w", err)
+		return 0, fmt.Errorf("cannot read the archive limit: %w", err)
 	}
-	limit, err := strconv.Atoi(strings.TrimSpace(string(text)))
+	text := strings.TrimSpace(string(content))
+	limit, err := strconv.Atoi(text)
 	if err != nil || limit < 1 {
-		return fmt.Errorf("journal: %s: %q is not a positive number", limitFile, text)
+		return 0, fmt.Errorf("invalid limit %q in %s: must be a positive number of runs", text, path)
+	}
+	return limit, nil
+}
+
+// trimArchive deletes the oldest runs beyond the limit. No resume, undo or rollback reads an archived run.
+func (s *Store) trimArchive() error {
+	limit, err := s.ArchiveLimit()
+	if err != nil || limit == 0 {
+		return err
 	}
 	archive := s.archive()
 	ids, err := archive.ids()
