@@ -80,7 +80,7 @@ func TestScenarioRehearsalOfARecovery(t *testing.T) {
 	rehearse(false, []string{"byhand", "vmbr7"}, "recover", "--snapshot", with)
 	rehearse(true, []string{"300"}, "recover_drill", "--snapshot", with, "--arg=guests=[300]")
 	write("site.hcl", strings.Replace(lostSite, "vmbr7", "vmbr0", 1))
-	rehearse(true, []string{"new machines", "200", "300"}, "recover", "--lab", storages, bridges)
+	rehearse(true, []string{"new nodes", "200", "300"}, "recover", "--lab", storages, bridges)
 	rehearse(true, []string{"300"}, "recover", "--snapshot", with, storages, "--arg=guests=[300]")
 	write("key.json", key("bb"))
 	rehearse(false, []string{"encrypted"}, "recover", "--snapshot", with, storages, bridges)

@@ -132,7 +132,7 @@ func TestScenarioARehearsalLeavesOutWhatARunSends(t *testing.T) {
 	require.Equal(t, "GET GET POST PUT PATCH message", got)
 	require.Contains(t, out, "3 changes outside the hosts")
 
-	for flags, heading := range map[string]string{"": "Left out, since", "-q": "Left out, since", "--json": `"left_out"`} {
+	for flags, heading := range map[string]string{"": "Skipped, because", "-q": "Skipped, because", "--json": `"left_out"`} {
 		out, got = w.run(exitOK, "", "rehearse r --lab "+flags)
 		require.Empty(t, got)
 		_, list, _ := strings.Cut(out, heading)

@@ -128,5 +128,5 @@ func TestServePrintsNoLinkIntoTheSystemLog(t *testing.T) {
 	streams, _, problems := quietStreams(t, "JOURNAL_STREAM=8:1")
 	streams.Out, streams.Signals = journal, func(to chan<- os.Signal) func() { to <- syscall.SIGTERM; return func() {} }
 	require.Equal(t, exitInvalid, Main([]string{"serve", "-i", t.TempDir(), "--listen", "127.0.0.1:0"}, streams))
-	require.Contains(t, problems.String(), "nobody could sign in")
+	require.Contains(t, problems.String(), "no sign-in")
 }

@@ -158,7 +158,7 @@ func TestAnInterruptThatHasNoEffectIsAnswered(t *testing.T) {
 	require.NoError(t, err)
 	defer writer.Close()
 	run.press(ctrlC)
-	run.await("Interrupt again to quit at once.")
+	run.await("Interrupt again to quit immediately.")
 	run.press(ctrlC)
 	run.ends(130)
 }

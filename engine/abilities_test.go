@@ -75,6 +75,6 @@ func TestAChangeThatNoHostCanNoteIsMadeWithAWarning(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, 2, made)
 	require.Contains(t, bodies[event.Warning](g.rec), event.Warning{
-		Text: "it cannot be noted that site/two must follow, so that is lost if this run is cut: no host is connected",
+		Text: "cannot record the pending follow-up task site/two, so it is lost if this run is interrupted: no host is connected",
 	})
 }

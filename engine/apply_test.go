@@ -209,7 +209,7 @@ func TestHoldErrorsSayWhoIsToBlame(t *testing.T) {
 		name, becomes, want string
 	}{
 		{"nothing happened", "old", "its state did not change"},
-		{"something else happened", "half", "still not what module kv wants"},
+		{"something else happened", "half", "but module kv still finds a difference"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -217,7 +217,7 @@ func TestHoldErrorsSayWhoIsToBlame(t *testing.T) {
 			w.machines["a"].onSet = func(context.Context, string, string) error { w.machines["a"].put("x", tt.becomes); return nil }
 			s, err := w.engine(t).apply(t, rb)
 			require.Error(t, err)
-			require.Contains(t, s.Steps[0].Hosts[0].Error, "did not hold: set x to 1")
+			require.Contains(t, s.Steps[0].Hosts[0].Error, "did not take effect: set x to 1")
 			require.Contains(t, s.Steps[0].Hosts[0].Error, tt.want)
 		})
 	}
@@ -453,7 +453,7 @@ func TestTaskWithoutHostsIsSkipped(t *testing.T) {
 	g := w.engine(t)
 	s, err := g.apply(t, w.runbook(task("none", kv{Key: "x", Value: "1"}, on([]string{}...)), task("one", kv{Key: "y", Value: "1"})))
 	require.NoError(t, err)
-	require.Equal(t, []string{"none skipped (it has no hosts)", "one a changed: set y to 1"}, told(s))
+	require.Equal(t, []string{"none skipped (the task has no hosts)", "one a changed: set y to 1"}, told(s))
 	done := bodies[event.StepDone](g.rec)
 	require.Equal(t, event.Skipped, done[len(done)-2].Status)
 }

@@ -57,7 +57,7 @@ func TestApplyDoesOnlyWhatThePlanShowed(t *testing.T) {
 		"forecast, an own note":    {planned: forecast(one), now: change{ID: "b", Action: module.Delete, Implied: true}},
 		"forecast, a wipe":         {planned: forecast(change{ID: "a", Action: module.Create}), now: wipe, refusal: "is destructive"},
 		"forecast of the wipe":     {planned: forecast(wipe), now: wipe},
-		"forecast, a final step":   {planned: forecast(one), now: seal, refusal: "is final"},
+		"forecast, a final step":   {planned: forecast(one), now: seal, refusal: "this change cannot be undone"},
 		"forecast of a final step": {planned: forecast(seal), now: seal},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -34,7 +34,7 @@ func serving(name string, from, to string, roll func(module.Roll) (module.Course
 			return a.apply(ctx, t, host, "out")
 		}}
 		if t.Block() != nil && t.Block().Planning && name == "drain" {
-			change.Predicted = "it may change"
+			change.Predicted = "the command may change"
 		}
 		return []module.Change{change}, nil
 	}}
@@ -267,7 +267,7 @@ func TestAHostThatIsHalfDoneIsNotOnlyClearedUp(t *testing.T) {
 		asked := false
 		_, err := f.engine(t).apply(t, f.runbook(f.upgrade(func(r module.Roll) (module.Course, error) {
 			asked = true
-			require.False(t, r.Hosts[1].CleanUp, "an earlier run left something on it, and work is to be done there too")
+			require.False(t, r.Hosts[1].CleanUp, "an earlier run left something on it, and work is pending undo there too")
 			return backwards(r)
 		}, nil)))
 		require.NoError(t, err)
@@ -359,7 +359,7 @@ func TestNobodyApproves(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			f := newTurns(2)
 			s, err := f.engine(t).apply(t, f.runbook(f.upgrade(nil, block)))
-			require.ErrorContains(t, err, "h00 was not started: it needs approval, and there is no way to ask for it")
+			require.ErrorContains(t, err, "h00 was not started: approval is required, but this run cannot prompt for it")
 			require.Equal(t, engine.ExitRefused, engine.ExitCode(s, err))
 			require.Empty(t, f.turns())
 		})
@@ -401,13 +401,13 @@ func TestHoursAndStopAfter(t *testing.T) {
 		{name: "before", edit: func(b *engine.Rolling) { b.Hours = at("02:00", "05:00") }, begins: 2 * time.Hour, turns: 9},
 		{
 			name: "they end on the way", edit: func(b *engine.Rolling) { b.Hours, b.Soak = at("23:00", "00:01"), 56*time.Second }, turns: 3,
-			says: "h01 was not started: it takes about 0s, and the window closes Sat 00:01 UTC",
+			says: "h01 was not started: the work takes about 0s, and the window closes Sat 00:01 UTC",
 		},
 		{name: "they go on at midnight", edit: func(b *engine.Rolling) { b.Hours, b.Soak = at("00:00", "00:00"), 11*time.Hour+59*time.Minute }, turns: 9},
 		{name: "the wait for them is no work", edit: func(b *engine.Rolling) { b.Hours, b.StopAfter = at("02:00", "05:00"), time.Minute }, begins: 2 * time.Hour, turns: 9},
 		{
 			name: "no time is left", edit: func(b *engine.Rolling) { b.StopAfter = 8 * time.Second }, turns: 6,
-			says: "h00 was not started: it takes about 0s, and stop_after ends Sat 00:00 UTC",
+			says: "h00 was not started: the work takes about 0s, and stop_after ends Sat 00:00 UTC",
 		},
 	}
 	for _, tt := range tests {
@@ -457,10 +457,10 @@ func TestThePlanForetellsForWhomThereIsTime(t *testing.T) {
 		{"all", func(b *engine.Rolling) { b.Hours = at(0, 3*time.Hour) }, nil, ""},
 		{"soaks take time", func(b *engine.Rolling) { b.Hours, b.Soak = at(0, 3*time.Hour), time.Minute }, []string{"There is time for 2 of 3: the window closes Sat 03:00 UTC. Left for the next run: h00."}, ""},
 		{"later", func(b *engine.Rolling) { b.Hours, b.StopAfter = at(2*time.Hour, 8*time.Hour), 90*time.Minute }, []string{
-			"The first starts when the window opens, Sat 02:00 UTC.", "There is time for 1 of 3: stop_after ends Sat 03:30 UTC. Left for the next run: h01, h00.",
+			"The first host starts when the window opens, Sat 02:00 UTC.", "There is time for 1 of 3: stop_after ends Sat 03:30 UTC. Left for the next run: h01, h00.",
 		}, ""},
 		{"two at once", func(b *engine.Rolling) { b.Hours, b.MaxUnavailable.N, b.Canary = at(0, 2*time.Hour), 2, 1 }, nil, ""},
-		{"too short", func(b *engine.Rolling) { b.Hours = at(2*time.Hour, 2*time.Hour+30*time.Minute) }, nil, "it takes about 1h, and the window closes Sat 02:30 UTC"},
+		{"too short", func(b *engine.Rolling) { b.Hours = at(2*time.Hour, 2*time.Hour+30*time.Minute) }, nil, "the work takes about 1h, and the window closes Sat 02:30 UTC"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -555,7 +555,7 @@ func TestAHostThatWasPutBackIsInService(t *testing.T) {
 					return
 				}
 				require.Empty(t, last.Failed)
-				require.Equal(t, "it failed, and its temporary changes were reverted", h.Idle)
+				require.Equal(t, "the host failed, and its temporary changes were reverted", h.Idle)
 			})
 		})
 	}

@@ -42,11 +42,11 @@ func TestALeaseThatIsAboutToEndIsWaitedFor(t *testing.T) {
 		err, told       string
 	}{
 		{name: "of a process that is gone", left: 110 * time.Second, free: 110 * time.Second, known: true, waits: 110 * time.Second, told: "its process is gone"},
-		{name: "that has not been renewed recently", left: 40 * time.Second, free: 40 * time.Second, waits: 40 * time.Second, told: "it has not been renewed recently"},
-		{name: "that is given back meanwhile", left: 100 * time.Second, free: 9 * time.Second, known: true, waits: 10 * time.Second, told: "waiting for that"},
+		{name: "that has not been renewed recently", left: 40 * time.Second, free: 40 * time.Second, waits: 40 * time.Second, told: "the lease has not been renewed recently"},
+		{name: "that is given back meanwhile", left: 100 * time.Second, free: 9 * time.Second, known: true, waits: 10 * time.Second, told: "waiting for the lease to expire"},
 		{name: "of a run at work", left: 90 * time.Second, free: time.Hour, err: "a is locked by run 01DEAD"},
-		{name: "that never ends", left: 10 * time.Second, free: time.Hour, waits: 150 * time.Second, err: "a is locked by run 01DEAD", told: "waiting for that"},
-		{name: "and the user has no patience", left: 50 * time.Second, free: time.Hour, waits: 5 * time.Second, interupt: 5 * time.Second, err: "interrupted", told: "waiting for that"},
+		{name: "that never ends", left: 10 * time.Second, free: time.Hour, waits: 150 * time.Second, err: "a is locked by run 01DEAD", told: "waiting for the lease to expire"},
+		{name: "and the user has no patience", left: 50 * time.Second, free: time.Hour, waits: 5 * time.Second, interupt: 5 * time.Second, err: "interrupted", told: "waiting for the lease to expire"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -123,7 +123,7 @@ func TestUndoStopsWhenTheLeaseIsLost(t *testing.T) {
 		site, _ := w.site("lab")
 		left, err := w.engine(t, func(c *engine.Config) { c.Locker = &locker{w: w, lostAt: 15 * time.Second} }).
 			Undo(t.Context(), site, []event.Pending{unset("01OLD", "a"), unset("02OLD", "b"), unset("03OLD", "b")})
-		require.ErrorContains(t, err, "another run has taken it")
+		require.ErrorContains(t, err, "another run has taken")
 		require.Equal(t, []event.Pending{unset("01OLD", "a")}, left, "what was under way came to its end")
 		require.Equal(t, "1", w.machines["a"].get("m"))
 	})
@@ -224,10 +224,10 @@ func TestAnUndoWhoseHostIsAwayGoesThroughAnotherNode(t *testing.T) {
 	}{
 		"that does the same anywhere": {undo: module.Undo{Anywhere: true}, set: []string{"set b m="}},
 		"and none is quorate": {undo: module.Undo{Anywhere: true}, alone: true, set: []string{"set b m="},
-			problem: []string{"no route to host", "by hand, on any quorate node: set m"}},
-		"that is about the host": {problem: []string{"no route to host", "by hand, on a: set m"}},
+			problem: []string{"no route to host", "to revert manually, on any quorate node: set m"}},
+		"that is about the host": {problem: []string{"no route to host", "to revert manually, on a: set m"}},
 		"that is told in fewer words": {undo: module.Undo{ByHand: "ha-manager crm-command node-maintenance disable a"},
-			problem: []string{"by hand, on a: ha-manager crm-command node-maintenance disable a"}},
+			problem: []string{"to revert manually, on a: ha-manager crm-command node-maintenance disable a"}},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

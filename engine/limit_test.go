@@ -70,7 +70,7 @@ func TestASavedPlanIsStaleIfMoreHostsWouldGoAtOnce(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, saved.Same(plan(1)))
 		require.NoError(t, saved.Same(plan(2)))
-		require.ErrorContains(t, saved.Same(plan(3)), "3 hosts would be out of service at once")
+		require.ErrorContains(t, saved.Same(plan(3)), "3 hosts would be out of service at the same time")
 	})
 }
 

@@ -84,7 +84,7 @@ func TestEachTaskSeesWhatEarlierTasksLeft(t *testing.T) {
 			state: []string{"a known=data", "a data=1", "a tmp=1"},
 			plan: []string{
 				"build a: run victim=tmp", "now a: (if needed after task build)", "later a: (if needed after task build)",
-				"old a: delete data (as expected from the result of task now)",
+				"old a: delete data (based on the expected result of task now)",
 				"one a: delete the put that task one names (depends on the result of task later)",
 				"each: deferred", "each a: delete the put that task each names (depends on the result of task later)",
 			},
@@ -137,9 +137,9 @@ func TestEachTaskSeesWhatEarlierTasksLeft(t *testing.T) {
 				task "exec" "items" {{ key = "re-${each.key}"; for_each = { for k, v in task.conf.items : k => v if v.changed } }}`,
 			state: []string{"abc p=new", "ac q=new"},
 			plan: []string{
-				"conf b: create q=new", "args b: create args=yes (as expected from the result of task conf)",
-				"hosts: deferred", "hosts b: run hosts=1 (as expected from the result of task conf)",
-				"items b: deferred", "items b: run re-q=1 (as expected from the result of task conf)",
+				"conf b: create q=new", "args b: create args=yes (based on the expected result of task conf)",
+				"hosts: deferred", "hosts b: run hosts=1 (based on the expected result of task conf)",
+				"items b: deferred", "items b: run re-q=1 (based on the expected result of task conf)",
 			},
 			writers: map[string]string{"args": "b", "hosts": "b", "re-p": "", "re-q": "b"},
 		},
@@ -297,7 +297,7 @@ func TestAPlanNamesTheHostsOfTheOldReading(t *testing.T) {
 	conf := `task "put" "conf" {{ key = "conf"; value = "new"; on_failure = "keep_going" }}` + "\n"
 	for when, want := range map[string]string{
 		"task.conf.changed":                    "would also have acted on a, c",
-		"task.conf.failed":                     "write any_failed",
+		"task.conf.failed":                     "use any_failed",
 		"task.conf.any_changed":                "",
 		"task.conf.any_failed":                 "",
 		"task.conf.results[self.name].changed": "",
@@ -461,7 +461,7 @@ func TestASavedPlanIsStaleIfSomebodyChangesWhatItReads(t *testing.T) {
 		task "get" "word" {{ hosts = ["a"]; key = "word" }}
 		task "put" "copy" {{ hosts = ["a"]; key = "copy"; value = task.word.value }}`, "a word=one")
 	saved := s.start()
-	assert.Contains(t, saved.lines(), "copy a: create copy=one (as expected from the result of task word)")
+	assert.Contains(t, saved.lines(), "copy a: create copy=one (based on the expected result of task word)")
 	require.NoError(t, saved.plan.Same(s.start().plan))
 	s.machines["a"].put("word", "two")
 	assert.Error(t, saved.plan.Same(s.start().plan))

@@ -100,14 +100,14 @@ func TestPlan(t *testing.T) {
 		{
 			name:  "no hosts are not all hosts",
 			steps: []engine.Step{task("one", kv{Key: "x", Value: "1"}, on([]string{}...))},
-			want:  []string{"site/one skipped: it has no hosts"},
+			want:  []string{"site/one skipped: the task has no hosts"},
 		},
 		{
 			name: "nor are they those of a rolling block",
 			steps: []engine.Step{&engine.Rolling{Name: "r", Over: hostList("a"), Steps: []engine.Step{
 				task("one", kv{Key: "x", Value: "1"}, on([]string{}...)), task("two", kv{Key: "y", Value: "1"}),
 			}}},
-			want: []string{"site/one skipped: it has no hosts", "site/two a | set y to 1"},
+			want: []string{"site/one skipped: the task has no hosts", "site/two a | set y to 1"},
 			exit: 2,
 		},
 		{
@@ -127,7 +127,7 @@ func TestPlan(t *testing.T) {
 				task("two", kv{Key: "x", Value: "1"}, on("a"), func(t *engine.Task) { t.Tags = []string{"web", "slow"} }),
 				task("three", kv{Key: "x", Value: "1"}, on("a")),
 			},
-			want: []string{"site/one a | set x to 1", "site/two skipped: left out by --skip-tags", "site/three skipped: left out by --tags"},
+			want: []string{"site/one a | set x to 1", "site/two skipped: excluded by --skip-tags", "site/three skipped: excluded by --tags"},
 			exit: 2,
 		},
 		{

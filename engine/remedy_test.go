@@ -61,5 +61,5 @@ func TestAcceptedProblemsAreListedOnce(t *testing.T) {
 	s, warnings := runWithDeadLinks(t, "links:*", "time:*", "links:a:*", "links:a:7")
 	require.Nil(t, s.Remedy)
 	require.Len(t, s.Accepted, 4)
-	require.Equal(t, []event.Warning{{Text: "--accept links:a:7 matched no problem; pxrun status shows the names"}}, warnings)
+	require.Equal(t, []event.Warning{{Text: "--accept links:a:7 matched no problem; pxrun status shows the problem names"}}, warnings)
 }

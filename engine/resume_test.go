@@ -99,7 +99,7 @@ func TestAFileThatDiffersAfterALaterCommand(t *testing.T) {
 		assert.Empty(t, s.start().warnings())
 		s.machines["a"].put("conf", "by the command")
 		p := s.start()
-		assert.Contains(t, strings.Join(p.warnings(), "\n"), "task conf was done, and its state has changed since")
+		assert.Contains(t, strings.Join(p.warnings(), "\n"), "task conf was completed, but its state has changed since")
 		require.NoError(t, p.run())
 		assert.Equal(t, "a", s.writers("restart"))
 	})
@@ -124,7 +124,7 @@ func TestAResumeRefusesToDropWorkForLackOfAnOutput(t *testing.T) {
 	s := siteOf(t, upgradeIfOld, "a version=1")
 	s.start().runUntil("a", "run typo=1")
 	s.outputs = &memoryOutputs{}
-	assert.ErrorContains(t, s.start().plan.Blocked(), "resume on the controller that began the run")
+	assert.ErrorContains(t, s.start().plan.Blocked(), "resume on the controller that started the run")
 }
 
 func TestAFailedAssertionGetsANewValue(t *testing.T) {

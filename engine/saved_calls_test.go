@@ -24,6 +24,6 @@ func TestASavedPlanComparesTheCallsOfAScript(t *testing.T) {
 		return p
 	}
 	require.NoError(t, saved("7").Same(planOf("7")))
-	require.ErrorContains(t, saved("7").Same(planOf("8")), "job/delete has other arguments")
+	require.ErrorContains(t, saved("7").Same(planOf("8")), "job/delete has different arguments")
 	require.NoError(t, saved("").Same(planOf("8")), "a plan of an older version")
 }

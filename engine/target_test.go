@@ -97,7 +97,7 @@ func TestWhatATargetOffers(t *testing.T) {
 		{
 			name:  "a value that cannot be kept is a failure",
 			apply: func(_ context.Context, t module.Target) error { t.Keep("token", secret.New("s3cret")); return nil },
-			want:  "token is shown only once and could not be kept: this run has no place to keep it",
+			want:  "token is shown only once and could not be saved: this run has no folder in which to save the value",
 		},
 		{
 			name:   "a value is kept",
@@ -108,10 +108,10 @@ func TestWhatATargetOffers(t *testing.T) {
 			name: "a fatal error ends a wait at once",
 			apply: func(ctx context.Context, t module.Target) error {
 				return t.WaitFor(ctx, module.Condition{Name: "it is up", Timeout: time.Hour, Check: func(context.Context) error {
-					return module.Fatal(errors.New("it is gone"))
+					return module.Fatal(errors.New("cluster is lost. It starts with"))
 				}})
 			},
-			want: "waiting until it is up: it is gone",
+			want: "waiting until it is up: the fault is",
 		},
 		{
 			name: "another host of the site can be reached",

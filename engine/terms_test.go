@@ -231,7 +231,7 @@ func TestARejectionHoldsUntilAPersonLiftsIt(t *testing.T) {
 					return e.Body.Kind() == "paused" || e.Body.Kind() == "node_started"
 				})
 				if q, _ := s.events[before+first].Body.(event.Paused); tt.asked > 0 {
-					require.Equal(t, "an approval is needed before h01, h02; it lifts the rejection by ann", q.Reason)
+					require.Equal(t, "an approval is needed before h01, h02; approving overrides the rejection by ann", q.Reason)
 				}
 				require.Empty(t, s.history().Terms.Owed())
 			})

@@ -51,17 +51,17 @@ func TestSelect(t *testing.T) {
 
 func TestSelectRefusesWhatStandsForNobody(t *testing.T) {
 	for pattern, want := range map[string]string{
-		"":           `the pattern "" names no host`,
-		" , ":        `the pattern " , " names no host`,
+		"":           `the pattern "" does not specify a host`,
+		" , ":        `the pattern " , " does not specify a host`,
 		"pev1":       `there is no host, group or cluster "pev1". Did you mean "pve1"?`,
 		"group:wbe":  `there is no group "wbe". Did you mean "web"?`,
 		"cluster:x":  `there is no cluster "x". Available: lab.`,
 		"host:web":   `there is no host "web". Available: pve1, w1, pve2, w2, pve10, arbiter.`,
 		"x*":         `no host matches "x*"`,
 		"pve[":       `the pattern "pve[" is not complete: a [ needs its ]`,
-		"pve1,!pve1": `the pattern "pve1,!pve1" leaves no host`,
+		"pve1,!pve1": `the pattern "pve1,!pve1" excludes all hosts`,
 		"lab,!pve9":  `there is no host, group or cluster "pve9". Did you mean "pve1"?`,
-		"none":       `the pattern "none" leaves no host`,
+		"none":       `the pattern "none" excludes all hosts`,
 		"!":          `there is no host, group or cluster "". Available: pve1, w1, pve2, w2, pve10, arbiter, web, none, mixed, lab.`,
 		"pve1 pve2":  `there is no host, group or cluster "pve1 pve2"`,
 	} {

@@ -67,7 +67,7 @@ func TestWrongArgumentsAreToldPlainly(t *testing.T) {
 		`hosts({grup = "x"})`:       `there is no "grup". Did you mean "group"?`,
 		`hosts({group = 1})`:        `argument 1 (filter): group: must be a string, got a number`,
 		`hosts({}, 1)`:              `hosts: it takes filter and got 2 arguments`,
-		`cluster(1)`:                `cluster: it takes no arguments and got 1`,
+		`cluster(1)`:                `cluster: expected no arguments, got 1`,
 		`hosts({name = "["})`:       `name: "[" is not a valid pattern`,
 		`hosts()[1].nmae()`:         `a host has no "nmae". Did you mean "name"?`,
 		`hosts()[1].run("x")`:       `call it with a colon, as in host:run(…)`,
@@ -92,18 +92,18 @@ func TestWrongArgumentsAreToldPlainly(t *testing.T) {
 		`time.parse("tomorrow")`:                       `time.parse: "tomorrow" does not match the layout`,
 		`time.format(1e300)`:                           `outside the years`,
 		`secret("none")`:                               `secret: there is no secret none`,
-		`http.get("http://192.0.2.80/")`:               `http.get: this script may not make requests: write http = true in its task`,
+		`http.get("http://192.0.2.80/")`:               `http.get: this script may not make requests: set http = true in its task`,
 		`json.decode(("x"):rep(2000000))`:              `json.decode: the text has 2000000 bytes; the limit is 1 MiB`,
-		`local s, t = ("x"):rep(1000), {} for i = 1, 1100 do t[i] = s end json.encode(t)`: `json.encode: the text would have more than 1 MiB`,
-		`local s, t = ("x"):rep(1000), {} for i = 1, 1100 do t[i] = s end yaml.encode(t)`: `yaml.encode: the text would have more than 1 MiB`,
+		`local s, t = ("x"):rep(1000), {} for i = 1, 1100 do t[i] = s end json.encode(t)`: `json.encode: the text would be larger than 1 MiB`,
+		`local s, t = ("x"):rep(1000), {} for i = 1, 1100 do t[i] = s end yaml.encode(t)`: `yaml.encode: the text would be larger than 1 MiB`,
 		`json.encode(("\1"):rep(200000))`:                                                 `json.encode: the text has 1200002 bytes; the limit is 1 MiB`,
 		`regex.match("x", "(x{99}){99}")`:                                                 `regex.match: error parsing regexp: invalid repeat count`,
-		`regex.match("x", ("()"):rep(200))`:                                               `regex.match: the expression has too many groups, or repeats too much`,
-		`regex.match("x", "(?:abcdefghijkl){999}")`:                                       `regex.match: the expression has too many groups, or repeats too much`,
+		`regex.match("x", ("()"):rep(200))`:                                               `regex.match: the expression has too many groups or repetitions`,
+		`regex.match("x", "(?:abcdefghijkl){999}")`:                                       `regex.match: the expression has too many groups or repetitions`,
 		`regex.all(("x"):rep(300000), ".")`:                                               `regex.all: there are more than 262144 matches and groups`,
-		`retyr("lag")`:                                                                    `x.lua:1: there is no function "retyr" here: it is nil. Did you mean "retry"?`,
-		`json.decod("1")`:                                                                 `there is no function "decod" here: it is nil. Did you mean "decode"?`,
-		`local t = {} t:close()`:                                                          `there is no function "close" here: it is nil.`,
+		`retyr("lag")`:                                                                    `x.lua:1: the function "retyr" is not defined (nil). Did you mean "retry"?`,
+		`json.decod("1")`:                                                                 `the function "decod" is not defined (nil). Did you mean "decode"?`,
+		`local t = {} t:close()`:                                                          `the function "close" is not defined (nil).`,
 		`return #nothing`:                                                                 `attempt to get the length of a nil value`,
 		`fail()`:                                                                          `fail: argument 1 (reason): is missing; it must be a string`,
 		`wait(function() end, {timeout = 0.001})`:                                         `wait: timed out after 1ms`,
@@ -115,7 +115,7 @@ func TestWrongArgumentsAreToldPlainly(t *testing.T) {
 	_, err := in(t, env, `cluster()`)
 	require.ErrorContains(t, err, "the run has no cluster")
 	_, err = in(t, env, `secret("x")`)
-	require.ErrorContains(t, err, "there are no secrets here")
+	require.ErrorContains(t, err, "secrets are not available here")
 }
 
 func TestVerdictsEndTheScript(t *testing.T) {
@@ -396,7 +396,7 @@ func TestSecretsDoNotFollowARequestToAnotherServer(t *testing.T) {
 		`http.post("` + server.URL + `/away", secret("db_password"))`,
 	} {
 		_, err := in(t, env, src)
-		require.ErrorContains(t, err, "redirects to "+elsewhere.URL+", which would get its secrets", src)
+		require.ErrorContains(t, err, "redirects to "+elsewhere.URL+", which would receive the request's secrets", src)
 	}
 	require.Empty(t, seen)
 	result, err := in(t, env, `

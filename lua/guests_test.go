@@ -69,7 +69,7 @@ func TestGuestsAndHelpers(t *testing.T) {
 func TestMistakesWithGuestsAndHelpers(t *testing.T) {
 	for _, tt := range [][2]string{
 		{`host("pve")`, `no host "pve". Did you mean`},
-		{`host = host("pve1")`, "rename it or make it local"},
+		{`host = host("pve1")`, "built-in global. Rename your variable or make it local"},
 		{`cluster():guest(7)`, `no guest "7"`},
 		{`cluster():guests({kind = "lxc"})`, `use "vm" or "ct"`},
 		{`cluster():guest(100).start()`, "call it with a colon"},

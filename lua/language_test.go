@@ -116,7 +116,7 @@ func TestErrorsTellFileAndLine(t *testing.T) {
 		"return (math.no and os).x":                     "x.lua:1: attempt to read the field 'x' of a nil value",
 		"local k = 'x'\nreturn math.pi, guests[k]":      `x.lua:2: there is no "guests" here: it is nil.`,
 		"return guests:first(math)":                     `x.lua:1: there is no "guests" here: it is nil.`,
-		"for _, x in {1} do end":                        "x.lua:1: attempt to call a value that is not a function; a loop over a list",
+		"for _, x in {1} do end":                        "x.lua:1: attempt to call a value that is not a function; to loop over a list",
 		"return #print":                                 "x.lua:1: # needs a string or a list",
 		"local x\nx.y = 1":                              "x.lua:2: attempt to set the field 'y' of a nil value",
 		"local t = {}\nreturn 'a' .. t":                 "x.lua:2: attempt to concatenate a table value",
@@ -130,7 +130,7 @@ func TestErrorsTellFileAndLine(t *testing.T) {
 		"return ('%d'):format()":                        "x.lua:1: string.format: there is no value for %d",
 		"return ('%999d'):format(1)":                    "x.lua:1: string.format: a width or precision has more than two digits",
 		"local t = {} t.t = t return t":                 "x.lua: 't': 't': 't'",
-		"return require('x')":                           "x.lua:1: require: there is no folder of modules",
+		"return require('x')":                           "x.lua:1: require: no module folder is available",
 	} {
 		_, _, err := run(t, src)
 		require.ErrorContains(t, err, want, src)

@@ -355,7 +355,7 @@ func TestARefusalAfterOtherArgumentsSaysSo(t *testing.T) {
 	require.Error(t, err)
 	r.edited = true
 	_, err = r.process(`local arg = "b"` + src)
-	require.ErrorContains(t, err, "with the present arguments")
+	require.ErrorContains(t, err, "with the current arguments")
 	assert.NotContains(t, err.Error(), "secret")
 }
 

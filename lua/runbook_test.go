@@ -64,8 +64,8 @@ func TestStepsAreDoneOnce(t *testing.T) {
 func TestStepsThatFailAreNotOver(t *testing.T) {
 	for src, want := range map[string]string{
 		`step("a", function() error("no") end)`:                                  "x.lua:1: no",
-		`step("a", function() return {password = secret("db_password")} end)`:    `step: the result of "a" cannot be kept in the journal: password: it contains a secret`,
-		`step("a", function() return hosts()[1] end)`:                            `step: the result of "a" cannot be kept in the journal: a host cannot be converted to a string; use host.name`,
+		`step("a", function() return {password = secret("db_password")} end)`:    `step: the result of "a" cannot be stored in the journal: password: the value contains a secret`,
+		`step("a", function() return hosts()[1] end)`:                            `step: the result of "a" cannot be stored in the journal: a host cannot be converted to a string; use host.name`,
 		`step("full", function() end)`:                                           "step: the disk is full",
 		`step("a/b", function() end)`:                                            `step: argument 1 (name): "a/b" is not a valid name`,
 		`step("a", function() local t = {} t.t = t return t end)`:                "tables are nested deeper than 50",

@@ -135,7 +135,7 @@ func TestAnUndoThatCannotBeRecordedFailsBeforeTheChange(t *testing.T) {
 		`v = string.rep("x", 300000) undo.call("u")`,
 	} {
 		undos, machines, err := registerUndos(t, `local v undo.define("u", function() print(v) end) host("db1"):read("/x") `+late+` host("db1"):run("change")`)
-		require.ErrorContains(t, err, `the function of "u" uses`, late)
+		require.ErrorContains(t, err, `the undo function "u" uses`, late)
 		assert.Empty(t, machines[2].ran, late)
 		for _, u := range undos.all {
 			assert.NotContains(t, u.Record, password, late)
@@ -152,9 +152,9 @@ func TestWhatAnUndoMayReach(t *testing.T) {
 	}{
 		{nodes, `host("pve2"):run(path)`, ""},
 		{nodes, `host("db1"):run(dated)`, ""},
-		{nodes, `host("db1"):query(path)`, "comes from the nodes"},
-		{nodes, `http.get("http://127.0.0.1" .. path)`, "comes from the nodes"},
-		{nodes, `http.get("http://" .. args.pool)`, "may only ask servers that the site names"},
+		{nodes, `host("db1"):query(path)`, "may access only the nodes"},
+		{nodes, `http.get("http://127.0.0.1" .. path)`, "may access only the nodes"},
+		{nodes, `http.get("http://" .. args.pool)`, "may only send requests to servers that are named in the site"},
 		{limited, `host("pve2"):run(path) host("pve1"):query("true")`, ""},
 		{limited, `host("pve1"):run(path)`, "excludes pve1"},
 		{limited, `cluster():guest(100):start()`, "excludes pve1"},

@@ -78,7 +78,7 @@ print("went on")`
 		} else {
 			require.EqualError(t, err, want)
 		}
-		require.ErrorContains(t, script.Undo(t.Context(), call, "later", nil, nil), `defines no undo "later"`)
+		require.ErrorContains(t, script.Undo(t.Context(), call, "later", nil, nil), `the script does not define the undo "later"`)
 		require.ErrorContains(t, script.Undo(t.Context(), call, "back", map[string]lua.Value{"word": "a; b"}, nil), "single word")
 		require.Equal(t, []string{"paid"}, printed)
 		require.Equal(t, "pve1\n", machines[0].files["/etc/hostname"])
@@ -94,7 +94,7 @@ func TestUndoAsksOnlyServersThatTheSiteNames(t *testing.T) {
 	values := map[string]lua.Value{"at": strings.TrimPrefix(server.URL, "http://")}
 
 	err := script.Undo(t.Context(), call, "back", values, []string{"http://127.0.0.10"})
-	require.ErrorContains(t, err, "servers that the site names")
+	require.ErrorContains(t, err, "servers that are named in the site")
 	require.Zero(t, asked.Load())
 	require.NoError(t, script.Undo(t.Context(), call, "back", values, []string{server.URL + "/api"}))
 	require.EqualValues(t, 1, asked.Load())

@@ -18,16 +18,16 @@ func TestUnsetGlobals(t *testing.T) {
 		require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(src), 0o600))
 	}
 	for src, want := range map[string]string{
-		"if not chekcing then end":                               `x.lua:1:8 Nothing sets the global "chekcing", so it is nil. Did you mean "checking"?`,
-		"local keep = 1\nreturn function() return kepe end":      `x.lua:2:26 Nothing sets the global "kepe", so it is nil. Did you mean "keep"?`,
-		"\xef\xbb\xbf\r\nprint(maybe)\r\nprint(maybe)":           `x.lua:2:7 Nothing sets the global "maybe", so it is nil. If that is intended, write _G.maybe.`,
-		"do local n = 1 end return n":                            "The local of this name is not visible here",
-		"local function a() b() end local function b() end":      "The local of this name is not visible here",
+		"if not chekcing then end":                               `x.lua:1:8 The global "chekcing" is never assigned, so it is nil. Did you mean "checking"?`,
+		"local keep = 1\nreturn function() return kepe end":      `x.lua:2:26 The global "kepe" is never assigned, so it is nil. Did you mean "keep"?`,
+		"\xef\xbb\xbf\r\nprint(maybe)\r\nprint(maybe)":           `x.lua:2:7 The global "maybe" is never assigned, so it is nil. If that is intended, write _G.maybe.`,
+		"do local n = 1 end return n":                            "The local variable with this name is not visible here",
+		"local function a() b() end local function b() end":      "The local variable with this name is not visible here",
 		"return os.time(), io.read()":                            "Use host:read()",
-		"return self.name":                                       "Only gates, hooks",
+		"return self.name":                                       "It is defined only in gates, hooks",
 		"function M.f() end":                                     `"M"`,
 		"require('reads')":                                       `reads.lua:2:26 Nothing sets the global "setting"`,
-		"x = x + 1":                                              `x.lua:1:1 Nothing sets the global "x", so it is nil. Its assignments need its old value`,
+		"x = x + 1":                                              `x.lua:1:1 The global "x" is never assigned, so it is nil. The variable is read before it is assigned`,
 		"local function f()\n sum =\n 1 + 2 * -sum\nend":         `"sum"`,
 		"text = text .. 'a'":                                     `"text"`,
 		"local a a, seen = 1, tostring(#seen)":                   `"seen"`,

@@ -120,17 +120,17 @@ func TestWrongUsesOfRunbooks(t *testing.T) {
     task "inner" "x" { greeting = "a" }
   }
 }`, `cannot be used inside a parallel or rolling block`},
-		{"inside itself", `runbook "o" {
+		{"Recursive runbook", `runbook "o" {
   hosts = [host.a]
   task "o" "x" {}
 }`, `would contain itself: o → o`},
 		{"arg without arguments", `runbook "o" {
   hosts = [host.a]
   task "command" "x" { run = arg.x }
-}`, `arg.<name> is an argument of the runbook`},
+}`, `arg.<name> refers to a runbook argument. Declare the argument in the runbook`},
 		{"a point that does not exist", `hook "inner" "before_sy" {
   task "command" "x" { run = "true" }
-}`, `The runbook "inner" has no point "before_sy". Did you mean "before_say"?`},
+}`, `The runbook "inner" has no hook point "before_sy". Did you mean "before_say"?`},
 		{"a point of nothing", `hook "health_check" "sometimes" {}`, `The points are before_<task>, after_<task> and between_nodes`},
 		{"a runbook that does not exist", `hook "iner" "before_say" {}`, `Did you mean "inner"?`},
 		{"no such window", `runbook "o" {
@@ -165,7 +165,7 @@ runbook "outer" {
   hosts = [host.a]
   task "inner" "x" { greeting = "hello" }
 }`, runbooks.Options{Runbook: "outer"})
-	require.Contains(t, wrong.Error(), `Several tasks of the runbook "inner" have the point "after_command"`)
+	require.Contains(t, wrong.Error(), `Several tasks of the runbook "inner" match the hook point "after_command"`)
 
 	doc, diags := load(t, callable+`
 hook "inner" "before_say" {
@@ -223,8 +223,8 @@ func TestBuiltInRunbooksValidate(t *testing.T) {
 // What a built-in runbook lacks is told once, and not of each of its tasks.
 func TestABuiltInRunbookWantsOneCluster(t *testing.T) {
 	for name, site := range map[string]string{
-		`No cluster: The runbook "health_check" works on a cluster, and the site has none.`:        twoHosts,
-		`Which cluster?: The runbook "health_check" works on a cluster, and the site has 2: a, b.`: "cluster \"a\" {\n}\ncluster \"b\" {\n}",
+		`No cluster: The runbook "health_check" runs on one cluster, but the site has none.`:        twoHosts,
+		`Which cluster?: The runbook "health_check" runs on one cluster, but the site has 2: a, b.`: "cluster \"a\" {\n}\ncluster \"b\" {\n}",
 		`Invalid block definition: `: `cluster "a"`, // it may stand in what could not be read
 	} {
 		_, diags := load(t, site, runbooks.Options{Runbook: "health_check"})

@@ -80,7 +80,7 @@ func TestFunctionsSayWhatIsWrong(t *testing.T) {
 		`file("nothing.txt")`:                     `there is no file`,
 		`file("binary.bin")`:                      `save it as UTF-8. To copy a file unchanged, use source in a file task`,
 		`file("sub")`:                             `is not a regular file`,
-		`templatefile("list.tftpl", { ys = [] })`: `the template uses "xs", which is not among its values [ys]`,
+		`templatefile("list.tftpl", { ys = [] })`: `the template uses "xs", which is not one of the template's variables [ys]`,
 		`templatefile("nested.tftpl", {})`:        `templatefile`,
 		`templatefile("unclosed.tmpl", {})`:       `unclosed.tmpl:1`,
 		`templatefile("list.tftpl", "x")`:         `an object with the values for the template is required`,

@@ -108,7 +108,7 @@ func TestALibraryReachesNothingOfTheSite(t *testing.T) {
 		`hook "site" "between_nodes" {}`:        "cannot declare hook",
 		`library "z" { source = "../y" }`:       "cannot declare library",
 		"pxrun {\nssh { user = \"u\" }\n}":      "cannot declare ssh",
-		`pxrun { required_version = ">= 9.0" }`: "Unsuitable version",
+		`pxrun { required_version = ">= 9.0" }`: "Incompatible version",
 	} {
 		_, problems := loadLibraries(t, map[string]string{"x/lib.hcl": text})
 		require.Contains(t, fmt.Sprint(problems.Errs()), want, text)

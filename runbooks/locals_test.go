@@ -122,7 +122,7 @@ func TestMistakesInLocalsAndArguments(t *testing.T) {
 		{"x = task.use.stdout", "command", "run = local.x", "cannot use its own result"},
 		{"x = task.frist.stdout", "command", "run = local.x", `Did you mean "first"?`},
 		{"x = try(task.first.stdot, self.name)", "command", "run = local.x", `Did you mean "stdout"?`},
-		{"x = each.key", "command", "run = local.x", "No item here"},
+		{"x = each.key", "command", "run = local.x", "Loop item not available"},
 		{"port = 1", "command", "run = local.prot", `Did you mean "port"?`},
 		{"x = self.vars.m", "command", "run = local.x", `"m"`},
 		{"x = self.vars.m", "command", "run = jsonencode(local)", `"m"`},

@@ -137,17 +137,17 @@ func TestMistakesWithSeveralClustersAreNamed(t *testing.T) {
 		return "schedule \"up\" {\nrunbook = runbook.rolling_upgrade\ncron = \"daily\"\n" + lines + "\n}\n"
 	}
 	for want, text := range map[string]string{
-		`No cluster matches "prd-*"`:       `runbook "r" { clusters = "prd-*" }`,
-		"clusters is empty":                `runbook "r" { clusters = [] }`,
-		"must be a list of clusters":       `runbook "r" { clusters = [host.t1] }`,
-		"both say where it works":          "runbook \"r\" {\nclusters = \"*\"\ncluster = cluster.test\n}",
-		`work on the cluster "test"`:       base + "runbook \"r\" {\ncluster = cluster.test\ntask \"base\" \"b\" {}\n}",
-		"this schedule would have it work": base + "schedule \"s\" {\nrunbook = runbook.base\ncron = \"daily\"\nclusters = \"*\"\n}",
-		"are in earlier waves":             twoWaves + `wave "late" { clusters = "prod-b" }`,
-		`"prod-a", which no wave has`:      `wave "w" { clusters = ["test", "prod-b"] }` + "\n" + upgrade(`clusters = "*"`),
-		"later_waves needs wave blocks":    upgrade("clusters = \"*\"\nlater_waves = \"daily\""),
-		"This concerns prod-a and prod-b.": upgrade("clusters = \"*\"\ntimezone = { try = \"UTC\" }[cluster.vars.word]"),
-		"there is none here":               `locals { word = cluster.vars.word }`,
+		`No cluster matches "prd-*"`:         `runbook "r" { clusters = "prd-*" }`,
+		"clusters is empty":                  `runbook "r" { clusters = [] }`,
+		"must be a list of clusters":         `runbook "r" { clusters = [host.t1] }`,
+		"cannot be used together":            "runbook \"r\" {\nclusters = \"*\"\ncluster = cluster.test\n}",
+		`on the cluster "test"`:              base + "runbook \"r\" {\ncluster = cluster.test\ntask \"base\" \"b\" {}\n}",
+		"this schedule would run it":         base + "schedule \"s\" {\nrunbook = runbook.base\ncron = \"daily\"\nclusters = \"*\"\n}",
+		"are in earlier waves":               twoWaves + `wave "late" { clusters = "prod-b" }`,
+		`"prod-a", which is not in any wave`: `wave "w" { clusters = ["test", "prod-b"] }` + "\n" + upgrade(`clusters = "*"`),
+		"later_waves needs wave blocks":      upgrade("clusters = \"*\"\nlater_waves = \"daily\""),
+		"This affects prod-a and prod-b.":    upgrade("clusters = \"*\"\ntimezone = { try = \"UTC\" }[cluster.vars.word]"),
+		"but no cluster is set here":         `locals { word = cluster.vars.word }`,
 		"after needs a schedule of one clus": upgrade(`clusters = "*"`) + "schedule \"s\" {\nrunbook = runbook.health_check\n" +
 			"cron = \"daily\"\ncluster = cluster.test\nafter { schedule = schedule.up }\n}",
 	} {
@@ -156,5 +156,5 @@ func TestMistakesWithSeveralClustersAreNamed(t *testing.T) {
 		require.ErrorContains(t, problems.Errs()[0], want)
 	}
 	_, problems := loadMany(t, base, "base", "test")
-	require.ErrorContains(t, problems, `is for prod-a and prod-b, but this run would have it work on the cluster "test"`)
+	require.ErrorContains(t, problems, `is for prod-a and prod-b, but this run would run it on the cluster "test"`)
 }

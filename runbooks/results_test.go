@@ -65,7 +65,7 @@ func TestAMissingOutputIsAnErrorUnlessTheExpressionExpectsIt(t *testing.T) {
 	} {
 		assert.Contains(t, evaluateOn(t, "b", "", expression, changedOnA, false), want, expression)
 	}
-	assert.Contains(t, evaluateOn(t, "c", "", "task.first.stdout", changedOnA, false), `ran on several other hosts. Choose one: task.first.results["HOST"].stdout`)
+	assert.Contains(t, evaluateOn(t, "c", "", "task.first.stdout", changedOnA, false), `ran on several other hosts. Specify the host: task.first.results["HOST"].stdout`)
 }
 
 func withItems(ran map[string]cty.Value, others map[string]cty.Value) engine.TaskResult {

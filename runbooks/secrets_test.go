@@ -113,13 +113,13 @@ func TestSecretsThatCannotBeRead(t *testing.T) {
 	for name, c := range map[string]struct{ block, want string }{
 		"no variable":    {`env = "S"`, `The secret "s" cannot be read: the environment variable S is not set.`},
 		"no file":        {`file = "nothing.txt"`, `no such file or directory`},
-		"empty":          {`file = "empty.txt"`, `The secret "s" was read, but there is nothing in it.`},
-		"failing":        {`command = "echo hunter2 >&2; exit 3"`, `its command ended with status 3; run it by hand to see why`},
-		"no program":     {`command = ["no-such-program"]`, `its command did not run`},
-		"hanging":        {"command = \"sleep 60\"\n  timeout = \"50ms\"", `its command did not end within 50ms`},
-		"no identity":    {`age_file = "sealed.age"`, `there is no age identity in ~/.config/pxrun/age.txt; name its file`},
+		"empty":          {`file = "empty.txt"`, `The secret "s" was read, but its value is empty.`},
+		"failing":        {`command = "echo hunter2 >&2; exit 3"`, `the command exited with status 3; run the command manually to see the error`},
+		"no program":     {`command = ["no-such-program"]`, `cannot run the command`},
+		"hanging":        {"command = \"sleep 60\"\n  timeout = \"50ms\"", `the command did not finish within 50ms`},
+		"no identity":    {`age_file = "sealed.age"`, `there is no age identity in ~/.config/pxrun/age.txt; specify the identity file`},
 		"wrong identity": {"age_file = \"sealed.age\"\n  identity = \"other.txt\"", `did not match any of the recipients`},
-		"no key":         {"age_file = \"sealed.age\"\n  identity = \"bad.txt\"", `bad.txt holds no age identity`},
+		"no key":         {"age_file = \"sealed.age\"\n  identity = \"bad.txt\"", `bad.txt contains no age identity`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			all := map[string]string{"site.hcl": fmt.Sprintf("secret \"s\" {\n  %s\n}\n", c.block) + usesSecret}
@@ -201,7 +201,7 @@ func TestAPromptThatIsRefusedIsAnError(t *testing.T) {
 		"locked.txt": seal(t, "x", false, r),
 	}
 	for want, prompt := range map[string]func(context.Context, string) (string, error){
-		"there is no terminal to ask for it": nil,
+		"there is no terminal for the passphrase prompt": nil,
 		"no, thank you":                      func(context.Context, string) (string, error) { return "", errors.New("no, thank you") },
 		"does not open with this passphrase": func(context.Context, string) (string, error) { return "wrong", nil },
 	} {

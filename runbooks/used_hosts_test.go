@@ -69,7 +69,7 @@ func TestTheWarningSaysWhereAUsedRunbookRuns(t *testing.T) {
 	_, diags := load(t, used+site(`hosts = "all"`, `task "used" "u" {}`)+twoHosts, runbooks.Options{})
 	require.Len(t, diags, 1)
 	require.Equal(t, 7, diags[0].Subject.Start.Line)
-	require.Equal(t, `The runbook "used" is for b (site.hcl:2), and its caller runs on a and b. It runs only on b. `+
+	require.Equal(t, `The runbook "used" is for b (site.hcl:2), but its caller runs on a and b. The runbook runs only on b. `+
 		`To run it on all hosts of the caller, remove hosts from the runbook "used".`, diags[0].Detail)
 }
 
@@ -79,7 +79,7 @@ func TestAUsedRunbookForOtherHostsIsRefused(t *testing.T) {
 	for _, caller := range []string{"hosts = host.a", "cluster = cluster.c"} {
 		_, diags := load(t, twoHosts+cluster+used+site(caller, `task "used" "u" {}`), runbooks.Options{})
 		require.True(t, diags.HasErrors())
-		require.Equal(t, "Used runbook is for other hosts", diags[0].Summary)
+		require.Equal(t, "Called runbook is for other hosts", diags[0].Summary)
 	}
 }
 

@@ -89,7 +89,7 @@ func TestWithLink(t *testing.T) {
 	require.Equal(t, strings.Replace(recordedConf, "config_version: 3", "config_version: 6", 1), removed.Text(), "there and back")
 
 	_, err = c.WithLink(LinkEdit{Link: 1, Addrs: map[string]string{"pve1": "10.78.0.1"}})
-	require.ErrorContains(t, err, "no address of pve2 on link 1")
+	require.ErrorContains(t, err, "the address of pve2 on link 1")
 }
 
 func FuzzConfigurationSurvivesWriting(f *testing.F) {

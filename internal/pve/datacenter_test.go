@@ -54,7 +54,7 @@ func TestDatacenterOptions(t *testing.T) {
 	require.NoError(t, migration.CheckPart("type", "insecure"))
 	require.ErrorContains(t, migration.CheckPart("type", "fast"), `it can be secure, insecure`)
 	require.ErrorContains(t, migration.CheckPart("network", "10.9.0.0"), "length of its mask")
-	require.ErrorContains(t, migration.CheckPart("bogus", "1"), `there is no part "bogus"; there are network, type`)
+	require.ErrorContains(t, migration.CheckPart("bogus", "1"), `unknown property "bogus"; valid properties are network, type`)
 	_, ok = FindDatacenterOption("bogus")
 	require.False(t, ok)
 	require.Contains(t, DatacenterOptions(), "max_workers")

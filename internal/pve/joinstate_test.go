@@ -154,9 +154,9 @@ func TestJoinedEverywhere(t *testing.T) {
 		"read-only":     {func(s *NodeState) { s.Writable = false }, "pve2: /etc/pve is read-only"},
 		"unmounted":     {func(s *NodeState) { s.Mounted = false }, "pve2: /etc/pve shows no cluster"},
 		"not quorate":   {func(s *NodeState) { s.Quorum = nil }, "pve2: not quorate"},
-		"files differ":  {func(s *NodeState) { s.ConfsEqual = false }, "pve2: /etc/corosync/corosync.conf is not yet the cluster's"},
+		"files differ":  {func(s *NodeState) { s.ConfsEqual = false }, "pve2: /etc/corosync/corosync.conf does not match the cluster's version yet"},
 		"not online":    {func(s *NodeState) { s.Members = nil }, "pve2: does not see pve2 online"},
-		"no cert":       {withoutCert("pve2"), "pve2: no certificate of pve2"},
+		"no cert":       {withoutCert("pve2"), "pve2: no certificate for pve2"},
 		"other version": {func(s *NodeState) { s.Conf = old }, "the nodes have different versions of the configuration"},
 		"unreachable":   {func(s *NodeState) { s.Err = errors.New("pve2: refused") }, "pve2: refused"},
 	}

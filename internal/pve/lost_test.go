@@ -51,9 +51,9 @@ func TestALostNodeIsOneFinding(t *testing.T) {
 	})
 	require.Equal(t, []string{"offline:pve3", "quorum:margin", "links:pve3:0", "links:pve3:1"}, problems)
 	require.Equal(t, []string{
-		"critical pve3 is down: it does not answer (connect: no route to host), and the others do not see it" +
-			" → 2 of 3 votes are present and 2 are needed: the next node that fails stops the cluster" +
-			" → corosync's links between pve3 and the others are down",
+		"critical pve3 is down: it does not respond (connect: no route to host), and the other nodes do not see it" +
+			" → 2 of 3 votes are present and 2 are needed: the cluster loses quorum if one more node fails" +
+			" → the corosync links between pve3 and the others are down",
 	}, told(Fold(r.Findings)))
 
 	// A link between two nodes that are there has another cause.
@@ -79,7 +79,7 @@ func TestNodesThatAreCutOffTogetherAreOneFinding(t *testing.T) {
 	r := Status(states, wanted(names...))
 	folded := told(Fold(r.Findings))
 	require.Len(t, folded, 1, strings.Join(folded, "\n"))
-	require.Contains(t, folded[0], "a1, a2 are cut off from the cluster: they answer and see one another, and the quorate nodes do not see them")
+	require.Contains(t, folded[0], "a1, a2 are disconnected from the cluster: they answer and see one another, but the quorate nodes do not see them")
 
 	// One of them whose corosync does not run is a case of its own, with a remedy of its own.
 	states[1] = changed(member("a2", conf), func(s *NodeState) {
@@ -89,7 +89,7 @@ func TestNodesThatAreCutOffTogetherAreOneFinding(t *testing.T) {
 	r = Status(states, wanted(names...))
 	found := find(r, "membership", "a2")
 	require.Len(t, found, 1)
-	require.Equal(t, "a2 is out of the cluster: corosync does not run on it", found[0].Saw)
+	require.Equal(t, "a2 is out of the cluster: corosync is not running on the node", found[0].Saw)
 	require.Equal(t, "systemctl start corosync", found[0].Remedy)
 }
 
@@ -104,13 +104,13 @@ func TestWithoutQuorumTheRestFollowsFromThat(t *testing.T) {
 	}, wanted(names...))
 	folded := Fold(r.Findings)
 	require.Len(t, folded, 2, "%v", told(folded))
-	require.Contains(t, folded[0].Saw, "no node that answered is quorate")
+	require.Contains(t, folded[0].Saw, "no reachable node is quorate")
 	require.Contains(t, folded[1].Saw, "pve3 is down: it does not answer (timeout)")
 }
 
 func TestFoldHidesNothingWhoseCauseIsLeftOut(t *testing.T) {
 	cause := Finding{Severity: Critical, Check: "membership", Saw: "pve3 is down", Cause: "lost pve3"}
-	ceph := Finding{Severity: Critical, Check: "ceph", Saw: "Ceph does not answer", Cause: "ceph", Follows: "lost pve3"}
+	ceph := Finding{Severity: Critical, Check: "ceph", Saw: "Ceph is not responding", Cause: "ceph", Follows: "lost pve3"}
 	storage := Finding{Severity: Warning, Check: "storage", Saw: "vm is not active", Brief: "no storage", Follows: "ceph"}
 	other := Finding{Severity: Warning, Check: "disk", Saw: "/ is full"}
 	require.Equal(t, []string{"critical pve3 is down → Ceph does not answer → no storage", "warning / is full"}, told(Fold([]Finding{cause, ceph, storage, other})))

@@ -138,7 +138,7 @@ func TestCorosyncConf(t *testing.T) {
 		{Name: "pve2", ID: 2, Votes: 1, Links: map[int]string{0: "10.0.1.2", 1: "10.0.2.2"}},
 		{Name: "10.0.1.1", ID: 1, Votes: 1, DefaultVotes: true, Links: map[int]string{0: "10.0.1.1", 1: "10.0.2.1"}},
 	}, c.Nodes)
-	require.Equal(t, "of a later release", c.Root.Sub("totem").Get("new_option"), "unknown settings are kept")
+	require.Equal(t, "which belongs to a later release", c.Root.Sub("totem").Get("new_option"), "unknown settings are kept")
 }
 
 func TestCorosyncConfMistakes(t *testing.T) {
@@ -322,6 +322,6 @@ func TestJoinOutput(t *testing.T) {
 	require.Equal(t, "* authentication key '/etc/corosync/authkey' already exists; * cluster config '/etc/pve/corosync.conf' already exists; "+
 		"* corosync is already running, is this node already in a cluster?!; Check if node may join a cluster failed!",
 		JoinFailure(string(data(t, "add-refused.txt")), "Check if node may join a cluster failed!\n"))
-	require.Equal(t, "it ended after: waiting for quorum...", JoinFailure("stopping pve-cluster service\nwaiting for quorum...", ""))
-	require.Equal(t, "it ended without output", JoinFailure("", ""))
+	require.Equal(t, "the command's last output was: waiting for quorum...", JoinFailure("stopping pve-cluster service\nwaiting for quorum...", ""))
+	require.Equal(t, "the command exited without output", JoinFailure("", ""))
 }

@@ -9,7 +9,7 @@ import (
 
 func TestUnsettled(t *testing.T) {
 	one, two, newer := confOf("lab", 1, "a"), confOf("lab", 2, "a", "b"), confOf("lab", 3, "a", "b")
-	const away, waits = "does not answer yet", "its cluster is not quorate and complete yet"
+	const away, waits = "is not responding yet", "its cluster has no quorum yet, or not all nodes are online"
 	offline := func(name string) func(*NodeState) {
 		return func(s *NodeState) {
 			m := *s.Members

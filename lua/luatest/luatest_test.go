@@ -67,7 +67,7 @@ func (b *bench) Power(host string, on bool) error {
 type struck struct{}
 
 func (struck) Hits() int    { return 2 }
-func (struck) Clear() error { return errors.New("it is gone already") }
+func (struck) Clear() error { return errors.New("the fault is already cleared") }
 
 func compile(t *testing.T, src string) *lua.Script {
 	t.Helper()
@@ -90,8 +90,8 @@ func TestTestsAreFoundWithoutRunningThem(t *testing.T) {
 
 func TestWhatIsWrongWithAFileIsToldWithItsPlace(t *testing.T) {
 	for src, want := range map[string]string{
-		"test('a', function() end) test('a', function() end)": "x_test.lua:1: test: line 1 has a test \"a\" already",
-		"test('', function() end)":                            "x_test.lua:1: test: a test needs a name on one line",
+		"test('a', function() end) test('a', function() end)": "x_test.lua:1: test: line 1 already declares the test \"a\"",
+		"test('', function() end)":                            "x_test.lua:1: test: the test's name must be a single, non-empty line",
 		"lab {nodes = 3}":                                     "x_test.lua:1: lab: a lab belongs to one test: build it inside the test's function",
 		"test('a')":                                           "x_test.lua:1: test: argument 2 (fn): is missing",
 	} {
@@ -120,7 +120,7 @@ func TestFailuresShowWhatThereWas(t *testing.T) {
 		`assert(false, "as in Lua")`:                                             "as in Lua",
 		"\nlocal x = nil + 1":                                                    "x_test.lua:3: ",
 		`fail("a reason")`:                                                       "x_test.lua:1: a reason",
-		`pass("too early") expect.equal(1, 2)`:                                   `pass("too early") has ended the test: it is for gates`,
+		`pass("too early") expect.equal(1, 2)`:                                   `pass("too early") ended the test: use this function only in gates`,
 		`test("inner", function() end)`:                                          "test: cannot be nested in another test",
 		`lab {nodes = 0}`:                                                        "nodes: 0 must be a whole number, at least 1",
 		`lab {nodes = 99}`:                                                       "nodes: 99 exceeds the limit of 32",
@@ -129,7 +129,7 @@ func TestFailuresShowWhatThereWas(t *testing.T) {
 		`lab {site = "broken"}`:                                                  "lab: site.hcl:1: unknown block",
 		`lab {nodes = 1}:host("pve2")`:                                           `lab:host: the lab has no host "pve2". Did you mean "pve1"?`,
 		`lab {nodes = 1}:fault("fail", {where = "pve1"})`:                        `there is no "where"`,
-		`local f = lab {nodes = 1}:fault("fail") expect.equal(f:hits(), 2) f:clear()`:     "fault:clear: it is gone already",
+		`local f = lab {nodes = 1}:fault("fail") expect.equal(f:hits(), 2) f:clear()`:     "fault:clear: the fault is already cleared",
 		`local h = hosts() expect.equal(#h, 0) lab {nodes = 1} expect.equal(#hosts(), 0)`: "have: 1",
 	} {
 		err := try(t, &bench{}, body)

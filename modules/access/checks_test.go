@@ -52,8 +52,8 @@ func TestTheLastAdministratorKeepsHerRights(t *testing.T) {
 		user, allowed, want string
 	}{
 		{nil, "Bob@corp", "", ""},
-		{nil, "ann@pve", "", "the last administrator beside root@pam: ann@pve"},
-		{nil, "ann@pve", "Bob@corp", "the last administrator beside root@pam: ann@pve"},
+		{nil, "ann@pve", "", "the last administrator other than root@pam: ann@pve"},
+		{nil, "ann@pve", "Bob@corp", "the last administrator other than root@pam: ann@pve"},
 		{nil, "ann@pve", "ann@pve", ""},
 		{noRoot, "ann@pve", "ann@pve", "nobody could administer the cluster"},
 	} {
@@ -68,7 +68,7 @@ func TestWhichPathsGetNoPermissions(t *testing.T) {
 	for path, want := range map[string]string{
 		"/nodes/pve2": "",
 		"/nodes/pve9": "there is no node pve9",
-		"/guests/100": "not a path for permissions",
+		"/guests/100": "not a valid ACL path",
 	} {
 		testkit.Refused(t, checkPath(t.Context(), populated(t), aclArgs{}, path), want)
 	}
@@ -83,10 +83,10 @@ func TestWhichChangesOfPoolsAreRefused(t *testing.T) {
 		{creating("db", object.Values{"vms": "101"}), poolArgs{}, ""},
 		{creating("db", object.Values{"vms": "100"}), poolArgs{}, "guest 100 is in pool web"},
 		{creating("db", object.Values{"vms": "100"}), poolArgs{TakeFrom: []string{"web"}}, ""},
-		{creating("1st", nil), poolArgs{}, "does not begin with a letter"},
+		{creating("1st", nil), poolArgs{}, "does not start with a letter"},
 		{deleting("team/a"), poolArgs{}, ""},
-		{deleting("team"), poolArgs{Release: true}, "it contains pool team/a"},
-		{deleting("web"), poolArgs{}, "it has the members 100"},
+		{deleting("team"), poolArgs{Release: true}, "the pool contains pool team/a"},
+		{deleting("web"), poolArgs{}, "the pool has the members 100"},
 		{deleting("web"), poolArgs{Release: true}, ""},
 	} {
 		testkit.Refused(t, checkPool(t.Context(), populated(t), c.args, c.step), c.want)
@@ -95,12 +95,12 @@ func TestWhichChangesOfPoolsAreRefused(t *testing.T) {
 
 func TestWhichChangesOfRealmsAreRefused(t *testing.T) {
 	for want, step := range map[string]reconcile.Step{
-		"":                       deleting("old"),
-		"such as Bob@corp":       deleting("corp"),
-		"has a line break":       creating("new", object.Values{"comment": "a\nb"}),
-		"gives no type":          creating("new", nil),
-		"domain is not set":      creating("new", object.Values{"type": "ad", "server1": "dc"}),
-		"no parameter client-id": creating("new", object.Values{"type": "pve", "client-id": "x"}),
+		"":                        deleting("old"),
+		"such as Bob@corp":        deleting("corp"),
+		"has a line break":        creating("new", object.Values{"comment": "a\nb"}),
+		"does not specify a type": creating("new", nil),
+		"domain is not set":       creating("new", object.Values{"type": "ad", "server1": "dc"}),
+		"no parameter client-id":  creating("new", object.Values{"type": "pve", "client-id": "x"}),
 	} {
 		testkit.Refused(t, checkRealm(t.Context(), populated(t), realmArgs{}, step), want)
 	}
@@ -113,9 +113,9 @@ func TestWhichRolesAreRefused(t *testing.T) {
 		privilege, want string
 	}{
 		{creating("Viewer", nil), "VM.Audit", ""},
-		{creating("Viewer", nil), "VM.Look", "does not know the privilege VM.Look"},
+		{creating("Viewer", nil), "VM.Look", "does not support the privilege VM.Look"},
 		{creating("pveViewer", nil), "VM.Audit", "are reserved"},
-		{builtIn, "VM.Audit", "it is built in"},
+		{builtIn, "VM.Audit", "the role is built in"},
 	} {
 		args := roleArgs{Privileges: []string{c.privilege}}
 		testkit.Refused(t, checkRole(t.Context(), populated(t), args, c.step), c.want)
@@ -125,8 +125,8 @@ func TestWhichRolesAreRefused(t *testing.T) {
 func TestWhichUsersAreNotCreated(t *testing.T) {
 	for want, step := range map[string]reconcile.Step{
 		"":                       creating("eve@corp", object.Values{"email": "eve@example.com"}),
-		"for an email address":   creating("eve@pve", object.Values{"email": "Eve <eve@example.com>"}),
-		"the past expiry":        creating("eve@pve", object.Values{"expire": "1999-01-01"}),
+		"as an email address":    creating("eve@pve", object.Values{"email": "Eve <eve@example.com>"}),
+		"the past:":              creating("eve@pve", object.Values{"expire": "1999-01-01"}),
 		"is not ASCII":           creating("zoë@pve", nil),
 		"a comma or semicolon":   creating("a,b@pve", nil),
 		"its realm ignores case": creating("bob@corp", nil),
@@ -137,14 +137,14 @@ func TestWhichUsersAreNotCreated(t *testing.T) {
 
 func TestWhereATokensSecretIsNotWritten(t *testing.T) {
 	t.Chdir(t.TempDir())
-	require.NoError(t, os.WriteFile("notes", []byte("something else"), 0o600))
+	require.NoError(t, os.WriteFile("notes", []byte("something other"), 0o600))
 	for _, c := range []struct {
 		args tokenArgs
 		want string
 	}{
 		{tokenArgs{SecretFile: "new"}, ""},
 		{tokenArgs{SecretFile: "missing/new"}, "a file that can be written"},
-		{tokenArgs{SecretFile: "notes"}, "holds something else"},
+		{tokenArgs{SecretFile: "notes"}, "contains something other"},
 		{tokenArgs{SecretFile: "notes", ReplaceFile: true}, ""},
 		{tokenArgs{SecretFile: "taken"}, "an earlier task writes taken too"},
 	} {

@@ -39,7 +39,7 @@ func TestWhichGrantsAreRefused(t *testing.T) {
 		{module.Create, "/:group:ops:Wizard", "there is no role Wizard"},
 		{module.Create, "/vms/101:group:ops:PVEAuditor", "an earlier task destroys guest 101"},
 		{module.Delete, "/:group:ops:PVEAuditor", ""},
-		{module.Delete, "/:group:gone:PVEAuditor", "cannot revoke it, because group gone no longer exists"},
+		{module.Delete, "/:group:gone:PVEAuditor", "cannot revoke the ACL entry, because group gone no longer exists"},
 	} {
 		step := reconcile.Step{Action: c.action, Want: object.Object{Key: c.key, Absent: c.action == module.Delete}}
 		if step.Want.Absent {

@@ -83,7 +83,7 @@ func TestACompleteListIsGuarded(t *testing.T) {
 	require.Empty(t, changes)
 
 	_, err = planComplete(t.Context(), populated(t).Target, allowed)
-	require.ErrorContains(t, err, "does not know all that the site declares")
+	require.ErrorContains(t, err, "cannot read all of the site's declarations")
 }
 
 func TestAnUndeclaredPoolThatInheritsRights(t *testing.T) {

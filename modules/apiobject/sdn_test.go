@@ -56,22 +56,22 @@ func TestWhatSDNNeedsOfTheNodes(t *testing.T) {
 	skippedFRR := canned.All(zoneWith(`"type":"evpn"`), canned.Read("sdn_reload@pve3", oldReload+" 65000001 OK\nfrr is not installed"))
 	canned.Table{
 		"in effect":       {Plans: canned.Nothing},
-		"no dnsmasq":      {Given: dhcp, Refused: "pve1 lacks the package dnsmasq"},
+		"no dnsmasq":      {Given: dhcp, Refused: "pve1 does not have the package dnsmasq"},
 		"dnsmasq":         {Given: canned.All(dhcp, equipped), Plans: "apply"},
 		"DHCP is removed": {Given: zoneWith(`"state":"changed","dhcp":"dnsmasq","pending":{"dhcp":"deleted"}`), Plans: "apply"},
 		"zone is removed": {Given: zoneWith(`"state":"deleted","dhcp":"dnsmasq"`), Plans: "apply"},
 		"no source line":  {Given: canned.All(dhcp, canned.Read("sdn_setup", "dnsmasq")), Refused: "of pve2 does not include"},
 		"unreadable":      {Given: canned.All(dhcp, canned.Unread("sdn_setup")), Broken: "read the SDN state"},
 		"a new fabric":    {Given: canned.All(fabric, equipped), Plans: "fabric/f:.*node/f/pve2:", Warns: canned.Nothing},
-		"no FRR":          {Given: fabric, Warns: "pve2 lacks FRR"},
+		"no FRR":          {Given: fabric, Warns: "pve2 does not have FRR"},
 		"still no FRR":    {Given: skippedFRR, Plans: canned.Nothing},
-		"FRR came later":  {Given: canned.All(skippedFRR, equipped), Plans: "bring SDN to pve3,"},
+		"FRR came later":  {Given: canned.All(skippedFRR, equipped), Plans: "apply the SDN configuration on pve3,"},
 		"a new router without zones": {
 			Given: canned.All(zoneWith(`"nodes":"pve1"`), canned.Says("sdn/controllers", `[{"controller":"c","node":"pve3"}]`),
 				canned.Read("sdn_setup", "includes frr unconfigured")),
-			Plans: "bring SDN to pve3,",
+			Plans: "apply the SDN configuration on pve3,",
 		},
-		"a failed reload": {Given: canned.Read("sdn_reload@pve2", oldReload+" 65000001 it broke"), Plans: "bring SDN to pve2,"},
+		"a failed reload": {Given: canned.Read("sdn_reload@pve2", oldReload+" 65000001 it broke"), Plans: "apply the SDN configuration on pve2,"},
 	}.Run(t, sdnApply(), includeZone, workingSDN)
 }
 

@@ -45,7 +45,7 @@ func TestASettingThatWasNotMadeIsAFailureWhateverTheExitStatus(t *testing.T) {
 	s.on("pveceph pool set", fails("Could not set: size\n", 0))
 	tgt := s.target()
 	err := testkit.Apply(t.Context(), tgt, testkit.Plan(t, cephPool(), tgt, `size = 4`))
-	require.ErrorContains(t, err, `pveceph pool set vm said "Could not set: size"`)
+	require.ErrorContains(t, err, `pveceph pool set vm printed "Could not set: size"`)
 	require.ErrorContains(t, err, "size is 3")
 }
 
@@ -298,7 +298,7 @@ func TestAnIDWithoutAHostThatHeldDataIsNotPurged(t *testing.T) {
 	s.on("osd safe-to-destroy", fails("Error EAGAIN: OSD(s) 9 have no reported stats\n", 11))
 	tgt := s.target()
 	err := testkit.Apply(t.Context(), tgt, testkit.Plan(t, cephOSD(), tgt, "ensure = \"absent\"\nids = [9]"))
-	require.ErrorContains(t, err, "it was in before: Error EAGAIN")
+	require.ErrorContains(t, err, "the OSD was once marked in and may contain data: Error EAGAIN")
 	for _, r := range s.ran {
 		require.NotContains(t, r, "purge")
 	}
@@ -349,7 +349,7 @@ func TestErasureCodedPools(t *testing.T) {
 	testkit.Converge(t, cephPool(), s.target(), args)
 	require.Contains(t, s.ran[0], "--erasure-coding k=2,m=1 --add_storages 0")
 	require.Contains(t, s.ran[1], "--pool ec-metadata --content images,rootdir --krbd 0 --data-pool ec-data")
-	require.Contains(t, refused(t, cephPool(), s.target(), strings.Replace(args, "k = 2", "k = 4", 1)), "its code is k=2, m=1, and the runbook says k=4, m=1")
+	require.Contains(t, refused(t, cephPool(), s.target(), strings.Replace(args, "k = 2", "k = 4", 1)), "the pool's erasure code is k=2, m=1, but the runbook specifies k=4, m=1")
 	require.Equal(t, []string{"change pool ec-metadata"}, testkit.Summaries(testkit.Plan(t, cephPool(), s.target(), args+"\nsize = 4")))
 	require.Equal(t, []string{"change pool ec-data"}, testkit.Summaries(testkit.Plan(t, cephPool(), s.target(), args+"\ntarget_size_ratio = 0.2")))
 }
@@ -377,7 +377,7 @@ func TestAPoolIsDestroyedByItsName(t *testing.T) {
 	s = made(t)
 	s.on("pveceph pool destroy vm", fails("mon_command failed - nope\n", 0))
 	tgt := s.target()
-	require.ErrorContains(t, testkit.Apply(t.Context(), tgt, testkit.Plan(t, cephPool(), tgt, "ensure = \"absent\"\ndestroy = \"vm\"")), "it is still there: mon_command failed - nope")
+	require.ErrorContains(t, testkit.Apply(t.Context(), tgt, testkit.Plan(t, cephPool(), tgt, "ensure = \"absent\"\ndestroy = \"vm\"")), "the pool still exists: mon_command failed - nope")
 }
 
 func TestMonitorsAreTakenAway(t *testing.T) {

@@ -20,7 +20,7 @@ import (
 )
 
 func TestDaemonsAreRemovedOnlyFromNamedNodes(t *testing.T) {
-	for want, named := range map[string]inventory.Refs{"": {"pve3"}, "no nodes are named": nil} {
+	for want, named := range map[string]inventory.Refs{"": {"pve3"}, "no nodes are specified": nil} {
 		w := healthy(t)
 		w.withoutManagers(named, []string{"pve3"})
 		testkit.Refused(t, w.refusals, want)
@@ -48,7 +48,7 @@ func TestWhereNoMetadataServerIsCreated(t *testing.T) {
 }
 
 func TestNothingIsInstalledOverUnreadPackages(t *testing.T) {
-	const why = "what is installed could not be read"
+	const why = "cannot determine which packages are installed"
 	for read, want := range map[string]string{"disks": "", "packages": why, "here": why, "installing": why} {
 		w := healthy(t)
 		w.local["pve1"].Unread = frame.Unread{read: "timed out"}
@@ -58,7 +58,7 @@ func TestNothingIsInstalledOverUnreadPackages(t *testing.T) {
 }
 
 func TestACephClusterNeedsANodeForAMonitor(t *testing.T) {
-	for want, monitors := range map[string][]string{"": {"pve1"}, "none of the nodes for monitors": nil} {
+	for want, monitors := range map[string][]string{"": {"pve1"}, "none of the monitor nodes": nil} {
 		w := &world{Cluster: &ceph.Cluster{}}
 		w.will.inited = true
 		w.initialise(networks{}, monitors)
@@ -67,7 +67,7 @@ func TestACephClusterNeedsANodeForAMonitor(t *testing.T) {
 }
 
 func TestACephClusterThatHasAppearedIsNotMadeAgain(t *testing.T) {
-	for command, want := range map[string]string{"pveceph init": "", "pveceph init --size 2": "has appeared"} {
+	for command, want := range map[string]string{"pveceph init": "", "pveceph init --size 2": "was created after the plan"} {
 		s := made(t)
 		s.on("pveceph init", fails("", 0))
 		testkit.Refused(t, makeCluster(t.Context(), s.target(), "pve1", strings.Fields(command)), want)
@@ -84,7 +84,7 @@ func TestABucketMustBeWhereRulesLook(t *testing.T) {
 }
 
 func TestAReplacedNodeNeedsItsOSDsBack(t *testing.T) {
-	for osds, want := range map[int]string{3: "", 2: "it has no OSD, and"} {
+	for osds, want := range map[int]string{3: "", 2: "the node has no OSD, and"} {
 		w := healthy(t)
 		w.Map.OSDs = w.Map.OSDs[:osds]
 		w.verifyNode("pve3", time.Minute, forecast.Earlier{})
@@ -111,7 +111,7 @@ func TestAReplicatedPoolIsNotTakenForErasureCoded(t *testing.T) {
 }
 
 func TestAnErasureCodedPoolKeepsItsName(t *testing.T) {
-	for name, want := range map[string]string{"fast": "", "bulk": "there is an erasure coded pool bulk-data"} {
+	for name, want := range map[string]string{"fast": "", "bulk": "an erasure coded pool bulk-data already exists"} {
 		w := healthy(t)
 		w.Map.Pools = append(w.Map.Pools, ceph.Pool{Name: "bulk-data", Erasure: true})
 		w.pool(name, poolSettings{})
@@ -156,7 +156,7 @@ func TestWhichSettingsOfCephAreRefused(t *testing.T) {
 		{"osd_max_backfills", "2", ""},
 		{"osd_max_backfills", "many", "a valid value"},
 		{"osd_max_backfills", "2\n3", "the secret has several lines"},
-		{"mon_host", "pve1", "the monitors cannot store it"},
+		{"mon_host", "pve1", "this setting cannot be stored in the configuration database"},
 		{"colour", "red", "Ceph has no setting colour"},
 	} {
 		s := cannedSession(t,

@@ -62,7 +62,7 @@ func TestLabCephOnTwoSites(t *testing.T) {
 			_, err := tgt.Plan(cephCrush(), args)
 			require.ErrorContains(t, err, want)
 		}
-		refuse(`locations = { pve3 = "north", pve4 = "north" }`, "pool vm keeps 4 copies and would find 2 places (2 hosts of each datacenter)")
+		refuse(`locations = { pve3 = "north", pve4 = "north" }`, "pool vm has 4 replicas, but only 2 could be placed (failure domain: 2 hosts of each datacenter)")
 		refuse("kind = \"rack\"\nlocations = { pve3 = \"north\" }", "there is a datacenter north in the CRUSH map")
 
 		// One site is lost: the other one has two copies of everything.
@@ -89,7 +89,7 @@ func TestLabRuleWhileTheMapChanges(t *testing.T) {
 		require.Contains(t, tgt.Must("pve1", "ceph osd crush rule dump per_rack -f json"), `"item_name":"default~ssd"`)
 		require.Contains(t, tgt.Must("pve1", "ceph osd crush rule ls"), "two")
 		_, err := tgt.Plan(cephPool(), strings.Replace(args, "copies_per_domain = 2", "", 1))
-		require.ErrorContains(t, err, `CRUSH rule per_rack takes class "ssd" over 2 hosts of each rack`)
+		require.ErrorContains(t, err, `CRUSH rule per_rack uses device class "ssd" and failure domain 2 hosts of each rack`)
 	})
 }
 
@@ -107,7 +107,7 @@ func TestArgumentsOfPlaces(t *testing.T) {
 		{cephPool(), "crush_rule = \"r\"\ncopies_per_domain = 2", "such as datacenter"},
 		{cephPool(), "crush_rule = \"r\"\nfailure_domain = \"cellar\"", `"cellar" is not one of osd, host`},
 		{cephPool(), "crush_rule = \"a b\"", "is not a valid name in a CRUSH map"},
-		{cephPool(), "size = 3\ncrush_rule = \"r\"\nfailure_domain = \"room\"\ncopies_per_domain = 2", "3 copies are not a multiple of 2 for each room"},
+		{cephPool(), "size = 3\ncrush_rule = \"r\"\nfailure_domain = \"room\"\ncopies_per_domain = 2", "size 3 is not a multiple of the 2 replicas per room"},
 	} {
 		_, problems := testkit.TryArgs(t, tt.module, tt.args)
 		require.Contains(t, strings.Join(problems, "\n"), tt.want, tt.args)

@@ -167,7 +167,7 @@ func driftIsMended(t *testing.T, tgt *labkit.Target) {
 	tgt.Eventually("pve2", "sleep 2")
 	require.Empty(t, tgt.Converge(cephInit(), labBase))
 	warnings := tgt.Warnings()
-	require.Contains(t, strings.Join(warnings, "\n"), "is down and left so: ceph-osd@1 was stopped, it did not fail")
+	require.Contains(t, strings.Join(warnings, "\n"), "is down and left so: ceph-osd@1 was stopped manually and did not fail")
 	require.Equal(t, []string{"start ceph-osd@1 on pve2"}, tgt.Converge(cephInit(), labBase+"start_stopped = true\n"))
 	tgt.Must("pve3", "pveceph mgr destroy pve3")
 	require.Equal(t, []string{"create a manager on pve3"}, tgt.Converge(cephInit(), labBase))
@@ -191,7 +191,7 @@ func confIsLost(t *testing.T, tgt *labkit.Target) {
 	t.Helper()
 	tgt.Must("pve1", "mv /etc/pve/ceph.conf /root/ceph.conf")
 	_, err := tgt.Plan(cephInit(), labBase)
-	require.ErrorContains(t, err, "there are remains of one: /var/lib/ceph/mon/ceph-pve1 on pve1")
+	require.ErrorContains(t, err, "but an earlier cluster has left files: /var/lib/ceph/mon/ceph-pve1 on pve1")
 	tgt.Must("pve1", "cp /root/ceph.conf /etc/pve/ceph.conf")
 	require.Empty(t, tgt.Converge(cephInit(), labBase))
 }
@@ -224,7 +224,7 @@ func TestLabDisksThatAreNotWhatTheyShouldBe(t *testing.T) {
 			now := withPermission(t, tgt, "pve2")
 			require.NotEqual(t, before, now, "a permission is for what lay there")
 			if before != "" {
-				refuse(before, "was written for other content than the disk has now")
+				refuse(before, "does not match the current content of the disk")
 			}
 			before = now
 		}
@@ -234,20 +234,20 @@ func TestLabDisksThatAreNotWhatTheyShouldBe(t *testing.T) {
 		require.NoError(t, err)
 		heal(t, tgt)
 		tgt.Fault(lab.Fault{Kind: "disk-used", Target: "pve2", Value: "ata-ACME_pve2-B=ext4"})
-		require.ErrorContains(t, tgt.Apply(changes), "the disk as it was planned")
+		require.ErrorContains(t, tgt.Apply(changes), "a disk that has not changed since the plan")
 		require.Contains(t, tgt.Must("pve2", "lsblk -no FSTYPE /dev/disk/by-id/ata-ACME_pve2-B"), "ext4", "it was left alone")
 		tgt.Converge(cephOSD(), withPermission(t, tgt, "pve2"))
 		for _, content := range []string{"zfs", "raid", "mounted"} {
 			heal(t, tgt)
 			tgt.Fault(lab.Fault{Kind: "disk-used", Target: "pve3", Value: "ata-ACME_pve3-B=" + content})
 			_, err := tgt.Plan(cephOSD(), on("pve3", "B", `wipe = "zfs-00000000"`))
-			require.ErrorContains(t, err, "take it out of use first", content)
+			require.ErrorContains(t, err, "stop using the disk first", content)
 		}
 
 		// A disk dies and another one is put into its place.
 		tgt.Fault(lab.Fault{Kind: "disk-swap", Target: "pve1", Value: "ata-ACME_pve1-A=ata-ACME_pve1-Z"})
 		refuse(on("pve1", "A"), "the node has no /dev/disk/by-id/ata-ACME_pve1-A; osd.")
-		refuse(on("pve1", "A"), "was on it and is")
+		refuse(on("pve1", "A"), "was on that disk and is")
 		refuse(on("pve1", "A"), "/dev/disk/by-id/ata-ACME_pve1-Z")
 	})
 }
@@ -283,7 +283,7 @@ func TestLabCreationsThatFail(t *testing.T) {
 		}
 		// Ids that were allocated in vain are told of, and taken away when the runbook names them.
 		warnings := tgt.Warnings()
-		require.Contains(t, warnings[len(warnings)-1], "osd.6 is allocated and belongs to no host")
+		require.Contains(t, warnings[len(warnings)-1], "osd.6 is allocated but belongs to no host")
 		require.Equal(t, []string{"purge osd.4, which belongs to no host", "purge osd.6, which belongs to no host"}, tgt.Converge(cephOSD(), "ensure = \"absent\"\nids = [4, 6]"))
 		require.Empty(t, tgt.Converge(cephInit(), labBase))
 	})
@@ -345,7 +345,7 @@ func poolsThatFailWithExitStatusZero(t *testing.T, tgt *labkit.Target) {
 	tgt.Fault(lab.Fault{Kind: "fail", Target: "pve1", Phase: "ceph:fs", Value: "mon_command failed"})
 	changes, err = tgt.Plan(cephFS(), `name = "cephfs"`)
 	require.NoError(t, err)
-	require.ErrorContains(t, tgt.Apply(changes), "there is no CephFS cephfs afterwards")
+	require.ErrorContains(t, tgt.Apply(changes), "CephFS cephfs was not created")
 }
 
 func poolsOfEveryKind(t *testing.T, tgt *labkit.Target) {
@@ -366,10 +366,10 @@ func osdsAndDaemonsAreTakenAway(t *testing.T, tgt *labkit.Target) {
 	t.Helper()
 	tgt.Converge(cephOSD(), on("pve1", "B"))
 	got := tgt.Converge(cephOSD(), "ensure = \"absent\"\nids = [3]\ncleanup = true")
-	require.Equal(t, []string{"remove osd.3 from pve1, when its data is elsewhere"}, got)
+	require.Equal(t, []string{"remove osd.3 from pve1 after its data has moved to other OSDs"}, got)
 	require.Equal(t, []string{"create an OSD from ata-ACME_pve1-B on pve1"}, tgt.Converge(cephOSD(), on("pve1", "B")), "the disk is clean")
 	_, err := tgt.Plan(cephOSD(), "ensure = \"absent\"\nids = [1]")
-	require.ErrorContains(t, err, "would find 2 places")
+	require.ErrorContains(t, err, "replicas, but only 2 could be placed")
 	tgt.Converge(cephMgr(), "ensure = \"absent\"\nnodes = [\"pve1\", \"pve2\"]")
 	_, err = tgt.Plan(cephMon(), "ensure = \"absent\"\nnodes = [\"pve1\"]")
 	require.ErrorContains(t, err, "2 monitors would be left")
@@ -400,7 +400,7 @@ func aCephThatHangs(t *testing.T, tgt *labkit.Target) {
 	tgt.Fault(lab.Fault{Kind: "ceph-hang", Target: "pve2"})
 	tgt.Fault(lab.Fault{Kind: "ceph-hang", Target: "pve3"})
 	_, err := tgt.Plan(cephInit(), labBase)
-	require.ErrorContains(t, err, "did not answer")
+	require.ErrorContains(t, err, "did not respond")
 	require.ErrorContains(t, err, "timeout 15 ceph")
 }
 

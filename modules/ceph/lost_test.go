@@ -20,10 +20,10 @@ func TestANodeGetsItsLostDaemonsBack(t *testing.T) {
 		tgt.Fault(lab.Fault{Kind: "fail", Match: "^mv .*ceph.conf"})
 		require.ErrorContains(t, attempt(tgt, cephInit(), labWhole), "remove the lost mon.pve1")
 		require.Equal(t, []string{
-			"create a monitor on pve1, in place of the lost one",
+			"create a monitor on pve1, to replace the lost daemon",
 			"create a manager on pve1",
 			"activate osd." + id + " from its disk on pve1",
-			"create a metadata server on pve1, in place of the lost one",
+			"create a metadata server on pve1, to replace the lost daemon",
 		}, tgt.Converge(cephInit(), labWhole))
 		tgt.Eventually("pve2", "ceph health | grep HEALTH_OK")
 	})

@@ -20,7 +20,7 @@ func TestThePlanWarnsBeforeAMirrorIsReplaced(t *testing.T) {
 		require.Empty(t, tgt.Warnings())
 		_, err = tgt.Plan(cephInstall(), `repository = "no-subscription"`)
 		require.NoError(t, err)
-		require.Contains(t, strings.Join(tgt.Warnings(), ""), `repository = "manual" keeps it`)
+		require.Contains(t, strings.Join(tgt.Warnings(), ""), `set repository = "manual" to keep the mirror`)
 	})
 }
 

@@ -52,19 +52,19 @@ func TestDisks(t *testing.T) {
 		{name: "beside other databases", args: one(sdc, dbLine), given: func(_ *site, n *fake) { n.disks["nvme0n1"] = "db:0" }, plan: "create an OSD from ata-ACME_pve1-sdc on pve1"},
 		{name: "already an OSD", args: one(byIDOf("pve1", "sdb"))},
 		{name: "already an OSD, and wipe", args: one(byIDOf("pve1", "sdb"), word)},
-		{name: "a file system", args: one(sdc), given: func(_ *site, n *fake) { n.disks["sdc"] = "ext4" }, saw: []string{"/dev/sdc (960.2 GB, ACME, serial pve1-sdc): ext4 on sdc", "if nothing on it is needed: wipe = \"ext4-"}},
+		{name: "a file system", args: one(sdc), given: func(_ *site, n *fake) { n.disks["sdc"] = "ext4" }, saw: []string{"/dev/sdc (960.2 GB, ACME, serial pve1-sdc): ext4 on sdc", "if you do not need the data on the disk: wipe = \"ext4-"}},
 		{name: "a file system, and wipe", args: one(sdc, word), given: func(_ *site, n *fake) { n.disks["sdc"] = "ext4" }, plan: "WIPE ata-ACME_pve1-sdc on pve1 and create an OSD on it", risk: module.RiskDestructive},
 		{name: "partitions", args: one(sdc), given: func(_ *site, n *fake) { n.disks["sdc"] = "part" }, saw: []string{"partition sdc1"}},
-		{name: "mounted, and wipe", args: one(sdc, word), given: func(_ *site, n *fake) { n.disks["sdc"] = "mounted" }, saw: []string{"sdc in use as /mnt/data", "take it out of use first"}},
+		{name: "mounted, and wipe", args: one(sdc, word), given: func(_ *site, n *fake) { n.disks["sdc"] = "mounted" }, saw: []string{"sdc in use as /mnt/data", "stop using the disk first"}},
 		{name: "an OSD of a cluster that is no more", args: one(sdc), given: func(_ *site, n *fake) { n.disks["sdc"] = "osd:7" }, saw: []string{"osd.7, which the cluster does not know"}},
 		{name: "an OSD of a cluster that is no more, and wipe", args: one(sdc, word), given: func(_ *site, n *fake) { n.disks["sdc"] = "osd:7" }, plan: "WIPE ata-ACME_pve1-sdc on pve1 and create an OSD on it", risk: module.RiskDestructive},
 		{name: "pulled out", args: one(sdc), given: func(_ *site, n *fake) { delete(n.disks, "sdc") }, saw: []string{"the node has no " + sdc, "if the disk was replaced"}},
 		{name: "an OSD's disk pulled out and replaced", args: one(byIDOf("pve1", "sdb")), given: func(s *site, n *fake) {
 			s.osds[0].up, s.osds[0].device = false, "sdb=ACME_pve1-sdb"
 			n.disks["sdb"], n.serials["sdb"] = "", "NEW"
-		}, saw: []string{"osd.0 was on it and is down", "/dev/disk/by-id/ata-ACME_NEW (960.2 GB, ACME, serial NEW)"}},
-		{name: "an OSD on another disk than it was", args: one(byIDOf("pve1", "sdb")), given: func(s *site, _ *fake) { s.osds[0].device = "sdb=ACME_OLD" }, saw: []string{"osd.0 last ran on the disk ACME_OLD, and is on one with serial pve1-sdb now"}},
-		{name: "a disk of another node, and wipe", args: one(sdc, word), given: func(_ *site, n *fake) { n.disks["sdc"] = "osd:1" }, saw: []string{"the disk says osd.1, and osd.1 last ran on pve2 (it is up)"}},
+		}, saw: []string{"osd.0 was on that disk and is down", "/dev/disk/by-id/ata-ACME_NEW (960.2 GB, ACME, serial NEW)"}},
+		{name: "an OSD on another disk than it was", args: one(byIDOf("pve1", "sdb")), given: func(s *site, _ *fake) { s.osds[0].device = "sdb=ACME_OLD" }, saw: []string{"osd.0 last ran on the disk ACME_OLD, but is now on the disk with serial number pve1-sdb"}},
+		{name: "a disk of another node, and wipe", args: one(sdc, word), given: func(_ *site, n *fake) { n.disks["sdc"] = "osd:1" }, saw: []string{"the disk contains osd.1, but osd.1 last ran on pve2 (the OSD is up)"}},
 		{name: "cut off", args: one(sdc), given: func(s *site, n *fake) {
 			n.disks["sdc"] = "osd:9"
 			s.osds = append(s.osds, fakeOSD{id: 9})
@@ -75,12 +75,12 @@ func TestDisks(t *testing.T) {
 		}, plan: "WIPE ata-ACME_pve1-sdc on pve1 and create an OSD on it", risk: module.RiskDestructive},
 		{name: "databases of OSDs, and wipe", args: one(sdc, word), given: func(_ *site, n *fake) { n.disks["sdc"] = "db:0" }, saw: []string{"it holds the block.db of osd.0", "a disk that no OSD of this cluster needs"}},
 		{name: "databases of OSDs that are no more, and wipe", args: one(sdc, word), given: func(_ *site, n *fake) { n.disks["sdc"] = "db:7" }, plan: "WIPE ata-ACME_pve1-sdc on pve1 and create an OSD on it", risk: module.RiskDestructive},
-		{name: "a permission of other days", args: one(sdc, `wipe = "ext4-00000000"`), given: func(_ *site, n *fake) { n.disks["sdc"] = "ext4" }, saw: []string{"ext4 on sdc", `wipe = "ext4-00000000" was written for other content than the disk has now`, `if nothing on it is needed: wipe = "ext4-`}},
+		{name: "a permission of other days", args: one(sdc, `wipe = "ext4-00000000"`), given: func(_ *site, n *fake) { n.disks["sdc"] = "ext4" }, saw: []string{"ext4 on sdc", `wipe = "ext4-00000000" does not match the current content of the disk`, `if you do not need the data on the disk: wipe = "ext4-`}},
 		{name: "a permission for an empty disk", args: one(sdc, `wipe = "ext4-00000000"`), plan: "create an OSD from ata-ACME_pve1-sdc on pve1"},
 		{name: "a database on a disk that is in use", args: one(sdc, dbLine), given: func(_ *site, n *fake) { n.disks["nvme0n1"] = "ext4" }, saw: []string{"for the OSD's database: ext4 on nvme0n1", "never wiped"}},
 		{name: "a database on an OSD's disk", args: one(sdc, fmt.Sprintf("db_device = %q", byIDOf("pve1", "sdb"))), saw: []string{"osd-block"}},
 		{name: "a database on a disk that is gone", args: one(sdc, dbLine), given: func(_ *site, n *fake) { delete(n.disks, "nvme0n1") }, saw: []string{"the node has no " + db}},
-		{name: "a database on a disk that is to be an OSD", args: one(sdc, dbLine) + one(db), saw: []string{"for the OSD's database, is to be an OSD itself"}},
+		{name: "a database on a disk that is to be an OSD", args: one(sdc, dbLine) + one(db), saw: []string{"is specified both as the OSD's database device and as an OSD disk"}},
 		{name: "an unknown node", args: strings.Replace(one(sdc), "pve1\"", "pve9\"", 1), saw: []string{"pve9 is not a node of cluster"}},
 		{name: "no Ceph", args: one(sdc), given: func(_ *site, n *fake) { n.ceph = "" }, saw: []string{"Ceph is not installed"}},
 		{name: "an installation that was cut off", args: one(sdc), given: func(_ *site, n *fake) { n.flag = true }, saw: []string{"/run/pve-ceph-install-flag is there"}},
@@ -125,7 +125,7 @@ func TestDisksAreNamedTheLastingWay(t *testing.T) {
 	s := made(t)
 	tgt := s.target()
 	osdsOf(tgt, "pve1", osd("/dev/sdc"))
-	require.Contains(t, refused(t, cephOSD(), tgt, ""), "at this moment it is "+byIDOf("pve1", "sdc"))
+	require.Contains(t, refused(t, cephOSD(), tgt, ""), "this device is currently "+byIDOf("pve1", "sdc"))
 
 	changes, err := testkit.TryPlan(t, cephOSD(), s.target(), one("/dev/sdb")+one("/dev/sdc"))
 	require.NoError(t, err, "every OSD of the node is on a named disk")
@@ -146,14 +146,14 @@ func TestArguments(t *testing.T) {
 		args   string
 		want   string
 	}{
-		{cephOSD(), `ensure = "absent"`, "name the OSDs that should be removed"},
-		{cephOSD(), `ids = [1]`, `ids and cleanup are for ensure = "absent"`},
-		{cephOSD(), one(byIDOf("a", "b")) + one(byIDOf("a", "b")), "is named twice for pve1"},
-		{cephOSD(), one(byIDOf("a", "b"), fmt.Sprintf("db_device = %q", byIDOf("a", "b"))), "leave it out"},
-		{cephOSD(), one(byIDOf("a", "b"), fmt.Sprintf("db_device = %q", byIDOf("a", "c")), fmt.Sprintf("wal_device = %q", byIDOf("a", "c"))), "leave wal_device out"},
-		{cephOSD(), "disk {\n  node = [\"pve1\", \"pve2\"]\n  device = \"" + byIDOf("a", "b") + "\"\n}", "a disk is in one node"},
+		{cephOSD(), `ensure = "absent"`, "specify the OSDs to remove, for example"},
+		{cephOSD(), `ids = [1]`, `ids and cleanup require ensure = "absent"`},
+		{cephOSD(), one(byIDOf("a", "b")) + one(byIDOf("a", "b")), "is listed twice for pve1"},
+		{cephOSD(), one(byIDOf("a", "b"), fmt.Sprintf("db_device = %q", byIDOf("a", "b"))), "do not repeat that disk in db_device or wal_device"},
+		{cephOSD(), one(byIDOf("a", "b"), fmt.Sprintf("db_device = %q", byIDOf("a", "c")), fmt.Sprintf("wal_device = %q", byIDOf("a", "c"))), "omit wal_device"},
+		{cephOSD(), "disk {\n  node = [\"pve1\", \"pve2\"]\n  device = \"" + byIDOf("a", "b") + "\"\n}", "specify exactly one node for a disk"},
 		{cephOSD(), one(byIDOf("a", "b"), "wipe = true"), "wipe must be a string, not a bool"},
-		{cephOSD(), one(byIDOf("a", "b"), `wipe = "all"`), "the plan prints the token for the disk's content"},
+		{cephOSD(), one(byIDOf("a", "b"), `wipe = "all"`), "plan again to see the token for this disk"},
 		{cephOSD(), "ensure = \"absent\"\nids = [1]\nstart_stopped = true", "only when OSDs are created"},
 		{cephInstall(), `version = "hammer"`, `"hammer" is not a release of Ceph`},
 		{cephInit(), "network = \"10.0.3.0/24\"\nsize = 2\nmin_size = 3", "min_size 3 is more than size 2"},
@@ -161,8 +161,8 @@ func TestArguments(t *testing.T) {
 		{cephInit(), "network = \"10.0.3.0/24\"\npool \"a\" {\n  target_size = \"much\"\n}", `invalid size "much"`},
 		{cephPool(), "device_class = \"ssd\"", "give it a name"},
 		{cephPool(), "lower = [\"pg_num\"]", `"pg_num" is not one of size, min_size`},
-		{cephPool(), "destroy = \"vm\"", `it is for ensure = "absent"`},
-		{cephFlag(), "flag = \"pause\"\nnode = \"pve1\"", "pause is for the whole cluster"},
+		{cephPool(), "destroy = \"vm\"", `destroy requires ensure = "absent"`},
+		{cephFlag(), "flag = \"pause\"\nnode = \"pve1\"", "pause can only be set for the whole cluster"},
 		{cephFlag(), "ensure = \"absent\"\ntemporary = true", "only a flag that is set can be temporary"},
 		{cephMDS(), `nodes = ["1node"]`, "begins with a digit"},
 	}

@@ -120,18 +120,18 @@ func TestRefusals(t *testing.T) {
 		given  func(*site)
 		want   []string
 	}{
-		{"another public network", cephInit(), `network = "10.9.0.0/24"`, nil, []string{"its public network is 10.0.3.0/24, and the runbook says 10.9.0.0/24", "never changes"}},
+		{"another public network", cephInit(), `network = "10.9.0.0/24"`, nil, []string{"Ceph's public network is 10.0.3.0/24, but the runbook specifies 10.9.0.0/24", "never changes"}},
 		{"another cluster network", cephInit(), "network = \"10.0.3.0/24\"\ncluster_network = \"10.9.0.0/24\"", nil, []string{"its cluster network is 10.0.3.0/24"}},
 		{"a node without an address", cephInit(), `network = "10.7.0.0/24"`, free, []string{"pve1: refused", "pve2: refused", "no interface has an address in Ceph's public network 10.7.0.0/24"}},
 		{"ceph.conf lost", cephInit(), whole, func(s *site) { s.inited = false }, []string{
-			"names no cluster, and there are remains of one: /var/lib/ceph/mon/ceph-pve1 on pve1, /var/lib/ceph/osd/ceph-0 on pve1", "1 more",
-			"on pve1, while its monitor is stopped: ceph-mon -i pve1 --extract-monmap", "write /etc/pve/ceph.conf again", "move these folders and the key away on every node",
+			"defines no cluster, but an earlier cluster has left files: /var/lib/ceph/mon/ceph-pve1 on pve1, /var/lib/ceph/osd/ceph-0 on pve1", "1 more",
+			"on pve1, while its monitor is stopped: ceph-mon -i pve1 --extract-monmap", "recreate /etc/pve/ceph.conf", "move these folders and the key away on every node",
 		}},
 		{"OSDs of a cluster that is lost", cephInit(), whole, func(s *site) {
 			free(s)
 			s.nodes["pve3"].daemons["osd.4"] = "inactive"
 		}, []string{"/var/lib/ceph/osd/ceph-4 on pve3", "on pve3: cat /var/lib/ceph/osd/ceph-4/ceph_fsid"}},
-		{"the key of a cluster that is lost", cephInit(), whole, func(s *site) { free(s); s.keyring = true }, []string{"remains of one: /etc/pve/priv/ceph.client.admin.keyring", "from a backup of /etc/pve"}},
+		{"the key of a cluster that is lost", cephInit(), whole, func(s *site) { free(s); s.keyring = true }, []string{"but an earlier cluster has left files: /etc/pve/priv/ceph.client.admin.keyring", "from a backup of /etc/pve"}},
 		{"a node that may have remains", cephInit(), `network = "10.0.3.0/24"` + "\nmons = [\"pve1\"]", func(s *site) {
 			free(s)
 			for _, name := range s.order {
@@ -139,9 +139,9 @@ func TestRefusals(t *testing.T) {
 			}
 			s.nodes["pve3"].down = errors.New("no route to host")
 		}, []string{"no route to host"}},
-		{"key without init", cephInit(), whole, func(s *site) { s.keyring = false }, []string{"ceph.client.admin.keyring is missing, and there are monitors"}},
-		{"a silent cluster", cephInit(), whole, func(s *site) { s.silent = true; s.nodes["pve1"].daemons["mon.pve1"] = "failed" }, []string{"the monitors did not answer", "ceph-mon@pve1 on pve1 is not running", "check: timeout 15 ceph"}},
-		{"a silent cluster and a pool", cephPool(), "", func(s *site) { s.silent = true }, []string{"a quorum of monitors that answers within 10 s"}},
+		{"key without init", cephInit(), whole, func(s *site) { s.keyring = false }, []string{"ceph.client.admin.keyring is missing, but monitors"}},
+		{"a silent cluster", cephInit(), whole, func(s *site) { s.silent = true; s.nodes["pve1"].daemons["mon.pve1"] = "failed" }, []string{"the monitors did not respond", "ceph-mon@pve1 on pve1 is not running", "check: timeout 15 ceph"}},
+		{"a silent cluster and a pool", cephPool(), "", func(s *site) { s.silent = true }, []string{"a quorum of monitors that responds within 10 s"}},
 		{"no Ceph at all", cephPool(), "", free, []string{"this cluster has no Ceph", "put ceph_init before this task"}},
 		{"another release", cephInstall(), `version = "tentacle"`, nil, []string{"Ceph squid (19.2.3-pve2) is installed", "wanted: Ceph tentacle"}},
 		{"a neighbour's release", cephInstall(), `version = "squid"`, func(s *site) { free(s); s.nodes["pve3"].ceph = "20.2.0-pve1" }, []string{"pve3 has Ceph tentacle"}},
@@ -154,15 +154,15 @@ func TestRefusals(t *testing.T) {
 			s.nodes["pve2"].flag, s.nodes["pve2"].audit = true, "half-configured: ceph-osd"
 		}, []string{"half-configured: ceph-osd", "dpkg --configure -a"}},
 		{"plain Debian", cephInstall(), "", func(s *site) { free(s); s.nodes["pve2"].release = "" }, []string{"Proxmox VE is not installed"}},
-		{"a stranger", cephMon(), "", func(s *site) { s.nodes["pve2"].stranger = true }, []string{`it is not a member of cluster "lab"`}},
-		{"a node that does not answer", cephMon(), "", func(s *site) { s.nodes["pve2"].hanging = true }, []string{"pve2: refused", "/etc/pve/corosync.conf on it failed: no answer within its time limit"}},
+		{"a stranger", cephMon(), "", func(s *site) { s.nodes["pve2"].stranger = true }, []string{`the node is not a member of cluster "lab"`}},
+		{"a node that does not answer", cephMon(), "", func(s *site) { s.nodes["pve2"].hanging = true }, []string{"pve2: refused", "/etc/pve/corosync.conf on the node: no answer within its time limit"}},
 		{"no quorum", cephMon(), "", func(s *site) {
 			delete(s.nodes["pve3"].daemons, "mon.pve3")
 			s.confMons, s.quorum, s.nodes["pve3"].readonly = s.confMons[:2], s.quorum[:2], true
 		}, []string{"pve3: refused", "not quorate"}},
-		{"a monitor's folder without an entry", cephMon(), "", func(s *site) { s.confMons, s.quorum = s.confMons[:2], s.quorum[:2] }, []string{"/var/lib/ceph/mon/ceph-pve3 is there, and /etc/pve/ceph.conf does not list", "was interrupted"}},
-		{"a monitor's entry without a folder", cephMon(), "", func(s *site) { delete(s.nodes["pve3"].daemons, "mon.pve3") }, []string{"lists a monitor pve3, and the node has no /var/lib/ceph/mon/ceph-pve3"}},
-		{"a member that is not listed", cephMon(), "", func(s *site) { s.confMons = s.confMons[:2] }, []string{"is in the quorum, and /etc/pve/ceph.conf does not list it"}},
+		{"a monitor's folder without an entry", cephMon(), "", func(s *site) { s.confMons, s.quorum = s.confMons[:2], s.quorum[:2] }, []string{"/var/lib/ceph/mon/ceph-pve3 exists, but /etc/pve/ceph.conf does not list", "was interrupted"}},
+		{"a monitor's entry without a folder", cephMon(), "", func(s *site) { delete(s.nodes["pve3"].daemons, "mon.pve3") }, []string{"lists a monitor pve3, but the node has no /var/lib/ceph/mon/ceph-pve3"}},
+		{"a member that is not listed", cephMon(), "", func(s *site) { s.confMons = s.confMons[:2] }, []string{"is in the quorum, but /etc/pve/ceph.conf does not list it"}},
 		{"two addresses for a monitor", cephMon(), "", func(s *site) {
 			delete(s.nodes["pve3"].daemons, "mon.pve3")
 			s.confMons, s.quorum = s.confMons[:2], s.quorum[:2]
@@ -177,26 +177,26 @@ func TestRefusals(t *testing.T) {
 			s.confMons, s.quorum, s.nodes["pve3"].link = s.confMons[:2], s.quorum[:2], "file"
 		}, []string{"/etc/ceph/ceph.conf is a regular file"}},
 		{"fewer than three monitors", cephMon(), "ensure = \"absent\"\nnodes = [\"pve3\"]", nil, []string{"2 monitors would be left"}},
-		{"no monitors named", cephMon(), `ensure = "absent"`, nil, []string{"no nodes are named"}},
-		{"the last manager", cephMgr(), "ensure = \"absent\"\nnodes = [\"pve1\", \"pve2\", \"pve3\"]", nil, []string{"no manager would run any more"}},
+		{"no monitors named", cephMon(), `ensure = "absent"`, nil, []string{"no nodes are specified"}},
+		{"the last manager", cephMgr(), "ensure = \"absent\"\nnodes = [\"pve1\", \"pve2\", \"pve3\"]", nil, []string{"no running manager would remain"}},
 		{"the last metadata server", cephMDS(), "ensure = \"absent\"\nnodes = [\"pve1\"]", func(s *site) {
 			s.nodes["pve1"].daemons["mds.pve1"], s.active = "active", []string{"pve1"}
 			s.filesystems = []map[string]any{{"name": "cephfs", "metadata_pool": "m", "data_pools": []string{"d"}}}
 		}, []string{"0 metadata servers would be left for 1 file systems"}},
-		{"a file system without metadata servers", cephFS(), "", nil, []string{"0 metadata servers stand by"}},
+		{"a file system without metadata servers", cephFS(), "", nil, []string{"0 standby metadata servers"}},
 		{"pools of a file system that was cut off", cephFS(), `name = "cephfs"`, func(s *site) {
 			s.standby = 2
 			s.pools = append(s.pools, replicated(5, "cephfs_data", "cephfs"))
-		}, []string{"there is a pool cephfs_data and no file system", "ceph fs new cephfs cephfs_metadata cephfs_data"}},
-		{"a flag on an unknown host", cephFlag(), `node = "pve9"`, nil, []string{"the CRUSH map has no OSDs on a host pve9"}},
-		{"fewer copies", cephPool(), "size = 2", nil, []string{"size is 3, and the runbook says 2", `lower = ["size"]`}},
-		{"fewer copies for writes", cephPool(), "min_size = 1", nil, []string{"min_size is 2, and the runbook says 1"}},
+		}, []string{"there is a pool cephfs_data exists without a file system", "ceph fs new cephfs cephfs_metadata cephfs_data"}},
+		{"a flag on an unknown host", cephFlag(), `node = "pve9"`, nil, []string{"the CRUSH map has no OSDs on host pve9"}},
+		{"fewer copies", cephPool(), "size = 2", nil, []string{"size is 3, but the runbook specifies 2", `lower = ["size"]`}},
+		{"fewer copies for writes", cephPool(), "min_size = 1", nil, []string{"min_size is 2, but the runbook specifies 1"}},
 		{"only the other one may be lowered", cephPool(), "size = 2\nmin_size = 1\nlower = [\"size\"]", nil, []string{"min_size is 2"}},
 		{"an unknown rule", cephPool(), `crush_rule = "fast"`, nil, []string{`there is no CRUSH rule "fast"; there are replicated_rule`}},
-		{"a class that no OSD has", cephPool(), "crush_rule = \"fast\"\ndevice_class = \"nvme\"", nil, []string{"no OSD is of class nvme; there are ssd", "name another device_class"}},
-		{"a failure domain that no host is in", cephPool(), "crush_rule = \"far\"\nfailure_domain = \"datacenter\"", nil, []string{"no host with OSDs is in a datacenter", "place hosts by ceph_crush"}},
+		{"a class that no OSD has", cephPool(), "crush_rule = \"fast\"\ndevice_class = \"nvme\"", nil, []string{"no OSD is of class nvme; there are ssd", "specify another device_class"}},
+		{"a failure domain that no host is in", cephPool(), "crush_rule = \"far\"\nfailure_domain = \"datacenter\"", nil, []string{"no host with OSDs is in a datacenter", "set the host locations with an earlier ceph_crush"}},
 		{"an erasure code on a class that no OSD has", cephPool(), "name = \"ec\"\nerasure_coding {\n  k = 2\n  m = 1\n  device_class = \"hdd\"\n}", nil, []string{"no OSD is of class hdd"}},
-		{"a rule that is something else", cephPool(), "crush_rule = \"replicated_rule\"\ndevice_class = \"ssd\"", nil, []string{`takes class "" over host`}},
+		{"a rule that is something else", cephPool(), "crush_rule = \"replicated_rule\"\ndevice_class = \"ssd\"", nil, []string{`uses device class "" and failure domain host`}},
 		{"destroy without its name", cephPool(), `ensure = "absent"`, nil, []string{`destroy is ""`, `destroy = "vm"`}},
 		{"destroy with another name", cephPool(), "ensure = \"absent\"\ndestroy = \"wm\"", nil, []string{`destroy is "wm"`}},
 		{"destroy what a storage uses", cephPool(), "ensure = \"absent\"\ndestroy = \"vm\"", func(s *site) { s.storages = "rbd: disks\n\tpool vm\n" }, []string{"storage disks uses it"}},
@@ -204,9 +204,9 @@ func TestRefusals(t *testing.T) {
 			s.filesystems = []map[string]any{{"name": "cephfs", "metadata_pool": "m", "data_pools": []string{"vm"}}}
 		}, []string{"CephFS cephfs uses it"}},
 		{"destroy internal to Ceph", cephPool(), "name = \".mgr\"\nensure = \"absent\"\ndestroy = \".mgr\"", nil, []string{"internal to Ceph"}},
-		{"a storage that is something else", cephPool(), "storage = true", func(s *site) { s.storages = "dir: vm\n\tpath /x\n" }, []string{"there is a storage vm of type dir"}},
+		{"a storage that is something else", cephPool(), "storage = true", func(s *site) { s.storages = "dir: vm\n\tpath /x\n" }, []string{"storage vm already exists with type dir"}},
 		{"half an erasure coded pool", cephPool(), "erasure_coding {\n  k = 2\n  m = 1\n}", func(s *site) { s.pools = append(s.pools, replicated(7, "vm-metadata", "rbd")) }, []string{"only one exists"}},
-		{"too few places without them", cephOSD(), "ensure = \"absent\"\nids = [0]", nil, []string{"pool vm keeps 3 copies and would find 2 places"}},
+		{"too few places without them", cephOSD(), "ensure = \"absent\"\nids = [0]", nil, []string{"pool vm has 3 replicas, but only 2 could be placed"}},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -231,17 +231,17 @@ func TestWarnings(t *testing.T) {
 		given  func(*site)
 		want   string
 	}{
-		{"two copies", cephPool(), "size = 2\nlower = [\"size\"]", nil, "pool vm keeps two copies"},
+		{"two copies", cephPool(), "size = 2\nlower = [\"size\"]", nil, "pool vm has two replicas"},
 		{"one copy for writes", cephPool(), "min_size = 1\nlower = [\"min_size\"]", nil, "(min_size 1)"},
-		{"fewer hosts than copies", cephPool(), "name = \"new\"\nsize = 4", nil, "keeps 4 copies, each on a host of its own, and there are 3"},
+		{"fewer hosts than copies", cephPool(), "name = \"new\"\nsize = 4", nil, "needs 4 replicas, each on a separate host, but only 3"},
 		{"fewer hosts than pieces", cephPool(), "name = \"new\"\nerasure_coding {\n  k = 3\n  m = 1\n}", nil, "pool new needs 4 hosts with OSDs"},
 		{"two monitors", cephMon(), `nodes = ["pve1", "pve2"]`, func(s *site) { *s = *fresh(s.tb); s.confMons, s.quorum = nil, nil }, "two monitors"},
 		{"another repository", cephInstall(), `repository = "enterprise"`, func(s *site) { s.nodes["pve2"].repo = "no-subscription" }, "Ceph's repository is no-subscription, wanted enterprise"},
-		{"an OSD without a host", cephOSD(), "disk {\n  node = \"pve1\"\n  device = \"" + byIDOf("pve1", "sdb") + "\"\n}", func(s *site) { s.osds = append(s.osds, fakeOSD{id: 9}) }, "osd.9 is allocated and belongs to no host"},
+		{"an OSD without a host", cephOSD(), "disk {\n  node = \"pve1\"\n  device = \"" + byIDOf("pve1", "sdb") + "\"\n}", func(s *site) { s.osds = append(s.osds, fakeOSD{id: 9}) }, "osd.9 is allocated but belongs to no host"},
 		{"an OSD that is out", cephOSD(), "disk {\n  node = \"pve1\"\n  device = \"" + byIDOf("pve1", "sdb") + "\"\n}", func(s *site) { s.osds[0].in = false }, "osd.0 is out"},
 		{"an ill cluster", cephInit(), `network = "10.0.3.0/24"`, func(s *site) {
 			s.health, s.checks = "HEALTH_WARN", map[string]any{"OSD_DOWN": map[string]any{"summary": map[string]any{"message": "1 osds down"}}}
-		}, "Ceph says HEALTH_WARN: OSD_DOWN: 1 osds down"},
+		}, "Ceph reports HEALTH_WARN: OSD_DOWN: 1 osds down"},
 		{"one metadata server", cephFS(), "", func(s *site) { s.standby = 1 }, "has one metadata server"},
 		{"sizes of new pools", cephInit(), "network = \"10.0.3.0/24\"", nil, ""},
 	}
@@ -322,7 +322,7 @@ func TestAStrangersMonitorNameIsTakenAsItIs(t *testing.T) {
 	n.daemons["mon.b"], s.confMons, s.quorum = "active", []string{"b", "pve1", "pve3"}, []string{"pve1", "b", "pve3"}
 	tgt := s.target()
 	require.Empty(t, testkit.Plan(t, cephMon(), tgt, ""))
-	require.Contains(t, strings.Join(tgt.Warnings(), "\n"), "its monitor is called b")
+	require.Contains(t, strings.Join(tgt.Warnings(), "\n"), "the node's monitor is named b")
 }
 
 func TestANewNodeGetsTheReleaseOfItsCluster(t *testing.T) {

@@ -19,7 +19,7 @@ func TestWhatKeepsDaemonsFromRestarting(t *testing.T) {
 		"the next release":         {func(d *hosted) { d.installed = "20.2.1-pve1" }, "between releases"},
 		"the release before":       {func(d *hosted) { d.Version = "18.2.7" }, "between releases"},
 		"an interrupted dpkg":      {func(d *hosted) { d.installed = "" }, "not completely installed"},
-		"a downgrade":              {func(d *hosted) { d.Version = "19.2.5" }, "would go back"},
+		"a downgrade":              {func(d *hosted) { d.Version = "19.2.5" }, "would be downgraded"},
 	} {
 		d := hosted{Process: ceph.Process{Kind: "mon", Version: "19.2.3"}, installed: "19.2.4-pve1", old: true, selected: true}
 		all := []hosted{d, d}

@@ -73,13 +73,13 @@ func TestAPlanRefusesWhatTheMonitorsWould(t *testing.T) {
 		"more replicas":            {before: earlier(0, limit("64")), plan: changes(poolSettings{Size: new(4)}), want: "hold 74"},
 		"fewer groups, too many":   {before: earlier(0, limit("10")), plan: changes(fixed(16))},
 		"a floor that is too high": {plan: changes(poolSettings{PGNumMin: new(256)}), want: "hold 288"},
-		"below the floor":          {before: withFloor, plan: changes(fixed(16)), want: "pg_num would be 16, and pg_num_min 32"},
+		"below the floor":          {before: withFloor, plan: changes(fixed(16)), want: "pg_num would be 16, but pg_num_min would be 32"},
 		"a new pool below its floor": {plan: func(w *world) {
 			w.pool("new", poolSettings{Autoscale: "off", PGNum: new(16), PGNumMin: new(32)})
 		}, want: "pg_num would be 16"},
 		"one replica":          {plan: changes(poolSettings{Size: new(1), Lower: []string{"size"}}), want: "from 3 to 1"},
 		"a new pool of one":    {plan: func(w *world) { w.pool("new", poolSettings{Size: new(1)}) }, want: "from 3 to 1"},
-		"a second application": {plan: changes(poolSettings{Application: "rgw"}), want: "its application is rbd"},
+		"a second application": {plan: changes(poolSettings{Application: "rgw"}), want: "the pool's application is rbd"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := healthy(t)
@@ -132,5 +132,5 @@ func TestAPoolThatNeedsMoreRoomSaysSoInItsForecast(t *testing.T) {
 	w := healthy(t)
 	w.coming, w.earlier = "planned again", forecast.Own(forecast.Opaque, module.Change{Summary: "run it"})
 	require.True(t, w.bears("", w.firstLoad("new", 256)))
-	require.Contains(t, w.coming, "room for its placement groups (320 on each OSD, of at most 250): run it")
+	require.Contains(t, w.coming, "capacity for the pool's placement groups (320 on each OSD, the limit is 250): run it")
 }

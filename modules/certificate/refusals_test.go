@@ -43,7 +43,7 @@ func TestWhichPluginsAreRefused(t *testing.T) {
 		{"cf", "CF_Token=x\nsome text", "", "setting 2 of data is not NAME=VALUE"},
 		{"cf", "", "", "the task has no data"},
 		{"cf", "", "no_plugin_data", ""},
-		{"dns_cf", "CF_Token=x", "", `knows no DNS provider "dns_cf"`},
+		{"dns_cf", "CF_Token=x", "", `does not support the DNS provider "dns_cf"`},
 	} {
 		s := cannedSession(t, canned.Says("challenge-schema", `[{"id":"cf"}]`))
 		p := plugin{pluginArgs: pluginArgs{API: c.api, Data: secret.New(c.data)}, Allow: strings.Fields(c.allow)}
@@ -88,7 +88,7 @@ func TestAProxyThatRunsMustShowItsCertificate(t *testing.T) {
 }
 
 func TestWhatANodeRenewsWithIsNotRemoved(t *testing.T) {
-	const needed = "pve1 needs it to renew pve1.example.com"
+	const needed = "pve1 needs this account or plugin to renew pve1.example.com"
 	for id, want := range map[string]string{
 		accounts.ID("", "main"): needed,
 		accounts.ID("", "old"):  "",
@@ -119,7 +119,7 @@ func TestWhenNoCertificateIsOrdered(t *testing.T) {
 	for _, c := range []struct{ node, settings, want string }{
 		{"pve1", "", ""},
 		{"pve9", "", "the cluster has no node pve9"},
-		{"pve1", "TLS_KEY_FILE=/srv/key\n", "an order makes a new key"},
+		{"pve1", "TLS_KEY_FILE=/srv/key\n", "an order creates a new key"},
 	} {
 		args := acmeArgs{accountArgs: accountArgs{Account: "main"}, Order: true, Allow: []string{"unverified"}}
 		args.Domains = map[string][]string{c.node: {"pve.example.com"}}

@@ -12,7 +12,7 @@ import (
 func TestUnreadOptionsAreNotTakenForUnset(t *testing.T) {
 	canned.Table{
 		"read":   {Given: canned.Read("datacenter", "keyboard: de\n"), Plans: canned.Nothing},
-		"unread": {Given: canned.Unread("datacenter"), Refused: "whose /etc/pve answers"},
+		"unread": {Given: canned.Unread("datacenter"), Refused: "on which /etc/pve is readable"},
 	}.Run(t, datacenter(), `keyboard = "de"`)
 }
 

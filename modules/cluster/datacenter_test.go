@@ -15,7 +15,7 @@ import (
 func TestDatacenterArguments(t *testing.T) {
 	for src, want := range map[string]string{
 		`ha = { shutdown_policy = "never" }`:                       `shutdown_policy is "never"; it can be conditional, freeze, failover, migrate`,
-		`migration = { net = "10.0.0.0/8" }`:                       `there is no part "net"; there are network, type`,
+		`migration = { net = "10.0.0.0/8" }`:                       `unknown property "net"; valid properties are network, type`,
 		`migration = { network = "10.0.0.1" }`:                     "length of its mask",
 		`remove = ["bogus"]`:                                       `there is no option "bogus"`,
 		`remove = ["migration.bogus"]`:                             `there is no part "bogus"`,

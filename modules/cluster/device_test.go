@@ -45,8 +45,8 @@ func TestQDeviceDecisions(t *testing.T) {
 		{name: "as wanted", n: 2},
 		{name: "another arbiter", n: 2, change: func(c *pve.CorosyncConf, _ []pve.NodeState) { c.Device.Host = "192.0.2.99" }, refused: "is on 192.0.2.99"},
 		{name: "another arbiter, replaced", n: 2, replace: true, change: func(c *pve.CorosyncConf, _ []pve.NodeState) { c.Device.Host = "192.0.2.99" }, want: "qdevice-off pve1, qdevice-trust pve1, qdevice-on pve1"},
-		{name: "the algorithm for odd numbers", n: 2, change: func(c *pve.CorosyncConf, _ []pve.NodeState) { c.Device.Algorithm, c.Device.Votes = "lms", 0 }, refused: "the algorithm lms and votes for all nodes but one"},
-		{name: "odd, with a device", n: 3, refused: `ensure = "absent" removes the configured one`},
+		{name: "the algorithm for odd numbers", n: 2, change: func(c *pve.CorosyncConf, _ []pve.NodeState) { c.Device.Algorithm, c.Device.Votes = "lms", 0 }, refused: "the algorithm lms and one vote fewer than the number of nodes"},
+		{name: "odd, with a device", n: 3, refused: `ensure = "absent" removes the existing QDevice`},
 		{name: "no package on one node", n: 2, change: func(_ *pve.CorosyncConf, s []pve.NodeState) {
 			s[1].Packages, s[1].Units = nil, map[string]pve.Unit{"corosync-qdevice": {Load: "not-found", Active: "inactive"}}
 		}, want: "install pve2, qdevice-daemon pve2, qdevice-votes pve1"},
@@ -55,8 +55,8 @@ func TestQDeviceDecisions(t *testing.T) {
 		}, want: "qdevice-daemon pve4, qdevice-votes pve1"},
 		{name: "a note of a run that was cut off", n: 2, change: func(_ *pve.CorosyncConf, s []pve.NodeState) { s[0].QDeviceNote = []byte(`{"host":"192.0.2.50"}`) }, want: "qdevice-forget pve1"},
 		{name: "none, and certificates of an earlier one", n: 2, change: func(c *pve.CorosyncConf, s []pve.NodeState) { c.Device = nil; s[1].DeviceStore = true }, want: "qdevice-trust pve1, qdevice-clean pve2, qdevice-on pve1"},
-		{name: "none, and a node without quorum", n: 2, change: func(c *pve.CorosyncConf, s []pve.NodeState) { c.Device = nil; s[1].Writable = false }, refused: "not quorate here"},
-		{name: "none, and two configurations", n: 2, change: func(c *pve.CorosyncConf, s []pve.NodeState) { c.Device = nil; s[1].ConfsEqual = false }, refused: "one configuration on all members"},
+		{name: "none, and a node without quorum", n: 2, change: func(c *pve.CorosyncConf, s []pve.NodeState) { c.Device = nil; s[1].Writable = false }, refused: "not quorate on this node"},
+		{name: "none, and two configurations", n: 2, change: func(c *pve.CorosyncConf, s []pve.NodeState) { c.Device = nil; s[1].ConfsEqual = false }, refused: "the same configuration on all members"},
 		{name: "none, and a pmxcfs that hangs", n: 2, change: func(c *pve.CorosyncConf, s []pve.NodeState) {
 			c.Device = nil
 			s[1].Unread = map[string]string{"members": "no answer"}
@@ -96,7 +96,7 @@ func TestVotesAreProvedOnEachNode(t *testing.T) {
 		require.ErrorContains(t, voteOf(broken), name)
 	}
 	s.Quorum = nil
-	require.ErrorContains(t, voteOf(s), "corosync does not answer")
+	require.ErrorContains(t, voteOf(s), "corosync does not respond")
 }
 
 const arbiterAnswer = "@@n begin\n@@n uid\n0\n\n@@n rc 0\n@@n package\ncorosync-qnetd 3.0.3-2 installed\n\n@@n rc 0\n@@n unit\nId=corosync-qnetd.service\nLoadState=loaded\nActiveState=active\nSubState=running\nUnitFileState=enabled\n\n@@n rc 0\n" +

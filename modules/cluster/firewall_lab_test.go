@@ -47,7 +47,7 @@ func TestLabARunningNodeBehindTheFirewallIsNotRemoved(t *testing.T) {
 		target.refused(nodeRemove(), remove+`reused_addresses = ["192.0.2.13"]`, "plan again in a minute")
 
 		target.Fault(lab.Fault{Kind: "partition", Value: "pve1,pve2|pve3"})
-		target.refused(nodeRemove(), remove, "pxrun logs in to it")
+		target.refused(nodeRemove(), remove, "pxrun can log in to it")
 
 		target.Conns["pve3"] = downConn{}
 		target.refused(nodeRemove(), fence("fence"), "reports that the power is on")
@@ -57,9 +57,9 @@ func TestLabARunningNodeBehindTheFirewallIsNotRemoved(t *testing.T) {
 		changes, err := target.Plan(nodeRemove(), fence("fence"))
 		require.NoError(t, err)
 		require.Len(t, changes, 1)
-		require.NotContains(t, target.warned(), "is silent")
+		require.NotContains(t, target.warned(), "does not respond")
 		require.Len(t, target.Converge(nodeRemove(), remove), 1)
-		require.Contains(t, target.warned(), "10.0.1.3: no answer to ping, TCP or ARP")
+		require.Contains(t, target.warned(), "10.0.1.3: no response to ping, TCP or ARP")
 		require.Contains(t, target.warned(), `only confirm = "pve3" says that it is off`)
 	})
 }
@@ -74,7 +74,7 @@ func TestLabLinksBehindTheFirewall(t *testing.T) {
 			v, err := readLinks(t.Context(), target, corosyncLinkArgs{MaxRTT: pve.FailRTT})
 			require.NoError(t, err)
 			require.NoError(t, v.measure(t.Context(), target, v.work()))
-			require.ErrorContains(t, v.refusals, "pve3 on link 1 (10.0.2.3) does not answer from 10.0.2.1: no answer to ping, TCP or ARP")
+			require.ErrorContains(t, v.refusals, "pve3 on link 1 (10.0.2.3) is unreachable from 10.0.2.1: no response to ping, TCP or ARP")
 		})
 		for _, host := range target.In.Nodes {
 			target.Eventually(host, `[ "$(grep -c '"online": 1' /etc/pve/.members)" = 3 ] && grep -q '"quorate": 1' /etc/pve/.members`)
@@ -92,7 +92,7 @@ func TestLabPreflightBehindTheFirewall(t *testing.T) {
 		require.Empty(t, target.Converge(preflight(time.Now), `ignore = ["time"]`))
 		require.Contains(t, target.warned(), "pve2: rtt: link 1 works, but pings are dropped")
 		target.Fault(lab.Fault{Kind: "link-down", Target: "pve2", Value: "10.0.2.2"})
-		target.refused(preflight(time.Now), ``, "pve2 on link 1 (10.0.2.2) does not answer from 10.0.2.1")
+		target.refused(preflight(time.Now), ``, "pve2 on link 1 (10.0.2.2) is unreachable from 10.0.2.1")
 	})
 }
 

@@ -15,8 +15,8 @@ func TestWhichJoinsAreNotPlanned(t *testing.T) {
 	for want, change := range map[string]func(*joining){
 		"":                           func(*joining) {},
 		"pve1 is in another cluster": func(j *joining) { j.cluster = "other" },
-		"a member that answers":      func(j *joining) { j.states[1].Unread = frame.Unread{"quorum": "timed out"} },
-		"a node that answers":        func(j *joining) { j.states[2].Unread = frame.Unread{"guests": "timed out"} },
+		"a member that responds":     func(j *joining) { j.states[1].Unread = frame.Unread{"quorum": "timed out"} },
+		"a node that responds":       func(j *joining) { j.states[2].Unread = frame.Unread{"guests": "timed out"} },
 		"corosync is running":        func(j *joining) { j.states[2].Quorum = &pve.QuorumStatus{} },
 		"and the cluster has 2":      func(j *joining) { j.wanted.Nodes[2].Links = nil },
 		"pve1 already has 10.0.0.1":  func(j *joining) { j.wanted.Nodes[2].Links = j.wanted.Nodes[0].Links },
@@ -36,7 +36,7 @@ func TestWhichJoinsAreNotPlanned(t *testing.T) {
 func TestAQDeviceGoesForAJoinOnlyIfItCanComeBack(t *testing.T) {
 	for _, c := range []struct{ host, choice, want string }{
 		{"192.0.2.9", "restore", ""},
-		{"witness", "restore", `its host is "witness"`},
+		{"witness", "restore", `the QDevice host is "witness"`},
 		{"witness", "leave_off", ""},
 	} {
 		j := &joining{args: nodeJoinArgs{QDevice: c.choice}}

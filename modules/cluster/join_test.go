@@ -58,7 +58,7 @@ func TestJoinRefuses(t *testing.T) {
 	}{
 		{"guests", func(w *world) { w.nodes["pve3"].guests = []string{"100", "101"} }, "2 guests: 100, 101"},
 		{"another cluster", func(w *world) { w.form("prod", "pve3") }, `belongs to cluster "prod"`},
-		{"a left-over key", func(w *world) { w.nodes["pve3"].authkey = true }, "/etc/corosync/authkey is on pve3 without any cluster configuration"},
+		{"a left-over key", func(w *world) { w.nodes["pve3"].authkey = true }, "/etc/corosync/authkey exists on pve3 without a cluster configuration"},
 		{"another major release", func(w *world) { w.nodes["pve3"].release = "8.4.1" }, "Proxmox VE 8.4.1, and 9.1.4 on pve1"},
 		{"a link without interface", func(w *world) { w.nodes["pve3"].addrs[1] = "10.0.9.3/24" }, "no interface has 10.0.1.3 of link 0"},
 		{"another name", func(w *world) { w.nodes["pve3"].hostname = "node3" }, `hostname is "node3"`},
@@ -66,7 +66,7 @@ func TestJoinRefuses(t *testing.T) {
 		{"no Proxmox VE", func(w *world) { w.nodes["pve3"].release = "" }, "Proxmox VE is not installed"},
 		{"no pmxcfs", func(w *world) { w.nodes["pve3"].mounted = false }, "/etc/pve is not mounted"},
 		{"a member away", func(w *world) { w.nodes["pve1"].online = []string{"pve1"} }, "does not see pve2 online"},
-		{"no quorum", func(w *world) { w.nodes["pve1"].writable = false }, "the cluster is not quorate here"},
+		{"no quorum", func(w *world) { w.nodes["pve1"].writable = false }, "the cluster is not quorate on this node"},
 		{"configurations that differ", func(w *world) {
 			c := *w.nodes["pve1"].conf
 			c.version = 9
@@ -104,7 +104,7 @@ func TestJoinFailsWithExitZero(t *testing.T) {
 	}
 	err := testkit.Apply(t.Context(), target, changes)
 	require.ErrorContains(t, err, "pvecm add failed (exit 0): can't rsync data from host '192.0.2.11'")
-	require.ErrorContains(t, err, "state: pve2 is in no cluster")
+	require.ErrorContains(t, err, "state: pve2 is not in a cluster")
 }
 
 // addedOnly is the state after the first half of a join: the members list the node, which knows nothing.
@@ -251,7 +251,7 @@ func TestDeviceStaysOffWithAnOddNumberOfNodes(t *testing.T) {
 	target := w.target()
 	changes := testkit.Converge(t, nodeJoin(), target, ``)
 	require.Equal(t, []string{"remove the QDevice 192.0.2.50 while nodes join", `join pve3 to cluster "lab"`, "delete the record of a removed QDevice"}, testkit.Summaries(changes))
-	require.Contains(t, target.Warnings(), ": with 3 nodes the QDevice 192.0.2.50 stays off: Proxmox VE supports one for even numbers only")
+	require.Contains(t, target.Warnings(), ": with 3 nodes the QDevice 192.0.2.50 is not set up again: Proxmox VE supports a QDevice only with an even number of nodes")
 }
 
 func TestDeviceOfARunThatDiedIsPutBack(t *testing.T) {
@@ -267,7 +267,7 @@ func TestDeviceThatCouldNotBePutBackIsNotTakenOff(t *testing.T) {
 	w.form("lab", "pve1", "pve2").device = "192.0.2.50"
 	w.nodes["pve4"].packages = []string{"proxmox-ve"}
 	_, err := testkit.TryPlan(t, nodeJoin(), w.target(), ``)
-	require.Equal(t, []string{"pve4: remove the QDevice"}, refusedAt(t, err))
+	require.Equal(t, []string{"pve4: cannot remove the QDevice"}, refusedAt(t, err))
 	_, err = testkit.TryPlan(t, nodeJoin(), w.target(), `qdevice = "leave_off"`)
 	require.NoError(t, err)
 }
@@ -282,7 +282,7 @@ func TestJoinLooksAgainBeforeItActs(t *testing.T) {
 	err := testkit.Apply(t.Context(), target, changes)
 	refusal, ok := errors.AsType[*module.Refusal](err)
 	require.True(t, ok, "%v", err)
-	require.Equal(t, "the cluster is not quorate here", refusal.Saw)
+	require.Equal(t, "the cluster is not quorate on this node", refusal.Saw)
 	require.Empty(t, w.ran("pvecm"))
 }
 

@@ -119,7 +119,7 @@ func TestLabCreateThatDiesIsFinishedOrExplained(t *testing.T) {
 				_ = target.Apply(changes)
 				_, err = target.Plan(clusterCreate(), ``)
 				if refused && err != nil {
-					require.ErrorContains(t, err, "left over from another cluster or from a create or join that was cut off")
+					require.ErrorContains(t, err, "left over from another cluster, or from an interrupted cluster creation or join")
 					return
 				}
 				target.Converge(clusterCreate(), ``)
@@ -136,13 +136,13 @@ func TestLabFaultsAreRefusedBeforeAnythingIsTouched(t *testing.T) {
 			fault lab.Fault
 			want  string
 		}{
-			{"stale key", lab.Fault{Kind: "stale-authkey", Target: "pve3"}, "/etc/corosync/authkey is on pve3"},
+			{"stale key", lab.Fault{Kind: "stale-authkey", Target: "pve3"}, "/etc/corosync/authkey exists on pve3"},
 			{"guests", lab.Fault{Kind: "guests", Target: "pve3", Value: "100,101"}, "2 guests: 100, 101"},
 			{"link missing", lab.Fault{Kind: "link-missing", Target: "pve3"}, "no interface has 10.0.2.3 of link 1"},
 			{"link down", lab.Fault{Kind: "link-down", Target: "pve3"}, "link 1"},
 			{"far away", lab.Fault{Kind: "rtt", Target: "pve3", Value: "8ms"}, "away"},
 			{"small packets", lab.Fault{Kind: "mtu", Target: "pve3", Value: "1400"}, "packets of 1500 bytes"},
-			{"wrong clock", lab.Fault{Kind: "skew", Target: "pve3", Value: "5m"}, "its clock differs by"},
+			{"wrong clock", lab.Fault{Kind: "skew", Target: "pve3", Value: "5m"}, "the node's clock differs by"},
 			{"old release", lab.Fault{Kind: "version", Target: "pve3", Value: "8.4.1"}, "different major releases"},
 			{"pmxcfs hangs", lab.Fault{Kind: "pmxcfs-hang", Target: "pve3"}, "failed"},
 		}

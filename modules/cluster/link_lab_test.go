@@ -66,7 +66,7 @@ func TestLabLinksFollowTheInventory(t *testing.T) {
 
 		target.wantLinks(3)
 		require.Empty(t, target.Converge(corosyncLink(), ``))
-		require.Contains(t, strings.Join(target.Warnings(), "\n"), "link 1 is in the cluster and not in the inventory; remove = true removes it")
+		require.Contains(t, strings.Join(target.Warnings(), "\n"), "link 1 is in the cluster but not in the inventory; remove = true removes it")
 		require.Equal(t, []string{"remove link 1 from corosync"}, target.Converge(corosyncLink(), `remove = true`))
 		require.Empty(t, target.Converge(preflight(time.Now), `for = "running"`))
 		require.Contains(t, target.on("pve1", "ls /var/backups/pxrun"), "corosync.conf.3")
@@ -90,10 +90,10 @@ func TestLabLinksAreNotTouchedWhenAnythingIsWrong(t *testing.T) {
 		{"the address missing", func(l *labTarget) { l.Fault(lab.Fault{Kind: "link-missing", Target: "pve3", Value: "10.0.2.3"}) }, "no interface has 10.0.2.3 of link 1"},
 		{"small packets", func(l *labTarget) { l.Fault(lab.Fault{Kind: "mtu", Target: "10.0.2.3", Value: "1400"}) }, "packets of 1500 bytes"},
 		{"far away", func(l *labTarget) { l.Fault(lab.Fault{Kind: "rtt", Target: "10.0.2.3", Value: "9ms"}) }, "away"},
-		{"the only link", func(l *labTarget) { l.wantLinks(2) }, "link 0 is the only one"},
-		{"an address that is taken", func(l *labTarget) { l.wantLinks(1, 1) }, "is already that of pve1 on link 0"},
-		{"a foreign member", func(l *labTarget) { l.In.Nodes = l.In.Nodes[:2] }, "pve3 is a member that the inventory does not have"},
-		{"fewer links on one node", func(l *labTarget) { l.Whole.Hosts[2].Node.Links = l.Whole.Hosts[2].Node.Links[:1] }, "1 links in the inventory, and 2 on pve1"},
+		{"the only link", func(l *labTarget) { l.wantLinks(2) }, "link 0 is the only link"},
+		{"an address that is taken", func(l *labTarget) { l.wantLinks(1, 1) }, "is already used by pve1 on link 0"},
+		{"a foreign member", func(l *labTarget) { l.In.Nodes = l.In.Nodes[:2] }, "pve3 is a cluster member but is not in the inventory"},
+		{"fewer links on one node", func(l *labTarget) { l.Whole.Hosts[2].Node.Links = l.Whole.Hosts[2].Node.Links[:1] }, "1 links in the inventory for this node, but 2 for pve1"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -141,7 +141,7 @@ func TestLabLinkThatGoesWrongStopsWithTheWayBack(t *testing.T) {
 		}
 		err = target.Apply(changes)
 		require.ErrorContains(t, err, "link 1 to pve3 is not connected")
-		require.ErrorContains(t, err, "to go back: copy it to /etc/pve/corosync.conf.new, set config_version to 5 there")
+		require.ErrorContains(t, err, "to revert: copy it to /etc/pve/corosync.conf.new, set config_version to 5 there")
 	})
 }
 

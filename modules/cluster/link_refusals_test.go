@@ -66,14 +66,14 @@ func TestWhichLinksOfAnInventoryAreRefused(t *testing.T) {
 
 func TestALinkGoesOnlyWhileAnotherCarriesTheCluster(t *testing.T) {
 	for want, change := range map[string]func(*linkView){
-		"":                         func(*linkView) {},
-		"and was not read":         func(v *linkView) { v.members = v.members[:1] },
-		"not quorate":              func(v *linkView) { v.members[1].Writable = false },
-		"transport is udpu":        func(v *linkView) { v.conf.Root.Sub("totem").Settings["transport"] = "udpu" },
-		"corosync does not answer": func(v *linkView) { v.members[1].Quorum = nil },
-		"reading links failed":     func(v *linkView) { v.members[1].Unread = frame.Unread{"links": "timed out"} },
-		"unlike corosync.conf":     func(v *linkView) { v.members[1].Links[0].Remote = "10.9.0.1" },
-		"link 0 to pve1 is not":    func(v *linkView) { v.members[1].Links[0].Connected = false },
+		"":                                 func(*linkView) {},
+		"and was not read":                 func(v *linkView) { v.members = v.members[:1] },
+		"not quorate":                      func(v *linkView) { v.members[1].Writable = false },
+		"transport is udpu":                func(v *linkView) { v.conf.Root.Sub("totem").Settings["transport"] = "udpu" },
+		"corosync does not respond":        func(v *linkView) { v.members[1].Quorum = nil },
+		"reading links failed":             func(v *linkView) { v.members[1].Unread = frame.Unread{"links": "timed out"} },
+		"which differs from corosync.conf": func(v *linkView) { v.members[1].Links[0].Remote = "10.9.0.1" },
+		"link 0 to pve1 is not":            func(v *linkView) { v.members[1].Links[0].Connected = false },
 	} {
 		v := overTwoLinks(t)
 		change(v)
@@ -92,7 +92,7 @@ func TestWhichAddressesDoNotFitALink(t *testing.T) {
 		{"10.0.1.1", false, "eth1 (10.0.1.1, corosync link 1) is down"},
 		{"10.0.1", true, "not a valid address"},
 		{"10.0.1.9", true, "no interface has 10.0.1.9"},
-		{"10.0.0.1", true, "already that of pve1 on link 0"},
+		{"10.0.0.1", true, "already used by pve1 on link 0"},
 	} {
 		v := overTwoLinks(t)
 		v.members[0].Interfaces[1].Up = c.up

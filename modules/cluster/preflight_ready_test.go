@@ -33,7 +33,7 @@ func TestRoomOfANode(t *testing.T) {
 		"sound pools":        {"h_zfs", "  pool: rpool\n state: ONLINE\n#list\nrpool\t1\n", 0, nil},
 		"a degraded pool":    {"h_zfs", "  pool: rpool\n state: DEGRADED\n#list\nrpool\t1\n", 0, []string{"zfs: the pool rpool is DEGRADED"}},
 		"a full pool":        {"h_zfs", "  pool: rpool\n state: ONLINE\n#list\nrpool\t97\n", 0, []string{"zfs: the pool rpool is 97 % full"}},
-		"ZFS does not speak": {"h_zfs", "", 124, []string{"zfs: the state of zfs cannot be read: no answer within its time limit"}},
+		"ZFS does not speak": {"h_zfs", "", 124, []string{"zfs: the state of zfs cannot be read: no response within its time limit"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -62,8 +62,8 @@ func TestPreflightRefuses(t *testing.T) {
 		{"other name", ``, func(w *world) { w.nodes["pve2"].hostname = "node2" }, checkHostname, `hostname is "node2"`, false},
 		{"loopback name", ``, func(w *world) { w.nodes["pve2"].resolves = []string{"127.0.1.1"} }, checkHostname, "loopback", false},
 		{"unresolvable name", ``, func(w *world) { w.nodes["pve2"].resolves = []string{"x"} }, checkHostname, "does not resolve", false},
-		{"name of another", ``, func(w *world) { w.nodes["pve2"].resolves = []string{"192.0.2.99"} }, checkHostname, "192.0.2.99, which no interface has", false},
-		{"name and inventory differ", ``, func(w *world) { w.nodes["pve2"].resolves = []string{"10.0.1.2"} }, checkHostname, "the inventory reaches it by 192.0.2.12", true},
+		{"name of another", ``, func(w *world) { w.nodes["pve2"].resolves = []string{"192.0.2.99"} }, checkHostname, "192.0.2.99, which is not configured on any interface", false},
+		{"name and inventory differ", ``, func(w *world) { w.nodes["pve2"].resolves = []string{"10.0.1.2"} }, checkHostname, "the address in the inventory is 192.0.2.12", true},
 		{"cloned machine id", ``, func(w *world) { w.nodes["pve2"].machineID = w.nodes["pve1"].machineID }, checkUnique, "the same machine id as on pve1", false},
 		{"cloned host key", ``, func(w *world) { w.nodes["pve2"].hostKey = w.nodes["pve1"].hostKey }, checkUnique, "the same SSH host key as on pve1", false},
 		{"link not there", ``, func(w *world) { w.nodes["pve2"].addrs[1] = "10.0.9.2/24" }, checkLinks, "no interface has 10.0.1.2 of link 0", false},
@@ -87,12 +87,12 @@ func TestPreflightRefuses(t *testing.T) {
 		{"guests on a joiner", ``, func(w *world) { w.nodes["pve2"].guests = []string{"100"} }, checkGuests, "guest 100", false},
 		{"left-over key", ``, func(w *world) { w.nodes["pve2"].authkey = true }, checkHalf, "/etc/corosync/authkey", false},
 		{"another cluster", ``, func(w *world) { w.form("prod", "pve2") }, checkCluster, `belongs to cluster "prod"`, false},
-		{"join that can be finished", ``, func(w *world) { w.form("lab", "pve1"); addedOnly(w, "pve2") }, checkHalf, "node_join finishes it", true},
+		{"join that can be finished", ``, func(w *world) { w.form("lab", "pve1"); addedOnly(w, "pve2") }, checkHalf, "a node_join task finishes the join", true},
 		{"member away", ``, func(w *world) {
 			w.form("lab", "pve1", "pve2", "pve3")
 			w.nodes["pve1"].online = []string{"pve1", "pve3"}
 		}, checkCluster, "does not see pve2 online", false},
-		{"not a member", `for = "running"`, func(w *world) { w.form("lab", "pve1", "pve2") }, checkCluster, "pve3 is in no cluster", false},
+		{"not a member", `for = "running"`, func(w *world) { w.form("lab", "pve1", "pve2") }, checkCluster, "pve3 is not in a cluster", false},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

@@ -235,7 +235,7 @@ func TestLabQDeviceOfAnOddCluster(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		target := newArbiterLab(t, 3, "arbiter").grown()
-		target.refused(qdevice(), wantDevice, "give the arbiter 2 votes (algorithm lms)")
+		target.refused(qdevice(), wantDevice, "get 2 votes (algorithm lms)")
 		require.Empty(t, target.Converge(qdevice(), `ensure = "absent"`))
 	})
 }
@@ -257,7 +257,7 @@ func TestLabQDeviceTwoOfFourNodesAway(t *testing.T) {
 		require.True(t, s.Writable, "the arbiter keeps the half that it chose going: %+v", s.Quorum)
 		target.refused(qdevice(), `ensure = "absent"`, "does not see pve3 online")
 		_, err := target.Plan(qdevice(), wantDevice)
-		require.ErrorContains(t, err, "pve3", "it is not proved on a node whose corosync does not answer")
+		require.ErrorContains(t, err, "pve3", "it is not proved on a node whose corosync does not respond")
 	})
 }
 
@@ -313,12 +313,12 @@ func TestLabQDeviceIsMended(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, []string{"verify that the QDevice votes on every node"}, testkit.Summaries(changes))
 		require.ErrorContains(t, target.Apply(changes), "does not vote")
-		require.Contains(t, strings.Join(target.Warnings(), "\n"), "replace = true sets it up again; without it the cluster tolerates the loss of 0 nodes")
+		require.Contains(t, strings.Join(target.Warnings(), "\n"), "replace = true sets the QDevice up again; without the QDevice, the cluster tolerates the loss of 0 nodes")
 		require.Equal(t, []string{"remove the QDevice 192.0.2.50", "set up the QDevice 192.0.2.50"}, target.Converge(qdevice(), wantDevice+"\nreplace = true"))
 		target.proved(1)
 
 		// Another arbiter.
-		target.refused(qdevice(), `arbiter = "other"`, "the QDevice that is configured is on 192.0.2.50")
+		target.refused(qdevice(), `arbiter = "other"`, "the configured QDevice is on 192.0.2.50")
 		summaries := target.Converge(qdevice(), "arbiter = \"other\"\nreplace = true")
 		require.Equal(t, "remove the QDevice 192.0.2.50", summaries[0])
 		require.Equal(t, "set up the QDevice 192.0.2.51", summaries[len(summaries)-1])

@@ -44,5 +44,5 @@ func TestTheLastLookBeforeAJoin(t *testing.T) {
 		change(&node, &both[1])
 		testkit.Refused(t, (&joinRun{}).gate(node, both), want)
 	}
-	testkit.Refused(t, (&joinRun{}).gate(pve.NodeState{}, nil), "no member answers")
+	testkit.Refused(t, (&joinRun{}).gate(pve.NodeState{}, nil), "no member responds")
 }

@@ -118,7 +118,7 @@ func TestLabTheLastKeyIsNotDropped(t *testing.T) {
 
 func TestNodeRemoveArguments(t *testing.T) {
 	for src, want := range map[string]string{
-		"node = \"pve4\"\nconfirm = \"pve3\"":   `write confirm = "pve4"`,
+		"node = \"pve4\"\nconfirm = \"pve3\"":   `set confirm = "pve4"`,
 		"node = \"pve 4\"\nconfirm = \"pve 4\"": "not a valid node name",
 		`node = "pve4"`:                         "confirm",
 	} {

@@ -33,7 +33,7 @@ func confOf(version int, more string) string {
 func TestARemovalIsRefused(t *testing.T) {
 	const fence = `fence {; address = "192.0.2.112"; user = "admin"; password = secret.bmc; }`
 	canned.Table{
-		"not of a silent node": {Warns: "pve2 is silent", Does: "pvecm delnode pve2"},
+		"not of a silent node": {Warns: "pve2 does not respond", Does: "pvecm delnode pve2"},
 		"it is online":         {Given: canned.Back("pve2"), Refused: "pve2 is online"},
 		"it answers a ping":    {Given: pve2Answers, Refused: "192.0.2.12 answers a ping"},
 		"not if its address is reused": {
@@ -47,11 +47,11 @@ func TestARemovalIsRefused(t *testing.T) {
 				canned.Unseen("pve2"),
 				canned.Says(`: hostname$`, "pve2.example.test"),
 			),
-			Refused: "pxrun logs in to it",
+			Refused: "pxrun can log in to it",
 		},
 		"nobody can ask": {
 			Given:   canned.Says(`192.0.2.12 ping`, "0 ping ping: connect: Network is unreachable\n"),
-			Refused: "none of its addresses could be asked",
+			Refused: "none of the node's addresses could be probed",
 		},
 		"the probe fails": {
 			Given:  canned.Fails(`192.0.2.12 ping`, "no fork"),
@@ -87,12 +87,12 @@ func TestARemovalIsRefused(t *testing.T) {
 		},
 		"its guests cannot be read": {
 			Given:   canned.Unread("configs"),
-			Refused: "the configs of its guests",
+			Refused: "readable configurations of the node's guests",
 		},
-		"no quorum": {Given: canned.Off("pve3"), Refused: "no member that answers is quorate"},
+		"no quorum": {Given: canned.Off("pve3"), Refused: "no reachable member is quorate"},
 		"no quorum for cleaning": {
 			Given:   canned.All(pve2IsOut, canned.Off("pve3")),
-			Refused: "no member that answers is quorate",
+			Refused: "no reachable member is quorate",
 		},
 		"a member that pxrun does not reach": {
 			Given:  canned.Silent("pve3"),
@@ -100,11 +100,11 @@ func TestARemovalIsRefused(t *testing.T) {
 		},
 		"a member that cannot be read": {
 			Given:   canned.Unread("guests@pve3"),
-			Refused: "a member that answers",
+			Refused: "a member that responds",
 		},
 		"two configurations": {
 			Given:   canned.Read("localconf@pve3", confOf(2, "")),
-			Refused: "one configuration on all members",
+			Refused: "the same configuration on all members",
 		},
 		"another cluster":            {Args: `cluster = "other"`, Refused: "no other node is a member"},
 		"no name of a cluster":       {Args: `cluster = "a b"`, Invalid: "cluster"},

@@ -56,7 +56,7 @@ func TestAGuestOfADeadNodeGoesOnlyToItsDisks(t *testing.T) {
 		"one that the node serves": {
 			Given:   guestWith("byaddress"),
 			Refused: lost,
-			Warns:   "it is the server of storage byaddress",
+			Warns:   "the node is the server of storage byaddress",
 		},
 		"served by its name":     {Given: guestWith("byname"), Refused: lost},
 		"served as a portal":     {Given: guestWith("byportal"), Refused: lost},
@@ -103,7 +103,7 @@ func TestAGuestOfADeadNodeGoesOnlyToItsDisks(t *testing.T) {
 		},
 		"a strict rule": {
 			Given:   canned.All(guestWith("nas"), guestUnderHA, guestTied),
-			Refused: "HA rule home leaves it no other node",
+			Refused: "HA rule home does not allow any other node",
 		},
 		"a restricted group": {
 			Given: canned.All(
@@ -111,7 +111,7 @@ func TestAGuestOfADeadNodeGoesOnlyToItsDisks(t *testing.T) {
 				guestUnderHA,
 				canned.Read("ha_groups", "group: home\n\tnodes pve2\n\trestricted 1\n"),
 			),
-			Refused: "HA group home leaves it no other node",
+			Refused: "HA group home does not allow any other node",
 		},
 		"the node is back after the plan": {
 			Given: guestWith("nas"),
@@ -153,11 +153,11 @@ func TestALivingNodeKeepsNothingThatAGuestNeeds(t *testing.T) {
 			Fails: "no space",
 			Never: "poweroff",
 		},
-		"a running one": {Given: canned.Running(300), Refused: "vm 300 still runs on it"},
+		"a running one": {Given: canned.Running(300), Refused: "vm 300 still runs on the node"},
 		"a running one that is given up": {
 			Args:    "abandon = [300]",
 			Given:   canned.Running(300),
-			Refused: "still runs on it",
+			Refused: "still runs on the node",
 		},
 		"one that runs elsewhere from its storage": {
 			Given:   canned.All(canned.Guest(300, "pve1", "scsi0: byname:vm-300-disk-0"), canned.Running(300)),
@@ -180,7 +180,7 @@ func TestALivingNodeKeepsNothingThatAGuestNeeds(t *testing.T) {
 		"a device": {Given: guestWith("nas", "usb0: host=1-1"), Refused: "remove the devices"},
 		"a strict rule": {
 			Given:   canned.All(guestUnderHA, guestTied),
-			Refused: "HA rule home leaves it no other node",
+			Refused: "HA rule home does not allow any other node",
 		},
 		"a rule that keeps guests apart": {
 			Given: canned.All(managed, apart),

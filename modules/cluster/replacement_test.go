@@ -57,7 +57,7 @@ func TestAReplacementIsRefused(t *testing.T) {
 	replaceStep(t, "check", nil, canned.Table{
 		"not of a sound node": {Warns: canned.Nothing},
 		"nor of a silent one": {Given: canned.Off("pve2"), Warns: "check that its power is off"},
-		"no fingerprint":      {Args: `fingerprint = "abc"`, Invalid: "not a fingerprint"},
+		"no fingerprint":      {Args: `fingerprint = "abc"`, Invalid: "not a valid fingerprint"},
 		"no cluster": {
 			Given:   canned.All(canned.Missing("conf"), canned.Missing("localconf")),
 			Refused: "no other node is a member",
@@ -74,12 +74,12 @@ func TestAReplacementIsRefused(t *testing.T) {
 		"pxrun cannot read it": {Given: canned.Silent("pve2"), Refused: "pxrun cannot read it"},
 		"its address is another node's": {
 			Given:   canned.Read("id@pve2", "hostname pve3\n"),
-			Refused: `leads to the machine "pve3"`,
+			Refused: `belongs to the machine "pve3"`,
 		},
 		"no quorum without it": {Given: canned.Off("pve3"), Refused: "quorum without it"},
 		"no quorum at all": {
 			Given:   canned.All(canned.Off("pve2"), canned.Off("pve3")),
-			Refused: "no member that answers is quorate",
+			Refused: "no reachable member is quorate",
 		},
 		"the probe fails": {
 			Given:  canned.All(canned.Off("pve2"), canned.Fails(`192.0.2.12 ping`, "no fork")),
@@ -99,11 +99,11 @@ func TestAReplacementIsRefused(t *testing.T) {
 			Args:  newIsNamed,
 			Given: canned.All(cutOff, canned.Shows(newMachine)),
 		},
-		"it is replaced already": {Given: finished, Refused: "run r0 has replaced it already"},
+		"it is replaced already": {Given: finished, Refused: "run r0 has already replaced this node"},
 		"again, of another machine": {
 			Args:    fmt.Sprintf("again = %q", thirdMachine.Fingerprint),
 			Given:   finished,
-			Refused: "replaced it already",
+			Refused: "replaced this node",
 		},
 		"not again, of this one": {
 			Args:  fmt.Sprintf("again = %q", newMachine.Fingerprint),
@@ -129,12 +129,12 @@ func TestANodeIsCheckedAgainBeforeItIsPoweredOff(t *testing.T) {
 		},
 		"it has lost the cluster": {
 			Then:  canned.Unseen("pve2"),
-			Fails: "no longer as it was planned",
+			Fails: "has changed since the plan",
 			Never: off,
 		},
 		"a guest has come": {
 			Then:  canned.Guest(300, "pve2", "name: web"),
-			Fails: "guest 300 has come to it",
+			Fails: "guest 300 is now on the node",
 			Never: off,
 		},
 		"Ceph cannot be asked": {Then: canned.Fails(cephIsSetUp, ""), Fails: "Ceph", Never: off},
@@ -145,7 +145,7 @@ func TestANodeIsCheckedAgainBeforeItIsPoweredOff(t *testing.T) {
 		},
 		"it stays a member": {
 			Given: canned.After(off, canned.Back("pve2")),
-			Fails: "the other nodes still see it",
+			Fails: "the other nodes still report the node as online",
 		},
 		"it goes on answering":       {Given: pve2Answers, Fails: "192.0.2.12 answers"},
 		"the new machine has joined": {Given: recorded(newIsAdmitted), Plans: canned.Nothing},
@@ -164,7 +164,7 @@ func TestOnlyASilentOldMachineIsTakenOut(t *testing.T) {
 			Does:  `replication_jobs.*pvesr disable 100-0.*delnode`,
 		},
 		"it answers":                {Given: pve2Answers, Fails: "192.0.2.12 answers", Never: "delnode"},
-		"no quorum":                 {Given: canned.Off("pve3"), Refused: "no member that answers is quorate"},
+		"no quorum":                 {Given: canned.Off("pve3"), Refused: "no reachable member is quorate"},
 		"the member is the new one": {Given: recorded(newIsAdmitted), Plans: canned.Nothing},
 	})
 }
@@ -199,7 +199,7 @@ func TestOnlyAConfirmedNewMachineIsAdmitted(t *testing.T) {
 		"no machine": {
 			Args:  soon,
 			Given: canned.Shows(transport.HostKey{}),
-			Fails: "no SSH server answers",
+			Fails: "no SSH server responds",
 			Never: canned.Anything,
 		},
 		"no login": {Args: named, Given: canned.Silent("pve2"), Fails: "no login", Never: admits},
@@ -212,7 +212,7 @@ func TestOnlyAConfirmedNewMachineIsAdmitted(t *testing.T) {
 		"the key of a cluster": {
 			Args:  named,
 			Given: canned.Read("here@pve2", "/etc/corosync/authkey\n"),
-			Fails: "the configuration of a cluster",
+			Fails: "but already has a cluster",
 			Never: admits,
 		},
 		"another name": {
@@ -223,16 +223,16 @@ func TestOnlyAConfirmedNewMachineIsAdmitted(t *testing.T) {
 		},
 		"the one that has joined is silent": {
 			Given:   canned.All(joined, canned.Off("pve2"), canned.Shows(transport.HostKey{})),
-			Refused: "a new machine has joined",
+			Refused: "a replacement machine has already joined",
 		},
 		"a third has its place": {
 			Given:   canned.All(joined, canned.Shows(thirdMachine)),
-			Refused: "a new machine has joined",
+			Refused: "a replacement machine has already joined",
 		},
 		"a third has its place by now": {
 			Given: joined,
 			Then:  canned.All(canned.Shows(thirdMachine), canned.Confirms),
-			Fails: "a new machine has joined",
+			Fails: "a replacement machine has already joined",
 			Never: canned.Anything,
 		},
 	})
@@ -254,7 +254,7 @@ func TestNoOlderMachineReturnsToService(t *testing.T) {
 		"a neighbour tries a later one": {Given: canned.Read("kernel@pve3", "7.0.1-1-pve")},
 		"it stays in maintenance": {
 			Given: canned.Says(`manager_status`, `{"node_request":{"pve2":{"maintenance":1}}}`),
-			Fails: "has not taken the request up",
+			Fails: "has not processed the request yet",
 		},
 		"unknown versions": {
 			Given:  canned.Read("packages@pve2", ""),

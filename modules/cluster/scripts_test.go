@@ -179,7 +179,7 @@ func TestProbeScriptBehindAFirewall(t *testing.T) {
 	found := reach.Parse(probes, result.Out())
 	require.Equal(t, "ARP", found[0].Answer)
 	require.Empty(t, found[1].Answer)
-	require.Equal(t, "no answer to ping, TCP or ARP", found[1].Silence())
+	require.Equal(t, "no response to ping, TCP or ARP", found[1].Silence())
 	require.Equal(t, map[int]reach.Port{22: reach.Dropped, 8006: reach.Open}, found[2].TCP)
 }
 

@@ -26,9 +26,9 @@ func idle() canned.Fact {
 func TestWhenTheClustersFirewallIsNotChanged(t *testing.T) {
 	canned.Table{
 		"all is well":         {Plans: "set the firewall of the cluster"},
-		"a node is off":       {Given: canned.Off("pve3"), Refused: "no route to host.*every node within reach"},
-		"a node is left out":  {Given: canned.Limit("pve1", "pve2"), Refused: "pve3 is left out by --limit"},
-		"a daemon is stopped": {Given: canned.ReadExits("daemon@pve2", 3, ""), Refused: "pve-firewall does not run"},
+		"a node is off":       {Given: canned.Off("pve3"), Refused: "no route to host.*all nodes reachable"},
+		"a node is left out":  {Given: canned.Limit("pve1", "pve2"), Refused: "pve3 is excluded by --limit"},
+		"a daemon is stopped": {Given: canned.ReadExits("daemon@pve2", 3, ""), Refused: "pve-firewall is not running"},
 		"a member is unknown": {
 			Given:   canned.Members("pve1", "pve2", "pve3", "pve4"),
 			Refused: "pve4 is not in the inventory",

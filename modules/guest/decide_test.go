@@ -15,12 +15,12 @@ import (
 
 func TestArgumentsThatNameNothing(t *testing.T) {
 	for src, want := range map[string]string{
-		`target = "pve2"`:                                  "no guests are named",
-		`guests = [100]`:                                   "no target is named",
-		"from = \"pve2\"\ntarget = \"pve2\"":               "cannot be moved to that node",
-		"guests = [100]\ntargets = { \"web\" = \"pve2\" }": "is not the id of a guest",
+		`target = "pve2"`:                                  "no guests are selected",
+		`guests = [100]`:                                   "no target is specified",
+		"from = \"pve2\"\ntarget = \"pve2\"":               "from and target must be different nodes",
+		"guests = [100]\ntargets = { \"web\" = \"pve2\" }": "is not a valid guest",
 		"guests = [7]\ntarget = \"pve2\"":                  "100",
-		"guests = [100]\ntarget = \"pve2\"\ntarget_storage = \"a1\"\ntarget_storages = { \"b1\" = \"c1\" }": "write either",
+		"guests = [100]\ntarget = \"pve2\"\ntarget_storage = \"a1\"\ntarget_storages = { \"b1\" = \"c1\" }": "set either",
 	} {
 		_, problems := testkit.TryArgs(t, migrate(), src)
 		require.Contains(t, joined(problems), want, src)
@@ -47,7 +47,7 @@ func TestMovesOfEarlierTasksCount(t *testing.T) {
 	require.Len(t, refuse(steps, nil), 1)
 	w := &world{View: &members.View{}, actor: "pve1"}
 	changes := w.changes(steps, migrateArgs{Parallel: 2}, coming)
-	require.Equal(t, "an earlier task moves it to pve2", changes[0].Predicted)
+	require.Equal(t, "an earlier task migrates the guest to pve2", changes[0].Predicted)
 	require.Equal(t, map[string]int{"from pve1": 2, "to pve3": 2}, changes[0].Slots)
 }
 

@@ -83,7 +83,7 @@ func TestLabGuestsMove(t *testing.T) {
 			target.Converge(migrate, "with_tags = [\"prod\"]\ntarget = \"pve2\"\nrestart = true"))
 		require.Equal(t, "pve2", runs(target, 201))
 		require.Empty(t, runs(target, 103))
-		require.Contains(t, target.Warnings()[0], "vm 104 (guest104) is a template and stays")
+		require.Contains(t, target.Warnings()[0], "vm 104 (guest104) is a template and")
 		require.Equal(t, []string{"move ct 201 (box) from pve2 to pve3, restart"}, target.Converge(migrate, "pool = \"web\"\ntarget = \"pve3\"\nrestart = true"))
 		require.Equal(t, []string{"move vm 100 (web) from pve1 to pve2, live"}, target.Converge(migrate, "guests = [100, 101]\ntargets = { \"100\" = \"pve2\" }\ntarget = \"pve2\""))
 
@@ -134,13 +134,13 @@ func TestLabGuestsThatCannotMoveAreRefusedInThePlan(t *testing.T) {
 		for id, want := range map[string]string{
 			"101": "local-lvm:vm-101-disk-0 (4 GiB) is on the local storage local-lvm",
 			"102": "it is locked (backup): a backup (vzdump) is running, or one was interrupted",
-			"103": "it uses devices of its node: hostpci0",
-			"104": "ide2 holds local:iso/x.iso, which only pve1 has",
+			"103": "it uses local devices: hostpci0",
+			"104": "ide2 contains local:iso/x.iso, which exists only on pve1",
 			"105": "pve2 has no bridge vmbr7",
 			"106": `pve2 has "Other CPU" where pve1 has "Lab CPU"`,
-			"107": "pve2 has 16 GiB of 32 GiB left beside the guests that it runs, 4 GiB short",
+			"107": "pve2 has only 16 GiB of its 32 GiB of memory available, and the guest needs 4 GiB more",
 			"108": "it is a template",
-			"201": "it is a running container: containers cannot move live",
+			"201": "it is a running container: containers cannot be migrated live",
 			"999": "guest 999 does not exist",
 		} {
 			_, err := target.Plan(migrate, "guests = ["+id+"]\ntarget = \"pve2\"")
@@ -193,7 +193,7 @@ func TestLabMigrationsThatMislead(t *testing.T) {
 		runs    string
 	}{
 		{"fails in the middle", lab.Fault{Kind: "fail", Phase: "migrate:transfer", Value: "the channel broke"}, []string{"qm migrate: exit 255: online migrate failure - the channel broke", "vm 100 (web) runs on pve1 as before"}, "", "pve1"},
-		{"moves though its task fails", lab.Fault{Kind: "fail", Phase: "migrate:moved", Value: "tunnel closed"}, nil, "has moved to pve2 and runs as before, although its task failed: qm migrate: exit 255: tunnel closed", "pve2"},
+		{"moves though its task fails", lab.Fault{Kind: "fail", Phase: "migrate:moved", Value: "tunnel closed"}, nil, "has migrated to pve2 and is running, although the migration task failed: qm migrate: exit 255: tunnel closed", "pve2"},
 		{"ends well and moves nothing", lab.Fault{Kind: "lie", Match: "qm migrate"}, []string{"the task succeeded, but:", "vm 100 (web) runs on pve1 as before"}, "", "pve1"},
 		{"is killed", lab.Fault{Kind: "die", Phase: "migrate:transfer"}, []string{"on pve1 and locked (migrate)", "qm unlock 100 on pve1"}, "", "pve1"},
 		{"loses its target", lab.Fault{Kind: "power-off", Target: "pve2", After: 15 * time.Second}, []string{"online migrate failure - aborting", "vm 100 (web) runs on pve1 as before"}, "", "pve1"},
@@ -257,14 +257,14 @@ func TestLabHAGuestsGoThroughTheirManager(t *testing.T) {
 		changes, err := target.Plan(migrate, "guests = [101]\ntarget = \"pve2\"")
 		require.NoError(t, err)
 		err = target.Apply(changes)
-		require.ErrorContains(t, err, "the HA manager tried and failed")
+		require.ErrorContains(t, err, "the HA migration failed")
 		require.ErrorContains(t, err, "service 'vm:101' - migration failed")
 		require.ErrorContains(t, err, "the migration's task: online migrate failure - the channel broke")
 
 		// What the manager refuses it only writes down.
 		target.Must("pve1", "ha-manager rules add resource-affinity apart --affinity negative --resources vm:100,vm:101")
 		_, err = target.Plan(migrate, "guests = [101]\ntarget = \"pve2\"")
-		require.ErrorContains(t, err, "vm:100 keeps it away by a rule (resource-affinity)")
+		require.ErrorContains(t, err, "an HA rule with vm:100 excludes that node (resource-affinity)")
 		require.NoError(t, target.Apply(nil))
 
 		target.Must("pve1", "ha-manager set vm:101 --state ignored")
@@ -316,11 +316,11 @@ func TestLabDisksMove(t *testing.T) {
 		require.Equal(t, "pve1", runs(target, 100), "it has been running all the time")
 
 		for want, src := range map[string]string{
-			"vm 100 (web) has no disk scsi9":     disk(`disk = "scsi9"`, `storage = "fast"`),
-			"storage nowhere does not exist":     disk(`disk = "scsi0"`, `storage = "nowhere"`),
-			"storage isos does not take content": disk(`disk = "scsi0"`, `storage = "isos"`),
-			"the container runs":                 "guest = 201\ndisk = \"rootfs\"\nstorage = \"fast\"",
-			"guest 999 does not exist":           "guest = 999\ndisk = \"scsi0\"\nstorage = \"fast\"",
+			"vm 100 (web) has no disk scsi9":          disk(`disk = "scsi9"`, `storage = "fast"`),
+			"storage nowhere does not exist":          disk(`disk = "scsi0"`, `storage = "nowhere"`),
+			"storage isos does not allow the content": disk(`disk = "scsi0"`, `storage = "isos"`),
+			"the volumes of a running container":      "guest = 201\ndisk = \"rootfs\"\nstorage = \"fast\"",
+			"guest 999 does not exist":                "guest = 999\ndisk = \"scsi0\"\nstorage = \"fast\"",
 		} {
 			_, err := target.Plan(moveDisk, src)
 			require.ErrorContains(t, err, want)

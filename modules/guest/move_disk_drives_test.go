@@ -23,13 +23,13 @@ func TestEachKindOfDriveIsJudged(t *testing.T) {
 			return fmt.Sprintf("guest = %d\ndisk = %q\nstorage = %q\n", id, disk, storage)
 		}
 		for want, src := range map[string]string{
-			"TPM state cannot be moved":  move(100, "tpmstate0", "fast"),
-			"is a CD drive":              move(100, "ide0", "fast"),
-			"uses io_uring":              move(100, "scsi1", "thick"),
-			"cannot create volumes":      move(100, "scsi1", "san"),
-			"cannot keep scsi1 as qcow2": move(100, "scsi1", "fast") + "format = \"qcow2\"",
-			"unused0 of a container":     move(200, "unused0", "fast"),
-			"/srv of the node":           move(200, "mp1", "fast"),
+			"TPM state of a running VM cannot be moved": move(100, "tpmstate0", "fast"),
+			"is a CD drive":               move(100, "ide0", "fast"),
+			"uses io_uring":               move(100, "scsi1", "thick"),
+			"cannot create volumes":       move(100, "scsi1", "san"),
+			"cannot store scsi1 as qcow2": move(100, "scsi1", "fast") + "format = \"qcow2\"",
+			"unused0 of a container":      move(200, "unused0", "fast"),
+			"/srv of the node":            move(200, "mp1", "fast"),
 		} {
 			_, err := target.Plan(moveDisk, src)
 			require.ErrorContains(t, err, want)

@@ -27,7 +27,7 @@ func TestGuestsThatHAKeepsTogetherNeedOneTarget(t *testing.T) {
 }
 
 func TestSomeMemberMustListTheGuests(t *testing.T) {
-	for unread, want := range map[string]string{"configs@pve1": "", "configs": "whose /etc/pve answers"} {
+	for unread, want := range map[string]string{"configs@pve1": "", "configs": "with a readable /etc/pve"} {
 		_, err := look(t.Context(), canned.New(t, canned.Unread(unread)).Target, "move guests")
 		testkit.Refused(t, err, want)
 	}

@@ -53,7 +53,7 @@ func TestResources(t *testing.T) {
 		"unless it is asked for": {
 			args: haResourceArgs{Resources: []string{"vm:102"}, State: "started"}, want: []string{"add vm:102 --state started"}, says: "which starts it",
 		},
-		"what is not known is not guessed": {args: haResourceArgs{Resources: []string{"vm:103"}}, refused: "does not say whether vm:103 runs"},
+		"what is not known is not guessed": {args: haResourceArgs{Resources: []string{"vm:103"}}, refused: "does not report whether vm:103 runs"},
 		"a template cannot run":            {args: haResourceArgs{Resources: []string{"vm:104"}}, refused: "is a template"},
 		"a guest that is not there":        {args: haResourceArgs{Resources: []string{"vm:999"}}, refused: "does not exist"},
 		"a guest that an earlier task may make": {
@@ -166,7 +166,7 @@ func TestGroups(t *testing.T) {
 				r := rule("pve3", "vm:100")
 				r.ID = "other"
 				w.State.Rules = []ha.Rule{r}
-			}, args: base, refused: "one node affinity rule only",
+			}, args: base, refused: "one node affinity rule",
 		},
 		"a node that does not exist": {args: with(func(a *haGroupArgs) { a.Nodes = map[inventory.NodeRef]int{"pve8": 1} }), refused: `"pve8" is not a node`},
 		"nowhere to go": {
@@ -256,7 +256,7 @@ func TestRules(t *testing.T) {
 		"not under HA":       {args: apart, unmanaged: []string{"vm:101"}, refused: "vm:101 not under HA"},
 		"on 8":               {world: func(w *world) { w.mode = ha.ByGroups }, args: apart, refused: "which has no rules"},
 		"mixed":              {world: func(w *world) { w.mode = ha.Mixed }, args: apart, refused: "8 and 9"},
-		"groups not yet":     {world: func(w *world) { w.mode = ha.Migrating }, args: apart, refused: "have not become rules yet"},
+		"groups not yet":     {world: func(w *world) { w.mode = ha.Migrating }, args: apart, refused: "have not been converted to rules yet"},
 		"of another type":    {world: func(w *world) { w.State.Rules = []ha.Rule{{ID: "apart", Type: ha.NodeAffinity}} }, args: apart, refused: "is a node-affinity rule"},
 		"gone":               {world: func(w *world) { w.State.Rules = []ha.Rule{stored} }, args: haRuleArgs{Name: "apart", Ensure: "absent"}, want: []string{"rules remove apart"}},
 		"gone and not there": {args: haRuleArgs{Name: "apart", Ensure: "absent"}},

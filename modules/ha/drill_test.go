@@ -19,15 +19,15 @@ func TestCorosyncIsStoppedOnlyWhereTheWatchdogWatches(t *testing.T) {
 		saw    string // "" when it may be cut off
 	}{
 		"all is well":              {},
-		"watchdog-mux is dead":     {change: func(_ *world, d *watchState) { d.units["watchdog-mux"] = pve.Unit{Load: "loaded", Active: "failed"} }, saw: "watchdog-mux does not run"},
+		"watchdog-mux is dead":     {change: func(_ *world, d *watchState) { d.units["watchdog-mux"] = pve.Unit{Load: "loaded", Active: "failed"} }, saw: "watchdog-mux is not running"},
 		"there is no device":       {change: func(_ *world, d *watchState) { d.device = false }, saw: "/dev/watchdog does not exist"},
-		"nobody holds it":          {change: func(_ *world, d *watchState) { d.armed = false }, saw: "its watchdog is not armed"},
+		"nobody holds it":          {change: func(_ *world, d *watchState) { d.armed = false }, saw: "the node's watchdog is not armed"},
 		"the LRM is idle":          {change: func(w *world, _ *watchState) { w.LRMs["pve3"] = ha.LRM{State: "wait_for_agent_lock", Time: now} }, saw: `in state "wait_for_agent_lock"`},
 		"the LRM is silent":        {change: func(w *world, _ *watchState) { w.LRMs["pve3"] = ha.LRM{State: "active", Time: now.Add(-time.Minute)} }, saw: "has not updated its status for 1m"},
 		"the LRM is not known":     {change: func(w *world, _ *watchState) { delete(w.LRMs, "pve3") }, saw: `in state ""`},
 		"the time is not known":    {change: func(w *world, _ *watchState) { w.Now = time.Time{} }, saw: "has not updated its status for"},
 		"it could not be read":     {err: errors.New("no answer"), saw: "could not be read: no answer"},
-		"systemd has the watchdog": {change: func(_ *world, d *watchState) { d.systemd = "RuntimeWatchdogSec=20" }, saw: "systemd holds the watchdog"},
+		"systemd has the watchdog": {change: func(_ *world, d *watchState) { d.systemd = "RuntimeWatchdogSec=20" }, saw: "systemd uses the watchdog"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := &world{State: &ha.State{Now: now, LRMs: map[string]ha.LRM{"pve3": {State: "active", Time: now.Add(-5 * time.Second)}}}}

@@ -27,7 +27,7 @@ func TestLabHAWithoutItsServices(t *testing.T) {
 			target.Must(node, "systemctl disable --now pve-ha-lrm pve-ha-crm")
 		}
 		_, err = target.Plan(resource, pair)
-		require.ErrorContains(t, err, "pve-ha-crm runs on no node")
+		require.ErrorContains(t, err, "pve-ha-crm is not running on any node")
 
 		target.Earlier = append(target.Earlier, traits.Planned("service", forecast.Services, module.Change{Host: "pve1"}))
 		_, err = target.Plan(resource, pair)

@@ -46,7 +46,7 @@ func TestOneNodeOfAClusterIsCutAtATime(t *testing.T) {
 	}
 	first, second := mine(target, "pve1"), mine(target, "pve2")
 	require.NoError(t, s.try(first))
-	require.ErrorContains(t, s.try(second), "pve1 is being cut")
+	require.ErrorContains(t, s.try(second), "pve1 is being taken down")
 	_, fatal := errors.AsType[*module.FatalError](s.try(second))
 	require.False(t, fatal, "its turn comes")
 	require.NoError(t, s.try(mine(other, "x1")), "another cluster has turns of its own")
@@ -60,7 +60,7 @@ func TestOneNodeOfAClusterIsCutAtATime(t *testing.T) {
 	third.begin()
 	third.end(false)
 	err := s.try(mine(target, "pve1"))
-	require.ErrorContains(t, err, "this run has cut pve3, which is not proved back")
+	require.ErrorContains(t, err, "this run took pve3 down and could not verify that it is back")
 	_, fatal = errors.AsType[*module.FatalError](err)
 	require.True(t, fatal)
 	require.NoError(t, s.try(mine(next, "pve1")), "another run reads its own gates")

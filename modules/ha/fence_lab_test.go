@@ -68,7 +68,7 @@ func TestLabFenceDevice(t *testing.T) {
 		require.ErrorContains(t, err, "Unable to establish IPMI v2 / RMCP+ session")
 		target.Fault(lab.Fault{Kind: "bmc-dead", Target: "pve3"})
 		_, err = three.Plan(fence, device)
-		require.ErrorContains(t, err, "a controller that reports the power status")
+		require.ErrorContains(t, err, "a BMC that reports the power status")
 	})
 }
 
@@ -79,16 +79,16 @@ func TestLabWatchdog(t *testing.T) {
 		watchdog := labkit.Only(t, ha.All(), "watchdog")
 		require.Empty(t, target.Converge(watchdog, ``))
 		target.Must("pve1", "echo '# kept' >>/etc/default/pve-ha-manager")
-		require.Equal(t, []string{"choose ipmi_watchdog as the watchdog of pve1 from its next boot on"}, target.Converge(watchdog, `module = "ipmi_watchdog"`))
+		require.Equal(t, []string{"choose ipmi_watchdog as the watchdog of pve1 after the next reboot"}, target.Converge(watchdog, `module = "ipmi_watchdog"`))
 		require.Contains(t, target.Must("pve1", "cat /etc/default/pve-ha-manager"), "# kept")
 		require.Contains(t, target.Must("pve1", "cat /sys/class/watchdog/watchdog0/identity"), "Software Watchdog", "what watches is not exchanged")
-		require.Contains(t, target.Warnings()[len(target.Warnings())-1], "changes when the node is restarted")
+		require.Contains(t, target.Warnings()[len(target.Warnings())-1], "until the node reboots")
 		target.Must("pve1", "mkdir -p /etc/systemd/system.conf.d && printf '[Manager]\\nRuntimeWatchdogSec=20\\n' >/etc/systemd/system.conf.d/w.conf")
 		_, err := target.Plan(watchdog, ``)
-		require.ErrorContains(t, err, "systemd holds the watchdog")
+		require.ErrorContains(t, err, "systemd uses the watchdog")
 		target.Must("pve1", "rm /etc/systemd/system.conf.d/w.conf; systemctl stop watchdog-mux")
 		_, err = target.Plan(watchdog, ``)
-		require.ErrorContains(t, err, "watchdog-mux does not run")
+		require.ErrorContains(t, err, "watchdog-mux is not running")
 	})
 }
 
@@ -121,15 +121,15 @@ func TestLabDrillRefuses(t *testing.T) {
 		target := guarded(t)
 		drill := labkit.Only(t, ha.All(), "failover_drill")
 		_, err := target.Plan(drill, drillArgs)
-		require.ErrorContains(t, err, "no guest under HA runs on it")
-		require.ErrorContains(t, err, "vm:100, vm:101 on it, not under HA")
+		require.ErrorContains(t, err, "no HA guest is running on the node")
+		require.ErrorContains(t, err, "vm:100, vm:101guests without HA are or may be running, and")
 		target.Converge(labkit.Only(t, ha.All(), "ha_resource"), `resources = ["vm:100", "vm:101"]`)
 		_, err = on(target, "pve1").Plan(drill, drillArgs) // as with --limit pve1
 		require.ErrorContains(t, err, "not among the hosts of this run")
 		target.Fault(lab.Fault{Kind: "power-off", Target: "pve2"})
 		target.Eventually("pve1", `grep -q '"online": 0' /etc/pve/.members`)
 		_, err = target.Plan(drill, drillArgs)
-		require.ErrorContains(t, err, "without it 1 of 3 votes are left and 2 are needed")
+		require.ErrorContains(t, err, "without the node, 1 of 3 votes remain, but 2 are needed")
 	})
 }
 

@@ -65,12 +65,12 @@ func TestLabFenceDeviceIsTheNodesOwn(t *testing.T) {
 		// Whose address is not known cuts what he did not mean to, and hears of it.
 		target.Fault(lab.Fault{Kind: "bmc-swap", Target: "pve3", Value: "pve2"})
 		err = three.Apply(changes)
-		require.ErrorContains(t, err, "but pve3 did not lose power (meanwhile pve2 went away")
-		require.ErrorContains(t, err, "its boot id is unchanged")
+		require.ErrorContains(t, err, "but pve3 did not lose power (meanwhile pve2 went offline")
+		require.ErrorContains(t, err, "its boot ID is unchanged")
 		target.Must("pve3", "mv /dev/was-ipmi0 /dev/ipmi0")
 		for _, args := range []string{``, `power = "on"`, `power = "off"`, `power = "cycle"`} {
 			_, err = three.Plan(fence, cutThree+"unproved = \"accept\"\nguests = \"lose\"\n"+args)
-			require.ErrorContains(t, err, "pve3 itself says that its controller is at 198.51.100.12, not at 198.51.100.13", args)
+			require.ErrorContains(t, err, "pve3 reports that its BMC is at 198.51.100.12, not at 198.51.100.13", args)
 		}
 	})
 }
@@ -85,7 +85,7 @@ func TestLabFenceOfASilentNodeIsProvedByTheCluster(t *testing.T) {
 		three := on(target, "pve3")
 		changes, err := three.Plan(labkit.Only(t, ha.All(), "fence_device"), cutThree+"power = \"off\"\nunproved = \"accept\"")
 		require.NoError(t, err)
-		require.ErrorContains(t, three.Apply(changes), "it is still running: pve1 sees it online")
+		require.ErrorContains(t, three.Apply(changes), "the node is still running: pve1 sees it online")
 	})
 }
 
@@ -100,7 +100,7 @@ func TestLabFenceCycleIsProved(t *testing.T) {
 			t.Helper()
 			changes, err := three.Plan(fence, cutThree+"power = \"cycle\"\nreturn_within = \"5m\""+decided)
 			require.NoError(t, err)
-			require.Equal(t, []string{"switch the power of pve3 off and on again, and wait until it rejoins the cluster"}, testkit.Summaries(changes))
+			require.Equal(t, []string{"power-cycle pve3, and wait until it rejoins the cluster"}, testkit.Summaries(changes))
 			return three.Apply(changes)
 		}
 		boot := bootOf(target, "pve3")
@@ -112,7 +112,7 @@ func TestLabFenceCycleIsProved(t *testing.T) {
 
 		id, err := target.Lab.AddFault(lab.Fault{Kind: "bmc-deaf", Target: "pve3"})
 		require.NoError(t, err)
-		require.ErrorContains(t, cycle(), "no other node of the cluster went away")
+		require.ErrorContains(t, cycle(), "no other node of the cluster went offline")
 		require.NoError(t, target.Lab.ClearFault(id))
 		three.RunID = "run2" // in the first one pve3 counts as cut and not proved back
 
@@ -120,7 +120,7 @@ func TestLabFenceCycleIsProved(t *testing.T) {
 		target.Must("pve3", "systemctl disable corosync")
 		decided = "\n" + `decided = { "service:corosync" = "a test" }`
 		err = cycle()
-		require.ErrorContains(t, err, "pve3 has restarted and is in the cluster again")
+		require.ErrorContains(t, err, "pve3 has restarted and rejoined the cluster")
 		require.ErrorContains(t, err, "pve1: does not see pve3 online")
 	})
 }
@@ -180,7 +180,7 @@ func TestLabFenceCyclesOneAtATime(t *testing.T) {
 		target.Fault(lab.Fault{Kind: "power-off", Target: "pve2"})
 		target.Eventually("pve1", `grep -q '"online": 0' /etc/pve/.members`)
 		err = changes[0].Apply(t.Context(), one)
-		require.ErrorContains(t, err, "without it 1 of 3 votes are left and 2 are needed")
+		require.ErrorContains(t, err, "without the node, 1 of 3 votes remain, but 2 are needed")
 		require.True(t, target.Lab.Machine("pve3").Powered())
 	})
 }
@@ -202,7 +202,7 @@ func TestLabFenceStopsAtTheFirstThatDoesNotComeBack(t *testing.T) {
 		require.NoError(t, err)
 		require.Error(t, on(target, "pve3").Apply(first))
 		require.NoError(t, target.Lab.ClearFault(id))
-		require.ErrorContains(t, on(target, "pve2").Apply(second), "this run has cut pve3, which is not proved back")
+		require.ErrorContains(t, on(target, "pve2").Apply(second), "this run took pve3 down and could not verify that it is back")
 		require.True(t, target.Lab.Machine("pve2").Powered())
 	})
 }

@@ -64,7 +64,7 @@ func TestLabResourcesFromANodeInTheRun(t *testing.T) {
 		require.Equal(t, "pve3", changes[0].Host)
 		target.Limit = []string{"pve9"}
 		_, err = target.Plan(resource, `resources = ["vm:100"]`)
-		require.ErrorContains(t, err, "pve1, pve2, pve3 left out by --limit, and no node in the run is a quorate member")
+		require.ErrorContains(t, err, "pve1, pve2, pve3 excluded by --limit, and no node in the run is a quorate member")
 	})
 }
 
@@ -83,7 +83,7 @@ func TestLabGroupIsARuleOnNine(t *testing.T) {
 
 		// A second rule for the guest, and one that Proxmox VE would ignore, are refused in the plan.
 		_, err := target.Plan(group, "name = \"other\"\nnodes = { pve3 = 1 }\nresources = [\"vm:100\"]")
-		require.ErrorContains(t, err, "one node affinity rule only")
+		require.ErrorContains(t, err, "one node affinity rule")
 		rule := labkit.Only(t, ha.All(), "ha_rule")
 		_, err = target.Plan(rule, "name = \"apart\"\ntype = \"resource-affinity\"\naffinity = \"negative\"\nresources = [\"vm:100\", \"vm:101\"]")
 		require.ErrorContains(t, err, "vm:101 not under HA")
@@ -139,7 +139,7 @@ func TestLabMixedClusterWaits(t *testing.T) {
 		changes, err := target.Plan(group, src)
 		require.NoError(t, err)
 		require.Empty(t, testkit.Summaries(changes), "what is as wanted is left alone")
-		require.Contains(t, target.Warnings()[len(target.Warnings())-1], "becomes a rule when all run 9")
+		require.Contains(t, target.Warnings()[len(target.Warnings())-1], "becomes a rule once all nodes run version 9")
 		_, err = target.Plan(group, src+"\nrestricted = true")
 		require.ErrorContains(t, err, "Proxmox VE 8 and 9")
 

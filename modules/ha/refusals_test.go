@@ -16,7 +16,7 @@ func TestHAIsReadFromAQuorateMember(t *testing.T) {
 	for want, fact := range map[string]canned.Fact{
 		"":                         canned.Off("pve1"),
 		"no node is a member":      canned.All(canned.Missing("conf"), canned.Missing("localconf")),
-		"no member that answers":   canned.All(canned.Off("pve2"), canned.Off("pve3")),
+		"no reachable member":      canned.All(canned.Off("pve2"), canned.Off("pve3")),
 		"reading resources failed": canned.Unread("ha_resources"),
 	} {
 		_, err := look(t.Context(), canned.New(t, fact).Target)

@@ -108,11 +108,11 @@ func TestABlockerCannotBeDecided(t *testing.T) {
 		tgt.Must("pve1", "echo 'Ciphers 3des-cbc' >/root/.ssh/config")
 		_, err := tgt.Plan(majorCheck(), answering("ssh:ciphers"))
 		require.ErrorContains(t, err, "3des")
-		require.Contains(t, strings.Join(tgt.Warnings(), "\n"), "cannot be decided")
+		require.Contains(t, strings.Join(tgt.Warnings(), "\n"), "cannot be accepted with a decision")
 
 		tgt.Must("pve1", "systemctl stop pve-cluster")
 		_, err = tgt.Plan(majorCheck(), answering())
-		require.ErrorContains(t, err, "pve8to9: it ended without a summary")
+		require.ErrorContains(t, err, "pve8to9: the output ended without a summary")
 	})
 }
 

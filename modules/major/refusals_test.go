@@ -15,7 +15,7 @@ func TestNoRepairRunsAptAfterTheSwitch(t *testing.T) {
 		want  string
 	}{
 		{major.Old, true, nil, ""},
-		{major.Switched, true, nil, "the sources name trixie already"},
+		{major.Switched, true, nil, "the apt sources already use trixie"},
 		{major.Switched, true, []string{"loader"}, ""},
 		{major.Switched, false, nil, ""},
 	} {

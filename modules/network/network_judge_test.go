@@ -16,10 +16,10 @@ func TestWhichAddressesMustStay(t *testing.T) {
 		{lost: "10.0.9.1"},
 		{lost: "10.0.9.1", unread: "localconf", want: "corosync.conf cannot be read"},
 		{lost: "10.0.2.1", want: "corosync uses it for link 1"},
-		{lost: "10.0.3.1", allow: "ceph:10.0.3.1", want: "a Ceph monitor has it"},
-		{lost: "10.0.4.1", want: "it is in a network of Ceph"},
+		{lost: "10.0.3.1", allow: "ceph:10.0.3.1", want: "a Ceph monitor uses it"},
+		{lost: "10.0.4.1", want: "it is in a Ceph network"},
 		{lost: "10.0.4.1", allow: "ceph:10.0.4.1"},
-		{lost: "192.0.2.11", want: "pxrun logs in at it"},
+		{lost: "192.0.2.11", want: "pxrun uses it to log in"},
 	} {
 		w := &rewiring{nodeNetwork: &nodeNetwork{}, t: testkit.NewTarget(t, "pve1", nil)}
 		w.args.Allow = []string{c.allow}

@@ -56,7 +56,7 @@ func TestLabNetworkThatIsNot(t *testing.T) {
 			args  string
 			want  string
 		}{
-			{"a link down", lab.Fault{Kind: "link-down", Target: "pve3", Value: "10.0.2.3"}, "", "pve3 on link 1 (10.0.2.3) does not answer from 10.0.2.1"},
+			{"a link down", lab.Fault{Kind: "link-down", Target: "pve3", Value: "10.0.2.3"}, "", "pve3 on link 1 (10.0.2.3) does not respond from 10.0.2.1"},
 			{"small packets", lab.Fault{Kind: "mtu", Target: "10.0.2.3", Value: "1400"}, "", "packets of 1500 bytes do not get from 10.0.2.1 to 10.0.2.3 (pve3, link 1) unfragmented"},
 			{"far away", lab.Fault{Kind: "rtt", Target: "10.0.2.3", Value: "7ms"}, "", "on link 1 (10.0.2.3) is"},
 			{"a bond member", lab.Fault{Kind: "bond-member", Target: "pve2", Value: "eno2"}, wantBond, "bond0: eno2 has no link"},
@@ -111,7 +111,7 @@ func TestLabNetworkBehindTheFirewall(t *testing.T) {
 		}
 		target.Fault(lab.Fault{Kind: "link-down", Target: "pve2", Value: "10.0.2.2"})
 		_, err := target.Plan(networkCheck(), short)
-		require.ErrorContains(t, err, "does not answer from 10.0.2.1: no answer to ping, TCP or ARP")
+		require.ErrorContains(t, err, "does not respond from 10.0.2.1: no response to ping, TCP or ARP")
 	})
 }
 
@@ -127,7 +127,7 @@ func TestCountersOfCorosync(t *testing.T) {
 	}{
 		{"steady", stats("before", 1, 7, 3) + stats("after", 1, 7, 3), nil},
 		{"down", stats("before", 1, 7, 3) + stats("after", 0, 8, 5), []string{
-			"corosync is not connected to pve2 on link 1", "corosync lost pve2 on link 1 1 times while it was watched", "corosync could not send 2 packets to pve2 on link 1 while it was watched",
+			"corosync is not connected to pve2 on link 1", "corosync lost pve2 on link 1 1 times during the test", "corosync could not send 2 packets to pve2 on link 1 during the test",
 		}},
 		{"no corosync", "", nil},
 	} {

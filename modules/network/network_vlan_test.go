@@ -26,7 +26,7 @@ func TestWhichAddressesKeepTheirVLAN(t *testing.T) {
 		{address: corosync, from: "eth0.20", to: "eth0.21", alone: true},
 		{address: ceph, from: "eth0.20", to: "eth0.21", want: "Ceph uses it"},
 		{address: other, from: "eth0.20", to: "eth0.21"},
-		{address: other, from: "eth0.20", to: "eth0.21", more: "mtu 9000", want: "have yet to move"},
+		{address: other, from: "eth0.20", to: "eth0.21", more: "mtu 9000", want: "are still in the old VLAN"},
 	} {
 		w := withTwoNICs(t, `interface "eth0" {}`)
 		stanza := func(name string) string {

@@ -38,7 +38,7 @@ func TestWhichDeclarationsAreNotMerged(t *testing.T) {
 		`interface "eth0" {}`:                        "",
 		`interface "eth1" {}`:                        "eth1 is defined in /etc/network/interfaces.d/own",
 		`interface "eth0" {}; interface "enp1s0" {}`: "under two of its names",
-		`bridge "vmbr0" {}`:                          "a block of the interface's kind",
+		`bridge "vmbr0" {}`:                          "a block that matches the interface type",
 	} {
 		w := withTwoNICs(t, args)
 		w.file = interfacesFile(t, "iface eth0 inet manual\niface vmbr0 inet manual\n\tovs_type OVSBridge\n")
@@ -51,10 +51,10 @@ func TestWhichDeclarationsAreNotMerged(t *testing.T) {
 func TestANetworkChangesOnlyWhereARevertWouldWork(t *testing.T) {
 	unapplied := interfacesFile(t, "auto eth1\niface eth1 inet static\n\taddress 10.0.1.1/24\n")
 	for want, change := range map[string]func(*rewiring){
-		"":                     func(*rewiring) {},
-		"there is no ifreload": func(w *rewiring) { w.reloads = false },
-		"somebody has staged":  func(w *rewiring) { w.pending = true },
-		"is not in effect":     func(w *rewiring) { w.file = unapplied },
+		"":                          func(*rewiring) {},
+		"ifreload is not installed": func(w *rewiring) { w.reloads = false },
+		"somebody has staged":       func(w *rewiring) { w.pending = true },
+		"is not in effect":          func(w *rewiring) { w.file = unapplied },
 	} {
 		w := withTwoNICs(t, `interface "eth0" { mtu = 9000 }`)
 		change(w)

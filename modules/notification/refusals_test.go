@@ -27,7 +27,7 @@ func TestWhichMetricServersAreRefused(t *testing.T) {
 		{"influxdb", "bucket", "pve", ""},
 		{"influxdb", "bucket", "zürich", "is not ASCII"},
 		{"influxdb", "port", "", "server or port is missing"},
-		{"influxdb", "influxdbproto", "udp", "would send by UDP"},
+		{"influxdb", "influxdbproto", "udp", "the protocol is UDP"},
 		{"opentelemetry", "port", "4318", "pve1 runs Proxmox VE 8.4.1"},
 	} {
 		step := creating(object.Values{"server": "metrics.example", "port": "8086", "influxdbproto": "https"})
@@ -49,7 +49,7 @@ func TestAMatchersExpressionMustBeValid(t *testing.T) {
 }
 
 func TestAMailTargetNeedsARecipient(t *testing.T) {
-	for to, want := range map[string]string{"ops@example.com": "", "": "it has no recipient"} {
+	for to, want := range map[string]string{"ops@example.com": "", "": "the target has no recipient"} {
 		step := creating(object.Values{"type": "sendmail", "mailto": to})
 		testkit.Refused(t, checkTarget(t.Context(), onVersion8(t), targetArgs{}, step), want)
 	}

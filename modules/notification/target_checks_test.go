@@ -18,7 +18,7 @@ func TestWhichChangesOfTargetsAreRefused(t *testing.T) {
 	}{
 		{module.Delete, "chat", "user-created", ""},
 		{module.Delete, "pager", "user-created", "matchers still send to it: backups"},
-		{module.Delete, "mail-to-root", "modified-builtin", "it is built in"},
+		{module.Delete, "mail-to-root", "modified-builtin", "the entry is built in"},
 		{module.Create, "backups", "", "a notification matcher has this name"},
 	} {
 		step := reconcile.Step{Action: c.action, Want: object.Object{Key: c.name}, Have: object.Values{"origin": c.origin}}

@@ -17,7 +17,7 @@ func TestWhichSourcesCannotBeCloned(t *testing.T) {
 	}{
 		{"thin:base-900-disk-0", false, ""},
 		{"thin:vm-900-disk-0", false, "is not a base volume"},
-		{"thick:vm-900-disk-0", false, "storage thick (lvm) has no linked clones"},
+		{"thick:vm-900-disk-0", false, "storage thick (lvm) does not support linked clones"},
 		{"thick:vm-900-disk-0", true, ""},
 		{"/dev/sdb", true, "is /dev/sdb of its node"},
 	} {

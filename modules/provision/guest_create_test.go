@@ -19,10 +19,10 @@ func TestTheArgumentsOfAGuest(t *testing.T) {
 		"its own clone":             {Args: "clone = 200", Invalid: "its own clone"},
 		"full without a clone":      {Args: "full = true", Invalid: "only to a clone"},
 		"storage without a source":  {Args: `storage = "thin"`, Invalid: "a clone or a restore"},
-		"a choice without a backup": {Args: "restore_newest = true", Invalid: "name the storage"},
+		"a choice without a backup": {Args: "restore_newest = true", Invalid: "set restore_from to the storage"},
 		"no disk image at the URL": {
 			Args:    `disk "scsi0" { image = "https://example.test/a.zip" }`,
-			Invalid: "the URL must end",
+			Invalid: "the URL must have the file extension of",
 		},
 		"a running template": {
 			Args:    `template = true; state = "running"`,
@@ -35,11 +35,11 @@ func TestTheArgumentsOfAGuest(t *testing.T) {
 		"destroyed without a name": {Args: `ensure = "absent"`, Invalid: "needs its name"},
 		"destroyed under another name": {
 			Args:    destroyWeb + `; rename_from = "db"`,
-			Invalid: "only under its present name",
+			Invalid: ", set name to its current name",
 		},
 	}.Run(t, vmModule(), "id = 200")
 	canned.Table{
-		"no source": {Refused: "something to create it from"},
+		"no source": {Refused: "a source to create the guest from"},
 		"two sources": {
 			Args:    `image = "local:vztmpl/a.tar.zst"; clone = 900`,
 			Invalid: "from an image or from a clone",
@@ -47,7 +47,7 @@ func TestTheArgumentsOfAGuest(t *testing.T) {
 		"no archive": {Args: `image = "local:iso/a.iso"`, Invalid: "must be a tar archive"},
 		"no archive at the URL": {
 			Args:    `image = "https://example.test/a.zip"`,
-			Invalid: "the URL must end",
+			Invalid: "the URL must have the file extension of",
 		},
 		"a download without a checksum": {
 			Args:    `image = "https://example.test/a.tar.gz"`,
@@ -55,7 +55,7 @@ func TestTheArgumentsOfAGuest(t *testing.T) {
 		},
 		"a checksum without a download": {
 			Args:    `image = "local:vztmpl/a.tar.zst"; checksum = "none"`,
-			Invalid: "it is not downloaded",
+			Invalid: "checksum and image_storage apply only to an image that is downloaded",
 		},
 		"no root": {Args: `image = "local:vztmpl/a.tar.zst"`, Refused: "rootfs"},
 	}.Run(t, containerModule(), "id = 200", idle)
@@ -105,13 +105,13 @@ func TestWhereANewGuestGoes(t *testing.T) {
 		"a node outside the limit": {
 			Args:    `node = "pve2"`,
 			Given:   canned.Limit("pve1"),
-			Refused: "left out by --limit",
+			Refused: "excluded by --limit",
 		},
 		"not to a drained node":   {Given: drained, Plans: "on pve2"},
 		"to the node of its rule": {Given: strict, Plans: "on pve3"},
 		"to no other": {
 			Given:   canned.All(strict, canned.Off("pve3")),
-			Refused: "HA rules or maintenance keep the guest off",
+			Refused: "HA rules or maintenance mode exclude this node",
 		},
 		"away from another guest": {Given: apart, Plans: "on pve2"},
 		"to no other than the approved node": {
@@ -128,17 +128,17 @@ func TestWhereANewGuestGoes(t *testing.T) {
 		"the storage of another node": {
 			Args:    `node = "pve1"; ` + newDisk("far", "1G"),
 			Given:   moreStorage("\nrbd: far\n\tnodes pve2"),
-			Refused: "far is only on pve2",
+			Refused: "far is available only on pve2",
 		},
 		"a storage for other content": {
 			Args:    newDisk("local", "1G"),
-			Refused: "does not take the content images",
+			Refused: "does not allow the content type images",
 		},
 		"a full storage": {Args: newDisk("thick", "101G"), Refused: "has 100 GiB free.*cannot_write"},
 		"a storage that earlier tasks fill": {
 			Args:    `node = "pve1"; ` + newDisk("thick", "60G"),
 			Given:   canned.Earlier(vmModule(), "id = 201; "+newDisk("thick", "60G")),
-			Refused: "saw: storage thick .* beside the 60 GiB of earlier tasks",
+			Refused: "saw: storage thick .* in addition to the 60 GiB that earlier tasks need",
 		},
 		"to a node with space": {
 			Args:  newDisk("thick", "60G"),
@@ -166,9 +166,9 @@ func TestWhereANewGuestGoes(t *testing.T) {
 		},
 		"a device of whichever node": {
 			Args:    device,
-			Refused: "the node whose folder or device is meant",
+			Refused: "the node that has the intended folder or device",
 		},
-		"too many cores":         {Args: "cores = 64", Refused: "too few for its 64 vCPUs"},
+		"too many cores":         {Args: "cores = 64", Refused: "too few for the VM's 64 vCPUs"},
 		"a flaw":                 {Args: flawed, Refused: "it could not start.*cannot_start"},
 		"unless that is allowed": {Args: flawed + `; allow = ["cannot_start"]`, Plans: "create"},
 		"or it stays stopped":    {Args: flawed + `; state = "stopped"`, Warns: "cannot start"},
@@ -201,8 +201,8 @@ func TestNoBlankGuestTakesThePlaceOfData(t *testing.T) {
 			Given:   canned.Fails(`pbs/content`, "timeout"),
 			Refused: "unlisted:pbs",
 		},
-		"an empty answer":    {Given: canned.Says(`pbs/content`, ""), Refused: "the answer is empty"},
-		"a disabled storage": {Given: moreStorage("\tdisable"), Warns: "pbs may have data"},
+		"an empty answer":    {Given: canned.Says(`pbs/content`, ""), Refused: "the response is empty"},
+		"a disabled storage": {Given: moreStorage("\tdisable"), Warns: "pbs may contain guest data"},
 		"one that takes backups": {
 			Given:   canned.All(moreStorage("\tdisable"), nightly(`"all":1`)),
 			Refused: "unlisted:pbs",
@@ -213,7 +213,7 @@ func TestNoBlankGuestTakesThePlaceOfData(t *testing.T) {
 		},
 		"an unfinished restore": {
 			Given:   canned.All(stub, restoreBegun),
-			Refused: "its restore from .* is not finished",
+			Refused: "the guest's restore from .* is not finished",
 		},
 	}.Run(t, vmModule(), "id = 200", idle)
 }
@@ -231,23 +231,23 @@ func TestACloneIsRefused(t *testing.T) {
 	canned.Table{
 		"not of a sound template": {Plans: "as a linked clone"},
 		"no source":               {Given: canned.Gone(900), Refused: "there is no guest 900"},
-		"a locked source":         {Given: template("lock: backup"), Refused: "nothing else works on"},
+		"a locked source":         {Given: template("lock: backup"), Refused: "with no other operation in progress"},
 		"an unfinished source": {
 			Given:   template("#" + guest.Mark(900)),
 			Refused: "a complete source",
 		},
 		"a source outside the limit": {
 			Given:   canned.Limit("pve2"),
-			Refused: "a source that may be used",
+			Refused: "a source on a node that is part of the run",
 		},
-		"a container": {Given: template("rootfs: thin:base-900-disk-0"), Refused: "the same kind"},
+		"a container": {Given: template("rootfs: thin:base-900-disk-0"), Refused: "the same guest type"},
 		"a running container": {
 			Given:   live("rootfs: thin:vm-900-disk-0"),
 			Refused: "or a stopped container",
 		},
 		"a running VM with a TPM": {
 			Given:   live("tpmstate0: thin:vm-900-disk-0"),
-			Refused: "runs and has a TPM",
+			Refused: "is running and has a TPM",
 		},
 		"a running VM with another aio mode": {
 			Args:    `storage = "thick"`,
@@ -258,7 +258,7 @@ func TestACloneIsRefused(t *testing.T) {
 		"a disk of the node":        {Given: template("scsi0: /dev/sdb"), Refused: "volumes only"},
 		"a storage without links": {
 			Given:   template("scsi0: thick:base-900-disk-0"),
-			Refused: "has no linked clones",
+			Refused: "does not support linked clones",
 		},
 		"no base volume": {
 			Given:   template("scsi0: thin:vm-900-disk-0"),
@@ -266,18 +266,18 @@ func TestACloneIsRefused(t *testing.T) {
 		},
 		"a link on another node": {
 			Args:    `node = "pve2"`,
-			Refused: "a full clone, for another node",
+			Refused: "a full clone if the target is another node",
 		},
 		"not a copy on another node": {Args: elsewhere, Plans: "made on pve1 and migrated"},
 		"a local CD on another node": {
 			Args:    elsewhere,
 			Given:   template(baseDisk, "ide2: local:iso/a.iso,media=cdrom"),
-			Refused: "a source without a CD",
+			Refused: "a source without local CDs",
 		},
 		"a storage that the source's node lacks": {
 			Args:    elsewhere + `; storage = "far"`,
 			Given:   moreStorage("\nrbd: far\n\tnodes pve2"),
-			Refused: "far is only on pve2",
+			Refused: "far is available only on pve2",
 		},
 		"a smaller disk": {Args: `disk "scsi0" { size = "512M" }`, Refused: "scsi0"},
 	}.Run(t, vmModule(), "id = 200; clone = 900", idle, template(baseDisk),
@@ -301,7 +301,7 @@ func TestACreationTouchesOnlyItsOwnGuest(t *testing.T) {
 		},
 		"a locked guest without the mark": {
 			Given:   stub,
-			Refused: "nothing shows that this task made it",
+			Refused: "pxrun cannot verify that this task created it",
 		},
 		"a locked guest of another name": {
 			Args:    `name = "db"`,
@@ -310,12 +310,12 @@ func TestACreationTouchesOnlyItsOwnGuest(t *testing.T) {
 		},
 		"a locked guest on a node that is off": {
 			Given:   canned.All(halfMade, canned.Off("pve1")),
-			Refused: "a node that answers",
+			Refused: "a reachable node",
 		},
 		"its own leftover": {Given: halfMade, Does: "destroy.*" + creation},
 		"one that cannot be removed": {
 			Given: canned.All(halfMade, canned.Fails(`destroy`, "busy")),
-			Fails: "remove the half-made",
+			Fails: "remove the incomplete",
 			Never: creation,
 		},
 		"one that is still being made": {
@@ -343,7 +343,7 @@ func TestACreationTouchesOnlyItsOwnGuest(t *testing.T) {
 		"another leftover has come": {
 			Given: halfMade,
 			Then:  stub,
-			Fails: "nothing shows",
+			Fails: "pxrun cannot verify",
 			Never: canned.Anything,
 		},
 		"the mark has gone": {
@@ -375,7 +375,7 @@ func TestACreationTouchesOnlyItsOwnGuest(t *testing.T) {
 		},
 		"another's lock after its lost task": {
 			Given: lostTask(web("lock: create")),
-			Fails: "nothing shows",
+			Fails: "pxrun cannot verify",
 			Never: "destroy",
 		},
 		"another's task after its lost task": {
@@ -402,7 +402,7 @@ func TestACreationTouchesOnlyItsOwnGuest(t *testing.T) {
 		"a clone whose source is gone": {
 			Args:    "clone = 900",
 			Given:   web(unfinished),
-			Refused: "which it must equal, is gone",
+			Refused: "no longer exists for comparison",
 		},
 		"a clone that does not arrive": {
 			Args:  `clone = 900; node = "pve2"`,

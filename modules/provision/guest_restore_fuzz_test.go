@@ -91,16 +91,16 @@ func TestHowAPassedDiskComesBack(t *testing.T) {
 	}
 	canned.Table{
 		"beside its other disks": {
-			Given: passed(byID, archivedDisk("ceph", "1G")), Plans: "5 GiB on ceph", Warns: "scsi1 as a volume on ceph",
+			Given: passed(byID, archivedDisk("ceph", "1G")), Plans: "5 GiB on ceph", Warns: "scsi1 is restored from the backup to a volume on ceph",
 		},
 		"alone":        {Given: passed(byID), Plans: "4 GiB on thin"},
 		"redirected":   {Args: `storages = { "*" = "thick" }`, Given: passed(byID), Plans: "4 GiB on thick"},
 		"a LUN":        {Given: passed("san:0.0.1.scsi-36001"), Plans: "4 GiB on thin"},
-		"as declared":  {Given: declared(byID), Plans: byID, Warns: "becomes an unused volume"},
-		"it is gone":   {Given: canned.All(declared(byID), canned.Fails(`test -e`, "")), Warns: "pve1 does not have it"},
-		"a vague name": {Given: declared("/dev/sdb"), Warns: "may be another disk's"},
+		"as declared":  {Given: declared(byID), Plans: byID, Warns: "is restored as an unused volume"},
+		"it is gone":   {Given: canned.All(declared(byID), canned.Fails(`test -e`, "")), Warns: "pve1 does not have the device"},
+		"a vague name": {Given: declared("/dev/sdb"), Warns: "may now refer to a different disk"},
 		"after an attack": {
-			Args: `restore_before = "2026-03-01"`, Given: declared(byID), Warns: "data from after the point in time",
+			Args: `restore_before = "2026-03-01"`, Given: declared(byID), Warns: "is newer than the restore point",
 		},
 	}.Run(t, recoveryModule(), `step = "restore"`, canned.Says(``, ""), idle, backedUp, san)
 }

@@ -19,7 +19,7 @@ func TestWhichBackupIsRestored(t *testing.T) {
 	canned.Table{
 		"the newest that is verified": {
 			Plans: "vm/200/4 ",
-			Warns: "newer backup, of 2026-02-26 00:00 UTC, which is not verified.*failed its verification",
+			Warns: "newer backup from 2026-02-26 00:00 UTC, which is not verified.*failed its verification",
 		},
 		"the newest that is whole": {Args: "restore_newest = true", Plans: "vm/200/3 "},
 		"one from before a time":   {Args: `restore_before = "2026-02-24 23:59"`, Plans: "vm/200/5 "},
@@ -27,7 +27,7 @@ func TestWhichBackupIsRestored(t *testing.T) {
 			Args:    `restore_before = "2026-01-01"`,
 			Refused: "has no backup.*from before 2026-01-01",
 		},
-		"no valid time": {Args: `restore_before = "yesterday"`, Invalid: "no point in time"},
+		"no valid time": {Args: `restore_before = "yesterday"`, Invalid: "not a valid time"},
 		"the approved one": {
 			Given: approvedRestore("backup", "pbs:backup/vm/200/5"),
 			Plans: "vm/200/5 ",
@@ -103,7 +103,7 @@ func TestARestoreIsRefused(t *testing.T) {
 		"a node that cannot read it": {
 			Args:    `node = "pve1"`,
 			Given:   moreStorage("\tnodes pve2"),
-			Refused: "only pve2 can read its backup",
+			Refused: "only pve2 can read the guest's backup",
 		},
 		"too little space":         {Given: large, Refused: "100 GiB free.*101 GiB.*overcommit"},
 		"not with overcommit":      {Args: "overcommit = true", Given: large, Plans: "restore"},

@@ -31,13 +31,13 @@ func TestAChangeOfAGuestIsRefused(t *testing.T) {
 			Args:  "cores = 2",
 			Given: canned.Limit("pve2"),
 			Plans: canned.Nothing,
-			Warns: "left out by --limit",
+			Warns: "excluded by --limit",
 		},
-		"a lock": {Args: "cores = 2", Given: web("lock: backup"), Refused: "nothing else works on"},
+		"a lock": {Args: "cores = 2", Given: web("lock: backup"), Refused: "with no other operation in progress"},
 		"a node that is off": {
 			Args:    "cores = 2",
 			Given:   canned.Off("pve1"),
-			Refused: "a node that answers",
+			Refused: "a reachable node",
 		},
 		"a node that has left": {
 			Args:    "cores = 2",
@@ -61,12 +61,12 @@ func TestAChangeOfAGuestIsRefused(t *testing.T) {
 		"a running guest becomes none": {
 			Args:    "template = true",
 			Given:   canned.Running(200),
-			Refused: "runs or has snapshots",
+			Refused: "is running or has snapshots",
 		},
 		"nor one with snapshots": {
 			Args:    "template = true",
 			Given:   web("name: web", "", "[old]"),
-			Refused: "runs or has snapshots",
+			Refused: "is running or has snapshots",
 		},
 		"a smaller disk": {Args: newDisk("ceph", "512M"), Given: web(webDisk), Refused: "scsi0"},
 		"a disk that has grown since": {
@@ -84,7 +84,7 @@ func TestAChangeOfAGuestIsRefused(t *testing.T) {
 		"too many cores while it runs": {
 			Args:    "cores = 64",
 			Given:   canned.Running(200),
-			Refused: "it could not start",
+			Refused: "the run could not start",
 		},
 		"a start without its bridge": {
 			Args:    start,
@@ -137,7 +137,7 @@ func TestNoDiskIsLostByAChange(t *testing.T) {
 		},
 		"not without the guest's name": {
 			Args:    destroy,
-			Refused: "destroys a disk, and has no name",
+			Refused: "destroys a disk, but does not set name",
 		},
 		"not if another guest has it": {
 			Args:    named,
@@ -157,7 +157,7 @@ func TestNoDiskIsLostByAChange(t *testing.T) {
 				stored("ceph"),
 				canned.Says(`qmmove`, `[{"id":"200-scsi0>300-scsi1","starttime":1}]`),
 			),
-			Refused: "gave a disk to guest 300",
+			Refused: "reassigned a disk to guest 300",
 		},
 		"nor if that is not known": {
 			Args:    newDisk("ceph", "1G"),
@@ -193,7 +193,7 @@ func TestNoGuestIsRestartedThatCouldNotStart(t *testing.T) {
 		},
 		"it does not come back": {
 			Given: canned.After(`reboot`, canned.Stopped(200)),
-			Fails: "has not started with its changes",
+			Fails: "has not restarted with the changes",
 		},
 	}.Run(t, vmModule(), "id = 200; cores = 2; restart = true", idle, web(webNetwork), canned.Running(200))
 }
@@ -213,7 +213,7 @@ func TestOtherModulesLearnThatAGuestCouldNotStart(t *testing.T) {
 	}
 	require.Empty(t, StartRefusals(t.Context(), target, 200))
 	require.NoError(t, check(200, "cores", "2"))
-	require.ErrorContains(t, check(200, "cores", "64"), "it could not start")
+	require.ErrorContains(t, check(200, "cores", "64"), "the run could not start")
 	require.ErrorContains(t, check(200, "name", "web"), "no such machine type")
 	require.ErrorAs(t, check(200, "name", "web"), new(module.Refusals))
 	require.ErrorIs(t, check(300, "name", "db"), guest.ErrNoGuest)
@@ -224,11 +224,11 @@ func TestAChangeOfAContainerIsProved(t *testing.T) {
 		return canned.Guest(200, "pve1", append(lines, "hostname: web", "rootfs: ceph:vm-200-disk-0,size=1G")...)
 	}
 	canned.Table{
-		"no template after all": {Args: "template = true", Fails: "its config does not say so"},
+		"no template after all": {Args: "template = true", Fails: "the guest's config does not mark it as a template"},
 		"a failed conversion": {
 			Args:  "template = true",
 			Given: canned.Says(`vztemplate`, `[{"status":"busy"}]`),
-			Fails: "its task has failed: busy",
+			Fails: "the Proxmox VE task failed: busy",
 		},
 		"raw keys under a lock": {
 			Args:  `lxc = { "lxc.apparmor.profile" = ["unconfined"] }`,
@@ -257,7 +257,7 @@ func TestADestructionIsRefused(t *testing.T) {
 			Fails: "has become",
 			Never: canned.Anything,
 		},
-		"a lock":            {Given: web("lock: backup"), Refused: "nothing else works on"},
+		"a lock":            {Given: web("lock: backup"), Refused: "with no other operation in progress"},
 		"protection":        {Given: web("protection: 1"), Refused: "is protected"},
 		"linked clones":     {Given: base, Refused: "is the base of vm 300"},
 		"it runs":           {Given: canned.Running(200), Refused: "is running"},
@@ -280,8 +280,8 @@ func TestADestructionIsRefused(t *testing.T) {
 			Given: canned.All(replicated, canned.Off("pve2")),
 			Warns: "its replica on pve2, which is offline",
 		},
-		"a volume is left": {Given: webDiskIsStored, Fails: "a volume is left"},
-		"one may be":       {Then: canned.Fails(`ceph/content`, "timeout"), Fails: "may be left"},
+		"a volume is left": {Given: webDiskIsStored, Fails: "a volume remains"},
+		"one may be":       {Then: canned.Fails(`ceph/content`, "timeout"), Fails: "may remain"},
 	}.Run(t, vmModule(), "id = 200; "+destroyWeb, idle, web(webDisk))
 }
 
@@ -296,10 +296,10 @@ func TestAStartByHAIsProved(t *testing.T) {
 			Given: canned.After(`ha-manager`, underHA, service("started"), canned.Running(200)),
 			Does:  "ha-manager",
 		},
-		"nothing happens":          {Fails: "the HA manager has not done it yet"},
+		"nothing happens":          {Fails: "the HA manager has not changed the guest's state yet"},
 		"HA gives up":              {Given: canned.After(`ha-manager`, service("error")), Fails: `HA state "error"`},
 		"its task fails":           {Given: canned.After(`ha-manager`, failedTask), Fails: "no memory"},
-		"an older task has failed": {Given: failedTask, Fails: "has not done it yet"},
+		"an older task has failed": {Given: failedTask, Fails: "has not changed the guest's state yet"},
 	}.Run(t, vmModule(), `id = 200; state = "running"`, idle, web(), service("stopped"),
 		canned.Read("ha_resources", "vm: 200\n\tstate stopped\n"))
 }

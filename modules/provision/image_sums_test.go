@@ -18,9 +18,9 @@ func TestListedDigest(t *testing.T) {
 		"twice the same":                   {sumA + "  a.iso\n" + sumA + " *a.iso", "/d/a.iso", "sha256:" + sumA},
 		"two algorithms":                   {"SHA512 (a.iso) = " + sumB + sumB + "\nSHA256 (a.iso) = " + sumA, "/d/a.iso", "sha256:" + sumA},
 		"a space in the name":              {sumA + "  a b.iso", "/d/a b.iso", "sha256:" + sumA},
-		"another algorithm":                {"SHA3-256 (a.iso) = " + sumA, "/d/a.iso", "no SHA-256 or SHA-512 sums"},
-		"a web page":                       {"<html>", "/d/a.iso", "no SHA-256 or SHA-512 sums"},
-		"only another file":                {sumA + "  b.iso", "/d/a.iso", "does not list a.iso; the nearest are b.iso"},
+		"another algorithm":                {"SHA3-256 (a.iso) = " + sumA, "/d/a.iso", "no SHA-256 or SHA-512 checksum for"},
+		"a web page":                       {"<html>", "/d/a.iso", "no SHA-256 or SHA-512 checksum for"},
+		"only another file":                {sumA + "  b.iso", "/d/a.iso", "does not contain a.iso; the most similar names are b.iso"},
 		"two without names":                {sumA + "\n" + sumB, "/d/a.iso", "different checksums"},
 	} {
 		got, err := listedDigest(c.text, c.file, "/d/SUMS")

@@ -28,7 +28,7 @@ func TestTheArgumentsOfAnImage(t *testing.T) {
 	canned.Table{
 		"no origin":        {Invalid: "exactly one of"},
 		"two origins":      {Args: download + `content = "a"`, Invalid: "exactly one of"},
-		"another protocol": {Args: `url = "ftp://example.test/a.iso"`, Invalid: "write https://"},
+		"another protocol": {Args: `url = "ftp://example.test/a.iso"`, Invalid: "use https://"},
 		"no template":      {Args: `template = "a b"`, Invalid: "a name that pveam"},
 		"a template with a checksum": {
 			Args:    `template = "a"; checksum = "1"`,
@@ -46,13 +46,13 @@ func TestTheArgumentsOfAnImage(t *testing.T) {
 		"another algorithm": {Args: isoURL + `checksum = "md5:ab"`, Invalid: "write sha256:"},
 		"an OCI image as a CD": {
 			Args:    `url = "docker://nginx:1"; name = "a.iso"`,
-			Invalid: "ends in .tar",
+			Invalid: "must end in .tar",
 		},
 		"a downloaded snippet": {
 			Args:    download + `name = "a.yml"`,
-			Invalid: "downloads no snippets",
+			Invalid: "cannot download snippets",
 		},
-		"a CD with content":  {Args: `content = "a"; name = "a.iso"`, Invalid: "only a snippet"},
+		"a CD with content":  {Args: `content = "a"; name = "a.iso"`, Invalid: "only for snippets"},
 		"no name":            {Args: `content = "a"`, Invalid: "set name"},
 		"a path as its name": {Args: download + `name = "../a.iso"`, Invalid: "use letters"},
 		"a long name": {
@@ -71,22 +71,22 @@ func TestAnImageNeedsAStorage(t *testing.T) {
 		"it has one":        {Args: local, Does: "download-url.*--checksum." + sumA},
 		"no valid name":     {Args: `storage = "a b"`, Invalid: "storage"},
 		"none":              {Args: nas, Refused: "there is no storage nas"},
-		"one without files": {Args: `storage = "thin"`, Refused: "holds no files"},
+		"one without files": {Args: `storage = "thin"`, Refused: "is not a file-based storage"},
 		"a disabled one":    {Args: nas, Given: nasWith("disable"), Refused: "is disabled"},
 		"one for other content": {
 			Args:    nas,
 			Given:   nasWith("content backup"),
-			Refused: "holds only backup",
+			Refused: "allows only the content types backup",
 		},
 		"one outside the limit": {
 			Args:    nas,
 			Given:   canned.All(nasWith("content iso\n\tnodes pve2"), canned.Limit("pve1")),
-			Refused: "is only on pve2",
+			Refused: "is available only on pve2",
 		},
 		"one that is not mounted": {
 			Args:    local,
 			Given:   canned.All(canned.Missing("mount"), canned.Fails(`pvesm status`, "not online")),
-			Refused: "it is not mounted.*not online",
+			Refused: "the storage is not mounted.*not online",
 		},
 		"one that hangs": {
 			Args:    local,
@@ -177,7 +177,7 @@ func TestATemplateNeedsItsSource(t *testing.T) {
 		"an old node": {
 			Args:    oci,
 			Given:   canned.Says(`skopeo`, "libpve-storage-perl 8.3.0 installed"),
-			Refused: "has no OCI images",
+			Refused: "does not support OCI images",
 		},
 		"no skopeo": {
 			Args:    oci,
@@ -197,7 +197,7 @@ func TestATemplateNeedsItsSource(t *testing.T) {
 		"an index that stays old": {
 			Args:  debian,
 			Given: canned.Fails(`pveam.log`, ""),
-			Fails: "still old",
+			Fails: "still outdated",
 		},
 	}.Run(t, imageModule(), `storage = "local"`, noImage, canned.Says(`pveam.log`, ""))
 }
@@ -216,7 +216,7 @@ func TestASnippetIsChecked(t *testing.T) {
 		},
 		"another checksum": {
 			Args:   `content = "a"; checksum = "sha256:` + sumA + `"`,
-			Broken: "has another one",
+			Broken: "does not match checksum:",
 		},
 		"UTF-16":    {Args: source("\xff\xfea"), Broken: "UTF-16"},
 		"too large": {Args: source(strings.Repeat("a", snippetLimit+1)), Broken: "too large"},

@@ -32,7 +32,7 @@ func TestNothingIsRestoredBesideItsOriginal(t *testing.T) {
 		},
 		"its MAC address is seen": {
 			Given:   originalSends,
-			Refused: "bc:24:11:00:02:00 sends frames",
+			Refused: "bc:24:11:00:02:00 sends network traffic",
 		},
 		"another MAC address is seen": {
 			Given: canned.Says(`bridge fdb`, "bc:24:11:00:02:01 dev eno1\n"),
@@ -51,7 +51,7 @@ func TestNothingIsRestoredBesideItsOriginal(t *testing.T) {
 		"only one is reused": {
 			Args:    `reused_addresses = ["192.0.2.200"]`,
 			Given:   canned.All(originalAnswers, originalSends),
-			Refused: "sends frames",
+			Refused: "sends network traffic",
 		},
 		"the bridges cannot be read": {
 			Given:  canned.Fails(`bridge fdb`, "no netlink"),
@@ -76,7 +76,7 @@ func TestNoCopyStartsBesideItsOriginal(t *testing.T) {
 		},
 		"its MAC address is seen by now": {
 			Then:  originalSends,
-			Fails: "sends frames",
+			Fails: "sends network traffic",
 			Never: canned.Anything,
 		},
 		"the address is reused": {

@@ -28,7 +28,7 @@ func TestChoosingOneGuestKeepsTheOthers(t *testing.T) {
 		`guests = [100, 200] and pools = ["a"]`:  {Guests: []int{100}, Pools: []string{"a"}},
 	} {
 		r := recovery{recoveryArgs: recoveryArgs{Except: kept.Except}, terms: kept}
-		require.Equal(t, want+", to choose it", r.choosing(200).String())
+		require.Equal(t, want+", to select the guest", r.choosing(200).String())
 	}
 }
 
@@ -42,12 +42,12 @@ func TestWhatHAStartsAfterARecovery(t *testing.T) {
 	retired := canned.Says(`cd /etc/pve/priv.*pxrun-recovery`,
 		`{"format":1,"guests":[200],"sources":{"200":{"backup":"pbs:x","time":1,"retired":true}}}`)
 	canned.Table{
-		"a guest that was left stopped": {Warns: "has HA start vm 200"},
+		"a guest that was left stopped": {Warns: "would make HA start vm 200"},
 		"a retired one":                 {Given: retired, Refused: "removed on purpose.*qm start 200"},
 		"a person has started it":       {Given: canned.All(retired, canned.Running(200)), Plans: "end the recovery"},
 		"its address is taken": {
 			Given:   canned.Guest(300, "pve2", webNetwork, "onboot: 1"),
-			Refused: "300 has its address",
+			Refused: "300 already uses the address",
 		},
 	}.Run(t, recoveryModule(), `step = "complete"`, idle, web(webNetwork), openRecovery(),
 		canned.Declared(ha, "ha", ""))

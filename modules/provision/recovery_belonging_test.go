@@ -70,7 +70,7 @@ func TestWhoseBackupItIs(t *testing.T) {
 				configIn("200/(-.|0)", strangerNetwork), atBranch(canned.Running, strangerNetwork)),
 			Plans: "vm/200/1",
 		},
-		"an ID that was reused long ago": {Given: reused, Plans: "vm/200/1", Warns: "another guest has had the ID"},
+		"an ID that was reused long ago": {Given: reused, Plans: "vm/200/1", Warns: "another guest that once had the ID"},
 		"a task for its former guest":    {Given: canned.All(reused, declaredWeb("")), Refused: "different guests"},
 		"only the former guest is verified": {
 			Given: canned.All(stored("pbs", append(backupsOfDays(1, 2), backupEntry(200, 3, verified))...),
@@ -141,21 +141,21 @@ func TestWhichGuestsAreWithheld(t *testing.T) {
 	early := withTerms("pve1", `"before":"2026-02-01"`)
 	canned.Table{
 		"from a later backup":         stays(early, "which is after 2026-02-01"),
-		"from a backup that is gone":  stays(canned.All(early, stored("pbs")), "may be from after"),
+		"from a backup that is gone":  stays(canned.All(early, stored("pbs")), "may be newer than"),
 		"from an earlier backup":      {Given: withTerms("pve1", `"before":"2026-03-01"`), Plans: starts},
-		"not from the named backup":   stays(withTerms("pve1", `"backups":{"200":"pbs:x"}`), "and not from pbs:x"),
-		"no longer chosen":            stays(withTerms("pve1", `"except":[200]`), "no longer chosen"),
+		"not from the named backup":   stays(withTerms("pve1", `"backups":{"200":"pbs:x"}`), "instead of pbs:x"),
+		"no longer selected":          stays(withTerms("pve1", `"except":[200]`), "no longer selected"),
 		"its original runs":           stays(atBranch(canned.Running, webNetwork), "a copy of vm 900"),
 		"its original starts at boot": stays(atBranch(canned.Stopped, webNetwork, "onboot: 1"), "a copy of vm 900"),
 		"it would only start at boot": stays(
 			canned.All(restored("onboot recovery"), atBranch(canned.Running, webNetwork)), "a copy of vm 900"),
-		"another guest runs there":      {Given: atBranch(canned.Running, strangerNetwork), Plans: starts},
-		"the other cluster is silent":   stays(silentBranch, "branch cannot tell"),
-		"the other cluster is lost too": stays(canned.Neighbour("branch"), "branch cannot tell"),
-		"not if it has a task":          {Given: canned.All(silentBranch, declaredWeb("")), Plans: starts},
-		"not if a person says so":       {Args: `unasked_clusters = ["branch"]`, Given: silentBranch, Plans: starts},
-		"a guest has its address":       stays(canned.Guest(300, "pve2", webNetwork, "onboot: 1"), "300 has its"),
-		"not if that one never starts":  {Given: canned.Guest(300, "pve2", webNetwork), Plans: starts},
+		"another guest runs there":         {Given: atBranch(canned.Running, strangerNetwork), Plans: starts},
+		"the other cluster is silent":      stays(silentBranch, "branch cannot tell"),
+		"the other cluster is lost too":    stays(canned.Neighbour("branch"), "branch cannot tell"),
+		"not if it has a task":             {Given: canned.All(silentBranch, declaredWeb("")), Plans: starts},
+		"not if a person says so":          {Args: `unasked_clusters = ["branch"]`, Given: silentBranch, Plans: starts},
+		"a guest already uses the address": stays(canned.Guest(300, "pve2", webNetwork, "onboot: 1"), "300 has its"),
+		"not if that one never starts":     {Given: canned.Guest(300, "pve2", webNetwork), Plans: starts},
 		"two come back with one address": {
 			Given: rival(strangerNetwork),
 			Plans: `^start vm 200[^\n]*$`,
@@ -179,7 +179,7 @@ func TestARecoveryKeepsItsTerms(t *testing.T) {
 		`{"format":1,"guests":[200],"sources":{"200":{"backup":"pbs:backup/vm/200/1","time":%d}}}`, canned.Now-86400)))
 	canned.Table{
 		"they are written first":    {Args: before, Does: `"before":"2026-02-25".*"sources":.*vm/200/5.*` + creation},
-		"the time":                  {Given: early, Plans: "vm/200/5", Warns: "keeps the terms"},
+		"the time":                  {Given: early, Plans: "vm/200/5", Warns: "uses saved settings from"},
 		"the time is lifted":        {Args: `forget = ["before"]`, Given: early, Plans: "change the terms.*vm/200/1"},
 		"no such term":              {Args: `forget = ["noon"]`, Invalid: "does not keep"},
 		"a later restore has begun": {Given: canned.All(early, stub, restoreBegun), Plans: "vm/200/5"},
@@ -211,7 +211,7 @@ func TestARecoveryKeepsItsTerms(t *testing.T) {
 			Given: canned.All(finished, underHA),
 			Does:  "vm:200 --state ignored",
 		},
-		"a living cluster":                    {Args: before, Given: web(), Refused: `do not go back.*vm 200 \(web\)`},
+		"a living cluster":                    {Args: before, Given: web(), Refused: `so they are not restored from.*vm 200 \(web\)`},
 		"a plan from before there were terms": {Args: before, Given: approvedRestore("", ""), Never: "pxrun-terms"},
 		"those of a newer pxrun": {
 			Given:  canned.Says(`pxrun-terms`, `{"format":2,"serial":1}`),

@@ -95,7 +95,7 @@ func TestWhereARecoveryPutsGuests(t *testing.T) {
 		"its group has no node left": {
 			Given: canned.All(onlyThird, canned.Off("pve3")),
 			Plans: on(1),
-			Warns: "against the site's HA rules",
+			Warns: "despite the site's HA rules",
 		},
 	}.Run(t, recoveryModule(), `step = "restore"`, idle, backedUp)
 }

@@ -73,7 +73,7 @@ func TestARecoveryGoesOnWithoutOneGuest(t *testing.T) {
 		"its config":           without("is left out: .*bad chunk", canned.Fails(`extractconfig.*200`, "bad chunk")),
 		"its original":         without("is left out: .*answers", archived(200, "ipconfig0: ip=192.0.2.77/24"), canned.Alive("192.0.2.77")),
 		"as the plan has said": without("", canned.KeepsGoing(salvage.Setback{Guest: 200, Refusal: &module.Refusal{}})),
-		"its node":             without("has begun on pve1", stub, restoreBegun, canned.Off("pve1")),
+		"its node":             without("was started on pve1", stub, restoreBegun, canned.Off("pve1")),
 		"not without all":      {Given: canned.Fails(`extractconfig`, "bad chunk"), Refused: "bad chunk"},
 	}.Run(t, recoveryModule(), `step = "restore"`, idle, backedUp, canned.KeepsGoing(),
 		stored("pbs", backupEntry(200, 1), backupEntry(201, 1)), archived(201, "name: other"))

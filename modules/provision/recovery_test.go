@@ -63,7 +63,7 @@ func TestARecoveryIsRefused(t *testing.T) {
 		},
 		"an answer that makes no sense": {
 			Given:   canned.Says(`extractconfig`, "{"),
-			Refused: "a backup that can be judged",
+			Refused: "a backup that can be checked",
 		},
 		"a missing storage": {
 			Given:   oldStorage,
@@ -94,7 +94,7 @@ func TestARecoveryIsRefused(t *testing.T) {
 		},
 		"a backup since it began": {
 			Given:   backedUpSince,
-			Refused: "has got a backup since the recovery began",
+			Refused: "a new backup of the guest was created after the recovery started",
 		},
 		"not if that guest is named": {
 			Args:  "guests = [200]",
@@ -114,7 +114,7 @@ func TestARecoveryIsRefused(t *testing.T) {
 			Broken: "timeout",
 		},
 		"no valid order": {Args: `gates = { first = "ask" }`, Invalid: "not a startup order"},
-		"no valid time":  {Args: `restore_before = "noon"`, Invalid: "no point in time"},
+		"no valid time":  {Args: `restore_before = "noon"`, Invalid: "not a valid time"},
 	}.Run(t, recoveryModule(), `step = "restore"`, idle, backedUp)
 }
 
@@ -125,7 +125,7 @@ func TestWhichGuestsARecoveryRestores(t *testing.T) {
 			Args:  "guests = [200]",
 			Given: web(),
 			Plans: canned.Nothing,
-			Warns: `vm 200 \(web\) exists, and is never overwritten`,
+			Warns: `vm 200 \(web\) already exists and is never overwritten`,
 		},
 		"none that exists beside an old note": {
 			Given: canned.All(web(), restoreBegun),
@@ -161,11 +161,11 @@ func TestWhichGuestsARecoveryRestores(t *testing.T) {
 		"none after the time of its task": {
 			Given: declaredWeb("restore_from = \"pbs\"\nrestore_before = \"2026-01-01\""),
 			Plans: canned.Nothing,
-			Warns: "does not come back",
+			Warns: "is not restored",
 		},
 		"none without a backup": {
 			Given: canned.Declared(vmModule(), "db", "id = 300"),
-			Warns: "creates it again, without its data",
+			Warns: "creates the guest again, without its data",
 		},
 	}.Run(t, recoveryModule(), `step = "restore"`, idle, backedUp)
 }
@@ -213,7 +213,7 @@ func TestWhichRestoredGuestsStayStopped(t *testing.T) {
 func TestARecoveryAsksWhetherTheOriginalsAreOff(t *testing.T) {
 	canned.Table{
 		"no": {
-			Fails: "Are the old cluster and the originals of these guests off",
+			Fails: "Are the old cluster and the original guests powered off",
 			Never: canned.Anything,
 		},
 		"yes":                   {Given: canned.Confirms, Does: creation},
@@ -312,7 +312,7 @@ func TestARecoveryStartsOneOrderAfterTheOther(t *testing.T) {
 		"an unknown gate": {Args: gated, Refused: `no gate block "dns"`},
 		"a person says no": {
 			Args:  `gates = { 1 = "ask" }`,
-			Fails: "May the next ones start",
+			Fails: "Start the next guests",
 			Never: "qemu/200",
 		},
 		"one stays stopped": {
@@ -343,7 +343,7 @@ func TestTheEndOfARecovery(t *testing.T) {
 		"a guest is a stub":       {Given: stub, Refused: "is not finished"},
 		"a declared guest is lost": {
 			Given:   canned.All(canned.Gone(200), declaredWeb("")),
-			Refused: `vm 200 \(web\), which is still lost`,
+			Refused: `vm 200 \(web\), which has not been recovered`,
 		},
 		"another guest is lost": {
 			Given: canned.Gone(200),
@@ -384,7 +384,7 @@ func TestADrillOfARecoveryMissesNoGuest(t *testing.T) {
 	require.Equal(t, recoveryOut{Backups: map[string]string{"200": "pbs:backup/vm/200/1"}, Missing: []int{300}}, out)
 
 	_, err = choose(idle, backedUp, web("template: 1"))
-	require.ErrorContains(t, err, "no guest is chosen")
+	require.ErrorContains(t, err, "no guest is selected")
 
 	canned.Table{
 		"all came back": {Never: canned.Anything},

@@ -44,18 +44,18 @@ func TestARestoreDrillIsRefused(t *testing.T) {
 			Given:   canned.Fails(`pbs/content`, "timeout"),
 			Refused: "cannot be listed",
 		},
-		"no backup": {Given: stored("pbs"), Refused: "it has no backup on pbs"},
+		"no backup": {Given: stored("pbs"), Refused: "the guest has no backup on pbs"},
 		"a backup on another node only": {
 			Args: `node = "pve2"; from = "dump"`,
 			Given: canned.All(
 				moreStorage("\ndir: dump\n\tpath /dump\n\tcontent backup"),
 				canned.Says(`pve1/storage/dump/content`, "["+backupEntry(200, 1)+"]"),
 			),
-			Refused: "it has no backup on dump",
+			Refused: "the guest has no backup on dump",
 		},
 		"not the named backup": {
 			Args:    `backup = "pbs:other"`,
-			Refused: "it has no backup pbs:other",
+			Refused: "the guest has no backup pbs:other",
 		},
 		"a damaged backup": {
 			Given:   canned.Fails(`extractconfig`, "bad chunk"),
@@ -163,7 +163,7 @@ func TestOnlyAnIsolatedCopyStartsAndEachIsRemoved(t *testing.T) {
 		},
 		"the removal fails": {
 			Given: canned.Fails(removes, "busy"),
-			Fails: "the copy 900000200 may be left",
+			Fails: "the copy 900000200 may still exist",
 		},
 	}.Run(t, restoreDrill(), "guest = 200", drillable, sound)
 }

@@ -30,7 +30,7 @@ func TestAGateOfGuestsIsAskedWhereTheyAre(t *testing.T) {
 
 		_, err := ask(t, l, script, tagged)
 		require.NoError(t, err, "none is on pve1")
-		require.Equal(t, `no guest with the tag "postgres" is here`, saw(t, l))
+		require.Equal(t, `no guest with the tag "postgres" is on this node`, saw(t, l))
 		require.Empty(t, l.Warnings())
 
 		_, err = ask(t, l, script, tagged+"anywhere = true\nargs = { anywhere = \"yes\" }")
@@ -49,7 +49,7 @@ func TestAGateOfGuestsIsAskedWhereTheyAre(t *testing.T) {
 
 		_, err = ask(t, l, script, `guests = { tag = "postgers" }`)
 		require.NoError(t, err)
-		require.Equal(t, []string{`: the gate g.lua of task task guards nothing: no guest of cluster lab has the tag "postgers"`}, l.Warnings()[1:])
+		require.Equal(t, []string{`: the gate g.lua of task task has no effect: no guest of cluster lab has the tag "postgers"`}, l.Warnings()[1:])
 	})
 }
 
@@ -58,7 +58,7 @@ func TestAGateOfGuestsThatCannotBeReadIsClosed(t *testing.T) {
 		l := labkit.New(t, 3, nil)
 		l.Conns = nil // nobody answers
 		_, err := ask(t, l, `pass("never asked")`, "within = \"5s\"\nguests = { tag = \"postgres\" }")
-		require.ErrorContains(t, err, "its guests cannot be read")
+		require.ErrorContains(t, err, "cannot read the gate's guests")
 
 		pve1 := target(t)
 		_, err = ask(t, pve1, `pass("never asked")`, `guests = { tag = "postgres" }`)

@@ -80,14 +80,14 @@ func TestASecretOfTheTaskReachesTheHostAndNothingElse(t *testing.T) {
 func TestEverythingElseClosesAGate(t *testing.T) {
 	for src, want := range map[string]string{
 		`fail("5 is too much")`: "saw: fail: 5 is too much",
-		`print("hm")`:           "saw: the script ended without pass, retry or fail",
-		`return true`:           "saw: the script ended without pass, retry or fail",
+		`print("hm")`:           "saw: the script ended without calling pass, retry or fail",
+		`return true`:           "saw: the script ended without calling pass, retry or fail",
 		"\nerror('broken')":     "g.lua:2: broken",
 		`local s = "x" while true do s = s .. s end`: "g.lua:1: the script exceeded its memory limit of 128 MiB",
 		`self:run("reboot")`:                         "reboot may change the host, and this script is read-only",
 		`self:write("/x", "y")`:                      "is read-only and cannot write /x",
-		`pass(secret("none"))`:                       `the task gives the script no secret "none"`,
-		`http.get("http://x")`:                       "this script may not make requests: write http = true in its task",
+		`pass(secret("none"))`:                       `the task does not pass the secret "none" to the script`,
+		`http.get("http://x")`:                       "this script may not make requests: set http = true in its task",
 		`cluster()`:                                  "the run has no cluster",
 		`require("none")`:                            "there is no ",
 	} {
@@ -155,8 +155,8 @@ func TestAPlanTellsOfAGateThatIsClosedForNow(t *testing.T) {
 	changes, err := ask(t, pve1, `retry("not yet")`, "")
 	require.NoError(t, err)
 	require.Len(t, changes, 1, "the run is to wait for it")
-	require.Equal(t, "it does not pass yet", changes[0].Predicted)
-	require.Equal(t, []string{"pve1: the gate g.lua does not pass yet: not yet; the run will wait for it up to 5m"}, pve1.Warnings())
+	require.Equal(t, "the gate does not pass yet", changes[0].Predicted)
+	require.Equal(t, []string{"pve1: the gate g.lua does not pass yet: not yet; the run will wait for up to 5m"}, pve1.Warnings())
 	require.ErrorContains(t, changes[0].Apply(t.Context(), pve1), "saw: retry: not yet")
 }
 

@@ -127,25 +127,25 @@ func TestWhatASecretReplacesIsNotShown(t *testing.T) {
 
 func TestWhatAPlanReturnsIsChecked(t *testing.T) {
 	for returned, want := range map[string]string{
-		`"x"`:                                        "m.lua:1: plan: it must return a change, a list of changes, or nothing",
-		`{"x"}`:                                      `plan: a change is a table: { summary = "write /etc/motd" }`,
+		`"x"`:                                        "m.lua:1: plan: the function must return a change, a list of changes, or nothing",
+		`{"x"}`:                                      `plan: a change must be a table, such as { summary = "write /etc/motd" }`,
 		`{sumary = "x"}`:                             `plan: a change: "sumary" is not an argument here. Did you mean "summary"?`,
 		`{summary = 5}`:                              "summary must be a string, not a number",
 		`{summary = "a\nb"}`:                         "the summary of a change must be one line",
 		`{summary = "x", action = "rebot"}`:          `Did you mean "reboot"?`,
-		`{summary = "x", data = print}`:              "a change cannot hold a function",
+		`{summary = "x", data = print}`:              "a change cannot contain a function",
 		`{summary = "x", after = 0/0}`:               "a number that is infinite or NaN",
 		`{summary = "x", host = "pve9"}`:             `the task does not run on "pve9"`,
-		`{{summary = "x"}, {summary = "x"}}`:         `two changes are "pve1/x": give each a unique id`,
+		`{{summary = "x"}, {summary = "x"}}`:         `two changes have the id "pve1/x": give each change a unique id`,
 		`host:write("/x", "y")`:                      "m.lua:1: host:write: pve1: this script is read-only and cannot write /x",
 		`host:run("reboot")`:                         "reboot may change the host",
 		`nothing.at.all, function() nothing = 1 end`: `m.lua:1: there is no "nothing" here`,
-		`retry("later")`:                             "plan: pass and retry are for gates",
+		`retry("later")`:                             "plan: pass and retry are only for gates",
 		`secret("x")`:                                "a module gets its secrets as arguments",
 		`http.get("http://192.0.2.1")`:               "this script may not make requests",
 		`fail("there is no room")`:                   "pve1: refused: the task room\n  saw: there is no room\n  check: read m.lua",
 		`{summary = "x", undo = {run = "y"}}`:        `The argument "summary" is required`,
-		`{summary = "x", undoes = "y"}`:              `write a list of texts: { "a", "b" }`,
+		`{summary = "x", undoes = "y"}`:              `write a list of strings, such as { "a", "b" }`,
 		`{summary = "x", id = "a", risk = "x"}`:      `"x" is not one of disruptive, destructive`,
 	} {
 		target := testkit.NewTarget(t, "pve1", testkit.NewConn(t, "pve1"))
@@ -210,7 +210,7 @@ func TestAPlanThatCannotLookYetIsMadeInTheRun(t *testing.T) {
 	target.Earlier[0].Host = "pve1"
 	changes := testkit.Plan(t, m, target, "")
 	require.Equal(t, []string{"see what m has to do"}, testkit.Summaries(changes))
-	require.Contains(t, changes[0].Predicted, "an earlier task will install nginx; as it is now: m.lua:1: host:run: pve1: exit 127")
+	require.Contains(t, changes[0].Predicted, "an earlier task will install nginx; the module currently reports: m.lua:1: host:run: pve1: exit 127")
 
 	knowing := scripted(t, `plan = function(host, args, earlier)
 		assert(earlier[1].module == "package" and earlier[1].host == "pve1" and #earlier == 1)
@@ -259,7 +259,7 @@ func TestOutputsAreReadAndChecked(t *testing.T) {
 	require.Equal(t, "pve1", v.GetAttr("version").AsString())
 	require.Zero(t, v.GetAttr("ports").LengthInt())
 	for returned, want := range map[string]string{
-		`5`:                    "m.lua:1: read: it must return a table with the outputs",
+		`5`:                    "m.lua:1: read: the function must return a table with the outputs",
 		`{versoin = "1"}`:      `Did you mean "version"?`,
 		`{version = 1}`:        "version must be a string, not a number",
 		`{version = {x = 1}}`:  "version must be a string, not an object",
@@ -286,7 +286,7 @@ func TestMistakesInADeclarationAreToldWithTheirLine(t *testing.T) {
 m.lua:2: "sumary" is not an argument here. Did you mean "summary"?
 m.lua:4: "typ" is not an argument here. Did you mean "type"?
 m.lua:5: args["other"].type: "strin" is not one of string, number, integer, boolean, duration, path, secret, list, map. Did you mean "string"?
-m.lua:6: write a list of texts: { "a", "b" }.
+m.lua:6: write a list of strings, such as { "a", "b" }.
 m.lua:8: this must be a function.`)
 
 	const functions = `plan = function() end, apply = function() end }`
@@ -295,12 +295,12 @@ m.lua:8: this must be a function.`)
 		"\nlocal x":         "m.lua: the file must end with return { … }",
 		"\nerror('x')":      "m.lua:2: x",
 		`while true do end`: "m.lua:1: the script exceeded its limit of 5000000 steps",
-		`return { summary = "x", name = "n", ` + functions:                                                 `the module's name is "n" here, and "m" in its module block`,
+		`return { summary = "x", name = "n", ` + functions:                                                 `the module's name is "n" here, but "m" in its module block`,
 		`return { summary = "a\nb", ` + functions:                                                          "the summary must be one line",
 		`return { summary = "x", outputs = {a = {doc = "x"}}, ` + functions:                                "outputs need a read function that returns them",
 		`return { summary = "x", args = {a = {type = "map", of = "map", doc = "x"}}, ` + functions:         `unknown type "map"`,
-		`return { summary = "x", args = {a = {default = 5, doc = "x"}}, ` + functions:                      "its default must be a string, in quotes",
-		`return { summary = "x", args = {a = {type = "list", default = {print}, doc = "x"}}, ` + functions: "its default is not a valid HCL value",
+		`return { summary = "x", args = {a = {default = 5, doc = "x"}}, ` + functions:                      "the default must be a string, in quotes",
+		`return { summary = "x", args = {a = {type = "list", default = {print}, doc = "x"}}, ` + functions: "the default is not a valid HCL value",
 		`return { summary = "x", args = {a = {type = "number", default = 1/0, doc = "x"}}, ` + functions:   "m.lua:1: a: default:",
 		`return { summary = "x", args = {a = {type = "number", default = -1/0, doc = "x"}}, ` + functions:  "m.lua:1: a: ",
 		`return { summary = "x", args = {["a b"] = {doc = "x"}}, ` + functions:                             "a name starts with a letter",

@@ -93,12 +93,12 @@ func TestReplicasOfPostgreSQL(t *testing.T) {
 			args          string
 			outcome, says string
 		}{
-			{[3]string{primary, fine, replica(99*mib, "streaming")}, "", "pass", "2 replicas of db1 have caught up, the last is 1.0 MiB behind"},
+			{[3]string{primary, fine, replica(99*mib, "streaming")}, "", "pass", "2 replicas of db1 have caught up; the slowest is 1.0 MiB behind"},
 			{[3]string{primary, fine, replica(50*mib, "streaming")}, "", "retry", "1 of 2 replicas of db1 have caught up; db3 is 50 MiB behind"},
 			{[3]string{primary, fine, replica(50*mib, "streaming")}, `max_lag = "64"`, "pass", "2 replicas"},
 			{[3]string{primary, fine, ""}, "", "retry", "db3 does not answer: psql: error: connection to server"},
 			{[3]string{primary, fine, ""}, `replicas = "1"`, "pass", "1 replicas"},
-			{[3]string{primary, replica(100*mib, "none"), fine}, "", "retry", "db2 does not receive the stream of db1"},
+			{[3]string{primary, replica(100*mib, "none"), fine}, "", "retry", "db2 is not streaming from db1"},
 			{[3]string{primary, replica(100*mib, "paused"), fine}, "", "retry", "db2 has paused its replay"},
 			{[3]string{replica(1, "none"), replica(1, "none"), ""}, "", "retry", "there is no primary; db3 does not answer"},
 			{[3]string{primary, primary, fine}, "", "retry", "db1 and db2 are both primaries"},
@@ -139,7 +139,7 @@ func TestDatabasesAreTheGuestsOfTheGate(t *testing.T) {
 		pve := databases(t, "shop", "psql", psql)
 		pve.Must("pve2", "qm set 102 --name db1")
 		states(t, pve, "primary|77|1|none", "replica|77|1|none", "replica|77|1|streaming")
-		expect(t, pve, "postgresql_replicas", "}\nguests = { tag = \"shop\"", "retry", "db1 (102) does not receive the stream of db1")
+		expect(t, pve, "postgresql_replicas", "}\nguests = { tag = \"shop\"", "retry", "db1 (102) is not streaming from db1")
 	})
 }
 
@@ -217,6 +217,6 @@ func TestMembersOfEtcd(t *testing.T) {
 		expect(t, pve, "etcd_members", urls, "retry", "is not healthy: {\"health\":\"false\",\"reason\":\"RAFT NO LEADER\"}")
 		server.Close()
 		expect(t, pve, "etcd_members", urls, "retry", "does not answer")
-		expect(t, pve, "etcd_members", fmt.Sprintf("urls = %q", server.URL), "error", "write http = true in its task")
+		expect(t, pve, "etcd_members", fmt.Sprintf("urls = %q", server.URL), "error", "set http = true in its task")
 	})
 }

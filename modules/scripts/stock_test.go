@@ -152,7 +152,7 @@ chmod 755 /usr/local/bin/smartctl; echo "DELL or MegaRaid controller, please try
 		expect(t, pve1, "smart_health", `max_wear = "98"`, "pass", "2 disks are healthy; /dev/sda without SMART data")
 		expect(t, pve1, "smart_health", `except = "megaraid_disk_04, megaraid_disk_05"`, "fail", "no disk of pve1 reports SMART data")
 		pve1.Must("pve1", "echo 'Unknown USB bridge' >/tmp/why")
-		expect(t, pve1, "smart_health", "", "error", "/dev/sda cannot be read: Smartctl open device: /dev/sda failed: Unknown USB bridge. To leave it out, name it in except")
+		expect(t, pve1, "smart_health", "", "error", "/dev/sda cannot be read: Smartctl open device: /dev/sda failed: Unknown USB bridge. To skip this disk, add it to args.except")
 	})
 }
 
@@ -164,9 +164,9 @@ func TestScriptsAboutTheCluster(t *testing.T) {
 		add("pve1", guest.Spec{ID: 100, Name: "web", Disks: []guest.Disk{{Storage: "local-lvm", SizeGiB: 4}}, Running: true})
 		add("pve2", guest.Spec{ID: 101, Name: "mail", Type: "lxc", Tags: []string{"prod"}, Disks: []guest.Disk{{Storage: "local-lvm", SizeGiB: 4}}})
 
-		expect(t, pve, "backup_freshness", "", "fail", "2 of 2 guests have no backup of the last 26 h: 100 (web) has none, 101 (mail) has none")
+		expect(t, pve, "backup_freshness", "", "fail", "2 of 2 guests have no backup from the last 26 h: 100 (web) has none, 101 (mail) has none")
 		pve.Must("pve1", "vzdump 100 --storage local --mode snapshot --compress zstd")
-		expect(t, pve, "backup_freshness", `except = "101"`, "pass", "1 guests have a backup of the last 26 h")
+		expect(t, pve, "backup_freshness", `except = "101"`, "pass", "1 guests have a backup from the last 26 h")
 		expect(t, pve, "backup_freshness", `tag = "prod"`, "fail", "1 of 1 guests")
 		during(t, pve, lab.Fault{Kind: "guest-lock", Target: "pve2", Value: "101"}, func() { expect(t, pve, "backup_freshness", "", "retry", "a backup is running") })
 		during(t, pve, lab.Fault{Kind: "fail", Target: "pve1", Match: "pvesh", Every: true, Value: "5:it is broken"}, func() {
@@ -199,7 +199,7 @@ func TestScriptsAboutTheCluster(t *testing.T) {
 		expect(t, pve, "cluster_health", `severity = "grave"`, "error", "severity must be critical, warning or info")
 		during(t, pve, lab.Fault{Kind: "corosync-down", Target: "pve2"}, func() {
 			pve.Eventually("pve1", "! pvecm status | grep -q 'Quorate:          Yes'")
-			expect(t, pve, "cluster_health", `severity = "critical"`, "retry", "nothing can be started or moved")
+			expect(t, pve, "cluster_health", `severity = "critical"`, "retry", "no guest can be started or migrated")
 		})
 	})
 }

@@ -111,7 +111,7 @@ func TestAPoolTakesEachDiskOnce(t *testing.T) {
 		Disks: []ceph.Disk{{Path: "/dev/sdb", Type: "disk"}, {Path: "/dev/sdc", Type: "disk"}},
 		Links: map[string]string{"ata-B": "/dev/sdb", "wwn-B": "/dev/sdb", "ata-C": "/dev/sdc"},
 	}}
-	for second, want := range map[string]string{"ata-C": "", "wwn-B": "it is named twice"} {
+	for second, want := range map[string]string{"ata-C": "", "wwn-B": "the disk is listed twice"} {
 		v := &verdict{}
 		v.take(n, "ata-B", nil)
 		v.take(n, second, nil)

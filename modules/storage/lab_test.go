@@ -90,8 +90,8 @@ func TestStorages(t *testing.T) {
 		target.Must("pve1", "rm /etc/pve/nodes/pve1/qemu-server/102.conf; pvesh create /cluster/backup --id nightly --schedule 02:30 --storage nas --all 1")
 		refuses(t, target, m, "id = \"nas\"\nensure = \"absent\"", "backup job nightly writes to it")
 		target.Must("pve1", "pvesh delete /cluster/backup/nightly")
-		require.Equal(t, []string{"remove the entry of storage nas (nfs); what is on it stays"}, target.Converge(m, "id = \"nas\"\nensure = \"absent\""))
-		refuses(t, target, m, "id = \"local\"\nensure = \"absent\"", "brings local back")
+		require.Equal(t, []string{"remove the entry of storage nas (nfs); its data is kept"}, target.Converge(m, "id = \"nas\"\nensure = \"absent\""))
+		refuses(t, target, m, "id = \"local\"\nensure = \"absent\"", "recreates the storage local")
 	})
 }
 
@@ -169,7 +169,7 @@ func TestStorageWhoseServerGoesAway(t *testing.T) {
 		changes, err := target.Plan(m, nas+`content = ["iso"]`)
 		require.NoError(t, err)
 		require.ErrorContains(t, target.Apply(changes), "storage nas: it is inactive: storage 'nas' is not online")
-		require.Contains(t, strings.Join(target.Warnings(), "\n"), "pve1: storage nas does not respond here: looking at /mnt/pve/nas took more than 4 s")
+		require.Contains(t, strings.Join(target.Warnings(), "\n"), "pve1: storage nas does not respond on this node: accessing /mnt/pve/nas took more than 4 s")
 	})
 }
 
@@ -185,7 +185,7 @@ func TestThePlanTellsOfAStorageThatDoesNotWork(t *testing.T) {
 		target.Fault(lab.Fault{Kind: "storage-hang", Target: "nas", Value: "/export/pve"})
 		require.Empty(t, target.Converge(m, nas+`nodes = ["pve1"]`))
 		told := target.Warnings()
-		require.Equal(t, "pve1: storage nas does not respond here: looking at /mnt/pve/nas took more than 4 s (check: timeout 30 pvesm status; timeout 10 showmount -e 192.0.2.9)", told[0])
+		require.Equal(t, "pve1: storage nas does not respond on this node: accessing /mnt/pve/nas took more than 4 s (check: timeout 30 pvesm status; timeout 10 showmount -e 192.0.2.9)", told[0])
 
 		// The node's other storages are held up by it in pvestatd, which is told once it is known.
 		target.Eventually("pve1", "! grep -q storage-9.0/pve1/files /etc/pve/.rrd")
@@ -193,7 +193,7 @@ func TestThePlanTellsOfAStorageThatDoesNotWork(t *testing.T) {
 		require.Equal(t, told, target.Warnings(), "what was just changed is given a moment")
 		target.Must("pve1", "touch -d '10 minutes ago' /etc/pve/storage.cfg")
 		require.Empty(t, target.Converge(m, files))
-		require.Equal(t, "pve1: storage files has not been active here for five minutes (check: timeout 30 pvesm status; systemctl status pvestatd)", target.Warnings()[len(told)])
+		require.Equal(t, "pve1: storage files has not been active on this node for five minutes (check: timeout 30 pvesm status; systemctl status pvestatd)", target.Warnings()[len(told)])
 	})
 }
 
@@ -245,7 +245,7 @@ func TestStoragesAreMadeFromANodeInTheRun(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, "pve2", changes[0].Host)
 		target.Limit = []string{"nas"}
-		refuses(t, target, m, files, "pve1, pve2 left out by --limit")
+		refuses(t, target, m, files, "pve1, pve2 excluded by --limit")
 	})
 }
 
@@ -331,7 +331,7 @@ func TestReplication(t *testing.T) {
 		target.Earlier = nil
 		target.Converge(storageModule(), "id = \"zfs\"\ntype = \"zfspool\"\npool = \"tank/vm\"")
 		refuses(t, target, m, "guest = 999\ntarget = \"pve2\"", "there is no guest 999")
-		refuses(t, target, m, "guest = 100\ntarget = \"pve1\"", "guest 100 lives on pve1 itself")
+		refuses(t, target, m, "guest = 100\ntarget = \"pve1\"", "guest 100 is on the target node pve1")
 		refuses(t, target, m, "guest = 101\ntarget = \"pve2\"", "is on storage local-lvm of type lvmthin")
 
 		require.Equal(t, []string{"replicate guest 100 from pve1 to pve2 (job 100-0)"}, target.Converge(m, job+"schedule = \"*/5\"\nrate = 50"))
@@ -358,7 +358,7 @@ func TestReplication(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, "pve2 pve1", out.(replicationOut).Source+" "+out.(replicationOut).Target)
 
-		require.Equal(t, []string{"remove replication job 100-1 and the copy of guest 100 on pve3"}, target.Converge(m, "guest = 100\ntarget = \"pve3\"\nensure = \"absent\""))
+		require.Equal(t, []string{"remove replication job 100-1 and the replica of guest 100 on pve3"}, target.Converge(m, "guest = 100\ntarget = \"pve3\"\nensure = \"absent\""))
 		target.Fault(lab.Fault{Kind: "power-off", Target: "pve1"})
 		target.Eventually("pve2", `[ "$(grep -c '"online": 1' /etc/pve/.members)" = 2 ]`)
 		delete(target.Conns, "pve1")
@@ -391,7 +391,7 @@ func TestBackupJobs(t *testing.T) {
 		target.Converge(storageModule(), nas+`content = ["backup"]`)
 		require.Equal(t, []string{"add backup job nightly: guests 100,101,555 to nas at 02:30"},
 			target.Converge(m, job+"guests = [100, 101, 555]\nfleecing = { enabled = true, storage = \"local-lvm\" }\nprune_backups = \"keep-daily=7,keep-last=2\""))
-		require.Contains(t, strings.Join(target.Warnings(), "\n"), "names guest 555, which does not exist")
+		require.Contains(t, strings.Join(target.Warnings(), "\n"), "lists guest 555, which does not exist")
 
 		// Another way to choose guests takes the place of the first; what is not named stays.
 		require.Equal(t, []string{"change all, exclude, vmid of backup job nightly"}, target.Converge(m, job+"all = true\nexclude = [101]"))
@@ -416,9 +416,9 @@ func TestBackupJobs(t *testing.T) {
 		target.Must("pve1", "sleep 2; qm set 100 --description new")
 		require.Empty(t, target.Converge(m, aged), "the job has not run since the guest came")
 		target.Must("pve1", "echo old >/mnt/pve/nas/dump/vzdump-qemu-100-2020_01_01-00_00_00.vma.zst")
-		refuses(t, target, m, aged, "the newest of guest 100 is")
+		refuses(t, target, m, aged, "the newest backup of guest 100 is")
 		require.Empty(t, target.Converge(m, aged+`on_stale = "warn"`))
-		require.Contains(t, strings.Join(target.Warnings(), "\n"), "the newest of guest 100 is")
+		require.Contains(t, strings.Join(target.Warnings(), "\n"), "the newest backup of guest 100 is")
 		out, err := m.Read(t.Context(), target, testkit.Args(t, m, aged))
 		require.NoError(t, err)
 		require.Equal(t, []int{100}, out.(backupJobOut).Stale)
@@ -445,7 +445,7 @@ func TestBackupJobs(t *testing.T) {
 		require.NoError(t, err, "the change of the storage must not wait for its own effect")
 		target.Earlier = nil
 		require.NoError(t, target.Lab.ClearFault(0))
-		require.Equal(t, []string{"remove backup job nightly; its backups stay"}, target.Converge(m, "id = \"nightly\"\nensure = \"absent\""))
+		require.Equal(t, []string{"remove backup job nightly; its backups are kept"}, target.Converge(m, "id = \"nightly\"\nensure = \"absent\""))
 	})
 }
 
@@ -481,7 +481,7 @@ func TestPlanWhileTheClusterIsToBeFinished(t *testing.T) {
 		target.Must("pve1", "systemctl stop corosync")
 		target.Eventually("pve1", "[ \"$(stat -c %a /etc/pve/local)\" = 555 ]")
 		target.Eventually("pve2", "[ \"$(stat -c %a /etc/pve/local)\" = 555 ]")
-		refuses(t, target, storageModule(), nas, "no member that answers is quorate")
+		refuses(t, target, storageModule(), nas, "no reachable member is quorate")
 		target.Earlier = []module.Planned{
 			traits.Planned("cluster_create", forecast.Founds|forecast.Joins, module.Change{
 				ID: "pve1/create", Host: "pve1",
@@ -490,6 +490,6 @@ func TestPlanWhileTheClusterIsToBeFinished(t *testing.T) {
 		changes, err := target.Plan(storageModule(), nas)
 		require.NoError(t, err)
 		require.Equal(t, []string{"add storage nas (nfs 192.0.2.9:/export/pve)"}, testkit.Summaries(changes))
-		require.Equal(t, "the cluster is finished by an earlier task", changes[0].Predicted)
+		require.Equal(t, "an earlier task finishes creating the cluster", changes[0].Predicted)
 	})
 }

@@ -38,9 +38,9 @@ func TestLocalDiskArguments(t *testing.T) {
 		poolTask("tank", "raid10", "A", "B", "C", "D", "E"):                      "an even number",
 		poolTask("tank", "single", "A", "B"):                                     "single takes one disk",
 		poolTask("tank", "", "A", "B"):                                           "lvmthin takes one disk",
-		poolTask("tank", "mirror", "A", "A"):                                     "named twice",
+		poolTask("tank", "mirror", "A", "A"):                                     "listed twice",
 		poolTask("mirror1", "single", "A"):                                       "ZFS reserves",
-		poolTask("tank", "", "A") + "ashift = 12":                                `are for type = "zfspool"`,
+		poolTask("tank", "", "A") + "ashift = 12":                                `require type = "zfspool"`,
 		poolTask("tank", "single", "A") + "ashift = 4":                           "from 9 to 16",
 		"type = \"zfspool\"\ndisks = [\"/dev/disk/by-id/a\"]":                    "needs a RAID level",
 		"type = \"lvmthin\"\ndisks = [\"/dev/sdb1\"]":                            "is not a path in /dev/disk/by-id/",
@@ -176,7 +176,7 @@ func TestAWipeNeedsTheTokenOfWhatIsOnTheDisk(t *testing.T) {
 
 		refuses(t, target, m, poolTask("tank", "single", "A"), "its layout is mirror")
 		require.Empty(t, target.Converge(m, poolTask("tank", "mirror", "A", "C")))
-		require.Contains(t, target.Warnings()[0], "pool tank is on /dev/sdb1, /dev/sdc1, which differs from disks")
+		require.Contains(t, target.Warnings()[0], "pool tank is on /dev/sdb1, /dev/sdc1, which differs from the disks")
 	})
 }
 

@@ -20,7 +20,7 @@ func wwidsTask(wwids ...string) string { return `wwids = ["` + strings.Join(wwid
 
 func TestMultipathArguments(t *testing.T) {
 	for src, want := range map[string]string{
-		wwidsTask(".*"): "is not a WWID", wwidsTask("-F"): "is not a WWID", wwidsTask(lunWWID, lunWWID): "named twice",
+		wwidsTask(".*"): "is not a WWID", wwidsTask("-F"): "is not a WWID", wwidsTask(lunWWID, lunWWID): "listed twice",
 	} {
 		_, problems := testkit.TryArgs(t, multipath(), src)
 		require.Contains(t, strings.Join(problems, "\n"), want, src)
@@ -36,7 +36,7 @@ func TestWhatMultipathLacks(t *testing.T) {
 		{"enabled", loaded, "3a|active|ready\n3a|failed|faulty\n3b|active|ready\n", "3a has 1 of 2 active paths"},
 		{"enabled", loaded, "3a|active|i/o pending\n3a|undef|undef\n", "3a has 0 of 2 active paths"},
 		{"enabled", "blacklist {\n}\n", "3a|active|ready\n3a|active|ready\n", "multipathd has not loaded " + multipathConf},
-		{"disabled", loaded, "3a|active|ready\n3a|active|ready\n", "multipathd is not both running and enabled"},
+		{"disabled", loaded, "3a|active|ready\n3a|active|ready\n", "multipathd is not running or not enabled"},
 	} {
 		n := &nodeDisks{answers: map[string]string{"unit": fmt.Sprintf(unit, c.enabled), "loaded": c.loaded, "paths": c.paths}}
 		require.Equal(t, c.want, strings.Join(n.multipathLacks(multipathArgs{WWIDs: []string{"3a"}, Paths: 2}), "; "))

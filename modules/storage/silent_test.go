@@ -19,8 +19,8 @@ func TestWhatANodeHasNotToldOfAStorage(t *testing.T) {
 		want    string
 	}{
 		"told lately":           {map[string]storage.Row{"nas": row(10 * time.Second)}, time.Hour, ""},
-		"told a while ago":      {map[string]storage.Row{"nas": row(90 * time.Second)}, time.Hour, "was last reported here 1m30s ago; the normal interval is ten seconds"},
-		"not told, others are":  {map[string]storage.Row{"local": row(time.Second)}, time.Hour, "has not been active here for five minutes"},
+		"told a while ago":      {map[string]storage.Row{"nas": row(90 * time.Second)}, time.Hour, "was last reported by this node 1m30s ago; the normal interval is ten seconds"},
+		"not told, others are":  {map[string]storage.Row{"local": row(time.Second)}, time.Hour, "has not been active on this node for five minutes"},
 		"nothing is told":       {nil, time.Hour, "has an unknown state here: the node has not reported any storage for five minutes"},
 		"made a moment ago":     {map[string]storage.Row{"local": row(time.Second)}, 20 * time.Second, ""},
 		"a clock that is ahead": {map[string]storage.Row{"nas": row(-time.Hour)}, time.Hour, ""},

@@ -102,7 +102,7 @@ func TestAKeyStaysIfItCannotBeCopiedOrIsNewerThanThePlan(t *testing.T) {
 		target.Must("pve1", "echo >/etc/pve/priv/pxrun-keys")
 		require.ErrorContains(t, target.Apply(changes), "copy the encryption key")
 		target.Must("pve1", "rm /etc/pve/priv/pxrun-keys; pvesm set pbs --encryption-key autogen")
-		require.ErrorContains(t, target.Apply(changes), "not the one that the plan saw")
+		require.ErrorContains(t, target.Apply(changes), "has changed since the plan")
 		target.Must("pve1", "test -s "+keyFile)
 	})
 }

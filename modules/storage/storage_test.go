@@ -10,7 +10,7 @@ import (
 
 func TestArgumentsAreCheckedWithoutACluster(t *testing.T) {
 	tests := []struct{ module, src, want string }{
-		{"storage", `id = "nas"`, "a storage needs a type"},
+		{"storage", `id = "nas"`, "a new storage needs a type"},
 		{"storage", "type = \"nfs\"\nserver = \"192.0.2.9\"", "a storage of type nfs needs export"},
 		{"storage", "type = \"dir\"\npath = \"/srv\"\nserver = \"192.0.2.9\"", "a storage of type dir has no server"},
 		{"storage", "type = \"zfspool\"\npool = \"tank\"\ncontent = [\"backup\"]", "a storage of type zfspool cannot hold backup; it can hold images, rootdir"},

@@ -115,26 +115,26 @@ func TestWhichDatasetsAreNotDestroyed(t *testing.T) {
 			Refused: `key of the data set tank/safe`,
 		},
 		"a pool": {
-			Args: removal("tank", "tank"), Given: on("tank/a"), Refused: `it is a pool`,
+			Args: removal("tank", "tank"), Given: on("tank/a"), Refused: `the data set is a pool`,
 		},
 		"the system": {
 			Args:    removal("rpool/ROOT/pve-1", "rpool/ROOT/pve-1"),
 			Given:   on("rpool/ROOT/pve-1"),
-			Refused: `holds the system`,
+			Refused: `contains the operating system`,
 		},
 		"not mounted": {
-			Args: removal("tank/a"), Given: on("tank/a mounted=no"), Refused: `destroy what is in tank/a`,
+			Args: removal("tank/a"), Given: on("tank/a mounted=no"), Refused: `destroy the contents of tank/a`,
 		},
 		"covered by a mount": {
-			Args: removal("tank/a"), Given: on("tank/a; active tmpfs /tank/a"), Refused: `destroy what is in tank/a`,
+			Args: removal("tank/a"), Given: on("tank/a; active tmpfs /tank/a"), Refused: `destroy the contents of tank/a`,
 		},
 		"a planned file": {
 			Args:    removal("tank/a"),
 			Given:   on("tank/a", earlierFile("/tank/a/f")),
-			Refused: `destroy what is in tank/a`,
+			Refused: `destroy the contents of tank/a`,
 		},
 		"a child": {
-			Args: removal("tank/a", "tank/a"), Given: on("tank/a; tank/a/b"), Refused: `destroy what is in tank/a/b`,
+			Args: removal("tank/a", "tank/a"), Given: on("tank/a; tank/a/b"), Refused: `destroy the contents of tank/a/b`,
 		},
 		"all is named": {
 			Args:  removal("tank/a", "tank/a/b"),
@@ -190,7 +190,7 @@ func TestWhichPropertiesOfADatasetAreRefused(t *testing.T) {
 			Does:  "volsize=21479424", Warns: "rounded up",
 		},
 		"a volume shrinks": {
-			Args: dataset("tank/v", `volsize = "1M"`), Given: on(aVolume), Refused: `would lose its end`,
+			Args: dataset("tank/v", `volsize = "1M"`), Given: on(aVolume), Refused: `would destroy data`,
 		},
 		"a read-only volume": {
 			Args: dataset("tank/v", `volsize = "32M"`), Given: on(aVolume + " readonly=on"), Refused: `read-only`,
@@ -259,7 +259,7 @@ func TestWhichPropertiesOfADatasetAreRefused(t *testing.T) {
 			Args: dataset("tank/safe/a/b", ""), Given: on(aLocked), Refused: `tank/safe is locked`,
 		},
 		"no key": {
-			Args: dataset("tank/b", `encryption = "on"`), Given: on("tank/a"), Refused: `inherits none`,
+			Args: dataset("tank/b", `encryption = "on"`), Given: on("tank/a"), Refused: `does not inherit a key`,
 		},
 		"no key file": {
 			Args:    dataset("tank/b", withKey),
@@ -305,7 +305,7 @@ func TestNoDatasetHidesFiles(t *testing.T) {
 		"allowed": {
 			Args:  dataset("tank/b/c", "") + `; allow_hide = ["/tank/b"]`,
 			Given: on("tank/a", holding("/tank/b", someFiles)),
-			Plans: "above it tank/b",
+			Plans: "its missing parents tank/b",
 		},
 		"a child that follows": {
 			Args:    dataset("tank/a", `mountpoint = "/srv"`),

@@ -80,11 +80,11 @@ func TestAccessThatIsShownAndStays(t *testing.T) {
 	)
 	tasks := rights.Tasks{{Module: "account", Values: map[string][]string{"name": {"ben"}, "groups": {"ops"}}}}
 	for want, out := range map[string]string{
-		"ALL=ALL of the group ops":  ben + "/etc/group:ops:x:5:ben\n/etc/sudoers.d/x:%ops ALL=ALL",
-		"ALL=ALL of the group sudo": ben + "/etc/group:sudo:x:27:\n/etc/sudoers:%sudo ALL=ALL",
-		"svc is in the group sudo":  service + "/etc/group:sudo:x:27:svc",
-		"svc can log in":            service + "/srv/.ssh/authorized_keys:" + key + "B",
-		"bears the node's name":     root + "/root/.ssh/authorized_keys:" + key + "B root@pve1",
+		"ALL=ALL of the group ops":    ben + "/etc/group:ops:x:5:ben\n/etc/sudoers.d/x:%ops ALL=ALL",
+		"ALL=ALL of the group sudo":   ben + "/etc/group:sudo:x:27:\n/etc/sudoers:%sudo ALL=ALL",
+		"svc is in the group sudo":    service + "/etc/group:sudo:x:27:svc",
+		"svc can log in":              service + "/srv/.ssh/authorized_keys:" + key + "B",
+		"the key has the node's name": root + "/root/.ssh/authorized_keys:" + key + "B root@pve1",
 	} {
 		host := parseHolders("login SHA256:x root\nnodes pve1\n" + out)
 		host.node = "pve1"

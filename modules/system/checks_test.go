@@ -32,7 +32,7 @@ func TestAnAccountNeedsItsShellAndGroups(t *testing.T) {
 }
 
 func TestThePasswordThatPxrunNeedsStays(t *testing.T) {
-	const needed = "may need its present password"
+	const needed = "may need its current password"
 	for _, c := range []struct{ key, sudo, allowed, want string }{
 		{key: "SHA256:own"},
 		{key: "SHA256:own", sudo: "present", want: needed},

@@ -106,7 +106,7 @@ func TestCommandFailsWithItsLastWords(t *testing.T) {
 	require.ErrorContains(t, err, "exit 3: no space left")
 	require.NoError(t, testkit.Apply(t.Context(), target, testkit.Plan(t, m, target, "run = \"exit 3\"\nok_exit = [0, 3]")))
 	err = testkit.Apply(t.Context(), target, testkit.Plan(t, m, target, "run = \"true\"\nok_exit = [3]"))
-	require.ErrorContains(t, err, "exit 0 is not among the statuses that mean success")
+	require.ErrorContains(t, err, "exit 0 is not listed in ok_exit")
 }
 
 func TestReadOnlyCommandGivesItsOutputAndIsNoChange(t *testing.T) {

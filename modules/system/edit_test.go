@@ -42,7 +42,7 @@ func TestLineEdits(t *testing.T) {
 		"new block":             {args: marked, before: "a\n", after: "a\n" + block},
 		"changed block":         {args: marked, before: "# BEGIN pxrun m\nz\n# END pxrun m\nb\n", after: block + "b\n"},
 		"removed block":         {args: lineArgs{Marker: "m", Ensure: "absent"}, before: "a\n" + block + "b\n", after: "a\nb\n"},
-		"half a block":          {args: marked, before: "# BEGIN pxrun m\nz\n", fail: "not one pair"},
+		"half a block":          {args: marked, before: "# BEGIN pxrun m\nz\n", fail: "incomplete, duplicated or in the wrong order"},
 		"guest with a snapshot": {args: guest, before: "a\n\n[old]\nk=0\n", after: "a\nk=1\n\n[old]\nk=0\n"},
 		"never settles":         {args: lineArgs{Block: secret.Plain(block), Marker: "m"}, fail: "changed again by every run"},
 	} {

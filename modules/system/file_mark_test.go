@@ -95,11 +95,11 @@ func TestAnOldSecretStaysOutOfDiffs(t *testing.T) {
 func TestAMarkThatCannotBeSetIsReported(t *testing.T) {
 	h := newMarkedHost(t)
 	h.sh("mkdir -p /var/lib/pxrun && : >/var/lib/pxrun/secret")
-	require.ErrorContains(t, h.write(h.Target, "path = \"/etc/a\"\nmode = \"0644\"\ncontent = secret.x"), "holds a secret")
+	require.ErrorContains(t, h.write(h.Target, "path = \"/etc/a\"\nmode = \"0644\"\ncontent = secret.x"), "contains a secret")
 	h.sh("! test -e /etc/a")
 	require.NoError(t, h.write(h.Target, "path = \"/etc/a\"\ncontent = secret.x"))
 	require.Len(t, h.Warnings(), 1)
-	require.Contains(t, h.Warnings()[0], "could not note that /etc/a holds a secret")
+	require.Contains(t, h.Warnings()[0], "could not record that /etc/a contains a secret")
 }
 
 func TestASecretGoesToAStorageWithoutTheSharedMark(t *testing.T) {
@@ -107,6 +107,6 @@ func TestASecretGoesToAStorageWithoutTheSharedMark(t *testing.T) {
 	h.sh("mkdir -p /etc/pve/priv /mnt/pve/nas && mount -t tmpfs none /mnt/pve/nas && : >/etc/pve/priv/pxrun-secret")
 	require.NoError(t, h.write(h.Target, "path = \"/mnt/pve/nas/a\"\nmode = \"0644\"\ncontent = secret.x"))
 	require.Len(t, h.Warnings(), 1)
-	require.Contains(t, h.Warnings()[0], "only this node knows")
+	require.Contains(t, h.Warnings()[0], "only on this node")
 	require.Contains(t, h.oldText("/mnt/pve/nas/a"), "has written a secret")
 }

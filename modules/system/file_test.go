@@ -118,9 +118,9 @@ func TestFileIsNeverPutInThePlaceOfAnotherKindUnasked(t *testing.T) {
 	for _, tt := range []struct{ name, before, args, problem string }{
 		{"file on directory", "755/", `content = "a"`, "x is a directory, not a file: remove it first"},
 		{"file on directory, forced", "755/", "content = \"a\"\nforce = true", "x is a directory, not a file: remove it first"},
-		{"file on link", "-> elsewhere", `content = "a"`, "it points at elsewhere. Write that path, or force = true to replace the link"},
+		{"file on link", "-> elsewhere", `content = "a"`, "it points to elsewhere. Use that path, or set force = true to replace the link"},
 		{"directory on file", "644 a", `state = "directory"`, "x is a file, not a directory: remove it first"},
-		{"link on file", "644 a", "state = \"link\"\ntarget = \"b\"", "x is a file, not a link: write force = true to replace it"},
+		{"link on file", "644 a", "state = \"link\"\ntarget = \"b\"", "x is a file, not a link: set force = true to replace it"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			target, _ := local(t)
@@ -173,7 +173,7 @@ func TestFileThatChangesBetweenPlanAndApplyIsNotSentHalf(t *testing.T) {
 	require.NoError(t, os.WriteFile(source, []byte(strings.Repeat("x", 100_000)), 0o600))
 	changes := testkit.Plan(t, get(t, "file"), target, fmt.Sprintf("path = %q\nsource = %q", filepath.Join(dir, "x"), source))
 	require.NoError(t, os.WriteFile(source, []byte(strings.Repeat("x", 90_000)), 0o600))
-	require.ErrorContains(t, testkit.Apply(t.Context(), target, changes), "changed while it was sent")
+	require.ErrorContains(t, testkit.Apply(t.Context(), target, changes), "changed while it was being uploaded")
 	require.NoFileExists(t, filepath.Join(dir, "x"))
 }
 

@@ -129,14 +129,14 @@ func TestWhichTreesAreRefused(t *testing.T) {
 	source := sourceTree(t, "mkdir e; echo a >e/x; echo a >authkey")
 	for name, tt := range map[string]struct{ before, task, problem string }{
 		"system":         {"ln -s /var l", removeTree("l/lib"), "the system needs /var/lib"},
-		"protected":      {"mkdir /etc/corosync; touch /etc/corosync/authkey; ln -s /etc l", removeTree("l/corosync"), "splits the node"},
+		"protected":      {"mkdir /etc/corosync; touch /etc/corosync/authkey; ln -s /etc l", removeTree("l/corosync"), "would separate the node"},
 		"storage":        {storage, removeTree("d"), "the storage big"},
 		"disks":          {storage, removeTree("d/images/100"), "the storage big"},
 		"guest":          {"mkdir -p /etc/pve/nodes/old/lxc; ln -s /etc/pve l", removeTree("l/nodes/old") + ` | allow_in_use = ["unknown"]`, "of a guest"},
 		"mount":          {mount, removeTree("d") + ` | allow_in_use = ["mount /srv/d/e"]`, "has a mount on"},
 		"home":           {"useradd -m -d /srv/d/ann ann", removeTree("d"), "home directory of ann"},
 		"copy unmounted": {mount, fileAt("d", source), "is not mounted"},
-		"copy protected": {"ln -s /etc l", fileAt("l/corosync", source), "splits the node"},
+		"copy protected": {"ln -s /etc l", fileAt("l/corosync", source), "would separate the node"},
 		"copy on a link": {"mkdir d; ln -s /tmp d/e", fileAt("d", source), "is a link, not a directory"},
 		"copy on a key":  {"mkdir -p d/e; echo k >d/e/x; echo 'safe /dev/sdb /srv/d/e/x' >/etc/crypttab", fileAt("d", source), "key of safe"},
 	} {

@@ -21,8 +21,8 @@ func TestWhichAccountsAreRefused(t *testing.T) {
 		want  string
 	}{
 		{accountArgs{}, accountState{}, ""},
-		{accountArgs{}, home, "/home/ann exists already"},
-		{accountArgs{}, group, "a group ann exists already"},
+		{accountArgs{}, home, "/home/ann already exists:"},
+		{accountArgs{}, group, "a group ann already exists:"},
 		{accountArgs{Groups: []string{"ann"}}, group, ""},
 		{accountArgs{Ensure: "absent"}, home, ""},
 		{accountArgs{Ensure: "absent"}, user, ""},
@@ -33,7 +33,7 @@ func TestWhichAccountsAreRefused(t *testing.T) {
 		{accountArgs{Shell: "/bin/false"}, accountState{exists: true}, "need root's shell"},
 		{accountArgs{Shell: "/bin/false"}, own, "would change its shell"},
 		{accountArgs{Sudo: new(false)}, own, "would remove its sudo rule"},
-		{accountArgs{Groups: []string{"adm"}}, own, "out of the group sudo"},
+		{accountArgs{Groups: []string{"adm"}}, own, "from the group sudo"},
 	} {
 		c.args.Name = "ann"
 		testkit.Refused(t, c.args.refuse(c.state), c.want)

@@ -65,7 +65,7 @@ func TestRepositoriesThatWouldBreakANodeAreRefused(t *testing.T) {
 	for _, tt := range []struct{ name, spoil, args, want string }{
 		{"another suite", "echo 'deb http://deb.debian.org/debian testing main' >/etc/apt/sources.list", freely, "with the suite testing"},
 		{"of Proxmox too", "sed -i s/trixie/bookworm/ /etc/apt/sources.list.d/pve-enterprise.sources", freely, "with the suite bookworm"},
-		{"no such release", "true", "ceph = \"no-subscription\"\nceph_release = \"nautilus\"", "one that Proxmox VE 9 has"},
+		{"no such release", "true", "ceph = \"no-subscription\"\nceph_release = \"nautilus\"", "a Ceph release that Proxmox VE 9 supports"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
@@ -94,7 +94,7 @@ func TestRepositoriesAreProved(t *testing.T) {
 		changes, err := target.Plan(m, "pve = \"no-subscription\"\n"+override)
 		require.NoError(t, err)
 		require.Len(t, target.Warnings(), 1)
-		require.ErrorContains(t, target.Apply(changes), "an enterprise repository answers 401: the node has no valid subscription")
+		require.ErrorContains(t, target.Apply(changes), "an enterprise repository returns HTTP 401: the node has no valid subscription")
 		changes, err = target.Plan(m, freely)
 		require.NoError(t, err)
 		require.NoError(t, target.Apply(changes))
@@ -104,7 +104,7 @@ func TestRepositoriesAreProved(t *testing.T) {
 		target.Must("pve1", "touch -d '1 hour' /etc/apt/sources.list.d/ceph.sources")
 		changes, err = target.Plan(m, freely)
 		require.NoError(t, err)
-		require.ErrorContains(t, target.Apply(changes), "could not fetch everything")
+		require.ErrorContains(t, target.Apply(changes), "could not fetch all package lists")
 		changes, err = target.Plan(m, freely)
 		require.NoError(t, err)
 		require.Len(t, changes, 1, "it is tried again")

@@ -141,8 +141,8 @@ func TestServiceRefusesWhatWouldResetANode(t *testing.T) {
 		exit                  int
 		refusal               string // "" for allowed
 	}{
-		{"watchdog with active HA", "watchdog-mux", "stopped", "pve\ncluster\nlrm {\"mode\":\"active\",\"state\":\"active\"}\n", 0, "HA guards services on this node"},
-		{"watchdog that is armed", "watchdog-mux", "restarted", "pve\nwatchdog\ncluster\nlrm {\"state\":\"wait_for_agent_lock\"}\n", 0, "HA guards services on this node"},
+		{"watchdog with active HA", "watchdog-mux", "stopped", "pve\ncluster\nlrm {\"mode\":\"active\",\"state\":\"active\"}\n", 0, "HA services are active on this node"},
+		{"watchdog that is armed", "watchdog-mux", "restarted", "pve\nwatchdog\ncluster\nlrm {\"state\":\"wait_for_agent_lock\"}\n", 0, "HA services are active on this node"},
 		{"lrm not to be read", "pve-ha-lrm", "restarted", "pve\ncluster\nlrm \n", 0, "could not be read"},
 		{"nothing to be read", "pve-ha-crm", "restarted", "", 255, "could not be read"},
 		{"corosync in a cluster", "corosync", "restarted", "pve\ncluster\nlrm {\"state\":\"wait_for_agent_lock\"}\n", 0, "member of a cluster"},

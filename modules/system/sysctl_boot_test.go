@@ -18,12 +18,12 @@ func TestWhatOverrulesASysctlAtBoot(t *testing.T) {
 		{late + "vm.a=0x10\n", "vm.a", "10", "sets it to 16"},
 		{late + "-vm.a\n", "vm.a", "1", "excludes it"},
 		{late + "vm.*=2\n", "vm.a", "1", ""},
-		{late + "net.ipv4.conf.*.forwarding=1\n", vlan, "0", "which makes it 1"},
+		{late + "net.ipv4.conf.*.forwarding=1\n", vlan, "0", "which then changes it to 1"},
 		{late + "net.ipv4.conf.*.forwarding=1\n-net.ipv4.conf.all.forwarding\n", vlan, "0", ""},
 		{late + "net.ipv4.ip_forward=1\n", vlan, "0", "sets net.ipv4.ip_forward later"},
 		{late + "net.ipv4.ip_forward=0\n", vlan, "1", ""},
-		{late + "net.ipv4.conf.all.forwarding=0\n", "net.ipv4.ip_forward", "1", "which makes it 0"},
-		{late + "vm.dirty_ratio=10\n", "vm.dirty_bytes", "8192", "which makes it 0"},
+		{late + "net.ipv4.conf.all.forwarding=0\n", "net.ipv4.ip_forward", "1", "which then changes it to 0"},
+		{late + "vm.dirty_ratio=10\n", "vm.dirty_bytes", "8192", "which then changes it to 0"},
 		{early + vlan + "=0\nnet.ipv4.ip_forward=1\n", vlan, "0", "99-a.conf sets net.ipv4.ip_forward later"},
 	} {
 		files := append(bootFiles(c.listed), textFile{path: sysctlFile, text: c.key + " = " + c.want})

@@ -57,5 +57,5 @@ func TestWaitForEndsWithWhatItSawLast(t *testing.T) {
 func TestWaitForAPortNeedsAProgramToTryItWith(t *testing.T) {
 	conn := testkit.NewConn(t, "pve1").On("/dev/tcp", testkit.Reply{Exit: 99})
 	_, err := testkit.TryPlan(t, get(t, "wait_for"), testkit.NewTarget(t, "pve1", conn), "port = 22")
-	require.ErrorContains(t, err, "a port can't be tried without nc or bash")
+	require.ErrorContains(t, err, "a port without nc or bash")
 }

@@ -22,7 +22,7 @@ func TestScenarioAHalfInstalledNodeGoesBack(t *testing.T) {
 		require.Error(t, planAndApply(tgt, upgradePackages(), ""))
 		tgt.Fault(lab.Fault{Kind: "apt-away", Target: "pve1"})
 		_, err := tgt.Plan(downgrade(), "")
-		require.ErrorContains(t, err, "libc6 (the kept archive is damaged")
+		require.ErrorContains(t, err, "libc6 (the saved package file is damaged")
 		tgt.Must("pve1", "cp /tmp/good "+archive)
 
 		tgt.Fault(lab.Fault{Kind: "die", Target: "pve1", Phase: "apt:setup:pve-manager"})
@@ -39,7 +39,7 @@ func TestScenarioUpgradesWithoutAWayBack(t *testing.T) {
 		tgt.Must("pve1", "mkdir -p /var/lib/pxrun; touch /var/lib/pxrun/wayback")
 		tgt.Converge(upgradePackages(), "")
 		_, err := tgt.Plan(downgrade(), "")
-		require.ErrorContains(t, err, "install the old versions with the module package")
+		require.ErrorContains(t, err, "install the old versions with the package module")
 
 		tgt.Must("pve1", "rm /var/lib/pxrun/wayback")
 		require.NoError(t, tgt.Lab.AddUpdates([]string{"pve1"}, "zfsutils-linux=2.4.2-pve1"))

@@ -72,7 +72,7 @@ func TestHAGuestIsNeverStoppedHard(t *testing.T) {
 				before := haResources(tgt)
 				tgt.Fault(lab.Fault{Kind: "guest-deaf", Value: "100"})
 				changes := planDrain(t, tgt, "guests = { 100 = \"shutdown\" }\nshutdown_timeout = \"90s\"")
-				require.ErrorContains(t, tgt.Apply(changes), "it still runs, and pxrun never forces a stop")
+				require.ErrorContains(t, tgt.Apply(changes), "the guest is still running, and pxrun never forces a stop")
 				require.Equal(t, []string{"pve2"}, tgt.Lab.Guests().Where(100))
 
 				_, err := tgt.Plan(drainModule(), `containers = "restart_container"`)
@@ -123,7 +123,7 @@ func TestHAGuestThatFailsToMoveEndsTheDrain(t *testing.T) {
 	onDrainLab(t, func(t *testing.T, tgt *labkit.Target) {
 		addHAGuest(t, tgt, "vm", 100)
 		tgt.Fault(lab.Fault{Kind: "fail", Value: "255:ERROR: migration aborted", Phase: "migrate:transfer:100", Every: true})
-		require.ErrorContains(t, tgt.Apply(planDrain(t, tgt, "")), "has tried 3 times to move vm:100")
+		require.ErrorContains(t, tgt.Apply(planDrain(t, tgt, "")), "failed 3 times to migrate vm:100")
 	})
 }
 

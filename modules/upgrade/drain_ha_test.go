@@ -21,7 +21,7 @@ func TestMaintenanceIsInEffect(t *testing.T) {
 	}{
 		"both say so":                            {services, true, nil, "maintenance", "maintenance", ""},
 		"the manager says so":                    {services, true, nil, "maintenance", "active", ""},
-		"only the agent does":                    {services, true, nil, "online", "maintenance", "the HA manager reports pve2 as online, its agent in mode maintenance"},
+		"only the agent does":                    {services, true, nil, "online", "maintenance", "the HA manager reports pve2 as online and its HA agent in mode maintenance"},
 		"only the agent does, and no service is": {nil, true, nil, "online", "maintenance", ""},
 		"neither does":                           {nil, true, nil, "online", "active", "the HA manager reports pve2 as online"},
 		"it was dropped":                         {services, false, nil, "online", "active", "accepted the command but has not acted"},

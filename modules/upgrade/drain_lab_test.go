@@ -99,7 +99,7 @@ func TestDrainAndRelease(t *testing.T) {
 		tgt.Eventually("pve1", "ha-manager status | grep -q 'vm:103 (pve2, started)'")
 
 		_, err := tgt.Plan(drainModule(), "")
-		require.ErrorContains(t, err, "vm 102 (pinned): it uses devices of its node: hostpci0")
+		require.ErrorContains(t, err, "vm 102 (pinned): it uses local devices: hostpci0")
 		require.ErrorContains(t, err, "ct 101 (guest101): it is a running container")
 
 		const policy = "policy = \"shutdown\"\ncontainers = \"restart_container\"\nbring_home = \"moved\""
@@ -150,7 +150,7 @@ func TestProxmoxVEIsAskedWhatCanMove(t *testing.T) {
 		addGuest(t, tgt, "pve2", onSAN(101))
 		tgt.Fault(lab.Fault{Kind: "fail", Target: "pve2", Match: "pvesh get /nodes/pve2/qemu/101/migrate", Value: "255:a thing that is new keeps it here"})
 		_, err := tgt.Plan(drainModule(), "")
-		require.ErrorContains(t, err, "vm 101 (guest101): Proxmox VE says: a thing that is new keeps it here")
+		require.ErrorContains(t, err, "vm 101 (guest101): Proxmox VE reports: a thing that is new keeps it here")
 		require.NotContains(t, err.Error(), "vm 100")
 	})
 }
@@ -195,7 +195,7 @@ func TestAGuestThatDied(t *testing.T) {
 		require.Contains(t, tgt.Converge(release, ""), "start vm 100 (guest100) on "+at[0]+": it stopped after its migration")
 		require.Equal(t, at, tgt.Lab.Guests().Where(100))
 		readings := records[module.Reading](tgt)
-		require.Equal(t, module.Reading{Gate: "guests", Saw: "all of them do", Want: "every guest that ran on the node before to run", OK: true}, readings[len(readings)-1])
+		require.Equal(t, module.Reading{Gate: "guests", Saw: "all guests are running", Want: "all guests that ran on the node running again", OK: true}, readings[len(readings)-1])
 	})
 }
 
@@ -248,6 +248,6 @@ func TestANodeThatHasFailedIsNotCountedOn(t *testing.T) {
 		addGuest(t, tgt, "pve2", onSAN(100))
 		tgt.Rolls = &module.Block{Name: "nodes", Failed: []string{"pve3"}}
 		_, err := tgt.Plan(drainModule(), "wait = \"1s\"")
-		require.ErrorContains(t, err, "1 of 3 votes are left without pve2, pve3, 2 are needed")
+		require.ErrorContains(t, err, "1 of 3 votes remain without pve2, pve3, and 2 are needed")
 	})
 }

@@ -25,7 +25,7 @@ func TestShutdownJobOfAnOlderVersionIsFollowed(t *testing.T) {
 sleep 100; "$1" shutdown "$2" --timeout "$4"`, Argv: []string{"qm", "100", "vm:100", "180"}, Mutates: true,
 		}}
 		_, err := tgt.Detach(t.Context(), "pve2", old)
-		require.ErrorContains(t, err, "it was left running")
+		require.ErrorContains(t, err, "the job was left running")
 		require.NoError(t, tgt.Apply(changes))
 		require.Empty(t, tgt.Lab.Guests().Where(100))
 	})

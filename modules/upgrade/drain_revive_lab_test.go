@@ -72,10 +72,10 @@ func TestAfterARevertAGuestRunsOrIsNamed(t *testing.T) {
 		drain, revert string // their errors
 		runs          []string
 	}{
-		"no start on the target": {kind: "lxc", before: events{noStartOn("pve1")}, drain: "does not run there", runs: home},
+		"no start on the target": {kind: "lxc", before: events{noStartOn("pve1")}, drain: "but is not running there", runs: home},
 		"no start anywhere": {
 			kind: "lxc", before: events{noStartOn("pve1", "pve2")},
-			drain: "does not run there", revert: "ct 100 ran before, and does not start on pve2",
+			drain: "but is not running there", revert: "ct 100 ran before, and does not start on pve2",
 		},
 		"no start at home":          {kind: "lxc", after: events{noStartOn("pve2")}, runs: []string{"pve1"}},
 		"a crash":                   {after: events{crashesOn("pve1")}, runs: home},
@@ -186,7 +186,7 @@ func TestNoGuestFollowsOneThatDidNotStart(t *testing.T) {
 		first := make(chan error)
 		go func() { first <- tgt.Apply(changes[:2]) }()
 		tgt.Eventually("pve2", "grep -q :vzmigrate:100: /var/log/pve/tasks/index && sleep 5")
-		require.ErrorContains(t, tgt.Apply(changes[2:]), "not begun: the move of ct 100 (guest100) to pve1 has just failed")
+		require.ErrorContains(t, tgt.Apply(changes[2:]), "not started: the migration of ct 100 (guest100) to pve1 has just failed")
 		require.Error(t, <-first)
 	})
 }
@@ -312,7 +312,7 @@ func TestAVMThatAnErrorHasPausedIsNotResumedByItsWayHome(t *testing.T) {
 			}
 			require.NoError(t, tgt.Apply(changes))
 			require.Equal(t, "status: io-error\n", tgt.Must(host, "qm status 100"))
-			require.Contains(t, fmt.Sprint(tgt.Warnings()), "paused by an error")
+			require.Contains(t, fmt.Sprint(tgt.Warnings()), "paused because of an error")
 		})
 	}
 }

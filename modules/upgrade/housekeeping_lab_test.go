@@ -37,7 +37,7 @@ func TestScenarioRejectedUntilNewerOrAllowed(t *testing.T) {
 		require.NoError(t, tgt.Lab.AddUpdates(nil, "pve-docs=9.9.1", "tar=2"))
 		tgt.Converge(upgradePackages(), "")
 		require.Equal(t, map[string]string{"tar": "2"}, outputs(t, tgt).Upgraded)
-		require.Contains(t, fmt.Sprint(tgt.Warnings()), "sed is kept back: it needs the rejected pve-docs=9.9.2")
+		require.Contains(t, fmt.Sprint(tgt.Warnings()), "sed is kept back: it needs the blocked pve-docs=9.9.2")
 
 		require.NoError(t, tgt.Lab.AddUpdates(nil, "proxmox-kernel-6.17=6.17.5-1"))
 		tgt.Must("pve1", "apt-get update")

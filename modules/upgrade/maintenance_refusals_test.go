@@ -39,7 +39,7 @@ func TestWhenANodeIsNotReleased(t *testing.T) {
 }
 
 func TestANodeIsReservedForTheRunThatHandedItOver(t *testing.T) {
-	for holder, want := range map[string]string{"": "", "own": "", "other": "run other has reserved it"} {
+	for holder, want := range map[string]string{"": "", "own": "", "other": "run other has reserved the node"} {
 		w := &world{states: []pve.NodeState{{Host: "pve1", HandedOverBy: holder}}}
 		testkit.Refused(t, w.refuseHeld("pve1", "own", forecast.Earlier{}), want)
 	}
@@ -48,7 +48,7 @@ func TestANodeIsReservedForTheRunThatHandedItOver(t *testing.T) {
 func TestOnlyAMemberIsDrained(t *testing.T) {
 	canned.Table{
 		"a member":  {},
-		"no member": {Given: canned.Members("pve2", "pve3"), Refused: "it is not a member of the cluster"},
+		"no member": {Given: canned.Members("pve2", "pve3"), Refused: "the node is not a member of the cluster"},
 	}.Run(t, drainModule(), "", canned.Missing("conf"), canned.Says(ledgerFile, ""))
 }
 

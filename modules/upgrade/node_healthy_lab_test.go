@@ -88,7 +88,7 @@ func TestWhatIsWrongWithANodeThatCameBack(t *testing.T) {
 		"a card got a new name": {lab.Fault{Kind: "nic-renamed", Value: "vmbr2=enp5s0"}, []string{": network", "missing: vmbr2; there: enp5s0, lo, vmbr0, vmbr1", "link 1 from pve2"}, `"links", "network"`},
 		"a service fails":       {lab.Fault{Kind: "unit-fails", Value: "pvestatd"}, []string{": services", "pvestatd is failed", "check: systemctl status pvestatd", ": units", "failed: pvestatd.service"}, `"services", "units", "storages"`},
 		"any unit fails":        {lab.Fault{Kind: "unit-fails", Value: "cron"}, []string{": units", "failed: cron.service", "--accept units:pve2:cron.service"}, `"units"`},
-		"pmxcfs does not mount": {lab.Fault{Kind: "unit-fails", Value: "pve-cluster"}, []string{": pmxcfs", "it is not mounted", "pve-cluster is failed"}, ""},
+		"pmxcfs does not mount": {lab.Fault{Kind: "unit-fails", Value: "pve-cluster"}, []string{": pmxcfs", "/etc/pve is not mounted", "pve-cluster is failed"}, ""},
 		"the clock is off":      {lab.Fault{Kind: "skew", Value: "3s"}, []string{": clock", "3s off", "wanted: a clock in sync, no more than 50ms off"}, `"clock"`},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -197,7 +197,7 @@ func TestRebootAndReturnWithCeph(t *testing.T) {
 			require.ErrorContains(t, err, "unsafe to stop osd(s)")
 			tgt.Must("pve1", "ceph osd pool set vm min_size 2")
 		})
-		labkit.Step(t, "an OSD does not come back", func() {
+		labkit.Step(t, "an OSD is not restored", func() {
 			tgt.RunID = "run3"
 			id := tgt.Must("pve2", "ls /var/lib/ceph/osd | sed s/ceph-// | tr -d '\\n'")
 			tgt.Fault(lab.Fault{Kind: "osd-down", Value: id, Target: "pve2", Phase: "boot:start"})
@@ -206,7 +206,7 @@ func TestRebootAndReturnWithCeph(t *testing.T) {
 			require.ErrorContains(t, err, "osd."+id+" is down")
 			err = tgt.Apply(wellPlan(t, tgt, "within = \"5m\"\nceph_within = \"1m\"\nignore = [\"osds\", \"units\"]"))
 			require.ErrorContains(t, err, "is healthy within 1m: pgs")
-			require.ErrorContains(t, err, "objects lack copies")
+			require.ErrorContains(t, err, "objects are degraded")
 			err = tgt.Apply(wellPlan(t, tgt, "within = \"5m\"\nceph_within = \"10h\"\nceph_stalled = \"2m\"\nignore = [\"osds\", \"units\"]"))
 			require.ErrorContains(t, err, "no progress for 2m (")
 			require.ErrorContains(t, err, "or set a longer ceph_stalled")
@@ -215,7 +215,7 @@ func TestRebootAndReturnWithCeph(t *testing.T) {
 		})
 		labkit.Step(t, "Ceph hangs", func() {
 			tgt.Fault(lab.Fault{Kind: "hang", Match: "^ceph .* -s", Every: true})
-			require.Contains(t, fmt.Sprint(testkit.Summaries(wellPlan(t, tgt, ""))), "ceph: Ceph does not answer (status)")
+			require.Contains(t, fmt.Sprint(testkit.Summaries(wellPlan(t, tgt, ""))), "ceph: Ceph is not responding (status)")
 			require.NoError(t, tgt.Lab.ClearFault(0))
 		})
 	})

@@ -63,7 +63,7 @@ func TestWhoseNooutItIs(t *testing.T) {
 			require.NoError(t, err)
 			tgt.Must("pve1", "ceph osd set-group noout pve2")
 			require.NoError(t, tgt.Apply(changes))
-			require.Contains(t, strings.Join(tgt.Warnings(), "\n"), "noout is set on pve2 outside this run, and stays")
+			require.Contains(t, strings.Join(tgt.Warnings(), "\n"), "noout was set on pve2 outside this run, and stays")
 			undo(tgt, changes, "pve2/noout")
 			require.Equal(t, ours, flagsOn(tgt))
 			require.NotContains(t, tgt.Converge(release(), ""), "unset noout for the OSDs of pve2")
@@ -82,7 +82,7 @@ func TestWhoseNooutItIs(t *testing.T) {
 			tgt.Converge(release(), "")
 			require.Equal(t, "{}", flagsOn(tgt))
 			require.Contains(t, tgt.Must("pve1", "ceph osd dump -f json"), `"noout`)
-			require.Contains(t, strings.Join(tgt.Warnings(), "\n"), "noout is set on the whole cluster outside this run, and stays")
+			require.Contains(t, strings.Join(tgt.Warnings(), "\n"), "noout was set on the whole cluster outside this run, and stays")
 		})
 	})
 }

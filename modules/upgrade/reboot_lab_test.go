@@ -53,7 +53,7 @@ func TestRebootOnALab(t *testing.T) {
 				})
 				require.Empty(t, summaries(t, tgt, ""), "there is no reason")
 				require.Empty(t, summaries(t, tgt, `mode = "never"`))
-				require.Equal(t, []string{"reboot pve2: a restart is always requested"}, summaries(t, tgt, `mode = "always"`))
+				require.Equal(t, []string{"reboot pve2: the reboot mode is \"always\""}, summaries(t, tgt, `mode = "always"`))
 
 				tgt.Must("pve2", addKernel(laterKernel))
 				require.Empty(t, summaries(t, tgt, `mode = "never"`))
@@ -126,16 +126,16 @@ func TestRebootIsRefused(t *testing.T) {
 
 		tgt.Fault(lab.Fault{Kind: "power-off", Target: "pve3"})
 		tgt.Eventually("pve1", `grep -q '"online": 0' /etc/pve/.members`)
-		refused(`ignore = ["others"]`, "1 of 3 votes are left without pve2, 2 are needed")
+		refused(`ignore = ["others"]`, "1 of 3 votes remain without pve2, and 2 are needed")
 		require.NoError(t, tgt.Lab.ClearFault(0))
 		tgt.Eventually("pve1", `[ "$(grep -c '"online": 1' /etc/pve/.members)" = 3 ] && stat -c %a /etc/pve/local | grep -q 755`)
 		tgt.Eventually("pve3", `stat -c %a /etc/pve/local | grep -q 755 && corosync-quorumtool -s`)
 
 		_, err := tgt.Plan(reboot(func() string { return tgt.Lab.Machine("pve2").BootID() }), "")
-		require.ErrorContains(t, err, "pxrun runs on it, or in a container of it")
+		require.ErrorContains(t, err, "pxrun runs on this node or in one of its containers")
 
 		tgt.All = tgt.Whole.Hosts
-		refused("", "the task is for pve1, pve3 too, and works on all of its hosts at once")
+		refused("", "the task would reboot pve1, pve3 too, and works on all of its hosts at once")
 	})
 }
 
@@ -186,9 +186,9 @@ func TestRebootFaults(t *testing.T) {
 		after string   // holds on pve2 afterwards
 	}{
 		"comes late":            {fault: lab.Fault{Kind: "slow", Value: "8m", Phase: "boot:start"}, after: "uname -r | grep -q " + laterKernel},
-		"never comes":           {fault: lab.Fault{Kind: "hang", Phase: "boot:start"}, hcl: `return_within = "5m"`, want: []string{"pve2 has not come back within 5m", "saw: SSH from here: ", "from pve1: 192.0.2.12: no answer to ping, TCP or ARP", "from pve1: the cluster does not see it", "pxrun release pve2"}},
+		"never comes":           {fault: lab.Fault{Kind: "hang", Phase: "boot:start"}, hcl: `return_within = "5m"`, want: []string{"pve2 has not been recovered within 5m", "saw: SSH from here: ", "from pve1: 192.0.2.12: no response to ping, TCP or ARP", "from pve1: the cluster does not see the node", "pxrun release pve2"}},
 		"on the old kernel":     {fault: lab.Fault{Kind: "old-kernel"}, want: []string{"pve2 came back, and runs kernel 6.17.2-1-pve instead of " + laterKernel, "proxmox-boot-tool refresh"}},
-		"a shutdown that hangs": {fault: lab.Fault{Kind: "hang", Match: "^systemctl reboot"}, hcl: `return_within = "4m"`, want: []string{"pve2 received the restart command and has not shut down within 4m", "systemctl list-jobs"}},
+		"a shutdown that hangs": {fault: lab.Fault{Kind: "hang", Match: "^systemctl reboot"}, hcl: `return_within = "4m"`, want: []string{"pve2 received the reboot command but has not shut down within 4m", "systemctl list-jobs"}},
 		"pmxcfs does not mount": {fault: lab.Fault{Kind: "unit-fails", Value: "pve-cluster", Phase: "boot:start"}, after: "uname -r | grep -q " + laterKernel},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -119,13 +119,13 @@ func TestRefusedUpgrades(t *testing.T) {
 			"9.1.8", "pvesubscription delete", lab.Fault{}, "", "401 Unauthorized from https://enterprise.proxmox.com/debian/", `pve = "no-subscription"`,
 		},
 		"a repository that cannot be reached although apt succeeds": {
-			"9.1.8", "", lab.Fault{Kind: "apt-away", Value: "https://enterprise.proxmox.com/debian/pve"}, "", "Failed to fetch https://enterprise.proxmox.com/debian/pve", "every enabled repository read",
+			"9.1.8", "", lab.Fault{Kind: "apt-away", Value: "https://enterprise.proxmox.com/debian/pve"}, "", "Failed to fetch https://enterprise.proxmox.com/debian/pve", "access to every enabled repository",
 		},
 		"a suite of the next release": {
 			"8.4.1", "sed -i s/bookworm/trixie/ /etc/apt/sources.list.d/pve-enterprise.list", lab.Fault{}, "", "/etc/apt/sources.list.d/pve-enterprise.list has suite trixie", "pxrun plan major_upgrade",
 		},
 		"no repository of Proxmox VE": {
-			"9.1.8", "rm /etc/apt/sources.list.d/pve-enterprise.sources", lab.Fault{}, "", "no repository of Proxmox VE is enabled", "repository",
+			"9.1.8", "rm /etc/apt/sources.list.d/pve-enterprise.sources", lab.Fault{}, "", "no Proxmox VE repository is enabled", "repository",
 		},
 		"the next major release in the repositories": {
 			"9.1.8", "", lab.Fault{Kind: "apt-major"}, "", "the repositories offer pve-manager 10.0.3, and 9.1.8 is installed", "not a minor upgrade",
@@ -194,7 +194,7 @@ func TestChangedConfigurationFilesAreKeptAndTold(t *testing.T) {
 		require.Contains(t, tgt.Must("pve1", "cat /etc/vzdump.conf"), "bwlimit: 50000\n")
 		require.Equal(t, []string{"/etc/vzdump.conf"}, outputs(t, tgt).KeptFiles)
 		require.Contains(t, tgt.Records(), module.KeptFile{Path: "/etc/vzdump.conf", New: "/etc/vzdump.conf.dpkg-dist"})
-		require.Contains(t, strings.Join(tgt.Warnings(), "\n"), "/etc/vzdump.conf was changed on this node and is kept")
+		require.Contains(t, strings.Join(tgt.Warnings(), "\n"), "/etc/vzdump.conf was modified on this node and is kept")
 	})
 }
 
@@ -336,7 +336,7 @@ func TestLibrariesAndMicrocodeAreReasonsToRestart(t *testing.T) {
 		tgt.Must("pve1", "apt-get -q update >/dev/null; apt-get install -y -q intel-microcode >/dev/null")
 		tgt.Converge(upgradePackages(), "")
 		reasons := strings.Join(outputs(t, tgt).RebootReasons, "\n")
-		require.Contains(t, reasons, "intel-microcode came after the last start")
+		require.Contains(t, reasons, "intel-microcode was installed after the last boot")
 		require.Contains(t, reasons, "pmxcfs still uses libraries that were replaced: libc.so.6")
 		require.NotContains(t, reasons, "corosync still uses", "it was restarted")
 		tgt.Must("pve1", "touch /var/run/reboot-required")

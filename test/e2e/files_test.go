@@ -111,7 +111,7 @@ func TestALineIsSetInAFileOfUpTo8MiB(t *testing.T) {
 	a := newAdmin(t, h)
 	a.tasksOn(h, "task \"line\" \"t\" {\npath = \"/srv/f\"\nline = \"x\"\n}")
 	const fill = "yes $(printf %%01023d 0) | head -c %d >/srv/f"
-	for size, said := range map[int]string{8 << 20: "would grow beyond 8 MiB", 65 << 20: "not a text of up to 8 MiB"} {
+	for size, said := range map[int]string{8 << 20: "would grow beyond 8 MiB", 65 << 20: "not a text file of up to 8 MiB"} {
 		h.sh(fmt.Sprintf(fill, size))
 		a.pxrun("apply", "site.hcl", "--auto-approve").exits(1).says(said)
 	}

@@ -66,7 +66,7 @@ func TestAPacketFilterThatDropsNewLoginsIsReverted(t *testing.T) {
 	require.Eventually(t, filters, time.Minute, 200*time.Millisecond, "%s%s", &p.stdout, &p.stderr)
 	require.False(t, a.reaches(h))
 
-	p.end().exits(1).says("failed and was reverted, and the old state is back", "pve1 does not answer a new SSH connection")
+	p.end().exits(1).says("failed and was reverted to the previous state", "pve1 does not respond to a new SSH connection")
 	require.True(t, a.reaches(h))
 	require.NoFileExists(t, h.path("/etc/pve/firewall/cluster.fw"))
 	require.Empty(t, h.sh("ls /etc/pve/priv; find /etc/systemd/system -name 'pxrun*'"))

@@ -123,7 +123,7 @@ secret "sealed" { age_file = "sealed.age" }
 	ctl.sh("cd /usr/local/bin && cp pxrun pxrun.new && mv pxrun.new pxrun")
 	alice("sudo pxrun schedule install -i site.hcl --max-runs 2").exits(0).says(strings.TrimSuffix(unit, "service") + "timer")
 	ctl.typed("systemctl restart " + unit).says("refused")
-	alice("sudo pxrun schedule uninstall").exits(1).says("a run is under way")
+	alice("sudo pxrun schedule uninstall").exits(1).says("a run is in progress")
 	app.write("/root/go", "")
 	ctl.until(serviceIsIdle)
 	require.Equal(t, "token-word sealed-word", app.read("/root/second"))

@@ -23,10 +23,10 @@ func TestAScriptsInstallationIsNeverKilled(t *testing.T) {
 		install, timeout, says string
 		end                    func(p *process)
 	}{
-		{dpkg, "8s", "installation goes on (dpkg", func(*process) {}},
+		{dpkg, "8s", "installation is still in progress (dpkg", func(*process) {}},
 		{dpkg, "1h", "", func(p *process) { p.Process.Kill() }},
 		{dpkg, "1h", "connection lost", func(*process) { h.cutSessions() }},
-		{apt, "1h", "installation goes on (apt-get", func(p *process) {
+		{apt, "1h", "installation is still in progress (apt-get", func(p *process) {
 			p.Process.Signal(syscall.SIGINT)
 			p.Process.Signal(syscall.SIGTERM)
 		}},
@@ -59,6 +59,6 @@ host("app"):run("sleep 3.5; dpkg -i /srv/apt/*.deb", {timeout = "3s"})`)
 	p := a.start("run", "s.lua", "-i", "site.hcl", "--auto-approve")
 	p.await("package installation is still running")
 	h.write("/run/go", "")
-	p.end().says("installation goes on (dpkg")
+	p.end().says("installation is still in progress (dpkg")
 	require.Equal(t, "configured\nundone\n", h.read("/run/log"))
 }

@@ -100,7 +100,7 @@ func TestALoginByKeyAndPassword(t *testing.T) {
 	s.declare("account", "name = \"ops\"\npassword_hash = \"*\"")
 	out, exit = s.atTerminal([]string{"plan", "site.hcl"}, "Password", "word-7\n")
 	require.Equal(t, 6, exit, "%s", out)
-	require.Contains(t, out, "may need its present password")
+	require.Contains(t, out, "may need its current password")
 }
 
 func TestAJumpHostGoesOnForwarding(t *testing.T) {
@@ -171,7 +171,7 @@ func TestALostLoginIsReverted(t *testing.T) {
 			state := "ls -ln " + c[0] + "; cat " + c[0]
 			before, _ := s.h.try(state)
 			s.file(c[0], c[1])
-			s.pxrun("apply", "site.hcl", "--auto-approve").exits(1).says("the old state is back", "allow_lost_logins")
+			s.pxrun("apply", "site.hcl", "--auto-approve").exits(1).says("the previous state", "allow_lost_logins")
 			after, _ := s.h.try(state)
 			require.Equal(t, before, after)
 			require.True(t, s.loginWorks())

@@ -15,7 +15,7 @@ import (
 )
 
 // onlyFindings is the verdict of a comparison without differences, in which nothing is unknown.
-var onlyFindings = regexp.MustCompile(`(?m)(No drift|Drift: \d+ findings?|there is more: \d+ undeclared rights?)\.$`)
+var onlyFindings = regexp.MustCompile(`(?m)(No drift|Drift: \d+ findings?|settings match\. Also found: \d+ undeclared rights?)\.$`)
 
 // drift is the output of a comparison in which nothing is unknown.
 func (s *site) drift(args ...string) string {
@@ -75,7 +75,7 @@ func (s *site) finds(patterns ...string) {
 	require.Equal(s.t, list, s.findingsOf("status"))
 	require.Equal(s.t, list, s.findingsOf("plan", "site"))
 	code, out := s.run("drift", "-i", s.dir)
-	matches := strings.Contains(out, "No drift.") || strings.Contains(out, "What is declared matches")
+	matches := strings.Contains(out, "No drift.") || strings.Contains(out, "All declared settings match. Also found")
 	require.Equal(s.t, len(list) == 0, matches, out)
 	require.Equal(s.t, len(list) > 0, code == engine.ExitChanges, out)
 }
@@ -142,7 +142,7 @@ func TestAFollowUpThatIsDueIsAFinding(t *testing.T) {
 		s.shellOn("pve2", "touch /run/refuse")
 		s.apply(engine.ExitPartly)
 		require.NoError(t, os.RemoveAll(s.state()))
-		s.finds("^pending pve2: still due: site/conf made a change")
+		s.finds("^pending pve2: still pending: site/conf made a change")
 		s.expect(engine.ExitPartly, "apply", "site", "--auto-approve", "-i", s.dir)
 		require.Len(t, s.findingsOf("status"), 1, "it has failed again")
 

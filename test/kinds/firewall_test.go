@@ -154,12 +154,12 @@ func TestAnObjectOfTheAPIIsProvedUnderTheFirewall(t *testing.T) {
 		s.shell(`mkdir -p /etc/pve/firewall; printf '[ALIASES]\nlocal_network 10.1.0.0/24\n' >/etc/pve/firewall/cluster.fw`)
 		out := s.tasks(engine.ExitRefused, "plan", on)
 		require.Regexp(t, `controller_ssh from .* into pve1: closed by policy_in = "drop" \(and 1 more`, out)
-		require.Contains(t, out, "use the module firewall")
+		require.Contains(t, out, "use a firewall")
 		s.tasks(0, "plan", set("on", "enable = true", `allow_closed = ["controller_ssh", "node_ssh", "node_api", "node_spice"]`))
 
 		// What a command does to the rules is known only after it.
 		command := func(run string) string { return taskOf("command", "c", `hosts = ["pve1"]`, `run = "`+run+`"`) }
-		require.Contains(t, s.tasks(0, "plan", command("true")+on), "refused unless an earlier one")
+		require.Contains(t, s.tasks(0, "plan", command("true")+on), "refused unless an earlier task allows this traffic")
 		s.tasks(engine.ExitPartly, "apply", command("true")+on)
 		s.shell("! grep -q enable /etc/pve/firewall/cluster.fw")
 
@@ -206,7 +206,7 @@ func TestCheckedMeansThatTheNodeHasLoadedTheRules(t *testing.T) {
 			s.shell(`mkdir -p /etc/pve/firewall; printf '[OPTIONS]\nenable: 1\n[RULES]\nIN ACCEPT -p udplite -dport 80\n' >/etc/pve/firewall/` + id + ".fw; sleep 11")
 		}
 		s.shellOn("pve2", "for id in 201 202; do qm create $id --net0 virtio,bridge=vmbr0,firewall=1; done")
-		require.Contains(t, s.tasks(engine.ExitInvalid, "plan", guest("201", "udplite")), "could load no rules")
+		require.Contains(t, s.tasks(engine.ExitInvalid, "plan", guest("201", "udplite")), "would be unable to load any firewall rules")
 		breakGuest("201")
 		require.Regexp(t, "in the firewall of guest 201, .* could load no rules", s.tasks(0, "plan", plainFirewall))
 		s.tasks(0, "apply", guest("201", "udp")+plainFirewall)
@@ -216,7 +216,7 @@ func TestCheckedMeansThatTheNodeHasLoadedTheRules(t *testing.T) {
 		// The plan takes this for an alternative name. Only the node knows better.
 		long := taskOf("firewall", "n", `node = "pve2"`, "rule {", `action = "accept"`, `interface = "enp1s0f0np0v12345"`, "}")
 		out := s.tasks(engine.ExitFailed, "apply", long)
-		require.Contains(t, out, "was reverted, and the old state is back")
+		require.Contains(t, out, "was reverted to the previous state")
 		require.Contains(t, out, "must be shorter than IFNAMSIZ (15) in the rule -A PVEFW-HOST-IN -i enp1s0f0np0v12345")
 
 		const cause = `unknown option "--dport" in the rule -A tap202i0-IN -p udplite`
@@ -228,13 +228,13 @@ func TestCheckedMeansThatTheNodeHasLoadedTheRules(t *testing.T) {
 
 		breakGuest("201")
 		breakGuest("202")
-		require.Contains(t, s.tasks(engine.ExitFailed, "apply", guest("201", "tcp")), "the new file stays")
+		require.Contains(t, s.tasks(engine.ExitFailed, "apply", guest("201", "tcp")), "the new file was kept")
 		s.tasks(0, "apply", guest("201", "tcp")+guest("202", "tcp"))
 
 		s.shellOn("pve2", `printf '[RULES]\nIN ACCEPT -p udplite -dport 9\n' >/etc/pve/local/host.fw; sleep 11`)
 		require.Regexp(t, "the change was reverted: pve2: .* in the rule -A PVEFW-HOST-IN", s.tasks(engine.ExitFailed, "apply", guest("201", "udp")))
 		s.shell("grep -q 'p tcp' /etc/pve/firewall/201.fw")
-		require.Regexp(t, "the old state is back: pve2: .* in the rule -A PVEFW-HOST-IN", s.tasks(engine.ExitFailed, "apply", plainFirewall))
+		require.Regexp(t, "the previous state: pve2: .* in the rule -A PVEFW-HOST-IN", s.tasks(engine.ExitFailed, "apply", plainFirewall))
 		s.tasks(0, "apply", taskOf("firewall", "n", `node = "pve2"`))
 		s.shellOn("pve2", loaded)
 	})

@@ -77,7 +77,7 @@ func TestAFollowUpIsOwedUntilItHasSucceededOnce(t *testing.T) {
 				require.Equal(t, "00", s.reloads(), "a failure in between")
 
 				s.shellOn("pve2", "rm /run/stop")
-				require.Contains(t, s.apply(engine.ExitPartly), "still due: site/conf made a change")
+				require.Contains(t, s.apply(engine.ExitPartly), "still pending: site/conf made a change")
 				require.Equal(t, "10", s.reloads(), "its own failure")
 
 				s.shellOn("pve2", "rm /run/refuse")
@@ -112,7 +112,7 @@ func TestWhatIsOwed(t *testing.T) {
 		"a success that cannot be noted is told": func(s followUps) {
 			const breaks = `run = "cd /var/lib/pxrun/owed; for f in *.owed; do mkdir $${f%.owed}.paid; done"`
 			s.declareWith(`"1"`, strings.Replace(plain, reload, breaks, 1))
-			require.Contains(s.t, s.apply(0, "--limit", "pve1"), "its success cannot be noted")
+			require.Contains(s.t, s.apply(0, "--limit", "pve1"), "cannot record that the task succeeded")
 			s.shell("rm -r /var/lib/pxrun/owed")
 		},
 		"tags put it off": func(s followUps) {
@@ -176,7 +176,7 @@ func TestWhatIsOwed(t *testing.T) {
 			for _, node := range []string{"pve1", "pve2"} {
 				s.shellOn(node, "mkdir -p /var/lib/pxrun; touch /var/lib/pxrun/owed")
 			}
-			require.Contains(s.t, s.apply(engine.ExitFailed), "cannot be noted that site/reload must follow")
+			require.Contains(s.t, s.apply(engine.ExitFailed), "cannot record the pending follow-up task site/reload")
 			for _, node := range []string{"pve1", "pve2"} {
 				s.shellOn(node, "test ! -e /etc/app-a.conf; rm /var/lib/pxrun/owed")
 			}

@@ -24,11 +24,11 @@ func TestScenarioAdviceThatIsFollowedIsNotRefused(t *testing.T) {
 				at("sc", "b2") + jobTo("j", "sc"), "/cluster/backup/j", `"storage":"sc"`,
 			},
 			{
-				"", absent("storage", "sc"), "change the jobs first",
+				"", absent("storage", "sc"), "change the jobs that use the storage",
 				jobTo("j", "sb") + absent("storage", "sc"), "/cluster/backup/j", `"storage":"sb"`,
 			},
 			{
-				"", absent("storage", "sb"), "change the jobs first",
+				"", absent("storage", "sb"), "change the jobs that use the storage",
 				absent("backup_job", "j") + absent("storage", "sb"), "/cluster/backup", `[]`,
 			},
 			{"", jobTo("k", "sd"), "put a storage task before", at("sd", "sd") + jobTo("k", "sd"), "/cluster/backup/k", `"sd"`},

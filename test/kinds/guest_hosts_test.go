@@ -73,7 +73,7 @@ func TestTasksRunOnGuestsThatTheRunCreates(t *testing.T) {
 		group("{ web0 = 201, web9 = 209 }")
 		s.declare("task \"file\" \"motd\" {\n hosts = group.web\n path = \"/etc/motd\"\n content = \"new\"\n}")
 		out = s.expect(engine.ExitUnreachable, "plan", "site", "-i", s.dir)
-		require.Contains(t, out, `it is named "web1", not "web0"`)
+		require.Contains(t, out, `the guest is named "web1", not "web0"`)
 		require.Contains(t, out, "no such guest")
 	})
 }
@@ -183,7 +183,7 @@ func TestAGuestThatReportsTheAddressOfAnotherIsRefused(t *testing.T) {
 			s.lab.Machine(name).SetInterfaces(other.Interfaces())
 		}
 		out := s.expect(engine.ExitUnreachable, "apply", "site", "--auto-approve", "-i", s.dir)
-		require.Contains(t, out, "it reports 192.0.2.50: the machine there does not have the guest's MAC address")
+		require.Contains(t, out, "it reports 192.0.2.50: the host at this address does not have the guest's MAC address")
 		s.requireMotd("1")
 	})
 }

@@ -71,7 +71,7 @@ func TestACreationWhoseTaskIsLostIsRepeated(t *testing.T) {
 		require.NoError(t, err)
 		code, out := s.run("apply", "site", "--auto-approve", "-i", s.dir)
 		require.Zero(t, code, out)
-		require.Contains(t, out, "removed the half-made")
+		require.Contains(t, out, "removed the incomplete")
 		s.shell("grep -q base-1000-disk-0 /etc/pve/qemu-server/1000.conf")
 
 		// The clone of a container has locked its source too.
@@ -80,7 +80,7 @@ func TestACreationWhoseTaskIsLostIsRepeated(t *testing.T) {
 		s.declare("task \"container\" \"copy\" {\nid = 301\nnode = \"pve1\"\nclone = 300\nfull = true\n}")
 		_, err = s.lab.AddFault(lab.Fault{Kind: "fail", Target: "pve1", Phase: "guest:worker"})
 		require.NoError(t, err)
-		require.Contains(t, s.expect(0, "apply", "site", "--auto-approve", "-i", s.dir), "removed the half-made ct 301")
+		require.Contains(t, s.expect(0, "apply", "site", "--auto-approve", "-i", s.dir), "removed the incomplete ct 301")
 		s.shell("cd /etc/pve/lxc; grep -q ^rootfs 301.conf && ! grep ^lock 300.conf 301.conf")
 	})
 }

@@ -12,7 +12,7 @@ func TestALineWaitsForTheGuestsNextStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSiteOf(t, 0, 2)
 		defer s.close()
-		const waits = "guest 300 still runs with its configuration from before"
+		const waits = "guest 300 still runs with its old configuration, so the changed"
 		apply := func(line string) string {
 			s.declare(`task "line" "l" {
   hosts = [cluster.lab.pve2]

@@ -145,7 +145,7 @@ func TestWhatEndsALoginUnforeseenIsReverted(t *testing.T) {
 				defer s.close()
 				s.declare(c.task)
 				out := strings.Join(strings.Fields(s.expect(engine.ExitFailed, "apply", "site", "--auto-approve", "-i", s.dir)), " ")
-				require.Contains(t, out, "the old state is back")
+				require.Contains(t, out, "the previous state")
 				require.Contains(t, out, c.saw)
 				s.shell(c.after)
 				s.loginsWork()

@@ -58,7 +58,7 @@ func TestAfterARevertTheKernelIsAsItWas(t *testing.T) {
 				t.Log(c.File, c.ByHand, c.Blocks)
 				s.shell("cat >/etc/network/interfaces <<E\n" + c.File + "E\nifreload -a\n" + c.ByHand)
 				before := s.kernel()
-				require.Contains(t, s.network(engine.ExitFailed, "apply", c.Blocks), "the old state is back")
+				require.Contains(t, s.network(engine.ExitFailed, "apply", c.Blocks), "the previous state")
 				require.Equal(t, before, s.kernel())
 			})
 		})
@@ -76,7 +76,7 @@ func TestWhatARevertLeavesIsNamedUntilItIsGone(t *testing.T) {
 		const left = "eno1 still has the address 10.9.0.1/24"
 		out := s.network(engine.ExitFailed, "apply", strayAddress)
 		require.Contains(t, out, "The revert could not be verified: pve1: "+left)
-		require.NotContains(t, out, "was reverted, and the old state is back")
+		require.NotContains(t, out, "was reverted to the previous state")
 		require.Contains(t, s.network(0, "plan", strayAddress), left)
 		s.shell("/usr/sbin/ip addr del 10.9.0.1/24 dev eno1")
 		require.NotContains(t, s.network(0, "plan", strayAddress), "reverted")
@@ -106,7 +106,7 @@ func TestASlowReloadDoesNotHoldTheRevertUp(t *testing.T) {
 			chmod 755 /usr/local/sbin/ifreload`)
 		boot, before := s.lab.Machine("pve1").BootID(), s.kernel()
 		require.Contains(t, s.network(engine.ExitFailed, "apply", strayAddress, "--limit", "pve1"),
-			"the old state is back")
+			"the previous state")
 		require.Equal(t, boot, s.lab.Machine("pve1").BootID(), "the node was fenced")
 		require.Equal(t, before, s.kernel())
 	})
@@ -132,7 +132,7 @@ func TestALargerMTUIsProvedBetweenTheNodes(t *testing.T) {
 						return
 					}
 					out := s.network(engine.ExitPartly, "apply", jumbo)
-					require.Contains(t, out, "the old state is back: packets of 9000 bytes do not get from 192.0.2.12 to 192.0.2.11")
+					require.Contains(t, out, "the previous state: packets of 9000 bytes do not get from 192.0.2.12 to 192.0.2.11")
 					for _, node := range []string{"pve2", "pve3"} {
 						s.shellOn(node, "ip link >/root/links; ! grep 9000 /root/links")
 					}
@@ -182,7 +182,7 @@ func TestGuestsWithATagAreNamedBeforeTheyLoseTheirUplink(t *testing.T) {
 		s.network(0, "apply", "bridge \"vmbr2\" {\nports = [\"eno4\"]\nvlan_aware = true\n}")
 		s.shell("qm set 100 --net0 virtio,bridge=vmbr2,tag=10; qm start 100")
 		out := s.network(engine.ExitRefused, "plan", `interface "eno4" { options = { bridge-access = 9 } }`)
-		require.Contains(t, out, "vmbr2 no longer carries the VLAN 2; running guests use it: 100")
+		require.Contains(t, out, "vmbr2 would no longer carry the VLAN 2; running guests use it: 100")
 	})
 }
 

@@ -82,7 +82,7 @@ task "network" "nodes" {
   }
 }`)
 		out := s.expect(engine.ExitFailed, "apply", "site", "--auto-approve", "-i", s.dir)
-		require.Contains(t, out, "the old state is back")
+		require.Contains(t, out, "the previous state")
 		require.NotContains(t, out, "half done")
 		require.Contains(t, out, "Not done:\n  nodes  pve1, pve2: change vmbr0")
 		s.shell("cmp /root/interfaces /etc/network/interfaces; cmp /root/hosts /etc/hosts; ping -c 1 192.0.2.12")
@@ -135,12 +135,12 @@ func TestADeadGatewayIsRevertedAndGuestsKeepTheirVLANs(t *testing.T) {
 		}
 		const wrong, aware = `gateway = "192.0.2.77"`, "vlan_aware = true\n"
 		apply(0, aware+`vlans = ["10", "20-30"]`, "")
-		require.Contains(t, apply(engine.ExitFailed, wrong, ""), "the gateway 192.0.2.77 does not answer a ping")
+		require.Contains(t, apply(engine.ExitFailed, wrong, ""), "the gateway 192.0.2.77 does not respond to ping")
 		s.shell("ip route | grep 'via 192.0.2.1 '")
 		apply(0, wrong, `allow = ["gateway:192.0.2.77"]`)
 
 		s.shell("qm set 100 --net0 virtio,bridge=vmbr0,tag=25; qm start 100")
-		require.Contains(t, apply(engine.ExitRefused, aware+`vlans = ["10-24"]`, ""), "vmbr0 no longer carries the VLAN 25")
+		require.Contains(t, apply(engine.ExitRefused, aware+`vlans = ["10-24"]`, ""), "vmbr0 would no longer carry the VLAN 25")
 		apply(0, aware+`vlans = ["10-40"]`, "")
 
 		// An edit by hand that nobody has reloaded is drift, although the plan refuses to work on top of it.

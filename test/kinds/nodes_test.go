@@ -61,7 +61,7 @@ qm set 301 --scsi1 local-zfs:1`)
 		require.Contains(t, out, "301.conf /etc/pve/nodes/pve3/qemu-server/301.conf")
 		require.NotContains(t, out, "303.conf /etc/pve/nodes/")
 		s.withFault(lab.Fault{Kind: "fail", Target: "pve3", Match: "^zfs list", Value: "pool I/O is suspended", Every: true})
-		require.Regexp(t, `pve3: its replicas cannot be listed.*pool I/O is suspended`, replace(6))
+		require.Regexp(t, `pve3: cannot list the replicas on this node.*pool I/O is suspended`, replace(6))
 	})
 }
 
@@ -78,7 +78,7 @@ pvesm add nfs nas --server 192.0.2.12 --export /export --content images; qm crea
 		require.Regexp(t, `vm 303.* runs from nas:303/\S+, which this node serves`, out)
 		s.shell("pvesm set claimed --shared 0; qm stop 303; sleep 30")
 		out = replace(0)
-		require.Contains(t, out, "it is the server of storage nas")
+		require.Contains(t, out, "the node is the server of storage nas")
 		require.Contains(t, out, "their only copy: local-lvm:vm-999-disk-0\n")
 		require.Contains(t, out, "their only copy: local:backup/vzdump-qemu-301-")
 		require.NotContains(t, out, "vm-302-disk-0")
@@ -97,7 +97,7 @@ func TestAGuestThatLeftADeadNodeWithoutItsDiskIsNamed(t *testing.T) {
 		for _, out := range []string{replacing, s.expect(0, "plan", s.dir)} {
 			require.Contains(t, out, "the only copy of claimed:300/")
 			require.Contains(t, out, "the only copy of local-lvm:vm-302-disk-0")
-			require.Contains(t, out, "its storages cannot be read")
+			require.Contains(t, out, "the node's storages cannot be read")
 			require.NotContains(t, out, "claimed:301/")
 		}
 	})
@@ -111,14 +111,14 @@ func TestScenarioARemovedNodeDoesNotTakeCephsDataUnseen(t *testing.T) {
 		<-time.After(time.Minute)
 		s.declare(fmt.Sprintf(removePve2, ""))
 		out := s.expect(0, "plan", s.dir)
-		require.Regexp(t, `osd\.\d is in Ceph's maps`, out)
+		require.Regexp(t, `osd\.\d is still in Ceph's maps`, out)
 		for _, left := range []string{"the CRUSH map has the host pve2", "mon.pve2", "mgr.pve2"} {
 			require.Contains(t, out, left)
 		}
 		s.shell("ceph osd pool set vm min_size 3")
 		require.Contains(t, s.expect(6, "plan", s.dir), "abandon_osds = [")
 		s.declare(fmt.Sprintf(removePve2, "abandon_osds = [0, 1, 2]"))
-		require.Contains(t, s.expect(0, "plan", s.dir), "perhaps the only copy of Ceph's data")
+		require.Contains(t, s.expect(0, "plan", s.dir), "the node may have the only copy of Ceph's data")
 		s.strike("ceph-hang", "pve1")
 		s.strike("ceph-hang", "pve3")
 		require.Contains(t, s.expect(6, "plan", s.dir), `allow = ["ceph_unknown"]`)

@@ -227,7 +227,7 @@ func TestASiteLeavesAloneWhatAProcedureHolds(t *testing.T) {
 		for _, c := range []struct{ file, record, touch, says, left string }{
 			{
 				power.File, "5 stopped pve1 open\n5 onboot vm:210 open\n", "qm stop 210; qm set 210 --onboot 0",
-				"until pxrun apply cluster_start", "status: stopped 0 1",
+				"(start it with pxrun apply cluster_start", "status: stopped 0 1",
 			},
 			{
 				drainrecord.File, `{"run":"r1","node":"pve1","onboot_off":["vm:210"]}`, "qm stop 210; qm set 210 --onboot 0",

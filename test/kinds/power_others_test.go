@@ -71,7 +71,7 @@ func TestANodeThatIsLeftOnFailsTheStop(t *testing.T) {
 	onPlant(t, 2, nil, func(p *plant) {
 		p.write("site.hcl", strings.Replace(p.inventory, `node "pve2"`, `# node "pve2"`, 1))
 		out := p.apply(engine.ExitPartly, "cluster_stop", "deadline=1m")
-		require.Contains(p.t, out, "no order to power off has reached pve2")
+		require.Contains(p.t, out, "the power-off command did not reach pve2")
 		require.NotContains(p.t, out, "stopped hard", "guests outlast their share, but not the time of all")
 		p.offBy(time.Now().Add(time.Minute), "pve2")
 		p.switchOn("pve1")
@@ -83,18 +83,18 @@ func TestANodeThatIsLeftOnFailsTheStop(t *testing.T) {
 func TestScenarioADeadlineMeetsOtherWork(t *testing.T) {
 	stop := []string{"apply", "cluster_stop", "--arg", "deadline=5m"}
 	for name, story := range map[string]func(p *plant, limit time.Time){
-		"a node restarts with its order": func(p *plant, limit time.Time) {
+		"a node reboots with its order": func(p *plant, limit time.Time) {
 			p.fault(lab.Fault{Kind: "guest-deaf", Value: "100"})
 			defer time.AfterFunc(10*time.Second, func() { p.lab.Machine("pve2").Shutdown(true) }).Stop()
 			p.apply(0, "cluster_stop", "deadline=5m")
 			p.offBy(limit)
 		},
-		"a node restarts as the run ends": func(p *plant, limit time.Time) {
+		"a node reboots as the run ends": func(p *plant, limit time.Time) {
 			p.restartAfter(100, "pve2")
-			require.Contains(p.t, p.apply(0, "cluster_stop", "deadline=5m"), "pve2 has restarted during the stop")
+			require.Contains(p.t, p.apply(0, "cluster_stop", "deadline=5m"), "pve2 rebooted during the stop")
 			p.offBy(limit)
 		},
-		"a node restarts as a planned stop ends": func(p *plant, _ time.Time) {
+		"a node reboots as a planned stop ends": func(p *plant, _ time.Time) {
 			p.shellOn("pve2", "qm set 101 --onboot 0; qm set 103 --onboot 0")
 			p.restartAfter(100, "pve2")
 			require.Contains(p.t, p.apply(engine.ExitPartly, "cluster_stop"), "pve2 is restarting")
@@ -128,7 +128,7 @@ func TestScenarioADeadlineMeetsOtherWork(t *testing.T) {
 		},
 		"the state folder cannot be written": func(p *plant, limit time.Time) {
 			require.NoError(p.t, os.WriteFile(p.state(), nil, 0o600))
-			_, rest, found := strings.Cut(p.apply(0, "cluster_stop", "deadline=5m"), "going on with the journal in ")
+			_, rest, found := strings.Cut(p.apply(0, "cluster_stop", "deadline=5m"), "continuing with the journal in ")
 			require.True(p.t, found)
 			spare, _, _ := strings.Cut(rest, ":")
 			require.Contains(p.t, spare, "pxrun-state-")

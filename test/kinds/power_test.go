@@ -205,7 +205,7 @@ if grep -s stopped /etc/pve/ha/resources.cfg; then exit 1; fi`)
 
 func TestAPlannedStopAndStartKeepTheOrder(t *testing.T) {
 	onPlant(t, 4, []fitting{withCeph, withHA}, func(p *plant) {
-		require.Contains(p.t, p.apply(0, "cluster_start"), "no stop is on record")
+		require.Contains(p.t, p.apply(0, "cluster_start"), "no shutdown record was found on")
 		p.expect(engine.ExitInvalid, "apply", "cluster_stop", "-i", p.dir) // nobody can approve
 		p.shell("for n in 2 3 4; do echo wakeonlan: bc:24:11:00:00:0$n >/etc/pve/nodes/pve$n/config; done")
 		boot, err := p.lab.Machine("pve2").FS.ReadFile("/proc/sys/kernel/random/boot_id")
@@ -235,11 +235,11 @@ func TestADeadlineIsKept(t *testing.T) {
 		p.gate("stuck", `self:run("sleep 9999", {changes = false})`, `limit = "1h"`)
 		limit := time.Now().Add(4 * time.Minute)
 		out := p.apply(0, "cluster_stop", "deadline=4m")
-		require.Contains(p.t, out, `pve1: going on, although the gate "behind" is closed: retry: the replica is behind`)
-		require.Contains(p.t, out, `pve1: going on, although the gate "stuck" is closed: no answer within 5s`)
+		require.Contains(p.t, out, `pve1: continuing although the gate "behind" is closed: retry: the replica is behind`)
+		require.Contains(p.t, out, `pve1: continuing although the gate "stuck" is closed: no response within 5s`)
 		require.Regexp(p.t, `vm 102 .* was stopped hard`, out)
 		require.Equal(p.t, 1, strings.Count(out, "stopped hard"))
-		require.Regexp(p.t, `going on, although ct 105 .* backup`, out)
+		require.Regexp(p.t, `continuing although ct 105 .* backup`, out)
 		require.Equal(p.t, map[int][]string{106: {"pve1"}}, p.lab.Guests().Places(), "its own guest outlasts the run")
 		p.offBy(limit)
 		p.inOrder("-105", "-101", "-100", "-102", "-106", "-pve1") // the deaf guest has had all the time there was
@@ -249,7 +249,7 @@ func TestADeadlineIsKept(t *testing.T) {
 		require.Equal(p.t, map[int][]string{101: {"pve2"}, 102: {"pve3"}, 104: {"pve2"}}, p.lab.Guests().Places())
 		_, status := p.run("status", "-i", p.dir)
 		require.Contains(p.t, status, "pxrun apply cluster_start")
-		require.Contains(p.t, p.apply(0, "cluster_start"), "the stop has cut off vm 102")
+		require.Contains(p.t, p.apply(0, "cluster_start"), "the cluster stop forced vm 102")
 		p.asBefore()
 	})
 }
@@ -263,7 +263,7 @@ func TestScenarioNothingHoldsUpADeadline(t *testing.T) {
 		code   int
 	}{
 		"Ceph hangs":    {faults: []lab.Fault{{Kind: "hang", Match: `^\S*ceph `, Every: true}}, with: []fitting{withCeph}, says: "Ceph"},
-		"a login hangs": {faults: []lab.Fault{{Kind: "sshd-hang", Target: "pve1"}}, says: "no order to power off", stays: []string{"pve1"}, code: engine.ExitPartly},
+		"a login hangs": {faults: []lab.Fault{{Kind: "sshd-hang", Target: "pve1"}}, says: "the power-off", stays: []string{"pve1"}, code: engine.ExitPartly},
 		"no quorum": {faults: []lab.Fault{
 			{Kind: "partition", Value: "pve1|pve2|pve3", After: 12 * time.Second}, {Kind: "guest-deaf", Value: "105"},
 		}, with: []fitting{withHA}, says: "no node has quorum"},
@@ -282,13 +282,13 @@ func TestScenarioNothingHoldsUpADeadline(t *testing.T) {
 				limit := time.Now().Add(3 * time.Minute)
 				out := p.apply(c.code, "cluster_stop", "deadline=3m")
 				require.Contains(p.t, out, c.says)
-				require.NotContains(p.t, out, "has restarted during", "no watchdog may fire")
+				require.NotContains(p.t, out, "rebooted during", "no watchdog may fire")
 				p.offBy(limit, c.stays...)
 				for _, id := range ids {
 					require.NoError(p.t, p.lab.ClearFault(id))
 				}
 				p.switchOn(p.nodes...)
-				require.Equal(p.t, len(c.stays) > 0, strings.Contains(p.apply(0, "cluster_start"), "pve1 did not answer when the stop began"))
+				require.Equal(p.t, len(c.stays) > 0, strings.Contains(p.apply(0, "cluster_start"), "pve1 did not respond when the cluster stop started"))
 				p.asBefore()
 			})
 		})
@@ -303,7 +303,7 @@ func TestNodesFinishWithoutTheController(t *testing.T) {
 		p.write("notify.hcl", "secret \"chat\" { env = \"CHAT\" }\nnotify \"chat\" { url = secret.chat }\n")
 		p.env = []string{"CHAT=ntfy://chat.invalid/ops"}
 		out := p.apply(engine.ExitPartly, "cluster_stop", "deadline=2m")
-		require.Contains(p.t, out, "pve1 took its order and no longer answers")
+		require.Contains(p.t, out, "pve1 accepted the power-off command and is now unreachable")
 		require.Regexp(p.t, `Failed: 1 change made on 1 host\. (?s:.*)Not done:\n.* confirm that pve1 is going to power off\n\n`, out)
 		for _, text := range []string{out, p.sent.String(), p.expect(0, "report")} {
 			require.Contains(p.t, text, "pxrun apply cluster_start")
@@ -361,7 +361,7 @@ func TestScenarioANodeStaysDead(t *testing.T) {
 		require.Equal(p.t, []string{"101", "102", "104", "106", "pve1", "pve2"}, p.there())
 		p.switchOn("pve3")
 		p.pass(2 * time.Minute)
-		require.Contains(p.t, p.apply(0, "cluster_start"), "no stop is on record")
+		require.Contains(p.t, p.apply(0, "cluster_start"), "no shutdown record was found on")
 	})
 }
 

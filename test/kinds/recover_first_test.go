@@ -49,7 +49,7 @@ func TestScenarioTheFirstPlanOfARecoveryReadsEveryStorage(t *testing.T) {
 		for i := range 4 {
 			require.Regexp(t, fmt.Sprintf(`on storage s%d, vm 40%[1]d.* has a backup`, i), plan)
 		}
-		require.Contains(t, plan, "prunes by itself")
+		require.Contains(t, plan, "prunes backups on its own")
 		require.NotContains(t, plan, "cannot be")
 		require.Empty(t, s.lab.Writes())
 		require.NotContains(t, s.shell("cat /proc/mounts"), "192.0.2.23")

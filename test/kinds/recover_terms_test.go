@@ -30,7 +30,7 @@ func TestNothingStartsAGuestFromAfterTheAttack(t *testing.T) {
 		s.shellOn(node, "ha-manager remove vm:210; qm stop 210; qm set 210 --protection 0; qm destroy 210")
 		s.shell("sleep 301") // the bridges forget its address
 		require.NoError(t, os.RemoveAll(s.state()))
-		require.Contains(t, s.do(0, "apply recover"), "keeps the terms")
+		require.Contains(t, s.do(0, "apply recover"), "uses saved settings from")
 		require.NotContains(t, s.guestFile(210), "cores: 2")
 		require.Contains(t, s.running(), "210")
 		s.do(0, "apply recover_complete")
@@ -53,7 +53,7 @@ func TestTermsComeFirstAndSurvivingVolumesStay(t *testing.T) {
 		s.shell("qm create 210 --scsi0 local-lvm:1; rm /etc/pve/qemu-server/210.conf")
 
 		out := s.do(0, "apply recover", "old_is_off=true", "guests=[210]")
-		require.Regexp(t, `(?s)keep these terms.*storage site/pbs.*restore vm 210.*Apply recover`, out, "in one plan")
+		require.Regexp(t, `(?s)keep these settings.*storage site/pbs.*restore vm 210.*Apply recover`, out, "in one plan")
 
 		out = s.do(engine.ExitPartly, "apply recover", "before=1999-12-31 12:00", `tags=["db"]`)
 		require.Contains(t, out, "all its backups are from after")

@@ -146,8 +146,8 @@ func TestARecoveryBringsBackAllAndGuardsTheBackupsUntilItIsComplete(t *testing.T
 		require.Contains(t, s.do(0, "plan recover"), "vm 210 (db) has a backup of 1999-12-31 00:00 UTC (1 GiB)")
 
 		out := s.do(0, "apply recover", "old_is_off=true")
-		require.Regexp(t, `restore vm 210 \(db\) on pve. from its backup of 1999-12-31 00:00 UTC \(1 GiB\)`, out)
-		require.Contains(t, out, "vm 400 (scratch) comes back without the data of scsi1")
+		require.Regexp(t, `restore vm 210 \(db\) on pve. from the backup created at 1999-12-31 00:00 UTC \(1 GiB\)`, out)
+		require.Contains(t, out, "vm 400 (scratch) is restored without the data of scsi1")
 		require.Contains(t, out, "the restores take about")
 		require.Contains(t, out, "then run pxrun apply recover_complete")
 		require.ElementsMatch(t, []string{"210", "300"}, strings.Fields(s.running()))
@@ -216,10 +216,10 @@ func TestARecoveryTakesChosenGuestsAndLeadsThemElsewhere(t *testing.T) {
 		require.Regexp(t, `(?s)mp0: slow:.*mp1: /srv,.*bridge=vmbr0.*BC:24:11:00:03:00.*rootfs: local-lvm:`, s.guestFile(300))
 		require.Regexp(t, `scsi0: local-lvm:.*\nscsi1: slow:`, s.guestFile(400))
 		require.Empty(t, s.guestFile(210), "neither restored, nor made blank")
-		require.Contains(t, s.do(engine.ExitRefused, "apply recover_complete"), "vm 210 (db), which is still lost")
+		require.Contains(t, s.do(engine.ExitRefused, "apply recover_complete"), "vm 210 (db), which has not been recovered")
 
 		s.backUp(storage.Backup{Kind: "vm", ID: 210, Config: databaseConfig}, 1)
-		require.Contains(t, s.do(engine.ExitPartly, "apply recover", `pools=["production"]`), "has got a backup since the recovery began")
+		require.Contains(t, s.do(engine.ExitPartly, "apply recover", `pools=["production"]`), "a new backup of the guest was created after the recovery started")
 		s.do(0, "apply recover", "guests=[210]")
 		require.Contains(t, s.running(), "210")
 	})
@@ -260,7 +260,7 @@ func TestARecoveryAsksWhetherTheOriginalsAreOff(t *testing.T) {
 	recoverySite(t, func(s *site) {
 		code, out := s.rejecting("apply recover")
 		require.NotZero(t, code, out)
-		require.Contains(t, out, "Are the old cluster and the originals of these guests off")
+		require.Contains(t, out, "Are the old cluster and the original guests powered off")
 		require.Contains(t, out, "rejected by ann")
 		require.Empty(t, s.guestFile(210)+s.guestFile(300))
 	})

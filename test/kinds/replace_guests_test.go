@@ -31,18 +31,18 @@ ha-manager add vm:302 --state stopped; ha-manager rules add node-affinity home -
 		out := s.expect(6, args...)
 		require.NotContains(t, out, "guests =")
 		require.Contains(t, out, "--arg policy=migrate_with_disks")
-		require.Contains(t, out, "shut it down yourself")
+		require.Contains(t, out, "shut the guest down manually")
 		args = append(args, "--arg", "policy=migrate_with_disks")
 		s.shell("pvesh create /nodes/pve2/qemu/300/status/shutdown")
 		<-time.After(time.Minute)
 
 		out = s.expect(6, args...)
 		require.Regexp(t, `fix: +remove the devices`, out)
-		require.Contains(t, out, "HA rule home leaves it no other node")
+		require.Contains(t, out, "HA rule home does not allow any other node")
 		s.shell("sed -i /^usb0/d /etc/pve/nodes/pve2/qemu-server/300.conf; ha-manager rules set node-affinity home --nodes pve2,pve3")
 
 		out = s.expect(5, args...)
-		require.Contains(t, out, "6 tasks, from site/form on: a plan")
+		require.Contains(t, out, "6 tasks, starting with task site/form, will be planned")
 		moves := plannedTarget.FindAllStringSubmatch(out, -1)
 		require.GreaterOrEqual(t, len(moves), 2)
 		for _, m := range moves {

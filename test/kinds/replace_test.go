@@ -173,7 +173,7 @@ var (
 	failures   = regexp.MustCompile(`"error":"(\\.|[^"])*"`)
 )
 
-const installNow = "install Proxmox VE on it now"
+const installNow = "install Proxmox VE on the new machine now"
 
 // The founder is replaced while it runs. The run is cut after every change, and two controllers take turns.
 func TestScenarioReplacementIsCutAfterEveryChange(t *testing.T) {
@@ -231,7 +231,7 @@ func TestScenarioReplacementIsCutAfterEveryChange(t *testing.T) {
 		require.NotContains(t, s.expect(0, "release", "-i", s.dir), "pve1")
 
 		out := s.expect(6, "apply", "replace_node", "--arg", "node=pve1", "--auto-approve", "-i", s.dir)
-		require.Contains(t, out, "has replaced it already")
+		require.Contains(t, out, "has already replaced this node")
 		require.Contains(t, s.expect(0, "plan", "replace_node", "--arg", "node=pve1", "--arg", "again="+fingerprint, "-i", s.dir), "power pve1 off")
 	})
 }

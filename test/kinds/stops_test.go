@@ -37,7 +37,7 @@ func TestARunThatMeetsAnEarlierShutdownWaitsForIt(t *testing.T) {
 	onPlant(t, 2, []fitting{withHA}, func(p *plant) {
 		p.cutInShutdown()
 		out := p.expect(engine.ExitPartly, "resume", "--auto-approve", "-i", p.dir)
-		require.Contains(t, out, "has not shut down and still runs")
+		require.Contains(t, out, "has not shut down and is still running")
 		p.requireHA("started")
 		p.shell("qm status 102 | grep running; test ! -e /etc/pve/priv/pxrun-shutdown-102")
 	})
@@ -67,7 +67,7 @@ func TestAFailedMoveOfTheHAManagerFailsTheTask(t *testing.T) {
   resources = ["vm:102"]
   nodes     = { pve2 = 1 }
 }`)
-		require.Regexp(t, `failed to move vm 102.* from pve1 to pve2(?s:.*)no room`, p.apply(engine.ExitFailed, "site"))
+		require.Regexp(t, `failed to migrate vm 102.* from pve1 to pve2(?s:.*)no room`, p.apply(engine.ExitFailed, "site"))
 		p.shell("qm status 102 | grep running")
 		mend()
 		p.pass(15 * time.Second)

@@ -34,7 +34,7 @@ func (n *night) hasManager(host, version string) bool {
 func TestAfterWaitsUntilStagingHasBeenGreenForItsDays(t *testing.T) {
 	at(t, "2027-01-09 23:54", func(t *testing.T, n *night) {
 		n.stagingAndProduction()
-		require.Contains(t, n.ends("prod", "skipped").Reason, "has succeeded only since")
+		require.Contains(t, n.ends("prod", "skipped").Reason, "has not ended; it started")
 		require.True(t, n.hasManager("prod1", "9.1.8"))
 		n.ends("prod", "skipped", "changed")
 		require.True(t, n.hasManager("prod1", "9.1.9"))

@@ -42,7 +42,7 @@ func TestADifferenceIsReportedOnceAndOnceMoreWhenItIsGone(t *testing.T) {
 		n.edit("b", "edited")
 		n.skipTo("2027-01-10 02:10")
 		n.ends("nightly", "ok", "ok")
-		n.received("pager", `found drift\n/srv/b [^\n]*\nNothing was changed. Now: 2 differences`)
+		n.received("pager", `found drift\n/srv/b [^\n]*\nNothing was changed. Current state: 2 differences`)
 
 		n.edit("a", "wanted")
 		n.skipTo("2027-01-10 02:20")
@@ -139,7 +139,7 @@ func TestAFindingIsReportedOnceAndOnceMoreWhenItIsGone(t *testing.T) {
 		require.NoError(t, fs.WriteFile(debt, []byte(`{"token":"T","step":"site/conf","host":"pve3"}`+"\n"), 0o600))
 		n.servers("ann", "bob")
 		n.ends("nightly", "ok")
-		n.received("pager", `found drift\nNot in effect: pve3: still due[^\n]*\nNothing was changed. Now: 1 finding`)
+		n.received("pager", `found drift\nNot in effect: pve3: still due[^\n]*\nNothing was changed. Current state: 1 finding`)
 		n.skipTo("2027-01-10 02:10")
 		n.ends("nightly", "ok", "ok")
 		n.received("pager")

@@ -93,7 +93,7 @@ func TestAnIncidentInTheSoakOutlastsARoundThatInstallsNothing(t *testing.T) {
 		n.pass(12 * time.Minute)
 		require.Equal(t, []string{"staging1"}, n.having("9.1.9"))
 		message := n.paged()
-		require.Regexp(t, `(?s)staging1: it booted without a shutdown.*2027.*staging1 got pve-manager 9.1.9`, message)
+		require.Regexp(t, `(?s)staging1: the node booted without a clean shutdown.*2027.*staging1 got pve-manager 9.1.9`, message)
 		require.Contains(t, ann.must("schedule", "list"), toAccept)
 
 		ann.stops(n.after(toAccept, message)[1:]...) // nobody answers the question: the schedule goes on by itself
@@ -188,7 +188,7 @@ func TestADisabledFirstWaveIsRunByHand(t *testing.T) {
 		n.fleet()
 		n.schedule("weekly", "up", "0 3 1 1 *", `enabled = cluster.name != "staging"`)
 		ann := n.laptop("ann")
-		ann.types("To go on now", ann.must("schedule", "list"))
+		ann.types("To continue now", ann.must("schedule", "list"))
 		require.Equal(t, n.hosts, n.having("9.1.9"))
 	})
 }
@@ -206,7 +206,7 @@ func TestOnlyAReplacedPackageEndsASoak(t *testing.T) {
 		n.publish("pve-manager=9.1.10")
 		ann.must("apply", "replace", "--auto-approve")
 		out := ann.stops("schedule", "run", "weekly.west", "--auto-approve")
-		require.Contains(t, ann.types("To begin a new round", out), "(now pve-manager 9.1.10)")
+		require.Contains(t, ann.types("To start a new round", out), "(now pve-manager 9.1.10)")
 		require.Equal(t, n.hosts, n.having("9.1.10"))
 	})
 }
@@ -253,8 +253,8 @@ func TestWavesOnAnotherReleaseOrRepository(t *testing.T) {
 		n.cluster("staging", 1, "pve-manager=9.1.10")
 		n.site += "wave \"first\" { clusters = cluster.staging }\nwave \"rest\" { clusters = \"*\" }\n"
 		out := n.laptop("ann").must("apply", "rolling_upgrade", "--cluster", "*", "--auto-approve")
-		require.Contains(t, out, "of another release")
-		require.Contains(t, out, "uses another repository")
+		require.Contains(t, out, "from a different release")
+		require.Contains(t, out, "uses a different repository")
 		require.True(t, n.hasManager("east1", "9.1.9") && n.hasManager("west1", "8.4.15"))
 	})
 }

@@ -199,7 +199,7 @@ func TestScenarioARunSurvivesAPowerCutOfTheNodeThatHoldsIt(t *testing.T) {
 		n.ends("nightly", "failed")
 		require.Equal(t, []string{"pve2", "pve3"}, n.having("9.1.8"), "the power cut is an incident")
 		require.False(t, n.drained("pve1"), "the takeover finishes the node that was begun")
-		require.Contains(t, n.paged(), "pve3: it booted without a shutdown")
+		require.Contains(t, n.paged(), "pve3: the node booted without a clean shutdown")
 		n.laptop("ann").must("resume", "--auto-approve", "--arg", `accept_incidents=["boot:pve3"]`)
 		for _, node := range n.hosts {
 			require.False(t, n.hasManager(node, "9.1.8") || n.drained(node), node)
@@ -214,7 +214,7 @@ func TestScenarioAnUpgradeTypedOnANodeContinuesAfterItsReboot(t *testing.T) {
 		code, out := m.typed(typedUpgrade...)()
 		require.Equal(t, 8, code, out)
 		require.Contains(t, out, "pxrun runs on pve1")
-		require.Contains(t, out, "To follow it once this machine is back: pxrun runs follow")
+		require.Contains(t, out, "To follow the run after this machine has rebooted: pxrun runs follow")
 		require.NotRegexp(t, "cancelled|interrupted", out)
 		require.False(t, n.hasManager("pve2", "9.1.8") || n.hasManager("pve3", "9.1.8"), "its own node goes last")
 
@@ -313,7 +313,7 @@ func TestAGuestOfASingleNodeCanOnlyUpgradeItWithoutTheReboot(t *testing.T) {
 			code, out := m.run("plan", "rolling_upgrade", "--arg", "policy=shutdown", "--arg", policy)
 			require.Equal(t, 6, code, out)
 			require.Regexp(t, `(?s)pxrun itself runs in this guest.*pxrun init.*reboot=never`, out)
-			require.Contains(t, out, "onboot is off until pve1 is released for vm 112")
+			require.Contains(t, out, "onboot is off until pve1 returns to service (vm 112)")
 		}
 		code, out := m.typed("apply", "rolling_upgrade", "--auto-approve", "--arg", "reboot=never")()
 		require.Zero(t, code, out)

@@ -51,7 +51,7 @@ func (n *night) reject() {
 	n.t.Helper()
 	n.laptop("dee").must("approve", "--reject")
 	n.pass(15 * time.Second)
-	n.received("pager", "^.*rejected by dee.*resume to be asked again")
+	n.received("pager", "^.*rejected by dee.*resume to request approval again")
 }
 
 func TestARejectionBindsEveryWayOfRunningTheRunbookFromAnotherMachine(t *testing.T) {
@@ -78,7 +78,7 @@ func TestARejectionBindsEveryWayOfRunningTheRunbookFromAnotherMachine(t *testing
 				n.asked("needed before web2")
 				n.reject()
 				ways[1](n.laptop("bob"))
-				n.asked("needed before web1, web2; it lifts the rejection by dee")
+				n.asked("needed before web1, web2; approving overrides the rejection by dee")
 				require.Equal(t, "a,", n.marks())
 				n.laptop("dee").must("approve")
 				n.until(func() bool { return n.marks() == "a,a" })
@@ -96,7 +96,7 @@ func TestARejectionBindsAScriptThatTriesAgainButNoOtherRunbook(t *testing.T) {
 		ann.start("run", ann.script(`pcall(task, "a", {}) pcall(task, "a", {}) task("b", {})`), "--auto-approve")
 		n.asked("needed before web2")
 		dee.must("approve", "--reject")
-		n.asked("needed before web1, web2; it lifts the rejection by dee")
+		n.asked("needed before web1, web2; approving overrides the rejection by dee")
 		dee.must("approve", "--reject")
 		n.asked("needed before web2\n")
 		require.Equal(t, "ab,", n.marks())
@@ -120,7 +120,7 @@ func TestARejectionBindsTheResumeOfAnOlderRun(t *testing.T) {
 		n.asked("needed before pve2, pve3")
 		n.reject()
 		ann.start("resume", run, "--auto-approve")
-		n.asked("needed before pve3; it lifts the rejection by dee")
+		n.asked("needed before pve3; approving overrides the rejection by dee")
 		require.Empty(t, n.file("pve3", "/root/visits"))
 	})
 }

@@ -21,7 +21,7 @@ func TestAnApprovalThatNobodyGivesEndsAsSkipped(t *testing.T) {
 		n.received("chat", `needs an approval\n.*pxrun schedule approve nightly -i /`)
 		n.skipTo(sunday)
 		n.ends("nightly", "skipped")
-		n.received("chat", "nobody approved it")
+		n.received("chat", "nobody approved the run")
 		n.received("pager")
 		code, _ := n.laptop("cy").run("schedule", "approve", "nightly")
 		require.NotZero(t, code)

@@ -75,7 +75,7 @@ func TestAPolicyDoesNotPassToTheNextGuestWithItsID(t *testing.T) {
 				n.pass(time.Minute)
 				l := n.labOf("east1")
 				require.NoError(t, l.RemoveGuest("east1", 200))
-				require.Contains(t, ann.must("status"), "a policy names guest 200")
+				require.Contains(t, ann.must("status"), "a policy refers to guest 200")
 				next := guest.Spec{ID: 200, Type: "lxc", Running: true, Disks: []guest.Disk{{Storage: "san", SizeGiB: 8}}}
 				require.NoError(t, l.AddGuest(t.Context(), "east1", next))
 				out := ann.stops("apply", runbook, "--auto-approve")
@@ -91,7 +91,7 @@ func TestAPolicyDoesNotPassToTheNextGuestWithItsID(t *testing.T) {
 }
 
 func TestAnAcceptedOfflineNodeHoldsNoWave(t *testing.T) {
-	for name, offFirst := range map[string]bool{"it goes off in the soak": false, "it comes back in the soak": true} {
+	for name, offFirst := range map[string]bool{"it goes off in the soak": false, "it is back online in the soak": true} {
 		t.Run(name, func(t *testing.T) {
 			at(t, sunday, func(t *testing.T, n *night) {
 				n.cluster("staging", 3, "pve-manager=9.1.9")

@@ -210,7 +210,7 @@ func TestAControllerWithOtherFilesKeepsToTheAnswerAndIsReported(t *testing.T) {
 				n.pass(time.Minute)
 				n.skipTo("2027-01-10 16:00")
 				n.pass(time.Minute)
-				require.Regexp(t, `(?s)differ in this schedule.*bob@\S+ has failing`, ann.must("schedule", "list"))
+				require.Regexp(t, `(?s)have different definitions of this schedule.*bob@\S+ has failing`, ann.must("schedule", "list"))
 				require.Contains(t, strings.Join(n.inbox["pager"], "\n"), "differs between the machines that run it")
 			})
 		})

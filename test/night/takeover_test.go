@@ -225,7 +225,7 @@ func TestARejectionBindsTheNextFiringOnAnotherController(t *testing.T) {
 		ann.kill()
 		n.server("bob")
 		n.until(func() bool { return len(n.subjects("pager")) > 0 })
-		n.received("pager", "needed before pve1, pve2, pve3; it lifts the rejection by dee")
+		n.received("pager", "needed before pve1, pve2, pve3; approving overrides the rejection by dee")
 		require.Equal(t, "(),,", n.visits())
 		dee.must("approve")
 		n.ends("nightly", "failed", "changed")

@@ -142,8 +142,8 @@ func TestAFirstWaveThatDoesNotFitItsWindowIsReported(t *testing.T) {
 		n.server("ann")
 		n.pass(12 * time.Minute)
 		require.Len(t, n.having("9.1.9"), 1)
-		remedy := n.after("To go on now", n.paged())[1:]
-		n.received("pager", "Wave first and those after it wait: the window of cluster .* closed before it could start")
+		remedy := n.after("To continue now", n.paged())[1:]
+		n.received("pager", "Wave first and all later waves are on hold: the window of cluster .* closed before its upgrade could start")
 		n.controllers[0].run(append(remedy, "--auto-approve")...) // it ends at the soak, which is longer than the window
 		require.Len(t, n.having("9.1.9"), 2)
 	})
@@ -179,7 +179,7 @@ func TestOneApprovalIsForAllWavesAndARejectionHoldsThem(t *testing.T) {
 		ann.must("schedule", "approve", "weekly", "--reject")
 		n.pass(20 * time.Minute)
 		require.Equal(t, []string{"staging1"}, n.having("9.1.9"))
-		remedy := n.after("To begin a new round", n.paged())[1:]
+		remedy := n.after("To start a new round", n.paged())[1:]
 		n.received("pager", "needs an approval", "the upgrade of cluster staging was rejected by ann")
 		ann.run(append(remedy, "--auto-approve")...) // it ends at the soak, which is longer than the window
 		n.until(func() bool { return n.hasManager("last1", "9.1.9") })

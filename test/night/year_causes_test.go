@@ -17,7 +17,7 @@ var (
 	nameField    = regexp.MustCompile(`(?m)(?:^ *- |^ *Problem:? |--accept |the acceptance of )(\S+?):?(?: |$)`)
 	failedStep   = regexp.MustCompile(`^rolling(_upgrade/| ")`)
 	lostArbiter  = regexp.MustCompile(`^Problem votes:.*the QDevice goes down with vm (\d+)`)
-	unknownGuest = regexp.MustCompile(`^Problem guest:\D+(\d+): .*it is not known whether it is running`)
+	unknownGuest = regexp.MustCompile(`^Problem guest:\D+(\d+): .*cannot determine whether the guest is running`)
 )
 
 // symptoms are patterns for what pxrun reports of each injected fault.
@@ -102,13 +102,13 @@ func TestAFaultExplainsOnlyItsOwnSymptoms(t *testing.T) {
 	for report, explained := range map[string]bool{
 		"":      false,
 		refused: true,
-		strings.ReplaceAll(refused, "pve2", "pve1"):                            false,
-		refused + "Problem: guest:vm103":                                       true,
-		refused + "Problem: guest:vm104":                                       false,
-		refused + "Problem: it has no name":                                    false,
-		refused + "rolling_upgrade/fetch on pve2: exit 100":                    false,
-		refused + "Problem guest:vm102: it is not known whether it is running": true,
-		refused + "Problem guest:vm101: it is not known whether it is running": false,
+		strings.ReplaceAll(refused, "pve2", "pve1"):                                    false,
+		refused + "Problem: guest:vm103":                                               true,
+		refused + "Problem: guest:vm104":                                               false,
+		refused + "Problem: it has no name":                                            false,
+		refused + "rolling_upgrade/fetch on pve2: exit 100":                            false,
+		refused + "Problem guest:vm102: cannot determine whether the guest is running": true,
+		refused + "Problem guest:vm101: cannot determine whether the guest is running": false,
 	} {
 		assert.Equal(t, explained, len(known.unexplained(report)) == 0, report)
 	}

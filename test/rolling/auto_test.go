@@ -52,7 +52,7 @@ func TestScenarioUpdatesBesideTheGuests(t *testing.T) {
 		refresh()
 		w.must("pve1", "echo 'touch /var/lib/dpkg/info/amd64-microcode.list; rm /root/after; false' >/root/after")
 		says(5)(c.upgrade())
-		says(done, "a reboot is due that the plan did not show")(c.resume())
+		says(done, "a reboot is needed, but was skipped because the plan did not show")(c.resume())
 
 		// The container stops the run before any node changes.
 		w.must("pve1", "rm /var/lib/dpkg/info/amd64-microcode.list")

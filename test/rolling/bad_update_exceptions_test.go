@@ -71,7 +71,7 @@ var exceptions = []*exception{
 		return d.has("start ") && cannotLeave && onNewerOut.MatchString(out)
 	}},
 	{name: "container-powers-off-at-its-start", stopsRun: func(_ shape, d deed, out string) bool {
-		return d.has("guest-poweroff") && strings.Contains(out, "ended right after its start")
+		return d.has("guest-poweroff") && strings.Contains(out, "stopped right after starting")
 	}},
 	{name: "users-migration-leaves-lock", stopsRun: func(_ shape, d deed, out string) bool {
 		return strings.Contains(d.output, "migration finished with problems") && strings.Contains(out, " unlock ")
@@ -80,7 +80,7 @@ var exceptions = []*exception{
 		return s.out > 1 && d.has("TOOL start") && strings.Contains(out, "it is replicated to")
 	}},
 	{name: "guest-powers-off-during-its-migration", stopsRun: func(_ shape, d deed, out string) bool {
-		return d.has("guest-poweroff") && strings.Contains(out, "and does not run there")
+		return d.has("guest-poweroff") && strings.Contains(out, "but is not running there")
 	}},
 
 	{name: "no-quorum-to-list-guests", hidesGuests: func(s symptom, out string) bool {

@@ -26,7 +26,7 @@ func TestAGuestIsLeftOver(t *testing.T) {
 
 		code, out = c.run("status", "-i", w.path("site.hcl"))
 		require.Equal(t, 7, code, out)
-		require.Contains(t, out, "vm 100 (guest100) is away from pve1")
+		require.Contains(t, out, "vm 100 (guest100) has not returned to pve1")
 		require.NotContains(t, out, "pve1 is in maintenance")
 		require.NotContains(t, out, "noout is set")
 

@@ -63,7 +63,7 @@ func (w workshop) handOver(typed string) <-chan string {
 	}()
 	select {
 	case subject := <-w.subjects:
-		require.Contains(w.t, subject, "pve1 is empty and the cluster can do without it")
+		require.Contains(w.t, subject, "pve1 is empty and the cluster tolerates losing it")
 	case out := <-ended:
 		require.Fail(w.t, "it did not wait", out)
 	}
@@ -93,8 +93,8 @@ func TestScenarioMaintenanceWithoutPower(t *testing.T) {
 	inWorkshop(t, three(withCeph), func(t *testing.T, w workshop) {
 		ended := w.handOver("y\n") // neither a stray answer nor the end of input returns the node
 		w.lab.Machine("pve1").PowerOff()
-		require.Contains(t, <-w.subjects, "pve1 has been out for maintenance for 3m")
-		require.Contains(t, <-w.subjects, "pve1 has been out for maintenance for 6m")
+		require.Contains(t, <-w.subjects, "pve1 has been in maintenance for 3m")
+		require.Contains(t, <-w.subjects, "pve1 has been in maintenance for 6m")
 		w.requireOut()
 		_, status := w.controller().run("status", "-i", w.site)
 		require.Contains(t, status, "pve1 is down for maintenance")
@@ -122,7 +122,7 @@ func TestScenarioMaintenanceOutlivesItsRun(t *testing.T) {
 		} {
 			code, out := w.controller().run(other...)
 			require.Equal(t, refused, code, out)
-			require.Contains(t, out, "has reserved it for manual work")
+			require.Contains(t, out, "has reserved the node for manual work")
 		}
 		w.requireOut()
 
@@ -136,10 +136,10 @@ func TestScenarioMaintenanceOutlivesItsRun(t *testing.T) {
 func TestScenarioMaintenanceIsTakenOver(t *testing.T) {
 	inWorkshop(t, three(), func(t *testing.T, w workshop) {
 		ended := w.handOver("")
-		require.Contains(t, <-w.subjects, "has been out")
+		require.Contains(t, <-w.subjects, "send a reminder every")
 		code, out := w.controller().run("approve", "--reject", "-i", w.site)
 		require.Zero(t, code, out)
-		require.Contains(t, <-ended, "it stays out of service")
+		require.Contains(t, <-ended, "the node stays out of service")
 		w.requireOut()
 
 		code, out = w.c.asked("done\n", w.command("pve1")...)

@@ -92,7 +92,7 @@ var majorHazards = []majorCase{
 	},
 	{
 		name: "hazard cpg-hang stops at the first node", shape: eights(3),
-		what: strikes(lab.Fault{Kind: "cpg-hang", Phase: "boot:start"}), code: partly, says: []string{"pve2: it booted without a shutdown"}, stopped: secondUntouched,
+		what: strikes(lab.Fault{Kind: "cpg-hang", Phase: "boot:start"}), code: partly, says: []string{"pve2: the node booted without a clean shutdown"}, stopped: secondUntouched,
 	},
 }
 

@@ -261,6 +261,6 @@ var majorClusters = []majorCase{
 	{name: "cluster without HA and with a local disk", shape: eights(3, noHA, mayStop(102), with("policy=shutdown"), func(s *shape) {
 		s.rules, s.guests[1].Disks[0].Storage = false, "local-lvm"
 	}), ends: changesNothing},
-	{name: "cluster too full", tier: scenarioTier, shape: eights(3, filled(3, 8000)), code: refused, says: []string{"no node can take it"}, early: true},
+	{name: "cluster too full", tier: scenarioTier, shape: eights(3, filled(3, 8000)), code: refused, says: []string{"no node can run the guest"}, early: true},
 	{name: "cluster with open decisions", tier: quickTier, shape: eights(2, undecided), code: refused, says: []string{`"console"`, `"backups"`, "into Proxmox VE 9"}, early: true},
 }

@@ -64,17 +64,17 @@ func TestScenarioOfflineNodeIsNamedOnceAndCatchesUp(t *testing.T) {
 		c.onSite(done, "plan "+quickUpgrade+` --arg tolerate=["pve1"]`)
 
 		c.onSite(done, "plan "+quickUpgrade+" --accept offline:pve1 --out "+w.path("plan"))
-		require.Contains(t, c.expect(done, "apply", w.path("plan")), "pve1 is off and skipped")
+		require.Contains(t, c.expect(done, "apply", w.path("plan")), "pve1 is offline and skipped")
 		require.NotEqual(t, old, w.version("pve5", "pve-manager"))
 		for _, runbook := range []string{"health_check", "release_nodes", "rolling_restart", "rolling_reboot"} {
-			require.Contains(t, c.onSite(done, "apply --auto-approve --accept offline:pve1 "+runbook), "pve1 is off and skipped")
+			require.Contains(t, c.onSite(done, "apply --auto-approve --accept offline:pve1 "+runbook), "pve1 is offline and skipped")
 		}
 
 		w.switchOn("pve1")
 		require.NotContains(t, c.onSite(done, "apply --auto-approve --accept offline:pve1 "+quickUpgrade), "is off")
 		require.Equal(t, w.version("pve5", "pve-manager"), w.version("pve1", "pve-manager"))
 		w.switchOff("pve1")
-		require.Contains(t, c.onSite(6, "plan rollback --accept offline:pve1"), "changed only nodes that are off")
+		require.Contains(t, c.onSite(6, "plan rollback --accept offline:pve1"), "changed only nodes that are powered off")
 	})
 }
 
@@ -108,8 +108,8 @@ func TestScenarioOfflineNodesOnResumeAndOneWakes(t *testing.T) {
 		w.switchOn("pve1")
 		code, out := wait()
 		require.Equal(t, done, code)
-		require.Contains(t, out, "pve7 is off and skipped")
-		require.NotContains(t, out, "files of ended jobs")
+		require.Contains(t, out, "pve7 is offline and skipped")
+		require.NotContains(t, out, "files of finished jobs")
 		require.Equal(t, old, w.version("pve1", "pve-manager"))
 	})
 }
@@ -130,7 +130,7 @@ func TestScenarioOfflineNodeAndCeph(t *testing.T) {
 		c.onSite(done, "apply --auto-approve --limit pve4 "+quickUpgrade) // it has no Ceph daemon
 		w.switchOn("pve1")
 		w.switchOff("pve5")
-		require.Contains(t, c.onSite(done, "schedule run night --auto-approve"), "pve5 is off and skipped")
+		require.Contains(t, c.onSite(done, "schedule run night --auto-approve"), "pve5 is offline and skipped")
 		require.Contains(t, c.onSite(done, "plan maintenance --arg node=pve2"), `Guest policies from schedule "night": containers`)
 	})
 }
@@ -138,7 +138,7 @@ func TestScenarioOfflineNodeAndCeph(t *testing.T) {
 func TestScenarioOfflineDoesNotCoverLostQuorumOrSSH(t *testing.T) {
 	inWorld(t, sleepy(3, "pve1"), func(t *testing.T, w *world) {
 		w.must("pve1", "systemctl stop ssh")
-		require.NotContains(t, w.controller().onSite(6, "plan "+quickUpgrade), "is off and skipped")
+		require.NotContains(t, w.controller().onSite(6, "plan "+quickUpgrade), "is offline and skipped")
 		w.switchOff("pve1")
 		require.Contains(t, w.controller().onSite(6, "plan "+quickUpgrade), "quorum")
 	})
@@ -151,7 +151,7 @@ func TestScenarioOfflineNodeDuringMaintenance(t *testing.T) {
 		w.switchOff("pve2")
 		ended := w.handOver("")
 		w.c.expect(done, "approve", "last")
-		require.Regexp(t, `(?s)^exit 0.*pve2 is off and skipped`, <-ended)
+		require.Regexp(t, `(?s)^exit 0.*pve2 is offline and skipped`, <-ended)
 		w.requireBack()
 	})
 }

@@ -54,7 +54,7 @@ func TestAPlanStartsNoPerlProgramForEachVM(t *testing.T) {
 	for _, vms := range []int{3, 24} {
 		c := planWith(t, withVMs(vms))
 		require.Equal(t, map[string]int{"perl": 3}, c.perl, "a ticket for each node")
-		require.Equal(t, vms+3, c.requests, "one for each VM, and the storages of each node")
+		require.Equal(t, vms+3, c.requests, "one metadata server for each file system VM, and the storages of each node")
 		require.Less(t, c.took, 2*time.Second)
 	}
 }

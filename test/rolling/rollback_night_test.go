@@ -98,7 +98,7 @@ func TestScenarioANightRollsItsFailedNodeBack(t *testing.T) {
 		if strings.HasSuffix(t.Name(), "/crashed") {
 			require.Len(t, paged, 2, "the incident is notified before the rollback")
 		}
-		require.Regexp(t, `failed: the update was rolled back on pve1, and the cluster is whole\n.*\nCause: .*pve1`, paged[len(paged)-1])
+		require.Regexp(t, `failed: the update was rolled back on pve1, and the cluster is healthy\n.*\nCause: .*pve1`, paged[len(paged)-1])
 		require.Empty(t, c.pending())
 		code, out := c.run("resume", "--auto-approve")
 		require.Equal(t, nothingToGo, code, out)

@@ -205,7 +205,7 @@ runbook "r" {
   }
 }`)
 		h.w.must("pve1", "echo only-the-host-knows >/root/token; touch /root/open; chmod 644 /root/open")
-		require.Contains(t, h.do(done, "plan", "r"), "/root/open gets a secret and has mode 0644")
+		require.Contains(t, h.do(done, "plan", "r"), "/root/open will contain a secret and has mode 0644")
 		require.Contains(t, h.do(partly, "apply", "r", "--auto-approve", "-vv"), "exit 3; the output is hidden")
 		h.requireHidden("only-the-host-knows")
 	})

@@ -68,16 +68,16 @@ var controlFaults = []single{
 		name: "two controllers", shape: three(),
 		what: when(isOut("pve1"), func(m *mix) {
 			code, out := m.w.controller().upgrade()
-			m.keep("the other one", code, out)
+			m.keep("the other cluster", code, out)
 			m.equal("the other one ends with", refused, code)
-			m.says("the other one", out, []string{"locked by run"}, nil)
+			m.says("the other cluster", out, []string{"locked by run"}, nil)
 		}),
 		stands: upgraded,
 	},
 	{
 		name: "a person interrupts while a node is emptied", shape: three(),
 		what: when(isOn(100, "pve3"), func(m *mix) { m.first.interrupt() }),
-		code: interrupted, says: []string{"Interrupted: finishing the running changes, reverting", "pve1: reverting its temporary changes", "4 temporary changes reverted", "pxrun resume"}, stands: putBack,
+		code: interrupted, says: []string{"Interrupted: finishing the running changes, reverting", "pve1: reverting the temporary changes", "4 temporary changes reverted", "pxrun resume"}, stands: putBack,
 	},
 	{
 		name: "a person takes another node into maintenance", shape: three(both),

@@ -59,7 +59,7 @@ var guestFaults = []single{
 	{
 		name: "the migration of one guest fails once", shape: three(),
 		what: strikes(lab.Fault{Kind: "fail", Value: "255:ERROR: migration aborted", Phase: "migrate:transfer:100"}),
-		says: []string{"vm 100 (guest100) could not be moved, trying again", "migration aborted"}, stands: upgraded,
+		says: []string{"vm 100 (guest100) could not be migrated, trying again", "migration aborted"}, stands: upgraded,
 	},
 	{
 		name: "the migration of one guest fails again and again", shape: three(both),
@@ -107,7 +107,7 @@ var guestFaults = []single{
 		incident: "crash:pve1:vm100",
 		what:     when(isOut("pve2"), func(m *mix) { m.fault(lab.Fault{Kind: "guest-crash", Target: "pve1", Value: "100"}) }),
 		code:     partly, says: []string{"vm 100 (guest100) crashed", "pve1 got "}, stands: "100 stopped, 103 on pve3, pve1 new",
-		again: []string{"start vm 100 (guest100) on pve1 again: it ran before, and the run had stopped or moved it"},
+		again: []string{"start vm 100 (guest100) on pve1 again: it ran before, and the run had stopped or migrated it"},
 	},
 	{
 		name: "a person stops a guest after its node was given back", shape: three(both, mayStop(100)),
@@ -124,7 +124,7 @@ var guestFaults = []single{
 	{
 		name: "a guest dies that the run has nothing to do with", shape: three(mayStop(103)),
 		what: mended(when(isOut("pve1"), func(m *mix) { m.fault(lab.Fault{Kind: "guest-crash", Target: "pve2", Value: "103"}) }), func(m *mix) { m.w.must("pve2", "qm start 103") }),
-		says: []string{"vm 103 (guest103) does not run on pve2, and ran before (check: qm status 103)"},
+		says: []string{"vm 103 (guest103) is not running on pve2, but was running before (check: qm status 103)"},
 		code: partly, stands: "100 on pve3, 103 stopped",
 	},
 	{
@@ -234,7 +234,7 @@ var guestFaults = []single{
 		name:  "a guest comes up again after its shutdown",
 		shape: three(with(`guests={"100"="shutdown","102"="shutdown"}`), mayStop(100), inOrder),
 		what:  when(isStopped(100), func(m *mix) { m.w.must("pve1", "qm start 100") }),
-		says:  []string{"planned again"}, never: []string{"did not hold"}, stands: upgraded,
+		says:  []string{"planned again"}, never: []string{"did not take effect"}, stands: upgraded,
 	},
 	{
 		name:  "a guest is on its way to the node when the packages begin",
@@ -247,6 +247,6 @@ var guestFaults = []single{
 	{
 		name: "a guest does not shut down", shape: three(with(`guests={"100"="shutdown"}`), mayStop(100)),
 		what: strikes(lab.Fault{Kind: "guest-deaf", Value: "100"}),
-		code: partly, says: []string{"vm 100 (guest100)", "it still runs, and pxrun never forces a stop", "another policy", "pxrun resume"}, stands: asBefore,
+		code: partly, says: []string{"vm 100 (guest100)", "the guest is still running, and pxrun never forces a stop", "another policy", "pxrun resume"}, stands: asBefore,
 	},
 }

@@ -12,12 +12,12 @@ var nodeFaults = []single{
 	{
 		name: "a node never returns", shape: three(both),
 		what: strikes(lab.Fault{Kind: "power-off", Phase: "boot:start", Target: "pve1"}),
-		code: partly, says: []string{"pve1 has not come back within 8m", "from pve2: the cluster does not see it", "check: its console", "pxrun resume"}, stands: downOut, knows: emptiedKnown,
+		code: partly, says: []string{"pve1 has not been recovered within 8m", "from pve2: the cluster does not see the node", "check: its console", "pxrun resume"}, stands: downOut, knows: emptiedKnown,
 	},
 	{
 		name: "a node's new kernel hangs", shape: three(),
 		what: strikes(lab.Fault{Kind: "kernel-hang", Target: "pve1"}),
-		code: partly, says: []string{"pve1 has not come back within 8m", "choose the kernel that ran before", "pxrun resume"}, stands: downOut, knows: emptiedKnown,
+		code: partly, says: []string{"pve1 has not been recovered within 8m", "select the previous kernel", "pxrun resume"}, stands: downOut, knows: emptiedKnown,
 	},
 	{
 		name: "a node returns on the old kernel", shape: three(),
@@ -50,12 +50,12 @@ var nodeFaults = []single{
 	{
 		name: "pmxcfs hangs when a node is back", shape: three(),
 		what: strikes(lab.Fault{Kind: "pmxcfs-hang", Target: "pve1", Phase: "boot:start"}),
-		code: partly, says: []string{"pve1 has not come back within 8m", "from pve2: the cluster does not see it", "check: its console", "pxrun resume"}, stands: "100 on pve3, 101 on pve2, 102 on pve3, pve1 new, pve1 out", knows: emptiedKnown,
+		code: partly, says: []string{"pve1 has not been recovered within 8m", "from pve2: the cluster does not see the node", "check: its console", "pxrun resume"}, stands: "100 on pve3, 101 on pve2, 102 on pve3, pve1 new, pve1 out", knows: emptiedKnown,
 	},
 	{
 		name: "pmxcfs hangs on the node that is to be emptied", shape: three(noHA),
 		what: mended(when(isOut("pve1"), func(m *mix) { m.fault(lab.Fault{Kind: "pmxcfs-hang", Target: "pve1"}) }), restarts("pve1")),
-		code: partly, says: []string{"/etc/pve has not answered on pve1 for 2m", "check: systemctl status pve-cluster", "pve1 failed", "pxrun resume"}, stands: asBefore,
+		code: partly, says: []string{"/etc/pve has not responded on pve1 for 2m", "check: systemctl status pve-cluster", "pve1 failed", "pxrun resume"}, stands: asBefore,
 	},
 	{
 		// Its HA agent cannot write any more, and the watchdog restarts the node into the same.
@@ -86,7 +86,7 @@ var nodeFaults = []single{
 	{
 		name: "the arbiter dies while the first node installs", shape: three(two),
 		what: when(installs("pve1"), func(m *mix) { m.fault(lab.Fault{Kind: "power-off", Target: "arbiter"}) }),
-		code: partly, says: []string{"1 of 3 votes are left without pve1, 2 are needed", "the QDevice is not counted", "corosync-quorumtool", "pxrun resume"},
+		code: partly, says: []string{"1 of 3 votes remain without pve1, and 2 are needed", "the QDevice is not counted", "corosync-quorumtool", "pxrun resume"},
 		stands: "100 on pve2, 101 on pve2, 102 on pve2, pve1 maintenance, pve1 new, pve1 out", knows: emptiedKnown,
 	},
 	{
@@ -120,7 +120,7 @@ var deadlineFaults = []single{
 			m.equal("a resume that comes too early waits, and ends with", done, code)
 			m.says("it", out, []string{"its packages are still being installed: waiting for that"}, []string{"is not installed"})
 		}),
-		code: partly, says: []string{"timed out after 1m; it was left running", "pve1 failed", "pxrun resume"}, stands: emptied, knows: emptiedKnown,
+		code: partly, says: []string{"timed out after 1m; the job was left running", "pve1 failed", "pxrun resume"}, stands: emptied, knows: emptiedKnown,
 	},
 	{
 		name: "a node is not given back in time", shape: three(with("release_within=1m")),
@@ -163,6 +163,6 @@ var cephFaults = []single{
 	{
 		name: "somebody sets noout while the first node is out", shape: three(both, withCeph),
 		what: when(isDown("pve1"), func(m *mix) { m.fault(lab.Fault{Kind: "ceph-flag", Value: "noout"}) }),
-		code: partly, says: []string{"noout is set on the whole cluster outside this run, and stays", "saw: set: noout", "pxrun resume"}, stands: "noout, pve1 new",
+		code: partly, says: []string{"noout was set on the whole cluster outside this run, and stays", "saw: set: noout", "pxrun resume"}, stands: "noout, pve1 new",
 	},
 }

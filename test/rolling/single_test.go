@@ -63,7 +63,7 @@ func (c single) play(t *testing.T) {
 			code, out = m.next.resume()
 			m.keep("resumed", code, out)
 			if c.incident != "" {
-				m.equal("it is done without the override:", false, code == done)
+				m.equal("the HA manager has finished without the override:", false, code == done)
 				m.says("the refusal", out, []string{"--accept " + c.incident}, nil)
 				var more string
 				code, more = m.accept(out)

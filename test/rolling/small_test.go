@@ -243,7 +243,7 @@ func TestScenarioTwoNodesWithoutAQDevice(t *testing.T) {
 		require.Contains(w.t, out, "--arg allow_quorum_loss=true")
 
 		code, out = c.upgrade("--arg", "allow_quorum_loss=true")
-		require.Regexp(w.t, `What stops .*\n +quorum, while a node is down`, out)
+		require.Regexp(w.t, `What stops .*\n +quorum while a node is down`, out)
 		require.Zero(w.t, code, out)
 		for _, node := range w.shape.names() {
 			require.Contains(w.t, w.must(node, "pveversion"), nineNext)
@@ -273,9 +273,9 @@ func TestScenarioTwoNodesKeepTheLeaseWithoutQuorum(t *testing.T) {
 			code, out := w.c.run("maintenance", "pve2", w.site, "--auto-approve", "--notify-after", "10m", "--arg", "allow_quorum_loss=true")
 			ended <- fmt.Sprintf("exit %d\n%s", code, out)
 		}()
-		require.Contains(t, <-w.subjects, "the other node then has no quorum")
+		require.Contains(t, <-w.subjects, "the other node has no quorum")
 		w.lab.Machine("pve2").PowerOff()
-		require.Contains(t, <-w.subjects, "has been out for maintenance for 10m")
+		require.Contains(t, <-w.subjects, "has been in maintenance for 10m")
 		require.Equal(t, "555\n", w.must("pve1", "stat -c %a /etc/pve/local"))
 		code, out := w.controller().run("approve", "-i", w.site)
 		require.Zero(t, code, out)

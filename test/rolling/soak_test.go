@@ -53,7 +53,7 @@ func TestScenarioAFaultEndsTheSoakOfANode(t *testing.T) {
 		resumed bool
 	}{
 		"an oops after a takeover": {lab.Fault{Kind: "kernel-oops"}, "pve1: the kernel", true},
-		"a silent node":            {lab.Fault{Kind: "power-off"}, "pve1: it does not answer", false},
+		"a silent node":            {lab.Fault{Kind: "power-off"}, "pve1: the node is not responding", false},
 		"a dead API":               {lab.Fault{Kind: "fail", Match: "^pvesh ", Every: true}, "function:pve1:api", false},
 	} {
 		t.Run(name, func(t *testing.T) {

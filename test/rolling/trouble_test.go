@@ -179,7 +179,7 @@ var troubles = []trouble{
 	}},
 	{name: "somebody else begins the upgrade too", begin: func(m *mix, r *rand.Rand) {
 		m.later(sometime(r, m.shape), func() {
-			m.said("the other one", m.w.controller())
+			m.said("the other cluster", m.w.controller())
 		})
 	}},
 	{name: "a person interrupts", begin: func(m *mix, r *rand.Rand) {

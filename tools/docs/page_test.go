@@ -35,7 +35,7 @@ func TestWriteRemovesPagesOfModulesThatAreNoMore(t *testing.T) {
 }
 
 func TestArgumentsAreLists(t *testing.T) {
-	const head = "| name | type | | what it is |\n|---|---|---|---|\n"
+	const head = "| name | type | | description |\n|---|---|---|---|\n"
 	require.Equal(t,
 		"- **`mode`** (string, default `a`): Either a | b.\n\n### Block `disk`\n\n- **`size`** (size): How large.\n",
 		asLists(head+"| `mode` | string | default `a` | Either a \\| b. |\n\n### Block `disk`\n\n"+

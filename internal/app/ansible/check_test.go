@@ -16,10 +16,10 @@ func TestOneOddHostDoesNotStopTheRest(t *testing.T) {
 		`odd ansible_ssh_common_args="-J {{ gate }}"`:       "odd is left out: ansible_ssh_common_args is a template",
 		`odd ansible_host=192.0.2.300`:                      "not a valid IP address",
 		`odd ansible_port=ssh`:                              "invalid port",
-		`odd ansible_host=192.0.2.1`:                        "odd is left out, also from its groups: it has the address of pve1",
+		`odd ansible_host=192.0.2.1`:                        "odd is not imported or added to its groups: it has the same address as pve1",
 		`odd ansible_ssh_common_args="-J me@gate:99999"`:    "odd is left out",
 		"odd motd='a\n[web]\nodd":                           "line 2: a quote is not closed",
-		`odd[9:1]`:                                          "a host is left out",
+		`odd[9:1]`:                                          "a host is not imported",
 		`broken`:                                            "line 2 is indented with a tab",
 		`odd ansible_connection=community.general.lxc_host`: "not SSH",
 	} {
@@ -65,7 +65,7 @@ func TestABrokenFileOfAGroupDoesNotStopTheRest(t *testing.T) {
 		}.site(t)
 		require.Contains(t, site.Hosts[0].Vars, "kept", broken)
 		require.NotContains(t, site.Hosts[0].Vars, "guessed", broken)
-		require.Regexp(t, `group all are left out.*a\.yml(?s:.*)group web are left out.*web\.yml`, strings.Join(s.Notes, "\n"))
+		require.Regexp(t, `group all are not imported.*a\.yml(?s:.*)group web are not imported.*web\.yml`, strings.Join(s.Notes, "\n"))
 	}
 }
 

@@ -23,8 +23,8 @@ func TestWhatARestartedNodeLacks(t *testing.T) {
 		want   string
 	}{
 		"nothing":                               {[]pve.NodeState{sees("pve1", "pve1", "pve2"), sees("pve2", "pve1", "pve2")}, ""},
-		"it does not answer":                    {[]pve.NodeState{{Host: "pve1", Err: errors.New("no")}, sees("pve2", "pve2")}, "does not answer yet"},
-		"another member does not see it online": {[]pve.NodeState{sees("pve1", "pve1", "pve2"), sees("pve2", "pve2")}, "is not in its cluster yet"},
+		"it does not answer":                    {[]pve.NodeState{{Host: "pve1", Err: errors.New("no")}, sees("pve2", "pve2")}, "is not responding yet"},
+		"another member does not see it online": {[]pve.NodeState{sees("pve1", "pve1", "pve2"), sees("pve2", "pve2")}, "has not rejoined its cluster yet"},
 		"a node that is in no cluster":          {[]pve.NodeState{sees("pve1", "pve1"), alone}, ""},
 		"it is in no cluster itself":            {[]pve.NodeState{alone, sees("pve1", "pve1")}, ""},
 	} {

@@ -24,7 +24,7 @@ func TestSelectHosts(t *testing.T) {
 		"all but one":        {"!pve3", "pve1 pve2 arbiter web1"},
 		"a cluster but one":  {"lab !pve[12]", "pve3"},
 		"a host only once":   {"lab pve1 all", "pve1 pve2 pve3 arbiter web1"},
-		"nothing left":       {"pve1 !lab", "error: leaves no host"},
+		"nothing left":       {"pve1 !lab", "error: excludes all hosts"},
 		"a slip of the hand": {"pve4", `error: Did you mean "pve1"?`},
 		"no pattern":         {"[", "error: a [ needs its ]"},
 		"exclusion first":    {"!pve3,pve*", "pve1 pve2"},

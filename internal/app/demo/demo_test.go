@@ -18,7 +18,7 @@ func TestVerifyAcceptsOnlyGuestsThatKeptRunning(t *testing.T) {
 		require.EqualError(t, err, "guest 100 was stopped or restarted")
 	}
 	_, err = verify(before, migrated, []updates{{"pve3", []string{"pve-manager=9.2.2"}}})
-	require.EqualError(t, err, "pve3 has updates left: pve-manager=9.2.2")
+	require.EqualError(t, err, "pve3 still has pending updates: pve-manager=9.2.2")
 	_, err = verify(nil, nil, nil)
 	require.EqualError(t, err, "no guest was running")
 }

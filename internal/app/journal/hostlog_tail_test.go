@@ -41,7 +41,7 @@ func TestALargeHostLogKeepsTheEndOfEachCommand(t *testing.T) {
 	require.True(t, strings.HasSuffix(text, fmt.Sprintf("| 1:%048d\n", linesPerCommand)))
 
 	lines := strings.Count(text, "| 0:") + strings.Count(text, "| 1:")
-	for _, m := range regexp.MustCompile(`… (\d+) lines were left out`).FindAllStringSubmatch(text, -1) {
+	for _, m := range regexp.MustCompile(`… (\d+) lines were omitted`).FindAllStringSubmatch(text, -1) {
 		missing, err := strconv.Atoi(m[1])
 		require.NoError(t, err)
 		lines += missing
@@ -52,5 +52,5 @@ func TestALargeHostLogKeepsTheEndOfEachCommand(t *testing.T) {
 func TestAHostLogEndsAtTwiceItsLimit(t *testing.T) {
 	text := loudLog(t, 6)
 	require.InDelta(t, 512<<10, len(text), 256)
-	require.True(t, strings.HasSuffix(text, "the log has reached its limit\n"))
+	require.True(t, strings.HasSuffix(text, "the log has reached its size limit\n"))
 }

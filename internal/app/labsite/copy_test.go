@@ -23,7 +23,7 @@ func TestOSDsOnUnknownDisksAreRehearsed(t *testing.T) {
 	require.Len(t, disks, 1)
 	require.Equal(t, "/dev/disk/by-id/"+disks[0].ID, osds[0].Device)
 	require.Equal(t, int64(2<<40), disks[0].Size)
-	require.Contains(t, c.notes, "osd.5 is not in the rehearsal: it runs on no node of the cluster")
+	require.Contains(t, c.notes, "osd.5 is not in the rehearsal: it does not run on a cluster node")
 }
 
 // copiedCephStatus is what ceph -s says on the copy of a cluster with these health checks.

@@ -122,7 +122,7 @@ func TestScenarioCopyHasTheFindingsOfTheOriginal(t *testing.T) {
 
 func TestCopyNamesTheFindingsThatItLacks(t *testing.T) {
 	_, notes := copyOfRelease8(t, "", "", "systemctl stop pvescheduler")
-	require.Equal(t, []string{`pve1: the repair "service:pvescheduler" is in the real plan, but could not be copied`}, notes)
+	require.Equal(t, []string{`pve1: the repair "service:pvescheduler" is in the real plan, but could not be simulated`}, notes)
 }
 
 func TestSnapshotCutsQuotationsFromChecklistMessages(t *testing.T) {
@@ -135,6 +135,6 @@ func TestSnapshotWithoutFindingsIsStillCopied(t *testing.T) {
 	s, err := snapshot.Parse([]byte(`{"pxrun_snapshot": 1, "nodes": [{"name": "pve1", "address": "192.0.2.11", "online": true, "version": "8.4.14"}]}`))
 	require.NoError(t, err)
 	synctest.Test(t, func(t *testing.T) {
-		require.Equal(t, []string{"pve1: the snapshot has no findings for major_upgrade (take it again)"}, notesOfCopy(t, s))
+		require.Equal(t, []string{"pve1: the snapshot has no check results for major_upgrade (take a new snapshot)"}, notesOfCopy(t, s))
 	})
 }

@@ -120,7 +120,7 @@ func (l *Access) NotTried(ctx context.Context) []string {
 	l.mark = answer.Mark
 	lines := NotTriedNotes(slices.DeleteFunc(answer.NotTried, func(u lab.Untried) bool { return slices.Contains(l.expected.Others, u.Host) }))
 	if left := l.follower.leftOut(); len(left) > 0 {
-		lines = append(lines, "not tried in the lab: "+strings.Join(left, "; "))
+		lines = append(lines, "not tested in the lab: "+strings.Join(left, "; "))
 	}
 	return lines
 }
@@ -136,7 +136,7 @@ func NotTriedNotes(list []lab.Untried) (lines []string) {
 		things[on] = append(things[on], what)
 	}
 	for _, on := range slices.Sorted(maps.Keys(things)) {
-		lines = append(lines, on+": not tried in the lab: "+strings.Join(things[on], "; "))
+		lines = append(lines, on+": not tested in the lab: "+strings.Join(things[on], "; "))
 	}
 	return lines
 }

@@ -78,5 +78,5 @@ func TestNewMachinesHaveOnlyWhatTheSiteProvides(t *testing.T) {
 		"pvesm add nfs nas --server 192.0.2.21 --export /pve --content backup,iso --content-dirs backup=old; pvesm list nas"))
 	require.Regexp(t, `vm-300-disk-0.raw .* 1073741824`, ask("pve1", "pvesm set nas --content images; pvesm list nas"))
 	require.Contains(t, notes, "the backups on own: they are lost with pve2")
-	require.Contains(t, notes, "the time of copies: its disks write 3495 MiB a second, to keep the rehearsal short")
+	require.Contains(t, notes, "realistic copy times: simulated disks write 3495 MiB per second, to keep the rehearsal short")
 }

@@ -147,7 +147,7 @@ func TestAMailInHTMLShowsItsTextLiterally(t *testing.T) {
 func TestEachRecipientGetsAMailOnce(t *testing.T) {
 	s := &mailServer{}
 	err := s.deliver(t, "smtp://example.com/?from=px@a.test&to=gone@a.test,grey@a.test,%20ada@a.test,", "a", "b")
-	require.EqualError(t, err, `to "gone@a.test": recipient: the mail server answered 550 "no such user"; the other recipients have the message`)
+	require.EqualError(t, err, `to "gone@a.test": recipient: the mail server returned 550 "no such user"; the other recipients received the message`)
 	require.Equal(t, []string{"ada@a.test", "grey@a.test"}, s.to)
 }
 
@@ -175,7 +175,7 @@ func TestAMailServerGetsThePasswordOnlyOverTLS(t *testing.T) {
 		{server: mailServer{auth: "PLAIN"}},
 		{server: mailServer{auth: "LOGIN"}},
 		{server: mailServer{auth: "PLAIN", implicitTLS: true}, port: "465"},
-		{error: "log in: a password is not sent over an unencrypted connection: use a port with TLS"},
+		{error: "log in: refusing to send a password over an unencrypted connection: use a port with TLS"},
 	} {
 		err := c.server.deliver(t, "smtp://px%40a.test:p%2Fw@example.com:"+cmp.Or(c.port, "587")+"/?from=px@a.test&to=ada@a.test", "a", "b")
 		if c.error != "" {

@@ -80,7 +80,7 @@ func TestEveryoneIsToldOfWhatHeAskedFor(t *testing.T) {
 	for i, want := range []string{
 		"a:// | " + failed,
 		"a:// | pxrun: weekly on lab started | 6 tasks on pve1, pve2.",
-		"a:// | pxrun: weekly on lab waits: an approval is needed before pve2 | The run waits: an approval is needed before pve2. To approve: pxrun approve 01RUN",
+		"a:// | pxrun: weekly on lab waits: an approval is needed before pve2 | The run is waiting: an approval is needed before pve2. To approve: pxrun approve 01RUN",
 		"b:// | " + failed,
 	} {
 		require.Contains(t, b.sent[i], want)

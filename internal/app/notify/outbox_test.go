@@ -158,7 +158,7 @@ func TestABlockThatStaysBrokenIsReportedDailyAndItsMessagesDoNotPileUp(t *testin
 		}
 		require.Len(t, ann().Waiting(s.shared), 30)
 		s.tick(ann, time.Minute, 20*time.Minute)
-		require.Equal(t, []string{"chat: messages to pager are not delivered, check its service and URL"}, s.got)
+		require.Equal(t, []string{"chat: messages to pager, check the service and its URL"}, s.got)
 		s.tick(ann, 6*time.Hour, 8*24*time.Hour)
 		require.Len(t, s.got, 7)
 		require.Empty(t, s.shared.Waiting)

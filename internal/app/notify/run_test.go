@@ -127,7 +127,7 @@ func TestAFailureIsOneMessageThatSaysWhatToDo(t *testing.T) {
 		"Left in place on pve1; to revert: disable maintenance mode on pve2",
 		"Not done: pve2.", "1 change in 0s.",
 		"Started by schedule night (pxrun@ops).",
-		"Details, on that machine: pxrun runs show 01RUN -i /site --state-dir /s",
+		"For details, run on that machine: pxrun runs show 01RUN -i /site --state-dir /s",
 	}, " / ")}, hear(t, run, attempt(event.ChangeStarted{}, done), "failed+leftover"))
 }
 

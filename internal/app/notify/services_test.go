@@ -57,14 +57,14 @@ func TestSentMeansAccepted(t *testing.T) {
 				{303, "Location: /users/sign_in", "", "a redirect"},
 				{307, "Location: https://id.test/oauth2/start", "", "a redirect"},
 				{200, "", "\ufeff<html>Sign in", "with a web page"},
-				{200, "", "Please log in", "no receipt"},
-				{200, "", `{"error":"blocked"}`, "no receipt"},
-				{200, "", `{"success":false}`, "no receipt"},
+				{200, "", "Please log in", "delivery not confirmed"},
+				{200, "", `{"error":"blocked"}`, "delivery not confirmed"},
+				{200, "", `{"success":false}`, "delivery not confirmed"},
 				{503, "Retry-After: 120", "", "(retry after 2m)"},
 				{429, "", `{"parameters":{"retry_after":30}}`, "(retry after 30s)"},
 				{429, "", `{"retry_after":29.2}`, "(retry after 30s)"},
 				{429, "", `{"retry_after_ms":30000}`, "(retry after 30s)"},
-				{200, "", "<!doctype html>Sign in", "no receipt"},
+				{200, "", "<!doctype html>Sign in", "delivery not confirmed"},
 			} {
 				if a.status == 200 && strings.HasPrefix(name, "webhook") { // it may answer anything
 					continue
@@ -94,7 +94,7 @@ func TestAFailureWithStatus200IsAFailure(t *testing.T) {
 		"teams connector": "delivery failed with HTTP error 413", "matrix": "{}", "slack webhook": "no_service",
 	} {
 		n.serve(func(w http.ResponseWriter, _ posted) { io.WriteString(w, answer) })
-		require.ErrorContains(t, n.send(t.Context(), secret.New(standIns[name].url), "a", "b"), "no receipt", name)
+		require.ErrorContains(t, n.send(t.Context(), secret.New(standIns[name].url), "a", "b"), "delivery not confirmed", name)
 	}
 }
 
@@ -245,7 +245,7 @@ func TestAWrongURLIsRefusedWithItsCause(t *testing.T) {
 		"https://hooks.slack.com/services/T/B/SECRET":         "slack://hook:",
 		"https://discord.com/api/webhooks/1/SECRET":           "discord://TOKEN@ID",
 		"https://a.test/workflows/b?sig=SECRET":               "teams+https://",
-		"ntfy+https://a.test/SECRET":                          "takes no suffix",
+		"ntfy+https://a.test/SECRET":                          "does not support a suffix",
 		"ntfy://SECRET":                                       "topic is required",
 		"ntfy://a.test/SECRET?prio=1":                         `no option "prio", only actions`,
 		"ntfy://a.test/t?priority=SECRET":                     `"priority" has an invalid value`,
@@ -254,15 +254,15 @@ func TestAWrongURLIsRefusedWithItsCause(t *testing.T) {
 		"smtp://a.test/?from=a@b;to=SECRET@d":                 "join options with &",
 		"slack://xoxb-123456789-123456789-" + token + "@#ops": "without #",
 		"gotify://a.test":                                     "token is missing",
-		"gotify://a.test/message?token=SECRET":                "belongs in the path",
+		"gotify://a.test/message?token=SECRET":                "must be in the path",
 		"smtp://u:SECRET#x@a.test/?from=a@b&to=c@d":           "percent-encode",
 		"smtp://u:1?SECRET@a.test/?from=a@b&to=c@d":           "percent-encode",
 		"smtp://u:SECRET@a.test/?to=c@d":                      "fromAddress missing",
-		"smtp://a.test/?from=a@b&to=c@d%0D%0ABcc:e":           "no mail address",
+		"smtp://a.test/?from=a@b&to=c@d%0D%0ABcc:e":           "not a valid email address",
 		"telegram://SECRET@telegram?chats=1":                  "invalid telegram token",
 		"telegram://1:SECRET@telegram":                        "no channels",
 		"slack://SECRET@webhook":                              "token",
-		"discord://42@SECRET":                                 "comes after the @",
+		"discord://42@SECRET":                                 "must follow the @",
 		"teams+https://a.test/workflows/SECRET?v=1":           `"sig" is missing`,
 		"teams:?host=https://a.test/workflows/SECRET":         `"sig" is missing`,
 		"teams:?host=ftp://a.test/SECRET":                     "teams+https://",
@@ -271,13 +271,13 @@ func TestAWrongURLIsRefusedWithItsCause(t *testing.T) {
 		"pagerduty:/SECRET":                                   "32 letters and digits",
 		"teams://SECRET":                                      "teams+https://",
 		"matrix://SECRET@a.test":                              "needs a colon",
-		"matrix://:SECRET@a.test?rooms=":                      "empty or out of place",
+		"matrix://:SECRET@a.test?rooms=":                      "empty or in the wrong position",
 		"mattermost://a.test/hooks/SECRET":                    "without /hooks",
 		"pushover://SECRET":                                   "token missing",
 		"pagerduty://a.test/SECRET":                           "32 letters and digits",
 		"pagerduty:///" + token + "?severity=high":            "critical, error",
 		"generic+ftp://a.test/SECRET":                         "+https or +http",
-		"generic://a.test/SECRET?template=slack":              `"template" is json`,
+		"generic://a.test/SECRET?template=slack":              `"template" must be json`,
 		"bark://:SECRET@a.test?colour=1":                      `no option "colour"`,
 	} {
 		err := notify.Target{URL: secret.New(address)}.Validate()
@@ -339,7 +339,7 @@ func TestTheOutboxRepeatsAMessageOnlyToWhoLacksIt(t *testing.T) {
 	process().Flush(t.Context())
 	require.Equal(t, []string{"ada", "busy"}, got)
 	require.Empty(t, o.Waiting(outbox.Box{}))
-	require.Equal(t, `notify "chat": the message (failed) was not sent to "gone": the service answered 403 Forbidden; the other recipients have the message`, troubles[1])
+	require.Equal(t, `notify "chat": the message (failed) was not sent to "gone": the service returned 403 Forbidden; the other recipients received the message`, troubles[1])
 }
 
 func TestTelegramGetsMarkupOnlyWhereItDoesNoHarm(t *testing.T) {
@@ -394,5 +394,5 @@ func TestOtherServicesKeepTheSubjectAndCannotCrash(t *testing.T) {
 	}
 	http.DefaultTransport = roundTripper(func(r *http.Request) (*http.Response, error) { panic(r.URL) })
 	err := send(t.Context(), secret.New("opsgenie://api.test/key"), "a", "b")
-	require.EqualError(t, err, "the URL cannot be used: the code for this service has crashed on it")
+	require.EqualError(t, err, "the URL cannot be used: the client for this service crashed while processing the URL")
 }

@@ -56,7 +56,7 @@ func TestTheEndOfARunLeadsBackToItsPlan(t *testing.T) {
 	done := event.RunDone{Status: event.Changed, Summary: event.Summary{Steps: []event.StepSummary{
 		{Step: "drain", Hosts: []event.HostSummary{{Done: []string{"a", "b", "c"}}}}, {Step: "check"},
 	}}}
-	want := "  That is 2 planned, plus 2 worked out in the run (drain), minus 1 with nothing to change (check)."
+	want := "  That is 2 planned, plus 2 added during the run (tasks: drain), minus 1 not needed (tasks: check)."
 	require.Equal(t, []string{want}, run.againstPlan(done))
 }
 

@@ -203,7 +203,7 @@ func (m *pageMaker) left() {
 		return
 	}
 	for _, u := range h.Unknown {
-		m.p.Unknown = append(m.p.Unknown, PageMessage{At: u.Since, Step: u.Step, Hosts: []string{u.Change.Host}, Text: u.Change.Summary, Times: 1})
+		m.p.Unknown = append(m.p.Unknown, PageMessage{At: u.Since, Step: u.Step, Hosts: []string{u.Change.Host}, Text: u.Change.Text(), Times: 1})
 	}
 }
 

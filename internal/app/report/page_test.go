@@ -71,7 +71,7 @@ func upgradedNight() []event.Event {
 	}
 	begin("apply")
 	n.tell(0, "evacuate", "", course("pve3", "pve2", "pve1"))
-	n.tell(time.Second, "packages", "pve2", event.Warning{Text: "no repository of Ceph is enabled: it stays as it is"})
+	n.tell(time.Second, "packages", "pve2", event.Warning{Text: "no Ceph repository is enabled, so Ceph is not upgraded"})
 
 	n.tell(10*time.Second, "", "pve3", event.NodeStarted{Block: "nodes", Index: 1, Of: 3, Takes: 7 * time.Minute})
 	n.gates("pve3", 4)
@@ -99,7 +99,7 @@ func upgradedNight() []event.Event {
 	n.tell(time.Minute, "", "pve3", module.Phase{Name: "soak", Took: time.Minute})
 	n.tell(0, "", "pve3", event.NodeDone{Block: "nodes", Status: event.OK, Duration: 7*time.Minute + 30*time.Second})
 
-	n.tell(0, "", "", event.Paused{Block: "nodes", Reason: "waits for an approval before pve2", Answer: "pxrun approve 01JDEMO"})
+	n.tell(0, "", "", event.Paused{Block: "nodes", Reason: "waiting for approval to start pve2", Answer: "pxrun approve 01JDEMO"})
 	n.tell(25*time.Minute, "", "", event.Continued{Block: "nodes", By: "ada@controller"})
 	n.tell(0, "evacuate", "", course("pve2", "pve1"))
 	n.tell(0, "", "pve2", event.NodeStarted{Block: "nodes", Index: 2, Of: 3, Takes: 8 * time.Minute})
@@ -160,7 +160,7 @@ func TestPageOfANight(t *testing.T) {
 
 func TestPageOfARunWithoutRollingBlock(t *testing.T) {
 	p := report.NewPage(report.PageOf{Run: "01JDEMO", Cluster: "lab"}, halfJoined())
-	require.Equal(t, "It failed in members on pve3: 1 change on 1 host.", p.Verdict)
+	require.Equal(t, "The run failed in members on pve3: 1 change on 1 host.", p.Verdict)
 	text := asMarkdown(t, p)
 	for _, row := range []string{
 		"| pve1 | ok · 300ms | ok · 100ms      |", "| pve2 | ok · 300ms | 1 change · 4.0s |", "| pve3 | ok · 300ms | failed · 9.0s   |",
@@ -174,14 +174,14 @@ func TestPageOfARunWithoutRollingBlock(t *testing.T) {
 
 func TestPageTellsOneStoryOfSeveralAttempts(t *testing.T) {
 	p := nightPage()
-	require.Equal(t, "It failed in restart on pve2: 6 changes on 2 hosts; 1 of 3 nodes done, 4 guests moved, 1 guest still down, 1 temporary change left in place, 2 attempts.", p.Verdict)
+	require.Equal(t, "The run failed in restart on pve2: 6 changes on 2 hosts; 1 of 3 nodes done, 4 guests migrated, 1 guest still down, 1 temporary change left in place, 2 attempts.", p.Verdict)
 	require.Len(t, p.Attempts, 2)
 	require.True(t, p.Attempts[0].CutOff)
 	require.False(t, p.Attempts[1].CutOff)
 	require.Equal(t, 9*time.Hour, p.Attempts[1].Began.Sub(p.Attempts[0].Ended))
 	page := asHTML(t, p)
 	require.Contains(t, page, "cut off; resumed by resume")
-	require.Contains(t, page, "in which nothing was done, not drawn to scale")
+	require.Contains(t, page, "without activity, not drawn to scale")
 	require.Contains(t, page, "approved by ada@controller")
 }
 
@@ -193,7 +193,7 @@ func TestPageTellsWhyARunEndedThatNoTaskFailedIn(t *testing.T) {
 		Hosts: []event.HostSummary{{Host: "pve1", Status: event.NotRun, NotDone: []string{"empty pve1"}}},
 	}}}})
 	p := report.NewPage(report.PageOf{Run: "01JDEMO"}, n.events)
-	require.Equal(t, "It was refused: nothing was changed. The reason: pve1 was not started: the hours for it are over", p.Verdict)
+	require.Equal(t, "The run was refused: nothing was changed. The reason: pve1 was not started: the hours for it are over", p.Verdict)
 }
 
 func TestPageCountsDowntimeOnce(t *testing.T) {
@@ -320,7 +320,7 @@ func largeNight(hosts, guests int) []event.Event {
 	n.tell(0, "", "", event.RunStarted{Command: "apply", Runbook: "rolling_upgrade", Cluster: "prod", Tasks: 4, Hosts: all})
 	var rows [][]string
 	for g := range guests {
-		rows = append(rows, []string{fmt.Sprintf("vm %d (guest-%d)", 1000+g, g), "4 GiB", "moves live", name(g + 1), "17 s", "the most memory left; 7.5 GiB stay free there"})
+		rows = append(rows, []string{fmt.Sprintf("vm %d (guest-%d)", 1000+g, g), "4 GiB", "moves live", name(g + 1), "17 s", "the most free memory; 7.5 GiB of memory remains free"})
 	}
 	columns := []module.Column{{Name: "guest"}, {Name: "memory", Right: true}, {Name: "what happens"}, {Name: "to"}, {Name: "about", Right: true}, {Name: "why"}}
 	n.tell(0, "evacuate", "", event.BlockPlanned{Block: "nodes", Order: all, Showing: module.Showing{Tables: []module.Table{{Title: "Guests", Columns: columns, Rows: rows}}}})
@@ -410,7 +410,7 @@ func TestPageNamesItsTablesAndPictures(t *testing.T) {
 			attributes[a.Name.Local] = a.Value
 		}
 		if id := attributes["id"]; id != "" {
-			require.False(t, ids[id], "the id %s is given twice", id)
+			require.False(t, ids[id], "the id %s is specified twice", id)
 			ids[id] = true
 		}
 		if row {

@@ -45,7 +45,7 @@ func conditionalPlan() *engine.Plan {
 		Impact: module.Impact{Unit: "old.service", Off: "old.service"},
 	}
 	done := func(host string) engine.HostPlan { return engine.HostPlan{Host: host, Skipped: doneBefore} }
-	later := taskOf("service", "retire", onHost("pve1", "as expected from the result of task read", stop))
+	later := taskOf("service", "retire", onHost("pve1", "based on the expected result of task read", stop))
 	later.Deferred = "known after read: its hosts"
 	return sitePlan(
 		taskOf("command", "dump", done("pve1"), done("pve2")),

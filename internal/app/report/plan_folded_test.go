@@ -61,7 +61,7 @@ func TestAFoldedPlanSaysThatWhatItLeavesOutDiffers(t *testing.T) {
 	}
 	out := plan("name n1\nopen\n", "name n2\nopen\n")
 	require.Contains(t, out, "n1, n2  write (+2 lines)\n")
-	require.Contains(t, out, "cannot tell whether it grants access")
+	require.Contains(t, out, "cannot determine whether it grants access")
 	require.Contains(t, plan("to none\n", "to all\n"), "n1, n2  write (+1 line, not the same on all)\n")
 	require.Contains(t, plan(map[string]int{"size": 1}, map[string]int{"size": 2}, map[string]int{"size": 3}),
 		"n1, n2, n3  write (+1, not the same on all)\n")
@@ -79,7 +79,7 @@ func TestTheSummaryNamesWhatItCannotKnowBesideWhatItKnows(t *testing.T) {
 		module.Change{Impact: module.Impact{Migrations: []module.Moved{{Guest: "vm 1", From: "a", To: "b"}}}},
 		module.Change{Action: module.Run, Impact: module.Impact{Opaque: true}},
 	), 100)
-	require.Regexp(t, `What moves +a -> b: vm 1\n  Not known +what the commands of s `, out)
+	require.Regexp(t, `What migrates +a -> b: vm 1\n  Not known +what the commands of s `, out)
 }
 
 func TestAFoldedPlanMasksASecretBeforeItReplacesTheHostsName(t *testing.T) {

@@ -30,7 +30,7 @@ func ListsOf(p *engine.Plan) PlanLists {
 	for _, t := range p.Tasks {
 		for c := range eachChange(t) {
 			if c.Repair != "" {
-				l.Repairs = withItem(l.Repairs, PlanItem{Text: c.Summary, Detail: c.Repair}, c.Host)
+				l.Repairs = withItem(l.Repairs, PlanItem{Text: c.Text(), Detail: c.Repair}, c.Host)
 			}
 			if c.Final != "" {
 				if len(t.Hosts) < len(t.On) { // a step for the whole cluster, on whichever node it is made

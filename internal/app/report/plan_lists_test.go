@@ -55,5 +55,5 @@ x pve2
     refused: upgrade
       saw: the disk is full
 
-This cannot be applied.`)
+This plan cannot be applied.`)
 }

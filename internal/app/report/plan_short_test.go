@@ -48,7 +48,7 @@ func TestTheShortPlanOfALargeClusterFitsAScreen(t *testing.T) {
 		}
 	}
 	text := shortPlan(t, rollout(32, 1000), 0)
-	require.Contains(t, text, "and likewise on pve4, pve5, pve6 and 26 more")
+	require.Contains(t, text, "and similar changes on pve4, pve5, pve6 and 26 more")
 	require.Contains(t, text, "Packages (not the same on all hosts): lib0")
 	require.Contains(t, text, "and 26 more rows")
 	require.Contains(t, text, "about 32 h\n")
@@ -86,7 +86,7 @@ func TestTheShortPlanHidesNothingThatWarns(t *testing.T) {
 	p.Blocks[0].Showing.Tables[0].Marks = map[int]string{29: "warn"}
 	hosts := p.Tasks[0].Hosts
 	hosts[20].Changes[0].Risk = module.RiskDestructive
-	hosts[21].Changes[0].Final = "no way back"
+	hosts[21].Changes[0].Final = "cannot be rolled back"
 	hosts[22].Changes[0].Impact.Warnings = []string{"its disk is worn"}
 	p.Tasks = append(p.Tasks, engine.TaskPlan{Step: "own/later", Module: "any", Deferred: "known after patch"})
 	text := shortPlan(t, p, 0)

@@ -41,6 +41,6 @@ func TestReviewFitsAComment(t *testing.T) {
 	long := strings.Repeat("a line of a long script\n", 3000)
 	cut := reviewMarkdown(t, long, Look{})
 	require.Less(t, len(cut), 65536)
-	require.Contains(t, cut, "Cut to fit")
-	require.NotContains(t, reviewMarkdown(t, long, Look{Whole: true}), "Cut to fit")
+	require.Contains(t, cut, "Shortened to fit")
+	require.NotContains(t, reviewMarkdown(t, long, Look{Whole: true}), "Shortened to fit")
 }

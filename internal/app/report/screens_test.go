@@ -30,7 +30,7 @@ func TestATableFitsEveryWidth(t *testing.T) {
 	for width := 40; width < 120; width += 7 {
 		var out strings.Builder
 		l := Look{Width: width}
-		require.NoError(t, Table(&out, []string{"run", "status", "by"}, [][]string{{id, "waits for an approval before pve2", "root@controller"}}, l, "by"))
+		require.NoError(t, Table(&out, []string{"run", "status", "by"}, [][]string{{id, "waiting for approval to start pve2", "root@controller"}}, l, "by"))
 		require.Contains(t, out.String(), id)
 		for line := range strings.SplitSeq(out.String(), "\n") {
 			require.LessOrEqual(t, len(line), width, line)
@@ -63,5 +63,5 @@ func TestASummaryNamesTheReasonAndTheState(t *testing.T) {
 		{Host: "web1", Summary: "start nginx"},
 	}
 	text := strings.Join(view.summary(event.Event{}, event.RunDone{Status: event.Refused, Reason: "no quorum", Summary: event.Summary{Left: left}}), "\n")
-	require.Contains(t, text, "Reason: no quorum\n\nLeft in place:\n  pve1  pve1 is in maintenance\n  pve1  vm 100 is away from pve1\n  web1  to do: start nginx")
+	require.Contains(t, text, "Reason: no quorum\n\nLeft in place:\n  pve1  pve1 is in maintenance\n  pve1  vm 100 has not returned to pve1\n  web1  to do: start nginx")
 }

@@ -31,7 +31,7 @@ func TestStatusView(t *testing.T) {
 	ill.Nodes[1] = pve.NodeReport{Name: "pve2", ID: 2, Votes: 1, Error: "connection refused"}
 	ill.Nodes[2] = pve.NodeReport{Name: "pve3", Phase: pve.PhaseBegun, Services: map[string]bool{"corosync": false, "pve-cluster": true}}
 	ill.Findings = []pve.Finding{
-		{Severity: pve.Critical, Check: "quorum", Saw: "no node that answered is quorate: /etc/pve is read-only and nothing can be started or moved", Look: "pvecm status", Remedy: "bring absent nodes or their network back; never lower the expected votes while another part of the cluster may live"},
+		{Severity: pve.Critical, Check: "quorum", Saw: "no reachable node is quorate: /etc/pve is read-only, and no guest can be started or migrated", Look: "pvecm status", Remedy: "bring absent nodes or their network back; never lower the expected votes while another part of the cluster may live"},
 		{Severity: pve.Warning, Node: "pve1", Check: "links", Saw: "link 1 to pve3 is down", Look: "corosync-cfgtool -n"},
 		{Severity: pve.Info, Check: "qdevice", Saw: "an even number of nodes"},
 	}

@@ -35,7 +35,7 @@ func TestStatusSaysWhatARecoveryWouldLose(t *testing.T) {
 	require.NoError(t, report.Status(&out, r, report.Look{}))
 	require.NoError(t, report.Metrics(&out, report.Cluster{Report: r}))
 	for _, line := range []string{
-		"Backups: 3 current; keep their encryption key outside the cluster",
+		"Backups: 3 current; keep the backup encryption key outside the cluster",
 		"Recovery: 1 of 3 guests can be restored from backups, 1 unknown; up to 26h of data would be lost (vm 210)",
 		`pxrun_recovery_guests{cluster="lab",state="unrecoverable"} 1`,
 		`pxrun_recovery_point_age_seconds{cluster="lab"} 90060`,

@@ -48,7 +48,7 @@ func TestCronLinesAndEventsFire(t *testing.T) {
 func TestWrongCronLinesAreRefusedWithTheirCause(t *testing.T) {
 	for lines, want := range map[string]string{
 		"0 2 * * ? *|0 2 * * * SUN|0 2 * * * *|0 2 ? * SUN *|0 2 1 * ? *|0 2 * *|0 2 *|* * * * * *": "five fields",
-		"0 2 31 4 *|0 2 30,31 FEB *|02-30|2027-02-29|mon 2027-01-01|0 2 31W 4 *":                    "never fires",
+		"0 2 31 4 *|0 2 30,31 FEB *|02-30|2027-02-29|mon 2027-01-01|0 2 31W 4 *":                    "never run",
 		"0 2 * * FRI,9|0 2 * * *,8|0 2 * * L|0 2 * * JAN|0 2 * * 1-2-3|sa 02:00|0 2 * * 1,":         "day of",
 
 		"0 2 * * 1#6": "1 to 5", "0 24 * * *|24:00": "hour", "0 22-2 * * *": "22-23,0-2", "*/0 * * * *": "step",
@@ -75,9 +75,9 @@ func TestAmbiguousCronLinesAreWarnedOf(t *testing.T) {
 
 func TestOutlookSaysTheNextFirings(t *testing.T) {
 	for cron, want := range map[string]string{
-		"sat 02:00": "fires next on Saturday, 9 January 2027 at 02:00 UTC, then on Saturday, 16 January 2027 at 02:00 UTC; " +
+		"sat 02:00": "runs next on Saturday, 9 January 2027 at 02:00 UTC, then on Saturday, 16 January 2027 at 02:00 UTC; " +
 			"blackouts skip 1 before that",
-		"2026-01-01": "has no run left: its dates have passed",
+		"2026-01-01": "has no upcoming run: all its dates have passed",
 		"2027-01-02": "has no upcoming run: blackouts skip the next 1",
 	} {
 		s := Schedule{Cron: cron, Location: time.UTC, Enabled: true, Blackout: dates(t, "2027-01-02")}

@@ -16,7 +16,7 @@ func TestARejectionHoldsUntilAFiringHasRun(t *testing.T) {
 	staging.Green = &Green{}
 	staging.Settle(Outcome{Status: event.Skipped, Reason: rejectedBy + "ann"})
 	staging.SettleSkip(Outcome{Status: event.Skipped, Reason: "cluster east cannot be read"})
-	staging.Settle(Outcome{Status: event.Skipped, Reason: "nobody approved it"})
+	staging.Settle(Outcome{Status: event.Skipped, Reason: "nobody approved the run"})
 	staging.Settle(Outcome{Status: Missed})
 	require.Equal(t, "the upgrade of cluster staging was rejected by ann", r.Turn(r[1], nil).Reason)
 

@@ -32,17 +32,17 @@ func TestWhoMayStart(t *testing.T) {
 		reason  string
 	}{
 		"the first round":         {"behind, behind, behind, behind", staging, nil, 1, ""},
-		"a later wave before it":  {"behind, behind, behind, behind", east, nil, 0, "wave first comes first"},
+		"a later wave before it":  {"behind, behind, behind, behind", east, nil, 0, "wave first must be upgraded first"},
 		"a new round":             {"done, done, done, done", staging, nil, 3, ""},
-		"a new round too early":   {"done, done", staging, nil, 2, "the later waves have yet to get its versions"},
-		"after half of a wave":    {"done, done", last, nil, 2, "wave second comes first"},
+		"a new round too early":   {"done, done", staging, nil, 2, "the later waves have not installed this cluster's package versions yet"},
+		"after half of a wave":    {"done, done", last, nil, 2, "wave second must be upgraded first"},
 		"after all of it":         {"done, done, done", last, nil, 2, ""},
-		"a person skips no wave":  {"done", last, []string{"last"}, 2, "wave second comes first"},
+		"a person skips no wave":  {"done", last, []string{"last"}, 2, "wave second must be upgraded first"},
 		"the first wave repeats":  {"failed", staging, nil, 2, ""},
 		"a person repeats":        {"done, failed", east, []string{"east"}, 2, ""},
 		"trouble two waves ahead": {"done unwell, done, done", last, nil, 2, "unwell"},
 		"a firing does not repeat": {
-			"done, failed", east, nil, 2, "its upgrade has not succeeded, and is not repeated before the next round",
+			"done, failed", east, nil, 2, "the cluster's upgrade did not succeed, and will not be retried before the next round",
 		},
 	} {
 		r := inRoundTwo(c.states)

@@ -21,7 +21,7 @@ func TestRulesKeepTheirMeaning(t *testing.T) {
 	require.Len(t, file.Body().Blocks(), 1)
 	require.Regexp(t, `(?s)task "ha_rule" "off".*affinity += "negative"`, string(file.Bytes()))
 	require.Equal(t, []string{
-		`HA rule odd has the affinity "loose", which pxrun does not know`, "HA rule old is left out: its node pve9 is not in the cluster",
+		`HA rule odd has the affinity "loose", which pxrun does not support`, "HA rule old is not imported: its node pve9 is not in the cluster",
 	}, w.notes)
 }
 

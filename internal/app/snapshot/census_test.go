@@ -19,11 +19,11 @@ func TestWhatDiffersBetweenTwoFiles(t *testing.T) {
 	for _, c := range []struct{ file, before, after, want string }{
 		{"storage.cfg", nas, "nfs: nas\n\tcontent backup,iso\n\tdisable 0\n", ""},
 		{"storage.cfg", nas + "\tdisable\n", "nfs: nas\n\tcontent iso\n", "storage nas: lacks disable; differs in content"},
-		{"storage.cfg", nas, "dir: new\n", "storage nas: does not come back\nstorage new: is added"},
+		{"storage.cfg", nas, "dir: new\n", "storage nas: is not restored\nstorage new: is added"},
 		{"ha/resources.cfg", "vm: 100\n", "vm: 100\n\tstate started\n", ""},
 		{"mapping/usb.cfg", "a\n\tmap node=x\n\tmap node=y\n", "a\n\tmap node=y\n", "USB mapping a: differs in map"},
 		{"user.cfg", token, token, "token a@pve!ci: lacks its secret"},
-		{"user.cfg", "acl:1:/:a@pve,@b:Boss:\n", "acl:1:/:@b:Boss:\n", "permission Boss of a@pve on /: does not come back"},
+		{"user.cfg", "acl:1:/:a@pve,@b:Boss:\n", "acl:1:/:@b:Boss:\n", "permission Boss of a@pve on /: is not restored"},
 	} {
 		of := func(text string) *Snapshot {
 			s := &Snapshot{Census: Census{}}
@@ -74,7 +74,7 @@ func TestACensusSaysNothingOfASecret(t *testing.T) {
 }
 
 func TestNoBlankGuestIsPromisedBesideItsOldDisks(t *testing.T) {
-	for storage, want := range map[string]string{"nas": "vm 100: does not come back", "local": "vm 100: lacks all data"} {
+	for storage, want := range map[string]string{"nas": "vm 100: is not restored", "local": "vm 100: lacks all data"} {
 		s := &Snapshot{
 			Files:  map[string]string{"storage.cfg": "nfs: nas\n\tserver nas\n\ndir: local\n\tpath /var/lib/vz\n"},
 			Guests: []Guest{{ID: 100, Kind: "vm", Config: "scsi0: " + storage + ":100/vm-100-disk-0.raw\n"}},

@@ -43,7 +43,7 @@ func TestResultsComeInTheOrderOfTheFiles(t *testing.T) {
 	require.Empty(t, results[0].Failure)
 	require.Contains(t, results[1].Failure, "a_test.lua:1: no")
 	require.Contains(t, results[2].Failure, "b_test.lua:1:")
-	require.Contains(t, results[3].Failure, "there is no test in it")
+	require.Contains(t, results[3].Failure, "the file contains no test")
 }
 
 func TestAFilterThatMatchesNothingIsRefused(t *testing.T) {

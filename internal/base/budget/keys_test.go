@@ -29,7 +29,7 @@ func TestAKeyWithTwoValuesIsAnErrorWithBothPlaces(t *testing.T) {
 		require.Equal(t, wrong, problems.HasErrors(), source)
 		if wrong {
 			require.Equal(t, 2, problems[0].Subject.Start.Line)
-			require.Contains(t, problems[0].Detail, "another value at site.hcl:1")
+			require.Contains(t, problems[0].Detail, "is also set at site.hcl:1")
 		}
 	}
 }

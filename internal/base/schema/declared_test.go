@@ -86,5 +86,5 @@ func TestWrongDeclarationsOfDataAreErrors(t *testing.T) {
 	_, wrong := schema.Declared([]schema.Attribute{
 		{Name: "a b", Type: "string", Doc: "x"}, {Name: "x", Type: "string"}, {Name: "y", Type: "string", Doc: "x"}, {Name: "y", Type: "string", Doc: "x"},
 	})
-	require.Len(t, wrong, 3, "all at once")
+	require.Len(t, wrong, 3, "in parallel")
 }

@@ -185,9 +185,9 @@ func TestProblemsOfNestedArgumentsPointAtTheirPlace(t *testing.T) {
 		"pool \"a\" {\n rule \"x\" {\n host = 1\n}\n}": {
 			`"x": Invalid value: kind: "x" is not one of read, write.`, `1: Wrong type: host must be a string, not a number. Write it in quotes.`,
 		},
-		"pool \"a\" {}\npool \"a\" {}":                                      {`"a": Duplicate block: There is a block pool "a" already. Each needs a name of its own.`},
+		"pool \"a\" {}\npool \"a\" {}":                                      {`"a": Duplicate block: The block pool "a" is already defined. Each block needs a unique name.`},
 		"pool \"a\" {}\npool \"b\" {}\npool \"c\" {}\npool \"d\" {}":        {`pool "a": Wrong number of blocks: pool must have at most 3 blocks, and has 4.`},
-		"notify {\n mail = []\n}":                                           {`[]: Value out of bounds: mail must have at least 1 element, and has none.`},
+		"notify {\n mail = []\n}":                                           {`[]: Value out of bounds: mail must have at least 1 element, but has none.`},
 		"network = \"bad\"\nosds = [{device = \"a\"}]\nscores = {pve2 = 1}": {`"a": Invalid value: it is in use.`, `1: Invalid value: it is too high.`},
 	} {
 		t.Run(src, func(t *testing.T) { require.Equal(t, want, whatIsWrong(t, src)) })

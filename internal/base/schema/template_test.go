@@ -23,7 +23,7 @@ func TestRenderTemplate(t *testing.T) {
 		{"plain text", "no variables, $${kept}", "no variables, ${kept}", ""},
 		{"unknown name", "a\n${nme}", "", `motd:2: Unknown variable`},
 		{"cut off", "${name", "", "motd:1: "},
-		{"a list alone", "${nodes}", "", "motd: the template gives a list, not a string"},
+		{"a list alone", "${nodes}", "", "motd: the template produces a list, not a string"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			got, err := schema.RenderTemplate(t.Context(), "motd", tt.src, vars, nil)

@@ -72,8 +72,8 @@ func TestTheWordsOfOthersGetOneMessageThatLeadsToOurs(t *testing.T) {
 		vm + `tag = 5`:                        `Did you mean "tags" or nic "<slot>" { vlan = … }?`,
 		vm + `cpu {; type = "host"; }`:        `type is "cpu"`,
 		vm + `disk { datastore_id = "a" }`:    `datastore_id is "storage"`,
-		vm + `network_device { vlan_id = 5 }`: `nic "<slot>" { … }? Of what it holds, vlan_id is "vlan".`,
-		vm + `uefi { cores = 1 }`:             `"cores"? It stands outside this block.`,
+		vm + `network_device { vlan_id = 5 }`: `nic "<slot>" { … }? In this block, vlan_id is "vlan".`,
+		vm + `uefi { cores = 1 }`:             `"cores"? It belongs outside this block.`,
 		vm + `state = "absent"`:               `Did you mean "ensure"?`,
 		vm + `count = 3`:                      `for_each`,
 
@@ -82,7 +82,7 @@ func TestTheWordsOfOthersGetOneMessageThatLeadsToOurs(t *testing.T) {
 
 		`container id = 100; template = "local:vztmpl/d.tar.zst"`: `not a string. Did you mean "image"?`,
 		`firewall rule {; action = "drop"; sport = 1; }`:          `Did you mean "source_ports"?`,
-		`ha_group nofailback = 1`:                                 `"failback"? It says the opposite.`,
+		`ha_group nofailback = 1`:                                 `"failback"? It has the opposite meaning.`,
 		`acl path = "/"; role = "a"; users = ["a@pve"]`:           `Did you mean "roles"?`,
 		`lxc id = 100`: `Did you mean "container"?`,
 		`proxmox_virtual_environment_haresource id = 100`: `Did you mean "ha_resource"?`,

@@ -63,7 +63,7 @@ func TestANameThatCanAcceptNothingIsRefused(t *testing.T) {
 	for name, want := range map[string]string{
 		"":                     "is empty",
 		"lnks:pve2:1":          `did you mean "links"`,
-		"links":                "without its subject",
+		"links":                "without a subject",
 		"zfs:*":                "wildcard cannot",
 		"zf*":                  "matches no check",
 		"ceph_stop:pve1":       "cannot be accepted",

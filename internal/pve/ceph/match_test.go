@@ -124,11 +124,11 @@ func TestMatchDisk(t *testing.T) {
 		{"an OSD of another cluster", foreign, ceph.Carries, "osd.0 of another Ceph cluster (other)"},
 		{"an OSD's volume that nobody knows", unknown, ceph.Carries, "logical volume ceph-v/osd-block-f"},
 		{"an OSD that was removed", osdOn("7"), ceph.Carries, "osd.7, which the cluster does not know"},
-		{"an OSD of another node", osdOn("4"), ceph.Swapped, "osd.4 last ran on pve2 (it is up)"},
-		{"another disk", swapped, ceph.Swapped, "osd.0 last ran on the disk ACME_SSD_A1, and is on one with serial Z9 now"},
+		{"an OSD of another node", osdOn("4"), ceph.Swapped, "osd.4 last ran on pve2 (the OSD is up)"},
+		{"another disk", swapped, ceph.Swapped, "osd.0 last ran on the disk ACME_SSD_A1, but is now on the disk with serial number Z9"},
 		{"cut off", osdOn("9"), ceph.Cut, "osd.9 is on it, down, and part of no host"},
-		{"taken out of the CRUSH map with its data", osdOn("10"), ceph.Unmatched, "has held data before"},
-		{"gone", testNode{disks: []string{blank("sdb", "NEW")}, links: []string{"ata-ACME_SSD_NEW /dev/sdb"}}, ceph.Missing, "the node has no /dev/disk/by-id/ata-ACME_SSD_A1; osd.0 was on it and is up; disks with nothing on them: /dev/disk/by-id/ata-ACME_SSD_NEW (960.2 GB, ACME SSD, serial NEW)"},
+		{"taken out of the CRUSH map with its data", osdOn("10"), ceph.Unmatched, "has stored data before"},
+		{"gone", testNode{disks: []string{blank("sdb", "NEW")}, links: []string{"ata-ACME_SSD_NEW /dev/sdb"}}, ceph.Missing, "the node has no /dev/disk/by-id/ata-ACME_SSD_A1; osd.0 was on that disk and is up; disks with nothing on them: /dev/disk/by-id/ata-ACME_SSD_NEW (960.2 GB, ACME SSD, serial NEW)"},
 		{"partition's name", testNode{links: []string{"ata-ACME_SSD_A1 /dev/sda3"}}, ceph.Carries, "in use as /"},
 		{"volume's name", testNode{links: []string{"ata-ACME_SSD_A1 /dev/dm-0"}}, ceph.Missing, "neither a disk nor"},
 	}
@@ -153,7 +153,7 @@ func TestMatchDiskTellsWhichOSDWasOnALostDisk(t *testing.T) {
 	m.OSDs[0].Up, m.OSDs[0].DeviceIDs = false, map[string]string{"sdb": "ACME_SSD_SER1234"}
 	got := ceph.MatchDisk(testNode{}.node(), m, fsid, "/dev/disk/by-id/ata-ACME_SSD_SER1234")
 	require.Equal(t, ceph.Missing, got.Found)
-	require.Contains(t, got.Saw, "osd.0 was on it and is down")
+	require.Contains(t, got.Saw, "osd.0 was on that disk and is down")
 }
 
 func TestMatchDiskWithoutAClusterKeepsItsHandsOff(t *testing.T) {

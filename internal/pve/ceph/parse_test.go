@@ -95,7 +95,7 @@ const healthy = `{"fsid":"6f1c","health":{"status":"HEALTH_WARN","checks":{"OSDM
 func TestStatus(t *testing.T) {
 	s, err := ceph.ParseStatus([]byte(healthy))
 	require.NoError(t, err)
-	require.Equal(t, []string{"OSDMAP_FLAGS: noout flag(s) set"}, s.Complaints(), "muted ones are left out")
+	require.Equal(t, []string{"OSDMAP_FLAGS: noout flag(s) set"}, s.Complaints(), "muted ones are not imported")
 	require.True(t, s.InQuorum("pve3"))
 	require.False(t, s.InQuorum("pve4"))
 	require.Equal(t, 3, s.MonMap.NumMons)
@@ -115,7 +115,7 @@ func TestClean(t *testing.T) {
 		{`{"state_name":"active+clean","count":4}`, 4, "", ""},
 		{`{"state_name":"active+clean+scrubbing","count":4}`, 4, "", ""},
 		{``, 0, "", ""},
-		{`{"state_name":"active+clean","count":3}`, 4, "3 of 4 placement groups have a state", "3 of 4 placement groups are active: 3 active+clean"},
+		{`{"state_name":"active+clean","count":3}`, 4, "only 3 of 4 placement groups have reported their state", "3 of 4 placement groups are active: 3 active+clean"},
 		{`{"state_name":"active+undersized+degraded","count":4}`, 4, "placement groups: 4 active+undersized+degraded", ""},
 		{`{"state_name":"undersized+degraded+peered","count":4}`, 4, "placement groups: 4 undersized+degraded+peered", "0 of 4 placement groups are active: 4 undersized+degraded+peered"},
 		{`{"state_name":"active+clean+snaptrim_error","count":4}`, 4, "placement groups: 4 active+clean+snaptrim_error", ""},
@@ -207,10 +207,10 @@ func TestCluster(t *testing.T) {
 
 func TestSilence(t *testing.T) {
 	for name, tt := range map[string]struct{ said, rc, want string }{
-		"hung":         {"\n#status\n", "124", "the monitors did not answer"},
-		"killed":       {"\n#status\n", "137", "the monitors did not answer"},
+		"hung":         {"\n#status\n", "124", "the monitors did not respond"},
+		"killed":       {"\n#status\n", "137", "the monitors did not respond"},
 		"no mons here": {"", "3", "this node has no connection to a monitor"},
-		"timed out":    {"\n#status\n[errno 110] RADOS timed out (error connecting to the cluster)\n", "1", "the monitors did not answer within 10 s"},
+		"timed out":    {"\n#status\n[errno 110] RADOS timed out (error connecting to the cluster)\n", "1", "the monitors did not respond within 10 s"},
 		"broken":       {"\n#status\nError EINVAL: bad\n", "22", "ceph failed (exit 22): Error EINVAL: bad"},
 		"half":         {"\n#status\n" + healthy + "\n", "0", "ceph failed (exit 0)"},
 		"nonsense":     {strings.Replace(conversation(), tree, "{nodes", 1), "0", "the monitors' answer makes no sense"},

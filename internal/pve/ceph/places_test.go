@@ -63,7 +63,7 @@ func TestMovesThatLosePlaces(t *testing.T) {
 	c := &Cluster{Map: stretchedMap(t), Rules: []Rule{{ID: 0, Domain: "host"}, {ID: 1, Domain: "datacenter"}, {ID: 2, Domain: "datacenter", Per: 2}}}
 	c.Map.Pools = []Pool{{Name: "hosts", Size: 3, Rule: 0}, {Name: "sites", Size: 2, Rule: 1}, {Name: "both", Size: 4, Rule: 2}}
 	require.Empty(t, c.LostByMoving(map[string]string{"c1": "b"}, "datacenter"))
-	require.Equal(t, "pool sites keeps 2 copies and would find 1 places (datacenter)", c.LostByMoving(map[string]string{"b1": "a"}, "datacenter"), "both has too few before as well")
+	require.Equal(t, "pool sites has 2 replicas, but only 1 could be placed (failure domain: datacenter)", c.LostByMoving(map[string]string{"b1": "a"}, "datacenter"), "both has too few before as well")
 	require.Empty(t, c.LostByMoving(map[string]string{"b1": "r"}, "rack"))
 	require.Equal(t, "datacenter", c.Map.Buckets[1].Kind)
 	require.Empty(t, c.Map.OSDs[3].Above["rack"], "the map itself is as it was")

@@ -26,14 +26,14 @@ func six() *ceph.Cluster {
 func TestLost(t *testing.T) {
 	require.Empty(t, six().Lost([]int{0}))
 	require.Empty(t, six().Lost([]int{0, 2, 4}))
-	require.Contains(t, six().Lost([]int{0, 1}), "pool vm keeps 3 copies and would find 2 places (host)")
+	require.Contains(t, six().Lost([]int{0, 1}), "pool vm has 3 replicas, but only 2 could be placed (failure domain: host)")
 	fast := six()
 	fast.Map.Pools = append(fast.Map.Pools, ceph.Pool{Name: "fast", Size: 3, Rule: 1})
-	require.Contains(t, fast.Lost([]int{0}), "pool fast keeps 3 copies and would find 2 places")
+	require.Contains(t, fast.Lost([]int{0}), "pool fast has 3 replicas, but only 2 could be placed")
 	require.Empty(t, fast.Lost([]int{1}))
 	full := six()
 	full.Status.PGs.Used = 4.5e12
-	require.Contains(t, full.Lost([]int{0}), "4.5 TB are used, and 5 TB would be left")
+	require.Contains(t, full.Lost([]int{0}), "4.5 TB are in use, and the remaining capacity would be 5 TB")
 	out := six()
 	out.Map.OSDs[0].In = false
 	require.Contains(t, out.Lost([]int{1}), "2 places", "one that is out is no place")
@@ -51,7 +51,7 @@ func TestLostGrows(t *testing.T) {
 
 func TestAdvice(t *testing.T) {
 	require.Contains(t, ceph.MonAdvice(1), "one monitor")
-	require.Contains(t, ceph.MonAdvice(2), "worse than with one")
+	require.Contains(t, ceph.MonAdvice(2), "worse than one")
 	require.Contains(t, ceph.MonAdvice(4), "no more failures than 3")
 	require.Empty(t, ceph.MonAdvice(3))
 	require.Empty(t, ceph.MonAdvice(5))
@@ -62,9 +62,9 @@ func TestAdvice(t *testing.T) {
 		{3, 2, 3, nil},
 		{3, 2, 5, nil},
 		{3, 2, 2, []string{"never becomes clean"}},
-		{2, 1, 3, []string{"keeps two copies", "min_size 1"}},
-		{2, 2, 3, []string{"keeps two copies", "stops when a single host is down"}},
-		{1, 1, 1, []string{"single copy"}},
+		{2, 1, 3, []string{"has two replicas", "min_size 1"}},
+		{2, 2, 3, []string{"has two replicas", "blocks I/O when a single host is down"}},
+		{1, 1, 1, []string{"single replica"}},
 	}
 	for _, tt := range tests {
 		got := ceph.PoolAdvice("vm", tt.size, tt.min, tt.places, ceph.Rule{Domain: "host"})
@@ -114,7 +114,7 @@ func TestComparePool(t *testing.T) {
 func TestPoolAdviceOnSeveralSites(t *testing.T) {
 	sites := ceph.Rule{Domain: "datacenter", Per: 2}
 	require.Empty(t, ceph.PoolAdvice("vm", 4, 2, 4, sites))
-	require.Equal(t, []string{"pool vm stops when a single datacenter is down: 3 of its 4 copies must be available (min_size)"}, ceph.PoolAdvice("vm", 4, 3, 4, sites))
-	require.Equal(t, []string{"pool vm keeps 4 copies on 2 hosts of each datacenter, and there are places for 3: it never becomes clean"}, ceph.PoolAdvice("vm", 4, 2, 3, sites))
+	require.Equal(t, []string{"pool vm blocks I/O when a single datacenter is down: 3 of its 4 replicas must be available (min_size)"}, ceph.PoolAdvice("vm", 4, 3, 4, sites))
+	require.Equal(t, []string{"pool vm needs 4 replicas on 2 hosts of each datacenter, but only 3 can be placed, so it never becomes clean"}, ceph.PoolAdvice("vm", 4, 2, 3, sites))
 	require.Empty(t, ceph.PoolAdvice("vm", 3, 2, 3, ceph.Rule{Domain: "datacenter"}))
 }

@@ -63,7 +63,7 @@ func TestScenarioRealApt(t *testing.T) {
 		"a,libunknown"+step+"a,libserved"+step+"a,libsecurity"+step+"a,liblacking"+step+"a,libsilent"+step)
 	assert.Equal(t, []string{
 		"lacking[{1:1-1 1:2-1 [a]}] []404 Not Found",
-		"libunknown[{1:1-1 1:2-1 [a]}] []the package lists do not have this version",
+		"libunknown[{1:1-1 1:2-1 [a]}] []this version is not in the package lists",
 		"security[{1:1-1 1:2-1 [a]}] [1:2-1]",
 		"served[{1:1-1 1:2-1 [a]}] [1:2-1]",
 		"silent[{1:1-1 1:2-1 [a]}] []" + server.Listener.Addr().String() + ": no answer in time",

@@ -47,7 +47,7 @@ func TestSections(t *testing.T) {
 		{"only an empty line ends a section", "dir: a\n\tpath /a\n\t \ndir: b\n\tshared 1\n", []Section{
 			{Type: "dir", ID: "a", Values: map[string]string{"path": "/a", "shared": "1"}},
 		}, []string{`line 3 is not a valid option of dir "a": `, `line 4 is not a valid option of dir "a": dir: b`}},
-		{"the first value counts, and the last section", "dir: a\n\tpath /1\n\tpath /2\n\ndir: b\n\ndir: a\n\tpath /3\n", []Section{
+		{"the first value is used, and the last section", "dir: a\n\tpath /1\n\tpath /2\n\ndir: b\n\ndir: a\n\tpath /3\n", []Section{
 			{Type: "dir", ID: "b", Values: map[string]string{}},
 			{Type: "dir", ID: "a", Values: map[string]string{"path": "/3"}},
 		}, []string{`line 3 gives path of dir "a" a second time`}},

@@ -97,14 +97,14 @@ func TestCheckFindsWhatProxmoxSkips(t *testing.T) {
 		"IN ACCEPT -source ofice":                                 `source: there is no alias "ofice": did you mean "office"?`,
 		"IN ACCEPT -source guest/office":                          "source: there is no alias",
 		"IN ACCEPT -source +management":                           "source: there is no IP set",
-		"IN ACCEPT -source office,one":                            "must stand alone",
+		"IN ACCEPT -source office,one":                            "cannot be part of a list",
 		"IN ACCEPT -source 10.0.0.5/24":                           "write 10.0.0.0/24 or 10.0.0.5",
 		"IN ACCEPT -source office -dest fd00::1":                  "dest: a rule cannot mix",
 		"IN ACCEPT -i vmbr0":                                      "not a guest's NIC",
 		"FORWARD ACCEPT":                                          "direction: a guest has no rules",
 		"GROUP nosuch":                                            "group: there is no group",
 		"GROUP web -p tcp":                                        "takes only interface",
-		"[IPSET all]\n0.0.0.0/0":                                  "entries: an IP set cannot hold all",
+		"[IPSET all]\n0.0.0.0/0":                                  "entries: an IP set cannot contain a /0 network: to match all",
 		"[IPSET two]\n10.0.0.1\n!10.0.0.1/32":                     "twice",
 	} {
 		faults := Parse(Guest, "[RULES]\n"+line).Check(&cluster)

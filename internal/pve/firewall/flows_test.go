@@ -191,7 +191,7 @@ func TestAMoveIsJudgedByWhatItCloses(t *testing.T) {
 	narrow := pair()
 	narrow.Hosts[0].Addresses[0].Prefix = prefix("192.0.2.1/25")
 	losses := Losses(under(narrow, "", "", true), under(pair(), "", "", true))
-	require.Contains(t, losses[0].String(), "takes 192.0.2.0/25 for the local network until it restarts")
+	require.Contains(t, losses[0].String(), "treats 192.0.2.0/25 as the local network until it restarts")
 }
 
 func TestAllowClusterDependsOnlyOnTheNodesAndSDN(t *testing.T) {

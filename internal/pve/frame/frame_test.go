@@ -47,7 +47,7 @@ func split(out []byte) (map[string]frame.Answer, error) {
 func TestOnlyAWholeAnswerIsSplit(t *testing.T) {
 	const whole = "@@n begin\n@@n a\nx\n@@n rc 0\n@@n end\n"
 	_, err := frame.Split(transport.Result{Stdout: []byte(whole), Dropped: 9})
-	require.ErrorContains(t, err, "9 bytes of it are missing")
+	require.ErrorContains(t, err, "9 bytes are missing")
 	for n := range len(whole) - 1 {
 		answers, err := frame.Split(transport.Result{Stdout: []byte(whole[:n])})
 		require.Error(t, err, n)

@@ -37,7 +37,7 @@ func TestFailoverGaps(t *testing.T) {
 		"after a recovery":  {config: onZFS, jobs: "local: 100-0\n\ttarget pve1\n\tsource pve2\n", rules: strict},
 		"disabled job":      {config: onZFS, jobs: job + "\tdisable 1\n", rules: strict, want: "not replicated"},
 		"excluded disk":     {config: onZFS + ",replicate=0", jobs: job, rules: strict, want: "replicate=0"},
-		"passthrough":       {config: "hostpci0: 01:00.0", want: "hostpci0 is a device"},
+		"passthrough":       {config: "hostpci0: 01:00.0", want: "hostpci0 is a local device"},
 		"mapping":           {config: "hostpci0: mapping=gpu", want: "on another node.*pci/gpu"},
 		"bind mount":        {sid: "ct:100", config: "mp0: /srv,mp=/a", want: "local path /srv"},
 		"shared mount":      {sid: "ct:100", config: "mp0: /srv,mp=/a,shared=1\ndev0: /dev/net/tun"},
@@ -45,8 +45,8 @@ func TestFailoverGaps(t *testing.T) {
 		"group":             {groups: "group: g\n\tnodes pve1,gone\n\trestricted 1\n", want: "group g binds"},
 		"removed nodes":     {groups: "group: g\n\tnodes gone\n\trestricted 1\n", want: "allows no node"},
 		"two apart":         {rules: apart},
-		"three apart":       {rules: apart + ",vm:102", want: "must stay apart"},
-		"apart and strict":  {rules: strict + apart, want: "must stay apart"},
+		"three apart":       {rules: apart + ",vm:102", want: "must be kept separate because of"},
+		"apart and strict":  {rules: strict + apart, want: "must be kept separate because of"},
 		"partner's rule":    {rules: together + "node-affinity: p\n\tresources vm:101\n\tnodes pve1\n\tstrict 1\n", want: "p binds"},
 	} {
 		sid := cmp.Or(c.sid, "vm:100")

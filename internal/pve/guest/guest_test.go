@@ -180,7 +180,7 @@ func TestWhatKeepsAMachineByTheWordOfProxmoxVE(t *testing.T) {
 	m := Move{Way: Live, Target: "pve2"}
 	m.Add(ParsePreconditions(`{"running":1,"local_resources":["clipboard=vnc"],"not_allowed_nodes":{"pve2":{}}}`, 0), Options{})
 	require.Equal(t, Nowhere, m.Way)
-	require.Equal(t, "Proxmox VE says that it does not move while it runs: clipboard=vnc", m.Reasons[0].Saw)
+	require.Equal(t, "Proxmox VE reports local resources that prevent live migration: clipboard=vnc", m.Reasons[0].Saw)
 	m = Move{Way: Offline, Target: "pve2"}
 	m.Add(ParsePreconditions(`{"running":0,"local_resources":["clipboard=vnc"],"not_allowed_nodes":{"pve2":{}}}`, 0), Options{})
 	require.True(t, m.Can())
@@ -200,9 +200,9 @@ func TestPreconditionsAsRecorded(t *testing.T) {
 	require.Equal(t, []string{"local:100/vm-100-disk-0.raw"}, p.LocalDisks)
 	p = ParsePreconditions(answers[3], 0)
 	require.Equal(t, []Obstacle{
-		{StorageMissing, "storage local-zfs is not available there"},
-		{MappingMissing, "the mapped device gpu1 is not available there"},
-		{Saw: "vm:101 keeps it away by a rule (resource-affinity)"},
+		{StorageMissing, "storage local-zfs is not available on the target node"},
+		{MappingMissing, "the mapped device gpu1 is not available on the target node"},
+		{Saw: "an HA rule with vm:101 excludes that node (resource-affinity)"},
 	}, p.Not["pve3"])
 	require.Equal(t, "VM is locked (backup)", ParsePreconditions("VM is locked (backup)", 255).Refused)
 	require.NotEmpty(t, ParsePreconditions("", 0).Refused, "no answer is no consent")

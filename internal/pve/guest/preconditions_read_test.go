@@ -20,7 +20,7 @@ func TestEachVMGetsItsOwnPreconditions(t *testing.T) {
 		conn.On("pvesh get /nodes/pve1/qemu/"+id+"/migrate", r)
 	}
 	got, err := ReadPreconditions(t.Context(), "pve1", conn, []int{100, 101, 102, 103, 104})
-	require.EqualError(t, err, "ask pve1 about the migration of 103: timed out after 60 s")
+	require.EqualError(t, err, "cannot query pve1 for the migration preconditions of 103: timed out after 60 s")
 	none := map[string][]Obstacle{}
 	require.Equal(t, map[int]Preconditions{
 		100: {Running: true, Not: none}, 101: {Running: true, Not: none, LocalResources: []string{"usb0"}},

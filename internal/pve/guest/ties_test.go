@@ -34,7 +34,7 @@ func TestWhatOptionsAskOfTheTarget(t *testing.T) {
 		{vm("acpi: 0", "agent: 1,type=isa", "ipconfig3: ip=dhcp", "audio0: device=AC97,driver=spice", "rng0: source=/dev/urandom"), ""},
 		{vm("scsi0: ceph:vm-100-disk-0,iops_rd_max_length=3,mbps=4", "efidisk0: ceph:vm-100-disk-1,efitype=4m", "machine: q35,viommu=intel"), ""},
 		{vm("cores: 8"), ""},
-		{vm("cores: 3", "sockets: 3", "vcpus: 2"), "pve2 has 8 CPUs, too few for its 9 vCPUs"},
+		{vm("cores: 3", "sockets: 3", "vcpus: 2"), "pve2 has 8 CPUs, too few for the VM's 9 vCPUs"},
 		{vm("cores: 5", "smp: 2"), "its 10 vCPUs"},
 		{vm("affinity: 7-20"), ""},
 		{vm("affinity: 12,8-9"), "no CPU number 8"},
@@ -123,10 +123,10 @@ func TestAReturningGuestStillNeedsItsFiles(t *testing.T) {
 
 func TestWhatATargetMustBeAbleToRun(t *testing.T) {
 	for want, change := range map[string]func(from, to *Node){
-		"could not be asked (lost)":  func(_, to *Node) { to.FilesErr = errors.New("lost") },
-		"could not be read":          func(_, to *Node) { to.CPUs = -1 },
-		"another architecture":       func(from, _ *Node) { from.Flags["lm"] = true },
-		"no hardware virtualization": func(from, _ *Node) { from.Flags["svm"] = true },
+		"could not be asked (lost)":    func(_, to *Node) { to.FilesErr = errors.New("lost") },
+		"could not be read":            func(_, to *Node) { to.CPUs = -1 },
+		"a different CPU architecture": func(from, _ *Node) { from.Flags["lm"] = true },
+		"no hardware virtualization":   func(from, _ *Node) { from.Flags["svm"] = true },
 	} {
 		g := vm("hugepages: 2")
 		s := equipped(g)

@@ -42,6 +42,6 @@ func TestWhereTheDiskOfAVacantSlotMayBe(t *testing.T) {
 func TestALargeVolumeIsNoEFIDisk(t *testing.T) {
 	have := guestconf.Parse(vm, "scsi0: a:9/base-9-disk-0.raw/100/vm-100-disk-0.qcow2,size=8G\n")
 	stored := map[string]int64{"a:100/vm-100-disk-0.qcow2": 1 << 20, "a:100/vm-100-disk-1.raw": 1 << 30, "a:100/vm-100-disk-2.raw": 528 << 10}
-	require.Equal(t, map[string]string{"a:100/vm-100-disk-2.raw": "is in no slot of the guest"},
+	require.Equal(t, map[string]string{"a:100/vm-100-disk-2.raw": "is not attached to the guest"},
 		wanted(t, vm, "uefi {}").Displaced(have, "efidisk0", stored))
 }

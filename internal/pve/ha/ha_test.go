@@ -180,11 +180,11 @@ func TestRulesThatProxmoxWouldIgnoreAreFound(t *testing.T) {
 		want  string // part of the only conflict; "" for none
 	}{
 		"apart on three nodes":          {[]ha.Rule{affine("x", ha.Negative, "vm:1", "vm:2", "vm:3")}, ""},
-		"four apart on three nodes":     {[]ha.Rule{affine("x", ha.Negative, "vm:1", "vm:2", "vm:3", "vm:4")}, "4 resources must be apart and there are 3 nodes"},
+		"four apart on three nodes":     {[]ha.Rule{affine("x", ha.Negative, "vm:1", "vm:2", "vm:3", "vm:4")}, "4 resources must run on separate nodes, but the cluster has only 3 nodes"},
 		"alone":                         {[]ha.Rule{affine("x", ha.Positive, "vm:1")}, "less than two"},
-		"two homes":                     {[]ha.Rule{placed("a", false, "pve1", "vm:1"), placed("b", false, "pve2", "vm:1")}, "one node affinity rule only"},
+		"two homes":                     {[]ha.Rule{placed("a", false, "pve1", "vm:1"), placed("b", false, "pve2", "vm:1")}, "one node affinity rule"},
 		"removed node":                  {[]ha.Rule{placed("a", false, "pve7", "vm:1")}, ""},
-		"together and apart":            {[]ha.Rule{affine("p", ha.Positive, "vm:1", "vm:2"), affine("n", ha.Negative, "vm:1", "vm:2")}, "must be together by the one"},
+		"together and apart":            {[]ha.Rule{affine("p", ha.Positive, "vm:1", "vm:2"), affine("n", ha.Negative, "vm:1", "vm:2")}, "are kept together by one"},
 		"one in common":                 {[]ha.Rule{affine("p", ha.Positive, "vm:1", "vm:2"), affine("n", ha.Negative, "vm:1", "vm:3")}, ""},
 		"priorities and dependence":     {[]ha.Rule{placed("a", false, "pve1:2,pve2:1", "vm:1"), affine("n", ha.Negative, "vm:1", "vm:2")}, "several priorities"},
 		"one priority and dependence":   {[]ha.Rule{placed("a", false, "pve1:2,pve2:2", "vm:1"), affine("n", ha.Negative, "vm:1", "vm:2")}, ""},

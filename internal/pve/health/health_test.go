@@ -140,7 +140,7 @@ func TestFindings(t *testing.T) {
 		"full root":        {func(a, _ map[string]string) { a["h_df"] = "x\n/dev/a 100 96 4 96% /\n" }, "critical disk pve1: / is 96 % full, 4 B free"},
 		"filling root":     {func(a, _ map[string]string) { a["h_df"] = "x\n/dev/a 100 86 14 86% /\n" }, "warning disk pve1: / is 86 % full"},
 		"small boot":       {func(a, _ map[string]string) { a["h_df"] = "x\n/dev/a 500000000 400000000 100000000 80% /boot\n" }, "warning disk pve1: /boot is 80 % full"},
-		"another kernel":   {func(_, b map[string]string) { b["boot_files"] = "/boot/vmlinuz-6.17.4-1-pve\n" }, "info kernel pve2: runs 6.17.2-1-pve, and the next boot uses 6.17.4-1-pve"},
+		"another kernel":   {func(_, b map[string]string) { b["boot_files"] = "/boot/vmlinuz-6.17.4-1-pve\n" }, "info kernel pve2: runs kernel 6.17.2-1-pve, but the next boot uses 6.17.4-1-pve"},
 		"failed unit":      {func(_, b map[string]string) { b["h_failed"] = "● backup.service loaded failed failed x\n" }, "warning units pve2: failed: backup.service"},
 		"old certificate":  {func(_, b map[string]string) { b["h_cert"] = "notAfter=Nov 25 12:00:00 2026 GMT\n" }, "warning certificate pve2: the API certificate expires on 2026-11-25"},
 		"dead certificate": {func(_, b map[string]string) { b["h_cert"] = "notAfter=Nov  1 12:00:00 2026 GMT\n" }, "critical certificate pve2: the API certificate expired on 2026-11-01"},
@@ -149,7 +149,7 @@ func TestFindings(t *testing.T) {
 		}, "warning replication pve1: replication of guest 100 to local/pve2 has failed 3 times: no route"},
 		"failed task": {func(a, _ map[string]string) {
 			a["h_tasks"] = fmt.Sprintf("UPID:pve1:0001:0002:0003:qmigrate:100:root@pam: %X migration aborted\n", now-60)
-		}, "info tasks pve1: 1 of the last tasks failed, the latest: qmigrate 100: migration aborted"},
+		}, "info tasks pve1: 1 of the recent tasks failed, most recently: qmigrate 100: migration aborted"},
 		"old failed task": {func(a, _ map[string]string) {
 			a["h_tasks"] = fmt.Sprintf("UPID:pve1:0001:0002:0003:qmigrate:100:root@pam: %X migration aborted\n", now-100_000)
 		}, ""},
@@ -181,14 +181,14 @@ func TestFindings(t *testing.T) {
 		}, "critical storage : local is 97 % full"},
 		"no statistics": {func(a, _ map[string]string) {
 			a["h_rrd"] = strings.Replace(a["h_rrd"], "pve-node-9.0/pve2:1::2\n", "", 1)
-		}, "warning statistics pve2: it has not reported its load"},
+		}, "warning statistics pve2: the node has not reported its load"},
 		"too much memory": {func(a, _ map[string]string) {
 			a["h_rrd"] = strings.Replace(a["h_rrd"], ":4294967296:", ":42949672960:", 1)
-		}, "warning memory pve1: its running guests may use 40.0 GiB, and 8.0 GiB is free"},
+		}, "warning memory pve1: the node's running guests may use 40.0 GiB, but only 8.0 GiB is free"},
 		"Ceph's flags":         {func(a, _ map[string]string) { a["h_ceph"] = ceph }, "warning maintenance : OSDMAP_FLAGS: noout flag(s) set"},
 		"a monitor less":       {func(a, _ map[string]string) { a["h_ceph"] = ceph }, "warning ceph : 2 of 3 monitors are in quorum"},
 		"inactive PGs":         {func(a, _ map[string]string) { a["h_ceph"] = ceph }, "critical ceph : 8 of 10 placement groups are active"},
-		"Ceph hangs":           {func(a, _ map[string]string) { a["h_ceph"] = "rc124|" }, "critical ceph pve1: Ceph does not answer: no answer within its time limit"},
+		"Ceph hangs":           {func(a, _ map[string]string) { a["h_ceph"] = "rc124|" }, "critical ceph pve1: Ceph is not responding: no answer within its time limit"},
 		"not quorate anywhere": {func(a, b map[string]string) { a["pmxcfs"], b["pmxcfs"] = "nodes/pve1\n555\n", "nodes/pve2\n555\n" }, "critical quorum"},
 	} {
 		t.Run(name, func(t *testing.T) {

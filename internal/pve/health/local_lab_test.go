@@ -42,12 +42,12 @@ func TestWhatBreaksOnANodeIsFound(t *testing.T) {
 		for _, c := range []struct{ kind, on, value, want string }{
 			{"zfs-pool", "pve3", "tank:degraded", "warning zfs pve3: the pool tank is DEGRADED"},
 			{"zfs-pool", "pve3", "tank:attaching", "warning zfs pve3: the pool tank is being resilvered"},
-			{"zfs-pool", "pve3", "tank:suspended", "critical storage pve3: storage ssd has failed under vm:100"},
-			{"guest-io-error", "pve3", "100", "warning guests pve3: vm 100 is paused by an error"},
+			{"zfs-pool", "pve3", "tank:suspended", "critical storage pve3: storage ssd has failed while in use by vm:100"},
+			{"guest-io-error", "pve3", "100", "warning guests pve3: vm 100 is paused because of an error"},
 			{"raid-member", "pve3", "", "warning raid pve3: the software RAID md0 is degraded"},
 			{"lun-path", "pve3", "", "warning multipath pve3: the multipath device " + wwid + " has 1 of 2 paths"},
 			{"bond-member", "pve3", "eno2", "warning bonds pve3: the bond bond0 is degraded: eno2 is down"},
-			{"storage-hang", "nas", "", "critical storage pve3: storage nas has failed under vm:100: /mnt/pve/nas does not respond"},
+			{"storage-hang", "nas", "", "critical storage pve3: storage nas has failed while in use by vm:100: /mnt/pve/nas does not respond"},
 		} {
 			require.NoError(t, target.Lab.ClearFault(0))
 			require.NoError(t, target.Sleep(t.Context(), time.Minute))
@@ -83,7 +83,7 @@ func TestSSHDIsReportedWhereALiveMigrationFails(t *testing.T) {
 			require.NoError(t, target.Lab.AddGuest(t.Context(), "pve3", guest.Spec{ID: 100, Running: true}))
 			target.Must("pve2", setUp)
 			status := statusOf(t, target)
-			require.Equal(t, fails, strings.Contains(status, "sshd pve2: live migrations to it fail"), "%s\n%s", setUp, status)
+			require.Equal(t, fails, strings.Contains(status, "sshd pve2: live migrations to this node fail"), "%s\n%s", setUp, status)
 			log := target.Must("pve3", "qm migrate 100 pve2 --online 2>&1 || :")
 			require.Equal(t, !fails, strings.Contains(log, "finished successfully"), log)
 		})

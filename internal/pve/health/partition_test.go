@@ -106,9 +106,9 @@ func TestTheQuoratePartIsBelieved(t *testing.T) {
 	}
 	require.Equal(t, map[string]int{"a1": 0, "a2": 0, "b1": 1, "b2": 0, "b3": 0}, guests, "where the guest was before the cut does not count")
 	require.Len(t, r.Findings, 1, strings.Join(says(r), "\n"))
-	require.Contains(t, r.Findings[0].Saw, "a1, a2 are cut off from the cluster")
+	require.Contains(t, r.Findings[0].Saw, "a1, a2 are disconnected from the cluster")
 	require.Equal(t, []string{
-		"3 of 5 votes are present and 3 are needed: the next node that fails stops the cluster",
+		"3 of 5 votes are present and 3 are needed: the cluster loses quorum if one more node fails",
 		"Ceph: 2 of 3 monitors are in quorum", "Ceph: 2 of 5 OSDs are down", "Ceph: Degraded data redundancy: 9 pgs degraded",
 	}, r.Findings[0].Consequences)
 }
@@ -147,8 +147,8 @@ func TestWithoutQuorumOldWordsAreCalledOld(t *testing.T) {
 	require.Equal(t, "quorum", r.Findings[0].Check)
 	consequences := strings.Join(r.Findings[0].Consequences, "\n")
 	require.Contains(t, consequences, "the HA master has not updated its status for 6m40s")
-	require.Contains(t, consequences, "Ceph does not answer")
-	require.Contains(t, consequences, "the HA, storage and guest data is what a1 had before quorum was lost")
+	require.Contains(t, consequences, "Ceph is not responding")
+	require.Contains(t, consequences, "the HA, storage and guest data may be outdated: a1 last updated it before quorum was lost")
 	require.Contains(t, r.Findings[1].Saw, "b1 is down")
 }
 
@@ -158,7 +158,7 @@ func TestJobsThatNobodyTookAreTold(t *testing.T) {
 		b["h_jobs"] = "pxrun-0a1d 01AAC gone -1 0 \n"
 	})
 	found := strings.Join(says(r), "\n")
-	require.Contains(t, found, `info jobs pve1: the job "join" of run 01AAA has ended with exit 0, and no run has collected its result`)
+	require.Contains(t, found, `info jobs pve1: the job "join" of run 01AAA exited with status 0, and no run has collected its result`)
 	require.Contains(t, found, `info jobs pve1: the job "upgrade" of run 01AAB is running`)
 	require.Contains(t, found, `info jobs pve2: the job "pxrun-0a1d" of run 01AAC was killed`)
 	require.Equal(t, []detach.Left{{Unit: "pxrun-0a1d", Run: "01AAC", State: "gone", Exit: -1}}, r.Jobs["pve2"])
@@ -169,7 +169,7 @@ func TestANodeThatWasNotGivenBackIsTold(t *testing.T) {
 		b["h_service"] = `{"run":"01AAA","node":"pve2","since":1795330134,"guests":[{"sid":"vm:100"}]}`
 	})
 	require.Contains(t, strings.Join(says(r), "\n"), "warning service pve2: run 01AAA took it out of service at 2026-11-22 ")
-	for ends, says1 := range map[int64]string{now + 60: "run 01AAA has had it out of service since 2026-11-22", now - 1: "run 01AAA took it out of service at"} {
+	for ends, says1 := range map[int64]string{now + 60: "run 01AAA took the node out of service at 2026-11-22", now - 1: "run 01AAA took the node out of service at"} {
 		r = judge(t, func(a, b map[string]string) {
 			a["h_lease"] = fmt.Sprintf(`{"expires":%d,"run":"01AAA","owner":{"run":"01AAA","controller":"desk","runbook":"weekly","since":"2026-11-22T10:00:00Z"}}`, ends)
 			b["h_service"] = `{"run":"01AAA","node":"pve2","since":1795330134,"guests":[{"sid":"vm:100"}]}`
@@ -185,9 +185,9 @@ func TestANodeThatWasNotGivenBackIsTold(t *testing.T) {
 	s.Dead = func(run, controller string) bool { return run == "01AAA" && controller == "desk" }
 	found := strings.Join(says(health.Judge(s, wanted)), "\n")
 	require.Contains(t, found, "run 01AAA (weekly) was interrupted: its process is gone")
-	require.Contains(t, found, "run 01AAA took it out of service at", "nobody gives it back by itself")
+	require.Contains(t, found, "run 01AAA took the node out of service at", "nobody gives it back by itself")
 	r = judge(t, func(a, _ map[string]string) { a["h_service"] = "{" })
-	require.Contains(t, strings.Join(says(r), "\n"), "its record cannot be parsed")
+	require.Contains(t, strings.Join(says(r), "\n"), "its drain record cannot be parsed")
 }
 
 func TestWithoutQuorumAnyNodeThatAnswersIsAsked(t *testing.T) {

@@ -36,8 +36,8 @@ func TestWhetherAGuestCouldBeRecovered(t *testing.T) {
 	type said = map[string]string
 	const (
 		conf              = "/etc/pve/nodes/pve1/qemu-server/100.conf:"
-		inside            = "^guests that cannot be restored after a disaster, as they have no backup outside the cluster: 100$"
-		keyless           = "^.* need a key that their storage lacks: 100$"
+		inside            = "^guests that cannot be restored after a disaster because they have no backup outside the cluster: 100$"
+		keyless           = "^.* need an encryption key that their backup storage does not have: 100$"
 		failed, encrypted = `,"verification":{"state":"failed"}`, `,"encrypted":"ab:cd"`
 		lost, unknown     = 0, -1
 	)
@@ -64,8 +64,8 @@ func TestWhetherAGuestCouldBeRecovered(t *testing.T) {
 		"loopback":          {on("pbs", "server ::1"), lost, inside},
 		"a guest's address": {said{"u_guest_lines": conf + "ipconfig0: ip=198.51.100.1/24\n"}, lost, inside},
 		"no backup":         {said{"u_lists": listed(), "u_backups": ""}, lost, inside},
-		"no run of its job": {said{"u_backups": ""}, 26, "^guests in a backup job that have no backup on record: 100$"},
-		"nor a job":         {said{"u_lists": listed(), "u_jobs": ""}, lost, "^.* as they are in no enabled backup job: 100$"},
+		"no run of its job": {said{"u_backups": ""}, 26, "^guests in a backup job that have no recorded backup: 100$"},
+		"nor a job":         {said{"u_lists": listed(), "u_jobs": ""}, lost, "^.* as they are not in any enabled backup job: 100$"},
 		"unfinished":        {said{"u_lists": listed(snapshotOf(1, `,"size":1`))}, lost, inside},
 		"of a container":    {said{"u_lists": listed(snapshotOf(1, `,"subtype":"lxc"`))}, lost, inside},
 		"of an earlier VM":  {said{"u_guest_lines": fmt.Sprint(conf, "meta: creation-qemu=9.0,ctime=", now-60)}, lost, inside},
@@ -78,15 +78,15 @@ func TestWhetherAGuestCouldBeRecovered(t *testing.T) {
 		"offline":           {said{"u_lists": "\n@ far 0\nstorage 'far' is not online\n"}, unknown, "^cannot list the backups on far: .* not online$"},
 		"cut":               {said{"u_lists": "\n@ far 0\n[{"}, unknown, "^cannot list"},
 		"disabled":          {said{"h_storage": pbs + "\tdisable\n"}, unknown, "disabled"},
-		"on a lost node":    {said{"h_storage": pbs + "\tnodes pve9\n"}, unknown, "no node that has it answers"},
+		"on a lost node":    {said{"h_storage": pbs + "\tnodes pve9\n"}, unknown, "no node with this storage is reachable"},
 		"a second storage":  {said{"h_storage": pbs + "\nnfs: nas\n\tcontent backup\n"}, 26, "^cannot list the backups on nas"},
-		"an open recovery":  {said{"u_recovery": `{"since":86400}`}, 26, "^a recovery is open since 1970-01-02 00:00 UTC: its guests get no backups$"},
+		"an open recovery":  {said{"u_recovery": `{"since":86400}`}, 26, "^a recovery is unfinished since 1970-01-02 00:00 UTC: the recovered guests are not backed up$"},
 		"a job during it":   {said{"u_recovery": `{"guests":[100]}`}, 26, "may prune their old backups$"},
-		"an empty record":   {said{"u_recovery": ""}, 26, "^a recovery is open: "},
+		"an empty record":   {said{"u_recovery": ""}, 26, "^a recovery is unfinished: "},
 		"disks left out": {said{"u_guest_lines": conf + strings.Join([]string{
 			"scsi0: a:b,backup=1", "scsi1: a:c,backup=no", "ide2: none,media=cdrom,backup=0", "mp0: a:d,mp=/d", "mp1: a:e,backup=1,mp=/e",
 			"mp2: /srv,backup=1,mp=/f", "[snapshot]", "scsi0: a:b,backup=0",
-		}, "\n"+conf)}, 26, `outside their backups: 100 \(mp0 mp2 scsi1\)$`},
+		}, "\n"+conf)}, 26, `that is excluded from backups: 100 \(mp0 mp2 scsi1\)$`},
 	} {
 		u := upkeep(t, c.pve1, nil)
 		require.Regexp(t, c.saw, sawAll(u), name)
@@ -142,7 +142,7 @@ pvesm set nas-a --nodes pve1; echo 'mp0: /srv,mp=/srv' >>/etc/pve/lxc/101.conf`)
 		u, _, took := read()
 		require.Equal(t, []string{"100", "102"}, u.Recovery.Unknown, sawAll(u))
 		require.Equal(t, 1, u.Recovery.Recoverable)
-		require.Contains(t, sawAll(u), "on nas-b: no list came within 8 s")
+		require.Contains(t, sawAll(u), "on nas-b: timed out after 8 s")
 		require.Less(t, took, 10*time.Second, "simulated time: both are waited for at once, beside the other reads")
 	})
 }

@@ -69,12 +69,12 @@ func TestUpkeepFindings(t *testing.T) {
 		{"u_updates", "60\nf\n" + lists + "a/stable 2 all\nb/stable-security,stable 2 all\n", "security updates are pending: b"},
 		{"u_updates", "400000\nf\n" + lists, "lists are 4 days old"},
 		{"u_updates", fmt.Sprint(now, "\nf\n", lists), "sources have changed"},
-		{"u_updates", "60\nf\n*_Packages*\n", "no package list of Proxmox VE"},
-		{"u_updates", "60\nf\nx_dists_trixie_pve-test_Packages\n", "no package list of Debian's security"},
+		{"u_updates", "60\nf\n*_Packages*\n", "no package list for Proxmox VE"},
+		{"u_updates", "60\nf\nx_dists_trixie_pve-test_Packages\n", "no package list for Debian's security"},
 		{"u_updates", "60\nf\n" + lists + "a 1 -> 2\n", "unexpected output"},
 		{"u_updates", "rc100|60\nf\nE: broken", "cannot read the pending updates: E: broken"},
 		{"boot_maps", "corosync /lib/libc.so.6", "a reboot is due: corosync"},
-		{"boot_maps", "rc124|", "cannot read whether a reboot is due"},
+		{"boot_maps", "rc124|", "cannot read the reboot status"},
 		{"u_proxy_cert", certificate(t, 15), ""},
 		{"u_proxy_cert", certificate(t, 13), "web interface expires on"},
 		{"u_proxy_cert", "", "cannot read pveproxy-ssl.pem"},
@@ -84,7 +84,7 @@ func TestUpkeepFindings(t *testing.T) {
 		{"u_subscription", subscription("active", "2027-06-01", 21), "not been checked"},
 		{"u_subscription", subscription("active", "2027-06-01", 21) + `"signature":"`, ""},
 		{"u_subscription", "rc1|present\nbase64: invalid input", "cannot read /etc/subscription"},
-		{"u_jobs", "vzdump: j\n\tall 1\n\tenabled 0\n", "no enabled backup job: 100"},
+		{"u_jobs", "vzdump: j\n\tall 1\n\tenabled 0\n", "any enabled backup job: 100"},
 	} {
 		found := upkeep(t, map[string]string{c.read: c.answer}, nil).Findings
 		if c.want == "" {

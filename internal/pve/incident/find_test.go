@@ -126,7 +126,7 @@ func TestOnlyTheGuestsOfARestartedNodeAreLeftDown(t *testing.T) {
 	w.pve1.boot(200)
 	w.pve1.text["i_running"], w.pve2.text["i_running"] = "", ""
 	now := w.read(3600)
-	require.Equal(t, []string{"pve1: vm 100 (db) ran before, and does not run"}, now.LeftDown(mark, Find(mark, now, w.run)))
+	require.Equal(t, []string{"pve1: vm 100 (db) was running before, but is not running now"}, now.LeftDown(mark, Find(mark, now, w.run)))
 	w.pve1.text["i_running"] = "vm:100"
 	require.Empty(t, w.read(3600).LeftDown(mark, Find(mark, now, w.run)))
 }

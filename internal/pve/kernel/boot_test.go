@@ -65,7 +65,7 @@ func TestPlanAsksWhatTheNextBootWillDo(t *testing.T) {
 		},
 		"the firmware chooses once": {
 			bySystemd + "pin 6.9-pve", files{menu: systemdMenu("proxmox-6.9-pve.conf", "\noneshot proxmox-6.10-pve.conf", "")},
-			old, "", "takes once",
+			old, "", "'s one-time entry",
 		},
 		"the firmware repeats the pinned kernel": {
 			bySystemd + "pin 6.9-pve", files{menu: systemdMenu("proxmox-6.9-pve.conf", "@saved\nsaved proxmox-6.9-pve.conf", "")},

@@ -43,7 +43,7 @@ func TestJudgeUpgrade(t *testing.T) {
 		"proxmox-ve,8.4.0,":                           "offer only proxmox-ve 8.4.0",
 		kernel + "storcli,1,":                         "nothing replaces: storcli",
 		kernel + "qemu-server,8.4.5,9.0.16":           "older than 9.0.21",
-		kernel + "pve-manager,8.4.21,10.0.3":          "of a later release",
+		kernel + "pve-manager,8.4.21,10.0.3":          "which belongs to a later release",
 		kernel + "ceph-osd,18.2.7,19.2.6":             "ceph_upgrade",
 		"proxmox-kernel-6.14.8-2-bpo12-pve,,6.14.8-2": "no kernel 6.14",
 	} {

@@ -34,7 +34,7 @@ func TestDemand(t *testing.T) {
 		"mapped":        {sim: up("libsqlite3-0", "libxml2"), want: Demand{Reboot: one("libsqlite3-0")}},
 		"ceph":          {sim: up("ceph-osd"), want: Demand{Ceph: true}},
 		"switch":        {sim: up("openvswitch-switch"), want: Demand{Drain: one("Open vSwitch restarts")}},
-		"pmxcfs":        {sim: up("pve-cluster"), want: Demand{Drain: one("pmxcfs restarts under HA"), MayEnd: renews}},
+		"pmxcfs":        {sim: up("pve-cluster"), want: Demand{Drain: one("pmxcfs restarts while HA is in use"), MayEnd: renews}},
 		"pmxcfs, no HA": {sim: up("pve-cluster"), more: "no-ha", want: Demand{MayEnd: renews}},
 		"ifupdown2":     {sim: up("ifupdown2")},
 		"ifupdown2 is new": {

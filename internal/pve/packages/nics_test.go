@@ -30,5 +30,5 @@ func TestCardsWhoseNamesAreNotPinned(t *testing.T) {
 	require.Empty(t, s.Warnings(Limits{}), "no kernel comes")
 	s.Upgrade.Installs = append(s.Upgrade.Installs, Change{Name: "proxmox-kernel-6.17.4-1-pve-signed"})
 	require.Len(t, s.Warnings(Limits{}), 1)
-	require.Contains(t, s.Warnings(Limits{})[0], "nothing pins the names of enp1s0 to their cards")
+	require.Contains(t, s.Warnings(Limits{})[0], "the names of enp1s0 are not pinned")
 }

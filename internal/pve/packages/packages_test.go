@@ -44,8 +44,8 @@ func TestSimulations(t *testing.T) {
 				Removes: []Change{{Name: "libold1", From: "1:2.3-4"}}, KeptBack: []string{"qemu-server", "zfs-zed"},
 			}, "",
 		},
-		"cut off":              {head + "The following packages will be upgraded:\n  libc6\n", Simulation{}, "did not say what it would do"},
-		"cut off in the lines": {"2 upgraded, 0 newly installed, 0 to remove and 0 not upgraded.\nInst a [1] (2 x [all])\n", Simulation{}, "counts 2 packages to install and 0 to remove, and names 1 and 0"},
+		"cut off":              {head + "The following packages will be upgraded:\n  libc6\n", Simulation{}, "did not print a summary of its changes"},
+		"cut off in the lines": {"2 upgraded, 0 newly installed, 0 to remove and 0 not upgraded.\nInst a [1] (2 x [all])\n", Simulation{}, "counts 2 packages to install and 0 to remove, but lists 1 and 0"},
 		"an error":             {"E: Unable to correct problems, you have held broken packages.\n", Simulation{}, "did not say"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -108,7 +108,7 @@ func TestObjections(t *testing.T) {
 		"the testing suite":          {func(s *State) { s.Files["/etc/apt/sources.list"] = "deb http://deb.debian.org/debian testing main\n" }, []string{"has suite testing"}},
 		"somebody else's suite":      {func(s *State) { s.Files["/etc/apt/sources.list"] = "deb http://repo.example.com/x stable main\n" }, nil},
 		"a suite that is off":        {func(s *State) { s.Files["/etc/apt/sources.list"] = "# deb http://deb.debian.org/debian testing main\n" }, nil},
-		"no repository":              {func(s *State) { delete(s.Files, "/etc/apt/sources.list.d/pve.sources") }, []string{"no repository of Proxmox VE is enabled"}},
+		"no repository":              {func(s *State) { delete(s.Files, "/etc/apt/sources.list.d/pve.sources") }, []string{"no Proxmox VE repository is enabled"}},
 		"the next release":           {func(s *State) { s.Policies["pve-manager"] = Policy{"9.1.8", "10.0.1"}; s.Upgrade.Installs = nil }, []string{"offer pve-manager 10.0.1"}},
 		"the next Ceph":              {func(s *State) { s.Policies["ceph-mon"] = Policy{"", "20.2.0-pve1"} }, []string{"offer ceph-mon 20.2.0-pve1"}},
 		"an older version":           {func(s *State) { s.Upgrade.Installs[0].To = "9.1.7" }, []string{"downgrade pve-manager from 9.1.8 to 9.1.7"}},

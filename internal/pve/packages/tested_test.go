@@ -64,7 +64,7 @@ func TestTestedVersionsOnAnUnlikeHost(t *testing.T) {
 			want: Pins{"lib": "2", "new": "2", "tool": "2"},
 		},
 		"a slower repository": {
-			host: node, tested: manager("9.4"), repositories: other, want: manager("9.3"), note: "than these: pve-manager 9.3",
+			host: node, tested: manager("9.4"), repositories: other, want: manager("9.3"), note: "of these packages: pve-manager 9.3",
 		},
 		"a faster repository": {host: node, tested: manager("9.2"), repositories: other, want: manager("9.2")},
 		"a late mirror":       {host: node, tested: manager("9.4"), repositories: same, want: manager("9.4")},

@@ -63,6 +63,6 @@ func TestOnlyTheOwnControllerIsUsedAndOnce(t *testing.T) {
 		resumed, due := Granted(ctx, tgt, "R", "pve1")
 		require.InDelta(t, 60, due.Seconds(), 5)
 		require.NoError(t, resumed.Cycle(ctx, tgt))
-		require.ErrorContains(t, first.Cycle(ctx, tgt), "claim the one power cycle")
+		require.ErrorContains(t, first.Cycle(ctx, tgt), "claim the single permitted power cycle")
 	})
 }

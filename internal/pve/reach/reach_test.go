@@ -59,7 +59,7 @@ func TestSignsOfLife(t *testing.T) {
 		{name: "own card too small", out: "0 size ping: sendmsg: Message too long\n0 port 22 0\n", answer: "on TCP port 22", tooBig: true},
 		{
 			name: "off", out: dropped + links + knet{}.at("after") + "0 port 22 1 bash: connect: No route to host\n0 neighbour 10.0.1.2 dev eth1 FAILED\n",
-			silence: "no answer to ping, TCP or ARP",
+			silence: "no response to ping, TCP or ARP",
 		},
 		{name: "routed", out: dropped + "0 port 22 124\n0 neighbour\n", silence: "ARP cannot tell"},
 		{name: "static entry", out: dropped + "0 neighbour 10.0.1.2 dev eth1 lladdr 52:54:00:00:00:01 PERMANENT\n", silence: "ARP cannot tell"},

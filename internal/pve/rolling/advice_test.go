@@ -75,11 +75,11 @@ func TestAdviceOnPolicies(t *testing.T) {
 	}{
 		{"", "", false, "repair", ""},
 		{"", Shutdown, false, "repair", `guests = { "101" = "shutdown", "100" = "leave" }`},
-		{"", Shutdown, true, "repair; or shut it down yourself and plan again", ""},
-		{"", Leave, true, "repair", "stop it yourself and plan again"},
+		{"", Shutdown, true, "repair; or shut the guest down manually and plan again", ""},
+		{"", Leave, true, "repair", "stop the guest manually and plan again"},
 		{
 			MigrateWithDisks, Shutdown, true, "repair",
-			`policy = "migrate_with_disks", which copies them over the network, or shut it down yourself and plan again`,
+			`policy = "migrate_with_disks", which copies the disks over the network, or shut the guest down manually and plan again`,
 		},
 	} {
 		l := leaving{plan: Plan{ID: 101}, named: map[int]Policy{100: Leave, 101: Migrate}, permanent: c.permanent}

@@ -20,24 +20,24 @@ func TestWhatBecomesOfAGuest(t *testing.T) {
 		code     guest.Code // of the block
 		stops    bool
 	}{
-		"a machine moves live":                  {nil, Policies{}, Moves, guest.Live, Migrate, "the most memory left; 56 GiB stay free there", "", false},
+		"a machine moves live":                  {nil, Policies{}, Moves, guest.Live, Migrate, "the most free memory; 56 GiB of memory remains free", "", false},
 		"one that does not run stays":           {stopped, Policies{}, Stays, "", "", "it does not run", "", false},
-		"a template stays":                      {template, Policies{}, Stays, "", "", "a template stays where it is", "", false},
-		"a device blocks":                       {device, Policies{}, Blocked, "", Refuse, "it uses devices of its node: hostpci0", guest.LocalDevice, false},
+		"a template stays":                      {template, Policies{}, Stays, "", "", "templates are not migrated", "", false},
+		"a device blocks":                       {device, Policies{}, Blocked, "", Refuse, "it uses local devices: hostpci0", guest.LocalDevice, false},
 		"local disks block":                     {local, Policies{}, Blocked, "", Refuse, "local-zfs:vm-100-disk-0 (100 GiB) is on the local storage local-zfs", guest.LocalDisk, false},
-		"a container blocks":                    {container, Policies{}, Blocked, "", Refuse, "it is a running container: containers cannot move live", guest.NeedsRestart, false},
-		"a device, default shutdown":            {device, Policies{Default: Shutdown}, StopsIt, "", Shutdown, "it cannot move: it uses devices of its node: hostpci0", "", true},
-		"a device, default leave":               {device, Policies{Default: Leave}, Stays, "", Leave, "it cannot move: it uses devices of its node: hostpci0", "", true},
-		"default shutdown, and it can move":     {nil, Policies{Default: Shutdown}, Moves, guest.Live, Migrate, "the most memory left; 56 GiB stay free there", "", false},
-		"local disks may be copied":             {local, Policies{Default: MigrateWithDisks}, Moves, guest.Live, MigrateWithDisks, "the most memory left; 56 GiB stay free there", "", false},
-		"a container may be restarted":          {container, Policies{Containers: RestartContainer}, Moves, guest.Restart, RestartContainer, "the most memory left; 56 GiB stay free there", "", true},
-		"a machine, default restart_container":  {nil, Policies{Default: RestartContainer}, Moves, guest.Live, RestartContainer, "the most memory left; 56 GiB stay free there", "", false},
+		"a container blocks":                    {container, Policies{}, Blocked, "", Refuse, "it is a running container: containers cannot be migrated live", guest.NeedsRestart, false},
+		"a device, default shutdown":            {device, Policies{Default: Shutdown}, StopsIt, "", Shutdown, "cannot migrate: it uses local devices: hostpci0", "", true},
+		"a device, default leave":               {device, Policies{Default: Leave}, Stays, "", Leave, "cannot migrate: it uses local devices: hostpci0", "", true},
+		"default shutdown, and it can move":     {nil, Policies{Default: Shutdown}, Moves, guest.Live, Migrate, "the most free memory; 56 GiB of memory remains free", "", false},
+		"local disks may be copied":             {local, Policies{Default: MigrateWithDisks}, Moves, guest.Live, MigrateWithDisks, "the most free memory; 56 GiB of memory remains free", "", false},
+		"a container may be restarted":          {container, Policies{Containers: RestartContainer}, Moves, guest.Restart, RestartContainer, "the most free memory; 56 GiB of memory remains free", "", true},
+		"a machine, default restart_container":  {nil, Policies{Default: RestartContainer}, Moves, guest.Live, RestartContainer, "the most free memory; 56 GiB of memory remains free", "", false},
 		"said of the guest: shutdown":           {nil, Policies{Guests: map[int]Policy{100: Shutdown}}, StopsIt, "", Shutdown, "its policy is shutdown", "", true},
 		"said of the guest: leave":              {nil, Policies{Guests: map[int]Policy{100: Leave}}, Stays, "", Leave, "its policy is leave", "", true},
-		"said of the guest: block":              {nil, Policies{Guests: map[int]Policy{100: Refuse}}, Blocked, "", Refuse, "its policy is block, and it runs", "", false},
+		"said of the guest: block":              {nil, Policies{Guests: map[int]Policy{100: Refuse}}, Blocked, "", Refuse, "it is running, and its policy is block", "", false},
 		"said of the guest: migrate":            {local, Policies{Default: Shutdown, Guests: map[int]Policy{100: Migrate}}, Blocked, "", Migrate, "local-zfs:vm-100-disk-0 (100 GiB) is on the local storage local-zfs", guest.LocalDisk, false},
 		"said of a tag":                         {tagged("batch"), Policies{Tags: map[string]Policy{"batch": Shutdown}}, StopsIt, "", Shutdown, "its policy is shutdown", "", true},
-		"the guest counts before its tags":      {tagged("batch"), Policies{Tags: map[string]Policy{"batch": Shutdown}, Guests: map[int]Policy{100: Migrate}}, Moves, guest.Live, Migrate, "the most memory left; 56 GiB stay free there", "", false},
+		"the guest counts before its tags":      {tagged("batch"), Policies{Tags: map[string]Policy{"batch": Shutdown}, Guests: map[int]Policy{100: Migrate}}, Moves, guest.Live, Migrate, "the most free memory; 56 GiB of memory remains free", "", false},
 		"of tags, the first in the alphabet":    {tagged("z", "a"), Policies{Tags: map[string]Policy{"z": Refuse, "a": Shutdown}}, StopsIt, "", Shutdown, "its policy is shutdown", "", true},
 		"one that is stopped by policy and off": {func(g *guest.Guest) { g.Status = "stopped" }, Policies{Guests: map[int]Policy{100: Shutdown}}, Stays, "", "", "it does not run", "", false},
 	} {
@@ -82,8 +82,8 @@ func TestLockedGuestsAreWaitedFor(t *testing.T) {
 	g := plan(t, p, "pve1", 100)
 	require.Equal(t, Moves, g.Fate)
 	require.Equal(t, "backup", g.Locked)
-	require.Equal(t, []string{"it is locked now (backup): the run will wait until that ends"}, g.Notes)
-	require.Contains(t, p.MayChange, "The run waits for locked guests; one that stays locked stops the run before its node.")
+	require.Equal(t, []string{"it is currently locked (backup): the run will wait until the lock is released"}, g.Notes)
+	require.Contains(t, p.MayChange, "The run waits for locked guests. If a guest stays locked, the run stops before draining its node.")
 }
 
 func TestAGuestOfWhichNothingIsKnownBlocks(t *testing.T) {
@@ -96,14 +96,14 @@ func TestAGuestOfWhichNothingIsKnownBlocks(t *testing.T) {
 	require.Equal(t, Blocked, g.Fate)
 	require.Equal(t, UnknownGate, g.Blocks[0].Gate)
 	require.Contains(t, p.Against("pve1"), Block{
-		Gate: UnknownGate, Node: "pve1", Saw: "pve1 was not queried", Want: "a node that is online and reachable", Look: "pvecm nodes; ssh pve1", Fix: "bring it back, or name the other nodes with --limit",
+		Gate: UnknownGate, Node: "pve1", Saw: "pve1 was not queried", Want: "a node that is online and reachable", Look: "pvecm nodes; ssh pve1", Fix: "bring the node online, or select the other nodes with --limit",
 	})
 }
 
 func TestWhatTheClusterHasHeardOfANodeThatDoesNotAnswerMayBeOld(t *testing.T) {
 	w := newWorld("pve1", "pve2", "pve3")
 	w.guest(100, "pve1", 8*gib).guest(101, "pve1", 8*gib, stopped).guest(102, "pve1", gib, template)
-	w.s.Site.Nodes["pve1"].Err = errors.New("read guests of pve1: no answer")
+	w.s.Site.Nodes["pve1"].Err = errors.New("cannot read the guests of pve1: no answer")
 	for i, want := range []Fate{Blocked, Blocked, Stays} {
 		require.Equal(t, want, Targets(w.s, "pve1", nil)[i].Fate)
 	}
@@ -144,6 +144,6 @@ func TestPoliciesThatNobodyHasAreTold(t *testing.T) {
 	w.guest(100, "pve1", gib, tagged("web"))
 	w.s.Policies = Policies{Guests: map[int]Policy{100: Migrate, 1000: Refuse}, Tags: map[string]Policy{"web": Migrate, "wbe": Shutdown}}
 	require.Equal(t, []string{
-		"the argument guests has a policy for 1000 (block), and there is no such guest", `the argument tagged has a policy for "wbe" (shutdown), and no guest has that tag`,
+		"the argument guests has a policy for 1000 (block), but there is no such guest", `the argument tagged has a policy for "wbe" (shutdown), but no guest has that tag`,
 	}, w.prove().Warnings)
 }

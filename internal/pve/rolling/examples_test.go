@@ -43,7 +43,7 @@ func TestThreeNodesWithCeph(t *testing.T) {
 		require.Equal(t, Votes{Left: 2, Needed: 2}, r.Votes)
 		require.GreaterOrEqual(t, r.Least.Bytes, int64(3)*gib)
 	}
-	require.Contains(t, p.MayChange, "Ceph is asked again just before each node stops: this answer reflects the current state, with all nodes up.")
+	require.Contains(t, p.MayChange, "Ceph is checked again just before each node stops. This plan reflects the current state, with all nodes up.")
 
 	w.s.Reserve.Bytes = 12 * gib
 	p = w.prove()
@@ -69,7 +69,7 @@ func TestFiveNodesOfEveryKind(t *testing.T) {
 	require.Empty(t, p.Blocks)
 	require.Equal(t, []string{"pve4", "pve5", "pve2", "pve1"}, p.Order)
 	require.Equal(t, "pve4", plan(t, p, "pve5", 203).To, "the next priority of its affinity")
-	require.Equal(t, "of the nodes of its affinity with priority 1; the HA manager decides", plan(t, p, "pve5", 203).Why)
+	require.Equal(t, "among the nodes in its affinity rule with priority 1; the HA manager decides", plan(t, p, "pve5", 203).Why)
 	require.NotEqual(t, "pve3", plan(t, p, "pve2", 200).To, "201 is there")
 	require.Equal(t, StopsIt, plan(t, p, "pve2", 102).Fate)
 	require.Equal(t, Stays, plan(t, p, "pve4", 106).Fate)
@@ -87,7 +87,7 @@ func TestANodeWithoutACluster(t *testing.T) {
 	w.guest(100, "pve1", gib).guest(101, "pve1", gib, stopped)
 	p := w.prove()
 	require.Len(t, p.Blocks, 1)
-	require.Equal(t, "pve1: vm 100 (g100): running, and there is no other node to move to", p.Blocks[0].String())
+	require.Equal(t, "pve1: vm 100 (g100): running, and there is no other node to migrate to", p.Blocks[0].String())
 	w.s.Policies.Default = Shutdown
 	p = w.prove()
 	require.Empty(t, p.Blocks)

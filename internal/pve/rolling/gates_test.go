@@ -65,15 +65,15 @@ func TestCephWhileANodeIsAway(t *testing.T) {
 			c.Quorum = c.Monitors
 			c.Stop = append(c.Stop, StopAnswer{Nodes: []string{"pve2", "pve3"}, OK: true})
 		}, "no Ceph daemons", []string{"pve2: without pve2, only 1 of 2 monitors would be left, 1 short", "pve3: without pve3, only 1 of 2 monitors would be left, 1 short"}},
-		"nothing is known": {func(c *Ceph) { c.Unknown = "the monitors did not answer" }, "", []string{"the state of Ceph is not known: the monitors did not answer"}},
+		"nothing is known": {func(c *Ceph) { c.Unknown = "the monitors did not respond" }, "", []string{"the state of Ceph is not known: the monitors did not respond"}},
 		"it complains": {func(c *Ceph) {
 			c.Unhealthy = []Block{{Gate: CephGate, Saw: "1 pool full", Want: "health", Look: "ceph -s"}}
 		}, "2 of 3 monitors left, may stop", []string{"1 pool full"}},
 		"a monitor is silent":   {func(c *Ceph) { c.Quorum = []string{"pve1", "pve2"} }, "without pve1, only 1 of 3 monitors would be left, 1 short", []string{"pve1: without pve1, only 1 of 3 monitors would be left, 1 short", "pve2: without pve2, only 1 of 3 monitors would be left, 1 short"}},
-		"it may not stop":       {func(c *Ceph) { c.Stop[0] = StopAnswer{[]string{"pve1"}, false, "12 PGs would become offline"} }, "Ceph cannot do without pve1: 12 PGs would become offline", []string{"pve1: Ceph cannot do without pve1: 12 PGs would become offline"}},
-		"it was not asked":      {func(c *Ceph) { c.Stop = c.Stop[1:] }, "Ceph cannot do without pve1: Ceph could not be asked whether it may stop", []string{"pve1: Ceph cannot do without pve1: Ceph could not be asked whether it may stop"}},
+		"it may not stop":       {func(c *Ceph) { c.Stop[0] = StopAnswer{[]string{"pve1"}, false, "12 PGs would become offline"} }, "Ceph cannot tolerate stopping pve1: 12 PGs would become offline", []string{"pve1: Ceph cannot tolerate stopping pve1: 12 PGs would become offline"}},
+		"it was not asked":      {func(c *Ceph) { c.Stop = c.Stop[1:] }, "Ceph cannot tolerate stopping pve1: cannot query Ceph to check that the node can stop", []string{"pve1: Ceph cannot tolerate stopping pve1: cannot query Ceph to check that the node can stop"}},
 		"one answer for all":    {func(c *Ceph) { c.Stop = []StopAnswer{{[]string{"pve1", "pve2", "pve3"}, true, ""}} }, "2 of 3 monitors left, may stop", nil},
-		"only pools warn of it": {func(c *Ceph) { c.Warnings = []string{"pool vm keeps two copies"} }, "2 of 3 monitors left, may stop", nil},
+		"only pools warn of it": {func(c *Ceph) { c.Warnings = []string{"pool vm has two replicas"} }, "2 of 3 monitors left, may stop", nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := hyperconverged()
@@ -97,7 +97,7 @@ func TestWhatIsOutAlreadyCounts(t *testing.T) {
 	w.s.Site.HA.Manager.Maintenance = []string{"pve4"}
 	w.node("pve4").Idle = "nothing to do"
 	p := w.prove()
-	require.Len(t, p.Blocks, 4, "one for each node")
+	require.Len(t, p.Blocks, 4, "one metadata server for each file system node")
 	require.Equal(t, "pve2: pve4 is already offline or in maintenance, outside this run", p.Blocks[0].String())
 	require.Equal(t, AwayGate, p.Blocks[0].Gate)
 	require.Equal(t, 3, p.Rounds[0].Votes.Left, "it may go down at any time")
@@ -117,7 +117,7 @@ func TestWhatIsOutAlreadyCounts(t *testing.T) {
 	p = w.prove()
 	require.Equal(t, AwayGate, p.Blocks[0].Gate)
 	require.Contains(t, p.Against("pve4"), Block{
-		Gate: UnknownGate, Node: "pve4", Saw: "pve4 is offline", Want: "a node that is online and reachable", Look: "pvecm nodes; ssh pve4", Fix: "bring it back, or name the other nodes with --limit",
+		Gate: UnknownGate, Node: "pve4", Saw: "pve4 is offline", Want: "a node that is online and reachable", Look: "pvecm nodes; ssh pve4", Fix: "bring the node online, or select the other nodes with --limit",
 	})
 	w.s.Failed = []string{"pve4"}
 	require.Empty(t, w.prove().Blocks, "who is known to have failed is left out of the number")

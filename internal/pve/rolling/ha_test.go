@@ -38,38 +38,38 @@ func TestTheHAManagersChoiceIsForetold(t *testing.T) {
 		"the static scheduler of an older master weighs only HA guests": {func(w *world) {
 			w.guest(101, "pve2", 50*gib).guest(102, "pve3", 40*gib).managed(102).guest(103, "pve4", 45*gib)
 			w.s.Scheduler, w.s.Site.Nodes["pve1"].HAManager, w.s.Site.Nodes["pve2"].HAManager = "static", "5.1.1", "5.2.0"
-		}, "pve2", "the least loaded node, as the static scheduler weighs it; the HA manager decides"},
+		}, "pve2", "the least loaded node, according to the static scheduler weighs it; the HA manager decides"},
 		"the static scheduler weighs all guests since 5.1.2": {func(w *world) {
 			w.guest(101, "pve2", 50*gib).guest(102, "pve3", 40*gib).managed(102).guest(103, "pve4", 45*gib)
 			w.s.Scheduler, w.s.Site.Nodes["pve1"].HAManager = "static", "5.1.2"
-		}, "pve3", "the least loaded node, as the static scheduler weighs it; the HA manager decides"},
+		}, "pve3", "the least loaded node, according to the static scheduler weighs it; the HA manager decides"},
 		"the dynamic scheduler weighs what is measured": {func(w *world) {
 			w.guest(101, "pve4", 50*gib).managed(101)
 			busy := ha.Usage{Max: ha.Load{CPUs: 8}, Used: ha.Load{CPUs: 7}}
 			w.s.Scheduler, w.s.Site.HA.NodeUsage = "dynamic", map[string]ha.Usage{"pve2": busy, "pve3": busy, "pve4": {Max: busy.Max}}
-		}, "pve4", "the least loaded node, as the dynamic scheduler weighs it; the HA manager decides"},
+		}, "pve4", "the least loaded node, according to the dynamic scheduler weighs it; the HA manager decides"},
 		"off the nodes of a negative affinity": {func(w *world) {
 			w.s.Site.HA.Rules = ha.ParseRules([]byte("node-affinity: off\n\taffinity negative\n\tnodes pve2,pve3\n\tresources vm:100\n"))
-		}, "pve4", "of the nodes of its affinity with priority 0; the HA manager decides"},
+		}, "pve4", "among the nodes in its affinity rule with priority 0; the HA manager decides"},
 		"a rule with a removed node holds": {func(w *world) {
 			w.rule(affinity(true, ha.Nodes{"gone": 2, "pve4": 1}, "vm:100"))
-		}, "pve4", "of the nodes of its affinity with priority 1; the HA manager decides"},
+		}, "pve4", "among the nodes in its affinity rule with priority 1; the HA manager decides"},
 		"a rule of an unknown type": {func(w *world) {
 			w.rule(ha.Rule{ID: "new", Type: "rack-affinity", Resources: []string{"vm:100"}})
-		}, "", "the HA manager has no target for it: no target can be predicted: HA rule new is of type rack-affinity, which pxrun does not know; it would stay on the node"},
+		}, "", "the HA manager has no target for the guest: no target can be predicted: HA rule new is of type rack-affinity, which pxrun does not support; the guest would stay on the node"},
 		"the highest priority of its affinity": {func(w *world) {
 			w.rule(affinity(true, ha.Nodes{"pve1": 9, "pve3": 1, "pve4": 2}, "vm:100"))
-		}, "pve4", "of the nodes of its affinity with priority 2; the HA manager decides"},
+		}, "pve4", "among the nodes in its affinity rule with priority 2; the HA manager decides"},
 		"the next priority when the first is not there": {func(w *world) {
 			w.rule(affinity(true, ha.Nodes{"pve1": 9, "pve3": 1, "pve4": 2}, "vm:100"))
 			w.s.Site.HA.Manager.Nodes["pve4"] = "unknown"
-		}, "pve3", "of the nodes of its affinity with priority 1; the HA manager decides"},
+		}, "pve3", "among the nodes in its affinity rule with priority 1; the HA manager decides"},
 		"outside of its affinity if that is not strict": {func(w *world) {
 			w.rule(affinity(false, ha.Nodes{"pve1": 1}, "vm:100"))
-		}, "pve2", "no node of its affinity is available, and the affinity is not strict; the HA manager decides"},
+		}, "pve2", "no node in its affinity rule is available, and the rule is not strict; the HA manager decides"},
 		"nowhere if it is strict": {func(w *world) {
 			w.rule(affinity(true, ha.Nodes{"pve1": 1}, "vm:100"))
-		}, "", "the HA manager has no target for it: its node affinity is strict and leaves it no node that is online; it would stay on the node"},
+		}, "", "the HA manager has no target for the guest: no other node in its strict node affinity rule is online; the guest would stay on the node"},
 		"a rule that is off says nothing": {func(w *world) {
 			r := affinity(true, ha.Nodes{"pve1": 1}, "vm:100")
 			r.Disabled = true
@@ -78,16 +78,16 @@ func TestTheHAManagersChoiceIsForetold(t *testing.T) {
 		"a group of Proxmox VE 8": {func(w *world) {
 			w.s.Site.HA.Groups = []ha.Group{{Name: "g", Nodes: ha.Nodes{"pve1": 2, "pve4": 1}, Restricted: true}}
 			w.s.Site.HA.Resources[0].Group = "g"
-		}, "pve4", "of the nodes of its affinity with priority 1; the HA manager decides"},
+		}, "pve4", "among the nodes in its affinity rule with priority 1; the HA manager decides"},
 		"together": {func(w *world) {
 			w.guest(101, "pve4", gib).managed(101).rule(between(ha.Positive, "vm:100", "vm:101"))
-		}, "pve4", "with the guests of its positive affinity; the HA manager decides"},
+		}, "pve4", "kept with other guests by a positive affinity rule; the HA manager decides"},
 		"together by way of a third": {func(w *world) {
 			w.guest(101, "pve3", gib).guest(102, "pve3", gib).managed(101).managed(102)
 			r := between(ha.Positive, "vm:101", "vm:102")
 			r.ID = "other"
 			w.rule(between(ha.Positive, "vm:100", "vm:101")).rule(r)
-		}, "pve3", "with the guests of its positive affinity; the HA manager decides"},
+		}, "pve3", "kept with other guests by a positive affinity rule; the HA manager decides"},
 		"apart": {func(w *world) {
 			w.guest(101, "pve2", gib).guest(102, "pve3", gib).guest(103, "pve4", gib).guest(104, "pve4", gib)
 			w.managed(101).managed(102).managed(103).managed(104)
@@ -96,15 +96,15 @@ func TestTheHAManagersChoiceIsForetold(t *testing.T) {
 		"apart from services on every node": {func(w *world) {
 			w.guest(101, "pve2", gib).guest(102, "pve3", gib).guest(103, "pve4", gib)
 			w.managed(101).managed(102).managed(103).rule(between(ha.Negative, "vm:100", "vm:101", "vm:102", "vm:103"))
-		}, "", "the HA manager has no target for it: every remaining node runs a service that it has a negative affinity with; it would stay on the node"},
+		}, "", "the HA manager has no target for the guest: every remaining node runs a service that it has a negative affinity with; the guest would stay on the node"},
 		"without room there": {func(w *world) {
 			w.guest(101, "pve2", 60*gib)
-		}, "", "it needs 8 GiB of memory, and the HA manager would put it on pve2: only 4 GiB free"},
-		"disarmed": {func(w *world) { w.s.Site.HA.Manager.Disarmed = "freeze" }, "", "the HA manager would put it on pve2: the HA stack is disarmed (freeze): commands are ignored"},
-		"in error": {func(w *world) { w.s.Site.Guests[0].Managed.Service.State = "error" }, "", "the HA manager would put it on pve2: the HA manager has it in state error: it does nothing with it"},
+		}, "", "it needs 8 GiB of memory, and the HA manager would migrate it to pve2: only 4 GiB free"},
+		"disarmed": {func(w *world) { w.s.Site.HA.Manager.Disarmed = "freeze" }, "", "the HA manager would migrate the guest to pve2: the HA stack is disarmed (freeze): commands are ignored"},
+		"in error": {func(w *world) { w.s.Site.Guests[0].Managed.Service.State = "error" }, "", "the HA manager would migrate the guest to pve2: the guest is in the HA state error, so the HA manager does not act on it"},
 		"a storage that is not there": {func(w *world) { w.s.Site.Storages[0].Values["nodes"] = "pve1,pve3" }, "",
-			"the HA manager would put it on pve2: storage san of san:100/vm-100-disk-0.raw is not available on pve2"},
-		"a node that was not asked": {func(w *world) { delete(w.s.Site.Nodes, "pve2") }, "", "the HA manager would put it on pve2, and pve2 was not queried"},
+			"the HA manager would migrate the guest to pve2: storage san of san:100/vm-100-disk-0.raw is not available on pve2"},
+		"a node that was not asked": {func(w *world) { delete(w.s.Site.Nodes, "pve2") }, "", "the HA manager would migrate the guest to pve2, and pve2 was not queried"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld("pve1", "pve2", "pve3", "pve4")
@@ -139,8 +139,8 @@ func TestPoliciesOfGuestsUnderHA(t *testing.T) {
 	}{
 		"shut down through the HA manager": {Shutdown, func(*world) {}, StopsIt, "its policy is shutdown"},
 		"leave cannot be, it is moved":     {Leave, func(*world) {}, Moves, "the node with the fewest HA services; the HA manager decides"},
-		"leave, and it has nowhere to go":  {Leave, func(w *world) { w.rule(affinity(true, ha.Nodes{"pve1": 1}, "vm:100")) }, Stays, "it cannot move: the HA manager has no target for it: its node affinity is strict and leaves it no node that is online; it would stay on the node"},
-		"block":                            {Refuse, func(*world) {}, Blocked, "its policy is block, and it runs"},
+		"leave, and it has nowhere to go":  {Leave, func(w *world) { w.rule(affinity(true, ha.Nodes{"pve1": 1}, "vm:100")) }, Stays, "cannot migrate: the HA manager has no target for the guest: no other node in its strict node affinity rule is online; the guest would stay on the node"},
+		"block":                            {Refuse, func(*world) {}, Blocked, "it is running, and its policy is block"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld("pve1", "pve2", "pve3")
@@ -204,7 +204,7 @@ func TestAServiceThatCannotGoBackBlocks(t *testing.T) {
 	w.s.Site.Nodes["pve3"].Flags = map[string]bool{"sse4_2": true, "avx": true}
 	p := w.prove()
 	require.NotEmpty(t, p.Blocks)
-	require.Equal(t, "pve2: vm 100 (g100): the HA manager would migrate it back to pve2, where it cannot go: its processor is the node's own (cpu: host), and pve2 lacks the flag avx", p.Blocks[0].String())
+	require.Equal(t, "pve2: vm 100 (g100): the HA manager would migrate it back to pve2, where it cannot run: the VM uses the host CPU (cpu: host), but pve2 does not have the CPU flag avx", p.Blocks[0].String())
 	require.Equal(t, HAGate, p.Blocks[0].Gate)
 }
 
@@ -231,7 +231,7 @@ func TestWhatTheHAManagerDoesAlreadyIsWaitedFor(t *testing.T) {
 	plans := Targets(w.s, "pve1", nil)
 	require.Equal(t, "pve3", plans[0].To)
 	require.Equal(t, "it is already migrating there; the HA manager decides", plans[0].Why)
-	require.Equal(t, []string{"it is locked now (migrate): the run will wait until that ends", "the HA manager is busy with it (migrate): the run will wait until that ends"}, plans[0].Notes)
+	require.Equal(t, []string{"it is currently locked (migrate): the run will wait until the lock is released", "an HA operation is in progress (migrate): the run will wait until the lock is released"}, plans[0].Notes)
 	require.Equal(t, "pve2", plans[1].To)
 
 	w.s.Site.Guests[1].Managed.Service.State = "request_stop"

@@ -52,7 +52,7 @@ func TestWhoCannotComeHomeIsTold(t *testing.T) {
 	require.Empty(t, p.Blocks)
 	s, _ := p.Step("pve1")
 	require.Equal(t, Stays, s.Home[0].Fate)
-	require.Equal(t, "it cannot return: its processor is the node's own (cpu: host), and pve1 lacks the flag avx", s.Home[0].Why)
+	require.Equal(t, "it cannot return: the VM uses the host CPU (cpu: host), but pve1 does not have the CPU flag avx", s.Home[0].Why)
 	require.Equal(t, 2, p.Moves, "there, and once more when that node goes")
 
 	w = newWorld("pve1", "pve2", "pve3")
@@ -66,7 +66,7 @@ func TestWhoCannotComeHomeIsTold(t *testing.T) {
 	p = w.prove()
 	s, _ = p.Step("pve1")
 	require.Equal(t, []Fate{Moves, Stays}, []Fate{s.Home[0].Fate, s.Home[1].Fate})
-	require.Equal(t, "it cannot return: pve1 is 16 GiB short of its memory", s.Home[1].Why)
+	require.Equal(t, "it cannot return: pve1 is 16 GiB more free memory", s.Home[1].Why)
 	require.Equal(t, []string{"the memory of pve1 is overcommitted by 16 GiB, counting its running guests and the reserve"}, p.Warnings)
 }
 

@@ -34,7 +34,7 @@ func TestTheOnlyTargetOfAGuestInFlightDoesNotBegin(t *testing.T) {
 	p := besideADrain(gib, "pve1", replicatedTo("pve2")).prove()
 	require.Empty(t, p.Next)
 	require.True(t, p.Retry)
-	require.Contains(t, p.Why, "only pve2 can take it")
+	require.Contains(t, p.Why, "only pve2 can run it")
 
 	p = besideADrain(gib, "pve1", replicatedTo("pve3")).prove()
 	require.Equal(t, []string{"pve2"}, p.Next)

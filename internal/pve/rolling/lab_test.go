@@ -75,8 +75,8 @@ func TestTheHAManagerDoesWhatWasForetold(t *testing.T) {
 			}
 		}
 		require.Equal(t, map[int]string{
-			102: "the HA manager does not migrate it back: the guests of its positive affinity are there",
-			111: "the HA manager does not migrate it back: the guests of its positive affinity are there", 106: "the HA manager does not migrate it back: its failback is off",
+			102: "the HA manager does not migrate it back: a positive affinity rule keeps it with the guests on that node",
+			111: "the HA manager does not migrate it back: a positive affinity rule keeps it with the guests on that node", 106: "the HA manager does not migrate it back: its failback is off",
 		}, stay)
 		for id := range stay {
 			require.NotContains(t, tgt.Lab.Guests().Where(id), "pve2")

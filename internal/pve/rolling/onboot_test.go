@@ -23,7 +23,7 @@ func TestStoppedGuestsThatARestartStartsAreCounted(t *testing.T) {
 
 	left, warnings := prove(true, Perhaps)
 	require.Equal(t, all-8*gib, left)
-	require.Contains(t, warnings, "a restart of pve1 starts stopped guests that have onboot set: vm 100")
+	require.Contains(t, warnings, "a reboot of pve1 starts stopped guests that have onboot set: vm 100")
 
 	left, warnings = prove(true, No)
 	require.Equal(t, all, left)

@@ -27,7 +27,7 @@ func TestOrderOfNodes(t *testing.T) {
 			w.s.Site.Nodes["pve1"].Memory, w.s.Site.Nodes["pve2"].Memory = 256*gib, 128*gib
 			w.s.Site.Nodes["pve3"].Memory, w.s.Site.Nodes["pve4"].Memory = 8*gib, 100*gib
 			w.node("pve4").Idle = "nothing to do"
-		}, []string{"pve2", "pve1", "pve3"}, "no guest is on it"},
+		}, []string{"pve2", "pve1", "pve3"}, "it has no guests"},
 		"canaries first": {func(w *world) {
 			w.guest(100, "pve3", 32*gib)
 			w.node("pve3").Canary = true
@@ -58,12 +58,12 @@ func TestOrderOfNodes(t *testing.T) {
 			w.s.Site.Nodes["pve4"].QEMU, w.s.Site.Nodes["pve4"].Manager = "10.1.2-1", "9.1.1"
 			w.node("pve4").Work = Work{Reboot: Yes, Why: "a new kernel"}
 			w.guest(103, "pve4", gib)
-		}, []string{"pve2", "pve3", "pve1", "pve4"}, "late: it runs a newer version than others did, and VMs cannot migrate to older ones"},
+		}, []string{"pve2", "pve3", "pve1", "pve4"}, "late: it runs a newer version than other nodes, and VMs cannot migrate to older versions"},
 		"a canary that is upgraded already, and only may get more, after the others": {func(w *world) {
 			w.guest(100, "pve1", gib).guest(101, "pve2", 2*gib).guest(102, "pve3", 2*gib).managed(101).guest(103, "pve4", gib)
 			w.s.Site.Nodes["pve4"].QEMU, w.s.Site.Nodes["pve4"].Manager = "10.1.2-1", "9.1.1"
 			w.node("pve4").Work, w.node("pve4").Canary = Work{Packages: 1, Unsure: true}, true
-		}, []string{"pve2", "pve3", "pve1", "pve4"}, "late: it runs a newer version than others did, and VMs cannot migrate to older ones"},
+		}, []string{"pve2", "pve3", "pve1", "pve4"}, "late: it runs a newer version than other nodes, and VMs cannot migrate to older versions"},
 		"one that is ahead and has no machine running is in nobody's way": {func(w *world) {
 			w.guest(100, "pve1", gib).guest(101, "pve2", gib).guest(102, "pve3", gib).guest(103, "pve4", gib, stopped)
 			w.s.Site.Nodes["pve4"].Manager = "9.1.1"
@@ -103,13 +103,13 @@ func TestGuestsGoToNodesThatAreThrough(t *testing.T) {
 	require.Empty(t, p.Blocks)
 	require.Equal(t, []string{"pve1", "pve3", "pve2"}, p.Order, "pve2 has the guest of pve1 by then")
 	require.Equal(t, "pve1", plan(t, p, "pve3", 102).To, "pve2 is yet to go")
-	require.Contains(t, plan(t, p, "pve3", 102).Why, "upgraded already; ")
+	require.Contains(t, plan(t, p, "pve3", 102).Why, "the target is already upgraded; ")
 	require.Equal(t, 1, p.Again, "only the guest of the first node had nowhere to go that was through")
 
 	w.node("pve3").Idle = "nothing to do"
 	p = w.prove()
 	require.Equal(t, "pve3", plan(t, p, "pve1", 100).To)
-	require.Contains(t, plan(t, p, "pve1", 100).Why, "it needs no changes")
+	require.Contains(t, plan(t, p, "pve1", 100).Why, "the target needs no changes")
 	require.Zero(t, p.Again, "each guest moves once")
 }
 
@@ -122,7 +122,7 @@ func TestWherePxrunItselfRuns(t *testing.T) {
 	p := w.prove()
 	require.Len(t, p.Blocks, 1)
 	require.Equal(t, OwnGate, p.Blocks[0].Gate)
-	require.Equal(t, "pve2: pxrun itself runs on this node, and could not continue after its restart: no systemd", p.Blocks[0].String())
+	require.Equal(t, "pve2: pxrun itself runs on this node, and would be unable to continue after the reboot: no systemd", p.Blocks[0].String())
 	require.Equal(t, "pve2", p.Order[2])
 	require.Empty(t, p.Against("pve1"))
 	require.Len(t, p.Against("pve2"), 1)
@@ -132,7 +132,7 @@ func TestWherePxrunItselfRuns(t *testing.T) {
 
 	w = newWorld("pve1", "pve2", "pve3")
 	w.guest(100, "pve1", 8*gib).s.Own.Guest = 100
-	require.Empty(t, w.prove().Blocks, "a guest that moves live takes pxrun along")
+	require.Empty(t, w.prove().Blocks, "a guest that migrates live takes pxrun along")
 	w.s.Policies.Guests = map[int]Policy{100: Shutdown}
 	p = w.prove()
 	require.Len(t, p.Blocks, 1)

@@ -27,16 +27,16 @@ func TestTargetsAreNodesThatCanTakeTheGuest(t *testing.T) {
 		"newer":       {nil, func(w *world) { w.s.Site.Nodes["pve2"].QEMU = "10.1.2-1" }, "pve2", ""},
 		"no storage":  {nil, func(w *world) { w.s.Site.Storages[0].Values["nodes"] = "pve1,pve3" }, "pve3", "pve2: storage san of san:100/vm-100-disk-0.raw is not available on pve2"},
 		"replicated":  {replicatedTo("pve3"), func(*world) {}, "pve3", ""},
-		"other maker": {func(g *guest.Guest) { g.CPU = "host" }, func(w *world) { w.s.Site.Nodes["pve2"].Model = "Epyc" }, "pve3", `its processor is the node's own (cpu: host), and pve2 has "Epyc" where pve1 has "Xeon"`},
+		"other maker": {func(g *guest.Guest) { g.CPU = "host" }, func(w *world) { w.s.Site.Nodes["pve2"].Model = "Epyc" }, "pve3", `the VM uses the host CPU (cpu: host), but pve2 has "Epyc" and pve1 has "Xeon"`},
 		"Proxmox VE refuses": {nil, func(w *world) {
 			w.s.Preconditions = map[int]guest.Preconditions{100: {Not: map[string][]guest.Obstacle{
-				"pve2": {{Saw: "vm:101 keeps it away by a rule (resource-affinity)"}},
+				"pve2": {{Saw: "an HA rule with vm:101 excludes that node (resource-affinity)"}},
 			}}}
-		}, "pve3", "Proxmox VE says of pve2: vm:101 keeps it away by a rule (resource-affinity)"},
+		}, "pve3", "Proxmox VE rejects the target pve2: vm:101 keeps it away by a rule (resource-affinity)"},
 		"room on the storage": {local, func(w *world) {
 			w.s.Policies.Default = MigrateWithDisks
 			w.s.Space = map[string]map[string]int64{"pve2": {"local-zfs": 60 * gib}, "pve3": {"local-zfs": 200 * gib}}
-		}, "pve3", "storage local-zfs of pve2 is 40 GiB short of what would be copied to it"},
+		}, "pve3", "storage local-zfs of pve2 is 40 GiB more free space for the disks"},
 		"ARC of ZFS":     {nil, func(w *world) { w.node("pve2").ReserveBytes = 58 * gib }, "pve3", "pve2: only 6 GiB free"},
 		"memory of OSDs": {nil, func(w *world) { w.s.Site.Nodes["pve2"].Kept = 60 * gib }, "pve3", "pve2: only 4 GiB free"},
 		"reserve":        {nil, func(w *world) { w.s.Site.Nodes["pve2"].Memory = 15 * gib; w.s.Reserve.Bytes = 8 * gib }, "pve3", "pve2: only 7 GiB free"},
@@ -72,7 +72,7 @@ func TestMachinesStayOnProcessorsOfTheSameMaker(t *testing.T) {
 	w.s.Policies.Containers = RestartContainer
 	plans := Targets(w.s, "pve1", nil)
 	require.Equal(t, []string{"pve3", "pve2"}, []string{plans[0].To, plans[1].To})
-	require.Equal(t, "the most memory left among nodes with the same CPU vendor; 24 GiB stay free there", plans[0].Why)
+	require.Equal(t, "the most free memory among nodes with the same CPU vendor; 24 GiB of memory remains free", plans[0].Why)
 
 	w.s.Site.Members.Nodes[2].Online = false
 	g := Targets(w.s, "pve1", nil)[0]
@@ -87,7 +87,7 @@ func TestWhatIsShortIsSaidInNumbers(t *testing.T) {
 	g := plan(t, p, "pve1", 100)
 	require.Equal(t, MemoryGate, g.Blocks[0].Gate)
 	require.Equal(t, 14*gib, g.Blocks[0].ShortBytes)
-	require.Equal(t, "it needs 48 GiB of memory, and no node can take it: pve2: only 24 GiB free; pve3: only 34 GiB free", g.Blocks[0].Saw)
+	require.Equal(t, "it needs 48 GiB of memory, and no node can run the guest: pve2: only 24 GiB free; pve3: only 34 GiB free", g.Blocks[0].Saw)
 	require.Equal(t, 3, len(p.Blocks), "nor do the other nodes find room")
 
 	w.s.Policies.Default = Shutdown
@@ -95,7 +95,7 @@ func TestWhatIsShortIsSaidInNumbers(t *testing.T) {
 	w.s.Overcommit = true
 	p = w.prove()
 	require.Empty(t, p.Blocks)
-	require.Contains(t, plan(t, p, "pve3", 102).Why, "its memory is overcommitted")
+	require.Contains(t, plan(t, p, "pve3", 102).Why, "the target's memory is overcommitted")
 	require.Equal(t, Headroom{"pve2", -6 * gib}, p.Rounds[0].Least)
 }
 
@@ -168,7 +168,7 @@ func TestPreconditionsHoldForTheWholeRun(t *testing.T) {
 	w := newWorld("pve1", "pve2", "pve3")
 	w.guest(100, "pve1", 8*gib).guest(101, "pve2", 16*gib)
 	w.s.Preconditions = map[int]guest.Preconditions{100: {Not: map[string][]guest.Obstacle{
-		"pve2": {{Code: guest.StorageMissing, Saw: "storage san is not available there"}},
+		"pve2": {{Code: guest.StorageMissing, Saw: "storage san is not available on the target node"}},
 	}}}
 	w.node("pve1").Canary = true
 	p := w.prove()
@@ -177,7 +177,7 @@ func TestPreconditionsHoldForTheWholeRun(t *testing.T) {
 	w.s.Preconditions[100] = guest.Preconditions{Refused: "VM is locked (backup)"}
 	require.Equal(t, Blocked, plan(t, w.prove(), "pve1", 100).Fate)
 	w.s.Site.Guests[0].Lock = "backup"
-	require.Equal(t, Moves, plan(t, w.prove(), "pve1", 100).Fate, "the run waits for that")
+	require.Equal(t, Moves, plan(t, w.prove(), "pve1", 100).Fate, "the run is drained")
 }
 
 func TestGuestsArePackedWhenALaterNodeWouldFindNoRoom(t *testing.T) {
@@ -241,7 +241,7 @@ func TestReplicationTurnsRoundWithTheGuest(t *testing.T) {
 	p := w.prove()
 	require.Empty(t, p.Blocks)
 	require.Equal(t, "pve2", plan(t, p, "pve1", 100).To)
-	require.Contains(t, plan(t, p, "pve1", 100).Why, "the target of its replication")
+	require.Contains(t, plan(t, p, "pve1", 100).Why, "the guest's replication target")
 	require.Equal(t, "pve1", plan(t, p, "pve2", 100).To, "it is replicated back to pve1 by then")
 	require.Equal(t, "pve2", w.s.Site.Guests[0].Jobs[0].Target, "the snapshot stays as it was")
 

@@ -40,7 +40,7 @@ func TestNodesGoTogetherOnlyIfAllBearsIt(t *testing.T) {
 			w.s.Max = Limit{Count: 1, PerSite: true}
 			w.node("pve3").Site, w.node("pve4").Site = "b", "b"
 		}, [][]string{{"pve1", "pve3"}, {"pve2", "pve4"}, {"pve5"}}, `no more than 1 of site "" at once`},
-		"the first nodes go one at a time": {5, func(w *world) { w.s.Max.Count = 2; w.s.Canary = 1 }, [][]string{{"pve1"}, {"pve2", "pve3"}, {"pve4", "pve5"}}, "the first nodes go one at a time"},
+		"the first nodes go one at a time": {5, func(w *world) { w.s.Max.Count = 2; w.s.Canary = 1 }, [][]string{{"pve1"}, {"pve2", "pve3"}, {"pve4", "pve5"}}, "the first nodes are processed one at a time"},
 		"canaries by name":                 {5, func(w *world) { w.s.Max.Count = 2; w.node("pve4").Canary = true }, [][]string{{"pve4"}, {"pve1", "pve2"}, {"pve3", "pve5"}}, ""},
 		"the master not with":              {5, func(w *world) { w.s.Max.Count = 2; w.guest(100, "pve5", gib).managed(100) }, [][]string{{"pve2", "pve3"}, {"pve4", "pve5"}, {"pve1"}}, "no more than 2 at once"},
 		"Ceph was not asked about two": {5, func(w *world) {
@@ -49,7 +49,7 @@ func TestNodesGoTogetherOnlyIfAllBearsIt(t *testing.T) {
 			for _, n := range nodes(5) {
 				w.s.Ceph.Stop = append(w.s.Ceph.Stop, StopAnswer{Nodes: []string{n}, OK: true})
 			}
-		}, [][]string{{"pve1"}, {"pve2"}, {"pve3"}, {"pve4"}, {"pve5"}}, "Ceph cannot do without pve1, pve5: Ceph could not be asked whether they may stop together"},
+		}, [][]string{{"pve1"}, {"pve2"}, {"pve3"}, {"pve4"}, {"pve5"}}, "Ceph cannot tolerate stopping pve1, pve5: cannot query Ceph to check that these nodes can stop together"},
 		"Ceph lets two go": {5, func(w *world) {
 			w.s.Max.Count = 2
 			w.s.Ceph = &Ceph{OSDs: map[string][]int{"pve1": {0}, "pve2": {1}, "pve3": {2}}, Stop: []StopAnswer{
@@ -62,7 +62,7 @@ func TestNodesGoTogetherOnlyIfAllBearsIt(t *testing.T) {
 			for _, n := range []string{"pve3", "pve4", "pve5"} {
 				w.node(n).Idle = "nothing to do"
 			}
-		}, [][]string{{"pve1"}, {"pve2"}}, "with 2 at once, guests would not fit"},
+		}, [][]string{{"pve1"}, {"pve2"}}, "with 2 nodes in parallel, the guests would not fit on the other nodes"},
 		"guests that can go nowhere keep no others": {5, func(w *world) {
 			w.s.Max.Count = 2
 			w.guest(100, "pve1", gib, device).guest(101, "pve2", gib)
@@ -86,7 +86,7 @@ func TestWhatMayBeginBesideNodesThatAreAway(t *testing.T) {
 	}{
 		"none is away":    {func(w *world) { w.s.Away = nil }, []string{"pve1", "pve2"}, ""},
 		"one more":        {func(*world) {}, []string{"pve1"}, ""},
-		"no more at once": {func(w *world) { w.s.Max.Count = 1 }, []string{}, "no more than 1 may be away at once"},
+		"no more at once": {func(w *world) { w.s.Max.Count = 1 }, []string{}, "no more than 1 may be out of service at a time"},
 		"no more of its site": {func(w *world) {
 			w.s.Max = Limit{Count: 1, PerSite: true}
 			w.node("pve1").Site, w.node("pve2").Site = "b", "b"
@@ -94,7 +94,7 @@ func TestWhatMayBeginBesideNodesThatAreAway(t *testing.T) {
 		}, []string{"pve1"}, ""},
 		"votes":           {func(w *world) { w.s.Ballot.Nodes[4].Votes = 3 }, []string{"pve1"}, ""},
 		"too few votes":   {func(w *world) { w.s.Ballot.Nodes[2].Votes = 3 }, []string{}, "without pve1, pve3, only 3 of 7 votes would be left, 1 short"},
-		"the first alone": {func(w *world) { w.s.Canary = 1 }, []string{}, "the first nodes go one at a time"},
+		"the first alone": {func(w *world) { w.s.Canary = 1 }, []string{}, "the first nodes are processed one at a time"},
 		"none is left": {func(w *world) {
 			for _, n := range []string{"pve1", "pve2", "pve4", "pve5"} {
 				w.node(n).Idle = "done"
@@ -136,7 +136,7 @@ func TestNodesThatGoTogetherTakeNoGuestsOfEachOther(t *testing.T) {
 	for _, r := range p.Rounds {
 		require.Len(t, r.Nodes, 2)
 		require.Len(t, r.Headroom, 4)
-		require.Equal(t, "votes, Ceph and memory allow it to go at the same time", r.Steps[1].Why)
+		require.Equal(t, "votes, Ceph and memory allow work on this node in parallel", r.Steps[1].Why)
 		for _, s := range r.Steps {
 			for _, g := range s.Guests {
 				require.NotContains(t, r.Nodes, g.To)
@@ -170,7 +170,7 @@ func TestNodesThatHaveFailedCountAsOut(t *testing.T) {
 		w.s.Away = []string{"pve4"}
 		p := w.prove()
 		require.Empty(t, p.Next)
-		require.Contains(t, p.Why, "no more than 1 may be away at once")
+		require.Contains(t, p.Why, "no more than 1 may be out of service at a time")
 	})
 	t.Run("without sites the number is not for the proof", func(t *testing.T) {
 		w := failed("pve1")
@@ -190,7 +190,7 @@ func TestNodesThatHaveFailedCountAsOut(t *testing.T) {
 			Stop: []StopAnswer{{Nodes: []string{"pve2"}, OK: true}, {Nodes: []string{"pve6", "pve1"}, OK: true}, {Nodes: []string{"pve4", "pve1"}, OK: true}},
 		}
 		p := w.prove()
-		require.Contains(t, p.Against("pve2")[0].Saw, "Ceph cannot do without pve1, pve2: Ceph could not be asked whether they may stop together")
+		require.Contains(t, p.Against("pve2")[0].Saw, "Ceph cannot tolerate stopping pve1, pve2: cannot query Ceph to check that these nodes can stop together")
 		require.Empty(t, p.Against("pve6"))
 		require.Contains(t, p.Against("pve3")[0].Saw, "without pve1, pve3, only 1 of 3 monitors would be left")
 	})

@@ -43,17 +43,17 @@ func TestTheFirstNodeIsProvedWithGuests(t *testing.T) {
 		}, "a runs vm 100 for 10m before ", 200},
 		"no further migration": {
 			func(w *world) { w.guest(100, "b", gib).guest(101, "c", 2*gib, container) },
-			"a is not proved with a container before b changes: none leaves b", 600,
+			"Canary: a is not tested with a container before b is upgraded: none leaves b", 600,
 		},
 		"canaries keep their places": {func(w *world) {
 			both(w, "c")
 			w.node("a").Canary, w.node("b").Canary = true, true
-		}, "a is not proved with a VM before b changes", 0},
+		}, "Canary: a is not tested with a VM before b is upgraded", 0},
 		"the HA manager decides otherwise": {func(w *world) {
 			w.guest(100, "b", gib).managed(100, func(r *ha.Resource) { r.Failback = false }).node("c").Canary = true
 			w.node("a").Idle = "nothing to do"
 		}, "c is not proved with a VM before b changes: the HA manager puts vm 100 (g100) on a", 0},
-		"no guests": {func(*world) {}, "a is not proved with guests before b changes: the run moves none", 0},
+		"no guests": {func(*world) {}, "Canary: a is not tested with guests before b is upgraded, because no guest migrates", 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

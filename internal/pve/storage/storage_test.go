@@ -63,7 +63,7 @@ func TestCompareStorages(t *testing.T) {
 
 func TestStorages(t *testing.T) {
 	all := ParseStorages([]byte("NFS: nas\n\tserver 192.0.2.9\n"))
-	require.Equal(t, "local", all[0].ID, "it is there even if the file does not have it")
+	require.Equal(t, "local", all[0].ID, "it is there even if the file does not have the device")
 	require.Equal(t, []string{"images"}, Content(all[1]), "that of its type")
 	require.True(t, Shared(all[1]))
 	nas, _ := config.FindSection(ParseStorages([]byte(storageCfg)), "nas")
@@ -220,8 +220,8 @@ func TestActive(t *testing.T) {
 	}
 	require.NoError(t, judge("nas", transport.Result{Stdout: []byte(table("active"))}))
 	require.EqualError(t, judge("nas", transport.Result{Stdout: []byte(table("inactive")), Stderr: []byte("storage 'nas' is not online\n")}), "it is inactive: storage 'nas' is not online")
-	require.EqualError(t, judge("nas", transport.Result{Stdout: []byte(table("disabled"))}), "it is disabled")
-	require.EqualError(t, judge("other", transport.Result{Stdout: []byte(table("active"))}), "pvesm status does not show it")
+	require.EqualError(t, judge("nas", transport.Result{Stdout: []byte(table("disabled"))}), "the storage is disabled")
+	require.EqualError(t, judge("other", transport.Result{Stdout: []byte(table("active"))}), "pvesm status does not list the storage")
 	require.ErrorIs(t, judge("nas", transport.Result{Exit: 124}), ErrHangs)
 	require.NotErrorIs(t, judge("nas", transport.Result{Exit: 137}), ErrHangs)
 	require.ErrorContains(t, judge("nas", transport.Result{Exit: 255, Stderr: []byte("please run as root\n")}), "exit 255: please run as root")

@@ -111,7 +111,7 @@ func (n *node) left(run, status string) {
 	j.Command.Output = func(s transport.Stream, line string) { tell(s, line); cancel() }
 	_, err := n.run(ctx, run, j)
 	require.ErrorIs(n.t, err, context.Canceled)
-	require.ErrorContains(n.t, err, "it was left running: check with `systemctl status pxrun-")
+	require.ErrorContains(n.t, err, "the job was left running: check with `systemctl status pxrun-")
 }
 
 func (n *node) leftJob() module.Job {
@@ -288,13 +288,13 @@ func TestLooksThatFailAreMadeAgain(t *testing.T) {
 func TestAKilledJobHasNoResult(t *testing.T) {
 	n := newNode(t)
 	_, err := n.run(t.Context(), "01A", n.job(`kill -9 "$(cat "$T/run/`+detach.Unit("pve2", "join")+`/pid")"; sleep 60 & kill $!`))
-	require.ErrorContains(t, err, "ended without leaving an exit status")
+	require.ErrorContains(t, err, "wrote an exit status")
 }
 
 func TestMissingFilesAreNoSuccess(t *testing.T) {
 	n := newNode(t)
 	_, err := n.run(t.Context(), "01A", n.job(`rm -rf "$T/run"`))
-	require.ErrorContains(t, err, "its files are gone")
+	require.ErrorContains(t, err, "the job's files are gone")
 }
 
 func TestTheOutputOfAJobIsWholeOrAnError(t *testing.T) {
@@ -340,7 +340,7 @@ func TestAStartThatFailsSaysWhy(t *testing.T) {
 	n.Program(t, "systemd-run", "echo 'Failed to connect to bus' >&2; exit 1")
 	_, err := n.run(t.Context(), "01A", n.job("true"))
 	require.ErrorContains(t, err, "Failed to connect to bus")
-	require.ErrorContains(t, err, `pve2: start job "join"`)
+	require.ErrorContains(t, err, `pve2: cannot start job "join"`)
 }
 
 func TestWhatEndedJobsLeaveIsListedAndClearedAway(t *testing.T) {

@@ -345,7 +345,7 @@ func TestAnAnswerIsWholeOrAnError(t *testing.T) {
 	}
 	results, err := c.Batch(t.Context(), []transport.Command{zeros(3 << 20), zeros(transport.AnswerLimit + 1), zeros(1)})
 	require.ErrorAs(t, err, new(*transport.CutError))
-	require.ErrorContains(t, err, "ended with exit 0, but its output is longer than 64 MiB")
+	require.ErrorContains(t, err, "exited with status 0, but its output exceeds the limit of 64 MiB")
 	require.Len(t, results, 1)
 	require.Equal(t, 3<<20, len(results[0].Stdout))
 	require.Len(t, run(t, c, zeros(5)).Stdout, 5, "the connection goes on")

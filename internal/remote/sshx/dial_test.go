@@ -410,7 +410,7 @@ func TestAdviceFitsWhatTheNetworkSaid(t *testing.T) {
 	}{
 		"no power":      {syscall.EHOSTUNREACH, "no response from that address: check whether the host has power"},
 		"no way there":  {syscall.ENETUNREACH, "ip route get 192.0.2.11"},
-		"refused":       {syscall.ECONNREFUSED, "the host is up and nothing listens there"},
+		"refused":       {syscall.ECONNREFUSED, "the host is up, but nothing listens on that port"},
 		"nothing comes": {syscall.ETIMEDOUT, "no firewall drops port 22"},
 		"reset":         {syscall.ECONNRESET, "connections to port 22 are reset"},
 		"anything else": {syscall.EPIPE, "check whether the host is up and the network path works"},

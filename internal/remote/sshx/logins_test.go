@@ -181,7 +181,7 @@ func TestAnOpenQuestionHoldsNobodyUpAndExpires(t *testing.T) {
 				<-shown
 				logIn(t, d, pinned("pve2", "192.0.2.12", open))
 				require.Empty(t, failed)
-				require.ErrorContains(t, <-failed, "none came within two minutes")
+				require.ErrorContains(t, <-failed, "no input within two minutes")
 				require.EqualValues(t, 1, asked.Load())
 			})
 		})

@@ -15,7 +15,7 @@ import (
 )
 
 func TestAnInstallationIsNeverKilled(t *testing.T) {
-	const goesOn = "the package installation goes on (apt-get, process"
+	const goesOn = "the package installation is still in progress (apt-get, process"
 	for name, tt := range map[string]struct {
 		on, script, end, says string
 		own                   bool
@@ -62,7 +62,7 @@ func TestAnInstallationIsNeverKilled(t *testing.T) {
 				next.Warn = func(text string) { warning = text }
 				_, err = dial().Run(t.Context(), next)
 				require.ErrorContains(t, err, "killed after 1s", "what installs nothing is killed")
-				require.Contains(t, warning, "waiting for it to end")
+				require.Contains(t, warning, "waiting for it to finish")
 				require.Empty(t, target.Must(tt.on, "dpkg --audit; cat /root/done"))
 			})
 		})

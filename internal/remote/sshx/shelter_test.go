@@ -56,5 +56,5 @@ func TestAnInstallationIsSparedBeforeItsShellIsKnownToBeReady(t *testing.T) {
 	starting := newShell(l)
 	defer starting.hangUp()
 	_, err = starting.run(ctx, ctx, []transport.Command{command})
-	require.ErrorContains(t, err, "the package installation goes on (xbps-install")
+	require.ErrorContains(t, err, "the package installation is still in progress (xbps-install")
 }

@@ -18,7 +18,7 @@ func TestWhatAPackageTaskMayNotDo(t *testing.T) {
 	for simulation, want := range map[string]string{
 		"Remv proxmox-kernel-6.8.4-1-pve-signed": "is running",
 		"Purg proxmox-kernel-6.8.3-1-pve:amd64":  "is pinned",
-		"Remv pve-kernel-6.8.2-1-pve":            "is the way back",
+		"Remv pve-kernel-6.8.2-1-pve":            "is needed for a rollback",
 		"Purg proxmox-kernel-6.8.1-1-pve-signed": nothing,
 		"Remv proxmox-headers-6.8.4-1-pve":       nothing,
 		"Inst lib [1] (2 Debian)":                `allow_rejected=\["lib=2"\]`,

@@ -25,7 +25,7 @@ func TestHAIsNotAtRestUntilItsGuestsRunAgain(t *testing.T) {
 		tgt.Eventually("pve2", "grep -q wait_for_agent_lock /etc/pve/nodes/pve1/lrm_status")
 		tgt.Eventually("pve1", "true")
 		require.Equal(t, "the HA agent of pve1 has not started vm:100 yet", gate("pve1").Saw)
-		require.Equal(t, "vm:100 waits for the HA agent of pve1, which is in state wait_for_agent_lock", gate("pve2").Saw)
+		require.Equal(t, "vm:100 is waiting for the HA agent of pve1, which is in state wait_for_agent_lock", gate("pve2").Saw)
 
 		tgt.Eventually("pve2", "grep -q vm:100 /etc/pve/nodes/pve1/lrm_status")
 		require.True(t, gate("pve1").OK)

@@ -105,11 +105,11 @@ func TestGates(t *testing.T) {
 		want  map[string]string // closed gates and a part of what they saw; none: the node may go down
 	}{
 		"three nodes":       {cluster(3, 0, nil), Options{}, nil},
-		"two nodes":         {cluster(2, 0, nil), Options{}, map[string]string{Quorum: "1 of 2 votes are left without pve2, 2 are needed"}},
+		"two nodes":         {cluster(2, 0, nil), Options{}, map[string]string{Quorum: "1 of 2 votes remain without pve2, and 2 are needed"}},
 		"two and a QDevice": {cluster(2, 1, nil), Options{}, nil},
 		"a QDevice that does not vote on a node": {cluster(2, 1, func(f *Facts) {
 			f.States[0].Quorum.Members[0].QDevice = []string{"A", "NV", "NMW"}
-		}), Options{}, map[string]string{Quorum: "1 of 3 votes are left without pve2, 2 are needed; the QDevice is not counted: pve1 shows A,NV,NMW for pve1"}},
+		}), Options{}, map[string]string{Quorum: "1 of 3 votes remain without pve2, and 2 are needed; the QDevice is not counted: pve1 shows A,NV,NMW for pve1"}},
 		"a QDevice whose daemon is dead on a node": {cluster(4, 1, func(f *Facts) {
 			for i := range f.States {
 				f.States[i].Quorum.Members[3].QDevice = []string{"NA", "NV", "NMW"}
@@ -119,14 +119,14 @@ func TestGates(t *testing.T) {
 			for i := range f.States {
 				f.States[i].Quorum.Members[3].QDevice = []string{"NA", "NV", "NMW"}
 			}
-		}), away("pve1"), map[string]string{Quorum: "2 of 5 votes are left without pve2, pve1, 3 are needed; the QDevice is not counted: pve3 shows NA,NV,NMW for pve4"}},
+		}), away("pve1"), map[string]string{Quorum: "2 of 5 votes remain without pve2, pve1, and 3 are needed; the QDevice is not counted: pve3 shows NA,NV,NMW for pve4"}},
 		"a QDevice that is dead where it does not matter": {cluster(4, 1, func(f *Facts) {
 			for i := range f.States {
 				f.States[i].Quorum.Members[1].QDevice = []string{"NA", "NV", "NMW"}
 			}
 		}), away("pve1"), nil},
 		"five nodes, one under way": {cluster(5, 0, nil), away("pve3"), nil},
-		"five nodes, two under way": {cluster(5, 0, nil), away("pve3", "pve4"), map[string]string{Quorum: "2 of 5 votes are left without pve2, pve3, pve4, 3 are needed"}},
+		"five nodes, two under way": {cluster(5, 0, nil), away("pve3", "pve4"), map[string]string{Quorum: "2 of 5 votes remain without pve2, pve3, pve4, and 3 are needed"}},
 		"five nodes, one is down":   {cluster(5, 0, func(f *Facts) { gone(f, 4) }), Options{}, map[string]string{Others: "pve4 is down"}},
 		"and may be":                {cluster(5, 0, func(f *Facts) { gone(f, 4) }), Options{Policy: checks.Policy{}.With(checks.Overrides{Tolerate: []string{"pve4"}})}, nil},
 		"or is this run's":          {cluster(5, 0, func(f *Facts) { gone(f, 4) }), away("pve4"), nil},
@@ -142,29 +142,29 @@ func TestGates(t *testing.T) {
 		}), Options{}, map[string]string{Others: "pve4 is in maintenance"}},
 		"its own maintenance is in effect": {cluster(3, 0, func(f *Facts) { maintained(f, "maintenance", "maintenance") }), Options{Empty: true, Coming: true}, nil},
 		"its HA agent was just restarted": {cluster(3, 0, func(f *Facts) { maintained(f, "maintenance", "restart") }), Options{Empty: true, Coming: true}, map[string]string{
-			Guests: "its maintenance is not in effect: its HA agent is in mode restart",
+			Guests: "maintenance mode is not active: the node's HA agent is in mode restart",
 		}},
 		"the HA manager takes it for back": {cluster(3, 0, func(f *Facts) { maintained(f, "online", "maintenance") }), Options{Empty: true, Coming: true}, map[string]string{
-			Guests: "its maintenance is not in effect: the HA manager reports it as online",
+			Guests: "maintenance mode is not active: the HA manager reports the node as online",
 		}},
 		"and brings a guest": {cluster(3, 0, func(f *Facts) {
 			maintained(f, "online", "active")
 			f.HA.Manager.Services["vm:100"] = ha.Service{Node: "pve1", State: "migrate", Target: "pve2"}
-		}), Options{Empty: true, Coming: true}, map[string]string{Guests: "the HA manager moves vm:100 to it"}},
-		"a node was told to restart": {cluster(5, 0, func(f *Facts) { restarts(&f.States[3], 12*time.Second) }), Options{}, map[string]string{Others: "pve4 is about to go down: run 01OTHER requested its restart 12s ago"}},
+		}), Options{Empty: true, Coming: true}, map[string]string{Guests: "the HA manager is migrating vm:100 to it"}},
+		"a node was told to restart": {cluster(5, 0, func(f *Facts) { restarts(&f.States[3], 12*time.Second) }), Options{}, map[string]string{Others: "pve4 is about to go down: run 01OTHER requested its reboot 12s ago"}},
 		"by this run":                {cluster(5, 0, func(f *Facts) { restarts(&f.States[3], 12*time.Second) }), away("pve4"), nil},
 		"and did not, long ago":      {cluster(5, 0, func(f *Facts) { restarts(&f.States[3], time.Hour) }), Options{}, nil},
 		"and has": {cluster(5, 0, func(f *Facts) {
 			restarts(&f.States[3], 12*time.Second)
 			f.States[3].BootID = "new"
 		}), Options{}, nil},
-		"a node does not answer":   {cluster(5, 0, func(f *Facts) { f.States[3].Err = fmt.Errorf("timed out") }), Options{}, map[string]string{Others: "pve4 is not answering", Quorum: "pve4 does not answer: timed out"}},
-		"corosync does not answer": {cluster(3, 0, func(f *Facts) { f.States[0].Quorum = nil }), Options{}, map[string]string{Quorum: "corosync does not answer on pve1"}},
+		"a node does not answer":   {cluster(5, 0, func(f *Facts) { f.States[3].Err = fmt.Errorf("timed out") }), Options{}, map[string]string{Others: "pve4 is not responding", Quorum: "pve4 does not answer: timed out"}},
+		"corosync does not answer": {cluster(3, 0, func(f *Facts) { f.States[0].Quorum = nil }), Options{}, map[string]string{Quorum: "corosync is not responding on pve1"}},
 		"they do not agree": {cluster(3, 0, func(f *Facts) {
 			f.States[2].Quorum.Total = 2
 			f.States[2].Quorum.Members = f.States[2].Quorum.Members[1:]
 		}), Options{}, map[string]string{Quorum: "pve1 counts 3 of 3 votes from 3 nodes, pve3 2 of 3 from 2"}},
-		"somebody lowered the votes": {cluster(3, 0, func(f *Facts) { gone(f, 3); f.States[0].Quorum.Expected, f.States[0].Quorum.Quorum = 1, 1 }), Options{Policy: checks.Policy{}.With(checks.Overrides{Tolerate: []string{"pve3"}})}, map[string]string{Quorum: "1 of 1 votes are left without pve2, 2 are needed"}},
+		"somebody lowered the votes": {cluster(3, 0, func(f *Facts) { gone(f, 3); f.States[0].Quorum.Expected, f.States[0].Quorum.Quorum = 1, 1 }), Options{Policy: checks.Policy{}.With(checks.Overrides{Tolerate: []string{"pve3"}})}, map[string]string{Quorum: "1 of 1 votes remain without pve2, and 2 are needed"}},
 		"a link is down":             {cluster(3, 0, func(f *Facts) { f.States[0].Links[1].Connected = false }), Options{}, map[string]string{Links: "link 0 from pve1 to pve3 is down"}},
 		"its own link is down":       {cluster(3, 0, func(f *Facts) { f.States[0].Links[0].Connected = false }), Options{}, nil},
 		"links are not told":         {cluster(3, 0, func(f *Facts) { f.States[0].Links = nil }), Options{}, map[string]string{Links: "pve1 reports no links to pve3"}},
@@ -181,7 +181,7 @@ func TestGates(t *testing.T) {
 		"an answer that took long":      {cluster(3, 0, func(f *Facts) { f.Spans["pve3"] = spanOf(f.HA.Now.Add(20*time.Second), 0, 25*time.Second) }), Options{}, nil},
 		"the clock of a node under way": {cluster(5, 0, func(f *Facts) { f.Spans["pve3"] = spanOf(f.HA.Now.Add(time.Hour), 0, 0) }), away("pve3"), nil},
 		"a clock that may be off":       {cluster(3, 0, func(f *Facts) { f.Spans["pve3"] = spanOf(f.HA.Now.Add(time.Hour), 0, 0) }), Options{Policy: checks.Policy{}.With(checks.Overrides{Ignore: []string{Clocks}})}, nil},
-		"a clock is not told":           {cluster(3, 0, func(f *Facts) { delete(f.Spans, "pve3") }), Options{}, map[string]string{Clocks: "pve3: its clock could not be read"}},
+		"a clock is not told":           {cluster(3, 0, func(f *Facts) { delete(f.Spans, "pve3") }), Options{}, map[string]string{Clocks: "pve3: cannot read the clock"}},
 		"HA is not known":               {cluster(3, 0, func(f *Facts) { f.HA = nil }), Options{}, map[string]string{HA: "no quorate node reported the HA state", Others: "no quorate node could report"}},
 		"a guest is recovered": {cluster(3, 0, func(f *Facts) {
 			f.HA.Manager = &ha.Manager{Time: f.HA.Now, Services: map[string]ha.Service{"vm:100": {Node: "pve1", State: "recovery"}}}
@@ -209,7 +209,7 @@ func TestGates(t *testing.T) {
 			f.HA.Resources = []ha.Resource{{SID: "vm:100"}}
 			f.HA.Manager = &ha.Manager{Master: "pve1", Time: f.HA.Now}
 			f.Clocks = map[string]time.Time{"pve1": f.HA.Now.Add(-10 * time.Minute)}
-		}), Options{}, map[string]string{HA: "the HA master pve1 has last written 10m in the future of its node's clock"}},
+		}), Options{}, map[string]string{HA: "the HA master pve1 has a status dated 10m in the future because the node's clock"}},
 		"a guest in error during a rollback": {cluster(3, 0, func(f *Facts) {
 			services := map[string]ha.Service{"vm:100": {Node: "pve3", State: "error"}}
 			f.HA.Manager = &ha.Manager{Master: "pve1", Time: f.HA.Now, Services: services}
@@ -238,7 +238,7 @@ func TestGates(t *testing.T) {
 				f.States[i] = pve.NodeState{Host: f.States[i].Host, Err: fmt.Errorf("away")}
 			}
 		}), Options{}, map[string]string{Quorum: "no node of the cluster could report"}},
-		"Ceph is silent": {cluster(3, 0, func(f *Facts) { f.Ceph = &CephFacts{Silence: "no answer within 15 s"} }), Options{Policy: checks.Policy{}.With(checks.Overrides{Ignore: Ignorable})}, map[string]string{Ceph: "no answer within 15 s"}},
+		"Ceph is silent": {cluster(3, 0, func(f *Facts) { f.Ceph = &CephFacts{Silence: "no response within 15 s"} }), Options{Policy: checks.Policy{}.With(checks.Overrides{Ignore: Ignorable})}, map[string]string{Ceph: "no response within 15 s"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -398,17 +398,17 @@ func TestGatesOfCeph(t *testing.T) {
 		"it would stop monitors": {out: cephSays(func(p map[string]string) {
 			p["mon stop"] = "Error EBUSY: not enough monitors would be available (pve1)\nexit 16"
 		}), want: map[string]string{CephStop: "ceph mon ok-to-stop pve2: Error EBUSY"}},
-		"no word on OSDs":           {out: cephSays(func(p map[string]string) { p["osd stop"] = "exit 124" }), want: map[string]string{CephStop: "no answer within 15 s"}},
-		"OSDs were not asked about": {out: cephSays(func(p map[string]string) { delete(p, "osd stop") }), want: map[string]string{CephStop: "it was not asked"}},
+		"no word on OSDs":           {out: cephSays(func(p map[string]string) { p["osd stop"] = "exit 124" }), want: map[string]string{CephStop: "no response within 15 s"}},
+		"OSDs were not asked about": {out: cephSays(func(p map[string]string) { delete(p, "osd stop") }), want: map[string]string{CephStop: "the query did not run"}},
 		"no daemons on the node": {out: cephSays(func(p map[string]string) {
 			p["asked osd"], p["asked mon"] = "", ""
 			delete(p, "osd stop")
 			delete(p, "mon stop")
 		})},
-		"cut off":             {out: cephSays(func(p map[string]string) { delete(p, "end") }), want: map[string]string{Ceph: "Ceph does not answer"}},
-		"cut off before that": {out: cephSays(func(p map[string]string) { delete(p, "state") }), want: map[string]string{Ceph: "Ceph does not answer"}},
-		"nothing":             {exit: 1, want: map[string]string{Ceph: "Ceph does not answer"}},
-		"an error":            {out: "\n#status\nError connecting to cluster: TimedOut\n", exit: 1, want: map[string]string{Ceph: "Ceph does not answer (status): Error connecting to cluster: TimedOut"}},
+		"cut off":             {out: cephSays(func(p map[string]string) { delete(p, "end") }), want: map[string]string{Ceph: "Ceph is not responding"}},
+		"cut off before that": {out: cephSays(func(p map[string]string) { delete(p, "state") }), want: map[string]string{Ceph: "Ceph is not responding"}},
+		"nothing":             {exit: 1, want: map[string]string{Ceph: "Ceph is not responding"}},
+		"an error":            {out: "\n#status\nError connecting to cluster: TimedOut\n", exit: 1, want: map[string]string{Ceph: "Ceph is not responding (status): Error connecting to cluster: TimedOut"}},
 		"no sense":            {out: cephSays(func(p map[string]string) { p["dump"] = "{" }), want: map[string]string{Ceph: "Ceph's answer cannot be parsed"}},
 	} {
 		t.Run(name, func(t *testing.T) {

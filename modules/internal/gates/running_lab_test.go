@@ -40,7 +40,7 @@ rmdir /sys/fs/cgroup/lxc/202 # as with cgroup v1`)
 
 		tgt.Lab.Machine("pve1").ProcFile("/net/unix", func() []byte { return nil })
 		_, err := guest.ReadRunning(t.Context(), "pve1", tgt.Conns["pve1"])
-		require.EqualError(t, err, "pve1: which guests run cannot be read")
+		require.EqualError(t, err, "pve1: cannot determine which guests are running")
 	})
 }
 

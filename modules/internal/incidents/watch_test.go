@@ -70,7 +70,7 @@ func TestFormatOneOpensAndDamageIsRefused(t *testing.T) {
 			Packages: []string{"p 1"},
 		}},
 	}, r)
-	for text, says := range map[string]string{`{"format":1,"ma`: "damaged", `{}`: "no mark", `{"format":2}`: "newer"} {
+	for text, says := range map[string]string{`{"format":1,"ma`: "damaged", `{}`: "no baseline", `{"format":2}`: "newer"} {
 		_, err := parse([]byte(text))
 		require.ErrorContains(t, err, says)
 	}
@@ -86,7 +86,7 @@ func TestAResetBindsEveryLaterWatchUntilItIsAccepted(t *testing.T) {
 		require.NoError(t, first.End(ctx, tgt, watch.Postponed))
 
 		tgt.Lab.Machine("pve3").PowerOff()
-		require.ErrorContains(t, New(nil, nil).BeforeChange(ctx, tgt, "pve2"), "pve3: it does not answer")
+		require.ErrorContains(t, New(nil, nil).BeforeChange(ctx, tgt, "pve2"), "pve3: the node is not responding")
 		tgt.Lab.Machine("pve3").PowerOn()
 		require.NoError(t, tgt.Sleep(ctx, 3*time.Minute))
 
@@ -96,7 +96,7 @@ func TestAResetBindsEveryLaterWatchUntilItIsAccepted(t *testing.T) {
 		} {
 			refusal, refused := errors.AsType[*module.Refusal](err)
 			require.True(t, refused, err)
-			require.Contains(t, refusal.Saw, "pve3: it booted without a shutdown")
+			require.Contains(t, refusal.Saw, "pve3: the node booted without a clean shutdown")
 			require.Contains(t, refusal.Saw, "pve1 got corosync 3.1.9-2")
 		}
 
@@ -157,7 +157,7 @@ func TestASilentAgentStopsTheUpdateAlsoIfItsVMIsLockedMeanwhile(t *testing.T) {
 		tgt.Must("pve1", "qm migrate 100 pve2 --online && sleep 15")
 		tgt.Fault(lab.Fault{Kind: "guest-agent-silent", Target: "pve2"})
 		tgt.Must("pve2", "(sleep 30; qm set 100 --lock backup) >/dev/null 2>&1 &")
-		require.ErrorContains(t, w.BeforeChange(ctx, tgt, "pve1"), "answered on pve1 before, and is silent now")
+		require.ErrorContains(t, w.BeforeChange(ctx, tgt, "pve1"), "answered on pve1 before, but no longer responds")
 		tgt.Must("pve2", "qm config 100 | grep 'lock: backup'")
 	})
 }

@@ -27,7 +27,7 @@ func TestWhichEditsOfTheFirewallLoseALogin(t *testing.T) {
 		"switched off":    {"[OPTIONS]\nenable: 0\n", "", ""},
 		"pxrun is let in": {open + "IN ACCEPT -source 192.0.2.0/24\n", "", ""},
 		"only the nodes":  {closed + "IN ACCEPT -source 192.0.2.0/24\n", OfPxrun, "198.51.100.7"},
-		"only pxrun":      {open + "IN DROP\n", OfNodes, "the nodes would lose a connection"},
+		"only pxrun":      {open + "IN DROP\n", OfNodes, "the firewall would block traffic that the nodes need"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := newNode(t)

@@ -16,7 +16,7 @@ import (
 func TestWhichEditsLoseALogin(t *testing.T) {
 	for name, c := range map[string]struct{ path, text, lost, why string }{
 		"a harmless setting": {sshd.Main, "x11forwarding no", "", ""},
-		"a typing mistake":   {sshd.Main, "nonsense", "pxrun nodes", "sshd rejects its configuration"},
+		"a typing mistake":   {sshd.Main, "nonsense", "pxrun nodes", "sshd would reject its configuration"},
 		"no root":            {sshd.Main, "permitrootlogin no", "pxrun nodes", "permitrootlogin no"},
 		"only pxrun":         {sshd.Main, "allowusers root@198.51.100.7", "nodes", "allowusers"},
 		"only the nodes":     {sshd.Main, "allowusers root@192.0.2.0/24", "pxrun", "allowusers"},
@@ -53,7 +53,7 @@ func TestWhichEditsLoseALogin(t *testing.T) {
 			assert.Error(t, err, "with a part of the override")
 			_, err = n.write(c.path, c.text, lost...)
 			assert.NoError(t, err, "with the override")
-			assert.Contains(t, strings.Join(n.target.Warnings(), "\n"), "as the task allows")
+			assert.Contains(t, strings.Join(n.target.Warnings(), "\n"), "(allowed by allow_lost_logins)")
 		})
 	}
 }
@@ -120,7 +120,7 @@ func TestWhichCommandsToUnitsLoseALogin(t *testing.T) {
 		"restart networking":       "eth0 would not come up",
 		"stop pve-cluster.service": "root's keys are in /etc/pve",
 		"restart pve-cluster":      "",
-		"start rescue.target":      "rescue.target stops sshd",
+		"start rescue.target":      "rescue.target would stop sshd",
 		"start nftables":           "",
 	} {
 		t.Run(command, func(t *testing.T) {

@@ -20,7 +20,7 @@ func TestAChangeIsRevertedUnlessANewLoginWorks(t *testing.T) {
 	}{
 		"it works":                 {},
 		"it fails":                 {shuts: true, says: "the change was reverted", reverted: true},
-		"the revert does not help": {shuts: true, staysShut: true, says: "Nor does one after its revert"},
+		"the revert does not help": {shuts: true, staysShut: true, says: "The login also failed after the change was reverted"},
 	} {
 		n := newNode(t)
 		target := &door{Target: n.target}

@@ -24,7 +24,7 @@ func TestAskTakesTheFirstAnswer(t *testing.T) {
 		"beside silent nodes":      {nodes: []string{"dead", "dead", "well"}, want: "well", took: 10 * time.Second, asked: 3},
 		"a slow node still counts": {nodes: []string{"slow", "dead"}, want: "slow", took: 7 * time.Second, asked: 2},
 		"no answer":                {nodes: []string{"dead", "inquorate"}, fail: "dead", took: time.Minute, asked: 2},
-		"no node":                  {fail: "there is no node to ask"},
+		"no node":                  {fail: "no node is available to query"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

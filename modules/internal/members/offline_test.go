@@ -16,5 +16,5 @@ func TestOnlyQuorateNodesCanSayThatANodeIsOff(t *testing.T) {
 	require.True(t, seenOffline([]*pve.Members{nil, isolated, off}, "pve5"))
 	require.False(t, seenOffline([]*pve.Members{off, on}, "pve5"), "only its SSH server is down")
 	require.False(t, seenOffline([]*pve.Members{nil, isolated}, "pve5"), "it may be on the quorate side")
-	require.False(t, seenOffline([]*pve.Members{off}, "pve6"), "it is not a member")
+	require.False(t, seenOffline([]*pve.Members{off}, "pve6"), "the node is not a member")
 }

@@ -27,6 +27,6 @@ func TestALostReadDoesNotHideAFailedStart(t *testing.T) {
 	c := canned.New(t, canned.Guest(100, "pve2"))
 	m := Move{Guest: guest.Guest{ID: 100, Kind: guest.VM, Node: "pve1"}, Move: guest.Move{Target: "pve2"}, Actor: "pve1", running: true}
 	err := m.settle(t.Context(), cutWait{c.Target, c}, errors.New("start failed"))
-	require.ErrorContains(t, err, "does not run there")
+	require.ErrorContains(t, err, "but is not running there")
 	require.True(t, m.DownOnTarget)
 }

@@ -77,7 +77,7 @@ func TestWhatIsPlannedOrRefused(t *testing.T) {
 		"missing":             {want: ldap("new", "389"), plan: "add realm new"},
 		"different":           {want: ldap("corp", "636"), plan: "change port of realm corp"},
 		"unwanted":            {want: absent("corp"), plan: "remove realm corp"},
-		"protected":           {want: absent("pam"), refusal: "it belongs to Proxmox VE"},
+		"protected":           {want: absent("pam"), refusal: "the object is built into Proxmox VE"},
 		"a fixed field":       {want: retyped, refusal: "type is ldap, and cannot be changed"},
 		"removed, then added": {earlier: []object.Object{absent("corp")}, want: retyped, plan: "add realm corp"},
 		"removed twice":       {earlier: []object.Object{absent("corp")}, want: absent("corp")},
@@ -146,7 +146,7 @@ func TestNothingIsWrittenOverAChangeSinceThePlan(t *testing.T) {
 		"done already":  {"corp", values{"type": "ldap", "port": "636"}, "", 0},
 		"removed":       {"corp", nil, "it no longer exists", 0},
 		"another field": {"corp", values{"type": "ad", "port": "389"}, "type has become ad", 0},
-		"created":       {"new", values{"type": "ad"}, "it exists now, with other values", 0},
+		"created":       {"new", values{"type": "ad"}, "the object now exists with different values", 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := newBench(t)

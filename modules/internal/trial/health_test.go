@@ -34,11 +34,11 @@ func TestCephAndUplinksAreComparedWithWhatWorked(t *testing.T) {
 	}
 	good := read("", frame.Answer{})
 	for want, worse := range map[string]health{
-		"the Ceph OSD at [fd00::2]:6803 cannot be reached": read("osd_[fd00::2]:6803", frame.Answer{RC: 1}),
-		"the Ceph monitors do not answer":                  read("ceph", frame.Answer{RC: 124}),
-		"1 Ceph monitors are in quorum, and 2 were":        read("ceph", status(`"a"`, "2")),
-		"1 Ceph OSDs are up, and 2 were":                   read("ceph", status(`"a","b"`, "1")),
-		"has no uplink with a carrier":                     read("ports", frame.Answer{Text: []byte(`[{"ifname":"eno3","master":"vmbr1"},` + tap + `]`)}),
+		"the Ceph OSD at [fd00::2]:6803 cannot be reached":    read("osd_[fd00::2]:6803", frame.Answer{RC: 1}),
+		"the Ceph monitors do not respond":                    read("ceph", frame.Answer{RC: 124}),
+		"1 Ceph monitors are in quorum (2 before the change)": read("ceph", status(`"a"`, "2")),
+		"1 Ceph OSDs are up (2 before the change)":            read("ceph", status(`"a","b"`, "1")),
+		"has no uplink with a carrier":                        read("ports", frame.Answer{Text: []byte(`[{"ifname":"eno3","master":"vmbr1"},` + tap + `]`)}),
 	} {
 		require.ErrorContains(t, worse.worseThan(good), want)
 		require.NoError(t, worse.worseThan(worse), "what was wrong before does not count")

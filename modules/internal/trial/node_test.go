@@ -22,7 +22,7 @@ func TestSilenceNamesTheNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &node{name: "pve1", fresh: cutConn{}}
 		_, err := n.send(t.Context(), verb("id", "status"))
-		if want := "pve1 does not answer over SSH in time"; err == nil || err.Error() != want {
+		if want := "pve1 did not respond over SSH in time"; err == nil || err.Error() != want {
 			t.Errorf("got %v, want %s", err, want)
 		}
 	})

@@ -90,7 +90,7 @@ func TestARevertThatLeavesDamageIsNotCalledOne(t *testing.T) {
 	onLab(t, "a guest's bridge is removed", 1, func(b *bench) {
 		err := b.try(b.network("s/vmbr0/vmbr7/"))
 		require.NotErrorAs(b.t, err, new(*module.RevertedError))
-		require.ErrorContains(b.t, err, "could not be verified: pve1: the guest port tap100i0 has left the bridge vmbr0")
+		require.ErrorContains(b.t, err, "could not be verified: pve1: the guest port tap100i0 is no longer on the bridge vmbr0")
 	})
 }
 

@@ -173,7 +173,7 @@ func TestBadRequestsAreRefused(t *testing.T) {
 		{"POST /runs/x/answer", `{"question":"q"}`, 400, `"approve" is required`},
 		{"POST /runs/x/answer", `{"question":"q","approve":null}`, 400, "true or false"},
 		{"POST /runs/x/answer", `{"question":"q","approve":false,"approve":true}`, 400, "more than once"},
-		{"POST /runs/x/cancel?now=true", ``, 400, "no query"},
+		{"POST /runs/x/cancel?now=true", ``, 400, "does not accept query"},
 		{"POST " + weekly + "/start", `{"force":true}`, 403, "administer"},
 		{"POST " + weekly + "/answer", `{"due":"Sunday","approve":true}`, 400, "must be a time"},
 		{"POST " + weekly + "/pause", ``, 502, "pve1"},

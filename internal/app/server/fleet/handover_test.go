@@ -50,7 +50,7 @@ notify "pager" { url = secret.pager }
 		w.signals.Load().HandOver()
 		pass(time.Minute)
 		require.Len(t, sent, 1)
-		require.Regexp(t, "^running: .*stopped for a shutdown", <-sent)
+		require.Regexp(t, "^running: .*was interrupted by a controller shutdown", <-sent)
 	})
 }
 

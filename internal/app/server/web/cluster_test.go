@@ -42,7 +42,7 @@ func TestScenarioClusterPage(t *testing.T) {
 		pass(2 * time.Minute)
 		const path = "/clusters/north/lab"
 		assert.Regexp(t, `(?s)Guests.*vm 100</span> web01.*started.*1.0 GiB.*Storages.*local <small>dir.*has not been compared`, w.get(path))
-		assert.Contains(t, w.get("/"), "in no enabled backup job: 100.")
+		assert.Contains(t, w.get("/"), "in any enabled backup job: 100.")
 		assert.NotContains(t, w.get("/"), "link 0 of pve1", "the site names no links")
 
 		w.submit(path, path+"/compare", "")

@@ -111,8 +111,8 @@ func TestAWrongValueIsShownAtItsFieldAndNothingIsLost(t *testing.T) {
 		form.Set("arg.password", "")
 		page = w.get("/runbooks/north/own?from=" + plan.ID)
 		assert.Equal(t, form, asSent(page), "a plan leads back to its form")
-		assert.Regexp(t, `id="help-password">\s*<p class="bad"><b>Enter it again`, page)
-		assert.Equal(t, 1, strings.Count(page, "Enter it again"))
+		assert.Regexp(t, `id="help-password">\s*<p class="bad"><b>Enter the value again`, page)
+		assert.Equal(t, 1, strings.Count(page, "Enter the value again"))
 	})
 }
 

@@ -29,7 +29,7 @@ func TestPagesWithoutRunsOrAnAnswer(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		for path, want := range map[string]string{
 			"/": "no route to host", "/clusters/north/prod": "no route to host", "/runs": "No runs yet", "/runs?q=x": "No run matches",
-			"/plans": "Writes a greeting", "/runbooks/north/rolling_upgrade": `name="arg.soak"`, "/audit": "Nothing is on record",
+			"/plans": "Writes a greeting", "/runbooks/north/rolling_upgrade": `name="arg.soak"`, "/audit": "The audit log is empty",
 			"/schedules": "Sun 2 Jan 02:00 UTC", "/schedules/north/weekly": "Sun 9 Jan 02:00 UTC", "/static/pages.css": report.PageCSS,
 		} {
 			assert.Contains(t, w.get(path), want, path)

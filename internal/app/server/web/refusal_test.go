@@ -57,7 +57,7 @@ func TestAnOverrideLeadsToANewPlan(t *testing.T) {
 		w.Fleet.Reload(t.Context())
 		form := url.Values{"site": {"north"}, "runbook": {"outer"}, "arg.text": {"b"}}
 		path := "/plans/" + w.plan(form).ID
-		assert.Regexp(t, `(?s)Refused: .*Found.*correct the path.*Override.*value="make=true">New plan: set make<.*Risk: the cause stays`, w.get(path))
+		assert.Regexp(t, `(?s)Refused: .*Found.*correct the path.*Override.*value="make=true">New plan: set make<.*Risk: the problem remains`, w.get(path))
 		choose := func(choice, words string) fleet.Plan {
 			response := w.do(http.MethodPost, path, url.Values{"choice": {choice}, "words": {words}})
 			require.Equal(t, http.StatusSeeOther, response.Code, response.Body.String())
@@ -73,7 +73,7 @@ func TestAnOverrideLeadsToANewPlan(t *testing.T) {
 
 		form.Set("arg.password", "hunter22")
 		response := w.do(http.MethodPost, "/plans/"+w.plan(form).ID, url.Values{"choice": {"make=true"}})
-		assert.Contains(t, response.Body.String(), "Enter it again")
+		assert.Contains(t, response.Body.String(), "Enter the value again")
 		sent := asSent(response.Body.String())
 		assert.Equal(t, []string{"true", "b", ""}, []string{sent.Get("arg.make"), sent.Get("arg.text"), sent.Get("arg.password")})
 
@@ -125,12 +125,12 @@ func TestARefusalInARunLeadsToANewPlan(t *testing.T) {
 		}
 		path, choice := refusedRun(), url.Values{"choice": {"make=true"}}
 		page, _, _ := strings.Cut(w.get(path), `id="events"`)
-		assert.Regexp(t, `(?s)It was refused in note on pve1.*Refused: write.*no file.*value="make=true"`, page)
+		assert.Regexp(t, `(?s)The run was refused in note on pve1.*Refused: write.*no file.*value="make=true"`, page)
 		assert.Regexp(t, `(?s)>New plan: shut the guests down<.*Risk: the guests stay down`, page)
 		assert.NotContains(t, page, "--arg")
 		require.Equal(t, http.StatusSeeOther, w.do(http.MethodPost, path, choice).Code)
 		assert.Equal(t, map[string]string{"make": "true", "text": "b"}, w.Fleet.Plans()[0].Values)
-		assert.Contains(t, w.do(http.MethodPost, refusedRun("--arg password"), choice).Body.String(), "Enter it again")
+		assert.Contains(t, w.do(http.MethodPost, refusedRun("--arg password"), choice).Body.String(), "Enter the value again")
 
 		w.role = access.Operate
 		assert.Contains(t, w.get(path), `<fieldset id="problems" disabled>`)

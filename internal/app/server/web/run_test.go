@@ -66,7 +66,7 @@ func TestRunPageKeepsTheOutputOfEachTask(t *testing.T) {
 		for i := range 70 {
 			say(fmt.Sprint("more", i), strings.Repeat("x", 20<<10))
 		}
-		assert.Regexp(t, `Left out: the output of \d+ earlier tasks`, page())
+		assert.Regexp(t, `Not shown: the output of \d+ earlier tasks`, page())
 		assert.Contains(t, page(), ">more69 ")
 		assert.Less(t, len(page()), 1100<<10)
 	})
@@ -95,7 +95,7 @@ func TestRunPageClaimsNoEndThatIsNotKnown(t *testing.T) {
 		run.Emit("greeting", "pve1", event.Waiting{For: "the new machine answers"})
 		page := w.get("/runs/" + run.ID())
 		assert.Contains(t, page, "waits until the new machine answers")
-		assert.NotContains(t, page, "at the latest")
+		assert.NotContains(t, page, "times out")
 		assert.Contains(t, page, `class="sub">since `)
 
 		run.Emit("greeting", "pve1", event.ChangeDone{ID: "a", Error: "exit 2"})

@@ -140,7 +140,7 @@ func TestThePagesShowTheWaves(t *testing.T) {
 		for _, page := range []string{"/", "/schedules", "/schedules/north/weekly.tokyo"} {
 			require.Contains(t, w.get(page), "held:</b> the packages or running kernels of cluster staging have changed")
 		}
-		require.Contains(t, w.get("/schedules"), "To begin a new round now: pxrun schedule run weekly")
+		require.Contains(t, w.get("/schedules"), "To start a new round now: pxrun schedule run weekly")
 		require.Contains(t, w.get("/"), "Waiting for you")
 	})
 }
@@ -166,7 +166,7 @@ func TestARunbookOfSeveralClustersIsAppliedToOneAndComparedWithEach(t *testing.T
 		require.Contains(t, w.get(form), "<option selected>tokyo</option>")
 		require.NotContains(t, w.get(form), "staging")
 		refusal := w.do(http.MethodPost, "/plans", url.Values{"site": {"north"}, "runbook": {"base"}})
-		require.Contains(t, refusal.Body.String(), "choose a cluster of runbook base: berlin, tokyo")
+		require.Contains(t, refusal.Body.String(), "choose a cluster for runbook base: berlin, tokyo")
 
 		plan := w.submit(form, "/plans", "cluster=tokyo")
 		pass(10 * time.Second)
