@@ -143,7 +143,7 @@ func TestEachRuleIsNeeded(t *testing.T) {
 }
 
 func TestTheManualListsTheRulesInOrder(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/guides/incidents.md")
+	page, err := os.ReadFile("../../../docs/reference/incident-rules.md")
 	require.NoError(t, err)
 	_, section, _ := strings.Cut(string(page), "\n### Rules\n")
 	section, _, _ = strings.Cut(section, "\n#")
