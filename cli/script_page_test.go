@@ -25,27 +25,33 @@ const typedEnv = "PAGE_TYPED"
 // localCommands reach no host.
 var localCommands = []string{"--help", "approve", "demo", "fmt", "lab", "modules", "runbooks", "runs", "show", "validate"}
 
-// pageStep is a command of a page, or a diff block.
+// pageStep is a command of a page, a diff block, or an hcl block that begins with the comment "# NAME.hcl".
 type pageStep struct {
 	text   string
 	isEdit bool
 	status string // with which the page says that the command exits; "" is 0
+	file   string // the name under which an hcl block is saved
+	shown  string // the output that the page shows after the command
 }
 
-// typePage is the command "page [-lab] [-spans] [-until TEXT] FILE". It takes the steps of a page in their order, in the
-// current folder: from where it last stopped, to the end or through the next step that contains TEXT. Their output
+// typePage is the command "page [-lab] [-spans] [-exact] [-until TEXT] FILE". It takes the steps of a page in their order,
+// in the current folder: from where it last stopped, to the end or through the next step that contains TEXT. Their output
 // is its own. A command that it cannot run fails the script, unless the script's file "untyped" has a line
 // "COMMAND # REASON" for it.
 func typePage(ts *testscript.TestScript, neg bool, args []string) {
 	flags := flag.NewFlagSet("page", flag.ContinueOnError)
 	onLab := flags.Bool("lab", false, "add --lab to what would reach hosts")
 	spans := flags.Bool("spans", false, "also commands in sentences and tables")
+	exact := flags.Bool("exact", false, "also save the files that the page shows, and require the output that it shows")
 	until := flags.String("until", "", "")
 	if flags.Parse(args) != nil || flags.NArg() != 1 || neg {
-		ts.Fatalf("usage: page [-lab] [-spans] [-until TEXT] FILE")
+		ts.Fatalf("usage: page [-lab] [-spans] [-exact] [-until TEXT] FILE")
 	}
 	root := filepath.Dir(ts.Getenv("EXAMPLES"))
 	steps := pageSteps(ts.ReadFile(filepath.Join(root, flags.Arg(0))), *spans)
+	if !*exact {
+		steps = slices.DeleteFunc(steps, func(s pageStep) bool { return s.file != "" })
+	}
 	untyped := untypedOf(ts, textsOf(steps))
 	from, _ := strconv.Atoi(ts.Getenv(typedEnv))
 	count := len(steps) - from
@@ -59,16 +65,21 @@ func typePage(ts *testscript.TestScript, neg bool, args []string) {
 	for _, step := range steps[from : from+count] {
 		ts.Logf("$ %s", step.text)
 		switch {
+		case step.file != "":
+			ts.Check(os.WriteFile(ts.MkAbs(step.file), []byte(step.text), 0o600))
 		case step.isEdit:
 			ts.Check(editSite(ts.MkAbs("."), step.text))
 		case slices.Contains(untyped, step.text):
-			checkExists(ts, root, step.text)
+			checkExists(ts, root, strings.TrimPrefix(step.text, "sudo "))
 		default:
 			command, file, redirected := strings.Cut(recipe(ts, root, step.text), " > ")
 			words, err := offline(command, *onLab)
 			ts.Check(err)
 			exitCode(ts, false, append([]string{cmp.Or(step.status, "0"), "pxrun"}, words...))
 			output.WriteString(ts.ReadFile("stdout"))
+			if *exact {
+				ts.Check(checkShown(step.shown, ts.ReadFile("stdout")+ts.ReadFile("stderr")))
+			}
 			if redirected {
 				ts.Check(os.WriteFile(ts.MkAbs(file), []byte(ts.ReadFile("stdout")), 0o600))
 			}
@@ -79,16 +90,38 @@ func typePage(ts *testscript.TestScript, neg bool, args []string) {
 	ts.Check(err)
 }
 
-// pageSteps lists a page's diff blocks, the lines of its sh blocks, and with spans its inline code that calls pxrun or make.
+// varying matches the parts of a line that differ between runs: run IDs, user@host, weekdays, durations and numbers.
+var varying = regexp.MustCompile(`\b[0-9A-Z]{26}\b|[\w.-]+@[\w.-]+|\b(Mon|Tue|Wed|Thu|Fri|Sat|Sun)\b|(\d[\d.]*(ms|s|m|h)?)+`)
+
+// checkShown fails if a line that a page shows is not printed. It ignores the order of the lines, because the order of the nodes varies.
+func checkShown(shown, printed string) error {
+	mask := func(line string) string {
+		return strings.Join(strings.Fields(varying.ReplaceAllString(line, "#")), " ")
+	}
+	allowed := append(lists.Map(strings.Split(printed, "\n"), mask), "", "…")
+	for line := range strings.Lines(shown) {
+		if !slices.Contains(allowed, mask(line)) {
+			return fmt.Errorf("the page shows a line that the command did not print: %s", line)
+		}
+	}
+	return nil
+}
+
+// pageSteps lists a page's diff blocks and files, the lines of its sh blocks, and with spans its inline code that calls pxrun or make.
 func pageSteps(page string, spans bool) (steps []pageStep) {
 	code := regexp.MustCompile("(?ms)^( *)```(\\w*)\n(.*?)^ *```|`([^`]+)`")
 	exits := regexp.MustCompile(`exits with (\d+)`)
+	named := regexp.MustCompile(`^# ([\w-]+\.hcl)\n`)
 	for _, m := range code.FindAllStringSubmatch(page, -1) {
 		indent, language, block, span := m[1], m[2], m[3], m[4]
 		lines := ""
 		switch {
 		case language == "diff":
 			steps = append(steps, pageStep{text: strings.ReplaceAll("\n"+block, "\n"+indent, "\n")[1:], isEdit: true})
+		case language == "hcl" && named.MatchString(block):
+			steps = append(steps, pageStep{text: block, file: named.FindStringSubmatch(block)[1]})
+		case language == "text" && len(steps) > 0:
+			steps[len(steps)-1].shown += block
 		case language == "sh":
 			lines = block
 		case spans && regexp.MustCompile(`^(\./)?(pxrun|make)\s`).MatchString(span):
