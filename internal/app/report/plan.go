@@ -445,6 +445,8 @@ func (v *planView) total() {
 	o.hosts = v.hosts
 	switch text += "."; {
 	case v.Summary:
+	case (v.short || v.folded) && o.forecast && strings.HasSuffix(text, "changes)."): // without the noun, the total fits one line
+		text += " Some depend on earlier tasks; -v shows all."
 	case (v.short || v.folded) && o.forecast:
 		text += " Some changes depend on earlier tasks; -v shows all."
 	case v.short || v.folded || v.counted:
