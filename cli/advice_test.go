@@ -37,7 +37,7 @@ var (
 )
 
 // afterPxrun are the words that follow "pxrun" where it is no command.
-var afterPxrun = strings.Fields("never does cannot elsewhere on refuses starts itself will logs reaches")
+var afterPxrun = strings.Fields("never does cannot elsewhere on refuses starts itself will logs reaches passes was then")
 
 // ofMigrations is advice that is replaced where the HA manager would make the move.
 const ofMigrations = "ignore_options target_storage with_local_disks"
@@ -103,7 +103,7 @@ func TestAdviceCanBeFollowed(t *testing.T) {
 	t.Run("commands", func(t *testing.T) {
 		streams, _, _ := quietStreams(t)
 		root := newRootCommand(&app{Streams: streams})
-		flags := map[string]bool{}
+		flags := map[string]bool{"clear-needs-check-flag": true} // a flag of thin_check
 		all := source.advice(hintNames)
 		require.Greater(t, len(all), 500)
 		for _, a := range all {
@@ -233,7 +233,7 @@ var commonAttributes = strings.Fields("hosts max_unavailable window become votes
 
 // foreignWords belong to other programs.
 var foreignWords = strings.Fields(`quorum_votes quorum_status config_version lrm_status min_size key public_addr next_entry
-	require_osd_release max_mds allow_standby_replay`)
+	require_osd_release max_mds allow_standby_replay is_mountpoint`)
 
 func (c adviceCheck) isModuleOrRunbook(word string) bool {
 	_, ok := c.fields[word]

@@ -64,12 +64,12 @@ func TestInitOnANodeUsesRootsKeyAndTheClustersHostKeys(t *testing.T) {
 	require.NoError(t, err)
 	hostKey := bytes.Fields(known)
 	put("etc/pve/nodes/solo/ssh_known_hosts", "solo "+string(hostKey[1])+" "+string(hostKey[2]))
-	expect(exitOK, "It has 1 node.", "init")
+	expect(exitOK, "The site has 1 node.", "init")
 	expect(exitOK, "solo", "exec", "solo", "--", "hostname")
 
 	// From another machine, a single node keeps the name under which its host key is known.
 	t.Chdir(t.TempDir())
-	expect(exitOK, "It has 1 node.", "init", "root@solo", "--identity", access.IdentityFile, "--host-keys", "accept_new")
+	expect(exitOK, "The site has 1 node.", "init", "root@solo", "--identity", access.IdentityFile, "--host-keys", "accept_new")
 	site, err := os.ReadFile("site.hcl")
 	require.NoError(t, err)
 	require.Contains(t, string(site), `address = "solo"`)

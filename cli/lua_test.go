@@ -38,7 +38,7 @@ func TestTypesNameEveryFunction(t *testing.T) {
 	_, problems := lua.New(nil).Compile("pxrun.d.lua", out.Bytes())
 	require.Empty(t, problems, "it is Lua")
 	require.Contains(t, out.String(), "---@return host[] hosts")
-	require.Contains(t, out.String(), "---@field args? table<string, module.args> Its arguments by their names.")
+	require.Contains(t, out.String(), "---@field args? table<string, module.args> The module's arguments, by name.")
 }
 
 // TestReferenceOfScriptsIsCurrent compares docs/reference/scripts.md with the heads of the built-in scripts. Run with -update to rewrite it.

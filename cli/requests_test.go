@@ -136,7 +136,7 @@ func TestScenarioARehearsalLeavesOutWhatARunSends(t *testing.T) {
 		out, got = w.run(exitOK, "", "rehearse r --lab "+flags)
 		require.Empty(t, got)
 		_, list, _ := strings.Cut(out, heading)
-		for _, what := range []string{"chat", "GET", "POST", "PUT", "PATCH", "asks.lua", "hook.lua from line 2", "the proof"} {
+		for _, what := range []string{"chat", "GET", "POST", "PUT", "PATCH", "asks.lua", "hook.lua from line 2", "the check that the change took effect"} {
 			require.Contains(t, list, what, out)
 		}
 	}

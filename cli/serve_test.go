@@ -116,7 +116,7 @@ func TestServeSignsInByItsLinkAndStopsOnASignal(t *testing.T) {
 	require.Equal(t, "/", response.Request.URL.RequestURI())
 	(<-signals) <- syscall.SIGTERM
 	require.Zero(t, <-exit)
-	require.Contains(t, warnings.String(), "does not load")
+	require.Contains(t, warnings.String(), "cannot be loaded")
 }
 
 func TestServePrintsNoLinkIntoTheSystemLog(t *testing.T) {
@@ -128,5 +128,5 @@ func TestServePrintsNoLinkIntoTheSystemLog(t *testing.T) {
 	streams, _, problems := quietStreams(t, "JOURNAL_STREAM=8:1")
 	streams.Out, streams.Signals = journal, func(to chan<- os.Signal) func() { to <- syscall.SIGTERM; return func() {} }
 	require.Equal(t, exitInvalid, Main([]string{"serve", "-i", t.TempDir(), "--listen", "127.0.0.1:0"}, streams))
-	require.Contains(t, problems.String(), "no sign-in")
+	require.Contains(t, problems.String(), "no sign-in method is configured")
 }

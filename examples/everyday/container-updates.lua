@@ -53,7 +53,7 @@ local function upgrade(g, failed_before)
   run(g, "dpkg --force-confold --configure -a && apt-get -y -o Dpkg::Options::=--force-confold --with-new-pkgs upgrade")
   time.sleep("15s") -- a broken service may run for some seconds
   if not pcall(wait, function() return passes_check(g) end) then error("the health check failed", 0) end
-  -- Run as a change, so that the journal records the result. A resumed run then does not check again after the rollback.
+  -- Run as a change, so that the journal records the result. A resumed run does not check again after the rollback.
   for name, rating in pairs(failed_units(g, {check = false})) do
     if rating > (failed_before[name] or 0) then error(name .. " failed", 0) end
   end
