@@ -200,7 +200,7 @@ func TestTheRollerDecidesTheOrderAndIdleHostsAreLeftAlone(t *testing.T) {
 		require.False(t, problems.HasErrors(), "%v", problems)
 		require.NoError(t, p.Blocked())
 		require.Equal(t, []string{"h02", "h00"}, p.Blocks[0].Order)
-		require.Equal(t, map[string]string{"h01": "nothing to do: work would change nothing"}, p.Blocks[0].Idle)
+		require.Equal(t, map[string]string{"h01": "nothing to do"}, p.Blocks[0].Idle)
 		require.Equal(t, "site/drain", p.Blocks[0].Step)
 		require.True(t, asked[0].Planning)
 		require.Equal(t, "set work to 1", asked[0].Hosts[0].Work[0].Summary)
@@ -267,7 +267,7 @@ func TestAHostThatIsHalfDoneIsNotOnlyClearedUp(t *testing.T) {
 		asked := false
 		_, err := f.engine(t).apply(t, f.runbook(f.upgrade(func(r module.Roll) (module.Course, error) {
 			asked = true
-			require.False(t, r.Hosts[1].CleanUp, "an earlier run left something on it, and work is pending undo there too")
+			require.False(t, r.Hosts[1].CleanUp, "an earlier run left something on it, and work is to be done there too")
 			return backwards(r)
 		}, nil)))
 		require.NoError(t, err)
@@ -455,12 +455,12 @@ func TestThePlanForetellsForWhomThereIsTime(t *testing.T) {
 	}{
 		{"no end", func(*engine.Rolling) {}, nil, ""},
 		{"all", func(b *engine.Rolling) { b.Hours = at(0, 3*time.Hour) }, nil, ""},
-		{"soaks take time", func(b *engine.Rolling) { b.Hours, b.Soak = at(0, 3*time.Hour), time.Minute }, []string{"There is time for 2 of 3: the window closes Sat 03:00 UTC. Left for the next run: h00."}, ""},
+		{"soaks take time", func(b *engine.Rolling) { b.Hours, b.Soak = at(0, 3*time.Hour), time.Minute }, []string{"There is time for 2 of 3 hosts: the window closes Sat 03:00 UTC. Left for the next run: h00."}, ""},
 		{"later", func(b *engine.Rolling) { b.Hours, b.StopAfter = at(2*time.Hour, 8*time.Hour), 90*time.Minute }, []string{
-			"The first host starts when the window opens, Sat 02:00 UTC.", "There is time for 1 of 3: stop_after ends Sat 03:30 UTC. Left for the next run: h01, h00.",
+			"The first host starts when the window opens, Sat 02:00 UTC.", "There is time for 1 of 3 hosts: stop_after ends Sat 03:30 UTC. Left for the next run: h01, h00.",
 		}, ""},
 		{"two at once", func(b *engine.Rolling) { b.Hours, b.MaxUnavailable.N, b.Canary = at(0, 2*time.Hour), 2, 1 }, nil, ""},
-		{"too short", func(b *engine.Rolling) { b.Hours = at(2*time.Hour, 2*time.Hour+30*time.Minute) }, nil, "the work takes about 1h, and the window closes Sat 02:30 UTC"},
+		{"too short", func(b *engine.Rolling) { b.Hours = at(2*time.Hour, 2*time.Hour+30*time.Minute) }, nil, "the host needs about 1h, and the window closes Sat 02:30 UTC"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

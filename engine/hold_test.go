@@ -41,7 +41,7 @@ func TestALeaseThatIsAboutToEndIsWaitedFor(t *testing.T) {
 		waits, interupt time.Duration
 		err, told       string
 	}{
-		{name: "of a process that is gone", left: 110 * time.Second, free: 110 * time.Second, known: true, waits: 110 * time.Second, told: "its process is gone"},
+		{name: "of a process that is gone", left: 110 * time.Second, free: 110 * time.Second, known: true, waits: 110 * time.Second, told: "that run's process has exited"},
 		{name: "that has not been renewed recently", left: 40 * time.Second, free: 40 * time.Second, waits: 40 * time.Second, told: "the lease has not been renewed recently"},
 		{name: "that is given back meanwhile", left: 100 * time.Second, free: 9 * time.Second, known: true, waits: 10 * time.Second, told: "waiting for the lease to expire"},
 		{name: "of a run at work", left: 90 * time.Second, free: time.Hour, err: "a is locked by run 01DEAD"},

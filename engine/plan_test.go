@@ -323,7 +323,7 @@ func TestSavedPlan(t *testing.T) {
 	w.machines["b"].put("y", "1")
 	now, _ := w.engine(t).Plan(t.Context(), rb)
 	err = loaded.Same(now)
-	require.ErrorContains(t, err, "only in the saved plan: site/two on b: set y to 1")
+	require.ErrorContains(t, err, "only in the saved plan:\n  site/one on a: set x to (secret)\n  site/one on b: set x to (secret)\n  site/two on b: set y to 1")
 	require.Equal(t, 6, engine.ExitCode(event.Summary{}, err))
 
 	w.machines["b"].put("y", "before")

@@ -74,10 +74,10 @@ func TestUndoWithACaveatReportsNoMove(t *testing.T) {
 	w.machines["a"].values["says"] = "noise\n" + module.UndoCaveat + "it stays on b"
 	g := w.engine(t)
 	left, err := g.Undo(t.Context(), w.runbook().Site, []event.Pending{{ID: "a/x", Undo: module.Undo{
-		Host: "a", Summary: "bring the node back online", Command: transport.Command{Argv: []string{"get", "says"}}, Guest: &module.Moved{From: "b", To: "a"},
+		Host: "a", Summary: "bring it back", Command: transport.Command{Argv: []string{"get", "says"}}, Guest: &module.Moved{From: "b", To: "a"},
 	}}})
 	require.NoError(t, err)
 	require.Empty(t, left)
-	require.Equal(t, "bring the node back online: it stays on b", bodies[event.Warning](g.rec)[0].Text)
+	require.Equal(t, "bring it back: it stays on b", bodies[event.Warning](g.rec)[0].Text)
 	require.Nil(t, bodies[event.UndoDone](g.rec)[0].Guest)
 }

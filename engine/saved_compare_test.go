@@ -26,8 +26,8 @@ func TestSavedPlanOfAnOlderVersion(t *testing.T) {
 	}{
 		"another undo script":  {func(p *engine.Plan) { move(p).Undo.Command.Script = "newer" }, ""},
 		"a new check":          {newTask(engine.HostPlan{Changes: []module.Change{{Asks: true}}}), ""},
-		"a new change":         {newTask(engine.HostPlan{Changes: []module.Change{{Host: "a", Summary: "wipe"}}}), "now: new on a: wipe"},
-		"a new deferred task":  {newTask(engine.HostPlan{Host: "a", Deferred: "later"}), "now: new on a: deferred"},
+		"a new change":         {newTask(engine.HostPlan{Changes: []module.Change{{Host: "a", Summary: "wipe"}}}), "only in a new plan:\n  new on a: wipe"},
+		"a new deferred task":  {newTask(engine.HostPlan{Host: "a", Deferred: "later"}), "only in a new plan:\n  new on a: deferred"},
 		"no undo":              {func(p *engine.Plan) { move(p).Undo = nil }, "live: the change is reverted differently"},
 		"another result":       {func(p *engine.Plan) { move(p).After = "pve9" }, "live: the result is different"},
 		"it became a forecast": {func(p *engine.Plan) { move(p).Predicted = "later" }, "live: the change is applied differently"},
@@ -54,5 +54,5 @@ func TestSavedPlanSurvivesARewordedForecast(t *testing.T) {
 	plan := func(why string) *engine.Plan {
 		return &engine.Plan{Tasks: []engine.TaskPlan{{Hosts: []engine.HostPlan{{Changes: []module.Change{{ID: "x", Predicted: why}}}}}}}
 	}
-	require.NoError(t, plan("not under HA yet").Same(plan("an earlier task changes this HA setting")))
+	require.NoError(t, plan("not under HA yet").Same(plan("an earlier task changes it")))
 }

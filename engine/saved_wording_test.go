@@ -55,7 +55,7 @@ func TestSavedPlansCompareFactsAndNotWording(t *testing.T) {
 	}{
 		"reworded":            {says("see that a is well"), says("check that a is healthy"), true},
 		"reworded with facts": {says("move vm 1, live", "live"), says("migrate vm 1 (live)", "live"), true},
-		"undo and final":      {temporary("forget a", "cannot be rolled back"), temporary("delete the record", "irreversible"), true},
+		"undo and final":      {temporary("forget a", "no way back"), temporary("delete the record", "irreversible"), true},
 		"explanation":         {upgrade("upgrade", "9.1", "started anew"), upgrade("upgrade", "9.1", "restarted"), true},
 		"a masked secret":     {says("run hunter", "hunter"), says("run hunter", "hunter"), true},
 
@@ -68,7 +68,7 @@ func TestSavedPlansCompareFactsAndNotWording(t *testing.T) {
 		"no list any more":   {says("note a; left: web", "web"), says("record a"), false},
 		"no suffix any more": {says("move a through HA", true), says("move a", false), false},
 		"another secret":     {says("run hunter", "hunter"), says("run (secret)", "(secret)"), false},
-		"no longer final":    {temporary("forget a", "cannot be rolled back"), temporary("forget a", ""), false},
+		"no longer final":    {temporary("forget a", "no way back"), temporary("forget a", ""), false},
 		"facts not declared": {module.Change{Summary: "set red"}, module.Change{Summary: "set blue"}, false},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -104,7 +104,7 @@ func TestSeriesThatOnlyPlansForeseesLaterTasks(t *testing.T) {
 	s := g.Begin(t.Context(), w.runbook())
 	r, err := s.Do(t.Context(), []engine.Step{task("one", kv{Key: "x", Value: "1"})}, approve)
 	require.NoError(t, err)
-	require.True(t, r.Changed, "the expiry date is in")
+	require.True(t, r.Changed, "it would be")
 	_, err = s.Do(t.Context(), []engine.Step{task("two", kv{Key: "y", Value: "1", Predicts: true})}, approve)
 	require.NoError(t, err)
 	require.Equal(t, "it rests on set x to 1", s.Planned().Tasks[1].Hosts[0].Changes[0].Predicted)
@@ -151,7 +151,7 @@ func TestSecondInterruptOfASeriesStopsAtOnce(t *testing.T) {
 		sum, err := s.End(t.Context(), err)
 		require.Equal(t, 7*time.Second, time.Since(start))
 		require.Equal(t, 130, engine.ExitCode(sum, err))
-		require.Equal(t, "unset m", sum.Left[0].Summary, "for remaining temporary changes is told")
+		require.Equal(t, "unset m", sum.Left[0].Summary, "what is left is told")
 	})
 }
 

@@ -75,7 +75,7 @@ func TestSecondInterruptStopsAtOnce(t *testing.T) {
 			apply(t, w.runbook(task("drain", kv{Key: "m", Value: "1", Temporary: true})))
 		require.Equal(t, 7*time.Second, time.Since(start))
 		require.Equal(t, 130, engine.ExitCode(s, err))
-		require.Equal(t, "unset m", s.Left[0].Summary, "for remaining temporary changes is told")
+		require.Equal(t, "unset m", s.Left[0].Summary, "what is left is told")
 	})
 }
 
@@ -108,7 +108,7 @@ func TestInterruptTakesBackWhatIsSafe(t *testing.T) {
 		))
 		require.Equal(t, 130, engine.ExitCode(s, err))
 		require.Equal(t, "", w.machines["b"].get("m"), "b is as it was: back to service")
-		require.Equal(t, "1", w.machines["a"].get("m"), "a was changed and not checked: the node stays out of service")
+		require.Equal(t, "1", w.machines["a"].get("m"), "a was changed and not checked: it stays out of service")
 		require.Len(t, s.Left, 1)
 		require.Equal(t, "a", s.Left[0].Host)
 	})
@@ -151,7 +151,7 @@ func (l *locker) Keep(ctx context.Context) error {
 	if l.lostAt > 0 {
 		select {
 		case <-time.After(l.lostAt):
-			return errors.New("another run has taken")
+			return errors.New("another run has taken it")
 		case <-ctx.Done():
 			return nil
 		}
@@ -212,7 +212,7 @@ func TestALostLeaseStopsTheRun(t *testing.T) {
 		slow(w.machines["a"], 10*time.Second)
 		s, err := w.engine(t, func(c *engine.Config) { c.Locker = &locker{w: w, lostAt: 5 * time.Second} }).
 			apply(t, w.runbook(task("one", kv{Key: "x", Value: "1", Extra: "xx"})))
-		require.ErrorContains(t, err, "another run has taken")
+		require.ErrorContains(t, err, "another run has taken it")
 		require.Equal(t, []string{"one a failed: set x to 1; not: set xx to 1"}, told(s))
 		require.Equal(t, 5, engine.ExitCode(s, err))
 	})
@@ -243,7 +243,7 @@ func TestResumeReadsUnknownOutcomesAgain(t *testing.T) {
 	g = w.engine(t, func(c *engine.Config) { c.Command, c.Past = "resume", past })
 	_, err := g.apply(t, rb)
 	require.NoError(t, err)
-	require.Equal(t, []event.Warning{{Text: "outcome was unknown when the run ended, so pxrun checks the host again: set x to 1"}}, bodies[event.Warning](g.rec))
+	require.Equal(t, []event.Warning{{Text: "a change's outcome was unknown when the run ended, so pxrun checks the host again: set x to 1"}}, bodies[event.Warning](g.rec))
 	require.Empty(t, w.notes())
 }
 

@@ -108,10 +108,10 @@ func TestWhatATargetOffers(t *testing.T) {
 			name: "a fatal error ends a wait at once",
 			apply: func(ctx context.Context, t module.Target) error {
 				return t.WaitFor(ctx, module.Condition{Name: "it is up", Timeout: time.Hour, Check: func(context.Context) error {
-					return module.Fatal(errors.New("cluster is lost. It starts with"))
+					return module.Fatal(errors.New("it is gone"))
 				}})
 			},
-			want: "waiting until it is up: the fault is",
+			want: "waiting until it is up: it is gone",
 		},
 		{
 			name: "another host of the site can be reached",

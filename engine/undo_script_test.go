@@ -111,7 +111,7 @@ func TestUndoFromARecordMustFitTheSite(t *testing.T) {
 	hook := undoing{w: w}.task("hook", true)
 	rb := w.runbook(hook)
 	for want, u := range map[string]module.Undo{
-		"for both b and a":        {Host: "b", Origin: &undo.Origin{Kind: undo.Function, Host: "a", Task: hook.Path}},
+		"refers to both b and a":  {Host: "b", Origin: &undo.Origin{Kind: undo.Function, Host: "a", Task: hook.Path}},
 		"b is not a host of task": {Host: "b", Origin: &undo.Origin{Kind: undo.Function, Host: "b", Task: hook.Path}},
 		"has no task other":       {Host: "a", Origin: &undo.Origin{Kind: undo.Function, Host: "a", Task: "other"}},
 		"no hook follows":         {Host: "a", Origin: &undo.Origin{Kind: undo.Counterpart, Host: "a", Task: hook.Path}},

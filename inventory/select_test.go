@@ -58,7 +58,7 @@ func TestSelectRefusesWhatStandsForNobody(t *testing.T) {
 		"cluster:x":  `there is no cluster "x". Available: lab.`,
 		"host:web":   `there is no host "web". Available: pve1, w1, pve2, w2, pve10, arbiter.`,
 		"x*":         `no host matches "x*"`,
-		"pve[":       `the pattern "pve[" is not complete: a [ needs its ]`,
+		"pve[":       `invalid pattern "pve[": missing ] after [`,
 		"pve1,!pve1": `the pattern "pve1,!pve1" excludes all hosts`,
 		"lab,!pve9":  `there is no host, group or cluster "pve9". Did you mean "pve1"?`,
 		"none":       `the pattern "none" excludes all hosts`,

@@ -64,12 +64,12 @@ func TestWrongArgumentsAreToldPlainly(t *testing.T) {
 	env, _ := world()
 	for src, want := range map[string]string{
 		`hosts("x")`:                `x.lua:1: hosts: argument 1 (filter): must be a table, got a string`,
-		`hosts({grup = "x"})`:       `there is no "grup". Did you mean "group"?`,
+		`hosts({grup = "x"})`:       `unknown field "grup". Did you mean "group"?`,
 		`hosts({group = 1})`:        `argument 1 (filter): group: must be a string, got a number`,
-		`hosts({}, 1)`:              `hosts: it takes filter and got 2 arguments`,
+		`hosts({}, 1)`:              `hosts: too many arguments: the function takes (filter), but got 2`,
 		`cluster(1)`:                `cluster: expected no arguments, got 1`,
 		`hosts({name = "["})`:       `name: "[" is not a valid pattern`,
-		`hosts()[1].nmae()`:         `a host has no "nmae". Did you mean "name"?`,
+		`hosts()[1].nmae()`:         `a host has no field or method "nmae". Did you mean "name"?`,
 		`hosts()[1].run("x")`:       `call it with a colon, as in host:run(…)`,
 		`hosts()[1].name = 1`:       `the fields of a host cannot be set`,
 		`hosts()[1]:run({})`:        `argument 1 (command) is empty`,

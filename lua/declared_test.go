@@ -34,7 +34,7 @@ func TestAFileDeclaresATable(t *testing.T) {
 		`local x = 1`:    "x.lua: the file must end with return { … }",
 		`return 5`:       "x.lua: the file must end with return { … }",
 		`return {}, {}`:  "x.lua: the file must end with return { … }",
-		"\nreturn x.y":   `x.lua:2: there is no "x" here`,
+		"\nreturn x.y":   `x.lua:2: "x" is not defined`,
 		`return {"one"}`: "x.lua: the file must end with return { … }",
 	} {
 		_, err := compile(t, lua.New(nil), "x.lua", src).Declared(t.Context(), lua.Call{})

@@ -151,7 +151,7 @@ func TestAResultThatCannotBeStoredIsAnErrorAtItsLine(t *testing.T) {
 	for returned, want := range map[string]string{
 		`{list = {print}}`:        "list[1]: a function cannot be stored",
 		`1, setmetatable({}, {})`: "result 2: a table with a metatable cannot be stored",
-		`{"` + password + `"}`:    "it contains a secret",
+		`{"` + password + `"}`:    "the value contains a secret",
 	} {
 		r := newRecordedRun(t)
 		_, err := r.process("\n" + `step("s", function() return ` + returned + ` end)`)

@@ -74,5 +74,5 @@ func TestOutputThatIsCutIsAnError(t *testing.T) {
 	_, err := host.Run(t.Context(), lua.Command{Argv: []string{"x"}})
 	require.EqualError(t, err, "pve1: the command printed more than 1 MiB")
 	_, _, err = host.Read(t.Context(), "/x")
-	require.EqualError(t, err, "pve1: /x has more than 1 MiB")
+	require.EqualError(t, err, "pve1: /x is larger than 1 MiB")
 }

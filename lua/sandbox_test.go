@@ -268,7 +268,7 @@ func TestRequireFindsModulesOfTheSite(t *testing.T) {
 		`require("fails")`: filepath.Join(dir, "fails.lua") + ":2: at load",
 		`require("a")`:     "import cycle: a -> b -> a",
 		`require("self")`:  "import cycle: self -> self",
-		`require("none")`:  "there is no " + filepath.Join(dir, "none.lua"),
+		`require("none")`:  filepath.Join(dir, "none.lua") + " does not exist",
 	} {
 		_, err := run(src)
 		require.ErrorContains(t, err, want, src)
@@ -292,7 +292,7 @@ func TestRequireStaysInsideItsFolder(t *testing.T) {
 		require.Equal(t, false, result.Values[0], "%s: %v", name, result.Values)
 	}
 	_, err := compile(t, lua.New(lua.Folder(dir+"/none")), "x.lua", `require("x")`).Run(t.Context(), lua.Call{})
-	require.ErrorContains(t, err, "there is no folder")
+	require.ErrorContains(t, err, `does not exist, so "x" cannot be loaded`)
 }
 
 func TestScriptsAreCompiledOnce(t *testing.T) {

@@ -135,7 +135,7 @@ func TestAnUndoThatCannotBeRecordedFailsBeforeTheChange(t *testing.T) {
 		`v = string.rep("x", 300000) undo.call("u")`,
 	} {
 		undos, machines, err := registerUndos(t, `local v undo.define("u", function() print(v) end) host("db1"):read("/x") `+late+` host("db1"):run("change")`)
-		require.ErrorContains(t, err, `the undo function "u" uses`, late)
+		require.Regexp(t, `the undo function "u" uses|used by the undo function "u"`, err, late)
 		assert.Empty(t, machines[2].ran, late)
 		for _, u := range undos.all {
 			assert.NotContains(t, u.Record, password, late)

@@ -27,7 +27,7 @@ func TestUndoRefusesWhatCouldNotBePaid(t *testing.T) {
 		`undo.run(host("pve1"), "")`:                               "is empty",
 		`undo.run(host("pve1"), {"login", secret("db_password")})`: "is a secret",
 		`host("pve1"):read("/etc/hostname") ` + define:             "above the first call of host:read",
-		define + define:             "defined already",
+		define + define:             "already defined",
 		define + `undo.call("bak")`: `Did you mean "back"?`,
 		define + `undo.call("back", {key = secret("db_password")})`: "got a secret",
 		define + `undo.call("back", {url = "http://192.0.2.80"})`:   "url must be a single word",

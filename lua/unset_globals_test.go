@@ -26,7 +26,7 @@ func TestUnsetGlobals(t *testing.T) {
 		"return os.time(), io.read()":                            "Use host:read()",
 		"return self.name":                                       "It is defined only in gates, hooks",
 		"function M.f() end":                                     `"M"`,
-		"require('reads')":                                       `reads.lua:2:26 Nothing sets the global "setting"`,
+		"require('reads')":                                       `reads.lua:2:26 The global "setting" is never assigned`,
 		"x = x + 1":                                              `x.lua:1:1 The global "x" is never assigned, so it is nil. The variable is read before it is assigned`,
 		"local function f()\n sum =\n 1 + 2 * -sum\nend":         `"sum"`,
 		"text = text .. 'a'":                                     `"text"`,
@@ -72,10 +72,10 @@ func runWithAPI(t *testing.T, src string) (lua.Result, error) {
 
 func TestHintsNameFunctionsThatExist(t *testing.T) {
 	for src, want := range map[string]string{
-		`json.parse("{}")`:       "it is nil. json has decode, encode. There is time.parse.",
-		`json.decod("{}")`:       `it is nil. Did you mean "decode"?`,
-		`encode({})`:             "it is nil. There is json.encode and yaml.encode.",
-		`local t = {} t.print()`: "it is nil. There is the global function print.",
+		`json.parse("{}")`:       "is not defined (nil). The functions in json are decode, encode. Did you mean time.parse?",
+		`json.decod("{}")`:       `is not defined (nil). Did you mean "decode"?`,
+		`encode({})`:             "is not defined (nil). Did you mean json.encode or yaml.encode?",
+		`local t = {} t.print()`: "is not defined (nil). Did you mean the global function print?",
 	} {
 		_, err := runWithAPI(t, src)
 		require.ErrorContains(t, err, want, src)

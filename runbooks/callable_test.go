@@ -223,8 +223,8 @@ func TestBuiltInRunbooksValidate(t *testing.T) {
 // What a built-in runbook lacks is told once, and not of each of its tasks.
 func TestABuiltInRunbookWantsOneCluster(t *testing.T) {
 	for name, site := range map[string]string{
-		`No cluster: The runbook "health_check" runs on one cluster, but the site has none.`:        twoHosts,
-		`Which cluster?: The runbook "health_check" runs on one cluster, but the site has 2: a, b.`: "cluster \"a\" {\n}\ncluster \"b\" {\n}",
+		`No cluster: The runbook "health_check" requires a cluster, but the site declares no cluster.`: twoHosts,
+		`Which cluster?: The runbook "health_check" runs on one cluster, but the site has 2: a, b.`:    "cluster \"a\" {\n}\ncluster \"b\" {\n}",
 		`Invalid block definition: `: `cluster "a"`, // it may stand in what could not be read
 	} {
 		_, diags := load(t, site, runbooks.Options{Runbook: "health_check"})

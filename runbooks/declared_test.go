@@ -50,8 +50,8 @@ func TestMistakesInModulesAreToldAtTheirPlace(t *testing.T) {
 		`module "mine" { source = "wrong.lua" }`:    "/wrong.lua:1,1\n  one thing\nerror: Invalid module\n  at site.hcl:1,26 \"wrong.lua\"\n  another\n",
 		`module "mine" { source = "careless.lua" }`: "The module \"mine\" declares the argument \"when\", which is reserved for all tasks. Rename the argument.",
 		`module "mine" {}`:                          "error: No such module\n  at site.hcl:1,8 \"mine\"\n",
-		`module "command" {}`:                       `"command" is the name of a built-in module.`,
-		`module "rolling_upgrade" {}`:               `"rolling_upgrade" is the name of a built-in runbook.`,
+		`module "command" {}`:                       `"command" is already the name of a built-in module.`,
+		`module "rolling_upgrade" {}`:               `"rolling_upgrade" is already the name of a built-in runbook.`,
 		`module "mine" { sorce = "wrong.lua" }`:     `Did you mean "source"?`,
 	} {
 		files := map[string]string{"site.hcl": src + "\nrunbook \"site\" { hosts = [] }\n", "wrong.lua": "wrong", "careless.lua": "careless"}

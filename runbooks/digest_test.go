@@ -36,7 +36,7 @@ locals { text = file("text.txt") }
 	require.NotEqual(t, base, digest(files(src, "t"), "key", "x", runbooks.Assignment{Name: "hidden", Value: "b"}))
 	require.NotEqual(t, base, digest(files(src, "u"), "key", "x"), "a file that is read")
 	require.Equal(t, base, digest(files(src, "t"), "key", "x"))
-	require.Equal(t, digest(files(src, "t"), "", "x"), digest(files(src, "t"), "", "y"), "without a key, secrets are not imported")
+	require.Equal(t, digest(files(src, "t"), "", "x"), digest(files(src, "t"), "", "y"), "without a key, secrets are left out")
 }
 
 func TestDigestChangesWithNestedArguments(t *testing.T) {

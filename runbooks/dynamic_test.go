@@ -168,7 +168,7 @@ func TestProblemsOfDynamicBlocks(t *testing.T) {
 			`group "a" is already defined. Each block needs a unique name. This applies to the element "y" of dynamic "group".`},
 		{repeat("group", `for_each = ["a", null];labels = [group.value]`, ""), "group.value",
 			`not null. This applies to the element 1 of dynamic "group".`},
-		{repeat("group", "for_each = toset([secret.token]);labels = [group.key]", ""), "group.key", "this one is secret"},
+		{repeat("group", "for_each = toset([secret.token]);labels = [group.key]", ""), "group.key", "A label must not be secret"},
 		{repeat("login", "for_each = toset([secret.token])", "user = login.key"), "login.key", `an element of dynamic "login"`},
 		{repeat("login", "for_each = [1, 2]", ""), `"login"`, "Only one block"},
 		{repeat("rule", one+`;iterator = "r"`, port), `"r"`, "without quotes"},

@@ -91,7 +91,7 @@ func TestFunctionsSayWhatIsWrong(t *testing.T) {
 		`lookup({ a = 1 }, "b")`:                  `no attribute "b"`,
 		`index(["a"], "z")`:                       `does not contain the value`,
 		`sum(["a"])`:                              `every element must be a number`,
-		`base64decode("?")`:                       `not base64`,
+		`base64decode("?")`:                       `not valid Base64`,
 		`coalesce(null, "")`:                      `all arguments are null or empty`,
 		`replace("a", "/[/", "")`:                 `error parsing regexp`,
 		`uper("x")`:                               `There is no function "uper". Did you mean "upper"?`,

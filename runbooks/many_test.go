@@ -148,7 +148,7 @@ func TestMistakesWithSeveralClustersAreNamed(t *testing.T) {
 		"later_waves needs wave blocks":      upgrade("clusters = \"*\"\nlater_waves = \"daily\""),
 		"This affects prod-a and prod-b.":    upgrade("clusters = \"*\"\ntimezone = { try = \"UTC\" }[cluster.vars.word]"),
 		"but no cluster is set here":         `locals { word = cluster.vars.word }`,
-		"after needs a schedule of one clus": upgrade(`clusters = "*"`) + "schedule \"s\" {\nrunbook = runbook.health_check\n" +
+		"a schedule with a single cluster": upgrade(`clusters = "*"`) + "schedule \"s\" {\nrunbook = runbook.health_check\n" +
 			"cron = \"daily\"\ncluster = cluster.test\nafter { schedule = schedule.up }\n}",
 	} {
 		_, problems := loadMany(t, text, "", "")

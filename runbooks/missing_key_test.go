@@ -11,7 +11,7 @@ import (
 func TestAMissingKeyIsToldWithThoseThatThereAre(t *testing.T) {
 	const (
 		blocks  = "locals { rows = csvdecode(file(\"data\")) }\nsecret \"s\" { file = \"data\" }\n"
-		columns = `It has "IP address" and "Name".`
+		columns = `Available keys: "IP address" and "Name".`
 		meant   = columns + ` Did you mean "Name"?`
 	)
 	for expr, want := range map[string]string{
@@ -21,7 +21,7 @@ func TestAMissingKeyIsToldWithThoseThatThereAre(t *testing.T) {
 		`[for r in local.rows : r.name][0]`:   meant,
 		`tomap(local.rows[0]).name`:           meant,
 		`local.rows[0][lower("ID")]`:          columns,
-		`yamldecode("a: {Port: 1}").a.port.x`: `It has "Port".`,
+		`yamldecode("a: {Port: 1}").a.port.x`: `Available keys: "Port".`,
 		`local.rows[7].name`:                  "",
 		`csvdecode(secret.s)[0].name`:         "",
 	} {

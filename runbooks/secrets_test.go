@@ -202,8 +202,8 @@ func TestAPromptThatIsRefusedIsAnError(t *testing.T) {
 	}
 	for want, prompt := range map[string]func(context.Context, string) (string, error){
 		"there is no terminal for the passphrase prompt": nil,
-		"no, thank you":                      func(context.Context, string) (string, error) { return "", errors.New("no, thank you") },
-		"does not open with this passphrase": func(context.Context, string) (string, error) { return "wrong", nil },
+		"no, thank you": func(context.Context, string) (string, error) { return "", errors.New("no, thank you") },
+		"cannot decrypt the age identity locked.txt with this passphrase": func(context.Context, string) (string, error) { return "wrong", nil },
 	} {
 		_, diags := loadFiles(t, files, runbooks.Options{ResolveSecrets: true, Prompt: prompt})
 		require.Len(t, diags, 1)

@@ -37,6 +37,6 @@ func TestProgress(t *testing.T) {
 	assert.True(t, refused.IsDone(), "a resume whose plan fails takes nothing away")
 
 	began.For = "b"
-	assert.Contains(t, progressOf("b", began, made).Made, made.ID, "a delegated change counts for the host that destroy requires")
+	assert.Contains(t, progressOf("b", began, made).Made, made.ID, "a delegated change counts for the host that it is for")
 	assert.Empty(t, progressOf("a", began, made).Made)
 }

@@ -53,7 +53,7 @@ func TestALostNodeIsOneFinding(t *testing.T) {
 	require.Equal(t, []string{
 		"critical pve3 is down: it does not respond (connect: no route to host), and the other nodes do not see it" +
 			" → 2 of 3 votes are present and 2 are needed: the cluster loses quorum if one more node fails" +
-			" → the corosync links between pve3 and the others are down",
+			" → the corosync links between pve3 and the other nodes are down",
 	}, told(Fold(r.Findings)))
 
 	// A link between two nodes that are there has another cause.
@@ -64,7 +64,7 @@ func TestALostNodeIsOneFinding(t *testing.T) {
 	// A node that its peers see, and only the controller does not reach, is not lost.
 	r = Status([]NodeState{member("pve1", conf), member("pve2", conf), away}, wanted(names...))
 	require.Empty(t, r.Lost)
-	require.Contains(t, find(r, "reachable", "pve3")[0].Remedy, "leave its power on")
+	require.Contains(t, find(r, "reachable", "pve3")[0].Remedy, "do not power off the node")
 }
 
 func TestNodesThatAreCutOffTogetherAreOneFinding(t *testing.T) {
@@ -79,7 +79,7 @@ func TestNodesThatAreCutOffTogetherAreOneFinding(t *testing.T) {
 	r := Status(states, wanted(names...))
 	folded := told(Fold(r.Findings))
 	require.Len(t, folded, 1, strings.Join(folded, "\n"))
-	require.Contains(t, folded[0], "a1, a2 are disconnected from the cluster: they answer and see one another, but the quorate nodes do not see them")
+	require.Contains(t, folded[0], "a1, a2 are disconnected from the cluster: they are reachable and see each other, but the quorate nodes do not see them")
 
 	// One of them whose corosync does not run is a case of its own, with a remedy of its own.
 	states[1] = changed(member("a2", conf), func(s *NodeState) {
@@ -105,7 +105,7 @@ func TestWithoutQuorumTheRestFollowsFromThat(t *testing.T) {
 	folded := Fold(r.Findings)
 	require.Len(t, folded, 2, "%v", told(folded))
 	require.Contains(t, folded[0].Saw, "no reachable node is quorate")
-	require.Contains(t, folded[1].Saw, "pve3 is down: it does not answer (timeout)")
+	require.Contains(t, folded[1].Saw, "pve3 is down: it does not respond (timeout)")
 }
 
 func TestFoldHidesNothingWhoseCauseIsLeftOut(t *testing.T) {
@@ -113,8 +113,8 @@ func TestFoldHidesNothingWhoseCauseIsLeftOut(t *testing.T) {
 	ceph := Finding{Severity: Critical, Check: "ceph", Saw: "Ceph is not responding", Cause: "ceph", Follows: "lost pve3"}
 	storage := Finding{Severity: Warning, Check: "storage", Saw: "vm is not active", Brief: "no storage", Follows: "ceph"}
 	other := Finding{Severity: Warning, Check: "disk", Saw: "/ is full"}
-	require.Equal(t, []string{"critical pve3 is down → Ceph does not answer → no storage", "warning / is full"}, told(Fold([]Finding{cause, ceph, storage, other})))
-	require.Equal(t, []string{"critical Ceph does not answer → no storage", "warning / is full"}, told(Fold([]Finding{ceph, storage, other})))
+	require.Equal(t, []string{"critical pve3 is down → Ceph is not responding → no storage", "warning / is full"}, told(Fold([]Finding{cause, ceph, storage, other})))
+	require.Equal(t, []string{"critical Ceph is not responding → no storage", "warning / is full"}, told(Fold([]Finding{ceph, storage, other})))
 	require.Equal(t, []string{"warning vm is not active", "warning / is full"}, told(Fold([]Finding{storage, other})))
 	// Two that name each other as their cause both stay.
 	one, two := Finding{Saw: "one", Cause: "1", Follows: "2"}, Finding{Saw: "two", Cause: "2", Follows: "1"}

@@ -138,7 +138,7 @@ func TestCorosyncConf(t *testing.T) {
 		{Name: "pve2", ID: 2, Votes: 1, Links: map[int]string{0: "10.0.1.2", 1: "10.0.2.2"}},
 		{Name: "10.0.1.1", ID: 1, Votes: 1, DefaultVotes: true, Links: map[int]string{0: "10.0.1.1", 1: "10.0.2.1"}},
 	}, c.Nodes)
-	require.Equal(t, "which belongs to a later release", c.Root.Sub("totem").Get("new_option"), "unknown settings are kept")
+	require.Equal(t, "of a later release", c.Root.Sub("totem").Get("new_option"), "unknown settings are kept")
 }
 
 func TestCorosyncConfMistakes(t *testing.T) {
@@ -284,7 +284,7 @@ func TestSnapshotOfAHangingPmxcfs(t *testing.T) {
 	s := parseNode("pve1", transport.Result{Stdout: []byte("@@n begin\n@@n id\nuid 0\nhostname pve1\n\n@@n rc 0\n@@n pmxcfs\n\n@@n rc 124\n@@n conf\n\n@@n rc 137\n@@n members\ncat: /etc/pve/.members: Transport endpoint is not connected\n\n@@n rc 1\n@@n end\n")})
 	require.NoError(t, s.Err)
 	require.Equal(t, frame.Unread{
-		"pmxcfs": "no answer within its time limit", "conf": "no answer within its time limit",
+		"pmxcfs": "no response within the time limit", "conf": "no response within the time limit",
 		"members": "cat: /etc/pve/.members: Transport endpoint is not connected",
 	}, s.Unread)
 	require.Equal(t, PhaseUnknown, ClassifyJoin("lab", s, nil).Phase, "what cannot be read proves nothing")

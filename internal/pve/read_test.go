@@ -76,7 +76,7 @@ exec "$@"
 `)
 	s := ReadNode(t.Context(), "here", here, Options{})
 	require.NoError(t, s.Err)
-	require.Equal(t, "no answer within its time limit", s.Unread["conf"])
+	require.Equal(t, "no response within the time limit", s.Unread["conf"])
 	require.NotEmpty(t, s.Hostname, "the rest is read")
 	asked, err := os.ReadFile(filepath.Join(here.Bin, "timeout.asked"))
 	require.NoError(t, err)

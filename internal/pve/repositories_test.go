@@ -23,7 +23,7 @@ func TestSources(t *testing.T) {
 	require.Equal(t, "debian", list[2].Product())
 	require.Empty(t, list[2].WrongSuite("bookworm"))
 	require.Equal(t, "bookworm-security", list[2].WrongSuite("trixie"))
-	require.Empty(t, list[1].WrongSuite("trixie"), "the HA agent is turned off")
+	require.Empty(t, list[1].WrongSuite("trixie"), "it is switched off")
 
 	list = SourceFiles{"/etc/apt/sources.list.d/x.sources": "# a remark\n" + enterprise9 + "Enabled: no\n\nTypes: deb\n deb-src\nURIs: https://example.com/x/\nSuites: ./\n"}.Sources()
 	require.Len(t, list, 2)

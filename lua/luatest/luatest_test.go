@@ -125,10 +125,10 @@ func TestFailuresShowWhatThereWas(t *testing.T) {
 		`lab {nodes = 0}`:                                                        "nodes: 0 must be a whole number, at least 1",
 		`lab {nodes = 99}`:                                                       "nodes: 99 exceeds the limit of 32",
 		`lab {nodes = 3, site = "x"}`:                                            "nodes cannot be combined",
-		`lab {node = 3}`:                                                         `there is no "node". Did you mean "nodes"?`,
+		`lab {node = 3}`:                                                         `unknown field "node". Did you mean "nodes"?`,
 		`lab {site = "broken"}`:                                                  "lab: site.hcl:1: unknown block",
 		`lab {nodes = 1}:host("pve2")`:                                           `lab:host: the lab has no host "pve2". Did you mean "pve1"?`,
-		`lab {nodes = 1}:fault("fail", {where = "pve1"})`:                        `there is no "where"`,
+		`lab {nodes = 1}:fault("fail", {where = "pve1"})`:                        `unknown field "where"`,
 		`local f = lab {nodes = 1}:fault("fail") expect.equal(f:hits(), 2) f:clear()`:     "fault:clear: the fault is already cleared",
 		`local h = hosts() expect.equal(#h, 0) lab {nodes = 1} expect.equal(#hosts(), 0)`: "have: 1",
 	} {

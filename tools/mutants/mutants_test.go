@@ -74,7 +74,7 @@ func TestOnlyATestThatBeginsToFailCatchesAMutant(t *testing.T) {
 			safeguard{prevents: c.name, file: "votes.go", test: c.test, text: c.text, replacement: c.replacement})
 	}
 	var out strings.Builder
-	assert.EqualError(t, tryAll(t.Context(), root, safeguards, &out), "1 survived, and 6 could not be tested")
+	assert.EqualError(t, tryAll(t.Context(), root, safeguards, &out), "1 survived, and 6 could not be tried")
 	for _, c := range cases {
 		assert.Regexp(t, "(?m)^"+c.verdict+" +"+c.name+"$", out.String())
 	}

@@ -11,13 +11,13 @@ import (
 
 func TestOneOddHostDoesNotStopTheRest(t *testing.T) {
 	for odd, want := range map[string]string{
-		`odd ansible_host="{{ lookup('dig', 'x') }}"`:       "odd is left out: ansible_host is a template",
-		`odd ansible_port="{{ vault_port }}"`:               "odd is left out: ansible_port is a template",
-		`odd ansible_ssh_common_args="-J {{ gate }}"`:       "odd is left out: ansible_ssh_common_args is a template",
+		`odd ansible_host="{{ lookup('dig', 'x') }}"`:       "odd is not imported: ansible_host is a template",
+		`odd ansible_port="{{ vault_port }}"`:               "odd is not imported: ansible_port is a template",
+		`odd ansible_ssh_common_args="-J {{ gate }}"`:       "odd is not imported: ansible_ssh_common_args is a template",
 		`odd ansible_host=192.0.2.300`:                      "not a valid IP address",
 		`odd ansible_port=ssh`:                              "invalid port",
 		`odd ansible_host=192.0.2.1`:                        "odd is not imported or added to its groups: it has the same address as pve1",
-		`odd ansible_ssh_common_args="-J me@gate:99999"`:    "odd is left out",
+		`odd ansible_ssh_common_args="-J me@gate:99999"`:    "odd is not imported",
 		"odd motd='a\n[web]\nodd":                           "line 2: a quote is not closed",
 		`odd[9:1]`:                                          "a host is not imported",
 		`broken`:                                            "line 2 is indented with a tab",
@@ -37,7 +37,7 @@ func TestAClusterKeepsTheNodesThatItCanHave(t *testing.T) {
 	require.Equal(t, "pve-cluster", site.Clusters[0].Name)
 	require.Equal(t, []string{"pve", "b"}, site.Clusters[0].Nodes)
 	require.Len(t, site.Hosts, 4)
-	for _, want := range []string{"192.0.2.7 is not a node", "b.west is not a node", "proxmox.yml is left out"} {
+	for _, want := range []string{"192.0.2.7 is not imported as a node", "b.west is not imported as a node", "proxmox.yml is not imported"} {
 		require.Contains(t, strings.Join(s.Notes, "\n"), want)
 	}
 }
@@ -47,7 +47,7 @@ func TestAClusterWithoutNodesDoesNotStopTheRest(t *testing.T) {
 		site, s := files{"hosts": "[east]\npve1.east\npve2.east\n[west]\n" + hosts}.site(t, "east", "west")
 		require.Len(t, site.Clusters, 1, hosts)
 		require.Equal(t, []string{"pve1", "pve2"}, site.Clusters[0].Nodes, hosts)
-		require.Contains(t, strings.Join(s.Notes, "\n"), "the cluster west is left out", hosts)
+		require.Contains(t, strings.Join(s.Notes, "\n"), "the cluster west is not imported", hosts)
 	}
 }
 
@@ -92,7 +92,7 @@ func TestTemplates(t *testing.T) {
 		site, s := files{"hosts": "h", "group_vars/all.yml": vars}.site(t)
 		if want == "" {
 			require.NotContains(t, site.Hosts[0].Vars, "v", value)
-			require.Contains(t, strings.Join(s.Notes, "\n"), "the variable v is left out", value)
+			require.Contains(t, strings.Join(s.Notes, "\n"), "the variable v is not imported", value)
 			continue
 		}
 		require.JSONEq(t, `{"name": "n", "net": {"a": {"b": 5}}, "literal": "{{ name }}", "v": `+want+`}`, varsOf(t, site.Hosts[0]), value)

@@ -160,7 +160,7 @@ func TestSecretsAndTemplatesAreLeftOutAndNamed(t *testing.T) {
 	}.site(t)
 	notes := strings.Join(s.Notes, "\n")
 	require.NotContains(t, string(s.HCL)+notes, "hunter")
-	for _, want := range []string{"b is encrypted", "SSH_PASSWORD_2 to the ssh password of b", "win is left out", "dsn is left out", "users is", "loop is", "k is"} {
+	for _, want := range []string{"b is encrypted", "SSH_PASSWORD_2 to the ssh password of b", "win is not imported", "dsn is not imported", "users is", "loop is", "k is"} {
 		require.Contains(t, notes, want)
 	}
 	require.True(t, site.Hosts[0].Vars["size"].IsNull())
@@ -171,7 +171,7 @@ func TestNamesThatASiteCannotHaveAreReplaced(t *testing.T) {
 	site, s := files{"hosts": "[db]\ndb\n[2001:db8::1]:22\n[1.rack]\nnodes\n[all:vars]\nansible_user=root\n"}.site(t)
 	require.Equal(t, "2001:db8::1", site.Hosts[1].Address)
 	require.Equal(t, []string{
-		"the host 2001:db8::1 is named 2001-db8-1", "the host nodes is named host-nodes", "the group 1.rack is named group_1_rack", "the group db is named db_group",
+		"the host 2001:db8::1 is renamed to 2001-db8-1", "the host nodes is renamed to host-nodes", "the group 1.rack is renamed to group_1_rack", "the group db is renamed to db_group",
 	}, s.Notes)
 }
 
@@ -185,7 +185,7 @@ func TestErrorsNameTheirCause(t *testing.T) {
 		"plugin: community.proxmox.proxmox\n":  "dynamic inventory",
 		"pve:\n  hosts:\n    - a\n":            "line 3: expected names with a colon",
 		"pve: &a\n  children: {b: *a}\n":       "nested",
-		"h ansible_host='{{ lookup(\"x\") }}'": "h is left out: ansible_host is a template",
+		"h ansible_host='{{ lookup(\"x\") }}'": "h is not imported: ansible_host is a template",
 		"[pvee]\nh":                            `Did you mean "pvee"`,
 	} {
 		_, err := files{"hosts": text}.convert(t, "pve")

@@ -13,7 +13,7 @@ func TestUnfinishedInstallationInTheJournal(t *testing.T) {
 	const id = "pve1/" + upgrade.Job
 	start := func(c module.Change) event.Event { return event.Event{Run: "a", Body: event.ChangeStarted{Change: c}} }
 	end := func(done event.ChangeDone) event.Event { return event.Event{Run: "a", Body: done} }
-	update, major := start(module.Change{ID: id}), start(module.Change{ID: id, Final: "cannot be rolled back"})
+	update, major := start(module.Change{ID: id}), start(module.Change{ID: id, Final: "no way back"})
 	reboot := start(module.Change{ID: "pve1/reboot", Host: "pve1", Action: module.Reboot})
 	ok, failed := end(event.ChangeDone{ID: id}), end(event.ChangeDone{ID: id, Error: "lost"})
 	refused := func(id string) event.Event { return end(event.ChangeDone{ID: id, Error: "no", Untouched: true}) }

@@ -26,7 +26,7 @@ func TestSelectHosts(t *testing.T) {
 		"a host only once":   {"lab pve1 all", "pve1 pve2 pve3 arbiter web1"},
 		"nothing left":       {"pve1 !lab", "error: excludes all hosts"},
 		"a slip of the hand": {"pve4", `error: Did you mean "pve1"?`},
-		"no pattern":         {"[", "error: a [ needs its ]"},
+		"no pattern":         {"[", "error: missing ] after ["},
 		"exclusion first":    {"!pve3,pve*", "pve1 pve2"},
 		"with a kind":        {"group:edge", "arbiter web1"},
 	}

@@ -65,7 +65,7 @@ func TestASilentClusterHoldsUpNoOther(t *testing.T) {
 			}
 		})
 		require.Len(t, prompt, 2)
-		require.Contains(t, all[0].Report.Nodes[0].Error, "no answer within 1m")
+		require.Contains(t, all[0].Report.Nodes[0].Error, "no response within 1m")
 		require.ErrorContains(t, all[2].Err, "b/s.hcl:1")
 		require.Equal(t, engine.ExitUnreachable, StatusCode(all[:2]))
 		require.Equal(t, engine.ExitFailed, StatusCode(all))

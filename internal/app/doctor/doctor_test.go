@@ -66,7 +66,7 @@ func TestKeys(t *testing.T) {
 	i.Agent = "gone"
 	found := i.checkSSH(t.Context())
 	require.Len(t, found, 4)
-	for _, want := range []string{"does not answer", "ok SSH key .ssh/id_good", "chmod 600 .ssh/id_open", "cannot use .ssh/id_empty"} {
+	for _, want := range []string{"not responding", "ok SSH key .ssh/id_good", "chmod 600 .ssh/id_open", "cannot use .ssh/id_empty"} {
 		says(t, found, want)
 	}
 }

@@ -79,8 +79,8 @@ func TestEveryoneIsToldOfWhatHeAskedFor(t *testing.T) {
 	require.Len(t, b.sent, 4)
 	for i, want := range []string{
 		"a:// | " + failed,
+		"a:// | pxrun: weekly on lab is waiting: an approval is needed before pve2 | The run is waiting: an approval is needed before pve2. To approve: pxrun approve 01RUN",
 		"a:// | pxrun: weekly on lab started | 6 tasks on pve1, pve2.",
-		"a:// | pxrun: weekly on lab waits: an approval is needed before pve2 | The run is waiting: an approval is needed before pve2. To approve: pxrun approve 01RUN",
 		"b:// | " + failed,
 	} {
 		require.Contains(t, b.sent[i], want)
@@ -118,7 +118,7 @@ func TestSend(t *testing.T) {
 	require.Error(t, err)
 	require.NotContains(t, err.Error(), url)
 	require.NotContains(t, err.Error(), "/hook", "the path may be a token")
-	require.ErrorContains(t, notify.Send(t.Context(), secret.New("nonsense"), "a", "b"), "does not begin with the scheme of a service")
+	require.ErrorContains(t, notify.Send(t.Context(), secret.New("nonsense"), "a", "b"), "must start with a service's scheme")
 }
 
 func TestADeferredRunIsReportedToWhoAsksOrElseWithFailures(t *testing.T) {

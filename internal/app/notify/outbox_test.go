@@ -158,7 +158,7 @@ func TestABlockThatStaysBrokenIsReportedDailyAndItsMessagesDoNotPileUp(t *testin
 		}
 		require.Len(t, ann().Waiting(s.shared), 30)
 		s.tick(ann, time.Minute, 20*time.Minute)
-		require.Equal(t, []string{"chat: messages to pager, check the service and its URL"}, s.got)
+		require.Equal(t, []string{"chat: cannot deliver messages to pager, check the service and its URL"}, s.got)
 		s.tick(ann, 6*time.Hour, 8*24*time.Hour)
 		require.Len(t, s.got, 7)
 		require.Empty(t, s.shared.Waiting)
@@ -234,7 +234,7 @@ func TestATakeoverDeliversWhatIsOwedAndNothingTwice(t *testing.T) {
 	for cut := 1; cut <= len(events); cut++ {
 		for _, delivered := range []bool{true, false} {
 			inSite(t, func(t *testing.T, s *site) {
-				want := []string{"pager: weekly on prod started", "pager: weekly on prod waits: approve pve2", "pager: weekly on prod succeeded"}
+				want := []string{"pager: weekly on prod started", "pager: weekly on prod is waiting: approve pve2", "pager: weekly on prod succeeded"}
 				if delivered {
 					play(t, notify.Options{Outbox: s.machine("ann")(), Run: night}, events[:cut])
 				} else if cut > 3 { // it was answered without the message
@@ -269,7 +269,7 @@ func TestAQuestionThatAResumeRepeatsIsSentOnlyIfItWasNotDelivered(t *testing.T) 
 			play(t, notify.Options{Outbox: s.machine("ann")()}, first)
 			s.refuse = nil
 			play(t, notify.Options{Outbox: s.machine("bob")(), Run: notify.Run{Past: first}}, attempt(again))
-			require.Equal(t, 1, strings.Count(fmt.Sprint(s.got), "waits"), "delivered: %t", delivered)
+			require.Equal(t, 1, strings.Count(fmt.Sprint(s.got), "is waiting"), "delivered: %t", delivered)
 		})
 	}
 }
@@ -278,7 +278,7 @@ func TestAQuestionThatIsAnsweredOnItsWayIsNotOvertaken(t *testing.T) {
 	inSite(t, func(t *testing.T, s *site) {
 		o := s.machine("ann")()
 		o.Send = func(ctx context.Context, url secret.String, subject, body string) error {
-			if strings.Contains(subject, "waits") {
+			if strings.Contains(subject, "is waiting") {
 				<-time.After(time.Second)
 			}
 			return s.send(ctx, url, subject, body)
@@ -290,7 +290,7 @@ func TestAQuestionThatIsAnsweredOnItsWayIsNotOvertaken(t *testing.T) {
 		}
 		require.NoError(t, sink.Close())
 		require.Len(t, s.got, 2)
-		require.Contains(t, s.got[0], "waits")
+		require.Contains(t, s.got[0], "is waiting")
 	})
 }
 

@@ -124,7 +124,7 @@ func TestAFailureIsOneMessageThatSaysWhatToDo(t *testing.T) {
 		"The run failed at pve2; pve2 is in maintenance. Fix the cause, then resume: pxrun resume 01RUN -i /site",
 		"weekly/evacuate on pve2: no room",
 		"To revert the temporary changes instead: pxrun release 01RUN -i /site",
-		"Left in place on pve1; to revert: disable maintenance mode on pve2",
+		"Pending undo on pve1: disable maintenance mode on pve2",
 		"Not done: pve2.", "1 change in 0s.",
 		"Started by schedule night (pxrun@ops).",
 		"For details, run on that machine: pxrun runs show 01RUN -i /site --state-dir /s",

@@ -239,7 +239,7 @@ func TestEveryServiceUsesTheProxy(t *testing.T) {
 
 func TestAWrongURLIsRefusedWithItsCause(t *testing.T) {
 	for address, want := range map[string]string{
-		"SECRET":                      "the scheme of a service",
+		"SECRET":                      "a service's scheme",
 		"slak://SECRET":               "slack, smtp",
 		"https://example.test/SECRET": "generic+",
 		"https://hooks.slack.com/services/T/B/SECRET":         "slack://hook:",
@@ -247,10 +247,10 @@ func TestAWrongURLIsRefusedWithItsCause(t *testing.T) {
 		"https://a.test/workflows/b?sig=SECRET":               "teams+https://",
 		"ntfy+https://a.test/SECRET":                          "does not support a suffix",
 		"ntfy://SECRET":                                       "topic is required",
-		"ntfy://a.test/SECRET?prio=1":                         `no option "prio", only actions`,
+		"ntfy://a.test/SECRET?prio=1":                         `unknown option "prio". Supported options: actions`,
 		"ntfy://a.test/t?priority=SECRET":                     `"priority" has an invalid value`,
 		"smtp://a.test/?encryption=SECRET":                    "ImplicitTLS",
-		"ntfy://a.test/t?cache=SECRET":                        "it takes 1, true, yes",
+		"ntfy://a.test/t?cache=SECRET":                        "must be one of 1, true, yes",
 		"smtp://a.test/?from=a@b;to=SECRET@d":                 "join options with &",
 		"slack://xoxb-123456789-123456789-" + token + "@#ops": "without #",
 		"gotify://a.test":                                     "token is missing",
@@ -278,7 +278,7 @@ func TestAWrongURLIsRefusedWithItsCause(t *testing.T) {
 		"pagerduty:///" + token + "?severity=high":            "critical, error",
 		"generic+ftp://a.test/SECRET":                         "+https or +http",
 		"generic://a.test/SECRET?template=slack":              `"template" must be json`,
-		"bark://:SECRET@a.test?colour=1":                      `no option "colour"`,
+		"bark://:SECRET@a.test?colour=1":                      `unknown option "colour"`,
 	} {
 		err := notify.Target{URL: secret.New(address)}.Validate()
 		require.ErrorContains(t, err, want, address)

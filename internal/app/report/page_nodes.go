@@ -119,7 +119,7 @@ func (p *Page) phasesSection() pageSection {
 
 func (p *Page) downtimeSection() pageSection {
 	s := pageSection{ID: "downtime", Title: "Guest downtime"}
-	t := pageTable{Columns: pageColumns("guest", "paused during live migration>", "restarted>", "stopped>", "now"), Fold: len(p.Guests) > pageLong}
+	t := pageTable{Columns: pageColumns("guest", "live migration pause>", "restarted>", "stopped>", "now"), Fold: len(p.Guests) > pageLong}
 	broken := 0
 	for _, g := range p.Guests {
 		now := pageMarked("runs", "ok")

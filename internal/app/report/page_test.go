@@ -160,7 +160,7 @@ func TestPageOfANight(t *testing.T) {
 
 func TestPageOfARunWithoutRollingBlock(t *testing.T) {
 	p := report.NewPage(report.PageOf{Run: "01JDEMO", Cluster: "lab"}, halfJoined())
-	require.Equal(t, "The run failed in members on pve3: 1 change on 1 host.", p.Verdict)
+	require.Equal(t, "The run failed in task members on pve3: 1 change on 1 host.", p.Verdict)
 	text := asMarkdown(t, p)
 	for _, row := range []string{
 		"| pve1 | ok · 300ms | ok · 100ms      |", "| pve2 | ok · 300ms | 1 change · 4.0s |", "| pve3 | ok · 300ms | failed · 9.0s   |",
@@ -174,13 +174,13 @@ func TestPageOfARunWithoutRollingBlock(t *testing.T) {
 
 func TestPageTellsOneStoryOfSeveralAttempts(t *testing.T) {
 	p := nightPage()
-	require.Equal(t, "The run failed in restart on pve2: 6 changes on 2 hosts; 1 of 3 nodes done, 4 guests migrated, 1 guest still down, 1 temporary change left in place, 2 attempts.", p.Verdict)
+	require.Equal(t, "The run failed in task restart on pve2: 6 changes on 2 hosts; 1 of 3 nodes done, 4 guests migrated, 1 guest still down, 1 temporary change left in place, 2 attempts.", p.Verdict)
 	require.Len(t, p.Attempts, 2)
 	require.True(t, p.Attempts[0].CutOff)
 	require.False(t, p.Attempts[1].CutOff)
 	require.Equal(t, 9*time.Hour, p.Attempts[1].Began.Sub(p.Attempts[0].Ended))
 	page := asHTML(t, p)
-	require.Contains(t, page, "cut off; resumed by resume")
+	require.Contains(t, page, "interrupted; resumed by resume")
 	require.Contains(t, page, "without activity, not drawn to scale")
 	require.Contains(t, page, "approved by ada@controller")
 }
@@ -193,7 +193,7 @@ func TestPageTellsWhyARunEndedThatNoTaskFailedIn(t *testing.T) {
 		Hosts: []event.HostSummary{{Host: "pve1", Status: event.NotRun, NotDone: []string{"empty pve1"}}},
 	}}}})
 	p := report.NewPage(report.PageOf{Run: "01JDEMO"}, n.events)
-	require.Equal(t, "The run was refused: nothing was changed. The reason: pve1 was not started: the hours for it are over", p.Verdict)
+	require.Equal(t, "The run was refused: nothing was changed. Reason: pve1 was not started: the hours for it are over", p.Verdict)
 }
 
 func TestPageCountsDowntimeOnce(t *testing.T) {
@@ -410,7 +410,7 @@ func TestPageNamesItsTablesAndPictures(t *testing.T) {
 			attributes[a.Name.Local] = a.Value
 		}
 		if id := attributes["id"]; id != "" {
-			require.False(t, ids[id], "the id %s is specified twice", id)
+			require.False(t, ids[id], "the id %s is given twice", id)
 			ids[id] = true
 		}
 		if row {

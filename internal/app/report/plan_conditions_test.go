@@ -137,7 +137,7 @@ func TestWhatStopsIsShortOnManyHosts(t *testing.T) {
 	require.NoError(t, report.Plan(&summary, sitePlan(cron, monitors), report.Look{Summary: true}))
 	require.Contains(t, summary.String(), "cron.service, atd.service on pve1, pve2, pve3 and 97 more, restarted, if task.options.changed\n")
 	require.Contains(t, summary.String(), "and 93 more units\n")
-	require.NotContains(t, summary.String(), "possibly")
+	require.NotContains(t, summary.String(), "these tasks may interrupt")
 	require.NoError(t, report.Plan(&whole, sitePlan(cron, monitors), report.Look{}))
 	require.Contains(t, whole.String(), "mon@pve100.service on pve100, restarted\n")
 }
@@ -165,12 +165,12 @@ func TestTheEndOfARunAccountsForConditionalChanges(t *testing.T) {
 		steps := []event.StepSummary{{Step: "site/cron", Hosts: []event.HostSummary{{Host: "pve1", Done: done}}}}
 		s.tell("", "", event.RunDone{Status: event.Changed, Summary: event.Summary{Steps: steps}})
 		var out strings.Builder
-		sink := report.NewPlain(&out, report.Options{})
+		sink := report.NewPlain(&out, report.Options{Level: report.Verbose})
 		for _, e := range s.events {
 			require.NoError(t, sink.Handle(t.Context(), e))
 		}
 		return out.String()
 	}
-	require.Contains(t, summary("a"), "That is 3 planned, minus 2 conditional changes not needed (cron).")
+	require.Contains(t, summary("a"), "That is 3 planned, minus 2 conditional changes not needed (tasks: cron).")
 	require.NotContains(t, summary("a", "b", "c"), "That is")
 }

@@ -48,7 +48,7 @@ func TestAFoldedPlanSaysWhereHostsDiffer(t *testing.T) {
 		return module.Change{Host: host, Summary: "set up " + host, After: map[string]any{"a": 1, "b": host, "mtu": mtu}}
 	}
 	out := shortPlan(t, large(on("n1", "1500"), on("n2", "1500"), on("n3", "9000")), 100)
-	require.Contains(t, out, "n1, n2, n3  set up <host>\n    a: 1 | b: <host> | mtu: 1500\n    n3 has instead: mtu: 9000\n")
+	require.Contains(t, out, "n1, n2, n3  set up n1 (shown for n1)\n    a: 1 | b: n1 | mtu: 1500\n    n3 has instead: mtu: 9000\n")
 }
 
 func TestAFoldedPlanSaysThatWhatItLeavesOutDiffers(t *testing.T) {
@@ -62,9 +62,9 @@ func TestAFoldedPlanSaysThatWhatItLeavesOutDiffers(t *testing.T) {
 	out := plan("name n1\nopen\n", "name n2\nopen\n")
 	require.Contains(t, out, "n1, n2  write (+2 lines)\n")
 	require.Contains(t, out, "cannot determine whether it grants access")
-	require.Contains(t, plan("to none\n", "to all\n"), "n1, n2  write (+1 line, not the same on all)\n")
+	require.Contains(t, plan("to none\n", "to all\n"), "n1, n2  write (+1 line, differs between hosts)\n")
 	require.Contains(t, plan(map[string]int{"size": 1}, map[string]int{"size": 2}, map[string]int{"size": 3}),
-		"n1, n2, n3  write (+1, not the same on all)\n")
+		"n1, n2, n3  write (+1, differs between hosts)\n")
 }
 
 func TestAFoldedPlanDoesNotMergeDiffsWhoseEndsAreCutOff(t *testing.T) {
@@ -79,7 +79,7 @@ func TestTheSummaryNamesWhatItCannotKnowBesideWhatItKnows(t *testing.T) {
 		module.Change{Impact: module.Impact{Migrations: []module.Moved{{Guest: "vm 1", From: "a", To: "b"}}}},
 		module.Change{Action: module.Run, Impact: module.Impact{Opaque: true}},
 	), 100)
-	require.Regexp(t, `What migrates +a -> b: vm 1\n  Not known +what the commands of s `, out)
+	require.Regexp(t, `What migrates +a -> b: vm 1\n  Not known +whether the commands in task s `, out)
 }
 
 func TestAFoldedPlanMasksASecretBeforeItReplacesTheHostsName(t *testing.T) {

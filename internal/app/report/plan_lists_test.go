@@ -39,14 +39,14 @@ You decide
       a storage plugin
       ask its vendor
 
-  Answer each in your own words, in the task or with --arg 'decided={...}':
+  Answer each item in your own words, in the task or with --arg 'decided={...}':
 
     decided = {
       "console"    = ""
       "plugin:nas" = ""
     }
 
-  Keep your earlier answers in the same map: a second one replaces the first.
+  Keep your earlier answers in the same map: a second map replaces the first.
 
 Final: cannot be undone
   ! The packages stay. (pve1, pve2)

@@ -112,7 +112,7 @@ func TestWhatWasNotDoneAlikeIsToldOnce(t *testing.T) {
 		{Step: "site/back", Status: event.NotRun, Hosts: []event.HostSummary{{Host: "pve1", Status: event.NotRun, NotDone: []string{"give pve1 back"}}}},
 	}}})
 	play(t, report.NewPlain(&out, options(report.Normal)), s.events)
-	require.Contains(t, out.String(), "Not done:\n  restart  pve1, pve2: restart each: it runs an old kernel\n  back  pve1: give pve1 back\n")
+	require.Contains(t, out.String(), "Not done:\n  restart  pve1, pve2: restart each host: it runs an old kernel\n  back  pve1: give pve1 back\n")
 }
 
 func TestARunThatBeganNothingSaysNoMore(t *testing.T) {

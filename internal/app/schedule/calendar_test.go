@@ -150,7 +150,7 @@ func TestZonesOfTheFileAreRead(t *testing.T) {
 func TestAWrongEventIsRefusedWithItsCause(t *testing.T) {
 	const rule = "DTSTART:20270104T010000|RRULE:"
 	for event, want := range map[string]string{
-		"DTSTART:20271220|DTEND:20270106": "before it starts", "DTSTART:20270104|DURATION:-P1D": "positive",
+		"DTSTART:20271220|DTEND:20270106": "is before the start", "DTSTART:20270104|DURATION:-P1D": "positive",
 		"DTSTART:20270230": "not a date", "DTSTART:20270104|SUMMARY:K\xf6ln": "UTF-8", "DTSTART:20270104|BEGIN:VEVENT": "END:VEVENT",
 		rule + "FREQ=DAILY;INTERVAL=0": "INTERVAL", rule + "COUNT=2": "FREQ",
 		rule + "FREQ=WEEKLY;BYDAY=1MO": "BYDAY", rule + "FREQ=YEARLY;RSCALE=CHINESE": "RSCALE",

@@ -76,7 +76,7 @@ func TestAmbiguousCronLinesAreWarnedOf(t *testing.T) {
 func TestOutlookSaysTheNextFirings(t *testing.T) {
 	for cron, want := range map[string]string{
 		"sat 02:00": "runs next on Saturday, 9 January 2027 at 02:00 UTC, then on Saturday, 16 January 2027 at 02:00 UTC; " +
-			"blackouts skip 1 before that",
+			"earlier runs skipped by blackouts: 1",
 		"2026-01-01": "has no upcoming run: all its dates have passed",
 		"2027-01-02": "has no upcoming run: blackouts skip the next 1",
 	} {

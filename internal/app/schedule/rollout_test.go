@@ -77,7 +77,7 @@ func TestWhatHoldsACluster(t *testing.T) {
 func TestWhatAClusterWaitsFor(t *testing.T) {
 	for states, want := range map[string]Turn{ // for west
 		"done running":  {Reason: "wave first must be upgraded first", Soon: true},
-		"done, running": {Reason: "other clusters of wave second are running", Soon: true},
+		"done, running": {Reason: "other clusters of wave second are being upgraded", Soon: true},
 		"done,, done":   {Reason: "the cluster already has the package versions of wave first"},
 		"soaking": {
 			Reason: "wave first soaks until " + due.Add(time.Hour).UTC().Format(TimeLayout), Until: due.Add(time.Hour),

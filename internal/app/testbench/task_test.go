@@ -42,7 +42,7 @@ func TestATaskIsWrittenAsItsModuleReadsIt(t *testing.T) {
 		`the site has no host "pve9"`:               {Module: "file", Hosts: []string{"pve9"}},
 		`invalid argument name "a\nb"`:              {Module: "file", Args: map[string]any{"a\nb": 1.0}},
 		"pool must be a table, or a list of tables": {Module: "ceph_init", Args: map[string]any{"pool": "vm"}},
-		"cannot be written into a task":             {Module: "file", Args: map[string]any{"path": &lua.Function{}}},
+		"cannot be used as a task argument":         {Module: "file", Args: map[string]any{"path": &lua.Function{}}},
 	} {
 		_, err := taskFile(doc, task, place)
 		require.ErrorContains(t, err, want)

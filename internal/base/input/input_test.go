@@ -96,7 +96,7 @@ func TestValues(t *testing.T) {
 	})
 	check(t, Address, map[string]string{
 		"192.0.2.1 ": "192.0.2.1", "[2001:db8::1]": "2001:db8::1", "pve1.example.": "pve1.example.", "root@pve1": `!user = "root"`, "pve1:2222": "!port = 2222",
-		"https://192.0.2.1:8006/": `!alone: "192.0.2.1"`, "192.0.2.1/24": "!network", "192.0.2.011": "!leading zeros", "a b": "!space", "::": "!single host", " ": "!empty",
+		"https://192.0.2.1:8006/": `!only the address: "192.0.2.1"`, "192.0.2.1/24": "!network", "192.0.2.011": "!leading zeros", "a b": "!space", "::": "!single host", " ": "!empty",
 	})
 	check(t, ParseLogin, map[string]string{
 		"ssh://me@corp@[::1]:22": "{me@corp ::1 22}", "2001:db8::1": "{ 2001:db8::1 0}", "a:0": "!invalid port", "@a": "!invalid host", "https://a:8006": "!URL",

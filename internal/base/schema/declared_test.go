@@ -55,7 +55,7 @@ func TestDeclaredAttributesAreReadLikeThoseOfAStruct(t *testing.T) {
 	require.Equal(t, []string{
 		`Unsupported argument: "txt" is not an argument here. Did you mean "text"?`,
 		`Invalid value: state: "of" is not one of on, off. Did you mean "off"?`,
-		"Value out of bounds: count must be between 1 and 9, and is 10.",
+		"Value out of bounds: count must be between 1 and 9, but is 10.",
 	}, texts)
 	require.Contains(t, b.Markdown(), "| `ports` | map of whole number | default `{ db = 5432, web = 80 }` | Ports. |")
 }
@@ -64,17 +64,17 @@ func TestWrongDeclarationsOfDataAreErrors(t *testing.T) {
 	for want, a := range map[string]schema.Attribute{
 		`unknown type "strin"; available: string, number, integer, boolean, duration, path, secret, list, map. Did you mean "string"?`: {Type: "strin"},
 		`unknown type "list"`:                                     {Type: "list", Of: "list"},
-		"of says what the elements":                               {Type: "string", Of: "string"},
-		"oneof is for strings":                                    {Type: "integer", OneOf: []string{"1"}},
-		"the words of oneof have no spaces":                       {Type: "string", OneOf: []string{"a b"}},
-		"a secret has no default":                                 {Type: "secret", Default: cty.StringVal("x")},
-		"its default must be a string, in quotes":                 {Type: "duration", Default: cty.NumberIntVal(5)},
+		"applies only to the types list and map":                  {Type: "string", Of: "string"},
+		"oneof applies only to strings":                           {Type: "integer", OneOf: []string{"1"}},
+		"the values of oneof must not contain spaces":             {Type: "string", OneOf: []string{"a b"}},
+		"a secret cannot have a default":                          {Type: "secret", Default: cty.StringVal("x")},
+		"the default must be a string, in quotes":                 {Type: "duration", Default: cty.NumberIntVal(5)},
 		"default: Invalid value":                                  {Type: "duration", Default: cty.StringVal("5 apples")},
 		"default: Wrong type":                                     {Type: "integer", Default: cty.StringVal("5")},
-		"a path on the host begins with a slash":                  {Type: "path", Default: cty.StringVal("etc")},
-		"its default is not a valid HCL value":                    {Type: "list", Default: cty.TupleVal([]cty.Value{cty.UnknownVal(cty.String)})},
+		"a path on the host must start with a slash":              {Type: "path", Default: cty.StringVal("etc")},
+		"the default is not a valid HCL value":                    {Type: "list", Default: cty.TupleVal([]cty.Value{cty.UnknownVal(cty.String)})},
 		`bound "x"`:                                               {Type: "integer", Min: "x"},
-		"min and max mean nothing for a bool":                     {Type: "boolean", Min: "1"},
+		"min and max do not apply to a bool":                      {Type: "boolean", Min: "1"},
 		`default: Invalid value: The value: "c" is not one of a.`: {Type: "string", Default: cty.StringVal("c"), OneOf: []string{"a"}},
 	} {
 		a.Name, a.Doc = "x", "It is something."
@@ -86,5 +86,5 @@ func TestWrongDeclarationsOfDataAreErrors(t *testing.T) {
 	_, wrong := schema.Declared([]schema.Attribute{
 		{Name: "a b", Type: "string", Doc: "x"}, {Name: "x", Type: "string"}, {Name: "y", Type: "string", Doc: "x"}, {Name: "y", Type: "string", Doc: "x"},
 	})
-	require.Len(t, wrong, 3, "in parallel")
+	require.Len(t, wrong, 3, "all at once")
 }

@@ -70,15 +70,15 @@ func TestTheWordsOfOthersGetOneMessageThatLeadsToOurs(t *testing.T) {
 		vm + `scsi_hardware = "lsi"`:          `options = { scsihw = … }?`,
 		vm + `spice_enhancements = "x"`:       `options = { spice_enhancements = … }`,
 		vm + `tag = 5`:                        `Did you mean "tags" or nic "<slot>" { vlan = … }?`,
-		vm + `cpu {; type = "host"; }`:        `type is "cpu"`,
-		vm + `disk { datastore_id = "a" }`:    `datastore_id is "storage"`,
-		vm + `network_device { vlan_id = 5 }`: `nic "<slot>" { … }? In this block, vlan_id is "vlan".`,
+		vm + `cpu {; type = "host"; }`:        `type becomes "cpu"`,
+		vm + `disk { datastore_id = "a" }`:    `datastore_id becomes "storage"`,
+		vm + `network_device { vlan_id = 5 }`: `nic "<slot>" { … }? In this block, vlan_id becomes "vlan".`,
 		vm + `uefi { cores = 1 }`:             `"cores"? It belongs outside this block.`,
 		vm + `state = "absent"`:               `Did you mean "ensure"?`,
 		vm + `count = 3`:                      `for_each`,
 
 		vm + `initialization {; user_account { keys = [] }; ip_config {; ipv6 { address = "auto" }; }; }`: `ssh_keys = … }; ` +
-			`address is nic "<slot>" { address6 = … }.`,
+			`address becomes nic "<slot>" { address6 = … }.`,
 
 		`container id = 100; template = "local:vztmpl/d.tar.zst"`: `not a string. Did you mean "image"?`,
 		`firewall rule {; action = "drop"; sport = 1; }`:          `Did you mean "source_ports"?`,

@@ -44,7 +44,7 @@ func TestCallsThatCannotWorkAreNamedWithTheirLine(t *testing.T) {
 		{calls.Gate, `self:query("systemctl stop cron")`, "a gate must be read-only"},
 		{calls.Task, `retry("later")`, "retry works only in a gate"},
 		{calls.Task, `http.put("u", "")`, "http.put needs http = true"},
-		{calls.Task, `secret("other")`, `given no secret "other"`},
+		{calls.Task, `secret("other")`, `secret "other" is not passed to the script`},
 		{calls.Module, `secret("token")`, "gets its secrets as arguments"},
 		{calls.Gate, `self:run("uptime")`, "a gate must be read-only"},
 		{calls.Gate, `self:run("uptime", {check = false})`, "a gate must be read-only"},

@@ -24,5 +24,5 @@ func TestStoredManifest(t *testing.T) {
 		return m.Differences(r, Place{Root: "/b"}, true)
 	}
 	require.Empty(t, with("hunter2-of-the-review"))
-	require.Equal(t, []string{"secret.token has another value"}, with("another"))
+	require.Equal(t, []string{"secret.token has a different value"}, with("another"))
 }

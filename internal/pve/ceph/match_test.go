@@ -126,9 +126,9 @@ func TestMatchDisk(t *testing.T) {
 		{"an OSD that was removed", osdOn("7"), ceph.Carries, "osd.7, which the cluster does not know"},
 		{"an OSD of another node", osdOn("4"), ceph.Swapped, "osd.4 last ran on pve2 (the OSD is up)"},
 		{"another disk", swapped, ceph.Swapped, "osd.0 last ran on the disk ACME_SSD_A1, but is now on the disk with serial number Z9"},
-		{"cut off", osdOn("9"), ceph.Cut, "osd.9 is on it, down, and part of no host"},
+		{"cut off", osdOn("9"), ceph.Cut, "contains osd.9, which is down and belongs to no host"},
 		{"taken out of the CRUSH map with its data", osdOn("10"), ceph.Unmatched, "has stored data before"},
-		{"gone", testNode{disks: []string{blank("sdb", "NEW")}, links: []string{"ata-ACME_SSD_NEW /dev/sdb"}}, ceph.Missing, "the node has no /dev/disk/by-id/ata-ACME_SSD_A1; osd.0 was on that disk and is up; disks with nothing on them: /dev/disk/by-id/ata-ACME_SSD_NEW (960.2 GB, ACME SSD, serial NEW)"},
+		{"gone", testNode{disks: []string{blank("sdb", "NEW")}, links: []string{"ata-ACME_SSD_NEW /dev/sdb"}}, ceph.Missing, "the node has no /dev/disk/by-id/ata-ACME_SSD_A1; osd.0 was on that disk and is up; empty disks: /dev/disk/by-id/ata-ACME_SSD_NEW (960.2 GB, ACME SSD, serial NEW)"},
 		{"partition's name", testNode{links: []string{"ata-ACME_SSD_A1 /dev/sda3"}}, ceph.Carries, "in use as /"},
 		{"volume's name", testNode{links: []string{"ata-ACME_SSD_A1 /dev/dm-0"}}, ceph.Missing, "neither a disk nor"},
 	}

@@ -95,7 +95,7 @@ const healthy = `{"fsid":"6f1c","health":{"status":"HEALTH_WARN","checks":{"OSDM
 func TestStatus(t *testing.T) {
 	s, err := ceph.ParseStatus([]byte(healthy))
 	require.NoError(t, err)
-	require.Equal(t, []string{"OSDMAP_FLAGS: noout flag(s) set"}, s.Complaints(), "muted ones are not imported")
+	require.Equal(t, []string{"OSDMAP_FLAGS: noout flag(s) set"}, s.Complaints(), "muted ones are left out")
 	require.True(t, s.InQuorum("pve3"))
 	require.False(t, s.InQuorum("pve4"))
 	require.Equal(t, 3, s.MonMap.NumMons)
@@ -213,7 +213,7 @@ func TestSilence(t *testing.T) {
 		"timed out":    {"\n#status\n[errno 110] RADOS timed out (error connecting to the cluster)\n", "1", "the monitors did not respond within 10 s"},
 		"broken":       {"\n#status\nError EINVAL: bad\n", "22", "ceph failed (exit 22): Error EINVAL: bad"},
 		"half":         {"\n#status\n" + healthy + "\n", "0", "ceph failed (exit 0)"},
-		"nonsense":     {strings.Replace(conversation(), tree, "{nodes", 1), "0", "the monitors' answer makes no sense"},
+		"nonsense":     {strings.Replace(conversation(), tree, "{nodes", 1), "0", "invalid response from the monitors"},
 	} {
 		c := ceph.ParseCluster("pve1", frame.Stored(frame.Answer{Text: []byte(talk(tt.said, tt.rc))}))
 		require.False(t, c.Answers, name)

@@ -71,7 +71,7 @@ func TestParseRunning(t *testing.T) {
 		require.Error(t, err)
 	}
 	_, err = ParseRunning([]byte(strings.Replace(halfUpgraded, "#status 0", "#status 124", 1)))
-	require.ErrorContains(t, err, "time limit")
+	require.ErrorContains(t, err, "timed out")
 	require.NotContains(t, err.Error(), "HEALTH_OK", "an answer that came too late is not the reason")
 }
 

@@ -36,7 +36,7 @@ func TestLost(t *testing.T) {
 	require.Contains(t, full.Lost([]int{0}), "4.5 TB are in use, and the remaining capacity would be 5 TB")
 	out := six()
 	out.Map.OSDs[0].In = false
-	require.Contains(t, out.Lost([]int{1}), "2 places", "one that is out is no place")
+	require.Contains(t, out.Lost([]int{1}), "only 2 could be placed", "one that is out is no place")
 }
 
 // Taking more away never makes it safer.

@@ -66,7 +66,7 @@ func TestScenarioRealApt(t *testing.T) {
 		"libunknown[{1:1-1 1:2-1 [a]}] []this version is not in the package lists",
 		"security[{1:1-1 1:2-1 [a]}] [1:2-1]",
 		"served[{1:1-1 1:2-1 [a]}] [1:2-1]",
-		"silent[{1:1-1 1:2-1 [a]}] []" + server.Listener.Addr().String() + ": no answer in time",
+		"silent[{1:1-1 1:2-1 [a]}] []" + server.Listener.Addr().String() + ": the request timed out",
 	}, lists.Map(r.Sources, outline))
 	left, err := os.ReadDir(dir + "/tmp")
 	require.NoError(t, err)

@@ -121,7 +121,7 @@ func TestAServerThatHangsCostsOneWait(t *testing.T) {
 				reasons[s.Missing]++
 			}
 			assert.Equal(t, 150, reasons[""])
-			assert.Positive(t, reasons["silent: no answer in time"])
+			assert.Positive(t, reasons["silent: the request timed out"])
 			assert.LessOrEqual(t, time.Since(start), patience*3/2)
 			assert.True(t, mirrorHangs || time.Since(start) == patience)
 		})

@@ -50,7 +50,7 @@ func TestSections(t *testing.T) {
 		{"the first value is used, and the last section", "dir: a\n\tpath /1\n\tpath /2\n\ndir: b\n\ndir: a\n\tpath /3\n", []Section{
 			{Type: "dir", ID: "b", Values: map[string]string{}},
 			{Type: "dir", ID: "a", Values: map[string]string{"path": "/3"}},
-		}, []string{`line 3 gives path of dir "a" a second time`}},
+		}, []string{`line 3 sets path of dir "a" a second time`}},
 		{"a lost line", "\tpath /a\n", nil, []string{"line 1 is outside any section: path /a"}},
 		{"nothing", "", nil, nil},
 	}

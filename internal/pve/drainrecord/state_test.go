@@ -42,9 +42,9 @@ func TestNodesInServiceShowOnlyTheCurrentUpgrade(t *testing.T) {
 	silent := Facts{Node: "b", Silent: true}
 	journal := nodestate.Nodes{{Name: "b", State: nodestate.Rebooting, OutOfService: true, Run: "R"}}
 
-	assert.Equal(t, "a: in service; b: unknown, no answer", States([]Facts{a, silent}, nil).Text())
+	assert.Equal(t, "a: in service; b: unknown, not responding", States([]Facts{a, silent}, nil).Text())
 	assert.Equal(t, "a: upgraded, in service", States([]Facts{a}, nil, "R").Text())
-	assert.Equal(t, "a: upgraded, in service; b: rebooting, out of service, no answer", States([]Facts{a, silent}, journal).Text())
+	assert.Equal(t, "a: upgraded, in service; b: rebooting, out of service, not responding", States([]Facts{a, silent}, journal).Text())
 	assert.Equal(t, "a, b: in service", States([]Facts{newer, back}, nil).Text())
 	assert.Equal(t, nodestate.Nodes{{Name: "a", State: nodestate.Upgraded, Rollback: "R"}, {Name: "b", State: nodestate.RolledBack}},
 		States([]Facts{a, back}, nil))

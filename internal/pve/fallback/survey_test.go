@@ -24,11 +24,11 @@ func TestSurvey(t *testing.T) {
 	here := strings.NewReplacer("/proc/", "proc/", "/boot/", "boot/", "/etc/", "etc/", "/sys/", "sys/", "/dev/disk", "dev/disk")
 	for _, test := range []struct{ setup, want, limit string }{
 		{"efi='/dev/sda2 vfat'", "grub A", ""},
-		{"efi='/dev/md0 vfat'", "pin partition", "at its console"},
+		{"efi='/dev/md0 vfat'", "pin partition", "at the node's console"},
 		{"", "grub B", ""},
 		{"kind=", "pin partition", "no EFI system partition"},
 		{": >boot/grub/grub.cfg", "pin custom", "41_custom"},
-		{": >proc/cmdline", "pin loader", "does not know"},
+		{": >proc/cmdline", "pin loader", "does not recognize"},
 		{tool, "grub-esp A C", ""},
 		{systemd, "systemd-boot A C", ""},
 		{systemd + "echo x >${vars}EntryDefault-1", "pin firmware", "bootctl"},

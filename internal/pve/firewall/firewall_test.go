@@ -101,7 +101,7 @@ func TestCheckFindsWhatProxmoxSkips(t *testing.T) {
 		"IN ACCEPT -source 10.0.0.5/24":                           "write 10.0.0.0/24 or 10.0.0.5",
 		"IN ACCEPT -source office -dest fd00::1":                  "dest: a rule cannot mix",
 		"IN ACCEPT -i vmbr0":                                      "not a guest's NIC",
-		"FORWARD ACCEPT":                                          "direction: a guest has no rules",
+		"FORWARD ACCEPT":                                          "direction: a guest cannot have rules",
 		"GROUP nosuch":                                            "group: there is no group",
 		"GROUP web -p tcp":                                        "takes only interface",
 		"[IPSET all]\n0.0.0.0/0":                                  "entries: an IP set cannot contain a /0 network: to match all",

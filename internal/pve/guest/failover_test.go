@@ -29,10 +29,10 @@ func TestFailoverGaps(t *testing.T) {
 		"in a snapshot":     {config: "scsi0: san:a\n[old]\nscsi0: thin:a"},
 		"cloud-init":        {config: "ide2: thin:vm-100-cloudinit,media=cdrom"},
 		"CD":                {config: "ide2: local:iso/a.iso,media=cdrom", want: "CD image"},
-		"some nodes":        {config: "scsi0: near:100/a.raw", want: "on pve3, but"},
+		"some nodes":        {config: "scsi0: near:100/a.raw", want: "on pve3, which would fail"},
 		"preferred nodes":   {config: "scsi0: near:100/a.raw", rules: pair},
 		"no replica":        {config: onZFS, want: "on another node.*not replicated"},
-		"one replica":       {config: onZFS, jobs: job, want: "on pve3, but"},
+		"one replica":       {config: onZFS, jobs: job, want: "on pve3, which would fail"},
 		"bound to replicas": {config: onZFS, jobs: job, rules: strict},
 		"after a recovery":  {config: onZFS, jobs: "local: 100-0\n\ttarget pve1\n\tsource pve2\n", rules: strict},
 		"disabled job":      {config: onZFS, jobs: job + "\tdisable 1\n", rules: strict, want: "not replicated"},
@@ -42,12 +42,12 @@ func TestFailoverGaps(t *testing.T) {
 		"bind mount":        {sid: "ct:100", config: "mp0: /srv,mp=/a", want: "local path /srv"},
 		"shared mount":      {sid: "ct:100", config: "mp0: /srv,mp=/a,shared=1\ndev0: /dev/net/tun"},
 		"container device":  {sid: "ct:100", config: "dev0: /dev/ttyUSB0", want: "ttyUSB0"},
-		"group":             {groups: "group: g\n\tnodes pve1,gone\n\trestricted 1\n", want: "group g binds"},
+		"group":             {groups: "group: g\n\tnodes pve1,gone\n\trestricted 1\n", want: "group g restricts"},
 		"removed nodes":     {groups: "group: g\n\tnodes gone\n\trestricted 1\n", want: "allows no node"},
 		"two apart":         {rules: apart},
 		"three apart":       {rules: apart + ",vm:102", want: "must be kept separate because of"},
 		"apart and strict":  {rules: strict + apart, want: "must be kept separate because of"},
-		"partner's rule":    {rules: together + "node-affinity: p\n\tresources vm:101\n\tnodes pve1\n\tstrict 1\n", want: "p binds"},
+		"partner's rule":    {rules: together + "node-affinity: p\n\tresources vm:101\n\tnodes pve1\n\tstrict 1\n", want: "p restricts"},
 	} {
 		sid := cmp.Or(c.sid, "vm:100")
 		s := &ha.State{

@@ -18,8 +18,8 @@ func TestWhereAVMMovesToOlderVersions(t *testing.T) {
 		"started after it":           {"pc-q35-11.0+pve0", Versions{"10.1.2-4", "9.1.6", "9.1.8"}, "QEMU 10.1.2-4 cannot"},
 		"a newer revision":           {"pc-q35-11.0+pve2", Versions{"11.0.0-4", "9.1.18", "9.2.4"}, "qemu-server 9.1.18"},
 		"a revision that it has":     {"pc-q35-11.0+pve1", Versions{"11.0.0-4", "9.1.18", "9.2.4"}, `^$`},
-		"an unknown revision":        {"pc-q35-11.0+pve3", Versions{"11.0.0-4", "9.2.5", "9.2.4"}, "not known to run"},
-		"an unknown type":            {"", Versions{"11.0.0-2", "9.2.6", "9.2.4"}, "QEMU 11.0.0-2 and 11.0.0-4"},
+		"an unknown revision":        {"pc-q35-11.0+pve3", Versions{"11.0.0-4", "9.2.5", "9.2.4"}, "may not support the machine type"},
+		"an unknown type":            {"", Versions{"11.0.0-2", "9.2.6", "9.2.4"}, "QEMU 11.0.0-2 vs. 11.0.0-4"},
 		"another release":            {"pc-q35-8.0+pve0", Versions{"9.2.0-5", "8.4.5", "8.4.1"}, "pve-manager 8.4.1"},
 		"an option that it refuses":  {"pc-q35-8.0+pve0", Versions{"10.0.2-4", "9.0.16", "9.0.3"}, "VirtIO NIC"},
 	} {

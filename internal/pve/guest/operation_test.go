@@ -101,7 +101,7 @@ func TestAgentResultsThatAreNoSuccess(t *testing.T) {
 	_, err := guest.ParseAgentResult([]byte(`{"pid":7}`))
 	require.ErrorContains(t, err, "still running in the guest as process 7")
 	_, err = guest.ParseAgentResult([]byte(`{"exited":1,"exitcode":0,"out-truncated":1}`))
-	require.ErrorContains(t, err, "printed more")
+	require.ErrorContains(t, err, "output exceeds the size limit")
 	r, err := guest.ParseAgentResult([]byte(`{"exited":1,"signal":9}`))
 	require.NoError(t, err)
 	require.Equal(t, 137, r.Exit)

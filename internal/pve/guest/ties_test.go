@@ -26,7 +26,7 @@ func equipped(g Guest) *Site {
 }
 
 func TestWhatOptionsAskOfTheTarget(t *testing.T) {
-	const unknown = "cannot tell what its option "
+	const unknown = "cannot determine whether the guest's option "
 	for _, tt := range []struct {
 		guest Guest
 		saw   string // "" if it moves
@@ -35,7 +35,7 @@ func TestWhatOptionsAskOfTheTarget(t *testing.T) {
 		{vm("scsi0: ceph:vm-100-disk-0,iops_rd_max_length=3,mbps=4", "efidisk0: ceph:vm-100-disk-1,efitype=4m", "machine: q35,viommu=intel"), ""},
 		{vm("cores: 8"), ""},
 		{vm("cores: 3", "sockets: 3", "vcpus: 2"), "pve2 has 8 CPUs, too few for the VM's 9 vCPUs"},
-		{vm("cores: 5", "smp: 2"), "its 10 vCPUs"},
+		{vm("cores: 5", "smp: 2"), "the VM's 10 vCPUs"},
 		{vm("affinity: 7-20"), ""},
 		{vm("affinity: 12,8-9"), "no CPU number 8"},
 		{vm("numa0: cpus=0-1,hostnodes=0,policy=bind", "hugepages: 2"), ""},
@@ -47,12 +47,12 @@ func TestWhatOptionsAskOfTheTarget(t *testing.T) {
 		{vm("net0: virtio=BC:24:11:00:00:01,bridge=vmbr0,mtu=1", "net1: e1000=BC:24:11:00:00:02,bridge=vmbr0,mtu=9000"), ""},
 		{vm("net0: virtio=BC:24:11:00:00:01,bridge=vmbr0,mtu=9000"), "MTU of 1500 on vmbr0 instead of 9000"},
 		{vm("hookscript: local:snippets/both.sh", "cicustom: user=isos:snippets/u.yml"), ""},
-		{vm("hookscript: local:snippets/one.sh"), "has no /var/lib/vz/snippets/one.sh, which its option hookscript needs"},
+		{vm("hookscript: local:snippets/one.sh"), "has no /var/lib/vz/snippets/one.sh, which the guest's option hookscript needs"},
 		{vm("cicustom: network=gone:snippets/n.yml"), "has no storage gone"},
 		{vm("rng0: /dev/hwrng"), "no hardware random number generator"},
 		{vm("vga: type=virtio-gl,memory=64"), "VirGL"},
-		{vm("cdrom: local:iso/x.iso,media=cdrom"), "ide2 holds local:iso/x.iso"},
-		{vm("hostusb: 1-2"), "devices of its node: hostusb"},
+		{vm("cdrom: local:iso/x.iso,media=cdrom"), "ide2 contains local:iso/x.iso"},
+		{vm("hostusb: 1-2"), "local devices: hostusb"},
 		{vm("args: -device x"), unknown + "args"},
 		{vm("later0: 1"), unknown + "later0"},
 		{vm("scsi0: ceph:vm-100-disk-0,later=1"), unknown + "scsi0.later"},
@@ -63,11 +63,11 @@ func TestWhatOptionsAskOfTheTarget(t *testing.T) {
 		{ct("cores: 64", "features: nesting=1,mount=nfs;cifs", "lxc.cgroup2.devices.allow: c 10:200 rwm", "lxc.apparmor.profile: unconfined"), ""},
 		{ct("dev0: /dev/net/tun,mode=0666", "lxc.mount.entry: /dev/net/tun dev/net/tun none bind,create=file"), ""},
 		{ct("dev0: path=/dev/dri/renderD128"), "pve2 has no /dev/dri/renderD128"},
-		{ct("dev1: /dev/sdb"), "devices of its node: dev1 (/dev/sdb)"},
+		{ct("dev1: /dev/sdb"), "local devices: dev1 (/dev/sdb)"},
 		{ct("lxc.mount.entry: tmpfs tmp tmpfs defaults", "lxc.mount.entry: /dev/kfd dev/kfd none bind,optional"), ""},
 		{ct("lxc.mount.entry: /dev/nvidia0 dev/nvidia0 none bind,optional"), "pve2 has no /dev/nvidia0"},
 		{ct("lxc.mount.entry = /dev/ttyUSB0 x none bind,optional", "lxc.mount.entry: proc proc proc rw"), "(/dev/ttyUSB0)"},
-		{ct("lxc.mount.entry: /srv/data data none bind 0 0"), "lxc.mount.entry is /srv/data of the node"},
+		{ct("lxc.mount.entry: /srv/data data none bind 0 0"), "lxc.mount.entry uses the local path /srv/data"},
 		{ct("mp0: /mnt/all,mp=/all,shared=1"), "pve2 has no /mnt/all"},
 		{ct("lxc.idmap: u 0 100000 1000", "lxc.idmap: u 1000 1000 6"), ""},
 		{ct("lxc.idmap: u 1000 1000 7"), "has no root:1000:7 in /etc/subuid"},
@@ -80,7 +80,7 @@ func TestWhatOptionsAskOfTheTarget(t *testing.T) {
 		{ct("lxc.apparmor.profile: mine"), unknown + "lxc.apparmor.profile"},
 		{ct("lxc.aa_profile: unconfined"), unknown + "lxc.aa_profile"},
 		{ct("[pve:pending]", "dev0: /dev/ttyACM0"), "(/dev/ttyACM0)"},
-		{ct("[pve:pending]", "mp0: /srv,mp=/srv"), "mp0 is /srv of the node"},
+		{ct("[pve:pending]", "mp0: /srv,mp=/srv"), "mp0 uses the local path /srv"},
 		{ct("[pve:pending]", "net0: name=eth0,bridge=vmbr9"), "no bridge vmbr9"},
 		{ct("dev0: /dev/ttyACM0", "[pve:pending]", "delete: !dev0"), ""},
 	} {
@@ -123,7 +123,7 @@ func TestAReturningGuestStillNeedsItsFiles(t *testing.T) {
 
 func TestWhatATargetMustBeAbleToRun(t *testing.T) {
 	for want, change := range map[string]func(from, to *Node){
-		"could not be asked (lost)":    func(_, to *Node) { to.FilesErr = errors.New("lost") },
+		"could not be checked (lost)":  func(_, to *Node) { to.FilesErr = errors.New("lost") },
 		"could not be read":            func(_, to *Node) { to.CPUs = -1 },
 		"a different CPU architecture": func(from, _ *Node) { from.Flags["lm"] = true },
 		"no hardware virtualization":   func(from, _ *Node) { from.Flags["svm"] = true },

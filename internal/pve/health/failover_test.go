@@ -13,7 +13,7 @@ func TestUpkeepNamesHAThatCannotWork(t *testing.T) {
 	for want, given := range map[string]map[string]string{
 		"^$":                         {"h_locks": conf + "usb0: spice\n"},
 		"vm:100.*storage local":      {"h_locks": conf + "scsi0: local:100/vm-100-disk-0.raw\n"},
-		"binds its guests":           {"ha_rules": "node-affinity: a\n\tnodes pve1\n\tresources vm:100\n\tstrict 1\n"},
+		"restricts its guests":       {"ha_rules": "node-affinity: a\n\tnodes pve1\n\tresources vm:100\n\tstrict 1\n"},
 		"HA ignores rule a":          {"ha_rules": "resource-affinity: a\n\taffinity negative\n\tresources vm:100,vm:101,vm:102\n"},
 		"cannot read":                {"replication": "rc1|Input/output error"},
 		"guest 100.*/pve/nodes/old,": {"guests": `{"version":1,"ids":{"100":{"node":"old","type":"qemu","version":1}}}`},

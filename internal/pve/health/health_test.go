@@ -188,7 +188,7 @@ func TestFindings(t *testing.T) {
 		"Ceph's flags":         {func(a, _ map[string]string) { a["h_ceph"] = ceph }, "warning maintenance : OSDMAP_FLAGS: noout flag(s) set"},
 		"a monitor less":       {func(a, _ map[string]string) { a["h_ceph"] = ceph }, "warning ceph : 2 of 3 monitors are in quorum"},
 		"inactive PGs":         {func(a, _ map[string]string) { a["h_ceph"] = ceph }, "critical ceph : 8 of 10 placement groups are active"},
-		"Ceph hangs":           {func(a, _ map[string]string) { a["h_ceph"] = "rc124|" }, "critical ceph pve1: Ceph is not responding: no answer within its time limit"},
+		"Ceph hangs":           {func(a, _ map[string]string) { a["h_ceph"] = "rc124|" }, "critical ceph pve1: Ceph is not responding: no response within the time limit"},
 		"not quorate anywhere": {func(a, b map[string]string) { a["pmxcfs"], b["pmxcfs"] = "nodes/pve1\n555\n", "nodes/pve2\n555\n" }, "critical quorum"},
 	} {
 		t.Run(name, func(t *testing.T) {

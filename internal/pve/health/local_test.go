@@ -42,7 +42,7 @@ func TestOnlyAFurtherLossIsNew(t *testing.T) {
 		"a second disk":    {"h_zfs", degraded, zpool("DEGRADED", "sda ONLINE", "sdb FAULTED", "sdc REMOVED"), "sdb is FAULTED"},
 		"the last disk":    {"h_zfs", degraded, zpool("SUSPENDED", "sda REMOVED"), "SUSPENDED"},
 		"a renamed array":  {"h_raid", "md127" + array + "[3/2] [UU_]", "md126" + array + "[3/2] [UU_]", ""},
-		"a worse array":    {"h_raid", "md0" + array + "[3/2] [UU_]", "md0" + array + "[3/1] [U__]", "lacks 2 of 3"},
+		"a worse array":    {"h_raid", "md0" + array + "[3/2] [UU_]", "md0" + array + "[3/1] [U__]", "missing 2 of 3"},
 		"a stopped array":  {"h_raid", "", "md0 : inactive sda[0](S)\n 1 blocks super 1.2\n", "md0 is inactive"},
 		"a container":      {"h_raid", "", "md127 : inactive sda[0](S)\n 1 blocks super external:imsm\n", ""},
 		"a failed path":    {"h_multipath", up + up, up + down, "1 of 2 paths"},

@@ -168,7 +168,7 @@ func TestANodeThatWasNotGivenBackIsTold(t *testing.T) {
 	r := judge(t, func(_, b map[string]string) {
 		b["h_service"] = `{"run":"01AAA","node":"pve2","since":1795330134,"guests":[{"sid":"vm:100"}]}`
 	})
-	require.Contains(t, strings.Join(says(r), "\n"), "warning service pve2: run 01AAA took it out of service at 2026-11-22 ")
+	require.Contains(t, strings.Join(says(r), "\n"), "warning service pve2: run 01AAA took the node out of service at 2026-11-22 ")
 	for ends, says1 := range map[int64]string{now + 60: "run 01AAA took the node out of service at 2026-11-22", now - 1: "run 01AAA took the node out of service at"} {
 		r = judge(t, func(a, b map[string]string) {
 			a["h_lease"] = fmt.Sprintf(`{"expires":%d,"run":"01AAA","owner":{"run":"01AAA","controller":"desk","runbook":"weekly","since":"2026-11-22T10:00:00Z"}}`, ends)
@@ -201,7 +201,7 @@ func TestWithoutQuorumAnyNodeThatAnswersIsAsked(t *testing.T) {
 	r := health.Judge(s, pve.Wanted{Cluster: "lab"})
 	require.Equal(t, "a1", r.Stale)
 	require.Equal(t, 1, r.Guests.Total)
-	require.NotContains(t, strings.Join(says(r), "\n"), "has /etc/pve")
+	require.NotContains(t, strings.Join(says(r), "\n"), "/etc/pve is not available on any")
 }
 
 // asked is a node that tells what all have alike only if it is asked for that.

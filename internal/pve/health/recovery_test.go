@@ -65,7 +65,7 @@ func TestWhetherAGuestCouldBeRecovered(t *testing.T) {
 		"a guest's address": {said{"u_guest_lines": conf + "ipconfig0: ip=198.51.100.1/24\n"}, lost, inside},
 		"no backup":         {said{"u_lists": listed(), "u_backups": ""}, lost, inside},
 		"no run of its job": {said{"u_backups": ""}, 26, "^guests in a backup job that have no recorded backup: 100$"},
-		"nor a job":         {said{"u_lists": listed(), "u_jobs": ""}, lost, "^.* as they are not in any enabled backup job: 100$"},
+		"nor a job":         {said{"u_lists": listed(), "u_jobs": ""}, lost, "^.* because they are not in any enabled backup job: 100$"},
 		"unfinished":        {said{"u_lists": listed(snapshotOf(1, `,"size":1`))}, lost, inside},
 		"of a container":    {said{"u_lists": listed(snapshotOf(1, `,"subtype":"lxc"`))}, lost, inside},
 		"of an earlier VM":  {said{"u_guest_lines": fmt.Sprint(conf, "meta: creation-qemu=9.0,ctime=", now-60)}, lost, inside},
@@ -80,7 +80,7 @@ func TestWhetherAGuestCouldBeRecovered(t *testing.T) {
 		"disabled":          {said{"h_storage": pbs + "\tdisable\n"}, unknown, "disabled"},
 		"on a lost node":    {said{"h_storage": pbs + "\tnodes pve9\n"}, unknown, "no node with this storage is reachable"},
 		"a second storage":  {said{"h_storage": pbs + "\nnfs: nas\n\tcontent backup\n"}, 26, "^cannot list the backups on nas"},
-		"an open recovery":  {said{"u_recovery": `{"since":86400}`}, 26, "^a recovery is unfinished since 1970-01-02 00:00 UTC: the recovered guests are not backed up$"},
+		"an open recovery":  {said{"u_recovery": `{"since":86400}`}, 26, "^a recovery is unfinished, started 1970-01-02 00:00 UTC: the recovered guests are not backed up$"},
 		"a job during it":   {said{"u_recovery": `{"guests":[100]}`}, 26, "may prune their old backups$"},
 		"an empty record":   {said{"u_recovery": ""}, 26, "^a recovery is unfinished: "},
 		"disks left out": {said{"u_guest_lines": conf + strings.Join([]string{

@@ -84,7 +84,7 @@ func TestUpkeepFindings(t *testing.T) {
 		{"u_subscription", subscription("active", "2027-06-01", 21), "not been checked"},
 		{"u_subscription", subscription("active", "2027-06-01", 21) + `"signature":"`, ""},
 		{"u_subscription", "rc1|present\nbase64: invalid input", "cannot read /etc/subscription"},
-		{"u_jobs", "vzdump: j\n\tall 1\n\tenabled 0\n", "any enabled backup job: 100"},
+		{"u_jobs", "vzdump: j\n\tall 1\n\tenabled 0\n", "without an enabled backup job: 100"},
 	} {
 		found := upkeep(t, map[string]string{c.read: c.answer}, nil).Findings
 		if c.want == "" {

@@ -218,20 +218,20 @@ func TestProblems(t *testing.T) {
 	bridge := func(names ...string) Declared { return Declared{Name: "vmbr1", Kind: Bridge, Ports: &names} }
 	nic2 := func(f Family) Declared { return Declared{Name: "nic2", Kind: NIC, V4: f} }
 	for want, declared := range map[string][]Declared{
-		"":                                       {bridge("enp2s0", "nic0.7"), {Name: "nic2", Kind: NIC, MTU: 9000}},
-		"there is no interface nic9":             {bridge("nic9.20")},
-		"nic0 is a port of both vmbr0 and vmbr1": {bridge("nic0")},
-		"enp2s0 is a port of both vmbr1 and bond0":                            {bridge("nic2"), {Name: "bond0", Kind: Bond, Ports: ports("enp2s0")}},
-		"nic1 has an address and is a port of vmbr1":                          {bridge("nic1")},
-		"vmbr1 stands on itself":                                              {bridge("vmbr1.5")},
-		"vmbr0.5 has MTU 9000, and vmbr0 only 1500":                           {{Name: "vmbr0.5", Kind: VLAN, MTU: 9000}},
-		"both vmbr0 and nic2 have a gateway":                                  {nic2(via("10.0.7.5/24", "10.0.7.1"))},
-		"both nic1 and nic2 have the address 10.0.1.5":                        {nic2(at("10.0.1.5/24"))},
-		"10.0.7.0/24 of nic2 is the network's own or its broadcast address":   {nic2(at("10.0.7.0/24"))},
-		"10.0.7.255/24 of nic2 is the network's own or its broadcast address": {nic2(at("10.0.7.255/24"))},
-		"the gateway 192.0.2.1 is not another host in a network of vmbr0":     {{Name: "vmbr0", Kind: Bridge, V4: at("10.0.7.5/24")}},
-		"vmbr0 is removed; running guests use it: 100":                        {{Name: "vmbr0", Kind: Bridge, Absent: true}},
-		"vmbr0 loses its last port; running guests use it: 100":               {{Name: "vmbr0", Kind: Bridge, Ports: ports()}},
+		"":                           {bridge("enp2s0", "nic0.7"), {Name: "nic2", Kind: NIC, MTU: 9000}},
+		"there is no interface nic9": {bridge("nic9.20")},
+		"nic0 would be a port of both vmbr0 and vmbr1":                          {bridge("nic0")},
+		"enp2s0 would be a port of both vmbr1 and bond0":                        {bridge("nic2"), {Name: "bond0", Kind: Bond, Ports: ports("enp2s0")}},
+		"nic1 would have an address and also be a port of vmbr1":                {bridge("nic1")},
+		"vmbr1 would depend on itself":                                          {bridge("vmbr1.5")},
+		"vmbr0.5 would have MTU 9000, but the MTU of vmbr0 is only 1500":        {{Name: "vmbr0.5", Kind: VLAN, MTU: 9000}},
+		"both vmbr0 and nic2 would have a gateway":                              {nic2(via("10.0.7.5/24", "10.0.7.1"))},
+		"both nic1 and nic2 would have the address 10.0.1.5":                    {nic2(at("10.0.1.5/24"))},
+		"10.0.7.0/24 of nic2 is the network address or the broadcast address":   {nic2(at("10.0.7.0/24"))},
+		"10.0.7.255/24 of nic2 is the network address or the broadcast address": {nic2(at("10.0.7.255/24"))},
+		"the gateway 192.0.2.1 is not another host in a network of vmbr0":       {{Name: "vmbr0", Kind: Bridge, V4: at("10.0.7.5/24")}},
+		"vmbr0 would be removed; running guests use it: 100":                    {{Name: "vmbr0", Kind: Bridge, Absent: true}},
+		"vmbr0 would lose its last port; running guests use it: 100":            {{Name: "vmbr0", Kind: Bridge, Ports: ports()}},
 	} {
 		var saw []string
 		for _, p := range changeOf(t, declared...).Problems() {

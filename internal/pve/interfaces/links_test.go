@@ -32,7 +32,7 @@ func TestDeclaredValuesAreComparedWithTheKernel(t *testing.T) {
 		{"", "", "1,20-24 10 25-30", "vmbr1", 1, ""},
 		{"", "", all, "vmbr1", 5, ""},
 		{"", "", "10 20-25", "vmbr1", 1, "vmbr1 still carries the VLANs 26-30 on bond0"},
-		{"", "", "10-11 20-32 4094", "vmbr1", 1, "vmbr1 lacks the VLANs 11, 31-32, 4094 on bond0"},
+		{"", "", "10-11 20-32 4094", "vmbr1", 1, "vmbr1 is missing the VLANs 11, 31-32, 4094 on bond0"},
 		{"bridge-vids " + all, "", "2-4094", "vmbr1", 1, ""},
 		{"", "", all, "bond0", 1, "vlan20 is the VLAN 20 on vmbr1 instead of 20 on bond0"},
 		{backup, `"mode":"active-backup","primary":"nic2"`, all, "vmbr1", 1, ""},

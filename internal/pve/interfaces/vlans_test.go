@@ -41,7 +41,7 @@ func TestGuestsThatChangeTheirVLANAreNamed(t *testing.T) {
 		change.Links = Links{{Name: "tap103i1", Master: "vmbr7"}}
 		p, refused := change.guestProblem(bridge)
 		if assert.Equal(t, c.want != "", refused, "%+v", c) && refused {
-			assert.Equal(t, "vmbr7 moves from "+c.want+"; running guests use it: 103", p.Saw)
+			assert.Equal(t, "vmbr7 would move from "+c.want+"; running guests use it: 103", p.Saw)
 			assert.Equal(t, "guests:vmbr7", p.Allow)
 		}
 	}

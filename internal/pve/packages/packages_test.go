@@ -46,7 +46,7 @@ func TestSimulations(t *testing.T) {
 		},
 		"cut off":              {head + "The following packages will be upgraded:\n  libc6\n", Simulation{}, "did not print a summary of its changes"},
 		"cut off in the lines": {"2 upgraded, 0 newly installed, 0 to remove and 0 not upgraded.\nInst a [1] (2 x [all])\n", Simulation{}, "counts 2 packages to install and 0 to remove, but lists 1 and 0"},
-		"an error":             {"E: Unable to correct problems, you have held broken packages.\n", Simulation{}, "did not say"},
+		"an error":             {"E: Unable to correct problems, you have held broken packages.\n", Simulation{}, "did not print a summary"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			got, err := ParseSimulation(c.text)
@@ -269,7 +269,7 @@ func TestWhatCannotBeReadIsNoGoodNews(t *testing.T) {
 	require.Equal(t, "a : Depends: b but it is not installable; Unable to correct problems, you have held broken packages.", s.Unknown)
 	s, err = Parse(answers(map[string]frame.Answer{"simulation": bad}))
 	require.NoError(t, err)
-	require.Contains(t, s.Unknown, "did not end in time")
+	require.Contains(t, s.Unknown, "timed out")
 	s, err = Parse(answers(map[string]frame.Answer{"audit": {Text: []byte("The following packages are only half configured, probably\n x y\n"), RC: 1}}))
 	require.NoError(t, err)
 	require.Equal(t, []Broken{{"x", "half-configured"}}, s.Unfinished)

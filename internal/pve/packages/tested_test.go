@@ -71,8 +71,8 @@ func TestTestedVersionsOnAnUnlikeHost(t *testing.T) {
 		"Debian is the same": {
 			host: onEnterprise("libc6 glibc 1 2"), tested: Pins{"libc6": "3"}, repositories: other, want: Pins{"libc6": "3"},
 		},
-		"an older release": {host: node, tested: manager("8.4"), want: manager("9.3"), note: "another release"},
-		"a newer release":  {host: node, tested: manager("10.0"), want: manager("9.3"), note: "another release"},
+		"an older release": {host: node, tested: manager("8.4"), want: manager("9.3"), note: "a different release"},
+		"a newer release":  {host: node, tested: manager("10.0"), want: manager("9.3"), note: "a different release"},
 		"a major upgrade": {
 			host: onEnterprise("pve-manager pve-manager 8.4 9.3"), tested: manager("9.2"), want: manager("9.2"),
 		},

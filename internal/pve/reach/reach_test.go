@@ -61,8 +61,8 @@ func TestSignsOfLife(t *testing.T) {
 			name: "off", out: dropped + links + knet{}.at("after") + "0 port 22 1 bash: connect: No route to host\n0 neighbour 10.0.1.2 dev eth1 FAILED\n",
 			silence: "no response to ping, TCP or ARP",
 		},
-		{name: "routed", out: dropped + "0 port 22 124\n0 neighbour\n", silence: "ARP cannot tell"},
-		{name: "static entry", out: dropped + "0 neighbour 10.0.1.2 dev eth1 lladdr 52:54:00:00:00:01 PERMANENT\n", silence: "ARP cannot tell"},
+		{name: "routed", out: dropped + "0 port 22 124\n0 neighbour\n", silence: "ARP gave no clear result"},
+		{name: "static entry", out: dropped + "0 neighbour 10.0.1.2 dev eth1 lladdr 52:54:00:00:00:01 PERMANENT\n", silence: "ARP gave no clear result"},
 		{name: "no route", out: "0 ping ping: connect: Network is unreachable\n", silence: `nothing could be sent: "ping: connect: Network is unreachable"`},
 		{name: "no output", silence: "nothing could be sent"},
 	} {

@@ -21,8 +21,8 @@ func TestWhatBecomesOfAGuest(t *testing.T) {
 		stops    bool
 	}{
 		"a machine moves live":                  {nil, Policies{}, Moves, guest.Live, Migrate, "the most free memory; 56 GiB of memory remains free", "", false},
-		"one that does not run stays":           {stopped, Policies{}, Stays, "", "", "it does not run", "", false},
-		"a template stays":                      {template, Policies{}, Stays, "", "", "templates are not migrated", "", false},
+		"one that does not run stays":           {stopped, Policies{}, Stays, "", "", "the guest is not running", "", false},
+		"templates are not migrated":            {template, Policies{}, Stays, "", "", "templates are not migrated", "", false},
 		"a device blocks":                       {device, Policies{}, Blocked, "", Refuse, "it uses local devices: hostpci0", guest.LocalDevice, false},
 		"local disks block":                     {local, Policies{}, Blocked, "", Refuse, "local-zfs:vm-100-disk-0 (100 GiB) is on the local storage local-zfs", guest.LocalDisk, false},
 		"a container blocks":                    {container, Policies{}, Blocked, "", Refuse, "it is a running container: containers cannot be migrated live", guest.NeedsRestart, false},
@@ -39,7 +39,7 @@ func TestWhatBecomesOfAGuest(t *testing.T) {
 		"said of a tag":                         {tagged("batch"), Policies{Tags: map[string]Policy{"batch": Shutdown}}, StopsIt, "", Shutdown, "its policy is shutdown", "", true},
 		"the guest counts before its tags":      {tagged("batch"), Policies{Tags: map[string]Policy{"batch": Shutdown}, Guests: map[int]Policy{100: Migrate}}, Moves, guest.Live, Migrate, "the most free memory; 56 GiB of memory remains free", "", false},
 		"of tags, the first in the alphabet":    {tagged("z", "a"), Policies{Tags: map[string]Policy{"z": Refuse, "a": Shutdown}}, StopsIt, "", Shutdown, "its policy is shutdown", "", true},
-		"one that is stopped by policy and off": {func(g *guest.Guest) { g.Status = "stopped" }, Policies{Guests: map[int]Policy{100: Shutdown}}, Stays, "", "", "it does not run", "", false},
+		"one that is stopped by policy and off": {func(g *guest.Guest) { g.Status = "stopped" }, Policies{Guests: map[int]Policy{100: Shutdown}}, Stays, "", "", "the guest is not running", "", false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld("pve1", "pve2")

@@ -97,7 +97,7 @@ func TestWhatIsOutAlreadyCounts(t *testing.T) {
 	w.s.Site.HA.Manager.Maintenance = []string{"pve4"}
 	w.node("pve4").Idle = "nothing to do"
 	p := w.prove()
-	require.Len(t, p.Blocks, 4, "one metadata server for each file system node")
+	require.Len(t, p.Blocks, 4, "one for each node")
 	require.Equal(t, "pve2: pve4 is already offline or in maintenance, outside this run", p.Blocks[0].String())
 	require.Equal(t, AwayGate, p.Blocks[0].Gate)
 	require.Equal(t, 3, p.Rounds[0].Votes.Left, "it may go down at any time")
@@ -134,7 +134,7 @@ func TestWhatIsNotKnownBlocks(t *testing.T) {
 		saw = append(saw, b.String())
 	}
 	require.Equal(t, []string{
-		"pve9: pve9 is not a node of the cluster", "the read of storages failed: no answer within its time limit", "the cluster is not quorate as pve1 sees it",
+		"pve9: pve9 is not a node of the cluster", "cannot read storages: no answer within its time limit", "the cluster is not quorate according to pve1",
 	}, saw)
 }
 

@@ -38,16 +38,16 @@ func TestTheHAManagersChoiceIsForetold(t *testing.T) {
 		"the static scheduler of an older master weighs only HA guests": {func(w *world) {
 			w.guest(101, "pve2", 50*gib).guest(102, "pve3", 40*gib).managed(102).guest(103, "pve4", 45*gib)
 			w.s.Scheduler, w.s.Site.Nodes["pve1"].HAManager, w.s.Site.Nodes["pve2"].HAManager = "static", "5.1.1", "5.2.0"
-		}, "pve2", "the least loaded node, according to the static scheduler weighs it; the HA manager decides"},
+		}, "pve2", "the least loaded node, according to the static scheduler; the HA manager decides"},
 		"the static scheduler weighs all guests since 5.1.2": {func(w *world) {
 			w.guest(101, "pve2", 50*gib).guest(102, "pve3", 40*gib).managed(102).guest(103, "pve4", 45*gib)
 			w.s.Scheduler, w.s.Site.Nodes["pve1"].HAManager = "static", "5.1.2"
-		}, "pve3", "the least loaded node, according to the static scheduler weighs it; the HA manager decides"},
+		}, "pve3", "the least loaded node, according to the static scheduler; the HA manager decides"},
 		"the dynamic scheduler weighs what is measured": {func(w *world) {
 			w.guest(101, "pve4", 50*gib).managed(101)
 			busy := ha.Usage{Max: ha.Load{CPUs: 8}, Used: ha.Load{CPUs: 7}}
 			w.s.Scheduler, w.s.Site.HA.NodeUsage = "dynamic", map[string]ha.Usage{"pve2": busy, "pve3": busy, "pve4": {Max: busy.Max}}
-		}, "pve4", "the least loaded node, according to the dynamic scheduler weighs it; the HA manager decides"},
+		}, "pve4", "the least loaded node, according to the dynamic scheduler; the HA manager decides"},
 		"off the nodes of a negative affinity": {func(w *world) {
 			w.s.Site.HA.Rules = ha.ParseRules([]byte("node-affinity: off\n\taffinity negative\n\tnodes pve2,pve3\n\tresources vm:100\n"))
 		}, "pve4", "among the nodes in its affinity rule with priority 0; the HA manager decides"},
@@ -96,7 +96,7 @@ func TestTheHAManagersChoiceIsForetold(t *testing.T) {
 		"apart from services on every node": {func(w *world) {
 			w.guest(101, "pve2", gib).guest(102, "pve3", gib).guest(103, "pve4", gib)
 			w.managed(101).managed(102).managed(103).rule(between(ha.Negative, "vm:100", "vm:101", "vm:102", "vm:103"))
-		}, "", "the HA manager has no target for the guest: every remaining node runs a service that it has a negative affinity with; the guest would stay on the node"},
+		}, "", "the HA manager has no target for the guest: negative affinity rules exclude all remaining nodes; the guest would stay on the node"},
 		"without room there": {func(w *world) {
 			w.guest(101, "pve2", 60*gib)
 		}, "", "it needs 8 GiB of memory, and the HA manager would migrate it to pve2: only 4 GiB free"},
@@ -231,7 +231,7 @@ func TestWhatTheHAManagerDoesAlreadyIsWaitedFor(t *testing.T) {
 	plans := Targets(w.s, "pve1", nil)
 	require.Equal(t, "pve3", plans[0].To)
 	require.Equal(t, "it is already migrating there; the HA manager decides", plans[0].Why)
-	require.Equal(t, []string{"it is currently locked (migrate): the run will wait until the lock is released", "an HA operation is in progress (migrate): the run will wait until the lock is released"}, plans[0].Notes)
+	require.Equal(t, []string{"it is currently locked (migrate): the run will wait until the lock is released", "an HA operation is in progress (migrate): the run will wait until it finishes"}, plans[0].Notes)
 	require.Equal(t, "pve2", plans[1].To)
 
 	w.s.Site.Guests[1].Managed.Service.State = "request_stop"

@@ -66,7 +66,7 @@ func TestWhoCannotComeHomeIsTold(t *testing.T) {
 	p = w.prove()
 	s, _ = p.Step("pve1")
 	require.Equal(t, []Fate{Moves, Stays}, []Fate{s.Home[0].Fate, s.Home[1].Fate})
-	require.Equal(t, "it cannot return: pve1 is 16 GiB more free memory", s.Home[1].Why)
+	require.Equal(t, "it cannot return: pve1 needs 16 GiB more free memory", s.Home[1].Why)
 	require.Equal(t, []string{"the memory of pve1 is overcommitted by 16 GiB, counting its running guests and the reserve"}, p.Warnings)
 }
 
@@ -110,5 +110,5 @@ func TestNodesThatTheRunIsThroughWithTakeGuestsFirst(t *testing.T) {
 	w.node("pve2").Canary = true
 	g := plan(t, w.prove(), "pve2", 100)
 	require.Equal(t, "pve1", g.To)
-	require.Contains(t, g.Why, "upgraded already")
+	require.Contains(t, g.Why, "already upgraded")
 }

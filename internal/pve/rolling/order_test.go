@@ -132,7 +132,7 @@ func TestWherePxrunItselfRuns(t *testing.T) {
 
 	w = newWorld("pve1", "pve2", "pve3")
 	w.guest(100, "pve1", 8*gib).s.Own.Guest = 100
-	require.Empty(t, w.prove().Blocks, "a guest that migrates live takes pxrun along")
+	require.Empty(t, w.prove().Blocks, "a guest that moves live takes pxrun along")
 	w.s.Policies.Guests = map[int]Policy{100: Shutdown}
 	p = w.prove()
 	require.Len(t, p.Blocks, 1)

@@ -23,7 +23,7 @@ func TestTargetsAreNodesThatCanTakeTheGuest(t *testing.T) {
 		"failed before":        {nil, func(w *world) { w.s.Failed = []string{"pve2"} }, "pve3", "pve2: failed, and its state is not known"},
 		"no bridge":            {nil, func(w *world) { w.s.Site.Nodes["pve2"].Interfaces = nil }, "pve3", "pve2: has no bridge vmbr0"},
 		"older": {nil, func(w *world) { w.s.Site.Nodes["pve2"].QEMU = "9.2.0-7" }, "pve3",
-			"pve2: runs an older version than pve1: QEMU 9.2.0-7 and 10.0.2-4, pve-manager 9.0.11 and 9.0.11"},
+			"pve2: runs an older version than pve1: QEMU 9.2.0-7 vs. 10.0.2-4, pve-manager 9.0.11 vs. 9.0.11"},
 		"newer":       {nil, func(w *world) { w.s.Site.Nodes["pve2"].QEMU = "10.1.2-1" }, "pve2", ""},
 		"no storage":  {nil, func(w *world) { w.s.Site.Storages[0].Values["nodes"] = "pve1,pve3" }, "pve3", "pve2: storage san of san:100/vm-100-disk-0.raw is not available on pve2"},
 		"replicated":  {replicatedTo("pve3"), func(*world) {}, "pve3", ""},
@@ -32,11 +32,11 @@ func TestTargetsAreNodesThatCanTakeTheGuest(t *testing.T) {
 			w.s.Preconditions = map[int]guest.Preconditions{100: {Not: map[string][]guest.Obstacle{
 				"pve2": {{Saw: "an HA rule with vm:101 excludes that node (resource-affinity)"}},
 			}}}
-		}, "pve3", "Proxmox VE rejects the target pve2: vm:101 keeps it away by a rule (resource-affinity)"},
+		}, "pve3", "Proxmox VE rejects the target pve2: an HA rule with vm:101 excludes that node (resource-affinity)"},
 		"room on the storage": {local, func(w *world) {
 			w.s.Policies.Default = MigrateWithDisks
 			w.s.Space = map[string]map[string]int64{"pve2": {"local-zfs": 60 * gib}, "pve3": {"local-zfs": 200 * gib}}
-		}, "pve3", "storage local-zfs of pve2 is 40 GiB more free space for the disks"},
+		}, "pve3", "storage local-zfs of pve2 needs 40 GiB more free space for the disks"},
 		"ARC of ZFS":     {nil, func(w *world) { w.node("pve2").ReserveBytes = 58 * gib }, "pve3", "pve2: only 6 GiB free"},
 		"memory of OSDs": {nil, func(w *world) { w.s.Site.Nodes["pve2"].Kept = 60 * gib }, "pve3", "pve2: only 4 GiB free"},
 		"reserve":        {nil, func(w *world) { w.s.Site.Nodes["pve2"].Memory = 15 * gib; w.s.Reserve.Bytes = 8 * gib }, "pve3", "pve2: only 7 GiB free"},
@@ -177,7 +177,7 @@ func TestPreconditionsHoldForTheWholeRun(t *testing.T) {
 	w.s.Preconditions[100] = guest.Preconditions{Refused: "VM is locked (backup)"}
 	require.Equal(t, Blocked, plan(t, w.prove(), "pve1", 100).Fate)
 	w.s.Site.Guests[0].Lock = "backup"
-	require.Equal(t, Moves, plan(t, w.prove(), "pve1", 100).Fate, "the run is drained")
+	require.Equal(t, Moves, plan(t, w.prove(), "pve1", 100).Fate, "the run waits for that")
 }
 
 func TestGuestsArePackedWhenALaterNodeWouldFindNoRoom(t *testing.T) {

@@ -208,7 +208,7 @@ func (r *replay) round(t *rapid.T, round Round, away []string, number int, block
 		require.GreaterOrEqual(t, r.left(g.To), int64(0), "%s takes %s", g.To, g.Guest)
 	}
 	for _, h := range round.Headroom {
-		require.Equal(t, r.left(h.Node), h.Bytes, "for remaining temporary changes on %s", h.Node)
+		require.Equal(t, r.left(h.Node), h.Bytes, "what is left on %s", h.Node)
 	}
 	r.apart(t, moved)
 	r.through(round.Nodes)

@@ -29,20 +29,20 @@ func TestNodesGoTogetherOnlyIfAllBearsIt(t *testing.T) {
 		want    [][]string
 		why     string // of the first round
 	}{
-		"one at a time": {3, func(*world) {}, [][]string{{"pve1"}, {"pve2"}, {"pve3"}}, "no more than 1 at once"},
-		"two of five":   {5, func(w *world) { w.s.Max.Count = 2 }, [][]string{{"pve1", "pve2"}, {"pve3", "pve4"}, {"pve5"}}, "no more than 2 at once"},
+		"one at a time": {3, func(*world) {}, [][]string{{"pve1"}, {"pve2"}, {"pve3"}}, "the batch size is limited to 1"},
+		"two of five":   {5, func(w *world) { w.s.Max.Count = 2 }, [][]string{{"pve1", "pve2"}, {"pve3", "pve4"}, {"pve5"}}, "the batch size is limited to 2"},
 		"votes": {4, func(w *world) { w.s.Max.Count = 2 }, [][]string{{"pve1"}, {"pve2"}, {"pve3"}, {"pve4"}},
 			"without pve1, pve4, only 2 of 4 votes would be left, 1 short"},
-		"a QDevice helps": {4, func(w *world) { w.s.Max.Count = 2; w.s.Ballot.Device, w.s.Ballot.DeviceOnline = 1, true }, [][]string{{"pve1", "pve2"}, {"pve3", "pve4"}}, "no more than 2 at once"},
-		"a share":         {10, func(w *world) { w.s.Max.Percent = 25 }, [][]string{{"pve1", "pve10"}, {"pve2", "pve3"}, {"pve4", "pve5"}, {"pve6", "pve7"}, {"pve8", "pve9"}}, "no more than 2 at once"},
-		"a small share":   {3, func(w *world) { w.s.Max.Percent = 20 }, [][]string{{"pve1"}, {"pve2"}, {"pve3"}}, "no more than 1 at once"},
+		"a QDevice helps": {4, func(w *world) { w.s.Max.Count = 2; w.s.Ballot.Device, w.s.Ballot.DeviceOnline = 1, true }, [][]string{{"pve1", "pve2"}, {"pve3", "pve4"}}, "the batch size is limited to 2"},
+		"a share":         {10, func(w *world) { w.s.Max.Percent = 25 }, [][]string{{"pve1", "pve10"}, {"pve2", "pve3"}, {"pve4", "pve5"}, {"pve6", "pve7"}, {"pve8", "pve9"}}, "the batch size is limited to 2"},
+		"a small share":   {3, func(w *world) { w.s.Max.Percent = 20 }, [][]string{{"pve1"}, {"pve2"}, {"pve3"}}, "the batch size is limited to 1"},
 		"one of each site": {5, func(w *world) {
 			w.s.Max = Limit{Count: 1, PerSite: true}
 			w.node("pve3").Site, w.node("pve4").Site = "b", "b"
-		}, [][]string{{"pve1", "pve3"}, {"pve2", "pve4"}, {"pve5"}}, `no more than 1 of site "" at once`},
-		"the first nodes go one at a time": {5, func(w *world) { w.s.Max.Count = 2; w.s.Canary = 1 }, [][]string{{"pve1"}, {"pve2", "pve3"}, {"pve4", "pve5"}}, "the first nodes are processed one at a time"},
-		"canaries by name":                 {5, func(w *world) { w.s.Max.Count = 2; w.node("pve4").Canary = true }, [][]string{{"pve4"}, {"pve1", "pve2"}, {"pve3", "pve5"}}, ""},
-		"the master not with":              {5, func(w *world) { w.s.Max.Count = 2; w.guest(100, "pve5", gib).managed(100) }, [][]string{{"pve2", "pve3"}, {"pve4", "pve5"}, {"pve1"}}, "no more than 2 at once"},
+		}, [][]string{{"pve1", "pve3"}, {"pve2", "pve4"}, {"pve5"}}, `the batch size is limited to 1 for site ""`},
+		"the first nodes are processed one at a time": {5, func(w *world) { w.s.Max.Count = 2; w.s.Canary = 1 }, [][]string{{"pve1"}, {"pve2", "pve3"}, {"pve4", "pve5"}}, "the first nodes are processed one at a time"},
+		"canaries by name":                            {5, func(w *world) { w.s.Max.Count = 2; w.node("pve4").Canary = true }, [][]string{{"pve4"}, {"pve1", "pve2"}, {"pve3", "pve5"}}, ""},
+		"the master not with":                         {5, func(w *world) { w.s.Max.Count = 2; w.guest(100, "pve5", gib).managed(100) }, [][]string{{"pve2", "pve3"}, {"pve4", "pve5"}, {"pve1"}}, "the batch size is limited to 2"},
 		"Ceph was not asked about two": {5, func(w *world) {
 			w.s.Max.Count = 2
 			w.s.Ceph = &Ceph{Monitors: []string{"pve3", "pve4", "pve5"}, Quorum: []string{"pve3", "pve4", "pve5"}, OSDs: map[string][]int{"pve1": {0}, "pve2": {1}}}
@@ -55,7 +55,7 @@ func TestNodesGoTogetherOnlyIfAllBearsIt(t *testing.T) {
 			w.s.Ceph = &Ceph{OSDs: map[string][]int{"pve1": {0}, "pve2": {1}, "pve3": {2}}, Stop: []StopAnswer{
 				{[]string{"pve1", "pve2"}, false, "unsafe to stop osd(s)"}, {[]string{"pve1", "pve3"}, true, ""}, {[]string{"pve2"}, true, ""},
 			}}
-		}, [][]string{{"pve1", "pve3"}, {"pve2", "pve4"}, {"pve5"}}, "no more than 2 at once"},
+		}, [][]string{{"pve1", "pve3"}, {"pve2", "pve4"}, {"pve5"}}, "the batch size is limited to 2"},
 		"memory": {5, func(w *world) {
 			w.s.Max.Count = 2
 			w.guest(100, "pve1", 40*gib).guest(101, "pve2", 40*gib).guest(103, "pve4", 30*gib).guest(104, "pve5", 30*gib)
@@ -66,7 +66,7 @@ func TestNodesGoTogetherOnlyIfAllBearsIt(t *testing.T) {
 		"guests that can go nowhere keep no others": {5, func(w *world) {
 			w.s.Max.Count = 2
 			w.guest(100, "pve1", gib, device).guest(101, "pve2", gib)
-		}, [][]string{{"pve3", "pve4"}, {"pve5", "pve1"}, {"pve2"}}, "no more than 2 at once"},
+		}, [][]string{{"pve3", "pve4"}, {"pve5", "pve1"}, {"pve2"}}, "the batch size is limited to 2"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(nodes(tt.nodes)...)

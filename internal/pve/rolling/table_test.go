@@ -33,30 +33,30 @@ func TestTablesThatAPersonCanRead(t *testing.T) {
 	require.Equal(t, `Blocking problems
 block: pve2 | vm 102 (g102) | local-zfs:vm-102-disk-0 (100 GiB) is on the local storage local-zfs | permission to copy the disk over the network | qm config 102 | - | guests = { "102" = "migrate_with_disks" }, which copies the disks over the network, or guests = { "102" = "shutdown" }
 
-The run
+Node order
 1 | pve3 | 20 packages, reboot: a new kernel | 1 + 1 back | 45 s | 0 | 24 GiB on pve1 | 2 (2 needed) | - | 7 min | this order minimizes the guest memory that migrates twice (2 guests)
 block: 2 | pve2 | 20 packages, reboot: a new kernel | 1 + 1 back | 27 s | 0 | 22 GiB on pve1 | 2 (2 needed) | - | 7 min | its guests fit on finished nodes
 warn: 3 | pve1 | 20 packages, reboot: a new kernel | 2 + 2 back | 5 min | 2 | 28 GiB on pve3 | 2 (2 needed) | - | 16 min | late: it is the HA master
 
 Guests of pve3 (stopped guests that stay on the node: 1)
 vm 103 (g103) | 4 GiB | migrates live | pve2 | 45 s | the most free memory; 50 GiB of memory remains free
-vm 103 (g103) | 4 GiB | returns from pve2: migrates live | pve3 | 45 s | it returns
+vm 103 (g103) | 4 GiB | returns from pve2: migrates live | pve3 | 45 s | returns to its original node
 
 Guests of pve2
-block: vm 102 (g102) | 8 GiB | cannot move | - | - | local-zfs:vm-102-disk-0 (100 GiB) is on the local storage local-zfs
+block: vm 102 (g102) | 8 GiB | cannot migrate | - | - | local-zfs:vm-102-disk-0 (100 GiB) is on the local storage local-zfs
 vm 105 (g105) | 2 GiB | migrates live (HA) | pve1 | 27 s | the node with the fewest HA services; the HA manager decides
 vm 105 (g105) | 2 GiB | returns from pve1: migrates live (HA) | pve2 | 27 s | the HA manager migrates it back
 
 Guests of pve1
 vm 100 (g100) | 32 GiB | migrates live | pve3 | 5 min | the target is already upgraded; 28 GiB of memory remains free
 warn: ct 101 (g101) | 8 GiB | is shut down, migrated and started | pve2 | 28 s | the target is already upgraded; 46 GiB of memory remains free
-vm 100 (g100) | 32 GiB | returns from pve3: migrates live | pve1 | 5 min | it returns
-warn: ct 101 (g101) | 8 GiB | returns from pve2: is shut down, migrated and started | pve1 | 28 s | it returns
+vm 100 (g100) | 32 GiB | returns from pve3: migrates live | pve1 | 5 min | returns to its original node
+warn: ct 101 (g101) | 8 GiB | returns from pve2: is shut down, migrated and started | pve1 | 28 s | returns to its original node
 
 Guests that stop
 warn: ct 101 (g101) | pve1 | is shut down, migrated and started | 28 s | restart_container | the target is already upgraded; 46 GiB of memory remains free
-warn: ct 101 (g101) | pve1 | is shut down, migrated and started | 28 s | restart_container | it returns`, strings.Join(got, "\n\n"))
-	require.Equal(t, []string{"3 nodes in 3 rounds, about 30 min: 8 migrations and 2 guest shutdowns.", "The run is blocked."}, p.Summary())
+warn: ct 101 (g101) | pve1 | is shut down, migrated and started | 28 s | restart_container | returns to its original node`, strings.Join(got, "\n\n"))
+	require.Equal(t, []string{"3 nodes in 3 batches, about 30 min: 8 migrations and 2 guest shutdowns.", "The run is blocked."}, p.Summary())
 }
 
 func TestTheSummaryOfNothing(t *testing.T) {

@@ -14,36 +14,36 @@ import (
 func TestTheFirstNodeIsProvedWithGuests(t *testing.T) {
 	t.Parallel()
 	both := func(w *world, node string) *world { return w.guest(100, node, 4*gib).guest(101, node, gib, container) }
-	const runsBoth = "a runs vm 100 (g100) and ct 101 (g101) for 10m before "
+	const runsBoth = "vm 100 (g100) and ct 101 (g101) must run on the upgraded a for 10m before "
 	for name, c := range map[string]struct {
 		build func(*world)
 		says  string
 		wait  float64
 	}{
 		"the node with both kinds goes second": {
-			func(w *world) { both(w, "c").guest(102, "b", gib) }, runsBoth + "c changes; c waits", 600,
+			func(w *world) { both(w, "c").guest(102, "b", gib) }, runsBoth + "c is upgraded. The test starts after c is drained", 600,
 		},
 		"also if it is the HA master": {func(w *world) {
 			both(w, "c").guest(102, "b", gib).managed(102).s.Site.HA.Manager.Master = "c"
-		}, runsBoth + "c changes", 600},
+		}, runsBoth + "c is upgraded", 600},
 		"its own guests come back by way of the second": {
 			func(w *world) { both(w, "a").node("a").Canary = true }, runsBoth, 600,
 		},
 		"guests that come home need no further wait": {func(w *world) {
 			both(w, "a").node("a").Canary = true
 			w.s.Return = ReturnMoved
-		}, runsBoth + "b changes.", 0},
+		}, runsBoth + "b is upgraded.", 0},
 		"an idle node with more memory does not draw them all": {func(w *world) {
 			both(w, "b").node("c").Idle = "nothing to do"
 			w.s.Site.Nodes["c"].Memory = 512 * gib
-		}, runsBoth + "b changes", 600},
+		}, runsBoth + "b is upgraded", 600},
 		"a finished node has served a part": {func(w *world) {
 			w.guest(100, "a", gib).guest(102, "b", gib).s.Done = []string{"a"}
 			w.s.Soak = &Soak{Seconds: 600, First: "a", Ran: []Witness{{"vm 100", guest.VM, 400}}}
-		}, "a runs vm 100 for 10m before ", 200},
+		}, "vm 100 must run on the upgraded a for 10m before ", 200},
 		"no further migration": {
 			func(w *world) { w.guest(100, "b", gib).guest(101, "c", 2*gib, container) },
-			"Canary: a is not tested with a container before b is upgraded: none leaves b", 600,
+			"Canary: a is not tested with a container before b is upgraded: no such guest migrates from b", 600,
 		},
 		"canaries keep their places": {func(w *world) {
 			both(w, "c")
@@ -52,7 +52,7 @@ func TestTheFirstNodeIsProvedWithGuests(t *testing.T) {
 		"the HA manager decides otherwise": {func(w *world) {
 			w.guest(100, "b", gib).managed(100, func(r *ha.Resource) { r.Failback = false }).node("c").Canary = true
 			w.node("a").Idle = "nothing to do"
-		}, "c is not proved with a VM before b changes: the HA manager puts vm 100 (g100) on a", 0},
+		}, "c is not tested with a VM before b is upgraded: the HA manager puts vm 100 (g100) on a", 0},
 		"no guests": {func(*world) {}, "Canary: a is not tested with guests before b is upgraded, because no guest migrates", 0},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -63,12 +63,12 @@ func TestCompareStorages(t *testing.T) {
 
 func TestStorages(t *testing.T) {
 	all := ParseStorages([]byte("NFS: nas\n\tserver 192.0.2.9\n"))
-	require.Equal(t, "local", all[0].ID, "it is there even if the file does not have the device")
+	require.Equal(t, "local", all[0].ID, "it is there even if the file does not have it")
 	require.Equal(t, []string{"images"}, Content(all[1]), "that of its type")
 	require.True(t, Shared(all[1]))
 	nas, _ := config.FindSection(ParseStorages([]byte(storageCfg)), "nas")
 	require.Equal(t, []string{"pve1", "pve2"}, NodesOf(nas, []string{"pve1", "pve2", "pve3"}))
-	for id, want := range map[string]string{"a": "shorter", "9x": "a letter first", "a b": "a letter first", "n-": "a letter first", "nas-1": ""} {
+	for id, want := range map[string]string{"a": "shorter", "9x": "must start with a letter", "a b": "must start with a letter", "n-": "must start with a letter", "nas-1": ""} {
 		if err := CheckID(id); want == "" {
 			require.NoError(t, err)
 		} else {
@@ -181,7 +181,7 @@ func TestParseSite(t *testing.T) {
 	require.Equal(t, int64(1732291300), s.Now.Unix())
 	require.Empty(t, s.Missing("storages", "guests"))
 	s = Parse("pve1", frame.Stored(frame.Answer{Text: []byte("@@n begin\n@@n storages\n\n@@n rc 124\n@@n jobs\ncat: /etc/pve/jobs.cfg: No such file or directory\n@@n rc 1\n@@n end\n")}))
-	require.Equal(t, "reading storages failed: no answer within its time limit", s.Missing("jobs", "storages"))
+	require.Equal(t, "reading storages failed: no response within the time limit", s.Missing("jobs", "storages"))
 
 	l := ParseLocal(frame.Stored(frame.Answer{Text: snapshot("syncs", "", "jobs", "#/var/lib/pve-manager/jobs/vzdump-nightly.json\n{\"state\":\"created\",\"time\":1000}\n#/var/lib/pve-manager/jobs/vzdump-weekly.json\n{\"state\":\"stopped\",\"time\":1000,\"updated\":2000}\n#/var/lib/pve-manager/jobs/vzdump-old.json\n{\"state\":\"stopped\",\"upid\":\"x\"}\n")}))
 	require.Equal(t, map[string]time.Time{"nightly": time.Unix(1000, 0), "weekly": time.Unix(2000, 0)}, l.JobsSince)
@@ -220,7 +220,7 @@ func TestActive(t *testing.T) {
 	}
 	require.NoError(t, judge("nas", transport.Result{Stdout: []byte(table("active"))}))
 	require.EqualError(t, judge("nas", transport.Result{Stdout: []byte(table("inactive")), Stderr: []byte("storage 'nas' is not online\n")}), "it is inactive: storage 'nas' is not online")
-	require.EqualError(t, judge("nas", transport.Result{Stdout: []byte(table("disabled"))}), "the storage is disabled")
+	require.EqualError(t, judge("nas", transport.Result{Stdout: []byte(table("disabled"))}), "it is disabled")
 	require.EqualError(t, judge("other", transport.Result{Stdout: []byte(table("active"))}), "pvesm status does not list the storage")
 	require.ErrorIs(t, judge("nas", transport.Result{Exit: 124}), ErrHangs)
 	require.NotErrorIs(t, judge("nas", transport.Result{Exit: 137}), ErrHangs)

@@ -59,10 +59,10 @@ func TestUnknown(t *testing.T) {
 		run   string
 		names []string
 	}{
-		"no upgrade is on record":    {host: history("A?:x2")},
-		"no upgrade of run Z":        {host: history("A:x2"), run: "Z"},
-		"did not change y":           {host: history("A:y2 B:x2"), names: []string{"x", "y"}},
-		"run B has left no way back": {host: overtaken},
+		"no upgrade is recorded":      {host: history("A?:x2")},
+		"no upgrade of run Z":         {host: history("A:x2"), run: "Z"},
+		"did not change y":            {host: history("A:y2 B:x2"), names: []string{"x", "y"}},
+		"run B cannot be rolled back": {host: overtaken},
 	} {
 		objections := Unknown([]Host{c.host}, c.run, c.names)
 		require.Len(t, objections, 1, saw)

@@ -137,7 +137,7 @@ func TestPlan(t *testing.T) {
 			s.upgraded("zfsutils-linux", Package{Version: "1", Source: "zfs-linux"}, two)
 			s.zfs.used = map[string]string{"longname": "tank"}
 		}},
-		"ZFS's module": {refuses: "kernel " + oldKernel + " does not know", given: func(s *scene) {
+		"ZFS's module": {refuses: "kernel " + oldKernel + " does not support", given: func(s *scene) {
 			s.newKernel()
 			s.zfs.used, s.Records[0].ToolFeatures = map[string]string{"longname": "tank"}, []string{"longname"}
 		}},

@@ -81,7 +81,7 @@ func TestUnreachableHostsAreExplained(t *testing.T) {
 		"no such name": {impatient(host("no-such-host.invalid", 22)), "resolve", "no-such-host.invalid"},
 		"no SSH":       {host("127.0.0.1", at(notSSH)), "handshake", ""},
 		"hangs up":     {host("127.0.0.1", at(slam)), "handshake", "closed the connection before the key exchange"},
-		"says nothing": {impatient(host("127.0.0.1", at(mute))), "handshake", "no answer in time (300ms)"},
+		"says nothing": {impatient(host("127.0.0.1", at(mute))), "handshake", "no response in time (300ms)"},
 		"no address":   {host("", 22), "configure", "no address"},
 		"bad become":   {inventory.Host{Name: "pve1", Address: "127.0.0.1", SSH: inventory.SSH{Become: inventory.Become{Method: "doas"}}}, "configure", `"doas"`},
 		"bad jump":     {inventory.Host{Name: "pve1", Address: "127.0.0.1", SSH: inventory.SSH{Jump: []string{"a@b:99999"}}}, "configure", "invalid port"},

@@ -64,7 +64,7 @@ func TestGarbledStatusIsAnError(t *testing.T) {
 	for _, text := range []string{"\x01m x\n", "\x01m 12345678901234567890", "\x01m -1\n", "\x01m \n"} {
 		_, _, _, done, err := cutAll("m", [][]byte{[]byte(text)})
 		require.False(t, done)
-		require.ErrorContains(t, err, "garbled")
+		require.ErrorContains(t, err, "invalid response from the shell")
 	}
 }
 

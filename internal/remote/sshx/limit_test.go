@@ -42,7 +42,7 @@ func TestLimitCoversTheWaitForAConnection(t *testing.T) {
 		require.Equal(t, []time.Duration{10, 10, 5, 20, 20, 20}, took)
 		for _, err := range errs {
 			require.ErrorAs(t, err, new(*transport.UnreachableError))
-			require.ErrorContains(t, err, "no answer in time")
+			require.ErrorContains(t, err, "no response in time")
 		}
 		require.EqualValues(t, 1, attempts.Load(), "they share one attempt")
 	})
@@ -66,7 +66,7 @@ func TestLimitCoversTheWaitForASession(t *testing.T) {
 		command.Script, command.Timeout = "true", 20*time.Millisecond
 		_, err := c.Run(t.Context(), command)
 		require.ErrorAs(t, err, new(*transport.UnreachableError), "nothing was sent")
-		require.ErrorContains(t, err, "pve1: session: no answer in time (20ms)")
+		require.ErrorContains(t, err, "pve1: session: no response in time (20ms)")
 	}
 	stop()
 	<-ended

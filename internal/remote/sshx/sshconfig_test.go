@@ -64,7 +64,7 @@ Match all
 	require.NoError(t, err)
 	require.Equal(t, "192.0.2.11", ep.address)
 	require.Equal(t, 2022, ep.port)
-	require.Equal(t, "nobody-above", ep.user, "the first value is used")
+	require.Equal(t, "nobody-above", ep.user, "the first value counts")
 	require.Equal(t, []string{".ssh/key one", ".ssh/nobody-above-192.0.2.11"}, ep.identities)
 	require.True(t, ep.identitiesOnly)
 	require.Equal(t, "pve-one", ep.keyName)

@@ -145,7 +145,7 @@ func TestAPlanKeepsItsImpact(t *testing.T) {
 		wanted := fleet.PlanRequest{Site: "north", Runbook: "rolling_reboot", Arguments: []string{"reboot=always"}}
 		p := must(w.Fleet.AwaitPlan(t.Context(), must(w.Fleet.StartPlan("ada", wanted)).ID))
 		require.Equal(t, fleet.PlanReady, p.State, p.Error)
-		require.Regexp(t, `How long about \d+ min.*What stops no guest`, fmt.Sprint(p.Outlook.Rows))
+		require.Regexp(t, `How long about \d+ min.*What stops No guest stops`, fmt.Sprint(p.Outlook.Rows))
 	})
 }
 

@@ -168,7 +168,7 @@ func TestResumeIsNoWayAroundApproval(t *testing.T) {
 func TestSlowStartGoesOnAndIsNotRepeated(t *testing.T) {
 	bubble(t, func(t *testing.T, w *fleettest.World) {
 		require.True(t, must(w.Fleet.StartSchedule(t.Context(), "ada", "north", "weekly", false)).Pending)
-		require.ErrorContains(t, errorOf(w.Fleet.StartSchedule(t.Context(), "bob", "north", "weekly", false)), "starting already")
+		require.ErrorContains(t, errorOf(w.Fleet.StartSchedule(t.Context(), "bob", "north", "weekly", false)), "already starting")
 	}, func(cfg *fleet.Config) {
 		cfg.Start = func(ctx context.Context, _ background.Order) (background.Outcome, error) {
 			<-ctx.Done()

@@ -70,7 +70,7 @@ func TestClusterThatNeverAnswersKeepsNobodyWaiting(t *testing.T) {
 		require.LessOrEqual(t, time.Since(began), 20*time.Second)
 		planning := slices.DeleteFunc(f.Plans(), func(p fleet.Plan) bool { return p.State != fleet.PlanPlanning })
 		require.Len(t, planning, 2)
-		require.Contains(t, must(f.AwaitPlan(t.Context(), planning[0].ID)).Error, "no answer")
+		require.Contains(t, must(f.AwaitPlan(t.Context(), planning[0].ID)).Error, "no response")
 		require.Equal(t, fleet.HealthUnreachable, f.Clusters()[0].Health)
 		require.Equal(t, "unknown", f.Schedules()[0].State)
 		require.NotEmpty(t, f.Sites()[0].RecordsError)

@@ -22,7 +22,7 @@ func TestDriftIsShownWithItsTime(t *testing.T) {
 			Differences: []drift.Known{{Difference: changed, Since: time.Now().Add(-72 * time.Hour)}},
 			Unknown:     []drift.Unknown{{Place: drift.Place{Task: "site/motd", Host: "pve3"}, Reason: "no route"}},
 		}))
-		for _, want := range []string{"3h ago", "3d ago", "user/ann@pve", "not set", "&lt;b&gt;", "first of 70", "site/motd on pve3"} {
+		for _, want := range []string{"3h ago", "3d ago", "user/ann@pve", "not set", "&lt;b&gt;", "Showing 1 of 70", "site/motd on pve3"} {
 			require.Contains(t, page.String(), want)
 		}
 	})

@@ -97,9 +97,9 @@ func TestWorkUnderWayIsNotShownAsLost(t *testing.T) {
 		run.Emit("", "pve1", event.NodeStarted{Block: "nodes", Index: 1, Of: 3})
 		run.Emit("greeting", "pve1", event.ChangeStarted{Change: module.Change{ID: "motd", Host: "pve1", Summary: "write it"}})
 		run.Emit("", "", event.Paused{Block: "nodes", Reason: "soak"})
-		assert.NotRegexp(t, "cut off|outcome unknown|continued automatically", w.get("/runs/"+run.ID()))
+		assert.NotRegexp(t, "interrupted|outcome unknown|continued automatically", w.get("/runs/"+run.ID()))
 		run.Kill()
-		assert.Regexp(t, "(?s)outcome unknown.*cut off", w.get("/runs/"+run.ID()))
+		assert.Regexp(t, "(?s)outcome unknown.*interrupted", w.get("/runs/"+run.ID()))
 	})
 }
 
@@ -180,7 +180,7 @@ func TestBlockedPlanShowsAllAndOffersNoApply(t *testing.T) {
 	blocked := fleet.Plan{State: fleet.PlanBlocked, Plan: plan, Outlook: report.NewPlanOutlook(plan)}
 	page, err := New(nil, nil).render(view{Administer: true, Data: blocked}, "plan")
 	require.NoError(t, err)
-	assert.Regexp(t, "(?s)You decide: old-machine.*osd.3 is down.*will fix.*qm shutdown.*Final.*no downgrade.*cannot be applied"+
+	assert.Regexp(t, "(?s)You decide: old-machine.*osd.3 is down.*will fix.*qm shutdown.*Changes that cannot be undone.*no downgrade.*cannot be applied"+
 		".*may interrupt.*Evacuation.*vm 100.*pve3: up to date", page)
 	assert.NotContains(t, page, "<form")
 }
@@ -231,7 +231,7 @@ func TestPlanAndApplyOnTheLab(t *testing.T) {
 		pass(time.Second)
 		run := pathOf("runs", w.Fleet.Plans()[0].Run)
 		assert.Contains(t, w.get(plan), run)
-		assert.Contains(t, w.get(run+"/plan"), "As it was approved")
+		assert.Contains(t, w.get(run+"/plan"), "The approved plan for run")
 		assert.Equal(t, http.StatusConflict, w.do(http.MethodPost, plan+"/apply", nil).Code)
 
 		const weekly = "/schedules/north/weekly"

@@ -119,14 +119,14 @@ func TestThePagesShowTheWaves(t *testing.T) {
 		}
 		require.Regexp(t, `^pending staging .* 9\.1\.8 \S+-pve `, w.member("staging"))
 		require.Contains(t, w.member("staging"), night(7))
-		require.Contains(t, w.member("berlin"), "wave first comes first")
+		require.Contains(t, w.member("berlin"), "wave first must be upgraded first")
 
 		act("staging", "start")
 		pass(3 * time.Minute)
 		require.Regexp(t, `^soaking staging .* soaks until .* 9\.1\.9 `, w.member("staging"))
 		require.Regexp(t, `^pending berlin .* 9\.1\.8 `, w.member("berlin"))
 		require.Contains(t, w.member("berlin"), night(3), "the first firing after the soak")
-		require.Contains(t, w.member("tokyo"), "wave second comes first")
+		require.Contains(t, w.member("tokyo"), "wave second must be upgraded first")
 		require.Contains(t, w.get("/"), "No run or plan is waiting")
 
 		act("berlin", "pause")
@@ -138,7 +138,7 @@ func TestThePagesShowTheWaves(t *testing.T) {
 		pass(2 * time.Minute)
 		require.Regexp(t, `^held berlin .* after the hold$`, w.member("berlin"))
 		for _, page := range []string{"/", "/schedules", "/schedules/north/weekly.tokyo"} {
-			require.Contains(t, w.get(page), "held:</b> the packages or running kernels of cluster staging have changed")
+			require.Contains(t, w.get(page), "on hold:</b> the packages or running kernels of cluster staging have changed")
 		}
 		require.Contains(t, w.get("/schedules"), "To start a new round now: pxrun schedule run weekly")
 		require.Contains(t, w.get("/"), "Waiting for you")

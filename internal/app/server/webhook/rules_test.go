@@ -87,8 +87,8 @@ func TestPlansThatNeedAPerson(t *testing.T) {
 	assert.Empty(t, change(module.Change{Risk: module.RiskDisruptive}))
 	assert.Empty(t, change(module.Change{Predicted: "later", Asks: true}))
 	assert.Contains(t, change(module.Change{Risk: module.RiskDestructive}), "destructive")
-	assert.Contains(t, change(module.Change{Final: "no downgrade"}), "final")
-	assert.Contains(t, change(module.Change{Predicted: "later"}), "predicted")
+	assert.Contains(t, change(module.Change{Final: "no downgrade"}), "cannot be undone")
+	assert.Contains(t, change(module.Change{Predicted: "later"}), "depends on earlier tasks")
 	assert.Contains(t, of(engine.TaskPlan{Deferred: "later"}), "not known")
 	assert.Contains(t, of(engine.TaskPlan{Hosts: []engine.HostPlan{{Deferred: "later"}}}), "not known")
 }

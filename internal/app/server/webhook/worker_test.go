@@ -147,7 +147,7 @@ func TestABurstWaitsForARunAndIsAppliedOnce(t *testing.T) {
 	inWorld(t, ActionApply, func(t *testing.T, w *world) {
 		run := w.Begin(func(m *journal.Meta) { m.Files = []string{filepath.Join(w.sites, "south")} })
 		before, older, newer := w.head(), w.commit(greeting("older")), w.commit(greeting("newer"))
-		w.push(newer, Pending, "of site south is under way")
+		w.push(newer, Pending, "of site south is in progress")
 		w.send(older)
 		w.receiver.Close()
 		assert.Equal(t, before, w.head())
@@ -214,7 +214,7 @@ func TestScenarioPushesThatMustNotBeApplied(t *testing.T) {
 			d := w.push(w.commit(greeting("third")), Failed, "local changes")
 			w.git(w.sites, "clean", "-f")
 			w.whilePlanning.Store(new(func() { w.Begin() }))
-			w.push(d.Commit, Held, "under way")
+			w.push(d.Commit, Held, "in progress")
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
