@@ -131,7 +131,7 @@ func (v *removal) alive() *module.Refusal {
 			if found.Answer == "" || addsNothing {
 				continue
 			}
-			r.Saw, r.Fix = fmt.Sprintf("%s responds to %s from %s", found.To, found.Answer, m.Host), "power off the node"
+			r.Saw, r.Fix = fmt.Sprintf("%s answers %s from %s", found.To, found.Answer, m.Host), "power off the node"
 			r.Look = fmt.Sprintf("on %s: ping -c 3 %[2]s; ip neigh show to %[2]s", m.Host, found.To)
 			permit.Offer(r, permit.List("reused_addresses", found.To.String()).
 				Then(", if another machine has that address now"))
