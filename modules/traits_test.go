@@ -29,7 +29,7 @@ func TestEveryModuleDeclaresItsTraits(t *testing.T) {
 			declared, arguments := traits.Of(m), argumentsOf(m.Args(), "")
 			require.Contains(t, traits.Topics, declared.Topic, "give its arguments a method Traits with a Topic")
 			if declared.Rank != 0 {
-				require.NotContains(t, ranks[declared.Topic], declared.Rank, "the Rank is taken: remove the template from the selection")
+				require.NotContains(t, ranks[declared.Topic], declared.Rank, "the Rank is taken: leave it out")
 				ranks[declared.Topic] = append(ranks[declared.Topic], declared.Rank)
 			}
 			require.Subset(t, all.Names(), declared.RestsOn)

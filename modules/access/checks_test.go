@@ -137,7 +137,7 @@ func TestWhichUsersAreNotCreated(t *testing.T) {
 
 func TestWhereATokensSecretIsNotWritten(t *testing.T) {
 	t.Chdir(t.TempDir())
-	require.NoError(t, os.WriteFile("notes", []byte("something other"), 0o600))
+	require.NoError(t, os.WriteFile("notes", []byte("something else"), 0o600))
 	for _, c := range []struct {
 		args tokenArgs
 		want string

@@ -37,7 +37,7 @@ func TestAPoolThatWasNotMadeIsAFailureWhateverTheExitStatus(t *testing.T) {
 	tgt := s.target()
 	changes := testkit.Plan(t, cephPool(), tgt, `name = "new"`)
 	err := testkit.Apply(t.Context(), tgt, changes)
-	require.ErrorContains(t, err, "there is no pool new afterwards: mon_command failed - pg_num 128")
+	require.ErrorContains(t, err, "pool new was not created: mon_command failed - pg_num 128")
 }
 
 func TestASettingThatWasNotMadeIsAFailureWhateverTheExitStatus(t *testing.T) {
@@ -429,5 +429,5 @@ func TestACephFS(t *testing.T) {
 	s.standby = 2
 	s.on("pveceph fs create", fails("no standby Metadata Server (MDS) found!\n", 0))
 	tgt := s.target()
-	require.ErrorContains(t, testkit.Apply(t.Context(), tgt, testkit.Plan(t, cephFS(), tgt, `name = "cephfs"`)), "there is no CephFS cephfs afterwards: no standby Metadata Server (MDS) found!")
+	require.ErrorContains(t, testkit.Apply(t.Context(), tgt, testkit.Plan(t, cephFS(), tgt, `name = "cephfs"`)), "CephFS cephfs was not created: no standby Metadata Server (MDS) found!")
 }

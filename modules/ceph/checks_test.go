@@ -175,10 +175,10 @@ func TestWhichSettingsOfCephAreRefused(t *testing.T) {
 func TestWhichManagerModulesAreNotSwitched(t *testing.T) {
 	const list = `{"always_on_modules":["balancer"],"disabled_modules":[{"name":"influx","error_string":"no client"}]}`
 	for want, step := range map[string]reconcile.Step{
-		"":                      {Action: module.Create, Want: object.Object{Key: "prometheus"}},
-		"it cannot run":         {Action: module.Create, Want: object.Object{Key: "influx"}},
-		"not installed on pve2": {Action: module.Create, Want: object.Object{Key: "dashboard"}},
-		"it is always on":       {Action: module.Delete, Want: object.Object{Key: "balancer", Absent: true}},
+		"":                        {Action: module.Create, Want: object.Object{Key: "prometheus"}},
+		"the module cannot run":   {Action: module.Create, Want: object.Object{Key: "influx"}},
+		"not installed on pve2":   {Action: module.Create, Want: object.Object{Key: "dashboard"}},
+		"the module is always on": {Action: module.Delete, Want: object.Object{Key: "balancer", Absent: true}},
 	} {
 		s := cannedSession(t,
 			canned.Says(`module\sls`, list),

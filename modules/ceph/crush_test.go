@@ -52,7 +52,7 @@ func TestLabCephOnTwoSites(t *testing.T) {
 		require.Equal(t, []string{"place hosts in the CRUSH map: pve4 in datacenter south"}, testkit.Summaries(changes))
 		require.Equal(t, module.RiskDisruptive, changes[0].Risk)
 		require.Equal(t, map[string]any{"pve4": "root default"}, changes[0].Before)
-		require.Contains(t, strings.Join(tgt.Warnings(), "\n"), "take data with them")
+		require.Contains(t, strings.Join(tgt.Warnings(), "\n"), "copies most replicas")
 		require.NoError(t, tgt.Apply(changes))
 		require.Empty(t, tgt.Converge(cephCrush(), `locations = { pve4 = "south" }`))
 		tgt.Eventually("pve1", `ceph -s -f json | grep -q '"pgs_by_state":\[{"count":[0-9]*,"state_name":"active+clean"}\]'`)
@@ -63,7 +63,7 @@ func TestLabCephOnTwoSites(t *testing.T) {
 			require.ErrorContains(t, err, want)
 		}
 		refuse(`locations = { pve3 = "north", pve4 = "north" }`, "pool vm has 4 replicas, but only 2 could be placed (failure domain: 2 hosts of each datacenter)")
-		refuse("kind = \"rack\"\nlocations = { pve3 = \"north\" }", "there is a datacenter north in the CRUSH map")
+		refuse("kind = \"rack\"\nlocations = { pve3 = \"north\" }", "the CRUSH map already has a datacenter named north")
 
 		// One site is lost: the other one has two copies of everything.
 		tgt.Fault(lab.Fault{Kind: "power-off", Target: "pve4"})
@@ -103,7 +103,7 @@ func TestArgumentsOfPlaces(t *testing.T) {
 		{cephCrush(), `locations = { pve1 = "the north" }`, "is not a valid name in a CRUSH map"},
 		{cephCrush(), `locations = { pve1 = "pve1" }`, "names in the CRUSH map must be unique"},
 		{cephCrush(), `locations = { pve1 = "default" }`, "names in the CRUSH map must be unique"},
-		{cephPool(), "copies_per_domain = 2", "give it a name"},
+		{cephPool(), "copies_per_domain = 2", "set crush_rule to the rule's name"},
 		{cephPool(), "crush_rule = \"r\"\ncopies_per_domain = 2", "such as datacenter"},
 		{cephPool(), "crush_rule = \"r\"\nfailure_domain = \"cellar\"", `"cellar" is not one of osd, host`},
 		{cephPool(), "crush_rule = \"a b\"", "is not a valid name in a CRUSH map"},

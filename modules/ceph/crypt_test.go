@@ -41,7 +41,7 @@ func TestLabEncryptedOSDsWithDatabaseAndLog(t *testing.T) {
 		for letter, part := range map[string]string{"N": "block.db", "W": "block.wal"} {
 			args := fmt.Sprintf("disk {\n  node = \"pve1\"\n  device = \"/dev/disk/by-id/nvme-ACME_pve1-%s\"\n}\n", letter)
 			_, err := tgt.Plan(cephOSD(), args)
-			require.ErrorContains(t, err, fmt.Sprintf("it holds the %s of osd.0, the %s of osd.1", part, part))
+			require.ErrorContains(t, err, fmt.Sprintf("the disk contains the %s of osd.0, the %s of osd.1", part, part))
 			require.ErrorContains(t, err, "a disk that no OSD of this cluster needs")
 		}
 

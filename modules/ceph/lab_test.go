@@ -167,11 +167,11 @@ func driftIsMended(t *testing.T, tgt *labkit.Target) {
 	tgt.Eventually("pve2", "sleep 2")
 	require.Empty(t, tgt.Converge(cephInit(), labBase))
 	warnings := tgt.Warnings()
-	require.Contains(t, strings.Join(warnings, "\n"), "is down and left so: ceph-osd@1 was stopped manually and did not fail")
+	require.Contains(t, strings.Join(warnings, "\n"), "is down and will not be started: ceph-osd@1 was stopped manually and did not fail")
 	require.Equal(t, []string{"start ceph-osd@1 on pve2"}, tgt.Converge(cephInit(), labBase+"start_stopped = true\n"))
 	tgt.Must("pve3", "pveceph mgr destroy pve3")
 	require.Equal(t, []string{"create a manager on pve3"}, tgt.Converge(cephInit(), labBase))
-	require.Equal(t, []string{"give osd.0 the device class nvme"}, tgt.Converge(cephOSD(), on("pve1", "A", `class = "nvme"`)))
+	require.Equal(t, []string{"set the device class of osd.0 to nvme"}, tgt.Converge(cephOSD(), on("pve1", "A", `class = "nvme"`)))
 }
 
 // withPermission gives the arguments of a node's second disk with the permission that the plan prints.
@@ -297,7 +297,7 @@ func TestLabInstallationCountsOnAPlannedRepository(t *testing.T) {
 		warned := func() int {
 			_, err := tgt.Plan(cephInstall(), `repository = "test"`)
 			require.NoError(t, err)
-			return strings.Count(strings.Join(tgt.Warnings(), "\n"), "it is not changed")
+			return strings.Count(strings.Join(tgt.Warnings(), "\n"), "This task does not change it")
 		}
 		tgt.Earlier = []module.Planned{
 			traits.Planned("repository", forecast.Sources, module.Change{
@@ -339,7 +339,7 @@ func poolsThatFailWithExitStatusZero(t *testing.T, tgt *labkit.Target) {
 	tgt.Fault(lab.Fault{Kind: "fail", Target: "pve1", Phase: "ceph:pool", Value: "mon_command failed"})
 	changes, err := tgt.Plan(cephPool(), `name = "new"`)
 	require.NoError(t, err)
-	require.ErrorContains(t, tgt.Apply(changes), "there is no pool new afterwards")
+	require.ErrorContains(t, tgt.Apply(changes), "pool new was not created")
 	tgt.Converge(cephPool(), `name = "new"`)
 	tgt.Converge(cephMDS(), `nodes = ["pve1", "pve2"]`)
 	tgt.Fault(lab.Fault{Kind: "fail", Target: "pve1", Phase: "ceph:fs", Value: "mon_command failed"})
@@ -359,7 +359,7 @@ func poolsOfEveryKind(t *testing.T, tgt *labkit.Target) {
 	tgt.Converge(cephPool(), "name = \"temp\"")
 	tgt.Converge(cephPool(), "name = \"temp\"\nensure = \"absent\"\ndestroy = \"temp\"")
 	_, err := tgt.Plan(cephPool(), "name = \"fast\"\nensure = \"absent\"\ndestroy = \"fast\"")
-	require.ErrorContains(t, err, "storage fast uses it")
+	require.ErrorContains(t, err, "storage fast uses the pool")
 }
 
 func osdsAndDaemonsAreTakenAway(t *testing.T, tgt *labkit.Target) {

@@ -27,7 +27,7 @@ func TestOSDsThatAreDown(t *testing.T) {
 		{name: "failed", given: down("failed enabled-runtime"), plan: start},
 		{name: "failed, and Ceph has taken it out", given: also(down("failed"), func(s *site) { s.osds[0].in, s.osds[0].state = false, []string{"autoout"} }), plan: start},
 		{name: "never came up", given: also(down("inactive"), func(s *site) { s.osds[0].node, s.osds[0].device = "", "" }), plan: start},
-		{name: "stopped", given: down("inactive enabled-runtime"), told: "osd.0 is down and left so: ceph-osd@0 was stopped manually and did not fail"},
+		{name: "stopped", given: down("inactive enabled-runtime"), told: "osd.0 is down and will not be started: ceph-osd@0 was stopped manually and did not fail"},
 		{name: "stopped, and the runbook wants it", given: down("inactive"), more: "start_stopped = true", plan: start},
 		{name: "disabled", given: down("failed disabled"), told: "ceph-osd@0 is disabled"},
 		{name: "masked", given: down("inactive masked"), told: "ceph-osd@0 is masked"},

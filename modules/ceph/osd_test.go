@@ -68,12 +68,12 @@ func TestDisks(t *testing.T) {
 		{name: "cut off", args: one(sdc), given: func(s *site, n *fake) {
 			n.disks["sdc"] = "osd:9"
 			s.osds = append(s.osds, fakeOSD{id: 9})
-		}, saw: []string{"osd.9 is on it, down, and part of no host", "ceph osd purge 9"}},
+		}, saw: []string{"the disk contains osd.9, which is down and belongs to no host", "ceph osd purge 9"}},
 		{name: "cut off, and wipe", args: one(sdc, word), given: func(s *site, n *fake) {
 			n.disks["sdc"] = "osd:9"
 			s.osds = append(s.osds, fakeOSD{id: 9})
 		}, plan: "WIPE ata-ACME_pve1-sdc on pve1 and create an OSD on it", risk: module.RiskDestructive},
-		{name: "databases of OSDs, and wipe", args: one(sdc, word), given: func(_ *site, n *fake) { n.disks["sdc"] = "db:0" }, saw: []string{"it holds the block.db of osd.0", "a disk that no OSD of this cluster needs"}},
+		{name: "databases of OSDs, and wipe", args: one(sdc, word), given: func(_ *site, n *fake) { n.disks["sdc"] = "db:0" }, saw: []string{"the disk contains the block.db of osd.0", "a disk that no OSD of this cluster needs"}},
 		{name: "databases of OSDs that are no more, and wipe", args: one(sdc, word), given: func(_ *site, n *fake) { n.disks["sdc"] = "db:7" }, plan: "WIPE ata-ACME_pve1-sdc on pve1 and create an OSD on it", risk: module.RiskDestructive},
 		{name: "a permission of other days", args: one(sdc, `wipe = "ext4-00000000"`), given: func(_ *site, n *fake) { n.disks["sdc"] = "ext4" }, saw: []string{"ext4 on sdc", `wipe = "ext4-00000000" does not match the current content of the disk`, `if you do not need the data on the disk: wipe = "ext4-`}},
 		{name: "a permission for an empty disk", args: one(sdc, `wipe = "ext4-00000000"`), plan: "create an OSD from ata-ACME_pve1-sdc on pve1"},
@@ -83,7 +83,7 @@ func TestDisks(t *testing.T) {
 		{name: "a database on a disk that is to be an OSD", args: one(sdc, dbLine) + one(db), saw: []string{"is specified both as the OSD's database device and as an OSD disk"}},
 		{name: "an unknown node", args: strings.Replace(one(sdc), "pve1\"", "pve9\"", 1), saw: []string{"pve9 is not a node of cluster"}},
 		{name: "no Ceph", args: one(sdc), given: func(_ *site, n *fake) { n.ceph = "" }, saw: []string{"Ceph is not installed"}},
-		{name: "an installation that was cut off", args: one(sdc), given: func(_ *site, n *fake) { n.flag = true }, saw: []string{"/run/pve-ceph-install-flag is there"}},
+		{name: "an installation that was cut off", args: one(sdc), given: func(_ *site, n *fake) { n.flag = true }, saw: []string{"/run/pve-ceph-install-flag exists"}},
 		{name: "outside of the network", args: one(sdc), given: func(_ *site, n *fake) { n.addresses = n.addresses[:1] }, saw: []string{"no interface has an address in Ceph's public network"}},
 		{name: "outside of the cluster network", args: one(sdc), given: func(s *site, _ *fake) { s.private = "10.0.4.0/24" }, saw: []string{"no interface has an address in Ceph's cluster network 10.0.4.0/24"}},
 	}
@@ -137,7 +137,7 @@ func TestADiskOfTwoNamesIsOneDisk(t *testing.T) {
 	s := made(t)
 	s.nodes["pve1"].also = "/dev/disk/by-id/wwn-0x5 /dev/sdc"
 	text := refused(t, cephOSD(), s.target(), one(byIDOf("pve1", "sdc"))+one("/dev/disk/by-id/wwn-0x5"))
-	require.Contains(t, text, "it is the same disk as "+byIDOf("pve1", "sdc")+": /dev/sdc")
+	require.Contains(t, text, "this is the same disk as "+byIDOf("pve1", "sdc")+": /dev/sdc")
 }
 
 func TestArguments(t *testing.T) {
@@ -159,11 +159,11 @@ func TestArguments(t *testing.T) {
 		{cephInit(), "network = \"10.0.3.0/24\"\nsize = 2\nmin_size = 3", "min_size 3 is more than size 2"},
 		{cephInit(), "network = \"10.0.3.0/24\"\npool \"-x\" {}", "is not a valid name for a pool"},
 		{cephInit(), "network = \"10.0.3.0/24\"\npool \"a\" {\n  target_size = \"much\"\n}", `invalid size "much"`},
-		{cephPool(), "device_class = \"ssd\"", "give it a name"},
+		{cephPool(), "device_class = \"ssd\"", "set crush_rule to the rule's name"},
 		{cephPool(), "lower = [\"pg_num\"]", `"pg_num" is not one of size, min_size`},
 		{cephPool(), "destroy = \"vm\"", `destroy requires ensure = "absent"`},
 		{cephFlag(), "flag = \"pause\"\nnode = \"pve1\"", "pause can only be set for the whole cluster"},
-		{cephFlag(), "ensure = \"absent\"\ntemporary = true", "only a flag that is set can be temporary"},
+		{cephFlag(), "ensure = \"absent\"\ntemporary = true", `temporary requires ensure = "present"`},
 		{cephMDS(), `nodes = ["1node"]`, "begins with a digit"},
 	}
 	for _, tt := range tests {

@@ -88,7 +88,7 @@ func TestDriftIsMended(t *testing.T) {
 		{"a manager that does not run", func(s *site) { s.nodes["pve3"].daemons["mgr.pve3"] = "failed" }, []string{"start ceph-mgr@pve3 on pve3"}},
 		{"a manager that is gone", func(s *site) { delete(s.nodes["pve3"].daemons, "mgr.pve3") }, []string{"create a manager on pve3"}},
 		{"an OSD that failed", func(s *site) { s.nodes["pve1"].daemons["osd.0"], s.osds[0].up = "failed", false }, []string{"start ceph-osd@0 on pve1"}},
-		{"a class", func(s *site) { s.osds[1].class = "hdd" }, []string{"give osd.1 the device class ssd"}},
+		{"a class", func(s *site) { s.osds[1].class = "hdd" }, []string{"set the device class of osd.1 to ssd"}},
 		{"a pool's copies", func(s *site) { s.pools[1]["size"] = 2 }, []string{"change pool vm"}},
 		{"a pool's application", func(s *site) { s.pools[1]["application_metadata"] = map[string]any{} }, []string{"change pool vm"}},
 		{"the storage", func(s *site) { s.storages = "" }, []string{"register storage vm"}},
@@ -121,7 +121,7 @@ func TestRefusals(t *testing.T) {
 		want   []string
 	}{
 		{"another public network", cephInit(), `network = "10.9.0.0/24"`, nil, []string{"Ceph's public network is 10.0.3.0/24, but the runbook specifies 10.9.0.0/24", "never changes"}},
-		{"another cluster network", cephInit(), "network = \"10.0.3.0/24\"\ncluster_network = \"10.9.0.0/24\"", nil, []string{"its cluster network is 10.0.3.0/24"}},
+		{"another cluster network", cephInit(), "network = \"10.0.3.0/24\"\ncluster_network = \"10.9.0.0/24\"", nil, []string{"Ceph's cluster network is 10.0.3.0/24"}},
 		{"a node without an address", cephInit(), `network = "10.7.0.0/24"`, free, []string{"pve1: refused", "pve2: refused", "no interface has an address in Ceph's public network 10.7.0.0/24"}},
 		{"ceph.conf lost", cephInit(), whole, func(s *site) { s.inited = false }, []string{
 			"defines no cluster, but an earlier cluster has left files: /var/lib/ceph/mon/ceph-pve1 on pve1, /var/lib/ceph/osd/ceph-0 on pve1", "1 more",
@@ -145,7 +145,7 @@ func TestRefusals(t *testing.T) {
 		{"no Ceph at all", cephPool(), "", free, []string{"this cluster has no Ceph", "put ceph_init before this task"}},
 		{"another release", cephInstall(), `version = "tentacle"`, nil, []string{"Ceph squid (19.2.3-pve2) is installed", "wanted: Ceph tentacle"}},
 		{"a neighbour's release", cephInstall(), `version = "squid"`, func(s *site) { free(s); s.nodes["pve3"].ceph = "20.2.0-pve1" }, []string{"pve3 has Ceph tentacle"}},
-		{"a release to come", cephInstall(), `version = "tentacle"`, free, []string{"Ceph tentacle is unknown in pve-manager 9.1.4", "pve-manager 9.1.5 or newer"}},
+		{"a release to come", cephInstall(), `version = "tentacle"`, free, []string{"Ceph tentacle is not supported in pve-manager 9.1.4", "pve-manager 9.1.5 or newer"}},
 		{"a preview", cephInstall(), `version = "tentacle"`, func(s *site) { free(s); s.nodes["pve1"].release = "9.1.12" }, []string{"technology preview in pve-manager 9.1.12", "experimental = true"}},
 		{"a repository to come", cephInstall(), `repository = "manual"`, func(s *site) { free(s); s.nodes["pve1"].release = "8.4.1" }, []string{"pve-manager 9.0.11 or newer"}},
 		{"a release of old", cephInstall(), `version = "reef"`, free, []string{"Ceph reef on Proxmox VE 9.1.4", "one of squid, tentacle"}},
@@ -155,7 +155,7 @@ func TestRefusals(t *testing.T) {
 		}, []string{"half-configured: ceph-osd", "dpkg --configure -a"}},
 		{"plain Debian", cephInstall(), "", func(s *site) { free(s); s.nodes["pve2"].release = "" }, []string{"Proxmox VE is not installed"}},
 		{"a stranger", cephMon(), "", func(s *site) { s.nodes["pve2"].stranger = true }, []string{`the node is not a member of cluster "lab"`}},
-		{"a node that does not answer", cephMon(), "", func(s *site) { s.nodes["pve2"].hanging = true }, []string{"pve2: refused", "/etc/pve/corosync.conf on the node: no answer within its time limit"}},
+		{"a node that does not answer", cephMon(), "", func(s *site) { s.nodes["pve2"].hanging = true }, []string{"pve2: refused", "/etc/pve/corosync.conf on the node: no response within the time limit"}},
 		{"no quorum", cephMon(), "", func(s *site) {
 			delete(s.nodes["pve3"].daemons, "mon.pve3")
 			s.confMons, s.quorum, s.nodes["pve3"].readonly = s.confMons[:2], s.quorum[:2], true
@@ -171,7 +171,7 @@ func TestRefusals(t *testing.T) {
 		{"an address that is not there", cephMon(), `addresses = { pve3 = "10.0.3.99" }`, func(s *site) {
 			delete(s.nodes["pve3"].daemons, "mon.pve3")
 			s.confMons, s.quorum = s.confMons[:2], s.quorum[:2]
-		}, []string{"no interface has 10.0.3.99"}},
+		}, []string{"no interface has the address 10.0.3.99"}},
 		{"a ceph.conf of its own", cephMon(), "", func(s *site) {
 			delete(s.nodes["pve3"].daemons, "mon.pve3")
 			s.confMons, s.quorum, s.nodes["pve3"].link = s.confMons[:2], s.quorum[:2], "file"
@@ -187,25 +187,25 @@ func TestRefusals(t *testing.T) {
 		{"pools of a file system that was cut off", cephFS(), `name = "cephfs"`, func(s *site) {
 			s.standby = 2
 			s.pools = append(s.pools, replicated(5, "cephfs_data", "cephfs"))
-		}, []string{"there is a pool cephfs_data exists without a file system", "ceph fs new cephfs cephfs_metadata cephfs_data"}},
+		}, []string{"pool cephfs_data exists without a file system", "ceph fs new cephfs cephfs_metadata cephfs_data"}},
 		{"a flag on an unknown host", cephFlag(), `node = "pve9"`, nil, []string{"the CRUSH map has no OSDs on host pve9"}},
 		{"fewer copies", cephPool(), "size = 2", nil, []string{"size is 3, but the runbook specifies 2", `lower = ["size"]`}},
 		{"fewer copies for writes", cephPool(), "min_size = 1", nil, []string{"min_size is 2, but the runbook specifies 1"}},
 		{"only the other one may be lowered", cephPool(), "size = 2\nmin_size = 1\nlower = [\"size\"]", nil, []string{"min_size is 2"}},
-		{"an unknown rule", cephPool(), `crush_rule = "fast"`, nil, []string{`there is no CRUSH rule "fast"; there are replicated_rule`}},
-		{"a class that no OSD has", cephPool(), "crush_rule = \"fast\"\ndevice_class = \"nvme\"", nil, []string{"no OSD is of class nvme; there are ssd", "specify another device_class"}},
+		{"an unknown rule", cephPool(), `crush_rule = "fast"`, nil, []string{`there is no CRUSH rule "fast"; available rules: replicated_rule`}},
+		{"a class that no OSD has", cephPool(), "crush_rule = \"fast\"\ndevice_class = \"nvme\"", nil, []string{"no OSD is of class nvme; available classes: ssd", "specify another device_class"}},
 		{"a failure domain that no host is in", cephPool(), "crush_rule = \"far\"\nfailure_domain = \"datacenter\"", nil, []string{"no host with OSDs is in a datacenter", "set the host locations with an earlier ceph_crush"}},
 		{"an erasure code on a class that no OSD has", cephPool(), "name = \"ec\"\nerasure_coding {\n  k = 2\n  m = 1\n  device_class = \"hdd\"\n}", nil, []string{"no OSD is of class hdd"}},
 		{"a rule that is something else", cephPool(), "crush_rule = \"replicated_rule\"\ndevice_class = \"ssd\"", nil, []string{`uses device class "" and failure domain host`}},
 		{"destroy without its name", cephPool(), `ensure = "absent"`, nil, []string{`destroy is ""`, `destroy = "vm"`}},
 		{"destroy with another name", cephPool(), "ensure = \"absent\"\ndestroy = \"wm\"", nil, []string{`destroy is "wm"`}},
-		{"destroy what a storage uses", cephPool(), "ensure = \"absent\"\ndestroy = \"vm\"", func(s *site) { s.storages = "rbd: disks\n\tpool vm\n" }, []string{"storage disks uses it"}},
+		{"destroy what a storage uses", cephPool(), "ensure = \"absent\"\ndestroy = \"vm\"", func(s *site) { s.storages = "rbd: disks\n\tpool vm\n" }, []string{"storage disks uses the pool"}},
 		{"destroy what a file system uses", cephPool(), "ensure = \"absent\"\ndestroy = \"vm\"", func(s *site) {
 			s.filesystems = []map[string]any{{"name": "cephfs", "metadata_pool": "m", "data_pools": []string{"vm"}}}
-		}, []string{"CephFS cephfs uses it"}},
+		}, []string{"CephFS cephfs uses the pool"}},
 		{"destroy internal to Ceph", cephPool(), "name = \".mgr\"\nensure = \"absent\"\ndestroy = \".mgr\"", nil, []string{"internal to Ceph"}},
 		{"a storage that is something else", cephPool(), "storage = true", func(s *site) { s.storages = "dir: vm\n\tpath /x\n" }, []string{"storage vm already exists with type dir"}},
-		{"half an erasure coded pool", cephPool(), "erasure_coding {\n  k = 2\n  m = 1\n}", func(s *site) { s.pools = append(s.pools, replicated(7, "vm-metadata", "rbd")) }, []string{"only one exists"}},
+		{"half an erasure coded pool", cephPool(), "erasure_coding {\n  k = 2\n  m = 1\n}", func(s *site) { s.pools = append(s.pools, replicated(7, "vm-metadata", "rbd")) }, []string{"only one of the pools"}},
 		{"too few places without them", cephOSD(), "ensure = \"absent\"\nids = [0]", nil, []string{"pool vm has 3 replicas, but only 2 could be placed"}},
 	}
 	for _, tt := range tests {
@@ -236,9 +236,9 @@ func TestWarnings(t *testing.T) {
 		{"fewer hosts than copies", cephPool(), "name = \"new\"\nsize = 4", nil, "needs 4 replicas, each on a separate host, but only 3"},
 		{"fewer hosts than pieces", cephPool(), "name = \"new\"\nerasure_coding {\n  k = 3\n  m = 1\n}", nil, "pool new needs 4 hosts with OSDs"},
 		{"two monitors", cephMon(), `nodes = ["pve1", "pve2"]`, func(s *site) { *s = *fresh(s.tb); s.confMons, s.quorum = nil, nil }, "two monitors"},
-		{"another repository", cephInstall(), `repository = "enterprise"`, func(s *site) { s.nodes["pve2"].repo = "no-subscription" }, "Ceph's repository is no-subscription, wanted enterprise"},
+		{"another repository", cephInstall(), `repository = "enterprise"`, func(s *site) { s.nodes["pve2"].repo = "no-subscription" }, "Ceph's repository is no-subscription instead of enterprise"},
 		{"an OSD without a host", cephOSD(), "disk {\n  node = \"pve1\"\n  device = \"" + byIDOf("pve1", "sdb") + "\"\n}", func(s *site) { s.osds = append(s.osds, fakeOSD{id: 9}) }, "osd.9 is allocated but belongs to no host"},
-		{"an OSD that is out", cephOSD(), "disk {\n  node = \"pve1\"\n  device = \"" + byIDOf("pve1", "sdb") + "\"\n}", func(s *site) { s.osds[0].in = false }, "osd.0 is out"},
+		{"an OSD that is out", cephOSD(), "disk {\n  node = \"pve1\"\n  device = \"" + byIDOf("pve1", "sdb") + "\"\n}", func(s *site) { s.osds[0].in = false }, "osd.0 is marked out"},
 		{"an ill cluster", cephInit(), `network = "10.0.3.0/24"`, func(s *site) {
 			s.health, s.checks = "HEALTH_WARN", map[string]any{"OSD_DOWN": map[string]any{"summary": map[string]any{"message": "1 osds down"}}}
 		}, "Ceph reports HEALTH_WARN: OSD_DOWN: 1 osds down"},
@@ -335,7 +335,7 @@ func TestANewNodeGetsTheReleaseOfItsCluster(t *testing.T) {
 	require.Equal(t, "install Ceph squid on pve2", testkit.Plan(t, cephInstall(), s.target(), "")[0].Summary)
 
 	s.nodes["pve1"].ceph = "21.2.0-pve1"
-	require.Contains(t, refused(t, cephInstall(), s.target(), ""), "pxrun does not know")
+	require.Contains(t, refused(t, cephInstall(), s.target(), ""), "pxrun does not support")
 
 	s.nodes["pve1"].ceph = "20.2.0-pve1"
 	require.Equal(t, []string{"install Ceph tentacle on pve2"}, testkit.Summaries(testkit.Plan(t, cephInstall(), s.target(), "")))

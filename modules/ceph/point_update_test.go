@@ -16,8 +16,8 @@ func TestWhatKeepsDaemonsFromRestarting(t *testing.T) {
 		"a rebooted node left out": {func(d *hosted) { d.old, d.selected = false, false }, ""},
 		"an outdated one left out": {func(d *hosted) { d.selected = false }, "not part of this run"},
 		"another build":            {func(d *hosted) { d.installed = "19.2.4-pve2" }, "has 19.2.4-pve2"},
-		"the next release":         {func(d *hosted) { d.installed = "20.2.1-pve1" }, "between releases"},
-		"the release before":       {func(d *hosted) { d.Version = "18.2.7" }, "between releases"},
+		"the next release":         {func(d *hosted) { d.installed = "20.2.1-pve1" }, "release upgrade is unfinished"},
+		"the release before":       {func(d *hosted) { d.Version = "18.2.7" }, "release upgrade is unfinished"},
 		"an interrupted dpkg":      {func(d *hosted) { d.installed = "" }, "not completely installed"},
 		"a downgrade":              {func(d *hosted) { d.Version = "19.2.5" }, "would be downgraded"},
 	} {

@@ -36,7 +36,7 @@ func TestAStorageIsNotRegisteredBlindly(t *testing.T) {
 func TestWhenCephCannotDoWithoutANode(t *testing.T) {
 	for want, change := range map[string]func(*world){
 		"":                             func(*world) {},
-		"sees it online":               func(w *world) { w.earlier = forecast.Earlier{} },
+		"reports the node as online":   func(w *world) { w.earlier = forecast.Earlier{} },
 		"1 of 3 monitors":              func(w *world) { w.Status.QuorumNames = []string{"pve1", "pve3"} },
 		"no other node runs a manager": func(w *world) { w.local = nil },
 		"run 0 metadata servers":       func(w *world) { w.Filesystems = make([]ceph.Filesystem, 1) },
@@ -52,8 +52,8 @@ func TestWhenCephCannotDoWithoutANode(t *testing.T) {
 
 func TestTheMonitorsThatStayMustHaveAQuorum(t *testing.T) {
 	for want, quorum := range map[string][]string{
-		"":                    {"pve1", "pve2", "pve3", "pve4"},
-		"2 are in the quorum": {"pve1", "pve2", "pve3"},
+		"":                     {"pve1", "pve2", "pve3", "pve4"},
+		"only 2 in the quorum": {"pve1", "pve2", "pve3"},
 	} {
 		s := made(t)
 		s.confMons, s.quorum = append(s.confMons, "pve4", "pve5"), quorum

@@ -32,7 +32,7 @@ func TestLabOneNodeOnPartitions(t *testing.T) {
 			one(part + "1"):                             "in use as /mnt/data",
 			one(part + "4"):                             "the block.db of osd.0",
 			one(part + "9"):                             "has no partition 9",
-			one(byID + "ata-LAB-SSD_SYSTEM-part1"):      "stop using the disk first: sda1 is for the BIOS boot loader",
+			one(byID + "ata-LAB-SSD_SYSTEM-part1"):      "stop using the disk first: sda1 is reserved for the BIOS boot loader",
 			one(byID + "ata-GUEST-part1"):               "100",
 			one(byID+"ata-A-part1", db):                 "set a smaller db_size",
 			one(byID+"ata-A-part1") + one(byID+"ata-A"): "is also listed",

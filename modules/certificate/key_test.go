@@ -15,7 +15,7 @@ func TestACertificateNeedsItsKey(t *testing.T) {
 	}{
 		"":                            {node{key: leaf.key.Public(), keyFile: customKey}, ""},
 		"does not have the key":       {node{key: other.key.Public(), keyFile: customKey}, ""},
-		"takes its key from /srv/key": {node{key: other.key.Public(), keyFile: "/srv/key"}, ""},
+		"reads its key from /srv/key": {node{key: other.key.Public(), keyFile: "/srv/key"}, ""},
 		"no private key":              {node{key: leaf.key.Public(), keyFile: customKey}, "text"},
 	} {
 		_, err := c.node.keyFor(chain{leaf.cert}, secret.New(c.given))

@@ -25,12 +25,12 @@ func TestWhenNoAccountIsRegistered(t *testing.T) {
 		args  accountArgs
 		given canned.Fact
 	}{
-		"":                         {complete, canned.Says(meta, "{}")},
-		"it does not exist":        {accountArgs{Account: "main"}, nil},
-		"has not ended":            {complete, pending},
-		"the CA cannot be asked":   {complete, canned.Fails(meta, "connection refused")},
-		"has terms of service":     {complete, canned.Says(meta, `{"termsOfService":"https://ca.example/terms"}`)},
-		"external account binding": {complete, canned.Says(meta, `{"externalAccountRequired":1}`)},
+		"":                           {complete, canned.Says(meta, "{}")},
+		"the account does not exist": {accountArgs{Account: "main"}, nil},
+		"has not finished":           {complete, pending},
+		"cannot query the CA":        {complete, canned.Fails(meta, "connection refused")},
+		"has terms of service":       {complete, canned.Says(meta, `{"termsOfService":"https://ca.example/terms"}`)},
+		"external account binding":   {complete, canned.Says(meta, `{"externalAccountRequired":1}`)},
 	} {
 		_, err := planAccount(t.Context(), cannedSession(t, canned.Says(accountPath, "[]"), c.given), c.args)
 		testkit.Refused(t, err, want)

@@ -14,11 +14,11 @@ import (
 
 func TestDatacenterArguments(t *testing.T) {
 	for src, want := range map[string]string{
-		`ha = { shutdown_policy = "never" }`:                       `shutdown_policy is "never"; it can be conditional, freeze, failover, migrate`,
+		`ha = { shutdown_policy = "never" }`:                       `shutdown_policy is "never"; valid values are conditional, freeze, failover, migrate`,
 		`migration = { net = "10.0.0.0/8" }`:                       `unknown property "net"; valid properties are network, type`,
-		`migration = { network = "10.0.0.1" }`:                     "length of its mask",
+		`migration = { network = "10.0.0.1" }`:                     "use CIDR notation",
 		`remove = ["bogus"]`:                                       `there is no option "bogus"`,
-		`remove = ["migration.bogus"]`:                             `there is no part "bogus"`,
+		`remove = ["migration.bogus"]`:                             `unknown property "bogus"`,
 		"keyboard = \"de\"\nremove = [\"keyboard\"]":               "keyboard is both set and listed for removal",
 		"ha = { shutdown_policy = \"freeze\" }\nremove = [\"ha\"]": "ha is both set and listed for removal",
 		"bogus = 1": "bogus",

@@ -60,7 +60,7 @@ func TestLabARunningNodeBehindTheFirewallIsNotRemoved(t *testing.T) {
 		require.NotContains(t, target.warned(), "does not respond")
 		require.Len(t, target.Converge(nodeRemove(), remove), 1)
 		require.Contains(t, target.warned(), "10.0.1.3: no response to ping, TCP or ARP")
-		require.Contains(t, target.warned(), `only confirm = "pve3" says that it is off`)
+		require.Contains(t, target.warned(), `relies only on confirm = "pve3"`)
 	})
 }
 

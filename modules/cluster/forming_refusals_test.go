@@ -18,7 +18,7 @@ func TestWhichJoinsAreNotPlanned(t *testing.T) {
 		"a member that responds":     func(j *joining) { j.states[1].Unread = frame.Unread{"quorum": "timed out"} },
 		"a node that responds":       func(j *joining) { j.states[2].Unread = frame.Unread{"guests": "timed out"} },
 		"corosync is running":        func(j *joining) { j.states[2].Quorum = &pve.QuorumStatus{} },
-		"and the cluster has 2":      func(j *joining) { j.wanted.Nodes[2].Links = nil },
+		"but the cluster has 2":      func(j *joining) { j.wanted.Nodes[2].Links = nil },
 		"pve1 already has 10.0.0.1":  func(j *joining) { j.wanted.Nodes[2].Links = j.wanted.Nodes[0].Links },
 		"pve2 already has node id 2": func(j *joining) { j.wanted.Nodes[2].ID = 2 },
 	} {

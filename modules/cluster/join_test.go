@@ -59,8 +59,8 @@ func TestJoinRefuses(t *testing.T) {
 		{"guests", func(w *world) { w.nodes["pve3"].guests = []string{"100", "101"} }, "2 guests: 100, 101"},
 		{"another cluster", func(w *world) { w.form("prod", "pve3") }, `belongs to cluster "prod"`},
 		{"a left-over key", func(w *world) { w.nodes["pve3"].authkey = true }, "/etc/corosync/authkey exists on pve3 without a cluster configuration"},
-		{"another major release", func(w *world) { w.nodes["pve3"].release = "8.4.1" }, "Proxmox VE 8.4.1, and 9.1.4 on pve1"},
-		{"a link without interface", func(w *world) { w.nodes["pve3"].addrs[1] = "10.0.9.3/24" }, "no interface has 10.0.1.3 of link 0"},
+		{"another major release", func(w *world) { w.nodes["pve3"].release = "8.4.1" }, "Proxmox VE 8.4.1 on this node, but 9.1.4 on pve1"},
+		{"a link without interface", func(w *world) { w.nodes["pve3"].addrs[1] = "10.0.9.3/24" }, "no interface has the address 10.0.1.3 of link 0"},
 		{"another name", func(w *world) { w.nodes["pve3"].hostname = "node3" }, `hostname is "node3"`},
 		{"no root", func(w *world) { w.nodes["pve3"].uid = 1000 }, "user id 1000"},
 		{"no Proxmox VE", func(w *world) { w.nodes["pve3"].release = "" }, "Proxmox VE is not installed"},
@@ -71,7 +71,7 @@ func TestJoinRefuses(t *testing.T) {
 			c := *w.nodes["pve1"].conf
 			c.version = 9
 			w.nodes["pve1"].conf = &c
-		}, "version 2 of the configuration, and 9 elsewhere"},
+		}, "version 2 on this node, but 9 on another node"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -267,7 +267,7 @@ func TestDeviceThatCouldNotBePutBackIsNotTakenOff(t *testing.T) {
 	w.form("lab", "pve1", "pve2").device = "192.0.2.50"
 	w.nodes["pve4"].packages = []string{"proxmox-ve"}
 	_, err := testkit.TryPlan(t, nodeJoin(), w.target(), ``)
-	require.Equal(t, []string{"pve4: cannot remove the QDevice"}, refusedAt(t, err))
+	require.Equal(t, []string{"pve4: remove the QDevice"}, refusedAt(t, err))
 	_, err = testkit.TryPlan(t, nodeJoin(), w.target(), `qdevice = "leave_off"`)
 	require.NoError(t, err)
 }

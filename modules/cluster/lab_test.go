@@ -138,13 +138,13 @@ func TestLabFaultsAreRefusedBeforeAnythingIsTouched(t *testing.T) {
 		}{
 			{"stale key", lab.Fault{Kind: "stale-authkey", Target: "pve3"}, "/etc/corosync/authkey exists on pve3"},
 			{"guests", lab.Fault{Kind: "guests", Target: "pve3", Value: "100,101"}, "2 guests: 100, 101"},
-			{"link missing", lab.Fault{Kind: "link-missing", Target: "pve3"}, "no interface has 10.0.2.3 of link 1"},
+			{"link missing", lab.Fault{Kind: "link-missing", Target: "pve3"}, "no interface has the address 10.0.2.3 of link 1"},
 			{"link down", lab.Fault{Kind: "link-down", Target: "pve3"}, "link 1"},
-			{"far away", lab.Fault{Kind: "rtt", Target: "pve3", Value: "8ms"}, "away"},
+			{"far away", lab.Fault{Kind: "rtt", Target: "pve3", Value: "8ms"}, "the round-trip time to"},
 			{"small packets", lab.Fault{Kind: "mtu", Target: "pve3", Value: "1400"}, "packets of 1500 bytes"},
 			{"wrong clock", lab.Fault{Kind: "skew", Target: "pve3", Value: "5m"}, "the node's clock differs by"},
 			{"old release", lab.Fault{Kind: "version", Target: "pve3", Value: "8.4.1"}, "different major releases"},
-			{"pmxcfs hangs", lab.Fault{Kind: "pmxcfs-hang", Target: "pve3"}, "failed"},
+			{"pmxcfs hangs", lab.Fault{Kind: "pmxcfs-hang", Target: "pve3"}, "cannot read"},
 		}
 		target := newLab(t, 3, nil)
 		for _, tt := range tests {

@@ -87,9 +87,9 @@ func TestLabLinksAreNotTouchedWhenAnythingIsWrong(t *testing.T) {
 			l.Fault(lab.Fault{Kind: "link-down", Target: "pve2", Value: "10.0.2.2"})
 			l.wantLinks(3, 2)
 		}, "link 1 to pve2 is not connected"},
-		{"the address missing", func(l *labTarget) { l.Fault(lab.Fault{Kind: "link-missing", Target: "pve3", Value: "10.0.2.3"}) }, "no interface has 10.0.2.3 of link 1"},
+		{"the address missing", func(l *labTarget) { l.Fault(lab.Fault{Kind: "link-missing", Target: "pve3", Value: "10.0.2.3"}) }, "no interface has the address 10.0.2.3 of link 1"},
 		{"small packets", func(l *labTarget) { l.Fault(lab.Fault{Kind: "mtu", Target: "10.0.2.3", Value: "1400"}) }, "packets of 1500 bytes"},
-		{"far away", func(l *labTarget) { l.Fault(lab.Fault{Kind: "rtt", Target: "10.0.2.3", Value: "9ms"}) }, "away"},
+		{"far away", func(l *labTarget) { l.Fault(lab.Fault{Kind: "rtt", Target: "10.0.2.3", Value: "9ms"}) }, "the round-trip time to"},
 		{"the only link", func(l *labTarget) { l.wantLinks(2) }, "link 0 is the only link"},
 		{"an address that is taken", func(l *labTarget) { l.wantLinks(1, 1) }, "is already used by pve1 on link 0"},
 		{"a foreign member", func(l *labTarget) { l.In.Nodes = l.In.Nodes[:2] }, "pve3 is a cluster member but is not in the inventory"},
@@ -127,7 +127,7 @@ func TestLabLinkThatGoesWrongStopsWithTheWayBack(t *testing.T) {
 		// Somebody else edits the file between the plan and the change.
 		target.on("pve1", "sed 's/10.0.1.1/10.0.1.77/' /etc/pve/corosync.conf >/etc/pve/corosync.conf.new")
 		err = target.Apply(changes)
-		require.ErrorContains(t, err, "corosync.conf.new is there and is not of an earlier run: somebody else is changing the configuration; the old configuration is in place")
+		require.ErrorContains(t, err, "corosync.conf.new is there and is not of an earlier run: somebody else is changing the configuration; the old configuration is unchanged")
 		require.ErrorContains(t, err, "+    ring0_addr: 10.0.1.77")
 		target.refused(corosyncLink(), ``, "+    ring0_addr: 10.0.1.77")
 		require.Equal(t, "1", target.on("pve1", "grep -c 10.0.1.77 /etc/pve/corosync.conf.new"), "it is left alone")

@@ -51,9 +51,9 @@ func nodeWithTwoLinks(id int) (pve.NodeState, pve.WantedNode) {
 func TestWhichLinksOfAnInventoryAreRefused(t *testing.T) {
 	for want, change := range map[string]func([]pve.WantedNode){
 		"":                           func([]pve.WantedNode) {},
-		"inventory does not have":    func(n []pve.WantedNode) { n[1].Name = "pve9" },
+		"is not in the inventory":    func(n []pve.WantedNode) { n[1].Name = "pve9" },
 		"1 links in the inventory":   func(n []pve.WantedNode) { n[1].Links = n[1].Links[:1] },
-		"priority 5 of link 1":       func(n []pve.WantedNode) { n[1].Priorities[1] = 5 },
+		"priority 5 for link 1":      func(n []pve.WantedNode) { n[1].Priorities[1] = 5 },
 		"the inventory has no links": func(n []pve.WantedNode) { n[0].Links, n[1].Links = nil, nil },
 	} {
 		v := overTwoLinks(t)
@@ -67,7 +67,7 @@ func TestWhichLinksOfAnInventoryAreRefused(t *testing.T) {
 func TestALinkGoesOnlyWhileAnotherCarriesTheCluster(t *testing.T) {
 	for want, change := range map[string]func(*linkView){
 		"":                                 func(*linkView) {},
-		"and was not read":                 func(v *linkView) { v.members = v.members[:1] },
+		"its state was not read":           func(v *linkView) { v.members = v.members[:1] },
 		"not quorate":                      func(v *linkView) { v.members[1].Writable = false },
 		"transport is udpu":                func(v *linkView) { v.conf.Root.Sub("totem").Settings["transport"] = "udpu" },
 		"corosync does not respond":        func(v *linkView) { v.members[1].Quorum = nil },
@@ -91,7 +91,7 @@ func TestWhichAddressesDoNotFitALink(t *testing.T) {
 		{"10.0.1.1", true, ""},
 		{"10.0.1.1", false, "eth1 (10.0.1.1, corosync link 1) is down"},
 		{"10.0.1", true, "not a valid address"},
-		{"10.0.1.9", true, "no interface has 10.0.1.9"},
+		{"10.0.1.9", true, "no interface has the address 10.0.1.9"},
 		{"10.0.0.1", true, "already used by pve1 on link 0"},
 	} {
 		v := overTwoLinks(t)

@@ -33,7 +33,7 @@ func TestRoomOfANode(t *testing.T) {
 		"sound pools":        {"h_zfs", "  pool: rpool\n state: ONLINE\n#list\nrpool\t1\n", 0, nil},
 		"a degraded pool":    {"h_zfs", "  pool: rpool\n state: DEGRADED\n#list\nrpool\t1\n", 0, []string{"zfs: the pool rpool is DEGRADED"}},
 		"a full pool":        {"h_zfs", "  pool: rpool\n state: ONLINE\n#list\nrpool\t97\n", 0, []string{"zfs: the pool rpool is 97 % full"}},
-		"ZFS does not speak": {"h_zfs", "", 124, []string{"zfs: the state of zfs cannot be read: no response within its time limit"}},
+		"ZFS does not speak": {"h_zfs", "", 124, []string{"zfs: the state of zfs cannot be read: no response within the time limit"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -102,8 +102,8 @@ func TestStoragesOfANode(t *testing.T) {
 		"storage local is 96 % full": list(`[{"storage":"local","enabled":1,"active":1,"total":1024000,"used":983040}]`),
 		"storage san is inactive":    list(`[{"storage":"san","enabled":1,"active":0,"total":0,"used":0}]`),
 
-		"pvesm status does not answer: a storage hangs": {err: &transport.TimeoutError{}},
-		"GET /nodes/localhost/storage: no quorum":       {Result: transport.Result{Exit: 255, Stderr: []byte("no quorum\n")}},
+		"pvesm status does not respond: a storage hangs": {err: &transport.TimeoutError{}},
+		"GET /nodes/localhost/storage: no quorum":        {Result: transport.Result{Exit: 255, Stderr: []byte("no quorum\n")}},
 	} {
 		var n readyNode
 		n.states, n.unlisted = storage.ReadStates(t.Context(), conn)

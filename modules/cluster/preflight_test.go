@@ -37,7 +37,7 @@ func TestPreflightSaysThatItCannotBuildOnAPlannedJoin(t *testing.T) {
 	_, err := testkit.TryPlan(t, preflight(time.Now), target, `for = "running"`)
 	refusals, _ := errors.AsType[module.Refusals](err)
 	require.NotEmpty(t, refusals, err)
-	require.Contains(t, refusals[0].Fix, "a runbook of its own")
+	require.Contains(t, refusals[0].Fix, "a separate runbook")
 }
 
 func TestPreflightRefuses(t *testing.T) {
@@ -63,24 +63,24 @@ func TestPreflightRefuses(t *testing.T) {
 		{"loopback name", ``, func(w *world) { w.nodes["pve2"].resolves = []string{"127.0.1.1"} }, checkHostname, "loopback", false},
 		{"unresolvable name", ``, func(w *world) { w.nodes["pve2"].resolves = []string{"x"} }, checkHostname, "does not resolve", false},
 		{"name of another", ``, func(w *world) { w.nodes["pve2"].resolves = []string{"192.0.2.99"} }, checkHostname, "192.0.2.99, which is not configured on any interface", false},
-		{"name and inventory differ", ``, func(w *world) { w.nodes["pve2"].resolves = []string{"10.0.1.2"} }, checkHostname, "the address in the inventory is 192.0.2.12", true},
+		{"name and inventory differ", ``, func(w *world) { w.nodes["pve2"].resolves = []string{"10.0.1.2"} }, checkHostname, "its address in the inventory is 192.0.2.12", true},
 		{"cloned machine id", ``, func(w *world) { w.nodes["pve2"].machineID = w.nodes["pve1"].machineID }, checkUnique, "the same machine id as on pve1", false},
 		{"cloned host key", ``, func(w *world) { w.nodes["pve2"].hostKey = w.nodes["pve1"].hostKey }, checkUnique, "the same SSH host key as on pve1", false},
-		{"link not there", ``, func(w *world) { w.nodes["pve2"].addrs[1] = "10.0.9.2/24" }, checkLinks, "no interface has 10.0.1.2 of link 0", false},
+		{"link not there", ``, func(w *world) { w.nodes["pve2"].addrs[1] = "10.0.9.2/24" }, checkLinks, "no interface has the address 10.0.1.2 of link 0", false},
 		{"too few links", `min_links = 2`, func(*world) {}, checkLinks, "1 corosync links", false},
-		{"unequal MTU", ``, func(w *world) { w.nodes["pve2"].mtu = 9000 }, checkMTU, "MTU 9000, and pve1 has 1500", false},
+		{"unequal MTU", ``, func(w *world) { w.nodes["pve2"].mtu = 9000 }, checkMTU, "MTU 9000, but pve1 has 1500", false},
 		{"MTU that does not pass", ``, func(w *world) {
 			for _, n := range w.nodes {
 				n.mtu = 9000
 			}
-		}, checkMTU, "packets of 9000 bytes do not get from 10.0.1.1 to 10.0.1.2 unfragmented", false},
-		{"slow", ``, func(w *world) { w.pings = answerOf(5, "2.5") }, checkRTT, "2.5ms away", true},
-		{"too slow", ``, func(w *world) { w.pings = answerOf(5, "7.25") }, checkRTT, "7.25ms away", false},
-		{"too slow by own limits", "warn_rtt = \"100us\"\nfail_rtt = \"140us\"", func(*world) {}, checkRTT, "145µs away", false},
+		}, checkMTU, "packets of 9000 bytes cannot be sent from 10.0.1.1 to 10.0.1.2 without fragmentation", false},
+		{"slow", ``, func(w *world) { w.pings = answerOf(5, "2.5") }, checkRTT, "on link 0 is 2.5ms", true},
+		{"too slow", ``, func(w *world) { w.pings = answerOf(5, "7.25") }, checkRTT, "on link 0 is 7.25ms", false},
+		{"too slow by own limits", "warn_rtt = \"100us\"\nfail_rtt = \"140us\"", func(*world) {}, checkRTT, "on link 0 is 145µs", false},
 		{"lossy", ``, func(w *world) { w.pings = answerOf(3, "0.2") }, checkRTT, "2 of 5 packets", true},
 		{"silent", ``, func(w *world) {
 			w.pings = "5 packets transmitted, 0 received, 100% packet loss, time 4100ms"
-		}, checkLinks, "does not answer", false},
+		}, checkLinks, "no response to ping or TCP", false},
 		{"closed port", ``, func(w *world) { w.ports["192.0.2.12:8006"] = true }, checkPorts, "TCP port 8006 of pve2 (192.0.2.12)", false},
 		{"clock off", ``, func(w *world) { w.nodes["pve2"].skew = time.Minute }, checkTime, "differs by 1m from", false},
 		{"no pmxcfs", ``, func(w *world) { w.nodes["pve2"].mounted = false }, checkPmxcfs, "/etc/pve is not mounted", false},

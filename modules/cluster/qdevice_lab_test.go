@@ -129,7 +129,7 @@ func TestLabQDeviceForecasts(t *testing.T) {
 				target.Earlier = append(target.Earlier, traits.Planned(m.Spec().Name, traits.Of(m).Effects, c))
 			}
 		}
-		target.refused(qdevice(), wantDevice, `no node is a member of a cluster "lab"`)
+		target.refused(qdevice(), wantDevice, `no node is a member of a cluster named "lab"`)
 		planned(clusterCreate(), ``)
 		target.refused(qdevice(), wantDevice, "1 nodes, an odd number")
 		planned(nodeJoin(), ``)
@@ -217,7 +217,7 @@ func TestLabQDeviceBadDaysAreRefused(t *testing.T) {
 		{"no root on the arbiter", func(l *labTarget) {
 			l.on("arbiter", "echo 'PermitRootLogin no' >/etc/ssh/sshd_config.d/hard.conf")
 		}, "PermitRootLogin no"},
-		{"pmxcfs hangs", func(l *labTarget) { l.Fault(lab.Fault{Kind: "pmxcfs-hang", Target: "pve2"}) }, "no answer within its time limit"},
+		{"pmxcfs hangs", func(l *labTarget) { l.Fault(lab.Fault{Kind: "pmxcfs-hang", Target: "pve2"}) }, "no response within the time limit"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -268,7 +268,7 @@ func TestLabQDeviceArbiterAway(t *testing.T) {
 		arbiter := target.Conns["arbiter"]
 		target.Conns["arbiter"] = downConn{}
 		_, err := target.Plan(qdevice(), wantDevice)
-		require.ErrorContains(t, err, "the arbiter must answer to be set up")
+		require.ErrorContains(t, err, "cannot set up the QDevice host, because it does not respond")
 
 		target.Conns["arbiter"] = arbiter
 		// It goes away while the certificates are exchanged.
@@ -276,7 +276,7 @@ func TestLabQDeviceArbiterAway(t *testing.T) {
 		changes, err := target.Plan(qdevice(), wantDevice)
 		require.NoError(t, err)
 		err = target.Apply(changes)
-		require.ErrorContains(t, err, "it ended at: ")
+		require.ErrorContains(t, err, "the setup stopped at: ")
 		require.NoError(t, target.Lab.ClearFault(0))
 		target.settled("arbiter")
 		require.Equal(t, []string{

@@ -21,5 +21,5 @@ func TestOnlyANeighbourEntryIsToldAsASignThatMayBeOld(t *testing.T) {
 
 	v.life.probed["pve3"] = seen("0 port 22 0\n")
 	require.Equal(t, "10.0.1.2 answers on TCP port 22 from pve3", v.alive().Saw)
-	require.Equal(t, "power it off", v.alive().Fix)
+	require.Equal(t, "power off the node", v.alive().Fix)
 }

@@ -83,7 +83,7 @@ func TestLabRemovalThatDiesIsFinished(t *testing.T) {
 		require.Empty(t, target.Converge(nodeRemove(), removePve4))
 		require.Nil(t, target.states()[0].Conf.Device, "three nodes need no QDevice")
 		require.Empty(t, target.states()[0].QDeviceNote)
-		require.Contains(t, strings.Join(target.Warnings(), "\n"), "with 3 nodes the QDevice 192.0.2.50 stays off")
+		require.Contains(t, strings.Join(target.Warnings(), "\n"), "with 3 nodes the QDevice 192.0.2.50 is not set up again")
 	})
 }
 

@@ -55,7 +55,7 @@ func TestARemovalIsRefused(t *testing.T) {
 		},
 		"the probe fails": {
 			Given:  canned.Fails(`192.0.2.12 ping`, "no fork"),
-			Broken: "see whether pve2 is off",
+			Broken: "check whether pve2 is powered off",
 		},
 		"its power is on": {
 			Args:    fence,
@@ -75,7 +75,7 @@ func TestARemovalIsRefused(t *testing.T) {
 		"its controller makes no sense": {
 			Args:    fence,
 			Given:   canned.Says(`ipmitool`, "?"),
-			Refused: "cannot be read.*prints",
+			Refused: "cannot be read.*unexpected output",
 		},
 		"an option as its user": {
 			Args:    strings.Replace(fence, "admin", "-f", 1),
@@ -83,7 +83,7 @@ func TestARemovalIsRefused(t *testing.T) {
 		},
 		"it has a guest": {
 			Given:   canned.Guest(100, "pve2", "name: web"),
-			Refused: "guest 100 on it",
+			Refused: "the node has guest 100",
 		},
 		"its guests cannot be read": {
 			Given:   canned.Unread("configs"),
@@ -131,7 +131,7 @@ func TestARemovalIsRefused(t *testing.T) {
 		},
 		"the probe fails after the plan": {
 			Then:  canned.Fails(`192.0.2.12 ping`, "no fork"),
-			Fails: "see whether pve2 is off",
+			Fails: "check whether pve2 is powered off",
 			Never: canned.Anything,
 		},
 		"pvecm fails": {Given: canned.Fails(`delnode`, "no lock"), Fails: "no lock"},
@@ -141,7 +141,7 @@ func TestARemovalIsRefused(t *testing.T) {
 		},
 		"a member runs with the old file": {
 			Given: canned.After(`delnode`, canned.Read("localconf@pve3", confOf(3, ""))),
-			Fails: "not yet the newest",
+			Fails: "does not have the latest corosync configuration",
 		},
 		"a member has gone with it": {
 			Given: canned.After(`delnode`, canned.Silent("pve3")),
@@ -173,7 +173,7 @@ func TestARemovalCountsTheVotesThatStay(t *testing.T) {
 	const members = `{"nodename":"pve1","cluster":{"name":"lab","quorate":1},"nodelist":{"pve1":{"id":1,"online":1}}}`
 	withDevice := confOf(3, "quorum {\ndevice {\nmodel: net\nvotes: 1\nnet {\nhost: 192.0.2.50\n}\n}\n}\n")
 	canned.Table{
-		"too few": {Refused: "only 1 of 2 votes would be left"},
+		"too few": {Refused: "only 1 of 2 votes would remain"},
 		"a QDevice needs all nodes": {
 			Given:   canned.All(canned.Read("conf", withDevice), canned.Read("localconf", withDevice)),
 			Refused: "pve3 is offline too, and a QDevice",
@@ -213,7 +213,7 @@ func TestARemovalNeedsTheWordOfCeph(t *testing.T) {
 	canned.Table{
 		"the plan asks": {
 			Given:   canned.Cut(ceph.ProbeCluster()),
-			Refused: "Ceph cannot be asked",
+			Refused: "cannot query Ceph",
 		},
 	}.Run(t, nodeRemove(), removePve2, canned.Off("pve2"))
 }

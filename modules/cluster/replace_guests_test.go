@@ -90,7 +90,7 @@ func TestAGuestOfADeadNodeGoesOnlyToItsDisks(t *testing.T) {
 		},
 		"a replica is for a person to take": {
 			Given:   canned.All(job, replica),
-			Refused: "to continue with its replica on pve3, of 2026-03-01",
+			Refused: "to continue with its replica on pve3 from 2026-03-01",
 		},
 		"or for HA": {
 			Given: canned.All(job, replica, guestUnderHA),
@@ -99,7 +99,7 @@ func TestAGuestOfADeadNodeGoesOnlyToItsDisks(t *testing.T) {
 		},
 		"HA does not recover it": {
 			Given: canned.All(guestWith("nas"), guestUnderHA),
-			Fails: "vm 300 is still there",
+			Fails: "vm 300 is still on the node",
 		},
 		"a strict rule": {
 			Given:   canned.All(guestWith("nas"), guestUnderHA, guestTied),
@@ -147,7 +147,7 @@ func TestALivingNodeKeepsNothingThatAGuestNeeds(t *testing.T) {
 	)
 	replaceStep(t, "stop", canned.All(everyKindOfStorage, guestWith("nas")), canned.Table{
 		"a stopped guest":         {Plans: migrated + "pve1"},
-		"one that does not leave": {Fails: "vm 300 is still there", Never: "poweroff"},
+		"one that does not leave": {Fails: "vm 300 is still on the node", Never: "poweroff"},
 		"one whose migration fails": {
 			Given: canned.Fails(`qm migrate`, "no space"),
 			Fails: "no space",

@@ -56,7 +56,7 @@ func TestAReplacementIsRefused(t *testing.T) {
 	finished := recorded(newIsAdmitted, `"finished_by":"r0"`)
 	replaceStep(t, "check", nil, canned.Table{
 		"not of a sound node": {Warns: canned.Nothing},
-		"nor of a silent one": {Given: canned.Off("pve2"), Warns: "check that its power is off"},
+		"nor of a silent one": {Given: canned.Off("pve2"), Warns: "Check that it is powered off"},
 		"no fingerprint":      {Args: `fingerprint = "abc"`, Invalid: "not a valid fingerprint"},
 		"no cluster": {
 			Given:   canned.All(canned.Missing("conf"), canned.Missing("localconf")),
@@ -69,21 +69,21 @@ func TestAReplacementIsRefused(t *testing.T) {
 		},
 		"pxrun runs on it": {
 			Given:   canned.Read("id@pve2", "hostname pve2\nboot_id here\n"),
-			Refused: "pxrun runs on it",
+			Refused: "pxrun runs on this node",
 		},
 		"pxrun cannot read it": {Given: canned.Silent("pve2"), Refused: "pxrun cannot read it"},
 		"its address is another node's": {
 			Given:   canned.Read("id@pve2", "hostname pve3\n"),
 			Refused: `belongs to the machine "pve3"`,
 		},
-		"no quorum without it": {Given: canned.Off("pve3"), Refused: "quorum without it"},
+		"no quorum without this node": {Given: canned.Off("pve3"), Refused: "quorum without this node"},
 		"no quorum at all": {
 			Given:   canned.All(canned.Off("pve2"), canned.Off("pve3")),
 			Refused: "no reachable member is quorate",
 		},
 		"the probe fails": {
 			Given:  canned.All(canned.Off("pve2"), canned.Fails(`192.0.2.12 ping`, "no fork")),
-			Broken: "see whether pve2 is off",
+			Broken: "check whether pve2 is powered off",
 		},
 		"it is only cut off": {Given: cutOff, Refused: "192.0.2.12 answers"},
 		"it was removed by hand, and may run a guest": {
@@ -124,7 +124,7 @@ func TestANodeIsCheckedAgainBeforeItIsPoweredOff(t *testing.T) {
 		"all is as planned": {Does: `"powered_off":true.*` + off},
 		"another node has failed": {
 			Then:  canned.Off("pve3"),
-			Fails: "quorum without it",
+			Fails: "quorum without this node",
 			Never: off,
 		},
 		"it has lost the cluster": {
@@ -202,7 +202,7 @@ func TestOnlyAConfirmedNewMachineIsAdmitted(t *testing.T) {
 			Fails: "no SSH server responds",
 			Never: canned.Anything,
 		},
-		"no login": {Args: named, Given: canned.Silent("pve2"), Fails: "no login", Never: admits},
+		"no login": {Args: named, Given: canned.Silent("pve2"), Fails: "cannot log in", Never: admits},
 		"no /etc/pve": {
 			Args:  named,
 			Given: canned.Missing("pmxcfs@pve2"),
@@ -258,7 +258,7 @@ func TestNoOlderMachineReturnsToService(t *testing.T) {
 		},
 		"unknown versions": {
 			Given:  canned.Read("packages@pve2", ""),
-			Broken: "versions cannot be read",
+			Broken: "cannot read the package versions",
 		},
 	})
 	joins := func(record canned.Fact) error {

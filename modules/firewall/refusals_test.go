@@ -39,7 +39,7 @@ func TestWhenTheClustersFirewallIsNotChanged(t *testing.T) {
 		},
 		"a guest's rules do not load": {
 			Given:   canned.Read("failing@pve2", "invalid port in the rule -A tap100i0-IN"),
-			Refused: "already cannot load its rules.*guest 100",
+			Refused: "cannot load its current rules.*guest 100",
 		},
 		"an alias in use would go": {
 			Given: canned.All(

@@ -72,20 +72,20 @@ func TestLabGuestsMove(t *testing.T) {
 		migrate, _ := modules(t)
 		changes, err := target.Plan(migrate, "guests = [101]\ntarget = \"pve2\"\nwith_local_disks = true\ntarget_storages = { \"local-lvm\" = \"fast\" }")
 		require.NoError(t, err)
-		require.Equal(t, []string{"move vm 101 (web) from pve1 to pve2, live"}, testkit.Summaries(changes))
+		require.Equal(t, []string{"migrate vm 101 (web) from pve1 to pve2, live"}, testkit.Summaries(changes))
 		require.Equal(t, `{"node":"pve2","how":"live, 1 GiB of memory and 4 GiB of disks","takes":"about 55s at 110 MiB/s"}`, shown(t, changes[0].After))
 		require.NoError(t, target.Apply(changes))
 		require.Equal(t, "pve2", runs(target, 101))
 		require.Contains(t, target.Must("pve2", "qm config 101"), "scsi0: fast:vm-101-disk-0,size=4G")
 
 		// Tags name guests wherever they are; templates stay, and what is there already is no change.
-		require.Equal(t, []string{"move vm 103 (spare) from pve1 to pve2, offline", "move ct 201 (box) from pve1 to pve2, restart"},
+		require.Equal(t, []string{"migrate vm 103 (spare) from pve1 to pve2, offline", "migrate ct 201 (box) from pve1 to pve2, restart"},
 			target.Converge(migrate, "with_tags = [\"prod\"]\ntarget = \"pve2\"\nrestart = true"))
 		require.Equal(t, "pve2", runs(target, 201))
 		require.Empty(t, runs(target, 103))
 		require.Contains(t, target.Warnings()[0], "vm 104 (guest104) is a template and")
-		require.Equal(t, []string{"move ct 201 (box) from pve2 to pve3, restart"}, target.Converge(migrate, "pool = \"web\"\ntarget = \"pve3\"\nrestart = true"))
-		require.Equal(t, []string{"move vm 100 (web) from pve1 to pve2, live"}, target.Converge(migrate, "guests = [100, 101]\ntargets = { \"100\" = \"pve2\" }\ntarget = \"pve2\""))
+		require.Equal(t, []string{"migrate ct 201 (box) from pve2 to pve3, restart"}, target.Converge(migrate, "pool = \"web\"\ntarget = \"pve3\"\nrestart = true"))
+		require.Equal(t, []string{"migrate vm 100 (web) from pve1 to pve2, live"}, target.Converge(migrate, "guests = [100, 101]\ntargets = { \"100\" = \"pve2\" }\ntarget = \"pve2\""))
 
 		// A node is emptied; what is on it later is moved again.
 		require.Len(t, target.Converge(migrate, "from = \"pve2\"\ntarget = \"pve3\"\nwith_local_disks = true\nparallel = 2"), 3)
@@ -103,14 +103,14 @@ func TestLabGuestsOfNodesThatAreLeftOut(t *testing.T) {
 		target.Must("pve1", "qm migrate 101 pve2 --online")
 		migrate, moveDisk := modules(t)
 		target.Limit = []string{"pve1", "pve3"}
-		require.Equal(t, []string{"move vm 100 (web) from pve1 to pve3, live"}, target.Converge(migrate, "guests = [100, 101]\ntarget = \"pve3\"\nwith_local_disks = true"))
+		require.Equal(t, []string{"migrate vm 100 (web) from pve1 to pve3, live"}, target.Converge(migrate, "guests = [100, 101]\ntarget = \"pve3\"\nwith_local_disks = true"))
 		require.Equal(t, "pve2", runs(target, 101))
-		require.Contains(t, target.Warnings(), "pve2: vm 101 (web) stays as it is: pve2 is left out by --limit")
+		require.Contains(t, target.Warnings(), "pve2: skipping vm 101 (web): pve2 is excluded by --limit")
 		require.Empty(t, target.Converge(migrate, "guests = [100]\ntarget = \"pve2\"\nwith_local_disks = true"))
-		require.Contains(t, target.Warnings(), "pve3: vm 100 (web) stays as it is: pve2 is left out by --limit")
+		require.Contains(t, target.Warnings(), "pve3: skipping vm 100 (web): pve2 is excluded by --limit")
 		target.Limit = []string{"pve1", "pve2"}
 		require.Empty(t, target.Converge(moveDisk, "guest = 100\ndisk = \"scsi0\"\nstorage = \"fast\""))
-		require.Contains(t, target.Warnings(), "pve3: vm 100 (web) stays as it is: pve3 is left out by --limit")
+		require.Contains(t, target.Warnings(), "pve3: skipping vm 100 (web): pve3 is excluded by --limit")
 	})
 }
 
@@ -137,7 +137,7 @@ func TestLabGuestsThatCannotMoveAreRefusedInThePlan(t *testing.T) {
 			"103": "it uses local devices: hostpci0",
 			"104": "ide2 contains local:iso/x.iso, which exists only on pve1",
 			"105": "pve2 has no bridge vmbr7",
-			"106": `pve2 has "Other CPU" where pve1 has "Lab CPU"`,
+			"106": `pve2 has "Other CPU" and pve1 has "Lab CPU"`,
 			"107": "pve2 has only 16 GiB of its 32 GiB of memory available, and the guest needs 4 GiB more",
 			"108": "it is a template",
 			"201": "it is a running container: containers cannot be migrated live",
@@ -197,7 +197,7 @@ func TestLabMigrationsThatMislead(t *testing.T) {
 		{"ends well and moves nothing", lab.Fault{Kind: "lie", Match: "qm migrate"}, []string{"the task succeeded, but:", "vm 100 (web) runs on pve1 as before"}, "", "pve1"},
 		{"is killed", lab.Fault{Kind: "die", Phase: "migrate:transfer"}, []string{"on pve1 and locked (migrate)", "qm unlock 100 on pve1"}, "", "pve1"},
 		{"loses its target", lab.Fault{Kind: "power-off", Target: "pve2", After: 15 * time.Second}, []string{"online migrate failure - aborting", "vm 100 (web) runs on pve1 as before"}, "", "pve1"},
-		{"never ends", lab.Fault{Kind: "guest-dirty", Value: "100"}, []string{"vm 100 (web)", "Now "}, "", "pve1"},
+		{"never ends", lab.Fault{Kind: "guest-dirty", Value: "100"}, []string{"vm 100 (web)", "Current state: "}, "", "pve1"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
@@ -245,7 +245,7 @@ func TestLabHAGuestsGoThroughTheirManager(t *testing.T) {
 			target.Must("pve1", "ha-manager add "+sid)
 		}
 		target.Eventually("pve1", `[ "$(grep -o '"state":"started"' /etc/pve/ha/manager_status | wc -l)" = 3 ]`)
-		require.Equal(t, []string{"move vm 100 (web) from pve1 to pve2, live through the HA manager"}, target.Converge(migrate, "guests = [100]\ntarget = \"pve2\""))
+		require.Equal(t, []string{"migrate vm 100 (web) from pve1 to pve2, live through the HA manager"}, target.Converge(migrate, "guests = [100]\ntarget = \"pve2\""))
 		require.Equal(t, "pve2", runs(target, 100))
 		_, err := target.Plan(migrate, "guests = [201]\ntarget = \"pve2\"\nrestart = true")
 		require.ErrorContains(t, err, "with_local_disks = true", "the HA manager would copy the disk unasked")
@@ -271,7 +271,7 @@ func TestLabHAGuestsGoThroughTheirManager(t *testing.T) {
 		target.Eventually("pve1", `! grep -q '"vm:101"' /etc/pve/ha/manager_status`)
 		changes, err = target.Plan(migrate, "guests = [101]\ntarget = \"pve3\"")
 		require.NoError(t, err)
-		require.Equal(t, []string{"move vm 101 (web) from pve1 to pve3, live"}, testkit.Summaries(changes), "ignored guests are their own masters")
+		require.Equal(t, []string{"migrate vm 101 (web) from pve1 to pve3, live"}, testkit.Summaries(changes), "ignored guests are their own masters")
 	})
 }
 
@@ -328,7 +328,7 @@ func TestLabDisksMove(t *testing.T) {
 		ct := "guest = 201\ndisk = \"rootfs\"\nstorage = \"fast\"\nrestart = true\ndelete_source = true"
 		changes, err := target.Plan(moveDisk, ct)
 		require.NoError(t, err)
-		require.Equal(t, []string{"shut ct 201 (guest201) down while rootfs is copied", "move rootfs of ct 201 (guest201) from local-lvm to fast", "start ct 201 (guest201)"}, testkit.Summaries(changes))
+		require.Equal(t, []string{"shut down ct 201 (guest201) while rootfs is copied", "move rootfs of ct 201 (guest201) from local-lvm to fast", "start ct 201 (guest201)"}, testkit.Summaries(changes))
 		require.Equal(t, []string{changes[0].ID}, changes[2].Undoes)
 		require.NoError(t, target.Apply(changes))
 		again, err := target.Plan(moveDisk, ct)

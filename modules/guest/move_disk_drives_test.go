@@ -29,7 +29,7 @@ func TestEachKindOfDriveIsJudged(t *testing.T) {
 			"cannot create volumes":       move(100, "scsi1", "san"),
 			"cannot store scsi1 as qcow2": move(100, "scsi1", "fast") + "format = \"qcow2\"",
 			"unused0 of a container":      move(200, "unused0", "fast"),
-			"/srv of the node":            move(200, "mp1", "fast"),
+			"the local path /srv":         move(200, "mp1", "fast"),
 		} {
 			_, err := target.Plan(moveDisk, src)
 			require.ErrorContains(t, err, want)

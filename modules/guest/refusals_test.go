@@ -19,7 +19,7 @@ func TestGuestsThatHAKeepsTogetherNeedOneTarget(t *testing.T) {
 		g.Managed.State = "started"
 		w.Guests = append(w.Guests, g)
 	}
-	for second, want := range map[inventory.NodeRef]string{"pve2": "", "pve3": "an HA rule keeps vm 101 with it"} {
+	for second, want := range map[inventory.NodeRef]string{"pve2": "", "pve3": "an HA rule keeps vm 101 together with this guest"} {
 		args := &migrateArgs{Targets: map[string]inventory.NodeRef{"100": "pve2", "101": second}}
 		_, err := w.withFollowers(canned.New(t).Target, w.Guests, args)
 		testkit.Refused(t, err, want)

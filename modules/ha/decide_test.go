@@ -53,7 +53,7 @@ func TestResources(t *testing.T) {
 		"unless it is asked for": {
 			args: haResourceArgs{Resources: []string{"vm:102"}, State: "started"}, want: []string{"add vm:102 --state started"}, says: "which starts it",
 		},
-		"what is not known is not guessed": {args: haResourceArgs{Resources: []string{"vm:103"}}, refused: "does not report whether vm:103 runs"},
+		"what is not known is not guessed": {args: haResourceArgs{Resources: []string{"vm:103"}}, refused: "does not report whether vm:103 is running"},
 		"a template cannot run":            {args: haResourceArgs{Resources: []string{"vm:104"}}, refused: "is a template"},
 		"a guest that is not there":        {args: haResourceArgs{Resources: []string{"vm:999"}}, refused: "does not exist"},
 		"a guest that an earlier task may make": {
@@ -177,7 +177,7 @@ func TestGroups(t *testing.T) {
 			args: with(func(a *haGroupArgs) {
 				a.Nodes, a.Restricted, a.Resources = map[inventory.NodeRef]int{"pve1": 0}, yes(true), []string{"vm:100", "vm:101"}
 			}),
-			refused: "no node left",
+			refused: "allows too few nodes",
 		},
 		"a group on 8": {
 			world: eight, args: base,
@@ -253,7 +253,7 @@ func TestRules(t *testing.T) {
 	}{
 		"made":               {world: both, args: apart, want: []string{"rules add resource-affinity apart --resources vm:100,vm:101 --affinity negative"}},
 		"as wanted":          {world: func(w *world) { both(w); w.State.Rules = []ha.Rule{stored} }, args: apart},
-		"not under HA":       {args: apart, unmanaged: []string{"vm:101"}, refused: "vm:101 not under HA"},
+		"not under HA":       {args: apart, unmanaged: []string{"vm:101"}, refused: "not managed by HA: vm:101"},
 		"on 8":               {world: func(w *world) { w.mode = ha.ByGroups }, args: apart, refused: "which has no rules"},
 		"mixed":              {world: func(w *world) { w.mode = ha.Mixed }, args: apart, refused: "8 and 9"},
 		"groups not yet":     {world: func(w *world) { w.mode = ha.Migrating }, args: apart, refused: "have not been converted to rules yet"},

@@ -18,12 +18,12 @@ func TestADrillNeedsGuestsThatHACanRecover(t *testing.T) {
 	ballot := pve.BallotOf(conf, func(string) bool { return true }, true)
 	pinned := ha.Rule{Type: ha.NodeAffinity, Strict: true, Resources: []string{sid}, Nodes: ha.Nodes{"pve2": 0}}
 	for want, change := range map[string]func(*ha.State){
-		"":                      func(*ha.State) {},
-		"in maintenance: pve1":  func(s *ha.State) { s.Manager.Maintenance = []string{"pve1"} },
-		"disarmed: freeze":      func(s *ha.State) { s.Manager.Disarmed = "freeze" },
-		"is in state migrate":   func(s *ha.State) { s.Manager.Services[sid] = ha.Service{Node: "pve2", State: "migrate"} },
-		"has written no status": func(s *ha.State) { s.LRMs = nil },
-		"may run on pve2 only":  func(s *ha.State) { s.Rules = []ha.Rule{pinned} },
+		"":                          func(*ha.State) {},
+		"in maintenance: pve1":      func(s *ha.State) { s.Manager.Maintenance = []string{"pve1"} },
+		"disarmed: freeze":          func(s *ha.State) { s.Manager.Disarmed = "freeze" },
+		"is in state migrate":       func(s *ha.State) { s.Manager.Services[sid] = ha.Service{Node: "pve2", State: "migrate"} },
+		"has not reported a status": func(s *ha.State) { s.LRMs = nil },
+		"restricts vm:100 to pve2":  func(s *ha.State) { s.Rules = []ha.Rule{pinned} },
 	} {
 		w := &world{nodes: nodes, State: &ha.State{
 			Resources: []ha.Resource{{SID: sid, State: "started"}},

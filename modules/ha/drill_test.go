@@ -26,7 +26,7 @@ func TestCorosyncIsStoppedOnlyWhereTheWatchdogWatches(t *testing.T) {
 		"the LRM is silent":        {change: func(w *world, _ *watchState) { w.LRMs["pve3"] = ha.LRM{State: "active", Time: now.Add(-time.Minute)} }, saw: "has not updated its status for 1m"},
 		"the LRM is not known":     {change: func(w *world, _ *watchState) { delete(w.LRMs, "pve3") }, saw: `in state ""`},
 		"the time is not known":    {change: func(w *world, _ *watchState) { w.Now = time.Time{} }, saw: "has not updated its status for"},
-		"it could not be read":     {err: errors.New("no answer"), saw: "could not be read: no answer"},
+		"it could not be read":     {err: errors.New("no answer"), saw: "cannot read the node's watchdog state: no answer"},
 		"systemd has the watchdog": {change: func(_ *world, d *watchState) { d.systemd = "RuntimeWatchdogSec=20" }, saw: "systemd uses the watchdog"},
 	} {
 		t.Run(name, func(t *testing.T) {

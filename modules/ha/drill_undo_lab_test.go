@@ -29,7 +29,7 @@ func TestLabDrillIsTakenBackOnlyWhereNoGuestRuns(t *testing.T) {
 			require.NoError(t, err)
 			return r
 		}
-		require.Zero(t, take().Exit, "corosync runs: there is nothing pending undo")
+		require.Zero(t, take().Exit, "corosync runs: there is nothing to be done")
 
 		// No guest under HA is let go by the watchdog before this test is over: it looks at once.
 		target.Must("pve3", "systemctl stop corosync")

@@ -47,7 +47,7 @@ func TestLabGuestWithALocalDevice(t *testing.T) {
 		const away = pair + "name = \"away\"\nnodes = { pve2 = 0, pve3 = 0 }"
 		target.Earlier = append(target.Earlier, traits.Planned("ha_resource", 0, changes[0]))
 		_, err = target.Plan(group, away)
-		require.ErrorContains(t, err, "keep failing", "the earlier task cannot remove the device")
+		require.ErrorContains(t, err, "would repeatedly fail", "the earlier task cannot remove the device")
 		target.Earlier = append(target.Earlier, traits.Planned("vm", forecast.Guests, module.Change{}))
 		_, err = target.Plan(group, away)
 		require.NoError(t, err)

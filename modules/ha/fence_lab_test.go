@@ -54,7 +54,7 @@ func TestLabFenceDevice(t *testing.T) {
 		_, err := three.Plan(fence, device+`power = "off"`)
 		require.ErrorContains(t, err, `confirm = "pve3"`)
 		_, err = three.Plan(fence, device+"power = \"off\"\nconfirm = \"pve3\"")
-		require.ErrorContains(t, err, "vm:100, vm:101 on it")
+		require.ErrorContains(t, err, "running on the node: vm:100, vm:101")
 		const cut = device + "power = \"off\"\nconfirm = \"pve3\"\nguests = \"lose\"\n"
 		target.Must("pve3", "{ cat /etc/network/interfaces; echo '# staged'; } >/etc/network/interfaces.new")
 		_, err = three.Plan(fence, cut)
@@ -122,10 +122,10 @@ func TestLabDrillRefuses(t *testing.T) {
 		drill := labkit.Only(t, ha.All(), "failover_drill")
 		_, err := target.Plan(drill, drillArgs)
 		require.ErrorContains(t, err, "no HA guest is running on the node")
-		require.ErrorContains(t, err, "vm:100, vm:101guests without HA are or may be running, and")
+		require.ErrorContains(t, err, "would go down with the node: vm:100, vm:101")
 		target.Converge(labkit.Only(t, ha.All(), "ha_resource"), `resources = ["vm:100", "vm:101"]`)
 		_, err = on(target, "pve1").Plan(drill, drillArgs) // as with --limit pve1
-		require.ErrorContains(t, err, "not among the hosts of this run")
+		require.ErrorContains(t, err, "not part of this run")
 		target.Fault(lab.Fault{Kind: "power-off", Target: "pve2"})
 		target.Eventually("pve1", `grep -q '"online": 0' /etc/pve/.members`)
 		_, err = target.Plan(drill, drillArgs)

@@ -54,7 +54,7 @@ func TestLabFenceDeviceIsTheNodesOwn(t *testing.T) {
 
 		target.Must("pve3", "mv /dev/ipmi0 /dev/was-ipmi0")
 		require.Empty(t, three.Converge(fence, device))
-		require.Contains(t, three.Warnings()[0], "not proved to be the one of pve3: /dev/ipmi0 is not there")
+		require.Contains(t, three.Warnings()[0], "cannot verify that it belongs to pve3: /dev/ipmi0 is not there")
 		_, err := three.Plan(fence, cutThree+`power = "cycle"`)
 		require.ErrorContains(t, err, `unproved = "accept"`)
 		changes, err := three.Plan(fence, cutThree+"power = \"cycle\"\nunproved = \"accept\"")
@@ -120,7 +120,7 @@ func TestLabFenceCycleIsProved(t *testing.T) {
 		target.Must("pve3", "systemctl disable corosync")
 		decided = "\n" + `decided = { "service:corosync" = "a test" }`
 		err = cycle()
-		require.ErrorContains(t, err, "pve3 has restarted and rejoined the cluster")
+		require.ErrorContains(t, err, "pve3 has rebooted and rejoined the cluster")
 		require.ErrorContains(t, err, "pve1: does not see pve3 online")
 	})
 }
@@ -172,7 +172,7 @@ func TestLabFenceCyclesOneAtATime(t *testing.T) {
 		// All off is refused in the plan, although each alone may be.
 		one := forAll{on(target, "pve3")}
 		_, err := fence.Plan(t.Context(), one, testkit.Args(t, fence, cutThree+`power = "off"`))
-		require.ErrorContains(t, err, "would leave them all off")
+		require.ErrorContains(t, err, "would power off several nodes")
 		changes, err := fence.Plan(t.Context(), one.Target, testkit.Args(t, fence, cutThree+`power = "off"`))
 		require.NoError(t, err)
 

@@ -86,7 +86,7 @@ func TestLabGroupIsARuleOnNine(t *testing.T) {
 		require.ErrorContains(t, err, "one node affinity rule")
 		rule := labkit.Only(t, ha.All(), "ha_rule")
 		_, err = target.Plan(rule, "name = \"apart\"\ntype = \"resource-affinity\"\naffinity = \"negative\"\nresources = [\"vm:100\", \"vm:101\"]")
-		require.ErrorContains(t, err, "vm:101 not under HA")
+		require.ErrorContains(t, err, "not managed by HA: vm:101")
 
 		require.Len(t, target.Converge(group, "name = \"db\"\nensure = \"absent\""), 1)
 		require.Contains(t, target.Must("pve1", "cat /etc/pve/ha/resources.cfg"), "vm: 100", "the guest stays under HA")

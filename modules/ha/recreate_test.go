@@ -11,7 +11,7 @@ func TestARuleThatIsCreatedAgainStaysRestricted(t *testing.T) {
 	const right = `name = "right"; nodes = { pve1 = 0 }; resources = ["vm:101"]`
 	canned.Table{
 		"its last guest has left": {
-			Given: canned.Earlier(haGroup(), left), Plans: "create HA rule right.*strict:true", Warns: "write restricted = true",
+			Given: canned.Earlier(haGroup(), left), Plans: "create HA rule right.*strict:true", Warns: "set restricted = true",
 		},
 	}.Run(t, haGroup(), right, canned.Guest(100, "pve1"), canned.Guest(101, "pve1"), canned.Declared(haGroup(), "right", right),
 		canned.Says("read what is in progress", ""),

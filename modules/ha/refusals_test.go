@@ -25,7 +25,7 @@ func TestHAIsReadFromAQuorateMember(t *testing.T) {
 }
 
 func TestTheReleaseOfASilentNodeIsNotGuessed(t *testing.T) {
-	for want, fact := range map[string]canned.Fact{"": nil, "no answer from pve3": canned.Silent("pve3")} {
+	for want, fact := range map[string]canned.Fact{"": nil, "no response from pve3": canned.Silent("pve3")} {
 		w, err := look(t.Context(), canned.New(t, fact).Target)
 		require.NoError(t, err)
 		testkit.Refused(t, w.releaseKnown("rule"), want)
@@ -77,9 +77,9 @@ func TestADisarmedManagerConvertsNoGroups(t *testing.T) {
 func TestOnlyTheMultiplexerHoldsTheWatchdog(t *testing.T) {
 	runs := pve.Unit{Load: "loaded", Active: "active", Sub: "running"}
 	for want, units := range map[string]map[string]pve.Unit{
-		"":                            {"watchdog-mux": runs},
-		"watchdog-mux does not exist": nil,
-		"the unit watchdog runs":      {"watchdog-mux": runs, "watchdog": runs},
+		"":                                {"watchdog-mux": runs},
+		"watchdog-mux does not exist":     nil,
+		"the watchdog service is running": {"watchdog-mux": runs, "watchdog": runs},
 	} {
 		testkit.Refused(t, watchState{units: units, device: true}.refusal("pve1"), want)
 	}
@@ -88,7 +88,7 @@ func TestOnlyTheMultiplexerHoldsTheWatchdog(t *testing.T) {
 func TestAClusterThatHasRulesGoesOnWithoutANode(t *testing.T) {
 	rules := canned.Read("ha_rules", "node-affinity: front\n\tnodes pve1\n\tresources vm:100\n")
 	groups := canned.Read("ha_groups", "group: old\n\tnodes pve1\n")
-	for want, fact := range map[string]canned.Fact{"": rules, "no answer from pve3": canned.All(rules, groups)} {
+	for want, fact := range map[string]canned.Fact{"": rules, "no response from pve3": canned.All(rules, groups)} {
 		w, err := look(t.Context(), canned.New(t, canned.Silent("pve3"), fact).Target)
 		require.NoError(t, err)
 		testkit.Refused(t, w.releaseKnown("rule"), want)

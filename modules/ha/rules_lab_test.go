@@ -85,7 +85,7 @@ func TestLabTasksBuildOnEarlierOnes(t *testing.T) {
 		}, plan(resource, pair+`ensure = "absent"`))
 		require.Empty(t, plan(rule, apart+"\nensure = \"absent\""))
 		_, err = target.Plan(rule, apart)
-		require.ErrorContains(t, err, "not under HA")
+		require.ErrorContains(t, err, "not managed by HA")
 	})
 }
 

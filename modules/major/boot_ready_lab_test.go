@@ -121,7 +121,7 @@ func TestBootReadyOnEachLoader(t *testing.T) {
 			n.upgrade()
 			changes, err := n.Plan(bootReady(), "")
 			require.NoError(t, err)
-			require.ErrorContains(t, n.Apply(changes), "without effect")
+			require.ErrorContains(t, n.Apply(changes), "but the problem remains")
 		})
 	}
 	withFlaw(t, "bios", "grub-disk-gone", func(t *testing.T, n flawedNode) {

@@ -58,7 +58,7 @@ func TestLabNetworkThatIsNot(t *testing.T) {
 		}{
 			{"a link down", lab.Fault{Kind: "link-down", Target: "pve3", Value: "10.0.2.3"}, "", "pve3 on link 1 (10.0.2.3) does not respond from 10.0.2.1"},
 			{"small packets", lab.Fault{Kind: "mtu", Target: "10.0.2.3", Value: "1400"}, "", "packets of 1500 bytes do not get from 10.0.2.1 to 10.0.2.3 (pve3, link 1) unfragmented"},
-			{"far away", lab.Fault{Kind: "rtt", Target: "10.0.2.3", Value: "7ms"}, "", "on link 1 (10.0.2.3) is"},
+			{"far away", lab.Fault{Kind: "rtt", Target: "10.0.2.3", Value: "7ms"}, "", "on link 1 (10.0.2.3) has a round-trip time of"},
 			{"a bond member", lab.Fault{Kind: "bond-member", Target: "pve2", Value: "eno2"}, wantBond, "bond0: eno2 has no link"},
 			{"another mode", lab.Fault{}, "bond \"bond0\" {\n mode = \"active-backup\"\n}", "bond0: the mode is 802.3ad"},
 			{"no bond", lab.Fault{}, "bond \"bond1\" {\n mode = \"active-backup\"\n}", "there is no bond bond1"},
@@ -100,8 +100,8 @@ func TestLabNetworkBehindTheFirewall(t *testing.T) {
 		require.Empty(t, target.Converge(networkCheck(), short))
 		require.Equal(t, unmeasured, target.Warnings(), "corosync's heartbeats measure the links now")
 		for want, fault := range map[string]lab.Fault{
-			"pve2 on link 1 (10.0.2.2) is 7ms away":          {Kind: "rtt", Target: "10.0.2.2", Value: "7ms"},
-			"packets of 1500 bytes do not get from 10.0.2.1": {Kind: "mtu", Target: "10.0.2.2", Value: "1400"},
+			"pve2 on link 1 (10.0.2.2) has a round-trip time of 7ms": {Kind: "rtt", Target: "10.0.2.2", Value: "7ms"},
+			"packets of 1500 bytes do not get from 10.0.2.1":         {Kind: "mtu", Target: "10.0.2.2", Value: "1400"},
 		} {
 			id, err := target.Lab.AddFault(fault)
 			require.NoError(t, err)
@@ -205,7 +205,7 @@ func TestLabTimeThatIsOff(t *testing.T) {
 		require.Equal(t, []string{"set the clock"}, target.Converge(timeSync(), `step = true`))
 
 		target.Fault(lab.Fault{Kind: "ntp-away", Target: "pve1"})
-		refused(``, "the clock is not synchronised: no answer from 2.debian.pool.ntp.org")
+		refused(``, "the clock is not synchronised: no response from 2.debian.pool.ntp.org")
 		changes, err := target.Plan(timeSync(), "servers = [\"ntp.example.com\"]\nwait = \"5s\"")
 		require.NoError(t, err)
 		require.ErrorContains(t, target.Apply(changes), "not synchronised")

@@ -20,15 +20,15 @@ func TestResolverFiles(t *testing.T) {
 
 func TestInvalidArguments(t *testing.T) {
 	for want, a := range map[string]optionsArgs{
-		"needs a name server":    {DNSServers: []string{}},
-		"at most 3":              {DNSServers: []string{"::1", "::2", "::3", "::4"}},
-		`"0.0.0.0" is not`:       {DNSServers: []string{"0.0.0.0"}},
-		`"dns.example" is not`:   {DNSServers: []string{"dns.example"}},
-		"is not a domain name":   {DNSSearch: []string{"a b"}},
-		"an argument of its own": {Remove: []string{"timezone"}},
-		"from 0 to 300":          {Options: map[string]config.Scalar{"startall-onboot-delay": "301"}},
-		"Latin-1":                {Options: map[string]config.Scalar{"location": "name=Łódź,latitude=1,longitude=1"}},
-		"MAC address":            {Options: map[string]config.Scalar{"wakeonlan": "on"}},
+		"needs at least one name server": {DNSServers: []string{}},
+		"at most 3":                      {DNSServers: []string{"::1", "::2", "::3", "::4"}},
+		`"0.0.0.0" is not`:               {DNSServers: []string{"0.0.0.0"}},
+		`"dns.example" is not`:           {DNSServers: []string{"dns.example"}},
+		"is not a domain name":           {DNSSearch: []string{"a b"}},
+		"use the argument of that name":  {Remove: []string{"timezone"}},
+		"from 0 to 300":                  {Options: map[string]config.Scalar{"startall-onboot-delay": "301"}},
+		"Latin-1":                        {Options: map[string]config.Scalar{"location": "name=Łódź,latitude=1,longitude=1"}},
+		"MAC address":                    {Options: map[string]config.Scalar{"wakeonlan": "on"}},
 	} {
 		require.ErrorContains(t, a.Validate(), want)
 	}

@@ -56,7 +56,7 @@ func TestAShortTemplateNameFollowsTheNode(t *testing.T) {
 		require.Equal(t, want, found.Architecture)
 	}
 	_, err := applianceIndex{entries: entries[:1], arm: true}.find("a")
-	require.ErrorContains(t, err, "another architecture")
+	require.ErrorContains(t, err, "does not have this template for the node's architecture")
 }
 
 func TestAnARMNodeRefusesAnX86Backup(t *testing.T) {

@@ -19,7 +19,7 @@ func TestWhichSourcesCannotBeCloned(t *testing.T) {
 		{"thin:vm-900-disk-0", false, "is not a base volume"},
 		{"thick:vm-900-disk-0", false, "storage thick (lvm) does not support linked clones"},
 		{"thick:vm-900-disk-0", true, ""},
-		{"/dev/sdb", true, "is /dev/sdb of its node"},
+		{"/dev/sdb", true, "is the local path /dev/sdb"},
 	} {
 		p := &planning{lifecycle: &lifecycle{kind: guest.VM}, guests: &guests{Site: site}, earlier: &earlier{}}
 		p.ctx, p.t = t.Context(), &testkit.Target{TB: t}

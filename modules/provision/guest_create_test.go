@@ -42,7 +42,7 @@ func TestTheArgumentsOfAGuest(t *testing.T) {
 		"no source": {Refused: "a source to create the guest from"},
 		"two sources": {
 			Args:    `image = "local:vztmpl/a.tar.zst"; clone = 900`,
-			Invalid: "from an image or from a clone",
+			Invalid: "image and clone cannot be used together",
 		},
 		"no archive": {Args: `image = "local:iso/a.iso"`, Invalid: "must be a tar archive"},
 		"no archive at the URL": {
@@ -78,7 +78,7 @@ func TestANewGuestNeedsACluster(t *testing.T) {
 		},
 		"two tasks for one ID": {
 			Given:   canned.Earlier(vmModule(), "id = 200"),
-			Refused: "has the ID 200 too",
+			Refused: "also uses the ID 200",
 		},
 	}.Run(t, vmModule(), "id = 200", idle)
 }
@@ -169,7 +169,7 @@ func TestWhereANewGuestGoes(t *testing.T) {
 			Refused: "the node that has the intended folder or device",
 		},
 		"too many cores":         {Args: "cores = 64", Refused: "too few for the VM's 64 vCPUs"},
-		"a flaw":                 {Args: flawed, Refused: "it could not start.*cannot_start"},
+		"a flaw":                 {Args: flawed, Refused: "the guest could not start.*cannot_start"},
 		"unless that is allowed": {Args: flawed + `; allow = ["cannot_start"]`, Plans: "create"},
 		"or it stays stopped":    {Args: flawed + `; state = "stopped"`, Warns: "cannot start"},
 		"little memory":          {Args: `memory = "40G"`, Warns: "needs 40960 MiB"},
@@ -255,7 +255,7 @@ func TestACloneIsRefused(t *testing.T) {
 			Refused: "aio mode",
 		},
 		"a link to another storage": {Args: `storage = "ceph"`, Refused: "stays on the storages"},
-		"a disk of the node":        {Given: template("scsi0: /dev/sdb"), Refused: "volumes only"},
+		"a disk of the node":        {Given: template("scsi0: /dev/sdb"), Refused: "only storage volumes"},
 		"a storage without links": {
 			Given:   template("scsi0: thick:base-900-disk-0"),
 			Refused: "does not support linked clones",
@@ -331,13 +331,13 @@ func TestACreationTouchesOnlyItsOwnGuest(t *testing.T) {
 		"another guest has come": {
 			Given: halfMade,
 			Then:  web(),
-			Fails: "somebody else has created",
+			Fails: "was created by someone else",
 			Never: canned.Anything,
 		},
 		"a marked container has come": {
 			Given: halfMade,
 			Then:  web(unfinished, "lock: create", "rootfs: thin:vm-200-disk-0"),
-			Fails: "somebody else has created",
+			Fails: "was created by someone else",
 			Never: canned.Anything,
 		},
 		"another leftover has come": {
@@ -397,7 +397,7 @@ func TestACreationTouchesOnlyItsOwnGuest(t *testing.T) {
 		"a clone that lacks a disk": {
 			Args:    "clone = 900",
 			Given:   canned.All(web(unfinished), template(baseDisk)),
-			Refused: "it lacks scsi0",
+			Refused: "scsi0 of vm 900 is missing",
 		},
 		"a clone whose source is gone": {
 			Args:    "clone = 900",

@@ -42,7 +42,7 @@ func TestWhichBackupIsRestored(t *testing.T) {
 		},
 		"only that of a container": {
 			Given:   stored("pbs", backupEntry(200, 1, `"subtype":"lxc"`)),
-			Refused: "has no backup.*of its kind",
+			Refused: "has no backup.*of the same guest type",
 		},
 		"none, and a blank guest is allowed": {
 			Args:  `allow_blank = ["no-backup"]`,
@@ -168,7 +168,7 @@ func TestARestoreRemovesOnlyWhatItHasMade(t *testing.T) {
 		"another guest has come in its place": {
 			Given: cut,
 			Then:  web(),
-			Fails: "somebody else has created",
+			Fails: "was created by someone else",
 			Never: canned.Anything,
 		},
 		"the one that was cut still runs": {

@@ -84,7 +84,7 @@ func TestAChangeOfAGuestIsRefused(t *testing.T) {
 		"too many cores while it runs": {
 			Args:    "cores = 64",
 			Given:   canned.Running(200),
-			Refused: "the run could not start",
+			Refused: "the guest could not start",
 		},
 		"a start without its bridge": {
 			Args:    start,
@@ -96,7 +96,7 @@ func TestAChangeOfAGuestIsRefused(t *testing.T) {
 			Given:   web("scsi0: ceph:vm-200-disk-7"),
 			Refused: "could not start.*disk-7",
 		},
-		"a start that does not last": {Args: start, Fails: "it is stopped again"},
+		"a start that does not last": {Args: start, Fails: "the guest is stopped again"},
 		"a start on a drained node": {
 			Args:  start + "; on_boot = true",
 			Given: drained,
@@ -200,9 +200,9 @@ func TestNoGuestIsRestartedThatCouldNotStart(t *testing.T) {
 
 func TestOtherModulesLearnThatAGuestCouldNotStart(t *testing.T) {
 	for want, fact := range map[string]canned.Fact{
-		"vm 200 (web) could not start: there is no bridge vmbr0": canned.Read("interfaces", ""),
-		"is not known: pve1 is offline":                          canned.Off("pve1"),
-		"reading configs failed":                                 canned.Unread("configs"),
+		"vm 200 (web) could not start: there is no bridge vmbr0":               canned.Read("interfaces", ""),
+		"cannot determine whether the guests can start again: pve1 is offline": canned.Off("pve1"),
+		"reading configs failed": canned.Unread("configs"),
 	} {
 		target := canned.New(t, idle, web(webNetwork), fact).Target
 		require.ErrorContains(t, StartRefusals(t.Context(), target, 200), want)
@@ -213,7 +213,7 @@ func TestOtherModulesLearnThatAGuestCouldNotStart(t *testing.T) {
 	}
 	require.Empty(t, StartRefusals(t.Context(), target, 200))
 	require.NoError(t, check(200, "cores", "2"))
-	require.ErrorContains(t, check(200, "cores", "64"), "the run could not start")
+	require.ErrorContains(t, check(200, "cores", "64"), "the guest could not start")
 	require.ErrorContains(t, check(200, "name", "web"), "no such machine type")
 	require.ErrorAs(t, check(200, "name", "web"), new(module.Refusals))
 	require.ErrorIs(t, check(300, "name", "db"), guest.ErrNoGuest)

@@ -44,7 +44,7 @@ func FuzzListedDigest(f *testing.F) {
 func TestTemplateNameThatFitsTwo(t *testing.T) {
 	index := applianceIndex{entries: []appliance{{Template: "a_1_amd64.tar.xz"}, {Template: "a_2_amd64.tar.xz"}}}
 	_, err := index.find("a")
-	require.ErrorContains(t, err, "fits a_1_amd64.tar.xz, a_2_amd64.tar.xz")
+	require.ErrorContains(t, err, "matches a_1_amd64.tar.xz, a_2_amd64.tar.xz")
 }
 
 func TestTemplateWithoutAnIndex(t *testing.T) {

@@ -29,7 +29,7 @@ func TestTheArgumentsOfAnImage(t *testing.T) {
 		"no origin":        {Invalid: "exactly one of"},
 		"two origins":      {Args: download + `content = "a"`, Invalid: "exactly one of"},
 		"another protocol": {Args: `url = "ftp://example.test/a.iso"`, Invalid: "use https://"},
-		"no template":      {Args: `template = "a b"`, Invalid: "a name that pveam"},
+		"no template":      {Args: `template = "a b"`, Invalid: "a name from the output of pveam"},
 		"a template with a checksum": {
 			Args:    `template = "a"; checksum = "1"`,
 			Invalid: "remove checksum",
@@ -43,7 +43,7 @@ func TestTheArgumentsOfAnImage(t *testing.T) {
 			Args:    isoURL + `checksum = "sha256:ab"`,
 			Invalid: "not a valid digest",
 		},
-		"another algorithm": {Args: isoURL + `checksum = "md5:ab"`, Invalid: "write sha256:"},
+		"another algorithm": {Args: isoURL + `checksum = "md5:ab"`, Invalid: "use sha256:"},
 		"an OCI image as a CD": {
 			Args:    `url = "docker://nginx:1"; name = "a.iso"`,
 			Invalid: "must end in .tar",
@@ -54,7 +54,7 @@ func TestTheArgumentsOfAnImage(t *testing.T) {
 		},
 		"a CD with content":  {Args: `content = "a"; name = "a.iso"`, Invalid: "only for snippets"},
 		"no name":            {Args: `content = "a"`, Invalid: "set name"},
-		"a path as its name": {Args: download + `name = "../a.iso"`, Invalid: "use letters"},
+		"a path as its name": {Args: download + `name = "../a.iso"`, Invalid: "use only letters"},
 		"a long name": {
 			Args:    download + `name = "` + strings.Repeat("a", 177) + `.iso"`,
 			Invalid: "at most 180",
@@ -71,7 +71,7 @@ func TestAnImageNeedsAStorage(t *testing.T) {
 		"it has one":        {Args: local, Does: "download-url.*--checksum." + sumA},
 		"no valid name":     {Args: `storage = "a b"`, Invalid: "storage"},
 		"none":              {Args: nas, Refused: "there is no storage nas"},
-		"one without files": {Args: `storage = "thin"`, Refused: "is not a file-based storage"},
+		"one without files": {Args: `storage = "thin"`, Refused: "is not file-based"},
 		"a disabled one":    {Args: nas, Given: nasWith("disable"), Refused: "is disabled"},
 		"one for other content": {
 			Args:    nas,
@@ -133,7 +133,7 @@ func TestADownloadNeedsItsChecksum(t *testing.T) {
 		"it is not": {
 			Args:    listed,
 			Given:   canned.Says(`wget`, sumA+"  b.iso"),
-			Refused: "does not list a.iso",
+			Refused: "does not contain a.iso",
 		},
 		"no such file": {Args: listed, Given: canned.Exits(`wget`, 4, "", ""), Refused: "404"},
 		"half a list": {

@@ -93,7 +93,7 @@ func TestNoCopyStartsBesideItsOriginal(t *testing.T) {
 }
 
 func TestNoRecoveryBeginsBesideTheOldCluster(t *testing.T) {
-	for step, warns := range map[string]string{"check": "^[^\n]*prunes by itself[^\n]*$", "restore": canned.Nothing} {
+	for step, warns := range map[string]string{"check": "^[^\n]*prunes backups on its own[^\n]*$", "restore": canned.Nothing} {
 		canned.Table{
 			"silence": {Warns: warns},
 			"an old node answers": {

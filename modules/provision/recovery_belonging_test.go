@@ -80,17 +80,17 @@ func TestWhoseBackupItIs(t *testing.T) {
 		"it has moved, under another ID": {
 			Given: atBranch(canned.Stopped, webNetwork),
 			Plans: canned.Nothing,
-			Warns: "are of vm 900 of cluster branch",
+			Warns: "belong to vm 900 of cluster branch",
 		},
 		"it has moved, and still has a task": {
 			Given:   canned.All(atBranch(canned.Running, webNetwork), declaredWeb("")),
-			Refused: "are of vm 900 of cluster branch",
+			Refused: "belong to vm 900 of cluster branch",
 		},
 		"it has a cold copy": {
 			Given: canned.All(atBranch(canned.Stopped, webNetwork), declaredWeb("")),
 			Plans: "restore vm 200",
 		},
-		"the other cluster is silent": {Given: silentBranch, Plans: "restore vm 200", Warns: "branch cannot be asked"},
+		"the other cluster is silent": {Given: silentBranch, Plans: "restore vm 200", Warns: "cannot search cluster branch"},
 		"a named backup is missing":   {Args: `backups = { 200 = "pbs:x" }`, Refused: "is not among the backups"},
 		"a named backup is too late": {
 			Args:    `backups = { 200 = "pbs:backup/vm/200/1" }; restore_before = "2026-01-01"`,
@@ -102,7 +102,7 @@ func TestWhoseBackupItIs(t *testing.T) {
 	canned.Table{
 		"restore_from, and it runs elsewhere": {
 			Given:   atBranch(canned.Running, webNetwork),
-			Refused: "branch, which runs",
+			Refused: "branch, which is running",
 		},
 		"restore_from, and it is off": {Given: atBranch(canned.Stopped, webNetwork), Plans: "restore vm 200"},
 	}.Run(t, vmModule(), restoreWeb, idle, backedUp)
@@ -149,17 +149,17 @@ func TestWhichGuestsAreWithheld(t *testing.T) {
 		"its original starts at boot": stays(atBranch(canned.Stopped, webNetwork, "onboot: 1"), "a copy of vm 900"),
 		"it would only start at boot": stays(
 			canned.All(restored("onboot recovery"), atBranch(canned.Running, webNetwork)), "a copy of vm 900"),
-		"another guest runs there":         {Given: atBranch(canned.Running, strangerNetwork), Plans: starts},
-		"the other cluster is silent":      stays(silentBranch, "branch cannot tell"),
-		"the other cluster is lost too":    stays(canned.Neighbour("branch"), "branch cannot tell"),
-		"not if it has a task":             {Given: canned.All(silentBranch, declaredWeb("")), Plans: starts},
-		"not if a person says so":          {Args: `unasked_clusters = ["branch"]`, Given: silentBranch, Plans: starts},
-		"a guest already uses the address": stays(canned.Guest(300, "pve2", webNetwork, "onboot: 1"), "300 has its"),
-		"not if that one never starts":     {Given: canned.Guest(300, "pve2", webNetwork), Plans: starts},
+		"another guest runs there":      {Given: atBranch(canned.Running, strangerNetwork), Plans: starts},
+		"the other cluster is silent":   stays(silentBranch, "cannot check whether the original is in cluster branch"),
+		"the other cluster is lost too": stays(canned.Neighbour("branch"), "cannot check whether the original is in cluster branch"),
+		"not if it has a task":          {Given: canned.All(silentBranch, declaredWeb("")), Plans: starts},
+		"not if a person says so":       {Args: `unasked_clusters = ["branch"]`, Given: silentBranch, Plans: starts},
+		"a guest has its address":       stays(canned.Guest(300, "pve2", webNetwork, "onboot: 1"), "300 already uses the address"),
+		"not if that one never starts":  {Given: canned.Guest(300, "pve2", webNetwork), Plans: starts},
 		"two come back with one address": {
 			Given: rival(strangerNetwork),
 			Plans: `^start vm 200[^\n]*$`,
-			Warns: "vm 300.*has its address 192.0.2.200",
+			Warns: "vm 300.*already uses the address 192.0.2.200",
 		},
 		"one of them is left stopped": {
 			Args:  "stay_stopped = [300]",
@@ -180,8 +180,8 @@ func TestARecoveryKeepsItsTerms(t *testing.T) {
 	canned.Table{
 		"they are written first":    {Args: before, Does: `"before":"2026-02-25".*"sources":.*vm/200/5.*` + creation},
 		"the time":                  {Given: early, Plans: "vm/200/5", Warns: "uses saved settings from"},
-		"the time is lifted":        {Args: `forget = ["before"]`, Given: early, Plans: "change the terms.*vm/200/1"},
-		"no such term":              {Args: `forget = ["noon"]`, Invalid: "does not keep"},
+		"the time is lifted":        {Args: `forget = ["before"]`, Given: early, Plans: "change the settings.*vm/200/1"},
+		"no such term":              {Args: `forget = ["noon"]`, Invalid: "not a saved setting"},
 		"a later restore has begun": {Given: canned.All(early, stub, restoreBegun), Plans: "vm/200/5"},
 		"the old nodes": {
 			Args:    `old_nodes = ["192.0.2.3"]`,
@@ -191,7 +191,7 @@ func TestARecoveryKeepsItsTerms(t *testing.T) {
 		"the choice": {
 			Given: withTerms("pve1", `"pools":["shop"]`),
 			Plans: canned.Nothing,
-			Warns: `leaves out 200.*forget='\["pools"\]'`,
+			Warns: `excludes 200.*forget='\["pools"\]'`,
 		},
 		"one more is left out": {Args: "except = [300]", Given: withTerms("pve1", `"except":[200]`), Never: creation},
 		"it is chosen again":   {Args: "guests = [200]", Given: withTerms("pve1", `"except":[200]`), Does: creation},

@@ -69,7 +69,7 @@ func TestWhereARecoveryPutsGuests(t *testing.T) {
 		"its node is off": {
 			Given: canned.All(declaredWeb(`node = "pve3"`), canned.Off("pve3")),
 			Plans: on(1),
-			Warns: "not on pve3: pve3 is offline",
+			Warns: "instead of pve3: pve3 is offline",
 		},
 		"its storage is elsewhere": {
 			Given: canned.All(

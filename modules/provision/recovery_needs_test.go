@@ -67,11 +67,11 @@ func TestARecoveryGoesOnWithoutOneGuest(t *testing.T) {
 		return canned.Row{Given: canned.All(given...), Plans: onlyTheOther, Warns: why}
 	}
 	canned.Table{
-		"its storage":          without("is left out: .*no storage old", archived(200, archivedDisk("old", "1G"))),
-		"its size":             without("is left out: .*free", archived(200, archivedDisk("ceph", "900T"))),
-		"its bridge":           without("is left out: .*vmbr7", archived(200, "net0: virtio=BC:24:11:00:02:00,bridge=vmbr7")),
-		"its config":           without("is left out: .*bad chunk", canned.Fails(`extractconfig.*200`, "bad chunk")),
-		"its original":         without("is left out: .*answers", archived(200, "ipconfig0: ip=192.0.2.77/24"), canned.Alive("192.0.2.77")),
+		"its storage":          without("is skipped: .*no storage old", archived(200, archivedDisk("old", "1G"))),
+		"its size":             without("is skipped: .*free", archived(200, archivedDisk("ceph", "900T"))),
+		"its bridge":           without("is skipped: .*vmbr7", archived(200, "net0: virtio=BC:24:11:00:02:00,bridge=vmbr7")),
+		"its config":           without("is skipped: .*bad chunk", canned.Fails(`extractconfig.*200`, "bad chunk")),
+		"its original":         without("is skipped: .*answers", archived(200, "ipconfig0: ip=192.0.2.77/24"), canned.Alive("192.0.2.77")),
 		"as the plan has said": without("", canned.KeepsGoing(salvage.Setback{Guest: 200, Refusal: &module.Refusal{}})),
 		"its node":             without("was started on pve1", stub, restoreBegun, canned.Off("pve1")),
 		"not without all":      {Given: canned.Fails(`extractconfig`, "bad chunk"), Refused: "bad chunk"},

@@ -26,7 +26,7 @@ func TestOnlyTheOldCloudInitDriveOfARestoredVMIsReplaced(t *testing.T) {
 		"beside its disk, and another's drive": {
 			Given: stored("ceph", diskEntry(200, "ceph:vm-200-disk-0"), diskEntry(200, "ceph:vm-200-cloudinit"),
 				diskEntry(201, "ceph:vm-201-cloudinit")),
-			Warns: `^[^\n]*as it is;[^\n]*\n[^\n]*replaces its old cloud-init drive ceph:vm-200-cloudinit\s*$`,
+			Warns: `^[^\n]*does not change the volume\.[^\n]*\n[^\n]*replaces its old cloud-init drive ceph:vm-200-cloudinit\s*$`,
 		},
 	}.Run(t, recoveryModule(), `step = "restore"`, idle, backedUp,
 		archived(200, "name: web", "ide2: ceph:vm-200-cloudinit,media=cdrom"))

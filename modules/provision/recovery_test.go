@@ -339,8 +339,8 @@ func TestTheEndOfARecovery(t *testing.T) {
 	}
 	canned.Table{
 		"all are back":            {Does: ends},
-		"a guest is not finished": {Given: restored("recovery"), Refused: "is not finished"},
-		"a guest is a stub":       {Given: stub, Refused: "is not finished"},
+		"a guest is not finished": {Given: restored("recovery"), Refused: "is not fully recovered"},
+		"a guest is a stub":       {Given: stub, Refused: "is not fully recovered"},
 		"a declared guest is lost": {
 			Given:   canned.All(canned.Gone(200), declaredWeb("")),
 			Refused: `vm 200 \(web\), which has not been recovered`,

@@ -28,7 +28,7 @@ func TestWhichBackupsADrillRefuses(t *testing.T) {
 
 func TestADrillNeedsAllListsOfBackups(t *testing.T) {
 	for want, reply := range map[string]testkit.Reply{
-		"it has no backup":                    {Stdout: "[]"},
+		"the guest has no backup":             {Stdout: "[]"},
 		"the backups on pbs cannot be listed": {Exit: 255, Stderr: "connection refused"},
 	} {
 		d := &drill{site: &storage.Site{}}

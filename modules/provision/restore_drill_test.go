@@ -25,7 +25,7 @@ func TestARestoreDrillIsRefused(t *testing.T) {
 	canned.Table{
 		"not with a backup and space": {Plans: "as vm 900000200 on pve1"},
 		"the guest's own ID":          {Args: "id = 200", Invalid: "own ID"},
-		"two nodes":                   {Args: `node = ["pve1", "pve2"]`, Invalid: "on one node"},
+		"two nodes":                   {Args: `node = ["pve1", "pve2"]`, Invalid: "exactly one node"},
 		"a node that is off": {
 			Args:    `node = "pve2"`,
 			Given:   canned.Off("pve2"),

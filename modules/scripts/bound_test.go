@@ -44,7 +44,7 @@ func TestAGateOfGuestsIsAskedWhereTheyAre(t *testing.T) {
 		l.Earlier = []module.Planned{traits.Planned("packages_download", forecast.Downloads, module.Change{})}
 		changes, err := ask(t, l, script, tagged)
 		require.NoError(t, err)
-		require.Equal(t, "it does not pass at the moment", changes[0].Predicted)
+		require.Equal(t, "the gate currently fails", changes[0].Predicted)
 		l.Earlier = nil
 
 		_, err = ask(t, l, script, `guests = { tag = "postgers" }`)

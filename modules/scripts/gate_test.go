@@ -89,7 +89,7 @@ func TestEverythingElseClosesAGate(t *testing.T) {
 		`pass(secret("none"))`:                       `the task does not pass the secret "none" to the script`,
 		`http.get("http://x")`:                       "this script may not make requests: set http = true in its task",
 		`cluster()`:                                  "the run has no cluster",
-		`require("none")`:                            "there is no ",
+		`require("none")`:                            "none.lua does not exist",
 	} {
 		pve1 := target(t)
 		changes, err := ask(t, pve1, src, "")

@@ -43,7 +43,7 @@ func TestRebootAndRollback(t *testing.T) {
 		}
 		require.Contains(t, on("sleep 20; ha-manager status"), "vm:101 (pve1, started)", "after the manager's next rounds")
 
-		require.ErrorContains(t, run("102", `g:start() g:reboot({timeout = 2})`), "still runs")
+		require.ErrorContains(t, run("102", `g:start() g:reboot({timeout = 2})`), "is still running")
 		on("echo 'sleep 120; touch /root/cleaned' >/root/qm; systemd-run sh /root/qm cleanup 102 1 0")
 		require.NoError(t, run("102", `g:reboot({timeout = 2, force = true})`))
 		on("test -e /root/cleaned")

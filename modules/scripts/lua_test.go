@@ -48,7 +48,7 @@ func TestAScriptFailsTheTask(t *testing.T) {
 		`while true do end`:        "exceeded its limit of",
 		`self:run("false")`:        "s.lua:1:",
 		"local x = nil; x.y = 1":   "s.lua:1:",
-		`print(secret("unknown"))`: `no secret "unknown"`,
+		`print(secret("unknown"))`: `does not pass the secret "unknown"`,
 	} {
 		pve1 := testkit.NewTarget(t, "pve1", testkit.NewConn(t, "pve1").On("false", testkit.Reply{Exit: 1}))
 		require.ErrorContains(t, script(t, pve1, src, "").Apply(t.Context(), pve1), want, src)

@@ -139,7 +139,7 @@ func TestWhatAPlanReturnsIsChecked(t *testing.T) {
 		`{{summary = "x"}, {summary = "x"}}`:         `two changes have the id "pve1/x": give each change a unique id`,
 		`host:write("/x", "y")`:                      "m.lua:1: host:write: pve1: this script is read-only and cannot write /x",
 		`host:run("reboot")`:                         "reboot may change the host",
-		`nothing.at.all, function() nothing = 1 end`: `m.lua:1: there is no "nothing" here`,
+		`nothing.at.all, function() nothing = 1 end`: `m.lua:1: "nothing" is not defined`,
 		`retry("later")`:                             "plan: pass and retry are only for gates",
 		`secret("x")`:                                "a module gets its secrets as arguments",
 		`http.get("http://192.0.2.1")`:               "this script may not make requests",
@@ -210,6 +210,7 @@ func TestAPlanThatCannotLookYetIsMadeInTheRun(t *testing.T) {
 	target.Earlier[0].Host = "pve1"
 	changes := testkit.Plan(t, m, target, "")
 	require.Equal(t, []string{"see what m has to do"}, testkit.Summaries(changes))
+	require.Equal(t, "plan and apply the module m during the run", changes[0].Shown)
 	require.Contains(t, changes[0].Predicted, "an earlier task will install nginx; the module currently reports: m.lua:1: host:run: pve1: exit 127")
 
 	knowing := scripted(t, `plan = function(host, args, earlier)
@@ -282,7 +283,7 @@ func TestMistakesInADeclarationAreToldWithTheirLine(t *testing.T) {
   },
   plan = "x",
 }`)
-	require.EqualError(t, err, `m.lua:1: The argument "apply" is required: Makes one of these changes.
+	require.EqualError(t, err, `m.lua:1: The argument "apply" is required: Applies one planned change.
 m.lua:2: "sumary" is not an argument here. Did you mean "summary"?
 m.lua:4: "typ" is not an argument here. Did you mean "type"?
 m.lua:5: args["other"].type: "strin" is not one of string, number, integer, boolean, duration, path, secret, list, map. Did you mean "string"?
@@ -303,7 +304,7 @@ m.lua:8: this must be a function.`)
 		`return { summary = "x", args = {a = {type = "list", default = {print}, doc = "x"}}, ` + functions: "the default is not a valid HCL value",
 		`return { summary = "x", args = {a = {type = "number", default = 1/0, doc = "x"}}, ` + functions:   "m.lua:1: a: default:",
 		`return { summary = "x", args = {a = {type = "number", default = -1/0, doc = "x"}}, ` + functions:  "m.lua:1: a: ",
-		`return { summary = "x", args = {["a b"] = {doc = "x"}}, ` + functions:                             "a name starts with a letter",
+		`return { summary = "x", args = {["a b"] = {doc = "x"}}, ` + functions:                             "the name must start with a letter",
 		`return { summary = "x", args = {{doc = "x"}}, ` + functions:                                       "args must be a map, not a list",
 		`return { summary = "x", args = {a = {min = {}, doc = "x"}}, ` + functions:                         `write a number, or a duration such as "90s"`,
 		`return { summary = "x", limit = 5, ` + functions:                                                  "limit must be a duration, not a number",

@@ -101,8 +101,8 @@ func TestSilenceIsRenewedAndRemovedAmongOthers(t *testing.T) {
 
 func TestSilenceLeavesNothingOnAServerThatItCannotRead(t *testing.T) {
 	for want, s := range map[string]*silencer{
-		"status 401: who?":   {status: http.StatusUnauthorized, list: "who?"},
-		"is no Alertmanager": {status: http.StatusOK, list: "<html>"},
+		"status 401: who?":       {status: http.StatusUnauthorized, list: "who?"},
+		"is not an Alertmanager": {status: http.StatusOK, list: "<html>"},
 	} {
 		script, call := s.script(t)
 		_, err := script.Run(t.Context(), call)

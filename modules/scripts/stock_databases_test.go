@@ -96,13 +96,13 @@ func TestReplicasOfPostgreSQL(t *testing.T) {
 			{[3]string{primary, fine, replica(99*mib, "streaming")}, "", "pass", "2 replicas of db1 have caught up; the slowest is 1.0 MiB behind"},
 			{[3]string{primary, fine, replica(50*mib, "streaming")}, "", "retry", "1 of 2 replicas of db1 have caught up; db3 is 50 MiB behind"},
 			{[3]string{primary, fine, replica(50*mib, "streaming")}, `max_lag = "64"`, "pass", "2 replicas"},
-			{[3]string{primary, fine, ""}, "", "retry", "db3 does not answer: psql: error: connection to server"},
+			{[3]string{primary, fine, ""}, "", "retry", "db3 does not respond: psql: error: connection to server"},
 			{[3]string{primary, fine, ""}, `replicas = "1"`, "pass", "1 replicas"},
 			{[3]string{primary, replica(100*mib, "none"), fine}, "", "retry", "db2 is not streaming from db1"},
 			{[3]string{primary, replica(100*mib, "paused"), fine}, "", "retry", "db2 has paused its replay"},
-			{[3]string{replica(1, "none"), replica(1, "none"), ""}, "", "retry", "there is no primary; db3 does not answer"},
+			{[3]string{replica(1, "none"), replica(1, "none"), ""}, "", "retry", "there is no primary; db3 does not respond"},
 			{[3]string{primary, primary, fine}, "", "retry", "db1 and db2 are both primaries"},
-			{[3]string{primary, fine, strings.ReplaceAll(fine, "77222", "66111")}, "", "fail", "db3 belongs to another cluster"},
+			{[3]string{primary, fine, strings.ReplaceAll(fine, "77222", "66111")}, "", "fail", "db3 belongs to a different cluster"},
 			{[3]string{"(1 row)", primary, fine}, "", "error", "db1: psql printed unexpected output"},
 			{[3]string{"", "", ""}, `port = "5433"`, "retry", "there is no primary"},
 			{[3]string{}, `tag = "none"`, "fail", "no guest has the tag none"},
@@ -115,9 +115,9 @@ func TestReplicasOfPostgreSQL(t *testing.T) {
 
 		states(t, pve, primary, fine, fine)
 		pve.Must("pve2", "qm stop 102")
-		expect(t, pve, "postgresql_replicas", "", "retry", "db2 does not answer: VM 102 is not running")
+		expect(t, pve, "postgresql_replicas", "", "retry", "db2 does not respond: VM 102 is not running")
 		pve.Must("pve1", "qm stop 101 && qm set 101 --agent 0 && qm start 101")
-		expect(t, pve, "postgresql_replicas", "", "retry", "db1 does not answer: No QEMU guest agent configured")
+		expect(t, pve, "postgresql_replicas", "", "retry", "db1 does not respond: No QEMU guest agent configured")
 
 		// The same servers as hosts of the site, by SSH.
 		pve.Must("pve2", "qm start 102")
@@ -160,9 +160,9 @@ func TestReplicasOfGalera(t *testing.T) {
 			{status("Primary", "Donor/Desynced", 3), `size = "2"`, "pass", "2 servers are synced"},
 			{status("non-Primary", "Initialized", 1), "", "retry", "db3 is not synced (non-Primary, Initialized)"},
 			{status("Primary", "Synced", 2), "", "retry", "db3 sees 2 servers"},
-			{"", "", "retry", "db3 does not answer: ERROR 2002"},
+			{"", "", "retry", "db3 does not respond: ERROR 2002"},
 			{fine, `size = "4"`, "retry", "0 of 4 servers are synced"},
-			{strings.ReplaceAll(fine, "6bd9d59d", "9b2f0000"), "", "fail", "db3 belongs to another cluster"},
+			{strings.ReplaceAll(fine, "6bd9d59d", "9b2f0000"), "", "fail", "db3 belongs to a different cluster"},
 			{"wsrep_cluster_size\t3\nwsrep_cluster_status\tPrimary\nwsrep_connected\tON\nwsrep_ready\tON", "", "error", "db3 runs without Galera"}, // wsrep_on is off
 		} {
 			states(t, pve, fine, fine, c.third)
@@ -198,10 +198,10 @@ func TestMembersOfEtcd(t *testing.T) {
 			{fine, "", "pass", "3 of 3 members are healthy"},
 			{status(3, leader, 100, ""), "", "retry", "2 of 3 members are healthy; db3 is 4900 entries behind"},
 			{status(3, "", 5000, `,"errors":["etcdserver: no leader"]`), "", "retry", "db3 has no leader"},
-			{status(3, leader, 5000, `,"errors":["memberID:12428976124636271536 alarm:NOSPACE "]`), "", "retry", "db3 says: memberID:12428976124636271536 alarm:NOSPACE"},
+			{status(3, leader, 5000, `,"errors":["memberID:12428976124636271536 alarm:NOSPACE "]`), "", "retry", "db3 reports: memberID:12428976124636271536 alarm:NOSPACE"},
 			{status(3, leader, 5000, `,"isLearner":true`), "", "retry", "db3 is still a learner"},
 			{strings.ReplaceAll(fine, `"raftAppliedIndex":5000,`, ""), "", "pass", "3 of 3"}, // version 3.3
-			{"", "", "retry", "db3 does not answer: Failed to get the status of endpoint 127.0.0.1:2379 (context deadline exceeded)"},
+			{"", "", "retry", "db3 does not respond: Failed to get the status of endpoint 127.0.0.1:2379 (context deadline exceeded)"},
 			{"", `size = "2"`, "pass", "2 of 3 members are healthy"},
 			{"[]", "", "error", "db3: etcdctl printed unexpected output"},
 			{status(1, leader, 5000, ""), "", "error", "db1 and db3 report the same member"},
@@ -216,7 +216,7 @@ func TestMembersOfEtcd(t *testing.T) {
 		sick.Store(true)
 		expect(t, pve, "etcd_members", urls, "retry", "is not healthy: {\"health\":\"false\",\"reason\":\"RAFT NO LEADER\"}")
 		server.Close()
-		expect(t, pve, "etcd_members", urls, "retry", "does not answer")
+		expect(t, pve, "etcd_members", urls, "retry", "does not respond")
 		expect(t, pve, "etcd_members", fmt.Sprintf("urls = %q", server.URL), "error", "set http = true in its task")
 	})
 }

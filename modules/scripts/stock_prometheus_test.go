@@ -30,7 +30,7 @@ func TestTheGateOfPrometheus(t *testing.T) {
 		"quiet":         {body: `{"status": "success", "data": {"alerts": []}}`, want: "^pass: Prometheus has no alerts$"},
 		"firing":        {want: "retry: Prometheus has alerts: DiskFull on pve-1:9100, Slow$"},
 		"pending":       {args: `pending = "true", labels = "severity=page"`, want: `retry: .*: Hot \(pending\)$`},
-		"ignored":       {args: `ignore = "Disk*, Slow"`, want: "^pass: .* 4 ignored"},
+		"ignored":       {args: `ignore = "Disk*, Slow"`, want: "^pass: .*[(]4 ignored"},
 		"alternatives":  {args: `labels = "severity = page | warning"`, want: "retry: .*: Slow$"},
 		"missing label": {args: `labels = "team!=web, instance=\"pve-1:*\""`, want: "retry: .*: DiskFull on pve-1:9100$"},
 		"whole values":  {args: `labels = "severity=crit"`, want: "^pass"},

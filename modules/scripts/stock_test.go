@@ -126,7 +126,7 @@ func TestScriptsAboutOneHost(t *testing.T) {
 		expect(t, pve1, "certificate_expiry", `files = "/etc/hostname"`, "error", "/etc/hostname cannot be read")
 
 		expect(t, pve1, "subscription", "", "pass", "Proxmox VE Community Subscription 1 CPU/year is active until")
-		expect(t, pve1, "subscription", `days = "400"`, "fail", "ends in")
+		expect(t, pve1, "subscription", `days = "400"`, "fail", "expires in")
 		pve1.Must("pve1", "pvesubscription delete")
 		expect(t, pve1, "subscription", "", "fail", "is not active: notfound (There is no subscription key)")
 		during(t, pve1, broken("pvesubscription"), func() { expect(t, pve1, "subscription", "", "error", "it is broken") })
@@ -164,7 +164,7 @@ func TestScriptsAboutTheCluster(t *testing.T) {
 		add("pve1", guest.Spec{ID: 100, Name: "web", Disks: []guest.Disk{{Storage: "local-lvm", SizeGiB: 4}}, Running: true})
 		add("pve2", guest.Spec{ID: 101, Name: "mail", Type: "lxc", Tags: []string{"prod"}, Disks: []guest.Disk{{Storage: "local-lvm", SizeGiB: 4}}})
 
-		expect(t, pve, "backup_freshness", "", "fail", "2 of 2 guests have no backup from the last 26 h: 100 (web) has none, 101 (mail) has none")
+		expect(t, pve, "backup_freshness", "", "fail", "2 of 2 guests have no backup from the last 26 h: 100 (web) has no backup, 101 (mail) has no backup")
 		pve.Must("pve1", "vzdump 100 --storage local --mode snapshot --compress zstd")
 		expect(t, pve, "backup_freshness", `except = "101"`, "pass", "1 guests have a backup from the last 26 h")
 		expect(t, pve, "backup_freshness", `tag = "prod"`, "fail", "1 of 1 guests")

@@ -43,7 +43,7 @@ func TestSomeNodeMustListTheStorages(t *testing.T) {
 
 func TestWhereAGuestIsNotReplicatedTo(t *testing.T) {
 	for target, want := range map[inventory.NodeRef]string{
-		"pve1": "an earlier task creates guest 100 on pve1 itself",
+		"pve1": "an earlier task creates guest 100 on the target node pve1",
 		"pve2": "",
 		"pve3": "storage tank is not available on pve3",
 		"pve9": "pve9 is not a node of the cluster",
@@ -70,10 +70,10 @@ func TestAJobThatIsBeingRemovedIsNotChanged(t *testing.T) {
 
 func TestWhichStoragesTakeNoBackups(t *testing.T) {
 	for want, args := range map[string]backupJobArgs{
-		"":                        {Storage: "vault", Node: "pve1"},
-		"may not be used on pve2": {Storage: "vault", Node: "pve2"},
-		"storage isos holds iso":  {Storage: "isos"},
-		"there is no storage nas": {Storage: "nas"},
+		"":                             {Storage: "vault", Node: "pve1"},
+		"is not enabled on pve2":       {Storage: "vault", Node: "pve2"},
+		"storage isos allows only iso": {Storage: "isos"},
+		"there is no storage nas":      {Storage: "nas"},
 	} {
 		session := &reconcile.Session{Target: canned.New(t).Target}
 		testkit.Refused(t, withSomeStorages(t).backupTarget(session, args), want)

@@ -151,7 +151,7 @@ func TestStorageThatHangs(t *testing.T) {
 		require.NoError(t, err)
 		err = target.Apply(changes)
 		require.ErrorContains(t, err, "storage nas: it does not respond")
-		require.ErrorContains(t, err, "look on pve1: timeout 30 pvesm status; timeout 10 showmount -e 192.0.2.9")
+		require.ErrorContains(t, err, "check on pve1: timeout 30 pvesm status; timeout 10 showmount -e 192.0.2.9")
 
 		// Another storage is not held up by it.
 		began := target.Lab.Clock().Elapsed()
@@ -227,7 +227,7 @@ func TestAStorageThatOthersChangeMeanwhile(t *testing.T) {
 		target.Must("pve1", "pvesm set nas --content images --delete prune-backups")
 		changes = plan()
 		target.Must("pve1", "pvesm remove nas")
-		require.ErrorContains(t, target.Apply(changes), "it no longer exists")
+		require.ErrorContains(t, target.Apply(changes), "the storage no longer exists")
 	})
 }
 
@@ -387,7 +387,7 @@ func TestBackupJobs(t *testing.T) {
 		target, m := labTarget(t, 1), backupJob()
 		job := "id = \"nightly\"\nschedule = \"02:30\"\nstorage = \"nas\"\n"
 		refuses(t, target, m, job+"all = true", "there is no storage nas")
-		refuses(t, target, m, "id = \"nightly\"\nschedule = \"02:30\"\nstorage = \"local-lvm\"\nall = true", "storage local-lvm holds images, rootdir")
+		refuses(t, target, m, "id = \"nightly\"\nschedule = \"02:30\"\nstorage = \"local-lvm\"\nall = true", "storage local-lvm allows only images, rootdir")
 		target.Converge(storageModule(), nas+`content = ["backup"]`)
 		require.Equal(t, []string{"add backup job nightly: guests 100,101,555 to nas at 02:30"},
 			target.Converge(m, job+"guests = [100, 101, 555]\nfleecing = { enabled = true, storage = \"local-lvm\" }\nprune_backups = \"keep-daily=7,keep-last=2\""))
@@ -405,14 +405,14 @@ func TestBackupJobs(t *testing.T) {
 		changes, err := target.Plan(m, job+"all = true\nexclude = [101]\nmode = \"suspend\"")
 		require.NoError(t, err)
 		target.Must("pve1", "pvesh set /cluster/backup/nightly --schedule sun")
-		require.ErrorContains(t, target.Apply(changes), "schedule has become sun since the plan: it was changed outside this run")
+		require.ErrorContains(t, target.Apply(changes), "schedule has changed to sun since the plan: it was changed outside this run")
 		target.Must("pve1", "pvesh set /cluster/backup/nightly --schedule 02:30")
 
 		// A young job is given its time; then every guest needs a backup.
 		aged := job + "all = true\nexclude = [101]\nnewest_within = \"26h\"\n"
 		require.Empty(t, target.Converge(m, aged))
 		target.Must("pve1", `printf '{"state":"stopped","upid":"x"}' >/var/lib/pve-manager/jobs/vzdump-nightly.json`)
-		refuses(t, target, m, aged, "guest 100 has none")
+		refuses(t, target, m, aged, "guest 100 has no backup")
 		target.Must("pve1", "sleep 2; qm set 100 --description new")
 		require.Empty(t, target.Converge(m, aged), "the job has not run since the guest came")
 		target.Must("pve1", "echo old >/mnt/pve/nas/dump/vzdump-qemu-100-2020_01_01-00_00_00.vma.zst")
@@ -454,7 +454,7 @@ func TestPlanBeforeTheClusterIsFormed(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		target := labkit.New(t, 2, nil)
-		refuses(t, target, storageModule(), nas, `no node is a member of a cluster "lab"`)
+		refuses(t, target, storageModule(), nas, `no node is a member of a cluster named "lab"`)
 		target.Earlier = []module.Planned{
 			traits.Planned("cluster_create", forecast.Founds|forecast.Joins, module.Change{
 				ID: "pve1/create", Host: "pve1",

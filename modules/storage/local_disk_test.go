@@ -90,7 +90,7 @@ func TestDisksThatNoTokenFrees(t *testing.T) {
 		pvs      string
 		reserved string
 	}{
-		"it is held by safe (crypt)":   {disks: []ceph.Disk{sdb("crypto_LUKS", ceph.Disk{Name: "safe", Type: "crypt"})}},
+		"it is in use by safe (crypt)": {disks: []ceph.Disk{sdb("crypto_LUKS", ceph.Disk{Name: "safe", Type: "crypt"})}},
 		"marked as ceph_bluestore":     {disks: []ceph.Disk{sdb("ceph_bluestore")}},
 		"marked as mpath_member":       {disks: []ceph.Disk{sdb("mpath_member")}},
 		"the volume group inactive":    {disks: []ceph.Disk{sdb("LVM2_member")}, pvs: "  WARNING: noise\n  /dev/sdb|inactive|1|3\n"},
@@ -131,8 +131,8 @@ func TestLocalDiskRefusals(t *testing.T) {
 			poolTask("new", "", "lun"):              "a LUN that other hosts may use",
 			poolTask("new", "", "passed"):           "ata-passed is passed to guest 100",
 			poolTask("new", "", "none"):             "the node has no /dev/disk/by-id/ata-none",
-			poolTask("new", "", "small"):            "ata-small has 1.1 GB",
-			poolTask("new", "mirror", "A", "small"): "ata-A has 960.2 GB, and",
+			poolTask("new", "", "small"):            "ata-small is 1.1 GB",
+			poolTask("new", "mirror", "A", "small"): "ata-A has 960.2 GB, but",
 			poolTask("tank", "single", "A"):         "a pool tank that is not imported",
 			poolTask("var", "single", "A"):          "/var exists and is not empty",
 			poolTask("etc", "single", "A"):          "would hide the mount /etc/pve",

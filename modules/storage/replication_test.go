@@ -37,7 +37,7 @@ func TestWhichJobATaskMeans(t *testing.T) {
 		"number taken":          {Args: change + `"pve1"; number = 0`, Given: one, Refused: "has another target"},
 		"stolen":                {Args: change + `"pve1"`, Given: stolen, Plans: "of replication job 100-0"},
 		"remove either":         {Args: remove + `"pve3"`, Refused: "set number"},
-		"remove what is left":   {Args: remove + `"pve3"`, Given: other, Plans: "job 100-1 and the copy"},
+		"remove what is left":   {Args: remove + `"pve3"`, Given: other, Plans: "job 100-1 and the replica"},
 		"remove no more":        {Args: remove + `"pve3"`, Given: canned.All(one, other), Plans: canned.Nothing},
 		"no guest":              {Args: remove + `"pve2"`, Given: canned.Gone(100), Refused: "--force"},
 		"no target":             {Args: remove + `"pve2"`, Given: canned.Off("pve2"), Refused: "--keep"},

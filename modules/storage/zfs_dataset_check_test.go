@@ -182,7 +182,7 @@ func TestWhichPropertiesOfADatasetAreRefused(t *testing.T) {
 		"an older version": {
 			Args:    dataset("tank/a", "version = 3"),
 			Given:   on("tank/a version=5"),
-			Refused: `cannot go back`,
+			Refused: `cannot be downgraded`,
 		},
 		"a volume grows by blocks": {
 			Args:  dataset("tank/v", `volsize = "0.02G"`),
@@ -277,7 +277,7 @@ func TestWhichPropertiesOfADatasetAreRefused(t *testing.T) {
 			Refused: `Incorrect key`,
 		},
 		"a key inside": {
-			Args: dataset("tank/safe", `keylocation = "file:///tank/safe/k"`), Given: on(aSafe), Refused: `locked in`,
+			Args: dataset("tank/safe", `keylocation = "file:///tank/safe/k"`), Given: on(aSafe), Refused: `inside the data set that it unlocks`,
 		},
 	}.Run(t, zfsDataset(), "")
 }
@@ -416,7 +416,7 @@ func TestNoDatasetIsTakenAway(t *testing.T) {
 		"lost on the way": {
 			Args:  dataset("tank/a", `mountpoint = "/srv"`),
 			Given: on("tank/a", canned.After("set mountpoint", on("tank/a mountpoint=/srv mounted=no"))),
-			Fails: `back on /tank/a`,
+			Fails: `mounted again on /tank/a`,
 			Does:  `inherit mountpoint tank/a.*mount data sets again`,
 		},
 		"off": {
@@ -579,7 +579,7 @@ func TestAStorageStaysOffBareMountPoints(t *testing.T) {
 			Plans: "add",
 		},
 		"a planned key": {
-			Args: "", Given: earlierDataset(dataset("tank/a", withKey)), Refused: `after a boot`,
+			Args: "", Given: earlierDataset(dataset("tank/a", withKey)), Refused: `after a reboot`,
 		},
 		"planned without a mount": {
 			Args:    "",

@@ -111,8 +111,8 @@ func TestARepositoryIsNotListedTwice(t *testing.T) {
 
 func TestAMountPointThatHangsIsRefused(t *testing.T) {
 	for want, reply := range map[string]testkit.Reply{
-		"":                         {Stdout: fstab + "\n0\n"},
-		"file systems that answer": {Err: &transport.TimeoutError{}},
+		"":                          {Stdout: fstab + "\n0\n"},
+		"file systems that respond": {Err: &transport.TimeoutError{}},
 	} {
 		target := testkit.NewTarget(t, "pve1", testkit.NewConn(t, "pve1").On("", reply))
 		_, err := readMount(t.Context(), target, mountArgs{Path: "/srv"})

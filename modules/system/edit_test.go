@@ -136,8 +136,8 @@ func TestAccountsTakeNothingOfOthers(t *testing.T) {
 		{gone, "passwd ann:x:64045:64045::/var/lib/ceph:/bin/false", "system account"},
 		{gone, ann, ""},
 		{gone, "home exists", ""},
-		{accountArgs{}, "home exists", "/home/ann exists"},
-		{accountArgs{}, "group exists", "group ann exists"},
+		{accountArgs{}, "home exists", "/home/ann already exists"},
+		{accountArgs{}, "group exists", "group ann already exists"},
 		{accountArgs{Groups: []string{"ann"}}, "group exists", ""},
 	} {
 		tt.args.Name = "ann"
@@ -180,7 +180,7 @@ func TestMountRefusals(t *testing.T) {
 		{storages: "nfs: a\n\tserver nas\n", want: "mounts the storage a"},
 		{storages: "dir: d\n\tpath /mnt/pve/a\n"},
 		{ensure: "absent", state: mountState{source: "x"}, want: "not in /etc/fstab"},
-		{facts: "dead yes", state: mountState{source: "nas:/x", kind: "nfs4"}, want: "does not answer"},
+		{facts: "dead yes", state: mountState{source: "nas:/x", kind: "nfs4"}, want: "does not respond"},
 		{ensure: "absent", facts: "users  7 8", state: mountState{table: listed, source: "x"}, want: "processes 7 8"},
 	} {
 		tt.state.facts, tt.state.storages = parseFacts("real /mnt/pve/a\n"+tt.facts), storage.ParseStorages([]byte(tt.storages))

@@ -21,8 +21,8 @@ func TestWhichAccountsAreRefused(t *testing.T) {
 		want  string
 	}{
 		{accountArgs{}, accountState{}, ""},
-		{accountArgs{}, home, "/home/ann already exists:"},
-		{accountArgs{}, group, "a group ann already exists:"},
+		{accountArgs{}, home, "/home/ann already exists"},
+		{accountArgs{}, group, "a group ann already exists"},
 		{accountArgs{Groups: []string{"ann"}}, group, ""},
 		{accountArgs{Ensure: "absent"}, home, ""},
 		{accountArgs{Ensure: "absent"}, user, ""},
@@ -56,7 +56,7 @@ func TestWhereNothingIsMounted(t *testing.T) {
 	for want, state := range map[string]mountState{
 		"":                       {},
 		"mounts the storage nas": {storages: []config.Section{{ID: "nas", Type: "nfs"}}},
-		"does not answer":        {source: "/dev/sdb1", facts: map[string]string{"dead": "yes"}},
+		"does not respond":       {source: "/dev/sdb1", facts: map[string]string{"dead": "yes"}},
 		"would hide images":      {facts: map[string]string{"holds": "images"}},
 		"/dev/sdc1 is mounted":   {source: "/dev/sdc1", kind: "ext4"},
 		"has the type xfs":       {source: "/dev/sdb1", kind: "xfs"},

@@ -95,7 +95,7 @@ func TestServiceThatCannotBeAsWanted(t *testing.T) {
 		{"unknown", map[string]string{"LoadState": "not-found"}, `state = "started"`, "there is no unit x.service; does its package have to be installed first?"},
 		{"masked", map[string]string{"LoadState": "masked"}, `state = "started"`, "x.service is masked"},
 		{"static", map[string]string{"UnitFileState": "static"}, `enabled = true`, "x.service is static: other units start it"},
-		{"nothing of use", map[string]string{"LoadState": ""}, `enabled = true`, "systemctl show said nothing of use"},
+		{"nothing of use", map[string]string{"LoadState": ""}, `enabled = true`, "unexpected output from systemctl show"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			target, l := local(t)

@@ -16,14 +16,14 @@ func TestWhatOverrulesASysctlAtBoot(t *testing.T) {
 		{late + "vm.a=2\n\n# /etc/sysctl.d/zzzz.conf\nvm.a=1\n", "vm.a", "1", ""},
 		{late + "vm.a=0x01B6\n", "vm.a", "438", ""},
 		{late + "vm.a=0x10\n", "vm.a", "10", "sets it to 16"},
-		{late + "-vm.a\n", "vm.a", "1", "excludes it"},
+		{late + "-vm.a\n", "vm.a", "1", "excludes the setting"},
 		{late + "vm.*=2\n", "vm.a", "1", ""},
-		{late + "net.ipv4.conf.*.forwarding=1\n", vlan, "0", "which then changes it to 1"},
+		{late + "net.ipv4.conf.*.forwarding=1\n", vlan, "0", "which changes this setting to 1"},
 		{late + "net.ipv4.conf.*.forwarding=1\n-net.ipv4.conf.all.forwarding\n", vlan, "0", ""},
 		{late + "net.ipv4.ip_forward=1\n", vlan, "0", "sets net.ipv4.ip_forward later"},
 		{late + "net.ipv4.ip_forward=0\n", vlan, "1", ""},
-		{late + "net.ipv4.conf.all.forwarding=0\n", "net.ipv4.ip_forward", "1", "which then changes it to 0"},
-		{late + "vm.dirty_ratio=10\n", "vm.dirty_bytes", "8192", "which then changes it to 0"},
+		{late + "net.ipv4.conf.all.forwarding=0\n", "net.ipv4.ip_forward", "1", "which changes this setting to 0"},
+		{late + "vm.dirty_ratio=10\n", "vm.dirty_bytes", "8192", "which changes this setting to 0"},
 		{early + vlan + "=0\nnet.ipv4.ip_forward=1\n", vlan, "0", "99-a.conf sets net.ipv4.ip_forward later"},
 	} {
 		files := append(bootFiles(c.listed), textFile{path: sysctlFile, text: c.key + " = " + c.want})

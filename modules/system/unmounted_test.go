@@ -101,7 +101,7 @@ func TestTheKeyOfAStorageStays(t *testing.T) {
 
 func TestAWriteKnowsWhatEarlierTasksMakeReadOnly(t *testing.T) {
 	after := afterIntent(t, forecast.MountPoints{ReadOnly: []string{"/srv"}, Writable: []string{"/", "/srv/a"}})
-	for file, want := range map[string]string{"/srv/file": "/srv is read-only", "/srv/a/file": "", "/srv2/file": ""} {
+	for file, want := range map[string]string{"/srv/file": "/srv would be read-only", "/srv/a/file": "", "/srv2/file": ""} {
 		testkit.Refused(t, needWritable(after, "write", file), want)
 	}
 }

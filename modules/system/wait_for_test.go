@@ -48,10 +48,10 @@ func TestWaitForEndsWithWhatItSawLast(t *testing.T) {
 	target, _ := local(t)
 	changes := testkit.Plan(t, get(t, "wait_for"), target, "command = \"echo still booting >&2; false\"\nevery = \"1m\"")
 	err := testkit.Apply(t.Context(), target, changes)
-	require.ErrorContains(t, err, ": not yet (still booting)")
+	require.ErrorContains(t, err, ": not yet true (still booting)")
 	require.GreaterOrEqual(t, target.Elapsed().Minutes(), 5.0)
 	changes = testkit.Plan(t, get(t, "wait_for"), target, "path = \"/\"\ngone = true\nevery = \"1m\"")
-	require.ErrorContains(t, testkit.Apply(t.Context(), target, changes), "still: / exists")
+	require.ErrorContains(t, testkit.Apply(t.Context(), target, changes), "still true: / exists")
 }
 
 func TestWaitForAPortNeedsAProgramToTryItWith(t *testing.T) {

@@ -77,6 +77,6 @@ func TestAnEmptyNodeIsNotDrainedWhileCephIsSilent(t *testing.T) {
 		}
 		require.NoError(t, tgt.Sleep(t.Context(), time.Minute)) // the last monitor notices
 		_, err = tgt.Plan(drainModule(), `wait = "20s"`)
-		require.ErrorContains(t, err, "Ceph does not answer")
+		require.ErrorContains(t, err, "cannot query Ceph")
 	})
 }

@@ -20,16 +20,16 @@ func TestTheLeastForANode(t *testing.T) {
 		open         *ledger
 		kept, script bool
 	}{
-		"nothing moves":                                {next: "2", kept: true},
-		"restart Ceph's daemons, nothing moves":        {demand: packages.Demand{Ceph: true}},
-		"reboot: x":                                    {demand: packages.Demand{Reboot: x, Unsure: true}},
-		"reboot: kernel 2":                             {next: "2"},
-		"reboot: as requested":                         {mode: packages.RebootAlways},
-		"drain: x, no reboot":                          {demand: packages.Demand{Drain: x}},
-		"drain: unknown origin of x, perhaps a reboot": {demand: packages.Demand{Foreign: x}},
-		"drain: it is drained already, no reboot":      {open: &ledger{}},
-		"drain: work of unknown effect, no reboot":     {script: true},
-		"perhaps a drain and a reboot":                 {demand: packages.Demand{Unsure: true}},
+		"no migrations":                                        {next: "2", kept: true},
+		"restart Ceph's daemons, no migrations":                {demand: packages.Demand{Ceph: true}},
+		"reboot: x":                                            {demand: packages.Demand{Reboot: x, Unsure: true}},
+		"reboot: kernel 2":                                     {next: "2"},
+		"reboot: as requested":                                 {mode: packages.RebootAlways},
+		"drain: x, no reboot":                                  {demand: packages.Demand{Drain: x}},
+		"drain: unknown origin of x, perhaps a reboot":         {demand: packages.Demand{Foreign: x}},
+		"drain: the node is already drained, no reboot":        {open: &ledger{}},
+		"drain: the effect of the tasks is unknown, no reboot": {script: true},
+		"perhaps a drain and a reboot":                         {demand: packages.Demand{Unsure: true}},
 	} {
 		install := module.Change{ID: "pve1/" + Job, Host: "pve1", Intent: tt.demand}
 		h := module.RollHost{Work: []module.Planned{traits.Planned("", forecast.Upgrades, install)}}

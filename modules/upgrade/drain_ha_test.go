@@ -25,7 +25,7 @@ func TestMaintenanceIsInEffect(t *testing.T) {
 		"only the agent does, and no service is": {nil, true, nil, "online", "maintenance", ""},
 		"neither does":                           {nil, true, nil, "online", "active", "the HA manager reports pve2 as online"},
 		"it was dropped":                         {services, false, nil, "online", "active", "accepted the command but has not acted"},
-		"it waits":                               {services, false, []string{"enable-node-maintenance pve2"}, "online", "active", "still waits for the HA master"},
+		"it waits":                               {services, false, []string{"enable-node-maintenance pve2"}, "online", "active", "the HA master has not processed the command yet"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

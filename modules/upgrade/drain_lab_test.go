@@ -165,7 +165,7 @@ func TestAHungPreconditionCheckRefusesOnlyItsVM(t *testing.T) {
 		}
 		tgt.Fault(lab.Fault{Kind: "hang", Target: "pve2", Match: "^pvesh get /nodes/pve2/qemu/100/migrate"})
 		_, err := tgt.Plan(drainModule(), "")
-		require.ErrorContains(t, err, "the migration of 100: timed out after 60 s")
+		require.ErrorContains(t, err, "the migration preconditions of 100: timed out after 60 s")
 		require.NotContains(t, err.Error(), "vm 101")
 	})
 }
@@ -185,7 +185,7 @@ func TestAGuestThatDied(t *testing.T) {
 		changes, err := tgt.Plan(release, "")
 		require.NoError(t, err)
 		err = tgt.Apply(changes)
-		require.ErrorContains(t, err, "saw: vm 100 (guest100) does not run on "+at[0])
+		require.ErrorContains(t, err, "saw: vm 100 (guest100) is not running on "+at[0])
 		require.ErrorContains(t, err, "check: qm status 100")
 		require.ErrorContains(t, err, `may_stop = ["100"]`)
 		changes, err = tgt.Plan(release, `may_stop = ["100"]`)
@@ -231,8 +231,8 @@ func TestAGuestOnItsWayToTheNode(t *testing.T) {
 		tgt.Must("pve3", "(qm migrate 101 pve2 --online 1 >/dev/null 2>&1 &)")
 		tgt.Eventually("pve3", "grep -q :qmigrate:101: /var/log/pve/tasks/active")
 		made := strings.Join(tgt.Converge(drainModule(), ""), "\n")
-		require.Contains(t, made, "move vm 100")
-		require.Contains(t, made, "move vm 101")
+		require.Contains(t, made, "migrate vm 100")
+		require.Contains(t, made, "migrate vm 101")
 		for _, id := range []int{100, 101} {
 			require.Len(t, tgt.Lab.Guests().Where(id), 1)
 			require.NotContains(t, tgt.Lab.Guests().Where(id), "pve2")

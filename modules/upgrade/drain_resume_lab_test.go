@@ -57,7 +57,7 @@ func TestRevertedDrainMovesNoVMToAnOlderNode(t *testing.T) {
 		tgt.Fault(lab.Fault{Kind: "version", Target: "pve2", Value: "9.1.9"})
 		course, err := drainer{nobody, nobody}.roll(t.Context(), tgt, module.Roll{Planning: true, Hosts: []module.RollHost{{Name: "pve2", Idle: "up to date", CleanUp: true}}})
 		require.NoError(t, err)
-		require.Equal(t, []string{"pve2", "release"}, course.Showing.Tables[0].Rows[0][1:3])
+		require.Equal(t, []string{"pve2", "return to service"}, course.Showing.Tables[0].Rows[0][1:3])
 		tgt.Converge(release(), "")
 		require.Equal(t, []string{"pve2"}, tgt.Lab.Guests().Where(100), "the resumed run brings it home")
 	})
@@ -117,6 +117,6 @@ func TestRunThatEndsEarlyNamesLostGuests(t *testing.T) {
 		warnings := tgt.Warnings()
 		require.Len(t, warnings, 2)
 		require.Contains(t, warnings[0], "vm 100 (guest100) last ran on pve3, which is offline")
-		require.Contains(t, warnings[1], "vm 100 (guest100) went down with pve3 and does not run")
+		require.Contains(t, warnings[1], "vm 100 (guest100) went down with pve3 and is not running")
 	})
 }

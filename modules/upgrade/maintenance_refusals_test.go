@@ -29,10 +29,10 @@ func TestWhenANodeIsNotReleased(t *testing.T) {
 		"all is well":       {Plans: "pve1"},
 		"it is not seen":    {Given: canned.Unseen("pve1"), Refused: "the node is unavailable"},
 		"no quorum":         {Given: canned.All(canned.Off("pve2"), canned.Off("pve3")), Refused: "a quorate node"},
-		"Ceph is silent":    {Given: drainedWith(`"noout":true`), Refused: "Ceph does not say"},
-		"HA is silent":      {Given: drainedWith(`"maintenance":true`), Refused: "cannot be determined"},
+		"Ceph is silent":    {Given: drainedWith(`"noout":true`), Refused: "noout was set.*cannot be read"},
+		"HA is silent":      {Given: drainedWith(`"maintenance":true`), Refused: "cannot determine whether the node is still in maintenance"},
 		"a move goes on":    {Given: job("active"), Refused: "vm 100 is still migrating away"},
-		"a move is unknown": {Given: job(""), Broken: "is not known"},
+		"a move is unknown": {Given: job(""), Broken: "cannot determine whether the migration"},
 		"a move has ended":  {Given: job("inactive"), Plans: "pve1"},
 		"kernels unknown":   {Given: canned.Unread("boot_files"), Refused: "inspect the kernels"},
 	}.Run(t, release(), "", drainedWith(`"guests":[]`), canned.Says(pinsFile, ""), canned.Read("boot_kernel", "6.17.2-1-pve id"))
@@ -54,7 +54,7 @@ func TestOnlyAMemberIsDrained(t *testing.T) {
 
 func TestAnUpgradeInABlockNeedsTheDrainsRecord(t *testing.T) {
 	node := packages.State{Installed: map[string]string{"pve-manager": "9.1.4"}}
-	for record, want := range map[string]string{"": "", `{"run":`: "the drain's record cannot be read"} {
+	for record, want := range map[string]string{"": "", `{"run":`: "cannot read the drain record"} {
 		target := canned.New(t, canned.Says(ledgerFile, record)).Target
 		target.Rolls = &module.Block{}
 		testkit.Refused(t, upgradeArgs{}.clusterGates(t.Context(), target, "upgrade", node), want)

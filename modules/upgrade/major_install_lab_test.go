@@ -113,7 +113,7 @@ func TestMajorDownloadNamesTheCause(t *testing.T) {
 		"apt-pin":        "pve-manager would be 8.4.21, older than 9",
 		"apt-manual":     `allow_removals = ["raid-tool"]`,
 		"apt-away":       "Failed to fetch",
-		"openssh-old":    "accepts no logins",
+		"openssh-old":    "SSH logins fail",
 		"esp-full":       "EFI system partition",
 	} {
 		onNodeOf8(t, func(t *testing.T, tgt *labkit.Target) {

@@ -42,12 +42,12 @@ func TestReleaseLeavesNoBadKernelForTheNextBoot(t *testing.T) {
 		"a removed pin":        {rejected: true, edit: "proxmox-boot-tool kernel unpin"},
 		"the admin's lost pin": {esp: true, edit: losePin},
 		"next_entry":           {rejected: true, edit: once, refusal: "next_entry", fix: "rm /boot/grub/grubenv"},
-		"a failed boot":        {edit: failed, refusal: "came back on " + goodKernel},
+		"a failed boot":        {edit: failed, refusal: "the node booted " + goodKernel},
 		"no driver":            {driver: true, refusal: "r8125"},
 		"no driver, armed":     {driver: true, armed: true, refusal: "r8125"},
 		"the admin's pin": {
 			rejected: true, edit: "proxmox-boot-tool kernel pin " + laterKernel,
-			refusal: "is rejected", fix: "proxmox-boot-tool kernel unpin",
+			refusal: "is blocked", fix: "proxmox-boot-tool kernel unpin",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

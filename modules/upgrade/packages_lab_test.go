@@ -77,7 +77,7 @@ func TestPackagesFromAMirror(t *testing.T) {
 		tgt.Converge(packagesDownload(), "")
 		tgt.Converge(upgradePackages(), "")
 		require.Equal(t, "9.2.2", outputs(t, tgt).Upgraded["pve-manager"])
-		require.NotContains(t, fmt.Sprint(tgt.Warnings()), "neither Debian's nor Proxmox's")
+		require.NotContains(t, fmt.Sprint(tgt.Warnings()), "third-party repository")
 	})
 }
 

@@ -55,7 +55,7 @@ func TestScenarioFallbackKernel(t *testing.T) {
 		"no root":              {fault: "kernel-no-root", esp: true},
 		"no network":           {fault: "kernel-no-network"},
 		"nothing counts":       {fault: "kernel-no-network", prepare: "umount /boot/efi", warning: "is limited"},
-		"hang":                 {fault: "kernel-hang", bmc: own, warning: "its power was cycled"},
+		"hang":                 {fault: "kernel-hang", bmc: own, warning: "power-cycled the node"},
 		"another's controller": {fault: "kernel-hang", bmc: other, warning: "not at " + other, byHand: true},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -120,7 +120,7 @@ func TestRebootIsRefused(t *testing.T) {
 			require.True(t, errors.As(err, &r), "%v is no refusal", err)
 		}
 		require.NoError(t, tgt.Lab.AddGuest(t.Context(), "pve2", labguest.Spec{ID: 100, Running: true}))
-		refused("", "pve2: refused: restart pve2", "saw: vm:100 running on it", `guests = ["vm:100"]`)
+		refused("", "pve2: refused: reboot pve2", "saw: vm:100 running on the node", `guests = ["vm:100"]`)
 		require.Len(t, summaries(t, tgt, `guests = ["vm:100"]`), 1)
 		tgt.Must("pve2", "qm stop 100")
 
@@ -135,7 +135,7 @@ func TestRebootIsRefused(t *testing.T) {
 		require.ErrorContains(t, err, "pxrun runs on this node or in one of its containers")
 
 		tgt.All = tgt.Whole.Hosts
-		refused("", "the task would reboot pve1, pve3 too, and works on all of its hosts at once")
+		refused("", "the task would reboot pve1, pve3 at the same time")
 	})
 }
 
@@ -148,7 +148,7 @@ func TestRebootReadsTheGatesAgain(t *testing.T) {
 		require.NoError(t, err)
 		boot := tgt.Lab.Machine("pve2").BootID()
 		require.NoError(t, tgt.Lab.AddGuest(t.Context(), "pve2", labguest.Spec{ID: 100, Running: true}))
-		require.ErrorContains(t, tgt.Apply(changes), "vm:100 running on it")
+		require.ErrorContains(t, tgt.Apply(changes), "vm:100 running on the node")
 		require.Equal(t, boot, tgt.Lab.Machine("pve2").BootID())
 		closed := false
 		for _, r := range tgt.Records() {
@@ -186,8 +186,8 @@ func TestRebootFaults(t *testing.T) {
 		after string   // holds on pve2 afterwards
 	}{
 		"comes late":            {fault: lab.Fault{Kind: "slow", Value: "8m", Phase: "boot:start"}, after: "uname -r | grep -q " + laterKernel},
-		"never comes":           {fault: lab.Fault{Kind: "hang", Phase: "boot:start"}, hcl: `return_within = "5m"`, want: []string{"pve2 has not been recovered within 5m", "saw: SSH from here: ", "from pve1: 192.0.2.12: no response to ping, TCP or ARP", "from pve1: the cluster does not see the node", "pxrun release pve2"}},
-		"on the old kernel":     {fault: lab.Fault{Kind: "old-kernel"}, want: []string{"pve2 came back, and runs kernel 6.17.2-1-pve instead of " + laterKernel, "proxmox-boot-tool refresh"}},
+		"never comes":           {fault: lab.Fault{Kind: "hang", Phase: "boot:start"}, hcl: `return_within = "5m"`, want: []string{"pve2 has not come back within 5m", "saw: SSH from the controller: ", "from pve1: 192.0.2.12: no response to ping, TCP or ARP", "from pve1: the cluster does not see the node", "pxrun release pve2"}},
+		"on the old kernel":     {fault: lab.Fault{Kind: "old-kernel"}, want: []string{"pve2 booted kernel 6.17.2-1-pve instead of " + laterKernel, "proxmox-boot-tool refresh"}},
 		"a shutdown that hangs": {fault: lab.Fault{Kind: "hang", Match: "^systemctl reboot"}, hcl: `return_within = "4m"`, want: []string{"pve2 received the reboot command but has not shut down within 4m", "systemctl list-jobs"}},
 		"pmxcfs does not mount": {fault: lab.Fault{Kind: "unit-fails", Value: "pve-cluster", Phase: "boot:start"}, after: "uname -r | grep -q " + laterKernel},
 	} {
@@ -223,7 +223,7 @@ func TestRebootDoesNotTryTheSameKernelAgainAndAgain(t *testing.T) {
 		require.NoError(t, err)
 		require.ErrorContains(t, tgt.Apply(changes), "instead of "+laterKernel)
 		_, err = tgt.Plan(reboot(nobody), "")
-		require.ErrorContains(t, err, "this run has restarted it, and it came back on kernel 6.17.2-1-pve")
+		require.ErrorContains(t, err, "this run has rebooted the node, but it booted kernel 6.17.2-1-pve")
 	})
 }
 
@@ -239,7 +239,7 @@ func TestRebootWithAKernelToFallBackTo(t *testing.T) {
 		// What release 71955214 leaves after a fallback.
 		tgt.Must("pve2", addKernel("8.0.1-1-pve")+"; proxmox-boot-tool kernel pin "+laterKernel+
 			`; printf 'boot_id b1\nold `+laterKernel+`\nnew 8.0.1-1-pve\nbefore \n' >`+pinsFile)
-		require.Contains(t, tgt.Converge(reboot(nobody), "")[0], "reject kernel 8.0.1-1-pve")
+		require.Contains(t, tgt.Converge(reboot(nobody), "")[0], "block kernel 8.0.1-1-pve")
 	})
 }
 
@@ -251,7 +251,7 @@ func TestPinsOfPeopleAreKept(t *testing.T) {
 		tgt.Must("pve2", addKernel(laterKernel)+"; "+addKernel("8.0.1-1-pve")+"; proxmox-boot-tool kernel pin "+laterKernel)
 		require.Equal(t, []string{
 			"pin kernel " + laterKernel + " for the next boot of pve2, and 6.17.2-1-pve for later boots",
-			"reboot pve2: kernel 6.17.2-1-pve → " + laterKernel + ", to which it is pinned",
+			"reboot pve2: kernel 6.17.2-1-pve → " + laterKernel + " (set by a kernel pin)",
 			"check the kernel, and remove the kernel pins on pve2",
 		}, tgt.Converge(reboot(nobody), "fallback_kernel = true"))
 		require.Equal(t, laterKernel+"\n", tgt.Must("pve2", "cat /etc/kernel/proxmox-boot-pin"))

@@ -21,9 +21,9 @@ func TestGuestsThatDoNotRunAnyMore(t *testing.T) {
 		"it runs":                    {"started", "started", true, "", false},
 		"given up":                   {"started", "error", false, "vm 100 (web) is in state error on pve2: the HA manager has stopped retrying", false},
 		"given up, its process left": {"started", "error", true, "vm 100 (web) is in state error on pve2: the HA manager has stopped retrying", false},
-		"being recovered":            {"started", "recovery", false, "vm 100 (web) does not run on pve2", true},
+		"being recovered":            {"started", "recovery", false, "vm 100 (web) is not running on pve2", true},
 		"somebody has stopped it":    {"stopped", "stopped", false, "", false},
-		"not under HA":               {"", "", false, "vm 100 (web) does not run on pve2", false},
+		"not under HA":               {"", "", false, "vm 100 (web) is not running on pve2", false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -26,6 +26,6 @@ func TestInterruptedUpgradeReportsFilesKeptLater(t *testing.T) {
 		require.Error(t, planAndApply(tgt, majorInstall(), freeChannel))
 		earlier := len(tgt.Warnings())
 		tgt.Converge(majorInstall(), freeChannel)
-		require.Regexp(t, "/etc/vzdump.conf was changed", tgt.Warnings()[earlier:])
+		require.Regexp(t, "/etc/vzdump.conf was modified", tgt.Warnings()[earlier:])
 	})
 }

@@ -291,7 +291,7 @@ func TestSeveralNodesAtOnceAreRefused(t *testing.T) {
 		})
 		tgt.Form()
 		_, err := tgt.Plan(upgradePackages(), "")
-		require.ErrorContains(t, err, "the task would upgrade pve1, pve2 at once")
+		require.ErrorContains(t, err, "the task would upgrade pve1, pve2 at the same time")
 		tgt.Rolls = &module.Block{Name: "nodes", Later: []string{"pve2"}}
 		changes, err := tgt.Plan(upgradePackages(), "")
 		require.NoError(t, err, "a rolling block takes them one by one")
@@ -323,7 +323,7 @@ func TestAnUpgradeThatIsAtWorkIsFollowed(t *testing.T) {
 		changes, err := tgt.Plan(upgradePackages(), "")
 		require.NoError(t, err)
 		require.Equal(t, []string{"wait for the upgrade started by run run0"}, testkit.Summaries(changes))
-		require.Equal(t, "it is still running", changes[0].Predicted)
+		require.Equal(t, "the upgrade is still running", changes[0].Predicted)
 	})
 }
 
@@ -442,7 +442,7 @@ func TestAGuestThatCameBackToADrainedNodeStopsItsUpgrade(t *testing.T) {
 		require.NoError(t, writeLedger(t.Context(), tgt, drained))
 		changes, err := tgt.Plan(upgradePackages(), "")
 		require.NoError(t, err)
-		require.ErrorContains(t, tgt.Apply(changes), "vm:100 running on it")
+		require.ErrorContains(t, tgt.Apply(changes), "vm:100 running on the node")
 		tgt.Must("pve1", "qm stop 100")
 		tgt.Converge(upgradePackages(), "")
 	})
@@ -465,6 +465,6 @@ func TestCephIsUpgradedAndItsDaemonsStayWhatTheyWere(t *testing.T) {
 		tgt.Must("pve1", "apt-get -q update")
 		_, err := tgt.Plan(upgradePackages(), "")
 		require.ErrorContains(t, err, "the repositories offer ceph")
-		require.ErrorContains(t, err, "Ceph's next release has a procedure of its own")
+		require.ErrorContains(t, err, "use the runbook ceph_upgrade to change the Ceph release")
 	})
 }

@@ -150,7 +150,7 @@ func TestGates(t *testing.T) {
 		"and brings a guest": {cluster(3, 0, func(f *Facts) {
 			maintained(f, "online", "active")
 			f.HA.Manager.Services["vm:100"] = ha.Service{Node: "pve1", State: "migrate", Target: "pve2"}
-		}), Options{Empty: true, Coming: true}, map[string]string{Guests: "the HA manager is migrating vm:100 to it"}},
+		}), Options{Empty: true, Coming: true}, map[string]string{Guests: "the HA manager is migrating vm:100 to the node"}},
 		"a node was told to restart": {cluster(5, 0, func(f *Facts) { restarts(&f.States[3], 12*time.Second) }), Options{}, map[string]string{Others: "pve4 is about to go down: run 01OTHER requested its reboot 12s ago"}},
 		"by this run":                {cluster(5, 0, func(f *Facts) { restarts(&f.States[3], 12*time.Second) }), away("pve4"), nil},
 		"and did not, long ago":      {cluster(5, 0, func(f *Facts) { restarts(&f.States[3], time.Hour) }), Options{}, nil},
@@ -158,24 +158,24 @@ func TestGates(t *testing.T) {
 			restarts(&f.States[3], 12*time.Second)
 			f.States[3].BootID = "new"
 		}), Options{}, nil},
-		"a node does not answer":   {cluster(5, 0, func(f *Facts) { f.States[3].Err = fmt.Errorf("timed out") }), Options{}, map[string]string{Others: "pve4 is not responding", Quorum: "pve4 does not answer: timed out"}},
+		"a node does not answer":   {cluster(5, 0, func(f *Facts) { f.States[3].Err = fmt.Errorf("timed out") }), Options{}, map[string]string{Others: "pve4 is not responding", Quorum: "pve4 is unreachable: timed out"}},
 		"corosync does not answer": {cluster(3, 0, func(f *Facts) { f.States[0].Quorum = nil }), Options{}, map[string]string{Quorum: "corosync is not responding on pve1"}},
 		"they do not agree": {cluster(3, 0, func(f *Facts) {
 			f.States[2].Quorum.Total = 2
 			f.States[2].Quorum.Members = f.States[2].Quorum.Members[1:]
-		}), Options{}, map[string]string{Quorum: "pve1 counts 3 of 3 votes from 3 nodes, pve3 2 of 3 from 2"}},
+		}), Options{}, map[string]string{Quorum: "pve1 counts 3 of 3 votes from 3 nodes, but pve3 counts 2 of 3 from 2"}},
 		"somebody lowered the votes": {cluster(3, 0, func(f *Facts) { gone(f, 3); f.States[0].Quorum.Expected, f.States[0].Quorum.Quorum = 1, 1 }), Options{Policy: checks.Policy{}.With(checks.Overrides{Tolerate: []string{"pve3"}})}, map[string]string{Quorum: "1 of 1 votes remain without pve2, and 2 are needed"}},
 		"a link is down":             {cluster(3, 0, func(f *Facts) { f.States[0].Links[1].Connected = false }), Options{}, map[string]string{Links: "link 0 from pve1 to pve3 is down"}},
 		"its own link is down":       {cluster(3, 0, func(f *Facts) { f.States[0].Links[0].Connected = false }), Options{}, nil},
 		"links are not told":         {cluster(3, 0, func(f *Facts) { f.States[0].Links = nil }), Options{}, map[string]string{Links: "pve1 reports no links to pve3"}},
 		"a clock is ahead": {cluster(3, 0, func(f *Facts) { f.Spans["pve3"] = spanOf(f.HA.Now.Add(11*time.Minute), 0, time.Second) }), Options{}, map[string]string{
-			Clocks: "the clock of pve3 is 10m59s ahead of that of pve2",
+			Clocks: "the clock of pve3 is 10m59s ahead of the clock of pve2",
 		}},
 		"its own clock is behind": {cluster(3, 0, func(f *Facts) { f.Spans["pve2"] = spanOf(f.HA.Now.Add(-3*time.Second), 0, 0) }), Options{}, map[string]string{
-			Clocks: "the clock of pve2 is 2.7s behind that of pve1",
+			Clocks: "the clock of pve2 is 2.7s behind the clock of pve1",
 		}},
 		"two clocks are apart": {cluster(2, 1, func(f *Facts) { f.Spans["pve2"] = spanOf(f.HA.Now.Add(-time.Minute), 0, 0) }), Options{}, map[string]string{
-			Clocks: "the clock of pve1 is 59.7s ahead of that of pve2",
+			Clocks: "the clock of pve1 is 59.7s ahead of the clock of pve2",
 		}},
 		"a clock is a little ahead":     {cluster(3, 0, func(f *Facts) { f.Spans["pve3"] = spanOf(f.HA.Now.Add(2*time.Second), 0, 0) }), Options{}, nil},
 		"an answer that took long":      {cluster(3, 0, func(f *Facts) { f.Spans["pve3"] = spanOf(f.HA.Now.Add(20*time.Second), 0, 25*time.Second) }), Options{}, nil},
@@ -231,7 +231,7 @@ func TestGates(t *testing.T) {
 		"a backup":             {cluster(3, 0, func(f *Facts) { f.Workers = []Worker{{Node: "pve2", Type: "vzdump", ID: "100"}} }), Options{}, map[string]string{Tasks: "in progress: vzdump 100 on pve2"}},
 		"a console":            {cluster(3, 0, func(f *Facts) { f.Workers = []Worker{{Node: "pve2", Type: "vncproxy", ID: "100"}} }), Options{}, nil},
 		"guests are not known": {cluster(3, 0, func(f *Facts) { f.RunningErr = fmt.Errorf("no answer") }), Options{Empty: true}, map[string]string{Guests: "no answer"}},
-		"guests":               {cluster(3, 0, func(f *Facts) { f.Running = map[int]guest.Kind{100: guest.VM, 101: guest.CT} }), Options{Empty: true, Stay: []string{"ct:101"}}, map[string]string{Guests: "vm:100 running on it"}},
+		"guests":               {cluster(3, 0, func(f *Facts) { f.Running = map[int]guest.Kind{100: guest.VM, 101: guest.CT} }), Options{Empty: true, Stay: []string{"ct:101"}}, map[string]string{Guests: "vm:100 running on the node"}},
 		"a node for itself":    {cluster(1, 0, func(f *Facts) { f.Node = "pve1" }), Options{Empty: true}, nil},
 		"nobody answers": {cluster(3, 0, func(f *Facts) {
 			for i := range f.States {
@@ -409,7 +409,7 @@ func TestGatesOfCeph(t *testing.T) {
 		"cut off before that": {out: cephSays(func(p map[string]string) { delete(p, "state") }), want: map[string]string{Ceph: "Ceph is not responding"}},
 		"nothing":             {exit: 1, want: map[string]string{Ceph: "Ceph is not responding"}},
 		"an error":            {out: "\n#status\nError connecting to cluster: TimedOut\n", exit: 1, want: map[string]string{Ceph: "Ceph is not responding (status): Error connecting to cluster: TimedOut"}},
-		"no sense":            {out: cephSays(func(p map[string]string) { p["dump"] = "{" }), want: map[string]string{Ceph: "Ceph's answer cannot be parsed"}},
+		"no sense":            {out: cephSays(func(p map[string]string) { p["dump"] = "{" }), want: map[string]string{Ceph: "cannot parse Ceph's response"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -477,8 +477,8 @@ func TestRunningReplication(t *testing.T) {
 			{Node: "pve3", Type: "replication", ID: "101", To: "pve1"},
 		}},
 		"pid used again": {text: state + alive("411", "9")},
-		"no sense":       {text: "{" + alive("411", "5"), err: "the state of replication cannot be parsed"},
-		"no answer":      {rc: 124, err: "no answer within its time limit"},
+		"no sense":       {text: "{" + alive("411", "5"), err: "cannot parse the replication state"},
+		"no answer":      {rc: 124, err: "no response within the time limit"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

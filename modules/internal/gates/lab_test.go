@@ -68,7 +68,7 @@ func TestGatesOnALab(t *testing.T) {
 				tgt.Form()
 				empty := gates.Options{Gate: "reboot pve2", Empty: true}
 				becomes(t, tgt, "pve2", empty, all)
-				require.Equal(t, "there is no Ceph", gates.CephBears(t.Context(), tgt, "pve1", "pve2").Saw)
+				require.Equal(t, "Ceph is not configured", gates.CephBears(t.Context(), tgt, "pve1", "pve2").Saw)
 
 				labkit.Step(t, "guests", func() { guestsCount(t, tgt) })
 				labkit.Step(t, "tasks", func() { tasksCount(t, tgt) })
@@ -118,10 +118,10 @@ func guestsCount(t *testing.T, tgt *labkit.Target) {
 	t.Helper()
 	require.NoError(t, tgt.Lab.AddGuest(t.Context(), "pve2", labguest.Spec{ID: 100, Running: true}))
 	require.NoError(t, tgt.Lab.AddGuest(t.Context(), "pve2", labguest.Spec{ID: 101}))
-	becomes(t, tgt, "pve2", gates.Options{Empty: true}, map[string]string{gates.Guests: "vm:100 running on it"})
+	becomes(t, tgt, "pve2", gates.Options{Empty: true}, map[string]string{gates.Guests: "vm:100 running on the node"})
 	becomes(t, tgt, "pve2", gates.Options{}, all)
 	becomes(t, tgt, "pve2", gates.Options{Empty: true, Stay: []string{"vm:100"}}, all)
-	becomes(t, tgt, "pve2", gates.Options{Empty: true, Policy: checks.Policy{}.With(checks.Overrides{Ignore: []string{gates.Guests}})}, map[string]string{gates.Guests: "vm:100 running on it"})
+	becomes(t, tgt, "pve2", gates.Options{Empty: true, Policy: checks.Policy{}.With(checks.Overrides{Ignore: []string{gates.Guests}})}, map[string]string{gates.Guests: "vm:100 running on the node"})
 	tgt.Must("pve2", "qm stop 100")
 	becomes(t, tgt, "pve2", gates.Options{Empty: true}, all)
 }
@@ -252,7 +252,7 @@ func TestAGateThatDoesNotOpenByItselfIsNotWaitedFor(t *testing.T) {
 		start := tgt.Lab.Clock().Elapsed()
 		refusals, _, err := gates.Check(t.Context(), tgt, "pve2", gates.Options{Gate: "reboot pve2", Empty: true, Settle: time.Hour})
 		require.NoError(t, err)
-		require.ErrorContains(t, refusals, "vm:100 running on it")
+		require.ErrorContains(t, refusals, "vm:100 running on the node")
 		require.Less(t, tgt.Lab.Clock().Elapsed()-start, 30*time.Minute)
 	})
 }
@@ -271,7 +271,7 @@ func TestGatesThatWereNotReadAreClosed(t *testing.T) {
 		}
 		cutOff := &stopping{Target: tgt}
 		_, _, err := gates.Check(t.Context(), cutOff, "pve1", gates.Options{Gate: "restart pve1", Settle: time.Minute})
-		require.ErrorContains(t, err, "pve1: its safety checks could not be run: the run is stopped")
+		require.ErrorContains(t, err, "pve1: cannot run the safety checks: the run is stopped")
 	})
 }
 
@@ -317,6 +317,6 @@ func TestALaggingClockDoesNotHideADeadAgent(t *testing.T) {
 		require.True(t, lrm().OK, lrm().Saw)
 		fault(t, tgt, lab.Fault{Kind: "ha-dead", Target: "pve2", Value: "lrm"})
 		require.NoError(t, tgt.Lab.Clock().Sleep(t.Context(), 2*time.Minute))
-		require.Contains(t, lrm().Saw, "it has not updated its status for ")
+		require.Contains(t, lrm().Saw, "the HA agent has not updated its status for ")
 	})
 }

@@ -39,7 +39,7 @@ func TestWhatAProcedureHolds(t *testing.T) {
 		"a maintenance": {
 			record: record(drainrecord.File,
 				`{"run":"r","ignored":{"vm:100":"started"},"onboot_off":["ct:200"],"noout":true,"noout_hosts":["pve2"]}`),
-			by:   "run r has pve2 out of service",
+			by:   "run r has taken pve2 out of service",
 			held: []Thing{Node("pve2"), HAState("vm:100"), Onboot("ct:200"), Flag("noout", "pve2")},
 			free: []Thing{Node("pve1"), HAState("ct:200"), Onboot("vm:100"), Flag("noout", "")},
 		},

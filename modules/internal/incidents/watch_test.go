@@ -157,7 +157,7 @@ func TestASilentAgentStopsTheUpdateAlsoIfItsVMIsLockedMeanwhile(t *testing.T) {
 		tgt.Must("pve1", "qm migrate 100 pve2 --online && sleep 15")
 		tgt.Fault(lab.Fault{Kind: "guest-agent-silent", Target: "pve2"})
 		tgt.Must("pve2", "(sleep 30; qm set 100 --lock backup) >/dev/null 2>&1 &")
-		require.ErrorContains(t, w.BeforeChange(ctx, tgt, "pve1"), "answered on pve1 before, but no longer responds")
+		require.ErrorContains(t, w.BeforeChange(ctx, tgt, "pve1"), "responded on pve1 before, but no longer responds")
 		tgt.Must("pve2", "qm config 100 | grep 'lock: backup'")
 	})
 }

@@ -46,7 +46,7 @@ func TestACallWaitsForItsTask(t *testing.T) {
 	require.NoError(t, err)
 
 	_, err = callTask(t, "", running)
-	require.ErrorContains(t, err, "it is still running")
+	require.ErrorContains(t, err, "the task is still running")
 }
 
 func TestAFailedTaskFailsTheCallWithTheEndOfItsLog(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 )
 
 func TestHAIsNotSentIntoAMoveThatCannotWork(t *testing.T) {
-	for disk, want := range map[string]string{"nas:100/vm-100-disk-0.qcow2": "", "/dev/sdb": "and keep failing"} {
+	for disk, want := range map[string]string{"nas:100/vm-100-disk-0.qcow2": "", "/dev/sdb": "would repeatedly fail"} {
 		g := guest.Parse(guest.VM, 100, "pve1", "scsi0: "+disk+"\n")
 		site := &guest.Site{
 			Quorate: true, Guests: []guest.Guest{g},

@@ -91,7 +91,7 @@ func TestVerdicts(t *testing.T) {
 		{"arrived, still locked", []guest.Guest{at("pve2", "migrate")}, node("pve1"), node("pve2", 100), true, false, false, "still locked"},
 		{"arrived, does not run", []guest.Guest{at("pve2", "")}, node("pve1"), node("pve2"), true, false, false, "but is not running there"},
 		{"on both", []guest.Guest{at("pve2", "")}, node("pve1", 100), node("pve2", 100), true, false, false, "but one of its processes is still on pve1"},
-		{"target does not answer", []guest.Guest{at("pve2", "")}, node("pve1"), &guest.Node{Err: errors.New("away")}, true, false, false, "does not say"},
+		{"target does not answer", []guest.Guest{at("pve2", "")}, node("pve1"), &guest.Node{Err: errors.New("away")}, true, false, false, "its state there is unknown"},
 		{"as before", []guest.Guest{at("pve1", "")}, node("pve1", 100), node("pve2"), true, false, true, "runs on pve1 as before"},
 		{"as before, stopped", []guest.Guest{at("pve1", "")}, node("pve1"), node("pve2"), false, false, true, "is on pve1 as before"},
 		{"cut off", []guest.Guest{at("pve1", "migrate")}, node("pve1", 100), node("pve2", 100), true, false, true, "qm unlock 100 on pve1"},

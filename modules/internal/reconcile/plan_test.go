@@ -144,8 +144,8 @@ func TestNothingIsWrittenOverAChangeSinceThePlan(t *testing.T) {
 	}{
 		"as planned":    {"corp", values{"type": "ldap", "port": "389"}, "", 1},
 		"done already":  {"corp", values{"type": "ldap", "port": "636"}, "", 0},
-		"removed":       {"corp", nil, "it no longer exists", 0},
-		"another field": {"corp", values{"type": "ad", "port": "389"}, "type has become ad", 0},
+		"removed":       {"corp", nil, "the object no longer exists", 0},
+		"another field": {"corp", values{"type": "ad", "port": "389"}, "type has changed to ad", 0},
 		"created":       {"new", values{"type": "ad"}, "the object now exists with different values", 0},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -46,3 +46,29 @@ func TestWhichRejectedVersionsAreNeeded(t *testing.T) {
 		assert.Equal(t, want, fmt.Sprint(unmet(record, s)), record)
 	}
 }
+
+func TestPlanIsRewordedOnlyForDisplay(t *testing.T) {
+	b := packages.Boot{Running: good, Kernels: []string{good, bad}}
+	b.Initramfs, b.Rejected = b.Kernels, packages.Rejections{packages.RejectKernel(good, bad)}
+	for _, tt := range []struct {
+		boot            packages.Boot
+		allow           []string
+		released, shown string
+	}{
+		{
+			boot:     b,
+			released: "tell apt which versions are rejected; pin kernel " + good + ", since the newer one is rejected",
+			shown:    "update apt's list of blocked versions; pin kernel " + good + ", because the newer kernel is blocked",
+		},
+		{
+			boot: b.Settled(), allow: []string{"kernel"},
+			released: "allow the rejected proxmox-kernel-6.8=6.8.4-1; end pxrun's kernel pin: the next boot uses " + bad,
+			shown:    "unblock proxmox-kernel-6.8=6.8.4-1; remove pxrun's kernel pin: the next boot uses " + bad,
+		},
+	} {
+		if changes := Plan("pve1", tt.boot, true, tt.allow); assert.Len(t, changes, 1) {
+			assert.Equal(t, tt.released, changes[0].Summary)
+			assert.Equal(t, tt.shown, changes[0].Shown)
+		}
+	}
+}
