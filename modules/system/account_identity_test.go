@@ -31,7 +31,7 @@ func TestWhichIdentitiesAreRefused(t *testing.T) {
 		`name = "a" | group = "old" | gid = 481`:            "has the ID 480",
 		`name = "a" | group = "typo"`:                       "the group typo does not exist",
 		`name = "a" | home = "@/h"`:                         "would get the SSH keys in it",
-		`name = "old" | home = "@/h"`:                       "would get the SSH keys in it",
+		`name = "old" | home = "@/h"`:                       "would get that user's SSH keys",
 		`name = "old" | home = "@/new"`:                     "pxrun logs in with this account",
 		`name = "old" | ensure = "absent"`:                  "it is a system account",
 		`name = "root" | home = "@/new"`:                    "the system depends",
