@@ -72,6 +72,7 @@ func runFaultAdd(ctx context.Context, a *app, site siteOptions, f lab.Fault) err
 		return nil
 	}
 	_, err = fmt.Fprintf(a.Out, "fault %d\n", answer.ID)
+	a.confirmLabChange(fmt.Sprintf("Added the %s fault. To remove it: pxrun lab fault clear %d", f.Kind, answer.ID))
 	return err
 }
 
@@ -130,12 +131,13 @@ func newFaultClearCommand(a *app, site *siteOptions) *cobra.Command {
 		Long: long("Removes a fault and reverts its effects where possible. Without ID it removes all faults.", exitOK),
 		Args: checked(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			id := 0
+			id, done := 0, "Removed all faults."
 			if len(args) == 1 {
 				var err error
 				if id, err = strconv.Atoi(args[0]); err != nil || id < 1 {
 					return invalid("invalid fault ID %q\nSee: pxrun lab fault list", args[0])
 				}
+				done = fmt.Sprintf("Removed fault %d.", id)
 			}
 			access, err := a.openLab(cmd.Context(), *site, nil)
 			if err != nil {
@@ -146,6 +148,7 @@ func newFaultClearCommand(a *app, site *siteOptions) *cobra.Command {
 			if _, err := access.Ask(ctx, lab.Request{Op: "fault-clear", Fault: lab.Fault{ID: id}}); err != nil {
 				return controller.Fail(exitInvalid, err)
 			}
+			a.confirmLabChange(done)
 			return nil
 		},
 	}

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"fmt"
 	"strconv"
 	"strings"
 
@@ -15,7 +16,7 @@ import (
 func newLabGuestCommand(a *app, site *siteOptions) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "guest", Short: "Add, list and remove guests in the lab",
-		Long: long(`Adds virtual machines and containers to a running lab, and lists them.`, exitOK),
+		Long: long(`Adds VMs and containers to a running lab, and lists them.`, exitOK),
 		Args: checked(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
@@ -46,7 +47,8 @@ Any other key becomes a line in the guest's configuration.
 			if err != nil {
 				return invalid("%s\nSee: pxrun lab guest add --help", err)
 			}
-			return askLab(cmd.Context(), a, *site, lab.Request{Op: "guest-add", Node: args[0], Guest: &spec})
+			return askLab(cmd.Context(), a, *site, lab.Request{Op: "guest-add", Node: args[0], Guest: &spec},
+				fmt.Sprintf("Added guest %d to %s.", spec.ID, args[0]))
 		},
 	}
 }
@@ -61,13 +63,14 @@ func newGuestRemoveCommand(a *app, site *siteOptions) *cobra.Command {
 			if err != nil {
 				return invalid("invalid guest ID %q: use a number such as 100", args[1])
 			}
-			return askLab(cmd.Context(), a, *site, lab.Request{Op: "guest-remove", Node: args[0], Guest: &guest.Spec{ID: id}})
+			return askLab(cmd.Context(), a, *site, lab.Request{Op: "guest-remove", Node: args[0], Guest: &guest.Spec{ID: id}},
+				fmt.Sprintf("Removed guest %d from %s.", id, args[0]))
 		},
 	}
 }
 
-// askLab sends a request whose answer says only whether it was done.
-func askLab(ctx context.Context, a *app, site siteOptions, r lab.Request) error {
+// askLab sends a request whose answer says only whether it was done, and confirms it with the text done.
+func askLab(ctx context.Context, a *app, site siteOptions, r lab.Request, done string) error {
 	access, err := a.openLab(ctx, site, nil)
 	if err != nil {
 		return err
@@ -75,7 +78,15 @@ func askLab(ctx context.Context, a *app, site siteOptions, r lab.Request) error 
 	if _, err := access.Ask(ctx, r); err != nil {
 		return controller.Fail(exitInvalid, err)
 	}
+	a.confirmLabChange(done)
 	return nil
+}
+
+// confirmLabChange writes to standard error, because scripts read the standard output of the lab commands.
+func (a *app) confirmLabChange(text string) {
+	if !a.global.quiet && !a.global.json {
+		_, _ = fmt.Fprintln(a.Err, text)
+	}
 }
 
 func newGuestListCommand(a *app, site *siteOptions) *cobra.Command {

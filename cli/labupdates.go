@@ -2,8 +2,10 @@ package cli
 
 import (
 	"context"
+	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/app/controller"
 	"github.com/pxrun/pxrun/internal/app/report"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/updates"
@@ -45,11 +47,35 @@ or a single package, as NAME=VERSION.
 			if err := updates.Validate(args); err != nil {
 				return invalid("%s\nSee: pxrun lab updates add --help", err)
 			}
-			return askLab(cmd.Context(), a, *site, lab.Request{Op: "updates-add", Nodes: nodes, Updates: args})
+			return runUpdatesAdd(cmd.Context(), a, *site, nodes, args)
 		},
 	}
 	cmd.Flags().StringSliceVar(&nodes, "node", nil, "add the updates only for these `HOSTS`")
 	return cmd
+}
+
+func runUpdatesAdd(ctx context.Context, a *app, site siteOptions, nodes, names []string) error {
+	access, err := a.openLab(ctx, site, nil)
+	if err != nil {
+		return err
+	}
+	before, err := access.Ask(ctx, lab.Request{Op: "updates-list"})
+	if err != nil {
+		return err
+	}
+	if _, err := access.Ask(ctx, lab.Request{Op: "updates-add", Nodes: nodes, Updates: names}); err != nil {
+		return controller.Fail(exitInvalid, err)
+	}
+	after, err := access.Ask(ctx, lab.Request{Op: "updates-list"})
+	if err != nil {
+		return err
+	}
+	done := "Added updates: " + strings.Join(names, ", ") + "."
+	if slices.EqualFunc(before.Updates, after.Updates, func(x, y lab.Pending) bool { return slices.Equal(x.Packages, y.Packages) }) {
+		done = "No new updates: these versions are already installed or available."
+	}
+	a.confirmLabChange(done)
+	return nil
 }
 
 func newUpdatesListCommand(a *app, site *siteOptions) *cobra.Command {

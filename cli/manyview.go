@@ -142,7 +142,7 @@ func (v *view) Plans(parts []*controller.Part) error {
 	for _, p := range parts {
 		c := report.ClusterPlan{Row: v.row(p), Plan: p.Plan, Nodes: p.Nodes, Out: p.Code() != exitOK || p.Held != ""}
 		if c.Out {
-			c.Result = "left out: " + c.Result
+			c.Result = "skipped: " + c.Result
 		}
 		all = append(all, c)
 	}

@@ -20,7 +20,8 @@ func (p *planner) warnOfOldReading(ctx context.Context, n *node, plans []HostPla
 	results := p.likely.view()
 	if hosts := p.readDifferently(n, p.sourcesOutside(n, n.task.Follows), plans, results); len(hosts) > 0 {
 		p.warn(ctx, owner{n: n}, "task "+n.task.Name+" reacts only to changes on its own host. Earlier versions would also "+
-			"have acted on "+humanize.Few(hosts, 5)+". For that behaviour, use any_changed instead of changed")
+			"have acted on "+humanize.Few(hosts, 5)+". For that behaviour, use any_changed instead of changed. "+
+			"To keep the current behaviour without this warning, use task.NAME.results[self.name].changed")
 		return
 	}
 	sources := lists.Filter(p.sourcesOutside(n, n.task.Handles), func(source *node) bool {

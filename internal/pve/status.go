@@ -445,7 +445,7 @@ func (r *Report) services(s NodeState, n NodeReport) {
 			severity = Warning // with guests under HA, the check of HA is critical
 		}
 		r.add(Finding{
-			Severity: severity, Node: s.Host, Check: "services", Saw: unit + " not running",
+			Severity: severity, Node: s.Host, Check: "services", Saw: unit + " is not running",
 			Fault: ForeseenIfOff(UnitProblem(s.Host, unit), s, unit),
 			Look:  "systemctl status " + unit, Remedy: s.startCommands(unit),
 			Follows: CauseOf(r.Lost, nameOf(s)), Brief: unit + " not running on " + s.Host,

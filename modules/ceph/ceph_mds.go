@@ -82,7 +82,7 @@ func (w *world) withoutMDS(named inventory.Refs, hosts []string) []module.Change
 			running--
 		}
 		if running < len(w.Filesystems) {
-			w.refuse(host, gate, fmt.Sprintf("%d metadata servers would be left for %d file systems", running, len(w.Filesystems)),
+			w.refuse(host, gate, fmt.Sprintf("too few metadata servers would remain (servers: %d, file systems: %d)", running, len(w.Filesystems)),
 				"one metadata server for each file system", "ceph fs status", "create a metadata server on another node first")
 			continue
 		}

@@ -210,7 +210,8 @@ func (w *world) pool(name string, s poolSettings) []module.Change {
 	case there == len(parts):
 		changes = append(changes, w.settings(name, s)...)
 	case there > 0:
-		w.refuse("", gate, fmt.Sprintf("only one of the pools %v exists: a creation was interrupted", parts), "both pools or neither", "ceph osd pool ls detail",
+		w.refuse("", gate, fmt.Sprintf("only one of the pools %s and %s exists: a creation was interrupted", parts[0], parts[1]),
+			"both pools or neither", "ceph osd pool ls detail",
 			"if the existing pool is empty, remove it with pveceph pool destroy, then apply again")
 		return nil
 	case w.will.pools[name]:

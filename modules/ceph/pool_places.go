@@ -34,7 +34,7 @@ func (w *world) hasAtLeast(gate string, needed int, rule ceph.Rule) bool {
 		w.coming = hope
 		return true
 	}
-	saw := fmt.Sprintf("the pool would never become active: only %d of its replicas can be placed (failure domain: %s)", places, rule.Domain)
+	saw := fmt.Sprintf("the pool would never become active: Ceph can place %d of its replicas (failure domain: %s)", places, rule.Domain)
 	fix := "create OSDs on more nodes first, from disks in the inventory or with a ceph_osd task"
 	switch {
 	case w.lacksBuckets(rule):

@@ -15,7 +15,7 @@ func leftOut(t module.Target, gate string, hosts []string) *module.Refusal {
 		return nil
 	}
 	return &module.Refusal{
-		Gate: gate, Saw: strings.Join(out, ", ") + " excluded by --limit", Want: "a run that includes all affected hosts: " + strings.Join(hosts, ", "),
+		Gate: gate, Saw: "--limit excludes " + strings.Join(out, ", "), Want: "a run that includes all affected hosts: " + strings.Join(hosts, ", "),
 		Fix: "run without --limit, or skip this task with --skip-tags",
 	}
 }

@@ -128,7 +128,7 @@ func (v *linkView) wantedLinks() map[int]pve.LinkEdit {
 			return nil
 		}
 		if count >= 0 && len(want.Links) != count {
-			v.refuse(name, fmt.Sprintf("%d links in the inventory for this node, but %d for %s", len(want.Links), count, v.conf.Names()[0]),
+			v.refuse(name, fmt.Sprintf("the number of links in the inventory is %d for this node, but %d for %s", len(want.Links), count, v.conf.Names()[0]),
 				"the same number of links on every node", "", "correct the links in the inventory")
 			return nil
 		}

@@ -222,7 +222,7 @@ func (v siteView) links(args preflightArgs) []problem {
 		if n := want.LinkCount(); n < args.MinLinks {
 			add(problem{
 				is:    linkSetupProblem(s.Host, "few"),
-				check: checkLinks, saw: fmt.Sprintf("%d corosync links", n),
+				check: checkLinks, saw: fmt.Sprintf("the number of corosync links is %d", n),
 				want: fmt.Sprintf("at least %d", args.MinLinks), cure: "add addresses to links in the inventory",
 			})
 		}

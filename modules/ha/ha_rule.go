@@ -180,7 +180,7 @@ func (w *world) rule(args haRuleArgs, unmanaged []string) ([]step, *module.Refus
 		return nil, mixedRefusal(gate)
 	case w.mode == ha.ByGroups:
 		return nil, &module.Refusal{
-			Gate: gate, Saw: "the cluster runs Proxmox VE 8, which has no rules", Want: "Proxmox VE 9 on all nodes", Look: "pveversion",
+			Gate: gate, Saw: "the cluster runs Proxmox VE 8, which has no HA rules", Want: "Proxmox VE 9 on all nodes", Look: "pveversion",
 			Fix: "use ha_group, which works on Proxmox VE 8 and 9. Keeping guests together or apart requires Proxmox VE 9",
 		}
 	case w.mode == ha.Migrating:

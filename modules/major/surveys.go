@@ -141,7 +141,7 @@ func judgeSurveys(host string, results []transport.Result) surveyedNode {
 }
 
 func unreadableRefusal(host, subject string, err error) *module.Refusal {
-	return &module.Refusal{Host: host, Gate: upgradeGate, Saw: fmt.Sprintf("cannot check the %s: %v", subject, err), Want: "a complete response from every node"}
+	return &module.Refusal{Host: host, Gate: upgradeGate, Saw: fmt.Sprintf("cannot evaluate the %s: %v", subject, err), Want: "a complete response from every node"}
 }
 
 // partlySurveyed reports whether a name may belong to a node whose findings are not known: it is past the start, or left out.

@@ -307,7 +307,7 @@ func (a timeSyncArgs) off(s timeState) *module.Refusal {
 			r.Saw += ": no response from " + strings.Join(silent, ", ")
 		}
 	case s.tracking.Offset.Abs() > a.MaxOffset:
-		r.Saw, r.Fix = fmt.Sprintf("the clock is %s off", humanize.Span(s.tracking.Offset.Round(time.Microsecond))),
+		r.Saw, r.Fix = fmt.Sprintf("the clock is off by %s", humanize.Span(s.tracking.Offset.Round(time.Microsecond))),
 			"wait while chrony corrects the clock, or set step = true to correct it immediately"
 	default:
 		return nil

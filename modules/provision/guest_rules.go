@@ -87,7 +87,7 @@ func (p *planning) admit(node *guest.Node, pr *guestconf.Proposal) error {
 }
 
 func (p *planning) refusalOf(node string, f guestconf.Flaw) *module.Refusal {
-	r := p.refuse(cmp.Or(p.subject, "the guest")+" could not start: "+f.Saw, "a config with which the guest can start", f.Fix)
+	r := p.refuse(cmp.Or(p.subject, "the guest")+" would fail to start: "+f.Saw, "a config with which the guest can start", f.Fix)
 	r.Host = node
 	permit.Offer(r, permit.List("allow", wordOf(f)))
 	if f.AtWrite {

@@ -68,7 +68,7 @@ func (a imageArgs) origin(t module.Target, f imageFile) (imageOrigin, error) {
 	text := []byte(o.text.Reveal())
 	sum := fmt.Sprintf("sha256:%x", sha256.Sum256(text))
 	if o.checksum != "" && o.checksum != sum && o.checksum != fmt.Sprintf("sha512:%x", sha512.Sum512(text)) {
-		return o, fmt.Errorf("the snippet %s does not match checksum: correct or remove checksum", f.name)
+		return o, fmt.Errorf("the snippet %s does not match its checksum: correct or remove the checksum argument", f.name)
 	}
 	plain, err := unixText(string(text))
 	if err != nil {

@@ -185,8 +185,8 @@ func (r *recovery) chores(rebuilt bool) (ways []salvage.Way) {
 	}
 	if rebuilt {
 		ways = append(ways, salvage.Way{
-			Text: "the new nodes have no two-factor authentication entries, and have new certificates and host keys. " +
-				"Register the second factors again, and update clients that pin a fingerprint",
+			Text: "if you reinstalled the nodes, they have new certificates and host keys, and no two-factor authentication entries. " +
+				"In that case, register the second factors again, and update clients that pin a fingerprint",
 		})
 	}
 	return ways

@@ -103,7 +103,7 @@ func (d *drill) look(ctx context.Context, t module.Target, nodes []string) error
 func (d *drill) findBackup(ctx context.Context, t module.Target, all, usable []string) error {
 	sources, unseen := backupSources(d.site.Storages, strings.Fields(d.From), all, usable)
 	if len(sources) == 0 {
-		return d.refuse(fmt.Sprintf("no enabled storage for backups %son %s", strings.TrimLeft(d.From+" ", " "), strings.Join(usable, ", ")),
+		return d.refuse(fmt.Sprintf("no backup storage %sis enabled on %s", strings.TrimLeft(d.From+" ", " "), strings.Join(usable, ", ")),
 			"a storage with backups", "pvesm status --content backup", "set the from argument to a backup storage")
 	}
 	if len(unseen) > 0 && len(d.Node) == 0 {
@@ -149,7 +149,7 @@ func (d *drill) judge() error {
 		return d.refuse(b.Volume+" contains no disk", "a backup with data", show, "remove backup=0 from its disks, and create a new backup")
 	case len(d.Command) > 0 && b.kind == guest.VM && !b.agent:
 		return d.refuse("the VM in "+b.Volume+" has no guest agent", "an agent that runs the command", show,
-			"enable the agent and create a new backup, or remove command")
+			"enable the agent and create a new backup, or remove the command argument")
 	case len(claims) > 0 && !slices.ContainsFunc(d.leftovers, func(c drillCopy) bool { return c.id == d.spare() }):
 		return d.refuse(fmt.Sprintf("the ID %d is in use: see %s", d.spare(), strings.Join(claims, ", ")), "an ID that nothing refers to",
 			"qm list; pct list", "set id to an unused ID")
@@ -188,7 +188,7 @@ func (d *drill) place() error {
 		}
 	}
 	if len(lacks) == 0 {
-		lacks = []string{fmt.Sprintf("no enabled storage %sfor its disks on %s", strings.TrimLeft(d.Storage+" ", " "), strings.Join(d.backup.nodes, ", "))}
+		lacks = []string{fmt.Sprintf("no storage %sis enabled for the guest's disks on %s", strings.TrimLeft(d.Storage+" ", " "), strings.Join(d.backup.nodes, ", "))}
 		if d.backup.kind == guest.CT && len(d.backup.unsized) > 0 {
 			lacks = append(lacks, "a volume without a size limit needs ZFS or a directory")
 		}

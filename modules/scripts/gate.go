@@ -1,6 +1,7 @@
 package scripts
 
 import (
+	"cmp"
 	"context"
 	_ "embed"
 	"errors"
@@ -194,7 +195,7 @@ func (g *question) closed(v *lua.Verdict, err error) error {
 	case v.Outcome == lua.Pass:
 		return nil
 	default:
-		r.Saw = string(v.Outcome) + ": " + v.Reading
+		r.Saw = cmp.Or(v.Reading, "the script called "+string(v.Outcome)+" without a message")
 	}
 	return r
 }

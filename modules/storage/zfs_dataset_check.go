@@ -304,7 +304,7 @@ func (x *transition) checkKey(ctx context.Context) error {
 		x.Forecast = "an earlier task may mount the key " + file
 		return nil
 	}
-	return x.unlessEarlier(0, x.Refuse("the key file "+file+": "+fault, want, fix))
+	return x.unlessEarlier(0, x.Refuse("cannot use the key file "+file+": "+fault, want, fix))
 }
 
 // reviewDataset lets a change say what it mounts, which parents come with it, and which keys it destroys.

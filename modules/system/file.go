@@ -92,7 +92,7 @@ func (a fileArgs) Validate() error {
 		wrong("directory_mode", "requires a source that is a directory; use mode for a single directory")
 	}
 	if (a.State == "link") != (a.Target != "") {
-		wrong("target", "is required with state = \"link\", and not allowed otherwise")
+		wrong("target", "this argument is required with state = \"link\", and not allowed otherwise")
 	}
 	if a.State == "link" && a.Mode != 0 {
 		wrong("mode", "a link has no mode of its own")

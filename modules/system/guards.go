@@ -114,7 +114,7 @@ func (one guard) closed(r transport.Result) (bool, error) {
 	notInstalled := r.Exit == 127 && len(r.Stderr) == 0 && strings.HasPrefix(one.text, "command -v ") // dash's answer
 	if r.Exit >= 126 && !notInstalled {
 		shown := transport.Command{Script: cmp.Or(one.text, one.read.Script)}
-		return false, fmt.Errorf("the condition %s could not be run: %w", one.name, r.Err(shown))
+		return false, fmt.Errorf("cannot run the %q condition: %w", one.name, r.Err(shown))
 	}
 	return (r.Exit == 0) == one.closedBy, nil
 }

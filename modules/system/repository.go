@@ -201,8 +201,8 @@ func (a repositoryArgs) refuse(host string, s repositoryState) module.Refusals {
 	}
 	enterprise := func(w pve.RepoWish) bool { return w.Kind == pve.RepoEnterprise && !w.Mirrored(s.files) }
 	if slices.ContainsFunc(a.wishes(s), enterprise) && s.subscription != "active" {
-		add("the subscription is "+s.subscription, "an active subscription: without it the enterprise repositories return HTTP 401 and apt-get update fails",
-			"pvesubscription get", `pvesubscription set KEY, or "no-subscription"`)
+		add("the subscription status is "+s.subscription, "an active subscription: without it the enterprise repositories return HTTP 401 and apt-get update fails",
+			"pvesubscription get", `run pvesubscription set KEY, or choose the "no-subscription" repository`)
 	}
 	if client := s.packages["ceph-common"]; a.Ceph != "" && ceph.TooNew(client) {
 		add("Ceph "+client+" is installed", "a release of Ceph that pxrun knows", "dpkg-query -W ceph-common",
@@ -271,7 +271,7 @@ func (a repositoryArgs) judgeLeftOn(t module.Target, s repositoryState, refresh 
 		if !e.NeedsSubscription() || s.subscription == "active" || a.settles(e) {
 			continue
 		}
-		saw := fmt.Sprintf("%s has an enterprise repository enabled and the subscription is %s", e.File, s.subscription)
+		saw := fmt.Sprintf("%s has an enterprise repository enabled, and the subscription status is %s", e.File, s.subscription)
 		if !fails || apt.MayBeMended(t, host, e.File) || slices.ContainsFunc(a.Repos, e.At) {
 			t.Warn(host, saw+": apt-get update will fail")
 			continue

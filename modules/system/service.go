@@ -268,14 +268,14 @@ func (a serviceArgs) decide(host string, u unitState) ([]unitStep, error) {
 	case unmask:
 		add("unmask", module.RiskNone, false, nil, nil)
 	case masked && a.needsUnit() && a.State != "reloaded":
-		return nil, fmt.Errorf("%s is masked, so it can't be started or enabled: unmask it with masked = false", a.unit())
+		return nil, fmt.Errorf("%s is masked, so it cannot be started or enabled: unmask it with masked = false", a.unit())
 	}
 	if a.Enabled != nil {
 		enabled := u.file == "enabled" || u.file == "alias" // the links of enabled-runtime are gone after a boot
 		fixed := u.file == "static" || u.file == "generated" || u.file == "transient" || u.file == "indirect"
 		switch {
 		case fixed && *a.Enabled:
-			return nil, fmt.Errorf("%s is %s: other units start it, so it can't be enabled. Remove the enabled argument", a.unit(), u.file)
+			return nil, fmt.Errorf("%s is %s: other units start it, so it cannot be enabled. Remove the enabled argument", a.unit(), u.file)
 		case *a.Enabled && !enabled:
 			add("enable", module.RiskNone, false, map[string]any{"enabled": u.file}, map[string]any{"enabled": "enabled"})
 		case !*a.Enabled && (enabled || unmask): // a mask hides whether it is enabled

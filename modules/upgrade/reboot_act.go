@@ -171,9 +171,9 @@ func waitForStart(
 				}
 				w.down, w.last = true, firstOf(err.Error())
 				w.counted = w.counted || countWithout(ctx, t, host)
-				return notYetError("Waiting for " + host + " to boot") // lostNode reports w.last after a timeout
+				return notYetError("the node is not responding yet") // lostNode reports w.last after a timeout
 			case id == before:
-				return notYetError("Waiting for " + host + " to shut down")
+				return notYetError("the node has not shut down yet")
 			}
 			took = since
 			return nil

@@ -238,7 +238,7 @@ func (w *world) consult(ctx context.Context, t module.Target, nodes []string) ma
 					}
 					out[id] = p
 				} else {
-					out[id] = guest.Preconditions{Refused: "no response: " + err.Error()}
+					out[id] = guest.Preconditions{Refused: err.Error()}
 				}
 			}
 		})

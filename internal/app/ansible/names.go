@@ -81,11 +81,15 @@ func (w *writer) nameOthers() {
 			return
 		}
 		later = append(later, func() {
+			why := "is already in use"
+			if wanted != m.name {
+				why = "is not valid in a site"
+			}
 			if w.taken[wanted] {
 				wanted += "_" + kind
 			}
 			w.names[m] = w.unique(wanted)
-			w.note("the %s %s is renamed to %s", kind, m.name, w.names[m])
+			w.note("the %s %s is renamed to %s, because its name %s", kind, m.name, w.names[m], why)
 		})
 	}
 	for _, e := range w.entries {

@@ -44,7 +44,7 @@ func (m *Monitor) readRecords(ctx context.Context, s *monitoredSite, cluster *in
 	for _, id := range seen.Unsettled() {
 		if asks := m.c.Asks(id); asks != "" {
 			warn(pve.Finding{
-				Check: "question", Subject: id, Run: id, Saw: "run " + id + " waits: " + asks, Look: "pxrun runs show " + id,
+				Check: "question", Subject: id, Run: id, Saw: "run " + id + " is waiting: " + asks, Look: "pxrun runs show " + id,
 				Remedy: "approve or reject the run: pxrun approve " + id + m.c.Hint(s.Request),
 			})
 		}

@@ -189,7 +189,7 @@ func (o *outlook) task(name string, t engine.TaskPlan, timed bool) {
 		named := len(c.Impact.Stops) > 0 || c.Impact.Unit != "" // guests and units have lines of their own
 		if (risky && !named) || c.Action == module.Reboot {
 			o.disruptive = appendNew(o.disruptive, name)
-			o.interruptions = appendNew(o.interruptions, cmp.Or(stages[t.Module], "task "+name))
+			o.interruptions = appendNew(o.interruptions, cmp.Or(stages[t.Module], `the task "`+name+`"`))
 		}
 		switch {
 		case c.Final != "": // ListsOf has it
@@ -323,14 +323,14 @@ func (o outlook) stopping(most int) []string {
 	case o.placed:
 		lines = append(lines, services)
 	default:
-		lines = append(lines, "these tasks may interrupt services: "+strings.Join(o.disruptive, ", "))
+		lines = append(lines, "Services may be interrupted during "+strings.Join(o.interruptions, " and ")+".")
 	}
 	return lines
 }
 
 func (o outlook) irreversible() []string {
 	if len(o.final)+len(o.wayBack) == 0 {
-		return []string{"no known irreversible changes"}
+		return []string{"nothing, as far as pxrun can determine"}
 	}
 	lines := make([]string, len(o.final))
 	for i, item := range o.final {

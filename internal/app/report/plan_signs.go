@@ -3,13 +3,17 @@ package report
 import (
 	"slices"
 	"strings"
+
+	"github.com/pxrun/pxrun/engine"
 )
 
 // writeSigns explains in one line the signs that the tasks of the plan use.
 func (v *planView) writeSigns() {
 	used := map[string]bool{}
 	for _, t := range v.plan.Tasks {
-		if t.Deferred != "" || len(deferredHosts(t)) > 0 || hasOnlyChecks(t) || hasClosedGate(t) {
+		shown := t // a gate that refuses the plan is listed with the problems, without a sign
+		shown.Hosts = slices.DeleteFunc(slices.Clone(t.Hosts), func(h engine.HostPlan) bool { return h.Error != "" })
+		if t.Deferred != "" || len(deferredHosts(t)) > 0 || hasOnlyChecks(t) || hasClosedGate(shown) {
 			used["?"] = true
 		}
 		for c := range eachChange(t) {

@@ -5,6 +5,7 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/internal/base/humanize"
@@ -178,7 +179,8 @@ func (l Look) quorumGrid(t health.QuorumTable) *grid {
 		case row.Bearable == 0:
 			may = cell{"none", caution}
 		}
-		table.row(cell{row.What, plain}, cell{fmt.Sprintf("%d of %d", row.Total, row.Expected), plain}, number(row.Needed), may)
+		what := strings.Replace(row.What, "with all online", "all nodes online", 1) // the JSON value must not change
+		table.row(cell{what, plain}, cell{fmt.Sprintf("%d of %d", row.Total, row.Expected), plain}, number(row.Needed), may)
 	}
 	return &table
 }
@@ -354,7 +356,7 @@ func (l Look) findings(findings []pve.Finding) []string {
 			}
 		}
 		if f.Look != "" {
-			lines = append(lines, "    "+l.paint(dim, "check:")+"   "+l.fit(Clean(l.Advice(f.Look)), l.Width-12))
+			lines = append(lines, "    "+l.paint(dim, "check:")+"  "+l.fit(Clean(l.Advice(f.Look)), l.Width-12))
 		}
 		if f.Remedy != "" {
 			lines = append(lines, l.beside("    "+l.paint(dim, "fix:")+"    ", plain, l.Advice(f.Remedy))...)

@@ -56,7 +56,7 @@ func newPageReadiness(a readiness.Readiness) pageReadiness {
 func (m *metrics) readiness(answers []readiness.Readiness) {
 	for _, a := range answers {
 		if a.State != readiness.Unknown {
-			m.set("upgrade_ready", "Whether an update with a reboot could run now.", truth(a.State == readiness.Ready), "schedule", a.Schedule)
+			m.set("upgrade_ready", "Whether an upgrade with a reboot could run now.", truth(a.State == readiness.Ready), "schedule", a.Schedule)
 		}
 	}
 }

@@ -364,7 +364,7 @@ func (t transcript) next(b event.RunDone) []string {
 	case t.start.Command == "": // release
 		lead, command = "Fix the cause, then repeat this command with the same arguments:", "pxrun release"
 	case t.start.Command == rehearsal:
-		lead, command = "A rehearsal cannot be resumed. Start over with:", "pxrun rehearse"
+		lead, command = "A rehearsal cannot be resumed. Repeat this command with the same arguments:", "pxrun rehearse"
 	case t.start.Urgent:
 		lead, command = afterUrgent, startCluster+t.Flags
 	case b.Status == event.Cancelled, b.Status == event.Deferred:

@@ -134,12 +134,14 @@ func updateTotals(t health.Totals) string {
 	switch hours := int(t.ListsAge.Hours()); {
 	case t.ListsAge < 0:
 		return text
+	case t.ListsAge < time.Minute:
+		return text + ", lists refreshed just now"
 	case hours == 0:
-		return fmt.Sprintf("%s as of %dm ago", text, int(t.ListsAge.Minutes()))
+		return fmt.Sprintf("%s, lists refreshed %dm ago", text, int(t.ListsAge.Minutes()))
 	case hours < 48:
-		return fmt.Sprintf("%s as of %dh ago", text, hours)
+		return fmt.Sprintf("%s, lists refreshed %dh ago", text, hours)
 	default:
-		return fmt.Sprintf("%s as of %dd ago", text, hours/24)
+		return fmt.Sprintf("%s, lists refreshed %dd ago", text, hours/24)
 	}
 }
 

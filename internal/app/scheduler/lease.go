@@ -31,7 +31,7 @@ func (w *worker) lease(ctx context.Context, claim schedule.Claim) *engine.Locked
 // standBack gives a claim up, so that the firing waits for another run. It is planned anew when that has ended.
 func (w *worker) standBack(ctx context.Context, claim schedule.Claim, other *engine.LockedError) error {
 	reason := fmt.Sprintf("run %s of %s (%s) has the lease on %s", other.Owner.Run, other.Owner.Controller, other.Owner.Runbook, other.Host)
-	w.c.View.Info("schedule " + w.sch.Name + " waits: " + reason)
+	w.c.View.Info("schedule " + w.sch.Name + " is waiting: " + reason)
 	return w.decide(ctx, func(b *schedule.Board, now time.Time, post post) error {
 		e, err := w.held(b)
 		if err != nil {

@@ -210,7 +210,7 @@ func (u *Upgrade) outOfReach(r schedule.Rollout, m schedule.Member) string {
 		case u.lacks(o.Cluster):
 			return "wave " + o.Wave.Name + " must be upgraded first: add " + o.Cluster + " to --cluster"
 		case o.Wave.Soak > schedule.ShortSoak:
-			return "after wave " + o.Wave.Name + " and its soak of " + humanize.Span(o.Wave.Soak)
+			return "waits for wave " + o.Wave.Name + " and its soak of " + humanize.Span(o.Wave.Soak)
 		}
 	}
 	return ""

@@ -100,6 +100,6 @@ func (s Site) Split(main, prefix string) (map[string]string, error) {
 	for name, book := range books {
 		files[prefix+name+".hcl"] = book.String() + "}\n"
 	}
-	files[prefix+"import-notes.txt"] = cmp.Or(s.noted("", ""), "Nothing was left out.\n")
+	files[prefix+"import-notes.txt"] = cmp.Or(s.noted("", ""), "Nothing was omitted.\n")
 	return files, nil
 }

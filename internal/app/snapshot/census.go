@@ -76,7 +76,7 @@ func (l Loss) clauses() (all []string) {
 	add(l.New, "is added")
 	add(l.Node != "", "is on "+l.Node)
 	add(l.Status != "", "is "+l.Status)
-	add(l.Lacks != nil, "lacks "+strings.Join(l.Lacks, ", "))
+	add(l.Lacks != nil, "is missing "+strings.Join(l.Lacks, ", "))
 	add(l.Differs != nil, "differs in "+strings.Join(l.Differs, ", "))
 	add(l.OldDisks != nil, "its old disks stay unused on "+strings.Join(l.OldDisks, ", "))
 	return all

@@ -76,7 +76,7 @@ func (r Readiness) Complete() bool {
 // Summary is the answer in one line.
 func (r Readiness) Summary() string {
 	const mostNames = 5
-	subject := "an update with a reboot"
+	subject := "an upgrade with a reboot"
 	if r.Schedule != "" {
 		subject += " (schedule " + r.Schedule + ")"
 	}

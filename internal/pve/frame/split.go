@@ -3,6 +3,7 @@ package frame
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -99,7 +100,10 @@ func frameStart(out []byte) (marker string, body []byte, err error) {
 			return string(nonce) + " ", rest, nil
 		}
 	}
-	return "", nil, fmt.Errorf("no snapshot in %q", firstLine(out))
+	if len(bytes.TrimSpace(out)) == 0 {
+		return "", nil, errors.New("the command printed nothing")
+	}
+	return "", nil, fmt.Errorf("unexpected output %q", firstLine(out))
 }
 
 func firstLine(text []byte) string {

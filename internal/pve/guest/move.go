@@ -242,7 +242,7 @@ func (d *decision) identity() {
 			fmt.Sprintf("wait for the task; pxrun never removes a lock. If no task is running: %s unlock %d", d.g.Kind.Tool(), d.g.ID))
 	}
 	if d.running && d.g.Kind == CT && !d.o.Restart {
-		d.no(NeedsRestart, "it is a running container: containers cannot be migrated live",
+		d.no(NeedsRestart, "running containers cannot be migrated live",
 			"permission to shut down, migrate and restart the container", fmt.Sprintf("pct status %d", d.g.ID),
 			"").Override = permit.Set("restart", true)
 	}

@@ -108,7 +108,9 @@ func (m *Move) Add(p Preconditions, o Options) {
 	look := "pvesh get /nodes/$(hostname)/qemu/<id>/migrate"
 	if p.Refused != "" {
 		if !m.Has(IsLocked) {
-			m.Reasons = append(m.Reasons, Reason{Code: MoveRefused, Saw: "Proxmox VE reports: " + p.Refused, Want: "a successful migration precondition check", Look: look})
+			m.Reasons = append(m.Reasons, Reason{
+				Code: MoveRefused, Saw: "the migration check failed: " + p.Refused, Want: "a successful migration precondition check", Look: look,
+			})
 		}
 		m.Way = Nowhere
 		return

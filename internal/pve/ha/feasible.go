@@ -19,7 +19,11 @@ type Conflict struct {
 
 // String names the rules.
 func (c Conflict) String() string {
-	return "rule " + strings.Join(c.Rules, " and ") + ": " + c.Why
+	noun := "rule "
+	if len(c.Rules) > 1 {
+		noun = "rules "
+	}
+	return noun + strings.Join(c.Rules, " and ") + ": " + c.Why
 }
 
 // Conflicts finds what is wrong with rules on the nodes of a cluster. Disabled and unknown rules take no part. The checks are those

@@ -38,7 +38,7 @@ func (r *Report) openIncidents(source Node) {
 		}
 		r.add(pve.Finding{
 			Severity: pve.Warning, Check: "incidents", Fault: problem, Brief: strings.TrimPrefix(i.Node+": "+i.What, ": "),
-			Saw:  fmt.Sprintf("the incident %s stops the update: %s", problem.Name(), i.What),
+			Saw:  fmt.Sprintf("the incident %s stops the upgrade: %s", problem.Name(), i.What),
 			Look: "cat " + UpdateFile, Remedy: remedy,
 		})
 	}

@@ -106,11 +106,11 @@ func Got(node string, packages []string) string {
 	const named = 12
 	switch {
 	case len(packages) == 0:
-		return node + " got no packages"
+		return "no packages were installed on " + node
 	case len(packages) <= named:
-		return node + " got " + strings.Join(packages, ", ")
+		return "installed on " + node + ": " + strings.Join(packages, ", ")
 	}
-	return fmt.Sprintf("%s got %s and %d more (see /var/log/dpkg.log)",
+	return fmt.Sprintf("installed on %s: %s and %d more (see /var/log/dpkg.log)",
 		node, strings.Join(packages[:named], ", "), len(packages)-named)
 }
 

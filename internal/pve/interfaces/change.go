@@ -121,7 +121,7 @@ func (c Change) guestProblem(old Interface) (Problem, bool) {
 	if len(guests) == 0 {
 		return Problem{}, false
 	}
-	p := Problem{Want: "guests that keep their network", Fix: "migrate or stop the guests first", Allow: "guests:" + old.Name}
+	p := Problem{Want: "running guests keep their network", Fix: "migrate or stop the guests first", Allow: "guests:" + old.Name}
 	now, stays := c.New.Get(old.Name)
 	lost := cmp.Or(lostTag(old.vids(), now.vids()), lostTag(c.Old.trunk(old), c.New.trunk(now)))
 	move, moves := c.guestsMove(old)

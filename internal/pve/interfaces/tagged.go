@@ -53,7 +53,7 @@ func (c Change) tagProblems(known []Problem) (problems []Problem) {
 		problems = append(problems, Problem{
 			Saw: fmt.Sprintf("the uplink %s of %s would not be updated by this change of %s; running guests use it: %s",
 				l.Name, l.Master, bridge, strings.Join(guests, ", ")),
-			Want: "guests that keep their network", Allow: "guests:" + bridge,
+			Want: "running guests keep their network", Allow: "guests:" + bridge,
 			Fix: "migrate or stop the guests first, then run `ip link del " + l.Name + "`; their next start creates a new uplink",
 		})
 	}

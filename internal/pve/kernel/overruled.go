@@ -18,7 +18,7 @@ const (
 )
 
 func overruled(k Setting, by, fix string) finding.Finding {
-	return finding.Finding{Subject: k.String(), State: finding.Overruled, Text: "at boot, " + k.String() + " is overruled by " + by, Fix: fix}
+	return finding.Finding{Subject: k.String(), State: finding.Overruled, Text: "at boot, " + k.String() + " is overridden by " + by, Fix: fix}
 }
 
 // unread reports the places from which the node may boot, and of which nothing is known.

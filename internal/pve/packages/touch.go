@@ -94,7 +94,7 @@ var rules = []rule{
 	{names: []string{"libc-bin=", "systemd="}, touch: touchLibc},
 	{
 		names: []string{"pve-qemu-kvm="},
-		touch: Touch{"qemu", "running virtual machines keep the old QEMU until they are migrated or restarted", false},
+		touch: Touch{"qemu", "running VMs keep the old QEMU until they are migrated or restarted", false},
 	},
 	{
 		names: []string{"ceph-mon=", "ceph-osd=", "ceph-mgr=", "ceph-mds=", "ceph-base="}, need: needsCephRestart,

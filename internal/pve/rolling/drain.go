@@ -105,7 +105,7 @@ func (m *sim) sort(i int) leaving {
 	case r.named && r.policy == Refuse:
 		l.fixed = true
 		l.block(Block{
-			Gate: GuestGate, Saw: "it is running, and its policy is block",
+			Gate: GuestGate, Saw: "running, and the guest policy is block",
 			Want: "a guest that can leave this node, or is stopped",
 			Look: fmt.Sprintf("%s status %d", r.Kind.Tool(), r.ID), Fix: "migrate or stop the guest manually", stayBy: Shutdown,
 		})

@@ -24,7 +24,7 @@ func (m *sim) alone(l *leaving) {
 		l.fixed = true
 		override := m.permission(r.at)
 		l.block(Block{
-			Gate: SingleGate, Saw: "it is running, and " + why + " to migrate to", Want: "permission to shut guests down and start them again",
+			Gate: SingleGate, Saw: "running, and " + why + " to migrate to", Want: "permission to shut guests down and start them again",
 			Look: "qm list; pct list", Override: override,
 			Fix: "stop the guests manually, or use the override; in a schedule, set arguments = { " +
 				override.String() + " }",

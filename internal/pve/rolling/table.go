@@ -72,7 +72,7 @@ func (p Proof) Summary() []string {
 	}
 	if p.Again > 0 {
 		out = append(out, "The plan includes "+count(p.Again, "extra migration")+
-			": some guests migrate twice, because no upgraded node has capacity for them yet.")
+			", because the upgraded nodes cannot take every guest yet.")
 	}
 	if len(p.Blocks) > 0 { // no number, since other tasks may add refusals
 		out = append(out, "The run is blocked.")

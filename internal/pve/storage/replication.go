@@ -139,7 +139,7 @@ func Replicatable(guest int, all []Reference, storages []config.Section) (ids []
 		owner := volumeOwner.FindStringSubmatch(r.Volume)
 		switch {
 		case strings.HasPrefix(r.Volume, "/"):
-			wrong = append(wrong, fmt.Sprintf("%s is %s of the node", r.Key, r.Volume))
+			wrong = append(wrong, fmt.Sprintf("%s is the local path %s", r.Key, r.Volume))
 		case !there:
 			wrong = append(wrong, fmt.Sprintf("%s is on storage %s, which does not exist", r.Volume, r.Storage()))
 		case Shared(s), owner != nil && owner[1] != strconv.Itoa(guest):

@@ -61,7 +61,7 @@ func (f Facts) CephFlags(o Options) Verdict {
 	for _, flag := range ceph.MaintenanceFlags(c.Status, c.Map, own) {
 		neighbour := o.InBlock && flag.Name == "noout" && flag.On != "" // another node of the block may have begun since
 		bad = append(bad, fault{
-			problem: ceph.FlagProblem(flag.Name, flag.On), saw: "set: " + flag.String(),
+			problem: ceph.FlagProblem(flag.Name, flag.On), saw: "a Ceph flag is set: " + flag.String(),
 			fix: "if no one is working on Ceph: " + flag.Unset(), lasting: !neighbour && !restarting,
 		})
 	}

@@ -47,7 +47,7 @@ func (f Facts) guests(o Options) Verdict {
 		}
 	}
 	if len(here) > 0 {
-		v := closed(Guests, strings.Join(here, ", ")+" running on the node", want, look, "migrate or stop these guests first")
+		v := closed(Guests, "guests are running on the node: "+strings.Join(here, ", "), want, look, "migrate or stop these guests first")
 		v.Fault = rolling.GuestProblem(here[0])
 		if o.StayOverride != nil {
 			v.Override = o.StayOverride(here[0])

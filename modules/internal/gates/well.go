@@ -374,7 +374,7 @@ func (w well) clock() Verdict {
 	case !s.Tracking.Synced:
 		return closed(WellClock, "the clock is not synchronised", want, look, "synchronise the clock with the time_sync module")
 	case s.Tracking.Offset.Abs() > w.o.Before.offsetLimit(w.o.MaxOffset):
-		return closed(WellClock, "the clock is "+humanize.Span(s.Tracking.Offset.Round(time.Millisecond))+" off", want, look, "synchronise the clock with the time_sync module")
+		return closed(WellClock, "the clock is off by "+humanize.Span(s.Tracking.Offset.Round(time.Millisecond)), want, look, "synchronise the clock with the time_sync module")
 	}
 	return open(WellClock, humanize.Span(s.Tracking.Offset.Round(time.Microsecond))+" off", want)
 }

@@ -115,7 +115,7 @@ func Recent(ctx context.Context, t module.Target, gate string) (*View, error) {
 // LeftOut refuses what any of some nodes could do while --limit leaves all of them out.
 func LeftOut(gate string, nodes []string) module.Refusals {
 	return module.Refusals{{
-		Gate: gate, Saw: strings.Join(nodes, ", ") + " excluded by --limit, and no node in the run is a quorate member", Want: "a quorate member that is included in the run",
+		Gate: gate, Saw: "--limit excludes " + strings.Join(nodes, ", ") + ", and no node in the run is a quorate member", Want: "a quorate member that is included in the run",
 		Look: "pvecm status", Fix: "add one of these nodes to --limit",
 	}}
 }

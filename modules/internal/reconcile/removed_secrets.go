@@ -52,7 +52,7 @@ func (p *Planner[A]) removedSecrets(ctx context.Context, s *Session, step Step) 
 			err = r.Err(read)
 		}
 		if err != nil {
-			return nil, fmt.Errorf("cannot check for %s of %s %s: %s: %w", name, p.Noun, step.Want.Key, s.Node, err)
+			return nil, fmt.Errorf("cannot check for the %s of %s %s: %s: %w", name, p.Noun, step.Want.Key, s.Node, err)
 		}
 		if r.Exit == 1 {
 			diffs = append(diffs, object.Difference{Name: name, Have: secret.Masked})

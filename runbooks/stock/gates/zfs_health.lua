@@ -34,7 +34,7 @@ for line in self:run({"zpool", "list", "-Hpo", "name,health,capacity"}, {changes
   if health ~= "ONLINE" then problems[1] = "is " .. health end
   for device, reads, writes, sums in status:gmatch("\n%s+(%S+)%s+%u+%s+(%d+)%s+(%d+)%s+(%d+)") do
     if reads + writes + sums > 0 then
-      problems[#problems + 1] = string.format("%s has had %d read, %d write and %d checksum errors", device, reads, writes, sums)
+      problems[#problems + 1] = string.format("has had %d read, %d write and %d checksum errors on %s", reads, writes, sums, device)
     end
   end
   local errors = status:match("\nerrors: ([^\n]*)")
@@ -52,7 +52,7 @@ for line in self:run({"zpool", "list", "-Hpo", "name,health,capacity"}, {changes
   elseif #problems == 0 then
     fine[#fine + 1] = pool .. " is online and " .. used .. " % full"
   elseif resilvering then
-    waiting[#waiting + 1] = pool .. " is being resilvered: " .. table.concat(problems, ", ")
+    waiting[#waiting + 1] = pool .. " is being resilvered and " .. table.concat(problems, ", ")
   else
     wrong[#wrong + 1] = pool .. " " .. table.concat(problems, ", ")
   end
