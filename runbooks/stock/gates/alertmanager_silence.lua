@@ -14,12 +14,12 @@
 -- ```
 --
 -- pxrun removes the silence when the work on the node finishes or fails (see [hooks and undo](../guides/undo.md)). Until then, pxrun
--- renews the silence whenever a third of `minutes` has passed. If the controller fails, the silence expires automatically.
+-- renews the silence each time a third of its duration (`minutes`) has passed. If the machine that runs pxrun fails, the silence expires automatically.
 -- To authenticate, give the task the secret `token` (a bearer token) or `authorization` (the whole Authorization header).
 --
 -- @arg url the address of Alertmanager; required
--- @arg label the label that names an alert's node; default: instance
--- @arg pattern a regular expression for the label's whole value; default: the node's name with any domain, or its address, with any port
+-- @arg label the label that contains the node's name or address; default: instance
+-- @arg pattern a regular expression for the label's whole value; default: the node's name or address (any domain and any port match)
 -- @arg minutes how long the silence lasts without a renewal; default: 15
 local words = require("pxrun.words")
 

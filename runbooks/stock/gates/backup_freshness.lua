@@ -1,10 +1,10 @@
 -- Checks that every guest in the cluster has a recent backup.
 --
 -- The script searches all storages of the cluster, including Proxmox Backup Server. Templates need no backup. If a guest
--- is being backed up, the script waits for the backup. If your storages are slow to list, give the task a longer `limit`.
+-- is being backed up, the script waits for the backup. If listing your storages takes a long time, increase the task's `limit`.
 --
 -- @arg max_hours how old the newest backup may be, in hours; default: 26, which fits a daily job
--- @arg tag       only guests with this tag
+-- @arg tag       check only the guests that have this tag
 -- @arg except    IDs of guests that need no backup, comma-separated
 local volumes, words = require("pxrun.volumes"), require("pxrun.words")
 

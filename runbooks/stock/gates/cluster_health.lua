@@ -3,8 +3,8 @@
 -- The script runs the checks of `pxrun status`, and logs each problem with its fix. It waits until the problems are gone.
 -- Accepted problems are ignored.
 --
--- @arg severity the lowest severity that closes the gate: critical, warning or info; default: warning
--- @arg ignore   checks to ignore, comma-separated; default: release, because versions differ during an upgrade
+-- @arg severity the lowest severity at which a problem blocks the run: critical, warning or info; default: warning
+-- @arg ignore   checks to ignore, comma-separated; default: the check `release`, because versions differ during an upgrade
 local words = require("pxrun.words")
 
 local rank = {info = 1, warning = 2, critical = 3}

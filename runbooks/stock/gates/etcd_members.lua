@@ -3,14 +3,14 @@
 -- The script runs `etcdctl` on every member. With `urls`, it queries the members by HTTP from the controller instead, and
 -- the task needs `http = true`. The script then checks each member's `/health` endpoint, which requires a leader and a current log.
 --
--- To authenticate, write `ETCDCTL_USER='reader:password'` into the file that `options` names. If a member does not listen on
--- 127.0.0.1, add its address there, as in `ETCDCTL_ENDPOINTS=https://10.0.0.1:2379`.
+-- To authenticate, write `ETCDCTL_USER='reader:password'` into a file, and set `options` to that file's path. If a member does not listen on
+-- 127.0.0.1, add its address to the same file, as in `ETCDCTL_ENDPOINTS=https://10.0.0.1:2379`.
 --
 -- @arg group   the group of hosts to query by SSH; default: the group etcd, if there is one
 -- @arg tag     the tag of the guests to query through the guest agent or pct; default: the tag of the gate's guests, or etcd
 -- @arg urls    the members' client URLs, comma-separated: http://10.0.0.1:2379,http://10.0.0.2:2379
 -- @arg size    how many members must be healthy; default: all that are found
--- @arg max_lag how many entries of the log a member may still have to apply; default: 1000
+-- @arg max_lag how many log entries a member may be behind; default: 1000
 -- @arg certs   a folder on the members with ca.crt, server.crt and server.key, such as /etc/kubernetes/pki/etcd; default: no TLS
 -- @arg options a shell file on the members that sets variables for etcdctl
 local members, words = require("pxrun.members"), require("pxrun.words")

@@ -2,7 +2,7 @@
 --
 -- The script runs `psql` on every server as the system user postgres, so it needs no password. Exactly one server must be
 -- the primary. Every other server must stream from it, and be at most `max_lag` behind. If some replicas are delayed on
--- purpose or fed from an archive, set `replicas` to the number of the other replicas.
+-- purpose or fed from an archive, set `replicas` to the number of replicas that stream without a delay.
 --
 -- @arg group    the group of hosts to query by SSH; default: the group postgresql, if there is one
 -- @arg tag      the tag of the guests to query through the guest agent or pct; default: the tag of the gate's guests, or postgresql

@@ -1,10 +1,10 @@
 -- Checks that the host's disks are healthy according to SMART.
 --
 -- The script runs `smartctl` for every disk. It skips disks without SMART data, such as virtual ones. If no disk has
--- SMART data, the gate is closed.
+-- SMART data, the check does not pass.
 --
 -- @arg max_wear the maximum SSD wear, in percent; default: 90
--- @arg max_bad  how many sectors may be pending, uncorrectable or have had errors; default: 0
+-- @arg max_bad  the maximum number of bad sectors (pending, uncorrectable or with errors); default: 0
 -- @arg except   disks to ignore, such as /dev/sdb or megaraid_disk_00, comma-separated
 local words = require("pxrun.words")
 
