@@ -16,8 +16,8 @@ func newApplyCommand(a *app) *cobra.Command {
 nothing. PATH and RUNBOOK have the same meaning as in "pxrun plan".
 
 PLAN is a saved plan from "pxrun plan --out". pxrun refuses a saved plan if the cluster, the files, the variables or the
-arguments have changed since it was saved. You can apply it from any checkout of the same files, in the current folder
-or with -i.
+arguments have changed since it was saved. To apply the plan, you need a copy of the same site files. Run the command in
+their folder, or specify them with -i.
 
 Without a terminal, such as in CI, apply needs --auto-approve or a PLAN.
 
@@ -30,8 +30,9 @@ With --detach, the approved run continues in the background, even if you close t
 `+clustersHelp+`
 
 One approval covers all clusters. Each cluster then gets its own run, which follows the approved plan. The clusters are
-processed in the order of the site's waves, or one at a time if the site has no waves. After a failure or an interrupt,
-no more runs start. If a cluster cannot be planned, pxrun skips that cluster and does not start later waves.
+processed in the order of the site's waves (groups of clusters), or one at a time if the site has no waves. After a
+failure or an interrupt, no more runs start. If a cluster cannot be planned, pxrun skips that cluster and does not start
+later waves.
 
   pxrun apply site.hcl
   pxrun apply site.hcl --lab --auto-approve

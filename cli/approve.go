@@ -19,7 +19,7 @@ func newApproveCommand(a *app) *cobra.Command {
 "after_first", or to confirm that your work during "pxrun maintenance" is done. The journal records who approved.
 
 RUN is a run ID, or the first or last characters of an ID. The default is the run that is waiting. With -i, you can also
-approve a run on another controller. pxrun then sends the approval through the nodes.
+approve a run that pxrun started on another machine. pxrun then sends the approval through the nodes.
 
   pxrun approve
   pxrun approve 01K9 --reject`, exitOK),

@@ -19,9 +19,9 @@ func newDriftCommand(a *app) *cobra.Command {
 		Long: long(`Compares the hosts with the settings that your tasks declare, field by field. It changes nothing and does not lock the
 cluster.
 
-Gates, checks, and commands that run every time do not count as drift. Settings that cannot be read are shown as
-unknown. Settings that are configured but not in effect, such as a disabled job or a stopped firewall, are reported as
-findings.
+Safety checks do not count as drift, and neither do commands that always run. Settings that cannot be read are shown
+as unknown. Settings that are configured but not in effect, such as a disabled job or a stopped firewall, are reported
+as findings.
 
 Without RUNBOOK, pxrun compares all runbooks of the site. It skips procedures such as upgrades, runbooks that require an
 argument, and runbooks with drift = false.

@@ -14,7 +14,7 @@ func newExplainCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use: "explain [NAME]", Short: "Explain a problem, its fix, and the risk of accepting it",
 		Long: long(`Explains a check: what it means, how to investigate and fix the problems that it finds, and the risk of accepting them.
-NAME is the name of a check, or a problem name from "pxrun status" or from a refusal. Without NAME, the command lists
+NAME is the name of a check, or a problem name from "pxrun status" or an error message. Without NAME, the command lists
 all checks.
 
   pxrun explain zfs:pve2:tank`, exitOK),

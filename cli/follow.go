@@ -19,8 +19,8 @@ import (
 func newFollowCommand(a *app, o *runOptions) *cobra.Command {
 	return &cobra.Command{
 		Use: "follow [RUN]", Short: "Watch a run until it ends",
-		Long: long(`Shows the progress of a run from its start or its last resume, and exits with the run's exit status. Ctrl-C stops only
-the display, not the run.
+		Long: long(`Shows the progress of a run since it started or was last resumed, and exits with the run's exit status. Ctrl-C stops
+only the display, not the run.
 
 RUN is a run ID, or the first or last characters of an ID. The default is the run in progress, or the last run if no run
 is in progress. With -i, you can also follow a run on another controller. pxrun then reads the run record from the
@@ -93,8 +93,9 @@ func newHandOverCommand(a *app, o *runOptions) *cobra.Command {
 		Long: long(`Stops all detached and scheduled runs in the state folder, and waits until they have stopped. Use this command before
 you shut down the controller. The systemd services that come with pxrun do this automatically.
 
-Nothing is reverted, and the runs remain unfinished. Another controller takes over a scheduled run at its next tick. You
-can continue other runs immediately with "pxrun resume".`, exitOK, exitFailed),
+Nothing is reverted, and the runs remain unfinished. If another machine has a timer for the same site, that machine
+takes over the scheduled runs when its timer next starts pxrun. You can continue other runs immediately with
+"pxrun resume".`, exitOK, exitFailed),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ids, err := scheduler.HandOver(cmd.Context(), a.controller(o.network))
 			if a.global.json {

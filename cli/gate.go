@@ -27,7 +27,8 @@ GATE is a Lua file, a built-in script, or the name of a gate block, check block 
 the site runs with the args and secrets that are declared there. If several runbooks have a gate with the same name, use
 RUNBOOK/NAME.
 
-In the exit status, a closed gate counts as a refusal. A script that has an error or cannot be run counts as a failure.
+If the gate does not pass, the exit status means "refused". If the script has an error or cannot be run, the exit status
+means "failed".
 
   pxrun gate replicas pve1
   pxrun gate gates/load.lua pve2 --arg max=4

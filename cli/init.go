@@ -33,8 +33,8 @@ func newInitCommand(a *app) *cobra.Command {
 		Long: long(`Creates a site in the current folder, and shows which command to run next. It never overwrites files, and refuses to run
 in a folder that already has a site.
 
-With HOST, pxrun reads that node and its cluster without changing them. The flags of "pxrun import" also work here. With
---lab, HOST is a node in the lab of the site that -i specifies.
+With HOST, pxrun reads that node and its cluster without changing them. The flags of "pxrun import" also work here. To
+read a simulated node, add --lab and specify the lab's site with -i.
 
 On a Proxmox VE node, you can omit HOST. pxrun then reads the local node, and the site uses root's SSH key and the host
 keys in /etc/pve. On any other machine, init without HOST writes a short template for you to fill in.

@@ -69,7 +69,7 @@ func newLabUpCommand(a *app, site *siteOptions) *cobra.Command {
 Cluster nodes start as fresh Proxmox VE installations, and other hosts as plain Debian. If the site has a task that
 forms the cluster, the nodes start as standalone nodes. Otherwise they are already cluster members.
 
-With --formed, each cluster starts in service, with shared storage, a few guests and pending updates.
+With --formed, each cluster is already set up, with shared storage, a few guests and pending updates.
 
   pxrun lab up site.hcl --formed --detach
   pxrun apply rolling_upgrade site.hcl --lab`, exitOK, exitFailed),

@@ -47,12 +47,12 @@ kinds of faults do not need a HOST.
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&f.Value, "value", "", "the fault's parameter: see lab fault list")
-	flags.StringVar(&f.Match, "match", "", "trigger when a program starts whose command line matches this regular `EXPRESSION`")
+	flags.StringVar(&f.Match, "match", "", "trigger the fault when a command matches this regular `EXPRESSION`")
 	flags.StringVar(&f.Phase, "phase", "", "trigger at this phase of a long-running program, such as join:added")
 	flags.StringVar(&f.Package, "package", "", "trigger on each node that installs this update: `NAME` or NAME=VERSION")
-	flags.IntVar(&f.Nth, "nth", 0, "trigger at the n-th matching call")
-	flags.BoolVar(&f.Every, "every", false, "trigger at each matching call")
-	flags.DurationVar(&f.After, "after", 0, "trigger after this much lab time")
+	flags.IntVar(&f.Nth, "nth", 0, "trigger the fault at the n-th matching command")
+	flags.BoolVar(&f.Every, "every", false, "trigger the fault at every matching command")
+	flags.DurationVar(&f.After, "after", 0, "trigger the fault after this much simulated time")
 	return cmd
 }
 

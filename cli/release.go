@@ -20,8 +20,8 @@ func newReleaseCommand(a *app) *cobra.Command {
 		Long: long(`A run that stops early can leave temporary changes in place, such as maintenance mode. Without arguments, release lists
 these changes.
 
-If you specify runs, hosts or --all, pxrun reverts the changes, newest first. It also removes the files of those runs'
-finished jobs. The exit status is 0 if there was nothing to revert.
+If you specify runs, hosts or --all, pxrun reverts the changes, newest first. It also removes the files that finished
+jobs of those runs left on the hosts. The exit status is 0 if there was nothing to revert.
 
 pxrun connects with the site files that the run used, or with the files in -i. With -i, it also finds the runs of other
 controllers on the nodes.
@@ -30,8 +30,9 @@ The command is refused while another run is working on the same cluster. It is a
 because guests would return to that node. If a run was killed on this machine, the command frees the run's lock on the
 cluster (the lease), so that the next run does not have to wait.
 
-The command also runs the pending undos of hooks and scripts, and pending hooks such as after_release. It reads their
-scripts and secrets from the site. If you have already done that work manually, use --forget to remove it from the list.
+Hooks and scripts can register undos (cleanup actions). The command also runs the undos that are still pending, and
+pending hooks such as after_release. It reads their scripts and secrets from the site. If you have already cleaned up
+manually, use --forget to remove these entries from the list.
 
   pxrun release
   pxrun release pve3 -i site.hcl`, exitOK, exitFailed, exitUnreachable, exitPartly, exitRefused, exitInterrupted),
@@ -53,7 +54,7 @@ scripts and secrets from the site. If you have already done that work manually, 
 	acceptFlag(f, &o.Accept)
 	f.BoolVar(&all, "all", false, "revert all listed changes")
 	f.StringSliceVar(&unfinished, "allow-unfinished", nil, "return these `HOSTS` to service even if a package installation on them is unfinished")
-	f.BoolVar(&forget, "forget", false, "remove the pending undos of hooks and scripts from the list without running them")
+	f.BoolVar(&forget, "forget", false, "discard the pending cleanup actions of hooks and scripts without running them")
 	f.StringArrayVar(&o.Arguments, "arg", nil, "set an argument that is missing from the run record: `NAME=VALUE`; may be given more than once")
 	f.StringVar(&o.Script.File, "script", "", "path of the run's Lua runbook `FILE` on this machine")
 	return cmd

@@ -30,7 +30,7 @@ func newReportCommand(a *app) *cobra.Command {
 		Use: "report [RUN]", Short: "Write a report of a run",
 		Long: long(`Writes a report from a run's journal. The report contains the result, a timeline, the tasks on each host, guest
 migrations and downtime, quorum votes, package versions, gate results, and any remaining temporary changes. A single
-report covers a run and all its resumes.
+report covers the whole run, even if the run was resumed.
 
 RUN is a run ID, or the first or last characters of an ID. The default is the last run. With -i, pxrun also finds the
 runs of other controllers on the nodes.

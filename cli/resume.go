@@ -21,11 +21,11 @@ before its first task, you must specify RUN.
 The run keeps its pending approvals, rejections, remaining soak time and package versions. --arg changes a runbook
 argument for the rest of the run. --accept accepts an additional problem.
 
-If site files have changed since the approval, pxrun lists them. In that case, --auto-approve also needs
---accept-changes if the run had crashed or its window had ended.
+If site files have changed since the approval, pxrun lists them. If the run had also crashed or reached the end of its
+time window, --auto-approve is not enough: add --accept-changes to continue with the changed files.
 
-With -i, you can resume a run from another controller. pxrun reads the run record from the nodes, and takes over only if
-the original pxrun process has stopped. This check takes up to two minutes. See docs/reference/records.md.
+With -i, you can resume a run that was started on another machine. pxrun reads the run record from the nodes, and takes
+over only if the original pxrun process has stopped. This check takes up to two minutes. See docs/reference/records.md.
 
 Sensitive variables and arguments are not recorded. Set them again with --var, --var-file, --arg or the environment, or
 enter them when pxrun asks.`,

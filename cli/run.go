@@ -23,7 +23,7 @@ name. Other arguments are stored by position.
 A task or command that may change a host is shown first and needs approval. Without a terminal, such as in CI, use --auto-approve.
 --check shows what would change and changes nothing.
 
-Interrupts and "pxrun resume" work as with apply. A completed step("name", …) is not repeated.
+Ctrl-C and "pxrun resume" work as they do for "pxrun apply". A completed step("name", …) is not repeated.
 
 To schedule or rehearse the script, or to run it on several clusters, declare it: runbook "patch" { script = "patch.lua" }
 

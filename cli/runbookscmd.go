@@ -36,14 +36,14 @@ it as a task in your own runbook.
 		Use: "args NAME", Short: "List the arguments of a runbook",
 		Long: long(`Lists the arguments of a built-in runbook or a runbook of the site. Required and commonly used arguments come first,
 followed by the remaining arguments by topic. On a terminal, a long list shows only the names of the remaining
-arguments. Add -v to see all descriptions and the old override arguments.`, exitOK),
+arguments. Add -v to see all descriptions and the older arguments that "accept" blocks have replaced.`, exitOK),
 		Args: checked(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error { return runRunbooksArgs(cmd.Context(), a, o, args[0]) },
 	}
 	show := &cobra.Command{
 		Use: "show NAME", Short: "Print the source of a built-in runbook",
-		Long: long(`Prints the source of a built-in runbook. To customize the runbook, copy the source into your site. -v includes the old
-override arguments. To see only the arguments, use "pxrun runbooks args NAME".`, exitOK),
+		Long: long(`Prints the source of a built-in runbook. To customize the runbook, copy the source into your site. -v includes older
+arguments that "accept" blocks have replaced. To see only the arguments, use "pxrun runbooks args NAME".`, exitOK),
 		Args: checked(cobra.ExactArgs(1)),
 		ValidArgsFunction: func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
 			return stock.Names(), cobra.ShellCompDirectiveNoFileComp

@@ -91,11 +91,11 @@ func newScheduleRunCommand(a *app, o *runOptions) *cobra.Command {
 	var force bool
 	cmd := &cobra.Command{
 		Use: "run NAME", Short: "Run a schedule now", Args: checked(cobra.ExactArgs(1)),
-		Long: long(`Runs a schedule immediately, with a window that starts now. As with apply, pxrun shows the plan and asks for approval.
+		Long: long(`Runs a schedule immediately, and starts its time window now. pxrun first shows the plan and asks for approval.
 The run is recorded under your name. The next scheduled run still takes place.
 
---arg overrides an argument of the schedule. If you accept incidents of other clusters with this command, they stay
-accepted even if you then reject the plan.`, exitOK, exitFailed, exitUnreachable, exitPartly, exitRefused, exitInterrupted),
+--arg overrides an argument of the schedule. You can use this command to accept incidents (failures after an upgrade) on
+other clusters. These incidents stay accepted even if you then reject the plan.`, exitOK, exitFailed, exitUnreachable, exitPartly, exitRefused, exitInterrupted),
 		RunE: a.withScheduler(o, func(ctx context.Context, s *scheduler.Scheduler, args []string, signals *controller.Interrupts) error {
 			if u := s.UpgradeOf(args[0]); u != nil && !force {
 				return u.Apply(ctx, signals)
@@ -106,7 +106,7 @@ accepted even if you then reject the plan.`, exitOK, exitFailed, exitUnreachable
 	cmd.Flags().BoolVar(&o.AutoApprove, "auto-approve", false, "run without asking for approval")
 	o.argFlag(cmd.Flags())
 	acceptFlag(cmd.Flags(), &o.Accept)
-	cmd.Flags().BoolVar(&force, "force", false, "ignore blackouts, pauses, after blocks and the order of waves")
+	cmd.Flags().BoolVar(&force, "force", false, "ignore pauses, blackout dates, \"after\" blocks and the order of waves")
 	return cmd
 }
 
@@ -142,7 +142,7 @@ func newScheduleApproveCommand(a *app, o *runOptions) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "approve NAME", Short: "Approve a scheduled run that waits for approval", Args: checked(cobra.ExactArgs(1)),
 		Long: long(`Approves the next run of a schedule that has an approval block. The approval is recorded under your name. The run starts
-at its scheduled time, or at the next tick if that time has passed.`, exitOK, exitFailed, exitUnreachable, exitRefused),
+at its scheduled time. If that time has passed, the run starts when the timer next checks the schedules.`, exitOK, exitFailed, exitUnreachable, exitRefused),
 		RunE: a.withScheduler(o, func(ctx context.Context, s *scheduler.Scheduler, args []string, _ *controller.Interrupts) error {
 			return a.showEdited(s.Each(args[0], func(name string) (scheduler.Status, error) {
 				return s.Approve(ctx, name, !reject)

@@ -19,12 +19,12 @@ func newScheduleCheckCommand(a *app, run *runOptions) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "check", Short: "Check that the schedules can run unattended", Args: checked(cobra.NoArgs),
 		Long: long(`Reads the files and secrets, logs in to the hosts, tests the stored state on this machine and on the clusters, and plans
-each enabled schedule. Nothing is applied, and no notification is sent. The check warns if an update that needs a reboot
-would be refused now, even if no update is pending.
+each enabled schedule. Nothing is applied, and no notification is sent. The check also warns if pxrun would currently refuse
+an update that needs a reboot. You get this warning even if no update is pending.
 
 The site's gates and hooks are also tested on each of their nodes, even if no update is pending. An error in a gate or
-hook fails the check. A closed gate is only a warning. A hook is tested up to its first change. Gates and hooks that
-could not be tested completely are listed as skipped, with the reason.
+hook fails the check. A gate that does not pass causes only a warning. The test of a hook stops before the hook's first
+change. Gates and hooks that could not be tested completely are listed as skipped, with the reason.
 
 The check runs without your terminal, SSH agent and environment. It runs in a copy of the site's systemd service, which
 requires root, or in the environment of a cron job. To test other settings, use the same flags as for

@@ -14,8 +14,8 @@ func newScheduleTickCommand(a *app, o *runOptions) *cobra.Command {
 	var t scheduler.Ticker
 	cmd := &cobra.Command{
 		Use: "tick", Short: "Start the schedules that are due; a timer runs this every minute", Args: checked(cobra.NoArgs),
-		Long: long(`Starts a background process for each schedule that is due or whose run may need a takeover, and exits. Another process
-delivers the notifications in the outbox. If nothing is due, pxrun does not connect to any host. The processes write
+		Long: long(`Starts a background process for each schedule that is due or whose run may have been interrupted, and exits. Another
+process sends the queued notifications. If nothing is due, pxrun does not connect to any host. The processes write
 their logs to the "schedules" folder in the state folder.
 
 With --wait, the command shows the output of the processes and waits until they have finished. Meanwhile it checks for

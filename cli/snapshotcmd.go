@@ -74,7 +74,7 @@ never contains passwords, keys, comments or notes. See docs/guides/rehearse.md.`
 	f := cmd.Flags()
 	o.flags(f)
 	f.StringVarP(&o.out, "out", "o", "", "write to this `FILE` instead of standard output")
-	f.BoolVar(&o.backups, "backups", false, "also record the list of each guest's newest backups, to rehearse a recovery or a recovery drill")
+	f.BoolVar(&o.backups, "backups", false, "also list each guest's newest backups; needed to rehearse a recovery or a recovery drill")
 	f.BoolVar(&o.force, "force", false, "overwrite an existing file")
 	return cmd
 }

@@ -53,8 +53,8 @@ takes names and patterns, such as 'prod-*' or '*,!test'.
 The exit status is 1 if a finding is critical (✗). Otherwise it is 7 if a node is out of service, maintenance is in
 effect, or any run has temporary changes in place. With several clusters, the worst result sets the exit status.
 
-Other warnings, routine maintenance, readiness and accepted problems do not affect the exit status. Settings that the
-last plan, apply or drift reported as "configured but not in effect" do not affect it either.`, exitOK, exitFailed, exitUnreachable, exitLeft, exitInterrupted),
+Other warnings, routine maintenance, readiness and accepted problems do not affect the exit status. The exit status also
+ignores settings that pxrun has reported as "configured but not in effect".`, exitOK, exitFailed, exitUnreachable, exitLeft, exitInterrupted),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.site.paths = args
 			if o.watch && (o.prometheus || a.global.json) {

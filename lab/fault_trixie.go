@@ -36,7 +36,7 @@ func trixieFaults(add addKind) {
 	on8("apt-manual", "a manually installed package needs the Python of bookworm: the upgrade removes it", "package (default: raid-tool)", (*aptEdits).addManual)
 	on8("apt-pin", "a package is pinned to its installed version", "package (default: pve-manager)", (*aptEdits).pin)
 	on8("apt-unsubscribed", "the node has no subscription: the enterprise repository that Proxmox VE 9 enables returns 401", "", (*aptEdits).unsubscribe)
-	on8("openssh-old", "sshd accepts no logins between the unpacking and the setup of trixie's version", "", (*aptEdits).ageOpenSSH)
+	on8("openssh-old", "sshd accepts no logins while its new package is unpacked but not yet configured", "", (*aptEdits).ageOpenSSH)
 	on8("lvm-filter", "lvm.conf has the admin's own global_filter, which is lost if the file is replaced", "", (*aptEdits).filterLVM)
 }
 

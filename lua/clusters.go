@@ -17,7 +17,7 @@ var (
 		{Name: "quorate", Type: typeBool, Doc: "whether the cluster has quorum"},
 		{Name: "total", Type: typeNumber, Doc: "the current number of votes"},
 		{Name: "expected", Type: typeNumber, Doc: "the expected votes"},
-		{Name: "needed", Type: typeNumber, Doc: "the votes that quorum needs"},
+		{Name: "needed", Type: typeNumber, Doc: "the number of votes required for quorum"},
 		{Name: "bearable", Type: typeNumber, Doc: "how many more node failures the cluster tolerates in the worst case; -1 without quorum"},
 	}
 	guestFields = []Param{

@@ -21,7 +21,8 @@ func control(env Environment) []Func {
 			builtin: verdict(Pass),
 		},
 		{
-			Name: "retry", Doc: "Ends the script. The gate stays closed, and pxrun runs the script again later.", Example: `if 2 > 1 then retry("lag 40s", {after = "10s"}) end`,
+			Name: "retry", Doc: "Ends the script. The gate does not pass yet, and pxrun runs the script again later.",
+			Example: `if 2 > 1 then retry("lag 40s", {after = "10s"}) end`,
 			Params:  []Param{{Name: "reading", Type: typeText, Doc: "the current state, and the state that the gate waits for"}, after},
 			builtin: verdict(Retry),
 		},
@@ -42,7 +43,8 @@ func control(env Environment) []Func {
 		},
 		{
 			Name: "parallel", Doc: "Calls a function for each item of a list in parallel, and waits for all calls. " +
-				"Only one call executes Lua code at a time, while the other calls wait for hosts. A shared variable can therefore change during a host call. " +
+				"Only one call executes Lua code at a time, while the other calls wait for hosts. " +
+				"While one call waits, another call can change a shared variable. " +
 				"After an error, no new calls start.",
 			Params: []Param{
 				{Name: "items", Type: typeList, Doc: "the items to process, such as hosts()"},
@@ -62,7 +64,7 @@ func control(env Environment) []Func {
 				{Name: "fn", Type: typeFunction, Doc: "the condition"},
 				{Name: "options", Type: typeTable, Optional: true, Doc: "the timeout and the interval", Fields: []Param{
 					{Name: "timeout", Type: typeDuration, Optional: true, Default: time.Minute, Doc: "the maximum time to wait"},
-					{Name: "every", Type: typeDuration, Optional: true, Default: 2 * time.Second, Doc: "the longest pause, at least 10ms"},
+					{Name: "every", Type: typeDuration, Optional: true, Default: 2 * time.Second, Doc: "the longest pause between calls; at least 10ms"},
 				}},
 			},
 			Returns: []Param{{Name: "value", Type: typeAny, Doc: "the function's return value"}},

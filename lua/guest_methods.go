@@ -36,7 +36,8 @@ func guestRun() Func {
 		g := self.(guestObject)
 		return fmt.Sprintf("%s %d", g.Fields()["kind"], g.Fields()["id"]), g.Run
 	})
-	f.Doc = "Runs a command inside the guest, as host:run does on a host: through `pct exec`, or the QEMU guest agent. For Windows, pass a list."
+	f.Doc = "Runs a command inside the guest, through `pct exec` or the QEMU guest agent. It works like host:run. " +
+		"For a Windows guest, pass the command as a list."
 	f.Params[1].Fields = slices.DeleteFunc(f.Params[1].Fields, func(p Param) bool { return p.Name == "env" })
 	f.Errors = guestUnreadable + "; the guest is not running, or its agent does not respond; the command fails, is refused or times out"
 	f.Example = `cluster():guest(100):run("systemctl restart postgresql")`
@@ -47,7 +48,7 @@ func guestConfig() Func {
 	return Func{
 		Name: "config", Doc: "The guest's options, including pending changes, as `qm config` shows them. The cloud-init password is omitted.",
 		Params:  []Param{optionsParam(Param{Name: "current", Type: typeBool, Optional: true, Default: false, Doc: "return the active values instead of the pending values"})},
-		Returns: []Param{{Name: "config", Type: typeTable, Doc: "strings by option name; an option that is not set is nil"}},
+		Returns: []Param{{Name: "config", Type: typeTable, Doc: "a table that maps option names to strings; an option that is not set is nil"}},
 		Errors:  guestUnreadable, Example: `local autostart = cluster():guest(100):config().onboot == "1"`,
 		Call: func(ctx context.Context, args []Value) ([]Value, error) {
 			return oneResult(guestOf(args).Config(ctx, args[1].(map[string]Value)["current"].(bool)))
@@ -115,9 +116,9 @@ func guestChanges() []Func {
 		{
 			Name: "set", Doc: "Sets options, as `qm set` and `pct set` do. A change that takes effect only at the guest's next start is reported as a warning. " +
 				"A network card keeps its MAC address unless you specify a new address. A CD drive takes an ISO volume or `none`, as in `ide2 = \"none,media=cdrom\"`. " +
-				"Disks, cloud-init drives, locks, `template`, `cipassword` and `sshkeys` are refused. " +
+				"This method cannot set disks, cloud-init drives, locks, `template`, `cipassword` or `sshkeys`. " +
 				"`memory`, `balloon` and `swap` are in MiB, and a size in bytes is refused. To increase `cores` on a VM with several sockets, also set `sockets` in the same call.",
-			Params:  []Param{{Name: "options", Type: typeTable, Doc: `strings, numbers and booleans by option name, and a list for tags; "" or {} removes an option`}},
+			Params:  []Param{{Name: "options", Type: typeTable, Doc: `option names and values (strings, numbers or booleans; tags is a list). "" or {} removes an option`}},
 			Example: `set({onboot = true, memory = 4096, tags = {"postgres", "prod"}})`,
 			Call: func(ctx context.Context, args []Value) ([]Value, error) {
 				options, err := parameters(args[1].(map[string]Value))
@@ -129,7 +130,7 @@ func guestChanges() []Func {
 		},
 		{
 			Name: "snapshot", Doc: "Takes a snapshot, unless a snapshot with this name exists. " +
-				"Fails, also with `--check`, if the guest's storage does not support snapshots. Use `can_snapshot` to check first.",
+				"If the guest's storage does not support snapshots, the call fails, even with `--check`. Use `can_snapshot` to check first.",
 			Params: []Param{name, optionsParam(
 				Param{Name: "description", Type: typeText, Optional: true, Default: "", Doc: "the snapshot's description"},
 				Param{Name: "memory", Type: typeBool, Optional: true, Default: false, Doc: "include the memory of a running VM"},

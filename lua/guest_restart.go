@@ -29,7 +29,7 @@ func restartable(args []Value, options map[string]Value) (g RestartableGuest, un
 	allowed, _ := options["allow"].([]string)
 	for _, word := range allowed {
 		if word != cannotStart {
-			return nil, false, fmt.Errorf("allow: unknown refusal %q; use %q", word, cannotStart)
+			return nil, false, fmt.Errorf("allow: unknown value %q; use %q", word, cannotStart)
 		}
 	}
 	g, ok := guestOf(args).(RestartableGuest)
@@ -64,7 +64,7 @@ func guestRollback(name Param) Func {
 	}
 	return Func{
 		Name: "rollback",
-		Doc: "Powers the guest off, and rolls its disks and options back to a snapshot. All later data is lost. " +
+		Doc: "Powers the guest off, and rolls its disks and options back to a snapshot. All data written after the snapshot is lost. " +
 			"Every call performs the rollback. The call is refused if the guest would be unable to start again.",
 		Params:  []Param{name, optionsParam(start, allowParam())},
 		Example: `rollback("before-update")`,

@@ -31,7 +31,7 @@ func sites(env Environment) []Func {
 	return []Func{
 		{
 			Name: "hosts", Doc: "The site's hosts, in the order of their declaration. A filter selects the hosts that match all its conditions. " +
-				"A declared runbook gets only its own hosts, unless you filter by name or cluster.",
+				"In the script of a `runbook` block, the list has only that runbook's hosts, unless you filter by name or cluster.",
 			Params: []Param{{Name: "filter", Type: typeTable, Optional: true, Doc: "conditions", Fields: []Param{
 				{Name: "name", Type: typeText + "|host", Optional: true, Doc: "a host, a name, or a pattern with * and ?"},
 				{Name: "group", Type: typeText, Optional: true, Doc: "a group that the host is in"},
@@ -134,7 +134,7 @@ func hostClass() Class {
 		return Field{Param{Name: name, Type: kind, Doc: doc}, func(o Object) Value { return get(o.(hostObject).Host) }}
 	}
 	return Class{
-		Name: "host", Doc: "A host of the site. tostring and the .. operator convert a host to its name. Two values for the same host are equal.",
+		Name: "host", Doc: "A host of the site. tostring and the .. operator convert a host to its name. You can compare hosts with `==`.",
 		Fields: []Field{
 			field("name", typeText, "the host's name", func(h Host) Value { return h.Name() }),
 			field("address", typeText, "the host's IP address or DNS name", func(h Host) Value { return h.Address() }),
@@ -163,9 +163,10 @@ func runMethod(target func(self Value) (string, runner)) Func {
 			{Name: "options", Type: typeTable, Optional: true, Doc: "options", Fields: []Param{
 				{Name: "stdin", Type: typeText + "|" + typeSecret, Optional: true, Doc: "the command's standard input; empty by default"},
 				{Name: "env", Type: typeTable, Optional: true, Default: map[string]Value{}, Doc: "environment variables, as strings or secrets"},
-				{Name: "timeout", Type: typeDuration, Optional: true, Default: time.Minute, Doc: "the time limit; after it, the command is killed unless it is installing packages"},
-				{Name: "changes", Type: typeBool, Optional: true, Default: true, Doc: "whether the command may change the host; gates refuse such commands. " +
-					"Known modifying commands, such as `systemctl stop`, count as changes even if this is false"},
+				{Name: "timeout", Type: typeDuration, Optional: true, Default: time.Minute, Doc: "the time limit; " +
+					"a slower command is killed, unless it is installing packages"},
+				{Name: "changes", Type: typeBool, Optional: true, Default: true, Doc: "whether the command may change the host; must be false in a gate. " +
+					"pxrun detects changes such as `systemctl stop` even if you set false"},
 				{Name: "trust", Type: typeBool, Optional: true, Default: false, Doc: "accept `changes = false` even for a command that looks like a change"},
 				{Name: "check", Type: typeBool, Optional: true, Default: true, Doc: "whether a non-zero exit status is an error"},
 			}},
@@ -281,7 +282,8 @@ func hostWrite() Func {
 			{Name: "path", Type: typeText, Doc: "the file's absolute path"},
 			{Name: "content", Type: typeText + "|" + typeSecret, Doc: "the new content"},
 			{Name: "options", Type: typeTable, Optional: true, Doc: "options", Fields: []Param{
-				{Name: "mode", Type: typeText, Optional: true, Doc: "the permissions in octal, such as \"0600\"; by default unchanged, or 0600 for a new file with a secret"},
+				{Name: "mode", Type: typeText, Optional: true, Doc: "the permissions in octal, such as \"0600\"; by default, " +
+					"a file keeps its mode, and a new file with a secret gets 0600"},
 			}},
 		},
 		Errors:  "the host cannot be reached; the file cannot be written; the script is not allowed to write the file",

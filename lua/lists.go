@@ -15,24 +15,24 @@ func listFuncs() []Func {
 	list := []Param{{Name: "result", Type: typeList, Doc: "a new list"}}
 	all := []Func{
 		{
-			Name: "list.filter", Doc: "The items for which `by` is neither nil nor false.", Params: []Param{items, by}, Returns: list,
+			Name: "list.filter", Doc: "Returns the items for which `by` is neither nil nor false.", Params: []Param{items, by}, Returns: list,
 			Example: `assert(#list.filter({1, 5, 9}, function(n) return n > 3 end) == 2)`, builtin: listFilter,
 		},
 		{
-			Name: "list.map", Doc: "The value of `by` for each item; nil values are omitted.", Params: []Param{items, by}, Returns: list,
+			Name: "list.map", Doc: "Returns the value of `by` for each item; nil values are omitted.", Params: []Param{items, by}, Returns: list,
 			Example: `assert(list.map(hosts(), "name")[1] == "pve1")`, builtin: listMap,
 		},
 		{
-			Name: "list.sort", Doc: "The items in ascending order of `by`. Equal items keep their order.", Params: []Param{items, bySelf}, Returns: list,
+			Name: "list.sort", Doc: "Returns the items in ascending order of `by`. Equal items keep their order.", Params: []Param{items, bySelf}, Returns: list,
 			Example: `local largest = list.sort(cluster():guests(), function(g) return -g.memory end)[1]`, builtin: listSort,
 		},
 		{
-			Name: "list.group", Doc: "The items grouped by the value of `by`; items with the value nil are omitted.", Params: []Param{items, by},
+			Name: "list.group", Doc: "Groups the items by the value of `by`. An item is omitted if that value is nil.", Params: []Param{items, by},
 			Returns: []Param{{Name: "groups", Type: typeTable, Doc: "a list for each value"}},
 			Example: `local on_pve1 = list.group(cluster():guests(), "node").pve1`, builtin: listGroup,
 		},
 		{
-			Name: "list.sum", Doc: "The sum of `by` over the items.", Params: []Param{items, bySelf},
+			Name: "list.sum", Doc: "Adds up the values of `by` for all items.", Params: []Param{items, bySelf},
 			Returns: []Param{{Name: "sum", Type: typeNumber, Doc: "the sum; 0 for no items"}},
 			Example: `local memory = list.sum(cluster():guests(), "memory")`, builtin: listSum,
 		},

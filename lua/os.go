@@ -16,7 +16,7 @@ func osFuncs() []Func {
 	return []Func{
 		{
 			Name: "os.time", Doc: "Returns the current time, or converts a UTC date to a time, in whole seconds.",
-			Params:  []Param{{Name: "date", Type: typeTable, Optional: true, Doc: "`year`, `month` and `day`, and optionally `hour` (12), `min` and `sec`"}},
+			Params:  []Param{{Name: "date", Type: typeTable, Optional: true, Doc: "`year`, `month` and `day`, and optionally `hour` (default: 12), `min` and `sec`"}},
 			Returns: []Param{seconds}, Errors: "the year, month or day is missing",
 			Example: `assert(os.time({year = 1970, month = 1, day = 2, hour = 0}) == 86400)`, builtin: osTime, raw: true,
 		},

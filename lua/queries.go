@@ -57,7 +57,7 @@ func clusterAPI() Func {
 			{Name: "path", Type: typeText, Doc: `the path, such as "/cluster/resources"`},
 			{Name: "parameters", Type: typeTable, Optional: true, Default: map[string]Value{}, Doc: "the request parameters"},
 		},
-		Returns: []Param{{Name: "data", Type: typeAny, Doc: "the response, of up to 16 MiB. The API's booleans are mostly 0 and 1, and both are true in Lua"}},
+		Returns: []Param{{Name: "data", Type: typeAny, Doc: "the response, of up to 16 MiB. The API usually returns booleans as 0 and 1, and Lua treats 0 as true"}},
 		Errors:  "no node with quorum responds; the API refuses the request", Example: `local storages = cluster():api("/cluster/resources", {type = "storage"})`,
 		Call: func(ctx context.Context, args []Value) ([]Value, error) {
 			path := args[1].(string)

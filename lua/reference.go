@@ -61,7 +61,7 @@ Scripts are Lua 5.1. Each script runs inside pxrun, in a new interpreter. You ca
 A script can use the whole language, the functions ` + "`assert error getmetatable ipairs next pairs pcall print rawequal rawget rawset require select setmetatable tonumber tostring type unpack xpcall`" + `,
 the libraries ` + "`math`, `table` and `string`" + ` (with ` + "`find`, `match`, `gmatch`, `gsub`, `format`, `rep`" + ` …), and the functions below.
 
-` + "`require(\"checks.disks\")`" + ` reads ` + "`lua/checks/disks.lua`" + `, and cannot read files outside the folder ` + "`lua`" + `, even through a link. That folder is next to the script's folder, or else next to the script. Names that begin with ` + "`pxrun.`" + ` are [built-in modules](scripts.md#modules-for-your-own-scripts). ` + "`print`" + ` writes to the run's log, which ` + "`-v`" + ` shows. A runbook's output is always shown. ` + "`math.random`" + ` gives the same numbers in the same run.
+` + "`require(\"checks.disks\")`" + ` reads ` + "`lua/checks/disks.lua`" + `, and cannot read files outside the folder ` + "`lua`" + `, even through a link. pxrun looks for that folder first one level above the script, then next to the script. Names that begin with ` + "`pxrun.`" + ` are [built-in modules](scripts.md#modules-for-your-own-scripts). ` + "`print`" + ` writes to the run's log, which ` + "`-v`" + ` shows. A runbook's output is always shown. ` + "`math.random`" + ` gives the same numbers in the same run.
 
 %DIFFERENCES%
 ## Undefined globals
@@ -69,7 +69,7 @@ the libraries ` + "`math`, `table` and `string`" + ` (with ` + "`find`, `match`,
 An undefined global is nil, so a misspelt name makes a condition false. pxrun warns about undefined globals before the script runs: in ` + "`run`, `test`, `validate`" + `,
 every command that reads a site, and the editor. The script still runs. A global counts as set if the script or a file that it requires assigns it
 anywhere, also through ` + "`_G`" + `. If a script computes global names, pxrun reports only likely misspellings of known names. To read a global that may be
-missing without a warning, write ` + "`_G.name`" + `. Gates and hooks that only a built-in runbook uses are checked when that runbook is planned.
+missing without a warning, write ` + "`_G.name`" + `. If only a built-in runbook uses a gate or hook, pxrun checks that script when it plans the runbook.
 
 ## Limits
 
@@ -78,7 +78,7 @@ missing without a warning, write ` + "`_G.name`" + `. Gates and hooks that only 
 %LIMITS%
 A script that reaches a limit is stopped, even inside ` + "`pcall`" + `. The memory limit counts all memory that the script allocates, including memory that is freed later.
 The exception is a string of 1 KiB or more from ` + "`..` or `table.concat`" + `, which counts only while the script still references the string.
-pxrun counts each value at its largest possible size, so a script at the limit really uses about half as much memory.
+pxrun counts each value at its largest possible size. The real memory use is about half of the counted amount.
 
 Errors name the file and the line; an error in a required file also names the calling line. Durations are written ` + "`\"90s\"`, `\"5m\"`" + ` or as a number of seconds.
 `

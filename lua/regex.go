@@ -38,7 +38,8 @@ func regexes() []Func {
 		},
 		{
 			Name: "regex.all", Doc: "Finds all matches. Each match has the same format as in regex.match.", Params: []Param{text, pattern},
-			Returns: []Param{{Name: "matches", Type: typeList, Doc: "a list of lists of groups"}}, Errors: "the expression is invalid; there are too many matches",
+			Returns: []Param{{Name: "matches", Type: typeList, Doc: "for each match, a list of its capture groups"}},
+			Errors:  "the expression is invalid; there are too many matches",
 			Example: `for _, m in ipairs(regex.all("a=1 b=2", [[(\w)=(\d)]])) do print(m[1], m[2]) end`,
 			Call: onExpression(func(ctx context.Context, e *expression, args []Value) (Value, error) {
 				all, found := []Value{}, 0

@@ -17,7 +17,8 @@ func formats() []Func {
 		return Func{
 			Name: name, Doc: doc,
 			Params: []Param{
-				{Name: "rows", Type: typeList, Doc: "tables with the columns as fields, such as guests, or lists of cells. A cell that is a list is joined with spaces"},
+				{Name: "rows", Type: typeList, Doc: "each row is a list of cells, or a table (such as a guest) with a field for each column. " +
+					"A list in a cell is joined with spaces"},
 				{Name: "columns", Type: typeTexts, Doc: "the names of the columns"},
 			},
 			Returns: []Param{{Name: "text", Type: typeText, Doc: "a header and a line for each row, without a final newline"}},
@@ -143,7 +144,7 @@ func deliveries(env Environment) []Func {
 		},
 		{
 			Name: "notify", Doc: "Sends a message to the site's `notify` blocks that subscribe to the event `attention`. pxrun warns if there is no such block. " +
-				"If a service does not accept the message, pxrun warns and keeps the message in the outbox." + rules,
+				"If a service does not accept the message, pxrun warns and queues the message for another attempt." + rules,
 			Params: []Param{
 				{Name: "subject", Type: typeText, Doc: "one line"},
 				{Name: "body", Type: typeText, Optional: true, Default: "", Doc: "the details"},

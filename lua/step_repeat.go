@@ -68,7 +68,7 @@ const (
 func whyNotReplayed(scope *replay.Scope) string {
 	switch {
 	case scope.Divergence() == replay.Lost:
-		return "a response that the step received contained a secret or is not stored on this controller. " +
+		return "the step received a response that contained a secret or is not stored on this controller. " +
 			"Resume on the controller that started the run, or start a new run"
 	case scope.FollowsRetry():
 		return otherValues

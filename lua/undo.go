@@ -46,12 +46,12 @@ var errNoUndos = errors.New("only available in lua tasks, hooks and runbooks, an
 func undoFuncs(env Environment) []Func {
 	always := Param{
 		Name: "always", Type: typeBool, Optional: true, Default: false,
-		Doc: "run the undo whenever the task, the work on the host or the run finishes, even if nothing is reverted",
+		Doc: "also run the undo when nothing else is reverted: at the end of the task, of the work on the host, or of the run",
 	}
 	id := []Param{{Name: "id", Type: typeText, Doc: "the undo's ID, for undo.drop"}}
 	return []Func{
 		{
-			Name: "undo.run", Doc: "Registers a command that reverts the next change. See [hooks and undo](../guides/undo.md).",
+			Name: "undo.run", Doc: "Registers a command that reverts the change that the script makes next. See [hooks and undo](../guides/undo.md).",
 			Params: []Param{
 				{Name: "host", Type: "host", Doc: "the host that runs the command"},
 				{Name: "command", Type: typeText + "|" + typeTexts, Doc: "the command, as in host:run; it must be safe to run twice"},
@@ -75,7 +75,7 @@ func undoFuncs(env Environment) []Func {
 			builtin: defineUndo,
 		},
 		{
-			Name: "undo.call", Doc: "Registers a function call that reverts the next change. Define the function with undo.define first.",
+			Name: "undo.call", Doc: "Registers a function call that reverts the change that the script makes next. Define the function with undo.define first.",
 			Params: []Param{
 				{Name: "name", Type: typeText, Doc: "the function's name"},
 				{
@@ -95,7 +95,7 @@ func undoFuncs(env Environment) []Func {
 			builtin: registering(env, "undo.call", functionUndo),
 		},
 		{
-			Name: "undo.drop", Doc: "Removes a pending undo of this script without running it.",
+			Name: "undo.drop", Doc: "Cancels an undo that this script has registered. The undo does not run.",
 			Params:  []Param{{Name: "id", Type: typeText, Doc: "the ID returned by undo.run or undo.call"}},
 			Errors:  "the script is a gate or a module",
 			Example: `undo.drop(undo.run(host("pve1"), "systemctl start cron"))`,

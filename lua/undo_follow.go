@@ -166,7 +166,7 @@ func (c *capture) warnOfKept(keeper undoRecorder, kept []*slot) {
 	for _, at := range kept {
 		at.warned = true
 	}
-	text := fmt.Sprintf("the script has changed %s since it registered the undo %q, which uses the earlier value", kept[i].path, c.name)
+	text := fmt.Sprintf("the script has changed %s since it registered the undo %q, but the undo uses the earlier value", kept[i].path, c.name)
 	if file, line := c.s.currentLine(c.l); line > 0 {
 		text = fmt.Sprintf("%s:%d: %s. If the undo needs the new value, call undo.call again", file, line, text)
 	}

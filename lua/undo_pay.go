@@ -226,6 +226,6 @@ func checkServer(address string, named []string) error {
 			}
 		}
 	}
-	return fmt.Errorf("an undo with values may only send requests to servers that are named in the site: "+
+	return fmt.Errorf("an undo function that receives values may only send requests to servers that are named in the site: "+
 		"write the URL of %s in the script or its args", server)
 }

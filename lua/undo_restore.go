@@ -164,7 +164,7 @@ func (due *dueUndo) checkReach(name string, args []Value) error {
 	case due.unverified && !slices.Contains(due.inputs.Keepers, host):
 		return errors.New(unverifiedAdvice)
 	case limit != nil && mayChange(name, args) && !slices.Contains(limit, host):
-		return fmt.Errorf("the --limit of the run that registered the undo excludes %s", host)
+		return fmt.Errorf("the undo was registered by a run whose --limit excludes %s", host)
 	}
 	return nil
 }

@@ -98,11 +98,11 @@ func (bu *builder) checkSections(b *hcl.Block, p position, body, rescue, always 
 	case slices.ContainsFunc(all, isCheckpoint):
 		bu.l.report(diag.Error(summary, "apply_runbook needs a separate approval, so it cannot be in a block with rescue or always.", b.DefRange))
 	case len(rescue) > 0 && isProcedure(body):
-		bu.l.report(diag.Error(summary, "The failure of a rolling block or a built-in runbook cannot be rescued, because it may leave a "+
-			"host out of service. Use an always block to clean up after the failure, or put the block with rescue inside the rolling block or a hook.", b.DefRange))
+		bu.l.report(diag.Error(summary, "The failure of a rolling block or a built-in runbook cannot be rescued, because the failure may leave a "+
+			"host out of service. Use an always block to clean up after the failure, or use rescue inside the rolling block or inside a hook.", b.DefRange))
 	case isProcedure(slices.Concat(rescue, always)):
 		bu.l.report(diag.Error(summary, "A rolling block or a built-in runbook must not start after a failure, so it cannot be in "+
-			"rescue or always. Put it after the block.", b.DefRange))
+			"rescue or always blocks. Put it after the block.", b.DefRange))
 	case p.rolling != nil && slices.ContainsFunc(tasksIn(all...), serves):
 		bu.l.report(diag.Error(summary, "The rolling block decides when the drain, node_healthy and release tasks run. Move them out of this block.", b.DefRange))
 	case len(rescue) > 0:

@@ -51,7 +51,8 @@ func (l *loader) checkPlainGroup(g *groupDecl) {
 			g.block.DefRange))
 	}
 	if len(g.content.Blocks) > 0 || g.content.Attributes["cluster"] != nil {
-		l.report(diag.Error("Group without guests", "In a group, ssh and cluster apply only to its guests. Move the settings to the host blocks.", g.block.DefRange))
+		l.report(diag.Error("Group without guests", "In a group, the settings ssh and cluster apply only to its guests. "+
+			"Move the settings to the host blocks.", g.block.DefRange))
 	}
 }
 
@@ -59,7 +60,8 @@ func (l *loader) guestIDs(attr *hcl.Attribute) map[string]cty.Value {
 	v, at := l.eval(attr.Expr, scope{constant: true}), attr.Expr.Range()
 	for r := range l.evaluation.done {
 		if r.kind == "group" {
-			l.report(diag.Error("Guests from a group", fmt.Sprintf("guests cannot depend on %s, because guests are evaluated first. Use a variable or a local value.", r), at))
+			l.report(diag.Error("Guests from a group", fmt.Sprintf("The argument guests cannot depend on %s, "+
+				"because guests are evaluated first. Use a variable or a local value.", r), at))
 			return nil
 		}
 	}

@@ -41,17 +41,17 @@ func (l *loader) evalBMC(h *hostDecl) *inventory.BMC {
 	if at, ok := a.text("address", &address); ok {
 		bmc.Address, _ = netip.ParseAddr(address)
 		if !bmc.Address.Is4() {
-			l.report(diag.Error("Invalid address", "address must be an IPv4 address, because a node can verify only the IPv4 address of its BMC.", at))
+			l.report(diag.Error("Invalid address", "The BMC address must be an IPv4 address, because a node can verify only the IPv4 address of its BMC.", at))
 		}
 	}
 	if at, ok := a.text("user", &bmc.User); ok && (bmc.User == "" || strings.HasPrefix(bmc.User, "-")) {
-		l.report(diag.Error("Invalid user", "user must not be empty or begin with a dash.", at))
+		l.report(diag.Error("Invalid user", "The BMC user must not be empty or begin with a dash.", at))
 	}
 	if at, ok := a.text("interface", &bmc.Interface); ok && bmc.Interface != "lanplus" && bmc.Interface != "lan" {
 		l.report(diag.Error("Invalid interface", `interface must be "lanplus" or "lan".`, at))
 	}
 	if at, ok := a.text("via", &bmc.Via); ok && (bmc.Via == h.name || l.skeleton.hostBy[bmc.Via] == nil) {
-		l.report(diag.Error("Invalid host", "via must be the name of another host of the site.", at))
+		l.report(diag.Error("Invalid host", "The argument via must be the name of another host of the site.", at))
 	}
 	a.flag("power_cycle", &bmc.PowerCycle)
 	a.secretText("password", &bmc.Password)

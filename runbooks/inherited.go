@@ -169,7 +169,7 @@ func (bu *builder) limitHosts(in inherited, own hostSelector, at hcl.Range) host
 	outer, _, _ := in.hosts(engine.Scope{})
 	names, _, _ := own(engine.Scope{})
 	if shared, _, _ := limited(engine.Scope{}); len(shared) == 0 && len(names) > 0 && len(outer) > 0 {
-		bu.l.report(diag.Warning("No hosts", fmt.Sprintf("This step selects %s, but its block or caller is limited to %s, so nothing will be done here. "+
+		bu.l.report(diag.Warning("No hosts", fmt.Sprintf("This step selects %s, but its block or calling task is limited to %s, so nothing will be done here. "+
 			"Use delegate_to to act on another host.", summarizeHosts(names), summarizeHosts(outer)), at))
 	}
 	return limited

@@ -193,7 +193,7 @@ func (l *loader) placeInLibrary(place calls.Place, s *Script) calls.Place {
 func (l *loader) libraryRunbookWithoutHosts(name string) diag.List {
 	detail := fmt.Sprintf("The runbook %q specifies no hosts. Use it as a task in a runbook of the site that has hosts or a cluster.", name)
 	if len(l.skeleton.clusters) > 1 {
-		detail += " Or choose a cluster: with --cluster, or with cluster in its schedule."
+		detail += " Or choose a cluster: pass --cluster, or set cluster in the schedule block."
 	}
 	return diag.Error("Runbook without hosts", detail, l.decls.runbooks.byName[name].DefRange)
 }

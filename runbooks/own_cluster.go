@@ -46,7 +46,7 @@ func (bu *builder) warnOfHosts(names []string, attr *hcl.Attribute) diag.List {
 		if bu.own.name != "" && cluster != bu.own.name {
 			return diag.Warning("Node of another cluster", fmt.Sprintf(
 				"%s names a node of the cluster %q, but the runbook %q is for the cluster %q (%s). "+
-					"The run takes the lease and changes cluster settings only on the runbook's cluster.",
+					"The run takes the lease (lock) and changes cluster settings only on the runbook's cluster.",
 				attr.Name, cluster, bu.own.runbook, bu.own.name, place(bu.own.at)), attr.Expr.Range())
 		}
 	}

@@ -129,7 +129,7 @@ func (l *loader) checkTraversal(t hcl.Traversal, sc scope) diag.List {
 		return l.checkAttribute(t, 1, "self", selfAttributes)
 	case "each":
 		if !sc.each {
-			detail := "each refers to the current item of for_each. It is available only inside a task that has for_each."
+			detail := "The variable each refers to the current item of for_each. It is available only inside a task that has for_each."
 			for _, iterator := range slices.Sorted(maps.Keys(sc.iterators)) {
 				detail += fmt.Sprintf(" In this dynamic block, use %s.key and %[1]s.value.", iterator)
 			}

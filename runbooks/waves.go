@@ -109,6 +109,6 @@ func (l scheduleLoader) members(block Schedule, content *hcl.BodyContent, cluste
 func (l scheduleLoader) withoutWaves(content *hcl.BodyContent) {
 	if attr := content.Attributes["later_waves"]; attr != nil {
 		l.report(diag.Error("Invalid schedule",
-			"later_waves needs wave blocks, several clusters, and a runbook that installs updates.", attr.Range))
+			"The argument later_waves needs wave blocks, several clusters, and a runbook that installs updates.", attr.Range))
 	}
 }

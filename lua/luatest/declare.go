@@ -50,7 +50,7 @@ func (r *running) own() *lua.API {
 			Name: "test", Doc: "Declares a test. Each test runs in its own interpreter, which reads the whole file again. The test's labs are deleted when the test finishes.",
 			Params: []lua.Param{
 				{Name: "name", Type: "string", Doc: "a description, such as \"a lagging replica blocks the upgrade\""},
-				{Name: "fn", Type: "function", Doc: "the test; it fails with the first error"},
+				{Name: "fn", Type: "function", Doc: "the test's code; the test fails at the first error"},
 			},
 			Errors: "another test of the file has that name", Example: `test("one and one", function() expect.equal(1 + 1, 2) end)`, Call: r.add,
 		},
@@ -70,19 +70,19 @@ var labOptions = []lua.Param{
 	{Name: "nodes", Type: "number", Optional: true, Doc: "generate a cluster `lab` with this many nodes (pve1, pve2, …) instead of using the site's cluster"},
 	{Name: "site", Type: "string", Optional: true, Doc: "the site's file or folder, relative to the test's folder; default: the value of -i, or else the test's folder"},
 	{Name: "snapshot", Type: "string", Optional: true, Doc: "a file from `pxrun snapshot`, relative to the test. " +
-		"The lab copies that cluster with its guests and updates; without a site, the snapshot's nodes are used as the inventory"},
+		"The lab copies its cluster, guests and updates. Without a site, the file also defines the hosts"},
 	{Name: "vars", Type: "table", Optional: true, Doc: "variables of the site"},
 	{Name: "env", Type: "table", Optional: true, Doc: "environment variables for the commands, such as the sources of secrets"},
 	{Name: "fresh", Type: "boolean", Optional: true, Default: false, Doc: "start with freshly installed standalone nodes, to test runbooks that create a cluster"},
 	{Name: "pve", Type: "string|number", Optional: true, Default: "9", Doc: "the version of Proxmox VE: 8, 9, or an exact version such as \"9.1.8\""},
 	{Name: "ceph", Type: "boolean", Optional: true, Default: false, Doc: "add Ceph, with monitors on up to three nodes, OSDs on all nodes, and the pool `vm`"},
 	{Name: "qdevice", Type: "boolean|string", Optional: true, Default: false, Doc: "add a QDevice: the name of its host, or true to generate a host"},
-	{Name: "guests", Type: "list", Optional: true, Doc: "one table per guest, with `id`, `node`, `type = \"lxc\"` and the settings of `pxrun lab guest add`. " +
-		"The guests are started unless `running = false`. For HA, set `ha = true` or `{group = \"a\"}`"},
+	{Name: "guests", Type: "list", Optional: true, Doc: "tables with `id`, `node` and settings of `pxrun lab guest add`. " +
+		"Other keys: `type = \"lxc\"`, `running = false`, and `ha = true` or `ha = {group = \"a\"}`"},
 	{Name: "files", Type: "table", Optional: true, Doc: "the contents of files in /etc/pve, by path: " +
 		"\"ha/rules.cfg\", \"ha/groups.cfg\", \"storage.cfg\", \"datacenter.cfg\""},
-	{Name: "updates", Type: "string[]", Optional: true, Doc: "the pending updates, in the format of `pxrun lab updates add`, " +
-		"in addition to a snapshot's updates. The default is the next release, and {} means no updates"},
+	{Name: "updates", Type: "string[]", Optional: true, Doc: "the pending updates, as in `pxrun lab updates add`, " +
+		"added to a snapshot's updates. Default: the next release. Use {} for no updates"},
 	{Name: "seed", Type: "number", Optional: true, Default: 1.0, Doc: "the random seed for faults that set `chance`"},
 }
 
@@ -125,7 +125,7 @@ func options(t map[string]lua.Value) (Options, error) {
 		return o, nil
 	}
 	if o.Site != "" || o.Snapshot != "" {
-		return o, errors.New("nodes cannot be combined with site or snapshot")
+		return o, errors.New("the option nodes cannot be combined with site or snapshot")
 	}
 	if o.Nodes, err = whole("nodes", t["nodes"], 1); err == nil && o.Nodes > maxNodes {
 		err = fmt.Errorf("nodes: %d exceeds the limit of %d", o.Nodes, maxNodes)

@@ -48,18 +48,19 @@ var outcome = []lua.Param{{Name: "result", Type: "table", Doc: "the result", Fie
 
 func labClass() lua.Class {
 	methods := append(commands(), lua.Func{
-		Name: "fault", Doc: "Injects a fault, immediately or on a trigger. `pxrun lab fault list` shows the kinds.",
+		Name: "fault", Doc: "Simulates a fault, immediately or when a given event occurs. `pxrun lab fault list` shows the kinds of faults.",
 		Params: []lua.Param{
 			{Name: "kind", Type: "string", Doc: "the kind of fault, as in `pxrun lab fault add`"},
 			{Name: "options", Type: "table", Optional: true, Doc: "where and when the fault occurs", Fields: []lua.Param{
 				{Name: "host", Type: "string", Optional: true, Default: "", Doc: "the affected host; not needed for some kinds"},
 				{Name: "value", Type: "string|number", Optional: true, Doc: "the fault's parameter, which depends on the kind"},
-				{Name: "match", Type: "string", Optional: true, Default: "", Doc: "trigger when a program starts whose command line matches this regular expression"},
-				{Name: "phase", Type: "string", Optional: true, Default: "", Doc: "trigger in this phase of a long-running program, such as migrate:transfer"},
-				{Name: "package", Type: "string", Optional: true, Doc: "trigger on each node that gets this update: NAME or NAME=VERSION"},
-				{Name: "nth", Type: "number", Optional: true, Doc: "trigger at the n-th matching call"},
-				{Name: "every", Type: "boolean", Optional: true, Default: false, Doc: "trigger at each matching call"},
-				{Name: "chance", Type: "number", Optional: true, Doc: "the probability for each matching call, up to 1; the lab's seed makes it reproducible"},
+				{Name: "match", Type: "string", Optional: true, Default: "", Doc: "trigger the fault when a command matches this regular expression"},
+				{Name: "phase", Type: "string", Optional: true, Default: "", Doc: "trigger the fault in this phase of a long-running program, such as migrate:transfer"},
+				{Name: "package", Type: "string", Optional: true, Doc: "trigger the fault on each node that gets this update: NAME or NAME=VERSION"},
+				{Name: "nth", Type: "number", Optional: true, Doc: "trigger the fault at the n-th command that matches"},
+				{Name: "every", Type: "boolean", Optional: true, Default: false, Doc: "trigger the fault at every command that matches"},
+				{Name: "chance", Type: "number", Optional: true, Doc: "the probability (up to 1) that a matching command triggers the fault; " +
+					"the same seed gives the same results"},
 				{Name: "after", Type: "duration", Optional: true, Doc: "a delay in simulated time"},
 			}},
 		},

@@ -54,7 +54,8 @@ var accounts = reconcile.NewPlanner(reconcile.Kind[registration]{
 			return s.Refuse("the account registration has not finished", "a registered account",
 				"wait for the Proxmox VE task acmeregister; if it is not running, delete /etc/pve/priv/acme/"+step.Want.Key)
 		case step.Action == module.Create && (a.Directory == "" || len(a.Contact) == 0):
-			return s.Refuse("the account does not exist", "directory and contact to register it", "set directory and contact, or correct the account name")
+			return s.Refuse("the account does not exist", "directory and contact to register it",
+				"set the arguments directory and contact, or correct the account name")
 		}
 		return nil
 	},

@@ -31,9 +31,9 @@ type acmeArgs struct {
 	accountArgs
 	Plugin  *pluginArgs         `hcl:"plugin,optional" doc:"The DNS plugin that validates the domains. If omitted, the domains are validated over HTTP."`
 	Domains map[string][]string `hcl:"domains,optional" doc:"The complete list of domains for each node, by node name. An empty list removes the node's domains." example:"{ pve1 = [\"pve1.example.com\"] }"`
-	Issuer  string              `hcl:"issuer,optional" doc:"A string that the issuer of each certificate must contain." example:"\"Let's Encrypt\""`
+	Issuer  string              `hcl:"issuer,optional" doc:"The issuer name of each certificate must contain this string." example:"\"Let's Encrypt\""`
 	Order   bool                `hcl:"order,optional" default:"true" doc:"Whether to order the certificates that are needed."`
-	Allow   []string            `hcl:"allow,optional" doc:"Refusals to override: no_plugin_data, unverified."`
+	Allow   []string            `hcl:"allow,optional" doc:"Problems that pxrun may ignore instead of refusing the task: no_plugin_data, unverified."`
 }
 
 // Traits implements traits.Declarer.

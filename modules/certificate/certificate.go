@@ -31,7 +31,7 @@ var certificateDoc string
 type certificateArgs struct {
 	Chain string        `hcl:"chain,optional" doc:"The node's certificate in PEM format, followed by its issuers." example:"file(\"pve1.pem\")"`
 	Key   secret.String `hcl:"key,optional" doc:"The private key in PEM format. You can omit it if the node already has the key."`
-	Allow []string      `hcl:"allow,optional" doc:"Refusals to override: expired, not_yet_valid, chain_order, other_name, acme_domains, unverified."`
+	Allow []string      `hcl:"allow,optional" doc:"Problems that pxrun may ignore: expired, not_yet_valid, chain_order, other_name, acme_domains, unverified."`
 	object.Presence
 }
 
@@ -161,7 +161,7 @@ func (n *node) keyFor(want chain, given secret.String) (key secret.String, err e
 		err = n.refuse(flaw{"", "pveproxy reads its key from " + n.keyFile + ", which does not match " + want.String(),
 			"a matching key", "replace that file, or remove TLS_KEY_FILE from /etc/default/pveproxy"})
 	case given.Empty():
-		err = n.refuse(flaw{"", "the node does not have the key of " + want.String(), "its private key", "set key to a secret"})
+		err = n.refuse(flaw{"", "the node does not have the key of " + want.String(), "its private key", "set the argument key to a secret"})
 	}
 	return key, err
 }
@@ -237,6 +237,6 @@ func (certificateModule) Existing(ctx context.Context, name string, conn transpo
 	if n.served == nil {
 		task.Args = append(task.Args, object.Arg{Name: "allow", Value: object.Texts([]string{"unverified"})})
 	}
-	task.Notes = []string{"the key of the certificate of " + name + " is not imported: add key before you reinstall the node"}
+	task.Notes = []string{"the key of the certificate of " + name + " is not imported: set the argument key before you reinstall the node"}
 	return []object.Declared{task}, nil
 }

@@ -94,12 +94,12 @@ func checkPlugin(ctx context.Context, s *reconcile.Session, p plugin, step recon
 	}
 	lines := dataLines(p.Data.Reveal())
 	if i := slices.IndexFunc(lines, func(line string) bool { return !dataLine.MatchString(line) }); i >= 0 {
-		return s.Refuse(fmt.Sprintf("setting %d of data is not NAME=VALUE", i+1), "lines of NAME=VALUE, not base64",
+		return s.Refuse(fmt.Sprintf("setting %d of the argument data is not NAME=VALUE", i+1), "lines of NAME=VALUE, not base64",
 			`write it as in data = "CF_Token=${secret.token}"`)
 	}
 	emptied := slices.Contains(step.Secrets, "data") || step.Action == module.Create
 	if len(lines) == 0 && emptied && !slices.Contains(p.Allow, "no_plugin_data") {
-		r := s.Refuse("the task has no data for the plugin", "the DNS provider's credentials", "set data in plugin to a secret")
+		r := s.Refuse("the task has no data for the plugin", "the DNS provider's credentials", "set the plugin's data argument to a secret")
 		permit.Offer(r, permit.List("allow", "no_plugin_data"))
 		return r
 	}
@@ -118,7 +118,7 @@ func checkPlugin(ctx context.Context, s *reconcile.Session, p plugin, step recon
 		return nil
 	}
 	r := s.Refuse(fmt.Sprintf("%s does not support the DNS provider %q.%s", s.Node, p.API, diag.DidYouMean(p.API, known)),
-		"a provider's name in acme.sh, without dns_", "correct api in plugin")
+		"a provider's name in acme.sh, without dns_", "correct the plugin's api argument")
 	r.Look = "pvesh get /cluster/acme/challenge-schema"
 	return r
 }

@@ -96,7 +96,7 @@ func checkTarget(ctx context.Context, s *reconcile.Session, a targetArgs, step r
 		return s.Refuse(err.Error(), "a target that can send messages", "correct the task")
 	}
 	if slices.Contains(a.Remove, "password") && resulting(step)["username"] != "" {
-		s.Target.Warn(s.Node, "notification target "+step.Want.Key+" keeps its username; to send mail without a login, also remove username")
+		s.Target.Warn(s.Node, "notification target "+step.Want.Key+" keeps its username; to send mail without a login, also remove the username setting")
 	}
 	return s.Needs(ctx, users, added(step, "mailto-user")...)
 }
@@ -165,7 +165,7 @@ func webhookProblem(a targetArgs, v object.Values) error {
 			defined = slices.Contains(lines(v["secret"]), "name="+use[1])
 		}
 		if !defined {
-			return fmt.Errorf("a template uses secrets.%s, which is not in secrets", use[1])
+			return fmt.Errorf("a template uses secrets.%s, which is not in the argument secrets", use[1])
 		}
 	}
 	return nil

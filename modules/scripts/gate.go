@@ -24,13 +24,13 @@ var gateDoc string
 
 type gateArgs struct {
 	Script  schema.Path              `hcl:"script" doc:"The Lua file, relative to the HCL file's folder, or a built-in script such as \"pxrun:zfs_health\"."`
-	Within  time.Duration            `hcl:"within,optional" default:"5m" min:"0s" doc:"How long a run keeps retrying while the script calls retry."`
+	Within  time.Duration            `hcl:"within,optional" default:"5m" min:"0s" doc:"How long pxrun keeps repeating the check if the script calls retry()."`
 	Limit   time.Duration            `hcl:"limit,optional" default:"1m" min:"1s" doc:"Timeout for each attempt."`
-	Args    map[string]string        `hcl:"args,optional" doc:"Values for the script's global args."`
+	Args    map[string]string        `hcl:"args,optional" doc:"Values to pass to the script. The script reads them from the table args."`
 	HTTP    bool                     `hcl:"http,optional" doc:"Allow HTTP requests. They are sent from the machine that runs pxrun."`
 	Secrets map[string]secret.String `hcl:"secrets,optional" doc:"Secrets that the script can read with secret(name)."`
 
-	Guests   *guarded `hcl:"guests,optional" doc:"Check only hosts that have a guest with this tag. The script's global guests lists all guests with the tag." example:"tag(\"postgres\")"`
+	Guests   *guarded `hcl:"guests,optional" doc:"Check only hosts that have a guest with this tag. The script gets all tagged guests in the variable guests." example:"tag(\"postgres\")"`
 	Anywhere bool     `hcl:"anywhere,optional" doc:"If the argument guests is set, also check hosts that have none of the tagged guests."`
 
 	origin origin `hcl:"-"`

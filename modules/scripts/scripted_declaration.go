@@ -22,7 +22,7 @@ type declaration struct {
 	Args    map[string]argument `hcl:"args,optional" doc:"The module's arguments, by name."`
 	Plan    function            `hcl:"plan" doc:"Reads the current state and returns the changes to make."`
 	Apply   function            `hcl:"apply" doc:"Applies one planned change."`
-	Verify  *function           `hcl:"verify,optional" doc:"Checks right after a change whether it took effect."`
+	Verify  *function           `hcl:"verify,optional" doc:"Runs after each change, and checks that the change took effect."`
 	Scope   string              `hcl:"scope,optional" default:"host" oneof:"host cluster" doc:"Whether the module runs on each host of the task, or once for all hosts."`
 	Risk    string              `hcl:"risk,optional" oneof:"disruptive destructive" doc:"The default risk of the module's changes: disruptive interrupts a service, and destructive deletes data permanently."`
 	Outputs map[string]output   `hcl:"outputs,optional" doc:"Values that later tasks can use as task.NAME.OUTPUT, by name."`
@@ -43,7 +43,7 @@ type output struct {
 // argument declares an argument.
 type argument struct {
 	output
-	Default  cty.Value `hcl:"default,optional" doc:"The value if a task omits it."`
+	Default  cty.Value `hcl:"default,optional" doc:"The value to use if a task omits the argument."`
 	Optional bool      `hcl:"optional,optional" default:"false" doc:"Whether an argument without a default may be omitted. An omitted argument is nil."`
 	OneOf    words     `hcl:"oneof,optional" doc:"The allowed values."`
 	Min      bound     `hcl:"min,optional" doc:"The minimum number or duration, or the minimum length of a string, list or map."`

@@ -136,7 +136,7 @@ func settled(v lua.Value) (kept lua.Value, err error) {
 	kept = mapped(v, func(v lua.Value) lua.Value {
 		switch v := v.(type) {
 		case *lua.Function:
-			err = errors.New("a change cannot contain a function, because apply runs later in a separate interpreter")
+			err = errors.New("a change cannot contain a function, because the apply function runs later in a separate interpreter")
 		case float64:
 			if math.IsNaN(v) || math.IsInf(v, 0) {
 				err = errors.New("a change contains a number that is infinite or NaN")

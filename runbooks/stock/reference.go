@@ -21,7 +21,7 @@ task "gate" "replicas" {
 }
 ` + "```" + `
 
-A script returns pass, retry or fail, with a message. After retry, pxrun runs the script again until ` + "`within`" + ` expires.
+A script returns pass, retry or fail, with a message. If the result is retry, pxrun repeats the script until the time limit ` + "`within`" + ` expires.
 A script never passes if it cannot read the data that it needs.
 
 You can use a script in three places:

@@ -75,7 +75,7 @@ func currentArguments(m module.Module) string {
 			before, row, _ := strings.Cut(table, "| `"+f.Name+"` |")
 			_, after, _ := strings.Cut(row, "\n")
 			table = before + after
-			hint = "\n`pxrun modules show " + m.Spec().Name + " -v` also lists the old override arguments.\n"
+			hint = "\n`pxrun modules show " + m.Spec().Name + " -v` also lists older arguments that `accept` blocks have replaced.\n"
 		}
 	}
 	return table + hint

@@ -93,11 +93,11 @@ func (w *writer) connection(h *host, sc scope) (address string, l login, err err
 	_, password = s.raw("sudo_pass", "become_pass", "become_password")
 	switch {
 	case l.user == "" && become:
-		w.noteHost(h, "become is not imported, because no user is set: pxrun logs in as root, unless ~/.ssh/config sets another user")
+		w.noteHost(h, "the setting become is not imported, because no user is set: pxrun logs in as root, unless ~/.ssh/config sets another user")
 	case l.user == "":
 		w.noteHost(h, "no user is set: pxrun logs in as root, unless ~/.ssh/config sets another user")
 	case !become && l.user != "root":
-		w.noteHost(h, "become is not set in the inventory: if tasks need root, add become to the ssh block")
+		w.noteHost(h, "the option become is not set in the inventory: if tasks need root, add become to the ssh block")
 	case !become, l.user == user: // Ansible does not become the user that it is, and Proxmox VE comes without sudo
 	case strings.HasSuffix(method, "sudo") && user == "root":
 		l.sudo, l.becomePassword = true, w.secret("sudo_password", password, h, sc)

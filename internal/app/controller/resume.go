@@ -72,7 +72,7 @@ func (c *Controller) resumable(run journal.Info, r Request) error {
 	case rolledBack(run):
 		return c.refuseRolledBack(run)
 	case run.Command == "release":
-		return Invalid("run %s was started by the release command and cannot be resumed. To list the remaining temporary changes: pxrun release", run.ID)
+		return Invalid("run %s was started by pxrun release and cannot be resumed. To list the remaining temporary changes: pxrun release", run.ID)
 	case run.Command == "rehearse":
 		return Invalid("run %s was a rehearsal, and its simulation has ended. Rehearse again instead", run.ID)
 	case run.Command == "run" && c.Detach != nil && !r.AutoApprove:

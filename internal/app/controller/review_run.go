@@ -98,13 +98,13 @@ func (s *session) afterRun() {
 	r.Cluster = s.book.Cluster.Name
 	s.problems.whole = s.whole() && s.past == nil
 	if err := s.endFailedTurn(context.Background()); err != nil {
-		s.c.View.Warn("an earlier failure of this cluster may still block its wave: " + transport.Explain(err))
+		s.c.View.Warn("an earlier failure of this cluster may still block its wave (group of clusters): " + transport.Explain(err))
 	}
 	if !s.needsReview() {
 		return
 	}
 	if err := s.c.reviewAfter(context.Background(), s.net, s.doc, r, s.problems); err != nil {
-		s.c.View.Warn("acceptances, overrides and guest policies were not checked: " + transport.Explain(err))
+		s.c.View.Warn("accepted problems, overrides and guest policies were not checked: " + transport.Explain(err))
 	}
 }
 

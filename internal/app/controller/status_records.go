@@ -53,7 +53,7 @@ func (m *Monitor) readRecords(ctx context.Context, s *monitoredSite, cluster *in
 		warn(pve.Finding{
 			Check: "outbox", Look: "pxrun notify test " + waiting[0].To,
 			Saw:    fmt.Sprintf("messages that have not been delivered: %d; the oldest is %s", len(waiting), waiting[0].Describe()),
-			Remedy: "fix the notification service or its URL; delivery is retried by the next tick, the server or the next run",
+			Remedy: "fix the notification service or its URL; delivery is retried by the timer, by pxrun serve or by the next run",
 		})
 	}
 }

@@ -20,7 +20,7 @@ func (l *testLab) build(ctx context.Context, o luatest.Options) error {
 	var copied *snapshot.Snapshot
 	if o.Snapshot != "" {
 		if o.Fresh || ofCluster(o) {
-			return errors.New("a snapshot cannot be combined with fresh, guests, ceph, qdevice or files")
+			return errors.New("a snapshot cannot be combined with the options fresh, guests, ceph, qdevice or files")
 		}
 		var err error
 		if copied, err = labsite.ReadSnapshot(b.place(o.Snapshot)); err != nil {
@@ -66,7 +66,7 @@ func (l *testLab) build(ctx context.Context, o luatest.Options) error {
 	switch {
 	case o.Fresh || len(clusters) == 0:
 		if ofCluster(o) {
-			return errors.New("guests, ceph, qdevice and files need a formed cluster, and this lab has none")
+			return errors.New("the options guests, ceph, qdevice and files need a formed cluster, and this lab has none")
 		}
 		l.made, err = labsite.Fresh(ctx, doc, options)
 		return err
