@@ -118,7 +118,7 @@ func (d DatacenterDiff) Incomplete() error {
 	}
 	for _, part := range required {
 		if config.ParseProperties(d.Want, "")[part] == "" {
-			return fmt.Errorf("%s would be %q, without %s", d.Option, d.Want, part)
+			return fmt.Errorf("%s would be %q, without the required property %s", d.Option, d.Want, part)
 		}
 	}
 	return nil

@@ -170,8 +170,8 @@ func classifyUnlisted(cluster string, node NodeState) JoinState {
 func classifyListed(cluster string, node NodeState, members []NodeState) JoinState {
 	bare := node.Conf == nil && node.LocalConf == nil
 	finish := fmt.Sprintf("finish the join manually on %s: copy /etc/corosync/authkey and /etc/pve/corosync.conf of a member to "+
-		"/etc/corosync, systemctl stop pve-cluster, move /var/lib/pve-cluster/config.db away, "+
-		"systemctl start corosync pve-cluster, and once the node is quorate, run pvecm updatecerts --force 1", node.Host)
+		"/etc/corosync, run systemctl stop pve-cluster, move /var/lib/pve-cluster/config.db away, "+
+		"and run systemctl start corosync pve-cluster. Once the node is quorate, run pvecm updatecerts --force 1", node.Host)
 	cert := slices.ContainsFunc(append(members, node), func(m NodeState) bool { return slices.Contains(m.Certs, node.Hostname) })
 	switch {
 	case reinstalled(node, members):

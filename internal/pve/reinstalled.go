@@ -69,7 +69,7 @@ func classifyReinstalled(cluster string, node NodeState, members []NodeState) Jo
 		s.Saw += "; joining does not restore the node's QDevice certificates"
 		s.Remedy = replace
 	default:
-		s.Remedy = replace + "; without Ceph, node_join can also join it again"
+		s.Remedy = replace + "; if the cluster has no Ceph, a node_join task can also join the node again"
 		s.Resumable = true
 	}
 	return s

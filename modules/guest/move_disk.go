@@ -36,7 +36,7 @@ type moveDiskArgs struct {
 	Restart         bool          `hcl:"restart,optional" doc:"Whether a running container may be shut down for the move and started afterwards. The volumes of a running container cannot be moved."`
 	ShutdownTimeout time.Duration `hcl:"shutdown_timeout,optional" default:"3m" min:"1s" doc:"How long the container may take to shut down. After this time the task fails, and the container keeps running."`
 	Force           bool          `hcl:"force,optional" doc:"Whether a container that has not shut down after shutdown_timeout is powered off."`
-	Allow           []string      `hcl:"allow,optional" oneof:"cannot_start" doc:"Refusals to override. Use this if a refusal does not apply because of a hook script or a newer Proxmox VE version."`
+	Allow           []string      `hcl:"allow,optional" oneof:"cannot_start" doc:"Checks to override. Use this if pxrun wrongly predicts a failure, for example because a hook script or a newer Proxmox VE version solves the problem."`
 	Bwlimit         int           `hcl:"bwlimit,optional" min:"0" doc:"Bandwidth limit in KiB/s; 0 uses the datacenter's limit."`
 	MoveTimeout     time.Duration `hcl:"move_timeout,optional" default:"6h" min:"1m" doc:"How long the move may take. After this time the run fails, but the move is not cancelled."`
 }
@@ -199,7 +199,7 @@ func (w *world) refuseDisk(gate string, g guest.Guest, there bool, args moveDisk
 			"remove the container from HA, or set its HA state to stopped first")
 	}
 	if g.Kind == guest.CT && args.Format != "" {
-		no("format applies only to VM images", "no format", show, "remove the format argument")
+		no("the argument format applies only to VM images", "no format", show, "remove the format argument")
 	}
 	if args.DeleteSource && v.Snapshot != "" && !v.CloudInit {
 		no(fmt.Sprintf("the snapshot %s needs the old volume", v.Snapshot), "no snapshots of the disk", fmt.Sprintf("%s listsnapshot %d", g.Kind.Tool(), g.ID),

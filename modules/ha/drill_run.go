@@ -245,5 +245,5 @@ func (d *drill) judge() error {
 		return nil
 	}
 	slices.Sort(late)
-	return fmt.Errorf("the node is back online, but the target of %s was missed: %s", humanize.Span(d.args.Target), strings.Join(late, ", "))
+	return fmt.Errorf("the node is back online, but the target time of %s was missed: %s", humanize.Span(d.args.Target), strings.Join(late, ", "))
 }

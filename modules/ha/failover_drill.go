@@ -34,14 +34,14 @@ type failoverDrillArgs struct {
 	Node     inventory.Refs `hcl:"node" doc:"The node whose failure is simulated." example:"cluster.lab.pve3"`
 	Confirm  string         `hcl:"confirm" doc:"The node's name again, as confirmation. The node's HA guests stop for several minutes, and the node reboots." example:"\"pve3\""`
 	Target   time.Duration  `hcl:"target,optional" default:"4m" min:"1s" doc:"The time within which each HA guest must run on another node. The drill fails if a guest takes longer."`
-	GiveUp   time.Duration  `hcl:"give_up,optional" default:"10m" min:"1m" doc:"How long to wait for the guests before the node is brought back."`
+	GiveUp   time.Duration  `hcl:"give_up,optional" default:"10m" min:"1m" doc:"How long to wait for the guests to start on other nodes. After this time, pxrun brings the node back online."`
 	Return   time.Duration  `hcl:"return_within,optional" default:"20m" min:"1m" doc:"How long the node may take to rejoin the cluster."`
-	Guests   string         `hcl:"guests,optional" default:"refuse" oneof:"refuse lose" doc:"What to do if the node runs guests that are not managed by HA. refuse prevents the drill. lose lets these guests go down with the node."`
+	Guests   string         `hcl:"guests,optional" default:"refuse" oneof:"refuse lose" doc:"What to do if the node runs guests that are not managed by HA. The value refuse prevents the drill. The value lose lets these guests go down with the node."`
 	Ignore   []string       `hcl:"ignore,optional" doc:"Health checks to ignore, as in the health module." example:"[\"kernel\"]"`
 	Fence    *drillFence    `hcl:"fence,block" doc:"Cut the power through the node's BMC. Without this block, the drill stops corosync instead."`
-	Findings string         `hcl:"fail_on,optional" default:"critical" oneof:"critical warning" doc:"The lowest severity of a finding that prevents the drill."`
+	Findings string         `hcl:"fail_on,optional" default:"critical" oneof:"critical warning" doc:"The drill does not start if a health check reports a problem of this severity or higher."`
 
-	Decided map[string]string `hcl:"decided,optional" doc:"Pre-reboot warnings to accept, as a map from the exact name in the refusal to a reason for the report." example:"{ \"network:pending\" = \"tested on pve1\" }"`
+	Decided map[string]string `hcl:"decided,optional" doc:"Warnings about the node's next boot that you accept. Each key is the exact name that the error message shows. Each value is your reason, which appears in the report." example:"{ \"network:pending\" = \"tested on pve1\" }"`
 }
 
 // Traits implements traits.Declarer.
@@ -56,7 +56,7 @@ type drillFence struct {
 	Password  secret.String  `hcl:"password" doc:"The password."`
 	Interface string         `hcl:"interface,optional" default:"lanplus" oneof:"lanplus lan" doc:"IPMI 2.0 (lanplus) or 1.5 (lan)."`
 	Via       inventory.Refs `hcl:"via,optional" doc:"The host that runs ipmitool (default: another node of the cluster)."`
-	Unproved  string         `hcl:"unproved,optional" default:"refuse" oneof:"refuse accept" doc:"What to do if the node cannot confirm that the address belongs to its own BMC. accept trusts the address. A BMC that is known to belong to another host is always refused."`
+	Unproved  string         `hcl:"unproved,optional" default:"refuse" oneof:"refuse accept" doc:"What to do if the node cannot confirm that the address belongs to its own BMC. The value accept trusts the address. A BMC that is known to belong to another host is always refused."`
 }
 
 func (f *drillFence) args() fenceDeviceArgs {
@@ -69,7 +69,7 @@ func (a *failoverDrillArgs) Validate() error {
 		return schema.At("node", fmt.Errorf("specify exactly one node, not %d", len(a.Node)))
 	}
 	if a.Confirm != a.Node[0] {
-		return schema.At("confirm", fmt.Errorf("confirm is %q, but the node is %q: set confirm to the node's name", a.Confirm, a.Node[0]))
+		return schema.At("confirm", fmt.Errorf("the argument confirm is %q, but the node is %q: set confirm to the node's name", a.Confirm, a.Node[0]))
 	}
 	if a.Fence != nil {
 		device := a.Fence.args()
@@ -121,9 +121,9 @@ func planDrill(ctx context.Context, t module.Target, args failoverDrillArgs, tur
 	node := args.Node[0]
 	if !slices.ContainsFunc(t.Hosts(), func(h inventory.Host) bool { return h.Name == node }) {
 		return nil, module.Refusals{{
-			Host: node, Gate: "failover drill on " + node, Saw: "the node is not part of this run: --limit or hosts excludes it, or it failed earlier",
+			Host: node, Gate: "failover drill on " + node, Saw: "the node is not part of this run: --limit or the hosts argument excludes it, or it failed earlier",
 			Want: "a node that is part of the run",
-			Fix:  "add the node to --limit and hosts",
+			Fix:  "add the node to --limit and to the hosts argument",
 		}}
 	}
 	if forecast.Of(t).Any() {
@@ -182,7 +182,7 @@ func (w *world) fencesItself(node string, dog watchState, err error) *module.Ref
 	const look = "systemctl status watchdog-mux; ls -d /run/watchdog-mux.active; ha-manager status"
 	r := &module.Refusal{
 		Host: node, Gate: "failover drill on " + node, Want: "a watchdog that the LRM has armed, so that the node reboots when it loses quorum", Look: look,
-		Fix: "fix the watchdog (module watchdog), or cut the power with a fence block",
+		Fix: "fix the watchdog with the watchdog module, or cut the power with a fence block",
 	}
 	lrm, known := w.LRMs[node]
 	// After a maintenance, an LRM stays in that state for as long as it has services, and holds its watchdog (pve-ha-manager 5.2.0, LRM.pm, work).

@@ -92,7 +92,8 @@ func (d device) refusal(err error) *module.Refusal {
 	case errors.As(err, new(noToolError)):
 		r.Fix = fmt.Sprintf("install ipmitool on %s: add a package task with names = [\"ipmitool\"]", d.via)
 	case strings.Contains(err.Error(), "Unable to establish"): // ipmitool's words
-		r.Fix = "run ipmitool with -v: \"RAKP 2 HMAC is invalid\" means a wrong password, \"unauthorized name\" a wrong user; otherwise check the address and the network"
+		r.Fix = "run ipmitool with -v: \"RAKP 2 HMAC is invalid\" means a wrong password, \"unauthorized name\" means a wrong user. " +
+			"Otherwise, check the address and the network"
 	}
 	return r
 }

@@ -24,7 +24,7 @@ var migratedDoc string
 
 type migratedArgs struct {
 	Within time.Duration `hcl:"within,optional" default:"10m" min:"10s" doc:"How long to wait for the conversion. The HA manager tries once a minute."`
-	Accept []string      `hcl:"accept,optional" doc:"Groups whose rule may differ from the saved group." example:"[\"databases\"]"`
+	Accept []string      `hcl:"accept,optional" doc:"pxrun compares each former HA group with the rule that replaced it. List here the groups for which you accept a difference." example:"[\"databases\"]"`
 }
 
 // Traits implements traits.Declarer.

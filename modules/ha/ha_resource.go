@@ -24,9 +24,9 @@ var haResourceDoc string
 
 type haResourceArgs struct {
 	Resources   []string      `hcl:"resources" pve:"sid" min:"1" doc:"The guests: vm:<id> or ct:<id>." example:"[\"vm:100\", \"ct:200\"]"`
-	State       string        `hcl:"state,optional" also:"enabled=started" default:"keep" oneof:"keep started stopped disabled ignored" doc:"The requested HA state. With keep, a guest is added to HA in its current state, and the task never starts or stops it."`
+	State       string        `hcl:"state,optional" also:"enabled=started" default:"keep" oneof:"keep started stopped disabled ignored" doc:"The requested HA state. With the value keep, a guest is added to HA in its current state, and the task never starts or stops it."`
 	MaxRestart  *int          `hcl:"max_restart,optional" min:"0" max:"10" doc:"How many times HA restarts a failed guest on the same node (default: unchanged; 1 for a new resource)."`
-	MaxRelocate *int          `hcl:"max_relocate,optional" min:"0" max:"10" doc:"How many times HA then tries to start the guest on another node (default: unchanged; 1 for a new resource)."`
+	MaxRelocate *int          `hcl:"max_relocate,optional" min:"0" max:"10" doc:"How many times HA tries to start a failed guest on another node after the local restarts have failed (default: unchanged; 1 for a new resource)."`
 	Failback    *bool         `hcl:"failback,optional" doc:"Whether the guest migrates back when a node with a higher priority comes online. Requires Proxmox VE 9. On version 8, set failback in ha_group."`
 	Rebalance   *bool         `hcl:"auto_rebalance,optional" doc:"Whether automatic rebalancing may migrate the guest. Requires pve-ha-manager 5.2.3 (default: unchanged; true for a new resource)."`
 	Group       string        `hcl:"group,optional" doc:"The ha_group that the guests belong to (default: unchanged)."`

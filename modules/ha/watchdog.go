@@ -160,7 +160,7 @@ func (w watchState) refusal(host string) *module.Refusal {
 			"remove the package watchdog")
 	case w.systemd != "":
 		return refuse("systemd uses the watchdog: "+w.systemd, "watchdog-mux as the only user of the watchdog", "grep -r RuntimeWatchdogSec /etc/systemd/system.conf*",
-			"remove the line and reboot the node")
+			"remove the RuntimeWatchdogSec line and reboot the node")
 	case !w.device:
 		return refuse("/dev/watchdog does not exist", "a watchdog device", "ls -l /dev/watchdog; dmesg | grep -i watchdog",
 			"choose a module that the hardware supports, or softdog")

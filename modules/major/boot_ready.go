@@ -24,7 +24,7 @@ var bootReadyDoc string
 
 type bootReadyArgs struct {
 	Repair  bool              `hcl:"repair,optional" default:"true" doc:"Apply safe repairs automatically. If false, pxrun refuses to continue when a repair is needed."`
-	Decided map[string]string `hcl:"decided,optional" doc:"Pre-reboot warnings to ignore, as a map from warning name to reason. The refusal shows the name, and the report shows the reason." example:"{ \"dkms:nvidia:missing\" = \"the GPU is not in use\" }"`
+	Decided map[string]string `hcl:"decided,optional" doc:"Warnings about the node's next boot that you accept. Each key is the exact name that the error message shows. Each value is your reason, which appears in the report." example:"{ \"dkms:nvidia:missing\" = \"the GPU is not in use\" }"`
 }
 
 // Traits implements traits.Declarer.

@@ -23,7 +23,7 @@ type Args[E block] struct {
 	Name       string   `hcl:"name,optional" pve:"id,key" doc:"The name that guests use (default: the task's name)."`
 	Comment    *string  `hcl:"comment,optional" pve:"description" doc:"A description."`
 	Map        []E      `hcl:"map,block" doc:"The device or directory on a node. The map blocks replace all entries of the mapping. Without a map block, the entries are not changed."`
-	AllowInUse []string `hcl:"allow_in_use,optional" doc:"Guests that may lose the mapping although they use it. Copy the names from the refusal." example:"[\"guest 100\"]"`
+	AllowInUse []string `hcl:"allow_in_use,optional" doc:"pxrun refuses to remove a mapping that a guest uses. List here the guests that may lose the mapping. Copy their names from the error message." example:"[\"guest 100\"]"`
 	object.Common
 }
 
@@ -94,7 +94,7 @@ type pciBlock struct {
 
 type usbBlock struct {
 	Node    inventory.Refs `hcl:"node" doc:"The node, or a list of nodes with the same device." example:"cluster.lab.pve1"`
-	ID      string         `hcl:"id,optional" doc:"VENDOR:PRODUCT, as lsusb shows it (default: read from the device at path)."`
+	ID      string         `hcl:"id,optional" doc:"VENDOR:PRODUCT, as lsusb shows it (default: read from the device on the specified USB port)."`
 	Path    string         `hcl:"path,optional" doc:"The USB port, as BUS-PORT. If omitted, the device is found by its ID on any port." example:"\"1-2.4\""`
 	Comment string         `hcl:"comment,optional" doc:"A description, without commas."`
 }

@@ -115,7 +115,7 @@ func (k kind) resolve(ctx context.Context, s *reconcile.Session, entries []entry
 		case err != nil:
 			state, saw, fix, coming = finding.Unreachable, "the entry cannot be checked: "+err.Error(), "make the node reachable", ""
 		case found == nil && k.name == "dir":
-			saw, fix = "there is no directory "+e["path"], "correct path, or create the directory with an earlier file or zfs_dataset task"
+			saw, fix = "there is no directory "+e["path"], "correct the path argument, or create the directory with an earlier file or zfs_dataset task"
 		case found == nil:
 			saw, fix = "there is no device "+cmp.Or(e["path"], e["id"]), "correct the entry, or set id to map the device anyway"
 		case k.name == "pci" && saw == "":
@@ -130,7 +130,7 @@ func (k kind) resolve(ctx context.Context, s *reconcile.Session, entries []entry
 			found == nil && e["id"] != "":
 			finding.Report(t, finding.Finding{Subject: subject, Host: node, State: state, Text: subject + ": " + saw, Fix: fix})
 		default:
-			r := s.Refuse(saw, "an entry with which a guest can start", fix)
+			r := s.Refuse(saw, "a mapping entry that allows a guest to start", fix)
 			r.Host, r.Look = node, k.lister
 			return r
 		}

@@ -39,7 +39,7 @@ type optionsArgs struct {
 	Timezone    string                   `hcl:"timezone,optional" pve:"timezone" doc:"The time zone." example:"\"Europe/Berlin\""`
 	Description *string                  `hcl:"description,optional" pve:"description" doc:"The node's notes in the web interface."`
 	Options     map[string]config.Scalar `hcl:"options,optional" doc:"Additional keys of the node's configuration, by their names in Proxmox VE."`
-	Remove      []string                 `hcl:"remove,optional" doc:"Keys of the node's configuration that must not be set."`
+	Remove      []string                 `hcl:"remove,optional" doc:"Keys to remove from the node's configuration."`
 }
 
 // Traits implements traits.Declarer.

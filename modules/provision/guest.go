@@ -31,18 +31,18 @@ type Life struct {
 	RestoreBefore   string            `hcl:"restore_before,optional" doc:"Ignore backups created after this time. A time without an offset is in UTC." example:"\"2026-03-01 14:30\""`
 	RestoreNewest   bool              `hcl:"restore_newest,optional" doc:"Use the newest backup instead of preferring an older, verified backup."`
 	Overcommit      bool              `hcl:"overcommit,optional" doc:"Restore the guest even if the full size of its disks exceeds the free space."`
-	Reused          []string          `hcl:"reused_addresses,optional" doc:"IP and MAC addresses from the guest's backup that other hosts now use."`
+	Reused          []string          `hcl:"reused_addresses,optional" doc:"pxrun checks that the original guest's IP and MAC addresses no longer respond. List here the addresses that now belong to other hosts."`
 	Template        *bool             `hcl:"template,optional" doc:"Whether the guest is a template. A template cannot be converted back."`
 	State           string            `hcl:"state,optional" also:"started=running" oneof:"running stopped" doc:"The power state (default: a new guest is started, and an existing guest keeps its state)."`
 	Restart         bool              `hcl:"restart,optional" doc:"Whether to restart the guest if a declared change needs a restart to take effect."`
 	ShutdownTimeout time.Duration     `hcl:"shutdown_timeout,optional" default:"3m" min:"1s" doc:"How long a shutdown may take. After this time the task fails, and the guest keeps running."`
 	Force           bool              `hcl:"force,optional" doc:"Whether a guest that has not shut down after shutdown_timeout is powered off."`
-	Allow           []string          `hcl:"allow,optional" oneof:"cannot_start cannot_write" doc:"Refusals to override. Use this if a refusal does not apply because of a hook script or a newer Proxmox VE version."`
-	OtherDevices    string            `hcl:"other_devices,optional" oneof:"ignore report" doc:"With report, pxrun reports interfaces, drives and their properties that the task does not declare. Nothing is removed."`
-	KnownVolumes    map[string]string `hcl:"known_volumes,optional" doc:"The expected volume name for each slot. pxrun drift reports slots that contain a different volume. Nothing is changed." example:"{ scsi0 = \"vm-100-disk-0\" }"`
+	Allow           []string          `hcl:"allow,optional" oneof:"cannot_start cannot_write" doc:"Checks to override. Use this if pxrun wrongly predicts a failure, for example because a hook script or a newer Proxmox VE version solves the problem."`
+	OtherDevices    string            `hcl:"other_devices,optional" oneof:"ignore report" doc:"Whether pxrun reports network interfaces, drives and properties that the guest has but the task does not declare. Nothing is removed."`
+	KnownVolumes    map[string]string `hcl:"known_volumes,optional" doc:"The expected volume name for each slot. The command pxrun drift lists the slots that contain a different volume. Nothing is changed." example:"{ scsi0 = \"vm-100-disk-0\" }"`
 	RenameFrom      *string           `hcl:"rename_from,optional" doc:"The guest's current name, if you want to rename it. Without this argument, the task refuses a guest that has a different name."`
-	Ensure          string            `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the guest should exist. absent destroys the guest and its disks, and requires both name and id."`
-	AllowBlank      []string          `hcl:"allow_blank,optional" doc:"Allow a new, empty guest or disk although older data may exist. List the names that the refusal shows. A trailing * is a wildcard." example:"[\"nas:backup/*\"]"`
+	Ensure          string            `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the guest should exist. The value absent destroys the guest and its disks. It requires both the name and id arguments."`
+	AllowBlank      []string          `hcl:"allow_blank,optional" doc:"pxrun refuses to create an empty guest or disk if older data for it may exist, such as a backup. To create it anyway, list here the names from the error message. A trailing * is a wildcard." example:"[\"nas:backup/*\"]"`
 }
 
 // lifecycle is a task of the module vm or container.
@@ -88,13 +88,13 @@ func (l Life) validate(name string) error {
 		}
 	}
 	no(l.Clone == l.ID, "clone", "a guest cannot be its own clone. Set clone to the ID of the source")
-	no(l.Clone == 0 && l.Full, "full", "full applies only to a clone. Set clone, or remove full")
+	no(l.Clone == 0 && l.Full, "full", "the argument full applies only to a clone. Set the clone argument, or remove full")
 	no(l.Clone == 0 && l.RestoreFrom == "" && l.Storage != "", "storage",
-		"storage applies only to a clone or a restore. Set storage in the block of each disk")
+		"the task's argument storage applies only to a clone or a restore. Set storage in the block of each disk")
 	no(l.RestoreFrom == "" && (l.RestoreBefore != "" || l.RestoreNewest), "restore_from", "set restore_from to the storage that contains the backup")
-	no(l.template() && l.State == stateRunning, "state", "a template cannot run. Remove state")
+	no(l.template() && l.State == stateRunning, "state", "a template cannot run. Remove the state argument")
 	no(l.Ensure == "absent" && l.State == stateRunning, "state", `a guest that is destroyed cannot run. Set state = "stopped"`)
-	no(l.Ensure == "absent" && name == "", "ensure", "destroying a guest needs its name as well as its id. Set name")
+	no(l.Ensure == "absent" && name == "", "ensure", "destroying a guest needs its name as well as its id. Set the name argument")
 	no(l.Ensure == "absent" && l.RenameFrom != nil && *l.RenameFrom != "", "rename_from",
 		"to destroy a guest, set name to its current name and remove rename_from")
 	return errors.Join(errs...)

@@ -179,7 +179,7 @@ func (p *planning) checkWhole(g guest.Guest, have guestconf.Config) error {
 		}
 		src, there := p.Guest(p.Clone)
 		if p.Clone != 0 && !there {
-			lacks("source", "its clone source, guest %d, no longer exists for comparison", p.Clone)
+			lacks("source", "its clone source, guest %d, no longer exists, so pxrun cannot check that the clone is complete", p.Clone)
 		}
 		for _, v := range src.Volumes {
 			if !v.Unused && !v.Detached && (!v.CDROM || v.CloudInit) && have.Next[v.Key] == "" && !p.want.Drops(v.Key) {

@@ -297,7 +297,7 @@ func (p *planning) judgeClone(src blueprint, full bool) (only string, err error)
 	case src.Kind != p.kind:
 		return "", p.refuse("the source is "+src.String(), "a source of the same guest type", "correct the clone argument")
 	case !full && p.Storage != "":
-		return "", p.refuse("a linked clone stays on the storages of its template", "a full clone if storage is set", "set full = true, or remove storage")
+		return "", p.refuse("a linked clone stays on the storages of its template", "a full clone if storage is set", "set full = true, or remove the storage argument")
 	}
 	if err := p.judgeLiveClone(src); err != nil {
 		return "", err

@@ -63,7 +63,7 @@ func (p *planning) place(n needs, only string) (string, error) {
 	if len(homes) != 1 {
 		return "", p.refuse(fmt.Sprintf("the guest uses the local resource %s, which may exist on these nodes: %s", own[0],
 			cmp.Or(strings.Join(homes, ", "), "none")), "the node that has the intended folder or device",
-			"set node; or use a mapping for a device, or shared=1 for a folder that is the same on all nodes")
+			"set the node argument. Alternatively, use a mapping for a device, or shared=1 for a folder that is the same on all nodes")
 	}
 	n.fits = nil
 	return p.best(homes, n)

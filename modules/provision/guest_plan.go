@@ -187,14 +187,14 @@ func (p *planning) identify(g guest.Guest, have guestconf.Config) error {
 	if g.Kind == p.kind && (strings.EqualFold(name, p.name) || p.RenameFrom != nil && name == *p.RenameFrom) {
 		return nil
 	}
-	r := p.refuse(fmt.Sprintf("the ID %d belongs to %s on %s", g.ID, g, g.Node), p.gate+", or a free ID", "correct id or name")
+	r := p.refuse(fmt.Sprintf("the ID %d belongs to %s on %s", g.ID, g, g.Node), p.gate+", or a free ID", "correct the id or name argument")
 	r.Look = fmt.Sprintf("%s config %d", g.Kind.Tool(), g.ID)
 	switch {
 	case g.Kind != p.kind || p.named:
 	case strings.HasSuffix(p.name, "."+name):
-		r.Fix = "to omit the name prefix, set plain_names = true in the runbook that uses this runbook"
+		r.Fix = "to omit the name prefix, set plain_names = true in the parent runbook (the runbook that uses this one)"
 	case strings.HasSuffix(name, "."+p.name):
-		r.Fix = fmt.Sprintf("apply the runbook that uses this runbook, with plain_names = false; or set name = %q", name)
+		r.Fix = fmt.Sprintf("apply the parent runbook (the runbook that uses this one) with plain_names = false; or set name = %q", name)
 	}
 	if g.Kind == p.kind && p.Ensure != "absent" { // the name is all that guards a destruction
 		permit.Offer(r, permit.Set("rename_from", name))

@@ -279,7 +279,7 @@ func (p *planning) warnOfRestore(r *restoration, c *catalog) {
 	}
 	for _, b := range c.byGuest[p.ID] {
 		if b.Undated && !b.Time.Before(r.backup.Time) {
-			warn(" has the renamed backup %s, whose age is not known: its file was last changed at %s",
+			warn(" has the renamed backup %s, whose age is not known. The backup file was last changed at %s",
 				b.Volume, moment(b.Time))
 		}
 	}

@@ -55,7 +55,7 @@ func (p *planning) planUpdate(g guest.Guest, have guestconf.Config, marked bool)
 	case len(refusals) > 0:
 		return nil, refusals
 	case len(edit.Destroy) > 0 && !p.named:
-		return nil, p.refuse("the task destroys a disk, but does not set name", "the guest's name as well as its id", fmt.Sprintf("set name = %q", p.name))
+		return nil, p.refuse("the task destroys a disk, but does not set the name argument", "the guest's name as well as its id", fmt.Sprintf("set name = %q", p.name))
 	}
 	for _, v := range edit.Destroy {
 		if err := p.unshared(v.ID); err != nil {

@@ -201,7 +201,7 @@ func (p imagePlan) provide(ctx context.Context, t module.Target, o imageOrigin) 
 	}
 	if len(changes) > 0 && o.hidden {
 		t.Warn("", "Proxmox VE writes the whole URL of "+p.name+" to the node's task log, with any password or token in it. "+
-			"Use a URL that expires, or download the file yourself and use source")
+			"Use a URL that expires, or download the file yourself and upload it with the source argument")
 	}
 	return changes, nil
 }

@@ -23,7 +23,7 @@ type imageArgs struct {
 	Template string      `hcl:"template,optional" doc:"A container template as pveam names it, with or without its version: debian-13-standard."`
 	Source   schema.Path `hcl:"source,optional" doc:"A local file to upload."`
 	Content  secret.Text `hcl:"content,optional" doc:"The text of a snippet. If the text is a secret, it is never shown."`
-	Checksum string      `hcl:"checksum,optional" doc:"The checksum of the file at url or source, before unpacking. Use sha256:HEX, sha512:HEX or the URL of a checksum list. With none, later downloads must match the first download. Required with an HTTP URL."`
+	Checksum string      `hcl:"checksum,optional" doc:"The checksum of the downloaded or uploaded file, before it is unpacked. Use sha256:HEX, sha512:HEX or the URL of a checksum list. With the value none, pxrun trusts the first download and checks later downloads against it. Required with an HTTP URL."`
 	Name     string      `hcl:"name,optional" doc:"The file's name on the storage. By default it is derived from url or source."`
 	Type     string      `hcl:"type,optional" doc:"The content type. By default it is derived from the name." oneof:"import iso vztmpl snippets"`
 	Ensure   string      `hcl:"ensure,optional" doc:"Whether the file must exist." default:"present" oneof:"present absent"`
@@ -114,14 +114,14 @@ func (a imageArgs) Validate() error {
 	case err != nil:
 		return err
 	case a.Template != "" && (f.content != "vztmpl" || a.Name != ""):
-		return schema.At("template", errors.New("a template keeps the name that pveam gives it: remove name and type"))
+		return schema.At("template", errors.New("a template keeps the name that pveam gives it: remove the arguments name and type"))
 	case a.reference() != "" && (f.content != "vztmpl" || path.Ext(f.name) != ".tar"):
 		return schema.At("url", errors.New("an OCI image is a container template, so its name must end in .tar"))
 	case a.URL.Given() && f.content == snippets:
 		return schema.At("url", fmt.Errorf("%s does not have the file extension of a disk image, an ISO or a container template, and Proxmox VE "+
-			"cannot download snippets: set name with the correct extension, or use source", f.name))
+			"cannot download snippets: set name to a file name with the correct extension, or upload the file with the source argument", f.name))
 	case a.Content.Given() && f.content != snippets:
-		return schema.At("content", fmt.Errorf("content is valid only for snippets, but %s is of type %s: use url or source", f.name, f.content))
+		return schema.At("content", fmt.Errorf("the argument content is valid only for snippets, but %s is of type %s: use url or source", f.name, f.content))
 	}
 	return nil
 }

@@ -118,9 +118,9 @@ func (o original) signsOfLife(h heard, reused []string) (alive module.Refusals) 
 			Host: o.from,
 			Gate: o.name + " must not still be running",
 			Saw:  address + " " + saw,
-			Want: "an original that is powered off",
+			Want: "an original guest that is powered off",
 			Look: look,
-			Fix:  "power off the original, then wait: a node caches a response for one minute and a MAC address for five minutes",
+			Fix:  "power off the original guest, then wait before you try again. A node caches a response for one minute and a MAC address for five minutes",
 		}, permit.List("reused_addresses", address).Then(", if another host has that address now")))
 	}
 	for _, r := range h.answers {

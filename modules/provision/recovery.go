@@ -33,8 +33,8 @@ type recoveryArgs struct {
 	Except []int    `hcl:"except,optional" each_min:"100" doc:"The IDs of guests to exclude."`
 
 	Backups map[string]string `hcl:"backups,optional" doc:"The backups to restore, as a map from guest ID to volume ID."`
-	Forget  []string          `hcl:"forget,optional" doc:"Arguments of recover whose saved values from earlier runs are discarded."`
-	Unasked []string          `hcl:"unasked_clusters,optional" doc:"Other clusters of the site that pxrun does not search for the original guests."`
+	Forget  []string          `hcl:"forget,optional" doc:"The runbook recover saves its arguments and reuses them in later runs. List here the arguments whose saved values you want to discard."`
+	Unasked []string          `hcl:"unasked_clusters,optional" doc:"pxrun searches the site's other clusters for the original guests. List here the clusters to skip."`
 
 	Storages   map[string]string `hcl:"storages,optional" doc:"A map from old to new storage names. The key * matches all other storages."`
 	Bridges    map[string]string `hcl:"bridges,optional" doc:"A map from old to new bridge names. The key * matches all other bridges."`
@@ -44,11 +44,11 @@ type recoveryArgs struct {
 
 	Start       string            `hcl:"start,optional" default:"auto" oneof:"auto all none" doc:"Which restored guests are started."`
 	StayStopped []int             `hcl:"stay_stopped,optional" doc:"Guests that are not started."`
-	Gates       map[string]string `hcl:"gates,optional" doc:"A map from startup order to the gate block that must pass before later guests start. The value ask waits for your confirmation."`
+	Gates       map[string]string `hcl:"gates,optional" doc:"A map from a startup order number to the name of a gate block (a safety check). Guests with a higher number start only after the check passes. With the value ask, pxrun waits for your confirmation instead."`
 
 	OldNodes []netip.Addr `hcl:"old_nodes,optional" doc:"Addresses of the old cluster's nodes. The recovery is refused if any address responds."`
-	OldIsOff bool         `hcl:"old_is_off,optional" doc:"Confirms that the old cluster and the original guests are powered off, so that pxrun does not prompt for it."`
-	Reused   []string     `hcl:"reused_addresses,optional" doc:"IP and MAC addresses of the original guests that other hosts now use."`
+	OldIsOff bool         `hcl:"old_is_off,optional" doc:"Confirms that the old cluster and the original guests are powered off, so that pxrun does not ask you to confirm this."`
+	Reused   []string     `hcl:"reused_addresses,optional" doc:"pxrun checks that the original guests' IP and MAC addresses no longer respond. List here the addresses that now belong to other hosts."`
 
 	Lost    map[string]int `hcl:"lost_seconds,optional" doc:"For the report step: the age of each tested guest's backup."`
 	Took    map[string]int `hcl:"took_seconds,optional" doc:"For the report step: how long the recovery of each guest took."`
@@ -79,8 +79,8 @@ func (a *recoveryArgs) Recovers() bool { return a.Step == "restore" || a.Step ==
 func (*recoveryArgs) AsksGates() {}
 
 type recoveryOut struct {
-	Backups map[string]string `hcl:"backups" doc:"From the choose step: the volume ID of each selected guest's backup."`
-	Missing []int             `hcl:"missing" doc:"From the choose step: the selected guests that have no backup."`
+	Backups map[string]string `hcl:"backups" doc:"The volume ID of each selected guest's backup. Set only if step is choose."`
+	Missing []int             `hcl:"missing" doc:"The selected guests that have no backup. Set only if step is choose."`
 }
 
 // recovery is one plan of one step. Its planning is of no guest.

@@ -167,7 +167,7 @@ func (p *planning) refuseNamed(c *catalog, volume string) *module.Refusal {
 		saw = fmt.Sprintf("%s was created at %s, which is after %s", volume, moment(b.Time), moment(p.restore.before))
 	}
 	refusal := p.refuse(saw, "an intact backup that matches the recovery's settings",
-		"specify another backup; or omit backups and discard its saved value with the forget argument")
+		"specify another backup, or omit the backups argument and discard its saved value with the forget argument")
 	refusal.Look = fmt.Sprintf("pvesm list %s --vmid %d", storageOf(storage.Backup{Volume: volume}), p.ID)
 	return refusal
 }
@@ -291,7 +291,7 @@ func (r *recovery) unmatched(c *catalog, lost []int, chosen []*candidate, record
 	}
 	r.nameLeftOut(c, lost, chosen)
 	if len(chosen) == 0 && record == nil && len(r.Tags)+len(r.recoveryArgs.Pools) > 0 {
-		r.t.Warn("", "no lost guest has one of the tags, or is in one of the pools")
+		r.t.Warn("", "no lost guest matches the specified tags or pools")
 	}
 	return refusals
 }

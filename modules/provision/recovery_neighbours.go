@@ -117,7 +117,8 @@ func (p *planning) runsElsewhere(who guestconf.Identity) error {
 	if !t.running || who.HasMAC(p.restore.reused) {
 		return nil
 	}
-	refusal := p.refuse(fmt.Sprintf("the backup belongs to %s, which is running", t), "an original that is powered off", "shut down the original guest")
+	refusal := p.refuse(fmt.Sprintf("the backup belongs to %s, which is running", t), "an original guest that is powered off",
+		"shut down the original guest")
 	if len(who.MACs) > 0 {
 		permit.Offer(refusal, permit.List("reused_addresses", who.MACs[0]).Then(", if the two guests cannot reach each other"))
 	}

@@ -34,7 +34,7 @@ func (r *recovery) restoreAll(c *catalog, chosen []*candidate, record *held.Reco
 		awaited := record != nil && slices.Contains(record.Guests, one.ID)
 		backedUpSince := awaited && !last.Undated && last.Time.Unix() > record.Newest
 		if backedUpSince && !slices.Contains(r.recoveryArgs.Guests, one.ID) {
-			refusal := one.refuse("a new backup of the guest was created after the recovery started: "+last.Volume, "an original that is powered off",
+			refusal := one.refuse("a new backup of the guest was created after the recovery started: "+last.Volume, "an original guest that is powered off",
 				"power off the original guest")
 			permit.Offer(refusal, permit.List("guests", one.ID).Then(", once you know who created that backup"))
 			refusals = append(refusals, r.refusalsOf(one, refusal)...)
@@ -91,7 +91,7 @@ func (r *recovery) spread(changes []module.Change) {
 		node = cmp.Or(node, having[0])
 		host := &nodeHost{planning: r.planning, node: r.capacityOf(r.nodes).nodes[node]}
 		if free, known := host.free(name); known {
-			r.remark("the disks need up to %s of the %s free on %s", guest.FormatBytes(r.earlier.restores[place]), guest.FormatBytes(free), place)
+			r.remark("the disks need up to %s of the %s that are free on %s", guest.FormatBytes(r.earlier.restores[place]), guest.FormatBytes(free), place)
 		}
 	}
 	r.remark("the restores take about %s, if each restore reads %s per second", humanize.Duration(whole), guest.FormatBytes(restoreRate))

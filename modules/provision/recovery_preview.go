@@ -290,7 +290,7 @@ func (r *recovery) warnOfSource(s earlySource, open []storage.Backup, without bo
 	needed := len(open) > 0 || s.err != nil
 	if s.Type == "pbs" && needed {
 		warn("the Backup Server %s prunes backups on its own, and pxrun cannot prevent that. Disable its prune jobs for datastore %s, "+
-			"and sync jobs that remove backups, until recover_complete", s.Values["server"], s.Values["datastore"])
+			"and sync jobs that remove backups, until you have run recover_complete", s.Values["server"], s.Values["datastore"])
 	}
 	if len(open) == 0 || !s.ownLogin() {
 		return
@@ -320,7 +320,7 @@ func accessAdvice(s config.Section) string {
 
 // noBackups refuses a recovery that finds nothing.
 func (r *recovery) noBackups() error {
-	fix := "declare that storage in the site, with the old datastore and namespace, or export and path"
+	fix := "declare that storage in the site, with its old location (the datastore and namespace, or the export and path)"
 	for _, s := range r.guests.Storages {
 		if s.Type == "pbs" && !s.Is("disable") {
 			fix += fmt.Sprintf(". If it is %s: %s", s.ID, accessAdvice(s))

@@ -157,7 +157,7 @@ func (r *recovery) onlyLater(id int) *module.Refusal {
 	}
 	return &module.Refusal{
 		Saw: "all its backups are from after " + moment(how.before),
-		Fix: "restore a backup manually if you trust it, or keep the guest out of the site until recover_complete. Then run",
+		Fix: "restore a backup manually if you trust it, or keep the guest out of the site until you have run recover_complete. Then run",
 	}
 }
 

@@ -27,15 +27,15 @@ type drillArgs struct {
 	From    string         `hcl:"from,optional" doc:"The storage of the backup (default: every storage for backups)." example:"\"pbs\""`
 	Backup  string         `hcl:"backup,optional" doc:"The volume ID of the backup (default: the newest)."`
 	MaxAge  time.Duration  `hcl:"newest_within,optional" min:"1s" doc:"Refuse if the newest backup is older than this." example:"\"26h\""`
-	ID      int            `hcl:"id,optional" min:"100" max:"999999999" doc:"The unused ID of the copy (default: 900000000 plus the guest's ID)."`
-	Node    inventory.Refs `hcl:"node,optional" doc:"The node for the copy (default: the guest's node, otherwise the first node with access to the backup and enough free memory and space)." example:"cluster.lab.pve3"`
+	ID      int            `hcl:"id,optional" min:"100" max:"999999999" doc:"The ID for the temporary copy of the guest. The ID must be free (default: 900000000 plus the guest's ID)."`
+	Node    inventory.Refs `hcl:"node,optional" doc:"The node on which the temporary copy is restored. pxrun prefers the guest's own node by default. Otherwise it uses the first node that can read the backup and has enough free memory and space." example:"cluster.lab.pve3"`
 	Storage string         `hcl:"storage,optional" doc:"The storage for the copy's disks (default: the guest's storage, otherwise the first storage with enough free space)."`
 	Limit   int            `hcl:"bwlimit,optional" min:"1" doc:"The bandwidth limit for the restore in KiB/s (default: the cluster's limit). Restores from a Backup Server ignore both limits."`
 	Restore time.Duration  `hcl:"restore_within,optional" default:"6h" min:"1s" doc:"How long the restore may take."`
-	Ready   time.Duration  `hcl:"ready_within,optional" default:"5m" min:"1s" doc:"How long the guest agent, and then the command, may take to succeed."`
+	Ready   time.Duration  `hcl:"ready_within,optional" default:"5m" min:"1s" doc:"How long to wait for the guest agent to respond, and then for the test command to succeed."`
 	StayUp  time.Duration  `hcl:"stay_up,optional" default:"30s" min:"0s" doc:"How long the copy must keep running after it starts."`
 	Agent   string         `hcl:"agent,optional" default:"check" oneof:"check ignore" doc:"Whether a VM's guest agent must respond if it is configured."`
-	Command []string       `hcl:"command,optional" doc:"A program and its arguments, repeated inside the copy until it exits with 0. A VM needs the guest agent." example:"[\"pg_isready\"]"`
+	Command []string       `hcl:"command,optional" doc:"A test command, as a program and its arguments. pxrun repeats it inside the restored copy until it exits with 0. In a VM, this requires the guest agent." example:"[\"pg_isready\"]"`
 }
 
 // Traits implements traits.Declarer.
@@ -67,7 +67,7 @@ type drillOut struct {
 	Age     int    `hcl:"age_seconds" doc:"How old the backup was."`
 	Restore int    `hcl:"restore_seconds" doc:"How long the restore took."`
 	Start   int    `hcl:"start_seconds" doc:"How long the start took."`
-	Check   int    `hcl:"check_seconds" doc:"The time from the start until the guest agent and the command succeeded."`
+	Check   int    `hcl:"check_seconds" doc:"How long it took after the copy started until the guest agent responded and the test command succeeded."`
 }
 
 // drills is what the tasks of one process share.

@@ -61,7 +61,7 @@ func planDrill(ctx context.Context, t module.Target, a drillArgs) (*drill, error
 			d.gate(), strings.Join(d.backup.unsized, ", ")))
 	}
 	if s, _ := d.site.Storage(storageOf(d.backup.Backup)); s.Type == "pbs" && d.Limit > 0 {
-		t.Warn(d.backup.nodes[0], d.gate()+": bwlimit has no effect on a restore from a Backup Server: use its traffic control")
+		t.Warn(d.backup.nodes[0], d.gate()+": bwlimit has no effect on a restore from a Backup Server. Use the server's traffic control instead")
 	}
 	if err := d.judge(); err != nil {
 		return nil, err

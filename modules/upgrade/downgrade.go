@@ -28,7 +28,7 @@ type downgradeArgs struct {
 	Packages    []string           `hcl:"packages,optional" doc:"Roll back only these packages, and the packages whose versions must match them." example:"[\"pve-qemu-kvm\"]"`
 	UnreadPools bool               `hcl:"allow_unread_pools,optional" doc:"Roll back ZFS or the kernel even if the features of the ZFS pools cannot be read."`
 	Tolerate    inventory.NodeRefs `hcl:"tolerate,optional" doc:"Other nodes that may be down or in maintenance." example:"[cluster.lab.pve5]"`
-	Ignore      []string           `hcl:"ignore,optional" doc:"Gates to ignore: others, quorum. See the upgrade module." example:"[\"quorum\"]"`
+	Ignore      []string           `hcl:"ignore,optional" doc:"The gates (safety checks) to ignore. Valid names: others, quorum. See the upgrade module." example:"[\"quorum\"]"`
 }
 
 // Traits implements traits.Declarer.

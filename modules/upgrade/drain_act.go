@@ -131,7 +131,7 @@ func (m *mover) stall(ctx context.Context, t module.Target, stalled *moves.Stall
 		return fmt.Errorf("%w\n  next: increase move_timeout, or set guests = { \"%d\" = \"shutdown\" }, or on_stall = \"shutdown\"", stalled, m.guest.ID)
 	}
 	if len(m.w.servers.Roles[m.guest.ID]) > 0 {
-		return fmt.Errorf("%w\n  next: on_stall does not shut down a guest that provides %s; increase move_timeout",
+		return fmt.Errorf("%w\n  next: the on_stall setting does not shut down a guest that provides %s; increase move_timeout",
 			stalled, m.w.servers.Provides(m.guest.ID))
 	}
 	t.Warn(m.node, fmt.Sprintf("the memory of %s changes faster than it can be copied: shutting down the VM instead (on_stall)", m.guest))

@@ -24,14 +24,14 @@ var handoverDoc string
 const handoverModule = "handover"
 
 type handoverArgs struct {
-	NotifyAfter time.Duration  `hcl:"notify_after,optional" default:"4h" min:"0s" doc:"Interval between notifications that the node is still out of service. 0s disables these notifications."`
-	Return      time.Duration  `hcl:"return_within,optional" default:"30m" min:"10s" doc:"How long the node may take to respond once the work is confirmed as done."`
-	Wait        time.Duration  `hcl:"wait,optional" default:"5m" doc:"How long to wait for a temporarily closed gate before pxrun refuses to continue."`
+	NotifyAfter time.Duration  `hcl:"notify_after,optional" default:"4h" min:"0s" doc:"How often pxrun sends a reminder that the node is still out of service. The value 0s disables the reminders."`
+	Return      time.Duration  `hcl:"return_within,optional" default:"30m" min:"10s" doc:"How long the node may take to respond after you confirm that your work is done."`
+	Wait        time.Duration  `hcl:"wait,optional" default:"5m" doc:"How long to wait for a gate (safety check) that fails temporarily. After this time, pxrun refuses to continue."`
 	Tolerate    inventory.Refs `hcl:"tolerate,optional" doc:"Other nodes that may be down or in maintenance." example:"[cluster.lab.pve5]"`
 	Accept      []string       `hcl:"ceph_accept,optional" doc:"Ceph health checks to ignore." example:"[\"OSD_DOWN\"]"`
-	Ignore      []string       `hcl:"ignore,optional" doc:"Gates to ignore: others, links, clocks, ha, tasks, ceph_flags." example:"[\"links\"]"`
+	Ignore      []string       `hcl:"ignore,optional" doc:"The gates (safety checks) to ignore. Valid names: others, links, clocks, ha, tasks, ceph_flags." example:"[\"links\"]"`
 
-	Decided map[string]string `hcl:"decided,optional" doc:"Pre-reboot warnings to ignore, as a map from warning name to reason. The refusal shows the name, and the report shows the reason." example:"{ \"network:pending\" = \"tested on pve1\" }"`
+	Decided map[string]string `hcl:"decided,optional" doc:"Warnings about the node's next boot that you accept. Each key is the exact name that the error message shows. Each value is your reason, which appears in the report." example:"{ \"network:pending\" = \"tested on pve1\" }"`
 }
 
 // Traits implements traits.Declarer.

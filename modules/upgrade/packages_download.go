@@ -20,12 +20,12 @@ var downloadDoc string
 
 type downloadArgs struct {
 	MaxAge      time.Duration `hcl:"max_age,optional" default:"1h" min:"1m" doc:"Maximum age of the package lists before they are refreshed. Lists older than the last repository change are always refreshed."`
-	Repos       []string      `hcl:"allow_repositories,optional" doc:"Addresses of repositories to exclude from the suite, origin and subscription checks." example:"[\"http://mirror.example.com/pve\"]"`
-	Other       []string      `hcl:"allow_other_versions,optional" doc:"Packages that may be installed in a different version if the planned version, or the version tested on staging, is no longer available." example:"[\"libc6\"]"`
-	Hold        []string      `hcl:"hold,optional" doc:"Packages to keep at their installed version. In a schedule that sets after, they do not have to match the tested versions."`
+	Repos       []string      `hcl:"allow_repositories,optional" doc:"pxrun checks the suite, origin and subscription of each repository. List here the addresses of the repositories to skip." example:"[\"http://mirror.example.com/pve\"]"`
+	Other       []string      `hcl:"allow_other_versions,optional" doc:"pxrun installs exactly the versions that were planned, or tested on a staging cluster. List here the packages that may get another version if that version is no longer available." example:"[\"libc6\"]"`
+	Hold        []string      `hcl:"hold,optional" doc:"Packages to keep at their installed version. If a schedule follows a staging cluster (its after argument), these packages may differ from the versions tested there."`
 	MinFreeRoot int           `hcl:"min_free_root,optional" default:"2048" min:"0" doc:"MiB that must stay free on / after the download."`
 
-	Rejected   []string `hcl:"allow_rejected,optional" doc:"Blocked versions to allow again. See the upgrade module."`
+	Rejected   []string `hcl:"allow_rejected,optional" doc:"A rollback blocks the package versions that it removes. List here the versions to allow again. See the upgrade module."`
 	OldKernels bool     `hcl:"remove_old_kernels,optional" doc:"Purge old kernels before the download. See the upgrade module."`
 }
 

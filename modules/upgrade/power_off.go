@@ -25,12 +25,12 @@ import (
 var powerOffDoc string
 
 type powerOffArgs struct {
-	Deadline  time.Duration `hcl:"deadline,optional" default:"0s" doc:"Power off all nodes within this time from the start of the command, even if gates are closed. Use this with a UPS. 0s means a planned stop."`
+	Deadline  time.Duration `hcl:"deadline,optional" default:"0s" doc:"The time limit for an emergency shutdown, for example on UPS power. It counts from the start of the command. All nodes power off within this time, even if safety checks fail. The value 0s means a planned shutdown without a limit."`
 	Last      []int         `hcl:"last,optional" doc:"IDs of guests to shut down only after the run has finished, such as a router. The guest that pxrun runs in is always included."`
-	Within    time.Duration `hcl:"shutdown_within,optional" default:"5m" min:"5s" doc:"How long guests with the same startup order may take to shut down in a planned stop. A guest's down delay applies if it is longer."`
+	Within    time.Duration `hcl:"shutdown_within,optional" default:"5m" min:"5s" doc:"How long guests with the same startup order may take to shut down in a planned stop. If a guest's startup option sets a longer shutdown timeout (down=), that timeout is used."`
 	Force     bool          `hcl:"force,optional" doc:"Force guests to stop if they do not shut down in time. Always enabled with a deadline."`
 	Autostart bool          `hcl:"autostart,optional" doc:"When the nodes boot, let onboot and HA start the guests that were running before. Always enabled with a deadline."`
-	Ignore    []string      `hcl:"ignore,optional" oneof:"nodes quorum guests cannot_start ceph gates" doc:"Checks whose failure causes only a warning. With a deadline, all checks only warn. The value gates skips the site's gate blocks."`
+	Ignore    []string      `hcl:"ignore,optional" oneof:"nodes quorum guests cannot_start ceph gates" doc:"The checks that only warn if they fail. If a deadline is set, this applies to all checks. To skip your own safety checks (the site's gate blocks), add the value gates."`
 }
 
 // Traits implements traits.Declarer.

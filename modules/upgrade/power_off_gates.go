@@ -106,7 +106,7 @@ func (s *stopping) siteGates(t module.Target) []module.Gate {
 		return nil
 	}
 	if down := s.guests(func(g guest.Guest) bool { return s.record.Has(power.Ran, g.SID()) && !s.runs(g) }); len(down) > 0 {
-		t.Warn("", fmt.Sprintf("the site's gates are skipped: guests are still down after the cluster stop of %s", s.record.Since()))
+		t.Warn("", fmt.Sprintf("the site's gates (safety checks) are skipped: guests are still down after the cluster stop of %s", s.record.Since()))
 		return nil
 	}
 	return all

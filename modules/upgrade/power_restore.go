@@ -24,7 +24,7 @@ var powerRestoreDoc string
 type powerRestoreArgs struct {
 	CephWithin  time.Duration `hcl:"ceph_within,optional" default:"15m" doc:"How long to wait until all Ceph data is available. 0s skips the wait."`
 	StartWithin time.Duration `hcl:"start_within,optional" default:"5m" min:"10s" doc:"How long guests with the same startup order may take to start."`
-	Dead        []string      `hcl:"dead,optional" doc:"Nodes that you have confirmed are powered off. HA may then recover their guests on other nodes."`
+	Dead        []string      `hcl:"dead,optional" doc:"Nodes that stay powered off. List a node only after you have checked that it is off. HA may then recover its guests on other nodes."`
 	Skip        []int         `hcl:"skip,optional" doc:"IDs of guests to leave stopped although they were running before the cluster stopped."`
 }
 

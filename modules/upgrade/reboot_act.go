@@ -272,7 +272,7 @@ func lostNode(ctx context.Context, t module.Target, host string, w watch, limit 
 	seen, online := powercycle.SeenByOthers(ctx, t, host)
 	what := "has not come back"
 	look := "the node's console or BMC (fence_device reports the power state)"
-	next := "if the node hangs, power it off and on. Without fallback_kernel, select the previous " +
+	next := "if the node hangs, power it off and on. If fallback_kernel is not set, select the previous " +
 		"kernel in the boot menu"
 	if online {
 		what = "is back in the cluster, but pxrun has not reached it"

@@ -25,14 +25,14 @@ import (
 var releaseDoc string
 
 type releaseArgs struct {
-	Parallel int           `hcl:"parallel,optional" min:"0" max:"64" doc:"Maximum concurrent migrations back to the node. 0 uses the datacenter's max_workers."`
+	Parallel int           `hcl:"parallel,optional" min:"0" max:"64" doc:"Maximum concurrent migrations back to the node. The value 0 uses the datacenter option max_workers."`
 	Start    time.Duration `hcl:"start_timeout,optional" default:"5m" min:"1s" doc:"How long a guest that was stopped may take to start."`
 	Move     time.Duration `hcl:"move_timeout,optional" default:"2h" min:"1m" doc:"How long one guest may take to migrate back."`
 	Shutdown time.Duration `hcl:"shutdown_timeout,optional" default:"3m" min:"1s" doc:"How long a container may take to shut down before it migrates back."`
 	MayStop  []string      `hcl:"may_stop,optional" doc:"IDs of guests that are allowed to stay stopped although they were running before." example:"[\"104\"]"`
 	Settle   time.Duration `hcl:"settle,optional" default:"10m" min:"0s" doc:"How long to wait for HA guests to return automatically. pxrun warns if a guest does not return."`
 
-	Decided map[string]string `hcl:"decided,optional" doc:"Pre-reboot warnings to ignore, as a map from warning name to reason. See the reboot module." example:"{ \"dkms:nvidia:missing\" = \"not needed\" }"`
+	Decided map[string]string `hcl:"decided,optional" doc:"Warnings about the node's next boot that you accept, as a map from warning name to reason. See the reboot module." example:"{ \"dkms:nvidia:missing\" = \"not needed\" }"`
 }
 
 // Traits implements traits.Declarer.

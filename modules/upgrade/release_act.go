@@ -162,7 +162,7 @@ func (f filling) start(ctx context.Context, t module.Target, g guest.Guest, d le
 		return errors.Join(err, failed)
 	}
 	if err != nil && ctx.Err() == nil && mayStayDown(t, f.l, g) {
-		t.Warn(f.node, g.String()+" stays stopped because the problem is accepted: "+moves.FirstLine(err))
+		t.Warn(f.node, g.String()+" stays stopped because you have accepted this problem: "+moves.FirstLine(err))
 		return nil
 	}
 	if runs := f.upAgain(ctx, t, g, err); runs != nil {

@@ -35,7 +35,7 @@ type upgradeCheckArgs struct {
 	MinFreeRoot int      `hcl:"min_free_root,optional" default:"2048" min:"0" doc:"MiB that must be free on /. See the upgrade module."`
 	MinFreeBoot int      `hcl:"min_free_boot,optional" default:"200" min:"0" doc:"MiB that must be free on /boot. See the upgrade module."`
 	OldKernels  bool     `hcl:"remove_old_kernels,optional" doc:"Whether old kernels are purged before the upgrade. See the upgrade module."`
-	Final       bool     `hcl:"final,optional" doc:"Only compare the installed versions, after the upgrade, and warn of differences."`
+	Final       bool     `hcl:"final,optional" doc:"Set this if the task runs after the upgrade. The task then only compares the nodes' installed versions and warns if they differ."`
 }
 
 // Traits implements traits.Declarer.
@@ -270,6 +270,6 @@ func lagRefusals(node string, lags []packages.Lag) module.Refusals {
 		Host: node, Gate: checkGate, Saw: "the node would end up with " + strings.Join(saw, ", "),
 		Want: "the same versions on all nodes, because guests cannot migrate to a node with older versions",
 		Look: "apt-cache policy " + names[0],
-		Fix:  "give all nodes the same repositories and pins, then apt-get update",
+		Fix:  "give all nodes the same repositories and pins, then run apt-get update",
 	}, permit.List("allow_different", names...))}
 }

@@ -132,7 +132,7 @@ func refusal(stderr string) string {
 			unknown = append(unknown, m[1]+": property is not defined in schema and the schema does not allow additional properties")
 		case len(lines) > 0 && strings.HasPrefix(line, "proxy handler failed: "): // the other node has said why
 		case line == "proxy loop detected - aborting":
-			return "this request needs pvesh (-v shows why), and pvesh would send the secret to another node as a command-line argument: " +
+			return "this request needs pvesh (use -v to see why), but pvesh would send the secret to another node as a command-line argument: " +
 				"run the task on that node"
 		default:
 			lines = append(lines, strings.TrimPrefix(line, "500 "))

@@ -115,7 +115,7 @@ func checkParts(parts []string, limits []limit) error {
 func (l limit) check(text string) error {
 	value, step, stepped := strings.Cut(text, "/")
 	if n, err := strconv.Atoi(step); stepped && (err != nil || n < 1 || n > l.max) {
-		return fmt.Errorf("%q is not a valid step for the %s", text, l.name)
+		return fmt.Errorf("%q is not a valid repeat interval for the %s", text, l.name)
 	}
 	if value == "*" {
 		return nil

@@ -91,7 +91,7 @@ type Guest struct {
 func Mark(id int) string { return fmt.Sprintf("pxrun has not finished creating guest %d.", id) }
 
 // FinishFirst says how to go on with a guest that is Unfinished.
-const FinishFirst = "apply the guest's own task first. If the guest is already complete, remove pxrun's line from its notes instead"
+const FinishFirst = "first apply the task that creates the guest. If the guest is already complete, remove pxrun's line from its notes instead"
 
 // SID is the guest's name in the HA manager: "vm:100".
 func (g Guest) SID() string { return fmt.Sprintf("%s:%d", g.Kind, g.ID) }

@@ -168,7 +168,8 @@ func (g Guest) MayBeIgnored(err error) error {
 	if err == nil || !g.ByHA() {
 		return err
 	}
-	return fmt.Errorf("%w\n  next: HA ignores %s until the job ends. If %s has died, apply the guest's task when it is back, or:\n"+
+	return fmt.Errorf("%w\n  next: HA ignores %s until the shutdown job ends. "+
+		"If %s has crashed, apply the guest's task when the node is back online, or run:\n"+
 		"    ha-manager set %s --state %s; rm %s", err, g, g.Node, g.SID(), g.Managed.State, g.ShutdownMark())
 }
 

@@ -34,7 +34,7 @@ func (r Reboot) Decide(d Detail) (*Step, error) {
 	}
 	switch {
 	case !d.Running():
-		return nil, fmt.Errorf("%s is not running; use start", d)
+		return nil, fmt.Errorf("%s is not running; use start instead", d)
 	case d.ByHA() && d.Managed.State != "started":
 		return nil, fmt.Errorf("the HA manager is about to stop %s; see `ha-manager status`", d)
 	}

@@ -81,7 +81,7 @@ func (s Set) mistakenUnit(key string, d Detail) error {
 	}
 	sockets := number(d.Options["sockets"], 1)
 	if _, named := s["sockets"]; key == "cores" && sockets > 1 && !named && number(s[key], 1) > number(d.Options[key], 1) {
-		return fmt.Errorf("cores is set per socket, but a guest's cores field is the total: %s has %d sockets and would get "+
+		return fmt.Errorf("cores is set per socket, but the cores field that you read from a guest is the total of all sockets: %s has %d sockets and would get "+
 			"%d vCPUs; set sockets in the same call to confirm it", d, sockets, sockets*number(s[key], 1))
 	}
 	return nil

@@ -7,7 +7,7 @@ import (
 
 // Common are the arguments of both kinds.
 type Common struct {
-	Name        string         `hcl:"name,optional" doc:"The guest's name, a DNS name (default: the task's name)."`
+	Name        string         `hcl:"name,optional" doc:"The guest's name, which must be a valid DNS name (default: the task's name)."`
 	Description *string        `hcl:"description,optional" pve:"description" doc:"The guest's notes."`
 	Tags        []string       `hcl:"tags,optional" pve:"tags" doc:"The complete list of the guest's tags."`
 	Cores       int            `hcl:"cores,optional" pve:"cores" min:"1" doc:"The number of CPU cores."`
@@ -20,7 +20,7 @@ type Common struct {
 // Further are the options that have no argument of their own.
 type Further struct {
 	Options map[string]config.Scalar `hcl:"options,optional" doc:"Additional options, by their Proxmox VE names. pxrun compares the complete value of each option."`
-	Remove  []string                 `hcl:"remove,optional" doc:"Options that must not be set, by their names in Proxmox VE."`
+	Remove  []string                 `hcl:"remove,optional" doc:"Options to remove from the guest's config. Use their Proxmox VE names."`
 }
 
 // Properties are those of a device that have no argument of their own.
@@ -32,15 +32,15 @@ type Properties struct {
 type VM struct {
 	Common
 	Sockets   int        `hcl:"sockets,optional" pve:"sockets" min:"1" doc:"The number of CPU sockets."`
-	CPU       string     `hcl:"cpu,optional" pve:"cpu" doc:"The CPU type (default at creation: the best x86-64-vN that all nodes support; host on arm64)."`
+	CPU       string     `hcl:"cpu,optional" pve:"cpu" doc:"The CPU type. By default, a new VM gets the highest x86-64-vN type that all nodes support. On arm64, it gets the type host."`
 	Balloon   *MiB       `hcl:"balloon,optional" pve:"balloon" doc:"The minimum memory for ballooning. 0 disables ballooning."`
 	OSType    string     `hcl:"os_type,optional" pve:"ostype" doc:"The operating system, such as win11 (default at creation: l26, which is Linux)."`
 	Machine   string     `hcl:"machine,optional" pve:"machine" doc:"The machine type, such as q35."`
 	Agent     *bool      `hcl:"agent,optional" pve:"agent" doc:"Whether the VM runs the QEMU guest agent. If this is true but no agent is running, shutdowns time out."`
-	BootOrder []string   `hcl:"boot_order,optional" min:"1" doc:"The devices to boot from (default at creation: the first disk, the CD-ROM drives, and net0 unless the disk is from an image)."`
-	Disks     []Disk     `hcl:"disk,block" doc:"A disk. Disks without a block are not changed."`
+	BootOrder []string   `hcl:"boot_order,optional" min:"1" doc:"The devices to boot from, in order. By default, a new VM tries the first disk, the CD-ROM drives and net0. If the disk was copied from an image, net0 is omitted."`
+	Disks     []Disk     `hcl:"disk,block" doc:"A disk. Disks that the task does not declare are not changed."`
 	CDROMs    []CDROM    `hcl:"cdrom,block" doc:"A CD-ROM drive."`
-	NICs      []VMNIC    `hcl:"nic,block" doc:"A network interface. Its MAC address and undeclared properties are kept."`
+	NICs      []VMNIC    `hcl:"nic,block" doc:"A network interface. An existing interface keeps its MAC address and all properties that you do not set."`
 	Devices   []Device   `hcl:"device,block" doc:"A PCI device, USB device or directory from a resource mapping."`
 	UEFI      *UEFI      `hcl:"uefi,block" doc:"Boot with UEFI. Adds an EFI disk if there is none."`
 	TPM       *TPM       `hcl:"tpm,block" doc:"Adds a TPM if there is none."`
@@ -53,15 +53,15 @@ type Container struct {
 	Common
 	Swap          *MiB                       `hcl:"swap,optional" pve:"swap" doc:"The swap size. A plain number means MiB."`
 	Unprivileged  *bool                      `hcl:"unprivileged,optional" pve:"unprivileged" doc:"Whether the container is unprivileged (default at creation: true). Cannot be changed later."`
-	Features      map[string]config.Scalar   `hcl:"features,optional" pve:"features,props" doc:"Container features (default at creation: nesting, for an unprivileged container). Features that are not listed are not changed." example:"{ nesting = true, keyctl = true }"`
+	Features      map[string]config.Scalar   `hcl:"features,optional" pve:"features,props" doc:"The container's features. By default, a new unprivileged container has nesting enabled. Features that are not listed are not changed." example:"{ nesting = true, keyctl = true }"`
 	Nameservers   []string                   `hcl:"nameservers,optional" pve:"nameserver" doc:"The DNS servers. If none are set, the container uses the node's DNS servers."`
 	SearchDomains []string                   `hcl:"search_domains,optional" pve:"searchdomain" doc:"The DNS search domains."`
 	Password      secret.String              `hcl:"password,optional" doc:"The root password. Used only when the container is created from an image."`
 	SSHKeys       []string                   `hcl:"ssh_keys,optional" doc:"Public SSH keys for root. Used only when the container is created from an image."`
-	LXC           map[string]config.Repeated `hcl:"lxc,optional" doc:"Raw LXC keys, with or without the lxc. prefix. A list sets all lines of a key, in order. An empty list removes the key. Other keys are not changed." example:"{ \"lxc.apparmor.profile\" = \"unconfined\" }"`
+	LXC           map[string]config.Repeated `hcl:"lxc,optional" doc:"Raw LXC keys, with or without the lxc. prefix. If a key needs several lines, list all its values in order. An empty list removes the key. Other keys are not changed." example:"{ \"lxc.apparmor.profile\" = \"unconfined\" }"`
 	RootFS        *RootFS                    `hcl:"rootfs,block" doc:"The root file system (default size at creation: 8G)."`
-	Mounts        []Mount                    `hcl:"mount,block" doc:"A mount point. Mount points without a block are not changed."`
-	NICs          []ContainerNIC             `hcl:"nic,block" doc:"A network interface. Its MAC address and undeclared properties are kept."`
+	Mounts        []Mount                    `hcl:"mount,block" doc:"A mount point. Mount points that the task does not declare are not changed."`
+	NICs          []ContainerNIC             `hcl:"nic,block" doc:"A network interface. An existing interface keeps its MAC address and all properties that you do not set."`
 	Further
 }
 
@@ -73,9 +73,9 @@ type Space struct {
 
 // Attachment is what a disk and a mount point share.
 type Attachment struct {
-	Volume string `hcl:"volume,optional" doc:"An existing volume or a path on the node, to use instead of a new volume. For a VM, the path must be under /dev. Also selects a detached volume for ensure."`
+	Volume string `hcl:"volume,optional" doc:"An existing volume or a path on the node, to use instead of a new volume. For a VM, the path must be under /dev. If the volume is already detached, name it here so that the ensure argument applies to it."`
 	Backup *bool  `hcl:"backup,optional" pve:"backup" doc:"Whether backups include the volume (default for a new volume: true)."`
-	Ensure string `hcl:"ensure,optional" default:"present" oneof:"present detached absent" doc:"Whether the volume is attached. detached keeps the data as an unused disk. absent destroys the data."`
+	Ensure string `hcl:"ensure,optional" default:"present" oneof:"present detached absent" doc:"Whether the volume is attached. The value detached keeps the data as an unused disk. The value absent destroys the data."`
 }
 
 // Disk is a disk of a VM.
@@ -95,7 +95,7 @@ type Disk struct {
 
 // Download says how an image is fetched that is not on a storage yet.
 type Download struct {
-	Checksum     string `hcl:"checksum,optional" doc:"Required if image is an HTTP URL. Use sha256:HEX, sha512:HEX or the URL of a checksum list. With none, later downloads must match the first download."`
+	Checksum     string `hcl:"checksum,optional" doc:"The checksum of the image: sha256:HEX, sha512:HEX or the URL of a checksum list. Required if the image is an HTTP URL. With the value none, pxrun trusts the first download and checks later downloads against it."`
 	ImageStorage string `hcl:"image_storage,optional" doc:"The storage for a downloaded image (default: a shared storage that allows the content type, otherwise local)."`
 }
 
@@ -128,7 +128,7 @@ type NIC struct {
 	Slot     string `hcl:"slot,label" doc:"The interface's key in the guest config, such as net0."`
 	Bridge   string `hcl:"bridge,optional" pve:"bridge" doc:"The bridge or VNet (default for a new interface: vmbr0)."`
 	VLAN     *int   `hcl:"vlan,optional" pve:"tag" min:"0" max:"4094" doc:"The VLAN tag, or 0 for none."`
-	MAC      string `hcl:"mac,optional" pve:"macaddr" doc:"The MAC address of a new interface or a new clone (default: a random one). It is never changed."`
+	MAC      string `hcl:"mac,optional" pve:"macaddr" doc:"The MAC address of a new interface or a new clone (default: a random one). pxrun never changes the MAC address of an existing interface."`
 	Firewall *bool  `hcl:"firewall,optional" pve:"firewall" doc:"Whether the guest's firewall is enabled on this interface."`
 	MTU      int    `hcl:"mtu,optional" pve:"mtu" min:"1" doc:"The MTU."`
 	Address  string `hcl:"address,optional" pve:"ip" doc:"The IPv4 address with its prefix length, or dhcp. A VM gets it through cloud-init."`
@@ -179,6 +179,6 @@ type CloudInit struct {
 	Nameservers   []string          `hcl:"nameservers,optional" pve:"nameserver" doc:"The DNS servers. If none are set, the VM uses the node's DNS servers."`
 	SearchDomains []string          `hcl:"search_domains,optional" pve:"searchdomain" doc:"The DNS search domains."`
 	Upgrade       *bool             `hcl:"upgrade,optional" pve:"ciupgrade" doc:"Whether packages are upgraded at the first boot. Proxmox VE's default is true."`
-	Snippets      map[string]string `hcl:"snippets,optional" pve:"cicustom,props" doc:"Custom cloud-init snippets by type: user, network, meta or vendor. A snippet replaces all generated data of its type." example:"{ vendor = \"nas:snippets/agent.yaml\" }"`
+	Snippets      map[string]string `hcl:"snippets,optional" pve:"cicustom,props" doc:"Custom cloud-init snippets by type: user, network, meta or vendor. A snippet replaces all data of that type that Proxmox VE would generate." example:"{ vendor = \"nas:snippets/agent.yaml\" }"`
 	Storage       string            `hcl:"storage,optional" doc:"The storage of a new cloud-init drive (default: the storage of the first disk)."`
 }

@@ -90,7 +90,7 @@ func (b *builder) checkProperties(path, key string, further Properties) {
 func (b *builder) checkSlot(path, block, slot string, w wish) {
 	if family(slot) == "unused" && (block == "disk" || block == "mount") {
 		if w.volume == "" || w.ensure != absent {
-			b.fail(path, `the numbers of unused disks can change. To destroy an unused disk, set volume and ensure = "absent"`)
+			b.fail(path, `the numbers of unused disks can change. To destroy an unused disk, set the volume argument to its volume ID and set ensure = "absent"`)
 		}
 		return
 	}
@@ -110,7 +110,7 @@ func (b *builder) check(path, key string, w wish) {
 	f, text := formatOf(b.Kind, key), w.props[""]
 	for _, name := range sorted(w.props) {
 		if value := w.props[name]; key != "description" && strings.Contains(value, "\n") || f.props && strings.Contains(value, ",") {
-			b.fail(path, "%q must not contain a line break or, in a property, a comma", value)
+			b.fail(path, "%q must not contain a line break. The value of a property must not contain a comma either", value)
 		}
 	}
 	switch {
@@ -155,7 +155,7 @@ func (b *builder) checkKeys(path, text string) {
 // CheckName says why a guest cannot have a name.
 func CheckName(name string) error {
 	if !nameForm.MatchString(strings.TrimSuffix(name, ".")) {
-		return fmt.Errorf("%q is not a valid DNS name. Use only letters, digits and hyphens in name", name)
+		return fmt.Errorf("%q is not a valid DNS name. Use only letters, digits and hyphens in the name argument", name)
 	}
 	return nil
 }
@@ -187,9 +187,10 @@ func (b *builder) checkVolume(path string, w wish) {
 		b.fail(path+".image", "Proxmox VE copies a disk only from the content type import, from a .img among the ISO images, "+
 			"or from another disk. Download a cloud image with an image task, and give it a name that ends in .qcow2. Put an ISO in a cdrom block")
 	case w.volume != "" && (w.Storage != "" || w.image != ""):
-		b.fail(path+".volume", "volume refers to an existing volume. Remove storage and image, which apply only to a new volume")
+		b.fail(path+".volume", "the argument volume refers to an existing volume. "+
+			"Remove the arguments storage and image, which apply only to a new volume")
 	case strings.HasPrefix(w.volume, "/") && w.Size != "":
-		b.fail(path+".size", "a path on the node cannot be resized. Remove size")
+		b.fail(path+".size", "a path on the node cannot be resized. Remove the size argument")
 	}
 }
 
@@ -207,7 +208,7 @@ func (b *builder) checkAddresses(path string, p properties) {
 		switch router, err := netip.ParseAddr(gateway); {
 		case gateway == "":
 		case err != nil || router.Is6() != six:
-			b.fail(path+".gateway"+v.suffix, "%q is not an address of this IP version, without a prefix length", gateway)
+			b.fail(path+".gateway"+v.suffix, "%q is not an address of this IP version. Write the gateway without a prefix length", gateway)
 		case word:
 			b.fail(path+".gateway"+v.suffix, "a gateway needs a static address. Remove the gateway, or replace %s", address)
 		}

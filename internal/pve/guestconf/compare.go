@@ -203,7 +203,7 @@ func (c *comparison) update(key string, w wish, initial properties) {
 func (c *comparison) checkGateways(key string, w wish, merged properties) {
 	for _, six := range []string{"", "6"} {
 		if w.props["gw"+six] != "" && !strings.Contains(merged["ip"+six], "/") {
-			c.refuse(key+" has no static address for its gateway", "a static address if a gateway is set",
+			c.refuse(key+" has a gateway but no static address", "a static address if a gateway is set",
 				fmt.Sprintf("set address%s, or remove gateway%s", six, six))
 		}
 	}

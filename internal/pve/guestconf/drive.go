@@ -75,7 +75,7 @@ func (c *comparison) grow(key string, w wish, have properties, volume string) {
 	case w.Size == "", size >= wanted && size-wanted < rounding && have["size"] != "":
 	case newVolume.MatchString(volume): // pending, and not allocated yet
 	case storageOf(volume) == "":
-		c.refuse(key+" is the path "+volume, "a storage volume, because a path cannot be resized", "remove size")
+		c.refuse(key+" is the path "+volume, "a storage volume, because a path cannot be resized", "remove the size argument")
 	case have["size"] == "" && !c.env.Fresh:
 		c.refuse("the config has no size for "+key, "a known size, to make sure that the volume does not shrink",
 			fmt.Sprintf("run %s rescan --vmid %d", c.have.Kind.Tool(), c.env.ID))
@@ -83,7 +83,7 @@ func (c *comparison) grow(key string, w wish, have properties, volume string) {
 		c.refuse(key+" has the size 0, possibly because of an empty or damaged image", "a disk with content",
 			"check the image with qemu-img info, then create the disk again")
 	case size == 0 && have["size"] != "":
-		c.refuse(key+" has no size limit", "no size argument, because a volume cannot shrink", "remove size")
+		c.refuse(key+" has no size limit", "no size argument, because a volume cannot shrink", "remove the size argument")
 	case size > wanted:
 		c.refuse(fmt.Sprintf("%s has a size of %s, which is more than %s", key, sizeOf(size), w.Size), string(w.Size)+", but a volume cannot shrink",
 			fmt.Sprintf("set size = %q, or add a smaller volume and copy the data in the guest", sizeOf(size)))
@@ -123,7 +123,7 @@ func (c *comparison) newDrive(key string, w wish) {
 	switch {
 	case w.cdrom:
 	case family(key) == "mp" && w.props["mp"] == "":
-		c.refuse("there is no "+key, "a path for the new mount point", "set path in its block")
+		c.refuse("there is no "+key, "a path for the new mount point", "set the path argument in the mount block")
 		return
 	case w.volume != "":
 		other := cmp.Or(c.holder(c.have.Current, w.volume, key), c.holder(c.have.Next, w.volume, key))
@@ -147,7 +147,7 @@ func (c *comparison) newDrive(key string, w wish) {
 		c.field(key+".size", "", string(sizeOf(size.bytes())), Now)
 		if c.when(key, p) != Now {
 			c.refuse(key+" is attached only at the next start", "a volume that is attached before it is resized",
-				"remove size until the guest has restarted, or stop it first with "+c.command("shutdown"))
+				"remove the size argument until the guest has restarted, or stop it first with "+c.command("shutdown"))
 		}
 	}
 }

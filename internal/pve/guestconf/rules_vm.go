@@ -84,14 +84,14 @@ var memoryRules = []rule{
 		others := append(s.all("numa"), s.all("virtiofs")...)
 		return say(s.plugsMemory() && len(others) > 0, "memory hotplug does not work with %s", strings.Join(others, ", "))
 	}},
-	{atStart, "hotplug", "change memory, or remove memory from hotplug", func(s *subject) string {
+	{atStart, "hotplug", "change the memory size, or remove the value memory from the hotplug option", func(s *subject) string {
 		size, module := s.bootMemory(), max(512, s.number("hugepages"))
 		for n := 0; size < s.number("memory"); n++ {
 			size += module << (n / 32) // each 32 modules are twice as large as those before
 		}
 		return say(size != s.number("memory"), "memory hotplug does not support %s MiB; the next valid size is %d MiB", s.get("memory"), size)
 	}},
-	{atStart, "numa", "change memory, sockets or the NUMA nodes", func(s *subject) string {
+	{atStart, "numa", "change the memory size, the number of sockets or the NUMA nodes", func(s *subject) string {
 		sum := 0
 		for _, key := range s.all("numa") {
 			sum += number(config.ParseProperties(s.get(key), "")["memory"])
@@ -107,7 +107,7 @@ var memoryRules = []rule{
 		return cmp.Or(
 			say(p["memory"] == "", "%s has no memory", s.key),
 			say(highest(p["cpus"]) >= s.cores(), "%s refers to a CPU that does not exist: the VM has %d cores", s.key, s.cores()),
-			say(p["hostnodes"] != "" && p["policy"] == "", "%s has hostnodes and no policy", s.key),
+			say(p["hostnodes"] != "" && p["policy"] == "", "%s sets the property hostnodes, which also requires the property policy", s.key),
 			say(p["hostnodes"] == "" && s.get("hugepages") != "", "%s needs hostnodes for huge pages", s.key))
 	}},
 	{atStart, "hugepages", "change hugepages, memory or sockets", func(s *subject) string {
@@ -135,7 +135,7 @@ var deviceRules = []rule{
 	{atStart, "amd-sev intel-tdx", "add a uefi block", func(s *subject) string {
 		return say(s.get("bios") != "ovmf", "%s needs UEFI", s.key)
 	}},
-	{atCreate | atStart, "vga", "remove clipboard, or choose another display", func(s *subject) string {
+	{atCreate | atStart, "vga", "remove the clipboard property, or choose another display", func(s *subject) string {
 		return say(s.p["clipboard"] == "vnc" && oneOf(family(s.p["type"]), "none serial"), "the display %s has no VNC clipboard", s.p["type"])
 	}},
 	{atStart, "serial parallel", "specify a device that exists on the node", func(s *subject) string {
@@ -145,7 +145,7 @@ var deviceRules = []rule{
 	{atStart, "hostpci usb", "set either host or mapping", func(s *subject) string {
 		return say((s.p["host"] == "") == (s.p["mapping"] == ""), "%s needs either a host or a mapping", s.key)
 	}},
-	{atStart, "hostpci", "change the device, machine or vga", func(s *subject) string {
+	{atStart, "hostpci", "change the device, the machine type or the vga option", func(s *subject) string {
 		legacy := config.Bool(s.p["legacy-igd"]) && (s.q35() || s.get("vga") != "none" || config.Bool(s.p["x-vga"]) || s.p["mdev"] != "")
 		return cmp.Or(say(config.Bool(s.p["pcie"]) && !s.q35(), "pcie of %s needs the machine type q35", s.key),
 			say(legacy, "legacy-igd of %s needs vga = none, and cannot be combined with q35, x-vga or mdev", s.key))

@@ -54,7 +54,7 @@ var diskRules = []rule{
 		cached := oneOf(s.p["cache"], "writeback writethrough unsafe") && !oneOf(s.storage().Type, "rbd zfs iscsidirect")
 		return say(s.p["aio"] == "native" && cached, "aio=native of %s does not work with cache=%s", s.key, s.p["cache"])
 	}},
-	{atWrite, vmDisks, "remove format, or use a file-based storage", func(s *subject) string {
+	{atWrite, vmDisks, "remove the format argument, or use a file-based storage", func(s *subject) string {
 		st, format := s.storage(), cmp.Or(s.p["format"], "raw")
 		chained := format == "qcow2" && st.Is("snapshot-as-volume-chain")
 		// An import takes the storage's own format instead.
@@ -78,12 +78,12 @@ var diskRules = []rule{
 		return say(m != nil && !path.IsAbs(s.p["import-from"]) && s.holds(elsewhere, m[1]),
 			"the image for %s is a disk of a VM on another node", s.key)
 	}},
-	{atWrite, vmDisks, "put an ISO image in a cdrom block, and other images in image", func(s *subject) string {
+	{atWrite, vmDisks, "put an ISO image in a cdrom block, and any other image in the image argument of a disk block", func(s *subject) string {
 		m := otherContent.FindStringSubmatch(s.file())
 		return say(m != nil && (m[1] != "iso" || s.p["media"] != "cdrom"), "%s cannot be attached as %s", s.file(), s.key)
 	}},
 	// The path of a storage's file is taken, but stored as its volume ID, so that the task would never be done.
-	{atWrite, vmDisks, "specify a file on a storage as STORAGE:NAME, or use image to copy the file to a new disk", func(s *subject) string {
+	{atWrite, vmDisks, "specify a file on a storage as STORAGE:NAME, or use the image argument to copy the file to a new disk", func(s *subject) string {
 		outside := path.IsAbs(s.file()) && !strings.HasPrefix(s.file(), "/dev/") && !strings.Contains(s.file(), ":")
 		return say(outside && s.Edit.Set[s.key] != "", "%s is the path %s, which is not below /dev", s.key, s.file())
 	}},
@@ -96,8 +96,8 @@ var diskRules = []rule{
 var containerRules = []rule{
 	{atStart, "", `keep the mapping of ID 0; or set state = "stopped" in the container task, run pct mount and change the owners of the files`,
 		func(s *subject) string { return s.Edit.rootMoves }},
-	{atWrite, ctDisks, "remove . and .. from the path", func(s *subject) string {
-		return say(dotted.MatchString(s.p["mp"]) || dotted.MatchString(s.file()), "a path of %s has . or .. in it", s.key)
+	{atWrite, ctDisks, "remove the components '.' and '..' from the path", func(s *subject) string {
+		return say(dotted.MatchString(s.p["mp"]) || dotted.MatchString(s.file()), "a path of %s contains the component '.' or '..'", s.key)
 	}},
 	{atCreate, "hookscript", "make the script executable with chmod +x", plainHook},
 	{atWrite, "net", "change mtu, or the MTU of the bridge", func(s *subject) string {
@@ -128,19 +128,19 @@ var containerRules = []rule{
 		return say(m != nil && m[1] != strconv.Itoa(s.ID), "%s belongs to another guest", s.file())
 	}},
 	{atTemplate, ctDisks, "remove the mount point, or use another type of storage", func(s *subject) string {
-		return say(path.IsAbs(s.file()) || s.storage().Type == "lvm", "%s of a template cannot be a path, or on thick LVM", s.key)
+		return say(path.IsAbs(s.file()) || s.storage().Type == "lvm", "%s of a template cannot be a path on the node or a volume on thick LVM", s.key)
 	}},
 }
 
 var sharedRules = []rule{
-	{atWrite, allDisks, "set volume to one of the storage's LUNs", func(s *subject) string {
+	{atWrite, allDisks, "set the volume argument to one of the storage's LUNs", func(s *subject) string {
 		return say(s.allocates() && oneOf(s.storage().Type, foreignStorages), "storage %s cannot create a volume for %s", s.storage().ID, s.key)
 	}},
 	{atResize, allDisks, "remove size", func(s *subject) string {
 		vmdk := strings.HasSuffix(s.file(), ".vmdk") || s.p["format"] == "vmdk" && !oneOf(s.storage().Type, blockStorages)
 		return say(vmdk || oneOf(s.storage().Type, foreignStorages), "%s is a VMDK file or a LUN, which cannot be resized", s.key)
 	}},
-	{atResize, allDisks, "raise size, or remove it", func(s *subject) string {
+	{atResize, allDisks, "increase the size argument, or remove it", func(s *subject) string {
 		source := cmp.Or(s.p["import-from"], s.file())
 		if source == s.Before.volume(s.key, s.Before.latest(s.key)) || strings.HasSuffix(source, "-"+s.key) { // Compare knows these
 			return ""

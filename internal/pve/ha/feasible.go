@@ -169,7 +169,7 @@ func (c *conflicts) mixtures() {
 		homes, ids := c.homes(r.Resources)
 		if i := slices.IndexFunc(homes, func(p Rule) bool { return p.Nodes.priorities() > 1 }); i >= 0 {
 			sid := common(r.Resources, homes[i].Resources)[0]
-			c.add(sid+" is in a resource affinity rule and cannot be in a node affinity rule with several priorities", slices.Insert(ids, 0, r.ID)...)
+			c.add(sid+" is in a resource affinity rule, so it cannot be in a node affinity rule with several priorities", slices.Insert(ids, 0, r.ID)...)
 		}
 	}
 	for _, b := range c.bundles() {

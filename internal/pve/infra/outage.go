@@ -121,7 +121,7 @@ func (s Servers) abandoned(server guest.Guest, clients []guest.Guest) Harm {
 	h.Saw = fmt.Sprintf("%s provides %s, and would go down while its clients are running: %s",
 		server, s.Provides(server.ID), strings.Join(lists.Map(clients, guest.Guest.String), ", "))
 	h.Want = "clients that stop before their server"
-	h.Fix = "shut the clients down yourself; or keep them on the server's node, and drain it with the policy shutdown " +
+	h.Fix = "shut the clients down yourself. Or keep them on the server's node, and drain that node with the guest policy shutdown " +
 		"for the server and the clients"
 	return h
 }
@@ -143,7 +143,7 @@ func (s Servers) lockout(server guest.Guest) Harm {
 	h.Fix = "enable onboot for the guest, or specify the nodes by IP address in the site"
 	if s.Has(server.ID, Access) {
 		h.MustStay = server.Autostarts()
-		h.Fix = "enable onboot for the guest and give it the policy leave, or run pxrun on a host in the nodes' own network"
+		h.Fix = "enable onboot for the guest and set its guest policy to leave, or run pxrun on a host in the nodes' own network"
 	}
 	return h
 }

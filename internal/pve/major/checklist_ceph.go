@@ -35,7 +35,7 @@ func unlessAbandoned(inUse ruleJudge) ruleJudge {
 			return inUse(h)
 		}
 		return []Finding{{
-			Name: "ceph:abandoned", Kind: Blocker, Text: "Ceph fails pve8to9 and looks abandoned: " + evidence + ", and no storage uses it",
+			Name: "ceph:abandoned", Kind: Blocker, Text: "Ceph fails the pve8to9 checks and looks abandoned: " + evidence + ", and no storage uses it",
 			Advice: "if Ceph is unused, move /etc/pve/ceph.conf away and remove only the server packages. Simulate the removal first: " +
 				"apt-get -s remove ceph ceph-base ceph-mon ceph-mgr ceph-mgr-modules-core ceph-osd ceph-mds ceph-volume. Removing ceph* would remove QEMU too",
 		}}

@@ -85,7 +85,7 @@ var checklistRules = sync.OnceValue(func() []checklistRule {
 			reportAs(Blocker, nameMembers, "bring all nodes and the QDevice back: pvecm status")),
 		rule(warn, `non-default quorum_votes|expected votes set to|cluster consists of less than three`,
 			reportAs(Decision, "cluster:votes", "confirm that the votes are intended; quorum is still checked before each reboot")),
-		rule(warn, `\S+: ring\d_addr .* resolves to`, reportAs(Note, "corosync:names", "the corosync_link module replaces names with addresses; do not run it while nodes have different releases")),
+		rule(warn, `\S+: ring\d_addr .* resolves to`, reportAs(Note, "corosync:names", "use the corosync_link module to replace the names with addresses, but not while nodes have different releases")),
 		rule(fail, `unable to retrieve nodelist|corosync\.conf \(|\S+: no (?:name entry|nodeid|ringX_addr)|\S+: unable to resolve ring|Corosync (?:transport|authentication|encryption)|corosync 2\.x|unexpected corosync version`,
 			reportAs(Blocker, "corosync", "correct corosync's setup before the first node is upgraded")),
 
@@ -128,7 +128,7 @@ var checklistRules = sync.OnceValue(func() []checklistRule {
 		rule(fail, `/etc/vzdump\.conf - parameter 'maxfiles'`, convertDefaultRetention),
 		rule(fail, `storage '(\S+)' - parameter 'maxfiles'`, convertStorageRetention),
 		rule(fail, `/etc/pve/vzdump\.cron - parameter 'maxfiles'`, convertCronRetention),
-		rule(warn, `(?:Running )?NVIDIA vGPU Service found`, reportAs(Decision, "nvidia:vgpu", "install a driver that supports the kernel of Proxmox VE 9, and enter its version as your answer")),
+		rule(warn, `(?:Running )?NVIDIA vGPU Service found`, reportAs(Decision, "nvidia:vgpu", "install a driver that supports the kernel of Proxmox VE 9, and enter its version as your answer in the decided argument")),
 		rule(fail, `found legacy '(?:filter|group)' section`, removeNotificationSections),
 		rule(fail, `found legacy 'notification-(?:policy|target)' option`, removeJobOptions),
 		rule(fail, `Not enough free space .*RRD`, reportAs(Blocker, "metrics:space", "free up space on /")),

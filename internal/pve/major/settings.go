@@ -27,7 +27,7 @@ func storagePlugins(files string) []Finding {
 		findings = append(findings, Finding{
 			Name: "plugin:" + strings.ToLower(strings.TrimSuffix(strings.TrimSuffix(path.Base(file), ".pm"), "Plugin")), Kind: Decision,
 			Text:   file + " is a third-party storage plugin: if Proxmox VE 9 cannot load it, its disks are inaccessible",
-			Advice: "install a version that supports Proxmox VE 9, and enter that version as your answer",
+			Advice: "install a version that supports Proxmox VE 9, and enter that version as your answer in the decided argument",
 		})
 	}
 	return findings
@@ -42,7 +42,7 @@ func patchedFiles(verified string) []Finding {
 		module, isCode := strings.CutPrefix(m[1], "/usr/share/perl5/")
 		f := Finding{Name: "patched:" + module, Text: m[1] + " was modified, and the upgrade replaces it"}
 		if isCode {
-			f.Kind, f.Advice = Decision, "confirm that no storage or guest needs the patch; a package that applies it again can break the upgrade halfway"
+			f.Kind, f.Advice = Decision, "confirm that no storage or guest needs the patch. A package that reapplies the patch can break the upgrade halfway"
 		}
 		findings = append(findings, f)
 	}

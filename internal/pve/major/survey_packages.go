@@ -121,7 +121,8 @@ func foreignFindings(s packages.State, obsolete string) []Finding {
 	var out []Finding
 	if sources, _ := (SourceChoices{}).split(s); len(sources.Disabled) > 0 {
 		out = append(out, Finding{
-			Name: "repositories:foreign", Kind: Note, Text: "the upgrade disables these repositories unless allow_repositories (module major_download) lists them: " + strings.Join(sources.Disabled, ", "),
+			Name: "repositories:foreign", Kind: Note, Text: "the upgrade disables these repositories unless the allow_repositories argument " +
+				"of the major_download module lists them: " + strings.Join(sources.Disabled, ", "),
 			Advice: "after the upgrade, change their suites to trixie and enable them again",
 		})
 	}
@@ -159,6 +160,6 @@ func rootSpaceFindings(df string) ([]Finding, error) {
 	}
 	return []Finding{{
 		Name: "space:root", Kind: Decision, Text: fmt.Sprintf("%s free at /, and the upgrade needs %s in addition to the download", packages.Bytes(free), packages.Bytes(needed)),
-		Advice: "free up space (apt-get clean, old kernels, logs); to continue with less, also set a lower min_free_root (module major_download)",
+		Advice: "free up space (apt-get clean, old kernels, logs). To continue with less space, also set a lower min_free_root in the major_download task",
 	}}, nil
 }

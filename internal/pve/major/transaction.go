@@ -31,7 +31,7 @@ func JudgeUpgrade(s packages.State, r Relations, l packages.Limits, options []st
 		saw := append([]string{"apt would remove " + strings.Join(removals.Vital, ", ")}, culprits(s, r, removals.Vital)...)
 		return packages.Objections{{
 			Saw: strings.Join(saw, "; "), Want: "no vital package removed", Look: look + " -o Debug::pkgProblemResolver=1",
-			Fix: "remove the conflicting package, hold or pin, or complete the mirror",
+			Fix: "remove the conflicting package, hold or pin, or add the missing packages to your mirror",
 		}}
 	}
 	out := s.Objections(l).Only("space", "kernel")

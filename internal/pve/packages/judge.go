@@ -95,7 +95,7 @@ func (s State) debianJump() Objections {
 	}
 	return Objections{{
 		About: "release", Saw: fmt.Sprintf("the repositories offer another Debian release: base-files %s, and %s is installed", c.To, c.From), Want: "Debian " + s.OS.Codename,
-		Look: "apt-cache policy base-files", Fix: "disable that repository, then apt-get update",
+		Look: "apt-cache policy base-files", Fix: "disable that repository, then run apt-get update",
 	}}
 }
 
@@ -185,7 +185,7 @@ func (s State) jumps() Objections {
 			fix := "disable the repository that offers this version: a new release is not a minor upgrade. " + majorPath(from)
 			if strings.HasPrefix(name, "ceph-") {
 				kind, fix = 1, "use the runbook ceph_upgrade to change the Ceph release. "+
-					"For this upgrade, point the repository at the installed release (module repository, ceph_release)"
+					"For this upgrade, point the repository at the installed release with the ceph_release argument of the repository module"
 			}
 			if told[kind] {
 				continue

@@ -265,7 +265,7 @@ func (w *planner) againstZFS(older string, known []string) obstacle {
 	if w.zfs.unread != "" && !w.UnreadPools {
 		return obstacle{
 			"the features of the ZFS pools cannot be read: " + w.zfs.unread, look,
-			"repair zpool, or set allow_unread_pools = true if no pool was created or upgraded since",
+			"make the zpool command work, or set allow_unread_pools = true if no pool was created or upgraded since the package upgrade",
 		}
 	}
 	if why := w.zfs.against(older, known); why != "" {

@@ -68,7 +68,7 @@ func Plan(ctx context.Context, t module.Target, host string, r Request) ([]modul
 	if have.Interrupted {
 		return nil, &module.Refusal{
 			Host: host, Gate: todo.summary(r), Saw: "dpkg was interrupted, and packages are half configured", Want: "a consistent package database",
-			Look: "dpkg --audit", Fix: "dpkg --configure -a, after you have checked which installation was interrupted",
+			Look: "dpkg --audit", Fix: "check which installation was interrupted, then run dpkg --configure -a",
 		}
 	}
 	coming := ""

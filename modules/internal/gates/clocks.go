@@ -76,7 +76,7 @@ func (f Facts) clocks(o Options) Verdict {
 	}
 	if len(bad) > 0 {
 		return bad.closing(Clocks, want, look,
-			"check that chrony runs and reaches its servers (module time_sync), then chronyc makestep")
+			"check that chrony runs and reaches its servers (see the time_sync module), then run chronyc makestep")
 	}
 	return open(Clocks, "the clocks are in sync", want)
 }

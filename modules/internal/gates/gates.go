@@ -266,7 +266,7 @@ func overridden(v Verdict, argument string) Verdict { v.Reading.Override = argum
 func lasting(v Verdict) Verdict { v.Lasting = true; return v }
 
 // ErrIgnore says that a gate cannot be ignored.
-var ErrIgnore = errors.New("this gate cannot be ignored; use one of: " + strings.Join(Ignorable, ", "))
+var ErrIgnore = errors.New("this gate cannot be ignored; the gates (safety checks) that you can ignore are: " + strings.Join(Ignorable, ", "))
 
 // CheckIgnore reports a name in a list of gates to be ignored that cannot be.
 func CheckIgnore(names []string) error {

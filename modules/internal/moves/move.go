@@ -367,7 +367,7 @@ func (m *Move) stuck(ctx context.Context, t module.Target, why error) error {
 	failed := fmt.Errorf("%s: %w", m.Guest, why)
 	if m.running && m.Guest.Kind == guest.VM {
 		if _, hangs := errors.AsType[*members.HungError](why); hangs {
-			failed = fmt.Errorf("%w\n  check: if the migration hung at the switch-over, the VM is paused: qm status %d --verbose", failed, m.Guest.ID)
+			failed = fmt.Errorf("%w\n  check: if the migration hung while it was switching to the target node, the VM is paused: qm status %d --verbose", failed, m.Guest.ID)
 		}
 		if _, ended := errors.AsType[*StallError](m.end(ctx, t, nil)); ended {
 			return failed
