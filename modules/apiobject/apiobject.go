@@ -35,12 +35,12 @@ const name = "api_object"
 
 type args struct {
 	Path    string                   `hcl:"path" doc:"The API path of the object." example:"\"/cluster/sdn/zones/lab\""`
-	Key     string                   `hcl:"key,optional" doc:"The name of the ID parameter. If set, the object is created on the parent path, with the last part of path as its ID. Otherwise it is created on path." example:"\"zone\""`
-	Values  map[string]parameter     `hcl:"values,optional" doc:"The parameters that are compared and set. A list is sent as an array."`
-	Create  map[string]parameter     `hcl:"create,optional" doc:"Parameters that are only sent at creation."`
-	Secrets map[string]secret.String `hcl:"secrets,optional" doc:"Secret parameters. They are sent at creation, and compared only if the API returns them."`
+	Key     string                   `hcl:"key,optional" doc:"The name of the API parameter that holds the object's ID. If key is set, pxrun sends the create request to the parent of the object's path, and uses the last part of the path as the ID. Otherwise pxrun sends the request to the path itself." example:"\"zone\""`
+	Values  map[string]parameter     `hcl:"values,optional" doc:"The API parameters of the object. pxrun sets each parameter whose current value differs. A list is sent as an array."`
+	Create  map[string]parameter     `hcl:"create,optional" doc:"Parameters that pxrun sends only when it creates the object."`
+	Secrets map[string]secret.String `hcl:"secrets,optional" doc:"Secret parameters. pxrun sends them when it creates the object. Later, pxrun can check them for changes only if the API returns their values."`
 	Always  []string                 `hcl:"always,optional" doc:"Parameters that the API requires in every update."`
-	Remove  []string                 `hcl:"remove,optional" doc:"Parameters that must not be set."`
+	Remove  []string                 `hcl:"remove,optional" doc:"Parameters that pxrun removes from the object if they are set."`
 	object.Presence
 	flows.Override
 }
@@ -76,7 +76,7 @@ var unsuitable = []struct {
 		"has an invalid name: a zone or VNet name has up to 8 letters and digits, and starts with a letter"},
 	{lazy.Compile(`/firewall/(rules|groups/[^/]+)/\d+$`), "is a position in a list, so it can refer to a different rule after each edit"},
 	{lazy.Compile(`^/nodes/[^/]+/network(/|$)`), "would only be staged, and the next boot would activate it unchecked"},
-	{lazy.Compile(`^/nodes/[^/]+/(qemu|lxc)/\d+$`), "is a guest; its options are at …/config"},
+	{lazy.Compile(`^/nodes/[^/]+/(qemu|lxc)/\d+$`), "is a guest; to set its options, use the path …/config"},
 }
 
 func (a *args) Validate() error {
@@ -98,12 +98,12 @@ func (a *args) Validate() error {
 }
 
 type outputs struct {
-	Values map[string]string `hcl:"values" doc:"The object's fields, without secrets. The elements of an array are lines."`
+	Values map[string]string `hcl:"values" doc:"The object's fields, without secrets. An array becomes a string with one element on each line."`
 }
 
 func apiObject() module.Module {
 	return module.Define(module.Spec{
-		Name: name, Summary: "Declare any object of the Proxmox VE API that has no module, by its path", Doc: apiObjectDoc, Scope: module.PerCluster, ExplicitFacts: true,
+		Name: name, Summary: "Manage an object by its Proxmox VE API path, if no other module supports it", Doc: apiObjectDoc, Scope: module.PerCluster, ExplicitFacts: true,
 	}, module.Funcs[args, outputs]{
 		Plan: func(ctx context.Context, t module.Target, a args) ([]module.Change, error) {
 			s, err := open(ctx, t, a)

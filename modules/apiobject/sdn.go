@@ -35,7 +35,7 @@ const (
 )
 
 type sdnArgs struct {
-	Include []string `hcl:"include_pending,optional" doc:"The paths of objects whose pending changes may be applied although no earlier task declares them." example:"[\"/cluster/sdn/zones/old\"]"`
+	Include []string `hcl:"include_pending,optional" doc:"pxrun refuses to apply pending changes that no earlier task declares. To apply such changes anyway, list the API paths of their objects here." example:"[\"/cluster/sdn/zones/old\"]"`
 	flows.Override
 }
 

@@ -32,10 +32,10 @@ import (
 var configDoc string
 
 type configArgs struct {
-	Who      string                   `hcl:"who,optional" default:"global" doc:"The target of the settings: global, a daemon type such as osd, or a daemon such as osd.3. Masks can be appended." example:"\"osd/class:ssd\""`
+	Who      string                   `hcl:"who,optional" default:"global" doc:"The daemons that the settings apply to: global (all), a daemon type such as osd, or one daemon such as osd.3. To narrow the selection, append a Ceph mask such as /class:ssd." example:"\"osd/class:ssd\""`
 	Settings map[string]config.Scalar `hcl:"settings,optional" doc:"The settings, as a map from Ceph option name to value. Other settings are not changed." example:"{ osd_memory_target = \"6G\" }"`
 	Secrets  map[string]secret.String `hcl:"secrets,optional" doc:"Settings whose values are secret."`
-	Remove   []string                 `hcl:"remove,optional" doc:"Names of the settings to remove from the target."`
+	Remove   []string                 `hcl:"remove,optional" doc:"Names of the settings to remove from Ceph's configuration database for the selected daemons."`
 }
 
 // Traits implements traits.Declarer.
@@ -112,13 +112,13 @@ func (a configArgs) Validate() error {
 		case i > 0 && all[i-1].Key == o.Key:
 			return fmt.Errorf("%s is specified twice", name)
 		case o.Values != nil && o.Values["value"] == "":
-			return fmt.Errorf("%s is empty: to unset the setting, list it in remove", name)
+			return fmt.Errorf("%s is empty: to unset the setting, list it in the argument remove", name)
 		case strings.HasPrefix(name, "mgr/") && !o.Absent && !strings.HasPrefix(a.Who, "mgr") && a.Who != "global":
-			return fmt.Errorf(`only managers read %s: set who = "mgr"`, name)
+			return fmt.Errorf(`only managers read the setting %s: set who = "mgr"`, name)
 		}
 	}
 	if len(all) == 0 {
-		return errors.New("at least one of settings, secrets or remove is required")
+		return errors.New("at least one of the arguments settings, secrets or remove is required")
 	}
 	return nil
 }
@@ -243,7 +243,7 @@ func (w *world) resolveSetting(ctx context.Context, s *reconcile.Session, have o
 }
 
 func unknownSetting(ctx context.Context, s *reconcile.Session, name string) error {
-	fix := "correct the name: ceph config ls lists all settings"
+	fix := "correct the name: the command ceph config ls lists all settings"
 	if strings.HasPrefix(name, "mgr/") {
 		if s.Forecast = forecast.Of(s.Target).MayBring(forecast.Installs, "the setting "+name); s.Forecast != "" ||
 			s.Planned(mgrModules, strings.Split(name, "/")[1]) != nil {

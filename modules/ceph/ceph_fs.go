@@ -22,7 +22,7 @@ var fsDoc string
 
 type fsSettings struct {
 	PGNum         *int          `hcl:"pg_num,optional" min:"8" max:"32768" doc:"The initial number of placement groups of the data pool (default: 32, or 128 without autoscale)."`
-	Autoscale     string        `hcl:"autoscale,optional" oneof:"on off warn" doc:"Whether Ceph chooses the number of placement groups of both pools (new file systems: on)."`
+	Autoscale     string        `hcl:"autoscale,optional" oneof:"on off warn" doc:"Whether Ceph chooses the number of placement groups for the data pool and the metadata pool (default for a new file system: on)."`
 	Storage       bool          `hcl:"storage,optional" doc:"Add a Proxmox VE storage with the name of the file system, for backups, ISO images and templates."`
 	HealthTimeout time.Duration `hcl:"health_timeout,optional" default:"10m" min:"10s" doc:"How long to wait for the file system to get an active metadata server."`
 }
@@ -111,7 +111,7 @@ func (w *world) createFS(gate, name string, s fsSettings) (module.Change, bool) 
 	}
 	if needed := len(w.will.filesystems) + 1; standby < needed {
 		w.refuse("", gate, fmt.Sprintf("%d standby metadata servers", standby), "one metadata server for the new file system, and preferably a second as standby",
-			"ceph fs status", "put ceph_mds before this task, on two nodes")
+			"ceph fs status", "put ceph_mds before this task, to create metadata servers on two nodes")
 		return module.Change{}, false
 	} else if standby == needed && !w.single() {
 		w.warn("", "CephFS %s has one metadata server and is unavailable while that server restarts. Create a standby on a second node", name)

@@ -37,12 +37,12 @@ type initArgs struct {
 	Mons      inventory.Refs        `hcl:"mons,optional" doc:"The nodes with a monitor (default: the first three of the task's hosts)." example:"cluster.lab.nodes"`
 	Addresses map[string]netip.Addr `hcl:"mon_addresses,optional" doc:"A map from node to monitor address, for nodes with several addresses in the public network." example:"{ pve1 = \"10.0.3.1\" }"`
 	Mgrs      inventory.Refs        `hcl:"mgrs,optional" doc:"The nodes with a manager (default: the nodes with a monitor)."`
-	MDS       inventory.Refs        `hcl:"mds,optional" doc:"The nodes with a metadata server (default with an fs block: one monitor node per file system, plus one as standby)."`
+	MDS       inventory.Refs        `hcl:"mds,optional" doc:"The nodes with a metadata server. If the task has fs blocks, the default is one server for each file system and one standby server, on nodes that have a monitor."`
 	Disks     []diskBlock           `hcl:"disk,block" doc:"A disk to use as an OSD (default: the disks in the inventory)."`
-	Crush     *crushSettings        `hcl:"crush,block" doc:"The CRUSH locations of the hosts, for pools that spread replicas over several sites or racks."`
+	Crush     *crushSettings        `hcl:"crush,block" doc:"The CRUSH locations of the hosts, for pools that spread replicas over several datacenters or racks."`
 	Pools     []poolBlock           `hcl:"pool,block" doc:"A pool."`
 	FS        []fsBlock             `hcl:"fs,block" doc:"A CephFS."`
-	Start     bool                  `hcl:"start_stopped,optional" doc:"Whether to start an OSD that was stopped manually. Otherwise it is only reported."`
+	Start     bool                  `hcl:"start_stopped,optional" doc:"Whether to start an OSD that was stopped manually. Otherwise pxrun only reports the stopped OSD."`
 	UpWait    time.Duration         `hcl:"up_timeout,optional" default:"5m" min:"30s" doc:"How long to wait for a new OSD to be up."`
 }
 

@@ -24,9 +24,9 @@ var installDoc string
 
 // software is what to install, for ceph_install and ceph_init.
 type software struct {
-	Version        string        `hcl:"version,optional" doc:"The Ceph release: quincy, reef or squid on Proxmox VE 8, squid or tentacle on 9. Defaults to the cluster's release, then to a release set in another task, then to the Proxmox VE default." example:"\"squid\""`
-	Repository     string        `hcl:"repository,optional" default:"enterprise" oneof:"enterprise no-subscription test manual" doc:"The package repository. enterprise requires a subscription on every node. manual does not change the APT sources."`
-	Experimental   bool          `hcl:"experimental,optional" doc:"Whether a release that Proxmox calls a technology preview may be installed."`
+	Version        string        `hcl:"version,optional" doc:"The Ceph release: quincy, reef or squid on Proxmox VE 8, and squid or tentacle on Proxmox VE 9. By default, pxrun uses the cluster's current release. Without Ceph, it uses the release that another task sets, or else the Proxmox VE default." example:"\"squid\""`
+	Repository     string        `hcl:"repository,optional" default:"enterprise" oneof:"enterprise no-subscription test manual" doc:"The package repository. The enterprise repository requires a subscription on every node. With \"manual\", pxrun does not change the APT sources."`
+	Experimental   bool          `hcl:"experimental,optional" doc:"Allow the installation of a Ceph release that Proxmox marks as a technology preview."`
 	InstallTimeout time.Duration `hcl:"install_timeout,optional" default:"30m" min:"1m" doc:"How long the installation may take on a node."`
 }
 
@@ -132,7 +132,7 @@ func (w *world) offers(host, gate string, s software) bool {
 	}
 	if offered := ceph.Offered(pve.Major(version), w.states[host].Arch); !slices.Contains(offered, s.Version) {
 		w.refuse(host, gate, fmt.Sprintf("Ceph %s on Proxmox VE %s", s.Version, version),
-			"one of "+strings.Join(offered, ", "), "pveversion", "set version to a supported release")
+			"one of "+strings.Join(offered, ", "), "pveversion", "set the argument version to a supported release")
 		return false
 	}
 	has := func(f pve.Feature, what, otherwise string) bool {
@@ -160,7 +160,7 @@ func (w *world) installable(host, gate string, s software) bool {
 	have := n.Release()
 	if n.Installed() && have != s.Version {
 		w.refuse(host, gate, fmt.Sprintf("Ceph %s (%s) is installed", have, n.Packages["ceph-mon"]), "Ceph "+s.Version, "ceph-mon --version",
-			"change the release with the runbook ceph_upgrade; or set version to the installed release")
+			"change the release with the runbook ceph_upgrade; or set the argument version to the installed release")
 		return false
 	}
 	for _, other := range w.nodes {
@@ -169,13 +169,13 @@ func (w *world) installable(host, gate string, s software) bool {
 		unlike := n.Installed() && pve.Major(version) != pve.Major(n.Packages["ceph-mon"]) // also for unknown releases
 		if other != host && o.Err == nil && o.Installed() && (unlike || o.Release() != s.Version) {
 			w.refuse(host, gate, fmt.Sprintf("%s has Ceph %s", other, cmp.Or(o.Release(), version)), "the same release on all nodes",
-				"ceph-mon --version", "set version to the installed release")
+				"ceph-mon --version", "set the argument version to the installed release")
 			return false
 		}
 	}
 	if n.Flag && !n.Installing && n.Audit != "" {
 		w.refuse(host, gate, "an installation was interrupted, and packages are half configured: "+oneLine(n.Audit), "a consistent package database", "dpkg --audit",
-			"dpkg --configure -a, after you have checked which installation was interrupted; then apply again")
+			"check which installation was interrupted, run dpkg --configure -a, then apply again")
 		return false
 	}
 	return true

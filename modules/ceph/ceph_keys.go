@@ -18,7 +18,7 @@ import (
 var keysDoc string
 
 type keysArgs struct {
-	Rotate bool          `hcl:"rotate,optional" doc:"Rotate the keys of the Ceph daemons. Otherwise the task only reports the remaining steps."`
+	Rotate bool          `hcl:"rotate,optional" doc:"Rotate the keys of the Ceph daemons. Otherwise the task only reports which steps are still needed to replace the insecure keys."`
 	Within time.Duration `hcl:"within,optional" default:"6h" min:"1m" doc:"How long the rotation may take."`
 }
 
@@ -39,7 +39,7 @@ const (
 
 func cephKeys() module.Module {
 	return module.Define(module.Spec{
-		Name: "ceph_keys", Summary: "Report Ceph keys with the insecure cipher; rotate the daemons' keys on request", Doc: keysDoc, Scope: module.PerCluster,
+		Name: "ceph_keys", Summary: "Report insecure Ceph keys, and optionally rotate the daemons' keys", Doc: keysDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
 		Purpose:       module.Check,
 	}, onWorld(func(ctx context.Context, t module.Target, w *world, args keysArgs) ([]module.Change, error) {

@@ -22,7 +22,7 @@ import (
 var mgrModuleDoc string
 
 type mgrModuleArgs struct {
-	Name   string `hcl:"name,optional" pve:"name,key" doc:"The module, as ceph mgr module ls lists it (default: the task's name)."`
+	Name   string `hcl:"name,optional" pve:"name,key" doc:"The name of the manager module, as shown by the command ceph mgr module ls (default: the task's name)."`
 	Ensure string `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the module is enabled."`
 }
 
@@ -40,7 +40,7 @@ func (mgrModuleArgs) Traits() traits.Traits {
 // ValidateTask checks the name.
 func (a mgrModuleArgs) ValidateTask(task string) error {
 	if name := cmp.Or(a.Name, task); !mgrModuleName.MatchString(name) {
-		return fmt.Errorf("%q is not a valid module name. ceph mgr module ls lists the modules", name)
+		return fmt.Errorf("%q is not a valid module name. The command ceph mgr module ls lists the modules", name)
 	}
 	return nil
 }
@@ -147,7 +147,7 @@ func (w *world) checkModule(ctx context.Context, s *reconcile.Session, _ mgrModu
 	}
 	if lacking != nil {
 		saw = "the module is not installed on " + strings.Join(lacking, ", ") + "." + diag.DidYouMean(name, slices.DeleteFunc(known, func(k string) bool { return k == name }))
-		fix = "correct the name, or install ceph-mgr-" + strings.ReplaceAll(name, "_", "-") + " on each node with a manager, with an earlier package task"
+		fix = "correct the name, or install ceph-mgr-" + strings.ReplaceAll(name, "_", "-") + " on each node with a manager (use an earlier package task)"
 	}
 	if s.Forecast = forecast.Of(s.Target).MayBring(forecast.Installs, "the module "+name); saw == "" || s.Forecast != "" {
 		return nil

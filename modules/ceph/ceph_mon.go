@@ -23,9 +23,9 @@ var monDoc string
 const fewestMons = 3
 
 type monArgs struct {
-	Nodes     inventory.Refs        `hcl:"nodes,optional" doc:"The nodes that should have a monitor (default: the hosts of the task; in ceph_init the first three)." example:"cluster.lab.nodes"`
+	Nodes     inventory.Refs        `hcl:"nodes,optional" doc:"The nodes that should have a monitor (default: the hosts of the task). A ceph_init task uses only the first three hosts by default." example:"cluster.lab.nodes"`
 	Addresses map[string]netip.Addr `hcl:"addresses,optional" doc:"A map from node to monitor address, for nodes with several addresses in the public network." example:"{ pve1 = \"10.0.3.1\" }"`
-	Ensure    string                `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the monitors should exist. Removal never leaves fewer than three."`
+	Ensure    string                `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the monitors should exist. pxrun refuses to remove a monitor if fewer than three monitors would remain."`
 }
 
 // Traits implements traits.Declarer.

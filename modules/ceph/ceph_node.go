@@ -25,8 +25,8 @@ var nodeDoc string
 
 type nodeArgs struct {
 	Node   inventory.NodeRef `hcl:"node" doc:"The node whose machine is replaced." example:"cluster.lab.pve2"`
-	Step   string            `hcl:"step" oneof:"remove wipe verify" doc:"The step of the replacement."`
-	Wipe   bool              `hcl:"wipe,optional" doc:"Erase the disks of the removed OSDs without asking. Required in the remove step if an OSD is encrypted."`
+	Step   string            `hcl:"step" oneof:"remove wipe verify" doc:"The step of the node replacement that this task performs."`
+	Wipe   bool              `hcl:"wipe,optional" doc:"Erase the disks of the removed OSDs without asking. If an OSD is encrypted, step = \"remove\" requires this argument."`
 	Within time.Duration     `hcl:"within,optional" default:"24h" min:"1m" doc:"How long Ceph may take to copy the data."`
 }
 

@@ -27,19 +27,19 @@ var poolDoc string
 // poolSettings are what a pool can be told, in ceph_pool and in the pool blocks of ceph_init. What is left out keeps its
 // value on a pool that exists.
 type poolSettings struct {
-	Size          *int          `hcl:"size,optional" min:"1" max:"7" doc:"Number of replicas (new pools: 3). For an erasure coded pool, this applies to the metadata pool."`
-	MinSize       *int          `hcl:"min_size,optional" min:"1" max:"7" doc:"Minimum replicas for the pool to accept writes (new pools: 2)."`
-	Lower         []string      `hcl:"lower,optional" doc:"The settings that may be lowered: size, min_size. By default, pxrun refuses to reduce redundancy." example:"[\"size\"]"`
-	Autoscale     string        `hcl:"autoscale,optional" oneof:"on off warn" doc:"Whether Ceph chooses the number of placement groups (new pools: on)."`
+	Size          *int          `hcl:"size,optional" min:"1" max:"7" doc:"Number of replicas (default for a new pool: 3). For an erasure coded pool, this applies to the metadata pool."`
+	MinSize       *int          `hcl:"min_size,optional" min:"1" max:"7" doc:"How many replicas must be available for the pool to accept writes (default for a new pool: 2)."`
+	Lower         []string      `hcl:"lower,optional" doc:"By default, pxrun refuses to reduce a pool's redundancy. List here the settings that pxrun may lower: size, min_size or both." example:"[\"size\"]"`
+	Autoscale     string        `hcl:"autoscale,optional" oneof:"on off warn" doc:"Whether Ceph chooses the number of placement groups (default for a new pool: on)."`
 	PGNum         *int          `hcl:"pg_num,optional" min:"1" max:"32768" doc:"The number of placement groups (default: 32, or 128 without autoscale). With autoscale on, this is only the initial number."`
 	PGNumMin      *int          `hcl:"pg_num_min,optional" min:"1" max:"32768" doc:"The minimum number of placement groups for the autoscaler."`
-	TargetSize    string        `hcl:"target_size,optional" doc:"The expected amount of data in the pool, for the autoscaler." example:"\"2T\""`
-	TargetRatio   *float64      `hcl:"target_size_ratio,optional" min:"0" doc:"The pool's expected share of the cluster's capacity relative to other pools, for the autoscaler."`
+	TargetSize    string        `hcl:"target_size,optional" doc:"The expected amount of data in the pool. The autoscaler uses this value to choose the number of placement groups." example:"\"2T\""`
+	TargetRatio   *float64      `hcl:"target_size_ratio,optional" min:"0" doc:"The pool's expected share of the cluster's capacity, relative to other pools. The autoscaler uses this value to choose the number of placement groups."`
 	CrushRule     string        `hcl:"crush_rule,optional" doc:"The CRUSH rule that places the replicas. A missing rule is created if device_class or failure_domain is set." example:"\"fast\""`
 	DeviceClass   string        `hcl:"device_class,optional" doc:"For a new CRUSH rule: the device class of the OSDs to use." example:"\"nvme\""`
-	FailureDomain string        `hcl:"failure_domain,optional" doc:"For a new CRUSH rule: the failure domain (default: host; osd on a single node)." example:"\"host\""`
-	PerDomain     *int          `hcl:"copies_per_domain,optional" min:"2" max:"4" doc:"For a new CRUSH rule whose failure_domain is larger than a host: the number of replicas in each failure domain, on separate hosts. Use 2 for four replicas on two sites." example:"2"`
-	Application   string        `hcl:"application,optional" oneof:"rbd cephfs rgw" doc:"The application that uses the pool (new pools: rbd)."`
+	FailureDomain string        `hcl:"failure_domain,optional" doc:"For a new CRUSH rule: the failure domain (default: host, or osd in a cluster with one node)." example:"\"host\""`
+	PerDomain     *int          `hcl:"copies_per_domain,optional" min:"2" max:"4" doc:"The number of replicas in each failure domain, such as a datacenter. Each replica is on a separate host. For example, use 2 to keep four replicas in two datacenters. Applies only to a new CRUSH rule whose failure_domain is larger than a host." example:"2"`
+	Application   string        `hcl:"application,optional" oneof:"rbd cephfs rgw" doc:"The application that uses the pool (default for a new pool: rbd)."`
 	Storage       bool          `hcl:"storage,optional" doc:"Add a Proxmox VE storage with the name of the pool, for guest disks."`
 	Erasure       *erasureBlock `hcl:"erasure_coding,block" doc:"Use erasure coding. This creates two pools, <name>-data and <name>-metadata, and cannot be changed later."`
 	HealthTimeout time.Duration `hcl:"health_timeout,optional" default:"10m" min:"10s" doc:"How long to wait for the placement groups of a new pool to become clean."`
@@ -49,7 +49,7 @@ type erasureBlock struct {
 	K             int    `hcl:"k" min:"2" max:"20" doc:"Number of data chunks."`
 	M             int    `hcl:"m" min:"1" max:"10" doc:"Number of parity chunks, which is the number of failures tolerated."`
 	DeviceClass   string `hcl:"device_class,optional" doc:"The class of the OSDs that are used."`
-	FailureDomain string `hcl:"failure_domain,optional" doc:"The failure domain (default: host; osd on a single node)."`
+	FailureDomain string `hcl:"failure_domain,optional" doc:"The failure domain (default: host, or osd in a cluster with one node)."`
 }
 
 type poolArgs struct {
@@ -79,7 +79,7 @@ func (a *poolArgs) Validate() error {
 		}
 	}
 	if a.Ensure != "absent" && a.Destroy != "" {
-		return schema.At("destroy", errors.New(`destroy requires ensure = "absent"`))
+		return schema.At("destroy", errors.New(`the argument destroy requires ensure = "absent"`))
 	}
 	return a.poolSettings.validate("")
 }

@@ -22,7 +22,7 @@ var upgradeDaemonsDoc string
 
 type upgradeDaemonsArgs struct {
 	upgradeArgs
-	Start time.Duration `hcl:"start_within,optional" default:"20m" min:"1m" doc:"How long a restarted daemon may take to join the cluster. An OSD may convert its store first."`
+	Start time.Duration `hcl:"start_within,optional" default:"20m" min:"1m" doc:"How long a restarted daemon may take to join the cluster. An OSD may need extra time to convert its data to a new format."`
 }
 
 // Traits implements traits.Declarer.

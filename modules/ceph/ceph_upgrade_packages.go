@@ -27,7 +27,7 @@ var upgradePackagesDoc string
 type upgradePackagesArgs struct {
 	upgradeArgs
 	Removals     []string `hcl:"allow_removals,optional" doc:"Packages that the installation may remove." example:"[\"ceph-mgr-rook\"]"`
-	Other        []string `hcl:"allow_other_versions,optional" doc:"Packages that may be installed in another version if the version shown by the run, or tested on staging, is no longer available." example:"[\"libc6\"]"`
+	Other        []string `hcl:"allow_other_versions,optional" doc:"pxrun installs the package versions that the run has shown, or that were tested on a staging cluster. List here the packages that may get another version if the expected version is no longer available." example:"[\"libc6\"]"`
 	Repositories []string `hcl:"allow_repositories,optional" doc:"URLs of repositories whose suite and origin are not checked." example:"[\"http://mirror.example.com/pve\"]"`
 }
 
@@ -191,7 +191,7 @@ func (in installer) stock(ctx context.Context, t module.Target, host string, s p
 }
 
 func updatesFirst(saw string) ceph.Obstacle {
-	return ceph.Obstacle{Saw: saw, Want: "a node that is up to date", Look: "apt list --upgradable", Fix: "pxrun release, then pxrun apply rolling_upgrade"}
+	return ceph.Obstacle{Saw: saw, Want: "a node that is up to date", Look: "apt list --upgradable", Fix: "run pxrun release, then pxrun apply rolling_upgrade"}
 }
 
 func (in installer) judgeOffer(s packages.State) *ceph.Obstacle {
@@ -217,7 +217,7 @@ func (in installer) judgeOffer(s packages.State) *ceph.Obstacle {
 	}
 	// An older storage library cannot use RBD storages with tentacle's client.
 	if _, behind := s.Upgrade.Find("libpve-storage-perl"); behind && in.step.To == "tentacle" {
-		o := updatesFirst("libpve-storage-perl has an update, which tentacle's client may need")
+		o := updatesFirst("libpve-storage-perl has an update, which the client of Ceph tentacle may need")
 		return &o
 	}
 	return nil

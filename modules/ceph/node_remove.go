@@ -99,7 +99,7 @@ func (w *world) gateNode(node string, own []ceph.OSD, mons map[string]netip.Addr
 	}
 	if why != "" {
 		w.refuse(node, gate, why, "enough replicas of all data on the other hosts", "ceph health detail; ceph osd tree",
-			"start the other OSDs, add OSDs, or mark this node's OSDs out and wait. Do not erase the disks of "+node+" before that")
+			"start the other OSDs, add OSDs, or mark this node's OSDs out and wait. Do not erase the disks of "+node+" until the data is safe")
 	}
 }
 

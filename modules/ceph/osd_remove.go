@@ -31,7 +31,7 @@ func (w *world) withoutOSDs(args osdArgs) []module.Change {
 	}
 	if why := w.Lost(there); why != "" {
 		w.refuse("", gate, why, "enough failure domains and free space for all replicas without these OSDs",
-			"ceph osd df tree; ceph osd pool ls detail", "add OSDs first, or remove fewer")
+			"ceph osd df tree; ceph osd pool ls detail", "add OSDs first, or remove fewer OSDs")
 		return nil
 	}
 	var changes []module.Change

@@ -130,7 +130,7 @@ func (w *world) admitsSize(gate string, before, after int) bool {
 		return true
 	}
 	w.refuse("", gate, fmt.Sprintf("size would go from %d to 1, which pveceph cannot set", before), "at least two replicas",
-		"ceph config help mon_allow_pool_size_one", "raise size, or set it manually with ceph osd pool set")
+		"ceph config help mon_allow_pool_size_one", "raise the argument size, or set it manually with ceph osd pool set")
 	return false
 }
 

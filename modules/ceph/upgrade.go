@@ -29,7 +29,7 @@ type upgradeArgs struct {
 	Accept []string      `hcl:"ceph_accept,optional" doc:"Ceph health checks to ignore." example:"[\"POOL_TOO_MANY_PGS\"]"`
 	Within time.Duration `hcl:"healthy_within,optional" default:"1h" min:"1m" doc:"How long to wait each time for Ceph to become healthy."`
 
-	Incidents []string `hcl:"accept_incidents,optional" doc:"Names of incidents that do not stop the upgrade." example:"[\"daemon:pve1:ceph-osd-3\"]"`
+	Incidents []string `hcl:"accept_incidents,optional" doc:"An incident (a failure such as a crashed daemon) stops the upgrade. List here the names of the incidents to ignore." example:"[\"daemon:pve1:ceph-osd-3\"]"`
 }
 
 // Traits implements traits.Declarer.

@@ -28,8 +28,8 @@ var tokenCoefficient = pve.Feature{Package: "pve-cluster", Since: "9.1.0"}
 
 type clusterCreateArgs struct {
 	Name             string             `hcl:"name,optional" doc:"The name of the cluster, at most 15 characters (default: the name in the inventory)." example:"\"lab\""`
-	Node             inventory.NodeRefs `hcl:"node,optional" doc:"The node that creates the cluster. It may have guests (default: the first node in the inventory or, with two nodes, the node that has guests)." example:"cluster.lab.pve1"`
-	TokenCoefficient *int               `hcl:"token_coefficient,optional" min:"0" doc:"Milliseconds added to the token timeout for each node beyond two (needs pve-cluster 9.1.0, whose default is 125)."`
+	Node             inventory.NodeRefs `hcl:"node,optional" doc:"The node that creates the cluster. This node may already have guests. The default is the first node in the inventory. In a cluster of two nodes, the default is the node that has guests." example:"cluster.lab.pve1"`
+	TokenCoefficient *int               `hcl:"token_coefficient,optional" min:"0" doc:"How many milliseconds corosync adds to its token timeout for each node after the second. Requires pve-cluster 9.1.0, where the default is 125."`
 	QuorumTimeout    time.Duration      `hcl:"quorum_timeout,optional" default:"90s" min:"5s" doc:"How long to wait until the new cluster is quorate and /etc/pve is writable."`
 }
 

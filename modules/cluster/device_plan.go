@@ -286,7 +286,8 @@ func deviceAddress(t module.Target, args qdeviceArgs) (string, error) {
 	}
 	a, err := netip.ParseAddr(text)
 	if err != nil {
-		return "", fmt.Errorf("%s: the address in the inventory is %q, but pvecm qdevice setup needs an IP address: set address in the task", args.Arbiter[0], text)
+		return "", fmt.Errorf("%s: the address in the inventory is %q, but pvecm qdevice setup needs an IP address: set the argument address in the task",
+			args.Arbiter[0], text)
 	}
 	return a.Unmap().String(), nil
 }

@@ -25,10 +25,10 @@ import (
 var healthDoc string
 
 type healthArgs struct {
-	FailOn    string             `hcl:"fail_on,optional" default:"critical" oneof:"critical warning never" doc:"The lowest severity that fails the task."`
-	Within    time.Duration      `hcl:"within,optional" default:"0s" min:"0s" doc:"How long to wait for transient findings to clear, such as a daemon that was just restarted."`
-	AskBefore bool               `hcl:"ask_before,optional" default:"false" doc:"Also check during planning, even if earlier tasks will change the cluster. The plan refuses persistent problems that would fail the task, and warns about transient problems."`
-	Tolerate  inventory.NodeRefs `hcl:"tolerate,optional" doc:"Nodes whose findings are ignored." example:"[cluster.lab.pve5]"`
+	FailOn    string             `hcl:"fail_on,optional" default:"critical" oneof:"critical warning never" doc:"The task fails if it finds a problem with this severity or a higher severity."`
+	Within    time.Duration      `hcl:"within,optional" default:"0s" min:"0s" doc:"How long to wait for temporary problems to disappear, for example after a daemon was restarted."`
+	AskBefore bool               `hcl:"ask_before,optional" default:"false" doc:"Also check during planning, even if earlier tasks will change the cluster. If a lasting problem would make the task fail, pxrun refuses the plan. A temporary problem causes only a warning."`
+	Tolerate  inventory.NodeRefs `hcl:"tolerate,optional" doc:"Nodes whose problems are ignored." example:"[cluster.lab.pve5]"`
 	Ignore    []string           `hcl:"ignore,optional" doc:"Names of checks to ignore. Each warning in the plan shows the name before the colon." example:"[\"kernel\", \"tasks\"]"`
 	Accept    []string           `hcl:"ceph_accept,optional" doc:"Ceph health checks to ignore." example:"[\"POOL_TOO_MANY_PGS\"]"`
 }
@@ -42,8 +42,8 @@ type healthOut struct {
 	Quorate  bool   `hcl:"quorate" doc:"Whether the cluster has quorum."`
 	Bearable int    `hcl:"bearable_failures" doc:"How many more node failures the cluster tolerates in the worst case; -1 without quorum."`
 	Ceph     string `hcl:"ceph" doc:"Ceph's health status; empty without Ceph."`
-	Critical int    `hcl:"critical" doc:"How many findings are critical."`
-	Warnings int    `hcl:"warnings" doc:"How many findings are warnings."`
+	Critical int    `hcl:"critical" doc:"The number of critical problems that were found."`
+	Warnings int    `hcl:"warnings" doc:"The number of warnings."`
 }
 
 func healthModule() module.Module {

@@ -249,7 +249,8 @@ func (j *joining) linksFit(s pve.NodeState, conf *pve.CorosyncConf, refuse func(
 			"an address for each of the cluster's links", "corosync-cfgtool -s", "correct the links in the inventory")
 	}
 	if saw := misplacedLink(s, want.Links, j.memberLinks(conf)); saw != "" {
-		refuse(saw, "the same network for each link number on all nodes", "ip addr; corosync-cfgtool -s on a member", "list links in the cluster's order in the inventory")
+		refuse(saw, "the same network for each link number on all nodes", "ip addr; corosync-cfgtool -s on a member",
+			"in the inventory, list the node's links in the cluster's order")
 	}
 	for i, a := range want.Links {
 		if a.IsValid() && !s.HasAddress(a) {

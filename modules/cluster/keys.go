@@ -97,7 +97,7 @@ func keepKeys(ctx context.Context, t module.Target, host string, before []string
 	if len(lost) == 0 {
 		return nil
 	}
-	t.Log(host, fmt.Sprintf("restoring %d keys that root's authorized_keys lost", len(lost)))
+	t.Log(host, fmt.Sprintf("restoring %d keys that are now missing from root's authorized_keys", len(lost)))
 	return letIn(ctx, t, host, lost)
 }
 

@@ -211,7 +211,7 @@ func (v *linkView) gate(w linkWork) {
 			if l.Link != w.edit.Link || w.kind == linkAdd {
 				v.refuse(m.Host, l.Saw+", which differs from corosync.conf",
 					"active links that match corosync.conf, because corosync may otherwise reject the next change too", "corosync-cfgtool -n; journalctl -u corosync",
-					fmt.Sprintf("apply links = [%d] first; if that is refused too, restore the currently used addresses in corosync.conf", l.Link))
+					fmt.Sprintf("apply the task with links = [%d] first; if that is refused too, restore the currently used addresses in corosync.conf", l.Link))
 			}
 		}
 		for _, problem := range unconnected(m, v.conf, others) {

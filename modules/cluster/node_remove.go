@@ -22,14 +22,14 @@ var nodeRemoveDoc string
 
 type nodeRemoveArgs struct {
 	Node          string        `hcl:"node" doc:"The name of the node to remove. The node does not have to be in the inventory." example:"\"pve4\""`
-	Confirm       string        `hcl:"confirm" doc:"Repeat the name to confirm that the node is permanently powered off and will never be started on this network with its old configuration." example:"\"pve4\""`
-	Clean         bool          `hcl:"clean,optional" default:"false" doc:"Also remove the node from HA groups, HA rules and storages, and delete replication jobs to it, its keys and its folder. A folder with guest configurations is kept."`
-	Cluster       string        `hcl:"cluster,optional" doc:"The name of the cluster, if the name set in cluster_create differs from the name in the inventory." example:"\"lab\""`
-	QuorumTimeout time.Duration `hcl:"quorum_timeout,optional" default:"2m" min:"10s" doc:"How long to wait until no member lists the node."`
-	Reused        []netip.Addr  `hcl:"reused_addresses,optional" doc:"Former addresses of the node that another machine now uses. pxrun does not probe them." example:"[\"192.0.2.14\"]"`
+	Confirm       string        `hcl:"confirm" doc:"Repeat the node's name to confirm that the node is permanently powered off. You must never start the node on this network again with its old configuration." example:"\"pve4\""`
+	Clean         bool          `hcl:"clean,optional" default:"false" doc:"Also remove the node from HA groups, HA rules and storages. pxrun then also deletes the node's keys, its folder in /etc/pve/nodes, and the replication jobs that target it. The folder is kept if it contains guest configurations."`
+	Cluster       string        `hcl:"cluster,optional" doc:"The name of the cluster in Proxmox VE. Needed only if your cluster_create task sets a name that differs from the name in the inventory." example:"\"lab\""`
+	QuorumTimeout time.Duration `hcl:"quorum_timeout,optional" default:"2m" min:"10s" doc:"How long to wait until the node has disappeared from the member list on all other nodes."`
+	Reused        []netip.Addr  `hcl:"reused_addresses,optional" doc:"Former addresses of the node that another machine now uses. pxrun skips these addresses when it checks that the node is powered off." example:"[\"192.0.2.14\"]"`
 	AbandonOSDs   []int         `hcl:"abandon_osds,optional" doc:"IDs of the node's OSDs to abandon, even though Ceph may still need their data." example:"[3]"`
-	Allow         []string      `hcl:"allow,optional" oneof:"ceph_unknown" doc:"Refusals to override. ceph_unknown removes the node even if Ceph does not respond."`
-	Fence         *removeFence  `hcl:"fence,block" doc:"The node's BMC, which must report that the power is off. pxrun only reads the power state."`
+	Allow         []string      `hcl:"allow,optional" oneof:"ceph_unknown" doc:"The safety checks to override. With \"ceph_unknown\", pxrun removes the node even if Ceph does not respond."`
+	Fence         *removeFence  `hcl:"fence,block" doc:"The node's BMC (management controller, such as iDRAC). The BMC must report that the power is off. pxrun only reads the power state."`
 }
 
 // Traits implements traits.Declarer.

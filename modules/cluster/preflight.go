@@ -30,20 +30,20 @@ import (
 var preflightDoc string
 
 type preflightArgs struct {
-	For           string        `hcl:"for,optional" default:"forming" oneof:"forming running" doc:"The purpose of the checks: forming to create a cluster or add nodes, running to work on an existing cluster."`
-	Ignore        []string      `hcl:"ignore,optional" doc:"Names of checks that only warn: read, count, root, release, hostname, unique, links, mtu, rtt, ports, time, pmxcfs, half_done, guests, cluster, storages, space, zfs, raid, multipath, bonds, shares, sshd, reloads, major_upgrade or backups." example:"[\"rtt\"]"`
+	For           string        `hcl:"for,optional" default:"forming" oneof:"forming running" doc:"The purpose of the checks. Use \"forming\" before you create a cluster or add nodes. Use \"running\" before you work on an existing cluster."`
+	Ignore        []string      `hcl:"ignore,optional" doc:"The checks that should only show a warning and not stop the run. Each name is one of these: read, count, root, release, hostname, unique, links, mtu, rtt, ports, time, pmxcfs, half_done, guests, cluster, storages, space, zfs, raid, multipath, bonds, shares, sshd, reloads, major_upgrade or backups." example:"[\"rtt\"]"`
 	Mixed         bool          `hcl:"allow_mixed,optional" default:"false" doc:"Accept Proxmox VE 8 and 9 side by side in a running cluster, as during a major upgrade."`
 	MaxNodes      int           `hcl:"max_nodes,optional" default:"32" min:"1" doc:"How many nodes a cluster may have."`
 	MinLinks      int           `hcl:"min_links,optional" default:"1" min:"1" max:"8" doc:"How many corosync links each node must have."`
-	WarnRTT       time.Duration `hcl:"warn_rtt,optional" default:"2ms" min:"0s" doc:"Round-trip time on a link that causes a warning."`
-	FailRTT       time.Duration `hcl:"fail_rtt,optional" default:"5ms" min:"0s" doc:"Round-trip time on a link that causes a refusal."`
-	Full          int           `hcl:"full,optional" default:"95" min:"1" max:"100" doc:"Usage in percent at which a storage or ZFS pool counts as full, for a running cluster."`
-	Backups       time.Duration `hcl:"backups_within,optional" default:"0s" min:"0s" doc:"Maximum age of a guest's newest backup, for a running cluster; 0 disables the check." example:"\"26h\""`
+	WarnRTT       time.Duration `hcl:"warn_rtt,optional" default:"2ms" min:"0s" doc:"pxrun shows a warning if the round-trip time of a corosync link reaches this limit."`
+	FailRTT       time.Duration `hcl:"fail_rtt,optional" default:"5ms" min:"0s" doc:"The limit for the round-trip time of a corosync link. The check fails if a link reaches this limit."`
+	Full          int           `hcl:"full,optional" default:"95" min:"1" max:"100" doc:"Usage in percent at which a storage or ZFS pool counts as full. Applies only with for = \"running\"."`
+	Backups       time.Duration `hcl:"backups_within,optional" default:"0s" min:"0s" doc:"Maximum age of a guest's newest backup. The value 0 disables the check. Applies only with for = \"running\"." example:"\"26h\""`
 	MaxTimeOffset time.Duration `hcl:"max_time_offset,optional" default:"1s" min:"0s" doc:"The maximum clock difference between two nodes."`
 
 	Repairs []string `hcl:"maintenance_of,optional" doc:"Nodes that are about to be repaired. Failed corosync links, disks, storage paths and bond ports on these nodes do not stop the run." example:"[\"pve2\"]"`
 
-	OldKernels bool `hcl:"remove_old_kernels,optional" doc:"Skip the free space check of /boot, because a later upgrade task removes old kernels and then checks the space."`
+	OldKernels bool `hcl:"remove_old_kernels,optional" doc:"Skip the free space check of /boot. Set this if a later upgrade task removes old kernels and then checks the space."`
 }
 
 // Traits implements traits.Declarer.

@@ -147,14 +147,14 @@ func (v siteView) releases(mixed bool) []problem {
 		return []problem{{
 			subject: "majors",
 			check:   checkRelease, saw: "the cluster runs Proxmox VE " + groups(byMajor), warn: true,
-			cure: "do not add or remove nodes, or change corosync.conf, until all are upgraded",
+			cure: "do not add or remove nodes, or change corosync.conf, until all nodes are upgraded",
 		}}
 	}
 	if len(byMajor) > 1 {
 		return []problem{{
 			subject: "majors",
 			check:   checkRelease, saw: "the nodes have different major releases: " + groups(byMajor), want: "the same major release on all nodes", look: "pveversion",
-			cure: "upgrade the older nodes first; in a running cluster, with the runbook major_upgrade",
+			cure: "upgrade the older nodes first; in a running cluster, use the runbook major_upgrade",
 		}}
 	}
 	if len(versions) > 1 {
@@ -223,7 +223,7 @@ func (v siteView) links(args preflightArgs) []problem {
 			add(problem{
 				is:    linkSetupProblem(s.Host, "few"),
 				check: checkLinks, saw: fmt.Sprintf("the number of corosync links is %d", n),
-				want: fmt.Sprintf("at least %d", args.MinLinks), cure: "add addresses to links in the inventory",
+				want: fmt.Sprintf("at least %d", args.MinLinks), cure: "add addresses to the links list in the inventory",
 			})
 		}
 		if n, first := want.LinkCount(), v.wanted.Nodes[0].LinkCount(); n != first {
@@ -310,7 +310,8 @@ func (v siteView) membership() []problem {
 				add(problem{
 					is:    checks.Problem{Check: "join_guests", Node: s.Host},
 					check: checkGuests, saw: guestsText(s.Guests),
-					want: "no guests on a node that joins: its /etc/pve is replaced", look: "qm list; pct list", cure: "back up and remove the guests, and restore them after the join",
+					want: "no guests on a node that joins: the join replaces /etc/pve", look: "qm list; pct list",
+					cure: "back up and remove the guests, and restore them after the join",
 				})
 			}
 		case pve.PhaseOffline:

@@ -29,8 +29,8 @@ type qdeviceArgs struct {
 	Arbiter       inventory.Refs `hcl:"arbiter,optional" doc:"The QDevice host, which runs corosync-qnetd. It must be in the inventory and must not be a node of the cluster." example:"host.arbiter"`
 	Ensure        string         `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the cluster has a QDevice."`
 	Address       string         `hcl:"address,optional" doc:"The IP address by which the nodes reach the QDevice host (default: its address in the inventory)." example:"\"192.0.2.50\""`
-	Cluster       string         `hcl:"cluster,optional" doc:"The name of the cluster, if the name set in cluster_create differs from the name in the inventory." example:"\"lab\""`
-	Replace       bool           `hcl:"replace,optional" doc:"Recreate a QDevice that has another host or algorithm, or that does not vote although all its daemons run." default:"false"`
+	Cluster       string         `hcl:"cluster,optional" doc:"The name of the cluster in Proxmox VE. Needed only if your cluster_create task sets a name that differs from the name in the inventory." example:"\"lab\""`
+	Replace       bool           `hcl:"replace,optional" doc:"Allow pxrun to remove the existing QDevice and set it up again. pxrun does this if the QDevice uses the wrong host or algorithm, or if its daemons run but it does not vote." default:"false"`
 	QuorumTimeout time.Duration  `hcl:"quorum_timeout,optional" default:"2m" min:"10s" doc:"How long to wait until every node receives the QDevice's vote."`
 	flows.Override
 }
@@ -51,7 +51,7 @@ func (a *qdeviceArgs) Validate() error {
 	case a.Ensure == "present" && len(a.Arbiter) != 1:
 		return schema.At("arbiter", fmt.Errorf("a QDevice has one host, but %d are specified", len(a.Arbiter)))
 	case a.Ensure == "absent" && (a.Replace || a.Address != ""):
-		return errors.New(`address and replace require ensure = "present"`)
+		return errors.New(`the arguments address and replace require ensure = "present"`)
 	case a.Cluster != "" && pve.CheckClusterName(a.Cluster) != nil:
 		return schema.At("cluster", pve.CheckClusterName(a.Cluster))
 	}
@@ -65,7 +65,7 @@ func (a *qdeviceArgs) Validate() error {
 
 type qdeviceOut struct {
 	Device    string `hcl:"device" doc:"The address of the QDevice host, empty without a QDevice."`
-	Algorithm string `hcl:"algorithm" doc:"The algorithm that decides which partition gets the QDevice's vote."`
+	Algorithm string `hcl:"algorithm" doc:"The algorithm that decides which part of a split cluster gets the QDevice's vote."`
 	Votes     int    `hcl:"votes" doc:"The current number of votes, including the QDevice's vote."`
 	Expected  int    `hcl:"expected" doc:"The number of expected votes."`
 	Quorum    int    `hcl:"quorum" doc:"The number of votes required for quorum."`

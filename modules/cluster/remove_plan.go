@@ -118,7 +118,7 @@ func (v *removal) gate() module.Refusals {
 	switch alive := v.alive(); {
 	case len(seen) > 0:
 		refuse(node, node+" is online, seen by "+strings.Join(seen, ", "),
-			"a node that is permanently powered off, after it was drained and its Ceph daemons and replication jobs were removed", "cat /etc/pve/.members",
+			"a node that is permanently powered off (first drain the node, and remove its Ceph daemons and replication jobs)", "cat /etc/pve/.members",
 			"power off the node first: removing a running node stops its corosync, and the cluster may lose quorum")
 	case alive != nil:
 		out = append(out, alive)

@@ -69,7 +69,7 @@ func (r *replacing) stranded(ctx context.Context, data copies) (refusals module.
 		for _, v := range disksOf(g) {
 			switch s, _ := config.FindSection(data.site.Storages, v.Storage); {
 			case runs && data.serves(s):
-				refusals = append(refusals, r.refuse(fmt.Sprintf("%s runs from %s, which this node serves", g, v.File),
+				refusals = append(refusals, r.refuse(fmt.Sprintf("%s runs from %s, which this node serves over the network", g, v.File),
 					"no running guest that depends on this node", "cat /etc/pve/storage.cfg",
 					"move the disk, move the server's floating IP address to another host, or shut down the guest")...)
 			case g.Node != r.node || slices.Contains(r.given.Abandon, g.ID):
@@ -213,7 +213,7 @@ func (r *replacing) rescue(ctx context.Context, data copies, g guest.Guest) stri
 	}
 	for _, to := range targets {
 		if replica := data.replicaOn(ctx, to, g); replica != "" {
-			return fmt.Sprintf("to continue with %s, which lacks the later writes%s: mv %s %s",
+			return fmt.Sprintf("to continue with %s, which lacks the data written after that time%s: mv %s %s",
 				replica, missing, r.configOf(g, r.node), r.configOf(g, to))
 		}
 	}

@@ -58,7 +58,7 @@ func readReplaceRecord(ctx context.Context, t module.Target, from, node string) 
 		return rec, err
 	}
 	if err := json.Unmarshal(text, &rec); err != nil {
-		return rec, fmt.Errorf("%s: %s is damaged; remove it only if the old machine is still the member: %w", from, path, err)
+		return rec, fmt.Errorf("%s: %s is damaged; remove it only if the old machine is still in the cluster: %w", from, path, err)
 	}
 	if rec.Format != replaceFormat {
 		return rec, fmt.Errorf("%s: %s has format %d: use the pxrun version that wrote it", from, path, rec.Format)

@@ -21,15 +21,15 @@ type args struct {
 	Node         inventory.NodeRef        `hcl:"node,optional" doc:"The node whose firewall the task declares. If neither node nor guest is set, the task declares the cluster's firewall." example:"cluster.lab.pve1"`
 	Guest        int                      `hcl:"guest,optional" min:"100" max:"999999999" doc:"The ID of the VM or container whose firewall the task declares."`
 	Enabled      bool                     `hcl:"enabled,optional" default:"true" doc:"Whether this firewall is enabled."`
-	AllowCluster bool                     `hcl:"allow_cluster,optional" doc:"Whether to add a first rule that allows the required traffic between the nodes. Only for the cluster."`
-	PolicyIn     string                   `hcl:"policy_in,optional" oneof:"accept drop reject" doc:"What happens to incoming packets that no rule matches (default: drop). Not for a node."`
-	PolicyOut    string                   `hcl:"policy_out,optional" oneof:"accept drop reject" doc:"What happens to outgoing packets that no rule matches (default: accept). Not for a node."`
+	AllowCluster bool                     `hcl:"allow_cluster,optional" doc:"Whether to add a first rule that allows the required traffic between the nodes. Valid only for the cluster's firewall."`
+	PolicyIn     string                   `hcl:"policy_in,optional" oneof:"accept drop reject" doc:"What happens to incoming packets that no rule matches (default: drop). Not valid for a node's firewall."`
+	PolicyOut    string                   `hcl:"policy_out,optional" oneof:"accept drop reject" doc:"What happens to outgoing packets that no rule matches (default: accept). Not valid for a node's firewall."`
 	Options      map[string]config.Scalar `hcl:"options,optional" doc:"Additional firewall options, by their names in Proxmox VE." example:"{ log_level_in = \"info\" }"`
-	AllowClosed  []string                 `hcl:"allow_closed,optional" doc:"Network flows that the rules may block. Use the names that the refusal shows." example:"[\"controller_web\"]"`
-	AllowFencing bool                     `hcl:"allow_fencing,optional" doc:"Whether to apply rules that may block corosync, even if the HA watchdog could reset a node before they are reverted."`
-	Aliases      []aliasBlock             `hcl:"alias,block" doc:"A name for an address or a network. Not for a node."`
-	Sets         []setBlock               `hcl:"ip_set,block" doc:"An IP set, which rules refer to as +NAME. Not for a node."`
-	Groups       []groupBlock             `hcl:"group,block" doc:"A security group: rules that the cluster, nodes and guests can use. Only for the cluster."`
+	AllowClosed  []string                 `hcl:"allow_closed,optional" doc:"pxrun refuses rules that block traffic that the cluster or pxrun needs. List here the types of traffic that may be blocked. Copy their names from the error message." example:"[\"controller_web\"]"`
+	AllowFencing bool                     `hcl:"allow_fencing,optional" doc:"Whether to apply rules that may block corosync while HA is active. The HA watchdog could then reset a node before pxrun reverts the rules."`
+	Aliases      []aliasBlock             `hcl:"alias,block" doc:"A name for an address or a network. Not valid for a node's firewall."`
+	Sets         []setBlock               `hcl:"ip_set,block" doc:"An IP set, which rules refer to as +NAME. Not valid for a node's firewall."`
+	Groups       []groupBlock             `hcl:"group,block" doc:"A security group: rules that the cluster, nodes and guests can use. Groups can be defined only in the cluster's firewall."`
 	Rules        []ruleBlock              `hcl:"rule,block" doc:"A firewall rule. The first matching rule applies."`
 }
 
@@ -58,7 +58,7 @@ type aliasBlock struct {
 
 type setBlock struct {
 	Name    string   `hcl:"name,label" doc:"The name of the set."`
-	Entries []string `hcl:"entries,optional" doc:"Addresses, networks and aliases. A leading ! makes an exception, and # starts a comment." example:"[\"office\", \"!198.51.100.7 # printer\"]"`
+	Entries []string `hcl:"entries,optional" doc:"Addresses, networks and aliases. Put ! before an entry to exclude it from the set. Text after # is a comment." example:"[\"office\", \"!198.51.100.7 # printer\"]"`
 	Comment string   `hcl:"comment,optional" doc:"A comment."`
 }
 
@@ -77,10 +77,10 @@ type ruleBlock struct {
 	Ports       []config.Scalar `hcl:"ports,optional" pve:"dport" doc:"The destination ports and ranges." example:"[443, \"8000:8010\"]"`
 	SourcePorts []config.Scalar `hcl:"source_ports,optional" pve:"sport" doc:"The source ports and ranges."`
 	ICMPType    string          `hcl:"icmp_type,optional" doc:"The ICMP type." example:"\"echo-request\""`
-	Source      string          `hcl:"source,optional" doc:"An alias, a +set, a range FIRST-LAST, or a comma-separated list of addresses and networks." example:"\"+management\""`
-	Dest        string          `hcl:"dest,optional" doc:"The destination, written like source."`
+	Source      string          `hcl:"source,optional" doc:"The source of the packet: an alias, an IP set (+NAME), an address range (FIRST-LAST), or a comma-separated list of addresses and networks." example:"\"+management\""`
+	Dest        string          `hcl:"dest,optional" doc:"The destination of the packet, in the same format as the argument source."`
 	Interface   string          `hcl:"interface,optional" pve:"iface" doc:"The node's interface, or the guest's NIC." example:"\"vmbr0\""`
-	Log         string          `hcl:"log,optional" oneof:"emerg alert crit err warning notice info debug nolog" doc:"The level at which matches are logged."`
+	Log         string          `hcl:"log,optional" oneof:"emerg alert crit err warning notice info debug nolog" doc:"The log level for packets that match the rule."`
 	Comment     string          `hcl:"comment,optional" doc:"A comment."`
 	Enabled     bool            `hcl:"enabled,optional" default:"true" doc:"Whether the rule is in effect."`
 }
@@ -112,7 +112,7 @@ func (a *args) Validate() error {
 	wrong(scope != fw.Cluster && len(a.Groups) > 0, "group[0].name", "groups must be defined in the cluster's firewall task")
 	wrong(scope == fw.Node && len(a.Aliases)+len(a.Sets) > 0, "node", "a node has no aliases or IP sets: define them in the cluster's firewall task")
 	wrong(scope == fw.Node && a.PolicyIn+a.PolicyOut != "", "node", "a node has no policy: set it in the cluster's firewall task")
-	wrong(scope == fw.Guest && len(a.AllowClosed) > 0, "allow_closed", "flows are not checked for a guest: remove allow_closed")
+	wrong(scope == fw.Guest && len(a.AllowClosed) > 0, "allow_closed", "pxrun does not check which traffic a guest's firewall blocks: remove allow_closed")
 	for _, name := range []string{"enable", "policy_in", "policy_out"} {
 		_, set := a.Options[name]
 		wrong(set, "options", name+" cannot be set in options: use the arguments enabled, policy_in and policy_out")

@@ -269,7 +269,7 @@ func (w *world) checkNames(t module.Target, want fw.File) error {
 		w.forecast = cmp.Or(w.forecast, "an earlier task that cannot be planned yet may change the cluster's firewall")
 	case w.at != clusterPlace:
 		for _, fault := range want.Check(&cluster) {
-			add(w.at, fault, "correct the name, or define it in an earlier firewall task of the cluster")
+			add(w.at, fault, "correct the name, or define it in an earlier task for the cluster's firewall")
 		}
 	case !module.SituationOf(t).Comparing:
 		for _, p := range w.texts.places() {

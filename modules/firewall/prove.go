@@ -48,7 +48,7 @@ func (w *world) prove(t module.Target, want fw.File, warn func(host, text string
 		refusals.Add(&module.Refusal{
 			Gate: w.gate, Saw: "the option nftables is set on " + strings.Join(nodes, ", "), Look: "grep nftables /etc/pve/nodes/*/host.fw",
 			Want: "the iptables back end: pxrun cannot verify or revert the rules of the nftables back end",
-			Fix:  "make this change in the web interface and then write it into the task, or turn nftables off there",
+			Fix:  "make this change in the web interface and then write it into the task, or turn nftables off in the web interface",
 		})
 	}
 	if len(refusals) == 0 && w.at.scope != fw.Guest {

@@ -134,7 +134,7 @@ func (v *networkView) judge(args networkCheckArgs) []problem {
 			}
 			if a.TooBig && a.Answer != "" {
 				add(problem{
-					saw:      fmt.Sprintf("packets of %d bytes do not get from %s to %s (%s, link %d) unfragmented", a.Size, a.From, a.To, a.to, a.link),
+					saw:      fmt.Sprintf("packets of %d bytes do not get from %s to %s (%s, link %d) without fragmentation", a.Size, a.From, a.To, a.to, a.link),
 					want:     "a network path that carries packets of this size",
 					look:     fmt.Sprintf("ping -M do -s %d -I %s %s; corosync-cfgtool -n", a.Payload(), a.From, a.To),
 					fix:      "set the same MTU on the switch ports and interfaces of this network",
@@ -165,7 +165,7 @@ func (a answer) judgeLink(args networkCheckArgs) (problem, bool) {
 	switch {
 	case a.Answer == "":
 		return problem{
-			saw:  fmt.Sprintf("%s on link %d (%s) does not respond from %s: %s", a.to, a.link, a.To, a.From, a.Silence()),
+			saw:  fmt.Sprintf("%s on link %d (%s) does not respond to pings from %s: %s", a.to, a.link, a.To, a.From, a.Silence()),
 			want: "all nodes reach each other on every link", look: look, fix: a.Cure(),
 		}, true
 	case !a.Trips.Timed:
@@ -212,7 +212,7 @@ func (r report) counters(v *networkView, args networkCheckArgs) []problem {
 			found = append(found, problem{saw: fmt.Sprintf("corosync is not connected to %s on link %s", node, link), want: "every link connected", look: look, fix: "check UDP 5405 to 5412 on this network"})
 		case parts[4] == "down_count" && now > before:
 			found = append(found, problem{
-				saw:  fmt.Sprintf("corosync lost %s on link %s %d times during the test", node, link, now-before),
+				saw:  fmt.Sprintf("corosync lost the connection to %s on link %s %d times during the test", node, link, now-before),
 				want: "a link that stays up", look: look, fix: "check for a faulty cable or port, or an overloaded link",
 			})
 		case parts[4] == "tx_total_errors" && now > before:

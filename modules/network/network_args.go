@@ -24,8 +24,8 @@ type networkArgs struct {
 	Bonds   []bondBlock   `hcl:"bond,block" doc:"A Linux bond."`
 	Bridges []bridgeBlock `hcl:"bridge,block" doc:"A Linux bridge."`
 	VLANs   []vlanBlock   `hcl:"vlan,block" doc:"A VLAN interface."`
-	Within  time.Duration `hcl:"revert_after,optional" default:"60s" min:"20s" max:"2m" doc:"How long a node waits for the confirmation before it reverts the change."`
-	Allow   []string      `hcl:"allow,optional" doc:"Problems that cause a warning instead of a refusal. Use the names that the refusal shows." example:"[\"gateway:198.51.100.1\"]"`
+	Within  time.Duration `hcl:"revert_after,optional" default:"60s" min:"20s" max:"2m" doc:"How long a node waits for pxrun to confirm that the new network works. After this time, the node reverts the change."`
+	Allow   []string      `hcl:"allow,optional" doc:"Problems that should cause only a warning and not stop the task. Copy their names from the error message." example:"[\"gateway:198.51.100.1\"]"`
 }
 
 // BridgePorts tells a recovery the declared ports of each bridge.
@@ -64,7 +64,7 @@ type Block struct {
 	Gateway6 *string                    `hcl:"gateway6,optional" doc:"The IPv6 default gateway; \"\" removes it."`
 	MTU      int                        `hcl:"mtu,optional" min:"1280" max:"65520" doc:"The MTU."`
 	Comment  *string                    `hcl:"comment,optional" doc:"A one-line comment, which the web interface shows."`
-	Options  map[string]config.Repeated `hcl:"options,optional" doc:"Additional ifupdown2 options. An empty string removes an option, and a list replaces all its lines. A single string for a hook such as post-up is added to the existing lines." example:"{ bridge-ageing = 150 }"`
+	Options  map[string]config.Repeated `hcl:"options,optional" doc:"Additional ifupdown2 options. An empty string removes an option, and a list replaces all its lines. If you set a hook such as post-up to a single string, pxrun adds that line and keeps the existing lines." example:"{ bridge-ageing = 150 }"`
 }
 
 type nicBlock struct{ Block }
@@ -73,7 +73,7 @@ type bondBlock struct {
 	Block
 	Members    []string `hcl:"members,optional" pve:"slaves" doc:"Its NICs. Required." example:"[\"eno1\", \"eno2\"]"`
 	Mode       string   `hcl:"mode,optional" oneof:"lacp active-backup 802.3ad balance-rr balance-xor broadcast balance-tlb balance-alb" doc:"The bond mode; lacp is another name for 802.3ad. Required."`
-	HashPolicy string   `hcl:"hash_policy,optional" oneof:"layer2 layer2+3 layer3+4" doc:"How traffic is spread over the members."`
+	HashPolicy string   `hcl:"hash_policy,optional" oneof:"layer2 layer2+3 layer3+4" doc:"How traffic is spread over the NICs of the bond."`
 	Primary    string   `hcl:"primary,optional" doc:"The preferred member of an active-backup bond."`
 }
 

@@ -275,6 +275,6 @@ func (w *rewiring) followName(lost netip.Addr) {
 	}
 	w.refuse(interfaces.Problem{
 		Saw: fmt.Sprintf("%s would be removed, but the node's name resolves to it", lost), Want: "a name that resolves to an address of the node",
-		Fix: "map the node's name to an address that the node keeps, in " + hostsPath,
+		Fix: "choose an address that the node keeps, and map the node's name to it in " + hostsPath,
 	}, "getent ahosts "+w.state.Hostname)
 }

@@ -200,5 +200,5 @@ func (p *sizeProof) judge(ways []way, results map[string][]reach.Result) error {
 
 func (w way) dropped(r reach.Result) string {
 	return fmt.Sprintf("packets of %d bytes do not get from %s to %s: raise the MTU of the switch ports; or declare a "+
-		"smaller MTU for %s, also on %s, which otherwise keeps its current MTU", w.Size, r.From, r.To, w.own, w.peer)
+		"smaller MTU for %s, also on %s (that node keeps its current MTU unless you declare a new one)", w.Size, r.From, r.To, w.own, w.peer)
 }

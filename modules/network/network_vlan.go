@@ -16,7 +16,7 @@ func movePermit(name string) string { return "vlan:" + name }
 func (w *rewiring) judgeMoved(m interfaces.MovedAddress) {
 	saw := fmt.Sprintf("%s %s", m.Address, m.Move)
 	p := interfaces.Problem{
-		Want:  "nodes that reach each other while they change one at a time",
+		Want:  "nodes that can still reach each other while pxrun changes them one at a time",
 		Allow: movePermit(m.Interface),
 	}
 	cluster := w.t.Cluster()

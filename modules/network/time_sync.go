@@ -32,7 +32,7 @@ var timeSyncDoc string
 type timeSyncArgs struct {
 	Servers   []string      `hcl:"servers,optional" doc:"The time servers that chrony must use, by name or address. Other configured servers are kept." example:"[\"192.0.2.53\"]"`
 	MaxOffset time.Duration `hcl:"max_offset,optional" default:"50ms" min:"1ms" doc:"Maximum clock offset. Ceph warns at 50 ms."`
-	Step      bool          `hcl:"step,optional" default:"false" doc:"Whether to set the clock immediately if its offset exceeds max_offset. Running programs see the time jump."`
+	Step      bool          `hcl:"step,optional" default:"false" doc:"Whether to set the clock immediately if its offset exceeds max_offset. For running programs, the time then changes suddenly."`
 	Wait      time.Duration `hcl:"wait,optional" default:"2m" min:"5s" doc:"How long to wait for the clock to synchronise after a change."`
 }
 
@@ -60,7 +60,7 @@ func (a *timeSyncArgs) Validate() error {
 
 type timeSyncOut struct {
 	Synced  bool     `hcl:"synced" doc:"Whether chrony is synchronised."`
-	Offset  float64  `hcl:"offset_ms" doc:"How far the clock is off, in milliseconds."`
+	Offset  float64  `hcl:"offset_ms" doc:"The offset of the clock from the correct time, in milliseconds."`
 	Sources []string `hcl:"sources" doc:"The servers that chrony uses."`
 }
 
@@ -302,7 +302,7 @@ func (a timeSyncArgs) off(s timeState) *module.Refusal {
 				silent = append(silent, source.name)
 			}
 		}
-		r.Saw, r.Fix = "the clock is not synchronised", "allow UDP port 123 to the time servers, or list other time servers in servers"
+		r.Saw, r.Fix = "the clock is not synchronised", "allow UDP port 123 to the time servers, or list other time servers in the argument servers"
 		if len(silent) > 0 {
 			r.Saw += ": no response from " + strings.Join(silent, ", ")
 		}

@@ -26,7 +26,7 @@ type storageArgs struct {
 	Server        string                   `hcl:"server,optional" doc:"The name or address of the nfs, cifs or pbs server. Can be changed later only for pbs." example:"\"192.0.2.9\""`
 	Export        string                   `hcl:"export,optional" doc:"The folder that an nfs server exports. Cannot be changed later." example:"\"/export/pve\""`
 	Share         string                   `hcl:"share,optional" doc:"The share of a cifs server. Cannot be changed later."`
-	Subdir        string                   `hcl:"subdir,optional" doc:"The folder of a cifs share or a CephFS that is mounted."`
+	Subdir        string                   `hcl:"subdir,optional" doc:"The subfolder to mount from a cifs share or a CephFS."`
 	MountOptions  string                   `hcl:"mount_options,optional" doc:"Mount options for nfs, cifs and cephfs." example:"\"vers=4.2\""`
 	Portal        string                   `hcl:"portal,optional" doc:"The address of the iSCSI portal, with the port if it is not 3260. Cannot be changed later."`
 	Target        string                   `hcl:"target,optional" doc:"The iSCSI target. Cannot be changed later."`
@@ -37,7 +37,7 @@ type storageArgs struct {
 	DataPool      string                   `hcl:"data_pool,optional" doc:"For rbd: the erasure-coded pool that stores the data."`
 	Namespace     string                   `hcl:"namespace,optional" doc:"The namespace of an rbd or pbs storage."`
 	Datastore     string                   `hcl:"datastore,optional" doc:"The datastore of a pbs storage. Cannot be changed later."`
-	FSName        string                   `hcl:"fs_name,optional" doc:"The name of the CephFS, where there are several."`
+	FSName        string                   `hcl:"fs_name,optional" doc:"The name of the CephFS, if the Ceph cluster has more than one."`
 	Monhost       []string                 `hcl:"monhost,optional" pve:"monhost" doc:"The monitors of an external Ceph cluster."`
 	Username      string                   `hcl:"username,optional" doc:"The user name for cifs, pbs or an external Ceph cluster." example:"\"backup@pbs\""`
 	Domain        string                   `hcl:"domain,optional" doc:"The domain of a cifs storage."`
@@ -47,15 +47,15 @@ type storageArgs struct {
 	EncryptionKey secret.String            `hcl:"encryption_key,optional" doc:"The encryption key for backups on pbs, as the JSON content of the key file."`
 	Keyring       secret.String            `hcl:"keyring,optional" doc:"The keyring (rbd) or secret (cephfs) of an external Ceph cluster."`
 	Content       []string                 `hcl:"content,optional" oneof:"backup images import iso none rootdir snippets vztmpl" doc:"The allowed content types (default: unchanged; a new storage gets the Proxmox VE default for its type)." example:"[\"images\", \"iso\"]"`
-	Nodes         inventory.NodeRefs       `hcl:"nodes,optional" pve:"nodes" doc:"The nodes that may use the storage (default: unchanged; all nodes for a new storage). remove = [\"nodes\"] lifts the restriction." example:"cluster.lab.nodes"`
-	Shared        *bool                    `hcl:"shared,optional" doc:"Declares that all nodes see the same content on a dir or lvm storage. It does not make the storage shared."`
+	Nodes         inventory.NodeRefs       `hcl:"nodes,optional" pve:"nodes" doc:"The nodes that may use the storage (default: unchanged; all nodes for a new storage). To allow all nodes again, set remove = [\"nodes\"]." example:"cluster.lab.nodes"`
+	Shared        *bool                    `hcl:"shared,optional" doc:"Declares that all nodes see the same content on a dir or lvm storage. This setting only informs Proxmox VE. You must set up the shared access yourself."`
 	Disable       *bool                    `hcl:"disable,optional" doc:"Whether the storage is disabled."`
 	PruneBackups  string                   `hcl:"prune_backups,optional" doc:"Which backups are kept." example:"\"keep-last=3,keep-daily=7\""`
 	Options       map[string]config.Scalar `hcl:"options,optional" doc:"Additional options by their names in Proxmox VE." example:"{ \"create-base-path\" = true }"`
-	Remove        []string                 `hcl:"remove,optional" doc:"Options that must not be set, by their names in Proxmox VE." example:"[\"nodes\"]"`
-	Ensure        string                   `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the entry should exist. Data on the storage is never deleted."`
-	AllowKeyLoss  bool                     `hcl:"allow_key_loss,optional" doc:"Allow removing or replacing the encryption key of pbs, or the key of an external Ceph cluster. A copy stays in /etc/pve/priv/pxrun-keys."`
-	ActiveWithin  time.Duration            `hcl:"active_within,optional" default:"2m" min:"10s" doc:"How long it may take until the storage is active on every node that may use it."`
+	Remove        []string                 `hcl:"remove,optional" doc:"Options that pxrun removes from the storage if they are set. Use their names in Proxmox VE." example:"[\"nodes\"]"`
+	Ensure        string                   `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the storage should be configured in Proxmox VE. Data on the storage is never deleted."`
+	AllowKeyLoss  bool                     `hcl:"allow_key_loss,optional" doc:"Allow removing or replacing the encryption key of a pbs storage, or the key of an external Ceph cluster. pxrun keeps a copy of the old key in /etc/pve/priv/pxrun-keys."`
+	ActiveWithin  time.Duration            `hcl:"active_within,optional" default:"2m" min:"10s" doc:"How long pxrun waits until the storage is active on every node that may use it."`
 }
 
 // Traits implements traits.Declarer.
@@ -83,7 +83,7 @@ func (a *storageArgs) Validate() error {
 		return nil
 	}
 	if a.Type == "" && len(a.given())+len(a.Options)+len(a.Remove) == 0 {
-		return schema.At("type", errors.New("a new storage needs a type, and an existing storage needs an option to change"))
+		return schema.At("type", errors.New("a new storage needs a type, and an existing storage needs at least one option to change"))
 	}
 	k, typed := storage.KindOf(a.Type)
 	if !typed { // the plan checks the rest against the storage that is there
@@ -137,10 +137,10 @@ func (a *storageArgs) checkContent() error {
 		}
 	}
 	if a.Content != nil && len(a.Content) == 0 {
-		return schema.At("content", errors.New(`content is empty: write ["none"] where the type allows it, or disable = true`))
+		return schema.At("content", errors.New(`the argument content is empty: write ["none"] if the storage type allows it, or set disable = true`))
 	}
 	if len(a.Content) > 1 && slices.Contains(a.Content, "none") {
-		return schema.At("content", errors.New("the content type none cannot be combined with other content"))
+		return schema.At("content", errors.New(`the content type "none" cannot be combined with other content types`))
 	}
 	return nil
 }

@@ -35,7 +35,7 @@ type backupJobArgs struct {
 	Storage      string                   `hcl:"storage,optional" pve:"storage" doc:"The storage that backups go to." example:"\"pbs\""`
 	Guests       []int                    `hcl:"guests,optional" pve:"vmid" each_min:"100" doc:"The ids of the guests that are backed up." example:"[100, 101]"`
 	Pool         string                   `hcl:"pool,optional" pve:"pool" doc:"The resource pool whose guests are backed up."`
-	All          bool                     `hcl:"all,optional" pve:"all,unset=0" default:"false" doc:"Back up every guest, except those in exclude."`
+	All          bool                     `hcl:"all,optional" pve:"all,unset=0" default:"false" doc:"Back up every guest, except the guests that are listed in the argument exclude."`
 	Exclude      []int                    `hcl:"exclude,optional" pve:"exclude" each_min:"100" doc:"The guests to skip when all = true." example:"[900]"`
 	Node         inventory.NodeRef        `hcl:"node,optional" pve:"node" doc:"The only node on which the job runs (default: every node backs up its own guests)."`
 	Mode         string                   `hcl:"mode,optional" pve:"mode" oneof:"snapshot suspend stop" doc:"The backup mode for running guests (default: unchanged; snapshot for a new job)."`
@@ -44,13 +44,13 @@ type backupJobArgs struct {
 	Notes        string                   `hcl:"notes,optional" pve:"notes-template" max:"1024" doc:"The notes of each backup; {{guestname}}, {{node}}, {{vmid}} and {{cluster}} are filled in." example:"\"{{guestname}}\""`
 	Fleecing     map[string]config.Scalar `hcl:"fleecing,optional" pve:"fleecing,props=enabled" doc:"Backup fleecing, which buffers data on a fast storage while the guest writes. The keys are enabled and storage." example:"{ enabled = true, storage = \"local-lvm\" }"`
 	Protected    *bool                    `hcl:"protected,optional" pve:"protected" doc:"Whether backups are protected from removal."`
-	RepeatMissed *bool                    `hcl:"repeat_missed,optional" pve:"repeat-missed" doc:"Whether a missed run is repeated."`
+	RepeatMissed *bool                    `hcl:"repeat_missed,optional" pve:"repeat-missed" doc:"Whether the job runs later if it could not start at its scheduled time."`
 	Enabled      *bool                    `hcl:"enabled,optional" pve:"enabled" doc:"Whether the job is enabled (default: unchanged; true for a new job)."`
 	Comment      string                   `hcl:"comment,optional" pve:"comment" max:"512" doc:"A note."`
 	Options      map[string]config.Scalar `hcl:"options,optional" doc:"Additional vzdump options, by name." example:"{ mailnotification = \"failure\" }"`
-	Remove       []string                 `hcl:"remove,optional" doc:"Options that must not be set, by their names in Proxmox VE." example:"[\"prune-backups\"]"`
-	NewestWithin time.Duration            `hcl:"newest_within,optional" min:"1m" doc:"The maximum age of each guest's newest backup on the storage. A new or rescheduled job has a grace period of the same length." example:"\"26h\""`
-	OnStale      string                   `hcl:"on_stale,optional" default:"refuse" oneof:"refuse warn" doc:"Whether a guest without a recent backup (see newest_within) stops the run or causes a warning."`
+	Remove       []string                 `hcl:"remove,optional" doc:"Options that pxrun removes from the job if they are set. Use their names in Proxmox VE." example:"[\"prune-backups\"]"`
+	NewestWithin time.Duration            `hcl:"newest_within,optional" min:"1m" doc:"The maximum age of each guest's newest backup on the storage. After a job is created or rescheduled, missing backups are tolerated for this length of time." example:"\"26h\""`
+	OnStale      string                   `hcl:"on_stale,optional" default:"refuse" oneof:"refuse warn" doc:"What happens if a guest has no recent backup (see newest_within): pxrun either stops the run or shows a warning."`
 	Ensure       string                   `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the job should exist. Its backups are never deleted."`
 }
 
@@ -93,9 +93,9 @@ func (a *backupJobArgs) Validate() error {
 	case ways == 0:
 		return schema.At("guests", errors.New("specify which guests are backed up: guests, pool, or all = true"))
 	case ways > 1:
-		return schema.At("guests", errors.New("set only one of guests, pool and all"))
+		return schema.At("guests", errors.New("set only one of the arguments guests, pool and all"))
 	case len(a.Exclude) > 0 && len(a.Guests) > 0:
-		return schema.At("exclude", errors.New("exclude has no effect with a list of guests"))
+		return schema.At("exclude", errors.New("the argument exclude has no effect with a list of guests"))
 	case strings.ContainsAny(a.Comment, "\n\r"):
 		return schema.At("comment", errors.New("a comment must be a single line"))
 	case strings.ContainsAny(a.Notes, "\n\r"):
@@ -106,7 +106,8 @@ func (a *backupJobArgs) Validate() error {
 		return schema.At("remove", err)
 	}
 	if wanted := all[0].Values; wanted["pool"] != "" && wanted["exclude"] != "" {
-		return schema.At("pool", errors.New("exclude has no effect with pool: Proxmox VE backs up the whole pool. Remove those guests from the pool, or list the others in guests"))
+		return schema.At("pool", errors.New("the argument exclude has no effect with pool: Proxmox VE backs up the whole pool. "+
+			"Remove the excluded guests from the pool, or list the guests to back up in the argument guests"))
 	}
 	return nil
 }
@@ -122,8 +123,8 @@ func (a *backupJobArgs) ValidateTask(name string) error {
 type backupJobOut struct {
 	ID      string           `hcl:"id" doc:"The name of the job."`
 	Covered []int            `hcl:"covered" doc:"The guests that the job backs up."`
-	Newest  map[string]int64 `hcl:"newest" doc:"The time of each guest's newest backup, by guest ID, in seconds since 1970. Empty without newest_within."`
-	Stale   []int            `hcl:"stale" doc:"The guests without a backup that is new enough. Empty without newest_within."`
+	Newest  map[string]int64 `hcl:"newest" doc:"The time of each guest's newest backup, by guest ID, in seconds since 1970. Empty if newest_within is not set."`
+	Stale   []int            `hcl:"stale" doc:"The guests that have no recent backup. Empty if newest_within is not set."`
 }
 
 func backupJob() module.Module {
@@ -271,7 +272,7 @@ func (w *world) backupTarget(session *reconcile.Session, a backupJobArgs) *modul
 	case !there:
 		return refuse(fmt.Sprintf("there is no storage %s", a.Storage), "put a storage task before this one, or correct the name")
 	case storage.Rejects(s, "backup"):
-		return refuse(fmt.Sprintf("storage %s allows only %s", a.Storage, strings.Join(storage.Content(s), ", ")), "add backup to its content, or choose another storage")
+		return refuse(fmt.Sprintf("storage %s allows only %s", a.Storage, strings.Join(storage.Content(s), ", ")), "add backup to its content types, or choose another storage")
 	case a.Node != "" && !slices.Contains(storage.NodesOf(s, w.Nodes), string(a.Node)):
 		return refuse(fmt.Sprintf("storage %s is not enabled on %s", a.Storage, a.Node), "enable the storage on the node, or choose another node")
 	}

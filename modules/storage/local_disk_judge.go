@@ -79,7 +79,7 @@ func (v *verdict) findZFS(n *nodeDisks) {
 	v.exists = true
 	if raid := pool.raid(); raid != v.args.RAID {
 		v.refuse("the pool exists, and its layout is "+raid, v.args.RAID, "zpool status "+name,
-			"set raid and disks to match the pool, or use another pool name (pxrun never rebuilds a pool)")
+			"set the arguments raid and disks to match the pool, or use another pool name (pxrun never rebuilds a pool)")
 	}
 	if pool.state != "ONLINE" {
 		v.find(finding.Failing, fmt.Sprintf("pool %s is %s (check: zpool status %s)", name, pool.state, name))
@@ -106,7 +106,7 @@ func (v *verdict) findThin(n *nodeDisks) {
 		v.unfinished = true
 	default:
 		v.refuse(fmt.Sprintf("a volume group %s exists on %s, without a thin pool %s", name, strings.Join(devices, ", "), name),
-			"no volume group of this name, or one with that thin pool", "lvs "+name, "use another name")
+			"no volume group of this name, or a volume group that contains the thin pool", "lvs "+name, "use another name")
 	}
 }
 

@@ -123,7 +123,7 @@ func (n *nodeDisks) multipathRefusals(a multipathArgs, mayAppear bool) module.Re
 					"an iSCSI LUN", look, "remove it from wwids")
 			case len(held) > 0:
 				refuse(fmt.Sprintf("%s is used over the single path %s: %s", wwid, d.Path, strings.Join(held, "; ")),
-					"a LUN that is not in use", look, "migrate its guests to another node, then unmount it or deactivate its volumes")
+					"a LUN that is not in use", look, "migrate its guests to another node, then unmount the LUN or deactivate its volumes")
 			}
 		}
 	}

@@ -37,13 +37,13 @@ var replicationDoc string
 type replicationArgs struct {
 	Guest    int               `hcl:"guest" min:"100" max:"999999999" doc:"The id of the guest." example:"100"`
 	Target   inventory.NodeRef `hcl:"target" doc:"The node that stores the replica. If the guest migrates to this node, the replica is kept on the guest's previous node." example:"cluster.lab.pve2"`
-	Number   *int              `hcl:"number,optional" min:"0" max:"999999999" doc:"The number in the job's name, such as 0 in 100-0 (default: the number of the existing job for this target, or else the lowest unused number)."`
+	Number   *int              `hcl:"number,optional" min:"0" max:"999999999" doc:"The number in the job's name, such as 0 in 100-0. By default, pxrun uses the existing job for this target. A new job gets the lowest unused number."`
 	Schedule string            `hcl:"schedule,optional" max:"128" doc:"When the job runs, as a Proxmox VE calendar event (default: unchanged; every 15 minutes for a new job)." example:"\"*/5\""`
 	Rate     *float64          `hcl:"rate,optional" min:"1" doc:"Bandwidth limit in MB/s."`
 	Comment  string            `hcl:"comment,optional" max:"4096" doc:"A note."`
 	Disable  *bool             `hcl:"disable,optional" doc:"Whether the job is disabled."`
-	Remove   []string          `hcl:"remove,optional" oneof:"schedule rate comment disable" doc:"Options that must not be set." example:"[\"rate\"]"`
-	Ensure   string            `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the job should exist. Removing it deletes the replica, which needs both nodes online."`
+	Remove   []string          `hcl:"remove,optional" oneof:"schedule rate comment disable" doc:"Options that pxrun removes from the job if they are set." example:"[\"rate\"]"`
+	Ensure   string            `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the job should exist. Removing the job also deletes the replica. For this, the source and target nodes must be online."`
 	Within   time.Duration     `hcl:"within,optional" default:"30m" min:"1m" doc:"How long to wait for the first sync, or for the removal of the job."`
 }
 
@@ -151,12 +151,12 @@ func (w *world) decide(a replicationArgs) (decision, *module.Refusal) {
 	switch {
 	case d.source == d.target && added:
 		return refuse(fmt.Sprintf("an earlier task creates guest %d on the target node %s", a.Guest, a.Target),
-			"a target that the guest is not on", "",
+			"a target other than the guest's own node", "",
 			"create the guest on another node, or choose another target")
 	case d.source == d.target && len(jobs) == 0:
 		return refuse(fmt.Sprintf("guest %d is on the target node %s", a.Guest, a.Target),
-			"a target that the guest is not on", "cat /etc/pve/.vmlist",
-			"set target to the node for the replica, or migrate the guest away first")
+			"a target other than the guest's own node", "cat /etc/pve/.vmlist",
+			"set the argument target to the node that should store the replica, or migrate the guest away first")
 	case len(jobs) > 1 && matching < 0:
 		return decision{}, a.ambiguous(jobs)
 	case len(jobs) > 0:
@@ -214,7 +214,7 @@ func (a *replicationArgs) ambiguous(jobs []storage.Job) *module.Refusal {
 	ids := lists.Map(jobs, func(j storage.Job) string { return j.ID + " to " + j.Target })
 	return &module.Refusal{
 		Gate: a.gate(), Saw: fmt.Sprintf("the guest is on %s, and has the jobs %s", a.Target, strings.Join(ids, ", ")),
-		Want: "exactly one job that matches the task", Look: "pvesr list", Fix: "set number to the number of the intended job",
+		Want: "exactly one job that matches the task", Look: "pvesr list", Fix: "set the argument number to the number of the intended job",
 	}
 }
 

@@ -370,7 +370,7 @@ func (w *world) fixed(a storageArgs, have config.Section, diffs []storage.Differ
 	case len(storage.References(w.Drives, a.ID)) > 0:
 		fix = "Proxmox VE cannot change this setting, and guests use the storage: add a storage with another name, and move their disks there"
 	case len(users) > 0:
-		fix = "Proxmox VE cannot change this setting, and the storage is in use: use another name, also in the jobs and storages that refer to it"
+		fix = "Proxmox VE cannot change this setting, and the storage is in use: use another name, and update the jobs and storages that refer to the old name"
 	case w.keyWork(storageArgs{ID: a.ID, Ensure: "absent"}).loses:
 		fix = "Proxmox VE cannot change this setting, and removing the storage would delete its key: use another name"
 	case a.ID == "local":

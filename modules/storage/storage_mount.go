@@ -34,7 +34,7 @@ func (a *storageArgs) declaresMountOptions() bool {
 }
 
 func remountAdvice(s config.Section) string {
-	return fmt.Sprintf("reboot the node, or run umount %s while nothing uses the storage, and Proxmox VE mounts it again",
+	return fmt.Sprintf("reboot the node, or run umount %s while nothing uses the storage. Proxmox VE then mounts the storage again",
 		storage.OwnMount(s))
 }
 

@@ -35,13 +35,13 @@ const (
 )
 
 type datasetArgs struct {
-	Name         string              `hcl:"name" pve:"name,key" doc:"The data set, with its pool." example:"\"tank/media\""`
-	Properties   map[string]zfsValue `hcl:"properties,optional" doc:"ZFS properties, as for zfs set. Other properties are not changed. Set volsize to create a volume." example:"{ quota = \"1T\" }"`
-	Inherit      []string            `hcl:"inherit,optional" doc:"Properties that must not be set on the data set itself."`
-	AllowDestroy []string            `hcl:"allow_destroy,optional" doc:"Data sets whose data and snapshots a removal may destroy. List this data set and each of its descendants."`
-	AllowInUse   []string            `hcl:"allow_in_use,optional" doc:"Uses of the data set to ignore when it is destroyed or moved. Use the names that the refusal shows." example:"[\"guest 100\"]"`
-	AllowHide    []string            `hcl:"allow_hide,optional" doc:"Directories whose files the change may hide or unmount."`
-	AllowExpose  []string            `hcl:"allow_expose,optional" doc:"Data sets that may inherit a share, lose ACLs or extended attributes, or lack the encryption of their parent."`
+	Name         string              `hcl:"name" pve:"name,key" doc:"The full name of the data set, including the pool name." example:"\"tank/media\""`
+	Properties   map[string]zfsValue `hcl:"properties,optional" doc:"ZFS properties, with the names and values that the command zfs set accepts. Other properties are not changed. Set volsize to create a volume." example:"{ quota = \"1T\" }"`
+	Inherit      []string            `hcl:"inherit,optional" doc:"Properties that the data set inherits from its parent. pxrun removes their local values."`
+	AllowDestroy []string            `hcl:"allow_destroy,optional" doc:"The data sets that pxrun may destroy, including their data and snapshots. List this data set and each of its descendants."`
+	AllowInUse   []string            `hcl:"allow_in_use,optional" doc:"pxrun refuses to destroy or move a data set that is in use, for example by a guest. To allow the change anyway, list the names that the error message shows." example:"[\"guest 100\"]"`
+	AllowHide    []string            `hcl:"allow_hide,optional" doc:"pxrun refuses a mount or unmount that would make existing files inaccessible. List here the directories for which you accept this."`
+	AllowExpose  []string            `hcl:"allow_expose,optional" doc:"The data sets whose protection the task may reduce. A listed data set may inherit a network share, lose its ACLs or extended attributes, or be unencrypted below an encrypted parent."`
 	object.Presence
 }
 

@@ -84,7 +84,7 @@ func checkDataset(ctx context.Context, s *reconcile.Session, a datasetArgs, step
 			return nil
 		}
 		r := s.Refuse("there is no ZFS pool "+pool+"."+diag.DidYouMean(pool, slices.Sorted(maps.Keys(all))), "a pool",
-			"correct the name or hosts argument, or create the pool with an earlier local_disk task")
+			"correct the argument name or hosts, or create the pool with an earlier local_disk task")
 		r.Look = "zpool list; zpool import"
 		return r
 	}
@@ -188,7 +188,7 @@ func (x *transition) checkFixed(step reconcile.Step) error {
 		case property == "keylocation" && want == "none":
 			return x.Refuse("the data set has a key of its own", "a keylocation", `set keylocation to a file or to "prompt"`)
 		case property == "version" && want != "current" && zfsBytes(want) < zfsBytes(have):
-			return x.Refuse("the data set has version "+have+", and cannot be downgraded", "version "+want, "remove version")
+			return x.Refuse("the data set has version "+have+", and cannot be downgraded", "version "+want, "remove the property version")
 		case property != "volsize":
 		case zfsBytes(want) < zfsBytes(have):
 			return x.Refuse("the volume has "+have+" bytes, and shrinking it would destroy data",

@@ -387,7 +387,7 @@ func (x *transition) exposure(ctx context.Context, name string) (string, error) 
 	outer := is.crossingShare(name)
 	wasShared := was[name]["sharenfs"] != "off" || was.crossingShare(name) == outer
 	if outer != "" && is[name]["sharenfs"] == "off" && !wasShared {
-		saw = fmt.Sprintf(`the NFS share of %s would also export %s through crossmnt, which "on" includes`, outer, name)
+		saw = fmt.Sprintf(`the NFS share of %s would also export %s through crossmnt (sharenfs = "on" enables this NFS option)`, outer, name)
 	}
 	if saw == "" {
 		return "", nil

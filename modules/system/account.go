@@ -30,19 +30,19 @@ var accountDoc string
 type accountArgs struct {
 	Name         string   `hcl:"name" doc:"The Linux user." example:"ann"`
 	Groups       []string `hcl:"groups,optional" doc:"The complete list of supplementary groups (default: unchanged)."`
-	CreateGroups bool     `hcl:"create_groups,optional" doc:"Create any missing groups that are listed in group and groups." default:"false"`
-	Shell        string   `hcl:"shell,optional" doc:"The login shell (default: unchanged). New accounts get /bin/bash, system accounts /usr/sbin/nologin."`
-	SSHKeys      []string `hcl:"ssh_keys,optional" doc:"Public keys that may log in, as lines of authorized_keys."`
+	CreateGroups bool     `hcl:"create_groups,optional" doc:"Create the groups in the arguments group and groups if they do not exist." default:"false"`
+	Shell        string   `hcl:"shell,optional" doc:"The login shell (default: unchanged). New accounts get /bin/bash, and new system accounts get /usr/sbin/nologin."`
+	SSHKeys      []string `hcl:"ssh_keys,optional" doc:"The public SSH keys with which the user may log in. Write each key like a line in authorized_keys."`
 	RevokedKeys  []string `hcl:"revoked_keys,optional" doc:"Public keys to remove."`
 	OtherKeys    string   `hcl:"other_keys,optional" doc:"What happens to keys that are not in ssh_keys." default:"keep" oneof:"keep remove"`
 	Sudo         *bool    `hcl:"sudo,optional" doc:"Whether the user may run any command as root without a password (default: unchanged)."`
 	Ensure       string   `hcl:"ensure,optional" doc:"Whether the account exists." default:"present" oneof:"present absent"`
 	RemoveHome   bool     `hcl:"remove_home,optional" doc:"Delete the home directory together with the account." default:"false"`
 
-	System     bool   `hcl:"system,optional" json:",omitzero" doc:"Create the account and its missing groups with IDs below 1000. Required to remove a system account." default:"false"`
+	System     bool   `hcl:"system,optional" json:",omitzero" doc:"Whether this is a system account. A new system account and its new groups get IDs below 1000. You must also set this argument to remove a system account." default:"false"`
 	UID        *int   `hcl:"uid,optional" json:",omitzero" doc:"The user ID (default: chosen by the host)."`
 	Group      string `hcl:"group,optional" json:",omitzero" doc:"The primary group (default: unchanged). New accounts get a group with the same name."`
-	GID        *int   `hcl:"gid,optional" json:",omitzero" doc:"The ID of the primary group, which is created if it is missing."`
+	GID        *int   `hcl:"gid,optional" json:",omitzero" doc:"The ID of the primary group. The group is created if it is missing."`
 	Home       string `hcl:"home,optional" json:",omitzero" doc:"The home directory (default: unchanged). New accounts get /home/NAME."`
 	CreateHome *bool  `hcl:"create_home,optional" json:",omitzero" doc:"Whether a missing home directory is created (default: true)."`
 
@@ -50,9 +50,9 @@ type accountArgs struct {
 
 	PasswordHash secret.Text `hcl:"password_hash,optional" doc:"The password hash in /etc/shadow format, or * to disable password login (default: unchanged)."`
 
-	AllowLost []string `hcl:"allow_lost_logins,optional" oneof:"pxrun nodes" doc:"SSH logins that the task is allowed to break: pxrun (from the controller) or nodes (between the nodes)."`
+	AllowLost []string `hcl:"allow_lost_logins,optional" oneof:"pxrun nodes" doc:"The task refuses a change that would break SSH logins. List here the logins that may break: \"pxrun\" (pxrun's own login) or \"nodes\" (logins between the nodes)."`
 
-	AllowInUse []string `hcl:"allow_in_use,optional" doc:"Uses of the home directory to ignore when it is deleted. Use the names that the refusal shows." example:"[\"guest 100\"]"`
+	AllowInUse []string `hcl:"allow_in_use,optional" doc:"pxrun refuses to delete a home directory that is in use, for example by a guest. To delete it anyway, list the names that the error message shows." example:"[\"guest 100\"]"`
 }
 
 // Traits implements traits.Declarer.

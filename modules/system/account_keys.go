@@ -133,7 +133,7 @@ func (a accountArgs) planKeyFile(ctx context.Context, t module.Target, s account
 		if s.uid != 0 || !s.exists || a.OtherKeys == "remove" {
 			return nil, &module.Refusal{
 				Host: host, Gate: e.summary, Saw: "the nodes log in to each other with keys in this file",
-				Want: "a task for root that keeps other keys", Fix: "list the keys to remove in revoked_keys of the account root",
+				Want: "a task for the account root that does not remove unlisted keys", Fix: "list the keys to remove in revoked_keys of the account root",
 			}
 		}
 	}

@@ -129,7 +129,7 @@ func (a accountArgs) refuseNew(s accountState) *module.Refusal {
 		}
 	case s.facts["group"] != "" && a.primaryGroup() == "" && !slices.Contains(a.Groups, a.Name):
 		return &module.Refusal{
-			Saw: "a group " + a.Name + " already exists", Fix: "choose another name, or set group to this name to make it the primary group",
+			Saw: "a group " + a.Name + " already exists", Fix: "choose another name, or set the argument group to this name to make it the primary group",
 		}
 	}
 	return nil

@@ -29,10 +29,10 @@ var readHoldersFile string
 const accountsComplete = "accounts_complete"
 
 type accountsCompleteArgs struct {
-	Keep   []string `hcl:"keep,optional" doc:"Accounts that are managed elsewhere, with * as a wildcard." example:"[\"ansible\"]"`
-	Ignore []string `hcl:"ignore_runbooks,optional" doc:"Runbooks whose tasks do not count as declarations." example:"[\"guest_login\"]"`
+	Keep   []string `hcl:"keep,optional" doc:"Accounts that pxrun must not change, because you manage them in another way. You can use * as a wildcard." example:"[\"ansible\"]"`
+	Ignore []string `hcl:"ignore_runbooks,optional" doc:"Runbooks that pxrun ignores when it checks which accounts, keys and sudo rules your site declares." example:"[\"guest_login\"]"`
 
-	AllowLost []string `hcl:"allow_lost_logins,optional" oneof:"pxrun nodes" doc:"SSH logins that the task is allowed to break: pxrun (from the controller) or nodes (between the nodes)."`
+	AllowLost []string `hcl:"allow_lost_logins,optional" oneof:"pxrun nodes" doc:"The task refuses a change that would break SSH logins. List here the logins that may break: \"pxrun\" (pxrun's own login) or \"nodes\" (logins between the nodes)."`
 }
 
 // Traits implements traits.Declarer.

@@ -32,12 +32,12 @@ type aptRepositoryArgs struct {
 	URIs          config.Repeated `hcl:"uris,optional" doc:"The URL of the repository. Required."`
 	Suites        config.Repeated `hcl:"suites,optional" doc:"The suite (default: the host's Debian release, such as trixie). The suite of a flat repository ends in a slash."`
 	Components    config.Repeated `hcl:"components,optional" doc:"The components (default: main; a flat repository has none)."`
-	Architectures config.Repeated `hcl:"architectures,optional" doc:"The architectures to fetch (default: the host's)."`
+	Architectures config.Repeated `hcl:"architectures,optional" doc:"The architectures to fetch (default: the host's architectures)."`
 	KeyURL        string          `hcl:"key_url,optional" doc:"The URL from which the host downloads the signing key, ASCII-armored or binary."`
 	Fingerprint   string          `hcl:"fingerprint,optional" doc:"The fingerprint of the key at key_url. Other keys in the download are dropped."`
 	Key           string          `hcl:"key,optional" doc:"The signing key, as ASCII-armored text."`
 	KeyFile       schema.Path     `hcl:"key_file,optional" doc:"A local file with the signing key, ASCII-armored or binary."`
-	SignedBy      string          `hcl:"signed_by,optional" doc:"A keyring that the host already has, by its absolute path."`
+	SignedBy      string          `hcl:"signed_by,optional" doc:"The absolute path of a keyring that already exists on the host."`
 	Ensure        string          `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the repository should exist. Removing it does not remove installed packages."`
 }
 

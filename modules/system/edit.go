@@ -51,7 +51,7 @@ func (e edit) plan(t module.Target, have textFile) ([]module.Change, error) {
 	host := t.Host().Name
 	e.secret = e.secret || slices.ContainsFunc(earlier, func(other *edit) bool { return other.secret })
 	if undoesOne(earlier, text) {
-		t.Warn(host, fmt.Sprintf("this task and an earlier one undo each other in %s, so every run changes the file", e.path))
+		t.Warn(host, fmt.Sprintf("this task and an earlier one undo each other's edits in %s, so every run changes the file", e.path))
 	}
 	intent := e
 	intent.path = have.path

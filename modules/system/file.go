@@ -29,23 +29,23 @@ var fileDoc string
 type fileArgs struct {
 	Path      string      `hcl:"path" doc:"The absolute path on the host."`
 	State     string      `hcl:"state,optional" doc:"The desired state of the path." default:"file" oneof:"file directory link absent"`
-	Content   secret.Text `hcl:"content,optional" doc:"The file's whole content; may be secret, and is then never shown."`
-	Source    schema.Path `hcl:"source,optional" doc:"A local file whose content the file must have, or a local directory whose contents are copied into path."`
+	Content   secret.Text `hcl:"content,optional" doc:"The file's whole content. If the content is a secret, pxrun never shows it."`
+	Source    schema.Path `hcl:"source,optional" doc:"A local file or directory to copy to the host. For a directory, pxrun copies its contents into the destination path."`
 	Target    string      `hcl:"target,optional" doc:"The target of the symbolic link."`
 	Mode      fs.FileMode `hcl:"mode,optional" doc:"The permissions (default: unchanged). New files with secret content get 0600." example:"0644"`
 	Owner     string      `hcl:"owner,optional" doc:"The user that owns the path (default: unchanged)."`
 	Group     string      `hcl:"group,optional" doc:"The group that owns the path (default: unchanged)."`
 	Parents   bool        `hcl:"parents,optional" doc:"Create missing parent directories." default:"false"`
 	Backup    bool        `hcl:"backup,optional" doc:"Keep a copy of a file that is overwritten or removed, as NAME.pxrun~ in the same directory." default:"false"`
-	Force     bool        `hcl:"force,optional" doc:"Replace a link by a file, or a file by a link. A directory is never replaced." default:"false"`
+	Force     bool        `hcl:"force,optional" doc:"Allow the task to replace a symbolic link with a file, or a file with a symbolic link. A directory is never replaced." default:"false"`
 	Validator string      `hcl:"validate,optional" doc:"A shell command that validates the new content before it is written; %s is the path of a temporary copy." example:"sshd -t -f %s"`
 
 	// A resume compares the JSON of the arguments with that of older versions, hence omitzero.
-	DirectoryMode fs.FileMode `hcl:"directory_mode,optional" json:",omitzero" doc:"The permissions of the directories of a copied tree. The mode argument then applies only to files." example:"0755"`
-	Recursive     bool        `hcl:"recursive,optional" json:",omitzero" doc:"With the state absent, remove a directory and everything in it." default:"false"`
+	DirectoryMode fs.FileMode `hcl:"directory_mode,optional" json:",omitzero" doc:"The permissions for directories when the task copies a directory tree. The mode argument then applies only to files." example:"0755"`
+	Recursive     bool        `hcl:"recursive,optional" json:",omitzero" doc:"Remove a directory together with everything in it. Requires state = \"absent\"." default:"false"`
 
-	AllowLost  []string `hcl:"allow_lost_logins,optional" oneof:"pxrun nodes migration" doc:"SSH logins that the task is allowed to break: pxrun (from the controller), nodes (between the nodes) or migration (only live migration)."`
-	AllowInUse []string `hcl:"allow_in_use,optional" doc:"Uses of the path to ignore when it is removed or replaced. Use the names that the refusal shows." example:"[\"account www-data\"]"`
+	AllowLost  []string `hcl:"allow_lost_logins,optional" oneof:"pxrun nodes migration" doc:"The task refuses a change that would break SSH logins. List here the logins that may break: \"pxrun\" (pxrun's own login), \"nodes\" (logins between the nodes) or \"migration\" (only the connections for live migration)."`
+	AllowInUse []string `hcl:"allow_in_use,optional" doc:"pxrun refuses to remove or replace a path that is in use, for example as a home directory. To allow the change anyway, list the names that the error message shows." example:"[\"account www-data\"]"`
 }
 
 // Traits implements traits.Declarer.
@@ -86,10 +86,10 @@ func (a fileArgs) Validate() error {
 		wrong("recursive", `requires state = "absent"; a source that is a directory is always copied recursively`)
 	}
 	if a.Recursive && a.Backup {
-		wrong("backup", "a removed tree cannot be backed up: remove either backup or recursive")
+		wrong("backup", "a directory that is removed recursively cannot be backed up: remove either backup or recursive")
 	}
 	if a.DirectoryMode != 0 && a.Source == "" {
-		wrong("directory_mode", "requires a source that is a directory; use mode for a single directory")
+		wrong("directory_mode", "requires a source that is a directory; use the argument mode for a single directory")
 	}
 	if (a.State == "link") != (a.Target != "") {
 		wrong("target", "this argument is required with state = \"link\", and not allowed otherwise")
@@ -165,7 +165,7 @@ func (a fileArgs) planPath(ctx context.Context, t module.Target, logins *login.G
 	if a.Validator != "" {
 		facts["validate"] = a.Validator
 		if want.size > validateLimit {
-			return nil, fmt.Errorf("%s is too large for validate, which supports up to 1 MiB: remove validate", a.Path)
+			return nil, fmt.Errorf("%s is too large for validate, which supports up to 1 MiB: remove the argument validate", a.Path)
 		}
 	}
 	if have, err = a.foresee(ctx, t, have, want); err != nil {
@@ -266,7 +266,7 @@ type fileResult struct {
 	Owner  string `hcl:"owner" doc:"The user that owns the path."`
 	Group  string `hcl:"group" doc:"The group that owns the path."`
 	Size   int64  `hcl:"size" doc:"The size of a file in bytes."`
-	SHA256 string `hcl:"sha256" doc:"The digest of a file."`
+	SHA256 string `hcl:"sha256" doc:"The SHA-256 checksum of the file."`
 	Target string `hcl:"target" doc:"The target of the symbolic link."`
 }
 

@@ -55,7 +55,7 @@ func (c content) mark(ctx context.Context, t module.Target, file string, mode fs
 	if err == nil {
 		if r.Out() == "own" {
 			t.Warn(t.Host().Name, "pxrun recorded only on this node that "+file+" contains a secret, because /etc/pve cannot be written. "+
-				"A later diff on another node may show its old lines")
+				"A later diff on another node may show the file's old content")
 		}
 		return nil
 	}

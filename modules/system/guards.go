@@ -19,8 +19,8 @@ import (
 // failed.
 type guards struct {
 	Creates string `hcl:"creates,optional" doc:"Skip the task if this path or shell pattern exists on the host. The path must exist after the task has run."`
-	Removes string `hcl:"removes,optional" doc:"Run the task only if this path or shell pattern exists on the host. The task must remove all matches."`
-	Unless  string `hcl:"unless,optional" doc:"A read-only shell command. The task is skipped if this command succeeds. It must succeed after the task has run."`
+	Removes string `hcl:"removes,optional" doc:"Run the task only if this path or shell pattern exists on the host. The task must remove all matching paths."`
+	Unless  string `hcl:"unless,optional" doc:"A read-only shell command. The task is skipped if this command succeeds. After the task has run, this command must succeed."`
 	OnlyIf  string `hcl:"only_if,optional" doc:"A read-only shell command. The task runs only if this command succeeds."`
 }
 
@@ -189,8 +189,8 @@ func dueWithoutDir(t module.Target, dir string, closed bool) (due bool, predicte
 		return true, "its conditions run in " + dir + ", which an earlier task may create", nil
 	}
 	if !closed {
-		return false, "", fmt.Errorf("the directory %s does not exist or cannot be entered: correct dir, or create it with an earlier task", dir)
+		return false, "", fmt.Errorf("the directory %s does not exist or cannot be entered: correct the argument dir, or create the directory with an earlier task", dir)
 	}
-	t.Warn(t.Host().Name, "the directory "+dir+" does not exist, so the conditions ran in the login directory; their result there skips the task")
+	t.Warn(t.Host().Name, "the directory "+dir+" does not exist, so the conditions ran in the login directory. Based on their result, the task is skipped")
 	return false, "", nil
 }

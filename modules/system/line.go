@@ -23,19 +23,19 @@ var lineDoc string
 
 type lineArgs struct {
 	Path      string      `hcl:"path" doc:"The absolute path of the file. A symbolic link is followed."`
-	Line      secret.Text `hcl:"line,optional" doc:"The exact line; may be secret."`
-	Match     string      `hcl:"match,optional" doc:"A regular expression for the line or text to replace, or for the lines to remove."`
-	Replace   secret.Text `hcl:"replace,optional" json:",omitzero" doc:"The text that replaces every match, with \\1 for the first group; may be empty or secret."`
-	Block     secret.Text `hcl:"block,optional" doc:"Lines to keep between two marker comments; may be secret."`
+	Line      secret.Text `hcl:"line,optional" doc:"The exact text of the line. The value may be a secret."`
+	Match     string      `hcl:"match,optional" doc:"A regular expression that selects the line or text to replace. With ensure = \"absent\", it selects the lines to remove."`
+	Replace   secret.Text `hcl:"replace,optional" json:",omitzero" doc:"The text that replaces every match of the regular expression. Write \\1 to insert the first capture group. The value may be empty or a secret."`
+	Block     secret.Text `hcl:"block,optional" doc:"Several lines that pxrun writes between a start comment and an end comment (the markers). The value may be a secret."`
 	Marker    string      `hcl:"marker,optional" doc:"The name of the block, unique in the file."`
-	Before    string      `hcl:"insert_before,optional" doc:"A regular expression. New text goes before the first line that matches, else at the end."`
-	After     string      `hcl:"insert_after,optional" json:",omitzero" doc:"A regular expression. New text goes after the last line that matches, else at the end."`
-	Ensure    string      `hcl:"ensure,optional" doc:"Whether the line or block must be there." default:"present" oneof:"present absent"`
+	Before    string      `hcl:"insert_before,optional" doc:"A regular expression. New text goes before the first line that matches. If no line matches, the text goes at the end of the file."`
+	After     string      `hcl:"insert_after,optional" json:",omitzero" doc:"A regular expression. New text goes after the last line that matches. If no line matches, the text goes at the end of the file."`
+	Ensure    string      `hcl:"ensure,optional" doc:"Whether the line or block should be in the file." default:"present" oneof:"present absent"`
 	Create    bool        `hcl:"create,optional" doc:"Create the file if it is missing." default:"false"`
 	Validator string      `hcl:"validate,optional" doc:"A shell command that validates the new content before it is written; %s is the path of a temporary copy." example:"sshd -t -f %s"`
 
-	AllowLost  []string `hcl:"allow_lost_logins,optional" oneof:"pxrun nodes migration" doc:"SSH logins that the task is allowed to break: pxrun (from the controller), nodes (between the nodes) or migration (only live migration)."`
-	AllowInUse []string `hcl:"allow_in_use,optional" doc:"Data sets, crypt devices and storages whose key file the task may change. Use the names that the refusal shows." example:"[\"key tank/safe\"]"`
+	AllowLost  []string `hcl:"allow_lost_logins,optional" oneof:"pxrun nodes migration" doc:"The task refuses a change that would break SSH logins. List here the logins that may break: \"pxrun\" (pxrun's own login), \"nodes\" (logins between the nodes) or \"migration\" (only the connections for live migration)."`
+	AllowInUse []string `hcl:"allow_in_use,optional" doc:"pxrun refuses to edit the key file of a ZFS data set, an encrypted device or a storage. To allow the edit anyway, list the names that the error message shows." example:"[\"key tank/safe\"]"`
 }
 
 // Traits implements traits.Declarer.
@@ -59,13 +59,13 @@ func (a lineArgs) Validate() error {
 	}
 	errs.add(a.Before != "" && a.After != "", "insert_after", "set either insert_before or insert_after")
 	present, block := a.Ensure != "absent", a.Marker != "" || a.Block.Given()
-	errs.add(block && (a.Line.Given() || a.Match != ""), "block", "set either line and match, or block and marker")
+	errs.add(block && (a.Line.Given() || a.Match != ""), "block", "set either the arguments line and match, or the arguments block and marker")
 	errs.add(block && (a.Marker == "" || strings.TrimSpace(a.Marker) != a.Marker || strings.ContainsAny(a.Marker, "\r\n")),
 		"marker", "a block needs a one-line name without leading or trailing spaces")
 	errs.add(block && present && a.Block.Empty(), "block", "is required, and must not be empty")
-	errs.add(!block && a.Line.Empty() && (present || a.Match == ""), "line", "set either line, or block and marker")
-	errs.add(strings.ContainsAny(a.Line.Reveal(), "\r\n"), "line", "must be one line, without a newline; use block for several lines")
-	errs.add(block && guestConfig.MatchString(a.Path), "block", "Proxmox VE would move the markers into the guest's notes: use line")
+	errs.add(!block && a.Line.Empty() && (present || a.Match == ""), "line", "set either the argument line, or the arguments block and marker")
+	errs.add(strings.ContainsAny(a.Line.Reveal(), "\r\n"), "line", "must be one line, without a newline; use the argument block for several lines")
+	errs.add(block && guestConfig.MatchString(a.Path), "block", "Proxmox VE would move the markers into the guest's notes: use the argument line instead")
 	return errors.Join(errs...)
 }
 

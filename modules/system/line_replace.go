@@ -43,7 +43,7 @@ func expansion(re *regexp.Regexp, replacement string) (template string, valid bo
 }
 
 func (a lineArgs) validateReplace(errs *problems) {
-	errs.add(a.Match == "", "match", "replace needs a regular expression")
+	errs.add(a.Match == "", "match", "the argument replace needs a regular expression")
 	hasText := a.Line.Given() || a.Block.Given() || a.Marker != ""
 	errs.add(hasText || a.Before+a.After != "" || a.Create || a.Ensure == "absent", "replace",
 		"cannot be combined with line, block, marker, insert_before, insert_after, create or ensure")
@@ -77,7 +77,7 @@ func (a lineArgs) replacement(host string) edit {
 			return once, nil
 		}
 		return "", textRefusal{&module.Refusal{
-			Host: host, Gate: e.summary, Saw: "match also matches the new text, so the next run would change the file again",
+			Host: host, Gate: e.summary, Saw: "the regular expression also matches the new text, so the next run would change the file again",
 			Fix: "narrow the regular expression, for example with ^ and $",
 		}}
 	}

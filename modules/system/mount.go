@@ -31,10 +31,10 @@ type mountArgs struct {
 	Path    string   `hcl:"path" doc:"The mount point. It is created if it is missing."`
 	Source  string   `hcl:"source,optional" doc:"What is mounted: UUID=…, LABEL=…, a device or a share." example:"192.0.2.40:/export/iso"`
 	Type    string   `hcl:"type,optional" doc:"The type of the file system." example:"nfs"`
-	Options []string `hcl:"options,optional" doc:"The mount options. The task adds nofail, and _netdev for network file systems."`
+	Options []string `hcl:"options,optional" doc:"The mount options. The task adds the option nofail. For network file systems, it also adds _netdev."`
 	Ensure  string   `hcl:"ensure,optional" doc:"Whether the file system is mounted and listed in /etc/fstab." default:"present" oneof:"present absent"`
 
-	AllowInUse []string `hcl:"allow_in_use,optional" doc:"Uses of the path to ignore when it is unmounted. Use the names that the refusal shows." example:"[\"account www-data\"]"`
+	AllowInUse []string `hcl:"allow_in_use,optional" doc:"pxrun refuses to unmount a path that is in use, for example as a home directory. To unmount it anyway, list the names that the error message shows." example:"[\"account www-data\"]"`
 }
 
 // Share tells a recovery of a file system on the network, which may hold backups.
@@ -70,7 +70,7 @@ func (a mountArgs) Validate() error {
 	errs.add(!plainPath(a.Path), "path", "must be an absolute path below /, without extra slashes and without . or .. components")
 	present := a.Ensure != "absent"
 	errs.add(systemMount.MatchString(a.Path), "path", "the host needs this directory to boot or run, so the task does not manage it")
-	errs.add(present && !mountSource.MatchString(a.Source), "source", "specify a device or a share, without quotes inside")
+	errs.add(present && !mountSource.MatchString(a.Source), "source", "specify a device or a share, without quote characters in the value")
 	errs.add(present && (!mountType.MatchString(a.Type) || a.Type == "swap"), "type", "specify the type of a file system, such as xfs or nfs")
 	for i, option := range a.Options {
 		at := fmt.Sprintf("options[%d]", i)

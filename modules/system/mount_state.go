@@ -211,7 +211,7 @@ func (a mountArgs) refuseUnmount(s mountState) *module.Refusal {
 	case s.source == "":
 		return nil
 	case !a.listed(s):
-		return &module.Refusal{Saw: "the mount is not in /etc/fstab, so it was mounted manually or by another program", Fix: "unmount it in the same way"}
+		return &module.Refusal{Saw: "the mount is not in /etc/fstab, so it was mounted manually or by another program", Fix: "unmount it manually or with that program"}
 	case s.facts["users"] != "" && !a.listedAsBind(s): // fuser names the users of the whole file system
 		return &module.Refusal{Saw: "the mount is in use by the processes " + words(s.facts["users"]), Fix: "stop these processes first"}
 	}

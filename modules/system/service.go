@@ -27,12 +27,12 @@ import (
 var serviceDoc string
 
 type serviceArgs struct {
-	Name    string `hcl:"name" doc:"The systemd unit; .service is added to a bare name." example:"chrony"`
-	State   string `hcl:"state,optional" doc:"The desired state; restarted and reloaded act on every run." oneof:"started stopped restarted reloaded"`
+	Name    string `hcl:"name" doc:"The name of the systemd unit. If the name has no suffix, pxrun adds .service." example:"chrony"`
+	State   string `hcl:"state,optional" doc:"The desired state. With \"restarted\" or \"reloaded\", pxrun restarts or reloads the unit in every run." oneof:"started stopped restarted reloaded"`
 	Enabled *bool  `hcl:"enabled,optional" doc:"Whether the unit starts at boot (default: unchanged)."`
 	Masked  *bool  `hcl:"masked,optional" doc:"Whether the unit is masked, so that it cannot be started (default: unchanged)."`
 
-	AllowLost []string `hcl:"allow_lost_logins,optional" oneof:"pxrun nodes" doc:"SSH logins that the task is allowed to break: pxrun (from the controller) or nodes (between the nodes)."`
+	AllowLost []string `hcl:"allow_lost_logins,optional" oneof:"pxrun nodes" doc:"The task refuses a change that would break SSH logins. List here the logins that may break: \"pxrun\" (pxrun's own login) or \"nodes\" (logins between the nodes)."`
 }
 
 // Traits implements traits.Declarer.
@@ -54,7 +54,7 @@ func (a serviceArgs) Validate() error {
 		errs = append(errs, schema.At("name", fmt.Errorf("%q is not a valid unit name", a.Name)))
 	}
 	if a.State == "" && a.Enabled == nil && a.Masked == nil {
-		errs = append(errs, errors.New("set at least one of state, enabled and masked"))
+		errs = append(errs, errors.New("set at least one of the arguments state, enabled and masked"))
 	}
 	if a.masks() && a.needsUnit() {
 		errs = append(errs, schema.At("masked", errors.New("a masked unit cannot be started, reloaded or enabled")))

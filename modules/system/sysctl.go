@@ -27,7 +27,7 @@ const sysctlFile = "/etc/sysctl.d/zz-pxrun.conf"
 
 type sysctlArgs struct {
 	Values map[string]config.Scalar `hcl:"values,optional" doc:"The settings and their values." example:"{ \"vm.swappiness\" = 10 }"`
-	Unset  []string                 `hcl:"unset,optional" doc:"Settings to remove from /etc/sysctl.d/zz-pxrun.conf. Their running values stay until the next boot."`
+	Unset  []string                 `hcl:"unset,optional" doc:"Settings to remove from /etc/sysctl.d/zz-pxrun.conf. The kernel keeps their current values until the next boot."`
 }
 
 // Traits implements traits.Declarer.
@@ -41,7 +41,7 @@ var sysctlKey = lazy.Compile(`^[a-z]+(\.[A-Za-z0-9_-]+(/[A-Za-z0-9_-]+)*)+$`)
 func (a sysctlArgs) Validate() error {
 	var errs []error
 	if len(a.Values)+len(a.Unset) == 0 {
-		errs = append(errs, errors.New("set values, unset or both"))
+		errs = append(errs, errors.New("specify at least one of the arguments values and unset"))
 	}
 	for _, key := range a.keys() {
 		if value := string(a.Values[key]); !sysctlKey.MatchString(key) || words(value) == "" || strings.ContainsAny(value, "\r\n") {
@@ -50,7 +50,7 @@ func (a sysctlArgs) Validate() error {
 	}
 	for _, key := range a.Unset {
 		if _, both := a.Values[key]; both || !sysctlKey.MatchString(key) {
-			errs = append(errs, schema.At("unset", fmt.Errorf("%q must be a name like vm.swappiness that is not in values", key)))
+			errs = append(errs, schema.At("unset", fmt.Errorf("%q must be a name like vm.swappiness, and must not also be in the argument values", key)))
 		}
 	}
 	return errors.Join(errs...)

@@ -21,17 +21,17 @@ var templateDoc string
 type templateArgs struct {
 	Path      string      `hcl:"path" doc:"The absolute path on the host."`
 	Source    schema.Path `hcl:"source" doc:"The local template."`
-	Vars      cty.Value   `hcl:"vars,optional" doc:"An object with the names that the template may use; secret values make the whole file secret."`
+	Vars      cty.Value   `hcl:"vars,optional" doc:"The variables that the template can use, as an object. If any value is a secret, pxrun treats the whole file as a secret."`
 	Mode      fs.FileMode `hcl:"mode,optional" doc:"The permissions (default: unchanged). New files with secret content get 0600." example:"0644"`
 	Owner     string      `hcl:"owner,optional" doc:"The user that owns the path (default: unchanged)."`
 	Group     string      `hcl:"group,optional" doc:"The group that owns the path (default: unchanged)."`
 	Parents   bool        `hcl:"parents,optional" doc:"Create missing parent directories." default:"false"`
 	Backup    bool        `hcl:"backup,optional" doc:"Keep a copy of a file that is overwritten, as NAME.pxrun~ in the same directory." default:"false"`
-	Force     bool        `hcl:"force,optional" doc:"Replace a link by the file." default:"false"`
+	Force     bool        `hcl:"force,optional" doc:"If the path is a symbolic link, replace the link with the file." default:"false"`
 	Validator string      `hcl:"validate,optional" doc:"A shell command that validates the new content before it is written; %s is the path of a temporary copy." example:"sshd -t -f %s"`
 
-	AllowInUse []string `hcl:"allow_in_use,optional" doc:"Uses of the path to ignore when it is replaced. Use the names that the refusal shows." example:"[\"account www-data\"]"`
-	AllowLost  []string `hcl:"allow_lost_logins,optional" oneof:"pxrun nodes migration" doc:"SSH logins that the task is allowed to break: pxrun (from the controller), nodes (between the nodes) or migration (only live migration)."`
+	AllowInUse []string `hcl:"allow_in_use,optional" doc:"pxrun refuses to replace a path that is in use. To replace it anyway, list the names that the error message shows." example:"[\"account www-data\"]"`
+	AllowLost  []string `hcl:"allow_lost_logins,optional" oneof:"pxrun nodes migration" doc:"The task refuses a change that would break SSH logins. List here the logins that may break: \"pxrun\" (pxrun's own login), \"nodes\" (logins between the nodes) or \"migration\" (only the connections for live migration)."`
 }
 
 // Traits implements traits.Declarer.

@@ -22,11 +22,11 @@ var waitForDoc string
 
 type waitForArgs struct {
 	Port    int           `hcl:"port,optional" doc:"A TCP port that must accept connections from the host." min:"1" max:"65535"`
-	Address string        `hcl:"address,optional" doc:"The address or name that the port is on." default:"127.0.0.1"`
+	Address string        `hcl:"address,optional" doc:"The IP address or host name on which the port is checked." default:"127.0.0.1"`
 	Path    string        `hcl:"path,optional" doc:"A path on the host that must exist."`
 	Service string        `hcl:"service,optional" doc:"A systemd unit that must be active."`
 	Command string        `hcl:"command,optional" doc:"A read-only shell command that must succeed."`
-	Gone    bool          `hcl:"gone,optional" doc:"Wait until all specified conditions are false instead." default:"false"`
+	Gone    bool          `hcl:"gone,optional" doc:"Reverse the check: wait until all specified conditions are false, for example until the port is closed." default:"false"`
 	Every   time.Duration `hcl:"every,optional" doc:"The maximum interval between checks." default:"2s" min:"100ms"`
 }
 
@@ -39,7 +39,7 @@ func (waitForArgs) Traits() traits.Traits {
 func (a waitForArgs) Validate() error {
 	var errs []error
 	if a.Port == 0 && a.Path == "" && a.Service == "" && a.Command == "" {
-		errs = append(errs, errors.New("set at least one of port, path, service and command"))
+		errs = append(errs, errors.New("set at least one of the arguments port, path, service and command"))
 	}
 	if a.Path != "" && !path.IsAbs(a.Path) {
 		errs = append(errs, schema.At("path", errors.New("must be an absolute path")))

@@ -104,7 +104,7 @@ func PoolAdvice(name string, size, minSize, places int, rule Rule) []string {
 	case size == 1:
 		out = append(out, fmt.Sprintf("pool %s has a single replica: any disk failure loses data", name))
 	case size == 2:
-		out = append(out, fmt.Sprintf("pool %s has two replicas: only one remains while a node reboots, and a failure at that time loses data. Use size 3", name))
+		out = append(out, fmt.Sprintf("pool %s has two replicas: only one replica remains while a node reboots, and a failure at that time loses data. Use size 3", name))
 	}
 	if minSize == 1 && size > 1 {
 		out = append(out, fmt.Sprintf("pool %s accepts writes with one replica (min_size 1): a failure at that time loses data; use min_size 2", name))

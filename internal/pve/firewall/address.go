@@ -122,7 +122,7 @@ func parseSpans(text string) (spans []span, err error) {
 		case err != nil:
 			return nil, fmt.Errorf("%w; an alias or a +set cannot be part of a list", err)
 		case network != network.Masked():
-			return nil, fmt.Errorf("%s is not the start of its network: write %s or %s", item, network.Masked(), network.Addr())
+			return nil, fmt.Errorf("%s is not the first address of its network: write %s or %s", item, network.Masked(), network.Addr())
 		case len(spans) > 0 && spans[0].first.Is4() != network.Addr().Is4():
 			return nil, errMixed
 		}

@@ -129,7 +129,7 @@ func (c *checker) resolve(ref reference) (*File, error) {
 	case scope == "guest/" && c.file.Scope == Guest:
 		owner = &c.file
 	default:
-		return nil, fmt.Errorf("a name with %s cannot be used here", scope)
+		return nil, fmt.Errorf("a name with the prefix %s cannot be used here", scope)
 	}
 	switch {
 	case owner.defines(ref):

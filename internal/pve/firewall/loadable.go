@@ -92,7 +92,7 @@ func loadableLimit(parts map[string]string) error {
 	seconds := map[string]uint64{"second": 1, "minute": 60, "hour": 3600, "day": 86400}[unit]
 	pause, burst := ticks*seconds/max(number(count), 1), cmp.Or(number(parts["burst"]), defaultBurst)
 	if parts["enable"] != "0" && (pause == 0 || burst > mostBurst || pause*burst%(1<<32) < pause) {
-		return unloadable("iptables refuses this rate and burst of log_ratelimit, so choose values closer to 1/second and 5")
+		return unloadable("iptables rejects the rate and burst values in log_ratelimit, so choose values closer to 1/second and 5")
 	}
 	return nil
 }

@@ -84,9 +84,9 @@ func (d Declared) validateOption(key string) error {
 		return fmt.Errorf("the option %s must be one line, without a backslash at its end", key)
 	case value == "":
 	case key == "bond-primary" && mode != "active-backup":
-		return errors.New(`primary needs mode = "active-backup"`)
+		return errors.New(`the argument primary needs mode = "active-backup"`)
 	case key == "bond-primary" && (d.Ports == nil || !slices.Contains(*d.Ports, value)):
-		return fmt.Errorf("the primary %s is not among the members", value)
+		return fmt.Errorf("the primary %s is not among the members of the bond", value)
 	case key == "bond-xmit-hash-policy" && mode != "802.3ad" && mode != "balance-xor":
 		return errors.New(`hash_policy needs mode = "lacp" or "balance-xor"`)
 	}

@@ -151,7 +151,7 @@ func (j *judge) address(i Interface, p netip.Prefix, owners map[netip.Addr][]Int
 		if !i.routes(a) && !other.routes(a) {
 			j.problems = append(j.problems, Problem{
 				Saw:  fmt.Sprintf("both %s and %s would have the address %s", other.Name, i.Name, a),
-				Want: "each address on only one interface, unless an interface has it as /32 or /128, or has hooks that add routes to its peers",
+				Want: "each address on only one interface (exceptions: an interface with a /32 or /128 prefix, or with hooks that add routes to its peers)",
 				Fix:  fmt.Sprintf(`correct the address, or set address = "" on %s or %s`, other.Name, i.Name), Allow: "shared:" + a.String(),
 			})
 		}
@@ -165,7 +165,7 @@ func (j *judge) address(i Interface, p netip.Prefix, owners map[netip.Addr][]Int
 
 func (j *judge) gateway(i Interface, g netip.Addr, gateways map[bool]string) {
 	if other, taken := gateways[g.Is4()]; taken && !i.has("vrf") {
-		j.add("one default gateway for each IP version", fmt.Sprintf(`set %s = "" on one of them`, gatewayWord(g)),
+		j.add("one default gateway for each IP version", fmt.Sprintf(`set %s = "" on one of the two interfaces`, gatewayWord(g)),
 			"both %s and %s would have a gateway", other, i.Name)
 	}
 	if !i.has("vrf") {
@@ -177,7 +177,7 @@ func (j *judge) gateway(i Interface, g netip.Addr, gateways map[bool]string) {
 	})
 	if !inside && !g.IsLinkLocalUnicast() && !i.has("pointopoint") && !i.dynamic(g) {
 		j.problems = append(j.problems, Problem{
-			Saw: fmt.Sprintf("the gateway %s is not another host in a network of %s", g, i.Name), Want: "a gateway in the subnet",
+			Saw: fmt.Sprintf("the gateway %s is not the address of another host in a network of %s", g, i.Name), Want: "a gateway in the subnet",
 			Fix: "correct " + gatewayWord(g) + " or the address", Allow: "gateway:" + g.String(),
 		})
 	}

@@ -54,7 +54,7 @@ func (c Change) tagProblems(known []Problem) (problems []Problem) {
 			Saw: fmt.Sprintf("the uplink %s of %s would not be updated by this change of %s; running guests use it: %s",
 				l.Name, l.Master, bridge, strings.Join(guests, ", ")),
 			Want: "running guests keep their network", Allow: "guests:" + bridge,
-			Fix: "migrate or stop the guests first, then run `ip link del " + l.Name + "`; their next start creates a new uplink",
+			Fix: "migrate or stop the guests first, then run `ip link del " + l.Name + "`; a new uplink is created when the guests start again",
 		})
 	}
 	return problems

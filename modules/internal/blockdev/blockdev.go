@@ -51,7 +51,7 @@ func Unstable(path string, names []string) string {
 // CheckWipe accepts tokens as plans print them. A yes would stand for whatever lies on the disk one day.
 func CheckWipe(word string) error {
 	if word != "" && !inventory.WipeWord(word) {
-		return fmt.Errorf("invalid wipe token %q: remove it and plan again to see the token for this disk, such as %q",
+		return fmt.Errorf("invalid wipe token %q: remove the token and plan again to see the token for this disk, such as %q",
 			word, "ext4-3f9a1c2e")
 	}
 	return nil

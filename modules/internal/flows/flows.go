@@ -21,7 +21,7 @@ const unproved = "unproved"
 
 // Override is the argument of a task that calls Check.
 type Override struct {
-	AllowClosed []string `hcl:"allow_closed,optional" doc:"Network flows that the firewall may block. Use the names that the refusal shows." example:"[\"migration\"]"`
+	AllowClosed []string `hcl:"allow_closed,optional" doc:"pxrun refuses the change if the firewall would block traffic that the cluster or pxrun needs. List here the types of traffic that may be blocked. Copy their names from the error message." example:"[\"migration\"]"`
 }
 
 // Gate turns losses into refusals.
@@ -156,7 +156,7 @@ func (g Gate) Check(ctx context.Context, t module.Target, states []pve.NodeState
 	after, _ = r.Foresee(then)
 	before.Spreading, after.Spreading = of == forecast.Rewires, of == forecast.Rewires // the nodes are planned at once
 	lost := r.Losses
-	fix := "accept this traffic in an earlier firewall task (allow_cluster = true covers the addresses that the nodes have at that point)"
+	fix := "accept this traffic in an earlier firewall task (allow_cluster = true covers only the addresses that the nodes have when that task runs)"
 	switch of { //nolint:exhaustive // the other effects need no advice of their own
 	case forecast.CallsAPI:
 		lost, fix = r.lostByEdit, "use a firewall task with allow_cluster = true, which accepts this traffic"

@@ -210,7 +210,7 @@ func added(before, after []loss) []loss {
 // gateways are those of the files.
 func (g *Guard) byInterfaces(ctx context.Context, f *facts, edits []Edit) (losses []loss, gateways []string, err error) {
 	if f.linksUnread != nil {
-		why := fmt.Sprintf("this is assumed because the interfaces of %s cannot be read: %v", g.host(), f.linksUnread)
+		why := fmt.Sprintf("pxrun assumes this because the interfaces of %s cannot be read: %v", g.host(), f.linksUnread)
 		return f.lose(why), nil, nil //nolint:nilerr // as a loss, it is refused with an override
 	}
 	texts, err := g.texts(ctx, edits, interfaces.Path, interfaces.Path+".d/*")
@@ -221,7 +221,7 @@ func (g *Guard) byInterfaces(ctx context.Context, f *facts, edits []Edit) (losse
 	for _, name := range slices.Sorted(maps.Keys(texts)) {
 		file, err := interfaces.Parse(texts[name])
 		if err != nil {
-			return f.lose(fmt.Sprintf("this is assumed because %s cannot be parsed: %v", name, err)), nil, nil
+			return f.lose(fmt.Sprintf("pxrun assumes this because %s cannot be parsed: %v", name, err)), nil, nil
 		}
 		files = append(files, file)
 	}

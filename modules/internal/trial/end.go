@@ -38,7 +38,7 @@ func (r *run) awaitGuards(ctx context.Context) error {
 			if err := n.look(ctx, r.id); err != nil || n.status.over() {
 				return err
 			}
-			return fmt.Errorf("%s: the guard is %s", n.name, n.status.State)
+			return fmt.Errorf("%s: the guard (automatic revert) is %s", n.name, n.status.State)
 		})
 	}
 	err := r.until(ctx, "the guard has finished", r.Within+revertTime, finished)
@@ -56,7 +56,7 @@ func (r *run) conclude(ctx context.Context, failure error) error {
 	r.reconnect(ctx, stays)
 	switch {
 	case stays && err != nil:
-		return fmt.Errorf("the %s change is confirmed, but a guard has not finished: %w", r.Name, err)
+		return fmt.Errorf("the %s change is confirmed, but a guard (the process that reverts unconfirmed changes) has not finished: %w", r.Name, err)
 	case stays:
 		return nil
 	case !r.begun || r.nodes[0].status.State == refused:

@@ -98,7 +98,7 @@ func (r *run) prepare(ctx context.Context) error {
 			err = cmp.Or(err, result.Err(commands[i]))
 		}
 		if err != nil {
-			return fmt.Errorf("%s: cannot prepare the guard: %w", n.name, err)
+			return fmt.Errorf("%s: cannot prepare the automatic revert: %w", n.name, err)
 		}
 		if n.moved != "" {
 			return n.dials.MayMove(ctx, n.name, n.moved)
@@ -175,7 +175,7 @@ func (r *run) arm(ctx context.Context, nodes []*node) error {
 		_, err = output(ctx, conn, verb(r.id, "start"))
 		_, failed := errors.AsType[*transport.ExitError](err)
 		if n.started = !failed; err != nil {
-			return fmt.Errorf("%s: cannot start the guard: %w", n.name, err)
+			return fmt.Errorf("%s: cannot start the guard (the process that reverts a failed change): %w", n.name, err)
 		}
 		return nil
 	})
@@ -198,7 +198,7 @@ func (r *run) are(ctx context.Context, nodes []*node, state string) error {
 		case n.status.givenUp():
 			return module.Fatal(fmt.Errorf("%s: %s", n.name, n.status.reason()))
 		case n.status.State != state:
-			return fmt.Errorf("%s: the guard is %s", n.name, cmp.Or(n.status.State, "starting"))
+			return fmt.Errorf("%s: the guard (automatic revert) is %s", n.name, cmp.Or(n.status.State, "starting"))
 		}
 		n.silence = nil
 		return nil
