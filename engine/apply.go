@@ -243,7 +243,7 @@ func (e *Engine) tellUnknown(ctx context.Context) {
 		if u.Change.Imperative {
 			next = "and cannot be checked on the host, so the change may be made twice"
 		}
-		e.tell(ctx, u.Step, u.Change.Host, event.Warning{Text: fmt.Sprintf("a change's outcome was unknown when the run ended, %s: %s", next, u.Change.Summary)})
+		e.tell(ctx, u.Step, u.Change.Host, event.Warning{Text: fmt.Sprintf("the outcome of a change was unknown when the run ended, %s: %s", next, u.Change.Summary)})
 	}
 }
 

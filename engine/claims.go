@@ -152,7 +152,7 @@ func (b *book) contest(was, now owned) string {
 	case first == second && was.by.host != now.by.host:
 		return "the hosts share this setting: use the same value for all hosts, or set run_once = true"
 	case first == second:
-		return "give each item its own object, or declare the whole object in one task without for_each"
+		return "give each for_each item its own object, or declare the whole object in one task without for_each"
 	case atOnce(b.rb.Steps, first.task, second.task):
 		return "the tasks run at the same time: set the value in only one task"
 	case oneModule && !now.Sole, slices.ContainsFunc(b.nodes[first.index+1:second.index], needsFirst):
@@ -160,8 +160,8 @@ func (b *book) contest(was, now owned) string {
 	case was.Advice != "" || now.Advice != "":
 		return cmp.Or(was.Advice, now.Advice)
 	}
-	return "set the value in only one task. If the first value is temporary, put the command, pause or other work " +
-		"that needs this value between the two tasks"
+	return "set the value in only one task. If the first value is temporary, the work that needs this value " +
+		"(such as a command or a pause) must come between the two tasks"
 }
 
 // works reports whether a task does something else than to declare a state.

@@ -76,7 +76,7 @@ func (r *run) confirm(ctx context.Context, host string) error {
 		return gone
 	}
 	if err != nil && ctx.Err() == nil {
-		err = fmt.Errorf("the lease could not be confirmed, so the change was not started: %w", err)
+		err = fmt.Errorf("the lease could not be confirmed, so the change was not started (the lease is the run's lock): %w", err)
 	}
 	return cause(ctx, err)
 }
@@ -139,7 +139,7 @@ func (e *Engine) keep(ctx context.Context, lease Lease, lost func(error)) (relea
 		within, done := context.WithTimeout(context.WithoutCancel(ctx), releaseWithin)
 		defer done()
 		if err := lease.Release(within); err != nil {
-			e.tell(ctx, "", "", event.Warning{Text: "the lease could not be released and will expire: " + err.Error()})
+			e.tell(ctx, "", "", event.Warning{Text: "the lease could not be released and will expire automatically: " + err.Error()})
 		}
 	}
 }

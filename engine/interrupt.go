@@ -127,7 +127,7 @@ func (e *Engine) watch(ctx context.Context, s *stopper, cancel context.CancelCau
 		case <-shutdown:
 			s.stop(ErrHandedOver)
 			if e.restartingMachine() == "" {
-				e.tell(ctx, "", "", event.Warning{Text: "the controller is shutting down: finishing the running commands, then handing over"})
+				e.tell(ctx, "", "", event.Warning{Text: "the controller is shutting down: finishing the running commands, then handing over the run"})
 			}
 			s.endWaits(ErrHandedOver)
 			shutdown, deadline = nil, time.After(shutdownGrace)

@@ -94,7 +94,7 @@ func (f forecast) tell(c *module.Course) {
 	case len(f.late) == len(c.Order):
 		c.Refusals = append(c.Refusals, &module.Refusal{
 			Host: f.late[0], Gate: "the window is too short", Saw: fmt.Sprintf("the host needs about %s, and %s", minutes(c.Takes[f.late[0]]), f.ends),
-			Want: "time for at least one host", Fix: "set a longer window or stop_after, or start at another time",
+			Want: "time for at least one host", Fix: "set a longer time window or a higher stop_after, or start at another time",
 		})
 	default:
 		lead = append(lead, fmt.Sprintf("There is time for %s%d of %d hosts: %s. Left for the next run: %s.",

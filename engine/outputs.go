@@ -91,7 +91,7 @@ func (r *run) saveOutputs(ctx context.Context, n *node, key approvedKey, args an
 		data, _ = json.Marshal(storedOutputs{Arguments: valueDigest(args), Outputs: value})
 	}
 	if err := store.SaveOutputs(n.outputsKey(key), data); err != nil {
-		r.e.tell(ctx, key.step, key.host, event.Warning{Text: "the task's output cannot be saved, so a resume would run the task again: " + err.Error()})
+		r.e.tell(ctx, key.step, key.host, event.Warning{Text: "the task's output cannot be saved, so a resumed run would repeat the task: " + err.Error()})
 	}
 }
 

@@ -41,7 +41,7 @@ func (e *Engine) readDebts(ctx context.Context, b *book, k *link) {
 		first := i == 0 || notes[i-1].Token != note.Token
 		if first && note.By == "" && strings.HasPrefix(note.Step, b.rb.Name+"/") && b.byPath(note.Step) == nil {
 			e.tell(ctx, "", k.host.Name, event.Warning{Text: fmt.Sprintf("%s made a change in run %s, and no task has that name "+
-				"now, so its follow-up tasks will not run. Restore the task's old name for one apply, or do the follow-up "+
+				"now, so its follow-up tasks will not run. Restore the task's old name for one apply. Or do the work of these tasks "+
 				"manually and remove %s.* from pxrun/owed in /var/lib or ~/.local/state", note.Step, note.Run, note.Token)})
 		}
 	}
@@ -88,7 +88,7 @@ func (r *run) borrow(ctx context.Context, n *node, asked *call, changes []module
 		d.mu.Unlock()
 		follower := d.followers[path][0].task.Path
 		if err := r.keep(ctx, c.Host, debt); errors.Is(err, errNoKeeper) {
-			text := fmt.Sprintf("cannot record the pending follow-up task %s, so it is lost if this run is interrupted: %v", follower, err)
+			text := fmt.Sprintf("cannot record the pending follow-up task %s, so that task will not run if this run is interrupted: %v", follower, err)
 			r.e.tell(ctx, path, c.Host, event.Warning{Text: text})
 		} else if err != nil {
 			return fmt.Errorf("nothing was changed, because the pending follow-up task %s cannot be recorded: %w", follower, err)
@@ -198,7 +198,7 @@ func (r *run) clearDebts(ctx context.Context) {
 			return asked, err
 		})
 		if err != nil {
-			r.e.tell(ctx, "", "", event.Warning{Text: "cannot remove the records of completed follow-up tasks until the next apply: " + err.Error()})
+			r.e.tell(ctx, "", "", event.Warning{Text: "cannot remove the records of completed follow-up tasks (the next apply tries again): " + err.Error()})
 			return
 		}
 	}

@@ -124,7 +124,7 @@ func (b *book) complete(n *node, report *salvage.Report) {
 			report.LeftOut[i].Hosts = append(report.LeftOut[i].Hosts, s.Host)
 			slices.Sort(report.LeftOut[i].Hosts)
 		}
-		report.Again = salvage.Way{Text: "fix the cause or the site, then run", Command: b.again()}
+		report.Again = salvage.Way{Text: "fix the cause or correct the site's files, then run", Command: b.again()}
 	}
 }
 

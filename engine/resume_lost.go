@@ -78,8 +78,8 @@ func (w *pastWork) checkGuardedUsers(n *node, c *call, f traits.Footprint) error
 			if own := footprintOf(args); own.OutputsOfChange && own.Reads != traits.Nothing {
 				return &module.Refusal{
 					Host: c.host, Gate: "resume task " + n.task.Name,
-					Saw:  "the task's output is needed but was not saved. Task " + user.task.Name + " has already used it, and has a condition",
-					Want: "one value for all tasks",
+					Saw:  "the task's output is needed but was not saved. Task " + user.task.Name + " has already used it, and has a condition that may prevent a second run",
+					Want: "the same output value for all tasks",
 					Fix:  "resume on the controller that started the run, or revert the work of that task and start a new run",
 				}
 			}

@@ -69,7 +69,7 @@ func (b *book) tryables(own func(*Task) bool) (all []tryable) {
 	return all
 }
 
-const needsResult = "the task needs a result that only a run provides"
+const needsResult = "the task needs a result that is available only during a run"
 
 func (e *Engine) tryOnHosts(ctx context.Context, b *book, one tryable) []tryout.Result {
 	hosts, unknown, problems := e.hostsOf(b, one.n, Scope{})

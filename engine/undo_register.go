@@ -168,7 +168,7 @@ func (u *undos) startRenewal(n *node, o undo.Origin, req undo.Request) {
 				return
 			}
 			if err := guard(n.spec.Name, func() error { return n.conceal(req.Renew(ctx)) }); err != nil {
-				text := fmt.Sprintf("%s could not renew its change, and will try again: %v", n.task.Name, err)
+				text := fmt.Sprintf("%s could not renew its temporary change, and will try again: %v", n.task.Name, err)
 				u.r.e.tell(ctx, n.task.Path, o.Host, event.Warning{Text: text})
 			}
 		}

@@ -20,8 +20,8 @@ var completeDoc string
 const completeName = "access_complete"
 
 type completeArgs struct {
-	Keep   []string `hcl:"keep,optional" doc:"Access that is never revoked: users, tokens, @GROUP or paths. * is a wildcard." example:"[\"backup@pve\", \"@students\"]"`
-	Ignore []string `hcl:"ignore_runbooks,optional" doc:"Runbooks whose tasks do not count as declarations." example:"[\"guest_login\"]"`
+	Keep   []string `hcl:"keep,optional" doc:"The users, tokens, groups (@GROUP) or paths whose access is never revoked. Use * as a wildcard." example:"[\"backup@pve\", \"@students\"]"`
+	Ignore []string `hcl:"ignore_runbooks,optional" doc:"Runbooks to ignore. Access that only these runbooks declare is treated as undeclared." example:"[\"guest_login\"]"`
 	Guard
 }
 

@@ -33,8 +33,8 @@ type aclArgs struct {
 	Users        []string `hcl:"users,optional" also:"," doc:"Users who get the roles." example:"[\"ann@pve\"]"`
 	Groups       []string `hcl:"groups,optional" also:"," doc:"Groups that get the roles." example:"[\"ops\"]"`
 	Tokens       []string `hcl:"tokens,optional" also:"," doc:"API tokens that get the roles." example:"[\"ann@pve!ci\"]"`
-	Propagate    bool     `hcl:"propagate,optional" default:"true" doc:"Whether the roles also apply to the paths below."`
-	AllowMissing []string `hcl:"allow_missing,optional" doc:"Paths whose object need not exist yet." example:"[\"/vms/200\"]"`
+	Propagate    bool     `hcl:"propagate,optional" default:"true" doc:"Whether the roles also apply to all subpaths."`
+	AllowMissing []string `hcl:"allow_missing,optional" doc:"Paths to accept even if their object, such as a guest or a pool, does not exist yet." example:"[\"/vms/200\"]"`
 	Guard
 	object.Presence
 }

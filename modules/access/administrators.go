@@ -15,7 +15,7 @@ import (
 
 // Guard is the argument of the modules that can take an administrator's rights away.
 type Guard struct {
-	AllowLast []string `hcl:"allow_last_administrator,optional" doc:"Users who may lose their rights even if they are the last administrators other than root@pam, or the last ones that never expire." example:"[\"ann@pve\"]"`
+	AllowLast []string `hcl:"allow_last_administrator,optional" doc:"pxrun protects the last administrator other than root@pam, and the last administrator without an expiry date. List the users who may lose their rights anyway." example:"[\"ann@pve\"]"`
 }
 
 func (g Guard) allowed() []string { return g.AllowLast }

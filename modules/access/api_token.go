@@ -24,13 +24,13 @@ import (
 var apiTokenDoc string
 
 type tokenArgs struct {
-	ID          string      `hcl:"id" pve:"tokenid,key" doc:"The user and the token's name." example:"\"ann@pve!ci\""`
+	ID          string      `hcl:"id" pve:"tokenid,key" doc:"The token's full ID, in the form USER@REALM!NAME." example:"\"ann@pve!ci\""`
 	Comment     *string     `hcl:"comment,optional" pve:"comment" doc:"A description."`
 	Expires     *string     `hcl:"expires,optional" also:"0=never" pve:"expire,unset=never" doc:"When the token expires: a date (00:00 UTC), an RFC 3339 time, or never." example:"\"2030-01-31\""`
-	Separated   *bool       `hcl:"privilege_separation,optional" pve:"privsep,unset=1" doc:"Whether the token needs its own ACL entries, which is the default for new tokens. If false, the token has all rights of its user."`
-	SecretFile  schema.Path `hcl:"secret_file,optional" local:"written" doc:"A file on the controller to write the secret to, with mode 0600."`
+	Separated   *bool       `hcl:"privilege_separation,optional" pve:"privsep,unset=1" doc:"If true, the token needs its own ACL entries. If false, the token has all rights of its user. New tokens default to true."`
+	SecretFile  schema.Path `hcl:"secret_file,optional" local:"written" doc:"pxrun writes the token's secret to this file on the controller, with mode 0600."`
 	ReplaceFile bool        `hcl:"replace_file,optional" doc:"Overwrite secret_file even if it contains something other than the token's secret."`
-	Rotate      string      `hcl:"rotate,optional" doc:"The fingerprint of a secret that must be replaced." example:"\"3fa9c1d2\""`
+	Rotate      string      `hcl:"rotate,optional" doc:"To replace the token's secret, set this argument to the fingerprint of the current secret." example:"\"3fa9c1d2\""`
 	object.Presence
 }
 
@@ -47,8 +47,8 @@ func (*tokenArgs) Traits() traits.Traits {
 }
 
 type tokenOutputs struct {
-	ID          string        `hcl:"id" doc:"The user and the token's name."`
-	Secret      secret.String `hcl:"secret" doc:"The secret; empty if the token is absent."`
+	ID          string        `hcl:"id" doc:"The token's full ID, in the form USER@REALM!NAME."`
+	Secret      secret.String `hcl:"secret" doc:"The token's secret. It is empty if the token does not exist."`
 	Fingerprint string        `hcl:"fingerprint" doc:"The first eight digits of the secret's SHA-256."`
 }
 
@@ -143,7 +143,7 @@ func warnOfNoRights(ctx context.Context, s *reconcile.Session, id string) error 
 	if err != nil || len(st.grantsOfToken(id)) > 0 {
 		return err
 	}
-	s.Target.Warn(s.Node, "API token "+id+" has privilege separation and no ACL entry: it has no rights until an acl task grants some")
+	s.Target.Warn(s.Node, "API token "+id+" has privilege separation and no ACL entry: it has no rights until an acl task grants it a role")
 	return nil
 }
 

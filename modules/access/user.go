@@ -28,7 +28,7 @@ var userDoc string
 const usersPath = "/access/users"
 
 type userArgs struct {
-	ID        string        `hcl:"id" pve:"userid,key" doc:"The name with its realm." example:"\"ann@pve\""`
+	ID        string        `hcl:"id" pve:"userid,key" doc:"The user's ID, in the form NAME@REALM." example:"\"ann@pve\""`
 	FirstName *string       `hcl:"first_name,optional" pve:"firstname" max:"1024" doc:"The first name."`
 	LastName  *string       `hcl:"last_name,optional" pve:"lastname" max:"1024" doc:"The last name."`
 	Email     *string       `hcl:"email,optional" pve:"email" max:"254" doc:"The email address for notifications."`
@@ -36,7 +36,7 @@ type userArgs struct {
 	Groups    []string      `hcl:"groups,optional" pve:"groups,set" doc:"The complete list of the user's groups." example:"[\"ops\"]"`
 	Enabled   *bool         `hcl:"enabled,optional" pve:"enable,unset=1" doc:"Whether the user may sign in."`
 	Expires   *string       `hcl:"expires,optional" also:"0=never" pve:"expire,unset=never" doc:"When the account expires: a date (00:00 UTC), an RFC 3339 time, or never." example:"\"2030-01-31\""`
-	Password  secret.String `hcl:"password,optional" pve:"password" doc:"The password, of 8 to 64 characters. Only for the realm pve."`
+	Password  secret.String `hcl:"password,optional" pve:"password" doc:"The password, 8 to 64 characters long. It can be set only for users of the realm pve."`
 	Guard
 	object.Presence
 }

@@ -111,7 +111,7 @@ var always = map[string]string{
 	"self": "The host that the task runs on.", "each": "With for_each: each.key and each.value.", "task": "Results of earlier tasks.", "arg": "The runbook's arguments.",
 }
 
-const iteratorDoc = "The element of a dynamic block, with key and value."
+const iteratorDoc = "The current element of a dynamic block. It has the attributes key and value."
 
 var selfFields = []string{"name", "address", "vars", "cluster", "links", "osds", "id", "votes", "groups", "facts"}
 

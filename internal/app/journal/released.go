@@ -14,7 +14,7 @@ func Released(left []event.Pending, inPlace func() ([]event.Pending, error)) ([]
 	}
 	still, err := inPlace()
 	if err != nil {
-		return nil, fmt.Errorf("cannot read which temporary changes are still in place: %w", err)
+		return nil, fmt.Errorf("cannot determine which temporary changes are still in place: %w", err)
 	}
 	var released []event.Undone
 	for _, p := range left {

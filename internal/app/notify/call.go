@@ -186,7 +186,7 @@ func (c *call) judge(r request, response *http.Response, a answer) error {
 	text := strings.TrimSpace(fmt.Sprintf("the service returned %d %s", code, http.StatusText(code)))
 	switch {
 	case code/100 == 3:
-		text += ", a redirect that would lose the message: check the scheme, host and path, and that no login page intercepts the request"
+		text += ", a redirect that would lose the message: check the scheme, host and path, and make sure that no login page intercepts the request"
 		text += c.redirectAdvice(r, response)
 	case a.isPage():
 		text += " with a web page: check the host and path"

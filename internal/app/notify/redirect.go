@@ -103,5 +103,5 @@ func (c *call) redirectAdvice(r request, response *http.Response) string {
 	if c.secrets.mask(target) != target {
 		target = to.Host
 	}
-	return "; if the message does arrive, add " + c.secrets.quote(acceptRedirect+"="+target) + " to the URL"
+	return "; if the message arrives anyway, add " + c.secrets.quote(acceptRedirect+"="+target) + " to the URL"
 }

@@ -44,7 +44,7 @@ func NewChangelogPage(r changelog.Report) (page ChangelogPage) {
 			page.Notable = append(page.Notable, source)
 		}
 		if s.Incomplete {
-			gaps.add("Changelog does not reach back to the installed version", s.Name)
+			gaps.add("Changelog does not go back to the installed version", s.Name)
 		}
 		if s.Missing != "" {
 			gaps.add("Not available ("+s.Missing+")", s.Name)

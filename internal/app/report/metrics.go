@@ -115,7 +115,7 @@ func (m *metrics) votes(r health.Report) {
 	m.set("cluster_votes", "Votes present.", float64(r.Votes.Total))
 	m.set("cluster_votes_expected", "Expected votes.", float64(r.Votes.Expected))
 	m.set("cluster_votes_needed", "Votes that quorum needs.", float64(r.Votes.Quorum))
-	m.set("cluster_bearable_failures", "Nodes that may fail before quorum is lost; -1 if quorum is already lost.", float64(r.Votes.Bearable))
+	m.set("cluster_bearable_failures", "Number of nodes that may fail before quorum is lost; -1 if quorum is already lost.", float64(r.Votes.Bearable))
 	m.set("cluster_config_version", "Version of corosync.conf.", float64(r.Version))
 	if r.Votes.Device != "" {
 		m.set("qdevice_casting", "Whether the QDevice casts its vote.", truth(r.Votes.DeviceOnline))
@@ -156,7 +156,7 @@ func (m *metrics) load(l health.Load) {
 func (m *metrics) services(r health.Report) {
 	m.set("guests", "Guests of the cluster.", float64(r.Guests.Total))
 	m.set("guests_running", "Running guests.", float64(r.Guests.Running))
-	m.set("guests_locked", "Guests that a task has locked.", float64(r.Guests.Locked))
+	m.set("guests_locked", "Number of guests that are locked by a task.", float64(r.Guests.Locked))
 	if h := r.HA; h != nil {
 		m.set("ha_resources", "Guests under HA.", float64(h.Resources))
 		for _, state := range slices.Sorted(maps.Keys(h.States)) {
@@ -176,7 +176,7 @@ func (m *metrics) services(r health.Report) {
 		m.set("ceph_used_bytes", "Used space.", float64(c.Used))
 	}
 	for _, s := range r.Storages {
-		m.set("storage_missing_nodes", "Nodes that should have the storage and have not reported it.", float64(len(s.Missing)), "storage", s.ID, "type", s.Type)
+		m.set("storage_missing_nodes", "Number of nodes that should report the storage but do not.", float64(len(s.Missing)), "storage", s.ID, "type", s.Type)
 		if s.Total > 0 {
 			m.set("storage_bytes", "Size.", float64(s.Total), "storage", s.ID, "type", s.Type)
 			m.set("storage_used_bytes", "Used space.", float64(s.Used), "storage", s.ID, "type", s.Type)

@@ -255,7 +255,7 @@ func (p *Page) gatesSection() pageSection {
 	}
 	slices.SortStableFunc(t.Rows, func(a, b []pageField) int { return pageRank(a[4].Mark) - pageRank(b[4].Mark) })
 	s.Tables = []pageTable{t}
-	s.Lead = []string{fmt.Sprintf("%s, %d of them closed. Closed gates are listed first.",
+	s.Lead = []string{fmt.Sprintf("%s, %d of them closed. Closed gates (safety checks that did not pass) are listed first.",
 		Count(len(p.Gates), "gate result"), closed)}
 	return s
 }

@@ -115,7 +115,7 @@ func (v *planView) answers(decisions []PlanItem) {
 			keys, width = append(keys, key), max(width, len(key))
 		}
 	}
-	v.line("\n  Answer each item in your own words, in the task or with --arg 'decided={...}':\n")
+	v.line("\n  Answer each item in your own words. Put the answers in the task or pass them with --arg 'decided={...}':\n")
 	v.line("    decided = {")
 	for _, key := range keys {
 		v.line(`      %s = ""`, pad(key, width))

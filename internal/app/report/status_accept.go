@@ -69,7 +69,7 @@ func (m *metrics) problems(r health.Report) {
 	clear(seen)
 	for _, s := range r.StaleAcceptances {
 		if !seen[s.Name] {
-			m.set("stale_acceptance", "An acceptance that has expired, or whose problem is gone.", 1,
+			m.set("stale_acceptance", "An accept block that has expired, or whose problem no longer exists.", 1,
 				"problem", s.Name, "expired", strconv.FormatBool(s.Expired))
 		}
 		seen[s.Name] = true

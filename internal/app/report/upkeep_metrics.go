@@ -40,7 +40,7 @@ func (m *metrics) upkeep(u *health.Upkeep) {
 			"current": b.Current, "running": b.Running, "uncovered": len(b.Uncovered), "failed": len(b.Failed), "overdue": len(b.Overdue), "never": len(b.Never), "unknown": len(b.Unknown),
 		}
 		for _, state := range slices.Sorted(maps.Keys(states)) {
-			m.set("backup_guests", "Guests by the state of their last backup.", float64(states[state]), "state", state)
+			m.set("backup_guests", "Number of guests, grouped by the state of their last backup.", float64(states[state]), "state", state)
 		}
 	}
 	if u.Recovery.Error == "" {
@@ -49,12 +49,12 @@ func (m *metrics) upkeep(u *health.Upkeep) {
 }
 
 func (m *metrics) recovery(r health.Recovery) {
-	const help = "Guests by whether they could be restored if the cluster were lost."
+	const help = "Number of guests that can or cannot be restored after a loss of the cluster."
 	m.set("recovery_guests", help, float64(r.Recoverable), "state", "recoverable")
 	m.set("recovery_guests", help, float64(len(r.Unknown)), "state", "unknown")
 	m.set("recovery_guests", help, float64(len(r.Unrecoverable)), "state", "unrecoverable")
-	m.set("recovery_partial_guests", "Recoverable guests with a disk that is not backed up.", float64(len(r.LeftOut)))
-	m.set("recovery_open", "Whether a recovery waits to be confirmed as complete.", truth(r.Open))
+	m.set("recovery_partial_guests", "Number of recoverable guests with a disk that is not backed up.", float64(len(r.LeftOut)))
+	m.set("recovery_open", "Whether a disaster recovery has not been confirmed as complete yet.", truth(r.Open))
 	if r.Oldest != nil {
 		m.set("recovery_point_age_seconds", "Age of the oldest backup that a recovery would restore.", r.Oldest.Age.Seconds())
 	}
@@ -62,10 +62,10 @@ func (m *metrics) recovery(r health.Recovery) {
 
 func (m *metrics) updates(node string, up *health.Updates) {
 	if len(up.Packages) > 0 || up.Incomplete == "" {
-		m.set("node_updates", "Packages that have a newer version.", float64(len(up.Packages)), "node", node)
+		m.set("node_updates", "Number of packages that have a newer version.", float64(len(up.Packages)), "node", node)
 	}
 	if len(up.Security) > 0 || up.Incomplete == "" {
-		m.set("node_security_updates", "Packages that have a newer version in a security suite.", float64(len(up.Security)), "node", node)
+		m.set("node_security_updates", "Number of packages that have a security update.", float64(len(up.Security)), "node", node)
 	}
 	if !up.Fetched.IsZero() {
 		m.set("node_package_lists_age_seconds", "Time since the package lists were fetched.", up.Age.Seconds(), "node", node)

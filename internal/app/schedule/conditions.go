@@ -46,7 +46,7 @@ func (b *Board) Conditions() (Conditions, error) {
 	var stored Conditions
 	if e := b.Schedules[conditionsEntry]; e != nil && e.Pause != nil {
 		if err := json.Unmarshal([]byte(e.Pause.Reason), &stored); err != nil {
-			return nil, fmt.Errorf("the record of notified problems is damaged, so a notification may be repeated or missed: %w", err)
+			return nil, fmt.Errorf("the list of already reported problems is damaged, so a notification may be repeated or missed: %w", err)
 		}
 	}
 	return stored, nil

@@ -20,7 +20,7 @@ func (s Schedule) Outlook(now time.Time) (due time.Time, words string) {
 	due, skipped := s.nextFree(now)
 	switch {
 	case due.IsZero() && skipped > 0:
-		return due, fmt.Sprintf("has no upcoming run: blackouts skip the next %d", skipped)
+		return due, fmt.Sprintf("has no upcoming run: blackouts skip the next %d scheduled runs", skipped)
 	case due.IsZero():
 		return due, "has no upcoming run: all its dates have passed"
 	}

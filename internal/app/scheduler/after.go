@@ -222,7 +222,7 @@ func (w *worker) fingerprint(ctx context.Context, checks ...transport.Command) s
 	}
 	states, err := w.readPackages(ctx, w.sch.Cluster, checks...)
 	if err != nil {
-		w.c.View.Warn("the schedules after " + w.sch.Name + " will wait for its next run: " + err.Error())
+		w.c.View.Warn("the schedules that depend on " + w.sch.Name + " will wait for its next run: " + err.Error())
 		return ""
 	}
 	return versionsOf(states).Fingerprint()

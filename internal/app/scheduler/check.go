@@ -57,7 +57,7 @@ func Check(ctx context.Context, c *controller.Controller, site controller.Reques
 	s, err := Load(ctx, c, site)
 	if err != nil {
 		return []Finding{{CheckFailed, "files", "the site does not load",
-			"correct the files, or let this user read them. A service has its own /tmp, and needs --var-file or --env-file in place of your environment"}}, err
+			"correct the files, or let this user read them. A service has its own /tmp, and does not get your environment variables: use --var-file or --env-file"}}, err
 	}
 	enabled, _ := s.Schedules() // no name, so no unknown one
 	if len(enabled) == 0 {
@@ -130,7 +130,7 @@ func (s *Scheduler) checkNotifies() (all []Finding) {
 		}
 		f := passed("ping of "+d.Name, "the URL is valid")
 		if err := notify.ValidatePing(*d.Ping); err != nil {
-			f = Finding{CheckFailed, f.Subject, err.Error(), "let this user read the secret, and copy the URL from the monitor"}
+			f = Finding{CheckFailed, f.Subject, err.Error(), "let this user read the secret, and copy the URL from your monitoring service"}
 		}
 		all = append(all, f)
 	}

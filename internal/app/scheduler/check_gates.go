@@ -50,7 +50,7 @@ func gateFinding(r tryout.Result) Finding {
 	case tryout.Pass:
 		return passed(subject, "passes")
 	case tryout.Retry:
-		return Finding{Status: CheckWarning, Subject: subject, Detail: "the gate is closed, so a run would wait: " + r.Reading}
+		return Finding{Status: CheckWarning, Subject: subject, Detail: "the gate is closed (its check fails), so a run would wait: " + r.Reading}
 	case tryout.Fail:
 		return Finding{Status: CheckWarning, Subject: subject, Detail: "does not pass now: " + r.Reading}
 	case tryout.Skipped:

@@ -31,7 +31,7 @@ func (s *Scheduler) checkLogin(ctx context.Context, h inventory.Host) Finding {
 	case err != nil:
 		return Finding{CheckFailed, subject, strings.TrimPrefix(err.Error(), h.Name+": "), loginFix(err)}
 	case uid != "0" && h.Cluster != "":
-		return Finding{CheckFailed, subject, "commands do not run as root", "log in as root, or add a become block to ssh"}
+		return Finding{CheckFailed, subject, "commands do not run as root", "log in as root, or add a become block to the ssh block"}
 	}
 	return passed(subject, "host key and login work; commands run with user ID "+uid)
 }
@@ -65,7 +65,8 @@ func (k checker) checkCluster(ctx context.Context, cluster string) []Finding {
 	}
 	subject := "state on " + cmp.Or(cluster, strings.Join(names, ", "))
 	if err := st.Check(ctx); err != nil {
-		return append(all, Finding{CheckFailed, subject, err.Error(), "the schedule board requires quorum, free space and synchronized clocks; see " + k.command("status")})
+		return append(all, Finding{CheckFailed, subject, err.Error(),
+			"the shared schedule state requires quorum, free space and synchronized clocks; see " + k.command("status")})
 	}
 	return append(all, passed(subject, "can be read and written; the clocks agree"))
 }

@@ -51,7 +51,7 @@ func awaitWorkers(ctx context.Context, state, name string) error {
 		}
 		_, err := lock.TryRLockContext(ctx, giveUpPoll)
 		if err = errors.Join(err, lock.Close()); err != nil {
-			return fmt.Errorf("schedule %s is still locked, so a takeover may wait until the lock expires: %w", name, err)
+			return fmt.Errorf("schedule %s is still locked, so another controller may have to wait until the lock expires: %w", name, err)
 		}
 	}
 	return nil

@@ -105,7 +105,7 @@ func (w *worker) ping(ctx context.Context, signal, text string) {
 		text = "[lab] " + text
 	}
 	if err := w.c.Ping(ctx, *w.doc.Schedules[i].Ping, signal, text); err != nil {
-		w.c.View.Warn(fmt.Sprintf("schedule %s: its monitor was not notified of the %s: %v", w.sch.Name, signal, err))
+		w.c.View.Warn(fmt.Sprintf("schedule %s: its monitoring service was not notified of the %s: %v", w.sch.Name, signal, err))
 	}
 }
 
@@ -188,7 +188,7 @@ func (w *worker) late(due time.Time, reason string) notify.Message {
 func (w *worker) differs(due time.Time, c schedule.Conflict) notify.Message {
 	return notify.Message{
 		ID: w.firingID(due) + "/differs", Moment: event.MomentAttention, Subject: w.subject("differs between controllers, give all controllers the same files"),
-		Body: "Each run uses the files of the controller that starts it first.\n" + c.Text,
+		Body: "Any controller may start the next run, and that controller uses its own files.\n" + c.Text,
 	}
 }
 

@@ -99,7 +99,7 @@ func (w *worker) wakeMonitor() {
 	c, err := loadCursor(dir, job, w.c.Now())
 	c.NotBefore = time.Time{}
 	if err := errors.Join(err, c.save(dir, job.Name)); err != nil {
-		w.c.View.Warn("the soak checks may start an hour late: " + err.Error())
+		w.c.View.Warn("the health checks during the soak may start an hour late: " + err.Error())
 	}
 }
 

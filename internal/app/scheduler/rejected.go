@@ -85,7 +85,7 @@ func (s *Scheduler) passOn(ctx context.Context, all records, cluster string, ahe
 	if len(failures) == 0 || slices.Contains(failures, nil) { // the others read the shared copy
 		return nil
 	}
-	return fmt.Errorf("cannot block versions on cluster %s that other clusters have rolled back: %w", cluster, failures[0])
+	return fmt.Errorf("cluster %s: cannot block the package versions that other clusters have rolled back: %w", cluster, failures[0])
 }
 
 // ahead are the other clusters of a member's wave and of the earlier ones, as far as they answer.

@@ -58,7 +58,7 @@ func (w *worker) review(ctx context.Context, dir string) error {
 		return err
 	}
 	if err := w.c.Review(ctx, w.net, w.doc, w.Request(w.sch)); err != nil {
-		w.c.View.Warn("readiness, acceptances and guest policies were not checked: " + transport.Explain(err))
+		w.c.View.Warn("upgrade readiness, accepted problems and guest policies were not checked: " + transport.Explain(err))
 	}
 	c.NotBefore = w.c.Now().Add(reviewEvery)
 	return c.save(dir, w.sch.Name)

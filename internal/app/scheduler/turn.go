@@ -74,7 +74,7 @@ func (w *worker) tryTurn(
 		return turn, nil
 	}
 	if !window.IsZero() && !w.c.Now().Before(window) {
-		turn.Reason = "the window closed before the upgrade could start"
+		turn.Reason = "the time window ended before the upgrade could start"
 		return turn, nil
 	}
 	w.tested = nil

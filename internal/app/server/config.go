@@ -68,7 +68,7 @@ func (c Config) check(haveToken bool) (exposure, error) {
 	case len(proxies) > 0 && public == nil:
 		return e, errors.New("--trusted-proxy needs --public-url with the proxy's https address")
 	case !e.local() && !e.https():
-		return e, errors.New("serving beyond loopback needs TLS: use --tls-cert and --tls-key, or --trusted-proxy and --public-url")
+		return e, errors.New("listening on an address other than localhost needs TLS: use --tls-cert and --tls-key, or --trusted-proxy and --public-url")
 	case public != nil && (public.Scheme == "https") != e.https():
 		return e, errors.New("--public-url must use https with --tls-cert or --trusted-proxy, and http without them")
 	case c.SessionLifetime < time.Minute:

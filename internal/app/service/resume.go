@@ -65,7 +65,7 @@ func (Systemd) Check(r Resume) error {
 		return errors.New("only root can install the systemd unit that resumes the run: use sudo")
 	}
 	if err := unix.Access(UnitDir, unix.W_OK); err != nil {
-		return fmt.Errorf("cannot write the systemd unit that resumes the run to %s: %w", UnitDir, err)
+		return fmt.Errorf("cannot write the systemd unit that resumes the run (folder %s): %w", UnitDir, err)
 	}
 	return r.Validate()
 }

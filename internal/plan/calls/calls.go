@@ -93,7 +93,7 @@ func (p Place) problem(u lua.Use) string {
 	}
 	first := argument(u, 0)
 	if u.Missing {
-		return fmt.Sprintf("require finds no module %q, or it has a syntax error.", first)
+		return fmt.Sprintf("require finds no module %q, or the module has a syntax error.", first)
 	}
 	if table, _, inTable := strings.Cut(u.Name, "."); inTable && u.Called {
 		return functionsIn()[table].lacks(u.Name, "There is no function %s.")

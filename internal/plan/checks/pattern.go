@@ -66,7 +66,7 @@ func covers(name string, p Problem) bool {
 func Validate(name string) error {
 	given := parsePattern(name)
 	if given.series == "" {
-		return errors.New("the name is empty; copy it from pxrun status or from the refusal")
+		return errors.New("the name is empty; copy it from pxrun status or from the error message")
 	}
 	for _, r := range given.series + given.level + given.at {
 		if r != '*' && r != safeRune(r) {

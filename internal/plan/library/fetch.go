@@ -105,7 +105,7 @@ func (d *download) readTrees(ctx context.Context) (err error) {
 		}
 		content, found := objects[key]
 		if !found {
-			return nil, fmt.Errorf("%s has no %s %s. Check the ID, and that it has been pushed", git.Excerpt(d.Location), key.kind, key.id)
+			return nil, fmt.Errorf("%s has no %s %s. Check the ID, and make sure that it has been pushed", git.Excerpt(d.Location), key.kind, key.id)
 		}
 		return content, nil
 	})

@@ -22,7 +22,7 @@ func Open(s Source) (*Library, error) {
 	_, err := os.Stat(s.Dir())
 	switch missing := errors.Is(err, fs.ErrNotExist); {
 	case missing && s.Commit == "":
-		return nil, fmt.Errorf("%w %q. A relative source starts at the folder of this file; a git source needs a URL and a commit", ErrMissing, s.Dir())
+		return nil, fmt.Errorf("%w %q. A source path is relative to the folder of this file; a git source needs a URL and a commit", ErrMissing, s.Dir())
 	case missing:
 		return nil, ErrNotFetched
 	case s.Commit != "":

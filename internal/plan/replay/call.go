@@ -67,8 +67,8 @@ func (c *Call) IsSecret(text string) bool { return c.scope.IsSecret(text) }
 func (c *Call) past() *pastCall { return c.scope.past.calls[address{c.scope.name, c.key}] }
 
 // ErrLost refuses a resume that needs the first answer to a read, and does not have it.
-var ErrLost = errors.New("the run cannot be resumed: its own changes may have altered the data that this line has read, " +
-	"and the first result contained a secret or is stored on another controller. " +
+var ErrLost = errors.New("the run cannot be resumed: its own changes may have altered the data that this script line has read. " +
+	"The first result is not available, because it contained a secret or is stored on another controller. " +
 	"Resume on the controller that started the run, or check the hosts and start a new run")
 
 // IsRecorded reports whether an earlier process has made the call.
@@ -117,7 +117,7 @@ func (s *Scope) warnOfRepeat(was *pastCall, line func() string) {
 	case was.restarted:
 		s.warnOnce(line() + " runs again: this part of the script is repeated, because it raised an error or continued after a failure")
 	case s.past.reopened[s.name]:
-		s.warnOnce(line() + " runs again: an undo may have reverted its step")
+		s.warnOnce(line() + " runs again: an undo may have reverted the changes of its step")
 	}
 }
 

@@ -207,7 +207,7 @@ func (l *Log) write(ctx context.Context, waiting []unwritten) error {
 	if len(private) > 0 && l.cfg.Files != nil {
 		data, _ := json.Marshal(private) //nolint:errchkjson // only strings
 		if err := l.cfg.Files.AppendOutputs(l.file, append(data, '\n')); err != nil {
-			l.warnOnce("the results of the script's reads cannot be saved, so a resume would read again: " + err.Error())
+			l.warnOnce("the data that the script has read cannot be saved, so a resumed run would read the data again: " + err.Error())
 		}
 	}
 	return l.cfg.Write(ctx, batch)

@@ -113,7 +113,7 @@ func SurveyOf(t module.Target, conn transport.Conn) (Survey, error) {
 	if !ok || informed.SiteTasks() == nil {
 		return Survey{}, &module.Refusal{
 			Gate: "revoke undeclared access", Saw: "this run cannot read all of the site's declarations",
-			Fix: "put the task into a runbook of the site that is written in HCL",
+			Fix: "put the task into one of the site's HCL runbooks",
 		}
 	}
 	return Survey{Host: t.Host(), Conn: conn, Inventory: t.Site(), Declared: informed.SiteTasks(), Everything: true}, nil
@@ -123,7 +123,7 @@ func SurveyOf(t module.Target, conn transport.Conn) (Survey, error) {
 func ReportDoubt(t module.Target, host string, r Right, holder string) {
 	revoke := `ignore_runbooks = ["` + r.Doubt + `"] revokes it`
 	if strings.HasPrefix(module.SituationOf(t).Step, r.Doubt+"/") { // its own runbook always counts
-		revoke = "a task that names it can revoke it"
+		revoke = "a separate task for this access can revoke it"
 	}
 	finding.Report(t, finding.Finding{
 		Subject: r.Object, Host: host, State: finding.Pending, Text: r.Line() + ", so it is not revoked",

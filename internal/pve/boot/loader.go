@@ -58,7 +58,7 @@ func (s State) systemdBoot() (f findings) {
 // bootOrder finds a systemd-boot that has put itself ahead of the GRUB in use.
 func (l loader) bootOrder() (f findings) {
 	if slices.Contains(l.ahead, l.systemdBootFile()) && l.onESP(l.systemdBootFile()) != "" {
-		f.add(major.Decision, "boot:order", "the firmware will try systemd-boot before the GRUB that started the node", "put GRUB first with efibootmgr -o")
+		f.add(major.Decision, "boot:order", "the firmware will try systemd-boot first, although the node was booted by GRUB", "put GRUB first with efibootmgr -o")
 	}
 	return f
 }

@@ -11,10 +11,10 @@ import (
 var cephRemedies = map[string]string{
 	"MON_DOWN":             "bring the monitor's node back online, or start the monitor on that node: systemctl start ceph-mon@<node>",
 	"MON_CLOCK_SKEW":       "synchronise the clocks of the monitor nodes: chronyc tracking",
-	"MON_DISK_LOW":         "free up space on / of the monitor's node",
-	"MON_DISK_CRIT":        "free up space on / of the monitor's node immediately: the monitor stops when / is full",
+	"MON_DISK_LOW":         "free up space in the root file system of the monitor's node",
+	"MON_DISK_CRIT":        "free up space in the root file system of the monitor's node immediately: the monitor stops when / is full",
 	"MGR_DOWN":             "start a manager: systemctl start ceph-mgr@<node>",
-	"OSD_DOWN":             "list the OSDs with ceph osd tree down, then boot their node or start them on it: systemctl start ceph-osd@<id>",
+	"OSD_DOWN":             "list the OSDs with ceph osd tree down, then boot their node or start the OSDs on that node: systemctl start ceph-osd@<id>",
 	"OSD_HOST_DOWN":        "bring the node back: its OSDs start with it",
 	"OSD_NEARFULL":         "free up space or add OSDs before the OSD is full; see ceph osd df",
 	"OSD_BACKFILLFULL":     "free up space or add OSDs, because Ceph can no longer backfill to this OSD; see ceph osd df",

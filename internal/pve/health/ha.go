@@ -51,7 +51,7 @@ func (r *Report) haDaemons(s *ha.State, members []pve.NodeState) {
 	case s.Manager == nil:
 		r.add(pve.Finding{
 			Severity: pve.Critical, Check: "ha", Fault: pve.HAProblem("master"), Saw: "guests are managed by HA, but no CRM has ever run",
-			Look: "systemctl status pve-ha-crm", Remedy: "systemctl enable --now pve-ha-crm pve-ha-lrm on the nodes",
+			Look: "systemctl status pve-ha-crm", Remedy: "systemctl enable --now pve-ha-crm pve-ha-lrm (run this on each node)",
 		})
 	case s.Now.Sub(s.Manager.Time) > stale:
 		follows := pve.CauseOf(r.Lost, s.Manager.Master)

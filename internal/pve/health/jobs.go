@@ -24,7 +24,7 @@ func (r *Report) jobs(n Node) {
 	for _, j := range list {
 		f := pve.Finding{
 			Severity: pve.Info, Node: n.Host, Check: "jobs", Look: "systemctl status " + j.Unit,
-			Remedy: "pxrun resume " + j.Run + " reattaches to the job, if no run is attached",
+			Remedy: "pxrun resume " + j.Run + " reattaches to the job, unless a run is already waiting for it",
 		}
 		f.Run = j.Run
 		f.Subject = j.Unit

@@ -55,7 +55,7 @@ type loss struct{ fault, why, remedy string }
 
 var (
 	noJob     = loss{"", "are not in any enabled backup job", "add them to a job, for example with the module backup_job"}
-	noStorage = loss{"", "have no backup outside the cluster", "back them up to a Backup Server or a share elsewhere"}
+	noStorage = loss{"", "have no backup outside the cluster", "back them up to a Backup Server or to a network share outside the cluster"}
 	damaged   = loss{"damaged", "have only damaged backups", "back them up again, and check the disks of the storage"}
 	noKey     = loss{"key", "need an encryption key that their backup storage does not have", "restore the storage's old key, or back up the guests again"}
 )

@@ -197,8 +197,9 @@ func (r *Report) memory(loads rrd, s Snapshot) {
 		if _, here := free[n.Hostname]; here && needs[n.Hostname] > elsewhere {
 			r.add(pve.Finding{
 				Severity: pve.Warning, Node: n.Host, Check: "memory",
-				Saw:  fmt.Sprintf("the node's running guests may use %s, but only %s is free on all other nodes together", size(needs[n.Hostname]), size(elsewhere)),
-				Look: "pvesh get /cluster/resources --type node", Remedy: "add memory to other nodes: otherwise this node cannot be drained and its failure cannot be tolerated",
+				Saw:    fmt.Sprintf("the node's running guests may use %s, but only %s is free on all other nodes together", size(needs[n.Hostname]), size(elsewhere)),
+				Look:   "pvesh get /cluster/resources --type node",
+				Remedy: "add memory to other nodes: otherwise this node cannot be drained and its guests cannot all restart if it fails",
 			})
 		}
 	}

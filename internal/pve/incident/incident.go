@@ -155,7 +155,7 @@ func CheckName(name string) error {
 		return checks.Validate(name)
 	}
 	if _, err := path.Match(name, ""); err != nil || rest == "" || !slices.Contains(kinds, Kind(kind)) {
-		return fmt.Errorf(`%q is not the name of an incident: copy it from the refusal, such as "crash:pve1:vm104"`, name)
+		return fmt.Errorf(`%q is not the name of an incident: copy the name from the error message, such as "crash:pve1:vm104"`, name)
 	}
 	return nil
 }

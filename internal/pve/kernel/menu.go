@@ -56,7 +56,7 @@ func editMenu(files []File, k Setting, value string) []File {
 // refuseMenu finds what would keep a setting from the menu.
 func (s State) refuseMenu(k Setting) *Refusal {
 	if s.loader() != grub {
-		return &Refusal{"the node was not booted by its own GRUB", "exclude this node from the task with grub_menu"}
+		return &Refusal{"the node was not booted by its own GRUB", "exclude this node from the task that sets grub_menu"}
 	}
 	if later := s.grubSets(menuFile, menuVariable(k)); later != "" {
 		return &Refusal{later + " is read later, and sets the " + k.Name + " too", "remove the line from that file"}

@@ -59,7 +59,7 @@ func (s State) overruler(k Setting, have, after Values) (by, fix string) {
 	case k.Kind == Load && s.modprobe()[install] != "":
 		return "an install line in " + s.source(install), "remove that line"
 	case k.Kind == Load && s.modprobe()[blacklist] != "" && (have[blacklist] == "" || s.vendor(blacklist, "") != ""):
-		return "the blacklist in " + s.source(blacklist), "remove the module from load, and let the service that needs it run modprobe"
+		return "the blacklist in " + s.source(blacklist), "remove the module from the load argument, and run modprobe in the service that needs the module"
 	case k.Kind == Blacklist && valuesOf(loadDir, s.answers("initramfs"))[Setting{Load, k.Name}] != "":
 		return "/etc/initramfs-tools/modules, which loads it", remove
 	case have[k] != "" && s.holders(k) != "":

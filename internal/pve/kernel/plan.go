@@ -160,7 +160,7 @@ func (s State) fill(p *Plan, n note, have Values) *Refusal {
 		case value == have[k] && k.Kind != Pin:
 		case k.Kind == Argument:
 			if err := k.Check(value); err != nil { // what stays of a repeated key would lose its quotes
-				return &Refusal{err.Error(), "edit the arguments with this key manually"}
+				return &Refusal{err.Error(), "manually edit the boot arguments that have this key"}
 			}
 			arguments[k] = value
 		case k.Kind == Menu:

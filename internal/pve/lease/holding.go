@@ -122,9 +122,9 @@ func (h *holding) renew(ctx context.Context, host string) error {
 	defer h.note(host, said) // after a loss is known: Fence trusts a fresh proof
 	switch {
 	case was.cluster && said.cluster == "new":
-		return h.lose(lapsed, fmt.Errorf("%s: the cluster's lease expired or was removed, and other runs may have made changes since", host))
+		return h.lose(lapsed, fmt.Errorf("%s: the cluster's lease expired or was removed, and other runs may have made changes since then", host))
 	case !was.at.IsZero() && said.local == "new" && said.boot == was.boot:
-		return h.lose(lapsed, fmt.Errorf("%s: the host's lease expired or was removed, and other runs may have made changes since", host))
+		return h.lose(lapsed, fmt.Errorf("%s: the host's lease expired or was removed, and other runs may have made changes since then", host))
 	}
 	return nil
 }
@@ -256,7 +256,7 @@ func (h *holding) onAny(ctx context.Context, within time.Duration, hosts []strin
 	if slices.Contains(errs, nil) {
 		return nil
 	}
-	return errors.Join(append(errs, errors.New("no other host of the run has the lease"))...)
+	return errors.Join(append(errs, errors.New("no other host of the run has the lease (the run's lock)"))...)
 }
 
 // Release gives the lease back, where it is still this run's.

@@ -323,7 +323,7 @@ func (m *sim) byManager(all []leaving) {
 				Saw: fmt.Sprintf("it needs %s of memory, and the HA manager would migrate it to %s: %s",
 					guest.FormatBytes(r.Memory), p.name, p.memoryLeft()),
 				Want: "a node with enough memory for the guest", Look: "pvesh get /cluster/resources --type vm",
-				Fix:      "set a node affinity for another node, or crs: ha=static",
+				Fix:      "set a node affinity for another node, or set the datacenter option crs: ha=static",
 				Override: permit.Set("overcommit", true),
 			})
 		}
@@ -344,7 +344,7 @@ var policyRemedies = map[guest.Code]string{
 	guest.StorageMissing:    "make the storage available on another node, or move or remove the volume",
 	guest.StorageContent:    "add the content type to the storage, or move the volume",
 	guest.LocalPath:         "",
-	guest.StorageKind:       "move the disk first: move_disk",
+	guest.StorageKind:       "move the disk first, with the module move_disk",
 	guest.MoveRefused:       "resolve the problem that Proxmox VE reports",
 	guest.TargetLacks:       "provide a node that can run the guest, or change the guest's config",
 	guest.MappingMissing:    "add the device of another node to the mapping, if the device supports live migration",

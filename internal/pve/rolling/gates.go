@@ -110,7 +110,8 @@ func (m *sim) lacksVotes(set []int) *Block {
 	}
 	device, look, fix := "", "pvecm status", "bring the offline nodes online, or set up a QDevice"
 	if m.s.Ballot.Device > 0 && !m.s.Ballot.DeviceOnline {
-		device, look, fix = "; the QDevice does not vote", "corosync-qdevice-tool -s", "bring the QDevice back: corosync-qnetd on its host, corosync-qdevice on all nodes"
+		device, look, fix = "; the QDevice does not vote", "corosync-qdevice-tool -s",
+			"bring the QDevice back: start corosync-qnetd on its host, and corosync-qdevice on all nodes"
 	}
 	arbiter := m.lostArbiter()
 	if arbiter != "" {
@@ -244,7 +245,7 @@ func (m *sim) own(at int, plans []Plan) *Block {
 			b := &Block{
 				Gate: OwnGate, Guest: g.Guest, Saw: "pxrun itself runs in this guest, which would stop with the only node",
 				Want: "a controller that is not a guest of this node",
-				Fix:  "install pxrun on " + p.name + " itself, where pxrun init writes the site, or use another machine",
+				Fix:  "install pxrun on " + p.name + " itself and create the site there with pxrun init, or use another machine",
 			}
 			if m.s.DeferStops {
 				b.Fix += "; from this guest, only an upgrade without the reboot is possible, with the argument reboot = \"never\""

@@ -83,7 +83,7 @@ func (m *sim) harmBlocks(s set, harms []infra.Harm) (blocks []Block) {
 		apart := slices.ContainsFunc(h.Clients, func(g guest.Guest) bool { return g.Node != h.Server.Node })
 		switch {
 		case h.MustStay && !m.s.Policies.Permanent:
-			b.Fix = "give the guest the policy leave, or run pxrun on a host in the nodes' own network"
+			b.Fix = "set the guest's policy to \"leave\", or run pxrun on a host in the nodes' own network"
 			b.Override = policyFor([]int{h.Server.ID}, Leave, m.named)
 		case len(h.Clients) == 0:
 		case m.s.Policies.Permanent:

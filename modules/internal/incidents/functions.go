@@ -47,7 +47,7 @@ func scopeAt(how watch.Ending) incident.Scope {
 // closeRepaired ends the incidents of functions that work again.
 func (w *Watch) closeRepaired(t module.Target) {
 	for _, i := range lists.Filter(w.record.Open, w.reading.Repaired) {
-		t.Warn(i.Node, "the incident "+i.Problem().Name()+" is closed, because the function works again")
+		t.Warn(i.Node, "the incident "+i.Problem().Name()+" is closed, because the failed feature works again")
 		w.outdated = true
 	}
 	w.record.Open = slices.DeleteFunc(w.record.Open, w.reading.Repaired)

@@ -21,7 +21,7 @@ const (
 	fixForward = "find out whether the update is the cause. If so, wait for a fixed version and start a new run: " +
 		"a resumed run would install the same version"
 	fixBack     = "find out whether the update is the cause. If so, roll it back: "
-	fixRollback = "find the cause of the incident: the update that is being rolled back does not explain it"
+	fixRollback = "find the cause of the incident: the update that is being rolled back does not explain this incident"
 )
 
 // CheckNames validates the argument accept_incidents.

@@ -111,7 +111,7 @@ func (p *Provider) identify(ctx context.Context, attempt, code string) (Person, 
 	}
 	token, err := p.oauth(provider).Exchange(ctx, code, oauth2.VerifierOption(p.derive("verifier", attempt)))
 	if refusal, ok := errors.AsType[*oauth2.RetrieveError](err); ok { // its text may repeat the code or the client secret
-		return Person{}, fmt.Errorf("exchange the code: status %d, error %.40q", refusal.Response.StatusCode, refusal.ErrorCode)
+		return Person{}, fmt.Errorf("cannot exchange the authorization code: status %d, error %.40q", refusal.Response.StatusCode, refusal.ErrorCode)
 	} else if err != nil {
 		return Person{}, fmt.Errorf("exchange the code: %w", err)
 	}

@@ -58,7 +58,7 @@ func (h handlers) serverOperations() []operation {
 }
 
 type auditQuery struct {
-	Limit int `json:"limit,omitempty" min:"1" max:"1000" doc:"The default is 100."`
+	Limit int `json:"limit,omitempty" min:"1" max:"1000" doc:"The maximum number of entries to return. The default is 100."`
 }
 
 type auditList struct {

@@ -22,13 +22,13 @@ const (
 )
 
 type eventsQuery struct {
-	After string `json:"after,omitempty" doc:"An event's id or a run's offset. If it is omitted or unknown, the stream starts with the first event."`
+	After string `json:"after,omitempty" doc:"Start after this event id, or at this offset of the run. If the value is omitted or unknown, all events are sent."`
 }
 
 func (h handlers) eventsOperation() operation {
-	op := get("/runs/{run}/events", "followRun", "A run's events, past and live. The last event has the type end.")
+	op := get("/runs/{run}/events", "followRun", "Stream the past and new events of a run. The type of the last event is \"end\".")
 	op.Stream, op.media = true, mediaEvents
-	op.headers = map[string]string{lastEventID: "Takes precedence over the parameter after."}
+	op.headers = map[string]string{lastEventID: "If this header is set, the parameter \"after\" is ignored."}
 	state := reflect.TypeFor[fleet.RunDetail]()
 	op.events = map[string]reflect.Type{"event": reflect.TypeFor[event.Event](), "state": state, "end": state}
 	return raw(op, func(w http.ResponseWriter, r *http.Request, q eventsQuery) error {

@@ -80,7 +80,7 @@ func (g gauges) runs(site string, byStatus map[string]int, schedules []fleet.Sch
 			waiting++
 		}
 	}
-	g.Add("approvals_waiting", "Runs and schedules that wait for an approval.", float64(waiting), "site", site)
+	g.Add("approvals_waiting", "Number of runs and schedules that wait for an approval.", float64(waiting), "site", site)
 }
 
 // cluster uses the last attempt, not the last good reading: a cluster that is gone must not look quorate.
@@ -98,7 +98,7 @@ func (g gauges) cluster(c fleet.Cluster) {
 
 func (g gauges) schedule(s fleet.Schedule) {
 	labels := []string{"schedule", s.Name, "site", s.Site}
-	g.Add("schedule_state", "1 for the state that the schedule is in.", 1, append(labels, "state", s.State)...)
+	g.Add("schedule_state", "Always 1. The state label shows the current state of the schedule.", 1, append(labels, "state", s.State)...)
 	g.age("schedule_reading_age_seconds", "Time since the schedule's state was read.", s.Read, labels...)
 	g.timestamp("schedule_next_timestamp_seconds", "Time of the next scheduled run that is not skipped.", s.Next, labels...)
 	if len(s.History) > 0 {

@@ -27,7 +27,8 @@ func openAPI(operations []operation) (object, error) {
 		"openapi": "3.1.0",
 		"info": object{
 			"title": "pxrun", "version": "1",
-			"description": "The API of pxrun serve. Responses may gain fields and states. The security requirement of an operation is the minimum role.",
+			"description": "The API of pxrun serve. Later versions may add fields and states to responses. " +
+				"The security requirement of each operation shows the minimum role that the caller needs.",
 		},
 		"paths": paths,
 		"components": object{

@@ -20,10 +20,10 @@ func (h handlers) planOperations() []operation {
 		typed(get("/plans", "listPlans", "The plans stored on the server, without their changes, newest first."),
 			func(*http.Request, none) (planList, error) { return planList{h.Fleet.Plans()}, nil }),
 		typed(post("/plans", "createPlan", "plan.create",
-			"Start planning a runbook or a schedule. Arguments (NAME=VALUE) and accepted problems need the role administer.").async(),
+			"Start planning a runbook or a schedule. To pass arguments (NAME=VALUE) or accept problems, you need the role administer.").async(),
 			h.createPlan),
 		typed(post("/runs/{run}/rollback", "planRollback", "plan.create",
-			"Start planning the rollback of a run's update, with that run's policies.").async(),
+			"Start planning the rollback of the update that a run installed. The rollback uses that run's guest policies.").async(),
 			func(r *http.Request, _ none) (fleet.Plan, error) {
 				plan, err := h.Fleet.PlanRollback(caller(r), r.PathValue("run"))
 				notePlan(r.Context(), plan)
@@ -32,10 +32,10 @@ func (h handlers) planOperations() []operation {
 		typed(get("/plans/{plan}", "getPlan", "A plan with its changes and guest migrations."), h.readPlan),
 		typed(post("/plans/{plan}/changelogs", "readPlanChangelogs", "plan.changelogs",
 			"Start reading the changelogs of a plan's package updates.").async(), h.readChangelogs),
-		typed(get("/plans/{plan}/changelogs", "getPlanChangelogs", "The changelogs read for a plan."), h.changelogs),
+		typed(get("/plans/{plan}/changelogs", "getPlanChangelogs", "The changelogs that were fetched for a plan."), h.changelogs),
 		typed(post("/runs/{run}/changelogs", "readRunChangelogs", "run.changelogs",
 			"Start reading the changelogs of a run's package updates.").async(), h.readChangelogs),
-		typed(get("/runs/{run}/changelogs", "getRunChangelogs", "The changelogs read for a run."), h.changelogs),
+		typed(get("/runs/{run}/changelogs", "getRunChangelogs", "The changelogs that were fetched for a run."), h.changelogs),
 		typed(post("/plans/{plan}/apply", "applyPlan", "plan.apply", "Apply a plan that is ready. A plan can be applied only once.").needs(access.Administer).async(),
 			func(r *http.Request, _ none) (fleet.Plan, error) {
 				plan, err := h.Fleet.Apply(caller(r), r.PathValue("plan"))
@@ -82,7 +82,7 @@ func notePlan(ctx context.Context, p fleet.Plan) {
 }
 
 type planQuery struct {
-	Wait int `json:"wait,omitempty" min:"0" max:"25" doc:"Seconds to wait while the state is queued, planning or starting."`
+	Wait int `json:"wait,omitempty" min:"0" max:"25" doc:"The maximum number of seconds to wait while the plan's state is queued, planning or starting."`
 }
 
 func (h handlers) readPlan(r *http.Request, q planQuery) (fleet.Plan, error) {

@@ -14,7 +14,7 @@ const mediaProblem = "application/problem+json"
 // problem is the form of every error, after RFC 9457.
 type problem struct {
 	Status int    `json:"status" doc:"The HTTP status."`
-	Title  string `json:"title" doc:"The name of the status."`
+	Title  string `json:"title" doc:"The name of the HTTP status."`
 	Detail string `json:"detail" doc:"A human-readable error message. The wording may change."`
 }
 

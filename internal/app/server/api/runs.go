@@ -13,19 +13,19 @@ import (
 func (h handlers) runOperations() []operation {
 	return []operation{
 		typed(get("/runs", "listRuns", "The runs of all controllers, newest first."), h.listRuns),
-		typed(get("/runs/{run}", "getRun", "A run's progress, its closed gates, and its pending question."),
+		typed(get("/runs/{run}", "getRun", "A run's progress, the safety checks that block it, and any question that needs an answer."),
 			func(r *http.Request, _ none) (fleet.RunDetail, error) { return h.Fleet.Run(r.PathValue("run")) }),
 		typed(get("/runs/{run}/report", "getRunReport", "A run's timeline, results, migrations and gates."),
 			func(r *http.Request, _ none) (*report.Page, error) { return h.Fleet.Report(r.PathValue("run")) }),
 		typed(get("/runs/{run}/plan", "getRunPlan", "The plan that was approved for a run."),
 			func(r *http.Request, _ none) (*engine.Plan, error) { return h.Fleet.RunPlan(r.PathValue("run")) }),
 		typed(get("/runs/{run}/logs", "listLogs", "The host logs of a run."), h.listLogs),
-		typed(get("/runs/{run}/logs/{host}", "getLog", "A part of a host's log; by default its end."), h.readLog),
+		typed(get("/runs/{run}/logs/{host}", "getLog", "A part of a host's log. The default is the end of the log."), h.readLog),
 		h.eventsOperation(),
 		typed(post("/runs/{run}/answer", "answerRun", "run.answer", "Approve or refuse a run's pending question."), h.answerRun),
 		typed(post("/runs/{run}/cancel", "cancelRun", "run.cancel", "Ask a run to stop.").async(), h.cancelRun),
 		typed(post("/runs/{run}/resume", "resumeRun", "run.resume",
-			"Continue an unfinished run. Arguments and accepted problems need the role administer.").async(),
+			"Continue an unfinished run. To pass arguments or accept problems, you need the role administer.").async(),
 			func(r *http.Request, in fleet.Overrides) (fleet.Started, error) {
 				if err := admitOverrides(r, in); err != nil {
 					return fleet.Started{}, err
@@ -40,10 +40,10 @@ type runQuery struct {
 	Cluster  string `json:"cluster,omitempty"`
 	Runbook  string `json:"runbook,omitempty"`
 	Schedule string `json:"schedule,omitempty"`
-	Status   string `json:"status,omitempty" doc:"A status or a state, such as failed or waiting. running includes waiting."`
+	Status   string `json:"status,omitempty" doc:"List only runs with this status or state, such as 'failed' or 'waiting'. The value 'running' also matches waiting runs."`
 	Text     string `json:"q,omitempty" doc:"Text to search for in a run's ID, names and user."`
-	Before   string `json:"before,omitempty" doc:"The page cursor: the field named next in the previous response."`
-	Limit    int    `json:"limit,omitempty" min:"1" max:"500" doc:"The default is 50."`
+	Before   string `json:"before,omitempty" doc:"To get the next page, pass the value of the field 'next' from the previous response."`
+	Limit    int    `json:"limit,omitempty" min:"1" max:"500" doc:"The maximum number of runs to return. The default is 50."`
 }
 
 func (h handlers) listRuns(_ *http.Request, q runQuery) (fleet.RunPage, error) {
@@ -61,7 +61,7 @@ func (h handlers) listLogs(r *http.Request, _ none) (logList, error) {
 
 type logQuery struct {
 	From   *int64 `json:"from,omitempty" min:"0" doc:"Read forward from this byte."`
-	To     *int64 `json:"to,omitempty" min:"0" doc:"Read backward from this byte. Cannot be combined with the from parameter."`
+	To     *int64 `json:"to,omitempty" min:"0" doc:"Read backward from this byte. Cannot be combined with the parameter 'from'."`
 	Length int64  `json:"length,omitempty" min:"1" max:"1048576" doc:"The maximum number of bytes to read. The default is 65536."`
 }
 
@@ -79,7 +79,7 @@ func (h handlers) readLog(r *http.Request, q logQuery) (fleet.LogWindow, error) 
 }
 
 type runAnswer struct {
-	Question string `json:"question" doc:"The run's question.id. If the question is no longer pending, the status is 409."`
+	Question string `json:"question" doc:"The run's question.id. If the question is no longer pending, the server returns HTTP status 409."`
 	Approve  bool   `json:"approve"`
 }
 

@@ -22,7 +22,7 @@ func (h handlers) scheduleOperations() []operation {
 	return []operation{
 		typed(get("/schedules", "listSchedules", "All schedules with their next and past runs."),
 			func(*http.Request, none) (scheduleList, error) { return scheduleList{h.Fleet.Schedules()}, nil }),
-		typed(get("/rollouts", "listRollouts", "The upgrades in waves: versions, stages, next upgrades and reasons for holds."),
+		typed(get("/rollouts", "listRollouts", "The progress of upgrades in waves: versions, stages, next upgrades, and why a wave is on hold."),
 			func(*http.Request, none) (rolloutList, error) { return rolloutList{h.Fleet.Rollouts()}, nil }),
 		typed(get(one, "getSchedule", "One schedule."),
 			func(r *http.Request, _ none) (fleet.Schedule, error) {
@@ -39,7 +39,7 @@ func (h handlers) scheduleOperations() []operation {
 }
 
 type schedulePause struct {
-	Until  string `json:"until,omitempty" doc:"A date, a time or a duration. If omitted, the pause lasts until the schedule is resumed."`
+	Until  string `json:"until,omitempty" doc:"The end of the pause: a date, a time or a duration. If omitted, the pause lasts until the schedule is resumed."`
 	Reason string `json:"reason,omitempty"`
 }
 
@@ -60,7 +60,7 @@ func (h handlers) answerSchedule(r *http.Request, in scheduleAnswer) (fleet.Sche
 }
 
 type scheduleStart struct {
-	Force bool `json:"force,omitempty" doc:"Override a blackout, a pause and an after block. Needs the role administer."`
+	Force bool `json:"force,omitempty" doc:"Start the run even if a blackout, a pause or the schedule's 'after' block forbids it. Needs the role administer."`
 }
 
 func (h handlers) startSchedule(r *http.Request, in scheduleStart) (fleet.Started, error) {

@@ -16,7 +16,7 @@ type clusterList struct {
 
 func (h handlers) siteOperations() []operation {
 	return []operation{
-		typed(get("/sites", "listSites", "All sites with their runbooks, including those that do not load."),
+		typed(get("/sites", "listSites", "All sites with their runbooks, including sites that fail to load."),
 			func(*http.Request, none) (siteList, error) { return siteList{h.Fleet.Sites()}, nil }),
 		typed(get("/sites/{site}", "getSite", "One site."),
 			func(r *http.Request, _ none) (fleet.Site, error) { return h.Fleet.Site(r.PathValue("site")) }),
@@ -26,7 +26,7 @@ func (h handlers) siteOperations() []operation {
 			func(r *http.Request, _ none) (fleet.Cluster, error) {
 				return h.Fleet.Cluster(r.PathValue("site"), r.PathValue("cluster"))
 			}),
-		typed(post("/sites/{site}/compare", "compareSite", "site.compare", "Start a drift check. The result is the comparison of each cluster.").async(),
+		typed(post("/sites/{site}/compare", "compareSite", "site.compare", "Start a drift check. The result appears in each cluster's field 'comparison'.").async(),
 			func(r *http.Request, _ none) (fleet.Site, error) {
 				if err := h.Fleet.Compare(caller(r), r.PathValue("site")); err != nil {
 					return fleet.Site{}, err

@@ -17,14 +17,14 @@ type webhookList struct {
 }
 
 func (h handlers) webhookOperations() []operation {
-	receive := post("/sites/{site}/webhook", "receivePush", "webhook.receive", "Report a push to the site's repository. It needs a signature, not a token.").
+	receive := post("/sites/{site}/webhook", "receivePush", "webhook.receive", "Report a push to the site's repository. The request needs a signature, not a token.").
 		needs(access.Public).async()
 	receive.body, receive.response = reflect.TypeFor[webhook.Push](), reflect.TypeFor[webhook.Receipt]()
 	receive.Handler, receive.MaxBody, receive.headers = fallible(h.receivePush), maxPayload, map[string]string{}
 	for _, name := range webhook.SignatureHeaders {
 		receive.headers[name] = "The HMAC-SHA256 of the body in hex, with or without sha256= before it. One such header is required."
 	}
-	receive.headers[webhook.TokenHeader] = "The secret itself, in place of a signature, as GitLab sends it."
+	receive.headers[webhook.TokenHeader] = "The webhook's secret in plain text. GitLab sends this header instead of a signature."
 	receive.Verify = func(r *http.Request, body []byte) (access.Person, error) {
 		return h.Webhooks.Verify(r.PathValue("site"), r.Header, body)
 	}

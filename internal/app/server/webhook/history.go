@@ -34,11 +34,11 @@ const (
 type Delivery struct {
 	Commit   string    `json:"commit"`
 	Received time.Time `json:"received"`
-	State    State     `json:"state" doc:"pending, starting, superseded, unchanged, planned, held, started or failed."`
+	State    State     `json:"state" doc:"The state of the delivery: pending, starting, superseded, unchanged, planned, held, started or failed."`
 	Reason   string    `json:"reason,omitempty"`
 	Plan     string    `json:"plan,omitempty"`
 	Run      string    `json:"run,omitempty"`
-	Settled  bool      `json:"settled" doc:"Whether delivering this commit again has no effect."`
+	Settled  bool      `json:"settled" doc:"If true, another delivery of the same commit has no effect."`
 }
 
 // author is the name on the delivery's plan and run.

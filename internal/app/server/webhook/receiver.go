@@ -106,7 +106,7 @@ func (r *Receiver) Verify(site string, header http.Header, body []byte) (access.
 
 // Receipt is the answer to a push.
 type Receipt struct {
-	Result string `json:"result" doc:"queued, duplicate or ignored."`
+	Result string `json:"result" doc:"How the push was handled: queued, duplicate or ignored."`
 	Reason string `json:"reason,omitempty"`
 }
 
