@@ -177,7 +177,7 @@ var backupJobs = reconcile.NewPlanner(reconcile.Kind[backupJobArgs]{
 	},
 	Omit: func(id string, have object.Values) (notes []string) {
 		if slices.Contains(strings.Fields(have[repeatedKeys]), "exclude-path") {
-			notes = append(notes, fmt.Sprintf("exclude-path of backup job %s is left out: a task takes only one path", id))
+			notes = append(notes, fmt.Sprintf("exclude-path of backup job %s is not imported: a task takes only one path", id))
 			delete(have, "exclude-path")
 		}
 		if have["pool"] != "" && have["exclude"] != "" {

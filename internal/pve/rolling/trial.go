@@ -136,15 +136,16 @@ func (t Trial) gap(kind guest.Kind, leaving []Plan) string {
 
 // summary is the trial in a plan.
 func (t Trial) summary() []string {
-	text := fmt.Sprintf("Canary: %s must run on the upgraded %s for %s before %s is upgraded",
-		strings.Join(t.Guests, " and "), t.First, humanize.Span(Duration(t.Soak)), t.Second)
+	text := fmt.Sprintf("Canary: %s must run on the upgraded %s for %s", strings.Join(t.Guests, " and "), t.First, humanize.Span(Duration(t.Soak)))
 	switch {
 	case t.Soak == 0, len(t.Guests) == 0 && len(t.Gaps) > 0:
 		return t.Gaps
 	case len(t.Guests) == 0:
 		text = fmt.Sprintf("Canary: %s is not tested with guests before %s is upgraded, because no guest migrates", t.First, t.Second)
 	case t.Loads:
-		text += fmt.Sprintf(". The test starts after %s is drained", t.Second)
+		text += fmt.Sprintf(" before the drained %s is upgraded", t.Second)
+	default:
+		text += fmt.Sprintf(" before %s is upgraded", t.Second)
 	}
 	return append([]string{text + "."}, t.Gaps...)
 }

@@ -14,29 +14,29 @@ import (
 func TestTheFirstNodeIsProvedWithGuests(t *testing.T) {
 	t.Parallel()
 	both := func(w *world, node string) *world { return w.guest(100, node, 4*gib).guest(101, node, gib, container) }
-	const runsBoth = "vm 100 (g100) and ct 101 (g101) must run on the upgraded a for 10m before "
+	const runsBoth = "vm 100 (g100) and ct 101 (g101) must run on the upgraded a for 10m "
 	for name, c := range map[string]struct {
 		build func(*world)
 		says  string
 		wait  float64
 	}{
 		"the node with both kinds goes second": {
-			func(w *world) { both(w, "c").guest(102, "b", gib) }, runsBoth + "c is upgraded. The test starts after c is drained", 600,
+			func(w *world) { both(w, "c").guest(102, "b", gib) }, runsBoth + "before the drained c is upgraded", 600,
 		},
 		"also if it is the HA master": {func(w *world) {
 			both(w, "c").guest(102, "b", gib).managed(102).s.Site.HA.Manager.Master = "c"
-		}, runsBoth + "c is upgraded", 600},
+		}, runsBoth + "before the drained c is upgraded", 600},
 		"its own guests come back by way of the second": {
-			func(w *world) { both(w, "a").node("a").Canary = true }, runsBoth, 600,
+			func(w *world) { both(w, "a").node("a").Canary = true }, runsBoth + "before the drained ", 600,
 		},
 		"guests that come home need no further wait": {func(w *world) {
 			both(w, "a").node("a").Canary = true
 			w.s.Return = ReturnMoved
-		}, runsBoth + "b is upgraded.", 0},
+		}, runsBoth + "before b is upgraded.", 0},
 		"an idle node with more memory does not draw them all": {func(w *world) {
 			both(w, "b").node("c").Idle = "nothing to do"
 			w.s.Site.Nodes["c"].Memory = 512 * gib
-		}, runsBoth + "b is upgraded", 600},
+		}, runsBoth + "before the drained b is upgraded", 600},
 		"a finished node has served a part": {func(w *world) {
 			w.guest(100, "a", gib).guest(102, "b", gib).s.Done = []string{"a"}
 			w.s.Soak = &Soak{Seconds: 600, First: "a", Ran: []Witness{{"vm 100", guest.VM, 400}}}
