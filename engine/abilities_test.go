@@ -75,6 +75,6 @@ func TestAChangeThatNoHostCanNoteIsMadeWithAWarning(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, 2, made)
 	require.Contains(t, bodies[event.Warning](g.rec), event.Warning{
-		Text: "cannot record the pending follow-up task site/two, so it is lost if this run is interrupted: no host is connected",
+		Text: "cannot record the pending follow-up task site/two, so that task will not run if this run is interrupted: no host is connected",
 	})
 }

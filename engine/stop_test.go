@@ -243,7 +243,7 @@ func TestResumeReadsUnknownOutcomesAgain(t *testing.T) {
 	g = w.engine(t, func(c *engine.Config) { c.Command, c.Past = "resume", past })
 	_, err := g.apply(t, rb)
 	require.NoError(t, err)
-	require.Equal(t, []event.Warning{{Text: "a change's outcome was unknown when the run ended, so pxrun checks the host again: set x to 1"}}, bodies[event.Warning](g.rec))
+	require.Equal(t, []event.Warning{{Text: "the outcome of a change was unknown when the run ended, so pxrun checks the host again: set x to 1"}}, bodies[event.Warning](g.rec))
 	require.Empty(t, w.notes())
 }
 

@@ -74,7 +74,7 @@ func TestMistakesWithGuestsAndHelpers(t *testing.T) {
 		{`cluster():guests({kind = "lxc"})`, `use "vm" or "ct"`},
 		{`cluster():guest(100).start()`, "call it with a colon"},
 		{`cluster():guest(100):set({description = secret("db_password")})`, "a secret cannot"},
-		{`cluster():guest(100):reboot({allow = {"all"}})`, `unknown refusal "all"`},
+		{`cluster():guest(100):reboot({allow = {"all"}})`, `unknown value "all"`},
 		{`cluster():api("--help")`, "invalid path"},
 		{`report.csv({{secret("db_password")}}, {"a"})`, "row 1: a: a secret cannot"},
 		{`report.save("a.txt", secret("db_password"))`, "got a secret"},

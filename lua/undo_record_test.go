@@ -126,7 +126,7 @@ func TestEachRegistrationKeepsItsVariables(t *testing.T) {
 		require.NoError(t, err)
 		assert.Equal(t, []string{machines[2].ran[i].Script}, commands)
 	}
-	assert.Equal(t, []string{`the script has changed name since it registered the undo "u", which uses the earlier value`}, undos.warnings)
+	assert.Equal(t, []string{`the script has changed name since it registered the undo "u", but the undo uses the earlier value`}, undos.warnings)
 }
 
 func TestAnUndoThatCannotBeRecordedFailsBeforeTheChange(t *testing.T) {

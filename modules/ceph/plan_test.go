@@ -182,7 +182,7 @@ func TestRefusals(t *testing.T) {
 		{"the last metadata server", cephMDS(), "ensure = \"absent\"\nnodes = [\"pve1\"]", func(s *site) {
 			s.nodes["pve1"].daemons["mds.pve1"], s.active = "active", []string{"pve1"}
 			s.filesystems = []map[string]any{{"name": "cephfs", "metadata_pool": "m", "data_pools": []string{"d"}}}
-		}, []string{"0 metadata servers would be left for 1 file systems"}},
+		}, []string{"too few metadata servers would remain (servers: 0, file systems: 1)"}},
 		{"a file system without metadata servers", cephFS(), "", nil, []string{"0 standby metadata servers"}},
 		{"pools of a file system that was cut off", cephFS(), `name = "cephfs"`, func(s *site) {
 			s.standby = 2

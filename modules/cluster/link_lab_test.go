@@ -93,7 +93,7 @@ func TestLabLinksAreNotTouchedWhenAnythingIsWrong(t *testing.T) {
 		{"the only link", func(l *labTarget) { l.wantLinks(2) }, "link 0 is the only link"},
 		{"an address that is taken", func(l *labTarget) { l.wantLinks(1, 1) }, "is already used by pve1 on link 0"},
 		{"a foreign member", func(l *labTarget) { l.In.Nodes = l.In.Nodes[:2] }, "pve3 is a cluster member but is not in the inventory"},
-		{"fewer links on one node", func(l *labTarget) { l.Whole.Hosts[2].Node.Links = l.Whole.Hosts[2].Node.Links[:1] }, "1 links in the inventory for this node, but 2 for pve1"},
+		{"fewer links on one node", func(l *labTarget) { l.Whole.Hosts[2].Node.Links = l.Whole.Hosts[2].Node.Links[:1] }, "the number of links in the inventory is 1 for this node, but 2 for pve1"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

@@ -140,7 +140,7 @@ func TestLabGuestsThatCannotMoveAreRefusedInThePlan(t *testing.T) {
 			"106": `pve2 has "Other CPU" and pve1 has "Lab CPU"`,
 			"107": "pve2 has only 16 GiB of its 32 GiB of memory available, and the guest needs 4 GiB more",
 			"108": "it is a template",
-			"201": "it is a running container: containers cannot be migrated live",
+			"201": "running containers cannot be migrated live",
 			"999": "guest 999 does not exist",
 		} {
 			_, err := target.Plan(migrate, "guests = ["+id+"]\ntarget = \"pve2\"")

@@ -254,7 +254,7 @@ func TestRules(t *testing.T) {
 		"made":               {world: both, args: apart, want: []string{"rules add resource-affinity apart --resources vm:100,vm:101 --affinity negative"}},
 		"as wanted":          {world: func(w *world) { both(w); w.State.Rules = []ha.Rule{stored} }, args: apart},
 		"not under HA":       {args: apart, unmanaged: []string{"vm:101"}, refused: "not managed by HA: vm:101"},
-		"on 8":               {world: func(w *world) { w.mode = ha.ByGroups }, args: apart, refused: "which has no rules"},
+		"on 8":               {world: func(w *world) { w.mode = ha.ByGroups }, args: apart, refused: "which has no HA rules"},
 		"mixed":              {world: func(w *world) { w.mode = ha.Mixed }, args: apart, refused: "8 and 9"},
 		"groups not yet":     {world: func(w *world) { w.mode = ha.Migrating }, args: apart, refused: "have not been converted to rules yet"},
 		"of another type":    {world: func(w *world) { w.State.Rules = []ha.Rule{{ID: "apart", Type: ha.NodeAffinity}} }, args: apart, refused: "is a node-affinity rule"},

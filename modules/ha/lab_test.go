@@ -64,7 +64,7 @@ func TestLabResourcesFromANodeInTheRun(t *testing.T) {
 		require.Equal(t, "pve3", changes[0].Host)
 		target.Limit = []string{"pve9"}
 		_, err = target.Plan(resource, `resources = ["vm:100"]`)
-		require.ErrorContains(t, err, "pve1, pve2, pve3 excluded by --limit, and no node in the run is a quorate member")
+		require.ErrorContains(t, err, "pve1, pve2, pve3, and no node in the run is a quorate member")
 	})
 }
 
@@ -123,7 +123,7 @@ func TestLabGroupOnEight(t *testing.T) {
 		target.Must("pve3", "ha-manager groupset db --nodes pve3 --restricted 0")
 		require.Equal(t, []string{"change HA group db"}, target.Converge(group, src))
 		_, err := target.Plan(labkit.Only(t, ha.All(), "ha_rule"), "name = \"x1\"\ntype = \"node-affinity\"\nnodes = { pve1 = 1 }\nresources = [\"vm:100\"]")
-		require.ErrorContains(t, err, "which has no rules")
+		require.ErrorContains(t, err, "which has no HA rules")
 		require.Len(t, target.Converge(group, "name = \"db\"\nensure = \"absent\""), 2)
 	})
 }

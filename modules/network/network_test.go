@@ -56,8 +56,8 @@ func TestLabNetworkThatIsNot(t *testing.T) {
 			args  string
 			want  string
 		}{
-			{"a link down", lab.Fault{Kind: "link-down", Target: "pve3", Value: "10.0.2.3"}, "", "pve3 on link 1 (10.0.2.3) does not respond from 10.0.2.1"},
-			{"small packets", lab.Fault{Kind: "mtu", Target: "10.0.2.3", Value: "1400"}, "", "packets of 1500 bytes do not get from 10.0.2.1 to 10.0.2.3 (pve3, link 1) unfragmented"},
+			{"a link down", lab.Fault{Kind: "link-down", Target: "pve3", Value: "10.0.2.3"}, "", "pve3 on link 1 (10.0.2.3) does not respond to pings from 10.0.2.1"},
+			{"small packets", lab.Fault{Kind: "mtu", Target: "10.0.2.3", Value: "1400"}, "", "packets of 1500 bytes do not get from 10.0.2.1 to 10.0.2.3 (pve3, link 1) without fragmentation"},
 			{"far away", lab.Fault{Kind: "rtt", Target: "10.0.2.3", Value: "7ms"}, "", "on link 1 (10.0.2.3) has a round-trip time of"},
 			{"a bond member", lab.Fault{Kind: "bond-member", Target: "pve2", Value: "eno2"}, wantBond, "bond0: eno2 has no link"},
 			{"another mode", lab.Fault{}, "bond \"bond0\" {\n mode = \"active-backup\"\n}", "bond0: the mode is 802.3ad"},
@@ -111,7 +111,7 @@ func TestLabNetworkBehindTheFirewall(t *testing.T) {
 		}
 		target.Fault(lab.Fault{Kind: "link-down", Target: "pve2", Value: "10.0.2.2"})
 		_, err := target.Plan(networkCheck(), short)
-		require.ErrorContains(t, err, "does not respond from 10.0.2.1: no response to ping, TCP or ARP")
+		require.ErrorContains(t, err, "does not respond to pings from 10.0.2.1: no response to ping, TCP or ARP")
 	})
 }
 

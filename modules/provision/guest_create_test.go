@@ -402,7 +402,7 @@ func TestACreationTouchesOnlyItsOwnGuest(t *testing.T) {
 		"a clone whose source is gone": {
 			Args:    "clone = 900",
 			Given:   web(unfinished),
-			Refused: "no longer exists for comparison",
+			Refused: "no longer exists, so pxrun cannot check that the clone is complete",
 		},
 		"a clone that does not arrive": {
 			Args:  `clone = 900; node = "pve2"`,

@@ -76,7 +76,7 @@ func TestAnImageNeedsAStorage(t *testing.T) {
 		"one for other content": {
 			Args:    nas,
 			Given:   nasWith("content backup"),
-			Refused: "allows only the content types backup",
+			Refused: "allows only this content: backup",
 		},
 		"one outside the limit": {
 			Args:    nas,
@@ -216,7 +216,7 @@ func TestASnippetIsChecked(t *testing.T) {
 		},
 		"another checksum": {
 			Args:   `content = "a"; checksum = "sha256:` + sumA + `"`,
-			Broken: "does not match checksum:",
+			Broken: "does not match its checksum:",
 		},
 		"UTF-16":    {Args: source("\xff\xfea"), Broken: "UTF-16"},
 		"too large": {Args: source(strings.Repeat("a", snippetLimit+1)), Broken: "too large"},

@@ -150,7 +150,7 @@ func TestWhichGuestsARecoveryRestores(t *testing.T) {
 		"none without it": {
 			Args:  `guest_tags = ["dns"]`,
 			Plans: canned.Nothing,
-			Warns: "no lost guest has one of the tags",
+			Warns: "no lost guest matches the specified tags",
 		},
 		"one in the pool": {
 			Args:  `pools = ["shop"]`,

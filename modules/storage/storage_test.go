@@ -26,7 +26,7 @@ func TestArgumentsAreCheckedWithoutACluster(t *testing.T) {
 		{"replication", "guest = 99\ntarget = \"pve2\"", "100"},
 		{"backup_job", "storage = \"nas\"\nall = true", "a backup job needs a schedule"},
 		{"backup_job", "schedule = \"02:30\"\nstorage = \"nas\"", "specify which guests are backed up"},
-		{"backup_job", "schedule = \"02:30\"\nstorage = \"nas\"\nall = true\nguests = [100]", "set only one of guests, pool and all"},
+		{"backup_job", "schedule = \"02:30\"\nstorage = \"nas\"\nall = true\nguests = [100]", "set only one of the arguments guests, pool and all"},
 		{"backup_job", "schedule = \"02:30\"\nstorage = \"nas\"\nguests = [100]\nexclude = [101]", "no effect with a list of guests"},
 		{"backup_job", "id = \"a b\"\nschedule = \"02:30\"\nstorage = \"nas\"\nall = true", "is not a valid name for a job"},
 	}

@@ -150,7 +150,7 @@ func TestProxmoxVEIsAskedWhatCanMove(t *testing.T) {
 		addGuest(t, tgt, "pve2", onSAN(101))
 		tgt.Fault(lab.Fault{Kind: "fail", Target: "pve2", Match: "pvesh get /nodes/pve2/qemu/101/migrate", Value: "255:a thing that is new keeps it here"})
 		_, err := tgt.Plan(drainModule(), "")
-		require.ErrorContains(t, err, "vm 101 (guest101): Proxmox VE reports: a thing that is new keeps it here")
+		require.ErrorContains(t, err, "vm 101 (guest101): the migration check failed: a thing that is new keeps it here")
 		require.NotContains(t, err.Error(), "vm 100")
 	})
 }

@@ -151,7 +151,7 @@ func TestWordsAreExplained(t *testing.T) {
 		vm + "dyn‸amic \"disk\" {":                                                    "**dynamic**\n\nGenerates a block",
 		vm + "dynamic \"di‸sk\" {":                                                    "**disk**\n\nA disk.",
 		vm + "dynamic \"disk\" {\ncontent {\nst‸orage":                                "**storage** string",
-		vm + "dynamic \"disk\" {\nlabels = [di‸sk.key]":                               "**disk**\n\nThe element",
+		vm + "dynamic \"disk\" {\nlabels = [di‸sk.key]":                               "**disk**\n\nThe current element",
 		"run‸book \"all\" {}":                                                         "**runbook**\n\nA procedure",
 		"runbook \"all\" {\n  task \"ga‸te\" \"g\" {}\n}":                             "**gate**\n\nRun a Lua check",
 		"runbook \"all\" {\n  task \"gate\" \"g\" {\n wi‸thin = \"1m\"\n}\n}":         "**within** string, otherwise `5m`\n\nHow long a run keeps retrying",

@@ -139,7 +139,7 @@ func TestRefusals(t *testing.T) {
 		{ct, rootfs + mp0, `mount "mp0" { ensure = "absent" }`, "pct shutdown 100"},
 		{vm, scsi0, `protection = true|disk "scsi0" { ensure = "absent" }`, "protect the guest afterwards"},
 		{ct, rootfs + mp0 + "protection: 1", `mount "mp0" { backup = true }`, "protection = false first"},
-		{ct, rootfs, `mount "mp0" { volume = "/srv" }`, "set path"},
+		{ct, rootfs, `mount "mp0" { volume = "/srv" }`, "set the path"},
 	} {
 		_, refusals := guestconf.Compare(parse(c.kind, c.have), wanted(t, c.kind, c.task), running)
 		require.Len(t, refusals, 1, c.task)

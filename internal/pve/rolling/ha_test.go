@@ -140,7 +140,7 @@ func TestPoliciesOfGuestsUnderHA(t *testing.T) {
 		"shut down through the HA manager": {Shutdown, func(*world) {}, StopsIt, "its policy is shutdown"},
 		"leave cannot be, it is moved":     {Leave, func(*world) {}, Moves, "the node with the fewest HA services; the HA manager decides"},
 		"leave, and it has nowhere to go":  {Leave, func(w *world) { w.rule(affinity(true, ha.Nodes{"pve1": 1}, "vm:100")) }, Stays, "cannot migrate: the HA manager has no target for the guest: no other node in its strict node affinity rule is online; the guest would stay on the node"},
-		"block":                            {Refuse, func(*world) {}, Blocked, "it is running, and its policy is block"},
+		"block":                            {Refuse, func(*world) {}, Blocked, "running, and the guest policy is block"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld("pve1", "pve2", "pve3")

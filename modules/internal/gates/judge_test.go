@@ -310,7 +310,7 @@ func TestOverridesThatWereNeeded(t *testing.T) {
 		f.Ceph = &full
 		f.Workers = []Worker{{Node: "pve2", Type: "vzdump", ID: "100"}}
 	}), all))
-	require.EqualError(t, CheckIgnore([]string{"ha", "task"}), `"task": this gate cannot be ignored; use one of: others, links, clocks, ha, tasks, ceph_flags, migration_network, cannot_start`)
+	require.EqualError(t, CheckIgnore([]string{"ha", "task"}), `"task": this gate cannot be ignored; the gates (safety checks) that you can ignore are: others, links, clocks, ha, tasks, ceph_flags, migration_network, cannot_start`)
 }
 
 // hostNode is a host of the CRUSH map with one OSD.
