@@ -26,7 +26,8 @@ var reportExtensions = []string{".csv", ".tsv", ".txt", ".md", ".html", ".json",
 func checkReportPath(path string) error {
 	hidden := strings.Contains("/"+filepath.ToSlash(filepath.Clean(path)), "/.")
 	if !filepath.IsLocal(path) || hidden || !slices.Contains(reportExtensions, filepath.Ext(path)) {
-		return fmt.Errorf("invalid path %q: use a file below the working directory that is not hidden and ends in one of %s", path, strings.Join(reportExtensions, " "))
+		return fmt.Errorf("invalid path %q: the file must be inside the working directory and must not be hidden. "+
+			"Its name must end in one of %s", path, strings.Join(reportExtensions, " "))
 	}
 	return nil
 }

@@ -127,7 +127,7 @@ func plainValue(v lua.Value) (lua.Value, error) {
 	}
 	switch v := v.(type) {
 	case secret.String, *lua.Function, lua.Object:
-		return nil, errors.New("expected a string, a number, a boolean, a host or a table of them")
+		return nil, errors.New("expected a string, a number, a boolean, a host or a table of such values")
 	case []lua.Value:
 		list := make([]lua.Value, len(v))
 		for i, item := range v {

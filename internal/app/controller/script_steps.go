@@ -26,7 +26,7 @@ func (k *scriptSteps) Begin(ctx context.Context, name string) (lua.Value, bool, 
 	k.begun[name] = s.c.Now()
 	s.mu.Unlock()
 	if twice {
-		return nil, false, fmt.Errorf("duplicate step name %q: results are recorded by name, so each must be unique", name)
+		return nil, false, fmt.Errorf("duplicate step name %q: results are recorded by name, so each step name must be unique", name)
 	}
 	scope := replay.Of(ctx)
 	result, over := s.completedStep(scope, name)

@@ -104,7 +104,7 @@ func (s *scriptRun) common(t *engine.Task, args map[string]lua.Value) (rest map[
 	}
 	hosts := s.current.Hosts
 	if hosts == nil && s.book.Cluster == nil {
-		return nil, errors.New("hosts: required, because the site has no cluster")
+		return nil, errors.New("hosts: required, because the site has no cluster. Specify the hosts that the task runs on")
 	} else if hosts == nil {
 		hosts = s.book.Cluster.Nodes
 	}

@@ -22,8 +22,8 @@ type calledUndos struct {
 // Register gives the steps the names that the journal has for them.
 func (c calledUndos) Register(ctx context.Context, u lua.Undo) error {
 	if u.Function != "" {
-		return errors.New("cannot register an undo function in a runbook that a script calls, because the called runbook's arguments are not " +
-			"recorded: use undo.run, or register the undo in the calling script")
+		return errors.New("cannot register an undo function in a runbook that a script calls. The arguments of that runbook are not " +
+			"recorded. Use undo.run, or register the undo function in the calling script")
 	}
 	u.Steps = lists.Map(u.Steps, func(step string) string { return c.run.prefix + step })
 	u.Steps = append(u.Steps, c.run.calledIn...)

@@ -36,7 +36,7 @@ func (m *Monitor) readRecords(ctx context.Context, s *monitoredSite, cluster *in
 		if news := seen.News(store); len(news)+len(status.Left) > 0 {
 			visit := &session{c: m.c, doc: s.doc, req: s.Request}
 			if err := visit.pull(ctx, records.Nodes{Site: s.doc.Site, Hosts: up, Connect: s.net.Conn}, only(news...)); err != nil {
-				warn(pve.Finding{Check: "records", Saw: "runs of other controllers may be missing here: " + err.Error(), Look: "pxrun runs"})
+				warn(pve.Finding{Check: "records", Saw: "runs that were started on other machines may be missing here: " + err.Error(), Look: "pxrun runs"})
 			}
 			status.Left, status.Err = m.leftInCluster(s, cluster)
 		}

@@ -88,9 +88,9 @@ func (s *session) tryCalledRunbooks(ctx context.Context, wanted func(tryout.Subj
 		_, isModule := modules.Get(name)
 		switch {
 		case name == "":
-			skip(call.At.String(), "the script computes the name of this task")
+			skip(call.At.String(), "the name of this task is not known until the script runs")
 		case name == "gate" || name == "lua":
-			skip(call.At.String(), "the script computes the arguments of this "+name+" task")
+			skip(call.At.String(), "the arguments of this "+name+" task are not known until the script runs")
 		case isRunbook && !isModule && !slices.Contains(callers, name):
 			found, err := s.c.tryRunbook(ctx, s.requestOfCall(name, call), wanted, callers)
 			if err != nil {

@@ -138,12 +138,12 @@ func (r Request) withSiteGate(g GateRequest, host inventory.Host, all []SiteGate
 	switch {
 	case len(found) == 0:
 		names := lists.Map(all, func(s SiteGate) string { return s.Name })
-		return r, nil, Invalid("the site has no gate %q.%s\nTo run a script, specify its .lua file, or pxrun:NAME from: pxrun lua list",
+		return r, nil, Invalid("the site has no gate %q.%s\nTo run a script, specify its .lua file or pxrun:NAME. To list the names, run: pxrun lua list",
 			g.Gate, diag.DidYouMean(g.Gate, names))
 	case len(fullNames) > 1:
 		return r, nil, Invalid("several runbooks have a gate %q. Use one of these names: %s", g.Gate, strings.Join(fullNames, ", "))
 	case g.HTTP:
-		return r, nil, Invalid("--http applies only to script files. For a gate of the site, set its http argument")
+		return r, nil, Invalid("--http applies only to script files. If the gate is declared in the site, set the gate's \"http\" argument")
 	}
 	wanted := func(s tryout.Subject) bool {
 		return slices.ContainsFunc(found, func(gate SiteGate) bool { return gate.matches(s) })

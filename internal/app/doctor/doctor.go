@@ -59,9 +59,9 @@ func (i Installation) checkProgram() []Finding {
 	case len(copies) == 0:
 		all = append(all, warning("PATH", "pxrun was not found", "add "+filepath.Dir(i.Program)+" to PATH"))
 	case len(copies) > 1:
-		all = append(all, warning("PATH", copies[0]+" hides "+copies[1], "remove the copy that you do not upgrade"))
+		all = append(all, warning("PATH", copies[0]+" hides "+copies[1], "keep only one copy of pxrun: the copy that you update"))
 	case !sameFile(copies[0], i.Program):
-		all = append(all, warning("PATH", "typing pxrun starts another copy, "+copies[0], "remove the copy that you do not upgrade"))
+		all = append(all, warning("PATH", "typing pxrun starts another copy, "+copies[0], "keep only one copy of pxrun: the copy that you update"))
 	}
 	return all
 }

@@ -43,11 +43,11 @@ func (i Installation) checkService(s service.Spec, ticking, tickFailed bool) Fin
 	case missing(s.Program):
 		return failure(subject, "its program "+s.Program+" is missing", install)
 	case !ticking:
-		return warning(subject, "its timer is not active, so no schedule runs", install)
+		return warning(subject, "the service's timer is not active, so no schedule runs", install)
 	case tickFailed:
 		return failure(subject, "its last tick failed", "see journalctl -u "+s.Name)
 	case !sameFile(s.Program, i.Program):
-		return warning(subject, "it runs another copy of pxrun, "+s.Program, install)
+		return warning(subject, "the service runs another copy of pxrun, "+s.Program, install)
 	}
 	return ok(subject, s.Timer().Name+" is active for user "+s.User.Name)
 }

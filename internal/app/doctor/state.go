@@ -85,7 +85,7 @@ func (i Installation) checkRuns() (all []Finding) {
 			all = append(all, ok(subject, "running, started by version "+r.Version))
 		case r.Lab:
 		case left[r.ID]:
-			all = append(all, warning(subject, "it has left temporary changes in place", see))
+			all = append(all, warning(subject, "the run has left temporary changes in place", see))
 		case r.State == journal.Interrupted:
 			all = append(all, warning(subject, "it was interrupted", see))
 		}

@@ -29,7 +29,7 @@ const (
 )
 
 var effects = map[string]string{
-	"restart_container":  "restarts on another node, and again when it returns",
+	"restart_container":  "restarts on another node, and restarts again when it migrates back",
 	"migrate_with_disks": "keeps running while its disks are copied to another node and back",
 	shutdown:             "is shut down until its node is back",
 	leave:                "stops when its node reboots, and is started afterwards",

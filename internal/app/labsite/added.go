@@ -22,7 +22,7 @@ func AddHosts(ctx context.Context, running lab.Access, doc *runbooks.Document) (
 	for _, h := range hosts {
 		if _, err := running.Ask(ctx, lab.Request{Op: "host-add", Host: &h}); err != nil {
 			return running, nil, controller.Invalid("the running lab cannot add the host %q: %w\n"+
-				"Restart the lab: pxrun lab down, pxrun lab up", h.Spec.Name, err)
+				"Restart the lab: pxrun lab down, then pxrun lab up", h.Spec.Name, err)
 		}
 	}
 	running, err = lab.LoadAccess(running.Dir)

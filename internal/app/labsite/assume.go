@@ -80,7 +80,7 @@ func (c *copied) assumeUnseen(doc *runbooks.Document) {
 		}
 	}
 	if added := slices.Compact(slices.Sorted(slices.Values(c.spec.Assumed))); len(added) > 0 {
-		c.note("the real devices and data sets, so their tasks show changes. The lab uses placeholders for: %s", byKind(added))
+		c.note("the real devices and data sets, so the tasks that manage them show changes. The lab uses placeholders for: %s", byKind(added))
 	}
 	c.spec.Assumed = nil
 }

@@ -84,7 +84,7 @@ func copyOf(s *snapshot.Snapshot, site *inventory.Site, speed float64, seed uint
 // node makes a machine. Of one that was away not more is known than that it is a node: it is like another one, and off.
 func (c *copied) node(n, like snapshot.Node, conf *pve.CorosyncConf) {
 	if !n.Online || n.Version == "" {
-		c.note("%s could not be read: in the rehearsal it is a powered-off copy of %s", n.Name, like.Name)
+		c.note("%s could not be read: in the rehearsal this node is a powered-off copy of %s", n.Name, like.Name)
 		c.formed.Off = append(c.formed.Off, n.Name)
 		n = copyAs(like, n)
 	}
@@ -210,7 +210,7 @@ func (c *copied) packages(h *lab.HostSpec, n snapshot.Node) {
 	for _, u := range n.Updates {
 		switch {
 		case u.To == "":
-			c.note("%s: the upgrade removes %s, but the rehearsal keeps it", n.Name, u.Name)
+			c.note("%s: the upgrade removes %s, but the rehearsal keeps this package", n.Name, u.Name)
 		case u.From == "" && !image.MatchString(u.Name):
 			c.note("%s: the upgrade installs the new package %s, but the rehearsal does not", n.Name, u.Name)
 		case u.From != "":
@@ -221,7 +221,8 @@ func (c *copied) packages(h *lab.HostSpec, n snapshot.Node) {
 	const long = 2 * 24 * time.Hour
 	if n.Lists == snapshot.NoLists || c.formed.Lists[n.Name] > long {
 		c.note(
-			"the package lists of %s are old, so the rehearsal is missing newer updates (run apt-get update and take the snapshot again, or add some with --updates)", n.Name)
+			"the package lists of %s are old, so the rehearsal is missing newer updates. "+
+				"Run apt-get update and take the snapshot again. To simulate updates instead, use --updates", n.Name)
 	}
 }
 
@@ -444,7 +445,7 @@ func (c *copied) inventDisk(o snapshot.OSD) string {
 	}
 	made := disk.Spec{ID: fmt.Sprintf("ata-REHEARSAL_osd%d", o.ID), Size: int64(o.Weight * tebibyte), Rotational: o.Class == "hdd"}
 	c.spec.Hosts[i].Disks = append(c.spec.Hosts[i].Disks, made)
-	c.note("the disks of some OSDs are not known: the rehearsal gives them disks of the same size")
+	c.note("the disks of some OSDs are not known: the rehearsal gives these OSDs disks of the same size")
 	return "/dev/disk/by-id/" + made.ID
 }
 

@@ -103,7 +103,7 @@ func CheckFault(f *lab.Fault, sitePaths []string) error {
 			files += " -i " + shellescape.Quote(p)
 		}
 		return controller.Invalid(
-			"the fault partition needs a value with groups of hosts, separated by |\nWrite: pxrun lab fault add%s partition --value %s", files, shellescape.Quote(groups))
+			"the fault \"partition\" needs a value with groups of hosts, separated by |\nWrite: pxrun lab fault add%s partition --value %s", files, shellescape.Quote(groups))
 	}
 	return nil
 }

@@ -131,7 +131,7 @@ func (c *copied) addBackups(s *snapshot.Snapshot, doc *runbooks.Document) {
 	if s.Backups == nil {
 		return
 	}
-	c.note("the firewall rules in backups, and all backups except each guest's newest %d on shared storages",
+	c.note("the firewall rules in backups, and some backups: the lab has only each guest's newest %d backups on shared storages",
 		snapshot.KeptBackups)
 	sections, _ := config.ParseSections([]byte(s.Files["storage.cfg"])) // the snapshot has written it
 	snippets, bytes := snippetNames(doc), map[int]int64{}
@@ -148,9 +148,9 @@ func (c *copied) addBackups(s *snapshot.Snapshot, doc *runbooks.Document) {
 		case one.Type == "dir":
 			holders, place = nil, one.Value("path")
 			c.onNodes(one.Value("nodes"), func(h *lab.HostSpec) { holders = append(holders, h.Name) })
-			c.note("the mount below storage %s: each node has its backups in a plain folder", one.ID)
+			c.note("the file system that is mounted for storage %s: in the lab, each node keeps its backups in a local folder", one.ID)
 		case server == "" || h == nil:
-			c.note("the backups on %s: its server cannot be simulated", one.ID)
+			c.note("the backups on %s: the storage server cannot be simulated", one.ID)
 			continue
 		case h.PVE != "" && c.formed.Files == nil:
 			c.note("the backups on %s: they are lost with %s", one.ID, h.Name)

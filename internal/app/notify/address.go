@@ -76,7 +76,7 @@ func (s service) read(u *url.URL) (send sendFunc, err error) {
 	copied.RawQuery = joinLists(u.RawQuery, s.recipients)
 	if send, err = s.open(&copied); err != nil {
 		if _, dropped := url.ParseQuery(copied.RawQuery); dropped != nil {
-			err = fmt.Errorf("%w (an option with ; or a lone %% is ignored: percent-encode these characters, and join options with &)", err)
+			err = fmt.Errorf("%w (an option is ignored if it contains ; or an unencoded %%: percent-encode these characters, and join options with &)", err)
 		}
 	}
 	return send, err

@@ -160,7 +160,7 @@ func (c *call) unreached(r request, built *http.Request, err error) error {
 	}
 	advice := certificateAdvice(err, r.skipVerify)
 	if _, plain := errors.AsType[tls.RecordHeaderError](err); plain || errors.Is(err, http.ErrSchemeMismatch) {
-		advice = "; check the port. If the server has no TLS, add disabletls=yes, or use generic+http for a webhook"
+		advice = "; check the port. If the server has no TLS, add disabletls=yes to the URL. For a webhook without TLS, use generic+http"
 	}
 	return fmt.Errorf("no response from the service%s: %s%s", way, c.secrets.mask(err.Error()), advice)
 }
@@ -172,7 +172,7 @@ func certificateAdvice(err error, option string) string {
 	}
 	advice := "; use a host name that matches the certificate, and set SSL_CERT_FILE if you use a private CA"
 	if option != "" {
-		advice += ", or accept any certificate with " + option + "=yes"
+		advice += ". Alternatively, accept any certificate with " + option + "=yes"
 	}
 	return advice
 }

@@ -76,7 +76,7 @@ func openSlack(u *url.URL) (sendFunc, error) {
 	r := request{url: o.Token.WebhookURL(), accepted: isOK}
 	if o.Token.IsAPIToken() {
 		if o.Channel == "" {
-			return nil, errors.New("a bot needs a channel after the @, without #")
+			return nil, errors.New("a bot needs a channel after the @ in the URL. Write the channel name without #")
 		}
 		r = request{
 			url: "https://slack.com/api/chat.postMessage", accepted: has("ok", true),
@@ -207,7 +207,7 @@ func openTeams(u *url.URL) (sendFunc, error) {
 	if connector {
 		address.RawQuery = ""
 	} else if strings.Contains(address.Path, "/workflows/") && !address.Query().Has("sig") {
-		return nil, errors.New(`the workflow's "sig" is missing: copy the whole address, and quote it in a shell`)
+		return nil, errors.New(`the workflow's "sig" is missing from the URL: copy the whole address, and quote it in a shell`)
 	}
 	return func(ctx context.Context, c *call) error {
 		text := strings.ReplaceAll(c.body, "\n", "\n\n") // a single line break is shown as a space

@@ -24,7 +24,7 @@ func (t *tracker) alerted(a watch.Alert) (all []Message) {
 	moments := []string{string(event.Failed), string(event.Refused)}
 	if a.MayPass {
 		what = "is on hold: "
-		first = "No more nodes will be upgraded while this fault lasts. The run continues if the fault clears soon, and stops otherwise."
+		first = "No more nodes will be upgraded while this fault lasts. If the fault clears soon, the run continues. Otherwise the run stops."
 		moments = []string{event.MomentAttention}
 	}
 	for _, moment := range moments {

@@ -136,7 +136,7 @@ func (m mailer) begin(conn net.Conn, config *tls.Config) (client *smtp.Client, s
 	}
 	if err != nil && err.Error() == "unencrypted connection" { // net/smtp has no value for it
 		err = errors.New("refusing to send a password over an unencrypted connection: use a port with TLS or STARTTLS " +
-			"(465, 587), or omit the user and password for a relay")
+			"(465, 587). If the server is a relay that needs no login, omit the user and password")
 	}
 	return client, "log in", err
 }

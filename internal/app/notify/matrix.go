@@ -19,7 +19,7 @@ func openMatrix(u *url.URL) (sendFunc, error) {
 	case o.Host == "":
 		return nil, errNoHost
 	case o.Password == "":
-		return nil, errors.New("the access token or password is missing; a token needs a colon before it")
+		return nil, errors.New("the access token or password is missing; if you use a token, write a colon before the token in the URL")
 	}
 	return func(ctx context.Context, c *call) error {
 		s := matrixSession{call: c, base: origin(o.Host, o.DisableTLS) + "/_matrix/client/v3/"}

@@ -302,7 +302,7 @@ func (t *tracker) chores(b event.RunDone) []chore {
 	}
 	for f, hosts := range t.kept {
 		files = append(files, chore{"review kept configuration files", fmt.Sprintf(
-			"%s was kept on %s, although its package ships a new version. Compare the files on that host: %s",
+			"%s was kept on %s, although its package ships a new version of this file. Compare the two versions on that host: %s",
 			f.Path, humanize.Few(hosts, maxItems), shellescape.QuoteCommand([]string{"diff", f.Path, f.New}))})
 	}
 	slices.SortFunc(files, func(a, b chore) int { return cmp.Compare(a.text, b.text) })

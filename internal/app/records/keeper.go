@@ -181,7 +181,7 @@ func (m *Mirror) acknowledge(host string, u *update, err error) {
 	if short {
 		m.warning.Do(func() {
 			m.cfg.Warn(fmt.Sprintf("fewer than two nodes can store the run record, "+
-				"so another controller may be unable to resume it: %v\nCheck: df %s, on %s", err, Dir, host))
+				"so another controller may be unable to resume the run: %v\nCheck: df %s, on %s", err, Dir, host))
 		})
 	}
 }

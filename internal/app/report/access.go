@@ -34,7 +34,7 @@ func (l Look) undeclaredAccess(all []rights.Right, most int) []string {
 		lines = append(lines, l.paint(dim, fmt.Sprintf("  and %d more; to see all: pxrun drift", len(all)-most)))
 	}
 	if len(tasks) > 0 {
-		lines = append(lines, l.beside("  ", dim, "Declare the access that you need. To revoke the rest, end the runbook with:")...)
+		lines = append(lines, l.beside("  ", dim, "Declare the access that you need. To revoke all other access, end the runbook with:")...)
 	}
 	for _, task := range tasks {
 		lines = append(lines, "    "+task)

@@ -118,7 +118,7 @@ func (v *driftView) differences(all []drift.Difference) {
 
 // remarks are what follows the differences.
 func (v *driftView) remarks(r *drift.Report) {
-	v.list("These tasks and runbooks may declare some of the undeclared objects:", r.Caveats)
+	v.list("Some objects that are listed as undeclared may in fact be declared by these tasks and runbooks:", r.Caveats)
 	v.list("Guest devices that no task declares:", r.Devices)
 	if found := v.undeclaredAccess(r.Access, len(r.Access)); found != nil {
 		v.heading(found[0])

@@ -138,7 +138,7 @@ func (m *metrics) node(n pve.NodeReport) {
 	}
 	for _, l := range n.Links {
 		labels := []string{"node", n.Name, "peer", fmt.Sprint(l.NodeID), "link", fmt.Sprint(l.Link)}
-		m.set("link_up", "Whether a corosync link is connected; peer is the ID of the other node.", truth(l.Connected), labels...)
+		m.set("link_up", "Whether a corosync link is connected. The label 'peer' is the ID of the other node.", truth(l.Connected), labels...)
 		m.set("link_rtt_seconds", "Round-trip time of a corosync link.", l.RTT.Seconds(), labels...)
 	}
 }
@@ -176,7 +176,7 @@ func (m *metrics) services(r health.Report) {
 		m.set("ceph_used_bytes", "Used space.", float64(c.Used))
 	}
 	for _, s := range r.Storages {
-		m.set("storage_missing_nodes", "Number of nodes that should report the storage but do not.", float64(len(s.Missing)), "storage", s.ID, "type", s.Type)
+		m.set("storage_missing_nodes", "Number of nodes on which the storage is expected but missing.", float64(len(s.Missing)), "storage", s.ID, "type", s.Type)
 		if s.Total > 0 {
 			m.set("storage_bytes", "Size.", float64(s.Total), "storage", s.ID, "type", s.Type)
 			m.set("storage_used_bytes", "Used space.", float64(s.Used), "storage", s.ID, "type", s.Type)

@@ -34,7 +34,7 @@ func (p *Page) turnsSection() pageSection {
 	}
 	for _, c := range p.Courses {
 		if c.Reordered {
-			s.Notes = append(s.Notes, fmt.Sprintf("The node order in block %s changed during the run, because it is recalculated before each node.", c.Block))
+			s.Notes = append(s.Notes, fmt.Sprintf("The node order in block %s changed during the run, because pxrun recalculates the order before each node.", c.Block))
 		}
 	}
 	return s

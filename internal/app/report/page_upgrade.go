@@ -130,7 +130,7 @@ func (p *Page) upgradeVerdict() string {
 	clauses := []string{p.whatHappened()}
 	switch own := p.update.Last; {
 	case p.Rollbacks.Unfinished() != "":
-		return p.whatHappened() + "; its rollback has started but has not finished."
+		return p.whatHappened() + "; the rollback has started but has not finished."
 	case len(p.Rollbacks) > 0 && len(p.Nodes) == 0:
 		clauses = append(clauses, p.Rollbacks.Text(p.Run))
 	case own.State != "" && own.State != takeback.Whole && !p.Rollbacks.ByOthers(p.Run):

@@ -32,7 +32,7 @@ func (l Look) partial(p *event.Partial) (lines []string) {
 // offline names the nodes that a run skips because they are off.
 func (l Look) offline(nodes []offline.Skipped) (lines []string) {
 	for _, n := range nodes {
-		text := n.Node + " is offline and skipped (" + n.Problem + ", " + n.Override + "). Run this again when the node is online."
+		text := n.Node + " is offline and skipped (" + n.Problem + ", " + n.Override + "). Repeat this command when the node is online."
 		lines = append(lines, l.beside("", caution, text)...)
 	}
 	return lines

@@ -16,7 +16,7 @@ const (
 	anyHost   = "\x00host\x00" // never shown: see showFirstHost
 	legend    = "\n(+N): N more settings of the new object are not shown."
 	// textLegend is honest about files: what a text permits cannot be told from its path.
-	textLegend = "\n(+N lines): new content is not shown. pxrun cannot determine whether it grants access."
+	textLegend = "\n(+N lines): new content is not shown. pxrun cannot determine whether this content grants access."
 )
 
 // fitting renders a plan, and renders it again folded if it is too long for a terminal and that shortens it.
@@ -172,7 +172,7 @@ func (v *planView) showFirstHost(r *row) (note string) {
 		for _, text := range texts {
 			if strings.Contains(text, anyHost) {
 				note = " " + unbroken("(shown for "+r.hosts[0]+")")
-				v.legend = appendNew(v.legend, "\n(shown for ...): the other hosts get the same change with their own names.")
+				v.legend = appendNew(v.legend, "\n(shown for ...): each other host gets the same change, with its own host name.")
 			}
 			all = append(all, strings.ReplaceAll(text, anyHost, r.hosts[0]))
 		}

@@ -121,5 +121,5 @@ func (v *planView) answers(decisions []PlanItem) {
 		v.line(`      %s = ""`, pad(key, width))
 	}
 	v.line("    }")
-	v.line("\n  Keep your earlier answers in the same map: a second map replaces the first.")
+	v.line("\n  Put your earlier and new answers in one map. A second map would replace the first map.")
 }

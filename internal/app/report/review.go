@@ -66,7 +66,7 @@ func (l Look) NotRun(skipped []string) string {
 	}
 	v := &planView{Look: l}
 	v.line("")
-	v.hanging("", caution, "This plan is incomplete: a run may do more or less. --no-site-code did not run:")
+	v.hanging("", caution, "This plan is incomplete: a run may make different changes. Skipped because of --no-site-code:")
 	for _, what := range skipped {
 		v.hanging("  "+v.paint(caution, "?")+" ", plain, Clean(what))
 	}

@@ -84,7 +84,7 @@ func rejectedLines(all []health.Rejected) (lines []string) {
 		if len(nodes[by]) > 0 {
 			line += "; still in use on " + hostList(nodes[by], 5)
 		}
-		lines = append(lines, Clean(line+". Newer versions will be installed. To install a blocked version, list it in allow_rejected."))
+		lines = append(lines, Clean(line+". Newer versions will be installed. To install a blocked version, list it in the allow_rejected argument."))
 	}
 	return lines
 }

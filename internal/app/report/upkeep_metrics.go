@@ -54,7 +54,7 @@ func (m *metrics) recovery(r health.Recovery) {
 	m.set("recovery_guests", help, float64(len(r.Unknown)), "state", "unknown")
 	m.set("recovery_guests", help, float64(len(r.Unrecoverable)), "state", "unrecoverable")
 	m.set("recovery_partial_guests", "Number of recoverable guests with a disk that is not backed up.", float64(len(r.LeftOut)))
-	m.set("recovery_open", "Whether a disaster recovery has not been confirmed as complete yet.", truth(r.Open))
+	m.set("recovery_open", "Whether a disaster recovery still needs to be confirmed as complete.", truth(r.Open))
 	if r.Oldest != nil {
 		m.set("recovery_point_age_seconds", "Age of the oldest backup that a recovery would restore.", r.Oldest.Age.Seconds())
 	}

@@ -87,7 +87,7 @@ func (c *calendarReader) periods(e *component, changes []*component) ([]Period, 
 		return nil, err
 	}
 	if p.repeat.rules != nil && daysBetween(p.From, p.To) > maxRepeated {
-		return nil, errors.New("each occurrence lasts more than ten years; use UNTIL, not DTEND, to end a series")
+		return nil, errors.New("each occurrence lasts more than ten years. To set the last date of a repeating event, use UNTIL, not DTEND")
 	}
 	all, err := c.applyChanges(p, start, changes)
 	return append(all, extra...), err

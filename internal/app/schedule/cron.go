@@ -70,7 +70,7 @@ func (c *Cron) readLine(fields []string) error {
 	switch {
 	case len(fields) == 6 && (startsWithSecond(fields) || quartz):
 		second, fields = fields[0], fields[1:]
-		c.warn("the first field is read as seconds, and %q as %s; omit the seconds field",
+		c.warn("the first field is read as seconds, and %q is read as %s; omit the seconds field",
 			strings.ToUpper(strings.Join(fields, " ")), fiveFields)
 	case len(fields) != 5:
 		return fmt.Errorf("a cron line must have five fields (%s), not %d", fiveFields, n)

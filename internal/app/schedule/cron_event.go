@@ -39,7 +39,7 @@ func (c *Cron) readEvent(text string) error {
 	}
 	switch {
 	case len(words) > 1:
-		return fmt.Errorf("%q is not a valid time of day; a cron line must have five fields (%s), and the time zone is set with the timezone argument",
+		return fmt.Errorf("%q is not a valid time of day; a cron line must have five fields (%s). To set a time zone, use the timezone argument",
 			strings.Join(words, " "), fiveFields)
 	case len(words) == 1 && strings.Contains(words[0], ":"):
 		copy(at, strings.SplitN(words[0], ":", 3))

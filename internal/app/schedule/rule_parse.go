@@ -136,7 +136,7 @@ func (r *rule) readTimes(p *ruleParts, wholeDays bool) {
 		}
 	}
 	if len(r.times) > maxPerDay {
-		p.fail("the event repeats more than %d times a day; use one longer event", maxPerDay)
+		p.fail("the event repeats more than %d times a day; replace the repetitions with one longer event", maxPerDay)
 	}
 }
 
@@ -146,7 +146,7 @@ func (r *rule) complete(p *ruleParts) {
 	switch r.frequency {
 	case "YEARLY", "MONTHLY", "WEEKLY", "DAILY", "HOURLY":
 	case "MINUTELY", "SECONDLY":
-		p.fail("the event repeats more often than hourly; use one longer event")
+		p.fail("the event repeats more often than hourly; replace the repetitions with one longer event")
 	default:
 		p.fail("FREQ must be YEARLY, MONTHLY, WEEKLY, DAILY or HOURLY, not %q", r.frequency)
 	}

@@ -54,7 +54,7 @@ func (s *Scheduler) acceptance(h schedule.Hold) []string {
 	}
 	lines := []string{
 		"To continue without a fix: " + s.again(h) + " " + permit.Accept(h.Accept...).String(),
-		"Or add this to the site, which also covers later runs:",
+		"Or add the following to the site, so that it also applies to later runs:",
 	}
 	return append(lines, strings.Split(s.c.AcceptBlocks(s.doc.Site, h.By.Cluster, h.Accept...), "\n")...)
 }

@@ -74,7 +74,7 @@ func Check(ctx context.Context, c *controller.Controller, site controller.Reques
 		strict.SecretsOf = append(strict.SecretsOf, sch.Runbook)
 	}
 	if _, err := c.Load(ctx, strict, true); err != nil {
-		return append(all, Finding{CheckFailed, "secrets", "some secrets cannot be read without your terminal and environment",
+		return append(all, Finding{CheckFailed, "secrets", "some secrets cannot be read without your terminal and environment, which a scheduled run does not have",
 			"let this user read the secrets, or use --credential " + secret.CredentialPrefix + "NAME=FILE or --credential " + secret.CredentialAge + "=FILE"}), err
 	}
 	if s, err = Open(ctx, c, site); err != nil {
@@ -110,7 +110,7 @@ func (s *Scheduler) checkState() Finding {
 		}
 	}
 	if err != nil {
-		return Finding{CheckFailed, "state folder", err.Error(), "make this user the owner with chown -R, or choose another folder with --state-dir"}
+		return Finding{CheckFailed, "state folder", err.Error(), "make this user the owner of the state folder with chown -R, or choose another folder with --state-dir"}
 	}
 	return passed("state folder", state)
 }
@@ -118,7 +118,7 @@ func (s *Scheduler) checkState() Finding {
 func (s *Scheduler) checkNotifies() (all []Finding) {
 	heard := false
 	for _, n := range s.doc.Notifies {
-		f := passed("notify "+n.Name, "the URL is valid; pxrun notify test sends a message")
+		f := passed("notify "+n.Name, "the URL is valid; to send a test message, run: pxrun notify test")
 		if err := (notify.Target{URL: n.URL}).Validate(); err != nil {
 			f = Finding{CheckFailed, f.Subject, err.Error(), "docs/guides/notifications.md shows the URL of each service"}
 		}
@@ -135,7 +135,7 @@ func (s *Scheduler) checkNotifies() (all []Finding) {
 		all = append(all, f)
 	}
 	if !heard {
-		all = append(all, Finding{CheckWarning, "notify", "a failed run sends no notification", `add a notify block, or add "failed" to the "on" list of an existing block`})
+		all = append(all, Finding{CheckWarning, "notify", "nobody is notified if a run fails", `add a notify block, or add "failed" to the "on" list of an existing block`})
 	}
 	return all
 }

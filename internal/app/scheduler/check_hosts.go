@@ -40,7 +40,7 @@ func loginFix(err error) string {
 	e, ok := errors.AsType[*transport.UnreachableError](err)
 	switch {
 	case strings.Contains(err.Error(), syscall.EROFS.Error()):
-		return "the service cannot accept a new host key: connect once manually as this user, or set host_key"
+		return "the service cannot accept a new host key: connect to the host once manually as this user, or set host_key"
 	case ok && e.Phase == "authenticate":
 		return "a timer has no SSH agent and cannot ask for a passphrase. Give this user a key that the host accepts, or use --credential " +
 			secret.CredentialSSHKey + "=FILE, or another --user"

@@ -107,7 +107,7 @@ func (s *Scheduler) ApproveOnly(ctx context.Context, name string, due time.Time,
 		case yes && !q.Covers(sch):
 			return refused("the approval request is for %s, but your files specify %s\nUse the same files as %s, or reject the request", q.Terms, sch.Terms(), q.AskedBy)
 		case yes && !now.Before(q.Until):
-			return refused("the approval request expired %s\nTo run it now: %s", sch.Stamp(q.Until), s.command("schedule run", name))
+			return refused("the approval request expired %s\nTo start the run now: %s", sch.Stamp(q.Until), s.command("schedule run", name))
 		case q.By != "" && !q.Yes && q.By != s.c.Owner:
 			if !yes {
 				return nil // the rejection stays theirs to withdraw

@@ -158,7 +158,7 @@ func (w *worker) outcome(o schedule.Outcome, moment string) notify.Message {
 		}
 	} else {
 		what += ", resume it"
-		body += fmt.Sprintf(". To finish it: %s\nA node may be out of service. See: %s", w.command("resume", o.Run), w.command("runs show", o.Run))
+		body += fmt.Sprintf(". To finish the run: %s\nA node may be out of service. See: %s", w.command("resume", o.Run), w.command("runs show", o.Run))
 	}
 	if next := w.sch.Next(w.c.Now()); !next.IsZero() {
 		body += "\nThe next run is " + w.sch.Stamp(next) + "."
@@ -180,7 +180,7 @@ func (w *worker) reportUnknown(due time.Time, cause error) {
 
 // late is the message for a firing whose window has passed, and that may still be started or taken over.
 func (w *worker) late(due time.Time, reason string) notify.Message {
-	body := fmt.Sprintf("%s (due %s) did not finish within its window: %s. See: %s",
+	body := fmt.Sprintf("%s (due %s) did not finish within its time window: %s. See: %s",
 		w.sch.Runbook, w.sch.Stamp(due), strings.TrimSuffix(oneLine(reason), "."), w.command("schedule list"))
 	return notify.Message{ID: w.firingID(due) + "/late", Moment: event.MomentMissed, Subject: w.subject("is late"), Body: body}
 }

@@ -50,7 +50,7 @@ func (w *worker) beginSoak(ctx context.Context, run string) string {
 	u.Round, u.Ended = b.Round(w.sch.Name).Number, now
 	record, err := w.soak().Begin(ctx, u)
 	if err != nil {
-		w.c.View.Warn("cannot record the start time of the soak, so it will be read from the nodes' logs: " + err.Error())
+		w.c.View.Warn("cannot record the start time of the soak, so the time will be read from the nodes' logs: " + err.Error())
 		return u.Fingerprint
 	}
 	return record.Fingerprint
@@ -131,7 +131,7 @@ func (w *worker) soaked(
 	if err != nil || versionsOf(states).Fingerprint() == green.Versions {
 		return states, "", err
 	}
-	stale = "the packages or running kernels of cluster " + w.sch.Cluster + " have changed since its upgrade"
+	stale = "the packages or running kernels of cluster " + w.sch.Cluster + " have changed since the cluster was upgraded"
 	if record.Fingerprint != green.Versions {
 		return nil, stale, nil
 	}

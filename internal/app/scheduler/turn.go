@@ -97,7 +97,7 @@ func (w *worker) passOver(r schedule.Rollout, turn schedule.Turn, window time.Ti
 	case turn.Soon && window.IsZero():
 		turn.Reason = "cluster " + me.Cluster + " has waited " + humanize.Span(schedule.LongestWait) + ": " + turn.Reason
 	case r.First(me) && !r.Stage(me).Done(): // the whole round waits for its next firing
-		turn.Reason = "the window of cluster " + me.Cluster + " closed before its upgrade could start"
+		turn.Reason = "the time window of cluster " + me.Cluster + " ended before its upgrade could start"
 	default:
 		return &passedOver{Turn: turn, rollout: r}
 	}

@@ -77,7 +77,7 @@ func (s *Scheduler) Upgrade(runbook string, clusters, allowed []string) (*Upgrad
 	for _, cluster := range clusters {
 		if schedule.WaveOf(s.doc.Waves, cluster) == nil {
 			return nil, controller.Invalid("the site upgrades in waves, but no wave contains cluster %s.\n"+
-				"Add it to a wave, or upgrade it alone: --cluster %[1]s", cluster)
+				"Add the cluster to a wave, or upgrade only this cluster: --cluster %[1]s", cluster)
 		}
 	}
 	return u, nil

@@ -70,7 +70,7 @@ func (c Config) check(haveToken bool) (exposure, error) {
 	case !e.local() && !e.https():
 		return e, errors.New("listening on an address other than localhost needs TLS: use --tls-cert and --tls-key, or --trusted-proxy and --public-url")
 	case public != nil && (public.Scheme == "https") != e.https():
-		return e, errors.New("--public-url must use https with --tls-cert or --trusted-proxy, and http without them")
+		return e, errors.New("--public-url must use https if --tls-cert or --trusted-proxy is set. Otherwise it must use http")
 	case c.SessionLifetime < time.Minute:
 		return e, errors.New("--session-lifetime must be at least 1m")
 	case !haveToken && c.OIDC.Issuer == "" && (!e.local() || c.ShowLink == nil):

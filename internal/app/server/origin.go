@@ -36,7 +36,7 @@ func (s *Server) checkDestination(r *http.Request) *refusal {
 	case proxied && !s.isProxy(parseAddress(r.RemoteAddr)):
 		return &refusal{http.StatusForbidden, "This server accepts requests only through its proxy."}
 	case proxied && r.Header.Get("X-Forwarded-Proto") != "https":
-		return &refusal{http.StatusForbidden, "Use https. The proxy must confirm it with X-Forwarded-Proto: https."}
+		return &refusal{http.StatusForbidden, "Use https. The proxy must send the header X-Forwarded-Proto: https."}
 	case s.exposure.local() && r.Header.Get("X-Forwarded-For")+r.Header.Get("Forwarded") != "":
 		return &refusal{http.StatusForbidden, "A proxy must be declared with --trusted-proxy and --public-url."}
 	case !s.isOwnName(requestHost(r).Hostname()):

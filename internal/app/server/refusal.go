@@ -18,7 +18,7 @@ type refusal struct {
 
 var (
 	notSignedIn = &refusal{http.StatusUnauthorized, "Sign in, or send a token in the header Authorization: Bearer TOKEN."}
-	crossSite   = &refusal{http.StatusForbidden, "Requests from other sites are refused."}
+	crossSite   = &refusal{http.StatusForbidden, "Requests from other websites are refused."}
 	tooMany     = &refusal{http.StatusTooManyRequests, "Too many requests. Try again in a moment."}
 	unrecorded  = &refusal{http.StatusServiceUnavailable, "Nothing was done, because the audit log cannot be written."}
 )

@@ -76,7 +76,7 @@ func (s Spec) setupFailure(status int) string {
 	case 0, 203:
 		return fmt.Sprintf("user %s cannot run %s in the sandbox. Install pxrun in /usr/local/bin", s.User.Name, s.Program)
 	case 226:
-		return "systemd cannot set up the sandbox. In a container, allow nesting, or use --cron"
+		return "systemd cannot set up the sandbox. If this machine is a container, enable its nesting feature. Alternatively, use --cron"
 	case 243:
 		return "systemd cannot load a credential. An encrypted credential must be created on this machine, with systemd-creds encrypt --name=NAME"
 	default:

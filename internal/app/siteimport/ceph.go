@@ -25,7 +25,7 @@ func (w *writer) osds(node *hclwrite.Body, name string) {
 			names = n.Names(disk)
 		}
 		if len(names) == 0 {
-			w.note("the disk of osd.%d on %s has no name in /dev/disk/by-id, so it is omitted from the inventory", id, name)
+			w.note("the disk of osd.%d on %s has no name in /dev/disk/by-id, so the disk is omitted from the inventory", id, name)
 			continue
 		}
 		one := map[string]cty.Value{"device": cty.StringVal(names[0])}
@@ -235,7 +235,7 @@ func (w *writer) erasurePool(b *hclwrite.Body, data ceph.Pool) {
 	k, _ := strconv.Atoi(profile["k"]) // 0 if it is not known
 	m, _ := strconv.Atoi(profile["m"])
 	if !isData || !paired || k*m == 0 {
-		w.note("pool %s is not imported, because its erasure coding differs from the pveceph layout", data.Name)
+		w.note("pool %s is not imported, because its erasure coding differs from the layout that pveceph creates", data.Name)
 		return
 	}
 	block := b.AppendNewBlock("pool", []string{name}).Body()

@@ -39,13 +39,13 @@ func (w *writer) datacenter() {
 		case name == "consent-text":
 			text, encoded := pve.DecodeConsent(value)
 			if !encoded {
-				w.note("datacenter option consent-text is not base64, so the web interface cannot show it; applying the site fixes that")
+				w.note("datacenter option consent-text is not base64, so the web interface cannot show it; applying the site encodes the text")
 			} else if pve.EncodeConsent(text) != value {
 				text = value // the text itself looks like base64
 			}
 			set(b, attribute, text)
 		case name == "console" && value == "applet":
-			w.note("datacenter option console is not imported: its value is applet, which Proxmox VE treats as html5")
+			w.note("datacenter option \"console\" is not imported: its value is \"applet\", which Proxmox VE treats as \"html5\"")
 		case name == "http_proxy" && secret.MaskURL(value) != value:
 			const variable = "PVE_HTTP_PROXY"
 			w.env = append(w.env, variable+"="+value)

@@ -67,7 +67,7 @@ var (
 func (s Site) Split(main, prefix string) (map[string]string, error) {
 	start := bookStart.FindStringSubmatch(s.Text)
 	if start == nil {
-		return nil, errors.New("the site is too large for one file, and has no tasks to split it by; import a part of it")
+		return nil, errors.New("the site is too large for one file, and cannot be split because it has no tasks; import only a part of the cluster")
 	}
 	before, tasks, _ := strings.Cut(s.Text, start[0])
 	tasks, after, _ := strings.Cut(tasks, "\n}\n")

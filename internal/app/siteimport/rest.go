@@ -27,7 +27,7 @@ var otherFiles = []struct{ patterns, holds string }{
 	{"sdn/*", "SDN"},
 	{"virtual-guest/*", "custom CPU models"},
 	{"ha/fence.cfg", "fence devices"},
-	{"priv/acme/*", "keys of ACME accounts, data of ACME plugins, and accounts and plugins that no node uses"},
+	{"priv/acme/*", "keys of ACME accounts, data of ACME plugins, and unused ACME accounts and plugins"},
 	{"nodes/*/pveproxy-ssl.key", "keys of certificates"},
 	{"corosync.conf* datacenter.cfg storage.cfg jobs.cfg replication.cfg user.cfg vzdump.cron ceph.conf ceph/* ha/*", ""},
 	{"authkey.* pve-root-ca.pem pve-www.key priv/* priv/*/* nodes/*/* local/* lxc/* qemu-server/* openvz/*", ""},

@@ -67,7 +67,7 @@ func (w *writer) storage(s config.Section) {
 		b.SetAttributeValue("options", cty.ObjectVal(more))
 	}
 	if user := s.Values["username"]; user != "" && (s.Type == "cifs" || s.Type == "pbs") {
-		w.note("the password of storage %s cannot be read: it stays unchanged until you set a password in the task", s.ID)
+		w.note("the password of storage %s cannot be read: the current password stays unchanged until you set a password in the task", s.ID)
 	}
 }
 

@@ -249,7 +249,7 @@ func (w *writer) links(node *hclwrite.Body, links map[int]string) {
 		list = append(list, cty.StringVal(address))
 	}
 	if len(numbers) > 0 && numbers[len(numbers)-1] != len(numbers)-1 {
-		w.note("the cluster's links are not numbered consecutively from 0, but the inventory numbers them that way")
+		w.note("the cluster's links are not numbered consecutively from 0, but the inventory always numbers links 0, 1, 2 and so on")
 	}
 	node.SetAttributeValue("links", cty.TupleVal(list))
 }

@@ -73,7 +73,7 @@ func (s *Snapshot) backupsOn(ctx context.Context, conn transport.Conn, connect C
 	allowed := on.List("nodes")
 	i := slices.IndexFunc(s.Nodes, func(n Node) bool { return n.Online && (len(allowed) == 0 || slices.Contains(allowed, n.Name)) })
 	if i < 0 {
-		return out, fmt.Errorf("none of its nodes is reachable: %s", on.Value("nodes"))
+		return out, fmt.Errorf("none of the storage's nodes is reachable: %s", on.Value("nodes"))
 	}
 	node := s.Nodes[i]
 	if node.Name != s.From {

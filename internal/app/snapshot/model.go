@@ -175,7 +175,7 @@ func Parse(text []byte) (*Snapshot, error) {
 	}
 	switch {
 	case s.Format == 0:
-		return nil, errors.New(`the file is not a snapshot: "pxrun_snapshot" is missing (write one: pxrun snapshot -o FILE)`)
+		return nil, errors.New(`the file is not a snapshot: "pxrun_snapshot" is missing (to take a snapshot: pxrun snapshot -o FILE)`)
 	case s.Format > Format:
 		return nil, fmt.Errorf("the snapshot has format %d, but this pxrun supports formats up to %d: take a new snapshot, or use a newer pxrun", s.Format, Format)
 	case len(s.Nodes) == 0:

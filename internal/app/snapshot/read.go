@@ -278,7 +278,7 @@ func (r *reader) askCeph(ctx context.Context, conn transport.Conn) error {
 			}
 		}
 		if len(r.Ceph.Mons) == 0 {
-			return errors.New("Ceph has no monitor on a node that could be read") //nolint:staticcheck // a name
+			return errors.New("Ceph has no monitor on any of the nodes that pxrun could read") //nolint:staticcheck // a name
 		}
 	}
 	return nil

@@ -20,7 +20,7 @@ func (l *testLab) build(ctx context.Context, o luatest.Options) error {
 	var copied *snapshot.Snapshot
 	if o.Snapshot != "" {
 		if o.Fresh || ofCluster(o) {
-			return errors.New("a snapshot cannot be combined with the options fresh, guests, ceph, qdevice or files")
+			return errors.New("a snapshot cannot be combined with the options \"fresh\", \"guests\", \"ceph\", \"qdevice\" or \"files\"")
 		}
 		var err error
 		if copied, err = labsite.ReadSnapshot(b.place(o.Snapshot)); err != nil {
@@ -66,12 +66,12 @@ func (l *testLab) build(ctx context.Context, o luatest.Options) error {
 	switch {
 	case o.Fresh || len(clusters) == 0:
 		if ofCluster(o) {
-			return errors.New("the options guests, ceph, qdevice and files need a formed cluster, and this lab has none")
+			return errors.New("the options \"guests\", \"ceph\", \"qdevice\" and \"files\" need a formed cluster, but this lab starts without a cluster")
 		}
 		l.made, err = labsite.Fresh(ctx, doc, options)
 		return err
 	case len(clusters) > 1:
-		return fmt.Errorf("the site has %d clusters, and a lab can form only one: set fresh = true", len(clusters))
+		return fmt.Errorf("the site has %d clusters, and a lab can form only one: set fresh = true to start without a cluster", len(clusters))
 	case len(clusters[0].Nodes) == 0:
 		return fmt.Errorf("cluster %s has no nodes", clusters[0].Name)
 	}

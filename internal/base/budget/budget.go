@@ -168,7 +168,7 @@ func (a *attribute) Value(scope *hcl.EvalContext) (cty.Value, hcl.Diagnostics) {
 	if more := m.held - a.counted; more > 0 && m.failure == nil && !b.uncounted.Load() {
 		a.counted = m.held
 		if b.total.Add(more) > b.limits.Total {
-			m.fail("Site too large", fmt.Sprintf("With this value, the variables, local values and inventory need more than %d MiB together. "+
+			m.fail("Site too large", fmt.Sprintf("This value raises the total size of the variables, local values and inventory to more than %d MiB. "+
 				"Compute large values in the tasks that use them, or split the site.", b.limits.Total>>20), a.SrcRange)
 		}
 	}

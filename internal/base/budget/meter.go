@@ -72,7 +72,7 @@ func (m *meter) checkTime() {
 	switch {
 	case time.Since(m.started) >= m.budget.limits.Time:
 		m.fail("Evaluation too slow", fmt.Sprintf("This expression did not finish within %s. Check it for nested loops, "+
-			"and move calculations that are the same for all elements into a local value.", m.budget.limits.Time), m.whole)
+			"and for calculations that are the same for all elements. Move such calculations into a local value.", m.budget.limits.Time), m.whole)
 	case m.budget.interrupted(m.started):
 		m.fail(diag.Interrupted, "This expression was still being evaluated.", m.whole)
 	}

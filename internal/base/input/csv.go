@@ -74,7 +74,7 @@ func nameColumns(header []string, rows [][]string) (columns []string, kept [][]s
 		case name == "" && !slices.ContainsFunc(rows, func(row []string) bool { return row[i] != "" }):
 			continue
 		case name == "" && i > 0: // the first may be an index
-			return nil, nil, fmt.Errorf("column %d has no name; the first line must name the columns, so remove any title above them", i+1)
+			return nil, nil, fmt.Errorf("column %d has no name; the first line must name the columns, so remove any title above that line", i+1)
 		case seen[name]:
 			return nil, nil, fmt.Errorf("duplicate column name %q", name)
 		}

@@ -56,7 +56,7 @@ func (r *yamlReader) value(n *yaml.Node, depth int) (_ any, err error) {
 	r.left -= 1 + len(n.Value)/16
 	switch {
 	case r.left < 0:
-		return nil, errors.New("the document is too large once its aliases are expanded")
+		return nil, errors.New("the document is too large after its YAML aliases are expanded")
 	case depth > MaxDepth:
 		return nil, errTooDeep
 	case n.Kind == yaml.AliasNode:

@@ -88,9 +88,9 @@ func (a Attribute) field(i int) (field reflect.StructField, wrong string) {
 	case !hclsyntax.ValidIdentifier(a.Name):
 		wrong = "the name must start with a letter and contain only letters, digits, _ and -"
 	case a.Doc == "":
-		wrong = "doc is missing: add a description of one sentence"
+		wrong = "the field \"doc\" is missing: add a description of one sentence"
 	case slices.ContainsFunc(a.OneOf, func(word string) bool { return word == "" || strings.ContainsAny(word, " \t\r\n") }):
-		wrong = "the values of oneof must not contain spaces"
+		wrong = "the values of \"oneof\" must not contain spaces"
 	case len(a.OneOf) > 0 && leafOf(t) != reflect.TypeFor[string]():
 		wrong = "oneof applies only to strings"
 	case a.Default != cty.NilVal && leafOf(t) == typeSecret:
@@ -127,7 +127,7 @@ func (a Attribute) goType() (t reflect.Type, wrong string) {
 	case composed:
 		single = a.Of
 	case a.Of != "":
-		return nil, "the field \"of\" applies only to the types list and map"
+		return nil, "the field \"of\" applies only to the types \"list\" and \"map\""
 	}
 	for _, known := range attributeTypes {
 		if known.name == single {

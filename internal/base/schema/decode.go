@@ -93,7 +93,7 @@ func (d *decoder) attributes(v cty.Value, path cty.Path, wanted, shape string) (
 		return nil, true
 	case secret.Is(cty.True.WithMarks(marks)):
 		d.report(path, diag.PlainSecret,
-			"%s has secret keys, but keys are shown in the output. Only the values may be secret.",
+			"%s uses a secret as a map key, but map keys are shown in the output. Only the values may be secret.",
 			d.subject(path))
 		return nil, false
 	case !whole.IsKnown():

@@ -89,11 +89,11 @@ func (p Place) problem(u lua.Use) string {
 		return problem
 	}
 	if name, ok := strings.CutPrefix(u.Name, "args."); ok {
-		return p.Arguments.lacks(name, "The runbook declares no argument %q, so it is nil.")
+		return p.Arguments.lacks(name, "The runbook declares no argument %q, so its value is nil.")
 	}
 	first := argument(u, 0)
 	if u.Missing {
-		return fmt.Sprintf("require finds no module %q, or the module has a syntax error.", first)
+		return fmt.Sprintf("require() finds no module %q, or the module has a syntax error.", first)
 	}
 	if table, _, inTable := strings.Cut(u.Name, "."); inTable && u.Called {
 		return functionsIn()[table].lacks(u.Name, "There is no function %s.")
@@ -109,7 +109,7 @@ func (p Place) problem(u lua.Use) string {
 		if p.Kind == Runbook {
 			return p.Secrets.lacks(first, "The site has no secret %q.")
 		}
-		return p.Secrets.lacks(first, "The secret %q is not passed to the script. Add secrets = { %[1]s = secret.%[1]s } next to the script argument.")
+		return p.Secrets.lacks(first, "The secret %q is not passed to the script. Add secrets = { %[1]s = secret.%[1]s } next to the \"script\" argument.")
 	}
 	return ""
 }
@@ -134,17 +134,17 @@ func (p Place) misplaced(u lua.Use) string {
 		return fmt.Sprintf(`%s works only in a runbook, and this script is used as %s. Declare it as runbook "NAME" { script = "FILE" }.`,
 			name, p.Kind)
 	case p.Kind == Gate && changes(u):
-		return fmt.Sprintf("%s can make changes, but a gate must be read-only. Use query for a read-only command, or use a hook.", name)
+		return fmt.Sprintf("%s can make changes, but a gate must be read-only. Use query() for a read-only command. To make changes, use a hook.", name)
 	case (p.Kind == Gate || p.Kind == Module) && strings.HasPrefix(u.Name, "undo."):
 		return fmt.Sprintf("%s works only in a runbook, a lua task or a hook, and this script is used as %s.", name, p.Kind)
 	case p.Kind == Runbook && renews(u):
-		return "The option renew of undo.call works only in a lua task or a hook, and this script is used as a runbook."
+		return "The option \"renew\" of undo.call works only in a lua task or a hook, and this script is used as a runbook."
 	case p.Kind != Gate && u.Name == "retry":
-		return fmt.Sprintf("retry works only in a gate, and this script is used as %s. Use wait instead.", p.Kind)
+		return fmt.Sprintf("retry() works only in a gate, and this script is used as %s. Use wait() instead.", p.Kind)
 	case p.Kind == Module && u.Name == "secret":
-		return "A module gets its secrets as arguments. Declare an argument of type secret."
+		return "A module gets its secrets as arguments. Declare an argument of type \"secret\"."
 	case !p.HTTP && strings.HasPrefix(u.Name, "http."):
-		return fmt.Sprintf("%s needs http = true where the script is declared as %s.", name, p.Kind)
+		return fmt.Sprintf("%s needs http = true in the block that declares the script as %s.", name, p.Kind)
 	case p.NoCluster && u.Name == "cluster":
 		return "The script is used in a runbook that has no cluster. Add cluster = cluster.<name> to the runbook."
 	}

@@ -98,7 +98,7 @@ func (e Entry) validate(name string) error {
 		return fmt.Errorf("%q: this check protects quorum or data, so a wildcard cannot accept it; write the full name: %s",
 			name, strings.Join(e.Forms, " or "))
 	case given.series == e.Name && !slices.Contains(e.Forms, e.Name):
-		return fmt.Errorf("%q is a check name without a subject; write %s", name, strings.Join(e.Forms, " or "))
+		return fmt.Errorf("%q is a check name without a subject (the affected object); write %s", name, strings.Join(e.Forms, " or "))
 	case !knownLevel && strings.Trim(given.level, "*") != "":
 		return fmt.Errorf("%q has the unknown level %q; pxrun explain %s lists the levels", name, given.level, e.Name)
 	}

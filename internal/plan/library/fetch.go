@@ -127,7 +127,7 @@ func (d *download) readBlobs(ctx context.Context) error {
 		total += size
 	}
 	if total > maxFetched {
-		return fmt.Errorf("the source is larger than %d MiB. Set folder to the subfolder that contains the library", maxFetched>>20)
+		return fmt.Errorf("the source is larger than %d MiB. Set \"folder\" to the subfolder that contains the library", maxFetched>>20)
 	}
 	batch, err := d.catFile(ctx, "--batch", ids.String())
 	d.blobs = parseObjects(d.Commit, batch)

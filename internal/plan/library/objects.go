@@ -16,7 +16,7 @@ import (
 // maxFiles bounds the entries of a library: every load reads all of them.
 const maxFiles = 10_000
 
-var errTooManyFiles = fmt.Errorf("the source has more than %d files and folders. Set folder to the subfolder that contains the library", maxFiles)
+var errTooManyFiles = fmt.Errorf("the source has more than %d files and folders. Set \"folder\" to the subfolder that contains the library", maxFiles)
 
 // file is a file or a link, with the ID that git gives its content.
 type file struct {

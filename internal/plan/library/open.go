@@ -43,7 +43,7 @@ func Open(s Source) (*Library, error) {
 	digest := sha256.New()
 	for _, name := range slices.Sorted(maps.Keys(files)) {
 		if files[name].link && !l.holdsTarget(name) {
-			return nil, fmt.Errorf("the link %s does not lead to a file inside the library. Replace it with a copy", filepath.Join(s.Dir(), name))
+			return nil, fmt.Errorf("the link %s does not lead to a file inside the library. Replace the link with a copy of its target", filepath.Join(s.Dir(), name))
 		}
 		fmt.Fprintf(digest, "%s %t %s\x00", files[name].id, files[name].link, name)
 	}

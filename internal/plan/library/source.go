@@ -44,11 +44,11 @@ func (s Source) Validate() error {
 	case s.Location == "" || strings.HasPrefix(s.Location, "-"):
 		return errors.New("source must be a folder or the URL of a git repository")
 	case terraformForm.MatchString(s.Location):
-		return errors.New(`source must be a URL that git clone accepts, without "git::", "?ref=" or "//". Set commit and folder instead`)
+		return errors.New(`source must be a URL that git clone accepts, without "git::", "?ref=" or "//". Set the arguments "commit" and "folder" instead`)
 	case isURL && !slices.Contains([]string{"https", "http", "ssh", "git", "file"}, scheme):
 		return errors.New("the URL of a git repository must start with https://, http://, ssh://, git:// or file://")
 	case s.Folder != "" && !filepath.IsLocal(s.Folder):
-		return fmt.Errorf("folder must be a relative path inside the source, not %q", s.Folder)
+		return fmt.Errorf("\"folder\" must be a relative path inside the source, not %q", s.Folder)
 	case isGit && !commitID.MatchString(s.Commit):
 		return fmt.Errorf(`%w, as in commit = "<40 hex digits>". Branches, tags and short IDs can change. To see the IDs: git ls-remote URL`, ErrUnpinned)
 	}

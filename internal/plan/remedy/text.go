@@ -126,7 +126,7 @@ func (r *Remedy) Lines() (lines []string) {
 	if r.Command == "" {
 		action = "add these flags:"
 	}
-	lines = append(lines, lead+action, "  "+cmp.Or(r.Command, r.Flags), "Or add this to the site, which also covers later runs:")
+	lines = append(lines, lead+action, "  "+cmp.Or(r.Command, r.Flags), "Or add the following to the site, so that it also applies to later runs:")
 	for line := range strings.Lines(r.Site) {
 		lines = append(lines, "  "+strings.TrimSuffix(line, "\n"))
 	}

@@ -67,8 +67,8 @@ func (c *Call) IsSecret(text string) bool { return c.scope.IsSecret(text) }
 func (c *Call) past() *pastCall { return c.scope.past.calls[address{c.scope.name, c.key}] }
 
 // ErrLost refuses a resume that needs the first answer to a read, and does not have it.
-var ErrLost = errors.New("the run cannot be resumed: its own changes may have altered the data that this script line has read. " +
-	"The first result is not available, because it contained a secret or is stored on another controller. " +
+var ErrLost = errors.New("the run cannot be resumed: the run's own changes may have altered the data that this script line has read. " +
+	"The data that was read originally is not available, because it contained a secret or is stored on another controller. " +
 	"Resume on the controller that started the run, or check the hosts and start a new run")
 
 // IsRecorded reports whether an earlier process has made the call.

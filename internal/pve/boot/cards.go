@@ -113,7 +113,7 @@ func (s State) cardFindings(newSeries bool) (f findings) {
 		case renamed:
 			f.add(major.Decision, name, text, "use the same name in the .link file and /etc/network/interfaces")
 		default:
-			f.add(major.Decision, name, text+", and pxrun cannot pin this name safely", "give the NIC a fixed name in a .link file, or have the console ready")
+			f.add(major.Decision, name, text+", and pxrun cannot pin this name safely", "give the NIC a fixed name in a .link file, or make sure that you have console access")
 		}
 	}
 	return f

@@ -73,7 +73,7 @@ func (s State) proveDrivers() (f findings) {
 		}
 		if !s.usesDriver(d) {
 			f.add(major.Note, "dkms:"+d.name+":unused", "the DKMS module "+d.name+" is not installed for the running kernel or the next kernel",
-				"if it is not needed: dkms remove --all "+d.name+"/"+d.version)
+				"if you do not need the module: dkms remove --all "+d.name+"/"+d.version)
 			continue
 		}
 		r := major.Repair{

@@ -30,7 +30,7 @@ func (s State) access() (f findings, ok bool) {
 		f.add(major.Decision, "boot:esp", "the node boots by UEFI, and /boot/efi is neither mounted nor in /etc/fstab", "add the EFI system partition to /etc/fstab and mount it")
 	case l.has("uefi") && l.grubFolder() == "", !l.has("uefi") && !s.has("grub-pc"):
 		f.add(major.Decision, "boot:loader", "the node does not boot through its GRUB package or proxmox-boot-tool",
-			"check that its boot loader picks up new kernels")
+			"check that the node's boot loader finds new kernels")
 	default:
 		return nil, true
 	}

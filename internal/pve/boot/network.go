@@ -57,7 +57,8 @@ func (n network) findings() (f findings) {
 	case len(differs) > 0 && slices.Contains(n.facts["edited"], "network") && !n.has("broken"):
 		f.add(major.Decision, "network:unapplied",
 			"the network configuration was edited since the last boot and differs from the running state of "+list(differs),
-			"compare the configuration and the running state with ifquery -c -a; then undo the edit, or apply it with ifreload -a while you have console access")
+			"compare the configuration and the running state with ifquery -c -a; then undo or apply the edit. "+
+				"Before you apply it with ifreload -a, make sure that you have console access")
 	case n.has("differs"):
 		f.add(major.Note, "network:differs", "the running state of "+list(n.facts["differs"])+" differs from the configuration that the reboot applies",
 			"compare the configuration and the running state with ifquery -c -a")

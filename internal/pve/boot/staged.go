@@ -56,7 +56,7 @@ func (s State) proveSystem() (f findings) {
 		at, device, _ := strings.Cut(entry, " ")
 		f.add(major.Decision, "fstab:"+at,
 			"/etc/fstab mounts "+at+" from "+device+", which does not exist: the boot would stop in emergency mode",
-			"correct or remove the line, or give it the option nofail")
+			"correct or remove the line, or add the option nofail to the line")
 	}
 	now, _, _ := strings.Cut(s.system.last("hostname"), ".")
 	if next, _, _ := strings.Cut(s.system.last("nextname"), "."); next != "" && next != now {

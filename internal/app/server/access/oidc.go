@@ -131,7 +131,7 @@ func (p *Provider) identify(ctx context.Context, attempt, code string) (Person, 
 		if person.May(Look) {
 			return person, nil
 		}
-		return Person{}, errors.New("the ID token grants no role, and the UserInfo endpoint does not describe the account")
+		return Person{}, errors.New("the ID token grants no role, and the UserInfo endpoint returns no information about this account")
 	}
 	more := details.person(p.config.Rules, p.config.GroupsClaim)
 	if !person.May(Look) {

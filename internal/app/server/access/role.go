@@ -29,7 +29,7 @@ func ParseRole(name string) (Role, error) {
 			return role, nil
 		}
 	}
-	return 0, fmt.Errorf("invalid role %q: use look, operate or administer", name)
+	return 0, fmt.Errorf("invalid role %q: use \"look\", \"operate\" or \"administer\"", name)
 }
 
 func (r Role) String() string {

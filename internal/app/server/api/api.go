@@ -143,7 +143,7 @@ func caller(r *http.Request) string { return access.PersonOf(r.Context()).Name }
 // needAdminister guards an option that needs a higher role than its route.
 func needAdminister(r *http.Request, option string) error {
 	if p := access.PersonOf(r.Context()); !p.May(access.Administer) {
-		return httpstatus.Errorf(http.StatusForbidden, "%q needs the role %s; yours is %s", option, access.Administer, p.Role)
+		return httpstatus.Errorf(http.StatusForbidden, "%q needs the role %s; your role is %s", option, access.Administer, p.Role)
 	}
 	return nil
 }

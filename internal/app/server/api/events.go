@@ -22,7 +22,7 @@ const (
 )
 
 type eventsQuery struct {
-	After string `json:"after,omitempty" doc:"Start after this event id, or at this offset of the run. If the value is omitted or unknown, all events are sent."`
+	After string `json:"after,omitempty" doc:"Where to start: after this event ID, or at this offset in the run. If the value is omitted or unknown, all events are sent."`
 }
 
 func (h handlers) eventsOperation() operation {
@@ -54,7 +54,7 @@ func (h handlers) eventsOperation() operation {
 }
 
 func (h handlers) changesOperation() operation {
-	op := get("/changes", "followChanges", "Sends an event on connect, and whenever the lists of sites, clusters, runs, plans or schedules may have changed.")
+	op := get("/changes", "followChanges", "Sends an event when a client connects, and whenever the lists of sites, clusters, runs, plans or schedules may have changed.")
 	op.Stream, op.media, op.events = true, mediaEvents, map[string]reflect.Type{"changed": reflect.TypeFor[none]()}
 	return raw(op, func(w http.ResponseWriter, r *http.Request, _ none) error {
 		var changed <-chan struct{}

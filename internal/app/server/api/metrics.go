@@ -98,7 +98,7 @@ func (g gauges) cluster(c fleet.Cluster) {
 
 func (g gauges) schedule(s fleet.Schedule) {
 	labels := []string{"schedule", s.Name, "site", s.Site}
-	g.Add("schedule_state", "Always 1. The state label shows the current state of the schedule.", 1, append(labels, "state", s.State)...)
+	g.Add("schedule_state", "Always 1. The label 'state' shows the current state of the schedule.", 1, append(labels, "state", s.State)...)
 	g.age("schedule_reading_age_seconds", "Time since the schedule's state was read.", s.Read, labels...)
 	g.timestamp("schedule_next_timestamp_seconds", "Time of the next scheduled run that is not skipped.", s.Next, labels...)
 	if len(s.History) > 0 {
@@ -110,7 +110,8 @@ func (g gauges) schedule(s fleet.Schedule) {
 func (g gauges) webhook(hook webhook.Status) {
 	if i := slices.IndexFunc(hook.Deliveries, func(d webhook.Delivery) bool { return d.State != webhook.Superseded }); i >= 0 {
 		last := hook.Deliveries[i]
-		g.timestamp("webhook_last_timestamp_seconds", "Arrival time of the last push, with its state.", last.Received, "site", hook.Site, "state", string(last.State))
+		g.timestamp("webhook_last_timestamp_seconds", "Arrival time of the last Git push. A label shows its state.",
+			last.Received, "site", hook.Site, "state", string(last.State))
 	}
 }
 

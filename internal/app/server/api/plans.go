@@ -17,13 +17,13 @@ type planList struct {
 
 func (h handlers) planOperations() []operation {
 	return []operation{
-		typed(get("/plans", "listPlans", "The plans stored on the server, without their changes, newest first."),
+		typed(get("/plans", "listPlans", "The plans stored on the server, newest first. The list omits the changes in each plan."),
 			func(*http.Request, none) (planList, error) { return planList{h.Fleet.Plans()}, nil }),
 		typed(post("/plans", "createPlan", "plan.create",
-			"Start planning a runbook or a schedule. To pass arguments (NAME=VALUE) or accept problems, you need the role administer.").async(),
+			"Start planning a runbook or a schedule. To pass arguments (NAME=VALUE) or accept problems, you need the role 'administer'.").async(),
 			h.createPlan),
 		typed(post("/runs/{run}/rollback", "planRollback", "plan.create",
-			"Start planning the rollback of the update that a run installed. The rollback uses that run's guest policies.").async(),
+			"Start planning a rollback of a run's package updates. The rollback uses that run's guest policies.").async(),
 			func(r *http.Request, _ none) (fleet.Plan, error) {
 				plan, err := h.Fleet.PlanRollback(caller(r), r.PathValue("run"))
 				notePlan(r.Context(), plan)

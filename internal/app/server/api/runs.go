@@ -25,7 +25,7 @@ func (h handlers) runOperations() []operation {
 		typed(post("/runs/{run}/answer", "answerRun", "run.answer", "Approve or refuse a run's pending question."), h.answerRun),
 		typed(post("/runs/{run}/cancel", "cancelRun", "run.cancel", "Ask a run to stop.").async(), h.cancelRun),
 		typed(post("/runs/{run}/resume", "resumeRun", "run.resume",
-			"Continue an unfinished run. To pass arguments or accept problems, you need the role administer.").async(),
+			"Continue an unfinished run. To pass arguments or accept problems, you need the role 'administer'.").async(),
 			func(r *http.Request, in fleet.Overrides) (fleet.Started, error) {
 				if err := admitOverrides(r, in); err != nil {
 					return fleet.Started{}, err
@@ -79,7 +79,7 @@ func (h handlers) readLog(r *http.Request, q logQuery) (fleet.LogWindow, error) 
 }
 
 type runAnswer struct {
-	Question string `json:"question" doc:"The run's question.id. If the question is no longer pending, the server returns HTTP status 409."`
+	Question string `json:"question" doc:"The ID of the question, from the run's field 'question.id'. If the question is no longer pending, the server returns HTTP status 409."`
 	Approve  bool   `json:"approve"`
 }
 

@@ -28,7 +28,7 @@ func (h handlers) scheduleOperations() []operation {
 			func(r *http.Request, _ none) (fleet.Schedule, error) {
 				return h.Fleet.Schedule(r.PathValue("site"), r.PathValue("schedule"))
 			}),
-		typed(post(one+"/pause", "pauseSchedule", "schedule.pause", "Skip scheduled runs on all controllers."), h.pauseSchedule),
+		typed(post(one+"/pause", "pauseSchedule", "schedule.pause", "Pause a schedule. All controllers then skip its runs."), h.pauseSchedule),
 		typed(post(one+"/resume", "resumeSchedule", "schedule.resume", "Lift a pause."),
 			func(r *http.Request, _ none) (fleet.Schedule, error) {
 				return h.Fleet.ResumeSchedule(r.Context(), caller(r), r.PathValue("site"), r.PathValue("schedule"))
@@ -60,7 +60,7 @@ func (h handlers) answerSchedule(r *http.Request, in scheduleAnswer) (fleet.Sche
 }
 
 type scheduleStart struct {
-	Force bool `json:"force,omitempty" doc:"Start the run even if a blackout, a pause or the schedule's 'after' block forbids it. Needs the role administer."`
+	Force bool `json:"force,omitempty" doc:"Start the run even if a blackout, a pause or the schedule's 'after' block forbids it. Needs the role 'administer'."`
 }
 
 func (h handlers) startSchedule(r *http.Request, in scheduleStart) (fleet.Started, error) {

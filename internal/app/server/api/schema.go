@@ -104,7 +104,7 @@ func (s *schemas) component(t reflect.Type) object {
 		return open(struct {
 			event.Event
 			Type string `json:"type"`
-		}{}, "An event as in the output of --json. docs/reference/events.md lists the additional fields of each type.")
+		}{}, "An event, in the same format as the output of --json. docs/reference/events.md lists the additional fields of each type.")
 	case reflect.TypeFor[module.Undo]():
 		return open(struct {
 			Host    string `json:"host"`

@@ -22,7 +22,7 @@ func (h handlers) webhookOperations() []operation {
 	receive.body, receive.response = reflect.TypeFor[webhook.Push](), reflect.TypeFor[webhook.Receipt]()
 	receive.Handler, receive.MaxBody, receive.headers = fallible(h.receivePush), maxPayload, map[string]string{}
 	for _, name := range webhook.SignatureHeaders {
-		receive.headers[name] = "The HMAC-SHA256 of the body in hex, with or without sha256= before it. One such header is required."
+		receive.headers[name] = "The HMAC-SHA256 of the body in hex, with an optional sha256= prefix. One of these headers is required."
 	}
 	receive.headers[webhook.TokenHeader] = "The webhook's secret in plain text. GitLab sends this header instead of a signature."
 	receive.Verify = func(r *http.Request, body []byte) (access.Person, error) {

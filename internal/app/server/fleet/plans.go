@@ -59,7 +59,7 @@ func (f *Fleet) StartPlan(person string, wanted PlanRequest) (Plan, error) {
 	p.Runbook, p.Cluster, p.Arguments = r.Runbook, r.Cluster, shownArguments(r.Arguments, nil)
 	p.Values = f.publicArguments(wanted)
 	if wanted.Schedule != "" {
-		p.Warnings = []string{"Applying this plan ignores the schedule's window, blackouts and pause. To respect them, start the schedule instead."}
+		p.Warnings = []string{"Applying this plan ignores the schedule's time window, blackouts and pause. To keep these restrictions, start the schedule instead."}
 		if s, _ := f.Schedule(wanted.Site, wanted.Schedule); s.Rollout != "" { // planRequest has found it
 			p.Warnings = append(p.Warnings, "The plan also ignores the waves, and installs the newest versions even if they are untested.")
 		}

@@ -74,7 +74,7 @@ func answer(r *http.Request, path string, give func(yes bool) error) (destinatio
 		access.Note(r.Context(), "approve", "false")
 		return destination{path: path, notice: refused}, give(false)
 	}
-	return destination{path: path}, httpstatus.Errorf(http.StatusBadRequest, "The answer must be approve or refuse.")
+	return destination{path: path}, httpstatus.Errorf(http.StatusBadRequest, "The answer must be \"approve\" or \"refuse\".")
 }
 
 // afterStart leads to the run that was started, or back while that is not known.

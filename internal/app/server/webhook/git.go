@@ -80,12 +80,12 @@ func (c *checkout) cleanHead(ctx context.Context) (string, error) {
 	if now, err := c.readUpstream(ctx); err != nil {
 		return "", err
 	} else if now != c.upstream {
-		return "", fmt.Errorf("the checkout now follows %s, not %s; switch back, or restart the server", now.tracking, c.tracking)
+		return "", fmt.Errorf("the checkout now follows %s, not %s; switch back to the original branch, or restart the server", now.tracking, c.tracking)
 	}
 	if changes, err := c.git(ctx, "status", "--porcelain", "--untracked-files=normal", "--ignore-submodules=none"); err != nil {
 		return "", err
 	} else if changes != "" {
-		return "", fmt.Errorf("the checkout has local changes (%s); remove them, then deliver the push again", git.Excerpt(changes))
+		return "", fmt.Errorf("the checkout has local changes (%s); remove them, then resend the webhook from your Git server", git.Excerpt(changes))
 	}
 	return c.git(ctx, "rev-parse", "HEAD")
 }
@@ -106,7 +106,7 @@ func (c *checkout) fastForward(ctx context.Context, commit string, accept func()
 		return err
 	}
 	if !c.precedes(ctx, head, commit) {
-		return fmt.Errorf("the checkout has diverged: its commit %.12s is not in %s; reset it, then deliver the push again", head, c.tracking)
+		return fmt.Errorf("the checkout has diverged: its commit %.12s is not in %s; reset the checkout, then resend the webhook from your Git server", head, c.tracking)
 	}
 	if err := accept(); err != nil {
 		return err

@@ -38,7 +38,7 @@ type Delivery struct {
 	Reason   string    `json:"reason,omitempty"`
 	Plan     string    `json:"plan,omitempty"`
 	Run      string    `json:"run,omitempty"`
-	Settled  bool      `json:"settled" doc:"If true, another delivery of the same commit has no effect."`
+	Settled  bool      `json:"settled" doc:"If true, sending the webhook again for the same commit has no effect."`
 }
 
 // author is the name on the delivery's plan and run.
@@ -112,7 +112,7 @@ func (h *history) add(commit string, now time.Time) (added bool, err error) {
 		}
 	}
 	if all = pruned(all); len(all) > maxDeliveries {
-		return false, fmt.Errorf("%w: too many pushes are pending; deliver this one again later", fleet.ErrBusy)
+		return false, fmt.Errorf("%w: too many pushes are pending; resend this webhook later", fleet.ErrBusy)
 	}
 	if err := h.save(all); err != nil {
 		return false, err

@@ -41,9 +41,9 @@ func ParseHook(text string) (Hook, error) {
 	}
 	switch {
 	case h.Site == "" || h.Runbook == "" || h.SecretFile == "":
-		return h, errors.New("site, runbook and secret-file are required: use " + syntax)
+		return h, errors.New("the settings site, runbook and secret-file are required: use " + syntax)
 	case h.Action != ActionPlan && h.Action != ActionApply:
-		return h, fmt.Errorf("invalid action %q: use plan or apply", h.Action)
+		return h, fmt.Errorf("invalid action %q: use \"plan\" or \"apply\"", h.Action)
 	}
 	return h, nil
 }

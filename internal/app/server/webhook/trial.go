@@ -130,7 +130,7 @@ func (c *checkout) writable(ctx context.Context) error {
 func writable(dir string) error {
 	probe, err := os.MkdirTemp(dir, ".pxrun-") // git does not see an empty folder
 	if err != nil {
-		return fmt.Errorf("cannot write to the git checkout: %w; let the server's user write there, and under systemd add "+
+		return fmt.Errorf("cannot write to the git checkout: %w; let the server's user write to the checkout. If the server runs under systemd, also add "+
 			"ReadWritePaths=%s to its unit", err, dir)
 	}
 	return os.Remove(probe)
