@@ -74,7 +74,7 @@ func (c *CorosyncConf) WithLink(e LinkEdit) (*CorosyncConf, error) {
 	root := c.Root.clone()
 	totem := root.Sub("totem")
 	if totem == nil || root.Sub("nodelist") == nil {
-		return nil, fmt.Errorf("corosync.conf has no totem or no nodelist block")
+		return nil, fmt.Errorf("corosync.conf is missing the \"totem\" block or the \"nodelist\" block")
 	}
 	key := fmt.Sprintf("ring%d_addr", e.Link)
 	for _, s := range root.Sub("nodelist").all("node") {

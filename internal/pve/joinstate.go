@@ -96,7 +96,7 @@ func ClassifyJoin(cluster string, node NodeState, members []NodeState) JoinState
 			return JoinState{
 				Phase: PhaseOther, Saw: fmt.Sprintf("%s belongs to cluster %q", node.Host, c.ClusterName), Look: "cat /etc/pve/corosync.conf /etc/corosync/corosync.conf",
 				Remedy: "if this is the intended cluster, correct the cluster name in the site. " +
-					"pxrun never moves a node between clusters: remove it from the other cluster and reinstall it",
+					"pxrun never moves a node between clusters: remove the node from the other cluster and reinstall the node",
 			}
 		}
 	}

@@ -158,7 +158,7 @@ func (l Lost) finding() Finding {
 	case l.ReservedBy != "":
 		f.Saw = fmt.Sprintf("%s is down for maintenance: run %s has handed it over for manual work", who, l.ReservedBy)
 		f.Look = "pxrun runs show " + l.ReservedBy
-		f.Remedy = fmt.Sprintf("when the work is done and the node is up: pxrun approve %[1]s, or pxrun resume %[1]s if that run has ended", l.ReservedBy)
+		f.Remedy = fmt.Sprintf("when the work is done and the node is up: pxrun approve %[1]s. If that run has ended, use pxrun resume %[1]s instead", l.ReservedBy)
 	case l.join.Phase == PhaseReinstalled:
 		f.Saw, f.Look, f.Remedy = l.join.Saw, l.join.Look, l.join.Remedy
 	case len(l.Stopped) > 0:

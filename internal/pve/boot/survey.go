@@ -45,11 +45,11 @@ func (s State) surveyKernel() (f findings) {
 	}
 	if s.system.has("raid") {
 		f.add(major.Note, "kernel:raid", "only a reboot shows whether the new kernel works with the RAID controller ("+list(s.system["raid"])+")",
-			"update the RAID firmware, set fallback_kernel = true (module reboot), and upgrade one node of each hardware model first")
+			"update the RAID firmware, set fallback_kernel = true in the reboot task, and upgrade one node of each hardware model first")
 	}
 	if s.system.has("encrypted") {
-		f.add(major.Note, "crypttab", "/etc/crypttab lists "+list(s.system["encrypted"])+": systemd-cryptsetup is installed before the reboot",
-			"be at the console if a volume asks for a passphrase")
+		f.add(major.Note, "crypttab", "/etc/crypttab lists "+list(s.system["encrypted"])+": pxrun will install systemd-cryptsetup before the reboot",
+			"if a volume needs a passphrase, enter it at the console during the reboot")
 	}
 	return f
 }

@@ -185,7 +185,7 @@ func (n *Node) matchOSD(m *OSDMap, fsid string, d *Disk, id int) Match {
 	case o.Host == "" && !o.Up && !o.NeverIn():
 		// It was taken out of the CRUSH map, or hangs elsewhere in it: it may hold the only copy of something.
 		found.Found = Unmatched
-		found.Saw = fmt.Sprintf("the disk contains osd.%d, which is down and belongs to no host, but has stored data before", id)
+		found.Saw = fmt.Sprintf("the disk contains osd.%d, which is down and belongs to no host. This OSD has stored data before", id)
 	case o.Host == "" && !o.Up && !n.Daemons[fmt.Sprint("osd.", id)].Unit.Running(): // else it starts for the first time
 		found.Found = Cut
 		found.Saw = fmt.Sprintf("the disk contains osd.%d, which is down and belongs to no host: its creation was interrupted or is in progress", id)

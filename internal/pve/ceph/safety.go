@@ -87,11 +87,11 @@ func (c *Cluster) space(gone func(OSD) bool) string {
 func MonAdvice(n int) string {
 	switch {
 	case n == 1:
-		return "one monitor: all Ceph storage is unavailable while that node is down. Three monitors are recommended"
+		return "one monitor: all Ceph storage is unavailable while the monitor's node is down. Three monitors are recommended"
 	case n == 2:
 		return "two monitors: all Ceph storage is unavailable while either node is down, which is worse than one monitor. Use three monitors"
 	case n > 0 && n%2 == 0:
-		return fmt.Sprintf("%d monitors tolerate no more failures than %d: use an odd number", n, n-1)
+		return fmt.Sprintf("%d monitors tolerate no more failures than %d: use an odd number of monitors", n, n-1)
 	}
 	return ""
 }

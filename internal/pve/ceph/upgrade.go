@@ -113,8 +113,8 @@ func JudgeLibrary(installed map[string]string, offered string) *Obstacle {
 func (s Step) JudgeOffer(have, offered string) *Obstacle {
 	if HasNewCipher(have) && !HasNewCipher(offered) {
 		return &Obstacle{
-			fmt.Sprintf("the repository offers %s, whose daemons would fail because that version lacks the cipher introduced in %s", offered, have),
-			"Ceph " + newCipherSince[s.To] + " or newer", "apt-cache policy ceph-common", "update the mirror, or wait until the repository has that version",
+			fmt.Sprintf("the repository offers %s, whose daemons would fail. That version does not support the cipher introduced in %s", offered, have),
+			"Ceph " + newCipherSince[s.To] + " or newer", "apt-cache policy ceph-common", "update the mirror, or wait until the repository offers the required Ceph version",
 		}
 	}
 	return nil

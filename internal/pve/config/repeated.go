@@ -27,7 +27,7 @@ func (r *Repeated) FromCty(v cty.Value) error {
 			return err
 		}
 		if values[i] = strings.TrimSpace(string(s)); strings.ContainsAny(values[i], "\r\n\x00") {
-			return errors.New("a value must be one line. Write a list to set several lines")
+			return errors.New("a value must be one line. To set several lines, write a list with one string for each line")
 		}
 	}
 	if *r = Repeat(values...); !list {

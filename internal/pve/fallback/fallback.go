@@ -53,7 +53,7 @@ func Counts(way string) bool { return way == "grub" || way == "grub-esp" || way 
 
 // Limit says what is left of the fallback on a node, and why; "" if all of it holds.
 func Limit(survey string) string {
-	const left = ", so the boot loader cannot count the attempt. The node still returns to its old kernel if the new " +
+	const left = ", so the boot loader cannot record a failed boot. The node still returns to its old kernel if the new " +
 		"kernel starts without a network. After a panic, a hang or a missing root file system, choose the old kernel " +
 		"at the node's console"
 	way, obstacle, _ := strings.Cut(strings.TrimSpace(survey), " ")
@@ -68,8 +68,8 @@ func Limit(survey string) string {
 	case "cmdline":
 		return "/etc/kernel/cmdline is missing" + left
 	case "firmware":
-		return "the firmware chooses systemd-boot's entry, so the node may not return to its old kernel at all. " +
-			"Clear that choice: bootctl set-default ''; bootctl set-oneshot ''"
+		return "a firmware setting selects the systemd-boot entry, so the node may not return to its old kernel at all. " +
+			"Clear that setting: bootctl set-default ''; bootctl set-oneshot ''"
 	}
 	return "pxrun does not recognize the boot loader, so the node may not return to its old kernel at all"
 }

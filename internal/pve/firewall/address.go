@@ -120,7 +120,7 @@ func parseSpans(text string) (spans []span, err error) {
 		network, err := parseNetwork(item)
 		switch {
 		case err != nil:
-			return nil, fmt.Errorf("%w; an alias or a +set cannot be part of a list", err)
+			return nil, fmt.Errorf("%w; an alias or an IP set (+NAME) cannot be part of a list", err)
 		case network != network.Masked():
 			return nil, fmt.Errorf("%s is not the first address of its network: write %s or %s", item, network.Masked(), network.Addr())
 		case len(spans) > 0 && spans[0].first.Is4() != network.Addr().Is4():

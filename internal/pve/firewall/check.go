@@ -107,7 +107,7 @@ func (c *checker) entries(at string, s Set) {
 		switch {
 		case err != nil:
 		case network.Bits() == 0:
-			err = errors.New("an IP set cannot contain a /0 network: to match all addresses, omit source or dest in the rule")
+			err = errors.New("an IP set cannot contain a /0 network: to match all addresses, omit \"source\" or \"dest\" in the rule")
 		case seen[value]:
 			err = fmt.Errorf("%s is in the set twice", value)
 		default:
@@ -188,7 +188,7 @@ func (c *checker) include(r Rule, inGroup bool) error {
 	case inGroup:
 		return errors.New("a group cannot use another group")
 	case r != Rule{Direction: Include, Action: r.Action, Interface: r.Interface, Comment: r.Comment, Disabled: r.Disabled}:
-		return errors.New("a rule with a group takes only interface, comment and enabled")
+		return errors.New("a rule with a group takes only the arguments \"interface\", \"comment\" and \"enabled\"")
 	case !validName.MatchString(r.Action):
 		return fmt.Errorf("%q is not a valid group name", r.Action)
 	case c.cluster == nil:
@@ -223,7 +223,7 @@ func checkService(r Rule) (string, error) {
 			continue
 		}
 		if !slices.Contains([]string{"6", "17", "33", "132", "136"}, number) {
-			return p.flag, errors.New(`ports need a protocol that has ports, such as "tcp" or "udp"`)
+			return p.flag, errors.New(`ports need a protocol that has ports: set the rule's protocol, for example to "tcp" or "udp"`)
 		}
 		if _, err := parsePorts(*p.value); err != nil {
 			return p.flag, err

@@ -206,7 +206,7 @@ func (t Topology) links(from, to Host) (flows []Flow) {
 		out, in := ends(Corosync, to.Links[link].String(), from, to, Packet{
 			Protocol: udp, Source: from.Links[link], Dest: to.Links[link], SourcePort: port, Ports: Ports{port, port},
 		})
-		in.Spare = "the link stays up, because the node's outgoing packets let the replies pass"
+		in.Spare = "the link stays up, because the firewall accepts replies to the node's outgoing packets"
 		flows = append(flows, out, in)
 	}
 	return flows

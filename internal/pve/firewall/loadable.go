@@ -61,7 +61,7 @@ func loadablePorts(protocol, text string) error {
 		case len(first) > 1 && first[0] == '0', len(last) > 1 && last[0] == '0':
 			return unloadable("iptables reads %s as octal, so remove the leading zero", item)
 		case list && first == last:
-			return unloadable("iptables does not accept a range of one port in a list, so write %s", first)
+			return unloadable("iptables does not accept a range of one port in a list (the range starts and ends at the same port), so write %s", first)
 		}
 	}
 	return nil
@@ -92,7 +92,7 @@ func loadableLimit(parts map[string]string) error {
 	seconds := map[string]uint64{"second": 1, "minute": 60, "hour": 3600, "day": 86400}[unit]
 	pause, burst := ticks*seconds/max(number(count), 1), cmp.Or(number(parts["burst"]), defaultBurst)
 	if parts["enable"] != "0" && (pause == 0 || burst > mostBurst || pause*burst%(1<<32) < pause) {
-		return unloadable("iptables rejects the rate and burst values in log_ratelimit, so choose values closer to 1/second and 5")
+		return unloadable("iptables rejects the rate and burst values in log_ratelimit, so choose a rate closer to 1/second and a burst closer to 5")
 	}
 	return nil
 }

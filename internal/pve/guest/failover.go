@@ -176,7 +176,7 @@ func (f *Failover) requirementOf(g Guest, v Volume, nodes []string) requirement 
 	case !storage.NodeLocal(s), v.CloudInit: // a start creates a missing cloud-init drive
 		return requirement{
 			nodes: storage.NodesOf(s, nodes),
-			why:   "storage " + s.ID + " is not available on the target node", fix: "add the nodes to the storage",
+			why:   "storage " + s.ID + " is not available on the target node", fix: "add the nodes to the storage's node list",
 		}
 	case medium:
 		return requirement{

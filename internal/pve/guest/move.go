@@ -225,7 +225,7 @@ func lockHolder(lock string) string {
 	case "migrate":
 		return "another migration is running, or one was interrupted"
 	case "clone", "create", "disk", "fstrim", "mounted", "destroyed":
-		return "a task of that name is running, or one was interrupted"
+		return "the task that set this lock is running, or was interrupted"
 	case "suspending", "suspended":
 		return "the guest is suspended to disk"
 	}
@@ -288,10 +288,10 @@ func (d *decision) managed() {
 	case !d.g.Managed.Known:
 		d.no(StateUnknown, "the HA manager has not registered the guest yet", "a registered HA resource", look, "")
 	case service.State == "error":
-		d.no(InHAError, "the guest is in the HA state error, so the HA manager does not act on it", "an HA resource without an error", look,
-			fmt.Sprintf("fix the cause, run ha-manager set %s --state disabled, then set the state to started again", d.g.SID()))
+		d.no(InHAError, "the guest is in the HA state \"error\", so the HA manager does not act on it", "an HA resource without an error", look,
+			fmt.Sprintf("fix the cause, run ha-manager set %s --state disabled, then set the state to \"started\" again", d.g.SID()))
 	case service.State != "started" && service.State != "stopped":
-		d.no(StateUnknown, fmt.Sprintf("the HA manager is busy with the guest: state %s on %s", service.State, service.Node), "the HA state started or stopped", look,
+		d.no(StateUnknown, fmt.Sprintf("the HA manager is busy with the guest: state %s on %s", service.State, service.Node), "the HA state \"started\" or \"stopped\"", look,
 			"wait until the HA manager has finished")
 	}
 }

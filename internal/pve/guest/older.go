@@ -100,7 +100,7 @@ func Older(g Guest, saw string) Reason {
 	return Reason{
 		Code: OlderTarget, Saw: saw, Want: "a node of the same release that supports the VM's machine type",
 		Look: fmt.Sprintf("qm status %d --verbose; pveversion -v", g.ID),
-		Fix:  "stop the VM. At its next start it gets a machine type that the node supports, unless its config pins the machine version",
+		Fix:  "stop the VM. If the VM's config does not pin the machine version, the next start uses a machine type that the node supports",
 	}
 }
 

@@ -169,7 +169,7 @@ func (g Guest) MayBeIgnored(err error) error {
 		return err
 	}
 	return fmt.Errorf("%w\n  next: HA ignores %s until the shutdown job ends. "+
-		"If %s has crashed, apply the guest's task when the node is back online, or run:\n"+
+		"If %s has crashed, wait until the node is online and apply the task that manages the guest, or run:\n"+
 		"    ha-manager set %s --state %s; rm %s", err, g, g.Node, g.SID(), g.Managed.State, g.ShutdownMark())
 }
 
@@ -199,7 +199,7 @@ func (s TakeSnapshot) Decide(d Detail) (*Step, error) {
 	case s.Name == "current" || strings.EqualFold(s.Name, "pending") || s.Name == "vzdump" && d.Kind == CT:
 		return nil, fmt.Errorf("the snapshot name %q is reserved", s.Name)
 	case i >= 0 && d.History[i].State != "":
-		return nil, fmt.Errorf("snapshot %s of %s is incomplete (%s); wait for its task, or delete it", s.Name, d, d.History[i].State)
+		return nil, fmt.Errorf("snapshot %s of %s is incomplete (%s); wait for its task to finish, or delete the snapshot", s.Name, d, d.History[i].State)
 	case i >= 0:
 		return nil, nil
 	case d.Template:

@@ -124,7 +124,8 @@ func (m *Move) Add(p Preconditions, o Options) {
 	}
 	if len(p.LocalMedia) > 0 && !m.Has(LocalMedium) {
 		m.Reasons = append(m.Reasons, Reason{
-			Code: LocalMedium, Saw: "Proxmox VE reports that the VM uses local media: " + strings.Join(p.LocalMedia, ", "), Want: "no medium, or one on a shared storage",
+			Code: LocalMedium, Saw: "Proxmox VE reports that the VM uses local media: " + strings.Join(p.LocalMedia, ", "),
+			Want: "an empty drive, or an image on a shared storage",
 			Look: look, Fix: "remove the media from the VM's drives, snapshots and pending changes",
 		})
 		m.Way = Nowhere

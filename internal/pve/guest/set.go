@@ -75,14 +75,15 @@ func (s Set) mistakenUnit(key string, d Detail) error {
 	if part, sized := sizeParts[strings.TrimRight(key, "0123456789")]; sized {
 		parts := config.ParseProperties(s[key], "")
 		if n, err := strconv.ParseFloat(cmp.Or(parts[part], parts[""]), 64); err == nil && n >= mostMiB {
-			return fmt.Errorf("%s is set in MiB, and %.0f MiB is too large. A guest's memory field is in bytes, so divide it by "+
+			return fmt.Errorf("%s is set in MiB, and %.0f MiB is too large. If you used a guest's \"memory\" field, which is in bytes, divide it by "+
 				"1024 * 1024. If the size is intended, run `%s set` on the guest's host", key, n, d.Kind.Tool())
 		}
 	}
 	sockets := number(d.Options["sockets"], 1)
 	if _, named := s["sockets"]; key == "cores" && sockets > 1 && !named && number(s[key], 1) > number(d.Options[key], 1) {
-		return fmt.Errorf("cores is set per socket, but the cores field that you read from a guest is the total of all sockets: %s has %d sockets and would get "+
-			"%d vCPUs; set sockets in the same call to confirm it", d, sockets, sockets*number(s[key], 1))
+		return fmt.Errorf("cores is set per socket, but the \"cores\" field that you read from a guest is the total of all sockets: "+
+			"%s has %d sockets and would get "+
+			"%d vCPUs; set sockets in the same call to confirm this number", d, sockets, sockets*number(s[key], 1))
 	}
 	return nil
 }

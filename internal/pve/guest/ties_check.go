@@ -152,7 +152,7 @@ func (d *decision) machine(from, to *Node) {
 	case d.g.Kind == CT:
 	case to.CPUs > 0 && d.g.Cores > to.CPUs:
 		d.no(TargetLacks, fmt.Sprintf("%s has %d CPUs, too few for the VM's %d vCPUs", d.to, to.CPUs, d.g.Cores),
-			"a node with as many CPUs as the VM", d.show()+"; nproc",
+			"a node with at least as many CPUs as the VM has vCPUs", d.show()+"; nproc",
 			"reduce the number of cores and restart the VM").orElsewhere()
 	case from != nil && !d.g.Emulated && from.virtualizes() && !to.virtualizes():
 		d.no(TargetLacks, d.to+" has no hardware virtualization", "a node with KVM", "ls /dev/kvm", "enable virtualization in the node's firmware")

@@ -83,7 +83,8 @@ func (d *decision) stored(v Volume) {
 	}
 	if v.CDROM && !v.CloudInit {
 		if !d.shared(from) {
-			d.no(LocalMedium, fmt.Sprintf("%s contains %s, which exists only on %s", v.place(), v.File, d.g.Node), "no medium, or one on a shared storage", d.show(),
+			d.no(LocalMedium, fmt.Sprintf("%s contains %s, which exists only on %s", v.place(), v.File, d.g.Node),
+				"an empty drive, or an image on a shared storage", d.show(),
 				d.eject(v))
 		} else {
 			d.usable(v.Storage, d.to, v.File)
@@ -202,7 +203,7 @@ func (d *decision) replication() {
 // syncs looks at the job that the migration runs first, even if it is disabled (reference §10).
 func (d *decision) syncs(j Job) {
 	if j.Removing == "" && !slices.ContainsFunc(d.g.Volumes, d.replicated) {
-		d.no(JobFails, "its migration runs replication job "+j.ID+", which fails without a volume on ZFS",
+		d.no(JobFails, "its migration runs replication job "+j.ID+", which fails because the guest has no volume on ZFS",
 			"a replication job that has volumes, or no replication job", d.show(), "pvesr delete "+j.ID)
 		return
 	}

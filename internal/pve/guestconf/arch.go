@@ -95,7 +95,7 @@ var armCPU = lazy.Compile(`^(host$|max$|a64fx$|cortex-|neoverse-|custom-)`)
 
 // armRules are about hardware that Proxmox VE stores for an arm64 VM, but cannot start it with.
 var armRules = []rule{
-	{atStart, "cpu", `give the VM the CPU type "host", or "max" without KVM`, func(s *subject) string {
+	{atStart, "cpu", `give the VM the CPU type "host", or "max" if KVM is disabled`, func(s *subject) string {
 		name := s.p["cputype"]
 		if !s.arm() || name == "" {
 			return ""
@@ -109,7 +109,7 @@ var armRules = []rule{
 	{atStart, "ide", "use a slot such as scsi2, with a VirtIO SCSI controller", func(s *subject) string {
 		return say(s.arm(), "arm64 has no IDE bus for %s", s.key)
 	}},
-	{atStart, "machine", "remove machine, or set it to virt", func(s *subject) string {
+	{atStart, "machine", "remove the \"machine\" argument, or set it to \"virt\"", func(s *subject) string {
 		pc := s.q35() || strings.HasPrefix(s.p["type"], "pc")
 		return say(s.arm() && pc, "arm64 has no machine type %s", s.get("machine"))
 	}},

@@ -11,7 +11,7 @@ type Common struct {
 	Description *string        `hcl:"description,optional" pve:"description" doc:"The guest's notes."`
 	Tags        []string       `hcl:"tags,optional" pve:"tags" doc:"The complete list of the guest's tags."`
 	Cores       int            `hcl:"cores,optional" pve:"cores" min:"1" doc:"The number of CPU cores."`
-	Memory      MiB            `hcl:"memory,optional" pve:"memory" doc:"The memory size, such as \"4G\". A plain number means MiB. A new VM gets 2G, a new container 512M."`
+	Memory      MiB            `hcl:"memory,optional" pve:"memory" doc:"The memory size, such as \"4G\". A number without a unit means MiB. The default is 2G for a new VM and 512M for a new container."`
 	OnBoot      *bool          `hcl:"on_boot,optional" pve:"onboot" doc:"Whether the guest starts when its node boots."`
 	Startup     map[string]int `hcl:"startup,optional" pve:"startup,props=order" doc:"The guest's startup order, and its startup and shutdown delays in seconds." example:"{ order = 2, up = 30, down = 60 }"`
 	Protection  *bool          `hcl:"protection,optional" pve:"protection" doc:"Whether Proxmox VE protects the guest and its disks from removal."`
@@ -19,7 +19,7 @@ type Common struct {
 
 // Further are the options that have no argument of their own.
 type Further struct {
-	Options map[string]config.Scalar `hcl:"options,optional" doc:"Additional options, by their Proxmox VE names. pxrun compares the complete value of each option."`
+	Options map[string]config.Scalar `hcl:"options,optional" doc:"Additional options, by their Proxmox VE names. pxrun compares each value as a whole with the value in the guest's config."`
 	Remove  []string                 `hcl:"remove,optional" doc:"Options to remove from the guest's config. Use their Proxmox VE names."`
 }
 
@@ -32,7 +32,7 @@ type Properties struct {
 type VM struct {
 	Common
 	Sockets   int        `hcl:"sockets,optional" pve:"sockets" min:"1" doc:"The number of CPU sockets."`
-	CPU       string     `hcl:"cpu,optional" pve:"cpu" doc:"The CPU type. By default, a new VM gets the highest x86-64-vN type that all nodes support. On arm64, it gets the type host."`
+	CPU       string     `hcl:"cpu,optional" pve:"cpu" doc:"The CPU type. By default, a new VM gets the highest x86-64-vN type that all nodes support. On arm64, a new VM gets the type \"host\"."`
 	Balloon   *MiB       `hcl:"balloon,optional" pve:"balloon" doc:"The minimum memory for ballooning. 0 disables ballooning."`
 	OSType    string     `hcl:"os_type,optional" pve:"ostype" doc:"The operating system, such as win11 (default at creation: l26, which is Linux)."`
 	Machine   string     `hcl:"machine,optional" pve:"machine" doc:"The machine type, such as q35."`
@@ -51,14 +51,14 @@ type VM struct {
 // Container is the config of a container.
 type Container struct {
 	Common
-	Swap          *MiB                       `hcl:"swap,optional" pve:"swap" doc:"The swap size. A plain number means MiB."`
+	Swap          *MiB                       `hcl:"swap,optional" pve:"swap" doc:"The swap size. A number without a unit means MiB."`
 	Unprivileged  *bool                      `hcl:"unprivileged,optional" pve:"unprivileged" doc:"Whether the container is unprivileged (default at creation: true). Cannot be changed later."`
 	Features      map[string]config.Scalar   `hcl:"features,optional" pve:"features,props" doc:"The container's features. By default, a new unprivileged container has nesting enabled. Features that are not listed are not changed." example:"{ nesting = true, keyctl = true }"`
 	Nameservers   []string                   `hcl:"nameservers,optional" pve:"nameserver" doc:"The DNS servers. If none are set, the container uses the node's DNS servers."`
 	SearchDomains []string                   `hcl:"search_domains,optional" pve:"searchdomain" doc:"The DNS search domains."`
 	Password      secret.String              `hcl:"password,optional" doc:"The root password. Used only when the container is created from an image."`
 	SSHKeys       []string                   `hcl:"ssh_keys,optional" doc:"Public SSH keys for root. Used only when the container is created from an image."`
-	LXC           map[string]config.Repeated `hcl:"lxc,optional" doc:"Raw LXC keys, with or without the lxc. prefix. If a key needs several lines, list all its values in order. An empty list removes the key. Other keys are not changed." example:"{ \"lxc.apparmor.profile\" = \"unconfined\" }"`
+	LXC           map[string]config.Repeated `hcl:"lxc,optional" doc:"Raw LXC keys, with or without the \"lxc.\" prefix. If a key needs several lines, list all its values in order. An empty list removes the key. Other keys are not changed." example:"{ \"lxc.apparmor.profile\" = \"unconfined\" }"`
 	RootFS        *RootFS                    `hcl:"rootfs,block" doc:"The root file system (default size at creation: 8G)."`
 	Mounts        []Mount                    `hcl:"mount,block" doc:"A mount point. Mount points that the task does not declare are not changed."`
 	NICs          []ContainerNIC             `hcl:"nic,block" doc:"A network interface. An existing interface keeps its MAC address and all properties that you do not set."`
@@ -67,15 +67,15 @@ type Container struct {
 
 // Space is the place and size of a volume.
 type Space struct {
-	Storage string `hcl:"storage,optional" doc:"The storage for the volume. The task is refused if the volume is on another storage. Use move_disk to move it."`
+	Storage string `hcl:"storage,optional" doc:"The storage for the volume. If the volume already exists on another storage, pxrun refuses the task. To move the volume, use a move_disk task."`
 	Size    Size   `hcl:"size,optional" doc:"The size, such as \"32G\". A volume can grow but cannot shrink."`
 }
 
 // Attachment is what a disk and a mount point share.
 type Attachment struct {
-	Volume string `hcl:"volume,optional" doc:"An existing volume or a path on the node, to use instead of a new volume. For a VM, the path must be under /dev. If the volume is already detached, name it here so that the ensure argument applies to it."`
+	Volume string `hcl:"volume,optional" doc:"An existing volume or a path on the node, to use instead of a new volume. For a VM, the path must be under /dev. If the volume is already detached, the \"ensure\" argument applies only if you specify the volume here."`
 	Backup *bool  `hcl:"backup,optional" pve:"backup" doc:"Whether backups include the volume (default for a new volume: true)."`
-	Ensure string `hcl:"ensure,optional" default:"present" oneof:"present detached absent" doc:"Whether the volume is attached. The value detached keeps the data as an unused disk. The value absent destroys the data."`
+	Ensure string `hcl:"ensure,optional" default:"present" oneof:"present detached absent" doc:"Whether the volume is attached. The value \"detached\" keeps the data as an unused disk. The value \"absent\" destroys the data."`
 }
 
 // Disk is a disk of a VM.
@@ -95,8 +95,8 @@ type Disk struct {
 
 // Download says how an image is fetched that is not on a storage yet.
 type Download struct {
-	Checksum     string `hcl:"checksum,optional" doc:"The checksum of the image: sha256:HEX, sha512:HEX or the URL of a checksum list. Required if the image is an HTTP URL. With the value none, pxrun trusts the first download and checks later downloads against it."`
-	ImageStorage string `hcl:"image_storage,optional" doc:"The storage for a downloaded image (default: a shared storage that allows the content type, otherwise local)."`
+	Checksum     string `hcl:"checksum,optional" doc:"The checksum of the image: sha256:HEX, sha512:HEX or the URL of a checksum list. Required if the image is an HTTP URL. With the value \"none\", pxrun trusts the first download, and checks that later downloads have the same checksum."`
+	ImageStorage string `hcl:"image_storage,optional" doc:"The storage for a downloaded image. The default is a shared storage that allows the image's content type. If no such storage exists, the default is \"local\"."`
 }
 
 // RootFS is the root file system of a container.
@@ -118,7 +118,7 @@ type Mount struct {
 // CDROM is a CD-ROM drive.
 type CDROM struct {
 	Slot  string `hcl:"slot,label" doc:"The drive's key in the VM config, such as ide2."`
-	Image string `hcl:"image,optional" pve:"file" doc:"The ISO image in the drive: a volume ID, a URL, or none."`
+	Image string `hcl:"image,optional" pve:"file" doc:"The ISO image in the drive: a volume ID, a URL, or \"none\" for an empty drive."`
 	Download
 	Ensure string `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the drive should exist."`
 }
@@ -131,9 +131,9 @@ type NIC struct {
 	MAC      string `hcl:"mac,optional" pve:"macaddr" doc:"The MAC address of a new interface or a new clone (default: a random one). pxrun never changes the MAC address of an existing interface."`
 	Firewall *bool  `hcl:"firewall,optional" pve:"firewall" doc:"Whether the guest's firewall is enabled on this interface."`
 	MTU      int    `hcl:"mtu,optional" pve:"mtu" min:"1" doc:"The MTU."`
-	Address  string `hcl:"address,optional" pve:"ip" doc:"The IPv4 address with its prefix length, or dhcp. A VM gets it through cloud-init."`
+	Address  string `hcl:"address,optional" pve:"ip" doc:"The IPv4 address with its prefix length, or \"dhcp\". A VM gets this setting through cloud-init."`
 	Gateway  string `hcl:"gateway,optional" pve:"gw" doc:"The IPv4 gateway."`
-	Address6 string `hcl:"address6,optional" pve:"ip6" doc:"The IPv6 address with its prefix length, or dhcp or auto."`
+	Address6 string `hcl:"address6,optional" pve:"ip6" doc:"The IPv6 address with its prefix length, or \"dhcp\" or \"auto\"."`
 	Gateway6 string `hcl:"gateway6,optional" pve:"gw6" doc:"The IPv6 gateway."`
 	Ensure   string `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the interface should exist."`
 }
@@ -179,6 +179,6 @@ type CloudInit struct {
 	Nameservers   []string          `hcl:"nameservers,optional" pve:"nameserver" doc:"The DNS servers. If none are set, the VM uses the node's DNS servers."`
 	SearchDomains []string          `hcl:"search_domains,optional" pve:"searchdomain" doc:"The DNS search domains."`
 	Upgrade       *bool             `hcl:"upgrade,optional" pve:"ciupgrade" doc:"Whether packages are upgraded at the first boot. Proxmox VE's default is true."`
-	Snippets      map[string]string `hcl:"snippets,optional" pve:"cicustom,props" doc:"Custom cloud-init snippets by type: user, network, meta or vendor. A snippet replaces all data of that type that Proxmox VE would generate." example:"{ vendor = \"nas:snippets/agent.yaml\" }"`
+	Snippets      map[string]string `hcl:"snippets,optional" pve:"cicustom,props" doc:"Custom cloud-init snippets by type: user, network, meta or vendor. If you set a snippet for a type, Proxmox VE uses only the snippet and generates no data of that type." example:"{ vendor = \"nas:snippets/agent.yaml\" }"`
 	Storage       string            `hcl:"storage,optional" doc:"The storage of a new cloud-init drive (default: the storage of the first disk)."`
 }

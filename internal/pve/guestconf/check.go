@@ -60,7 +60,7 @@ func reserved(kind guest.Kind, key, text string) string {
 	case key != "arch" && slices.ContainsFunc(harmful, func(full string) bool { return strings.HasPrefix(full, key) }):
 		return "pvesh would treat it as an abbreviation of another option. Use the full name"
 	case key == "password", key == "cipassword" && text != "":
-		return "it is a secret. Use the argument password"
+		return "it is a secret. Use the argument \"password\""
 	case key == "ssh-public-keys":
 		return "use the argument ssh_keys"
 	case key == "smp":
@@ -82,7 +82,7 @@ func (b *builder) checkProperties(path, key string, further Properties) {
 	for _, name := range sorted(further.Options) {
 		if reservedProperty(formatOf(b.Kind, key), name) {
 			b.fail(fmt.Sprintf("%s.options[%q]", path, name),
-				"%s cannot be set in options. Use the block's arguments, or mbps for a bandwidth limit", name)
+				"%s cannot be set in options. Use the block's arguments instead. To limit the bandwidth, use the option \"mbps\"", name)
 		}
 	}
 }
@@ -90,7 +90,7 @@ func (b *builder) checkProperties(path, key string, further Properties) {
 func (b *builder) checkSlot(path, block, slot string, w wish) {
 	if family(slot) == "unused" && (block == "disk" || block == "mount") {
 		if w.volume == "" || w.ensure != absent {
-			b.fail(path, `the numbers of unused disks can change. To destroy an unused disk, set the volume argument to its volume ID and set ensure = "absent"`)
+			b.fail(path, `the numbers of unused disks can change. To destroy an unused disk, set the "volume" argument to its volume ID and set ensure = "absent"`)
 		}
 		return
 	}
@@ -110,7 +110,7 @@ func (b *builder) check(path, key string, w wish) {
 	f, text := formatOf(b.Kind, key), w.props[""]
 	for _, name := range sorted(w.props) {
 		if value := w.props[name]; key != "description" && strings.Contains(value, "\n") || f.props && strings.Contains(value, ",") {
-			b.fail(path, "%q must not contain a line break. The value of a property must not contain a comma either", value)
+			b.fail(path, "%q must not contain a line break. If this is the value of a property, it must not contain a comma either", value)
 		}
 	}
 	switch {
@@ -155,7 +155,7 @@ func (b *builder) checkKeys(path, text string) {
 // CheckName says why a guest cannot have a name.
 func CheckName(name string) error {
 	if !nameForm.MatchString(strings.TrimSuffix(name, ".")) {
-		return fmt.Errorf("%q is not a valid DNS name. Use only letters, digits and hyphens in the name argument", name)
+		return fmt.Errorf("%q is not a valid DNS name. Use only letters, digits and hyphens in the \"name\" argument", name)
 	}
 	return nil
 }
@@ -180,17 +180,17 @@ func (b *builder) checkVolume(path string, w wish) {
 		w.volume != "" && storageOf(w.volume) == "" && !strings.HasPrefix(w.volume, "/"):
 		b.fail(path, "%q is not the ID of an existing volume or an absolute path", existing+w.image)
 	case strings.Contains(w.volume, "://"):
-		b.fail(path+".volume", "volume must not be a URL. To download a VM disk, set image instead")
+		b.fail(path+".volume", "volume must not be a URL. To download a VM disk, set the \"image\" argument instead")
 	case slices.ContainsFunc([]string{w.image, w.props["file"]}, bareName.MatchString) && !oneOf(w.props["file"], "none cdrom"):
 		b.fail(path+".image", "%q does not include a storage name. Use local:iso/NAME or local:import/NAME", w.image+existing)
 	case notAnImage.MatchString(w.image):
-		b.fail(path+".image", "Proxmox VE copies a disk only from the content type import, from a .img among the ISO images, "+
+		b.fail(path+".image", "Proxmox VE copies a disk only from the content type \"import\", from a .img file among the ISO images, "+
 			"or from another disk. Download a cloud image with an image task, and give it a name that ends in .qcow2. Put an ISO in a cdrom block")
 	case w.volume != "" && (w.Storage != "" || w.image != ""):
-		b.fail(path+".volume", "the argument volume refers to an existing volume. "+
-			"Remove the arguments storage and image, which apply only to a new volume")
+		b.fail(path+".volume", "the argument \"volume\" refers to an existing volume. "+
+			"Remove the arguments \"storage\" and \"image\", which apply only to a new volume")
 	case strings.HasPrefix(w.volume, "/") && w.Size != "":
-		b.fail(path+".size", "a path on the node cannot be resized. Remove the size argument")
+		b.fail(path+".size", "a path on the node cannot be resized. Remove the \"size\" argument")
 	}
 }
 
@@ -203,14 +203,14 @@ func (b *builder) checkAddresses(path string, p properties) {
 		prefix, err := netip.ParsePrefix(address)
 		word := address == "dhcp" || address == "auto" && six || address == "manual" && b.Kind == guest.CT
 		if address != "" && !word && (err != nil || prefix.Addr().Is6() != six) {
-			b.fail(path+".address"+v.suffix, "%q is not dhcp or an address with its prefix length, such as %s", address, v.example)
+			b.fail(path+".address"+v.suffix, "%q is not \"dhcp\" or an address with its prefix length, such as %s", address, v.example)
 		}
 		switch router, err := netip.ParseAddr(gateway); {
 		case gateway == "":
 		case err != nil || router.Is6() != six:
 			b.fail(path+".gateway"+v.suffix, "%q is not an address of this IP version. Write the gateway without a prefix length", gateway)
 		case word:
-			b.fail(path+".gateway"+v.suffix, "a gateway needs a static address. Remove the gateway, or replace %s", address)
+			b.fail(path+".gateway"+v.suffix, "a gateway needs a static address. Remove the gateway, or replace %s with a static address", address)
 		}
 	}
 }

@@ -65,7 +65,7 @@ func (c *comparison) newCloudInitDrive() {
 	})
 	switch storage := cmp.Or(c.want.driveStorage, c.firstStorage()); {
 	case storage == "":
-		c.refuse("the VM has no cloud-init drive and no disk", "a storage for the new cloud-init drive", "set storage in cloud_init")
+		c.refuse("the VM has no cloud-init drive and no disk", "a storage for the new cloud-init drive", "set \"storage\" in the cloud_init block")
 	case free < 0:
 		c.refuse("these slots are in use: "+strings.Join(slots, ", "), "a free slot for the cloud-init drive", "free one of these slots")
 	default:

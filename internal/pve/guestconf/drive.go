@@ -33,7 +33,7 @@ func (c *comparison) drive(key string, w wish) {
 		c.refuse(key+" is the cloud-init drive", "another slot, because pxrun never replaces or removes the cloud-init drive", "use another slot")
 	case w.cdrom != (have["media"] == "cdrom"):
 		c.refuse(key+" contains "+volume, "the same drive type, because pxrun never converts between a disk and a CD-ROM drive",
-			`use another slot, or first free this slot with a block of the matching type and ensure = "absent"`)
+			`use another slot, or free this slot first: declare the existing drive in its own block type (disk or cdrom) with ensure = "absent"`)
 	case w.gone():
 		c.removeDrive(key, w, volume)
 	case c.sameVolume(key, w, have, volume):
@@ -55,7 +55,7 @@ func (c *comparison) sameVolume(key string, w wish, have properties, volume stri
 	case w.Storage != "" && w.Storage != storageOf(volume) && c.env.Fresh:
 		c.refuse(fmt.Sprintf("the clone's %s is on %s, not on %s", key, storageOf(volume), w.Storage),
 			"the declared storage, but pxrun never replaces a volume",
-			fmt.Sprintf("remove storage from the block, or create a full clone with full = true and storage = %q", w.Storage))
+			fmt.Sprintf("remove the \"storage\" argument from the block, or create a full clone with full = true and storage = %q", w.Storage))
 	case w.Storage != "" && w.Storage != storageOf(volume):
 		c.refuse(fmt.Sprintf("%s is on %s, not on %s", key, storageOf(volume), w.Storage), "the declared storage, but pxrun never replaces a volume",
 			fmt.Sprintf("move the volume first with a move_disk task: guest = %d, disk = %q, storage = %q", c.env.ID, key, w.Storage))
@@ -83,7 +83,7 @@ func (c *comparison) grow(key string, w wish, have properties, volume string) {
 		c.refuse(key+" has the size 0, possibly because of an empty or damaged image", "a disk with content",
 			"check the image with qemu-img info, then create the disk again")
 	case size == 0 && have["size"] != "":
-		c.refuse(key+" has no size limit", "no size argument, because a volume cannot shrink", "remove the size argument")
+		c.refuse(key+" has no size limit", "no \"size\" argument, because a volume cannot shrink", "remove the size argument")
 	case size > wanted:
 		c.refuse(fmt.Sprintf("%s has a size of %s, which is more than %s", key, sizeOf(size), w.Size), string(w.Size)+", but a volume cannot shrink",
 			fmt.Sprintf("set size = %q, or add a smaller volume and copy the data in the guest", sizeOf(size)))
@@ -92,7 +92,7 @@ func (c *comparison) grow(key string, w wish, have properties, volume string) {
 			"restart the guest first with "+c.command("reboot"))
 	case config.Bool(c.have.Current["template"]):
 		c.refuse(fmt.Sprintf("%s of this template has a size of %s", key, sizeOf(size)), "the current size, because template volumes are read-only",
-			fmt.Sprintf("set size = %q here and the larger size in the clones, or create a template with another id", sizeOf(size)))
+			fmt.Sprintf("set size = %q here and set the larger size in the clones. Alternatively, create a template with another id", sizeOf(size)))
 	default:
 		c.Resize = append(c.Resize, Resize{Disk: key, Size: string(sizeOf(wanted))})
 		c.field(key+".size", have["size"], string(sizeOf(wanted)), Now)
@@ -134,7 +134,7 @@ func (c *comparison) newDrive(key string, w wish) {
 		}
 		p[f.bare] = w.volume
 	case storage == "" || w.image == "" && (size == "" || size.bytes() == 0 && c.have.Kind == guest.VM):
-		c.refuse("there is no "+key, "a storage, and a size or an image, for the new volume", "set storage and size in its block")
+		c.refuse("there is no "+key, "a storage, and a size or an image, for the new volume", "set \"storage\" and \"size\" in the volume's block")
 		return
 	case w.image != "":
 		p[f.bare], p["import-from"] = storage+":0", w.image
@@ -147,7 +147,7 @@ func (c *comparison) newDrive(key string, w wish) {
 		c.field(key+".size", "", string(sizeOf(size.bytes())), Now)
 		if c.when(key, p) != Now {
 			c.refuse(key+" is attached only at the next start", "a volume that is attached before it is resized",
-				"remove the size argument until the guest has restarted, or stop it first with "+c.command("shutdown"))
+				"remove the size argument until the guest has restarted, or stop the guest first with "+c.command("shutdown"))
 		}
 	}
 }

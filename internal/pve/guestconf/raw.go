@@ -80,14 +80,14 @@ func rootIDs(lines []string) (ids, why string) {
 	for _, line := range lines {
 		m := idLine.FindStringSubmatch(line)
 		if m == nil {
-			return "", fmt.Sprintf(`invalid ID mapping %q: use u or g, the ID in the container, the ID on the node and a count, as in "u 0 100000 65536"`, line)
+			return "", fmt.Sprintf(`invalid ID mapping %q: write four fields (u or g, ID in the container, ID on the node, count), as in "u 0 100000 65536"`, line)
 		}
 		for _, other := range earlier {
 			overlaps := func(side int) bool {
 				return number(m[side]) < number(other[side])+number(other[4]) && number(other[side]) < number(m[side])+number(m[4])
 			}
 			if m[1] == other[1] && (overlaps(2) || overlaps(3)) {
-				return "", fmt.Sprintf("%q and %q overlap. Map each ID once, in the container and on the node", other[0], line)
+				return "", fmt.Sprintf("%q and %q overlap. Map each container ID and each node ID only once", other[0], line)
 			}
 		}
 		if earlier = append(earlier, m); number(m[2]) == 0 {

@@ -33,12 +33,12 @@ var processorRules = []rule{
 		return say(s.Running && strings.Contains(now["hotplug"], "cpu") && s.number("vcpus") > cores,
 			"cannot hot-plug %s vcpus: the VM was started with %d cores", s.get("vcpus"), cores)
 	}},
-	{atStart, "", "enable virtualization in the node's firmware, or disable kvm in options", func(s *subject) string {
+	{atStart, "", "enable virtualization in the node's firmware, or disable \"kvm\" in the \"options\" argument", func(s *subject) string {
 		flags := s.node().Flags
 		return say(s.on("kvm") && flags["lm"] && !flags["vmx"] && !flags["svm"] && s.host.Holds("! "+ShowCommand, "0"),
 			"the node has no KVM")
 	}},
-	{atWrite | atStart, "cpu", "correct the cpu argument; the name of a custom CPU type starts with custom-", func(s *subject) string {
+	{atWrite | atStart, "cpu", "correct the cpu argument; the name of a custom CPU type starts with \"custom-\"", func(s *subject) string {
 		name := strings.Replace(s.get("cpu"), "Icelake-Client", "Icelake-Server", 1)
 		if oneOf(name, "host kvm64") || len(guest.CPULevel(name)) > 0 || s.get("arch") != "" {
 			return ""
@@ -84,7 +84,7 @@ var memoryRules = []rule{
 		others := append(s.all("numa"), s.all("virtiofs")...)
 		return say(s.plugsMemory() && len(others) > 0, "memory hotplug does not work with %s", strings.Join(others, ", "))
 	}},
-	{atStart, "hotplug", "change the memory size, or remove the value memory from the hotplug option", func(s *subject) string {
+	{atStart, "hotplug", "change the memory size, or remove the value \"memory\" from the hotplug option", func(s *subject) string {
 		size, module := s.bootMemory(), max(512, s.number("hugepages"))
 		for n := 0; size < s.number("memory"); n++ {
 			size += module << (n / 32) // each 32 modules are twice as large as those before
@@ -107,7 +107,7 @@ var memoryRules = []rule{
 		return cmp.Or(
 			say(p["memory"] == "", "%s has no memory", s.key),
 			say(highest(p["cpus"]) >= s.cores(), "%s refers to a CPU that does not exist: the VM has %d cores", s.key, s.cores()),
-			say(p["hostnodes"] != "" && p["policy"] == "", "%s sets the property hostnodes, which also requires the property policy", s.key),
+			say(p["hostnodes"] != "" && p["policy"] == "", "%s sets the property \"hostnodes\", which also requires the property \"policy\"", s.key),
 			say(p["hostnodes"] == "" && s.get("hugepages") != "", "%s needs hostnodes for huge pages", s.key))
 	}},
 	{atStart, "hugepages", "change hugepages, memory or sockets", func(s *subject) string {
@@ -147,8 +147,8 @@ var deviceRules = []rule{
 	}},
 	{atStart, "hostpci", "change the device, the machine type or the vga option", func(s *subject) string {
 		legacy := config.Bool(s.p["legacy-igd"]) && (s.q35() || s.get("vga") != "none" || config.Bool(s.p["x-vga"]) || s.p["mdev"] != "")
-		return cmp.Or(say(config.Bool(s.p["pcie"]) && !s.q35(), "pcie of %s needs the machine type q35", s.key),
-			say(legacy, "legacy-igd of %s needs vga = none, and cannot be combined with q35, x-vga or mdev", s.key))
+		return cmp.Or(say(config.Bool(s.p["pcie"]) && !s.q35(), "the property pcie of %s needs the machine type q35", s.key),
+			say(legacy, "the property legacy-igd of %s needs vga = none, and cannot be combined with q35, x-vga or mdev", s.key))
 	}},
 	{atStart, "hostpci", "correct the address, and enable the IOMMU; see lspci", func(s *subject) string {
 		for _, address := range split(s.p["host"]) {
@@ -160,7 +160,7 @@ var deviceRules = []rule{
 		return say(s.holds(`cd /sys/class/iommu && test -z "$(ls)"`), "%s needs an IOMMU, and the node has none", s.key)
 	}},
 	{atStart, "hostpci", "use another device, or stop the VM that is using the device", takenDevice},
-	{atStart, "usb", "use usb0 to usb4, or declare a newer operating system", func(s *subject) string {
+	{atStart, "usb", "use usb0 to usb4, or set os_type to a newer operating system", func(s *subject) string {
 		return say(number(s.key[len("usb"):]) > 4 && !oneOf(s.get("ostype"), "l26 win8 win10 win11"), "os_type %s does not support %s", s.get("ostype"), s.key)
 	}},
 	{atStart, "virtiofs", "remove expose-acl", func(s *subject) string {

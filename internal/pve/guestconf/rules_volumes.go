@@ -50,22 +50,22 @@ var diskRules = []rule{
 		}
 		return ""
 	}},
-	{atStart, vmDisks, "remove aio, or set cache to none", func(s *subject) string {
+	{atStart, vmDisks, "remove the \"aio\" option, or set \"cache\" to \"none\"", func(s *subject) string {
 		cached := oneOf(s.p["cache"], "writeback writethrough unsafe") && !oneOf(s.storage().Type, "rbd zfs iscsidirect")
 		return say(s.p["aio"] == "native" && cached, "aio=native of %s does not work with cache=%s", s.key, s.p["cache"])
 	}},
-	{atWrite, vmDisks, "remove the format argument, or use a file-based storage", func(s *subject) string {
+	{atWrite, vmDisks, "remove the \"format\" argument, or use a file-based storage", func(s *subject) string {
 		st, format := s.storage(), cmp.Or(s.p["format"], "raw")
 		chained := format == "qcow2" && st.Is("snapshot-as-volume-chain")
 		// An import takes the storage's own format instead.
 		return say(s.allocates() && s.p["import-from"] == "" && format != "raw" && !chained && oneOf(st.Type, blockStorages),
 			"storage %s (%s) cannot store %s as %s", st.ID, st.Type, s.key, format)
 	}},
-	{atWrite, vmDisks, "add images to the content types of that storage, or put the appliance on a storage that allows images", func(s *subject) string {
+	{atWrite, vmDisks, "add \"images\" to the content types of that storage, or put the appliance on a storage that allows images", func(s *subject) string {
 		st := s.host.Storage(storageOf(s.p["import-from"]))
 		s.ofSetup = true
 		return say(strings.Contains(s.p["import-from"], ".ova/") && st.ID != "" && storage.Rejects(st, "images"),
-			"the appliance for %s is unpacked on storage %s, which does not allow the content type images", s.key, st.ID)
+			"the appliance for %s is unpacked on storage %s, which does not allow the content type \"images\"", s.key, st.ID)
 	}},
 	{atWrite, vmDisks, "correct the image argument", func(s *subject) string {
 		image := s.p["import-from"]
@@ -78,12 +78,12 @@ var diskRules = []rule{
 		return say(m != nil && !path.IsAbs(s.p["import-from"]) && s.holds(elsewhere, m[1]),
 			"the image for %s is a disk of a VM on another node", s.key)
 	}},
-	{atWrite, vmDisks, "put an ISO image in a cdrom block, and any other image in the image argument of a disk block", func(s *subject) string {
+	{atWrite, vmDisks, "put an ISO image in a cdrom block, and any other image in the \"image\" argument of a disk block", func(s *subject) string {
 		m := otherContent.FindStringSubmatch(s.file())
 		return say(m != nil && (m[1] != "iso" || s.p["media"] != "cdrom"), "%s cannot be attached as %s", s.file(), s.key)
 	}},
 	// The path of a storage's file is taken, but stored as its volume ID, so that the task would never be done.
-	{atWrite, vmDisks, "specify a file on a storage as STORAGE:NAME, or use the image argument to copy the file to a new disk", func(s *subject) string {
+	{atWrite, vmDisks, "specify a file on a storage as STORAGE:NAME, or use the \"image\" argument to copy the file to a new disk", func(s *subject) string {
 		outside := path.IsAbs(s.file()) && !strings.HasPrefix(s.file(), "/dev/") && !strings.Contains(s.file(), ":")
 		return say(outside && s.Edit.Set[s.key] != "", "%s is the path %s, which is not below /dev", s.key, s.file())
 	}},
@@ -94,13 +94,13 @@ var diskRules = []rule{
 }
 
 var containerRules = []rule{
-	{atStart, "", `keep the mapping of ID 0; or set state = "stopped" in the container task, run pct mount and change the owners of the files`,
+	{atStart, "", `keep the mapping of ID 0. If you must change the mapping, set state = "stopped" in the container task, run pct mount and change the owners of the files`,
 		func(s *subject) string { return s.Edit.rootMoves }},
 	{atWrite, ctDisks, "remove the components '.' and '..' from the path", func(s *subject) string {
 		return say(dotted.MatchString(s.p["mp"]) || dotted.MatchString(s.file()), "a path of %s contains the component '.' or '..'", s.key)
 	}},
 	{atCreate, "hookscript", "make the script executable with chmod +x", plainHook},
-	{atWrite, "net", "change mtu, or the MTU of the bridge", func(s *subject) string {
+	{atWrite, "net", "change the interface's \"mtu\" argument, or the MTU of the bridge", func(s *subject) string {
 		most := s.node().MTUs[s.p["bridge"]]
 		s.ofSetup = true
 		return say(most > 0 && number(s.p["mtu"]) > most, "the MTU of %s is larger than %d, the MTU of %s", s.key, most, s.p["bridge"])
@@ -133,7 +133,7 @@ var containerRules = []rule{
 }
 
 var sharedRules = []rule{
-	{atWrite, allDisks, "set the volume argument to one of the storage's LUNs", func(s *subject) string {
+	{atWrite, allDisks, "set the \"volume\" argument to one of the storage's LUNs", func(s *subject) string {
 		return say(s.allocates() && oneOf(s.storage().Type, foreignStorages), "storage %s cannot create a volume for %s", s.storage().ID, s.key)
 	}},
 	{atResize, allDisks, "remove size", func(s *subject) string {
@@ -152,14 +152,14 @@ var sharedRules = []rule{
 	{atWrite | atStart, allDisks, "correct the volume, or detach it", func(s *subject) string {
 		return say((s.Starts || s.Edit.Set[s.key] != "") && s.absent(s.file()), "the volume %s for %s does not exist", s.file(), s.key)
 	}},
-	{atUpdate, allDisks, "use ZFS or a shared storage, or disable replicate in the disk's options", func(s *subject) string {
+	{atUpdate, allDisks, "use ZFS or a shared storage, or disable \"replicate\" in the disk's options", func(s *subject) string {
 		st := s.storage()
 		exempt := st.Type == "zfspool" || storage.Shared(st) || s.p["media"] == "cdrom" || isCloudInit(s.file()) ||
 			!config.Bool(cmp.Or(s.p["replicate"], "1"))
 		return say(!exempt && s.holds(`grep -q "^local: *$1-" /etc/pve/replication.cfg`, strconv.Itoa(s.ID)),
 			"the guest has a replication job, but %s cannot be replicated", s.key)
 	}},
-	{atStart, "net", "remove vlan, or make the VNet VLAN-aware", func(s *subject) string {
+	{atStart, "net", "remove the \"vlan\" argument, or make the VNet VLAN-aware", func(s *subject) string {
 		const plain = `grep -qx "vnet: $1" /etc/pve/sdn/vnets.cfg && grep -qx 0 "/sys/class/net/$1/bridge/vlan_filtering"`
 		return say(s.p["tag"]+s.p["trunks"] != "" && s.holds(plain, s.p["bridge"]), "the VNet %s of %s is not VLAN-aware", s.p["bridge"], s.key)
 	}},

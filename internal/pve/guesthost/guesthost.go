@@ -155,5 +155,5 @@ func missingGuestHint(d guest.Detail, cause error) string {
 	if errors.Is(cause, errNoAgent) {
 		return fmt.Sprintf("if qemu-guest-agent is installed in the VM, enable it and restart the VM, on %s: qm set %d --agent 1 && qm reboot %[2]d", d.Node, d.ID)
 	}
-	return "check the ID in the group's guests argument. The guest must be running, or an earlier task must create or start it"
+	return "check the ID in the group's \"guests\" argument. The guest must be running, or an earlier task must create or start it"
 }

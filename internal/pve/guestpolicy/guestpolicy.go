@@ -56,7 +56,7 @@ func (s State) Successor(id int) (pve.Finding, bool) {
 	if !recorded || !now.exists() || old.is(now) {
 		return pve.Finding{}, false
 	}
-	saw := fmt.Sprintf("%s is newer than the policy for its ID, so the policy does not apply to it", guestconf.Identity(now))
+	saw := fmt.Sprintf("%s is newer than the policy for its ID, so the policy does not apply to this guest", guestconf.Identity(now))
 	if old.exists() {
 		saw = fmt.Sprintf("the policy for %s does not apply to the new guest %s", guestconf.Identity(old), guestconf.Identity(now))
 	}

@@ -32,7 +32,7 @@ func (s *State) Armed() string {
 }
 
 // Disarm is the remedy for what Armed reports on two nodes.
-const Disarm = "set up a QDevice; or remove all HA resources (ha-manager remove) and wait until ha-manager status " +
+const Disarm = "set up a QDevice. Alternatively, remove all HA resources (ha-manager remove) and wait until ha-manager status " +
 	"shows the master and both agents as idle"
 
 // ArmedOn is Armed for one node. A disarmed stack, and a node without HA guests that is not the master, reset nothing.

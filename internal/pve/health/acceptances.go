@@ -28,9 +28,9 @@ func (s StaleAcceptance) String() string {
 // Remedy says what to do with the block.
 func (s StaleAcceptance) Remedy() string {
 	if s.Expired {
-		return "fix the problem and remove the accept block at " + s.Place + ", or extend its expiry date"
+		return "fix the problem and remove the accept block at " + s.Place + ", or extend the block's expiry date"
 	}
-	return "remove the accept block at " + s.Place + ", or it will hide the problem if it occurs again"
+	return "remove the accept block at " + s.Place + ". Otherwise the block will hide this problem if the problem returns"
 }
 
 // StaleAcceptances judges the accept blocks of a site, which has these clusters, by the reports that are at hand. A

@@ -47,7 +47,7 @@ func (r *Report) atWork(w atWork) {
 	if w.dead {
 		remedy := "pxrun resume " + w.Run + " continues the run"
 		if r.States.Releasable(w.Run) {
-			remedy += "; pxrun release " + w.Run + " reverts its temporary changes where possible"
+			remedy += "; pxrun release " + w.Run + " reverts the run's temporary changes where possible"
 		}
 		r.add(pve.Finding{
 			Severity: pve.Warning, Check: "run", Subject: w.Run, Run: w.Run,

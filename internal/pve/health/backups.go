@@ -173,7 +173,7 @@ func (u *Upkeep) backups(s Snapshot) {
 	})
 	u.warnOfBackups(b.Overdue, "overdue", pve.Finding{
 		Check: "backup", Group: "guests whose backup is overdue",
-		Look: tasks, Remedy: "check the job's storage and pvescheduler, then run the job",
+		Look: tasks, Remedy: "check the job's storage and the pvescheduler service, then run the job",
 	})
 }
 

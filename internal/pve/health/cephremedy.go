@@ -15,7 +15,7 @@ var cephRemedies = map[string]string{
 	"MON_DISK_CRIT":        "free up space in the root file system of the monitor's node immediately: the monitor stops when / is full",
 	"MGR_DOWN":             "start a manager: systemctl start ceph-mgr@<node>",
 	"OSD_DOWN":             "list the OSDs with ceph osd tree down, then boot their node or start the OSDs on that node: systemctl start ceph-osd@<id>",
-	"OSD_HOST_DOWN":        "bring the node back: its OSDs start with it",
+	"OSD_HOST_DOWN":        "bring the node back online: the OSDs start when the node boots",
 	"OSD_NEARFULL":         "free up space or add OSDs before the OSD is full; see ceph osd df",
 	"OSD_BACKFILLFULL":     "free up space or add OSDs, because Ceph can no longer backfill to this OSD; see ceph osd df",
 	"OSD_FULL":             "free up space or add OSDs immediately, because writes are blocked; see ceph osd df",
@@ -32,7 +32,7 @@ var cephRemedies = map[string]string{
 	"PG_NOT_SCRUBBED":      "wait, or unset the noscrub flag",
 	"PG_NOT_DEEP_SCRUBBED": "wait, or unset the nodeep-scrub flag",
 	"SLOW_OPS":             "check the disks and network of the daemons listed by ceph health detail",
-	"RECENT_CRASH":         "inspect with ceph crash ls; once resolved: ceph crash archive-all",
+	"RECENT_CRASH":         "list the crashes with ceph crash ls. After you have fixed the cause, run: ceph crash archive-all",
 	"DEVICE_HEALTH":        "replace the disks listed by ceph health detail",
 	"AUTH_INSECURE_GLOBAL_ID_RECLAIM_ALLOWED": "when every client is up to date: ceph config set mon auth_allow_insecure_global_id_reclaim false",
 }
@@ -54,7 +54,7 @@ func cephRemedy(complaint ceph.Complaint) (remedy string, maintenance bool) {
 		return "if no one is working on the node: ceph osd unset-group noout <node>, or unset the flag listed by ceph health detail", true
 	}
 	if slices.Contains(ceph.LegacyKeyChecks, name) {
-		return "move the keys to the new cipher once all daemons are upgraded: pveceph auth status shows the next step", false
+		return "after all daemons are upgraded, switch the Ceph keys to the new cipher: pveceph auth status shows the next step", false
 	}
 	if known := cephRemedies[name]; known != "" {
 		return known, false

@@ -60,7 +60,7 @@ func (r *Report) haDaemons(s *ha.State, members []pve.NodeState) {
 		}
 		r.add(pve.Finding{
 			Severity: pve.Critical, Node: s.Manager.Master, Check: "ha", Follows: follows, Saw: fmt.Sprintf("the HA master has not updated its status for %s", humanize.Span(s.Now.Sub(s.Manager.Time).Round(time.Second))),
-			Look: "ha-manager status; systemctl status pve-ha-crm", Remedy: "another node takes over within two minutes if the master is gone",
+			Look: "ha-manager status; systemctl status pve-ha-crm", Remedy: "if the HA master is down, another node takes over within two minutes",
 			Fault: pve.HAProblem("master"), Passing: s.Now.Sub(s.Manager.Time) < takeover,
 		})
 	}

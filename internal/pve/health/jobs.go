@@ -24,7 +24,7 @@ func (r *Report) jobs(n Node) {
 	for _, j := range list {
 		f := pve.Finding{
 			Severity: pve.Info, Node: n.Host, Check: "jobs", Look: "systemctl status " + j.Unit,
-			Remedy: "pxrun resume " + j.Run + " reattaches to the job, unless a run is already waiting for it",
+			Remedy: "pxrun resume " + j.Run + " reattaches to the job, but this is not needed if a run is already waiting for the job",
 		}
 		f.Run = j.Run
 		f.Subject = j.Unit
@@ -38,7 +38,7 @@ func (r *Report) jobs(n Node) {
 		case "done":
 			f.Saw = fmt.Sprintf("the job %q of run %s exited with status %d, and no run has collected its result", what, j.Run, j.Exit)
 			f.Look = "tail /run/pxrun/" + j.Unit + "/out"
-			f.Remedy = "pxrun resume " + j.Run + " collects the result; pxrun release " + n.Host + " or a reboot of the node discards the result"
+			f.Remedy = "pxrun resume " + j.Run + " collects the result; pxrun release " + n.Host + " discards the result. A reboot of the node also discards it"
 		default:
 			f.Saw = fmt.Sprintf("the job %q of run %s was killed", what, j.Run)
 			f.Look = "journalctl -u " + j.Unit

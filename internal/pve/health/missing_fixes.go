@@ -33,7 +33,7 @@ func (f MissingFix) Advice() string {
 	case f.Rejected:
 		return "this version is blocked after a rollback. To install it: " + packages.HowToAllow(f.Package)
 	case f.HeldByArgument:
-		return "the package is listed in the upgrade's hold argument. Remove it from that list, and run apt-mark unhold " + f.Package
+		return "the package is listed in the upgrade's \"hold\" argument. Remove it from that list, and run apt-mark unhold " + f.Package
 	case f.HeldByApt:
 		return "the package is on hold in apt. Run apt-mark unhold " + f.Package
 	}

@@ -150,7 +150,7 @@ func (r *Report) failedUnits(n Node) {
 		r.add(pve.Finding{
 			Severity: pve.Warning, Node: n.Host, Check: "units", Fault: pve.UnitProblem(n.Host, unit),
 			Saw: "failed: " + unit, Look: "systemctl status " + unit,
-			Remedy: "fix the cause, then systemctl restart, or systemctl reset-failed",
+			Remedy: "fix the cause, then restart the unit (systemctl restart) or clear its failed state (systemctl reset-failed)",
 		})
 	}
 }
@@ -189,7 +189,7 @@ func (r *Report) replication(n Node) {
 	for _, guest := range slices.Sorted(maps.Keys(guests)) {
 		f := pve.Finding{
 			Severity: pve.Warning, Node: n.Host, Check: "replication", Subject: guest, Look: "pvesr status",
-			Remedy: "fix the cause; an enabled job is retried within 30 minutes, or immediately with pvesr schedule-now",
+			Remedy: "fix the cause; an enabled job is retried within 30 minutes. To retry now, use pvesr schedule-now",
 		}
 		var saw, targets []string
 		for _, target := range slices.Sorted(maps.Keys(guests[guest])) {

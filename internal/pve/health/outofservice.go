@@ -24,7 +24,7 @@ func (r *Report) outOfService(n Node, work atWork) {
 	}
 	written, err := drainrecord.Parse([]byte(text))
 	if err != nil {
-		f.Remedy = "revert the temporary changes that pxrun status lists, then remove the file"
+		f.Remedy = "revert the temporary changes that pxrun status lists, then remove the drain record file"
 		f.Saw = "a run has taken the node out of service, and its drain record cannot be parsed: " + err.Error()
 		r.add(f)
 		return

@@ -54,9 +54,9 @@ type RecoveryPoint struct {
 type loss struct{ fault, why, remedy string }
 
 var (
-	noJob     = loss{"", "are not in any enabled backup job", "add them to a job, for example with the module backup_job"}
-	noStorage = loss{"", "have no backup outside the cluster", "back them up to a Backup Server or to a network share outside the cluster"}
-	damaged   = loss{"damaged", "have only damaged backups", "back them up again, and check the disks of the storage"}
+	noJob     = loss{"", "are not in any enabled backup job", "add the guests to a backup job, for example with the module backup_job"}
+	noStorage = loss{"", "have no backup outside the cluster", "back up the guests to a Backup Server or to a network share outside the cluster"}
+	damaged   = loss{"damaged", "have only damaged backups", "back up the guests again, and check the disks of the storage"}
 	noKey     = loss{"key", "need an encryption key that their backup storage does not have", "restore the storage's old key, or back up the guests again"}
 )
 
@@ -169,7 +169,7 @@ func (u *Upkeep) warnOfLosses(by map[loss][]string) {
 	}
 	u.warnOfBackups(partly, "partial", pve.Finding{
 		Severity: pve.Info, Check: "recovery", Group: "guests with a disk or mount point that is excluded from backups",
-		Remedy: "set backup=1 where the data is needed; a bind mount needs a backup of its own",
+		Remedy: "set backup=1 on each disk or mount point whose data you need. Back up bind mounts separately",
 	})
 }
 
@@ -195,7 +195,7 @@ func (u *Upkeep) openRecovery(n Node) {
 		u.Recovery.OpenSince = time.Unix(record.Since, 0).UTC()
 		saw += ", started " + u.Recovery.OpenSince.Format("2006-01-02 15:04 MST")
 	}
-	u.warnOf(recoveryProblem("open"), saw+": the recovered guests are not backed up", "cat "+RecoveryFile, "finish it with pxrun apply recover_complete")
+	u.warnOf(recoveryProblem("open"), saw+": the recovered guests are not backed up", "cat "+RecoveryFile, "finish the recovery with pxrun apply recover_complete")
 	jobs, _ := backupJobs(n) // the check of backups reports an error
 	for _, job := range jobs {
 		if slices.ContainsFunc(job.guests, func(id int) bool { return slices.Contains(record.Guests, id) }) {

@@ -45,7 +45,7 @@ func (Local) raid(text string) (found []pve.Finding) {
 	for _, subject := range slices.Sorted(maps.Keys(lost)) {
 		f := degraded(pve.Finding{
 			Subject: subject, Saw: "the software RAID " + strings.Join(saw[subject], "; "),
-			Remedy: "replace the disk that failed, add it with mdadm, and wait for the recovery",
+			Remedy: "replace the disk that failed, add the new disk with mdadm, and wait for the recovery",
 		}, lost[subject])
 		f.Losses = losses("md", total)
 		found = append(found, f)

@@ -52,7 +52,7 @@ func (r *Report) guests(n Node, s *ha.State, loads rrd) {
 		r.add(pve.Finding{
 			Severity: pve.Info, Check: "guests", Fault: checks.Problem{Check: "locked", Subject: guestKey(n.Guests, id)},
 			Saw: fmt.Sprintf("locked: %s (%s)", id, locks[id]), Look: "grep ^lock: /etc/pve/nodes/*/*/*.conf",
-			Remedy: "wait for the task that holds the lock; use qm unlock only if that task is known to be dead",
+			Remedy: "wait for the task that holds the lock; use qm unlock only if you are sure that the task is no longer running",
 		})
 	}
 }
@@ -199,7 +199,7 @@ func (r *Report) memory(loads rrd, s Snapshot) {
 				Severity: pve.Warning, Node: n.Host, Check: "memory",
 				Saw:    fmt.Sprintf("the node's running guests may use %s, but only %s is free on all other nodes together", size(needs[n.Hostname]), size(elsewhere)),
 				Look:   "pvesh get /cluster/resources --type node",
-				Remedy: "add memory to other nodes: otherwise this node cannot be drained and its guests cannot all restart if it fails",
+				Remedy: "add memory to other nodes. Otherwise this node cannot be drained, and some of its guests cannot restart after a node failure",
 			})
 		}
 	}

@@ -57,7 +57,7 @@ func (Local) shares(text string) (found []pve.Finding) {
 		found = append(found, pve.Finding{
 			Subject: at, Saw: "the share at " + at + " " + dead[at],
 			Look:   "timeout -s KILL 5 stat -f " + shellescape.Quote(at),
-			Remedy: "bring the file server back online, or umount -f -l " + shellescape.Quote(at),
+			Remedy: "bring the file server back online, or run umount -f -l " + shellescape.Quote(at),
 		})
 	}
 	return found

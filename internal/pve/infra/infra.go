@@ -175,14 +175,14 @@ func (s Servers) Notes() (notes []string) {
 	for _, id := range slices.Sorted(maps.Keys(s.Roles)) {
 		g, exists := s.site.Guest(id)
 		if !exists {
-			notes = append(notes, fmt.Sprintf("the infrastructure setting refers to guest %d, which does not exist", id))
+			notes = append(notes, fmt.Sprintf("the \"infrastructure\" setting refers to guest %d, which does not exist", id))
 			continue
 		}
 		notes = append(notes, fmt.Sprintf("the cluster depends on %s on %s for %s", g, g.Node, s.Provides(id)))
 		for _, role := range s.Roles[id] {
 			name, isStorage := strings.CutPrefix(string(role), storagePrefix)
 			if _, known := config.FindSection(s.site.Storages, name); isStorage && !known {
-				notes = append(notes, fmt.Sprintf("the infrastructure setting refers to %s, which does not exist", role))
+				notes = append(notes, fmt.Sprintf("the \"infrastructure\" setting refers to %s, which does not exist", role))
 			}
 		}
 	}

@@ -121,7 +121,7 @@ func (s Servers) abandoned(server guest.Guest, clients []guest.Guest) Harm {
 	h.Saw = fmt.Sprintf("%s provides %s, and would go down while its clients are running: %s",
 		server, s.Provides(server.ID), strings.Join(lists.Map(clients, guest.Guest.String), ", "))
 	h.Want = "clients that stop before their server"
-	h.Fix = "shut the clients down yourself. Or keep them on the server's node, and drain that node with the guest policy shutdown " +
+	h.Fix = "shut the clients down yourself. Alternatively, keep the clients on the server's node, and drain that node with the guest policy \"shutdown\" " +
 		"for the server and the clients"
 	return h
 }
@@ -138,12 +138,12 @@ func (s Servers) Cycle(server guest.Guest) Harm {
 
 func (s Servers) lockout(server guest.Guest) Harm {
 	h := harmOf(server, "access")
-	h.Saw = fmt.Sprintf("%s provides %s, so pxrun could not connect to start it again", server, s.Provides(server.ID))
+	h.Saw = fmt.Sprintf("%s provides %s, so pxrun could not connect to start the guest again", server, s.Provides(server.ID))
 	h.Want = "a guest that starts again without pxrun"
 	h.Fix = "enable onboot for the guest, or specify the nodes by IP address in the site"
 	if s.Has(server.ID, Access) {
 		h.MustStay = server.Autostarts()
-		h.Fix = "enable onboot for the guest and set its guest policy to leave, or run pxrun on a host in the nodes' own network"
+		h.Fix = "enable onboot for the guest and set its guest policy to \"leave\". Alternatively, run pxrun on a host in the nodes' own network"
 	}
 	return h
 }

@@ -131,13 +131,13 @@ func (c Change) guestProblem(old Interface) (Problem, bool) {
 	case len(now.Ports) == 0 && len(old.Ports) > 0:
 		p.Saw = "would lose its last port"
 	case (now.Options["bridge-vlan-aware"] == "yes") != (old.Options["bridge-vlan-aware"] == "yes"):
-		p.Saw = "would change vlan_aware, which applies to guests with a VLAN tag only after their next start"
+		p.Saw = "would change vlan_aware, but guests with a VLAN tag get this change only at their next start"
 	case lost != 0:
 		p.Saw = fmt.Sprintf("would no longer carry the VLAN %d", lost)
 		p.Fix = "make sure that the guests do not use a removed VLAN, or " + p.Fix
 	case moves:
 		p.Saw = move.String()
-		p.Fix += "; if the VLAN change is intended, check that the switch carries their network in the new VLAN, and use the override"
+		p.Fix += "; if the VLAN change is intended, check that the switch carries the guests' network in the new VLAN, and use the override"
 	default:
 		return Problem{}, false
 	}

@@ -63,11 +63,11 @@ func (d Declared) validateName() error {
 		return fmt.Errorf("%s is not a bond name that Proxmox VE accepts: call it bond0, bond1 and so on", d.Name)
 	case d.Kind != VLAN || d.Absent:
 	case !validPort.MatchString(parent):
-		return fmt.Errorf("%s needs a parent, or a name such as bond0.20", d.Name)
+		return fmt.Errorf("%s needs a \"parent\" argument, or a name such as bond0.20", d.Name)
 	case tag < 1 || tag > 4094:
 		return fmt.Errorf("%s needs a tag from 1 to 4094", d.Name)
 	case d.Parent != "" && d.Parent != parent || d.Tag != 0 && d.Tag != tag:
-		return fmt.Errorf("the name %s means tag %d on %s: omit parent and tag, or choose another name", d.Name, tag, parent)
+		return fmt.Errorf("the name %s means tag %d on %s: omit the \"parent\" and \"tag\" arguments, or choose another name", d.Name, tag, parent)
 	}
 	return nil
 }
@@ -84,7 +84,7 @@ func (d Declared) validateOption(key string) error {
 		return fmt.Errorf("the option %s must be one line, without a backslash at its end", key)
 	case value == "":
 	case key == "bond-primary" && mode != "active-backup":
-		return errors.New(`the argument primary needs mode = "active-backup"`)
+		return errors.New(`the argument "primary" needs mode = "active-backup"`)
 	case key == "bond-primary" && (d.Ports == nil || !slices.Contains(*d.Ports, value)):
 		return fmt.Errorf("the primary %s is not among the members of the bond", value)
 	case key == "bond-xmit-hash-policy" && mode != "802.3ad" && mode != "balance-xor":

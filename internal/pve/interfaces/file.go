@@ -75,7 +75,7 @@ func Parse(text string) (*File, error) {
 		f.lines, open = append(f.lines, l), ""
 	}
 	if open != "" {
-		return nil, fmt.Errorf("line %d is continued beyond the end of the file", number)
+		return nil, fmt.Errorf("line %d is continued with a backslash, but the file has no next line", number)
 	}
 	return f, nil
 }

@@ -56,7 +56,7 @@ func (j *judge) exists(i Interface) {
 		j.add("an unused name", "call the bridge vmbr0, vmbr1 and so on", "%s is the name of a NIC", i.Name)
 	}
 	if j.standsOn(i, i.Name, len(j.config)) {
-		j.add("no loop", "correct its ports or its parent", "%s would depend on itself", i.Name)
+		j.add("no loop", "correct the interface's ports or parent", "%s would depend on itself", i.Name)
 	}
 	for _, name := range append([]string{i.Name}, i.lower()...) {
 		lower := j.config.describe(name)
@@ -109,7 +109,7 @@ func (j *judge) port(i, port Interface, users map[string]string) {
 			"%s would have an address and also be a port of %s", port.Name, i.Name)
 	}
 	if port.Kind == Bridge || i.Kind == Bond && port.Kind == VLAN {
-		j.add("NICs in a bond; NICs, bonds or VLANs in a bridge", "choose another port",
+		j.add("a bond that contains only NICs, or a bridge that contains only NICs, bonds and VLANs", "choose another port",
 			"the %s %s cannot be a port of %s", port.Kind, port.Name, i.Name)
 	}
 }

@@ -183,7 +183,7 @@ func (i Interface) bondDifferences(l Link, links Links) []string {
 		return []string{fmt.Sprintf("has the mode %s instead of %s", mode, i.Options["bond-mode"])}
 	case mode == "active-backup" && slices.Contains(i.Ports, primary) && runs.Primary != links.own(primary):
 		return []string{fmt.Sprintf("has the primary %s instead of %s (a reload cannot add a primary to a running bond: "+
-			"apply the mode without primary, run `ip link set %s type bond primary %[2]s`, then declare primary)",
+			"apply the task without \"primary\", run `ip link set %s type bond primary %[2]s`, then add \"primary\" again)",
 			cmp.Or(runs.Primary, "none"), primary, l.Name)}
 	case (mode == "802.3ad" || mode == "balance-xor") && policy != "" && runs.HashPolicy != policy:
 		return []string{fmt.Sprintf("has the hash policy %s instead of %s (set it with `ip link set %s type bond xmit_hash_policy %[2]s`)",

@@ -186,7 +186,7 @@ func (s State) editArguments(files []File, changed Values) ([]File, *Refusal) {
 	if !plain || slices.ContainsFunc(changed.Sorted(), func(k Setting) bool { return after[k] != changed[k] }) {
 		return nil, &Refusal{
 			"GRUB's files compute the boot arguments in a way that pxrun cannot edit",
-			"write each GRUB_CMDLINE_LINUX… in /etc/default/grub and grub.d as one plain assignment on one line",
+			"write each GRUB_CMDLINE_LINUX… in /etc/default/grub and grub.d as a single NAME=\"VALUE\" assignment on one line",
 		}
 	}
 	return files, nil

@@ -74,9 +74,10 @@ func (s State) refuse(k Setting, after Values) *Refusal {
 	case k.Kind != Load && s.builtIn(name):
 		return &Refusal{name + " is built into the kernel, so modprobe.d has no effect on it", "use a boot argument: " + name + ".PARAMETER=VALUE"}
 	case k.Kind == Blacklist && s.drives(name) != "":
-		return &Refusal{name + " is the driver of the connected NIC " + s.drives(name), "remove the module from the blacklist argument, or take that NIC down first"}
+		return &Refusal{name + " is the driver of the connected NIC " + s.drives(name), "remove the module from the \"blacklist\" argument, or take that NIC down first"}
 	case k.Kind != Blacklist && !s.loaded(name) && !slices.Contains(s.facts["module"], name):
-		return &Refusal{"kernel " + s.fact("running") + " has no module " + name, "correct the name, or install the module; modinfo resolves an alias"}
+		return &Refusal{"kernel " + s.fact("running") + " has no module " + name, "correct the name, or install the module. " +
+			"If the name is an alias, find the real name with modinfo"}
 	case k.Kind == Load && !s.loaded(name) && s.modprobe()[Setting{replaced, name}] != "":
 		return &Refusal{"an install line in " + s.source(Setting{replaced, name}) + " keeps " + name + " from being loaded", "remove that line"}
 	case k == ARCMax || k == ARCMin:

@@ -59,7 +59,7 @@ func (s State) refuseMenu(k Setting) *Refusal {
 		return &Refusal{"the node was not booted by its own GRUB", "exclude this node from the task that sets grub_menu"}
 	}
 	if later := s.grubSets(menuFile, menuVariable(k)); later != "" {
-		return &Refusal{later + " is read later, and sets the " + k.Name + " too", "remove the line from that file"}
+		return &Refusal{later + " is read later, and overrides the setting " + k.Name, "remove the line from that file"}
 	}
 	return nil
 }

@@ -14,7 +14,7 @@ const (
 	// pinFile is where proxmox-boot-tool tells GRUB of a pin.
 	pinFile = grubFile + ".d/proxmox-kernel-pin.cfg"
 
-	fixESP = "see proxmox-boot-tool status; if a disk was replaced, run proxmox-boot-tool format, init and clean"
+	fixESP = "see proxmox-boot-tool status; if a disk was replaced, run the proxmox-boot-tool commands \"format\", \"init\" and \"clean\""
 )
 
 func overruled(k Setting, by, fix string) finding.Finding {
@@ -59,7 +59,7 @@ func (s State) overruler(k Setting, have, after Values) (by, fix string) {
 	case k.Kind == Load && s.modprobe()[install] != "":
 		return "an install line in " + s.source(install), "remove that line"
 	case k.Kind == Load && s.modprobe()[blacklist] != "" && (have[blacklist] == "" || s.vendor(blacklist, "") != ""):
-		return "the blacklist in " + s.source(blacklist), "remove the module from the load argument, and run modprobe in the service that needs the module"
+		return "the blacklist in " + s.source(blacklist), "remove the module from the \"load\" argument, and run modprobe in the service that needs the module"
 	case k.Kind == Blacklist && valuesOf(loadDir, s.answers("initramfs"))[Setting{Load, k.Name}] != "":
 		return "/etc/initramfs-tools/modules, which loads it", remove
 	case have[k] != "" && s.holders(k) != "":

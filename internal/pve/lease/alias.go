@@ -21,5 +21,6 @@ func (h *holding) rejectAlias(host, other string) error {
 	if !inUse {
 		return nil
 	}
-	return fmt.Errorf("%s and %s are the same machine, so every change would be made twice; correct the addresses, or remove one of the two from the site", min(host, other), max(host, other))
+	return fmt.Errorf("%s and %s are the same machine, so every change would be made twice; "+
+		"correct the addresses, or remove one of the two hosts from the site", min(host, other), max(host, other))
 }

@@ -60,7 +60,8 @@ func ParseChecklist(output []byte) ([]Message, error) {
 		}
 	}
 	if stated["FAILURES"] != strconv.Itoa(seen[LevelFail]) || stated["WARNINGS"] != strconv.Itoa(seen[LevelWarn]) {
-		return nil, fmt.Errorf("the summary counts %s failures and %s warnings, but the output contains %d and %d", stated["FAILURES"], stated["WARNINGS"], seen[LevelFail], seen[LevelWarn])
+		return nil, fmt.Errorf("the summary counts %s failures and %s warnings, but the output contains %d failures and %d warnings",
+			stated["FAILURES"], stated["WARNINGS"], seen[LevelFail], seen[LevelWarn])
 	}
 	for i, m := range messages {
 		messages[i].Text = strings.Join(strings.Fields(m.Text), " ")

@@ -37,7 +37,8 @@ func unlessAbandoned(inUse ruleJudge) ruleJudge {
 		return []Finding{{
 			Name: "ceph:abandoned", Kind: Blocker, Text: "Ceph fails the pve8to9 checks and looks abandoned: " + evidence + ", and no storage uses it",
 			Advice: "if Ceph is unused, move /etc/pve/ceph.conf away and remove only the server packages. Simulate the removal first: " +
-				"apt-get -s remove ceph ceph-base ceph-mon ceph-mgr ceph-mgr-modules-core ceph-osd ceph-mds ceph-volume. Removing ceph* would remove QEMU too",
+				"apt-get -s remove ceph ceph-base ceph-mon ceph-mgr ceph-mgr-modules-core ceph-osd ceph-mds ceph-volume. " +
+				"Do not use the pattern ceph*, because apt would remove QEMU too",
 		}}
 	}
 }

@@ -59,7 +59,7 @@ func addThinCheckFlag(h ruleHit) []Finding {
 	const name = "lvm:thin-check"
 	files := strings.Fields(h.node["lvm.conf"])
 	if len(files) == 0 {
-		return reportAs(Blocker, name, "add --clear-needs-check-flag manually, or a thin pool may not activate")(h)
+		return reportAs(Blocker, name, "add --clear-needs-check-flag manually. Without this option, a thin pool may not activate")(h)
 	}
 	return h.repairedBy(name, sedRepair("add --clear-needs-check-flag to LVM's thin_check_options",
 		`/^[^#]*--clear-needs-check-flag/b; /`+thinOptionsLine+`/{s/\[/[ "--clear-needs-check-flag",/; s/,\s*\]/ ]/;}`, files...))
@@ -139,7 +139,8 @@ func installMicrocode(h ruleHit) []Finding {
 		return nil
 	}
 	if !regexp.MustCompile(h.subject + `:\n.*\n\s*Candidate: \d`).MatchString(h.node["microcode"]) {
-		return []Finding{{Name: "microcode", Text: h.subject + " is not installed, and no repository offers it", Advice: "install it after the upgrade, from the component non-free-firmware"}}
+		return []Finding{{Name: "microcode", Text: h.subject + " is not installed, and no repository offers it",
+			Advice: "install the package after the upgrade, from the component non-free-firmware"}}
 	}
 	return h.repairedBy("microcode", Repair{Summary: "install " + h.subject, Script: "apt-get -y --no-remove install " + h.subject, Revert: "apt-get -y remove " + h.subject, Apt: true})
 }

@@ -88,7 +88,7 @@ func judgeGuests(node nodeTexts) []Finding {
 		if len(devices) > 0 && !config.Bool(machines[id]["template"]) {
 			findings = append(findings, Finding{
 				Name: "vm:passthrough:" + id, Kind: Decision, Text: fmt.Sprintf("VM %s has PCI passthrough (%s), which may fail with the new kernel", id, strings.Join(devices, ", ")),
-				Advice: "check that the new kernel supports the device, and test the VM after the node's upgrade. If it fails, pin the old kernel",
+				Advice: "check that the new kernel supports the device, and test the VM after the node's upgrade. If passthrough fails, pin the old kernel",
 			})
 		}
 	}
@@ -100,8 +100,9 @@ func OldContainerName(id string) string { return "container:cgroup:" + id }
 
 func oldContainer(id string) Finding {
 	return Finding{
-		Name: OldContainerName(id), Kind: Decision, Advice: "upgrade the container's OS, move its services to a VM, or shut it down and confirm that it stays off",
-		Text: fmt.Sprintf("container %s has a systemd older than %d, which needs cgroup v1: it will not start on Proxmox VE 9", id, systemdCgroup2),
+		Name: OldContainerName(id), Kind: Decision,
+		Advice: "upgrade the container's OS, move its services to a VM, or shut down the container and confirm that it will stay stopped",
+		Text:   fmt.Sprintf("container %s has a systemd older than %d, which needs cgroup v1: it will not start on Proxmox VE 9", id, systemdCgroup2),
 	}
 }
 

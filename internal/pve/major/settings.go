@@ -27,7 +27,7 @@ func storagePlugins(files string) []Finding {
 		findings = append(findings, Finding{
 			Name: "plugin:" + strings.ToLower(strings.TrimSuffix(strings.TrimSuffix(path.Base(file), ".pm"), "Plugin")), Kind: Decision,
 			Text:   file + " is a third-party storage plugin: if Proxmox VE 9 cannot load it, its disks are inaccessible",
-			Advice: "install a version that supports Proxmox VE 9, and enter that version as your answer in the decided argument",
+			Advice: "install a version that supports Proxmox VE 9, and enter that version as your answer in the \"decided\" argument",
 		})
 	}
 	return findings

@@ -47,7 +47,7 @@ type Sources struct {
 func NewSources(s packages.State, c SourceChoices) (Sources, error) {
 	out, own := c.split(s)
 	if len(own["debian"]) == 0 {
-		return out, errors.New("cannot find an enabled Debian repository; run apt-get update, or add your mirror to the mirrors argument")
+		return out, errors.New("cannot find an enabled Debian repository; run apt-get update, or add your mirror to the \"mirrors\" argument")
 	}
 	if len(own["pve"]) == 0 && c.Channel == "" {
 		return out, errors.New(`no Proxmox VE repository is enabled; set channel = "no-subscription" or "enterprise"`)

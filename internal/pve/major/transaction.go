@@ -31,14 +31,14 @@ func JudgeUpgrade(s packages.State, r Relations, l packages.Limits, options []st
 		saw := append([]string{"apt would remove " + strings.Join(removals.Vital, ", ")}, culprits(s, r, removals.Vital)...)
 		return packages.Objections{{
 			Saw: strings.Join(saw, "; "), Want: "no vital package removed", Look: look + " -o Debug::pkgProblemResolver=1",
-			Fix: "remove the conflicting package, hold or pin, or add the missing packages to your mirror",
+			Fix: "remove the conflicting package, apt hold or apt pin. If your mirror is incomplete, add the missing packages to your mirror",
 		}}
 	}
 	out := s.Objections(l).Only("space", "kernel")
 	if faults := resultFaults(s); len(faults) > 0 {
 		out = append(out, packages.Objection{
 			Saw: strings.Join(faults, "; "), Want: "a complete upgrade to Proxmox VE 9, with the same Ceph release", Look: look,
-			Fix: "check holds (apt-mark showhold), pins (/etc/apt/preferences.d), and that the mirrors are complete and current",
+			Fix: "check the held packages (apt-mark showhold) and the pins (/etc/apt/preferences.d). Also check that the mirrors are complete and current",
 		})
 	}
 	if open := slices.DeleteFunc(removals.Manual, func(name string) bool { return slices.Contains(l.Removals, name) }); len(open) > 0 {

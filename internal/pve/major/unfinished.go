@@ -79,7 +79,7 @@ func (u Unfinished) String() string {
 	case Torn:
 		parts = append(parts, "Proxmox VE 9 is partly installed")
 	case Installed:
-		parts = append(parts, "Proxmox VE 9 is installed, but the node still runs a kernel of 8")
+		parts = append(parts, "Proxmox VE 9 is installed, but the node still runs a kernel of Proxmox VE 8")
 	default:
 	}
 	switch {

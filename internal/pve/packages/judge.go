@@ -142,7 +142,7 @@ func majorPath(major int) string {
 }
 
 // RepairAdvice is for packages that dpkg cannot finish. Halfway through a large upgrade, apt-get -f install may remove Proxmox VE.
-const RepairAdvice = "repair the packages manually, usually with apt-get -f dist-upgrade, after reviewing what it would remove"
+const RepairAdvice = "repair the packages manually, usually with apt-get -f dist-upgrade. First check which packages that command would remove"
 
 func (s State) dpkg() Objections {
 	var out Objections
@@ -185,7 +185,7 @@ func (s State) jumps() Objections {
 			fix := "disable the repository that offers this version: a new release is not a minor upgrade. " + majorPath(from)
 			if strings.HasPrefix(name, "ceph-") {
 				kind, fix = 1, "use the runbook ceph_upgrade to change the Ceph release. "+
-					"For this upgrade, point the repository at the installed release with the ceph_release argument of the repository module"
+					"For this upgrade, set ceph_release in the \"repository\" task to the installed Ceph release"
 			}
 			if told[kind] {
 				continue
@@ -261,7 +261,7 @@ func (s State) removals(l Limits) Objections {
 	if len(vital) > 0 {
 		out = append(out, Objection{
 			About: "removals", Saw: "apt would remove " + strings.Join(vital, ", "), Want: "no Proxmox VE package removed", Look: simulate,
-			Fix: "check for wrong or incomplete repositories and for conflicting packages with apt-get -s install pve-manager",
+			Fix: "run apt-get -s install pve-manager to find wrong or incomplete repositories and conflicting packages",
 		})
 	}
 	if len(others) > 0 {
