@@ -130,7 +130,7 @@ func asTexts(v Value) (Value, bool, error) {
 		case hostObject:
 			texts[i] = item.Name()
 		case secret.String:
-			return nil, false, fmt.Errorf("[%d] is a secret: command arguments are visible to all users of the host; pass it as stdin or env", i+1)
+			return nil, false, fmt.Errorf("[%d] is a secret: command arguments are visible to all users of the host; pass the secret as stdin or env", i+1)
 		default:
 			return nil, false, fmt.Errorf("[%d] must be a string, got %s", i+1, kindOf(item))
 		}

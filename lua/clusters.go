@@ -71,7 +71,7 @@ var (
 		{Name: "check", Type: typeText, Doc: "the short name of the check"},
 		{Name: "saw", Type: typeText, Doc: "a description of the problem"},
 		{Name: "remedy", Type: typeText, Doc: "how to fix the problem"},
-		{Name: "problem", Type: typeText, Doc: "the problem's name, which you use to accept it"},
+		{Name: "problem", Type: typeText, Doc: "the name to use when you accept the problem"},
 		{Name: "accepted", Type: typeText, Doc: "the reason for accepting the problem; empty if it is not accepted"},
 	}
 )
@@ -94,13 +94,13 @@ func clusterClass() Class {
 		return m, nil
 	}
 	return Class{
-		Name: "cluster", Doc: "The cluster of the run. Each method call reads its current state.",
+		Name: "cluster", Doc: "The cluster of the run. Each method call reads the cluster's current state.",
 		Fields: []Field{{Param{Name: "name", Type: typeText, Doc: "the cluster's name"}, func(o Object) Value { return o.(clusterObject).Name() }}},
 		Methods: []Func{
 			method("votes", "The votes and the quorum.", typeTable, Param{Doc: "the votes", Fields: voteFields},
 				func(ctx context.Context, c Cluster) (Value, error) { return maybe(c.Votes(ctx)) }),
 			clusterGuests(), clusterGuest(), clusterAPI(),
-			method("ceph", "The status of Ceph; nil without Ceph.", typeTable, Param{Optional: true, Doc: "the status", Fields: cephFields},
+			method("ceph", "The status of Ceph; nil if the cluster has no Ceph.", typeTable, Param{Optional: true, Doc: "the status", Fields: cephFields},
 				func(ctx context.Context, c Cluster) (Value, error) { return maybe(c.Ceph(ctx)) }),
 			method("ha", "The status of the HA manager; nil if there are no HA resources.", typeTable, Param{Optional: true, Doc: "the status", Fields: haFields},
 				func(ctx context.Context, c Cluster) (Value, error) { return maybe(c.HA(ctx)) }),

@@ -54,12 +54,12 @@ func control(env Environment) []Func {
 				}},
 			},
 			Returns: []Param{{Name: "results", Type: typeTable, Doc: "the results, at the same indexes as their items"}},
-			Errors:  "a call fails (the first error is raised after all started calls have finished); parallel is nested in another parallel",
+			Errors:  "a call fails (the first error is raised after all started calls have finished); `parallel` is called inside another `parallel` call",
 			Example: `local names = parallel(hosts(), function(host) return host.name end, {limit = 4})`,
 			builtin: parallel,
 		},
 		{
-			Name: "wait", Doc: "Calls a function until it returns a value other than nil and false. The delay between calls increases up to `every`.",
+			Name: "wait", Doc: "Calls a function until it returns a value other than nil or false. The pause between calls grows until it reaches the `every` option.",
 			Params: []Param{
 				{Name: "fn", Type: typeFunction, Doc: "the condition"},
 				{Name: "options", Type: typeTable, Optional: true, Doc: "the timeout and the interval", Fields: []Param{

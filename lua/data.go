@@ -251,7 +251,7 @@ func clock(env Environment) []Func {
 			Call:    parseTime,
 		},
 		{
-			Name: "time.sleep", Doc: "Sleeps for a fixed time. To wait for a condition, use wait.",
+			Name: "time.sleep", Doc: "Sleeps for a fixed time. To wait for a condition, use the `wait` function.",
 			Params: []Param{{Name: "duration", Type: typeDuration, Doc: "how long to sleep"}},
 			Errors: "the script times out", Example: `time.sleep("10ms")`,
 			Call: func(ctx context.Context, args []Value) ([]Value, error) {

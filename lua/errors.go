@@ -44,7 +44,7 @@ var place = lazy.Compile(`^([^\n:]+):(\d+): `)
 // plainer are better words for some of the interpreter's.
 var plainer = map[string]string{
 	"attempt to call a non-function object": "attempt to call a value that is not a function; to loop over a list, write: for _, item in ipairs(list) do",
-	"__len undefined":                       "# needs a string or a list; to call a function, add (), as in #hosts()",
+	"__len undefined":                       "the operator # needs a string or a list; to call a function, add (), as in #hosts()",
 }
 
 // failure makes an Error of what the interpreter returned.

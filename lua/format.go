@@ -84,7 +84,7 @@ func (s *session) formatted(l *lua.LState, flags string, verb byte, arg int) str
 		return strings.ToUpper(c.float(checkNumber(l, arg), verb-'A'+'a'))
 	case 's':
 		if isSecret(l.Get(arg)) {
-			l.RaiseError("string.format: a secret cannot be converted to a string; concatenate it with .., which gives a secret")
+			l.RaiseError("string.format: a secret cannot be converted to a string; concatenate it with the .. operator instead (the result is also a secret)")
 		}
 		text := s.shown(l, l.CheckAny(arg))
 		if flags == "" {

@@ -20,14 +20,14 @@ func guestClass() Class {
 		Name: typeGuest, Doc: "A virtual machine or container: a table of these fields, with methods. " +
 			"Each method finds the guest on its current node, and updates the fields. " +
 			"A method that changes the guest waits for the result and verifies it. The method does nothing if the guest is already in the requested state. " +
-			"Gates cannot call such methods, and `--check` only lists the changes.",
+			"Gates cannot call methods that change a guest. With `--check`, pxrun only lists the changes.",
 		Methods: append([]Func{guestRun(), query(guestRun(), `cluster():guest(100)`), guestConfig(), guestSnapshots(), guestCanSnapshot()}, guestChanges()...),
 	}
 	for _, p := range guestFields {
 		c.Fields = append(c.Fields, Field{Param: p})
 	}
 	c.Fields = append(c.Fields, Field{Param: Param{Name: "host", Type: "host", Doc: "the guest's node as a host; " +
-		"nil if the node is not in the site or `--limit` excludes it from a runbook. pairs and json.encode omit this field"}})
+		"nil if the node is not in the site or `--limit` excludes it from a runbook. `pairs` and `json.encode` omit this field"}})
 	return c
 }
 
@@ -36,7 +36,7 @@ func guestRun() Func {
 		g := self.(guestObject)
 		return fmt.Sprintf("%s %d", g.Fields()["kind"], g.Fields()["id"]), g.Run
 	})
-	f.Doc = "Runs a command inside the guest, through `pct exec` or the QEMU guest agent. It works like host:run. " +
+	f.Doc = "Runs a command inside the guest, through `pct exec` or the QEMU guest agent. This method works like `host:run`. " +
 		"For a Windows guest, pass the command as a list."
 	f.Params[1].Fields = slices.DeleteFunc(f.Params[1].Fields, func(p Param) bool { return p.Name == "env" })
 	f.Errors = guestUnreadable + "; the guest is not running, or its agent does not respond; the command fails, is refused or times out"
@@ -104,7 +104,7 @@ func guestChanges() []Func {
 			Call: func(ctx context.Context, args []Value) ([]Value, error) { return oneResult(guestOf(args).Start(ctx)) },
 		},
 		{
-			Name: "shutdown", Doc: "Shuts the guest down and waits until it has stopped. An HA guest gets the HA state stopped.",
+			Name: "shutdown", Doc: "Shuts the guest down and waits until it has stopped. If HA manages the guest, its HA state is set to `stopped`.",
 			Params:  []Param{optionsParam(shutdownParams()...)},
 			Example: `shutdown({timeout = "5m"})`,
 			Call: func(ctx context.Context, args []Value) ([]Value, error) {
@@ -114,11 +114,11 @@ func guestChanges() []Func {
 		},
 		guestReboot(),
 		{
-			Name: "set", Doc: "Sets options, as `qm set` and `pct set` do. A change that takes effect only at the guest's next start is reported as a warning. " +
+			Name: "set", Doc: "Sets options, as `qm set` and `pct set` do. If a change takes effect only at the guest's next start, pxrun shows a warning. " +
 				"A network card keeps its MAC address unless you specify a new address. A CD drive takes an ISO volume or `none`, as in `ide2 = \"none,media=cdrom\"`. " +
 				"This method cannot set disks, cloud-init drives, locks, `template`, `cipassword` or `sshkeys`. " +
 				"`memory`, `balloon` and `swap` are in MiB, and a size in bytes is refused. To increase `cores` on a VM with several sockets, also set `sockets` in the same call.",
-			Params:  []Param{{Name: "options", Type: typeTable, Doc: `option names and values (strings, numbers or booleans; tags is a list). "" or {} removes an option`}},
+			Params:  []Param{{Name: "options", Type: typeTable, Doc: `option names and values (strings, numbers or booleans; "tags" is a list). "" or {} removes an option`}},
 			Example: `set({onboot = true, memory = 4096, tags = {"postgres", "prod"}})`,
 			Call: func(ctx context.Context, args []Value) ([]Value, error) {
 				options, err := parameters(args[1].(map[string]Value))
@@ -149,7 +149,7 @@ func guestChanges() []Func {
 		},
 		guestRollback(name),
 		{
-			Name: "migrate", Doc: "Migrates the guest to another node, as a task of the module `migrate`. Only available in runbooks.",
+			Name: "migrate", Doc: "Migrates the guest to another node by running a `migrate` task. Only available in runbooks.",
 			Params: []Param{
 				{Name: "target", Type: typeText + "|host", Doc: "the node"},
 				{Name: "options", Type: typeTable, Optional: true, Default: map[string]Value{}, Doc: "additional arguments for the `migrate` module, " +

@@ -43,7 +43,7 @@ func guestReboot() Func {
 	return Func{
 		Name: "reboot",
 		Doc: "Shuts a running guest down, starts it with its pending changes, and waits until its process runs. " +
-			"Every call restarts the guest. The call is refused if the guest would be unable to start again.",
+			"Every call restarts the guest. If the guest would be unable to start again, pxrun refuses the call.",
 		Params:  []Param{optionsParam(append(shutdownParams(), allowParam())...)},
 		Example: `reboot({timeout = "5m"})`,
 		Call: func(ctx context.Context, args []Value) ([]Value, error) {
@@ -65,7 +65,7 @@ func guestRollback(name Param) Func {
 	return Func{
 		Name: "rollback",
 		Doc: "Powers the guest off, and rolls its disks and options back to a snapshot. All data written after the snapshot is lost. " +
-			"Every call performs the rollback. The call is refused if the guest would be unable to start again.",
+			"Every call performs the rollback. If the guest would be unable to start again, pxrun refuses the call.",
 		Params:  []Param{name, optionsParam(start, allowParam())},
 		Example: `rollback("before-update")`,
 		Call: func(ctx context.Context, args []Value) ([]Value, error) {

@@ -108,7 +108,7 @@ func (s *session) receiver(v lua.LValue, class string) (Value, bool) {
 
 func clusterGuests() Func {
 	return Func{
-		Name: "guests", Doc: "The VMs and containers, sorted by ID. A filter selects the guests that match all its conditions.",
+		Name: "guests", Doc: "The VMs and containers, sorted by ID. If you pass a filter, a guest must match every condition in the filter.",
 		Params: []Param{{Name: "filter", Type: typeTable, Optional: true, Doc: "conditions", Fields: []Param{
 			{Name: "name", Type: typeText, Optional: true, Doc: "a name, or a pattern with * and ?"},
 			{Name: "kind", Type: typeText, Optional: true, Doc: `"vm" or "ct"`},

@@ -30,7 +30,7 @@ func (h hostObject) String() string { return h.Name() }
 func sites(env Environment) []Func {
 	return []Func{
 		{
-			Name: "hosts", Doc: "The site's hosts, in the order of their declaration. A filter selects the hosts that match all its conditions. " +
+			Name: "hosts", Doc: "The site's hosts, in the order of their declaration. If you pass a filter, a host must match every condition in the filter. " +
 				"In the script of a `runbook` block, the list has only that runbook's hosts, unless you filter by name or cluster.",
 			Params: []Param{{Name: "filter", Type: typeTable, Optional: true, Doc: "conditions", Fields: []Param{
 				{Name: "name", Type: typeText + "|host", Optional: true, Doc: "a host, a name, or a pattern with * and ?"},
@@ -134,7 +134,7 @@ func hostClass() Class {
 		return Field{Param{Name: name, Type: kind, Doc: doc}, func(o Object) Value { return get(o.(hostObject).Host) }}
 	}
 	return Class{
-		Name: "host", Doc: "A host of the site. tostring and the .. operator convert a host to its name. You can compare hosts with `==`.",
+		Name: "host", Doc: "A host of the site. The `tostring` function and the `..` operator convert a host to its name. You can compare hosts with `==`.",
 		Fields: []Field{
 			field("name", typeText, "the host's name", func(h Host) Value { return h.Name() }),
 			field("address", typeText, "the host's IP address or DNS name", func(h Host) Value { return h.Address() }),

@@ -88,7 +88,7 @@ func unsentResponse() Value {
 
 func (e *Environment) request(ctx context.Context, method, address string, body Value, options map[string]Value) (Value, error) {
 	if e.HTTP == nil {
-		return nil, errors.New("this script may not make requests: set http = true in its task or module, or pass --http to pxrun run")
+		return nil, errors.New("this script may not make requests: set http = true in the script's task or module, or pass --http to pxrun run")
 	}
 	x, err := newExchange(ctx, method, address, body, options)
 	if err != nil {

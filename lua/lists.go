@@ -15,7 +15,7 @@ func listFuncs() []Func {
 	list := []Param{{Name: "result", Type: typeList, Doc: "a new list"}}
 	all := []Func{
 		{
-			Name: "list.filter", Doc: "Returns the items for which `by` is neither nil nor false.", Params: []Param{items, by}, Returns: list,
+			Name: "list.filter", Doc: "Returns the items for which the field or function `by` gives a value other than nil or false.", Params: []Param{items, by}, Returns: list,
 			Example: `assert(#list.filter({1, 5, 9}, function(n) return n > 3 end) == 2)`, builtin: listFilter,
 		},
 		{
@@ -23,11 +23,12 @@ func listFuncs() []Func {
 			Example: `assert(list.map(hosts(), "name")[1] == "pve1")`, builtin: listMap,
 		},
 		{
-			Name: "list.sort", Doc: "Returns the items in ascending order of `by`. Equal items keep their order.", Params: []Param{items, bySelf}, Returns: list,
+			Name: "list.sort", Doc: "Returns the items in ascending order. The parameter `by` selects the value to compare. Equal items keep their order.",
+			Params: []Param{items, bySelf}, Returns: list,
 			Example: `local largest = list.sort(cluster():guests(), function(g) return -g.memory end)[1]`, builtin: listSort,
 		},
 		{
-			Name: "list.group", Doc: "Groups the items by the value of `by`. An item is omitted if that value is nil.", Params: []Param{items, by},
+			Name: "list.group", Doc: "Groups the items that have the same `by` value. An item is omitted if that value is nil.", Params: []Param{items, by},
 			Returns: []Param{{Name: "groups", Type: typeTable, Doc: "a list for each value"}},
 			Example: `local on_pve1 = list.group(cluster():guests(), "node").pve1`, builtin: listGroup,
 		},

@@ -15,7 +15,7 @@ func osFuncs() []Func {
 	seconds := Param{Name: "seconds", Type: typeNumber, Doc: "seconds since 1970"}
 	return []Func{
 		{
-			Name: "os.time", Doc: "Returns the current time, or converts a UTC date to a time, in whole seconds.",
+			Name: "os.time", Doc: "Returns the current time, or the UTC date that you pass, as whole seconds since 1970.",
 			Params:  []Param{{Name: "date", Type: typeTable, Optional: true, Doc: "`year`, `month` and `day`, and optionally `hour` (default: 12), `min` and `sec`"}},
 			Returns: []Param{seconds}, Errors: "the year, month or day is missing",
 			Example: `assert(os.time({year = 1970, month = 1, day = 2, hour = 0}) == 86400)`, builtin: osTime, raw: true,
@@ -30,11 +30,12 @@ func osFuncs() []Func {
 			Example: `assert(os.date("%Y-%m-%d", 0) == "1970-01-01")`, builtin: osDate, raw: true,
 		},
 		{
-			Name: "os.clock", Doc: "A clock for measuring durations: subtract two of its values. Unlike in Lua 5.1, it does not start at 0, and includes time spent waiting.",
+			Name: "os.clock", Doc: "A clock for measuring durations: subtract two of its values. " +
+				"Unlike in Lua 5.1, the clock does not start at 0, and includes time spent waiting.",
 			Returns: []Param{seconds}, Example: `local started = os.clock()`, builtin: osClock, raw: true,
 		},
 		{
-			Name: "os.difftime", Doc: "The whole seconds between two times.",
+			Name: "os.difftime", Doc: "Returns the difference between two times, in whole seconds.",
 			Params:  []Param{{Name: "later", Type: typeNumber, Doc: "a time"}, {Name: "earlier", Type: typeNumber, Optional: true, Default: 0.0, Doc: "a time"}},
 			Returns: []Param{{Name: "seconds", Type: typeNumber, Doc: "the difference"}},
 			Example: `assert(os.difftime(5, 3) == 2)`, builtin: osDifftime, raw: true,

@@ -36,7 +36,7 @@ func hostByName(env Environment) Func {
 func query(run Func, object string) Func {
 	options := slices.DeleteFunc(slices.Clone(run.Params[1].Fields), func(p Param) bool { return p.Name == "changes" })
 	return Func{
-		Name: "query", Doc: "Runs a command that only reads, and returns its output: short for `run(command, {changes = false}).stdout`.",
+		Name: "query", Doc: "Runs a read-only command and returns its output. This is a shortcut for `run(command, {changes = false}).stdout`.",
 		Params:  []Param{run.Params[0], optionsParam(options...)},
 		Returns: run.Returns[0].Fields[:1], Errors: run.Errors, Example: `local kernel = ` + object + `:query("uname -r")`,
 		Call: func(ctx context.Context, args []Value) ([]Value, error) {

@@ -67,9 +67,10 @@ the libraries ` + "`math`, `table` and `string`" + ` (with ` + "`find`, `match`,
 ## Undefined globals
 
 An undefined global is nil, so a misspelt name makes a condition false. pxrun warns about undefined globals before the script runs: in ` + "`run`, `test`, `validate`" + `,
-every command that reads a site, and the editor. The script still runs. A global counts as set if the script or a file that it requires assigns it
-anywhere, also through ` + "`_G`" + `. If a script computes global names, pxrun reports only likely misspellings of known names. To read a global that may be
-missing without a warning, write ` + "`_G.name`" + `. If only a built-in runbook uses a gate or hook, pxrun checks that script when it plans the runbook.
+every command that reads a site, and the editor. The script still runs. A global counts as defined if the script or a required file assigns the global
+anywhere, even through ` + "`_G`" + `. If a script computes global names, pxrun reports only likely misspellings of known names. If a global may be
+missing and you do not want a warning, write ` + "`_G.name`" + `. If a gate or hook script is used only by a built-in runbook,
+pxrun checks the script while planning that runbook.
 
 ## Limits
 

@@ -25,7 +25,7 @@ func regexes() []Func {
 		{
 			Name: "regex.match", Doc: "Finds the first match of a regular expression. Returns the capture groups, or the whole match if the expression has no groups.",
 			Params:  []Param{text, pattern},
-			Returns: []Param{{Name: "groups", Type: typeTexts, Optional: true, Doc: "the groups, with \"\" for an empty group; nil without a match"}},
+			Returns: []Param{{Name: "groups", Type: typeTexts, Optional: true, Doc: "the groups, with \"\" for an empty group; nil if nothing matches"}},
 			Errors:  "the expression is invalid",
 			Example: `local major = regex.match("pve-manager/9.1.4", [[/(\d+)\.(\d+)]])[1]`,
 			Call: onExpression(func(ctx context.Context, e *expression, args []Value) (Value, error) {
@@ -53,7 +53,8 @@ func regexes() []Func {
 			}),
 		},
 		{
-			Name: "regex.replace", Doc: "The text with every match replaced.", Params: []Param{text, pattern, {Name: "with", Type: typeText, Doc: "the replacement; ${1} is the first group"}},
+			Name: "regex.replace", Doc: "Replaces every match, and returns the new text.",
+			Params:  []Param{text, pattern, {Name: "with", Type: typeText, Doc: "the replacement; ${1} is the first group"}},
 			Returns: []Param{{Name: "text", Type: typeText, Doc: "the new text, of up to 1 MiB"}}, Errors: "the expression is invalid",
 			Example: `local text = regex.replace("a=1", [[(\w)=(\d)]], "${2}=${1}")`,
 			Call: onExpression(func(ctx context.Context, e *expression, args []Value) (Value, error) {

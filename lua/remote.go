@@ -60,7 +60,7 @@ func (r *Remote) Run(ctx context.Context, c Command) (Output, error) {
 	result, err := conn.Run(ctx, command)
 	if _, refused := errors.AsType[*transport.ReadOnlyError](err); refused && c.KnownChange != "" {
 		return Output{}, &onlyLooks{fmt.Sprintf("%s: %q changes the host despite changes = false, and this script is read-only; "+
-			"move the command to a hook or task, or add trust = true if it changes nothing", r.Info.Name, c.KnownChange), err}
+			"move the command to a hook or task, or add trust = true if the command changes nothing", r.Info.Name, c.KnownChange), err}
 	}
 	if err != nil {
 		return Output{}, r.told(err)

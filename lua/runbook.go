@@ -20,7 +20,7 @@ var errNoRunbook = errors.New(`only available in runbooks: declare runbook "NAME
 func performing(env Environment) []Func {
 	return []Func{
 		{
-			Name: "task", Doc: "Runs a module as a task, as `task \"module\" \"…\" { … }` in HCL does. " +
+			Name: "task", Doc: "Runs a module as a task, like a `task \"module\" \"…\" { … }` block in HCL. " +
 				"pxrun plans the task, applies the changes, and plans again to verify the result. Only available in runbooks.",
 			Params: []Param{
 				{Name: "module", Type: typeText, Doc: "the module, such as \"service\", or a runbook, such as \"rolling_upgrade\""},

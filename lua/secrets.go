@@ -30,9 +30,10 @@ func isSecret(v lua.LValue) bool {
 
 func secretClass() Class {
 	return Class{
-		Name: typeSecret, Doc: "A secret. tostring and print show " + bullets + ". Concatenating a secret and a string with `..` produces a new secret, " +
+		Name: typeSecret, Doc: "A secret. `tostring` and `print` show it as " + bullets + ". Concatenating a secret and a string with `..` produces a new secret, " +
 			"as in `\"Bearer \" .. secret(\"token\")`. " +
-			"Comparing a secret and a string with `==` is always false. Any other operation raises an error, as does any function that does not accept secrets.",
+			"Comparing a secret and a string with `==` is always false. Any other operation raises an error. " +
+			"It is also an error to pass a secret to a function that does not accept secrets.",
 		Methods: []Func{{
 			Name: "equals", Doc: "Compares the secret with a string, such as the content of a file.",
 			Params:  []Param{{Name: "text", Type: typeText + "|" + typeSecret, Optional: true, Doc: "the string to compare; nil never matches"}},
@@ -71,7 +72,7 @@ func (s *session) forbid(meta *lua.LTable) {
 		"__mul": "used in arithmetic", "__div": "used in arithmetic", "__mod": "used in arithmetic", "__pow": "used in arithmetic", "__unm": "used in arithmetic",
 	} {
 		meta.RawSetString(event, s.state.NewFunction(func(l *lua.LState) int {
-			l.RaiseError("a secret cannot be %s; it can be passed to host functions, concatenated with .., and compared with secret:equals(text)", what)
+			l.RaiseError("a secret cannot be %s; it can be passed to host functions, concatenated with the .. operator, and compared with secret:equals(text)", what)
 			return 0
 		}))
 	}

@@ -68,8 +68,8 @@ const (
 func whyNotReplayed(scope *replay.Scope) string {
 	switch {
 	case scope.Divergence() == replay.Lost:
-		return "the step received a response that contained a secret or is not stored on this controller. " +
-			"Resume on the controller that started the run, or start a new run"
+		return "the step received a response that contained a secret, or that is not stored on this machine. " +
+			"Resume on the machine that started the run, or start a new run"
 	case scope.FollowsRetry():
 		return otherValues
 	}

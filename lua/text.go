@@ -31,7 +31,8 @@ func textFuncs() []Func {
 		},
 		{
 			Name: "text.lines", Doc: "The lines of a string of up to 1 MiB, without their endings.", Params: []Param{subject},
-			Returns: []Param{{Name: "lines", Type: typeTexts, Doc: "the lines; none for an empty string"}}, Example: `assert(#text.lines("a\nb\n") == 2)`,
+			Returns: []Param{{Name: "lines", Type: typeTexts, Doc: "the lines; an empty list if the string is empty"}},
+			Example: `assert(#text.lines("a\nb\n") == 2)`,
 			Call: func(_ context.Context, args []Value) ([]Value, error) {
 				if len(args[0].(string)) > maxText {
 					return nil, errLongText
@@ -46,7 +47,8 @@ func textFuncs() []Func {
 		{
 			Name: "text.split", Doc: "Splits a string of up to 1 MiB.",
 			Params:  []Param{subject, {Name: "separator", Type: typeText, Optional: true, Default: "", Doc: "plain text; by default any sequence of white space"}},
-			Returns: []Param{{Name: "parts", Type: typeTexts, Doc: "the parts; none for an empty string"}}, Example: `assert(text.split("9.1.4", ".")[2] == "1")`,
+			Returns: []Param{{Name: "parts", Type: typeTexts, Doc: "the parts; an empty list if the string is empty"}},
+			Example: `assert(text.split("9.1.4", ".")[2] == "1")`,
 			Call: func(_ context.Context, args []Value) ([]Value, error) {
 				s, separator := args[0].(string), args[1].(string)
 				switch {

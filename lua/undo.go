@@ -46,12 +46,12 @@ var errNoUndos = errors.New("only available in lua tasks, hooks and runbooks, an
 func undoFuncs(env Environment) []Func {
 	always := Param{
 		Name: "always", Type: typeBool, Optional: true, Default: false,
-		Doc: "also run the undo when nothing else is reverted: at the end of the task, of the work on the host, or of the run",
+		Doc: "run the undo even if nothing else is reverted; the undo runs when the task, the work on the host, or the run finishes",
 	}
 	id := []Param{{Name: "id", Type: typeText, Doc: "the undo's ID, for undo.drop"}}
 	return []Func{
 		{
-			Name: "undo.run", Doc: "Registers a command that reverts the change that the script makes next. See [hooks and undo](../guides/undo.md).",
+			Name: "undo.run", Doc: "Registers a command that reverts the script's next change. See [hooks and undo](../guides/undo.md).",
 			Params: []Param{
 				{Name: "host", Type: "host", Doc: "the host that runs the command"},
 				{Name: "command", Type: typeText + "|" + typeTexts, Doc: "the command, as in host:run; it must be safe to run twice"},
@@ -75,7 +75,7 @@ func undoFuncs(env Environment) []Func {
 			builtin: defineUndo,
 		},
 		{
-			Name: "undo.call", Doc: "Registers a function call that reverts the change that the script makes next. Define the function with undo.define first.",
+			Name: "undo.call", Doc: "Registers a function call that reverts the script's next change. Define the function with undo.define first.",
 			Params: []Param{
 				{Name: "name", Type: typeText, Doc: "the function's name"},
 				{
@@ -204,7 +204,7 @@ func functionUndo(s *session, args []Value) (Undo, error) {
 	}
 	renew, given := args[2].(map[string]Value)["renew"].(time.Duration)
 	if given && renew < time.Second {
-		return Undo{}, errors.New("argument 3 (options): renew must be at least 1s")
+		return Undo{}, errors.New("argument 3 (options): \"renew\" must be at least 1s")
 	}
 	return Undo{Function: name, Values: values, Renew: renew}, nil
 }

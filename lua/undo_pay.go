@@ -201,7 +201,7 @@ func checkPlain(values map[string]Value) error {
 			}
 		default:
 			return fmt.Errorf("%s must be a string, a number or a boolean, got %s: "+
-				"the function can call host(…) and secret(…) itself", name, kindOf(v))
+				"the undo function can call host(…) and secret(…) itself", name, kindOf(v))
 		}
 	}
 	return nil

@@ -106,7 +106,7 @@ func (c *capture) encodePrivate(path, text string) (any, error) {
 	return map[string]int{"private": index}, nil
 }
 
-var errPrivate = errors.New("the value may be secret, so it was stored only on the controller that registered the undo: run pxrun release there")
+var errPrivate = errors.New("the value may be secret, so it was stored only on the machine that registered the undo: run pxrun release there")
 
 func decodePrivate(d *decoder, index int, old lua.LValue) (lua.LValue, error) {
 	due := d.s.undos.due

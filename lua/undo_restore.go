@@ -121,8 +121,8 @@ func (due *dueUndo) replayClock(actual float64) float64 {
 	return due.record.Now + (actual - due.firstReading)
 }
 
-const unverifiedAdvice = "this undo may access only the nodes that recorded it, because it contains a string that is not in " +
-	"the site. Run pxrun release on the controller that started the run, or pass that run's values with --arg or --var"
+const unverifiedAdvice = "this undo may access only the nodes that recorded it, because the undo contains a string that is not in " +
+	"the site. Run pxrun release on the machine that started the run, or pass that run's values with --arg or --var"
 
 // readingCalls change nothing.
 var readingCalls = []string{

@@ -19,7 +19,7 @@ var providedTo = map[string]string{
 	"self":     " It is defined only in gates, hooks, lua tasks, and functions declared with a colon.",
 	"guests":   " It is defined only in gates; use cluster():guests().",
 	"args":     " It is defined only in runbooks, gates, hooks and lua tasks. A module's functions get it as a parameter.",
-	"arg":      " Use args for the script's arguments, and ... for a function's arguments.",
+	"arg":      " Use args for the script's arguments, and three dots (...) for a function's arguments.",
 }
 
 // UnsetGlobals warns of each global that the script, or a file that it requires, reads and none of them sets. Api and given are the

@@ -8,8 +8,8 @@ import (
 func siteVariable(env Environment) Func {
 	return Func{
 		Name: "var",
-		Doc: "A variable of the site, as `var.NAME` in HCL. The strings in a sensitive variable are secrets. " +
-			"To read a cluster's `vars`, use the `vars` of any of its nodes.",
+		Doc: "Returns a variable of the site, like `var.NAME` in HCL. The strings in a sensitive variable are secrets. " +
+			"To read a cluster's `vars`, use the `vars` of any node in that cluster.",
 		Params:  []Param{{Name: "name", Type: typeText, Doc: "the name of the `variable` block"}},
 		Returns: []Param{{Name: "value", Type: typeAny, Doc: "the variable's value; lists, sets, maps and objects are tables"}},
 		Errors:  "there is no such variable",

@@ -63,7 +63,7 @@ func classifyReinstalled(cluster string, node NodeState, members []NodeState) Jo
 		s.Remedy = "power the old machine off and wait a minute, or correct the node's address in the inventory"
 	case !anyWritable(members):
 		s.Saw += "; the other members have no quorum, so the node cannot join"
-		s.Remedy = fmt.Sprintf("bring offline members back. If there are none, and the old machine is permanently off, "+
+		s.Remedy = fmt.Sprintf("bring offline members back. If no other member is offline, and the old machine is permanently off, "+
 			"run pvecm expected %d on %s; then apply the runbook with node_join", presentVotes(members[0]), members[0].Host)
 	case NewestConf(members).Device != nil:
 		s.Saw += "; joining does not restore the node's QDevice certificates"

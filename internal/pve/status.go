@@ -321,7 +321,7 @@ func (r *Report) membership(states, members, witnesses []NodeState, conf *Corosy
 		}
 		r.add(Finding{
 			Severity: severity, Node: d.Node, Check: "inventory", Subject: d.What, Saw: d.String(),
-			Look: "cat /etc/pve/corosync.conf", Remedy: "correct the site, or edit corosync.conf as the Proxmox VE manual describes",
+			Look: "cat /etc/pve/corosync.conf", Remedy: "correct the site's files, or edit corosync.conf as the Proxmox VE manual describes",
 		})
 	}
 	r.strays(states, witnesses)
@@ -412,7 +412,7 @@ func (r *Report) versions(states, members []NodeState) {
 	}
 	remedy := "upgrade the nodes one after the other to the same version"
 	if majors[8] && majors[9] {
-		remedy = "finish the runbook major_upgrade; until then, change neither the cluster's members nor its HA groups"
+		remedy = "finish the runbook major_upgrade; until then, do not change the cluster's members or its HA groups"
 	}
 	f := Finding{
 		Severity: Warning, Check: "release", Saw: "the nodes run different versions of pve-manager", Look: "pveversion", Remedy: remedy,

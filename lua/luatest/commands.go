@@ -22,7 +22,7 @@ func commands() []lua.Func {
 			Call:    onRunbook("apply", "--auto-approve"),
 		},
 		{
-			Name: "plan", Doc: "Plans a runbook. The exit status is 2 if the plan has changes. After an apply, the status should be 0.",
+			Name: "plan", Doc: "Plans a runbook. The exit status is 2 if the plan has changes. After you apply the runbook, a new plan should exit with 0.",
 			Params: []lua.Param{runbook, options}, Returns: outcome,
 			Example: `expect.equal(lab {nodes = 3}:plan("health_check").exit, 0)`,
 			Call:    onRunbook("plan", "--detailed-exitcode"),

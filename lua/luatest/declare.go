@@ -57,7 +57,7 @@ func (r *running) own() *lua.API {
 		{
 			Name: "lab", Doc: "Builds a running cluster with quorum, guests, and the storages `local`, `local-lvm` and `shared`. A lab with Ceph also has the storage `vm`.",
 			Params:  []lua.Param{{Name: "options", Type: "table", Optional: true, Doc: "the lab's configuration", Fields: labOptions}},
-			Returns: []lua.Param{{Name: "lab", Type: "lab", Doc: "the lab; hosts(), cluster(), wait and time refer to the most recently built lab"}},
+			Returns: []lua.Param{{Name: "lab", Type: "lab", Doc: "the lab; `hosts()`, `cluster()`, `wait` and `time` refer to the most recently built lab"}},
 			Errors:  "the site's files are invalid; the cluster cannot be simulated",
 			Example: `local c = lab {nodes = 3, guests = {{id = 100, node = "pve1", tags = {"postgres"}, ha = true}}}`, Call: r.build,
 		},
@@ -70,7 +70,7 @@ var labOptions = []lua.Param{
 	{Name: "nodes", Type: "number", Optional: true, Doc: "generate a cluster `lab` with this many nodes (pve1, pve2, …) instead of using the site's cluster"},
 	{Name: "site", Type: "string", Optional: true, Doc: "the site's file or folder, relative to the test's folder; default: the value of -i, or else the test's folder"},
 	{Name: "snapshot", Type: "string", Optional: true, Doc: "a file from `pxrun snapshot`, relative to the test. " +
-		"The lab copies its cluster, guests and updates. Without a site, the file also defines the hosts"},
+		"The lab copies the file's cluster, guests and updates. Without a site, the file also defines the hosts"},
 	{Name: "vars", Type: "table", Optional: true, Doc: "variables of the site"},
 	{Name: "env", Type: "table", Optional: true, Doc: "environment variables for the commands, such as the sources of secrets"},
 	{Name: "fresh", Type: "boolean", Optional: true, Default: false, Doc: "start with freshly installed standalone nodes, to test runbooks that create a cluster"},
@@ -125,7 +125,7 @@ func options(t map[string]lua.Value) (Options, error) {
 		return o, nil
 	}
 	if o.Site != "" || o.Snapshot != "" {
-		return o, errors.New("the option nodes cannot be combined with site or snapshot")
+		return o, errors.New("the option \"nodes\" cannot be combined with \"site\" or \"snapshot\"")
 	}
 	if o.Nodes, err = whole("nodes", t["nodes"], 1); err == nil && o.Nodes > maxNodes {
 		err = fmt.Errorf("nodes: %d exceeds the limit of %d", o.Nodes, maxNodes)

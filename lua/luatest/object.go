@@ -40,7 +40,7 @@ var outcome = []lua.Param{{Name: "result", Type: "table", Doc: "the result", Fie
 	{Name: "changes", Type: "string[]", Doc: "the applied or planned changes, such as \"pve1: create file /etc/motd\""},
 	{Name: "gates", Type: "table[]", Doc: "the results of all gates, including the built-in gates", Fields: []lua.Param{
 		{Name: "gate", Type: "string", Doc: "the gate's name; for a Lua gate, the script's file name"},
-		{Name: "host", Type: "string", Doc: "the host that the gate checked; empty if none"},
+		{Name: "host", Type: "string", Doc: "the host that the gate checked; empty if the gate has no host"},
 		{Name: "saw", Type: "string", Doc: "the gate's message"},
 		{Name: "open", Type: "boolean", Doc: "whether the gate passed"},
 	}},
@@ -52,7 +52,7 @@ func labClass() lua.Class {
 		Params: []lua.Param{
 			{Name: "kind", Type: "string", Doc: "the kind of fault, as in `pxrun lab fault add`"},
 			{Name: "options", Type: "table", Optional: true, Doc: "where and when the fault occurs", Fields: []lua.Param{
-				{Name: "host", Type: "string", Optional: true, Default: "", Doc: "the affected host; not needed for some kinds"},
+				{Name: "host", Type: "string", Optional: true, Default: "", Doc: "the affected host; some kinds of faults need no host"},
 				{Name: "value", Type: "string|number", Optional: true, Doc: "the fault's parameter, which depends on the kind"},
 				{Name: "match", Type: "string", Optional: true, Default: "", Doc: "trigger the fault when a command matches this regular expression"},
 				{Name: "phase", Type: "string", Optional: true, Default: "", Doc: "trigger the fault in this phase of a long-running program, such as migrate:transfer"},
@@ -83,7 +83,7 @@ func labClass() lua.Class {
 			return nil, labOf(args).Power(args[1].(string), args[2].(bool))
 		},
 	}, lua.Func{
-		Name: "advance", Doc: "Advances simulated time for the test, the nodes and their gates. time.sleep and wait also advance the time.",
+		Name: "advance", Doc: "Advances simulated time for the test, the nodes and their gates. `time.sleep` and `wait` also advance the time.",
 		Params: []lua.Param{{Name: "duration", Type: "duration", Doc: "the time to add"}}, Errors: "the test times out", Example: `lab {nodes = 1}:advance("10m")`,
 		Call: func(ctx context.Context, args []lua.Value) ([]lua.Value, error) {
 			return nil, labOf(args).Environment().Sleep(ctx, args[1].(time.Duration))

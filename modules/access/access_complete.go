@@ -21,7 +21,7 @@ const completeName = "access_complete"
 
 type completeArgs struct {
 	Keep   []string `hcl:"keep,optional" doc:"The users, tokens, groups (@GROUP) or paths whose access is never revoked. Use * as a wildcard." example:"[\"backup@pve\", \"@students\"]"`
-	Ignore []string `hcl:"ignore_runbooks,optional" doc:"Runbooks to ignore. Access that only these runbooks declare is treated as undeclared." example:"[\"guest_login\"]"`
+	Ignore []string `hcl:"ignore_runbooks,optional" doc:"Runbooks to ignore. If access is declared only in these runbooks, pxrun treats that access as not declared." example:"[\"guest_login\"]"`
 	Guard
 }
 

@@ -34,7 +34,7 @@ type aclArgs struct {
 	Groups       []string `hcl:"groups,optional" also:"," doc:"Groups that get the roles." example:"[\"ops\"]"`
 	Tokens       []string `hcl:"tokens,optional" also:"," doc:"API tokens that get the roles." example:"[\"ann@pve!ci\"]"`
 	Propagate    bool     `hcl:"propagate,optional" default:"true" doc:"Whether the roles also apply to all subpaths."`
-	AllowMissing []string `hcl:"allow_missing,optional" doc:"Paths to accept even if their object, such as a guest or a pool, does not exist yet." example:"[\"/vms/200\"]"`
+	AllowMissing []string `hcl:"allow_missing,optional" doc:"pxrun accepts these paths even if they refer to a guest, pool or other object that does not exist yet." example:"[\"/vms/200\"]"`
 	Guard
 	object.Presence
 }
@@ -55,7 +55,7 @@ func (a *aclArgs) Validate() error {
 		return errors.New("specify users, groups or tokens")
 	}
 	if slices.Contains(a.Users, root) && a.Ensure != "absent" {
-		return schema.At("users", errors.New("root@pam always has all rights, and Proxmox VE ignores its ACL entries: remove root@pam from users"))
+		return schema.At("users", errors.New("root@pam always has all rights, and Proxmox VE ignores its ACL entries: remove root@pam from \"users\""))
 	}
 	return errors.Join(checkEach("roles", a.Roles, checkName), checkEach("users", a.Users, checkUserID),
 		checkEach("groups", a.Groups, checkName), checkEach("tokens", a.Tokens, checkTokenID))
@@ -163,7 +163,7 @@ func checkGrant(ctx context.Context, s *reconcile.Session, a aclArgs, step recon
 		return err
 	case step.Want.Absent && left:
 		return s.Refuse(fmt.Sprintf("Proxmox VE cannot revoke the ACL entry, because %s %s no longer exists", g.kind, g.subject),
-			"an existing "+g.kind, fmt.Sprintf("add the %s and remove it again, which removes its entries", g.kind))
+			"an existing "+g.kind, fmt.Sprintf("add the %s and remove it again; the removal also deletes its ACL entries", g.kind))
 	case step.Want.Absent || step.Action == "" && left:
 		return nil
 	}

@@ -20,7 +20,7 @@ var validPath = lazy.Compile(strings.ReplaceAll(`^/(|access|(access/groups|acces
 func checkPath(ctx context.Context, s *reconcile.Session, a aclArgs, path string) error {
 	if !validPath.MatchString(path) {
 		return s.Refuse(fmt.Sprintf("%q is not a valid ACL path", a.Path),
-			"/, or a path such as /vms/100, /pool/NAME, /storage/NAME, /nodes/NAME, /sdn/zones/NAME or /access", "correct the path argument")
+			"/, or a path such as /vms/100, /pool/NAME, /storage/NAME, /nodes/NAME, /sdn/zones/NAME or /access", "correct the \"path\" argument")
 	}
 	if slices.ContainsFunc(a.AllowMissing, func(allowed string) bool { return normalPath(allowed) == path }) {
 		return nil

@@ -15,7 +15,7 @@ import (
 
 // Guard is the argument of the modules that can take an administrator's rights away.
 type Guard struct {
-	AllowLast []string `hcl:"allow_last_administrator,optional" doc:"pxrun protects the last administrator other than root@pam, and the last administrator without an expiry date. List the users who may lose their rights anyway." example:"[\"ann@pve\"]"`
+	AllowLast []string `hcl:"allow_last_administrator,optional" doc:"pxrun refuses to remove the rights of the last administrator other than root@pam. It also protects the last administrator who has no expiry date. List the users who may lose their rights anyway." example:"[\"ann@pve\"]"`
 }
 
 func (g Guard) allowed() []string { return g.AllowLast }
@@ -56,7 +56,7 @@ func keepAdministrators[A interface{ allowed() []string }](
 		kind = "without an expiry"
 	}
 	return nil, overridable(s.Refuse(fmt.Sprintf("this change removes the last administrator %s: %s", kind, names),
-		"another enabled user, without an expiry, who has Permissions.Modify on /", fix),
+		"another enabled user, without an expiry date, who has Permissions.Modify on /", fix),
 		permit.List("allow_last_administrator", lost...))
 }
 

@@ -16,7 +16,7 @@ func checkPassword(user string, password secret.String) error {
 	case password == secret.String{}:
 		return nil
 	case realmOf(user) != "pve":
-		return errors.New("passwords can be set only for the realm pve: set this user's password on each node, or in the directory service")
+		return errors.New("passwords can be set only for the realm \"pve\": set this user's password on each node, or in the directory service")
 	case n < 8 || n > 64:
 		return errors.New("a password must have 8 to 64 characters")
 	case strings.ContainsAny(password.Reveal(), "\r\n\x00"):

@@ -29,7 +29,7 @@ var realmDoc string
 
 type realmArgs struct {
 	ID      string  `hcl:"id,optional" pve:"realm,key" doc:"The realm's name. Defaults to the task's name."`
-	Type    string  `hcl:"type,optional" pve:"type,fixed" oneof:"ldap ad openid" doc:"The type of authentication server. It is required to create the realm."`
+	Type    string  `hcl:"type,optional" pve:"type,fixed" oneof:"ldap ad openid" doc:"The type of authentication server. If the realm does not exist yet, you must set this argument."`
 	Comment *string `hcl:"comment,optional" pve:"comment" doc:"The text on the login page."`
 	Default *bool   `hcl:"default,optional" pve:"default,unset=0" doc:"Whether the login page preselects this realm."`
 
@@ -168,7 +168,7 @@ func bindToRealm(ctx context.Context, s *reconcile.Session, a realmArgs, step re
 	}
 	check := url.Values{"server1": {have["server1"]}, "check-connection": {"1"}}
 	if err := s.Do(ctx, api.Call{Method: http.MethodPut, Path: api.Join(realms.Path, step.Want.Key), Params: check}, nil); err != nil {
-		return fmt.Errorf("realm %s is stored, but the bind to its server failed: %w", step.Want.Key, err)
+		return fmt.Errorf("realm %s is stored, but the test login (bind) to its server failed: %w", step.Want.Key, err)
 	}
 	return nil
 }

@@ -86,7 +86,7 @@ func privilegeFix(privilege string, known []string) string {
 	case privilege == "VM.Monitor":
 		return "Proxmox VE 9 has dropped VM.Monitor: use Sys.Audit for the QEMU monitor, and VM.GuestAgent.* for the guest agent"
 	case slices.Contains(known, "VM.Monitor") && (privilege == "VM.Replicate" || strings.HasPrefix(privilege, "VM.GuestAgent.")):
-		return "VM.Replicate and VM.GuestAgent.* were added in Proxmox VE 9; on 8, VM.Monitor covers the guest agent"
+		return "VM.Replicate and VM.GuestAgent.* were added in Proxmox VE 9; on Proxmox VE 8, use VM.Monitor for the guest agent"
 	}
 	return "correct or remove the privilege"
 }

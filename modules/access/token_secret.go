@@ -76,11 +76,12 @@ func planRotation(ctx context.Context, s *reconcile.Session, a tokenArgs, curren
 	case named == "":
 		return nil, nil
 	case !fingerprintForm.MatchString(named):
-		fix := "remove the argument rotate: the token is new"
+		fix := "remove the argument \"rotate\": the token is new"
 		if !current.Empty() {
 			fix = fmt.Sprintf("to replace the current secret, set rotate = %q", fingerprint(current))
 		}
-		return nil, s.Refuse("the value of rotate is not the fingerprint of a secret", "the fingerprint of the secret to replace, so that it is replaced only once", fix)
+		return nil, s.Refuse("the value of \"rotate\" is not the fingerprint of a secret",
+			"the fingerprint of the secret to replace, so that it is replaced only once", fix)
 	case current.Empty() || !strings.HasPrefix(named, fingerprint(current)):
 		return nil, nil
 	}

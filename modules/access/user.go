@@ -35,8 +35,8 @@ type userArgs struct {
 	Comment   *string       `hcl:"comment,optional" pve:"comment" max:"2048" doc:"A description."`
 	Groups    []string      `hcl:"groups,optional" pve:"groups,set" doc:"The complete list of the user's groups." example:"[\"ops\"]"`
 	Enabled   *bool         `hcl:"enabled,optional" pve:"enable,unset=1" doc:"Whether the user may sign in."`
-	Expires   *string       `hcl:"expires,optional" also:"0=never" pve:"expire,unset=never" doc:"When the account expires: a date (00:00 UTC), an RFC 3339 time, or never." example:"\"2030-01-31\""`
-	Password  secret.String `hcl:"password,optional" pve:"password" doc:"The password, 8 to 64 characters long. It can be set only for users of the realm pve."`
+	Expires   *string       `hcl:"expires,optional" also:"0=never" pve:"expire,unset=never" doc:"When the account expires: a date (00:00 UTC), an RFC 3339 time, or \"never\"." example:"\"2030-01-31\""`
+	Password  secret.String `hcl:"password,optional" pve:"password" doc:"The password, 8 to 64 characters long. It can be set only for users of the realm \"pve\"."`
 	Guard
 	object.Presence
 }
@@ -147,7 +147,7 @@ func checkUser(ctx context.Context, s *reconcile.Session, a userArgs, step recon
 		return err
 	}
 	if email := step.Want.Values["email"]; email != step.Have["email"] && email != "" && !emailAddress.MatchString(email) {
-		return s.Refuse(fmt.Sprintf("Proxmox VE does not accept %q as an email address", email), "one plain address", "correct the email argument")
+		return s.Refuse(fmt.Sprintf("Proxmox VE does not accept %q as an email address", email), "one plain address", "correct the \"email\" argument")
 	}
 	if err := refuseExpired(s, step); err != nil {
 		return err
@@ -173,7 +173,7 @@ func refuseNonASCII(s *reconcile.Session, step reconcile.Step) error {
 func checkNewUser(ctx context.Context, s *reconcile.Session, step reconcile.Step) error {
 	id := step.Want.Key
 	if strings.ContainsAny(id, ",;") {
-		return s.Refuse("the name has a comma or semicolon, so no group or ACL could list it", "a name without these characters", "correct the id argument")
+		return s.Refuse("the name has a comma or semicolon, so no group or ACL could list it", "a name without these characters", "correct the \"id\" argument")
 	}
 	if realm := realmOf(id); realm == "pam" || realm == "pve" { // these always exist, and tell cases apart
 		return nil

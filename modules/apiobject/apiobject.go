@@ -35,10 +35,10 @@ const name = "api_object"
 
 type args struct {
 	Path    string                   `hcl:"path" doc:"The API path of the object." example:"\"/cluster/sdn/zones/lab\""`
-	Key     string                   `hcl:"key,optional" doc:"The name of the API parameter that holds the object's ID. If key is set, pxrun sends the create request to the parent of the object's path, and uses the last part of the path as the ID. Otherwise pxrun sends the request to the path itself." example:"\"zone\""`
-	Values  map[string]parameter     `hcl:"values,optional" doc:"The API parameters of the object. pxrun sets each parameter whose current value differs. A list is sent as an array."`
+	Key     string                   `hcl:"key,optional" doc:"The name of the API parameter that holds the object's ID. If you set \"key\", pxrun creates the object with a request to the parent path. The last part of the object's path is sent as the ID. If you omit \"key\", pxrun sends the request to the object's own path." example:"\"zone\""`
+	Values  map[string]parameter     `hcl:"values,optional" doc:"The API parameters of the object. If the current value of a parameter differs from the value here, pxrun updates the parameter. A list is sent as an array."`
 	Create  map[string]parameter     `hcl:"create,optional" doc:"Parameters that pxrun sends only when it creates the object."`
-	Secrets map[string]secret.String `hcl:"secrets,optional" doc:"Secret parameters. pxrun sends them when it creates the object. Later, pxrun can check them for changes only if the API returns their values."`
+	Secrets map[string]secret.String `hcl:"secrets,optional" doc:"Secret parameters. pxrun sends them when it creates the object. If the API does not return their values, pxrun cannot detect later changes to these parameters."`
 	Always  []string                 `hcl:"always,optional" doc:"Parameters that the API requires in every update."`
 	Remove  []string                 `hcl:"remove,optional" doc:"Parameters that pxrun removes from the object if they are set."`
 	object.Presence
@@ -75,14 +75,14 @@ var unsuitable = []struct {
 	{lazy.Compile(`^/cluster/sdn/(zones|vnets)/([^/]{9,}|[^/]*[^/a-zA-Z0-9][^/]*|[0-9][^/]*)(/|$)`),
 		"has an invalid name: a zone or VNet name has up to 8 letters and digits, and starts with a letter"},
 	{lazy.Compile(`/firewall/(rules|groups/[^/]+)/\d+$`), "is a position in a list, so it can refer to a different rule after each edit"},
-	{lazy.Compile(`^/nodes/[^/]+/network(/|$)`), "would only be staged, and the next boot would activate it unchecked"},
+	{lazy.Compile(`^/nodes/[^/]+/network(/|$)`), "would only be staged, and the next boot would activate the change without any check"},
 	{lazy.Compile(`^/nodes/[^/]+/(qemu|lxc)/\d+$`), "is a guest; to set its options, use the path …/config"},
 }
 
 func (a *args) Validate() error {
 	if !strings.HasPrefix(a.Path, "/") || path.Clean(a.Path) != a.Path || path.Dir(a.Path) == "/" ||
 		strings.HasPrefix(a.Path, "/api2/") || strings.ContainsAny(a.Path, "?#{ ") {
-		return schema.At("path", fmt.Errorf("%q is not the path of an object: write it as for pvesh, such as /cluster/sdn/zones/lab", a.Path))
+		return schema.At("path", fmt.Errorf("%q is not the path of an object: write the path as you would for pvesh, such as /cluster/sdn/zones/lab", a.Path))
 	}
 	for _, u := range unsuitable {
 		if u.path.MatchString(a.Path) {

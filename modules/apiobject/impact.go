@@ -87,7 +87,7 @@ func refuseStop(ctx context.Context, t module.Target, g guest.Guest, c *module.C
 		return nil
 	}
 	return &module.Refusal{
-		Gate: c.Summary, Saw: fmt.Sprintf("the HA manager would stop %s, and it powers a VM off after a minute", g),
+		Gate: c.Summary, Saw: fmt.Sprintf("the HA manager would stop %s, and the HA manager powers a VM off after a minute", g),
 		Want: "a shutdown that the task waits for", Fix: "use an ha_resource task, with force = true if the guest may be powered off",
 	}
 }

@@ -20,7 +20,7 @@ func checkSyncJob(_ context.Context, s *reconcile.Session, a args, step reconcil
 	}
 	for _, field := range []string{"realm", "schedule", "scope"} {
 		if step.Want.Values[field] == "" && a.Create[field].values == nil {
-			return s.Refuse("the new sync job has no "+field, "a job with realm, schedule and scope", "add "+field+" to values")
+			return s.Refuse("the new sync job has no "+field, "a job with realm, schedule and scope", "add "+field+" to \"values\"")
 		}
 	}
 	return nil

@@ -35,7 +35,7 @@ const (
 )
 
 type sdnArgs struct {
-	Include []string `hcl:"include_pending,optional" doc:"pxrun refuses to apply pending changes that no earlier task declares. To apply such changes anyway, list the API paths of their objects here." example:"[\"/cluster/sdn/zones/old\"]"`
+	Include []string `hcl:"include_pending,optional" doc:"If a pending SDN change does not come from an earlier task, pxrun refuses to apply the change. To apply such changes anyway, list the API paths of their objects here." example:"[\"/cluster/sdn/zones/old\"]"`
 	flows.Override
 }
 
@@ -76,7 +76,7 @@ func planSDN(ctx context.Context, t module.Target, a sdnArgs) ([]module.Change, 
 	})
 	if len(foreign) > 0 {
 		refusal := s.Refuse("changes are pending that no earlier task declares: "+strings.Join(foreign, ", "),
-			"only the site's own changes", "apply or revert them under Datacenter > SDN")
+			"only the site's own changes", "apply or revert the pending changes under Datacenter > SDN")
 		permit.Offer(refusal, permit.List("include_pending", slices.Concat(a.Include, foreign)...))
 		return nil, refusal
 	}
@@ -233,12 +233,12 @@ func readyForReload(ctx context.Context, s *reconcile.Session, nodes []string, c
 		}
 		if n.staged {
 			return s.Refuse(node+" has a staged /etc/network/interfaces.new, which the reload would activate",
-				"no staged network changes", "apply or revert them under the node's System > Network")
+				"no staged network changes", "apply or revert the staged changes under the node's System > Network")
 		}
 		if zone := conf.dhcpZone(); zone != "" && !n.dnsmasq && !mayInstall(s.Target, node, "dnsmasq") {
 			return s.Refuse(fmt.Sprintf("zone %s uses DHCP, and %s does not have the package dnsmasq: its network reload would fail", zone, node),
 				"dnsmasq on all nodes, including those outside the zone",
-				"install dnsmasq in an earlier package task, and stop and disable its default service")
+				"install dnsmasq in an earlier package task; then stop and disable the default dnsmasq service")
 		}
 		mayEdit := forecast.Of(s.Target).On(node).May(forecast.Files | forecast.Rewires | forecast.Opaque)
 		if !n.includes && len(conf.vnetsOn(node)) > 0 && !mayEdit {

@@ -42,7 +42,7 @@ func guardStorageKey(ctx context.Context, s *reconcile.Session, a args, c *modul
 	refusal := &module.Refusal{
 		Gate: c.Summary, Saw: "this change would remove or replace the key " + file, Look: "ls -l " + file,
 		Want: "to keep the key, because the data cannot be read without it",
-		Fix:  "use a storage task; with allow_key_loss = true it keeps a copy of the key",
+		Fix:  "use a storage task; if you set allow_key_loss = true, that task keeps a copy of the key",
 	}
 	if have[option] != "" || have["monhost"] != "" {
 		return refusal

@@ -32,7 +32,7 @@ import (
 var configDoc string
 
 type configArgs struct {
-	Who      string                   `hcl:"who,optional" default:"global" doc:"The daemons that the settings apply to: global (all), a daemon type such as osd, or one daemon such as osd.3. To narrow the selection, append a Ceph mask such as /class:ssd." example:"\"osd/class:ssd\""`
+	Who      string                   `hcl:"who,optional" default:"global" doc:"The daemons that the settings apply to: \"global\" (all daemons), a daemon type such as \"osd\", or one daemon such as \"osd.3\". To narrow the selection, append a Ceph mask such as /class:ssd." example:"\"osd/class:ssd\""`
 	Settings map[string]config.Scalar `hcl:"settings,optional" doc:"The settings, as a map from Ceph option name to value. Other settings are not changed." example:"{ osd_memory_target = \"6G\" }"`
 	Secrets  map[string]secret.String `hcl:"secrets,optional" doc:"Settings whose values are secret."`
 	Remove   []string                 `hcl:"remove,optional" doc:"Names of the settings to remove from Ceph's configuration database for the selected daemons."`
@@ -112,13 +112,13 @@ func (a configArgs) Validate() error {
 		case i > 0 && all[i-1].Key == o.Key:
 			return fmt.Errorf("%s is specified twice", name)
 		case o.Values != nil && o.Values["value"] == "":
-			return fmt.Errorf("%s is empty: to unset the setting, list it in the argument remove", name)
+			return fmt.Errorf("%s is empty: to unset the setting, list it in the argument \"remove\"", name)
 		case strings.HasPrefix(name, "mgr/") && !o.Absent && !strings.HasPrefix(a.Who, "mgr") && a.Who != "global":
-			return fmt.Errorf(`only managers read the setting %s: set who = "mgr"`, name)
+			return fmt.Errorf(`only Ceph managers read the setting %s: set who = "mgr"`, name)
 		}
 	}
 	if len(all) == 0 {
-		return errors.New("at least one of the arguments settings, secrets or remove is required")
+		return errors.New("at least one of the arguments \"settings\", \"secrets\" or \"remove\" is required")
 	}
 	return nil
 }
@@ -224,7 +224,7 @@ func (w *world) resolveSetting(ctx context.Context, s *reconcile.Session, have o
 		return false, s.Refuse("this setting cannot be stored in the configuration database", "a setting that the monitors can store", "add the setting to /etc/pve/ceph.conf")
 	}
 	if value, err = o.Normal(value); err != nil {
-		return false, s.Refuse(err.Error(), "a valid value", "correct the value: ceph config help "+name+" describes the setting")
+		return false, s.Refuse(err.Error(), "a valid value", "correct the value: the command ceph config help "+name+" describes the setting")
 	}
 	if open {
 		want.Values["value"] = value

@@ -23,7 +23,7 @@ var crushDoc string
 // crushSettings say where hosts stand, in ceph_crush and in the crush block of ceph_init.
 type crushSettings struct {
 	Kind  string                   `hcl:"kind,optional" default:"datacenter" oneof:"chassis rack row pdu pod room datacenter zone region" doc:"The type of the CRUSH buckets that contain the hosts."`
-	Hosts map[inventory.Ref]string `hcl:"locations" min:"1" doc:"The name of the CRUSH bucket, such as a rack, for each host. Hosts that are not listed are not moved." example:"{ pve1 = \"north\", pve2 = \"south\" }"`
+	Hosts map[inventory.Ref]string `hcl:"locations" min:"1" doc:"A map from each host to the name of its CRUSH bucket, such as a rack. Hosts that are not listed are not moved." example:"{ pve1 = \"north\", pve2 = \"south\" }"`
 }
 
 // Traits implements traits.Declarer.
@@ -158,7 +158,7 @@ func (w *world) bucketFor(p *placement, name, gate string) bool {
 	case b.Parent == "":
 		p.hang = append(p.hang, name)
 	case w.Map.Under(name, "root") != "default":
-		w.refuse("", gate, fmt.Sprintf("%s %s is below %s", b.Kind, name, w.placeOf(b)), "a bucket under the root named default, which the CRUSH rules use",
+		w.refuse("", gate, fmt.Sprintf("%s %s is below %s", b.Kind, name, w.placeOf(b)), "a bucket under the root named \"default\", which the CRUSH rules use",
 			"ceph osd tree", "ceph osd crush move "+name+" root=default, if that is intended")
 		return false
 	}
@@ -193,7 +193,7 @@ func (w *world) mayMove(c *module.Change, p placement, gate string) bool {
 	w.warn("", "moving hosts in the CRUSH map copies most replicas over the Ceph network (%s in use). Guests keep running, but more slowly; ceph -s shows the progress",
 		ceph.Bytes(w.Status.PGs.Used))
 	if why := w.Status.Clean(); why != "" {
-		w.warn("", "Ceph is not clean: %s. Let it recover before moving hosts", why)
+		w.warn("", "Ceph is not clean: %s. Let Ceph recover before moving hosts", why)
 	}
 	return true
 }

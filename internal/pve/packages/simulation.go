@@ -120,7 +120,8 @@ func (s Simulation) check(counted string) error {
 		}
 	}
 	if installs != len(s.Installs) || removes != len(s.Removes) {
-		return fmt.Errorf("apt-get counts %d packages to install and %d to remove, but lists %d and %d", installs, removes, len(s.Installs), len(s.Removes))
+		return fmt.Errorf("the summary of apt-get counts %d packages to install and %d to remove, "+
+			"but its package list has %d to install and %d to remove", installs, removes, len(s.Installs), len(s.Removes))
 	}
 	return nil
 }

@@ -187,7 +187,7 @@ func Parse(frames frame.Answers) (State, error) {
 	s.Subscribed = strings.TrimSpace(text("subscription")) == "yes"
 	seconds, err := strconv.ParseInt(strings.TrimSpace(text("age")), 10, 64)
 	if err != nil {
-		return s, fmt.Errorf("cannot inspect the packages: the age of the lists cannot be parsed: %q", text("age"))
+		return s, fmt.Errorf("cannot inspect the packages: the age of the package lists cannot be parsed: %q", text("age"))
 	}
 	s.ListAge = time.Duration(min(max(seconds, 0), 1<<31)) * time.Second
 	if s.listsMissing() {

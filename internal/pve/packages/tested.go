@@ -152,7 +152,7 @@ func (s State) fitCeph(t *Tested) {
 			t.note("%s has Ceph %s from another repository, and cannot test %s", t.By, tested, offer.To)
 		}
 	case differ && offered && !AtLeast(tested, offer.To):
-		t.note("Ceph %s is postponed until %s has this version of the Ceph client: enable the repository %s there", offer.To, t.By, own)
+		t.note("Ceph %s is postponed until %s has this version of the Ceph client: enable the repository %s on that node", offer.To, t.By, own)
 	}
 }
 

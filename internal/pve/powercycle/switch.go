@@ -77,7 +77,7 @@ func Prove(ctx context.Context, t Hosts, host string, bmc *inventory.BMC) (*Swit
 		return nil, fmt.Errorf("the node's own BMC is at %v, not at %s", own, bmc.Address)
 	}
 	p, candidates := switchOf(t, host, bmc)
-	err = errors.New("no other node can run ipmitool: in the node's bmc settings, set via to a host that has ipmitool")
+	err = errors.New("no other node can run ipmitool: in the node's bmc settings, set \"via\" to a host that has ipmitool")
 	for _, p.via = range candidates {
 		if err = p.isOn(ctx, t); err == nil {
 			return p, nil

@@ -61,7 +61,7 @@ func (r Result) Unmeasured(link int) string {
 			link, cmp.Or(r.pingOutput, "no output"))
 	}
 	return fmt.Sprintf("link %d works, but pings are dropped, so its latency and loss were not measured; "+
-		"run network_check once corosync uses the link, or %s", link, allowPing)
+		"run network_check after corosync has started to use the link, or %s", link, allowPing)
 }
 
 // Asked reports whether any packet left for the address. Without that, its silence means nothing at all.

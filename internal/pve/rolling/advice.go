@@ -39,7 +39,7 @@ func (l *leaving) wayBy(p Policy) permit.Permission {
 	case p == Leave && l.permanent:
 		return permit.Text("stop the guest manually and plan again")
 	case p == Leave:
-		return own.Then(": the reboot powers the guest off, and it is started afterwards")
+		return own.Then(": the reboot powers the guest off, and pxrun starts the guest afterwards")
 	case p == MigrateWithDisks:
 		if l.permanent {
 			own = permit.Set("policy", string(MigrateWithDisks))

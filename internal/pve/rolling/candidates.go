@@ -59,7 +59,7 @@ func (c *candidates) reason(top int, criterion string) string {
 func (c *candidates) nowhere(some bool) string {
 	switch {
 	case !some && !c.strict:
-		return "no other node is online for the HA manager"
+		return "the HA manager sees no other node online"
 	case !some:
 		return "no other node in its strict node affinity rule is online"
 	case len(c.avoid) > 0:

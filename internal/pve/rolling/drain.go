@@ -105,7 +105,7 @@ func (m *sim) sort(i int) leaving {
 	case r.named && r.policy == Refuse:
 		l.fixed = true
 		l.block(Block{
-			Gate: GuestGate, Saw: "running, and the guest policy is block",
+			Gate: GuestGate, Saw: "running, and the guest policy is \"block\"",
 			Want: "a guest that can leave this node, or is stopped",
 			Look: fmt.Sprintf("%s status %d", r.Kind.Tool(), r.ID), Fix: "migrate or stop the guest manually", stayBy: Shutdown,
 		})
@@ -114,7 +114,7 @@ func (m *sim) sort(i int) leaving {
 	case suspended && r.policy != Shutdown && r.policy != Leave:
 		l.fixed = true
 		l.block(Block{
-			Gate: HAGate, Saw: "an earlier drain has suspended HA for the guest, and its policy is now " + string(r.policy), Want: "the policy shutdown or leave",
+			Gate: HAGate, Saw: "an earlier drain has suspended HA for the guest, and its policy is now " + string(r.policy), Want: "the policy \"shutdown\" or \"leave\"",
 			Look: "ha-manager config", Fix: "pxrun release " + p.From + " first", stayBy: Shutdown,
 		})
 	case (r.named || suspended) && r.policy == Shutdown:
@@ -174,7 +174,7 @@ func (m *sim) stop(l *leaving, why string) {
 		// No other state than "disabled" can be set (pve-ha-manager 5.2.0, API2/HA/Resources.pm, check_service_state).
 		l.fixed = true
 		l.block(Block{
-			Gate: HAGate, Code: guest.InHAError, Saw: "it cannot be shut down while its HA state is error", Want: "a service without an error",
+			Gate: HAGate, Code: guest.InHAError, Saw: "it cannot be shut down while its HA state is \"error\"", Want: "a service without an error",
 			Look: "ha-manager status", Fix: "ha-manager set " + r.SID() + " --state disabled, which stops the guest",
 		})
 		return
@@ -313,7 +313,7 @@ func (m *sim) byManager(all []leaving) {
 			b := blockOf(reason)
 			b.Saw = "the HA manager would migrate the guest to " + p.name + ": " + b.Saw
 			if reason.Code == guest.NotReplicated {
-				b.Fix = "replicate the guest to " + p.name + " too, or give it a node affinity for the nodes with its replicas"
+				b.Fix = "replicate the guest to " + p.name + " too, or add a node affinity rule for the nodes that have a replica of the guest"
 			}
 			blocks = append(blocks, b)
 		}
@@ -323,7 +323,7 @@ func (m *sim) byManager(all []leaving) {
 				Saw: fmt.Sprintf("it needs %s of memory, and the HA manager would migrate it to %s: %s",
 					guest.FormatBytes(r.Memory), p.name, p.memoryLeft()),
 				Want: "a node with enough memory for the guest", Look: "pvesh get /cluster/resources --type vm",
-				Fix:      "set a node affinity for another node, or set the datacenter option crs: ha=static",
+				Fix:      "give the guest a node affinity rule for another node, or set the datacenter option crs: ha=static",
 				Override: permit.Set("overcommit", true),
 			})
 		}
@@ -353,7 +353,7 @@ var policyRemedies = map[guest.Code]string{
 	guest.PreconditionsSaid: "resolve the problem that Proxmox VE reports",
 	guest.NoTarget:          "bring another node into service",
 	guest.ForeignVolume:     "detach the volume, or reassign it to this guest",
-	guest.StateUnknown:      "plan again when the state can be read",
+	guest.StateUnknown:      "plan again when the guest's state can be read",
 	guest.CPUDiffers:        "set a cpu type that all nodes support, and restart the VM",
 }
 

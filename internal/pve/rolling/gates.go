@@ -55,7 +55,7 @@ func (m *sim) lacksNumber(one *Node) *Block {
 			saw = append(saw, strings.Join(names, ", ")+" are "+what)
 		}
 	}
-	is(m.counted, "already offline or in maintenance, outside this run")
+	is(m.counted, "already offline or in maintenance, not because of this run")
 	is(failed, "already out of service after failing in this run")
 	fix := "bring the node online, or end its maintenance"
 	if i := slices.IndexFunc(m.counted, func(name string) bool { return slices.Contains(m.s.Drained, name) }); i >= 0 {
@@ -165,7 +165,7 @@ func (m *sim) lacksCeph(set []int) (said string, wrong *Block) {
 		return "no Ceph daemons", nil
 	}
 	if m.single() && slices.Equal(c.Monitors, parts) && len(c.OSDs) <= 1 {
-		return "Ceph stops with its only node", nil
+		return "Ceph stops too: it has no other node", nil
 	}
 	names := strings.Join(parts, ", ")
 	block := func(saw, want, look string) *Block {

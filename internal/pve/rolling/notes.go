@@ -37,12 +37,12 @@ func (m *sim) nobody() (out []string) {
 	named := m.namedPolicies()
 	for _, id := range slices.Sorted(maps.Keys(named.Guests)) {
 		if !slices.ContainsFunc(m.guests, func(r resident) bool { return r.ID == id }) {
-			out = append(out, fmt.Sprintf("the argument guests has a policy for %d (%s), but there is no such guest", id, named.Guests[id]))
+			out = append(out, fmt.Sprintf("the argument \"guests\" has a policy for %d (%s), but there is no such guest", id, named.Guests[id]))
 		}
 	}
 	for _, tag := range slices.Sorted(maps.Keys(named.Tags)) {
 		if !slices.ContainsFunc(m.guests, func(r resident) bool { return slices.Contains(r.Tags, tag) }) {
-			out = append(out, fmt.Sprintf("the argument tagged has a policy for %q (%s), but no guest has that tag", tag, named.Tags[tag]))
+			out = append(out, fmt.Sprintf("the argument \"tagged\" has a policy for %q (%s), but no guest has that tag", tag, named.Tags[tag]))
 		}
 	}
 	return out
@@ -67,9 +67,9 @@ func (m *sim) mayChange(p *Proof) []string {
 		"pxrun decides after the download whether each node needs a drain. Approving this plan also approves the drains.")
 	drains := slices.ContainsFunc(steps, func(s Step) bool { return !s.InPlace })
 	note(drains && !m.single(), "Guest placement may change if guests start, stop, migrate or get more memory; "+
-		"it is recalculated before each node.")
+		"pxrun recalculates it before each drain.")
 	note(some(func(g Plan) bool { return g.ByHA && g.Fate == Moves }),
-		"The HA manager decides where HA guests go; the plan predicts this from its rules.")
+		"The HA manager decides where HA guests go; the plan predicts this from the HA rules.")
 	note(m.s.Scheduler == dynamic,
 		"The dynamic HA scheduler chooses targets by the load at migration time; the plan uses the current load.")
 	note(slices.ContainsFunc(p.Rounds, func(r Round) bool { return len(r.Nodes) > 1 }) && p.Moves > 0,

@@ -48,7 +48,7 @@ func (m *sim) blockPinned(l *leaving) bool {
 		Gate: GuestGate, Code: guest.OlderTarget,
 		Saw:  "it would not start after the rollback: " + why + ", which its config pins",
 		Want: "a machine type that the older version supports", Look: fmt.Sprintf("qm config %d", r.ID),
-		Fix: fmt.Sprintf("pin an older machine type with qm set %[1]d --machine, then: qm reboot %[1]d", r.ID),
+		Fix: fmt.Sprintf("pin an older machine type with qm set %[1]d --machine, then run: qm reboot %[1]d", r.ID),
 	})
 	return true
 }

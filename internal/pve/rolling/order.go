@@ -119,5 +119,5 @@ func (m *sim) because(p *place, through int64) string {
 	case m.spill(p, through) == 0 && through > 0:
 		return "its guests fit on finished nodes"
 	}
-	return "this order minimizes the guest memory that migrates twice (" + count(len(p.here), "guest") + ")"
+	return "this order minimizes the guest memory that is copied twice (" + count(len(p.here), "guest") + ")"
 }

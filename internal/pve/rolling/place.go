@@ -262,7 +262,7 @@ func (m *sim) reason(v *mover) string {
 	p := &m.places[v.choice]
 	left := guest.FormatBytes(p.free-v.r.Memory) + " of memory remains free"
 	if p.free < v.r.Memory {
-		left = "the target's memory is overcommitted (allowed by overcommit)"
+		left = "the target's memory is overcommitted (allowed by \"overcommit\")"
 	}
 	switch {
 	case len(v.r.Jobs) > 0:

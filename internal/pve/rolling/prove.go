@@ -168,7 +168,7 @@ func (m *sim) beside(p *Proof, left []int) []int {
 			break
 		}
 		if _, fit := m.drainBeside(at); !fit {
-			p.Why, p.Retry = fmt.Sprintf("the guests of %s may need the same memory as those still on %s", m.places[at].name, strings.Join(m.away, ", ")), true
+			p.Why, p.Retry = fmt.Sprintf("the guests of %s may need the same memory as the guests still on %s", m.places[at].name, strings.Join(m.away, ", ")), true
 			break
 		}
 		left = m.pass(p, m.choose(room, m.canaries(0)), left)

@@ -129,5 +129,5 @@ func (m *sim) schedulerWarnings() []string {
 	if len(containers) > 0 {
 		text += ", with a restart for containers (" + strings.Join(containers, ", ") + ")"
 	}
-	return []string{text + "; to avoid them, turn off ha-auto-rebalance in the datacenter option crs for the run"}
+	return []string{text + "; to avoid these migrations, turn off ha-auto-rebalance in the datacenter option \"crs\" until the run has finished"}
 }

@@ -125,7 +125,7 @@ func (s *Situation) trial(first string, there []Witness, second Step, steps []St
 
 // gap explains why none of the guests of a kind that leave the second node goes to the first.
 func (t Trial) gap(kind guest.Kind, leaving []Plan) string {
-	why := "no such guest migrates from " + t.Second + ", and no allowed node order improves the test without extra migrations"
+	why := "no guest of that type migrates from " + t.Second + ", and no allowed node order improves the test without extra migrations"
 	if g, ours := lists.Find(leaving, func(g Plan) bool { return !g.ByHA }); ours {
 		why = fmt.Sprintf("%s migrates to %s (%s)", g.Guest, g.To, g.Why)
 	} else if len(leaving) > 0 {

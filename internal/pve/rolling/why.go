@@ -54,7 +54,7 @@ func (m *sim) blocks(v *mover) []Block {
 	if short > 0 {
 		first.Gate, first.Code, first.ShortBytes = MemoryGate, guest.MemoryShort, short
 		first.Saw = fmt.Sprintf("it needs %s of memory, and %s", guest.FormatBytes(v.r.Memory), first.Saw)
-		first.Want, first.Fix = "a node with capacity for the guest's configured memory", "stop guests, add memory, or lower the argument reserve"
+		first.Want, first.Fix = "a node with capacity for the guest's configured memory", "stop guests, add memory, or lower the argument \"reserve\""
 		first.Override, first.moveBy, first.stayBy = permit.Set("overcommit", true), "", ""
 	}
 	return []Block{first}

@@ -48,16 +48,16 @@ func Unknown(cluster []Host, run string, names []string) packages.Objections {
 	}
 	o := packages.Objection{
 		Want: "a minor upgrade for which the old package versions were saved",
-		Look: "less /var/log/apt/history.log", Fix: "install the old versions with the package module",
+		Look: "less /var/log/apt/history.log", Fix: "install the old versions with the \"package\" module",
 	}
 	if len(runs) > 0 {
-		o.Fix = "set the run argument to one of " + strings.Join(runs, ", ") + ", or " + o.Fix
+		o.Fix = "set the \"run\" argument to one of " + strings.Join(runs, ", ") + ", or " + o.Fix
 	}
 	strangers := lists.Filter(names, func(name string) bool { return !slices.Contains(upgraded, name) })
 	switch {
 	case unrecorded != "" && (run == "" || run == unrecorded) && !slices.Contains(runs, unrecorded):
-		o.Saw = "the upgrade of run " + unrecorded + " cannot be rolled back: it was a major upgrade, " +
-			"was made by an older pxrun, or could not write to " + Dir
+		o.Saw = "the upgrade of run " + unrecorded + " cannot be rolled back: it was a major upgrade, or " +
+			"it was made by an older pxrun, or pxrun could not write to " + Dir
 	case len(runs) == 0:
 		o.Saw = "no upgrade is recorded in " + Dir
 	case run != "" && !slices.Contains(runs, run):

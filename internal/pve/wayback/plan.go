@@ -132,7 +132,7 @@ func unusable(s packages.State, records []Record) packages.Objections {
 		if len(r.Entries) == 0 {
 			return packages.Objections{{
 				Saw: r.Path() + "/record.json is damaged", Want: "the versions from before the upgrade",
-				Look: "less /var/log/apt/history.log", Fix: "install the old versions with the package module",
+				Look: "less /var/log/apt/history.log", Fix: "install the old versions with the \"package\" module",
 			}}
 		}
 		manager := lists.First(r.Entries, func(e Entry) bool { return e.Name == "pve-manager" }).Old.Version
@@ -269,7 +269,7 @@ func (w *planner) againstZFS(older string, known []string) obstacle {
 		}
 	}
 	if why := w.zfs.against(older, known); why != "" {
-		return obstacle{why, look, "a feature cannot be disabled: wait for a newer version, or export the pool permanently"}
+		return obstacle{why, look, "a ZFS pool feature cannot be disabled: wait for a newer version, or export the pool permanently"}
 	}
 	return obstacle{}
 }
@@ -355,7 +355,7 @@ func (w *planner) object(p *Plan, asked, going []string) {
 			continue
 		}
 		if w.installed[name].torn {
-			o.fix = cmp.Or(o.fix, "the package is half installed, which blocks apt: apt-get install --reinstall "+name)
+			o.fix = cmp.Or(o.fix, "the package is half installed, which blocks apt; run: apt-get install --reinstall "+name)
 		}
 		if o.fix == "" && !futile && !w.named(name) {
 			p.Stay[name] = o.why
@@ -374,7 +374,7 @@ func (w *planner) object(p *Plan, asked, going []string) {
 			Fix:  cmp.Or(o.fix, "stay on these versions until an update corrects them"),
 		}
 		if o.why == notKept && o.fix == "" {
-			objection.Fix = "if a repository still has the old version, install it with the package module"
+			objection.Fix = "if a repository still has the old version, install it with the \"package\" module"
 		}
 		if len(going) > 0 && w.whole() {
 			objection.Override = permit.List("packages", going...).Then(": rolls back only the other packages")

@@ -55,7 +55,7 @@ func (b become) answer(prompt string, session io.WriteCloser) func([]byte) {
 	}
 }
 
-const wrongSudoPassword = "the become password is wrong; it is not tried again in this run, because that could lock the account" //nolint:gosec // a message
+const wrongSudoPassword = "the become password is wrong; pxrun does not try it again in this run, because that could lock the account" //nolint:gosec // a message
 
 // sudoPrompt matches the prompt that pxrun gives sudo.
 var sudoPrompt = lazy.Compile(`(; )?pxrun-[0-9a-f]{32}: ?`)
@@ -81,7 +81,7 @@ func explainSudo(said string) string {
 		{"not in the sudoers file", "add the user to the group sudo on the host"},
 		{"not allowed to execute", "allow the user to run /bin/sh as root in sudoers"},
 		{"must have a tty", "remove requiretty for this user from sudoers"},
-		{"not found", "install sudo on the host, or log in as root without become"},
+		{"not found", "install sudo on the host, or log in as root without a \"become\" block"},
 	} {
 		if strings.Contains(said, known.text) {
 			return known.hint

@@ -292,32 +292,32 @@ func (h *handshake) explain(ctx context.Context, err error, keys *hostKeyCheck, 
 		return h.unreachable(phaseHostKey, errors.New(strings.TrimPrefix(err.Error(), "ssh: handshake failed: ")), "renew the certificate (ssh-keygen -s), or add the host's key to known_hosts")
 	}
 	if source, ok := errors.AsType[*keySourceError](err); ok {
-		return h.unreachable(phaseHostKey, source.error, "fix that setting of ssh_config; use_ssh_config = false ignores the file")
+		return h.unreachable(phaseHostKey, source.error, "fix that setting of ssh_config, or set use_ssh_config = false to ignore the file")
 	}
 	text := strings.TrimPrefix(err.Error(), "ssh: handshake failed: ")
 	switch {
 	case phase == phaseAuthenticate && try.withheld:
 		return h.unreachable(phase, fmt.Errorf("login as %s refused; offered: %s", h.ep.user, try.tried()),
-			"this login has worked before, so pxrun does not ask for a password. A node refuses keys until pve-cluster runs: "+
-				"check that service on the node's console, or set password in the host's ssh block")
+			"this login has worked before, so pxrun does not ask for a password. A node refuses SSH keys while pve-cluster is down: "+
+				"check that service on the node's console, or set \"password\" in the host's ssh block")
 	// Without PAM, sshd offers keyboard-interactive and answers it with a failure (51) that x/crypto does not expect.
 	case phase == phaseAuthenticate && (strings.Contains(text, "unable to authenticate") || strings.Contains(text, "unexpected message type 51")):
 		return h.unreachable(phase, fmt.Errorf("login as %s refused; offered: %s", h.ep.user, try.tried()),
 			fmt.Sprintf("check whether `ssh -p %d %s@%s` works, and that the key is in the user's authorized_keys", h.ep.port, h.ep.user, h.ep.address)+
-				". On a node, root's authorized_keys is unavailable while pve-cluster is down: set password in the host's ssh block")
+				". On a node, root's authorized_keys is unavailable while pve-cluster is down: set \"password\" in the host's ssh block")
 	case phase == phaseAuthenticate && strings.Contains(strings.ToLower(text), "too many authentication failures"):
 		return h.unreachable(phase, fmt.Errorf("login as %s refused: too many authentication failures (MaxAuthTries) with %d keys to offer", h.ep.user, len(try.offers)),
 			"specify the correct key with identity_file in the site or IdentityFile in ssh_config; for a key in the agent, specify its .pub file")
 	case phase == phaseAuthenticate && try.answered && errors.Is(err, io.EOF):
 		return h.unreachable(phase, errors.New("the server closed the connection during the login"),
-			"answer within sshd's LoginGraceTime, or check the sshd log on the host")
+			"answer the login prompt within sshd's LoginGraceTime, or check the sshd log on the host")
 	case phase == phaseAuthenticate:
 		return h.unreachable(phase, errors.New(text), "check the sshd log on the host")
 	case errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET):
 		return h.unreachable(phase, fmt.Errorf("%w (%s)", errTurnedAway, text),
 			"sshd closes connections after failed logins (PerSourcePenalties) or too many parallel logins (MaxStartups): wait a minute and try again")
 	case strings.Contains(text, "no common algorithm"):
-		return h.unreachable(phase, errors.New(text), "the host's SSH server offers only algorithms that are no longer safe: update it")
+		return h.unreachable(phase, errors.New(text), "the host's SSH server offers only algorithms that are no longer safe: update the SSH server")
 	default:
 		return h.unreachable(phase, errors.New(text), "check whether an SSH server listens there: nc "+h.ep.address+" "+fmt.Sprint(h.ep.port))
 	}
@@ -331,7 +331,7 @@ func connectAdvice(ep endpoint, err error) string {
 	case errors.Is(err, syscall.EHOSTUNREACH):
 		return "no response from that address: check whether the host has power (its console or BMC) and is on its network"
 	case errors.Is(err, syscall.ENETUNREACH):
-		return "this machine has no route to that network: ip route get " + ep.address
+		return "this machine has no route to that network; check with: ip route get " + ep.address
 	case errors.Is(err, syscall.ETIMEDOUT):
 		return fmt.Sprintf("check whether the host is up and no firewall drops port %d", ep.port)
 	case errors.Is(err, syscall.ECONNRESET):

@@ -187,7 +187,7 @@ func (d *Dialer) linkAt(ctx context.Context, h inventory.Host, w way) (*link, er
 	}
 	if err != nil {
 		return nil, &transport.UnreachableError{
-			Host: hostName(h), Phase: "configure", Cause: err, Hint: "correct the ssh settings of the host; use_ssh_config = false ignores ssh_config",
+			Host: hostName(h), Phase: "configure", Cause: err, Hint: "correct the ssh settings of the host, or set use_ssh_config = false to ignore ssh_config",
 		}
 	}
 	return d.linkTo(ctx, ep)

@@ -90,7 +90,7 @@ func resolve(h inventory.Host, cfg Config, config hostConfig, w way) (endpoint, 
 		ep.address = expandHostName(config.first("hostname"), h.Address)
 	}
 	if ep.become.Method != "" && ep.become.Method != "sudo" {
-		return endpoint{}, fmt.Errorf("become method %q is not known; use \"sudo\"", ep.become.Method)
+		return endpoint{}, fmt.Errorf("the \"become\" method %q is not known; use \"sudo\"", ep.become.Method)
 	}
 	if ep.policy == "" && strings.EqualFold(config.first("stricthostkeychecking"), "accept-new") {
 		ep.policy = inventory.HostKeysAcceptNew

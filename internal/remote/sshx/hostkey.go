@@ -211,7 +211,7 @@ func (c *hostKeyCheck) hint(e *HostKeyError) string {
 		}
 		remedy := fmt.Sprintf("accept it: echo %s >> %s", quote(knownhosts.Line([]string{c.name}, c.shown)), quote(file))
 		if file == os.DevNull {
-			remedy = fmt.Sprintf("pin it in the host's block, because the known_hosts file is set to %s: host_key = %q",
+			remedy = fmt.Sprintf("pin the key in the host's block, because the known_hosts file is set to %s: host_key = %q",
 				file, strings.TrimSpace(string(ssh.MarshalAuthorizedKey(c.shown))))
 		}
 		return fmt.Sprintf("compare the fingerprint with the output of `ssh-keygen -lf /etc/ssh/ssh_host_%s_key.pub` on the host's console; if it is the same, %s",

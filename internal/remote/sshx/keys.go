@@ -142,7 +142,7 @@ func (l *lockedKey) open() (ssh.Signer, error) {
 	phrase := l.passphrase
 	if phrase.Empty() {
 		if l.ask == nil {
-			return nil, fmt.Errorf("%s is encrypted; load it into the agent or set passphrase", l.file.path)
+			return nil, fmt.Errorf("%s is encrypted; load it into the agent or set \"passphrase\" in the ssh block", l.file.path)
 		}
 		if phrase, err = l.ask(l.ctx, "Passphrase for "+l.file.path+": "); err != nil {
 			return nil, fmt.Errorf("passphrase for %s: %w", l.file.path, err)
@@ -259,7 +259,7 @@ func (d *Dialer) fileSigner(key *lockedKey, path string, inAgent []ssh.Signer) (
 		public, signer = file.state()
 		d.warnIfExposed(path)
 	} else if public = readPublic(path); public != nil {
-		err = fmt.Errorf("%s is a public key, and no SSH agent holds its private key: load it with ssh-add, or specify the private key", path)
+		err = fmt.Errorf("%s is a public key, and no SSH agent holds its private key: load the private key with ssh-add, or specify the private key file", path)
 	} else {
 		public = readPublic(path + ".pub") // the private half may live in the agent alone
 	}

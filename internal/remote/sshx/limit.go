@@ -45,7 +45,7 @@ func (c *conn) unsent(ctx context.Context, command transport.Command, phase stri
 	}
 	hint := "check whether the host is up and its SSH server responds"
 	if phase != phaseConnect {
-		hint = "the host is overloaded or hangs, or long commands occupy all sessions: increase the sessions setting in the host's ssh block"
+		hint = "the host is overloaded or hangs, or long commands occupy all sessions: increase the \"sessions\" setting in the host's ssh block"
 	}
 	cause := fmt.Errorf("%w (%s)", errSlow, humanize.Span(timeoutOf(command)))
 	return &transport.UnreachableError{Host: hostName(c.host), Phase: phase, Cause: cause, Hint: hint}

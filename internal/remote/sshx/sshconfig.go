@@ -39,7 +39,7 @@ const maxIncludes = 16
 // file parses one file; a missing one is empty. Relative includes start at base.
 func (p *configParser) file(path, base string) ([]directive, error) {
 	if len(p.open) > maxIncludes || slices.Contains(p.open, path) {
-		p.notes = append(p.notes, path+": Include is nested too deeply, the rest is ignored")
+		p.notes = append(p.notes, path+": Include is nested too deeply, so this file is skipped")
 		return nil, nil
 	}
 	info, err := os.Stat(path)

@@ -131,7 +131,7 @@ const definition = `__pxrun(){ set -- "$1" "$?";printf '\001%s %s\n' "$1" "$2";p
 // replacedWord is printed by a zsh that the login started in place of /bin/sh.
 const replacedWord = "pxrun-found-zsh"
 
-const loginShellHint = "check the user's shell startup files and sshd's ForceCommand for a command that waits or starts another shell; " +
+const loginShellHint = "a command may be waiting or starting another shell: check the user's shell startup files and sshd's ForceCommand; " +
 	"limit that command to interactive logins: case $- in *i*) exec zsh;; esac"
 
 // leaveZsh is a line that makes such a zsh start /bin/sh after all. zsh does not read ahead, so /bin/sh gets the lines after it.
