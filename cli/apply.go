@@ -17,7 +17,7 @@ nothing. PATH and RUNBOOK have the same meaning as in "pxrun plan".
 
 PLAN is a saved plan from "pxrun plan --out". pxrun refuses a saved plan if the cluster, the files, the variables or the
 arguments have changed since it was saved. To apply the plan, you need a copy of the same site files. Run the command in
-their folder, or specify them with -i.
+the folder that contains these files, or specify the files with -i.
 
 Without a terminal, such as in CI, apply needs --auto-approve or a PLAN.
 

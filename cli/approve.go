@@ -15,8 +15,9 @@ func newApproveCommand(a *app) *cobra.Command {
 	var o runOptions
 	cmd := &cobra.Command{
 		Use: "approve [RUN]", Short: "Approve a run that is waiting",
-		Long: long(`Lets a waiting run continue. Use this command to approve the next host of a rolling block with pause = "before_node" or
-"after_first", or to confirm that your work during "pxrun maintenance" is done. The journal records who approved.
+		Long: long(`Lets a waiting run continue. A run waits for approval of the next host if its "rolling" block sets pause = "before_node"
+or pause = "after_first". During "pxrun maintenance", the run waits until you confirm that your work is done.
+The journal records who approved.
 
 RUN is a run ID, or the first or last characters of an ID. The default is the run that is waiting. With -i, you can also
 approve a run that pxrun started on another machine. pxrun then sends the approval through the nodes.

@@ -14,7 +14,7 @@ func knownShell(_ *cobra.Command, args []string) error {
 	const there = "Use bash, zsh, fish or powershell: pxrun completion bash"
 	switch {
 	case len(args) == 0:
-		return invalid("completion needs the name of a shell\n%s", there)
+		return invalid("the \"completion\" command needs the name of a shell\n%s", there)
 	case len(args) > 1:
 		return invalid("completion takes one shell, not %d\n%s", len(args), there)
 	case !slices.Contains(shells, args[0]):

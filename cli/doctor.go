@@ -9,15 +9,15 @@ import (
 func newDoctorCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use: "doctor", Short: "Check this installation of pxrun", Args: checked(cobra.NoArgs),
-		Long: long(`Checks the pxrun program, the state folder, your SSH keys and the systemd services of schedules on this machine. It also
-lists runs that left temporary changes in place. For each problem, it shows a fix.
+		Long: long(`Checks the pxrun program, the state folder, your SSH keys and the systemd services that run schedules on this machine.
+It also lists runs that left temporary changes in place. For each problem, it shows a fix.
 
 The command does not connect to any host and does not repair anything. Warnings do not affect the exit status.
 
 To check a site, use "pxrun validate", "pxrun status" and "pxrun schedule check".`, exitOK, exitFailed),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if a.practice != nil {
-				return invalid("doctor does not work inside a test")
+				return invalid("pxrun doctor does not work inside a test")
 			}
 			program, err := programPath()
 			if err != nil {

@@ -23,8 +23,8 @@ Safety checks do not count as drift, and neither do commands that always run. Se
 as unknown. Settings that are configured but not in effect, such as a disabled job or a stopped firewall, are reported
 as findings.
 
-Without RUNBOOK, pxrun compares all runbooks of the site. It skips procedures such as upgrades, runbooks that require an
-argument, and runbooks with drift = false.
+Without RUNBOOK, pxrun compares the hosts with all runbooks of the site. It skips procedures such as upgrades, runbooks
+that require an argument, and runbooks with drift = false.
 
 The exit status is 2 if there is a difference or a finding, even if some settings are unknown.
 

@@ -46,7 +46,7 @@ cluster.
 		RunE: func(cmd *cobra.Command, args []string) error {
 			dash := cmd.ArgsLenAtDash()
 			if dash < 1 || dash == len(args) {
-				return invalid("exec needs hosts, --, and a command\nSee: pxrun exec --help")
+				return invalid("exec needs hosts and a command, with \"--\" between them\nSee: pxrun exec --help")
 			}
 			o.patterns, o.command = args[:dash], args[dash:]
 			return runExec(cmd.Context(), a, o)

@@ -23,8 +23,8 @@ func newFollowCommand(a *app, o *runOptions) *cobra.Command {
 only the display, not the run.
 
 RUN is a run ID, or the first or last characters of an ID. The default is the run in progress, or the last run if no run
-is in progress. With -i, you can also follow a run on another controller. pxrun then reads the run record from the
-nodes.`, exitOK, exitFailed, exitUnreachable, exitPartly, exitRefused, exitInterrupted),
+is in progress. With -i, you can also follow a run that was started on another machine. pxrun then reads the run record
+from the nodes.`, exitOK, exitFailed, exitUnreachable, exitPartly, exitRefused, exitInterrupted),
 		Args: checked(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			a.onLab.Store(a.controller(o.network).FollowsLab(o.request(a), optional(args)))
@@ -91,10 +91,10 @@ func newHandOverCommand(a *app, o *runOptions) *cobra.Command {
 	return &cobra.Command{
 		Use: "hand-over", Short: "Stop this machine's runs so that another controller can continue them", Args: checked(cobra.NoArgs),
 		Long: long(`Stops all detached and scheduled runs in the state folder, and waits until they have stopped. Use this command before
-you shut down the controller. The systemd services that come with pxrun do this automatically.
+you shut down this machine. The systemd services that come with pxrun run this command automatically.
 
 Nothing is reverted, and the runs remain unfinished. If another machine has a timer for the same site, that machine
-takes over the scheduled runs when its timer next starts pxrun. You can continue other runs immediately with
+continues the scheduled runs the next time that its timer starts pxrun. You can continue other runs immediately with
 "pxrun resume".`, exitOK, exitFailed),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ids, err := scheduler.HandOver(cmd.Context(), a.controller(o.network))

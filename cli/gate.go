@@ -20,12 +20,12 @@ func newGateCommand(a *app) *cobra.Command {
 	var g controller.GateRequest
 	cmd := &cobra.Command{
 		Use: "gate GATE NODE", Short: "Run one gate against a node", Args: checked(cobra.ExactArgs(2)),
-		Long: long(`Runs a gate once, and shows its output, its result and the value that it measured. The command changes nothing, and does
-not wait if the gate returns retry.
+		Long: long(`Runs a gate (safety check) once, and shows its output, its result and the measured value. The command changes nothing.
+If the gate returns "retry", the command does not wait.
 
-GATE is a Lua file, a built-in script, or the name of a gate block, check block or gate task in the site. A gate from
-the site runs with the args and secrets that are declared there. If several runbooks have a gate with the same name, use
-RUNBOOK/NAME.
+GATE is a Lua file, a built-in script, or the name of a "gate" block, "check" block or "gate" task in the site.
+If the site declares the gate, pxrun uses the arguments and secrets from that declaration. If several runbooks have a
+gate with the same name, use RUNBOOK/NAME.
 
 If the gate does not pass, the exit status means "refused". If the script has an error or cannot be run, the exit status
 means "failed".

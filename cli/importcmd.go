@@ -52,8 +52,8 @@ The site contains the nodes, and a runbook with their configuration: datacenter 
 replication jobs, users and permissions, firewall, networks, certificates and notifications. --guests adds the VMs and
 containers. Passwords, keys, SDN and packages are not imported. See docs/guides/import.md.
 
-pxrun plans the site before writing it. A task that would fail or change something is written as a comment. Everything
-that is not imported is listed on standard error.
+Before pxrun writes the site, it creates a plan to test the imported tasks. If a task would fail or change something,
+pxrun comments out that task. Everything that is not imported is listed on standard error.
 
 With --out FOLDER/, a large site is split into files by topic. With --out FILE, the site is split only if a single file
 would be too large to load. With --lab, HOST is a node in your site's lab.

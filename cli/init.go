@@ -37,7 +37,7 @@ With HOST, pxrun reads that node and its cluster without changing them. The flag
 read a simulated node, add --lab and specify the lab's site with -i.
 
 On a Proxmox VE node, you can omit HOST. pxrun then reads the local node, and the site uses root's SSH key and the host
-keys in /etc/pve. On any other machine, init without HOST writes a short template for you to fill in.
+keys in /etc/pve. If you omit HOST on any other machine, pxrun writes a short template for you to fill in.
 
 For each guest that cannot migrate live, pxrun proposes the least disruptive upgrade policy. On a terminal, you are
 asked to confirm the policies. Without a terminal, pxrun uses the proposed policies and lists them.
@@ -78,9 +78,9 @@ func (o initOptions) check(a *app, cmd *cobra.Command, args []string) error {
 		return invalid("%[1]s is the name of an example; for a host with that name, use root@%[1]s\nRun: pxrun init --example %[1]s", o.host)
 	case len(args) > 0 && !strings.Contains(o.host, "@") && (o.host == "" || looksLikePath(o.host) || exists(o.host)),
 		len(a.global.inventory) > 0 && !o.network.lab:
-		return invalid("init takes a node as root@NODE, not a path, and always writes to the current folder\nChange to the folder, then run: pxrun init")
+		return invalid("init takes a node as root@NODE, not a path. The command always writes to the current folder\nChange to the folder, then run: pxrun init")
 	case o.network.lab && (len(args) == 0 || len(a.global.inventory) == 0):
-		return invalid("--lab reads a node of another site's lab: pxrun init root@NODE --lab -i SITE\n" +
+		return invalid("with --lab, specify a simulated node and the site that its lab belongs to: pxrun init root@NODE --lab -i SITE\n" +
 			"To start without hardware: pxrun init --example three-nodes")
 	}
 	return nil
@@ -158,11 +158,11 @@ func (o initOptions) newSite(ctx context.Context, a *app) (site newSite, err err
 		}
 	}
 	if o.host == "" && o.guests {
-		return site, invalid("--guests needs a node to read: pxrun init root@NODE --guests")
+		return site, invalid("--guests needs a node to read the guests from: pxrun init root@NODE --guests")
 	} else if o.host == "" {
 		return newSite{
 			files: scaffold.Files{scaffold.SiteFile: scaffold.Blank + firstnight.Settings{}.HCL()},
-			lead:  "Enter your nodes' names and addresses in the file, then run pxrun status. To try it on simulated nodes first:",
+			lead:  "Enter your nodes' names and addresses in the file, then run pxrun status. To try the site on simulated nodes first:",
 			next:  []string{"pxrun plan --lab"},
 		}, nil
 	}
@@ -199,7 +199,7 @@ func (o *initOptions) useLocalNode(root string) error {
 	}
 	if o.identity == "" {
 		if _, err := os.Stat(node.IdentityFile); err != nil {
-			return fmt.Errorf("on a node, init logs in with root's key: %w\nRun it as root, or specify another key with --identity", err)
+			return fmt.Errorf("on a node, init logs in with root's key: %w\nRun pxrun init as root, or specify another key with --identity", err)
 		}
 		o.identity = node.IdentityFile
 	}

@@ -30,8 +30,8 @@ func newLabCommand(a *app) *cobra.Command {
 		Long: long(`A lab is a simulated Proxmox VE cluster that pxrun builds from the inventory of a site. Each simulated host has a real
 SSH server on a loopback port.
 
-To use the running lab, add --lab to plan, apply, status or exec. If no lab is running, --lab starts a temporary lab for
-that one command.
+To use the running lab, add --lab to the command "plan", "apply", "status" or "exec". If no lab is running, --lab starts
+a temporary lab for that one command.
 
   pxrun lab up -i site.hcl --detach
   pxrun apply site.hcl --lab
@@ -67,7 +67,7 @@ func newLabUpCommand(a *app, site *siteOptions) *cobra.Command {
 --speed sets how fast time passes in the lab.
 
 Cluster nodes start as fresh Proxmox VE installations, and other hosts as plain Debian. If the site has a task that
-forms the cluster, the nodes start as standalone nodes. Otherwise they are already cluster members.
+creates the cluster, the nodes start as standalone nodes. Otherwise they are already cluster members.
 
 With --formed, each cluster is already set up, with shared storage, a few guests and pending updates.
 
@@ -96,7 +96,7 @@ With --formed, each cluster is already set up, with shared storage, a few guests
 	f.Float64Var(&o.speed, "speed", labsite.DefaultSpeed, "how many times faster than real time the lab runs")
 	f.StringVar(&o.release, "pve", labsite.DefaultRelease, "version of Proxmox VE on the nodes")
 	f.Uint64Var(&o.seed, "seed", 1, "random seed; the same seed produces the same IDs")
-	f.StringSliceVar(&o.updates, "updates", nil, "updates to make available; `WHAT` is a kind such as release or kernel (see pxrun lab updates add --help)")
+	f.StringSliceVar(&o.updates, "updates", nil, "updates to make available; `WHAT` is a kind such as \"release\" or \"kernel\" (see pxrun lab updates add --help)")
 	f.StringVar(&o.copyOf, "snapshot", "", "copy the cluster in this snapshot `FILE` instead of creating fresh nodes")
 	f.IntVar(&o.ready, "ready-fd", 0, "close this file descriptor when the lab is ready")
 	_ = f.MarkHidden("ready-fd")

@@ -59,7 +59,7 @@ func hasLabFlag(arg string) bool {
 func (a *app) noteUnusedLab(ctx context.Context, doc *runbooks.Document) {
 	switch {
 	case a.labBehindDash && a.labRuns(ctx, doc):
-		a.warn("--lab comes after --, so pxrun passes it on as an argument. This command connects to the REAL hosts.")
+		a.warn("--lab comes after --, so pxrun does not read --lab as its own flag. This command connects to the REAL hosts.")
 		a.warn("To use the running lab, put --lab before --, or set " + labVariable + "=1.")
 	case a.ErrTerminal && a.labRuns(ctx, doc):
 		a.note("A lab of this site is running, but without --lab this command connects to the real hosts.")
@@ -73,7 +73,7 @@ func (a *app) failureText(err error) string {
 		return a.look().Advice(text)
 	}
 	if a.labByVariable {
-		text += "\n" + labVariable + " is set, which means --lab. For the real hosts, add --lab=false."
+		text += "\n" + labVariable + " is set, which has the same effect as --lab. For the real hosts, add --lab=false."
 	}
 	return text
 }

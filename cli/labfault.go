@@ -29,8 +29,8 @@ func newFaultAddCommand(a *app, site *siteOptions) *cobra.Command {
 	var f lab.Fault
 	cmd := &cobra.Command{
 		Use: "add KIND [HOST]", Short: "Inject a fault, now or on a trigger",
-		Long: long(`Injects a fault immediately, or when --match, --phase, --package or --after triggers it. HOST is the affected host. Some
-kinds of faults do not need a HOST.
+		Long: long(`Injects a fault immediately. With --match, --phase, --package or --after, the fault starts only when that condition is
+met. HOST is the affected host. Some kinds of faults do not need a HOST.
 
   pxrun lab fault add -i site.hcl power-off pve3
   pxrun lab fault add -i site.hcl guest-crash --package pve-qemu-kvm --phase guest:arrived:vm --after 20s
@@ -48,8 +48,8 @@ kinds of faults do not need a HOST.
 	flags := cmd.Flags()
 	flags.StringVar(&f.Value, "value", "", "the fault's parameter: see lab fault list")
 	flags.StringVar(&f.Match, "match", "", "trigger the fault when a command matches this regular `EXPRESSION`")
-	flags.StringVar(&f.Phase, "phase", "", "trigger at this phase of a long-running program, such as join:added")
-	flags.StringVar(&f.Package, "package", "", "trigger on each node that installs this update: `NAME` or NAME=VERSION")
+	flags.StringVar(&f.Phase, "phase", "", "trigger the fault at this phase of a long-running program, such as join:added")
+	flags.StringVar(&f.Package, "package", "", "trigger the fault on each node that installs this update: `NAME` or NAME=VERSION")
 	flags.IntVar(&f.Nth, "nth", 0, "trigger the fault at the n-th matching command")
 	flags.BoolVar(&f.Every, "every", false, "trigger the fault at every matching command")
 	flags.DurationVar(&f.After, "after", 0, "trigger the fault after this much simulated time")
@@ -128,7 +128,7 @@ func runFaultList(ctx context.Context, a *app, site siteOptions) error {
 func newFaultClearCommand(a *app, site *siteOptions) *cobra.Command {
 	return &cobra.Command{
 		Use: "clear [ID]", Short: "Remove faults",
-		Long: long("Removes a fault and reverts its effects where possible. Without ID it removes all faults.", exitOK),
+		Long: long("Removes a fault and reverts its effects where possible. If you omit ID, the command removes all faults.", exitOK),
 		Args: checked(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			id, done := 0, "Removed all faults."

@@ -36,7 +36,7 @@ cluster.
   running=1, onboot=1, template=1
   dirty=1         the VM writes memory too fast for a live migration
   deaf=1          the guest ignores shutdown requests
-  system=HOST     qm guest exec and pct exec run on this host of the site
+  system=HOST     commands sent to the guest with "qm guest exec" or "pct exec" run on HOST, a host of the site
 Any other key becomes a line in the guest's configuration.
 
   pxrun lab guest add -i site.hcl pve1 100 name=web01 memory=4096 disk=local-lvm:32 running=1
@@ -92,7 +92,8 @@ func (a *app) confirmLabChange(text string) {
 func newGuestListCommand(a *app, site *siteOptions) *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Short: "List the guests of the lab",
-		Long: long("Lists the guests of a running lab: which node has their configuration, where they run, and how often they were started.", exitOK),
+		Long: long("Lists the guests of a running lab. For each guest, it shows which node has the configuration, where the guest runs,\n"+
+			"and how often it was started.", exitOK),
 		Args: checked(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return runGuestList(cmd.Context(), a, *site) },
 	}

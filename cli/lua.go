@@ -45,7 +45,7 @@ func newLuaListCommand(a *app) *cobra.Command {
 
   task "gate" "zfs" { script = "pxrun:zfs_health" }
 
-Scripts whose names start with "pxrun." are Lua modules, which any script can load with require.`, exitOK),
+Scripts whose names start with "pxrun." are Lua modules, which any script can load with the Lua function "require".`, exitOK),
 		Args: checked(cobra.NoArgs),
 		RunE: func(*cobra.Command, []string) error { return runLuaList(a) },
 	}

@@ -12,14 +12,14 @@ func newNotifyCommand(a *app) *cobra.Command {
 	var o siteOptions
 	cmd := &cobra.Command{
 		Use: "notify", Short: "Test the site's notifications",
-		Long: long(`Commands for the site's notify blocks. A notify block defines who receives messages about runs and schedules. See
+		Long: long(`Commands for the site's "notify" blocks. A "notify" block defines who receives messages about runs and schedules. See
 docs/guides/notifications.md.`, exitOK),
 		Args: checked(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	test := &cobra.Command{
 		Use: "test [NAME...]", Short: "Send a test message to each notify block",
-		Long: long(`Sends a test message to each notify block that you specify, regardless of the events that the block subscribes to.
+		Long: long(`Sends a test message to the recipients of each "notify" block that you specify, whatever events the block subscribes to.
 Without NAME, all blocks are tested. The command shows the result for each block, and fails if any message was not
 accepted. It does not contact your hosts.
 

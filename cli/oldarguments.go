@@ -10,7 +10,7 @@ import (
 )
 
 // oldArgumentsHint follows a listing that leaves the old override arguments out.
-const oldArgumentsHint = "To accept a known problem, use --accept NAME. -v also shows the older arguments for this purpose."
+const oldArgumentsHint = "To accept a known problem, use --accept NAME. Some older arguments can also accept problems. To see them, add -v."
 
 // withoutOldArguments removes the old override arguments and their uses from the source of a built-in runbook. The
 // result does what the original does when none of them is set. Each use in those sources is on one line.

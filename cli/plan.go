@@ -28,8 +28,8 @@ func newPlanCommand(a *app) *cobra.Command {
 PATH is a file or folder of the site. The default is the value of -i, or the current folder. RUNBOOK is the name of a
 runbook, or a Lua file. You can omit RUNBOOK if the site has only one runbook, or a runbook named "site".
 
-Planning runs code from the site. Commands that fetch secrets run on this machine. Conditions, gates and Lua scripts run
-against the hosts. Use --no-site-code to skip this code.
+To create a plan, pxrun executes code from the site. It runs the commands that fetch secrets on this machine. It runs
+conditions, gates and Lua scripts against the hosts. Use --no-site-code to skip this code.
 Read docs/guides/review.md before you plan files that you do not trust.
 
 `+clustersHelp+`

@@ -68,7 +68,7 @@ func (a *app) writeLosses(o rehearseOptions, result lossesObject) error {
 		b.WriteString("  - " + report.Clean(loss.String()) + "\n")
 	}
 	b.WriteString("  - every guest: has the data and firewall rules from its backup; vmgenid and disk numbers may be new\n")
-	b.WriteString("  - every node: has new SSH keys, and a certificate from a new authority\n")
+	b.WriteString("  - every node: has new SSH keys, and a certificate from a new certificate authority\n")
 	b.WriteString("Not compared: " + result.Uncompared + ".\n")
 	_, err := fmt.Fprint(a.Out, a.look().Hang(b.String()))
 	return err

@@ -100,8 +100,9 @@ Each cluster is rehearsed on its own copy, one after the other.
 	f.StringArrayVar(&o.run.Arguments, "arg", nil, "set an argument of the runbook: `NAME=VALUE`; may be given more than once")
 	f.StringArrayVar(&faults, "fault", nil, "inject a fault: `KIND:HOST[:VALUE][:WHEN]`; may be given more than once")
 	f.Uint64Var(&o.seed, "seed", 1, "random seed; the same seed produces the same IDs and random faults")
-	f.Float64Var(&o.speed, "speed", 0, "how many times faster than real time the rehearsal runs (default 60, or 180 divided by the node count for more than three nodes)")
-	f.StringSliceVar(&o.updates, "updates", nil, "additional updates to simulate; `WHAT` is a kind such as release or kernel (see pxrun lab updates add --help)")
+	f.Float64Var(&o.speed, "speed", 0, "how many times faster than real time the rehearsal runs (default 60; with more than three nodes, "+
+		"the default is 180 divided by the number of nodes)")
+	f.StringSliceVar(&o.updates, "updates", nil, "additional updates to simulate; `WHAT` is a kind such as \"release\" or \"kernel\" (see pxrun lab updates add --help)")
 	f.StringVar(&o.report, "report", "", "write the report of the run to this `FILE`: .html, .md or .json")
 	return cmd
 }
@@ -312,13 +313,13 @@ Do not change your files because of this refusal. Instead:
 	return err
 }
 
-const uncopiedLimit = "your network files, firewall, users, certificates and notifications: check tasks that change them with pxrun plan"
+const uncopiedLimit = "your network files, firewall, users, certificates and notifications: use pxrun plan to check the tasks that change these settings"
 
 // limits are what no simulation shows; it is said before every rehearsal.
 var limits = []string{
 	"how long your disks, network and packages really take: durations are estimated from sizes",
 	"bugs in the new software: simulated packages have versions and scripts, but contain no programs",
-	"what happens inside guests: only whether they run is simulated",
+	"what happens inside guests: pxrun simulates only whether each guest is running",
 	"hardware: firmware, drivers, a disk that fails under load",
 	uncopiedLimit,
 	"changes to the cluster after the snapshot was taken",
@@ -346,7 +347,7 @@ func (a *app) announce(o rehearseOptions, r rehearsal, notes []string, lost bool
 		"Rehearsal on a simulation of cluster %q, built from data read from %s on %s: %s.\nYour cluster is not touched.",
 		s.Cluster, from, s.Taken.Local().Format("2006-01-02 15:04:05"), contents(s))
 	if lost {
-		b.WriteString(" The simulation assumes that the cluster is lost. It starts with new nodes of the same size, your site and the backups.")
+		b.WriteString(" The simulation assumes that the cluster is lost. It rebuilds the cluster from your site and the backups, on new nodes of the same size.")
 	}
 	if faults > 0 {
 		fmt.Fprintf(&b, " %s will be injected.", report.Count(faults, "fault"))

@@ -17,22 +17,23 @@ func newReleaseCommand(a *app) *cobra.Command {
 	var unfinished []string
 	cmd := &cobra.Command{
 		Use: "release [RUN|HOST...]", Short: "List or revert temporary changes of failed runs, such as noout",
-		Long: long(`A run that stops early can leave temporary changes in place, such as maintenance mode. Without arguments, release lists
-these changes.
+		Long: long(`A run that stops early can leave temporary changes in place, such as maintenance mode. Without arguments, this command
+lists these changes.
 
-If you specify runs, hosts or --all, pxrun reverts the changes, newest first. It also removes the files that finished
-jobs of those runs left on the hosts. The exit status is 0 if there was nothing to revert.
+If you specify runs, hosts or --all, pxrun reverts the changes, newest first. If those runs started jobs that have
+since finished, pxrun also removes the files of these jobs from the hosts. The exit status is 0 if there was nothing to
+revert.
 
-pxrun connects with the site files that the run used, or with the files in -i. With -i, it also finds the runs of other
-controllers on the nodes.
+To connect to the hosts, pxrun uses the site files of the run, or the files that you specify with -i. With -i, pxrun
+also searches the nodes for runs that were started on other machines.
 
 The command is refused while another run is working on the same cluster. It is also refused for a partly upgraded node,
 because guests would return to that node. If a run was killed on this machine, the command frees the run's lock on the
 cluster (the lease), so that the next run does not have to wait.
 
-Hooks and scripts can register undos (cleanup actions). The command also runs the undos that are still pending, and
-pending hooks such as after_release. It reads their scripts and secrets from the site. If you have already cleaned up
-manually, use --forget to remove these entries from the list.
+Hooks and scripts can register undos (cleanup actions). The command runs all undos that are still pending. It also runs
+pending hooks such as after_release. pxrun reads the required scripts and secrets from the site. If you have already
+cleaned up manually, use --forget to discard the pending undos and hooks.
 
   pxrun release
   pxrun release pve3 -i site.hcl`, exitOK, exitFailed, exitUnreachable, exitPartly, exitRefused, exitInterrupted),

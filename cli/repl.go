@@ -23,8 +23,8 @@ func newReplCommand(a *app) *cobra.Command {
 	changes := false
 	cmd := &cobra.Command{
 		Use: "repl -i PATH", Short: "Try Lua on the hosts of a site, line by line",
-		Long: long(`Opens a Lua prompt with all functions of a runbook: see docs/guides/lua-runbooks.md. An incomplete statement continues on the next line.
-Local variables stay defined.
+		Long: long(`Opens a Lua prompt where you can call the same functions as in a Lua runbook. See docs/guides/lua-runbooks.md.
+An incomplete statement continues on the next line. Local variables stay defined.
 
 By default the prompt is read-only, and a task only shows what it would change. With --changes, pxrun makes each change
 after you approve it. The session is then recorded and locks the cluster, like any other run.

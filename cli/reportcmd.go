@@ -32,8 +32,8 @@ func newReportCommand(a *app) *cobra.Command {
 migrations and downtime, quorum votes, package versions, gate results, and any remaining temporary changes. A single
 report covers the whole run, even if the run was resumed.
 
-RUN is a run ID, or the first or last characters of an ID. The default is the last run. With -i, pxrun also finds the
-runs of other controllers on the nodes.
+RUN is a run ID, or the first or last characters of an ID. The default is the last run. With -i, pxrun also searches the
+nodes for runs that were started on other machines.
 
 The default format is Markdown. Select another format with a flag or with the extension of the output file (.html, .md,
 .json). The HTML report is a single file that works offline. See docs/guides/reports.md.

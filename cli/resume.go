@@ -12,7 +12,7 @@ func newResumeCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "resume [RUN]", Short: "Continue an interrupted or failed run",
 		Long: long(`Continues a run after an interrupt, a failure, a crash or kill -9. pxrun reads the journal and checks the hosts again,
-so completed work is not repeated. As with apply, it shows the plan and asks for approval.
+so completed work is not repeated. Like "pxrun apply", the command shows the plan and asks for approval.
 
 RUN is a run ID, or the first or last characters of an ID. The default is the last unfinished run. If several runs are
 unfinished, pxrun asks you to choose. With --auto-approve, it resumes the newest run. To resume a run that stopped
@@ -21,8 +21,8 @@ before its first task, you must specify RUN.
 The run keeps its pending approvals, rejections, remaining soak time and package versions. --arg changes a runbook
 argument for the rest of the run. --accept accepts an additional problem.
 
-If site files have changed since the approval, pxrun lists them. If the run had also crashed or reached the end of its
-time window, --auto-approve is not enough: add --accept-changes to continue with the changed files.
+If site files have changed since the approval, pxrun lists them. If the run crashed or its time window ended,
+--auto-approve does not approve these changed files. To continue with them, also add --accept-changes.
 
 With -i, you can resume a run that was started on another machine. pxrun reads the run record from the nodes, and takes
 over only if the original pxrun process has stopped. This check takes up to two minutes. See docs/reference/records.md.

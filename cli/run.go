@@ -17,15 +17,16 @@ func newRunCommand(a *app) *cobra.Command {
 		Long: long(`Runs a Lua script against a site. The script can read hosts, run tasks of any module, and act on the results. See
 docs/guides/lua-runbooks.md.
 
-Arguments after -- are passed to the script in the table args. An argument of the form name=value is stored under its
-name. Other arguments are stored by position.
+Arguments after -- are passed to the script in the Lua table "args". An argument of the form name=value is stored
+under its name. Other arguments are stored by position.
 
 A task or command that may change a host is shown first and needs approval. Without a terminal, such as in CI, use --auto-approve.
 --check shows what would change and changes nothing.
 
 Ctrl-C and "pxrun resume" work as they do for "pxrun apply". A completed step("name", …) is not repeated.
 
-To schedule or rehearse the script, or to run it on several clusters, declare it: runbook "patch" { script = "patch.lua" }
+To schedule or rehearse the script, or to run it on several clusters, declare the script as a runbook in the site:
+runbook "patch" { script = "patch.lua" }
 
   pxrun run patch.lua -i site.hcl --lab --auto-approve
   pxrun run patch.lua -i site.hcl --check -- pve1 reboot=no`, exitOK, exitFailed, exitChanges, exitUnreachable, exitPartly, exitRefused, exitInterrupted),
@@ -34,7 +35,7 @@ To schedule or rehearse the script, or to run it on several clusters, declare it
 				args, o.Script.Words = args[:dash], args[dash:]
 			}
 			if len(args) != 1 {
-				return invalid("run needs one Lua file; put the script's arguments after --\nSee: pxrun run --help")
+				return invalid("pxrun run needs one Lua file; put the script's arguments after --\nSee: pxrun run --help")
 			}
 			o.Script.File = args[0]
 			o.Script.Stepwise = true

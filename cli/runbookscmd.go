@@ -28,7 +28,7 @@ it as a task in your own runbook.
 	}
 	list := &cobra.Command{
 		Use: "list", Short: "List the runbooks",
-		Long: long("Lists the runbooks of the site in -i or the current folder, followed by the built-in runbooks.", exitOK),
+		Long: long("Lists the runbooks of the site, followed by the built-in runbooks. pxrun reads the site from -i PATH or the current folder.", exitOK),
 		Args: checked(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return runRunbooksList(cmd.Context(), a, o) },
 	}
@@ -42,7 +42,7 @@ arguments. Add -v to see all descriptions and the older arguments that "accept" 
 	}
 	show := &cobra.Command{
 		Use: "show NAME", Short: "Print the source of a built-in runbook",
-		Long: long(`Prints the source of a built-in runbook. To customize the runbook, copy the source into your site. -v includes older
+		Long: long(`Prints the source of a built-in runbook. To customize the runbook, copy the source into your site. Add -v to include older
 arguments that "accept" blocks have replaced. To see only the arguments, use "pxrun runbooks args NAME".`, exitOK),
 		Args: checked(cobra.ExactArgs(1)),
 		ValidArgsFunction: func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {

@@ -31,9 +31,9 @@ func newScheduleInstallCommand(a *app, run *runOptions) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "install", Short: "Install the timer that runs the site's schedules", Args: checked(cobra.NoArgs),
 		Long: long(`Runs "pxrun schedule check", then installs a hardened systemd service and a timer for the site, and starts the timer. This needs root.
-Without systemd, or with --cron, it prints the line for the user's crontab.
+If this machine has no systemd, or if you use --cron, the command prints a line to add to the user's crontab instead.
 
-You can repeat this command at any time, even during a run. Settings that you do not specify again are kept. You do not
+You can repeat this command at any time, even during a run. If you omit a setting, its previous value is kept. You do not
 need to repeat the command after editing the site.`, exitOK, exitFailed),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, stop := interruptible(cmd.Context(), a.Streams)
@@ -114,7 +114,7 @@ progress, the command only stops the timer and exits with an error.`, exitOK, ex
 			case err != nil:
 				return err
 			case !found:
-				a.note("this site has no systemd service here; remove a cron line with: crontab -e")
+				a.note("this site has no systemd service here. If you use cron, remove the site's line with: crontab -e")
 				for _, other := range service.Installed() {
 					a.note("a service is installed for " + list(other.Files))
 				}

@@ -28,7 +28,7 @@ the recent runs of that schedule. Undelivered notifications are listed under the
 				return err
 			}
 			if len(all) == 0 {
-				a.note("the site has no schedule block. To create an example, run in an empty folder: pxrun init --example nightly-upgrade")
+				a.note("the site has no schedule block. To create an example, run this command in an empty folder: pxrun init --example nightly-upgrade")
 			}
 			s.AddHolds(ctx, all)
 			code, shown := exitOK, map[string]bool{}
@@ -133,8 +133,8 @@ func newScheduleNextCommand(a *app, o *runOptions) *cobra.Command {
 	var count uint16
 	cmd := &cobra.Command{
 		Use: "next [NAME...]", Short: "Show when the schedules run next",
-		Long: long(`Shows the next runs of the enabled schedules, with their windows and blackouts. The command reads only the site files,
-so it does not take pauses into account.`, exitOK),
+		Long: long(`Shows the next runs of the enabled schedules, with their time windows and blackout dates. The command reads only the
+site files, so it does not take pauses into account.`, exitOK),
 		RunE: func(cmd *cobra.Command, names []string) error {
 			s, err := scheduler.Load(cmd.Context(), a.controller(o.network), o.request(a))
 			if err != nil {

@@ -105,7 +105,7 @@ func (a *app) setServiceVars(ctx context.Context, s *service.Spec, site controll
 	for _, text := range site.Vars {
 		name, _, _ := strings.Cut(text, "=")
 		if !slices.ContainsFunc(doc.Variables, func(v *runbooks.Variable) bool { return v.Name == strings.TrimSpace(name) && !v.Sensitive }) {
-			return invalid("variable %q is sensitive or not declared, and all users can read the timer's command line: use --var-file", name)
+			return invalid("variable %q is sensitive or not declared. Its value must not be on the timer's command line, which all users can read: use --var-file", name)
 		}
 	}
 	s.Vars = site.Vars

@@ -14,9 +14,9 @@ func newScheduleTickCommand(a *app, o *runOptions) *cobra.Command {
 	var t scheduler.Ticker
 	cmd := &cobra.Command{
 		Use: "tick", Short: "Start the schedules that are due; a timer runs this every minute", Args: checked(cobra.NoArgs),
-		Long: long(`Starts a background process for each schedule that is due or whose run may have been interrupted, and exits. Another
-process sends the queued notifications. If nothing is due, pxrun does not connect to any host. The processes write
-their logs to the "schedules" folder in the state folder.
+		Long: long(`Starts background processes and exits. A schedule gets a process if it is due, or if its run may have been interrupted.
+Another process sends the queued notifications. If nothing is due, pxrun does not connect to any host. The processes
+write their logs to the "schedules" folder in the state folder.
 
 With --wait, the command shows the output of the processes and waits until they have finished. Meanwhile it checks for
 due schedules every minute. A systemd service needs --wait, because systemd stops the processes and removes the
@@ -26,7 +26,7 @@ credentials when the service exits.`, exitOK, exitFailed),
 				return invalid("--max-runs must be at least 1")
 			}
 			if a.Spawn == nil {
-				return invalid("schedule tick cannot start processes inside a test: use schedule run")
+				return invalid("pxrun schedule tick cannot start processes inside a test: use pxrun schedule run")
 			}
 			a.InTerminal = false
 			t.Controller, t.Site = a.controller(o.network), o.request(a)

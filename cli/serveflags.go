@@ -33,7 +33,7 @@ func (o *serveOptions) flags(f *pflag.FlagSet) {
 	c := &o.server
 	f.StringVar(&c.Listen, "listen", server.DefaultListen, "the `ADDRESS:PORT` to listen on")
 	f.StringVar(&c.PublicURL, "public-url", "", "the `URL` that browsers use; needed with a proxy and for OpenID Connect")
-	f.StringVar(&c.CertFile, "tls-cert", "", "PEM `FILE` with the certificate chain; read again when it is renewed")
+	f.StringVar(&c.CertFile, "tls-cert", "", "PEM `FILE` with the certificate chain; pxrun reads the file again when the certificate is renewed")
 	f.StringVar(&c.KeyFile, "tls-key", "", "PEM `FILE` with the certificate's private key")
 	f.StringSliceVar(&c.Proxies, "trusted-proxy", nil, "accept requests only from reverse proxies at these `ADDRESSES` or networks; the proxies must provide TLS")
 	f.DurationVar(&c.SessionLifetime, "session-lifetime", server.DefaultSessionLifetime, "how long a browser stays signed in")

@@ -21,8 +21,8 @@ type tokenObject struct {
 func newTokenCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "token", Short: "Create, list and revoke the server's tokens", Args: checked(cobra.NoArgs),
-		Long: long(`Tokens authenticate people in the web interface, and programs in the API. Run these commands as the user who runs the
-server, and with the same state folder. Changes take effect immediately, without a server restart.`, exitOK),
+		Long: long(`People use tokens to sign in to the web interface. Programs use tokens to call the API. Run these commands as the user
+who runs the server, and with the server's state folder. Changes take effect immediately, without a server restart.`, exitOK),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(newTokenCreateCommand(a), &cobra.Command{
@@ -46,9 +46,9 @@ func newTokenCreateCommand(a *app) *cobra.Command {
 		Long: long(`Creates a token and prints it to standard output. Only a hash of the token is stored. All actions with the token are
 recorded under the name PERSON. The roles are:
 
-  look          reads everything except the audit log
-  operate       also plans, approves or rejects runs, controls schedules, resumes and cancels runs
-  administer    also applies plans, passes arguments, forces schedules and reads the audit log`, exitOK, exitFailed),
+  look          can read everything except the audit log
+  operate       can also create plans and control schedules, and can approve, reject, resume and cancel runs
+  administer    can also apply plans, pass arguments, force a schedule to run and read the audit log`, exitOK, exitFailed),
 		RunE: func(_ *cobra.Command, args []string) error {
 			role, err := access.ParseRole(roleName)
 			if err != nil {
@@ -80,7 +80,7 @@ func (a *app) createToken(t access.Token) error {
 		return report.WriteObject(a.Out, tokenObject{"token", t, text})
 	}
 	if !a.global.quiet {
-		fmt.Fprintf(a.Err, "Token %s gives %s the role %s until %s. It is shown only once.\n", t.ID, t.Person, t.Role, tokenTime(t.Expires))
+		fmt.Fprintf(a.Err, "Token %s gives %s the role %s until %s. The token is shown only once.\n", t.ID, t.Person, t.Role, tokenTime(t.Expires))
 	}
 	_, err = fmt.Fprintln(a.Out, text)
 	return err

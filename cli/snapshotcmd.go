@@ -40,7 +40,7 @@ func (o *sourceOptions) flags(f *pflag.FlagSet) {
 	o.site.flags(f)
 	o.network.flags(f)
 	f.StringVar(&o.identity, "identity", "", "log in to USER@HOST with the key in this `FILE`")
-	f.StringVar(&o.hostKeys, "host-keys", "strict", "for USER@HOST: strict requires known host keys; accept_new trusts a new host's key")
+	f.StringVar(&o.hostKeys, "host-keys", "strict", "for USER@HOST: \"strict\" requires known host keys; \"accept_new\" trusts a new host's key")
 }
 
 // snapshotOptions are the flags of snapshot.
@@ -88,7 +88,7 @@ func (o *sourceOptions) arguments(args []string) error {
 		case exists(arg):
 			o.site.paths = append(o.site.paths, arg)
 		default:
-			return invalid("%s is neither a file nor a host: a host is USER@HOST[:PORT]", arg)
+			return invalid("%s is neither a file nor a host: specify a host as USER@HOST[:PORT]", arg)
 		}
 	}
 	return nil

@@ -38,11 +38,11 @@ func newStatusCommand(a *app) *cobra.Command {
 		Use: "status [PATH...]", Short: "Show cluster health, pending updates and missing backups",
 		Long: long(`Shows the health of a cluster without changing anything. The report covers membership, quorum, the number of node
 failures that the cluster tolerates, links, services, HA, Ceph, storages, guests, and temporary changes made by runs.
-Each problem has a name, a command to inspect it, and a fix.
+For each problem, the report shows a name, a command to inspect the problem, and a fix.
 
 The report also lists routine maintenance: pending and security updates, required reboots, expiring certificates and
-subscriptions, and missing backups. The last section shows the readiness: whether an update that needs a reboot could
-run now, even if no update is pending.
+subscriptions, and missing backups. The last section shows update readiness: whether pxrun could now install an update
+that needs a reboot. This section is shown even if no update is pending.
 
 --json prints the report as one object, --prometheus prints metrics, and --watch refreshes the report until you press
 Ctrl-C.
@@ -75,7 +75,7 @@ ignores settings that pxrun has reported as "configured but not in effect".`, ex
 	f.BoolVarP(&o.watch, "watch", "w", false, "refresh until interrupted")
 	f.DurationVar(&o.every, "every", 5*time.Second, "the refresh interval of --watch, at least 1s")
 	f.BoolVar(&o.prometheus, "prometheus", false, "write metrics in the Prometheus text format")
-	f.BoolVar(&o.noReadiness, "no-readiness", false, "skip the readiness check for updates that need a reboot; pxrun then sends only one request to each node")
+	f.BoolVar(&o.noReadiness, "no-readiness", false, "do not check if the cluster is ready for updates with a reboot; pxrun then sends only one request to each node")
 	clusterFlag(f, &o.cluster)
 	acceptFlag(f, &o.accept)
 	f.DurationVar(&o.timeout, "timeout", 0, "how long to wait for the nodes of a cluster (default "+overviewTimeout.String()+" for several clusters)")

@@ -48,7 +48,7 @@ func runValidate(ctx context.Context, a *app, o siteOptions) error {
 	names := append([]string{}, doc.RunbookNames()...)
 	idle := a.notInstalled(ctx, doc)
 	if len(idle) > 0 {
-		a.note(fmt.Sprintf("no timer was found on this machine for %s (%s). Unless another controller has a timer, run: pxrun schedule install%s",
+		a.note(fmt.Sprintf("no timer was found on this machine for %s (%s). If no other machine has a timer either, run: pxrun schedule install%s",
 			report.Count(len(idle), "schedule"), list(idle), a.controller(networkOptions{}).Hint(o.request(a))))
 	}
 	firings := outlooks(doc.Schedules, a.Now())

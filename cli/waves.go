@@ -33,7 +33,7 @@ func (a *app) inWaves(
 		return plain()
 	}
 	if _, none := a.labIn(ctx, r.Paths()[0]); r.Lab && none != nil {
-		a.note("soak times and the rounds of waves are skipped in a temporary lab. To test them, start a persistent lab: pxrun lab up --detach")
+		a.note("soak times and the rounds of waves (groups of clusters) are skipped in a temporary lab. To test them, start a persistent lab: pxrun lab up --detach")
 		return plain()
 	}
 	clusters := lists.Map(parts, func(p *controller.Part) string { return p.Request.Cluster })

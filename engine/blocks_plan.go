@@ -43,7 +43,7 @@ func (p *planner) planSkipInBlock(n *node, host string) []HostPlan {
 	case p.failures.certain.decide(n, host) == flow.Bypassed:
 		hp.Skipped = "an earlier task of its block fails"
 	case !flow.IsNeeded(n.place, p.failures.possible.before(n, host)):
-		hp.Skipped = "no task fails, so there is no failure to rescue"
+		hp.Skipped = "no task fails, so \"rescue\" tasks are not needed"
 		hp.Condition = rescueCondition(n.place.RescueOf())
 		hp.standsBy = true
 	default:

@@ -160,8 +160,8 @@ func (b *book) contest(was, now owned) string {
 	case was.Advice != "" || now.Advice != "":
 		return cmp.Or(was.Advice, now.Advice)
 	}
-	return "set the value in only one task. If the first value is temporary, the work that needs this value " +
-		"(such as a command or a pause) must come between the two tasks"
+	return "set the value in only one task. If the first value is temporary, add a task that uses this value " +
+		"(such as a command or a pause) between the two tasks"
 }
 
 // works reports whether a task does something else than to declare a state.

@@ -46,10 +46,10 @@ func (u *undos) registerAfterHook(ctx context.Context, act *target, c module.Cha
 	switch {
 	case c.Hook == module.Before && n.task.After != nil:
 		hook.Summary = fmt.Sprintf("run the after hook of task %q", name)
-		hook.State = fmt.Sprintf("the before hook of task %q has run, but not its after hook", name)
+		hook.State = fmt.Sprintf("the \"before\" hook of task %q has run, but its \"after\" hook has not", name)
 	case c.Hook == "" && n.counterpart() != nil && c.Undo == nil && !onlyLooks:
 		hook.Summary = fmt.Sprintf("run the hook %s, which follows task %q", n.counterpart().Name, name)
-		hook.State = fmt.Sprintf("task %q of the hook %s has run, but not the hook %s", name, n.task.Point.Name, n.counterpart().Name)
+		hook.State = fmt.Sprintf("task %q of the hook %s has run, but the hook %s has not", name, n.task.Point.Name, n.counterpart().Name)
 	default:
 		return nil
 	}

@@ -172,7 +172,7 @@ func (p *planner) course(ctx context.Context, block *Rolling, bp *BlockPlan, hos
 		bp.Error, bp.Refused = err.Error(), refusals(err)
 		return
 	case course == nil && block.PerSite:
-		bp.Error = "max_unavailable_per = \"site\" needs a task in the block that can determine each host's site, such as drain"
+		bp.Error = "max_unavailable_per = \"site\" needs a task in the block that can determine each host's site, such as a \"drain\" task"
 		return
 	case course == nil:
 		bp.Order = slices.DeleteFunc(slices.Clone(hosts), func(h string) bool { return bp.Idle[h] != "" })

@@ -91,7 +91,7 @@ func (t *target) findDebts(changes bool) {
 		}
 		f := t.announce(finding.Finding{
 			Subject: "the follow-up in " + path, Host: host, State: finding.Pending, Severity: finding.Warning,
-			Text: fmt.Sprintf("still pending: %s made a change in run %s, and its follow-up in %s has not succeeded since",
+			Text: fmt.Sprintf("still pending: %s made a change in run %s, and its follow-up task %s has not succeeded since then",
 				debt.Step, debt.Run, path),
 		}, all != nil)
 		if all != nil {

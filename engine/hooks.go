@@ -118,7 +118,7 @@ func (n *node) planPastHook(ctx context.Context, t *target, asked *call) ([]modu
 		return nil, cmp.Or(still, err)
 	}
 	for i := range changes {
-		changes[i].Predicted = "the task's before hook may create the missing prerequisites"
+		changes[i].Predicted = "prerequisites are missing, but the task's \"before\" hook may create them"
 	}
 	return changes, nil
 }
@@ -199,7 +199,7 @@ func (r *run) owes(n *node) func(host string) bool {
 func (e *Engine) owedBefore(n *node) func(host string) bool {
 	return func(host string) bool {
 		if run := e.hookLeftBy(n, host); run != "" {
-			e.tell(context.Background(), n.task.Path, host, event.Warning{Text: "the after hook is still pending: run " + run + " did not complete it"})
+			e.tell(context.Background(), n.task.Path, host, event.Warning{Text: "the \"after\" hook is still pending: run " + run + " did not complete it"})
 			return true
 		}
 		return e.cfg.Past != nil && slices.Contains(e.cfg.Past.Owed, event.Owed{Step: n.task.Path, Host: host})

@@ -43,7 +43,7 @@ func (g *rolling) relock(ctx context.Context, retake func() error) error {
 			failures++
 		case other.Owner.Run != holder:
 			holder = other.Owner.Run
-			e.tell(ctx, "", "", event.Paused{Block: g.b.Name, Until: closes, Reason: fmt.Sprintf("waiting for run %s of %s (%s), which holds the lease",
+			e.tell(ctx, "", "", event.Paused{Block: g.b.Name, Until: closes, Reason: fmt.Sprintf("waiting for run %s of %s (%s), which holds the lease (lock)",
 				holder, other.Owner.Controller, other.Owner.Runbook)})
 		}
 		if failures == relockFailures || !e.cfg.Clock.Now().Add(relockEvery).Before(closes) {

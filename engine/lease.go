@@ -65,7 +65,7 @@ type LockedError struct {
 
 func (e *LockedError) Error() string {
 	return fmt.Sprintf("%s is locked by run %s of %s (%s) until %s\n"+
-		"Wait for that run to finish. If it has crashed, its lease expires at the time shown. "+
-		"To continue that run now, on its own controller: pxrun resume %s", e.Host, e.Owner.Run,
+		"Wait for that run to finish. If that run has crashed, its lock expires at the time shown. "+
+		"To continue that run now, use this command on the machine that started the run: pxrun resume %s", e.Host, e.Owner.Run,
 		e.Owner.Controller, e.Owner.Runbook, e.Expires.Format(time.RFC3339), e.Owner.Run)
 }

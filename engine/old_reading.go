@@ -19,8 +19,8 @@ func (p *planner) warnOfOldReading(ctx context.Context, n *node, plans []HostPla
 	}
 	results := p.likely.view()
 	if hosts := p.readDifferently(n, p.sourcesOutside(n, n.task.Follows), plans, results); len(hosts) > 0 {
-		p.warn(ctx, owner{n: n}, "task "+n.task.Name+" reacts only to changes on its own host. Earlier versions would also "+
-			"have acted on "+humanize.Few(hosts, 5)+". For that behaviour, use any_changed instead of changed. "+
+		p.warn(ctx, owner{n: n}, "task "+n.task.Name+" reacts only to changes on its own host. Earlier versions of pxrun would also "+
+			"have acted on "+humanize.Few(hosts, 5)+". To get the old behaviour, use \"any_changed\" instead of \"changed\". "+
 			"To keep the current behaviour without this warning, use task.NAME.results[self.name].changed")
 		return
 	}
@@ -36,8 +36,8 @@ func (p *planner) warnOfOldReading(ctx context.Context, n *node, plans []HostPla
 		results[source.task.Name] = failed
 	}
 	if hosts := p.readDifferently(n, sources, plans, results); len(hosts) > 0 {
-		p.warn(ctx, owner{n: n}, "task "+n.task.Name+" reacts only to a failure on its own host. Earlier versions would have acted on "+
-			humanize.Few(hosts, 5)+" after a failure on any host. For that behaviour, use any_failed instead of failed")
+		p.warn(ctx, owner{n: n}, "task "+n.task.Name+" reacts only to a failure on its own host. Earlier versions of pxrun would have acted on "+
+			humanize.Few(hosts, 5)+" after a failure on any host. To get the old behaviour, use \"any_failed\" instead of \"failed\"")
 	}
 }
 

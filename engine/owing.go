@@ -41,8 +41,8 @@ func (e *Engine) readDebts(ctx context.Context, b *book, k *link) {
 		first := i == 0 || notes[i-1].Token != note.Token
 		if first && note.By == "" && strings.HasPrefix(note.Step, b.rb.Name+"/") && b.byPath(note.Step) == nil {
 			e.tell(ctx, "", k.host.Name, event.Warning{Text: fmt.Sprintf("%s made a change in run %s, and no task has that name "+
-				"now, so its follow-up tasks will not run. Restore the task's old name for one apply. Or do the work of these tasks "+
-				"manually and remove %s.* from pxrun/owed in /var/lib or ~/.local/state", note.Step, note.Run, note.Token)})
+				"now, so its follow-up tasks will not run. To run them, restore the task's old name and apply once. Alternatively, do their work "+
+				"manually, then remove %s.* from /var/lib/pxrun/owed or ~/.local/state/pxrun/owed", note.Step, note.Run, note.Token)})
 		}
 	}
 	d.mu.Lock()

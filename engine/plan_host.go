@@ -304,7 +304,7 @@ func (p *planner) warnOfDifference(ctx context.Context, t *target, c *call) {
 	t.sheet = nil
 	if changes, err := t.n.plan(ctx, t, c); err != nil || len(changes) > 0 {
 		p.warn(ctx, owner{t.n, c.host, c.item}, fmt.Sprintf("task %s was completed, but its state has changed since. Task %s may be the cause, "+
-			"so the resumed run does not restore the state. A new apply will restore it", t.n.task.Name, p.b.nodes[t.resumed.doubt.Task].task.Name))
+			"so the resumed run does not restore the state. A new apply will restore the state", t.n.task.Name, p.b.nodes[t.resumed.doubt.Task].task.Name))
 	}
 }
 

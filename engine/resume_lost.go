@@ -78,9 +78,10 @@ func (w *pastWork) checkGuardedUsers(n *node, c *call, f traits.Footprint) error
 			if own := footprintOf(args); own.OutputsOfChange && own.Reads != traits.Nothing {
 				return &module.Refusal{
 					Host: c.host, Gate: "resume task " + n.task.Name,
-					Saw:  "the task's output is needed but was not saved. Task " + user.task.Name + " has already used it, and has a condition that may prevent a second run",
+					Saw: "the task's output is needed but was not saved. Task " + user.task.Name + " has already used the output. " +
+						"That task has a condition, so it may not run again with a new output",
 					Want: "the same output value for all tasks",
-					Fix:  "resume on the controller that started the run, or revert the work of that task and start a new run",
+					Fix:  "resume on the machine that started the run. Alternatively, revert the work of the task that used the output, then start a new run",
 				}
 			}
 		}
@@ -92,7 +93,7 @@ func (w *pastWork) noteLostOutput(n *node, host string) {
 	w.lost.Store(n.task.Path, true)
 	if !n.warned(host + "\nlost") {
 		w.e.tell(context.Background(), n.task.Path, host, event.Warning{Text: "task " + n.task.Name + " runs again, and may return a different " +
-			"result: its first output was secret, is stored on another controller, or came from different arguments"})
+			"result. Its first output cannot be reused, because the output was secret, is stored on another controller, or came from different arguments"})
 	}
 }
 
@@ -108,7 +109,7 @@ func (w *pastWork) checkCondition(n *node, c *call, t progress.Task) error {
 				Host: c.host, Gate: "resume task " + n.task.Name,
 				Saw:  "the task's condition was true earlier in this run, but is false with the new result of " + ref.Path,
 				Want: "the result that " + ref.Path + " had",
-				Fix:  "resume on the controller that started the run, or finish the remaining tasks manually",
+				Fix:  "resume on the machine that started the run, or finish the remaining tasks manually",
 			}
 		}
 	}

@@ -22,7 +22,7 @@ import (
 // rollbackNote is in the plan of a block that takes failed hosts back.
 const rollbackNote = "If a node fails or has an incident after its installation, it is rolled back without another " +
 	"approval, even outside the window. The rollback may drain and reboot the node again, with the same guest policies. A VM that has " +
-	"started on a newer QEMU needs the policy shutdown."
+	"started on a newer QEMU needs the policy \"shutdown\"."
 
 // rollbackLog is what the run has installed and taken back, in all its processes.
 type rollbackLog struct {
@@ -335,6 +335,6 @@ func (p *planner) announceRollback(block *Rolling, bp *BlockPlan) {
 	}
 	if len(block.Rollback) > 0 && p.b.scripted {
 		bp.Error = `on_node_failure = "rollback" is not available in a script: ` +
-			`catch the failure with pcall, and call task("rollback")`
+			`catch the failure with pcall(), and call task("rollback")`
 	}
 }

@@ -47,7 +47,7 @@ func (e *concealedError) Error() string {
 	return what + "; " + hidden + "remove sensitive = true"
 }
 
-var errMaskedUndo = errors.New("the recorded command contained a secret, which was masked, so the command cannot be run; revert the change manually")
+var errMaskedUndo = errors.New("the recorded command contained a secret, which was masked. The command cannot be run without the secret, so revert the change manually")
 
 // masked reports whether a command from a journal has lost a part to the redactor.
 func masked(c transport.Command) bool {

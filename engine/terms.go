@@ -171,13 +171,13 @@ func (p position) inTime() verdict {
 		case !open && !working:
 			return verdict{action: awaitWindow, until: change}
 		case !open:
-			return late("the window is closed; resume the run when it opens again, %s", stamp(change))
+			return late("the window is closed; resume the run when the window opens again, %s", stamp(change))
 		case done.After(change):
 			return late("the work takes about %s, and the window closes %s; resume the run in the next window", minutes(p.takes), stamp(change))
 		}
 	}
 	if end := began.Add(b.StopAfter); b.StopAfter > 0 && done.After(end) {
-		return late("the work takes about %s, and stop_after ends %s; resume the run when there is time", minutes(p.takes), stamp(end))
+		return late("the work takes about %s, and the time limit stop_after ends %s; resume the run when there is time", minutes(p.takes), stamp(end))
 	}
 	return verdict{}
 }

@@ -196,7 +196,7 @@ func answerOfError(err error, late bool) tryout.Answer {
 		return tryout.Answer{Outcome: tryout.Fail, Reading: fmt.Sprintf("%s; wanted: %s", cmp.Or(refused[0].Saw, refused[0].Gate), refused[0].Want)}
 	}
 	if _, exited := errors.AsType[*transport.ExitError](err); exited && late {
-		return tryout.Answer{Outcome: tryout.Fail, Reading: err.Error() + " (a run makes changes before it reaches this task)"}
+		return tryout.Answer{Outcome: tryout.Fail, Reading: err.Error() + " (the result may differ in a real run, which makes changes before this task)"}
 	}
 	return tryout.Answer{Outcome: tryout.Error, Reading: transport.Explain(err), Err: err}
 }

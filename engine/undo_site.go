@@ -144,7 +144,7 @@ func (s siteUndo) callFunction(ctx context.Context, n *node, o undo.Origin) erro
 func (s siteUndo) runAfterHook(ctx context.Context, n *node, o undo.Origin) error {
 	after := n.task.After
 	if after == nil {
-		return fmt.Errorf("task %s has no after hook any more", o.Task)
+		return fmt.Errorf("task %s has no \"after\" hook any more", o.Task)
 	}
 	act, args, err := s.evaluateOrigin(ctx, n, after, o)
 	if err != nil {

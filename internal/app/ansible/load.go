@@ -17,7 +17,7 @@ import (
 const vaultHeader = "$ANSIBLE_VAULT;"
 
 var (
-	errDynamic = errors.New("this is a dynamic inventory; save it first: ansible-inventory -i FILE --list --yaml --export --output hosts.yml")
+	errDynamic = errors.New("this is a dynamic inventory; save it to a file first: ansible-inventory -i FILE --list --yaml --export --output hosts.yml")
 
 	yamlExtensions    = []string{".yml", ".yaml", ".json"}
 	ignoredExtensions = []string{".bak", ".cfg", ".hcl", ".md", ".orig", ".pyc", ".retry", ".rst", ".swp", ".txt"}

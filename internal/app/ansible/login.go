@@ -57,7 +57,7 @@ func (s *settings) text(names ...string) (string, error) {
 	value, err := s.scope.resolve("", value)
 	switch {
 	case err != nil:
-		return "", fmt.Errorf("%s is a template or a secret; give it a plain value for the import", name)
+		return "", fmt.Errorf("%s is a template or a secret; replace it with a literal value for the import", name)
 	case value == nil:
 		return "", nil
 	}
@@ -93,19 +93,19 @@ func (w *writer) connection(h *host, sc scope) (address string, l login, err err
 	_, password = s.raw("sudo_pass", "become_pass", "become_password")
 	switch {
 	case l.user == "" && become:
-		w.noteHost(h, "the setting become is not imported, because no user is set: pxrun logs in as root, unless ~/.ssh/config sets another user")
+		w.noteHost(h, "the setting \"become\" is not imported, because no user is set: pxrun logs in as root, unless ~/.ssh/config sets another user")
 	case l.user == "":
 		w.noteHost(h, "no user is set: pxrun logs in as root, unless ~/.ssh/config sets another user")
 	case !become && l.user != "root":
-		w.noteHost(h, "the option become is not set in the inventory: if tasks need root, add become to the ssh block")
+		w.noteHost(h, "the option \"become\" is not set in the inventory: if tasks need root, add \"become\" to the \"ssh\" block")
 	case !become, l.user == user: // Ansible does not become the user that it is, and Proxmox VE comes without sudo
 	case strings.HasSuffix(method, "sudo") && user == "root":
 		l.sudo, l.becomePassword = true, w.secret("sudo_password", password, h, sc)
 	default:
-		w.noteHost(h, "become with user %s and method %s is not imported: pxrun supports only root and sudo", user, method)
+		w.noteHost(h, "the setting \"become\" with user %s and method %s is not imported: pxrun supports only root and sudo", user, method)
 	}
 	if password != nil && !l.sudo {
-		w.noteHost(h, "the password for become is not imported")
+		w.noteHost(h, "the password for \"become\" is not imported")
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.unused)) {
 		if strings.HasPrefix(name, settingPrefix) {

@@ -55,7 +55,7 @@ func (w *writer) nameCluster(spec string) error {
 		}
 		short, _, _ := strings.Cut(e.name, ".")
 		if _, err := netip.ParseAddr(e.name); err == nil || !runbooks.ValidName("node", short) {
-			w.note("%s is not imported as a node of %s: list it by its host name, with ansible_host=%s", e.name, name, e.address)
+			w.note("%s is not imported as a node of %s: list the host by its name in the inventory, and set ansible_host=%s", e.name, name, e.address)
 			continue
 		}
 		if w.taken[short] {

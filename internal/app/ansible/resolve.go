@@ -15,7 +15,7 @@ import (
 
 // Why a variable is left out.
 var (
-	errSecret   = errors.New("it is encrypted or looks like a secret; declare a secret block for it")
+	errSecret   = errors.New("it is encrypted or looks like a secret; declare a \"secret\" block for it")
 	errTemplate = errors.New("it is a Jinja template; write it as an HCL expression")
 	errLarge    = errors.New("it is too large for a site; read it from a file")
 )

@@ -78,7 +78,7 @@ func eachEntry(n *yaml.Node, visit func(key, value *yaml.Node) error) error {
 	case n.Kind == yaml.ScalarNode:
 		return visit(n, &yaml.Node{Kind: yaml.MappingNode})
 	case n.Kind == yaml.SequenceNode:
-		return fmt.Errorf("line %d: expected names with a colon, not a list", n.Line)
+		return fmt.Errorf("line %d: expected entries of the form \"NAME:\", not a list", n.Line)
 	}
 	for _, merged := range []bool{true, false} {
 		for pair := range slices.Chunk(n.Content, 2) {
@@ -145,7 +145,7 @@ func (inv *Inventory) readGroup(path string, g *group, body *yaml.Node) error {
 				return inv.readGroup(path, child, body)
 			})
 		}
-		inv.notes = append(inv.notes, fmt.Sprintf("%s: line %d is ignored, as in Ansible: the group %q can have only hosts, children and vars",
+		inv.notes = append(inv.notes, fmt.Sprintf("%s: line %d is ignored, as in Ansible: the group %q can have only the keys \"hosts\", \"children\" and \"vars\"",
 			path, key.Line, g.name))
 		return nil
 	})

@@ -92,7 +92,7 @@ func openQuestion(store *journal.Store, id, flags string) error {
 		return nil
 	}
 	return Invalid("run %s was interrupted while it waited, so your answer was not recorded. The run will not continue without an answer.\n"+
-		"Answer again when a controller has taken the run over, or continue here: pxrun resume %[1]s%s", id, flags)
+		"Answer again after the run has been resumed. To resume the run on this machine: pxrun resume %[1]s%s", id, flags)
 }
 
 func (s *session) answerOnNodes(ctx context.Context, store *journal.Store, word, question string, yes bool) (id string, q journal.Question, err error) {

@@ -74,7 +74,7 @@ func (k *custody) outwait(ctx context.Context, take func() (engine.Lease, error)
 		}
 		if end.IsZero() {
 			end = other.Expires.Add(slack)
-			k.s.note(fmt.Sprintf("%s has the lease (lock) of this run until %s: waiting for it to expire", other.Owner.Controller, other.Expires.Format(time.TimeOnly)))
+			k.s.note(fmt.Sprintf("%s has the lease (lock) of this run until %s: waiting for the lease to expire", other.Owner.Controller, other.Expires.Format(time.TimeOnly)))
 		}
 		if other.Expires.After(end) || time.Now().After(end) {
 			return nil, &engine.LostLeaseError{Cause: fmt.Errorf("%s is still working on this run", other.Owner.Controller)}

@@ -157,7 +157,7 @@ func (c *Controller) Cancel(ctx context.Context, r Request, word string, now boo
 	case run.Remote != nil:
 		return "", Fail(engine.ExitRefused, fmt.Errorf("run %s is on another controller, %s: stop the run on that controller", run.ID, run.LastBy()))
 	case !run.Detached:
-		return "", Fail(engine.ExitRefused, fmt.Errorf("run %s of %s is not detached: press Ctrl-C in its terminal, or send its process SIGTERM", run.ID, run.LastBy()))
+		return "", Fail(engine.ExitRefused, fmt.Errorf("run %s of %s is not detached: press Ctrl-C in its terminal, or send SIGTERM to its process", run.ID, run.LastBy()))
 	}
 	if err := c.keepToLab(r, store, run.ID); err != nil {
 		return "", err

@@ -196,7 +196,7 @@ func (f *follower) result(run journal.Info) error {
 	if !run.Urgent && f.c.resumable(run, Request{}) == nil {
 		advice += "\nTo continue: pxrun resume " + run.ID
 	}
-	return Fail(code, fmt.Errorf("run %s ended without a result: its process was killed, or its controller is down or unreachable%s", run.ID, advice))
+	return Fail(code, fmt.Errorf("run %s ended without a result: its process was killed, or the machine that ran it is down or unreachable%s", run.ID, advice))
 }
 
 // recordedExit derives the exit code of a run whose record has none: one of another controller, or of an older version.

@@ -204,7 +204,8 @@ func unconfirmed(m journal.Meta, entries []string) error {
 		}
 	}
 	return Invalid(
-		"the record of run %s was read from the nodes. For security, pxrun does not let that record select files or programs on this machine.\n"+
+		"the record of run %s was read from the nodes. For security, pxrun does not automatically reuse the options below, "+
+			"because they could read files or run programs on this machine.\n"+
 			"Check these options, and add them to the command:%s", m.ID, text.String())
 }
 

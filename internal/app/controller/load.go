@@ -195,7 +195,7 @@ func runbookName(doc *runbooks.Document, name string) (string, error) {
 	case name != "":
 		return name, nil
 	case len(names) == 0 && len(doc.Site.Clusters) == 0:
-		return "", Invalid("the files contain no runbook and no cluster.\nTo create an example, run in an empty folder: pxrun init")
+		return "", Invalid("the files contain no runbook and no cluster.\nTo create an example, run this command in an empty folder: pxrun init")
 	case len(names) == 0:
 		return "", Fail(engine.ExitInvalid, ErrNoRunbook)
 	case len(names) > 1 && doc.DefaultRunbook() != runbooks.SiteRunbook:

@@ -119,7 +119,7 @@ func (c *Controller) NotifyTest(ctx context.Context, r Request, names []string) 
 	}
 	all, _ := notifyTargets(doc, nil) // no name, so no unknown one
 	return iter.Mapper[notify.Target, Delivery]{MaxGoroutines: len(to)}.Map(to, func(t *notify.Target) Delivery {
-		body := fmt.Sprintf("This is a test of notify %q by %s. No action needed.\nThis destination receives these messages: %s.",
+		body := fmt.Sprintf("This is a test of the \"notify\" block %q, sent by %s. No action needed.\nThis destination receives these messages: %s.",
 			t.Name, c.Owner, cmp.Or(strings.Join(notify.Moments(all, *t), ", "), "none"))
 		return Delivery{t.Name, t.Deliver(ctx, c.sender(), notify.Message{Subject: "pxrun: test message", Body: body})}
 	}), nil

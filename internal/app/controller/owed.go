@@ -31,7 +31,7 @@ func (s *session) planUnderTerms(ctx context.Context) (*engine.Plan, error) {
 	case err != nil || tasksOf == "":
 		return plan, err
 	case s.req.Saved != nil:
-		return nil, Fail(engine.ExitRefused, fmt.Errorf("run %s has unfinished tasks that run between hosts, and a saved plan does not include them\n"+
+		return nil, Fail(engine.ExitRefused, fmt.Errorf("run %s has unfinished tasks that run between one host and the next. A saved plan does not include these tasks\n"+
 			"Fix: pxrun resume %[1]s%s, or apply the runbook without a saved plan", tasksOf, s.c.Hint(s.req)))
 	}
 	return s.plan(ctx)

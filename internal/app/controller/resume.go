@@ -76,7 +76,7 @@ func (c *Controller) resumable(run journal.Info, r Request) error {
 	case run.Command == "rehearse":
 		return Invalid("run %s was a rehearsal, and its simulation has ended. Rehearse again instead", run.ID)
 	case run.Command == "run" && c.Detach != nil && !r.AutoApprove:
-		return Invalid("run %s is a script, which asks before each change: --detach needs --auto-approve", run.ID)
+		return Invalid("run %s is a script, which asks for approval before each change, so --detach needs --auto-approve", run.ID)
 	case run.Command == replName:
 		return Invalid("run %s was an interactive Lua session and cannot be resumed. To list the remaining temporary changes: pxrun release", run.ID)
 	case run.Command == "run" && !onlyWithheld(r.Arguments, run.Withheld):
@@ -147,7 +147,7 @@ func (s *session) takeOver(ctx context.Context, store *journal.Store, known jour
 		return err
 	}
 	if otherLab(known.LabID, labOf(s.net)) {
-		return Invalid("run %s was started in a lab that no longer runs; the running lab has new nodes", id)
+		return Invalid("run %s was started in a lab that no longer runs; the running lab has new nodes, so the run cannot continue there", id)
 	}
 	switch newest, err := s.catchUp(ctx, store, id); {
 	case err != nil || c.finishedElsewhere(newest):

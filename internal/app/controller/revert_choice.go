@@ -21,7 +21,7 @@ func (o Selection) known(store *journal.Store, pending []event.Pending, site *in
 			continue
 		}
 		if site == nil {
-			return Invalid("no temporary changes were found for %s, and no run has that ID. If it is a host, specify the site's files with -i\nSee: pxrun release", word)
+			return Invalid("no temporary changes were found for %s, and no run has that ID. If you meant a host, specify the site's files with -i\nSee: pxrun release", word)
 		}
 		if _, ok := site.Host(word); !ok {
 			return Invalid("%s is neither a run nor a host of the site\nSee: pxrun release", word)

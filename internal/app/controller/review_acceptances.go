@@ -62,7 +62,7 @@ func (v review) judgeAcceptance(ctx context.Context, a checks.Acceptance) (c sch
 	f, present := lists.Find(report.Problems(checks.Policy{}), func(f pve.Finding) bool { return a.Covers(f.Problem()) })
 	c.Holds = false
 	c.News = fmt.Sprintf("the problem %s is back, and is still accepted (%s)\n%s\n"+
-		"To do: if this is a new fault, fix it and remove the accept block at %s.\n"+
+		"To do: if this is a new fault, fix it and remove the \"accept\" block at %s.\n"+
 		"You will not be notified again if the problem keeps recurring.", f.Problem().Name(), a.Reason, f.Saw, a.Place)
 	return c, present && len(report.OutOfService) == 0 // a run causes problems while it restarts a node
 }

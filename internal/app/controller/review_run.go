@@ -80,7 +80,7 @@ func (v review) hiddenProblems(ctx context.Context, run runProblems) (seen []sch
 
 func (v review) hiddenNews(runbook string, r module.Reading) string {
 	text := fmt.Sprintf("an old override hides the new problem %s\n%s\nRunbook %s did not stop for this problem, because of %s.\n"+
-		"To do: fix the problem, and remove the override. It would also hide future problems.", r.Problem, r.Saw, runbook, r.Override)
+		"To do: fix the problem, and remove the override. Otherwise the override will also hide future problems.", r.Problem, r.Saw, runbook, r.Override)
 	if checks.Validate(r.Problem) != nil {
 		return text
 	}

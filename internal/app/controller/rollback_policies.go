@@ -124,7 +124,7 @@ func (s *session) findUpgrade(ctx context.Context) (record *journal.Record) {
 // warnOfUnreadRecords only warns, since a rollback must work without the records.
 func (s *session) warnOfUnreadRecords(err error) {
 	if err != nil {
-		s.note("the rollback may not use the upgrade's guest policies, because the run records cannot be read: " + err.Error())
+		s.note("the rollback might not use the upgrade's guest policies, because the run records cannot be read: " + err.Error())
 	}
 }
 

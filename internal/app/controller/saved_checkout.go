@@ -52,7 +52,7 @@ func (s *session) checkCheckout(planned bool) error {
 	differences = slices.Insert(differences, 0, "the files or variables have changed")
 	if at.Root != m.Root {
 		differences = append(differences, fmt.Sprintf("The plan was created in %s, and compared with %s.", m.Root, at.Root),
-			"To apply the plan in another checkout, specify that checkout with -i.")
+			"To apply the plan with another copy of the site's files, specify that copy with -i.")
 	}
 	return &engine.StaleError{Differences: differences}
 }
@@ -61,7 +61,7 @@ func (s *session) checkCheckout(planned bool) error {
 func (p *SavedPlan) Locate(file string, r Request) error {
 	if len(p.Review.NotRun) > 0 {
 		return Fail(engine.ExitRefused, fmt.Errorf("%s was created with --no-site-code, so it does not show everything that a "+
-			"run would do.\nFix: once you trust the files, plan again without that flag", file))
+			"run would do.\nFix: once you trust the files, plan again without --no-site-code", file))
 	}
 	if len(p.Paths) == 0 {
 		return Invalid("the saved plan %s lists no site files.\nFix: create a new plan with pxrun plan --out", file)
