@@ -47,11 +47,11 @@ func (*flagArgs) Traits() traits.Traits {
 func (a *flagArgs) Validate() error {
 	switch {
 	case len(a.Node) > 1:
-		return schema.At("node", fmt.Errorf("specify one node (got %d), or omit the argument node for the whole cluster", len(a.Node)))
+		return schema.At("node", fmt.Errorf("specify one node (got %d), or omit the argument \"node\" for the whole cluster", len(a.Node)))
 	case len(a.Node) == 1 && !slices.Contains(hostFlags, a.Flag):
 		return schema.At("node", fmt.Errorf("%s can only be set for the whole cluster; per-node flags are %s", a.Flag, strings.Join(hostFlags, ", ")))
 	case a.Temporary && a.Ensure == "absent":
-		return schema.At("temporary", errors.New("the argument temporary requires ensure = \"present\""))
+		return schema.At("temporary", errors.New("the argument \"temporary\" requires ensure = \"present\""))
 	}
 	return nil
 }
@@ -151,7 +151,7 @@ func (w *world) bucket(host, gate string) bool {
 	}
 	if !slices.ContainsFunc(w.Map.OSDs, func(o ceph.OSD) bool { return o.Host == host }) {
 		w.refuse(host, gate, "the CRUSH map has no OSDs on host "+host, "a host of the CRUSH map", "ceph osd tree",
-			"omit the argument node to apply the flag to the whole cluster")
+			"omit the argument \"node\" to apply the flag to the whole cluster")
 		return false
 	}
 	return true

@@ -21,7 +21,7 @@ import (
 var fsDoc string
 
 type fsSettings struct {
-	PGNum         *int          `hcl:"pg_num,optional" min:"8" max:"32768" doc:"The initial number of placement groups of the data pool (default: 32, or 128 without autoscale)."`
+	PGNum         *int          `hcl:"pg_num,optional" min:"8" max:"32768" doc:"The initial number of placement groups of the data pool (default: 32, or 128 if autoscaling is not on)."`
 	Autoscale     string        `hcl:"autoscale,optional" oneof:"on off warn" doc:"Whether Ceph chooses the number of placement groups for the data pool and the metadata pool (default for a new file system: on)."`
 	Storage       bool          `hcl:"storage,optional" doc:"Add a Proxmox VE storage with the name of the file system, for backups, ISO images and templates."`
 	HealthTimeout time.Duration `hcl:"health_timeout,optional" default:"10m" min:"10s" doc:"How long to wait for the file system to get an active metadata server."`
@@ -111,14 +111,14 @@ func (w *world) createFS(gate, name string, s fsSettings) (module.Change, bool) 
 	}
 	if needed := len(w.will.filesystems) + 1; standby < needed {
 		w.refuse("", gate, fmt.Sprintf("%d standby metadata servers", standby), "one metadata server for the new file system, and preferably a second as standby",
-			"ceph fs status", "put ceph_mds before this task, to create metadata servers on two nodes")
+			"ceph fs status", "add a ceph_mds task before this task to create metadata servers on two nodes")
 		return module.Change{}, false
 	} else if standby == needed && !w.single() {
 		w.warn("", "CephFS %s has one metadata server and is unavailable while that server restarts. Create a standby on a second node", name)
 	}
 	for _, pool := range []string{name + "_data", name + "_metadata"} {
 		if _, there := w.Map.Pool(pool); there {
-			w.refuse("", gate, "pool "+pool+" exists without a file system: a creation was interrupted, or the pool has another purpose",
+			w.refuse("", gate, "pool "+pool+" exists without a file system: creating the CephFS was interrupted, or the pool has another purpose",
 				"no existing pool with that name", "ceph osd pool ls detail; ceph fs ls",
 				fmt.Sprintf("if the pools are empty, destroy %s_data and %s_metadata, or finish the creation with ceph fs new %s %s_metadata %s_data; then apply again",
 					name, name, name, name, name))
@@ -130,7 +130,7 @@ func (w *world) createFS(gate, name string, s fsSettings) (module.Change, bool) 
 	}
 	pgs := *cmp.Or(s.PGNum, new(proxmoxPGs))
 	if pgs >= 32 && pgs%4 != 0 {
-		w.refuse("", gate, fmt.Sprintf("pg_num is %d, and pveceph gives the metadata pool a quarter of that", pgs),
+		w.refuse("", gate, fmt.Sprintf("pg_num is %d, and pveceph gives the metadata pool a quarter of that number", pgs),
 			"a multiple of 4", "", "set pg_num to a power of two, such as 32 or 64")
 		return module.Change{}, false
 	}

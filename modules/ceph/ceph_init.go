@@ -34,10 +34,10 @@ type fsBlock struct {
 type initArgs struct {
 	networks
 	software
-	Mons      inventory.Refs        `hcl:"mons,optional" doc:"The nodes with a monitor (default: the first three of the task's hosts)." example:"cluster.lab.nodes"`
+	Mons      inventory.Refs        `hcl:"mons,optional" doc:"The nodes that should run a monitor (default: the first three of the task's hosts)." example:"cluster.lab.nodes"`
 	Addresses map[string]netip.Addr `hcl:"mon_addresses,optional" doc:"A map from node to monitor address, for nodes with several addresses in the public network." example:"{ pve1 = \"10.0.3.1\" }"`
-	Mgrs      inventory.Refs        `hcl:"mgrs,optional" doc:"The nodes with a manager (default: the nodes with a monitor)."`
-	MDS       inventory.Refs        `hcl:"mds,optional" doc:"The nodes with a metadata server. If the task has fs blocks, the default is one server for each file system and one standby server, on nodes that have a monitor."`
+	Mgrs      inventory.Refs        `hcl:"mgrs,optional" doc:"The nodes that should run a manager (default: the nodes with a monitor)."`
+	MDS       inventory.Refs        `hcl:"mds,optional" doc:"The nodes that should run a metadata server. By default, if the task has \"fs\" blocks, pxrun creates one server for each file system, plus one standby. It creates these servers on the monitor nodes."`
 	Disks     []diskBlock           `hcl:"disk,block" doc:"A disk to use as an OSD (default: the disks in the inventory)."`
 	Crush     *crushSettings        `hcl:"crush,block" doc:"The CRUSH locations of the hosts, for pools that spread replicas over several datacenters or racks."`
 	Pools     []poolBlock           `hcl:"pool,block" doc:"A pool."`

@@ -24,7 +24,7 @@ var installDoc string
 
 // software is what to install, for ceph_install and ceph_init.
 type software struct {
-	Version        string        `hcl:"version,optional" doc:"The Ceph release: quincy, reef or squid on Proxmox VE 8, and squid or tentacle on Proxmox VE 9. By default, pxrun uses the cluster's current release. Without Ceph, it uses the release that another task sets, or else the Proxmox VE default." example:"\"squid\""`
+	Version        string        `hcl:"version,optional" doc:"The Ceph release: quincy, reef or squid on Proxmox VE 8, and squid or tentacle on Proxmox VE 9. By default, pxrun uses the cluster's current release. If Ceph is not installed yet, pxrun uses the release that another task specifies. If no task specifies a release, pxrun uses the Proxmox VE default." example:"\"squid\""`
 	Repository     string        `hcl:"repository,optional" default:"enterprise" oneof:"enterprise no-subscription test manual" doc:"The package repository. The enterprise repository requires a subscription on every node. With \"manual\", pxrun does not change the APT sources."`
 	Experimental   bool          `hcl:"experimental,optional" doc:"Allow the installation of a Ceph release that Proxmox marks as a technology preview."`
 	InstallTimeout time.Duration `hcl:"install_timeout,optional" default:"30m" min:"1m" doc:"How long the installation may take on a node."`
@@ -83,7 +83,7 @@ func (w *world) install(t module.Target, hosts []string, s software) []module.Ch
 		if n.Installed() {
 			planned, _ := forecast.Last[forecast.CephRepository](w.earlier.On(host))
 			if have := cmp.Or(string(planned), n.Repository); s.Repository != "manual" && have != "" && have != s.Repository {
-				w.warn(host, "Ceph's repository is %s instead of %s. This task does not change it: use a repository task", have, s.Repository)
+				w.warn(host, "Ceph's repository is %s instead of %s. This task does not change the repository. To change it, use a \"repository\" task", have, s.Repository)
 			}
 			continue
 		}
@@ -132,7 +132,7 @@ func (w *world) offers(host, gate string, s software) bool {
 	}
 	if offered := ceph.Offered(pve.Major(version), w.states[host].Arch); !slices.Contains(offered, s.Version) {
 		w.refuse(host, gate, fmt.Sprintf("Ceph %s on Proxmox VE %s", s.Version, version),
-			"one of "+strings.Join(offered, ", "), "pveversion", "set the argument version to a supported release")
+			"one of "+strings.Join(offered, ", "), "pveversion", "set the argument \"version\" to a supported release")
 		return false
 	}
 	has := func(f pve.Feature, what, otherwise string) bool {
@@ -160,7 +160,7 @@ func (w *world) installable(host, gate string, s software) bool {
 	have := n.Release()
 	if n.Installed() && have != s.Version {
 		w.refuse(host, gate, fmt.Sprintf("Ceph %s (%s) is installed", have, n.Packages["ceph-mon"]), "Ceph "+s.Version, "ceph-mon --version",
-			"change the release with the runbook ceph_upgrade; or set the argument version to the installed release")
+			"change the release with the runbook ceph_upgrade; or set the argument \"version\" to the installed release")
 		return false
 	}
 	for _, other := range w.nodes {
@@ -169,7 +169,7 @@ func (w *world) installable(host, gate string, s software) bool {
 		unlike := n.Installed() && pve.Major(version) != pve.Major(n.Packages["ceph-mon"]) // also for unknown releases
 		if other != host && o.Err == nil && o.Installed() && (unlike || o.Release() != s.Version) {
 			w.refuse(host, gate, fmt.Sprintf("%s has Ceph %s", other, cmp.Or(o.Release(), version)), "the same release on all nodes",
-				"ceph-mon --version", "set the argument version to the installed release")
+				"ceph-mon --version", "set the argument \"version\" to the installed release")
 			return false
 		}
 	}

@@ -85,7 +85,7 @@ func (w *world) keys(a keysArgs) []module.Change {
 			"Once all nodes are upgraded, run %s on one node, then again with --apply", keysPreview)
 	case expected:
 		w.warn("", "after an upgrade to 19.2.6, 20.2.4 or later, Ceph reports HEALTH_ERR until the daemon keys are rotated. "+
-			"This run does not rotate them; storage keeps working")
+			"This run does not rotate the keys; storage keeps working")
 	case len(w.Status.Raised(ceph.ClientKeyChecks)) > 0:
 		w.warn("", "Ceph warns until its clients have new keys and the old cipher is disabled. Every kernel client needs Linux 7.0 first (check: pveceph auth status)")
 	}

@@ -24,7 +24,7 @@ import (
 var mgrDoc string
 
 type mgrArgs struct {
-	Nodes   inventory.Refs `hcl:"nodes,optional" doc:"The nodes with a manager (default: the task's hosts, or the monitor nodes in ceph_init). One manager is active, and the others are standbys." example:"cluster.lab.nodes"`
+	Nodes   inventory.Refs `hcl:"nodes,optional" doc:"The nodes that should run a manager (default: the task's hosts). In a ceph_init task, the default is the monitor nodes. One manager is active, and the others are standbys." example:"cluster.lab.nodes"`
 	Modules []string       `hcl:"modules,optional" doc:"Manager modules to enable. Other modules are not changed." example:"[\"prometheus\"]"`
 	Ensure  string         `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the managers should exist. The last manager is never removed."`
 }
@@ -50,11 +50,11 @@ func (a mgrArgs) Validate() error {
 	for _, name := range a.Modules {
 		switch {
 		case a.Ensure == "absent":
-			return schema.At("modules", errors.New(`the argument modules cannot be used with ensure = "absent"`))
+			return schema.At("modules", errors.New(`the argument "modules" cannot be used with ensure = "absent"`))
 		case !mgrModuleName.MatchString(name):
 			return schema.At("modules", fmt.Errorf("%q is not a valid module name. The command ceph mgr module ls lists the modules", name))
 		case slices.Contains(alwaysOn, name):
-			return schema.At("modules", fmt.Errorf("%s is always on. Remove it from the argument modules", name))
+			return schema.At("modules", fmt.Errorf("%s is always on. Remove it from the argument \"modules\"", name))
 		}
 	}
 	return nil

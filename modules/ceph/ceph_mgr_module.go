@@ -126,7 +126,7 @@ func (w *world) checkModule(ctx context.Context, s *reconcile.Session, _ mgrModu
 	case err != nil:
 		return err
 	case always && step.Want.Absent && !slices.Contains(list.Forced, name):
-		return s.Refuse("the module is always on", "a module that can be disabled", "if the module has a setting that turns it off, set it with a ceph_config task")
+		return s.Refuse("the module is always on", "a module that can be disabled", "if a setting can turn the module off, change that setting with a ceph_config task")
 	case always || step.Action != module.Create:
 		return nil
 	}

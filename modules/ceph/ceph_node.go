@@ -26,7 +26,7 @@ var nodeDoc string
 type nodeArgs struct {
 	Node   inventory.NodeRef `hcl:"node" doc:"The node whose machine is replaced." example:"cluster.lab.pve2"`
 	Step   string            `hcl:"step" oneof:"remove wipe verify" doc:"The step of the node replacement that this task performs."`
-	Wipe   bool              `hcl:"wipe,optional" doc:"Erase the disks of the removed OSDs without asking. If an OSD is encrypted, step = \"remove\" requires this argument."`
+	Wipe   bool              `hcl:"wipe,optional" doc:"Erase the disks of the removed OSDs without asking. If an OSD is encrypted, you must set this argument in the task that has step = \"remove\"."`
 	Within time.Duration     `hcl:"within,optional" default:"24h" min:"1m" doc:"How long Ceph may take to copy the data."`
 }
 
@@ -101,7 +101,7 @@ func (w *world) verifyNode(node string, within time.Duration, earlier forecast.E
 	if !earlier.Will(forecast.Ceph) {
 		if why := w.Lost(nil); why != "" && len(w.OSDsOn(node)) == 0 {
 			w.refuse(node, "replace "+node+" in Ceph", "the node has no OSD, and "+why, "enough failure domains for all replicas", "ceph osd tree",
-				"declare the node's disks in the site, for a ceph_init or ceph_osd task")
+				"declare the node's disks in the site, so that a ceph_init or ceph_osd task can create OSDs on them")
 		}
 		if advice := ceph.MonAdvice(w.Status.MonMap.NumMons); advice != "" {
 			w.warn("", "Ceph: %s", advice)

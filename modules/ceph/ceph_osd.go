@@ -29,24 +29,24 @@ const byID = blockdev.ByID
 type diskBlock struct {
 	Node      inventory.Refs `hcl:"node" doc:"The node that the disk is in." example:"cluster.lab.pve1"`
 	Device    string         `hcl:"device" doc:"The disk or partition, by its path in /dev/disk/by-id." example:"\"/dev/disk/by-id/ata-A1\""`
-	DBDevice  string         `hcl:"db_device,optional" doc:"A faster disk or partition for the OSD's database, by its path in /dev/disk/by-id. Several OSDs may share it."`
+	DBDevice  string         `hcl:"db_device,optional" doc:"A faster disk or partition for the OSD's database, by its path in /dev/disk/by-id. Several OSDs may share this device."`
 	DBSize    float64        `hcl:"db_size,optional" min:"1" doc:"Size of the database in GiB. The default is Ceph's setting bluestore_block_db_size. If that is not set, the default is 10% of the OSD's disk."`
 	WALDevice string         `hcl:"wal_device,optional" doc:"A disk or partition for the write-ahead log, by its path in /dev/disk/by-id."`
 	WALSize   float64        `hcl:"wal_size,optional" min:"0.5" doc:"Size of the write-ahead log in GiB. The default is Ceph's setting bluestore_block_wal_size. If that is not set, the default is 1% of the OSD's disk."`
 	Class     string         `hcl:"class,optional" doc:"The device class for CRUSH, such as ssd, nvme or hdd (default: detected by Ceph)."`
 	Encrypted bool           `hcl:"encrypted,optional" doc:"Whether the OSD is encrypted. The Ceph monitors store the key."`
-	Wipe      string         `hcl:"wipe,optional" doc:"The wipe token (a confirmation code) that the plan prints for this disk. It allows pxrun to wipe the disk, and becomes invalid if the disk's contents change." example:"\"ext4-3f9a1c2e\""`
+	Wipe      string         `hcl:"wipe,optional" doc:"The wipe token (a confirmation code) that the plan prints for this disk. The token allows pxrun to wipe the disk. If the disk's contents change, the token becomes invalid." example:"\"ext4-3f9a1c2e\""`
 }
 
 type osdArgs struct {
 	Disks   []diskBlock   `hcl:"disk,block" doc:"A disk to use as an OSD (default: the disks that the inventory lists for the task's hosts)."`
-	Ensure  string        `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether to create OSDs, or remove the OSDs listed in the argument ids."`
+	Ensure  string        `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether to create OSDs, or remove the OSDs listed in the argument \"ids\"."`
 	IDs     []int         `hcl:"ids,optional" doc:"With ensure = \"absent\": the ids of the OSDs that should be removed. Their data moves to the other OSDs first." example:"[3]"`
 	Cleanup bool          `hcl:"cleanup,optional" doc:"With ensure = \"absent\": whether the OSD's LVM volumes are removed too, so that the disk can be used again."`
-	KeyLoss bool          `hcl:"allow_key_loss,optional" doc:"With ensure = \"absent\": permission to remove encrypted OSDs. A copy of each key stays in /etc/pve/priv/pxrun-keys."`
+	KeyLoss bool          `hcl:"allow_key_loss,optional" doc:"Allow pxrun to remove encrypted OSDs. Applies only with ensure = \"absent\". A copy of each key stays in /etc/pve/priv/pxrun-keys."`
 	Start   bool          `hcl:"start_stopped,optional" doc:"Whether to start an OSD that was stopped manually. Otherwise pxrun only reports the stopped OSD."`
 	UpWait  time.Duration `hcl:"up_timeout,optional" default:"5m" min:"30s" doc:"How long to wait for a new OSD to be up."`
-	Drain   time.Duration `hcl:"drain_timeout,optional" default:"12h" min:"1m" doc:"With ensure = \"absent\": how long the data may take to move away from an OSD."`
+	Drain   time.Duration `hcl:"drain_timeout,optional" default:"12h" min:"1m" doc:"How long Ceph may take to move an OSD's data to the other OSDs. Applies only with ensure = \"absent\"."`
 }
 
 // Traits implements traits.Declarer.
@@ -70,7 +70,7 @@ func (a *osdArgs) Validate() error {
 	case a.Ensure == "absent" && a.Start:
 		return schema.At("start_stopped", errors.New(`start_stopped applies only when OSDs are created`))
 	case a.Ensure != "absent" && (len(a.IDs) > 0 || a.Cleanup):
-		return schema.At("ids", errors.New(`the arguments ids and cleanup require ensure = "absent"`))
+		return schema.At("ids", errors.New(`the arguments "ids" and "cleanup" require ensure = "absent"`))
 	case slices.ContainsFunc(a.IDs, func(id int) bool { return id < 0 }):
 		return schema.At("ids", errors.New("an OSD ID must be 0 or greater"))
 	}
@@ -99,7 +99,7 @@ func checkDisks(disks []diskBlock) error {
 		}
 		seen[d.Node[0]+d.Device] = true
 		if d.WALDevice != "" && d.WALDevice == d.DBDevice {
-			errs = append(errs, schema.At(at+".wal_device", errors.New("the log is stored with the database by default: omit wal_device")))
+			errs = append(errs, schema.At(at+".wal_device", errors.New("the write-ahead log is stored with the database by default: omit wal_device")))
 		}
 		if d.Device == d.DBDevice || d.Device == d.WALDevice {
 			errs = append(errs, schema.At(at+".device", errors.New("the database and log are stored on the OSD's "+
@@ -192,7 +192,8 @@ func (w *world) osds(disks []disk, wishes osdWishes, n *networks) []module.Chang
 		}
 		m := ceph.MatchDisk(w.local[d.host], w.Map, fsid, d.Device)
 		if first := data[d.host+deviceOf(m)]; m.Disk != nil && first != d.Device {
-			w.refuse(d.host, gate, fmt.Sprintf("this is the same disk as %s: %s", first, m.Disk.Path), "each disk listed only once", "ls -l "+byID, "remove one of the names")
+			w.refuse(d.host, gate, fmt.Sprintf("this is the same disk as %s: %s", first, m.Disk.Path), "each disk listed only once", "ls -l "+byID,
+				"remove one of the two entries for this disk")
 			continue
 		}
 		switch {
@@ -350,8 +351,8 @@ func (w *world) strays() {
 	}
 	for _, o := range w.Map.OSDs {
 		if o.Host == "" && !o.Up {
-			w.warn("", "osd.%d is allocated but belongs to no host: a creation was interrupted, "+
-				"or is in progress (check: ceph osd tree; if it is not needed: ceph_osd with ensure = \"absent\" and ids = [%d])", o.ID, o.ID)
+			w.warn("", "osd.%d is allocated but belongs to no host: its creation was interrupted, "+
+				"or is in progress (check: ceph osd tree; to remove the OSD, use ceph_osd with ensure = \"absent\" and ids = [%d])", o.ID, o.ID)
 		}
 	}
 }

@@ -31,11 +31,11 @@ type poolSettings struct {
 	MinSize       *int          `hcl:"min_size,optional" min:"1" max:"7" doc:"How many replicas must be available for the pool to accept writes (default for a new pool: 2)."`
 	Lower         []string      `hcl:"lower,optional" doc:"By default, pxrun refuses to reduce a pool's redundancy. List here the settings that pxrun may lower: size, min_size or both." example:"[\"size\"]"`
 	Autoscale     string        `hcl:"autoscale,optional" oneof:"on off warn" doc:"Whether Ceph chooses the number of placement groups (default for a new pool: on)."`
-	PGNum         *int          `hcl:"pg_num,optional" min:"1" max:"32768" doc:"The number of placement groups (default: 32, or 128 without autoscale). With autoscale on, this is only the initial number."`
+	PGNum         *int          `hcl:"pg_num,optional" min:"1" max:"32768" doc:"The number of placement groups (default: 32, or 128 if autoscaling is not on). If autoscaling is on, this is only the initial number."`
 	PGNumMin      *int          `hcl:"pg_num_min,optional" min:"1" max:"32768" doc:"The minimum number of placement groups for the autoscaler."`
 	TargetSize    string        `hcl:"target_size,optional" doc:"The expected amount of data in the pool. The autoscaler uses this value to choose the number of placement groups." example:"\"2T\""`
 	TargetRatio   *float64      `hcl:"target_size_ratio,optional" min:"0" doc:"The pool's expected share of the cluster's capacity, relative to other pools. The autoscaler uses this value to choose the number of placement groups."`
-	CrushRule     string        `hcl:"crush_rule,optional" doc:"The CRUSH rule that places the replicas. A missing rule is created if device_class or failure_domain is set." example:"\"fast\""`
+	CrushRule     string        `hcl:"crush_rule,optional" doc:"The CRUSH rule that places the replicas. If the rule does not exist and you set device_class or failure_domain, pxrun creates the rule." example:"\"fast\""`
 	DeviceClass   string        `hcl:"device_class,optional" doc:"For a new CRUSH rule: the device class of the OSDs to use." example:"\"nvme\""`
 	FailureDomain string        `hcl:"failure_domain,optional" doc:"For a new CRUSH rule: the failure domain (default: host, or osd in a cluster with one node)." example:"\"host\""`
 	PerDomain     *int          `hcl:"copies_per_domain,optional" min:"2" max:"4" doc:"The number of replicas in each failure domain, such as a datacenter. Each replica is on a separate host. For example, use 2 to keep four replicas in two datacenters. Applies only to a new CRUSH rule whose failure_domain is larger than a host." example:"2"`
@@ -55,7 +55,7 @@ type erasureBlock struct {
 type poolArgs struct {
 	Name    string `hcl:"name,optional" doc:"The pool's name (default: the task's name)." example:"\"vm\""`
 	Ensure  string `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the pool should exist."`
-	Destroy string `hcl:"destroy,optional" doc:"With ensure = \"absent\": repeat the pool's name to confirm. All data in the pool is lost."`
+	Destroy string `hcl:"destroy,optional" doc:"To confirm ensure = \"absent\", set this argument to the pool's name. All data in the pool is lost."`
 	poolSettings
 }
 
@@ -79,7 +79,7 @@ func (a *poolArgs) Validate() error {
 		}
 	}
 	if a.Ensure != "absent" && a.Destroy != "" {
-		return schema.At("destroy", errors.New(`the argument destroy requires ensure = "absent"`))
+		return schema.At("destroy", errors.New(`the argument "destroy" requires ensure = "absent"`))
 	}
 	return a.poolSettings.validate("")
 }
@@ -210,7 +210,7 @@ func (w *world) pool(name string, s poolSettings) []module.Change {
 	case there == len(parts):
 		changes = append(changes, w.settings(name, s)...)
 	case there > 0:
-		w.refuse("", gate, fmt.Sprintf("only one of the pools %s and %s exists: a creation was interrupted", parts[0], parts[1]),
+		w.refuse("", gate, fmt.Sprintf("only one of the pools %s and %s exists: their creation was interrupted", parts[0], parts[1]),
 			"both pools or neither", "ceph osd pool ls detail",
 			"if the existing pool is empty, remove it with pveceph pool destroy, then apply again")
 		return nil
@@ -351,7 +351,7 @@ func (w *world) hasPlaces(gate, name string, s poolSettings) bool {
 		fix := "set the host locations with an earlier ceph_crush task, or specify another failure_domain"
 		if r.Class != "" && w.Map.Places(ceph.Rule{Domain: "osd", Class: r.Class}, func(ceph.OSD) bool { return true }) == 0 {
 			saw = fmt.Sprintf("no OSD is of class %s; available classes: %s", r.Class, strings.Join(w.classes(), ", "))
-			fix = "specify another device_class, or assign this class to disks with the class argument in ceph_osd"
+			fix = "specify another device_class, or assign this class to disks with the \"class\" argument in ceph_osd"
 		}
 		w.refuse("", gate, saw, "OSDs that can store the replicas", "ceph osd tree", fix)
 		return false

@@ -89,7 +89,7 @@ func (u *upgrade) restarts(t module.Target, start time.Duration) []module.Change
 	u.refuseLasting(t)
 	u.warnIfSingle()
 	if why := u.unhealthy(u.lastHealth()); why != "" {
-		u.warn("", "no daemon restarts until Ceph is healthy: %s", why)
+		u.warn("", "pxrun will not restart any daemon until Ceph is healthy: %s", why)
 	}
 	behind := slices.DeleteFunc(slices.Clone(u.nodes), func(host string) bool {
 		return len(u.local[host].Daemons) == 0 || len(u.step.Missing(u.local[host].Packages)) == 0

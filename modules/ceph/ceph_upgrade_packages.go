@@ -27,7 +27,7 @@ var upgradePackagesDoc string
 type upgradePackagesArgs struct {
 	upgradeArgs
 	Removals     []string `hcl:"allow_removals,optional" doc:"Packages that the installation may remove." example:"[\"ceph-mgr-rook\"]"`
-	Other        []string `hcl:"allow_other_versions,optional" doc:"pxrun installs the package versions that the run has shown, or that were tested on a staging cluster. List here the packages that may get another version if the expected version is no longer available." example:"[\"libc6\"]"`
+	Other        []string `hcl:"allow_other_versions,optional" doc:"pxrun installs the package versions that the run has shown, or that were tested on a staging cluster. If such a version is no longer available, pxrun may install another version of the packages that you list here." example:"[\"libc6\"]"`
 	Repositories []string `hcl:"allow_repositories,optional" doc:"URLs of repositories whose suite and origin are not checked." example:"[\"http://mirror.example.com/pve\"]"`
 }
 
@@ -110,7 +110,7 @@ func (in installer) changes(ctx context.Context, t module.Target) []module.Chang
 			in.warn(host, "the node has no Ceph repository, so its Ceph client stays at %s", s.Installed["ceph-common"])
 		case len(sources) == 0:
 			in.refuse(host, in.gate, "no Ceph repository is enabled", "a repository for Ceph "+in.step.From+" or "+in.step.To,
-				"apt-cache policy ceph-common", "enable the Ceph repository with a repository task")
+				"apt-cache policy ceph-common", "enable the Ceph repository with a \"repository\" task")
 		default:
 			in.object(host, in.step.JudgeNode(s.Installed))
 			in.refusals = append(in.refusals, in.objections(host, s, "sources", "space")...)
@@ -203,7 +203,7 @@ func (in installer) judgeOffer(s packages.State) *ceph.Obstacle {
 		if !in.step.Includes(name, c.To) {
 			return &ceph.Obstacle{
 				Saw: fmt.Sprintf("apt would not upgrade %s to %s", name, in.step.To), Want: "all Ceph packages available",
-				Look: "apt-cache policy " + name + "; apt-mark showhold", Fix: "remove holds and pins of Ceph's packages, and check that the repository has " + in.step.To,
+				Look: "apt-cache policy " + name + "; apt-mark showhold", Fix: "remove the apt holds and pins from Ceph's packages, and check that the repository has " + in.step.To,
 			}
 		}
 		for _, p := range in.running.Processes {
@@ -217,7 +217,7 @@ func (in installer) judgeOffer(s packages.State) *ceph.Obstacle {
 	}
 	// An older storage library cannot use RBD storages with tentacle's client.
 	if _, behind := s.Upgrade.Find("libpve-storage-perl"); behind && in.step.To == "tentacle" {
-		o := updatesFirst("libpve-storage-perl has an update, which the client of Ceph tentacle may need")
+		o := updatesFirst("libpve-storage-perl has an update, which the Ceph client may need in the tentacle release")
 		return &o
 	}
 	return nil

@@ -126,7 +126,7 @@ func (w *world) noRemains(gate string) bool {
 	look, restore := remainsHelp(where)
 	w.refuse("", gate, "/etc/pve/ceph.conf defines no cluster, but an earlier cluster has left files: "+strings.Join(saw, ", "),
 		"/etc/pve/ceph.conf of that cluster, or no leftover files", look,
-		restore+". Only if you no longer need any data of the old cluster: move these folders and the key away on every node, then apply again")
+		restore+". Only if you no longer need any data of the old cluster: move these folders and the key to another location on every node, then apply again")
 	return false
 }
 
@@ -211,7 +211,7 @@ func (w *world) sameNetworks(n networks) {
 		}
 		w.refuse("", "create the Ceph cluster", fmt.Sprintf("Ceph's %s is %s, but the runbook specifies %s", what, have, want.Masked()),
 			"the network that the cluster was created with", look,
-			"correct the runbook: pxrun never changes the networks of a running cluster, because pveceph init would overwrite them while the daemons are running")
+			"correct the runbook: pxrun never changes the networks of a running cluster, because pveceph init would overwrite the settings while the daemons are running")
 	}
 	differ("public network", n.Network, w.Conf.PublicNetwork)
 	if n.ClusterNetwork != nil {
@@ -231,7 +231,7 @@ func (w *world) sameDefaults(n networks) {
 	}{{"size", n.Size, w.Conf.Size}, {"min_size", n.MinSize, w.Conf.MinSize}} {
 		if d.want != nil && d.have != 0 && *d.want != d.have {
 			w.find("", d.what+" of new pools", finding.Overruled,
-				"%s of new pools is %d in /etc/pve/ceph.conf instead of %d. This default is not changed, because each pool has its own setting", d.what, d.have, *d.want)
+				"%s of new pools is %d in /etc/pve/ceph.conf instead of %d. pxrun does not change this default, because each pool has its own setting", d.what, d.have, *d.want)
 		}
 	}
 }

@@ -104,7 +104,7 @@ func (w *world) checkSupply(t module.Target, host, gate string, s software) {
 	supply := w.supplies[host]
 	if client := w.local[host].Packages["ceph-common"]; ceph.TooNew(client) || ceph.ReleaseOf(client) > s.Version {
 		w.refuse(host, gate, "Ceph's client "+client+" is installed, and apt does not downgrade it",
-			"a client of "+s.Version+" or older", "dpkg-query -W ceph-common", "set the argument version to the client's release")
+			"a client of "+s.Version+" or older", "dpkg-query -W ceph-common", "set the argument \"version\" to the client's release")
 		return
 	}
 	if module.SituationOf(t).Comparing {
@@ -116,7 +116,7 @@ func (w *world) checkSupply(t module.Target, host, gate string, s software) {
 			w.coming = "an earlier task may add the subscription that Ceph's enterprise repository needs"
 			return
 		}
-		w.refuse(host, gate, "the repository is enterprise, and there is no subscription (status: "+supply.Subscription+")",
+		w.refuse(host, gate, "the task uses the enterprise repository, but there is no subscription (status: "+supply.Subscription+")",
 			"an active subscription: otherwise the repository returns HTTP 401", "pvesubscription get",
 			`set repository = "no-subscription" in this task, or run pvesubscription set KEY`)
 		return
@@ -129,10 +129,10 @@ func (w *world) checkSupply(t module.Target, host, gate string, s software) {
 	const look = "apt-cache policy ceph-mon"
 	if newest, file := supply.Newest(w.overwritten(host, s)); newest > s.Version {
 		w.refuse(host, gate, file+" enables Ceph "+newest+", which apt would install", "Ceph "+s.Version, look,
-			"disable that entry, or set the argument version to that release")
+			"disable that entry, or set the argument \"version\" to that release")
 	} else if s.Repository == "manual" && supply.Lacks(s.Version) {
 		w.refuse(host, gate, "no usable repository has Ceph "+s.Version, "an enabled repository with that release", look,
-			`put a repository task before this one, or set repository = "no-subscription"`)
+			`put a "repository" task before this task, or set repository = "no-subscription"`)
 	}
 }
 

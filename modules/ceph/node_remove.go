@@ -75,7 +75,7 @@ func (w *world) gateNode(node string, own []ceph.OSD, mons map[string]netip.Addr
 	}
 	staying := slices.DeleteFunc(slices.Clone(w.Status.QuorumNames), func(id string) bool { _, goes := mons[id]; return goes })
 	if all := w.Status.MonMap.NumMons; len(staying) <= all/2 {
-		w.refuse(node, gate, fmt.Sprintf("without this node, only %d of %d monitors are in the quorum", len(staying), all), "more than half",
+		w.refuse(node, gate, fmt.Sprintf("without this node, only %d of %d monitors are in the quorum", len(staying), all), "more than half of the monitors",
 			"ceph mon stat", "start the other monitors, or add a monitor on another node")
 	}
 	running := map[string]int{}
@@ -87,11 +87,11 @@ func (w *world) gateNode(node string, own []ceph.OSD, mons map[string]netip.Addr
 		}
 	}
 	if running["mgr"] == 0 {
-		w.refuse(node, gate, "no other node runs a manager", "a manager", "ceph mgr stat", "create a manager on another node, with ceph_mgr")
+		w.refuse(node, gate, "no other node runs a manager", "a manager", "ceph mgr stat", "create a manager on another node, with a ceph_mgr task")
 	}
 	if running["mds"] < len(w.Filesystems) {
 		w.refuse(node, gate, fmt.Sprintf("the other nodes run %d metadata servers", running["mds"]), "one metadata server for each file system",
-			"ceph fs status", "create a metadata server on another node, with ceph_mds")
+			"ceph fs status", "create a metadata server on another node, with a ceph_mds task")
 	}
 	why := w.AtRisk(own)
 	if why == "" && stops && len(own) > 0 && w.Status.PGs.Degraded > 0 { // what is degraded may be whole on this node alone
@@ -99,7 +99,8 @@ func (w *world) gateNode(node string, own []ceph.OSD, mons map[string]netip.Addr
 	}
 	if why != "" {
 		w.refuse(node, gate, why, "enough replicas of all data on the other hosts", "ceph health detail; ceph osd tree",
-			"start the other OSDs, add OSDs, or mark this node's OSDs out and wait. Do not erase the disks of "+node+" until the data is safe")
+			"start the other OSDs, or add OSDs. Alternatively, mark this node's OSDs out and wait for their data to move."+
+				" Do not erase the disks of "+node+" until the data is safe")
 	}
 }
 

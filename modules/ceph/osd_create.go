@@ -114,7 +114,7 @@ func (w *world) part(d disk, word, device, gate string) (*ceph.Disk, bool) {
 	}
 	if own, ok := w.local[d.host].Device(d.Device); ok && own.Path == on.Path {
 		w.refuse(d.host, gate, fmt.Sprintf("%s and %s are the same disk, %s", d.Device, device, on.Path), "two different disks",
-			"ls -l "+byID, "omit the "+word+" device to store that data on the OSD's own disk")
+			"ls -l "+byID, "omit the "+word+" device. Ceph then stores that data on the OSD's own disk")
 		return nil, false
 	}
 	return on, w.unused(d.host, gate, on)

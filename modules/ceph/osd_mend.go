@@ -18,7 +18,7 @@ func (w *world) mend(d disk, id int, startStopped bool) []module.Change {
 	why, name := w.stoppedBy(o, daemon), fmt.Sprint("osd.", id)
 	switch {
 	case !o.Up && here && why != "" && !startStopped:
-		w.find(d.host, name, finding.Stopped, "osd.%d is down and will not be started: %s. To start it: start_stopped = true in the task, or "+
+		w.find(d.host, name, finding.Stopped, "osd.%d is down and will not be started: %s. To start the OSD, set start_stopped = true in the task, or run "+
 			"systemctl start ceph-osd@%d (check: systemctl status ceph-osd@%d; ceph osd tree)", id, why, id, id)
 	case !o.Up && w.heldDown(o) != "":
 		w.find(d.host, name, finding.Stopped, "osd.%d is down and cannot come up: %s", id, w.heldDown(o))

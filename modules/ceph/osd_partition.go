@@ -74,7 +74,7 @@ func (w *world) promise(host, gate string, on *ceph.Disk, s side) {
 		saw := fmt.Sprintf("the OSD's %s needs %s, but %s has only %s free",
 			s.word, ceph.Bytes(s.size), s.device, ceph.Bytes(max(free, 0)))
 		w.refuse(host, gate, saw, "enough free space on the device", "lsblk "+on.Path,
-			"specify a larger device, or set a smaller "+s.argument+" in the task's disk blocks")
+			"specify a larger device, or set a smaller "+s.argument+" in the task's \"disk\" blocks")
 		return
 	}
 	w.promised[on] += needed

@@ -108,7 +108,7 @@ func removeOSD(ctx context.Context, t module.Target, host, actor string, id int,
 		return nil
 	}})
 	if err != nil {
-		return fmt.Errorf("%w\n  %s is out and its data keeps moving; apply again to continue, or revert: ceph osd in %d", err, name, id)
+		return fmt.Errorf("%w\n  %s is out and its data keeps moving; apply again to continue. To keep the OSD instead, run: ceph osd in %d", err, name, id)
 	}
 	if o.Up {
 		if err := run(ctx, t, host, "systemctl", "stop", fmt.Sprintf("ceph-osd@%d", id)); err != nil {
@@ -169,7 +169,7 @@ func (w *world) purge(o ceph.OSD) module.Change {
 				return refusal
 			case !now.NeverIn():
 				if err := ask(ctx, t, actor, "osd", "safe-to-destroy", fmt.Sprint(o.ID)); err != nil {
-					refusal.Saw, refusal.Fix = "the OSD was once marked in and may contain data: "+said(err),
+					refusal.Saw, refusal.Fix = "the OSD had the status \"in\" earlier and may contain data: "+said(err),
 						"if the disk still exists, start the OSD and wait until its data has moved to other OSDs"
 					return refusal
 				}

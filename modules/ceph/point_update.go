@@ -145,7 +145,7 @@ func judgePoint(all []hosted, release string, unasked bool) *ceph.Obstacle {
 			return &ceph.Obstacle{
 				Saw:  fmt.Sprintf("%s has Ceph %s, and %s has %s", all[0].host, all[0].installed, d.host, d.installed),
 				Want: "the same version on all nodes with daemons", Look: look,
-				Fix: "upgrade all nodes, without a hold on Ceph: pxrun apply rolling_upgrade",
+				Fix: "remove any apt hold on the Ceph packages, then upgrade all nodes: pxrun apply rolling_upgrade",
 			}
 		case d.old && !d.selected:
 			return &ceph.Obstacle{
@@ -200,7 +200,7 @@ func (p *pointUpdate) warnOfCosts() {
 	host := p.hostOf[first.String()]
 	next := cmp.Or(p.of(host).coming, p.local[host].Packages["ceph-"+first.Kind])
 	if ceph.HasNewCipher(next) && !ceph.HasNewCipher(first.Version) {
-		p.warn("", "Ceph %s reports the current keys as insecure, which causes HEALTH_ERR until they are rotated: "+
+		p.warn("", "Ceph %s reports the current keys as insecure, which causes HEALTH_ERR until the keys are rotated: "+
 			"pxrun apply ceph_upgrade --arg to=%s --arg rotate_ceph_keys=true", next, p.step.To)
 	}
 }

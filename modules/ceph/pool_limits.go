@@ -99,7 +99,7 @@ func (w *world) admitsSettings(p ceph.Pool, diff []ceph.Setting, rule ceph.Rule)
 	newUse := slices.ContainsFunc(diff, func(d ceph.Setting) bool { return d.Option == "application" })
 	if newUse && len(p.Applications) > 0 {
 		w.refuse("", gate, "the pool's application is "+strings.Join(p.Applications, ", "), "a pool without another application",
-			"ceph osd pool application get "+p.Name, "correct the application argument, or choose another pool name")
+			"ceph osd pool application get "+p.Name, "correct the \"application\" argument, or choose another pool name")
 		return after, false
 	}
 	return after, w.admitsSize(gate, p.Size, after.size) && w.bears(gate, steps...)
@@ -130,7 +130,7 @@ func (w *world) admitsSize(gate string, before, after int) bool {
 		return true
 	}
 	w.refuse("", gate, fmt.Sprintf("size would go from %d to 1, which pveceph cannot set", before), "at least two replicas",
-		"ceph config help mon_allow_pool_size_one", "raise the argument size, or set it manually with ceph osd pool set")
+		"ceph config help mon_allow_pool_size_one", "increase the argument \"size\", or set the pool's size manually with ceph osd pool set")
 	return false
 }
 
@@ -166,7 +166,7 @@ func (w *world) bears(gate string, steps ...load) bool {
 		saw := fmt.Sprintf("with %d placement groups of %d replicas in %s, each OSD of rule %s would hold %d",
 			step.pgs, step.size, step.pool, step.rule.Name, each)
 		w.refuse("", gate, saw, fmt.Sprintf("at most %d (%s)", limit, limitSetting), "ceph osd pool ls detail; ceph osd df",
-			"lower pg_num, add OSDs, or put a ceph_config task with a higher limit before this one")
+			"lower pg_num, add OSDs, or raise the limit with an earlier ceph_config task")
 		return false
 	}
 	return true

@@ -34,15 +34,16 @@ func (w *world) hasAtLeast(gate string, needed int, rule ceph.Rule) bool {
 		w.coming = hope
 		return true
 	}
-	saw := fmt.Sprintf("the pool would never become active: Ceph can place %d of its replicas (failure domain: %s)", places, rule.Domain)
-	fix := "create OSDs on more nodes first, from disks in the inventory or with a ceph_osd task"
+	saw := fmt.Sprintf("the pool would never become active: Ceph can place %d of the pool's replicas (failure domain: %s)", places, rule.Domain)
+	fix := "create OSDs on more nodes first: list their disks in the inventory or in a ceph_osd task"
 	switch {
 	case w.lacksBuckets(rule):
-		fix = "place the hosts with a crush block or an earlier ceph_crush task, or specify another failure_domain in a ceph_pool task"
+		fix = "set the hosts' CRUSH locations in a \"crush\" block or an earlier ceph_crush task. " +
+			"Alternatively, specify another failure_domain in a ceph_pool task"
 	case rule.Class != "":
 		saw += " on OSDs of class " + rule.Class
-		fix = fmt.Sprintf("specify another device_class in the ceph_pool task, or set class = %q on more disks of the inventory "+
-			"or a ceph_osd task; Ceph detects only hdd and ssd", rule.Class)
+		fix = fmt.Sprintf("specify another device_class in the ceph_pool task, or set class = %q on more disks in the inventory "+
+			"or in a ceph_osd task; Ceph detects only hdd and ssd", rule.Class)
 	}
 	w.refuse("", gate, saw, fmt.Sprintf("at least %d, the pool's min_size", needed), "ceph osd tree", fix)
 	return false

@@ -34,7 +34,7 @@ func (w *world) storage(id, kind, key string, want map[string]string, order []st
 	gate := "register storage " + id
 	if !storageName.MatchString(id) {
 		w.refuse("", gate, fmt.Sprintf("%q is not a valid name for a storage", id),
-			"a letter first, then letters, digits, dots, _ and -, at least two characters", "", "choose another name, or set storage = false")
+			"at least two characters: a letter first, then letters, digits, dots, _ and -", "", "choose another name, or set storage = false")
 		return nil
 	}
 	if have, there := w.Storage(id); there {

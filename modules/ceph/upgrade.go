@@ -25,9 +25,9 @@ import (
 
 // upgradeArgs are shared by the three modules of a release upgrade.
 type upgradeArgs struct {
-	To     string        `hcl:"to" oneof:"reef squid tentacle" doc:"The Ceph release to upgrade to. It must directly follow the cluster's current release." example:"\"squid\""`
+	To     string        `hcl:"to" oneof:"reef squid tentacle" doc:"The Ceph release to upgrade to. This must be the next release after the cluster's current release." example:"\"squid\""`
 	Accept []string      `hcl:"ceph_accept,optional" doc:"Ceph health checks to ignore." example:"[\"POOL_TOO_MANY_PGS\"]"`
-	Within time.Duration `hcl:"healthy_within,optional" default:"1h" min:"1m" doc:"How long to wait each time for Ceph to become healthy."`
+	Within time.Duration `hcl:"healthy_within,optional" default:"1h" min:"1m" doc:"How long to wait for Ceph to become healthy. The limit applies to each wait separately."`
 
 	Incidents []string `hcl:"accept_incidents,optional" doc:"An incident (a failure such as a crashed daemon) stops the upgrade. List here the names of the incidents to ignore." example:"[\"daemon:pve1:ceph-osd-3\"]"`
 }
@@ -257,7 +257,7 @@ func (u *upgrade) refuseLasting(t module.Target) {
 	for _, f := range ceph.MaintenanceFlags(u.running.Status, u.running.Map, nil) {
 		if own := f == (ceph.Flag{Name: "noout"}) && u.ownsNoout(); !own {
 			r := &module.Refusal{
-				Gate: u.gate, Saw: f.String() + " is set", Want: "no maintenance flags except those of this upgrade", Look: "ceph osd dump | grep flags",
+				Gate: u.gate, Saw: f.String() + " is set", Want: "no maintenance flags except the flags that this upgrade sets", Look: "ceph osd dump | grep flags",
 				Fix: "if no one is working on Ceph: " + f.Unset(),
 			}
 			u.refusals = append(u.refusals, accept.RefuseProblem(t, u.policy, ceph.FlagProblem(f.Name, f.On), r)...)
@@ -297,7 +297,7 @@ func (u *upgrade) refuseUnready(ctx context.Context, t module.Target, now *gates
 			u.refusals.Add(accept.Named(&module.Refusal{
 				Gate: u.gate, Saw: err.Error(), Want: "a Ceph cluster that stays available while the daemons of one node restart",
 				Look: "ceph mon stat; ceph osd pool ls detail",
-				Fix:  "use three monitors, and pools of size 3 and min_size 2 over three hosts",
+				Fix:  "use three monitors, and spread each pool over three hosts, with size 3 and min_size 2",
 			}, rolling.CephStopProblem(u.hostOf[batch[0].String()])))
 			return
 		case err != nil:

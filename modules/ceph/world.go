@@ -322,7 +322,7 @@ func (w *world) linked(host, gate string) bool {
 		return true
 	case "file":
 		w.refuse(host, gate, "/etc/ceph/ceph.conf is a regular file", "a link to /etc/pve/ceph.conf, or no such file",
-			"ls -l /etc/ceph/ceph.conf", "move the file away, unless this node uses it for another Ceph cluster")
+			"ls -l /etc/ceph/ceph.conf", "if this node does not use the file for another Ceph cluster, move the file away")
 	default:
 		w.refuse(host, gate, "/etc/ceph/ceph.conf points to "+link, "a link to /etc/pve/ceph.conf", "ls -l /etc/ceph/ceph.conf", "")
 	}

@@ -18,7 +18,7 @@ type accountArgs struct {
 	Account     string        `hcl:"account,optional" pve:"name,key" doc:"The name of the account. The default is the name of the task."`
 	Directory   string        `hcl:"directory,optional" pve:"directory,fixed" doc:"The URL of the CA's ACME directory. If omitted, the account must already exist." example:"\"https://ca.example.com/acme/directory\""`
 	Contact     []string      `hcl:"contact,optional" pve:"contact,set" doc:"The account's email addresses. A new account requires at least one address."`
-	AcceptTerms bool          `hcl:"accept_terms,optional" doc:"Whether you accept the CA's terms of service. The plan shows their URL."`
+	AcceptTerms bool          `hcl:"accept_terms,optional" doc:"Whether you accept the CA's terms of service. The plan shows the URL of the terms."`
 	EABKeyID    string        `hcl:"eab_key_id,optional" pve:"eab-kid" doc:"The key ID for external account binding. Used only to register a new account."`
 	EABKey      secret.String `hcl:"eab_key,optional" pve:"eab-hmac-key" doc:"The HMAC key for external account binding."`
 	object.Presence
@@ -52,10 +52,10 @@ var accounts = reconcile.NewPlanner(reconcile.Kind[registration]{
 		switch {
 		case step.Have != nil && step.Have["location"] == "":
 			return s.Refuse("the account registration has not finished", "a registered account",
-				"wait for the Proxmox VE task acmeregister; if it is not running, delete /etc/pve/priv/acme/"+step.Want.Key)
+				"wait for the Proxmox VE task acmeregister; if that task is not running, delete /etc/pve/priv/acme/"+step.Want.Key)
 		case step.Action == module.Create && (a.Directory == "" || len(a.Contact) == 0):
-			return s.Refuse("the account does not exist", "directory and contact to register it",
-				"set the arguments directory and contact, or correct the account name")
+			return s.Refuse("the account does not exist", "an ACME directory URL and an email address, to register the account",
+				"set the arguments \"directory\" and \"contact\", or correct the account name")
 		}
 		return nil
 	},
@@ -97,7 +97,7 @@ func planAccount(ctx context.Context, s *reconcile.Session, a accountArgs) ([]mo
 		return changes, nil
 	case err != nil:
 		return nil, s.Refuse(fmt.Sprintf("cannot query the CA: %v", err), "an ACME directory at "+a.Directory,
-			"correct the directory argument; the nodes must reach the CA and trust its TLS certificate")
+			"correct the \"directory\" argument; the nodes must reach the CA and trust its TLS certificate")
 	case terms != "" && !a.AcceptTerms:
 		return nil, s.Refuse("the CA has terms of service: "+terms, "your agreement", "read the terms, and set accept_terms = true")
 	case meta["externalAccountRequired"] == "1" && a.EABKeyID == "":

@@ -32,7 +32,7 @@ type acmeArgs struct {
 	Plugin  *pluginArgs         `hcl:"plugin,optional" doc:"The DNS plugin that validates the domains. If omitted, the domains are validated over HTTP."`
 	Domains map[string][]string `hcl:"domains,optional" doc:"The complete list of domains for each node, by node name. An empty list removes the node's domains." example:"{ pve1 = [\"pve1.example.com\"] }"`
 	Issuer  string              `hcl:"issuer,optional" doc:"The issuer name of each certificate must contain this string." example:"\"Let's Encrypt\""`
-	Order   bool                `hcl:"order,optional" default:"true" doc:"Whether to order the certificates that are needed."`
+	Order   bool                `hcl:"order,optional" default:"true" doc:"Whether pxrun orders a certificate when a node needs a new one."`
 	Allow   []string            `hcl:"allow,optional" doc:"Problems that pxrun may ignore instead of refusing the task: no_plugin_data, unverified."`
 }
 
@@ -80,7 +80,7 @@ const idRule = "two or more letters, digits, - and _, starting with a letter"
 // ValidateTask checks the name of the account.
 func (a *acmeArgs) ValidateTask(name string) error {
 	if name = cmp.Or(a.Account, name); !configID.MatchString(name) {
-		return fmt.Errorf("%q is not a valid ACME account name: set account to %s", name, idRule)
+		return fmt.Errorf("%q is not a valid ACME account name: set \"account\" to %s", name, idRule)
 	}
 	return nil
 }
@@ -206,7 +206,8 @@ func unused(ctx context.Context, s *reconcile.Session, a acmeArgs, removals []mo
 			if i := slices.IndexFunc(config.domains, uses); i >= 0 {
 				return &module.Refusal{
 					Gate: c.Summary, Saw: fmt.Sprintf("%s needs this account or plugin to renew %s", name, config.domains[i].name),
-					Want: "no node that uses it", Fix: fmt.Sprintf("add %s = [] to domains, or first switch the node to another account or plugin", name),
+					Want: "no node that uses the account or plugin",
+					Fix:  fmt.Sprintf("add %s = [] to \"domains\", or first switch the node to another account or plugin", name),
 				}
 			}
 		}

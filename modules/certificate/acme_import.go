@@ -53,7 +53,7 @@ func declarePlugin(id string, have object.Values) object.Declared {
 		Name: id, IDs: []string{plugins.ID("", id)}, Args: []object.Arg{{Name: "plugin", Value: cty.ObjectVal(fields)}},
 	}
 	if have["data"] != "" {
-		task.Notes = []string{"data of ACME plugin " + id + " is a secret and is not imported"}
+		task.Notes = []string{"the data of ACME plugin " + id + " is a secret and is not imported"}
 	}
 	for _, name := range slices.Sorted(maps.Keys(have)) {
 		if !slices.Contains([]string{"plugin", "type", "digest", "api", "validation-delay", "data"}, name) && have[name] != "" {

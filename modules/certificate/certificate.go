@@ -53,7 +53,7 @@ func (a *certificateArgs) Validate() error {
 	}
 	switch {
 	case strings.Contains(a.Chain, "PRIVATE KEY-----"):
-		return schema.At("chain", errors.New("the chain contains a private key: remove the key from chain, and set the key argument to a secret"))
+		return schema.At("chain", errors.New("the chain contains a private key: remove the key from \"chain\", and set the \"key\" argument to a secret"))
 	case a.Chain == "" && a.Ensure != "absent":
 		return schema.At("chain", errors.New("a certificate needs a chain"))
 	}
@@ -102,7 +102,7 @@ func planCertificate(ctx context.Context, t module.Target, a certificateArgs) ([
 	want, err := parseChain(a.Chain)
 	if err != nil {
 		return nil, n.refuse(flaw{"", "chain: " + err.Error(), "certificates in PEM format",
-			`write chain = file("NAME.pem"); convert DER with openssl x509 -inform der`})
+			`write chain = file("NAME.pem"); if the file is in DER format, convert it with openssl x509 -inform der`})
 	}
 	key, err := n.keyFor(want, a.Key)
 	if err != nil {
@@ -152,7 +152,7 @@ func (n *node) keyFor(want chain, given secret.String) (key secret.String, err e
 	if !given.Empty() {
 		if key, err = want.keyOf(given); err != nil {
 			return key, n.refuse(flaw{"", err.Error(), "the unencrypted key of the chain's first certificate",
-				"check both files; openssl pkey -in KEY prints a key without its passphrase"})
+				"check the key file and the chain file; openssl pkey -in KEY prints a key without its passphrase"})
 		}
 	}
 	switch {
@@ -161,7 +161,7 @@ func (n *node) keyFor(want chain, given secret.String) (key secret.String, err e
 		err = n.refuse(flaw{"", "pveproxy reads its key from " + n.keyFile + ", which does not match " + want.String(),
 			"a matching key", "replace that file, or remove TLS_KEY_FILE from /etc/default/pveproxy"})
 	case given.Empty():
-		err = n.refuse(flaw{"", "the node does not have the key of " + want.String(), "its private key", "set the argument key to a secret"})
+		err = n.refuse(flaw{"", "the node does not have the key of " + want.String(), "its private key", "set the argument \"key\" to a secret"})
 	}
 	return key, err
 }
@@ -171,7 +171,7 @@ func (n *node) flaws(c chain, now time.Time, address string) []flaw {
 	if len(n.acme.domains) > 0 {
 		flaws = append(flaws, flaw{"acme_domains",
 			"the node has the ACME domains " + strings.Join(n.acme.names(), ", ") +
-				": its daily job replaces the certificate 30 days before it expires", "no ACME domains",
+				": the node's daily ACME job replaces the certificate 30 days before it expires", "no ACME domains",
 			fmt.Sprintf("put an acme task with domains = { %s = [] } before this task", n.name)})
 	}
 	return flaws
@@ -237,6 +237,6 @@ func (certificateModule) Existing(ctx context.Context, name string, conn transpo
 	if n.served == nil {
 		task.Args = append(task.Args, object.Arg{Name: "allow", Value: object.Texts([]string{"unverified"})})
 	}
-	task.Notes = []string{"the key of the certificate of " + name + " is not imported: set the argument key before you reinstall the node"}
+	task.Notes = []string{"the key of the certificate of " + name + " is not imported: set the argument \"key\" before you reinstall the node"}
 	return []object.Declared{task}, nil
 }

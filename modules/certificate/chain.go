@@ -131,7 +131,7 @@ func (c chain) keyOf(text secret.String) (secret.String, error) {
 	i := slices.IndexFunc(all, func(b *pem.Block) bool { return strings.HasSuffix(b.Type, "PRIVATE KEY") })
 	switch {
 	case i < 0:
-		return secret.String{}, errors.New("the argument key has no private key in PEM format")
+		return secret.String{}, errors.New("the argument \"key\" has no private key in PEM format")
 	case all[i].Type == "ENCRYPTED PRIVATE KEY" || all[i].Headers["DEK-Info"] != "":
 		return secret.String{}, errors.New("key has a passphrase")
 	}
@@ -143,7 +143,7 @@ func (c chain) keyOf(text secret.String) (secret.String, error) {
 			return secret.String{}, errors.New("the key is not an RSA, ECDSA or Ed25519 key in PKCS #1, PKCS #8 or SEC 1 format")
 		case err != nil:
 		case n > 0:
-			return secret.String{}, fmt.Errorf("the chain is in the wrong order: the key belongs to its certificate %d", n+1)
+			return secret.String{}, fmt.Errorf("the chain is in the wrong order: the key belongs to certificate %d of the chain", n+1)
 		case isRSA && public.N.BitLen() < minRSABits:
 			return secret.String{}, fmt.Errorf("the key has %d bits, and pveproxy needs %d", public.N.BitLen(), minRSABits)
 		default:

@@ -164,7 +164,7 @@ func (n *node) onlyTask(t module.Target) error {
 		return nil
 	}
 	return n.refuse(flaw{"", "an earlier task changes the node's certificate too", "one task for each node",
-		"remove one of the tasks, or exclude the node from one of them"})
+		"remove one of the tasks, or exclude the node from one of the tasks"})
 }
 
 func (n *node) handshake(ctx context.Context) (chain, error) {

@@ -76,7 +76,7 @@ func (n *node) domainsChange(want acmeConfig, newCA bool) module.Change {
 
 func (n *node) write(ctx context.Context, t module.Target, stdin string, argv ...string) error {
 	c := transport.Command{Argv: argv, Stdin: []byte(stdin), Mutates: true}
-	_, err := members.Run(ctx, t, n.name, "record whether an order is due", c)
+	_, err := members.Run(ctx, t, n.name, "record whether a certificate must be ordered", c)
 	return err
 }
 
@@ -122,7 +122,7 @@ func (n *node) order(ctx context.Context, t module.Target, a acmeArgs, want acme
 		return err
 	}
 	if why := now.whyOrder(want, a.Issuer); why != "" {
-		return fmt.Errorf("%s: the order has finished, but %s: correct the task, or each run will order again", n.name, why)
+		return fmt.Errorf("%s: the order has finished, but %s: correct the task, or each run will order another certificate", n.name, why)
 	}
 	if now.outdated == "" {
 		return nil

@@ -94,12 +94,12 @@ func checkPlugin(ctx context.Context, s *reconcile.Session, p plugin, step recon
 	}
 	lines := dataLines(p.Data.Reveal())
 	if i := slices.IndexFunc(lines, func(line string) bool { return !dataLine.MatchString(line) }); i >= 0 {
-		return s.Refuse(fmt.Sprintf("setting %d of the argument data is not NAME=VALUE", i+1), "lines of NAME=VALUE, not base64",
+		return s.Refuse(fmt.Sprintf("setting %d of the argument \"data\" is not NAME=VALUE", i+1), "lines of NAME=VALUE, not base64",
 			`write it as in data = "CF_Token=${secret.token}"`)
 	}
 	emptied := slices.Contains(step.Secrets, "data") || step.Action == module.Create
 	if len(lines) == 0 && emptied && !slices.Contains(p.Allow, "no_plugin_data") {
-		r := s.Refuse("the task has no data for the plugin", "the DNS provider's credentials", "set the plugin's data argument to a secret")
+		r := s.Refuse("the task has no data for the plugin", "the DNS provider's credentials", "set the plugin's \"data\" argument to a secret")
 		permit.Offer(r, permit.List("allow", "no_plugin_data"))
 		return r
 	}

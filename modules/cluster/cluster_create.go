@@ -150,7 +150,7 @@ func createChanges(t module.Target, args clusterCreateArgs, name string, a atten
 		if c := args.TokenCoefficient; c != nil && *c != conf.TokenCoefficient {
 			finding.Report(t, finding.Finding{
 				Subject: "token_coefficient", State: finding.Overruled,
-				Text: fmt.Sprintf("token_coefficient of the cluster is %d, wanted %d; the cluster is not changed", conf.TokenCoefficient, *c),
+				Text: fmt.Sprintf("token_coefficient of the cluster is %d, wanted %d; pxrun does not change this setting in an existing cluster", conf.TokenCoefficient, *c),
 			})
 		}
 		return nil, nil
@@ -240,7 +240,7 @@ func decideCreate(name string, first pve.NodeState, states []pve.NodeState, want
 	}
 	if want.Votes < 1 {
 		return refuse(fmt.Sprintf("%s is configured with %d votes", first.Host, want.Votes), "at least one vote on the first node",
-			"", "set votes in the inventory, or specify another first node")
+			"", "set the node's \"votes\" in the inventory, or specify another first node")
 	}
 	for i, a := range want.Links {
 		// pvecm create does not check this, and a cluster with a wrong address cannot be joined.

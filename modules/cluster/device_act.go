@@ -226,7 +226,7 @@ func voteOf(s pve.NodeState) error {
 	for _, m := range s.Quorum.Members {
 		if m.Local && !m.Casting() {
 			flags := strings.Join(m.QDevice, ",")
-			return fmt.Errorf("%s: the QDevice daemon does not vote and has the flags %q (check: systemctl status corosync-qdevice; corosync-qdevice-tool -sv)", s.Host, flags)
+			return fmt.Errorf("%s: the QDevice daemon does not vote and reports the flags %q (check: systemctl status corosync-qdevice; corosync-qdevice-tool -sv)", s.Host, flags)
 		}
 	}
 	if s.Quorum.Device == nil || s.Quorum.Device.Votes == 0 {

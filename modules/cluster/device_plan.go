@@ -66,7 +66,7 @@ func oddNodes(n int, configured bool) *module.Refusal {
 			"so the cluster would lose quorum if the QDevice host and one node failed", n-1),
 	}
 	if configured {
-		r.Fix += `; ensure = "absent" removes the existing QDevice, and ` +
+		r.Fix += `; ensure = "absent" removes the existing QDevice. Alternatively, ` +
 			`ensure = length(cluster.nodes) % 2 == 0 ? "present" : "absent" keeps a QDevice only while the number of nodes is even`
 	}
 	return r
@@ -97,7 +97,7 @@ func deviceGates(gate string, members []pve.NodeState, conf *pve.CorosyncConf) m
 				m.Conf.Version, conf.Version), "the same configuration on all members", "grep config_version /etc/pve/corosync.conf /etc/corosync/corosync.conf", "")
 		}
 		for _, name := range m.Unseen(members, conf) {
-			refuse(m.Host, "this node does not see "+name+" online", "every node online: the change must reach all of them",
+			refuse(m.Host, "this node does not see "+name+" online", "every node online: the change must reach all nodes",
 				"cat /etc/pve/.members", "bring "+name+" back online, or remove it from the cluster")
 		}
 	}
@@ -286,7 +286,7 @@ func deviceAddress(t module.Target, args qdeviceArgs) (string, error) {
 	}
 	a, err := netip.ParseAddr(text)
 	if err != nil {
-		return "", fmt.Errorf("%s: the address in the inventory is %q, but pvecm qdevice setup needs an IP address: set the argument address in the task",
+		return "", fmt.Errorf("%s: the address in the inventory is %q, but pvecm qdevice setup needs an IP address: set the argument \"address\" in the task",
 			args.Arbiter[0], text)
 	}
 	return a.Unmap().String(), nil

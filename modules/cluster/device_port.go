@@ -21,7 +21,7 @@ func (v *deviceView) checkPort(t module.Target, node, stderr string) {
 		port = v.arbiter.Ports[0]
 	}
 	otherPort := port != 0 && port != sshPort
-	fix := "allow SSH from " + node + " to the QDevice host, or set the argument address in the task"
+	fix := "allow SSH from " + node + " to the QDevice host, or set the argument \"address\" in the task"
 	if otherPort {
 		fix = fmt.Sprintf(`pvecm uses port 22 unless /root/.ssh/config on %s has the lines "Host %s" and "Port %d"`, node, v.address, port)
 	}

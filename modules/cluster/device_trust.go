@@ -91,7 +91,8 @@ func (a arbiterState) loginRefusal() *module.Refusal {
 		r.Fix = `set ssh.user = "root", or become = "sudo"`
 	case a.RootBy == "no" || a.RootBy == "forced-commands-only":
 		r.Saw = "sshd is configured with PermitRootLogin " + a.RootBy
-		r.Fix = `set PermitRootLogin prohibit-password in a file in /etc/ssh/sshd_config.d, optionally only for the nodes (Match Address), then run systemctl reload ssh`
+		r.Fix = `set PermitRootLogin prohibit-password in a file in /etc/ssh/sshd_config.d, then run systemctl reload ssh. ` +
+			`To allow only the nodes, put the setting in a Match Address block`
 	case a.Keys == "no":
 		r.Saw, r.Fix = "sshd is configured with PubkeyAuthentication no", "set PubkeyAuthentication yes, then run systemctl reload ssh"
 	default:

@@ -71,7 +71,7 @@ func misplacedLink(s pve.NodeState, own []netip.Addr, members map[int][]netip.Ad
 		}
 		for other := range own {
 			if shares(a, other) && !shares(own[other], other) {
-				return fmt.Sprintf("%s of link %d is in the network of the cluster's link %d", a, link, other)
+				return fmt.Sprintf("%s of link %d is in the network that the cluster uses for link %d", a, link, other)
 			}
 		}
 	}

@@ -73,7 +73,7 @@ func (p *nodePast) addCeph(cluster frame.Answers) {
 func (p nodePast) guestWarnings() (warnings []string) {
 	if len(p.lost) > 0 {
 		warnings = append(warnings, "these guests had local disks before the node was reinstalled: "+strings.Join(p.lost, ", ")+
-			". The join restores only their configuration. Import pools that were kept (zpool import -f), "+
+			". The join restores only their configuration. Import any ZFS pools that survived the reinstallation (zpool import -f), "+
 			"or restore the guests from backups after the join (qmrestore or pct restore, with --force)")
 	}
 	if len(p.kept) > 0 {
@@ -104,6 +104,6 @@ func (p nodePast) cephRefusal() *module.Refusal {
 		Want: "a node whose old daemons are removed from Ceph",
 		Look: "on a member: ceph node ls; cat /etc/pve/ceph.conf",
 		Fix: "instead of this join, run pxrun apply replace_node --arg node=" + p.node + ", which creates the daemons again. " +
-			"Or, to keep the data on its OSD disks: " + manual,
+			"Or, to keep the data on the node's OSD disks: " + manual,
 	}
 }

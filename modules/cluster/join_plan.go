@@ -228,7 +228,7 @@ func (j *joining) mayJoin(s pve.NodeState, members []pve.NodeState, conf *pve.Co
 	_, listed := conf.Node(s.Hostname) // a listed node keeps its votes
 	if want, _ := j.wanted.Node(s.Host); want.Votes == 0 && !listed {
 		// pve-cluster 9.1.6, API2/ClusterConfig.pm, addnode: quorum_votes is written only if it is not 0.
-		refuse("votes = 0, which pvecm add does not record: the node would get one vote", "at least one vote", "man votequorum",
+		refuse("the inventory sets votes = 0, but pvecm add does not record this value: the node would get one vote", "at least one vote", "man votequorum",
 			"join the node with one vote. To remove the vote afterwards, set quorum_votes: 0 in corosync.conf and votes = 0 in the inventory")
 	}
 	j.linksFit(s, conf.Resolved(members...), refuse)
@@ -250,7 +250,7 @@ func (j *joining) linksFit(s pve.NodeState, conf *pve.CorosyncConf, refuse func(
 	}
 	if saw := misplacedLink(s, want.Links, j.memberLinks(conf)); saw != "" {
 		refuse(saw, "the same network for each link number on all nodes", "ip addr; corosync-cfgtool -s on a member",
-			"in the inventory, list the node's links in the cluster's order")
+			"in the inventory, list the node's links in the same order as the cluster's links")
 	}
 	for i, a := range want.Links {
 		if a.IsValid() && !s.HasAddress(a) {
@@ -324,7 +324,7 @@ func (j *joining) deviceFits(conf *pve.CorosyncConf, joins []joinStep, even bool
 			refusal := j.refuse(step.host, "remove the QDevice",
 				"the package corosync-qdevice is not installed, so the QDevice could not be set up again",
 				"the package on every node",
-				"dpkg-query -W corosync-qdevice", "install corosync-qdevice with a package task before this one")
+				"dpkg-query -W corosync-qdevice", "install corosync-qdevice with a \"package\" task before this task")
 			permit.Offer(refusal, permit.Set("qdevice", "leave_off"))
 		}
 	}

@@ -35,7 +35,7 @@ func (j *joining) checkKeys(own, cluster inheritance) (refusals module.Refusals)
 		key := keycopy.Key{Name: "the key of storage " + s.ID + " on " + own.host, Path: file}
 		j.lostKeys[own.host] = append(j.lostKeys[own.host], key)
 		if !j.args.AllowKeyLoss {
-			r := key.Refuse(gate, "add the storage with this key to the cluster, in a run before the join")[0]
+			r := key.Refuse(gate, "first add the storage and this key to the cluster, then join the node in a separate run")[0]
 			r.Host = own.host
 			permit.Offer(r, permit.Set("allow_key_loss", true).Then(", which keeps a copy in "+keycopy.HostFolder))
 			refusals = append(refusals, r)

@@ -85,7 +85,7 @@ func (v *linkView) activate(ctx context.Context, t module.Target, oldSum string,
 		return err
 	}
 	return v.settle(ctx, t, next, fmt.Sprintf("the old file is %s on %s; to revert: copy it to /etc/pve/corosync.conf.new, "+
-		"set config_version to %d there, and mv it to /etc/pve/corosync.conf", backup, host, next.Version+1))
+		"set config_version to %d in the copy, and rename the copy to /etc/pve/corosync.conf", backup, host, next.Version+1))
 }
 
 // still reports whether the work has not been done in the meantime.

@@ -60,8 +60,9 @@ func (v *linkView) checkNew(ctx context.Context, t module.Target, next string) e
 		return nil
 	case 3:
 		v.refuse(host, "/etc/pve/corosync.conf.new exists and is not from an earlier run: someone else is changing the configuration. "+
-			"It differs from the active configuration:\n"+strings.TrimRight(r.Out(), "\n"),
-			"no such file", "diff -u /etc/pve/corosync.conf /etc/pve/corosync.conf.new", "activate that change with mv, or discard it: rm /etc/pve/corosync.conf.new")
+			"The file differs from the active configuration:\n"+strings.TrimRight(r.Out(), "\n"),
+			"no such file", "diff -u /etc/pve/corosync.conf /etc/pve/corosync.conf.new",
+			"to activate that change, rename the file to corosync.conf. To discard the change: rm /etc/pve/corosync.conf.new")
 		return nil
 	}
 	return fmt.Errorf("%s: cannot inspect /etc/pve/corosync.conf.new: %w", host, r.Err(c))

@@ -104,7 +104,7 @@ func (v *linkView) work() []linkWork {
 			continue
 		}
 		if !v.args.Remove {
-			v.warnings = append(v.warnings, fmt.Sprintf("link %d is in the cluster but not in the inventory; remove = true removes it", n))
+			v.warnings = append(v.warnings, fmt.Sprintf("link %d is in the cluster but not in the inventory; to remove the link, set remove = true", n))
 			continue
 		}
 		work = append(work, linkWork{kind: linkRemove, edit: pve.LinkEdit{Link: n}, before: map[string]any{"addresses": addressesOf(v.conf, n)}})
@@ -168,7 +168,8 @@ func (v *linkView) moves(want pve.LinkEdit) bool {
 	for _, n := range v.conf.Resolved(v.members...).Nodes {
 		have := n.Links[want.Link]
 		if pve.IsLinkName(have) {
-			v.warnings = append(v.warnings, fmt.Sprintf("link %d of %s is not compared: no running corosync shows the address of %q", want.Link, n.Name, have))
+			v.warnings = append(v.warnings, fmt.Sprintf("link %d of %s is not compared with the inventory: "+
+				"no running corosync reports the IP address of %q", want.Link, n.Name, have))
 		}
 		moves = moves || have == "" || pve.AddressesDiffer(have, want.Addrs[n.Name])
 	}
@@ -211,7 +212,7 @@ func (v *linkView) gate(w linkWork) {
 			if l.Link != w.edit.Link || w.kind == linkAdd {
 				v.refuse(m.Host, l.Saw+", which differs from corosync.conf",
 					"active links that match corosync.conf, because corosync may otherwise reject the next change too", "corosync-cfgtool -n; journalctl -u corosync",
-					fmt.Sprintf("apply the task with links = [%d] first; if that is refused too, restore the currently used addresses in corosync.conf", l.Link))
+					fmt.Sprintf("apply the task with links = [%d] first; if that is refused too, write the addresses that corosync uses now back into corosync.conf", l.Link))
 			}
 		}
 		for _, problem := range unconnected(m, v.conf, others) {

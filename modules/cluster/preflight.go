@@ -37,11 +37,11 @@ type preflightArgs struct {
 	MinLinks      int           `hcl:"min_links,optional" default:"1" min:"1" max:"8" doc:"How many corosync links each node must have."`
 	WarnRTT       time.Duration `hcl:"warn_rtt,optional" default:"2ms" min:"0s" doc:"pxrun shows a warning if the round-trip time of a corosync link reaches this limit."`
 	FailRTT       time.Duration `hcl:"fail_rtt,optional" default:"5ms" min:"0s" doc:"The limit for the round-trip time of a corosync link. The check fails if a link reaches this limit."`
-	Full          int           `hcl:"full,optional" default:"95" min:"1" max:"100" doc:"Usage in percent at which a storage or ZFS pool counts as full. Applies only with for = \"running\"."`
+	Full          int           `hcl:"full,optional" default:"95" min:"1" max:"100" doc:"A storage or ZFS pool counts as full when this percentage of its space is used. Applies only with for = \"running\"."`
 	Backups       time.Duration `hcl:"backups_within,optional" default:"0s" min:"0s" doc:"Maximum age of a guest's newest backup. The value 0 disables the check. Applies only with for = \"running\"." example:"\"26h\""`
 	MaxTimeOffset time.Duration `hcl:"max_time_offset,optional" default:"1s" min:"0s" doc:"The maximum clock difference between two nodes."`
 
-	Repairs []string `hcl:"maintenance_of,optional" doc:"Nodes that are about to be repaired. Failed corosync links, disks, storage paths and bond ports on these nodes do not stop the run." example:"[\"pve2\"]"`
+	Repairs []string `hcl:"maintenance_of,optional" doc:"Nodes that are about to be repaired. The run continues even if a corosync link, disk, storage path or bond port has failed on these nodes." example:"[\"pve2\"]"`
 
 	OldKernels bool `hcl:"remove_old_kernels,optional" doc:"Skip the free space check of /boot. Set this if a later upgrade task removes old kernels and then checks the space."`
 }
@@ -88,7 +88,7 @@ var checkNames = append([]string{
 // Validate refuses names of checks that do not exist.
 func (a *preflightArgs) Validate() error {
 	if a.Mixed && a.For != "running" {
-		return schema.At("allow_mixed", errors.New(`requires for = "running": nodes cannot join a cluster that runs two major releases`))
+		return schema.At("allow_mixed", errors.New(`allow_mixed requires for = "running": nodes cannot join a cluster that runs two major releases`))
 	}
 	for _, name := range a.Ignore {
 		if !slices.Contains(checkNames, name) {

@@ -147,7 +147,7 @@ func (v siteView) releases(mixed bool) []problem {
 		return []problem{{
 			subject: "majors",
 			check:   checkRelease, saw: "the cluster runs Proxmox VE " + groups(byMajor), warn: true,
-			cure: "do not add or remove nodes, or change corosync.conf, until all nodes are upgraded",
+			cure: "until all nodes are upgraded, do not add or remove nodes, and do not change corosync.conf",
 		}}
 	}
 	if len(byMajor) > 1 {
@@ -223,7 +223,7 @@ func (v siteView) links(args preflightArgs) []problem {
 			add(problem{
 				is:    linkSetupProblem(s.Host, "few"),
 				check: checkLinks, saw: fmt.Sprintf("the number of corosync links is %d", n),
-				want: fmt.Sprintf("at least %d", args.MinLinks), cure: "add addresses to the links list in the inventory",
+				want: fmt.Sprintf("at least %d", args.MinLinks), cure: "add addresses to the \"links\" list in the inventory",
 			})
 		}
 		if n, first := want.LinkCount(), v.wanted.Nodes[0].LinkCount(); n != first {
@@ -231,7 +231,7 @@ func (v siteView) links(args preflightArgs) []problem {
 				is:    linkSetupProblem(s.Host, "unequal"),
 				check: checkLinks, saw: fmt.Sprintf("%d corosync links on this node, but %d on %s", n, first, v.wanted.Nodes[0].Name),
 				want: "the same number of links on every node",
-				cure: "set links for every node in the inventory",
+				cure: "set \"links\" for every node in the inventory",
 			})
 		}
 		for n, a := range want.Links {
@@ -281,7 +281,7 @@ func (v siteView) links(args preflightArgs) []problem {
 	if len(v.wanted.Nodes) > 1 && len(v.wanted.Nodes[0].Links) > 0 && v.wanted.Nodes[0].LinkCount() == 1 {
 		found = append(found, problem{
 			is:    linkSetupProblem("", "single"),
-			check: checkLinks, saw: "corosync has only one link, and quorum is lost if it fails",
+			check: checkLinks, saw: "corosync has only one link, and quorum is lost if that link fails",
 			cure: "add a second link on a separate network", warn: true,
 		})
 	}
@@ -416,7 +416,7 @@ func (v siteView) running(majorUpgrade bool) []problem {
 				want: fmt.Sprintf("a member of %q, online and quorate", v.cluster), look: j.Look, cure: j.Remedy,
 			}
 			if j.Phase == pve.PhaseFresh {
-				p.cure, p.noOverride = "join the node to the cluster, or declare it in a separate cluster block", majorUpgrade
+				p.cure, p.noOverride = "join the node to the cluster, or declare it in a separate \"cluster\" block", majorUpgrade
 				if v.joining {
 					p.cure = "move this task to a separate runbook: the check needs a cluster that the earlier tasks have not created yet"
 				}

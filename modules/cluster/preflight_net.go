@@ -103,7 +103,7 @@ func (q question) judge(r reach.Result, args preflightArgs) []problem {
 	if r.TooBig && r.Answer != "" {
 		found = append(found, problem{
 			check: checkMTU, saw: fmt.Sprintf("packets of %d bytes cannot be sent from %s to %s without fragmentation", q.Size, q.From, q.To),
-			want: "the interface's MTU on the whole path", look: fmt.Sprintf("ping -M do -s %d -I %s %s", q.Payload(), q.From, q.To),
+			want: "a network path that supports the interface's MTU", look: fmt.Sprintf("ping -M do -s %d -I %s %s", q.Payload(), q.From, q.To),
 			cure: "set the same MTU on the switch ports and interfaces of this network",
 		})
 	}

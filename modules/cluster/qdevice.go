@@ -30,7 +30,7 @@ type qdeviceArgs struct {
 	Ensure        string         `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the cluster has a QDevice."`
 	Address       string         `hcl:"address,optional" doc:"The IP address by which the nodes reach the QDevice host (default: its address in the inventory)." example:"\"192.0.2.50\""`
 	Cluster       string         `hcl:"cluster,optional" doc:"The name of the cluster in Proxmox VE. Needed only if your cluster_create task sets a name that differs from the name in the inventory." example:"\"lab\""`
-	Replace       bool           `hcl:"replace,optional" doc:"Allow pxrun to remove the existing QDevice and set it up again. pxrun does this if the QDevice uses the wrong host or algorithm, or if its daemons run but it does not vote." default:"false"`
+	Replace       bool           `hcl:"replace,optional" doc:"Allow pxrun to remove the existing QDevice and set it up again. pxrun does this if the QDevice uses the wrong host or algorithm. pxrun also does this if the QDevice does not vote although its daemons are running." default:"false"`
 	QuorumTimeout time.Duration  `hcl:"quorum_timeout,optional" default:"2m" min:"10s" doc:"How long to wait until every node receives the QDevice's vote."`
 	flows.Override
 }
@@ -51,20 +51,20 @@ func (a *qdeviceArgs) Validate() error {
 	case a.Ensure == "present" && len(a.Arbiter) != 1:
 		return schema.At("arbiter", fmt.Errorf("a QDevice has one host, but %d are specified", len(a.Arbiter)))
 	case a.Ensure == "absent" && (a.Replace || a.Address != ""):
-		return errors.New(`the arguments address and replace require ensure = "present"`)
+		return errors.New(`the arguments "address" and "replace" require ensure = "present"`)
 	case a.Cluster != "" && pve.CheckClusterName(a.Cluster) != nil:
 		return schema.At("cluster", pve.CheckClusterName(a.Cluster))
 	}
 	if a.Address != "" {
 		if _, err := netip.ParseAddr(a.Address); err != nil {
-			return schema.At("address", fmt.Errorf("%q is not a valid IP address, which pvecm qdevice setup needs", a.Address))
+			return schema.At("address", fmt.Errorf("%q is not a valid IP address. The command pvecm qdevice setup needs an IP address", a.Address))
 		}
 	}
 	return nil
 }
 
 type qdeviceOut struct {
-	Device    string `hcl:"device" doc:"The address of the QDevice host, empty without a QDevice."`
+	Device    string `hcl:"device" doc:"The address of the QDevice host. Empty if the cluster has no QDevice."`
 	Algorithm string `hcl:"algorithm" doc:"The algorithm that decides which part of a split cluster gets the QDevice's vote."`
 	Votes     int    `hcl:"votes" doc:"The current number of votes, including the QDevice's vote."`
 	Expected  int    `hcl:"expected" doc:"The number of expected votes."`

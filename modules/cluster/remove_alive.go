@@ -119,7 +119,7 @@ func (v *removal) alive() *module.Refusal {
 		if v.life.powerErr != nil {
 			r.Saw = fmt.Sprintf("the node's BMC %s cannot be read: %v", f.Address, v.life.powerErr)
 			r.Fix = "check the BMC's address, user and network"
-			permit.Offer(r, permit.Text("remove the fence block, if the BMC has failed too"))
+			permit.Offer(r, permit.Text("remove the \"fence\" block, if the BMC has failed too"))
 		}
 		return r
 	}
@@ -151,7 +151,7 @@ func (v *removal) alive() *module.Refusal {
 	case v.life.power != "off" && len(all) > 0 && !slices.ContainsFunc(all, reach.Result.Asked):
 		r.Saw, r.Look = fmt.Sprintf("none of the node's addresses could be probed; %s: %s", all[0].To, all[0].Silence()), "ip route get "+all[0].To.String()
 		r.Fix = "bring the nodes' networks up"
-		permit.Offer(r, permit.Text("add a fence block to query the node's BMC"))
+		permit.Offer(r, permit.Text("add a \"fence\" block to query the node's BMC"))
 	default:
 		return nil
 	}
@@ -168,5 +168,5 @@ func (v *removal) unproved() string {
 		asked += fmt.Sprintf("; %s: %s", found.To, found.Silence())
 	}
 	return fmt.Sprintf("%[1]s does not respond (corosync does not see it%[2]s). It may still be running without a network connection. pxrun relies only on "+
-		"confirm = %[1]q: check that the node is powered off, or add a fence block to check automatically", v.args.Node, asked)
+		"confirm = %[1]q: check that the node is powered off, or add a \"fence\" block to check automatically", v.args.Node, asked)
 }

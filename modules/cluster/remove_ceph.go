@@ -90,7 +90,7 @@ func (v *removal) judgeCeph(c *cephView, err error) (left []pve.Leftover, refusa
 	if v.listed && slices.ContainsFunc(own, func(o ceph.OSD) bool { return !slices.Contains(v.args.AbandonOSDs, o.ID) }) {
 		refusal = permit.With(&module.Refusal{
 			Host: node, Gate: "remove " + node, Saw: why, Want: "enough replicas of all data on the other hosts",
-			Look: "ceph health detail; ceph osd tree", Fix: "bring the node or its disks back, and wait until Ceph has copied their data",
+			Look: "ceph health detail; ceph osd tree", Fix: "bring the node or its disks back, and wait until Ceph has copied the data to other hosts",
 		}, permit.List("abandon_osds", ceph.IDs(own)...))
 	}
 	return left, refusal

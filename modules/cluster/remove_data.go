@@ -80,7 +80,7 @@ func (c copies) synced(ctx context.Context, node string, v guest.Volume) (newest
 		const script = `all=$(zfs list -H -t snapshot -o name) || exit; printf '%s\n' "$all" | grep -F @__replicate_; :`
 		names, err := act(ctx, c.t, node, transport.Command{Script: script, Timeout: removeTimeout})
 		if err != nil {
-			c.t.Warn(node, fmt.Sprintf("cannot list the replicas on this node, so they are ignored. Fix this before you abandon a guest: %v", err))
+			c.t.Warn(node, fmt.Sprintf("cannot list the replicas on this node, so pxrun ignores them. Fix this before you abandon a guest: %v", err))
 		}
 		return names, nil // the failure is remembered too
 	})
@@ -255,6 +255,6 @@ func (c copies) warnOfDead(ctx context.Context) {
 
 func (c copies) warnOfReplica(ctx context.Context, on string, g guest.Guest) {
 	if replica := c.replicaOn(ctx, on, g); replica != "" {
-		c.t.Warn(c.args.Node, fmt.Sprintf("%s has %s. This node holds the only copy of any data that the guest wrote here after that time", g, replica))
+		c.t.Warn(c.args.Node, fmt.Sprintf("%s has %s. This node holds the only copy of any data that the guest wrote on this node after that time", g, replica))
 	}
 }

@@ -129,7 +129,7 @@ func (v *removal) gate() module.Refusals {
 	}
 	for _, name := range v.others() {
 		if v.conf.Device != nil && !v.online(name) {
-			refuse("", name+" is offline too, and a QDevice is configured", "every other node online: pvecm changes a QDevice on all of them",
+			refuse("", name+" is offline too, and a QDevice is configured", "every other node online, because pvecm must change the QDevice on each node",
 				"pvecm nodes", "bring "+name+" back online first")
 		}
 	}

@@ -78,7 +78,7 @@ func (r *replacing) admit(ctx context.Context, t module.Target, saw func(error))
 	case r.record.isOld(key.Fingerprint):
 		return errors.New("the machine has the old host key, so it is the old system: power it off and reinstall it"), nil
 	case want != "":
-		return fmt.Errorf("the machine has the host key %s, not %s: compare it on the console, and resume with the right fingerprint",
+		return fmt.Errorf("the machine has the host key %s, not %s: check the key on the machine's console, and resume with the right fingerprint",
 			key.Fingerprint, want), nil
 	default:
 		saw(errors.New("a machine responds, but its host key is not confirmed yet"))
@@ -96,7 +96,7 @@ func (r *replacing) admit(ctx context.Context, t module.Target, saw func(error))
 		return errors.New("/etc/pve is not mounted on the new machine"), nil
 	case !r.listed && inCluster(s):
 		return nil, r.refuse("the machine has a new host key, but already has a cluster configuration", "a new installation",
-			"ls /etc/corosync", "power it off and reinstall it; do not restore /etc/corosync or /var/lib/pve-cluster")
+			"ls /etc/corosync", "power off the machine and reinstall it; do not restore /etc/corosync or /var/lib/pve-cluster")
 	case s.Hostname != r.node:
 		return nil, r.refuse(fmt.Sprintf("the machine's hostname is %q", s.Hostname), "the node's name in the site", "hostname", "reinstall it as "+r.node)
 	}

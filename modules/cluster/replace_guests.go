@@ -75,7 +75,7 @@ func (r *replacing) stranded(ctx context.Context, data copies) (refusals module.
 			case g.Node != r.node || slices.Contains(r.given.Abandon, g.ID):
 			case claimedShared(s) && data.lists(ctx, r.node, v) && !data.elsewhere(ctx, s, v):
 				refusals = append(refusals, r.stuck(g, fmt.Sprintf("%s is marked as shared, but no other node has %s", s.ID, v.File),
-					"mount the storage on the other nodes, or: pvesm set "+s.ID+" --shared 0")...)
+					"mount the storage on the other nodes, or mark it as not shared: pvesm set "+s.ID+" --shared 0")...)
 			}
 		}
 	}
@@ -86,7 +86,7 @@ func (r *replacing) stranded(ctx context.Context, data copies) (refusals module.
 func (r *replacing) unrecoverable(ctx context.Context, data copies, g guest.Guest) module.Refusals {
 	targets, missing := data.holders(ctx, r.targets(g), g)
 	if missing != "" {
-		return r.stuck(g, "no other node has its "+missing, r.rescue(ctx, data, g))
+		return r.stuck(g, "no other node has the guest's "+missing, r.rescue(ctx, data, g))
 	}
 	var by string
 	for _, to := range targets {
@@ -197,7 +197,7 @@ func (r *replacing) moveConfig(ctx context.Context, data copies, g guest.Guest) 
 	unreplicated.Jobs = nil // whether a replica will do is for a person to say
 	targets, missing := data.holders(ctx, r.targets(g), unreplicated)
 	if missing != "" {
-		return module.Change{}, r.stuck(g, "no other node has its "+missing, r.rescue(ctx, data, g))
+		return module.Change{}, r.stuck(g, "no other node has the guest's "+missing, r.rescue(ctx, data, g))
 	}
 	c := r.configChange(g, `mv "$1" "$2"`, r.configOf(g, targets[0]))
 	c.Action, c.Before, c.After = module.Update, r.node, targets[0]
@@ -217,7 +217,7 @@ func (r *replacing) rescue(ctx context.Context, data copies, g guest.Guest) stri
 				replica, missing, r.configOf(g, r.node), r.configOf(g, to))
 		}
 	}
-	return "bring the node back online, or abandon the guest and restore it from a backup afterwards"
+	return "bring the node back online. Alternatively, abandon the guest and restore it from a backup afterwards"
 }
 
 func (r *replacing) keepConfig(g guest.Guest) module.Change {

@@ -111,8 +111,8 @@ func (r *replacing) planRestore(ctx context.Context, t module.Target) (changes [
 	named := !module.Performing(t) && module.Noted(t, toJoin+r.node)
 	joins := named || forecast.Of(t).On(r.node).May(forecast.Joins)
 	if !r.online(r.node) && !joins {
-		return nil, r.refuse("the node is not an online member, and the site's runbook does not join it", "an online cluster member", "pvecm nodes",
-			"add the node to the nodes argument of a node_join task")
+		return nil, r.refuse("the node is not an online member, and the site's runbook does not join it to the cluster", "an online cluster member", "pvecm nodes",
+			"add the node to the \"nodes\" argument of a node_join task")
 	}
 	if r.online(r.node) && !r.leaving && !forecast.Of(t).Any() { // it may have been joined by hand, and Ceph came after the join
 		if err := checkVersions(ctx, t, r.node, hostsOf(r.members), r.record.AllowOlder); err != nil {

@@ -88,7 +88,7 @@ func checkVersions(ctx context.Context, t module.Target, node string, members, a
 	return module.Refusals{{
 		Host: node, Gate: "return " + node + " to service", Saw: "the node has " + strings.Join(saw, ", "),
 		Want: "the same versions as on the other nodes, so that guests can migrate back", Look: "pveversion -v",
-		Fix:      "upgrade and reboot the node, manually or with upgrade and reboot tasks before node_join; then resume",
+		Fix:      "upgrade and reboot the node, then resume. Do this manually, or add an \"upgrade\" task and a \"reboot\" task before the node_join task",
 		Override: fmt.Sprintf(`run replace_node with allow_older = ["%s"]`, strings.Join(slices.Concat(allowed, names), `","`)),
 	}}
 }

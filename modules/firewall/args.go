@@ -18,14 +18,14 @@ import (
 )
 
 type args struct {
-	Node         inventory.NodeRef        `hcl:"node,optional" doc:"The node whose firewall the task declares. If neither node nor guest is set, the task declares the cluster's firewall." example:"cluster.lab.pve1"`
+	Node         inventory.NodeRef        `hcl:"node,optional" doc:"The node whose firewall the task declares. If neither \"node\" nor \"guest\" is set, the task declares the cluster's firewall." example:"cluster.lab.pve1"`
 	Guest        int                      `hcl:"guest,optional" min:"100" max:"999999999" doc:"The ID of the VM or container whose firewall the task declares."`
 	Enabled      bool                     `hcl:"enabled,optional" default:"true" doc:"Whether this firewall is enabled."`
 	AllowCluster bool                     `hcl:"allow_cluster,optional" doc:"Whether to add a first rule that allows the required traffic between the nodes. Valid only for the cluster's firewall."`
 	PolicyIn     string                   `hcl:"policy_in,optional" oneof:"accept drop reject" doc:"What happens to incoming packets that no rule matches (default: drop). Not valid for a node's firewall."`
 	PolicyOut    string                   `hcl:"policy_out,optional" oneof:"accept drop reject" doc:"What happens to outgoing packets that no rule matches (default: accept). Not valid for a node's firewall."`
 	Options      map[string]config.Scalar `hcl:"options,optional" doc:"Additional firewall options, by their names in Proxmox VE." example:"{ log_level_in = \"info\" }"`
-	AllowClosed  []string                 `hcl:"allow_closed,optional" doc:"pxrun refuses rules that block traffic that the cluster or pxrun needs. List here the types of traffic that may be blocked. Copy their names from the error message." example:"[\"controller_web\"]"`
+	AllowClosed  []string                 `hcl:"allow_closed,optional" doc:"The cluster and pxrun need certain traffic, and pxrun refuses rules that block it. List here the types of traffic that may be blocked. Copy their names from the error message." example:"[\"controller_web\"]"`
 	AllowFencing bool                     `hcl:"allow_fencing,optional" doc:"Whether to apply rules that may block corosync while HA is active. The HA watchdog could then reset a node before pxrun reverts the rules."`
 	Aliases      []aliasBlock             `hcl:"alias,block" doc:"A name for an address or a network. Not valid for a node's firewall."`
 	Sets         []setBlock               `hcl:"ip_set,block" doc:"An IP set, which rules refer to as +NAME. Not valid for a node's firewall."`
@@ -69,16 +69,16 @@ type groupBlock struct {
 }
 
 type ruleBlock struct {
-	Action      string          `hcl:"action,optional" oneof:"accept drop reject" doc:"What happens to a packet that matches. Required unless group is set."`
+	Action      string          `hcl:"action,optional" oneof:"accept drop reject" doc:"What happens to a packet that matches. Required unless the argument \"group\" is set."`
 	Group       string          `hcl:"group,optional" doc:"The security group whose rules are inserted at this position."`
-	Direction   string          `hcl:"direction,optional" pve:"type" oneof:"in out forward" doc:"The direction of the packet (default: in). Only the nftables back end applies forward rules."`
+	Direction   string          `hcl:"direction,optional" pve:"type" oneof:"in out forward" doc:"The direction of the packet (default: in). Only the nftables back end applies rules with the direction \"forward\"."`
 	Macro       string          `hcl:"macro,optional" doc:"A macro of Proxmox VE, which sets protocol and ports." example:"\"SSH\""`
 	Protocol    string          `hcl:"protocol,optional" pve:"proto" doc:"The protocol." example:"\"tcp\""`
 	Ports       []config.Scalar `hcl:"ports,optional" pve:"dport" doc:"The destination ports and ranges." example:"[443, \"8000:8010\"]"`
 	SourcePorts []config.Scalar `hcl:"source_ports,optional" pve:"sport" doc:"The source ports and ranges."`
 	ICMPType    string          `hcl:"icmp_type,optional" doc:"The ICMP type." example:"\"echo-request\""`
 	Source      string          `hcl:"source,optional" doc:"The source of the packet: an alias, an IP set (+NAME), an address range (FIRST-LAST), or a comma-separated list of addresses and networks." example:"\"+management\""`
-	Dest        string          `hcl:"dest,optional" doc:"The destination of the packet, in the same format as the argument source."`
+	Dest        string          `hcl:"dest,optional" doc:"The destination of the packet, in the same format as the argument \"source\"."`
 	Interface   string          `hcl:"interface,optional" pve:"iface" doc:"The node's interface, or the guest's NIC." example:"\"vmbr0\""`
 	Log         string          `hcl:"log,optional" oneof:"emerg alert crit err warning notice info debug nolog" doc:"The log level for packets that match the rule."`
 	Comment     string          `hcl:"comment,optional" doc:"A comment."`
@@ -93,7 +93,7 @@ func (r *ruleBlock) Validate() error {
 		}
 	}
 	if r.Group != "" && r.Action+r.Direction != "" {
-		return schema.At("group", errors.New("a rule with a group takes only interface, comment and enabled"))
+		return schema.At("group", errors.New("a rule with a group takes only the arguments \"interface\", \"comment\" and \"enabled\""))
 	}
 	return nil
 }
@@ -107,15 +107,15 @@ func (a *args) Validate() error {
 		}
 	}
 	scope := a.place().scope
-	wrong(a.Node != "" && a.Guest != 0, "guest", "set either node or guest, not both")
+	wrong(a.Node != "" && a.Guest != 0, "guest", "set either \"node\" or \"guest\", not both")
 	wrong(scope != fw.Cluster && a.AllowCluster, "allow_cluster", "allow_cluster is only valid in the cluster's firewall task")
 	wrong(scope != fw.Cluster && len(a.Groups) > 0, "group[0].name", "groups must be defined in the cluster's firewall task")
 	wrong(scope == fw.Node && len(a.Aliases)+len(a.Sets) > 0, "node", "a node has no aliases or IP sets: define them in the cluster's firewall task")
-	wrong(scope == fw.Node && a.PolicyIn+a.PolicyOut != "", "node", "a node has no policy: set it in the cluster's firewall task")
+	wrong(scope == fw.Node && a.PolicyIn+a.PolicyOut != "", "node", "a node has no policy: set policy_in and policy_out in the cluster's firewall task")
 	wrong(scope == fw.Guest && len(a.AllowClosed) > 0, "allow_closed", "pxrun does not check which traffic a guest's firewall blocks: remove allow_closed")
 	for _, name := range []string{"enable", "policy_in", "policy_out"} {
 		_, set := a.Options[name]
-		wrong(set, "options", name+" cannot be set in options: use the arguments enabled, policy_in and policy_out")
+		wrong(set, "options", name+" cannot be set in \"options\": use the arguments \"enabled\", policy_in and policy_out")
 	}
 	for _, name := range a.AllowClosed {
 		wrong(!slices.Contains(fw.FlowNames, name), "allow_closed", fmt.Sprintf("%q is not a known flow: use %s", name, strings.Join(fw.FlowNames, ", ")))

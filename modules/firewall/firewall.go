@@ -344,7 +344,7 @@ func (w *world) warn(t module.Target, want fw.File) {
 	for _, n := range w.nodes {
 		if at := (place{fw.Node, n.name}); w.at == clusterPlace && !w.texts.file(at).Enabled() {
 			report(switched(at), "", finding.Disabled, switched(at)+" is off, so the cluster's rules do not protect it; "+
-				"add a firewall task for the node that enables the firewall or sets enabled = false")
+				"add a firewall task for the node. In that task, enable the firewall, or set enabled = false to keep it off")
 		}
 		if n.stopped {
 			report("the firewall", n.name, finding.Stopped, "pve-firewall is not running, so the node does not filter traffic")

@@ -48,7 +48,7 @@ func (w *world) prove(t module.Target, want fw.File, warn func(host, text string
 		refusals.Add(&module.Refusal{
 			Gate: w.gate, Saw: "the option nftables is set on " + strings.Join(nodes, ", "), Look: "grep nftables /etc/pve/nodes/*/host.fw",
 			Want: "the iptables back end: pxrun cannot verify or revert the rules of the nftables back end",
-			Fix:  "make this change in the web interface and then write it into the task, or turn nftables off in the web interface",
+			Fix:  "make this change in the web interface and then write it into the task. Alternatively, turn nftables off in the web interface",
 		})
 	}
 	if len(refusals) == 0 && w.at.scope != fw.Guest {
@@ -68,7 +68,7 @@ func (w *world) unguarded(selected func(host string) bool) (refusals module.Refu
 		case !affected && w.at.scope == fw.Guest:
 			continue
 		case i < 0:
-			r.Host, r.Saw, r.Look, r.Fix = "", "the member "+member+" is not in the inventory", "pvecm nodes", "add it to the cluster block"
+			r.Host, r.Saw, r.Look, r.Fix = "", "the member "+member+" is not in the inventory", "pvecm nodes", "add the node to the \"cluster\" block"
 		case w.nodes[i].err != nil:
 			r.Saw, r.Look, r.Fix = w.nodes[i].err.Error(), "pvecm status", "bring the node back online, or remove it from the cluster"
 		case affected && !selected(member):

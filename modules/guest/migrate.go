@@ -27,12 +27,12 @@ var migrateDoc string
 type migrateArgs struct {
 	Guests   []int                        `hcl:"guests,optional" each_min:"100" doc:"The IDs of the guests to migrate." example:"[100, 201]"`
 	WithTags []string                     `hcl:"with_tags,optional" doc:"Migrate the guests that have one of these tags."`
-	Pool     string                       `hcl:"pool,optional" doc:"Migrate the guests in this resource pool. If you combine the arguments with_tags, pool and from, a guest must match all of them."`
-	From     inventory.NodeRef            `hcl:"from,optional" doc:"Migrate the guests on this node."`
+	Pool     string                       `hcl:"pool,optional" doc:"Migrate the guests in this resource pool. If you combine the arguments \"with_tags\", \"pool\" and \"from\", a guest must match all of them."`
+	From     inventory.NodeRef            `hcl:"from,optional" doc:"Migrate the guests that are currently on this node."`
 	Target   inventory.NodeRef            `hcl:"target,optional" doc:"The node to migrate the guests to."`
-	Targets  map[string]inventory.NodeRef `hcl:"targets,optional" doc:"A map from guest ID to target node. For these guests, it overrides the target argument." example:"{ \"100\" = \"pve2\" }"`
+	Targets  map[string]inventory.NodeRef `hcl:"targets,optional" doc:"A map from guest ID to target node. For these guests, the map overrides the \"target\" argument." example:"{ \"100\" = \"pve2\" }"`
 
-	Live             bool              `hcl:"live,optional" default:"true" doc:"Whether running VMs may be migrated live. If false, running VMs are refused."`
+	Live             bool              `hcl:"live,optional" default:"true" doc:"Whether running VMs may be migrated live. If false, pxrun refuses to migrate a running VM."`
 	Restart          bool              `hcl:"restart,optional" doc:"Whether running containers may be shut down, migrated and started again. Containers cannot be migrated live."`
 	WithLocalDisks   bool              `hcl:"with_local_disks,optional" doc:"Whether disks on local storages may be copied over the network."`
 	TargetStorage    string            `hcl:"target_storage,optional" doc:"The storage on the target for disks that are copied (default: the storage with the same name)."`
@@ -41,7 +41,7 @@ type migrateArgs struct {
 	CheckNetwork     bool              `hcl:"check_network,optional" default:"true" doc:"Whether the plan tests the migration network, if one is set."`
 	Bwlimit          int               `hcl:"bwlimit,optional" min:"0" doc:"Bandwidth limit per guest in KiB/s; 0 uses the datacenter's limit."`
 	Overcommit       bool              `hcl:"overcommit,optional" doc:"Migrate guests even if that overcommits the target's memory."`
-	IgnoreOptions    []string          `hcl:"ignore_options,optional" doc:"pxrun checks that the target node supports each guest's options. List here the options to skip. To skip an option for only one guest, write ID:name." example:"[\"args\", \"104:dev0\"]"`
+	IgnoreOptions    []string          `hcl:"ignore_options,optional" doc:"pxrun checks that the target node supports each guest's options. List here the options that this check should skip. To skip an option for only one guest, write ID:name." example:"[\"args\", \"104:dev0\"]"`
 	Parallel         int               `hcl:"parallel,optional" default:"1" min:"1" max:"8" doc:"How many migrations may run at the same time. The limit applies to each source node and to each target node."`
 	ShutdownTimeout  time.Duration     `hcl:"shutdown_timeout,optional" default:"3m" min:"1s" doc:"How long a container may take to shut down. Proxmox VE waits up to twice this time. If the container is still running then, the migration fails."`
 	MoveTimeout      time.Duration     `hcl:"move_timeout,optional" default:"2h" min:"1m" doc:"How long the migration of one guest may take. After this time the run fails, but the migration is not cancelled."`
@@ -56,13 +56,13 @@ func (*migrateArgs) Traits() traits.Traits {
 func (a *migrateArgs) Validate() error {
 	var problems []error
 	if len(a.Guests) == 0 && len(a.WithTags) == 0 && a.Pool == "" && a.From == "" {
-		problems = append(problems, errors.New("no guests are selected: set one of the arguments guests, with_tags, pool or from"))
+		problems = append(problems, errors.New("no guests are selected: set one of the arguments \"guests\", \"with_tags\", \"pool\" or \"from\""))
 	}
 	if a.Target == "" && len(a.Targets) == 0 {
-		problems = append(problems, errors.New("no target is specified: set target or targets"))
+		problems = append(problems, errors.New("no target is specified: set the argument \"target\" or \"targets\""))
 	}
 	if a.From != "" && a.From == a.Target {
-		problems = append(problems, schema.At("target", errors.New("the arguments from and target must be different nodes")))
+		problems = append(problems, schema.At("target", errors.New("the arguments \"from\" and \"target\" must be different nodes")))
 	}
 	for _, id := range slices.Sorted(maps.Keys(a.Targets)) {
 		if n, err := strconv.Atoi(id); err != nil || n < 100 {
