@@ -37,12 +37,13 @@ func (p *planning) settlePassed(r *restoration, node string) error {
 		switch why := p.whyNotPassed(disk.Device, node); {
 		case why == "":
 			r.Reattach(disk)
-			p.warnOnce(fmt.Sprintf("%s is reattached to the device %s with its current data. The backup of this disk is restored as an unused volume",
+			p.warnOnce(fmt.Sprintf("%s is attached to the device %s again, and that device keeps its current data. "+
+				"The backup of this disk is restored as an unused volume",
 				p.lifecycle, disk.Device))
 		case p.restore.recovery:
 			p.warnOnce(fmt.Sprintf("%s: %s; %s", copied, why, fix))
 		default:
-			return p.refuse(copied+": "+why, "the disk that its task declares", fix)
+			return p.refuse(copied+": "+why, "the disk that the guest's task declares", fix)
 		}
 	}
 	return nil

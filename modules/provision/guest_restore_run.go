@@ -178,7 +178,7 @@ func (l *lifecycle) settleRestore(ctx context.Context, t module.Target, node str
 	case err != nil:
 		return false, err
 	case !halfRestored(now.Guest, now.text):
-		return false, fmt.Errorf("%s was created by someone else in the meantime, and is not changed", now)
+		return false, fmt.Errorf("%s was created by someone else in the meantime, so pxrun does not change it", now)
 	case now.Unfinished && !creationLock(now.Guest):
 		return true, nil
 	}

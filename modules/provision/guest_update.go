@@ -51,11 +51,11 @@ func (p *planning) planUpdate(g guest.Guest, have guestconf.Config, marked bool)
 	}
 	switch {
 	case g.Template && p.Template != nil && !*p.Template:
-		return nil, p.refuse(g.String()+" is a template", "a guest that is not a template", "set template = true, or clone it under another id")
+		return nil, p.refuse(g.String()+" is a template", "a guest that is not a template", "set template = true, or clone the template to a new guest ID")
 	case len(refusals) > 0:
 		return nil, refusals
 	case len(edit.Destroy) > 0 && !p.named:
-		return nil, p.refuse("the task destroys a disk, but does not set the name argument", "the guest's name as well as its id", fmt.Sprintf("set name = %q", p.name))
+		return nil, p.refuse("the task destroys a disk, but does not set the \"name\" argument", "the guest's name as well as its id", fmt.Sprintf("set name = %q", p.name))
 	}
 	for _, v := range edit.Destroy {
 		if err := p.unshared(v.ID); err != nil {
@@ -129,8 +129,8 @@ func (p *planning) planEdit(d guest.Detail, env guestconf.Env, edit guestconf.Ed
 	}
 	switch {
 	case p.template() && !d.Template && (env.Running || len(d.Snapshots) > 0):
-		return nil, p.refuse(d.String()+" is running or has snapshots", "a stopped guest without snapshots, to make it a template",
-			`set state = "stopped", and delete its snapshots`)
+		return nil, p.refuse(d.String()+" is running or has snapshots", "a stopped guest without snapshots (required for conversion to a template)",
+			`set state = "stopped", and delete the guest's snapshots`)
 	case p.template() && !d.Template:
 		changes = append(changes, module.Change{
 			ID: guestID(d.ID) + "/template", Host: d.Node, Action: module.Run, Summary: fmt.Sprintf("make %s a template", d),
@@ -347,7 +347,7 @@ func destroyVolume(ctx context.Context, t module.Target, id int, v guestconf.Vol
 	c := now.config()
 	key := c.Unused(v.ID)
 	if key == "" {
-		return fmt.Errorf("%s is not an unused disk of %s, and is not destroyed; check: %s pending %d", v.ID, now, now.Kind.Tool(), id)
+		return fmt.Errorf("%s is not an unused disk of %s, so the volume is not destroyed; check: %s pending %d", v.ID, now, now.Kind.Tool(), id)
 	}
 	return callPatiently(ctx, t, now.Node, configCall(now.Guest, url.Values{"delete": {key}, "digest": {c.Digest}}))
 }

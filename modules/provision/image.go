@@ -22,7 +22,7 @@ import (
 var imageDoc string
 
 type imageOut struct {
-	Volume string `hcl:"volume" doc:"The file's volume ID, such as nas:import/debian.qcow2. It is known in the plan."`
+	Volume string `hcl:"volume" doc:"The file's volume ID, such as nas:import/debian.qcow2. This value is already available during planning."`
 }
 
 func imageModule() module.Module {
@@ -183,7 +183,7 @@ func (p imagePlan) provide(ctx context.Context, t module.Target, o imageOrigin) 
 			return nil, o.unlisted
 		case follows && have.exists && user >= 0:
 			t.Warn(at.node, fmt.Sprintf("%s may differ from the currently published file, but is not replaced because guest %d uses it. "+
-				"To download the published file, set a different name", p.volume(), users[user].id))
+				"To download the published file, set the \"name\" argument to a different file name", p.volume(), users[user].id))
 		case p.content == snippets:
 			changes = append(changes, p.writeSnippet(at, have, o, renewedBy(at, users)))
 		default:
@@ -200,8 +200,8 @@ func (p imagePlan) provide(ctx context.Context, t module.Target, o imageOrigin) 
 		changes = slices.Insert(changes, 0, *o.update)
 	}
 	if len(changes) > 0 && o.hidden {
-		t.Warn("", "Proxmox VE writes the whole URL of "+p.name+" to the node's task log, with any password or token in it. "+
-			"Use a URL that expires, or download the file yourself and upload it with the source argument")
+		t.Warn("", "Proxmox VE writes the whole URL of "+p.name+" to the node's task log, including any password or token in the URL. "+
+			"Use a URL that expires, or download the file yourself and upload it with the \"source\" argument")
 	}
 	return changes, nil
 }

@@ -20,12 +20,12 @@ import (
 type imageArgs struct {
 	Storage  string      `hcl:"storage" doc:"The storage that holds the file."`
 	URL      secret.Text `hcl:"url,optional" doc:"The HTTP or HTTPS URL from which the nodes download the file, or an OCI image such as docker://nginx:1.27."`
-	Template string      `hcl:"template,optional" doc:"A container template as pveam names it, with or without its version: debian-13-standard."`
+	Template string      `hcl:"template,optional" doc:"The name of a container template, as listed by pveam. The version is optional, for example debian-13-standard."`
 	Source   schema.Path `hcl:"source,optional" doc:"A local file to upload."`
 	Content  secret.Text `hcl:"content,optional" doc:"The text of a snippet. If the text is a secret, it is never shown."`
-	Checksum string      `hcl:"checksum,optional" doc:"The checksum of the downloaded or uploaded file, before it is unpacked. Use sha256:HEX, sha512:HEX or the URL of a checksum list. With the value none, pxrun trusts the first download and checks later downloads against it. Required with an HTTP URL."`
-	Name     string      `hcl:"name,optional" doc:"The file's name on the storage. By default it is derived from url or source."`
-	Type     string      `hcl:"type,optional" doc:"The content type. By default it is derived from the name." oneof:"import iso vztmpl snippets"`
+	Checksum string      `hcl:"checksum,optional" doc:"The checksum of the downloaded or uploaded file, before it is unpacked. Use sha256:HEX, sha512:HEX or the URL of a checksum list. If the value is \"none\", pxrun trusts the first download and checks later downloads against it. Required with an HTTP URL."`
+	Name     string      `hcl:"name,optional" doc:"The file's name on the storage. By default the name is taken from the \"url\" or \"source\" argument."`
+	Type     string      `hcl:"type,optional" doc:"The content type. By default pxrun determines the type from the file name." oneof:"import iso vztmpl snippets"`
 	Ensure   string      `hcl:"ensure,optional" doc:"Whether the file must exist." default:"present" oneof:"present absent"`
 }
 
@@ -92,21 +92,21 @@ func (a imageArgs) Validate() error {
 	needed, pulled := a.Ensure != "absent", a.Template != "" || a.reference() != ""
 	switch {
 	case origins > 1 || origins == 0 && needed:
-		return errors.New("set exactly one of url, template, source and content")
+		return errors.New("set exactly one of the arguments \"url\", \"template\", \"source\" and \"content\"")
 	case a.URL.Given() && a.address() == nil && !pulled:
 		return schema.At("url", errors.New("use https://HOST/PATH or http://HOST/PATH, with special characters escaped; "+
 			"or docker://NAME:TAG. Proxmox VE cannot pull an OCI image by its digest"))
 	case a.Template != "" && !templateName.MatchString(a.Template):
 		return schema.At("template", errors.New("use a name from the output of pveam available, such as debian-13-standard"))
 	case pulled && a.Checksum != "" && a.Checksum != noChecksum:
-		return schema.At("checksum", errors.New("remove checksum: the pveam index or the registry provides the checksum"))
+		return schema.At("checksum", errors.New("remove the \"checksum\" argument: the pveam index or the registry provides the checksum"))
 	case a.address() != nil && a.Checksum == "" && needed:
 		return schema.At("url", errors.New(`a download needs checksum = "sha256:HEX", or the URL of the publisher's SHA256SUMS or `+
 			`SHA512SUMS. If no checksum is published, set checksum = "none": later downloads must then match the first download`))
 	case a.digest() == "" && a.list() == nil && strings.HasPrefix(a.Checksum, "sha"):
-		return schema.At("checksum", fmt.Errorf("%q is not a valid digest: write sha256: and 64 hexadecimal digits, or sha512: and 128", a.Checksum))
+		return schema.At("checksum", fmt.Errorf("%q is not a valid digest: use sha256:HEX with 64 hexadecimal digits, or sha512:HEX with 128 digits", a.Checksum))
 	case a.Checksum != "" && a.digest() == "" && !pulled && (a.address() == nil || a.list() == nil && a.Checksum != noChecksum):
-		return schema.At("checksum", errors.New("use sha256: with 64 hexadecimal digits, or sha512: with 128. "+
+		return schema.At("checksum", errors.New("use sha256:HEX with 64 hexadecimal digits, or sha512:HEX with 128 digits. "+
 			`For a download, you can also use the URL of a checksum list, or "none"`))
 	}
 	f, err := a.file()
@@ -114,14 +114,15 @@ func (a imageArgs) Validate() error {
 	case err != nil:
 		return err
 	case a.Template != "" && (f.content != "vztmpl" || a.Name != ""):
-		return schema.At("template", errors.New("a template keeps the name that pveam gives it: remove the arguments name and type"))
+		return schema.At("template", errors.New("a template keeps the name that pveam gives it: remove the arguments \"name\" and \"type\""))
 	case a.reference() != "" && (f.content != "vztmpl" || path.Ext(f.name) != ".tar"):
 		return schema.At("url", errors.New("an OCI image is a container template, so its name must end in .tar"))
 	case a.URL.Given() && f.content == snippets:
 		return schema.At("url", fmt.Errorf("%s does not have the file extension of a disk image, an ISO or a container template, and Proxmox VE "+
-			"cannot download snippets: set name to a file name with the correct extension, or upload the file with the source argument", f.name))
+			"cannot download snippets: set \"name\" to a file name with the correct extension, or upload the file with the \"source\" argument", f.name))
 	case a.Content.Given() && f.content != snippets:
-		return schema.At("content", fmt.Errorf("the argument content is valid only for snippets, but %s is of type %s: use url or source", f.name, f.content))
+		return schema.At("content", fmt.Errorf("the argument \"content\" is valid only for snippets, but %s is of type %s: "+
+			"use \"url\" or \"source\" instead", f.name, f.content))
 	}
 	return nil
 }
@@ -204,7 +205,7 @@ func (a imageArgs) file() (imageFile, error) {
 	f := imageFile{storage: a.Storage, name: cmp.Or(a.Name, a.defaultName(origin, unpacker != ""))}
 	switch safe := unsafeInName.ReplaceAllString(f.name, "_"); {
 	case f.name == "":
-		return f, schema.At("name", errors.New("set name: the file name cannot be derived from the other arguments"))
+		return f, schema.At("name", errors.New("set the \"name\" argument: the file name cannot be derived from the other arguments"))
 	case f.name != safe:
 		return f, schema.At("name", fmt.Errorf("use only letters, digits, dots, _ and -, and do not start with a dot or -. For example: name = %q", safe))
 	case len(f.name) > 180:

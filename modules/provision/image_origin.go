@@ -104,7 +104,7 @@ func (o *imageOrigin) readSource(t module.Target, f imageFile) error {
 	case !info.Mode().IsRegular():
 		return fmt.Errorf("%s is not a regular file", o.source)
 	case f.content == snippets && info.Size() > snippetLimit:
-		return fmt.Errorf("%s is too large for a snippet: if it is an image, set name to a file name with the extension of the image format", o.source)
+		return fmt.Errorf("%s is too large for a snippet: if it is an image, set \"name\" to a file name with the extension of the image format", o.source)
 	case f.content == snippets:
 		text, err := os.ReadFile(o.source)
 		o.text = secret.Plain(string(text))

@@ -129,7 +129,8 @@ func (s imageStore) places(t module.Target, view *members.View, f imageFile) ([]
 	if len(nodes) == 0 {
 		return nil, &module.Refusal{
 			Gate: "image " + f.volume(), Saw: fmt.Sprintf("storage %s is available only on %s", s.ID, cmp.Or(strings.Join(allowed, ", "), "other nodes")),
-			Want: "a node of the task that has the storage", Look: "cat /etc/pve/storage.cfg", Fix: "add one of these nodes to the task's hosts and to --limit",
+			Want: "a storage that is available on at least one of the task's nodes", Look: "cat /etc/pve/storage.cfg",
+			Fix: "add one of these nodes to the task's hosts and to --limit",
 		}
 	}
 	if storage.Shared(s.Section) {

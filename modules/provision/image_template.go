@@ -94,7 +94,7 @@ func (a *imageArgs) lookUp(ctx context.Context, t module.Target, node string) (i
 	o := imageOrigin{url: webAddress(entry.Location), shown: name, unlisted: missing}
 	if missing == nil {
 		if a.Template, o.checksum = entry.Template, digestOf(entry.SHA512Sum); o.url == nil || !checksumForm.MatchString(o.checksum) {
-			return o, fmt.Errorf("%s: pveam has no URL or no SHA-512 sum of %s: use url and checksum", node, name)
+			return o, fmt.Errorf("%s: pveam has no URL or no SHA-512 sum of %s: use the \"url\" and \"checksum\" arguments instead", node, name)
 		}
 		o.shown = shownURL(o.url)
 		rememberedName(t, name, entry.Template)

@@ -155,7 +155,7 @@ func (p imagePlace) download(ctx context.Context, t module.Target, o imageOrigin
 	if failed, ok := errors.AsType[*api.Error](err); ok {
 		said := urlInLog.ReplaceAllString(failed.Message, "$1$2")
 		if o.list != nil && strings.Contains(said, "checksum mismatch") {
-			said += "; the publisher may have replaced the file since the plan: apply again"
+			said += "; the publisher may have replaced the file after the plan was created: run pxrun apply again"
 		}
 		return fmt.Errorf("%s: download %s: %s", p.node, o.shown, said)
 	}

@@ -27,13 +27,13 @@ type recoveryArgs struct {
 	From   []string `hcl:"from,optional" doc:"The storages with the backups (default: all backup storages)."`
 	Before string   `hcl:"restore_before,optional" doc:"Ignore backups created after this time, as in the vm module."`
 	Newest bool     `hcl:"newest,optional" doc:"Use the newest backup instead of preferring an older, verified backup."`
-	Guests []int    `hcl:"guests,optional" each_min:"100" doc:"The IDs of the guests to recover. If guests, guest_tags and pools are all omitted, all guests are selected."`
+	Guests []int    `hcl:"guests,optional" each_min:"100" doc:"The IDs of the guests to recover. If you set none of the arguments \"guests\", \"guest_tags\" and \"pools\", all guests are selected."`
 	Tags   []string `hcl:"guest_tags,optional" doc:"Select the guests with one of these tags."`
 	Pools  []string `hcl:"pools,optional" doc:"Select the guests in these pools."`
 	Except []int    `hcl:"except,optional" each_min:"100" doc:"The IDs of guests to exclude."`
 
 	Backups map[string]string `hcl:"backups,optional" doc:"The backups to restore, as a map from guest ID to volume ID."`
-	Forget  []string          `hcl:"forget,optional" doc:"The runbook recover saves its arguments and reuses them in later runs. List here the arguments whose saved values you want to discard."`
+	Forget  []string          `hcl:"forget,optional" doc:"The \"recover\" runbook saves its arguments and reuses them in later runs. List here the arguments whose saved values you want to discard."`
 	Unasked []string          `hcl:"unasked_clusters,optional" doc:"pxrun searches the site's other clusters for the original guests. List here the clusters to skip."`
 
 	Storages   map[string]string `hcl:"storages,optional" doc:"A map from old to new storage names. The key * matches all other storages."`
@@ -44,15 +44,15 @@ type recoveryArgs struct {
 
 	Start       string            `hcl:"start,optional" default:"auto" oneof:"auto all none" doc:"Which restored guests are started."`
 	StayStopped []int             `hcl:"stay_stopped,optional" doc:"Guests that are not started."`
-	Gates       map[string]string `hcl:"gates,optional" doc:"A map from a startup order number to the name of a gate block (a safety check). Guests with a higher number start only after the check passes. With the value ask, pxrun waits for your confirmation instead."`
+	Gates       map[string]string `hcl:"gates,optional" doc:"A map from a startup order number to the name of a gate block (a safety check). Guests with a higher number start only after the check passes. If you write \"ask\" in place of a gate name, pxrun waits for your confirmation."`
 
 	OldNodes []netip.Addr `hcl:"old_nodes,optional" doc:"Addresses of the old cluster's nodes. The recovery is refused if any address responds."`
-	OldIsOff bool         `hcl:"old_is_off,optional" doc:"Confirms that the old cluster and the original guests are powered off, so that pxrun does not ask you to confirm this."`
+	OldIsOff bool         `hcl:"old_is_off,optional" doc:"Set to true if the old cluster and the original guests are powered off. pxrun then does not ask you to confirm this."`
 	Reused   []string     `hcl:"reused_addresses,optional" doc:"pxrun checks that the original guests' IP and MAC addresses no longer respond. List here the addresses that now belong to other hosts."`
 
-	Lost    map[string]int `hcl:"lost_seconds,optional" doc:"For the report step: the age of each tested guest's backup."`
-	Took    map[string]int `hcl:"took_seconds,optional" doc:"For the report step: how long the recovery of each guest took."`
-	Missing []int          `hcl:"missing,optional" doc:"For the report step: the selected guests that were not recovered."`
+	Lost    map[string]int `hcl:"lost_seconds,optional" doc:"For the \"report\" step: the age of each tested guest's backup."`
+	Took    map[string]int `hcl:"took_seconds,optional" doc:"For the \"report\" step: how long the recovery of each guest took."`
+	Missing []int          `hcl:"missing,optional" doc:"For the \"report\" step: the selected guests that were not recovered."`
 }
 
 // Traits implements traits.Declarer.
@@ -79,8 +79,8 @@ func (a *recoveryArgs) Recovers() bool { return a.Step == "restore" || a.Step ==
 func (*recoveryArgs) AsksGates() {}
 
 type recoveryOut struct {
-	Backups map[string]string `hcl:"backups" doc:"The volume ID of each selected guest's backup. Set only if step is choose."`
-	Missing []int             `hcl:"missing" doc:"The selected guests that have no backup. Set only if step is choose."`
+	Backups map[string]string `hcl:"backups" doc:"The volume ID of each selected guest's backup. Only the \"choose\" step returns this value."`
+	Missing []int             `hcl:"missing" doc:"The selected guests that have no backup. Only the \"choose\" step returns this value."`
 }
 
 // recovery is one plan of one step. Its planning is of no guest.

@@ -149,7 +149,7 @@ func (r *recovery) leaveToNeighbour(one *candidate, l lineage) error {
 	saw := fmt.Sprintf("the backups under the ID %d belong to %s", one.ID, l.twin)
 	if r.wanted(one.ID) || one.begun {
 		refusal := one.askWhich(saw, []lineage{l})
-		refusal.Fix = "exclude the guest and remove its task; or shut down the original guest and disable its onboot option"
+		refusal.Fix = "exclude the guest and remove its task. Alternatively, shut down the original guest and disable its onboot option"
 		return refusal
 	}
 	one.foreign = true
@@ -167,7 +167,7 @@ func (p *planning) refuseNamed(c *catalog, volume string) *module.Refusal {
 		saw = fmt.Sprintf("%s was created at %s, which is after %s", volume, moment(b.Time), moment(p.restore.before))
 	}
 	refusal := p.refuse(saw, "an intact backup that matches the recovery's settings",
-		"specify another backup, or omit the backups argument and discard its saved value with the forget argument")
+		"specify another backup. To let pxrun choose the backup, omit the \"backups\" argument and list \"backups\" in the \"forget\" argument")
 	refusal.Look = fmt.Sprintf("pvesm list %s --vmid %d", storageOf(storage.Backup{Volume: volume}), p.ID)
 	return refusal
 }
@@ -281,7 +281,7 @@ func (r *recovery) unmatched(c *catalog, lost []int, chosen []*candidate, record
 			r.t.Warn(g.Node, g.String()+" already exists and is never overwritten. To restore its backup, destroy the guest first")
 		case there, p.Ensure == "absent", found, slices.Contains(r.Except, id):
 		case named:
-			refusals = append(refusals, p.refuse(r.how.lacks(c, p.lifecycle), "a backup", "correct the guest ID or restore_before"))
+			refusals = append(refusals, p.refuse(r.how.lacks(c, p.lifecycle), "a backup", "correct the guest ID or the restore_before argument"))
 		case len(c.byGuest[id]) == 0:
 			r.t.Warn("", r.how.lacks(c, p.lifecycle)+": the guest's task creates the guest again, without its data")
 		case r.chosen(id, r.pools[id], func() []string { return r.Tags }):

@@ -89,7 +89,7 @@ func (a recoveryArgs) planReport() []module.Change {
 					len(ids), len(ids)+len(a.Missing), span(took), span(a.Lost[oldest]), oldest))
 			}
 			if len(a.Missing) > 0 {
-				return module.Untouched(fmt.Errorf("not recovered: %s. They have no backup, or their drill has failed",
+				return module.Untouched(fmt.Errorf("not recovered: %s. These guests have no backup, or their drill (test restore) failed",
 					strings.Trim(fmt.Sprint(a.Missing), "[]")))
 			}
 			return nil

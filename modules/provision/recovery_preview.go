@@ -283,14 +283,14 @@ func (r *recovery) warnOfSource(s earlySource, open []storage.Backup, without bo
 		if len(s.backups) > 0 {
 			which = "some"
 		}
-		warn("%s backups on %s cannot be read yet, so only the second plan shows and checks them: %s", which, s.ID, why)
+		warn("%s backups on %s cannot be read yet, so pxrun shows and checks them later, in the second plan: %s", which, s.ID, why)
 	case s.Type == "pbs" && (len(s.backups) == 0 || without):
 		warn("if backups are missing on %s: %s", s.ID, accessAdvice(s.Section))
 	}
 	needed := len(open) > 0 || s.err != nil
 	if s.Type == "pbs" && needed {
-		warn("the Backup Server %s prunes backups on its own, and pxrun cannot prevent that. Disable its prune jobs for datastore %s, "+
-			"and sync jobs that remove backups, until you have run recover_complete", s.Values["server"], s.Values["datastore"])
+		warn("the Backup Server %s prunes backups on its own, and pxrun cannot prevent that. On that server, disable the prune jobs for datastore %s "+
+			"and any sync jobs that remove backups. Leave them disabled until you have run recover_complete", s.Values["server"], s.Values["datastore"])
 	}
 	if len(open) == 0 || !s.ownLogin() {
 		return

@@ -260,7 +260,7 @@ func (r *recovery) planCompletion() ([]module.Change, error) {
 		case r.of(id).Ensure == "absent":
 		case r.declared[id] != nil:
 			refusals = append(refusals, r.refuse(fmt.Sprintf("the site declares %s, which has not been recovered", r.declared[id]),
-				"all guests of the site", "recover the guest with pxrun apply recover, or remove it from the site"))
+				"a recovery that includes all guests of the site", "recover the guest with pxrun apply recover, or remove it from the site"))
 		default:
 			abandoned = append(abandoned, strconv.Itoa(id))
 		}
@@ -318,7 +318,7 @@ func (r *recovery) admitRelease(g guest.Guest, from held.Source) module.Refusals
 		w := r.addressTaken(stopped, r.addressesInUse())
 		if w.why == "" && from.Retired && !r.wanted(g.ID) {
 			w.why = string(stopAbandoned)
-			w.fix = fmt.Sprintf("start it yourself on %s: %s start %d", g.Node, g.Kind.Tool(), g.ID)
+			w.fix = fmt.Sprintf("start the guest yourself on %s: %s start %d", g.Node, g.Kind.Tool(), g.ID)
 		}
 		if w.why != "" {
 			fix := "remove the guest from that task; or " + w.fix

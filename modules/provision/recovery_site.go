@@ -55,7 +55,7 @@ func (p *planning) leaveEjected(g guest.Guest, have guestconf.Config) {
 	for _, slot := range slices.Sorted(maps.Keys(images)) {
 		if depends.InRecovery(p.t) && p.lacksFile(g.Node, images[slot]).saw != "" {
 			p.want, _ = p.want.Without(slot)
-			p.warnOnce(fmt.Sprintf("%s of %s stays empty: upload %s, or remove it from the task", slot, g, images[slot]))
+			p.warnOnce(fmt.Sprintf("%s of %s stays empty: upload %s, or remove that image from the task", slot, g, images[slot]))
 		}
 	}
 }

@@ -157,7 +157,8 @@ func (r *recovery) onlyLater(id int) *module.Refusal {
 	}
 	return &module.Refusal{
 		Saw: "all its backups are from after " + moment(how.before),
-		Fix: "restore a backup manually if you trust it, or keep the guest out of the site until you have run recover_complete. Then run",
+		Fix: "if you trust one of these backups, restore it manually. " +
+			"Otherwise, keep the guest out of the site until you have run recover_complete. Then run",
 	}
 }
 

@@ -84,7 +84,7 @@ func (r *recovery) withheld(marked map[int]blueprint) (map[int]restraint, error)
 			r.warnOnce(fmt.Sprintf("%s is restored with onboot disabled: %s", a.Guest, clash.why))
 		case mayRun:
 			if !a.starts {
-				r.warnOnce(fmt.Sprintf("%s stays stopped only until its node boots. To prevent that start: "+
+				r.warnOnce(fmt.Sprintf("%s is stopped now, but will start when its node boots. To prevent that start: "+
 					"%s set %d --onboot 0", a.Guest, a.Kind.Tool(), a.ID))
 			}
 			for _, e := range a.config.Endpoints() {
@@ -261,7 +261,7 @@ func (r *recovery) addressTaken(a arrival, users map[guestconf.Endpoint]guest.Gu
 	for _, e := range a.config.Endpoints() {
 		if user, taken := users[e]; taken && user.ID != a.ID {
 			w.why = fmt.Sprintf("%s already uses the address %s", user, e.Address)
-			w.fix = "give one of the two guests another address, or disconnect it"
+			w.fix = "give one of the two guests another address, or disconnect one guest from the network"
 			if r.declared[a.ID] == nil {
 				w.other = permit.List("stay_stopped", a.ID).Then(", to keep the guest stopped even when its node boots")
 			}
@@ -294,7 +294,7 @@ func (r *recovery) planAmendments(c *catalog, record *held.Recovery, restores bo
 		if w := r.misfit(g, record.Sources[id]); w.why != "" {
 			changes = append(changes, r.recalling(g, record.Sources[id], w))
 		} else if !r.stillChosen(g) {
-			r.warnOnce(g.String() + " is no longer selected, but has already been recovered and is not changed")
+			r.warnOnce(g.String() + " is no longer selected, but has already been recovered. pxrun does not change this guest")
 		}
 	}
 	return changes, nil

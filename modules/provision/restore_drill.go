@@ -23,19 +23,19 @@ import (
 var restoreDrillDoc string
 
 type drillArgs struct {
-	Guest   int            `hcl:"guest" min:"100" max:"999999999" doc:"The ID of the guest whose backup is tested. The guest need not exist any more." example:"100"`
-	From    string         `hcl:"from,optional" doc:"The storage of the backup (default: every storage for backups)." example:"\"pbs\""`
+	Guest   int            `hcl:"guest" min:"100" max:"999999999" doc:"The ID of the guest whose backup is tested. You can also test the backup of a deleted guest." example:"100"`
+	From    string         `hcl:"from,optional" doc:"The storage that contains the backup. By default, pxrun searches all backup storages." example:"\"pbs\""`
 	Backup  string         `hcl:"backup,optional" doc:"The volume ID of the backup (default: the newest)."`
-	MaxAge  time.Duration  `hcl:"newest_within,optional" min:"1s" doc:"Refuse if the newest backup is older than this." example:"\"26h\""`
+	MaxAge  time.Duration  `hcl:"newest_within,optional" min:"1s" doc:"The maximum age of the newest backup. If that backup is older, pxrun refuses to run the task." example:"\"26h\""`
 	ID      int            `hcl:"id,optional" min:"100" max:"999999999" doc:"The ID for the temporary copy of the guest. The ID must be free (default: 900000000 plus the guest's ID)."`
-	Node    inventory.Refs `hcl:"node,optional" doc:"The node on which the temporary copy is restored. pxrun prefers the guest's own node by default. Otherwise it uses the first node that can read the backup and has enough free memory and space." example:"cluster.lab.pve3"`
+	Node    inventory.Refs `hcl:"node,optional" doc:"The node on which the temporary copy is restored. By default, pxrun uses the guest's own node. If that is not possible, pxrun uses the first node that can read the backup and has enough free memory and space." example:"cluster.lab.pve3"`
 	Storage string         `hcl:"storage,optional" doc:"The storage for the copy's disks (default: the guest's storage, otherwise the first storage with enough free space)."`
 	Limit   int            `hcl:"bwlimit,optional" min:"1" doc:"The bandwidth limit for the restore in KiB/s (default: the cluster's limit). Restores from a Backup Server ignore both limits."`
 	Restore time.Duration  `hcl:"restore_within,optional" default:"6h" min:"1s" doc:"How long the restore may take."`
-	Ready   time.Duration  `hcl:"ready_within,optional" default:"5m" min:"1s" doc:"How long to wait for the guest agent to respond, and then for the test command to succeed."`
+	Ready   time.Duration  `hcl:"ready_within,optional" default:"5m" min:"1s" doc:"How long pxrun waits for the guest agent to respond. This limit also applies to the wait for the test command to succeed."`
 	StayUp  time.Duration  `hcl:"stay_up,optional" default:"30s" min:"0s" doc:"How long the copy must keep running after it starts."`
-	Agent   string         `hcl:"agent,optional" default:"check" oneof:"check ignore" doc:"Whether a VM's guest agent must respond if it is configured."`
-	Command []string       `hcl:"command,optional" doc:"A test command, as a program and its arguments. pxrun repeats it inside the restored copy until it exits with 0. In a VM, this requires the guest agent." example:"[\"pg_isready\"]"`
+	Agent   string         `hcl:"agent,optional" default:"check" oneof:"check ignore" doc:"With \"check\", the guest agent must respond if it is enabled in the VM's config. With \"ignore\", no response is required."`
+	Command []string       `hcl:"command,optional" doc:"A test command, as a program and its arguments. pxrun repeats the command inside the restored copy until its exit code is 0. In a VM, this requires the guest agent." example:"[\"pg_isready\"]"`
 }
 
 // Traits implements traits.Declarer.
@@ -54,7 +54,7 @@ func (a *drillArgs) Validate() error {
 	case len(a.Node) > 1:
 		return schema.At("node", fmt.Errorf("specify exactly one node for the copy, not %d", len(a.Node)))
 	case a.spare() == a.Guest:
-		return schema.At("id", fmt.Errorf("the copy would have the guest's own ID %d: set id to an unused ID", a.Guest))
+		return schema.At("id", fmt.Errorf("the copy would have the guest's own ID %d: set \"id\" to an unused ID", a.Guest))
 	}
 	return nil
 }
@@ -67,7 +67,7 @@ type drillOut struct {
 	Age     int    `hcl:"age_seconds" doc:"How old the backup was."`
 	Restore int    `hcl:"restore_seconds" doc:"How long the restore took."`
 	Start   int    `hcl:"start_seconds" doc:"How long the start took."`
-	Check   int    `hcl:"check_seconds" doc:"How long it took after the copy started until the guest agent responded and the test command succeeded."`
+	Check   int    `hcl:"check_seconds" doc:"The time from the start of the restored copy until the guest agent responded and the test command succeeded."`
 }
 
 // drills is what the tasks of one process share.

@@ -46,7 +46,7 @@ func planDrill(ctx context.Context, t module.Target, a drillArgs) (*drill, error
 		usable = a.Node
 		if !slices.Contains(view.Actors, a.Node[0]) {
 			return nil, d.refuse(a.Node[0]+" is not a quorate member, or --limit excludes it", "a node that the run may use",
-				"pvecm status", "choose another node, or remove the node argument")
+				"pvecm status", "choose another node, or remove the \"node\" argument")
 		}
 	}
 	if err := d.look(ctx, t, view.Actors); err != nil {
@@ -56,7 +56,7 @@ func planDrill(ctx context.Context, t module.Target, a drillArgs) (*drill, error
 		return nil, err
 	}
 	if len(d.backup.unsized) > 0 {
-		t.Warn(d.backup.nodes[0], fmt.Sprintf("%s: the backup does not state the size of %s: it is estimated from the archive, "+
+		t.Warn(d.backup.nodes[0], fmt.Sprintf("%s: the backup does not state the size of %s. The size is estimated from the archive, "+
 			"and the copy may need much more space than shown",
 			d.gate(), strings.Join(d.backup.unsized, ", ")))
 	}
@@ -104,14 +104,15 @@ func (d *drill) findBackup(ctx context.Context, t module.Target, all, usable []s
 	sources, unseen := backupSources(d.site.Storages, strings.Fields(d.From), all, usable)
 	if len(sources) == 0 {
 		return d.refuse(fmt.Sprintf("no backup storage %sis enabled on %s", strings.TrimLeft(d.From+" ", " "), strings.Join(usable, ", ")),
-			"a storage with backups", "pvesm status --content backup", "set the from argument to a backup storage")
+			"a storage with backups", "pvesm status --content backup", "set the \"from\" argument to a backup storage")
 	}
 	if len(unseen) > 0 && len(d.Node) == 0 {
 		t.Warn(usable[0], d.gate()+": these storages were not searched, because the run cannot use their nodes: "+strings.Join(unseen, ", "))
 	}
 	c, err := readCatalog(ctx, t, sources)
 	if err != nil {
-		return d.refuse(err.Error(), "the lists of all backups", "pvesm status --content backup", "repair the storage, or set the from argument to another storage")
+		return d.refuse(err.Error(), "the lists of all backups", "pvesm status --content backup",
+			"repair the storage, or set the \"from\" argument to another storage")
 	}
 	b, there := storage.Newest(slices.DeleteFunc(c.byGuest[d.Guest], func(b storage.Backup) bool {
 		return d.Backup != "" && b.Volume != d.Backup
@@ -146,13 +147,13 @@ func (d *drill) judge() error {
 	case b.template:
 		return d.refuse(b.Volume+" is the backup of a template", "a guest that can be started", show, "test a clone of the template instead")
 	case b.size == 0 && len(b.unsized) == 0 && b.kind == guest.VM:
-		return d.refuse(b.Volume+" contains no disk", "a backup with data", show, "remove backup=0 from its disks, and create a new backup")
+		return d.refuse(b.Volume+" contains no disk", "a backup with data", show, "remove backup=0 from the guest's disks, and create a new backup")
 	case len(d.Command) > 0 && b.kind == guest.VM && !b.agent:
 		return d.refuse("the VM in "+b.Volume+" has no guest agent", "an agent that runs the command", show,
-			"enable the agent and create a new backup, or remove the command argument")
+			"enable the agent and create a new backup. Alternatively, remove the \"command\" argument")
 	case len(claims) > 0 && !slices.ContainsFunc(d.leftovers, func(c drillCopy) bool { return c.id == d.spare() }):
 		return d.refuse(fmt.Sprintf("the ID %d is in use: see %s", d.spare(), strings.Join(claims, ", ")), "an ID that nothing refers to",
-			"qm list; pct list", "set id to an unused ID")
+			"qm list; pct list", "set \"id\" to an unused ID")
 	}
 	return nil
 }

@@ -56,7 +56,7 @@ func apiResponse(path string, call api.Call, r transport.Result) (data lua.Value
 	case refused:
 		return nil, fmt.Errorf("%s: exit %d: %s", path, r.Exit, refusal.Message)
 	case len(answer) > responseLimit:
-		return nil, fmt.Errorf("%s: the response is longer than %d MiB; narrow it with parameters", path, responseLimit>>20)
+		return nil, fmt.Errorf("%s: the response is longer than %d MiB; use request parameters to get less data", path, responseLimit>>20)
 	}
 	if err := json.Unmarshal(answer, &data); err != nil {
 		return nil, fmt.Errorf("%s: invalid response: %w", path, err)

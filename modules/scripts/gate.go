@@ -26,12 +26,12 @@ type gateArgs struct {
 	Script  schema.Path              `hcl:"script" doc:"The Lua file, relative to the HCL file's folder, or a built-in script such as \"pxrun:zfs_health\"."`
 	Within  time.Duration            `hcl:"within,optional" default:"5m" min:"0s" doc:"How long pxrun keeps repeating the check if the script calls retry()."`
 	Limit   time.Duration            `hcl:"limit,optional" default:"1m" min:"1s" doc:"Timeout for each attempt."`
-	Args    map[string]string        `hcl:"args,optional" doc:"Values to pass to the script. The script reads them from the table args."`
+	Args    map[string]string        `hcl:"args,optional" doc:"Values to pass to the script. The script reads them from the Lua table \"args\"."`
 	HTTP    bool                     `hcl:"http,optional" doc:"Allow HTTP requests. They are sent from the machine that runs pxrun."`
 	Secrets map[string]secret.String `hcl:"secrets,optional" doc:"Secrets that the script can read with secret(name)."`
 
-	Guests   *guarded `hcl:"guests,optional" doc:"Check only hosts that have a guest with this tag. The script gets all tagged guests in the variable guests." example:"tag(\"postgres\")"`
-	Anywhere bool     `hcl:"anywhere,optional" doc:"If the argument guests is set, also check hosts that have none of the tagged guests."`
+	Guests   *guarded `hcl:"guests,optional" doc:"Check only hosts that have a guest with this tag. The script gets all tagged guests in the variable \"guests\"." example:"tag(\"postgres\")"`
+	Anywhere bool     `hcl:"anywhere,optional" doc:"If the argument \"guests\" is set, also check hosts that have none of the tagged guests."`
 
 	origin origin `hcl:"-"`
 }
@@ -99,7 +99,7 @@ func planGate(ctx context.Context, t module.Target, a gateArgs) ([]module.Change
 		t.Warn(g.host, fmt.Sprintf("%s does not pass yet: %s; the run will wait for up to %s", g.name(), v.Reading, humanize.Span(a.Within)))
 		return g.later("the gate does not pass yet"), nil
 	case early:
-		t.Warn(g.host, fmt.Sprintf("%s currently fails: %s; the run checks it again", g.name(), v.Reading))
+		t.Warn(g.host, fmt.Sprintf("%s currently fails: %s; pxrun checks this gate again during the run", g.name(), v.Reading))
 		return g.later("the gate currently fails"), nil
 	}
 	return nil, g.closed(v, err)
@@ -132,7 +132,7 @@ func newQuestion(t module.Target, a gateArgs, script *lua.Script) *question {
 }
 
 // errNoVerdict closes a gate whose script forgot to say something.
-var errNoVerdict = errors.New("the script ended without calling pass, retry or fail")
+var errNoVerdict = errors.New("the script ended without calling pass(), retry() or fail()")
 
 // name is what people are told: the script alone may serve many tasks.
 func (g *question) name() string {
@@ -181,7 +181,7 @@ func (g *question) closed(v *lua.Verdict, err error) error {
 	}
 	switch {
 	case errors.Is(err, errNoVerdict):
-		r.Saw, r.Fix = err.Error(), "end the script with a call to pass, retry or fail"
+		r.Saw, r.Fix = err.Error(), "end the script with a call to pass(), retry() or fail()"
 	case err != nil:
 		failed, ok := errors.AsType[*lua.Error](err)
 		if !ok {
@@ -204,7 +204,7 @@ func (g *question) closed(v *lua.Verdict, err error) error {
 func (g *question) late(closed error) error {
 	if r, ok := errors.AsType[*module.Refusal](closed); ok {
 		r.Want += " within " + humanize.Span(g.args.Within)
-		r.Fix = "increase the time limit (within), or " + r.Fix
+		r.Fix = "increase the time limit (the \"within\" argument), or " + r.Fix
 	}
 	return closed
 }

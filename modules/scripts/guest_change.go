@@ -197,7 +197,7 @@ func (g *scriptGuest) awaitHA(ctx context.Context, a actor, task guestTask, stat
 
 func (g *scriptGuest) Migrate(ctx context.Context, node string, options map[string]lua.Value) (bool, error) {
 	if g.c.task == nil {
-		return false, errors.New("only available in runbooks; elsewhere use a task of the module migrate")
+		return false, errors.New("only available in runbooks; outside a runbook script, use a task of the \"migrate\" module")
 	}
 	for name := range options {
 		if slices.Contains([]string{"guests", "with_tags", "pool", "from", "target", "targets"}, name) {

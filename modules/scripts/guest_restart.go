@@ -105,7 +105,7 @@ func (g *scriptGuest) applyRestart(ctx context.Context, a actor, task restartTas
 	failure := &transport.ExitError{Command: d.Kind.Tool(), Exit: r.Exit, Stdout: output, Stderr: string(r.Stderr)}
 	switch {
 	case r.Exit == guest.StillRuns:
-		return fmt.Errorf("the guest did not shut down and is still running; increase timeout, or pass force = true: %w", failure)
+		return fmt.Errorf("the guest did not shut down and is still running; increase \"timeout\", or pass force = true: %w", failure)
 	case r.Exit != 0:
 		return failure
 	}

@@ -13,7 +13,7 @@ import (
 // Run runs a command inside the guest. One that may change it is a change like that of host:run.
 func (g *scriptGuest) Run(ctx context.Context, c lua.Command) (out lua.Output, err error) {
 	if c.Mutates && g.c.perform == nil {
-		return out, fmt.Errorf("%q may change the guest, and this script is read-only; use query if the command only reads", OneLine(c))
+		return out, fmt.Errorf("%q may change the guest, and this script is read-only; use query() if the command only reads", OneLine(c))
 	}
 	d, err := g.locate(ctx)
 	if err != nil {

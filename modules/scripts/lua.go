@@ -21,7 +21,7 @@ var luaDoc string
 
 type luaArgs struct {
 	Script  schema.Path              `hcl:"script" doc:"The Lua file, relative to the HCL file's folder."`
-	Args    map[string]string        `hcl:"args,optional" doc:"Values to pass to the script. The script reads them from the table args."`
+	Args    map[string]string        `hcl:"args,optional" doc:"Values to pass to the script. The script reads them from the Lua table \"args\"."`
 	HTTP    bool                     `hcl:"http,optional" doc:"Allow HTTP requests. They are sent from the machine that runs pxrun."`
 	Secrets map[string]secret.String `hcl:"secrets,optional" doc:"Secrets that the script can read with secret(name)."`
 
@@ -105,7 +105,7 @@ func (a luaArgs) run(ctx context.Context, t module.Target, script *lua.Script, u
 }
 
 func errRetryOutsideGate(v *lua.Verdict) error {
-	return errors.New("retry is only for gates; use wait(…) in other scripts. Reason given: " + v.Reading)
+	return errors.New("retry() is only for gates; use wait(…) in other scripts. Reason given: " + v.Reading)
 }
 
 // newCall is a call of a task's script: self is the host, args what the task hands over. No limit is the usual one.

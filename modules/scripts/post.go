@@ -15,7 +15,8 @@ import (
 type sendsLaterError struct{ method string }
 
 func (e *sendsLaterError) Error() string {
-	return "the script calls http." + strings.ToLower(e.method) + ", which a plan does not send; pass {changes = false} if the request only reads"
+	return "the script calls http." + strings.ToLower(e.method) + ", but pxrun does not send this request during planning; " +
+		"pass {changes = false} if the request only reads"
 }
 
 // postGuard keeps a script from sending changes during planning. It remembers the attempt, since the script may catch the error.

@@ -175,7 +175,7 @@ func (m *scripted) call(ctx context.Context, t module.Target, function string, a
 	may := access{origin: m.origin, http: m.declared.HTTP, changes: function == "apply", posts: posts}
 	env := environment(own{t, outside.DoorOf(t)}, may)
 	env.Secret = func(context.Context, string) (secret.String, error) {
-		return secret.String{}, errors.New("a module gets its secrets as arguments: declare an argument of type secret")
+		return secret.String{}, errors.New("a module gets its secrets as arguments: declare an argument of type \"secret\"")
 	}
 	byName := map[string]lua.Value{}
 	for _, h := range env.Hosts {
@@ -214,7 +214,7 @@ func (m *scripted) call(ctx context.Context, t module.Target, function string, a
 	case result.Verdict.Outcome == lua.Fail:
 		return nil, &module.Refusal{Host: t.Host().Name, Gate: "the task " + t.Task(), Saw: result.Verdict.Reading, Look: "read " + m.file.Path}
 	}
-	return nil, m.failed(function, "pass and retry are only for gates: return a value, or use wait(…)")
+	return nil, m.failed(function, "pass() and retry() are only for gates: return a value, or use wait(…)")
 }
 
 // seed makes math.random the same in the same run.

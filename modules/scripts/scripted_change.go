@@ -20,16 +20,16 @@ import (
 // change is the table with which plan announces a change.
 type change struct {
 	Summary    string     `hcl:"summary" doc:"A description of the change, shown in plans."`
-	Before     cty.Value  `hcl:"before,optional" doc:"The current value. Multi-line strings are shown as a diff. The value is hidden if a secret replaces it."`
+	Before     cty.Value  `hcl:"before,optional" doc:"The current value. Multi-line strings are shown as a diff. If the new value is a secret, this value is hidden."`
 	After      cty.Value  `hcl:"after,optional" doc:"The new value."`
 	Data       cty.Value  `hcl:"data,optional" doc:"Additional data to pass to the apply function. The plan does not show this data."`
-	Host       string     `hcl:"host,optional" doc:"The host to change (object or name), if scope is cluster. Default: the first host. The functions apply and verify always get a host object."`
+	Host       string     `hcl:"host,optional" doc:"If scope = \"cluster\": the host to change, as an object or name (default: the first host). apply() and verify() always get a host object."`
 	Action     string     `hcl:"action,optional" default:"update" oneof:"create update delete run reboot" doc:"The kind of change."`
 	Risk       string     `hcl:"risk,optional" oneof:"disruptive destructive" doc:"The risk of this change; default: the module's risk."`
 	Imperative bool       `hcl:"imperative,optional" default:"false" doc:"Set to true if the change cannot be verified on the host, such as sending a message. The next plan may list the change again."`
 	ID         string     `hcl:"id,optional" doc:"An ID for the change. It must be unique on the host, and the same in every plan. Default: the summary."`
 	Predicted  string     `hcl:"predicted,optional" doc:"If the change depends on an earlier task, explain the dependency here. pxrun plans the change again before applying it."`
-	Undo       *undoTable `hcl:"undo,optional" doc:"How to revert a temporary change. If the run cannot revert the change, pxrun release runs this undo."`
+	Undo       *undoTable `hcl:"undo,optional" doc:"How to revert a temporary change. If the run cannot revert the change, the command \"pxrun release\" reverts it."`
 	Undoes     words      `hcl:"undoes,optional" doc:"If this change reverts temporary changes on the host, list their IDs here."`
 }
 

@@ -24,12 +24,12 @@ type declaration struct {
 	Apply   function            `hcl:"apply" doc:"Applies one planned change."`
 	Verify  *function           `hcl:"verify,optional" doc:"Runs after each change, and checks that the change took effect."`
 	Scope   string              `hcl:"scope,optional" default:"host" oneof:"host cluster" doc:"Whether the module runs on each host of the task, or once for all hosts."`
-	Risk    string              `hcl:"risk,optional" oneof:"disruptive destructive" doc:"The default risk of the module's changes: disruptive interrupts a service, and destructive deletes data permanently."`
-	Outputs map[string]output   `hcl:"outputs,optional" doc:"Values that later tasks can use as task.NAME.OUTPUT, by name."`
+	Risk    string              `hcl:"risk,optional" oneof:"disruptive destructive" doc:"The default risk of the module's changes. A \"disruptive\" change interrupts a service. A \"destructive\" change deletes data permanently."`
+	Outputs map[string]output   `hcl:"outputs,optional" doc:"The module's outputs, keyed by name. Later tasks can read each output as task.NAME.OUTPUT."`
 	Read    *function           `hcl:"read,optional" doc:"Returns the outputs in a table."`
 	Limit   time.Duration       `hcl:"limit,optional" default:"5m" min:"1s" doc:"How long one call of a function may take."`
 	HTTP    bool                `hcl:"http,optional" default:"false" doc:"Allow HTTP requests from the machine that runs pxrun."`
-	Doc     string              `hcl:"doc,optional" doc:"A longer description for pxrun modules show."`
+	Doc     string              `hcl:"doc,optional" doc:"A longer description of the module. The command \"pxrun modules show\" prints it."`
 	Name    string              `hcl:"name,optional" doc:"The module's name; if set, it must match the module block."`
 }
 
@@ -168,7 +168,7 @@ func (r *reader) declaration() declaration {
 		r.report("the summary must be one line", "summary")
 	}
 	if len(d.Outputs) > 0 && d.Read == nil {
-		r.report("outputs need a read function that returns them", "outputs")
+		r.report("the module declares outputs, so it needs a \"read\" function that returns them", "outputs")
 	}
 	return d
 }

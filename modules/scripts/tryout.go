@@ -28,7 +28,7 @@ func (g *question) try(ctx context.Context, t module.Target) tryout.Answer {
 		return tryout.Answer{Outcome: tryout.Skipped, Reading: reason, Printed: printed()}
 	}
 	if err != nil && g.lacksGuests() {
-		err = fmt.Errorf("%w (guests is nil: declare a gate with guests = tag(…) in the site, and run it by its name)", err)
+		err = fmt.Errorf("%w (the variable \"guests\" is nil: declare a gate with guests = tag(…) in the site, and run that gate by name)", err)
 	}
 	return answerOf(v, err, printed())
 }

@@ -97,7 +97,7 @@ type runbookUndos struct {
 // Register implements lua.Undos.
 func (k runbookUndos) Register(ctx context.Context, u lua.Undo) error {
 	if u.Renew > 0 {
-		return errors.New("renew is only available in lua tasks and hooks, because it would run the whole runbook again")
+		return errors.New("\"renew\" is only available in lua tasks and hooks. In a runbook script, it would run the whole runbook again")
 	}
 	request, err := undoRequest(k.t, u)
 	if err != nil {

@@ -99,7 +99,7 @@ func Arguments(v lua.Value, wanted cty.Type) (cty.Value, error) {
 	if host, ok := lua.HostOf(v); ok {
 		return cty.StringVal(host.Name()), nil
 	}
-	return cty.NilVal, fmt.Errorf("expected a string, a number, a boolean, a host, a secret or a table of them")
+	return cty.NilVal, fmt.Errorf("expected a string, a number, a boolean, a host, a secret or a table of such values")
 }
 
 func objectOf(v map[string]lua.Value, wanted cty.Type) (cty.Value, error) {

@@ -23,7 +23,7 @@ type storageArgs struct {
 	ID            string                   `hcl:"id,optional" doc:"The name of the storage (default: the task's name)." example:"\"nas\""`
 	Type          string                   `hcl:"type,optional" oneof:"dir nfs cifs iscsi lvm lvmthin zfspool rbd cephfs pbs" doc:"The storage type. Required for a new storage. Cannot be changed later."`
 	Path          string                   `hcl:"path,optional" doc:"The folder of a dir storage, or the mount point of an nfs, cifs or cephfs storage (default: /mnt/pve/NAME). Cannot be changed later." example:"\"/srv/images\""`
-	Server        string                   `hcl:"server,optional" doc:"The name or address of the nfs, cifs or pbs server. Can be changed later only for pbs." example:"\"192.0.2.9\""`
+	Server        string                   `hcl:"server,optional" doc:"The name or address of the nfs, cifs or pbs server. After the storage is created, you can change the server only if the type is pbs." example:"\"192.0.2.9\""`
 	Export        string                   `hcl:"export,optional" doc:"The folder that an nfs server exports. Cannot be changed later." example:"\"/export/pve\""`
 	Share         string                   `hcl:"share,optional" doc:"The share of a cifs server. Cannot be changed later."`
 	Subdir        string                   `hcl:"subdir,optional" doc:"The subfolder to mount from a cifs share or a CephFS."`
@@ -47,11 +47,11 @@ type storageArgs struct {
 	EncryptionKey secret.String            `hcl:"encryption_key,optional" doc:"The encryption key for backups on pbs, as the JSON content of the key file."`
 	Keyring       secret.String            `hcl:"keyring,optional" doc:"The keyring (rbd) or secret (cephfs) of an external Ceph cluster."`
 	Content       []string                 `hcl:"content,optional" oneof:"backup images import iso none rootdir snippets vztmpl" doc:"The allowed content types (default: unchanged; a new storage gets the Proxmox VE default for its type)." example:"[\"images\", \"iso\"]"`
-	Nodes         inventory.NodeRefs       `hcl:"nodes,optional" pve:"nodes" doc:"The nodes that may use the storage (default: unchanged; all nodes for a new storage). To allow all nodes again, set remove = [\"nodes\"]." example:"cluster.lab.nodes"`
+	Nodes         inventory.NodeRefs       `hcl:"nodes,optional" pve:"nodes" doc:"The nodes that may use the storage. If omitted, an existing storage keeps its node list, and a new storage allows all nodes. To allow all nodes again, set remove = [\"nodes\"]." example:"cluster.lab.nodes"`
 	Shared        *bool                    `hcl:"shared,optional" doc:"Declares that all nodes see the same content on a dir or lvm storage. This setting only informs Proxmox VE. You must set up the shared access yourself."`
 	Disable       *bool                    `hcl:"disable,optional" doc:"Whether the storage is disabled."`
 	PruneBackups  string                   `hcl:"prune_backups,optional" doc:"Which backups are kept." example:"\"keep-last=3,keep-daily=7\""`
-	Options       map[string]config.Scalar `hcl:"options,optional" doc:"Additional options by their names in Proxmox VE." example:"{ \"create-base-path\" = true }"`
+	Options       map[string]config.Scalar `hcl:"options,optional" doc:"Additional storage options. Use the option names of Proxmox VE as keys." example:"{ \"create-base-path\" = true }"`
 	Remove        []string                 `hcl:"remove,optional" doc:"Options that pxrun removes from the storage if they are set. Use their names in Proxmox VE." example:"[\"nodes\"]"`
 	Ensure        string                   `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the storage should be configured in Proxmox VE. Data on the storage is never deleted."`
 	AllowKeyLoss  bool                     `hcl:"allow_key_loss,optional" doc:"Allow removing or replacing the encryption key of a pbs storage, or the key of an external Ceph cluster. pxrun keeps a copy of the old key in /etc/pve/priv/pxrun-keys."`
@@ -111,7 +111,7 @@ func (a *storageArgs) checkOptions() error {
 	}
 	for option := range a.Options {
 		if _, twice := given[option]; twice {
-			return schema.At("options", fmt.Errorf("%s is also set as a separate attribute", option))
+			return schema.At("options", fmt.Errorf("%s is also set as a separate attribute: set the option in only one place", option))
 		}
 		if option == "master-pubkey" {
 			return schema.At("options", errors.New("pxrun does not manage master-pubkey: set it with pvesm set NAME --master-pubkey FILE"))
@@ -137,7 +137,7 @@ func (a *storageArgs) checkContent() error {
 		}
 	}
 	if a.Content != nil && len(a.Content) == 0 {
-		return schema.At("content", errors.New(`the argument content is empty: write ["none"] if the storage type allows it, or set disable = true`))
+		return schema.At("content", errors.New(`the argument "content" is empty: write ["none"] if the storage type allows it, or set disable = true`))
 	}
 	if len(a.Content) > 1 && slices.Contains(a.Content, "none") {
 		return schema.At("content", errors.New(`the content type "none" cannot be combined with other content types`))

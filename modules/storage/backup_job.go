@@ -35,17 +35,17 @@ type backupJobArgs struct {
 	Storage      string                   `hcl:"storage,optional" pve:"storage" doc:"The storage that backups go to." example:"\"pbs\""`
 	Guests       []int                    `hcl:"guests,optional" pve:"vmid" each_min:"100" doc:"The ids of the guests that are backed up." example:"[100, 101]"`
 	Pool         string                   `hcl:"pool,optional" pve:"pool" doc:"The resource pool whose guests are backed up."`
-	All          bool                     `hcl:"all,optional" pve:"all,unset=0" default:"false" doc:"Back up every guest, except the guests that are listed in the argument exclude."`
+	All          bool                     `hcl:"all,optional" pve:"all,unset=0" default:"false" doc:"Back up every guest, except the guests that are listed in the argument \"exclude\"."`
 	Exclude      []int                    `hcl:"exclude,optional" pve:"exclude" each_min:"100" doc:"The guests to skip when all = true." example:"[900]"`
 	Node         inventory.NodeRef        `hcl:"node,optional" pve:"node" doc:"The only node on which the job runs (default: every node backs up its own guests)."`
-	Mode         string                   `hcl:"mode,optional" pve:"mode" oneof:"snapshot suspend stop" doc:"The backup mode for running guests (default: unchanged; snapshot for a new job)."`
+	Mode         string                   `hcl:"mode,optional" pve:"mode" oneof:"snapshot suspend stop" doc:"The backup mode for running guests. If omitted, an existing job keeps its mode, and a new job uses \"snapshot\"."`
 	Compress     string                   `hcl:"compress,optional" pve:"compress" oneof:"0 1 gzip lzo zstd" doc:"The compression of the backups. Proxmox Backup Server uses its own compression."`
 	PruneBackups string                   `hcl:"prune_backups,optional" pve:"prune-backups,props" doc:"Which older backups are kept (default: the storage's retention setting)." example:"\"keep-daily=7,keep-weekly=4\""`
 	Notes        string                   `hcl:"notes,optional" pve:"notes-template" max:"1024" doc:"The notes of each backup; {{guestname}}, {{node}}, {{vmid}} and {{cluster}} are filled in." example:"\"{{guestname}}\""`
-	Fleecing     map[string]config.Scalar `hcl:"fleecing,optional" pve:"fleecing,props=enabled" doc:"Backup fleecing, which buffers data on a fast storage while the guest writes. The keys are enabled and storage." example:"{ enabled = true, storage = \"local-lvm\" }"`
+	Fleecing     map[string]config.Scalar `hcl:"fleecing,optional" pve:"fleecing,props=enabled" doc:"Backup fleecing, which buffers data on a fast storage while the guest writes. The keys are \"enabled\" and \"storage\"." example:"{ enabled = true, storage = \"local-lvm\" }"`
 	Protected    *bool                    `hcl:"protected,optional" pve:"protected" doc:"Whether backups are protected from removal."`
 	RepeatMissed *bool                    `hcl:"repeat_missed,optional" pve:"repeat-missed" doc:"Whether the job runs later if it could not start at its scheduled time."`
-	Enabled      *bool                    `hcl:"enabled,optional" pve:"enabled" doc:"Whether the job is enabled (default: unchanged; true for a new job)."`
+	Enabled      *bool                    `hcl:"enabled,optional" pve:"enabled" doc:"Whether the job is enabled. If omitted, an existing job keeps its setting, and a new job is enabled."`
 	Comment      string                   `hcl:"comment,optional" pve:"comment" max:"512" doc:"A note."`
 	Options      map[string]config.Scalar `hcl:"options,optional" doc:"Additional vzdump options, by name." example:"{ mailnotification = \"failure\" }"`
 	Remove       []string                 `hcl:"remove,optional" doc:"Options that pxrun removes from the job if they are set. Use their names in Proxmox VE." example:"[\"prune-backups\"]"`
@@ -91,11 +91,11 @@ func (a *backupJobArgs) Validate() error {
 	case storage.CheckID(a.Storage) != nil:
 		return schema.At("storage", storage.CheckID(a.Storage))
 	case ways == 0:
-		return schema.At("guests", errors.New("specify which guests are backed up: guests, pool, or all = true"))
+		return schema.At("guests", errors.New("specify which guests are backed up: set \"guests\", \"pool\", or all = true"))
 	case ways > 1:
-		return schema.At("guests", errors.New("set only one of the arguments guests, pool and all"))
+		return schema.At("guests", errors.New("set only one of the arguments \"guests\", \"pool\" and \"all\""))
 	case len(a.Exclude) > 0 && len(a.Guests) > 0:
-		return schema.At("exclude", errors.New("the argument exclude has no effect with a list of guests"))
+		return schema.At("exclude", errors.New("the argument \"exclude\" has no effect with a list of guests"))
 	case strings.ContainsAny(a.Comment, "\n\r"):
 		return schema.At("comment", errors.New("a comment must be a single line"))
 	case strings.ContainsAny(a.Notes, "\n\r"):
@@ -106,8 +106,8 @@ func (a *backupJobArgs) Validate() error {
 		return schema.At("remove", err)
 	}
 	if wanted := all[0].Values; wanted["pool"] != "" && wanted["exclude"] != "" {
-		return schema.At("pool", errors.New("the argument exclude has no effect with pool: Proxmox VE backs up the whole pool. "+
-			"Remove the excluded guests from the pool, or list the guests to back up in the argument guests"))
+		return schema.At("pool", errors.New("the argument \"exclude\" has no effect with \"pool\": Proxmox VE backs up the whole pool. "+
+			"Remove the excluded guests from the pool, or list the guests to back up in the argument \"guests\""))
 	}
 	return nil
 }
@@ -115,7 +115,7 @@ func (a *backupJobArgs) Validate() error {
 // ValidateTask checks the task's name where it is that of the job.
 func (a *backupJobArgs) ValidateTask(name string) error {
 	if a.ID == "" && !jobName.MatchString(name) {
-		return fmt.Errorf("%q is not a valid name for a job: set id to a valid name", name)
+		return fmt.Errorf("%q is not a valid name for a job: set \"id\" to a valid name", name)
 	}
 	return nil
 }
@@ -182,7 +182,7 @@ var backupJobs = reconcile.NewPlanner(reconcile.Kind[backupJobArgs]{
 		}
 		if have["pool"] != "" && have["exclude"] != "" {
 			notes = append(notes, fmt.Sprintf(
-				"job %s excludes %s from a pool, which Proxmox VE ignores: the exclusion is not imported", id, have["exclude"]))
+				"job %s excludes %s from a pool. Proxmox VE ignores exclusions from a pool, so the exclusion is not imported", id, have["exclude"]))
 			delete(have, "exclude")
 		}
 		return notes
@@ -272,7 +272,8 @@ func (w *world) backupTarget(session *reconcile.Session, a backupJobArgs) *modul
 	case !there:
 		return refuse(fmt.Sprintf("there is no storage %s", a.Storage), "put a storage task before this one, or correct the name")
 	case storage.Rejects(s, "backup"):
-		return refuse(fmt.Sprintf("storage %s allows only %s", a.Storage, strings.Join(storage.Content(s), ", ")), "add backup to its content types, or choose another storage")
+		return refuse(fmt.Sprintf("storage %s allows only %s", a.Storage, strings.Join(storage.Content(s), ", ")),
+			"add \"backup\" to the storage's content types, or choose another storage")
 	case a.Node != "" && !slices.Contains(storage.NodesOf(s, w.Nodes), string(a.Node)):
 		return refuse(fmt.Sprintf("storage %s is not enabled on %s", a.Storage, a.Node), "enable the storage on the node, or choose another node")
 	}

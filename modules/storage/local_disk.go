@@ -29,7 +29,7 @@ var localDiskDoc string
 type localDiskArgs struct {
 	Pool        string            `hcl:"pool,optional" doc:"The name of the pool (default: the task's name). For an LVM thin pool, the volume group gets the same name."`
 	Type        string            `hcl:"type" oneof:"zfspool lvmthin" doc:"The pool type. The names are the same as for storage types in Proxmox VE."`
-	Disks       []string          `hcl:"disks" min:"1" doc:"The node's disks, preferably as paths in /dev/disk/by-id. With raid10, each consecutive pair forms a mirror." example:"[\"/dev/disk/by-id/ata-A1\"]"`
+	Disks       []string          `hcl:"disks" min:"1" doc:"The node's disks, preferably as paths in /dev/disk/by-id. With raid10, each consecutive pair of disks forms a mirror." example:"[\"/dev/disk/by-id/ata-A1\"]"`
 	RAID        string            `hcl:"raid,optional" oneof:"single mirror raid10 raidz raidz2 raidz3" doc:"The RAID level. Required for zfspool."`
 	Ashift      int               `hcl:"ashift,optional" doc:"The sector size of a new ZFS pool as a power of two, from 9 to 16 (default: 12)."`
 	Compression string            `hcl:"compression,optional" oneof:"on off gzip lz4 lzjb zle zstd" doc:"The compression of a new ZFS pool (default: on)."`
@@ -92,7 +92,7 @@ func (a *localDiskArgs) checkLayout() error {
 	zfs, disks := a.Type == zfsPool, len(a.Disks)
 	switch {
 	case !zfs && (a.RAID != "" || a.Ashift != 0 || a.Compression != ""):
-		return schema.At("type", errors.New(`raid, ashift and compression require type = "zfspool"`))
+		return schema.At("type", errors.New(`the arguments "raid", "ashift" and "compression" require type = "zfspool"`))
 	case zfs && a.RAID == "":
 		return schema.At("raid", errors.New(`a ZFS pool needs a RAID level, such as raid = "mirror"`))
 	case a.Ashift != 0 && (a.Ashift < 9 || a.Ashift > 16):

@@ -81,7 +81,7 @@ func (n *nodeDisks) declare(a localDiskArgs, devices []string) object.Declared {
 	onWholeDisks := len(devices) > 0 && len(a.Disks) == len(devices)
 	knownLayout := a.Type == thinPool || fewestDisks[a.RAID] > 0
 	if !onWholeDisks || !knownLayout || a.Validate() != nil {
-		task.Notes = []string{fmt.Sprintf("not imported: the pool %s of %s, whose layout local_disk cannot create; "+
+		task.Notes = []string{fmt.Sprintf("not imported: the pool %s of %s, because the local_disk module cannot create this pool layout; "+
 			"create it manually before a recovery", a.Pool, n.Host)}
 		return task
 	}

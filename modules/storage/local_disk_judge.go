@@ -71,7 +71,7 @@ func (v *verdict) findZFS(n *nodeDisks) {
 		for _, d := range n.devices {
 			if d.FS == "zfs_member" && d.Label == name && !strings.HasPrefix(d.Path, "/dev/zd") { // a guest's own pool is on a zvol
 				v.refuse(fmt.Sprintf("%s belongs to a pool %s that is not imported", d.Path, name), "no other pool of this name",
-					"zpool import", fmt.Sprintf("zpool import %s, with -f if the node was reinstalled; if its data is not needed: zpool labelclear -f %s", name, d.Path))
+					"zpool import", fmt.Sprintf("zpool import %s, with -f if the node was reinstalled; if the pool's data is not needed: zpool labelclear -f %s", name, d.Path))
 			}
 		}
 		return
@@ -79,7 +79,7 @@ func (v *verdict) findZFS(n *nodeDisks) {
 	v.exists = true
 	if raid := pool.raid(); raid != v.args.RAID {
 		v.refuse("the pool exists, and its layout is "+raid, v.args.RAID, "zpool status "+name,
-			"set the arguments raid and disks to match the pool, or use another pool name (pxrun never rebuilds a pool)")
+			"set the arguments \"raid\" and \"disks\" to match the pool, or use another pool name (pxrun never rebuilds a pool)")
 	}
 	if pool.state != "ONLINE" {
 		v.find(finding.Failing, fmt.Sprintf("pool %s is %s (check: zpool status %s)", name, pool.state, name))
@@ -133,11 +133,11 @@ func (v *verdict) take(n *nodeDisks, name string, reserved map[string]string) {
 	m := ceph.MatchDisk(n.Node, nil, "", name)
 	d := m.Disk
 	if d == nil {
-		v.refuse(m.Saw, "the disk that the task names", m.Look, "correct the disks argument")
+		v.refuse(m.Saw, "the disk that the task names", m.Look, "correct the \"disks\" argument")
 		return
 	}
 	if d.IsPartition() {
-		v.refuse(fmt.Sprintf("%s is %s, which is not a whole disk", name, d.Path), want, "lsblk", "correct the disks argument")
+		v.refuse(fmt.Sprintf("%s is %s, which is not a whole disk", name, d.Path), want, "lsblk", "correct the \"disks\" argument")
 		return
 	}
 	users, fix := n.users(d), "choose another disk, or stop using this disk first"

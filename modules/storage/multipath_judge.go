@@ -123,14 +123,14 @@ func (n *nodeDisks) multipathRefusals(a multipathArgs, mayAppear bool) module.Re
 					"an iSCSI LUN", look, "remove it from wwids")
 			case len(held) > 0:
 				refuse(fmt.Sprintf("%s is used over the single path %s: %s", wwid, d.Path, strings.Join(held, "; ")),
-					"a LUN that is not in use", look, "migrate its guests to another node, then unmount the LUN or deactivate its volumes")
+					"a LUN that is not in use", look, "migrate the guests that use the LUN to another node, then unmount the LUN or deactivate its volumes")
 			}
 		}
 	}
 	for _, wwid := range mapped {
 		if !slices.Contains(a.WWIDs, wwid) && !n.exceptedElsewhere(wwid) {
 			refuse("the node has a multipath device for "+wwid+", which the blacklist would remove", "all LUNs of the node in wwids",
-				"multipath -ll", "add it to wwids; if it is not needed: multipath -f "+wwid)
+				"multipath -ll", "add this WWID to wwids; if the device is not needed: multipath -f "+wwid)
 		}
 	}
 	return out

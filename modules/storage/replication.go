@@ -43,7 +43,7 @@ type replicationArgs struct {
 	Comment  string            `hcl:"comment,optional" max:"4096" doc:"A note."`
 	Disable  *bool             `hcl:"disable,optional" doc:"Whether the job is disabled."`
 	Remove   []string          `hcl:"remove,optional" oneof:"schedule rate comment disable" doc:"Options that pxrun removes from the job if they are set." example:"[\"rate\"]"`
-	Ensure   string            `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the job should exist. Removing the job also deletes the replica. For this, the source and target nodes must be online."`
+	Ensure   string            `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the job should exist. Removing the job also deletes the replica. To remove the job, the source and target nodes must be online."`
 	Within   time.Duration     `hcl:"within,optional" default:"30m" min:"1m" doc:"How long to wait for the first sync, or for the removal of the job."`
 }
 
@@ -101,10 +101,10 @@ func (a *replicationArgs) wanted() map[string]string {
 }
 
 type replicationOut struct {
-	ID       string `hcl:"id" doc:"The name of the job; empty if there is none."`
+	ID       string `hcl:"id" doc:"The name of the job. Empty if the job does not exist."`
 	Source   string `hcl:"source" doc:"The node that the guest is on."`
-	Target   string `hcl:"target" doc:"The node that has the copy."`
-	LastSync int64  `hcl:"last_sync" doc:"When the copy was last brought up to date, in seconds since 1970; 0 for never."`
+	Target   string `hcl:"target" doc:"The node that has the replica."`
+	LastSync int64  `hcl:"last_sync" doc:"The time of the last successful sync, in seconds since 1970. The value is 0 if no sync has succeeded yet."`
 	Failures int    `hcl:"failures" doc:"The number of failures since the last successful sync."`
 	Error    string `hcl:"error" doc:"The error message of the job's last failure."`
 }
@@ -156,7 +156,7 @@ func (w *world) decide(a replicationArgs) (decision, *module.Refusal) {
 	case d.source == d.target && len(jobs) == 0:
 		return refuse(fmt.Sprintf("guest %d is on the target node %s", a.Guest, a.Target),
 			"a target other than the guest's own node", "cat /etc/pve/.vmlist",
-			"set the argument target to the node that should store the replica, or migrate the guest away first")
+			"set the argument \"target\" to the node that should store the replica, or migrate the guest away first")
 	case len(jobs) > 1 && matching < 0:
 		return decision{}, a.ambiguous(jobs)
 	case len(jobs) > 0:
@@ -164,15 +164,15 @@ func (w *world) decide(a replicationArgs) (decision, *module.Refusal) {
 		d.target = d.job.Target
 	case a.Number != nil && slices.ContainsFunc(w.Jobs, a.names):
 		return refuse("job "+a.name(*a.Number)+" has another target", "an unused job number", "pvesr list",
-			"omit the number argument, or remove that job: its target cannot be changed")
+			"omit the \"number\" argument, or remove that job: the target of an existing job cannot be changed")
 	}
 	if !slices.Contains(w.Nodes, d.target) {
 		return refuse(fmt.Sprintf("%s is not a node of the cluster, which has %s", d.target, strings.Join(w.Nodes, ", ")),
-			"a node of the cluster", "pvecm nodes", "correct the target argument, or join the node first")
+			"a node of the cluster", "pvecm nodes", "correct the \"target\" argument, or join the node first")
 	}
 	if d.exists && a.Number != nil && d.job.ID != a.name(*a.Number) {
 		return refuse(fmt.Sprintf("job %s replicates guest %d to %s already", d.job.ID, a.Guest, d.target), "job "+a.name(*a.Number), "cat /etc/pve/replication.cfg",
-			"omit the number argument, or remove the other job; a guest can have only one job for each target")
+			"omit the \"number\" argument, or remove the other job; a guest can have only one job for each target")
 	}
 	if d.exists {
 		d.diffs = a.compare(d.job)
@@ -214,7 +214,7 @@ func (a *replicationArgs) ambiguous(jobs []storage.Job) *module.Refusal {
 	ids := lists.Map(jobs, func(j storage.Job) string { return j.ID + " to " + j.Target })
 	return &module.Refusal{
 		Gate: a.gate(), Saw: fmt.Sprintf("the guest is on %s, and has the jobs %s", a.Target, strings.Join(ids, ", ")),
-		Want: "exactly one job that matches the task", Look: "pvesr list", Fix: "set the argument number to the number of the intended job",
+		Want: "exactly one job that matches the task", Look: "pvesr list", Fix: "set the argument \"number\" to the number of the intended job",
 	}
 }
 
@@ -262,7 +262,7 @@ func (w *world) gates(a replicationArgs, d decision) *module.Refusal {
 			Want: "every local disk on ZFS (zfspool), or marked replicate=0",
 			Look: fmt.Sprintf("grep -E '^("+diskkey.All+")[0-9]*:' "+
 				"/etc/pve/nodes/%s/*/%d.conf", d.source, a.Guest),
-			Fix: "move its disks to a storage of type zfspool, or set replicate=0 on them; remove unused disks",
+			Fix: "move the guest's disks to a storage of type zfspool, or set replicate=0 on them. Also remove unused disks",
 		}
 	}
 	for _, id := range ids {
@@ -351,7 +351,7 @@ func planReplication(ctx context.Context, t module.Target, a replicationArgs) ([
 	case d.job.Removing != "":
 		return nil, module.Refusals{{
 			Gate: a.gate(), Saw: "job " + id + " is being removed", Want: "a job that is not being removed",
-			Look: "cat /etc/pve/replication.cfg", Fix: "wait until the scheduler has removed it, then apply again",
+			Look: "cat /etc/pve/replication.cfg", Fix: "wait until the scheduler has removed the job, then apply again",
 		}}
 	case len(d.diffs) > 0:
 		if yes, err := held.Back(ctx, t, "the change of replication job "+id, held.Replication(id)); yes || err != nil {

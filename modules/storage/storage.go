@@ -181,7 +181,7 @@ func (w *world) planEntry(ctx context.Context, t module.Target, a storageArgs) (
 func (a *storageArgs) adopt(have config.Section, earlier forecast.Earlier) error {
 	r := &module.Refusal{Gate: gateOf(a.ID), Look: "cat /etc/pve/storage.cfg"}
 	if a.Type = have.Type; a.Type == "" || earlier.Storage(a.ID) == module.Delete {
-		r.Saw, r.Fix = "there is no storage "+a.ID+", and the task has no type", "set type, or correct the name"
+		r.Saw, r.Fix = "there is no storage "+a.ID+", and the task has no type", "set the \"type\" argument, or correct the storage name"
 		return r
 	}
 	if err := a.check(); err != nil {
@@ -227,7 +227,7 @@ func (w *world) checkPool(ctx context.Context, t module.Target, a storageArgs, a
 	}
 	return &module.Refusal{
 		Host: actor, Gate: gateOf(a.ID), Saw: "there is no ZFS pool " + pool, Look: "zpool list; zpool import",
-		Fix: "correct the pool or nodes argument, or create the pool with an earlier local_disk task",
+		Fix: "correct the \"pool\" or \"nodes\" argument, or create the pool with an earlier local_disk task",
 	}
 }
 
@@ -237,7 +237,7 @@ func (w *world) checkNodes(a storageArgs) *module.Refusal {
 		if !slices.Contains(w.Nodes, name) {
 			return &module.Refusal{
 				Gate: gateOf(a.ID), Saw: fmt.Sprintf("%q is not a node of the cluster, which has %s", name, strings.Join(w.Nodes, ", ")), Want: "nodes of the cluster",
-				Look: "pvecm nodes", Fix: "correct the nodes argument, or join the node first",
+				Look: "pvecm nodes", Fix: "correct the \"nodes\" argument, or join the node first",
 			}
 		}
 	}
@@ -346,7 +346,7 @@ func (w *world) fixed(a storageArgs, have config.Section, diffs []storage.Differ
 	if address.Want != "" && !isServer(address.Want) {
 		return &module.Refusal{
 			Gate: gateOf(a.ID), Saw: fmt.Sprintf("%q is not a valid server", address.Want),
-			Want: "a host name or an IP address, without a port", Fix: "correct the server argument",
+			Want: "a host name or an IP address, without a port", Fix: "correct the \"server\" argument",
 		}
 	}
 	var saw, want []string
@@ -363,12 +363,12 @@ func (w *world) fixed(a storageArgs, have config.Section, diffs []storage.Differ
 		return nil
 	}
 	fix := fmt.Sprintf("Proxmox VE cannot change this setting. Remove the entry with ensure = \"absent\", which keeps the data, "+
-		"and add it again; or use a name other than %s", a.ID)
+		"and add the storage again. Alternatively, use a name other than %s", a.ID)
 	users := w.usersOf(a.ID)
 	saw = append(saw, users...)
 	switch {
 	case len(storage.References(w.Drives, a.ID)) > 0:
-		fix = "Proxmox VE cannot change this setting, and guests use the storage: add a storage with another name, and move their disks there"
+		fix = "Proxmox VE cannot change this setting, and guests use the storage: add a storage with another name, and move the guests' disks there"
 	case len(users) > 0:
 		fix = "Proxmox VE cannot change this setting, and the storage is in use: use another name, and update the jobs and storages that refer to the old name"
 	case w.keyWork(storageArgs{ID: a.ID, Ensure: "absent"}).loses:
@@ -399,8 +399,8 @@ func nameSome(users []storage.Reference) string {
 // planRemoval takes an entry away, unless somebody needs it.
 func (w *world) planRemoval(a storageArgs, have config.Section, there bool) ([]module.Change, error) {
 	if a.ID == "local" {
-		return nil, module.Refusals{{Gate: "remove storage local", Saw: "Proxmox VE recreates the storage local whenever it reads storage.cfg",
-			Want: "another storage", Fix: "set disable = true, or change its content"}}
+		return nil, module.Refusals{{Gate: "remove storage local", Saw: "Proxmox VE recreates the storage \"local\" whenever it reads storage.cfg",
+			Want: "another storage", Fix: "set disable = true, or change the storage's content types"}}
 	}
 	if !there {
 		return nil, nil

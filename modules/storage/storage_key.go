@@ -64,7 +64,7 @@ func (w *world) guardKey(t module.Target, a storageArgs, changes []module.Change
 	k := w.keyWork(a)
 	if k.reencoded {
 		t.Warn(w.From, fmt.Sprintf("encryption_key has the fingerprint of %s but different key data. The cluster keeps its key. "+
-			"Unless your copy has a passphrase, one of the two keys is damaged", k.Path))
+			"If your copy of the key has no passphrase, one of the two keys is damaged", k.Path))
 	}
 	given := a.EncryptionKey.Reveal()
 	switch {
@@ -77,7 +77,7 @@ func (w *world) guardKey(t module.Target, a storageArgs, changes []module.Change
 	case k.writes && a.Type == "pbs" && given != generatedKey && storage.KeyDigest(a.Type, given) == "":
 		return module.Refusals{{
 			Gate: gateOf(a.ID), Saw: "encryption_key is not a valid key", Want: `JSON text with the field "data"`,
-			Fix: "use the content of the file that proxmox-backup-client key create --kdf none writes",
+			Fix: "use the content of a key file that was created with: proxmox-backup-client key create --kdf none",
 		}}
 	case !k.loses:
 		return nil

@@ -18,7 +18,7 @@ import (
 
 var errNamespace = errors.New("the Backup Server refuses to list the namespace")
 
-const namespaceFix = "correct the namespace argument, or create the namespace on the server and give the user access to it"
+const namespaceFix = "correct the \"namespace\" argument. Alternatively, create the namespace on the server and give the user access to it"
 
 // listNamespace lists the backups of a storage. Proxmox VE calls a storage active whether or not its namespace exists.
 func listNamespace(id string, seconds int) transport.Command {

@@ -100,6 +100,6 @@ func refusePath(problem, at string) *module.Refusal {
 	}
 	return &module.Refusal{
 		Saw: at + " is not mounted, so Proxmox VE would write to the underlying file system", Want: "a mounted file system",
-		Look: "findmnt " + at, Fix: "mount it first (for a data set: zfs mount -l NAME), or remove this node from the argument nodes",
+		Look: "findmnt " + at, Fix: "mount the file system first (for a data set: zfs mount -l NAME), or remove this node from the argument \"nodes\"",
 	}
 }

@@ -36,12 +36,12 @@ const (
 
 type datasetArgs struct {
 	Name         string              `hcl:"name" pve:"name,key" doc:"The full name of the data set, including the pool name." example:"\"tank/media\""`
-	Properties   map[string]zfsValue `hcl:"properties,optional" doc:"ZFS properties, with the names and values that the command zfs set accepts. Other properties are not changed. Set volsize to create a volume." example:"{ quota = \"1T\" }"`
+	Properties   map[string]zfsValue `hcl:"properties,optional" doc:"ZFS properties, with the names and values that the \"zfs set\" command accepts. Other properties are not changed. Set volsize to create a volume." example:"{ quota = \"1T\" }"`
 	Inherit      []string            `hcl:"inherit,optional" doc:"Properties that the data set inherits from its parent. pxrun removes their local values."`
 	AllowDestroy []string            `hcl:"allow_destroy,optional" doc:"The data sets that pxrun may destroy, including their data and snapshots. List this data set and each of its descendants."`
 	AllowInUse   []string            `hcl:"allow_in_use,optional" doc:"pxrun refuses to destroy or move a data set that is in use, for example by a guest. To allow the change anyway, list the names that the error message shows." example:"[\"guest 100\"]"`
 	AllowHide    []string            `hcl:"allow_hide,optional" doc:"pxrun refuses a mount or unmount that would make existing files inaccessible. List here the directories for which you accept this."`
-	AllowExpose  []string            `hcl:"allow_expose,optional" doc:"The data sets whose protection the task may reduce. A listed data set may inherit a network share, lose its ACLs or extended attributes, or be unencrypted below an encrypted parent."`
+	AllowExpose  []string            `hcl:"allow_expose,optional" doc:"pxrun refuses a change that makes a data set less protected. List here the data sets for which you accept such a change. A listed data set may inherit a network share, or lose its ACLs or extended attributes. It may also be unencrypted although its parent is encrypted."`
 	object.Presence
 }
 
@@ -81,7 +81,7 @@ func (a *datasetArgs) Validate() error {
 	for _, name := range a.Inherit {
 		_, fixed := zfsFixed[name]
 		if _, set := a.Properties[name]; set || fixed || zfsNoHeir.MatchString(name) || !propertyName.MatchString(name) {
-			return schema.At("inherit", fmt.Errorf("%s cannot be inherited: set it only in properties, to a value such as \"none\"", name))
+			return schema.At("inherit", fmt.Errorf("%s cannot be inherited: set it only in the \"properties\" argument, to a value such as \"none\"", name))
 		}
 	}
 	if p := a.Properties; p["keyformat"].Scalar != "" && !strings.Contains(string(p["keylocation"].Scalar), "://") {
@@ -335,7 +335,7 @@ func importDatasets(_ *reconcile.Session, all object.Objects, usual []object.Dec
 		}
 		for above := path.Dir(task.Name); above != "."; above = path.Dir(above) {
 			if zfsTree(all).encrypted(above) {
-				task.Args, task.Notes = nil, []string{"not imported: " + task.Name + ", below the encrypted data set " + above}
+				task.Args, task.Notes = nil, []string{"not imported: " + task.Name + ", because it is below the encrypted data set " + above}
 			}
 		}
 		if cmp.Or(have["encryption"], "off") != "off" {

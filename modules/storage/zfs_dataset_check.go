@@ -84,7 +84,7 @@ func checkDataset(ctx context.Context, s *reconcile.Session, a datasetArgs, step
 			return nil
 		}
 		r := s.Refuse("there is no ZFS pool "+pool+"."+diag.DidYouMean(pool, slices.Sorted(maps.Keys(all))), "a pool",
-			"correct the argument name or hosts, or create the pool with an earlier local_disk task")
+			"correct the \"name\" or \"hosts\" argument, or create the pool with an earlier local_disk task")
 		r.Look = "zpool list; zpool import"
 		return r
 	}
@@ -110,7 +110,7 @@ func reportUnmounted(ctx context.Context, s *reconcile.Session, step reconcile.S
 
 func (l layout) mountAdvice(name string) string {
 	if point := l.sets.mountPoint(name); point != "" && l.taken(point, name) {
-		return "the data set would hide the file system that is mounted on " + point + `: give it another mountpoint, or "none"`
+		return "the data set would hide the file system that is mounted on " + point + `: give the data set another mountpoint, or "none"`
 	}
 	return "mount it with zfs mount -l " + name
 }
@@ -188,14 +188,14 @@ func (x *transition) checkFixed(step reconcile.Step) error {
 		case property == "keylocation" && want == "none":
 			return x.Refuse("the data set has a key of its own", "a keylocation", `set keylocation to a file or to "prompt"`)
 		case property == "version" && want != "current" && zfsBytes(want) < zfsBytes(have):
-			return x.Refuse("the data set has version "+have+", and cannot be downgraded", "version "+want, "remove the property version")
+			return x.Refuse("the data set has version "+have+", and cannot be downgraded", "version "+want, "remove the \"version\" property")
 		case property != "volsize":
 		case zfsBytes(want) < zfsBytes(have):
 			return x.Refuse("the volume has "+have+" bytes, and shrinking it would destroy data",
 				"a volume that does not shrink", "correct volsize")
 		case x.before.sets[name]["readonly"] == "on" && x.after.sets[name]["readonly"] == "on":
 			return x.Refuse("the volume is read-only, so its volsize cannot change", "a writable volume",
-				"set readonly to off in properties")
+				"set readonly to \"off\" in the \"properties\" argument")
 		case want != step.Want.Values[property]:
 			x.Target.Warn(x.Node, "volsize of "+name+" is rounded up to a multiple of its block size: "+want)
 		}
@@ -232,9 +232,9 @@ func (x *transition) checkProperties(ctx context.Context, step reconcile.Step) e
 	if saw == "" {
 		return nil
 	}
-	r := x.Refuse(saw, "sizes that fit", "correct the quota or reservation, or free space first")
+	r := x.Refuse(saw, "sizes that fit", "correct the quota or reservation, or free up space first")
 	if after.isVolume(name) {
-		r.Fix = `correct volsize, free space first, or make the volume sparse with a refreservation of "none"`
+		r.Fix = `correct volsize, free up space first, or make the volume sparse with a refreservation of "none"`
 	}
 	r.Look = "zfs list -r -o space,quota,refquota " + poolOf(name)
 	return x.unlessEarlier(forecast.Moves|forecast.Guests, r)
@@ -259,7 +259,7 @@ func (x *transition) checkParent(context.Context) error {
 		r := x.Refuse("the data set has no key, and does not inherit a key", "a key for its encryption", "set keyformat and keylocation")
 		return x.unlessEarlier(0, r)
 	case ownKey && !encrypted:
-		return x.Refuse("the data set has a key, but no encryption", "a key only with encryption", "set encryption to on in properties")
+		return x.Refuse("the data set has a key, but no encryption", "a key only with encryption", "set encryption to \"on\" in the \"properties\" argument")
 	case !ownKey && cmp.Or(x.fields["keylocation"], "none") != "none":
 		return x.Refuse("the data set has a keylocation, but no keyformat", "keylocation only with keyformat", "set keyformat")
 	}

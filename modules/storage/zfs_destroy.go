@@ -66,7 +66,7 @@ func (x *transition) checkLoss(ctx context.Context) error {
 	})
 	if slices.ContainsFunc(lost, func(name string) bool { return !slices.Contains(x.args.AllowDestroy, name) }) {
 		r := x.Refuse("the removal would destroy the contents of "+strings.Join(lost, ", "), "no files, snapshots or children",
-			"move the data away first, and remove children in an earlier task")
+			"move the data away first, and remove the child data sets in an earlier task")
 		r.Look = "zfs list -r -t all " + top
 		return permit.With(r, permit.List("allow_destroy", lost...))
 	}

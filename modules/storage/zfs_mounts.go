@@ -117,7 +117,7 @@ func (x *transition) unlessEarlier(effects forecast.Effect, r *module.Refusal) e
 	if !x.earlier.May(effects | forecast.Opaque) {
 		return r
 	}
-	x.Forecast = "this task will be refused unless an earlier task fixes this: " + r.Saw
+	x.Forecast = "this task will be refused unless an earlier task fixes the following problem: " + r.Saw
 	return nil
 }
 
@@ -280,13 +280,13 @@ func (x *transition) checkArrival(ctx context.Context, name, point string) error
 	holder := x.after.holder(path.Dir(point))
 	switch {
 	case found == noFolder:
-		return x.Refuse(point+" is not a directory", want, "move it away, or choose another mountpoint")
+		return x.Refuse(point+" is not a directory", want, "move that file away, or choose another mountpoint")
 	case found == cannotBeMade:
 		r := x.Refuse("ZFS cannot create "+point+": its parent is read-only, immutable or not a directory", want,
 			"create the directory first, or choose another mountpoint")
 		return x.unlessEarlier(0, r)
 	case found == someFiles && !allowed:
-		r := x.Refuse(point+" has files, which "+who+" would hide", want, "move them away, or choose another mountpoint")
+		r := x.Refuse(point+" has files, which "+who+" would hide", want, "move the files away, or choose another mountpoint")
 		return permit.With(r, permission)
 	case len(written) > 0 && !allowed:
 		r := x.Refuse("an earlier task writes "+written[0]+", which "+who+" would hide", want, "put this task first")
@@ -375,7 +375,7 @@ func (x *transition) exposure(ctx context.Context, name string) (string, error) 
 	if was[name] == nil {
 		for _, outer := range []string{path.Dir(name), x.after.holder(path.Dir(is.place(name)))} {
 			if is.encrypted(outer) && !is.encrypted(name) && is.place(outer) != "/" {
-				return name + " would have no encryption, below the encrypted " + outer, nil
+				return name + " would have no encryption, although it is below the encrypted data set " + outer, nil
 			}
 		}
 		return "", nil

@@ -30,7 +30,7 @@ var accountDoc string
 type accountArgs struct {
 	Name         string   `hcl:"name" doc:"The Linux user." example:"ann"`
 	Groups       []string `hcl:"groups,optional" doc:"The complete list of supplementary groups (default: unchanged)."`
-	CreateGroups bool     `hcl:"create_groups,optional" doc:"Create the groups in the arguments group and groups if they do not exist." default:"false"`
+	CreateGroups bool     `hcl:"create_groups,optional" doc:"If a group named in the \"group\" or \"groups\" argument does not exist, create that group." default:"false"`
 	Shell        string   `hcl:"shell,optional" doc:"The login shell (default: unchanged). New accounts get /bin/bash, and new system accounts get /usr/sbin/nologin."`
 	SSHKeys      []string `hcl:"ssh_keys,optional" doc:"The public SSH keys with which the user may log in. Write each key like a line in authorized_keys."`
 	RevokedKeys  []string `hcl:"revoked_keys,optional" doc:"Public keys to remove."`
@@ -39,9 +39,9 @@ type accountArgs struct {
 	Ensure       string   `hcl:"ensure,optional" doc:"Whether the account exists." default:"present" oneof:"present absent"`
 	RemoveHome   bool     `hcl:"remove_home,optional" doc:"Delete the home directory together with the account." default:"false"`
 
-	System     bool   `hcl:"system,optional" json:",omitzero" doc:"Whether this is a system account. A new system account and its new groups get IDs below 1000. You must also set this argument to remove a system account." default:"false"`
+	System     bool   `hcl:"system,optional" json:",omitzero" doc:"Whether this is a system account. A new system account and its new groups get IDs below 1000. To remove a system account, you must also set this argument to true." default:"false"`
 	UID        *int   `hcl:"uid,optional" json:",omitzero" doc:"The user ID (default: chosen by the host)."`
-	Group      string `hcl:"group,optional" json:",omitzero" doc:"The primary group (default: unchanged). New accounts get a group with the same name."`
+	Group      string `hcl:"group,optional" json:",omitzero" doc:"The primary group (default: unchanged). By default, a new account gets a group that is named after the account."`
 	GID        *int   `hcl:"gid,optional" json:",omitzero" doc:"The ID of the primary group. The group is created if it is missing."`
 	Home       string `hcl:"home,optional" json:",omitzero" doc:"The home directory (default: unchanged). New accounts get /home/NAME."`
 	CreateHome *bool  `hcl:"create_home,optional" json:",omitzero" doc:"Whether a missing home directory is created (default: true)."`
@@ -81,10 +81,10 @@ func (a accountArgs) Validate() error {
 	}
 	errs.add(a.Shell != "" && (!plainPath(a.Shell) || strings.Contains(a.Shell, ":")), "shell", "must be an absolute path")
 	errs.add(a.RemoveHome && a.Ensure != "absent", "remove_home", `requires ensure = "absent"`)
-	errs.add(a.Sudo != nil && *a.Sudo && len(a.SudoRules) > 0, "sudo", "sudo = true allows every command: remove either sudo or the sudo_rule blocks")
+	errs.add(a.Sudo != nil && *a.Sudo && len(a.SudoRules) > 0, "sudo", "sudo = true allows every command: remove either sudo = true or the sudo_rule blocks")
 	if hash := a.PasswordHash; hash.Given() && hash.Reveal() != "*" {
 		errs.add(!hash.Sensitive() || !passwordHash.MatchString(hash.Reveal()), "password_hash",
-			`must be a secret that contains a hash, such as the output of openssl passwd -6, or "*"`)
+			`must be a secret that contains a hash, such as the output of openssl passwd -6. To disable password login, use "*"`)
 	}
 	a.validateIdentity(&errs)
 	seen := map[string]bool{}

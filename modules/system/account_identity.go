@@ -34,7 +34,7 @@ func (a accountArgs) validateIdentity(errs *problems) {
 	errs.add(outside(a.GID), "gid", "must be between 0 and 4294967294")
 	errs.add(a.Group != "" && (!userName.MatchString(a.Group) || numeric(a.Group)), "group", "not a valid group name")
 	validHome := a.Home == "" || a.Home == "/" || plainPath(strings.TrimSuffix(a.Home, "/"))
-	errs.add(!validHome || strings.Contains(a.Home, ":"), "home", "must be an absolute path without colons and without . or .. components")
+	errs.add(!validHome || strings.Contains(a.Home, ":"), "home", "must be an absolute path without colons and without \".\" or \"..\" components")
 }
 
 // primaryGroup is the declared primary group; "" if the task leaves that to the host.
@@ -93,9 +93,9 @@ func (a accountArgs) refuseIdentity(s accountState) *module.Refusal {
 	switch {
 	case !s.exists || a.Ensure == "absent":
 	case s.uid == 0 && a.changesIdentity(s), a.isEssential(s) && (a.changesUID(s) || a.changesGroup(s)):
-		return &module.Refusal{Saw: "the system depends on this account's IDs and home directory", Fix: "omit uid, group, gid and home"}
+		return &module.Refusal{Saw: "the system depends on this account's IDs and home directory", Fix: "omit the arguments \"uid\", \"group\", \"gid\" and \"home\""}
 	case a.changesHome(s) && !a.mayAdoptHome(s):
-		return &module.Refusal{Saw: s.home + " belongs to another user, and the account would get that user's SSH keys", Fix: "choose another home"}
+		return &module.Refusal{Saw: s.home + " belongs to another user, and the account would get that user's SSH keys", Fix: "choose another home directory"}
 	}
 	return nil
 }
@@ -138,7 +138,7 @@ func (a accountArgs) checkIdentity(t module.Target, s accountState) (coming stri
 	if have := s.facts["gid"]; a.GID != nil && have != idText(a.GID) {
 		if have != "" {
 			return "", a.refusal(t, "the group "+a.primaryGroup()+" has the ID "+have,
-				"set gid = "+have+", or change the group with groupmod and its files with chgrp")
+				"set gid = "+have+". Alternatively, change the group's ID with groupmod, then update its files with chgrp")
 		}
 		if group, err = a.needFreeID(t, assignedID{"group", a.primaryGroup(), idText(a.GID)}, s.facts["gid_holder"]); err != nil {
 			return "", err

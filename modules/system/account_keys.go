@@ -71,7 +71,7 @@ func refuseKeys(s accountState, file string, before, after []string) (r *module.
 		}
 		if r == nil && file == clusterKeys && slices.Contains(strings.Fields(s.facts["nodes"]), nodeOf(key)) {
 			r = s.logins.Unless(login.OfNodes, &module.Refusal{
-				Saw: "the task would remove or restrict the key " + key.Comment + ", with which that node logs in to the others",
+				Saw: "the task would remove or restrict the key " + key.Comment + ", which that node uses to log in to the other nodes",
 				Fix: "do not change that key: Proxmox VE manages it",
 			})
 		}
@@ -133,7 +133,8 @@ func (a accountArgs) planKeyFile(ctx context.Context, t module.Target, s account
 		if s.uid != 0 || !s.exists || a.OtherKeys == "remove" {
 			return nil, &module.Refusal{
 				Host: host, Gate: e.summary, Saw: "the nodes log in to each other with keys in this file",
-				Want: "a task for the account root that does not remove unlisted keys", Fix: "list the keys to remove in revoked_keys of the account root",
+				Want: "a task for the root account that does not remove unlisted keys",
+				Fix:  "to remove keys, list them in revoked_keys in the task for the root account",
 			}
 		}
 	}

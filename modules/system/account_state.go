@@ -129,7 +129,7 @@ func (a accountArgs) refuseNew(s accountState) *module.Refusal {
 		}
 	case s.facts["group"] != "" && a.primaryGroup() == "" && !slices.Contains(a.Groups, a.Name):
 		return &module.Refusal{
-			Saw: "a group " + a.Name + " already exists", Fix: "choose another name, or set the argument group to this name to make it the primary group",
+			Saw: "a group " + a.Name + " already exists", Fix: "choose another name, or set the \"group\" argument to use the existing group as the primary group",
 		}
 	}
 	return nil
@@ -142,9 +142,9 @@ func (a accountArgs) refuse(s accountState) *module.Refusal {
 	case !s.exists:
 		return a.refuseNew(s)
 	case a.Ensure == "absent" && !person && a.isEssential(s):
-		return &module.Refusal{Saw: "it is a system account", Fix: "remove the package that it belongs to"}
+		return &module.Refusal{Saw: "it is a system account", Fix: "remove the package that owns the account"}
 	case a.Ensure == "absent" && !person && !a.System:
-		return &module.Refusal{Saw: "it is a system account", Fix: "remove the package that it belongs to, or set system = true if you created the account"}
+		return &module.Refusal{Saw: "it is a system account", Fix: "remove the package that owns the account, or set system = true if you created the account"}
 	case s.uid == 0 && a.Shell != "" && a.Shell != s.shell && path.Base(a.Shell) != "bash":
 		return &module.Refusal{Saw: "logins and migrations need root's shell", Want: "bash", Fix: "remove the shell argument"}
 	case !s.login || s.uid == 0:

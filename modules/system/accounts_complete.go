@@ -208,7 +208,7 @@ func loginKeys(ctx context.Context, t module.Target, nodes []string) (keys []str
 			return nil, &module.Refusal{
 				Host: t.Host().Name, Gate: "remove keys of root, which all nodes share",
 				Saw: "one of the keys may be needed to log in to " + node + ": " + transport.Explain(err),
-				Fix: `run the task when that node is reachable, or add "root" to the keep list until then`,
+				Fix: `run the task when that node is reachable. Until then, you can add "root" to the "keep" argument`,
 			}
 		}
 		ofPxrun, ofNode, _ := strings.Cut(string(r.Stdout), "\n")

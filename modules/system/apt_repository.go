@@ -31,14 +31,14 @@ type aptRepositoryArgs struct {
 	Name          string          `hcl:"name" doc:"The name of the repository's files: /etc/apt/sources.list.d/NAME.sources and /etc/apt/keyrings/NAME.asc." example:"\"docker\""`
 	URIs          config.Repeated `hcl:"uris,optional" doc:"The URL of the repository. Required."`
 	Suites        config.Repeated `hcl:"suites,optional" doc:"The suite (default: the host's Debian release, such as trixie). The suite of a flat repository ends in a slash."`
-	Components    config.Repeated `hcl:"components,optional" doc:"The components (default: main; a flat repository has none)."`
+	Components    config.Repeated `hcl:"components,optional" doc:"The components of the repository (default: \"main\"). A flat repository has no components."`
 	Architectures config.Repeated `hcl:"architectures,optional" doc:"The architectures to fetch (default: the host's architectures)."`
-	KeyURL        string          `hcl:"key_url,optional" doc:"The URL from which the host downloads the signing key, ASCII-armored or binary."`
+	KeyURL        string          `hcl:"key_url,optional" doc:"The URL from which the host downloads the signing key. The key may be ASCII-armored or binary."`
 	Fingerprint   string          `hcl:"fingerprint,optional" doc:"The fingerprint of the key at key_url. Other keys in the download are dropped."`
 	Key           string          `hcl:"key,optional" doc:"The signing key, as ASCII-armored text."`
 	KeyFile       schema.Path     `hcl:"key_file,optional" doc:"A local file with the signing key, ASCII-armored or binary."`
 	SignedBy      string          `hcl:"signed_by,optional" doc:"The absolute path of a keyring that already exists on the host."`
-	Ensure        string          `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the repository should exist. Removing it does not remove installed packages."`
+	Ensure        string          `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the repository should exist. Removing the repository does not remove installed packages."`
 }
 
 // Traits implements traits.Declarer.
@@ -77,7 +77,7 @@ func (a aptRepositoryArgs) Validate() error {
 	errs.add(!keyFingerprint.MatchString(a.fingerprint()), "fingerprint", "write all 40 hexadecimal digits, as gpg --show-keys prints them")
 	errs.add(a.Fingerprint != "" && a.KeyURL == "", "fingerprint", "requires key_url")
 	errs.add(a.Key != "" && armored([]byte(a.Key)) == "", "key", "must be an armored public key. For a URL, use key_url")
-	errs.add(a.SignedBy != "" && !plainPath(a.SignedBy), "signed_by", "must be an absolute path. For a URL, use key_url; for the key itself, use key")
+	errs.add(a.SignedBy != "" && !plainPath(a.SignedBy), "signed_by", "must be an absolute path. For a URL, use key_url; for the key itself, use the \"key\" argument")
 	if given := slices.DeleteFunc([]string{a.KeyURL, a.Key, string(a.KeyFile), a.SignedBy}, func(s string) bool { return s == "" }); len(given) > 1 {
 		errs = append(errs, errors.New("set only one of key_url, key, key_file and signed_by"))
 	}
@@ -219,7 +219,7 @@ func (a aptRepositoryArgs) reportUnfetched(t module.Target, s repositoryState) {
 func (a aptRepositoryArgs) judge(t module.Target, s repositoryState, text string) (coming string, err error) {
 	host, own := t.Host().Name, pve.SourceFiles{a.file(): text}.Sources()[0]
 	if suite := own.WrongSuite(s.codename); suite != "" {
-		t.Warn(host, fmt.Sprintf("the suite %s of %s is not %s: upgrades may refuse it", suite, own.Address(), s.codename))
+		t.Warn(host, fmt.Sprintf("the suite %s of %s is not %s: upgrades may refuse this repository", suite, own.Address(), s.codename))
 	}
 	for _, e := range s.sources {
 		both := slices.ContainsFunc(e.Suites, func(suite string) bool { return slices.Contains(own.Suites, suite) })

@@ -37,14 +37,14 @@ const (
 )
 
 type commandArgs struct {
-	Run      string            `hcl:"run,optional" doc:"A shell command, run by the host's sh. Set either this argument or argv." example:"systemctl reset-failed"`
-	Argv     []string          `hcl:"argv,optional" doc:"A program and its arguments, run without a shell. Set either this argument or the argument run."`
+	Run      string            `hcl:"run,optional" doc:"A shell command, run by the host's sh. Set either \"run\" or \"argv\"." example:"systemctl reset-failed"`
+	Argv     []string          `hcl:"argv,optional" doc:"A program and its arguments, run without a shell. Set either \"argv\" or \"run\"."`
 	Stdin    secret.Text       `hcl:"stdin,optional" doc:"The standard input of the command. The value may be a secret."`
 	Env      map[string]string `hcl:"env,optional" doc:"Additional environment variables for the command. They also apply to conditions such as only_if."`
 	Dir      string            `hcl:"dir,optional" doc:"The directory on the host in which the command runs. Conditions such as only_if also run there."`
 	OKExit   []int             `hcl:"ok_exit,optional" doc:"The exit statuses that mean success." default:"[0]" min:"1"`
 	ReadOnly bool              `hcl:"read_only,optional" doc:"Set this to true if the command changes nothing. pxrun then runs the command only to get its output, and never reports a change." default:"false"`
-	Detach   bool              `hcl:"detach,optional" doc:"Run the command as a systemd unit. It then survives a lost connection, and a later run can reconnect to it." default:"false"`
+	Detach   bool              `hcl:"detach,optional" doc:"Run the command as a systemd unit. If the connection is lost, the command keeps running, and a later run can reconnect to the command." default:"false"`
 	guards
 	conditions
 }
@@ -84,7 +84,8 @@ func (a commandArgs) Validate() error {
 		errs = append(errs, schema.At("dir", errors.New("must be an absolute path")))
 	}
 	if a.ReadOnly && (a.Detach || a.guards != (guards{})) {
-		errs = append(errs, schema.At("read_only", errors.New("a read_only command cannot have the arguments detach, creates, removes, unless or only_if")))
+		errs = append(errs, schema.At("read_only", errors.New("a read_only command cannot have the arguments "+
+			"\"detach\", \"creates\", \"removes\", \"unless\" or \"only_if\"")))
 	}
 	if a.ReadOnly && a.ChangedWhen != nil && !a.ChangedWhen.IsFalse() {
 		errs = append(errs, schema.At("changed_when", errors.New("a read_only command never counts as changed; remove read_only or changed_when")))

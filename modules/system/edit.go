@@ -80,7 +80,7 @@ func (e edit) settled(text string) (string, error) {
 		return "", fmt.Errorf("%s would grow beyond 8 MiB: replace the whole file with a file task", e.path)
 	}
 	if twice, err := e.change(once); err != nil || twice != once {
-		return "", fmt.Errorf("%s would be changed again by every run: the task does not recognize its own result", e.path)
+		return "", fmt.Errorf("%s would be changed again by every run: the task would repeat its edit on the already edited file", e.path)
 	}
 	return once, nil
 }

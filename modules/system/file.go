@@ -36,12 +36,12 @@ type fileArgs struct {
 	Owner     string      `hcl:"owner,optional" doc:"The user that owns the path (default: unchanged)."`
 	Group     string      `hcl:"group,optional" doc:"The group that owns the path (default: unchanged)."`
 	Parents   bool        `hcl:"parents,optional" doc:"Create missing parent directories." default:"false"`
-	Backup    bool        `hcl:"backup,optional" doc:"Keep a copy of a file that is overwritten or removed, as NAME.pxrun~ in the same directory." default:"false"`
+	Backup    bool        `hcl:"backup,optional" doc:"Before pxrun overwrites or removes a file, save a copy named NAME.pxrun~ in the same directory." default:"false"`
 	Force     bool        `hcl:"force,optional" doc:"Allow the task to replace a symbolic link with a file, or a file with a symbolic link. A directory is never replaced." default:"false"`
 	Validator string      `hcl:"validate,optional" doc:"A shell command that validates the new content before it is written; %s is the path of a temporary copy." example:"sshd -t -f %s"`
 
 	// A resume compares the JSON of the arguments with that of older versions, hence omitzero.
-	DirectoryMode fs.FileMode `hcl:"directory_mode,optional" json:",omitzero" doc:"The permissions for directories when the task copies a directory tree. The mode argument then applies only to files." example:"0755"`
+	DirectoryMode fs.FileMode `hcl:"directory_mode,optional" json:",omitzero" doc:"The permissions for directories when the task copies a directory tree. The \"mode\" argument then applies only to files." example:"0755"`
 	Recursive     bool        `hcl:"recursive,optional" json:",omitzero" doc:"Remove a directory together with everything in it. Requires state = \"absent\"." default:"false"`
 
 	AllowLost  []string `hcl:"allow_lost_logins,optional" oneof:"pxrun nodes migration" doc:"The task refuses a change that would break SSH logins. List here the logins that may break: \"pxrun\" (pxrun's own login), \"nodes\" (logins between the nodes) or \"migration\" (only the connections for live migration)."`
@@ -69,7 +69,7 @@ func (a fileArgs) Validate() error {
 	case !path.IsAbs(a.Path):
 		wrong("path", "must be an absolute path")
 	case a.Path == "/" || path.Clean(a.Path) != strings.TrimSuffix(a.Path, "/"):
-		wrong("path", "must not be /, and must not contain double slashes or . or .. components")
+		wrong("path", "must not be /, and must not contain double slashes or the path components \".\" and \"..\"")
 	}
 	hasText := a.Content.Given() || a.Source != ""
 	switch {
@@ -80,16 +80,16 @@ func (a fileArgs) Validate() error {
 		wrong("state", "only a file can have content, but state is %s", a.State)
 	}
 	if a.Validator != "" && (!hasText || !strings.Contains(a.Validator, "%s")) {
-		wrong("validate", "requires content or source, and must contain %%s as a placeholder for the file to check")
+		wrong("validate", "requires \"content\" or \"source\", and must contain %%s as a placeholder for the file to check")
 	}
 	if a.Recursive && a.State != "absent" {
 		wrong("recursive", `requires state = "absent"; a source that is a directory is always copied recursively`)
 	}
 	if a.Recursive && a.Backup {
-		wrong("backup", "a directory that is removed recursively cannot be backed up: remove either backup or recursive")
+		wrong("backup", "a directory that is removed recursively cannot be backed up: remove either \"backup\" or \"recursive\"")
 	}
 	if a.DirectoryMode != 0 && a.Source == "" {
-		wrong("directory_mode", "requires a source that is a directory; use the argument mode for a single directory")
+		wrong("directory_mode", "requires a source that is a directory; use the argument \"mode\" for a single directory")
 	}
 	if (a.State == "link") != (a.Target != "") {
 		wrong("target", "this argument is required with state = \"link\", and not allowed otherwise")
@@ -104,7 +104,7 @@ func (a fileArgs) Validate() error {
 	}
 	if onPmxcfs(a.Path) {
 		if a.Mode != 0 || a.DirectoryMode != 0 || a.Owner != "" || a.Group != "" {
-			wrong("path", "/etc/pve sets modes and owners itself: omit mode, owner and group")
+			wrong("path", "/etc/pve sets modes and owners itself: omit the arguments \"mode\", \"owner\" and \"group\"")
 		}
 		if a.State == "link" {
 			wrong("state", "/etc/pve does not support creating links")
@@ -165,7 +165,7 @@ func (a fileArgs) planPath(ctx context.Context, t module.Target, logins *login.G
 	if a.Validator != "" {
 		facts["validate"] = a.Validator
 		if want.size > validateLimit {
-			return nil, fmt.Errorf("%s is too large for validate, which supports up to 1 MiB: remove the argument validate", a.Path)
+			return nil, fmt.Errorf("%s is too large for validation, which supports up to 1 MiB: remove the \"validate\" argument", a.Path)
 		}
 	}
 	if have, err = a.foresee(ctx, t, have, want); err != nil {
@@ -289,7 +289,7 @@ var protectedFiles = []struct{ pattern, why, fix string }{
 	{`^/etc/pve/corosync\.conf(\.new)?$`, "an error or a wrong config_version in this file would stop corosync on every node",
 		"change the cluster with cluster_create, node_join and corosync_link"},
 	{`^/etc/pve/priv/authorized_keys(/|$)`, "authentication in the cluster depends on this file",
-		`manage root's keys with the module account: task "account" "root" { ssh_keys = [KEY] }`},
+		`manage root's keys with the "account" module: task "account" "root" { ssh_keys = [KEY] }`},
 	{`^/etc/pve/priv/(authkey\.key|known_hosts|pve-root-ca\.(key|srl)|lock)(/|$)`, "authentication in the cluster depends on this file", "let Proxmox VE manage this file"},
 	{`^(/etc/pve/priv|/var/lib)/pxrun-keys/`, "this file may be the last copy of a key", "delete the file manually once no data needs the key"},
 	{`^/please-remove-proxmox-ve$`, "this file would let apt remove Proxmox VE", ""},
@@ -307,7 +307,7 @@ func refuseFile(host string, a fileArgs) error {
 	}
 	if a.State == "absent" && guestConfig.MatchString(a.Path) {
 		return &module.Refusal{
-			Host: host, Gate: "remove " + a.Path, Saw: "this file is the configuration of a guest, whose disks would be orphaned",
+			Host: host, Gate: "remove " + a.Path, Saw: "this file is the configuration of a guest. Without this file, the guest's disks would be orphaned",
 			Want: "another path", Look: "ls -l " + a.Path, Fix: "remove the guest with qm destroy or pct destroy",
 		}
 	}

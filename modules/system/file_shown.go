@@ -54,7 +54,7 @@ func (c content) mark(ctx context.Context, t module.Target, file string, mode fs
 	r, err := run(ctx, t, transport.Command{Script: setMark, Argv: []string{path.Clean(file)}, Mutates: true})
 	if err == nil {
 		if r.Out() == "own" {
-			t.Warn(t.Host().Name, "pxrun recorded only on this node that "+file+" contains a secret, because /etc/pve cannot be written. "+
+			t.Warn(t.Host().Name, "/etc/pve cannot be written, so only this node has a record that "+file+" contains a secret. "+
 				"A later diff on another node may show the file's old content")
 		}
 		return nil

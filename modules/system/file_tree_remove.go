@@ -76,7 +76,7 @@ func (a fileArgs) foreseeTree(ctx context.Context, t module.Target, now, root st
 	if len(states) > treeLimit {
 		return nil, &module.Refusal{
 			Host: t.Host().Name, Gate: removalOfTree(a.Path), Saw: fmt.Sprintf("the directory contains %d paths", len(states)),
-			Want: fmt.Sprintf("at most %d paths, because the plan lists every path", treeLimit), Fix: "remove it with a command task",
+			Want: fmt.Sprintf("at most %d paths, because the plan lists every path", treeLimit), Fix: "remove the directory with a \"command\" task",
 		}
 	}
 	for c := range forecast.Touching(t, root.path) {

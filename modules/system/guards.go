@@ -189,8 +189,10 @@ func dueWithoutDir(t module.Target, dir string, closed bool) (due bool, predicte
 		return true, "its conditions run in " + dir + ", which an earlier task may create", nil
 	}
 	if !closed {
-		return false, "", fmt.Errorf("the directory %s does not exist or cannot be entered: correct the argument dir, or create the directory with an earlier task", dir)
+		return false, "", fmt.Errorf("the directory %s does not exist or cannot be entered: "+
+			"correct the argument \"dir\", or create the directory with an earlier task", dir)
 	}
-	t.Warn(t.Host().Name, "the directory "+dir+" does not exist, so the conditions ran in the login directory. Based on their result, the task is skipped")
+	t.Warn(t.Host().Name, "the directory "+dir+" does not exist, so the task's conditions ran in the login directory. "+
+		"Because of their result, the task is skipped")
 	return false, "", nil
 }

@@ -22,7 +22,7 @@ import (
 var lineDoc string
 
 type lineArgs struct {
-	Path      string      `hcl:"path" doc:"The absolute path of the file. A symbolic link is followed."`
+	Path      string      `hcl:"path" doc:"The absolute path of the file. If the path is a symbolic link, pxrun edits the link's target."`
 	Line      secret.Text `hcl:"line,optional" doc:"The exact text of the line. The value may be a secret."`
 	Match     string      `hcl:"match,optional" doc:"A regular expression that selects the line or text to replace. With ensure = \"absent\", it selects the lines to remove."`
 	Replace   secret.Text `hcl:"replace,optional" json:",omitzero" doc:"The text that replaces every match of the regular expression. Write \\1 to insert the first capture group. The value may be empty or a secret."`
@@ -46,7 +46,7 @@ func (lineArgs) Traits() traits.Traits {
 // Validate checks what the tags can't say.
 func (a lineArgs) Validate() error {
 	var errs problems
-	errs.add(!plainPath(a.Path), "path", "must be an absolute path below /, without extra slashes and without . or .. components")
+	errs.add(!plainPath(a.Path), "path", "must be an absolute path below /, without extra slashes and without \".\" or \"..\" components")
 	for _, re := range [][2]string{{"match", a.Match}, {"insert_before", a.Before}, {"insert_after", a.After}} {
 		if _, err := regexp.Compile(re[1]); err != nil {
 			errs.add(true, re[0], err.Error())
@@ -59,13 +59,13 @@ func (a lineArgs) Validate() error {
 	}
 	errs.add(a.Before != "" && a.After != "", "insert_after", "set either insert_before or insert_after")
 	present, block := a.Ensure != "absent", a.Marker != "" || a.Block.Given()
-	errs.add(block && (a.Line.Given() || a.Match != ""), "block", "set either the arguments line and match, or the arguments block and marker")
+	errs.add(block && (a.Line.Given() || a.Match != ""), "block", "set either the arguments \"line\" and \"match\", or the arguments \"block\" and \"marker\"")
 	errs.add(block && (a.Marker == "" || strings.TrimSpace(a.Marker) != a.Marker || strings.ContainsAny(a.Marker, "\r\n")),
 		"marker", "a block needs a one-line name without leading or trailing spaces")
 	errs.add(block && present && a.Block.Empty(), "block", "is required, and must not be empty")
-	errs.add(!block && a.Line.Empty() && (present || a.Match == ""), "line", "set either the argument line, or the arguments block and marker")
-	errs.add(strings.ContainsAny(a.Line.Reveal(), "\r\n"), "line", "must be one line, without a newline; use the argument block for several lines")
-	errs.add(block && guestConfig.MatchString(a.Path), "block", "Proxmox VE would move the markers into the guest's notes: use the argument line instead")
+	errs.add(!block && a.Line.Empty() && (present || a.Match == ""), "line", "set either the argument \"line\", or the arguments \"block\" and \"marker\"")
+	errs.add(strings.ContainsAny(a.Line.Reveal(), "\r\n"), "line", "must be one line, without a newline; use the argument \"block\" for several lines")
+	errs.add(block && guestConfig.MatchString(a.Path), "block", "Proxmox VE would move the markers into the guest's notes: use the argument \"line\" instead")
 	return errors.Join(errs...)
 }
 

@@ -30,7 +30,7 @@ func (a lineArgs) awaitStart(ctx context.Context, t module.Target, e *edit, path
 	if err == nil && r.Exit == 0 {
 		finding.Report(t, finding.Finding{
 			Subject: guest, Host: t.Host().Name, State: finding.Pending,
-			Text: guest + " still runs with its old configuration, so the changed line is not in effect", Fix: "shut it down and start it again",
+			Text: guest + " still runs with its old configuration, so the changed line is not in effect", Fix: "shut down the guest and start it again",
 		})
 	}
 	return []string{"if " + guest + " runs, the line takes effect at its next start"}, err

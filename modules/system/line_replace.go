@@ -43,14 +43,14 @@ func expansion(re *regexp.Regexp, replacement string) (template string, valid bo
 }
 
 func (a lineArgs) validateReplace(errs *problems) {
-	errs.add(a.Match == "", "match", "the argument replace needs a regular expression")
+	errs.add(a.Match == "", "match", "the argument \"replace\" needs a regular expression in \"match\"")
 	hasText := a.Line.Given() || a.Block.Given() || a.Marker != ""
 	errs.add(hasText || a.Before+a.After != "" || a.Create || a.Ensure == "absent", "replace",
-		"cannot be combined with line, block, marker, insert_before, insert_after, create or ensure")
+		"cannot be combined with \"line\", \"block\", \"marker\", \"insert_before\", \"insert_after\", \"create\" or \"ensure\"")
 	if re, err := regexp.Compile(a.Match); err == nil {
 		_, valid := expansion(re, a.Replace.Reveal())
 		errs.add(!valid, "replace", fmt.Sprintf(
-			`contains an unknown group or escape (groups in match: %d). Use \1, \g<1>, \g<name>, \n, \r, \t or \\`, re.NumSubexp()))
+			`contains an unknown group or escape (capture groups in "match": %d). Use \1, \g<1>, \g<name>, \n, \r, \t or \\`, re.NumSubexp()))
 	}
 }
 

@@ -67,14 +67,14 @@ var (
 // Validate checks what the tags can't say.
 func (a mountArgs) Validate() error {
 	var errs problems
-	errs.add(!plainPath(a.Path), "path", "must be an absolute path below /, without extra slashes and without . or .. components")
+	errs.add(!plainPath(a.Path), "path", "must be an absolute path below /, without extra slashes and without \".\" or \"..\" components")
 	present := a.Ensure != "absent"
 	errs.add(systemMount.MatchString(a.Path), "path", "the host needs this directory to boot or run, so the task does not manage it")
 	errs.add(present && !mountSource.MatchString(a.Source), "source", "specify a device or a share, without quote characters in the value")
 	errs.add(present && (!mountType.MatchString(a.Type) || a.Type == "swap"), "type", "specify the type of a file system, such as xfs or nfs")
 	for i, option := range a.Options {
 		at := fmt.Sprintf("options[%d]", i)
-		errs.add(!mountOption.MatchString(option), at, "specify one option in each element, without spaces")
+		errs.add(!mountOption.MatchString(option), at, "specify one option in each list element, without spaces")
 		errs.add(passOption.MatchString(option), at, "every user can read /etc/fstab: put the password in a file, and use credentials= or secretfile=")
 	}
 	return errors.Join(errs...)

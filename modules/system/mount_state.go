@@ -144,16 +144,16 @@ func (a mountArgs) refuseMount(s mountState) *module.Refusal {
 	case s.facts["dead"] != "":
 		return &module.Refusal{
 			Saw: s.source + " is mounted there, and does not respond",
-			Fix: `bring its server back online, or remove the mount with ensure = "absent"`,
+			Fix: `bring the share's server back online, or remove the mount with ensure = "absent"`,
 		}
 	case s.source == "" && s.facts["holds"] != "":
 		return &module.Refusal{
 			Saw: "the mount would hide " + s.facts["holds"], Want: "an empty directory", Fix: "move the files away, or choose another path",
 		}
 	case s.source != "" && !a.isMounted(s):
-		return &module.Refusal{Saw: s.source + " is mounted there", Want: a.Source, Fix: "unmount it first, or choose another path"}
+		return &module.Refusal{Saw: s.source + " is mounted there", Want: a.Source, Fix: "unmount that file system first, or choose another path"}
 	case s.source != "" && a.otherType(s.kind):
-		return &module.Refusal{Saw: "the file system there has the type " + s.kind, Want: a.Type, Fix: "correct the type argument"}
+		return &module.Refusal{Saw: "the file system there has the type " + s.kind, Want: a.Type, Fix: "correct the \"type\" argument"}
 	}
 	return nil
 }

@@ -25,7 +25,7 @@ var packageDoc string
 type packageArgs struct {
 	Names       []string `hcl:"names" doc:"The Debian packages, without version or architecture." min:"1" example:"[\"chrony\"]"`
 	State       string   `hcl:"state,optional" doc:"The desired state. \"present\" installs missing packages. \"latest\" also upgrades the packages to the newest available version. \"absent\" removes the packages." default:"present" oneof:"present latest absent"`
-	Purge       bool     `hcl:"purge,optional" doc:"With state = \"absent\", also delete the packages' configuration files. This includes listed packages that were removed earlier." default:"false"`
+	Purge       bool     `hcl:"purge,optional" doc:"With state = \"absent\", also delete the packages' configuration files. If a listed package was already removed, its remaining configuration files are deleted too." default:"false"`
 	UpdateCache bool     `hcl:"update_cache,optional" doc:"Refresh the package lists before an installation, if they are more than an hour old or the repositories in /etc/apt have changed." default:"true"`
 
 	Version  string            `hcl:"version,optional" doc:"The exact version of the packages, which may be older than the installed one." example:"\"4.6.1-3\""`
@@ -68,7 +68,7 @@ func (a packageArgs) Validate() error {
 	for _, name := range slices.Sorted(maps.Keys(a.Versions)) {
 		errs = append(errs, a.checkVersion("versions", a.Versions[name]))
 		if !slices.Contains(a.Names, name) {
-			errs = append(errs, schema.At("versions", fmt.Errorf("%q is not listed in the argument names", name)))
+			errs = append(errs, schema.At("versions", fmt.Errorf("%q is not listed in the argument \"names\"", name)))
 		}
 	}
 	return errors.Join(errs...)

@@ -31,10 +31,10 @@ import (
 var repositoryDoc string
 
 type repositoryArgs struct {
-	PVE         string   `hcl:"pve,optional" also:"pve-enterprise=enterprise pve-no-subscription=no-subscription pve-test=test pvetest=test" doc:"The Proxmox VE repository to enable. The other Proxmox VE repositories are disabled (default: unchanged)." oneof:"enterprise no-subscription test"`
-	Ceph        string   `hcl:"ceph,optional" doc:"The Ceph repository to enable. The other Ceph repositories are disabled (default: unchanged)." oneof:"enterprise no-subscription test"`
-	CephRelease string   `hcl:"ceph_release,optional" doc:"The Ceph release, such as squid or tentacle. By default, pxrun uses the cluster's current release. Without Ceph, it uses the default release for new installations." example:"\"squid\""`
-	Repos       []string `hcl:"allow_repositories,optional" doc:"The URLs of repositories for which pxrun skips the checks of the suite (Debian release) and the subscription." example:"[\"http://mirror.example.com/pve\"]"`
+	PVE         string   `hcl:"pve,optional" also:"pve-enterprise=enterprise pve-no-subscription=no-subscription pve-test=test pvetest=test" doc:"The Proxmox VE repository to enable. The other Proxmox VE repositories are disabled. If you omit this argument, pxrun does not change the Proxmox VE repositories." oneof:"enterprise no-subscription test"`
+	Ceph        string   `hcl:"ceph,optional" doc:"The Ceph repository to enable. The other Ceph repositories are disabled. If you omit this argument, pxrun does not change the Ceph repositories." oneof:"enterprise no-subscription test"`
+	CephRelease string   `hcl:"ceph_release,optional" doc:"The Ceph release, such as squid or tentacle. By default, pxrun uses the cluster's current release. If Ceph is not installed yet, pxrun uses the default release for new installations." example:"\"squid\""`
+	Repos       []string `hcl:"allow_repositories,optional" doc:"pxrun checks the suite (Debian release) of repositories and the subscription that they need. To skip these checks for a repository, list its URL here." example:"[\"http://mirror.example.com/pve\"]"`
 	Update      bool     `hcl:"update,optional" doc:"Whether to refresh the package lists after the repositories have changed. This verifies that the repositories can be read." default:"true"`
 }
 
@@ -50,7 +50,7 @@ func (a repositoryArgs) ChosenRelease() string { return a.CephRelease }
 func (a repositoryArgs) Validate() error {
 	switch {
 	case a.PVE == "" && a.Ceph == "":
-		return errors.New("set the argument pve, ceph or both")
+		return errors.New("set the argument \"pve\", \"ceph\" or both")
 	case a.Ceph == "" && a.CephRelease != "":
 		return schema.At("ceph_release", errors.New("requires ceph"))
 	case strings.Trim(a.CephRelease, "abcdefghijklmnopqrstuvwxyz") != "":
@@ -206,7 +206,7 @@ func (a repositoryArgs) refuse(host string, s repositoryState) module.Refusals {
 	}
 	if client := s.packages["ceph-common"]; a.Ceph != "" && ceph.TooNew(client) {
 		add("Ceph "+client+" is installed", "a release of Ceph that pxrun knows", "dpkg-query -W ceph-common",
-			"update pxrun, or remove ceph from this task")
+			"update pxrun, or remove the \"ceph\" argument from this task")
 		return out
 	}
 	if offered := ceph.Offered(major, s.arch); a.Ceph != "" && !slices.Contains(offered, a.CephRelease) {

@@ -54,7 +54,7 @@ func (a serviceArgs) Validate() error {
 		errs = append(errs, schema.At("name", fmt.Errorf("%q is not a valid unit name", a.Name)))
 	}
 	if a.State == "" && a.Enabled == nil && a.Masked == nil {
-		errs = append(errs, errors.New("set at least one of the arguments state, enabled and masked"))
+		errs = append(errs, errors.New("set at least one of the arguments \"state\", \"enabled\" and \"masked\""))
 	}
 	if a.masks() && a.needsUnit() {
 		errs = append(errs, schema.At("masked", errors.New("a masked unit cannot be started, reloaded or enabled")))
@@ -275,7 +275,7 @@ func (a serviceArgs) decide(host string, u unitState) ([]unitStep, error) {
 		fixed := u.file == "static" || u.file == "generated" || u.file == "transient" || u.file == "indirect"
 		switch {
 		case fixed && *a.Enabled:
-			return nil, fmt.Errorf("%s is %s: other units start it, so it cannot be enabled. Remove the enabled argument", a.unit(), u.file)
+			return nil, fmt.Errorf("%s is %s: other units start it, so it cannot be enabled. Remove the \"enabled\" argument", a.unit(), u.file)
 		case *a.Enabled && !enabled:
 			add("enable", module.RiskNone, false, map[string]any{"enabled": u.file}, map[string]any{"enabled": "enabled"})
 		case !*a.Enabled && (enabled || unmask): // a mask hides whether it is enabled

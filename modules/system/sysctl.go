@@ -41,7 +41,7 @@ var sysctlKey = lazy.Compile(`^[a-z]+(\.[A-Za-z0-9_-]+(/[A-Za-z0-9_-]+)*)+$`)
 func (a sysctlArgs) Validate() error {
 	var errs []error
 	if len(a.Values)+len(a.Unset) == 0 {
-		errs = append(errs, errors.New("specify at least one of the arguments values and unset"))
+		errs = append(errs, errors.New("specify at least one of the arguments \"values\" and \"unset\""))
 	}
 	for _, key := range a.keys() {
 		if value := string(a.Values[key]); !sysctlKey.MatchString(key) || words(value) == "" || strings.ContainsAny(value, "\r\n") {
@@ -50,7 +50,7 @@ func (a sysctlArgs) Validate() error {
 	}
 	for _, key := range a.Unset {
 		if _, both := a.Values[key]; both || !sysctlKey.MatchString(key) {
-			errs = append(errs, schema.At("unset", fmt.Errorf("%q must be a name like vm.swappiness, and must not also be in the argument values", key)))
+			errs = append(errs, schema.At("unset", fmt.Errorf("%q must be a name like vm.swappiness, and must not also be in the argument \"values\"", key)))
 		}
 	}
 	return errors.Join(errs...)
@@ -126,7 +126,7 @@ func planSysctl(ctx context.Context, t module.Target, a sysctlArgs) ([]module.Ch
 	}
 	writes := bootWrites(append(files, textFile{path: sysctlFile, text: own.text}))
 	for _, key := range a.keys() {
-		const fix = "remove the setting from that file, for example with an earlier line task"
+		const fix = "remove the setting from that file, for example with an earlier \"line\" task"
 		switch saw := overruling(writes, key, spelt(string(a.Values[key]))); {
 		case saw != "" && len(lasting) > 0:
 			return nil, &module.Refusal{Host: t.Host().Name, Gate: "set " + key, Saw: saw, Want: "the same value after a boot", Fix: fix}
@@ -160,7 +160,7 @@ func (a sysctlArgs) otherOwners(t module.Target, results []transport.Result) (ta
 				"remove the setting from the task; the settings nf_conntrack_… are options of the node's firewall (host.fw)")
 		case value == "" && late != "" && mayBring(t, late) == "":
 			reportOverruled(t, key, "at boot, "+key+" is set before the module "+late+" is loaded, so the value is lost",
-				`add "`+late+`" to the load list of an earlier kernel task`)
+				`add "`+late+`" to the "load" argument of an earlier "kernel" task`)
 		}
 	}
 	return taken, nil

@@ -138,7 +138,7 @@ func overruling(writes []write, key, want string) (saw string) {
 		case value == want:
 			saw, own = "", w.file
 		case w.file == sysctlFile && own != sysctlFile:
-			saw = fmt.Sprintf("%s also has this setting, so at boot it is applied before %s, which then changes it to %s", own, w.key, value)
+			saw = fmt.Sprintf("%s also has this setting. At boot, the setting is therefore applied before %s, which then changes it to %s", own, w.key, value)
 		case w.key == key:
 			saw = fmt.Sprintf("%s is read later at boot, and sets it to %s", w.file, value)
 		default:
