@@ -22,7 +22,7 @@ func excuseStoppedServers(ctx context.Context, t module.Target, nodes []string, 
 	for i, p := range found {
 		if down.Explains(p.named()) {
 			found[i].warn = true
-			found[i].saw += ", while the guest that serves this storage is out of service because of a drain"
+			found[i].saw += ", while the guest that provides this resource is out of service because of a drain"
 		}
 	}
 }

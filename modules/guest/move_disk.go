@@ -35,7 +35,7 @@ type moveDiskArgs struct {
 	DeleteSource    bool          `hcl:"delete_source,optional" doc:"Whether the old volume is deleted. If false, the volume stays in the guest's config as an unused disk."`
 	Restart         bool          `hcl:"restart,optional" doc:"Whether a running container may be shut down for the move and started afterwards. The volumes of a running container cannot be moved."`
 	ShutdownTimeout time.Duration `hcl:"shutdown_timeout,optional" default:"3m" min:"1s" doc:"How long the container may take to shut down. After this time the task fails, and the container keeps running."`
-	Force           bool          `hcl:"force,optional" doc:"Whether a container that has not shut down after shutdown_timeout is powered off."`
+	Force           bool          `hcl:"force,optional" doc:"Power off the container if it has not shut down within shutdown_timeout."`
 	Allow           []string      `hcl:"allow,optional" oneof:"cannot_start" doc:"Checks to override. Use this if pxrun wrongly predicts a failure, for example because a hook script or a newer Proxmox VE version solves the problem."`
 	Bwlimit         int           `hcl:"bwlimit,optional" min:"0" doc:"Bandwidth limit in KiB/s; 0 uses the datacenter's limit."`
 	MoveTimeout     time.Duration `hcl:"move_timeout,optional" default:"6h" min:"1m" doc:"How long the move may take. After this time the run fails, but the move is not cancelled."`
@@ -186,7 +186,7 @@ func (w *world) refuseDisk(gate string, g guest.Guest, there bool, args moveDisk
 			"wait for the task that holds the lock; pxrun never removes a lock")
 	}
 	if s := g.Managed.Service.State; g.ByHA() && s != "" && s != "started" && s != "stopped" {
-		no(fmt.Sprintf("the HA manager is busy with the guest: state %s on %s", s, g.Managed.Service.Node), "the HA state started or stopped", "ha-manager status",
+		no(fmt.Sprintf("the HA manager is busy with the guest: state %s on %s", s, g.Managed.Service.Node), "the HA state \"started\" or \"stopped\"", "ha-manager status",
 			"wait until the HA manager has finished")
 	}
 	if g.Kind == guest.CT && running && !args.Restart {
@@ -196,10 +196,10 @@ func (w *world) refuseDisk(gate string, g guest.Guest, there bool, args moveDisk
 	}
 	if g.Kind == guest.CT && running && args.Restart && g.ByHA() {
 		no("the container is managed by HA, which would restart it after the shutdown", "a container that may be stopped", "ha-manager status",
-			"remove the container from HA, or set its HA state to stopped first")
+			"first remove the container from HA, or set its HA state to \"stopped\"")
 	}
 	if g.Kind == guest.CT && args.Format != "" {
-		no("the argument format applies only to VM images", "no format", show, "remove the format argument")
+		no("the argument \"format\" applies only to VM images", "no format", show, "remove the \"format\" argument")
 	}
 	if args.DeleteSource && v.Snapshot != "" && !v.CloudInit {
 		no(fmt.Sprintf("the snapshot %s needs the old volume", v.Snapshot), "no snapshots of the disk", fmt.Sprintf("%s listsnapshot %d", g.Kind.Tool(), g.ID),
@@ -218,7 +218,7 @@ func (w *world) refuseStorage(no func(saw, want, look, fix string) *module.Liste
 	s, there := config.FindSection(w.Storages, args.Storage)
 	switch {
 	case !there:
-		no(fmt.Sprintf("storage %s does not exist", args.Storage), "a storage of the cluster", look, "correct the name, or put a storage task before this one")
+		no(fmt.Sprintf("storage %s does not exist", args.Storage), "a storage of the cluster", look, "correct the name, or put a \"storage\" task before this one")
 	case s.Is("disable"):
 		no(fmt.Sprintf("storage %s is disabled", args.Storage), "an enabled storage", look, "enable the storage")
 	case len(storage.NodesOf(s, []string{g.Node})) == 0:

@@ -102,7 +102,7 @@ func (m *diskMover) settle(ctx context.Context, t module.Target, failed error) e
 		return fmt.Errorf("the task succeeded, but: %w", err)
 	}
 	if failed != nil {
-		t.Warn(m.guest.Node, fmt.Sprintf("%s of %s is on %s, although its task failed: %s", m.args.Disk, m.guest, m.args.Storage, moves.FirstLine(failed)))
+		t.Warn(m.guest.Node, fmt.Sprintf("%s of %s is on %s, although the Proxmox VE task failed: %s", m.args.Disk, m.guest, m.args.Storage, moves.FirstLine(failed)))
 	}
 	return m.oldVolume(ctx, t, now)
 }

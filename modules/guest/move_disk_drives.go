@@ -32,18 +32,18 @@ func (m driveMove) obstacle() (saw, fix string) {
 	case v.Storage == "":
 		return fmt.Sprintf("%s is the local path %s", v.Key, v.File), "choose a disk that is a storage volume"
 	case v.Unused && m.guest.Kind == guest.CT:
-		return v.Key + " of a container cannot be moved", "attach it as a mount point first"
+		return v.Key + " of a container cannot be moved", "attach the volume as a mount point first"
 	case isTPM && m.running:
 		return "the TPM state of a running VM cannot be moved", "stop the VM first"
 	case isTPM && converts && pve.Major(m.node.Manager) == 8:
-		return "Proxmox VE 8 supports only the raw format for a TPM state", "remove the format argument"
+		return "Proxmox VE 8 supports only the raw format for a TPM state", "remove the \"format\" argument"
 	case m.to.Type == "iscsi" || m.to.Type == "iscsidirect":
 		return fmt.Sprintf("storage %s (%s) cannot create volumes", m.to.ID, m.to.Type), "choose another storage"
 	case converts && !keeps(m.to, m.format): // Proxmox VE would take another format, and the task would never be done
 		return fmt.Sprintf("storage %s (%s) cannot store %s as %s", m.to.ID, m.to.Type, v.Key, m.format), "remove the format argument"
 	case m.running && guestconf.CannotMirror(v.Key, v.Option, m.guest.Machine, m.node.QEMU, m.from, m.to):
 		return fmt.Sprintf("the VM is running, and %s uses io_uring, which storage %s does not support", v.Key, m.to.ID),
-			"stop the VM first, or restart it with aio=threads for that disk"
+			"stop the VM first, or set aio=threads on that disk and restart the VM"
 	}
 	return "", ""
 }

@@ -19,7 +19,7 @@ const removed = "removed"
 // needsManager reports whether the HA manager has to act on the guest, and not only to forget it.
 func (g goal) needsManager() bool { return g.sid != "" && g.state != removed && g.state != "ignored" }
 
-var errServiceFailed = errors.New("fix the cause, set the HA state to disabled, then set it to started again")
+var errServiceFailed = errors.New("fix the cause, set the HA state to \"disabled\", then set it to \"started\" again")
 
 // awaitTogether makes the last step that has a goal wait for the goals of all steps. The HA manager needs two or three rounds of ten
 // seconds, whether for one service or for many.

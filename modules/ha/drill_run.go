@@ -41,7 +41,7 @@ func runDrill(ctx context.Context, t module.Target, args failoverDrillArgs, turn
 		return err
 	}
 	if len(changes) == 0 {
-		return errors.New("the node no longer has HA guests to measure")
+		return errors.New("the node no longer has HA guests whose failover the drill could measure")
 	}
 	w, err := look(ctx, t)
 	if err != nil {
@@ -156,7 +156,8 @@ func (d *drill) note(s *ha.State, log func(string)) error {
 func (d *drill) bringBack(ctx context.Context, t module.Target) error {
 	if d.args.Fence != nil {
 		if err := d.powerOn(ctx, t); err != nil {
-			return fmt.Errorf("%s is still powered off (power it on with fence_device and power = \"on\", or through its BMC at %s): %w", d.node, d.args.Fence.Address, err)
+			return fmt.Errorf("%s is still powered off (power it on with a fence_device task that sets power = \"on\", or through its BMC at %s): %w",
+				d.node, d.args.Fence.Address, err)
 		}
 	}
 	return t.WaitFor(ctx, module.Condition{
@@ -196,7 +197,7 @@ func (d *drill) back(ctx context.Context, t module.Target) error {
 	if now == d.boot && len(d.took) > 0 {
 		// Its guests were started elsewhere and nothing has ended them here: two of each write to the same disks.
 		return module.Fatal(fmt.Errorf("%s has not rebooted, although HA has started %s on other nodes. These guests may be "+
-			"running twice. Stop them on the isolated node immediately (check: qm list, pct list, ps; cut its power if in doubt), then run: systemctl start corosync",
+			"running twice. Stop them on the isolated node immediately (check: qm list, pct list, ps; cut the node's power if in doubt), then run: systemctl start corosync",
 			d.node, names(slices.Sorted(maps.Keys(d.took)))))
 	}
 	// Harmless on a node that has restarted: the unit is started at boot.

@@ -36,7 +36,7 @@ type failoverDrillArgs struct {
 	Target   time.Duration  `hcl:"target,optional" default:"4m" min:"1s" doc:"The time within which each HA guest must run on another node. The drill fails if a guest takes longer."`
 	GiveUp   time.Duration  `hcl:"give_up,optional" default:"10m" min:"1m" doc:"How long to wait for the guests to start on other nodes. After this time, pxrun brings the node back online."`
 	Return   time.Duration  `hcl:"return_within,optional" default:"20m" min:"1m" doc:"How long the node may take to rejoin the cluster."`
-	Guests   string         `hcl:"guests,optional" default:"refuse" oneof:"refuse lose" doc:"What to do if the node runs guests that are not managed by HA. The value refuse prevents the drill. The value lose lets these guests go down with the node."`
+	Guests   string         `hcl:"guests,optional" default:"refuse" oneof:"refuse lose" doc:"What to do if the node runs guests that are not managed by HA. The value \"refuse\" prevents the drill. The value \"lose\" lets these guests go down with the node."`
 	Ignore   []string       `hcl:"ignore,optional" doc:"Health checks to ignore, as in the health module." example:"[\"kernel\"]"`
 	Fence    *drillFence    `hcl:"fence,block" doc:"Cut the power through the node's BMC. Without this block, the drill stops corosync instead."`
 	Findings string         `hcl:"fail_on,optional" default:"critical" oneof:"critical warning" doc:"The drill does not start if a health check reports a problem of this severity or higher."`
@@ -56,7 +56,7 @@ type drillFence struct {
 	Password  secret.String  `hcl:"password" doc:"The password."`
 	Interface string         `hcl:"interface,optional" default:"lanplus" oneof:"lanplus lan" doc:"IPMI 2.0 (lanplus) or 1.5 (lan)."`
 	Via       inventory.Refs `hcl:"via,optional" doc:"The host that runs ipmitool (default: another node of the cluster)."`
-	Unproved  string         `hcl:"unproved,optional" default:"refuse" oneof:"refuse accept" doc:"What to do if the node cannot confirm that the address belongs to its own BMC. The value accept trusts the address. A BMC that is known to belong to another host is always refused."`
+	Unproved  string         `hcl:"unproved,optional" default:"refuse" oneof:"refuse accept" doc:"What to do if the node cannot confirm that the address belongs to its own BMC. The value \"accept\" makes pxrun trust the address. If the BMC is known to belong to another host, pxrun always refuses the drill."`
 }
 
 func (f *drillFence) args() fenceDeviceArgs {
@@ -69,7 +69,7 @@ func (a *failoverDrillArgs) Validate() error {
 		return schema.At("node", fmt.Errorf("specify exactly one node, not %d", len(a.Node)))
 	}
 	if a.Confirm != a.Node[0] {
-		return schema.At("confirm", fmt.Errorf("the argument confirm is %q, but the node is %q: set confirm to the node's name", a.Confirm, a.Node[0]))
+		return schema.At("confirm", fmt.Errorf("the argument \"confirm\" is %q, but the node is %q: set \"confirm\" to the node's name", a.Confirm, a.Node[0]))
 	}
 	if a.Fence != nil {
 		device := a.Fence.args()
@@ -121,9 +121,9 @@ func planDrill(ctx context.Context, t module.Target, args failoverDrillArgs, tur
 	node := args.Node[0]
 	if !slices.ContainsFunc(t.Hosts(), func(h inventory.Host) bool { return h.Name == node }) {
 		return nil, module.Refusals{{
-			Host: node, Gate: "failover drill on " + node, Saw: "the node is not part of this run: --limit or the hosts argument excludes it, or it failed earlier",
+			Host: node, Gate: "failover drill on " + node, Saw: "the node is not part of this run: --limit or the \"hosts\" argument excludes it, or it failed earlier",
 			Want: "a node that is part of the run",
-			Fix:  "add the node to --limit and to the hosts argument",
+			Fix:  "add the node to --limit and to the \"hosts\" argument",
 		}}
 	}
 	if forecast.Of(t).Any() {
@@ -182,7 +182,7 @@ func (w *world) fencesItself(node string, dog watchState, err error) *module.Ref
 	const look = "systemctl status watchdog-mux; ls -d /run/watchdog-mux.active; ha-manager status"
 	r := &module.Refusal{
 		Host: node, Gate: "failover drill on " + node, Want: "a watchdog that the LRM has armed, so that the node reboots when it loses quorum", Look: look,
-		Fix: "fix the watchdog with the watchdog module, or cut the power with a fence block",
+		Fix: "fix the watchdog with the watchdog module, or add a \"fence\" block so that the drill cuts the power",
 	}
 	lrm, known := w.LRMs[node]
 	// After a maintenance, an LRM stays in that state for as long as it has services, and holds its watchdog (pve-ha-manager 5.2.0, LRM.pm, work).
@@ -249,7 +249,8 @@ func (w *world) drillGates(node string, args failoverDrillArgs, b pve.Ballot) mo
 			"pvecm status", "add a node or a QDevice first")
 	}
 	if w.Manager == nil || len(w.startedOn(node)) == 0 {
-		refuse("no HA guest is running on the node", "at least one running HA guest to measure", "ha-manager status", "migrate an HA guest to the node, or choose another node")
+		refuse("no HA guest is running on the node", "at least one running HA guest for the drill", "ha-manager status",
+			"migrate an HA guest to the node, or choose another node")
 	}
 	if w.Manager != nil && (len(w.Manager.Maintenance) > 0 || w.Manager.Disarmed != "") {
 		refuse("nodes in maintenance: "+names(w.Manager.Maintenance)+", disarmed: "+w.Manager.Disarmed, "no node in maintenance and HA armed", "ha-manager status", "end the maintenance first")
@@ -266,7 +267,7 @@ func (w *world) drillGates(node string, args failoverDrillArgs, b pve.Ballot) mo
 	for _, sid := range w.startedOn(node) {
 		if home, alone := ha.Stranded(w.Rules, w.nodes)[sid]; alone && home == node {
 			refuse(fmt.Sprintf("a strict HA rule restricts %s to %s", sid, node), "another node for every HA guest", "ha-manager rules config",
-				"change the rule, or set the guest to stopped for the drill")
+				"change the rule, or set the guest's HA state to \"stopped\" for the drill")
 		}
 	}
 	var lost []string

@@ -28,12 +28,12 @@ type fenceDeviceArgs struct {
 	Password  secret.String  `hcl:"password" doc:"The password. It never becomes part of a command line."`
 	Interface string         `hcl:"interface,optional" default:"lanplus" oneof:"lanplus lan" doc:"IPMI 2.0 (lanplus) or 1.5 (lan)."`
 	Via       inventory.Refs `hcl:"via,optional" doc:"The host that runs ipmitool (default: another reachable node of the cluster)."`
-	Power     string         `hcl:"power,optional" default:"check" oneof:"check on off cycle" doc:"The power action. The value check only reads the power status. The values off and cycle cut the node's power, so they require the confirm argument."`
+	Power     string         `hcl:"power,optional" default:"check" oneof:"check on off cycle" doc:"The power action. The value \"check\" only reads the power status. The values \"off\" and \"cycle\" cut the node's power, so they require the \"confirm\" argument."`
 	Confirm   string         `hcl:"confirm,optional" doc:"The name of the node whose power may be cut."`
-	Unproved  string         `hcl:"unproved,optional" default:"refuse" oneof:"refuse accept" doc:"What to do before a power cut if the node cannot confirm that the address belongs to its own BMC. The value accept trusts the address. A BMC that is known to belong to another host is always refused."`
-	Guests    string         `hcl:"guests,optional" default:"refuse" oneof:"refuse lose" doc:"What to do if guests are running on the node. The value refuse prevents the power cut. The value lose lets the guests go down with the node."`
+	Unproved  string         `hcl:"unproved,optional" default:"refuse" oneof:"refuse accept" doc:"What to do before a power cut if the node cannot confirm that the address belongs to its own BMC. The value \"accept\" makes pxrun trust the address. If the BMC is known to belong to another host, pxrun always refuses the task."`
+	Guests    string         `hcl:"guests,optional" default:"refuse" oneof:"refuse lose" doc:"What to do if guests are running on the node. The value \"refuse\" prevents the power cut. The value \"lose\" lets the guests go down with the node."`
 	PowerWait time.Duration  `hcl:"power_wait,optional" default:"60s" min:"5s" doc:"How long the BMC may take to change the power state."`
-	Return    time.Duration  `hcl:"return_within,optional" default:"20m" min:"1m" doc:"How long a power-cycled node may take to boot and be seen by every node again."`
+	Return    time.Duration  `hcl:"return_within,optional" default:"20m" min:"1m" doc:"How long to wait after a power cycle until the node has booted and all other nodes see it online."`
 
 	Decided map[string]string `hcl:"decided,optional" doc:"Warnings about the node's next boot that you accept. Each key is the exact name that the error message shows. Each value is your reason, which appears in the report." example:"{ \"network:pending\" = \"tested on pve1\" }"`
 }
@@ -174,7 +174,7 @@ func (d device) severalRefuse(t module.Target) *module.Refusal {
 	return &module.Refusal{
 		Host: d.node, Gate: "cut the power of " + d.node, Saw: fmt.Sprintf("the task would power off several nodes of the same cluster: %s", names(all)),
 		Want: "one node at a time",
-		Fix:  "list only one node in hosts. Only the power action cycle accepts several nodes, and handles them one at a time",
+		Fix:  "list only one node in \"hosts\". Only power = \"cycle\" accepts several nodes, and handles them one at a time",
 	}
 }
 

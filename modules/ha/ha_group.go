@@ -22,12 +22,12 @@ var haGroupDoc string
 
 type haGroupArgs struct {
 	Name       string                    `hcl:"name,optional" doc:"The name of the group (default: the task's name)." example:"\"databases\""`
-	Nodes      map[inventory.NodeRef]int `hcl:"nodes,optional" doc:"The nodes with their priorities; the highest is preferred." example:"{ pve1 = 2, pve2 = 1 }"`
-	Resources  []string                  `hcl:"resources,optional" doc:"The complete list of the group's guests (default: unchanged). You can omit guests that an ha_resource task in the same runbook adds to the group. A guest that is not managed by HA yet is added to HA in its current state." example:"[\"vm:100\"]"`
+	Nodes      map[inventory.NodeRef]int `hcl:"nodes,optional" doc:"The nodes with their priorities. HA prefers the node with the highest priority." example:"{ pve1 = 2, pve2 = 1 }"`
+	Resources  []string                  `hcl:"resources,optional" doc:"The complete list of the group's guests (default: unchanged). You can omit guests that an ha_resource task in the same runbook adds to the group. If HA does not manage a listed guest yet, pxrun adds the guest to HA without starting or stopping it." example:"[\"vm:100\"]"`
 	Restricted *bool                     `hcl:"restricted,optional" doc:"Whether guests may run only on the listed nodes, even if none of these nodes is available (default: unchanged; false for a new group)."`
 	Failback   *bool                     `hcl:"failback,optional" doc:"Whether guests migrate back when a node with a higher priority comes online (default: unchanged; true for a new group)."`
 	Comment    *string                   `hcl:"comment,optional" doc:"A note (default: unchanged)."`
-	Ensure     string                    `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the group should exist. With absent, the group or rule is removed and its guests stay under HA."`
+	Ensure     string                    `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the group should exist. With \"absent\", the group or rule is removed and its guests stay under HA."`
 	HATimeout  time.Duration             `hcl:"ha_timeout,optional" default:"5m" min:"10s" doc:"How long to wait for the HA manager to apply the change, and for Proxmox VE 9 to convert groups to rules."`
 }
 
@@ -64,7 +64,7 @@ func (a *haGroupArgs) Validate() error {
 }
 
 type haGroupOut struct {
-	Kind      string   `hcl:"kind" doc:"How this cluster stores the group: group (Proxmox VE 8) or rule (Proxmox VE 9)."`
+	Kind      string   `hcl:"kind" doc:"How this cluster stores the group: \"group\" (Proxmox VE 8) or \"rule\" (Proxmox VE 9)."`
 	Resources []string `hcl:"resources" doc:"The guests in the group."`
 }
 
@@ -198,7 +198,7 @@ func (w *world) group(args haGroupArgs) (steps []step, warnings []string, refusa
 			return nil, nil, module.Refusals{refusal}
 		}
 		if _, there := w.groupRule(args.Name); !there && !w.runbook.fills(args.Name) {
-			warnings = append(warnings, gate+" has no guests, so it has no rule on Proxmox VE 9; list its guests in the resources argument")
+			warnings = append(warnings, gate+" has no guests, so it has no rule on Proxmox VE 9; list its guests in the \"resources\" argument")
 		}
 		return append(added, steps...), warnings, nil
 	case ha.Mixed:

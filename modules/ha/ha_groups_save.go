@@ -85,7 +85,7 @@ func readSavedGroups(ctx context.Context, t module.Target, host string) ([]saved
 	}
 	var groups []savedGroup
 	if err := json.Unmarshal(text, &groups); err != nil {
-		return nil, fmt.Errorf("%s: %s is damaged; remove it to continue without it: %w", host, savedGroupsFile, err)
+		return nil, fmt.Errorf("%s: %s is damaged; to continue without the saved groups, remove the file: %w", host, savedGroupsFile, err)
 	}
 	return groups, nil
 }

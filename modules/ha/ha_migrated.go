@@ -23,7 +23,7 @@ import (
 var migratedDoc string
 
 type migratedArgs struct {
-	Within time.Duration `hcl:"within,optional" default:"10m" min:"10s" doc:"How long to wait for the conversion. The HA manager tries once a minute."`
+	Within time.Duration `hcl:"within,optional" default:"10m" min:"10s" doc:"How long to wait for the conversion of HA groups to rules. The HA manager attempts the conversion once a minute."`
 	Accept []string      `hcl:"accept,optional" doc:"pxrun compares each former HA group with the rule that replaced it. List here the groups for which you accept a difference." example:"[\"databases\"]"`
 }
 

@@ -24,18 +24,18 @@ var haResourceDoc string
 
 type haResourceArgs struct {
 	Resources   []string      `hcl:"resources" pve:"sid" min:"1" doc:"The guests: vm:<id> or ct:<id>." example:"[\"vm:100\", \"ct:200\"]"`
-	State       string        `hcl:"state,optional" also:"enabled=started" default:"keep" oneof:"keep started stopped disabled ignored" doc:"The requested HA state. With the value keep, a guest is added to HA in its current state, and the task never starts or stops it."`
+	State       string        `hcl:"state,optional" also:"enabled=started" default:"keep" oneof:"keep started stopped disabled ignored" doc:"The requested HA state. With \"keep\", pxrun adds the guest to HA in its current state, and never starts or stops the guest."`
 	MaxRestart  *int          `hcl:"max_restart,optional" min:"0" max:"10" doc:"How many times HA restarts a failed guest on the same node (default: unchanged; 1 for a new resource)."`
 	MaxRelocate *int          `hcl:"max_relocate,optional" min:"0" max:"10" doc:"How many times HA tries to start a failed guest on another node after the local restarts have failed (default: unchanged; 1 for a new resource)."`
-	Failback    *bool         `hcl:"failback,optional" doc:"Whether the guest migrates back when a node with a higher priority comes online. Requires Proxmox VE 9. On version 8, set failback in ha_group."`
+	Failback    *bool         `hcl:"failback,optional" doc:"Whether the guest migrates back when a node with a higher priority comes online. Requires Proxmox VE 9. On version 8, set \"failback\" in the ha_group task instead."`
 	Rebalance   *bool         `hcl:"auto_rebalance,optional" doc:"Whether automatic rebalancing may migrate the guest. Requires pve-ha-manager 5.2.3 (default: unchanged; true for a new resource)."`
 	Group       string        `hcl:"group,optional" doc:"The ha_group that the guests belong to (default: unchanged)."`
 	Comment     *string       `hcl:"comment,optional" doc:"A note (default: unchanged)."`
-	Ensure      string        `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the guests are managed by HA. With absent, the guests are removed from HA and keep running."`
+	Ensure      string        `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the guests are managed by HA. With \"absent\", the guests are removed from HA and keep running."`
 	HATimeout   time.Duration `hcl:"ha_timeout,optional" default:"5m" min:"10s" doc:"How long the HA manager may take to bring a guest into the requested state."`
 
 	ShutdownTimeout time.Duration `hcl:"shutdown_timeout,optional" default:"3m" min:"1s" doc:"How long a shutdown may take. After this time the task fails, and the guest keeps running."`
-	Force           bool          `hcl:"force,optional" doc:"Whether a guest that has not shut down after shutdown_timeout is powered off."`
+	Force           bool          `hcl:"force,optional" doc:"Power off a guest if it has not shut down within shutdown_timeout."`
 }
 
 // Traits implements traits.Declarer.
@@ -159,7 +159,7 @@ func (w *world) findUnprotected(t module.Target, args haResourceArgs) {
 		case service.State == "error":
 			f.State, f.Text = finding.Stopped, f.Subject+" is in state error (check: ha-manager status)"
 		case args.State == "keep" && slices.Contains(off, have.State):
-			f.Text, f.Fix = f.Subject+" is "+have.State, "set the state argument in the guest's ha_resource task"
+			f.Text, f.Fix = f.Subject+" is "+have.State, "set the \"state\" argument in the guest's ha_resource task"
 		case w.Manager != nil && w.Manager.Disarmed != "":
 			f.Subject, f.Text = "HA", "HA is disarmed and does not recover guests (check: ha-manager status)"
 		default:
@@ -283,7 +283,7 @@ func (w *world) resourceFits(sid string, args haResourceArgs) *module.Refusal {
 		return &module.Refusal{
 			Gate: gate, Saw: fmt.Sprintf("%s is in state error on %s", sid, v.Node), Want: "an HA resource that the HA manager can act on",
 			Look: "ha-manager status; journalctl -u pve-ha-crm",
-			Fix:  fmt.Sprintf("fix the cause, then: ha-manager set %s --state disabled; wait until it is stopped; ha-manager set %s --state started", sid, sid),
+			Fix:  fmt.Sprintf("fix the cause, then: ha-manager set %s --state disabled; wait until the guest is stopped; ha-manager set %s --state started", sid, sid),
 		}
 	}
 	return nil
@@ -327,7 +327,7 @@ func (w *world) addResource(sid string, args haResourceArgs) (step, *module.Refu
 				Gate: gate, Saw: g.Node + " does not report whether " + sid + " is running",
 				Want: "a known guest state, because HA starts or stops a guest to match the requested state",
 				Look: "qm status, or pct status, on its node",
-				Fix:  `set the guest's state to "started" or "stopped" in an ha_resource task, before any group or rule that lists the guest`,
+				Fix:  `set the guest's state to "started" or "stopped" in an ha_resource task. Put that task before any group or rule that lists the guest`,
 			}
 		case predicted == "":
 			predicted = "the state of " + sid + " is not known yet: " + w.coming

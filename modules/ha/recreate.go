@@ -87,6 +87,6 @@ func (w *world) warnOfRemovedRules(t module.Target) {
 			argument = "restricted"
 		}
 		t.Warn("", "HA rule "+r.ID+" is deleted when its last guest is removed. The rule stays "+argument+" only if this run creates it again; "+
-			"set "+argument+" = true in its task so that the setting is never lost")
+			"set "+argument+" = true in the rule's task so that the setting is never lost")
 	}
 }

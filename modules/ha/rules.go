@@ -42,7 +42,7 @@ func (w *world) ruleFits(gate string, want ha.Rule) *module.Refusal {
 		if installed, asked := w.packages[node]; asked && want.Avoids() && !ha.NegativeNodes.In(installed) {
 			return &module.Refusal{
 				Gate: gate, Saw: fmt.Sprintf("%s has %s, which has no negative node affinity", node, ha.NegativeNodes.Saw(installed)),
-				Want: ha.NegativeNodes.Want() + " on all nodes", Look: ha.NegativeNodes.Look(), Fix: "upgrade first, or list the other nodes in a positive rule",
+				Want: ha.NegativeNodes.Want() + " on all nodes", Look: ha.NegativeNodes.Look(), Fix: "upgrade first, or list the other nodes in a rule with positive affinity",
 			}
 		}
 	}
@@ -65,7 +65,7 @@ func (w *world) ruleFits(gate string, want ha.Rule) *module.Refusal {
 // otherAffinity refuses to make a node affinity positive unless the task says so: its guests would move to the nodes that they avoid.
 func otherAffinity(gate string, have ha.Rule) *module.Refusal {
 	return &module.Refusal{
-		Gate: gate, Saw: fmt.Sprintf("rule %s has the affinity %s to %s, and the task would make it positive", have.ID, have.Affinity, have.Nodes),
+		Gate: gate, Saw: fmt.Sprintf("rule %s has the affinity %s to %s, and the task would make the affinity positive", have.ID, have.Affinity, have.Nodes),
 		Want: "a task that sets affinity explicitly", Look: "ha-manager rules config", Fix: `use an ha_rule task with affinity = "negative" or "positive"`,
 	}
 }

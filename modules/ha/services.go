@@ -11,7 +11,7 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
-const startServices = "systemctl enable --now " + ha.UnitCRM + " " + ha.UnitLRM + " on each node; unmask masked units first"
+const startServices = "systemctl enable --now " + ha.UnitCRM + " " + ha.UnitLRM + " on each node; if a unit is masked, unmask it first"
 
 func stoppedUnits(states []pve.NodeState) map[string][]string {
 	stopped := map[string][]string{}

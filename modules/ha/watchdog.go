@@ -187,7 +187,7 @@ func (w watchState) decide(t module.Target, args watchdogArgs) []module.Change {
 			command := transport.Command{Script: chooseWatchdog, Argv: []string{watchdogFile, args.Module}, Mutates: true, Timeout: 30 * time.Second}
 			err := members.Do(ctx, t, host, command)
 			if err == nil {
-				t.Warn(host, "the watchdog changes when the node reboots")
+				t.Warn(host, "the new watchdog takes effect when the node reboots")
 			}
 			return err
 		},

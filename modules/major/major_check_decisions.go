@@ -89,7 +89,7 @@ func (a checkArgs) unmatched(nodes []surveyedNode) []string {
 	for _, name := range slices.Sorted(maps.Keys(a.Decided)) {
 		switch hint := diag.DidYouMean(name, open); {
 		case kinds[name] == major.Blocker:
-			warnings = append(warnings, fmt.Sprintf("decided: %q cannot be accepted with a decision. Fix its cause.", name))
+			warnings = append(warnings, fmt.Sprintf("decided: %q cannot be accepted with a decision. Fix the cause of this problem.", name))
 		case kinds[name] != major.Decision && (hint != "" || !partlySurveyed(nodes)):
 			warnings = append(warnings, fmt.Sprintf("decided: %q matches no decision.%s", name, hint))
 		}

@@ -20,9 +20,9 @@ import (
 
 // Args are what all three kinds take. E is an entry of the kind.
 type Args[E block] struct {
-	Name       string   `hcl:"name,optional" pve:"id,key" doc:"The name that guests use (default: the task's name)."`
+	Name       string   `hcl:"name,optional" pve:"id,key" doc:"The name by which guests refer to the mapping (default: the task's name)."`
 	Comment    *string  `hcl:"comment,optional" pve:"description" doc:"A description."`
-	Map        []E      `hcl:"map,block" doc:"The device or directory on a node. The map blocks replace all entries of the mapping. Without a map block, the entries are not changed."`
+	Map        []E      `hcl:"map,block" doc:"The device or directory on a node. The task's \"map\" blocks replace all entries of the mapping. If the task has no \"map\" block, the entries are not changed."`
 	AllowInUse []string `hcl:"allow_in_use,optional" doc:"pxrun refuses to remove a mapping that a guest uses. List here the guests that may lose the mapping. Copy their names from the error message." example:"[\"guest 100\"]"`
 	object.Common
 }
@@ -85,7 +85,7 @@ func (pciArgs) Traits() traits.Traits {
 
 type pciBlock struct {
 	Node        inventory.Refs `hcl:"node" doc:"The node, or a list of nodes with the same device." example:"cluster.lab.pve1"`
-	Path        string         `hcl:"path" doc:"The PCI address, as lspci shows it. Omit the function number to pass through all functions. Separate several addresses with semicolons." example:"\"0000:01:00.0\""`
+	Path        string         `hcl:"path" doc:"The PCI address, as lspci shows it. To pass through all functions of the device, omit the function number. Separate several addresses with semicolons." example:"\"0000:01:00.0\""`
 	ID          string         `hcl:"id,optional" doc:"VENDOR:DEVICE, as lspci -n shows it (default: read from the node)."`
 	SubsystemID string         `hcl:"subsystem_id,optional" doc:"VENDOR:DEVICE of the subsystem (default: read from the node)."`
 	IOMMUGroup  *int           `hcl:"iommu_group,optional" min:"0" doc:"The IOMMU group (default: read from the node)."`

@@ -102,7 +102,7 @@ func complete(e, was entry, found []entry) (whole entry, saw, fix string) {
 		for i, device := range found {
 			if device[name] != whole[name] && saw == "" && (i == 0 || name != "iommugroup") {
 				saw = fmt.Sprintf("%s has the %s %s, not %s", e["path"], arguments[name], cmp.Or(device[name], "none"), whole[name])
-				fix = fmt.Sprintf("correct the path argument, or set %s = %q if this is the intended device", arguments[name], device[name])
+				fix = fmt.Sprintf("correct the \"path\" argument, or set %s = %q if this is the intended device", arguments[name], device[name])
 			}
 		}
 	}

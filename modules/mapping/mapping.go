@@ -102,7 +102,7 @@ func (k kind) resolve(ctx context.Context, s *reconcile.Session, entries []entry
 	for _, e := range entries {
 		node, was := e["node"], storedAt(stored, e)
 		if !slices.Contains(t.Cluster().Nodes, node) {
-			return s.Refuse(node+" is not a node of the cluster."+diag.DidYouMean(node, t.Cluster().Nodes), "a node", "correct the node argument")
+			return s.Refuse(node+" is not a node of the cluster."+diag.DidYouMean(node, t.Cluster().Nodes), "a node", "correct the \"node\" argument")
 		}
 		if len(was) == 0 && len(entries) > 1 && salvage.Of(t).Without(node) { // a later run adds it
 			continue
@@ -115,9 +115,9 @@ func (k kind) resolve(ctx context.Context, s *reconcile.Session, entries []entry
 		case err != nil:
 			state, saw, fix, coming = finding.Unreachable, "the entry cannot be checked: "+err.Error(), "make the node reachable", ""
 		case found == nil && k.name == "dir":
-			saw, fix = "there is no directory "+e["path"], "correct the path argument, or create the directory with an earlier file or zfs_dataset task"
+			saw, fix = "there is no directory "+e["path"], "correct the \"path\" argument, or create the directory with an earlier \"file\" or zfs_dataset task"
 		case found == nil:
-			saw, fix = "there is no device "+cmp.Or(e["path"], e["id"]), "correct the entry, or set id to map the device anyway"
+			saw, fix = "there is no device "+cmp.Or(e["path"], e["id"]), "correct the entry, or set the \"id\" argument to map the device anyway"
 		case k.name == "pci" && saw == "":
 			saw, fix = judgePCI(t, subject, e, found[0], want.Values)
 		}
@@ -150,7 +150,7 @@ func (k kind) mayBring(earlier forecast.Earlier, what string) string {
 	return earlier.MayBring(forecast.Devices, what)
 }
 
-const fixMdev = "remove mdev, and load the same driver on all nodes"
+const fixMdev = "remove the \"mdev\" argument, and load the same driver on all nodes"
 
 // judgePCI takes mdev from the first device unless it is declared.
 func judgePCI(t module.Target, subject string, e, device entry, want object.Values) (saw, fix string) {
@@ -203,7 +203,7 @@ func (k kind) check(ctx context.Context, s *reconcile.Session, allowed []string,
 	case !offered:
 		return s.Refuse(s.Node+" does not support directory mappings", "Proxmox VE 8.4 or later", "upgrade the nodes first")
 	case step.Want.Values["map"] == "" && s.Forecast == "":
-		return s.Refuse("the mapping does not exist, and the task has no map block", "at least one entry", "add a map block")
+		return s.Refuse("the mapping does not exist, and the task has no \"map\" block", "at least one entry", "add a \"map\" block")
 	}
 	return nil
 }

@@ -107,7 +107,7 @@ func (w *rewiring) read(ctx context.Context) error {
 	}
 	for _, s := range w.sourced {
 		if strings.HasSuffix(s.path, ".pxrun~") {
-			w.t.Warn(w.host, s.path+" is a backup from an older pxrun, but ifupdown2 reads it: move it out of its directory")
+			w.t.Warn(w.host, s.path+" is a backup from an older pxrun, but ifupdown2 reads it: move the backup to another directory")
 		}
 	}
 	if earlier, ok := members.PlannedNetwork(w.t, w.host); ok {

@@ -58,13 +58,13 @@ func (*networkArgs) Traits() traits.Traits {
 type Block struct {
 	Name     string                     `hcl:"name,label" doc:"The interface name."`
 	Ensure   string                     `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the interface should exist in /etc/network/interfaces."`
-	Address  *string                    `hcl:"address,optional" doc:"The IPv4 address with its prefix length; \"\" removes all IPv4 addresses and the gateway." example:"\"192.0.2.11/24\""`
+	Address  *string                    `hcl:"address,optional" doc:"The IPv4 address with its prefix length. An empty string removes all IPv4 addresses and the gateway." example:"\"192.0.2.11/24\""`
 	Gateway  *string                    `hcl:"gateway,optional" doc:"The IPv4 default gateway; \"\" removes it."`
-	Address6 *string                    `hcl:"address6,optional" doc:"The IPv6 address with its prefix length; \"\" removes all IPv6 addresses and the gateway."`
+	Address6 *string                    `hcl:"address6,optional" doc:"The IPv6 address with its prefix length. An empty string removes all IPv6 addresses and the gateway."`
 	Gateway6 *string                    `hcl:"gateway6,optional" doc:"The IPv6 default gateway; \"\" removes it."`
 	MTU      int                        `hcl:"mtu,optional" min:"1280" max:"65520" doc:"The MTU."`
 	Comment  *string                    `hcl:"comment,optional" doc:"A one-line comment, which the web interface shows."`
-	Options  map[string]config.Repeated `hcl:"options,optional" doc:"Additional ifupdown2 options. An empty string removes an option, and a list replaces all its lines. If you set a hook such as post-up to a single string, pxrun adds that line and keeps the existing lines." example:"{ bridge-ageing = 150 }"`
+	Options  map[string]config.Repeated `hcl:"options,optional" doc:"Additional ifupdown2 options. An empty string removes an option. A list replaces all existing lines of that option. If you set a hook such as post-up to a single string, pxrun adds that line and keeps the existing lines." example:"{ bridge-ageing = 150 }"`
 }
 
 type nicBlock struct{ Block }
@@ -240,7 +240,7 @@ func (a *networkArgs) Validate() error {
 		seen[d.Name] = true
 	}
 	if len(seen) == 0 {
-		return errors.New("the task declares nothing: add an interface, bond, bridge or vlan block")
+		return errors.New("the task declares nothing: add an \"interface\", \"bond\", \"bridge\" or \"vlan\" block")
 	}
 	return nil
 }

@@ -104,7 +104,7 @@ func (w *rewiring) judgeNode() {
 	if w.pending {
 		w.refuse(interfaces.Problem{
 			Saw:  "somebody has staged " + interfaces.Path + ".new, which would replace this change at the next boot",
-			Want: "no staged network changes", Fix: "apply or revert them under the node's System > Network",
+			Want: "no staged network changes", Fix: "apply or revert the staged changes in the web interface, under the node's System > Network",
 		}, "diff "+interfaces.Path+" "+interfaces.Path+".new")
 	}
 	for _, d := range w.unapplied() {
@@ -135,7 +135,7 @@ func (w *rewiring) judgeLasting() {
 			w.refuse(interfaces.Problem{
 				Saw:  fmt.Sprintf("a revert would not undo %s of %s", strings.Join(keys, ", "), d.Name),
 				Want: "a change that can be reverted by restoring the old file", Allow: "lasting:" + d.Name,
-				Fix: "remove the option, or allow it if you are sure that the node will stay reachable",
+				Fix: "remove the option, or allow the change if you are sure that the node will stay reachable",
 			}, "")
 		}
 	}
@@ -231,7 +231,7 @@ func (w *rewiring) judgeCeph(lost netip.Addr) {
 		p.Saw, p.Allow = fmt.Sprintf("%s would be removed, but a Ceph monitor uses it", lost), ""
 		p.Fix = "remove the monitor first, and create it again afterwards"
 	case inCephNetwork(conf, lost):
-		p.Saw, p.Fix = fmt.Sprintf("%s would be removed, but it is in a Ceph network", lost), "keep the address; it may move to another interface"
+		p.Saw, p.Fix = fmt.Sprintf("%s would be removed, but it is in a Ceph network", lost), "keep the address; you may move it to another interface"
 	default:
 		return
 	}
@@ -275,6 +275,6 @@ func (w *rewiring) followName(lost netip.Addr) {
 	}
 	w.refuse(interfaces.Problem{
 		Saw: fmt.Sprintf("%s would be removed, but the node's name resolves to it", lost), Want: "a name that resolves to an address of the node",
-		Fix: "choose an address that the node keeps, and map the node's name to it in " + hostsPath,
+		Fix: "choose an address that the node keeps, and map the node's name to that address in " + hostsPath,
 	}, "getent ahosts "+w.state.Hostname)
 }

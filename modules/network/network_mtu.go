@@ -184,7 +184,7 @@ func (p *sizeProof) judge(ways []way, results map[string][]reach.Result) error {
 				break
 			}
 			if !r.TooBig {
-				silent = fmt.Errorf("%s (%s) does not respond on %s, not even to small packets: check its VLAN, its cable and "+
+				silent = fmt.Errorf("%s (%s) does not respond on %s, not even to small packets: check the VLAN, the cable and "+
 					"the switch port; if no response is expected, set %s", w.peer, w.To, w.own, override)
 				continue
 			}
@@ -199,6 +199,6 @@ func (p *sizeProof) judge(ways []way, results map[string][]reach.Result) error {
 }
 
 func (w way) dropped(r reach.Result) string {
-	return fmt.Sprintf("packets of %d bytes do not get from %s to %s: raise the MTU of the switch ports; or declare a "+
-		"smaller MTU for %s, also on %s (that node keeps its current MTU unless you declare a new one)", w.Size, r.From, r.To, w.own, w.peer)
+	return fmt.Sprintf("packets of %d bytes do not get from %s to %s: raise the MTU of the switch ports. Alternatively, declare a "+
+		"smaller MTU for %s, both on this node and on %s (that node keeps its current MTU unless you declare a new one)", w.Size, r.From, r.To, w.own, w.peer)
 }

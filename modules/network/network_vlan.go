@@ -35,7 +35,7 @@ func (w *rewiring) judgeMoved(m interfaces.MovedAddress) {
 			"the override helps only if the other nodes are reachable in the new VLAN"
 	case clustered && ofCeph:
 		p.Saw = saw + ", and Ceph uses it"
-		p.Fix = "bridge the two VLANs on the switch until all nodes have moved, and use the override"
+		p.Fix = "bridge the two VLANs on the switch until all nodes are in the new VLAN, and use the override"
 	case hasPeers && slices.Contains(tried, m.Interface):
 		p.Saw = saw + ", where it would not reach the nodes that are still in the old VLAN"
 		p.Fix = "pause everything that uses this network, and use the override"

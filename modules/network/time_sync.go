@@ -302,7 +302,7 @@ func (a timeSyncArgs) off(s timeState) *module.Refusal {
 				silent = append(silent, source.name)
 			}
 		}
-		r.Saw, r.Fix = "the clock is not synchronised", "allow UDP port 123 to the time servers, or list other time servers in the argument servers"
+		r.Saw, r.Fix = "the clock is not synchronised", "allow UDP port 123 to the time servers, or list other time servers in the argument \"servers\""
 		if len(silent) > 0 {
 			r.Saw += ": no response from " + strings.Join(silent, ", ")
 		}

@@ -40,7 +40,7 @@ type kernelArgs struct {
 	Pin       *string  `hcl:"pin,optional" doc:"The installed kernel that every boot uses. An empty string removes the pin." example:"\"6.14.11-4-pve\""`
 
 	Options map[string]map[string]config.Scalar `hcl:"module_options,optional" doc:"Kernel module options, by module and option name. An empty string removes the option." example:"{ kvm = { ignore_msrs = 1 } }"`
-	Menu    map[string]config.Scalar            `hcl:"grub_menu,optional" doc:"Settings of the GRUB menu. The keys are timeout (in seconds), timeout_style and terminal. An empty string removes the setting." example:"{ timeout = 10 }"`
+	Menu    map[string]config.Scalar            `hcl:"grub_menu,optional" doc:"Settings of the GRUB menu. The keys are \"timeout\" (in seconds), \"timeout_style\" and \"terminal\". An empty string removes the setting." example:"{ timeout = 10 }"`
 }
 
 // Traits implements traits.Declarer.

@@ -73,7 +73,7 @@ func (a *optionsArgs) Validate() error {
 		case acmeKey.MatchString(name):
 			return fmt.Errorf("%s belongs in a task of the module acme", name)
 		case slices.Contains(ownPaths, name):
-			return fmt.Errorf("%s is not a key of the node's configuration: use the argument of that name", name)
+			return fmt.Errorf("%s is not a key of the node's configuration: use the task argument with the same name", name)
 		case maxima[name] > 0 && (err != nil || n < 0 || n > maxima[name]):
 			return schema.At("options", fmt.Errorf("%s must be a whole number from 0 to %d", name, maxima[name]))
 		case name == "wakeonlan" && value != "" && !macAddress.MatchString(config.ParseProperties(value, "mac")["mac"]):

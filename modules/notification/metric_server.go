@@ -28,7 +28,7 @@ type metricArgs struct {
 	Type         string                   `hcl:"type,optional" pve:"type,fixed" oneof:"graphite influxdb opentelemetry" doc:"The type of server. Required unless you remove the server."`
 	Server       string                   `hcl:"server,optional" pve:"server,always" doc:"The server's host name or IP address. Required for a new entry."`
 	Port         *int                     `hcl:"port,optional" pve:"port,always" min:"1" max:"65535" doc:"The server's port. Required for a new entry."`
-	Protocol     string                   `hcl:"protocol,optional" pve:"protocol" oneof:"udp tcp http https" doc:"For graphite: udp or tcp. For influxdb: udp, http or https. For opentelemetry: https or http. Proxmox VE defaults to the first value."`
+	Protocol     string                   `hcl:"protocol,optional" pve:"protocol" oneof:"udp tcp http https" doc:"For graphite: udp or tcp. For influxdb: udp, http or https. For opentelemetry: https or http. For each type, the first protocol listed here is the Proxmox VE default."`
 	Path         *string                  `hcl:"path,optional" pve:"path" doc:"For graphite: the prefix of the metric names. For influxdb: the API path prefix. For opentelemetry: the endpoint path."`
 	Organization *string                  `hcl:"organization,optional" pve:"organization" doc:"For influxdb: the organization."`
 	Bucket       *string                  `hcl:"bucket,optional" pve:"bucket" doc:"For influxdb: the bucket or database."`
@@ -86,7 +86,7 @@ func (a *metricArgs) Validate() error {
 	case a.Protocol != "" && !slices.Contains(protocols, a.Protocol):
 		return schema.At("protocol", fmt.Errorf("%s supports only %s", a.Type, strings.Join(protocols, " or ")))
 	case slices.ContainsFunc(a.Remove, func(name string) bool { return name == "token" || name == "server" || name == "port" }):
-		return schema.At("remove", errors.New("server, port and token cannot be removed individually; remove the whole entry instead"))
+		return schema.At("remove", errors.New("the settings \"server\", \"port\" and \"token\" cannot be removed individually; remove the whole entry instead"))
 	case a.Type == "graphite":
 		err = schema.At("path", graphitePath.check(o.Values["path"]))
 	}
@@ -162,7 +162,7 @@ func checkMetricServer(ctx context.Context, s *reconcile.Session, a metricArgs, 
 	case v["server"] == "" || v["port"] == "":
 		return s.Refuse("server or port is missing", "both server and port", "add them to the task")
 	case notASCII.MatchString(a.Token.Reveal() + step.Want.Values["bucket"] + step.Want.Values["organization"]):
-		return s.Refuse("token, bucket or organization is not ASCII", "ASCII: Proxmox VE does not store UTF-8 here", "use only ASCII characters")
+		return s.Refuse("the token, bucket or organization is not ASCII", "ASCII: Proxmox VE does not store UTF-8 here", "use only ASCII characters")
 	case step.Want.Secrets["token"] != nil && !strings.HasPrefix(v["influxdbproto"], "http"):
 		return s.Refuse("a token is set, but the protocol is UDP, which does not use tokens", "HTTP or HTTPS", `add protocol = "https" or "http"`)
 	case a.Type == "opentelemetry":

@@ -28,7 +28,7 @@ type matcherArgs struct {
 	Severity []string `hcl:"match_severity,optional" pve:"match-severity,set" doc:"The severities to match. The whole list counts as one rule. Values: info, notice, warning, error, unknown."`
 	Field    []string `hcl:"match_field,optional" pve:"match-field,array,set" doc:"Rules that match a notification's fields: exact:FIELD=VALUE,VALUE or regex:FIELD=PATTERN." example:"[\"exact:type=vzdump\"]"`
 	Calendar []string `hcl:"match_calendar,optional" pve:"match-calendar,array,set" doc:"Rules that match the node's local time." example:"[\"mon..fri 8:00-17:00\"]"`
-	Mode     string   `hcl:"mode,optional" pve:"mode,unset=all" oneof:"all any" doc:"Whether all rules or at least one rule must match. Proxmox VE's default is all."`
+	Mode     string   `hcl:"mode,optional" pve:"mode,unset=all" oneof:"all any" doc:"Whether all rules or at least one rule must match. Proxmox VE's default is \"all\"."`
 	Invert   *bool    `hcl:"invert_match,optional" pve:"invert-match,unset=0" doc:"Send the notifications that do not match the rules."`
 	Comment  *string  `hcl:"comment,optional" pve:"comment" doc:"A note."`
 	Disabled *bool    `hcl:"disabled,optional" pve:"disable,unset=0" doc:"Whether the matcher is disabled."`
@@ -92,7 +92,7 @@ func checkCalendar(rule string) error {
 		return h*60 + n
 	}
 	if minutes(m[1], m[2]) > minutes(m[3], m[4]) {
-		return fmt.Errorf(`%q ends before it starts: for a range across midnight, use two rules with mode = "any", or invert_match`, rule)
+		return fmt.Errorf(`%q ends before it starts: for a range across midnight, use two rules with mode = "any", or use invert_match`, rule)
 	}
 	return nil
 }

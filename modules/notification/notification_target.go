@@ -30,13 +30,13 @@ type targetArgs struct {
 	From       *string                  `hcl:"from_address,optional" pve:"from-address" doc:"For sendmail and smtp: the address of the sender."`
 	Author     *string                  `hcl:"author,optional" pve:"author" doc:"For sendmail and smtp: the name of the sender."`
 	Server     string                   `hcl:"server,optional" pve:"server" doc:"For smtp: the relay's name or address. For gotify: the server's URL."`
-	Port       *int                     `hcl:"port,optional" pve:"port" min:"1" max:"65535" doc:"For smtp: the port. Proxmox VE's default is 465, 587 or 25, depending on mode."`
+	Port       *int                     `hcl:"port,optional" pve:"port" min:"1" max:"65535" doc:"For smtp: the port. Proxmox VE's default is 465, 587 or 25, depending on the \"mode\" argument."`
 	Mode       string                   `hcl:"mode,optional" pve:"mode,unset=tls" oneof:"tls starttls insecure" doc:"For smtp: the encryption. Proxmox VE's default is tls."`
 	Username   *string                  `hcl:"username,optional" pve:"username" doc:"For smtp: the user name."`
 	Password   secret.String            `hcl:"password,optional" pve:"password" doc:"For smtp: the password."`
 	Token      secret.String            `hcl:"token,optional" pve:"token" doc:"For gotify: the application's token."`
 	URL        string                   `hcl:"url,optional" pve:"url" doc:"For webhook: the URL. Its path may use templates."`
-	Method     string                   `hcl:"method,optional" pve:"method" oneof:"post put get" doc:"For webhook: the HTTP method (default: unchanged; post for a new target)."`
+	Method     string                   `hcl:"method,optional" pve:"method" oneof:"post put get" doc:"For webhook: the HTTP method (default: unchanged; \"post\" for a new target)."`
 	Headers    map[string]string        `hcl:"headers,optional" doc:"For webhook: all HTTP headers, in plain text."`
 	Body       *string                  `hcl:"body,optional" pve:"body" doc:"For webhook: the template of the body, in plain text."`
 	Secrets    map[string]secret.String `hcl:"secrets,optional" doc:"For webhook: all secrets of the target. Templates use them as {{ secrets.NAME }}."`

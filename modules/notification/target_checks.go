@@ -39,7 +39,7 @@ var (
 	sender    = format{lazy.Compile(`^[^\s@]+@[^\s@]+$`), "a mail address"}
 	httpURL   = format{
 		lazy.Compile(`^https?://(` + hostName + `|\[[0-9A-Fa-f:.]+\])(:\d{1,5})?(/.*)?$`),
-		"a URL like https://HOST/PATH, with templates and a query only after the / that follows the host",
+		"a URL like https://HOST/PATH (templates and a query may appear only in the PATH part)",
 	}
 	headerName = format{lazy.Compile(`^[\w!#$%&'*+.^|~-]+$`), "the name of a header"}
 	secretName = format{lazy.Compile(`^[\w-]+$`), "a name of letters, digits, - and _"}
@@ -67,7 +67,7 @@ func (a *targetArgs) Validate() error {
 	}
 	for name, value := range a.Headers {
 		if name == "" || strings.TrimSpace(value) == "" || strings.ContainsFunc(value, unicode.IsControl) {
-			err = schema.At("headers", errors.New("each header needs a name and a value of one line"))
+			err = schema.At("headers", errors.New("each header needs a name and a single-line value"))
 		}
 	}
 	return cmp.Or(err, checkLines(targetFields, o.Values, "body"),
@@ -132,7 +132,7 @@ func targetProblem(a targetArgs, step reconcile.Step) error {
 // parameterProblem finds a parameter that is missing, or that belongs to another type.
 func parameterProblem(v object.Values, step reconcile.Step) error {
 	if v["type"] == "" {
-		return errors.New("a new target needs the type argument")
+		return errors.New("a new target needs the \"type\" argument")
 	}
 	rules, known := targetTypes[v["type"]]
 	own := slices.Concat(rules.required, rules.optional, []string{"type", "comment", "disable"})
@@ -165,7 +165,7 @@ func webhookProblem(a targetArgs, v object.Values) error {
 			defined = slices.Contains(lines(v["secret"]), "name="+use[1])
 		}
 		if !defined {
-			return fmt.Errorf("a template uses secrets.%s, which is not in the argument secrets", use[1])
+			return fmt.Errorf("a template uses secrets.%s, which is not in the argument \"secrets\"", use[1])
 		}
 	}
 	return nil

@@ -47,7 +47,7 @@ func (containerArgs) Traits() traits.Traits {
 func (a containerArgs) Validate() error {
 	l, err := a.declared("")
 	if a.Image != "" && a.Clone != 0 {
-		err = errors.Join(err, schema.At("image", errors.New("the arguments image and clone cannot be used together. Remove one of them")))
+		err = errors.Join(err, schema.At("image", errors.New("the arguments \"image\" and \"clone\" cannot be used together. Remove one of them")))
 	}
 	if a.Image != "" && !strings.Contains(a.Image, "://") && l.downloads == nil && err == nil && !archive.MatchString(a.Image) {
 		err = errors.Join(err, schema.At("image", errors.New("image must be a tar archive on a storage, such as "+

@@ -28,7 +28,7 @@ type Life struct {
 	Full            bool              `hcl:"full,optional" doc:"Whether to create a full clone of a template instead of a linked clone."`
 	Storage         string            `hcl:"storage,optional" doc:"The storage for the disks of a full clone or a restored guest (default: the same storages as the source)."`
 	RestoreFrom     string            `hcl:"restore_from,optional" doc:"The backup storage from which the guest is restored if the guest does not exist." example:"\"pbs\""`
-	RestoreBefore   string            `hcl:"restore_before,optional" doc:"Ignore backups created after this time. A time without an offset is in UTC." example:"\"2026-03-01 14:30\""`
+	RestoreBefore   string            `hcl:"restore_before,optional" doc:"Ignore backups created after this time. A time without a time zone offset is in UTC." example:"\"2026-03-01 14:30\""`
 	RestoreNewest   bool              `hcl:"restore_newest,optional" doc:"Use the newest backup instead of preferring an older, verified backup."`
 	Overcommit      bool              `hcl:"overcommit,optional" doc:"Restore the guest even if the full size of its disks exceeds the free space."`
 	Reused          []string          `hcl:"reused_addresses,optional" doc:"pxrun checks that the original guest's IP and MAC addresses no longer respond. List here the addresses that now belong to other hosts."`
@@ -36,13 +36,13 @@ type Life struct {
 	State           string            `hcl:"state,optional" also:"started=running" oneof:"running stopped" doc:"The power state (default: a new guest is started, and an existing guest keeps its state)."`
 	Restart         bool              `hcl:"restart,optional" doc:"Whether to restart the guest if a declared change needs a restart to take effect."`
 	ShutdownTimeout time.Duration     `hcl:"shutdown_timeout,optional" default:"3m" min:"1s" doc:"How long a shutdown may take. After this time the task fails, and the guest keeps running."`
-	Force           bool              `hcl:"force,optional" doc:"Whether a guest that has not shut down after shutdown_timeout is powered off."`
+	Force           bool              `hcl:"force,optional" doc:"Power off the guest if it has not shut down within shutdown_timeout."`
 	Allow           []string          `hcl:"allow,optional" oneof:"cannot_start cannot_write" doc:"Checks to override. Use this if pxrun wrongly predicts a failure, for example because a hook script or a newer Proxmox VE version solves the problem."`
 	OtherDevices    string            `hcl:"other_devices,optional" oneof:"ignore report" doc:"Whether pxrun reports network interfaces, drives and properties that the guest has but the task does not declare. Nothing is removed."`
-	KnownVolumes    map[string]string `hcl:"known_volumes,optional" doc:"The expected volume name for each slot. The command pxrun drift lists the slots that contain a different volume. Nothing is changed." example:"{ scsi0 = \"vm-100-disk-0\" }"`
+	KnownVolumes    map[string]string `hcl:"known_volumes,optional" doc:"The expected volume name for each disk slot, such as scsi0. The command pxrun drift lists the slots that contain a different volume. Nothing is changed." example:"{ scsi0 = \"vm-100-disk-0\" }"`
 	RenameFrom      *string           `hcl:"rename_from,optional" doc:"The guest's current name, if you want to rename it. Without this argument, the task refuses a guest that has a different name."`
-	Ensure          string            `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the guest should exist. The value absent destroys the guest and its disks. It requires both the name and id arguments."`
-	AllowBlank      []string          `hcl:"allow_blank,optional" doc:"pxrun refuses to create an empty guest or disk if older data for it may exist, such as a backup. To create it anyway, list here the names from the error message. A trailing * is a wildcard." example:"[\"nas:backup/*\"]"`
+	Ensure          string            `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the guest should exist. The value \"absent\" destroys the guest and its disks. To destroy a guest, you must set both \"name\" and \"id\"."`
+	AllowBlank      []string          `hcl:"allow_blank,optional" doc:"pxrun refuses to create an empty guest or disk if older data for it may exist, such as a backup. To create the guest or disk anyway, list here the names from the error message. A trailing * is a wildcard." example:"[\"nas:backup/*\"]"`
 }
 
 // lifecycle is a task of the module vm or container.
@@ -87,16 +87,16 @@ func (l Life) validate(name string) error {
 			errs = append(errs, schema.At(at, errors.New(text)))
 		}
 	}
-	no(l.Clone == l.ID, "clone", "a guest cannot be its own clone. Set clone to the ID of the source")
-	no(l.Clone == 0 && l.Full, "full", "the argument full applies only to a clone. Set the clone argument, or remove full")
+	no(l.Clone == l.ID, "clone", "a guest cannot be its own clone. Set \"clone\" to the ID of the source")
+	no(l.Clone == 0 && l.Full, "full", "the argument \"full\" applies only to a clone. Set the \"clone\" argument, or remove \"full\"")
 	no(l.Clone == 0 && l.RestoreFrom == "" && l.Storage != "", "storage",
-		"the task's argument storage applies only to a clone or a restore. Set storage in the block of each disk")
+		"the task's argument \"storage\" applies only to a clone or a restore. Set \"storage\" in the block of each disk")
 	no(l.RestoreFrom == "" && (l.RestoreBefore != "" || l.RestoreNewest), "restore_from", "set restore_from to the storage that contains the backup")
-	no(l.template() && l.State == stateRunning, "state", "a template cannot run. Remove the state argument")
+	no(l.template() && l.State == stateRunning, "state", "a template cannot run. Remove the \"state\" argument")
 	no(l.Ensure == "absent" && l.State == stateRunning, "state", `a guest that is destroyed cannot run. Set state = "stopped"`)
-	no(l.Ensure == "absent" && name == "", "ensure", "destroying a guest needs its name as well as its id. Set the name argument")
+	no(l.Ensure == "absent" && name == "", "ensure", "destroying a guest needs its name as well as its id. Set the \"name\" argument")
 	no(l.Ensure == "absent" && l.RenameFrom != nil && *l.RenameFrom != "", "rename_from",
-		"to destroy a guest, set name to its current name and remove rename_from")
+		"to destroy a guest, set \"name\" to the guest's current name and remove rename_from")
 	return errors.Join(errs...)
 }
 

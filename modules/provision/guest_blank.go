@@ -80,7 +80,7 @@ func (p *planning) checkID(leftover bool) error {
 			if e.isDisk() && !leftover && !p.want.Names(e.Volid) {
 				doubts = append(doubts, doubt{
 					e.Volid, fmt.Sprintf("guest %d does not exist, but has the volume %s", p.ID, e),
-					"attach the volume with the volume argument of a block, or destroy it with pvesm free",
+					"attach the volume with the \"volume\" argument of a disk's block, or destroy the volume with pvesm free",
 				})
 			}
 		}

@@ -24,8 +24,8 @@ func (l *lifecycle) claim(t module.Target) {
 	l.want.Claim(o)
 	if id := strconv.Itoa(l.ID); l.Pool != "" {
 		pool := claim.Of(t, "/pools/"+l.Pool, "pool "+l.Pool)
-		pool.Advice = "add " + id + " to the guests argument of the pool's task, " +
-			"and put the guest's task before the pool's task; or remove the guests argument"
+		pool.Advice = "add " + id + " to the \"guests\" argument of the pool's task, " +
+			"and put the guest's task before the pool's task. Alternatively, remove the \"guests\" argument"
 		pool.Part("vms", "a member", id, func(by claim.Claim) bool {
 			return by.Part == "" && !slices.Contains(strings.Split(by.Value, ","), id)
 		})

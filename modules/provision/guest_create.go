@@ -146,7 +146,7 @@ func (p *planning) freshEnv() guestconf.Env {
 
 func (p *planning) fromScratch() (origin, error) {
 	if p.kind == guest.CT && p.image == "" {
-		return origin{}, p.refuse(p.gate+" does not exist", "a source to create the guest from", "set image or clone")
+		return origin{}, p.refuse(p.gate+" does not exist", "a source to create the guest from", "set the argument \"image\" or \"clone\"")
 	}
 	arch := p.newArchitecture()
 	env := p.freshEnv()
@@ -209,7 +209,7 @@ func (p *planning) source() (src blueprint, known bool, err error) {
 	if !there || p.earlier.removes(guestID(p.Clone)) {
 		return src, false, p.require("", lack{
 			saw: fmt.Sprintf("there is no guest %d to clone", p.Clone), look: "pvesh get /cluster/resources --type vm",
-			fix:    "correct the clone argument, or put the template's task before this task",
+			fix:    "correct the \"clone\" argument, or put the template's task before this task",
 			coming: p.mayProvide(0, forecast.Need{Thing: traits.Guest, Name: strconv.Itoa(p.Clone)}),
 		})
 	}
@@ -295,9 +295,10 @@ var withBases = []string{"dir", "nfs", "cifs", "lvmthin", "zfspool", "rbd"}
 func (p *planning) judgeClone(src blueprint, full bool) (only string, err error) {
 	switch {
 	case src.Kind != p.kind:
-		return "", p.refuse("the source is "+src.String(), "a source of the same guest type", "correct the clone argument")
+		return "", p.refuse("the source is "+src.String(), "a source of the same guest type", "correct the \"clone\" argument")
 	case !full && p.Storage != "":
-		return "", p.refuse("a linked clone stays on the storages of its template", "a full clone if storage is set", "set full = true, or remove the storage argument")
+		return "", p.refuse("a linked clone stays on the storages of its template", "a full clone if \"storage\" is set",
+			"set full = true, or remove the \"storage\" argument")
 	}
 	if err := p.judgeLiveClone(src); err != nil {
 		return "", err

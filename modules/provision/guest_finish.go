@@ -89,7 +89,7 @@ func (p *planning) judgeLeftover(g guest.Guest, marked bool) error {
 
 func (l *lifecycle) foreign(g guest.Guest) *module.Refusal {
 	return &module.Refusal{
-		Host: g.Node, Gate: l.String(), Saw: fmt.Sprintf("%s is locked (%s), and pxrun cannot verify that this task created it", g, g.Lock),
+		Host: g.Node, Gate: l.String(), Saw: fmt.Sprintf("%s is locked (%s), and pxrun cannot verify that this task created the guest", g, g.Lock),
 		Want: "a free ID", Look: fmt.Sprintf("%s config %d; pvenode task list", g.Kind.Tool(), g.ID),
 		Fix: fmt.Sprintf("use another id. If the guest is left over from a failed creation: %[1]s unlock %[2]d && %[1]s destroy %[2]d", g.Kind.Tool(), g.ID),
 	}

@@ -57,7 +57,7 @@ func (l *lifecycle) addDownload(at, slot, content, image string, from guestconf.
 		a.URL, a.Template = secret.Text{}, image
 	case !strings.Contains(image, "://") && (slot != ostemplate || a.reference() == ""):
 		if from != (guestconf.Download{}) {
-			return image, schema.At(at+"image", errors.New("checksum and image_storage apply only to an image that is downloaded. Remove them"))
+			return image, schema.At(at+"image", errors.New("checksum and image_storage apply only to an image that is downloaded. Remove these arguments"))
 		}
 		if content == "import" && amongISOs.MatchString(image) {
 			l.kept = append(l.kept, keptImage{slot: slot, volume: image})
@@ -68,7 +68,7 @@ func (l *lifecycle) addDownload(at, slot, content, image string, from guestconf.
 		ending = ".iso"
 	case content == "import" && !diskEnding.MatchString(origin), content == "vztmpl" && !tarEnding.MatchString(origin):
 		return standIn, schema.At(at+"image", errors.New("the URL must have the file extension of a disk image (.qcow2, .raw, .vmdk or .img, optionally "+
-			"compressed) or of a container's tar archive. For other URLs, use an image task and set its name argument"))
+			"compressed) or of a container's tar archive. For other URLs, use an \"image\" task and set its \"name\" argument"))
 	case ending == ".img" || ending == ".qcow":
 		a.Type, ending = "iso", ".img"
 	}

@@ -198,7 +198,7 @@ func (p *planning) lacksStorage(node, name, content string) lack {
 	case !there:
 		names := lists.Map(p.Storages, func(s config.Section) string { return s.ID })
 		l.saw = strings.TrimSuffix(fmt.Sprintf("there is no storage %s.%s", name, diag.DidYouMean(name, names)), ".")
-		l.fix = "correct the name, or put a storage task before this one"
+		l.fix = "correct the name, or put a \"storage\" task before this one"
 		l.redirect = p.redirectAdvice("storages", name)
 	case s.Is("disable"):
 		l.saw, l.fix = fmt.Sprintf("storage %s is disabled", name), "enable the storage"
@@ -279,7 +279,7 @@ func (p *planning) lacksFile(node, volume string) lack {
 		return lack{saw: fmt.Sprintf("storage %s cannot be listed: %v", store, err), look: look, fix: "make the storage available"}
 	}
 	return lack{
-		saw: "there is no " + volume, look: look, fix: "correct the name, or put an image task before this one",
+		saw: "there is no " + volume, look: look, fix: "correct the name, or put an \"image\" task before this one",
 		needs: ways,
 	}
 }
@@ -305,7 +305,7 @@ func (p *planning) lacksPool(name string) lack {
 		return lack{saw: "there is no pool " + name, coming: "pool " + name + " is created by an earlier task"}
 	}
 	return lack{
-		saw: "there is no pool " + name, look: "pveum pool list", fix: "correct the name, or put a pool task before this one",
+		saw: "there is no pool " + name, look: "pveum pool list", fix: "correct the name, or put a \"pool\" task before this one",
 		coming: p.mayProvide(0, forecast.Need{Thing: traits.Pool, Name: name}),
 	}
 }

@@ -30,7 +30,7 @@ func (p *planning) approved() *module.Change {
 // place chooses the node of a new guest. only is the one node that can have it, if there is such a one.
 func (p *planning) place(n needs, only string) (string, error) {
 	if p.Node != "" && !slices.Contains(p.nodes, string(p.Node)) {
-		return "", p.refuse(fmt.Sprintf("%s is not a node of the cluster", p.Node), "one of "+strings.Join(p.nodes, ", "), "correct the node argument")
+		return "", p.refuse(fmt.Sprintf("%s is not a node of the cluster", p.Node), "one of "+strings.Join(p.nodes, ", "), "correct the \"node\" argument")
 	}
 	if only = cmp.Or(string(p.Node), only); only != "" {
 		return p.best([]string{only}, n)
@@ -63,7 +63,7 @@ func (p *planning) place(n needs, only string) (string, error) {
 	if len(homes) != 1 {
 		return "", p.refuse(fmt.Sprintf("the guest uses the local resource %s, which may exist on these nodes: %s", own[0],
 			cmp.Or(strings.Join(homes, ", "), "none")), "the node that has the intended folder or device",
-			"set the node argument. Alternatively, use a mapping for a device, or shared=1 for a folder that is the same on all nodes")
+			"set the \"node\" argument. Alternatively, use a resource mapping for a device, or set shared=1 on a folder that is the same on all nodes")
 	}
 	n.fits = nil
 	return p.best(homes, n)
@@ -163,7 +163,7 @@ func (p *planning) unfit(node *guest.Node, n needs, ranks map[string]int, choosi
 	case n.readers != nil && !slices.Contains(n.readers, node.Name):
 		return lack{saw: "only " + strings.Join(n.readers, ", ") + " can read the guest's backup", fix: "choose a node that can read the backup, or share the storage"}
 	case choosing && ranks[node.Name] < 0:
-		return lack{saw: "HA rules or maintenance mode exclude this node", look: "ha-manager status", fix: "set the node argument"}
+		return lack{saw: "HA rules or maintenance mode exclude this node", look: "ha-manager status", fix: "set the \"node\" argument"}
 	}
 	if choosing {
 		if by, err := held.By(p.ctx, p.t, held.Node(node.Name)); err != nil || by != "" {

@@ -187,7 +187,7 @@ func (p *planning) identify(g guest.Guest, have guestconf.Config) error {
 	if g.Kind == p.kind && (strings.EqualFold(name, p.name) || p.RenameFrom != nil && name == *p.RenameFrom) {
 		return nil
 	}
-	r := p.refuse(fmt.Sprintf("the ID %d belongs to %s on %s", g.ID, g, g.Node), p.gate+", or a free ID", "correct the id or name argument")
+	r := p.refuse(fmt.Sprintf("the ID %d belongs to %s on %s", g.ID, g, g.Node), p.gate+", or a free ID", "correct the \"id\" or \"name\" argument")
 	r.Look = fmt.Sprintf("%s config %d", g.Kind.Tool(), g.ID)
 	switch {
 	case g.Kind != p.kind || p.named:

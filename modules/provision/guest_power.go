@@ -100,7 +100,7 @@ func (p *planning) planPower(d guest.Detail) ([]module.Change, error) {
 	}
 	step, err := p.toState(p.State).Decide(d)
 	if err != nil {
-		return nil, p.refuse(err.Error(), "a guest whose state can be changed", "fix the cause, or remove the state argument")
+		return nil, p.refuse(err.Error(), "a guest whose state can be changed", "fix the cause, or remove the \"state\" argument")
 	}
 	if step == nil {
 		return nil, nil

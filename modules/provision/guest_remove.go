@@ -34,7 +34,7 @@ func (p *planning) planRemoval(g guest.Guest, protected bool) ([]module.Change, 
 		return nil, p.refuse(g.String()+" is protected", "a guest without protection", "apply protection = false first")
 	case len(clones) > 0:
 		return nil, p.refuse(fmt.Sprintf("%s is the base of %s", g, strings.Join(clones, ", ")), "a template without linked clones",
-			"remove the linked clones first, or move their disks with move_disk")
+			"remove the linked clones first, or move their disks with a move_disk task")
 	case (d.Running() || g.Managed.State == "started") && p.State != stateStopped:
 		r := p.refuse(g.String()+" is running", "a stopped guest", "shut down the guest first")
 		permit.Offer(r, permit.Set("state", "stopped"))

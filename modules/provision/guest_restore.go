@@ -64,7 +64,7 @@ func (p *planning) catalog(r *restoring) (*catalog, error) {
 		}
 	}
 	if len(unseen) > 0 {
-		p.warnOnce("these storages were not searched for backups, because the run cannot use their nodes: " + strings.Join(unseen, ", "))
+		p.warnOnce("these storages were not searched for backups, because the run cannot use the nodes that have these storages: " + strings.Join(unseen, ", "))
 	}
 	c, err := readCatalog(p.ctx, p.t, p.answering(sources))
 	if err != nil {
@@ -296,7 +296,7 @@ func (p *planning) warnOfRestore(r *restoration, c *catalog) {
 	for _, e := range found {
 		if e.isDisk() {
 			warn(" still has the volume %s, which may be newer than its backup. The restore does not change the volume. "+
-				"If the guest later lists it as an unused disk, destroying the guest deletes the volume", e)
+				"If the guest later lists the volume as an unused disk, destroying the guest deletes the volume", e)
 		}
 	}
 }

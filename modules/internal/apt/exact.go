@@ -339,7 +339,7 @@ func (k Stock) warn(t module.Target, host string, s packages.State, sim packages
 		}
 	}
 	if len(kept) > 0 {
-		t.Warn(host, "kept back by apt and not upgraded: "+strings.Join(kept, ", "))
+		t.Warn(host, "these packages are kept back by apt and not upgraded: "+strings.Join(kept, ", "))
 	}
 	tested := s.Terms.Tested
 	if s.Terms.Pinned || tested == nil || tested.Kernels == nil {
@@ -352,6 +352,6 @@ func (k Stock) warn(t module.Target, host string, s packages.State, sim packages
 	}
 	WarnOfUnlike(t, host, s)
 	if len(untested) > 0 {
-		t.Warn(host, "these packages are upgraded untested, because "+tested.By+" does not have them: "+strings.Join(untested, ", "))
+		t.Warn(host, "these packages are upgraded without a test, because "+tested.By+" does not have them: "+strings.Join(untested, ", "))
 	}
 }

@@ -73,8 +73,8 @@ func judgeUnpaid(ctx context.Context, t module.Target, host, gate string, stale 
 		}
 		return "", &module.Refusal{
 			Host: host, Gate: gate, Saw: e.File + " has an enterprise repository enabled, and there is no subscription",
-			Want: "no repository that rejects apt-get update with 401 Unauthorized", Look: "pvesubscription get",
-			Fix: "put a repository task before this one, or run pvesubscription set KEY",
+			Want: "only repositories that the node may access, or apt-get update fails with 401 Unauthorized", Look: "pvesubscription get",
+			Fix: "put a \"repository\" task before this task, or run pvesubscription set KEY",
 		}
 	}
 	return "", nil

@@ -105,7 +105,7 @@ func remedy(l fw.Loss, usual string) string {
 	case l.Verdict.Blacklisted():
 		return fmt.Sprintf(`remove %s from the firewall task's ip_set "blacklist", or add the exception "!%[1]s"`, l.Flow.Source)
 	case l.Flow.Name == fw.ControllerSSH || l.Flow.Name == fw.ControllerWeb:
-		return `add the controller's address to the ip_set "management" of the cluster's firewall task, and make sure that no rule drops it`
+		return `add the controller's address to the ip_set "management" of the cluster's firewall task, and make sure that no rule drops traffic from that address`
 	}
 	return usual
 }
@@ -161,7 +161,7 @@ func (g Gate) Check(ctx context.Context, t module.Target, states []pve.NodeState
 	case forecast.CallsAPI:
 		lost, fix = r.lostByEdit, "use a firewall task with allow_cluster = true, which accepts this traffic"
 	case forecast.AppliesSDN:
-		fix = "accept this traffic in an earlier firewall task (allow_cluster = true covers it if that task comes after the SDN tasks)"
+		fix = "accept this traffic in an earlier firewall task (if the firewall task comes after the SDN tasks, allow_cluster = true is enough)"
 	case forecast.Joins:
 		lost = r.lostByJoin
 	}

@@ -53,7 +53,7 @@ func (f Facts) ceph(o Options) []Verdict {
 
 // CephFlags looks for flags that others have set: somebody works on Ceph, or has left something behind.
 func (f Facts) CephFlags(o Options) Verdict {
-	const want, look = "no maintenance flags except those of this run", "ceph osd dump | grep flags"
+	const want, look = "no maintenance flags except the flags that this run has set", "ceph osd dump | grep flags"
 	c := f.Ceph
 	var bad faults
 	own := slices.Concat(o.Noout, c.buckets(f.namesIn(slices.Concat(o.Away, o.Ours))))

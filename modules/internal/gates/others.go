@@ -84,7 +84,7 @@ func (f Facts) absences(o Options) map[string]fault {
 
 // others looks for nodes that are down or in maintenance without this run's doing.
 func (f Facts) others(o Options) Verdict {
-	const want = "no other node down or in maintenance, except those that this run is working on"
+	const want = "no other node down or in maintenance, except the nodes that this run is working on"
 	const look = "cat /etc/pve/.members; ha-manager status"
 	if f.HA == nil {
 		return closed(Others, "no quorate node could report which nodes are in maintenance", want, look, "")

@@ -134,7 +134,7 @@ func (f Facts) quorum(o Options) (Verdict, *module.Votes) {
 	const want = "quorum without this node, confirmed by all remaining nodes"
 	staying := f.witnesses(o)
 	if why := f.disagreement(staying); why != "" {
-		return closed(Quorum, why, want, quorumLook, "restore a consistent membership on all nodes first"), nil
+		return closed(Quorum, why, want, quorumLook, "first make sure that all nodes report the same cluster members"), nil
 	}
 	conf, q := f.conf(), staying[0].Quorum
 	gone := map[int]bool{}
@@ -268,7 +268,7 @@ func silence(age, limit time.Duration) string {
 
 // ha looks whether the HA manager is at work on something else.
 func (f Facts) ha(o Options) Verdict {
-	const want, look = "the HA manager idle: no node being fenced, no guest in error or recovery or waiting for its start", "ha-manager status"
+	const want, look = "the HA manager idle: no node being fenced, no guest in the state \"error\" or \"recovery\", no guest waiting to start", "ha-manager status"
 	if f.HA == nil {
 		return closed(HA, "no quorate node reported the HA state", want, look, "")
 	}

@@ -33,18 +33,18 @@ func (u Use) Key() (keycopy.Key, bool) {
 
 // endings say how to end each kind of use. %s is the user.
 var endings = map[string]string{
-	"mount":   "unmount %s, and remove its entry from /etc/fstab or its mount unit",
-	"swap":    "run swapoff %s, and remove its entry from /etc/fstab or its swap unit",
+	"mount":   "unmount %s, and remove its mount unit or its /etc/fstab entry",
+	"swap":    "run swapoff %s, and remove its swap unit or its /etc/fstab entry",
 	"loop":    "run losetup -d /dev/%s",
 	"crypt":   "close %s with cryptsetup, and remove its entry from /etc/crypttab",
-	"key":     "give the data set another key file with zfs change-key or zfs set keylocation",
+	"key":     "switch the ZFS data set to another key file with zfs change-key or zfs set keylocation",
 	"export":  "remove %s from /etc/exports or /etc/exports.d, and run exportfs -r",
 	"storage": "remove the storage %s, or remove this node from the storage's node list",
-	"guest":   "remove the path from the configuration of guest %s and of its snapshots",
+	"guest":   "remove the path from the configuration of guest %s and from the guest's snapshots",
 	"account": "remove the account %s, or give it another home directory with usermod -d",
 	"unknown": "start or repair pve-cluster.service",
 
-	"storage-key": "manage the key of %s with a storage task",
+	"storage-key": "manage the key of %s with a \"storage\" task",
 }
 
 // Tell says what the uses are, and how to end them.

@@ -89,7 +89,7 @@ func (g *Guard) File(ctx context.Context, c *module.Change, file File) error {
 	if refusal, ok := errors.AsType[*module.Refusal](err); ok && better != "" {
 		refusal.Fix = "use the module " + better + ", which reverts a change that makes a node unreachable"
 	} else if better != "" && err == nil {
-		g.t.Warn(g.host(), fmt.Sprintf("a mistake in %s can lock you out, and this task cannot revert it. "+
+		g.t.Warn(g.host(), fmt.Sprintf("a mistake in %s can lock you out, and this task cannot revert the change. "+
 			"The module %s checks the change, and reverts it if the node becomes unreachable", file.Names[0], better))
 	}
 	if err != nil || r >= network { // no new login would show a mistake
@@ -184,7 +184,7 @@ func (g *Guard) KeyFiles(ctx context.Context, u sshd.User) ([]string, error) {
 	s := append(settings, nil)[0]
 	for _, source := range []string{"AuthorizedKeysCommand", "TrustedUserCAKeys"} {
 		if s.Uses(strings.ToLower(source)) && !s.Uses("revokedkeys") {
-			g.t.Warn(g.host(), fmt.Sprintf("sshd uses %s, so a key that is removed from the files of %s may still log in. "+
+			g.t.Warn(g.host(), fmt.Sprintf("sshd uses %s, so a key that is removed from the files of %s may still be accepted for logins. "+
 				"To block the key, list it in sshd's RevokedKeys file", source, u.Name))
 		}
 	}

@@ -106,7 +106,7 @@ func (g *Guard) try(ctx context.Context, f *facts, way wayBack, change func(cont
 }
 
 func (g *Guard) advise(err error, way wayBack) error {
-	return fmt.Errorf("%w\n%sIf losing the login is intended, add it to allow_lost_logins: %q or %q", err, way.leaves, OfPxrun, OfNodes)
+	return fmt.Errorf("%w\n%sIf you intend to lose this login, add its name to allow_lost_logins: %q or %q", err, way.leaves, OfPxrun, OfNodes)
 }
 
 // amongScript logs in to other nodes and from each back to this one, the node $1, as Proxmox VE does. Its input has a line

@@ -34,7 +34,7 @@ type HungError struct{ Node string }
 
 func (e *HungError) Error() string {
 	return fmt.Sprintf("/etc/pve has not responded on %[1]s for %[2]s: commands there hang\n  check: systemctl status pve-cluster; "+
-		"journalctl -u pve-cluster on %[1]s\n  next: systemctl restart pve-cluster on %[1]s, or reboot %[1]s if that hangs too; then pxrun resume",
+		"journalctl -u pve-cluster on %[1]s\n  next: systemctl restart pve-cluster on %[1]s, or reboot %[1]s if the restart hangs too; then pxrun resume",
 		e.Node, humanize.Span(lostAfter))
 }
 

@@ -20,7 +20,7 @@ func HandBack(ctx context.Context, t module.Target, g guest.Guest) (changes []mo
 	}
 	after, state, err := interrupted(ctx, t, g)
 	if err != nil {
-		t.Warn(g.Node, fmt.Sprintf("HA ignores %s and will not recover it, possibly because of an interrupted shutdown: %v", g, err))
+		t.Warn(g.Node, fmt.Sprintf("HA ignores %s and will not recover it. The cause may be an interrupted shutdown: %v", g, err))
 	}
 	if err != nil || state == "" {
 		return nil, g.Managed.State

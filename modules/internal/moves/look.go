@@ -21,7 +21,7 @@ func ReadFrom(ctx context.Context, t module.Target, host string) (*guest.Site, e
 		return nil, err
 	}
 	if !site.Quorate {
-		return nil, fmt.Errorf("%s has no quorum: its guest data is stale", host)
+		return nil, fmt.Errorf("%s has no quorum: its information about the guests is stale", host)
 	}
 	if why := site.Missing("configs", "members", "storages", "ha guests"); why != "" {
 		return nil, fmt.Errorf("%s: %s", host, why)

@@ -473,7 +473,7 @@ func (m *Move) judge(s *guest.Site) verdict {
 		return verdict{final: true, text: fmt.Sprintf("%s is on %s", g, g.Node)}
 	case g.Lock == "migrate":
 		return verdict{final: true, text: fmt.Sprintf("%s is on %s and locked (migrate). If no migration is running: "+
-			"check that the guest is not running on %s (run qm status %d there, and qm stop %d if a process remains), then %s unlock %d on %s",
+			"check that the guest is not running on %s (run qm status %d there; if a process remains, run qm stop %d). Then run %s unlock %d on %s",
 			g, g.Node, m.Target, g.ID, g.ID, g.Kind.Tool(), g.ID, g.Node)}
 	case m.running && stillThere:
 		return verdict{final: true, text: fmt.Sprintf("%s runs on %s as before", g, g.Node)}

@@ -121,7 +121,7 @@ func judgeRoute(from string, r reach.Result) *module.Refusal {
 			Host: from, Saw: fmt.Sprintf("%s cannot log in to %s at %s: %q", from, r.Login, r.To, r.LoginError),
 			Want: "a working SSH login as root between the nodes over the migration network",
 			Look: fmt.Sprintf("on %s: ssh -o HostKeyAlias=%s root@%s true; pve-firewall status", from, r.Login, r.To),
-			Fix:  "check the network and the keys; " + firewall,
+			Fix:  "check the network and the SSH keys; " + firewall,
 		}
 	case r.TCP[insecurePort] == reach.Dropped:
 		return &module.Refusal{

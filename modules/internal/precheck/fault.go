@@ -108,6 +108,6 @@ func refusal(gate string, faults []fault) *module.Refusal {
 	return &module.Refusal{
 		Gate: gate, Saw: strings.Join(saw, "\n"), Want: "options that the node's API accepts",
 		Look: fmt.Sprintf("pvesh usage %s --verbose", faults[0].call.Path),
-		Fix:  "correct the task; if it needs a newer Proxmox VE, upgrade first",
+		Fix:  "correct the task; if the task needs a newer Proxmox VE, upgrade the nodes first",
 	}
 }

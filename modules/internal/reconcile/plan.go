@@ -206,7 +206,7 @@ func (p *Planner[A]) check(ctx context.Context, s *Session, a A, step Step) erro
 		if p.fields().Named(d.Name).Fixed {
 			return s.Refuse(
 				fmt.Sprintf("%s is %s, and cannot be changed after creation", d.Name, orUnset(d.Have)), d.Name+" "+orUnset(d.Want),
-				`declare the current value, or remove the object with ensure = "absent" and add it again`)
+				`declare the current value in the task. Alternatively, remove the object with ensure = "absent" and add it again`)
 		}
 	}
 	if p.Check == nil {

@@ -206,7 +206,7 @@ func (s *Session) Needs(ctx context.Context, c *Collection, keys ...string) erro
 		want := fmt.Sprintf("an existing %s", c.Noun)
 		switch {
 		case action == module.Delete:
-			return s.Refuse(fmt.Sprintf("an earlier task removes %s %s", c.Noun, key), want, "do not remove it, or use another "+c.Noun)
+			return s.Refuse(fmt.Sprintf("an earlier task removes %s %s", c.Noun, key), want, "keep this "+c.Noun+", or use another "+c.Noun)
 		case action == module.Create:
 			s.Forecast = cmp.Or(s.Forecast, fmt.Sprintf("an earlier task adds %s %s", c.Noun, key))
 		case !exists && forecast.Of(s.Target).AwaitsKind(c.Name):

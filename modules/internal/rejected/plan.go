@@ -118,7 +118,7 @@ func Report(ctx context.Context, t module.Target, host string, s packages.State,
 	if left := s.LeftOut(); len(left) > 0 {
 		t.Warn("", "these package versions were rolled back and are blocked: "+
 			humanize.Few(lists.Map(left, packages.Rejection.String), 10)+
-			". Newer versions will be installed. To unblock a version, use allow_rejected")
+			". Newer versions will be installed. To unblock a version, list it in the argument allow_rejected")
 	}
 	kept := lists.Filter(s.Upgrade.KeptBack, func(name string) bool { return !slices.Contains(s.Held, name) })
 	if len(kept) == 0 || len(s.Boot.Rejected.Open(s.Versions)) == 0 {

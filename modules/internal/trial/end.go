@@ -117,7 +117,7 @@ func (r *run) verifyRevert(ctx context.Context) error {
 	return errors.Join(err, each(r.nodes, func(n *node) error {
 		_, _ = n.send(ctx, verb(r.id, "seen")) // at worst the next plan tells of the revert again
 		for _, file := range n.status.Edited {
-			r.t.Warn(n.name, "the revert replaced a file that somebody had edited meanwhile; that version is saved as "+file)
+			r.t.Warn(n.name, "the revert replaced a file that somebody had edited meanwhile; the edited version is saved as "+file)
 		}
 		if n.status.State == failed {
 			return fmt.Errorf("%s: the old files were restored, but activating them failed: %s", n.name, strings.Join(n.status.Log, "; "))

@@ -76,7 +76,7 @@ func armedAmong(state *ha.State, nodes []string, loss time.Duration) *module.Ref
 	fix := "disarm HA for the change: ha-manager crm-command disarm-ha freeze (pve-ha-manager 5.1.3 or later)"
 	if len(nodes) == 1 {
 		fix += "; or drain " + nodes[0] + " (ha-manager crm-command node-maintenance enable " + nodes[0] + "), " +
-			"restart its pve-ha-crm if it is the master, and apply with --limit " + nodes[0]
+			"restart pve-ha-crm there if the node is the HA master, and apply with --limit " + nodes[0]
 	}
 	for _, node := range nodes {
 		if why := state.ArmedOn(node); why != "" {

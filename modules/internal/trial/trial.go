@@ -98,7 +98,7 @@ func (t Trial) check() error {
 	}
 	for _, f := range t.Files {
 		if !path.IsAbs(f.Path) || inPmxcfs(f.Path) != t.shared() {
-			return fmt.Errorf("%s: the paths of a guarded change must be absolute, and either all in /etc/pve or all outside", f.Path)
+			return fmt.Errorf("%s: the paths of a guarded change must be absolute, and either all in /etc/pve or all outside /etc/pve", f.Path)
 		}
 	}
 	return nil
