@@ -57,11 +57,11 @@ func (l *loader) loadAcceptance(b *hcl.Block) checks.Acceptance {
 	l.report(diags)
 	a := l.attributes(content, scope{})
 	if at, ok := a.text("reason", &accepted.Reason); ok && strings.TrimSpace(accepted.Reason) == "" {
-		l.report(diag.Error(diag.InvalidValue, "The argument reason must explain why the problem is accepted.", at))
+		l.report(diag.Error(diag.InvalidValue, "The argument \"reason\" must explain why the problem is accepted.", at))
 	}
 	if at, ok := a.text("until", &accepted.Until); ok {
 		if _, err := time.Parse(time.DateOnly, accepted.Until); err != nil {
-			l.report(diag.Error(diag.InvalidValue, fmt.Sprintf(`The argument until must be a date such as "2027-02-01", not %q.`, accepted.Until), at))
+			l.report(diag.Error(diag.InvalidValue, fmt.Sprintf(`The argument "until" must be a date such as "2027-02-01", not %q.`, accepted.Until), at))
 		}
 	}
 	if attr := content.Attributes["cluster"]; attr != nil {

@@ -176,11 +176,11 @@ func (bu *builder) when(t *engine.Task, content *hcl.BodyContent, sc scope, p po
 		b, err := convert.Convert(v, cty.Bool)
 		switch {
 		case err != nil:
-			return false, nil, diag.Error("Invalid condition", fmt.Sprintf("The when condition must be true or false, not %s.", describe(v)), at)
+			return false, nil, diag.Error("Invalid condition", fmt.Sprintf("The \"when\" condition must be true or false, not %s.", describe(v)), at)
 		case !b.IsKnown():
 			return false, bu.env.unknown(m, u), nil
 		case b.IsNull():
-			return false, nil, diag.Error("Invalid condition", "The when condition must be true or false, not null. "+
+			return false, nil, diag.Error("Invalid condition", "The \"when\" condition must be true or false, not null. "+
 				"Use coalesce(…, false) to treat null as false.", at)
 		}
 		return b.True(), nil, nil
@@ -208,7 +208,7 @@ func (bu *builder) itemsFunc(attr *hcl.Attribute, sc scope, p position) func(eng
 		}
 		if _, hidden := marks[secret.Mark]; hidden {
 			return nil, nil, diag.Error("Secret items", "The keys of for_each must not be secret, because they are shown in plans and reports. "+
-				"Iterate over values that are not secret, and look the secret up by each.key.", at)
+				"Iterate over values that are not secret, and use each.key to look up the secret.", at)
 		}
 		items, diags := itemsOf(v, marks, at)
 		if u.takesAllItems() {

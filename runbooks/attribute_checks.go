@@ -204,7 +204,7 @@ func (c *attributeCheck) steps(s *shape, t hcl.Traversal, from int, before func(
 		case s.elem != nil && (s.kind != shapeList || !named):
 			s = s.elem
 		case s.kind == shapeList && named:
-			c.report(t[i], "%s is a list and has no attribute %q. Write [0] for its first element, or [*] for all of them.", before(i), name)
+			c.report(t[i], "%s is a list and has no attribute %q. Write [0] for its first element, or [*] for all elements.", before(i), name)
 			return nil
 		case s.kind >= shapeText:
 			c.report(t[i], "%s is %s and has no attributes or elements.", before(i), s.what())

@@ -92,8 +92,8 @@ func (a attributes) secretText(name string, into *secret.String) {
 		return
 	}
 	if !secret.Is(v) {
-		a.report(diag.Error("Secret in the file", fmt.Sprintf("%s must not be written into a file. Declare a secret block that reads it from the environment, "+
-			"a file, a command or an age file, and write %s = secret.<name>.", name, name), at))
+		a.report(diag.Error("Secret in the file", fmt.Sprintf("%s must not be written into a file. Declare a secret block that reads the value from the environment, "+
+			"a file, a command or an age-encrypted file. Then write %s = secret.<name>.", name, name), at))
 		return
 	}
 	*into = secret.New(plain.AsString())

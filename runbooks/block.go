@@ -70,7 +70,8 @@ func (bu *builder) splitSections(blocks hcl.Blocks) (sections [3]hcl.Blocks) {
 	for _, b := range blocks {
 		i := slices.Index(sectionNames, b.Type) + 1
 		if reached > 0 && i <= reached {
-			bu.l.report(diag.Error("Wrong order in a block", "Put the block's steps first, then at most one rescue block, then at most one always block.", b.DefRange))
+			bu.l.report(diag.Error("Wrong order in a block", "Put the block's steps first, then at most one \"rescue\" block, "+
+				"then at most one \"always\" block.", b.DefRange))
 		}
 		reached = max(reached, i)
 		if i == 0 {
@@ -96,15 +97,18 @@ func (bu *builder) checkSections(b *hcl.Block, p position, body, rescue, always 
 	serves := func(t *engine.Task) bool { return t.Module.Spec().Serves }
 	switch {
 	case slices.ContainsFunc(all, isCheckpoint):
-		bu.l.report(diag.Error(summary, "apply_runbook needs a separate approval, so it cannot be in a block with rescue or always.", b.DefRange))
+		bu.l.report(diag.Error(summary, "apply_runbook needs a separate approval, so it cannot be in a block "+
+			"with \"rescue\" or \"always\".", b.DefRange))
 	case len(rescue) > 0 && isProcedure(body):
 		bu.l.report(diag.Error(summary, "The failure of a rolling block or a built-in runbook cannot be rescued, because the failure may leave a "+
-			"host out of service. Use an always block to clean up after the failure, or use rescue inside the rolling block or inside a hook.", b.DefRange))
+			"host out of service. Use an \"always\" block to clean up after the failure. "+
+			"Alternatively, use \"rescue\" inside the rolling block or inside a hook.", b.DefRange))
 	case isProcedure(slices.Concat(rescue, always)):
 		bu.l.report(diag.Error(summary, "A rolling block or a built-in runbook must not start after a failure, so it cannot be in "+
-			"rescue or always blocks. Put it after the block.", b.DefRange))
+			"\"rescue\" or \"always\" blocks. Put this step after the block.", b.DefRange))
 	case p.rolling != nil && slices.ContainsFunc(tasksIn(all...), serves):
-		bu.l.report(diag.Error(summary, "The rolling block decides when the drain, node_healthy and release tasks run. Move them out of this block.", b.DefRange))
+		bu.l.report(diag.Error(summary, "The rolling block decides when the \"drain\", \"node_healthy\" and \"release\" tasks run. "+
+			"Move these tasks out of this block.", b.DefRange))
 	case len(rescue) > 0:
 		for _, t := range tasksIn(body...) {
 			bu.checkMayFail(t, p.rolling)

@@ -36,7 +36,7 @@ func (v *Variable) declareChoices(content *hcl.BodyContent) (diags diag.List) {
 		element = element.ElementType()
 	}
 	if element != cty.String && element != cty.Number {
-		return wrong(fmt.Sprintf("Choices need the type string or number, or a list or set of them; the type of %q is %s.", v.Name, v.Type))
+		return wrong(fmt.Sprintf("Choices need the type string or number, or a list or set of strings or numbers. However, the type of %q is %s.", v.Name, v.Type))
 	}
 	if v.nodes = isClusterNodes(a.Expr); v.nodes {
 		return diags

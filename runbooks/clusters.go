@@ -24,7 +24,7 @@ func (l *loader) checkNodes(c *clusterDecl) {
 		votes += n.host.Node.Votes
 	}
 	if votes == 0 && len(c.nodes) > 0 {
-		l.report(diag.Error("No votes", fmt.Sprintf("No node of the cluster %q has a vote, so it could never have quorum.", c.name), c.block.DefRange))
+		l.report(diag.Error("No votes", fmt.Sprintf("No node of the cluster %q has a vote, so the cluster could never have quorum.", c.name), c.block.DefRange))
 	}
 }
 
@@ -49,7 +49,7 @@ func (l *loader) checkLinkCounts(c *clusterDecl) {
 		if attr, ok := n.content.Attributes["links"]; ok {
 			at = attr.Expr.Range()
 		}
-		l.report(diag.Error("Inconsistent number of links", fmt.Sprintf("%s has %s but %s has %s. All nodes of a cluster need an address on each of its links.",
+		l.report(diag.Error("Inconsistent number of links", fmt.Sprintf("%s has %s but %s has %s. All nodes of a cluster need an address on each cluster link.",
 			n.name, links(n.linkCount()), first.name, links(first.linkCount())), at))
 	}
 }

@@ -19,7 +19,7 @@ func (l *loader) loadDefaults() {
 	for _, name := range l.decls.defaults.order {
 		b, _ := l.decls.defaults.get(name)
 		if _, own := l.decls.runbooks.get(name); own && !slices.Contains(l.libraries.runbooks, name) {
-			detail := fmt.Sprintf("The site declares its own runbook %q, so this block has no effect. Set default in that runbook's argument blocks.", name)
+			detail := fmt.Sprintf("The site declares its own runbook %q, so this block has no effect. Set \"default\" in that runbook's argument blocks.", name)
 			l.report(diag.Warning("Defaults without effect", detail, b.LabelRanges[0]))
 			continue
 		}

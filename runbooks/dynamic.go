@@ -129,7 +129,7 @@ func (a *arguments) survey(l *loader, body *hclsyntax.Body, known *schema.Body, 
 func (a *arguments) dynamicIn(b *hclsyntax.Block, known *schema.Body) (*dynamic, diag.List) {
 	if len(b.Labels) != 1 {
 		return nil, diag.Error("Wrong number of labels", `A dynamic block must have the form dynamic "<type of block>" { … }. `+
-			"The labels of the blocks that it generates go in labels = [ … ].", b.DefRange())
+			"To give labels to the generated blocks, set labels = [ … ].", b.DefRange())
 	}
 	for _, header := range hcldec.ImpliedSchema(known.Spec()).Blocks {
 		if header.Type == b.Labels[0] {

@@ -50,7 +50,7 @@ func (x *expansion) generate(d *dynamic, ctx *hcl.EvalContext) (all []generated,
 	}
 	if x.blocks += v.LengthInt(); x.blocks > maxGeneratedBlocks {
 		return nil, false, diag.Error("Too many blocks", fmt.Sprintf("The dynamic blocks of a task may generate up to %d "+
-			"blocks. Check them for nested loops, or split the task.", maxGeneratedBlocks), at)
+			"blocks. Check the dynamic blocks for nested loops, or split the task.", maxGeneratedBlocks), at)
 	}
 	known = true
 	label := func(expr hcl.Expression, ctx *hcl.EvalContext) (cty.Value, diag.List) {
@@ -106,7 +106,7 @@ func (x *expansion) label(expr hcl.Expression, ctx *hcl.EvalContext) (cty.Value,
 	case diags.HasErrors():
 	case secret.Is(v):
 		diags = diag.Error("Secret label", "A label must not be secret, because labels are shown in plans and reports. "+
-			"Iterate over values that are not secret, and look the secret up in the content block.", expr.Range())
+			"Iterate over values that are not secret, and look up the secret in the \"content\" block.", expr.Range())
 	case err != nil || text.IsNull():
 		diags = wrongType("A label", "a string", v, expr.Range())
 	default:

@@ -23,8 +23,8 @@ func (e equivalents) hint(name string) string {
 
 // keywordEquivalents are for arguments and blocks, wherever they are written.
 var keywordEquivalents = equivalents{
-	"count":                               "To repeat a task use for_each = range(3) and each.value; to make it optional use when = <condition>.",
-	"loop with_items with_dict with_list": "To repeat a task use for_each = [ … ] and each.value.",
+	"count":                               "To repeat a task, use for_each = range(3) and each.value. To make a task optional, use when = <condition>.",
+	"loop with_items with_dict with_list": "To repeat a task, use for_each = [ … ] and each.value.",
 	"depends_on": "Tasks run in file order, so put a task below the tasks that it depends on. " +
 		"To react to a change, use when = task.<name>.changed.",
 	"become become_user become_method sudo ansible_become": `To run as root, put become { method = "sudo" } in the ssh block of the host or cluster, ` +
@@ -33,14 +33,14 @@ var keywordEquivalents = equivalents{
 	"notify handler handlers triggers": "Instead of a handler, add a later task with when = task.<name>.changed.",
 	"ignore_errors":                    `Use on_failure = "ignore".`,
 	"failed_when": `Only command and script tasks support this argument, as in failed_when = result.exit > 1. ` +
-		`Elsewhere use on_failure = "ignore" or an assert task.`,
+		`For other tasks, use on_failure = "ignore" or an assert task.`,
 	"changed_when": `Only command and script tasks support this argument, as in changed_when = result.stdout != "". ` +
 		`Other modules detect their changes.`,
 	"block rescue always":        `Group the tasks of a runbook with block "<name>" { … }, which can end with rescue { … } and always { … }.`,
 	"set_fact":                   "Put locals { <name> = … } in the runbook, and use local.<name>. A local value can use self and earlier results.",
-	"debug":                      `To print a value use task "debug" "<name>" { value = … }.`,
-	"retries until":              "Use a retry block with attempts and delay in the task, or a wait_for task.",
-	"serial max_fail_percentage": `Put the tasks in rolling "<name>" { … } with over, max_unavailable and max_failed.`,
+	"debug":                      `To print a value, use task "debug" "<name>" { value = … }.`,
+	"retries until":              "Use a retry block in the task, and set \"attempts\" and \"delay\". Alternatively, use a wait_for task.",
+	"serial max_fail_percentage": `Put the tasks in rolling "<name>" { … } and set its arguments "over", "max_unavailable" and "max_failed".`,
 	"gather_facts":               "Facts are read when a task uses self.facts.",
 	"check_mode":                 "pxrun plan shows the changes without making them.",
 	"vars_files":                 "Declare variable blocks and pass --var-file, or use yamldecode(file(…)) in a locals block.",
@@ -50,10 +50,11 @@ var keywordEquivalents = equivalents{
 	"provider connection": "pxrun connects over SSH: declare cluster or host blocks, and put the login in an ssh block.",
 	"remote_user ansible_user ansible_port ansible_ssh_private_key_file": "Put the login settings in an ssh block: user, port, identity_file.",
 	"terraform backend required_providers":                               "pxrun has no providers and no state file. To require a version, use pxrun { required_version = … }.",
-	"data":                                                               "To read from a host use self.facts, or a command task with read_only = true.",
+	"data":                                                               "To read from a host, use self.facts, or a command task with read_only = true.",
 	"output":                                                             "Results are available to later tasks as task.<name>, and to other programs with --json.",
-	"lifecycle":                                                          "pxrun has no state file: removing a task destroys nothing. For a precondition use an assert task.",
-	"dynamic":                                                            "Only the blocks inside a module's task can be dynamic. To repeat a task, use for_each.",
+	"lifecycle": "pxrun has no state file: removing a task destroys nothing. " +
+		"For a precondition, use an assert task.",
+	"dynamic": "Only the blocks inside a module's task can be dynamic. To repeat a task, use for_each.",
 }
 
 var referenceEquivalents = equivalents{
@@ -61,11 +62,12 @@ var referenceEquivalents = equivalents{
 	"item count":                     "In a task with for_each, the item is each.value and its key or index is each.key.",
 	"inventory_hostname":             "The current host is self.name.",
 	"ansible_facts ansible_hostname": "Facts are in self.facts.",
-	"result":                         "The variable result is available only in failed_when and changed_when. The result of an earlier task is task.<name>.",
-	"rc stdout stderr":               "In failed_when and changed_when use result.exit, result.stdout and result.stderr.",
-	"hostvars":                       "Use self.vars or host.<name>.vars.",
-	"path":                           "Paths are already relative to the folder of this file, so path.module is not needed.",
-	"data module":                    "The result of an earlier task is task.<name>.",
+	"result": "The variable \"result\" is available only in failed_when and changed_when. " +
+		"The result of an earlier task is task.<name>.",
+	"rc stdout stderr": "In failed_when and changed_when, use result.exit, result.stdout and result.stderr.",
+	"hostvars":         "Use self.vars or host.<name>.vars.",
+	"path":             "Paths are already relative to the folder of this file, so path.module is not needed.",
+	"data module":      "The result of an earlier task is task.<name>.",
 }
 
 // synonyms are other tools' names for arguments. One applies only in a block that has the argument.

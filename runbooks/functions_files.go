@@ -134,7 +134,7 @@ func (r fileReader) read(p string, decode func([]byte) ([]byte, error)) (string,
 	}
 	r.seen.add(name, text)
 	if text, err = decode(text); err != nil {
-		return "", fmt.Errorf("%q: %w. To copy a file unchanged, use source in a file task", name, err)
+		return "", fmt.Errorf("%q: %w. To copy a file unchanged, use the \"source\" argument in a file task", name, err)
 	}
 	return string(text), nil
 }
@@ -151,7 +151,7 @@ func readText(name string) ([]byte, error) {
 	}
 	raw, err := input.ReadFile(name, maxReadFile)
 	if _, large := errors.AsType[*input.SizeError](err); large {
-		return nil, fmt.Errorf("%q is larger than %d MiB; use the file module, which streams its source", name, maxReadFile>>20)
+		return nil, fmt.Errorf("%q is larger than %d MiB; use the file module, which can copy larger files", name, maxReadFile>>20)
 	}
 	return raw, err
 }

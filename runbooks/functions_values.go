@@ -256,7 +256,7 @@ var lookupFunc = function.New(&function.Spec{
 	VarParam: &function.Parameter{Name: "default", Type: cty.DynamicPseudoType, AllowNull: true, AllowDynamicType: true},
 	Type: func(args []cty.Value) (cty.Type, error) {
 		if len(args) > 3 {
-			return cty.NilType, errors.New("lookup takes a map, a key and one default")
+			return cty.NilType, errors.New("lookup() takes a map, a key and one default")
 		}
 		t := args[0].Type()
 		switch {
@@ -327,7 +327,7 @@ func envFunc(env map[string]string, inputs *filesSeen) function.Function {
 		Type:     function.StaticReturnType(cty.String),
 		Impl: func(args []cty.Value, _ cty.Type) (cty.Value, error) {
 			if len(args) > 2 {
-				return cty.NilVal, errors.New("env takes a name and one default")
+				return cty.NilVal, errors.New("env() takes a name and one default")
 			}
 			if text, ok := env[args[0].AsString()]; ok {
 				inputs.add("$"+args[0].AsString(), []byte(text))

@@ -161,7 +161,8 @@ func (l *loader) checkGates() {
 		attributes, _ := b.Body.JustAttributes()
 		if _, bound := attributes["guests"]; !bound {
 			l.report(diag.Error("Missing argument",
-				fmt.Sprintf("The gate %q selects no guests: write guests = tag(\"…\"). To check every host, use a check block in a rolling block.", name), b.DefRange))
+				fmt.Sprintf("The gate %q selects no guests: write guests = tag(\"…\"). To check every host, "+
+					"use a \"check\" block in a rolling block.", name), b.DefRange))
 		}
 		if len(l.skeleton.clusters) == 0 {
 			l.report(diag.Error("Gate without a cluster", "A gate block applies to the guests of a cluster, but the site declares no cluster.", b.DefRange))

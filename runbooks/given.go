@@ -97,7 +97,8 @@ func (g Given) Decode() (any, error) {
 	}
 	judge, ok := args.(interface{ ValidateTask(name string) error })
 	if len(errs) == 0 && ok && judge.ValidateTask("") != nil {
-		errs = append(errs, fmt.Errorf("in HCL, module %q takes the name from its task; in a script, pass it as an argument: see `pxrun modules show %s`", g.Module.Spec().Name, g.Module.Spec().Name))
+		errs = append(errs, fmt.Errorf("in HCL, module %q takes the name from its task; in a script, pass the name as an argument: "+
+			"see `pxrun modules show %s`", g.Module.Spec().Name, g.Module.Spec().Name))
 	}
 	return args, errors.Join(errs...)
 }

@@ -123,7 +123,7 @@ func selectHosts(site *inventory.Site, v cty.Value, places placesOf) ([]string, 
 		default:
 			diags = append(diags,
 				diag.Error(diag.WrongType,
-					fmt.Sprintf("The argument hosts takes values such as cluster.lab.nodes, host.web or \"pve*\", not %s.",
+					fmt.Sprintf("The argument \"hosts\" takes values such as cluster.lab.nodes, host.web or \"pve*\", not %s.",
 						describe(v)), at)...)
 		}
 	}

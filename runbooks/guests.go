@@ -36,7 +36,8 @@ func (l *loader) declareGuests() {
 			guest := inventory.Guest{Cluster: cluster, ID: id}
 			if other, twice := taken[guest]; twice && !diags.HasErrors() {
 				diags = diag.Error("Duplicate guest",
-					fmt.Sprintf("%s and %s are both guest %d. Remove one of the names, or pxrun would change the same guest twice.", other, name, id), attr.Expr.Range())
+					fmt.Sprintf("%s and %s are both guest %d. Remove one of the names. "+
+						"Otherwise, pxrun would change the same guest twice.", other, name, id), attr.Expr.Range())
 			}
 			taken[guest] = name
 			l.report(append(diags, l.skeleton.addGuest(g, name, guest, attr.Expr.Range())...))
@@ -51,7 +52,7 @@ func (l *loader) checkPlainGroup(g *groupDecl) {
 			g.block.DefRange))
 	}
 	if len(g.content.Blocks) > 0 || g.content.Attributes["cluster"] != nil {
-		l.report(diag.Error("Group without guests", "In a group, the settings ssh and cluster apply only to its guests. "+
+		l.report(diag.Error("Group without guests", "In a group, the settings \"ssh\" and \"cluster\" apply only to the group's guests. "+
 			"Move the settings to the host blocks.", g.block.DefRange))
 	}
 }
@@ -60,7 +61,7 @@ func (l *loader) guestIDs(attr *hcl.Attribute) map[string]cty.Value {
 	v, at := l.eval(attr.Expr, scope{constant: true}), attr.Expr.Range()
 	for r := range l.evaluation.done {
 		if r.kind == "group" {
-			l.report(diag.Error("Guests from a group", fmt.Sprintf("The argument guests cannot depend on %s, "+
+			l.report(diag.Error("Guests from a group", fmt.Sprintf("The argument \"guests\" cannot depend on %s, "+
 				"because guests are evaluated first. Use a variable or a local value.", r), at))
 			return nil
 		}
@@ -69,7 +70,7 @@ func (l *loader) guestIDs(attr *hcl.Attribute) map[string]cty.Value {
 		return nil // reported where it comes from
 	}
 	if t := v.Type(); v.IsNull() || v.ContainsMarked() || !t.IsObjectType() && !t.IsMapType() {
-		l.report(wrongType("guests", "tag(…) or a map of names to IDs that is not secret, such as { web1 = 101 }", v, at))
+		l.report(wrongType("guests", "tag(…) or a non-secret map of names to IDs, such as { web1 = 101 }", v, at))
 		return nil
 	}
 	return v.AsValueMap()

@@ -51,7 +51,7 @@ func (l *loader) evalBMC(h *hostDecl) *inventory.BMC {
 		l.report(diag.Error("Invalid interface", `interface must be "lanplus" or "lan".`, at))
 	}
 	if at, ok := a.text("via", &bmc.Via); ok && (bmc.Via == h.name || l.skeleton.hostBy[bmc.Via] == nil) {
-		l.report(diag.Error("Invalid host", "The argument via must be the name of another host of the site.", at))
+		l.report(diag.Error("Invalid host", "The argument \"via\" must be the name of another host of the site.", at))
 	}
 	a.flag("power_cycle", &bmc.PowerCycle)
 	a.secretText("password", &bmc.Password)

@@ -124,7 +124,7 @@ func linkOf(v cty.Value, at hcl.Range) (inventory.Link, diag.List) {
 				link.Priority = n
 			default:
 				return link, diag.Error(diag.Unknown("attribute"),
-					fmt.Sprintf("A link supports only address and priority, not %q.%s", name,
+					fmt.Sprintf("A link supports only \"address\" and \"priority\", not %q.%s", name,
 						diag.DidYouMean(name, []string{"address", "priority"})), at)
 			}
 		}
@@ -204,7 +204,8 @@ func osdOf(v cty.Value, at hcl.Range) (inventory.OSD, diag.List) {
 	}
 	if osd.Wipe != "" && !inventory.WipeWord(osd.Wipe) {
 		diags = append(diags, diag.Error("Invalid permission to wipe",
-			fmt.Sprintf("The value of wipe must identify the current content of the disk, so that data written later is never erased. If you omit wipe, the plan "+
+			fmt.Sprintf("The value of \"wipe\" must identify the current content of the disk, so that data written later is never erased. "+
+				"If you omit \"wipe\", the plan "+
 				"prints the value to use, such as wipe = \"ext4-3f9a1c2e\", not %q.", osd.Wipe), at)...)
 	}
 	for name, path := range map[string]string{"device": osd.Device, "db_device": osd.DBDevice, "wal_device": osd.WALDevice} {

@@ -32,7 +32,7 @@ func (l *loader) infrastructureOf(c *clusterDecl) map[int][]string {
 	for key, roles := range byGuest.Elements() {
 		id, err := strconv.Atoi(key.AsString())
 		if err != nil || id < 100 || roles.IsNull() {
-			refuse(fmt.Sprintf("In infrastructure, %q must be a guest ID with a list of roles.", key.AsString()))
+			refuse(fmt.Sprintf("In the \"infrastructure\" argument, %q must be a guest ID with a list of roles.", key.AsString()))
 			continue
 		}
 		for _, role := range roles.AsValueSlice() {

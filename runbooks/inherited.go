@@ -239,7 +239,8 @@ func (bu *builder) inheritFromCall(b *hcl.Block, declared []*Variable, p positio
 func (bu *builder) forBuiltIn(in inherited, call *hcl.Block) inherited {
 	if in.hosts != nil || in.when.self {
 		bu.l.report(diag.Error("Built-in runbook limited to some hosts", fmt.Sprintf("The tasks of %q depend on each other for safety, so the runbook cannot run partially. "+
-			"Do not restrict it with hosts, or with a when condition that uses self. Select nodes with its arguments, or with --limit.", call.Labels[0]), call.DefRange))
+			"Do not restrict the runbook with \"hosts\", or with a \"when\" condition that uses \"self\". "+
+			"Select nodes with the runbook's arguments, or with --limit.", call.Labels[0]), call.DefRange))
 	}
 	if evaluate := in.when.evaluate; evaluate != nil {
 		in.when.evaluate = func(s engine.Scope) (bool, *engine.Unknown, diag.List) {

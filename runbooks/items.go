@@ -151,7 +151,8 @@ func (bu *builder) forEach(attr *hclsyntax.Attribute, p position, build func(ite
 	if !diags.HasErrors() && u.self {
 		items = nil
 		l.report(diag.Error("Items depend on the host", "These items determine the run's steps, hosts or settings, so they must be known before the run. "+
-			"In a module's task, use each.key and each.value only in the arguments and in when. In a task that calls a runbook, for_each can use self.vars, but not "+
+			"In a module's task, use each.key and each.value only in the arguments and in the \"when\" condition. "+
+			"In a task that calls a runbook, for_each can use self.vars, but not "+
 			"facts or results. Pass such values as an argument, and put for_each on the tasks inside the called runbook.", attr.Expr.Range()))
 	} else if !diags.HasErrors() && len(u.tasks) > 0 {
 		items = nil
@@ -168,7 +169,7 @@ func (bu *builder) buildEach(items []engine.Item, attr *hclsyntax.Attribute, bui
 	if l.taskCount += len(items); l.taskCount > maxExpandedTasks && len(items) > 0 {
 		items = nil
 		l.report(diag.Error("Too many tasks", fmt.Sprintf("The for_each items add more than %d tasks to the site. "+
-			"Use each.key and each.value only in the module's arguments and in when.", maxExpandedTasks), attr.Expr.Range()))
+			"Use each.key and each.value only in the module's arguments and in the \"when\" condition.", maxExpandedTasks), attr.Expr.Range()))
 	}
 	if len(items) == 0 {
 		build(nil, cty.DynamicVal)

@@ -92,7 +92,7 @@ func (bu *builder) checkHostsAreFixed() {
 	for _, t := range bu.env.usesOf(bu.hosts.Expr.Variables()).tasks {
 		if t.env != bu.env {
 			diags := t.neededEarly("The hosts attribute of the runbook", bu.hosts.Expr.Range())
-			diags[0].Detail += " Set hosts in each task of that runbook instead."
+			diags[0].Detail += " Set \"hosts\" in each task of that runbook instead."
 			bu.l.report(diags)
 			return
 		}

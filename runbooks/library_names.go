@@ -191,9 +191,10 @@ func (l *loader) placeInLibrary(place calls.Place, s *Script) calls.Place {
 }
 
 func (l *loader) libraryRunbookWithoutHosts(name string) diag.List {
-	detail := fmt.Sprintf("The runbook %q specifies no hosts. Use it as a task in a runbook of the site that has hosts or a cluster.", name)
+	detail := fmt.Sprintf("The runbook %q specifies no hosts. Use it as a task in a runbook of the site, "+
+		"and set \"hosts\" or \"cluster\" in that calling runbook.", name)
 	if len(l.skeleton.clusters) > 1 {
-		detail += " Or choose a cluster: pass --cluster, or set cluster in the schedule block."
+		detail += " Or choose a cluster: pass --cluster, or set \"cluster\" in the schedule block."
 	}
 	return diag.Error("Runbook without hosts", detail, l.decls.runbooks.byName[name].DefRange)
 }

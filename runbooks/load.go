@@ -400,7 +400,7 @@ func (l *loader) checkAddresses() {
 			continue
 		}
 		l.report(diag.Error("Duplicate address",
-			fmt.Sprintf("%s has the same address %s as %s, which is defined at %s. Remove one of the hosts, or pxrun would change the same machine twice.",
+			fmt.Sprintf("%s has the same address %s as %s, which is defined at %s. Remove one of the hosts. Otherwise, pxrun would change the same machine twice.",
 				h.name, h.host.Address, first.name, place(first.block.DefRange)), h.content.Attributes["address"].Expr.Range()))
 	}
 }

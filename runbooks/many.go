@@ -53,7 +53,7 @@ func (l *loader) selectClusters(attr *hcl.Attribute) (chosen []string) {
 	items, names, at := []cty.Value{v}, l.skeleton.clusterNames(), attr.Expr.Range()
 	if t := v.Type(); v.IsKnown() && !v.IsNull() && (t.IsTupleType() || t.IsListType() || t.IsSetType()) {
 		if items = v.AsValueSlice(); len(items) == 0 {
-			l.report(diag.Error("No cluster", "The argument clusters is empty. Specify at least one cluster.", at))
+			l.report(diag.Error("No cluster", "The argument \"clusters\" is empty. Specify at least one cluster.", at))
 		}
 	}
 	for _, item := range items {

@@ -36,7 +36,7 @@ func (o ownCluster) allow(cluster, who string, at hcl.Range) diag.List {
 	}
 	return diag.Error("Runbook of another cluster", fmt.Sprintf(
 		"The runbook %q is for the cluster %q (%s), but %s would run it on the cluster %q. "+
-			"Run the runbook on its own cluster, or remove its cluster attribute to use the caller's cluster.",
+			"Run the runbook on the cluster that it specifies. To use the caller's cluster instead, remove the \"cluster\" attribute from the runbook.",
 		o.runbook, o.name, place(o.at), who, cluster), at)
 }
 

@@ -124,12 +124,13 @@ func (l *loader) checkTraversal(t hcl.Traversal, sc scope) diag.List {
 	case "self":
 		if !sc.self {
 			return diag.Error("Reference to self not allowed here",
-				"self is the host that a task runs on. It is available only in a task's arguments, when and for_each, and in a runbook's locals.", at)
+				"\"self\" is the host that a task runs on. It is available only in a task's arguments, "+
+					"in its \"when\" and \"for_each\" settings, and in a runbook's locals.", at)
 		}
 		return l.checkAttribute(t, 1, "self", selfAttributes)
 	case "each":
 		if !sc.each {
-			detail := "The variable each refers to the current item of for_each. It is available only inside a task that has for_each."
+			detail := "The variable \"each\" refers to the current item of for_each. It is available only inside a task that has for_each."
 			for _, iterator := range slices.Sorted(maps.Keys(sc.iterators)) {
 				detail += fmt.Sprintf(" In this dynamic block, use %s.key and %[1]s.value.", iterator)
 			}

@@ -26,7 +26,7 @@ func (bu *builder) wayBack(r *engine.Rolling, b *hcl.Block, content *hcl.BodyCon
 	if bu.hooksOf != takeback.Upgrade || !bu.l.isBuiltIn(b.DefRange.Filename) {
 		if wanted {
 			bu.l.report(diag.Error("Rollback not available", `Only the built-in "rolling_upgrade" can roll back a failed node. `+
-				`Use that runbook as a task, with hooks for your own steps, or set on_node_failure to stop or skip.`,
+				`Use that runbook as a task, with hooks for your own steps. Alternatively, set on_node_failure to "stop" or "skip".`,
 				content.Attributes["on_node_failure"].Expr.Range()))
 		}
 		return

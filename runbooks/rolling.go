@@ -117,7 +117,7 @@ func (bu *builder) between(r *engine.Rolling, blocks hcl.Blocks, p position) {
 	p.visible = p.visible.branch()
 	for i, b := range blocks {
 		if i > 0 {
-			bu.l.report(diag.Error("Duplicate between block", "There can be only one between block.", b.DefRange))
+			bu.l.report(diag.Error("Duplicate between block", "There can be only one \"between\" block.", b.DefRange))
 		}
 		content, diags := contentOf(b, parallelSchema)
 		bu.l.report(diags)

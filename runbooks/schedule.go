@@ -242,7 +242,8 @@ func (l scheduleLoader) arguments(s Schedule, a attributes) (texts []string) {
 	}
 	for _, v := range declared {
 		if _, set := values[v.Name]; !set && v.Default == cty.NilVal {
-			l.report(diag.Warning("Missing argument", fmt.Sprintf("The runbook %q needs the argument %q, so this schedule will fail. Add it to arguments.", s.Runbook, v.Name), s.Range))
+			l.report(diag.Warning("Missing argument", fmt.Sprintf("The runbook %q needs the argument %q, so this schedule will fail. "+
+				"Add the argument to \"arguments\" in the schedule block.", s.Runbook, v.Name), s.Range))
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(values)) {

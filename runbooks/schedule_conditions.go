@@ -97,12 +97,13 @@ func (l scheduleLoader) checkAfter() {
 		}
 		if slices.ContainsFunc(l.schedules, func(o Schedule) bool { return o.Family == s.After.Schedule }) {
 			l.report(diag.Error("Invalid schedule", fmt.Sprintf(
-				"An after block requires a schedule with a single cluster, but %q has several clusters. Use wave blocks to order the clusters.", s.After.Schedule), s.Range))
+				"An \"after\" block requires a schedule with a single cluster, but %q has several clusters. "+
+					"Use \"wave\" blocks to order the clusters.", s.After.Schedule), s.Range))
 			continue
 		}
 		if first := byName[s.After.Schedule]; s.After.SameVersions && (s.Cluster == "" || first.Cluster == "" || s.Cluster == first.Cluster) {
 			l.report(diag.Error("Versions cannot be compared", fmt.Sprintf("Versions can be compared only if %q and %q run on two different clusters. "+
-				"Set same_versions = false in the after block.", s.Name, first.Name), s.Range))
+				"Set same_versions = false in the \"after\" block.", s.Name, first.Name), s.Range))
 		}
 		chain := []string{s.Name}
 		for next := s; next.After != nil && len(chain) <= len(l.schedules); next = byName[next.After.Schedule] {

@@ -110,7 +110,7 @@ func (bu *builder) mixedBody() (wrong diag.List) {
 	if attributes["script"] == nil {
 		for _, name := range []string{"http", "timeout"} {
 			if attr := attributes[name]; attr != nil {
-				detail := fmt.Sprintf("%s applies only to a runbook with a script. Add script, or move the attribute into a task.", name)
+				detail := fmt.Sprintf("%s applies only to a runbook with a script. Add the \"script\" argument, or move the attribute into a task.", name)
 				wrong = append(wrong, diag.Error("No script", detail, attr.NameRange)...)
 			}
 		}

@@ -63,7 +63,7 @@ func (l *loader) declareSecrets() {
 			if len(given) > 1 {
 				why = "this secret has " + enumerate(given)
 			}
-			l.report(diag.Error("One source needed", fmt.Sprintf("A secret needs exactly one of env, file, command and age_file; %s.", why), b.DefRange))
+			l.report(diag.Error("One source needed", fmt.Sprintf("A secret needs exactly one of \"env\", \"file\", \"command\" and \"age_file\"; %s.", why), b.DefRange))
 			s.source = ""
 		}
 		l.secretBy[name] = s
@@ -153,7 +153,7 @@ func (l *loader) secretValue(s *secretDecl) cty.Value {
 	}
 	if core := strings.TrimSpace(text); core != text && !strings.Contains(core, "\n") {
 		l.report(diag.Warning("White space in a secret", fmt.Sprintf("The secret %q starts or ends with spaces or empty lines, which become part of the value. "+
-			"If that is not intended, remove them from the source.", s.name), s.at))
+			"If that is not intended, remove this white space from the secret's source.", s.name), s.at))
 	}
 	l.hidden.addText(text)
 	checkout.Of(l.ctx).Value("secret."+s.name, checkout.Secret, []byte(text))
@@ -253,7 +253,7 @@ func (r secretReader) decrypt(ctx context.Context, path, identity string) ([]byt
 		return nil, fmt.Errorf("%s: %w, or encrypt it again with age -o FILE instead of >", path, err)
 	}
 	if !encrypted {
-		return nil, fmt.Errorf("%s is not encrypted with age; encrypt it (age -r RECIPIENT -o FILE), or use file instead of age_file", path)
+		return nil, fmt.Errorf("%s is not encrypted with age; encrypt it (age -r RECIPIENT -o FILE), or use \"file\" instead of \"age_file\"", path)
 	}
 	plain, err := age.Decrypt(from, identities...)
 	if _, other := errors.AsType[*age.NoIdentityMatchError](err); other {

@@ -138,7 +138,7 @@ func (s *skeleton) addCluster(b *hcl.Block) diag.List {
 		diags = append(diags, diag.Error("Cluster without nodes", fmt.Sprintf("The cluster %q has no node. Add a node block for each of its machines.", c.name), b.DefRange)...)
 	case n > 32:
 		diags = append(diags, diag.Warning("Large cluster", fmt.Sprintf("The cluster %q has %d nodes. Corosync is rarely run with more than 32: "+
-			"each additional node makes the totem ring slower.", c.name, n), b.DefRange)...)
+			"each additional node makes cluster communication slower.", c.name, n), b.DefRange)...)
 	}
 	return diags
 }

@@ -90,7 +90,7 @@ func (l *loader) readSSH(b *hcl.Block, single bool) sshLayer {
 	}
 	for i, b := range content.Blocks {
 		if i > 0 {
-			l.report(diag.Error("Duplicate become block", "There can be only one become block.", b.DefRange))
+			l.report(diag.Error("Duplicate become block", "There can be only one \"become\" block.", b.DefRange))
 			break
 		}
 		layer.become = true

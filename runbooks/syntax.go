@@ -36,7 +36,7 @@ func explainSyntax(diags diag.List, src []byte) diag.List {
 			}
 			quote = true
 			d.Summary = "Unterminated string"
-			d.Detail = "The closing quote is missing on this line. For several lines use \\n, or a heredoc: <<-EOT, the lines, EOT."
+			d.Detail = "The closing quote is missing on this line. For a string with several lines, use \\n, or put the lines between <<-EOT and EOT (a heredoc)."
 		case diag.MissingNewline:
 			d.Detail = "Unexpected text follows the argument on the same line. Put strings in quotes, and each argument on a line of its own."
 		case diag.DefinitionRequired:

@@ -211,7 +211,7 @@ func (bu *builder) taskHosts(t *engine.Task, content *hcl.BodyContent, p positio
 		bu.l.report(bu.l.libraryRunbookWithoutHosts(bu.name))
 	} else if !bu.clusterIsWrong() && !bu.getsHostsFromCaller() {
 		bu.l.report(diag.Error("Task without hosts",
-			"This task has no hosts. Add hosts = … to the task or to the runbook, or cluster = cluster.<name> to the runbook.", t.Range))
+			"This task has no hosts. Add hosts = … to the task or to the runbook. Alternatively, add cluster = cluster.<name> to the runbook.", t.Range))
 	}
 	return func(engine.Scope) ([]string, *engine.Unknown, diag.List) { return nil, nil, nil }
 }

@@ -80,10 +80,11 @@ func (bu *builder) limitOwnHosts(inner *builder, content *hcl.BodyContent, task 
 	bu.warnedOfHosts = append(bu.warnedOfHosts, task.DefRange)
 	text := fmt.Sprintf("The runbook %q is for %s (%s), but its caller runs on %s.",
 		inner.hooksOf, summarizeHosts(own), place(inner.hosts.Range), summarizeHosts(callers))
-	remedy := fmt.Sprintf("To run it on all hosts of the caller, remove hosts from the runbook %q.", inner.hooksOf)
+	remedy := fmt.Sprintf("To use all hosts of the calling runbook, remove \"hosts\" from the runbook %q.", inner.hooksOf)
 	if len(shared) == 0 && len(own) > 0 {
 		bu.l.report(diag.Error("Called runbook is for other hosts",
-			text+" "+remedy+" To run it on its own hosts, add them to the hosts of the caller, or set hosts on its tasks.", task.DefRange))
+			text+" "+remedy+" To keep the hosts of the called runbook, add these hosts to the calling runbook. "+
+				"Alternatively, set \"hosts\" in each task of the called runbook.", task.DefRange))
 		return
 	}
 	bu.l.report(diag.Warning("Called runbook has its own hosts", text+" The runbook runs only on "+summarizeHosts(shared)+". "+remedy, task.DefRange))

@@ -80,8 +80,8 @@ func (v *Variable) choose(values map[string]given, functions map[string]function
 	case v.wrong:
 		return nil
 	default:
-		return diag.Error("Variable not set", fmt.Sprintf("Variable %q has no default, so it needs a value: --var %s=…, a line %s = … in a file "+
-			"given with --var-file, or %s%s in the environment.", v.Name, v.Name, v.Name, environPrefix, v.Name), v.Range)
+		return diag.Error("Variable not set", fmt.Sprintf("Variable %q has no default, so it needs a value. Pass --var %s=…, write a line %s = … in a file "+
+			"given with --var-file, or set %s%s in the environment.", v.Name, v.Name, v.Name, environPrefix, v.Name), v.Range)
 	}
 	return v.accept(g, functions)
 }

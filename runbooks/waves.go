@@ -30,7 +30,7 @@ func (l *loader) loadWaves() {
 		w.Clusters = slices.DeleteFunc(slices.Clone(named), func(c string) bool { return schedule.WaveOf(l.waves, c) != nil })
 		if len(named) > 0 && len(w.Clusters) == 0 {
 			l.report(diag.Error("Empty wave", "All clusters of this wave are in earlier waves. A cluster belongs to the first "+
-				"wave that matches it, so move this wave up or remove it.", attr.Range))
+				"wave that matches the cluster. Move this wave up or remove it.", attr.Range))
 		}
 		l.waves = append(l.waves, w)
 	}
@@ -77,7 +77,7 @@ func (l scheduleLoader) members(block Schedule, content *hcl.BodyContent, cluste
 		return all
 	}
 	if all[0].After != nil {
-		l.report(diag.Error("Invalid schedule", "The site's waves already order the clusters of this schedule. Remove the schedule's after block.",
+		l.report(diag.Error("Invalid schedule", "The site's waves already order the clusters of this schedule. Remove the schedule's \"after\" block.",
 			block.Range))
 	}
 	var ordered []Schedule
@@ -109,6 +109,6 @@ func (l scheduleLoader) members(block Schedule, content *hcl.BodyContent, cluste
 func (l scheduleLoader) withoutWaves(content *hcl.BodyContent) {
 	if attr := content.Attributes["later_waves"]; attr != nil {
 		l.report(diag.Error("Invalid schedule",
-			"The argument later_waves needs wave blocks, several clusters, and a runbook that installs updates.", attr.Range))
+			"The argument later_waves needs \"wave\" blocks in the site, a schedule with several clusters, and a runbook that installs updates.", attr.Range))
 	}
 }

@@ -26,7 +26,7 @@ type templateArgs struct {
 	Owner     string      `hcl:"owner,optional" doc:"The user that owns the path (default: unchanged)."`
 	Group     string      `hcl:"group,optional" doc:"The group that owns the path (default: unchanged)."`
 	Parents   bool        `hcl:"parents,optional" doc:"Create missing parent directories." default:"false"`
-	Backup    bool        `hcl:"backup,optional" doc:"Keep a copy of a file that is overwritten, as NAME.pxrun~ in the same directory." default:"false"`
+	Backup    bool        `hcl:"backup,optional" doc:"Before pxrun overwrites a file, save a copy named NAME.pxrun~ in the same directory." default:"false"`
 	Force     bool        `hcl:"force,optional" doc:"If the path is a symbolic link, replace the link with the file." default:"false"`
 	Validator string      `hcl:"validate,optional" doc:"A shell command that validates the new content before it is written; %s is the path of a temporary copy." example:"sshd -t -f %s"`
 

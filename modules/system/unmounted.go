@@ -63,9 +63,9 @@ func needMount(t module.Target, gate, file, point string) (coming string, err er
 	if unforeseen || earlier.On(t.Host().Name).Some(mounts) {
 		return "an earlier task may mount " + point, nil
 	}
-	fix := "mount it first; if the mount is no longer needed, remove it from /etc/fstab, the mount units and the storages. " +
+	fix := "mount the file system first. If the mount is no longer needed, remove it from /etc/fstab, the mount units and the storages. " +
 		"For a ZFS data set: zfs mount -l NAME, or zfs set canmount=off NAME. For a pool: zpool import NAME. " +
-		"Then recreate its bind mounts. Use rbind for a bind mount of a parent directory"
+		"Then recreate the file system's bind mounts. Use rbind for a bind mount of a parent directory"
 	if onPmxcfs(point) {
 		fix = "start pve-cluster.service"
 	}
@@ -84,7 +84,7 @@ func needWritable(t module.Target, gate, file string) error {
 	}
 	return &module.Refusal{
 		Host: t.Host().Name, Gate: gate, Saw: point + " would be read-only after the earlier tasks",
-		Want: "a writable file system", Fix: "keep readonly off until this task has run",
+		Want: "a writable file system", Fix: "keep the \"readonly\" property off until this task has run",
 	}
 }
 

@@ -39,7 +39,7 @@ func (waitForArgs) Traits() traits.Traits {
 func (a waitForArgs) Validate() error {
 	var errs []error
 	if a.Port == 0 && a.Path == "" && a.Service == "" && a.Command == "" {
-		errs = append(errs, errors.New("set at least one of the arguments port, path, service and command"))
+		errs = append(errs, errors.New("set at least one of the arguments \"port\", \"path\", \"service\" and \"command\""))
 	}
 	if a.Path != "" && !path.IsAbs(a.Path) {
 		errs = append(errs, schema.At("path", errors.New("must be an absolute path")))

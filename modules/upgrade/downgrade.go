@@ -28,7 +28,7 @@ type downgradeArgs struct {
 	Packages    []string           `hcl:"packages,optional" doc:"Roll back only these packages, and the packages whose versions must match them." example:"[\"pve-qemu-kvm\"]"`
 	UnreadPools bool               `hcl:"allow_unread_pools,optional" doc:"Roll back ZFS or the kernel even if the features of the ZFS pools cannot be read."`
 	Tolerate    inventory.NodeRefs `hcl:"tolerate,optional" doc:"Other nodes that may be down or in maintenance." example:"[cluster.lab.pve5]"`
-	Ignore      []string           `hcl:"ignore,optional" doc:"The gates (safety checks) to ignore. Valid names: others, quorum. See the upgrade module." example:"[\"quorum\"]"`
+	Ignore      []string           `hcl:"ignore,optional" doc:"The gates (safety checks) to ignore. Valid names: \"others\" and \"quorum\". See the upgrade module." example:"[\"quorum\"]"`
 }
 
 // Traits implements traits.Declarer.
@@ -46,7 +46,7 @@ func (a *downgradeArgs) Validate() error {
 		}
 	}
 	if a.KernelOnly && len(a.Packages) > 0 {
-		err := errors.New("cannot be combined with the packages argument: add the kernel package to that list instead")
+		err := errors.New("cannot be combined with the \"packages\" argument: add the kernel package to that list instead")
 		errs = append(errs, schema.At("kernel_only", err))
 	}
 	return errors.Join(errs...)

@@ -83,7 +83,7 @@ func (a downgradeArgs) readCluster(ctx context.Context, t module.Target, own way
 		}
 		refusals := accept.RefuseProblem(t, policy, pve.ReachableProblem(*node), &module.Refusal{
 			Host: host, Gate: rollbackGate, Saw: fmt.Sprintf("cannot read the upgrade history of %s: %v", *node, err),
-			Want: "the upgrade history of every node", Look: "pxrun runs", Fix: "set the run argument to the upgrade's run ID",
+			Want: "the upgrade history of every node", Look: "pxrun runs", Fix: "set the \"run\" argument to the upgrade's run ID",
 		})
 		if len(refusals) > 0 {
 			return h, refusals[0]
@@ -120,7 +120,7 @@ func (b rollback) check(ctx context.Context, t module.Target) error {
 	if err := cmp.Or(apt.Error(r, c), err); err != nil {
 		return module.Refusals{{
 			Host: host, Gate: rollbackGate, Saw: err.Error(), Want: "old versions that are compatible with the other packages",
-			Look: "apt-get check", Fix: "remove the conflicting package, or limit the rollback with the packages argument",
+			Look: "apt-get check", Fix: "remove the conflicting package, or limit the rollback with the \"packages\" argument",
 		}}
 	}
 	return nil

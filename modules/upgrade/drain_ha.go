@@ -304,7 +304,7 @@ func (f *evacuation) restarting(s *ha.State) (all []guest.Guest) {
 func (f *evacuation) failedStart(s *ha.State) error {
 	for _, g := range f.restarting(s) {
 		if svc := g.Managed.Service; svc.FailedOn != "" || svc.State == "error" {
-			return module.Fatal(fmt.Errorf("%s does not start on %s\n  next: fix the cause, or set the guest's policy to shutdown",
+			return module.Fatal(fmt.Errorf("%s does not start on %s\n  next: fix the cause, or set the guest's policy to \"shutdown\"",
 				g, cmp.Or(svc.FailedOn, g.Node)))
 		}
 	}

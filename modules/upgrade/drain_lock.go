@@ -95,7 +95,7 @@ func (w *world) refuseStaleLocks(ctx context.Context, t module.Target, ids []int
 		refusals = append(refusals, accept.RefuseProblem(t, accept.PolicyOf(t), p, &module.Refusal{
 			Host: g.Node, Gate: gateTitles[rolling.GuestGate],
 			Saw:  fmt.Sprintf("%s is locked (%s), and no task is running for it", g, g.Lock),
-			Want: "no lock, or a task that will remove it",
+			Want: "no lock, or a task that will remove the lock",
 			Look: fmt.Sprintf("pvenode task list --vmid %d", g.ID),
 			Fix:  fmt.Sprintf("check the result of the guest's last task; then, on %s: %s unlock %d", g.Node, g.Kind.Tool(), g.ID),
 		})...)

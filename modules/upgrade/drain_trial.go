@@ -165,7 +165,7 @@ func (w *world) awaitTrial(
 	}
 	for _, kind := range trial.Kinds {
 		if !slices.ContainsFunc(ran, func(g rolling.Witness) bool { return g.Kind == kind }) {
-			t.Warn(trial.First, fmt.Sprintf("the canary was not tested with a %s, because no such guest is running on it", rolling.Noun(kind)))
+			t.Warn(trial.First, fmt.Sprintf("the canary was not tested with a %s, because no such guest is running on that node", rolling.Noun(kind)))
 		}
 	}
 	return nil

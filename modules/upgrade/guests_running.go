@@ -207,7 +207,7 @@ func (c comparison) report(t module.Target) {
 			continue
 		}
 		if h.afterBoot && h.running && g.Autostarts() {
-			t.Warn(g.Node, g.String()+" was stopped when the run started, but is running now: its onboot option started it when its node rebooted")
+			t.Warn(g.Node, g.String()+" was stopped when the run started, but is running now. The guest has onboot enabled, so it started when its node rebooted")
 		}
 		if d, _ := c.ran.Find(g.SID()); d.StaysOnDrainedNode() {
 			continue // it went down with its node as planned

@@ -31,7 +31,7 @@ type handoverArgs struct {
 	Accept      []string       `hcl:"ceph_accept,optional" doc:"Ceph health checks to ignore." example:"[\"OSD_DOWN\"]"`
 	Ignore      []string       `hcl:"ignore,optional" doc:"The gates (safety checks) to ignore. Valid names: others, links, clocks, ha, tasks, ceph_flags." example:"[\"links\"]"`
 
-	Decided map[string]string `hcl:"decided,optional" doc:"Warnings about the node's next boot that you accept. Each key is the exact name that the error message shows. Each value is your reason, which appears in the report." example:"{ \"network:pending\" = \"tested on pve1\" }"`
+	Decided map[string]string `hcl:"decided,optional" doc:"pxrun checks for problems that could affect the node's next boot. List here the warnings that you accept. Each key is the exact name that the error message shows. Each value is your reason, which appears in the report." example:"{ \"network:pending\" = \"tested on pve1\" }"`
 }
 
 // Traits implements traits.Declarer.
@@ -42,7 +42,7 @@ func (*handoverArgs) Traits() traits.Traits {
 // Validate checks the names of gates, and that reminders do not flood anybody.
 func (a *handoverArgs) Validate() error {
 	if a.NotifyAfter > 0 && a.NotifyAfter < time.Minute {
-		return schema.At("notify_after", fmt.Errorf("%s is too short: use at least 1m, or 0s for never", a.NotifyAfter))
+		return schema.At("notify_after", fmt.Errorf("%s is too short: use at least 1m, or 0s to disable the reminders", a.NotifyAfter))
 	}
 	if err := gates.CheckIgnore(a.Ignore); err != nil {
 		return schema.At("ignore", err)
@@ -63,7 +63,8 @@ func planHandover(ctx context.Context, t module.Target, args handoverArgs) ([]mo
 	host := t.Host().Name
 	if t.Block() == nil {
 		return nil, module.Refusals{{
-			Host: host, Gate: "hand over " + host, Saw: "the task is not in a rolling block", Want: "a rolling block with drain, handover and release",
+			Host: host, Gate: "hand over " + host, Saw: "the task is not in a rolling block",
+			Want: "a rolling block with the tasks \"drain\", \"handover\" and \"release\"",
 			Look: "pxrun runbooks show maintenance",
 		}}
 	}

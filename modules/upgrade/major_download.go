@@ -31,10 +31,10 @@ var majorDownloadDoc string
 type MajorArgs struct {
 	Channel     string            `hcl:"channel,optional" doc:"Repository channel for Proxmox VE 9: enterprise, no-subscription or test. By default each node keeps its current channel." example:"\"no-subscription\""`
 	Mirrors     map[string]string `hcl:"mirrors,optional" doc:"Use this if a mirror serves Debian 13 (trixie) at a different address. Each key is the current address, and each value is the new address." example:"{ \"file:/mnt/pve_bookworm\" = \"file:/mnt/pve_trixie\" }"`
-	Removals    []string          `hcl:"allow_removals,optional" doc:"Manually installed packages that the upgrade may remove, by their exact names. Vital packages are never removed." example:"[\"megacli\"]"`
-	Repos       []string          `hcl:"allow_repositories,optional" doc:"Addresses of third-party repositories to keep enabled, or of repositories to exclude from the subscription check." example:"[\"https://packages.example.com/agent\"]"`
-	Other       []string          `hcl:"allow_other_versions,optional" doc:"pxrun installs exactly the versions that were planned, or tested on a staging cluster. List here the packages that may get another version if that version is no longer available." example:"[\"libc6\"]"`
-	MaxAge      time.Duration     `hcl:"max_age,optional" default:"72h" min:"1m" doc:"Maximum age of the Proxmox VE 9 package lists. Within this time, nodes that fetched the lists together get the same versions."`
+	Removals    []string          `hcl:"allow_removals,optional" doc:"The exact names of manually installed packages that the upgrade may remove. Vital packages are never removed." example:"[\"megacli\"]"`
+	Repos       []string          `hcl:"allow_repositories,optional" doc:"A list of repository addresses. If you list a third-party repository, it stays enabled. pxrun also skips the subscription check for the listed repositories." example:"[\"https://packages.example.com/agent\"]"`
+	Other       []string          `hcl:"allow_other_versions,optional" doc:"pxrun installs exactly the versions that were planned, or tested on a staging cluster. List here the packages that may get another version if the planned or tested version is no longer available." example:"[\"libc6\"]"`
+	MaxAge      time.Duration     `hcl:"max_age,optional" default:"72h" min:"1m" doc:"Maximum age of the Proxmox VE 9 package lists. Until the lists reach this age, all nodes that fetched the lists together install the same package versions."`
 	MinFreeRoot int               `hcl:"min_free_root,optional" default:"5120" min:"0" doc:"MiB that must be free on / after the download."`
 	MinFreeBoot int               `hcl:"min_free_boot,optional" default:"300" min:"0" doc:"MiB that must be free at /boot."`
 }
@@ -234,7 +234,7 @@ func fetchStaged(ctx context.Context, t module.Target, sources major.Sources) er
 	update := apt.Get(slices.Concat(major.StagedOptions, []string{"-q", "--error-on=any", "update"})...)
 	r, err := apt.Job(ctx, t, host, "major-update", update)
 	if err != nil && r.Exit > 0 {
-		fix := "make sure that each repository serves trixie (see the mirrors argument), and that the archive keyrings are current"
+		fix := "make sure that each repository serves trixie (see the \"mirrors\" argument), and that the archive keyrings are current"
 		if len(unauthorized(string(r.Stdout)+"\n"+string(r.Stderr))) > 0 {
 			fix = `renew apt's credentials with pvesubscription update --force, or set channel = "no-subscription"`
 		}

@@ -39,10 +39,10 @@ type nodeHealthyArgs struct {
 	Tolerate   inventory.NodeRefs `hcl:"tolerate,optional" doc:"Other nodes that may be down." example:"[cluster.lab.pve5]"`
 	Failed     []string           `hcl:"allow_failed,optional" doc:"Failed systemd units to ignore. Use * as a wildcard." example:"[\"zfs-import@*.service\"]"`
 	Inactive   bool               `hcl:"allow_inactive_storages,optional" default:"false" doc:"Accept inactive storages that were already inactive before the drain."`
-	UpgradedTo *int               `hcl:"upgraded_to,optional" min:"9" max:"9" doc:"The release that the node must run after a major upgrade. Setting it enables three more checks, named release, lxcfs and pve8to9." example:"9"`
+	UpgradedTo *int               `hcl:"upgraded_to,optional" min:"9" max:"9" doc:"The release that the node must run after a major upgrade. If you set this argument, pxrun runs three more checks: \"release\", \"lxcfs\" and \"pve8to9\"." example:"9"`
 	Ignore     []string           `hcl:"ignore,optional" doc:"Checks to ignore: kernel, pmxcfs, membership, links, services, lrm, network, storages, clock, units, packages, ceph, osds, pgs, zfs, raid, multipath, bonds, shares, sshd, reloads, release, lxcfs, pve8to9." example:"[\"storages\"]"`
 
-	OnlyDrained bool `hcl:"only_drained,optional" doc:"Skip nodes that are not drained. The release module skips these nodes too."`
+	OnlyDrained bool `hcl:"only_drained,optional" doc:"Skip nodes that are not drained. The \"release\" module skips these nodes too."`
 }
 
 // Traits implements traits.Declarer.

@@ -128,7 +128,7 @@ func (w *waiting) refusals(bad []gates.Verdict, limit time.Duration, stalled str
 				argument = "ceph_stalled"
 			}
 		}
-		fix := "resolve the cause, then resume; or set a longer " + argument
+		fix := "resolve the cause, then resume; or set a longer " + argument + " (a time limit of this task)"
 		if v.Fix != "" {
 			fix = v.Fix + "; then resume"
 		}

@@ -19,10 +19,10 @@ import (
 var downloadDoc string
 
 type downloadArgs struct {
-	MaxAge      time.Duration `hcl:"max_age,optional" default:"1h" min:"1m" doc:"Maximum age of the package lists before they are refreshed. Lists older than the last repository change are always refreshed."`
+	MaxAge      time.Duration `hcl:"max_age,optional" default:"1h" min:"1m" doc:"Maximum age of the package lists before they are refreshed. If the repositories have changed since the last refresh, pxrun always refreshes the lists."`
 	Repos       []string      `hcl:"allow_repositories,optional" doc:"pxrun checks the suite, origin and subscription of each repository. List here the addresses of the repositories to skip." example:"[\"http://mirror.example.com/pve\"]"`
-	Other       []string      `hcl:"allow_other_versions,optional" doc:"pxrun installs exactly the versions that were planned, or tested on a staging cluster. List here the packages that may get another version if that version is no longer available." example:"[\"libc6\"]"`
-	Hold        []string      `hcl:"hold,optional" doc:"Packages to keep at their installed version. If a schedule follows a staging cluster (its after argument), these packages may differ from the versions tested there."`
+	Other       []string      `hcl:"allow_other_versions,optional" doc:"pxrun installs exactly the versions that were planned, or tested on a staging cluster. List here the packages that may get another version if the planned or tested version is no longer available." example:"[\"libc6\"]"`
+	Hold        []string      `hcl:"hold,optional" doc:"Packages to keep at their installed version. If a schedule installs the versions that were tested on a staging cluster (see the schedule's \"after\" argument), the listed packages may differ from those versions."`
 	MinFreeRoot int           `hcl:"min_free_root,optional" default:"2048" min:"0" doc:"MiB that must stay free on / after the download."`
 
 	Rejected   []string `hcl:"allow_rejected,optional" doc:"A rollback blocks the package versions that it removes. List here the versions to allow again. See the upgrade module."`

@@ -25,12 +25,12 @@ import (
 var powerOffDoc string
 
 type powerOffArgs struct {
-	Deadline  time.Duration `hcl:"deadline,optional" default:"0s" doc:"The time limit for an emergency shutdown, for example on UPS power. It counts from the start of the command. All nodes power off within this time, even if safety checks fail. The value 0s means a planned shutdown without a limit."`
-	Last      []int         `hcl:"last,optional" doc:"IDs of guests to shut down only after the run has finished, such as a router. The guest that pxrun runs in is always included."`
+	Deadline  time.Duration `hcl:"deadline,optional" default:"0s" doc:"The time limit for an emergency shutdown, for example on UPS power. The time is measured from the start of the pxrun command. All nodes power off within this time, even if safety checks fail. The value 0s means a planned shutdown without a limit."`
+	Last      []int         `hcl:"last,optional" doc:"The IDs of guests, such as a router, that must keep running until the run has finished. These guests shut down last. If pxrun runs inside a guest, that guest is always included."`
 	Within    time.Duration `hcl:"shutdown_within,optional" default:"5m" min:"5s" doc:"How long guests with the same startup order may take to shut down in a planned stop. If a guest's startup option sets a longer shutdown timeout (down=), that timeout is used."`
-	Force     bool          `hcl:"force,optional" doc:"Force guests to stop if they do not shut down in time. Always enabled with a deadline."`
-	Autostart bool          `hcl:"autostart,optional" doc:"When the nodes boot, let onboot and HA start the guests that were running before. Always enabled with a deadline."`
-	Ignore    []string      `hcl:"ignore,optional" oneof:"nodes quorum guests cannot_start ceph gates" doc:"The checks that only warn if they fail. If a deadline is set, this applies to all checks. To skip your own safety checks (the site's gate blocks), add the value gates."`
+	Force     bool          `hcl:"force,optional" doc:"Force guests to stop if they do not shut down in time. If \"deadline\" is set, this option is always enabled."`
+	Autostart bool          `hcl:"autostart,optional" doc:"When the nodes boot, let onboot and HA start the guests that were running before. If \"deadline\" is set, this option is always enabled."`
+	Ignore    []string      `hcl:"ignore,optional" oneof:"nodes quorum guests cannot_start ceph gates" doc:"If a check in this list fails, pxrun only shows a warning. If \"deadline\" is set, all failed checks only cause warnings. To skip your own safety checks (the site's gate blocks), add the value \"gates\"."`
 }
 
 // Traits implements traits.Declarer.

@@ -22,7 +22,7 @@ import (
 var powerRestoreDoc string
 
 type powerRestoreArgs struct {
-	CephWithin  time.Duration `hcl:"ceph_within,optional" default:"15m" doc:"How long to wait until all Ceph data is available. 0s skips the wait."`
+	CephWithin  time.Duration `hcl:"ceph_within,optional" default:"15m" doc:"How long to wait until all Ceph data is available. If the value is 0s, pxrun does not wait."`
 	StartWithin time.Duration `hcl:"start_within,optional" default:"5m" min:"10s" doc:"How long guests with the same startup order may take to start."`
 	Dead        []string      `hcl:"dead,optional" doc:"Nodes that stay powered off. List a node only after you have checked that it is off. HA may then recover its guests on other nodes."`
 	Skip        []int         `hcl:"skip,optional" doc:"IDs of guests to leave stopped although they were running before the cluster stopped."`
@@ -247,7 +247,8 @@ func (r restoring) close(ctx context.Context, t module.Target) error {
 	}
 	if len(left) > 0 {
 		return fmt.Errorf("%s\nThese items stay in the shutdown record. Fix the cause, then run: pxrun apply cluster_start\n"+
-			"If a node stays off, --arg 'dead=[\"NODE\"]' lets HA recover its guests. --arg 'skip=[ID]' leaves a guest stopped", strings.Join(left, "\n"))
+			"If a node stays off, add --arg 'dead=[\"NODE\"]' to let HA recover its guests. "+
+			"To leave a guest stopped, add --arg 'skip=[ID]'", strings.Join(left, "\n"))
 	}
 	if len(r.up) < len(t.Cluster().Nodes) { // the marks must outweigh the file of a node that returns
 		return nil

@@ -32,18 +32,18 @@ import (
 var rebootDoc string
 
 type rebootArgs struct {
-	Mode     string         `hcl:"mode,optional" default:"auto" oneof:"auto always never major_upgrade" doc:"When to reboot: auto (if needed, such as for a newer kernel), always, never, or major_upgrade (only if Proxmox VE 9 is installed but not yet booted)."`
+	Mode     string         `hcl:"mode,optional" default:"auto" oneof:"auto always never major_upgrade" doc:"When to reboot. With \"auto\", the node reboots only if needed, for example for a newer kernel. With \"major_upgrade\", the node reboots only if Proxmox VE 9 is installed but not yet booted. The other values are \"always\" and \"never\"."`
 	Return   time.Duration  `hcl:"return_within,optional" default:"30m" min:"10s" doc:"How long the node may take to respond again after the reboot command. Servers may need 15 minutes for their self-test."`
 	Guests   []string       `hcl:"guests,optional" doc:"Guests that may still run on the node. They shut down with the node, and start again if they are set to start at boot. pxrun refuses the reboot if any other guest is running." example:"[\"ct:200\"]"`
-	Fallback bool           `hcl:"fallback_kernel,optional" default:"false" doc:"Try the new kernel once. If it fails, the node automatically boots the previous kernel."`
+	Fallback bool           `hcl:"fallback_kernel,optional" default:"false" doc:"Use the new kernel for one test boot. If that boot fails, the node automatically boots the previous kernel."`
 	Wait     time.Duration  `hcl:"wait,optional" default:"5m" doc:"How long to wait for a gate (safety check) that fails temporarily, for example during a backup. After this time, pxrun refuses the reboot."`
 	Tolerate inventory.Refs `hcl:"tolerate,optional" doc:"Other nodes that may be down or in maintenance." example:"[cluster.lab.pve5]"`
 	Accept   []string       `hcl:"ceph_accept,optional" doc:"Ceph health checks to ignore." example:"[\"POOL_TOO_MANY_PGS\"]"`
 	Ignore   []string       `hcl:"ignore,optional" doc:"The gates (safety checks) to ignore. Valid names: others, links, clocks, ha, tasks, ceph_flags." example:"[\"ha\"]"`
 
-	OnlyPlanned bool `hcl:"only_planned,optional" doc:"Reboot only if the plan showed a reboot. If an unplanned reboot is needed, pxrun only warns. The plan shows no reboot if pxrun knows that the packages do not need one."`
+	OnlyPlanned bool `hcl:"only_planned,optional" doc:"Reboot only if the plan showed a reboot. If an unplanned reboot is needed, pxrun only warns. If pxrun knows that the packages need no reboot, the plan shows no reboot."`
 
-	Decided map[string]string `hcl:"decided,optional" doc:"Warnings about the node's next boot that you accept. Each key is the exact name that the error message shows. Each value is your reason, which appears in the report." example:"{ \"network:pending\" = \"tested on pve1\" }"`
+	Decided map[string]string `hcl:"decided,optional" doc:"pxrun checks for problems that could affect the node's next boot. List here the warnings that you accept. Each key is the exact name that the error message shows. Each value is your reason, which appears in the report." example:"{ \"network:pending\" = \"tested on pve1\" }"`
 }
 
 // Traits implements traits.Declarer.
@@ -73,7 +73,7 @@ type rebootOut struct {
 	BootID     string   `hcl:"boot_id" doc:"The boot ID, which changes with each boot."`
 	Required   bool     `hcl:"required" doc:"Whether the node needs a reboot."`
 	Reasons    []string `hcl:"reasons" doc:"The reasons why the node needs a reboot."`
-	Signals    []string `hcl:"signals" doc:"Signs that a reboot may be useful. pxrun does not reboot the node because of them."`
+	Signals    []string `hcl:"signals" doc:"Signs that a reboot may be useful. These signs are only for your information and do not trigger a reboot."`
 }
 
 // rebooter is the module with what it knows of the machine that pxrun runs on.

@@ -276,7 +276,7 @@ func lostNode(ctx context.Context, t module.Target, host string, w watch, limit 
 		"kernel in the boot menu"
 	if online {
 		what = "is back in the cluster, but pxrun has not reached it"
-		look = "from another node, ssh to this node's address in /etc/pve/corosync.conf, or use its console: " +
+		look = "from another node, ssh to this node's address in /etc/pve/corosync.conf, or use this node's console. Then run: " +
 			"ip -br addr; ifquery -c -a; systemctl status networking ssh; pve-firewall status"
 		next = "the node is running, so do not power it off. Repair its management network, firewall or SSH server"
 	}

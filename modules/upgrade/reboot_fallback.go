@@ -169,7 +169,7 @@ func (e fellBackError) Error() string {
 	return e.what() +
 		"\n  check: journalctl --list-boots; journalctl -b -1 -e. An early failure shows only on the console" +
 		"\n  next: pxrun apply rollback rolls back the upgrade; pxrun resume continues without that kernel; " +
-		"pxrun release returns the node to service as it is"
+		"pxrun release returns the node to service in its current state"
 }
 
 // untriedHelp is what to do about a boot loader that has passed over the attempt.

@@ -57,8 +57,8 @@ func decideMajor(s start, stage major.Stage, args rebootArgs, run string, ahead 
 		return decision{}, &module.Refusal{
 			Saw:  "the node stays on " + s.Running + ", because its Proxmox VE 9 kernel failed and is blocked",
 			Want: "a kernel of Proxmox VE 9", Look: "pxrun status; apt list 'proxmox-kernel-*'",
-			Fix: "install another kernel and pin it with proxmox-boot-tool kernel pin, or pin the blocked kernel " +
-				"once the cause is fixed; then pxrun resume",
+			Fix: "install another kernel and pin it with proxmox-boot-tool kernel pin. Alternatively, pin the blocked kernel " +
+				"once the cause is fixed. In both cases, continue with: pxrun resume",
 		}
 	}
 	if err == nil && s.pinned == nil && (!d.restart || s.Next() == s.Running) {

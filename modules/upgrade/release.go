@@ -25,7 +25,7 @@ import (
 var releaseDoc string
 
 type releaseArgs struct {
-	Parallel int           `hcl:"parallel,optional" min:"0" max:"64" doc:"Maximum concurrent migrations back to the node. The value 0 uses the datacenter option max_workers."`
+	Parallel int           `hcl:"parallel,optional" min:"0" max:"64" doc:"The maximum number of guests that migrate back to the node in parallel. If the value is 0, pxrun uses the datacenter option max_workers."`
 	Start    time.Duration `hcl:"start_timeout,optional" default:"5m" min:"1s" doc:"How long a guest that was stopped may take to start."`
 	Move     time.Duration `hcl:"move_timeout,optional" default:"2h" min:"1m" doc:"How long one guest may take to migrate back."`
 	Shutdown time.Duration `hcl:"shutdown_timeout,optional" default:"3m" min:"1s" doc:"How long a container may take to shut down before it migrates back."`
@@ -104,7 +104,7 @@ func planReturn(ctx context.Context, t module.Target, args releaseArgs, l *ledge
 			Host: node, Gate: "return " + node + " to service",
 			Saw: "the node is unavailable: it is offline in the cluster or unreachable", Want: "a node that is online and healthy",
 			Look: "pvecm status; cat /etc/pve/.members",
-			Fix:  "bring the node online, then run pxrun resume. To wait for a node after a reboot task, add a node_healthy task before the release task",
+			Fix:  "bring the node online, then run pxrun resume. To wait for a node after a reboot task, add a node_healthy task before the \"release\" task",
 		}}
 	}
 	if refusals := w.refuseHeld(node, t.Run(), forecast.Of(t)); len(refusals) > 0 {

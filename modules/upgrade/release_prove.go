@@ -168,7 +168,8 @@ func (f filling) judgeDead(t module.Target, dead []deadGuest) error {
 	if g.ByHA() {
 		look = "ha-manager status; journalctl -u pve-ha-crm -u pve-ha-lrm"
 		if refused[0].lasting {
-			cure = fmt.Sprintf("fix the cause, run ha-manager set %s --state disabled, and set --state started once the guest has stopped", g.SID())
+			cure = fmt.Sprintf("fix the cause, run ha-manager set %s --state disabled, and wait until the guest has stopped. "+
+				"Then repeat the command with --state started", g.SID())
 		}
 	}
 	if g.Lock != "" {

@@ -27,18 +27,18 @@ import (
 var upgradeDoc string
 
 type upgradeArgs struct {
-	MaxAge      time.Duration      `hcl:"max_age,optional" default:"1h" min:"1m" doc:"Maximum age of the package lists before they are refreshed. Lists older than the last repository change are always refreshed."`
+	MaxAge      time.Duration      `hcl:"max_age,optional" default:"1h" min:"1m" doc:"Maximum age of the package lists before they are refreshed. If the repositories have changed since the last refresh, pxrun always refreshes the lists."`
 	Hold        []string           `hcl:"hold,optional" doc:"Packages to keep at their installed version. They are put on hold, and stay on hold after the run." example:"[\"pve-qemu-kvm\"]"`
-	Removals    []string           `hcl:"allow_removals,optional" doc:"Packages that the upgrade may remove, by their exact names. Core Proxmox VE packages are never removed." example:"[\"libfoo1\"]"`
+	Removals    []string           `hcl:"allow_removals,optional" doc:"The exact names of the packages that the upgrade may remove. Core Proxmox VE packages are never removed." example:"[\"libfoo1\"]"`
 	Repos       []string           `hcl:"allow_repositories,optional" doc:"pxrun checks the suite, origin and subscription of each repository. List here the addresses of the repositories to skip." example:"[\"http://mirror.example.com/pve\"]"`
-	Other       []string           `hcl:"allow_other_versions,optional" doc:"pxrun installs exactly the versions that were planned, or tested on a staging cluster. List here the packages that may get another version if that version is no longer available." example:"[\"libc6\"]"`
-	MinFreeRoot int                `hcl:"min_free_root,optional" default:"2048" min:"0" doc:"MiB that must be free on /, in addition to the pending download."`
-	MinFreeBoot int                `hcl:"min_free_boot,optional" default:"200" min:"0" doc:"MiB that must be free on /boot. A new kernel also needs free space equal to 110% of the largest installed kernel. This applies to /boot and to each EFI system partition that proxmox-boot-tool manages. If you set a value below the default, pxrun requires no more than that value."`
+	Other       []string           `hcl:"allow_other_versions,optional" doc:"pxrun installs exactly the versions that were planned, or tested on a staging cluster. List here the packages that may get another version if the planned or tested version is no longer available." example:"[\"libc6\"]"`
+	MinFreeRoot int                `hcl:"min_free_root,optional" default:"2048" min:"0" doc:"MiB that must be free on /, in addition to the space for the packages that are not downloaded yet."`
+	MinFreeBoot int                `hcl:"min_free_boot,optional" default:"200" min:"0" doc:"MiB that must be free on /boot. A new kernel also needs free space equal to 110% of the largest installed kernel. This 110% rule applies to /boot and to each EFI system partition that proxmox-boot-tool manages. If you set a value below the default, pxrun requires at most that much free space, even for a new kernel."`
 	Tolerate    inventory.NodeRefs `hcl:"tolerate,optional" doc:"Other nodes that may be down or in maintenance." example:"[cluster.lab.pve5]"`
-	Ignore      []string           `hcl:"ignore,optional" doc:"The gates (safety checks) to ignore. The gate named others checks that no other node is down or in maintenance. The gate named quorum checks that the cluster keeps its quorum while corosync restarts on this node." example:"[\"quorum\"]"`
+	Ignore      []string           `hcl:"ignore,optional" doc:"The gates (safety checks) to ignore. The gate \"others\" checks that no other node is down or in maintenance. The gate \"quorum\" checks that the cluster keeps its quorum while corosync restarts on this node." example:"[\"quorum\"]"`
 
-	Rejected   []string `hcl:"allow_rejected,optional" doc:"A rollback blocks the package versions that it removes. List here the versions to allow again. Each entry is a package name, package=version, or the ID of the rollback run. You can also use the keywords kernel and all." example:"[\"pve-qemu-kvm\"]"`
-	OldKernels bool     `hcl:"remove_old_kernels,optional" doc:"Purge old kernels before the upgrade. The running, pinned and newest kernels are kept, as is the kernel needed for a rollback."`
+	Rejected   []string `hcl:"allow_rejected,optional" doc:"A rollback blocks the package versions that it removes. List here the versions to allow again. Each entry is a package name, package=version, or the ID of the rollback run. You can also use the keywords \"kernel\" and \"all\"." example:"[\"pve-qemu-kvm\"]"`
+	OldKernels bool     `hcl:"remove_old_kernels,optional" doc:"Purge old kernels before the upgrade. pxrun keeps the running, pinned and newest kernels. It also keeps the kernel that a rollback needs."`
 }
 
 // Traits implements traits.Declarer.
@@ -197,7 +197,7 @@ func together(t module.Target, host string) module.Refusals {
 	}
 	return module.Refusals{{
 		Host: host, Gate: "upgrade " + host, Saw: "the task would upgrade " + strings.Join(nodes, ", ") + " at the same time", Want: "one node of a cluster at a time",
-		Look: "the hosts of the task", Fix: "put the task into a rolling block, or specify one node in the hosts argument",
+		Look: "the hosts of the task", Fix: "put the task into a rolling block, or specify one node in the \"hosts\" argument",
 	}}
 }
 

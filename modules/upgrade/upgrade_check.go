@@ -28,7 +28,7 @@ const (
 )
 
 type upgradeCheckArgs struct {
-	Different   []string `hcl:"allow_different,optional" doc:"Packages that may end up in different versions on different nodes." example:"[\"pve-manager\"]"`
+	Different   []string `hcl:"allow_different,optional" doc:"Packages that may have different versions on different nodes after the upgrade." example:"[\"pve-manager\"]"`
 	Hold        []string `hcl:"hold,optional" doc:"Packages to keep at their installed version. See the upgrade module."`
 	Removals    []string `hcl:"allow_removals,optional" doc:"Packages that the upgrade may remove. See the upgrade module."`
 	Repos       []string `hcl:"allow_repositories,optional" doc:"Addresses of repositories that are not checked. See the upgrade module."`

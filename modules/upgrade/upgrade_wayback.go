@@ -47,7 +47,7 @@ func keepOldVersions(ctx context.Context, t module.Target, host string, s packag
 		return fmt.Errorf("cannot write to %s: %w", wayback.Dir, err)
 	}
 	if len(k.Evicted) > 0 {
-		t.Warn(host, "to free space, the old versions from before run "+strings.Join(k.Evicted, ", ")+" were deleted")
+		t.Warn(host, "to free up space, the old versions from before run "+strings.Join(k.Evicted, ", ")+" were deleted")
 	}
 	c, needed := k.Repack()
 	if !needed {
