@@ -101,7 +101,7 @@ func (w *world) decide(chosen []guest.Guest, args migrateArgs, mine map[int]bool
 			promised[to] += g.Memory
 		}
 		if mine[g.ID] {
-			m.Notes = append(m.Notes, guest.Reason{Saw: "its migration from an earlier run is still running; waiting for that migration to finish"})
+			m.Notes = append(m.Notes, guest.Reason{Saw: "its migration from an earlier run is still running; waiting for it"})
 		}
 		out = append(out, step{guest: g, Move: m, mine: mine[g.ID]})
 	}
