@@ -31,8 +31,8 @@ func newUpdatesAddCommand(a *app, site *siteOptions) *cobra.Command {
 		Use: "add WHAT...", Short: "Add updates",
 		Long: long(`Adds updates for all hosts, or only for the hosts in --node. WHAT is one of:
 
-  release     the next minor release of Proxmox VE, with a new kernel and QEMU
-  kernel      only a new kernel
+  release     the next minor release of Proxmox VE, with a new QEMU
+  kernel      only the newest kernel, unless it is installed; part of release
   qemu        only a new QEMU
   corosync    corosync and its libraries
   libc        the C library, which every daemon uses

@@ -112,7 +112,7 @@ func runReport(a *app, o reportOptions) error {
 	if a.global.quiet || a.global.json {
 		return nil
 	}
-	_, err = fmt.Fprintf(a.Out, "Wrote %s (%d KB): %s\n", o.out, (out.Len()+1023)/1024, page.Verdict)
+	_, err = fmt.Fprintln(a.Out, a.look().Fold(fmt.Sprintf("Wrote %s (%d KB): %s", o.out, (out.Len()+1023)/1024, page.Verdict)))
 	return err
 }
 

@@ -191,7 +191,10 @@ func writeStatusObjects(out io.Writer, all []controller.ClusterStatus) error {
 }
 
 func (a *app) writeStatus(out io.Writer, r health.Report, left []event.Pending) error {
-	err := output.Masked(out, &a.secrets, a.look(), func(w io.Writer, l report.Look) error { return report.Status(w, r, l) })
+	err := output.Masked(out, &a.secrets, a.look(), func(w io.Writer, l report.Look) error {
+		l.Whole = a.level() >= report.Verbose
+		return report.Status(w, r, l)
+	})
 	for i, p := range left {
 		if i == 0 {
 			heading := "\nTemporary changes (if their run has ended, revert them with pxrun release):"

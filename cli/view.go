@@ -123,7 +123,7 @@ func (a *app) note(text string) {
 // warn is a note that --json does not hide.
 func (a *app) warn(text string) {
 	text = report.Look{Lab: a.onLab.Load()}.Advice(a.secrets.Redact(text))
-	_, _ = fmt.Fprintf(a.Err, "! %s\n", report.Clean(text))
+	_, _ = fmt.Fprintln(a.Err, a.lookOn(a.ErrTerminal).Warning(text))
 }
 
 // sink is the report that the flags and the terminal call for.

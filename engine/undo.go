@@ -130,7 +130,7 @@ func (e *Engine) putBackIn(ctx context.Context, during *run, site *inventory.Sit
 		told.Error = failed.Error()
 	} else if _, rest, ok := strings.Cut("\n"+out, "\n"+module.UndoCaveat); ok {
 		caveat, _, _ := strings.Cut(rest, "\n")
-		told.Summary += " (not completed: see the warning)"
+		told.Summary += undo.Incomplete
 		e.tell(ctx, p.Step, told.About, event.Warning{Text: p.Undo.Summary + ": " + caveat})
 	} else if p.Undo.Guest != nil {
 		guest := *p.Undo.Guest

@@ -192,12 +192,12 @@ func (w *world) begun(run string) bool {
 // savings is the line that says what drainAuto would spare a run; none if nothing.
 func (w *world) savings(s rolling.Situation, r module.Roll, usual rolling.Proof) []string {
 	s.Nodes = slices.Clone(s.Nodes)
-	spared, verb := 0, "would save"
+	spared, verb := 0, "would avoid"
 	for i, n := range s.Nodes {
 		h, _ := r.Find(n.Name)
 		least := leastFor(h, w.ledgers[n.Name], false)
 		if least.MayStay {
-			verb = "may save"
+			verb = "may avoid"
 		}
 		if least.InPlace || least.MayStay {
 			s.Nodes[i].Work.InPlace, s.Nodes[i].Work.Reboot = true, rolling.No
@@ -217,5 +217,8 @@ func (w *world) savings(s rolling.Situation, r module.Roll, usual rolling.Proof)
 	add(usual.Moves-least.Moves, "migration")
 	add(usual.Stops-least.Stops, "guest shutdown")
 	add(len(rolling.ByGuest(usual.Blocks))-len(rolling.ByGuest(least.Blocks)), "problem")
-	return []string{fmt.Sprintf(`drain = "auto" %s %s.`, verb, strings.Join(parts, ", "))}
+	if n := len(parts); n > 1 {
+		parts = append(parts[:n-2], parts[n-2]+" and "+parts[n-1])
+	}
+	return []string{fmt.Sprintf(`With drain = "auto", this run %s %s.`, verb, strings.Join(parts, ", "))}
 }

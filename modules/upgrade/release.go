@@ -78,14 +78,15 @@ func planReturn(ctx context.Context, t module.Target, args releaseArgs, l *ledge
 	drained := forecast.Of(t).On(node).Will(forecast.Drains)
 	planning := b != nil && b.Planning
 	mendedFirst := planning && drained && takeback.In(t)
-	summary := "return " + node + " to service, and start the guests that were stopped for it"
+	summary := "return " + node + " to service, and start the guests that were stopped for it" // saved plans digest it
+	shown := "return " + node + " to service, and start any guests that the drain stopped"
 	if forecast.Of(t).Changes(inPlaceID(node)) {
-		summary = "check that the guests of " + node + " still run"
+		summary, shown = "check that the guests of "+node+" still run", ""
 	}
 	switch {
 	case mendedFirst, l == nil && (planning || drained):
 		return []module.Change{{
-			ID: node + "/release", Host: node, Action: module.Update, Summary: summary,
+			ID: node + "/release", Host: node, Action: module.Update, Summary: summary, Shown: shown,
 			Predicted: "the changes to revert are known after the drain",
 			Apply:     func(context.Context, module.Target) error { return errors.New("a predicted change cannot be applied") },
 		}}, nil

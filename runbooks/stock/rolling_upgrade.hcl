@@ -15,7 +15,7 @@ runbook "rolling_upgrade" {
   argument "policy" {
     type        = string
     default     = "block"
-    description = "Policy for VMs that cannot migrate live: migrate_with_disks, shutdown, leave or block"
+    description = "For VMs that cannot migrate live: migrate_with_disks (copy local disks), shutdown (start again later), leave (stay on the node) or block (refuse)"
     choices     = ["migrate_with_disks", "shutdown", "leave", "block"]
   }
   argument "containers" {
@@ -38,7 +38,7 @@ runbook "rolling_upgrade" {
   argument "bring_home" {
     type        = string
     default     = "never"
-    description = "Which guests migrate back to their node: never, moved or balanced"
+    description = "Which guests migrate back to their node: never (none), moved (all) or balanced (only to even out memory use)"
     choices     = ["never", "moved", "balanced"]
   }
   argument "reserve" {

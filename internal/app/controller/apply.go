@@ -73,19 +73,19 @@ func (s *session) perform(ctx context.Context, run *journal.Run) error {
 		s.engine.Abandon(ctx, "it could not be planned")
 		return err
 	}
-	if err := s.showWithWay(plan); err != nil {
-		return err
-	}
-	if err := s.checkCheckout(true); err != nil {
-		s.engine.Abandon(ctx, "the saved plan is stale")
-		return Fail(engine.ExitRefused, err)
-	}
+	stale := s.checkCheckout(true)
 	decidesAnew := plan.Script && s.req.approvesUnseen()
-	if s.req.Saved != nil && !decidesAnew {
-		if err := s.req.Saved.plan.Same(plan); err != nil {
-			s.engine.Abandon(ctx, "the saved plan is stale")
-			return Fail(engine.ExitRefused, err)
+	if stale == nil && s.req.Saved != nil && !decidesAnew {
+		stale = s.req.Saved.plan.Same(plan)
+	}
+	if stale == nil || plan.Blocked() != nil { // the error lists the differences, but no refusals
+		if err := s.showWithWay(plan); err != nil {
+			return err
 		}
+	}
+	if stale != nil {
+		s.engine.Abandon(ctx, "the saved plan is stale")
+		return Fail(engine.ExitRefused, stale)
 	}
 	if err := s.changelogs(ctx, plan); err != nil {
 		s.engine.Abandon(ctx, "it was stopped before the approval")

@@ -40,7 +40,7 @@ func (t *tracker) message(moment, what string, lines ...string) Message {
 		subject = "[lab] " + subject
 		lines[0] = "(Lab run: no real machine is affected.) " + lines[0]
 	}
-	return Message{Moment: moment, Subject: subject, Body: strings.Join(lines, "\n")}
+	return Message{Moment: moment, Subject: subject, Body: report.Look{Lab: t.Lab}.Advice(strings.Join(lines, "\n"))}
 }
 
 func (t *tracker) started() Message {
@@ -148,8 +148,14 @@ func (t *tracker) stopped(b event.RunDone) (what string, lines []string) {
 	if len(hosts) > 0 {
 		what, first = what+" at "+humanize.Few(hosts, 3), first+" at "+humanize.Few(hosts, 3)
 	}
+	action, command := t.next(b)
+	advice := action + ": " + command
 	if i := slices.IndexFunc(b.Summary.Refused, func(r *module.Refusal) bool { return r.Gate == watch.Gate }); i >= 0 {
-		first = "An incident stopped the run"
+		if b.Summary.Remedy != nil { // a plain resume would be refused; the commands follow below
+			action = "roll back, or accept the incident"
+			advice = action + "."
+		}
+		what, first = "was stopped by an incident", "An incident stopped the run"
 		if len(t.nodesDone) > 0 {
 			first += " after " + report.Count(len(t.nodesDone), "node")
 		}
@@ -173,8 +179,7 @@ func (t *tracker) stopped(b event.RunDone) (what string, lines []string) {
 	if situation != "" {
 		what, first = what+": "+situation, first+"; "+situation
 	}
-	action, command := t.next(b)
-	lines = append([]string{first + ". " + strings.ToUpper(action[:1]) + action[1:] + ": " + command}, capped(causes)...)
+	lines = append([]string{first + ". " + strings.ToUpper(advice[:1]) + advice[1:]}, capped(causes)...)
 	lines = slices.Concat(lines, capped(fixes(b.Summary.Refused, causes)), b.Summary.Remedy.Lines())
 	if r := b.Summary.Recovery; r != nil && len(r.Guests) > 0 {
 		lines = append(lines, "Guests: "+strings.Join(r.Counts(), ", ")+".")

@@ -114,7 +114,11 @@ func (v *planView) blocks() {
 func (v *planView) idle(b engine.BlockPlan) {
 	var reasons folded[string]
 	for _, host := range slices.Sorted(maps.Keys(b.Idle)) {
-		reasons.add(b.Idle[host], host)
+		reason := b.Idle[host]
+		if v.plan.Runbook == takeback.Runbook && reason == "nothing to do" { // it never got the update, or is already rolled back
+			reason = "the update is not installed there"
+		}
+		reasons.add(reason, host)
 	}
 	for _, reason := range slices.Sorted(slices.Values(reasons.keys)) {
 		v.hanging(v.paint(dim, v.pick("·", "-"))+" ", dim, "Skipping "+v.hosts(reasons.on[reason], 8)+": "+reason)

@@ -144,6 +144,19 @@ var toPaste = lazy.Compile(`^ +(override: (--|\w+ = \{)|(or )?--arg )`)
 // Fold breaks a text at spaces where the terminal's lines end.
 func (l Look) Fold(text string) string { return strings.Join(wrap(text, l.Width), "\n") }
 
+// Warning is a warning outside a run. If it has a pxrun command to paste, the terminal breaks its lines.
+func (l Look) Warning(text string) string {
+	if l.Width <= 0 || strings.Contains(text, ": pxrun ") || strings.Contains(text, "  pxrun ") {
+		return "! " + Clean(text)
+	}
+	return strings.Join(l.beside("! ", plain, text), "\n")
+}
+
+// taskTitle names a module and its task: reboot "restart".
+func (l Look) taskTitle(module, name string) string {
+	return module + ` "` + l.paint(strong, name) + `"`
+}
+
 func leadingSpace(text string) string { return text[:len(text)-len(strings.TrimLeft(text, " "))] }
 
 // Clean makes a text from a host safe to show: control characters, which could move the cursor or retitle the

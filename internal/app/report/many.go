@@ -203,7 +203,7 @@ func (v *manyView) step(step string) {
 			continue
 		}
 		t := c.Plan.Tasks[i]
-		tasks[c.Cluster], title = t, t.Module+" "+v.paint(strong, stepName(step, v.plan.Runbook))
+		tasks[c.Cluster], title = t, v.taskTitle(t.Module, stepName(step, v.plan.Runbook))
 		for item, change := range itemChanges(t) {
 			pieces.add(piece{item: item, change: changeKey(change)}, c.Cluster)
 			changes = append(changes, change)

@@ -30,7 +30,7 @@ type ClusterPage struct {
 func NewClusterPage(r health.Report) ClusterPage {
 	l := Look{Unicode: true}
 	r.Cluster = "" // the page has it in its title
-	p := ClusterPage{State: pagePairs(l.statusHead(r)), Upkeep: pagePairs(upkeepHead(r)), Problems: worstFirst(unaccepted(r.Findings))}
+	p := ClusterPage{State: pagePairs(l.statusHead(r)), Upkeep: pagePairs(Look{Whole: true}.upkeepHead(r)), Problems: worstFirst(unaccepted(r.Findings))}
 	verdict := withoutFindings(r)
 	p.Verdict = pageMarked(verdict.text, verdict.role.class())
 	p.Due = dueFindings(r.Upkeep)

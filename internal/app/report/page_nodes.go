@@ -135,7 +135,7 @@ func (p *Page) downtimeSection() pageSection {
 	live := Count(len(p.Guests)-broken, "guest")
 	s.Lead = []string{live + " kept running, " + Count(broken, "guest") + " restarted or stopped."}
 	if broken == 0 {
-		s.Lead = []string{live + " migrated live; no guest was restarted or stopped."}
+		s.Lead = []string{live + " migrated live; pxrun stopped or restarted no guest."}
 	}
 	return s
 }

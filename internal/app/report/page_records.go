@@ -266,7 +266,7 @@ func (p *Page) verdict() string {
 	case p.Status == "":
 		text = "The run was interrupted: " + done + ", and the rest was not done"
 	case p.well() || p.Status == event.Skipped:
-		text = "It succeeded: " + done
+		text = "The run succeeded: " + done
 		if p.Changes > 0 {
 			text += p.raw.proof(p.Changes)
 		}

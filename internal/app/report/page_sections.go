@@ -87,7 +87,7 @@ func (p *Page) pageFacts() [][2]string {
 		frozen, down = max(frozen, g.Frozen), max(down, g.Restarted+g.Stopped)
 	}
 	if frozen > 0 {
-		add("longest migration pause", Duration(frozen))
+		add("longest total pause of a guest", Duration(frozen))
 	}
 	if down > 0 {
 		add("longest downtime", Duration(down))
@@ -97,7 +97,7 @@ func (p *Page) pageFacts() [][2]string {
 	}
 	if len(p.Votes) > 0 {
 		low := p.lowest()
-		add("fewest votes", fmt.Sprintf("%d, needed %d", low.Present, low.Needed))
+		add("fewest votes", fmt.Sprintf("%d (need %d)", low.Present, low.Needed))
 	}
 	if n := len(p.Errors); n > 0 {
 		add("errors", fmt.Sprint(n))

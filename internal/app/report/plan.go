@@ -145,14 +145,14 @@ func planHosts(p *engine.Plan) []string {
 func (v *planView) nameWidth() int {
 	width := 0
 	for _, t := range v.plan.Tasks {
-		width = max(width, len(t.Module)+1+len(stepName(t.Step, v.plan.Runbook)))
+		width = max(width, textWidth(v.taskTitle(t.Module, stepName(t.Step, v.plan.Runbook))))
 	}
 	return min(width, 40) + 2
 }
 
 func (v *planView) task(t engine.TaskPlan) {
 	name := stepName(t.Step, v.plan.Runbook)
-	title := t.Module + " " + v.paint(strong, name)
+	title := v.taskTitle(t.Module, name)
 	heading := func(mark, remark string) {
 		v.line("%s %s%s", mark, pad(title+"  ", v.column), remark)
 	}

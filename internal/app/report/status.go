@@ -16,7 +16,7 @@ import (
 
 // Status shows how a cluster is: one line that says it all, a table of the nodes, and what should be done.
 func Status(w io.Writer, r health.Report, l Look) error {
-	lines := append(l.statusHead(r), upkeepHead(r)...)
+	lines := append(l.statusHead(r), l.upkeepHead(r)...)
 	lines[0] += l.labRemark()
 	lines = append(lines, "")
 	lines = append(lines, l.nodes(r).lines()...)
@@ -344,25 +344,25 @@ func (l Look) findings(findings []pve.Finding) []string {
 		}
 		lines = append(lines, l.beside(marks[f.Severity]+" ", plain, withNode(f.Node, f.Saw))...)
 		for i, text := range f.Consequences {
-			label := "effect: "
+			label := "effect:  "
 			if i > 0 {
-				label = "        "
+				label = "         "
 			}
-			for j, line := range wrap(Clean(text), l.Width-14) {
+			for j, line := range wrap(Clean(text), l.Width-15) {
 				if j > 0 {
-					label, line = "        ", "  "+line
+					label, line = "         ", "  "+line
 				}
 				lines = append(lines, "    "+l.paint(dim, label)+line)
 			}
 		}
 		if f.Look != "" {
-			lines = append(lines, "    "+l.paint(dim, "check:")+"  "+l.fit(Clean(l.Advice(f.Look)), l.Width-12))
+			lines = append(lines, "    "+l.paint(dim, "check:")+"   "+l.fit(Clean(l.Advice(f.Look)), l.Width-13))
 		}
 		if f.Remedy != "" {
-			lines = append(lines, l.beside("    "+l.paint(dim, "fix:")+"    ", plain, l.Advice(f.Remedy))...)
+			lines = append(lines, l.beside("    "+l.paint(dim, "fix:")+"     ", plain, l.Advice(f.Remedy))...)
 		}
 		if f.Name != "" {
-			lines = append(lines, l.beside("    "+l.paint(dim, "name:")+"   ", plain, f.Name)...)
+			lines = append(lines, l.beside("    "+l.paint(dim, "problem:")+" ", plain, f.Name)...)
 		}
 		if isAccepted(f) {
 			lines = append(lines, l.beside("    ", plain, f.Accepted)...)

@@ -252,7 +252,7 @@ func (t transcript) row(h hostTally, columns []event.Status, width int) string {
 
 // notDone lists what was planned and did not happen. Hosts share a line where it is alike.
 func (t transcript) notDone(s event.Summary) []string {
-	if s.Rollback.LeftWhole() { // the rest of the upgrade is not owed
+	if s.Rollback.LeftWhole() || abandoned(s) { // the rest of the upgrade is not owed, or one reason covers all tasks
 		return nil
 	}
 	var lines, bare []string // bare are those that name no change

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/undo"
 )
 
 // transcript turns events into the lines that stay on a terminal: one paragraph for each task that ended.
@@ -166,14 +167,14 @@ func (t transcript) undone(e event.Event, b event.UndoDone) []string {
 	what := cmp.Or(b.Summary, b.ID)
 	e.Host = cmp.Or(b.About, e.Host)
 	if b.Error == "" {
-		return t.remark(e, dim, "reverted: "+what)
+		return t.remark(e, dim, undo.Outcome(what))
 	}
 	return t.remark(e, bad, "could not be reverted: "+what+": "+b.Error)
 }
 
 // ended is the paragraph of a task: how it ended, what was changed, what went wrong.
 func (t transcript) ended(s *stepState, b event.StepDone) []string {
-	name := s.module + " " + t.paint(strong, stepName(s.path, t.start.Runbook))
+	name := t.taskTitle(s.module, stepName(s.path, t.start.Runbook))
 	line := fmt.Sprintf("%s %s  %s", t.statusSymbol(b.Status), pad(name, 32), t.outcome(s, b))
 	lines := []string{line + t.paint(dim, "  "+Duration(b.Duration))}
 	var made []plannedChange

@@ -17,7 +17,7 @@ import (
 )
 
 // upkeepHead has a line for each kind of routine work.
-func upkeepHead(r health.Report) []string {
+func (l Look) upkeepHead(r health.Report) []string {
 	u := r.Upkeep
 	if u == nil || r.Unknown() {
 		return nil
@@ -44,7 +44,7 @@ func upkeepHead(r health.Report) []string {
 	for _, kernel := range slices.Sorted(maps.Keys(pinned)) {
 		lines = append(lines, "Pinned kernel: "+Clean(kernel)+" ("+hostList(pinned[kernel], 5)+")")
 	}
-	lines = append(lines, rejectedLines(u.Rejected)...)
+	lines = append(lines, l.rejectedLines(u.Rejected)...)
 	if b := u.Backups; b.Error != "" {
 		lines = append(lines, "Backups: unknown, "+Clean(b.Error))
 	} else if r.Guests.Total > 0 {
@@ -65,11 +65,14 @@ func upkeepHead(r health.Report) []string {
 	return append(lines, "Certificates: "+firstEnd(u, "certificate"), "Subscriptions: "+firstEnd(u, "subscription"))
 }
 
-// rejectedLines has a line for each run that has taken versions back.
-func rejectedLines(all []health.Rejected) (lines []string) {
+// fewVersions is how many blocked versions are named without -v.
+const fewVersions = 3
+
+// rejectedLines has a paragraph for each run that has taken versions back.
+func (l Look) rejectedLines(all []health.Rejected) (lines []string) {
 	versions, nodes := map[string][]string{}, map[string][]string{}
 	for _, r := range all {
-		by := "rolled back"
+		by := ""
 		if r.Cluster != "" {
 			by += " on " + r.Cluster
 		}
@@ -80,11 +83,21 @@ func rejectedLines(all []health.Rejected) (lines []string) {
 		nodes[by] = lists.AppendNew(nodes[by], r.InstalledOn...)
 	}
 	for _, by := range slices.Sorted(maps.Keys(versions)) {
-		line := "Blocked versions: " + humanize.Few(versions[by], 20) + "; " + by
-		if len(nodes[by]) > 0 {
-			line += "; still in use on " + hostList(nodes[by], 5)
+		n := len(versions[by])
+		line := fmt.Sprintf("%d package versions were rolled back%s and are blocked", n, by)
+		if n == 1 {
+			line = "1 package version was rolled back" + by + " and is blocked"
 		}
-		lines = append(lines, Clean(line+". Newer versions will be installed. To install a blocked version, list it in the allow_rejected argument."))
+		if n <= fewVersions || l.Whole {
+			line += ": " + strings.Join(versions[by], ", ")
+		} else {
+			line += " (-v lists them)"
+		}
+		if len(nodes[by]) > 0 {
+			line += ". Still in use on " + hostList(nodes[by], 5)
+		}
+		line += ". Newer versions will be installed. To install a blocked version, list it in the allow_rejected argument."
+		lines = append(lines, l.beside("Blocked versions: ", plain, line)...)
 	}
 	return lines
 }

@@ -303,7 +303,8 @@ func (m *sim) byManager(all []leaving) {
 			continue
 		}
 		if why := m.goesBackTooFar(r, r.at); why != "" && m.ha.failback[r.SID()] {
-			m.fall(l, []Block{blockOf(guest.Older(r.Guest, "the HA manager would migrate the guest back, and "+why))})
+			m.fall(l, []Block{blockOf(guest.Older(r.Guest,
+				"the VM runs the newer QEMU and must be shut down, or the HA manager would migrate it back. "+why))})
 			continue
 		}
 		move := m.ask(r, to, l.policy.Options())

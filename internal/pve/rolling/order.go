@@ -117,7 +117,7 @@ func (m *sim) because(p *place, through int64) string {
 	case len(p.here) == 0:
 		return "it has no guests"
 	case m.spill(p, through) == 0 && through > 0:
-		return "its guests fit on finished nodes"
+		return "its guests fit on upgraded nodes"
 	}
 	return "this order minimizes the guest memory that is copied twice (" + count(len(p.here), "guest") + ")"
 }

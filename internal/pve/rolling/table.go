@@ -64,8 +64,13 @@ func (p Proof) Summary() []string {
 	if len(p.ReleaseOnly) > 0 {
 		out = append(out, "Returned to service first: "+strings.Join(p.ReleaseOnly, ", ")+".")
 	}
-	for _, t := range p.Trials {
-		out = append(out, t.summary()...)
+	for i, t := range p.Trials {
+		for _, line := range t.summary() {
+			if i > 0 { // only the first node is the canary
+				line = strings.Replace(line, "Canary: ", "Next node: ", 1)
+			}
+			out = append(out, line)
+		}
 	}
 	if slices.ContainsFunc(p.Steps(), func(s Step) bool { return s.InPlace }) {
 		out = append(out, "A node that is not drained keeps its guests during the soak. pxrun does not test guest starts or migrations on that node.")
@@ -119,7 +124,7 @@ func (p Proof) Steps() (all []Step) {
 // Overview has a line for each node that goes, in their order.
 func (p Proof) Overview() Table {
 	t := Table{Title: "Node order", Columns: []Column{
-		{"batch", true}, {"node", false}, {"work", false}, {"migrations", true}, {"longest migration", true}, {"to stop", true},
+		{"batch", true}, {"node", false}, {"work", false}, {"migrations", true}, {"longest migration", true}, {"stops", true},
 		{"lowest free memory", false}, {"votes left", true}, {"Ceph", false}, {"time", true}, {"reason for order", false},
 	}}
 	t.Details = []string{"longest migration", "lowest free memory", "Ceph", "reason for order"}
@@ -155,7 +160,7 @@ func (p Proof) Overview() Table {
 // migrations is the node's share of Proof.Moves.
 func (s Step) migrations() string {
 	if back := homecomers(s.Home); back > 0 {
-		return fmt.Sprintf("%d + %d back", s.MoveOuts, back)
+		return fmt.Sprintf("%d out, %d back", s.MoveOuts, back)
 	}
 	return fmt.Sprint(s.MoveOuts)
 }

@@ -129,7 +129,7 @@ func (p *Pages) runPlan(r *http.Request) (view, error) {
 	if err != nil {
 		return view{}, err
 	}
-	return view{template: "run-plan", Tab: "runs", Title: "Plan of " + cmp.Or(run.Runbook, run.Command), static: true, Data: struct {
+	return view{template: "run-plan", Tab: "runs", Title: "Plan for " + cmp.Or(run.Runbook, run.Command), static: true, Data: struct {
 		Run  fleet.Run
 		Plan report.PlanPage
 	}{run.Run, report.NewPlanPage(plan)}}, nil
