@@ -194,7 +194,7 @@ runbook "r" {
 	p.end().exits(5).says("cut", "its outcome is not known")
 	require.Equal(t, 1, strings.Count(hosts[0].read("/run/work"), "\n"), "a change that was cut off was made again")
 	_, exit := hosts[1].try("test -e /etc/after")
-	require.NotZero(t, exit, "the run continued")
+	require.NotZero(t, exit, "the run went on")
 	hosts[0].write("/run/go", "") // it went on by itself, as commands do
 	hosts[0].awaitFile("/run/done")
 	a.pxrun("resume", "--auto-approve").exits(0)

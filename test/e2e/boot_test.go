@@ -97,7 +97,7 @@ func TestSystemdSysctlIsAskedForItsFiles(t *testing.T) {
 	a.site([]*host{h}, "runbook \"r\" {\n hosts = host.app\n task \"sysctl\" \"s\" { values = { \"vm.swappiness\" = "+now+" } }\n}\n")
 	a.apply()
 	h.sh("mkdir -p /run/sysctl.d; echo -vm/swappiness=199 >/run/sysctl.d/zzz.conf")
-	a.pxrun("plan", "site.hcl").says("vm.swappiness is overruled", "/run/sysctl.d/zzz.conf")
+	a.pxrun("plan", "site.hcl").says("vm.swappiness is overridden", "/run/sysctl.d/zzz.conf")
 	h.sh("ln -s /dev/null /etc/sysctl.d/zzz.conf")
-	require.NotContains(t, a.pxrun("plan", "site.hcl").exits(0).text(), "overruled")
+	require.NotContains(t, a.pxrun("plan", "site.hcl").exits(0).text(), "overridden")
 }

@@ -88,7 +88,7 @@ func TestGateOfPostgreSQL(t *testing.T) {
 	g.becomes(`max_lag = "1"`, well)
 
 	replica.sh("systemctl stop postgres-e2e")
-	g.ask("").exits(6).says("db2 does not answer: psql: error: connection to server")
+	g.ask("").exits(6).says("db2 does not respond: psql: error: connection to server")
 }
 
 // The second server stays a joiner: the scripts that would send it the data are in a package with many more, which is not installed for them.
@@ -108,7 +108,7 @@ func TestGateOfGalera(t *testing.T) {
 	g.ask(`size = "1"`).exits(6).says("0 of 1 servers are synced; db1 is not synced (Primary, Donor/Desynced)")
 	second.sh("systemctl kill --signal=KILL mariadb-e2e")
 	g.becomes("", "db1 is not synced (non-Primary, Initialized)")
-	g.ask("").exits(6).says("db2 does not answer: ERROR 2002 (HY000)")
+	g.ask("").exits(6).says("db2 does not respond: ERROR 2002 (HY000)")
 }
 
 func TestGateOfEtcd(t *testing.T) {

@@ -40,7 +40,7 @@ func TestDebianPackageFromInstallToPurge(t *testing.T) {
 	ctl.typed(install).exits(0).says("over (1.0.0)")
 	ctl.typed("readlink /proc/$(systemctl show --value -p MainPID " + unit + ")/exe").says("/usr/bin/pxrun (deleted)")
 	ctl.typed("dpkg --no-triggers -r pxrun").exits(1).says("a scheduled run is in progress")
-	ctl.typed("pxrun doctor").exits(0).says("running, started by version", timer+" is on")
+	ctl.typed("pxrun doctor").exits(0).says("running, started by version", timer+" is active")
 	app.write("/root/go", "")
 	ctl.until(serviceIsIdle)
 	require.Equal(t, "done", app.read("/root/second"))

@@ -177,7 +177,7 @@ func TestLargePacketsAreTriedBehindAFirewall(t *testing.T) {
 	a := newAdmin(t, nodes...)
 	a.write("site.hcl", site+"}\nrunbook \"r\" {\ncluster = cluster.lab\n"+networkTask(`interface "nic1" { mtu = 9000 }`)+"\n}\n")
 	a.pxrun("apply", "site.hcl", "--auto-approve").exits(5).
-		says("MTU 9000 of nic1 is not proved", "the previous state: packets of 9000 bytes do not get from 10.83.0.2 to 10.83.0.1")
+		says("MTU 9000 of nic1 was not verified", "the previous state: packets of 9000 bytes do not get from 10.83.0.2 to 10.83.0.1")
 	require.Equal(t, "1500\n", nodes[1].sh("cat /sys/class/net/nic1/mtu"))
 
 	raise := `for p in $(ip -n "$0" -br link show master "$1" | cut -d@ -f1); do ip -n "$0" link set "$p" mtu 9000; done`

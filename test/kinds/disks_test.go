@@ -140,6 +140,6 @@ task "storage" "luns" {
   vgname = "luns"
   base   = "san:0.0.0.scsi-1"
 }`)
-		require.Contains(t, oneLine(s.expect(0, "plan", "site", "-i", s.dir)), "Disks taken storage luns: san:0.0.0.scsi-1")
+		require.Contains(t, oneLine(s.expect(0, "plan", "site", "-i", s.dir)), "Disks used storage luns: san:0.0.0.scsi-1")
 	})
 }

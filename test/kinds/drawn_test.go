@@ -81,7 +81,7 @@ var errRefused = errors.New("the plan does not pass")
 var procedure = regexp.MustCompile(` overrides .* of task `)
 
 // hoped matches a plan that lacks something which only a command could bring. The drawn commands bring nothing.
-var hoped = regexp.MustCompile(`an earlier task (that is planned later may create|may create .*: run )`)
+var hoped = regexp.MustCompile(`an earlier task (that cannot be planned yet may create|may create .*: run )`)
 
 // drawnSite is a lab whose every command comes from a machine that knows nothing of the others.
 type drawnSite struct {

@@ -58,7 +58,7 @@ func TestScenarioAnExampleLivesFromFreshNodesToItsFirstUpgrade(t *testing.T) {
 				pxrun := func(line string) string { return s.expect(0, append(strings.Fields(line), "-i", s.dir)...) }
 
 				out := pxrun("apply site --auto-approve")
-				require.NotContains(t, out, "planned later")
+				require.NotRegexp(t, "planned later|cannot be planned yet", out)
 				require.NotRegexp(t, `(?m)^. (command|script|lua) `, out)
 				require.Contains(t, pxrun("apply site --auto-approve"), "No changes.")
 				s.importsToNoChanges(doc.Site.Hosts[0].Address)

@@ -208,7 +208,7 @@ func TestCheckedMeansThatTheNodeHasLoadedTheRules(t *testing.T) {
 		s.shellOn("pve2", "for id in 201 202; do qm create $id --net0 virtio,bridge=vmbr0,firewall=1; done")
 		require.Contains(t, s.tasks(engine.ExitInvalid, "plan", guest("201", "udplite")), "would be unable to load any firewall rules")
 		breakGuest("201")
-		require.Regexp(t, "in the firewall of guest 201, .* could load no rules", s.tasks(0, "plan", plainFirewall))
+		require.Regexp(t, "in the firewall of guest 201, .* would be unable to load any firewall rules", s.tasks(0, "plan", plainFirewall))
 		s.tasks(0, "apply", guest("201", "udp")+plainFirewall)
 		s.tasks(0, "apply", guest("201", "tcp"))
 		s.shellOn("pve2", loaded)

@@ -183,7 +183,7 @@ func TestAGuestThatReportsTheAddressOfAnotherIsRefused(t *testing.T) {
 			s.lab.Machine(name).SetInterfaces(other.Interfaces())
 		}
 		out := s.expect(engine.ExitUnreachable, "apply", "site", "--auto-approve", "-i", s.dir)
-		require.Contains(t, out, "it reports 192.0.2.50: the host at this address does not have the guest's MAC address")
+		require.Contains(t, out, "the guest reports the address 192.0.2.50: the host at this address does not have the guest's MAC address")
 		s.requireMotd("1")
 	})
 }

@@ -164,7 +164,7 @@ func TestAPlanSaysWhatItLeavesAloneAndWhatMayNotStart(t *testing.T) {
 			memory   = each.value[1]
 		}`)
 		out := s.expect(0, "plan", "site", "--limit", "pve2", "-i", s.dir)
-		require.Contains(t, out, "vm 100 (old) stays as it is: pve1 is left out by --limit")
+		require.Contains(t, out, "skipping vm 100 (old): pve1 is excluded by --limit")
 		require.Contains(t, out, "vm 202 (huge) needs 16000 MiB of memory")
 		require.NotContains(t, out, "(first) needs")
 	})
@@ -180,9 +180,9 @@ func TestWhatAnApplyCannotCorrectIsDrift(t *testing.T) {
 			disk "scsi5" { size = "1G" }
 		}`)
 		s.shell("qm set 100 --name db --cores 2 --scsi5 local-lvm:2")
-		require.Contains(t, s.expect(engine.ExitChanges, "drift", "-i", s.dir), "scsi5 has 2G, more than 1G")
+		require.Contains(t, s.expect(engine.ExitChanges, "drift", "-i", s.dir), "scsi5 has a size of 2G, which is more than 1G")
 		s.shell("qm set 100 --cores 8")
-		require.Regexp(t, `(?s)scsi5 has 2G.*cores`, s.expect(engine.ExitChanges, "drift", "-i", s.dir))
+		require.Regexp(t, `(?s)scsi5 has a size of 2G.*cores`, s.expect(engine.ExitChanges, "drift", "-i", s.dir))
 	})
 }
 

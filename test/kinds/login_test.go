@@ -61,7 +61,7 @@ func TestWhatIsSureToEndALoginIsRefused(t *testing.T) {
 			{"", fileTask("f", "/etc/hosts", "127.0.1.1 pve1\n192.0.2.12 pve2 # not pve1\n"), "would give pve1 no address", both},
 			{"", fileTask("f", "/etc/hostname", "other.example\n"), "would give other no address", both},
 			{"", task("service", "s", `name = "networking"`, `state = "stopped"`), "it brings the network up", both},
-			{"", task("service", "s", `name = "pve-cluster"`, `enabled = false`), "root's keys are in /etc/pve", both},
+			{"", task("service", "s", `name = "pve-cluster"`, `enabled = false`), "/etc/pve, which contains root's keys", both},
 			{"", task("service", "s", `name = "ssh"`, `state = "stopped"`), "go through ssh.service", both},
 			{"", task("service", "s", `name = "ssh"`, `enabled = false`), "go through ssh.service", both},
 			{"", task("package", "p", `names = ["openssh-server"]`, `state = "absent"`), "apt would remove openssh-server", both},
@@ -181,11 +181,11 @@ func TestAnAdminMayGiveALoginUp(t *testing.T) {
 		s := newSite(t, 0)
 		defer s.close()
 		s.declare(dropIn("DenyUsers root@192.0.2.12", `allow_lost_logins = ["nodes"]`))
-		require.Contains(t, s.expect(0, "apply", "site", "--auto-approve", "-i", s.dir), "the other nodes could not log in")
+		require.Contains(t, s.expect(0, "apply", "site", "--auto-approve", "-i", s.dir), "the other nodes would be unable to log in")
 		s.declare(dropIn("PermitRootLogin no", `allow_lost_logins = ["nodes"]`))
 		s.expect(engine.ExitRefused, "plan", "site", "-i", s.dir)
 		s.declare(dropIn("PermitRootLogin no", `allow_lost_logins = ["nodes", "pxrun"]`))
-		require.Contains(t, s.expect(0, "apply", "site", "--auto-approve", "-i", s.dir), "pxrun could not log in again")
+		require.Contains(t, s.expect(0, "apply", "site", "--auto-approve", "-i", s.dir), "pxrun would be unable to log in")
 		s.expect(engine.ExitUnreachable, "exec", "-i", s.dir, "pve1", "--", "true")
 	})
 }

@@ -127,8 +127,8 @@ func TestALargerMTUIsProvedBetweenTheNodes(t *testing.T) {
 					}
 					if switches == 9000 {
 						out := s.network(0, "apply", jumbo)
-						require.NotContains(t, out, "pve2: MTU 9000 of vmbr0 is not proved")
-						require.NotContains(t, s.network(0, "apply", strings.ReplaceAll(jumbo, "9000", "1500")), "not proved")
+						require.NotContains(t, out, "pve2: MTU 9000 of vmbr0 was not verified")
+						require.NotContains(t, s.network(0, "apply", strings.ReplaceAll(jumbo, "9000", "1500")), "not verified")
 						return
 					}
 					out := s.network(engine.ExitPartly, "apply", jumbo)
@@ -151,7 +151,7 @@ func TestANeighbourProvesTheMTUOfASingleNode(t *testing.T) {
 			defer s.close()
 			require.Contains(t, s.network(0, "plan", jumbo), "MTU 9000 of vmbr0 cannot be tested")
 			out := s.network(0, "apply", jumbo)
-			require.Equal(t, size == 1500, strings.Contains(out, "MTU 9000 of vmbr0 is not proved"), out)
+			require.Equal(t, size == 1500, strings.Contains(out, "MTU 9000 of vmbr0 was not verified"), out)
 		})
 	}
 }

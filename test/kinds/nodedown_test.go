@@ -39,18 +39,18 @@ func TestScenarioWithANodeDownTheRestApplies(t *testing.T) {
 				require.Contains(s.t, out, "add --limit '!"+dead+"', and fix the other problems")
 
 				s.declare(shortTask("preflight", "whole", `for = "running"`))
-				require.Contains(s.t, s.expect(engine.ExitUnreachable, limited...), "whole cannot do without "+dead)
+				require.Contains(s.t, s.expect(engine.ExitUnreachable, limited...), "whole requires "+dead)
 
 				s.inventory = regexp.MustCompile(`\{ address = ("[^"]+") \}`).
 					ReplaceAllString(s.inventory, "{\naddress = $1\nlinks = [{ address = $1, priority = 9 }]\n}")
 				s.declare(forming)
-				require.Contains(s.t, s.expect(engine.ExitUnreachable, limited...), "links cannot do without "+dead)
+				require.Contains(s.t, s.expect(engine.ExitUnreachable, limited...), "links requires "+dead)
 
 				s.withFault(lab.Fault{Kind: "power-off", Target: "pve2"})
 				require.NoError(s.t, s.lab.Clock().Sleep(s.t.Context(), time.Minute))
 				s.declare(forming + shortTask("user", "eve", `id = "eve@pve"`))
 				_, out = s.run("plan", "-i", s.dir)
-				require.Contains(s.t, out, "ready cannot do without")
+				require.Contains(s.t, out, "ready requires")
 				code, out := s.run("plan", "--limit", "!pve2,!"+dead, "-i", s.dir)
 				require.NotZero(s.t, code, out)
 			})
@@ -77,7 +77,7 @@ func TestNoNodeJoinsWhileAMemberIsDown(t *testing.T) {
 		s.withFault(lab.Fault{Kind: "power-off", Target: "pve3"})
 		s.declare(shortTask("node_join", "members", ""))
 		out := s.expect(engine.ExitUnreachable, "apply", "--auto-approve", "--limit", "!pve3", "-i", s.dir)
-		require.Contains(t, out, "members cannot do without pve3,")
+		require.Contains(t, out, "members requires pve3,")
 		require.NotContains(t, s.shell("cat /etc/pve/corosync.conf"), "pve4")
 	})
 }

@@ -52,7 +52,7 @@ qm set 301 --scsi1 local-zfs:1`)
 		s.shellOn("pve2", claimedVM(304))
 		s.strike("power-off", "pve2")
 		out := replace(6)
-		require.Regexp(t, `vm 300.* has its replica on pve3, of \d{4}-`, out)
+		require.Regexp(t, `vm 300.* has its replica on pve3 from \d{4}-`, out)
 		require.NotContains(t, out, "vm-300-disk-0")
 		for _, disk := range []string{"scsi1, local-zfs:vm-301-disk-1", "scsi1, local-zfs:vm-302-disk-1", "scsi0, local-zfs:vm-303-disk-0",
 			"scsi0, claimed:304/"} {
@@ -123,7 +123,7 @@ func TestScenarioARemovedNodeDoesNotTakeCephsDataUnseen(t *testing.T) {
 		s.strike("ceph-hang", "pve3")
 		require.Contains(t, s.expect(6, "plan", s.dir), `allow = ["ceph_unknown"]`)
 		s.declare(fmt.Sprintf(removePve2, `allow = ["ceph_unknown"]`))
-		require.Contains(t, s.expect(0, "plan", s.dir), "Ceph cannot be asked")
+		require.Contains(t, s.expect(0, "plan", s.dir), "cannot query Ceph")
 	})
 }
 

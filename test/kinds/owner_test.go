@@ -81,7 +81,7 @@ func TestTasksThatWantDifferentValuesAreRefusedWithBothPlaces(t *testing.T) {
 		"wants no content (a line)":  terse(scratch, `line path = "/etc/fstab"; match = "/mnt/y"; ensure = "absent"`),
 		"account ops":                terse(`account ` + two + `name = "ops"; sudo = each.value == 1`),
 	}
-	places := regexp.MustCompile(`task \S+ \(\S*site\.hcl:\d+\) wants .* task \S+ \(\S*site\.hcl:\d+\) wants `)
+	places := regexp.MustCompile(`task \S+ \(\S*site\.hcl:\d+\) requires .* task \S+ \(\S*site\.hcl:\d+\) requires `)
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t, 0)
 		defer s.close()
@@ -231,7 +231,7 @@ func TestASiteLeavesAloneWhatAProcedureHolds(t *testing.T) {
 			},
 			{
 				drainrecord.File, `{"run":"r1","node":"pve1","onboot_off":["vm:210"]}`, "qm stop 210; qm set 210 --onboot 0",
-				"run r1 has pve1 out of service", "status: stopped 0 1",
+				"run r1 has taken pve1 out of service", "status: stopped 0 1",
 			},
 			{
 				"/etc/pve/priv/pxrun-replace-pve2.json", `{"format":1,"ha_entries":{"node-affinity/near":"pve2:1"}}`,

@@ -72,7 +72,7 @@ func TestANodeThatIsLeftOnFailsTheStop(t *testing.T) {
 		p.write("site.hcl", strings.Replace(p.inventory, `node "pve2"`, `# node "pve2"`, 1))
 		out := p.apply(engine.ExitPartly, "cluster_stop", "deadline=1m")
 		require.Contains(p.t, out, "the power-off command did not reach pve2")
-		require.NotContains(p.t, out, "stopped hard", "guests outlast their share, but not the time of all")
+		require.NotContains(p.t, out, "forced to stop", "guests outlast their share, but not the time of all")
 		p.offBy(time.Now().Add(time.Minute), "pve2")
 		p.switchOn("pve1")
 		p.pass(time.Minute)
@@ -97,7 +97,7 @@ func TestScenarioADeadlineMeetsOtherWork(t *testing.T) {
 		"a node reboots as a planned stop ends": func(p *plant, _ time.Time) {
 			p.shellOn("pve2", "qm set 101 --onboot 0; qm set 103 --onboot 0")
 			p.restartAfter(100, "pve2")
-			require.Contains(p.t, p.apply(engine.ExitPartly, "cluster_stop"), "pve2 is restarting")
+			require.Contains(p.t, p.apply(engine.ExitPartly, "cluster_stop"), "pve2 is rebooting")
 		},
 		"a node is booting": func(p *plant, limit time.Time) {
 			p.lab.Machine("pve2").PowerOff()
@@ -142,7 +142,7 @@ func TestScenarioADeadlineMeetsOtherWork(t *testing.T) {
 			p.apply(0, "cluster_start")
 			code, out := ended()
 			require.Equal(p.t, engine.ExitFailed, code)
-			require.Contains(p.t, out, "withdrawn")
+			require.Contains(p.t, out, "the power-off was cancelled")
 			p.pass(5 * time.Minute)
 			require.NotContains(p.t, p.seen, "-105")
 			p.asBefore()

@@ -143,7 +143,7 @@ func TestARecoveryBringsBackAllAndGuardsTheBackupsUntilItIsComplete(t *testing.T
 	recoverySite(t, func(s *site) {
 		s.backUp(storage.Backup{Kind: "vm", ID: 400, Config: "name: scratch\nmemory: 64\nscsi0: local-lvm:vm-400-disk-0,size=1G\n" +
 			"scsi1: local-lvm:vm-400-disk-1,backup=0,size=1G\nide2: local:iso/gone.iso,media=cdrom\n"}, 24)
-		require.Contains(t, s.do(0, "plan recover"), "vm 210 (db) has a backup of 1999-12-31 00:00 UTC (1 GiB)")
+		require.Contains(t, s.do(0, "plan recover"), "vm 210 (db) has a backup from 1999-12-31 00:00 UTC (1 GiB)")
 
 		out := s.do(0, "apply recover", "old_is_off=true")
 		require.Regexp(t, `restore vm 210 \(db\) on pve. from the backup created at 1999-12-31 00:00 UTC \(1 GiB\)`, out)
@@ -200,7 +200,7 @@ func TestARecoveryRefusesBeforeItChangesAnything(t *testing.T) {
 		refused("--arg bridges=", `storages={ old = "local-lvm" }`, "guests=[300]")
 		s.shell("qm create 500 --memory 64 --net0 virtio=BC:24:11:00:02:10,bridge=vmbr0; qm start 500")
 		s.shellOn("pve2", "qm create 501 --memory 64 --net0 virtio=BC:24:11:00:02:10,bridge=vmbr0; qm start 501")
-		refused("bc:24:11:00:02:10 sends frames", "guests=[210]")
+		refused("bc:24:11:00:02:10 sends network traffic", "guests=[210]")
 		s.backUp(storage.Backup{Kind: "vm", ID: 400, Config: "scsi0: local-lvm:vm-400-disk-0,size=900T\n"}, 1)
 		refused("--arg overcommit=true", "guests=[400]")
 	})

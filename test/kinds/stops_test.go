@@ -49,7 +49,7 @@ func TestAGuestWhoseNodeDiedInItsShutdownReturnsToHA(t *testing.T) {
 		p.lab.Machine("pve3").PowerOff()
 		p.pass(time.Minute)
 		_, out := p.run("plan", "site", "-i", p.dir)
-		require.NotContains(t, out, "back to the HA manager", "a node that is cut off looks the same, and still runs the guest")
+		require.NotContains(t, out, "restore the HA state", "a node that is cut off looks the same, and still runs the guest")
 		require.Contains(t, out, "HA ignores vm 102")
 		p.switchOn("pve3")
 		p.pass(5 * time.Minute)

@@ -218,7 +218,7 @@ func (w *witness) look() {
 			w.out[host], w.back, w.course = false, time.Now(), append(w.course, "back")
 		}
 	}
-	questions := slices.DeleteFunc(w.n.subjects("pager"), func(subject string) bool { return !strings.Contains(subject, " waits: ") })
+	questions := slices.DeleteFunc(w.n.subjects("pager"), func(subject string) bool { return !strings.Contains(subject, " is waiting: ") })
 	switch waited := time.Since(w.asked); {
 	case len(questions) == w.answered:
 	case w.asked.IsZero():

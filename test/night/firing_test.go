@@ -206,7 +206,7 @@ func TestNothingStartsWhileTheClocksDisagree(t *testing.T) {
 		n.nightly("visit", `window = "4h"`)
 		n.fault(lab.Fault{Kind: "time-skip", Value: "1h"})
 		_, out := n.server("ann").run("schedule", "list")
-		require.Contains(t, out, "differ by")
+		require.Contains(t, out, "clock differs from the clock of")
 		n.pass(3 * time.Minute)
 		require.Equal(t, ",", n.visits())
 	})

@@ -115,10 +115,10 @@ func TestTheRemedyOfEachHoldWorksWhenItIsTyped(t *testing.T) {
 			"east", func(c *controller) { c.n.crash("east1") }, "incident: boot:east1", "staging1 east1", toAccept, all,
 		},
 		"silent before its turn": {
-			"", fault("sshd-refuse", "east1"), "east cannot be read", "staging1 west1", "without it", "staging1 west1 last1",
+			"", fault("sshd-refuse", "east1"), "east cannot be read", "staging1 west1", "without that cluster", "staging1 west1 last1",
 		},
 		"silent after it": {
-			"east", fault("sshd-refuse", "east1"), "east cannot be read", "staging1 east1", "without it", all,
+			"east", fault("sshd-refuse", "east1"), "east cannot be read", "staging1 east1", "without that cluster", all,
 		},
 		"staging is silent": {
 			"", fault("sshd-refuse", "staging1"), "staging cannot be read", "staging1", "anyway", "staging1 east1",
@@ -131,7 +131,7 @@ func TestTheRemedyOfEachHoldWorksWhenItIsTyped(t *testing.T) {
 		},
 		"paused": {
 			"", func(c *controller) { c.must("schedule", "pause", "weekly.east") },
-			"east is paused by ann", "staging1 west1", "without it", "staging1 west1 last1",
+			"east is paused by ann", "staging1 west1", "without that cluster", "staging1 west1 last1",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

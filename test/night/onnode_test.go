@@ -215,7 +215,7 @@ func TestScenarioAnUpgradeTypedOnANodeContinuesAfterItsReboot(t *testing.T) {
 		require.Equal(t, 8, code, out)
 		require.Contains(t, out, "pxrun runs on pve1")
 		require.Contains(t, out, "To follow the run after this machine has rebooted: pxrun runs follow")
-		require.NotRegexp(t, "cancelled|interrupted", out)
+		require.NotRegexp(t, "cancelled|interrupted", strings.ReplaceAll(out, "Node services are interrupted", ""))
 		require.False(t, n.hasManager("pve2", "9.1.8") || n.hasManager("pve3", "9.1.8"), "its own node goes last")
 
 		elsewhere := n.laptop("bob").typed("runs", "follow")
@@ -313,7 +313,7 @@ func TestAGuestOfASingleNodeCanOnlyUpgradeItWithoutTheReboot(t *testing.T) {
 			code, out := m.run("plan", "rolling_upgrade", "--arg", "policy=shutdown", "--arg", policy)
 			require.Equal(t, 6, code, out)
 			require.Regexp(t, `(?s)pxrun itself runs in this guest.*pxrun init.*reboot=never`, out)
-			require.Contains(t, out, "onboot is off until pve1 returns to service (vm 112)")
+			require.Contains(t, out, "onboot is off until pve1 returns to service (vm 112 ")
 		}
 		code, out := m.typed("apply", "rolling_upgrade", "--auto-approve", "--arg", "reboot=never")()
 		require.Zero(t, code, out)

@@ -44,7 +44,7 @@ func (c *controller) script(text string) string {
 func (n *night) asked(pattern string) {
 	n.t.Helper()
 	n.until(func() bool { return len(n.subjects("pager")) > 0 })
-	n.received("pager", "waits: an approval is "+pattern)
+	n.received("pager", "is waiting: an approval is "+pattern)
 }
 
 func (n *night) reject() {
@@ -134,7 +134,7 @@ func TestTwoRunbooksOfARunHaveTheirOwnTermsAfterATakeover(t *testing.T) {
 		n.nightly("both")
 		ann, dee := n.server("ann"), n.laptop("dee")
 		n.asked("needed before web1")
-		require.Contains(t, dee.must("schedule", "list"), "which waits: an approval is needed before web1")
+		require.Contains(t, dee.must("schedule", "list"), "which is waiting: an approval is needed before web1")
 		ann.kill()
 		n.pass(3 * time.Minute)
 		code, out := dee.run("approve")

@@ -65,8 +65,8 @@ func (c *controller) requireTidy() {
 var installs = regexp.MustCompile(`Inst \w`)
 
 const (
-	patchSummary = `(?s)200 +guest200 +updated: \d+\n201 +guest201 +updated: \d+\n202 +guest202 +skipped: cannot have a snapshot\n` +
-		`203 +guest203 +skipped: not running\n204 +guest204 +skipped: no answer[^\n]*\s*$`
+	patchSummary = `(?s)200 +guest200 +updated: \d+\n201 +guest201 +updated: \d+\n202 +guest202 +skipped: does not support snapshots\n` +
+		`203 +guest203 +skipped: not running\n204 +guest204 +skipped: no response[^\n]*\s*$`
 	// untilUpgrade is a health check that an upgrade breaks.
 	untilUpgrade   = "! grep -q ' upgrade libc6' /var/log/dpkg.log"
 	failureSummary = `(?s)200 +guest200 +rolled back: the health check failed.*201 +guest201 +not attempted`

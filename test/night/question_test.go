@@ -14,7 +14,7 @@ func TestAQuestionEndsWithTheWindowAndTheNextFiringAsksAgain(t *testing.T) {
 				n.marking("a", `pause = "after_first"`)
 				n.schedule("nightly", "a", "0,12 2 * * *", `window = "10m"`)
 				ann := n.server("ann")
-				n.asked(`needed before web2(?s:.*)it ends on .* 02:10`)
+				n.asked(`needed before web2(?s:.*)the run stops on .* 02:10`)
 				if takeover {
 					ann.kill()
 					n.server("bob")
@@ -45,14 +45,14 @@ func TestEveryMachineShowsTheQuestionOfARun(t *testing.T) {
 		n.nightly("a", `window = "5m"`)
 		ann, dee := n.server("ann"), n.laptop("dee")
 		n.asked("needed before pve1")
-		const want = "waits: an approval is needed before pve1"
+		const want = "(waits|is waiting): an approval is needed before pve1"
 		for _, c := range []*controller{ann, dee} {
 			_, out := c.run("status")
-			require.Contains(t, out, want)
-			require.Contains(t, c.must("schedule", "list"), want)
+			require.Regexp(t, want, out)
+			require.Regexp(t, want, c.must("schedule", "list"))
 		}
 		n.ends("nightly", "deferred")
 		_, out := dee.run("status")
-		require.NotContains(t, out, "waits")
+		require.NotRegexp(t, "waits|is waiting", out)
 	})
 }

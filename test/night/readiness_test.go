@@ -69,7 +69,7 @@ defaults "rolling_upgrade" { containers = "shutdown" }
 func TestASecurityUpdateThatIsHeldBackIsNotifiedOnce(t *testing.T) {
 	const backdate = `sed -i 's/2027-01-10T/2026-12-26T/g' $(grep -l conditions@ /var/lib/pxrun/*)`
 	for cause, holdBack := range map[string]func(*controller){
-		"apt holds it": func(c *controller) { c.ask("east1", "apt-get update && apt-mark hold libc6") },
+		"on hold in apt": func(c *controller) { c.ask("east1", "apt-get update && apt-mark hold libc6") },
 		"this version is blocked after a rollback": func(c *controller) {
 			c.must("apply", "rolling_upgrade", "--auto-approve")
 			c.must("apply", "rollback", "--auto-approve")

@@ -46,8 +46,8 @@ func TestEveryWayInWhichAFiringIsLostIsToldOnceAtTheEndOfItsWindow(t *testing.T)
 		missed string
 		want   string
 	}{
-		"full disk":             {[]func(*controller){fillDisk}, "skip", `was missed.*\n.*ann@\S+ cannot start it: .*not a directory`},
-		"full disk, caught up":  {[]func(*controller){fillDisk}, "run", `is late\n.*cannot start it`},
+		"full disk":             {[]func(*controller){fillDisk}, "skip", `was missed.*\n.*ann@\S+ cannot start the run: .*not a directory`},
+		"full disk, caught up":  {[]func(*controller){fillDisk}, "run", `is late\n.*cannot start the run`},
 		"full disk, no cluster": {[]func(*controller){fillDisk, cut}, "skip", `(?s)may have been missed.*not a directory`},
 		"unreadable secret":     {[]func(*controller){loseSecret}, "skip", `(?s)may have been missed.*"gone" cannot be read`},
 		"no cluster, caught up": {[]func(*controller){cut}, "run", `(?s)may have been missed.*unreachable`},
@@ -211,7 +211,7 @@ func TestAControllerWithOtherFilesKeepsToTheAnswerAndIsReported(t *testing.T) {
 				n.skipTo("2027-01-10 16:00")
 				n.pass(time.Minute)
 				require.Regexp(t, `(?s)have different definitions of this schedule.*bob@\S+ has failing`, ann.must("schedule", "list"))
-				require.Contains(t, strings.Join(n.inbox["pager"], "\n"), "differs between the machines that run it")
+				require.Contains(t, strings.Join(n.inbox["pager"], "\n"), "differs between controllers")
 			})
 		})
 	}

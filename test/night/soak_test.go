@@ -23,7 +23,7 @@ func TestAFaultInTheSoakOfAWaveIsNotifiedOnceWithinTwoMinutes(t *testing.T) {
 				n.pass(2 * time.Minute)
 				require.Contains(t, n.paged(), text)
 				n.ends("weekly.east", "skipped")
-				n.received("pager", "the waves of schedule weekly are held")
+				n.received("pager", "the waves of schedule weekly are on hold")
 			})
 		})
 	}
@@ -38,7 +38,7 @@ func TestAnIncidentEndsTheSoakThatACommandWaitsFor(t *testing.T) {
 		n.pass(time.Minute)
 		n.faultOn(lab.Fault{Kind: "kernel-oops", Target: "staging1"})
 		n.pass(2 * time.Minute)
-		n.received("pager", "(?s)the waves of up are held.*staging1: the kernel")
+		n.received("pager", "(?s)the waves of up are on hold.*staging1: the kernel")
 	})
 }
 
@@ -48,6 +48,6 @@ func TestAnIncidentInTheDaysOfAfterIsNotified(t *testing.T) {
 		n.ends("staging", "changed")
 		n.faultOn(lab.Fault{Kind: "kernel-oops", Target: "staging1"})
 		n.pass(2 * time.Minute)
-		require.Regexp(t, "(?s)is held.*staging1: the kernel", n.paged())
+		require.Regexp(t, "(?s)is on hold.*staging1: the kernel", n.paged())
 	})
 }

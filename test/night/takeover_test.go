@@ -273,7 +273,7 @@ func TestAControllerThatCannotResumeLetsAnotherTry(t *testing.T) {
 		n.until(func() bool { return n.entry("nightly").Claim.Failure != "" })
 		ann.timer = true
 		require.Equal(t, 2, n.ends("nightly", "changed").Takeovers)
-		n.received("pager", "differs between the machines that run it")
+		n.received("pager", "differs between controllers")
 	})
 }
 
@@ -286,6 +286,6 @@ func TestWhenNoControllerCanResumeTheMessageSaysWhy(t *testing.T) {
 		n.outdated("bob")
 		ann.kill()
 		n.ends("nightly", "interrupted")
-		n.received("pager", "differs between the machines that run it", `could not be resumed: Unknown runbook.*"visit".*pxrun resume`)
+		n.received("pager", "differs between controllers", `could not be resumed: Unknown runbook.*"visit".*pxrun resume`)
 	})
 }

@@ -63,7 +63,7 @@ func (y *year) answerMail() (acted bool) {
 
 // stopClients follows the fix for a NAS that must go down with its node.
 func (y *year) stopClients(text string) bool {
-	if !strings.Contains(text, "shut the clients down yourself") {
+	if !strings.Contains(text, "shut the clients down") {
 		return false
 	}
 	for _, r := range y.guests {

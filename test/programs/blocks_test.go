@@ -287,8 +287,8 @@ func TestBlocksThatCannotBeSafe(t *testing.T) {
 	for steps, want := range map[string]string{
 		`block "b" {; task "rolling_upgrade" "u" {}; rescue {; log r; }; }`:                           "cannot be rescued",
 		`block "b" {; log a; always {; task "rolling_upgrade" "u" {}; }; }`:                           "must not start after a failure",
-		`task "rolling_upgrade" "u" { when = self.name == "pve1" }`:                                   "whole or not at all",
-		`block "b" {; hosts = ["pve1"]; task "rolling_upgrade" "u" {}; }`:                             "whole or not at all",
+		`task "rolling_upgrade" "u" { when = self.name == "pve1" }`:                                   "cannot run partially",
+		`block "b" {; hosts = ["pve1"]; task "rolling_upgrade" "u" {}; }`:                             "cannot run partially",
 		rolling + `task "drain" "d" { on_failure = "ignore" }; }`:                                     "cannot be ignored or rescued",
 		rolling + `task "drain" "d" {}; block "b" {; task "upgrade" "u" {}; rescue {; log r; }; }; }`: "cannot be ignored or rescued",
 		rolling + `block "b" {; log a; always {; task "release" "r" {}; }; }; }`:                      "Move them out",

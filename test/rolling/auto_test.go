@@ -45,7 +45,7 @@ func TestScenarioUpdatesBesideTheGuests(t *testing.T) {
 		says(done, "1 package, no reboot", `drain = "auto" would save 3 drains`)(
 			c.runbook("plan", "--arg", "drain=always", "--arg", "containers=restart_container"))
 		w.must("pve1", "echo false >/root/after")
-		says(5, "1 package, nothing moves", "rolled back on pve1")(c.upgrade("--arg", "on_node_failure=rollback"))
+		says(5, "1 package, no migrations", "rolled back on pve1")(c.upgrade("--arg", "on_node_failure=rollback"))
 
 		// A reboot turns out to be due, and the run is resumed.
 		publish("pve-docs=9.9.3")

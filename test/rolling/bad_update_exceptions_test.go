@@ -3,6 +3,7 @@ package rolling_test
 import (
 	"fmt"
 	"io"
+	"regexp"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -28,6 +29,8 @@ var (
 	resumedByMigration = &exception{name: "migration-resumes-paused-vm"}
 	unfencedCopy       = &exception{name: "corosync-crash-before-watchdog-is-armed"}
 )
+
+var guestRemains = regexp.MustCompile(`(vm|ct):\d+ running on the node`)
 
 var exceptions = []*exception{
 	resumedByMigration,
@@ -67,7 +70,7 @@ var exceptions = []*exception{
 	}},
 
 	{name: "vm-started-on-only-upgraded-node", stopsRun: func(_ shape, d deed, out string) bool {
-		cannotLeave := strings.Contains(out, "running on it") || strings.Contains(out, "cannot leave its node")
+		cannotLeave := guestRemains.MatchString(out) || strings.Contains(out, "cannot leave its node")
 		return d.has("start ") && cannotLeave && onNewerOut.MatchString(out)
 	}},
 	{name: "container-powers-off-at-its-start", stopsRun: func(_ shape, d deed, out string) bool {

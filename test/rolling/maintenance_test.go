@@ -98,7 +98,7 @@ func TestScenarioMaintenanceWithoutPower(t *testing.T) {
 		w.requireOut()
 		_, status := w.controller().run("status", "-i", w.site)
 		require.Contains(t, status, "pve1 is down for maintenance")
-		require.NotContains(t, status, "check its power")
+		require.NotRegexp(t, "check (its|the node's) power", status)
 		require.NotContains(t, status, "node-maintenance disable pve1, if")
 
 		code, out := w.controller().run("approve", "-i", w.site)

@@ -27,7 +27,7 @@ func TestAStagedNetworkIsRefusedBeforeTheDrain(t *testing.T) {
 		require.Contains(t, out, "pve1 is back in the cluster, but pxrun has not reached it")
 		require.NotContains(t, out, "if the node hangs, power it off")
 		_, out = c.run("status", "-i", site)
-		require.Contains(t, out, "leave its power on")
+		require.Contains(t, out, "do not power off the node")
 	})
 }
 

@@ -55,7 +55,7 @@ func TestScenarioOfflineNodeIsNamedOnceAndCatchesUp(t *testing.T) {
 		w.switchOff("pve1")
 		c := w.controller()
 		out := c.onSite(6, "plan rolling_upgrade")
-		require.Equal(t, 1, strings.Count(out, "pve1 does not answer"))
+		require.Equal(t, 1, strings.Count(out, "pve1 is not responding"))
 		require.Contains(t, out, "--accept offline:pve1")
 		require.Contains(t, out, "restart_container")
 		require.Contains(t, c.onSite(4, "plan release_nodes"), "--accept offline:pve1")

@@ -70,7 +70,7 @@ func TestAPlanAsksAboutEachVMWhateverAilsTheAPI(t *testing.T) {
 			c := planWith(t, withVMs(12), refusal, f)
 			require.Contains(t, c.out, "it stays")
 			if f.Kind == "hang" {
-				require.Contains(t, c.out, "the migration of 100, 103: timed out after 60 s")
+				require.Contains(t, c.out, "the migration preconditions of 100, 103: timed out after 60 s")
 				require.Less(t, c.took, 3*time.Minute)
 			}
 		})

@@ -190,7 +190,7 @@ var guestFaults = []single{
 	{
 		name: "a migration never converges, and the policy is to shut down", shape: three(with("move_within=3m", "on_stall=shutdown"), mayStop(100)),
 		what:   strikes(lab.Fault{Kind: "guest-dirty", Value: "100"}),
-		says:   []string{"vm 100 (guest100) dirties memory faster than the network transfers it: shutting it down instead"},
+		says:   []string{"the memory of vm 100 (guest100) changes faster than it can be copied: shutting down the VM instead"},
 		stands: upgraded,
 	},
 	{

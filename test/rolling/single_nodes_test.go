@@ -23,7 +23,7 @@ var nodeFaults = []single{
 		name: "a node returns on the old kernel", shape: three(),
 		incident: "boot:pve1",
 		what:     mended(strikes(lab.Fault{Kind: "old-kernel", Target: "pve1"}), restarts("pve1")),
-		code:     partly, says: []string{"pve1 came back, and runs kernel 6.17.2-1-pve instead of 6.17.4-1-pve", "proxmox-boot-tool refresh", "pxrun resume"}, stands: upgradedOut, knows: emptiedKnown,
+		code:     partly, says: []string{"pve1 booted kernel 6.17.2-1-pve instead of 6.17.4-1-pve", "proxmox-boot-tool refresh", "pxrun resume"}, stands: upgradedOut, knows: emptiedKnown,
 	},
 	{
 		name: "a node returns without a link", shape: three(),
@@ -40,7 +40,7 @@ var nodeFaults = []single{
 	{
 		name: "sshd says nothing when a node is to be emptied", shape: three(),
 		what: when(isOut("pve1"), func(m *mix) { m.fault(lab.Fault{Kind: "sshd-hang", Target: "pve1"}) }),
-		code: partly, says: []string{"pve1 is back in the cluster, but pxrun has not reached it within 8m", "leave its power on", "pxrun resume"}, stands: upgradedOut, knows: emptiedKnown,
+		code: partly, says: []string{"pve1 is back in the cluster, but pxrun has not reached it within 8m", "do not power it off", "pxrun resume"}, stands: upgradedOut, knows: emptiedKnown,
 	},
 	{
 		name: "sshd says nothing when a node is back", shape: three(),
@@ -118,7 +118,7 @@ var deadlineFaults = []single{
 			code, out := m.next.resume()
 			m.keep("too early", code, out)
 			m.equal("a resume that comes too early waits, and ends with", done, code)
-			m.says("it", out, []string{"its packages are still being installed: waiting for that"}, []string{"is not installed"})
+			m.says("it", out, []string{"its packages are still being installed. Waiting."}, []string{"is not installed"})
 		}),
 		code: partly, says: []string{"timed out after 1m; the job was left running", "pve1 failed", "pxrun resume"}, stands: emptied, knows: emptiedKnown,
 	},

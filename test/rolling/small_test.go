@@ -85,7 +85,7 @@ func TestASingleNodeIsUpgraded(t *testing.T) {
 			s.lone = lone
 			onSmallSite(t, s, func(w *world, c *controller) {
 				_, status := c.run("status", "-i", w.path("site.hcl"))
-				require.NotRegexp(w.t, `QDevice|does not exist|may fail|stops the cluster|node_join`, status)
+				require.NotRegexp(w.t, `QDevice|does not exist|may fail|loses quorum if|node_join`, status)
 
 				code, out := c.upgrade()
 				require.Equal(w.t, refused, code, out)
@@ -165,7 +165,7 @@ func (k *killAtText) Write(p []byte) (int, error) {
 
 func TestScenarioASingleNodeIsResumed(t *testing.T) {
 	for _, at := range []string{
-		`change_started.*drain/ct:102`, `change_done.*drain/vm:103`, `change_done.*onboot/vm:104`, `it is down`,
+		`change_started.*drain/ct:102`, `change_done.*drain/vm:103`, `change_done.*onboot/vm:104`, `the node is down`,
 		`change_done.*pve1/reboot`, `change_done.*start/vm:101`,
 	} {
 		t.Run(at, func(t *testing.T) {

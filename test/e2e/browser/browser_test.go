@@ -33,7 +33,7 @@ func TestApproveByKeyboardOnAPhone(t *testing.T) {
 	run.Emit("", "pve1", event.NodeStarted{Block: "nodes", Index: 1, Of: 3})
 	run.Emit("greeting", "pve1", module.Moved{Guest: guest, From: "pve1", To: "pve2", Way: "live", Why: "drain"})
 	run.Emit("greeting", "pve1", event.Output{Stream: "stdout", Line: guest})
-	run.Emit("greeting", "pve1", event.Waiting{For: "that node is in the new VLAN", Saw: guest, Duration: time.Minute, Limit: time.Hour})
+	run.Emit("greeting", "pve1", event.Waiting{For: "it has moved", Saw: guest, Duration: time.Minute, Limit: time.Hour})
 	run.Emit("greeting", "pve1", event.Warning{Text: guest})
 	failed := w.Begin()
 	failed.Emit("greeting", "pve1", event.HostDone{Status: event.Failed, Error: guest})

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-var claimant = regexp.MustCompile(`task site/(?:\w+/)*(\w+)\S* \(\S+\) wants`)
+var claimant = regexp.MustCompile(`task site/(?:\w+/)*(\w+)\S* \(\S+\) requires`)
 
 // Contradicts reports whether a refusal names two tasks that may declare different values for one path. They are a file
 // task and a line task with no unconditional command between them, or one task that several hosts delegate.
