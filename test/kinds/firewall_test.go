@@ -47,7 +47,7 @@ func TestTheFirewallAndSDNKnowOfEachOther(t *testing.T) {
 		zone := taskOf("api_object", "zone", `path = "/cluster/sdn/zones/over"`, `key = "zone"`, `create = { type = "vxlan" }`,
 			`values = { peers = "192.0.2.11,192.0.2.12", vxlan-port = 8472 }`)
 		apply := taskOf("sdn_apply", "sdn")
-		const tunnel = "vxlan from 192.0.2.12 to 192.0.2.11, udp port 8472, into pve1: closed by policy_in"
+		const tunnel = "vxlan from 192.0.2.12 to 192.0.2.11, udp port 8472, into pve1: would be closed by policy_in"
 
 		require.Contains(t, s.tasks(engine.ExitRefused, "plan", zone+apply+plainFirewall), tunnel)
 		out := s.tasks(engine.ExitRefused, "plan", clusterFirewall+zone+apply)
@@ -81,7 +81,7 @@ func TestANewNeedIsProvedUnderTheFirewall(t *testing.T) {
 			return taskOf("network", "n", append([]string{`bridge "vmbr9" {`, address, "}"}, more...)...)
 		}
 		replication := taskOf("datacenter", "d", `replication = { type = "secure", network = "10.9.0.0/24" }`)
-		const closed = `replication from 10.9.0.\d+ to .*, tcp port 22, into pve\d: closed by policy_in`
+		const closed = `replication from 10.9.0.\d+ to .*, tcp port 22, into pve\d: would be closed by policy_in`
 
 		require.Regexp(t, closed, s.tasks(engine.ExitRefused, "plan", clusterFirewall+network("")+replication))
 		require.Regexp(t, closed, s.tasks(engine.ExitRefused, "plan", clusterFirewall+replication+network("")))
@@ -115,7 +115,7 @@ func TestAJoinIsProvedUnderTheFirewall(t *testing.T) {
 		s.shell(`mkdir -p /etc/pve/firewall; printf '[OPTIONS]\nenable: 1\n[RULES]\nIN SSH(DROP) -dest 192.0.2.22\n' >/etc/pve/firewall/cluster.fw`)
 		join := taskOf("node_join", "j")
 		out := s.tasks(engine.ExitRefused, "plan", join)
-		require.Regexp(t, `controller_ssh from \S+ to 192.0.2.22, tcp port 22, into pve2: closed by the rule`, out)
+		require.Regexp(t, `controller_ssh from \S+ to 192.0.2.22, tcp port 22, into pve2: would be closed by the rule`, out)
 		require.Contains(t, out, "node_ssh from 192.0.2.21 to 192.0.2.22")
 		s.tasks(0, "plan", taskOf("node_join", "j", `allow_closed = ["controller_ssh", "node_ssh"]`))
 		s.tasks(0, "apply", clusterFirewall+join)
@@ -153,7 +153,7 @@ func TestAnObjectOfTheAPIIsProvedUnderTheFirewall(t *testing.T) {
 		on, drop := set("on", "enable = true"), set("drop", `policy_in = "DROP"`)
 		s.shell(`mkdir -p /etc/pve/firewall; printf '[ALIASES]\nlocal_network 10.1.0.0/24\n' >/etc/pve/firewall/cluster.fw`)
 		out := s.tasks(engine.ExitRefused, "plan", on)
-		require.Regexp(t, `controller_ssh from .* into pve1: closed by policy_in = "drop" \(and 1 more`, out)
+		require.Regexp(t, `controller_ssh from .* into pve1: would be closed by policy_in = "drop" \(and 1 more`, out)
 		require.Contains(t, out, "use a firewall")
 		s.tasks(0, "plan", set("on", "enable = true", `allow_closed = ["controller_ssh", "node_ssh", "node_api", "node_spice"]`))
 

@@ -196,7 +196,7 @@ func TestAStoppedGuestIsAwaitedOnlyIfATaskStartsIt(t *testing.T) {
 		s.expect(0, "apply", "site", "--auto-approve", "-i", s.dir)
 		s.shell("pvesh create /nodes/pve2/qemu/200/status/stop")
 		s.declareGuests("2")
-		require.Contains(t, s.expect(engine.ExitUnreachable, "plan", "site", "-i", s.dir), "it does not run")
+		require.Contains(t, s.expect(engine.ExitUnreachable, "plan", "site", "-i", s.dir), "the guest is not running")
 		s.declare(strings.NewReplacer("CORES", "2", "restart  = true", `state = "running"`).Replace(guestsOfBothKinds))
 		s.expect(0, "apply", "site", "--auto-approve", "-i", s.dir)
 		s.requireMotd("2")

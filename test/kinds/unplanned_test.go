@@ -69,7 +69,7 @@ func TestAMissingStorageIsRefusedUnlessAnEarlierTaskCanAddIt(t *testing.T) {
 	object := func(path, key, values string) string {
 		return fmt.Sprintf("task \"api_object\" \"a\" {\npath = %q\nkey = %q\nvalues = { %s }\n}\n", path, key, values)
 	}
-	const refused, expected = "there is no storage spare", "an earlier task may create a file that the guest needs"
+	const refused, expected = "there is no storage spare", "an earlier task may create a resource that the guest needs"
 	earlier := map[string]string{
 		"task \"file\" \"a\" {\npath = \"/etc/motd\"\ncontent = \"hello\"\n}\n":  refused,
 		object("/pools/spare", "poolid", `comment = "one"`):                      refused,
