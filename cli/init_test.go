@@ -52,7 +52,7 @@ func TestInitOnANodeUsesRootsKeyAndTheClustersHostKeys(t *testing.T) {
 
 	require.NoError(t, os.MkdirAll(filepath.Join(root, "etc/pve"), 0o700))
 	require.NoError(t, os.Symlink("nodes/solo", filepath.Join(root, "etc/pve/local")))
-	expect(exitInvalid, "Run it as root", "init")
+	expect(exitInvalid, "Run pxrun init as root", "init")
 
 	key, err := os.ReadFile(access.IdentityFile)
 	require.NoError(t, err)

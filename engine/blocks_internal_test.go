@@ -20,5 +20,5 @@ func TestOnlyATasksOwnFailureIsHandled(t *testing.T) {
 		assert.False(t, n.handles(fmt.Errorf("task: %w", err)), "%T", err)
 	}
 	n.task.Gates = []*Task{{}}
-	assert.False(t, n.handles(&module.Refusal{}), "a gate of the site")
+	assert.False(t, n.handles(&module.Refusal{}), "If the gate is declared in the site")
 }

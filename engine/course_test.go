@@ -407,7 +407,7 @@ func TestHoursAndStopAfter(t *testing.T) {
 		{name: "the wait for them is no work", edit: func(b *engine.Rolling) { b.Hours, b.StopAfter = at("02:00", "05:00"), time.Minute }, begins: 2 * time.Hour, turns: 9},
 		{
 			name: "no time is left", edit: func(b *engine.Rolling) { b.StopAfter = 8 * time.Second }, turns: 6,
-			says: "h00 was not started: the work takes about 0s, and stop_after ends Sat 00:00 UTC",
+			says: "h00 was not started: the work takes about 0s, and the time limit stop_after ends Sat 00:00 UTC",
 		},
 	}
 	for _, tt := range tests {

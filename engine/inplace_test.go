@@ -23,7 +23,7 @@ func TestWhetherATaskRunsLater(t *testing.T) {
 		"switched on":    {&node{index: 2, spec: spec, task: when(true, nil)}, true},
 		"not known yet":  {&node{index: 2, spec: spec, task: when(false, &Unknown{})}, true},
 		"switched off":   {&node{index: 2, spec: spec, task: when(false, nil)}, false},
-		"left out":       {&node{index: 2, spec: spec, task: &Task{}, left: "by a tag"}, false},
+		"left out":       {&node{index: 2, spec: spec, task: &Task{}, left: ", such as"}, false},
 		"earlier":        {&node{spec: spec, task: &Task{}}, false},
 		"another module": {&node{index: 2, task: &Task{}}, false},
 	} {

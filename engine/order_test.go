@@ -297,7 +297,7 @@ func TestAPlanNamesTheHostsOfTheOldReading(t *testing.T) {
 	conf := `task "put" "conf" {{ key = "conf"; value = "new"; on_failure = "keep_going" }}` + "\n"
 	for when, want := range map[string]string{
 		"task.conf.changed":                    "would also have acted on a, c",
-		"task.conf.failed":                     "use any_failed",
+		"task.conf.failed":                     "use \"any_failed",
 		"task.conf.any_changed":                "",
 		"task.conf.any_failed":                 "",
 		"task.conf.results[self.name].changed": "",

@@ -124,7 +124,7 @@ func TestAResumeRefusesToDropWorkForLackOfAnOutput(t *testing.T) {
 	s := siteOf(t, upgradeIfOld, "a version=1")
 	s.start().runUntil("a", "run typo=1")
 	s.outputs = &memoryOutputs{}
-	assert.ErrorContains(t, s.start().plan.Blocked(), "resume on the controller that started the run")
+	assert.ErrorContains(t, s.start().plan.Blocked(), "resume on the machine that started the run")
 }
 
 func TestAFailedAssertionGetsANewValue(t *testing.T) {

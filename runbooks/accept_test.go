@@ -30,7 +30,7 @@ func TestDiagnosticsOfAcceptBlocks(t *testing.T) {
 		{`accept "link:pve1:1" { reason = "switch" }`, `"links"`, true},
 		{`accept "zfs:*" { reason = "ordered" }`, "wildcard", true},
 		{`accept "time:pve1" {}`, "reason", true},
-		{`accept "time:pve1" { reason = " " }`, "reason must explain why", true},
+		{`accept "time:pve1" { reason = " " }`, "reason\" must explain why", true},
 		{"accept \"time:pve1\" {\nreason = \"x\"\nuntil = \"2027-02-30\"\n}", "must be a date", true},
 	} {
 		_, problems := loadFiles(t, map[string]string{"site.hcl": acceptingSite + c.text}, runbooks.Options{})

@@ -116,5 +116,5 @@ func TestFilesThatFunctionsReadAreLimited(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, os.WriteFile(dir+"/large.txt", []byte(strings.Repeat("x", 5<<20)), 0o600))
 	_, problems := echo(t, fmt.Sprintf("file(%q)", dir+"/large.txt"))
-	require.Contains(t, problems, "larger than 4 MiB; use the file module, which streams its source")
+	require.Contains(t, problems, "larger than 4 MiB; use the file module, which can copy larger files")
 }

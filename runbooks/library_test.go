@@ -137,7 +137,7 @@ func TestAnUnusableSourceGetsOneError(t *testing.T) {
 		url + `commit = "1234567"`:     "Library not pinned",
 		url + `commit = "` + strings.Repeat("a", 40) + `"`: "pxrun fetch more.hcl",
 		url + `folder = "../a"`:                            "inside the source",
-		`source = "git::https://git.invalid/a?ref=v1"`:     "Set commit and folder",
+		`source = "git::https://git.invalid/a?ref=v1"`:     "Set the arguments \"commit\" and \"folder",
 		`source = local.word`:                              "without references",
 		`source = "."`:                                     "the site's own folder",
 	} {

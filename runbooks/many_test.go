@@ -138,14 +138,14 @@ func TestMistakesWithSeveralClustersAreNamed(t *testing.T) {
 	}
 	for want, text := range map[string]string{
 		`No cluster matches "prd-*"`:         `runbook "r" { clusters = "prd-*" }`,
-		"clusters is empty":                  `runbook "r" { clusters = [] }`,
+		"clusters\" is empty":                `runbook "r" { clusters = [] }`,
 		"must be a list of clusters":         `runbook "r" { clusters = [host.t1] }`,
 		"cannot be used together":            "runbook \"r\" {\nclusters = \"*\"\ncluster = cluster.test\n}",
 		`on the cluster "test"`:              base + "runbook \"r\" {\ncluster = cluster.test\ntask \"base\" \"b\" {}\n}",
 		"this schedule would run it":         base + "schedule \"s\" {\nrunbook = runbook.base\ncron = \"daily\"\nclusters = \"*\"\n}",
 		"are in earlier waves":               twoWaves + `wave "late" { clusters = "prod-b" }`,
 		`"prod-a", which is not in any wave`: `wave "w" { clusters = ["test", "prod-b"] }` + "\n" + upgrade(`clusters = "*"`),
-		"later_waves needs wave blocks":      upgrade("clusters = \"*\"\nlater_waves = \"daily\""),
+		"later_waves needs \"wave\" blocks":  upgrade("clusters = \"*\"\nlater_waves = \"daily\""),
 		"This affects prod-a and prod-b.":    upgrade("clusters = \"*\"\ntimezone = { try = \"UTC\" }[cluster.vars.word]"),
 		"but no cluster is set here":         `locals { word = cluster.vars.word }`,
 		"a schedule with a single cluster": upgrade(`clusters = "*"`) + "schedule \"s\" {\nrunbook = runbook.health_check\n" +

@@ -70,7 +70,7 @@ func TestTheWarningSaysWhereAUsedRunbookRuns(t *testing.T) {
 	require.Len(t, diags, 1)
 	require.Equal(t, 7, diags[0].Subject.Start.Line)
 	require.Equal(t, `The runbook "used" is for b (site.hcl:2), but its caller runs on a and b. The runbook runs only on b. `+
-		`To run it on all hosts of the caller, remove hosts from the runbook "used".`, diags[0].Detail)
+		`To use all hosts of the calling runbook, remove "hosts" from the runbook "used".`, diags[0].Detail)
 }
 
 func TestAUsedRunbookForOtherHostsIsRefused(t *testing.T) {

@@ -293,7 +293,7 @@ func TestSnapshotOfAHangingPmxcfs(t *testing.T) {
 func TestNames(t *testing.T) {
 	require.NoError(t, CheckClusterName("lab-1"))
 	require.ErrorContains(t, CheckClusterName("a-name-of-sixteen"), "allows 15")
-	require.ErrorContains(t, CheckClusterName("my_lab"), "letters, digits and inner hyphens")
+	require.ErrorContains(t, CheckClusterName("my_lab"), "letters, digits and hyphens")
 	require.NoError(t, CheckNodeName("pve1"))
 	require.Error(t, CheckNodeName("-pve"))
 	require.Error(t, CheckNodeName("pve1.example.org"))

@@ -124,7 +124,7 @@ func TestFailuresShowWhatThereWas(t *testing.T) {
 		`test("inner", function() end)`:                                          "test: cannot be nested in another test",
 		`lab {nodes = 0}`:                                                        "nodes: 0 must be a whole number, at least 1",
 		`lab {nodes = 99}`:                                                       "nodes: 99 exceeds the limit of 32",
-		`lab {nodes = 3, site = "x"}`:                                            "nodes cannot be combined",
+		`lab {nodes = 3, site = "x"}`:                                            "nodes\" cannot be combined",
 		`lab {node = 3}`:                                                         `unknown field "node". Did you mean "nodes"?`,
 		`lab {site = "broken"}`:                                                  "lab: site.hcl:1: unknown block",
 		`lab {nodes = 1}:host("pve2")`:                                           `lab:host: the lab has no host "pve2". Did you mean "pve1"?`,

@@ -298,7 +298,7 @@ func TestAnIDWithoutAHostThatHeldDataIsNotPurged(t *testing.T) {
 	s.on("osd safe-to-destroy", fails("Error EAGAIN: OSD(s) 9 have no reported stats\n", 11))
 	tgt := s.target()
 	err := testkit.Apply(t.Context(), tgt, testkit.Plan(t, cephOSD(), tgt, "ensure = \"absent\"\nids = [9]"))
-	require.ErrorContains(t, err, "the OSD was once marked in and may contain data: Error EAGAIN")
+	require.ErrorContains(t, err, "the OSD had the status \"in\" earlier and may contain data: Error EAGAIN")
 	for _, r := range s.ran {
 		require.NotContains(t, r, "purge")
 	}

@@ -297,7 +297,7 @@ func TestLabInstallationCountsOnAPlannedRepository(t *testing.T) {
 		warned := func() int {
 			_, err := tgt.Plan(cephInstall(), `repository = "test"`)
 			require.NoError(t, err)
-			return strings.Count(strings.Join(tgt.Warnings(), "\n"), "This task does not change it")
+			return strings.Count(strings.Join(tgt.Warnings(), "\n"), "This task does not change the repository. To change it")
 		}
 		tgt.Earlier = []module.Planned{
 			traits.Planned("repository", forecast.Sources, module.Change{

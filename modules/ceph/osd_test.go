@@ -147,7 +147,7 @@ func TestArguments(t *testing.T) {
 		want   string
 	}{
 		{cephOSD(), `ensure = "absent"`, "specify the OSDs to remove, for example"},
-		{cephOSD(), `ids = [1]`, `ids and cleanup require ensure = "absent"`},
+		{cephOSD(), `ids = [1]`, `ids" and "cleanup" require ensure = "absent"`},
 		{cephOSD(), one(byIDOf("a", "b")) + one(byIDOf("a", "b")), "is listed twice for pve1"},
 		{cephOSD(), one(byIDOf("a", "b"), fmt.Sprintf("db_device = %q", byIDOf("a", "b"))), "do not repeat that disk in db_device or wal_device"},
 		{cephOSD(), one(byIDOf("a", "b"), fmt.Sprintf("db_device = %q", byIDOf("a", "c")), fmt.Sprintf("wal_device = %q", byIDOf("a", "c"))), "omit wal_device"},
@@ -161,9 +161,9 @@ func TestArguments(t *testing.T) {
 		{cephInit(), "network = \"10.0.3.0/24\"\npool \"a\" {\n  target_size = \"much\"\n}", `invalid size "much"`},
 		{cephPool(), "device_class = \"ssd\"", "set crush_rule to the rule's name"},
 		{cephPool(), "lower = [\"pg_num\"]", `"pg_num" is not one of size, min_size`},
-		{cephPool(), "destroy = \"vm\"", `destroy requires ensure = "absent"`},
+		{cephPool(), "destroy = \"vm\"", `destroy" requires ensure = "absent"`},
 		{cephFlag(), "flag = \"pause\"\nnode = \"pve1\"", "pause can only be set for the whole cluster"},
-		{cephFlag(), "ensure = \"absent\"\ntemporary = true", `temporary requires ensure = "present"`},
+		{cephFlag(), "ensure = \"absent\"\ntemporary = true", `temporary" requires ensure = "present"`},
 		{cephMDS(), `nodes = ["1node"]`, "begins with a digit"},
 	}
 	for _, tt := range tests {

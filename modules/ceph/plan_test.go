@@ -125,7 +125,7 @@ func TestRefusals(t *testing.T) {
 		{"a node without an address", cephInit(), `network = "10.7.0.0/24"`, free, []string{"pve1: refused", "pve2: refused", "no interface has an address in Ceph's public network 10.7.0.0/24"}},
 		{"ceph.conf lost", cephInit(), whole, func(s *site) { s.inited = false }, []string{
 			"defines no cluster, but an earlier cluster has left files: /var/lib/ceph/mon/ceph-pve1 on pve1, /var/lib/ceph/osd/ceph-0 on pve1", "1 more",
-			"on pve1, while its monitor is stopped: ceph-mon -i pve1 --extract-monmap", "recreate /etc/pve/ceph.conf", "move these folders and the key away on every node",
+			"on pve1, while its monitor is stopped: ceph-mon -i pve1 --extract-monmap", "recreate /etc/pve/ceph.conf", "move these folders and the key to another location on every node",
 		}},
 		{"OSDs of a cluster that is lost", cephInit(), whole, func(s *site) {
 			free(s)
@@ -197,8 +197,8 @@ func TestRefusals(t *testing.T) {
 		{"a failure domain that no host is in", cephPool(), "crush_rule = \"far\"\nfailure_domain = \"datacenter\"", nil, []string{"no host with OSDs is in a datacenter", "set the host locations with an earlier ceph_crush"}},
 		{"an erasure code on a class that no OSD has", cephPool(), "name = \"ec\"\nerasure_coding {\n  k = 2\n  m = 1\n  device_class = \"hdd\"\n}", nil, []string{"no OSD is of class hdd"}},
 		{"a rule that is something else", cephPool(), "crush_rule = \"replicated_rule\"\ndevice_class = \"ssd\"", nil, []string{`uses device class "" and failure domain host`}},
-		{"destroy without its name", cephPool(), `ensure = "absent"`, nil, []string{`destroy is ""`, `destroy = "vm"`}},
-		{"destroy with another name", cephPool(), "ensure = \"absent\"\ndestroy = \"wm\"", nil, []string{`destroy is "wm"`}},
+		{"destroy without its name", cephPool(), `ensure = "absent"`, nil, []string{`destroy" is ""`, `destroy = "vm"`}},
+		{"destroy with another name", cephPool(), "ensure = \"absent\"\ndestroy = \"wm\"", nil, []string{`destroy" is "wm"`}},
 		{"destroy what a storage uses", cephPool(), "ensure = \"absent\"\ndestroy = \"vm\"", func(s *site) { s.storages = "rbd: disks\n\tpool vm\n" }, []string{"storage disks uses the pool"}},
 		{"destroy what a file system uses", cephPool(), "ensure = \"absent\"\ndestroy = \"vm\"", func(s *site) {
 			s.filesystems = []map[string]any{{"name": "cephfs", "metadata_pool": "m", "data_pools": []string{"vm"}}}

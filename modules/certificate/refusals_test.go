@@ -40,7 +40,7 @@ func TestWhenNoAccountIsRegistered(t *testing.T) {
 func TestWhichPluginsAreRefused(t *testing.T) {
 	for _, c := range []struct{ api, data, allow, want string }{
 		{"cf", "CF_Token=x", "", ""},
-		{"cf", "CF_Token=x\nsome text", "", "setting 2 of the argument data is not NAME=VALUE"},
+		{"cf", "CF_Token=x\nsome text", "", "setting 2 of the argument \"data\" is not NAME=VALUE"},
 		{"cf", "", "", "the task has no data"},
 		{"cf", "", "no_plugin_data", ""},
 		{"dns_cf", "CF_Token=x", "", `does not support the DNS provider "dns_cf"`},

@@ -85,11 +85,11 @@ func TestVotesAreProvedOnEachNode(t *testing.T) {
 	s := deviceStates(2, nil)[0]
 	require.NoError(t, voteOf(s))
 	for name, change := range map[string]func(*pve.QuorumStatus){
-		`has the flags "NR"`:       func(q *pve.QuorumStatus) { q.Members[0].QDevice = []string{"NR"} },
-		`has the flags "A,NV,NMW"`: func(q *pve.QuorumStatus) { q.Members[0].QDevice = []string{"A", "NV", "NMW"} },
-		"casts no vote":            func(q *pve.QuorumStatus) { q.Device.Votes = 0 },
-		"but should be 3":          func(q *pve.QuorumStatus) { q.Expected = 2 },
-		"the QDevice casts n":      func(q *pve.QuorumStatus) { q.Device = nil },
+		`reports the flags "NR"`:       func(q *pve.QuorumStatus) { q.Members[0].QDevice = []string{"NR"} },
+		`reports the flags "A,NV,NMW"`: func(q *pve.QuorumStatus) { q.Members[0].QDevice = []string{"A", "NV", "NMW"} },
+		"casts no vote":                func(q *pve.QuorumStatus) { q.Device.Votes = 0 },
+		"but should be 3":              func(q *pve.QuorumStatus) { q.Expected = 2 },
+		"the QDevice casts n":          func(q *pve.QuorumStatus) { q.Device = nil },
 	} {
 		broken := deviceStates(2, nil)[0]
 		change(broken.Quorum)

@@ -109,7 +109,7 @@ func TestLabJoinChecksLinkOrderAndName(t *testing.T) {
 		target.form()
 
 		slices.Reverse(target.Whole.Hosts[1].Node.Links)
-		target.refused(nodeJoin(), ``, "10.0.2.2 of link 0 is in the network of the cluster's link 1")
+		target.refused(nodeJoin(), ``, "10.0.2.2 of link 0 is in the network that the cluster uses for link 1")
 		slices.Reverse(target.Whole.Hosts[1].Node.Links)
 		target.on("pve2", loopback)
 		target.refused(nodeJoin(), ``, "pve2 resolves only to 127.0.1.1")

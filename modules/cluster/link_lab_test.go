@@ -66,7 +66,7 @@ func TestLabLinksFollowTheInventory(t *testing.T) {
 
 		target.wantLinks(3)
 		require.Empty(t, target.Converge(corosyncLink(), ``))
-		require.Contains(t, strings.Join(target.Warnings(), "\n"), "link 1 is in the cluster but not in the inventory; remove = true removes it")
+		require.Contains(t, strings.Join(target.Warnings(), "\n"), "link 1 is in the cluster but not in the inventory; to remove the link, set remove = true")
 		require.Equal(t, []string{"remove link 1 from corosync"}, target.Converge(corosyncLink(), `remove = true`))
 		require.Empty(t, target.Converge(preflight(time.Now), `for = "running"`))
 		require.Contains(t, target.on("pve1", "ls /var/backups/pxrun"), "corosync.conf.3")

@@ -17,7 +17,7 @@ func TestArgumentsThatNameNothing(t *testing.T) {
 	for src, want := range map[string]string{
 		`target = "pve2"`:                                  "no guests are selected",
 		`guests = [100]`:                                   "no target is specified",
-		"from = \"pve2\"\ntarget = \"pve2\"":               "from and target must be different nodes",
+		"from = \"pve2\"\ntarget = \"pve2\"":               "from\" and \"target\" must be different nodes",
 		"guests = [100]\ntargets = { \"web\" = \"pve2\" }": "is not a valid guest",
 		"guests = [7]\ntarget = \"pve2\"":                  "100",
 		"guests = [100]\ntarget = \"pve2\"\ntarget_storage = \"a1\"\ntarget_storages = { \"b1\" = \"c1\" }": "set either",

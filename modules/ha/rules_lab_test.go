@@ -33,9 +33,9 @@ func TestLabNegativeNodeAffinity(t *testing.T) {
 		target.Must("pve1", "ha-manager rules add node-affinity off --resources vm:100 --nodes pve1,pve2 --affinity negative")
 		target.Eventually("pve1", "test -e /etc/pve/nodes/pve3/qemu-server/100.conf")
 		_, err := target.Plan(group, where)
-		require.ErrorContains(t, err, "the task would make it positive")
+		require.ErrorContains(t, err, "the task would make the affinity positive")
 		_, err = target.Plan(rule, typed)
-		require.ErrorContains(t, err, "the task would make it positive")
+		require.ErrorContains(t, err, "the task would make the affinity positive")
 
 		require.Empty(t, target.Converge(rule, typed+`affinity = "negative"`))
 		require.Len(t, target.Converge(rule, typed+`affinity = "positive"`), 1)

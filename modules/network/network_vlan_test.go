@@ -53,7 +53,7 @@ func TestSilenceIsNotBlamedOnTheMTU(t *testing.T) {
 	ways := []way{{probe, "eth0.21", "pve2"}}
 	results := map[string][]reach.Result{"pve1": {{Probe: probe}}}
 	p := &sizeProof{w: withTwoNICs(t, `interface "eth0" {}`)}
-	require.ErrorContains(t, p.judge(ways, results), "check its VLAN")
+	require.ErrorContains(t, p.judge(ways, results), "check the VLAN")
 
 	p.w.args.Allow = []string{"vlan:eth0.21"}
 	require.Error(t, p.judge(ways, results), "the name counts only while the address moves")

@@ -35,14 +35,14 @@ func TestTheArgumentsOfAGuest(t *testing.T) {
 		"destroyed without a name": {Args: `ensure = "absent"`, Invalid: "needs its name"},
 		"destroyed under another name": {
 			Args:    destroyWeb + `; rename_from = "db"`,
-			Invalid: ", set name to its current name",
+			Invalid: ", set \"name\" to the guest's current name",
 		},
 	}.Run(t, vmModule(), "id = 200")
 	canned.Table{
 		"no source": {Refused: "a source to create the guest from"},
 		"two sources": {
 			Args:    `image = "local:vztmpl/a.tar.zst"; clone = 900`,
-			Invalid: "image and clone cannot be used together",
+			Invalid: "image\" and \"clone\" cannot be used together",
 		},
 		"no archive": {Args: `image = "local:iso/a.iso"`, Invalid: "must be a tar archive"},
 		"no archive at the URL": {
@@ -132,7 +132,7 @@ func TestWhereANewGuestGoes(t *testing.T) {
 		},
 		"a storage for other content": {
 			Args:    newDisk("local", "1G"),
-			Refused: "does not allow the content type images",
+			Refused: "does not allow the content type \"images",
 		},
 		"a full storage": {Args: newDisk("thick", "101G"), Refused: "has 100 GiB free.*cannot_write"},
 		"a storage that earlier tasks fill": {
@@ -301,7 +301,7 @@ func TestACreationTouchesOnlyItsOwnGuest(t *testing.T) {
 		},
 		"a locked guest without the mark": {
 			Given:   stub,
-			Refused: "pxrun cannot verify that this task created it",
+			Refused: "pxrun cannot verify that this task created the guest",
 		},
 		"a locked guest of another name": {
 			Args:    `name = "db"`,

@@ -137,7 +137,7 @@ func TestNoDiskIsLostByAChange(t *testing.T) {
 		},
 		"not without the guest's name": {
 			Args:    destroy,
-			Refused: "destroys a disk, but does not set the name",
+			Refused: "destroys a disk, but does not set the \"name",
 		},
 		"not if another guest has it": {
 			Args:    named,
@@ -250,7 +250,7 @@ func TestADestructionIsRefused(t *testing.T) {
 		"not of a stopped guest": {Does: destroys},
 		"another name": {
 			Given:   canned.Guest(200, "pve1", "name: db"),
-			Refused: "belongs to vm 200 .db.*correct the id or name argument$",
+			Refused: "belongs to vm 200 .db.*correct the \"id\" or \"name\" argument$",
 		},
 		"another name by now": {
 			Then:  canned.Guest(200, "pve1", "name: db"),

@@ -32,7 +32,7 @@ func TestTheArgumentsOfAnImage(t *testing.T) {
 		"no template":      {Args: `template = "a b"`, Invalid: "a name from the output of pveam"},
 		"a template with a checksum": {
 			Args:    `template = "a"; checksum = "1"`,
-			Invalid: "remove checksum",
+			Invalid: "remove the \"checksum",
 		},
 		"a template with a name": {
 			Args:    `template = "a"; name = "b.tar"`,

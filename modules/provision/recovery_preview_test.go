@@ -35,7 +35,7 @@ func TestTheCheckBeforeARecovery(t *testing.T) {
 		"another one needs no key":        {Given: lists(locked + "," + open), Warns: noKey},
 		"another one is back":             {Given: canned.All(canned.Guest(201, "pve1", "name: db"), openRecovery()), Warns: noKey},
 		"another one has never been lost": {Given: canned.Guest(201, "pve1", "name: db"), Refused: noKey},
-		"the server prunes":               {Given: lists(open), Warns: "prevent that. Disable its prune jobs for datastore office"},
+		"the server prunes":               {Given: lists(open), Warns: "prevent that. On that server, disable the prune jobs for datastore office"},
 		"a new token": {
 			Given: lists(""),
 			Warns: "give pve@pbs!new and pve@pbs the role DatastoreReader on /datastore/office/a",

@@ -80,14 +80,14 @@ func TestASecretOfTheTaskReachesTheHostAndNothingElse(t *testing.T) {
 func TestEverythingElseClosesAGate(t *testing.T) {
 	for src, want := range map[string]string{
 		`fail("5 is too much")`: "saw: fail: 5 is too much",
-		`print("hm")`:           "saw: the script ended without calling pass, retry or fail",
-		`return true`:           "saw: the script ended without calling pass, retry or fail",
+		`print("hm")`:           "saw: the script ended without calling pass(), retry() or fail()",
+		`return true`:           "saw: the script ended without calling pass(), retry() or fail()",
 		"\nerror('broken')":     "g.lua:2: broken",
 		`local s = "x" while true do s = s .. s end`: "g.lua:1: the script exceeded its memory limit of 128 MiB",
 		`self:run("reboot")`:                         "reboot may change the host, and this script is read-only",
 		`self:write("/x", "y")`:                      "is read-only and cannot write /x",
 		`pass(secret("none"))`:                       `the task does not pass the secret "none" to the script`,
-		`http.get("http://x")`:                       "this script may not make requests: set http = true in its task",
+		`http.get("http://x")`:                       "this script may not make requests: set http = true in the script's task",
 		`cluster()`:                                  "the run has no cluster",
 		`require("none")`:                            "none.lua does not exist",
 	} {

@@ -44,7 +44,7 @@ func TestAScriptFailsTheTask(t *testing.T) {
 	for src, want := range map[string]string{
 		"\nerror('broken')":        "s.lua:2: broken",
 		`fail("no balancer")`:      "the script failed: no balancer",
-		`retry("not yet")`:         "retry is only for gates",
+		`retry("not yet")`:         "retry() is only for gates",
 		`while true do end`:        "exceeded its limit of",
 		`self:run("false")`:        "s.lua:1:",
 		"local x = nil; x.y = 1":   "s.lua:1:",

@@ -217,6 +217,6 @@ func TestMembersOfEtcd(t *testing.T) {
 		expect(t, pve, "etcd_members", urls, "retry", "is not healthy: {\"health\":\"false\",\"reason\":\"RAFT NO LEADER\"}")
 		server.Close()
 		expect(t, pve, "etcd_members", urls, "retry", "does not respond")
-		expect(t, pve, "etcd_members", fmt.Sprintf("urls = %q", server.URL), "error", "set http = true in its task")
+		expect(t, pve, "etcd_members", fmt.Sprintf("urls = %q", server.URL), "error", "set http = true in the script's task")
 	})
 }

@@ -27,7 +27,7 @@ func TestGuestsCannotBeExcludedFromAPool(t *testing.T) {
 		{All: true, Exclude: []int{100}, Options: map[string]config.Scalar{"pool": "prod"}},
 	} {
 		a.Schedule, a.Storage = "02:30", "pbs"
-		require.ErrorContains(t, a.Validate(), "exclude has no effect with pool")
+		require.ErrorContains(t, a.Validate(), "exclude\" has no effect with \"pool")
 	}
 	job := config.Section{Values: map[string]string{"pool": "prod", "all": "1", "exclude": "100"}}
 	require.Equal(t, []int{100}, storage.Covered(job, []pve.Guest{{ID: "100"}, {ID: "101"}}, map[string][]int{"prod": {100}}))

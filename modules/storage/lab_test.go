@@ -91,7 +91,7 @@ func TestStorages(t *testing.T) {
 		refuses(t, target, m, "id = \"nas\"\nensure = \"absent\"", "backup job nightly writes to it")
 		target.Must("pve1", "pvesh delete /cluster/backup/nightly")
 		require.Equal(t, []string{"remove the entry of storage nas (nfs); its data is kept"}, target.Converge(m, "id = \"nas\"\nensure = \"absent\""))
-		refuses(t, target, m, "id = \"local\"\nensure = \"absent\"", "recreates the storage local")
+		refuses(t, target, m, "id = \"local\"\nensure = \"absent\"", "recreates the storage \"local")
 	})
 }
 

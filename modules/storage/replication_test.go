@@ -31,12 +31,12 @@ func TestWhichJobATaskMeans(t *testing.T) {
 	other := canned.Declared(replication(), "other", `guest = 100; target = "pve2"`)
 	const change, remove = `comment = "new"; target = `, `ensure = "absent"; target = `
 	canned.Table{
-		"either":                {Args: change + `"pve3"`, Refused: "set the argument number"},
+		"either":                {Args: change + `"pve3"`, Refused: "set the argument \"number"},
 		"the one that is left":  {Args: change + `"pve3"`, Given: other, Plans: "job 100-1"},
 		"targets passed around": {Args: change + `"pve2"; number = 1`, Plans: "job 100-1"},
 		"number taken":          {Args: change + `"pve1"; number = 0`, Given: one, Refused: "has another target"},
 		"stolen":                {Args: change + `"pve1"`, Given: stolen, Plans: "of replication job 100-0"},
-		"remove either":         {Args: remove + `"pve3"`, Refused: "set the argument number"},
+		"remove either":         {Args: remove + `"pve3"`, Refused: "set the argument \"number"},
 		"remove what is left":   {Args: remove + `"pve3"`, Given: other, Plans: "job 100-1 and the replica"},
 		"remove no more":        {Args: remove + `"pve3"`, Given: canned.All(one, other), Plans: canned.Nothing},
 		"no guest":              {Args: remove + `"pve2"`, Given: canned.Gone(100), Refused: "--force"},

@@ -88,7 +88,7 @@ func TestKeyEdits(t *testing.T) {
 		"login removed":    {args: accountArgs{OtherKeys: "remove"}, before: []string{login}, refused: "pxrun's login"},
 		"login restricted": {args: accountArgs{SSHKeys: []string{"restrict " + login}}, before: []string{login}, refused: "pxrun's login"},
 		"authority":        {args: accountArgs{OtherKeys: "remove"}, before: []string{"cert-authority " + other}, refused: "pxrun's login"},
-		"node":             {args: accountArgs{RevokedKeys: []string{testKey("D")}}, before: []string{node}, refused: "that node logs in"},
+		"node":             {args: accountArgs{RevokedKeys: []string{testKey("D")}}, before: []string{node}, refused: "that node uses to log in"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			after := tt.args.editKeys(tt.before)

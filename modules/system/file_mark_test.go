@@ -107,6 +107,6 @@ func TestASecretGoesToAStorageWithoutTheSharedMark(t *testing.T) {
 	h.sh("mkdir -p /etc/pve/priv /mnt/pve/nas && mount -t tmpfs none /mnt/pve/nas && : >/etc/pve/priv/pxrun-secret")
 	require.NoError(t, h.write(h.Target, "path = \"/mnt/pve/nas/a\"\nmode = \"0644\"\ncontent = secret.x"))
 	require.Len(t, h.Warnings(), 1)
-	require.Contains(t, h.Warnings()[0], "only on this node")
+	require.Contains(t, h.Warnings()[0], "only this node")
 	require.Contains(t, h.oldText("/mnt/pve/nas/a"), "has written a secret")
 }

@@ -71,7 +71,7 @@ func TestGuestsThatWentDownWithTheirNodeAreStarted(t *testing.T) {
 
 		require.Equal(t, []string{"start vm 100 (guest100) on pve3 again: it ran before, and went down with its node"}, run.converge(t, guestsRunning()))
 		require.Equal(t, map[int][]string{100: {"pve3"}, 102: {"pve3"}}, tgt.Lab.Guests().Places())
-		require.Contains(t, strings.Join(tgt.Warnings(), "\n"), "vm 102 (guest102) was stopped when the run started, but is running now: its onboot option started it when")
+		require.Contains(t, strings.Join(tgt.Warnings(), "\n"), "vm 102 (guest102) was stopped when the run started, but is running now. The guest has onboot enabled, so it started when")
 		down := records[module.Downtime](tgt)
 		require.Len(t, down, 1)
 		require.Positive(t, down[0].Took)

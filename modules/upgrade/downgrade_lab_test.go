@@ -39,7 +39,7 @@ func TestScenarioUpgradesWithoutAWayBack(t *testing.T) {
 		tgt.Must("pve1", "mkdir -p /var/lib/pxrun; touch /var/lib/pxrun/wayback")
 		tgt.Converge(upgradePackages(), "")
 		_, err := tgt.Plan(downgrade(), "")
-		require.ErrorContains(t, err, "install the old versions with the package module")
+		require.ErrorContains(t, err, "install the old versions with the \"package\" module")
 
 		tgt.Must("pve1", "rm /var/lib/pxrun/wayback")
 		require.NoError(t, tgt.Lab.AddUpdates([]string{"pve1"}, "zfsutils-linux=2.4.2-pve1"))

@@ -33,7 +33,7 @@ func TestScenarioAdviceThatIsFollowedIsNotRefused(t *testing.T) {
 			},
 			{"", jobTo("k", "sd"), "put a storage task before", at("sd", "sd") + jobTo("k", "sd"), "/cluster/backup/k", `"sd"`},
 			{
-				iso, iso + jobTo("m", "se"), "add backup to its content",
+				iso, iso + jobTo("m", "se"), "add \"backup\" to the storage's content",
 				at("se", "se") + jobTo("m", "se"), "/cluster/backup/m", `"storage":"se"`,
 			},
 			{

@@ -56,7 +56,7 @@ qm set 301 --scsi1 local-zfs:1`)
 		require.NotContains(t, out, "vm-300-disk-0")
 		for _, disk := range []string{"scsi1, local-zfs:vm-301-disk-1", "scsi1, local-zfs:vm-302-disk-1", "scsi0, local-zfs:vm-303-disk-0",
 			"scsi0, claimed:304/"} {
-			require.Contains(t, out, "no other node has its "+disk)
+			require.Contains(t, out, "no other node has the guest's "+disk)
 		}
 		require.Contains(t, out, "301.conf /etc/pve/nodes/pve3/qemu-server/301.conf")
 		require.NotContains(t, out, "303.conf /etc/pve/nodes/")

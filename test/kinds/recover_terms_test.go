@@ -48,7 +48,7 @@ func TestTermsComeFirstAndSurvivingVolumesStay(t *testing.T) {
 		require.NotContains(t, plan, "vm 400")
 		_, err := s.lab.AddFault(lab.Fault{Kind: "fail", Target: "pve1", Match: "pvesm add"})
 		require.NoError(t, err)
-		require.Contains(t, s.do(engine.ExitFailed, "apply recover"), "fix: task site/pbs is left out")
+		require.Contains(t, s.do(engine.ExitFailed, "apply recover"), "fix: task site/pbs is not imported")
 		s.do(0, "apply site --only pbs")
 		s.shell("qm create 210 --scsi0 local-lvm:1; rm /etc/pve/qemu-server/210.conf")
 

@@ -247,7 +247,7 @@ func TestAPingWhoseSecretIsGoneStopsNoRun(t *testing.T) {
 		n.nightly("visit", "ping = secret.ping")
 		n.server("ann")
 		n.ends("nightly", "changed")
-		require.Contains(t, n.log.String(), "its monitor was not notified of the success")
+		require.Contains(t, n.log.String(), "its monitoring service was not notified of the success")
 	})
 }
 

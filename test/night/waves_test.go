@@ -143,7 +143,7 @@ func TestAFirstWaveThatDoesNotFitItsWindowIsReported(t *testing.T) {
 		n.pass(12 * time.Minute)
 		require.Len(t, n.having("9.1.9"), 1)
 		remedy := n.after("To continue now", n.paged())[1:]
-		n.received("pager", "Wave first and all later waves are on hold: the window of cluster .* closed before its upgrade could start")
+		n.received("pager", "Wave first and all later waves are on hold: the time window of cluster .* ended before its upgrade could start")
 		n.controllers[0].run(append(remedy, "--auto-approve")...) // it ends at the soak, which is longer than the window
 		require.Len(t, n.having("9.1.9"), 2)
 	})

@@ -291,7 +291,7 @@ func TestBlocksThatCannotBeSafe(t *testing.T) {
 		`block "b" {; hosts = ["pve1"]; task "rolling_upgrade" "u" {}; }`:                             "cannot run partially",
 		rolling + `task "drain" "d" { on_failure = "ignore" }; }`:                                     "cannot be ignored or rescued",
 		rolling + `task "drain" "d" {}; block "b" {; task "upgrade" "u" {}; rescue {; log r; }; }; }`: "cannot be ignored or rescued",
-		rolling + `block "b" {; log a; always {; task "release" "r" {}; }; }; }`:                      "Move them out",
+		rolling + `block "b" {; log a; always {; task "release" "r" {}; }; }; }`:                      "Move these tasks out",
 		`block "b" {; always {; log y; }; log a; }`:                                                   "Wrong order",
 	} {
 		synctest.Test(t, func(t *testing.T) {

@@ -57,7 +57,11 @@ func TestScenarioTheFirstNodeIsProvedWithGuests(t *testing.T) {
 				require.Contains(t, w.must("pve3", "dpkg-query -W pve-manager"), nine)
 				code, out := ended()
 				require.Equal(t, done, code)
-				require.Contains(t, out, "vm 100 (guest100) and ct 102 (guest102) must run on the upgraded pve1 for 8m before pve3 is upgraded")
+				when := "before the drained pve3 is upgraded"
+				if story == "a takeover" { // the guests have already migrated
+					when = "before pve3 is upgraded"
+				}
+				require.Contains(t, out, "vm 100 (guest100) and ct 102 (guest102) must run on the upgraded pve1 for 8m "+when)
 			})
 		})
 	}

@@ -84,7 +84,7 @@ func TestScenarioUndosOfHooks(t *testing.T) {
 		"a failed node": {func(w *world, site string) {
 			w.must("pve1", "touch /root/broken")
 			w.controller().expect(partly, apply(w)...)
-			require.Contains(w.t, w.controller().expect(leftInPlace, "status", "-i", site), "but not the hook after_release")
+			require.Contains(w.t, w.controller().expect(leftInPlace, "status", "-i", site), "but the hook after_release has not")
 			w.controller().expect(done, "release", "pve1", "-i", site)
 		}, "start unmute-pve1 uncordon"},
 		"a failed node, settled by hand": {func(w *world, site string) {

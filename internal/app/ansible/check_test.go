@@ -54,7 +54,7 @@ func TestAClusterWithoutNodesDoesNotStopTheRest(t *testing.T) {
 func TestBareAddressesAreImportedAsHosts(t *testing.T) {
 	site, s := files{"hosts": "[pve]\n192.0.2.1"}.site(t, "pve")
 	require.Len(t, site.Hosts, 1)
-	require.Contains(t, strings.Join(s.Notes, "\n"), "list it by its host name")
+	require.Contains(t, strings.Join(s.Notes, "\n"), "list the host by its name")
 }
 
 func TestABrokenFileOfAGroupDoesNotStopTheRest(t *testing.T) {

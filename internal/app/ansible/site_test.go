@@ -183,7 +183,7 @@ func TestErrorsNameTheirCause(t *testing.T) {
 		"h[1:9999][1:9999]":                    "invalid range",
 		"[a:children]\nb\n[b:children]\na":     `line 4: the group "a" would contain itself`,
 		"plugin: community.proxmox.proxmox\n":  "dynamic inventory",
-		"pve:\n  hosts:\n    - a\n":            "line 3: expected names with a colon",
+		"pve:\n  hosts:\n    - a\n":            "line 3: expected entries of the form \"NAME:\"",
 		"pve: &a\n  children: {b: *a}\n":       "nested",
 		"h ansible_host='{{ lookup(\"x\") }}'": "h is not imported: ansible_host is a template",
 		"[pvee]\nh":                            `Did you mean "pvee"`,

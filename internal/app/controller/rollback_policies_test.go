@@ -32,7 +32,7 @@ func TestARollbackWarnsOfRecordsThatItCannotFetch(t *testing.T) {
 	s.net = deadNetwork{}
 	require.NoError(t, s.inheritPolicies(t.Context()))
 	require.Len(t, view.warnings, 1)
-	require.Contains(t, view.warnings[0], "may not use the upgrade's guest policies")
+	require.Contains(t, view.warnings[0], "might not use the upgrade's guest policies")
 }
 
 func TestRollbackArgumentsAreThoseOfTheAdvisedCommand(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/remedy"
+	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/stretchr/testify/require"
 )
 
@@ -20,4 +21,17 @@ func TestARefusalIsNotifiedWithItsFixAndRemedy(t *testing.T) {
 	require.Equal(t, 1, strings.Count(m.Body, "Problem links:pve2:1: link 1 is down\nFix: check the cable\n"))
 	require.Contains(t, m.Body, "\n  pxrun resume R --accept links:pve2:1\n")
 	require.NotContains(t, m.Subject+m.Body, "nothing was changed")
+}
+
+func TestAnIncidentIsNotifiedWithItsChoices(t *testing.T) {
+	for lab, fix := range map[bool]string{false: "pxrun apply rollback\n", true: "pxrun apply rollback --lab\n"} {
+		m := newTracker(Run{Runbook: "rolling_upgrade", Lab: lab}).ended(event.RunDone{Status: event.Failed, Summary: event.Summary{
+			Steps:   []event.StepSummary{{Hosts: []event.HostSummary{{Host: "pve2", Status: event.Refused, Error: "refused"}}}},
+			Refused: module.Refusals{{Gate: watch.Gate, Saw: "vm 101 crashed on pve3", Fix: "pxrun apply rollback"}},
+			Remedy:  &remedy.Remedy{Command: "pxrun resume R --accept crash"},
+		}})
+		require.Contains(t, m.Subject, "rolling_upgrade was stopped by an incident; roll back, or accept the incident")
+		require.Contains(t, m.Body, "crashed on pve3. Roll back, or accept the incident.\n")
+		require.Contains(t, m.Body, fix)
+	}
 }

@@ -270,7 +270,7 @@ func TestAWrongURLIsRefusedWithItsCause(t *testing.T) {
 		"teams:?host=":                                        "teams+https://",
 		"pagerduty:/SECRET":                                   "32 letters and digits",
 		"teams://SECRET":                                      "teams+https://",
-		"matrix://SECRET@a.test":                              "needs a colon",
+		"matrix://SECRET@a.test":                              ", write a colon",
 		"matrix://:SECRET@a.test?rooms=":                      "empty or in the wrong position",
 		"mattermost://a.test/hooks/SECRET":                    "without /hooks",
 		"pushover://SECRET":                                   "token missing",

@@ -103,7 +103,7 @@ func TestCheckFindsWhatProxmoxSkips(t *testing.T) {
 		"IN ACCEPT -i vmbr0":                                      "not a guest's NIC",
 		"FORWARD ACCEPT":                                          "direction: a guest cannot have rules",
 		"GROUP nosuch":                                            "group: there is no group",
-		"GROUP web -p tcp":                                        "takes only interface",
+		"GROUP web -p tcp":                                        "takes only the arguments \"interface",
 		"[IPSET all]\n0.0.0.0/0":                                  "entries: an IP set cannot contain a /0 network: to match all",
 		"[IPSET two]\n10.0.0.1\n!10.0.0.1/32":                     "twice",
 	} {

@@ -13,7 +13,7 @@ func TestUnfinished(t *testing.T) {
 		eight, nine          = "installed pve-manager 8.4.21\nexit 0\n", "installed pve-manager 9.3.1\nexit 0\n"
 		oldKernel, newKernel = "kernel 6.8.12-13-pve Linux\n", "kernel 7.0.14-30-pve Linux\n"
 		backport             = "kernel 6.14.0-2-pve Linux version 6.14.0-2-pve (gcc (Debian 12.2.0-14) 12.2.0)\n"
-		notBooted            = "Proxmox VE 9 is installed, but the node still runs a kernel of 8"
+		notBooted            = "Proxmox VE 9 is installed, but the node still runs a kernel of Proxmox VE 8"
 	)
 	for name, c := range map[string]struct{ answer, want string }{
 		"no dpkg":                       {"", ""},

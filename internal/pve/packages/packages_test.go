@@ -45,7 +45,7 @@ func TestSimulations(t *testing.T) {
 			}, "",
 		},
 		"cut off":              {head + "The following packages will be upgraded:\n  libc6\n", Simulation{}, "did not print a summary of its changes"},
-		"cut off in the lines": {"2 upgraded, 0 newly installed, 0 to remove and 0 not upgraded.\nInst a [1] (2 x [all])\n", Simulation{}, "counts 2 packages to install and 0 to remove, but lists 1 and 0"},
+		"cut off in the lines": {"2 upgraded, 0 newly installed, 0 to remove and 0 not upgraded.\nInst a [1] (2 x [all])\n", Simulation{}, "counts 2 packages to install and 0 to remove, but its package list has 1 to install and 0 to remove"},
 		"an error":             {"E: Unable to correct problems, you have held broken packages.\n", Simulation{}, "did not print a summary"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -34,7 +34,7 @@ func TestWhatBecomesOfAGuest(t *testing.T) {
 		"a machine, default restart_container":  {nil, Policies{Default: RestartContainer}, Moves, guest.Live, RestartContainer, "the most free memory; 56 GiB of memory remains free", "", false},
 		"said of the guest: shutdown":           {nil, Policies{Guests: map[int]Policy{100: Shutdown}}, StopsIt, "", Shutdown, "its policy is shutdown", "", true},
 		"said of the guest: leave":              {nil, Policies{Guests: map[int]Policy{100: Leave}}, Stays, "", Leave, "its policy is leave", "", true},
-		"said of the guest: block":              {nil, Policies{Guests: map[int]Policy{100: Refuse}}, Blocked, "", Refuse, "running, and the guest policy is block", "", false},
+		"said of the guest: block":              {nil, Policies{Guests: map[int]Policy{100: Refuse}}, Blocked, "", Refuse, "running, and the guest policy is \"block\"", "", false},
 		"said of the guest: migrate":            {local, Policies{Default: Shutdown, Guests: map[int]Policy{100: Migrate}}, Blocked, "", Migrate, "local-zfs:vm-100-disk-0 (100 GiB) is on the local storage local-zfs", guest.LocalDisk, false},
 		"said of a tag":                         {tagged("batch"), Policies{Tags: map[string]Policy{"batch": Shutdown}}, StopsIt, "", Shutdown, "its policy is shutdown", "", true},
 		"the guest counts before its tags":      {tagged("batch"), Policies{Tags: map[string]Policy{"batch": Shutdown}, Guests: map[int]Policy{100: Migrate}}, Moves, guest.Live, Migrate, "the most free memory; 56 GiB of memory remains free", "", false},
@@ -144,6 +144,6 @@ func TestPoliciesThatNobodyHasAreTold(t *testing.T) {
 	w.guest(100, "pve1", gib, tagged("web"))
 	w.s.Policies = Policies{Guests: map[int]Policy{100: Migrate, 1000: Refuse}, Tags: map[string]Policy{"web": Migrate, "wbe": Shutdown}}
 	require.Equal(t, []string{
-		"the argument guests has a policy for 1000 (block), but there is no such guest", `the argument tagged has a policy for "wbe" (shutdown), but no guest has that tag`,
+		"the argument \"guests\" has a policy for 1000 (block), but there is no such guest", `the argument "tagged" has a policy for "wbe" (shutdown), but no guest has that tag`,
 	}, w.prove().Warnings)
 }

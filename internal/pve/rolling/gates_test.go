@@ -98,7 +98,7 @@ func TestWhatIsOutAlreadyCounts(t *testing.T) {
 	w.node("pve4").Idle = "nothing to do"
 	p := w.prove()
 	require.Len(t, p.Blocks, 4, "one for each node")
-	require.Equal(t, "pve2: pve4 is already offline or in maintenance, outside this run", p.Blocks[0].String())
+	require.Equal(t, "pve2: pve4 is already offline or in maintenance, not because of this run", p.Blocks[0].String())
 	require.Equal(t, AwayGate, p.Blocks[0].Gate)
 	require.Equal(t, 3, p.Rounds[0].Votes.Left, "it may go down at any time")
 	w.s.Tolerated = []string{"pve4"}

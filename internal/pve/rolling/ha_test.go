@@ -101,7 +101,7 @@ func TestTheHAManagersChoiceIsForetold(t *testing.T) {
 			w.guest(101, "pve2", 60*gib)
 		}, "", "it needs 8 GiB of memory, and the HA manager would migrate it to pve2: only 4 GiB free"},
 		"disarmed": {func(w *world) { w.s.Site.HA.Manager.Disarmed = "freeze" }, "", "the HA manager would migrate the guest to pve2: the HA stack is disarmed (freeze): commands are ignored"},
-		"in error": {func(w *world) { w.s.Site.Guests[0].Managed.Service.State = "error" }, "", "the HA manager would migrate the guest to pve2: the guest is in the HA state error, so the HA manager does not act on it"},
+		"in error": {func(w *world) { w.s.Site.Guests[0].Managed.Service.State = "error" }, "", "the HA manager would migrate the guest to pve2: the guest is in the HA state \"error\", so the HA manager does not act on it"},
 		"a storage that is not there": {func(w *world) { w.s.Site.Storages[0].Values["nodes"] = "pve1,pve3" }, "",
 			"the HA manager would migrate the guest to pve2: storage san of san:100/vm-100-disk-0.raw is not available on pve2"},
 		"a node that was not asked": {func(w *world) { delete(w.s.Site.Nodes, "pve2") }, "", "the HA manager would migrate the guest to pve2, and pve2 was not queried"},
@@ -140,7 +140,7 @@ func TestPoliciesOfGuestsUnderHA(t *testing.T) {
 		"shut down through the HA manager": {Shutdown, func(*world) {}, StopsIt, "its policy is shutdown"},
 		"leave cannot be, it is moved":     {Leave, func(*world) {}, Moves, "the node with the fewest HA services; the HA manager decides"},
 		"leave, and it has nowhere to go":  {Leave, func(w *world) { w.rule(affinity(true, ha.Nodes{"pve1": 1}, "vm:100")) }, Stays, "cannot migrate: the HA manager has no target for the guest: no other node in its strict node affinity rule is online; the guest would stay on the node"},
-		"block":                            {Refuse, func(*world) {}, Blocked, "running, and the guest policy is block"},
+		"block":                            {Refuse, func(*world) {}, Blocked, "running, and the guest policy is \"block\""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld("pve1", "pve2", "pve3")
@@ -193,7 +193,7 @@ func TestServicesGoHomeByThemselves(t *testing.T) {
 	require.Equal(t, "the HA manager migrates it back", s.Home[0].Why)
 	require.Equal(t, Stays, s.Home[1].Fate)
 	require.Equal(t, "the HA manager does not migrate it back: its failback is off", s.Home[1].Why)
-	require.Contains(t, p.MayChange, "The HA manager decides where HA guests go; the plan predicts this from its rules.")
+	require.Contains(t, p.MayChange, "The HA manager decides where HA guests go; the plan predicts this from the HA rules.")
 }
 
 func TestAServiceThatCannotGoBackBlocks(t *testing.T) {

@@ -21,7 +21,7 @@ func TestTwoNodesAreNotEmptiedIntoTheSameMemory(t *testing.T) {
 	p := besideADrain(30*gib, "pve1").prove()
 	require.Empty(t, p.Next)
 	require.True(t, p.Retry)
-	require.Equal(t, "the guests of pve2 may need the same memory as those still on pve1", p.Why)
+	require.Equal(t, "the guests of pve2 may need the same memory as the guests still on pve1", p.Why)
 
 	require.Equal(t, []string{"pve2"}, besideADrain(24*gib, "pve1").prove().Next, "both fit")
 

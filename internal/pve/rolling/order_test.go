@@ -14,14 +14,14 @@ func TestOrderOfNodes(t *testing.T) {
 	}{
 		"the least to move first, then by name": {func(w *world) {
 			w.guest(100, "pve1", 16*gib).guest(101, "pve3", 4*gib)
-		}, []string{"pve2", "pve4", "pve3", "pve1"}, "its guests fit on finished nodes"},
+		}, []string{"pve2", "pve4", "pve3", "pve1"}, "its guests fit on upgraded nodes"},
 		"stopped guests weigh nothing": {func(w *world) {
 			w.guest(100, "pve1", 16*gib, stopped).guest(101, "pve2", gib).guest(102, "pve3", gib).guest(103, "pve4", gib)
-		}, []string{"pve1", "pve2", "pve3", "pve4"}, "its guests fit on finished nodes"},
+		}, []string{"pve1", "pve2", "pve3", "pve4"}, "its guests fit on upgraded nodes"},
 		"of those that need no second move, the one that makes the most room": {func(w *world) {
 			w.guest(100, "pve2", 8*gib).guest(101, "pve3", 2*gib).guest(102, "pve4", 6*gib)
 			w.s.Site.Nodes["pve2"].Memory = 256 * gib
-		}, []string{"pve1", "pve2", "pve3", "pve4"}, "its guests fit on finished nodes"},
+		}, []string{"pve1", "pve2", "pve3", "pve4"}, "its guests fit on upgraded nodes"},
 		"what needs a second move waits, however much room it would make": {func(w *world) {
 			w.guest(100, "pve1", 100*gib).guest(101, "pve1", 8*gib).guest(102, "pve2", 9*gib)
 			w.s.Site.Nodes["pve1"].Memory, w.s.Site.Nodes["pve2"].Memory = 256*gib, 128*gib
@@ -31,14 +31,14 @@ func TestOrderOfNodes(t *testing.T) {
 		"canaries first": {func(w *world) {
 			w.guest(100, "pve3", 32*gib)
 			w.node("pve3").Canary = true
-		}, []string{"pve3", "pve2", "pve4", "pve1"}, "its guests fit on finished nodes"},
+		}, []string{"pve3", "pve2", "pve4", "pve1"}, "its guests fit on upgraded nodes"},
 		"the master of the HA manager late": {func(w *world) {
 			w.guest(100, "pve4", gib).managed(100)
 		}, []string{"pve2", "pve3", "pve4", "pve1"}, "late: it is the HA master"},
 		"a master without services is none": {func(w *world) {
 			w.guest(100, "pve4", gib).managed(100)
 			w.s.Site.Guests[0].Managed.State = "ignored"
-		}, []string{"pve1", "pve2", "pve3", "pve4"}, "its guests fit on finished nodes"},
+		}, []string{"pve1", "pve2", "pve3", "pve4"}, "its guests fit on upgraded nodes"},
 		"Ceph's active manager late, before the master": {func(w *world) {
 			w.guest(100, "pve4", gib).managed(100)
 			w.s.Ceph = &Ceph{Manager: "pve2"}
@@ -67,7 +67,7 @@ func TestOrderOfNodes(t *testing.T) {
 		"one that is ahead and has no machine running is in nobody's way": {func(w *world) {
 			w.guest(100, "pve1", gib).guest(101, "pve2", gib).guest(102, "pve3", gib).guest(103, "pve4", gib, stopped)
 			w.s.Site.Nodes["pve4"].Manager = "9.1.1"
-		}, []string{"pve4", "pve1", "pve2", "pve3"}, "its guests fit on finished nodes"},
+		}, []string{"pve4", "pve1", "pve2", "pve3"}, "its guests fit on upgraded nodes"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld("pve1", "pve2", "pve3", "pve4")

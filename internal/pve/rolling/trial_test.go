@@ -43,7 +43,7 @@ func TestTheFirstNodeIsProvedWithGuests(t *testing.T) {
 		}, "vm 100 must run on the upgraded a for 10m before ", 200},
 		"no further migration": {
 			func(w *world) { w.guest(100, "b", gib).guest(101, "c", 2*gib, container) },
-			"Canary: a is not tested with a container before b is upgraded: no such guest migrates from b", 600,
+			"Canary: a is not tested with a container before b is upgraded: no guest of that type migrates from b", 600,
 		},
 		"canaries keep their places": {func(w *world) {
 			both(w, "c")
