@@ -1,5 +1,5 @@
 #!/bin/bash
-# image.sh PACKAGE FILE writes a container image that `docker load` and `podman load` read: Debian 13 with the package installed.
+# image.sh PACKAGE FILE writes a compressed container image in the format of `docker save`: Debian 13 with the package installed.
 # It needs a Debian mirror, and root or user namespaces. It needs no registry and no container runtime.
 set -euo pipefail
 package=$1
@@ -16,7 +16,7 @@ image=$work/layout:image
 mmdebstrap --quiet --variant=apt --include=ca-certificates,git,openssh-client,tini \
   --dpkgopt='path-exclude=/usr/share/locale/*' \
   --customize-hook="upload ${package@Q} /pxrun.deb" \
-  --customize-hook='chroot "$1" dpkg --install /pxrun.deb' \
+  --customize-hook='chroot "$1" dpkg --install /pxrun.deb >/dev/null' \
   --customize-hook='rm -f "$1/pxrun.deb" "$1/etc/hostname" "$1/etc/resolv.conf"' \
   --customize-hook='mkdir -m 1777 "$1/site" "$1/state"' \
   trixie "$work/root.tar" ${DEBIAN_MIRROR:+"$DEBIAN_MIRROR"} </dev/null
