@@ -171,7 +171,10 @@ func TestNamesThatASiteCannotHaveAreReplaced(t *testing.T) {
 	site, s := files{"hosts": "[db]\ndb\n[2001:db8::1]:22\n[1.rack]\nnodes\n[all:vars]\nansible_user=root\n"}.site(t)
 	require.Equal(t, "2001:db8::1", site.Hosts[1].Address)
 	require.Equal(t, []string{
-		"the host 2001:db8::1 is renamed to 2001-db8-1", "the host nodes is renamed to host-nodes", "the group 1.rack is renamed to group_1_rack", "the group db is renamed to db_group",
+		"the host 2001:db8::1 is renamed to 2001-db8-1, because its name is not valid in a site",
+		"the host nodes is renamed to host-nodes, because its name is not valid in a site",
+		"the group 1.rack is renamed to group_1_rack, because its name is not valid in a site",
+		"the group db is renamed to db_group, because its name is already in use",
 	}, s.Notes)
 }
 

@@ -154,7 +154,7 @@ func TestWordsAreExplained(t *testing.T) {
 		vm + "dynamic \"disk\" {\nlabels = [di‸sk.key]":                               "**disk**\n\nThe current element",
 		"run‸book \"all\" {}":                                                         "**runbook**\n\nA procedure",
 		"runbook \"all\" {\n  task \"ga‸te\" \"g\" {}\n}":                             "**gate**\n\nRun a Lua check",
-		"runbook \"all\" {\n  task \"gate\" \"g\" {\n wi‸thin = \"1m\"\n}\n}":         "**within** string, otherwise `5m`\n\nHow long a run keeps retrying",
+		"runbook \"all\" {\n  task \"gate\" \"g\" {\n wi‸thin = \"1m\"\n}\n}":         "**within** string, otherwise `5m`\n\nHow long pxrun keeps repeating",
 		"runbook \"all\" {\n  task \"gate\" \"g\" {\n script = \"pxrun:zfs_‸health\"": "**zfs_health**\n\nChecks that the host's ZFS pools",
 		"runbook \"all\" {\n  task \"gate\" \"g\" {\n script = \"x‸\"":                "",
 		"‸": "",

@@ -139,7 +139,7 @@ func TestEditorsCompleteExplainAndFormat(t *testing.T) {
 	e.ask("textDocument/completion", "run.hcl", 3, 7, &items)
 	require.Len(t, items, 1)
 	require.Equal(t, `within = "$0"`, items[0].TextEdit.NewText)
-	require.Contains(t, items[0].Documentation.Value, "How long a run keeps retrying")
+	require.Contains(t, items[0].Documentation.Value, "How long pxrun keeps repeating")
 
 	var hover *hoverResult
 	e.ask("textDocument/hover", "run.hcl", 2, 10, &hover)

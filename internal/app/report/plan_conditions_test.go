@@ -137,7 +137,7 @@ func TestWhatStopsIsShortOnManyHosts(t *testing.T) {
 	require.NoError(t, report.Plan(&summary, sitePlan(cron, monitors), report.Look{Summary: true}))
 	require.Contains(t, summary.String(), "cron.service, atd.service on pve1, pve2, pve3 and 97 more, restarted, if task.options.changed\n")
 	require.Contains(t, summary.String(), "and 93 more units\n")
-	require.NotContains(t, summary.String(), "these tasks may interrupt")
+	require.NotContains(t, summary.String(), "may be interrupted")
 	require.NoError(t, report.Plan(&whole, sitePlan(cron, monitors), report.Look{}))
 	require.Contains(t, whole.String(), "mon@pve100.service on pve100, restarted\n")
 }

@@ -39,14 +39,14 @@ You decide
       a storage plugin
       ask its vendor
 
-  Answer each item in your own words, in the task or with --arg 'decided={...}':
+  Answer each item in your own words. Put the answers in the task or pass them with --arg 'decided={...}':
 
     decided = {
       "console"    = ""
       "plugin:nas" = ""
     }
 
-  Keep your earlier answers in the same map: a second map replaces the first.
+  Put your earlier and new answers in one map. A second map would replace the first map.
 
 Final: cannot be undone
   ! The packages stay. (pve1, pve2)

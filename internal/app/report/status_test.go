@@ -69,7 +69,7 @@ func TestStatusFitsTheScreenAndTellsWhatFollows(t *testing.T) {
 		}
 		require.Contains(t, out.String(), "HA: not known, as last seen by a-node-with-a-name 4m2s ago: 2 guests, master b, 2 started\n")
 		require.Contains(t, out.String(), "Guests: 3, state unknown\n")
-		require.Contains(t, out.String(), "\n    effect: the HA master has not updated its status for 4m2s\n            what is shown of HA,")
+		require.Contains(t, out.String(), "\n    effect:  the HA master has not updated its status for 4m2s\n             what is shown of HA,")
 	}
 }
 

@@ -17,7 +17,7 @@ func TestUnknownUpkeepIsNotShownAsNone(t *testing.T) {
 		{Node: "pve2"},
 	}}
 	c := report.Cluster{Report: health.Report{Report: pve.Report{Cluster: "lab", Formed: true}, Upkeep: u}}
-	require.Contains(t, report.Look{}.ClusterLine(c, 0), "updates: 1+ (security: unknown) as of 5h ago; unknown: reboots, backups")
+	require.Contains(t, report.Look{}.ClusterLine(c, 0), "updates: 1+ (security: unknown), lists refreshed 5h ago; unknown: reboots, backups")
 	var out strings.Builder
 	require.NoError(t, report.Metrics(&out, c))
 	require.Contains(t, out.String(), `pxrun_upkeep_complete{cluster="lab",topic="updates"} 0`)

@@ -78,7 +78,7 @@ func TestOutlookSaysTheNextFirings(t *testing.T) {
 		"sat 02:00": "runs next on Saturday, 9 January 2027 at 02:00 UTC, then on Saturday, 16 January 2027 at 02:00 UTC; " +
 			"earlier runs skipped by blackouts: 1",
 		"2026-01-01": "has no upcoming run: all its dates have passed",
-		"2027-01-02": "has no upcoming run: blackouts skip the next 1",
+		"2027-01-02": "has no upcoming run: blackouts skip 1 scheduled run",
 	} {
 		s := Schedule{Cron: cron, Location: time.UTC, Enabled: true, Blackout: dates(t, "2027-01-02")}
 		_, got := s.Outlook(utc(t, "2027-01-01 12:00"))

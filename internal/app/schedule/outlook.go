@@ -3,6 +3,8 @@ package schedule
 import (
 	"fmt"
 	"time"
+
+	"github.com/pxrun/pxrun/internal/base/humanize"
 )
 
 const (
@@ -20,7 +22,7 @@ func (s Schedule) Outlook(now time.Time) (due time.Time, words string) {
 	due, skipped := s.nextFree(now)
 	switch {
 	case due.IsZero() && skipped > 0:
-		return due, fmt.Sprintf("has no upcoming run: blackouts skip the next %d scheduled runs", skipped)
+		return due, "has no upcoming run: blackouts skip " + humanize.Count(skipped, "scheduled run")
 	case due.IsZero():
 		return due, "has no upcoming run: all its dates have passed"
 	}

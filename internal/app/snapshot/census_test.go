@@ -18,11 +18,11 @@ func TestWhatDiffersBetweenTwoFiles(t *testing.T) {
 	const nas, token = "nfs: nas\n\tcontent iso,backup\n", "token:a@pve!ci:0:1::\n"
 	for _, c := range []struct{ file, before, after, want string }{
 		{"storage.cfg", nas, "nfs: nas\n\tcontent backup,iso\n\tdisable 0\n", ""},
-		{"storage.cfg", nas + "\tdisable\n", "nfs: nas\n\tcontent iso\n", "storage nas: lacks disable; differs in content"},
+		{"storage.cfg", nas + "\tdisable\n", "nfs: nas\n\tcontent iso\n", "storage nas: is missing disable; differs in content"},
 		{"storage.cfg", nas, "dir: new\n", "storage nas: is not restored\nstorage new: is added"},
 		{"ha/resources.cfg", "vm: 100\n", "vm: 100\n\tstate started\n", ""},
 		{"mapping/usb.cfg", "a\n\tmap node=x\n\tmap node=y\n", "a\n\tmap node=y\n", "USB mapping a: differs in map"},
-		{"user.cfg", token, token, "token a@pve!ci: lacks its secret"},
+		{"user.cfg", token, token, "token a@pve!ci: is missing its secret"},
 		{"user.cfg", "acl:1:/:a@pve,@b:Boss:\n", "acl:1:/:@b:Boss:\n", "permission Boss of a@pve on /: is not restored"},
 	} {
 		of := func(text string) *Snapshot {
@@ -51,12 +51,12 @@ func TestWhatARestoredGuestLacks(t *testing.T) {
 	}
 	for _, c := range []struct{ sinceBackup, bySite, want string }{
 		{"", "", ""},
-		{"cores: 2\n", "", "vm 100: lacks cores"},
+		{"cores: 2\n", "", "vm 100: is missing cores"},
 		{"cores: 2\n", "cores: 2\n", ""},
 		{"", "ciuser: bob\n", "vm 100: differs in ciuser"},
-		{"unused0: lvm:vm-100-disk-1\n", "", "vm 100: lacks the data of unused0"},
+		{"unused0: lvm:vm-100-disk-1\n", "", "vm 100: is missing the data of unused0"},
 		{"", "unused0: nas:100/vm-100-disk-0.raw\n", ""},
-		{"\n[old]\nmemory: 32\n", "", "vm 100: lacks snapshot old"},
+		{"\n[old]\nmemory: 32\n", "", "vm 100: is missing snapshot old"},
 	} {
 		restored := strings.Replace(reduced, "disk-3", "disk-0", 1) + c.bySite
 		require.Equal(t, c.want, lossText(of(saved+c.sinceBackup), of(restored)), c)
@@ -74,7 +74,7 @@ func TestACensusSaysNothingOfASecret(t *testing.T) {
 }
 
 func TestNoBlankGuestIsPromisedBesideItsOldDisks(t *testing.T) {
-	for storage, want := range map[string]string{"nas": "vm 100: is not restored", "local": "vm 100: lacks all data"} {
+	for storage, want := range map[string]string{"nas": "vm 100: is not restored", "local": "vm 100: is missing all data"} {
 		s := &Snapshot{
 			Files:  map[string]string{"storage.cfg": "nfs: nas\n\tserver nas\n\ndir: local\n\tpath /var/lib/vz\n"},
 			Guests: []Guest{{ID: 100, Kind: "vm", Config: "scsi0: " + storage + ":100/vm-100-disk-0.raw\n"}},

@@ -64,7 +64,7 @@ func TestWrongDeclarationsOfDataAreErrors(t *testing.T) {
 	for want, a := range map[string]schema.Attribute{
 		`unknown type "strin"; available: string, number, integer, boolean, duration, path, secret, list, map. Did you mean "string"?`: {Type: "strin"},
 		`unknown type "list"`:                                     {Type: "list", Of: "list"},
-		"applies only to the types list and map":                  {Type: "string", Of: "string"},
+		"applies only to the types \"list\" and \"map\"":          {Type: "string", Of: "string"},
 		"oneof applies only to strings":                           {Type: "integer", OneOf: []string{"1"}},
 		"the values of oneof must not contain spaces":             {Type: "string", OneOf: []string{"a b"}},
 		"a secret cannot have a default":                          {Type: "secret", Default: cty.StringVal("x")},

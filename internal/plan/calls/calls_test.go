@@ -42,7 +42,7 @@ func TestCallsThatCannotWorkAreNamedWithTheirLine(t *testing.T) {
 		{calls.Task, `text.strip("a")`, "no function text.strip"},
 		{calls.Task, `pcall(require, "nope") function text.strip() end text.strip()`, ""},
 		{calls.Gate, `self:query("systemctl stop cron")`, "a gate must be read-only"},
-		{calls.Task, `retry("later")`, "retry() works only in a gate"},
+		{calls.Task, `retry("later")`, "retry[(][)] works only in a gate"},
 		{calls.Task, `http.put("u", "")`, "http.put needs http = true"},
 		{calls.Task, `secret("other")`, `secret "other" is not passed to the script`},
 		{calls.Module, `secret("token")`, "gets its secrets as arguments"},

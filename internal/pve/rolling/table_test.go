@@ -34,9 +34,9 @@ func TestTablesThatAPersonCanRead(t *testing.T) {
 block: pve2 | vm 102 (g102) | local-zfs:vm-102-disk-0 (100 GiB) is on the local storage local-zfs | permission to copy the disk over the network | qm config 102 | - | guests = { "102" = "migrate_with_disks" }, which copies the disks over the network, or guests = { "102" = "shutdown" }
 
 Node order
-1 | pve3 | 20 packages, reboot: a new kernel | 1 + 1 back | 45 s | 0 | 24 GiB on pve1 | 2 (2 needed) | - | 7 min | this order minimizes the guest memory that is copied twice (2 guests)
-block: 2 | pve2 | 20 packages, reboot: a new kernel | 1 + 1 back | 27 s | 0 | 22 GiB on pve1 | 2 (2 needed) | - | 7 min | its guests fit on upgraded nodes
-warn: 3 | pve1 | 20 packages, reboot: a new kernel | 2 + 2 back | 5 min | 2 | 28 GiB on pve3 | 2 (2 needed) | - | 16 min | late: it is the HA master
+1 | pve3 | 20 packages, reboot: a new kernel | 1 out, 1 back | 45 s | 0 | 24 GiB on pve1 | 2 (2 needed) | - | 7 min | this order minimizes the guest memory that is copied twice (2 guests)
+block: 2 | pve2 | 20 packages, reboot: a new kernel | 1 out, 1 back | 27 s | 0 | 22 GiB on pve1 | 2 (2 needed) | - | 7 min | its guests fit on upgraded nodes
+warn: 3 | pve1 | 20 packages, reboot: a new kernel | 2 out, 2 back | 5 min | 2 | 28 GiB on pve3 | 2 (2 needed) | - | 16 min | late: it is the HA master
 
 Guests of pve3 (stopped guests that stay on the node: 1)
 vm 103 (g103) | 4 GiB | migrates live | pve2 | 45 s | the most free memory; 50 GiB of memory remains free

@@ -57,7 +57,7 @@ func TestAnOverrideLeadsToANewPlan(t *testing.T) {
 		w.Fleet.Reload(t.Context())
 		form := url.Values{"site": {"north"}, "runbook": {"outer"}, "arg.text": {"b"}}
 		path := "/plans/" + w.plan(form).ID
-		assert.Regexp(t, `(?s)Refused: .*Found.*correct the path.*Override.*value="make=true">New plan: set make<.*Risk: the problem remains`, w.get(path))
+		assert.Regexp(t, `(?s)Refused: .*Saw.*correct the path.*Override.*value="make=true">New plan: set make<.*Risk: the problem remains`, w.get(path))
 		choose := func(choice, words string) fleet.Plan {
 			response := w.do(http.MethodPost, path, url.Values{"choice": {choice}, "words": {words}})
 			require.Equal(t, http.StatusSeeOther, response.Code, response.Body.String())
