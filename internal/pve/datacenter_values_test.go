@@ -33,5 +33,5 @@ func TestDatacenterValuesNeedVersions(t *testing.T) {
 
 func TestDatacenterValuesNeedParts(t *testing.T) {
 	require.ErrorContains(t, DatacenterDiff{Option: "location", Want: "latitude=1"}.Incomplete(), "without the required property longitude")
-	require.ErrorContains(t, DatacenterDiff{Option: "crs", Want: "ha-auto-rebalance-margin=20"}.Incomplete(), "without ha-auto-rebalance")
+	require.ErrorContains(t, DatacenterDiff{Option: "crs", Want: "ha-auto-rebalance-margin=20"}.Incomplete(), "without the required property ha-auto-rebalance")
 }
