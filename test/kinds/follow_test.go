@@ -176,7 +176,7 @@ func TestWhatIsOwed(t *testing.T) {
 			for _, node := range []string{"pve1", "pve2"} {
 				s.shellOn(node, "mkdir -p /var/lib/pxrun; touch /var/lib/pxrun/owed")
 			}
-			require.Contains(s.t, s.apply(engine.ExitFailed), "cannot record the pending follow-up task site/reload")
+			require.Contains(s.t, s.apply(engine.ExitFailed), "the pending follow-up task site/reload cannot be recorded")
 			for _, node := range []string{"pve1", "pve2"} {
 				s.shellOn(node, "test ! -e /etc/app-a.conf; rm /var/lib/pxrun/owed")
 			}

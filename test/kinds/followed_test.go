@@ -18,7 +18,7 @@ func TestScenarioAdviceThatIsFollowedIsNotRefused(t *testing.T) {
 	}
 	onThreeNodes(t, func(s *site) {
 		for _, tt := range []struct{ have, wanted, advice, followed, path, is string }{
-			{at("sa", "sa"), at("sa", "a2"), "and add it again", absent("storage", "sa") + at("sa", "a2"), "/storage/sa", "a2"},
+			{at("sa", "sa"), at("sa", "a2"), "and add the storage again", absent("storage", "sa") + at("sa", "a2"), "/storage/sa", "a2"},
 			{
 				at("sb", "sb") + jobTo("j", "sb"), at("sb", "b2") + jobTo("j", "sb"), "(?s)backup job j writes to it.*use another name",
 				at("sc", "b2") + jobTo("j", "sc"), "/cluster/backup/j", `"storage":"sc"`,

@@ -45,7 +45,7 @@ func TestARecoverySavesWhatItCanAndItsAdviceBringsBackTheRest(t *testing.T) {
 		out := s.do(engine.ExitPartly, "apply recover", "old_is_off=true")
 		_, table, _ := strings.Cut(out, "Guests: 1 running, 2 stopped, 2 missing")
 		for _, text := range []string{
-			"its start failed", "it needs its firewall", "its restore failed", "task site/broken on pve1, pve2",
+			"its start failed", "the guest needs its firewall", "its restore failed", "task site/broken on pve1, pve2",
 			"GONE is not set", "pveum passwd ann@pve", "ann@pve!ci has a new secret",
 		} {
 			require.Contains(t, table, text, out)

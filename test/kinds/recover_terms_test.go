@@ -48,12 +48,12 @@ func TestTermsComeFirstAndSurvivingVolumesStay(t *testing.T) {
 		require.NotContains(t, plan, "vm 400")
 		_, err := s.lab.AddFault(lab.Fault{Kind: "fail", Target: "pve1", Match: "pvesm add"})
 		require.NoError(t, err)
-		require.Contains(t, s.do(engine.ExitFailed, "apply recover"), "fix: task site/pbs is not imported")
+		require.Contains(t, s.do(engine.ExitFailed, "apply recover"), "fix: task site/pbs was skipped")
 		s.do(0, "apply site --only pbs")
 		s.shell("qm create 210 --scsi0 local-lvm:1; rm /etc/pve/qemu-server/210.conf")
 
 		out := s.do(0, "apply recover", "old_is_off=true", "guests=[210]")
-		require.Regexp(t, `(?s)keep these settings.*storage site/pbs.*restore vm 210.*Apply recover`, out, "in one plan")
+		require.Regexp(t, `(?s)keep these settings.*storage "site/pbs".*restore vm 210.*Apply recover`, out, "in one plan")
 
 		out = s.do(engine.ExitPartly, "apply recover", "before=1999-12-31 12:00", `tags=["db"]`)
 		require.Contains(t, out, "all its backups are from after")

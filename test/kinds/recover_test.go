@@ -170,7 +170,7 @@ func TestARecoveryBringsBackAllAndGuardsTheBackupsUntilItIsComplete(t *testing.T
 
 		guarded := "if grep -qs nightly /etc/pve/jobs.cfg; then exit 1; fi; grep -q keep-all=1 /etc/pve/storage.cfg"
 		s.shell(guarded)
-		require.Contains(t, s.do(0, "apply site"), "backup job nightly is not imported")
+		require.Contains(t, s.do(0, "apply site"), "backup job nightly is skipped")
 		s.shell(guarded)
 		require.Contains(t, s.do(0, "apply recover"), "No changes.")
 

@@ -63,7 +63,7 @@ func roundTrip(t *testing.T, seed uint64) {
 	listed := c.rehearsedLosses(snapshot)
 	for what, values := range differences {
 		thing, _, _ := strings.Cut(what, ": ")
-		assert.True(t, c.mayLose(what), "%s has not been recovered: %s", what, values)
+		assert.True(t, c.mayLose(what), "%s has not come back: %s", what, values)
 		blank := slices.Contains(listed, thing+": all data")
 		assert.True(t, blank || slices.Contains(listed, what), "the rehearsal does not list %s: %s", what, values)
 	}

@@ -79,9 +79,9 @@ func TestAFailedMoveOfTheHAManagerFailsTheTask(t *testing.T) {
 func TestAClusterIsNotStoppedWithAGuestThatCannotStart(t *testing.T) {
 	onPlant(t, 1, nil, func(p *plant) {
 		p.shell("echo 'ide2: local:iso/gone.iso,media=cdrom' >>/etc/pve/qemu-server/100.conf")
-		require.Regexp(t, `vm 100.* could not start: there is no local:iso/gone.iso`, p.apply(engine.ExitRefused, "cluster_stop"))
+		require.Regexp(t, `vm 100.* would fail to start: there is no local:iso/gone.iso`, p.apply(engine.ExitRefused, "cluster_stop"))
 		p.shell("qm status 100 | grep running")
-		require.Regexp(t, `vm 100.* could not start`, p.apply(0, "cluster_stop", `ignore=["cannot_start"]`))
+		require.Regexp(t, `vm 100.* would fail to start`, p.apply(0, "cluster_stop", `ignore=["cannot_start"]`))
 	})
 }
 
@@ -90,8 +90,8 @@ func TestADrainStopsNoGuestThatCannotStart(t *testing.T) {
 		p.shell("echo 'ide2: local:iso/gone.iso,media=cdrom' >>/etc/pve/qemu-server/100.conf")
 		const drain = "task \"drain\" \"empty\" {\nhosts = [\"pve1\"]\npolicy = \"shutdown\"\nguests = { 100 = \"shutdown\" }\n%s\n}"
 		p.declare(fmt.Sprintf(drain, ""))
-		require.Regexp(t, `vm 100.* could not start: there is no local:iso/gone.iso`, p.apply(engine.ExitRefused, "site"))
-		require.Regexp(t, `vm 100.* could not start(?s:.*)--accept cannot_start:vm100`,
+		require.Regexp(t, `vm 100.* would fail to start: there is no local:iso/gone.iso`, p.apply(engine.ExitRefused, "site"))
+		require.Regexp(t, `vm 100.* would fail to start(?s:.*)--accept cannot_start:vm100`,
 			p.apply(engine.ExitRefused, "maintenance", "node=pve1", "policy=shutdown"))
 		p.shell("qm status 100 | grep running")
 		p.declare(fmt.Sprintf(drain, `ignore = ["cannot_start"]`))
@@ -120,7 +120,7 @@ func TestADrainTellsWhatAStartNeedsFromWhatItDoesNot(t *testing.T) {
 			if c.refused == "" {
 				p.expect(0, "plan", "site", "-i", p.dir)
 			} else {
-				require.Regexp(t, "could not start: .*"+c.refused, p.expect(engine.ExitRefused, "plan", "site", "-i", p.dir))
+				require.Regexp(t, "would fail to start: .*"+c.refused, p.expect(engine.ExitRefused, "plan", "site", "-i", p.dir))
 			}
 			p.shell("cat /tmp/kept >" + file)
 		}

@@ -39,14 +39,14 @@ func TestOneMistakeGivesOneMessage(t *testing.T) {
 			name, tasks, follows string
 			saw                  []string
 		}{
-			{"a storage", badStorage + jobTo("j", "dumps"), "j +not planned: it depends on task \"dumps\"", []string{"pve4"}},
+			{"a storage", badStorage + jobTo("j", "dumps"), `"j" +not planned: it depends on task "dumps"`, []string{"pve4"}},
 			{"another storage", badStorage + jobTo("j", "dumps2"), "", []string{"pve4", "no storage dumps2"}},
-			{"a user", badUser + acl("ann@pve"), "rights +not planned: it depends on task \"ann\"", []string{"no group nobody"}},
+			{"a user", badUser + acl("ann@pve"), `"rights" +not planned: it depends on task "ann"`, []string{"no group nobody"}},
 			{"another user", badUser + acl("joann@pve"), "", []string{"no group nobody", "no user joann@pve"}},
 			{
 				"a chain", badUser + shortTask("api_token", "t", `id = "ann@pve!ci"`) +
 					shortTask("acl", "rights", `path = "/"; roles = ["PVEAuditor"]; tokens = ["ann@pve!ci"]`),
-				"rights +not planned: it depends on task \"ann\"", []string{"no group nobody"},
+				`"rights" +not planned: it depends on task "ann"`, []string{"no group nobody"},
 			},
 			{
 				"a mistake of its own", badUser + shortTask("pool", "web", `storages = ["nope"]`),

@@ -93,7 +93,7 @@ func TestAnIncidentInTheSoakOutlastsARoundThatInstallsNothing(t *testing.T) {
 		n.pass(12 * time.Minute)
 		require.Equal(t, []string{"staging1"}, n.having("9.1.9"))
 		message := n.paged()
-		require.Regexp(t, `(?s)staging1: the node booted without a clean shutdown.*2027.*staging1 got pve-manager 9.1.9`, message)
+		require.Regexp(t, `(?s)staging1: the node booted without a clean shutdown.*2027.*installed on staging1: pve-manager 9.1.9`, message)
 		require.Contains(t, ann.must("schedule", "list"), toAccept)
 
 		ann.stops(n.after(toAccept, message)[1:]...) // nobody answers the question: the schedule goes on by itself

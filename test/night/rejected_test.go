@@ -21,7 +21,7 @@ func TestScenarioFollowersLeaveOutWhatWasRejected(t *testing.T) {
 		for _, host := range n.hosts[1:] {
 			require.Equal(t, "9.1.1", n.installed(host, "pve-docs"), host)
 		}
-		require.Contains(t, n.laptop("dee").must("status", "--cluster", "last"), "pve-docs=9.9.1; rolled back on staging")
+		require.Contains(t, n.laptop("dee").must("status", "--cluster", "last"), "rolled back on staging and is blocked: pve-docs=9.9.1")
 		n.received("pager")
 	})
 }

@@ -90,7 +90,7 @@ func (n *night) playWaves(byHand bool, c cut) (result, []string) {
 // insist types a command once more if the only node of a cluster was just rebooting.
 func (c *controller) insist(command []string) int {
 	code, out := c.run(command...)
-	if code != 0 && strings.Contains(out, "left out: cannot reach") {
+	if code != 0 && strings.Contains(out, "skipped: cannot reach") {
 		<-time.After(5 * time.Minute)
 		code, _ = c.run(command...)
 	}

@@ -15,7 +15,7 @@ import (
 )
 
 var (
-	siteRemedy     = regexp.MustCompile(`add this to the site.*:\n((?:  .*\n?)+)`)
+	siteRemedy     = regexp.MustCompile(`add (?:this|the following) to the site.*:\n((?:  .*\n?)+)`)
 	needlessAccept = regexp.MustCompile(`the accepted problem (\S+) is gone`)
 	needlessPolicy = regexp.MustCompile(`To do: remove (\d+) from guests`)
 	expiredAccept  = regexp.MustCompile(`the acceptance of (\S+) expired`)

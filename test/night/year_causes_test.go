@@ -25,7 +25,7 @@ var symptoms = map[string]string{
 	"apt-401":       `NODE: .*401 Unauthorized`,
 	"apt-away":      `NODE: .*Temporary failure resolving`,
 	"sshd-refuse":   `NODE: connect: .*connection refused|reachable:NODE\b`,
-	"pveproxy-down": `NODE: .*pveproxy not running|services:NODE:pveproxy\b`,
+	"pveproxy-down": `NODE: .*pveproxy is not running|services:NODE:pveproxy\b`,
 }
 
 func showsFault(text string, f *lab.Fault) bool {

@@ -42,7 +42,7 @@ func TestScenarioUpdatesBesideTheGuests(t *testing.T) {
 
 		publish("pve-docs=9.9.2")
 		refresh()
-		says(done, "1 package, no reboot", `drain = "auto" would save 3 drains`)(
+		says(done, "1 package, no reboot", `With drain = "auto", this run would avoid 3 drains`)(
 			c.runbook("plan", "--arg", "drain=always", "--arg", "containers=restart_container"))
 		w.must("pve1", "echo false >/root/after")
 		says(5, "1 package, no migrations", "rolled back on pve1")(c.upgrade("--arg", "on_node_failure=rollback"))

@@ -30,7 +30,7 @@ var (
 	unfencedCopy       = &exception{name: "corosync-crash-before-watchdog-is-armed"}
 )
 
-var guestRemains = regexp.MustCompile(`(vm|ct):\d+ running on the node`)
+var guestRemains = regexp.MustCompile(`guests are running on the node: (vm|ct):\d+`)
 
 var exceptions = []*exception{
 	resumedByMigration,

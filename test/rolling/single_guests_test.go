@@ -106,7 +106,7 @@ var guestFaults = []single{
 		name: "a guest dies after its node was given back", shape: three(both, mayStop(100)),
 		incident: "crash:pve1:vm100",
 		what:     when(isOut("pve2"), func(m *mix) { m.fault(lab.Fault{Kind: "guest-crash", Target: "pve1", Value: "100"}) }),
-		code:     partly, says: []string{"vm 100 (guest100) crashed", "pve1 got "}, stands: "100 stopped, 103 on pve3, pve1 new",
+		code:     partly, says: []string{"vm 100 (guest100) crashed", "installed on pve1: "}, stands: "100 stopped, 103 on pve3, pve1 new",
 		again: []string{"start vm 100 (guest100) on pve1 again: it ran before, and the run had stopped or migrated it"},
 	},
 	{

@@ -12,12 +12,12 @@ var nodeFaults = []single{
 	{
 		name: "a node never returns", shape: three(both),
 		what: strikes(lab.Fault{Kind: "power-off", Phase: "boot:start", Target: "pve1"}),
-		code: partly, says: []string{"pve1 has not been recovered within 8m", "from pve2: the cluster does not see the node", "check: its console", "pxrun resume"}, stands: downOut, knows: emptiedKnown,
+		code: partly, says: []string{"pve1 has not come back within 8m", "from pve2: the cluster does not see the node", "check: the node's console", "pxrun resume"}, stands: downOut, knows: emptiedKnown,
 	},
 	{
 		name: "a node's new kernel hangs", shape: three(),
 		what: strikes(lab.Fault{Kind: "kernel-hang", Target: "pve1"}),
-		code: partly, says: []string{"pve1 has not been recovered within 8m", "select the previous kernel", "pxrun resume"}, stands: downOut, knows: emptiedKnown,
+		code: partly, says: []string{"pve1 has not come back within 8m", "select the previous kernel", "pxrun resume"}, stands: downOut, knows: emptiedKnown,
 	},
 	{
 		name: "a node returns on the old kernel", shape: three(),
@@ -50,7 +50,7 @@ var nodeFaults = []single{
 	{
 		name: "pmxcfs hangs when a node is back", shape: three(),
 		what: strikes(lab.Fault{Kind: "pmxcfs-hang", Target: "pve1", Phase: "boot:start"}),
-		code: partly, says: []string{"pve1 has not been recovered within 8m", "from pve2: the cluster does not see the node", "check: its console", "pxrun resume"}, stands: "100 on pve3, 101 on pve2, 102 on pve3, pve1 new, pve1 out", knows: emptiedKnown,
+		code: partly, says: []string{"pve1 has not come back within 8m", "from pve2: the cluster does not see the node", "check: the node's console", "pxrun resume"}, stands: "100 on pve3, 101 on pve2, 102 on pve3, pve1 new, pve1 out", knows: emptiedKnown,
 	},
 	{
 		name: "pmxcfs hangs on the node that is to be emptied", shape: three(noHA),
@@ -163,6 +163,6 @@ var cephFaults = []single{
 	{
 		name: "somebody sets noout while the first node is out", shape: three(both, withCeph),
 		what: when(isDown("pve1"), func(m *mix) { m.fault(lab.Fault{Kind: "ceph-flag", Value: "noout"}) }),
-		code: partly, says: []string{"noout was set on the whole cluster outside this run, and stays", "saw: set: noout", "pxrun resume"}, stands: "noout, pve1 new",
+		code: partly, says: []string{"noout was set on the whole cluster outside this run, and stays", "saw: a Ceph flag is set: noout", "pxrun resume"}, stands: "noout, pve1 new",
 	},
 }
