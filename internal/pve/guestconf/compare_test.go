@@ -135,7 +135,7 @@ func TestRefusals(t *testing.T) {
 		{vm, net0 + ciDrive + "ipconfig0: ip=dhcp", `nic "net0" { gateway = "192.0.2.1" }`, "set address"},
 		{vm, net0, `cloud_init {}`, "set \"storage\" in the cloud_init block"},
 		{ct, rootfs, `unprivileged = true`, "pct restore --unprivileged 1"},
-		{ct, "rootfs: a:100/subvol-100-disk-0.subvol,size=0T", `rootfs { size = "8G" }`, "remove size"},
+		{ct, "rootfs: a:100/subvol-100-disk-0.subvol,size=0T", `rootfs { size = "8G" }`, "remove the size argument"},
 		{ct, rootfs + mp0, `mount "mp0" { ensure = "absent" }`, "pct shutdown 100"},
 		{vm, scsi0, `protection = true|disk "scsi0" { ensure = "absent" }`, "protect the guest afterwards"},
 		{ct, rootfs + mp0 + "protection: 1", `mount "mp0" { backup = true }`, "protection = false first"},
