@@ -16,7 +16,7 @@ const (
 	anyHost   = "\x00host\x00" // never shown: see showFirstHost
 	legend    = "\n(+N): N more settings of the new object are not shown."
 	// textLegend is honest about files: what a text permits cannot be told from its path.
-	textLegend = "\n(+N lines): new content is not shown. pxrun cannot determine whether this content grants access."
+	textLegend = "\n(+N lines): new content is not shown. pxrun cannot determine whether it grants access."
 )
 
 // fitting renders a plan, and renders it again folded if it is too long for a terminal and that shortens it.

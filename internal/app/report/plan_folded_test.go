@@ -61,7 +61,7 @@ func TestAFoldedPlanSaysThatWhatItLeavesOutDiffers(t *testing.T) {
 	}
 	out := plan("name n1\nopen\n", "name n2\nopen\n")
 	require.Contains(t, out, "n1, n2  write (+2 lines)\n")
-	require.Contains(t, out, "cannot determine whether this content grants\n      access")
+	require.Contains(t, out, "cannot determine whether it grants access")
 	require.Contains(t, plan("to none\n", "to all\n"), "n1, n2  write (+1 line, differs between hosts)\n")
 	require.Contains(t, plan(map[string]int{"size": 1}, map[string]int{"size": 2}, map[string]int{"size": 3}),
 		"n1, n2, n3  write (+1, differs between hosts)\n")

@@ -160,7 +160,7 @@ var deviceRules = []rule{
 		return say(s.holds(`cd /sys/class/iommu && test -z "$(ls)"`), "%s needs an IOMMU, and the node has none", s.key)
 	}},
 	{atStart, "hostpci", "use another device, or stop the VM that is using the device", takenDevice},
-	{atStart, "usb", "use usb0 to usb4, or set os_type to a newer operating system", func(s *subject) string {
+	{atStart, "usb", "use usb0 to usb4, or give the VM a newer OS type", func(s *subject) string {
 		return say(number(s.key[len("usb"):]) > 4 && !oneOf(s.get("ostype"), "l26 win8 win10 win11"), "os_type %s does not support %s", s.get("ostype"), s.key)
 	}},
 	{atStart, "virtiofs", "remove expose-acl", func(s *subject) string {
