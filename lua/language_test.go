@@ -117,7 +117,7 @@ func TestErrorsTellFileAndLine(t *testing.T) {
 		"local k = 'x'\nreturn math.pi, guests[k]":      `x.lua:2: "guests" is not defined (nil).`,
 		"return guests:first(math)":                     `x.lua:1: "guests" is not defined (nil).`,
 		"for _, x in {1} do end":                        "x.lua:1: attempt to call a value that is not a function; to loop over a list",
-		"return #print":                                 "x.lua:1: # needs a string or a list",
+		"return #print":                                 "x.lua:1: the operator # needs a string or a list",
 		"local x\nx.y = 1":                              "x.lua:2: attempt to set the field 'y' of a nil value",
 		"local t = {}\nreturn 'a' .. t":                 "x.lua:2: attempt to concatenate a table value",
 		"local t = {}\n\nt[nil] = 1":                    "x.lua:3: table index is nil",

@@ -157,7 +157,7 @@ func TestProblemsOfDynamicBlocks(t *testing.T) {
 		{`rule { port = "x" };` + repeat("rule", later, port), `"x"`, "port must be"},
 		{repeat("rul", one, port), `"rul"`, `has no block "rul". Did you mean "rule"?`},
 		{repeat("note", one, port), `"note"`, "is an argument, not a block"},
-		{`dynamic "group" "g" {}`, `dynamic "group" "g"`, "go in labels = "},
+		{`dynamic "group" "g" {}`, `dynamic "group" "g"`, "generated blocks, set labels = "},
 		{`dynamic "rule" {;for_each = [1];port = 1;}`, `dynamic "rule"`, "a single content"},
 		{repeat("rule", "", port), `dynamic "rule"`, `needs the argument "for_each"`},
 		{repeat("group", one, ""), `dynamic "group"`, `needs the argument "labels"`},

@@ -78,7 +78,7 @@ func TestFunctions(t *testing.T) {
 func TestFunctionsSayWhatIsWrong(t *testing.T) {
 	for expr, want := range map[string]string{
 		`file("nothing.txt")`:                     `there is no file`,
-		`file("binary.bin")`:                      `save it as UTF-8. To copy a file unchanged, use source in a file task`,
+		`file("binary.bin")`:                      `save it as UTF-8. To copy a file unchanged, use the "source" argument in a file task`,
 		`file("sub")`:                             `is not a regular file`,
 		`templatefile("list.tftpl", { ys = [] })`: `the template uses "xs", which is not one of the template's variables [ys]`,
 		`templatefile("nested.tftpl", {})`:        `templatefile`,

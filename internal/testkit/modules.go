@@ -37,7 +37,7 @@ func CheckModules(t *testing.T, modules []module.Module) {
 				if f.Name != "tags" || !slices.Contains([]string{"vm", "container"}, spec.Name) { // a guest's tags win
 					require.NotContains(t, append(common(), "retry"), f.Name, "every task has an argument of this name")
 				}
-				require.Regexp(t, `^[A-Z].*[.)]$`, f.Doc, "the doc of %s is a sentence", f.Name)
+				require.Regexp(t, `^([A-Z]|pxrun ).*[.)]$`, f.Doc, "the doc of %s is a sentence", f.Name)
 			}
 			_, err := m.Args().JSON()
 			require.NoError(t, err)

@@ -51,7 +51,7 @@ func TestLabCephOnTwoSites(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, []string{"place hosts in the CRUSH map: pve4 in datacenter south"}, testkit.Summaries(changes))
 		require.Equal(t, module.RiskDisruptive, changes[0].Risk)
-		require.Equal(t, map[string]any{"pve4": "root named \"default"}, changes[0].Before)
+		require.Equal(t, map[string]any{"pve4": "root default"}, changes[0].Before)
 		require.Contains(t, strings.Join(tgt.Warnings(), "\n"), "copies most replicas")
 		require.NoError(t, tgt.Apply(changes))
 		require.Empty(t, tgt.Converge(cephCrush(), `locations = { pve4 = "south" }`))

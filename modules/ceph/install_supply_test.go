@@ -96,7 +96,7 @@ func TestAPoolOfANewClusterNeedsItsClassAndItsDomain(t *testing.T) {
 	s := newSite(t, "pve1", "pve2", "pve3")
 	tgt := withDisks(s.target(), s.order...)
 	require.Contains(t, refused(t, cephInit(), tgt, task(`device_class = "nvme"`)), "of class nvme")
-	require.Contains(t, refused(t, cephInit(), tgt, task(`failure_domain = "rack"`)), "only 0 of the pool's replicas")
+	require.Contains(t, refused(t, cephInit(), tgt, task(`failure_domain = "rack"`)), "can place 0 of the pool's replicas")
 	require.NotEmpty(t, testkit.Plan(t, cephInit(), tgt, task(`device_class = "ssd"`)))
 }
 

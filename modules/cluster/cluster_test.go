@@ -131,7 +131,7 @@ func TestBadArguments(t *testing.T) {
 		{nodeJoin(), `method = "api"`, "needs the password"},
 		{nodeJoin(), `password = secret.x`, "only used with"},
 		{nodeJoin(), `via = ["pve1", "pve2"]`, "only one member"},
-		{nodeJoin(), `cluster = "my_lab"`, "inner hyphens"},
+		{nodeJoin(), `cluster = "my_lab"`, "must not start or end with a hyphen"},
 		{preflight(time.Now), `ignore = ["rtts"]`, `no check "rtts"`},
 	}
 	for _, tt := range tests {

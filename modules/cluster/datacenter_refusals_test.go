@@ -17,7 +17,7 @@ func TestUnreadOptionsAreNotTakenForUnset(t *testing.T) {
 }
 
 func TestAnOptionNeedsAllItsParts(t *testing.T) {
-	for value, want := range map[string]string{"latitude=1,longitude=2": "", "latitude=1": "without longitude"} {
+	for value, want := range map[string]string{"latitude=1,longitude=2": "", "latitude=1": "without the required property longitude"} {
 		testkit.Refused(t, unsupported(&members.View{}, []pve.DatacenterDiff{{Option: "location", Want: value}}), want)
 	}
 }

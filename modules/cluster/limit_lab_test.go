@@ -17,10 +17,10 @@ func TestLabALimitThatLeavesHostsOut(t *testing.T) {
 
 		target.wantLinks(1, 2)
 		target.Limit = []string{"pve1", "pve3", "arbiter"}
-		target.refused(corosyncLink(), ``, "pve2, pve4 excluded by --limit")
-		target.refused(qdevice(), wantDevice, "pve2, pve4 excluded by --limit")
+		target.refused(corosyncLink(), ``, "--limit excludes pve2, pve4")
+		target.refused(qdevice(), wantDevice, "--limit excludes pve2, pve4")
 		target.Limit = []string{"pve1", "pve2", "pve3", "pve4"}
-		target.refused(qdevice(), wantDevice, "arbiter excluded by --limit")
+		target.refused(qdevice(), wantDevice, "--limit excludes arbiter")
 		require.Len(t, target.Converge(corosyncLink(), ``), 1)
 		target.Limit = append(target.Limit, "arbiter")
 		target.Converge(qdevice(), wantDevice)
@@ -31,7 +31,7 @@ func TestLabALimitThatLeavesHostsOut(t *testing.T) {
 		require.Empty(t, target.Converge(qdevice(), wantDevice))
 
 		target.gone("pve4")
-		target.refused(nodeRemove(), removePve4, "pve2, pve3 excluded by --limit")
+		target.refused(nodeRemove(), removePve4, "--limit excludes pve2, pve3")
 		target.Limit = []string{"pve1", "pve2", "pve3"}
 		changes, err := target.Plan(nodeRemove(), removePve4)
 		require.NoError(t, err)

@@ -141,7 +141,7 @@ func TestLabLinkThatGoesWrongStopsWithTheWayBack(t *testing.T) {
 		}
 		err = target.Apply(changes)
 		require.ErrorContains(t, err, "link 1 to pve3 is not connected")
-		require.ErrorContains(t, err, "to revert: copy it to /etc/pve/corosync.conf.new, set config_version to 5 there")
+		require.ErrorContains(t, err, "to revert: copy it to /etc/pve/corosync.conf.new, set config_version to 5 in the copy")
 	})
 }
 

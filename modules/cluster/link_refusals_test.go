@@ -50,11 +50,11 @@ func nodeWithTwoLinks(id int) (pve.NodeState, pve.WantedNode) {
 
 func TestWhichLinksOfAnInventoryAreRefused(t *testing.T) {
 	for want, change := range map[string]func([]pve.WantedNode){
-		"":                           func([]pve.WantedNode) {},
-		"is not in the inventory":    func(n []pve.WantedNode) { n[1].Name = "pve9" },
-		"1 links in the inventory":   func(n []pve.WantedNode) { n[1].Links = n[1].Links[:1] },
-		"priority 5 for link 1":      func(n []pve.WantedNode) { n[1].Priorities[1] = 5 },
-		"the inventory has no links": func(n []pve.WantedNode) { n[0].Links, n[1].Links = nil, nil },
+		"":                            func([]pve.WantedNode) {},
+		"is not in the inventory":     func(n []pve.WantedNode) { n[1].Name = "pve9" },
+		"links in the inventory is 1": func(n []pve.WantedNode) { n[1].Links = n[1].Links[:1] },
+		"priority 5 for link 1":       func(n []pve.WantedNode) { n[1].Priorities[1] = 5 },
+		"the inventory has no links":  func(n []pve.WantedNode) { n[0].Links, n[1].Links = nil, nil },
 	} {
 		v := overTwoLinks(t)
 		v.args.Remove = true

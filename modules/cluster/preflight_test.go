@@ -67,7 +67,7 @@ func TestPreflightRefuses(t *testing.T) {
 		{"cloned machine id", ``, func(w *world) { w.nodes["pve2"].machineID = w.nodes["pve1"].machineID }, checkUnique, "the same machine id as on pve1", false},
 		{"cloned host key", ``, func(w *world) { w.nodes["pve2"].hostKey = w.nodes["pve1"].hostKey }, checkUnique, "the same SSH host key as on pve1", false},
 		{"link not there", ``, func(w *world) { w.nodes["pve2"].addrs[1] = "10.0.9.2/24" }, checkLinks, "no interface has the address 10.0.1.2 of link 0", false},
-		{"too few links", `min_links = 2`, func(*world) {}, checkLinks, "1 corosync links", false},
+		{"too few links", `min_links = 2`, func(*world) {}, checkLinks, "the number of corosync links is 1", false},
 		{"unequal MTU", ``, func(w *world) { w.nodes["pve2"].mtu = 9000 }, checkMTU, "MTU 9000, but pve1 has 1500", false},
 		{"MTU that does not pass", ``, func(w *world) {
 			for _, n := range w.nodes {

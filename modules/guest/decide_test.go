@@ -6,6 +6,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/internal/testkit"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -49,6 +50,16 @@ func TestMovesOfEarlierTasksCount(t *testing.T) {
 	changes := w.changes(steps, migrateArgs{Parallel: 2}, coming)
 	require.Equal(t, "an earlier task migrates the guest to pve2", changes[0].Predicted)
 	require.Equal(t, map[string]int{"from pve1": 2, "to pve3": 2}, changes[0].Slots)
+}
+
+// Saved plans digest After, so rewording this note would make the plans of released versions stale.
+func TestTheNoteOfARunningMigrationKeepsItsReleasedWording(t *testing.T) {
+	w := &world{View: &members.View{}, Site: &guest.Site{HA: &ha.State{}}, actor: "pve1"}
+	args := migrateArgs{Target: "pve2"}
+	steps := w.decide([]guest.Guest{{ID: 100, Kind: guest.VM, Node: "pve1"}}, args, map[int]bool{100: true})
+	changes := w.changes(steps, args, nil)
+	require.Len(t, changes, 1)
+	require.Equal(t, steps[0].String()+"; its migration from an earlier run is still running; waiting for it", changes[0].After.(place).How)
 }
 
 func TestRoughDurations(t *testing.T) {

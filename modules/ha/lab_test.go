@@ -64,7 +64,7 @@ func TestLabResourcesFromANodeInTheRun(t *testing.T) {
 		require.Equal(t, "pve3", changes[0].Host)
 		target.Limit = []string{"pve9"}
 		_, err = target.Plan(resource, `resources = ["vm:100"]`)
-		require.ErrorContains(t, err, "pve1, pve2, pve3, and no node in the run is a quorate member")
+		require.ErrorContains(t, err, "--limit excludes pve1, pve2, pve3, and no node in the run is a quorate member")
 	})
 }
 

@@ -127,7 +127,8 @@ func TestCountersOfCorosync(t *testing.T) {
 	}{
 		{"steady", stats("before", 1, 7, 3) + stats("after", 1, 7, 3), nil},
 		{"down", stats("before", 1, 7, 3) + stats("after", 0, 8, 5), []string{
-			"corosync is not connected to pve2 on link 1", "corosync lost pve2 on link 1 1 times during the test", "corosync could not send 2 packets to pve2 on link 1 during the test",
+			"corosync is not connected to pve2 on link 1", "corosync lost the connection to pve2 on link 1 1 times during the test",
+			"corosync could not send 2 packets to pve2 on link 1 during the test",
 		}},
 		{"no corosync", "", nil},
 	} {
@@ -201,7 +202,7 @@ func TestLabTimeThatIsOff(t *testing.T) {
 			require.Contains(t, refusal.Error(), want)
 		}
 		target.Fault(lab.Fault{Kind: "skew", Target: "pve1", Value: "3s"})
-		refused(``, "the clock is -3s off")
+		refused(``, "the clock is off by -3s")
 		require.Equal(t, []string{"set the clock"}, target.Converge(timeSync(), `step = true`))
 
 		target.Fault(lab.Fault{Kind: "ntp-away", Target: "pve1"})

@@ -25,7 +25,7 @@ func TestInvalidArguments(t *testing.T) {
 		`"0.0.0.0" is not`:               {DNSServers: []string{"0.0.0.0"}},
 		`"dns.example" is not`:           {DNSServers: []string{"dns.example"}},
 		"is not a domain name":           {DNSSearch: []string{"a b"}},
-		"use the argument of that name":  {Remove: []string{"timezone"}},
+		"argument with the same name":    {Remove: []string{"timezone"}},
 		"from 0 to 300":                  {Options: map[string]config.Scalar{"startall-onboot-delay": "301"}},
 		"Latin-1":                        {Options: map[string]config.Scalar{"location": "name=Łódź,latitude=1,longitude=1"}},
 		"MAC address":                    {Options: map[string]config.Scalar{"wakeonlan": "on"}},

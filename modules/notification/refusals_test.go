@@ -61,7 +61,7 @@ func TestAnSMTPPasswordCanBeRemoved(t *testing.T) {
 	canned.Table{
 		"stored":     {Given: canned.Exits(private, 1, "", ""), Does: "delete.password"},
 		"gone":       {Given: canned.Says(private, ""), Plans: canned.Nothing},
-		"unreadable": {Given: canned.Exits(private, 2, "", ""), Broken: "check for password"},
+		"unreadable": {Given: canned.Exits(private, 2, "", ""), Broken: "check for the password"},
 	}.Run(t, target(), `name = "relay"; remove = ["password"]`,
 		canned.Says("get /cluster/notifications/", "["+relay+"]"), canned.Says("get .*/relay", relay), canned.Says("/matchers", "[]"))
 }

@@ -51,17 +51,17 @@ func TestNewTargetsThatCannotWork(t *testing.T) {
 		return targetArgs{Type: "smtp", Server: server, From: &mail[0], Mailto: mail, Password: password}
 	}
 	for want, a := range map[string]targetArgs{
-		"needs the type argument": {Mailto: mail},
-		"gotify needs token":      {Type: "gotify", Server: "https://example.com"},
-		"is not a URL like":       {Type: "gotify", Server: "example.com", Token: key},
-		"has a line break":        {Type: "gotify", Server: "https://example.com", Token: secret.New("key\n")},
-		"sendmail has no token":   {Type: "sendmail", Mailto: mail, Token: key},
-		"gotify has no headers":   {Type: "gotify", Server: "https://example.com", Token: key, Headers: map[string]string{"A": "b"}},
-		"needs from_address":      {Type: "smtp", Server: "example.com", Mailto: mail},
-		"without a scheme":        smtp("example.com:587", secret.String{}),
-		"username and password":   smtp("example.com", key),
-		"url is not a URL":        {Type: "webhook", URL: "{{ secrets.url }}"},
-		"uses secrets.forgotten":  {Type: "webhook", URL: "https://example.com/{{ url-encode secrets.forgotten }}"},
+		`needs the "type" argument`: {Mailto: mail},
+		"gotify needs token":        {Type: "gotify", Server: "https://example.com"},
+		"is not a URL like":         {Type: "gotify", Server: "example.com", Token: key},
+		"has a line break":          {Type: "gotify", Server: "https://example.com", Token: secret.New("key\n")},
+		"sendmail has no token":     {Type: "sendmail", Mailto: mail, Token: key},
+		"gotify has no headers":     {Type: "gotify", Server: "https://example.com", Token: key, Headers: map[string]string{"A": "b"}},
+		"needs from_address":        {Type: "smtp", Server: "example.com", Mailto: mail},
+		"without a scheme":          smtp("example.com:587", secret.String{}),
+		"username and password":     smtp("example.com", key),
+		"url is not a URL":          {Type: "webhook", URL: "{{ secrets.url }}"},
+		"uses secrets.forgotten":    {Type: "webhook", URL: "https://example.com/{{ url-encode secrets.forgotten }}"},
 	} {
 		o, err := targetFields.Want(a)
 		require.NoError(t, err)

@@ -132,7 +132,7 @@ func TestWhereANewGuestGoes(t *testing.T) {
 		},
 		"a storage for other content": {
 			Args:    newDisk("local", "1G"),
-			Refused: "does not allow the content type \"images",
+			Refused: "does not allow the content type images",
 		},
 		"a full storage": {Args: newDisk("thick", "101G"), Refused: "has 100 GiB free.*cannot_write"},
 		"a storage that earlier tasks fill": {
@@ -169,7 +169,7 @@ func TestWhereANewGuestGoes(t *testing.T) {
 			Refused: "the node that has the intended folder or device",
 		},
 		"too many cores":         {Args: "cores = 64", Refused: "too few for the VM's 64 vCPUs"},
-		"a flaw":                 {Args: flawed, Refused: "the guest could not start.*cannot_start"},
+		"a flaw":                 {Args: flawed, Refused: "the guest would fail to start.*cannot_start"},
 		"unless that is allowed": {Args: flawed + `; allow = ["cannot_start"]`, Plans: "create"},
 		"or it stays stopped":    {Args: flawed + `; state = "stopped"`, Warns: "cannot start"},
 		"little memory":          {Args: `memory = "40G"`, Warns: "needs 40960 MiB"},

@@ -110,7 +110,7 @@ func TestARestoreIsRefused(t *testing.T) {
 		"a disk that would shrink": {Args: `disk "scsi0" { size = "512M" }`, Refused: "scsi0"},
 		"a missing storage": {
 			Given:   archived(200, "name: web", archivedDisk("old", "1G")),
-			Refused: "there is no storage old.*put a storage task",
+			Refused: `there is no storage old.*put a "storage" task`,
 		},
 		"a missing device": {
 			Given:   archived(200, "name: web", "hostpci0: mapping=gpu"),

@@ -84,17 +84,17 @@ func TestAChangeOfAGuestIsRefused(t *testing.T) {
 		"too many cores while it runs": {
 			Args:    "cores = 64",
 			Given:   canned.Running(200),
-			Refused: "the guest could not start",
+			Refused: "the guest would fail to start",
 		},
 		"a start without its bridge": {
 			Args:    start,
 			Given:   web("net0: virtio,bridge=vmbr7"),
-			Refused: "could not start: there is no bridge",
+			Refused: "would fail to start: there is no bridge",
 		},
 		"a start without its disk": {
 			Args:    start,
 			Given:   web("scsi0: ceph:vm-200-disk-7"),
-			Refused: "could not start.*disk-7",
+			Refused: "would fail to start.*disk-7",
 		},
 		"a start that does not last": {Args: start, Fails: "the guest is stopped again"},
 		"a start on a drained node": {
@@ -200,7 +200,7 @@ func TestNoGuestIsRestartedThatCouldNotStart(t *testing.T) {
 
 func TestOtherModulesLearnThatAGuestCouldNotStart(t *testing.T) {
 	for want, fact := range map[string]canned.Fact{
-		"vm 200 (web) could not start: there is no bridge vmbr0":               canned.Read("interfaces", ""),
+		"vm 200 (web) would fail to start: there is no bridge vmbr0":           canned.Read("interfaces", ""),
 		"cannot determine whether the guests can start again: pve1 is offline": canned.Off("pve1"),
 		"reading configs failed": canned.Unread("configs"),
 	} {
@@ -213,7 +213,7 @@ func TestOtherModulesLearnThatAGuestCouldNotStart(t *testing.T) {
 	}
 	require.Empty(t, StartRefusals(t.Context(), target, 200))
 	require.NoError(t, check(200, "cores", "2"))
-	require.ErrorContains(t, check(200, "cores", "64"), "the guest could not start")
+	require.ErrorContains(t, check(200, "cores", "64"), "the guest would fail to start")
 	require.ErrorContains(t, check(200, "name", "web"), "no such machine type")
 	require.ErrorAs(t, check(200, "name", "web"), new(module.Refusals))
 	require.ErrorIs(t, check(300, "name", "db"), guest.ErrNoGuest)

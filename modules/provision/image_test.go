@@ -53,7 +53,7 @@ func TestTheArgumentsOfAnImage(t *testing.T) {
 			Invalid: "cannot download snippets",
 		},
 		"a CD with content":  {Args: `content = "a"; name = "a.iso"`, Invalid: "only for snippets"},
-		"no name":            {Args: `content = "a"`, Invalid: "set name"},
+		"no name":            {Args: `content = "a"`, Invalid: `set the "name" argument`},
 		"a path as its name": {Args: download + `name = "../a.iso"`, Invalid: "use only letters"},
 		"a long name": {
 			Args:    download + `name = "` + strings.Repeat("a", 177) + `.iso"`,

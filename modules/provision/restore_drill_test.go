@@ -38,7 +38,7 @@ func TestARestoreDrillIsRefused(t *testing.T) {
 		"a damaged record": {Given: drillAnswer("copy x"), Broken: "unexpected line"},
 		"no storage for backups": {
 			Args:    `from = "thin"`,
-			Refused: "no backup storage thinis enabled",
+			Refused: "no backup storage thin is enabled",
 		},
 		"no list of backups": {
 			Given:   canned.Fails(`pbs/content`, "timeout"),
@@ -83,7 +83,7 @@ func TestARestoreDrillIsRefused(t *testing.T) {
 			Refused: "thin on pve1 has 100 GiB",
 		},
 		"an inactive storage": {Args: `storage = "ceph"`, Refused: "ceph on pve1 is not active"},
-		"no such storage":     {Args: `storage = "nope"`, Refused: "no storage nope"},
+		"no such storage":     {Args: `storage = "nope"`, Refused: "no storage nope is enabled"},
 		"a volume without a limit": {
 			Given:   unlimited,
 			Refused: "without a size limit needs ZFS or a directory",

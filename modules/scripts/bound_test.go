@@ -34,11 +34,11 @@ func TestAGateOfGuestsIsAskedWhereTheyAre(t *testing.T) {
 		require.Empty(t, l.Warnings())
 
 		_, err = ask(t, l, script, tagged+"anywhere = true\nargs = { anywhere = \"yes\" }")
-		require.ErrorContains(t, err, "fail: 1 guest, db on pve2")
+		require.ErrorContains(t, err, "saw: 1 guest, db on pve2\n  wanted: the gate passes\n")
 
 		l.Of, _ = l.Whole.Host("pve2")
 		_, err = ask(t, l, script, tagged)
-		require.ErrorContains(t, err, "fail: 1 guest, db on pve2")
+		require.ErrorContains(t, err, "saw: 1 guest, db on pve2\n  wanted: the gate passes\n")
 
 		// Guests are there before earlier tasks change anything, so they are asked about; only the run's answer counts.
 		l.Earlier = []module.Planned{traits.Planned("packages_download", forecast.Downloads, module.Change{})}

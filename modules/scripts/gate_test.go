@@ -71,7 +71,7 @@ func TestASecretOfTheTaskReachesTheHostAndNothingElse(t *testing.T) {
 		print(token)
 		self:run({"psql"}, {changes = false, stdin = token, env = {TOKEN = token}})
 		fail(tostring(token))`, `secrets = { token = secret.token }`)
-	require.ErrorContains(t, err, "saw: fail: •••")
+	require.ErrorContains(t, err, "saw: •••\n  wanted: the gate passes\n")
 	require.Equal(t, "s3cret-token", string(conn.Calls()[0].Stdin))
 	require.Equal(t, "s3cret-token", conn.Calls()[0].Env["TOKEN"])
 	require.NotContains(t, fmt.Sprintf("%v %v %+v", err, pve1.Logs(), pve1.Records()), "s3cret")
@@ -79,7 +79,7 @@ func TestASecretOfTheTaskReachesTheHostAndNothingElse(t *testing.T) {
 
 func TestEverythingElseClosesAGate(t *testing.T) {
 	for src, want := range map[string]string{
-		`fail("5 is too much")`: "saw: fail: 5 is too much",
+		`fail("5 is too much")`: "saw: 5 is too much\n  wanted: the gate passes\n",
 		`print("hm")`:           "saw: the script ended without calling pass(), retry() or fail()",
 		`return true`:           "saw: the script ended without calling pass(), retry() or fail()",
 		"\nerror('broken')":     "g.lua:2: broken",
@@ -121,7 +121,7 @@ func TestARunAsksAgainUntilTheTimeIsOver(t *testing.T) {
 	pve1 := target(t)
 	pve1.RunID = "run"
 	_, err := ask(t, pve1, `retry("not yet")`, `within = "10s"`)
-	require.ErrorContains(t, err, "saw: retry: not yet")
+	require.ErrorContains(t, err, "saw: not yet\n  wanted: the gate passes within")
 	require.InDelta(t, 10, pve1.Elapsed().Seconds(), 5, "1, 2, 4 and the rest")
 	require.Contains(t, pve1.Logs(), "pve1: g.lua: not yet; retrying in 1s")
 
@@ -157,7 +157,7 @@ func TestAPlanTellsOfAGateThatIsClosedForNow(t *testing.T) {
 	require.Len(t, changes, 1, "the run is to wait for it")
 	require.Equal(t, "the gate does not pass yet", changes[0].Predicted)
 	require.Equal(t, []string{"pve1: the gate g.lua does not pass yet: not yet; the run will wait for up to 5m"}, pve1.Warnings())
-	require.ErrorContains(t, changes[0].Apply(t.Context(), pve1), "saw: retry: not yet")
+	require.ErrorContains(t, changes[0].Apply(t.Context(), pve1), "saw: not yet\n  wanted: the gate passes within")
 }
 
 func TestAPlanLeavesAGateOpenThatLooksAtWhatWillChange(t *testing.T) {

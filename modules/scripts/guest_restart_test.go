@@ -49,9 +49,9 @@ func TestRebootAndRollback(t *testing.T) {
 		on("test -e /root/cleaned")
 
 		on("sed -i '1i net5: virtio,bridge=gone' /etc/pve/qemu-server/100.conf; qm snapshot 100 bad")
-		require.ErrorContains(t, run("100", `g:reboot()`), "could not start")
+		require.ErrorContains(t, run("100", `g:reboot()`), "would fail to start")
 		require.NoError(t, run("100", `g:rollback("old")`))
-		require.ErrorContains(t, run("100", `g:rollback("bad")`), "could not start")
+		require.ErrorContains(t, run("100", `g:rollback("bad")`), "would fail to start")
 		require.Contains(t, on("qm status 100"), "running")
 		on("pvesm set local-lvm --disable 1")
 		require.ErrorContains(t, run("100", `g:rollback("old")`), "whose storage is not available")

@@ -70,7 +70,7 @@ func TestTheGateOfPrometheus(t *testing.T) {
 			if err != nil {
 				var refusal *module.Refusal
 				require.ErrorAs(t, err, &refusal)
-				said = refusal.Saw
+				said = outcomeOf(err) + ": " + refusal.Saw
 			}
 			require.Regexp(t, c.want, said)
 		})

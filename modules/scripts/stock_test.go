@@ -43,17 +43,23 @@ func verdict(t *testing.T, on *labkit.Target, script, args string) (outcome, rea
 	require.Greater(t, len(records), before, "%s: %v", script, err)
 	read := records[len(records)-1].(module.Reading)
 	require.Equal(t, "pxrun:"+script, read.Gate)
-	switch {
-	case err == nil:
-		require.Empty(t, changes)
-		require.True(t, read.OK)
-		return "pass", read.Saw
-	case strings.Contains(err.Error(), "saw: retry: "):
-		return "retry", read.Saw
-	case strings.Contains(err.Error(), "saw: fail: "):
-		return "fail", read.Saw
+	if err != nil {
+		return outcomeOf(err), read.Saw
 	}
-	return "error", read.Saw
+	require.Empty(t, changes)
+	require.True(t, read.OK)
+	return "pass", read.Saw
+}
+
+// outcomeOf tells from the advice of a refusal how the gate's script ended. More time helps only after retry().
+func outcomeOf(err error) string {
+	switch {
+	case strings.Contains(err.Error(), "fix: increase the time limit"):
+		return "retry"
+	case strings.Contains(err.Error(), "fix: resolve the problem that the gate reports"):
+		return "fail"
+	}
+	return "error"
 }
 
 // expect wants an outcome and a reading that holds some words.
@@ -102,7 +108,8 @@ func TestScriptsAboutOneHost(t *testing.T) {
 		for what, want := range map[string][2]string{
 			"degraded": {"fail", "tank is DEGRADED"}, "resilvering": {"retry", "tank is being resilvered"}, "full": {"fail", "tank is 97 % full"},
 			"attaching": {"retry", "tank is being resilvered"},
-			"errors":    {"fail", "2-part3 has had 0 read, 0 write and 3 checksum errors"}, "damaged": {"fail", "has damaged data: 1 data errors"},
+			"errors":    {"fail", "tank has had 0 read, 0 write and 3 checksum errors on ata-LAB-SSD_tank2-part3"},
+			"damaged":   {"fail", "has damaged data: 1 data errors"},
 		} {
 			during(t, pve1, fault("zfs-pool", "tank:"+what), func() { expect(t, pve1, "zfs_health", "", want[0], want[1]) })
 		}

@@ -245,7 +245,7 @@ func TestStoragesAreMadeFromANodeInTheRun(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, "pve2", changes[0].Host)
 		target.Limit = []string{"nas"}
-		refuses(t, target, m, files, "pve1, pve2 excluded by --limit")
+		refuses(t, target, m, files, "--limit excludes pve1, pve2")
 	})
 }
 

@@ -194,7 +194,11 @@ func TestADiskThatTheBootNeedsIsNotWiped(t *testing.T) {
 		} {
 			target.Must("pve1", fmt.Sprintf(`echo "%s" >%s`, entry, file))
 			refuses(t, target, m, permitted, file)
-			refuses(t, target, m, permitted, "and remove its entry from")
+			fix := "and remove its mount unit or its /etc/fstab entry"
+			if file == "/etc/crypttab" {
+				fix = "and remove its entry from /etc/crypttab"
+			}
+			refuses(t, target, m, permitted, fix)
 			target.Must("pve1", "rm "+file)
 		}
 		require.Len(t, target.Converge(m, permitted), 2)

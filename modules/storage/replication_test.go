@@ -16,8 +16,8 @@ func TestWhichDisksAJobTakes(t *testing.T) {
 		"shared":           {Given: with("scsi1: ceph:vm-100-disk-0"), Plans: made},
 		"of another guest": {Given: with("scsi1: isos:101/vm-101-disk-0.raw"), Plans: made},
 		"unused":           {Given: with("unused0: isos:100/vm-100-disk-0.raw"), Refused: "isos of type dir"},
-		"a device":         {Given: with("scsi1: /dev/sdb"), Refused: "scsi1 is /dev/sdb of the node"},
-		"a bind mount":     {Given: with("mp0: /srv,mp=/srv,shared=1"), Refused: "mp0 is /srv of the node"},
+		"a device":         {Given: with("scsi1: /dev/sdb"), Refused: "scsi1 is the local path /dev/sdb"},
+		"a bind mount":     {Given: with("mp0: /srv,mp=/srv,shared=1"), Refused: "mp0 is the local path /srv"},
 		"left out":         {Given: with("mp0: /srv,mp=/srv,replicate=0"), Plans: made},
 	}.Run(t, replication(), `guest = 100; target = "pve2"`, canned.Guest(100, "pve1"),
 		canned.Read("storages", someStorages+"\nrbd: ceph\n\tpool vm\n"), canned.Says("what is in progress", ""))

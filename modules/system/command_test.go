@@ -68,7 +68,7 @@ func TestCommandThatLeavesItsGuardOpenIsNotProved(t *testing.T) {
 func TestCommandGuardThatCannotRunIsAnError(t *testing.T) {
 	target, _ := local(t)
 	_, err := testkit.TryPlan(t, get(t, "command"), target, `run = "true"`+"\n"+`unless = "no-such-program"`)
-	require.ErrorContains(t, err, "cannot run the unless condition: no-such-program: exit 127")
+	require.ErrorContains(t, err, `cannot run the "unless" condition: no-such-program: exit 127`)
 	target.Earlier = []module.Planned{
 		traits.Planned("package", forecast.Installs, module.Change{Host: "pve1", Summary: "install no-such-program"}),
 	}

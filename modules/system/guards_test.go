@@ -100,7 +100,7 @@ func TestGuardInADirectoryThatCannotRunIsNamed(t *testing.T) {
 	target, _ := local(t)
 	task := "run = \"true\"\ndir = \"/\"\n"
 	_, err := testkit.TryPlan(t, get(t, "command"), target, task+`unless = "no-such-program"`)
-	require.ErrorContains(t, err, "could not be run: no-such-program: exit 127")
+	require.ErrorContains(t, err, `cannot run the "unless" condition: no-such-program: exit 127`)
 	require.Len(t, testkit.Plan(t, get(t, "command"), target, task+`unless = "command -v no-such-program"`), 1)
 }
 

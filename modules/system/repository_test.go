@@ -33,10 +33,10 @@ func TestRepositoriesOfAFreshNode(t *testing.T) {
 
 		// A subscription.
 		_, err := target.Plan(m, `pve = "enterprise"`)
-		requireRefusal(t, err, "the subscription is notfound")
+		requireRefusal(t, err, "the subscription status is notfound")
 		target.Must("pve1", "pvesubscription set pve1c-0000000000")
 		_, err = target.Plan(m, `pve = "enterprise"`)
-		requireRefusal(t, err, "the subscription is expired")
+		requireRefusal(t, err, "the subscription status is expired")
 		target.Must("pve1", "pvesubscription set pve1c-0123456789")
 		require.Len(t, target.Converge(m, `pve = "enterprise"`), 3)
 		out, err := m.Read(t.Context(), target, m.NewArgs())

@@ -100,7 +100,7 @@ func TestDrainAndRelease(t *testing.T) {
 
 		_, err := tgt.Plan(drainModule(), "")
 		require.ErrorContains(t, err, "vm 102 (pinned): it uses local devices: hostpci0")
-		require.ErrorContains(t, err, "ct 101 (guest101): it is a running container")
+		require.ErrorContains(t, err, "ct 101 (guest101): running containers cannot be migrated live")
 
 		const policy = "policy = \"shutdown\"\ncontainers = \"restart_container\"\nbring_home = \"moved\""
 		made := tgt.Converge(drainModule(), policy)

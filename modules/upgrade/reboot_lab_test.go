@@ -120,7 +120,7 @@ func TestRebootIsRefused(t *testing.T) {
 			require.True(t, errors.As(err, &r), "%v is no refusal", err)
 		}
 		require.NoError(t, tgt.Lab.AddGuest(t.Context(), "pve2", labguest.Spec{ID: 100, Running: true}))
-		refused("", "pve2: refused: reboot pve2", "saw: vm:100 running on the node", `guests = ["vm:100"]`)
+		refused("", "pve2: refused: reboot pve2", "saw: guests are running on the node: vm:100", `guests = ["vm:100"]`)
 		require.Len(t, summaries(t, tgt, `guests = ["vm:100"]`), 1)
 		tgt.Must("pve2", "qm stop 100")
 
@@ -148,7 +148,7 @@ func TestRebootReadsTheGatesAgain(t *testing.T) {
 		require.NoError(t, err)
 		boot := tgt.Lab.Machine("pve2").BootID()
 		require.NoError(t, tgt.Lab.AddGuest(t.Context(), "pve2", labguest.Spec{ID: 100, Running: true}))
-		require.ErrorContains(t, tgt.Apply(changes), "vm:100 running on the node")
+		require.ErrorContains(t, tgt.Apply(changes), "guests are running on the node: vm:100")
 		require.Equal(t, boot, tgt.Lab.Machine("pve2").BootID())
 		closed := false
 		for _, r := range tgt.Records() {

@@ -442,7 +442,7 @@ func TestAGuestThatCameBackToADrainedNodeStopsItsUpgrade(t *testing.T) {
 		require.NoError(t, writeLedger(t.Context(), tgt, drained))
 		changes, err := tgt.Plan(upgradePackages(), "")
 		require.NoError(t, err)
-		require.ErrorContains(t, tgt.Apply(changes), "vm:100 running on the node")
+		require.ErrorContains(t, tgt.Apply(changes), "guests are running on the node: vm:100")
 		tgt.Must("pve1", "qm stop 100")
 		tgt.Converge(upgradePackages(), "")
 	})

@@ -231,7 +231,7 @@ func TestGates(t *testing.T) {
 		"a backup":             {cluster(3, 0, func(f *Facts) { f.Workers = []Worker{{Node: "pve2", Type: "vzdump", ID: "100"}} }), Options{}, map[string]string{Tasks: "in progress: vzdump 100 on pve2"}},
 		"a console":            {cluster(3, 0, func(f *Facts) { f.Workers = []Worker{{Node: "pve2", Type: "vncproxy", ID: "100"}} }), Options{}, nil},
 		"guests are not known": {cluster(3, 0, func(f *Facts) { f.RunningErr = fmt.Errorf("no answer") }), Options{Empty: true}, map[string]string{Guests: "no answer"}},
-		"guests":               {cluster(3, 0, func(f *Facts) { f.Running = map[int]guest.Kind{100: guest.VM, 101: guest.CT} }), Options{Empty: true, Stay: []string{"ct:101"}}, map[string]string{Guests: "vm:100 running on the node"}},
+		"guests":               {cluster(3, 0, func(f *Facts) { f.Running = map[int]guest.Kind{100: guest.VM, 101: guest.CT} }), Options{Empty: true, Stay: []string{"ct:101"}}, map[string]string{Guests: "guests are running on the node: vm:100"}},
 		"a node for itself":    {cluster(1, 0, func(f *Facts) { f.Node = "pve1" }), Options{Empty: true}, nil},
 		"nobody answers": {cluster(3, 0, func(f *Facts) {
 			for i := range f.States {

@@ -118,10 +118,11 @@ func guestsCount(t *testing.T, tgt *labkit.Target) {
 	t.Helper()
 	require.NoError(t, tgt.Lab.AddGuest(t.Context(), "pve2", labguest.Spec{ID: 100, Running: true}))
 	require.NoError(t, tgt.Lab.AddGuest(t.Context(), "pve2", labguest.Spec{ID: 101}))
-	becomes(t, tgt, "pve2", gates.Options{Empty: true}, map[string]string{gates.Guests: "vm:100 running on the node"})
+	becomes(t, tgt, "pve2", gates.Options{Empty: true}, map[string]string{gates.Guests: "guests are running on the node: vm:100"})
 	becomes(t, tgt, "pve2", gates.Options{}, all)
 	becomes(t, tgt, "pve2", gates.Options{Empty: true, Stay: []string{"vm:100"}}, all)
-	becomes(t, tgt, "pve2", gates.Options{Empty: true, Policy: checks.Policy{}.With(checks.Overrides{Ignore: []string{gates.Guests}})}, map[string]string{gates.Guests: "vm:100 running on the node"})
+	becomes(t, tgt, "pve2", gates.Options{Empty: true, Policy: checks.Policy{}.With(checks.Overrides{Ignore: []string{gates.Guests}})},
+		map[string]string{gates.Guests: "guests are running on the node: vm:100"})
 	tgt.Must("pve2", "qm stop 100")
 	becomes(t, tgt, "pve2", gates.Options{Empty: true}, all)
 }
@@ -252,7 +253,7 @@ func TestAGateThatDoesNotOpenByItselfIsNotWaitedFor(t *testing.T) {
 		start := tgt.Lab.Clock().Elapsed()
 		refusals, _, err := gates.Check(t.Context(), tgt, "pve2", gates.Options{Gate: "reboot pve2", Empty: true, Settle: time.Hour})
 		require.NoError(t, err)
-		require.ErrorContains(t, refusals, "vm:100 running on the node")
+		require.ErrorContains(t, refusals, "guests are running on the node: vm:100")
 		require.Less(t, tgt.Lab.Clock().Elapsed()-start, 30*time.Minute)
 	})
 }
