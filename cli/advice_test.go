@@ -31,13 +31,14 @@ var (
 	// attributeMention matches name = value, "a longer name" and snake_case; and strings, to skip them.
 	attributeMention = regexp.MustCompile(
 		`"[^"]*"|(?:^|[ (])(?:([a-z_]+) = ("[^"]*")?|a (?:longer|lower|higher) ([a-z_]+)(?:$|[,;]| or )|([a-z]+(?:_[a-z]+)+)\b)`)
+	quotedArgument = regexp.MustCompile(`"([a-z]+_[a-z_]+)" argument\b`)
 	commandMention = regexp.MustCompile(`\bpxrun((?: [\w<>…=-]+)+)`)
 	flagMention    = regexp.MustCompile(`(?:^|\b(?:with|without|in|to|or|add|use|pass|give) )--([a-z-]+)`)
 	argMention     = regexp.MustCompile(`(?:pxrun \w+ (\w+) )?(--arg \w+=(?:'[^']*'|[\w.-]+))`)
 )
 
 // afterPxrun are the words that follow "pxrun" where it is no command.
-var afterPxrun = strings.Fields("never does cannot elsewhere on refuses starts itself will logs reaches passes was then")
+var afterPxrun = strings.Fields("never does cannot elsewhere on refuses starts itself will logs reaches passes was then would choose")
 
 // ofMigrations is advice that is replaced where the HA manager would make the move.
 const ofMigrations = "ignore_options target_storage with_local_disks"
@@ -103,7 +104,7 @@ func TestAdviceCanBeFollowed(t *testing.T) {
 	t.Run("commands", func(t *testing.T) {
 		streams, _, _ := quietStreams(t)
 		root := newRootCommand(&app{Streams: streams})
-		flags := map[string]bool{"clear-needs-check-flag": true} // a flag of thin_check
+		flags := map[string]bool{"clear-needs-check-flag": true, "state": true} // flags of thin_check and ha-manager
 		all := source.advice(hintNames)
 		require.Greater(t, len(all), 500)
 		for _, a := range all {
@@ -201,12 +202,13 @@ func (c adviceCheck) lacks(who, attribute string, a adviceText) {
 func (c adviceCheck) attributes(m module.Module, a adviceText) {
 	own := slices.Clip(c.fields[m.Spec().Name])
 	for name, fields := range c.fields {
-		forms := []string{name + " task", name + " with ", "module " + name, `task "` + name + `"`}
+		forms := []string{name + " task", name + " with ", "module " + name, `task "` + name + `"`, `"` + name + `" task`}
 		if slices.ContainsFunc(forms, func(form string) bool { return strings.Contains(a.text, form) }) {
 			own = append(own, fields...)
 		}
 	}
-	for _, found := range attributeMention.FindAllStringSubmatch(a.text, -1) {
+	text := quotedArgument.ReplaceAllString(a.text, "$1 = "+unknownPart) // attributeMention would skip the name as a string
+	for _, found := range attributeMention.FindAllStringSubmatch(text, -1) {
 		name, value := found[1]+found[3]+found[4], strings.Trim(found[2], `"`)
 		i := slices.IndexFunc(own, func(f *schema.Field) bool { return f.Name == name })
 		switch {

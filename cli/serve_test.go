@@ -23,7 +23,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// documentedRole is the policy of docs/guides/serve.md, kept apart from what the routes declare.
+// documentedRole is the policy of docs/reference/server.md, kept apart from what the routes declare.
 func documentedRole(pattern string) access.Role {
 	endsIn := func(suffixes ...string) bool {
 		return slices.ContainsFunc(suffixes, func(suffix string) bool { return strings.HasSuffix(pattern, suffix) })
