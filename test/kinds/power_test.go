@@ -328,7 +328,7 @@ func TestAHalfDoneStopIsNotForgotten(t *testing.T) {
 		require.Contains(p.t, p.apply(engine.ExitPartly, "cluster_stop", "shutdown_within=20s", `ignore=["gates"]`), "still running: vm:101")
 		require.Equal(p.t, map[int][]string{100: {"pve1"}, 101: {"pve2"}}, p.lab.Guests().Places())
 		require.Regexp(p.t, `gates \(safety checks\) are skipped(?s:.*)forced to stop`, p.apply(0, "cluster_stop", "shutdown_within=20s", "force=true"))
-		require.Contains(p.t, p.apply(0, "cluster_start"), "withdraw the order")
+		require.Contains(p.t, p.apply(0, "cluster_start"), "cancel the scheduled power-off")
 		p.pass(time.Minute)
 		p.asBefore()
 	})
