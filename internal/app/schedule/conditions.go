@@ -79,13 +79,16 @@ func (b *Board) Observe(seen []Condition, now time.Time) (news []string) {
 
 func (o Observation) after(c Condition, now time.Time) Observation {
 	o.Seen = now.UTC().Truncate(24 * time.Hour)
+	// This comes first, because no tick may have run between the end of the calm period and the next change.
+	if now.Sub(o.Since) >= c.Calm {
+		o.Changes = 0
+	}
 	if c.Holds != o.Holds {
 		o.Holds = c.Holds
 		o.Since = now.UTC()
-		o.Changes++
-	}
-	if now.Sub(o.Since) >= c.Calm {
-		o.Changes = 0
+		if c.Calm > 0 {
+			o.Changes++
+		}
 	}
 	if o.Changes <= reportedChanges {
 		o.Reported = o.Holds

@@ -17,6 +17,7 @@ func TestAConditionIsNotifiedOnce(t *testing.T) {
 		{0, "..###..#.#", "  #  . #.#"},
 		{3 * day, ".##.#.#.#####.", " # .       # ."},
 		{3 * day, "#.#.....#", "#.      #"},
+		{day / 2, "#.#.#", "#.#.#"},
 	} {
 		var b Board
 		now := time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
