@@ -11,6 +11,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/prose"
 	"github.com/pxrun/pxrun/internal/plan/undo"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
@@ -130,7 +131,7 @@ func (e *Engine) putBackIn(ctx context.Context, during *run, site *inventory.Sit
 		told.Error = failed.Error()
 	} else if _, rest, ok := strings.Cut("\n"+out, "\n"+module.UndoCaveat); ok {
 		caveat, _, _ := strings.Cut(rest, "\n")
-		told.Summary += undo.Incomplete
+		told.Summary += prose.IncompleteUndo
 		e.tell(ctx, p.Step, told.About, event.Warning{Text: p.Undo.Summary + ": " + caveat})
 	} else if p.Undo.Guest != nil {
 		guest := *p.Undo.Guest

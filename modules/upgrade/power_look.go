@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/wait"
+	"github.com/pxrun/pxrun/internal/plan/prose"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/infra"
@@ -222,14 +223,14 @@ func wholeCluster(t module.Target, gate string) ([]string, error) {
 // powerStep is a change that checks its own outcome.
 func powerStep(host, id, summary string, apply func(context.Context, module.Target) error) module.Change {
 	c := module.Change{ID: "power/" + id, Host: host, Action: module.Run, Summary: summary, Imperative: true, Apply: apply}
-	if shown := powerWording.Replace(summary); shown != summary {
+	if shown := powerWording.Display(summary); shown != summary {
 		c.Shown = shown
 	}
 	return c
 }
 
 // powerWording rewords summaries for display. The summaries themselves cannot change, because saved plans digest them.
-var powerWording = strings.NewReplacer(
+var powerWording = prose.Rewording{
 	"record on all nodes which guests run", "save the list of running guests on all nodes",
 	"no guest moves", "no guest migrates",
 	"Ceph's noout", "Ceph's noout flag",
@@ -239,7 +240,7 @@ var powerWording = strings.NewReplacer(
 	"that the stop has recorded, and revert its settings", "that ran before the cluster stopped, and revert the temporary settings",
 	"Ceph serves all data", "all Ceph data is available",
 	"verify, and remove the record of the stop of", "verify the cluster start, and remove the shutdown record of",
-)
+}
 
 // guestList names guests for a plan.
 func guestList(guests []guest.Guest) string {

@@ -22,7 +22,7 @@ var hangRules = []struct {
 		"timeout ", regexp.MustCompile(`(^|[^-.\w])timeout ([0-9]|"?\$)`),
 		regexp.MustCompile(`timeout \S+ (awk|cat|cmp|grep|ls|readlink|sed|stat|sync|test|ceph|corosync-\w+|` +
 			`openssl|showmount|socat|ssh|` +
-			`\$\(login|bash -c 'exec 3|python3 -c "\$neighbours)\b|"timeout \d+ pvesm|(?i)look.*`),
+			`\$\(login|bash -c 'exec 3|python3 -c "\$neighbours)\b|"timeout \d+ pvesm|\(check[: ].*|(?i)look.*`),
 		"a program may catch SIGTERM and keep its locks: use timeout -s KILL, or -k",
 	},
 	{

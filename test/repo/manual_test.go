@@ -55,12 +55,13 @@ func TestEveryGuideShowsACommandAndItsOutput(t *testing.T) {
 var retiredTerms = regexp.MustCompile(`(?i) (mend(s|ed)?|(takes?|took|taken)( it| them| an? \w+| the \w+)? back|way back|(is|are) paid|` +
 	`(its|node's|host's) turn|counterparts?|upkeep|firings?|second moves?|ledgers?|at work|under way)\b`)
 
-// storedPhrases are parts of scripts and files on nodes, whose bytes must not change.
+// storedPhrases are parts of saved plans, and of scripts and files on nodes, whose bytes must not change.
 var storedPhrases = strings.NewReplacer(
 	"# Versions that were taken back", "",
 	"# keep the way back", "",
 	"$1 is still at work", "",
 	"take an upgrade back", "",
+	"its creation was cut off, or is under way", "",
 )
 
 func stringLiterals(name, source string) string {

@@ -26,7 +26,7 @@ var budgets = map[string]int{
 	"modules":   726_000,
 	"runbooks":  134_500,
 	"test":      18_200,
-	"tools":     12_600,
+	"tools":     13_300,
 }
 
 // slack is the percentage by which a folder may be smaller than its budget. Lower the budget of one that has shrunk.

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
-	"github.com/pxrun/pxrun/internal/plan/undo"
+	"github.com/pxrun/pxrun/internal/plan/prose"
 )
 
 // hostLogLimit is the size from which the log of a host keeps only the end of each command's output. At twice that size it ends.
@@ -182,7 +182,7 @@ func logLine(e event.Event) (text string, flush bool) {
 		if b.Error != "" {
 			return fmt.Sprintf("could not be reverted: %s: %s", cmp.Or(b.Summary, b.ID), b.Error), true
 		}
-		return undo.Outcome(cmp.Or(b.Summary, b.ID)), true
+		return prose.UndoOutcome(cmp.Or(b.Summary, b.ID)), true
 	default:
 		return "", false
 	}

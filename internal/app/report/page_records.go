@@ -10,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/prose"
 )
 
 // record takes in what modules measured and did.
@@ -295,7 +296,7 @@ func (p *Page) because() string {
 	}
 	for _, n := range p.NotDone {
 		if n.Reason != "" {
-			return " Reason: " + strings.TrimPrefix(n.Reason, "refused: ")
+			return " Reason: " + prose.WithoutSubject(n.Reason, "refused:")
 		}
 	}
 	return ""

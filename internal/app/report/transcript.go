@@ -9,7 +9,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/undo"
+	"github.com/pxrun/pxrun/internal/plan/prose"
 )
 
 // transcript turns events into the lines that stay on a terminal: one paragraph for each task that ended.
@@ -167,7 +167,7 @@ func (t transcript) undone(e event.Event, b event.UndoDone) []string {
 	what := cmp.Or(b.Summary, b.ID)
 	e.Host = cmp.Or(b.About, e.Host)
 	if b.Error == "" {
-		return t.remark(e, dim, undo.Outcome(what))
+		return t.remark(e, dim, prose.UndoOutcome(what))
 	}
 	return t.remark(e, bad, "could not be reverted: "+what+": "+b.Error)
 }

@@ -60,3 +60,20 @@ const NotPlanned = "not planned: "
 
 // IsNotPlanned reports whether an error in a record is of that kind.
 func IsNotPlanned(reason string) bool { return strings.HasPrefix(reason, NotPlanned) }
+
+// IncompleteUndo ends the summary of an undo that ran without an error but did only a part of its work. Records store it.
+const IncompleteUndo = " (not in full)"
+
+// UndoOutcome is the line for an undo that ran without an error.
+func UndoOutcome(summary string) string {
+	if what, ok := strings.CutSuffix(summary, IncompleteUndo); ok {
+		return "not completed: " + what + " (see the warning)"
+	}
+	return "reverted: " + summary
+}
+
+// A Rewording has pairs of phrases: one that saved plans digest, and the clearer one that is displayed instead.
+type Rewording []string
+
+// Display returns a digested text as people should see it.
+func (r Rewording) Display(text string) string { return strings.NewReplacer(r...).Replace(text) }

@@ -11,7 +11,7 @@
 -- @arg url     the address of Prometheus, such as http://10.0.0.9:9090; if you list several addresses (comma-separated), all must respond
 -- @arg labels  conditions on labels, comma-separated; default: every alert counts
 -- @arg ignore  names of alerts to ignore, comma-separated; Watchdog, DeadMansSwitch and InfoInhibitor are always ignored
--- @arg pending if true, pending alerts (which are not firing yet) also block the run; default: false
+-- @arg pending if true, pending alerts (which are not `firing` yet) also block the run; default: false
 -- @arg token   the name of the task's secret that is sent in the header Authorization; default: no login
 -- @arg scheme  the authentication scheme; with Basic, the secret is USER:PASSWORD in Base64; default: Bearer
 local words = require("pxrun.words")
