@@ -94,8 +94,8 @@ say "Setting up: three nodes with a guest each, and a new release in their repos
 {
   as admin lab up --detach --speed 10
   CHAT_URL=$inbox/discard as admin apply form --lab --auto-approve
-  for n in 1 2 3; do as admin lab guest add "pve$n" "10$n" "name=web$n" memory=2048 disk=shared:8 running=1; done
-  as admin lab updates add release
+  for n in 1 2 3; do as admin lab guest add --quiet "pve$n" "10$n" "name=web$n" memory=2048 disk=shared:8 running=1; done
+  as admin lab updates add --quiet release
 } >"$work/admin.log"
 for machine in ctl1 ctl2 ctl3 laptop; do
   mkdir -m 700 "$work/$machine"
@@ -121,7 +121,7 @@ say "kill -9: $victim was killed while it upgraded a node."
 show laptop schedule list
 
 say "Its lease lasts 120 s by the nodes' clocks. The demonstration skips 100 s of that wait by moving those clocks ahead."
-as admin lab fault add time-skip --value 100s >/dev/null
+as admin lab fault add --quiet time-skip --value 100s >/dev/null
 await ended
 
 say "In the morning, on a laptop that was not involved in the run:"
