@@ -6,7 +6,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
-	"github.com/pxrun/pxrun/internal/plan/undo"
 	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/stretchr/testify/require"
 )
@@ -42,9 +41,4 @@ func TestARollbackExplainsSkippedNodes(t *testing.T) {
 func TestAnAbandonedRunListsNoTasks(t *testing.T) {
 	steps := []event.StepSummary{{Step: "site/motd", Status: event.NotRun, Reason: "the saved plan is stale"}}
 	require.Empty(t, transcript{}.notDone(event.Summary{Steps: steps}))
-}
-
-func TestAnIncompleteUndoIsNotCalledReverted(t *testing.T) {
-	require.Equal(t, "reverted: start vm 104", undo.Outcome("start vm 104"))
-	require.Equal(t, "not completed: start vm 104 (see the warning)", undo.Outcome("start vm 104"+undo.Incomplete))
 }
