@@ -128,17 +128,17 @@ func TestScenarioUpgradeStopsBeforeAnyInstallation(t *testing.T) {
 		pve, version, to, do string
 		fault                lab.Fault
 	}{
-		"mon.pve1 runs 17.2.8":                    {version: "17.2.8-pve2"},
-		"18.2.2-pve1 is installed":                {version: "18.2.2-pve1"},
-		"does not support Ceph tentacle":          {version: "19.2.3-pve3", to: "tentacle"},
-		"lacks the cipher introduced in 19.2.6":   {pve: "9.1.8", version: "19.2.6-pve1", to: "tentacle"},
-		"noout is set":                            {do: "ceph osd set noout"},
-		"ok-to-stop 0: EBUSY":                     {do: "ceph osd pool set data min_size 3; sleep 10"},
-		"MON_DOWN":                                {do: "systemctl stop ceph-mon@pve3; sleep 10"},
-		"no Ceph repository":                      {do: "rm /etc/apt/sources.list.d/ceph.list"},
-		"apt would not upgrade ceph-":             {do: "apt-mark hold ceph-osd"},
-		"mgr.pve3 is not on any of the cluster's": {do: "rm -r /var/lib/ceph/mgr/ceph-pve3"},
-		"pvesubscription update":                  {fault: lab.Fault{Kind: "apt-401", Target: "pve3"}},
+		"mon.pve1 runs 17.2.8":                             {version: "17.2.8-pve2"},
+		"18.2.2-pve1 is installed":                         {version: "18.2.2-pve1"},
+		"does not support Ceph tentacle":                   {version: "19.2.3-pve3", to: "tentacle"},
+		"does not support the cipher introduced in 19.2.6": {pve: "9.1.8", version: "19.2.6-pve1", to: "tentacle"},
+		"noout is set":                                     {do: "ceph osd set noout"},
+		"ok-to-stop 0: EBUSY":                              {do: "ceph osd pool set data min_size 3; sleep 10"},
+		"MON_DOWN":                                         {do: "systemctl stop ceph-mon@pve3; sleep 10"},
+		"no Ceph repository":                               {do: "rm /etc/apt/sources.list.d/ceph.list"},
+		"apt would not upgrade ceph-":                      {do: "apt-mark hold ceph-osd"},
+		"mgr.pve3 is not on any of the cluster's":          {do: "rm -r /var/lib/ceph/mgr/ceph-pve3"},
+		"pvesubscription update":                           {fault: lab.Fault{Kind: "apt-401", Target: "pve3"}},
 	} {
 		t.Run(want, func(t *testing.T) {
 			t.Parallel()

@@ -169,7 +169,7 @@ func (v *linkView) moves(want pve.LinkEdit) bool {
 		have := n.Links[want.Link]
 		if pve.IsLinkName(have) {
 			v.warnings = append(v.warnings, fmt.Sprintf("link %d of %s is not compared with the inventory: "+
-				"no running corosync reports the IP address of %q", want.Link, n.Name, have))
+				"pxrun cannot get the IP address of %q from corosync", want.Link, n.Name, have))
 		}
 		moves = moves || have == "" || pve.AddressesDiffer(have, want.Addrs[n.Name])
 	}

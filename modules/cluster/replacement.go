@@ -32,7 +32,7 @@ type replacementArgs struct {
 	Abandon     []int             `hcl:"abandon,optional" each_min:"100" doc:"IDs of stopped guests to abandon. Their local disks are lost with the node, and their configurations are kept." example:"[104]"`
 	LocalDisks  bool              `hcl:"with_local_disks,optional" doc:"Whether the local disks of stopped guests may be copied to another node."`
 	Fingerprint string            `hcl:"fingerprint,optional" doc:"The fingerprint of the new machine's host key, from its console. If omitted, pxrun asks you to confirm the key."`
-	Again       string            `hcl:"again,optional" doc:"Needed only if the node has been replaced before. Set this argument to the host key fingerprint of the current machine, to confirm that you want to replace this machine too."`
+	Again       string            `hcl:"again,optional" doc:"Needed only if the node has been replaced before. Set this argument to the host key fingerprint of the server that the earlier replacement installed. This confirms that you want to replace the node again."`
 	Reused      []netip.Addr      `hcl:"reused_addresses,optional" doc:"Former addresses of the node that another machine now uses. pxrun skips these addresses when it checks that the node is powered off."`
 	AllowOlder  []string          `hcl:"allow_older,optional" doc:"Packages that may be older on the new machine than on the other nodes. Use the name \"kernel\" for the running kernel." example:"[\"kernel\"]"`
 	Within      time.Duration     `hcl:"within,optional" default:"0s" min:"0s" doc:"How long to wait for the new machine; 0s means no limit."`

@@ -83,7 +83,7 @@ func keptOut(want major.Stage, saw string) func(*mix) {
 		inStage(want)(m)
 		site := m.w.path("site.hcl")
 		_, out := m.next.run("status", "-i", site)
-		m.says("status", out, []string{saw, "do not reboot"}, []string{"release_nodes", "a reboot is due", "restart the node when"})
+		m.says("status", out, []string{saw, "do not reboot"}, []string{"release_nodes", "a reboot is due", "apply rolling_reboot"})
 		_, out = m.next.run("plan", "release_nodes", "-i", site)
 		m.says("the plan of release_nodes", out, []string{"packages: " + saw}, nil)
 		code, out := m.next.run("plan", "rolling_upgrade", "-i", site, "--arg", "containers=restart_container")

@@ -12,7 +12,7 @@ import (
 
 func TestTheFirstLineNamesTheIncidentThatStoppedTheRun(t *testing.T) {
 	link := &module.Refusal{Gate: "links", Saw: "link 1 is down"}
-	crash := &module.Refusal{Gate: watch.Gate, Saw: "pve3: vm 101 crashed\npve3 got pve-qemu-kvm 10.0.2-4"}
+	crash := &module.Refusal{Gate: watch.Gate, Saw: "pve3: vm 101 crashed\ninstalled on pve3: pve-qemu-kvm 10.0.2-4"}
 	for name, c := range map[string]struct {
 		refused module.Refusals
 		done    []string

@@ -66,7 +66,7 @@ func TestWrongDeclarationsOfDataAreErrors(t *testing.T) {
 		`unknown type "list"`:                                     {Type: "list", Of: "list"},
 		"applies only to the types \"list\" and \"map\"":          {Type: "string", Of: "string"},
 		"oneof applies only to strings":                           {Type: "integer", OneOf: []string{"1"}},
-		"the values of oneof must not contain spaces":             {Type: "string", OneOf: []string{"a b"}},
+		`the values of "oneof" must not contain spaces`:           {Type: "string", OneOf: []string{"a b"}},
 		"a secret cannot have a default":                          {Type: "secret", Default: cty.StringVal("x")},
 		"the default must be a string, in quotes":                 {Type: "duration", Default: cty.NumberIntVal(5)},
 		"default: Invalid value":                                  {Type: "duration", Default: cty.StringVal("5 apples")},

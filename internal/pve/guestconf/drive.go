@@ -33,7 +33,7 @@ func (c *comparison) drive(key string, w wish) {
 		c.refuse(key+" is the cloud-init drive", "another slot, because pxrun never replaces or removes the cloud-init drive", "use another slot")
 	case w.cdrom != (have["media"] == "cdrom"):
 		c.refuse(key+" contains "+volume, "the same drive type, because pxrun never converts between a disk and a CD-ROM drive",
-			`use another slot, or free this slot first: declare the existing drive in its own block type (disk or cdrom) with ensure = "absent"`)
+			`use another slot, or free this slot first: add a disk or cdrom block for the existing drive, with ensure = "absent"`)
 	case w.gone():
 		c.removeDrive(key, w, volume)
 	case c.sameVolume(key, w, have, volume):

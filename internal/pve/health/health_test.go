@@ -268,7 +268,7 @@ func TestHAThatIsDisabledIsOnlyAWarning(t *testing.T) {
 		r := judge(t, func(a, _ map[string]string) {
 			a["units"] = "Id=pve-ha-lrm.service\nLoadState=loaded\nActiveState=inactive\nUnitFileState=" + state + "\n"
 		})
-		require.Contains(t, says(r), severity+" services pve1: pve-ha-lrm not running")
+		require.Contains(t, says(r), severity+" services pve1: pve-ha-lrm is not running")
 		require.Equal(t, state == "disabled", strings.Contains(fmt.Sprint(r.Findings), "systemctl enable --now pve-ha-lrm"))
 	}
 }

@@ -282,7 +282,7 @@ func TestAnIncidentSaysWhatWhenWhereAndWhichPackages(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, found, 1)
 	require.Equal(t, "pve1: vm 100 (db) crashed: QEMU ended without a shutdown; 2 times so far ("+
-		second(200).Local().Format("2006-01-02 15:04:05 MST")+"); pve1 got pve-qemu-kvm 10.1.2-1, bash 5.2-2", found[0].String())
+		second(200).Local().Format("2006-01-02 15:04:05 MST")+"); installed on pve1: pve-qemu-kvm 10.1.2-1, bash 5.2-2", found[0].String())
 	for name, accepts := range map[string]bool{
 		"crash:pve1:vm100@0301T020320": true,
 		"crash:pve1:vm100@0301T020140": false,

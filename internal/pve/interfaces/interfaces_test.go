@@ -229,7 +229,7 @@ func TestProblems(t *testing.T) {
 		"both nic1 and nic2 would have the address 10.0.1.5":                    {nic2(at("10.0.1.5/24"))},
 		"10.0.7.0/24 of nic2 is the network address or the broadcast address":   {nic2(at("10.0.7.0/24"))},
 		"10.0.7.255/24 of nic2 is the network address or the broadcast address": {nic2(at("10.0.7.255/24"))},
-		"the gateway 192.0.2.1 is not another host in a network of vmbr0":       {{Name: "vmbr0", Kind: Bridge, V4: at("10.0.7.5/24")}},
+		"the gateway 192.0.2.1 is not the address of another host in a network of vmbr0":       {{Name: "vmbr0", Kind: Bridge, V4: at("10.0.7.5/24")}},
 		"vmbr0 would be removed; running guests use it: 100":                    {{Name: "vmbr0", Kind: Bridge, Absent: true}},
 		"vmbr0 would lose its last port; running guests use it: 100":            {{Name: "vmbr0", Kind: Bridge, Ports: ports()}},
 	} {

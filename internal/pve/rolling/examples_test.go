@@ -87,7 +87,7 @@ func TestANodeWithoutACluster(t *testing.T) {
 	w.guest(100, "pve1", gib).guest(101, "pve1", gib, stopped)
 	p := w.prove()
 	require.Len(t, p.Blocks, 1)
-	require.Equal(t, "pve1: vm 100 (g100): it is running, and there is no other node to migrate to", p.Blocks[0].String())
+	require.Equal(t, "pve1: vm 100 (g100): running, and there is no other node to migrate to", p.Blocks[0].String())
 	w.s.Policies.Default = Shutdown
 	p = w.prove()
 	require.Empty(t, p.Blocks)

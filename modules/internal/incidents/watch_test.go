@@ -97,7 +97,7 @@ func TestAResetBindsEveryLaterWatchUntilItIsAccepted(t *testing.T) {
 			refusal, refused := errors.AsType[*module.Refusal](err)
 			require.True(t, refused, err)
 			require.Contains(t, refusal.Saw, "pve3: the node booted without a clean shutdown")
-			require.Contains(t, refusal.Saw, "pve1 got corosync 3.1.9-2")
+			require.Contains(t, refusal.Saw, "installed on pve1: corosync 3.1.9-2")
 		}
 
 		status := health.Judge(health.Read(ctx, tgt.In.Nodes, tgt.Conn), pve.WantedCluster(tgt.In, tgt.Whole))
