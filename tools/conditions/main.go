@@ -88,7 +88,8 @@ func changedLines(diff string) map[string][]span {
 }
 
 func git(args ...string) (string, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	// CI runs this at the lowest priority, where git can take many minutes.
+	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "git", args...)
 	cmd.Stderr = os.Stderr
