@@ -89,7 +89,7 @@ func TestWhatIsWrongWithANodeThatCameBack(t *testing.T) {
 		"a service fails":       {lab.Fault{Kind: "unit-fails", Value: "pvestatd"}, []string{": services", "pvestatd is failed", "check: systemctl status pvestatd", ": units", "failed: pvestatd.service"}, `"services", "units", "storages"`},
 		"any unit fails":        {lab.Fault{Kind: "unit-fails", Value: "cron"}, []string{": units", "failed: cron.service", "--accept units:pve2:cron.service"}, `"units"`},
 		"pmxcfs does not mount": {lab.Fault{Kind: "unit-fails", Value: "pve-cluster"}, []string{": pmxcfs", "/etc/pve is not mounted", "pve-cluster is failed"}, ""},
-		"the clock is off":      {lab.Fault{Kind: "skew", Value: "3s"}, []string{": clock", "3s off", "wanted: a clock in sync, no more than 50ms off"}, `"clock"`},
+		"the clock is off":      {lab.Fault{Kind: "skew", Value: "3s"}, []string{": clock", "off by -3s", "wanted: a clock in sync, no more than 50ms off"}, `"clock"`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -250,7 +250,7 @@ func onCeph(s *shape) {
 
 var majorClusters = []majorCase{
 	{name: "cluster of two with a QDevice", tier: quickTier, shape: eights(2), plans: []string{"into Proxmox VE 9", "replaces the HA groups"}, ends: changesNothing},
-	{name: "cluster of three with Ceph", tier: scenarioTier, shape: eights(3, onCeph), plans: []string{"3 nodes in 3 rounds"}, says: []string{"Ceph reports HEALTH_ERR"}, ends: changesNothing},
+	{name: "cluster of three with Ceph", tier: scenarioTier, shape: eights(3, onCeph), plans: []string{"3 nodes in 3 batches"}, says: []string{"Ceph reports HEALTH_ERR"}, ends: changesNothing},
 	{name: "cluster with Ceph and new keys", shape: eights(3, onCeph, with("rotate_ceph_keys=true")), ends: func(m *mix) {
 		m.holds("pve1", "ceph health | grep -E 'HEALTH_(OK|WARN)'")
 		changesNothing(m)
