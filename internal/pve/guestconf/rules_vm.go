@@ -129,8 +129,9 @@ var deviceRules = []rule{
 	}},
 	{atWrite, "machine", "correct the machine argument", func(s *subject) string {
 		intel, bits := s.p["viommu"] == "intel", s.p["aw-bits"]
+		badForIntel := intel && !oneOf(bits, "39 48")
 		return cmp.Or(say(intel && !s.q35(), "viommu=intel needs the machine type q35"),
-			say(bits != "" && (s.p["viommu"] == "" || intel && !oneOf(bits, "39 48")), "aw-bits requires viommu, and must be 39 or 48 with viommu=intel"))
+			say(bits != "" && (s.p["viommu"] == "" || badForIntel), "aw-bits requires viommu, and must be 39 or 48 with viommu=intel"))
 	}},
 	{atStart, "amd-sev intel-tdx", "add a uefi block", func(s *subject) string {
 		return say(s.get("bios") != "ovmf", "%s needs UEFI", s.key)

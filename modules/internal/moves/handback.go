@@ -83,7 +83,8 @@ func handBack(ctx context.Context, t module.Target, g guest.Guest, after, state 
 		if v.State == "stopped" || v.State == "started" && v.Running {
 			return nil
 		}
-		if err = fmt.Errorf("the guest's HA state is %q (check: ha-manager status)", v.State); v.State == "error" {
+		err = fmt.Errorf("the guest's HA state is %q (check: ha-manager status)", v.State)
+		if v.State == "error" {
 			return module.Fatal(err)
 		}
 		return err
