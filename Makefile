@@ -65,6 +65,8 @@ CHANGED = $(addprefix ./,$(sort $(dir $(shell git diff --name-only --diff-filter
 LINTER_VERSION := 2.12.2
 # It keeps more than a GiB, and below that limit spends half its time on collecting garbage.
 LINTING := CGO_ENABLED=0 GOGC=300 GOMEMLIMIT=5GiB
+# Above its default limit, git stops detecting moved files, and the linter takes their old lines for new ones.
+LINTING += GIT_CONFIG_COUNT=1 GIT_CONFIG_KEY_0=diff.renameLimit GIT_CONFIG_VALUE_0=0
 # Name an installed golangci-lint, and it is not compiled.
 LINTER ?= $(GO) run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$(LINTER_VERSION)
 ACTIONLINT ?= $(GO) run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
