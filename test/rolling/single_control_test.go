@@ -98,12 +98,12 @@ var controlFaults = []single{
 	{
 		name: "a node's clock jumps ahead", shape: three(),
 		what: when(isOut("pve1"), func(m *mix) { m.fault(lab.Fault{Kind: "skew", Target: "pve1", Value: "11m"}) }),
-		code: partly, says: []string{"refused: restart pve1", "saw: the clock of pve1 is 11m ahead of the clock of pve", "chronyc tracking", "pxrun resume"}, stands: upgradedOut, knows: emptiedKnown,
+		code: partly, says: []string{"refused: reboot pve1", "saw: the clock of pve1 is 11m ahead of the clock of pve", "chronyc tracking", "pxrun resume"}, stands: upgradedOut, knows: emptiedKnown,
 	},
 	{
 		name: "a node's clock jumps back", shape: three(),
 		what: when(isOut("pve1"), func(m *mix) { m.fault(lab.Fault{Kind: "skew", Target: "pve1", Value: "-11m"}) }),
-		code: partly, says: []string{"refused: restart pve1", "saw: the clock of pve1 is 11m behind the clock of pve", "chronyc tracking", "pxrun resume"}, stands: upgradedOut, knows: emptiedKnown,
+		code: partly, says: []string{"refused: reboot pve1", "saw: the clock of pve1 is 11m behind the clock of pve", "chronyc tracking", "pxrun resume"}, stands: upgradedOut, knows: emptiedKnown,
 	},
 	{
 		name: "another node's clock jumps while the first is out", shape: three(both),

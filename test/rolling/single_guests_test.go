@@ -64,7 +64,7 @@ var guestFaults = []single{
 	{
 		name: "the migration of one guest fails again and again", shape: three(both),
 		what: strikes(lab.Fault{Kind: "fail", Value: "255:ERROR: migration aborted", Phase: "migrate:transfer:100", Every: true}),
-		code: partly, says: []string{"move vm 100 (guest100) to pve3", "migration aborted", "vm 100 (guest100) runs on pve1 as before", "pve1 failed", "pxrun resume"},
+		code: partly, says: []string{"migrate vm 100 (guest100) to pve3", "migration aborted", "vm 100 (guest100) runs on pve1 as before", "pve1 failed", "pxrun resume"},
 		stands: asBefore,
 	},
 	{
@@ -163,7 +163,7 @@ var guestFaults = []single{
 			m.fault(lab.Fault{Kind: "slow", Target: "pve1", Value: "20s", Phase: "migrate:transfer:100"})
 			when(hasHit, func(m *mix) { m.fault(lab.Fault{Kind: "power-off", Target: "pve3"}) }).begin(m, nil)
 		}, mend: func(m *mix) { m.w.must("pve3", "pct unlock 102") }}, // as the message says: pxrun takes no lock away
-		code: partly, says: []string{"move vm 100 (guest100) to pve3", "saw: pve3 is offline", "pct unlock 102 on pve3", "could not be reverted: ", "ct 102", "pve1 failed", "pxrun resume"}, stands: "102 stopped, pve1 out, pve3 down",
+		code: partly, says: []string{"migrate vm 100 (guest100) to pve3", "saw: pve3 is offline", "pct unlock 102 on pve3", "could not be reverted: ", "ct 102", "pve1 failed", "pxrun resume"}, stands: "102 stopped, pve1 out, pve3 down",
 		knows: "pve1/drain/ct:102 pve1/ledger",
 	},
 	{

@@ -158,7 +158,7 @@ var cephFaults = []single{
 	{
 		name: "somebody had set noout", shape: three(withCeph),
 		what: strikes(lab.Fault{Kind: "ceph-flag", Value: "noout"}),
-		code: refused, says: []string{"--accept ceph_flags:noout", "look", "ceph osd unset noout"}, stands: "noout",
+		code: refused, says: []string{"--accept ceph_flags:noout", "check: ", "ceph osd unset noout"}, stands: "noout",
 	},
 	{
 		name: "somebody sets noout while the first node is out", shape: three(both, withCeph),
