@@ -136,7 +136,7 @@ func TestScenarioMaintenanceOutlivesItsRun(t *testing.T) {
 func TestScenarioMaintenanceIsTakenOver(t *testing.T) {
 	inWorkshop(t, three(), func(t *testing.T, w workshop) {
 		ended := w.handOver("")
-		require.Contains(t, <-w.subjects, "send a reminder every")
+		require.Contains(t, <-w.subjects, "has been in maintenance for")
 		code, out := w.controller().run("approve", "--reject", "-i", w.site)
 		require.Zero(t, code, out)
 		require.Contains(t, <-ended, "the node stays out of service")

@@ -92,7 +92,7 @@ var guestFaults = []single{
 	{
 		name: "a target fills up", shape: three(),
 		what: when(isOut("pve1"), func(m *mix) { m.fault(fills("pve3", "300", "32000")) }),
-		code: partly, says: []string{"vm 100 (guest100)", "pve3", "short", "pve1 failed", "pxrun resume"}, stands: asBefore,
+		code: partly, says: []string{"vm 100 (guest100)", "pve3", "needs 256 MiB more", "pve1 failed", "pxrun resume"}, stands: asBefore,
 	},
 	{
 		name: "all targets fill up", shape: three(),
