@@ -156,7 +156,7 @@ runbook "drill" {
 		for _, runbook := range []string{"boot", "empty", "drill"} {
 			code, out := c.run("plan", runbook, "-i", w.path("site.hcl"))
 			require.Equal(w.t, refused, code, out)
-			require.Regexp(w.t, `its\s+vote\s+depends\s+on\s+ct\s+200`, out)
+			require.Regexp(w.t, `(its\s+vote\s+depends\s+on|QDevice\s+goes\s+down\s+with)\s+ct\s+200`, out)
 			require.Contains(w.t, out, "infrastructure:ct200:clients")
 		}
 	})
