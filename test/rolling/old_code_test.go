@@ -78,7 +78,7 @@ func TestScenarioOldCodeEnds(t *testing.T) {
 	t.Run("a single node", func(t *testing.T) {
 		onSmallSite(t, smallSite(1), func(w *world, c *controller) {
 			out := w.onSite(c, "apply rolling_upgrade --auto-approve --arg reboot=never")
-			require.Regexp(w.t, `(?s)not in effect.*reboot is due: kernel.*replaced QEMU build: 100, 101, 103`, out)
+			require.Regexp(w.t, `(?s)not in effect.*reboot is needed: kernel.*replaced QEMU build: 100, 101, 103`, out)
 			w.endFinding(c, "replaced QEMU build", "")
 			require.NotContains(w.t, w.powerTasks(), "102")
 			w.requireAsBefore()
