@@ -68,7 +68,7 @@ func (l Look) upkeepHead(r health.Report) []string {
 // fewVersions is how many blocked versions are named without -v.
 const fewVersions = 3
 
-// rejectedLines has a paragraph for each run that has taken versions back.
+// rejectedLines has a paragraph for each run that has rolled back package versions.
 func (l Look) rejectedLines(all []health.Rejected) (lines []string) {
 	versions, nodes := map[string][]string{}, map[string][]string{}
 	for _, r := range all {
