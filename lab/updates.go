@@ -73,6 +73,9 @@ func (h *host) installUpdates(ctx context.Context, kernel string) error {
 		}
 		return err
 	})
+	if h.loader != nil {
+		o.ListedKernels = h.loader.Listed
+	}
 	var err error
 	if h.updates, err = updates.Install(ctx, o); err != nil {
 		return err

@@ -116,8 +116,8 @@ func (l *Loader) takeDefault() string {
 	return strings.ReplaceAll(chosen, "${saved_entry}", saved)
 }
 
-// listed are the kernels that the boot loader knows of.
-func (l *Loader) listed() []string {
+// Listed are the kernels that the boot loader knows of.
+func (l *Loader) Listed() []string {
 	l.mu.Lock()
 	stale := l.stale
 	l.mu.Unlock()
@@ -256,7 +256,7 @@ func (l *Loader) status(p *machine.Proc) int {
 	if !l.esp() {
 		return pvetool.Die(p, 2, "E: %s does not exist.", espList)
 	}
-	fmt.Fprintf(p.Stdout, "System currently booted with uefi\n%s is configured with: grub (versions: %s)\n", l.first(espList), strings.Join(l.listed(), ", "))
+	fmt.Fprintf(p.Stdout, "System currently booted with uefi\n%s is configured with: grub (versions: %s)\n", l.first(espList), strings.Join(l.Listed(), ", "))
 	return 0
 }
 

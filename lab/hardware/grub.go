@@ -103,7 +103,7 @@ func (l *Loader) menu(pinned string) string {
 	l.mu.Lock()
 	fmt.Fprintf(&b, "set default=\"%s\"\n%s### BEGIN /etc/grub.d/10_linux ###\n", cmp.Or(pinned, "0"), l.settings)
 	l.mu.Unlock()
-	kernels := l.listed()
+	kernels := l.Listed()
 	slices.Reverse(kernels)
 	for i, k := range slices.Concat(kernels[:min(len(kernels), 1)], kernels) { // the newest has a second entry at the top
 		id := k

@@ -59,15 +59,21 @@ func (n *Node) syncESPs(kernel string, say func(format string, args ...any)) err
 	return nil
 }
 
-// fsckFAT is fsck.fat -n -v on an EFI system partition, with the lines about its size only.
+// fsckFAT is fsck.fat -n on an EFI system partition, with the lines about its size (-v) or its kernels (-l) only.
 func (n *Node) fsckFAT(_ context.Context, p *machine.Proc) int {
 	args := p.Args()
-	if len(args) != 3 || args[0] != "-n" || args[1] != "-v" {
-		return p.Fail(2, "not simulated: anything but -n -v DEVICE")
+	if len(args) != 3 || args[0] != "-n" || !slices.Contains([]string{"-v", "-l"}, args[1]) {
+		return p.Fail(2, "not simulated: anything but -n -v DEVICE and -n -l DEVICE")
 	}
 	p.Println("fsck.fat 4.2 (2021-01-31)")
-	if !slices.Contains(n.esps(), strings.TrimPrefix(args[2], "/dev/disk/by-uuid/")) {
+	if _, err := n.Machine.FS.Stat(args[2]); err != nil {
 		return pvetool.Die(p, 6, "open: No such file or directory")
+	}
+	if args[1] == "-l" && n.ListedKernels != nil {
+		p.Println("Checking file /\nChecking file /grub (GRUB)")
+		for i, kernel := range n.ListedKernels() {
+			p.Printf("Checking file /vmlinuz-%s (VMLINU~%d)\n", kernel, i+1)
+		}
 	}
 	kernels, used := n.espKernels(), espClusters-max(n.espFree(), 0)/espClusterSize
 	p.Printf("%10d bytes per cluster\n%s: %d files, %d/%d clusters\n", espClusterSize, args[2], 2*kernels, used, espClusters)

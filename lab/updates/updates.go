@@ -23,6 +23,8 @@ type Options struct {
 	Node *cluster.Node
 	// Kernel is the one that is installed.
 	Kernel string
+	// ListedKernels returns the kernels that the boot loader knows of; nil without a boot loader.
+	ListedKernels func() []string
 	// Ceph makes the packages of a version of Ceph; nil where there is none.
 	Ceph func(version string) []machine.Package
 }

@@ -67,8 +67,9 @@ sum g  /boot/efi/EFI/proxmox/grubx64.efi
 sum g  /boot/efi/EFI/BOOT/grubx64.efi
 sum s  /boot/efi/EFI/BOOT/BOOTx64.EFI
 `
-	twoLoaders = "uefi\nesp A\nstatus A is configured with: uefi (versions: 6.2), grub (versions: 6.8, 7.0)\n"
-	onlyUEFI   = "uefi\nesp A\nstatus A is configured with: uefi (versions: 7.0)\n"
+	systemdESP = "uefi\nesp A\nfile:A /LOADER/loader.conf\n"
+	twoLoaders = systemdESP + "file:A /EFI/PROXMOX/6.2/vmlinuz-6.2\nfile:A /GRUB\nfile:A /vmlinuz-6.8\nfile:A /vmlinuz-7.0\n"
+	onlyUEFI   = systemdESP + "file:A /EFI/proxmox/7.0/vmlinuz-7.0\n"
 )
 
 func TestLoaders(t *testing.T) {

@@ -8,6 +8,8 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lazy"
 )
 
+// loaderScript lists the partitions of proxmox-boot-tool with fsck.fat, on which that tool's package depends. The tool's own
+// "status" mounts them for writing, and removes the mount point that the kernel hook uses.
 const loaderScript = `if [ -d /sys/firmware/efi ]; then
 echo uefi
 echo "machine $(uname -m)"
@@ -15,8 +17,10 @@ efibootmgr -v 2>/dev/null | sed 's/^/firmware /'
 echo "started $(cat /sys/firmware/efi/efivars/LoaderInfo-* 2>/dev/null | tr -cd 'A-Za-z0-9 .-')"
 fi
 if [ -s /etc/kernel/proxmox-boot-uuids ]; then
-for u in $(cat /etc/kernel/proxmox-boot-uuids); do echo "esp $u"; done
-proxmox-boot-tool status 2>&1 | sed 's/^/status /'
+for u in $(cat /etc/kernel/proxmox-boot-uuids); do
+echo "esp $u"
+fsck.fat -n -l "/dev/disk/by-uuid/$u" 2>/dev/null | awk -v u="$u" '/^Checking file / && !/\.(mod|MOD)/ { print "file:" u, $3 }'
+done
 exit 0
 fi
 sha256sum /boot/efi/EFI/*/*[xXaA]64.[eE][fF][iI] /boot/grub/*/core.efi /boot/grub/*/modinfo.sh /usr/lib/grub/*/modinfo.sh /usr/lib/grub/*/grubx64.efi.signed /usr/lib/grub/*/grubaa64.efi.signed 2>/dev/null | sed 's/^/sum /'
@@ -40,7 +44,8 @@ type loader struct {
 
 var (
 	firmwareEntry = lazy.Compile(`^boot([0-9a-f]{4})\*.*\\efi\\([\w.-]+)\\([\w.-]+?\.efi)`)
-	espVersions   = lazy.Compile(`([\w-]+) \(versions: ([^)]*)\)`)
+	grubKernel    = lazy.Compile(`^/vmlinuz-([^/]+)$`)
+	systemdKernel = lazy.Compile(`(?i)^/EFI/proxmox/[^/]+/vmlinuz-([^/]+)$`)
 )
 
 func parseLoader(text string) loader {
@@ -74,26 +79,32 @@ func (l loader) bySystemdBoot() bool {
 
 // kernelsOn lists what proxmox-boot-tool has put on a partition for the loader in use. A former loader's list may still be there.
 func (l loader) kernelsOn(uuid string) (kernels []string, readable bool) {
-	for _, line := range l.facts["status"] {
-		if !strings.HasPrefix(line, uuid+" is configured with:") {
-			continue
-		}
-		lists := espVersions.FindAllStringSubmatch(line, -1)
-		for _, m := range lists {
-			if len(lists) == 1 || (m[1] != "grub") == l.bySystemdBoot() {
-				kernels = strings.Split(m[2], ", ")
-			}
-		}
-		return kernels, true
+	grub, systemd := l.holds(uuid, "/grub"), l.holdsSystemdBoot(uuid)
+	if !grub && !systemd {
+		return nil, l.has("file:" + uuid)
 	}
-	return nil, false
+	image := grubKernel
+	if systemd && (!grub || l.bySystemdBoot()) {
+		image = systemdKernel
+	}
+	for _, file := range l.facts["file:"+uuid] {
+		if m := image.FindStringSubmatch(file); m != nil {
+			kernels = append(kernels, m[1])
+		}
+	}
+	return kernels, true
 }
+
+// holds reports whether a partition of proxmox-boot-tool has a file or folder.
+func (l loader) holds(uuid, name string) bool {
+	return slices.ContainsFunc(l.facts["file:"+uuid], func(file string) bool { return strings.EqualFold(file, name) })
+}
+
+func (l loader) holdsSystemdBoot(uuid string) bool { return l.holds(uuid, "/loader/loader.conf") }
 
 // needsSystemdBoot reports whether systemd-boot starts the node, or any of its partitions.
 func (l loader) needsSystemdBoot() bool {
-	return l.bySystemdBoot() || l.has("uefi") && slices.ContainsFunc(l.facts["status"], func(line string) bool {
-		return strings.Contains(line, "uefi (") || strings.Contains(line, "systemd-boot (")
-	})
+	return l.bySystemdBoot() || l.has("uefi") && slices.ContainsFunc(l.facts["esp"], l.holdsSystemdBoot)
 }
 
 // foreign reports whether the firmware has started something other than GRUB.
