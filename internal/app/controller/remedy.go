@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/internal/app/explain"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/remedy"
@@ -23,7 +24,7 @@ func (s *session) acceptances() []checks.Acceptance {
 
 // describeInvocation is what the engine needs to word a remedy.
 func (s *session) describeInvocation(command string) remedy.Invocation {
-	in := remedy.Invocation{Accept: s.req.Accept, Today: s.c.Now(), Script: s.script != nil}
+	in := remedy.Invocation{Accept: s.req.Accept, Today: s.c.Now(), Script: s.script != nil, Risk: explain.Risk}
 	if s.past != nil {
 		in.Recorded = s.run.Meta().Accept
 	}

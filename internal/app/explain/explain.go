@@ -43,6 +43,12 @@ func Of(e checks.Entry) Page {
 	return p
 }
 
+// Risk is the first sentence on the risk of accepting a problem. Advice shows it beside the acceptance.
+func Risk(problem string) string {
+	text := strings.Join(strings.Fields(Of(checks.EntryFor(problem)).Risk), " ")
+	return strings.TrimSpace(strings.SplitAfter(text, ". ")[0])
+}
+
 // All has the pages in the order of their names.
 func All() []Page { return lists.Map(checks.All(), Of) }
 

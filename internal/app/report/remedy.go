@@ -31,10 +31,10 @@ func (l Look) acceptedLines(accepted []module.Reading) []string {
 
 // remedyLines begin with an empty line, unless there are none. They are not wrapped, so that they can be copied.
 func (l Look) remedyLines(r *remedy.Remedy) []string {
-	if r == nil {
+	lines := lists.Map(r.Lines(), Clean)
+	if len(lines) == 0 {
 		return nil
 	}
-	lines := lists.Map(r.Lines(), Clean)
 	lines[0] = l.paint(strong, lines[0])
 	return append([]string{""}, lines...)
 }

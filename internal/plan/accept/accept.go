@@ -23,10 +23,13 @@ func PolicyOf(t module.Target) (policy checks.Policy) {
 }
 
 // Named gives a refusal the name of its problem, and offers to accept the problem if that lets the run finish.
+// A problem that risks an outage gets no override at all.
 func Named(r *module.Refusal, p checks.Problem) *module.Refusal {
 	r.Problem = p.Name()
 	if p.Advisable() {
 		permit.Offer(r, permit.Accept(r.Problem))
+	} else if p.RisksOutage() {
+		permit.Offer(r, permit.Permission{})
 	}
 	return r
 }

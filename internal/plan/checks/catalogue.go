@@ -34,10 +34,25 @@ type Entry struct {
 	NeverFrom int
 	// FailsLater are patterns of the problems with which a plan would pass, and the run would then fail.
 	FailsLater []string
+	// Outage are patterns of the problems whose acceptance can leave a node unbootable or unreachable, or a guest down.
+	// Only pxrun explain shows how to accept those (ADR 133). NoOutage are exceptions from these patterns.
+	Outage, NoOutage []string
 	// Transient says that its problems end by themselves.
 	Transient bool
 	// Unread says that its problem is a node that runs, but cannot be read.
 	Unread bool
+}
+
+// everyProblem is the pattern for all problems of a check.
+var everyProblem = []string{"*"}
+
+// vitalServices are patterns for the services without which a node is unreachable after a boot, or starts no guest.
+// Accepting such a service as stopped also accepts that it is disabled.
+func vitalServices(check string) (patterns []string) {
+	for _, name := range []string{"networking", "ssh", "corosync", "pve-cluster", "pve-guests", "pve-ha-lrm"} {
+		patterns = append(patterns, check+":NODE:"+name, check+":NODE:"+name+".service")
+	}
+	return patterns
 }
 
 var catalogue = sync.OnceValue(func() map[string]Entry {

@@ -71,14 +71,31 @@ func (p Problem) Acceptable() bool {
 	return e.Accept != Never && (e.NeverFrom == 0 || p.Level < e.NeverFrom)
 }
 
-// Advisable reports whether a remedy may offer to accept the problem. It may not if the plan would pass, and the node's
-// drain or reboot would then fail.
+// Advisable reports whether advice may offer to accept the problem. It may not if that risks an outage, or if the plan
+// would pass, and the node's drain or reboot would then fail.
 func (p Problem) Advisable() bool {
+	return p.Acceptable() && !p.RisksOutage() && !p.matchesAny(entryOf(p.Check).FailsLater)
+}
+
+// RisksOutage reports whether accepting the problem can leave a node unbootable or unreachable, or a guest down.
+func (p Problem) RisksOutage() bool {
+	e := entryOf(p.Check)
+	return p.Acceptable() && p.matchesAny(e.Outage) && !p.matchesAny(e.NoOutage)
+}
+
+// RisksOutage is Problem.RisksOutage for a name. Every pattern of Entry.Outage that has several parts has the node second.
+func RisksOutage(name string) bool {
+	node, _, _ := strings.Cut(Parse(name, "").Subject, ":")
+	return Parse(name, node).RisksOutage()
+}
+
+// matchesAny takes patterns of the catalogue. A pattern without a level matches all levels.
+func (p Problem) matchesAny(patterns []string) bool {
 	if p.Node != "" {
 		p.Node = "NODE"
 	}
-	matches := func(pattern string) bool { return glob(pattern, p.series()) }
-	return p.Acceptable() && !slices.ContainsFunc(entryOf(p.Check).FailsLater, matches)
+	p.At = ""
+	return slices.ContainsFunc(patterns, func(pattern string) bool { return glob(pattern, p.series()) || glob(pattern, p.Name()) })
 }
 
 // ClusterWide is the name that a node's dead storage has if it is dead on all nodes; "" for any other name.

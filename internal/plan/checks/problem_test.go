@@ -9,7 +9,7 @@ import (
 func TestNoRemedyOffersWhatFailsLater(t *testing.T) {
 	for name, want := range map[string]bool{
 		"ha:vm100": true, "ha:pve2": false, "votes:pve2": false, "infrastructure:vm100:clients": false,
-		"next_boot:pve2:network:pending": true, "next_boot:pve2:network:service": false,
+		"next_boot:pve2:service:pvestatd": true, "next_boot:pve2:network:service": false,
 	} {
 		assert.Equal(t, want, Parse(name, "pve2").Advisable(), name)
 	}
@@ -18,5 +18,16 @@ func TestNoRemedyOffersWhatFailsLater(t *testing.T) {
 func TestOnlyTheStorageOfANodeHasAClusterWideName(t *testing.T) {
 	for name, want := range map[string]string{"storage:pve2:nas": "storage:nas", "storage:nas": "", "zfs:pve2:tank": ""} {
 		assert.Equal(t, want, ClusterWide(name), name)
+	}
+}
+
+func TestNoAdviceOffersAnOutage(t *testing.T) {
+	for name, want := range map[string]bool{
+		"next_boot:pve2:dkms:r8125": true, "cannot_start:vm212": true, "configuration": true, "zfs:pve2:rpool+2@0301T0200": true,
+		"disk:pve2:/+critical": true, "services:pve2:corosync": true, "units:pve2:networking.service": true,
+		"disk:pve2:/": false, "zfs:pve2:tank": false, "next_boot:pve2:service:pvestatd": false, "storage:pbs": false,
+	} {
+		assert.Equal(t, want, RisksOutage(name), name)
+		assert.Equal(t, !want, Parse(name, "pve2").Advisable(), name)
 	}
 }

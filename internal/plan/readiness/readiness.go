@@ -89,25 +89,15 @@ func (r Readiness) Summary() string {
 	return subject + " was not checked: " + r.Reason
 }
 
-// SiteRemedy is the text for the site that lets the upgrade pass, or "".
-func (r Readiness) SiteRemedy() string {
-	if r.Remedy == nil {
-		return ""
-	}
-	lead := "Remedy: fix these problems, or add this to the site:"
-	if len(r.Remedy.Obstacles) > 0 {
-		names := lists.Map(r.Remedy.Obstacles, func(o remedy.Obstacle) string { return cmp.Or(o.Problem, o.Saw) })
-		lead = "Remedy: fix " + strings.Join(names, ", ") + ". For the other problems, add this to the site:"
-	}
-	return lead + "\n  " + strings.ReplaceAll(strings.TrimSpace(r.Remedy.Site), "\n", "\n  ")
-}
+// SiteRemedy is the remedy with text for the site, or "".
+func (r Readiness) SiteRemedy() string { return strings.Join(r.Remedy.SiteLines(), "\n") }
 
 // Text is the summary, the problems and the remedy.
 func (r Readiness) Text() string {
 	lines := []string{r.Summary()}
 	for _, p := range r.Problems {
 		line := "- " + cmp.Or(p.Problem, p.Gate) + ": " + p.Saw
-		if p.Fix != "" {
+		if p.Fix != "" && !r.Remedy.HasFixOf(p) {
 			line += "\n  fix: " + p.Fix
 		}
 		lines = lists.AppendNew(lines, line)

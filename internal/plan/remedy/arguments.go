@@ -30,7 +30,12 @@ var guestPolicies = []string{"restart_container", "migrate_with_disks", "shutdow
 // IsGuestPolicy reports whether a word is a policy that a refusal can offer for a guest.
 func IsGuestPolicy(word string) bool { return slices.Contains(guestPolicies, word) }
 
+func isPolicy(c module.Choice) bool { return IsGuestPolicy(c.Kind) }
+
 func isRoutine(s permit.Setting) bool {
+	if s.Attribute == "may_stop" { // it leaves a guest down
+		return false
+	}
 	if slices.Contains(policyAttributes, s.Attribute) {
 		return IsGuestPolicy(s.Word)
 	}

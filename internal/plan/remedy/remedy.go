@@ -1,4 +1,4 @@
-// Package remedy merges the overrides of all refusals of a plan or run into one command, and into text for the site.
+// Package remedy ranks the ways past the refusals of a plan or run: fix the causes, set guest policies, accept the problems (ADR 133).
 package remedy
 
 import (
@@ -16,6 +16,10 @@ import (
 type Remedy struct {
 	// Obstacles must be removed first: the rest of the remedy does not get past them.
 	Obstacles []Obstacle `json:"obstacles,omitempty"`
+	// Fixes remove the causes of the other problems.
+	Fixes []Obstacle `json:"fixes,omitempty"`
+	// Options get past those problems without a fix, the least harmful first. The fields below combine all options.
+	Options []Option `json:"options,omitempty"`
 	// Accept are names of problems, and Arguments are NAME=VALUE. Both include the overrides that the command had.
 	Accept    []string `json:"accept,omitempty"`
 	Arguments []string `json:"arguments,omitempty"`
@@ -26,12 +30,34 @@ type Remedy struct {
 	Site string `json:"site,omitempty"`
 }
 
-// Obstacle is an error, or a refusal that no remedy may override.
+// The kinds of an Option.
+const (
+	KindPolicy = "policy"
+	KindAccept = "accept"
+)
+
+// Option is one way to continue without a fix.
+type Option struct {
+	Kind string `json:"kind"`
+	// Risks have one line for each consequence.
+	Risks []string `json:"risks,omitempty"`
+	// Accept, Arguments, Flags and Command are as in Remedy, and include those of the earlier option.
+	Accept    []string `json:"accept,omitempty"`
+	Arguments []string `json:"arguments,omitempty"`
+	Flags     string   `json:"flags,omitempty"`
+	Command   string   `json:"command,omitempty"`
+	// Site has only what this option adds to the earlier option.
+	Site string `json:"site,omitempty"`
+}
+
+// Obstacle is an error or a refusal, with its fix.
 type Obstacle struct {
 	Host    string `json:"host,omitempty"`
 	Problem string `json:"problem,omitempty"`
 	Saw     string `json:"saw"`
 	Fix     string `json:"fix,omitempty"`
+	// Risk is set if the problem could be accepted, but only at the risk of an outage.
+	Risk string `json:"risk,omitempty"`
 }
 
 func (o Obstacle) String() string {
@@ -39,33 +65,43 @@ func (o Obstacle) String() string {
 	return strings.Join(parts, ": ")
 }
 
-// Merge makes the remedy for some refusals and errors. It is nil if no refusal has an override that a remedy can use.
+// Merge makes the remedy for some refusals and errors. It is nil if fixing them is the only way to continue.
 func Merge(refused module.Refusals, failures []Obstacle, in Invocation) *Remedy {
 	if slices.ContainsFunc(refused, IsUnreadNode) {
 		return nil
 	}
 	var r Remedy
 	var choices []module.Choice
+	var names []string
+	withheld := false
 	for _, refusal := range refused {
 		preferred := Preferred(refusal)
 		if in.Script {
 			preferred = nil
 		}
-		names := NamesToAccept(refusal)
+		toAccept := NamesToAccept(refusal)
 		choices = append(choices, preferred...)
-		r.Accept = lists.AppendNew(r.Accept, names...)
-		if len(preferred)+len(names) == 0 {
-			r.addObstacle(Obstacle{Host: refusal.Host, Problem: refusal.Problem, Saw: cmp.Or(refusal.Saw, refusal.Gate), Fix: refusal.Fix})
+		names = lists.AppendNew(names, toAccept...)
+		o := Obstacle{Host: refusal.Host, Problem: refusal.Problem, Saw: cmp.Or(refusal.Saw, refusal.Gate), Fix: refusal.Fix}
+		if len(preferred)+len(toAccept) > 0 {
+			r.Fixes = appendObstacle(r.Fixes, o)
+			continue
 		}
+		if checks.RisksOutage(o.Problem) {
+			o.Risk = in.riskOf(o.Problem)
+			withheld = true
+		}
+		r.Obstacles = appendObstacle(r.Obstacles, o)
 	}
-	if len(choices)+len(r.Accept) == 0 {
+	if len(r.Fixes) == 0 && !withheld {
 		return nil
 	}
 	for _, failure := range failures {
-		r.addObstacle(failure)
+		r.Obstacles = appendObstacle(r.Obstacles, failure)
 	}
-	r.Accept = lists.AppendNew(slices.Clone(in.Accept), r.Accept...)
-	in.write(&r, mergeChoices(choices))
+	if len(r.Fixes) > 0 {
+		in.addOptions(&r, names, choices)
+	}
 	return &r
 }
 
@@ -73,11 +109,12 @@ func Merge(refused module.Refusals, failures []Obstacle, in Invocation) *Remedy 
 // consequences: no guest can migrate to or from that node, but none needs the policy shutdown.
 func IsUnreadNode(r *module.Refusal) bool { return checks.EntryFor(r.Problem).Unread }
 
-func (r *Remedy) addObstacle(o Obstacle) {
-	sameName := func(known Obstacle) bool { return o.Problem != "" && known.Problem == o.Problem }
-	if !slices.ContainsFunc(r.Obstacles, sameName) {
-		r.Obstacles = lists.AppendNew(r.Obstacles, o)
+func appendObstacle(all []Obstacle, o Obstacle) []Obstacle {
+	same := func(known Obstacle) bool { return o.Problem != "" && known.Problem == o.Problem && known.Fix == o.Fix }
+	if slices.ContainsFunc(all, same) {
+		return all
 	}
+	return lists.AppendNew(all, o)
 }
 
 // Preferred are the arguments that a refusal adds to the remedy.
@@ -85,7 +122,8 @@ func Preferred(r *module.Refusal) []module.Choice {
 	if r.Choices == nil {
 		return nil
 	}
-	return lists.Filter(*r.Choices, func(c module.Choice) bool { return c.Preferred })
+	risky := checks.RisksOutage(r.Problem)
+	return lists.Filter(*r.Choices, func(c module.Choice) bool { return c.Preferred && (!risky || isPolicy(c)) })
 }
 
 // NamesToAccept are the problems that a refusal adds to the remedy.
@@ -96,7 +134,7 @@ func NamesToAccept(r *module.Refusal) (names []string) {
 	}
 	hasArguments := len(Preferred(r)) > 0
 	for _, s := range Prefer(p.Settings(), func(string) bool { return hasArguments }) {
-		if s.Attribute == permit.AcceptFlag {
+		if s.Attribute == permit.AcceptFlag && !checks.RisksOutage(s.Word) {
 			names = append(names, s.Word)
 		}
 	}
@@ -116,10 +154,17 @@ func (r *Remedy) Map(f func(string) string) *Remedy {
 	if r == nil {
 		return nil
 	}
+	obstacle := func(o Obstacle) Obstacle {
+		return Obstacle{Host: o.Host, Problem: f(o.Problem), Saw: f(o.Saw), Fix: f(o.Fix), Risk: o.Risk}
+	}
+	option := func(o Option) Option {
+		return Option{
+			Kind: o.Kind, Risks: lists.Map(o.Risks, f), Accept: lists.Map(o.Accept, f), Arguments: lists.Map(o.Arguments, f),
+			Flags: f(o.Flags), Command: f(o.Command), Site: f(o.Site),
+		}
+	}
 	return &Remedy{
+		Obstacles: lists.Map(r.Obstacles, obstacle), Fixes: lists.Map(r.Fixes, obstacle), Options: lists.Map(r.Options, option),
 		Accept: lists.Map(r.Accept, f), Arguments: lists.Map(r.Arguments, f), Flags: f(r.Flags), Command: f(r.Command), Site: f(r.Site),
-		Obstacles: lists.Map(r.Obstacles, func(o Obstacle) Obstacle {
-			return Obstacle{Host: o.Host, Problem: f(o.Problem), Saw: f(o.Saw), Fix: f(o.Fix)}
-		}),
 	}
 }

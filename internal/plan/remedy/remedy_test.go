@@ -1,6 +1,8 @@
 package remedy_test
 
 import (
+	"encoding/json"
+	"strings"
 	"testing"
 	"time"
 
@@ -88,4 +90,37 @@ func TestAnUnreadNodeLeadsToNoGuestPolicy(t *testing.T) {
 	refused := module.Refusals{offering("shutdown", `guests={ "200" = "shutdown" }`), named("reachable:pve2")}
 	require.NotNil(t, remedy.Merge(refused[:1], nil, remedy.Invocation{}))
 	require.Nil(t, remedy.Merge(refused, nil, remedy.Invocation{}))
+}
+
+func TestTheFixComesFirstAndTheAcceptanceLast(t *testing.T) {
+	iso := offering("shutdown", `guests={ "101" = "shutdown" }`)
+	iso.Problem, iso.Fix = "guest:vm101", "eject"
+	in := remedy.Invocation{Again: "again", BuiltIn: true, Risk: func(string) string { return "fenced" }}
+	r := remedy.Merge(module.Refusals{named("links:pve3:1"), iso}, nil, in)
+	require.Len(t, r.Options, 2)
+	require.Empty(t, r.Options[0].Accept)
+	require.Equal(t, r.Command, r.Options[1].Command)
+	require.NotContains(t, r.Options[1].Site, "guests")
+	require.Regexp(t, `(?s)eject.*rollback.*again --arg.*fenced\n +again --accept`, strings.Join(r.Lines("rollback"), "\n"))
+}
+
+func TestNoRemedyAcceptsAnOutage(t *testing.T) {
+	const driver = "next_boot:pve1:dkms:r8125"
+	full := offering("min_free_root", "min_free_root=1")
+	full.Problem = "disk:pve1:/+critical"
+	r := remedy.Merge(module.Refusals{named(driver), full}, nil, remedy.Invocation{Again: "again"})
+	require.Len(t, r.Obstacles, 2)
+	require.Equal(t, &remedy.Remedy{Obstacles: r.Obstacles}, r)
+
+	r = remedy.Merge(module.Refusals{named("time:pve1")}, nil, remedy.Invocation{Accept: []string{driver}})
+	require.Contains(t, r.Accept, driver, "the user has typed it")
+	require.NotContains(t, r.Site, driver)
+}
+
+func TestARemedyOfAnEarlierReleaseIsOfferedOnlyIfItIsSafe(t *testing.T) {
+	for name, offers := range map[string]int{"time:pve1": 1, "cannot_start:vm212": 0} {
+		var r remedy.Remedy
+		require.NoError(t, json.Unmarshal([]byte(`{"accept":["`+name+`"],"command":"pxrun resume R --accept `+name+`"}`), &r))
+		require.Len(t, r.Offers(), offers, name)
+	}
 }

@@ -1,7 +1,6 @@
 package remedy
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -10,7 +9,9 @@ import (
 
 	"al.essio.dev/pkg/shellescape"
 	"github.com/hashicorp/hcl/v2/hclwrite"
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/zclconf/go-cty/cty"
 )
@@ -36,6 +37,8 @@ type Invocation struct {
 	Schedule     string
 	ScheduleSets []string
 	Today        time.Time
+	// Risk gives the catalogue's risk of accepting a problem. It may be nil.
+	Risk func(problem string) string
 }
 
 // Flags repeats a flag for each value. Each begins with a space.
@@ -43,8 +46,30 @@ func Flags(flag string, values []string) string {
 	return strings.Join(lists.Map(values, func(value string) string { return " " + flag + " " + shellescape.Quote(value) }), "")
 }
 
-// write completes a remedy with the arguments that its refusals need.
-func (in Invocation) write(r *Remedy, needed arguments) {
+// addOptions completes a remedy with the ways to accept some problems and to make some choices.
+func (in Invocation) addOptions(r *Remedy, names []string, choices []module.Choice) {
+	all := in.option(KindAccept, names, choices)
+	r.Accept, r.Arguments = all.Accept, all.Arguments
+	r.Flags, r.Command = all.Flags, all.Command
+	r.Site = all.Site
+	others := slices.DeleteFunc(slices.Clone(choices), isPolicy)
+	if policies := lists.Filter(choices, isPolicy); len(policies) > 0 {
+		r.Options = append(r.Options, in.option(KindPolicy, nil, policies))
+		// The text of that option has the command's own overrides, and creates the block for arguments.
+		in.Accept, in.Arguments = nil, nil
+		in.HasDefaults = true
+		added := in.option(KindAccept, names, others)
+		all.Site, all.Risks = added.Site, added.Risks
+	}
+	if len(names)+len(others) > 0 {
+		r.Options = append(r.Options, all)
+	}
+}
+
+// option adds names and choices to the overrides that the command had.
+func (in Invocation) option(kind string, names []string, choices []module.Choice) Option {
+	r := Option{Kind: kind, Risks: in.risks(names, choices), Accept: lists.AppendNew(slices.Clone(in.Accept), names...)}
+	needed := mergeChoices(choices)
 	overrides := arguments{}
 	var others []string
 	for _, assignment := range in.Arguments {
@@ -63,12 +88,13 @@ func (in Invocation) write(r *Remedy, needed arguments) {
 	} else if in.Resume != "" {
 		r.Command = in.Resume + " " + r.Flags
 	}
-	isUsed := func(name string) bool { return !slices.Contains(in.Unmatched, name) }
-	blocks := lists.Map(lists.Filter(r.Accept, isUsed), in.acceptBlock)
+	mayPersist := func(name string) bool { return !slices.Contains(in.Unmatched, name) && !checks.RisksOutage(name) }
+	blocks := lists.Map(lists.Filter(r.Accept, mayPersist), in.acceptBlock)
 	if len(overrides) > 0 {
 		blocks = append(blocks, in.argumentsText(overrides))
 	}
 	r.Site = string(hclwrite.Format([]byte(strings.Join(blocks, ""))))
+	return r
 }
 
 // AcceptBlocks is the text for the site that accepts some problems.
@@ -107,28 +133,4 @@ func (in Invocation) argumentsText(a arguments) string {
 		return fmt.Sprintf("%s# Set in the existing block defaults %q:\n%s", caution, in.Runbook, a.attributes())
 	}
 	return fmt.Sprintf("%sdefaults %q {\n%s}\n", caution, in.Runbook, a.attributes())
-}
-
-// Lines are the remedy for a terminal or a message. r may be nil.
-func (r *Remedy) Lines() (lines []string) {
-	if r == nil {
-		return nil
-	}
-	lead := "Remedy: to continue without a fix, "
-	if len(r.Obstacles) > 0 {
-		lines = append(lines, "Remedy: first resolve these problems:")
-		for _, o := range r.Obstacles {
-			lines = lists.AppendNew(lines, "  - "+o.String())
-		}
-		lead = "Then, to continue despite the other problems, "
-	}
-	action := "run:"
-	if r.Command == "" {
-		action = "add these flags:"
-	}
-	lines = append(lines, lead+action, "  "+cmp.Or(r.Command, r.Flags), "Or add the following to the site, so that it also applies to later runs:")
-	for line := range strings.Lines(r.Site) {
-		lines = append(lines, "  "+strings.TrimSuffix(line, "\n"))
-	}
-	return lines
 }
