@@ -36,7 +36,7 @@ func (h housekeeping) before(
 	s = s.Allowing(h.allow)
 	begun := s.Interrupted || len(s.Unfinished) > 0 || len(summaryOfRun(t, s).Packages) > 0
 	if h.removeKernels && !begun {
-		if old := apt.Removable(ctx, t, host, approvedKernels(t, s.OldKernels())); len(old) > 0 {
+		if old := apt.Removable(ctx, t, host, approvedKernels(t, findOldKernels(ctx, t, host, s))); len(old) > 0 {
 			changes, s = append(changes, removeKernels(host, s, old)), s.Without(old)
 		}
 	}

@@ -38,7 +38,7 @@ type upgradeArgs struct {
 	Ignore      []string           `hcl:"ignore,optional" doc:"The gates (safety checks) to ignore. The gate \"others\" checks that no other node is down or in maintenance. The gate \"quorum\" checks that the cluster keeps its quorum while corosync restarts on this node." example:"[\"quorum\"]"`
 
 	Rejected   []string `hcl:"allow_rejected,optional" doc:"A rollback blocks the package versions that it removes. List here the versions to allow again. Each entry is a package name, package=version, or the ID of the rollback run. You can also use the keywords \"kernel\" and \"all\"." example:"[\"pve-qemu-kvm\"]"`
-	OldKernels bool     `hcl:"remove_old_kernels,optional" doc:"Purge old kernels before the upgrade. pxrun keeps the running, pinned and newest kernels. It also keeps the kernel that a rollback needs."`
+	OldKernels bool     `hcl:"remove_old_kernels,optional" doc:"Purge old kernels before the upgrade. pxrun keeps the running, pinned and newest kernels. It also keeps the previous working kernel."`
 }
 
 // Traits implements traits.Declarer.

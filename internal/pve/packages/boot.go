@@ -28,6 +28,8 @@ type Boot struct {
 	Stay     Stay
 	// WayBack is the kernel from before the last upgrade that changed it. Those of all records would not fit in a /boot.
 	WayBack string
+	// Booted are the kernels of earlier boots, oldest first. Only a task that removes kernels reads them.
+	Booted []string
 	// Selected are the kernels of proxmox-boot-tool kernel add.
 	Selected []string
 	// BootID is that of the running system.

@@ -65,9 +65,21 @@ func (o OldKernels) Packages() []string {
 	return slices.Concat(lists.Map(o.Names(), func(kernel string) []string { return o[kernel] })...)
 }
 
-// OldKernels spares the needed kernels, the newest one that is not rejected, and what the admin holds or has selected.
-// It also spares one that a meta package points to while that may still bring updates.
+// OldKernels are the unused kernels, except for the previous working kernel. That kernel is removed only if a new kernel
+// needs its space: the running kernel then becomes the previous kernel.
 func (s State) OldKernels() OldKernels {
+	unused := s.unusedKernels()
+	old := maps.Clone(unused)
+	delete(old, s.Boot.previousKernel())
+	if s.Without(old).lacksSpaceForKernel() {
+		return unused
+	}
+	return old
+}
+
+// unusedKernels spares the needed kernels, the newest one that is not rejected, and what the admin holds or has selected.
+// It also spares one that a meta package points to while that may still bring updates.
+func (s State) unusedKernels() OldKernels {
 	b := s.Boot
 	good := lists.Filter(b.Kernels, func(kernel string) bool { return !b.Rejected.HasKernel(kernel) })
 	old := OldKernels{}
@@ -131,6 +143,8 @@ func (s State) makeRoom(o Objection, l Limits, free int64) Objection {
 	for _, kernel := range s.Boot.Kernels {
 		if why := s.Boot.Needs(kernel); why != "" {
 			o.Fix += kernel + " " + why + ", "
+		} else if kernel == s.Boot.previousKernel() {
+			o.Fix += kernel + " is the previous kernel, "
 		}
 	}
 	o.Fix += "and no other kernel can be removed by " + HowToRemoveKernels
