@@ -84,7 +84,8 @@ var examples = []example{
 	{name: "ceph_unavailable", story: cannotBeAccepted, cause: stopTwoMonitors, shape: withCeph},
 
 	{name: "kernel:pve#", story: stopsTheRun, cause: afterBoot("kernel-oops", "")},
-	{name: "storage_error:pve#:ata3", story: stopsTheRun, cause: byCommand(linkResetAtBoot)},
+	{name: "storage_error:pve#:ata3", story: stopsTheRun, cause: loggedAtBoot("ata3: hard resetting link")},
+	{name: "hardware:pve#:AMD-Vi", story: stopsTheRun, cause: loggedAtBoot("AMD-Vi: Completion-Wait loop timed out"), shape: withoutGuests},
 	{name: "nic:pve#:eno1", story: stopsTheRun, cause: afterBoot("nic-hang", "")},
 	{name: "daemon:pve#:pvedaemon", story: stopsTheRun, cause: afterBoot("daemon-crash", "pvedaemon")},
 	{
@@ -170,9 +171,11 @@ func byFault(kind, value string) cause {
 	return byLab(lab.Fault{Kind: kind, Target: "pve#", Value: value})
 }
 
-const linkResetAtBoot = `printf '%s\n' '[Service]' Type=oneshot RemainAfterExit=yes \
-	'ExecStart=/usr/bin/logger -t kernel ata3: hard resetting link' '[Install]' WantedBy=multi-user.target \
-	>/etc/systemd/system/link-reset.service && systemctl daemon-reload && systemctl enable link-reset.service`
+func loggedAtBoot(message string) cause {
+	return byCommand(`printf '%s\n' '[Service]' Type=oneshot RemainAfterExit=yes \
+	'ExecStart=/usr/bin/logger -t kernel ` + message + `' '[Install]' WantedBy=multi-user.target \
+	>/etc/systemd/system/kernel-error.service && systemctl daemon-reload && systemctl enable kernel-error.service`)
+}
 
 func afterBoot(kind, value string) cause {
 	return byLab(lab.Fault{Kind: kind, Target: "pve#", Value: value, Phase: "boot:done", After: 5 * time.Second})

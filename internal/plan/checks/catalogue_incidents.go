@@ -10,6 +10,7 @@ var incidentChecks = []Entry{
 	{Name: "daemon", Forms: []string{"daemon:NODE:SERVICE"}, Accept: ByPattern},
 	{Name: "kernel", Forms: []string{"kernel:NODE"}, Accept: ByPattern},
 	{Name: "storage_error", Forms: []string{"storage_error:NODE:DEVICE"}, Accept: ByPattern},
+	{Name: "hardware", Forms: []string{"hardware:NODE:DEVICE"}, Accept: ByPattern},
 	{Name: "nic", Forms: []string{"nic:NODE:INTERFACE"}, Accept: ByPattern},
 	{Name: "backup", Forms: []string{"backup:NODE", "backup:NODE:ID"}, Accept: ByFullName},
 	{Name: "unread", Forms: []string{"unread:NODE"}, Accept: ByPattern},

@@ -77,7 +77,8 @@ func parseDevices(text string) map[string]Device {
 			}
 		}
 	}
-	if vfioPath.MatchString(text) {
+	for _, link := range vfioPath.FindAllString(text, -1) {
+		all[path.Base(link)] = Device{Use: usePassthrough}
 		all[vfio] = Device{Use: usePassthrough}
 	}
 	return all

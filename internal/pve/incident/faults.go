@@ -56,7 +56,7 @@ func (s search) faults(n node) (all []candidate) {
 			all = append(all, c)
 		}
 	}
-	return append(all, s.storageErrors(n, n.journal)...)
+	return slices.Concat(all, s.storageErrors(n, n.journal), s.hardwareErrors(n, n.journal))
 }
 
 // kernelFault reads one entry of the node's journal.

@@ -34,6 +34,8 @@ const (
 	Storage     Kind = "storage"
 	// StorageError is a message of the kernel about a controller, a disk or a file system.
 	StorageError Kind = "storage_error"
+	// Hardware is an IOMMU error, an uncorrected error of a processor or memory, or a lost NIC.
+	Hardware Kind = "hardware"
 	// Unread is a node whose traces cannot be read. It ends when they can.
 	Unread Kind = "unread"
 )
@@ -148,7 +150,7 @@ func (i Incident) Repeats(other Incident) bool {
 
 // CheckName refuses what can be the name of no incident.
 func CheckName(name string) error {
-	kinds := []Kind{Boot, Crash, Paused, Start, Agent, Function, Daemon, Kernel, NIC, Backup, Replication, Redundancy, Storage, StorageError, Unread}
+	kinds := []Kind{Boot, Crash, Paused, Start, Agent, Function, Daemon, Kernel, NIC, Backup, Replication, Redundancy, Storage, StorageError, Hardware, Unread}
 	kind, rest, _ := strings.Cut(name, ":")
 	losses := []string{"zfs", "raid", "multipath", "bonds", "links", "ceph", "qdevice"}
 	if slices.Contains(losses, kind) {

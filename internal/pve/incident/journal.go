@@ -54,6 +54,8 @@ var selections = sync.OnceValue(func() []selection {
 		{"i_ends", "SYSLOG_IDENTIFIER=qmeventd + " + fromKernel, vmEnded + "|" + vmQuit + "|" + tapLeft},
 		{"i_kernel", fromKernel, oops + "|" + segfault + "|" + memberFailed},
 		{"i_nics", fromKernel, nicHangs},
+		{"i_iommu", fromKernel, anyOf(iommuMessages, anyDisk)},
+		{"i_hardware", fromKernel, anyOf(hardwareMessages, anyDisk)},
 		{"i_controllers", fromKernel, anyOf(deviceMessages, anyDisk) + "|" + hostAdded + "|" + diskAdded},
 		{"i_requests", fromKernel, anyOf(slices.Concat(requestMessages, poolMessages), otherDisks)},
 		{"i_noise", fromKernel, anyOf(slices.Concat(requestMessages, correctedMessages), virtualDisks) + "|" + oopsPlace},
@@ -72,16 +74,18 @@ func journalReads(from string) []frame.Read {
 	})
 }
 
-// bootErrorsRead reads the first storage errors of a boot, however long ago it was. Without an ID it reads the present
+// bootErrorsRead reads the first device errors of a boot, however long ago it was. Without an ID it reads the present
 // boot, and only its first day: that bounds the search, and allows for a clock that was set after the boot.
 func bootErrorsRead(id string) frame.Read {
 	which := `0 --until @$(($(date +%s) - $(cut -d . -f 1 /proc/uptime) + 86400))`
 	if id != "" {
 		which = shellescape.Quote(id)
 	}
-	pattern := anyOf(slices.Concat(deviceMessages, requestMessages, poolMessages), otherDisks)
-	return shell("i_boot_errors", "journalctl -q --no-pager -b "+which+" -o json --output-fields=MESSAGE,_TRANSPORT -g "+
-		shellescape.Quote(pattern)+" "+fromKernel+" | head -n 2000")
+	first := func(tables ...[]message) string {
+		return "journalctl -q --no-pager -b " + which + " -o json --output-fields=MESSAGE,_TRANSPORT -g " +
+			shellescape.Quote(anyOf(slices.Concat(tables...), otherDisks)) + " " + fromKernel + " | head -n 2000\n"
+	}
+	return shell("i_boot_errors", first(deviceMessages, requestMessages, poolMessages)+first(iommuMessages, hardwareMessages))
 }
 
 func parseEntries(text []byte) (all []entry) {

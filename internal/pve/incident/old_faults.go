@@ -72,7 +72,11 @@ func digest(text string) string {
 func (s search) loggedFaults() []candidate {
 	all := chronic(s.recent())
 	for _, n := range s.nodes {
-		for _, c := range s.undismissed(s.storageErrors(n, slices.Concat(n.bootErrors, n.journal))) {
+		logged := slices.Concat(n.bootErrors, n.journal)
+		hardware := s.hardwareErrors(n, logged)
+		// A guest's driver causes the same error after each start of its VM, which may be rare.
+		all = append(all, lists.Filter(hardware, candidate.ofGuestDevice)...)
+		for _, c := range s.undismissed(slices.Concat(s.storageErrors(n, logged), hardware)) {
 			if c.entry.sinceBoot() < bootErrorsWithin {
 				c.trouble = atBoot + c.trouble
 				all = append(all, c)

@@ -127,7 +127,7 @@ func (r Reading) Precedes(since Mark, i Incident) bool {
 			last = one.at
 		}
 	}
-	if slices.Contains([]Kind{Daemon, Kernel, NIC, StorageError}, i.Kind) { // they run until dpkg or the shutdown gets to them
+	if slices.Contains([]Kind{Daemon, Kernel, NIC, StorageError, Hardware}, i.Kind) { // they run until dpkg or the shutdown gets to them
 		last = last.Add(time.Minute)
 	}
 	return !i.At.After(last) || (i.Seen && r.Report.OutOfService[n.host])

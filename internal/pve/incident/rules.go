@@ -18,7 +18,9 @@ type candidate struct {
 	task    task
 	replica replica
 	reboot  reboot
-	disk    diskError
+	disk    deviceError
+	// hardware is set for the kind Hardware.
+	hardware deviceError
 	// failure is the error message of Proxmox VE for a start, backup or replication.
 	failure string
 	// shared says that another node's outage can cause this loss of redundancy.
@@ -47,7 +49,7 @@ var rules = []rule{
 	{"offline-before", []Kind{Unread}, search.offlineBefore},
 	{"expected-outage", []Kind{Unread}, search.expectedOutage},
 	{"other-node-down", []Kind{Redundancy}, search.otherNodeDown},
-	{"node-shutdown", []Kind{Crash, Daemon, Redundancy, StorageError}, search.nodeShutdown},
+	{"node-shutdown", []Kind{Crash, Daemon, Redundancy, StorageError, Hardware}, search.nodeShutdown},
 
 	{"retry-at-boot", []Kind{Daemon}, search.retryAtBoot},
 	{"qdevice-restart", []Kind{Daemon}, search.qdeviceRestart},
@@ -63,7 +65,8 @@ var rules = []rule{
 	{"empty-port", []Kind{StorageError}, search.emptyPort},
 	{"driver-start", []Kind{StorageError}, search.driverStart},
 	{"blocked-program", []Kind{StorageError}, search.blockedProgram},
-	{"every-boot", []Kind{StorageError}, search.everyBoot},
+	{"guest-device", []Kind{Hardware}, search.guestDeviceReset},
+	{"every-boot", []Kind{StorageError, Hardware}, search.everyBoot},
 
 	{"requested-stop", []Kind{Crash}, func(_ search, c candidate) bool { return c.end.requested }},
 	{"stopped-by-backup", []Kind{Crash}, search.stoppedByBackup},
@@ -127,9 +130,10 @@ func (s search) otherNodeDown(c candidate) bool {
 	return c.shared && (out || fallenSilent)
 }
 
-// A shutdown kills processes and disconnects storages. It explains neither a segfault nor a controller reset.
+// A shutdown kills processes and disconnects storages. It explains no segfault, controller reset or uncorrected error.
 func (search) nodeShutdown(c candidate) bool {
-	return c.entry.inShutdown && !c.isSegfault() && c.disk.class != controllerReset
+	unrelated := c.isSegfault() || c.disk.class == controllerReset || c.hardware.class == uncorrectedError
+	return c.entry.inShutdown && !unrelated
 }
 
 func (s search) notUpgraded(c candidate) bool {

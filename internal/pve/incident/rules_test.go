@@ -87,6 +87,10 @@ var examples = map[string]story{
 		before: devices("../../../../devices/pci0000:00/0000:00:1c.0/0000:03:00.0"),
 		after:  inOrder(runs(98, "qmstart:100", "OK"), logs(99, "ata7.00: disable device")),
 	},
+	"guest-device": {
+		before: devices("../../../../devices/pci0000:00/0000:00:1c.0/0000:03:00.0"),
+		after:  inOrder(runs(98, "qmstart:100", "OK"), logs(99, dmaFault("03:00.0", "0x0"))),
+	},
 	"unsupported-request": {after: logs(99, "critical target error, dev sda, sector 8 op 0x3:(DISCARD) flags 0x0")},
 	"corrected-error":     {after: logs(99, "nvme 0000:01:00.0: PCIe Bus Error: severity=Correctable, type=Physical Layer, (Receiver ID)")},
 	"empty-port":          {after: inOrder(reboots, logs(163, "ata5: SATA link down (SStatus 0 SControl 300)"))},

@@ -24,7 +24,7 @@ func loggedAtLastBoot(line string) func(*world) {
 	return func(w *world) {
 		then := newWorld().pve1
 		then.kernel(then.booted+9, line)
-		w.pve1.text["i_boot_errors"] = then.text["i_controllers"] + then.text["i_requests"]
+		w.pve1.text["i_boot_errors"] = then.text["i_controllers"] + then.text["i_requests"] + then.text["i_iommu"] + then.text["i_hardware"]
 	}
 }
 

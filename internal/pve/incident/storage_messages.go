@@ -112,16 +112,20 @@ func anyOf(messages []message, disks string) string {
 	return strings.Join(all, "|")
 }
 
-// diskError is a storage error of the kernel.
-type diskError struct {
+// deviceError is an error that the kernel has logged for a device.
+type deviceError struct {
 	class errorClass
 	// name is the kernel's name of the device, without a partition.
 	name, detail string
 	device       Device
 }
 
-func parseDiskError(line string) (diskError, bool) {
-	for _, table := range [][]message{requestMessages, poolMessages, correctedMessages, deviceMessages} {
+func parseDiskError(line string) (deviceError, bool) {
+	return parseDeviceError(line, requestMessages, poolMessages, correctedMessages, deviceMessages)
+}
+
+func parseDeviceError(line string, tables ...[]message) (deviceError, bool) {
+	for _, table := range tables {
 		for _, m := range table {
 			groups := m.pattern.FindStringSubmatch(line)
 			if groups == nil {
@@ -130,10 +134,10 @@ func parseDiskError(line string) (diskError, bool) {
 			at := m.pattern.Compiled().SubexpIndex("dev")
 			name := wholeDisk(groups[at])
 			groups[at] = ""
-			return diskError{class: m.class, name: name, detail: strings.Join(groups[1:], "")}, true
+			return deviceError{class: m.class, name: name, detail: strings.Join(groups[1:], "")}, true
 		}
 	}
-	return diskError{}, false
+	return deviceError{}, false
 }
 
 var partition = lazy.Compile(`^(?:([sv]d[a-z]{1,2})\d+|((?:nvme\d+n|mmcblk|md|loop|nbd|rbd|zd)\d+)p\d+)$`)
