@@ -71,6 +71,10 @@ func (s *Startup) startLoader() error {
 			_ = s.m.FS.Unmount(dir) // the power was cut while it was mounted
 		}
 	}
+	needsESP := s.loader.esp() || s.loader.exists(efiDir)
+	if needsESP && !s.loader.exists(espDevice) {
+		return errors.New("no bootable device: the EFI system partition is gone")
+	}
 	if s.loader.esp() || !s.loader.exists(efiDir) {
 		return nil
 	}

@@ -11,17 +11,18 @@ import (
 
 // access finds what keeps pxrun from examining the loader. Nothing else can be said of it unless ok.
 func (s State) access() (f findings, ok bool) {
+	lost := s.provePartitions()
 	switch l := s.loader; {
 	case l.has("esp"):
 		for _, uuid := range l.facts["esp"] {
 			if _, readable := l.kernelsOn(uuid); !readable {
-				f.add(major.Note, "esp:"+uuid, "the EFI system partition "+uuid+" cannot be read and gets no new kernel", "if its disk was replaced: proxmox-boot-tool clean")
+				f.add(major.Note, "esp:"+uuid, "the EFI system partition "+uuid+" cannot be read and gets no new kernel",
+					"if its disk was replaced, set up the new disk with proxmox-boot-tool format and init, then run proxmox-boot-tool clean")
 			}
 		}
-		if len(f) < len(l.facts["esp"]) {
-			return f, true
-		}
-		f.add(major.Decision, "boot:esp", "proxmox-boot-tool cannot read any of its partitions", "set up the partitions with proxmox-boot-tool init")
+		return append(f, lost...), len(lost) == 0
+	case len(lost) > 0:
+		return lost, false
 	case l.has("uefi") && !l.has("mounted") && l.has("fstab") && !l.foreign():
 		f.repair("boot:mount", "/boot/efi is not mounted, so GRUB updates are not written to the EFI system partition", major.Repair{
 			Summary: "mount /boot/efi", Script: "mountpoint -q /boot/efi || mount /boot/efi", Revert: "! mountpoint -q /boot/efi || umount /boot/efi",

@@ -28,11 +28,11 @@ type Ahead struct {
 
 var (
 	// anyHost are the findings that hold on a host without Proxmox VE too.
-	anyHost = lazy.Compile(`^(kernel:|fstab:|ssh:|nic:.*:renamed$|network:(pending|unapplied)$)`)
+	anyHost = lazy.Compile(`^(kernel:|fstab:|btrfs:|ssh:|nic:.*:renamed$|network:(pending|unapplied)$)`)
 	// reinstalled are the findings that an installation makes or removes.
 	reinstalled = lazy.Compile(`^(dpkg$|boot:(menu|grub)$|crypttab:|initramfs:)`)
 	// unchanged are the findings with which the node has booted before, or which name a risk that nothing can test.
-	unchanged = lazy.Compile(`^(boot:(loader|esp|systemd-boot)|network:manager|initramfs:links|nic:[^:]*)$`)
+	unchanged = lazy.Compile(`^(boot:(loader|systemd-boot)|network:manager|initramfs:links|nic:[^:]*)$`)
 
 	headersPackage = lazy.Compile(`^(proxmox-default-headers|pve-headers|(proxmox|pve)-headers-\d+\.\d+)$`)
 )
@@ -48,7 +48,7 @@ func (s State) Restart(ahead Ahead) []Proof {
 		proofs[i].Findings = nil
 		for _, f := range p.Findings {
 			switch {
-			case !s.has("pve-manager") && !anyHost.MatchString(f.Name):
+			case !s.has("pve-manager") && !s.holdsOnAnyHost(f.Name):
 				continue
 			case ahead.Packages && reinstalled.MatchString(f.Name):
 				continue
@@ -71,9 +71,15 @@ func (s State) Restart(ahead Ahead) []Proof {
 		Proof{"Ceph", "no unfinished upgrade of Ceph", "ceph versions; dpkg-query -W ceph-base", s.proveCeph()})
 }
 
+func (s State) holdsOnAnyHost(finding string) bool {
+	return anyHost.MatchString(finding) || (finding == "boot:esp" && !s.bootsAnyway(finding))
+}
+
 // bootsAnyway reports whether the node comes back in spite of a finding.
 func (s State) bootsAnyway(finding string) bool {
 	switch l := s.loader; finding {
+	case "boot:esp": // the firmware can also start a partition that is not mounted
+		return len(s.provePartitions()) == 0
 	case "boot:mount", "boot:grub":
 		return !slices.Contains(s.system["edited"], "grub") || finding == "boot:grub" && l.startsCurrentGrub()
 	case "boot:menu": // it starts the kernel that runs now
@@ -151,6 +157,6 @@ func Pending(answers frame.Answers, kernels packages.Boot) ([]major.Finding, err
 	}
 	s.Boot = kernels
 	found := slices.Concat(s.proveKernel(), s.cardFindings(false), s.network.findings(), s.network.sdn(s.network.has("commits")),
-		s.proveSystem())
+		s.provePartitions(), s.proveSystem())
 	return slices.DeleteFunc(found, func(f major.Finding) bool { return f.Kind == major.Note || s.bootsAnyway(f.Name) }), nil
 }

@@ -17,6 +17,8 @@ func TestEditsThatWaitForTheNextBoot(t *testing.T) {
 		hook  = "printf '#!/bin/sh\\nsystemctl restart frr\\n' >$f; chmod +x $f; "
 		mount = "mkdir -p /mnt/a; mount -t tmpfs none /mnt/a; pvesm add dir usb --path /mnt/a/pve --content images; "
 		moved = "s/192.0.2.11/192.0.2.99/"
+
+		loseESP = "rm /dev/disk/by-uuid/3C2A-91F4"
 	)
 	for _, c := range []struct {
 		edit, want string
@@ -34,6 +36,10 @@ func TestEditsThatWaitForTheNextBoot(t *testing.T) {
 		{"echo 'UUID=12ab /mnt/a xfs defaults 0 2' >>/etc/fstab", "fstab:/mnt/a", true, true},
 		{"echo '/dev/sdz1 /mnt/b ext4 ro' >>/etc/fstab", "fstab:/mnt/b", true, true},
 		{"printf '/dev/sdz1 /b ext4 ro,nofail\\n#/dev/sdz2 /c ext4 ro\\nnas:/d /d nfs ro\\n' >>/etc/fstab", "", false, false},
+		{"echo 3C2A-91F4 >/etc/kernel/proxmox-boot-uuids; umount /boot/efi; sed -i /efi/d /etc/fstab; " + loseESP, "boot:esp", true, true},
+		{": >/etc/kernel/proxmox-boot-uuids; umount /boot/efi; sed -i /efi/d /etc/fstab; " + loseESP, "boot:esp", true, true},
+		{"echo 'UUID=3C2A-91F4 /boot/efi vfat nofail' >/etc/fstab; " + loseESP, "boot:esp", true, true},
+		{"echo 'UUID=3C2A-91F4 /boot/efi vfat nofail' >/etc/fstab", "", false, false},
 		{"systemctl disable pvescheduler", "service:pvescheduler", true, false},
 		{"systemctl disable --now pvescheduler", "", false, false},
 		{"systemctl stop pvestatd; systemctl mask pvestatd", "service:pvestatd", true, false},

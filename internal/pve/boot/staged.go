@@ -20,7 +20,7 @@ edited() { for t in $(stat -c %Z "$@" 2>/dev/null); do [ "$t" -le "${booted:-0}"
 const interfaceFiles = "/etc/network/interfaces /etc/network/interfaces.d /etc/network/interfaces.d/*"
 
 // stagedScript finds settings that only a boot puts into effect. It starts no interpreter: status runs it too.
-var stagedScript = editedFunc + servicesScript + shellfile.Fill(stagedFile, "interfaceFiles", interfaceFiles)
+var stagedScript = editedFunc + servicesScript + partitionsScript + BtrfsScript + shellfile.Fill(stagedFile, "interfaceFiles", interfaceFiles)
 
 //go:embed staged.sh
 var stagedFile string
@@ -71,5 +71,5 @@ func (s State) proveSystem() (f findings) {
 		f.add(major.Decision, "ssh:config", "sshd would not start with its edited configuration: "+s.system.last("sshd"),
 			"correct the configuration until sshd -t passes")
 	}
-	return slices.Concat(f, s.proveServices(), s.proveMounts())
+	return slices.Concat(f, s.proveServices(), s.proveMounts(), s.proveBtrfs())
 }

@@ -45,6 +45,7 @@ const (
 var localChecks = []localCheck{
 	{CheckZFS, "zpool status", zfsRead, Local.zfs, ownNode},
 	{CheckRAID, "cat /proc/mdstat", raidRead, Local.raid, ownNode},
+	{CheckRAID, "btrfs filesystem show", btrfsRead, Local.btrfs, ownNode},
 	{CheckMultipath, "multipath -ll", multipathRead, Local.multipath, ownNode},
 	{CheckBonds, "cat /proc/net/bonding/*", bondsRead, Local.bonds, anyNode},
 	{CheckShares, "cat /proc/mounts", sharesRead, Local.shares, anyNode},
@@ -57,7 +58,7 @@ func LocalChecks() (names []string) {
 	for _, c := range localChecks {
 		names = append(names, c.name)
 	}
-	return names
+	return slices.Compact(names)
 }
 
 // OfOwnNode reports whether a finding cannot come from another node's outage.

@@ -33,6 +33,7 @@ func TestOnlyAFurtherLossIsNew(t *testing.T) {
 		bond     = "iface bond0 inet manual\n\tbond-slaves a b\n@ /proc/net/bonding/bond0\n\tAggregator ID: 1\n" +
 			"Slave Interface: a\nMII Status: up\nAggregator ID: 1\n"
 		daemon = "\nId=pvestatd.service\nActiveState=active\n\nReloadResult=success\nId=pveproxy.service\nActiveState=active\n"
+		btrfs  = "btrfs a\na:missing 0\na:working sda\n"
 		second = "Slave Interface: b\nMII Status: "
 	)
 	degraded := zpool("DEGRADED", "sda ONLINE", "sdb ONLINE", "sdc REMOVED")
@@ -45,6 +46,8 @@ func TestOnlyAFurtherLossIsNew(t *testing.T) {
 		"a worse array":    {"h_raid", "md0" + array + "[3/2] [UU_]", "md0" + array + "[3/1] [U__]", "missing 2 of 3"},
 		"a stopped array":  {"h_raid", "", "md0 : inactive sda[0](S)\n 1 blocks super 1.2\n", "md0 is inactive"},
 		"a container":      {"h_raid", "", "md127 : inactive sda[0](S)\n 1 blocks super external:imsm\n", ""},
+		"a Btrfs device":   {"h_btrfs", btrfs, btrfs + "a:missing 0", "missing 1 of 2"},
+		"after a remount":  {"h_btrfs", btrfs + "a:missing 0", btrfs + "a:missing 1", ""},
 		"a failed path":    {"h_multipath", up + up, up + down, "1 of 2 paths"},
 		"unlisted paths":   {"h_multipath", up + up + up + up, up + up, "2 of 4 paths"},
 		"an old path goes": {"h_multipath", up + up + down, up + up, ""},
