@@ -24,6 +24,9 @@ func (a *app) controller(o networkOptions) *controller.Controller {
 		if r.Saved != nil && r.Saved.Checkout != nil && r.Lab {
 			a.plannedIn = r.Saved.Checkout.Root
 		}
+		if o.rehearsal == nil && len(r.Unsaved) == 0 { // otherwise the files may be temporary
+			a.scope.recordSite(c.CommandFlags(r), r.Cluster, len(doc.Site.Clusters))
+		}
 		net, err := a.network(ctx, doc, o, warn)
 		if err != nil {
 			return nil, err

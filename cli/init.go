@@ -9,6 +9,7 @@ import (
 
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/examples"
+	"github.com/pxrun/pxrun/internal/app/controller"
 	"github.com/pxrun/pxrun/internal/app/firstnight"
 	"github.com/pxrun/pxrun/internal/app/report"
 	"github.com/pxrun/pxrun/internal/app/scaffold"
@@ -176,6 +177,8 @@ func (o initOptions) newSite(ctx context.Context, a *app) (site newSite, err err
 	if err != nil {
 		return site, err
 	}
+	written := controller.Request{Lab: o.network.lab} // the site is in this folder
+	a.scope.recordSite(a.controller(o.network).CommandFlags(written), "", 1)
 	site = newSite{
 		notes: slices.Concat(found.Notes, chosen),
 		lead:  "The site has " + report.Count(found.Nodes, "node") + ". See health and pending updates:",

@@ -7,6 +7,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/app/background"
 	"github.com/pxrun/pxrun/internal/app/report"
+	"github.com/pxrun/pxrun/internal/base/suggest"
 	"github.com/pxrun/pxrun/runbooks"
 	"github.com/spf13/cobra"
 )
@@ -68,14 +69,14 @@ func (a *app) noteUnusedLab(ctx context.Context, doc *runbooks.Document) {
 
 // failureText is an error with commands that reach the same state folder and the same hosts.
 func (a *app) failureText(err error) string {
-	text := report.WithFlags(a.secrets.Redact(explain(err)), a.stateFlag())
+	text := a.secrets.Redact(explain(err))
 	if !hasLabFlag(text) { // or else it tells the two apart by itself
 		return a.look().Advice(text)
 	}
 	if a.labByVariable {
 		text += "\n" + labVariable + " is set, which has the same effect as --lab. For the real hosts, add --lab=false."
 	}
-	return text
+	return suggest.Complete(text, a.stateFlag())
 }
 
 // question makes a question say that it is about the lab.

@@ -68,7 +68,7 @@ func (v *clusterView) Write(p []byte) (int, error) {
 
 func (v *clusterView) Report(run *journal.Run) event.Sink {
 	a := v.all.app
-	o := report.Options{Look: a.look(), Level: a.level(), Now: a.Now, Flags: a.stateFlag()}
+	o := report.Options{Look: a.lookFor(v.name), Level: a.level(), Now: a.Now, Flags: a.stateFlag()}
 	if run != nil {
 		o.Site = controller.SiteFlags(run.Meta())
 	}

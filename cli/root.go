@@ -50,6 +50,7 @@ type app struct {
 	labBehindDash bool // --lab is among the words that are passed on
 	// plannedIn is the site folder of the saved plan that is applied. Its lab serves a checkout that has none.
 	plannedIn string
+	scope     commandScope
 }
 
 // globals are the flags that every command has.
@@ -194,7 +195,7 @@ func (a *app) stateFlag() string {
 func (a *app) look() report.Look { return a.lookOn(a.OutTerminal) }
 
 func (a *app) lookOn(terminal bool) report.Look {
-	l := report.Look{Unicode: a.utf8(), Lab: a.onLab.Load()}
+	l := report.Look{Unicode: a.utf8(), Lab: a.onLab.Load(), CommandFlags: func() string { return a.commandFlags("") }}
 	if terminal {
 		l.Color = !a.global.noColor && a.Env("NO_COLOR") == "" && a.Env("TERM") != "dumb"
 		l.Width = a.Width()
@@ -236,7 +237,7 @@ func (a *app) fail(cmd *cobra.Command, err error) {
 		return // told by whoever read the files
 	}
 	look := a.lookOn(a.ErrTerminal)
-	look.Lab = false // failureText sees to the commands
+	look.Lab, look.CommandFlags = false, nil // failureText sees to the commands
 	_, _ = io.WriteString(a.Err, look.Problems([]report.Problem{{Text: a.failureText(err)}}))
 }
 

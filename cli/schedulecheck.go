@@ -104,7 +104,7 @@ func (a *app) checkHere(ctx context.Context, o *runOptions) error {
 }
 
 func (a *app) showFinding(f scheduler.Finding) error {
-	f.Detail, f.Fix = a.secrets.Redact(f.Detail), a.secrets.Redact(f.Fix)
+	f.Detail, f.Fix = a.secrets.Redact(a.look().Advice(f.Detail)), a.secrets.Redact(a.look().Advice(f.Fix))
 	if a.global.json {
 		return report.WriteObject(a.Out, findingObject{"check", f})
 	}

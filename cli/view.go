@@ -32,6 +32,7 @@ func (v *view) Report(run *journal.Run) (sink event.Sink) {
 	switch {
 	case run != nil:
 		o.Logs, o.Started = func(string) string { return run.Dir() }, run.History().Started
+		o.Look = v.lookFor(run.Meta().Cluster)
 		o.Site = controller.SiteFlags(run.Meta())
 		if run.Meta().Command != "rehearse" { // it changes nothing real, and its folder is temporary
 			v.surviveLostOutput(run)
@@ -88,7 +89,7 @@ func (a *app) writePlanTo(out io.Writer, p *engine.Plan) error {
 	if a.level() >= report.Verbose {
 		show = report.Plan
 	}
-	look := a.look()
+	look := a.lookFor(p.Cluster)
 	look.Summary = a.global.quiet && a.command == "plan" && p.Blocked() == nil
 	return output.Masked(out, &a.secrets, look, func(w io.Writer, l report.Look) error { return show(w, p, l) })
 }
@@ -122,7 +123,7 @@ func (a *app) note(text string) {
 
 // warn is a note that --json does not hide.
 func (a *app) warn(text string) {
-	text = report.Look{Lab: a.onLab.Load()}.Advice(a.secrets.Redact(text))
+	text = a.lookOn(false).Advice(a.secrets.Redact(text))
 	_, _ = fmt.Fprintln(a.Err, a.lookOn(a.ErrTerminal).Warning(text))
 }
 

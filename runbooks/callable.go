@@ -259,8 +259,8 @@ func (bu *builder) givenTo(b *hcl.Block, declared []*Variable, p position) (valu
 func (bu *builder) bind(declared []*Variable, values map[string]given, at hcl.Range, runbook string) {
 	var defaults map[string]given
 	if !bu.noDefaults {
-		defaults = bu.l.defaults[runbook]
-		values = bu.l.defaults.under(values, runbook)
+		defaults = bu.effectiveDefaults()[runbook]
+		values = bu.effectiveDefaults().under(values, runbook)
 		bu.inheritPolicies(values, declared, runbook)
 	}
 	bu.args = namesOf(declared)

@@ -43,6 +43,9 @@ type declarations struct {
 	machines                                                                            []*hcl.Block // clusters and hosts in the files' order
 	hooks, accepts                                                                      []*hcl.Block // in the files' order
 	blocks                                                                              int          // all of them
+
+	// clusterDefaults are the defaults blocks that are limited to a cluster, by its name.
+	clusterDefaults map[string]*named
 }
 
 // named are blocks of one type by their label.
@@ -76,7 +79,7 @@ func place(r hcl.Range) string { return fmt.Sprintf("%s:%d", r.Filename, r.Start
 
 // declare sorts the blocks of all files.
 func declare(bodies []hcl.Body) (*declarations, diag.List) {
-	d := &declarations{locals: map[string]*hcl.Attribute{}}
+	d := &declarations{locals: map[string]*hcl.Attribute{}, clusterDefaults: map[string]*named{}}
 	var diags diag.List
 	for _, body := range bodies {
 		content, more := body.Content(topLevel)
@@ -94,6 +97,11 @@ func (d *declarations) add(b *hcl.Block) diag.List {
 		"variable": &d.variables, "secret": &d.secrets, "cluster": &d.clusters, "group": &d.groups,
 		"runbook": &d.runbooks, "module": &d.modules, "schedule": &d.schedules, "notify": &d.notifies, "gate": &d.gates,
 		"wave": &d.waves, "defaults": &d.defaults, "library": &d.libraries,
+	}
+	if b.Type == "defaults" {
+		if cluster, rest := splitClusterDefaults(b); cluster != "" {
+			return d.addClusterDefaults(cluster, rest)
+		}
 	}
 	switch b.Type {
 	case "locals":

@@ -13,11 +13,19 @@ import (
 // siteDefaults are the values of the defaults blocks, by runbook and argument.
 type siteDefaults map[string]map[string]given
 
-// loadDefaults evaluates the defaults blocks. They are the same for all clusters.
+// loadDefaults evaluates the defaults blocks.
 func (l *loader) loadDefaults() {
-	l.defaults = siteDefaults{}
-	for _, name := range l.decls.defaults.order {
-		b, _ := l.decls.defaults.get(name)
+	l.defaults = l.evaluateDefaults(&l.decls.defaults)
+	l.clusterDefaults = map[string]siteDefaults{}
+	for _, cluster := range slices.Sorted(maps.Keys(l.decls.clusterDefaults)) {
+		l.clusterDefaults[cluster] = l.loadClusterDefaults(cluster)
+	}
+}
+
+func (l *loader) evaluateDefaults(blocks *named) siteDefaults {
+	all := siteDefaults{}
+	for _, name := range blocks.order {
+		b, _ := blocks.get(name)
 		if _, own := l.decls.runbooks.get(name); own && !slices.Contains(l.libraries.runbooks, name) {
 			detail := fmt.Sprintf("The site declares its own runbook %q, so this block has no effect. Set \"default\" in that runbook's argument blocks.", name)
 			l.report(diag.Warning("Defaults without effect", detail, b.LabelRanges[0]))
@@ -29,8 +37,9 @@ func (l *loader) loadDefaults() {
 			l.report(diag.Error(diag.Unknown("runbook"), detail, b.LabelRanges[0]))
 			continue
 		}
-		l.defaults[name] = l.defaultsIn(b, builtIn)
+		all[name] = l.defaultsIn(b, builtIn)
 	}
+	return all
 }
 
 func (l *loader) defaultsIn(b, runbook *hcl.Block) map[string]given {

@@ -48,13 +48,14 @@ type Document struct {
 	Libraries       library.Set
 	LibraryRunbooks []RunbookInfo
 
-	built    []*engine.Runbook
-	further  map[string][]*engine.Runbook // see Builds
-	reads    map[string][32]byte
-	inputs   map[string][32]byte // see Inputs
-	base     string              // the folder that relative paths start at
-	defaults siteDefaults
-	pending  pendingGroups
+	built           []*engine.Runbook
+	further         map[string][]*engine.Runbook // see Builds
+	reads           map[string][32]byte
+	inputs          map[string][32]byte // see Inputs
+	base            string              // the folder that relative paths start at
+	defaults        siteDefaults
+	clusterDefaults map[string]siteDefaults
+	pending         pendingGroups
 	// secretText are the secrets that were read, by name.
 	secretText map[string]secret.String
 	late       func(ctx context.Context, name string) (secret.String, error) // reads one that the files declare
@@ -94,7 +95,7 @@ func (l *loader) document() *Document {
 		Site: l.site, Files: l.src.files, Names: l.src.names(), Variables: l.variables, Secrets: l.hidden.list(),
 		Acceptances: l.accepted,
 		Runbooks:    l.infos, Schedules: l.schedules, Notifies: l.notifies, ModuleDecls: l.modules, Modules: l.tasks, built: l.runbooks,
-		defaults: l.defaults, pending: l.pending,
+		defaults: l.defaults, clusterDefaults: l.clusterDefaults, pending: l.pending,
 		reads: l.around.seen.snapshot(), inputs: l.around.inputs.snapshot(), secretText: l.secretText, base: l.src.base, late: l.secretByName(),
 		Waves: l.waves, further: l.further, guard: l.guard, seen: l.around.seen, texts: l.texts,
 		Libraries: l.libraries.all, LibraryRunbooks: l.libraryInfos, libraryOf: l.libraries.byFile,

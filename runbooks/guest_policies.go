@@ -28,9 +28,11 @@ func (d *Document) GuestPolicies(cluster string) (all []guestrule.Entry) {
 			all = lists.AppendNew(all, e)
 		}
 	}
-	for _, runbook := range slices.Sorted(maps.Keys(d.defaults)) {
-		if g, set := d.defaults[runbook][policiesArgument]; set {
-			add(g.value, "the defaults at "+place(g.at), true)
+	defaults := d.defaults.overlaidWith(d.clusterDefaults[cluster])
+	for _, runbook := range slices.Sorted(maps.Keys(defaults)) {
+		if g, set := defaults[runbook][policiesArgument]; set {
+			_, own := d.clusterDefaults[cluster][runbook][policiesArgument]
+			add(g.value, "the defaults at "+place(g.at), !own)
 		}
 	}
 	for _, s := range d.Schedules {

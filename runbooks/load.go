@@ -99,21 +99,22 @@ type loader struct {
 	diags  diag.List
 	errors int // how many of diags are errors
 
-	decls       *declarations
-	skeleton    *skeleton
-	settings    []*hcl.BodyContent
-	variables   []*Variable
-	variableBy  map[string]*Variable
-	secretBy    map[string]*secretDecl
-	optional    bool                 // secrets that are asked for now need not be there
-	unread      map[string]diag.List // why such secrets were not read, by name
-	hidden      *hiddenTexts
-	defaults    siteDefaults
-	secretText  map[string]secret.String // those that were read, by name
-	evaluation  evaluator
-	functionsIn map[string]map[string]function.Function
-	clusterSSH  map[string]inventory.SSH
-	stock       map[string]*hcl.Block // built-in runbooks that were asked for
+	decls           *declarations
+	skeleton        *skeleton
+	settings        []*hcl.BodyContent
+	variables       []*Variable
+	variableBy      map[string]*Variable
+	secretBy        map[string]*secretDecl
+	optional        bool                 // secrets that are asked for now need not be there
+	unread          map[string]diag.List // why such secrets were not read, by name
+	hidden          *hiddenTexts
+	defaults        siteDefaults
+	clusterDefaults map[string]siteDefaults
+	secretText      map[string]secret.String // those that were read, by name
+	evaluation      evaluator
+	functionsIn     map[string]map[string]function.Function
+	clusterSSH      map[string]inventory.SSH
+	stock           map[string]*hcl.Block // built-in runbooks that were asked for
 
 	libraries     libraries
 	libraryLocals map[*library.Library]cty.Value

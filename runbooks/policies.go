@@ -34,7 +34,7 @@ func (bu *builder) inheritPolicies(values map[string]given, declared []*Variable
 	if _, own := bu.l.decls.runbooks.get(runbook); own || !slices.Contains(policyHeirs, runbook) {
 		return
 	}
-	inherited := bu.l.defaults.inheritedBy(runbook)
+	inherited := bu.effectiveDefaults().inheritedBy(runbook)
 	scheduled, agreed := bu.l.scheduledPolicies(bu.cluster)
 	if !agreed {
 		bu.notes = append(bu.notes, "The cluster's upgrade schedules have different guest policies, so pxrun does not use any of these policies.")

@@ -3,7 +3,7 @@ package runbooks
 import "slices"
 
 // checkUnused builds the built-in runbooks that the files' hooks and gates extend, only for their problems. With several
-// clusters it takes the first.
+// clusters it takes the first, and each that has defaults of its own.
 func (l *loader) checkUnused() {
 	names := slices.Clone(l.decls.defaults.order)
 	for _, b := range l.decls.hooks {
@@ -17,12 +17,21 @@ func (l *loader) checkUnused() {
 	}
 	runbooks, infos := l.runbooks, l.infos
 	defer func() { l.runbooks, l.infos = runbooks, infos }()
+	l.buildUnused(names, l.skeleton.clusters[0])
+	for _, c := range l.skeleton.clusters {
+		if own := l.decls.clusterDefaults[c.name]; own != nil {
+			l.buildUnused(own.order, c)
+		}
+	}
+}
+
+func (l *loader) buildUnused(names []string, c *clusterDecl) {
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
 		if _, own := l.decls.runbooks.get(name); own || name == l.opts.Runbook {
 			continue
 		}
 		if b, ok := l.stockRunbook(name); ok {
-			l.loadRunbook(b, l.skeleton.clusters[0])
+			l.loadRunbook(b, c)
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/app/explain"
 	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/pxrun/pxrun/internal/app/soak"
 	"github.com/pxrun/pxrun/internal/base/lists"
@@ -111,12 +112,11 @@ func (y *relay) against(ctx context.Context, name, next string) []string {
 			"To continue without that cluster, repeat this command with: --cluster '!" + name + "'",
 		}
 	case len(open) > 0:
-		lines := slices.Concat([]string{schedule.IncidentsOf(name, open).Reason}, soak.Details(open),
-			[]string{"If the update is not the cause, repeat this command with: " + soak.Flags(open)})
+		lines := slices.Concat([]string{schedule.IncidentsOf(name, open).Reason}, soak.Details(open))
 		if incident.WayBack(open) {
 			lines = append(lines, "If the update is the cause, roll it back: "+takeback.Command+" --cluster "+name+y.flags)
 		}
-		return lines
+		return append(lines, explain.Acceptance("If the update is not the cause, repeat this command with:", soak.Names(open))...)
 	}
 	return nil
 }

@@ -107,7 +107,7 @@ func (a *assumption) rewriteTask(t engine.Task) *engine.Task {
 		t.When = nil
 	}
 	if installs {
-		t.Module = assumingModule{t.Module, a}
+		t.Module = assumingModule{t.Module, a, t.Choices}
 	}
 	return &t
 }
@@ -116,6 +116,8 @@ func (a *assumption) rewriteTask(t engine.Task) *engine.Task {
 type assumingModule struct {
 	module.Module
 	shared *assumption
+	// choices is that of the task, or nil. The engine never sees the package faults, so it cannot add their choices.
+	choices func(*module.Refusal) []module.Choice
 }
 
 // Probes implements module.Module.
@@ -130,6 +132,11 @@ func (m assumingModule) Plan(ctx context.Context, t module.Target, args any) ([]
 	refused, err := assumer.StandingRefusals(ctx, t, m.shared.setsSources)
 	if err != nil {
 		return nil, err
+	}
+	if m.choices != nil {
+		for _, r := range refused {
+			r.Choices = new(m.choices(r))
+		}
 	}
 	m.shared.mu.Lock()
 	defer m.shared.mu.Unlock()

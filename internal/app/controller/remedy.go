@@ -35,13 +35,16 @@ func (s *session) describeInvocation(command string) remedy.Invocation {
 	in.BuiltIn, in.HasDefaults = s.doc.TakesDefaults(in.Runbook)
 	if s.book.Cluster != nil && len(s.doc.Site.Clusters) > 1 {
 		in.Cluster = s.book.Cluster.Name
+		_, in.HasDefaults = s.doc.ClusterDefaults(in.Runbook, in.Cluster)
+		in.SharedRunbook = len(infoOf(s.doc, in.Runbook).Clusters) > 1
 		in.Accept = lists.Filter(in.Accept, func(name string) bool { // one command may cover several clusters
 			host, known := s.doc.Site.Host(checks.NodeOf(name))
 			return !known || host.Cluster == in.Cluster
 		})
 	}
 	sch := s.originSchedule()
-	in.Schedule = sch.Name
+	in.Schedule = cmp.Or(sch.Family, sch.Name)
+	in.SharedSchedule = sch.Family != "" && in.Cluster != ""
 	in.ScheduleSets = lists.Map(sch.Arguments, assignedName)
 	typed := lists.Filter(s.req.Arguments, func(argument string) bool { return !slices.Contains(sch.Arguments, argument) })
 	in.Arguments = lists.Filter(typed, func(argument string) bool { return !s.sensitiveArgument(argument) })
@@ -88,4 +91,19 @@ func (s *session) repeatCommand(scheduleName string, typed []string) string {
 		given.Args = append(given.Args, assignedName(argument)+"=...")
 	}
 	return strings.Join(append(lists.Map(words, shellescape.Quote), given.flags()...), " ") + s.c.Hint(r)
+}
+
+// CommandFlags are Hint with the variables, for suggest.Complete. The value of a --var is never printed.
+func (c *Controller) CommandFlags(r Request) string {
+	files, _ := Absolute(r.VarFiles) // they were read
+	vars := lists.Map(r.Vars, func(v string) string { return assignedName(v) + "=..." })
+	return c.Hint(r) + remedy.Flags("--var-file", lists.AppendNew([]string{}, files...)) + remedy.Flags("--var", vars)
+}
+
+// ClusterFlag keeps a suggested command to one cluster of a site that has several.
+func ClusterFlag(cluster string, clustersInSite int) string {
+	if clustersInSite < 2 {
+		return ""
+	}
+	return remedy.Flags("--cluster", strings.Fields(cluster))
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/app/explain"
 	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/remedy"
@@ -81,10 +82,11 @@ func (v review) hiddenProblems(ctx context.Context, run runProblems) (seen []sch
 func (v review) hiddenNews(runbook string, r module.Reading) string {
 	text := fmt.Sprintf("an old override hides the new problem %s\n%s\nRunbook %s did not stop for this problem, because of %s.\n"+
 		"To do: fix the problem, and remove the override. Otherwise the override will also hide future problems.", r.Problem, r.Saw, runbook, r.Override)
-	if checks.Validate(r.Problem) != nil {
+	if checks.Validate(r.Problem) != nil || checks.RisksOutage(r.Problem) {
 		return text
 	}
-	return text + " To accept only this problem, write:\n" + v.c.AcceptBlocks(v.doc.Site, v.req.Cluster, r.Problem)
+	return text + "\nRisk: " + explain.Risk(r.Problem) + " To accept only this problem, write:\n" +
+		v.c.AcceptBlocks(v.doc.Site, v.req.Cluster, r.Problem)
 }
 
 // afterRun does on the cluster what follows from the end of a run.

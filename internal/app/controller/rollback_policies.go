@@ -27,7 +27,8 @@ func (s *session) inheritPolicies(ctx context.Context) error {
 	if upgrade == nil || upgrade.Runbook != takeback.Upgrade { // the arguments of another runbook may mean something else
 		return nil
 	}
-	own := lists.Map(s.req.Arguments, assignedName)
+	own, _ := s.doc.ClusterDefaults(takeback.Runbook, upgrade.Cluster)
+	own = append(own, lists.Map(s.req.Arguments, assignedName)...)
 	inherited := lists.Filter(upgrade.Arguments, func(argument string) bool {
 		name := assignedName(argument)
 		return takeback.IsGuestPolicy(name) && !slices.Contains(own, name) && !s.doc.SetsDefault(takeback.Runbook, name)

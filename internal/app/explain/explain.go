@@ -8,6 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 )
 
 //go:embed pages
@@ -47,6 +48,16 @@ func Of(e checks.Entry) Page {
 func Risk(problem string) string {
 	text := strings.Join(strings.Fields(Of(checks.EntryFor(problem)).Risk), " ")
 	return strings.TrimSpace(strings.SplitAfter(text, ". ")[0])
+}
+
+// Acceptance is the last option of advice that has no remedy: lead with the flags that accept some problems, and their
+// risks. If one of them risks an outage, it only points to pxrun explain.
+func Acceptance(lead string, problems []string) []string {
+	if name, risky := lists.Find(problems, checks.RisksOutage); risky {
+		return []string{"Accepting " + name + " is not advised. " + Risk(name) + " See: pxrun explain " + name}
+	}
+	risks := lists.AppendNew([]string{"Risk:"}, lists.Map(problems, Risk)...)
+	return []string{lead + " " + permit.Accept(problems...).String(), strings.Join(risks, " ")}
 }
 
 // All has the pages in the order of their names.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/app/outbox"
+	"github.com/pxrun/pxrun/internal/base/suggest"
 	"github.com/pxrun/pxrun/internal/base/wait"
 )
 
@@ -27,6 +28,8 @@ type Outbox struct {
 	Now   func() time.Time
 	// Redact takes the secrets out of what is stored and sent. May be nil.
 	Redact func(string) string
+	// CommandFlags complete the pxrun commands in a message.
+	CommandFlags string
 	// Trouble is told of messages that could not be sent or stored.
 	Trouble func(text string)
 	// File is this machine's box. While it cannot be written, and if it is "", the box is in memory.
@@ -61,7 +64,7 @@ func (o *Outbox) Items(m Message, to []Target) []outbox.Item {
 	for _, t := range to {
 		items = append(items, outbox.Item{
 			ID: m.ID, To: t.Name, Moment: m.Moment, Subject: o.redact(m.Subject),
-			Body:    characters.fit(o.redact(m.Body), outbox.MaxBody),
+			Body:    characters.fit(o.redact(suggest.Complete(m.Body, o.CommandFlags)), outbox.MaxBody),
 			Created: o.Now(), Expires: m.Expires, Claim: m.Claim,
 		})
 	}

@@ -3,10 +3,13 @@ package notify
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/remedy"
+	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/stretchr/testify/require"
 )
@@ -19,7 +22,7 @@ func TestARefusalIsNotifiedWithItsFixAndRemedy(t *testing.T) {
 		Remedy:  &remedy.Remedy{Command: "pxrun resume R --accept links:pve2:1"},
 	}})
 	require.Equal(t, 1, strings.Count(m.Body, "Problem links:pve2:1: link 1 is down\nFix: check the cable\n"))
-	require.Contains(t, m.Body, "\n  pxrun resume R --accept links:pve2:1\n")
+	require.Contains(t, m.Body, "  pxrun resume R --accept links:pve2:1\n")
 	require.NotContains(t, m.Subject+m.Body, "nothing was changed")
 }
 
@@ -33,5 +36,19 @@ func TestAnIncidentIsNotifiedWithItsChoices(t *testing.T) {
 		require.Contains(t, m.Subject, "rolling_upgrade was stopped by an incident; roll back, or accept the incident")
 		require.Contains(t, m.Body, "crashed on pve3. Roll back, or accept the incident.\n")
 		require.Contains(t, m.Body, fix)
+	}
+}
+
+func TestOneRollbackCommandComesBeforeTheAcceptance(t *testing.T) {
+	incident := &module.Refusal{Gate: watch.Gate, Problem: "function:pve3:api", Fix: takeback.IncidentFix + ": " + takeback.Command}
+	s := event.Summary{Refused: module.Refusals{permit.With(incident, permit.Accept(incident.Problem))}}
+	s.Remedy = remedy.Merge(s.Refused, nil, remedy.Invocation{Resume: "pxrun resume R"})
+	for _, s.Rollback = range []*takeback.Report{nil, {Ahead: []string{"pve3"}}} {
+		m := newTracker(Run{Command: "apply"}).ended(event.RunDone{Status: event.Failed, Summary: s})
+		box := Outbox{Now: time.Now, CommandFlags: " -i /site"}
+		body := box.Items(m, []Target{{}})[0].Body
+		require.Equal(t, 1, strings.Count(body, takeback.Command))
+		require.Equal(t, 1, strings.Count(body, "pxrun resume"))
+		require.Regexp(t, `pxrun apply rollback.* -i /site\n(?s:.*)--accept`, body)
 	}
 }

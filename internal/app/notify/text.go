@@ -151,7 +151,7 @@ func (t *tracker) stopped(b event.RunDone) (what string, lines []string) {
 	action, command := t.next(b)
 	advice := action + ": " + command
 	if i := slices.IndexFunc(b.Summary.Refused, func(r *module.Refusal) bool { return r.Gate == watch.Gate }); i >= 0 {
-		if b.Summary.Remedy != nil { // a plain resume would be refused; the commands follow below
+		if len(b.Summary.Remedy.Offers()) > 0 { // a plain resume would be refused; the commands follow below
 			action = "roll back, or accept the incident"
 			advice = action + "."
 		}
@@ -180,21 +180,26 @@ func (t *tracker) stopped(b event.RunDone) (what string, lines []string) {
 		what, first = what+": "+situation, first+"; "+situation
 	}
 	lines = append([]string{first + ". " + strings.ToUpper(advice[:1]) + advice[1:]}, capped(causes)...)
-	lines = slices.Concat(lines, capped(fixes(b.Summary.Refused, causes)), b.Summary.Remedy.Lines())
+	lines = append(lines, capped(fixes(b.Summary, causes))...)
+	ranked, ways := report.RemedyOfRun(b.Summary, t.id, t.SharedFlags, takeback.Way{}) // the first line has the resume
+	commands := lists.Map(ways, takeback.Way.String)
+	if ranked != nil {
+		commands = ranked.Lines(commands...)
+	}
 	if r := b.Summary.Recovery; r != nil && len(r.Guests) > 0 {
 		lines = append(lines, "Guests: "+strings.Join(r.Counts(), ", ")+".")
 	}
-	lines = append(lines, t.ways(b)[1:]...) // the first is to resume
+	lines = append(lines, commands...)
 	if len(b.Summary.Left) > 0 && t.resumable() && b.Summary.Nodes.Releasable("") {
 		lines = append(lines, "To revert the temporary changes instead: pxrun release "+t.id+t.SharedFlags)
 	}
 	return what + "; " + action, lines
 }
 
-// fixes has one entry for each problem, with its name and its fix. It does not repeat what the causes say.
-func fixes(refused module.Refusals, causes []string) (entries []string) {
+// fixes has one entry for each problem, with its name and its fix. It does not repeat what the causes or the remedy say.
+func fixes(s event.Summary, causes []string) (entries []string) {
 	named := map[string]bool{}
-	for _, r := range refused {
+	for _, r := range s.Refused {
 		if named[r.Problem] {
 			continue
 		}
@@ -206,9 +211,13 @@ func fixes(refused module.Refusals, causes []string) (entries []string) {
 		} else if r.Problem != "" {
 			lines = append(lines, "Problem: "+r.Problem)
 		}
-		if r.Fix != "" {
+		switch {
+		case s.Remedy.HasFixOf(r):
+		case r.Fix != "" && s.Rollback != nil:
+			lines = append(lines, "Fix: "+gist(takeback.WithoutCommand(r.Fix)))
+		case r.Fix != "":
 			lines = append(lines, "Fix: "+gist(r.Fix))
-		} else if r.Problem != "" {
+		case r.Problem != "":
 			lines = append(lines, "How to fix it: pxrun explain "+r.Problem)
 		}
 		if len(lines) > 0 {
@@ -233,7 +242,7 @@ func (t *tracker) rolledBack(b event.RunDone) (what string, lines []string) {
 		outcome += "; " + situation
 	}
 	lines = []string{"The upgrade failed; " + outcome + ".", "Cause: " + gist(back.Cause)}
-	lines = append(lines, capped(fixes(b.Summary.Refused, []string{gist(back.Cause), gist(back.Problem)}))...)
+	lines = append(lines, capped(fixes(b.Summary, []string{gist(back.Cause), gist(back.Problem)}))...)
 	if back.Problem != "" {
 		lines = append(lines, "Remaining problem: "+gist(back.Problem))
 	}
@@ -249,7 +258,7 @@ func (t *tracker) rolledBack(b event.RunDone) (what string, lines []string) {
 
 func (t *tracker) ways(b event.RunDone) []string {
 	all := b.Summary.Rollback.Ways(t.id, t.SharedFlags, takeback.Way{Command: "pxrun resume " + t.id + t.SharedFlags})
-	return lists.Map(all, func(w takeback.Way) string { return w.Lead + " " + w.Command })
+	return lists.Map(all, takeback.Way.String)
 }
 
 func (t *tracker) resumable() bool { return t.Command != "release" && t.Command != "repl" }

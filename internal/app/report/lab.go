@@ -1,10 +1,6 @@
 package report
 
-import (
-	"strings"
-
-	"github.com/pxrun/pxrun/internal/base/lazy"
-)
+import "github.com/pxrun/pxrun/internal/base/suggest"
 
 // InLab ends a heading or a question about the lab. "Lab" alone would not do: many a real cluster has that name.
 const InLab = "in the simulated lab"
@@ -25,29 +21,15 @@ func (l Look) labRemark() string {
 	return " " + l.paint(accent, "(simulated lab)")
 }
 
-var (
-	// hostCommand is the beginning of a command that reaches hosts, after "pxrun ".
-	hostCommand = lazy.Compile(`^(?:(?:apply|plan|rehearse|schedule|maintenance)(?: \w[\w./-]*)?|` +
-		`status|drift|exec|release|resume)\b`)
-	// decided matches the rest of a command that needs no flag. A run knows where it ran.
-	decided = lazy.Compile(`^ [0-9A-Z]{26}\b|^.* --(?:lab|help)\b`)
-)
-
-// Advice adds --lab to the commands in a text about the lab, so that none reaches the real hosts when it is pasted.
+// Advice completes the commands in a text, so that they reach the same site and the same hosts when they are pasted.
 // It is not for the texts of changes, or for what a command has printed.
 func (l Look) Advice(text string) string {
-	if !l.Lab {
-		return text
+	flags := ""
+	if l.CommandFlags != nil {
+		flags = l.CommandFlags()
 	}
-	parts := strings.Split(text, "pxrun ")
-	for i, part := range parts[1:] {
-		command := hostCommand.FindStringSubmatch(part)
-		if command == nil {
-			continue
-		}
-		if rest := part[len(command[0]):]; !decided.MatchString(rest) {
-			parts[i+1] = command[0] + " --lab" + rest
-		}
+	if l.Lab {
+		flags += " --lab"
 	}
-	return strings.Join(parts, "pxrun ")
+	return suggest.Complete(text, flags)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/charmbracelet/x/ansi"
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/suggest"
 )
 
 // Look says what the place that a report is written to can show.
@@ -21,6 +22,8 @@ type Look struct {
 	Whole   bool // no diff, script or list of a plan is shortened
 	Summary bool // of a plan, only the warnings and the summary are shown
 	Lab     bool // the hosts are those of the lab
+	// CommandFlags, if set, gives the flags with which a suggested command finds the site.
+	CommandFlags func() string
 	// Mask, if set, hides secrets in the texts that a folded plan rearranges.
 	Mask func(string) string
 }
@@ -97,8 +100,8 @@ func pad(text string, columns int) string {
 	return text
 }
 
-// unbreakable matches a word, or a short command for the lab: copied without its flag, that would reach real hosts.
-var unbreakable = lazy.Compile(`pxrun(?: [\w./-]+){1,3}? --lab\S*|\S+`)
+// unbreakable matches a word, or a command: copied without its flags, that could reach other hosts.
+var unbreakable = lazy.Compile(`\(?` + suggest.WithFlags + `\S*|\S+`)
 
 // wrap breaks a text at spaces. The first line may have its own room; words longer than a line stay whole.
 func wrap(text string, columns int) []string {

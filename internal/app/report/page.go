@@ -81,6 +81,7 @@ type Page struct {
 
 	update      takeback.History
 	superseded  bool            // see WithoutAdvice
+	showsRemedy bool            // the server puts the remedy beside the report
 	changed     map[string]bool // hosts on which something was changed
 	location    *time.Location
 	touched     bool // a change has failed after it may have changed something

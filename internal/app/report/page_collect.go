@@ -88,7 +88,7 @@ func (m *pageMaker) add(e event.Event) {
 	case event.RunDone:
 		now.Status, m.p.Status, m.summary = b.Status, b.Status, b.Summary
 		m.p.elapsed, m.p.refused = m.story.History().Elapsed, b.Summary.Refused
-		m.p.Remedy = b.Summary.Remedy
+		m.p.Remedy = besideRollback(b.Summary.Remedy, b.Summary.Rollback)
 		m.p.rollback = b.Summary.Rollback
 		m.p.recovery = b.Summary.Recovery
 		m.settle(e.Time, false)

@@ -19,6 +19,7 @@ func (p *Page) LiveView() PageView {
 	if p.Running && len(p.Attempts) > 0 {
 		brief.reopen(p.Attempts[len(p.Attempts)-1])
 	}
+	brief.showsRemedy = true
 	v := brief.View()
 	if !p.well() {
 		v.setRefusalsApart()
@@ -42,6 +43,9 @@ func (v *PageView) setRefusalsApart() {
 	var problems []Problem
 	var details []string
 	for _, r := range mergeGuests(v.Page.refused) {
+		if v.Page.rollback != nil {
+			r = withoutRollbackCommand(r)
+		}
 		problems = append(problems, Problem{r.Host, r.Error(), r})
 	}
 	for _, r := range v.Page.refused {

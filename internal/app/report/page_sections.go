@@ -205,10 +205,14 @@ func (p *Page) errorsSection() pageSection {
 		if outcome := p.rollback.Outcome(); outcome != "" {
 			s.Notes = []string{strings.TrimSpace("The upgrade failed; " + outcome + ". " + p.rollback.Problem)}
 		}
-		for _, way := range p.rollback.Ways(p.Run, p.site+p.flags, p.wayToResume()) {
+		ways := p.rollback.Ways(p.Run, p.site+p.flags, p.wayToResume())
+		if p.HasIncident() && p.rollback.Outcome() == "" { // the rollback comes before the acceptance
+			slices.Reverse(ways)
+		}
+		for _, way := range ways {
 			s.Commands = append(s.Commands, "# "+way.Lead, way.Command)
 		}
-	case len(p.Errors)+len(p.Unknown) > 0:
+	case len(p.Errors)+len(p.Unknown) > 0 && p.wayToResume().Command != "":
 		way := p.wayToResume()
 		s.Notes, s.Commands = []string{way.Lead}, []string{way.Command}
 	}

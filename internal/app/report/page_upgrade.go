@@ -91,6 +91,19 @@ func (p *Page) dropAdvice() {
 	}
 }
 
+// withoutRollbackCommand copies a refusal for a page that has the rollback command of its own run.
+func withoutRollbackCommand(r *module.Refusal) *module.Refusal {
+	brief := *r
+	brief.Fix = takeback.WithoutCommand(r.Fix)
+	if r.Choices != nil {
+		brief.Choices = new(lists.Map(*r.Choices, func(c module.Choice) module.Choice {
+			c.Text = takeback.WithoutCommand(c.Text)
+			return c
+		}))
+	}
+	return &brief
+}
+
 // HasIncident reports whether an incident has stopped the run.
 func (p *Page) HasIncident() bool { return len(p.incidents()) > 0 }
 
@@ -99,9 +112,15 @@ const acceptIncident = "If the update is not the cause, accept the incident:"
 func isIncident(r *module.Refusal) bool { return r.Gate == watch.Gate }
 
 // wayToResume accepts the run's incidents, since those stay open after their cause is fixed.
+// It is empty if the page has that command elsewhere.
 func (p *Page) wayToResume() takeback.Way {
 	if p.HasIncident() && p.Remedy != nil && p.Remedy.Command != "" {
-		return takeback.Way{Lead: acceptIncident, Command: p.Remedy.Command}
+		offers := p.Remedy.Offers()
+		if p.showsRemedy || len(offers) == 0 {
+			return takeback.Way{}
+		}
+		risks := lists.Map(offers[len(offers)-1].Risks, func(risk string) string { return "Risk of " + risk + " " })
+		return takeback.Way{Lead: strings.Join(risks, "") + acceptIncident, Command: p.Remedy.Command}
 	}
 	return takeback.Way{Lead: "Fix the cause, then continue the run:", Command: "pxrun resume " + p.Run + p.flags}
 }

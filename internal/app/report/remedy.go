@@ -4,11 +4,13 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/remedy"
+	"github.com/pxrun/pxrun/internal/plan/takeback"
 )
 
 // AcceptedText is one line on a problem that was excused.
@@ -30,13 +32,38 @@ func (l Look) acceptedLines(accepted []module.Reading) []string {
 }
 
 // remedyLines begin with an empty line, unless there are none. They are not wrapped, so that they can be copied.
-func (l Look) remedyLines(r *remedy.Remedy) []string {
-	lines := lists.Map(r.Lines(), Clean)
+func (l Look) remedyLines(r *remedy.Remedy, commands ...string) []string {
+	lines := lists.Map(r.Map(l.Advice).Lines(commands...), Clean)
 	if len(lines) == 0 {
 		return nil
 	}
 	lines[0] = l.paint(strong, lines[0])
 	return append([]string{""}, lines...)
+}
+
+// RemedyOfRun is the remedy of a run that has stopped, and the commands that belong to its first step. The rollback is
+// among those commands, and so is resume, unless an incident would refuse it.
+func RemedyOfRun(s event.Summary, run, flags string, resume takeback.Way) (*remedy.Remedy, []takeback.Way) {
+	if slices.ContainsFunc(s.Refused, isIncident) && len(s.Remedy.Offers()) > 0 {
+		resume = takeback.Way{}
+	}
+	return besideRollback(s.Remedy, s.Rollback), s.Rollback.Ways(run, flags, resume)
+}
+
+// besideRollback removes the general rollback command from a remedy if the run has its own.
+func besideRollback(r *remedy.Remedy, back *takeback.Report) *remedy.Remedy {
+	if back == nil || len(back.Ahead) == 0 {
+		return r
+	}
+	return r.Map(takeback.WithoutCommand)
+}
+
+// withoutRollbackCommands is for the log of a run, whose summary has that command.
+func withoutRollbackCommands(problems []Problem) []Problem {
+	return lists.Map(problems, func(p Problem) Problem {
+		p.Text = takeback.WithoutCommand(p.Text)
+		return p
+	})
 }
 
 // writeParagraph takes lines that begin with an empty one.
@@ -61,7 +88,7 @@ func oncePerName(problems []Problem) []Problem {
 	})
 }
 
-// withoutRepeatedOffers drops each --accept that the remedy has. Values for the same argument would replace each other,
+// withoutRepeatedOffers drops each fix and --accept that the remedy has. Values for the same argument would replace each other,
 // so only the last of those refusals keeps an override, which is for all of them.
 func withoutRepeatedOffers(problems []Problem, all *remedy.Remedy) []Problem {
 	if all == nil {
@@ -70,11 +97,19 @@ func withoutRepeatedOffers(problems []Problem, all *remedy.Remedy) []Problem {
 	offer := func(i int, override string) {
 		r := *problems[i].refusal
 		r.Override = override
+		if override == "" && all.HasFixOf(&r) {
+			r.Fix = ""
+		}
 		problems[i].Text = r.Error()
 	}
 	byArgument := map[string][]int{}
 	for i, p := range problems {
 		if p.refusal == nil {
+			continue
+		}
+		covered := p.refusal.Override == "" || len(remedy.Preferred(p.refusal)) > 0 && len(all.Arguments) > 0
+		if covered && p.refusal.Fix != "" && all.HasFixOf(p.refusal) { // an override would come before its fix
+			offer(i, "")
 			continue
 		}
 		if given, _ := permit.Of(p.refusal); given == permit.Accept(p.name()) && slices.Contains(all.Accept, p.name()) {

@@ -20,7 +20,7 @@ func Readiness(w io.Writer, answers []readiness.Readiness, l Look) error {
 		lines = append(lines, "")
 		lines = append(lines, l.beside(l.paint(strong, "Readiness:")+" ", readinessRoles[a.State], a.Summary())...)
 		lines = append(lines, l.findings(obstacleFindings(a))[1:]...)
-		for line := range strings.Lines(a.SiteRemedy()) {
+		for line := range strings.Lines(l.Advice(a.SiteRemedy())) {
 			lines = append(lines, Clean(strings.TrimSuffix(line, "\n")))
 		}
 	}
@@ -34,7 +34,11 @@ func Readiness(w io.Writer, answers []readiness.Readiness, l Look) error {
 func obstacleFindings(a readiness.Readiness) []pve.Finding {
 	const most = 10
 	all := lists.Map(a.Problems, func(p *module.Refusal) pve.Finding {
-		return pve.Finding{Severity: pve.Warning, Node: p.Host, Saw: cmp.Or(p.Saw, p.Gate), Remedy: p.Fix, Name: p.Problem}
+		f := pve.Finding{Severity: pve.Warning, Node: p.Host, Saw: cmp.Or(p.Saw, p.Gate), Name: p.Problem}
+		if !a.Remedy.HasFixOf(p) {
+			f.Remedy = p.Fix
+		}
+		return f
 	})
 	if len(all) <= most {
 		return all

@@ -7,7 +7,9 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/nodestate"
+	"github.com/pxrun/pxrun/internal/plan/remedy"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 )
 
@@ -109,7 +111,6 @@ func (t transcript) summary(e event.Event, b event.RunDone) []string {
 	lines = append(lines, t.recovery(b.Summary.Recovery)...)
 	if t.acted || t.Replay || t.scripted() { // otherwise the plan has just shown them
 		lines = append(lines, t.acceptedLines(b.Summary.Accepted)...)
-		lines = append(lines, t.remedyLines(b.Summary.Remedy)...)
 	}
 	return append(lines, t.next(b)...)
 }
@@ -356,8 +357,12 @@ func (t transcript) next(b event.RunDone) []string {
 	if b.Status == event.OK || b.Status == event.Changed || b.Status == event.Skipped {
 		return nil
 	}
+	var shown *remedy.Remedy
+	if t.acted || t.Replay || t.scripted() { // otherwise the plan has just shown it
+		shown = b.Summary.Remedy
+	}
 	if t.run == "" || t.start.Command == "exec" || t.start.Command == "repl" || abandoned(b.Summary) {
-		return nil
+		return t.remedyLines(shown)
 	}
 	lead, command := "Fix the cause, then run:", "pxrun resume "+t.run+t.Flags
 	switch {
@@ -369,23 +374,38 @@ func (t transcript) next(b event.RunDone) []string {
 		lead, command = afterUrgent, startCluster+t.Flags
 	case b.Status == event.Cancelled, b.Status == event.Deferred:
 		lead = "To continue:"
-	case slices.ContainsFunc(b.Summary.Refused, isIncident) && b.Summary.Remedy != nil && b.Summary.Remedy.Command != "":
-		lead, command = acceptIncident, b.Summary.Remedy.Command // a plain resume would be refused
 	}
-	lines, back := []string{""}, b.Summary.Rollback
-	if outcome := back.Outcome(); outcome != "" {
+	lines := []string{""}
+	if outcome := b.Summary.Rollback.Outcome(); outcome != "" {
 		lines = append(lines, wrap("The upgrade failed; "+outcome+".", t.Width)...)
 	}
 	if t.start.Command == rehearsal {
-		back = nil
+		b.Summary.Rollback = nil
 	}
-	for _, way := range back.Ways(t.run, t.Site+t.Flags, takeback.Way{Lead: lead, Command: command}) {
-		if !advises(b.Summary.Recovery) || t.start.Command == rehearsal {
-			lines = append(lines, t.suggest(way.Lead, t.Advice(way.Command))...)
-		}
+	resume := takeback.Way{Lead: lead, Command: Look{Lab: t.Lab}.Advice(command)}
+	if t.start.Urgent {
+		resume.Command = t.Advice(command)
+	}
+	if shown != nil || !advises(b.Summary.Recovery) || t.start.Command == rehearsal {
+		lines = append(lines, t.waysForward(b.Summary, shown != nil, resume)...)
 	}
 	if t.Logs != nil {
 		lines = append(lines, "Logs: "+t.Logs(t.run))
+	}
+	return lines
+}
+
+// waysForward are the commands after a failure, within the remedy or on their own.
+func (t transcript) waysForward(s event.Summary, withRemedy bool, resume takeback.Way) (lines []string) {
+	r, ways := RemedyOfRun(s, t.run, t.Site+t.Flags, resume)
+	for i, way := range ways {
+		if way.Command != resume.Command {
+			ways[i].Command = t.Advice(way.Command)
+		}
+		lines = append(lines, t.suggest(way.Lead, ways[i].Command)...)
+	}
+	if all := t.remedyLines(r, lists.Map(ways, takeback.Way.String)...); withRemedy && len(all) > 0 {
+		return all[1:]
 	}
 	return lines
 }

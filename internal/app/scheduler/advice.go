@@ -8,10 +8,12 @@ import (
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/app/controller"
+	"github.com/pxrun/pxrun/internal/app/explain"
 	"github.com/pxrun/pxrun/internal/app/notify"
 	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/pxrun/pxrun/internal/app/soak"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/pve/incident"
@@ -22,12 +24,11 @@ func (s *Scheduler) Advice(r schedule.Rollout, h schedule.Hold) []string {
 	switch h.Cause {
 	case schedule.HasIncidents:
 		lines := append(soak.Details(h.Incidents),
-			"If the update is not the cause: "+s.again(h)+" "+soak.Flags(h.Incidents),
 			"If the update is the cause, install a fixed version on that cluster before you accept the incident: "+s.apply(h.By, h.By.Cluster))
 		if incident.WayBack(h.Incidents) {
 			lines = append(lines, "Or roll back the update: "+s.rollback(h.By))
 		}
-		return lines
+		return append(lines, explain.Acceptance("If the update is not the cause: "+s.again(h), soak.Names(h.Incidents))...)
 	case schedule.Unreadable:
 		silent := lists.First(r, func(m schedule.Member) bool { return m.Cluster == h.By.Cluster })
 		return []string{silent.Unread, "To see what to fix: " + s.command("status --cluster", h.By.Cluster), s.around(r, h)}
@@ -52,10 +53,11 @@ func (s *Scheduler) acceptance(h schedule.Hold) []string {
 	if len(h.Accept) == 0 {
 		return nil
 	}
-	lines := []string{
-		"To continue without a fix: " + s.again(h) + " " + permit.Accept(h.Accept...).String(),
-		"Or add the following to the site, so that it also applies to later runs:",
+	lines := explain.Acceptance("To continue without a fix: "+s.again(h), h.Accept)
+	if slices.ContainsFunc(h.Accept, checks.RisksOutage) {
+		return lines
 	}
+	lines = append(lines, "For later runs, add this to the site:")
 	return append(lines, strings.Split(s.c.AcceptBlocks(s.doc.Site, h.By.Cluster, h.Accept...), "\n")...)
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/controller"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/base/suggest"
 	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/plan/readiness"
 	"github.com/pxrun/pxrun/inventory"
@@ -27,7 +28,8 @@ func (s *Scheduler) checkReadiness(ctx context.Context, clusters []*inventory.Cl
 	explained = map[string][]string{}
 	for i, cluster := range clusters {
 		for _, a := range answers[i] {
-			found = append(found, Finding{Status: status[a.State], Subject: "readiness of " + cluster.Name, Detail: a.Text()})
+			text := suggest.Complete(a.Text(), controller.ClusterFlag(cluster.Name, len(s.doc.Site.Clusters)))
+			found = append(found, Finding{Status: status[a.State], Subject: "readiness of " + cluster.Name, Detail: text})
 			explained[cluster.Name] = append(explained[cluster.Name], a.Names()...)
 		}
 	}

@@ -7,7 +7,6 @@ import (
 
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/checks"
-	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/incident"
 )
 
@@ -29,9 +28,6 @@ func Accepted(arguments []string) (names []string, err error) {
 	}
 	return names, nil
 }
-
-// Flags accept the incidents on a command line.
-func Flags(open []incident.Incident) string { return permit.Accept(Names(open)...).String() }
 
 // Names are those of the incidents' problems.
 func Names(all []incident.Incident) []string {

@@ -52,8 +52,11 @@ func groupByFix(all []Obstacle, note string) (causes []Cause) {
 	return causes
 }
 
-// Offers are the options. A remedy that an earlier release has recorded has only the combined option.
+// Offers are the options. A remedy that an earlier release has recorded has only the combined option. r may be nil.
 func (r *Remedy) Offers() []Option {
+	if r == nil {
+		return nil
+	}
 	empty := len(r.Accept)+len(r.Arguments) == 0 && r.Command == ""
 	if len(r.Options) > 0 || empty || slices.ContainsFunc(r.Accept, checks.RisksOutage) {
 		return r.Options

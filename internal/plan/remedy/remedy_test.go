@@ -72,7 +72,9 @@ func TestSiteTextGoesWhereItTakesEffect(t *testing.T) {
 		`^defaults "up" {`:                {BuiltIn: true, Schedule: "night"},
 		`^# Set in the existing block`:    {BuiltIn: true, HasDefaults: true},
 		`^# Set in the arguments of sche`: {BuiltIn: true, Schedule: "night", ScheduleSets: []string{"policy"}},
-		`"night":\narguments = {`:         {BuiltIn: true, Schedule: "night", Cluster: "prod"},
+		`"night":\narguments = {`:         {Schedule: "night", Cluster: "prod"},
+		`{\n  cluster = cluster.prod\n`:   {BuiltIn: true, Schedule: "night", Cluster: "prod", SharedSchedule: true, ScheduleSets: []string{"policy"}},
+		`only cluster prod`:               {Cluster: "prod", SharedRunbook: true},
 		`"up":\ndefault = "shutdown"`:     {},
 	} {
 		in.Runbook = "up"

@@ -31,12 +31,14 @@ type Invocation struct {
 	Script bool
 	// Cluster is empty if the site has only one.
 	Runbook, Cluster string
-	// BuiltIn says that the runbook takes a defaults block, and HasDefaults that the site has that block.
+	// BuiltIn says that the runbook takes a defaults block, and HasDefaults that the site has that block for Cluster.
 	BuiltIn, HasDefaults bool
 	// Schedule, if set, gives the runbook the arguments that ScheduleSets names.
 	Schedule     string
 	ScheduleSets []string
-	Today        time.Time
+	// SharedRunbook and SharedSchedule say that their arguments reach other clusters too.
+	SharedRunbook, SharedSchedule bool
+	Today                         time.Time
 	// Risk gives the catalogue's risk of accepting a problem. It may be nil.
 	Risk func(problem string) string
 }
@@ -112,25 +114,37 @@ func (in Invocation) acceptBlock(name string) string {
 	return text + "}\n"
 }
 
-// argumentsText is a defaults block, or else the lines for a block that the site has already.
+// argumentsText sets arguments where they take effect, and reach no other cluster.
 func (in Invocation) argumentsText(a arguments) string {
-	hidesDefaults := slices.ContainsFunc(a.names(), func(name string) bool { return slices.Contains(in.ScheduleSets, name) })
-	defaultsFit := in.BuiltIn && in.Cluster == "" && !hidesDefaults
-	caution := ""
-	if in.Cluster != "" {
-		caution = "# These values apply to every cluster, not only to " + in.Cluster + ".\n"
-	}
-	switch inSchedule := in.Schedule != "" && !defaultsFit; {
-	case inSchedule && len(in.ScheduleSets) > 0:
+	hidden := lists.Filter(a.names(), func(name string) bool { return slices.Contains(in.ScheduleSets, name) })
+	ownSchedule := in.Schedule != "" && !in.SharedSchedule
+	switch {
+	case in.BuiltIn && len(hidden) == 0:
+		return in.defaultsText(a)
+	case ownSchedule && len(in.ScheduleSets) > 0:
 		return fmt.Sprintf("# Set in the arguments of schedule %q:\n%s", in.Schedule, a.attributes())
-	case inSchedule:
+	case ownSchedule:
 		return fmt.Sprintf("# Add to schedule %q:\narguments = {\n%s}\n", in.Schedule, a.attributes())
-	case !in.BuiltIn:
-		return caution + strings.Join(lists.Map(a.names(), func(name string) string {
-			return fmt.Sprintf("# Set in argument %q of runbook %q:\ndefault = %s\n", name, in.Runbook, source(a[name]))
-		}), "")
-	case in.HasDefaults:
-		return fmt.Sprintf("%s# Set in the existing block defaults %q:\n%s", caution, in.Runbook, a.attributes())
+	case in.BuiltIn:
+		return fmt.Sprintf("# Schedule %q sets %s for all its clusters. First move that to a defaults block without a cluster.\n%s",
+			in.Schedule, strings.Join(hidden, ", "), in.defaultsText(a))
+	case in.SharedRunbook:
+		return fmt.Sprintf("# Add to a schedule that covers only cluster %s:\narguments = {\n%s}\n", in.Cluster, a.attributes())
 	}
-	return fmt.Sprintf("%sdefaults %q {\n%s}\n", caution, in.Runbook, a.attributes())
+	return strings.Join(lists.Map(a.names(), func(name string) string {
+		return fmt.Sprintf("# Set in argument %q of runbook %q:\ndefault = %s\n", name, in.Runbook, source(a[name]))
+	}), "")
+}
+
+// defaultsText is a defaults block, or else the lines for the block that the site has already.
+func (in Invocation) defaultsText(a arguments) string {
+	which, selector := "", ""
+	if in.Cluster != "" {
+		which = " of cluster " + in.Cluster
+		selector = "cluster = cluster." + in.Cluster + "\n"
+	}
+	if in.HasDefaults {
+		return fmt.Sprintf("# Set in the existing block defaults %q%s:\n%s", in.Runbook, which, a.attributes())
+	}
+	return fmt.Sprintf("defaults %q {\n%s%s}\n", in.Runbook, selector, a.attributes())
 }

@@ -1,6 +1,11 @@
 package takeback
 
-import "strings"
+import (
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/base/lazy"
+)
 
 // Outcome says what has become of the run's own rollback; "" if there was none. r may be nil.
 func (r *Report) Outcome() string {
@@ -23,8 +28,23 @@ func (r *Report) LeftWhole() bool { return r != nil && r.State == Whole }
 // Way is a command, with the words that lead to it.
 type Way struct{ Lead, Command string }
 
-// Ways are the ways on after a run that has failed. resume is the usual one, and flags find the site. r may be nil.
+func (w Way) String() string { return w.Lead + " " + w.Command }
+
+// IncidentFix is the fix of an incident that a rollback can end. The general command follows it, after a colon.
+const IncidentFix = "find out whether the update is the cause. If so, roll it back"
+
+var incidentCommand = lazy.Compile(IncidentFix + ": " + Command + `(?: --cluster [\w-]+)?`)
+
+// WithoutCommand removes that command from a text, for a report that ends with the command for its own run.
+func WithoutCommand(text string) string { return incidentCommand.ReplaceAllString(text, IncidentFix) }
+
+// Ways are the ways on after a run that has failed. resume is the usual one, or empty if it would be refused. flags find
+// the site. r may be nil.
 func (r *Report) Ways(run, flags string, resume Way) []Way {
+	return slices.DeleteFunc(r.allWays(run, flags, resume), func(w Way) bool { return w.Command == "" })
+}
+
+func (r *Report) allWays(run, flags string, resume Way) []Way {
 	if r == nil {
 		return []Way{resume}
 	}

@@ -32,10 +32,11 @@ func (r *Report) openIncidents(source Node) {
 		if f, lasts := lists.Find(r.Findings, func(f pve.Finding) bool { return f.Problem().Name() == problem.Name() }); lasts {
 			problem = f.Problem()
 		}
-		remedy := "find the cause; the upgrade's plan shows how to accept the incident"
+		remedy := "find the cause"
 		if i.WayBack {
 			remedy += ". To roll back the update: pxrun apply rollback"
 		}
+		remedy += "\nIf the update is not the cause, see: pxrun explain " + problem.Name()
 		r.add(pve.Finding{
 			Severity: pve.Warning, Check: "incidents", Fault: problem, Brief: strings.TrimPrefix(i.Node+": "+i.What, ": "),
 			Saw:  fmt.Sprintf("the incident %s stops the upgrade: %s", problem.Name(), i.What),

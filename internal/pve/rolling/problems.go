@@ -52,7 +52,7 @@ func (m *sim) nameAbsences(b *Block, nodes ...string) *Block {
 	problems := lists.Map(nodes, m.s.AbsenceOf)
 	if len(problems) > 0 {
 		b.Problem = problems[0].Name()
-		b.Override = permit.Accept(lists.Map(lists.Filter(problems, checks.Problem.Acceptable), checks.Problem.Name)...)
+		b.Override = permit.Accept(lists.Map(lists.Filter(problems, checks.Problem.Advisable), checks.Problem.Name)...)
 	}
 	return b
 }

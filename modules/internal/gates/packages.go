@@ -10,6 +10,9 @@ import (
 
 // RefuseObjection refuses an installation. No acceptance lifts that: its override is a choice of packages or a limit.
 func RefuseObjection(host, gate string, o packages.Objection) *module.Refusal {
+	if objectionProblem(host, o).RisksOutage() {
+		o.Override = permit.Permission{}
+	}
 	return permit.With(&module.Refusal{
 		Host: host, Gate: gate, Saw: o.Saw, Want: o.Want, Look: o.Look, Fix: o.Fix,
 		Problem: objectionProblem(host, o).Name(),

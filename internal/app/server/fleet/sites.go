@@ -93,6 +93,18 @@ func (f *Fleet) Site(name string) (Site, error) {
 	return s.value(), nil
 }
 
+// CommandFlags make a suggested command find a site, and one of its clusters.
+func (f *Fleet) CommandFlags(site, cluster string) string {
+	s, err := f.sites.find(site)
+	switch {
+	case err == nil:
+		return f.cfg.Controller.CommandFlags(s.request) + controller.ClusterFlag(cluster, len(s.value().Clusters))
+	case f.Lab():
+		return f.cfg.Controller.Flags + " --lab"
+	}
+	return f.cfg.Controller.Flags
+}
+
 func (s *site) value() Site {
 	s.mu.Lock()
 	defer s.mu.Unlock()

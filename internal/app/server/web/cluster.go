@@ -53,7 +53,7 @@ func (p *Pages) cluster(r *http.Request) (view, error) {
 	site, err := p.fleet.Site(c.Site)
 	book, _ := site.Runbook("maintenance")
 	query := r.URL.Query()
-	return view{template: "cluster", Tab: "overview", Title: c.Name, Data: clusterData{
+	return view{template: "cluster", Tab: "overview", Title: c.Name, flags: p.fleet.CommandFlags(c.Site, c.Name), Data: clusterData{
 		Cluster: c, Runs: p.recentRuns(fleet.RunQuery{Site: c.Site, Cluster: c.Name}),
 		Schedules:    slices.DeleteFunc(p.fleet.Schedules(), func(s fleet.Schedule) bool { return s.Site != c.Site || s.Cluster != c.Name }),
 		Maintainable: slices.ContainsFunc(book.Arguments, func(a fleet.Argument) bool { return a.Name == "node" }),

@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/report"
 	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/plan/remedy"
 	"github.com/pxrun/pxrun/internal/pve"
 )
 
@@ -20,7 +21,7 @@ func templateFuncs(a assets, lab bool) template.FuncMap {
 		"asset": a.url, "path": pathOf, "tone": tone, "diffTone": diffTone, "size": size, "join": strings.Join,
 		"count": report.Count, "duration": report.Duration, "clean": report.Clean, "quote": drift.Quote,
 		"clusterPage": report.NewClusterPage, "planPage": report.NewPlanPage, "changelogPage": report.NewChangelogPage,
-		"lab": func() bool { return lab }, "advice": report.Look{Lab: lab}.Advice,
+		"lab": func() bool { return lab }, "advice": markAdvice, "risk": remedy.ChoiceRisk, "offers": offersOf,
 		"nodeTone": nodeTone,
 		"blank":    blank.FindString,
 		"relative": func(t time.Time) string { return relative(time.Until(t)) },

@@ -29,7 +29,10 @@ func (p *Pages) plans(r *http.Request) (view, error) {
 
 func (p *Pages) plan(r *http.Request) (view, error) {
 	plan, err := p.fleet.Plan(r.PathValue("plan"))
-	return view{template: "plan", Tab: "plans", Title: fmt.Sprintf("%s: plan for %s", plan.State, plan.Runbook), Data: plan, Busy: plan.State.Busy()}, err
+	return view{
+		template: "plan", Tab: "plans", Title: fmt.Sprintf("%s: plan for %s", plan.State, plan.Runbook), Data: plan, Busy: plan.State.Busy(),
+		flags: p.fleet.CommandFlags(plan.Site, plan.Cluster),
+	}, err
 }
 
 // blank is the part of a choice's arguments that a person has to fill in.

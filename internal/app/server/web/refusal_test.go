@@ -57,7 +57,7 @@ func TestAnOverrideLeadsToANewPlan(t *testing.T) {
 		w.Fleet.Reload(t.Context())
 		form := url.Values{"site": {"north"}, "runbook": {"outer"}, "arg.text": {"b"}}
 		path := "/plans/" + w.plan(form).ID
-		assert.Regexp(t, `(?s)Refused: .*Saw.*correct the path.*Override.*value="make=true">New plan: set make<.*Risk: the problem remains`, w.get(path))
+		assert.Regexp(t, `(?s)Refused: .*Saw.*correct the path.*Override.*value="make=true">New plan: set make<.*Risk: The problem remains`, w.get(path))
 		choose := func(choice, words string) fleet.Plan {
 			response := w.do(http.MethodPost, path, url.Values{"choice": {choice}, "words": {words}})
 			require.Equal(t, http.StatusSeeOther, response.Code, response.Body.String())
@@ -126,7 +126,7 @@ func TestARefusalInARunLeadsToANewPlan(t *testing.T) {
 		path, choice := refusedRun(), url.Values{"choice": {"make=true"}}
 		page, _, _ := strings.Cut(w.get(path), `id="events"`)
 		assert.Regexp(t, `(?s)The run was refused in task note on pve1.*Refused: write.*no file.*value="make=true"`, page)
-		assert.Regexp(t, `(?s)>New plan: shut the guests down<.*Risk: the guests stay down`, page)
+		assert.Regexp(t, `(?s)>New plan: shut the guests down<.*Risk: The guests stay down`, page)
 		assert.NotContains(t, page, "--arg")
 		require.Equal(t, http.StatusSeeOther, w.do(http.MethodPost, path, choice).Code)
 		assert.Equal(t, map[string]string{"make": "true", "text": "b"}, w.Fleet.Plans()[0].Values)

@@ -71,7 +71,11 @@ func (p *Pages) render(data any, templates ...string) (string, error) {
 			return "", err
 		}
 	}
-	return strings.Map(visible, b.String()), nil
+	flags := ""
+	if v, isView := data.(interface{ commandFlags() string }); isView {
+		flags = v.commandFlags()
+	}
+	return strings.Map(visible, completeAdvice(b.String(), flags)), nil
 }
 
 func visible(r rune) rune {

@@ -114,6 +114,7 @@ func (p *Pages) run(r *http.Request) (view, error) {
 		d.Report = page.WithoutAdvice().LiveView()
 	}
 	v := view{template: "run", Tab: "runs", Title: run.Status + ": " + d.Report.Title, Data: d}
+	v.flags = p.fleet.CommandFlags(run.Site, run.Cluster)
 	if run.State == journal.Running {
 		v.follow = run.ID
 	}
@@ -132,7 +133,7 @@ func (p *Pages) runPlan(r *http.Request) (view, error) {
 	return view{template: "run-plan", Tab: "runs", Title: "Plan for " + cmp.Or(run.Runbook, run.Command), static: true, Data: struct {
 		Run  fleet.Run
 		Plan report.PlanPage
-	}{run.Run, report.NewPlanPage(plan)}}, nil
+	}{run.Run, report.NewPlanPage(plan)}, flags: p.fleet.CommandFlags(run.Site, run.Cluster)}, nil
 }
 
 func (p *Pages) answerRun(r *http.Request, person string) (destination, error) {

@@ -48,6 +48,7 @@ type view struct {
 	// Operate and Administer say which forms to offer.
 	Operate, Administer bool
 
+	flags    string // complete the commands in its advice
 	template string
 	follow   string        // a run whose events change the view
 	poll     time.Duration // for changes that nothing announces

@@ -1,0 +1,115 @@
+// Package suggest completes the pxrun commands in advice, so that they work as pasted from any folder. Modules and checks
+// write bare commands, because only a front end knows the site's paths.
+package suggest
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/base/lazy"
+)
+
+const (
+	// value is one word of a shell, without the punctuation of the sentence around it.
+	value = `(?:'[^'\n]*'|"'"|\\'|=\.\.\.|[.,:]*[^\s'".,:;)` + "`" + `])+`
+	flag  = ` (?:(-i|--(?:arg|accept|cluster|limit|var-file|var|state-dir|tags|skip-tags|only|forget)) ` + value +
+		`|(--[a-z-]+)(?:=` + value + `)?)`
+	verbs = `apply|plan|status|drift|rehearse|maintenance|exec|release|resume|approve|runs(?: show| follow| cancel)?|schedule [a-z]+`
+)
+
+// WithFlags is a regular expression for a command that has flags. A report must not break such a command into lines.
+const WithFlags = `pxrun(?: [\w./-]+){1,3}?(?:` + flag + `)+`
+
+var (
+	start      = lazy.Compile(`\bpxrun (` + verbs + `)\b`)
+	oneFlag    = lazy.Compile(flag)
+	flagList   = lazy.Compile(`^(?:` + flag + `)*`)
+	nextWord   = lazy.Compile(`^ [\w/](?:[\w./-]*\w)?`)
+	runID      = lazy.Compile(`^ [0-9A-Z]{26}$`)
+	notEnglish = lazy.Compile(`[0-9A-Z_./-]|^ (?:rollback|recover)$`)
+	adverb     = lazy.Compile(`^ (?:again|first|instead|there)$`)
+)
+
+// command is a command as a text has it. operand and flags are empty, or begin with a space.
+type command struct{ verb, operand, flags string }
+
+// Complete gives each command in a text those of some flags that it takes and lacks. Each flag begins with a space, and is
+// quoted for a shell. It is not for the texts of changes, or for what a program has printed.
+func Complete(text, flags string) string {
+	var out strings.Builder
+	for flags != "" {
+		at := start.Compiled().FindStringSubmatchIndex(text)
+		if at == nil {
+			break
+		}
+		c := command{verb: text[at[2]:at[3]]}
+		out.WriteString(text[:at[1]])
+		text = text[at[1]:]
+		if c.verb == "runs" && nextWord.MatchString(text) { // "pxrun runs on pve1"
+			continue
+		}
+		c.operand = leadingOperand(text)
+		c.flags = flagList.FindString(text[len(c.operand):])
+		text = text[len(c.operand)+len(c.flags):]
+		out.WriteString(c.operand + c.flagsWith(flags))
+	}
+	return out.String() + text
+}
+
+// leadingOperand is empty if the next word may belong to the sentence. Flags are valid before an operand too.
+func leadingOperand(text string) string {
+	word := nextWord.FindString(text)
+	last := !nextWord.MatchString(text[len(word):])
+	if notEnglish.MatchString(word) || (last && !adverb.MatchString(word)) {
+		return word
+	}
+	return ""
+}
+
+func (c command) flagsWith(flags string) string {
+	present := namesIn(c.flags)
+	namesSite := slices.Contains(namesIn(flags), "-i")
+	lab, others := "", ""
+	for _, one := range oneFlag.FindAllString(flags, -1) {
+		switch name := namesIn(one)[0]; {
+		case slices.Contains(present, name), slices.Contains(present, "--help"):
+		case name != "--lab":
+			if c.takes(name) {
+				others += one
+			}
+		case namesSite || !c.findsItsRun():
+			lab = one // first, so that a command that is copied in part does not reach the real hosts
+		}
+	}
+	return lab + c.flags + others
+}
+
+// findsItsRun reports whether the state folder is enough for the command.
+func (c command) findsItsRun() bool {
+	return runID.MatchString(c.operand) || c.verb == "approve" || strings.HasPrefix(c.verb, "runs")
+}
+
+func (c command) takes(name string) bool {
+	present := namesIn(c.flags)
+	takesPaths := slices.Contains([]string{"apply", "plan", "status", "drift", "rehearse"}, c.verb)
+	namesFile := takesPaths && strings.ContainsAny(c.operand, "./") && !slices.Contains(present, "-i")
+	if namesFile || slices.Contains(present, "--out") {
+		return false
+	}
+	switch name {
+	case "--cluster":
+		return takesPaths
+	case "--var": // a run has recorded its values
+		return c.verb != "resume" && !c.findsItsRun()
+	case "--state-dir": // a command that already names the site may be meant for another machine
+		return !slices.Contains(present, "-i")
+	}
+	return true
+}
+
+func namesIn(flags string) (names []string) {
+	for _, match := range oneFlag.Compiled().FindAllStringSubmatch(flags, -1) {
+		names = append(names, match[1]+match[2])
+	}
+	return names
+}
