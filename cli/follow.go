@@ -28,15 +28,18 @@ from the nodes.`, exitOK, exitFailed, exitUnreachable, exitPartly, exitRefused, 
 		Args: checked(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			a.onLab.Store(a.controller(o.network).FollowsLab(o.request(a), optional(args)))
-			sink, _ := a.sink(a.replayOptions())
+			sink, _ := a.sink(a.replayOptions(o.request(a), optional(args)))
 			run, err := a.follow(cmd.Context(), o.network, o.request(a), optional(args), sink)
 			return cmp.Or(err, run.Result)
 		},
 	}
 }
 
-func (a *app) replayOptions() report.Options {
-	return report.Options{Look: a.look(), Level: a.level(), Now: a.Now, Flags: a.stateFlag(), Replay: true}
+func (a *app) replayOptions(r controller.Request, run string) report.Options {
+	flags := a.controller(networkOptions{}).FlagsOfRun(r, run)
+	look := a.look()
+	look.CommandFlags = func() string { return flags }
+	return report.Options{Look: look, Level: a.level(), Now: a.Now, Flags: a.stateFlag(), Replay: true}
 }
 
 // follow shows a run until it ends or the user interrupts, and closes the sink.
@@ -67,7 +70,7 @@ with "pxrun resume".`, exitOK, exitRefused, exitInterrupted),
 			if err != nil {
 				return err
 			}
-			recent.Sink = report.NewPlain(recent, a.replayOptions())
+			recent.Sink = report.NewPlain(recent, a.replayOptions(o.request(a), optional(args)))
 			switch {
 			case a.global.json:
 				recent.Sink = report.NewJSON(recent)

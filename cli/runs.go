@@ -5,14 +5,12 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/app/controller"
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/app/report"
-	"github.com/pxrun/pxrun/internal/plan/remedy"
 	"github.com/spf13/cobra"
 )
 
@@ -132,10 +130,7 @@ func runRunsShow(ctx context.Context, a *app, o runOptions, word string) error {
 	if a.global.json {
 		sink = report.NewJSON(a.Out)
 	} else {
-		options := a.replayOptions()
-		options.CommandFlags = func() string {
-			return controller.SiteFlags(record.Meta) + a.stateFlag() + remedy.Flags("--cluster", strings.Fields(record.Cluster))
-		}
+		options := a.replayOptions(controller.Request{}, id)
 		options.RolledBack = record.Rollbacks.ByOthers(id)
 		sink = report.NewPlain(a.Out, options)
 	}

@@ -147,7 +147,7 @@ func (a *app) streamStatus(ctx context.Context, s statusReader) error {
 }
 
 func (a *app) writeReadiness(out io.Writer, r health.Report) error {
-	return output.Masked(out, &a.secrets, a.look(), func(w io.Writer, l report.Look) error { return report.Readiness(w, r.Readiness, l) })
+	return output.Masked(out, &a.secrets, a.look(), func(w io.Writer, l report.Look) error { return report.Readiness(w, r, l) })
 }
 
 // statusReader is the monitor of a command line.

@@ -297,7 +297,7 @@ func TestSeveralNodesAtOnceAreRefused(t *testing.T) {
 		require.NoError(t, err, "a rolling block takes them one by one")
 
 		// In a cluster of two without a third vote, a corosync that restarts takes the quorum with it.
-		require.ErrorContains(t, tgt.Apply(changes), "--accept corosync_restart:pve1")
+		require.ErrorContains(t, tgt.Apply(changes), "problem: corosync_restart:pve1")
 		require.NoError(t, writeLedger(t.Context(), tgt, ledger{Run: tgt.Run(), Node: "pve1"}))
 		err = tgt.Apply(changes)
 		require.ErrorContains(t, err, "quorum")

@@ -91,7 +91,7 @@ func TestADrainStopsNoGuestThatCannotStart(t *testing.T) {
 		const drain = "task \"drain\" \"empty\" {\nhosts = [\"pve1\"]\npolicy = \"shutdown\"\nguests = { 100 = \"shutdown\" }\n%s\n}"
 		p.declare(fmt.Sprintf(drain, ""))
 		require.Regexp(t, `vm 100.* would fail to start: there is no local:iso/gone.iso`, p.apply(engine.ExitRefused, "site"))
-		require.Regexp(t, `vm 100.* would fail to start(?s:.*)--accept cannot_start:vm100`,
+		require.Regexp(t, `vm 100.* would fail to start(?s:.*)pxrun explain cannot_start:vm100`,
 			p.apply(engine.ExitRefused, "maintenance", "node=pve1", "policy=shutdown"))
 		p.shell("qm status 100 | grep running")
 		p.declare(fmt.Sprintf(drain, `ignore = ["cannot_start"]`))

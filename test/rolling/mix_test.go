@@ -125,7 +125,7 @@ func (m *mix) run(r *rand.Rand) ended {
 var (
 	deadLock   = regexp.MustCompile(`no migration is running: the guest's last migration was interrupted.*\s+next: .* then, on (\w+): (.*)`)
 	toAccept   = regexp.MustCompile(`--accept ([\w:.+@/-]+)`)
-	onNewerOut = regexp.MustCompile(`fix: stop the VM until \w+ is finished.*\s+override: .*?"(\d+)\\?" ?= ?\\?"shutdown`)
+	onNewerOut = regexp.MustCompile(`fix: stop the VM until \w+ is finished(?s:.*?)guests ?=.*?"(\d+)\\?" ?= ?\\?"shutdown`)
 )
 
 // accept resumes with the override that a run has printed.

@@ -43,7 +43,7 @@ func TestReadinessAgreesWithThePlanOnAnInterruptedDpkg(t *testing.T) {
 	}
 }
 
-func TestNoRemedyAcceptsAnHAGuestThatCannotStart(t *testing.T) {
+func TestNoRemedyAcceptsAGuestThatCannotStart(t *testing.T) {
 	s := shape{nodes: 3, pve: nine, args: []string{`guests={"100"="shutdown","101"="shutdown"}`}}
 	s.guests = []placed{onStorage("san", guest.Spec{ID: 100}), onStorage("san", guest.Spec{ID: 101})}
 	s.guests[0].ha = true
@@ -52,8 +52,8 @@ func TestNoRemedyAcceptsAnHAGuestThatCannotStart(t *testing.T) {
 		code, out := c.runbook("plan")
 		require.Equal(w.t, refused, code, out)
 		require.Contains(w.t, out, "cannot_start:vm100")
-		require.Contains(w.t, out, "--accept cannot_start:vm101")
-		require.NotRegexp(w.t, `accept.*cannot_start:vm100`, out)
+		require.Contains(w.t, out, "cannot_start:vm101")
+		require.NotRegexp(w.t, `accept.*cannot_start`, out)
 	})
 }
 

@@ -15,6 +15,23 @@ func (c *Controller) FollowsLab(r Request, word string) bool {
 	return run.Lab
 }
 
+// FlagsOfRun complete the commands in the report of a recorded run. For a run that is not known here yet, r decides.
+func (c *Controller) FlagsOfRun(r Request, word string) string {
+	store, err := c.Store()
+	if err != nil {
+		return c.CommandFlags(r)
+	}
+	run, err := currentRun(store, word)
+	if err != nil {
+		return c.CommandFlags(r)
+	}
+	flags := SiteFlags(run.Meta) + c.Flags
+	if run.Cluster != "" {
+		flags += " --cluster " + run.Cluster
+	}
+	return flags
+}
+
 // keepToLab refuses to let a request for the lab act on a run of real hosts.
 func (c *Controller) keepToLab(r Request, store *journal.Store, id string) error {
 	if !r.Lab || c.Sandboxed || isLabRun(store, id) {

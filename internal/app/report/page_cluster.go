@@ -35,7 +35,7 @@ func NewClusterPage(r health.Report) ClusterPage {
 	p.Verdict = pageMarked(verdict.text, verdict.role.class())
 	p.Due = dueFindings(r.Upkeep)
 	p.Accepted = acceptedFindings(r)
-	p.Readiness = lists.Map(r.Readiness, newPageReadiness)
+	p.Readiness = lists.Map(readinessBelowFindings(r), newPageReadiness)
 	p.Stale = staleFindings(r.StaleAcceptances)
 	p.Serious = lists.Filter(worstFirst(slices.Concat(p.Problems, p.Stale, p.Due)), pve.Finding.Counts)
 	p.Nodes = l.nodes(r).section("", "").Tables[0].trimmed()

@@ -53,6 +53,8 @@ type PageView struct {
 	Footer                  string
 	// Problems are the refusals that ended the run. Only LiveView has them.
 	Problems []problemGroup
+	// Commands belong to the first step of the remedy. Only LiveView has them.
+	Commands []string
 }
 
 // View lays the page out for the templates.

@@ -24,6 +24,10 @@ func (p *Page) LiveView() PageView {
 	if !p.well() {
 		v.setRefusalsApart()
 	}
+	if i := slices.IndexFunc(v.Urgent, func(s pageSection) bool { return s.ID == "errors" }); i >= 0 && p.Remedy != nil {
+		v.Commands = slices.Concat(v.Urgent[i].Notes, v.Urgent[i].Commands)
+		v.Urgent[i].Notes, v.Urgent[i].Commands = nil, nil
+	}
 	if len(p.Attempts) == 1 {
 		v.Sections = withoutAttempt(v.Sections)
 	}

@@ -185,6 +185,9 @@ func (t pageTable) trimmed() pageTable {
 
 func (p *Page) errorsSection() pageSection {
 	s := pageSection{ID: "errors", Title: "Errors", Tables: []pageTable{p.messages(p.Errors, "bad")}}
+	if !p.showsRemedy {
+		rewriteSections([]pageSection{s}, p.completeCommands)
+	}
 	if len(p.Unknown) > 0 {
 		t := p.messages(p.Unknown, "warn")
 		t.Title = "Started, outcome unknown"
@@ -193,7 +196,7 @@ func (p *Page) errorsSection() pageSection {
 	switch {
 	case p.Running || p.Run == "" || p.well() || p.Command == rehearsal || p.superseded:
 	case p.hurried:
-		s.Notes, s.Commands = []string{afterUrgent}, []string{startCluster + p.flags}
+		s.Notes, s.Commands = []string{afterUrgent}, []string{startCluster + p.site + p.flags}
 	case p.Rollbacks.ByOthers(p.Run):
 		s.always = true
 		s.Notes = []string{pageClean("Afterwards, " + p.Rollbacks.Text(p.Run) + ".")}

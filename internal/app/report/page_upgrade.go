@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/base/suggest"
 	"github.com/pxrun/pxrun/internal/plan/nodestate"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/plan/watch"
@@ -89,6 +90,14 @@ func (p *Page) dropAdvice() {
 	for i := range p.NotDone {
 		p.NotDone[i].Reason = replace(p.NotDone[i].Reason)
 	}
+}
+
+// completeCommands lets the commands in an error work from any folder.
+func (p *Page) completeCommands(text string) string {
+	if p.rollback != nil {
+		text = takeback.WithoutCommand(text)
+	}
+	return suggest.Complete(text, p.site+p.flags)
 }
 
 // withoutRollbackCommand copies a refusal for a page that has the rollback command of its own run.

@@ -3,20 +3,23 @@ package report
 import (
 	"cmp"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/base/suggest"
 	"github.com/pxrun/pxrun/internal/plan/readiness"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/health"
 )
 
 var readinessRoles = map[string]role{readiness.Ready: good, readiness.Blocked: caution, readiness.Unknown: dim}
 
 // Readiness follows Status. It shows whether an update with a reboot could run now.
-func Readiness(w io.Writer, answers []readiness.Readiness, l Look) error {
+func Readiness(w io.Writer, r health.Report, l Look) error {
 	var lines []string
-	for _, a := range answers {
+	for _, a := range readinessBelowFindings(r) {
 		lines = append(lines, "")
 		lines = append(lines, l.beside(l.paint(strong, "Readiness:")+" ", readinessRoles[a.State], a.Summary())...)
 		lines = append(lines, l.findings(obstacleFindings(a))[1:]...)
@@ -28,6 +31,25 @@ func Readiness(w io.Writer, answers []readiness.Readiness, l Look) error {
 		return nil
 	}
 	return writeLines(w, lines)
+}
+
+// readinessBelowFindings does not repeat the pxrun command for a problem that the health report has shown with one.
+func readinessBelowFindings(r health.Report) []readiness.Readiness {
+	const above = "see this problem above"
+	return lists.Map(r.Readiness, func(a readiness.Readiness) readiness.Readiness {
+		var pairs []string
+		a.Problems = lists.Map(a.Problems, func(p *module.Refusal) *module.Refusal {
+			shown := func(f pve.Finding) bool { return f.Name == p.Problem && suggest.HasCommand(f.Remedy) }
+			if suggest.HasCommand(p.Fix) && slices.ContainsFunc(allFindings(r), shown) {
+				pairs = append(pairs, p.Fix, above)
+				p = new(*p)
+				p.Fix = above
+			}
+			return p
+		})
+		a.Remedy = a.Remedy.Map(strings.NewReplacer(pairs...).Replace)
+		return a
+	})
 }
 
 // obstacleFindings lays out the first problems like findings. The remedy covers all of them.
