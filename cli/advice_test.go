@@ -61,8 +61,8 @@ var neverShown = map[string]string{
 	"replacement": "restart target_storage ignore_options overcommit ensure",
 	// Each of its steps is given the arguments that it uses.
 	"replace_node/replacement": `with_local_disks policy=true abandon again fingerprint reused_addresses`,
-	// permanent replaces the advice on guests. Its first step refuses a loss of quorum, and so a single node.
-	"replace_node/drain": "guests allow_quorum_loss policy=shutdown containers=shutdown",
+	// permanent replaces the advice on guests. Its first step refuses a loss of quorum.
+	"replace_node/drain": "guests allow_quorum_loss",
 	// These keep only some objections and gates, and ask for no space in /boot.
 	"packages_download":     "allow_removals min_free_boot",
 	"ceph_upgrade_packages": "hold min_free_boot min_free_root",

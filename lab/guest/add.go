@@ -52,6 +52,7 @@ func (a *actor) add(ctx context.Context, s Spec, storages map[string]*storage) e
 	}
 	h.w.mu.Lock()
 	h.w.dirty[s.ID], h.w.deaf[s.ID] = s.Dirty, s.Deaf
+	h.w.copied[s.ID] = s.Config != ""
 	h.w.systems[s.ID] = s.System
 	if s.Agent && s.System == "" {
 		delete(h.w.systems, s.ID)

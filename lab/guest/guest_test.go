@@ -134,6 +134,17 @@ func TestPreconditions(t *testing.T) {
 	})
 }
 
+func TestAVMNeedsItsCDImageToStart(t *testing.T) {
+	inCluster(t, nines(1), func(s *site) {
+		s.put(1, guest.Spec{ID: 100, Options: map[string]string{"ide2": "local:iso/x.iso,media=cdrom"}})
+		require.Contains(t, s.sh(1, "qm start 100").err, "volume 'local:iso/x.iso' does not exist")
+		require.Contains(t, s.must(1, "qm status 100"), "stopped")
+		s.put(1, guest.Spec{ID: 101, Config: "ide2: local:iso/x.iso,media=cdrom\n"})
+		s.must(1, "qm start 101")
+		s.must(1, "echo x >/var/lib/vz/template/iso/x.iso && qm start 100")
+	})
+}
+
 func TestMovingDisks(t *testing.T) {
 	inCluster(t, nines(1), func(s *site) {
 		s.put(1, guest.Spec{ID: 100, Running: true, Disks: []guest.Disk{{Storage: "local-lvm", SizeGiB: 4}}, Options: map[string]string{"ide2": "local:iso/x.iso,media=cdrom"}})

@@ -312,6 +312,9 @@ func (a *actor) launch(ctx context.Context, k *kind, id int, o startOptions, say
 			return err
 		}
 	}
+	if err := a.findMedia(ctx, k, id, c); err != nil {
+		return err
+	}
 	if err := a.provides(k, id, c, o.incoming != ""); err != nil {
 		return err
 	}
@@ -409,6 +412,22 @@ func (a *actor) findVolumes(ctx context.Context, k *kind, id int, c *Config) err
 		}
 		if _, ok := existing[d.file]; err != nil || !ok {
 			return cmp.Or(err, fmt.Errorf("volume '%s' does not exist", d.file))
+		}
+	}
+	return nil
+}
+
+// findMedia fails if the image in a CD drive is missing (pve-storage, Plugin.pm, activate_volume).
+func (a *actor) findMedia(ctx context.Context, k *kind, id int, c *Config) error {
+	a.w.mu.Lock()
+	copied := a.w.copied[id]
+	a.w.mu.Unlock()
+	for _, d := range k.drivesOf(c.Values) {
+		if copied || !d.cdrom || !strings.Contains(d.file, ":iso/") {
+			continue
+		}
+		if _, err := a.readFile(ctx, d.file); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -46,6 +46,7 @@ type World struct {
 	blank     map[int]bool   // VMs whose disks hold no system
 	boots     map[int]int    // how often each guest was started
 	dirty     map[int]bool   // live migrations of these never end
+	copied    map[int]bool   // guests from a snapshot, which does not contain their CD images
 	deaf      map[int]bool   // these ignore a shutdown
 	systems   map[int]string // the names of the machines that are inside of guests
 	systemd   map[int]int    // the versions of systemd in containers
@@ -69,7 +70,7 @@ func New(w *cluster.World, o Options) *World {
 		cluster: w, opt: o, hosts: map[string]*Host{}, boots: map[int]int{}, dirty: map[int]bool{}, deaf: map[int]bool{}, systems: map[int]string{}, rows: map[int]row{},
 		oldRows: map[int]bool{},
 		systemd: map[int]int{},
-		images:  noImages{}, copies: map[string]int{}, blank: map[int]bool{},
+		images:  noImages{}, copies: map[string]int{}, blank: map[int]bool{}, copied: map[int]bool{},
 	}
 }
 

@@ -31,6 +31,8 @@ type planning struct {
 	earlier *earlier
 	gate    string
 	subject string // what the refusal of a flaw calls the guest, where the gate does not name it
+	// undeclared says that no task declares the guest, so advice must not refer to a task.
+	undeclared bool
 	// comparing says that the plan only shows differences. forecast is why it rests on earlier tasks.
 	comparing bool
 	forecast  string

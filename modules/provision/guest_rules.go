@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
@@ -162,11 +163,41 @@ func (h *nodeHost) unmet(c guestconf.Config) []guestconf.Flaw {
 		name, _, snippet := strings.Cut(volume, ":snippets/")
 		return snippet && storage.Rejects(h.Storage(name), "snippets") && h.Holds(`test -f "$(pvesm path "$1")"`, volume)
 	})
+	if h.undeclared {
+		if flaws := h.missingFiles(c.Guest(h.ID, h.node.Name), n.files); len(flaws) > 0 {
+			return flaws
+		}
+	}
 	l := h.lacks(h.node, n)
 	if l.saw == "" || l.coming != "" {
 		return nil
 	}
 	return []guestconf.Flaw{{Saw: l.saw, Fix: l.fix}}
+}
+
+// missingFiles are the flaws of an existing guest whose CD images or snippets are gone.
+func (h *nodeHost) missingFiles(g guest.Guest, files []string) []guestconf.Flaw {
+	var missing, drives []string
+	for _, file := range files {
+		l := h.lacksFile(g.Node, file)
+		if l.saw == "" || l.coming != "" {
+			continue
+		}
+		missing = lists.AppendNew(missing, l.saw)
+		for _, v := range g.Volumes {
+			if v.File == file && v.CDROM && !v.Detached {
+				drives = lists.AppendNew(drives, v.Key)
+			}
+		}
+	}
+	if len(missing) == 0 {
+		return nil
+	}
+	fix := "make the file available again, or remove it from the guest's config"
+	if len(drives) > 0 {
+		fix = g.EjectAdvice(drives...)
+	}
+	return []guestconf.Flaw{{Saw: strings.Join(missing, "; "), Fix: fix}}
 }
 
 // overdrawn finds the storages that cannot take what this task and the earlier ones allocate.

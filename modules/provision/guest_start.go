@@ -39,7 +39,7 @@ func StartRefusals(ctx context.Context, t module.Target, ids ...int) (refusals m
 			continue
 		}
 		l := &lifecycle{Life: Life{ID: id}, kind: g.Kind, name: g.Name}
-		err := (&planning{lifecycle: l, guests: w, ctx: ctx, t: t, earlier: e, subject: g.String()}).admitStart(g)
+		err := (&planning{lifecycle: l, guests: w, ctx: ctx, t: t, earlier: e, subject: g.String(), undeclared: true}).admitStart(g)
 		flaws, refused := errors.AsType[module.Refusals](err)
 		if err != nil && !refused {
 			refusals = append(refusals, unknown(err))

@@ -283,6 +283,9 @@ func (d drainer) chooseTargets(ctx context.Context, t module.Target, e *emptying
 	w.addDowngrades(t, s.Nodes)
 	w.readMachines(ctx, t, s.Nodes)
 	plans := rolling.Targets(s, node, away)
+	if s.Unstartable = w.findUnstartable(ctx, t, rolling.OfferedStops(rolling.BlocksOf(plans))); len(s.Unstartable) > 0 {
+		plans = rolling.Targets(s, node, away)
+	}
 	if refusals := w.successors.refuse(rolling.BlocksOf(plans)); len(refusals) > 0 {
 		return nil, refusals
 	}

@@ -57,6 +57,13 @@ func (d drainer) roll(ctx context.Context, t module.Target, r module.Roll) (modu
 		s.Soak = nil
 	}
 	p := rolling.Prove(s)
+	doubtful := append(rolling.OfferedStops(p.Blocks), blockArgsOf(r.Hosts).excusedStops(t, p)...)
+	if s.Unstartable = w.findUnstartable(ctx, t, doubtful); len(s.Unstartable) > 0 {
+		p = rolling.Prove(s)
+	}
+	if r.Planning && !takeback.In(t) {
+		p.ReviewPolicies(s)
+	}
 	p.ReleaseOnly = clean
 	deferBlocks(&p, s.Nodes)
 	c := w.courseOf(p, s)

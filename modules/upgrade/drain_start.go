@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
@@ -37,6 +38,37 @@ func (b blockArgs) stopping(p rolling.Proof) (ids []int) {
 	}
 	slices.Sort(ids)
 	return slices.Compact(ids)
+}
+
+// excusedStops are the guests that a run stops even if they cannot start again.
+func (b blockArgs) excusedStops(t module.Target, p rolling.Proof) (ids []int) {
+	policy := accept.PolicyOf(t)
+	for _, step := range p.Steps() {
+		ignored := slices.Contains(b.of(step.Node).Ignore, gates.CannotStart)
+		for _, g := range step.Guests {
+			if !g.Stopping() || g.Fate == rolling.Moves {
+				continue
+			}
+			if ignored || policy.WouldAllow(pve.CannotStartProblem(problemSubject(guest.Guest{Kind: g.Kind, ID: g.ID}))) {
+				ids = append(ids, g.ID)
+			}
+		}
+	}
+	return ids
+}
+
+// findUnstartable checks whether some guests could start again. A check that fails is left to refuseToStop.
+func (w *world) findUnstartable(ctx context.Context, t module.Target, ids []int) map[int]rolling.StartFailure {
+	failures := map[int]rolling.StartFailure{}
+	refusals := provision.StartRefusals(ctx, t, ids...)
+	for _, id := range ids {
+		g, _ := w.Guest(id)
+		name := pve.CannotStartProblem(problemSubject(g)).Name()
+		if r, found := lists.Find(refusals, func(r *module.Refusal) bool { return r.Problem == name }); found {
+			failures[id] = rolling.StartFailure{Saw: r.Saw, Fix: r.Fix}
+		}
+	}
+	return failures
 }
 
 // refuseToStop refuses the guests that could not start again. It offers no acceptance for an HA guest, whose failed start

@@ -47,6 +47,9 @@ func impactOf(p rolling.Proof, nodes []rolling.Node) module.Impact {
 				if down[g.Guest] == 0 {
 					guests = append(guests, g.Guest)
 				}
+				if g.StaysDown {
+					impact.Outages = append(impact.Outages, g.Guest+" stays down, because it cannot start again.")
+				}
 				down[g.Guest] += g.Downtime // a container stops for each of its moves
 				open[g.Guest] = open[g.Guest] || manual && g.Fate != rolling.Moves
 			}

@@ -24,7 +24,7 @@ func TestAChangeOfReadinessIsNotifiedOnce(t *testing.T) {
 		n.threeNodes()
 		n.schedule("yearly", "rolling_upgrade", "0 2 1 12 *", `arguments = { drain = "auto" }`)
 		ann, bob := n.laptop("ann"), n.laptop("bob")
-		ann.reviewAfter(0, `(?s)would be refused: guest:ct200.*containers = "restart_container"`)
+		ann.reviewAfter(0, `(?s)would be refused: guest:ct200.*"200" = "restart_container"`)
 		bob.reviewAfter(0)
 		require.Contains(t, ann.must("status", "--prometheus"), `pxrun_upgrade_ready{cluster="pve",schedule="yearly"} 0`)
 		require.Regexp(t, `warning +readiness of pve: .*guest:ct200`, ann.must("schedule", "check", "--here"))

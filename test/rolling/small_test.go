@@ -90,7 +90,7 @@ func TestASingleNodeIsUpgraded(t *testing.T) {
 				code, out := c.upgrade()
 				require.Equal(w.t, refused, code, out)
 				require.Equal(w.t, 1, strings.Count(out, "refused: "), out)
-				require.Contains(w.t, out, "--arg policy=shutdown --arg containers=shutdown\n")
+				require.Regexp(w.t, `--arg guests='\{( "\d+" = "shutdown",?)+ \}'\n`, out)
 				require.NotContains(w.t, out, "QDevice")
 
 				boot := w.bootID("pve1")

@@ -122,6 +122,7 @@ func (s *session) planAssumedUpdate(ctx context.Context, connect engine.Connect,
 		return err
 	}
 	answer.Holds = assumed.holds
+	addPolicyReview(answer, plan)
 	answer.Problems, answer.Reason = lastingObstacles(plan)
 	answer.Problems = append(answer.Problems, assumed.packageRefusals()...)
 	s.req.beforeApply = true

@@ -6,14 +6,17 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/app/board"
 	"github.com/pxrun/pxrun/internal/app/records"
 	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/guestrule"
+	"github.com/pxrun/pxrun/internal/plan/readiness"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/guestpolicy"
+	"github.com/pxrun/pxrun/internal/pve/rolling"
 )
 
 func policyIDs(entries []guestrule.Entry) (ids []int) {
@@ -72,4 +75,18 @@ func (v review) followGuests(ctx context.Context) ([]schedule.Condition, error) 
 		}
 	}
 	return seen, err
+}
+
+// addPolicyReview adds what the plan's drains have found out about guest policies.
+func addPolicyReview(answer *readiness.Readiness, plan *engine.Plan) {
+	for _, block := range plan.Blocks {
+		if block.Showing == nil {
+			continue
+		}
+		proof, _ := block.Showing.Data.(rolling.Proof)
+		answer.Temporary = append(answer.Temporary, proof.TemporaryProblems()...)
+		for _, f := range proof.Needless {
+			answer.Warnings = lists.AppendNew(answer.Warnings, readiness.Warning{Problem: f.Name, Saw: f.Saw, Fix: f.Remedy})
+		}
+	}
 }

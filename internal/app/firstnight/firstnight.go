@@ -56,11 +56,12 @@ type chooser struct {
 func Choose(check func(Settings) readiness.Readiness, ask Ask) (Settings, []string, error) {
 	c := chooser{ask: ask, tried: map[string][]string{}, notes: map[string]string{}}
 	c.labelOf, c.declined = map[int]string{}, map[string]bool{}
-	c.Settings = Settings{general: map[string]string{}, guests: map[int]guestPolicy{}}
+	c.Settings = Settings{guests: map[int]guestPolicy{}}
 	answer := check(c.Settings)
 	for range mostPlans {
 		before := c.HCL()
-		if err := c.decide(answer.Problems); err != nil {
+		lasting := lists.Filter(answer.Problems, func(r *module.Refusal) bool { return !slices.Contains(answer.Temporary, r.Problem) })
+		if err := c.decide(lasting); err != nil {
 			return Settings{}, nil, err
 		}
 		if c.HCL() == before {
@@ -86,7 +87,7 @@ func (c *chooser) decide(problems module.Refusals) error {
 			}
 		}
 		for _, match := range guestLabel.FindAllStringSubmatch(r.Guest, -1) {
-			if decided[match[0]] {
+			if decided[match[0]] || len(policiesFor(r)) == 0 {
 				continue
 			}
 			decided[match[0]] = true
@@ -112,13 +113,11 @@ func (c *chooser) decide(problems module.Refusals) error {
 	return nil
 }
 
-// policiesFor are those that a refusal offers, the least disruptive first. A guest that fits on no other node can be shut down.
+// policiesFor are those that a refusal offers, in the plan's order: the least downtime first.
 func policiesFor(r *module.Refusal) (policies []string) {
 	for _, o := range slices.Concat(remedy.Preferred(r), *cmp.Or(r.Choices, new([]module.Choice))) {
 		if remedy.IsGuestPolicy(o.Kind) {
 			policies = lists.AppendNew(policies, o.Kind)
-		} else if o.Kind == "overcommit" {
-			policies = lists.AppendNew(policies, shutdown)
 		}
 	}
 	return policies
@@ -130,20 +129,15 @@ func (c *chooser) decideGuest(r *module.Refusal, label string, id int) error {
 		return nil
 	}
 	offered = append(offered, block)
-	policy, err := c.pick(r.Saw+"\nUpgrade policy for "+label+":", offered, effects)
+	reason := r.Saw
+	if r.Guest != "" { // on a single node, one refusal lists all guests
+		reason = label + strings.TrimPrefix(r.Saw, r.Guest)
+	}
+	policy, err := c.pick(reason+"\nUpgrade policy for "+label+":", offered, effects)
 	if err != nil {
 		return err
 	}
-	argument := "policy"
-	if strings.HasPrefix(label, "ct") {
-		argument = "containers"
-	}
-	forAll := slices.ContainsFunc(remedy.Preferred(r), func(o module.Choice) bool { return o.Text == argument && o.Kind == policy })
-	if forAll && len(c.tried[label]) == 0 && cmp.Or(c.general[argument], policy) == policy {
-		c.general[argument] = policy
-	} else {
-		c.guests[id] = guestPolicy{policy: policy, comment: r.Saw}
-	}
+	c.guests[id] = guestPolicy{policy: policy, comment: reason}
 	c.labelOf[id] = label
 	c.recordPolicy(label, policy)
 	return nil

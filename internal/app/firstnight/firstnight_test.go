@@ -15,13 +15,13 @@ func withContainer(s Settings) readiness.Readiness {
 	if strings.Contains(s.HCL(), "restart_container") || strings.Contains(s.HCL(), shutdown) {
 		return readiness.Readiness{State: readiness.Ready}
 	}
-	choices := []module.Choice{{Text: "containers", Kind: "restart_container", Preferred: true}, {Text: "guests", Kind: shutdown}}
+	choices := []module.Choice{{Text: "guests", Kind: "restart_container", Preferred: true}, {Text: "guests", Kind: shutdown}}
 	return readiness.Readiness{State: readiness.Blocked, Problems: module.Refusals{{Guest: "ct 108 (dns)", Problem: "guest:ct108", Choices: &choices}}}
 }
 
 func TestTheAnswerDecidesThePolicy(t *testing.T) {
 	for typed, want := range map[string]string{
-		"": `containers = "restart_container"`, "a": `containers = "restart_container"`,
+		"": `"108" = "restart_container"`, "a": `"108" = "restart_container"`,
 		"9,what,2": `"108" = "shutdown"`, "block": `(?s)"108" = "block".*would be refused: guest:ct108`,
 	} {
 		answers := strings.Split(typed, ",")
@@ -88,4 +88,14 @@ func TestARouterGoesDownWithItsNode(t *testing.T) {
 		require.Contains(t, settings.HCL(), `"108" = "leave"`)
 		require.Len(t, notes, 1)
 	}
+}
+
+func TestATemporaryProblemGetsNoPolicy(t *testing.T) {
+	settings, _, err := Choose(func(s Settings) readiness.Readiness {
+		answer := withContainer(s)
+		answer.Temporary = answer.Names()
+		return answer
+	}, nil)
+	require.NoError(t, err)
+	require.Empty(t, settings.guests)
 }

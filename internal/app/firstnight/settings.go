@@ -11,8 +11,6 @@ import (
 
 // Settings are the defaults of rolling_upgrade in a new site. The zero value has no policies.
 type Settings struct {
-	// general has the arguments policy and containers.
-	general    map[string]string
 	guests     map[int]guestPolicy
 	quorumLoss bool
 }
@@ -34,13 +32,8 @@ func (s Settings) HCL() string {
 	if s.quorumLoss {
 		b.WriteString("\n# Remove this setting when the cluster has a QDevice or a third node.\n" + quorumLoss + " = true\n")
 	}
-	if len(s.general)+len(s.guests) > 0 {
-		b.WriteString("\n# Policies for the guests that cannot migrate live.\n")
-	}
-	for _, name := range slices.Sorted(maps.Keys(s.general)) {
-		fmt.Fprintf(&b, "%s = %q\n", name, s.general[name])
-	}
 	if len(s.guests) > 0 {
+		b.WriteString("\n# Policies for the guests that cannot migrate live.\n")
 		b.WriteString("guests = {\n")
 		for _, id := range slices.Sorted(maps.Keys(s.guests)) {
 			fmt.Fprintf(&b, "# %s\n\"%d\" = %q\n", strings.Join(strings.Fields(s.guests[id].comment), " "), id, s.guests[id].policy)

@@ -62,6 +62,9 @@ func obstacleFindings(a readiness.Readiness) []pve.Finding {
 		}
 		return f
 	})
+	for _, w := range a.Warnings {
+		all = append(all, pve.Finding{Severity: pve.Warning, Saw: w.Saw, Remedy: w.Fix, Name: w.Problem})
+	}
 	if len(all) <= most {
 		return all
 	}

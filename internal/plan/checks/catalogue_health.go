@@ -54,7 +54,7 @@ var healthChecks = []Entry{
 
 // upkeepChecks are what only the command pxrun status adds: routine maintenance, and the records of runs.
 var upkeepChecks = []Entry{
-	{Name: "guest_policy", Forms: []string{"guest_policy:ID", "guest_policy:ID:IDENTITY"}, Accept: ByFullName},
+	{Name: "guest_policy", Forms: []string{"guest_policy:ID", "guest_policy:ID:IDENTITY", "guest_policy:ID:downtime"}, Accept: ByFullName},
 	{Name: "packages", Forms: []string{"packages:NODE"}, Accept: ByFullName, Outage: everyProblem},
 	{Name: "updates", Forms: []string{"updates:NODE"}, Accept: ByPattern},
 	{Name: "security", Forms: []string{"security:NODE"}, Accept: ByPattern},

@@ -124,3 +124,9 @@ func (p Policy) Allows(problem Problem) bool {
 	_, ok := p.Excuses(problem)
 	return ok
 }
+
+// WouldAllow is Allows for a problem that may not exist. It does not count an acceptance as used.
+func (p Policy) WouldAllow(problem Problem) bool {
+	p.matched = nil
+	return p.Allows(problem)
+}

@@ -18,7 +18,8 @@ func (a Acceptance) SeenByStatus() bool {
 	given := parsePattern(a.Name)
 	check := CheckOf(a.Name)
 	ofPreflight := strings.HasSuffix(given.series, ":unread") || (check == "release" && !slices.Contains(entryOf(check).Forms, given.series))
-	if given.at != "" || ofPreflight {
+	ofPlan := check == "guest_policy" && strings.HasSuffix(given.series, ":downtime")
+	if given.at != "" || ofPreflight || ofPlan {
 		return false
 	}
 	return listed(healthChecks, check) || IsUpkeep(check)

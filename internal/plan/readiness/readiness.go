@@ -47,6 +47,17 @@ type Readiness struct {
 	Remedy   *remedy.Remedy  `json:"remedy,omitempty"`
 	// Holds are the packages that the upgrade's arguments hold.
 	Holds []string `json:"-"`
+	// Warnings do not stop the upgrade.
+	Warnings []Warning `json:"warnings,omitempty"`
+	// Temporary names the Problems that do not justify a lasting guest policy.
+	Temporary []string `json:"-"`
+}
+
+// Warning is a problem that makes an upgrade more disruptive than necessary.
+type Warning struct {
+	Problem string `json:"problem"`
+	Saw     string `json:"saw"`
+	Fix     string `json:"fix"`
 }
 
 // Lasting leaves out the refusals that end by themselves, or that may end as soon as every node can be read.

@@ -70,6 +70,8 @@ type Reason struct {
 	Override permit.Permission
 	// Ignorable says that Options.Ignore can lift it.
 	Ignorable bool
+	// Drive, if set, is the CD drive whose medium is the cause. Ejecting the medium removes the reason.
+	Drive string
 }
 
 // orElsewhere adds another target to the remedy.

@@ -23,6 +23,7 @@ var cloneForm = lazy.Compile(`:(?:\d+/)?base(?:vol)?-\d+-[^/]+/`)
 // volumes looks at everything that the guest keeps data on.
 func (d *decision) volumes() {
 	for _, v := range d.g.Volumes {
+		first := len(d.m.Reasons)
 		switch {
 		case v.Declared && strings.HasPrefix(v.File, "/"):
 		case v.Storage == "" && v.CDROM, v.File == "cdrom":
@@ -32,6 +33,9 @@ func (d *decision) volumes() {
 				"set shared=1 on "+v.Key+", but only if all nodes have the same data at this path")
 		default:
 			d.stored(v)
+		}
+		if len(d.m.Reasons) > first && v.Ejectable() {
+			d.m.Reasons[first].Drive = v.Key
 		}
 	}
 	for _, v := range d.m.Copied {
@@ -52,11 +56,30 @@ func (v Volume) place() string {
 	return v.Key
 }
 
+// Ejectable reports whether the volume is a medium in a CD drive, and no snapshot refers to it.
+func (v Volume) Ejectable() bool {
+	isMedium := (v.CDROM && !v.CloudInit) || v.File == "cdrom"
+	return isMedium && v.Snapshot == ""
+}
+
+// EjectAdvice says how to empty a CD drive. The command is last, so that it can be copied.
+func (g Guest) EjectAdvice(drives ...string) string {
+	return "eject the medium; on " + g.Node + ": " + g.ejectCommand(drives...)
+}
+
+func (g Guest) ejectCommand(drives ...string) string {
+	words := []string{"qm set", strconv.Itoa(g.ID)}
+	for _, drive := range drives {
+		words = append(words, "--"+drive, "none,media=cdrom")
+	}
+	return strings.Join(words, " ")
+}
+
 // eject says how to get rid of a local medium.
 func (d *decision) eject(v Volume) string {
 	var steps []string
 	if !v.Detached {
-		steps = append(steps, fmt.Sprintf("qm set %d --%s none,media=cdrom", d.g.ID, v.Key))
+		steps = append(steps, d.g.ejectCommand(v.Key))
 	}
 	if v.Snapshot != "" {
 		steps = append(steps, "remove the snapshots that refer to the medium, starting with "+v.Snapshot)

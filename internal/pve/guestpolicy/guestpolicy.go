@@ -64,6 +64,13 @@ func (s State) Successor(id int) (pve.Finding, bool) {
 	return finding(fmt.Sprintf("%d:%.3x", id, digest), saw), true
 }
 
+// NeedlessDowntime reports a policy that keeps its guest down for longer than another policy would.
+func NeedlessDowntime(id int, saw, remedy string) pve.Finding {
+	f := pve.Finding{Severity: pve.Warning, Check: Check, Subject: fmt.Sprintf("%d:downtime", id), Saw: saw, Remedy: remedy}
+	f.Name = f.Problem().Name()
+	return f
+}
+
 func finding(subject, saw string) pve.Finding {
 	return pve.Finding{Severity: pve.Warning, Check: Check, Subject: subject, Saw: saw, Look: "pvesh get /cluster/resources --type vm"}
 }

@@ -12,14 +12,30 @@ func (b *Block) offerOnlyShutdown() {
 	b.Override, b.moveBy, b.stayBy = permit.Permission{}, "", Shutdown
 }
 
+// offeredMove is the policy by which a block's first override would move its guest, or "".
+func (b Block) offeredMove() Policy {
+	if settings := b.Override.Settings(); len(settings) > 0 {
+		if p := Policy(settings[0].Word); p == MigrateWithDisks || p == RestartContainer {
+			return p
+		}
+	}
+	return ""
+}
+
+// onlyStays reports whether the best policy for a block's guest stops the guest on its node.
+func (b Block) onlyStays() bool { return !b.stay.IsZero() && b.offeredMove() == "" }
+
 // advise turns the policies that lift a block into advice for this guest.
 func (l *leaving) advise(b *Block) {
 	move, stay := l.wayBy(b.moveBy), l.wayBy(b.stayBy)
 	onlyByHand := l.permanent && b.stayBy == Shutdown && b.Override.IsZero() && move.IsZero()
-	if onlyByHand {
+	switch {
+	case onlyByHand:
 		b.Fix = permit.Join("; or ", permit.Text(b.Fix), stay).String()
-	} else {
+	case l.permanent, b.Gate == MemoryGate: // overcommit causes no downtime
 		b.Override = permit.Join(", or ", b.Override, move, stay)
+	default: // ignoring an option is last: the guest may fail to start on its target
+		b.Override = permit.Join(", or ", move, stay, b.Override)
 	}
 	if !l.permanent {
 		b.stay = stay
@@ -38,6 +54,8 @@ func (l *leaving) wayBy(p Policy) permit.Permission {
 		return permit.Text("shut the guest down manually and plan again")
 	case p == Leave && l.permanent:
 		return permit.Text("stop the guest manually and plan again")
+	case p == RestartContainer && l.permanent && l.named[l.plan.ID] == "":
+		return permit.Set("containers", string(RestartContainer)) // the runbooks that remove a node have no argument guests
 	case p == Leave:
 		return own.Then(": the reboot powers the guest off, and pxrun starts the guest afterwards")
 	case p == MigrateWithDisks:

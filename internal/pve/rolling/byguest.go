@@ -40,7 +40,7 @@ func merged(group []Block) Block {
 	one.Look = strings.Join(each(func(b Block) string { return b.Look }), "; ")
 	one.Fix = strings.Join(each(func(b Block) string { return b.Fix }), "; ")
 	if len(each(func(b Block) string { return b.Override.String() })) > 1 {
-		one.Override = permit.Join(", or ", ignoringAll(group), one.stay)
+		one.Override = permit.Join(", or ", one.stay, ignoringAll(group))
 	}
 	return one
 }

@@ -20,7 +20,7 @@ func TestAGuestIsRefusedOnce(t *testing.T) {
 	}{
 		{[]Block{mount("a"), mount("b")}, []string{"a; b: " + shutdown}},
 		{[]Block{device("a"), mount("b")}, []string{"a; b: " + shutdown}},
-		{[]Block{device("a"), device("b")}, []string{`a; b: ignore_options = ["a", "b"], or ` + shutdown}},
+		{[]Block{device("a"), device("b")}, []string{"a; b: " + shutdown + `, or ignore_options = ["a", "b"]`}},
 		{[]Block{mount("a"), {Saw: "no shutdown helps"}}, []string{"a: " + shutdown, "no shutdown helps: "}},
 	} {
 		l := leaving{plan: Plan{ID: 105, Guest: "ct 105"}}

@@ -125,6 +125,9 @@ func (m *sim) ask(r *resident, to int, o guest.Options) guest.Move {
 	o.Overcommit, o.Ignore = true, m.s.Policies.IgnoreOptions
 	move := m.x.CanMove(g, m.places[to].name, o)
 	if said, asked := m.s.Preconditions[r.ID]; asked && !(said.Refused != "" && r.Lock != "") {
+		if m.s.ejected[r.ID] {
+			said.LocalMedia, said.Not = nil, nil // the answer counts the storages of the media
+		}
 		move.Add(said, o)
 	}
 	if why := m.goesBackTooFar(r, to); why != "" && !move.Has(guest.OlderTarget) {

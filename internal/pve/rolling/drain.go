@@ -24,6 +24,8 @@ type leaving struct {
 	ha        bool
 	named     map[int]Policy // of all guests that have one by their ID
 	permanent bool           // Policies.Permanent
+	// unstartable is Situation.Unstartable.
+	unstartable map[int]StartFailure
 }
 
 // earlier is what a move changes of a guest.
@@ -72,7 +74,7 @@ func (m *sim) sort(i int) leaving {
 	l := leaving{i: i, to: -1, policy: r.policy, otherwise: Refuse, ha: r.ByHA(), named: m.named, plan: Plan{
 		ID: r.ID, Kind: r.Kind, Name: r.Name, Guest: r.String(), From: m.places[r.at].name, ByHA: r.ByHA(), Policy: r.policy,
 		MemoryBytes: r.Memory, Again: r.moved,
-	}, permanent: m.s.Policies.Permanent}
+	}, permanent: m.s.Policies.Permanent, unstartable: m.s.Unstartable}
 	p := &l.plan
 	switch {
 	case !r.sure || !m.read(r.at) && !r.Template:
@@ -147,7 +149,16 @@ func (m *sim) read(at int) bool {
 
 func (l *leaving) block(b Block) {
 	b.Node, b.Guest = l.plan.From, l.plan.Guest
+	if b.Gate != SingleGate { // BlocksOf makes one block for all guests of a single node
+		b.id = l.plan.ID
+	}
 	l.advise(&b)
+	if failure, fails := l.unstartable[b.id]; fails && b.onlyStays() {
+		if len(l.plan.Blocks) > 0 {
+			return // the first block has the deciding obstacle
+		}
+		b.withholdStop(failure)
+	}
 	l.plan.Fate, l.plan.To = Blocked, ""
 	l.plan.Blocks = append(l.plan.Blocks, b)
 	if l.plan.Why == "" {
@@ -231,6 +242,7 @@ func (m *sim) give(l *leaving, to int, move guest.Move, why string) {
 
 // fall does what is done with a guest that cannot move.
 func (m *sim) fall(l *leaving, blocks []Block) {
+	sortByWeight(blocks)
 	// Memory that is short is no property of the guest: it stops only if that was said of this very guest.
 	short := slices.ContainsFunc(blocks, func(b Block) bool { return b.Gate == MemoryGate })
 	// The same holds for a guest that may well be able to move.
@@ -249,29 +261,10 @@ func (m *sim) fall(l *leaving, blocks []Block) {
 				b.Fix = "stop the VM until " + l.plan.From + " is finished"
 				b.offerOnlyShutdown()
 			}
-			l.block(m.guests[l.i].withWayOn(b, blocks))
+			b.temporary = !l.fixed && (len(m.foreign) > 0 || blocks[0].Code == guest.OlderTarget)
+			l.block(m.guests[l.i].withOffers(b, blocks))
 		}
 	}
-}
-
-// withWayOn completes one of the blocks of a guest that cannot move with a policy that lifts them all.
-func (r *resident) withWayOn(b Block, all []Block) Block {
-	// No policy lets a container restart and copy its disks, and one permission does not lift another reason.
-	others := slices.ContainsFunc(all, func(o Block) bool { return o.Code != b.Code })
-	permits := b.Code == guest.LocalDisk || b.Code == guest.NeedsRestart
-	offered := !b.Override.IsZero() || b.stayBy != ""
-	switch {
-	case b.Code == guest.InHAError, b.Code == guest.HADisarmed:
-		return b // a shutdown needs the HA manager too
-	case !offered, permits && others, b.Code == guest.LocalDisk && r.Kind == guest.CT:
-		b.offerOnlyShutdown()
-	case b.Code == guest.NeedsRestart && r.named: // its own policy counts before containers
-		b.Override, b.moveBy, b.stayBy = permit.Permission{}, RestartContainer, Shutdown
-	}
-	if r.Paused() && b.stayBy == Shutdown { // it cannot be shut down
-		b.stayBy = Leave
-	}
-	return b
 }
 
 // byManager foretells where the HA manager puts its services, in the order in which it looks at them.
@@ -325,7 +318,7 @@ func (m *sim) byManager(all []leaving) {
 					guest.FormatBytes(r.Memory), p.name, p.memoryLeft()),
 				Want: "a node with enough memory for the guest", Look: "pvesh get /cluster/resources --type vm",
 				Fix:      "give the guest a node affinity rule for another node, or set the datacenter option crs: ha=static",
-				Override: permit.Set("overcommit", true),
+				Override: permit.Set("overcommit", true), stayBy: Shutdown,
 			})
 		}
 		if len(blocks) > 0 {
@@ -359,7 +352,7 @@ var policyRemedies = map[guest.Code]string{
 }
 
 func blockOf(r guest.Reason) Block {
-	b := Block{Gate: GuestGate, Code: r.Code, Saw: r.Saw, Want: r.Want, Look: r.Look, Fix: r.Fix, Override: r.Override}
+	b := Block{Gate: GuestGate, Code: r.Code, Saw: r.Saw, Want: r.Want, Look: r.Look, Fix: r.Fix, Override: r.Override, drive: r.Drive}
 	if r.Ignorable {
 		b.stayBy = Shutdown
 	} else if fix, ok := policyRemedies[r.Code]; ok {
@@ -370,7 +363,7 @@ func blockOf(r guest.Reason) Block {
 	case guest.LocalDisk:
 		b.moveBy = MigrateWithDisks
 	case guest.NeedsRestart:
-		b.Override = permit.Set("containers", string(RestartContainer))
+		b.moveBy = RestartContainer
 	case guest.StateUnknown:
 		b.Gate = UnknownGate
 	case guest.InHAError, guest.HADisarmed:

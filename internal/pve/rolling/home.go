@@ -57,7 +57,7 @@ func (m *sim) comeBack(i, at int) (p Plan, told bool) {
 	r := &m.guests[i]
 	l := leaving{i: i, to: -1, policy: r.policy, ha: r.ByHA(), named: m.named, plan: Plan{
 		ID: r.ID, Kind: r.Kind, Name: r.Name, Guest: r.String(), From: m.places[r.at].name, ByHA: r.ByHA(), MemoryBytes: r.Memory,
-	}}
+	}, unstartable: m.s.Unstartable}
 	if l.policy != RestartContainer && l.policy != MigrateWithDisks {
 		l.policy = Migrate
 	}

@@ -2,6 +2,7 @@ package rolling
 
 import (
 	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 )
 
@@ -28,6 +29,8 @@ type Proof struct {
 	// Blocks stand against the run. Nothing does if there are none.
 	Blocks   []Block  `json:"blocks,omitempty"`
 	Warnings []string `json:"warnings,omitempty"`
+	// Needless are the policies that cause avoidable downtime. ReviewPolicies sets them.
+	Needless []pve.Finding `json:"-"`
 	// MayChange says what may be otherwise when it comes to it.
 	MayChange []string `json:"may_change,omitempty"`
 	// Moves counts migrations of guests, those home among them; Again is how often a guest leaves a node that it was put on
@@ -135,6 +138,8 @@ type Plan struct {
 	Downtime float64 `json:"downtime_seconds,omitempty"`
 	// Deferred says that it runs on while packages are installed, and that Policy applies only if its node restarts.
 	Deferred bool `json:"deferred,omitempty"`
+	// StaysDown says that the guest stops and is known not to start again. Downtime is then 0.
+	StaysDown bool `json:"stays_down,omitempty"`
 	// Locked is the lock that holds it now, and that is waited for.
 	Locked string `json:"locked,omitempty"`
 	// Notes are worth knowing.
@@ -192,6 +197,14 @@ type Block struct {
 	moveBy, stayBy Policy
 	// stay is the part of Override that keeps the guest on its node.
 	stay permit.Permission
+	// id is the ID of Guest.
+	id int
+	// stops are the guests that Override stops, in a block that concerns several guests.
+	stops []int
+	// drive is guest.Reason.Drive.
+	drive string
+	// temporary says that the block may end when all nodes are in service and have the same versions.
+	temporary bool
 }
 
 func (b Block) String() string {

@@ -17,7 +17,7 @@ func Prove(s Situation) Proof {
 		return usual
 	}
 	p := arrange(s, economize(s, usual))
-	p.withdrawFailingMoves(s)
+	p.choosePolicies(s)
 	return p
 }
 

@@ -27,7 +27,7 @@ func (p Plan) Interruption(reboots bool) infra.Fate {
 func (p Plan) advisedInterruption() infra.Fate {
 	fate := infra.Runs
 	for _, b := range p.Blocks {
-		mustStay := b.offeredMove() == "" && !b.stay.IsZero()
+		mustStay := b.onlyStays() && b.Gate != MemoryGate
 		switch {
 		case mustStay, b.Gate == SingleGate:
 			return infra.Stops
@@ -85,6 +85,7 @@ func (m *sim) harmBlocks(s set, harms []infra.Harm) (blocks []Block) {
 		case h.MustStay && !m.s.Policies.Permanent:
 			b.Fix = "set the guest's policy to \"leave\", or run pxrun on a host in the nodes' own network"
 			b.Override = policyFor([]int{h.Server.ID}, Leave, m.named)
+			b.stops = []int{h.Server.ID}
 		case len(h.Clients) == 0:
 		case m.s.Policies.Permanent:
 			b.Fix = "shut the clients down manually, and start them when their server has migrated"
@@ -94,6 +95,12 @@ func (m *sim) harmBlocks(s set, harms []infra.Harm) (blocks []Block) {
 				ids = append(ids, p.ID)
 			}
 			b.Override = policyFor(ids, Shutdown, m.named)
+			b.stops = ids
+		}
+		for _, id := range b.stops {
+			if failure, fails := m.s.Unstartable[id]; fails {
+				b.withholdStop(failure)
+			}
 		}
 		blocks = append(blocks, b)
 	}

@@ -177,6 +177,9 @@ func (m *sim) settle() {
 		if !ok {
 			continue // of a node that is no member any more: it runs nowhere
 		}
+		if m.s.ejected[g.ID] {
+			g.Volumes = slices.DeleteFunc(slices.Clone(g.Volumes), guest.Volume.Ejectable)
+		}
 		r := resident{Guest: g, at: at, home: at, origin: at}
 		r.running, r.sure = m.x.Runs(g.ID)
 		r.policy, r.named = m.s.Policies.of(&g)

@@ -5,7 +5,6 @@ import (
 
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve"
-	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 )
 
@@ -22,42 +21,33 @@ func (m *sim) alone(l *leaving) {
 		m.leave(l, why)
 	case !m.keep(l, Refuse):
 		l.fixed = true
-		override := m.permission(r.at)
-		l.block(Block{
+		b := Block{
 			Gate: SingleGate, Saw: "running, and " + why + " to migrate to", Want: "permission to shut guests down and start them again",
-			Look: "qm list; pct list", Override: override,
-			Fix: "stop the guests manually, or use the override; in a schedule, set arguments = { " +
-				override.String() + " }",
-		})
+			Look: "qm list; pct list",
+		}
+		if failure, fails := m.s.Unstartable[r.ID]; fails {
+			b.Gate = GuestGate
+			b.withholdStop(failure)
+		} else {
+			b.stops = m.lackingStopPolicy(r.at)
+			b.Override = policyFor(b.stops, Shutdown, m.named)
+		}
+		l.block(b)
 	}
 }
 
-// permission is one override that lets all running guests of a node stop.
-func (m *sim) permission(at int) permit.Permission {
-	var vms, containers bool
-	var named []int
-	var parts []permit.Permission
+// lackingStopPolicy are the running guests of a node that need a policy in order to stop, and can start again.
+func (m *sim) lackingStopPolicy(at int) (ids []int) {
 	for _, i := range m.places[at].here {
-		switch r := &m.guests[i]; {
-		case !r.running || m.spared(r) || r.policy == Shutdown || r.policy == Leave:
-		case r.named:
-			named = append(named, r.ID)
-		case r.Kind == guest.CT:
-			containers = true
-		default:
-			vms = true
+		r := &m.guests[i]
+		_, fails := m.s.Unstartable[r.ID]
+		mayStop := r.policy == Shutdown || r.policy == Leave
+		mustStop := r.running && !m.spared(r)
+		if mustStop && !mayStop && !fails {
+			ids = append(ids, r.ID)
 		}
 	}
-	if vms {
-		parts = append(parts, permit.Set("policy", "shutdown"))
-	}
-	if containers {
-		parts = append(parts, permit.Set("containers", "shutdown"))
-	}
-	if len(named) > 0 {
-		parts = append(parts, policyFor(named, Shutdown, m.named))
-	}
-	return permit.Join(", ", parts...)
+	return ids
 }
 
 // keep lets a guest run on if stops are deferred and its node does not reboot, and reports whether it does. otherwise

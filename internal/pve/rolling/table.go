@@ -228,6 +228,9 @@ func (p Plan) mark() string {
 
 // what happens to the guest: moves live, 32 GiB of disks are copied.
 func (p Plan) what() string {
+	if p.StaysDown {
+		return "stops, and cannot start again"
+	}
 	var out string
 	switch p.Fate {
 	case Blocked:
@@ -251,6 +254,13 @@ func (p Plan) what() string {
 	return out
 }
 
+func (p Plan) downtimeText() string {
+	if p.StaysDown {
+		return "stays down"
+	}
+	return about(p.Downtime)
+}
+
 func (p Plan) because() string {
 	return strings.Join(append([]string{p.Why}, p.Notes...), "; ")
 }
@@ -262,7 +272,7 @@ func (p Proof) Stopping() Table {
 	for _, s := range p.Steps() {
 		for _, g := range slices.Concat(s.Guests, s.Home) {
 			if g.Stopping() {
-				t.add("warn", g.Guest, s.Node, g.what(), about(g.Downtime), string(g.Policy), g.because())
+				t.add("warn", g.Guest, s.Node, g.what(), g.downtimeText(), string(g.Policy), g.because())
 			}
 		}
 	}

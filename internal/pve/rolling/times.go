@@ -112,6 +112,10 @@ func (m *sim) stepTimes(s *Step, inbound map[string]int64) {
 		case g.Policy == Leave && reboot > 0:
 			g.Downtime = shutdown + reboot
 		}
+		if failure, fails := m.s.Unstartable[g.ID]; fails && g.Stopping() {
+			g.StaysDown, g.Downtime = true, 0
+			g.Notes = append(slices.Clip(g.Notes), "it cannot start again. To fix this, "+failure.Fix)
+		}
 	}
 	s.count()
 }
@@ -121,7 +125,7 @@ func (m *sim) startupOf(plans []Plan) (stages, delays float64) {
 	ranks := map[int]bool{}
 	for _, p := range plans {
 		if p.Fate == StopsIt {
-			g, _ := m.s.Site.Guest(p.ID)
+			g := m.resident(p.ID)
 			ranks[g.Startup.Rank()] = true
 			delays += g.Startup.Up.Seconds()
 		}
@@ -194,4 +198,4 @@ func (s *Step) count() {
 }
 
 // Stopping reports whether the guest does not answer for longer than the blink of a live migration.
-func (p Plan) Stopping() bool { return p.Downtime > 1 }
+func (p Plan) Stopping() bool { return p.Downtime > 1 || p.StaysDown }

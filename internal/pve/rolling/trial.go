@@ -81,6 +81,9 @@ func (s *Situation) trials(p *Proof) (all []Trial) {
 func (s *Situation) returned(step Step) (all []Witness) {
 	home := lists.Filter(step.Home, s.movesAndRuns)
 	restarted := lists.Filter(step.Guests, func(g Plan) bool {
+		if g.StaysDown {
+			return false
+		}
 		if g.Deferred || g.Policy == Leave {
 			return step.Reboot == Yes
 		}

@@ -55,7 +55,8 @@ func (m *sim) blocks(v *mover) []Block {
 		first.Gate, first.Code, first.ShortBytes = MemoryGate, guest.MemoryShort, short
 		first.Saw = fmt.Sprintf("it needs %s of memory, and %s", guest.FormatBytes(v.r.Memory), first.Saw)
 		first.Want, first.Fix = "a node with capacity for the guest's configured memory", "stop guests, add memory, or lower the argument \"reserve\""
-		first.Override, first.moveBy, first.stayBy = permit.Set("overcommit", true), "", ""
+		first.Override, first.moveBy, first.stayBy = permit.Set("overcommit", true), "", Shutdown
+		first.drive = ""
 	}
 	return []Block{first}
 }
@@ -76,12 +77,15 @@ func (m *sim) lacks(v *mover, to int, first *Block) (why string, short int64) {
 		move = m.ask(v.r, to, v.policy.Options())
 	}
 	if !move.Can() {
-		if first.Code == "" {
-			b := v.r.withWayOn(blockOf(move.Reasons[0]), lists.Map(move.Reasons, blockOf))
+		all := lists.Map(move.Reasons, blockOf)
+		sortByWeight(all)
+		if first.Code == "" || all[0].weight() < first.weight() { // the advice is for the node that lacks the least
+			b := v.r.withOffers(all[0], all)
+			first.drive = b.drive
 			first.Code, first.Fix, first.Override = b.Code, b.Fix, b.Override
 			first.moveBy, first.stayBy = b.moveBy, b.stayBy
 		}
-		return prose.WithoutSubject(move.Reasons[0].Saw, p.name), 0
+		return prose.WithoutSubject(all[0].Saw, p.name), 0
 	}
 	return p.memoryLeft(), v.r.Memory - p.free
 }

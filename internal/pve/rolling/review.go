@@ -1,0 +1,128 @@
+package rolling
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/guestpolicy"
+)
+
+// reviewFactor is how many times shorter another policy's downtime must be for a report. The estimates vary between
+// updates, and the advice must not alternate.
+const reviewFactor = 2
+
+// ReviewPolicies warns of the policies that keep a guest down for longer than necessary.
+func (p *Proof) ReviewPolicies(s Situation) {
+	if p.Stops == 0 || s.Policies.Permanent || s.Only != nil {
+		return
+	}
+	present := moveTrial{sim: newSim(&s), proof: *p}
+	found := p.needlessStops(s, present.sim)
+	for id, times := range present.slowRestarts(reviewFactor) {
+		saw := present.sim.resident(id).String() + ": " + times.String()
+		found[id] = guestpolicy.NeedlessDowntime(id, saw, setPolicyAdvice(id, Shutdown))
+	}
+	for _, id := range slices.Sorted(maps.Keys(found)) {
+		if f := found[id]; !s.Accepted.Allows(f.Problem()) {
+			p.Needless = append(p.Needless, f)
+			p.Warnings = append(p.Warnings, fmt.Sprintf("%s (%s). To fix this, %s", f.Saw, f.Name, f.Remedy))
+		}
+	}
+}
+
+// needlessStops finds the guests that could migrate, but stop because of a policy for their ID or because of a CD.
+func (p *Proof) needlessStops(s Situation, m *sim) map[int]pve.Finding {
+	stopping := map[int]bool{}
+	for g := range p.guestPlans {
+		if g.Stopping() && g.Fate != Moves {
+			stopping[g.ID] = true
+		}
+	}
+	moves, drives := map[int]Policy{}, map[int][]string{}
+	s.ejected = map[int]bool{}
+	for id := range stopping {
+		r := m.resident(id)
+		if m.stopsForAServer(r, stopping) {
+			continue
+		}
+		policy, media := m.policyToMove(r)
+		reviewed := m.named[id] != "" || (!r.named && len(media) > 0) // a tag is always the admin's own decision
+		if policy != "" && reviewed {
+			moves[id], drives[id] = policy, media
+			s.ejected[id] = len(media) > 0
+		}
+	}
+	found := map[int]pve.Finding{}
+	s.Unstartable = nil
+	t := tryMoves(s, moves, p.blockedGuests())
+	if t.proof.addsProblemsTo(*p) {
+		return found
+	}
+	now := p.downtimeByGuest()
+	for id, then := range t.proof.downtimeByGuest() {
+		if moves[id] != "" && reviewFactor*then < now[id] {
+			found[id] = m.describeNeedlessStop(m.resident(id), moves[id], drives[id])
+		}
+	}
+	return found
+}
+
+// stopsForAServer reports whether the guest is a server that cannot migrate live, or the client of a server that stops.
+func (m *sim) stopsForAServer(r *resident, stopping map[int]bool) bool {
+	if r.Kind == guest.CT && len(m.s.Servers.Roles[r.ID]) > 0 {
+		return true
+	}
+	return slices.ContainsFunc(m.s.Servers.Behind(r.Guest), func(server int) bool { return stopping[server] })
+}
+
+// policyToMove is the policy with which some node could run the guest, memory aside, once the drives are empty.
+// The policy is "" if there is no such node.
+func (m *sim) policyToMove(r *resident) (policy Policy, drives []string) {
+	for to := range m.places {
+		if to == r.at || m.places[to].unfit != "" {
+			continue
+		}
+		move := m.ask(r, to, Migrate.Options())
+		lasting := lists.Filter(move.Reasons, func(why guest.Reason) bool {
+			return why.Drive == "" && blockOf(why).weight() != needsPermission
+		})
+		drives = drivesOf(lists.Map(move.Reasons, blockOf))
+		switch {
+		case slices.ContainsFunc(lasting, r.everywhere):
+			return "", nil
+		case len(lasting) > 0:
+		case r.Kind == guest.CT:
+			return RestartContainer, nil
+		case move.Has(guest.LocalDisk):
+			return MigrateWithDisks, drives
+		default:
+			return Migrate, drives
+		}
+	}
+	return "", nil
+}
+
+func (m *sim) describeNeedlessStop(r *resident, better Policy, drives []string) pve.Finding {
+	saw := fmt.Sprintf("the policy %q stops %s, although the guest can migrate", r.policy, r)
+	fix := setPolicyAdvice(r.ID, better)
+	if better == Migrate {
+		fix = fmt.Sprintf(`remove %d from the argument "guests"`, r.ID)
+	}
+	switch {
+	case len(drives) == 0:
+		return guestpolicy.NeedlessDowntime(r.ID, saw, fix)
+	case better == Migrate && !r.named:
+		fix = r.EjectAdvice(drives...)
+	default:
+		fix += ", and " + r.EjectAdvice(drives...)
+	}
+	return guestpolicy.NeedlessDowntime(r.ID, saw+" with an empty CD drive", fix)
+}
+
+func setPolicyAdvice(id int, p Policy) string {
+	return fmt.Sprintf(`set "%d" = %q in the argument "guests"`, id, p)
+}

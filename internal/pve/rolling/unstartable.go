@@ -1,0 +1,29 @@
+package rolling
+
+import (
+	"slices"
+
+	"github.com/pxrun/pxrun/internal/plan/permit"
+)
+
+// StartFailure says why a running guest would not start again, and how to fix that.
+type StartFailure struct{ Saw, Fix string }
+
+// OfferedStops are the guests that the blocks advise to stop. The caller checks whether they can start again.
+func OfferedStops(blocks []Block) (ids []int) {
+	for _, b := range blocks {
+		ids = append(ids, b.stops...)
+		if b.onlyStays() {
+			ids = append(ids, b.id)
+		}
+	}
+	slices.Sort(ids)
+	return slices.Compact(ids)
+}
+
+// withholdStop replaces the offer to stop a guest with the fix that lets the guest start.
+func (b *Block) withholdStop(failure StartFailure) {
+	b.Saw += "; " + failure.Saw
+	b.Fix = failure.Fix
+	b.Override, b.stay, b.stops = permit.Permission{}, permit.Permission{}, nil
+}
