@@ -51,7 +51,7 @@ func whyUnplannable(r health.Report) string {
 	case !slices.ContainsFunc(r.Nodes, func(n pve.NodeReport) bool { return n.Error == "" }):
 		return "no node is reachable"
 	case running:
-		return "run " + run.Run + " has not finished"
+		return runningError{run.Run}.Error()
 	case !r.Formed && !r.Standalone:
 		return "the cluster was not found"
 	case slices.ContainsFunc(r.Findings, func(f pve.Finding) bool { return f.Passing }):
@@ -66,19 +66,27 @@ func unknownReadiness(requests []Request, reason string) []readiness.Readiness {
 	})
 }
 
-// planReadiness works over the connections of a site that is open.
-func (c *Controller) planReadiness(ctx context.Context, connect engine.Connect, site *inventory.Site, requests []Request) []readiness.Readiness {
-	answers := unknownReadiness(requests, "")
+// planReadiness works over the connections of a site that is open. leased says that a run has prevented the plans.
+func (c *Controller) planReadiness(
+	ctx context.Context, connect engine.Connect, site *inventory.Site, requests []Request,
+) (answers []readiness.Readiness, leased bool) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	connect = connectUnlessLeased(ctx, cancel, connect)
+	answers = unknownReadiness(requests, "")
 	for i, r := range requests {
 		s, err := c.loadUpgrade(ctx, r)
 		if err == nil {
 			err = s.planAssumedUpdate(ctx, connect, site, &answers[i])
 		}
+		if running, found := errors.AsType[runningError](context.Cause(ctx)); found {
+			return unknownReadiness(requests, running.Error()), true
+		}
 		if err != nil {
 			answers[i].Reason = cmp.Or(context.Cause(ctx), err).Error()
 		}
 	}
-	return answers
+	return answers, false
 }
 
 // loadUpgrade reads no secrets. For a Lua runbook, it loads the upgrade that the script calls.

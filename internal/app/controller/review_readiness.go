@@ -22,7 +22,7 @@ func (v review) readiness(ctx context.Context) []readiness.Readiness {
 	}
 	planning, cancel := context.WithTimeout(ctx, reviewWithin/2)
 	defer cancel()
-	answers := v.c.planReadiness(planning, v.net.Conn, v.doc.Site, requests)
+	answers, _ := v.c.planReadiness(planning, v.net.Conn, v.doc.Site, requests)
 	if slices.ContainsFunc(answers, func(a readiness.Readiness) bool { return a.State == readiness.Blocked }) {
 		delete(v.reports, v.req.Cluster)
 	}

@@ -53,7 +53,8 @@ func (m *Monitor) readWithReadiness(ctx context.Context, planner *Controller, s 
 	defer stop()
 	borrow := func(_ context.Context, host string) (transport.Conn, error) { return connect(dialing, host) }
 	var planned []readiness.Readiness
-	plan := func() { planned = planner.planReadiness(planning, borrow, s.doc.Site, requests) }
+	var leased bool
+	plan := func() { planned, leased = planner.planReadiness(planning, borrow, s.doc.Site, requests) }
 
 	stored, _ := s.readiness.LoadOrStore(cluster.Name, &keptReadiness{})
 	kept, _ := stored.(*keptReadiness)
@@ -78,6 +79,10 @@ func (m *Monitor) readWithReadiness(ctx context.Context, planner *Controller, s 
 		}
 		beside.Wait()
 		status.Report.Readiness = planned
+		if leased { // the report lacks this run, so the basis would not change when the run ends
+			*kept = keptReadiness{answers: planned}
+			return status
+		}
 	}
 	*kept = keptReadiness{answers: status.Report.Readiness, basis: basis, until: m.c.Now().Add(readinessFor)}
 	return status

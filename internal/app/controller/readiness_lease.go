@@ -1,0 +1,38 @@
+package controller
+
+import (
+	"context"
+	"sync"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/pve/lease"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+)
+
+// runningError is the run during which no readiness is planned.
+type runningError struct{ run string }
+
+// Error implements error.
+func (e runningError) Error() string { return "run " + e.run + " has not finished" }
+
+// connectUnlessLeased reads each host's lease before it lends the first connection. If a run holds the lease, it calls
+// cancel, which must end planning.
+func connectUnlessLeased(planning context.Context, cancel context.CancelCauseFunc, connect engine.Connect) engine.Connect {
+	var checked sync.Map // of channels that are closed after the check, by host
+	return func(ctx context.Context, host string) (transport.Conn, error) {
+		conn, err := connect(ctx, host)
+		if err != nil {
+			return nil, err
+		}
+		stored, begun := checked.LoadOrStore(host, make(chan struct{}))
+		done, _ := stored.(chan struct{})
+		if !begun {
+			if holder := lease.New(lease.Config{}).Holder(planning, host, connect); holder != nil {
+				cancel(runningError{holder.Owner.Run})
+			}
+			close(done)
+		}
+		<-done // planning bounds the wait
+		return conn, context.Cause(planning)
+	}
+}
