@@ -256,6 +256,10 @@ func (l *Loader) status(p *machine.Proc) int {
 	if !l.esp() {
 		return pvetool.Die(p, 2, "E: %s does not exist.", espList)
 	}
+	mountPoint := cmp.Or(p.Env["TMPDIR"], "/var/tmp") + "/espmounts/" + l.first(espList)
+	if err := errors.Join(p.View().MkdirAll(mountPoint, 0o755), p.View().Remove(mountPoint)); err != nil {
+		return pvetool.Die(p, 0, "creation of mountpoint %s failed - skipping", mountPoint)
+	}
 	fmt.Fprintf(p.Stdout, "System currently booted with uefi\n%s is configured with: grub (versions: %s)\n", l.first(espList), strings.Join(l.Listed(), ", "))
 	return 0
 }

@@ -82,12 +82,13 @@ func Umount(ctx context.Context, p *Proc) int {
 type detachedKey struct{}
 
 func runUnshare(ctx context.Context, p *Proc) int {
-	private := []string{"--mount", "--propagation", "private"}
+	const options = 3
 	args := p.Args()
-	if len(args) <= len(private) || !slices.Equal(args[:len(private)], private) {
+	simulated := []string{"--mount --propagation private", "--mount --propagation slave"}
+	if len(args) <= options || !slices.Contains(simulated, strings.Join(args[:options], " ")) {
 		return Omitted(ctx, p)
 	}
-	return p.Run(context.WithValue(mountns.Enter(ctx), detachedKey{}, &sync.Map{}), args[len(private):]...)
+	return p.Run(context.WithValue(mountns.Enter(ctx), detachedKey{}, &sync.Map{}), args[options:]...)
 }
 
 func (m *Machine) isShare(at string) bool {

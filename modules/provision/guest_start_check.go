@@ -38,6 +38,9 @@ func CheckStart(ctx context.Context, t module.Target, id int, options map[string
 	if err := p.admitStart(g); err != nil || !asItIs {
 		return err
 	}
+	if _, now := p.nodeOf(g); !now.Running() {
+		return nil // to build a stopped VM's command, Proxmox VE activates its volumes and leaves them active
+	}
 	err = p.admitCommand(g)
 	if refusal, ok := errors.AsType[*module.Refusal](err); ok {
 		return module.Refusals{refusal}

@@ -207,7 +207,8 @@ func TestOtherModulesLearnThatAGuestCouldNotStart(t *testing.T) {
 		target := canned.New(t, idle, web(webNetwork), fact).Target
 		require.ErrorContains(t, StartRefusals(t.Context(), target, 200), want)
 	}
-	target := canned.New(t, idle, web(), canned.Fails(`vm_commandline`, "no such machine type")).Target
+	broken := canned.Fails(`vm_commandline`, "no such machine type")
+	target := canned.New(t, idle, web(), canned.Running(200), broken).Target
 	check := func(id int, option, value string) error {
 		return CheckStart(t.Context(), target, id, map[string]string{option: value})
 	}
@@ -217,6 +218,8 @@ func TestOtherModulesLearnThatAGuestCouldNotStart(t *testing.T) {
 	require.ErrorContains(t, check(200, "name", "web"), "no such machine type")
 	require.ErrorAs(t, check(200, "name", "web"), new(module.Refusals))
 	require.ErrorIs(t, check(300, "name", "db"), guest.ErrNoGuest)
+	target = canned.New(t, idle, web(), broken).Target
+	require.NoError(t, check(200, "name", "web"), "the command of a stopped VM is not built")
 }
 
 func TestAChangeOfAContainerIsProved(t *testing.T) {

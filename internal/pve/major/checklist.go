@@ -73,3 +73,14 @@ func ParseChecklist(output []byte) ([]Message, error) {
 func checklistScript(command string) string {
 	return `{ e=$(` + command + ` 2>&1 >&3); } 3>&1; printf '\n%s\n' "$e"`
 }
+
+// isolatedChecklistScript gives the checker's "proxmox-boot-tool status" its own mount points, because that command removes
+// them. The kernel hook of a concurrent installation uses the default ones.
+func isolatedChecklistScript(command string) string {
+	return `if [ -s /etc/kernel/proxmox-boot-uuids ]; then
+TMPDIR=$(mktemp -d) || exit
+export TMPDIR
+trap 'rmdir "$TMPDIR"/espmounts/* "$TMPDIR/espmounts" "$TMPDIR" 2>/dev/null' EXIT
+fi
+` + checklistScript(command)
+}

@@ -10,7 +10,7 @@ import (
 )
 
 // Checker runs pve8to9 alone, for Recheck.
-var Checker = transport.Command{Script: checklistScript("pve8to9"), Timeout: 5 * time.Minute}
+var Checker = transport.Command{Script: isolatedChecklistScript("pve8to9"), Timeout: 5 * time.Minute}
 
 // SelfInflicted reports whether the upgrade explains a finding of a node in some stage. cluster are the stages of all nodes. The gates
 // before each drain still judge quorum and Ceph.

@@ -21,8 +21,10 @@ const (
 // Checklist runs pve8to9, and pbs3to4 where there is a Backup Server, with the reads that it takes to judge their messages.
 var Checklist = surveyReads{
 	scriptRead("version", 20, managerQuery),
-	scriptRead("pve8to9", 300, only8+`command -v pve8to9 >/dev/null || exit 0; echo started; `+checklistScript("pve8to9")),
-	scriptRead("pbs3to4", 120, only8+`command -v proxmox-backup-manager >/dev/null || exit 0; echo started; `+checklistScript("pbs3to4")),
+	scriptRead("pve8to9", 300, only8+`command -v pve8to9 >/dev/null || exit 0; echo started; `+
+		isolatedChecklistScript("pve8to9")),
+	scriptRead("pbs3to4", 120, only8+`command -v proxmox-backup-manager >/dev/null || exit 0; echo started; `+
+		isolatedChecklistScript("pbs3to4")),
 	scriptRead("virtual", 10, `systemd-detect-virt || true`),
 	scriptRead("microcode", 60, only8+`apt-cache policy intel-microcode amd64-microcode || true`),
 	scriptRead("free", 20, `df -Pk / | awk 'NR == 2 { print $4 }'`),

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/remote/detach"
@@ -224,11 +225,15 @@ func Parse(frames frame.Answers) (State, error) {
 	return s, nil
 }
 
-// parseBusy names the package managers in a list of processes. unattended-upgrades has a daemon with the same process
-// name, which only waits for the shutdown.
+// harmlessProcess matches an apt or dpkg that only reads, such as those of another pxrun's status or plan. It also matches
+// the daemon of unattended-upgrades that only waits for the shutdown.
+var harmlessProcess = lazy.Compile(`/unattended-upgrade-shutdown|` +
+	`^ *\d+ +(dpkg +\S+ --(audit|verify|print-\S+|assert-\S+)|apt(-get)? +\S+ (list|changelog|download))(\s|$)`)
+
+// parseBusy names the package managers in a list of processes.
 func parseBusy(text string) (busy []string) {
 	for line := range strings.Lines(text) {
-		if f := strings.Fields(line); len(f) > 2 && !strings.Contains(line, "/unattended-upgrade-shutdown") {
+		if f := strings.Fields(line); len(f) > 2 && !harmlessProcess.MatchString(line) {
 			busy = append(busy, fmt.Sprintf("%s (process %s)", f[1], f[0]))
 		}
 	}

@@ -28,3 +28,17 @@ func TestTheIdleDaemonOfUnattendedUpgradesIsNotBusy(t *testing.T) {
 		"7 unattended-upgr /usr/bin/python3 /usr/share/unattended-upgrades/unattended-upgrade-shutdown --wait-for-signal\n"+
 			"9 unattended-upgr /usr/bin/python3 /usr/bin/unattended-upgrade\n"))
 }
+
+func TestReadersAreNotBusy(t *testing.T) {
+	for process, busy := range map[string]bool{
+		"dpkg    dpkg --audit":                                false,
+		"dpkg    /usr/bin/dpkg --print-foreign-architectures": false,
+		"apt     apt list ?obsolete":                          false,
+		"apt-get apt-get changelog -qq -- bash":               false,
+		"apt-get apt-get install list":                        true,
+		"apt     apt full-upgrade":                            true,
+		"dpkg    dpkg --configure -a":                         true,
+	} {
+		require.Equal(t, busy, len(parseBusy("  7 "+process+"\n")) > 0, process)
+	}
+}

@@ -40,6 +40,7 @@ readlink /etc/localtime || echo
 for f in vzdump-*; do [ ! -f "$f" ] || printf '%s\0' "$f"; done | xargs -0 -r stat -L -c '%s %Z %n' --`
 
 // listShare runs in a mount namespace of its own: no other process sees the mount, and it ends with this one.
+// The namespace follows the node's unmounts, so that it keeps no volume busy.
 // mount.cifs takes its password from the environment, and mount.ceph from a file.
 const listShare = `IFS= read -r PASSWD && export PASSWD || exit
 printf %s "$PASSWD" | mount -n -t "$2" -o "$3" -- "$4" /mnt >&2 || exit
@@ -94,7 +95,7 @@ func (s Source) listing() (transport.Command, error) {
 	}
 	return transport.Command{
 		Argv: []string{
-			"unshare", "--mount", "--propagation", "private", "sh", "-c", listShare, "sh",
+			"unshare", "--mount", "--propagation", "slave", "sh", "-c", listShare, "sh",
 			path.Join("/mnt", folder), share.Type, options, share.Source,
 		},
 		Stdin: []byte(s.passwordLine()),

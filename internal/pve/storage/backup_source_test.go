@@ -21,7 +21,7 @@ func TestAShareIsMountedPrivatelyAndReadOnly(t *testing.T) {
 		section := config.Section{Type: tt.kind, Values: config.ParseProperties(tt.options, "")}
 		c, err := Source{Section: section, Password: secret.New("s3cret")}.listing()
 		require.NoError(t, err)
-		require.Equal(t, "unshare --mount --propagation private sh -c "+listShare+" sh "+tt.want, strings.Join(c.Argv, " "))
+		require.Equal(t, "unshare --mount --propagation slave sh -c "+listShare+" sh "+tt.want, strings.Join(c.Argv, " "))
 	}
 	_, err := Source{Section: config.Section{Type: "cephfs"}}.listing()
 	require.Error(t, err, "the cluster's own Ceph is not there yet")
