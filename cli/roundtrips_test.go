@@ -21,7 +21,7 @@ const (
 
 // Readiness adds what cannot travel in its first batch.
 const (
-	tripsForLease   = 1 // whether a run is working on the node
+	tripsForLease   = 2 // whether a run is working on the node, in a further session
 	tripsToCallAPI  = 7 // a ticket, a tunnel and TLS; the batch is answered meanwhile
 	tripsForClocks  = 2 // preflight and the gates each time an answer
 	tripsToAskCeph  = 1 // whether the OSDs that the batch has listed may stop
