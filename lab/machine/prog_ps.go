@@ -141,7 +141,7 @@ func runPgrep(_ context.Context, p *Proc) int {
 			sig, args = s, args[1:]
 		}
 	}
-	opts, rest, ok := p.getoptOf(args, "flxau:onPcv", "full=f", "list-name=l", "exact=x", "list-full=a", "euid=u", "newest=n", "oldest=o", "signal=")
+	opts, rest, ok := p.getoptOf(args, "flxau:O:onPcv", "full=f", "list-name=l", "exact=x", "list-full=a", "euid=u", "newest=n", "oldest=o", "signal=")
 	if !ok || len(rest) != 1 {
 		return 2
 	}
@@ -179,6 +179,9 @@ func (p *Proc) pgrepMatch(re *regexp.Regexp, one Process, opts flags) bool {
 		text = one.Command()
 	}
 	if u := opts.last("u"); u != "" && p.Machine.userName(one.UID) != u && strconv.Itoa(one.UID) != u {
+		return false
+	}
+	if older, err := strconv.Atoi(opts.last("O")); err == nil && (p.Machine.Uptime()-one.Started).Seconds() < float64(older) {
 		return false
 	}
 	if opts.has("x") {

@@ -132,6 +132,7 @@ func (w *World) Attach(node *cluster.Node, o NodeOptions) *Node {
 	m.FS.OnMutation(n.leaveVolumes)
 	n.importPools()
 	n.stat() // a node that has run for a while has told of its storages
+	n.statAtEachStart()
 	n.every(statRound, "pvestatd.service", n.stat)
 	n.every(minute, "pvescheduler.service", n.schedule)
 	return n

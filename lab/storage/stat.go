@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"time"
@@ -34,6 +35,24 @@ func (n *Node) stat() {
 	n.w.mu.Lock()
 	defer n.w.mu.Unlock()
 	n.rows, n.seenAt, n.seenTime = rows, n.elapsed(), n.n.Machine().Now()
+}
+
+// statAtEachStart makes pvestatd begin its first round as soon as it has loaded.
+func (n *Node) statAtEachStart() {
+	m := n.n.Machine()
+	daemon, installed := m.Unit("pvestatd.service")
+	if !installed {
+		return
+	}
+	daemon.OnStart = func(context.Context) error {
+		n.w.cluster.Clock().AfterFunc(time.Second, func() {
+			if m.Up() && m.UnitActive(daemon.Name) && n.n.Mounted() {
+				n.stat()
+			}
+		})
+		return nil
+	}
+	m.AddUnit(daemon.Unit)
 }
 
 // rrdAge is the age at which pmxcfs drops what it was told.
