@@ -75,6 +75,7 @@ type abilities interface {
 	module.PackageKeeper // the package versions of the run
 	module.CensusKeeper  // the lists of guests that the run has recorded
 	watch.RollKeeper     // the input of the rolling block's last plan
+	watch.Watched        // the rolling block's watch for incidents
 	watch.ActivityKeeper // which hosts are being worked on or rebooted
 	expect.Keeper        // the nodes that are upgraded without a drain
 	takeback.Informed    // whether the task is part of a rollback

@@ -199,3 +199,15 @@ func (r *run) endUnfinished(ctx, work context.Context) error {
 	}
 	return nil
 }
+
+// BlockWatch implements watch.Watched.
+func (t *target) BlockWatch() watch.Watch {
+	if t.run == nil {
+		return nil
+	}
+	value, _ := t.run.watches.Load(t.n.block)
+	if w, _ := value.(*blockWatch); w != nil {
+		return w.Watch
+	}
+	return nil
+}

@@ -289,6 +289,9 @@ func startAgain(ctx context.Context, t module.Target, g guest.Guest, within time
 	err := runOn(ctx, t, g.Node, "start "+g.String(), transport.Command{
 		Argv: []string{g.Kind.Tool(), "start", strconv.Itoa(g.ID)}, Mutates: true, Timeout: within,
 	})
+	if err != nil {
+		within = min(within, standsStill/2) // long enough for a start that somebody else has begun
+	}
 	// What a program says of a start counts less than whether the process is there.
 	return t.WaitFor(ctx, module.Condition{Name: g.String() + " runs", Timeout: within, Every: 2 * time.Second, Check: func(ctx context.Context) error {
 		conn, failed := t.Conn(ctx, g.Node)

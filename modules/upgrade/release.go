@@ -100,6 +100,8 @@ func planReturn(ctx context.Context, t module.Target, args releaseArgs, l *ledge
 	}
 	w.recallServers(l)
 	f := filling{node: node, args: args, w: w, l: *l, stopped: map[string]bool{}, going: map[string]bool{}}
+	f.functions = &functionTest{done: make(chan struct{})}
+	f.doubts = &doubts{}
 	if n := w.Nodes[node]; n == nil || n.Err != nil || !w.Online(node) {
 		return nil, module.Refusals{{
 			Host: node, Gate: "return " + node + " to service",
@@ -124,7 +126,7 @@ func planReturn(ctx context.Context, t module.Target, args releaseArgs, l *ledge
 		ahead := func(name string) bool { return w.Nodes[node].Versions().Behind(w.Nodes[name].Versions()) }
 		w.ReadMachines(ctx, t.Conn, lists.Filter(slices.Sorted(maps.Keys(w.Nodes)), ahead))
 	}
-	return append(w.endHold(node), f.changes()...), nil
+	return append(w.endHold(node), f.afterFunctionTest(f.changes())...), nil
 }
 
 // readStops fills f.stopped and f.going.
@@ -206,6 +208,10 @@ type filling struct {
 	stopped map[string]bool
 	// going are guests that still run although a run that was cut off has asked them to shut down.
 	going map[string]bool
+
+	functions *functionTest
+	// doubts keep further guests from migrating back after one has failed.
+	doubts *doubts
 }
 
 // changes are what is left to do until nothing of drain is left. The ledger goes last: as long as it is there, release is not done.
@@ -254,7 +260,7 @@ func (f filling) starts() (out []module.Change, away []string) {
 				ID: f.node + "/start/" + d.SID, Host: f.node, Action: module.Update, Group: f.node + "/start", Slots: map[string]int{"start on " + g.Node: max(f.args.Parallel, 2)},
 				Summary: fmt.Sprintf("start %s on %s: it stopped after its migration", g, g.Node), Before: "stopped", After: "running",
 				Facts: []any{g.String(), g.Node},
-				Apply: func(ctx context.Context, t module.Target) error { return startAgain(ctx, t, g, f.args.Start) },
+				Apply: func(ctx context.Context, t module.Target) error { return f.startOrRescue(ctx, t, g) },
 			})
 			continue
 		}
@@ -294,7 +300,9 @@ func (f filling) starts() (out []module.Change, away []string) {
 func (f filling) died(d ledgerGuest) (guest.Guest, bool) {
 	g, down := f.down(d)
 	wanted := f.stopped[d.SID] || slices.Contains(f.args.MayStop, strconv.Itoa(g.ID))
-	return g, down && !wanted && d.MovesWithoutHA() && g.Lock == ""
+	lockedOnReturn := g.Lock == "migrate" && g.Node == f.node
+	startable := d.MovesWithoutHA() && (g.Lock == "" || lockedOnReturn)
+	return g, down && !wanted && startable
 }
 
 // down finds a guest of the ledger that is not under HA and does not run.

@@ -151,13 +151,7 @@ func (f filling) start(ctx context.Context, t module.Target, g guest.Guest, d le
 	if f.going[d.SID] && f.recordAutostarts(ctx, t, d) {
 		stopped = 0
 	}
-	if !g.ByHA() {
-		d.State = "" // it is started in place: the HA manager might move it first (ha-rebalance-on-start)
-	}
-	err := runOn(ctx, t, f.node, "start "+g.String(), f.w.inOrder(g, transport.Command{
-		Script: startScript, Argv: []string{g.Kind.Tool(), strconv.Itoa(g.ID), d.SID, d.State, d.StoredFate(), shutDownUnit(f.node, g)}, Mutates: true,
-		Timeout: shutdownLimit(g, f.args.Shutdown) + f.args.Start, // it may be shutting down still
-	}))
+	err := f.runStartScript(ctx, t, g, d)
 	if failed := f.restoreHA(ctx, t, g); failed != nil {
 		return errors.Join(err, failed)
 	}
@@ -168,10 +162,25 @@ func (f filling) start(ctx context.Context, t module.Target, g guest.Guest, d le
 	if runs := f.upAgain(ctx, t, g, err); runs != nil {
 		return runs
 	}
+	f.recordDowntime(ctx, t, g, stopped)
+	return nil
+}
+
+func (f filling) runStartScript(ctx context.Context, t module.Target, g guest.Guest, d ledgerGuest) error {
+	if !g.ByHA() {
+		d.State = "" // it is started in place: the HA manager might move it first (ha-rebalance-on-start)
+	}
+	return runOn(ctx, t, f.node, "start "+g.String(), f.w.inOrder(g, transport.Command{
+		Script: startScript, Argv: []string{g.Kind.Tool(), strconv.Itoa(g.ID), d.SID, d.State, d.StoredFate(), shutDownUnit(f.node, g)}, Mutates: true,
+		Timeout: shutdownLimit(g, f.args.Shutdown) + f.args.Start, // it may be shutting down still
+	}))
+}
+
+// recordDowntime reports how long a guest has been down. stopped is the result of stoppedAt.
+func (f filling) recordDowntime(ctx context.Context, t module.Target, g guest.Guest, stopped int64) {
 	if now := nodeTime(ctx, t, f.node) / 1000; stopped > 0 && now > stopped {
 		t.Record(f.node, module.Downtime{Guest: g.String(), How: "stopped", Took: time.Duration(now-stopped) * time.Second})
 	}
-	return nil
 }
 
 // upAgain waits until a guest that was started runs. What a program says of a start counts less than that: err is what it said.
@@ -208,9 +217,19 @@ func (f filling) stoppedAt(ctx context.Context, t module.Target, sid string) int
 
 // bringHome moves a guest back. One that somebody else has got to first is a warning.
 func (f filling) bringHome(ctx context.Context, t module.Target, g guest.Guest) error {
+	if f.functions.hasBrokenTool(g) {
+		t.Warn(f.node, fmt.Sprintf("%s stays on %s: %s does not work on %s", g, g.Node, g.Kind.Tool(), f.node))
+		return nil
+	}
+	if err := f.doubts.await(ctx, f.node); err != nil {
+		return module.Untouched(err)
+	}
+	own := &doubt{guest: g.String(), target: f.node, settled: make(chan struct{})}
+	defer close(own.settled)
 	j := &moves.Move{
 		Guest: g, Move: guest.Move{Target: f.node}, Actor: f.w.actor, Options: f.returnOptions(),
 		Shutdown: f.args.Shutdown, Timeout: f.args.Move, EndStalled: true, OnlyRunning: true,
+		TaskFailed: func() { f.doubts.raise(own) },
 	}
 	move := func() error { return j.Run(ctx, t) }
 	took, err := timed(ctx, t, f.w.actor, move)
@@ -238,7 +257,12 @@ func (f filling) bringHome(ctx context.Context, t module.Target, g guest.Guest) 
 		recordBreak(t, f.node, g, j, took)
 	}
 	t.Record(f.node, record)
-	return err
+	if err == nil {
+		return nil
+	}
+	own.failed = true
+	f.doubts.raise(own)
+	return f.rescue(ctx, t, g, g.Node, err)
 }
 
 // heldBack says why a guest stays where it is: another task has locked it just before its migration, or it is a VM that

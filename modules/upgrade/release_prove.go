@@ -98,16 +98,27 @@ func (f filling) prove(ctx context.Context, t module.Target) error {
 		return t.WaitFor(ctx, module.Condition{Name: "the guests of " + f.node + " are running", Timeout: limit, Every: 2 * time.Second, Check: look})
 	}
 	err := wait(standsStill)
-	if err != nil && ctx.Err() == nil && f.startLate(ctx, t, dead) {
-		err = wait(standsStill)
+	var failedReturns error
+	if err != nil && ctx.Err() == nil {
+		var again bool
+		if again, failedReturns = f.restartDead(ctx, t, dead); again {
+			err = wait(standsStill)
+		}
 	}
 	if err != nil && len(dead) > 0 && !slices.ContainsFunc(dead, func(d deadGuest) bool { return !d.helped }) {
 		err = wait(max(f.args.Settle, time.Second))
 	}
 	if err != nil && (ctx.Err() != nil || len(dead) == 0) {
+		return errors.Join(failedReturns, err)
+	}
+	if failed := f.rescueHAGuests(ctx, t, dead); failed != nil {
+		failedReturns = errors.Join(failedReturns, failed)
+		_ = wait(standsStill) // judgeDead names the guests that stay down
+	}
+	if err := f.judgeDead(t, dead); err != nil {
 		return err
 	}
-	return f.judgeDead(t, dead)
+	return failedReturns
 }
 
 // explained reports whether a guest is down because a person or a running task has stopped it, or as accepted.
@@ -120,16 +131,22 @@ func (f filling) explained(ctx context.Context, t module.Target, d deadGuest) bo
 	return byHand || mayStayDown(t, f.l, d.guest) || heldByTask(ctx, t, d.guest)
 }
 
-// startLate starts the guests that have stopped since the release was planned, as it does those that had before. It
-// reports whether one of them runs now.
-func (f filling) startLate(ctx context.Context, t module.Target, dead []deadGuest) (started bool) {
+// restartDead starts the guests that have stopped since the release was planned. again reports whether any of them may
+// run now. The error names the guests that have migrated back and do not start on the node.
+func (f filling) restartDead(ctx context.Context, t module.Target, dead []deadGuest) (again bool, failedReturns error) {
 	for _, d := range dead {
-		if d.startable() && !slices.Contains(f.args.MayStop, strconv.Itoa(d.guest.ID)) {
-			t.Warn(d.guest.Node, d.saw+": starting it again")
-			started = startAgain(ctx, t, d.guest, f.args.Start) == nil || started // judgeDead names one that stays down
+		if !d.startable() || slices.Contains(f.args.MayStop, strconv.Itoa(d.guest.ID)) {
+			continue
 		}
+		t.Warn(d.guest.Node, d.saw+": starting it again")
+		err := f.startOrRescue(ctx, t, d.guest)
+		returned := f.returnedFrom(d.guest) != ""
+		if returned {
+			failedReturns = errors.Join(failedReturns, err)
+		}
+		again = again || returned || err == nil
 	}
-	return started
+	return again, failedReturns
 }
 
 func sawOf(dead []deadGuest) []string {

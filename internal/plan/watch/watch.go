@@ -59,3 +59,14 @@ func RollOf(t module.Target) module.Roll {
 	}
 	return module.Roll{}
 }
+
+// Watched is a target that knows the watch of its task's rolling block.
+type Watched interface{ BlockWatch() Watch }
+
+// Of returns the watch of the task's rolling block during a run, or nil.
+func Of(t module.Target) Watch {
+	if watched, ok := t.(Watched); ok {
+		return watched.BlockWatch()
+	}
+	return nil
+}

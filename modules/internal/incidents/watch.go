@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -29,6 +30,9 @@ const (
 // Watch implements watch.Watch.
 type Watch struct {
 	accept, tolerated []string
+
+	// tested maps nodes to their testedTools. A healthy node returns to service without waiting for busy.
+	tested sync.Map
 
 	// busy guards the rest. It is held during waits, so it is a channel.
 	busy chan struct{}
@@ -207,6 +211,7 @@ func (w *Watch) read(ctx context.Context, t module.Target, since incident.Mark) 
 
 func (w *Watch) look(ctx context.Context, t module.Target) error {
 	if w.record != nil && !w.record.Mark.IsZero() {
+		w.adoptTestedTools(t)
 		w.read(ctx, t, w.record.Mark)
 	} else {
 		earlier, err := load(ctx, t)

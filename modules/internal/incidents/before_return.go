@@ -1,0 +1,145 @@
+package incidents
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/accept"
+	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/watch"
+	"github.com/pxrun/pxrun/internal/pve/function"
+	"github.com/pxrun/pxrun/internal/pve/incident"
+)
+
+// guestTools are the functions without which a guest cannot arrive on a node.
+var guestTools = []string{"qm", "pct", "ha"}
+
+// testedTools are the tools that have passed the test before a node's return, which the watch need not repeat.
+type testedTools struct {
+	names []string
+	at    time.Time
+}
+
+// CheckFunctions tests the functions of a node that is about to return to service, and refuses those that do not work.
+// Confirming a failure takes up to five minutes; beforeWait is called first.
+//
+// tolerated names the functions that fail without a refusal, because the failure is accepted or older than the update.
+func CheckFunctions(ctx context.Context, t module.Target, node string, beforeWait func()) (tolerated []string, err error) {
+	if t.Cluster() == nil {
+		return nil, nil
+	}
+	var baseline incident.NodeMark
+	if r, _ := load(ctx, t); r != nil { // without a readable record, the stricter rule for a missing baseline applies
+		baseline = r.Mark.Nodes[node]
+	}
+	conn, err := t.Conn(ctx, node)
+	if err != nil {
+		return nil, err
+	}
+	results, now, err := function.Probe(ctx, conn, function.All())
+	if err != nil {
+		return nil, fmt.Errorf("cannot test the API and tools of %s: %w", node, err)
+	}
+	w, watched := watch.Of(t).(*Watch)
+	if !watched {
+		w = New(nil, nil)
+	}
+	failing := lists.Filter(function.All(), func(name string) bool { return results[name].Failure != "" && !results[name].Unclear })
+	suspect := suspectFunctions(results, baseline, takeback.In(t))
+	if len(suspect) == 0 {
+		working := lists.Filter(function.All(), func(name string) bool { return function.IsTool(name) && results[name].Failure == "" })
+		w.tested.Store(node, testedTools{working, now.Add(time.Second)})
+		return failing, nil
+	}
+	beforeWait()
+	defer w.lock()()
+	repaired, err := w.confirmFailures(ctx, t, node, suspect)
+	return slices.DeleteFunc(failing, func(name string) bool { return repaired[name] }), err
+}
+
+// suspectFunctions are the failed functions that must work. These are the functions of the baseline. The baseline of a
+// rollback lacks what the update has broken, and manual work has no baseline, so some functions must then work anyway.
+func suspectFunctions(results map[string]function.Result, baseline incident.NodeMark, rollback bool) []string {
+	var required []string
+	switch {
+	case rollback:
+		required = guestTools
+	case baseline.Tried.IsZero():
+		required = append([]string{function.API, function.Web}, guestTools...)
+	}
+	return lists.Filter(function.All(), func(name string) bool {
+		_, worked := baseline.Works[name]
+		certain := slices.Contains(required, name) && !results[name].Unclear
+		return results[name].Failure != "" && (worked || certain)
+	})
+}
+
+// adoptTestedTools adds the results of CheckFunctions to the baseline.
+func (w *Watch) adoptTestedTools(t module.Target) {
+	for _, node := range t.Cluster().Nodes {
+		value, _ := w.tested.LoadAndDelete(node)
+		if tools, ok := value.(testedTools); ok {
+			w.record.Mark = w.record.Mark.WithTested(node, tools.names, tools.at)
+		}
+	}
+}
+
+// confirmFailures applies the rules and acceptances of incidents to failed functions, and gives daemons time to start.
+// It does not wait for other faults, since some of those end only when the node is back in service.
+func (w *Watch) confirmFailures(ctx context.Context, t module.Target, node string, names []string) (repaired map[string]bool, err error) {
+	if w.record == nil {
+		if err := w.look(ctx, t); err != nil {
+			return nil, err
+		}
+	}
+	w.record.Mark = w.record.Mark.WithTested(node, names, time.Time{})
+	concerns := func(i incident.Incident) bool {
+		return i.Node == node && (i.Function != "" || i.Kind == incident.Unread)
+	}
+	repaired = map[string]bool{}
+	for waited := time.Duration(0); ; waited += lookEvery {
+		if err := w.look(ctx, t); err != nil {
+			return nil, err
+		}
+		for _, name := range names {
+			repaired[name] = repaired[name] || w.reading.Repaired(incident.Incident{Node: node, Function: name})
+		}
+		doubts := lists.Filter(w.doubts, concerns)
+		switch {
+		case slices.ContainsFunc(w.record.Open, concerns):
+			return nil, w.refuseReturn(ctx, t, node, nil)
+		case len(doubts) == 0:
+			return repaired, nil
+		case waited >= patience:
+			w.judge(t, true)
+			return nil, w.refuseReturn(ctx, t, node, lists.Filter(w.doubts, concerns))
+		case waited == 0:
+			t.Warn(node, "the node stays out of service while this fault lasts: "+doubts[0].Event())
+		case waited >= announceAfter && w.stored:
+			w.announceDoubts(t)
+		}
+		if err := t.Sleep(ctx, lookEvery); err != nil {
+			return nil, err
+		}
+	}
+}
+
+func (w *Watch) refuseReturn(ctx context.Context, t module.Target, node string, doubts []incident.Incident) error {
+	w.refused = true
+	if w.stored {
+		return w.conclude(ctx, t, doubts)
+	}
+	// No update is running, so there is nothing to record or to roll back.
+	var refusals module.Refusals
+	for _, i := range slices.Concat(w.record.Open, doubts) {
+		refusals = append(refusals, accept.Named(&module.Refusal{
+			Gate: "return " + node + " to service", Saw: i.Event(), Want: "a node whose API and tools work",
+			Look: i.Look, Fix: "repair the node, then try again",
+		}, i.Problem()))
+	}
+	return refusals
+}

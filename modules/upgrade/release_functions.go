@@ -1,0 +1,73 @@
+package upgrade
+
+import (
+	"context"
+	"slices"
+	"sync/atomic"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/modules/internal/incidents"
+	"github.com/pxrun/pxrun/modules/internal/moves"
+)
+
+// functionTest is the test of a node's functions that precedes all changes of one release.
+type functionTest struct {
+	begun atomic.Bool
+	// done is closed when the fields below are set. Changes of one group wait for it in parallel.
+	done chan struct{}
+	err  error
+	// tolerated are the functions that fail, but do not keep the node out of service.
+	tolerated []string
+}
+
+// hasBrokenTool reports whether the tool fails that would have to unlock and start a guest on the node.
+func (test *functionTest) hasBrokenTool(g guest.Guest) bool {
+	return slices.Contains(test.tolerated, g.Kind.Tool())
+}
+
+// afterFunctionTest makes changes depend on the test. The test is not a change of its own, so saved plans stay valid.
+func (f filling) afterFunctionTest(changes []module.Change) []module.Change {
+	for i, change := range changes {
+		changes[i].Apply = func(ctx context.Context, t module.Target) error {
+			if err := f.testFunctionsOnce(ctx, t); err != nil {
+				return module.Untouched(err)
+			}
+			return change.Apply(ctx, t)
+		}
+	}
+	return changes
+}
+
+func (f filling) testFunctionsOnce(ctx context.Context, t module.Target) error {
+	test := f.functions
+	if !test.begun.Swap(true) {
+		defer close(test.done)
+		test.tolerated, test.err = incidents.CheckFunctions(ctx, t, f.node, func() { f.startStoppedGuests(ctx, t) })
+		return test.err
+	}
+	select {
+	case <-test.done:
+		return test.err
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+// startStoppedGuests starts the guests that went down with the node, although a function has failed. They can run
+// nowhere else, and a broken web interface is no reason to keep them off. HA continues to ignore them.
+func (f filling) startStoppedGuests(ctx context.Context, t module.Target) {
+	for _, d := range f.inStartOrder() {
+		g, down := f.down(d)
+		wanted := d.DownWithNode() && !f.stopped[d.SID]
+		if !down || !wanted || g.Node != f.node {
+			continue
+		}
+		stopped := f.stoppedAt(ctx, t, d.SID)
+		if err := f.runStartScript(ctx, t, g, d); err != nil {
+			t.Warn(f.node, g.String()+" stays stopped: "+moves.FirstLine(err))
+			continue
+		}
+		f.recordDowntime(ctx, t, g, stopped)
+	}
+}

@@ -1,0 +1,190 @@
+package upgrade
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/gates"
+	"github.com/pxrun/pxrun/modules/internal/moves"
+)
+
+// rescueScript starts a stopped guest ($1) on the node where it last ran ($2), and first migrates it there from the
+// released node ($3). It respects a stop that somebody has ordered since a time ($4).
+var rescueScript = reviveScript + `mkdir -p ` + notesDir + ` || exit 1
+since=$4
+revive "$1" "$2" "$3"`
+
+// reassignScript moves the configuration $1 to $2, as a migration does. The lock keeps the guest from starting meanwhile.
+const reassignScript = `grep -q '^lock: migrate' "$1" && mv "$1" "$2"`
+
+// rescue starts a guest that has failed on its way back, on the node where it last ran. It adds the outcome to the
+// failure, because a node that cannot run its guests must not return to service.
+func (f filling) rescue(ctx context.Context, t module.Target, g guest.Guest, last string, failure error) error {
+	if ctx.Err() != nil {
+		return failure
+	}
+	site, err := moves.Again(ctx, t, f.w.actor, f.node, last)
+	if err != nil {
+		return errors.Join(failure, err)
+	}
+	g, exists := site.Guest(g.ID)
+	if !exists || !isStoppedOn(site, g, f.node, last) {
+		return failure
+	}
+	node, err := f.startOnLastNode(ctx, t, site, g, last)
+	if err != nil {
+		return fmt.Errorf("%s is down: %w\nIt could not be started on %s either: %w", g, failure, last, err)
+	}
+	return fmt.Errorf("%s failed on its way back to %s, and was started again on %s: %s", g, f.node, node, moves.FirstLine(failure))
+}
+
+// isStoppedOn reports whether a guest belongs to one of the nodes, and each of them says that it has no process of that
+// guest. A node that does not answer may still run the guest.
+func isStoppedOn(site *guest.Site, g guest.Guest, nodes ...string) bool {
+	mayRun := func(name string) bool {
+		n := site.Nodes[name]
+		return n == nil || n.Err != nil || n.Running[g.ID] != ""
+	}
+	return slices.Contains(nodes, g.Node) && !slices.ContainsFunc(nodes, mayRun)
+}
+
+// startOnLastNode returns the node on which the guest runs afterwards.
+func (f filling) startOnLastNode(ctx context.Context, t module.Target, site *guest.Site, g guest.Guest, last string) (string, error) {
+	move := moveWhileStopped(site, g, last)
+	if !move.Can() && !g.ByHA() { // the HA manager applies its own rules
+		return "", errors.New(move.Reasons[0].Saw)
+	}
+	if err := f.refuseBusyGuest(ctx, t, g, last); err != nil {
+		return "", err
+	}
+	t.Warn(f.node, fmt.Sprintf("%s is not running after its migration: starting it on %s, where it last ran", g, last))
+	err := unlockGuest(ctx, t, g)
+	onlyConfigMoves := len(move.Copied) == 0 && !g.ByHA()
+	if err != nil && g.Node != last && onlyConfigMoves {
+		err = reassignGuest(ctx, t, g, last)
+	}
+	if err != nil {
+		return "", err
+	}
+	err = runOn(ctx, t, last, "start "+g.String(), transport.Command{
+		Script: rescueScript, Argv: []string{g.SID(), last, f.node, strconv.FormatInt(f.l.Since, 10)},
+		Mutates: true, Timeout: f.args.Move + f.args.Start,
+	})
+	if err != nil {
+		return "", err
+	}
+	if site, err = moves.Again(ctx, t, f.w.actor, site.Names()...); err != nil {
+		return "", err
+	}
+	now, _ := site.Guest(g.ID)
+	if runs, _ := site.Runs(now); !runs {
+		return "", errors.New("the guest is not running")
+	}
+	if now.Node != g.Node {
+		t.Record(f.node, module.Moved{Guest: g.String(), From: g.Node, To: now.Node, Way: string(move.Way), Why: "put back"})
+	}
+	return now.Node, nil
+}
+
+// moveWhileStopped is the migration of a stopped guest to the node that has just run it, once its lock is removed.
+func moveWhileStopped(site *guest.Site, g guest.Guest, to string) guest.Move {
+	g.Lock = ""
+	return guest.CanMove(site, g, to, guest.Options{LocalDisks: true, Returning: true, Overcommit: true})
+}
+
+// refuseBusyGuest fails unless the guest's migration has ended, and nothing else has locked the guest.
+func (f filling) refuseBusyGuest(ctx context.Context, t module.Target, g guest.Guest, last string) error {
+	if g.Lock != "" && g.Lock != "migrate" {
+		return fmt.Errorf("the guest is locked (%s)", g.Lock)
+	}
+	for _, node := range []string{f.node, last} {
+		facts := gates.Read(ctx, t, node, gates.ReadOptions{Away: t.Block().Out(), NoCeph: true})
+		if facts.WorkersErr != nil {
+			return facts.WorkersErr
+		}
+		for _, task := range facts.Workers {
+			if task.ID == strconv.Itoa(g.ID) && !task.Harmless() {
+				return fmt.Errorf("the task %s is still running", task)
+			}
+		}
+	}
+	return nil
+}
+
+func unlockGuest(ctx context.Context, t module.Target, g guest.Guest) error {
+	if g.Lock == "" {
+		return nil
+	}
+	return runOn(ctx, t, g.Node, "unlock "+g.String(), transport.Command{
+		Argv: []string{g.Kind.Tool(), "unlock", strconv.Itoa(g.ID)}, Mutates: true, Timeout: askTimeout,
+	})
+}
+
+// reassignGuest gives a locked, stopped guest to another node, without using the tools of its present node.
+func reassignGuest(ctx context.Context, t module.Target, g guest.Guest, to string) error {
+	folder := map[guest.Kind]string{guest.VM: "qemu-server", guest.CT: "lxc"}[g.Kind]
+	config := func(node string) string { return fmt.Sprintf("/etc/pve/nodes/%s/%s/%d.conf", node, folder, g.ID) }
+	err := runOn(ctx, t, to, "move the configuration of "+g.String(), transport.Command{
+		Script: reassignScript, Argv: []string{config(g.Node), config(to)}, Mutates: true, Timeout: askTimeout,
+	})
+	if err != nil {
+		return err
+	}
+	g.Node = to
+	return unlockGuest(ctx, t, g)
+}
+
+// returnedFrom is the node from which a guest has migrated back to the released node, or "".
+func (f filling) returnedFrom(g guest.Guest) string {
+	if g.Node != f.node {
+		return ""
+	}
+	if before, _ := f.guest(g.SID()); before.Node != f.node {
+		return before.Node
+	}
+	recorded, _ := f.l.Find(g.SID())
+	return recorded.To
+}
+
+// startOrRescue starts a guest where it is. If the guest has just migrated back, it removes the lock of that migration
+// first, and rescues a guest that does not start.
+func (f filling) startOrRescue(ctx context.Context, t module.Target, g guest.Guest) error {
+	last := f.returnedFrom(g)
+	if last == "" {
+		return startAgain(ctx, t, g, f.args.Start)
+	}
+	if g.Lock != "" {
+		if !isStoppedOn(f.w.Site, g, f.node, last) {
+			return fmt.Errorf("%s is locked (%s), and may still run on %s", g, g.Lock, last)
+		}
+		if err := f.refuseBusyGuest(ctx, t, g, last); err != nil {
+			return err
+		}
+	}
+	err := unlockGuest(ctx, t, g)
+	if err == nil {
+		err = startAgain(ctx, t, g, f.args.Start)
+	}
+	if err != nil {
+		return f.rescue(ctx, t, g, last, err)
+	}
+	return nil
+}
+
+// rescueHAGuests rescues the guests that have returned to the node, and that the HA manager has stopped trying to start.
+func (f filling) rescueHAGuests(ctx context.Context, t module.Target, dead []deadGuest) error {
+	var errs []error
+	for _, d := range dead {
+		last := f.returnedFrom(d.guest)
+		if d.lasting && last != "" && !slices.Contains(f.args.MayStop, strconv.Itoa(d.guest.ID)) {
+			errs = append(errs, f.rescue(ctx, t, d.guest, last, errors.New(d.saw)))
+		}
+	}
+	return errors.Join(errs...)
+}

@@ -1,0 +1,91 @@
+package upgrade
+
+import (
+	"errors"
+	"testing"
+	"testing/synctest"
+
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/testkit/labkit"
+	"github.com/pxrun/pxrun/lab"
+	"github.com/stretchr/testify/require"
+)
+
+func brokenOnReleasedNode(command string) guestEvent {
+	return func(tgt *labkit.Target) {
+		tgt.Fault(lab.Fault{Kind: "fail", Target: "pve2", Match: "^(/usr/sbin/)?" + command, Every: true, Value: "it is broken"})
+	}
+}
+
+func TestAGuestSurvivesItsWayBack(t *testing.T) {
+	t.Parallel()
+	type events = []guestEvent
+	lockedOnArrival := typed("pve1", "pct migrate 100 pve2 --restart 1 || true")
+	repaired := func(tgt *labkit.Target) { require.NoError(t, tgt.Lab.ClearFault(0)) }
+	for name, c := range map[string]struct {
+		kind      string
+		ha, local bool
+		events    events
+		runsOn    []string
+		inService bool
+		untouched bool
+	}{
+		"pct is broken":          {kind: "lxc", events: events{brokenOnReleasedNode("pct ")}, runsOn: []string{"pve1"}, untouched: true},
+		"qm is broken, under HA": {ha: true, events: events{brokenOnReleasedNode("qm list")}, runsOn: []string{"pve1"}, untouched: true},
+		"no start":               {kind: "lxc", events: events{noStartOn("pve2")}, runsOn: []string{"pve1"}},
+		"no start, local disk":   {kind: "lxc", local: true, events: events{noStartOn("pve2")}, runsOn: []string{"pve1"}},
+		"no start, under HA": {
+			kind: "lxc", ha: true, events: events{typed("pve1", "ha-manager set ct:100 --max_relocate 0"), noStartOn("pve2")},
+			runsOn: []string{"pve1"},
+		},
+		"no unlock":             {kind: "lxc", events: events{brokenOnReleasedNode("pct (unlock|start|migrate)")}, runsOn: []string{"pve1"}},
+		"no unlock, local disk": {kind: "lxc", local: true, events: events{brokenOnReleasedNode("pct (unlock|start|migrate)")}},
+		"locked by an earlier run": {
+			kind: "lxc", events: events{brokenOnReleasedNode("pct "), lockedOnArrival, repaired}, runsOn: []string{"pve2"}, inService: true,
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				tgt := drainLab(t, nil)
+				spec := onSAN(100)
+				spec.Type = c.kind
+				if c.local {
+					spec.Disks[0].Storage = "local-lvm"
+				}
+				addGuest(t, tgt, "pve2", spec)
+				if c.ha {
+					tgt.Must("pve1", "ha-manager add 100 --state started")
+					tgt.Eventually("pve1", "ha-manager status | grep -q ':100 (pve2, started)'")
+				}
+				tgt.Converge(drainModule(), restartAndReturn)
+				happen(tgt, c.events)
+
+				changes, err := tgt.Plan(release(), "")
+				require.NoError(t, err)
+				err = tgt.Apply(changes)
+
+				t.Log(err)
+				require.Equal(t, c.inService, err == nil)
+				require.Equal(t, c.runsOn, tgt.Lab.Guests().Where(100))
+				if c.untouched {
+					tgt.Must("pve1", "! grep -s 'migrate:100:' /var/log/pve/tasks/index")
+				}
+				if c.runsOn == nil { // the configuration stays with its disk
+					tgt.Must("pve1", "test -e /etc/pve/nodes/pve2/lxc/100.conf")
+				}
+			})
+		})
+	}
+}
+
+func TestAGuestThatMayStillRunIsNotRescued(t *testing.T) {
+	g := guest.Guest{ID: 100, Kind: guest.VM, Node: "pve2"}
+	stopped := func(last *guest.Node) bool {
+		return isStoppedOn(&guest.Site{Nodes: map[string]*guest.Node{"pve1": last, "pve2": {}}}, g, "pve1", "pve2")
+	}
+	require.True(t, stopped(&guest.Node{}))
+	require.False(t, stopped(nil))
+	require.False(t, stopped(&guest.Node{Err: errors.New("no answer")}))
+	require.False(t, stopped(&guest.Node{Running: map[int]guest.Kind{100: guest.VM}}))
+}
