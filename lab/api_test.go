@@ -250,7 +250,10 @@ func TestPveproxyReadsItsFilesAtStart(t *testing.T) {
 		run("systemctl restart pveproxy")
 		c.expect("GET /version", "200 OK")
 		run("echo LISTEN_IP=192.0.2.11 >/etc/default/pveproxy && systemctl reload pveproxy")
+		c.expect("GET /version", "200 OK")
+		run("systemctl restart pveproxy")
 		c.expect("GET /version", "connection refused")
+		run("echo LISTEN_IP=198.51.100.9 >/etc/default/pveproxy && ! systemctl restart pveproxy")
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -53,6 +54,9 @@ func tryTool(ctx context.Context, p *machine.Proc, argv []string) string {
 
 // tryRequests is a client on the node itself.
 func (s *Server) tryRequests(ctx context.Context, p *machine.Proc, paths []string) string {
+	if slices.Contains(paths, "address") {
+		return s.checkAddress()
+	}
 	if !s.runs(Unit) {
 		return "nothing listens on port 8006"
 	}
@@ -68,6 +72,21 @@ func (s *Server) tryRequests(ctx context.Context, p *machine.Proc, paths []strin
 		case len(r.body) == 0 || bytes.Equal(r.body, success(nil).body):
 			return "GET " + path + ": the answer has no data"
 		}
+	}
+	return ""
+}
+
+func (s *Server) checkAddress() string {
+	s.mu.Lock()
+	bound := s.listen
+	s.mu.Unlock()
+	switch set := s.configuredAddress(); {
+	case !s.canBind(set):
+		return fmt.Sprintf("LISTEN_IP %s is not an address of this node", set)
+	case set.IsLoopback():
+		return fmt.Sprintf("LISTEN_IP %s is a loopback address", set)
+	case bound.IsLoopback() && s.runs(Unit):
+		return "pveproxy listens only on a loopback address"
 	}
 	return ""
 }

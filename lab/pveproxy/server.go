@@ -6,6 +6,7 @@ import (
 	"bufio"
 	"context"
 	"crypto/tls"
+	"errors"
 	"net"
 	"net/http"
 	"net/netip"
@@ -75,19 +76,46 @@ func Install(node *cluster.Node, o Options) *Server {
 	s := &Server{node: node, m: node.Machine(), opt: o, busy: make(chan struct{}, workers), open: map[net.Conn]context.CancelFunc{}}
 	state, _ := s.m.Unit(Unit)
 	unit := state.Unit
-	unit.OnStart = func(context.Context) error { s.load(); return nil }
+	unit.OnStart = func(context.Context) error { return s.start() }
 	unit.OnReload = func(context.Context) error { s.reload(); return nil }
 	unit.OnStop = func(context.Context) error { s.dropAll(); return nil }
 	s.m.AddUnit(unit)
 	s.installPages()
 	s.m.Register("perl", s.perl)
+	s.listen = s.configuredAddress()
 	s.load()
 	return s
 }
 
 var listenIP = regexp.MustCompile(`(?m)^LISTEN_IP=["']?([^"'\s]+)`)
 
-// load reads the certificate and the settings. Later changes of the files need a restart or a reload.
+// configuredAddress is invalid if pveproxy is to listen on all addresses.
+func (s *Server) configuredAddress() (listen netip.Addr) {
+	settings, _ := s.m.FS.ReadFile("/etc/default/pveproxy") // most nodes have none
+	if found := listenIP.FindSubmatch(settings); found != nil {
+		listen, _ = netip.ParseAddr(string(found[1])) // an invalid one is ignored
+	}
+	return listen
+}
+
+func (s *Server) canBind(addr netip.Addr) bool {
+	return !addr.IsValid() || addr.IsUnspecified() || s.m.Owns(addr.WithZone(""))
+}
+
+// start binds the socket, which a reload keeps (pve-common 9, Daemon.pm, create_reusable_socket).
+func (s *Server) start() error {
+	listen := s.configuredAddress()
+	if !s.canBind(listen) {
+		return errors.New("unable to create socket - Cannot assign requested address")
+	}
+	s.load()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.listen = listen
+	return nil
+}
+
+// load reads the certificate. Later changes of the files need a restart or a reload.
 func (s *Server) load() {
 	home := "nodes/" + s.node.Name()
 	cert, key := s.node.Peek(home+"/pveproxy-ssl.pem"), s.node.Peek(home+"/pveproxy-ssl.key")
@@ -95,14 +123,9 @@ func (s *Server) load() {
 	if !custom {
 		cert, key = s.node.Peek(home+"/pve-ssl.pem"), s.node.Peek(home+"/pve-ssl.key")
 	}
-	var listen netip.Addr
-	settings, _ := s.m.FS.ReadFile("/etc/default/pveproxy") // most nodes have none
-	if found := listenIP.FindSubmatch(settings); found != nil {
-		listen, _ = netip.ParseAddr(string(found[1])) // an invalid one is ignored
-	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.cert, s.key, s.custom, s.listen = cert, key, custom, listen
+	s.cert, s.key, s.custom = cert, key, custom
 }
 
 // reload lets the old workers go on for 5 s. The lab shows that only where a custom certificate comes or goes.

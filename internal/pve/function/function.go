@@ -48,6 +48,7 @@ var (
 	requests = &runner{"f_requests", 20, []string{"perl", "-e", requestsScript}}
 	tools    = &runner{"f_tools", 25, []string{"perl", "-e", toolsScript}}
 	nftables = &runner{"f_nftables", 10, []string{"sh", "-c", nftablesScript}}
+	scripts  = &runner{"f_scripts", 10, []string{"sh", "-c", alteredScripts}}
 	reports  = &runner{"f_reports", 10, []string{"sh", "-c", reportsScript}}
 )
 
@@ -70,6 +71,11 @@ var functions = []Function{
 		Name: Web, Title: "the web interface", Look: "journalctl -n 30 -u pveproxy", Units: []string{"pveproxy"},
 		runner: requests, arguments: "/ /proxmoxlib.js /pve2/js/pvemanagerlib.js /pve2/ext6/ext-all.js",
 	},
+	{
+		Name: "listen", Title: "access to the API from the network", Look: "cat /etc/default/pveproxy; ss -ltn sport = :8006",
+		runner: requests, arguments: "address",
+	},
+	{Name: "scripts", Title: "the web interface", Look: "grep -r Invoke /etc/apt/apt.conf.d", runner: scripts},
 	{Name: Statistics, Title: "the collection of statistics", Look: "journalctl -n 30 -u pvestatd", Units: []string{"pvestatd"}, runner: reports},
 	tool("qm", "the VM tool", "qm list"),
 	tool("pct", "the container tool", "pct list"),
@@ -95,7 +101,7 @@ func Named(name string) Function {
 
 // Reads try the named functions. Put them last in a script: after one that hangs, /etc/pve is not read any more.
 func Reads(names ...string) (reads []frame.Read) {
-	for _, r := range []*runner{reports, requests, nftables, tools} {
+	for _, r := range []*runner{reports, scripts, requests, nftables, tools} {
 		argv := slices.Clone(r.argv)
 		for _, f := range lists.Map(names, Named) {
 			if f.runner == r {
@@ -124,6 +130,9 @@ func ResultOf(name string, answers frame.Answers) Result {
 		return Result{}
 	}
 	a := answers.Get(r.read)
+	if r == scripts && a.RC == 0 {
+		return checkSyntax(string(a.Text))
+	}
 	for line := range strings.Lines(string(a.Text)) {
 		if rest, own := strings.CutPrefix(strings.TrimSpace(line), name+" "); own {
 			switch outcome, why, _ := strings.Cut(rest, " "); outcome {

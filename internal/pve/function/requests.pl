@@ -1,7 +1,7 @@
 # try requests through pveproxy
-# Each argument is "NAME PATH...". Prints "NAME OUTCOME REASON" for each. The ticket stays in this process.
+# Each argument is "NAME PATH..." or "NAME address". Prints "NAME OUTCOME REASON" for each. The ticket stays in this process.
 use strict;
-use Socket qw(getaddrinfo SOCK_STREAM);
+use Socket qw(getaddrinfo getnameinfo NI_NUMERICHOST SOCK_STREAM);
 use Net::SSLeay;
 use PVE::Ticket;
 
@@ -74,10 +74,25 @@ sub get {
 	undef $tls if $head =~ /^Connection: close/mi;
 }
 
+# A reload keeps the old socket, so both the setting and the socket count. The requests report a missing socket.
+sub check_address {
+	if (my $host = $setting{LISTEN_IP}) {
+		my (undef, $own) = getaddrinfo($host, 0, { socktype => SOCK_STREAM });
+		my $probe;
+		my $bound = $own && socket($probe, $own->{family}, SOCK_STREAM, 0) && bind($probe, $own->{addr});
+		die "failed LISTEN_IP $host is not an address of this node\n" if !$bound;
+		my (undef, $address) = getnameinfo($own->{addr}, NI_NUMERICHOST);
+		die "failed LISTEN_IP $host is a loopback address\n" if $address =~ /^((::ffff:)?127\.|::1$)/;
+	}
+	my @sockets = qx(ss -Hltn sport = :8006);
+	my @public = grep { !/ (127\.|\[::1\]|\[::ffff:127\.)/ } @sockets;
+	die "failed pveproxy listens only on a loopback address\n" if @sockets && !@public;
+}
+
 for (@ARGV) {
 	my ($name, @paths) = split;
 	alarm 8;
-	my $works = eval { get($_) for @paths; 1 };
+	my $works = eval { $_ eq "address" ? check_address() : get($_) for @paths; 1 };
 	alarm 0;
 	my ($problem) = split /\n/, $@;
 	$problem = "failed $problem" if $problem !~ /^(failed|unclear) /;

@@ -47,6 +47,8 @@ func TestAFunctionThatAnUpdateBreaksIsAnIncident(t *testing.T) {
 	for name, breakIt := range map[string]func(*labkit.Target){
 		"function:pve1:api":        failing("^pvesh get /nodes/localhost/hosts"),
 		"function:pve1:web":        running(": >" + toolkit),
+		"function:pve1:scripts":    running("echo 'if (a || ) {}' >>" + toolkit),
+		"function:pve1:listen":     running("echo LISTEN_IP=127.0.0.1 >/etc/default/pveproxy; systemctl restart pveproxy"),
 		"function:pve1:qm":         failing("^qm "),
 		"function:pve1:pct":        failing("^pct "),
 		"function:pve1:ha":         failing("^ha-manager "),
@@ -76,7 +78,10 @@ func TestAFunctionThatAnUpdateBreaksIsAnIncident(t *testing.T) {
 
 func TestOrdinaryFailuresOfFunctionsAreNoIncidents(t *testing.T) {
 	for name, command := range map[string]string{
-		"a slow start":              "systemctl stop pvedaemon; (sleep 40; systemctl start pvedaemon) >/dev/null 2>&1 &",
+		"a slow start":    "systemctl stop pvedaemon; (sleep 40; systemctl start pvedaemon) >/dev/null 2>&1 &",
+		"a working patch": "echo 'if (false) {}' >>" + toolkit,
+		"a script as packaged": "echo 'new syntax !' >" + toolkit + "; mkdir -p /var/lib/dpkg/info; " +
+			"md5sum " + toolkit + " >/var/lib/dpkg/info/proxmox-widget-toolkit.md5sums",
 		"a disabled storage":        "pvesm set extra --disable 1",
 		"a storage for other nodes": "pvesm set extra --nodes pve2",
 		"a storage that all lose":   "pvesm set extra --is_mountpoint 1",
