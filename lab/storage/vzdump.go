@@ -101,8 +101,9 @@ func (n *Node) backUp(ctx context.Context, v *vfs.View, out io.Writer, values ma
 		return fmt.Errorf("could not get storage information for '%s': can't use storage type '%s' for backup", id, s.Type)
 	}
 	if err := n.activate(ctx, v, s); err != nil {
-		return fmt.Errorf("could not get storage information for '%s': %w", id, err)
+		return fmt.Errorf("could not activate storage '%s': %w", id, err)
 	}
+	fmt.Fprintln(out, "INFO: starting new backup job:", backupCommand(values))
 	chosen, missing := n.chosen(v, values)
 	failed := missing != nil
 	if failed {
@@ -126,6 +127,17 @@ func (n *Node) backUp(ctx context.Context, v *vfs.View, out io.Writer, values ma
 	}
 	fmt.Fprintln(out, "INFO: Backup job finished successfully")
 	return nil
+}
+
+// backupCommand is the command line that a backup logs. It lacks the settings that only a scheduled job has.
+func backupCommand(values map[string]string) string {
+	words := append([]string{"vzdump"}, perl.List(values["vmid"])...)
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		if _, isOption := backupOptions[name]; isOption && name != "vmid" {
+			words = append(words, "--"+name, values[name])
+		}
+	}
+	return strings.Join(words, " ")
 }
 
 // guestLog starts the log of a guest's backup anew. Its lines go to the task's output too.

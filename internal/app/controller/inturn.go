@@ -130,13 +130,13 @@ func (y *relay) incidents(ctx context.Context, name, next string) ([]incident.In
 		return nil, err
 	}
 	if name == next {
-		found := soak.Open(cluster.Since(ctx, record, true), y.policies[name])
+		found := soak.Open(cluster.Since(ctx, record, y.policies[name], true), y.policies[name])
 		return nil, cluster.Update(ctx, func(r *soak.Record) { r.Remember(found, true) })
 	}
 	if !slices.Contains(record.For, next) {
 		record = soak.Record{Accepted: record.Accepted}
 	}
-	ofSoak, stopped, err := cluster.Holding(ctx, record, cluster.Since(ctx, record, true), y.policies[name], true)
+	ofSoak, stopped, err := cluster.Holding(ctx, record, cluster.Since(ctx, record, y.policies[name], true), y.policies[name], true)
 	return slices.Concat(ofSoak, stopped), err
 }
 

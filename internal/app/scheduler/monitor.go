@@ -180,9 +180,12 @@ func (w *worker) openIncidents(ctx context.Context, m schedule.Member) ([]incide
 		return nil, err
 	}
 	found := soak.Open(w.happened(ctx, m, record, true), w.policy(m.Cluster))
-	if len(found) > 0 {
+	resolved := w.soak().Resolved(ctx, record.Open, found)
+	record.Open = incident.Without(record.Open, resolved)
+	if len(found)+len(resolved) > 0 {
 		err = w.soak().Update(ctx, func(stored *soak.Record) {
 			if stored.Run == record.Run {
+				stored.Open = incident.Without(stored.Open, resolved)
 				stored.Remember(found, false)
 			}
 		})

@@ -109,7 +109,7 @@ func (w *worker) happened(ctx context.Context, m schedule.Member, record soak.Re
 	if m.Green == nil {
 		return nil
 	}
-	return w.soak().Since(ctx, record, keep)
+	return w.soak().Since(ctx, record, w.policy(m.Cluster), keep)
 }
 
 // hasFollowed reports whether a schedule has succeeded since another cluster got its packages.

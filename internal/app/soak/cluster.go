@@ -87,16 +87,25 @@ func (c Cluster) MarkAt(ctx context.Context, at time.Time) (m incident.Mark) {
 }
 
 // Since finds the incidents since the mark of a record. With keep, the stored record logs the dismissed events.
-func (c Cluster) Since(ctx context.Context, r Record, keep bool) []incident.Incident {
+func (c Cluster) Since(ctx context.Context, r Record, policy checks.Policy, keep bool) []incident.Incident {
 	if r.Mark.IsZero() {
 		return nil
 	}
-	found, dismissed := incident.Examine(r.Mark, c.look(ctx, r.Mark), incident.Run{})
+	found, dismissed := incident.Examine(r.Mark, c.look(ctx, r.Mark), incident.Run{Policy: policy})
 	incident.ReportDismissed(ctx, dismissed)
 	if _, lines := r.Logged.Add(dismissed); keep && len(lines) > 0 {
 		_ = c.Update(ctx, func(stored *Record) { stored.logDismissed(dismissed) }) // the next reading tries again
 	}
 	return found
+}
+
+// Resolved returns the stored incidents that are over. Those that were just found again need no further reading.
+func (c Cluster) Resolved(ctx context.Context, stored, found []incident.Incident) (resolved []incident.Incident) {
+	stored = lists.Filter(stored, func(i incident.Incident) bool { return !slices.ContainsFunc(found, i.Repeats) })
+	c.connected(ctx, func(ctx context.Context, connect health.Connector) {
+		resolved = incident.Resolved(ctx, c.cluster.Nodes, connect, pve.WantedCluster(c.cluster, c.site), stored)
+	})
+	return resolved
 }
 
 // Stopped are the incidents at which an update of the cluster has stopped halfway.
@@ -175,9 +184,12 @@ func (c Cluster) Holding(
 	if stopped, err = c.Stopped(ctx); err != nil {
 		return nil, nil, err
 	}
-	ofSoak = r.With(found)
-	if all := slices.Concat(ofSoak, stopped); keep && len(all) > 0 {
+	resolved := c.Resolved(ctx, slices.Concat(r.Open, stopped), found)
+	stopped = incident.Without(stopped, resolved)
+	ofSoak = incident.Without(r.With(found), resolved)
+	if all := slices.Concat(ofSoak, stopped); keep && len(all)+len(resolved) > 0 {
 		err = c.Update(ctx, func(stored *Record) {
+			stored.Open = incident.Without(stored.Open, resolved)
 			stored.Remember(found, false)
 			stored.Accept(all, policy)
 		})

@@ -143,8 +143,7 @@ func (in Installed) Changes(now Installed) (changes []string) {
 // runs reports whether a package, given as "NAME VERSION", is in use. A kernel stays installed beside its successor.
 func (in Installed) runs(item string) bool {
 	name, version, _ := strings.Cut(item, " ")
-	kernel, ofKernel := strings.CutPrefix(strings.TrimSuffix(name, "-signed"), "proxmox-kernel-")
-	if ofKernel && strings.HasSuffix(kernel, "-pve") {
+	if kernel, isKernel := incident.KernelOf(name); isKernel {
 		return slices.Contains(slices.Collect(maps.Values(in.Kernels)), kernel)
 	}
 	return slices.Contains(in.Packages[name], version)

@@ -95,3 +95,14 @@ func (r Reports) Result(node, name string, after time.Time) Result {
 	}
 	return Result{Failure: "pvestatd does not report the storage as active"}
 }
+
+// LeftOut reports whether the last two rounds of a node's pvestatd have not reported a storage.
+func (r Reports) LeftOut(node, name string) bool {
+	const twoRounds = 20 * time.Second
+	for other, at := range r.Last[node] {
+		if other != Statistics && at.Sub(r.Last[node][name]) >= twoRounds {
+			return true
+		}
+	}
+	return false
+}

@@ -119,13 +119,13 @@ func (r *Report) deadStorages(source Node, nodes []Node, loads rrd) {
 	entries, _ := config.ParseSections(source.answers.Text("h_storage"))
 	edited := time.Unix(number(strings.TrimSpace(string(source.answers.Text("h_storage_time")))), 0)
 	settled := source.Writable && !loads.young[source.Hostname] && source.Time.Sub(edited) > firstReport
-	disks := guestDisks(source.guestLines())
+	r.disks = guestDisks(source.guestLines())
 	for _, n := range nodes {
 		if n.Err != nil {
 			continue
 		}
 		s := symptomsOf(n, loads, settled && n.Writable)
-		users := r.usersOn(n.Hostname, disks)
+		users := r.usersOn(n.Hostname, r.disks)
 		for _, place := range slices.Sorted(maps.Keys(users)) {
 			why, follows := s.ofPath(place), ""
 			if entry, ok := config.FindSection(entries, place); ok && usedBy(entry, n.Hostname) {
@@ -143,6 +143,9 @@ func (r *Report) deadStorages(source Node, nodes []Node, loads rrd) {
 		}
 	}
 }
+
+// StoragesOf lists the storages of a guest's disks.
+func (r Report) StoragesOf(guest int) []string { return r.disks[guest] }
 
 // IsDeadStorage reports whether a finding is of a storage that has failed under a guest.
 func IsDeadStorage(f pve.Finding) bool {

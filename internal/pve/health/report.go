@@ -44,6 +44,7 @@ type Report struct {
 	Readiness []readiness.Readiness `json:"readiness,omitempty"`
 
 	unseen []blindSpot
+	disks  map[int][]string
 	// hosts has the inventory's names of the nodes, by their names in the cluster.
 	hosts map[string]string
 }

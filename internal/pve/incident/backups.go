@@ -47,9 +47,12 @@ func parseBackupLogs(text string) map[string]backupLog {
 	return all
 }
 
-// backupReasons takes a failed task apart by guests. If no error was logged during the task, a later backup has
-// replaced the log, or daylight saving time has shifted it by an hour.
+// backupReasons takes a failed task apart by guests. Without the task's log it uses the guests' logs. If these have no
+// error during the task, a later backup has replaced the log, or daylight saving time has shifted it by an hour.
 func (n node) backupReasons(t task) map[string]string {
+	if logged := n.backupJobs[t.UPID].failures; t.Result == jobErrors && len(logged) > 0 {
+		return logged
+	}
 	during, near := map[string]string{}, map[string]string{}
 	for id, log := range n.backupLogs {
 		covered := t.Result == jobErrors && (t.ID == "" || t.ID == id)
@@ -75,6 +78,7 @@ func (r Reading) backupFailures(n node, t task) (all []candidate) {
 	for _, id := range slices.Sorted(maps.Keys(reasons)) {
 		c := candidate{node: &n, task: t, failure: reasons[id]}
 		c.Incident = Incident{Kind: Backup, Node: n.host, At: t.End, subject: id, trouble: "backup:" + id, Look: t.look()}
+		c.Attempt = n.backupAttempt(t, id)
 		c.What = "the backup of guest " + id + " failed: " + c.failure
 		if id == "" {
 			c.What = "a backup job failed: " + t.Result

@@ -25,6 +25,8 @@ type Run struct {
 	OfUpdate func(Incident) bool
 	// Abandoned says that the update was left unfinished too long ago to be the likely cause.
 	Abandoned bool
+	// Policy has the accepted problems, which explain their effects.
+	Policy checks.Policy
 }
 
 // search is a reading with what it is held against.
@@ -52,6 +54,7 @@ func (s search) judge(table []rule) ([]Incident, []Dismissed) {
 	var found []Incident
 	dismissed := dismissals{index: map[string]int{}}
 	for _, c := range s.candidates() {
+		c.Causes = s.causesOf(c)
 		if name := s.ruleFor(c, table); name != "" {
 			dismissed.add(c, name)
 		} else {

@@ -48,13 +48,6 @@ func (n node) stoppedUnits(name string) []string {
 	return lists.Filter(function.Named(name).Units, func(unit string) bool { return !n.units[unit].Running() })
 }
 
-// Repaired reports whether an incident is about a function that works again.
-func (r Reading) Repaired(i Incident) bool {
-	n, _ := search{Reading: r}.node(i.Node)
-	result, tried := n.tried.results[i.Function]
-	return tried && result.Failure == ""
-}
-
 // failedBefore reports whether a candidate is about a function that is not in the node's baseline.
 func (s search) failedBefore(c candidate) bool {
 	_, worked := s.mark.Nodes[c.Node].Works[c.Function]

@@ -47,7 +47,7 @@ func (s search) failedStarts(n node) (all []candidate) {
 			all = append(all, candidate{node: &n, task: t, failure: t.Result, fault: s.gist(t.Result), Incident: Incident{
 				Kind: Start, Node: n.host, At: t.End, subject: t.guest(), trouble: "start:" + t.guest(),
 				What: s.describe(t.guest()) + " failed to start: " + t.Result, Look: t.look(),
-				state: checks.Problem{Causes: s.startCauses(t)},
+				state: checks.Problem{Causes: s.startCauses(t)}, Attempt: s.startAttempt(t),
 			}})
 		}
 	}

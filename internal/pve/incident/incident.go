@@ -61,6 +61,9 @@ type Incident struct {
 	WayBack bool `json:"way_back,omitempty"`
 	// Former are the names that accept_incidents knows it by, where they differ from Name.
 	Former []string `json:"former,omitempty"`
+	// Causes name the problems that would explain it. Accepting one of them accepts the incident.
+	Causes  []string `json:"causes,omitempty"`
+	Attempt Attempt  `json:"attempt,omitzero"`
 
 	// state is the problem of the finding that it comes from. It is not stored.
 	state   checks.Problem
@@ -95,7 +98,7 @@ func (i Incident) MayPass() bool { return i.Seen && i.Kind != Paused && !i.lasti
 // Problem is the incident as the catalogue names it.
 func (i Incident) Problem() checks.Problem {
 	p := checks.Parse(i.Name, i.Node)
-	p.Causes = i.state.Causes
+	p.Causes = slices.Concat(i.state.Causes, i.causes())
 	p.Parts = i.state.Parts
 	if i.Kind == Storage {
 		p = pve.StorageProblem(p.Node, p.Subject)

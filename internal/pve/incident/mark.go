@@ -16,6 +16,8 @@ type Mark struct {
 	Known []string `json:"known,omitempty"`
 	// Faults has the fingerprints of each subject's known faults. It is nil in a mark of an older version.
 	Faults map[string][]string `json:"faults,omitzero"`
+	// Causes name the unavailable and full storages, and the failed units.
+	Causes []string `json:"causes,omitempty"`
 }
 
 // NodeMark is a node's part of a mark.
@@ -52,6 +54,7 @@ func (r Reading) Mark() Mark {
 	}
 	m.Known = sorted(m.Known)
 	m.Faults = fingerprints(faults)
+	m.Causes = r.presentCauses()
 	return m
 }
 

@@ -36,6 +36,7 @@ type node struct {
 
 	now, booted time.Time
 	boot        string
+	kernel      string
 	restart     pve.Restart
 	units       map[string]pve.Unit
 	tried       tried
@@ -47,9 +48,11 @@ type node struct {
 	installed   []installation
 	waysBack    []string // when upgrades began that can be taken back, in seconds
 	replication []replica
+	replicated  []replica // the jobs whose last try has succeeded
 	// running and agents have guests as "vm100". backupLogs has them by ID.
 	running, agents []string
 	backupLogs      map[string]backupLog
+	backupJobs      map[string]backupJob
 }
 
 // lookBack is how far a reading goes behind its mark: for trouble that was there before, and for tasks under way.
@@ -103,6 +106,9 @@ func reads(since NodeMark, oldFaults bool) []frame.Read {
 	if oldFaults {
 		journal = append(journalReads(early), bootErrorsRead(since.Boot))
 	}
+	if !mark.IsZero() {
+		journal = append(journal, shell("i_backup_jobs", backupJobsScript(tasksFrom)))
+	}
 	return append(journal,
 		shell("i_devices", devicesScript),
 		shell("i_tasks", tasksScript(tasksFrom)),
@@ -146,7 +152,9 @@ func nodeOf(state pve.NodeState, answers frame.Answers) node {
 	n.agents = strings.Fields(text("i_agents", "the guest agents"))
 	n.devices = parseDevices(string(answers.Text("i_devices")))
 	n.backupLogs = parseBackupLogs(text("i_backups", "the backup logs"))
-	n.replication = parseReplication(text("i_replication", "the replication state"))
+	n.backupJobs = parseBackupJobs(string(answers.Text("i_backup_jobs"))) // without them, fewer failures are explained
+	n.kernel = state.Kernel
+	n.replication, n.replicated = parseReplication(text("i_replication", "the replication state"))
 	seconds, _, _ := strings.Cut(text("i_uptime", "the uptime"), " ")
 	uptime, _ := time.ParseDuration(seconds + "s") // without it, a boot is dated now
 	n.booted = n.now.Add(-uptime)

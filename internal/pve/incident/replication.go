@@ -11,7 +11,7 @@ import (
 
 const replicationScript = `f=/var/lib/pve-manager/pve-replication-state.json; [ ! -e $f ] || cat $f`
 
-// replica is a replication job whose last try has failed.
+// replica is the last try of a replication job.
 type replica struct {
 	guest, target, why string
 	tried, ended       time.Time
@@ -22,29 +22,33 @@ type replica struct {
 // trouble has no node, since a job turns around when its guest moves.
 func (r replica) trouble() string { return "replication:" + r.guest }
 
-func parseReplication(text string) []replica {
+func parseReplication(text string) (failed, succeeded []replica) {
 	var guests map[string]map[string]struct {
 		Failures int     `json:"fail_count"`
 		LastTry  int64   `json:"last_try"`
+		LastSync int64   `json:"last_sync"`
 		Seconds  float64 `json:"duration"`
 		Error    string  `json:"error"`
 		PID      int     `json:"pid"`
 	}
 	_ = json.Unmarshal([]byte(text), &guests) // a node without jobs has no file
-	var all []replica
 	for _, guest := range slices.Sorted(maps.Keys(guests)) {
 		for _, target := range slices.Sorted(maps.Keys(guests[guest])) {
 			if state := guests[guest][target]; state.Failures > 0 {
 				why, _, _ := strings.Cut(state.Error, "\n")
 				tried := time.Unix(state.LastTry, 0)
-				all = append(all, replica{
+				failed = append(failed, replica{
 					guest: guest, target: strings.TrimPrefix(target, "local/"), why: why, retrying: state.PID != 0,
 					tried: tried, ended: tried.Add(time.Duration(state.Seconds * float64(time.Second))),
+				})
+			} else {
+				succeeded = append(succeeded, replica{
+					guest: guest, target: strings.TrimPrefix(target, "local/"), tried: time.Unix(state.LastSync, 0),
 				})
 			}
 		}
 	}
-	return all
+	return failed, succeeded
 }
 
 func (s search) failedReplication(n node) (all []candidate) {
@@ -55,7 +59,7 @@ func (s search) failedReplication(n node) (all []candidate) {
 		i := Incident{
 			Kind: Replication, Node: n.host, At: job.tried, subject: job.guest, trouble: job.trouble(),
 			What: fmt.Sprintf("the replication of guest %s to %s failed: %s", job.guest, job.target, job.why),
-			Look: "pvesr status",
+			Look: "pvesr status", Attempt: Attempt{Guest: job.guest, Target: job.target},
 		}
 		i.Name = i.series() // it is tried again every few minutes
 		// Before a reboot come the packages, which restart what a try needs. The next try tells.
@@ -74,6 +78,11 @@ func (s search) replicationOutage(c candidate) bool {
 	var settles time.Duration
 	if containsAny(c.failure, "exit code 255", "no quorum") { // of ssh
 		settles = settlesWithin
+		mark, marked := s.mark.Nodes[target.host]
+		justReturned := !marked && s.run.Upgrading // a node that was offline gets its baseline when it returns
+		if justReturned || c.At.Before(mark.At) {
+			return true
+		}
 	}
 	return !s.upDuring(*c.node, c.replica, 0) || !s.upDuring(target, c.replica, settles)
 }

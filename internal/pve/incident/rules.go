@@ -91,6 +91,9 @@ var rules = []rule{
 	{"storage-off", []Kind{Storage}, search.storageIsOff},
 
 	{"old-fault", nil, search.oldFault},
+	{"old-cause", []Kind{Start, Backup, Replication, Paused, Agent, Daemon}, search.oldCause},
+	{"accepted-cause", []Kind{Start, Backup, Replication, Paused, Agent}, search.acceptedCause},
+	{"succeeded-later", []Kind{Start, Backup}, search.succeededLater},
 	{RuleRollback, nil, search.rolledBackUpdate},
 	{"abandoned-update", nil, func(s search, _ candidate) bool { return s.run.Abandoned }},
 }

@@ -125,6 +125,9 @@ var examples = map[string]story{
 	})},
 
 	"replication-outage": {after: inOrder(reboots, func(w *world) { w.pve2.replicationFails(130, "pve1", "exit code 255") })},
+	"old-cause":          {before: nasIsDead, after: cannotActivate(99, "nas")},
+	"accepted-cause":     {after: inOrder(accepts("storage:nas"), cannotActivate(99, "nas"))},
+	"succeeded-later":    {after: inOrder(cannotActivate(99, "nas"), backsUp(900, toNAS, 100, ""))},
 	"old-fault":          {before: twice(nullPointer), after: logs(99, nullPointer)},
 	"rolled-back-update": {after: inOrder(logs(30, nullPointer), func(w *world) { w.run.OfUpdate = func(Incident) bool { return true } })},
 	"abandoned-update":   {after: inOrder(vmDies, func(w *world) { w.run.Abandoned = true })},

@@ -189,6 +189,7 @@ func (w *Watch) begin(ctx context.Context, t module.Target, earlier *record) {
 	}
 	w.record, w.stored = earlier, earlier != nil
 	if earlier != nil {
+		w.closeResolvedElsewhere(ctx, t)
 		w.read(ctx, t, earlier.Mark)
 		updated := w.reading.Updated(earlier.Mark)
 		w.finish = lists.Filter(w.halfDone(t), func(node string) bool {
@@ -258,7 +259,7 @@ func (w *Watch) lookElsewhere(ctx context.Context, t module.Target) {
 // judge brings the record up to the last reading.
 func (w *Watch) judge(t module.Target, lasted bool) {
 	own := lists.Filter(w.doubts, func(i incident.Incident) bool { return !slices.ContainsFunc(w.elsewhere, i.Repeats) })
-	found := w.find(w.record, incident.Run{Upgrading: true, Out: w.excused(t), Doubts: own})
+	found := w.find(w.record, incident.Run{Upgrading: true, Out: w.excused(t), Doubts: own, Policy: accept.PolicyOf(t)})
 	found = slices.Concat(found, lists.Filter(w.doubts, w.reading.LeavesOpen), w.elsewhere)
 	policy := accept.PolicyOf(t).WithIncidents(w.accept)
 	w.closeRepaired(t)
