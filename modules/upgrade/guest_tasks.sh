@@ -5,9 +5,17 @@ cd /var/log/pve/tasks || exit
 tasks=$(cat index.1 index active 2>/dev/null)
 printf '%s\n' "$tasks"
 [ "${since:-0}" -gt 10 ] || since=$((now - 86400))
+# A container that ends within seconds has crashed. Its life is measured by the monotonic clock, which never jumps.
+lived=$(timeout -k 1 5 journalctl -q --no-pager -o json --since "@$((since - 10))" "UNIT=pve-container@${id:?}.service" 2>/dev/null |
+	awk '
+	!sub(/"__MONOTONIC_TIMESTAMP" *: *"/, "\n") { next }
+	{ split($0, part, "\n"); at = part[2] / 1000000 }
+	/Started pve-container@/ { began = at }
+	/: Deactivated successfully/ && began { lived = int(at - began) }
+	END { print lived }')
 off=$(timeout -k 1 10 journalctl -q --no-pager -o short-unix --since "@$((since - 10))" "UNIT=${id:?}.scope" \
 	"UNIT=pve-container@$id.service" + "_SYSTEMD_UNIT=$id.scope" + SYSLOG_IDENTIFIER=qmeventd + _TRANSPORT=kernel 2>/dev/null |
-	awk -v id="$id" '
+	awk -v id="$id" -v lived="$lived" '
 	function near(at, seconds) { return at - ended <= seconds && ended - at <= seconds }
 	/: Started ([0-9]+\.scope|pve-container@)/ { began = $1; ended = forced = unplugged = quit = 0 }
 	/: Stopping ([0-9]+\.scope|pve-container@)|: Failed with result|load of migration failed/ { forced = 1 }
@@ -18,7 +26,8 @@ off=$(timeout -k 1 10 journalctl -q --no-pager -o short-unix --since "@$((since 
 	/read: Connection reset by peer/ && (!ended || near($1, 2)) { quit = $1 }
 	/: Deactivated successfully/ { ended = $1; container = index($0, "pve-container@") }
 	END {
-		if (container) orderly = !near(began, 10) && !near(starved, 5)
+		if (lived == "") lived = ended - began
+		if (container) orderly = lived + 0 > 10 && !near(starved, 5)
 		else orderly = !(torn > began && near(torn, 30)) && (near(unplugged, 30) || near(quit, 2))
 		if (ended && orderly && !forced) printf "%d", ended
 	}')
@@ -28,6 +37,6 @@ off=$(timeout -k 1 10 journalctl -q --no-pager -o short-unix --since "@$((since 
 printf '%s\n' "$tasks" | awk -v id="$id" -v at="$(printf %08X "$off")" -v early="$(printf x%08X $((off - 3)))" '
 	{ split($1, upid, ":"); last = length($2) == 8 ? $2 : $3 }
 	("x" upid[5]) > ("x" at) || (last != "" && ("x" last) < early) { next }
-	upid[6] ~ /^(vzdump|qmstart)$/ && $NF == "OK" { next }
+	upid[6] ~ /^(vzdump|qmstart|vzstart)$/ && $NF == "OK" { next }
 	upid[6] ~ /^(qm|vz|stopall)/ && (upid[7] == id || upid[7] == "") { asked = 1 }
 	END { if (!asked) print "UPID::0:FFFFFFFF:" at ":poweroff:" id ":" }'
