@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/lab"
+	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/stretchr/testify/require"
 )
 
@@ -49,5 +50,22 @@ func TestAnIncidentInTheDaysOfAfterIsNotified(t *testing.T) {
 		n.faultOn(lab.Fault{Kind: "kernel-oops", Target: "staging1"})
 		n.pass(2 * time.Minute)
 		require.Regexp(t, "(?s)is on hold.*staging1: the kernel", n.paged())
+	})
+}
+
+func TestAFailedBackupHoldsTheWavesUntilItSucceeds(t *testing.T) {
+	at(t, sunday, func(t *testing.T, n *night) {
+		ann := n.staged()
+		onStaging := func(command string) {
+			require.Zero(t, n.labOf("staging1").Machine("staging1").Shell(t.Context(), command, machine.Proc{}), command)
+		}
+		fix := n.faultOn(lab.Fault{Kind: "fail", Target: "staging1", Phase: "backup:run", Every: true})
+		onStaging("qm create 900 && ! vzdump 900")
+		require.Contains(t, ann.stops(upgradeAll...), "backup:staging1:900")
+		fix()
+		ann.stops(upgradeAll...)
+		onStaging("vzdump 900")
+		ann.must(upgradeAll...)
+		require.Equal(t, n.hosts, n.having("9.1.9"))
 	})
 }

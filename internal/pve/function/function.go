@@ -121,6 +121,8 @@ type Result struct {
 	Failure string
 	// Unclear says that the site's settings may be the cause. Such a failure counts only if the function worked before.
 	Unclear bool
+	// Permanent says that waiting for a daemon cannot end the failure.
+	Permanent bool
 }
 
 // ResultOf finds a function in the answers to Reads. Reports has the results of statistics and storages.

@@ -36,7 +36,7 @@ func checkSyntax(output string) Result {
 		if syntax, ok := errors.AsType[*parse.Error](err); ok {
 			why = fmt.Sprintf("line %d: %.100s", syntax.Line, syntax.Message)
 		}
-		return Result{Failure: file + " was modified, for example by an apt hook, and is not valid JavaScript: " + why}
+		return Result{Failure: file + " was modified, for example by an apt hook, and is not valid JavaScript: " + why, Permanent: true}
 	}
 	return Result{}
 }

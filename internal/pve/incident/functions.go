@@ -41,6 +41,7 @@ func (n node) failedFunction(f function.Function, failure string) Incident {
 		i.At = since
 		i.lasting = !function.IsReported(f.Name) && n.now.Sub(since) >= startsWithin // a slow storage can delay reports for minutes
 	}
+	i.lasting = i.lasting || n.tried.results[f.Name].Permanent
 	return i
 }
 

@@ -42,7 +42,12 @@ func Resolved(ctx context.Context, hosts []string, connect health.Connector, w p
 	for _, host := range hosts {
 		since.Nodes[host] = NodeMark{At: first.At}
 	}
-	return lists.Filter(open, LookAndTry(ctx, hosts, connect, w, since, Trial{Pending: open}).worksAgain)
+	r := LookAndTry(ctx, hosts, connect, w, since, Trial{Pending: open})
+	found := Find(since, r, Run{})
+	return lists.Filter(open, func(i Incident) bool {
+		failedAgain := slices.ContainsFunc(found, func(f Incident) bool { return f.Repeats(i) && f.Attempt == i.Attempt })
+		return r.worksAgain(i) && !failedAgain
+	})
 }
 
 // Without leaves out some incidents, by name and time.

@@ -41,6 +41,8 @@ func TestFailedBackups(t *testing.T) {
 		stopAtBackup(t, tgt)
 		tgt.In = &inventory.Cluster{Name: "follower", Nodes: []string{"pve2"}}
 		require.Error(t, New(nil, nil).Plan(t.Context(), tgt))
+		tgt.Must("pve1", repair+" && "+outage+" && ! "+backup)
+		require.Error(t, New(nil, nil).Plan(t.Context(), tgt), "the job has failed again")
 		tgt.Must("pve1", repair)
 		require.NoError(t, New(nil, nil).Plan(t.Context(), tgt))
 	})

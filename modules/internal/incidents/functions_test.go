@@ -107,6 +107,13 @@ func TestFunctionsInTheCourseOfAnUpdate(t *testing.T) {
 		require.NoError(t, New(nil, nil).End(t.Context(), tgt, watch.Complete))
 		tgt.Must("pve1", "test ! -e "+file)
 	})
+	onCluster(t, "a syntax error stops the update without a wait", 1, func(t *testing.T, tgt *labkit.Target) {
+		w := New(nil, nil)
+		require.NoError(t, w.BeforeChange(t.Context(), tgt, "pve1"))
+		tgt.Must("pve1", logUpdate+"; echo '}' >>"+toolkit)
+		require.ErrorContains(t, w.End(t.Context(), tgt, watch.Complete), toolkit)
+		require.Zero(t, w.waited)
+	})
 	onCluster(t, "tools run twice, and the API stays watched", 3, func(t *testing.T, tgt *labkit.Target) {
 		tgt.Lab.ResetCosts()
 		w := New(nil, nil)
