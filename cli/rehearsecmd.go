@@ -198,7 +198,6 @@ func (a *app) rehearse(ctx context.Context, o rehearseOptions, r rehearsal) (id 
 	if o.view != nil {
 		defer func(dir string, now func() time.Time) { a.global.stateDir, a.Now = dir, now }(a.global.stateDir, a.Now)
 	}
-	a.global.stateDir = filepath.Join(state, rehearsals)
 	dir, err := os.MkdirTemp("", "pxrun-rehearsal-")
 	if err != nil {
 		return "", err
@@ -222,6 +221,8 @@ func (a *app) rehearse(ctx context.Context, o rehearseOptions, r rehearsal) (id 
 	if doc, err = a.controller(networkOptions{}).Load(ctx, site, true); err != nil {
 		return "", err
 	}
+	o.run.Arguments = slices.Concat(a.rollbackPolicies(ctx, o, doc, s), o.run.Arguments)
+	a.global.stateDir = filepath.Join(state, rehearsals)
 	made, notes, err := o.simulate(ctx, s, doc, lost)
 	if err != nil {
 		return "", err
@@ -262,6 +263,17 @@ func (a *app) rehearse(ctx context.Context, o rehearseOptions, r rehearsal) (id 
 		failed = errors.Join(failed, a.listLosses(ctx, o, s, doc))
 	}
 	return id, errors.Join(failed, a.spared(made.Faults(), asked), a.closeRehearsal(id, o.report), a.otherWays(doc, o, failed))
+}
+
+// rollbackPolicies reads the guest policies for a rollback from the records of real runs.
+func (a *app) rollbackPolicies(ctx context.Context, o rehearseOptions, doc *runbooks.Document, s *snapshot.Snapshot) []string {
+	o.run.network = o.source.network
+	r := o.run.request(a)
+	r.Files = r.Paths()
+	if o.file != "" || o.source.host != "" { // the site's nodes are not contacted
+		r.Files = nil
+	}
+	return a.controller(o.source.network).RehearsedPolicies(ctx, doc, r, s.LastUpgrade())
 }
 
 // losesCluster reports whether the rehearsal is that of the built-in recover, and refuses one that lacks backups or a site.

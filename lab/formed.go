@@ -159,6 +159,7 @@ func (l *Lab) fetchLists(ctx context.Context, ages map[string]time.Duration) err
 // settleHA waits until the HA manager knows all its services, and asks for the maintenance of nodes.
 func (l *Lab) settleHA(ctx context.Context, first *host, f Formed) error {
 	wanted := strings.Count("\n"+f.HA["resources.cfg"], "\nvm: ") + strings.Count("\n"+f.HA["resources.cfg"], "\nct: ")
+	wanted -= strings.Count(f.HA["resources.cfg"], "\tstate ignored") // the manager has no service for these resources
 	for _, node := range f.Maintenance {
 		first.machine.Exec(ctx, machine.Proc{Argv: []string{"ha-manager", "crm-command", "node-maintenance", "enable", node}, Dir: "/", Stdout: io.Discard, Stderr: io.Discard})
 	}

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -14,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/runbooks"
 )
 
 // inheritPolicies gives a rollback the guest policies of the run that it rolls back. They become arguments of the
@@ -24,15 +26,7 @@ func (s *session) inheritPolicies(ctx context.Context) error {
 	}
 	upgrade := s.findUpgrade(ctx)
 	s.upgrade = upgrade
-	if upgrade == nil || upgrade.Runbook != takeback.Upgrade { // the arguments of another runbook may mean something else
-		return nil
-	}
-	own, _ := s.doc.ClusterDefaults(takeback.Runbook, upgrade.Cluster)
-	own = append(own, lists.Map(s.req.Arguments, assignedName)...)
-	inherited := lists.Filter(upgrade.Arguments, func(argument string) bool {
-		name := assignedName(argument)
-		return takeback.IsGuestPolicy(name) && !slices.Contains(own, name) && !s.doc.SetsDefault(takeback.Runbook, name)
-	})
+	inherited := s.policiesOf(upgrade)
 	if len(inherited) == 0 {
 		return nil
 	}
@@ -48,6 +42,39 @@ func (s *session) inheritPolicies(ctx context.Context) error {
 		block.Notes = append(block.Notes, takeback.PolicyNote("run "+upgrade.ID, names))
 	}
 	return nil
+}
+
+// policiesOf returns the guest policies of an upgrade that neither the request nor the site sets for the rollback.
+func (s *session) policiesOf(upgrade *journal.Record) []string {
+	if upgrade == nil || upgrade.Runbook != takeback.Upgrade { // the arguments of another runbook may mean something else
+		return nil
+	}
+	own, _ := s.doc.ClusterDefaults(takeback.Runbook, upgrade.Cluster)
+	own = append(own, lists.Map(s.req.Arguments, assignedName)...)
+	return lists.Filter(upgrade.Arguments, func(argument string) bool {
+		name := assignedName(argument)
+		return takeback.IsGuestPolicy(name) && !slices.Contains(own, name) && !s.doc.SetsDefault(takeback.Runbook, name)
+	})
+}
+
+// RehearsedPolicies returns the arguments that a real rollback would inherit, since a copy of a cluster has no run
+// records. last is the cluster's last upgrade. The nodes are asked for the record only if r has files.
+func (c *Controller) RehearsedPolicies(ctx context.Context, doc *runbooks.Document, r Request, last string) []string {
+	s := &session{c: c, doc: doc, req: r}
+	id := cmp.Or(s.namedUpgrade(), last)
+	if r.Runbook != takeback.Runbook || !infoOf(doc, r.Runbook).BuiltIn || id == "" {
+		return nil
+	}
+	var upgrade *journal.Record
+	store, err := c.Runs(ctx, r, id)
+	if err == nil {
+		id, err = store.Find(id)
+	}
+	if err == nil {
+		upgrade, err = store.Load(id)
+	}
+	s.warnOfUnreadRecords(err)
+	return s.policiesOf(upgrade)
 }
 
 // RollbackArguments are those of the rollback that an upgrade advises: its ID, its guest policies and its overrides.

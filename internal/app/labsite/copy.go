@@ -202,6 +202,11 @@ func (c *copied) packages(h *lab.HostSpec, n snapshot.Node) {
 		files := r.Files(func(e wayback.Entry) string { return "!<arch>\n" + e.Name + " " + e.Old.Version + "\n" })
 		maps.Copy(files, h.Files)
 		h.Files = files
+		for _, e := range r.Entries { // a rollback expects a reboot for a package that no repository lists
+			if version := h.Versions[e.Name]; version != "" && e.Old.Version != "" {
+				h.Updates = added(h.Updates, e.Name+"="+version)
+			}
+		}
 	}
 	if n.Unknown != "" {
 		c.note("%s: apt cannot list its updates (%s), so the rehearsal has no updates for this node", n.Name, n.Unknown)

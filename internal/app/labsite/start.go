@@ -2,6 +2,7 @@ package labsite
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -143,7 +144,7 @@ func Copy(
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := c.copyUpgrade(ctx, made); err != nil {
+	if err := errors.Join(c.copyProgress(ctx, made, s), c.copyUpgrade(ctx, made)); err != nil {
 		made.Close()
 		return nil, nil, fmt.Errorf("the cluster cannot be simulated: %w", err)
 	}

@@ -87,6 +87,8 @@ type Node struct {
 	Subscribed bool              `json:"subscribed,omitempty"`
 	// Storages is the space of the storages as the node sees it.
 	Storages map[string]Space `json:"storages,omitempty"`
+	// Progress is empty in the snapshots of earlier versions.
+	Progress Progress `json:"progress,omitzero"`
 	// Upgrade is only read on Proxmox VE 8.
 	Upgrade *Upgrade `json:"major_upgrade,omitempty"`
 }
@@ -134,6 +136,8 @@ type Guest struct {
 	Node    string `json:"node"`
 	Running bool   `json:"running,omitempty"`
 	Config  string `json:"config"`
+	// ReturnsTo is the node to which the HA manager returns the guest when the maintenance of that node ends.
+	ReturnsTo string `json:"returns_to,omitempty"`
 }
 
 // Node returns a node by its name.

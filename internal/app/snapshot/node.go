@@ -80,6 +80,9 @@ func readNode(ctx context.Context, name, address string, conn transport.Conn, su
 		n.Machines = guest.MachinesOn(ctx, conn, name)
 	}
 	maps.Copy(n.Packages, versions)
+	if n.Progress, err = readProgress(ctx, conn); err != nil {
+		notes = append(notes, fmt.Sprintf("the unfinished work on %s could not be read: %v", name, err))
+	}
 	return n, running, disks, notes
 }
 

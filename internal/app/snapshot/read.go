@@ -67,6 +67,7 @@ type reader struct {
 	statuses map[int]string
 	ceph     map[string]*ceph.Node
 	conns    []transport.Conn // as Nodes
+	ha       ha.State
 }
 
 // Read reads a cluster: what is shared from the given node, then every node. A node that cannot be read is told in Notes.
@@ -128,6 +129,7 @@ func (r *reader) shared(ctx context.Context, conn transport.Conn) ([]byte, error
 	if text := answers.Text("manager"); len(text) > 0 {
 		if m, err := ha.ParseManager(text); err == nil {
 			r.Maintenance, r.Master = slices.Sorted(slices.Values(m.Maintenance)), m.Master
+			r.ha.Manager = m
 		}
 	}
 	r.rows = storage.ParseRows(answers.Get("rrd").Text)
@@ -220,6 +222,8 @@ func (r *reader) guests(text []byte) {
 			} else {
 				g.Running = r.statuses[g.ID] == "running"
 			}
+			service, _ := r.ha.Service(g.Kind + ":" + strconv.Itoa(g.ID))
+			g.ReturnsTo = service.MaintenanceNode
 			r.Guests = append(r.Guests, *g)
 		}
 		g = nil
