@@ -27,9 +27,12 @@ revert.
 To connect to the hosts, pxrun uses the site files of the run, or the files that you specify with -i. With -i, pxrun
 also searches the nodes for runs that were started on other machines.
 
-The command is refused while another run is working on the same cluster. It is also refused for a partly upgraded node,
-because guests would return to that node. If a run was killed on this machine, the command frees the run's lock on the
-cluster (the lease), so that the next run does not have to wait.
+A drained node is released as a whole, whichever runs have left changes on it. The command then checks the node, and
+fails if a change is still in effect. No guest returns to a node that is partly upgraded, or whose API or tools the
+update has broken.
+
+The command is refused while another run is working on the same cluster. If a run was killed on this machine, the
+command frees the run's lock on the cluster (the lease), so that the next run does not have to wait.
 
 Hooks and scripts can register undos (cleanup actions). The command runs all undos that are still pending. It also runs
 pending hooks such as after_release. pxrun reads the required scripts and secrets from the site. If you have already

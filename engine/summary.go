@@ -38,12 +38,25 @@ func (r *run) summary(p *Plan, why error) event.Summary {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s.Refused = append(s.Refused, r.refused...)
-	for _, u := range r.undos.inPlace() {
-		if u.Run == r.e.cfg.RunID {
-			s.Left = append(s.Left, u.Left())
+	s.Left = r.leftInPlace()
+	return s
+}
+
+// leftInPlace are the temporary changes of the run. For a drained node that the run has taken over, or on which its
+// rolling block has failed, the changes of earlier runs are included. Call it with mu held.
+func (r *run) leftInPlace() (left []module.Undo) {
+	all, run := r.undos.inPlace(), r.e.cfg.RunID
+	for i, p := range all {
+		failedTask := r.b.byPath(r.dropped[p.Subject()])
+		failed := failedTask != nil && failedTask.block != nil
+		drained := func(q pendingUndo) bool { return q.ID == nodestate.DrainID(p.Subject()) && (q.Run == run || failed) }
+		repeats := func(q pendingUndo) bool { return q.ID == p.ID && q.Subject() == p.Subject() }
+		inherited := slices.ContainsFunc(all, drained) && !slices.ContainsFunc(all[i+1:], repeats)
+		if p.Run == run || inherited {
+			left = append(left, p.Left())
 		}
 	}
-	return s
+	return left
 }
 
 // addNodeStates completes the summary. A node that another run has rolled back needs no further rollback.
@@ -53,6 +66,12 @@ func (e *Engine) addNodeStates(ctx context.Context, done *event.RunDone) {
 	}
 	nodes := e.cfg.NodeStates(ctx, done.Status)
 	done.Summary.Nodes = nodes
+	for _, n := range nodes {
+		if n.WentDown != "" && slices.ContainsFunc(done.Summary.Left, func(u module.Undo) bool { return u.About == n.Name }) {
+			start := module.Undo{Host: n.Name, About: n.Name, Summary: "start " + n.WentDown, State: n.WentDown + " stopped with the node"}
+			done.Summary.Left = append(done.Summary.Left, start)
+		}
+	}
 	if back := done.Summary.Rollback; back != nil {
 		back.Ahead = slices.DeleteFunc(back.Ahead, func(host string) bool { return nodes.Of(host).State == nodestate.RolledBack })
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/nodestate"
 	"github.com/pxrun/pxrun/internal/plan/prose"
 	"github.com/pxrun/pxrun/internal/plan/undo"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -327,7 +328,8 @@ func (e *Engine) Undo(ctx context.Context, site *inventory.Site, pending []event
 	var errs []error
 	failed := map[string]bool{} // what stands before it of the same thing rests on what could not be taken back
 	for _, p := range slices.Backward(pending) {
-		stillOut := p.Undo.Origin != nil && failed[p.Run+" "+p.Subject()]
+		drained := slices.ContainsFunc(left, func(q event.Pending) bool { return q.ID == nodestate.DrainID(p.Subject()) }) // by any run
+		stillOut := p.Undo.Origin != nil && (drained || failed[p.Run+" "+p.Subject()])
 		waits := (failed[about(p)] || stillOut) && !p.Undo.Apart
 		if held.Err() != nil || waits { // what is under way when the lease is lost comes to its end
 			left = append(left, p)

@@ -100,8 +100,8 @@ func (e emptying) nextRecord(t module.Target) ledger {
 	if e.old != nil {
 		l = *e.old
 		if l.Run != t.Run() {
-			// What another run allowed to stay is allowed anew, or not.
-			l.Guests = slices.DeleteFunc(slices.Clone(l.Guests), func(g ledgerGuest) bool { return g.GoesDown() })
+			// What another run allowed to stay is allowed anew, or not. A guest that went down with the node still has to be started.
+			l.Guests = slices.DeleteFunc(slices.Clone(l.Guests), func(g ledgerGuest) bool { return g.GoesDown() && !e.isDownHere(g) })
 		}
 		l.TakeOver(t.Run())
 		l.Home, l.InPlace = e.args.BringHome, false
@@ -117,6 +117,15 @@ func (e emptying) nextRecord(t module.Target) ledger {
 		l.Deferred = &drainrecord.Deferral{Shutdown: e.args.Shutdown, Lock: e.args.Lock, Workers: e.workers}
 	}
 	return l
+}
+
+// isDownHere reports whether a guest of the record is on the node, and does not run.
+func (e emptying) isDownHere(d ledgerGuest) bool {
+	return slices.ContainsFunc(e.w.Guests, func(g guest.Guest) bool {
+		runs, known := e.w.Runs(g)
+		stopped := known && !runs
+		return g.SID() == d.SID && g.Node == e.node && stopped
+	})
 }
 
 // stoppingByHA reports whether the HA manager is already stopping a running guest.

@@ -19,8 +19,8 @@ import (
 )
 
 // ordersScript defines last_order, which reads a node's task log and prints the last order for a guest since a time. A
-// stop between stopall and the node's boot is part of a reboot. The log is rotated at 50 kB (libpve-common-perl 9,
-// RESTEnvironment.pm, active_workers).
+// stop between stopall and the node's boot is part of a reboot. Earlier boots show only as the task startall.
+// The log is rotated at 50 kB (libpve-common-perl 9, RESTEnvironment.pm, active_workers).
 var ordersScript = "task_log=" + shellescape.Quote(tasksFile) + "\n" + ordersFile
 
 //go:embed guest_orders.sh

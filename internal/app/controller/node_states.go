@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/plan/nodestate"
 	"github.com/pxrun/pxrun/internal/pve/drainrecord"
@@ -23,6 +24,9 @@ func (s *session) readNodeStates(ctx context.Context, status event.Status) (all 
 	progress := s.run.History().Nodes
 	for _, cluster := range s.doc.Site.Clusters {
 		states := progress.List(cluster.Nodes)
+		if len(states) == 0 && !wentWell(status) && s.beganBesideDrain(cluster.Nodes) {
+			states = lists.Map(cluster.Nodes, func(name string) nodestate.Node { return nodestate.Node{Name: name, State: nodestate.Unknown} })
+		}
 		unfinished := !wentWell(status) || slices.ContainsFunc(states, func(n nodestate.Node) bool { return n.Run != "" })
 		if len(states) > 0 && unfinished && ctx.Err() == nil {
 			states = s.refreshNodeStates(ctx, states)
@@ -30,6 +34,15 @@ func (s *session) readNodeStates(ctx context.Context, status event.Status) (all 
 		all = append(all, states...)
 	}
 	return all
+}
+
+// beganBesideDrain reports whether a rolling run has begun while another run has left one of the nodes drained.
+func (s *session) beganBesideDrain(nodes []string) bool {
+	if !s.run.History().Began || len(s.run.Meta().Blocks) == 0 {
+		return false
+	}
+	left := s.leftBefore(s.run)
+	return slices.ContainsFunc(nodes, func(node string) bool { return hasDrain(left, node) })
 }
 
 func (s *session) refreshNodeStates(ctx context.Context, lastKnown nodestate.Nodes) nodestate.Nodes {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/remote/detach"
@@ -57,8 +58,14 @@ func (c *Controller) Revert(ctx context.Context, r Request, o Selection) error {
 		return nil
 	}
 	for _, part := range parts {
-		if ctx.Err() == nil {
-			err = errors.Join(err, c.takeBack(ctx, store, r.onSite(part.site), o, pending, part.chosen))
+		if ctx.Err() != nil {
+			break
+		}
+		site := r.onSite(part.site)
+		orphans, failed := c.takeBack(ctx, store, site, o, pending, part.chosen)
+		err = errors.Join(err, failed)
+		for _, orphan := range orphans {
+			err = errors.Join(err, c.releaseOrphan(ctx, site, orphan))
 		}
 	}
 	return cmp.Or(err, context.Cause(ctx))
@@ -102,6 +109,9 @@ func runsOf(pending []event.Pending) (runs []string) {
 // stillPending chooses again from the newest journals of the same runs: another controller may have continued or reverted them.
 func (s *session) stillPending(ctx context.Context, store *journal.Store, o Selection, runs []string) ([]event.Pending, error) {
 	for _, id := range runs {
+		if slices.ContainsFunc(s.reverted, func(m journal.Meta) bool { return m.ID == id }) {
+			continue
+		}
 		info, err := s.catchUp(ctx, store, id)
 		if err != nil {
 			return nil, err
@@ -113,36 +123,60 @@ func (s *session) stillPending(ctx context.Context, store *journal.Store, o Sele
 }
 
 // takeBack undoes temporary changes in a run of its own, so that the journal knows what was taken back.
-func (c *Controller) takeBack(ctx context.Context, store *journal.Store, r Request, o Selection, left, chosen []event.Pending) (err error) {
+func (c *Controller) takeBack(
+	ctx context.Context, store *journal.Store, r Request, o Selection, left, chosen []event.Pending,
+) (_ []orphanedDrain, err error) {
 	r.SecretsOf = []string{} // none but the inventory's must be there
 	site := r
 	site.Arguments, site.Script = nil, Script{} // they are for the runbooks that declare undos
 	doc, err := c.Load(ctx, site, true)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if err := o.known(store, left, doc.Site); err != nil {
-		return err
+		return nil, err
 	}
 	s := &session{c: c, doc: doc, req: r, book: &engine.Runbook{Name: "release", Site: doc.Site}}
 	defer func() { err = closing(s, err) }()
 	if err := s.connect(ctx); err != nil {
-		return err
+		return nil, err
 	}
 	if chosen, err = s.stillPending(ctx, store, o, runsOf(chosen)); err != nil {
-		return err
+		return nil, err
 	}
 	if err := c.reclaim(ctx, s.net, store, o.concerned(store, doc.Site, chosen)); err != nil {
-		return err
+		return nil, err
 	}
-	if len(chosen) == 0 {
+	if err := s.awaitRuns(ctx, store, runsOf(chosen)); err != nil {
+		return nil, err
+	}
+	scope, err := s.readScope(ctx, store, o, chosen)
+	if err != nil {
+		return nil, err
+	}
+	if len(scope.undos)+len(scope.drained) == 0 {
 		cleared, err := s.releaseJobs(ctx, store, o)
 		if err == nil && cleared == 0 {
 			c.nothingLeft(o)
 		}
-		return err
+		return nil, err
 	}
-	runs := runsOf(chosen)
+	others := lists.Filter(runsOf(scope.undos), func(run string) bool { return !slices.Contains(runsOf(chosen), run) })
+	if err := s.awaitRuns(ctx, store, others); err != nil {
+		return nil, err
+	}
+	orphans, err := s.revertScope(ctx, store, o, scope)
+	if err == nil {
+		_, err = s.releaseJobs(ctx, store, o)
+	}
+	return orphans, err
+}
+
+// awaitRuns waits for the reboots and jobs that runs have left running.
+func (s *session) awaitRuns(ctx context.Context, store *journal.Store, runs []string) error {
+	if len(runs) == 0 {
+		return nil
+	}
 	cut, err := cutOff(store, runs)
 	if err != nil {
 		return err
@@ -150,42 +184,65 @@ func (c *Controller) takeBack(ctx context.Context, store *journal.Store, r Reque
 	if err := s.awaitNodes(ctx, runs, cut, releaseWithin); err != nil {
 		return err
 	}
-	if err := s.awaitJobs(ctx, nodesOf(doc.Site), runs, releaseWithin); err != nil {
-		return err
-	}
-	settle := (*engine.Engine).Undo
+	return s.awaitJobs(ctx, nodesOf(s.doc.Site), runs, releaseWithin)
+}
+
+// revertScope runs the undos that are safe, and then checks the nodes.
+func (s *session) revertScope(ctx context.Context, store *journal.Store, o Selection, scope releaseScope) ([]orphanedDrain, error) {
 	if o.Forget {
-		settle = (*engine.Engine).Forget
-	} else if err := s.refuseUnfinished(ctx, store, chosen, o.Unfinished); err != nil {
-		return err
-	} else if err := s.secureNextBoots(ctx, chosen); err != nil {
-		return err
+		return s.settleUndos(ctx, o, scope, nil)
 	}
-	meta := journal.Meta{Command: "release", Runbook: "release", Cluster: clusterOfPending(doc.Site, chosen), Version: c.Version, Controller: c.Owner, Lab: r.Lab}
+	unfit, err := s.findUnfit(ctx, store, scope, o.Unfinished)
+	if err != nil {
+		return nil, err
+	}
+	permitted, withheld := unfit.split(scope)
+	if err := s.secureNextBoots(ctx, lists.Filter(permitted, func(p event.Pending) bool { return !unfit.has(p.Subject()) })); err != nil {
+		return nil, err
+	}
+	if len(permitted) > 0 {
+		return s.settleUndos(ctx, o, scope, unfit)
+	}
+	found, err := s.verifyRelease(ctx, scope, withheld, unfit)
+	if len(unfit) == 0 {
+		return found.orphans, err
+	}
+	lines := lists.Map(found.left, func(u module.Undo) string { return u.Describe() })
+	s.c.View.Warn("Left in place: " + strings.Join(lines, "; ") + ".")
+	return found.orphans, Fail(engine.ExitRefused, errors.Join(unfit.err(), err))
+}
+
+// settleUndos is the recorded part of a release.
+func (s *session) settleUndos(ctx context.Context, o Selection, scope releaseScope, unfit unfitNodes) ([]orphanedDrain, error) {
+	c, site := s.c, s.doc.Site
+	meta := journal.Meta{
+		Command: "release", Runbook: "release", Cluster: clusterOfPending(site, scope.undos), Version: c.Version, Controller: c.Owner, Lab: s.req.Lab,
+	}
 	if _, err := s.begin(meta, &Interrupts{}); err != nil {
-		return err
+		return nil, err
+	}
+	settle := s.engine.Undo
+	if o.Forget {
+		settle = s.engine.Forget
 	}
 	began := c.Now()
-	kept, err := settle(s.engine, ctx, doc.Site, chosen)
+	permitted, withheld := unfit.split(scope)
+	kept, err := settle(ctx, site, permitted)
 	if len(kept) > 0 && !o.Forget && !slices.ContainsFunc(kept, builtIn) {
 		err = fmt.Errorf("%w\nFix the cause and repeat this command. Or revert the change manually, and then run: pxrun release --forget %s%s",
-			err, strings.Join(subjectsOf(kept), " "), c.Hint(r))
+			err, strings.Join(subjectsOf(kept), " "), c.Hint(s.req))
 	}
-	done := event.RunDone{Status: event.Changed, Duration: c.Now().Sub(began)}
+	found, incomplete := s.verifyRelease(ctx, scope, slices.Concat(withheld, kept), unfit)
+	err = errors.Join(unfit.err(), err, incomplete)
+	done := event.RunDone{Status: event.Changed, Duration: c.Now().Sub(began), Summary: event.Summary{Left: found.left, Refused: unfit.refusals()}}
 	if err != nil {
 		done.Status, done.Reason = event.Failed, err.Error()
 	}
-	for _, p := range kept {
-		done.Summary.Left = append(done.Summary.Left, p.Left())
-	}
 	err = errors.Join(err, s.bus.Emit(ctx, "", "", done))
-	if err != nil && len(kept) < len(chosen) && ctx.Err() == nil {
-		return Fail(engine.ExitPartly, err)
+	if err != nil && len(kept) < len(permitted) && ctx.Err() == nil {
+		err = Fail(engine.ExitPartly, err)
 	}
-	if err == nil {
-		_, err = s.releaseJobs(ctx, store, o)
-	}
-	return err
+	return found.orphans, err
 }
 
 // releaseJobs clears away what ended jobs have left on the named hosts, or those of the named runs on all nodes.
@@ -201,12 +258,7 @@ func (s *session) releaseJobs(ctx context.Context, store *journal.Store, o Selec
 			named = append(named, h.Name)
 		}
 	}
-	var ids []string
-	for _, word := range o.Words {
-		if id, err := store.Find(word); err == nil {
-			ids = append(ids, id)
-		}
-	}
+	ids := o.runs(store)
 	over := abandoned(runs)
 	if o.All {
 		return s.c.clearJobs(ctx, s.net, all, over)

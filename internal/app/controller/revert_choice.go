@@ -8,6 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/inventory"
@@ -59,9 +60,26 @@ func choosePending(store *journal.Store, pending []event.Pending, o Selection) [
 	return slices.DeleteFunc(slices.Clone(pending), func(p event.Pending) bool {
 		return !slices.ContainsFunc(o.Words, func(word string) bool {
 			id, err := store.Find(word)
-			return named(p, word) || err == nil && id == p.Run
+			ofRun := err == nil && (id == p.Run || listsDrain(store, id, p))
+			return named(p, word) || ofRun
 		})
 	})
+}
+
+// listsDrain reports whether the summary of a run lists the drain of an earlier run as left in place.
+func listsDrain(store *journal.Store, run string, p event.Pending) bool {
+	if !isDrain(p) {
+		return false
+	}
+	record, err := store.Load(run)
+	if err != nil || p.Since.After(record.History.Last) {
+		return false
+	}
+	listed := slices.ContainsFunc(record.History.Summary.Left, func(u module.Undo) bool {
+		return u.About == p.Subject() && slices.Equal(u.Command.Argv, p.Undo.Command.Argv)
+	})
+	earlier, err := store.Info(p.Run)
+	return listed && err == nil && sameMachines(earlier.Meta, record.Meta)
 }
 
 // concerned are the hosts on which a dead run may hold a lease: for a run or everything that is left all of the site, for hosts those of
@@ -103,6 +121,10 @@ func (c *Controller) releaseParts(store *journal.Store, req Request, o Selection
 	if err != nil {
 		return nil, err
 	}
+	pending, err := store.Pending()
+	if err != nil {
+		return nil, err
+	}
 	var parts []releasePart
 	add := func(r journal.Info, pending ...event.Pending) {
 		site := journal.Meta{Lab: r.Lab || req.Lab}
@@ -131,7 +153,8 @@ func (c *Controller) releaseParts(store *journal.Store, req Request, o Selection
 		if byID[id].OldLab {
 			return nil, Invalid("run %s was started in a lab that no longer runs, so there is nothing to revert", id)
 		}
-		namesItsSite := byID[id].State == journal.Interrupted && len(byID[id].Files) > 0
+		mayShareDrain := slices.ContainsFunc(pending, func(p event.Pending) bool { return isDrain(p) && sameMachines(byID[p.Run].Meta, byID[id].Meta) })
+		namesItsSite := (byID[id].State == journal.Interrupted || mayShareDrain) && len(byID[id].Files) > 0
 		if err == nil && (namesItsSite || len(req.Files) > 0) {
 			add(byID[id])
 		}

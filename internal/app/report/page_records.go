@@ -10,6 +10,8 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/nodestate"
 	"github.com/pxrun/pxrun/internal/plan/prose"
 )
 
@@ -199,6 +201,14 @@ func (m *pageMaker) left() {
 		l := PageLeft{ID: u.ID, Host: u.Undo.Host, Step: u.Step, Since: u.Since, Summary: u.Undo.Summary, About: u.Subject(), State: u.Undo.Describe(), Command: "pxrun release " + cmp.Or(m.p.Run, u.Run) + m.p.flags}
 		l.Released = slices.Contains(m.of.Released, event.Undone{Run: cmp.Or(u.Run, m.p.Run), Host: l.Host, ID: u.ID})
 		m.p.Left = append(m.p.Left, l)
+	}
+	for _, u := range h.Summary.Left { // earlier runs may have begun the same drain
+		l, drained := lists.Find(m.p.Left, func(l PageLeft) bool { return l.ID == nodestate.DrainID(u.About) })
+		listed := slices.ContainsFunc(m.p.Left, func(l PageLeft) bool { return l.About == u.About && l.Summary == u.Summary })
+		if h.Ended && drained && !listed {
+			l.ID, l.Host, l.Summary, l.State = "", u.Host, u.Summary, u.Describe()
+			m.p.Left = append(m.p.Left, l)
+		}
 	}
 	if m.p.Status != "" || m.p.Running {
 		return

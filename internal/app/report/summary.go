@@ -366,6 +366,8 @@ func (t transcript) next(b event.RunDone) []string {
 	}
 	lead, command := "Fix the cause, then run:", "pxrun resume "+t.run+t.Flags
 	switch {
+	case t.start.Command == "" && len(b.Summary.Refused) > 0: // the refusals of a release follow, with their own advice
+		return nil
 	case t.start.Command == "": // release
 		lead, command = "Fix the cause, then repeat this command with the same arguments:", "pxrun release"
 	case t.start.Command == rehearsal:

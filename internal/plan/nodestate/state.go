@@ -43,6 +43,8 @@ type Node struct {
 	Silent bool `json:"no_answer,omitempty"`
 	// Rollback is the run whose installation can be rolled back on the node.
 	Rollback string `json:"rollback_run,omitempty"`
+	// WentDown names the guests that were left running on the node, and no longer run there. These guests have no undo.
+	WentDown string `json:"-"`
 }
 
 // Text is the state for people, such as "half installed, out of service".

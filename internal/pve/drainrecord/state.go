@@ -2,6 +2,7 @@ package drainrecord
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/nodestate"
@@ -79,6 +80,11 @@ func (f Facts) hasGuestsToDrain() bool {
 	return slices.ContainsFunc(f.Record.Guests, func(g Guest) bool { return !g.MayRun() && slices.Contains(f.Running, g.SID) })
 }
 
+func (f Facts) wentDown() string {
+	down := lists.Filter(f.Record.Guests, func(g Guest) bool { return g.GoesDown() && !f.Unread && !slices.Contains(f.Running, g.SID) })
+	return strings.Join(lists.Map(down, func(g Guest) string { return g.Guest }), ", ")
+}
+
 // States returns the states of a cluster's nodes. unfinished are runs that the caller knows to be incomplete. lastKnown is
 // what their journals say, and stands in for the nodes that cannot be read.
 func States(cluster []Facts, lastKnown nodestate.Nodes, unfinished ...string) nodestate.Nodes {
@@ -88,6 +94,7 @@ func States(cluster []Facts, lastKnown nodestate.Nodes, unfinished ...string) no
 		n := nodestate.Node{Name: f.Node, State: f.State(current), OutOfService: f.outOfService(), Manual: f.Manual}
 		if f.Record != nil {
 			n.Run = f.Record.Run
+			n.WentDown = f.wentDown()
 		}
 		installed := f.Upgrade.RolledBack == 0 && (f.Unfinished || f.PackagesChanged >= f.Upgrade.Began)
 		if current && installed && f.Upgrade.HasArchives {

@@ -1,0 +1,143 @@
+package controller
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/app/journal"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/base/wait"
+	"github.com/pxrun/pxrun/internal/plan/nodestate"
+	"github.com/pxrun/pxrun/internal/pve/drainrecord"
+	"github.com/pxrun/pxrun/modules/upgrade"
+)
+
+// releaseScope is what a release covers. Several runs can share one drain, so a drained node is released as a whole.
+type releaseScope struct {
+	// undos are in the order of their changes.
+	undos []event.Pending
+	// drained are the nodes that return to service, as they were before the release.
+	drained []drainrecord.Facts
+}
+
+func (scope releaseScope) drains(node string) bool {
+	return slices.ContainsFunc(scope.drained, func(f drainrecord.Facts) bool { return f.Node == node })
+}
+
+func isDrain(p event.Pending) bool { return p.ID == nodestate.DrainID(p.Undo.Host) }
+
+func hasDrain(pending []event.Pending, node string) bool {
+	return slices.ContainsFunc(pending, func(p event.Pending) bool { return p.ID == nodestate.DrainID(node) })
+}
+
+// runs are the IDs of the runs that the selection names.
+func (o Selection) runs(store *journal.Store) (ids []string) {
+	for _, word := range o.Words {
+		if id, err := store.Find(word); err == nil {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
+// readScope adds the drained nodes to the chosen undos, and the undos that other runs have pending for those nodes.
+func (s *session) readScope(ctx context.Context, store *journal.Store, o Selection, chosen []event.Pending) (releaseScope, error) {
+	scope := releaseScope{undos: chosen}
+	if o.Forget {
+		return scope, nil
+	}
+	runs := o.runs(store)
+	asked := lists.Filter(nodesOf(s.doc.Site), func(node string) bool {
+		host, _ := s.doc.Site.Host(node)
+		inCluster := slices.ContainsFunc(runs, func(id string) bool {
+			info, err := store.Info(id)
+			return err == nil && info.Cluster == host.Cluster
+		})
+		selected := o.All || slices.Contains(o.Words, node)
+		return selected || inCluster || hasDrain(chosen, node)
+	})
+	for _, f := range wait.All(asked, 64, func(node string) drainrecord.Facts { return drainrecord.ReadFacts(ctx, node, s.net.Conn) }) {
+		named := slices.Contains(o.Words, f.Node)
+		selected := o.All || named || slices.ContainsFunc(runs, f.Record.DrainedBy)
+		switch {
+		case hasDrain(chosen, f.Node), selected && f.Record != nil:
+			scope.drained = append(scope.drained, f)
+		case named && f.Silent && len(chosen) == 0:
+			return scope, Fail(engine.ExitUnreachable, fmt.Errorf("cannot check whether %s is in service: the node is not responding", f.Node))
+		}
+	}
+	if len(scope.drained) == 0 {
+		return scope, nil
+	}
+	undos, err := s.addSharedUndos(ctx, store, scope)
+	if err != nil {
+		return scope, err
+	}
+	scope.undos = inDrainOrder(undos)
+	return scope, refuseReserved(undos, slices.Concat(chosen, choosePending(store, undos, o)))
+}
+
+// addSharedUndos returns the undos of the scope, with those of all other runs for its nodes.
+func (s *session) addSharedUndos(ctx context.Context, store *journal.Store, scope releaseScope) ([]event.Pending, error) {
+	inRecord := func(run string) bool {
+		return slices.ContainsFunc(scope.drained, func(f drainrecord.Facts) bool { return f.Record.DrainedBy(run) })
+	}
+	nodes := s.nodes()
+	nodes.Hosts = Selection{Words: lists.Map(scope.drained, func(f drainrecord.Facts) string { return f.Node })}.concerned(store, s.doc.Site, nil)
+	if err := s.pull(ctx, nodes, inRecord); err != nil && !inconclusive(err) {
+		return nil, err
+	}
+	belongs := func(p event.Pending) bool {
+		if !scope.drains(p.Subject()) {
+			return slices.ContainsFunc(scope.undos, func(q event.Pending) bool { return sameUndo(p, q) })
+		}
+		info, err := store.Info(p.Run)
+		ofSite := func(m journal.Meta) bool { return m.ID == p.Run || sameMachines(m, info.Meta) } // other sites may use the node's name
+		return err == nil && (inRecord(p.Run) || slices.ContainsFunc(s.reverted, ofSite))
+	}
+	pending, err := store.Pending()
+	if err != nil {
+		return nil, err
+	}
+	pending = lists.Filter(pending, belongs)
+	if err := notUnderWay(store, pending); err != nil {
+		return nil, err
+	}
+	pending, err = s.stillPending(ctx, store, Selection{All: true}, runsOf(pending))
+	return lists.Filter(pending, belongs), err
+}
+
+func sameUndo(p, q event.Pending) bool {
+	return p.Run == q.Run && p.ID == q.ID && p.Undo.Host == q.Undo.Host
+}
+
+// refuseReserved keeps the release of one run from ending the manual work for which another run has reserved the node.
+func refuseReserved(undos, chosen []event.Pending) error {
+	for _, p := range undos {
+		node := p.Subject()
+		selected := slices.ContainsFunc(chosen, func(q event.Pending) bool { return sameUndo(p, q) })
+		if p.ID == upgrade.HoldID(node) && !selected {
+			return Fail(engine.ExitRefused, fmt.Errorf("run %s has reserved %s for manual work\nWhen the work is done: pxrun resume %[1]s", p.Run, node))
+		}
+	}
+	return nil
+}
+
+// inDrainOrder moves what the hooks of a later run did before its drain to before the node's first drain. Undos run in
+// reverse, so the undos of those hooks find the node in service.
+func inDrainOrder(undos []event.Pending) (ordered []event.Pending) {
+	for _, p := range undos {
+		ofNode := func(q event.Pending) bool { return isDrain(q) && q.Subject() == p.Subject() }
+		ownDrain := func(q event.Pending) bool { return ofNode(q) && q.Run == p.Run }
+		beforeOwnDrain := slices.ContainsFunc(undos, ownDrain) && !slices.ContainsFunc(ordered, ownDrain)
+		at := slices.IndexFunc(ordered, ofNode)
+		if at < 0 || builtIn(p) || !beforeOwnDrain {
+			at = len(ordered)
+		}
+		ordered = slices.Insert(ordered, at, p)
+	}
+	return ordered
+}

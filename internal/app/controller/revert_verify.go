@@ -1,0 +1,98 @@
+package controller
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/pve/drainrecord"
+	"github.com/pxrun/pxrun/inventory"
+)
+
+// releaseRunbook returns nodes to service by their drain records, and needs no journal.
+const releaseRunbook = "release_nodes"
+
+// leftovers are what the nodes show after the undos of a release.
+type leftovers struct {
+	left []module.Undo
+	// orphans are nodes whose drain record has outlived all known undos, because the journal of a run is lost.
+	orphans []orphanedDrain
+}
+
+type orphanedDrain struct {
+	node    inventory.Host
+	remains []drainrecord.Remainder
+}
+
+func (l *leftovers) add(u module.Undo) {
+	if !slices.ContainsFunc(l.left, func(v module.Undo) bool { return v.About == u.About && v.Describe() == u.Describe() }) {
+		l.left = append(l.left, u)
+	}
+}
+
+// verifyRelease reads the drained nodes again. kept are the undos that are still pending, and unfit the nodes that were
+// refused. The error is about the other nodes.
+func (s *session) verifyRelease(ctx context.Context, scope releaseScope, kept []event.Pending, unfit unfitNodes) (l leftovers, failed error) {
+	for _, p := range kept {
+		l.add(p.Left())
+	}
+	for _, before := range scope.drained {
+		if before.Record == nil || ctx.Err() != nil {
+			continue
+		}
+		node, _ := s.doc.Site.Host(before.Node)
+		record := *before.Record
+		record.Node = node.Name // a damaged record has no name
+		remains, err := record.ReadRemainders(ctx, s.peersOf(node), s.net.Conn)
+		switch {
+		case unfit.has(node.Name), slices.Contains(subjectsOf(kept), node.Name): // the release has failed already
+		case err != nil:
+			failed = errors.Join(failed, fmt.Errorf("cannot check whether %s is in service: %w", node.Name, err))
+		case len(remains) == 0:
+		case drainrecord.ReadFacts(ctx, node.Name, s.net.Conn).Record != nil:
+			l.orphans = append(l.orphans, orphanedDrain{node, remains})
+		default:
+			for _, r := range remains {
+				failed = errors.Join(failed, fmt.Errorf("%s, although its undo has run\n  to revert manually, on %s: %s", r.State, node.Name, r.Command))
+			}
+		}
+		for _, r := range remains {
+			l.add(module.Undo{Host: node.Name, About: node.Name, Summary: r.State, State: r.State, ByHand: r.Command})
+		}
+	}
+	return l, failed
+}
+
+func (s *session) peersOf(node inventory.Host) []string {
+	if cluster, ok := s.doc.Site.Cluster(node.Cluster); ok {
+		return cluster.Nodes
+	}
+	return []string{node.Name}
+}
+
+// releaseOrphan returns a node to service for which no journal has the undos.
+func (c *Controller) releaseOrphan(ctx context.Context, site Request, orphan orphanedDrain) error {
+	name := orphan.node.Name
+	states := lists.Map(orphan.remains, func(r drainrecord.Remainder) string { return r.State })
+	c.View.Info(fmt.Sprintf("No journal has the undos for these changes: %s. Applying %s to %s.", strings.Join(states, "; "), releaseRunbook, name))
+	r := Request{
+		Files: site.Files, VarFiles: site.VarFiles, Vars: site.Vars, Lab: site.Lab, Accept: site.Accept,
+		Runbook: releaseRunbook, Cluster: orphan.node.Cluster, Limit: []string{name}, AutoApprove: true,
+	}
+	doc, err := c.Load(ctx, r, true)
+	if err != nil {
+		return err
+	}
+	if !infoOf(doc, releaseRunbook).BuiltIn { // the site's runbook may do anything, so it needs an approval
+		return Fail(engine.ExitRefused, fmt.Errorf("%s is still out of service, and the site has its own runbook %s\n"+
+			"Fix: pxrun apply %[2]s --limit %[1]s%[3]s", name, releaseRunbook, c.Hint(site)))
+	}
+	_, err = c.Apply(ctx, r, &Interrupts{})
+	return err
+}

@@ -1,0 +1,143 @@
+package rolling_test
+
+import (
+	"regexp"
+	"testing"
+	"time"
+
+	"github.com/pxrun/pxrun/lab"
+	"github.com/stretchr/testify/require"
+)
+
+// withStoppedGuest has the drain shut down vm 100.
+func withStoppedGuest(s *shape) {
+	s.current = 0 // no guest can return from a newer node to one that is rolled back
+	s.guests[0].mayStop = true
+	s.args = append(s.args, `guests={"100"="shutdown"}`)
+}
+
+func failingAfterReboot(s *shape) {
+	s.more = stoppingHook("rolling_upgrade", "before_release", "false") + stoppingHook("rollback", "after_reboot", "false")
+}
+
+// fail runs a command that must fail. It returns the run whose release is advised, and the output.
+func (c *controller) fail(args ...string) (run, out string) {
+	code, out := c.start(args...)()
+	require.Contains(c.w.t, []int{nothingDone, partly}, code)
+	if advice := regexp.MustCompile(`pxrun release (\w{26})`).FindStringSubmatch(out); advice != nil {
+		run = advice[1]
+	}
+	return run, out
+}
+
+func (w *world) requireInService() {
+	w.t.Helper()
+	for _, id := range []int{100, 101, 102} {
+		require.Equal(w.t, []string{"pve1"}, w.lab.Guests().Where(id), id)
+	}
+	require.NotContains(w.t, w.must("pve2", "ha-manager status"), "maintenance")
+	w.must("pve1", "[ ! -e /var/lib/pxrun/rolling.json ]")
+}
+
+func (w *world) loseRunRecords() {
+	for _, node := range w.shape.names() {
+		w.must(node, "rm -rf /var/lib/pxrun/runs")
+	}
+}
+
+func TestScenarioReleaseCoversAllRunsOfANode(t *testing.T) {
+	for name, story := range map[string]func(w *world, c *controller, first string){
+		"the second run": func(w *world, c *controller, _ string) {
+			second, out := c.fail(upgradeWords(w)...)
+			require.Regexp(w.t, `(?s)Left in place:.*guest100`, out)
+			c.expect(done, "release", second)
+			require.Empty(w.t, c.pending())
+		},
+		"a failed rollback": func(w *world, c *controller, _ string) {
+			second, out := c.fail("apply", "rollback")
+			require.Regexp(w.t, `(?s)Left in place:.*guest100`, out)
+			c.expect(done, "release", second)
+		},
+		"the first run, after a colleague's rollback": func(w *world, c *controller, first string) {
+			w.controller().fail("apply", "rollback")
+			w.pass(2 * time.Minute) // the rebooted node has yet to rejoin, and still shows the lease
+			c.expect(done, "release", first)
+		},
+		"one journal is lost": func(w *world, _ *controller, _ string) {
+			w.loseRunRecords()
+			c := w.controller()
+			second, _ := c.fail("apply", "rollback", "--arg", "bring_home=moved")
+			c.expect(done, "release", second)
+		},
+		"all journals are lost": func(w *world, _ *controller, _ string) {
+			w.loseRunRecords()
+			w.controller().expect(done, "release", "pve1", "-i", w.elsewhere())
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, three(withStoppedGuest, failingAfterReboot), func(t *testing.T, w *world) {
+				c := w.controller()
+				first, _ := c.fail(upgradeWords(w)...)
+				require.Empty(t, w.lab.Guests().Where(100))
+				story(w, c, first)
+				w.requireInService()
+			})
+		})
+	}
+}
+
+func TestScenarioReleaseStartsAGuestThatWentDownInAnEarlierRun(t *testing.T) {
+	left := func(s *shape) {
+		s.current = 0
+		s.guests[0].mayStop, s.guests[0].left = true, true
+		s.args = append(s.args, `guests={"100"="leave"}`)
+	}
+	inWorld(t, three(left, failingAfterReboot), func(t *testing.T, w *world) {
+		c := w.controller()
+		c.fail(upgradeWords(w)...)
+		_, out := c.fail("apply", "rollback")
+		require.Regexp(t, `(?s)Left in place:.*guest100`, out)
+		require.Empty(t, w.lab.Guests().Where(100))
+		c.expect(done, "release", "pve1")
+		w.requireInService()
+	})
+}
+
+func TestScenarioReleaseFailsIfAnUndoHadNoEffect(t *testing.T) {
+	inWorld(t, three(withCeph, failingAfterReboot), func(t *testing.T, w *world) {
+		c := w.controller()
+		c.fail(upgradeWords(w)...)
+		for _, node := range w.shape.names() {
+			w.must(node, "rm -f /var/lib/pxrun/noout-*")
+		}
+		require.Contains(t, c.expect(partly, "release", "pve1"), "ceph osd unset-group noout pve1")
+	})
+}
+
+func TestScenarioReleaseReturnsNoGuestToAnUnfitNode(t *testing.T) {
+	for name, fault := range map[string]lab.Fault{
+		"half installed": {Kind: "fail", Target: "pve1", Phase: "apt:setup:pve-manager"},
+		"not responding": {Kind: "sshd-refuse", Target: "pve1", Phase: "boot:done"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, three(withStoppedGuest), func(t *testing.T, w *world) {
+				_, err := w.lab.AddFault(fault)
+				require.NoError(t, err)
+				c := w.controller()
+				c.fail(upgradeWords(w)...)
+				if fault.Kind == "sshd-refuse" {
+					c.expect(refused, "release", "pve1")
+					require.NoError(t, w.lab.ClearFault(0))
+				} else {
+					require.Contains(t, c.expect(partly, "release", "pve1"), "pxrun apply rollback")
+					require.Equal(t, []string{"pve1"}, w.lab.Guests().Where(100))
+				}
+				w.must("pve2", "ha-manager status | grep 'pve1.*maintenance'")
+				require.NotContains(t, w.lab.Guests().Where(102), "pve1")
+
+				c.expect(done, "apply", "rollback", "--arg", "bring_home=moved", "--auto-approve", "-i", w.path("site.hcl"))
+				w.requireInService()
+			})
+		})
+	}
+}
