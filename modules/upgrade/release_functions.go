@@ -2,6 +2,7 @@ package upgrade
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync/atomic"
 
@@ -48,7 +49,10 @@ func (f filling) testFunctionsOnce(ctx context.Context, t module.Target) error {
 	}
 	select {
 	case <-test.done:
-		return test.err
+		if test.err != nil { // the first change reports the cause
+			return errors.New("not started")
+		}
+		return nil
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}

@@ -6,7 +6,10 @@ var incidentChecks = []Entry{
 	{Name: "crash", Forms: []string{"crash:NODE:GUEST"}, Accept: ByPattern},
 	{Name: "start", Forms: []string{"start:NODE:GUEST"}, Accept: ByPattern},
 	{Name: "agent", Forms: []string{"agent:NODE:GUEST"}, Accept: ByPattern},
-	{Name: "function", Forms: []string{"function:NODE:FUNCTION"}, Accept: ByPattern},
+	{
+		Name: "function", Forms: []string{"function:NODE:FUNCTION"}, Accept: ByPattern,
+		Outage: []string{"function:NODE:qm", "function:NODE:pct", "function:NODE:ha"},
+	},
 	{Name: "daemon", Forms: []string{"daemon:NODE:SERVICE"}, Accept: ByPattern},
 	{Name: "kernel", Forms: []string{"kernel:NODE"}, Accept: ByPattern},
 	{Name: "storage_error", Forms: []string{"storage_error:NODE:DEVICE"}, Accept: ByPattern},

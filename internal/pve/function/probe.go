@@ -18,7 +18,7 @@ import (
 // awaitDaemonsScript waits until the workers from before a reload have stopped accepting requests, and until pvestatd
 // has reported since its last start or reload. A daemon ends its old workers five seconds after it has loaded the new
 // code (libpve-common-perl 9, Daemon.pm). The script prints the node's name and the time of pvestatd's start or reload.
-const awaitDaemonsScript = `changed() { date -d "$(TZ=UTC systemctl show -p StateChangeTimestamp --value "$1")" +%s || echo 0; }
+const awaitDaemonsScript = `changed() { date -d "$(TZ=UTC systemctl show -p StateChangeTimestamp --value "$1")" +%s 2>/dev/null || echo 0; }
 recent() {
 	age=$(($(date +%s) - at))
 	[ "$age" -ge 0 ] && [ "$age" -lt 15 ]
