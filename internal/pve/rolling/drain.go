@@ -333,8 +333,8 @@ func (m *sim) byManager(all []leaving) {
 var policyRemedies = map[guest.Code]string{
 	guest.LocalDisk:         "",
 	guest.NeedsRestart:      "",
-	guest.LocalDevice:       "remove the devices from the guest's config",
-	guest.HasSnapshot:       "remove the snapshot",
+	guest.LocalDevice:       "if the guest no longer needs the devices, remove them from its config",
+	guest.HasSnapshot:       "if the snapshot is no longer needed, remove it",
 	guest.StorageMissing:    "make the storage available on another node, or move or remove the volume",
 	guest.StorageContent:    "add the content type to the storage, or move the volume",
 	guest.LocalPath:         "",
