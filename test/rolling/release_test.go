@@ -114,13 +114,28 @@ func TestScenarioReleaseFailsIfAnUndoHadNoEffect(t *testing.T) {
 	})
 }
 
+var brokenPct = lab.Fault{Kind: "fail", Package: "pve-manager", Match: "^(/usr/sbin/)?pct list", Every: true, Value: "Compilation failed"}
+
+func TestScenarioReleaseAcceptsABrokenFunctionByName(t *testing.T) {
+	inWorld(t, three(failingAfterReboot), func(t *testing.T, w *world) {
+		_, err := w.lab.AddFault(brokenPct)
+		require.NoError(t, err)
+		c := w.controller()
+		c.fail(upgradeWords(w)...)
+		c.expect(refused, "release", "pve1", "--accept", "function:pve1:qm")
+		c.expect(done, "release", "pve1", "--accept", "function:pve1:pct")
+		w.requireInService()
+	})
+}
+
 func TestScenarioReleaseReturnsNoGuestToAnUnfitNode(t *testing.T) {
 	for name, fault := range map[string]lab.Fault{
 		"half installed": {Kind: "fail", Target: "pve1", Phase: "apt:setup:pve-manager"},
+		"broken tool":    brokenPct,
 		"not responding": {Kind: "sshd-refuse", Target: "pve1", Phase: "boot:done"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inWorld(t, three(withStoppedGuest), func(t *testing.T, w *world) {
+			inWorld(t, three(withStoppedGuest, failingAfterReboot), func(t *testing.T, w *world) {
 				_, err := w.lab.AddFault(fault)
 				require.NoError(t, err)
 				c := w.controller()
@@ -135,6 +150,7 @@ func TestScenarioReleaseReturnsNoGuestToAnUnfitNode(t *testing.T) {
 				w.must("pve2", "ha-manager status | grep 'pve1.*maintenance'")
 				require.NotContains(t, w.lab.Guests().Where(102), "pve1")
 
+				w.must("pve1", "touch /root/fixed")
 				c.expect(done, "apply", "rollback", "--arg", "bring_home=moved", "--auto-approve", "-i", w.path("site.hcl"))
 				w.requireInService()
 			})

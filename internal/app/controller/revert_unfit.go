@@ -90,6 +90,9 @@ func (s *session) findUnfit(ctx context.Context, store *journal.Store, scope rel
 		if !slices.Contains(allowed, node) {
 			n = s.checkInstallation(ctx, node, events, allowed)
 		}
+		if len(n.refusals) == 0 {
+			n = s.checkFunctions(ctx, node)
+		}
 		n.name = node
 		s.adviseRollback(ctx, store, n)
 		return n

@@ -72,6 +72,12 @@ func (f Facts) outOfService() bool { return f.Record != nil && !f.Record.InPlace
 
 func (f Facts) sinceDrain(at int64) bool { return f.Record != nil && at > 0 && at >= f.Record.Since }
 
+// ChangedSinceDrain reports whether a drained node has had an installation, a reboot or manual work.
+func (f Facts) ChangedSinceDrain() bool {
+	changed := f.sinceDrain(f.PackagesChanged) || f.sinceDrain(f.RebootRequested) || f.Manual
+	return f.outOfService() && changed
+}
+
 // hasGuestsToDrain is false after a reboot or a handover: guests that run then have returned.
 func (f Facts) hasGuestsToDrain() bool {
 	if f.Manual || f.sinceDrain(f.RebootRequested) {

@@ -15,9 +15,6 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/incident"
 )
 
-// guestTools are the functions without which a guest cannot arrive on a node.
-var guestTools = []string{"qm", "pct", "ha"}
-
 // testedTools are the tools that have passed the test before a node's return, which the watch need not repeat.
 type testedTools struct {
 	names []string
@@ -49,7 +46,7 @@ func CheckFunctions(ctx context.Context, t module.Target, node string, beforeWai
 		w = New(nil, nil)
 	}
 	failing := lists.Filter(function.All(), func(name string) bool { return results[name].Failure != "" && !results[name].Unclear })
-	suspect := suspectFunctions(results, baseline, takeback.In(t))
+	suspect := incident.SuspectFunctions(results, baseline, takeback.In(t))
 	if len(suspect) == 0 {
 		working := lists.Filter(function.All(), func(name string) bool { return function.IsTool(name) && results[name].Failure == "" })
 		w.tested.Store(node, testedTools{working, now.Add(time.Second)})
@@ -59,23 +56,6 @@ func CheckFunctions(ctx context.Context, t module.Target, node string, beforeWai
 	defer w.lock()()
 	repaired, err := w.confirmFailures(ctx, t, node, suspect)
 	return slices.DeleteFunc(failing, func(name string) bool { return repaired[name] }), err
-}
-
-// suspectFunctions are the failed functions that must work. These are the functions of the baseline. The baseline of a
-// rollback lacks what the update has broken, and manual work has no baseline, so some functions must then work anyway.
-func suspectFunctions(results map[string]function.Result, baseline incident.NodeMark, rollback bool) []string {
-	var required []string
-	switch {
-	case rollback:
-		required = guestTools
-	case baseline.Tried.IsZero():
-		required = append([]string{function.API, function.Web}, guestTools...)
-	}
-	return lists.Filter(function.All(), func(name string) bool {
-		_, worked := baseline.Works[name]
-		certain := slices.Contains(required, name) && !results[name].Unclear
-		return results[name].Failure != "" && (worked || certain)
-	})
 }
 
 // adoptTestedTools adds the results of CheckFunctions to the baseline.

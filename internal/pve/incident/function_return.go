@@ -1,0 +1,61 @@
+package incident
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"time"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/pve/function"
+	"github.com/pxrun/pxrun/internal/pve/health"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+)
+
+// guestTools are the functions without which a guest cannot arrive on a node.
+var guestTools = []string{"qm", "pct", "ha"}
+
+// SuspectFunctions are the failed functions that must work. These are the functions of the baseline. The baseline of a
+// rollback lacks what the update has broken, and manual work has no baseline, so some functions must then work anyway.
+func SuspectFunctions(results map[string]function.Result, baseline NodeMark, rollback bool) []string {
+	var required []string
+	switch {
+	case rollback:
+		required = guestTools
+	case baseline.Tried.IsZero():
+		required = append([]string{function.API, function.Web}, guestTools...)
+	}
+	return lists.Filter(function.All(), func(name string) bool {
+		_, worked := baseline.Works[name]
+		certain := slices.Contains(required, name) && !results[name].Unclear
+		return results[name].Failure != "" && (worked || certain)
+	})
+}
+
+// FindBrokenFunctions tests the named functions of a node outside a run. It returns the failures that are neither
+// older than the cluster's update, nor accepted during that update.
+func FindBrokenFunctions(ctx context.Context, conn transport.Conn, host string, names []string) ([]Incident, error) {
+	var record struct {
+		Mark     Mark      `json:"mark"`
+		Accepted []string  `json:"accepted"`
+		Rollback *struct{} `json:"update"`
+	}
+	r, err := conn.Run(ctx, transport.Command{Argv: []string{"cat", health.UpdateFile}, Timeout: 20 * time.Second, Quiet: true})
+	if err == nil {
+		_ = json.Unmarshal(r.Stdout, &record) // without a readable record, the rule for a missing baseline applies
+	}
+	results, now, err := function.Probe(ctx, conn, names)
+	if err != nil {
+		return nil, err
+	}
+	broken := lists.Map(SuspectFunctions(results, record.Mark.Nodes[host], record.Rollback != nil), func(name string) Incident {
+		f := function.Named(name)
+		i := Incident{
+			Kind: Function, Node: host, At: now, Seen: true, Function: name, subject: name,
+			What: f.Title + " does not work: " + results[name].Failure, Look: f.Look,
+		}
+		i.Name = i.series()
+		return i
+	})
+	return Open(broken, record.Accepted), nil
+}
