@@ -90,8 +90,8 @@ func typePage(ts *testscript.TestScript, neg bool, args []string) {
 	ts.Check(err)
 }
 
-// varying matches the parts of a line that differ between runs: run IDs, user@host, weekdays, durations and numbers.
-var varying = regexp.MustCompile(`\b[0-9A-Z]{26}\b|[\w.-]+@[\w.-]+|\b(Mon|Tue|Wed|Thu|Fri|Sat|Sun)\b|(\d[\d.]*(ms|s|m|h)?)+`)
+// varying matches the parts of a line that differ between runs: site paths, run IDs, user@host, weekdays, durations and numbers.
+var varying = regexp.MustCompile(`-i /\S+|\b[0-9A-Z]{26}\b|[\w.-]+@[\w.-]+|\b(Mon|Tue|Wed|Thu|Fri|Sat|Sun)\b|(\d[\d.]*(ms|s|m|h)?)+`)
 
 // checkShown fails if a line that a page shows is not printed. It ignores the order of the lines, because the order of the nodes varies.
 func checkShown(shown, printed string) error {
