@@ -70,8 +70,9 @@ func TestScenarioGuestsStayAwayFromABrokenNode(t *testing.T) {
 		run(done, "resume", "--accept", "function:pve1:firewall")
 		w.requireOnFirstNode(100, 101, 102)
 	})
-	play("after a failed start", three(with("on_node_failure=rollback")), func(w *world, run func(int, ...string)) {
-		w.breakWithUpdate("pct start")
+	play("after a failed start", three(with("on_node_failure=rollback", "reboot=never")), func(w *world, run func(int, ...string)) {
+		_, err := w.lab.AddFault(lab.Fault{Kind: "fail", Target: "pve1", Package: "pve-container", Phase: "guest:start:ct", Every: true})
+		require.NoError(w.t, err)
 		run(partly, upgradeWords(w)...)
 		w.requireOnFirstNode(100, 101, 102)
 		require.False(w.t, w.has("pve1", drainRecordFile)())

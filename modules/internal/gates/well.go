@@ -417,7 +417,8 @@ func failedUnits(text []byte) []string {
 			ok, _ := path.Match(pattern, unit)
 			return ok
 		}
-		return slices.ContainsFunc(harmlessUnits, may)
+		// A container's unit stays failed until that container starts on the node again, which needs the node in service.
+		return may("pve-container@*.service") || slices.ContainsFunc(harmlessUnits, may)
 	})
 }
 
