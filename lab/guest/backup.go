@@ -61,6 +61,7 @@ func (a *actor) startInBackup(id int) {
 		a.w.under(func() {
 			if i.halted == prelaunch {
 				i.halted = ""
+				a.w.trackOutage(id)
 			}
 		})
 	}

@@ -64,11 +64,11 @@ func (h *Host) Befall(which string, event Event) (int, error) {
 		h.logTapsGone(i, false)
 		h.cleanUpAfter(i)
 	case IOError:
-		h.w.under(func() { i.halted = ioError })
+		h.w.setHalted(i, ioError)
 	case InternalError:
 		h.logQEMU(i, "KVM internal error. Suberror: 1")
 		h.logQEMU(i, "emulation failure")
-		h.w.under(func() { i.halted = internalError })
+		h.w.setHalted(i, internalError)
 	case AgentHangs:
 		h.w.under(func() { i.mute = true })
 	}
@@ -86,6 +86,7 @@ func (w *World) Recover(id int, event Event) {
 			i.mute = false
 		case event == IOError, event == InternalError:
 			i.halted = ""
+			w.trackOutage(id)
 		}
 	}
 }

@@ -310,6 +310,7 @@ func (m *migration) resume(source *instance) bool {
 	if source.halted == internalError { // only a reset ends it
 		i.halted = internalError
 	}
+	m.w.trackOutage(i.id)
 	m.w.mu.Unlock()
 	m.dest.arrived(i)
 	return true
@@ -319,4 +320,5 @@ func (w *World) setPaused(i *instance, on bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	i.paused = on
+	w.trackOutage(i.id)
 }

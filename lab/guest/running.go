@@ -98,6 +98,7 @@ func (h *Host) enter(i *instance) error {
 	if i.status() == "running" {
 		h.w.boots[i.id]++
 	}
+	h.w.trackOutage(i.id)
 	h.w.mu.Unlock()
 	h.w.switchSystem(i.id)
 	if err := h.w.plug(i); err != nil {
@@ -139,6 +140,7 @@ func (h *Host) forget(i *instance) bool {
 	ran := h.running[i.id] == i
 	if ran {
 		delete(h.running, i.id)
+		h.w.trackOutage(i.id)
 		h.sockets = bytes.ReplaceAll(h.sockets, i.socket(), nil)
 	}
 	h.w.mu.Unlock()

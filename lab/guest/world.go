@@ -56,6 +56,10 @@ type World struct {
 	usable    func(ctx context.Context, node *cluster.Node, storage string) error
 	moved     func(id int, from, to string)
 	resources []func(node *cluster.Node) []pvetool.Object
+
+	runningOn map[int]string // the node of each running guest
+	outages   []Outage
+	elapsed   func() time.Duration // reads the clock that all nodes share
 }
 
 // New makes a world without guests.
@@ -71,6 +75,8 @@ func New(w *cluster.World, o Options) *World {
 		oldRows: map[int]bool{},
 		systemd: map[int]int{},
 		images:  noImages{}, copies: map[string]int{}, blank: map[int]bool{}, copied: map[int]bool{},
+
+		runningOn: map[int]string{},
 	}
 }
 
@@ -116,6 +122,7 @@ func (w *World) Install(node *cluster.Node) (*Host, error) {
 	h := &Host{w: w, node: node, m: node.Machine(), name: node.Name(), running: map[int]*instance{}, locks: map[string]int{}}
 	w.mu.Lock()
 	w.hosts[h.name] = h
+	w.elapsed = h.m.Clock().Elapsed
 	w.mu.Unlock()
 	for _, dir := range []string{"/sys/fs/cgroup/qemu.slice", "/sys/fs/cgroup/lxc", "/run/qemu-server"} {
 		if err := h.m.FS.MkdirAll(dir, 0o755); err != nil {
