@@ -28,7 +28,7 @@ func TestAStaleAcceptanceIsNotifiedOnce(t *testing.T) {
 		}
 		mend := n.faultOn(down)
 		n.servers("ann", "bob")
-		hourly("2027-01-10 03:10")
+		hourly("2027-01-10 03:10", "expires after 2027-01-10")
 		mend()
 		hourly("2027-01-10 04:20", "services:east1:pveproxy is gone")
 		mend = n.faultOn(down)

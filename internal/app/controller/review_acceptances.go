@@ -19,6 +19,10 @@ import (
 // acceptanceCalm is longer than the cycle of a server that wakes once a month.
 const acceptanceCalm = 35 * 24 * time.Hour
 
+// expiryNoticeDays is how long before its expiry an acceptance is notified. An acceptance ends at midnight, so a
+// notification at its expiry would come too late for that night's run.
+const expiryNoticeDays = 7
+
 // clustersOf are those that can have the problem of an acceptance.
 func clustersOf(site *inventory.Site, a checks.Acceptance) []string {
 	if a.Cluster != "" {
@@ -39,11 +43,24 @@ func ReviewedAcceptances(doc *runbooks.Document, cluster string) []checks.Accept
 
 func (v review) staleAcceptances(ctx context.Context) (seen []schedule.Condition) {
 	for _, a := range ReviewedAcceptances(v.doc, v.req.Cluster) {
-		if c, known := v.judgeAcceptance(ctx, a); known {
+		c, known := v.judgeAcceptance(ctx, a)
+		if known {
 			seen = append(seen, c)
+		}
+		stale := known && c.Holds
+		if !stale && a.Expired(v.c.Now().AddDate(0, 0, expiryNoticeDays)) {
+			seen = append(seen, expiryNotice(a))
 		}
 	}
 	return seen
+}
+
+func expiryNotice(a checks.Acceptance) schedule.Condition {
+	todo := health.StaleAcceptance{Acceptance: a, Expired: true}.Remedy()
+	return schedule.Condition{
+		Name: "expiring " + a.Name + " " + a.Until, Holds: true,
+		News: fmt.Sprintf("the acceptance of %s expires after %s (%s)\nTo do: %s", a.Name, a.Until, a.Reason, todo),
+	}
 }
 
 func (v review) judgeAcceptance(ctx context.Context, a checks.Acceptance) (c schedule.Condition, known bool) {
