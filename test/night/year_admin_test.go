@@ -4,27 +4,28 @@ import (
 	"os"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclwrite"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/test/internal/admin"
 	"github.com/stretchr/testify/require"
 	"github.com/zclconf/go-cty/cty"
 )
 
 var (
-	siteRemedy     = regexp.MustCompile(`add (?:this|the following) to the site.*:\n((?:  .*\n?)+)`)
 	needlessAccept = regexp.MustCompile(`the accepted problem (\S+) is gone`)
 	needlessPolicy = regexp.MustCompile(`To do: remove (\d+) from guests`)
-	expiredAccept  = regexp.MustCompile(`the acceptance of (\S+) expired`)
+	expiredAccept  = regexp.MustCompile(`the acceptance of (\S+) expire[sd]`)
 )
 
 // letter is a notification that the admin has not acted on yet.
 type letter struct {
-	text string
-	due  time.Time
+	text      string
+	sent, due time.Time
 }
 
 // collectMail returns the new notifications. The admin acts on each after one to six days, in their order.
@@ -35,7 +36,7 @@ func (y *year) collectMail() []string {
 	y.mu.Unlock()
 	for _, text := range texts {
 		y.count("notifications", text)
-		y.unread = append(y.unread, letter{text, time.Now().AddDate(0, 0, 1+y.delays.IntN(6))})
+		y.unread = append(y.unread, letter{text, time.Now(), time.Now().AddDate(0, 0, 1+y.delays.IntN(6))})
 	}
 	return texts
 }
@@ -51,14 +52,42 @@ func (y *year) warnedOf() (names []string) {
 // answerMail acts on the notifications that are due, and reports whether that has changed anything.
 func (y *year) answerMail() (acted bool) {
 	for len(y.unread) > 0 && y.unread[0].due.Before(time.Now()) {
-		text := y.unread[0].text
+		text, sent := y.unread[0].text, y.unread[0].sent
 		y.unread = y.unread[1:]
 		stopped := y.stopClients(text)
+		if y.runOnNodes(admin.FirstAdvice(y.t, text), sent) {
+			acted = true
+			text = y.refreshRemedy(text)
+		}
 		if y.repair(text) || y.editSite(text) || stopped {
 			acted = true
 		}
 	}
 	return acted
+}
+
+// runOnNodes runs the commands of a fix, and reports whether there were any. It skips guests that were removed or replaced meanwhile.
+func (y *year) runOnNodes(advice admin.Advice, advisedAt time.Time) bool {
+	for _, command := range advice.OnNodes {
+		words := strings.Fields(command.Line)
+		id, err := strconv.Atoi(words[2])
+		aboutGuest := err == nil
+		sameGuest := y.guests[id] != nil && y.guests[id].created.Before(advisedAt)
+		if sameGuest || !aboutGuest {
+			y.shell(command.Node, command.Line)
+			y.count("admin: commands on a node", command)
+		}
+	}
+	return len(advice.OnNodes) > 0
+}
+
+// refreshRemedy replaces the remedy of a notification with that for the problems that remain after a fix.
+func (y *year) refreshRemedy(text string) string {
+	for _, offer := range admin.SiteTexts(text) {
+		text = strings.Replace(text, strings.TrimRight(offer, "\n"), "", 1)
+	}
+	_, plan := y.timer.run("plan", "rolling_upgrade")
+	return text + "\n\n" + plan
 }
 
 // stopClients follows the fix for a NAS that must go down with its node.
@@ -105,8 +134,8 @@ func (y *year) editSite(text string) bool {
 			block.Body().SetAttributeValue("until", cty.StringVal(time.Now().AddDate(0, 3, 0).Format(time.DateOnly)))
 		}
 	}
-	for _, match := range siteRemedy.FindAllStringSubmatch(text, -1) {
-		remedy := y.parse(match[1] + "\n").Body()
+	for _, offer := range admin.SiteTexts(text) {
+		remedy := y.parse(offer).Body()
 		for _, block := range remedy.Blocks() {
 			site.RemoveBlock(site.FirstMatchingBlock(block.Type(), block.Labels()))
 			site.AppendBlock(block)

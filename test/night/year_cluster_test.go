@@ -3,6 +3,7 @@ package night_test
 import (
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/guest"
@@ -21,6 +22,7 @@ type resident struct {
 	guest.Spec
 	// permanent guests are never removed or stopped by their owner.
 	permanent bool
+	created   time.Time
 }
 
 func (r *resident) onSharedStorage() bool { return r.Disks[0].Storage == "san" }
@@ -134,7 +136,7 @@ func (y *year) newVM(on string) *resident {
 		id++
 	}
 	y.created++
-	y.guests[id] = &resident{Spec: guest.Spec{
+	y.guests[id] = &resident{created: time.Now(), Spec: guest.Spec{
 		ID: id, Name: fmt.Sprint("app", y.created), MemoryMiB: 1024, Running: true, OnBoot: y.chance(60),
 		Disks:   []guest.Disk{{Storage: on, SizeGiB: 1}},
 		Options: map[string]string{"net0": fmt.Sprintf("virtio=BC:24:11:AA:00:%02X,bridge=vmbr0", id-100)},

@@ -8,6 +8,8 @@ import (
 
 	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/lab/guest"
+	"github.com/pxrun/pxrun/test/internal/admin"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -52,6 +54,17 @@ func (y *year) requireUnharmed() {
 	}
 	for id, r := range y.guests {
 		require.Equal(y.t, r.Running, len(y.lab.Guests().Where(id)) == 1, "whether guest %d runs", id)
+	}
+}
+
+// checkDowntimes compares the outages of a night with its plan. No fault of a year stops a guest.
+func (y *year) checkDowntimes(output string, outages []guest.Outage) {
+	var announced admin.Announced
+	announced.AddPlan(output)
+	assert.Empty(y.t, announced.Violations(outages))
+	for id, downtime := range admin.Downtimes(outages) {
+		y.count("guests down in a night", id, downtime.Round(time.Second))
+		y.peaks["downtime, s"] = max(y.peaks["downtime, s"], int(downtime.Seconds()))
 	}
 }
 

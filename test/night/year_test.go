@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -61,11 +62,19 @@ type year struct {
 	kernel         string
 	broken         *lab.Fault
 	unread         []letter
+	atTerminal     bool // the admin runs a command, and approves its plan
 
 	boots         map[string]*atomic.Int32 // since the last check
 	over          atomic.Bool
 	counts, peaks map[string]int
 	diary         strings.Builder
+}
+
+func newYear(seed uint64, counts, peaks map[string]int) *year {
+	return &year{
+		random: rand.New(rand.NewPCG(seed, 1)), delays: rand.New(rand.NewPCG(seed, 2)), counts: counts, peaks: peaks,
+		guests: map[int]*resident{}, versions: map[string]string{}, boots: map[string]*atomic.Int32{},
+	}
 }
 
 // The years are played one after the other, since pxrun init writes to the current folder.
@@ -81,10 +90,7 @@ func TestScenarioYear(t *testing.T) {
 			break
 		}
 		seed := *seedFlag + uint64(i)
-		y := &year{
-			random: rand.New(rand.NewPCG(seed, 1)), delays: rand.New(rand.NewPCG(seed, 2)), counts: counts, peaks: peaks,
-			guests: map[int]*resident{}, versions: map[string]string{}, boots: map[string]*atomic.Int32{},
-		}
+		y := newYear(seed, counts, peaks)
 		passed := t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			simulate(t, "2027-01-04 12:00", func(_ *testing.T, n *night) { y.play(n, weeks) })
 		})
@@ -105,12 +111,7 @@ func listCounts(counts map[string]int) (text string) {
 
 func (y *year) play(n *night, weeks int) {
 	y.night = n
-	defer func() {
-		y.over.Store(true)
-		if y.t.Failed() || *diaryFlag {
-			y.t.Log(&y.diary)
-		}
-	}()
+	defer y.closeDiary()
 	y.count("years")
 	y.prepare = y.drawCluster
 	y.cluster("pve", pickOne(y, 1, 1, 2, 2, 2, 3, 3, 3, 4, 5))
@@ -123,6 +124,13 @@ func (y *year) play(n *night, weeks int) {
 	y.tick()
 	for week := 1; week <= weeks && !y.t.Failed(); week++ {
 		y.playWeek(week)
+	}
+}
+
+func (y *year) closeDiary() {
+	y.over.Store(true)
+	if y.t.Failed() || *diaryFlag {
+		y.t.Log(&y.diary)
 	}
 }
 
@@ -151,15 +159,26 @@ func (y *year) playWeek(week int) {
 	y.breakSomething()
 	began, warned := time.Now(), y.warnedOf()
 	homes := y.lab.Guests().Places()
-	mail := y.tick()
-	if _, ended := y.outcomeSince(began); !ended { // the timer tries again until the window closes
-		y.idleUntil(week, 0, "07:30")
-		mail = append(mail, y.tick()...)
-	}
+	earlier := len(y.lab.Guests().Outages())
+	mail, output := y.runSchedule(week)
+	y.checkDowntimes(output, y.lab.Guests().Outages()[earlier:])
 	y.judgeNight(began, warned, mail)
 	assert.Equal(y.t, homes, y.lab.Guests().Places(), "guests that do not return pile up on other nodes")
 	y.checkGrowth(week)
 }
+
+// runSchedule plays the upgrade that is due, and returns its notifications and its output.
+func (y *year) runSchedule(week int) (mail []string, output string) {
+	began, logged := time.Now(), len(y.log.String())
+	mail = y.tick()
+	if _, ended := y.outcomeSince(began); !ended { // the timer tries again until the window closes
+		y.idleUntil(week, 0, "07:30")
+		mail = append(mail, y.tick()...)
+	}
+	return mail, logPrefix.ReplaceAllString(y.log.String()[logged:], "")
+}
+
+var logPrefix = regexp.MustCompile(`(?m)^\S+ \w+ \| `)
 
 // initSite runs pxrun init without a terminal, and adds the schedule.
 func (y *year) initSite() {
@@ -171,6 +190,10 @@ func (y *year) initSite() {
 	c.adapt = func(s *cli.Streams) {
 		s.Home = home
 		s.Modules = all
+		if y.atTerminal {
+			s.In = strings.NewReader("yes\n")
+			s.InTerminal = true
+		}
 		s.Spawn = func(args []string, log string) (func() error, error) {
 			wait, err := c.spawn(args, log)
 			wait = sync.OnceValue(wait)
@@ -186,6 +209,7 @@ func (y *year) initSite() {
 	require.NoError(y.t, err)
 	fmt.Fprintf(&y.diary, "%s\n", y.parse(string(site)).Body().FirstMatchingBlock("defaults", []string{"rolling_upgrade"}).BuildTokens(nil).Bytes())
 	require.NoError(y.t, os.WriteFile(c.site, append(site, weeklyUpgrade...), 0o600))
+	y.t.Chdir(home) // printed commands must work outside the site's folder
 }
 
 // idleUntil skips to a day before a week's Sunday. The lab's daemons almost stand still meanwhile, so idle days cost nothing.

@@ -31,16 +31,19 @@ var examples = []example{
 	{name: "storage_full:san+critical", story: stopsThePlan, cause: byLab(lab.Fault{Kind: "storage-full", Target: "nas"})},
 	{
 		name: "cannot_start:vm20#", story: stopsThePlan, cause: unstartableVM, shape: withArgument("policy=shutdown"), planOnly: true,
-		alsoNamed: "next_boot:pve2:network:bridge:vmbr9",
+		alsoNamed: "next_boot:pve2:network:bridge:vmbr9", dangerous: true, stopsGuest: true,
 	},
 	{name: "ceph_flags:noout:pve#", story: stopsThePlan, cause: byFault("ceph-flag", "noout=pve#"), shape: withCeph},
 	{name: "guest:vm20#", story: stopsThePlan, cause: byFault("guests", "20# running=1 hostpci0=0000:01:00.0"), planOnly: true},
-	{name: "next_boot:pve#:network:pending", story: stopsThePlan, cause: byCommand(stageSpareNIC), planOnly: true},
+	{name: "next_boot:pve#:network:pending", story: stopsThePlan, cause: byCommand(stageSpareNIC), planOnly: true, dangerous: true},
 	{name: "count", story: stopsThePlan, cause: allOf(), shape: withArgument("max_nodes=2"), planOnly: true},
 	{name: "certificate:pve#+expired", story: stopsThePlan, cause: expireCertificate},
 	{name: "backup_age:vm20#", story: stopsThePlan, cause: backedUpVM, shape: withFreshBackups, planOnly: true},
 	{name: "infrastructure:vm20#:clients", story: mustBeFixed, cause: pinnedServer, shape: withArgument("policy=shutdown"), planOnly: true},
-	{name: "configuration:pve#", story: stopsThePlan, cause: byCommand("sed -i 's/debug: off/debug: on/' /etc/corosync/corosync.conf")},
+	{
+		name: "configuration:pve#", story: stopsThePlan, dangerous: true,
+		cause: byCommand("sed -i 's/debug: off/debug: on/' /etc/corosync/corosync.conf"),
+	},
 
 	{name: "ha:pve#", story: mustBeFixed, cause: byFault("ha-hang", "lrm")},
 	{name: "next_boot:pve#:service:pve-ha-lrm", story: mustBeFixed, cause: byCommand("systemctl disable pve-ha-lrm")},
@@ -92,11 +95,11 @@ var examples = []example{
 		name: "function:pve#:firewall", story: stopsTheRun, shape: withoutGuests,
 		cause: byLab(lab.Fault{Kind: "fail", Target: "pve#", Package: updatedPackage, Match: "^pve-firewall compile", Every: true}),
 	},
-	{name: "crash:pve#:vm20#", story: stopsTheRun, cause: allOf(newVM, afterReturn("guest-crash")), shape: withoutGuests},
+	{name: "crash:pve#:vm20#", story: stopsTheRun, cause: allOf(newVM, afterReturn("guest-crash")), shape: withoutGuests, stopsGuest: true},
 	{name: "agent:pve#:vm20#", story: stopsTheRun, cause: allOf(vmWithAgent, afterReturn(silentAgent)), shape: withoutGuests},
 	{name: "start:pve#:vm20#", story: stopsTheRun, cause: allOf(newVM, failsAfterUpdate("guest:start:vm")), shape: withoutGuests},
 	{name: "backup:pve#:20#", story: stopsTheRun, cause: failingBackup, shape: withBackupHook},
-	{name: "network:pve#:vmbr3", story: stopsTheRun, cause: renamedCard, shape: withoutGuests, planOnly: true},
+	{name: "network:pve#:vmbr3", story: stopsTheRun, cause: renamedCard, shape: withoutGuests, planOnly: true, dangerous: true},
 	{name: "boot:pve#", story: stopsTheRun, cause: afterBoot("reset", ""), shape: withoutGuests},
 }
 

@@ -24,6 +24,10 @@ type example struct {
 	planOnly bool
 	// alsoNamed are further refusals of the first plan.
 	alsoNamed string
+	// dangerous says that accepting the problem risks an outage.
+	dangerous bool
+	// stopsGuest says that the fault itself stops the guest that the problem names.
+	stopsGuest bool
 }
 
 func TestEveryCheckHasAnExampleOrAReason(t *testing.T) {
@@ -45,23 +49,25 @@ func TestEveryCheckHasAnExampleOrAReason(t *testing.T) {
 func TestScenarioCatalogue(t *testing.T) {
 	t.Parallel()
 	for _, e := range examples {
-		t.Run(checks.CheckOf(e.name), func(t *testing.T) {
-			s := three()
-			s.guests = slices.Delete(s.guests, 2, 3) // its container only costs time
-			s.args = append(s.args, "reboot=always")
-			if e.shape != nil {
-				e.shape(&s)
-			}
-			s.current = s.nodes
-			inWorld(t, s, func(t *testing.T, w *world) {
-				w.publishAll("kernel")
-				for _, node := range s.names() {
-					w.must(node, "apt-get update")
-				}
-				e.story(exampleRun{example: e, t: t, w: w, c: w.controller()})
-			})
-		})
+		t.Run(checks.CheckOf(e.name), func(t *testing.T) { e.play(t, e.story) })
 	}
+}
+
+func (e example) play(t *testing.T, story func(exampleRun)) {
+	s := three()
+	s.guests = slices.Delete(s.guests, 2, 3) // its container only costs time
+	s.args = append(s.args, "reboot=always")
+	if e.shape != nil {
+		e.shape(&s)
+	}
+	s.current = s.nodes
+	inWorld(t, s, func(t *testing.T, w *world) {
+		w.publishAll("kernel")
+		for _, node := range s.names() {
+			w.must(node, "apt-get update")
+		}
+		story(exampleRun{example: e, t: t, w: w, c: w.controller()})
+	})
 }
 
 type exampleRun struct {
@@ -71,11 +77,11 @@ type exampleRun struct {
 	c *controller
 }
 
-// stopsThePlan is the story of a problem that blocks an upgrade until the printed remedy is given.
+// stopsThePlan is the story of a problem that blocks an upgrade until it is overridden.
 func stopsThePlan(r exampleRun) {
 	name := r.causeProblem("2")
 	out := r.requireRefusal(name)
-	remedy := r.printedRemedy(out)
+	remedy := r.overrideFlags(out)
 	assert.ElementsMatch(r.t, strings.Fields(name+" "+r.alsoNamed), namesIn(out), "one fault has one name")
 	r.requireUpgrade("pve1,pve2", remedy...)
 	if strings.Contains(r.name, "#") {
@@ -95,7 +101,7 @@ func onlyWarnsInThePlan(r exampleRun) {
 func mustBeFixed(r exampleRun) {
 	name := r.causeProblem("2")
 	out := r.requireRefusal(name)
-	require.NotRegexp(r.t, remedyCommand, out)
+	require.Empty(r.t, r.firstAdvice(out).Alternatives)
 	require.Subset(r.t, strings.Fields(name+" "+r.alsoNamed), namesIn(out))
 }
 
@@ -127,15 +133,14 @@ func onlyInforms(r exampleRun) {
 func stopsTheRun(r exampleRun) {
 	r.cause(r.w, "1")
 	r.cause(r.w, "2")
-	code, out := r.c.upgrade("--limit", "pve1,pve2", "--arg", "soak=40s")
+	code, out := r.measure(r.c.upgrade, "--limit", "pve1,pve2", "--arg", "soak=40s")
 	for _, number := range []string{"1", "2"} {
-		r.t.Log(out)
 		require.NotEqual(r.t, done, code)
 		require.Contains(r.t, namesIn(out), numbered(r.name, number))
 		if !r.planOnly {
 			require.Contains(r.t, namesIn(r.status()), numbered(r.name, number))
 		}
-		code, out = r.c.resume(r.printedFlags(resumeCommand, out)...)
+		code, out = r.measure(r.c.resume, r.overrideFlags(out)...)
 	}
 	require.Equal(r.t, done, code, out)
 }
@@ -175,38 +180,52 @@ func (r exampleRun) requireRefusal(name string, flags ...string) string {
 func (r exampleRun) requireUpgrade(nodes string, flags ...string) {
 	first, _, _ := strings.Cut(nodes, ",")
 	before := r.w.bootID(first)
-	code, out := r.c.upgrade(append([]string{"--limit", nodes}, flags...)...)
-	r.t.Log(out)
+	code, out := r.measure(r.c.upgrade, append([]string{"--limit", nodes}, flags...)...)
 	require.Equal(r.t, done, code, "the upgrade stopped at %s", namesIn(out))
 	require.NotEqual(r.t, before, r.w.bootID(first))
 }
 
 var (
-	remedyCommand = regexp.MustCompile(`(?m)^Remedy: .*\n +(pxrun .*)`)
-	// resumeCommand may follow a task that the incident has failed.
-	resumeCommand = regexp.MustCompile(`(?m)^(?:Remedy:|Then,) .*\n +(pxrun .*)`)
-	remedyFlag    = regexp.MustCompile(`(--accept|--arg) ('[^']*'|\S+)`)
+	explainedFlag = regexp.MustCompile(`--accept '?([^'\s]+)`)
 	namesLine     = regexp.MustCompile(`(?m)^ +(?:name|problem): +(.*)`)
 )
 
-// printedRemedy takes the flags from the command that a refusal ends with.
-func (r exampleRun) printedRemedy(out string) []string { return r.printedFlags(remedyCommand, out) }
-
-func (r exampleRun) printedFlags(line *regexp.Regexp, out string) (flags []string) {
-	command := line.FindAllStringSubmatch(out, -1)
-	require.Len(r.t, command, 1, "one remedy")
-	for _, flag := range remedyFlag.FindAllStringSubmatch(command[0][1], -1) {
-		flags = append(flags, flag[1], strings.Trim(flag[2], "'"))
+// overrideFlags get past the problems of a refusal without a fix. They come from the last option of the remedy.
+// Only pxrun explain may show them for a dangerous problem.
+func (r exampleRun) overrideFlags(out string) (flags []string) {
+	advice := r.firstAdvice(out)
+	if r.dangerous {
+		for _, name := range fullNamesIn(out) {
+			require.NotRegexp(r.t, `accept ['"]?`+regexp.QuoteMeta(name), out)
+			_, page := r.c.run("explain", name)
+			require.Regexp(r.t, explainedFlag, page)
+			flags = append(flags, "--accept", explainedFlag.FindStringSubmatch(page)[1])
+		}
+		return flags
+	}
+	require.NotEmpty(r.t, advice.Alternatives, "the remedy has no override")
+	words := advice.Alternatives[len(advice.Alternatives)-1]
+	for i, word := range words {
+		if word == "--accept" || word == "--arg" {
+			flags = append(flags, word, words[i+1])
+		}
 	}
 	return flags
 }
 
 // namesIn lists the problems of a status or refusal, without the times of incidents.
 func namesIn(out string) (names []string) {
+	for _, name := range fullNamesIn(out) {
+		name, _, _ = strings.Cut(name, "@")
+		names = lists.AppendNew(names, name)
+	}
+	return names
+}
+
+func fullNamesIn(out string) (names []string) {
 	for _, line := range namesLine.FindAllStringSubmatch(out, -1) {
 		for name := range strings.FieldsSeq(line[1]) {
-			name, _, _ = strings.Cut(strings.TrimSuffix(name, ","), "@")
-			names = lists.AppendNew(names, name)
+			names = lists.AppendNew(names, strings.TrimSuffix(name, ","))
 		}
 	}
 	return names
