@@ -340,6 +340,9 @@ func (t transcript) left(s event.Summary) []string {
 	}
 	lead := "  To revert:"
 	if slices.ContainsFunc(s.Nodes, func(n nodestate.Node) bool { return n.Run == t.run && n.State == nodestate.Upgraded }) {
+		if slices.ContainsFunc(s.Refused, isIncident) { // a release would move guests to a node whose update is suspect
+			return lines
+		}
 		lead = "  To revert these changes and keep the update:"
 	}
 	return append(lines, t.suggest(lead, "pxrun release "+t.run+t.Flags)...)

@@ -1,0 +1,23 @@
+package report
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/nodestate"
+	"github.com/pxrun/pxrun/internal/plan/watch"
+	"github.com/stretchr/testify/assert"
+)
+
+func TestNoReleaseOfAnUpgradedNodeIsAdvisedAfterAnIncident(t *testing.T) {
+	run := transcript{tracker: newTracker()}
+	run.run = "R"
+	run.start.Command = "apply"
+	s := event.Summary{Left: []module.Undo{{}}, Nodes: nodestate.Nodes{{Run: "R", State: nodestate.Upgraded}}}
+	assert.Contains(t, strings.Join(run.left(s), "\n"), "pxrun release R")
+
+	s.Refused = module.Refusals{{Gate: watch.Gate}}
+	assert.NotContains(t, strings.Join(run.left(s), "\n"), "pxrun release")
+}
