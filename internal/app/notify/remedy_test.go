@@ -52,3 +52,20 @@ func TestOneRollbackCommandComesBeforeTheAcceptance(t *testing.T) {
 		require.Regexp(t, `pxrun apply rollback.* -i /site\n(?s:.*)--accept`, body)
 	}
 }
+
+func TestNoReleaseIsAdvisedAfterAnIncidentOrAFailedFunction(t *testing.T) {
+	for r, want := range map[*module.Refusal]bool{{Gate: watch.Gate}: false, {Problem: "function:pve1:pct"}: false, {Problem: "time:pve1"}: true} {
+		s := event.Summary{Refused: module.Refusals{r}, Left: []module.Undo{{State: "pve1 is in maintenance"}}}
+		m := newTracker(Run{Command: "apply"}).ended(event.RunDone{Status: event.Failed, Summary: s})
+		require.Equal(t, want, strings.Contains(m.Body, "pxrun release"), m.Body)
+	}
+}
+
+func TestTheRollbackComesBeforeTheResumeOfABrokenNode(t *testing.T) {
+	s := event.Summary{Refused: module.Refusals{{Gate: watch.Gate}}, Rollback: &takeback.Report{Ahead: []string{"pve3"}}}
+	run := newTracker(Run{Command: "apply"})
+	run.began = true
+	before, after, _ := strings.Cut(run.ended(event.RunDone{Status: event.Failed, Summary: s}).Body, takeback.Command)
+	require.NotContains(t, before, "pxrun ")
+	require.Contains(t, after, "pxrun resume")
+}

@@ -150,9 +150,14 @@ func (t *tracker) stopped(b event.RunDone) (what string, lines []string) {
 	}
 	action, command := t.next(b)
 	advice := action + ": " + command
+	var resume takeback.Way // empty if the first line has that command
 	if i := slices.IndexFunc(b.Summary.Refused, func(r *module.Refusal) bool { return r.Gate == watch.Gate }); i >= 0 {
 		if len(b.Summary.Remedy.Offers()) > 0 { // a plain resume would be refused; the commands follow below
 			action = "roll back, or accept the incident"
+			advice = action + "."
+		} else if back := b.Summary.Rollback; back != nil && len(back.Ahead) > 0 {
+			resume = takeback.Way{Lead: "Or fix the cause, then run:", Command: command}
+			action = "roll back, or fix the cause"
 			advice = action + "."
 		}
 		what, first = "was stopped by an incident", "An incident stopped the run"
@@ -181,7 +186,7 @@ func (t *tracker) stopped(b event.RunDone) (what string, lines []string) {
 	}
 	lines = append([]string{first + ". " + strings.ToUpper(advice[:1]) + advice[1:]}, capped(causes)...)
 	lines = append(lines, capped(fixes(b.Summary, causes))...)
-	ranked, ways := report.RemedyOfRun(b.Summary, t.id, t.SharedFlags, takeback.Way{}) // the first line has the resume
+	ranked, ways := report.RemedyOfRun(b.Summary, t.id, t.SharedFlags, resume)
 	commands := lists.Map(ways, takeback.Way.String)
 	if ranked != nil {
 		commands = ranked.Lines(commands...)
@@ -190,7 +195,8 @@ func (t *tracker) stopped(b event.RunDone) (what string, lines []string) {
 		lines = append(lines, "Guests: "+strings.Join(r.Counts(), ", ")+".")
 	}
 	lines = append(lines, commands...)
-	if len(b.Summary.Left) > 0 && t.resumable() && b.Summary.Nodes.Releasable("") {
+	releasable := b.Summary.Nodes.Releasable("") && !report.RulesOutRelease(b.Summary.Refused)
+	if len(b.Summary.Left) > 0 && t.resumable() && releasable {
 		lines = append(lines, "To revert the temporary changes instead: pxrun release "+t.id+t.SharedFlags)
 	}
 	return what + "; " + action, lines

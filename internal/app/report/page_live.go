@@ -50,6 +50,9 @@ func (v *PageView) setRefusalsApart() {
 		if v.Page.rollback != nil {
 			r = withoutRollbackCommand(r)
 		}
+		if isIncident(r) && len(v.Page.Remedy.Offers()) > 0 {
+			r = withoutOverride(r)
+		}
 		problems = append(problems, Problem{r.Host, r.Error(), r})
 	}
 	for _, r := range v.Page.refused {

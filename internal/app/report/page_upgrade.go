@@ -29,7 +29,7 @@ func (m *pageMaker) foldUpgrade() {
 		p.Nodes = h.Nodes.List(h.Hosts)
 	}
 	p.Nodes = lists.Map(p.Nodes, p.afterLaterRuns)
-	if !p.Nodes.Releasable(p.Run) {
+	if RulesOutRelease(m.summary.Refused) || !p.Nodes.Releasable(p.Run) {
 		for i := range p.Left {
 			p.Left[i].Command = ""
 		}
@@ -97,6 +97,9 @@ func (p *Page) completeCommands(text string) string {
 	if p.rollback != nil {
 		text = takeback.WithoutCommand(text)
 	}
+	if p.Remedy != nil && p.Remedy.Command != "" {
+		text = withoutIncidentOverrides(text)
+	}
 	return suggest.Complete(text, p.site+p.flags)
 }
 
@@ -109,6 +112,16 @@ func withoutRollbackCommand(r *module.Refusal) *module.Refusal {
 			c.Text = takeback.WithoutCommand(c.Text)
 			return c
 		}))
+	}
+	return &brief
+}
+
+// withoutOverride copies a refusal for a page whose remedy offers the override.
+func withoutOverride(r *module.Refusal) *module.Refusal {
+	brief := *r
+	brief.Override = ""
+	if r.Choices != nil {
+		brief.Choices = new(lists.Filter(*r.Choices, func(c module.Choice) bool { return !c.Override }))
 	}
 	return &brief
 }

@@ -9,7 +9,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
 )
 
 // longChange is how long a change must have taken for its end to get a line.
@@ -123,7 +122,7 @@ func (p *plainSink) planning(e event.Event) []string {
 
 func (p *plainSink) host(at string, b event.HostDone) []string {
 	if b.Error != "" {
-		b.Error = p.t.Advice(takeback.WithoutCommand(b.Error))
+		b.Error = p.t.Advice(withoutRemedy(b.Error))
 		return []string{fmt.Sprintf("%s: %s: %s", at, statusWord(b.Status), strings.ReplaceAll(Clean(b.Error), "\n", "\n    "))}
 	}
 	if p.t.Level < Verbose && (b.Status == event.OK || b.Status == event.Changed || b.Status == event.Skipped) {

@@ -6,11 +6,13 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/remedy"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/watch"
 )
 
 // AcceptedText is one line on a problem that was excused.
@@ -47,7 +49,15 @@ func RemedyOfRun(s event.Summary, run, flags string, resume takeback.Way) (*reme
 	if slices.ContainsFunc(s.Refused, isIncident) && len(s.Remedy.Offers()) > 0 {
 		resume = takeback.Way{}
 	}
-	return besideRollback(s.Remedy, s.Rollback), s.Rollback.Ways(run, flags, resume)
+	return besideRollback(s.Remedy, s.Rollback), rankWays(s.Rollback.Ways(run, flags, resume), resume, s.Refused)
+}
+
+// rankWays puts resume after the rollback if an incident has stopped the run.
+func rankWays(ways []takeback.Way, resume takeback.Way, refused module.Refusals) []takeback.Way {
+	if len(ways) > 1 && ways[0] == resume && slices.ContainsFunc(refused, isIncident) {
+		return slices.Concat(ways[1:], ways[:1])
+	}
+	return ways
 }
 
 // besideRollback removes the general rollback command from a remedy if the run has its own.
@@ -58,10 +68,28 @@ func besideRollback(r *remedy.Remedy, back *takeback.Report) *remedy.Remedy {
 	return r.Map(takeback.WithoutCommand)
 }
 
-// withoutRollbackCommands is for the log of a run, whose summary has that command.
-func withoutRollbackCommands(problems []Problem) []Problem {
+// RulesOutRelease reports whether an incident or a failed function is among the refusals. A release would then be refused,
+// or would move guests to a node whose update is suspect.
+func RulesOutRelease(refused module.Refusals) bool {
+	return slices.ContainsFunc(refused, func(r *module.Refusal) bool {
+		return isIncident(r) || checks.Parse(r.Problem, "").Check == "function"
+	})
+}
+
+var incidentOverride = lazy.Compile(`(refused: ` + watch.Gate + `(?:\n  .*)*?)\n +override: --accept .*`)
+
+func withoutIncidentOverrides(text string) string {
+	return incidentOverride.ReplaceAllString(text, "$1")
+}
+
+// withoutRemedy removes the rollback command and the acceptance from the incidents in a run's log. The summary ranks them.
+func withoutRemedy(text string) string {
+	return withoutIncidentOverrides(takeback.WithoutCommand(text))
+}
+
+func withoutRemedies(problems []Problem) []Problem {
 	return lists.Map(problems, func(p Problem) Problem {
-		p.Text = takeback.WithoutCommand(p.Text)
+		p.Text = withoutRemedy(p.Text)
 		return p
 	})
 }

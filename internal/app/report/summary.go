@@ -335,14 +335,11 @@ func (t transcript) left(s event.Summary) []string {
 	if t.start.Command == "" || t.start.Command == rehearsal { // those of a release are other runs'
 		return lines
 	}
-	if !s.Nodes.Releasable("") { // a later run may have taken over a node of this one
+	if RulesOutRelease(s.Refused) || !s.Nodes.Releasable("") { // a later run may have taken over a node of this one
 		return lines
 	}
 	lead := "  To revert:"
 	if slices.ContainsFunc(s.Nodes, func(n nodestate.Node) bool { return n.Run == t.run && n.State == nodestate.Upgraded }) {
-		if slices.ContainsFunc(s.Refused, isIncident) { // a release would move guests to a node whose update is suspect
-			return lines
-		}
 		lead = "  To revert these changes and keep the update:"
 	}
 	return append(lines, t.suggest(lead, "pxrun release "+t.run+t.Flags)...)

@@ -10,7 +10,6 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/prose"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
 )
 
 // transcript turns events into the lines that stay on a terminal: one paragraph for each task that ended.
@@ -149,7 +148,7 @@ func (t transcript) remark(e event.Event, r role, text string) []string {
 	if r == dim {
 		mark = t.pick("·", "-")
 	}
-	return t.marked(t.paint(r, mark), Clean(t.Advice(takeback.WithoutCommand(text))))
+	return t.marked(t.paint(r, mark), Clean(t.Advice(withoutRemedy(text))))
 }
 
 // marked wraps a text behind a mark of one column.
@@ -201,7 +200,7 @@ func (t transcript) ended(s *stepState, b event.StepDone) []string {
 			inner.Width -= 4
 		}
 		slices.SortStableFunc(s.problems, func(a, b Problem) int { return t.place(a.Host) - t.place(b.Host) })
-		text := strings.TrimSuffix(inner.Problems(withoutRollbackCommands(s.problems)), "\n")
+		text := strings.TrimSuffix(inner.Problems(withoutRemedies(s.problems)), "\n")
 		for line := range strings.SplitSeq(text, "\n") {
 			lines = append(lines, "    "+line)
 		}
