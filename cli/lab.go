@@ -15,6 +15,7 @@ import (
 	"syscall"
 	"time"
 
+	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/internal/app/labsite"
 	"github.com/pxrun/pxrun/internal/app/output"
 	"github.com/pxrun/pxrun/internal/app/report"
@@ -280,7 +281,7 @@ func (a *app) showLab(access lab.Access) error {
 	if err := report.Table(a.Out, []string{"host", "address", "listens on", "system"}, rows, a.look()); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintf(a.Out, "\nLog in with: ssh -F %s %s\n", access.SSHConfig, access.Spec.Hosts[0].Name)
+	_, err := fmt.Fprintf(a.Out, "\nLog in with: ssh -F %s %s\n", shellescape.Quote(access.SSHConfig), access.Spec.Hosts[0].Name)
 	return err
 }
 

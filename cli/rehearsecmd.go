@@ -312,16 +312,14 @@ func (a *app) otherWays(doc *runbooks.Document, o rehearseOptions, failed error)
 	if builtIn || len(modules) == 0 || a.global.json || controller.ExitCode(failed) != engine.ExitRefused {
 		return nil
 	}
-	words := []string{name}
-	for _, file := range o.run.site.files(a) {
-		words = append(words, "-i", file)
-	}
+	flags := new(controller.Controller).CommandFlags(o.run.site.request(a)) // without the state folder of rehearsals
+	flags += controller.ClusterFlag(o.run.Cluster, len(doc.Site.Clusters))
 	_, err := fmt.Fprintf(a.Out, `
 This refusal may not occur on the real cluster. A cluster snapshot does not contain the settings for these tasks: %s.
 Do not change your files because of this refusal. Instead:
   see what would change on your cluster:  pxrun plan %[2]s
   try the runbook on fresh nodes:         pxrun apply %[2]s --lab
-`, strings.Join(modules, ", "), shellescape.QuoteCommand(words))
+`, strings.Join(modules, ", "), shellescape.Quote(name)+flags)
 	return err
 }
 
@@ -396,7 +394,8 @@ func (a *app) closeRehearsal(id, file string) error {
 	}
 	if !a.global.json && !a.global.quiet {
 		if _, err := fmt.Fprintf(a.Out,
-			"\nThis was a rehearsal. It is recorded separately from real runs: pxrun --state-dir %s runs show %s\n", a.global.stateDir, id); err != nil {
+			"\nThis was a rehearsal. It is recorded separately from real runs: pxrun --state-dir %s runs show %s\n",
+			shellescape.Quote(a.global.stateDir), id); err != nil {
 			return err
 		}
 	}

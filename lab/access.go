@@ -115,9 +115,14 @@ func (l *Lab) sshConfig(a Access) string {
 		_, port, _ := net.SplitHostPort(h.listen())
 		names := append([]string{h.spec.Name}, h.spec.addresses()...)
 		fmt.Fprintf(&b, "Host %s\n  HostName 127.0.0.1\n  Port %s\n  HostKeyAlias %s\n  User root\n  IdentityFile %s\n  IdentitiesOnly yes\n  UserKnownHostsFile %s\n  GlobalKnownHostsFile /dev/null\n\n",
-			strings.Join(names, " "), port, h.spec.Name, a.IdentityFile, a.consoleKeys())
+			strings.Join(names, " "), port, h.spec.Name, quoteSSHPath(a.IdentityFile), quoteSSHPath(a.consoleKeys()))
 	}
 	return b.String()
+}
+
+// quoteSSHPath makes a path one word of an ssh_config, in which % would begin a token.
+func quoteSSHPath(path string) string {
+	return `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`, "%", "%%").Replace(path) + `"`
 }
 
 // consoleKeys is the file of known hosts in SSHConfig. Unlike KnownHosts it follows a reinstallation: that login stands for the

@@ -77,7 +77,7 @@ func TestOpenSSHLooksAround(t *testing.T) {
 		t.Skip("no ssh here")
 	}
 	l := start(t, threeNodes())
-	a, err := l.Access(t.TempDir())
+	a, err := l.Access(filepath.Join(t.TempDir(), "Ann's 100% site"))
 	require.NoError(t, err)
 	out, err := exec.CommandContext(t.Context(), program, "-F", a.SSHConfig, "pve2", "hostname; pvecm status").CombinedOutput()
 	require.Error(t, err)

@@ -82,8 +82,8 @@ func TestOnlyTheLabsOwnSSHConfigKnowsAReinstalledNode(t *testing.T) {
 
 	config, err := os.ReadFile(a.SSHConfig)
 	require.NoError(t, err)
-	_, rest, _ := strings.Cut(string(config), "UserKnownHostsFile ")
-	a.KnownHosts, _, _ = strings.Cut(rest, "\n")
+	_, rest, _ := strings.Cut(string(config), `UserKnownHostsFile "`)
+	a.KnownHosts, _, _ = strings.Cut(rest, `"`)
 	login(t, l, a, "pve2:22")
 }
 
