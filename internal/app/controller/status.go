@@ -194,6 +194,7 @@ func (m *Monitor) readCluster(ctx context.Context, s *monitoredSite, cluster *in
 	ofGuests := askAboutGuests(&lookout, s.doc.GuestPolicies(cluster.Name))
 	snapshot, upkeep := m.readHealth(ctx, s, cluster, lookout.Along(connect))
 	upkeep.Findings = append(upkeep.Findings, ofGuests(cluster.Nodes)...)
+	snapshot.Resolved = m.findResolvedIncidents(ctx, s.doc.Site, snapshot.UpdateRecord(), connect)
 	wanted := pve.WantedCluster(cluster, s.doc.Site)
 	report := health.Judge(snapshot, wanted)
 	status := ClusterStatus{Site: s.Name, Report: report}

@@ -121,6 +121,8 @@ type Snapshot struct {
 	Reserved map[string]string
 	// LastKnown is what the journals say about nodes that cannot be read.
 	LastKnown nodestate.Nodes
+	// Resolved names the incidents in UpdateFile that are over. Only the next upgrade removes them from the file.
+	Resolved []string
 }
 
 // Read reads nodes at once, each in one round trip. If none of the first two could tell what all have alike, or both have lost the quorum that

@@ -219,7 +219,7 @@ func Judge(s Snapshot, w pve.Wanted) Report {
 	}
 	r.Findings = pve.WithCauses(pve.Distinct(r.Findings))
 	if s.shared >= 0 {
-		r.openIncidents(s.Nodes[s.shared])
+		r.openIncidents(s)
 	}
 	r.FitRemedies(r.Findings)
 	r.order()

@@ -3,6 +3,7 @@ package health
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
@@ -16,8 +17,16 @@ const UpdateFile = "/etc/pve/priv/pxrun-update.json"
 
 var updateRead = script("h_update", `[ ! -e `+UpdateFile+` ] || cat `+UpdateFile)
 
+// UpdateRecord is the content of UpdateFile; empty if the file is missing or was not read.
+func (s Snapshot) UpdateRecord() []byte {
+	if s.shared < 0 || len(s.Nodes) == 0 {
+		return nil
+	}
+	return s.Nodes[s.shared].answers.Text(updateRead.Name)
+}
+
 // openIncidents reports what keeps an update from going on.
-func (r *Report) openIncidents(source Node) {
+func (r *Report) openIncidents(s Snapshot) {
 	var update struct {
 		Open []struct {
 			Name    string `json:"name"`
@@ -26,8 +35,11 @@ func (r *Report) openIncidents(source Node) {
 			WayBack bool   `json:"way_back"`
 		} `json:"open"`
 	}
-	_ = json.Unmarshal(source.answers.Text(updateRead.Name), &update) // the upgrade reports a damaged record
+	_ = json.Unmarshal(s.UpdateRecord(), &update) // the upgrade reports a damaged record
 	for _, i := range update.Open {
+		if slices.Contains(s.Resolved, i.Name) {
+			continue
+		}
 		problem := checks.Parse(i.Name, i.Node)
 		if f, lasts := lists.Find(r.Findings, func(f pve.Finding) bool { return f.Problem().Name() == problem.Name() }); lasts {
 			problem = f.Problem()
