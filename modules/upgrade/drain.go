@@ -233,7 +233,7 @@ func (d drainer) decide(ctx context.Context, t module.Target, args drainArgs) (c
 	if len(changes) == 0 {
 		return nil, false, nil
 	}
-	if refusals := e.w.refuseToStop(ctx, t, policy, args.stopping(plans, false)); len(refusals) > 0 {
+	if refusals := refuseToStop(ctx, t, policy, args.stopping(plans, false)); len(refusals) > 0 {
 		return nil, false, refusals
 	}
 	refusals, waited, err := mayGoDown(ctx, t, node, gateOptions{

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/expect"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
@@ -130,7 +131,9 @@ func (w *world) checkAllNodes(ctx context.Context, t module.Target, r module.Rol
 	if err != nil {
 		return nil, err
 	}
-	stuck := w.refuseToStop(ctx, t, accept.PolicyOf(t), blockArgsOf(r.Hosts).stopping(p))
+	args := blockArgsOf(r.Hosts)
+	starting := lists.AppendNew(args.stopping(p), w.findDeletedMedia(ctx, t, args.migrating(p))...)
+	stuck := refuseToStop(ctx, t, accept.PolicyOf(t), starting)
 	return slices.Concat(taken, closed, stuck), nil
 }
 

@@ -10,7 +10,6 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/checks"
-	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
@@ -71,19 +70,9 @@ func (w *world) findUnstartable(ctx context.Context, t module.Target, ids []int)
 	return failures
 }
 
-// refuseToStop refuses the guests that could not start again. It offers no acceptance for an HA guest, whose failed start
-// would stop the run anyway.
-func (w *world) refuseToStop(ctx context.Context, t module.Target, policy checks.Policy, ids []int) module.Refusals {
-	refusals := refuseUnstartable(t, policy, "a guest could not start again", provision.StartRefusals(ctx, t, ids...))
-	for _, r := range refusals {
-		underHA := func(g guest.Guest) bool {
-			return g.ByHA() && pve.CannotStartProblem(problemSubject(g)).Name() == r.Problem
-		}
-		if slices.ContainsFunc(w.Guests, underHA) {
-			permit.Offer(r, permit.Permission{})
-		}
-	}
-	return refusals
+// refuseToStop refuses the guests that could not start again.
+func refuseToStop(ctx context.Context, t module.Target, policy checks.Policy, ids []int) module.Refusals {
+	return refuseUnstartable(t, policy, "a guest could not start again", provision.StartRefusals(ctx, t, ids...))
 }
 
 // refuseUnstartable applies a policy to the result of provision.StartRefusals.

@@ -72,7 +72,6 @@ func reportOldCode(ctx context.Context, t module.Target) {
 		finding.Report(t, finding.Finding{Subject: subject, Host: host, State: finding.Outdated, Text: text, Fix: fix})
 	}
 	hosts := lists.Map(t.Hosts(), func(h inventory.Host) string { return h.Name })
-	siteNodes := len(t.Cluster().Nodes)
 	byNode := map[string]oldcode.Processes{}
 	for i, n := range wait.All(hosts, 64, func(host string) nodeCode { return readCode(ctx, t, host) }) {
 		byNode[hosts[i]] = n.old
@@ -82,11 +81,11 @@ func reportOldCode(ctx context.Context, t module.Target) {
 		}
 		for _, r := range n.boot.Reasons() {
 			if r.Code == "kernel" || r.Code == "microcode" {
-				report(hosts[i], r.Code, "a reboot is needed: "+r.Text, oldcode.KernelCommand(siteNodes))
+				report(hosts[i], r.Code, "a reboot is needed: "+r.Text, oldcode.KernelCommand)
 			}
 		}
 	}
-	for _, f := range oldcode.Findings(byNode, siteNodes) {
+	for _, f := range oldcode.Findings(byNode) {
 		report(f.Node, f.Subject, f.Saw, f.Remedy)
 	}
 }

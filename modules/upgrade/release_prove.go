@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/modules/internal/moves"
 )
@@ -192,8 +191,8 @@ func (f filling) judgeDead(t module.Target, dead []deadGuest) error {
 	if g.Lock != "" {
 		cure = fmt.Sprintf("if no task is running for the guest, remove the lock (%s unlock %d) and %s", g.Kind.Tool(), g.ID, cure)
 	}
-	return module.Refusals{permit.With(&module.Refusal{
+	return module.Refusals{{
 		Host: f.node, Gate: "return " + f.node + " to service (" + gate + ")", Saw: strings.Join(sawOf(refused), "; "), Want: want, Look: look,
-		Fix: cure + ", then pxrun resume",
-	}, permit.List("may_stop", strconv.Itoa(g.ID)))}
+		Fix: cure + ", then pxrun resume\nOnly if the guest is meant to stay down, add its ID to the argument may_stop",
+	}}
 }

@@ -79,7 +79,8 @@ func TestScenarioOldCodeEnds(t *testing.T) {
 		onSmallSite(t, smallSite(1), func(w *world, c *controller) {
 			out := w.onSite(c, "apply rolling_upgrade --auto-approve --arg reboot=never")
 			require.Regexp(w.t, `(?s)not in effect.*reboot is needed: kernel.*replaced QEMU build: 100, 101, 103`, out)
-			w.endFinding(c, "replaced QEMU build", "")
+			require.NotRegexp(w.t, `--arg (policy|containers)=`, out+w.onSite(c, "status"))
+			w.endFinding(c, "replaced QEMU build", `--arg guests={"100"="shutdown","101"="shutdown","103"="shutdown"}`)
 			require.NotContains(w.t, w.powerTasks(), "102")
 			w.requireAsBefore()
 		})

@@ -99,7 +99,7 @@ func (r *Report) kernel(n Node, l *Load) {
 		saw = fmt.Sprintf("runs %s, and %s", n.Kernel, deviation)
 	}
 	l.PendingKernel = next
-	remedy := oldcode.KernelCommand(n.siteNodes())
+	remedy := oldcode.KernelCommand
 	if half := n.unfinished(); half.String() != "" {
 		remedy = half.Remedy()
 	}

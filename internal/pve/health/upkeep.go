@@ -174,7 +174,7 @@ func (u *Upkeep) reboot(n Node, kernels packages.Boot, err error) *Reboot {
 		u.warn(n.Host, "reboot", "a reboot is due: "+strings.Join(packages.Texts(reasons), "; "), "", "pxrun apply rolling_reboot")
 	} else if due && reasons[0].Code != "kernel" { // a kernel is a finding of health already
 		u.warn(n.Host, "reboot", "a reboot is due: "+strings.Join(packages.Texts(reasons), "; "), "",
-			oldcode.KernelCommand(n.siteNodes()))
+			oldcode.KernelCommand)
 	}
 	return &Reboot{Due: due, Reasons: reasons}
 }

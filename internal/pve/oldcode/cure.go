@@ -31,17 +31,6 @@ func (c Cure) Command(nodes ...string) string {
 	return "pxrun apply rolling_restart --arg only=" + string(c)
 }
 
-// Permission is what a command needs in addition on a site with so many nodes: on one, guests cannot move.
-func (c Cure) Permission(nodes int) string {
-	switch {
-	case nodes == 1 && c == VMs:
-		return " --arg policy=shutdown"
-	case nodes == 1 && c == Reboot:
-		return " --arg policy=shutdown --arg containers=shutdown"
-	}
-	return ""
-}
-
 var (
 	cephDaemons = strings.Fields("ceph-mon ceph-mgr ceph-osd ceph-mds")
 	// reloaded execute themselves anew on a reload, and keep their consoles and tasks.
@@ -90,8 +79,8 @@ func (p Process) Restart() string {
 // Check is the name of the findings.
 const Check = "old_code"
 
-// KernelCommand ends an old kernel, on a site with so many nodes.
-func KernelCommand(nodes int) string { return "pxrun apply rolling_reboot" + Reboot.Permission(nodes) }
+// KernelCommand ends an old kernel.
+const KernelCommand = "pxrun apply rolling_reboot"
 
 // Look shows old code on a node.
 const Look = `grep -s ' r-xp .* /usr/.*(deleted)' /proc/[0-9]*/maps`
@@ -112,7 +101,7 @@ var kinds = []struct {
 }
 
 // Findings has one for each node, cure and kind of file. Libraries alone are no warning. The Subject is the cure.
-func Findings(byNode map[string]Processes, siteNodes int) (all []pve.Finding) {
+func Findings(byNode map[string]Processes) (all []pve.Finding) {
 	for _, kind := range kinds {
 		of := func(node string) Processes {
 			return lists.Filter(byNode[node].EndedBy(kind.cure), func(p Process) bool { return p.Program == kind.program })
@@ -129,7 +118,7 @@ func Findings(byNode map[string]Processes, siteNodes int) (all []pve.Finding) {
 				Severity: severity, Node: node, Check: Check, Subject: string(kind.cure),
 				Fault:  checks.Problem{Check: Check, Node: node, Subject: subject},
 				Saw:    kind.text + ": " + strings.Join(of(node).Names(), ", "),
-				Remedy: kind.cure.Command(nodes...) + kind.cure.Permission(siteNodes),
+				Remedy: kind.cure.Command(nodes...),
 			})
 		}
 	}

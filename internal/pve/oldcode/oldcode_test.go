@@ -41,7 +41,7 @@ func TestWhatEndsOldCode(t *testing.T) {
 
 func TestARebootIsAdvisedForAllNodesThatNeedIt(t *testing.T) {
 	old := Processes{{Service: "lxcfs", Program: true}}
-	found := Findings(map[string]Processes{"a": old, "b": nil, "c": old}, 3)
+	found := Findings(map[string]Processes{"a": old, "b": nil, "c": old})
 	require.Len(t, found, 2)
 	require.Equal(t, "pxrun apply rolling_reboot --arg reboot=always --limit a,c", found[0].Remedy)
 }
@@ -53,7 +53,7 @@ func TestAFindingClaimsNoOrderOfVersions(t *testing.T) {
 		"VMs still use replaced libraries: 100":                 {VM: 100},
 		"Ceph daemons still run a replaced version: ceph-osd@3": {Service: "ceph-osd@3", Program: true},
 	} {
-		require.Equal(t, want, Findings(map[string]Processes{"a": {p}}, 3)[0].Saw)
+		require.Equal(t, want, Findings(map[string]Processes{"a": {p}})[0].Saw)
 	}
 }
 
