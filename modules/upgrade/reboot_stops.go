@@ -11,7 +11,9 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/boot"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/gates"
+	"github.com/pxrun/pxrun/modules/internal/incidents"
 )
 
 // deferredStops are the changes that a drain with defer_stops has left for the moment before a reboot.
@@ -60,6 +62,9 @@ func deferredStops(ctx context.Context, t module.Target, node string, args reboo
 		ID: node + "/stops", Host: node, Action: module.Run, Imperative: true, Prepares: true,
 		Summary: "check that " + node + " may reboot, before any guest stops",
 		Apply: func(ctx context.Context, t module.Target) error {
+			if err := checkGuestTools(ctx, t, node, stopping); err != nil {
+				return module.Untouched(err)
+			}
 			if err := e.mayReboot(ctx, t, args, running); err != nil {
 				return module.Untouched(err)
 			}
@@ -72,6 +77,26 @@ func deferredStops(ctx context.Context, t module.Target, node string, args reboo
 			return e.stayDown(ctx, t, stopping)
 		},
 	}}), nil
+}
+
+// checkGuestTools refuses to stop guests if the update has broken a tool that must start them again. A rollback is
+// exempt, because its reboot may be the repair.
+func checkGuestTools(ctx context.Context, t module.Target, node string, stopping []guest.Guest) error {
+	if takeback.In(t) {
+		return nil
+	}
+	var tools []string
+	for _, g := range stopping {
+		tools = lists.AppendNew(tools, g.Kind.Tool())
+	}
+	for _, tool := range tools {
+		list := transport.Command{Argv: []string{tool, "list"}, Timeout: askTimeout}
+		if runOn(ctx, t, node, "list guests", list) != nil {
+			_, err := incidents.CheckFunctions(ctx, t, node, func() {}) // it tolerates an older or accepted failure
+			return err
+		}
+	}
+	return nil
 }
 
 // stayDown looks at the node, or else the stopped guests would count as lost with it. One that has come up again, by a

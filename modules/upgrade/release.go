@@ -102,6 +102,7 @@ func planReturn(ctx context.Context, t module.Target, args releaseArgs, l *ledge
 	f := filling{node: node, args: args, w: w, l: *l, stopped: map[string]bool{}, going: map[string]bool{}}
 	f.functions = &functionTest{done: make(chan struct{})}
 	f.doubts = &doubts{}
+	f.drainPlanned = drained
 	if n := w.Nodes[node]; n == nil || n.Err != nil || !w.Online(node) {
 		return nil, module.Refusals{{
 			Host: node, Gate: "return " + node + " to service",
@@ -209,6 +210,9 @@ type filling struct {
 	// going are guests that still run although a run that was cut off has asked them to shut down.
 	going map[string]bool
 
+	// drainPlanned is set if the same plan drains the node.
+	drainPlanned bool
+
 	functions *functionTest
 	// doubts keep further guests from migrating back after one has failed.
 	doubts *doubts
@@ -243,10 +247,28 @@ func (f filling) inMaintenance() bool {
 	return slices.Contains(f.w.HA.Manager.Maintenance, f.node) || pendingMaintenance(f.w.HA, f.node) || f.w.HA.Manager.Nodes[f.node] == "maintenance"
 }
 
+// restartsOf lists the returning guests that stop for their migration. A planned drain already lists them, with estimates.
+func (f filling) restartsOf(returning ...guest.Guest) (stops []module.Stop) {
+	if f.drainPlanned {
+		return nil
+	}
+	for _, g := range returning {
+		if runs, _ := f.w.Runs(g); runs && g.Kind == guest.CT {
+			stops = append(stops, module.Stop{Guest: g.String()})
+		}
+	}
+	return stops
+}
+
+func (f filling) returnsByHA(g guest.Guest) bool {
+	return g.Node != f.node && g.Managed.Service.MaintenanceNode == f.node
+}
+
 func (f filling) leave() module.Change {
+	restarts := f.restartsOf(lists.Filter(f.w.Guests, f.returnsByHA)...)
 	return module.Change{
 		ID: f.node + "/leave-maintenance", Host: f.node, Action: module.Update, Summary: "disable maintenance mode on " + f.node + ", and wait for its HA guests to return",
-		Undoes: []string{f.node + "/maintenance"}, Impact: module.Impact{Routine: true},
+		Undoes: []string{f.node + "/maintenance"}, Impact: module.Impact{Routine: true, Stops: restarts},
 		Apply: f.leaveMaintenance,
 	}
 }
@@ -387,8 +409,7 @@ func (f filling) awaitedMemory() (sum int64) {
 		g, _ := f.guest(d.SID)
 		runs, _ := f.w.Runs(g)
 		starts := g.Node == f.node && !runs && !f.stopped[d.SID]
-		returns := g.Node != f.node && g.Managed.Service.MaintenanceNode == f.node
-		if starts || returns {
+		if starts || f.returnsByHA(g) {
 			sum += g.Memory
 		}
 	}
@@ -402,7 +423,7 @@ func (f filling) comeHome(g guest.Guest) module.Change {
 	}
 	return module.Change{
 		ID: f.node + "/home/" + g.SID(), Host: f.node, Action: module.Update, Group: f.node + "/home",
-		Impact:  module.Impact{Routine: true, Migrations: []module.Moved{{Guest: g.String(), From: g.Node, To: f.node}}},
+		Impact:  module.Impact{Routine: true, Stops: f.restartsOf(g), Migrations: []module.Moved{{Guest: g.String(), From: g.Node, To: f.node}}},
 		Slots:   map[string]int{"to " + f.node: workers, "from " + g.Node: max(workers/2, 1)},
 		Summary: fmt.Sprintf("migrate %s back from %s", g, g.Node), Before: g.Node, After: f.node, Undoes: []string{f.node + "/drain/" + g.SID()},
 		Facts: []any{g.String()},

@@ -2,9 +2,11 @@ package upgrade
 
 import (
 	"errors"
+	"slices"
 	"testing"
 	"testing/synctest"
 
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/lab"
@@ -63,6 +65,8 @@ func TestAGuestSurvivesItsWayBack(t *testing.T) {
 
 				changes, err := tgt.Plan(release(), "")
 				require.NoError(t, err)
+				stops := slices.ContainsFunc(changes, func(c module.Change) bool { return len(c.Impact.Stops) > 0 })
+				require.Equal(t, c.kind == "lxc" && !c.inService, stops, "the plan announces the restart of a returning container")
 				err = tgt.Apply(changes)
 
 				t.Log(err)

@@ -137,6 +137,18 @@ func TestAGuestThatIgnoresItsShutdownLeavesNoOtherDown(t *testing.T) {
 	})
 }
 
+func TestScenarioNoGuestStopsIfItsToolIsBroken(t *testing.T) {
+	onSmallSite(t, smallSite(1, mayShutDown...), func(w *world, c *controller) {
+		w.breakWithUpdate("pct")
+		code, out := c.upgrade()
+		require.Equal(w.t, partly, code, out)
+		require.Contains(w.t, out, "function:pve1:pct")
+		c.expect(done, "apply", "rollback", "--arg", mayShutDown[0], "--arg", mayShutDown[1], "--auto-approve", "-i", w.path("site.hcl"))
+		require.Empty(w.t, w.powerTasks(), out)
+		w.requireAsBefore()
+	})
+}
+
 func TestScenarioAGuestThatComesUpAgainIsShutDownAgain(t *testing.T) {
 	onSmallSite(t, smallSite(1, mayShutDown...), func(w *world, c *controller) {
 		w.must("pve1", "systemd-run sh -c 'until qm status 100 | grep -q stopped; do sleep 2; done; qm start 100'")
