@@ -20,6 +20,10 @@ import (
 
 // leaveMaintenance ends the maintenance, confirms that it is gone, and waits for the guests that come back by themselves.
 func (f filling) leaveMaintenance(ctx context.Context, t module.Target) error {
+	if err := f.refuseHAContainers(); err != nil {
+		f.startStoppedGuests(ctx, t)
+		return module.Untouched(err)
+	}
 	v := &evacuation{node: f.node, actor: f.w.actor}
 	before, err := v.read(ctx, t)
 	if err != nil {

@@ -27,6 +27,21 @@ func (test *functionTest) hasBrokenTool(g guest.Guest) bool {
 	return slices.Contains(test.tolerated, g.Kind.Tool())
 }
 
+// refuseHAContainers keeps the node in maintenance if pct is broken, even if that failure is tolerated. The HA manager
+// would stop the node's containers, move them back, and leave them locked.
+func (f filling) refuseHAContainers() error {
+	for _, g := range f.w.Guests {
+		if g.Kind == guest.CT && f.returnsByHA(g) && f.functions.hasBrokenTool(g) {
+			return module.Refusals{{
+				Host: f.node, Gate: "return " + f.node + " to service",
+				Saw:  "pct does not work, so " + g.String() + " would stay down after the HA manager has migrated it back",
+				Want: "a node that can start its HA containers", Look: "pct list", Fix: "repair pct, or roll the update back",
+			}}
+		}
+	}
+	return nil
+}
+
 // afterFunctionTest makes changes depend on the test. The test is not a change of its own, so saved plans stay valid.
 func (f filling) afterFunctionTest(changes []module.Change) []module.Change {
 	for i, change := range changes {

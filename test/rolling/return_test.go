@@ -70,6 +70,17 @@ func TestScenarioGuestsStayAwayFromABrokenNode(t *testing.T) {
 		run(done, "resume", "--accept", "function:pve1:firewall")
 		w.requireOnFirstNode(100, 101, 102)
 	})
+	play("although its failure is accepted", three(with("reboot=never")), func(w *world, run func(int, ...string)) {
+		w.must("pve1", "ha-manager add ct:102")
+		w.pass(time.Minute)
+		w.breakWithUpdate("pct")
+		run(partly, append(upgradeWords(w), "--limit", "pve1", "--accept", "function:pve1:pct")...)
+		code, out := w.controller().run("release", "pve1", "-i", w.path("site.hcl"))
+		require.Equal(w.t, refused, code, out)
+		w.requireOnFirstNode()
+		run(done, "apply", "rollback", "--arg", "bring_home=moved")
+		w.requireOnFirstNode(100, 101, 102)
+	})
 	play("after a failed start", three(with("on_node_failure=rollback", "reboot=never")), func(w *world, run func(int, ...string)) {
 		_, err := w.lab.AddFault(lab.Fault{Kind: "fail", Target: "pve1", Package: "pve-container", Phase: "guest:start:ct", Every: true})
 		require.NoError(w.t, err)

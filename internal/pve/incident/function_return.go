@@ -33,7 +33,8 @@ func SuspectFunctions(results map[string]function.Result, baseline NodeMark, rol
 }
 
 // FindBrokenFunctions tests the named functions of a node outside a run. It returns the failures that are neither
-// older than the cluster's update, nor accepted during that update.
+// older than the cluster's update, nor accepted during that update. A broken pct must be accepted again, because only
+// a run keeps containers away from such a node.
 func FindBrokenFunctions(ctx context.Context, conn transport.Conn, host string, names []string) ([]Incident, error) {
 	var record struct {
 		Mark     Mark      `json:"mark"`
@@ -57,5 +58,7 @@ func FindBrokenFunctions(ctx context.Context, conn transport.Conn, host string, 
 		i.Name = i.series()
 		return i
 	})
-	return Open(broken, record.Accepted), nil
+	return lists.Filter(broken, func(i Incident) bool {
+		return i.Function == "pct" || len(Open([]Incident{i}, record.Accepted)) > 0
+	}), nil
 }
