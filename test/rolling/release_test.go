@@ -118,12 +118,14 @@ var brokenPct = lab.Fault{Kind: "fail", Package: "pve-manager", Match: "^(/usr/s
 
 func TestScenarioReleaseAcceptsABrokenFunctionByName(t *testing.T) {
 	inWorld(t, three(failingAfterReboot), func(t *testing.T, w *world) {
-		_, err := w.lab.AddFault(brokenPct)
+		brokenQm := brokenPct
+		brokenQm.Match = "^(/usr/sbin/)?qm list"
+		_, err := w.lab.AddFault(brokenQm)
 		require.NoError(t, err)
 		c := w.controller()
 		c.fail(upgradeWords(w)...)
-		c.expect(refused, "release", "pve1", "--accept", "function:pve1:qm")
-		c.expect(done, "release", "pve1", "--accept", "function:pve1:pct")
+		c.expect(refused, "release", "pve1", "--accept", "function:pve1:pct")
+		c.expect(done, "release", "pve1", "--accept", "function:pve1:qm")
 		w.requireInService()
 	})
 }

@@ -2,6 +2,8 @@ package controller
 
 import (
 	"context"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine"
@@ -38,6 +40,16 @@ func (s *session) checkFunctions(ctx context.Context, node string) unfitNode {
 	return unfitNode{refusals: refusals, permits: startsGuest}
 }
 
+// requiredFunctions must work even if their failure is old or accepted. Without pct, a returning container stays down.
+func requiredFunctions(r *drainrecord.Record) []string {
+	for _, g := range r.Guests {
+		if strings.HasPrefix(g.SID, "ct:") && !g.DownWithNode() {
+			return []string{"pct"}
+		}
+	}
+	return nil
+}
+
 func (s *session) testFunctions(ctx context.Context, f drainrecord.Facts) (refusals module.Refusals) {
 	refusal := func(saw, look string) *module.Refusal {
 		return &module.Refusal{
@@ -49,10 +61,11 @@ func (s *session) testFunctions(ctx context.Context, f drainrecord.Facts) (refus
 	if len(f.Record.Servers()) > 0 { // pvestatd may be waiting for a storage server that the release will start
 		names = lists.Filter(names, func(name string) bool { return !function.IsReported(name) })
 	}
+	required := requiredFunctions(f.Record)
 	var broken []incident.Incident
 	conn, err := s.net.Conn(ctx, f.Node)
 	if err == nil {
-		broken, err = incident.FindBrokenFunctions(ctx, conn, f.Node, names)
+		broken, err = incident.FindBrokenFunctions(ctx, conn, f.Node, names, required)
 	}
 	if err != nil {
 		return module.Refusals{refusal("cannot test the node's API and tools: "+err.Error(), "pxrun status"+s.c.Hint(s.req))}
@@ -60,7 +73,7 @@ func (s *session) testFunctions(ctx context.Context, f drainrecord.Facts) (refus
 	host, _ := s.doc.Site.Host(f.Node)
 	policy := s.c.Accepts(s.doc, Request{Cluster: host.Cluster, Accept: s.req.Accept})
 	for _, i := range broken {
-		if !policy.Allows(i.Problem()) {
+		if slices.Contains(required, i.Function) || !policy.Allows(i.Problem()) {
 			refusals = append(refusals, accept.Named(refusal(i.What, i.Look), i.Problem()))
 		}
 	}

@@ -33,9 +33,8 @@ func SuspectFunctions(results map[string]function.Result, baseline NodeMark, rol
 }
 
 // FindBrokenFunctions tests the named functions of a node outside a run. It returns the failures that are neither
-// older than the cluster's update, nor accepted during that update. A broken pct must be accepted again, because only
-// a run keeps containers away from such a node.
-func FindBrokenFunctions(ctx context.Context, conn transport.Conn, host string, names []string) ([]Incident, error) {
+// older than the cluster's update, nor accepted during that update. A required function has neither excuse.
+func FindBrokenFunctions(ctx context.Context, conn transport.Conn, host string, names, required []string) ([]Incident, error) {
 	var record struct {
 		Mark     Mark      `json:"mark"`
 		Accepted []string  `json:"accepted"`
@@ -49,7 +48,13 @@ func FindBrokenFunctions(ctx context.Context, conn transport.Conn, host string, 
 	if err != nil {
 		return nil, err
 	}
-	broken := lists.Map(SuspectFunctions(results, record.Mark.Nodes[host], record.Rollback != nil), func(name string) Incident {
+	suspect := SuspectFunctions(results, record.Mark.Nodes[host], record.Rollback != nil)
+	for _, name := range required {
+		if results[name].Failure != "" && !results[name].Unclear {
+			suspect = lists.AppendNew(suspect, name)
+		}
+	}
+	broken := lists.Map(suspect, func(name string) Incident {
 		f := function.Named(name)
 		i := Incident{
 			Kind: Function, Node: host, At: now, Seen: true, Function: name, subject: name,
@@ -59,6 +64,6 @@ func FindBrokenFunctions(ctx context.Context, conn transport.Conn, host string, 
 		return i
 	})
 	return lists.Filter(broken, func(i Incident) bool {
-		return i.Function == "pct" || len(Open([]Incident{i}, record.Accepted)) > 0
+		return slices.Contains(required, i.Function) || len(Open([]Incident{i}, record.Accepted)) > 0
 	}), nil
 }
