@@ -57,14 +57,7 @@ func (d drainer) roll(ctx context.Context, t module.Target, r module.Roll) (modu
 	if s.Only != nil { // a trial would move guests that need not move
 		s.Soak = nil
 	}
-	p := rolling.Prove(s)
-	doubtful := append(rolling.OfferedStops(p.Blocks), blockArgsOf(r.Hosts).excusedStops(t, p)...)
-	if s.Unstartable = w.findUnstartable(ctx, t, doubtful); len(s.Unstartable) > 0 {
-		p = rolling.Prove(s)
-	}
-	if r.Planning && !takeback.In(t) {
-		p.ReviewPolicies(s)
-	}
+	p := w.simulateBlock(ctx, t, r, s)
 	p.ReleaseOnly = clean
 	deferBlocks(&p, s.Nodes)
 	c := w.courseOf(p, s)
@@ -98,6 +91,19 @@ func (d drainer) roll(ctx context.Context, t module.Target, r module.Roll) (modu
 	}
 	c.Refusals = oncePerProblem(c.Refusals)
 	return withReason(c, r, p), nil
+}
+
+// simulateBlock simulates the rest of a block, and takes the guests into account that could not start again.
+func (w *world) simulateBlock(ctx context.Context, t module.Target, r module.Roll, s rolling.Situation) rolling.Proof {
+	p := rolling.Prove(s)
+	doubtful := append(rolling.OfferedStops(p.Blocks), blockArgsOf(r.Hosts).excusedStops(t, p)...)
+	if s.Unstartable = w.findUnstartable(ctx, t, doubtful); len(s.Unstartable) > 0 {
+		p = rolling.Prove(s)
+	}
+	if r.Planning && !takeback.In(t) {
+		p.ReviewPolicies(s)
+	}
+	return p
 }
 
 // courseOf is the order and the estimates of a proof.

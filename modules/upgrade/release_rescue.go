@@ -41,7 +41,7 @@ func (f filling) rescue(ctx context.Context, t module.Target, g guest.Guest, las
 	if err != nil {
 		return fmt.Errorf("%s is down: %w\nIt could not be started on %s either: %w", g, failure, last, err)
 	}
-	return fmt.Errorf("%s failed on its way back to %s, and was started again on %s: %s", g, f.node, node, moves.FirstLine(failure))
+	return fmt.Errorf("%s failed while returning to %s, and was started again on %s: %s", g, f.node, node, moves.FirstLine(failure))
 }
 
 // isStoppedOn reports whether a guest belongs to one of the nodes, and each of them says that it has no process of that

@@ -68,7 +68,7 @@ func (s *session) testFunctions(ctx context.Context, f drainrecord.Facts) (refus
 		broken, err = incident.FindBrokenFunctions(ctx, conn, f.Node, names, required)
 	}
 	if err != nil {
-		return module.Refusals{refusal("cannot test the node's API and tools: "+err.Error(), "pxrun status"+s.c.Hint(s.req))}
+		return module.Refusals{refusal("cannot test the node's API and tools: "+err.Error(), "systemctl status pveproxy pvedaemon")}
 	}
 	host, _ := s.doc.Site.Host(f.Node)
 	policy := s.c.Accepts(s.doc, Request{Cluster: host.Cluster, Accept: s.req.Accept})

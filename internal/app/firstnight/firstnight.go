@@ -130,8 +130,8 @@ func (c *chooser) decideGuest(r *module.Refusal, label string, id int) error {
 	}
 	offered = append(offered, block)
 	reason := r.Saw
-	if r.Guest != "" { // on a single node, one refusal lists all guests
-		reason = label + strings.TrimPrefix(r.Saw, r.Guest)
+	if len(guestLabel.FindAllString(r.Guest, 2)) > 1 { // on a single node, one refusal lists all guests
+		reason = label + ": running, and there is no other node to migrate to"
 	}
 	policy, err := c.pick(reason+"\nUpgrade policy for "+label+":", offered, effects)
 	if err != nil {

@@ -72,7 +72,7 @@ var functions = []Function{
 		runner: requests, arguments: "/ /proxmoxlib.js /pve2/js/pvemanagerlib.js /pve2/ext6/ext-all.js",
 	},
 	{
-		Name: "listen", Title: "access to the API from the network", Look: "cat /etc/default/pveproxy; ss -ltn sport = :8006",
+		Name: "listen", Title: "access to the API from the network", Look: "cat /etc/default/pveproxy; ss -ltn | grep :8006",
 		runner: requests, arguments: "address",
 	},
 	{Name: "scripts", Title: "the web interface", Look: "grep -r Invoke /etc/apt/apt.conf.d", runner: scripts},
