@@ -66,6 +66,11 @@ func (e *Engine) addNodeStates(ctx context.Context, done *event.RunDone) {
 	}
 	nodes := e.cfg.NodeStates(ctx, done.Status)
 	done.Summary.Nodes = nodes
+	for i, u := range done.Summary.Left {
+		if u.Guest != nil && slices.Contains(strings.Split(nodes.Of(u.About).Restarted, "\n"), u.Guest.Guest) {
+			done.Summary.Left[i].State = u.Guest.Guest + " is recorded as shut down, but is running"
+		}
+	}
 	for _, n := range nodes {
 		if n.WentDown != "" && slices.ContainsFunc(done.Summary.Left, func(u module.Undo) bool { return u.About == n.Name }) {
 			start := module.Undo{Host: n.Name, About: n.Name, Summary: "start " + n.WentDown, State: n.WentDown + " stopped with the node"}

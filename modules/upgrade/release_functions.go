@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 	"sync/atomic"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -34,8 +35,9 @@ func (f filling) refuseHAContainers() error {
 		if g.Kind == guest.CT && f.returnsByHA(g) && f.functions.hasBrokenTool(g) {
 			return module.Refusals{{
 				Host: f.node, Gate: "return " + f.node + " to service",
-				Saw:  "pct does not work, so " + g.String() + " would stay down after the HA manager has migrated it back",
-				Want: "a node that can start its HA containers", Look: "pct list", Fix: "repair pct, or roll the update back",
+				Saw:     "pct does not work, so " + g.String() + " would stay down after the HA manager has migrated it back",
+				Problem: "function:" + f.node + ":pct",
+				Want:    "a node that can start its HA containers", Look: "pct list", Fix: "repair pct, or roll the update back",
 			}}
 		}
 	}
@@ -59,7 +61,11 @@ func (f filling) testFunctionsOnce(ctx context.Context, t module.Target) error {
 	test := f.functions
 	if !test.begun.Swap(true) {
 		defer close(test.done)
-		test.tolerated, test.err = incidents.CheckFunctions(ctx, t, f.node, func() { f.startStoppedGuests(ctx, t) })
+		startGuests := sync.OnceFunc(func() { f.startStoppedGuests(ctx, t) })
+		test.tolerated, test.err = incidents.CheckFunctions(ctx, t, f.node, startGuests)
+		if test.err != nil && ctx.Err() == nil { // also if the test itself has failed
+			startGuests()
+		}
 		return test.err
 	}
 	select {

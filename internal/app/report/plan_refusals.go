@@ -22,15 +22,19 @@ func mergeGuests(refusals []*module.Refusal) []*module.Refusal {
 		if merged[i] = group[0]; len(group) == 1 {
 			continue
 		}
-		var hosts, guests, names []string
+		var hosts, guests, names, fixes []string
 		for _, r := range group {
 			hosts, guests = appendNew(hosts, r.Host), append(guests, r.Guest)
 			names = appendNew(names, r.Problem)
+			fixes = appendNew(fixes, r.Fix)
 		}
 		one, common := *group[0], withoutGuest(group[0])
 		one.Host = ""
 		one.Problem = strings.Join(names, ", ")
 		one.Saw = Count(len(guests), "guest") + " on " + hostList(hosts, 3) + ": " + strings.Join(guests, ", ") + eachOf(common.Saw)
+		if one.Override == "" { // each guest needs its own fix
+			one.Fix = strings.Join(fixes, "\n")
+		}
 		one.Override = forAllGuests(one.Override, group)
 		if one.Choices != nil {
 			one.Choices = new(slices.Clone(*one.Choices))

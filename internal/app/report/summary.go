@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/nodestate"
 	"github.com/pxrun/pxrun/internal/plan/remedy"
@@ -369,7 +370,7 @@ func (t transcript) next(b event.RunDone) []string {
 	case t.start.Command == "" && len(b.Summary.Refused) > 0: // the refusals of a release follow, with their own advice
 		return nil
 	case t.start.Command == "": // release
-		lead, command = "Fix the cause, then repeat this command with the same arguments:", "pxrun release"
+		command = releaseAgain(b.Summary.Left) + t.Flags
 	case t.start.Command == rehearsal:
 		lead, command = "A rehearsal cannot be resumed. Repeat this command with the same arguments:", "pxrun rehearse"
 	case t.start.Urgent:
@@ -395,6 +396,15 @@ func (t transcript) next(b event.RunDone) []string {
 		lines = append(lines, "Logs: "+t.Logs(t.run))
 	}
 	return lines
+}
+
+// releaseAgain is the command for the hosts that a failed release has left changes on.
+func releaseAgain(left []module.Undo) string {
+	words := []string{"pxrun", "release"}
+	for _, undo := range left {
+		words = appendNew(words, cmp.Or(undo.About, undo.Host))
+	}
+	return strings.Join(words, " ")
 }
 
 // waysForward are the commands after a failure, within the remedy or on their own.

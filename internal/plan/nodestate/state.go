@@ -45,6 +45,8 @@ type Node struct {
 	Rollback string `json:"rollback_run,omitempty"`
 	// WentDown names the guests that were left running on the node, and no longer run there. These guests have no undo.
 	WentDown string `json:"-"`
+	// Restarted has a line for each guest that the drain has shut down, and that runs on the node again.
+	Restarted string `json:"-"`
 }
 
 // Text is the state for people, such as "half installed, out of service".

@@ -91,6 +91,11 @@ func (f Facts) wentDown() string {
 	return strings.Join(lists.Map(down, func(g Guest) string { return g.Guest }), ", ")
 }
 
+func (f Facts) restarted() string {
+	up := lists.Filter(f.Record.Guests, func(g Guest) bool { return g.DownWithNode() && slices.Contains(f.Running, g.SID) })
+	return strings.Join(lists.Map(up, func(g Guest) string { return g.Guest }), "\n")
+}
+
 // States returns the states of a cluster's nodes. unfinished are runs that the caller knows to be incomplete. lastKnown is
 // what their journals say, and stands in for the nodes that cannot be read.
 func States(cluster []Facts, lastKnown nodestate.Nodes, unfinished ...string) nodestate.Nodes {
@@ -101,6 +106,7 @@ func States(cluster []Facts, lastKnown nodestate.Nodes, unfinished ...string) no
 		if f.Record != nil {
 			n.Run = f.Record.Run
 			n.WentDown = f.wentDown()
+			n.Restarted = f.restarted()
 		}
 		installed := f.Upgrade.RolledBack == 0 && (f.Unfinished || f.PackagesChanged >= f.Upgrade.Began)
 		if current && installed && f.Upgrade.HasArchives {
