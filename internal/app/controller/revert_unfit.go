@@ -176,7 +176,8 @@ func (s *session) adviseRollback(ctx context.Context, store *journal.Store, n un
 		arguments = RollbackArguments(record)
 	}
 	command := takeback.Command + " --arg " + strings.Join(lists.Map(arguments, shellescape.Quote), " --arg ")
-	if host, _ := s.doc.Site.Host(n.name); len(s.doc.Site.Clusters) > 1 {
+	if len(s.doc.Site.Clusters) > 1 {
+		host, _ := s.doc.Site.Host(n.name)
 		command += " --cluster " + host.Cluster
 	}
 	n.refusals[0].Fix = "roll the update back: " + command + s.c.Hint(s.req) + "\nor " + n.refusals[0].Fix

@@ -17,6 +17,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/nodestate"
 	"github.com/pxrun/pxrun/internal/plan/outside"
 	"github.com/pxrun/pxrun/internal/plan/prose"
+	"github.com/pxrun/pxrun/internal/plan/remedy"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/internal/pve/packages"
@@ -189,7 +190,7 @@ func (t *tracker) stopped(b event.RunDone) (what string, lines []string) {
 	ranked, ways := report.RemedyOfRun(b.Summary, t.id, t.SharedFlags, resume)
 	commands := lists.Map(ways, takeback.Way.String)
 	if ranked != nil {
-		commands = ranked.Lines(commands...)
+		commands = remedy.LinesWith(ranked, commands...)
 	}
 	if r := b.Summary.Recovery; r != nil && len(r.Guests) > 0 {
 		lines = append(lines, "Guests: "+strings.Join(r.Counts(), ", ")+".")

@@ -35,7 +35,7 @@ func (l Look) acceptedLines(accepted []module.Reading) []string {
 
 // remedyLines begin with an empty line, unless there are none. They are not wrapped, so that they can be copied.
 func (l Look) remedyLines(r *remedy.Remedy, commands ...string) []string {
-	lines := lists.Map(r.Map(l.Advice).Lines(commands...), Clean)
+	lines := lists.Map(remedy.LinesWith(r.Map(l.Advice), commands...), Clean)
 	if len(lines) == 0 {
 		return nil
 	}
@@ -135,7 +135,7 @@ func withoutRepeatedOffers(problems []Problem, all *remedy.Remedy) []Problem {
 		if p.refusal == nil {
 			continue
 		}
-		covered := p.refusal.Override == "" || len(remedy.Preferred(p.refusal)) > 0 && len(all.Arguments) > 0
+		covered := p.refusal.Override == "" || (len(remedy.Preferred(p.refusal)) > 0 && len(all.Arguments) > 0)
 		if covered && p.refusal.Fix != "" && all.HasFixOf(p.refusal) { // an override would come before its fix
 			offer(i, "")
 			continue

@@ -78,9 +78,11 @@ func (o Option) Title() string {
 	return "Or accept the risk, and continue without a fix"
 }
 
-// Lines are the remedy for a terminal or a message. commands are lines that belong to the fix, such as a rollback or the
-// resume that follows the fix. r may be nil.
-func (r *Remedy) Lines(commands ...string) []string {
+// Lines are the remedy for a terminal or a message. r may be nil.
+func (r *Remedy) Lines() []string { return LinesWith(r) }
+
+// LinesWith is like Lines, with commands that belong to the fix, such as a rollback or the resume that follows the fix.
+func LinesWith(r *Remedy, commands ...string) []string {
 	return r.lines(commands, func(o Option) []string {
 		lines := []string{cmp.Or(o.Command, "Add these flags: "+o.Flags)}
 		if o.Site == "" {

@@ -103,7 +103,7 @@ func TestTheFixComesFirstAndTheAcceptanceLast(t *testing.T) {
 	require.Empty(t, r.Options[0].Accept)
 	require.Equal(t, r.Command, r.Options[1].Command)
 	require.NotContains(t, r.Options[1].Site, "guests")
-	require.Regexp(t, `(?s)eject.*rollback.*again --arg.*fenced\n +again --accept`, strings.Join(r.Lines("rollback"), "\n"))
+	require.Regexp(t, `(?s)eject.*rollback.*again --arg.*fenced\n +again --accept`, strings.Join(remedy.LinesWith(r, "rollback"), "\n"))
 }
 
 func TestNoRemedyAcceptsAnOutage(t *testing.T) {

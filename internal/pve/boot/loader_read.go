@@ -104,7 +104,7 @@ func (l loader) holdsSystemdBoot(uuid string) bool { return l.holds(uuid, "/load
 
 // needsSystemdBoot reports whether systemd-boot starts the node, or any of its partitions.
 func (l loader) needsSystemdBoot() bool {
-	return l.bySystemdBoot() || l.has("uefi") && slices.ContainsFunc(l.facts["esp"], l.holdsSystemdBoot)
+	return l.bySystemdBoot() || (l.has("uefi") && slices.ContainsFunc(l.facts["esp"], l.holdsSystemdBoot))
 }
 
 // foreign reports whether the firmware has started something other than GRUB.
