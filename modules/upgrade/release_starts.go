@@ -2,9 +2,7 @@ package upgrade
 
 import (
 	"slices"
-	"strconv"
 
-	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/drainrecord"
 	"github.com/pxrun/pxrun/internal/pve/guest"
@@ -21,8 +19,8 @@ fi
 
 // StartUndos derives undos from a drain record, for the guests that went down with the node and are still stopped there.
 // Undos run from last to first, so the guests that others depend on are last.
-func StartUndos(f drainrecord.Facts, site *guest.Site) []event.Pending {
-	var servers, others []event.Pending
+func StartUndos(f drainrecord.Facts, site *guest.Site) []module.Undo {
+	var servers, others []module.Undo
 	for _, g := range slices.Backward(slices.SortedStableFunc(slices.Values(site.Guests), guest.StartOrder)) {
 		was, _ := f.Record.Find(g.SID())
 		stopped := g.Node == f.Node && !slices.Contains(f.Running, g.SID())
@@ -30,14 +28,14 @@ func StartUndos(f drainrecord.Facts, site *guest.Site) []event.Pending {
 			continue
 		}
 		e := emptying{node: f.Node}
-		p := event.Pending{ID: f.Node + "/start/" + strconv.Itoa(g.ID), Undo: module.Undo{
+		start := module.Undo{
 			Host: f.Node, About: f.Node, Summary: "start " + g.String(), State: g.String() + " is shut down", Apart: true, Guest: e.startedHere(g),
 			Command: transport.Command{Script: startInPlaceScript, Argv: append(e.startArgs(g), f.Node), Mutates: true, Timeout: 2 * startLimit},
-		}}
+		}
 		if len(was.Serves) > 0 {
-			servers = append(servers, p)
+			servers = append(servers, start)
 		} else {
-			others = append(others, p)
+			others = append(others, start)
 		}
 	}
 	return append(others, servers...)

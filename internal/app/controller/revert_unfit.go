@@ -81,7 +81,8 @@ func (s *session) readMissingStarts(ctx context.Context, scope releaseScope, unf
 			s.c.View.Warn("stopped guests may stay down: " + err.Error())
 			continue
 		}
-		for _, p := range upgrade.StartUndos(drainrecord.ReadFacts(ctx, n.name, s.net.Conn), site) {
+		for _, start := range upgrade.StartUndos(drainrecord.ReadFacts(ctx, n.name, s.net.Conn), site) {
+			p := event.Pending{ID: n.name + "/start/" + start.Guest.Guest, Undo: start}
 			sameStart := func(q event.Pending) bool { return startsGuest(q) && q.Undo.Guest.Guest == p.Undo.Guest.Guest }
 			if n.permits(p) && !slices.ContainsFunc(scope.undos, sameStart) {
 				starts = append(starts, p)

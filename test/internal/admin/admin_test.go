@@ -14,8 +14,8 @@ func TestOnlyAnnouncedOutagesPass(t *testing.T) {
   What stops        3 guests: vm 100 (db) for about 2 h 10 min; ct 101 (dns),
                     ct 102 for about 30 s`
 	const shortened = plan + "; 1 more for at most about 30 s"
-	down := func(id int, seconds time.Duration) guest.Outage {
-		return guest.Outage{Guest: id, Duration: seconds * time.Second}
+	down := func(id, seconds int) guest.Outage {
+		return guest.Outage{Guest: id, Duration: time.Duration(seconds) * time.Second}
 	}
 	for name, test := range map[string]struct {
 		plan       string
