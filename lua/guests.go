@@ -3,11 +3,13 @@ package lua
 import (
 	"context"
 	"fmt"
+	"maps"
 	"path"
 	"slices"
 	"time"
 
 	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/plan/replay"
 	lua "github.com/yuin/gopher-lua"
 )
 
@@ -35,11 +37,17 @@ const typeGuest = "guest"
 // the script's own work. Its metatable adds host and the methods.
 type guestObject struct{ Guest }
 
+func (g guestObject) visibleFields() map[string]Value {
+	fields := maps.Clone(g.Fields())
+	delete(fields, replay.GuestIdentity)
+	return fields
+}
+
 // GuestValue makes a guest a value for Call.Globals.
 func GuestValue(g Guest) Value { return guestObject{g} }
 
 func (s *session) guestTable(l *lua.LState, g guestObject, depth int) (lua.LValue, error) {
-	v, err := s.luaAt(l, g.Fields(), depth)
+	v, err := s.luaAt(l, g.visibleFields(), depth)
 	if err != nil {
 		return nil, err
 	}
@@ -88,7 +96,7 @@ func (s *session) guestMetatable() *lua.LTable {
 func (s *session) refreshing(method lua.LGFunction) lua.LGFunction {
 	return func(l *lua.LState) int {
 		n := method(l)
-		for name, field := range s.guests[l.Get(1)].Fields() {
+		for name, field := range s.guests[l.Get(1)].visibleFields() {
 			v, err := s.lua(l, field)
 			s.must(l, err)
 			l.CheckTable(1).RawSetString(name, v)

@@ -93,6 +93,7 @@ func (s *session) callRecorded(l *lua.LState, f *Func, name string, args []Value
 		s.must(l, s.meter.end(err))
 	}
 	if stored != "" {
+		s.checkReplayedCall(l, name, args, stored)
 		return s.replayResults(l, name, stored)
 	}
 	if scope.IsRerun() {
@@ -101,6 +102,7 @@ func (s *session) callRecorded(l *lua.LState, f *Func, name string, args []Value
 		}
 		s.raiseDiverged(l)
 	}
+	s.verifyGuests(l, strings.HasPrefix(name, "guest:"))
 	call.Changes = changedSubject(name, args)
 	if scope.Records() && isQuestion(name, args) {
 		call.Use = s.useOfAnswer(l, strings.TrimPrefix(f.Name, "http."))

@@ -9,6 +9,7 @@ import (
 	"strconv"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/replay"
 	lua "github.com/yuin/gopher-lua"
 )
 
@@ -163,7 +164,14 @@ func (s *session) attachGuest(t *lua.LTable, stored map[string]any) error {
 	if cluster == nil {
 		return errors.New("the value refers to a guest, but the run has no cluster")
 	}
+	return s.makeGuest(t, guestObject{cluster.Guest(decodeGuestFields(stored))})
+}
+
+func decodeGuestFields(stored map[string]any) map[string]Value {
 	fields := map[string]Value{}
+	if identity, recorded := stored[replay.GuestIdentity].(string); recorded {
+		fields[replay.GuestIdentity] = identity
+	}
 	for _, p := range guestFields {
 		switch v := stored[p.Name]; p.Type {
 		case typeNumber:
@@ -178,7 +186,7 @@ func (s *session) attachGuest(t *lua.LTable, stored map[string]any) error {
 			fields[p.Name], _ = v.(string)
 		}
 	}
-	return s.makeGuest(t, guestObject{cluster.Guest(fields)})
+	return fields
 }
 
 // environment is what the script may reach; the zero value for a script without an API.

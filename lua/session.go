@@ -76,6 +76,7 @@ type session struct {
 	lines         [][]byte                    // of the script
 	functionTexts map[int][]*ast.FunctionExpr // by their first line
 	answerUses    answerUses
+	guestChecks   guestChecks
 	order         *itemOrder // nil outside a parallel
 
 	hosts     map[string]lua.LValue      // by name: a host is one value, so that it can be a key
@@ -159,6 +160,7 @@ func (s *session) run(then func(run *session) error) (Result, error) {
 	if err := s.setGlobals(); err != nil {
 		return Result{}, err
 	}
+	defer s.recordGuestsAtFailure()
 	return s.execute(s.script, then)
 }
 

@@ -24,6 +24,7 @@ func (s *session) repeatStep(l *lua.LState, name string, f *lua.LFunction, plain
 		if err == nil && (same || scope.FollowsRetry()) {
 			return s.restoreResults(l, name, now)
 		}
+		s.checkStoredGuests(l, recorded.exact, nil)
 		return s.restoreResults(l, name, recorded)
 	}
 	if line := s.outerChange(f); line > 0 {
@@ -42,6 +43,7 @@ func (s *session) repeatStep(l *lua.LState, name string, f *lua.LFunction, plain
 	default:
 		s.must(l, s.meter.end(fmt.Errorf("the run cannot be resumed: the completed step %q cannot be replayed, because %s", name, otherValues)))
 	}
+	s.checkStoredGuests(l, recorded.exact, nil)
 	return s.restoreResults(l, name, recorded)
 }
 

@@ -1,11 +1,14 @@
 package scripts
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/accept"
+	"github.com/pxrun/pxrun/internal/plan/replay"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/health"
@@ -136,7 +139,9 @@ func (c *cluster) Guests(ctx context.Context) ([]map[string]lua.Value, error) {
 	}
 	guests := []map[string]lua.Value{}
 	for _, g := range all {
-		guests = append(guests, told(g))
+		fields := told(g)
+		fields[replay.GuestIdentity] = cmp.Or(g.UUID, strings.Join(g.MACs, " "))
+		guests = append(guests, fields)
 	}
 	return guests, nil
 }

@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/replay"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/lua"
 )
@@ -87,6 +88,9 @@ func (g *scriptGuest) remember(d guest.Detail) {
 	old := g.fields
 	g.fields = told(d.Guest)
 	g.fields["pool"] = old["pool"]
+	if identity, known := old[replay.GuestIdentity]; known {
+		g.fields[replay.GuestIdentity] = identity
+	}
 	if d.Name == "" {
 		g.fields["name"] = old["name"]
 	}

@@ -30,6 +30,8 @@ const (
 	Recheck Kind = "recheck"
 	// Turns has the IDs of turns in its Value, in their order and with blanks between them.
 	Turns Kind = "turns"
+	// Guests has the state of the script's guests at the time when the script failed.
+	Guests Kind = "guests"
 	// Seed has the seed of the random numbers.
 	Seed Kind = "seed"
 )

@@ -1,0 +1,163 @@
+package lua
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	lua "github.com/yuin/gopher-lua"
+)
+
+// This file compares the guests that a resume takes from the record with the guests that the cluster has now.
+
+// guestReadTimeout bounds each read of the cluster's guests.
+const guestReadTimeout = time.Minute
+
+// guestsByID has the fields of guests.
+type guestsByID map[int]map[string]Value
+
+// replayedGuest is a recorded guest, with the conditions that selected it.
+type replayedGuest struct{ fields, filter map[string]Value }
+
+// guestChecks is the state of the comparison in one session.
+type guestChecks struct {
+	unverified []replayedGuest
+	// now and atFailure are loaded once, so that the changes of this process do not count as differences.
+	now, atFailure guestsByID
+	final          bool
+}
+
+// checkReplayedCall verifies the guests in the recorded result of a list or a lookup.
+func (s *session) checkReplayedCall(l *lua.LState, name string, args []Value, stored string) {
+	switch name {
+	case "cluster:guests":
+		s.checkStoredGuests(l, stored, args[1].(map[string]Value))
+	case "cluster:guest":
+		filter := map[string]Value{}
+		if which, isText := args[1].(string); isText && strings.Trim(which, "0123456789") != "" {
+			filter["name"] = which
+		}
+		s.checkStoredGuests(l, stored, filter)
+	}
+}
+
+// checkStoredGuests verifies all guests in the text of storedResults.
+func (s *session) checkStoredGuests(l *lua.LState, text string, filter map[string]Value) {
+	var stored storedResults
+	if json.Unmarshal([]byte(text), &stored) != nil || s.environment().Cluster == nil {
+		return // decoding the results reports the error
+	}
+	for _, fields := range storedGuests(stored.Values) {
+		s.guestChecks.unverified = append(s.guestChecks.unverified, replayedGuest{fields, filter})
+	}
+	s.verifyGuests(l, false)
+}
+
+func storedGuests(stored any) (guests []map[string]Value) {
+	switch stored := stored.(type) {
+	case []any:
+		for _, item := range stored {
+			guests = append(guests, storedGuests(item)...)
+		}
+	case map[string]any:
+		if fields, isGuest := stored["guest"].(map[string]any); isGuest {
+			guests = append(guests, decodeGuestFields(fields))
+		}
+		guests = slices.Concat(guests, storedGuests(stored["items"]), storedGuests(stored["pairs"]))
+	}
+	return guests
+}
+
+// verifyGuests ends the script if a replayed guest differs. If the cluster cannot be read, the check is left to the next
+// call unless it is required, because the script may be about to start the cluster.
+func (s *session) verifyGuests(l *lua.LState, required bool) {
+	checks := &s.guestChecks
+	if len(checks.unverified) == 0 {
+		return
+	}
+	if err := s.loadGuestStates(); err != nil {
+		if required {
+			s.must(l, s.meter.end(fmt.Errorf("cannot verify the guests that the script selected before the resume: %w", err)))
+		}
+		return
+	}
+	var differences []string
+	for _, g := range checks.unverified {
+		id := g.fields["id"].(int)
+		if checks.now[id] == nil { // a deleted guest cannot be harmed
+			continue
+		}
+		history := guestHistory{
+			selected: g.fields, atFailure: checks.atFailure[id], now: checks.now[id],
+			final: checks.final, own: s.root.ChangesOfGuest(id),
+		}
+		if difference := history.difference(g.filter); difference != "" {
+			differences = append(differences, difference)
+		}
+	}
+	if len(differences) > 0 {
+		s.must(l, s.meter.end(fmt.Errorf("the run cannot be resumed: %s. Start a new run", strings.Join(differences, "; "))))
+	}
+	checks.unverified = nil
+}
+
+func (s *session) loadGuestStates() (err error) {
+	checks := &s.guestChecks
+	if checks.now != nil {
+		return nil
+	}
+	text, final := s.root.GuestsAtFailure()
+	var stored map[int]map[string]any
+	_ = json.Unmarshal([]byte(text), &stored) // a killed run has no such record
+	checks.final = final
+	checks.atFailure = guestsByID{}
+	for id, fields := range stored {
+		checks.atFailure[id] = decodeGuestFields(fields)
+	}
+	checks.now, err = s.readGuests()
+	return err
+}
+
+// readGuests keeps the interpreter's turn, so that no other item of a parallel starts a change meanwhile.
+func (s *session) readGuests() (guestsByID, error) {
+	ctx, cancel := context.WithTimeout(s.meter.ctx, guestReadTimeout)
+	defer cancel()
+	all, err := s.environment().Cluster.Guests(ctx)
+	if err != nil {
+		return nil, err
+	}
+	byID := guestsByID{}
+	for _, fields := range all {
+		id, _ := fields["id"].(int)
+		byID[id] = fields
+	}
+	return byID, nil
+}
+
+// recordGuestsAtFailure saves the state of the guests that a failed script has used. A refused resume saves nothing,
+// because the next resume would take the differences for the run's own changes.
+func (s *session) recordGuestsAtFailure() {
+	if s.root == nil || len(s.guests) == 0 || len(s.guestChecks.unverified) > 0 {
+		return
+	}
+	isResumable := s.root.Records() && s.root.HasFailed() && s.root.HasEntries()
+	if !isResumable || s.meter.ctx.Err() != nil || s.environment().Cluster == nil {
+		return
+	}
+	all, err := s.readGuests()
+	if err != nil {
+		return // the resume then decides as it does after a kill
+	}
+	used := guestsByID{}
+	for _, g := range s.guests {
+		if id, _ := g.Fields()["id"].(int); all[id] != nil {
+			used[id] = all[id]
+		}
+	}
+	if text, err := json.Marshal(used); err == nil && !s.root.IsSecret(string(text)) {
+		_ = s.root.RecordGuests(s.meter.ctx, string(text)) // the run fails anyway
+	}
+}
