@@ -3,23 +3,27 @@
 -- Without a tag, it upgrades all containers and no VMs. With --check, the package lists are not refreshed.
 --   pxrun run container-updates.lua -- [tag=prod] [check='curl -fs localhost']
 local SNAPSHOT = "before-patching"
-local REFRESH = "apt-get update -o APT::Update::Error-Mode=any"
 local PROBE = {changes = false, check = false}
+local RECORDED = {check = false} -- counts as a change, so a resumed run does not check again after the rollback
 
 -- If pxrun is killed, its command keeps running in the guest. The lock makes the resumed run wait for that command.
 local function run(g, command)
   local r = g:run({"flock", "/run/patching.lock", "env", "DEBIAN_FRONTEND=noninteractive", "sh", "-c", command},
     {timeout = "1h", check = false})
-  if r.exit == 0 then return end
-  error(("exit %d: %s"):format(r.exit, r.stderr:match("E: [^\n]*") or r.stderr:sub(-200)), 0)
+  if r.exit ~= 0 then return ("exit %d: %s"):format(r.exit, r.stderr:match("E: [^\n]*") or r.stderr:sub(-200)) end
+end
+
+local function refresh(g)
+  local failure = run(g, "apt-get update -o APT::Update::Error-Mode=any")
+  if failure then error(failure, 0) end
 end
 
 local function passes_check(g) return not args.check or g:run(args.check, PROBE).exit == 0 end
 
 -- Scores the systemd units: 2 if failed, 1 if systemd has to restart the unit. A restart loop may never show as failed.
-local function failed_units(g, options)
+local function failed_units(g)
   local units = {}
-  local listed = g:run("systemctl show '*' -p Id,SubState,NRestarts", options).stdout
+  local listed = g:run("systemctl show '*' -p Id,SubState,NRestarts", RECORDED).stdout
   for unit in (listed .. "\n\n"):gmatch("(%S.-)\n\n") do
     local restarts = unit:find("=auto%-restart") or unit:find("NRestarts=[1-9]")
     units[unit:match("Id=(%S+)") or "?"] = unit:find("SubState=failed") and 2 or restarts and 1
@@ -43,35 +47,36 @@ local function obstacle(g)
 end
 
 local function count_updates(g)
-  run(g, REFRESH)
+  refresh(g)
   -- An interrupted installation leaves packages that apt no longer counts as updates.
   local unfinished = regex.all(g:query({"dpkg-query", "-W", "-f", "${Status}\n"}), "half-|unpacked|triggers-")
   return #unfinished + #regex.all(g:query("apt-get -s --with-new-pkgs upgrade"), "(?m)^Inst ")
 end
 
+-- Returns the reason to roll back, or nil. A lost connection raises an error instead, because the guest may be healthy.
 local function upgrade(g, failed_before)
-  run(g, "dpkg --force-confold --configure -a && apt-get -y -o Dpkg::Options::=--force-confold --with-new-pkgs upgrade")
+  local failure = run(g, "dpkg --force-confold --configure -a && " ..
+    "apt-get -y -o Dpkg::Options::=--force-confold --with-new-pkgs upgrade")
+  if failure then return failure end
   time.sleep("15s") -- a broken service may run for some seconds
-  if not pcall(wait, function() return passes_check(g) end) then error("the health check failed", 0) end
-  -- Run as a change, so that the journal records the result. A resumed run does not check again after the rollback.
-  for name, rating in pairs(failed_units(g, {check = false})) do
-    if rating > (failed_before[name] or 0) then error(name .. " failed", 0) end
+  local passed = pcall(wait, function() return passes_check(g) end)
+  if not passed and g:run(args.check, RECORDED).exit ~= 0 then return "the health check failed" end
+  for name, rating in pairs(failed_units(g)) do
+    if rating > (failed_before[name] or 0) then return name .. " failed" end
   end
 end
 
--- Returns the result for a guest, or raises an error.
 local function patch(g)
   local reason = step("inspect " .. g.id, function() return obstacle(g) end)
   if reason then return "skipped: " .. reason end
-  local updates, failed_before = step("refresh " .. g.id, function()
-    return count_updates(g), failed_units(g, PROBE)
-  end)
+  local updates = step("refresh " .. g.id, function() return count_updates(g) end)
   if updates == 0 then return "up to date" end
   local ok, err = pcall(step, "upgrade " .. g.id, function()
-    run(g, REFRESH) -- again, so that a resume after a rollback finds corrected packages
+    refresh(g) -- again, so that a resume after a rollback finds corrected packages
+    local failed_before = failed_units(g)
     g:snapshot(SNAPSHOT)
-    local healthy, failure = pcall(upgrade, g, failed_before)
-    if healthy then return end
+    local failure = upgrade(g, failed_before)
+    if not failure then return end
     g:rollback(SNAPSHOT, {start = true})
     error("rolled back: " .. failure, 0) -- so that a resume tries this guest again
   end)

@@ -104,6 +104,19 @@ func TestPatchingRollsBackAndStopsAfterAFailure(t *testing.T) {
 	}
 }
 
+func TestPatchingKeepsAGuestThatCouldNotBeChecked(t *testing.T) {
+	at(t, sunday, func(t *testing.T, n *night) {
+		n.patching("true")
+		n.fault(lab.Fault{Kind: "cut-ssh", Target: "pve1", Match: `^\S*pct exec.*systemctl show`, Nth: 2})
+		ann := n.laptop("ann")
+		code, out := ann.run("apply", "patch", "--auto-approve")
+		require.NotZero(t, code, out)
+		ann.must("resume", "--auto-approve")
+		require.NotContains(t, ann.ask("pve1", "pvenode task list --vmid 200"), "vzrollback")
+		ann.requirePatched(true, true, false)
+	})
+}
+
 func TestPatchingNeverReturnsToTheSnapshotOfAnEarlierRun(t *testing.T) {
 	at(t, sunday, func(t *testing.T, n *night) {
 		n.patching(untilUpgrade)
