@@ -189,12 +189,15 @@ func (bu *builder) when(t *engine.Task, content *hcl.BodyContent, sc scope, p po
 }
 
 // itemsFunc prepares for_each.
-func (bu *builder) itemsFunc(attr *hcl.Attribute, sc scope, p position) func(engine.Scope) ([]engine.Item, *engine.Unknown, diag.List) {
+func (bu *builder) itemsFunc(
+	attr *hcl.Attribute, task hcl.Body, sc scope, p position,
+) func(engine.Scope) ([]engine.Item, *engine.Unknown, diag.List) {
 	if wrong := bu.l.check(attr.Expr, sc); wrong.HasErrors() {
 		bu.l.report(wrong)
 		return func(engine.Scope) ([]engine.Item, *engine.Unknown, diag.List) { return nil, nil, wrong }
 	}
 	u, at := bu.env.usesIn(sc.tasks.current, p.rolling, attr.Expr), attr.Expr.Range()
+	u.reading = u.reading.forItemsOf(task)
 	return func(m moment) ([]engine.Item, *engine.Unknown, diag.List) {
 		v, diags := bu.env.value(attr.Expr, m, u)
 		if diags.HasErrors() {

@@ -112,6 +112,7 @@ func (b *binding) value(m moment, user reading, done map[*binding]boundValue) bo
 	u := b.uses
 	u.reading.task = user.task
 	u.reading.block = user.block
+	u.reading.selectsItems = user.selectsItems
 	if seesResults && b.isAlias() {
 		u.reading = u.reading.continuedBy(user, b.name)
 		return b.evaluate(m, u, done)

@@ -146,7 +146,7 @@ func (bu *builder) forEach(attr *hclsyntax.Attribute, p position, build func(ite
 	l := bu.l
 	sc, u := bu.scope(p, ""), bu.env.usesOf(attr.Expr.Variables())
 	sc.self = true
-	items, _, diags := bu.itemsFunc(attr.AsHCLAttribute(), sc, p)(engine.Scope{})
+	items, _, diags := bu.itemsFunc(attr.AsHCLAttribute(), nil, sc, p)(engine.Scope{})
 	l.report(diags)
 	if !diags.HasErrors() && u.self {
 		items = nil

@@ -35,7 +35,7 @@ func (bu *builder) itemsByHost(called, b *hcl.Block, body *hclsyntax.Body, p pos
 	before := bu.l.errors
 	sc := bu.scope(p, "")
 	sc.self = true
-	evaluate := bu.itemsFunc(attr.AsHCLAttribute(), sc, p)
+	evaluate := bu.itemsFunc(attr.AsHCLAttribute(), nil, sc, p)
 	steps := bu.stepsOfAnyItem(called, b, body, p)
 	hosts, certain := bu.l.possibleHosts(steps)
 	for _, name := range hosts {

@@ -166,16 +166,19 @@ func itemResults(r *engine.HostResult, outputs []string, how reading) items {
 		}
 		all[key] = how.withItemStatus(parts, status, outputs)
 	}
-	if !how.seesAllItems(outputs) {
-		return all
-	}
 	for key, item := range valueMap(r.OtherItems) {
 		parts := valueMap(item)
 		status := parts["status"]
 		delete(parts, "status")
-		all[key] = how.withItemStatus(parts, status, outputs)
+		if how.seesAllItems(outputs) || (isFailedStatus(status) && how.seesFailedItem(parts, outputs)) {
+			all[key] = how.withItemStatus(parts, status, outputs)
+		}
 	}
 	return all
+}
+
+func isFailedStatus(status cty.Value) bool {
+	return slices.Contains([]event.Status{event.Failed, event.Refused, event.Unreachable}, event.Status(status.AsString()))
 }
 
 // withItemStatus completes the attributes of an item. Only an expression that asks for failed and status gets them, and
@@ -184,7 +187,7 @@ func (how reading) withItemStatus(parts map[string]cty.Value, status cty.Value, 
 	how.addNulls(parts, outputs)
 	failed := cty.UnknownVal(cty.Bool)
 	if status.IsKnown() {
-		failed = cty.BoolVal(slices.Contains([]event.Status{event.Failed, event.Refused, event.Unreachable}, event.Status(status.AsString())))
+		failed = cty.BoolVal(isFailedStatus(status))
 	}
 	for name, v := range map[string]cty.Value{"failed": failed, "status": status} {
 		if how.names[name] && !slices.Contains(outputs, name) {

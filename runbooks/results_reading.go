@@ -22,6 +22,8 @@ type reading struct {
 	// takesAllItems says that they use the items of a task as a whole. onlyLoopsOverItems says that they do so only in for
 	// expressions, and usesItemKeys that a key matters: in such a loop, or as an index.
 	takesAllItems, onlyLoopsOverItems, usesItemKeys bool
+	// selectsItems says that the expression is the for_each of a task.
+	selectsItems bool
 }
 
 // readingOf looks at an expression or a body.
@@ -123,12 +125,45 @@ func (how reading) addNulls(parts map[string]cty.Value, outputs []string) {
 	}
 }
 
-// seesAllItems reports whether task.NAME.items includes the items that were skipped or have failed. They have no outputs,
-// so a loop gets them only if it asks for nothing but their status.
+// seesAllItems reports whether task.NAME.items includes the items that were skipped or have failed. They may have no
+// outputs, so a loop gets them only if it asks for nothing but their status.
 func (how reading) seesAllItems(outputs []string) bool {
 	asksForStatus := how.names["changed"] || how.names["failed"] || how.names["status"]
 	takesOutputs := slices.ContainsFunc(outputs, func(name string) bool { return how.names[name] })
 	return !how.takesAllItems || (asksForStatus && !takesOutputs)
+}
+
+// seesFailedItem reports whether task.NAME.items includes a failed item with these attributes. A for_each that never
+// checks the outcome does not get the item, because its task would act as if the item had succeeded.
+func (how reading) seesFailedItem(parts map[string]cty.Value, outputs []string) bool {
+	asksForStatus := how.names["status"] && !slices.Contains(outputs, "status")
+	if asksForStatus || how.names["failed"] || how.names["exit"] {
+		return true
+	}
+	isMissing := func(name string) bool {
+		_, has := parts[name]
+		return !has
+	}
+	hasOutputs := len(outputs) > 0 && !slices.ContainsFunc(outputs, isMissing)
+	return hasOutputs && !how.selectsItems
+}
+
+// forItemsOf returns the reading of a for_each, extended by the attributes that the task's body takes of each.value.
+func (how reading) forItemsOf(task hcl.Body) reading {
+	how.selectsItems = true
+	body, isSyntax := task.(*hclsyntax.Body)
+	if !isSyntax || how.names == nil {
+		return how
+	}
+	for _, t := range bodyVariables(body) {
+		if !isEach(t) || len(t) < 3 {
+			continue
+		}
+		if name, _ := step(t, 2); name != "changed" { // changed is false for a success too, so it reveals no failure
+			how.names[name] = true
+		}
+	}
+	return how
 }
 
 // explainMissingOutputs rewrites HCL's messages about the outputs of tasks that did not run.

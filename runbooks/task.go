@@ -74,7 +74,7 @@ func (bu *builder) task(b *hcl.Block, p position, each cty.Value) *engine.Task {
 	if forEach, ok := content.Attributes["for_each"]; ok {
 		sc.self = !bu.inGate
 		t.NeedsFacts = bu.env.usesOf(forEach.Expr.Variables()).facts
-		t.Items, t.ItemsOf = bu.itemsFunc(forEach, sc, p), bu.itemsSource(forEach.Expr)
+		t.Items, t.ItemsOf = bu.itemsFunc(forEach, b.Body, sc, p), bu.itemsSource(forEach.Expr)
 		sc.each, shape.items = true, !slices.Contains(shape.outputs, "items")
 	}
 	sc.self = true
