@@ -89,7 +89,7 @@ func (r *run) attempt(ctx context.Context, n *node, subject string, on []invento
 	if len(before) > 0 {
 		changes = slices.Concat(before, changes)
 	}
-	if err := n.unapproved(hp, changes); err != nil {
+	if err := cmp.Or(n.unapproved(hp, changes), r.rejectOtherValues(n, hp, c.args, changes)); err != nil {
 		o.notDone = promises(changes)
 		return err
 	}

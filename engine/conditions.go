@@ -25,6 +25,8 @@ type prediction struct {
 	// guessed says that the task's condition, hosts, items or arguments are not known, so that later tasks must not build on
 	// its changes. argumentsUnknown says that the approval therefore covers the task as a whole.
 	guessed, argumentsUnknown bool
+	// plannedArgs are the arguments with which the changes of a general task were planned.
+	plannedArgs any
 	// itemsUnknown marks the plan that stands for all items of a host.
 	itemsUnknown bool
 	// replaysFailure says that the error is that of an earlier process of the run.

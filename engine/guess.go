@@ -90,11 +90,18 @@ func (p *planner) markVolatile(n *node, hp *HostPlan) {
 		p.volatile.Store(n.task.Path, true)
 		p.hasVolatile.Store(true)
 	}
-	if !p.hasVolatile.Load() || hp.Condition != "" || len(hp.Changes) == 0 || slices.ContainsFunc(hp.Changes, isDangerous) {
+	if !p.hasVolatile.Load() {
 		return
 	}
+	mayVary := hp.Condition == "" && len(hp.Changes) > 0 && !slices.ContainsFunc(hp.Changes, isDangerous)
 	for _, r := range n.task.refers(nil) {
-		if _, volatile := p.volatile.Load(r.Path); volatile {
+		if _, volatile := p.volatile.Load(r.Path); !volatile {
+			continue
+		}
+		if isRead(hp.footprint) { // its answer varies with its arguments
+			p.volatile.Store(n.task.Path, true)
+		}
+		if mayVary {
 			hp.Condition = "with the value that task " + path.Base(r.Path) + " reads in the run"
 		}
 	}

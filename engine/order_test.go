@@ -207,7 +207,7 @@ func TestNoValueOfThePlanReachesTheRun(t *testing.T) {
 	s := siteOf(t, `task "get" "key" {{ key = "key" }}
 		task "put" "copy" {{ key = "copy"; value = task.key.value }}
 		task "put" "each" {{ for_each = [task.key.value]; key = "each"; value = each.value }}`, "abc key=old")
-	p := s.start()
+	p := s.start(func(cfg *engine.Config) { cfg.Unreviewed = true })
 	s.machines["b"].put("key", "new")
 	require.NoError(t, p.run())
 	assert.Equal(t, "old,new,old", s.values("copy"))

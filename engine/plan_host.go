@@ -171,6 +171,9 @@ func (p *planner) item(ctx context.Context, n *node, s *subject, item *Item) (hp
 	default:
 		p.planCall(ctx, t, c, evidence, &hp)
 		p.markVolatile(n, &hp)
+		if p.plan.Conditional && n.isGeneral() && len(hp.Changes) > 0 {
+			hp.plannedArgs = c.args
+		}
 	}
 	return hp
 }

@@ -81,7 +81,7 @@ func (a commandArgs) Footprint() traits.Footprint {
 
 // volatileCode matches the usual ways in which a command gets the time or random data.
 var volatileCode = lazy.Compile(
-	`(?:^|[\s;&|(]|bin/)(?:date|mktemp|uuidgen|shuf|pwgen|openssl rand)(?:$|[\s;&|)])|/u?random\b|\$RANDOM\b`)
+	`(?:^|[\s;&|(\x60]|bin/)(?:date|mktemp|uuidgen|shuf|pwgen|openssl rand)(?:$|[\s;&|)\x60])|/u?random\b|\$RANDOM\b`)
 
 // Footprint implements traits.Footprinter.
 func (a scriptArgs) Footprint() traits.Footprint { return a.guards.footprint(a.ChangedWhen) }

@@ -46,13 +46,13 @@ func Check(v View, problems diag.List) error {
 func (c *Controller) Read(ctx context.Context, r Request, secrets bool) (*runbooks.Document, diag.List, error) {
 	opts := runbooks.Options{
 		VarFiles: r.VarFiles, Runbook: r.Runbook, Cluster: r.Cluster, Unsaved: r.Unsaved, ResolveSecrets: secrets, SecretsOf: r.SecretsOf, Scripted: scripts.Scripted, Facts: pve.FactsType(),
-		Environ: c.Environ, Home: c.Home, Modules: c.Modules, Now: c.Now, Version: c.Release, Prompt: c.AskSecret, Redactor: c.Secrets,
+		Environ: c.Environ, Home: c.Home, Modules: c.Modules, Version: c.Release, Prompt: c.AskSecret, Redactor: c.Secrets,
 		CommandLine: !r.ArgumentsInFile && r.Schedule == "", CheckUnused: r.CheckUnused, OptionalNotify: r.optionalNotify,
 		WithoutGates: r.withoutGates, Compile: scripts.CompileRunbook, InLibrary: scripts.InLibrary,
-		TaggedGuests: r.guests, Kept: r.keptSecrets,
+		TaggedGuests: r.guests, Kept: r.keptSecrets, Now: func() time.Time { return c.timestampOf(r) },
 	}
 	if c.Loads != nil {
-		opts.Kept, opts.Now = &c.Loads.secrets, func() time.Time { return c.Loads.Time }
+		opts.Kept = &c.Loads.secrets
 	}
 	for _, text := range r.Vars {
 		v, err := runbooks.ParseAssignment(text)
@@ -89,6 +89,7 @@ func (c *Controller) fromFiles(
 
 // prepare loads the site and finds the runbook.
 func (c *Controller) prepare(ctx context.Context, r Request) (*session, error) {
+	r.timestamp = c.timestampOf(r)
 	if r.Script.File != "" {
 		return c.prepareFile(ctx, r)
 	}

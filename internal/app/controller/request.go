@@ -41,6 +41,8 @@ type Request struct {
 	// guests are those that tags have selected. The site is loaded again for them, and keptSecrets spares it a second prompt.
 	guests      taggedGuests
 	keptSecrets *runbooks.KeptSecrets
+	// timestamp is the value of timestamp() in the run. It is zero until a new run is prepared.
+	timestamp time.Time
 
 	// Runbook may be "" if the site has only one, or one named site.
 	Runbook               string
@@ -132,6 +134,7 @@ func (r Request) resuming(m journal.Meta) Request {
 		m.Files = nil // they only say where the site was when the record was read
 	}
 	r = r.onSite(m)
+	r.timestamp = recordedTimestamp(m)
 	r.Limit, r.Tags, r.SkipTags, r.Only = m.Limit, m.Tags, m.SkipTags, m.Only
 	if m.Command != "run" {
 		r.Runbook, r.Cluster, r.Arguments = m.Runbook, m.Cluster, slices.Concat(m.Arguments, r.Arguments)
@@ -166,6 +169,7 @@ func (s *session) meta(command string) (journal.Meta, error) {
 		Only: s.req.Only, Accept: s.req.Accept, LabID: labOf(s.net),
 	}
 	s.req.guests.recordIn(&m)
+	s.req.recordTimestamp(&m)
 	if m.Urgent = s.urgent; s.book.Cluster != nil {
 		m.Cluster = s.book.Cluster.Name
 	}

@@ -12,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"al.essio.dev/pkg/shellescape"
 	"github.com/google/renameio/v2"
@@ -41,6 +42,8 @@ type SavedPlan struct {
 	Parallelism int      `json:"parallelism,omitempty"`
 	// Guests are those that the tags of groups have selected.
 	Guests taggedGuests `json:"guests,omitempty"`
+	// Timestamp is the value of timestamp(). It is zero in the plans of older versions.
+	Timestamp time.Time `json:"timestamp,omitzero"`
 	// Inputs are those of runbooks.Document; nil in plans of versions that did not record them.
 	Inputs map[string]string `json:"inputs"`
 	Plan   json.RawMessage   `json:"plan"`
@@ -58,6 +61,7 @@ func (p *SavedPlan) Request(r Request) Request {
 	r.Files, r.Limit, r.Tags, r.SkipTags, r.Only = p.Paths, p.Limit, p.Tags, p.SkipTags, p.Only
 	r.Accept = p.Accept
 	r.guests = p.Guests
+	r.timestamp = p.Timestamp
 	r.VarFiles, r.Vars, r.Arguments = slices.Concat(p.VarFiles, r.VarFiles), slices.Concat(p.Vars, r.Vars), slices.Concat(p.Args, r.Arguments)
 	return r
 }
@@ -105,7 +109,7 @@ func (s *session) saved(plan *engine.Plan) (*SavedPlan, error) {
 	saved := &SavedPlan{
 		Type: savedPlanType, Cluster: s.req.Cluster, Limit: s.req.Limit, Tags: s.req.Tags, SkipTags: s.req.SkipTags, Only: s.req.Only,
 		Lab: s.req.Lab, Plan: text.Bytes(), Args: s.publicArguments(), Parallelism: s.req.Parallelism, Inputs: s.doc.Inputs(key),
-		Accept: s.req.Accept, Guests: s.req.guests,
+		Accept: s.req.Accept, Guests: s.req.guests, Timestamp: s.req.timestamp,
 	}
 	for _, v := range s.req.Vars {
 		if !sensitive(s.doc, v) {

@@ -101,6 +101,7 @@ func (s *session) fileMeta() (journal.Meta, error) {
 	m.Arguments, m.Withheld = words, append(m.Withheld, withheld...)
 	m.Extra = map[string]string{extraScript: file, extraHTTP: strconv.FormatBool(s.req.Script.HTTP), extraTime: s.req.Script.Timeout.String(), extraDigest: s.scriptDigest}
 	s.req.guests.recordIn(&m)
+	s.req.recordTimestamp(&m)
 	return m, nil
 }
 

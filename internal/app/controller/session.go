@@ -247,6 +247,7 @@ func (s *session) start(cfg engine.Config, bus *event.Bus, signals *Interrupts) 
 	} else if s.c.Prompter != nil {
 		cfg.Approve = s.approve
 	}
+	cfg.Unreviewed = s.req.approvesUnseen()
 	s.engine = engine.New(cfg)
 	if cfg.Rehearsal { // it has no notifier
 		for _, n := range s.doc.Notifies {

@@ -1,0 +1,71 @@
+package engine
+
+import (
+	"reflect"
+	"slices"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/traits"
+)
+
+// rejectOtherValues fails if the plan showed a general task as certain, and the task now has other arguments, another
+// script or another content. The error has no argument's value, because a value may be secret.
+func (r *run) rejectOtherValues(n *node, hp *HostPlan, args any, changes []module.Change) error {
+	if r.e.cfg.Unreviewed || hp == nil || len(changes) == 0 || !hp.hasCertainValues() {
+		return nil
+	}
+	stale := &StaleError{}
+	for _, name := range n.changedArguments(hp.plannedArgs, args) {
+		stale.Differences = append(stale.Differences, "the argument "+name+" has a different value than in the plan")
+	}
+	if stale.Differences != nil {
+		return stale
+	}
+	if n.task.Sensitive { // its plan has no texts
+		return nil
+	}
+	planned := make(map[string]string, len(hp.Changes))
+	for _, c := range hp.Changes {
+		planned[c.ID] = hp.contentOf(c)
+	}
+	for _, c := range changes {
+		if was, now := planned[c.ID], hp.contentOf(c); was != "" && now != "" && was != now {
+			return &StaleError{Differences: []string{"the plan showed a different content: " + c.Summary}}
+		}
+	}
+	return nil
+}
+
+func (h *HostPlan) hasCertainValues() bool {
+	return h.plannedArgs != nil && h.Condition == "" && h.Deferred == ""
+}
+
+// contentOf returns the script or the file content of a change, or "". Both may come from a local file.
+func (h *HostPlan) contentOf(c module.Change) string {
+	switch {
+	case c.Hook != "" || c.Predicted != "" || c.Varies:
+		return ""
+	case c.Impact.Opaque:
+		return c.Text()
+	case h.footprint.Writes == traits.Listed:
+		content, _ := fieldsOf(actual(c).After)["content"].(string)
+		return content
+	}
+	return ""
+}
+
+// changedArguments lists the names of the arguments that differ, sorted.
+func (n *node) changedArguments(planned, now any) (names []string) {
+	if reflect.DeepEqual(planned, now) {
+		return nil
+	}
+	before := attributes(n.task.Module.Args().Encode(planned))
+	for name, v := range attributes(n.task.Module.Args().Encode(now)) {
+		isCondition := v.Type().IsCapsuleType() // such as changed_when, which is an expression and has no value yet
+		if !isCondition && !v.RawEquals(before[name]) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}

@@ -1,0 +1,42 @@
+package controller
+
+import (
+	"maps"
+	"time"
+
+	"github.com/pxrun/pxrun/internal/app/journal"
+)
+
+// extraTimestamp is the key of a run's value of timestamp() in the journal's Extra.
+const extraTimestamp = "timestamp"
+
+// timestampOf is the value of timestamp() for a request. A resume and a saved plan bring their own value.
+func (c *Controller) timestampOf(r Request) time.Time {
+	switch {
+	case !r.timestamp.IsZero():
+		return r.timestamp
+	case c.Loads != nil:
+		return c.Loads.Time
+	case c.Now != nil:
+		return c.Now()
+	}
+	return time.Time{}
+}
+
+func (r Request) recordTimestamp(m *journal.Meta) {
+	if r.timestamp.IsZero() {
+		return
+	}
+	extra := map[string]string{}
+	maps.Copy(extra, m.Extra)
+	extra[extraTimestamp] = r.timestamp.UTC().Format(time.RFC3339)
+	m.Extra = extra
+}
+
+// recordedTimestamp falls back on the start of the run, because older versions did not record the value.
+func recordedTimestamp(m journal.Meta) time.Time {
+	if recorded, err := time.Parse(time.RFC3339, m.Extra[extraTimestamp]); err == nil {
+		return recorded
+	}
+	return m.Created
+}
