@@ -69,9 +69,13 @@ func (a *app) listPending(ctx context.Context, o runOptions) error {
 	if err != nil {
 		return err
 	}
-	pending, err := store.Pending()
+	all, err := store.Pending()
 	if err != nil {
 		return err
+	}
+	pending := store.PendingInScope(all)
+	if len(pending) < len(all) {
+		a.note("Other sites have temporary changes in place. To list them, run this command outside a site's folder, without -i.")
 	}
 	if a.global.json {
 		for _, p := range pending {

@@ -45,10 +45,11 @@ The default format is Markdown. Select another format with a flag or with the ex
 			if len(args) == 1 {
 				o.run = args[0]
 			}
-			if _, err := a.runs(cmd.Context(), o.where, o.run); err != nil {
+			store, err := a.runs(cmd.Context(), o.where, o.run)
+			if err != nil {
 				return err
 			}
-			return runReport(a, o)
+			return runReport(a, store, o)
 		},
 	}
 	f := cmd.Flags()
@@ -88,12 +89,16 @@ func (o reportOptions) form(json bool) (string, error) {
 	}
 }
 
-func runReport(a *app, o reportOptions) error {
+func runReport(a *app, store *journal.Store, o reportOptions) error {
 	form, err := o.form(a.global.json)
 	if err != nil {
 		return err
 	}
-	page, err := a.page(o.run)
+	id, err := store.Find(o.run)
+	if err != nil {
+		return controller.RecordError(err)
+	}
+	page, err := a.page(id)
 	if err != nil {
 		return err
 	}

@@ -22,6 +22,7 @@ func (c *Controller) Apply(ctx context.Context, r Request, signals *Interrupts) 
 	}
 	defer func() { err = closing(s, err) }()
 	s.hurry(began)
+	c.warnOfOmittedFiles(r)
 	asksFirst := !s.req.AutoApprove && !r.agreed && !r.Script.Stepwise
 	if asksFirst && c.Prompter == nil {
 		return "", Invalid("no terminal to ask for approval.\nUse --auto-approve, or apply a plan saved with: pxrun plan --out FILE")

@@ -21,7 +21,7 @@ func (c *Controller) Approve(ctx context.Context, r Request, word string, yes bo
 
 // ApproveOnly is Approve for the question with an ID; "" stands for any.
 func (c *Controller) ApproveOnly(ctx context.Context, r Request, word, question string, yes bool) (id string, q journal.Question, err error) {
-	store, err := c.Store()
+	store, err := c.SiteStore(ctx, r)
 	if err != nil {
 		return "", q, err
 	}
@@ -78,7 +78,7 @@ var errNobodyWaits = Invalid("no run is waiting for approval\nSee: pxrun runs")
 // looks at the newest run.
 func openQuestion(store *journal.Store, id, flags string) error {
 	if id == "" {
-		newest, _ := store.Latest(func(journal.Meta) bool { return true })
+		newest, _ := store.Latest(func(m journal.Meta) bool { return store.InScope(m.ID) })
 		id = newest.ID
 	}
 	if !journal.ValidID(id) {
@@ -125,7 +125,7 @@ func waitingRun(store *journal.Store, word string) (string, error) {
 	}
 	var waiting []string
 	for _, r := range runs {
-		if _, waits := store.Waiting(r.ID); waits {
+		if _, waits := store.Waiting(r.ID); waits && store.InScope(r.ID) {
 			waiting = append(waiting, r.ID)
 		}
 	}

@@ -32,7 +32,7 @@ type Followed struct {
 // Follow hands sink the events of a run's latest process, past and future, until it ends. It does not close the sink. word names the run;
 // "" means the one that is running, or else the last. If r names a site, the run may be another controller's.
 func (c *Controller) Follow(ctx context.Context, r Request, word string, sink event.Sink) (Followed, error) {
-	store, err := c.Store()
+	store, err := c.SiteStore(ctx, r)
 	if err != nil {
 		return Followed{}, err
 	}
@@ -68,7 +68,7 @@ func currentRun(store *journal.Store, word string) (journal.Info, error) {
 		}
 		var running []string
 		for _, r := range runs {
-			if r.State == journal.Running {
+			if r.State == journal.Running && store.InScope(r.ID) {
 				word, running = r.ID, append(running, strings.TrimSpace(r.ID+"  "+r.Runbook+"  "+r.Cluster))
 			}
 		}

@@ -60,8 +60,9 @@ type ManyView interface {
 // Loads is what the loads of one command share: the secrets that they read, so that none is asked for twice, and the value of
 // timestamp(), which would make each plan stale.
 type Loads struct {
-	Time    time.Time
-	secrets runbooks.KeptSecrets
+	Time     time.Time
+	secrets  runbooks.KeptSecrets
+	warnings sync.Map // the texts that were shown
 }
 
 // ReadSecretsOnce sets Loads. Call it before the controller is used by several goroutines.

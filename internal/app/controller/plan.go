@@ -46,6 +46,7 @@ func (c *Controller) planAndSave(ctx context.Context, r Request, signals *Interr
 		return nil, err
 	}
 	defer func() { err = closing(s, err) }()
+	c.warnOfOmittedFiles(r)
 	if err := s.connect(ctx); err != nil {
 		return nil, err
 	}
@@ -91,6 +92,9 @@ func (s *session) plan(ctx context.Context) (*engine.Plan, error) {
 		return nil, err
 	}
 	if err := s.refuseOlderUpgrade(plan); err != nil {
+		return nil, err
+	}
+	if err := s.refuseOmittedAccess(ctx, plan); err != nil {
 		return nil, err
 	}
 	if !sitecode.Forbidden(ctx) { // status must not show the findings of a branch under review

@@ -55,13 +55,13 @@ func (c *Controller) RecordOver(ctx context.Context, net Network, doc *runbooks.
 // Runs is the store, brought up to date with the nodes if r names a site. word is the run that the caller is after; "" for any. That nodes
 // cannot be read is only a warning if the store has something to show.
 func (c *Controller) Runs(ctx context.Context, r Request, word string) (*journal.Store, error) {
-	store, err := c.Store()
+	store, err := c.SiteStore(ctx, r)
 	if err != nil || len(r.Files) == 0 {
 		return store, err
 	}
 	r.Lab = r.Lab || isLabRun(store, word)
 	err = c.visit(ctx, r, func(s *session) error { return s.pull(ctx, s.nodes(), matching(word)) })
-	if _, unknown := store.Find(word); unknown != nil {
+	if _, unknown := store.WithScope(nil).Find(word); unknown != nil {
 		return store, err
 	}
 	return store, c.tolerate(err)
@@ -176,7 +176,8 @@ func (s *session) inherit(ctx context.Context, run *journal.Run) {
 
 // catchUp makes sure that the local journal of a run is the newest, and that no other controller still works on it. One whose heartbeat has
 // not expired is watched until it beats again or expires. Nodes that cannot be read are left to the lease.
-func (s *session) catchUp(ctx context.Context, store *journal.Store, id string) (journal.Info, error) {
+// wanted selects the records to copy, and must include the run.
+func (s *session) catchUp(ctx context.Context, store *journal.Store, id string, wanted func(string) bool) (journal.Info, error) {
 	record, err := store.Load(id)
 	if err != nil {
 		return journal.Info{}, RecordError(err)
@@ -185,7 +186,7 @@ func (s *session) catchUp(ctx context.Context, store *journal.Store, id string) 
 	nodes.Hosts = Selection{Words: slices.Concat(record.History.Hosts, record.History.Looked)}.concerned(store, s.doc.Site, record.History.Pending)
 	var first *journal.Remote
 	for record.Generation > 0 {
-		if err := s.pull(ctx, nodes, only(id)); err != nil && !inconclusive(err) {
+		if err := s.pull(ctx, nodes, wanted); err != nil && !inconclusive(err) {
 			return journal.Info{}, err
 		}
 		info, err := store.Info(id)

@@ -18,7 +18,7 @@ func (c *Controller) Resume(ctx context.Context, word string, r Request, signals
 	if !r.AutoApprove && c.Prompter == nil {
 		return Invalid("no terminal to ask for approval.\nUse --auto-approve")
 	}
-	store, err := c.Store()
+	store, err := c.SiteStore(ctx, r)
 	if err != nil {
 		return err
 	}
@@ -97,8 +97,11 @@ func (c *Controller) resume(ctx context.Context, store *journal.Store, id string
 	if err := c.resumable(info, r); err != nil {
 		return err
 	}
-	if c.finishedElsewhere(info) {
+	if c.reportFinished(info) {
 		return nil
+	}
+	if err := c.refuseReplaced(store, info.Meta); err != nil {
+		return err
 	}
 	c.expectKeys(store, id)
 	if r, err = c.complete(ctx, r, info.Meta); err != nil {
@@ -128,9 +131,9 @@ func (c *Controller) expectKeys(store *journal.Store, runs ...string) {
 	}
 }
 
-// finishedElsewhere reports, also to the user, that another controller has brought the run to a good end.
-func (c *Controller) finishedElsewhere(run journal.Info) bool {
-	finished := run.Remote != nil && run.Ended != nil && wentWell(run.Ended.Status)
+// reportFinished reports, also to the user, that the run has already succeeded.
+func (c *Controller) reportFinished(run journal.Info) bool {
+	finished := hasSucceeded(run.Meta)
 	if finished {
 		c.View.Info(fmt.Sprintf("Run %s was finished by %s. There is nothing to resume.", run.ID, run.LastBy()))
 	}
@@ -149,13 +152,17 @@ func (s *session) takeOver(ctx context.Context, store *journal.Store, known jour
 	if otherLab(known.LabID, labOf(s.net)) {
 		return Invalid("run %s was started in a lab that no longer runs; the running lab has new nodes, so the run cannot continue there", id)
 	}
-	switch newest, err := s.catchUp(ctx, store, id); {
-	case err != nil || c.finishedElsewhere(newest):
+	thisAndLater := func(other string) bool { return other >= id }
+	switch newest, err := s.catchUp(ctx, store, id, thisAndLater); {
+	case err != nil || c.reportFinished(newest):
 		return err
 	case rolledBack(newest):
 		return c.refuseRolledBack(newest)
 	case newest.Generation != known.Generation:
 		return errOutdated
+	}
+	if err := c.refuseReplaced(store, known.Meta); err != nil { // by a run of another controller
+		return err
 	}
 	run, record, err := store.Resume(id)
 	if err != nil {

@@ -52,6 +52,7 @@ func candidates(store *journal.Store, r Request) ([]journal.Info, error) {
 	runs = slices.DeleteFunc(runs, func(run journal.Info) bool {
 		return run.Command == "release" || run.Command == replName || run.Urgent || r.Lab && !run.Lab
 	})
+	runs = slices.DeleteFunc(runs, func(run journal.Info) bool { return !store.InScope(run.ID) })
 	for i, run := range runs {
 		if run.State == journal.Running && run.Remote != nil {
 			runs[i].State = journal.Interrupted
@@ -73,11 +74,14 @@ func (c *Controller) chooseRun(ctx context.Context, store *journal.Store, word s
 	if err != nil {
 		return "", err
 	}
-	open := unfinished(runs)
+	open := slices.DeleteFunc(unfinished(runs), func(r journal.Info) bool { return ReplacedBy(store, r.Meta) != "" })
 	if i := slices.IndexFunc(runs, func(r journal.Info) bool { return r.State == journal.Running }); len(open) == 0 && i >= 0 {
 		return "", Invalid("there is no run to resume: run %s is still running.\nSee: pxrun runs follow %[1]s%s", runs[i].ID, c.Flags)
 	}
 	if len(open) == 0 {
+		if _, err := store.Find("last"); err != nil {
+			return "", Invalid("there is no run to resume: %w", err)
+		}
 		return "", nothingToResume(runs)
 	}
 	newest := open[0]
@@ -98,9 +102,9 @@ func (c *Controller) chooseRun(ctx context.Context, store *journal.Store, word s
 }
 
 // unfinished lists the runs to go on with, the newest first, one for each invocation. A repetition that failed before it changed anything
-// gives way to the run that it repeated. A run that was successfully repeated counts only if there is no other.
+// gives way to the run that it repeated. A run that was successfully repeated does not count.
 func unfinished(runs []journal.Info) []journal.Info {
-	var open, succeeded, superseded []journal.Info
+	var open, succeeded []journal.Info
 	for _, r := range runs {
 		same := func(other journal.Info) bool { return sameInvocation(r.Meta, other.Meta) }
 		switch i := slices.IndexFunc(open, same); {
@@ -108,15 +112,11 @@ func unfinished(runs []journal.Info) []journal.Info {
 		case r.Ended != nil && wentWell(r.Ended.Status):
 			succeeded = append(succeeded, r)
 		case slices.ContainsFunc(succeeded, same):
-			superseded = append(superseded, r)
 		case i < 0:
 			open = append(open, r)
 		case failedWithoutChange(open[i]) && !failedWithoutChange(r):
 			open[i] = r
 		}
-	}
-	if len(open) == 0 && len(superseded) > 0 {
-		return superseded[:1]
 	}
 	return open
 }
@@ -160,6 +160,8 @@ func nothingToResume(runs []journal.Info) error {
 	switch {
 	case n == 0 && slices.ContainsFunc(runs, rolledBack):
 		return Invalid("there is no run to resume; every run has succeeded, or was rolled back.\nSee: pxrun runs")
+	case n == 0 && slices.ContainsFunc(runs, func(r journal.Info) bool { return !hasSucceeded(r.Meta) }):
+		return Invalid("there is no run to resume; every run has succeeded, or was replaced by a later run.\nSee: pxrun runs")
 	case n == 0:
 		return Invalid("there is no run to resume; every run has succeeded.\nSee: pxrun runs")
 	case n > most:

@@ -37,7 +37,7 @@ func TestResumeChoosesTheRunThatIsUnfinished(t *testing.T) {
 		"refused while a killed one waits":  {[]journal.Info{over("c", event.Refused, 0), killed("b"), over("a", event.OK, 0)}, "b"},
 		"refused, and nothing else":         {[]journal.Info{over("b", event.Refused, 0), over("a", event.OK, 0)}, "b"},
 		"refused after all had been well":   {[]journal.Info{over("c", event.Refused, 0), over("b", event.OK, 0), killed("a")}, "c"},
-		"an old one though later ones went": {[]journal.Info{over("b", event.OK, 0), killed("a")}, "a"},
+		"repeated with success":             {[]journal.Info{over("b", event.OK, 0), killed("a")}, ""},
 		"given up, and nothing else":        {[]journal.Info{givenUp("c", event.Refused), givenUp("b", event.Cancelled), over("a", event.OK, 0)}, ""},
 		"given up while a failed one waits": {[]journal.Info{givenUp("c", event.Refused), over("b", event.Failed, 0)}, "b"},
 		"given up after a killed one":       {[]journal.Info{givenUp("b", event.Unreachable), killed("a")}, "a"},

@@ -51,7 +51,7 @@ func (c *Controller) Revert(ctx context.Context, r Request, o Selection) error {
 		return err
 	}
 	if len(parts) == 0 {
-		if err := o.known(store, pending, nil); err != nil {
+		if err := o.known(store, store.PendingInScope(pending), nil); err != nil {
 			return err
 		}
 		c.nothingLeft(o)
@@ -73,7 +73,7 @@ func (c *Controller) Revert(ctx context.Context, r Request, o Selection) error {
 
 // revertible is the store with the records of r's site. If the selection means changes in a lab, only the lab is asked.
 func (c *Controller) revertible(ctx context.Context, r Request, o Selection) (*journal.Store, error) {
-	store, err := c.Store()
+	store, err := c.SiteStore(ctx, r)
 	if err != nil {
 		return nil, err
 	}
@@ -112,7 +112,7 @@ func (s *session) stillPending(ctx context.Context, store *journal.Store, o Sele
 		if slices.ContainsFunc(s.reverted, func(m journal.Meta) bool { return m.ID == id }) {
 			continue
 		}
-		info, err := s.catchUp(ctx, store, id)
+		info, err := s.catchUp(ctx, store, id, only(id))
 		if err != nil {
 			return nil, err
 		}

@@ -55,13 +55,13 @@ func choosePending(store *journal.Store, pending []event.Pending, o Selection) [
 		pending = slices.DeleteFunc(slices.Clone(pending), builtIn)
 	}
 	if o.All {
-		return pending
+		return lists.Filter(pending, func(p event.Pending) bool { return store.InScope(p.Run) || slices.Contains(o.runs(store), p.Run) })
 	}
 	return slices.DeleteFunc(slices.Clone(pending), func(p event.Pending) bool {
 		return !slices.ContainsFunc(o.Words, func(word string) bool {
 			id, err := store.Find(word)
 			ofRun := err == nil && (id == p.Run || listsDrain(store, id, p))
-			return named(p, word) || ofRun
+			return ofRun || (named(p, word) && store.InScope(p.Run))
 		})
 	})
 }

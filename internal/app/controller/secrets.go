@@ -21,16 +21,14 @@ func publicNames(doc *runbooks.Document) []string {
 	return names
 }
 
-// sensitiveWord matches the words of a script that are secret by their name. Scripts do not declare their arguments.
-var sensitiveWord = lazy.Compile(`(?is)^(?:[a-z_][\w-]*)?(?:password|passwd|passphrase|secret|token|api[_-]?key)=(.+)`)
-
 // switchValue matches values as in rotate_password=yes.
 var switchValue = lazy.Compile(`^(?i:true|false|yes|no|on|off|0|1)$`)
 
-// secretOfWord is the value of a sensitive word; empty for any other.
+// secretOfWord is the value of a script's argument that is secret by its name; empty for any other. Scripts do not declare their arguments.
 func secretOfWord(word string) secret.String {
-	if m := sensitiveWord.FindStringSubmatch(word); m != nil && !switchValue.MatchString(m[1]) {
-		return secret.New(m[1])
+	name, value, _ := strings.Cut(word, "=")
+	if namedWord.MatchString(word) && secret.ByName(name, value) && !switchValue.MatchString(value) {
+		return secret.New(value)
 	}
 	return secret.String{}
 }

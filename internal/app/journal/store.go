@@ -34,7 +34,8 @@ type Store struct {
 	// Labs lists the IDs of the labs that run now; it may be nil.
 	Labs func() []string
 
-	parent *Store // of an archive
+	parent *Store          // of an archive
+	scope  func(Meta) bool // see WithScope
 }
 
 // Meta is the invocation of a run, from which it can be resumed, and how it ended.
@@ -165,9 +166,14 @@ func (i Info) Elapsed() time.Duration {
 type NotFoundError struct {
 	Prefix  string
 	Matches []string
+	// OtherSites says that there are runs, but none in the store's scope.
+	OtherSites bool
 }
 
 func (e *NotFoundError) Error() string {
+	if e.OtherSites {
+		return "this site has no runs yet; `pxrun runs` lists the runs of all sites"
+	}
 	if e.Prefix == "" {
 		return "there are no runs yet"
 	}
@@ -367,10 +373,7 @@ func (s *Store) Find(word string) (string, error) {
 		return "", err
 	}
 	if word == "last" || word == "" {
-		if len(ids) == 0 {
-			return "", &NotFoundError{}
-		}
-		return ids[len(ids)-1], nil
+		return s.lastInScope(ids)
 	}
 	upper := strings.ToUpper(word)
 	var matches []string

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/app/controller"
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -40,6 +41,18 @@ func resumedEnd(record *journal.Record) (o schedule.Outcome, ok bool) {
 
 func isRolledBack(record *journal.Record) bool {
 	return record != nil && record.State != journal.Running && len(record.Rollbacks) > 0
+}
+
+// replacement says which later run has done the work of an unfinished run; "" if none has.
+func (s *Scheduler) replacement(record *journal.Record) string {
+	store, err := s.c.Store()
+	if err != nil || record == nil {
+		return ""
+	}
+	if later := controller.ReplacedBy(store, record.Meta); later != "" {
+		return "the later run " + later + " has done the work"
+	}
+	return ""
 }
 
 func rolledBackEnd(record *journal.Record) schedule.Outcome {

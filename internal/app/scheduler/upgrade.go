@@ -229,7 +229,7 @@ func (s *Scheduler) unfinished(ctx context.Context, m schedule.Member) string {
 	if err != nil { // without a record it has changed nothing, and a new run finds the lease of one that lives
 		return ""
 	}
-	halfway := record.History.Status != event.Deferred && controller.Incomplete(record.Info, true)
+	halfway := record.History.Status != event.Deferred && controller.Incomplete(record.Info, true) && s.replacement(record) == ""
 	if halfway || record.State == journal.Running {
 		return id
 	}

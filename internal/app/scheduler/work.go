@@ -216,6 +216,7 @@ func (w *worker) takeOver(ctx context.Context, dead schedule.Claim) (taken *sche
 		return nil, nil
 	}
 	versions := w.leftBy(ctx, record)
+	replaced := w.replacement(record)
 	var stuck error
 	err = w.decide(ctx, func(b *schedule.Board, now time.Time, post post) error {
 		var settled *schedule.Outcome
@@ -224,7 +225,7 @@ func (w *worker) takeOver(ctx context.Context, dead schedule.Claim) (taken *sche
 		if e.Claim == nil || e.Claim.Token != dead.Token || e.Claim.Run != dead.Run || e.Claim.Live(now) {
 			return nil
 		}
-		switch reason := cmp.Or(w.removed, w.sch.NoTakeover(b, now, record != nil || unreadable != nil)); {
+		switch reason := cmp.Or(replaced, w.removed, w.sch.NoTakeover(b, now, record != nil || unreadable != nil)); {
 		case record != nil && record.State == journal.Over:
 			settled = &schedule.Outcome{Firing: dead.Firing, Ended: now, Status: record.History.Status, Versions: versions}
 			b.Outbox.Add(w.c.OwedBy(record, w.request(dead), w.outbox)...) // its controller may have died before it could tell

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/app/background"
+	"github.com/pxrun/pxrun/internal/app/controller"
 	"github.com/pxrun/pxrun/internal/app/journal"
 )
 
@@ -33,6 +34,18 @@ func (f *Fleet) continueHandedOver() {
 	}
 }
 
+// withReplacement checks for a later run on each request, since such a run changes nothing in this run's journal.
+func (f *Fleet) withReplacement(run RunDetail) RunDetail {
+	if !run.CanResume {
+		return run
+	}
+	if info, err := f.store.Info(run.ID); err == nil {
+		run.ReplacedBy = controller.ReplacedBy(f.store, info.Meta)
+		run.CanResume = run.ReplacedBy == ""
+	}
+	return run
+}
+
 // resumeOrder continues a run as it was approved: nobody sees a new plan here.
 func (f *Fleet) resumeOrder(id string) (background.Order, error) {
 	run, err := f.Run(id)
@@ -41,6 +54,9 @@ func (f *Fleet) resumeOrder(id string) (background.Order, error) {
 	}
 	if len(run.Rollbacks) > 0 {
 		return background.Order{}, fail(ErrConflict, "run %s cannot be resumed: %s", id, run.Rollbacks.Text(id))
+	}
+	if run.ReplacedBy != "" {
+		return background.Order{}, fail(ErrConflict, "run %s cannot be resumed: the later run %s has succeeded on the same hosts", id, run.ReplacedBy)
 	}
 	s, err := f.sites.find(run.Site)
 	if err != nil || !run.CanResume {

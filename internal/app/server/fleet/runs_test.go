@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/background"
@@ -189,5 +190,16 @@ func TestClusterShowsTemporaryChangesUntilAnotherRunRevertsThem(t *testing.T) {
 		release.End(event.Changed)
 		pass(10 * time.Second)
 		require.Empty(t, w.Fleet.Clusters()[0].Left)
+	})
+}
+
+func TestReplacedRunIsNotResumed(t *testing.T) {
+	bubble(t, func(t *testing.T, w *fleettest.World) {
+		old := w.Finished(event.Failed)
+		require.True(t, must(w.Fleet.Run(old)).CanResume)
+		require.NoError(t, engine.SystemClock().Sleep(t.Context(), time.Second))
+		w.Finished(event.Changed)
+		require.False(t, must(w.Fleet.Run(old)).CanResume)
+		require.ErrorIs(t, errorOf(w.Fleet.Resume(t.Context(), "ada", old, fleet.Overrides{})), fleet.ErrConflict)
 	})
 }

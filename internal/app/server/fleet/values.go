@@ -199,6 +199,8 @@ type RunDetail struct {
 	CanResume     bool   `json:"can_resume"`
 	CanRollBack   bool   `json:"can_roll_back"`
 	OutputRemoved bool   `json:"output_removed,omitempty"`
+	// ReplacedBy is the later run that has done the work of this unfinished run. Only Fleet.Run sets it.
+	ReplacedBy string `json:"-"`
 	// Offset is that of its last event.
 	Offset string `json:"offset,omitempty"`
 }

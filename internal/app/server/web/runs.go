@@ -110,7 +110,7 @@ func (p *Pages) run(r *http.Request) (view, error) {
 	if d.NodesNow {
 		d.Nodes = now.Nodes()
 	}
-	if d.Choices.Instead.ID != "" || run.OldLab {
+	if d.Choices.Instead.ID != "" || run.ReplacedBy != "" || run.OldLab {
 		d.Report = page.WithoutAdvice().LiveView()
 	}
 	v := view{template: "run", Tab: "runs", Title: run.Status + ": " + d.Report.Title, Data: d}

@@ -1,0 +1,83 @@
+package controller
+
+import (
+	"context"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/pxrun/pxrun/internal/app/journal"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/runbooks"
+)
+
+// SiteStore is Store for a command that may omit the run ID. Its scope is the site that r names, or else the site in the
+// current folder. Outside a site, all runs are in scope. The site is read only when the scope is needed.
+func (c *Controller) SiteStore(ctx context.Context, r Request) (*journal.Store, error) {
+	store, err := c.Store()
+	if err != nil {
+		return nil, err
+	}
+	matcher := sync.OnceValue(func() func(journal.Meta) bool { return c.siteMatcher(ctx, r) })
+	var verdicts sync.Map
+	return store.WithScope(func(m journal.Meta) bool {
+		key := strings.Join(slices.Concat(m.Files, m.VarFiles, []string{m.Cluster}), "\x00")
+		verdict, known := verdicts.Load(key)
+		if !known {
+			verdict = matcher()(m)
+			verdicts.Store(key, verdict)
+		}
+		matches, _ := verdict.(bool)
+		return matches
+	}), nil
+}
+
+// siteMatcher returns the test for the runs of the site that the user means.
+func (c *Controller) siteMatcher(ctx context.Context, r Request) func(journal.Meta) bool {
+	paths := lists.Filter(r.Files, func(path string) bool { return readOutline(path).hasInventory() })
+	named := len(paths) > 0
+	if !named { // any files of r only add to a site
+		if _, isSite := runbooks.Peek([]string{"."}); !isSite {
+			return func(journal.Meta) bool { return true }
+		}
+		paths = append([]string{"."}, r.Files...)
+	}
+	paths = lists.Map(paths, realPath)
+	return func(m journal.Meta) bool {
+		switch {
+		case shareFiles(paths, lists.Map(m.Files, realPath)):
+			return true
+		case len(m.Files) == 0 || slices.ContainsFunc(m.Files, missing): // the site may have moved
+			return named && (m.Cluster == "" || slices.Contains(readOutline(paths...).names, "cluster."+m.Cluster))
+		}
+		return named && c.isCopyOfSite(ctx, r, m)
+	}
+}
+
+// isCopyOfSite reports whether r declares all hosts of a run's site, as another checkout of that site does.
+func (c *Controller) isCopyOfSite(ctx context.Context, r Request, m journal.Meta) bool {
+	hostsOf := func(r Request) []string {
+		doc, _, err := c.Read(ctx, Request{Files: r.Files, VarFiles: r.VarFiles, Vars: r.Vars}, false)
+		if err != nil || doc == nil || doc.Site == nil {
+			return nil
+		}
+		return lists.Map(doc.Site.Hosts, func(h inventory.Host) string { return h.Cluster + " " + h.Name + " " + h.Address })
+	}
+	recorded := hostsOf(Request{}.onSite(m))
+	return len(recorded) > 0 && containsAll(hostsOf(r), recorded)
+}
+
+// realPath is absolute, and has no links in its folder. A link to a file stays, since several sites may link to one file.
+func realPath(path string) string {
+	if absolute, err := filepath.Abs(path); err == nil {
+		path = absolute
+	}
+	folder := siteRoot([]string{path})
+	resolved, err := filepath.EvalSymlinks(folder)
+	if err != nil {
+		return path
+	}
+	return filepath.Join(resolved, strings.TrimPrefix(path, folder))
+}
