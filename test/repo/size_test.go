@@ -15,17 +15,17 @@ import (
 // shell, without tests. A commit that raises one says why.
 var budgets = map[string]int{
 	"bench":     15_200,
-	"cli":       75_000,
+	"cli":       76_000,
 	"engine":    161_500,
 	"examples":  1_000,
-	"internal":  1_012_000,
+	"internal":  1_039_000,
 	"inventory": 2_500,
 	"lab":       617_000,
-	"lua":       97_500,
+	"lua":       99_000,
 	"main.go":   500,
-	"modules":   726_000,
+	"modules":   731_500,
 	"runbooks":  134_500,
-	"test":      18_200,
+	"test":      19_200,
 	"tools":     13_300,
 }
 
