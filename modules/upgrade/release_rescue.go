@@ -23,7 +23,7 @@ revive "$1" "$2" "$3"`
 // reassignScript moves the configuration $1 to $2, as a migration does. The lock keeps the guest from starting meanwhile.
 const reassignScript = `grep -q '^lock: migrate' "$1" && mv "$1" "$2"`
 
-// rescue starts a guest that has failed on its way back, on the node where it last ran. It adds the outcome to the
+// rescue starts a guest that has failed while returning, on the node where it last ran. It adds the outcome to the
 // failure, because a node that cannot run its guests must not return to service.
 func (f filling) rescue(ctx context.Context, t module.Target, g guest.Guest, last string, failure error) error {
 	if ctx.Err() != nil {
