@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/nodestate"
 	"github.com/pxrun/pxrun/internal/plan/progress"
 	"github.com/pxrun/pxrun/internal/plan/remedy"
+	"github.com/pxrun/pxrun/internal/plan/resume"
 	"github.com/pxrun/pxrun/internal/plan/rights"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
@@ -104,6 +105,11 @@ type Config struct {
 	Past *event.History
 	// Edited says that the files or arguments have changed since Past, so that completed tasks are not taken as done.
 	Edited bool
+	// OnDoubt answers the questions of a resume.
+	OnDoubt resume.Choice
+	// Replay says that Past is a crash which is continued automatically or within an hour. Unless the run was edited,
+	// its reads are not checked and nothing is asked.
+	Replay bool
 	// Outputs keeps the outputs of completed tasks for a resume. nil keeps none.
 	Outputs progress.Outputs
 	// Saved is the saved plan that the new one will be compared with; nil if none. See module.Situation.Approved.

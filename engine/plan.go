@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/plan/preview"
 	"github.com/pxrun/pxrun/internal/plan/remedy"
+	"github.com/pxrun/pxrun/internal/plan/resume"
 	"github.com/pxrun/pxrun/internal/plan/rights"
 )
 
@@ -38,6 +39,8 @@ type Plan struct {
 	Offline []offline.Skipped `json:"offline,omitempty"`
 	// Accepted are the problems that were found and excused, each once.
 	Accepted []module.Reading `json:"accepted,omitempty"`
+	// Resume says what a resume does with earlier work, and why. It is not part of the approval.
+	Resume []resume.Item `json:"resume,omitempty"`
 	// Remedy gets past the refusals; nil if none has an override for it.
 	Remedy *remedy.Remedy `json:"remedy,omitempty"`
 	// Partial is nil unless the plan is for a part of its runbook: see Runbook.Only.

@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/resume"
 	"github.com/pxrun/pxrun/runbooks"
 )
 
@@ -30,6 +31,8 @@ type Request struct {
 	ArgumentsOf string `json:"-"`
 	// SpareArguments are used when resuming, for arguments that the record withholds or cannot be trusted with.
 	SpareArguments []string
+	// OnDoubt answers the questions of a resume.
+	OnDoubt resume.Choice `json:",omitempty"`
 	// Unsaved are texts that an editor has not written yet, by path.
 	Unsaved map[string][]byte
 	// CheckUnused is that of runbooks.Options.

@@ -155,6 +155,7 @@ func (s *session) record(run *journal.Run, past *event.History, cfg engine.Confi
 	cfg.RunID, cfg.Past, cfg.Keep = run.ID(), past, run.Keep
 	cfg.Outputs = run
 	cfg.Edited = s.edited
+	cfg.OnDoubt = s.req.OnDoubt
 	cfg.Consent, cfg.Review = s.consent(run), s.review
 	cfg.Pending = s.leftBefore(run)
 	keeper := &custody{s: s, run: run, leases: lease.New(lease.Config{Yield: yieldTo(s.book)})}
