@@ -256,7 +256,7 @@ func completions(a *app, root *cobra.Command) {
 	for _, cmd := range root.Commands() {
 		for flag, list := range map[string]cobra.CompletionFunc{
 			"limit": c.separated(c.hosts), "tags": c.separated(c.tags), "skip-tags": c.separated(c.tags), "cluster": c.separated(c.clusters),
-			"example": c.words(exampleNames, false), "only": c.words(c.tasks, false),
+			"example": c.words(exampleNames, false), "only": c.words(c.tasks, false), "on-doubt": c.words(doubtChoices, false),
 		} {
 			if cmd.Flags().Lookup(flag) != nil {
 				_ = cmd.RegisterFlagCompletionFunc(flag, list) // it fails only for a flag that is not there, or has one already

@@ -12,10 +12,11 @@ import (
 
 // controller makes the controller of this command.
 func (a *app) controller(o networkOptions) *controller.Controller {
+	v := &view{app: a}
 	c := &controller.Controller{
 		StateDir: a.stateDir, Modules: a.Modules, Secrets: &a.secrets, Environ: a.Environ, Home: a.Home, Version: buildInfo().Version, Release: buildInfo().Release,
-		Owner: a.owner(), Flags: a.stateFlag(), LabRuns: a.labRuns, View: &view{app: a}, Now: a.Now, Clock: o.clock, Sandboxed: a.practice != nil,
-		Send: a.Send, Loads: a.loads, Labs: a.labIDs,
+		Owner: a.owner(), Flags: a.stateFlag(), LabRuns: a.labRuns, View: v, Now: a.Now, Clock: o.clock, Sandboxed: a.practice != nil,
+		Send: a.Send, Loads: a.loads, Labs: a.labIDs, ShowResume: v.showResume,
 	}
 	c.Connect = func(ctx context.Context, doc *runbooks.Document, r controller.Request, warn func(string)) (controller.Network, error) {
 		o := o

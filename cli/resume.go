@@ -2,6 +2,7 @@ package cli
 
 import (
 	"github.com/pxrun/pxrun/internal/app/background"
+	"github.com/pxrun/pxrun/internal/app/controller"
 	"github.com/spf13/cobra"
 )
 
@@ -9,10 +10,15 @@ func newResumeCommand(a *app) *cobra.Command {
 	var o runOptions
 	var detach detachOptions
 	var afterBoot bool
+	var onDoubt string
 	cmd := &cobra.Command{
 		Use: "resume [RUN]", Short: "Continue an interrupted or failed run",
 		Long: long(`Continues a run after an interrupt, a failure, a crash or kill -9. pxrun reads the journal and checks the hosts again,
 so completed work is not repeated. Like "pxrun apply", the command shows the plan and asks for approval.
+
+The plan says which work is skipped, retried or started over. If continuing could do harm, for example because a value
+that the run has read has changed, pxrun shows the difference and asks. With --auto-approve it refuses instead, unless
+you answer with --on-doubt. See docs/reference/runs.md.
 
 RUN is a run ID, or the first or last characters of an ID. The default is the last unfinished run. If several runs are
 unfinished, pxrun asks you to choose. With --auto-approve, it resumes the newest run. To resume a run that stopped
@@ -31,7 +37,10 @@ Sensitive variables and arguments are not recorded. Set them again with --var, -
 enter them when pxrun asks.`,
 			exitOK, exitFailed, exitUnreachable, exitPartly, exitRefused, exitRestarting, exitInterrupted),
 		Args: checked(cobra.MaximumNArgs(1)),
-		RunE: func(cmd *cobra.Command, args []string) error {
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			if o.OnDoubt, err = controller.ParseChoice(onDoubt); err != nil {
+				return invalid("--on-doubt: %v", err)
+			}
 			if detach.worker {
 				return a.runWorker(cmd.Context(), o)
 			}
@@ -53,6 +62,7 @@ enter them when pxrun asks.`,
 	acceptFlag(f, &o.Accept)
 	f.BoolVar(&o.AutoApprove, "auto-approve", false, "continue without asking for approval")
 	f.BoolVar(&o.AcceptChanges, "accept-changes", false, "with --auto-approve: continue even if the site has changed since the approval")
+	f.StringVar(&onDoubt, "on-doubt", "", "`CHOICE` for finished work that is in doubt: continue or start-over")
 	f.IntVar(&o.Parallelism, "parallelism", 32, "maximum number of hosts to work on in parallel")
 	f.BoolVar(&afterBoot, afterBootFlag, false, "internal: continue a run after it has rebooted this machine")
 	f.Lookup(afterBootFlag).Hidden = true

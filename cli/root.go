@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"path/filepath"
@@ -19,6 +20,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/report"
 	"github.com/pxrun/pxrun/internal/app/testbench"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/resume"
 	"github.com/pxrun/pxrun/internal/remote/sshx"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules"
@@ -217,7 +219,7 @@ func (a *app) fail(cmd *cobra.Command, err error) {
 	}
 	if a.global.json {
 		if code := exitCode(err); code != exitChanges {
-			_ = report.WriteObject(a.Out, errorObject{"error", commandName(cmd), code, a.secrets.Redact(explain(err))})
+			_ = report.WriteObject(a.Out, errorObject{"error", commandName(cmd), code, a.secrets.Redact(explain(err)), controller.DoubtsOf(err)})
 		}
 		return
 	}
@@ -236,6 +238,9 @@ func (a *app) fail(cmd *cobra.Command, err error) {
 	if errors.As(err, &diagnostics) {
 		return // told by whoever read the files
 	}
+	if doubts := controller.DoubtsOf(err); len(doubts) > 0 {
+		_, _ = fmt.Fprintln(a.Err, a.resumeText(doubts, a.ErrTerminal))
+	}
 	look := a.lookOn(a.ErrTerminal)
 	look.Lab, look.CommandFlags = false, nil // failureText sees to the commands
 	_, _ = io.WriteString(a.Err, look.Problems([]report.Problem{{Text: a.failureText(err)}}))
@@ -247,6 +252,8 @@ type errorObject struct {
 	Command string `json:"command"`
 	Exit    int    `json:"exit"`
 	Error   string `json:"error"`
+	// Doubts are those of a refused resume.
+	Doubts []resume.Item `json:"doubts,omitempty"`
 }
 
 // commandName is the command as it is written: "modules show".

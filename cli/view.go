@@ -70,7 +70,7 @@ func (v *view) Suspend(f func() error) error {
 // Plan writes the plan for people. Programs have read it in the events.
 func (v *view) Plan(p *engine.Plan) error {
 	if v.global.json {
-		return nil
+		return v.showResume(p.Resume)
 	}
 	if v.hidesPlans() && p.Blocked() == nil {
 		v.hiddenPlan = func() error { return v.writePlan(p) }

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/app/controller"
+	"github.com/pxrun/pxrun/internal/plan/resume"
 )
 
 // WorkerFlag is the flag of apply and resume that makes the process a worker.
@@ -44,6 +45,8 @@ type Outcome struct {
 	// Exit is the worker's exit code. Error is redacted, and the worker has already written it to its streams.
 	Exit  int
 	Error string
+	// Doubts are those of a refused resume, with secrets masked.
+	Doubts []resume.Item `json:",omitempty"`
 }
 
 // Launcher starts workers.

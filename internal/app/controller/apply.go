@@ -70,6 +70,12 @@ func (s *session) perform(ctx context.Context, run *journal.Run) error {
 		return s.runScript(ctx, nil)
 	}
 	plan, err := s.planUnderTerms(ctx)
+	if err == nil {
+		err = doubtError(plan)
+	}
+	if len(DoubtsOf(err)) > 0 {
+		return err // the attempt is discarded, so the run does not end again
+	}
 	if err != nil {
 		s.engine.Abandon(ctx, "it could not be planned")
 		return err

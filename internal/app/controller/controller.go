@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/notify"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/resume"
 	"github.com/pxrun/pxrun/internal/remote/detach"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
@@ -50,6 +51,8 @@ type Controller struct {
 	Send notify.Sender
 
 	View View
+	// ShowResume shows the decisions of a resume that has no plan to show. It may be nil.
+	ShowResume func(items []resume.Item) error
 	// Prompter and AskSecret are nil when nobody can be asked.
 	Prompter  Prompter
 	AskSecret func(ctx context.Context, question string) (string, error)
@@ -109,6 +112,8 @@ type Prompter interface {
 	ApprovePlan(ctx context.Context) error
 	// ApproveTask shows the plan of a script's task, and returns an error unless it may be applied. all approves the following ones too.
 	ApproveTask(ctx context.Context, p *engine.Plan) (all bool, err error)
+	// ChooseOnDoubt shows the doubts of a resume, and returns an error unless the person makes a choice.
+	ChooseOnDoubt(ctx context.Context, doubts []resume.Item) (resume.Choice, error)
 	// ChooseRun picks the run to resume.
 	ChooseRun(ctx context.Context, unfinished []journal.Info) (string, error)
 }

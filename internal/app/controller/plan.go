@@ -106,7 +106,8 @@ func (s *session) plan(ctx context.Context) (*engine.Plan, error) {
 
 func (s *session) showPlan(plan *engine.Plan) error {
 	if s.recorded && plan.Empty() {
-		return nil // the summary of a run that has nothing to do says so
+		return s.showResume(plan.Resume) // the summary of a run that has nothing to do says so
 	}
+	plan.Resume = s.maskItems(plan.Resume)
 	return s.c.View.Plan(plan)
 }

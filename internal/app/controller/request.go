@@ -33,6 +33,8 @@ type Request struct {
 	SpareArguments []string
 	// OnDoubt answers the questions of a resume.
 	OnDoubt resume.Choice `json:",omitempty"`
+	// Question limits OnDoubt to the doubts with this QuestionID; "" for any doubts.
+	Question string `json:",omitempty"`
 	// Unsaved are texts that an editor has not written yet, by path.
 	Unsaved map[string][]byte
 	// CheckUnused is that of runbooks.Options.

@@ -116,7 +116,7 @@ func (c *Controller) resume(ctx context.Context, store *journal.Store, id string
 	if err := s.checkSources(info, asked); err != nil {
 		return closing(s, err)
 	}
-	return closing(s, s.takeOver(ctx, store, info, signals))
+	return s.resumeOrAsk(ctx, store, info, asked, signals)
 }
 
 // expectKeys precedes the first login for runs that go on here: a node of theirs may be booting, and refuse keys for now.
@@ -177,6 +177,7 @@ func (s *session) takeOver(ctx context.Context, store *journal.Store, known jour
 	if err := s.noteResumption(run); err != nil {
 		return err
 	}
+	s.replays = isReplay(record.Events, s.req.unattended(), c.Now())
 	cut := goesOn(record.History)
 	cycled, err := s.cycleHung(ctx, id, cut)
 	if err != nil {

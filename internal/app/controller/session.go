@@ -30,6 +30,8 @@ import (
 type session struct {
 	// edited says that a resume has other files, variables or arguments than its run had.
 	edited bool
+	// replays is engine.Config.Replay.
+	replays bool
 
 	// dialed has the connections of the engine, by host. compared are the runbooks of a comparison.
 	dialed   *sync.Map
@@ -156,6 +158,7 @@ func (s *session) record(run *journal.Run, past *event.History, cfg engine.Confi
 	cfg.Outputs = run
 	cfg.Edited = s.edited
 	cfg.OnDoubt = s.req.OnDoubt
+	cfg.Replay = s.replays
 	cfg.Consent, cfg.Review = s.consent(run), s.review
 	cfg.Pending = s.leftBefore(run)
 	keeper := &custody{s: s, run: run, leases: lease.New(lease.Config{Yield: yieldTo(s.book)})}

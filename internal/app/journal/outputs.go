@@ -30,6 +30,9 @@ func (r *Run) AppendOutputs(key string, data []byte) error {
 
 func (r *Run) writeOutputs(key string, data []byte, flag int) error {
 	file := r.outputsFile(key)
+	if err := r.backUpOutputs(file); err != nil {
+		return err
+	}
 	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
 		return fmt.Errorf("journal: %w", err)
 	}

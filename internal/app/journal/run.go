@@ -42,6 +42,9 @@ type Run struct {
 	closed  bool
 	waits   openWaits
 	exit    int
+
+	before    *restorePoint // nil unless this is a resume that has announced no change
+	discarded bool
 }
 
 var (
@@ -174,6 +177,10 @@ func (r *Run) Handle(_ context.Context, e event.Event) error {
 	}
 	r.hosts.write(e)
 	r.story.Add(e)
+	switch e.Body.(type) {
+	case event.ChangeStarted, event.UndoRegistered, event.UndoDone:
+		r.before = nil
+	}
 	if _, restoring := e.Body.(takeback.Restoring); restoring {
 		_ = r.store.indexRollbacks(r.id, r.story.History()) // Close tries again, and reports a failure
 	}
@@ -278,6 +285,10 @@ func (r *Run) Close() error {
 		return nil
 	}
 	r.closed = true
+	if r.isDiscarded() {
+		defer r.mu.Unlock()
+		return r.restoreAndClose()
+	}
 	unwritten := r.writePending()
 	r.mu.Unlock()
 	err := errors.Join(unwritten, r.file.Sync(), r.file.Close())

@@ -264,6 +264,7 @@ func (s *Store) Resume(id string) (*Run, *Record, error) {
 	for _, e := range record.Events {
 		run.story.Add(e)
 	}
+	run.before = &restorePoint{meta: m, size: run.size, outputs: map[string][]byte{}}
 	// It is no longer over. What it left in place is in its journal.
 	run.meta.Ended, run.meta.Detached = nil, false
 	if m.Remote != nil {

@@ -44,8 +44,12 @@ func (v *planView) donePart(t engine.TaskPlan) string {
 	return " (on " + v.hosts(hosts, 3) + ")"
 }
 
-// writeDoneBefore names in one line the tasks that a resumed run does not repeat.
+// writeDoneBefore lists the decisions of a resume. For a plan without them, it names the tasks that are not repeated.
 func (v *planView) writeDoneBefore() {
+	if len(v.plan.Resume) > 0 {
+		v.line("%s", v.Resume(v.plan.Resume, v.plan.Runbook))
+		return
+	}
 	var names []string
 	for _, t := range v.plan.Tasks {
 		if wasDoneBefore(t) {

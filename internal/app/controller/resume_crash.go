@@ -1,0 +1,35 @@
+package controller
+
+import (
+	"time"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/plan/replay"
+)
+
+// replayWithin is how long after a crash pxrun assumes that nobody has worked on the hosts.
+const replayWithin = time.Hour
+
+// isReplay decides engine.Config.Replay. A resume that was killed before it began any work, for example at its prompt,
+// neither turns a failure into a crash nor makes an old crash recent.
+func isReplay(events []event.Event, automatic bool, now time.Time) bool {
+	var crashedAt time.Time // zero if the run has ended
+	working := true
+	for _, e := range events {
+		switch body := e.Body.(type) {
+		case event.RunStarted:
+			working = body.Command != "resume"
+		case event.RunDone:
+			working = false
+			crashedAt = time.Time{}
+		case event.ChangeStarted, replay.Batch:
+			working = true
+		case event.StepStarted, event.NodeStarted, event.Paused:
+			working = working || beginsWork(body)
+		}
+		if working {
+			crashedAt = e.Time
+		}
+	}
+	return !crashedAt.IsZero() && (automatic || now.Sub(crashedAt) <= replayWithin)
+}
