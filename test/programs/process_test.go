@@ -18,6 +18,7 @@ import (
 	"github.com/pxrun/pxrun/cli"
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/app/journal"
+	"github.com/pxrun/pxrun/internal/plan/resume"
 	"github.com/pxrun/pxrun/internal/testkit/distance"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/stretchr/testify/require"
@@ -37,6 +38,8 @@ type process struct {
 	exit   int
 	events []event.Event
 	unread []byte
+	// decisions are the plan of a resume, and its questions.
+	decisions []resume.Item
 	// killed is the journal of a process that was killed.
 	killed []event.Event
 
@@ -76,6 +79,10 @@ func (p *process) Write(data []byte) (int, error) {
 		var e event.Event
 		if err := json.Unmarshal(line, &e); err != nil || e.Seq == 0 { // such as a problem in the files
 			_, _ = fmt.Fprintf(&p.site.log, "%s\n", line)
+			var shown struct{ Items, Doubts []resume.Item }
+			if json.Unmarshal(line, &shown) == nil {
+				p.decisions = slices.Concat(p.decisions, shown.Items, shown.Doubts)
+			}
 			continue
 		}
 		p.events = append(p.events, e)
