@@ -37,6 +37,9 @@ func (a *app) controller(o networkOptions) *controller.Controller {
 	if a.practice != nil && o.rehearsal == nil {
 		c.Clock, c.Jobs.Sleep = a.practice.Clock, a.practice.Clock.Sleep
 	}
+	if a.global.json {
+		c.WarnAlways = a.warn
+	}
 	if a.Boot != nil && a.practice == nil {
 		c.Boot = nextBoot{a, o}
 	}

@@ -20,6 +20,7 @@ func newRunsCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "runs", Short: "List, show, follow or cancel runs",
 		Long: long(`Lists the runs in the state folder, newest first. With -i, it also lists the runs that are recorded on the site's nodes.
+In a site's folder, or with -i, the column "site" marks the runs of other sites.
 For the details of a run, use "pxrun runs show RUN".`, exitOK),
 		Args: checked(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return runRunsList(cmd.Context(), a, o, most) },
@@ -35,7 +36,8 @@ For the details of a run, use "pxrun runs show RUN".`, exitOK),
 		Long: long(`Shows the changes, failures, remaining temporary changes and package versions of a run. With --json, it prints the run's
 events. The output of remote commands is in the run's folder, in one log file per host.
 
-RUN is a run ID, or the first or last characters of an ID. The default is the last run.`, exitOK),
+RUN is a run ID, or the first or last characters of an ID. The default is the last run. In a site's folder, or
+with -i, that is the last run of this site.`, exitOK),
 		Args: checked(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			word := "last"
@@ -56,6 +58,8 @@ type runObject struct {
 	Type string `json:"type"`
 	journal.Info
 	Status string `json:"status"`
+	// OtherSite marks a run that is not of the site in the current folder, or of the site that -i names.
+	OtherSite bool `json:"other_site,omitempty"`
 }
 
 func runRunsList(ctx context.Context, a *app, o runOptions, most int) error {
@@ -69,7 +73,7 @@ func runRunsList(ctx context.Context, a *app, o runOptions, most int) error {
 	}
 	if a.global.json {
 		for _, r := range runs {
-			if err := report.WriteObject(a.Out, runObject{"run", r, r.Status()}); err != nil {
+			if err := report.WriteObject(a.Out, runObject{"run", r, r.Status(), !store.InScope(r.ID)}); err != nil {
 				return err
 			}
 		}
@@ -107,6 +111,12 @@ func runRunsList(ctx context.Context, a *app, o runOptions, most int) error {
 		head = append(head, "where")
 		for i, r := range runs {
 			rows[i] = append(rows[i], map[bool]string{true: "lab", false: "real"}[r.Lab])
+		}
+	}
+	if slices.ContainsFunc(runs, func(r journal.Info) bool { return !store.InScope(r.ID) }) {
+		head = append(head, "site")
+		for i, r := range runs {
+			rows[i] = append(rows[i], map[bool]string{true: "this", false: "other"}[store.InScope(r.ID)])
 		}
 	}
 	return report.Table(a.Out, head, rows, a.look(), "by", "time", "changes", "cluster")

@@ -51,6 +51,8 @@ type Controller struct {
 	Send notify.Sender
 
 	View View
+	// WarnAlways shows the warnings that a View for programs must not hide. If it is nil, the View gets them.
+	WarnAlways func(text string)
 	// ShowResume shows the decisions of a resume that has no plan to show. It may be nil.
 	ShowResume func(items []resume.Item) error
 	// Prompter and AskSecret are nil when nobody can be asked.

@@ -43,6 +43,10 @@ func (c *Controller) warnOfOmittedFiles(r Request) {
 			return
 		}
 	}
+	if c.WarnAlways != nil {
+		c.WarnAlways(text)
+		return
+	}
 	c.View.Warn(text)
 }
 

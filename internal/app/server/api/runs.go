@@ -26,12 +26,7 @@ func (h handlers) runOperations() []operation {
 		typed(post("/runs/{run}/cancel", "cancelRun", "run.cancel", "Ask a run to stop.").async(), h.cancelRun),
 		typed(post("/runs/{run}/resume", "resumeRun", "run.resume",
 			"Continue an unfinished run. To pass arguments or accept problems, you need the role 'administer'.").async(),
-			func(r *http.Request, in fleet.Overrides) (fleet.Started, error) {
-				if err := admitOverrides(r, in); err != nil {
-					return fleet.Started{}, err
-				}
-				return h.Fleet.Resume(r.Context(), caller(r), r.PathValue("run"), in)
-			}),
+			h.resumeRun),
 	}
 }
 
@@ -96,4 +91,14 @@ type cancellation struct {
 func (h handlers) cancelRun(r *http.Request, in cancellation) (none, error) {
 	access.Note(r.Context(), "now", strconv.FormatBool(in.Now))
 	return none{}, h.Fleet.Cancel(r.Context(), caller(r), r.PathValue("run"), in.Now)
+}
+
+func (h handlers) resumeRun(r *http.Request, in fleet.ResumeRequest) (fleet.Started, error) {
+	if err := admitOverrides(r, in.Overrides); err != nil {
+		return fleet.Started{}, err
+	}
+	if in.OnDoubt != "" {
+		access.Note(r.Context(), "on_doubt", in.OnDoubt)
+	}
+	return h.Fleet.Resume(r.Context(), caller(r), r.PathValue("run"), in)
 }

@@ -19,6 +19,8 @@ var (
 	ErrConflict    = errors.New("refused")
 	ErrBusy        = errors.New("too many operations are in progress")
 	ErrUnreachable = errors.New("the cluster is unreachable")
+	// ErrDoubt is the ErrConflict of a resume that needs an answer to RunDetail.ResumeQuestion.
+	ErrDoubt = fmt.Errorf("%w: a choice is needed", ErrConflict)
 )
 
 var errClosed error = &classError{ErrBusy, "the server is shutting down"}

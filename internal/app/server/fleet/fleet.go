@@ -50,6 +50,7 @@ type Fleet struct {
 	changelogs changelogList
 	starts     startList
 	answering  sync.Mutex
+	questions  sync.Map // *ResumeQuestion by run
 }
 
 // Open reads the files and the state folder, and starts to read the clusters. ctx bounds only that; the caller must call Close.

@@ -161,6 +161,7 @@ func (w *follower) detail(run Run) RunDetail {
 		Run: run, Arguments: redacted(w.f, w.info.Arguments), Live: w.live.State(), Reason: w.reason, HasPlan: noPlan == nil, OutputRemoved: w.info.OutputRemoved,
 		CanCancel: run.State == journal.Running && w.info.Detached && w.info.Remote == nil,
 	}
+	d.SecretArguments = secretArguments(w.info.Meta)
 	d.HasPackages = w.hasPackages
 	d.CanRollBack = w.f.canRollBack(run, w.update)
 	// Resuming asks nobody, so it must not be a way to apply what was never approved. A script is approved task by task.

@@ -84,7 +84,7 @@ func TestAResumeThroughTheServerNeedsTheApprovedFiles(t *testing.T) {
 		pass(2 * time.Hour)
 		f := must(fleet.Open(t.Context(), w.cfg))
 		defer f.Close()
-		_, err := f.Resume(t.Context(), "ada", run, fleet.Overrides{})
+		_, err := f.Resume(t.Context(), "ada", run, fleet.ResumeRequest{})
 		require.ErrorIs(t, err, fleet.ErrConflict)
 		require.ErrorContains(t, err, "was approved: runbook.hello")
 	})

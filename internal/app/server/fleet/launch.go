@@ -62,11 +62,15 @@ func (f *Fleet) launch(person, subject string, order background.Order, done func
 func (f *Fleet) start(order background.Order) (run string, _ error) {
 	ctx, cancel := context.WithTimeout(f.ctx, startWithin)
 	defer cancel()
+	f.questions.Delete(order.Run)
 	outcome, err := f.cfg.Start(ctx, order)
 	run = cmp.Or(outcome.Run, order.Run)
 	f.Rescan(run)
 	if err != nil || outcome.Exit == engine.ExitDone {
 		return run, f.public(err)
+	}
+	if len(outcome.Doubts) > 0 {
+		return run, f.keepQuestion(run, order.Request, outcome.Doubts)
 	}
 	text := outcome.Error // only the meaning of the exit code, if the run's summary has the reason
 	if detail, err := f.Run(outcome.Run); err == nil && !strings.Contains(text, detail.Reason) {

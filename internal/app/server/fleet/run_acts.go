@@ -69,8 +69,12 @@ func (f *Fleet) Cancel(ctx context.Context, person, id string, now bool) error {
 }
 
 // Resume continues an unfinished run, also of another controller. It is refused if the files that shape the run have changed.
-func (f *Fleet) Resume(ctx context.Context, person, id string, more Overrides) (Started, error) {
+func (f *Fleet) Resume(ctx context.Context, person, id string, more ResumeRequest) (Started, error) {
 	if err := more.validate(); err != nil {
+		return Started{}, err
+	}
+	choice, err := more.choice()
+	if err != nil {
 		return Started{}, err
 	}
 	order, err := f.resumeOrder(id)
@@ -79,6 +83,8 @@ func (f *Fleet) Resume(ctx context.Context, person, id string, more Overrides) (
 	}
 	order.Request.Arguments = more.Arguments
 	order.Request.Accept = more.Accept
+	order.Request.OnDoubt = choice
+	order.Request.Question = more.Question
 	return f.launchAndWait(ctx, person, "run "+id, order)
 }
 

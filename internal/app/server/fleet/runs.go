@@ -73,7 +73,7 @@ func (f *Fleet) Run(id string) (RunDetail, error) {
 	if err != nil {
 		return RunDetail{}, err
 	}
-	return f.withReplacement(w.snapshot().Run), nil
+	return f.withQuestion(f.withReplacement(w.snapshot().Run)), nil
 }
 
 // RunPlan is the plan that was approved for a run.

@@ -103,7 +103,7 @@ func TestOnlyWholeIDsNameRuns(t *testing.T) {
 		for _, id := range []string{"", "last", run[:10], "../runs/" + run} {
 			for _, err := range []error{
 				errorOf(f.Run(id)), errorOf(f.Report(id)), errorOf(f.RunPlan(id)), errorOf(f.Logs(id)), errorOf(f.Follow(t.Context(), id, "")),
-				f.Cancel(t.Context(), "ada", id, false), f.Answer(t.Context(), "ada", id, "1", true), errorOf(f.Resume(t.Context(), "ada", id, fleet.Overrides{})),
+				f.Cancel(t.Context(), "ada", id, false), f.Answer(t.Context(), "ada", id, "1", true), errorOf(f.Resume(t.Context(), "ada", id, fleet.ResumeRequest{})),
 			} {
 				require.ErrorIs(t, err, fleet.ErrNotFound, id)
 			}
@@ -137,7 +137,7 @@ func TestCancelAndResumeNameTheirPerson(t *testing.T) {
 		require.Equal(t, journal.Cancellation{By: "ada via pxrun@server", Now: true}, got)
 		r.End(event.Cancelled)
 		require.ErrorIs(t, w.Fleet.Cancel(t.Context(), "ada", r.ID(), false), fleet.ErrConflict)
-		require.Equal(t, fleet.Started{Run: r.ID()}, must(w.Fleet.Resume(t.Context(), "bob", r.ID(), fleet.Overrides{})))
+		require.Equal(t, fleet.Started{Run: r.ID()}, must(w.Fleet.Resume(t.Context(), "bob", r.ID(), fleet.ResumeRequest{})))
 		require.Equal(t, "bob via pxrun@server", w.Orders()[0].Owner)
 	})
 }
@@ -161,7 +161,7 @@ func TestResumeIsNoWayAroundApproval(t *testing.T) {
 			"of a lab":             w.Finished(event.Failed, func(m *journal.Meta) { m.Lab = true }),
 			"of other files":       w.Finished(event.Failed, func(m *journal.Meta) { m.Files = []string{"/srv/other"} }),
 		} {
-			require.ErrorIs(t, errorOf(w.Fleet.Resume(t.Context(), "ada", id, fleet.Overrides{})), fleet.ErrConflict, name)
+			require.ErrorIs(t, errorOf(w.Fleet.Resume(t.Context(), "ada", id, fleet.ResumeRequest{})), fleet.ErrConflict, name)
 		}
 	})
 }
@@ -200,6 +200,6 @@ func TestReplacedRunIsNotResumed(t *testing.T) {
 		require.NoError(t, engine.SystemClock().Sleep(t.Context(), time.Second))
 		w.Finished(event.Changed)
 		require.False(t, must(w.Fleet.Run(old)).CanResume)
-		require.ErrorIs(t, errorOf(w.Fleet.Resume(t.Context(), "ada", old, fleet.Overrides{})), fleet.ErrConflict)
+		require.ErrorIs(t, errorOf(w.Fleet.Resume(t.Context(), "ada", old, fleet.ResumeRequest{})), fleet.ErrConflict)
 	})
 }

@@ -199,6 +199,10 @@ type RunDetail struct {
 	CanResume     bool   `json:"can_resume"`
 	CanRollBack   bool   `json:"can_roll_back"`
 	OutputRemoved bool   `json:"output_removed,omitempty"`
+	// ResumeQuestion is set only by Fleet.Run.
+	ResumeQuestion *ResumeQuestion `json:"resume_question,omitempty"`
+	// SecretArguments are not recorded, so a resume needs their values again.
+	SecretArguments []string `json:"secret_arguments,omitempty"`
 	// ReplacedBy is the later run that has done the work of this unfinished run. Only Fleet.Run sets it.
 	ReplacedBy string `json:"-"`
 	// Offset is that of its last event.

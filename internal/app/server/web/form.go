@@ -25,18 +25,20 @@ type notice string
 const (
 	noticeKey = "done"
 
-	approved  notice = "approved"
-	refused   notice = "refused"
-	cancelled notice = "cancelled"
-	pending   notice = "pending"
+	approved   notice = "approved"
+	refused    notice = "refused"
+	cancelled  notice = "cancelled"
+	pending    notice = "pending"
+	askedAgain notice = "asked-again"
 )
 
 func (n notice) text() string {
 	return map[notice]string{
-		approved:  "Your approval was recorded.",
-		refused:   "Your refusal was recorded.",
-		cancelled: "The run was asked to stop.",
-		pending:   "The run is still starting. It will appear here when it has started.",
+		approved:   "Your approval was recorded.",
+		refused:    "Your refusal was recorded.",
+		cancelled:  "The run was asked to stop.",
+		pending:    "The run is still starting. It will appear here when it has started.",
+		askedAgain: "Your answer was not used, because the doubts have changed. If a value changes all the time, use pxrun resume in a terminal.",
 	}[n]
 }
 

@@ -150,15 +150,6 @@ func (p *Pages) cancelRun(r *http.Request, person string) (destination, error) {
 	return destination{path: pathOf("runs", id), notice: cancelled}, p.fleet.Cancel(r.Context(), person, id, now)
 }
 
-func (p *Pages) resumeRun(r *http.Request, person string) (destination, error) {
-	more := fleet.Overrides{Arguments: r.PostForm["argument"], Accept: r.PostForm["accept"]}
-	if err := admitOverrides(r, more); err != nil {
-		return destination{path: pathOf("runs", r.PathValue("run"))}, err
-	}
-	started, err := p.fleet.Resume(r.Context(), person, r.PathValue("run"), more)
-	return afterStart(r, started, pathOf("runs", r.PathValue("run"))), err
-}
-
 func (p *Pages) planRollback(r *http.Request, person string) (destination, error) {
 	plan, err := p.fleet.PlanRollback(person, r.PathValue("run"))
 	if err != nil {
