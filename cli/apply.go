@@ -34,10 +34,10 @@ processed in the order of the site's waves (groups of clusters), or one at a tim
 failure or an interrupt, no more runs start. If a cluster cannot be planned, pxrun skips that cluster and does not start
 later waves.
 
-  pxrun apply site.hcl
-  pxrun apply site.hcl --lab --auto-approve
+  pxrun apply .
+  pxrun apply . --lab --auto-approve
   pxrun apply baseline --cluster 'prod-*'
-  pxrun apply rolling -i site.hcl --limit 'pve1,pve2'`, exitOK, exitFailed, exitUnreachable, exitPartly, exitRefused, exitRestarting, exitInterrupted),
+  pxrun apply rolling -i . --limit 'pve1,pve2'`, exitOK, exitFailed, exitUnreachable, exitPartly, exitRefused, exitRestarting, exitInterrupted),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if detach.worker {
 				return a.runWorker(cmd.Context(), o)

@@ -41,8 +41,8 @@ Everything after -- is the command. A single argument is run as a shell command 
 is the program, and the others are passed to it unchanged. The command is not recorded as a run and does not lock the
 cluster.
 
-  pxrun exec -i site.hcl lab -- uptime
-  pxrun exec -i site.hcl 'pve*,!pve3' -- 'systemctl is-active corosync || true'`, exitOK, exitFailed, exitUnreachable, exitPartly, exitInterrupted),
+  pxrun exec -i . lab -- uptime
+  pxrun exec -i . 'pve*,!pve3' -- 'systemctl is-active corosync || true'`, exitOK, exitFailed, exitUnreachable, exitPartly, exitInterrupted),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			dash := cmd.ArgsLenAtDash()
 			if dash < 1 || dash == len(args) {

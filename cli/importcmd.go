@@ -60,7 +60,7 @@ would be too large to load. With --lab, HOST is a node in your site's lab.
 
 With --ansible, pxrun reads an Ansible inventory in INI or YAML format and does not connect to any host. It also reads
 the group_vars and host_vars next to the inventory, and the login settings in ansible.cfg.`, exitOK, exitFailed, exitUnreachable, exitInterrupted),
-		Example: "  pxrun import root@192.0.2.11 -o site.hcl\n  pxrun plan site.hcl\n  pxrun import --ansible hosts.ini --cluster pve -o site.hcl",
+		Example: "  pxrun import root@192.0.2.11 -o site.hcl\n  pxrun plan .\n  pxrun import --ansible hosts.ini --cluster pve -o site.hcl",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.host, o.keepAddress = args[0], true
 			return runImport(cmd.Context(), a, o)

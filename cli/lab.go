@@ -34,11 +34,11 @@ SSH server on a loopback port.
 To use the running lab, add --lab to the command "plan", "apply", "status" or "exec". If no lab is running, --lab starts
 a temporary lab for that one command.
 
-  pxrun lab up -i site.hcl --detach
-  pxrun apply site.hcl --lab
-  pxrun lab ssh -i site.hcl pve1
-  pxrun lab fault add -i site.hcl power-off pve3
-  pxrun lab down -i site.hcl`, exitOK),
+  pxrun lab up -i . --detach
+  pxrun apply . --lab
+  pxrun lab ssh -i . pve1
+  pxrun lab fault add -i . power-off pve3
+  pxrun lab down -i .`, exitOK),
 		Args: checked(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
@@ -72,8 +72,8 @@ creates the cluster, the nodes start as standalone nodes. Otherwise they are alr
 
 With --formed, each cluster is already set up, with shared storage, a few guests and pending updates.
 
-  pxrun lab up site.hcl --formed --detach
-  pxrun apply rolling_upgrade site.hcl --lab`, exitOK, exitFailed),
+  pxrun lab up . --formed --detach
+  pxrun apply rolling_upgrade . --lab`, exitOK, exitFailed),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.site = *site
 			o.site.paths = args

@@ -32,10 +32,10 @@ func newFaultAddCommand(a *app, site *siteOptions) *cobra.Command {
 		Long: long(`Injects a fault immediately. With --match, --phase, --package or --after, the fault starts only when that condition is
 met. HOST is the affected host. Some kinds of faults do not need a HOST.
 
-  pxrun lab fault add -i site.hcl power-off pve3
-  pxrun lab fault add -i site.hcl guest-crash --package pve-qemu-kvm --phase guest:arrived:vm --after 20s
-  pxrun lab fault add -i site.hcl lie pve2 --match 'pvecm add' --value 'Unable to join'
-  pxrun lab fault add -i site.hcl cut-ssh pve2 --match 'pvecm add'`, exitOK),
+  pxrun lab fault add -i . power-off pve3
+  pxrun lab fault add -i . guest-crash --package pve-qemu-kvm --phase guest:arrived:vm --after 20s
+  pxrun lab fault add -i . lie pve2 --match 'pvecm add' --value 'Unable to join'
+  pxrun lab fault add -i . cut-ssh pve2 --match 'pvecm add'`, exitOK),
 		Args: checked(cobra.RangeArgs(1, 2)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			f.Kind = args[0]

@@ -39,8 +39,8 @@ cluster.
   system=HOST     commands sent to the guest with "qm guest exec" or "pct exec" run on HOST, a host of the site
 Any other key becomes a line in the guest's configuration.
 
-  pxrun lab guest add -i site.hcl pve1 100 name=web01 memory=4096 disk=local-lvm:32 running=1
-  pxrun lab guest add -i site.hcl pve1 101 running=1 hostpci0=0000:01:00.0`, exitOK),
+  pxrun lab guest add -i . pve1 100 name=web01 memory=4096 disk=local-lvm:32 running=1
+  pxrun lab guest add -i . pve1 101 running=1 hostpci0=0000:01:00.0`, exitOK),
 		Args: checked(cobra.MinimumNArgs(2)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			spec, err := guest.ParseSpec(args[1], args[2:])

@@ -40,8 +40,8 @@ func newUpdatesAddCommand(a *app, site *siteOptions) *cobra.Command {
   ceph        a point release of Ceph
 or a single package, as NAME=VERSION.
 
-  pxrun lab updates add -i site.hcl release
-  pxrun lab updates add -i site.hcl --node pve1 libc pve-manager=9.1.9`, exitOK),
+  pxrun lab updates add -i . release
+  pxrun lab updates add -i . --node pve1 libc pve-manager=9.1.9`, exitOK),
 		Args: checked(cobra.MinimumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := updates.Validate(args); err != nil {

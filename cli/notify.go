@@ -23,8 +23,8 @@ docs/guides/notifications.md.`, exitOK),
 Without NAME, all blocks are tested. The command shows the result for each block, and fails if any message was not
 accepted. It does not contact your hosts.
 
-  pxrun notify test -i site.hcl
-  pxrun notify test pager -i site.hcl --json`, exitOK, exitFailed),
+  pxrun notify test -i .
+  pxrun notify test pager -i . --json`, exitOK, exitFailed),
 		RunE: func(cmd *cobra.Command, names []string) error {
 			ctx, stop := interruptible(cmd.Context(), a.Streams)
 			defer stop()

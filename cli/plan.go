@@ -35,11 +35,11 @@ Read docs/guides/review.md before you plan files that you do not trust.
 `+clustersHelp+`
 Changes that several clusters share are shown once.
 
-  pxrun plan site.hcl
-  pxrun plan site.hcl --out site.plan && pxrun apply site.plan
+  pxrun plan .
+  pxrun plan . --out site.plan && pxrun apply site.plan
   pxrun plan rolling_upgrade --cluster 'prod-*'
   pxrun plan --only 'guests[web]'
-  pxrun plan rolling -i site.hcl --limit 'pve1,pve2'`, exitOK, exitFailed, exitChanges, exitUnreachable, exitRefused, exitInterrupted),
+  pxrun plan rolling -i . --limit 'pve1,pve2'`, exitOK, exitFailed, exitChanges, exitUnreachable, exitRefused, exitInterrupted),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			args, err := o.takeScript(args)
 			if err != nil {

@@ -76,9 +76,9 @@ Rehearsals are recorded separately from real runs. Each rehearsal starts with a 
 `+clustersHelp+`
 Each cluster is rehearsed on its own copy, one after the other.
 
-  pxrun rehearse -i site.hcl
-  pxrun rehearse major_upgrade -i site.hcl
-  pxrun rehearse recover -i site.hcl
+  pxrun rehearse -i .
+  pxrun rehearse major_upgrade -i .
+  pxrun rehearse recover -i .
   pxrun rehearse rolling_upgrade --snapshot tonight.json --fault power-off:pve2:after=10m
   pxrun rehearse root@192.0.2.11 --arg policy=shutdown --report tonight.html`, exitOK, exitFailed, exitUnreachable, exitPartly, exitRefused, exitInterrupted),
 		RunE: func(cmd *cobra.Command, args []string) error {

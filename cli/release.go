@@ -39,7 +39,7 @@ pending hooks such as after_release. pxrun reads the required scripts and secret
 cleaned up manually, use --forget to discard the pending undos and hooks.
 
   pxrun release
-  pxrun release pve3 -i site.hcl`, exitOK, exitFailed, exitUnreachable, exitPartly, exitRefused, exitInterrupted),
+  pxrun release pve3 -i .`, exitOK, exitFailed, exitUnreachable, exitPartly, exitRefused, exitInterrupted),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 && !all {
 				if forget {

@@ -129,10 +129,10 @@ func newRootCommand(a *app) *cobra.Command {
 planned changes, applies them, and verifies the result. Nothing is installed on the nodes.
 
   pxrun init root@NODE          write site.hcl from a node or cluster
-  pxrun plan  site.hcl          show what would change
-  pxrun apply site.hcl          apply the changes; a second run changes nothing
-  pxrun apply site.hcl --lab    the same, against a simulated cluster
-  pxrun status -i site.hcl      show the cluster's health
+  pxrun plan                    show what would change
+  pxrun apply                   apply the changes; a second run changes nothing
+  pxrun apply --lab             the same, against a simulated cluster
+  pxrun status                  show the cluster's health
 
 ` + exitHelp(),
 		SilenceErrors: true, SilenceUsage: true,

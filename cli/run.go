@@ -28,8 +28,8 @@ Ctrl-C and "pxrun resume" work as they do for "pxrun apply". A completed step("n
 To schedule or rehearse the script, or to run it on several clusters, declare the script as a runbook in the site:
 runbook "patch" { script = "patch.lua" }
 
-  pxrun run patch.lua -i site.hcl --lab --auto-approve
-  pxrun run patch.lua -i site.hcl --check -- pve1 reboot=no`, exitOK, exitFailed, exitChanges, exitUnreachable, exitPartly, exitRefused, exitInterrupted),
+  pxrun run patch.lua -i . --lab --auto-approve
+  pxrun run patch.lua -i . --check -- pve1 reboot=no`, exitOK, exitFailed, exitChanges, exitUnreachable, exitPartly, exitRefused, exitInterrupted),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if dash := cmd.ArgsLenAtDash(); dash >= 0 {
 				args, o.Script.Words = args[:dash], args[dash:]

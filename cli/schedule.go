@@ -18,9 +18,9 @@ func newScheduleCommand(a *app) *cobra.Command {
 You can install the same site and timer on several machines. These machines coordinate through the cluster, so each
 scheduled run starts only once. See docs/guides/unattended.md.
 
-  pxrun schedule install -i site.hcl
-  pxrun schedule list -i site.hcl
-  pxrun schedule pause weekly --until 2027-01-06 -i site.hcl`, exitOK),
+  pxrun schedule install -i .
+  pxrun schedule list -i .
+  pxrun schedule pause weekly --until 2027-01-06 -i .`, exitOK),
 		Args: checked(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}

@@ -63,7 +63,7 @@ lab.
 
 Nothing is changed on the cluster. Only known, non-sensitive options are copied from configuration files. The snapshot
 never contains passwords, keys, comments or notes. See docs/guides/rehearse.md.`, exitOK, exitFailed, exitUnreachable, exitInterrupted),
-		Example: "  pxrun snapshot -i site.hcl -o tonight.json\n  pxrun snapshot root@192.0.2.11 -o tonight.json",
+		Example: "  pxrun snapshot -i . -o tonight.json\n  pxrun snapshot root@192.0.2.11 -o tonight.json",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := o.arguments(args); err != nil {
 				return err

@@ -48,7 +48,7 @@ the current folder.
 A failure shows the file and line, the actual and expected values, and the output of the last run.
 
   pxrun test
-  pxrun test gates -i site.hcl --run 'replica'
+  pxrun test gates -i . --run 'replica'
   pxrun test --format junit -o results.xml`, exitOK, exitFailed, exitInterrupted),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.paths = args

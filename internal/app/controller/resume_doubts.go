@@ -43,17 +43,25 @@ func ParseChoice(text string) (resume.Choice, error) {
 	return choice, nil
 }
 
-// resumeOrAsk continues a run, and has a person decide its doubts. The run is not locked while a question is open, so
-// the doubts are looked for again before an answer is used. typed is the request without the recorded values.
+// resumeOrAsk continues a run, with a copy of the session for each attempt. typed is the request without the recorded values.
 func (s *session) resumeOrAsk(ctx context.Context, store *journal.Store, run journal.Info, typed Request, signals *Interrupts) error {
-	try := func(choice resume.Choice) error {
+	err := s.c.resolveDoubts(ctx, s.req, func(choice resume.Choice) error {
 		attempt := *s
 		attempt.req.OnDoubt = choice
 		return closing(&attempt, attempt.discardOnDoubt(attempt.takeOver(ctx, store, run, signals)))
+	})
+	if len(DoubtsOf(err)) > 0 {
+		return s.refuseDoubts(run.ID, typed, err)
 	}
-	choice := s.req.OnDoubt
-	answered := func(doubts []resume.Item) bool { return QuestionID(doubts) == s.req.Question }
-	unconditional := choice != "" && s.req.Question == ""
+	return err
+}
+
+// resolveDoubts has a person decide the doubts that try finds. The hosts may change while a question is open, so the
+// doubts are looked for again before an answer is used.
+func (c *Controller) resolveDoubts(ctx context.Context, r Request, try func(resume.Choice) error) error {
+	choice := r.OnDoubt
+	answered := func(doubts []resume.Item) bool { return QuestionID(doubts) == r.Question }
+	unconditional := choice != "" && r.Question == ""
 	for !unconditional {
 		err := try("")
 		doubts := DoubtsOf(err)
@@ -63,10 +71,10 @@ func (s *session) resumeOrAsk(ctx context.Context, store *journal.Store, run jou
 		if choice != "" && answered(doubts) {
 			break
 		}
-		if s.c.Prompter == nil || s.req.AutoApprove || s.req.unattended() {
-			return s.refuseDoubts(run.ID, typed, err)
+		if c.Prompter == nil || r.AutoApprove || r.unattended() {
+			return err
 		}
-		if choice, err = s.c.Prompter.ChooseOnDoubt(ctx, doubts); err != nil {
+		if choice, err = c.Prompter.ChooseOnDoubt(ctx, doubts); err != nil {
 			return err
 		}
 		answered = func(now []resume.Item) bool { return containsWork(doubts, now) }
