@@ -104,7 +104,7 @@ func (t *target) Tell(host, text string) {
 
 // Echo implements module.Echoer.
 func (t *target) Echo(host string, stdout, stderr []byte) {
-	if t.n.task.Sensitive || !t.n.task.ShowsReads {
+	if t.silent || t.n.task.Sensitive || !t.n.task.ShowsReads {
 		return
 	}
 	for _, o := range []event.Output{{Stream: "stdout", Line: string(stdout)}, {Stream: "stderr", Line: string(stderr)}} {

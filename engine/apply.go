@@ -22,6 +22,9 @@ const releaseWithin = 30 * time.Second
 // did not announce is refused. The error is nil only if everything was done. The summary is complete in any case: it
 // tells of every task and host what was and what was not done.
 func (e *Engine) Apply(ctx context.Context, rb *Runbook, p *Plan) (event.Summary, error) {
+	if err := p.rejectDoubts(); err != nil {
+		return event.Summary{}, err
+	}
 	start := e.cfg.Clock.Now()
 	b, problems := e.open(ctx, rb)
 	if problems.HasErrors() {
@@ -44,7 +47,7 @@ func (e *Engine) Apply(ctx context.Context, rb *Runbook, p *Plan) (event.Summary
 	s := r.summary(p, err)
 	status, err := r.verdict(ctx, s, err)
 	if err != nil {
-		r.saveStates(ctx)
+		r.checkFinishedWork(ctx)
 	}
 	status, err = r.rollback.completeSummary(&s, status, err)
 	s.Remedy = e.remedyOfRun(s, status, err)
@@ -191,6 +194,9 @@ func (r *run) perform(ctx context.Context, p *Plan) error {
 			release, err = r.hold(ctx, work, false)
 			return err
 		}
+	}
+	if err := r.recordChoices(ctx); err != nil {
+		return err
 	}
 	r.crew = newCrew()
 	defer r.crew.dismiss()

@@ -11,6 +11,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/resume"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/sourcegraph/conc/pool"
 )
@@ -48,6 +49,10 @@ func (r *run) attempt(ctx context.Context, n *node, subject string, on []invento
 	c, err := r.evaluate(ctx, n, subject, item)
 	look.key = approvedKey{n.task.Path, subject, cmp.Or(item, &Item{}).Key}
 	look.resumed = r.b.past.resumption(n, c, r.e.scope(r.b, n, r.b.host(subject), item, r.results.view()), &r.fresh)
+	if look.resumed.decision.Action == resume.Ask {
+		return lateDoubt(n, subject)
+	}
+	act.identity = r.noteCall(o, look, c, item)
 	if f := look.resumed.failure; f != nil {
 		o.result.Outputs = f.outputs()
 		return f
@@ -196,7 +201,7 @@ func (r *run) change(ctx context.Context, n *node, act *target, c module.Change)
 		r.records[n.index].acted.Store(true)
 	}
 	r.owe(n, c, false)
-	started := event.ChangeStarted{Change: shown, HookDue: n.task.After != nil, Raw: c.Impact.Opaque}
+	started := event.ChangeStarted{Change: shown, HookDue: n.task.After != nil, Raw: c.Impact.Opaque, Identities: act.identity}
 	if act.asked != nil {
 		r.fresh.add(n, act.asked.host)
 		if n.task.DelegateTo != "" {

@@ -31,9 +31,24 @@ func (w *pastWork) withoutFailedBlocks(entries []progress.Entry) (kept []progres
 	if len(w.blocks) == 0 {
 		return entries
 	}
+	stops := 0
 	for _, entry := range entries {
 		if entry.Kind == progress.RunEnded {
-			kept = progress.Rewind(kept, w.findRetries(progress.NewIndex(kept)))
+			stops++
+			x := progress.NewIndex(kept)
+			retries := w.findRetries(x)
+			for key, void := range retries {
+				if void {
+					w.cleanedUp[key] = w.cleanedUp[key] || len(x.Tasks[key].Made) > 0
+					w.awaitsRetry[key] = stops
+				}
+			}
+			kept = progress.Rewind(kept, retries)
+		}
+		if w.awaitsRetry[progress.Key{Step: entry.Step, Host: entry.Host}] > 0 && entry.Kind == progress.Began {
+			for _, n := range w.blocks[w.b.byPath(entry.Step).place.Outermost()] {
+				delete(w.awaitsRetry, progress.Key{Step: n.task.Path, Host: entry.Host})
+			}
 		}
 		kept = append(kept, entry)
 	}
@@ -112,7 +127,7 @@ func (w *pastWork) handledFailure(n *node, host string) string {
 // its result has ended the run.
 func (w *pastWork) holdsInBlock(n *node, host string) bool {
 	t := w.progressOf(n, host)
-	if t.Failure == "" || w.e.cfg.Edited || (!t.Handled && len(n.place) == 0) {
+	if t.Failure == "" || (!t.Handled && len(n.place) == 0) {
 		return false
 	}
 	return n.task.OnFailure != Ignore || !slices.ContainsFunc(w.b.usersOf(n), func(user *node) bool {
@@ -124,7 +139,7 @@ func (w *pastWork) holdsInBlock(n *node, host string) bool {
 
 // resumeInBlock decides on a task that is in a block, or whose failure is ignored. It reports false if the usual rules apply.
 func (w *pastWork) resumeInBlock(n *node, c *call, s Scope, fresh *freshChanges) (resumption, bool) {
-	if !n.mayReplayInBlock() || w.b.repeatsOnResume(n) || w.Temporary[n.task.Path] || w.e.cfg.Edited {
+	if !n.mayReplayInBlock() {
 		return resumption{}, false
 	}
 	host, t := w.taskOn(n, c.host)
@@ -139,7 +154,8 @@ func (w *pastWork) resumeInBlock(n *node, c *call, s Scope, fresh *freshChanges)
 		return resumption{}, false
 	}
 	result := w.itemResult(n, host, c, t)
-	return resumption{superseded: true, result: result}, !n.outputsUsed() || result.Outputs != cty.NilVal
+	isComplete := !n.outputsUsed() || result.Outputs != cty.NilVal
+	return resumption{superseded: isComplete, result: result}, isComplete
 }
 
 // mayBeReverted reports whether a rescue or always section has begun to change a host after a task.

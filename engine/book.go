@@ -8,6 +8,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/plan/flow"
+	"github.com/pxrun/pxrun/internal/plan/identity"
 	"github.com/pxrun/pxrun/internal/plan/salvage"
 	"github.com/pxrun/pxrun/inventory"
 )
@@ -32,12 +33,13 @@ type book struct {
 	// sections has the blocks with a rescue or always section.
 	sections map[*Parallel]*flow.Block
 
-	offline  []offlineNode
-	proposed proposedPackages
-	debts    *debts
-	past     *pastWork       // nil unless the run is resumed
-	findings *findings       // nil in a Series
-	ledger   *salvage.Ledger // nil unless a task keeps going
+	offline    []offlineNode
+	proposed   proposedPackages
+	debts      *debts
+	past       *pastWork // nil unless the run is resumed
+	identities identity.Digester
+	findings   *findings       // nil in a Series
+	ledger     *salvage.Ledger // nil unless a task keeps going
 }
 
 // node is one task of the runbook.
@@ -130,6 +132,7 @@ func (e *Engine) readBook(rb *Runbook) (*book, diag.List) {
 	}
 	b.findRepairs()
 	b.findRescues()
+	b.identities.Store = e.cfg.Outputs
 	b.past = e.readPastWork(b)
 	used := map[string]bool{}
 	for _, n := range b.nodes {

@@ -103,7 +103,7 @@ type Config struct {
 	AtWork func(ctx context.Context, c transport.Conn, run string) ([]string, error)
 	// Past is what an earlier process of the same run left in the journal.
 	Past *event.History
-	// Edited says that the files or arguments have changed since Past, so that completed tasks are not taken as done.
+	// Edited says that the files or arguments have changed since Past, so that the arguments of finished tasks are compared.
 	Edited bool
 	// OnDoubt answers the questions of a resume.
 	OnDoubt resume.Choice

@@ -264,6 +264,7 @@ func (s *site) start(edit ...func(*engine.Config)) siteProcess {
 		}
 		if s.journal != nil {
 			cfg.Past = new(event.Fold(s.journal))
+			cfg.Replay = !cfg.Past.Ended
 		}
 	}
 	p := siteProcess{rig: s.engine(s.t, append([]func(*engine.Config){configure}, edit...)...), site: s, rb: s.load()}

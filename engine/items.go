@@ -122,6 +122,7 @@ func (r *run) joinItems(n *node, subject string, items []*Item, parts []*outcome
 		}
 		o.status, results[i] = worse(o.status, part.status), part.result
 		o.done, o.notDone = append(o.done, part.done...), append(o.notDone, part.notDone...)
+		o.calls = append(o.calls, part.calls...)
 		severalMayFail := n.itemsAtOnce() || ((n.keepsGoing() || n.task.OnFailure == Ignore) && items[i] != nil)
 		switch {
 		case part.err == nil:

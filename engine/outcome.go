@@ -45,6 +45,7 @@ type outcome struct {
 	// handled is event.Ignored or event.Rescued for such a failure. bypassed says that a failure in its block skips the task.
 	handled  event.Status
 	bypassed bool
+	calls    []performedCall
 }
 
 // made is a change for the summary.

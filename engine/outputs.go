@@ -73,20 +73,11 @@ type storedOutputs struct {
 // is a secret or may become one.
 func (r *run) saveOutputs(ctx context.Context, n *node, key approvedKey, args any, outputs cty.Value) {
 	store := r.e.cfg.Outputs
-	if store == nil || !n.isGeneral() || r.b.scripted {
-		return
-	}
-	judged := outputs
-	switch {
-	case n.outputsUsed():
-	case r.b.writesAfterRetry(n): // only the digest of its arguments is needed
-		judged = n.task.Module.Args().Encode(args)
-		outputs = cty.EmptyObjectVal
-	default:
+	if store == nil || !n.isGeneral() || r.b.scripted || !n.outputsUsed() {
 		return
 	}
 	var data []byte // also empty data replaces what an earlier process has stored
-	if !r.mayBeSecret(n, args, judged) {
+	if !r.e.mayBeSecret(r.b, n, args, outputs) {
 		value, _ := ctyjson.Marshal(outputs, cty.DynamicPseudoType) // it fails only for marked and unknown values
 		data, _ = json.Marshal(storedOutputs{Arguments: valueDigest(args), Outputs: value})
 	}
@@ -95,13 +86,7 @@ func (r *run) saveOutputs(ctx context.Context, n *node, key approvedKey, args an
 	}
 }
 
-// writesAfterRetry reports whether a task writes a file, and may use the result of a task that a resume retries.
-func (b *book) writesAfterRetry(n *node) bool {
-	goesOn := func(earlier *node) bool { return earlier.task.OnFailure != Stop }
-	return len(n.task.refers(nil)) > 0 && n.writesFiles() && slices.ContainsFunc(b.nodes[:n.index], goesOn)
-}
-
-func (r *run) mayBeSecret(n *node, args any, outputs cty.Value) bool {
+func (e *Engine) mayBeSecret(b *book, n *node, args any, outputs cty.Value) bool {
 	if n.task.Sensitive {
 		return true
 	}
@@ -109,16 +94,16 @@ func (r *run) mayBeSecret(n *node, args any, outputs cty.Value) bool {
 		if v.IsMarked() {
 			return true
 		}
-		if v.Type() == cty.String && !v.IsNull() && r.looksSecret(v.AsString()) {
+		if v.Type() == cty.String && !v.IsNull() && e.looksSecret(v.AsString()) {
 			return true
 		}
 	}
 	// The output of a change is in the host's log anyway. That of a read must not go to a task that treats it as a secret.
-	return !footprintOf(args).OutputsOfChange && slices.ContainsFunc(r.b.usersOf(n), r.b.takesSecrets)
+	return !footprintOf(args).OutputsOfChange && slices.ContainsFunc(b.usersOf(n), b.takesSecrets)
 }
 
-func (r *run) looksSecret(text string) bool {
-	known := r.e.cfg.Secrets
+func (e *Engine) looksSecret(text string) bool {
+	known := e.cfg.Secrets
 	return secret.InText(text) || (known != nil && known.Redact(text) != text)
 }
 
@@ -176,16 +161,10 @@ func (e *Engine) loadStored(n *node, key approvedKey) (stored storedOutputs) {
 	return stored
 }
 
-// loadOutputs gives the stored outputs of a task; cty.NilVal if it has none, or has been edited since. The task then
-// runs again, and says why.
-func (e *Engine) loadOutputs(n *node, key approvedKey, args any) cty.Value {
+// loadOutputs gives the stored outputs of a task; cty.NilVal if it has none. The task then runs again, and says why.
+func (e *Engine) loadOutputs(n *node, key approvedKey) cty.Value {
 	if !n.outputsUsed() {
 		return cty.NilVal
 	}
-	stored := e.loadStored(n, key)
-	outputs, err := ctyjson.Unmarshal(stored.Outputs, cty.DynamicPseudoType)
-	if err != nil || (e.cfg.Edited && stored.Arguments != valueDigest(args)) {
-		return cty.NilVal
-	}
-	return outputs
+	return decodeOutputs(e.loadStored(n, key).Outputs)
 }

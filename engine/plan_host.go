@@ -132,7 +132,8 @@ func (p *planner) item(ctx context.Context, n *node, s *subject, item *Item) (hp
 		scope.Facts = p.e.links.facts(s.name)
 	}
 	c := n.callOf(scope)
-	t.resumed = p.b.past.resumption(n, c, scope, &p.fresh)
+	t.resumed = p.resumeCall(ctx, n, c, scope)
+	defer p.listDecision(n, t.resumed, &hp)
 	if t.resumed.superseded {
 		hp.Skipped = doneBefore
 		hp.result = &t.resumed.result

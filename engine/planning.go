@@ -44,6 +44,7 @@ func (e *Engine) Plan(ctx context.Context, rb *Runbook) (*Plan, diag.List) {
 	e.leaveOutSilent(ctx, b)
 	e.leaveOutOffline(ctx, b)
 	p.steps(ctx, b.rb.Steps, nil, nil)
+	p.plan.Resume = b.past.listDecisions()
 	p.addOffline()
 	p.checkLate(ctx)
 	p.nameTwins(ctx)

@@ -10,7 +10,9 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/certainty"
 	"github.com/pxrun/pxrun/internal/plan/flow"
+	"github.com/pxrun/pxrun/internal/plan/identity"
 	"github.com/pxrun/pxrun/internal/plan/progress"
+	"github.com/pxrun/pxrun/internal/plan/resume"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/zclconf/go-cty/cty"
 )
@@ -38,14 +40,36 @@ type pastWork struct {
 	rolledBack sync.Map
 	// blocks has the tasks of each outermost block.
 	blocks map[*flow.Block][]*node
+	// cleanedUp has the finished tasks of blocks that have failed and cleaned up. awaitsRetry has all tasks of those
+	// blocks, with the number of the stop, until the block is begun again.
+	cleanedUp   map[progress.Key]bool
+	awaitsRetry map[progress.Key]int
+	// edited says that the runbook was edited before this resume, or before an earlier one.
+	edited bool
+	// reopened has each blockHost on which finished work starts over.
+	reopened sync.Map
+	first    struct {
+		once    sync.Once
+		results results
+	}
+
+	// mu also guards Index.Choices.
+	mu         sync.Mutex
+	newAnswers map[progress.Work]cty.Value
+	decisions  map[decisionKey]resume.Item
 }
 
 func (e *Engine) readPastWork(b *book) *pastWork {
 	if e.cfg.Past == nil {
 		return nil
 	}
-	w := &pastWork{e: e, b: b, blocks: b.tasksByBlock(), failed: map[string]bool{}, hostsOf: map[string][]string{}}
+	w := &pastWork{
+		e: e, b: b, blocks: b.tasksByBlock(), failed: map[string]bool{}, hostsOf: map[string][]string{},
+		cleanedUp: map[progress.Key]bool{}, awaitsRetry: map[progress.Key]int{},
+		newAnswers: map[progress.Work]cty.Value{}, decisions: map[decisionKey]resume.Item{},
+	}
 	w.Index = progress.NewIndex(w.withoutFailedBlocks(e.cfg.Past.Progress))
+	w.edited = e.cfg.Edited || w.WasEdited
 	for key, t := range w.Tasks {
 		w.hostsOf[key.Step] = append(w.hostsOf[key.Step], key.Host)
 		if t.Ending == progress.Failed && !t.Handled {
@@ -122,6 +146,9 @@ func (w *pastWork) taskOn(n *node, host string) (subject string, t progress.Task
 
 // resumption is what a resume makes of a task for one host and item.
 type resumption struct {
+	// decision is the zero value for a task that is simply planned again. oldValue and newValue are what differs.
+	decision           resume.Decision
+	oldValue, newValue string
 	// result is the one that the task had, as far as it is known.
 	result HostResult
 	// superseded says that the task was completed and must not be planned again, since later tasks have changed what it reads.
@@ -152,57 +179,131 @@ func (t *target) changedBefore() bool {
 
 // resumption decides on a task, given its call and what the present process changes before it.
 func (w *pastWork) resumption(n *node, c *call, s Scope, fresh *freshChanges) (r resumption) {
-	if w == nil {
+	if w == nil || w.b.repeatsOnResume(n) {
 		return r
 	}
+	pc := w.pastCallOf(n, c, s)
 	if result, applies := w.resultWithoutOutput(n, c); applies {
 		return resumption{superseded: true, result: result}
 	}
-	if inBlock, applies := w.resumeInBlock(n, c, s, fresh); applies {
-		return inBlock
+	if w.Temporary[n.task.Path] {
+		return resumption{decision: resume.Decide(resume.History{Finished: pc.t.IsDone(), Undone: true}, "")}
 	}
-	if !n.isGeneral() || w.b.repeatsOnResume(n) || w.Temporary[n.task.Path] {
+	if !n.isGeneral() { // the hosts show its state
+		if !w.e.cfg.Edited && !w.startsOver(n, pc.host, pc.t.Latest()) {
+			r, _ = w.resumeInBlock(n, c, s, fresh)
+		}
 		return r
 	}
-	if f := w.failureToReplay(n, c); f != nil && !fresh.precedes(w.b, n, c.host, s) {
-		return resumption{failure: f}
+	r = w.resumeGeneral(pc, fresh)
+	if r.decision.Action == resume.StartOver && n.block != nil && n.task.Procedure == "" && !n.task.Aside {
+		w.reopened.Store(blockHost{n.block, c.host}, true)
 	}
-	host, t := w.taskOn(n, c.host)
-	if t.End == 0 && t.LastChange == 0 {
+	return r
+}
+
+// resumeGeneral applies the rules of package resume to a call.
+func (w *pastWork) resumeGeneral(pc pastCall, fresh *freshChanges) resumption {
+	choice := w.choiceOn(pc)
+	if choice.Action == resume.StartOver || takesPresentAnswer(choice) {
+		return w.repeatCall(pc, choice.Decision)
+	}
+	h, when := w.historyOf(pc, fresh)
+	if !h.FollowsChange && !h.CleanedUp {
+		if r, applies := w.resumeWithOtherArguments(pc, h); applies {
+			return r
+		}
+	}
+	decision := w.decide(pc, h, when)
+	if decision.Action == resume.StartOver {
+		return w.repeatCall(pc, decision)
+	}
+	if decision.Reason == resume.EditOfFinishedHost {
+		return w.skipCall(pc, decision)
+	}
+	mayNowPass := h.Edited || (w.edited && h.FollowsChange) || w.startsOver(pc.n, pc.host, pc.t.Latest())
+	if mayNowPass {
+		return w.repeatCall(pc, decision)
+	}
+	r, inBlock := w.resumeInBlock(pc.n, pc.c, pc.scope, fresh)
+	switch {
+	case inBlock:
+	case h.FollowsChange:
+		r = w.repeatCall(pc, decision)
+	default:
+		r = w.reuseResult(pc)
+	}
+	r.decision = cmp.Or(r.decision, decision)
+	return r
+}
+
+// resumeWithOtherArguments decides on a call that differs from the recorded one although its work was not edited: it has
+// moved within its for_each, or a read has got a new answer.
+func (w *pastWork) resumeWithOtherArguments(pc pastCall, h resume.History) (_ resumption, applies bool) {
+	finished := resume.Decide(resume.History{Finished: true}, "")
+	if choice, renewed := w.choiceOnAnswer(pc); renewed && h.Finished && pc.c.known() && w.compareArguments(pc) != identity.Same {
+		_, wasPerformed := pc.t.Identities[pc.c.item]
+		isWork := pc.n.causesWork() && !isRead(footprintOf(pc.c.args)) && (wasPerformed || pc.t.HasMade(pc.c.item))
+		if isWork && choice.Action == resume.Skip {
+			return w.skipCall(pc, choice.Decision), true
+		}
+		if isWork {
+			return w.repeatCall(pc, choice.Decision), true
+		}
+		return w.repeatCall(pc, finished), true
+	}
+	if !h.Edited {
+		return resumption{}, false
+	}
+	result, moved := w.resultOfMovedItem(pc)
+	return resumption{decision: finished, superseded: true, result: result}, moved
+}
+
+func (w *pastWork) skipCall(pc pastCall, decision resume.Decision) resumption {
+	return resumption{decision: decision, superseded: true, result: w.itemResult(pc.n, pc.host, pc.c, pc.t)}
+}
+
+// repeatCall lets a call be planned as in a new run. Later tasks still see its earlier change.
+func (w *pastWork) repeatCall(pc pastCall, decision resume.Decision) resumption {
+	r := resumption{decision: decision}
+	if pc.t.Latest() > 0 {
+		r.result = w.itemResult(pc.n, pc.host, pc.c, pc.t)
+		r.problem = w.checkCondition(pc.n, pc.c, pc.t)
+	}
+	return r
+}
+
+// reuseResult keeps as much of a call's earlier result as is recorded.
+func (w *pastWork) reuseResult(pc pastCall) (r resumption) {
+	n, c, host, t := pc.n, pc.c, pc.host, pc.t
+	if r.failure = w.failureToReplay(n, c); r.failure != nil || t.Latest() == 0 {
 		return r
 	}
-	if hasRun := t.IsDone() && t.Ending == progress.Completed; n.once() && n.block != nil && !hasRun && w.e.finishedBefore(w.b, n.block, c.host) {
+	if hasRun := t.IsDone() && t.Ending == progress.Completed; n.once() && !hasRun && w.hasFinishedHost(n, c.host) {
 		return resumption{superseded: true, result: HostResult{Status: event.Skipped}} // a host that is not finished will run it
 	}
-	r.problem = w.checkCondition(n, c, t)
-	footprint := footprintOf(c.args)
-	if w.e.cfg.Edited && !isRead(footprint) { // the stored output of a read belongs to its arguments
-		return r
+	if w.failedCheckUses(n, host) {
+		return w.repeatCall(pc, resume.Decide(resume.History{}, ""))
 	}
-	r.result = w.itemResult(n, host, c, t)
-	if fresh.precedes(w.b, n, host, s) || w.failedCheckUses(n, host) || w.hasNewArguments(n, host, c, t) {
-		return r
-	}
+	r = w.repeatCall(pc, resume.Decision{})
 	r.ranUnchanged = t.UnchangedItems[c.item]
+	footprint := footprintOf(c.args)
 	ran := r.result.Changed || r.ranUnchanged
 	hadOutputs := r.result.Status != event.Skipped && (ran || !footprint.OutputsOfChange)
 	outputsLost := n.outputsUsed() && hadOutputs && r.result.Outputs == cty.NilVal
 	superseded, doubt := w.isSuperseded(n, host, c, t)
-	runsForOutput := outputsLost && (superseded || ran)
-	if runsForOutput && !w.e.cfg.Edited && t.IsDone() && !w.needsOutput(n, host) {
-		w.unneeded.Store(n.task.Path, true)
-		r.superseded = true
-		return r
-	}
+	servesComparison := w.e.cfg.Edited && !n.isImperative(c.args)
 	switch {
-	case w.e.cfg.Edited:
-		r.superseded = superseded && r.result.Outputs != cty.NilVal
 	case !outputsLost:
 		r.superseded = superseded
 		r.doubt = doubt
 		r.made = func(id string) bool { return w.stands(n, host, t.Made[w.changeID(n, id, c.host, host)]) }
-	}
-	if runsForOutput {
+	case !superseded && !ran:
+	case !servesComparison && t.IsDone() && !w.needsOutput(n, host):
+		w.unneeded.Store(n.task.Path, true)
+		r.superseded = true
+	default:
+		r.decision = resume.Decide(resume.History{Finished: true, OutputLost: true}, "")
 		r.problem = cmp.Or(r.problem, w.checkGuardedUsers(n, c, footprint))
 		w.noteLostOutput(n, host)
 	}
@@ -239,7 +340,7 @@ func (w *pastWork) changeID(n *node, id, now, then string) string {
 }
 
 func (w *pastWork) itemResult(n *node, host string, c *call, t progress.Task) HostResult {
-	r := HostResult{Status: event.OK, Outputs: w.e.loadOutputs(n, approvedKey{n.task.Path, host, c.item}, c.args)}
+	r := HostResult{Status: event.OK, Outputs: w.e.loadOutputs(n, approvedKey{n.task.Path, host, c.item})}
 	switch {
 	case t.ChangedItems[c.item] && n.spec.Purpose != module.Check && !n.neverChanges(c):
 		r.Status = event.Changed
@@ -333,7 +434,7 @@ func (w *pastWork) resultOf(n *node, host string) HostResult {
 		stored := cmp.Or(w.loadFailure(n, host, ""), &replayedError{Status: event.Failed})
 		return HostResult{Status: stored.Status, Failed: true, Error: text, Outputs: stored.outputs()}
 	}
-	if w != nil && !w.e.cfg.Edited && n.task.Items == nil {
+	if w != nil && n.task.Items == nil {
 		if subject, t := w.taskOn(n, host); t.IsDone() {
 			return w.itemResult(n, subject, &call{}, t)
 		}

@@ -29,8 +29,11 @@ type replayedError struct {
 
 func (f *replayedError) Error() string { return f.Text }
 
-func (f *replayedError) outputs() cty.Value {
-	outputs, err := ctyjson.Unmarshal(f.Outputs, cty.DynamicPseudoType)
+func (f *replayedError) outputs() cty.Value { return decodeOutputs(f.Outputs) }
+
+// decodeOutputs returns cty.NilVal if no outputs were stored.
+func decodeOutputs(data []byte) cty.Value {
+	outputs, err := ctyjson.Unmarshal(data, cty.DynamicPseudoType)
 	if err != nil {
 		return cty.NilVal
 	}
@@ -63,11 +66,11 @@ func (r *run) encodeFailure(n *node, o *outcome) []byte {
 		return nil
 	}
 	f := replayedError{Status: status, Text: o.err.Error()}
-	if r.looksSecret(f.Text) {
+	if r.e.looksSecret(f.Text) {
 		return nil
 	}
 	if outputs := o.result.Outputs; outputs != cty.NilVal && n.outputsUsed() {
-		if r.mayBeSecret(n, nil, outputs) {
+		if r.e.mayBeSecret(r.b, n, nil, outputs) {
 			return nil
 		}
 		f.Outputs, _ = ctyjson.Marshal(outputs, cty.DynamicPseudoType) // it fails only for marked and unknown values
@@ -106,7 +109,7 @@ func (w *pastWork) revertsForRetry(n *node, change *certainty.Change) bool {
 
 // failureToReplay is the failure of a call that still holds, or nil.
 func (w *pastWork) failureToReplay(n *node, c *call) *replayedError {
-	if !n.keepsGoing() || w.e.cfg.Edited || w.e.cfg.Outputs == nil {
+	if !n.keepsGoing() || w.e.cfg.Outputs == nil {
 		return nil
 	}
 	hasFailed := func(host string) bool {

@@ -8,6 +8,7 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/certainty"
+	"github.com/pxrun/pxrun/internal/plan/identity"
 	"github.com/pxrun/pxrun/internal/plan/progress"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 )
@@ -101,7 +102,7 @@ func (f *freshChanges) renewsOutputFor(b *book, n *node, host string) bool {
 // stands reports whether work that a task did for a host at a position of the journal still counts: no task before it has
 // changed the host since.
 func (w *pastWork) stands(n *node, host string, position int) bool {
-	return position > 0 && !slices.ContainsFunc(w.b.nodes[:n.index], func(earlier *node) bool {
+	return position > 0 && !w.startsOver(n, host, position) && !slices.ContainsFunc(w.b.nodes[:n.index], func(earlier *node) bool {
 		redone := w.Tasks[progress.Key{Step: earlier.task.Path, Host: host}].LastChange > position
 		return redone && w.b.makesDueAgain(earlier, n, host)
 	})
@@ -133,12 +134,13 @@ func (w *pastWork) outlastsRetry(earlier, n *node, host string) bool {
 }
 
 // hasNewArguments reports whether a retry gives a task that has written a file other arguments than it had, or may have.
-func (w *pastWork) hasNewArguments(n *node, host string, c *call, t progress.Task) bool {
-	if !w.retried[n.task.Path] || !n.writesFiles() || !t.IsDone() || !c.known() || c.skip != "" {
+func (w *pastWork) hasNewArguments(pc pastCall) bool {
+	n := pc.n
+	if !w.retried[n.task.Path] || !n.writesFiles() || !pc.t.IsDone() || !pc.c.runs() {
 		return false
 	}
-	if digest := w.e.loadStored(n, approvedKey{n.task.Path, host, c.item}).Arguments; digest != "" {
-		return digest != valueDigest(c.args)
+	if match := w.compareArguments(pc); match != identity.Unknown {
+		return match == identity.Different
 	}
 	return slices.ContainsFunc(n.task.refers(nil), func(r Ref) bool { return w.retried[r.Path] && w.b.byPath(r.Path).outputsUsed() })
 }

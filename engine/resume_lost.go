@@ -8,6 +8,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/progress"
 	"github.com/pxrun/pxrun/internal/plan/traits"
+	"github.com/zclconf/go-cty/cty"
 )
 
 // This file handles outputs that a resume does not have, because they were secret or are kept on another controller.
@@ -29,6 +30,19 @@ func (w *pastWork) needsOutput(n *node, host string) bool {
 			_, t := w.taskOn(user, h)
 			return !t.IsDone() || w.needsOutput(user, h)
 		})
+	})
+}
+
+// lacksUnneededOutput reports whether the output of a finished call is lost, and only finished tasks use it.
+func (w *pastWork) lacksUnneededOutput(pc pastCall) bool {
+	return pc.n.outputsUsed() && w.itemResult(pc.n, pc.host, pc.c, pc.t).Outputs == cty.NilVal && !w.needsOutput(pc.n, pc.host)
+}
+
+// usesLostOutput reports whether a task uses an output that had to be made again.
+func (w *pastWork) usesLostOutput(n *node) bool {
+	return slices.ContainsFunc(n.task.refers(nil), func(r Ref) bool {
+		_, lost := w.lost.Load(r.Path)
+		return lost
 	})
 }
 

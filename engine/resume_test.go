@@ -7,6 +7,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/plan/resume"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -62,12 +63,12 @@ const editAndRestart = `task "put" "conf" {{ hosts = ["a"]; key = "conf"; value 
 	task "exec" "restart" {{ hosts = ["a"]; key = "restart"; unless = "never" }}
 	task "exec" "last" {{ hosts = ["b"]; key = "last" }}`
 
-func TestAResumeRepeatsCommandsAfterAnEdit(t *testing.T) {
+func TestAResumeKeepsUnchangedCommandsAfterAnEdit(t *testing.T) {
 	s := siteOf(t, editAndRestart)
 	s.start().runUntil("b", "run last=1")
 	assert.Equal(t, []string{"conf a: done before", "restart a: done before", "last b: run last=1"}, s.start().lines())
 	require.NoError(t, s.start(func(cfg *engine.Config) { cfg.Edited = true }).run())
-	assert.Equal(t, "aa", s.writers("restart"))
+	assert.Equal(t, "a", s.writers("restart"))
 }
 
 func TestAResumeRestoresWhatSomebodyElseHasChanged(t *testing.T) {
@@ -417,7 +418,9 @@ func TestStoredState(t *testing.T) {
 		s.machines["a"].put("conf", "other")
 		s.outputs = &memoryOutputs{}
 		s.outputs.Store(`state["site/conf","a",""]`, []byte(state))
-		require.NoError(t, s.start().run())
+		s.asOfEarlierRelease()
+		assert.Equal(t, state == "", len(s.start().decisions(resume.Ask)) > 0, state)
+		require.NoError(t, s.start(continuing).run())
 		assert.Equal(t, want, s.values("conf"), state)
 	}
 }
@@ -457,6 +460,7 @@ func TestAFailedCommandGetsItsFileAgainUnlessAnItemHasSucceeded(t *testing.T) {
 		s.failOn("a", "")
 		s.machines["a"].put("stage", "")
 		s.outputs.Store(`state["site/upload","a",""]`, []byte("altered"))
+		s.asOfEarlierRelease()
 		require.NoError(t, s.start().run())
 		assert.Equal(t, want, s.writers("stage"), items)
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/plan/claim"
 	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/plan/progress"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 )
@@ -60,6 +61,9 @@ type target struct {
 	found    []finding.Finding
 	collects bool
 	kept     error // why a value that is shown only once could not be stored
+	// identity is that of the call, for the journal. silent says that a read is only repeated, so its output is not shown.
+	identity *progress.Identities
+	silent   bool
 }
 
 func (t *target) Host() inventory.Host {

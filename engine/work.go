@@ -207,7 +207,7 @@ func (r *run) work1(ctx context.Context, p parts, host string, finished bool) *h
 	if problems := scratch.problems; problems.HasErrors() {
 		w.unknown = problems.Error()
 	}
-	w.settle(finished)
+	w.settle(finished && !r.b.past.isReopened(p.work[0].block, host))
 	if w.idle == "" {
 		return w
 	}
@@ -290,7 +290,7 @@ func (p *planner) works(block *Rolling, hosts []string) map[string]*hostWork {
 	}
 	for host, w := range all {
 		if finished := p.e.finishedBefore(p.b, block, host); weighs || (finished && len(parts.work) > 0) {
-			w.settle(finished)
+			w.settle(finished && !p.b.past.isReopened(block, host))
 		} else {
 			*w = hostWork{}
 		}
@@ -347,7 +347,7 @@ func (r *run) putResults(block *Rolling, host string, known map[*node]HostResult
 // putPastResults lets any_changed and any_failed count the hosts that were worked on before a resume, whichever host
 // the resume begins with. A host's own tasks replace these results before they use them.
 func (r *run) putPastResults(block *Rolling, hosts []string) {
-	if r.b.past == nil || r.e.cfg.Edited {
+	if r.b.past == nil {
 		return
 	}
 	for _, rec := range r.recordsOf(block) {

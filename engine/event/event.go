@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/plan/outside"
 	"github.com/pxrun/pxrun/internal/plan/preview"
+	"github.com/pxrun/pxrun/internal/plan/progress"
 	"github.com/pxrun/pxrun/internal/plan/remedy"
 	"github.com/pxrun/pxrun/internal/plan/rights"
 	"github.com/pxrun/pxrun/internal/plan/salvage"
@@ -85,6 +86,8 @@ type (
 		Raw bool `json:"raw,omitempty"`
 		// For is the host for which a delegated task acts.
 		For string `json:"for,omitempty"`
+		// Identities lets a resume tell whether the task was edited. It may be nil.
+		Identities *progress.Identities `json:"identities,omitempty"`
 	}
 	// ChangeDone is the journal's "done". An empty Error is success.
 	ChangeDone struct {
@@ -110,6 +113,8 @@ type (
 		Duration time.Duration `json:"duration_ns"`
 		// Handled is Ignored or Rescued if the runbook handles the failure. The rescue is yet to run.
 		Handled Status `json:"handled,omitempty"`
+		// Identities lets a resume tell whether the task was edited. It may be nil.
+		Identities *progress.Identities `json:"identities,omitempty"`
 	}
 	// Progress counts the items of a task that run at once on a host. It comes before the first, and after each.
 	Progress struct {

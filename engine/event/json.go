@@ -11,6 +11,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/expect"
+	"github.com/pxrun/pxrun/internal/plan/progress"
 	"github.com/pxrun/pxrun/internal/plan/replay"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/plan/undo"
@@ -23,6 +24,8 @@ var kinds = []Body{
 	Progress{},
 	Output{}, Dropped{}, CommandRan{}, Waiting{}, Waited{}, Note{}, Warning{}, UndoRegistered{}, UndoDone{},
 	undo.Obsolete{},
+	progress.Checked{},
+	progress.Chosen{},
 	BlockPlanned{}, NodeStarted{}, NodeDone{}, Paused{}, Continued{}, Rejected{}, Inherited{},
 	StageStarted{}, StageDone{}, replay.Batch{},
 	module.Moved{}, module.Downtime{}, module.Votes{}, module.Reading{}, module.Version{}, module.Phase{}, module.KeptFile{}, module.Census{}, module.RebootCheck{}, module.NodeDown{},

@@ -15,10 +15,14 @@ func (f *Folding) addProgress(e Event) {
 		return
 	case RunDone:
 		entry.Kind = progress.RunEnded
+	case progress.Checked:
+		entry = progress.Entry{Kind: progress.WorkChecked, Checked: &b}
+	case progress.Chosen:
+		entry = progress.Entry{Kind: progress.ResumeChosen, Chosen: &b}
 	case UndoRegistered:
 		entry.Kind = progress.Temporary
 	case ChangeStarted:
-		entry = progress.Entry{Kind: progress.Began, Step: e.Step, Host: cmp.Or(b.For, e.Host), Change: b.Change.ID}
+		entry = progress.Entry{Kind: progress.Began, Step: e.Step, Host: cmp.Or(b.For, e.Host), Change: b.Change.ID, Identities: b.Identities}
 		if f.subjects == nil {
 			f.subjects = map[changeKey]string{}
 		}
@@ -37,6 +41,7 @@ func (f *Folding) addProgress(e Event) {
 			return
 		}
 		entry.Kind = endingOf(b.Status)
+		entry.Identities = b.Identities
 		if b.Status == Failed || b.Status == Refused {
 			entry.Failure = b.Error
 			entry.Handled = b.Handled != ""

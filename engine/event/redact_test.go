@@ -19,7 +19,8 @@ var identifiers = strings.Fields(`ID Host Hosts Node Order About Of Block Step S
 	Group Undoes By RejectedBy Releases Who Guest From To Way Why How BootID RunStarted.Command Phase.Name Version.Package Version.Before Version.After
 	PackageSet.Task InPlace.Task TestedPackages.Kernels TestedPackages.Repositories HandedOver.Restart Finding.State Finding.Severity Finding.Task
 	Report.State Report.Ahead Guest.State ChangeStarted.For Entry.Scope Entry.Key Entry.File Entry.Tasks Origin.Limit Use.Role
-	Restoring.Upgrades HostDone.Handled Option.Kind Node.WentDown Node.Restarted`)
+	Restoring.Upgrades HostDone.Handled Option.Kind Node.WentDown Node.Restarted
+	Work.Item Check.State Check.Identity Decision.Reason Choice.Occasion Identities`)
 
 // eachString visits every text of a value, and creates what is empty on the way.
 func eachString(v reflect.Value, field string, visit func(field string, v reflect.Value)) {

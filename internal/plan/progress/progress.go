@@ -1,7 +1,11 @@
 // Package progress tells how far the earlier processes of a run have come with each task on each host.
 package progress
 
-import "strings"
+import (
+	"maps"
+	"slices"
+	"strings"
+)
 
 // Kind is what an Entry says.
 type Kind int
@@ -20,6 +24,9 @@ const (
 	RunEnded
 	// Unchanged is Made for a command that does not count as a change.
 	Unchanged
+	// WorkChecked and ResumeChosen carry the events Checked and Chosen.
+	WorkChecked
+	ResumeChosen
 )
 
 // Entry is one event of the journal. Host is the host for which the task acted, and Change the ID of a change.
@@ -27,8 +34,11 @@ type Entry struct {
 	Kind               Kind
 	Step, Host, Change string
 	// Failure is the error of a task that has failed or was refused. Handled says that it is ignored or rescued.
-	Failure string
-	Handled bool
+	Failure    string
+	Handled    bool
+	Identities *Identities
+	Checked    *Checked
+	Chosen     *Chosen
 }
 
 // Task is the progress of one task on one host. Its numbers are positions in the journal, counted from 1; 0 means never.
@@ -46,6 +56,36 @@ type Task struct {
 	BegunItems, ChangedItems map[string]bool
 	// UnchangedItems has the keys of the items whose command has run and did not count as a change.
 	UnchangedItems map[string]bool
+	// Identities are those with which the items were last performed. MadeWith lists, by identity, the items that made a change.
+	Identities Identities
+	MadeWith   map[string][]string
+}
+
+// Latest is the position of the task's last change or end.
+func (t Task) Latest() int { return max(t.End, t.LastChange) }
+
+// MadeAt is the position at which a change of an item last succeeded. The key "" is any item.
+func (t Task) MadeAt(item string) (position int) {
+	suffix := "[" + item + "]"
+	for id, at := range t.Made {
+		if item == "" || strings.HasSuffix(id, suffix) {
+			position = max(position, at)
+		}
+	}
+	return position
+}
+
+// HasMade reports whether a change of an item has succeeded.
+func (t Task) HasMade(item string) bool { return t.MadeAt(item) > 0 }
+
+func (t Task) addMadeWith(change string) {
+	items := map[string]bool{}
+	addItems(items, change)
+	for item := range items {
+		if identity := t.Identities[item]; identity != "" && !slices.Contains(t.MadeWith[identity], item) {
+			t.MadeWith[identity] = append(t.MadeWith[identity], item)
+		}
+	}
 }
 
 // IsDone reports whether the task has ended without a failure, and has begun no change since.
@@ -59,33 +99,45 @@ type Index struct {
 	Tasks map[Key]Task
 	// Temporary has the steps that have registered an undo.
 	Temporary map[string]bool
-	// lastEnd is the position of the last RunEnded.
-	lastEnd int
+	// Checks has the newest check of finished work, and CheckCount the number of its checks.
+	Checks     map[Work]Check
+	CheckCount map[Work]int
+	// Choices are the answers to the doubts of earlier resumes, oldest first. WasEdited says that a resume followed an edit.
+	Choices   []Choice
+	WasEdited bool
+	// stops has the position of each RunEnded.
+	stops []int
+}
+
+// StopsBefore counts how often the run had ended before a position.
+func (x Index) StopsBefore(position int) int {
+	count, _ := slices.BinarySearch(x.stops, position)
+	return count
 }
 
 // FailedBeforeKill reports whether a task has failed, and the run has not come to its end since.
 func (x Index) FailedBeforeKill(k Key) bool {
 	t := x.Tasks[k]
-	return t.Ending == Failed && t.End > max(x.lastEnd, t.LastChange)
+	return t.Ending == Failed && t.End > t.LastChange && x.StopsBefore(t.End) == len(x.stops)
 }
 
 // NewIndex reads entries in the order of the journal.
 func NewIndex(entries []Entry) Index {
-	x := Index{Tasks: map[Key]Task{}, Temporary: map[string]bool{}}
+	x := Index{Tasks: map[Key]Task{}, Temporary: map[string]bool{}, Checks: map[Work]Check{}, CheckCount: map[Work]int{}}
 	open := map[Entry]bool{} // the changes that were begun and have not ended
 	for i, e := range entries {
-		if e.Kind == RunEnded {
-			x.lastEnd = i + 1
-			continue
-		}
-		if e.Kind == Temporary {
-			x.Temporary[e.Step] = true
+		if addRunEntry(&x, e, i+1) {
 			continue
 		}
 		key := Key{e.Step, e.Host}
 		t, known := x.Tasks[key]
 		if !known {
 			t = Task{Made: map[string]int{}, BegunItems: map[string]bool{}, ChangedItems: map[string]bool{}, UnchangedItems: map[string]bool{}}
+			t.Identities = Identities{}
+			t.MadeWith = map[string][]string{}
+		}
+		if e.Identities != nil {
+			maps.Copy(t.Identities, *e.Identities)
 		}
 		change := Entry{Step: e.Step, Host: e.Host, Change: e.Change}
 		switch e.Kind {
@@ -101,9 +153,11 @@ func NewIndex(entries []Entry) Index {
 		case Unchanged:
 			delete(open, change)
 			t.Made[e.Change] = i + 1
+			t.addMadeWith(e.Change)
 			addItems(t.UnchangedItems, e.Change)
 		case Made:
 			t.Made[e.Change] = i + 1
+			t.addMadeWith(e.Change)
 			addItems(t.ChangedItems, e.Change)
 		default:
 			t.End = i + 1
@@ -117,6 +171,30 @@ func NewIndex(entries []Entry) Index {
 		addItems(x.Tasks[Key{change.Step, change.Host}].ChangedItems, change.Change)
 	}
 	return x
+}
+
+// addRunEntry adds an entry that is not about one task on one host. It reports false for any other entry.
+func addRunEntry(x *Index, e Entry, position int) bool {
+	switch e.Kind {
+	case RunEnded:
+		x.stops = append(x.stops, position)
+	case Temporary:
+		x.Temporary[e.Step] = true
+	case WorkChecked:
+		for _, check := range e.Checked.Checks {
+			x.Checks[check.Work] = check
+			x.CheckCount[check.Work]++
+		}
+	case ResumeChosen:
+		x.WasEdited = x.WasEdited || e.Chosen.Edited
+		for _, choice := range e.Chosen.Choices {
+			choice.Position = position
+			x.Choices = append(x.Choices, choice)
+		}
+	default:
+		return false
+	}
+	return true
 }
 
 // Rewind opens tasks again: their failures no longer hold, and they were never skipped. Where the value is true, their

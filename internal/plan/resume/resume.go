@@ -22,6 +22,8 @@ const (
 	Failed              Reason = "failed"
 	CleanedUp           Reason = "cleaned_up"
 	Undone              Reason = "undone"
+	OutputLost          Reason = "output_lost"
+	EditUnknown         Reason = "edit_unknown"
 	Edited              Reason = "edited"
 	FollowsChange       Reason = "follows_change"
 	AnswerChanged       Reason = "answer_changed"

@@ -5,6 +5,8 @@ type History struct {
 	Finished            bool
 	CleanedUp           bool
 	Undone              bool
+	OutputLost          bool
+	EditUnknown         bool
 	Edited              bool
 	FollowsChange       bool
 	AnswerChanged       bool
@@ -34,6 +36,8 @@ var Rules = []Rule{
 	},
 	{Decision{StartOver, Edited}, "its arguments were edited", func(h History) bool { return h.Edited }},
 	{Decision{StartOver, FollowsChange}, "earlier work changes the host again", func(h History) bool { return h.FollowsChange }},
+	{Decision{StartOver, OutputLost}, "its output is needed, but is secret or on another controller", func(h History) bool { return h.OutputLost }},
+	{Decision{Ask, EditUnknown}, "the run's records cannot show whether the edit concerns it", func(h History) bool { return h.EditUnknown }},
 	{Decision{Ask, WorkReverted}, "somebody has reverted it", func(h History) bool { return h.WorkReverted }},
 	{Decision{Ask, AnswerChanged}, "a new answer alters the remaining work", func(h History) bool { return h.AnswerChanged }},
 	{

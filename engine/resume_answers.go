@@ -1,0 +1,257 @@
+package engine
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/identity"
+	"github.com/pxrun/pxrun/internal/plan/progress"
+	"github.com/pxrun/pxrun/internal/plan/resume"
+	"github.com/pxrun/pxrun/internal/plan/traits"
+	"github.com/zclconf/go-cty/cty"
+	ctyjson "github.com/zclconf/go-cty/cty/json"
+)
+
+// The plan of a resume checks the finished work that it is about to skip, and compares with resume_stop.go's record.
+
+// shownLength bounds a value in a question, in characters.
+const shownLength = 200
+
+// presentAnswer begins the occasion of a choice after which a read or check is made again.
+const presentAnswer = "answer "
+
+func takesPresentAnswer(c progress.Choice) bool { return strings.HasPrefix(c.Occasion, presentAnswer) }
+
+// interference is what somebody has done to finished work since the run stopped.
+type interference struct {
+	resume.History
+	oldValue, newValue string
+	// renews says that the read or check is made again after either choice.
+	renews bool
+}
+
+// resumeCall decides on a call for the plan, with the present state of its host.
+func (p *planner) resumeCall(ctx context.Context, n *node, c *call, s Scope) resumption {
+	w := p.b.past
+	r := w.resumption(n, c, s, &p.fresh)
+	isSkipped := r.superseded && r.decision.Reason == resume.Finished && r.result.Status != event.Skipped
+	if !isSkipped || p.weighs || !w.mayAsk(n) || !c.runs() || !n.isCheckable(c) {
+		return r
+	}
+	pc := w.pastCallOf(n, c, s)
+	if pc.host != c.host {
+		return r
+	}
+	found := w.findInterference(ctx, pc, r)
+	found.Finished = true
+	occasion := strconv.Itoa(w.CheckCount[pc.work()])
+	if found.renews {
+		occasion = presentAnswer + strconv.Itoa(pc.t.End)
+	}
+	decision := w.decide(pc, found.History, occasions{resume.Decide(found.History, "").Reason: occasion})
+	if decision.Reason == resume.Finished {
+		if !found.renews || w.e.cfg.OnDoubt == "" {
+			return r
+		}
+		// The new answer is harmless alone, but may matter together with one that is in doubt.
+		decision.Reason = resume.AnswerChanged
+		w.addChoice(progress.Choice{Work: pc.work(), Decision: decision, Occasion: occasion})
+	}
+	r = w.resumption(n, c, s, &p.fresh)
+	r.decision = decision
+	r.oldValue = found.oldValue
+	r.newValue = found.newValue
+	r.doubt = nil
+	return r
+}
+
+func (w *pastWork) findInterference(ctx context.Context, pc pastCall, r resumption) (found interference) {
+	n := pc.n
+	atStop := w.stateAtStop(n, pc.work())
+	now := w.e.checkCall(ctx, w.b, n, pc.c)
+	reads := isRead(footprintOf(pc.c.args))
+	switch {
+	case reads && now.state == progress.Intact:
+		return w.compareAnswers(ctx, pc, r.result.Outputs, now)
+	case now.state == progress.Intact:
+	case reads || n.spec.Purpose == module.Check:
+		found.AnswerChanged = atStop != progress.Altered
+		found.renews = atStop == progress.Intact // otherwise the run itself may be the cause
+		found.oldValue = "passed"
+		found.newValue = "does not pass"
+	case atStop == progress.Intact:
+		found.WorkReverted = true
+	case r.doubt != nil:
+		found.WorkReverted = atStop == "" && now.state == progress.Altered
+		found.MayHavePrepared = w.failedBlockAfter(pc) != ""
+	}
+	return found
+}
+
+// compareAnswers judges the present answer of a read. first is cty.NilVal if the first answer was not stored.
+func (w *pastWork) compareAnswers(ctx context.Context, pc pastCall, first cty.Value, now checkResult) (found interference) {
+	n := pc.n
+	failedAtStop := w.stateAtStop(n, pc.work()) == progress.Altered
+	if !n.outputsUsed() {
+		found.WorkReverted = failedAtStop && w.hasCommandAfter(pc)
+		found.oldValue = "did not pass when the run stopped"
+		found.newValue = "passes"
+		return found
+	}
+	atStop := w.answerAtStop(pc)
+	present := w.b.answerDigest(now.outputs)
+	if present == atStop.Digest {
+		return found
+	}
+	old := first
+	if first != cty.NilVal && present == w.b.answerDigest(first) {
+		found.WorkReverted = (failedAtStop || atStop.Digest != "") && w.hasCommandAfter(pc)
+		old = atStop.outputs()
+	} else {
+		found.AnswerChanged = w.altersWork(ctx, pc, now.outputs)
+		found.renews = true
+	}
+	found.oldValue = w.showAnswer(pc, old)
+	found.newValue = w.showAnswer(pc, now.outputs)
+	found.oldValue, found.newValue = excerpts(found.oldValue, found.newValue)
+	return found
+}
+
+// hasCommandAfter reports whether the run has finished work after a read that no plan would find reverted.
+func (w *pastWork) hasCommandAfter(pc pastCall) bool {
+	return slices.ContainsFunc(w.b.nodes[pc.n.index+1:], func(later *node) bool {
+		hasMade := func(host string) bool {
+			concerned := host == pc.host || pc.n.once() || !pc.n.includes(host)
+			return concerned && len(w.progressOf(later, host).Made) > 0
+		}
+		return later.isGeneral() && later.isImperative(nil) && slices.ContainsFunc(w.hostsOf[later.task.Path], hasMade)
+	})
+}
+
+// altersWork evaluates the users of a read with its first answer and with the new answers of its host.
+func (w *pastWork) altersWork(ctx context.Context, pc pastCall, outputs cty.Value) bool {
+	before := w.firstResults()
+	after := w.resultsWithAnswer(pc, outputs)
+	return slices.ContainsFunc(w.b.usersOf(pc.n), func(user *node) bool {
+		if user.left != "" {
+			return false
+		}
+		oldHosts, _, _ := w.e.selectHosts(w.b, user, Scope{Results: before})
+		hosts, _, _ := w.e.selectHosts(w.b, user, Scope{Results: after})
+		if hosts == nil || !slices.Equal(hosts, oldHosts) {
+			return true
+		}
+		return slices.ContainsFunc(hosts, func(host string) bool {
+			ownAnswer := host == pc.host || pc.n.once() || !pc.n.includes(host)
+			isUnaltered := func(old, now pastCall) bool { return !w.altersCall(ctx, old, now, ownAnswer) }
+			return !slices.EqualFunc(w.callsOf(user, host, before), w.callsOf(user, host, after), isUnaltered)
+		})
+	})
+}
+
+// resultsWithAnswer notes the new answer of a read, and returns the first results with all new answers of its host.
+func (w *pastWork) resultsWithAnswer(pc pastCall, outputs cty.Value) map[string]TaskResult {
+	w.mu.Lock()
+	w.newAnswers[pc.work()] = outputs
+	answers := maps.Clone(w.newAnswers)
+	w.mu.Unlock()
+	changed := results{byName: w.firstResults()}
+	for work := range answers {
+		read := w.b.byPath(work.Step)
+		if work.Host != pc.host && !read.once() {
+			continue
+		}
+		hosts := map[string]HostResult{work.Host: w.resultWith(read, work.Host, w.firstResults(), answers)}
+		if read.once() {
+			spreadResult(hosts, w.hostsOf[work.Step])
+		}
+		changed.put(read.task, hosts)
+	}
+	return changed.view()
+}
+
+// altersCall reports whether the resume would act differently with a new answer. ownAnswer is false if the call's host
+// has its own answer to that read.
+func (w *pastWork) altersCall(ctx context.Context, old, now pastCall, ownAnswer bool) bool {
+	n := now.n
+	isFinished := n.isGeneral() && now.t.IsDone()
+	switch {
+	case !now.c.known():
+		return old.c.known() || (ownAnswer && !isFinished)
+	case old.c.known() && w.isSameCall(old.c, now.c):
+		return false
+	case n.isGeneral() && n.spec.Purpose == module.Check && n.footprint(nil).Writes == traits.Nothing: // an assertion
+		return now.c.runs() && w.e.checkCall(ctx, w.b, n, now.c).state != progress.Intact
+	case !isFinished:
+		return true
+	case !old.c.runs():
+		return now.c.runs() && (old.c.skip != "" || now.t.Ending == progress.Skipped)
+	case n.isImperative(old.c.args):
+		return w.edited // it may run again
+	}
+	return isRead(footprintOf(old.c.args)) || w.e.checkCall(ctx, w.b, n, old.c).state != progress.Intact
+}
+
+func (w *pastWork) isSameCall(a, b *call) bool {
+	if a.item != b.item || a.skip != b.skip {
+		return false
+	}
+	sameText := valueDigest(a.args) == valueDigest(b.args) && valueDigest(hookDigests(a)) == valueDigest(hookDigests(b))
+	return sameText && w.b.identities.Compare(w.b.identities.Of(a.args, false), b.args) == identity.Same
+}
+
+func hookDigests(c *call) (digests []string) {
+	for _, args := range c.hooks {
+		digests = append(digests, valueDigest(args))
+	}
+	slices.Sort(digests)
+	return digests
+}
+
+// showAnswer returns the outputs of a read as text, unless they may be secret.
+func (w *pastWork) showAnswer(pc pastCall, outputs cty.Value) string {
+	if w.e.mayBeSecret(w.b, pc.n, pc.c.args, outputs) {
+		return secret.Masked
+	}
+	if outputs == cty.NilVal {
+		return "(not recorded)"
+	}
+	var parts []string
+	values := attributes(outputs)
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		switch v := values[name]; {
+		case v.IsNull() || v.RawEquals(cty.Zero):
+		case v.Type() == cty.String:
+			parts = append(parts, v.AsString())
+		default:
+			data, _ := ctyjson.Marshal(v, v.Type()) // it fails only for marked and unknown values
+			parts = append(parts, "("+name+" "+string(data)+")")
+		}
+	}
+	return strings.Join(parts, " ")
+}
+
+// excerpts shortens two texts to the part around their first difference.
+func excerpts(a, b string) (ofA, ofB string) {
+	first, second := []rune(a), []rune(b)
+	common := 0
+	for common < min(len(first), len(second)) && first[common] == second[common] {
+		common++
+	}
+	cut := func(text []rune) string {
+		if from := common - shownLength/4; from > 0 {
+			text = slices.Concat([]rune("…"), text[from:])
+		}
+		if len(text) > shownLength {
+			return string(text[:shownLength]) + "…"
+		}
+		return string(text)
+	}
+	return cut(first), cut(second)
+}

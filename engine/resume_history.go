@@ -1,0 +1,278 @@
+package engine
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/identity"
+	"github.com/pxrun/pxrun/internal/plan/progress"
+	"github.com/pxrun/pxrun/internal/plan/resume"
+	"github.com/pxrun/pxrun/internal/plan/traits"
+	"github.com/zclconf/go-cty/cty"
+)
+
+// This file collects from the journal the facts on which resume.Decide works. resume_answers.go adds those from the hosts.
+
+// pastCall is a call of a general task, with what the journal says about it.
+type pastCall struct {
+	n     *node
+	c     *call
+	scope Scope
+	// host is the call's host, or the host that has run a run_once task.
+	host string
+	t    progress.Task
+}
+
+func (w *pastWork) pastCallOf(n *node, c *call, s Scope) pastCall {
+	host, t := w.taskOn(n, c.host)
+	return pastCall{n, c, s, host, t}
+}
+
+func (pc pastCall) work() progress.Work {
+	return progress.Work{Step: pc.n.task.Path, Host: pc.host, Item: pc.c.item}
+}
+
+// isFinishedCommand reports whether the call has run the site's own code, whose effect pxrun cannot check.
+func (pc pastCall) isFinishedCommand() bool {
+	return pc.c.runs() && pc.t.HasMade(pc.c.item) && footprintOf(pc.c.args).Writes == traits.Anything
+}
+
+func (c *call) runs() bool { return c.known() && c.skip == "" }
+
+// isImperative reports whether a task acts whatever the state is, as a command or a restart does.
+func (n *node) isImperative(args any) bool {
+	f := n.footprint(args)
+	return n.causesWork() && f.Writes != traits.Nothing && !n.declaresState(f)
+}
+
+// historyOf returns the facts about a call, and what distinguishes each of its doubts from a later one.
+func (w *pastWork) historyOf(pc pastCall, fresh *freshChanges) (resume.History, occasions) {
+	n := pc.n
+	h := resume.History{Finished: pc.t.IsDone() || (n.task.Items != nil && pc.t.HasMade(pc.c.item))}
+	outdated := pc.t.IsDone() && !n.once() && !w.stands(n, pc.host, pc.t.End)
+	h.FollowsChange = outdated || w.startsOver(n, pc.host, pc.t.Latest()) || fresh.precedes(w.b, n, pc.host, pc.scope)
+	h.Edited = w.hasNewArguments(pc)
+	when := occasions{}
+	if w.edited && pc.c.runs() {
+		w.addEdits(&h, pc)
+		when[resume.EditOfFinishedHost] = w.b.identities.Of(pc.c.args, n.task.Sensitive)
+		when[resume.EditUnknown] = when[resume.EditOfFinishedHost]
+	}
+	if w.cleanedUp[progress.Key{Step: n.task.Path, Host: pc.host}] && pc.t.Latest() == 0 {
+		h.Finished = true
+		h.CleanedUp = true
+	}
+	if w.mayAsk(n) && pc.isFinishedCommand() && !w.isDecidedByGuard(pc) && !w.mayBeReverted(n, pc.host) {
+		when[resume.MayHavePrepared] = w.failedBlockAfter(pc)
+		when[resume.ChangesAfterFailure] = w.reactionAfter(pc)
+		h.MayHavePrepared = when[resume.MayHavePrepared] != ""
+		h.ChangesAfterFailure = when[resume.ChangesAfterFailure] != ""
+	}
+	return h, when
+}
+
+// isDecidedByGuard reports whether the guard of a command has shown that its work was still in effect at the stop.
+func (w *pastWork) isDecidedByGuard(pc pastCall) bool {
+	return footprintOf(pc.c.args).Reads != traits.Nothing && w.stateAtStop(pc.n, pc.work()) == progress.Intact
+}
+
+// addEdits adds the facts that follow from an edit of the runbook.
+func (w *pastWork) addEdits(h *resume.History, pc pastCall) {
+	n := pc.n
+	match := w.compareArguments(pc)
+	imperative := n.isImperative(pc.c.args)
+	hasRun := pc.t.HasMade(pc.c.item)
+	if match == identity.Different && w.usesLostOutput(n) {
+		match = identity.Unknown
+	}
+	if match == identity.Same && imperative && hasRun && w.lacksUnneededOutput(pc) {
+		match = identity.Unknown // the tasks that have used the output cannot be compared
+	}
+	switch {
+	case match != identity.Unknown:
+		h.Edited = h.Edited || match == identity.Different
+	case imperative && hasRun && w.mayAsk(n):
+		h.EditUnknown = w.e.cfg.Edited
+	default:
+		h.Edited = h.Edited || w.e.cfg.Edited || !hasRun
+	}
+	h.CleanedUp = w.mayBeReverted(n, pc.host) && w.isBlockEdited(pc)
+	if !w.hasFinishedHost(n, pc.c.host) {
+		return
+	}
+	h.Finished = h.Finished || pc.t.Latest() == 0 // a new task
+	h.HostFinished = imperative && !h.FollowsChange && !w.isReopened(n.block, pc.c.host)
+	if h.HostFinished && h.CleanedUp { // the question about the edit covers its whole block
+		h.CleanedUp = false
+		h.Edited = true
+	}
+}
+
+func (w *pastWork) hasFinishedHost(n *node, host string) bool {
+	return n.block != nil && w.e.finishedBefore(w.b, n.block, host)
+}
+
+// compareArguments compares a call with the one that the task last had.
+func (w *pastWork) compareArguments(pc pastCall) identity.Match {
+	c := pc.c
+	if pc.host != c.host && w.b.host(pc.host) != nil {
+		c = pc.n.evaluate(w.e.scope(w.b, pc.n, w.b.host(pc.host), pc.scope.Item, pc.scope.Results), nil)
+	}
+	if !c.runs() {
+		return identity.Unknown
+	}
+	match := w.b.identities.Compare(pc.t.Identities[c.item], c.args)
+	if match == identity.Same || w.b.identities.Compare(w.Checks[pc.work()].Identity, c.args) == identity.Same {
+		return identity.Same
+	}
+	if match == identity.Unknown && !pc.n.isImperative(c.args) && w.storedArgumentsAre(pc, c.item) { // an earlier release
+		return identity.Same
+	}
+	return match
+}
+
+func (w *pastWork) storedArgumentsAre(pc pastCall, item string) bool {
+	return w.e.loadStored(pc.n, approvedKey{pc.n.task.Path, pc.host, item}).Arguments == valueDigest(pc.c.args)
+}
+
+// isBlockEdited reports whether a later task of the same block was edited, and needs what the block has cleaned up.
+func (w *pastWork) isBlockEdited(pc pastCall) bool {
+	return slices.ContainsFunc(w.blocks[pc.n.place.Outermost()], func(later *node) bool {
+		if later.index <= pc.n.index || !later.isGeneral() || later.cleansUpAfter(pc.n) {
+			return false
+		}
+		return slices.ContainsFunc(w.callsOf(later, pc.c.host, w.firstResults()), func(other pastCall) bool {
+			matters := other.t.Ending == progress.Failed || (later.causesWork() && !isRead(footprintOf(other.c.args)))
+			return matters && w.compareArguments(other) == identity.Different
+		})
+	})
+}
+
+// callsOf evaluates all items of a task for a host. A for_each that cannot be evaluated gives one unknown call.
+func (w *pastWork) callsOf(n *node, host string, results map[string]TaskResult) (calls []pastCall) {
+	items, unknown, problems := w.e.itemsOf(w.b, n, host, results)
+	if unknown != nil || problems.HasErrors() {
+		return []pastCall{w.pastCallOf(n, &call{host: host, unknown: "for_each is not known"}, Scope{})}
+	}
+	for _, item := range items {
+		scope := w.e.scope(w.b, n, w.b.host(host), item, results)
+		calls = append(calls, w.pastCallOf(n, n.evaluate(scope, n.task.When), scope))
+	}
+	return calls
+}
+
+// resultOfMovedItem finds the result of a command that has run under another key, before its for_each was edited.
+func (w *pastWork) resultOfMovedItem(pc pastCall) (_ HostResult, found bool) {
+	if pc.n.task.Items == nil || !pc.c.runs() || !pc.n.isImperative(pc.c.args) {
+		return HostResult{}, false
+	}
+	own := w.b.identities.Of(pc.c.args, pc.n.task.Sensitive)
+	oldKeys := slices.Clone(pc.t.MadeWith[own])
+	if len(oldKeys) == 0 || !w.stands(pc.n, pc.host, pc.t.LastChange) {
+		return HostResult{}, false
+	}
+	var newKeys []string
+	for _, other := range w.callsOf(pc.n, pc.c.host, pc.scope.Results) {
+		if !other.c.runs() || w.b.identities.Compare(own, other.c.args) != identity.Same {
+			continue
+		}
+		if i := slices.Index(oldKeys, other.c.item); i >= 0 {
+			oldKeys = slices.Delete(oldKeys, i, i+1)
+		} else {
+			newKeys = append(newKeys, other.c.item)
+		}
+	}
+	count := slices.Index(newKeys, pc.c.item)
+	if count < 0 || count >= len(oldKeys) {
+		return HostResult{}, false
+	}
+	result := w.itemResult(pc.n, pc.host, &call{item: oldKeys[count], args: pc.c.args}, pc.t)
+	return result, !pc.n.outputsUsed() || (result.Outputs != cty.NilVal && w.storedArgumentsAre(pc, oldKeys[count]))
+}
+
+// failedBlockAfter identifies the failure of a later block that has cleaned up and is yet to start over, or returns "".
+func (w *pastWork) failedBlockAfter(pc pastCall) string {
+	latest := 0
+	for key, stop := range w.awaitsRetry {
+		if key.Host != pc.host && !pc.n.once() {
+			continue
+		}
+		if later := w.b.byPath(key.Step); later.index > pc.n.index && later.place.Outermost() != pc.n.enclosing.Outermost() {
+			latest = max(latest, stop)
+		}
+	}
+	if latest <= w.StopsBefore(pc.t.LastChange) {
+		return ""
+	}
+	return strconv.Itoa(latest)
+}
+
+// reactionAfter identifies a change with which the run has reacted to a later failed check, such as the stop of a service
+// that the call has started. The resume makes that check afresh, and may pass it. The result is "" if there is no such change.
+func (w *pastWork) reactionAfter(pc pastCall) string {
+	if !w.failed[pc.host] {
+		return ""
+	}
+	for _, check := range w.b.nodes[pc.n.index+1:] {
+		if !w.isRetriedCheck(check, pc.host) {
+			continue
+		}
+		for _, reaction := range w.b.usersOf(check) {
+			t := w.progressOf(reaction, pc.host)
+			if reaction.task.Condition != "" && reaction.causesWork() && len(t.Made) > 0 && t.LastChange > pc.t.LastChange {
+				return strconv.Itoa(w.StopsBefore(t.LastChange))
+			}
+		}
+	}
+	return ""
+}
+
+// isRetriedCheck reports whether a resume repeats a task because the task, as a check, has made the run fail.
+func (w *pastWork) isRetriedCheck(n *node, host string) bool {
+	t := w.progressOf(n, host)
+	if t.Ending != progress.Failed {
+		return w.failedCheckUses(n, host)
+	}
+	onlyChecks := t.LastChange == 0 || n.spec.Purpose == module.Check
+	return (onlyChecks || n.task.OnFailure == Ignore) && !w.failureHolds(n, host)
+}
+
+// firstResults are the results that the tasks had when the run stopped.
+func (w *pastWork) firstResults() map[string]TaskResult {
+	w.first.once.Do(func() {
+		for _, n := range w.b.nodes {
+			if n.task.Unreferenced || !n.isGeneral() {
+				continue
+			}
+			hosts := map[string]HostResult{}
+			for _, host := range w.b.hosts {
+				if n.includes(host) {
+					hosts[host] = w.resultWith(n, host, w.first.results.view(), nil)
+				}
+			}
+			w.first.results.put(n.task, hosts)
+		}
+	})
+	return w.first.results.view()
+}
+
+// resultWith is the result of a finished task on a host, with some of its outputs replaced.
+func (w *pastWork) resultWith(n *node, host string, results map[string]TaskResult, outputs map[progress.Work]cty.Value) HostResult {
+	subject, t := w.taskOn(n, host)
+	items, unknown, problems := w.e.itemsOf(w.b, n, host, results)
+	if !t.IsDone() || unknown != nil || problems.HasErrors() {
+		return n.unknownResult()
+	}
+	parts := make([]HostResult, len(items))
+	for i, item := range items {
+		key := cmp.Or(item, &Item{}).Key
+		parts[i] = w.itemResult(n, subject, &call{item: key}, t)
+		if value, replaced := outputs[progress.Work{Step: n.task.Path, Host: subject, Item: key}]; replaced {
+			parts[i] = HostResult{Status: event.OK, Outputs: value}
+		}
+	}
+	return joinResults(items, parts)
+}

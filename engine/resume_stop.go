@@ -1,0 +1,257 @@
+package engine
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/certainty"
+	"github.com/pxrun/pxrun/internal/plan/progress"
+	"github.com/pxrun/pxrun/internal/plan/traits"
+	"github.com/pxrun/pxrun/inventory"
+	"github.com/sourcegraph/conc/iter"
+	"github.com/zclconf/go-cty/cty"
+	ctyjson "github.com/zclconf/go-cty/cty/json"
+)
+
+// A file or an answer may differ on a resume because later work of the run has changed it, or because a person has. To tell
+// these apart, a run that fails or is cancelled checks its finished tasks once more. The states go into the journal, and
+// the answers of reads stay on the controller.
+
+// checkWithin bounds that check.
+const checkWithin = 20 * time.Second
+
+// declaresState reports whether a task with this footprint brings a file, a unit or the like to a state.
+func (n *node) declaresState(f traits.Footprint) bool {
+	return n.spec.Purpose == module.State && f.Reads == traits.System && !f.OutputsOfChange
+}
+
+// isCheckable reports whether the hosts can show that a finished call no longer holds. The clock and random numbers
+// belong to the run.
+func (n *node) isCheckable(c *call) bool {
+	f := footprintOf(c.args)
+	assertsFacts := n.task.NeedsFacts && n.spec.Purpose == module.Check && f.Writes == traits.Nothing
+	return assertsFacts || (f.Reads != traits.Nothing && !f.Volatile)
+}
+
+// checkResult is the state of a call, and the answer if the call is a read.
+type checkResult struct {
+	state   string
+	outputs cty.Value
+}
+
+// checkCall repeats a read, or plans any other call.
+func (e *Engine) checkCall(ctx context.Context, b *book, n *node, c *call) checkResult {
+	on := n.actsOn(b, c.host)
+	if !c.runs() || ctx.Err() != nil || e.links.failed(on.Name) {
+		return checkResult{}
+	}
+	ctx, cancel := n.timeout(ctx)
+	defer cancel()
+	t := &target{e: e, b: b, n: n, hosts: []inventory.Host{*on}, silent: true}
+	f := footprintOf(c.args)
+	result := checkResult{state: progress.Intact}
+	changes, err := n.plan(ctx, t, c)
+	if err == nil && isRead(f) {
+		result.outputs, err = t.readOutputs(ctx, c.args)
+	}
+	isAnswer := ctx.Err() == nil && (isRefusal(err) || (statusOf(err) == event.Failed && retryable(err)))
+	switch {
+	case err != nil && (!isAnswer || n.declaresState(f)):
+		return checkResult{}
+	case err != nil, slices.ContainsFunc(changes, provable), len(changes) > 0 && !n.declaresState(f):
+		return checkResult{state: progress.Altered}
+	}
+	return result
+}
+
+// checkFinishedWork makes the check at the end of a run that may be resumed.
+func (r *run) checkFinishedWork(ctx context.Context) {
+	hasActed := slices.ContainsFunc(r.records, func(rec *record) bool { return rec.acted.Load() })
+	if r.e.cfg.Outputs == nil || (!hasActed && r.b.past == nil) || r.e.handingOver() {
+		return
+	}
+	bounded, cancel := context.WithTimeout(ctx, checkWithin)
+	defer cancel()
+	if !r.undos.mayRevert() { // nothing is read, but what an earlier process has recorded is replaced
+		cancel()
+	}
+	r.e.links.forgetReads(everyHost)
+	mapper := iter.Mapper[string, []progress.Check]{MaxGoroutines: r.e.cfg.Parallelism}
+	checks := slices.Concat(mapper.Map(r.b.hosts, func(host *string) []progress.Check { return r.checkHost(bounded, *host) })...)
+	if len(checks) > 0 {
+		r.e.tell(context.WithoutCancel(ctx), "", "", progress.Checked{Checks: checks})
+	}
+}
+
+// checkHost checks the states first, because the site's own reads may use up the time.
+func (r *run) checkHost(ctx context.Context, host string) (checks []progress.Check) {
+	for _, states := range []bool{true, false} {
+		for _, n := range r.b.nodes {
+			isWanted := n.isGeneral() && !n.whole() && n.declaresState(n.footprint(nil)) == states
+			if !isWanted || (!states && (n.task.Aside || n.task.Procedure != "")) {
+				continue
+			}
+			for _, done := range r.finishedCalls(n, host) {
+				if n.isCheckable(done.c) || n.task.NeedsFacts {
+					checks = append(checks, r.checkItem(ctx, n, done))
+				}
+			}
+		}
+	}
+	return checks
+}
+
+// performedCall is an item that a task has performed, or has found finished.
+type performedCall struct {
+	c    *call
+	item *Item
+	// identity is "" if the journal keeps the identity from an earlier process.
+	identity string
+}
+
+// noteCall adds a call to an outcome, and returns its identity for the journal.
+func (r *run) noteCall(o *outcome, look *target, c *call, item *Item) *progress.Identities {
+	n := look.n
+	wasSkipped := look.resumed.superseded && look.resumed.result.Status == event.Skipped
+	if !n.isGeneral() || !c.runs() || wasSkipped || r.b.scripted || r.e.cfg.Outputs == nil {
+		return nil
+	}
+	o.calls = []performedCall{{c: c, item: item}}
+	if !look.resumed.superseded && look.resumed.failure == nil {
+		o.calls[0].identity = r.b.identities.Of(c.args, n.task.Sensitive)
+	}
+	return o.identities()
+}
+
+func (o *outcome) identities() *progress.Identities {
+	var all *progress.Identities
+	for _, done := range o.calls {
+		if done.identity == "" {
+			continue
+		}
+		if all == nil {
+			all = &progress.Identities{}
+		}
+		(*all)[done.c.item] = done.identity
+	}
+	return all
+}
+
+// finishedCalls lists the calls of a task that has succeeded on a host. For a run_once task, that is the host that has run it.
+func (r *run) finishedCalls(n *node, host string) []performedCall {
+	rec := r.records[n.index]
+	rec.mu.Lock()
+	defer rec.mu.Unlock()
+	o := rec.outcomes[host]
+	succeeded := o != nil && (o.status == event.OK || o.status == event.Changed)
+	if !succeeded || (n.once() && o != n.doneOnce) {
+		return nil
+	}
+	return o.calls
+}
+
+func (r *run) checkItem(ctx context.Context, n *node, done performedCall) progress.Check {
+	c := done.c
+	check := progress.Check{Work: progress.Work{Step: n.task.Path, Host: c.host, Item: c.item}}
+	if n.task.NeedsFacts && ctx.Err() == nil && !r.e.links.failed(c.host) {
+		r.gatherFacts(ctx, n, c.host)
+		c = n.evaluate(r.e.scope(r.b, n, r.b.host(c.host), done.item, r.results.view()), nil)
+		if c.runs() {
+			check.Identity = r.b.identities.Of(c.args, n.task.Sensitive)
+		}
+	}
+	if !n.isCheckable(done.c) {
+		return check
+	}
+	result := r.e.checkCall(ctx, r.b, n, c)
+	check.State = result.state
+	if result.outputs == cty.NilVal || !n.outputsUsed() {
+		return check
+	}
+	answer := storedAnswer{Digest: r.b.answerDigest(result.outputs), Stop: r.b.past.checkCount(check.Work) + 1}
+	if !r.e.mayBeSecret(r.b, n, c.args, result.outputs) {
+		answer.Outputs, _ = ctyjson.Marshal(result.outputs, cty.DynamicPseudoType) // it fails only for marked and unknown values
+	}
+	data, _ := json.Marshal(answer)                                          //nolint:errchkjson // the outputs are valid JSON
+	_ = r.e.cfg.Outputs.SaveOutputs(n.storedKey("answer", check.Work), data) // a resume can do without it
+	return check
+}
+
+// storedAnswer is the answer of a read when the run stopped. An answer that may be secret has no Outputs.
+type storedAnswer struct {
+	// Stop counts the checks of the read. Another controller may have made a later one.
+	Stop    int             `json:"stop"`
+	Digest  string          `json:"digest"`
+	Outputs json.RawMessage `json:"outputs,omitempty"`
+}
+
+func (a storedAnswer) outputs() cty.Value { return decodeOutputs(a.Outputs) }
+
+func (b *book) answerDigest(outputs cty.Value) string {
+	plain, _ := outputs.UnmarkDeep()
+	data, _ := ctyjson.Marshal(plain, plain.Type()) // it fails only for unknown values
+	return b.identities.Keyed(string(data))
+}
+
+func (n *node) storedKey(kind string, work progress.Work) string {
+	return kind + n.outputsKey(approvedKey{work.Step, work.Host, work.Item})
+}
+
+func (w *pastWork) checkCount(work progress.Work) int {
+	if w == nil {
+		return 0
+	}
+	return w.CheckCount[work]
+}
+
+// answerAtStop returns the zero value if no answer was stored at the last stop.
+func (w *pastWork) answerAtStop(pc pastCall) (answer storedAnswer) {
+	if w.e.cfg.Outputs == nil || w.stateAtStop(pc.n, pc.work()) != progress.Intact {
+		return answer
+	}
+	data, _ := w.e.cfg.Outputs.LoadOutputs(pc.n.storedKey("answer", pc.work()))
+	if json.Unmarshal(data, &answer) != nil || answer.Stop != w.checkCount(pc.work()) {
+		return storedAnswer{}
+	}
+	return answer
+}
+
+// stateAtStop returns "" after a kill. Earlier releases have stored the states with the outputs.
+func (w *pastWork) stateAtStop(n *node, work progress.Work) string {
+	if !w.e.cfg.Past.Ended {
+		return ""
+	}
+	if check, recorded := w.Checks[work]; recorded || w.e.cfg.Outputs == nil {
+		return check.State
+	}
+	state, _ := w.e.cfg.Outputs.LoadOutputs(n.storedKey("state", work))
+	return string(state)
+}
+
+// restoresState reports whether a resume brings a completed task to its state again. findLater finds a later change of
+// the run that may have affected that state.
+func (w *pastWork) restoresState(n *node, c *call, findLater func(func(*certainty.Change) bool) *certainty.Change) bool {
+	if !w.e.cfg.Past.Ended {
+		return false
+	}
+	state := w.stateAtStop(n, progress.Work{Step: n.task.Path, Host: c.host, Item: c.item})
+	mayBeCause := func(change *certainty.Change) bool {
+		return (state == progress.Altered || change.IsDirect()) && !w.isSureToRepeat(change)
+	}
+	return state == progress.Intact || findLater(mayBeCause) == nil
+}
+
+// isSureToRepeat reports whether a change is that of a command without a guard that has not succeeded for any item.
+// Its next attempt needs the state that the first one had.
+func (w *pastWork) isSureToRepeat(change *certainty.Change) bool {
+	n := w.b.nodes[change.Task]
+	if _, t := w.taskOn(n, change.Subject); t.IsDone() || len(t.Made) > 0 || !n.isGeneral() {
+		return false
+	}
+	args, _ := n.argumentsOf(Scope{Host: w.b.host(change.Subject)})
+	return args != nil && footprintOf(args).Reads == traits.Nothing
+}

@@ -1,0 +1,66 @@
+package identity
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"github.com/zclconf/go-cty/cty"
+)
+
+type guards struct {
+	Unless string `hcl:"unless,optional"`
+}
+
+type arguments struct {
+	Run     string            `hcl:"run"`
+	Argv    []string          `hcl:"argv"`
+	Env     map[string]string `hcl:"env"`
+	Content secret.Text       `hcl:"content"`
+	Source  schema.Path       `hcl:"source"`
+	Vars    cty.Value         `hcl:"vars"`
+	guards
+}
+
+func TestEachArgumentCounts(t *testing.T) {
+	var d Digester
+	all := []arguments{
+		{}, {Run: "a"}, {Argv: []string{"a b"}}, {Argv: []string{"a", "b"}}, {Env: map[string]string{"run": "a"}},
+		{Content: secret.Hidden("a")}, {Content: secret.Hidden("b")}, {guards: guards{Unless: "a"}},
+		{Vars: cty.StringVal("a").Mark(secret.Mark)}, {Vars: cty.StringVal("b").Mark(secret.Mark)},
+	}
+	for i, recorded := range all {
+		for j, now := range all {
+			assert.Equal(t, i == j, d.Compare(d.Of(recorded, false), &now) == Same, "%d and %d", i, j)
+		}
+	}
+}
+
+func TestASourceCountsByItsContents(t *testing.T) {
+	identityOf := func(text, source string) string {
+		dir := t.TempDir()
+		require.NoError(t, os.WriteFile(filepath.Join(dir, "file"), []byte(text), 0o600))
+		return new(Digester).Of(arguments{Source: schema.Path(filepath.Join(dir, source))}, false)
+	}
+	for _, source := range []string{"file", "."} {
+		first := identityOf("a", source)
+		assert.Equal(t, first, identityOf("a", source))
+		assert.NotEqual(t, first, identityOf("b", source))
+	}
+}
+
+func TestSecretsCannotBeTestedWithoutTheKey(t *testing.T) {
+	var first, other Digester
+	for _, args := range []arguments{{Content: secret.Hidden("a")}, {Env: map[string]string{"PASSWORD": "hunter22"}}} {
+		assert.Equal(t, Unknown, other.Compare(first.Of(args, false), args))
+	}
+	assert.Equal(t, Unknown, other.Compare(first.Of(arguments{}, true), arguments{}))
+}
+
+func TestStoredIdentity(t *testing.T) {
+	assert.Equal(t, Same, new(Digester).Compare("1c907aca43491709", arguments{Run: "true", guards: guards{Unless: "false"}}))
+}

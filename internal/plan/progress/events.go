@@ -1,0 +1,56 @@
+package progress
+
+import "github.com/pxrun/pxrun/internal/plan/resume"
+
+// Identities has the identity of a task's arguments by the key of each item; see package identity.
+type Identities map[string]string
+
+// Work names one item of a task on a host.
+type Work struct {
+	Step string `json:"step"`
+	Host string `json:"host"`
+	Item string `json:"item,omitempty"`
+}
+
+// The states of finished work. Intact means that a task had nothing to do, or that a read or check passed.
+// The empty state means that the work could not be checked.
+const (
+	Intact  = "intact"
+	Altered = "altered"
+)
+
+// Check is the state of finished work when the run stopped.
+type Check struct {
+	Work
+	State string `json:"state,omitempty"`
+	// Identity is that of the arguments with the facts of that time. It is set only for a task that uses facts.
+	Identity string `json:"identity,omitempty"`
+}
+
+// Checked is the event with which a run that fails or is cancelled records the state of its finished work.
+type Checked struct {
+	Checks []Check `json:"checks"`
+}
+
+// Kind implements event.Body.
+func (Checked) Kind() string { return "work_checked" }
+
+// Choice is a person's answer to one doubt.
+type Choice struct {
+	Work
+	resume.Decision
+	// Occasion distinguishes the doubt from a later one with the same reason.
+	Occasion string `json:"occasion,omitempty"`
+	// Position is set by NewIndex.
+	Position int `json:"-"`
+}
+
+// Chosen is the event with which a resume records, before its first change, what later resumes must respect.
+type Chosen struct {
+	// Edited says that the runbook or its arguments were edited.
+	Edited  bool     `json:"edited,omitempty"`
+	Choices []Choice `json:"choices,omitempty"`
+}
+
+// Kind implements event.Body.
+func (Chosen) Kind() string { return "resume_chosen" }
