@@ -283,7 +283,7 @@ func (p siteProcess) run() error {
 func (p siteProcess) runUntil(host, summary string) {
 	p.site.t.Helper()
 	var mu sync.Mutex
-	var written []event.Event
+	written := slices.Clone(p.rec.events)
 	dead := false
 	p.rec.onEvent = func(e event.Event) error {
 		mu.Lock()

@@ -113,7 +113,10 @@ type encoder struct {
 type namedText struct{ name, text string }
 
 func (t namedText) looksSecret() bool {
-	return t.name == "stdin" || len(t.text) > longText || secret.ByName(t.name, t.text) || secret.InText(t.text)
+	if _, key, isEntry := strings.Cut(t.name, "."); isEntry && secret.ByName(key, t.text) {
+		return true
+	}
+	return t.name == "stdin" || len(t.text) > longText || secret.InText(t.text)
 }
 
 func (e *encoder) addText(name, text string, isSecret bool) {
@@ -189,9 +192,8 @@ func (d *Digester) addByKind(e *encoder, name string, v reflect.Value) {
 		for key, value := range v.Seq2() {
 			values[fmt.Sprint(key)] = value
 		}
-		fmt.Fprintln(e.sum, name)
 		for _, key := range slices.Sorted(maps.Keys(values)) {
-			d.addValue(e, key, values[key])
+			d.addValue(e, name+"."+key, values[key])
 		}
 	default:
 		e.addText(name, fmt.Sprint(v), false)
