@@ -34,6 +34,9 @@ func (e *Engine) Apply(ctx context.Context, rb *Runbook, p *Plan) (event.Summary
 	r.plan, r.approved = p, approve(p)
 	r.courses = p.Blocks
 	err := p.Blocked()
+	if unrecorded := r.recordChoices(ctx, err != nil); unrecorded != nil {
+		err = unrecorded
+	}
 	if blocked, ok := errors.AsType[*BlockedError](err); ok && r.rollback.startForBlockedPlan(ctx, p) {
 		r.fail(blocked.Status, reason(err)) // no step of that plan begins
 		err = nil
@@ -194,9 +197,6 @@ func (r *run) perform(ctx context.Context, p *Plan) error {
 			release, err = r.hold(ctx, work, false)
 			return err
 		}
-	}
-	if err := r.recordChoices(ctx); err != nil {
-		return err
 	}
 	r.crew = newCrew()
 	defer r.crew.dismiss()

@@ -51,7 +51,11 @@ func (t *target) readOutputs(ctx context.Context, args any) (cty.Value, error) {
 	if err != nil {
 		return cty.NilVal, err
 	}
-	return t.n.encode(outputs), nil
+	value := t.n.encode(outputs)
+	if own := t.resumed.ownAnswer; own != "" && own == t.b.answerDigest(value) {
+		return t.resumed.result.Outputs, nil
+	}
+	return value, nil
 }
 
 // saveCommandOutput stores what a command has printed. That must precede the journal's note that the command is done.

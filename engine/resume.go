@@ -157,6 +157,8 @@ type resumption struct {
 	doubt      *certainty.Change
 	// made reports whether a change that cannot be read back was made and must not be repeated. It may be nil.
 	made func(id string) bool
+	// ownAnswer is the digest of the answer that the run's later work has given a read. It stands for the first answer.
+	ownAnswer string
 	// ranUnchanged says that the command has run, and did not count as a change.
 	ranUnchanged bool
 	// failure is set if the task fails as it did before, and is not tried again.
@@ -196,7 +198,7 @@ func (w *pastWork) resumption(n *node, c *call, s Scope, fresh *freshChanges) (r
 		return r
 	}
 	r = w.resumeGeneral(pc, fresh)
-	if r.decision.Action == resume.StartOver && n.block != nil && n.task.Procedure == "" && !n.task.Aside {
+	if r.decision.Action == resume.StartOver && n.block != nil && n.isOwnWork() {
 		w.reopened.Store(blockHost{n.block, c.host}, true)
 	}
 	return r
@@ -270,7 +272,14 @@ func (w *pastWork) repeatCall(pc pastCall, decision resume.Decision) resumption 
 		r.result = w.itemResult(pc.n, pc.host, pc.c, pc.t)
 		r.problem = w.checkCondition(pc.n, pc.c, pc.t)
 	}
+	if decision.Reason == resume.FollowsChange && r.result.Outputs != cty.NilVal && w.isUnchangedRead(pc) {
+		r.ownAnswer = w.loadAnswer(pc).Digest
+	}
 	return r
+}
+
+func (w *pastWork) isUnchangedRead(pc pastCall) bool {
+	return isRead(footprintOf(pc.c.args)) && w.compareArguments(pc) == identity.Same && !w.failedCheckUses(pc.n, pc.host)
 }
 
 // reuseResult keeps as much of a call's earlier result as is recorded.

@@ -22,10 +22,10 @@ const thisProcess = math.MaxInt
 // occasions has progress.Choice.Occasion for each reason.
 type occasions map[resume.Reason]string
 
-// mayAsk is false for built-in runbooks, for hooks, and for the replay of a crash.
-func (w *pastWork) mayAsk(n *node) bool {
-	return n.task.Procedure == "" && !n.task.Aside && (!w.e.cfg.Replay || w.e.cfg.Edited)
-}
+// isOwnWork is false for the tasks of built-in runbooks and of hooks, which never cause a question.
+func (n *node) isOwnWork() bool { return n.task.Procedure == "" && !n.task.Aside }
+
+func (w *pastWork) mayAsk(n *node) bool { return n.isOwnWork() && (!w.e.cfg.Replay || w.e.cfg.Edited) }
 
 // decide applies the rules to a call, with the choice that an earlier resume or this one has made.
 func (w *pastWork) decide(pc pastCall, h resume.History, when occasions) resume.Decision {
@@ -102,6 +102,13 @@ func (w *pastWork) choiceOnAnswer(pc pastCall) (_ progress.Choice, found bool) {
 	return progress.Choice{}, false
 }
 
+// actsOnNewAnswer reports whether a command uses an answer with which somebody has chosen to continue. Finished work after
+// that command stays finished.
+func (w *pastWork) actsOnNewAnswer(n *node, host string) bool {
+	choice, found := w.choiceOnAnswer(pastCall{n: n, host: host})
+	return found && choice.Action == resume.Skip && n.isImperative(nil)
+}
+
 type blockHost struct {
 	block *Rolling
 	host  string
@@ -116,14 +123,15 @@ func (w *pastWork) isReopened(block *Rolling, host string) bool {
 	return is
 }
 
-// recordChoices writes to the journal what later resumes must respect.
-func (r *run) recordChoices(ctx context.Context) error {
+// recordChoices writes to the journal what later resumes must respect. An edit counts even if the plan is blocked,
+// because the controller has already accepted the new files.
+func (r *run) recordChoices(ctx context.Context, blocked bool) error {
 	w := r.b.past
 	if w == nil {
 		return nil
 	}
 	chosen := progress.Chosen{Edited: r.e.cfg.Edited}
-	chosen.Choices = lists.Filter(w.listChoices(), func(c progress.Choice) bool { return c.Position == thisProcess })
+	chosen.Choices = lists.Filter(w.listChoices(), func(c progress.Choice) bool { return !blocked && c.Position == thisProcess })
 	if !chosen.Edited && len(chosen.Choices) == 0 {
 		return nil
 	}

@@ -116,7 +116,7 @@ func (b *book) makesDueAgain(earlier, n *node, host string) bool {
 		return false
 	case earlier.task.Aside: // a later hook may end what this one begins
 		return n.task.Aside
-	case b.past.retried[earlier.task.Path]:
+	case b.past.retried[earlier.task.Path], b.past.actsOnNewAnswer(earlier, host):
 		usesIt := slices.Contains(b.usersOf(earlier), n) && !b.past.outlastsRetry(earlier, n, host)
 		return usesIt || b.past.writeSameFile(earlier, n, host)
 	}

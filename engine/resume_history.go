@@ -6,7 +6,6 @@ import (
 	"strconv"
 
 	"github.com/pxrun/pxrun/engine/event"
-	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/identity"
 	"github.com/pxrun/pxrun/internal/plan/progress"
 	"github.com/pxrun/pxrun/internal/plan/resume"
@@ -66,8 +65,8 @@ func (w *pastWork) historyOf(pc pastCall, fresh *freshChanges) (resume.History, 
 		h.CleanedUp = true
 	}
 	if w.mayAsk(n) && pc.isFinishedCommand() && !w.isDecidedByGuard(pc) && !w.mayBeReverted(n, pc.host) {
-		when[resume.MayHavePrepared] = w.failedBlockAfter(pc)
-		when[resume.ChangesAfterFailure] = w.reactionAfter(pc)
+		when[resume.MayHavePrepared] = w.failedBlockAfter(pc) + w.editedBlockAfter(pc)
+		when[resume.ChangesAfterFailure] = w.changesAfterFailure(pc)
 		h.MayHavePrepared = when[resume.MayHavePrepared] != ""
 		h.ChangesAfterFailure = when[resume.ChangesAfterFailure] != ""
 	}
@@ -94,10 +93,12 @@ func (w *pastWork) addEdits(h *resume.History, pc pastCall) {
 	switch {
 	case match != identity.Unknown:
 		h.Edited = h.Edited || match == identity.Different
-	case imperative && hasRun && w.mayAsk(n):
-		h.EditUnknown = w.e.cfg.Edited
+	case !imperative || !hasRun:
+		h.Edited = true
+	case n.isOwnWork():
+		h.EditUnknown = true
 	default:
-		h.Edited = h.Edited || w.e.cfg.Edited || !hasRun
+		h.Edited = w.e.cfg.Edited
 	}
 	h.CleanedUp = w.mayBeReverted(n, pc.host) && w.isBlockEdited(pc)
 	if !w.hasFinishedHost(n, pc.c.host) {
@@ -210,34 +211,61 @@ func (w *pastWork) failedBlockAfter(pc pastCall) string {
 	return strconv.Itoa(latest)
 }
 
-// reactionAfter identifies a change with which the run has reacted to a later failed check, such as the stop of a service
-// that the call has started. The resume makes that check afresh, and may pass it. The result is "" if there is no such change.
-func (w *pastWork) reactionAfter(pc pastCall) string {
-	if !w.failed[pc.host] {
+// editedBlockAfter identifies a later finished task that runs again for an edit, although the tasks that clean up after it
+// have run. The result is "" if there is none.
+func (w *pastWork) editedBlockAfter(pc pastCall) string {
+	if !w.edited {
 		return ""
 	}
-	for _, check := range w.b.nodes[pc.n.index+1:] {
-		if !w.isRetriedCheck(check, pc.host) {
+	for _, later := range w.b.nodes[pc.n.index+1:] {
+		if !later.isGeneral() || w.progressOf(later, pc.host).LastChange < pc.t.LastChange {
 			continue
 		}
-		for _, reaction := range w.b.usersOf(check) {
-			t := w.progressOf(reaction, pc.host)
-			if reaction.task.Condition != "" && reaction.causesWork() && len(t.Made) > 0 && t.LastChange > pc.t.LastChange {
-				return strconv.Itoa(w.StopsBefore(t.LastChange))
+		if !w.mayBeReverted(later, pc.host) && (!later.keepsGoing() || w.lastReactionTo(later, pc.host) == 0) {
+			continue
+		}
+		for _, other := range w.callsOf(later, pc.host, w.firstResults()) {
+			if other.t.IsDone() && w.compareArguments(other) == identity.Different {
+				return w.b.identities.Of(other.c.args, later.task.Sensitive)
 			}
 		}
 	}
 	return ""
 }
 
-// isRetriedCheck reports whether a resume repeats a task because the task, as a check, has made the run fail.
-func (w *pastWork) isRetriedCheck(n *node, host string) bool {
-	t := w.progressOf(n, host)
-	if t.Ending != progress.Failed {
-		return w.failedCheckUses(n, host)
+// changesAfterFailure identifies a change that has followed a later failure which the resume retries. That change may have
+// reverted the call, as the start of a service reverts its stop. The result is "" if there is no such change.
+func (w *pastWork) changesAfterFailure(pc pastCall) string {
+	if !w.failed[pc.host] {
+		return ""
 	}
-	onlyChecks := t.LastChange == 0 || n.spec.Purpose == module.Check
-	return (onlyChecks || n.task.OnFailure == Ignore) && !w.failureHolds(n, host)
+	for _, later := range w.b.nodes[pc.n.index+1:] {
+		hasFailed := w.progressOf(later, pc.host).Ending == progress.Failed
+		isRetried := (hasFailed && !w.failureHolds(later, pc.host)) || (!hasFailed && w.failedCheckUses(later, pc.host))
+		if !isRetried || !later.isOwnWork() {
+			continue
+		}
+		if position := w.lastReactionTo(later, pc.host); position > pc.t.LastChange {
+			return strconv.Itoa(w.StopsBefore(position))
+		}
+	}
+	return ""
+}
+
+// lastReactionTo is the position of the last change that depended on a task's result, or of the last command that has run
+// regardless of that result. It is 0 if there is neither.
+func (w *pastWork) lastReactionTo(n *node, host string) (position int) {
+	for _, later := range w.b.nodes[n.index+1:] {
+		t := w.progressOf(later, host)
+		if len(t.Made) == 0 || !later.causesWork() {
+			continue
+		}
+		depends := later.task.Condition != "" && slices.Contains(w.b.usersOf(n), later)
+		if depends || (n.keepsGoing() && later.isGeneral() && !later.writesFiles()) {
+			position = max(position, t.LastChange)
+		}
+	}
+	return position
 }
 
 // firstResults are the results that the tasks had when the run stopped.

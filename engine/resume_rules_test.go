@@ -176,6 +176,20 @@ func TestAnEditRepeatsOnlyItsTaskAndTheLaterOnes(t *testing.T) {
 	assert.Equal(t, []string{"abc", "aabc", "v2,v1,v1"}, []string{s.writers("backup"), s.writers("restart"), s.values("conf")})
 }
 
+func TestAnEditIsRememberedAfterABlockedResume(t *testing.T) {
+	s := failedSite(t, `task "get" "ready" {{ key = "ready" }}
+		task "exec" "deploy" {{ key = "version"; value = "v1" }}
+		task "exec" "work" {{ key = "work" }}`, "abc ready=1")
+	s.replace("v1", "v2")
+	s.replace(`key = "ready"`, `key = "set"`)
+	require.ErrorAs(t, s.start(edited).run(), new(*engine.BlockedError))
+	for _, m := range s.machines {
+		m.put("set", "1")
+	}
+	require.NoError(t, s.start().run())
+	assert.Equal(t, "v2,v2,v2", s.values("version"))
+}
+
 func TestAnEditOfARunOfAnEarlierReleaseAsks(t *testing.T) {
 	s := failedSite(t, backupAndEdit)
 	s.asOfEarlierRelease()
@@ -251,6 +265,22 @@ func TestAServiceThatWasStoppedAfterAFailedCheck(t *testing.T) {
 	assert.Equal(t, []string{"start b changes_after_failure"}, s.start().decisions(resume.Ask))
 	require.NoError(t, s.start(startingOver).run())
 	assert.Equal(t, "up,up,up", s.values("service"))
+}
+
+func TestCommandsAroundAFailureThatKeepsGoing(t *testing.T) {
+	s := failedSite(t, `task "exec" "stop" {{ key = "stop" }}
+		task "exec" "work" {{ key = "work"; on_failure = "keep_going" }}
+		task "exec" "start" {{ key = "start" }}`)
+	assert.Equal(t, []string{"stop b changes_after_failure"}, s.start().decisions(resume.Ask))
+	require.NoError(t, s.start(startingOver).run())
+	assert.Equal(t, []string{"abbc", "abbc"}, []string{s.writers("stop"), s.writers("start")})
+}
+
+func TestWorkThatStartsOverKeepsTheValueFromBeforeTheRun(t *testing.T) {
+	s := failedSite(t, `task "put" "conf" {{ key = "conf"; value = "v1" }}; `+saveAndRestore, "abc mode=normal")
+	s.replace("v1", "v2")
+	require.NoError(t, s.start(edited).run())
+	assert.Equal(t, "normal,normal,normal", s.values("mode"))
 }
 
 func TestAGuardShowsThatACommandWasReverted(t *testing.T) {

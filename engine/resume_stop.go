@@ -92,7 +92,7 @@ func (r *run) checkHost(ctx context.Context, host string) (checks []progress.Che
 	for _, states := range []bool{true, false} {
 		for _, n := range r.b.nodes {
 			isWanted := n.isGeneral() && !n.whole() && n.declaresState(n.footprint(nil)) == states
-			if !isWanted || (!states && (n.task.Aside || n.task.Procedure != "")) {
+			if !isWanted || (!states && !n.isOwnWork()) {
 				continue
 			}
 			for _, done := range r.finishedCalls(n, host) {
@@ -209,8 +209,16 @@ func (w *pastWork) checkCount(work progress.Work) int {
 }
 
 // answerAtStop returns the zero value if no answer was stored at the last stop.
-func (w *pastWork) answerAtStop(pc pastCall) (answer storedAnswer) {
-	if w.e.cfg.Outputs == nil || w.stateAtStop(pc.n, pc.work()) != progress.Intact {
+func (w *pastWork) answerAtStop(pc pastCall) storedAnswer {
+	if w.stateAtStop(pc.n, pc.work()) != progress.Intact {
+		return storedAnswer{}
+	}
+	return w.loadAnswer(pc)
+}
+
+// loadAnswer returns the answer of a read's last check, even if a resume has been killed since.
+func (w *pastWork) loadAnswer(pc pastCall) (answer storedAnswer) {
+	if w.e.cfg.Outputs == nil {
 		return answer
 	}
 	data, _ := w.e.cfg.Outputs.LoadOutputs(pc.n.storedKey("answer", pc.work()))

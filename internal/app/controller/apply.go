@@ -69,6 +69,10 @@ func (s *session) perform(ctx context.Context, run *journal.Run) error {
 	if s.req.Script.Stepwise {
 		return s.runScript(ctx, nil)
 	}
+	if err := s.rejectChangedGuests(ctx, run); err != nil {
+		run.DiscardAttempt()
+		return err
+	}
 	plan, err := s.planUnderTerms(ctx)
 	if err == nil {
 		err = doubtError(plan)
@@ -109,6 +113,7 @@ func (s *session) perform(ctx context.Context, run *journal.Run) error {
 	if err := run.Update(func(m *journal.Meta) {
 		m.Accept = s.req.Accept
 		s.req.guests.recordIn(m)
+		s.guestIdentities.recordIn(m)
 		if s.req.Script.File == "" {
 			m.Arguments, m.Withheld, m.Sources = s.publicArguments(), s.withheld(), s.doc.Sources(s.book, m.ID)
 		}
@@ -132,6 +137,9 @@ func (s *session) perform(ctx context.Context, run *journal.Run) error {
 	}
 	s.signals.SetWorking(true)
 	summary, err := s.engine.Apply(ctx, s.book, plan)
+	if err != nil {
+		s.recordGuestsAtStop(ctx, run)
+	}
 	s.remember(plan, summary.Findings)
 	s.skipped = summary.Offline
 	if err == nil && s.whole() {

@@ -68,6 +68,9 @@ type session struct {
 	plannedAt    time.Time        // as the script's preview saw it
 	shown        *shownChanges    // nil unless the script has had a preview
 
+	// guestIdentities has the guests that this process has read.
+	guestIdentities guestIdentities
+
 	// upgrade is the run that a rollback rolls back; nil if that is not known.
 	upgrade *journal.Record
 }

@@ -117,6 +117,7 @@ func (s *session) readTaggedGuests(ctx context.Context, tags map[string][]string
 			selected[name][tag] = s.chooseTagged(all, name, tag)
 		}
 		maps.Copy(selected[name], s.req.guests[name])
+		s.noteGuests(name, all, func(id int) bool { return len(selected.tagsOf(name, id)) > 0 })
 	}
 	return selected, nil
 }

@@ -50,7 +50,7 @@ func (s *session) checkSources(run journal.Info, asked Request) error {
 	}
 	text := fmt.Sprintf("changed since run %s was approved: %s", run.ID, strings.Join(changed, ", "))
 	if mayAcceptChanges(asked, run) {
-		s.c.View.Warn(text + ". The plan below uses the current files. If a command task has no condition, its command runs again.")
+		s.c.View.Warn(text + ". The plan below uses the current files.")
 		return nil
 	}
 	return Fail(engine.ExitRefused, fmt.Errorf("%s\nFix: undo your edits, or review and approve a new plan: pxrun resume %s%s\n"+
