@@ -125,7 +125,7 @@ func (m *migration) finishContainer(ctx context.Context, restart bool) error {
 	if restart {
 		steps = append(steps, func() error {
 			m.log("start container on target node")
-			if code := m.ssh(ctx, "pct", "start", fmt.Sprint(m.id), "--skiplock", "1"); code != 0 {
+			if code := m.ssh(ctx, "pct", "start", fmt.Sprint(m.id)); code != 0 {
 				return fmt.Errorf("command 'pct start %d' on node '%s' failed: exit code %d", m.id, m.target, code)
 			}
 			return nil

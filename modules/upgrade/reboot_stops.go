@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
@@ -92,7 +93,7 @@ func checkGuestTools(ctx context.Context, t module.Target, node string, stopping
 	for _, tool := range tools {
 		list := transport.Command{Argv: []string{tool, "list"}, Timeout: askTimeout}
 		if runOn(ctx, t, node, "list guests", list) != nil {
-			_, err := incidents.CheckFunctions(ctx, t, node, func() {}) // it tolerates an older or accepted failure
+			_, err := incidents.CheckNode(ctx, t, node, time.Time{}, func() {}) // it tolerates an older or accepted failure
 			return err
 		}
 	}

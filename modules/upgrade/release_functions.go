@@ -62,7 +62,7 @@ func (f filling) testFunctionsOnce(ctx context.Context, t module.Target) error {
 	if !test.begun.Swap(true) {
 		defer close(test.done)
 		startGuests := sync.OnceFunc(func() { f.startStoppedGuests(ctx, t) })
-		test.tolerated, test.err = incidents.CheckFunctions(ctx, t, f.node, startGuests)
+		test.tolerated, test.err = incidents.CheckNode(ctx, t, f.node, f.l.GuestsAwaySince(), startGuests)
 		if test.err != nil && ctx.Err() == nil { // also if the test itself has failed
 			startGuests()
 		}
@@ -79,7 +79,7 @@ func (f filling) testFunctionsOnce(ctx context.Context, t module.Target) error {
 	}
 }
 
-// startStoppedGuests starts the guests that went down with the node, although a function has failed. They can run
+// startStoppedGuests starts the guests that went down with the node, although its test has failed. They can run
 // nowhere else, and a broken web interface is no reason to keep them off. HA continues to ignore them.
 func (f filling) startStoppedGuests(ctx context.Context, t module.Target) {
 	for _, d := range f.inStartOrder() {

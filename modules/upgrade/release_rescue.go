@@ -23,6 +23,11 @@ revive "$1" "$2" "$3"`
 // reassignScript moves the configuration $1 to $2, as a migration does. The lock keeps the guest from starting meanwhile.
 const reassignScript = `grep -q '^lock: migrate' "$1" && mv "$1" "$2"`
 
+// deleteLockScript deletes a migration's lock from the configuration $1, under the lock file $2, as remove_lock of
+// PVE::AbstractConfig does. The API cannot unlock a container: PUT config refuses a locked one, and has no skiplock.
+const deleteLockScript = `mkdir -p "${2%/*}" && flock -w 10 "$2" sh -c '
+sed "/^lock: migrate\$/d" "$1" >"$1.tmp.$$" && mv "$1.tmp.$$" "$1" || { rm -f "$1.tmp.$$"; exit 1; }' sh "$1"`
+
 // rescue starts a guest that has failed while returning, on the node where it last ran. It adds the outcome to the
 // failure, because a node that cannot run its guests must not return to service.
 func (f filling) rescue(ctx context.Context, t module.Target, g guest.Guest, last string, failure error) error {
@@ -66,17 +71,17 @@ func (f filling) startOnLastNode(ctx context.Context, t module.Target, site *gue
 	t.Warn(f.node, fmt.Sprintf("%s is not running after its migration: starting it on %s, where it last ran", g, last))
 	err := unlockGuest(ctx, t, g)
 	onlyConfigMoves := len(move.Copied) == 0 && !g.ByHA()
-	if err != nil && g.Node != last && onlyConfigMoves {
+	switch {
+	case err == nil:
+	case g.Node != last && onlyConfigMoves:
 		err = reassignGuest(ctx, t, g, last)
+	default:
+		err = deleteMigrationLock(ctx, t, g)
 	}
 	if err != nil {
 		return "", err
 	}
-	err = runOn(ctx, t, last, "start "+g.String(), transport.Command{
-		Script: rescueScript, Argv: []string{g.SID(), last, f.node, strconv.FormatInt(f.l.Since, 10)},
-		Mutates: true, Timeout: f.args.Move + f.args.Start,
-	})
-	if err != nil {
+	if err := f.migrateAndStart(ctx, t, g, last); err != nil {
 		return "", err
 	}
 	if site, err = moves.Again(ctx, t, f.w.actor, site.Names()...); err != nil {
@@ -90,6 +95,37 @@ func (f filling) startOnLastNode(ctx context.Context, t module.Target, site *gue
 		t.Record(f.node, module.Moved{Guest: g.String(), From: g.Node, To: now.Node, Way: string(move.Way), Why: "put back"})
 	}
 	return now.Node, nil
+}
+
+// migrateAndStart starts an unlocked guest on its last node. If qm or pct cannot migrate the guest there, the API may.
+func (f filling) migrateAndStart(ctx context.Context, t module.Target, g guest.Guest, last string) error {
+	start := transport.Command{
+		Script: rescueScript, Argv: []string{g.SID(), last, f.node, strconv.FormatInt(f.l.Since, 10)},
+		Mutates: true, Timeout: f.args.Move + f.args.Start,
+	}
+	failure := runOn(ctx, t, last, "start "+g.String(), start)
+	if failure == nil || g.ByHA() {
+		return failure
+	}
+	site, err := moves.Again(ctx, t, f.w.actor, f.node)
+	if err != nil {
+		return errors.Join(failure, err)
+	}
+	if now, _ := site.Guest(g.ID); !isStoppedOn(site, now, f.node) {
+		return failure
+	}
+	unit := "pxrun-back-" + strconv.Itoa(g.ID)
+	err = runOn(ctx, t, f.node, "migrate "+g.String()+" through the API", transport.Command{
+		Argv: []string{
+			"systemd-run", "--quiet", "--collect", "--wait", "--unit=" + unit,
+			"pvesh", "create", fmt.Sprintf("/nodes/%s/%s/%d/migrate", f.node, g.Kind.API(), g.ID), "--target", last,
+		},
+		Mutates: true, Timeout: f.args.Move,
+	})
+	if err != nil {
+		return fmt.Errorf("%w\n%w (check: journalctl -u %s)", failure, err, unit)
+	}
+	return runOn(ctx, t, last, "start "+g.String(), start)
 }
 
 // moveWhileStopped is the migration of a stopped guest to the node that has just run it, once its lock is removed.
@@ -126,12 +162,26 @@ func unlockGuest(ctx context.Context, t module.Target, g guest.Guest) error {
 	})
 }
 
+// deleteMigrationLock unlocks a guest without using the tools of its node.
+func deleteMigrationLock(ctx context.Context, t module.Target, g guest.Guest) error {
+	lockFile := fmt.Sprintf("/var/lock/qemu-server/lock-%d.conf", g.ID)
+	if g.Kind == guest.CT {
+		lockFile = fmt.Sprintf("/run/lock/lxc/pve-config-%d.lock", g.ID)
+	}
+	return runOn(ctx, t, g.Node, "delete the lock of "+g.String(), transport.Command{
+		Script: deleteLockScript, Argv: []string{guestConfigOn(g.Node, g), lockFile}, Mutates: true, Timeout: askTimeout,
+	})
+}
+
+func guestConfigOn(node string, g guest.Guest) string {
+	folder := map[guest.Kind]string{guest.VM: "qemu-server", guest.CT: "lxc"}[g.Kind]
+	return fmt.Sprintf("/etc/pve/nodes/%s/%s/%d.conf", node, folder, g.ID)
+}
+
 // reassignGuest gives a locked, stopped guest to another node, without using the tools of its present node.
 func reassignGuest(ctx context.Context, t module.Target, g guest.Guest, to string) error {
-	folder := map[guest.Kind]string{guest.VM: "qemu-server", guest.CT: "lxc"}[g.Kind]
-	config := func(node string) string { return fmt.Sprintf("/etc/pve/nodes/%s/%s/%d.conf", node, folder, g.ID) }
 	err := runOn(ctx, t, to, "move the configuration of "+g.String(), transport.Command{
-		Script: reassignScript, Argv: []string{config(g.Node), config(to)}, Mutates: true, Timeout: askTimeout,
+		Script: reassignScript, Argv: []string{guestConfigOn(g.Node, g), guestConfigOn(to, g)}, Mutates: true, Timeout: askTimeout,
 	})
 	if err != nil {
 		return err

@@ -1,13 +1,16 @@
 package upgrade
 
 import (
+	"context"
 	"errors"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/stretchr/testify/require"
@@ -41,7 +44,11 @@ func TestAGuestSurvivesItsWayBack(t *testing.T) {
 			runsOn: []string{"pve1"},
 		},
 		"no unlock":             {kind: "lxc", events: events{brokenOnReleasedNode("pct (unlock|start|migrate)")}, runsOn: []string{"pve1"}},
-		"no unlock, local disk": {kind: "lxc", local: true, events: events{brokenOnReleasedNode("pct (unlock|start|migrate)")}},
+		"no unlock, local disk": {kind: "lxc", local: true, events: events{brokenOnReleasedNode("pct unlock")}, runsOn: []string{"pve1"}},
+		"only the API works, local disk": {
+			kind: "lxc", local: true, events: events{brokenOnReleasedNode("pct (unlock|start|migrate|status)")}, runsOn: []string{"pve1"},
+		},
+		"nothing works, local disk": {kind: "lxc", local: true, events: events{brokenOnReleasedNode("(pct (unlock|start|migrate)|pvesh create)")}},
 		"locked by an earlier run": {
 			kind: "lxc", events: events{brokenOnReleasedNode("pct "), lockedOnArrival, repaired}, runsOn: []string{"pve2"}, inService: true,
 		},
@@ -92,4 +99,51 @@ func TestAGuestThatMayStillRunIsNotRescued(t *testing.T) {
 	require.False(t, stopped(nil))
 	require.False(t, stopped(&guest.Node{Err: errors.New("no answer")}))
 	require.False(t, stopped(&guest.Node{Running: map[int]guest.Kind{100: guest.VM}}))
+}
+
+func TestAGuestWithARunningTaskIsNotRescued(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tgt := drainLab(t, nil)
+		addGuest(t, tgt, "pve1", onSAN(100))
+		tgt.Must("pve1", "qm stop 100")
+		tgt.Fault(lab.Fault{Kind: "hang", Target: "pve1", Phase: "guest:start"})
+		tgt.Must("pve1", "systemd-run qm start 100; sleep 5")
+		for released, last := range map[string]string{"pve1": "pve2", "pve2": "pve1"} {
+			f := filling{node: released}
+			require.Error(t, f.refuseBusyGuest(t.Context(), tgt, guest.Guest{ID: 100, Lock: "migrate"}, last))
+			require.NoError(t, f.refuseBusyGuest(t.Context(), tgt, guest.Guest{ID: 101, Lock: "migrate"}, last))
+		}
+	})
+}
+
+// withoutProbe is a target on which the test of a node's functions cannot run.
+type withoutProbe struct{ module.Target }
+
+func (t withoutProbe) Conn(ctx context.Context, host string) (transport.Conn, error) {
+	conn, err := t.Target.Conn(ctx, host)
+	return connWithoutProbe{conn}, err
+}
+
+type connWithoutProbe struct{ transport.Conn }
+
+var errNoProbe = errors.New("the probe was cut off")
+
+func (c connWithoutProbe) Run(ctx context.Context, command transport.Command) (transport.Result, error) {
+	if strings.Contains(command.Script, "f_daemons") {
+		return transport.Result{}, errNoProbe
+	}
+	return c.Conn.Run(ctx, command)
+}
+
+func TestStoppedGuestsStartIfTheNodeCannotBeTested(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tgt := drainLab(t, nil)
+		addGuest(t, tgt, "pve2", onSAN(100))
+		tgt.Converge(drainModule(), `guests = { "100" = "shutdown" }`)
+		require.Empty(t, tgt.Lab.Guests().Where(100))
+		changes, err := tgt.Plan(release(), "")
+		require.NoError(t, err)
+		require.ErrorIs(t, changes[0].Apply(t.Context(), withoutProbe{tgt}), errNoProbe)
+		require.Equal(t, []string{"pve2"}, tgt.Lab.Guests().Where(100))
+	})
 }

@@ -11,16 +11,20 @@ import (
 
 // startInPlaceScript takes the arguments of startScript, and then the node. Without the note of a shutdown by pxrun, the
 // task log decides whether a person has stopped the guest.
-var startInPlaceScript = `if [ ! -e "` + stoppedNotes + `$3" ]; then
+var startInPlaceScript = `(
+if [ ! -e "` + stoppedNotes + `$3" ]; then
 ` + reviveScript + `revive "$3" "$7"
 exit
 fi
-` + startScript
+` + startScript + `
+) || exit 1`
 
 // StartUndos derives undos from a drain record, for the guests that went down with the node and are still stopped there.
-// Undos run from last to first, so the guests that others depend on are last.
+// Undos run from last to first, so the guests that others depend on are last. Each start waits for the guest's storages.
 func StartUndos(f drainrecord.Facts, site *guest.Site) []module.Undo {
-	var servers, others []module.Undo
+	w := &world{Site: site}
+	w.recallServers(f.Record)
+	var starts []module.Undo
 	for _, g := range slices.Backward(slices.SortedStableFunc(slices.Values(site.Guests), guest.StartOrder)) {
 		was, _ := f.Record.Find(g.SID())
 		stopped := g.Node == f.Node && !slices.Contains(f.Running, g.SID())
@@ -28,15 +32,11 @@ func StartUndos(f drainrecord.Facts, site *guest.Site) []module.Undo {
 			continue
 		}
 		e := emptying{node: f.Node}
-		start := module.Undo{
+		command := transport.Command{Script: startInPlaceScript, Argv: append(e.startArgs(g), f.Node), Mutates: true, Timeout: 2 * startLimit}
+		starts = append(starts, module.Undo{
 			Host: f.Node, About: f.Node, Summary: "start " + g.String(), State: g.String() + " is shut down", Apart: true, Guest: e.startedHere(g),
-			Command: transport.Command{Script: startInPlaceScript, Argv: append(e.startArgs(g), f.Node), Mutates: true, Timeout: 2 * startLimit},
-		}
-		if len(was.Serves) > 0 {
-			servers = append(servers, start)
-		} else {
-			others = append(others, start)
-		}
+			Command: w.inOrder(g, command),
+		})
 	}
-	return append(others, servers...)
+	return starts
 }

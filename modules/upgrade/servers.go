@@ -2,13 +2,13 @@ package upgrade
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"sync"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/pve/drainrecord"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/infra"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
@@ -65,17 +65,7 @@ func (w *world) findServers(l *locator) {
 
 // recallServers adds the servers of drain records, which cannot be found while they are stopped, and sets the start order.
 func (w *world) recallServers(records ...*ledger) {
-	roles := infra.Roles{}
-	maps.Copy(roles, w.servers.Roles)
-	for _, l := range records {
-		for _, d := range l.Servers() {
-			if g, exists := lists.Find(w.Guests, func(g guest.Guest) bool { return g.SID() == d.SID }); exists {
-				roles.Add(g.ID, d.Serves...)
-			}
-		}
-	}
-	w.servers = infra.New(w.Site, roles)
-	w.servers.Order()
+	w.servers = drainrecord.OrderServers(w.Site, w.servers.Roles, records...)
 }
 
 // outage is what the drain itself takes down. The gates of the reboot judge the guests that stay.

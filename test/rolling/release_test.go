@@ -159,3 +159,40 @@ func TestScenarioReleaseReturnsNoGuestToAnUnfitNode(t *testing.T) {
 		})
 	}
 }
+
+func TestScenarioGuestsStayAwayAfterAKernelFault(t *testing.T) {
+	for name, next := range map[string][]string{
+		"release":  {"release", "pve1", "--accept", "kernel:pve1"},
+		"rollback": {"apply", "rollback", "--arg", "bring_home=moved", "--auto-approve"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, three(withStoppedGuest), func(t *testing.T, w *world) {
+				_, err := w.lab.AddFault(lab.Fault{Kind: "kernel-oops", Target: "pve1", Phase: "boot:done"})
+				require.NoError(t, err)
+				c := w.controller()
+				c.fail(upgradeWords(w)...)
+				require.Equal(t, []string{"pve1"}, w.lab.Guests().Where(100))
+				require.Contains(t, c.expect(partly, "release", "pve1"), "--accept kernel:pve1")
+				for _, id := range []int{101, 102} {
+					require.Len(t, w.lab.Guests().Where(id), 1)
+					require.NotContains(t, w.lab.Guests().Where(id), "pve1")
+				}
+				c.expect(done, append(next, "-i", w.path("site.hcl"))...)
+				w.requireInService()
+			})
+		})
+	}
+}
+
+func TestScenarioARefusedReleaseStartsServersFirst(t *testing.T) {
+	onSmallSite(t, nasSite(3), func(w *world, c *controller) {
+		_, err := w.lab.AddFault(lab.Fault{Kind: "fail", Target: "pve1", Phase: "apt:setup:pve-manager"})
+		require.NoError(w.t, err)
+		c.fail(upgradeWords(w)...)
+		require.Empty(w.t, w.lab.Guests().Where(200))
+		w.loseRunRecords()
+		out := w.controller().expect(partly, "release", "pve1", "-i", w.elsewhere())
+		require.Equal(w.t, clientsFirst, w.powerTasks(), out)
+		require.Equal(w.t, []string{"pve1"}, w.lab.Guests().Where(100), out)
+	})
+}

@@ -196,7 +196,7 @@ func (s *session) revertScope(ctx context.Context, store *journal.Store, o Selec
 	if err != nil {
 		return nil, err
 	}
-	scope.undos = slices.Concat(s.readMissingStarts(ctx, scope, unfit), scope.undos)
+	scope.undos = s.completeStarts(ctx, scope, unfit)
 	permitted, withheld := unfit.split(scope)
 	if err := s.secureNextBoots(ctx, lists.Filter(permitted, func(p event.Pending) bool { return !unfit.has(p.Subject()) })); err != nil {
 		return nil, err

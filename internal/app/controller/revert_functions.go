@@ -15,28 +15,24 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/incident"
 )
 
-// A failed function is tested again, because the node may be booting.
-const (
-	functionRetries = 4
-	functionPause   = 15 * time.Second
-)
+// functionPatience is how long a failed function is tested again, because the node may be booting.
+const functionPatience = time.Minute
 
-// checkFunctions refuses a node whose API or tools have stopped working during its drain.
+// checkFunctions refuses a node whose API or tools have stopped working during its drain, or that endangers its guests.
 func (s *session) checkFunctions(ctx context.Context, node string) unfitNode {
 	f := drainrecord.ReadFacts(ctx, node, s.net.Conn)
 	if !f.ChangedSinceDrain() {
 		return unfitNode{}
 	}
-	refusals := s.testFunctions(ctx, f)
-	if len(refusals) > 0 {
-		s.c.View.Info(node + ": waiting for this fault to pass: " + refusals[0].Saw)
-	}
-	for range functionRetries {
-		if len(refusals) == 0 || engine.SystemClock().Sleep(ctx, functionPause) != nil {
-			break
+	var refusals module.Refusals
+	// An interrupted wait leaves the refusals of the last test.
+	_ = incident.Retest(ctx, engine.SystemClock().Sleep, functionPatience, func(waited time.Duration) (final bool, _ error) {
+		refusals, final = s.testNode(ctx, f)
+		if !final && waited == 0 {
+			s.c.View.Info(node + ": waiting for this fault to pass: " + refusals[0].Saw)
 		}
-		refusals = s.testFunctions(ctx, f)
-	}
+		return final, nil
+	})
 	return unfitNode{refusals: refusals, permits: startsGuest}
 }
 
@@ -50,7 +46,8 @@ func requiredFunctions(r *drainrecord.Record) []string {
 	return nil
 }
 
-func (s *session) testFunctions(ctx context.Context, f drainrecord.Facts) (refusals module.Refusals) {
+// testNode tests a node once. final says that waiting would not change the verdict.
+func (s *session) testNode(ctx context.Context, f drainrecord.Facts) (refusals module.Refusals, final bool) {
 	refusal := func(saw, look string) *module.Refusal {
 		return &module.Refusal{
 			Host: f.Node, Gate: "return " + f.Node + " to service", Saw: saw, Want: "a node whose API and tools work", Look: look,
@@ -62,13 +59,16 @@ func (s *session) testFunctions(ctx context.Context, f drainrecord.Facts) (refus
 		names = lists.Filter(names, func(name string) bool { return !function.IsReported(name) })
 	}
 	required := requiredFunctions(f.Record)
-	var broken []incident.Incident
+	var broken, hazards []incident.Incident
 	conn, err := s.net.Conn(ctx, f.Node)
 	if err == nil {
-		broken, err = incident.FindBrokenFunctions(ctx, conn, f.Node, names, required)
+		progress := incident.ReadProgress(ctx, conn)
+		if broken, err = progress.FindBrokenFunctions(ctx, conn, f.Node, names, required); err == nil {
+			hazards, err = progress.FindHazards(ctx, conn, f.Node, f.Record.GuestsAwaySince())
+		}
 	}
 	if err != nil {
-		return module.Refusals{refusal("cannot test the node's API and tools: "+err.Error(), "systemctl status pveproxy pvedaemon")}
+		return module.Refusals{refusal("cannot test the node's API and tools: "+err.Error(), "systemctl status pveproxy pvedaemon")}, false
 	}
 	host, _ := s.doc.Site.Host(f.Node)
 	policy := s.c.Accepts(s.doc, Request{Cluster: host.Cluster, Accept: s.req.Accept})
@@ -77,5 +77,12 @@ func (s *session) testFunctions(ctx context.Context, f drainrecord.Facts) (refus
 			refusals = append(refusals, accept.Named(refusal(i.What, i.Look), i.Problem()))
 		}
 	}
-	return refusals
+	hazards = slices.DeleteFunc(hazards, func(i incident.Incident) bool { return policy.Allows(i.Problem()) })
+	for _, i := range hazards {
+		r := refusal(i.What, i.Look)
+		r.Want = "no new incident that endangers guests"
+		r.Fix = "repair the node, then repeat this command and accept the incident"
+		refusals = append(refusals, accept.Named(r, i.Problem()))
+	}
+	return refusals, len(refusals) == 0 || len(hazards) > 0
 }

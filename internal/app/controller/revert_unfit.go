@@ -13,7 +13,6 @@ import (
 	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/pve/drainrecord"
-	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/major"
 	"github.com/pxrun/pxrun/modules/upgrade"
 )
@@ -61,35 +60,6 @@ func (all unfitNodes) split(scope releaseScope) (permitted, withheld []event.Pen
 		}
 	}
 	return permitted, withheld
-}
-
-// startsGuest selects the undos that start a guest where it was shut down. A failed start makes nothing worse.
-func startsGuest(p event.Pending) bool {
-	return p.Undo.Guest != nil && p.Undo.Guest.From == p.Undo.Guest.To
-}
-
-// readMissingStarts returns undos for the stopped guests of unfit nodes that no journal would start: those with the policy
-// leave, and those of a lost journal.
-func (s *session) readMissingStarts(ctx context.Context, scope releaseScope, unfit unfitNodes) (starts []event.Pending) {
-	for _, n := range unfit {
-		conn, err := s.net.Conn(ctx, n.name)
-		if err != nil || n.permits == nil {
-			continue
-		}
-		site, err := guest.Read(ctx, n.name, conn)
-		if err != nil {
-			s.c.View.Warn("stopped guests may stay down: " + err.Error())
-			continue
-		}
-		for _, start := range upgrade.StartUndos(drainrecord.ReadFacts(ctx, n.name, s.net.Conn), site) {
-			p := event.Pending{ID: n.name + "/start/" + start.Guest.Guest, Undo: start}
-			sameStart := func(q event.Pending) bool { return startsGuest(q) && q.Undo.Guest.Guest == p.Undo.Guest.Guest }
-			if n.permits(p) && !slices.ContainsFunc(scope.undos, sameStart) {
-				starts = append(starts, p)
-			}
-		}
-	}
-	return starts
 }
 
 // enablesRecovery selects the undos after which Ceph and HA recover from the loss of a node.

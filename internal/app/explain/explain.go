@@ -45,8 +45,16 @@ func Of(e checks.Entry) Page {
 }
 
 // Risk is the first sentence on the risk of accepting a problem. Advice shows it beside the acceptance.
+// For a problem that risks an outage, a paragraph that names its subject takes precedence.
 func Risk(problem string) string {
-	text := strings.Join(strings.Fields(Of(checks.EntryFor(problem)).Risk), " ")
+	text := Of(checks.EntryFor(problem)).Risk
+	namesSubject := func(paragraph string) bool {
+		return strings.Contains(paragraph, "`"+checks.Parse(problem, "").Subject+"`")
+	}
+	if own, found := lists.Find(strings.Split(text, "\n\n"), namesSubject); found && checks.RisksOutage(problem) {
+		text = own
+	}
+	text = strings.Join(strings.Fields(text), " ")
 	return strings.TrimSpace(strings.SplitAfter(text, ". ")[0])
 }
 

@@ -333,17 +333,25 @@ func (t transcript) left(s event.Summary) []string {
 	for _, undo := range s.Left {
 		lines = append(lines, t.hang(fmt.Sprintf("  %s  %s", cmp.Or(undo.About, undo.Host), Clean(undo.Describe())))...)
 	}
-	if t.start.Command == "" || t.start.Command == rehearsal { // those of a release are other runs'
+	if offersRollback(s) { // the release follows the rollback
 		return lines
+	}
+	return append(lines, t.releaseAdvice(s, "  To revert")...)
+}
+
+func offersRollback(s event.Summary) bool { return s.Rollback != nil && len(s.Rollback.Ahead) > 0 }
+
+func (t transcript) releaseAdvice(s event.Summary, lead string) []string {
+	if t.start.Command == "" || t.start.Command == rehearsal { // those of a release are other runs'
+		return nil
 	}
 	if RulesOutRelease(s.Refused) || !s.Nodes.Releasable("") { // a later run may have taken over a node of this one
-		return lines
+		return nil
 	}
-	lead := "  To revert:"
 	if slices.ContainsFunc(s.Nodes, func(n nodestate.Node) bool { return n.Run == t.run && n.State == nodestate.Upgraded }) {
-		lead = "  To revert these changes and keep the update:"
+		lead += " and keep the update"
 	}
-	return append(lines, t.suggest(lead, "pxrun release "+t.run+t.Flags)...)
+	return t.suggest(lead+":", "pxrun release "+t.run+t.Flags)
 }
 
 // abandoned reports whether a run ended before its first task: its plan could not be made, was stale, or nobody wanted
@@ -391,6 +399,9 @@ func (t transcript) next(b event.RunDone) []string {
 	}
 	if shown != nil || !advises(b.Summary.Recovery) || t.start.Command == rehearsal {
 		lines = append(lines, t.waysForward(b.Summary, shown != nil, resume)...)
+	}
+	if offersRollback(b.Summary) && len(b.Summary.Left) > 0 {
+		lines = append(lines, t.releaseAdvice(b.Summary, "To revert the temporary changes")...)
 	}
 	if t.Logs != nil {
 		lines = append(lines, "Logs: "+t.Logs(t.run))

@@ -7,6 +7,7 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/nodestate"
+	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/stretchr/testify/assert"
 )
@@ -20,4 +21,15 @@ func TestNoReleaseOfAnUpgradedNodeIsAdvisedAfterAnIncident(t *testing.T) {
 
 	s.Refused = module.Refusals{{Gate: watch.Gate}}
 	assert.NotContains(t, strings.Join(run.left(s), "\n"), "pxrun release")
+}
+
+func TestTheRollbackIsAdvisedAboveTheRelease(t *testing.T) {
+	run := transcript{tracker: newTracker()}
+	run.run = "R"
+	run.start.Command = "apply"
+	s := event.Summary{Left: []module.Undo{{}}, Rollback: &takeback.Report{Ahead: []string{"pve1"}}}
+	lines := append(run.left(s), run.next(event.RunDone{Status: event.Failed, Summary: s})...)
+	above, below, _ := strings.Cut(strings.Join(lines, "\n"), takeback.Command)
+	assert.NotContains(t, above, "pxrun release")
+	assert.Contains(t, below, "pxrun release R")
 }

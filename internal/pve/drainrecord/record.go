@@ -131,6 +131,14 @@ func (r *Record) Servers() []Guest {
 	return lists.Filter(r.Guests, func(d Guest) bool { return len(d.Serves) > 0 })
 }
 
+// GuestsAwaySince is the start of the drain, or zero if the drain migrates no guest.
+func (r *Record) GuestsAwaySince() time.Time {
+	if !slices.ContainsFunc(r.Guests, func(g Guest) bool { return g.Fate == rolling.Moves }) {
+		return time.Time{}
+	}
+	return time.Unix(r.Since, 0)
+}
+
 // StoppedArbiter names the guest that provides the QDevice, if the drain has shut it down.
 func (r *Record) StoppedArbiter() string {
 	return lists.First(r.Servers(), func(d Guest) bool {

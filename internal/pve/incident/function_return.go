@@ -32,23 +32,42 @@ func SuspectFunctions(results map[string]function.Result, baseline NodeMark, rol
 	})
 }
 
-// FindBrokenFunctions tests the named functions of a node outside a run. It returns the failures that are neither
-// older than the cluster's update, nor accepted during that update. A required function has neither excuse.
-func FindBrokenFunctions(ctx context.Context, conn transport.Conn, host string, names, required []string) ([]Incident, error) {
-	var record struct {
-		Mark     Mark      `json:"mark"`
-		Accepted []string  `json:"accepted"`
-		Rollback *struct{} `json:"update"`
+// retestEvery is the pause between two tests of a failed function.
+const retestEvery = 15 * time.Second
+
+// Retest repeats a test of functions until its result is final, because a node's daemons may still be starting.
+// The last test is the one for which waited has reached the limit.
+func Retest(
+	ctx context.Context, sleep func(context.Context, time.Duration) error, limit time.Duration,
+	test func(waited time.Duration) (final bool, err error),
+) error {
+	for waited := time.Duration(0); ; waited += retestEvery {
+		if final, err := test(waited); final || err != nil || waited >= limit {
+			return err
+		}
+		if err := sleep(ctx, retestEvery); err != nil {
+			return err
+		}
 	}
+}
+
+// ReadProgress reads the record of an update outside a run. Without a readable record, the result has no baseline.
+func ReadProgress(ctx context.Context, conn transport.Conn) (p Progress) {
 	r, err := conn.Run(ctx, transport.Command{Argv: []string{"cat", health.UpdateFile}, Timeout: 20 * time.Second, Quiet: true})
 	if err == nil {
-		_ = json.Unmarshal(r.Stdout, &record) // without a readable record, the rule for a missing baseline applies
+		_ = json.Unmarshal(r.Stdout, &p) // the file is absent unless an update is unfinished
 	}
+	return p
+}
+
+// FindBrokenFunctions tests the named functions of a node outside a run. It returns the failures that are neither
+// older than the cluster's update, nor accepted during that update. A required function has neither excuse.
+func (p Progress) FindBrokenFunctions(ctx context.Context, conn transport.Conn, host string, names, required []string) ([]Incident, error) {
 	results, now, err := function.Probe(ctx, conn, names)
 	if err != nil {
 		return nil, err
 	}
-	suspect := SuspectFunctions(results, record.Mark.Nodes[host], record.Rollback != nil)
+	suspect := SuspectFunctions(results, p.Mark.Nodes[host], p.RollingBack != nil)
 	for _, name := range required {
 		if results[name].Failure != "" && !results[name].Unclear {
 			suspect = lists.AppendNew(suspect, name)
@@ -64,6 +83,6 @@ func FindBrokenFunctions(ctx context.Context, conn transport.Conn, host string, 
 		return i
 	})
 	return lists.Filter(broken, func(i Incident) bool {
-		return slices.Contains(required, i.Function) || len(Open([]Incident{i}, record.Accepted)) > 0
+		return slices.Contains(required, i.Function) || len(Open([]Incident{i}, p.Accepted)) > 0
 	}), nil
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/internal/pve/function"
 	"github.com/pxrun/pxrun/internal/pve/incident"
+	"github.com/sourcegraph/conc"
 )
 
 // testedTools are the tools that have passed the test before a node's return, which the watch need not repeat.
@@ -21,44 +22,55 @@ type testedTools struct {
 	at    time.Time
 }
 
-// CheckFunctions tests the functions of a node that is about to return to service, and refuses those that do not work.
-// Confirming a failure takes up to five minutes; beforeWait is called first.
+// CheckNode tests a node that is about to return to service. It refuses the functions that do not work, and the incidents
+// that would endanger the guests that have been away since left (zero for none). Confirming a failure takes up to five
+// minutes; beforeWait is called first.
 //
 // tolerated names the functions that fail without a refusal, because the failure is accepted or older than the update.
-func CheckFunctions(ctx context.Context, t module.Target, node string, beforeWait func()) (tolerated []string, err error) {
+func CheckNode(ctx context.Context, t module.Target, node string, left time.Time, beforeWait func()) (tolerated []string, err error) {
 	if t.Cluster() == nil {
 		return nil, nil
 	}
-	var baseline incident.NodeMark
+	var progress incident.Progress
 	if r, _ := load(ctx, t); r != nil { // without a readable record, the stricter rule for a missing baseline applies
-		baseline = r.Mark.Nodes[node]
+		progress = r.progress()
 	}
 	conn, err := t.Conn(ctx, node)
 	if err != nil {
 		return nil, err
 	}
+	var hazards []incident.Incident
+	var logErr error
+	var parallel conc.WaitGroup
+	parallel.Go(func() { hazards, logErr = progress.FindHazards(ctx, conn, node, left) })
 	results, now, err := function.Probe(ctx, conn, function.All())
+	parallel.Wait()
 	if err != nil {
 		return nil, fmt.Errorf("cannot test the API and tools of %s: %w", node, err)
+	}
+	if logErr != nil {
+		return nil, fmt.Errorf("cannot read the journal of %s: %w", node, logErr)
 	}
 	w, watched := watch.Of(t).(*Watch)
 	if !watched {
 		w = New(nil, nil)
 	}
 	failing := lists.Filter(function.All(), func(name string) bool { return results[name].Failure != "" && !results[name].Unclear })
-	suspect := incident.SuspectFunctions(results, baseline, takeback.In(t))
-	if len(suspect) == 0 {
+	suspect := incident.SuspectFunctions(results, progress.Mark.Nodes[node], takeback.In(t))
+	policy := accept.PolicyOf(t).WithIncidents(w.accept)
+	hazards = slices.DeleteFunc(hazards, func(i incident.Incident) bool { return policy.WouldAllow(i.Problem()) })
+	if len(suspect) == 0 && len(hazards) == 0 {
 		working := lists.Filter(function.All(), func(name string) bool { return function.IsTool(name) && results[name].Failure == "" })
 		w.tested.Store(node, testedTools{working, now.Add(time.Second)})
 		return failing, nil
 	}
 	beforeWait()
 	defer w.lock()()
-	repaired, err := w.confirmFailures(ctx, t, node, suspect)
+	repaired, err := w.confirmFailures(ctx, t, node, suspect, hazards)
 	return slices.DeleteFunc(failing, func(name string) bool { return repaired[name] }), err
 }
 
-// adoptTestedTools adds the results of CheckFunctions to the baseline.
+// adoptTestedTools adds the results of CheckNode to the baseline.
 func (w *Watch) adoptTestedTools(t module.Target) {
 	for _, node := range t.Cluster().Nodes {
 		value, _ := w.tested.LoadAndDelete(node)
@@ -68,9 +80,11 @@ func (w *Watch) adoptTestedTools(t module.Target) {
 	}
 }
 
-// confirmFailures applies the rules and acceptances of incidents to failed functions, and gives daemons time to start.
+// confirmFailures applies the rules and acceptances of incidents to failed functions and hazards, and gives daemons time to start.
 // It does not wait for other faults, since some of those end only when the node is back in service.
-func (w *Watch) confirmFailures(ctx context.Context, t module.Target, node string, names []string) (repaired map[string]bool, err error) {
+func (w *Watch) confirmFailures(
+	ctx context.Context, t module.Target, node string, names []string, hazards []incident.Incident,
+) (repaired map[string]bool, err error) {
 	if w.record == nil {
 		if err := w.look(ctx, t); err != nil {
 			return nil, err
@@ -78,12 +92,13 @@ func (w *Watch) confirmFailures(ctx context.Context, t module.Target, node strin
 	}
 	w.record.Mark = w.record.Mark.WithTested(node, names, time.Time{})
 	concerns := func(i incident.Incident) bool {
-		return i.Node == node && (i.Function != "" || i.Kind == incident.Unread)
+		ofFunctions := i.Node == node && (i.Function != "" || i.Kind == incident.Unread)
+		return ofFunctions || slices.ContainsFunc(hazards, i.Repeats)
 	}
 	repaired = map[string]bool{}
-	for waited := time.Duration(0); ; waited += lookEvery {
+	err = incident.Retest(ctx, t.Sleep, patience, func(waited time.Duration) (bool, error) {
 		if err := w.look(ctx, t); err != nil {
-			return nil, err
+			return true, err
 		}
 		for _, name := range names {
 			repaired[name] = repaired[name] || w.reading.Repaired(incident.Incident{Node: node, Function: name})
@@ -91,21 +106,20 @@ func (w *Watch) confirmFailures(ctx context.Context, t module.Target, node strin
 		doubts := lists.Filter(w.doubts, concerns)
 		switch {
 		case slices.ContainsFunc(w.record.Open, concerns):
-			return nil, w.refuseReturn(ctx, t, node, nil)
+			return true, w.refuseReturn(ctx, t, node, nil)
 		case len(doubts) == 0:
-			return repaired, nil
+			return true, nil
 		case waited >= patience:
 			w.judge(t, true)
-			return nil, w.refuseReturn(ctx, t, node, lists.Filter(w.doubts, concerns))
+			return true, w.refuseReturn(ctx, t, node, lists.Filter(w.doubts, concerns))
 		case waited == 0:
 			t.Warn(node, "the node stays out of service while this fault lasts: "+doubts[0].Event())
 		case waited >= announceAfter && w.stored:
 			w.announceDoubts(t)
 		}
-		if err := t.Sleep(ctx, lookEvery); err != nil {
-			return nil, err
-		}
-	}
+		return false, nil
+	})
+	return repaired, err
 }
 
 func (w *Watch) refuseReturn(ctx context.Context, t module.Target, node string, doubts []incident.Incident) error {

@@ -2,6 +2,7 @@ package incidents
 
 import (
 	"testing"
+	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/function"
@@ -15,14 +16,14 @@ func TestFunctionsBeforeANodeReturns(t *testing.T) {
 		failing("^pct ")(tgt)
 		require.NoError(t, New(nil, nil).BeforeChange(t.Context(), tgt, "pve1"))
 		tgt.Must("pve1", "systemctl restart pvestatd pveproxy; "+logUpdate)
-		tolerated, err := CheckFunctions(t.Context(), tgt, "pve1", func() { t.Error("a function is under suspicion") })
+		tolerated, err := CheckNode(t.Context(), tgt, "pve1", time.Time{}, func() { t.Error("a function is under suspicion") })
 		require.NoError(t, err)
 		require.Equal(t, []string{"pct"}, tolerated)
 	})
 	onCluster(t, "a daemon starts slowly", 2, func(t *testing.T, tgt *labkit.Target) {
 		require.NoError(t, New(nil, nil).BeforeChange(t.Context(), tgt, "pve1"))
 		tgt.Must("pve1", logUpdate+"; systemctl stop pvedaemon; (sleep 40; systemctl start pvedaemon) >/dev/null 2>&1 &")
-		tolerated, err := CheckFunctions(t.Context(), tgt, "pve1", func() {})
+		tolerated, err := CheckNode(t.Context(), tgt, "pve1", time.Time{}, func() {})
 		require.NoError(t, err)
 		require.Empty(t, tolerated)
 	})
@@ -34,7 +35,7 @@ func TestFunctionsBeforeANodeReturns(t *testing.T) {
 			require.NoError(t, New(nil, nil).BeforeChange(t.Context(), tgt, "pve1"))
 			tgt.Must("pve1", logUpdate)
 			breakIt(tgt)
-			_, err := CheckFunctions(t.Context(), tgt, "pve1", func() {})
+			_, err := CheckNode(t.Context(), tgt, "pve1", time.Time{}, func() {})
 			require.ErrorAs(t, err, new(module.Refusals))
 			stored, err := load(t.Context(), tgt)
 			require.NoError(t, err)
@@ -49,4 +50,41 @@ func TestFunctionsThatMustWorkWithoutABaseline(t *testing.T) {
 	}
 	require.Equal(t, []string{"api", "pct"}, incident.SuspectFunctions(results, incident.NodeMark{}, false))
 	require.Equal(t, []string{"pct"}, incident.SuspectFunctions(results, incident.NodeMark{}, true))
+}
+
+func TestHazardsBeforeANodeReturns(t *testing.T) {
+	const iommu = "AMD-Vi: Completion-Wait loop timed out"
+	for name, c := range map[string]struct {
+		node, message      string
+		old, empty, refuse bool
+	}{
+		"IOMMU":           {node: "pve1", message: iommu, refuse: true},
+		"disk":            {node: "pve1", message: "ata3: hard resetting link", refuse: true},
+		"oops":            {node: "pve1", message: "Oops: 0002", refuse: true},
+		"pmxcfs":          {node: "pve1", message: "pmxcfs[12]: segfault at 0", refuse: true},
+		"harmless daemon": {node: "pve1", message: "spiceproxy[12]: segfault at 0"},
+		"another node":    {node: "pve2", message: iommu},
+		"an old fault":    {node: "pve1", message: iommu, old: true},
+		"no guest away":   {node: "pve1", message: iommu, empty: true},
+	} {
+		onCluster(t, name, 2, func(t *testing.T, tgt *labkit.Target) {
+			logIt := "sleep 10; logger -t kernel '" + c.message + "'; sleep 1; "
+			if c.old {
+				tgt.Must(c.node, logIt+logIt)
+			}
+			require.NoError(t, New(nil, nil).BeforeChange(t.Context(), tgt, "pve1"))
+			tgt.Must(c.node, logIt+logUpdate)
+			left := time.Unix(1, 0)
+			if c.empty {
+				left = time.Time{}
+			}
+			waits := false
+			_, err := CheckNode(t.Context(), tgt, "pve1", left, func() { waits = true })
+			require.Equal(t, c.refuse, waits)
+			require.Equal(t, c.refuse, err != nil, err)
+			stored, err := load(t.Context(), tgt)
+			require.NoError(t, err)
+			require.Equal(t, c.refuse, len(stored.Open) > 0)
+		})
+	}
 }

@@ -37,6 +37,14 @@ type record struct {
 	Update *update `json:"update,omitempty"`
 }
 
+func (r record) progress() incident.Progress {
+	p := incident.Progress{Mark: r.Mark, Open: r.Open, Accepted: r.Accepted}
+	if r.Update != nil {
+		p.RollingBack = &incident.Progress{Open: r.Update.Open}
+	}
+	return p
+}
+
 // judge adds what was found to a record, and takes out what is accepted. Doubts are states that may pass; they become
 // incidents of the record once they have lasted.
 func (r record) judge(found []incident.Incident, policy checks.Policy, lasted bool) (next record, doubts []incident.Incident) {
