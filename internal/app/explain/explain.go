@@ -48,8 +48,9 @@ func Of(e checks.Entry) Page {
 // For a problem that risks an outage, a paragraph that names its subject takes precedence.
 func Risk(problem string) string {
 	text := Of(checks.EntryFor(problem)).Risk
+	subject := problem[strings.LastIndex(problem, ":")+1:]
 	namesSubject := func(paragraph string) bool {
-		return strings.Contains(paragraph, "`"+checks.Parse(problem, "").Subject+"`")
+		return strings.Contains(paragraph, "`"+subject+"`")
 	}
 	if own, found := lists.Find(strings.Split(text, "\n\n"), namesSubject); found && checks.RisksOutage(problem) {
 		text = own
