@@ -34,6 +34,8 @@ type Series struct {
 	close func()
 
 	previews bool
+	// afterStop is nil unless AfterStop was called.
+	afterStop func(*Series)
 
 	holding chan struct{} // one lease is taken at a time
 	leases  heldLeases
@@ -420,6 +422,9 @@ func (s *Series) End(ctx context.Context, failed error) (event.Summary, error) {
 	}
 	if isFailure(status) {
 		sum.Refused = append(sum.Refused, s.refused...)
+	}
+	if err != nil {
+		s.readAfterStop(ctx)
 	}
 	sum.Remedy = s.e.remedyOfRun(sum, status, err)
 	told := s.e.end(ctx, event.RunDone{Status: status, Summary: sum, Reason: endReason(err), Duration: s.e.cfg.Clock.Now().Sub(s.began)})

@@ -32,6 +32,18 @@ func (s *Series) EndPreview(ctx context.Context, p *Plan) error {
 	return nil
 }
 
+// AfterStop sets a function that End calls with a preview, after the undos of a series that has failed or was cancelled.
+func (s *Series) AfterStop(read func(*Series)) { s.afterStop = read }
+
+func (s *Series) readAfterStop(ctx context.Context) {
+	if s.afterStop == nil || ctx.Err() != nil || s.stop.interrupts() > 1 || s.e.handingOver() {
+		return
+	}
+	reads := s.e.Preview(ctx, &s.rb)
+	defer reads.close()
+	s.afterStop(reads)
+}
+
 // effect is what the plan of a script's call would change.
 func (p *Plan) effect(site *inventory.Site) preview.Effect {
 	effect := preview.Effect{Unsure: true}

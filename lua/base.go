@@ -273,6 +273,7 @@ func (s *session) protected(l *lua.LState, n int) lua.LValue {
 	if verdictOf(raised.Object) != nil {
 		l.Error(raised.Object, 0) // what the script decided is not caught
 	}
+	s.onPurpose = false
 	if text, ok := raised.Object.(lua.LString); ok {
 		s.alloc(l, int64(len(text))+stringCost)
 	}

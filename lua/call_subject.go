@@ -46,15 +46,6 @@ func readSubject(name string, args, results []Value) replay.Subject {
 	return ""
 }
 
-// isQuestion reports whether a call may be made for its answer.
-func isQuestion(name string, args []Value) bool {
-	if name == "host:run" || name == "guest:run" {
-		options, _ := args[len(args)-1].(map[string]Value)
-		return options["changes"] == false || options["check"] == false
-	}
-	return readSubject(name, args, nil) != ""
-}
-
 // hasText reports whether a value has a string that is not empty, or anything else that could be confidential.
 func hasText(v Value) bool {
 	switch v := v.(type) {

@@ -85,6 +85,7 @@ func verdict(outcome Outcome) builtin {
 		s.must(l, s.meter.print(len(v.Reading)))
 		u := l.NewUserData()
 		u.Value = verdictValue{v}
+		s.onPurpose = true
 		l.Error(u, 0)
 		return 0
 	}
@@ -191,11 +192,14 @@ func (s *session) beginWait(l *lua.LState, timeout time.Duration) (timeOut func(
 		return raise
 	}
 	call := s.scopeOf(l).Start([]string{"wait", s.place(l)})
+	if s.root.IsTrial() && call.IsRecorded() {
+		call.Visit(func() replay.Description { return replay.Description{Work: "wait"} })
+	}
 	if stored, _ := call.Replay(func() string { return "wait" }); stored != "" { // the journal has it, so it cannot be lost
 		raise()
 	}
 	return func() {
-		_ = call.End(s.meter.ctx, replay.Outcome{Value: "timed out", Harmless: true}) // a read is only noted, which cannot fail
+		_ = call.End(s.meter.ctx, replay.Outcome{Value: replay.TimedOut, Harmless: true}) // a read is only noted, which cannot fail
 		raise()
 	}
 }

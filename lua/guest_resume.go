@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/plan/replay"
 	lua "github.com/yuin/gopher-lua"
 )
 
@@ -159,5 +160,52 @@ func (s *session) recordGuestsAtFailure() {
 	}
 	if text, err := json.Marshal(used); err == nil && !s.root.IsSecret(string(text)) {
 		_ = s.root.RecordGuests(s.meter.ctx, string(text)) // the run fails anyway
+	}
+}
+
+// selectingFields are those by which a script's own code chooses guests. A guest's methods check its status themselves.
+var selectingFields = []string{"name", "tags", "pool", "template"}
+
+// presentGuests gives a recorded list or lookup with the fields that somebody has changed since the failure.
+func (s *session) presentGuests(l *lua.LState, text string) replay.Answer {
+	var stored storedResults
+	if json.Unmarshal([]byte(text), &stored) != nil || s.environment().Cluster == nil || s.loadGuestStates() != nil {
+		return replay.Answer{}
+	}
+	tables := stored.Values
+	if len(tables) == 1 {
+		if list, _ := tables[0].(map[string]any); list["items"] != nil {
+			tables, _ = list["items"].([]any)
+		}
+	}
+	for _, item := range tables {
+		table, _ := item.(map[string]any)
+		if fields, isGuest := table["guest"].(map[string]any); isGuest {
+			s.guestChecks.updateFields(table, decodeGuestFields(fields), s.root)
+		}
+	}
+	answer := s.answerIn(l, nil, stored.text())
+	answer.Unavailable = true // the entry with the guests at the failure serves as the answer at the stop
+	return answer
+}
+
+// updateFields changes the fields that a script sees in a stored guest. The identity check keeps the selected fields.
+func (c *guestChecks) updateFields(table map[string]any, selected map[string]Value, root *replay.Scope) {
+	id := selected["id"].(int)
+	before, now := c.atFailure[id], c.now[id]
+	if before == nil && !root.ChangesOfGuest(id).Direct {
+		before = selected
+	}
+	pairs, _ := table["pairs"].([]any)
+	for i := 1; i < len(pairs) && before != nil && now != nil; i += 2 {
+		key := fmt.Sprint(pairs[i-1])
+		if !slices.Contains(selectingFields, key) || now[key] == nil || fmt.Sprint(before[key]) == fmt.Sprint(now[key]) {
+			continue
+		}
+		if list, isList := pairs[i].(map[string]any); isList {
+			list["items"] = now[key]
+		} else {
+			pairs[i] = now[key]
+		}
 	}
 }

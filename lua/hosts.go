@@ -214,7 +214,7 @@ func runMethod(target func(self Value) (string, runner)) Func {
 				return nil, err
 			}
 			if err := out.Err(); err != nil && c.Check {
-				return nil, fmt.Errorf("%s: %w", name, err)
+				return nil, &exitError{fmt.Errorf("%s: %w", name, err)}
 			}
 			return []Value{out.fields()}, nil
 		},

@@ -14,6 +14,8 @@ type placeholder struct {
 	call     string // see session.lastCall
 	known    map[string]Value
 	guessed  map[string]Value
+	// onUse is set for a replayed result that a trial watches. Its use is no gap.
+	onUse func()
 }
 
 // placeholders marks the results of a skipped call.
@@ -75,6 +77,10 @@ func (s *session) reveal(l *lua.LState, t *lua.LTable, field string) {
 			s.must(l, err)
 			t.RawSetString(name, value)
 		}
+	}
+	if p.onUse != nil {
+		p.onUse()
+		return
 	}
 	s.lastCall = p.call
 	s.noteGap(l, usesResult(p.function, field))

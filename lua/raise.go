@@ -13,12 +13,14 @@ func (s *session) raiseValue(l *lua.LState) int {
 	if level > 0 && lua.LVCanConvToString(value) {
 		value = lua.LString(s.position(l, level) + stringOf(value))
 	}
+	s.onPurpose = true
 	l.Error(value, 0)
 	return 0
 }
 
 func (s *session) assert(l *lua.LState) int {
 	if !l.ToBool(1) {
+		s.onPurpose = true
 		l.Error(lua.LString(s.position(l, 1)+optString(l, 2, "assertion failed!")), 0)
 	}
 	return l.GetTop()

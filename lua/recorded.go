@@ -88,13 +88,20 @@ func (s *session) callRecorded(l *lua.LState, f *Func, name string, args []Value
 		return fmt.Sprintf("%s:%d: %s", file, line, name)
 	}
 	defer s.keepOrder(l, call.Digest)()
+	if scope.IsTrial() {
+		s.visitCall(l, f, name, args, call)
+	}
 	stored, err := call.Replay(line)
 	if err != nil {
 		s.must(l, s.meter.end(err))
 	}
 	if stored != "" {
 		s.checkReplayedCall(l, name, args, stored)
-		return s.replayResults(l, name, stored)
+		results := s.replayResults(l, name, stored)
+		if scope.IsTrial() && results == 1 {
+			s.watchResult(l, name, call)
+		}
+		return results
 	}
 	if scope.IsRerun() {
 		if call.IsRecorded() {
@@ -102,11 +109,17 @@ func (s *session) callRecorded(l *lua.LState, f *Func, name string, args []Value
 		}
 		s.raiseDiverged(l)
 	}
+	if scope.IsTrial() {
+		return s.callInTrial(l, f, name, args, call)
+	}
+	return s.recordCall(l, f, name, args, call)
+}
+
+// recordCall makes a call, and records its outcome.
+func (s *session) recordCall(l *lua.LState, f *Func, name string, args []Value, call *replay.Call) int {
+	scope := s.scopeOf(l)
 	s.verifyGuests(l, strings.HasPrefix(name, "guest:"))
 	call.Changes = changedSubject(name, args)
-	if scope.Records() && isQuestion(name, args) {
-		call.Use = s.useOfAnswer(l, strings.TrimPrefix(f.Name, "http."))
-	}
 	if err := s.followVariables(l); err != nil {
 		s.raise(l, name, err)
 	}
@@ -124,9 +137,6 @@ func (s *session) callRecorded(l *lua.LState, f *Func, name string, args []Value
 		if s.waits[l] == 0 { // a wait asks for the present state
 			outcome.Selects = name == "cluster:guests"
 			outcome.Read = readSubject(name, args, values)
-		}
-		if err != nil && !isCalledByPcall(l) { // a read that raises an error is a failed check
-			call.Use = replay.Use{Role: replay.Check}
 		}
 		outcome.Textless = err == nil && strings.HasPrefix(name, "host:") && !slices.ContainsFunc(values, hasText)
 		if failed := call.End(context.WithoutCancel(s.meter.ctx), outcome); failed != nil && err == nil {
@@ -235,7 +245,7 @@ func (s *session) replayResults(l *lua.LState, name, text string) int {
 func (s *session) abortScope(scope *replay.Scope) {
 	if scope != nil {
 		raisedHere := !s.explained && s.meter.over == nil
-		_ = scope.Abort(context.WithoutCancel(s.meter.ctx), raisedHere) // the run fails anyway
+		_ = scope.Abort(context.WithoutCancel(s.meter.ctx), raisedHere, s.onPurpose) // the run fails anyway
 	}
 	s.explained = true
 }

@@ -11,7 +11,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/plan/preview"
 	"github.com/pxrun/pxrun/internal/plan/replay"
+	"github.com/pxrun/pxrun/internal/plan/resume"
 	"github.com/pxrun/pxrun/lua"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -24,14 +26,18 @@ type recordedRun struct {
 	steps *memory
 	now   time.Time
 
-	mu      sync.Mutex
-	journal []replay.Entry
-	files   map[string][]byte
-	flags   map[string]bool
-	changes []string
-	printed []string
-	died    bool
-	edited  bool
+	mu, writing sync.Mutex
+	journal     []replay.Entry
+	files       map[string][]byte
+	flags       map[string]bool
+	changes     []string
+	printed     []string
+	died        bool
+	edited      bool
+	choice      resume.Choice
+	// killed says that the last process was killed, and items are the decisions of the last resume.
+	killed bool
+	items  []resume.Item
 }
 
 func newRecordedRun(t *testing.T, flags ...string) *recordedRun {
@@ -52,6 +58,8 @@ func (r *recordedRun) LoadOutputs(key string) ([]byte, bool) {
 }
 
 func (r *recordedRun) write(_ context.Context, b replay.Batch) error {
+	r.writing.Lock()
+	defer r.writing.Unlock()
 	r.journal = append(r.journal, b.Entries...)
 	return nil
 }
@@ -73,6 +81,14 @@ func (r *recordedRun) command(ctx context.Context, c lua.Command, kill func()) (
 	call := replay.CallOf(ctx)
 	require.NoError(r.t, call.Begin(ctx, true))
 	switch {
+	case preview.Of(ctx) != nil:
+		preview.Skip(ctx, preview.Effect{})
+		return lua.Output{}, nil
+	case verb == "show":
+		r.changes = append(r.changes, c.Script)
+		return lua.Output{Stdout: map[bool]string{true: "yes", false: "no"}[r.flags[flag]]}, nil
+	case verb == "need" && !r.flags[flag] && !c.Check:
+		return lua.Output{Exit: 1}, nil
 	case verb == "die" && !r.died:
 		r.died = true
 		kill()
@@ -93,30 +109,63 @@ func (r *recordedRun) command(ctx context.Context, c lua.Command, kill func()) (
 	return lua.Output{}, nil
 }
 
+var errDoubt = errors.New("the resume asks")
+
+// reopenedSteps treats steps as the controller does.
+type reopenedSteps struct{ *recordedRun }
+
+func (r reopenedSteps) Begin(ctx context.Context, name string) (lua.Value, bool, error) {
+	result, over, err := r.steps.Begin(ctx, name)
+	return result, over && !replay.Of(ctx).IsReopened(name), err
+}
+
+func (r reopenedSteps) End(ctx context.Context, name string, result lua.Value) error {
+	if preview.Of(ctx) != nil {
+		return nil
+	}
+	completed := replay.Batch{Entries: []replay.Entry{{Kind: replay.Completed, Scope: name}}}
+	return errors.Join(r.write(ctx, completed), r.steps.End(ctx, name, result))
+}
+
 // process runs the script once more, an hour after the last time.
 func (r *recordedRun) process(src string) ([]lua.Value, error) {
 	ctx, kill := context.WithCancel(r.t.Context())
 	defer kill()
 	r.now = r.now.Add(time.Hour)
 	env, machines := world(func(e *lua.Environment) {
-		e.Steps = r.steps
+		e.Steps = reopenedSteps{r}
 		e.Now = func() time.Time { return r.now }
-		e.Sleep = func(_ context.Context, d time.Duration) error {
-			r.now = r.now.Add(d)
+		e.Sleep = func(ctx context.Context, d time.Duration) error {
+			if preview.Of(ctx) == nil {
+				r.now = r.now.Add(d)
+			}
 			return nil
 		}
 	})
 	machines[0].run = func(ctx context.Context, c lua.Command) (lua.Output, error) { return r.command(ctx, c, kill) }
-	root := replay.New(replay.Config{
+	cfg := replay.Config{
 		Past: slices.Clone(r.journal), Seed: uint64(len(r.journal)), Edited: r.edited, Write: r.write, Files: r,
 		Redact: strings.NewReplacer(password, "***").Replace, Warn: func(text string) { r.printed = append(r.printed, text) },
-	})
-	call := lua.Call{API: lua.Declare(env), Seed: root.Seed(), Print: func(line string) { r.printed = append(r.printed, line) }}
-	result, err := compile(r.t, lua.New(nil), "x.lua", "local h = host('pve1') "+src).Run(root.In(ctx), call)
-	for name := range r.steps.kept {
-		r.journal = append(r.journal, replay.Entry{Kind: replay.Completed, Scope: name})
 	}
-	if ctx.Err() == nil {
+	script := compile(r.t, lua.New(nil), "x.lua", "local h = host('pve1') "+src)
+	trial := func(root *replay.Scope) error {
+		_, err := script.Run(root.In((&preview.Tracker{}).In(ctx)), lua.Call{API: lua.Declare(env), Seed: root.Seed()})
+		return err
+	}
+	cfg.Review = replay.ReviewPast(cfg, r.choice, r.killed, trial)
+	r.items = cfg.Review.Items
+	if slices.ContainsFunc(r.items, func(item resume.Item) bool { return item.Action == resume.Ask }) {
+		return nil, errDoubt
+	}
+	root := replay.New(cfg)
+	require.NoError(r.t, root.RecordReview(ctx))
+	call := lua.Call{API: lua.Declare(env), Seed: root.Seed(), Print: func(line string) { r.printed = append(r.printed, line) }}
+	result, err := script.Run(root.In(ctx), call)
+	if r.killed = ctx.Err() != nil; !r.killed {
+		cfg.Past, cfg.Review = slices.Clone(r.journal), replay.Review{}
+		if root.HasBegun() {
+			require.NoError(r.t, replay.RecordAnswers(ctx, cfg, trial))
+		}
 		r.journal = append(r.journal, replay.Entry{Kind: replay.Ended})
 	}
 	return result.Values, err
@@ -205,7 +254,6 @@ func TestAResumeDoesWhatHasFailed(t *testing.T) {
 	for src, want := range map[string]string{
 		`step("a", function() h:run("one") pcall(h.run, h, "need ready") end) step("b", function() h:run("two") end)`: "one,two,need ready",
 		`step("a", function() h:run("stop") pcall(h.run, h, "need ready") h:run("start") end)`:                        "stop,start,stop,need ready,start",
-		`pcall(step, "a", function() h:run("stop") h:run("need ready") end) h:run("start")`:                           "stop,start,stop,need ready,start",
 		`h:run("one") assert(h:query("get ready") == "yes") h:run("two")`:                                             "one,two",
 		`step("a", function() h:run("up") if h:query("get ready") == "no" then h:run("back") error("bad") end end)`:   "up,back,up",
 		`if h:query("get ready") == "no" then h:run("die") end h:run("two")`:                                          "two",
@@ -217,7 +265,8 @@ func TestAResumeDoesWhatHasFailed(t *testing.T) {
 		require.NoError(t, err, src)
 		assert.Equal(t, want, strings.Join(r.changes, ","), src)
 		repeats := slices.Contains(r.changes[1:], r.changes[0])
-		assert.Equal(t, repeats, strings.Contains(strings.Join(r.printed, "\n"), "x.lua:1: host:run runs again"), src)
+		announced := slices.ContainsFunc(r.items, func(item resume.Item) bool { return item.Action == resume.StartOver })
+		assert.Equal(t, repeats, announced, src)
 	}
 }
 
@@ -271,7 +320,7 @@ func TestALostAnswerIsReadAgainIfNoChangeCanHaveAlteredIt(t *testing.T) {
 func TestCodeThatStartsAgainKeepsSavedValuesAndRepeatsChecks(t *testing.T) {
 	const (
 		save   = `local was = h:query("get x"); h:run("clear x"); `
-		check  = `assert(h:query("get ready") == "yes"); `
+		check  = `if h:query("get ready") ~= "yes" then h:run("back") error("bad") end; `
 		report = `h:run("log " .. was)`
 	)
 	for body, want := range map[string]string{
@@ -297,9 +346,6 @@ func TestCodeThatStartsAgainKeepsSavedValuesAndRepeatsChecks(t *testing.T) {
 			r.edited = edited
 			_, err = r.process(src)
 			require.NoError(t, err, src)
-			if edited && strings.HasPrefix(want, "need") {
-				want = "clear x," + want
-			}
 			assert.Equal(t, want, strings.Join(r.changes, ","), src)
 		}
 	}
@@ -348,15 +394,15 @@ func TestACompletedStepFollowsARetryOrRefuses(t *testing.T) {
 	}
 }
 
-func TestARefusalAfterOtherArgumentsSaysSo(t *testing.T) {
+func TestACompletedStepFollowsOtherArguments(t *testing.T) {
 	const src = ` step("s", function() n = arg h:run(n) end) h:run("need ready")`
 	r := newRecordedRun(t)
 	_, err := r.process(`local arg = "a"` + src)
 	require.Error(t, err)
 	r.edited = true
 	_, err = r.process(`local arg = "b"` + src)
-	require.ErrorContains(t, err, "with the current arguments")
-	assert.NotContains(t, err.Error(), "secret")
+	require.ErrorContains(t, err, "not ready")
+	assert.Equal(t, []string{"a", "b"}, r.changes)
 }
 
 func TestHostsAndGuestsKeepTheirIdentityThroughAStep(t *testing.T) {
@@ -405,6 +451,7 @@ func TestAFailedCheckIsReadAgainAlthoughItsValueWasLogged(t *testing.T) {
 	_, err := r.process(src)
 	require.Error(t, err)
 	r.flags["ready"] = true
+	r.choice = resume.ChoiceContinue
 	_, err = r.process(src)
 	require.NoError(t, err)
 	assert.Contains(t, r.changes, "log yes")

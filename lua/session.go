@@ -75,7 +75,7 @@ type session struct {
 	explained     bool
 	lines         [][]byte                    // of the script
 	functionTexts map[int][]*ast.FunctionExpr // by their first line
-	answerUses    answerUses
+	onPurpose     bool                        // the error under way comes from error, assert or fail
 	guestChecks   guestChecks
 	order         *itemOrder // nil outside a parallel
 

@@ -3,6 +3,7 @@ package lua
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 
 	"github.com/pxrun/pxrun/internal/plan/replay"
@@ -58,6 +59,9 @@ func (s *session) replayFunction(l *lua.LState, name string, scope *replay.Scope
 	s.explained = false
 	s.must(l, s.meter.over)
 	s.keepOrder(l, "end")()
+	if raised, ok := errors.AsType[*lua.ApiError](err); ok && scope.HasNewAnswer() && !scope.HasDiverged() {
+		l.Error(raised.Object, 0) // a check of the step no longer passes
+	}
 	return results, err == nil && !scope.HasDiverged()
 }
 

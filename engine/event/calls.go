@@ -28,7 +28,11 @@ func (f *Folding) addCalls(e Event) {
 		if b.ByChange {
 			h.addCall(replay.Entry{Kind: replay.Dropped, Key: p.callKey()})
 		} else {
-			h.addCall(replay.Entry{Kind: replay.Reverted, Key: p.callKey()})
+			reverted := replay.Entry{Kind: replay.Reverted, Key: p.callKey()}
+			if p.isOfScript() && p.Undo.Origin.Always {
+				reverted.Value = replay.Always
+			}
+			h.addCall(reverted)
 		}
 	}
 }

@@ -203,7 +203,7 @@ func (s *session) takeOver(ctx context.Context, store *journal.Store, known jour
 		s.note(text)
 	}
 	if run.Meta().Extra[extraDigest] != s.scriptDigest {
-		s.note(s.book.Name + " has changed since the run started; completed steps keep their results")
+		s.note(s.book.Name + " has changed since the run started; finished calls keep their results")
 	}
 	if err := s.perform(ctx, run); err != nil {
 		return err

@@ -41,6 +41,8 @@ type scriptPass struct {
 	series   *engine.Series
 	previews bool
 	silent   bool
+	trial    bool          // see replay.RunTrial
+	probing  chan struct{} // has an element while a probe is planned
 	printed  atomic.Bool
 	clock    *preview.Clock // nil for the real one
 	changed  atomic.Int64   // tasks that have changed something
@@ -61,6 +63,7 @@ type scriptPass struct {
 
 func (s *session) newScriptRun(series *engine.Series) *scriptRun {
 	pass := &scriptPass{series: series, names: map[string]int{}, stems: map[string]string{}, calls: map[string]string{}}
+	pass.probing = make(chan struct{}, 1)
 	return &scriptRun{session: s, scriptPass: pass, current: s.script}
 }
 
@@ -71,6 +74,14 @@ const ScriptTime = 24 * time.Hour
 func (s *session) runScript(ctx context.Context, obstacle error) error {
 	s.signals.SetWorking(true)
 	defer s.signals.SetWorking(false)
+	if s.req.Script.Stepwise {
+		if err := s.reviewScript(ctx); err != nil {
+			return err
+		}
+		if err := s.showResume(s.scriptReview.Items); err != nil {
+			return err
+		}
+	}
 	run := s.newScriptRun(s.engine.Begin(ctx, s.book))
 	if obstacle != nil {
 		summary, err := run.series.End(ctx, obstacle)
@@ -78,8 +89,7 @@ func (s *session) runScript(ctx context.Context, obstacle error) error {
 	}
 	err := s.detachNow(ctx)
 	if err == nil {
-		log := run.newLog()
-		err = cmp.Or(run.interpret(log.In(run.series.Context())), earlierFailures(log.ReplayedFailures()))
+		err = run.interpretRecorded(ctx)
 	}
 	if err != nil && !errors.Is(err, engine.ErrInterrupted) && !errors.Is(err, engine.ErrHandedOver) {
 		s.note(err.Error())
@@ -137,7 +147,7 @@ func (s *scriptRun) globals() map[string]lua.Value {
 	if s.declared() {
 		args = scripts.Values(s.current.Args)
 	}
-	return map[string]lua.Value{"args": args, "checking": s.previews}
+	return map[string]lua.Value{"args": args, "checking": s.previews && !s.trial}
 }
 
 // declared reports whether the current script is the body of a runbook block, not a file of the command line.

@@ -36,7 +36,7 @@ func (s *scriptRun) guard(t *engine.Task) error {
 	}
 	hosts, _, _ := t.Hosts(engine.Scope{}) // a script gives them as values
 	for _, host := range hosts {
-		if other := s.otherClusterOf(host); other != "" && s.firstUse(host) {
+		if other := s.otherClusterOf(host); other != "" && !s.trial && s.firstUse(host) {
 			text := fmt.Sprintf("the script uses this node of the cluster %q, but the run is for the cluster %q", other, s.book.Cluster.Name)
 			_ = s.bus.Emit(context.Background(), "", host, event.Warning{Text: text})
 		}

@@ -51,6 +51,9 @@ func (s *scriptRun) remember(update func(*scriptNotes)) {
 
 // runSteps hands steps to the engine and remembers why they did not start, since the script may catch the error.
 func (s *scriptRun) runSteps(ctx context.Context, path string, steps []engine.Step) (engine.TaskResult, error) {
+	if s.trial {
+		return s.trySteps(ctx, steps)
+	}
 	call := replay.CallOf(ctx)
 	s.noteCall(call, lists.Map((&engine.Runbook{Steps: steps}).Tasks(), func(t *engine.Task) string { return t.Path })...)
 	approved := false

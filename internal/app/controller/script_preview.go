@@ -18,6 +18,9 @@ import (
 func (s *session) previewScript(ctx context.Context) (*engine.Plan, error) {
 	s.signals.SetWorking(true)
 	defer s.signals.SetWorking(false)
+	if err := s.reviewScript(ctx); err != nil {
+		return nil, err
+	}
 	stepwise := s.req.Script.Stepwise
 	pass := s.newScriptRun(s.engine.Preview(ctx, s.book))
 	pass.previews = true
@@ -37,6 +40,7 @@ func (s *session) previewScript(ctx context.Context) (*engine.Plan, error) {
 	}
 	plan := pass.series.Planned()
 	plan.Created = s.plannedAt
+	plan.Resume = s.scriptReview.Items
 	plan.Incomplete = tracker.Gaps()
 	for i, gap := range plan.Incomplete {
 		if short, err := filepath.Rel(pass.folder(), gap.File); err == nil && filepath.IsAbs(gap.File) {

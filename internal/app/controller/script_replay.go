@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -12,28 +13,51 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/replay"
 )
 
-// newLog makes the record of this pass through the script.
-func (s *scriptRun) newLog() *replay.Scope {
-	cfg := replay.Config{Seed: s.seed(), Redact: s.c.Secrets.Redact, Skip: func(stem string) { s.countTask(stem) }}
+// interpretRecorded runs the script with its record.
+func (s *scriptRun) interpretRecorded(ctx context.Context) error {
+	log := s.newLog()
+	if err := log.RecordReview(ctx); err != nil {
+		return err
+	}
+	err := s.interpret(log.In(s.series.Context()))
+	if s.past == nil || log.HasBegun() { // otherwise the answers of the earlier stop still hold
+		s.series.AfterStop(s.recordAnswers)
+	}
+	return cmp.Or(err, earlierFailures(log.ReplayedFailures()))
+}
+
+// replayConfig has the record of the run's earlier processes.
+func (s *session) replayConfig() replay.Config {
+	cfg := replay.Config{Seed: s.seed(), Redact: s.c.Secrets.Redact}
 	if s.past != nil {
 		cfg.Past = s.past.Calls
 		cfg.Edited = s.edited
-		if !s.declared() { // a file of the command line is not among the site's sources
+		if s.req.Script.File != "" { // a file of the command line is not among the site's sources
 			cfg.Edited = s.run.Meta().Extra[extraDigest] != s.scriptDigest
 		}
 	}
 	if s.run != nil {
 		cfg.Files = s.run
 	}
+	return cfg
+}
+
+func (s *session) writeBatch(ctx context.Context, b replay.Batch) error {
+	return s.bus.Emit(context.WithoutCancel(ctx), "", "", b)
+}
+
+// newLog makes the record of this pass through the script.
+func (s *scriptRun) newLog() *replay.Scope {
+	cfg := s.replayConfig()
+	cfg.Review = s.scriptReview
+	cfg.Skip = func(stem string) { s.countTask(stem) }
 	if s.previews {
 		return replay.New(cfg)
 	}
 	if s.shown != nil && !s.req.approvesUnseen() {
 		cfg.Planned = s.shown.readings
 	}
-	cfg.Write = func(ctx context.Context, b replay.Batch) error {
-		return s.bus.Emit(context.WithoutCancel(ctx), "", "", b)
-	}
+	cfg.Write = s.writeBatch
 	cfg.Warn = func(text string) { _ = s.bus.Emit(context.Background(), "", "", event.Warning{Text: text}) }
 	return replay.New(cfg)
 }

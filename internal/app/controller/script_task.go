@@ -30,6 +30,9 @@ var _ scripts.Hands = (*scriptRun)(nil)
 func (s *scriptRun) Task(ctx context.Context, name string, args map[string]lua.Value) (map[string]lua.Value, error) {
 	name, known, books := s.resolveCall(s.current, name)
 	m, ok := known.Get(name)
+	if replay.CallOf(ctx).IsProbe() && (!ok || m.Spec().Purpose != module.State) {
+		return nil, errNoState
+	}
 	if !ok {
 		if slices.Contains(books, name) {
 			return s.runbook(ctx, name, args)

@@ -18,6 +18,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/records"
 	"github.com/pxrun/pxrun/internal/plan/checkout"
 	"github.com/pxrun/pxrun/internal/plan/offline"
+	"github.com/pxrun/pxrun/internal/plan/replay"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/lease"
 	"github.com/pxrun/pxrun/internal/pve/packages"
@@ -28,6 +29,9 @@ import (
 
 // session is one run: what was loaded, the connections, and the engine with its listeners.
 type session struct {
+	// scriptReview has the decisions for the resume of a script.
+	scriptReview replay.Review
+
 	// edited says that a resume has other files, variables or arguments than its run had.
 	edited bool
 	// replays is engine.Config.Replay.

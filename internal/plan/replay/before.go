@@ -34,27 +34,11 @@ func (s Subject) isIn(outer Subject) bool {
 	return found && (rest == "" || rest[0] == '/')
 }
 
-// Role is all that a script does with an answer. It is "" if the script may do anything with it.
-type Role string
-
-// The roles.
-const (
-	// Check decides whether the script raises an error.
-	Check Role = "check"
-	// Guard decides whether the next calls are made.
-	Guard Role = "guard"
-	// Input is an argument of the next call.
-	Input Role = "input"
-)
-
-// Use is a Role, with the number of calls that a Guard decides on.
-type Use struct {
-	Role  Role `json:"role,omitempty"`
-	Calls int  `json:"calls,omitempty"`
+// machine is the host or guest of a subject.
+func (s Subject) machine() Subject {
+	parts := strings.SplitN(string(s), "/", 3)
+	return Subject(strings.Join(parts[:min(len(parts), 2)], "/"))
 }
-
-// outlivesNextCall reports whether the script may act on the answer after its next call.
-func (u Use) outlivesNextCall() bool { return u.Role == "" || u.Calls > 1 }
 
 // isAltered reports whether the run has begun a change, after a read, that may alter its answer.
 func (p *past) isAltered(read *pastCall) bool {
@@ -68,18 +52,23 @@ func (p *past) isAltered(read *pastCall) bool {
 
 // keepsAnswer reports whether a read is replayed although its code starts again.
 func (p *past) keepsAnswer(read *pastCall) bool {
-	if read.Kind != Read || !p.isAltered(read) || p.isPoll(read) {
-		return false
+	return read.Kind == Read && !read.afresh && p.isAltered(read) && !p.isPoll(read)
+}
+
+// isPolled reports whether a read is repeated in a loop: directly, or after a pause.
+func (p *past) isPolled(read *pastCall) bool {
+	direct, paused := true, false
+	for _, e := range p.entries[read.position+1:] {
+		if e.Scope != read.Scope || e.Kind != Read {
+			continue
+		}
+		if strings.HasPrefix(e.Key, read.address().digest()+"#") {
+			return direct || paused
+		}
+		direct = false
+		paused = paused || e.On == ""
 	}
-	switch read.Role {
-	case Guard:
-		return read.Calls > 1 && !p.hasFinishedGuarded(read)
-	case Check:
-		return !p.followsChange(read) && p.hasPassed(read)
-	case Input:
-		return !p.followsChange(read)
-	}
-	return true
+	return false
 }
 
 // isPoll reports whether a read repeats an earlier one after a pause, with no change between them.
@@ -96,39 +85,12 @@ func (p *past) isPoll(read *pastCall) bool {
 	return false
 }
 
-// followsChange reports whether a read has seen the effect of a change that its scope now makes again.
+// followsChange reports whether a read may have seen the effect of an earlier change.
 func (p *past) followsChange(read *pastCall) bool {
 	for _, e := range p.entries[:read.position] {
-		if e.Kind == Change && e.Scope == read.Scope && e.On.alters(read.On) {
+		if e.Kind == Change && e.On != People && read.On != "" {
 			return true
 		}
 	}
 	return false
-}
-
-// hasPassed reports whether something later than a check has ended the script.
-func (p *past) hasPassed(check *pastCall) bool {
-	changed := false
-	for _, e := range p.entries[check.position+1:] {
-		changed = changed || e.Kind == Change
-		if changed && (e.Role == Check || e.Kind == Failure) {
-			return true
-		}
-	}
-	return !check.restarted
-}
-
-// hasFinishedGuarded reports whether the calls that a guard decides on have all succeeded.
-func (p *past) hasFinishedGuarded(guard *pastCall) bool {
-	left := guard.Calls
-	for _, e := range p.entries[guard.position+1:] {
-		switch {
-		case left == 0 || e.Scope != guard.Scope:
-		case e.Kind == Failure:
-			return false
-		case e.Kind == Change || (e.Kind == Read && e.On == ""):
-			left--
-		}
-	}
-	return left == 0
 }

@@ -12,9 +12,10 @@ type Call struct {
 	scope *Scope
 	// Digest identifies the function and its arguments. An approval covers only a call with the same digest.
 	Digest string
-	// Changes is what the call may change, and Use what the script does with its answer.
+	// Changes is what the call may change.
 	Changes Subject
-	Use     Use
+	probe   bool
+	visit   *visit // nil outside a trial
 	key     string
 	first   bool
 
@@ -85,16 +86,21 @@ func (c *Call) Replay(line func() string) (string, error) {
 		return "", nil
 	}
 	startsAgain := (was.void || s.detached) && was.Kind != Selection && s.rerun == nil
-	if startsAgain && !s.past.keepsAnswer(was) {
-		s.warnOfRepeat(was, line)
+	if surveys := s.trial != nil && s.trial.survey; startsAgain && !surveys && !s.past.keepsAnswer(was) {
 		return "", nil
 	}
 	value := s.valueOf(was.Entry)
 	if value == "" {
 		return "", s.handleLoss(was, line)
 	}
-	if startsAgain {
+	if startsAgain && !was.revised {
 		s.warnOnce(line() + " reuses its first result, because the run's own changes may have altered the data. A new run reads the data again")
+	}
+	if c.visit != nil {
+		c.visit.replayed = true
+	}
+	if was.revised && s.rerun != nil {
+		s.rerun.revised = true
 	}
 	if was.Kind == Change {
 		s.advance()
@@ -111,23 +117,13 @@ func (c *Call) Replay(line func() string) (string, error) {
 	return value, nil
 }
 
-func (s *Scope) warnOfRepeat(was *pastCall, line func() string) {
-	switch {
-	case was.Kind != Change:
-	case was.restarted:
-		s.warnOnce(line() + " runs again: this part of the script is repeated, because it raised an error or continued after a failure")
-	case s.past.reopened[s.name]:
-		s.warnOnce(line() + " runs again: an undo may have reverted the changes of its step")
-	}
-}
-
 // handleLoss decides whether a call may be made again, since this controller does not have its results.
 func (s *Scope) handleLoss(was *pastCall, line func() string) error {
 	if s.rerun != nil {
 		return nil
 	}
 	isRead := was.Kind == Read || was.Kind == Selection
-	if isRead && was.Role != Check && s.past.isAltered(was) {
+	if isRead && s.trial == nil && s.past.isAltered(was) {
 		return ErrLost
 	}
 	s.detached = s.detached || was.Kind == Change
@@ -153,7 +149,7 @@ func (c *Call) AddTask(stem string) {
 
 // Begin precedes a change. It records what the script has read so far. raw says that the change is a command or a request,
 // which cannot tell itself whether it is needed: the reads just before it stay open as its guard, unless it may
-// alter an answer that the script still needs afterwards.
+// alter their answers.
 func (c *Call) Begin(ctx context.Context, raw bool) error {
 	if c == nil {
 		return nil
@@ -165,18 +161,17 @@ func (c *Call) Begin(ctx context.Context, raw bool) error {
 		return nil
 	}
 	c.begun = true
+	if c.visit != nil {
+		c.visit.changes = true
+	}
 	if raw {
 		isGuard := func(e unwritten) bool {
-			saved := e.outlivesNextCall() && c.Changes.alters(e.On)
-			return e.guards && e.Scope == s.name && !saved
+			return e.guards && e.Scope == s.name && !c.Changes.alters(e.On)
 		}
 		c.held = slices.DeleteFunc(slices.Clone(s.waiting), func(e unwritten) bool { return !isGuard(e) })
 		s.waiting = slices.DeleteFunc(s.waiting, isGuard)
 	}
 	entries := s.takeWaiting()
-	if s.failed { // this may clean up after the failure, so a resume cannot simply continue there
-		entries = append(entries, s.restart()...)
-	}
 	for in := s; in != nil; in = in.outer {
 		if in.caller != nil && !in.caller.begun {
 			in.caller.begun = true
@@ -259,17 +254,11 @@ func (c *Call) End(ctx context.Context, o Outcome) error {
 }
 
 func (c *Call) entry(kind Kind, value string) Entry {
-	e := Entry{Kind: kind, Scope: c.scope.name, Key: c.key, Value: value, Tasks: c.tasks}
-	if kind == Begun {
-		e.Use = c.Use
-	}
-	e.On = c.Changes
-	return e
+	return Entry{Kind: kind, Scope: c.scope.name, Key: c.key, Value: value, Tasks: c.tasks, On: c.Changes}
 }
 
 func (c *Call) readEntry(kind Kind, o Outcome) Entry {
 	e := c.entry(kind, o.Value)
 	e.On = o.Read
-	e.Use = c.Use
 	return e
 }

@@ -24,16 +24,41 @@ const (
 	Result Kind = "result"
 	// Undo says that the script registers the undo with the ID in Key.
 	Undo Kind = "undo"
-	// Restart says that the scope must run from its beginning once the run has Ended.
+	// Restart says that the scope has raised an error after a change. Recheck says that it has raised one after a read
+	// or a failure, which explains that error.
 	Restart Kind = "restart"
-	// Recheck says that the scope must check the results of its changes again once the run has Ended.
 	Recheck Kind = "recheck"
+	// AtStop has the answer that a call gave when the run had stopped.
+	AtStop Kind = "at_stop"
 	// Turns has the IDs of turns in its Value, in their order and with blanks between them.
 	Turns Kind = "turns"
 	// Guests has the state of the script's guests at the time when the script failed.
 	Guests Kind = "guests"
 	// Seed has the seed of the random numbers.
 	Seed Kind = "seed"
+)
+
+// The kinds that record the decisions of a resume.
+const (
+	// Retry says that a call is made again. So does Redo, except that a read keeps an answer which the run has altered.
+	Retry Kind = "retry"
+	Redo  Kind = "redo"
+	// Revised replaces the answer to a read.
+	Revised Kind = "revised"
+	// Reopened says that the function of a completed step may make new calls.
+	Reopened Kind = "reopened"
+	// Settled says that all earlier failures have been decided on.
+	Settled Kind = "settled"
+)
+
+// Values with a fixed meaning.
+const (
+	// TimedOut is the result of a wait that has expired.
+	TimedOut = "timed out"
+	// Always marks the Reverted of an undo that also runs after a success.
+	Always = "always"
+	// runtimeError marks a Restart whose error the script has not raised on purpose.
+	runtimeError = "runtime"
 )
 
 // The kinds that stand for other events of the journal.
@@ -63,7 +88,6 @@ type Entry struct {
 	Tasks []string `json:"tasks,omitempty"`
 	// On is what a Read has read, or what any other call may change.
 	On Subject `json:"on,omitempty"`
-	Use
 }
 
 // Batch is the event that writes entries to the journal.

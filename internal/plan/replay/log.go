@@ -25,6 +25,8 @@ type Config struct {
 	// Past has the entries of the run's earlier processes. Edited says that the script or its inputs have changed since.
 	Past   []Entry
 	Edited bool
+	// Review has the decisions of a resume.
+	Review Review
 	// Planned are the clock readings of the approved plan.
 	Planned []Entry
 	// Seed is used unless Past has one.
@@ -45,6 +47,7 @@ type Config struct {
 type Log struct {
 	cfg     Config
 	past    *past
+	trial   *trial // nil unless the pass is a trial
 	planned map[address]string
 	// file is the key in Files to which this pass appends: one JSON object on each line.
 	file string
@@ -55,6 +58,8 @@ type Log struct {
 	warned map[string]bool
 	// seeded says that the journal has the seed.
 	seeded bool
+	// begun says that this pass has begun a change or registered an undo.
+	begun bool
 	// failures are the lines of the calls whose failures were replayed.
 	failures []string
 	// readings are the clock readings of a plan that a change follows.
@@ -69,7 +74,8 @@ type Log struct {
 // New makes a log, and returns the scope of the code outside all steps.
 func New(cfg Config) *Scope {
 	l := &Log{
-		cfg: cfg, past: readPast(cfg.Past, cfg.Edited), planned: map[address]string{}, file: "script/" + rand.Text(),
+		cfg: cfg, past: readPast(slices.Concat(cfg.Past, entriesIn(cfg.Review.entries))),
+		planned: map[address]string{}, file: "script/" + rand.Text(),
 		counts: map[address]int{}, files: map[string]map[string]string{}, warned: map[string]bool{},
 		loops: map[address]clockLoop{}, redone: map[string]bool{},
 	}
@@ -100,8 +106,18 @@ func (l *Log) ReplayedFailures() []string {
 	return slices.Clone(l.failures)
 }
 
-// IsReopened reports whether a completed step must run again, since an undo has reverted its work.
+// IsReopened reports whether the function of a completed step may make calls again.
 func (l *Log) IsReopened(step string) bool { return l.past.reopened[step] }
+
+// HasBegun reports whether this pass may have changed anything.
+func (l *Log) HasBegun() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.begun
+}
+
+// OnSkip sets Config.Skip, before the script starts.
+func (l *Log) OnSkip(skip func(task string)) { l.cfg.Skip = skip }
 
 // IsSecret reports whether a text contains a known secret.
 func (l *Log) IsSecret(text string) bool { return l.cfg.Redact(text) != text }
@@ -202,6 +218,7 @@ func (l *Log) write(ctx context.Context, waiting []unwritten) error {
 		if e.On != "" && l.IsSecret(string(e.On)) {
 			e.On = Anything
 		}
+		l.begun = l.begun || e.Kind == Begun || e.Kind == Undo
 		batch.Entries = append(batch.Entries, e.Entry)
 	}
 	if len(private) > 0 && l.cfg.Files != nil {

@@ -15,8 +15,19 @@ type pastCall struct {
 	position int
 	// void says that the call must be made again, unless its step is complete.
 	void bool
-	// restarted says that the reason is a Restart of its scope.
-	restarted bool
+	// undone says that the reason is an undo, and afresh that even an altered answer is read again.
+	undone, afresh bool
+	// revised says that a resume has replaced the answer, and redone that the present review has added a Redo.
+	revised, redone bool
+	atStop          Entry
+	stopPosition    int
+}
+
+func (c *pastCall) address() address { return address{c.Scope, c.Key} }
+
+// decision makes an entry about the call.
+func (c *pastCall) decision(kind Kind, value string) Entry {
+	return Entry{Kind: kind, Scope: c.Scope, Key: c.Key, Value: value}
 }
 
 // past is what the earlier processes of a run have recorded.
@@ -33,39 +44,43 @@ type past struct {
 	lastChange map[Subject]int
 	completed  map[string]int
 	ended      int
+	// settled is the position up to which failures have been decided on. raised has those of the later errors.
+	settled int
+	raised  []int
+	// clocks has the readings of each scope, in order.
+	clocks map[string][]string
 	// changes counts those of each step's last attempt.
 	changes map[string]int
 	turns   map[string]int
 }
 
-// readPast goes through the entries in the order of the journal. After an edit, no scope continues where it was.
-func readPast(entries []Entry, edited bool) *past {
+// readPast goes through the entries in the order of the journal.
+func readPast(entries []Entry) *past {
 	p := &past{
 		entries: entries, calls: map[address]*pastCall{}, order: make([]*pastCall, len(entries)),
-		steps: map[string]Entry{}, reopened: map[string]bool{},
+		steps: map[string]Entry{}, reopened: map[string]bool{}, clocks: map[string][]string{},
 		lastChange: map[Subject]int{}, completed: map[string]int{}, changes: map[string]int{}, turns: map[string]int{},
 	}
 	undos := map[string]int{} // the positions of those that are pending
-	var restarted, rechecked []string
 	for i, e := range entries {
 		p.index(i, e)
 		switch e.Kind {
 		case Turns:
 		case Ended:
-			p.retryFailures(i, restarted)
-			p.voidChecks(i, rechecked)
-			restarted = nil
-			rechecked = nil
-		case Recheck:
-			rechecked = append(rechecked, e.Scope)
+			p.retryFailures(i)
+		case Restart, Recheck:
+			p.raised = append(p.raised, i)
+		case Settled:
+			p.settled = i
+			p.raised = nil
+		case Retry, Redo, Revised, Reopened, AtStop:
+			p.applyDecision(i, e)
 		case Seed:
 			p.seed = e.Value
 		case Step:
 			p.steps[e.Scope] = e
 		case Completed:
 			delete(p.reopened, e.Scope)
-		case Restart:
-			restarted = append(restarted, e.Scope)
 		case Undo, Registered:
 			if _, pending := undos[e.Key]; !pending {
 				undos[e.Key] = i
@@ -78,7 +93,7 @@ func readPast(entries []Entry, edited bool) *past {
 			}
 			delete(undos, e.Key)
 		default:
-			p.order[i] = &pastCall{Entry: e, position: i, void: edited}
+			p.order[i] = &pastCall{Entry: e, position: i}
 			p.calls[address{e.Scope, e.Key}] = p.order[i]
 		}
 	}
@@ -91,7 +106,10 @@ func readPast(entries []Entry, edited bool) *past {
 // index notes where an entry stands.
 func (p *past) index(position int, e Entry) {
 	switch e.Kind {
+	case Clock:
+		p.clocks[e.Scope] = append(p.clocks[e.Scope], e.Value)
 	case Begun:
+		p.settleOldResume()
 		p.lastChange[e.On] = position
 		p.changes[e.Scope]++
 	case Change, Failure: // the guards of a command stand after its Begun
@@ -113,28 +131,58 @@ func (p *past) index(position int, e Entry) {
 }
 
 // retryFailures takes account of the end of a run at a position.
-func (p *past) retryFailures(end int, restarted []string) {
+func (p *past) retryFailures(end int) {
 	for _, c := range p.order[:end] {
-		if c == nil {
-			continue
+		if c != nil && c.Kind == Failure {
+			c.void = true
 		}
-		if slices.ContainsFunc(restarted, func(scope string) bool { return p.startsWith(c.Scope, scope) }) {
-			c.restarted = true
-		}
-		c.void = c.void || c.restarted || c.Kind == Failure
 	}
 }
 
-// voidChecks lets some scopes read again what they have read after their last change of it, such as each host's health.
-func (p *past) voidChecks(end int, scopes []string) {
-	for _, c := range p.order[:end] {
-		if c == nil || c.Kind != Read || c.Role == Input {
-			continue
+// settleOldResume takes account of a resume by a release that recorded no decisions, and began each Restart again.
+func (p *past) settleOldResume() {
+	if p.ended <= p.settled {
+		return
+	}
+	for _, position := range p.raised {
+		e := p.entries[position]
+		for _, c := range p.order[:p.ended] {
+			if c != nil && e.Kind == Restart && position < p.ended && p.startsWith(c.Scope, e.Scope) {
+				c.void = true
+			}
 		}
-		inScope := slices.ContainsFunc(scopes, func(scope string) bool { return p.startsWith(c.Scope, scope) })
-		if inScope && p.followsChange(c) && !p.isAltered(c) {
-			c.void = true
+	}
+	p.settled = p.ended
+	p.raised = slices.DeleteFunc(p.raised, func(position int) bool { return position < p.ended })
+}
+
+func (p *past) applyDecision(position int, e Entry) {
+	c := p.calls[address{e.Scope, e.Key}]
+	switch {
+	case e.Kind == Reopened:
+		p.reopenSteps(e.Scope)
+	case c == nil:
+	case e.Kind == AtStop:
+		c.atStop = e
+		c.stopPosition = position
+	case e.Kind == Revised:
+		c.Value, c.File = e.Value, e.File
+		c.revised = true
+		c.atStop = e
+		c.stopPosition = position
+	default:
+		c.void = true
+		c.afresh = c.afresh || e.Kind == Retry
+		if c.afresh || c.Kind == Change {
+			p.reopenSteps(e.Scope)
 		}
+	}
+}
+
+func (p *past) reopenSteps(scope string) {
+	p.reopened[scope] = true // a step without calls has no entry
+	for _, step := range p.stepsAround(scope) {
+		p.reopened[step] = true
 	}
 }
 
@@ -153,6 +201,7 @@ func (p *past) voidCalls(from, to int) {
 	for _, c := range p.order[from:to] {
 		if c != nil {
 			c.void = true
+			c.undone = true
 		}
 	}
 }
@@ -194,11 +243,11 @@ func (p *past) callOfTask(registered int) int {
 }
 
 // reopenLaterSteps handles an undo that was registered outside the steps which then made changes. It may have reverted any
-// of them, so they all run again. An undo that its own scope follows with a change belongs to that change.
+// of them, so they all run again. An `always` undo that its own scope follows with a change belongs to that change.
 func (p *past) reopenLaterSteps(registered, now int) {
 	scope := p.entries[registered].Scope
 	around := p.stepsAround(scope)
-	first := true
+	first := p.entries[now].Value == Always
 	for _, e := range p.entries[registered:now] {
 		if e.Kind != Begun || e.On == People || !p.isInside(e.Scope, scope) {
 			continue
@@ -238,4 +287,22 @@ func (p *past) isInside(scope, outer string) bool {
 // stepsAround lists the steps that a scope is in, the innermost first.
 func (p *past) stepsAround(scope string) []string {
 	return slices.DeleteFunc(p.outerScopes(scope), func(name string) bool { return p.steps[name].Kind != Step })
+}
+
+// stepAround is the innermost step that a scope is in, or "".
+func (p *past) stepAround(scope string) string {
+	if steps := p.stepsAround(scope); len(steps) > 0 {
+		return steps[0]
+	}
+	return ""
+}
+
+// itemAround is the item of a parallel that a scope is in, or "".
+func (p *past) itemAround(scope string) string {
+	for _, outer := range p.outerScopes(scope) {
+		if p.steps[outer].Kind != Step && strings.HasPrefix(outer[strings.LastIndex(outer, "/")+1:], "#") {
+			return outer
+		}
+	}
+	return ""
 }

@@ -2,27 +2,11 @@ package replay
 
 import (
 	"context"
-	"encoding/json"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 )
-
-func TestAFailedCheckOfSeveralHostsIsMadeAgain(t *testing.T) {
-	var entries []Entry
-	require.NoError(t, json.Unmarshal([]byte(`[
-		{"kind":"read","key":"old","on":"host/a"},
-		{"kind":"change","key":"deploy a","on":"host/a"},
-		{"kind":"read","key":"health","on":"host/a"},
-		{"kind":"change","key":"deploy b","on":"host/b"},
-		{"kind":"recheck"},
-		{"kind":"ended"}
-	]`), &entries))
-	for at, c := range readPast(entries, false).calls {
-		require.Equal(t, at.key == "health", c.void, at.key)
-	}
-}
 
 func TestAResumeGetsTheApprovedTimesThatItsRunDidNotReach(t *testing.T) {
 	plan := New(Config{Redact: strings.Clone})

@@ -27,11 +27,11 @@ func entriesOf(text string) (entries []Entry) {
 func TestWhichCallsAndStepsAResumeRepeats(t *testing.T) {
 	for journal, want := range map[string]string{
 		"change - a, change s b": "",
-		"change - a, change s b, change s/#1 c, restart s, change s d, ended":                                        "b c d",
-		"change - a, restart -, step s 1, change s b, change /#1 c, ended":                                           "a c",
+		"change - a, change s b, change s/#1 c, restart s, change s d, ended, begun - z":                             "b c d",
+		"change - a, restart -, step s 1, change s b, change /#1 c, ended, begun - z":                                "a c",
 		"restart s, change s a, failure s b":                                                                         "",
 		"failure - a, ended, failure - b":                                                                            "a",
-		"restart s, change s a, ended, change s b":                                                                   "a",
+		"restart s, change s a, ended, begun s b, change s b":                                                        "a",
 		"change - a, undo - u, begun - b, change - b, reverted - u":                                                  "b",
 		"change - a, undo - u, change - b, dropped - u, reverted - u":                                                "",
 		"undo - u, change - a":                                                                                       "",
@@ -40,9 +40,12 @@ func TestWhichCallsAndStepsAResumeRepeats(t *testing.T) {
 		"step s 1, begun s a x/s/drain, registered - d x/s/drain, change s a, completed s, change - b, reverted - d": "a b s",
 		"step s 1, begun s a x/s/up, registered - d x/s/up/hook, reverted - d, change s a, completed s":              "",
 		"undo - u, step s1 1, begun s1 a, step s2 1, begun s2 b, step w 2, begun w c, reverted - u":                  "a b c s1 s2 w",
-		"undo - u, begun - a, step s 1, begun s b, reverted - u":                                                     "a b",
+		"change - a, restart -, ended, settled, begun - b":                                                           "",
+		"step s 1, change s a, change s b, completed s, redo s a":                                                    "a s",
+		"undo - u, begun - a, step s 1, begun s b, reverted - u":                                                     "a b s",
+		"undo - u, begun - a, step s 1, begun s b, reverted - u always":                                              "a b",
 	} {
-		p := readPast(entriesOf(journal), false)
+		p := readPast(entriesOf(journal))
 		again := slices.Collect(maps.Keys(p.reopened))
 		for at, c := range p.calls {
 			if c.void {
@@ -52,7 +55,6 @@ func TestWhichCallsAndStepsAResumeRepeats(t *testing.T) {
 		slices.Sort(again)
 		assert.Equal(t, want, strings.Join(again, " "), journal)
 	}
-	assert.True(t, readPast(entriesOf("change - a"), true).calls[address{"", "a"}].void, "after an edit")
 }
 
 func TestARunGetsTheReadingsOfItsPlanThatAChangeFollows(t *testing.T) {
@@ -97,9 +99,8 @@ func TestStoredSubjectsAndTurns(t *testing.T) {
 	var entries []Entry
 	require.NoError(t, json.Unmarshal([]byte(`[{"kind":"turns","value":"aa bb"},
 		{"kind":"read","key":"r","on":"guest/1","role":"guard","calls":2},{"kind":"begun","key":"c","on":"host/a"}]`), &entries))
-	p := readPast(entries, true)
+	p := readPast(entries)
 	assert.Equal(t, map[string]int{"aa": 0, "bb": 1}, p.turns)
-	assert.Equal(t, Use{Role: Guard, Calls: 2}, entries[1].Use)
 	assert.True(t, p.keepsAnswer(p.calls[address{"", "r"}]))
 }
 

@@ -18,12 +18,15 @@ type rerun struct {
 	diverged Divergence
 	// advanced says that it has passed a change, an inner step or a parallel.
 	advanced bool
+	// revised says that it has got an answer which a resume has replaced.
+	revised bool
+	step    string
 }
 
 // Rerun makes the scope of a completed step. Its function runs again so that its effects on variables are the same.
 func (s *Scope) Rerun(name string) *Scope {
 	step := s.inner(name)
-	step.rerun = &rerun{}
+	step.rerun = &rerun{step: name}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.advance()
@@ -46,6 +49,9 @@ func (s *Scope) Diverge(why Divergence) {
 	defer s.mu.Unlock()
 	if s.rerun.diverged == 0 {
 		s.rerun.diverged = why
+		if s.trial != nil && why == OtherCalls {
+			s.trial.diverged = append(s.trial.diverged, s.rerun.step)
+		}
 	}
 }
 
@@ -59,6 +65,9 @@ func (s *Scope) Divergence() Divergence {
 	return s.rerun.diverged
 }
 
+// HasNewAnswer reports whether the function of a completed step has got another answer than in its first attempt.
+func (s *Scope) HasNewAnswer() bool { return s.rerun.revised }
+
 // HasDiverged reports whether there is a Divergence.
 func (s *Scope) HasDiverged() bool { return s.Divergence() != 0 }
 
@@ -66,7 +75,7 @@ func (s *Scope) HasDiverged() bool { return s.Divergence() != 0 }
 // failed since, and its resume has tried the failures again.
 func (s *Scope) FollowsRetry() bool {
 	completed, recorded := s.past.completed[s.name]
-	return recorded && completed < s.past.ended && !s.cfg.Edited
+	return recorded && completed < s.past.ended && !s.cfg.Edited && !s.HasNewAnswer()
 }
 
 // Reopen lets a completed step with OtherCalls run again. It reports false if that would repeat a part of its work.

@@ -22,10 +22,10 @@ type Scope struct {
 	size    int // of the values in waiting
 	// lag is how far the scope's clock is behind, in seconds, after a reading was replayed.
 	lag float64
-	// failed says that a task has failed in the scope or in one inside it. restarts says that the journal has a Restart.
-	failed, restarts bool
-	// failedInside has the scopes inside this one that have failed.
-	failedInside []*Scope
+	// failed says that a task has failed in the scope or in one inside it.
+	failed bool
+	// clockReads counts the readings of the clock.
+	clockReads int
 	// detached says that a change was made again, so that the later results of the scope no longer hold.
 	detached bool
 	// rerun is set inside a completed step whose function runs again.
@@ -106,54 +106,42 @@ func (s *Scope) EndStep(ctx context.Context, result string) (complete bool, err 
 	return true, s.write(ctx, waiting)
 }
 
-// Abort ends a step or a script with an error. raisedHere says that the scope's own code has raised it. Such a scope
-// starts again on resume, since what it has decided on must be read again.
-func (s *Scope) Abort(ctx context.Context, raisedHere bool) error {
+// Abort ends a step or a script with an error. raisedHere says that the scope's own code has raised it, and onPurpose
+// that it did so with error, assert or fail.
+func (s *Scope) Abort(ctx context.Context, raisedHere, onPurpose bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	// Outside steps, a check that fails on its last read needs no change again. The journal does not have that read.
-	onLastRead := s.outer == nil && slices.ContainsFunc(s.waiting, func(e unwritten) bool { return e.Kind == Read && e.Scope == s.name })
-	checked := slices.ContainsFunc(s.waiting, func(e unwritten) bool { return e.Role == Check })
+	onLastRead := slices.ContainsFunc(s.waiting, func(e unwritten) bool {
+		return e.Kind == Read && (e.guards || e.On != "" || e.Value == TimedOut)
+	})
+	failedBefore := s.failed
 	s.fail()
 	if s.outer != nil {
 		s.handOver()
 	}
-	if !raisedHere || s.rerun != nil {
+	if s.trial != nil && raisedHere {
+		s.trial.crashed = !onPurpose
+	}
+	failedRead := onLastRead && !failedBefore && s.outer != nil
+	if s.rerun != nil || (!raisedHere && !failedRead) {
 		return nil
 	}
-	if onLastRead {
-		return s.write(ctx, []unwritten{{Entry: Entry{Kind: Recheck, Scope: s.name}}})
+	e := Entry{Kind: Restart, Scope: s.name}
+	if onLastRead || failedBefore {
+		e.Kind = Recheck
+	} else if !onPurpose {
+		e.Value = runtimeError
 	}
-	entries := s.restart()
-	if len(entries) > 0 && checked {
-		entries[len(entries)-1].Role = Check // the journal does not get that read
-	}
-	return s.write(ctx, entries)
+	return s.write(ctx, []unwritten{{Entry: e}})
 }
 
 func (s *Scope) fail() {
 	for in := s; in != nil; in = in.outer {
-		if !in.failed && in.outer != nil {
-			in.outer.failedInside = append(in.outer.failedInside, in)
-		}
 		in.failed = true
 		if in.caller != nil {
 			in.caller.failed = true
 		}
 	}
-}
-
-// restart gives the entries that make a resume run the scope from its beginning, unless the journal has them. The steps
-// that have failed inside it start again too, since the scope may have cleaned up after them.
-func (s *Scope) restart() (entries []unwritten) {
-	for _, inner := range s.failedInside {
-		entries = append(entries, inner.restart()...)
-	}
-	if !s.restarts {
-		s.restarts = true
-		entries = append(entries, unwritten{Entry: Entry{Kind: Restart, Scope: s.name}})
-	}
-	return entries
 }
 
 // Result is what EndStep has stored for a step, or "".
@@ -196,12 +184,17 @@ func (s *Scope) ReadClock(place string, actual float64, incomplete bool) (second
 	digest := s.digest([]string{"clock", place})
 	s.mu.Lock()
 	key, _ := s.nextKey(s.name, digest)
+	nth := s.clockReads
+	s.clockReads++
 	s.mu.Unlock()
 	at := address{s.name, key}
 	text, journaled := s.planned[at], false
 	if c := s.past.calls[at]; c != nil {
 		text = c.Value
 		journaled = true
+	} else if earlier := s.past.clocks[s.name]; nth < len(earlier) && (s.cfg.Edited || s.rerun != nil) {
+		text = earlier[nth] // the line was edited
+		journaled = s.rerun != nil
 	}
 	seconds, err := strconv.ParseFloat(text, 64)
 	if !journaled && s.rerun != nil {

@@ -1,0 +1,224 @@
+package replay
+
+import (
+	"context"
+	"slices"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/resume"
+)
+
+// This file collects the facts about each recorded call, and turns the decisions of package resume into entries.
+
+// Review is what a resume has decided before its first change.
+type Review struct {
+	Items   []resume.Item
+	entries []unwritten
+}
+
+// reviewer is the state of ReviewPast.
+type reviewer struct {
+	*findings
+	cfg    Config
+	run    RunTrial
+	choice resume.Choice
+	// afterCrash says that nobody has interfered, so that nothing is asked.
+	afterCrash bool
+	// log has the record without the decisions. calls are its latest entries, in order.
+	log   *Log
+	past  *past
+	calls []*pastCall
+	facts map[*pastCall]*resume.History
+	// decided are the entries so far, and current is the trial with them.
+	decided []unwritten
+	current *trial
+}
+
+func newReviewer(cfg Config, run RunTrial) *reviewer {
+	log := New(cfg).Log
+	r := &reviewer{cfg: cfg, run: run, log: log, past: log.past, facts: map[*pastCall]*resume.History{}}
+	r.findings = &findings{
+		described: map[address]Description{}, outputUsed: map[address]bool{},
+		present: map[string]Answer{}, own: map[address]Answer{}, checked: map[address]bool{},
+	}
+	for _, c := range r.past.order {
+		isCall := c != nil && slices.Contains([]Kind{Read, Selection, Begun, Change, Failure}, c.Kind)
+		if isCall && r.past.calls[c.address()] == c {
+			r.calls = append(r.calls, c)
+		}
+	}
+	return r
+}
+
+// ReviewPast decides what a resume skips, retries, starts over or asks. It only reads from the hosts.
+func ReviewPast(cfg Config, choice resume.Choice, afterCrash bool, run RunTrial) Review {
+	r := newReviewer(cfg, run)
+	if len(r.calls) == 0 {
+		return Review{}
+	}
+	r.choice = choice
+	r.afterCrash = afterCrash && !cfg.Edited
+	r.selectChecked()
+	r.runTrial(&trial{survey: true}, nil)
+	r.current = r.try()
+	r.reopenEditedSteps()
+	beforeRetry := r.current
+	if r.past.ended > r.past.settled {
+		r.reviewFailures()
+	}
+	r.reviewEdits(beforeRetry)
+	r.startOver()
+	r.reviewAnswers()
+	r.startOver()
+	if r.past.ended > r.past.settled {
+		r.decide(Entry{Kind: Settled})
+	}
+	return Review{Items: r.items(), entries: r.decided}
+}
+
+// RecordReview writes the decisions of Config.Review to the journal, so that they hold for later resumes.
+func (l *Log) RecordReview(ctx context.Context) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	defer func(file string) { l.file = file }(l.file)
+	l.file += "-review" // the pass may store other values for the same calls
+	return l.write(ctx, l.cfg.Review.entries)
+}
+
+// try runs a trial with the decisions so far and with further entries.
+func (r *reviewer) try(more ...Entry) *trial { return r.runTrial(&trial{}, more) }
+
+func (r *reviewer) runTrial(t *trial, more []Entry) *trial {
+	t.findings = r.findings
+	t.reached = map[address]*visit{}
+	t.repeats = map[string]int{}
+	cfg := r.cfg
+	cfg.Write, cfg.Warn, cfg.Skip = nil, nil, nil
+	cfg.Past = slices.Concat(cfg.Past, entriesIn(r.decided), more)
+	root := New(cfg)
+	root.trial = t
+	root.files = r.log.files
+	t.err = r.run(root)
+	return t
+}
+
+func entriesIn(all []unwritten) []Entry {
+	return lists.Map(all, func(e unwritten) Entry { return e.Entry })
+}
+
+func (r *reviewer) decide(entries ...Entry) {
+	for _, e := range entries {
+		r.decided = append(r.decided, unwritten{Entry: e, private: !isEffect(e.Value)})
+	}
+}
+
+// factsOf gives the facts about a call, for the caller to add to.
+func (r *reviewer) factsOf(c *pastCall) *resume.History {
+	if r.facts[c] == nil {
+		r.facts[c] = &resume.History{Finished: c.Kind != Begun && c.Kind != Failure}
+	}
+	return r.facts[c]
+}
+
+func (r *reviewer) actionFor(c *pastCall) resume.Action {
+	if r.facts[c] == nil {
+		return resume.Skip
+	}
+	return resume.Decide(*r.facts[c], r.choice).Action
+}
+
+// isFinishedChange reports whether a call has changed a machine or a server, and no earlier event has reverted it.
+func (r *reviewer) isFinishedChange(c *pastCall) bool {
+	v := r.current.reached[c.address()]
+	holds := !c.void || (v != nil && v.inFinishedStep)
+	return c.Kind == Change && c.On != People && holds
+}
+
+func (r *reviewer) machineOf(c *pastCall) Subject {
+	if d, known := r.described[c.address()]; known {
+		return d.Machine
+	}
+	return c.On.machine()
+}
+
+func (r *reviewer) shareMachine(a, b *pastCall) bool {
+	return r.machineOf(a).alters(r.machineOf(b)) || r.machineOf(b).alters(r.machineOf(a))
+}
+
+// callsAfter lists the calls that have followed one. The other items of its parallel do not depend on it.
+func (r *reviewer) callsAfter(c *pastCall) []*pastCall {
+	item := r.past.itemAround(c.Scope)
+	return lists.Filter(r.calls, func(later *pastCall) bool {
+		if later.position <= c.position || item == "" {
+			return later.position > c.position
+		}
+		other := r.past.itemAround(later.Scope)
+		return other == "" || other == item
+	})
+}
+
+// startOver adds the entries for the work that starts over, and for the later work on the same machines.
+func (r *reviewer) startOver() {
+	before := len(r.decided)
+	for _, c := range r.calls {
+		if r.actionFor(c) != resume.StartOver || c.redone {
+			continue
+		}
+		c.redone = true
+		r.decide(c.decision(Redo, ""))
+		if !r.facts[c].FollowsChange {
+			r.markFollowers(c)
+		}
+	}
+	if len(r.decided) > before {
+		r.current = r.try()
+	}
+}
+
+func (r *reviewer) markFollowers(c *pastCall) {
+	facts := r.facts[c]
+	if c.Kind != Change && !facts.AnswerChanged && !facts.WorkReverted {
+		return
+	}
+	around := r.past.stepsAround(c.Scope)
+	for _, later := range r.callsAfter(c) {
+		step := r.past.stepAround(later.Scope)
+		independent := facts.CleanedUp && step != "" && !slices.Contains(around, step)
+		isWork := r.isFinishedChange(later) || later.Kind == Read
+		if isWork && !independent && r.shareMachine(c, later) {
+			r.factsOf(later).FollowsChange = true
+		}
+	}
+}
+
+// items lists the decisions for all changes, and for the reads that failed or are in doubt.
+func (r *reviewer) items() (items []resume.Item) {
+	for _, c := range r.calls {
+		d, known := r.described[c.address()]
+		facts := *r.factsOf(c)
+		differs := facts.AnswerChanged || facts.WorkReverted
+		isRead := c.Kind == Read || c.Kind == Selection
+		if isRead && facts.Finished && !differs {
+			continue
+		}
+		if c.Kind == Change && c.void && !r.current.replays(c) {
+			facts.Undone = c.undone
+			facts.FollowsChange = true
+		}
+		item := resume.Item{Decision: resume.Decide(facts, r.choice), Work: d.Work, Host: d.Host}
+		if !known && item.Action != resume.Ask {
+			continue
+		}
+		if !known {
+			item.Work = "a call that the script no longer makes"
+		}
+		if step := r.past.stepAround(c.Scope); step != "" {
+			item.Work = step + ": " + item.Work
+		}
+		if differs && item.Action == resume.Ask { // a plan is stored, so it must not have text from the hosts
+			item.Old, item.New = r.differenceOf(c)
+		}
+		items = append(items, item)
+	}
+	return items
+}

@@ -1,0 +1,330 @@
+package replay
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/resume"
+)
+
+// This file compares the answers that a script has got with those at the stop and with the present ones.
+
+// RecordAnswers repeats the reads of a run that has stopped, and keeps the answers on the controller.
+func RecordAnswers(ctx context.Context, cfg Config, run RunTrial) error {
+	r := newReviewer(cfg, run)
+	if r.selectChecked(); len(r.checked) == 0 {
+		return nil
+	}
+	r.runTrial(&trial{survey: true, atStop: true}, nil)
+	for _, c := range r.calls {
+		if now := r.answerOf(c); now.Value != "" && !now.Secret && !now.Unavailable {
+			r.decide(c.decision(AtStop, now.Value))
+		}
+	}
+	r.log.cfg.Review.entries = r.decided
+	return r.log.RecordReview(ctx)
+}
+
+// selectChecked chooses the calls to repeat. After a crash, these are only the reads that a repeated change may depend on.
+func (r *reviewer) selectChecked() {
+	nextChange := map[string]Kind{}       // by scope
+	reads := map[string]map[string]bool{} // by scope, the digests up to that change
+	for _, c := range slices.Backward(r.calls) {
+		at := c.address()
+		if c.Kind != Read || reads[c.Scope] == nil {
+			nextChange[c.Scope] = c.Kind
+			reads[c.Scope] = map[string]bool{}
+		}
+		earlierPoll := reads[c.Scope][at.digest()] && r.past.isPolled(c)
+		reads[c.Scope][at.digest()] = true
+		needed := c.Kind == Read && (c.void || nextChange[c.Scope] == Begun || r.log.valueOf(c.Entry) == "")
+		if c.Kind != Begun && c.Kind != Failure && !earlierPoll && (needed || !r.afterCrash) {
+			r.checked[at] = true
+		}
+	}
+}
+
+func (r *reviewer) answerOf(c *pastCall) Answer {
+	if !r.checked[c.address()] {
+		return Answer{}
+	}
+	if own, has := r.own[c.address()]; has {
+		return own
+	}
+	return r.present[c.address().digest()]
+}
+
+func (r *reviewer) firstOf(c *pastCall) string {
+	if isEffect(r.answerOf(c).Value) {
+		return InEffect
+	}
+	return r.described[c.address()].First.Value
+}
+
+func (r *reviewer) hasNewAnswer(c *pastCall) bool {
+	now := r.answerOf(c).Value
+	return now != "" && !isEffect(now) && now != r.firstOf(c)
+}
+
+// stopOf is the answer at the stop, or "".
+func (r *reviewer) stopOf(c *pastCall) string { return r.log.valueOf(c.atStop) }
+
+func (r *reviewer) differenceOf(c *pastCall) (before, now string) {
+	answer, first := r.answerOf(c), r.described[c.address()].First
+	switch {
+	case isEffect(answer.Value):
+		return InEffect, NotInEffect
+	case first.Value == "":
+		return "(not stored on this controller)", answer.Text
+	case first.Value == answer.Value:
+		return "(changed by the run)", answer.Text
+	}
+	return first.Text, answer.Text
+}
+
+func (r *reviewer) reviewAnswers() {
+	var changed []*pastCall
+	for _, c := range r.calls {
+		now, v := r.answerOf(c).Value, r.current.reached[c.address()]
+		switch {
+		case now == "" || !r.factsOf(c).Finished:
+		case v == nil && c.void:
+		case r.firstOf(c) == "":
+			r.reviewLostAnswer(c)
+		case v != nil && !v.replayed:
+		case isEffect(now):
+			r.reviewEffect(c)
+		case r.own[c.address()].Value != "": // guests are never looked up afresh, which would skip their identity check
+			if now != r.firstOf(c) && !r.afterCrash {
+				changed = append(changed, c)
+			}
+		case now == r.firstOf(c):
+			r.reviewFirstAnswer(c)
+		case v != nil && v.inFinishedStep && r.isResultOfStep(c):
+		case r.isConditionOfRepeatedWork(c):
+			r.decide(c.decision(Retry, ""))
+			r.current = r.try()
+		case !r.afterCrash && !r.isOwnChange(c):
+			changed = append(changed, c)
+		}
+	}
+	r.reviewNewAnswers(changed)
+}
+
+// isResultOfStep reports whether a read has served the work of its finished step, rather than the work after that step.
+func (r *reviewer) isResultOfStep(c *pastCall) bool {
+	step := r.past.stepAround(c.Scope)
+	return slices.ContainsFunc(r.calls, func(other *pastCall) bool {
+		return other.Kind == Change && other.On != People && r.past.isInside(other.Scope, step)
+	})
+}
+
+// changesOf lists the later changes that may have altered the answer of a call.
+func (r *reviewer) changesOf(c *pastCall) []*pastCall {
+	subject := r.described[c.address()].Reads
+	if subject == "" {
+		subject = r.machineOf(c)
+	}
+	return lists.Filter(r.calls, func(later *pastCall) bool {
+		isChange := later.Kind != Read && later.Kind != Selection
+		return isChange && later.position > c.position && later.On.alters(subject)
+	})
+}
+
+// isOwnChange reports whether the run accounts for a new answer. Without an answer from the stop, only a declared state
+// of the same file or guest does, if that state is still in effect.
+func (r *reviewer) isOwnChange(c *pastCall) bool {
+	if r.answerOf(c).Value == r.stopOf(c) {
+		return true
+	}
+	return c.On != Anything && slices.ContainsFunc(r.changesOf(c), func(later *pastCall) bool {
+		unseen := r.stopOf(c) == "" || later.position > c.stopPosition
+		return unseen && later.On == c.On && r.answerOf(later).Value == InEffect
+	})
+}
+
+func (r *reviewer) reviewEffect(c *pastCall) {
+	if r.afterCrash || r.answerOf(c).Value == InEffect || r.stopOf(c) == NotInEffect {
+		return
+	}
+	overwritten := slices.ContainsFunc(r.changesOf(c), func(later *pastCall) bool {
+		unseen := r.stopOf(c) == "" || later.position > c.stopPosition
+		return unseen && later.On == c.On && !r.described[later.address()].Command
+	})
+	if !overwritten {
+		r.noteReverted(c)
+	}
+}
+
+// reviewFirstAnswer handles a read that gives its first answer again.
+func (r *reviewer) reviewFirstAnswer(c *pastCall) {
+	v := r.current.reached[c.address()]
+	inFinishedStep := v != nil && v.inFinishedStep
+	if (c.void || c.redone) && !inFinishedStep { // no saved value is at stake
+		r.decide(c.decision(Retry, ""))
+		return
+	}
+	if stop := r.stopOf(c); r.afterCrash || stop == "" || stop == r.firstOf(c) {
+		return
+	}
+	staysFinished := func(later *pastCall) bool {
+		belongs := !inFinishedStep || r.past.isInside(later.Scope, r.past.stepAround(c.Scope))
+		return belongs && r.isFinishedChange(later) && r.actionFor(later) == resume.Skip
+	}
+	changes := r.changesOf(c)
+	changedSinceStop := len(changes) > 0 && changes[len(changes)-1].position > c.stopPosition
+	if !changedSinceStop && slices.ContainsFunc(changes, staysFinished) {
+		r.noteReverted(c)
+	}
+}
+
+func (r *reviewer) noteReverted(c *pastCall) {
+	r.factsOf(c).WorkReverted = true
+	if r.actionFor(c) == resume.StartOver {
+		r.decide(c.decision(Retry, ""))
+		return
+	}
+	r.decide(c.decision(AtStop, r.answerOf(c).Value)) // a later resume does not ask the same question
+}
+
+// isConditionOfRepeatedWork reports whether the present answer only skips changes that the run has begun before, or
+// fails a check of a change that is made again. Such a read is no saved value, and is made afresh.
+func (r *reviewer) isConditionOfRepeatedWork(c *pastCall) bool {
+	isNew := func(at address) bool { return r.past.calls[at] == nil }
+	before := r.current.work()
+	if c.Kind != Read || len(lists.Filter(before, isNew)) == len(before) {
+		return false
+	}
+	t := r.try(c.decision(Revised, r.answerOf(c).Value))
+	after := t.work()
+	if t.failed() && (!r.current.failed() || t.err.Error() != r.current.err.Error()) {
+		precedes := func(at address) bool { return !isNew(at) && r.past.calls[at].position < c.position }
+		checksRepeated := len(after) > 0 && precedes(after[len(after)-1])
+		return (c.void || c.redone) && checksRepeated && !t.crashed
+	}
+	skipped := lists.Filter(r.calls, func(other *pastCall) bool {
+		at := other.address()
+		return other.Kind != Read && r.current.reached[at] != nil && t.reached[at] == nil
+	})
+	halfDone := len(skipped) > 1 && slices.ContainsFunc(skipped, func(other *pastCall) bool {
+		return !r.factsOf(other).Finished
+	})
+	return len(after) < len(before) && !halfDone && slices.Equal(lists.Filter(before, isNew), lists.Filter(after, isNew))
+}
+
+// reviewNewAnswers asks about the answers that alter the remaining work, alone or together.
+func (r *reviewer) reviewNewAnswers(changed []*pastCall) {
+	if len(changed) == 0 {
+		return
+	}
+	tryAnswers := func(calls ...*pastCall) *trial {
+		return r.try(lists.Map(calls, func(c *pastCall) Entry { return c.decision(Revised, r.answerOf(c).Value) })...)
+	}
+	var doubts, harmless []*pastCall
+	for _, c := range changed {
+		t := tryAnswers(c)
+		saved := r.stopOf(c) != r.firstOf(c) && len(r.changesOf(c)) > 0
+		switch {
+		case r.passesCheck(t):
+			harmless = append(harmless, c)
+		case r.altersWork(t) || (saved && t.failed() && len(t.work()) > 0): // a trial that fails shows only a part
+			doubts = append(doubts, c)
+		case !saved && slices.Equal(t.work(), r.current.work()):
+			harmless = append(harmless, c)
+		}
+	}
+	if len(doubts) == 0 && r.altersWork(tryAnswers(changed...)) {
+		doubts, harmless = changed, nil
+	}
+	for _, c := range doubts {
+		facts := r.factsOf(c)
+		*facts = resume.History{Finished: true, AnswerChanged: true}
+		c.redone = false
+	}
+	if r.choice == resume.ChoiceContinue && len(doubts) > 0 {
+		r.keepFinished(tryAnswers(doubts...))
+	}
+	for _, c := range slices.Concat(doubts, harmless) { // a trial does not see what depends on the output of a change
+		r.usePresentAnswer(c)
+	}
+}
+
+func (r *reviewer) usePresentAnswer(c *pastCall) {
+	if now := r.answerOf(c); now.Secret || now.Failed {
+		r.decide(c.decision(Retry, ""))
+	} else {
+		r.decide(c.decision(Revised, now.Value))
+	}
+}
+
+// passesCheck reports whether a trial gets past a check that would stop the resume before its first change.
+func (r *reviewer) passesCheck(t *trial) bool {
+	return t.getsFurther(r.current) && len(r.current.work()) == 0
+}
+
+// altersWork reports whether a trial has other remaining work than the current one.
+func (r *reviewer) altersWork(t *trial) bool {
+	if r.passesCheck(t) {
+		return false
+	}
+	replaced := r.replacedIn(t)
+	remaining := lists.Filter(t.work(), func(at address) bool { return replaced[at] == nil })
+	return t.failed() != r.current.failed() || !slices.Equal(remaining, r.current.work())
+}
+
+// replacedIn finds the changes of a trial that stand in the place of finished ones, with other arguments.
+func (r *reviewer) replacedIn(t *trial) map[address]*pastCall {
+	byScope := func(a, b *visit) int { return strings.Compare(a.scope, b.scope) }
+	before := slices.SortedStableFunc(slices.Values(r.current.visits), byScope)
+	after := slices.SortedStableFunc(slices.Values(t.visits), byScope)
+	if len(before) != len(after) {
+		return nil
+	}
+	replaced := map[address]*pastCall{}
+	for i, v := range after {
+		old := before[i]
+		a, b := r.described[old.address], r.described[v.address]
+		samePlace := old.scope == v.scope && a.Function == b.Function && a.Machine == b.Machine
+		wasChange := old.replayed && r.past.calls[old.address].Kind == Change
+		if samePlace && wasChange && v.changes && t.reached[old.address] == nil && r.current.reached[v.address] == nil {
+			replaced[v.address] = r.past.calls[old.address]
+		}
+	}
+	return replaced
+}
+
+// keepFinished records the finished changes under the arguments that the present answers give them.
+func (r *reviewer) keepFinished(t *trial) {
+	replaced := r.replacedIn(t)
+	for _, at := range t.work() {
+		if old := replaced[at]; old != nil {
+			e := Entry{Kind: Change, Scope: at.scope, Key: at.key, Value: r.log.valueOf(old.Entry), Tasks: old.Tasks, On: old.On}
+			r.decided = append(r.decided, unwritten{Entry: e, private: old.File != ""}, unwritten{Entry: old.decision(Redo, "")})
+			r.decide(Entry{Kind: AtStop, Scope: at.scope, Key: at.key, Value: NotInEffect})
+		}
+	}
+}
+
+// reviewLostAnswer handles a read whose first answer is missing, and which the run may have altered. The present answer
+// replaces it without a question if it is only a condition, and leads to the calls that the run has made.
+func (r *reviewer) reviewLostAnswer(c *pastCall) {
+	v, now := r.current.reached[c.address()], r.answerOf(c)
+	if v == nil || v.inFinishedStep || !r.past.isAltered(c) {
+		return
+	}
+	recordedIn := func(t *trial) int {
+		return len(lists.Filter(r.calls, func(other *pastCall) bool { return t.reached[other.address()] != nil }))
+	}
+	blank, extended := r.try(c.decision(Revised, now.Blank)), r.try(c.decision(Revised, now.Extended))
+	confirmed := !blank.crashed && recordedIn(blank) < recordedIn(r.current)
+	isInput := recordedIn(extended) == recordedIn(r.current) && !slices.Equal(extended.work(), r.current.work())
+	if !confirmed || isInput {
+		if r.afterCrash {
+			return // the script ends with ErrLost
+		}
+		*r.factsOf(c) = resume.History{Finished: true, AnswerChanged: true}
+	}
+	r.usePresentAnswer(c)
+}

@@ -1,0 +1,233 @@
+package replay
+
+import (
+	"slices"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
+)
+
+// This file finds what has failed in the last attempt, and what the script has changed afterwards. If the script has
+// raised an error itself, trials with other results show which results have caused that error.
+
+func (r *reviewer) reviewFailures() {
+	failed := lists.Filter(r.calls, func(c *pastCall) bool { return c.Kind == Failure && c.position > r.past.settled })
+	var passing []Entry
+	if len(r.past.raised) > 0 && r.current.failed() {
+		if passing = r.findCauses(); len(passing) == 0 {
+			passing = r.findBadOutputs()
+		}
+	}
+	for _, e := range passing {
+		failed = append(failed, r.past.calls[address{e.Scope, e.Key}])
+	}
+	for _, position := range r.past.raised {
+		failed = append(failed, r.findLastCheck(position, failed)...)
+	}
+	succeeding := r.tryResults(passing)
+	for _, c := range failed {
+		r.factsOf(c).Finished = false
+		r.decide(c.decision(Retry, ""))
+	}
+	for _, c := range failed {
+		r.reviewChangesAfter(c, succeeding)
+	}
+	r.current = r.try()
+}
+
+// tryResults runs a trial with other results, which also replace those that completed steps have used.
+func (r *reviewer) tryResults(results []Entry) *trial {
+	if len(results) == 0 {
+		return r.current
+	}
+	steps := lists.Map(results, func(e Entry) Entry { return Entry{Kind: Reopened, Scope: e.Scope} })
+	return r.try(append(steps, results...)...)
+}
+
+// findCauses gives a better result for each call without which the script cannot get past its error.
+func (r *reviewer) findCauses() (causes []Entry) {
+	suspects := r.findSuspects()
+	best := r.tryResults(suspects)
+	for i, e := range suspects {
+		without := r.tryResults(slices.Delete(slices.Clone(suspects), i, i+1))
+		isCommand := r.past.calls[address{e.Scope, e.Key}].Kind == Change
+		otherError := best.failed() && without.failed() && best.err.Error() != without.err.Error()
+		if best.getsFurther(without) || (isCommand && otherError) {
+			causes = append(causes, e)
+		}
+	}
+	return causes
+}
+
+// findSuspects gives a success for each bad exit status and expired wait, and the present answer where that is new.
+func (r *reviewer) findSuspects() (suspects []Entry) {
+	for _, c := range r.calls {
+		d, now := r.described[c.address()], r.answerOf(c)
+		var other Entry
+		switch {
+		case !r.current.replays(c):
+			continue
+		case c.Kind == Change && d.AsSuccess != "":
+			other = c.decision(Revised, d.AsSuccess)
+		case c.Value == TimedOut:
+			other = c.decision(Retry, "")
+		case c.Kind == Read && r.hasNewAnswer(c):
+			other = c.decision(Revised, now.Value)
+		default:
+			continue
+		}
+		if !r.stopsAt(c, r.tryResults([]Entry{other})) {
+			suspects = append(suspects, other)
+		}
+	}
+	return suspects
+}
+
+// stopsAt reports whether a trial fails directly after a call that the run had got past.
+func (r *reviewer) stopsAt(c *pastCall, t *trial) bool {
+	if !t.failed() || t.getsFurther(r.current) || t.err.Error() == r.current.err.Error() {
+		return false
+	}
+	later := lists.Filter(r.callsAfter(c), r.isFinishedChange)
+	return len(later) > 0 && !slices.ContainsFunc(later, t.replays)
+}
+
+// findBadOutputs handles one command that ran on several machines. If the output of one machine lets the script pass,
+// the other outputs have failed its check.
+func (r *reviewer) findBadOutputs() []Entry {
+	tried := map[[2]string]bool{}
+	for _, c := range r.calls {
+		good := r.described[c.address()]
+		id := [2]string{good.Work, good.First.Value}
+		if !r.outputUsed[c.address()] || tried[id] {
+			continue
+		}
+		tried[id] = true
+		var results []Entry
+		for _, peer := range r.peersOf(c) {
+			if r.described[peer.address()].First.Value != good.First.Value {
+				results = append(results, peer.decision(Revised, good.First.Value))
+			}
+		}
+		if best := r.tryResults(results); best.getsFurther(r.current) {
+			return lists.Filter(results, func(e Entry) bool {
+				others := lists.Filter(results, func(o Entry) bool { return o.Scope != e.Scope || o.Key != e.Key })
+				return best.getsFurther(r.tryResults(others))
+			})
+		}
+	}
+	return nil
+}
+
+// peersOf lists the runs of the same command on other machines, if the script has used their output.
+func (r *reviewer) peersOf(c *pastCall) []*pastCall {
+	d := r.described[c.address()]
+	return lists.Filter(r.calls, func(peer *pastCall) bool {
+		other := r.described[peer.address()]
+		return r.outputUsed[peer.address()] && other.Work == d.Work && other.Machine != d.Machine
+	})
+}
+
+// findLastCheck explains the error at a position by the last result that its scope has examined, unless a known failure
+// explains it.
+func (r *reviewer) findLastCheck(position int, known []*pastCall) []*pastCall {
+	raised := r.past.entries[position]
+	isInside := func(c *pastCall) bool { return r.past.isInside(c.Scope, raised.Scope) }
+	calls := lists.Filter(r.calls, isInside)
+	// The last reads of a failed step are written after its error, with the next change.
+	if late := lists.Filter(calls, func(c *pastCall) bool { return c.Kind == Read && c.position > position }); len(late) > 0 {
+		return late
+	}
+	unfinished := func(c *pastCall) bool { return c.Kind == Begun && c.position > r.past.settled }
+	innerError := slices.ContainsFunc(r.past.raised, func(other int) bool {
+		return other < position && r.past.isInside(r.past.entries[other].Scope, raised.Scope)
+	})
+	explained := innerError || slices.ContainsFunc(known, isInside) || slices.ContainsFunc(calls, unfinished)
+	if raised.Kind == Recheck || explained || len(calls) == 0 {
+		return nil
+	}
+	if raised.Value == runtimeError { // nobody cleans up before such an error
+		if r.cfg.Edited && !r.current.crashed {
+			return nil
+		}
+		calls = calls[len(calls)-1:]
+	}
+	for _, isCheck := range []func(*pastCall) bool{r.hasFinding, r.mayBeSilentCheck} {
+		for i, c := range slices.Backward(calls) {
+			if isCheck(c) {
+				return r.partsOfCheck(calls[:i], c)
+			}
+		}
+	}
+	return nil
+}
+
+// hasFinding reports whether a call has told the script something about the effect of its work.
+func (r *reviewer) hasFinding(c *pastCall) bool {
+	d, known := r.described[c.address()]
+	if c.Kind == Read {
+		return c.Value == TimedOut || r.past.followsChange(c)
+	}
+	wasRemoved := !known && r.cfg.Edited
+	return c.Kind == Change && (wasRemoved || d.AsSuccess != "" || (d.HasOutput && r.outputUsed[c.address()]))
+}
+
+func (r *reviewer) mayBeSilentCheck(c *pastCall) bool {
+	return c.Kind == Change && (r.outputUsed[c.address()] || r.described[c.address()].Unchecked)
+}
+
+// partsOfCheck adds the reads directly before a read, or the runs of a command that had the same result elsewhere.
+func (r *reviewer) partsOfCheck(earlier []*pastCall, last *pastCall) []*pastCall {
+	parts := []*pastCall{last}
+	if last.Kind == Change {
+		result := r.described[last.address()].First.Value
+		same := func(c *pastCall) bool {
+			return slices.Contains(earlier, c) && r.described[c.address()].First.Value == result
+		}
+		return append(parts, lists.Filter(r.peersOf(last), same)...)
+	}
+	for _, c := range slices.Backward(earlier) {
+		if c.Kind != Read {
+			break
+		}
+		parts = append(parts, c)
+	}
+	return parts
+}
+
+// reviewChangesAfter adds the facts for a failure that changes have followed. succeeding is a trial without the failure.
+func (r *reviewer) reviewChangesAfter(failure *pastCall, succeeding *trial) {
+	step := r.past.stepAround(failure.Scope)
+	inStep := func(c *pastCall) bool { return r.past.isInside(c.Scope, step) }
+	isDone := func(c *pastCall) bool { return r.isFinishedChange(c) && r.factsOf(c).Finished }
+	// Any other step has declared its work as separate.
+	isRelated := func(c *pastCall) bool { return inStep(c) || r.past.isInside(failure.Scope, r.past.stepAround(c.Scope)) }
+	earlier := lists.Filter(r.calls, func(c *pastCall) bool { return c.position < failure.position && isDone(c) })
+	involved := append(lists.Filter(earlier, isRelated), failure)
+	later := lists.Filter(r.callsAfter(failure), func(c *pastCall) bool {
+		onlyAfterFailure := !succeeding.failed() && succeeding.reached[c.address()] == nil
+		mayRevert := onlyAfterFailure && !r.cfg.Edited && r.touchesAny(c, earlier)
+		return isDone(c) && (mayRevert || (isRelated(c) && r.touchesAny(c, involved)))
+	})
+	if len(later) == 0 {
+		return
+	}
+	if step != "" && slices.ContainsFunc(later, inStep) {
+		for _, c := range lists.Filter(r.calls, inStep) {
+			r.factsOf(c).CleanedUp = true
+		}
+		for _, c := range earlier {
+			if !inStep(c) && isRelated(c) && r.described[c.address()].Command && r.touchesAny(c, later) {
+				r.factsOf(c).MayHavePrepared = true
+			}
+		}
+		return
+	}
+	earlier = lists.Filter(earlier, func(c *pastCall) bool { return r.touchesAny(c, later) })
+	for _, c := range slices.Concat(earlier, later) {
+		r.factsOf(c).ChangesAfterFailure = true
+	}
+}
+
+func (r *reviewer) touchesAny(c *pastCall, others []*pastCall) bool {
+	return slices.ContainsFunc(others, func(other *pastCall) bool { return r.shareMachine(c, other) })
+}

@@ -1,0 +1,193 @@
+package replay
+
+import (
+	"errors"
+	"slices"
+	"strings"
+)
+
+// This file has the trial: a pass through a script that changes nothing, and shows which calls follow from a record.
+
+// RunTrial runs the script in the scope of a trial, and returns the error that has ended the script.
+type RunTrial func(*Scope) error
+
+// Answer is the result of a read.
+type Answer struct {
+	// Value is the stored form, and Text the form for people.
+	Value, Text    string
+	Failed, Secret bool
+	// Unavailable says that the answer is not kept at a stop, for example because the host could not be reached.
+	Unavailable bool
+	// Blank is Value with each string replaced, and Extended is Value with each string made longer.
+	Blank, Extended string
+}
+
+// The answers for a call that declares a state, such as the content of a file.
+const (
+	InEffect    = "in effect"
+	NotInEffect = "not in effect"
+)
+
+// Description has the facts about a call that the journal lacks.
+type Description struct {
+	Function, Work, Host string
+	// Machine is the host or guest that the call works on. Reads is "" for a call that is made for its effect.
+	Machine, Reads Subject
+	// First is the recorded result.
+	First Answer
+	// Command is true for a command, and Unchecked if its exit status raises no error.
+	Command, Unchecked, HasOutput bool
+	// AsSuccess is the recorded result with the exit status 0; "" unless the command had another status.
+	AsSuccess string
+}
+
+// findings are what all trials of one review share. One trial runs at a time, and the mutex of its log guards them.
+type findings struct {
+	described  map[address]Description
+	outputUsed map[address]bool
+	// present has the answers of the hosts, by the digest of the call. Each host is asked once.
+	present map[string]Answer
+	// own has the answers that hold for one call only.
+	own map[address]Answer
+	// checked has the recorded calls whose present answers are needed.
+	checked map[address]bool
+}
+
+// visit is one call of a trial.
+type visit struct {
+	address
+	replayed, changes, inFinishedStep bool
+}
+
+type trial struct {
+	*findings
+	// survey replays everything, including failures. atStop also ends the script where its record ends.
+	survey, atStop bool
+
+	visits  []*visit
+	reached map[address]*visit
+	// diverged has the completed steps that now make other calls.
+	diverged []string
+	repeats  map[string]int
+	err      error
+	// crashed says that the script has ended with a Lua runtime error.
+	crashed bool
+}
+
+// ErrTrialEnded ends a trial that cannot show anything more.
+var ErrTrialEnded = errors.New("the trial has ended")
+
+// maxTrialRepeats is how often a trial makes one call that has no record. More calls are a loop that waits.
+const maxTrialRepeats = 500
+
+// IsTrial reports whether the pass is a trial.
+func (l *Log) IsTrial() bool { return l.trial != nil }
+
+// Recorded gives the call's recorded result, or "", and reports whether the call made a change.
+func (c *Call) Recorded() (value string, changed bool) {
+	was := c.past()
+	if was == nil {
+		return "", false
+	}
+	c.scope.mu.Lock()
+	defer c.scope.mu.Unlock()
+	return c.scope.valueOf(was.Entry), was.Kind == Change
+}
+
+// Visit adds the call to its trial, and reports whether the review needs the call's present answer.
+func (c *Call) Visit(describe func() Description) (needsAnswer bool) {
+	t, at := c.scope.trial, address{c.scope.name, c.key}
+	if _, known := t.described[at]; !known { // only the thread with the interpreter's turn uses this map
+		t.described[at] = describe()
+	}
+	c.scope.mu.Lock()
+	defer c.scope.mu.Unlock()
+	c.visit = &visit{address: at, inFinishedStep: c.scope.rerun != nil}
+	t.visits = append(t.visits, c.visit)
+	t.reached[at] = c.visit
+	_, answered := t.present[c.Digest]
+	_, hasOwn := t.own[at]
+	return t.checked[at] && !answered && !hasOwn
+}
+
+// Probe makes a call that asks for the present answer. The tasks of a probe are planned, unlike others in a trial.
+func (c *Call) Probe() *Call {
+	return &Call{scope: c.scope.inner(c.scope.name), Digest: c.Digest, probe: true}
+}
+
+// IsProbe reports whether Probe has made the call.
+func (c *Call) IsProbe() bool { return c != nil && c.probe }
+
+// HasBegun reports whether the call has made or planned a change.
+func (c *Call) HasBegun() bool {
+	c.scope.mu.Lock()
+	defer c.scope.mu.Unlock()
+	return c.begun
+}
+
+// SetAnswer keeps the call's present answer for all trials.
+func (c *Call) SetAnswer(a Answer) {
+	c.scope.mu.Lock()
+	defer c.scope.mu.Unlock()
+	c.scope.trial.present[c.Digest] = a
+}
+
+// SetOwnAnswer keeps an answer that was derived from the call's recorded result.
+func (c *Call) SetOwnAnswer(a Answer) {
+	c.scope.mu.Lock()
+	defer c.scope.mu.Unlock()
+	c.scope.trial.own[c.visit.address] = a
+}
+
+// KnownAnswer gives a trial the present answer to a read that is not replayed, or "". The error is ErrTrialEnded.
+func (c *Call) KnownAnswer(inParallel bool) (string, error) {
+	c.scope.mu.Lock()
+	defer c.scope.mu.Unlock()
+	t := c.scope.trial
+	t.repeats[c.Digest]++
+	beyondRecord := t.atStop && c.past() == nil && !inParallel
+	if beyondRecord || t.repeats[c.Digest] > maxTrialRepeats || len(t.repeats) > maxWaiting {
+		return "", ErrTrialEnded
+	}
+	if value := t.present[c.Digest].Value; !isEffect(value) {
+		return value, nil
+	}
+	return "", nil
+}
+
+// NoteOutputUsed records that the script has read the output of a replayed command.
+func (c *Call) NoteOutputUsed() {
+	c.scope.mu.Lock()
+	defer c.scope.mu.Unlock()
+	c.scope.trial.outputUsed[c.visit.address] = true
+}
+
+func isEffect(value string) bool { return value == InEffect || value == NotInEffect }
+
+func (a address) digest() string {
+	digest, _, _ := strings.Cut(a.key, "#")
+	return digest
+}
+
+// work lists the changes that the trial would make, in an order that does not depend on the timing of parallel items.
+func (t *trial) work() (changes []address) {
+	for _, v := range t.visits {
+		if v.changes && t.described[v.address].Machine != People {
+			changes = append(changes, v.address)
+		}
+	}
+	slices.SortStableFunc(changes, func(a, b address) int { return strings.Compare(a.scope, b.scope) })
+	return changes
+}
+
+func (t *trial) replays(c *pastCall) bool {
+	v := t.reached[c.address()]
+	return v != nil && v.replayed
+}
+
+func (t *trial) failed() bool { return t.err != nil }
+
+// getsFurther reports whether the trial passes the point at which another trial has failed.
+func (t *trial) getsFurther(other *trial) bool {
+	return other.failed() && (!t.failed() || len(t.work()) > len(other.work()))
+}

@@ -1,0 +1,164 @@
+package lua_test
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/pxrun/pxrun/internal/plan/resume"
+	"github.com/stretchr/testify/require"
+)
+
+// resumeCase is a script that fails with the flag x set, and is resumed after the flag ready was set too.
+type resumeCase struct {
+	script, edited string
+	// toggled is a flag that somebody changes before the resume. elsewhere resumes on another controller.
+	toggled   string
+	elsewhere bool
+	// asks is the reason of the question. continued and startedOver are the changes after each answer.
+	asks                   resume.Reason
+	continued, startedOver string
+}
+
+var resumeCases = map[string]resumeCase{
+	"a saved value": {script: `local v = get("x") run("clear x") run("need ready") run("log " .. v)`, continued: "need ready,log yes"},
+	"an assert that no longer holds": {
+		script: `assert(get("x") == "yes") run("one") run("need ready") run("wipe")`, toggled: "x",
+		asks: resume.AnswerChanged, continued: "error", startedOver: "error",
+	},
+	"an assert in a finished step": {
+		script: `step("s", function() assert(get("x") == "yes") end) run("need ready") run("wipe")`, toggled: "x",
+		asks: resume.AnswerChanged, continued: "error", startedOver: "error",
+	},
+	"the result of a finished step": {
+		script:  `local v = step("s", function() return get("x") end) run("need ready") run("log " .. v)`,
+		toggled: "x", continued: "need ready,log yes",
+	},
+	"a new value for the remaining work": {
+		script: `local v = get("x") run("grow " .. v) run("need ready") run("log " .. v)`, toggled: "x",
+		asks: resume.AnswerChanged, continued: "need ready,log no", startedOver: "grow no,need ready,log no",
+	},
+	"a new value for finished work": {script: `run("log " .. get("x")) run("need ready")`, toggled: "x", continued: "need ready"},
+	"a new value that is printed":   {script: `print(get("x")) run("one") run("need ready")`, toggled: "x", continued: "need ready"},
+	"reverted work": {
+		script: `if get("y") == "no" then run("set y") end run("need ready")`, toggled: "y",
+		asks: resume.WorkReverted, continued: "need ready", startedOver: "set y,need ready",
+	},
+	"the failed command was run by hand": {script: `if get("y") == "no" then run("need ready") end run("two")`, toggled: "y", continued: "two"},
+	"a cleanup without a step": {
+		script: `run("up") if get("ready") == "no" then run("down") error("bad") end`,
+		asks:   resume.ChangesAfterFailure, startedOver: "up",
+	},
+	"a cleanup in another step": {
+		script: `step("a", function() run("up") end)
+			if not pcall(step, "b", function() assert(get("ready") == "yes") end) then step("c", function() run("down") end) error("bad") end`,
+		asks: resume.ChangesAfterFailure, startedOver: "up",
+	},
+	"a cleanup after a failed step": {
+		script: `pcall(step, "a", function() run("stop") run("need ready") end) run("start")`,
+		asks:   resume.ChangesAfterFailure, continued: "need ready", startedOver: "stop,need ready,start",
+	},
+	"a command before a step that cleaned up": {
+		script: `run("stop") step("a", function() pcall(run, "need ready") run("start") end)`,
+		asks:   resume.MayHavePrepared, continued: "need ready,start", startedOver: "stop,need ready,start",
+	},
+	"a bad exit status in the middle": {
+		script: `try("one") local ok = try("need ready") try("three") assert(ok)`,
+		asks:   resume.ChangesAfterFailure, continued: "need ready", startedOver: "one,need ready,three",
+	},
+	"a bad exit status in a finished step": {
+		script:    `local ok = step("a", function() run("one") return try("need ready") end) step("b", function() run("two") end) assert(ok)`,
+		continued: "need ready",
+	},
+	"a bad exit status that is no failure": {script: `if not try("need y") then run("set y") end assert(try("need ready"))`, continued: "need ready"},
+	"the output of a command": {
+		script:    `run("one") local v = get("x") run("clear x") assert(run("show ready").stdout == "yes") run("log " .. v)`,
+		continued: "show ready,log yes",
+	},
+	"a failed check in a step": {script: `step("s", function() run("grow") assert(get("ready") == "yes") end)`},
+	"a comment": {
+		script: `run("at " .. time.now()) run("need ready")`, edited: `run("at " .. time.now()) run("need ready") -- comment`,
+		continued: "need ready",
+	},
+	"a corrected command": {script: `run("backup") run("need raedy")`, edited: `run("backup") run("need ready")`, continued: "need ready"},
+	"a corrected name":    {script: `run("one") get("x") run("backup") rnu("two")`, edited: `run("one") get("x") run("backup") run("two")`, continued: "two"},
+	"an edit of a finished change": {
+		script:    `run("backup") step("s", function() run("copy v1") end) run("restart") run("need ready")`,
+		edited:    `run("backup") step("s", function() run("copy v2") end) run("restart") run("need ready")`,
+		continued: "copy v2,restart,need ready",
+	},
+	"a lost check": {script: `assert(get("x") == "yes") run("one") run("need ready")`, elsewhere: true, continued: "need ready"},
+	"a lost value": {
+		script: `local v = get("x") run("clear x") run("need ready") run("log " .. v)`, elsewhere: true,
+		asks: resume.AnswerChanged, continued: "need ready,log no", startedOver: "clear x,need ready,log no",
+	},
+}
+
+const resumeHelpers = `local function run(c) return h:run(c) end
+	local function try(c) return h:run(c, {check = false}).exit == 0 end
+	local function get(flag) return h:query("get " .. flag) end
+`
+
+func (c resumeCase) check(t *testing.T, choice resume.Choice, want string) {
+	t.Helper()
+	r := newRecordedRun(t, "x")
+	_, _ = r.process(resumeHelpers + c.script) // it may catch its failure
+	r.flags["ready"] = true
+	r.flags[c.toggled] = !r.flags[c.toggled]
+	r.changes = nil
+	r.edited = c.edited != ""
+	if c.elsewhere {
+		clear(r.files)
+	}
+	src := resumeHelpers + cmp.Or(c.edited, c.script)
+	if c.asks != "" {
+		_, err := r.process(src)
+		require.ErrorIs(t, err, errDoubt)
+		doubt := resume.Decision{Action: resume.Ask, Reason: c.asks}
+		require.True(t, slices.ContainsFunc(r.items, func(item resume.Item) bool { return item.Decision == doubt }), r.items)
+		r.choice = choice
+	}
+	if _, err := r.process(src); err != nil {
+		require.NotErrorIs(t, err, errDoubt, r.items)
+		r.changes = append(r.changes, "error")
+	}
+	require.Equal(t, want, strings.Join(r.changes, ","), r.items)
+}
+
+func TestTheRulesOfAResume(t *testing.T) {
+	for name, c := range resumeCases {
+		t.Run(name, func(t *testing.T) {
+			c.check(t, resume.ChoiceContinue, c.continued)
+			if c.asks != "" {
+				c.check(t, resume.ChoiceStartOver, c.startedOver)
+			}
+		})
+	}
+}
+
+func TestAChoiceHoldsForLaterResumesButAnswersNoNewDoubt(t *testing.T) {
+	const src = resumeHelpers + `local v = get("x") .. get("y") run("one") run("need ready") run("log " .. v)`
+	r := newRecordedRun(t)
+	resumeWith := func(flag string, choice resume.Choice) error {
+		r.flags[flag] = true
+		r.choice = choice
+		_, err := r.process(src)
+		return err
+	}
+	require.ErrorContains(t, resumeWith("", ""), "not ready")
+	require.ErrorContains(t, resumeWith("x", resume.ChoiceContinue), "not ready")
+	require.ErrorContains(t, resumeWith("", ""), "not ready")
+	require.ErrorIs(t, resumeWith("y", ""), errDoubt)
+	require.NoError(t, resumeWith("ready", resume.ChoiceContinue))
+	require.Equal(t, []string{"one", "need ready", "log yesyes"}, r.changes)
+}
+
+func TestACheckThatRecoversBeforeTheStopPasses(t *testing.T) {
+	const src = resumeHelpers + `step("s", function() run("up") if get("ready") == "no" then run("set ready") error("bad") end end)`
+	r := newRecordedRun(t)
+	_, err := r.process(src)
+	require.Error(t, err)
+	_, err = r.process(src)
+	require.NoError(t, err)
+}
