@@ -88,6 +88,11 @@ var resumeCases = map[string]resumeCase{
 		edited:    `run("backup") step("s", function() run("copy v2") end) run("restart") run("need ready")`,
 		continued: "copy v2,restart,need ready",
 	},
+	"a corrected command in a loop": {
+		script: `for _, flag in ipairs({"x", "y"}) do run("stop") run("need " .. flag) run("start") end`,
+		edited: `for _, flag in ipairs({"x", "y"}) do run("stop") run("grow " .. flag) run("start") end`,
+		asks:   resume.EditOfFinishedHost, continued: "grow y,start", startedOver: "stop,grow x,start,stop,grow y,start",
+	},
 	"a lost check": {script: `assert(get("x") == "yes") run("one") run("need ready")`, elsewhere: true, continued: "need ready"},
 	"a lost value": {
 		script: `local v = get("x") run("clear x") run("need ready") run("log " .. v)`, elsewhere: true,

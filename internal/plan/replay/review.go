@@ -138,6 +138,9 @@ func (r *reviewer) machineOf(c *pastCall) Subject {
 	if d, known := r.described[c.address()]; known {
 		return d.Machine
 	}
+	if c.On == "" && c.Kind != Read { // older records have no subjects
+		return Anything
+	}
 	return c.On.machine()
 }
 
@@ -204,6 +207,9 @@ func (r *reviewer) items() (items []resume.Item) {
 		if c.Kind == Change && c.void && !r.current.replays(c) {
 			facts.Undone = c.undone
 			facts.FollowsChange = true
+		}
+		if v := r.current.reached[c.address()]; v != nil && v.changes && r.actionFor(c) == resume.Skip {
+			facts.OutputLost = true
 		}
 		item := resume.Item{Decision: resume.Decide(facts, r.choice), Work: d.Work, Host: d.Host}
 		if !known && item.Action != resume.Ask {

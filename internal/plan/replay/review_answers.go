@@ -300,11 +300,16 @@ func (r *reviewer) keepFinished(t *trial) {
 	replaced := r.replacedIn(t)
 	for _, at := range t.work() {
 		if old := replaced[at]; old != nil {
-			e := Entry{Kind: Change, Scope: at.scope, Key: at.key, Value: r.log.valueOf(old.Entry), Tasks: old.Tasks, On: old.On}
-			r.decided = append(r.decided, unwritten{Entry: e, private: old.File != ""}, unwritten{Entry: old.decision(Redo, "")})
-			r.decide(Entry{Kind: AtStop, Scope: at.scope, Key: at.key, Value: NotInEffect})
+			r.recordUnder(at, old)
 		}
 	}
+}
+
+// recordUnder lets a finished change stand for a call with other arguments.
+func (r *reviewer) recordUnder(at address, old *pastCall) {
+	e := Entry{Kind: Change, Scope: at.scope, Key: at.key, Value: r.log.valueOf(old.Entry), Tasks: old.Tasks, On: old.On}
+	r.decided = append(r.decided, unwritten{Entry: e, private: old.File != ""})
+	r.decide(old.decision(Redo, ""), Entry{Kind: AtStop, Scope: at.scope, Key: at.key, Value: NotInEffect})
 }
 
 // reviewLostAnswer handles a read whose first answer is missing, and which the run may have altered. The present answer

@@ -1,6 +1,11 @@
 package replay
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/resume"
+)
 
 // This file finds the finished changes whose arguments were edited.
 
@@ -22,11 +27,60 @@ func (r *reviewer) reopenEditedSteps() {
 	}
 }
 
-// reviewEdits finds each new change that stands where a finished change stood, which the script no longer makes.
+// reviewEdits adds the facts for edited changes. An edit of a loop also reaches the machines and items that are done.
 func (r *reviewer) reviewEdits(t *trial) {
 	if !r.cfg.Edited {
 		return
 	}
+	removed := lists.Filter(r.calls, r.wasRemoved)
+	edits := r.findEdits(t)
+	stoppedAt := lists.Filter(r.calls, func(c *pastCall) bool { return c.position > r.past.settled && !r.factsOf(c).Finished })
+	if len(stoppedAt) == 0 {
+		stoppedAt = r.calls[len(r.calls)-1:]
+	}
+	for _, old := range removed {
+		at, edited := edits[old]
+		if !edited {
+			continue
+		}
+		r.described[old.address()] = r.described[at]
+		facts := r.factsOf(old)
+		facts.Edited = true
+		facts.HostFinished = r.described[at].Command && (len(removed) > 1 || !r.touchesAny(old, stoppedAt))
+		if resume.Decide(*facts, "").Action == resume.Ask {
+			r.markPreparations(old)
+		}
+		if r.actionFor(old) == resume.Skip {
+			r.recordUnder(at, old)
+		}
+	}
+	r.current = r.try()
+}
+
+// wasRemoved reports whether the edited script no longer makes a change that the run has begun.
+func (r *reviewer) wasRemoved(c *pastCall) bool {
+	_, stillMade := r.described[c.address()]
+	failed := (c.Kind == Begun || c.Kind == Failure) && c.position > r.past.settled
+	return r.cfg.Edited && !stillMade && (failed || r.isFinishedChange(c))
+}
+
+// markPreparations puts the earlier commands on a machine in doubt, if a later change may have ended their effect.
+func (r *reviewer) markPreparations(edited *pastCall) {
+	if !r.touchesAny(edited, lists.Filter(r.callsAfter(edited), r.isFinishedChange)) {
+		return
+	}
+	for _, c := range r.calls {
+		isAround := r.past.isInside(edited.Scope, r.past.stepAround(c.Scope))
+		isCommand := r.isFinishedChange(c) && r.described[c.address()].Command
+		if c.position < edited.position && isAround && isCommand && r.shareMachine(c, edited) {
+			r.factsOf(c).MayHavePrepared = true
+		}
+	}
+}
+
+// findEdits finds each new change that stands where a finished change stood, which the script no longer makes.
+func (r *reviewer) findEdits(t *trial) map[*pastCall]address {
+	edits := map[*pastCall]address{}
 	passed := map[string]int{} // by scope, the position of the last recorded change
 	for _, v := range t.visits {
 		if c := r.past.calls[v.address]; c != nil {
@@ -36,17 +90,17 @@ func (r *reviewer) reviewEdits(t *trial) {
 			continue
 		}
 		next := slices.IndexFunc(r.calls, func(c *pastCall) bool {
-			return c.Scope == v.scope && c.position > passed[v.scope] && r.isFinishedChange(c)
+			return c.Scope == v.scope && c.position > passed[v.scope] && (r.isFinishedChange(c) || r.wasRemoved(c))
 		})
 		if !v.changes || next < 0 {
 			continue
 		}
 		old, d := r.calls[next], r.described[v.address]
-		if _, stillMade := r.described[old.address()]; stillMade || !d.Machine.alters(old.On.machine()) {
+		if !r.wasRemoved(old) || !d.Machine.alters(old.On.machine()) {
 			continue
 		}
 		passed[v.scope] = old.position
-		r.described[old.address()] = d
-		r.factsOf(old).Edited = true
+		edits[old] = v.address
 	}
+	return edits
 }

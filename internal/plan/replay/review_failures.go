@@ -163,12 +163,11 @@ func (r *reviewer) findLastCheck(position int, known []*pastCall) []*pastCall {
 
 // hasFinding reports whether a call has told the script something about the effect of its work.
 func (r *reviewer) hasFinding(c *pastCall) bool {
-	d, known := r.described[c.address()]
+	d := r.described[c.address()]
 	if c.Kind == Read {
 		return c.Value == TimedOut || r.past.followsChange(c)
 	}
-	wasRemoved := !known && r.cfg.Edited
-	return c.Kind == Change && (wasRemoved || d.AsSuccess != "" || (d.HasOutput && r.outputUsed[c.address()]))
+	return c.Kind == Change && (r.wasRemoved(c) || d.AsSuccess != "" || (d.HasOutput && r.outputUsed[c.address()]))
 }
 
 func (r *reviewer) mayBeSilentCheck(c *pastCall) bool {
@@ -178,6 +177,9 @@ func (r *reviewer) mayBeSilentCheck(c *pastCall) bool {
 // partsOfCheck adds the reads directly before a read, or the runs of a command that had the same result elsewhere.
 func (r *reviewer) partsOfCheck(earlier []*pastCall, last *pastCall) []*pastCall {
 	parts := []*pastCall{last}
+	if r.wasRemoved(last) && slices.ContainsFunc(earlier, r.wasRemoved) {
+		return nil // any of them may have failed, so reviewEdits asks
+	}
 	if last.Kind == Change {
 		result := r.described[last.address()].First.Value
 		same := func(c *pastCall) bool {
