@@ -28,6 +28,11 @@ for file in $found $(grep -l '^sh$' [0-9]*/comm 2>/dev/null); do
 done 2>/dev/null`
 }
 
+// AnyCandidate is a shell command that fails if Script would print nothing.
+func AnyCandidate() string {
+	return `grep -sqE '^(ssh|` + strings.Join(managers, "|") + `)$' /proc/[0-9]*/comm`
+}
+
 // Process is a living process.
 type Process struct {
 	PID  int

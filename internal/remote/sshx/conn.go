@@ -141,16 +141,17 @@ func (c *conn) Batch(ctx context.Context, commands []transport.Command) ([]trans
 			return nil, err
 		}
 	}
-	if i := slices.IndexFunc(commands, isSheltered); i >= 0 {
-		if err := c.awaitInstallations(ctx, commands[i]); err != nil {
-			return nil, err
-		}
-	}
 	results := make([]transport.Result, 0, len(commands))
-	unsent, resent := 0, false
+	unsent, resent, held := 0, false, false
 	var deadline time.Time // of the first command without a result; sending it again does not extend it
 	for len(results) < len(commands) {
 		rest := commands[len(results):]
+		if held || (rest[0].Sheltered && needsSession(rest[0])) {
+			if err := c.awaitInstallations(ctx, rest[slices.IndexFunc(rest, isSheltered)]); err != nil {
+				return results, err
+			}
+			deadline = time.Time{}
+		}
 		if deadline.IsZero() {
 			deadline = time.Now().Add(timeoutOf(rest[0]))
 		}
@@ -166,6 +167,7 @@ func (c *conn) Batch(ctx context.Context, commands []transport.Command) ([]trans
 		if len(some) > 0 {
 			deadline = time.Time{}
 		}
+		held = err == nil && len(some) == 0
 		c.dialer.trace(c.host.Name, traceExchange, began)
 		for i, r := range some {
 			if cut := r.Whole(rest[i]); cut != nil { //nolint:gosec // there is no result without a command
@@ -195,9 +197,6 @@ func (l *link) run(ctx, call context.Context, commands []transport.Command) ([]t
 	n := slices.IndexFunc(commands, needsSession)
 	if n < 0 {
 		n = len(commands)
-	}
-	if i := slices.IndexFunc(commands[:n], isSheltered); i >= 0 {
-		n = i + 1 // the output of the next could overtake its relays
 	}
 	if n > 0 {
 		if err := l.checkSudo(call); err != nil {

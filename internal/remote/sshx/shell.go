@@ -34,6 +34,8 @@ type shell struct {
 	garbled error
 	// sheltered says that it has run a sheltered command, which may have left an installation in the background.
 	sheltered bool
+	// relayed says that startRelays has run. needsDefinition says that the new shell has not got its first line yet.
+	relayed, needsDefinition bool
 
 	mu        sync.Mutex
 	abandoned bool
@@ -237,7 +239,7 @@ func (s *shell) alive() bool {
 
 // run writes commands in one go and waits for them in turn. It returns the results up to the first that has none. After
 // an error the shell must not be used again. first is ctx with the limit of the first command; that of each later one begins
-// when the one before it has ended.
+// when the one before it has ended. No result and no error means that nothing ran, because an installation may be running.
 func (s *shell) run(ctx, first context.Context, commands []transport.Command) ([]transport.Result, error) {
 	if err := cmp.Or(s.awaitOpen(first), first.Err()); err != nil {
 		return nil, err
@@ -249,14 +251,7 @@ func (s *shell) run(ctx, first context.Context, commands []transport.Command) ([
 	}
 	text := texts.Get().(*[]byte)
 	*text = slices.Grow((*text)[:0], sizeHint(commands))
-	calls := make([]*call, len(commands))
-	for i, c := range commands {
-		marker := newMarker()
-		calls[i] = newCall(marker, c)
-		*text = appendLine(*text, c, marker)
-		s.push(calls[i])
-		s.sheltered = s.sheltered || c.Sheltered
-	}
+	calls, check := s.queueCalls(text, commands)
 	// Written beside the waiting: a long list fills the channel's window while its first outputs already come back.
 	select {
 	case s.text <- text:
@@ -268,6 +263,11 @@ func (s *shell) run(ctx, first context.Context, commands []transport.Command) ([
 	}
 	if bytes.Contains(s.ready.result().Stdout, []byte(replacedWord+"\n")) {
 		s.link.replaced.Store(true)
+	}
+	if i := slices.IndexFunc(commands, isSheltered); i >= 0 {
+		if runs, err := s.awaitShelter(ctx, first, check, calls[len(calls)-1], commands[i]); !runs {
+			return nil, err
+		}
 	}
 	results := make([]transport.Result, 0, len(commands))
 	for i, command := range commands {
@@ -284,6 +284,28 @@ func (s *shell) run(ctx, first context.Context, commands []transport.Command) ([
 	}
 	s.link.wire.relax()
 	return results, nil
+}
+
+// queueCalls writes the lines of some commands into an empty buffer, and queues their calls. For check, see shelterLines.
+func (s *shell) queueCalls(text *[]byte, commands []transport.Command) (calls []*call, check *call) {
+	markers := make([]string, len(commands))
+	for i, c := range commands {
+		markers[i] = newMarker()
+		*text = appendLine(*text, c, markers[i])
+	}
+	if slices.ContainsFunc(commands, isSheltered) {
+		*text, check = s.shelterLines(*text, markers)
+	}
+	if s.needsDefinition {
+		*text = slices.Insert(*text, 0, []byte(definition+"\n")...)
+		s.needsDefinition = false
+	}
+	calls = make([]*call, len(commands))
+	for i, c := range commands {
+		calls[i] = newCall(markers[i], c)
+		s.push(calls[i])
+	}
+	return calls, check
 }
 
 // awaitOpen waits until commands can be written.

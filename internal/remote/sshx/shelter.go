@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/internal/base/humanize"
@@ -31,10 +32,47 @@ func through(filter, text string) string {
 	return fmt.Sprintf("{ { %[2]s; } 2>&1 >&3 3>&- | { %[1]s; } >&2 3>&-; } 3>&1 | { %[1]s; }", filter, text)
 }
 
-// shelteredLine relays a line of a shared shell, with its marker. The shell does not wait for the relays: a daemon that
-// the command has started may keep them for good.
-func shelteredLine(line string) string {
-	return through("{ "+relay+" <&4 4<&- & } 4<&0", line)
+// startRelays runs some lines of a shared shell behind relays. A new shell then reads all later lines behind the same relays, so
+// those cost no further process. Shells read ahead, so no later line may be sent before these have ended.
+// The shell does not wait for the relays: a daemon that a command has started may keep them for good.
+func startRelays(lines string) string {
+	return through("{ "+relay+" <&4 4<&- & } 4<&0", lines+"exec /bin/sh") + ";exit\n"
+}
+
+// shelterLines wraps the lines of a batch that has a sheltered command. Until the link is settled, a check for package
+// managers precedes the lines in the same round trip. If that check succeeds, the shell skips the lines.
+// The caller passes the check, which may be nil, to awaitShelter.
+func (s *shell) shelterLines(lines []byte, markers []string) (text []byte, check *call) {
+	s.sheltered = true
+	if !s.relayed {
+		lines = []byte(startRelays(string(lines)))
+	}
+	if s.link.settled.Load() {
+		return lines, nil
+	}
+	checked := newMarker()
+	check = newCall(checked, transport.Command{})
+	s.push(check)
+	return fmt.Appendf(nil, "if %s;then __pxrun %[2]s;__pxrun %[3]s;else __pxrun %[2]s;%[4]sfi\n",
+		installing.AnyCandidate(), checked, strings.Join(markers, ";__pxrun "), lines), check
+}
+
+// awaitShelter reports whether the shell runs the lines of shelterLines. last is the call of their last command.
+func (s *shell) awaitShelter(ctx, limited context.Context, check, last *call, c transport.Command) (runs bool, err error) {
+	if check != nil {
+		found, err := s.await(ctx, limited, check, c)
+		if err != nil {
+			return false, err
+		}
+		if found.Exit == 0 {
+			_, err = s.await(ctx, limited, last, c)
+			return false, err
+		}
+		s.link.settled.Store(true)
+	}
+	s.needsDefinition = !s.relayed
+	s.relayed = true
+	return true, nil
 }
 
 // shelteredSession relays the command of a session of its own, and ends with the command's status.

@@ -53,8 +53,25 @@ func TestAnInstallationIsSparedBeforeItsShellIsKnownToBeReady(t *testing.T) {
 	defer cancel()
 	command := transport.Command{Argv: []string{installer}, Mutates: true, Sheltered: true}
 	command.Output = func(transport.Stream, string) { cancel() }
+	l.settled.Store(true)
 	starting := newShell(l)
 	defer starting.hangUp()
 	_, err = starting.run(ctx, ctx, []transport.Command{command})
 	require.ErrorContains(t, err, "the package installation is still in progress (xbps-install")
+}
+
+func TestTheCommandsOfAShellShareItsRelays(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("pipes are read from /proc")
+	}
+	c := connect(t, newServer(t).serve())
+	pipe := func(sheltered bool) string {
+		r, err := c.Run(t.Context(), transport.Command{Script: "readlink /proc/self/fd/1", Sheltered: sheltered})
+		require.NoError(t, err)
+		return r.Out()
+	}
+	direct := pipe(false)
+	relayed := pipe(true)
+	require.NotEqual(t, direct, relayed)
+	require.Equal(t, relayed, pipe(true))
 }

@@ -180,7 +180,6 @@ func builtin(c transport.Command) []string {
 
 // appendLine appends one command as it is written to a shared shell.
 func appendLine(b []byte, c transport.Command, marker string) []byte {
-	start := len(b)
 	switch words := builtin(c); {
 	case words != nil:
 		b = append(appendWords(b, words), " </dev/null"...)
@@ -191,9 +190,6 @@ func appendLine(b []byte, c transport.Command, marker string) []byte {
 		b = appendSubshell(append(b, " 2>/dev/null|"...), c)
 	}
 	b = append(append(b, ";__pxrun "...), marker...)
-	if c.Sheltered {
-		b = append(b[:start], shelteredLine(string(b[start:]))...)
-	}
 	return append(b, '\n')
 }
 
