@@ -166,6 +166,9 @@ func (d drainer) plan(ctx context.Context, t module.Target, args drainArgs) ([]m
 	if b != nil && b.Planning {
 		return args.predict(ctx, t)
 	}
+	if b == nil && followsRelease(t) {
+		return args.predict(ctx, t)
+	}
 	changes, waited, err := d.decide(ctx, t, args)
 	if waited && err == nil && len(changes) > 0 {
 		// What the gates waited for may have brought guests, or taken them.

@@ -18,6 +18,17 @@ func (w *world) maintains(node string) bool {
 	return w.HA != nil && w.HA.Manager != nil && slices.Contains(w.HA.Manager.Maintenance, node)
 }
 
+// forgetID identifies the last change of a release, which deletes the node's drain record.
+func forgetID(node string) string { return node + "/forget" }
+
+// followsRelease reports whether the plan first releases another node that is drained now. The present state of the cluster
+// then says nothing about this drain, whose gates and targets are left to the run.
+func followsRelease(t module.Target) bool {
+	return !module.Performing(t) && forecast.Of(t).Some(func(c forecast.Change) bool {
+		return c.Host != t.Host().Name && c.ID == forgetID(c.Host)
+	})
+}
+
 // addAbsences tells a simulation which nodes are absent, and which of them may be.
 func (w *world) addAbsences(s *rolling.Situation, policy checks.Policy) {
 	s.Accepted = policy

@@ -448,7 +448,7 @@ func (f filling) forget(stay []string) module.Change {
 		summary = "delete the upgrade record of " + f.node + ": work on the node has ended"
 	}
 	return module.Change{
-		ID: f.node + "/forget", Host: f.node, Action: module.Delete, Undoes: undoes,
+		ID: forgetID(f.node), Host: f.node, Action: module.Delete, Undoes: undoes,
 		Summary: summary,
 		Implied: true, Impact: module.Impact{Routine: true},
 		Apply: func(ctx context.Context, t module.Target) error {
