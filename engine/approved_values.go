@@ -10,8 +10,8 @@ import (
 
 // rejectOtherValues fails if the plan showed a general task as certain, and the task now has other arguments, another
 // script or another content. The error has no argument's value, because a value may be secret.
-func (r *run) rejectOtherValues(n *node, hp *HostPlan, args any, changes []module.Change) error {
-	if r.e.cfg.Unreviewed || hp == nil || len(changes) == 0 || !hp.hasCertainValues() {
+func (n *node) rejectOtherValues(hp *HostPlan, args any, changes []module.Change) error {
+	if hp == nil || len(changes) == 0 || !hp.hasCertainValues() {
 		return nil
 	}
 	stale := &StaleError{}

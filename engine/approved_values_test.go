@@ -22,6 +22,7 @@ func TestACertainTaskRunsOnlyWithTheApprovedValue(t *testing.T) {
 task "get" "derived" { key = task.read.value }
 task "`+c.module+`" "use" {{ key = "out"; value = task.derived.value }}`, "abc "+c.key+"=one", "abc one=1", "abc two=2")
 		p := s.start(func(cfg *engine.Config) { cfg.Unreviewed = c.unreviewed })
+		require.Equal(t, c.want == "", p.plan.Tasks[2].Hosts[1].Condition == "", "shown as certain: %v", c)
 		s.machines["b"].put(c.key, "two")
 		require.Equal(t, c.want == "", p.run() != nil, c)
 		require.Equal(t, c.want, s.machines["b"].get("out"), c)

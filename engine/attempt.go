@@ -94,9 +94,9 @@ func (r *run) attempt(ctx context.Context, n *node, subject string, on []invento
 	if len(before) > 0 {
 		changes = slices.Concat(before, changes)
 	}
-	if err := cmp.Or(n.unapproved(hp, changes), r.rejectOtherValues(n, hp, c.args, changes)); err != nil {
+	if err := cmp.Or(n.unapproved(hp, changes), n.rejectOtherValues(hp, c.args, changes)); err != nil {
 		o.notDone = promises(changes)
-		return err
+		return hp.addVolatileAdvice(err)
 	}
 	if err := r.passWatch(ctx, n, subject, changes); err != nil {
 		o.notDone = promises(changes)

@@ -27,6 +27,12 @@ type prediction struct {
 	guessed, argumentsUnknown bool
 	// plannedArgs are the arguments with which the changes of a general task were planned.
 	plannedArgs any
+	// varies says that the changes use a volatile read, so that a saved plan does not compare their values.
+	varies bool
+	// unlisted are the changes that a deferred task would make with the present answers. Only a saved plan compares them.
+	unlisted []module.Change
+	// stableReads are the names of the reads that the task uses, and that could be declared as volatile.
+	stableReads []string
 	// itemsUnknown marks the plan that stands for all items of a host.
 	itemsUnknown bool
 	// replaysFailure says that the error is that of an earlier process of the run.
@@ -125,6 +131,9 @@ func (p *planner) makeConditional(n *node, hp *HostPlan, cause *certainty.Change
 	if p.isMeantToDiffer(n, hp, cause) {
 		p.doubtful.Store(n.task.Path, true)
 	}
+	if isRead(hp.footprint) && p.followsOnlyFiles(n, hp) {
+		p.afterFiles.Store(n.task.Path, true)
+	}
 	if hp.footprint.Deletion != "" {
 		hp.Condition = "if it exists after task " + earlier.task.Name
 		hp.Changes = announceDeletion(hp)
@@ -133,12 +142,19 @@ func (p *planner) makeConditional(n *node, hp *HostPlan, cause *certainty.Change
 
 // isMeantToDiffer reports whether the earlier changes probably alter what a task finds, and not just possibly.
 func (p *planner) isMeantToDiffer(n *node, hp *HostPlan, cause *certainty.Change) bool {
-	if hp.footprint.Reads != traits.Anything {
-		return cause.Reach == traits.Listed || p.b.nodes[cause.Task].spec.Name == n.spec.Name
+	if hp.footprint.Reads == traits.Anything {
+		return true
 	}
+	return cause.Reach == traits.Listed || p.b.nodes[cause.Task].spec.Name == n.spec.Name
+}
+
+// followsOnlyFiles reports whether all earlier changes that may affect a task only write files.
+func (p *planner) followsOnlyFiles(n *node, hp *HostPlan) bool {
 	earlier := p.comesBefore(n, hp.Host)
-	concerns := func(c *certainty.Change) bool { return earlier(c) && c.Concerns(hp.footprint.Code) }
-	return hp.footprint.Code == "" || p.changed.Affecting(hp.reader, concerns) != nil
+	return p.changed.Affecting(hp.reader, func(c *certainty.Change) bool {
+		writesFiles := c.Reach == traits.Listed && len(c.Paths) > 0
+		return earlier(c) && !writesFiles
+	}) == nil
 }
 
 // mayBeFixed reports whether an earlier change may remove the reason why a task cannot be planned. The modules for

@@ -50,7 +50,7 @@ type Config struct {
 	// Compare makes plans that only tell how the hosts differ from what is declared: without gates, hooks, procedures and
 	// the courses of rolling blocks. They must not be applied.
 	Compare bool
-	// Unreviewed says that the plan is approved in advance, so that a task may use newer values than the plan showed.
+	// Unreviewed says that the plan is approved in advance, so that it shows no text as certain that comes from a read.
 	Unreviewed bool
 	// Rehearsal keeps the run to its hosts: it sends nothing, and leaves the files of the controller alone.
 	Rehearsal bool

@@ -56,7 +56,6 @@ func (a execArgs) Footprint() traits.Footprint {
 	f := traits.Footprint{Writes: traits.Anything, OutputsOfChange: true}
 	if a.Unless != "" {
 		f.Reads = traits.Anything
-		f.Code = "get " + a.Unless
 	}
 	return f
 }
@@ -68,7 +67,7 @@ type getArgs struct {
 }
 
 func (a getArgs) Footprint() traits.Footprint {
-	return traits.Footprint{Reads: traits.Anything, Code: "get " + a.Key, Volatile: a.Key == "clock"}
+	return traits.Footprint{Reads: traits.Anything, Volatile: a.Key == "clock"}
 }
 
 // installArgs stand for those of package, service and account.

@@ -52,7 +52,7 @@ func (p *planner) guess(ctx context.Context, t *target, s *subject, scope Scope,
 	t.sheet = nil // a task that may not run claims nothing, and asks no gates
 	t.late = nil
 	p.planCall(ctx, t, asked, certainty.Evidence{UnknownCondition: true, Cause: evidence.Cause}, &hp)
-	doubtful := p.usesDoubtful(n)
+	doubtful := p.usesDoubtful(n) && !p.savedPlanPredicts(n, &hp)
 	expected := n.evaluate(likely, n.task.When)
 	dangerous := slices.ContainsFunc(hp.Changes, isDangerous)
 	switch {
@@ -62,6 +62,9 @@ func (p *planner) guess(ctx context.Context, t *target, s *subject, scope Scope,
 	case hp.Error != "" || hp.Deferred != "":
 		return p.withDeletion(n, scope, deferred)
 	case hp.argumentsUnknown && !dangerous && (doubtful || len(hp.Changes) == 0 || expected.skip != ""):
+		if expected.skip == "" && p.doubtsOnlyFiles(n) {
+			deferred.unlisted = n.shown(hp.Changes, p.e.cfg.Secrets)
+		}
 		return p.withDeletion(n, scope, deferred)
 	case expected.skip != "" && !dangerous && !doubtful && len(n.task.Handles) == 0:
 		hp.Changes = nil // nothing in the plan calls for the task
@@ -83,28 +86,23 @@ func (p *planner) usesDoubtful(n *node) bool {
 	return false
 }
 
-// markVolatile makes the changes of a task conditional if its arguments come from the clock or from random data. Their
-// next value is nobody's change, so it does not make the plan stale. A dangerous change must still be the one shown.
-func (p *planner) markVolatile(n *node, hp *HostPlan) {
-	if hp.footprint.Volatile {
-		p.volatile.Store(n.task.Path, true)
-		p.hasVolatile.Store(true)
+// doubtsOnlyFiles reports whether each doubtful result that a task uses is a read that follows only changes of files.
+func (p *planner) doubtsOnlyFiles(n *node) bool {
+	return !slices.ContainsFunc(n.task.refers(nil), func(r Ref) bool {
+		_, doubtful := p.doubtful.Load(r.Path)
+		_, afterFiles := p.afterFiles.Load(r.Path)
+		return doubtful && !afterFiles
+	})
+}
+
+// savedPlanPredicts reports whether the saved plan shows what a task does with the likely results. Earlier releases
+// trusted more of those results, and a new plan must list the task in the same way to be compared with theirs.
+func (p *planner) savedPlanPredicts(n *node, hp *HostPlan) bool {
+	saved := p.e.saved[approvedKey{n.task.Path, hp.Host, hp.Item}]
+	if saved == nil || saved.Deferred != "" {
+		return false
 	}
-	if !p.hasVolatile.Load() {
-		return
-	}
-	mayVary := hp.Condition == "" && len(hp.Changes) > 0 && !slices.ContainsFunc(hp.Changes, isDangerous)
-	for _, r := range n.task.refers(nil) {
-		if _, volatile := p.volatile.Load(r.Path); !volatile {
-			continue
-		}
-		if isRead(hp.footprint) { // its answer varies with its arguments
-			p.volatile.Store(n.task.Path, true)
-		}
-		if mayVary {
-			hp.Condition = "with the value that task " + path.Base(r.Path) + " reads in the run"
-		}
-	}
+	return saved.Skipped != "" || (hp.argumentsUnknown && len(saved.Changes) > 0)
 }
 
 // willFail reports whether the problem of a task that the planned changes call for must stop the plan, since none of

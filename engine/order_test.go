@@ -461,7 +461,7 @@ func TestASavedPlanIsStaleIfSomebodyChangesWhatItReads(t *testing.T) {
 		task "get" "word" {{ hosts = ["a"]; key = "word" }}
 		task "put" "copy" {{ hosts = ["a"]; key = "copy"; value = task.word.value }}`, "a word=one")
 	saved := s.start()
-	assert.Contains(t, saved.lines(), "copy a: create copy=one (based on the expected result of task word)")
+	assert.Contains(t, saved.lines(), "copy a: deferred")
 	require.NoError(t, saved.plan.Same(s.start().plan))
 	s.machines["a"].put("word", "two")
 	assert.Error(t, saved.plan.Same(s.start().plan))

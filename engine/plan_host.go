@@ -73,6 +73,7 @@ func (p *planner) host(ctx context.Context, n *node, s *subject) (plans []HostPl
 		}
 		p.fitToBlock(n, &hp)
 		p.noteChanges(n, s, &hp, item)
+		p.markUnreviewed(n, &hp)
 		plans = append(plans, hp)
 		if item != nil && !hp.guessed {
 			s.planned = p.laterItemsSee(s.planned, n, hp)
@@ -168,7 +169,8 @@ func (p *planner) item(ctx context.Context, n *node, s *subject, item *Item) (hp
 			p.makeConditional(n, &hp, evidence.Cause)
 		}
 	case c.unknown != "" || s.assumption != "":
-		return p.guess(ctx, t, s, scope, c)
+		hp = p.guess(ctx, t, s, scope, c)
+		p.markVolatile(n, &hp)
 	default:
 		p.planCall(ctx, t, c, evidence, &hp)
 		p.markVolatile(n, &hp)

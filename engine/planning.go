@@ -92,9 +92,11 @@ type planner struct {
 	deferred deferredModules
 	// deferredBesidesFiles is deferred without the tasks that write only the paths which they name.
 	deferredBesidesFiles deferredModules
-	// volatile has the paths of the reads with traits.Footprint.Volatile. hasVolatile says that there is one.
-	volatile    sync.Map
-	hasVolatile atomic.Bool
+	// afterFiles has the paths of the reads that are doubtful only because earlier tasks write files.
+	afterFiles sync.Map
+	// volatile has the paths of the reads with traits.Footprint.Volatile, and reads those of all reads. hasReads says that there is one.
+	volatile, reads sync.Map
+	hasReads        atomic.Bool
 	// unsure says that an earlier task for a whole cluster is deferred.
 	unsure bool
 	// quiet says that the run is under way, so its steps must not be told as begun or done.

@@ -107,7 +107,13 @@ func (p *Plan) facts() string {
 	if p.digest != "" {
 		return p.factsDigest
 	}
-	return p.sum(factsDigest)
+	return p.withHosts((*HostPlan).keepComparedValues).sum(factsDigest)
+}
+
+// hasFactsOf compares the digests without wording. Earlier releases included volatile values in theirs.
+func (p *Plan) hasFactsOf(now *Plan) bool {
+	saved := p.facts()
+	return saved == now.facts() || saved == now.sum(factsDigest)
 }
 
 func (p *Plan) sum(digest func(module.Change) string) string {
@@ -195,11 +201,11 @@ func (p *Plan) sameChanges(now *Plan) error {
 	if p.facts() == "" && p.Digest() == now.Digest() {
 		return nil
 	}
-	if p.facts() == now.facts() {
+	if p.hasFactsOf(now) {
 		return nil
 	}
 	now = now.alignedWith(p)
-	if p.facts() == now.facts() {
+	if p.hasFactsOf(now) {
 		return nil
 	}
 	switch reworded := now.merged(p, withSavedWording); {
@@ -227,6 +233,7 @@ func (p *Plan) sameChanges(now *Plan) error {
 	if len(stale.Differences) == 0 {
 		differ("the details of the changes differ")
 	}
+	stale.Differences = append(stale.Differences, p.volatileAdvice(now)...)
 	return stale
 }
 

@@ -36,7 +36,7 @@ func readSubject(name string, args, results []Value) replay.Subject {
 	case source == preview.Cluster || source == preview.Server:
 		return replay.Anything
 	case source == preview.Host || source == preview.Guest:
-		if len(args) > 1 && preview.LooksBeyondHost(fmt.Sprint(args[1])) {
+		if strings.HasSuffix(name, ":run") || strings.HasSuffix(name, ":query") {
 			return replay.Anything
 		}
 		return changedSubject(name, args)

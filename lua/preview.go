@@ -67,8 +67,9 @@ func (s *session) callInPreview(l *lua.LState, f *Func, name string, args []Valu
 	if about, found := subjectOf(values); found && err == nil {
 		read.Subject = about
 	}
-	if f.Name == "run" || f.Name == "query" || f.Name == "read" {
-		read.Text = fmt.Sprint(args[1])
+	read.Raw = f.Name == "run" || f.Name == "query"
+	if f.Name == "read" {
+		read.Path = fmt.Sprint(args[1])
 	}
 	if why := s.preview.Doubt(read); why != "" {
 		s.noteGap(l, why)

@@ -9,8 +9,8 @@ import (
 )
 
 func TestOnlyARelatedTaskMayFixTheNetwork(t *testing.T) {
-	for file, want := range map[string]bool{"/etc/hosts": true, "/root/.ssh/config": true, "/etc/motd": false} {
-		assert.Equal(t, want, mayFixNetwork(forecast.Own(forecast.Files, module.Change{Intent: forecast.Path{File: file}})), file)
+	for _, file := range []string{"/etc/hosts", "/etc/frr/frr.conf"} {
+		assert.True(t, mayFixNetwork(forecast.Own(forecast.Files, module.Change{Intent: forecast.Path{File: file}})), file)
 	}
 	for effect, want := range map[forecast.Effect]bool{
 		forecast.Opaque: true, forecast.Rewires: true, forecast.Sources: false, forecast.Founds: false,

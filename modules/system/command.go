@@ -22,7 +22,6 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/sitecode"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
-	"github.com/pxrun/pxrun/internal/remote/installing"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
@@ -44,6 +43,7 @@ type commandArgs struct {
 	Dir      string            `hcl:"dir,optional" doc:"The directory on the host in which the command runs. Conditions such as only_if also run there."`
 	OKExit   []int             `hcl:"ok_exit,optional" doc:"The exit statuses that mean success." default:"[0]" min:"1"`
 	ReadOnly bool              `hcl:"read_only,optional" doc:"Set this to true if the command changes nothing. pxrun then runs the command only to get its output, and never reports a change." default:"false"`
+	Volatile *bool             `hcl:"volatile,optional" doc:"Set this to true if a read_only command prints a different value each time. A new value then does not make the plan stale (default: true for common sources of time and random data, such as date)."`
 	Detach   bool              `hcl:"detach,optional" doc:"Run the command as a systemd unit. If the connection is lost, the command keeps running, and a later run can reconnect to the command." default:"false"`
 	guards
 	conditions
@@ -86,6 +86,9 @@ func (a commandArgs) Validate() error {
 	if a.ReadOnly && (a.Detach || a.guards != (guards{})) {
 		errs = append(errs, schema.At("read_only", errors.New("a read_only command cannot have the arguments "+
 			"\"detach\", \"creates\", \"removes\", \"unless\" or \"only_if\"")))
+	}
+	if a.Volatile != nil && *a.Volatile && !a.ReadOnly {
+		errs = append(errs, schema.At("volatile", errors.New("only a read_only command can be volatile; set read_only or remove volatile")))
 	}
 	if a.ReadOnly && a.ChangedWhen != nil && !a.ChangedWhen.IsFalse() {
 		errs = append(errs, schema.At("changed_when", errors.New("a read_only command never counts as changed; remove read_only or changed_when")))
@@ -245,7 +248,7 @@ func (cs conditions) perform(ctx context.Context, t module.Target, c transport.C
 		c.Timeout = 0
 		r, err = t.Detach(ctx, t.Host().Name, module.Job{Name: "command-" + fingerprint(c), Command: c, Timeout: limit(ctx, detachedLimit)})
 	} else {
-		c.Sheltered = installing.Mentioned(c.Script, string(c.Stdin)) || installing.Mentioned(c.Argv...)
+		c.Sheltered = true
 		r, err = look(ctx, t, c)
 	}
 	if err != nil {

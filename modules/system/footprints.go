@@ -73,13 +73,19 @@ func (a lineArgs) Footprint() traits.Footprint { return onPath(a.Path) }
 // Footprint implements traits.Footprinter.
 func (a commandArgs) Footprint() traits.Footprint {
 	if a.ReadOnly {
-		code := a.Run + " " + strings.Join(a.Argv, " ")
-		return traits.Footprint{Reads: traits.Anything, Code: code, Volatile: volatileCode.MatchString(code)}
+		return traits.Footprint{Reads: traits.Anything, Volatile: a.isVolatile()}
 	}
 	return a.guards.footprint(a.ChangedWhen)
 }
 
-// volatileCode matches the usual ways in which a command gets the time or random data.
+func (a commandArgs) isVolatile() bool {
+	if a.Volatile != nil {
+		return *a.Volatile
+	}
+	return volatileCode.MatchString(a.Run + " " + strings.Join(a.Argv, " "))
+}
+
+// volatileCode gives the default of the argument volatile. Existing sites rely on this pattern: do not change or extend it.
 var volatileCode = lazy.Compile(
 	`(?:^|[\s;&|(\x60]|bin/)(?:date|mktemp|uuidgen|shuf|pwgen|openssl rand)(?:$|[\s;&|)\x60])|/u?random\b|\$RANDOM\b`)
 
@@ -97,7 +103,6 @@ func (g guards) footprint(changedWhen *traits.Condition) traits.Footprint {
 	}
 	if g.Unless != "" || g.OnlyIf != "" {
 		f.Reads = traits.Anything
-		f.Code = g.Unless + " " + g.OnlyIf
 	}
 	return f
 }

@@ -107,3 +107,8 @@ func TestReadsOfTheClockAreVolatile(t *testing.T) {
 		assert.Equal(t, want, footprintOf(t, [2]string{"command", "read_only = true\nrun = " + strconv.Quote(code)}).Volatile, code)
 	}
 }
+
+func TestADeclarationOverridesTheDefaultOfVolatile(t *testing.T) {
+	assert.True(t, footprintOf(t, [2]string{"command", "read_only = true\nvolatile = true\nrun = \"stamp.sh\""}).Volatile)
+	assert.False(t, footprintOf(t, [2]string{"command", "read_only = true\nvolatile = false\nrun = \"date\""}).Volatile)
+}

@@ -53,11 +53,23 @@ func (s *scriptRun) ask(ctx context.Context, p *engine.Plan) error {
 // approvesUnseen reports whether the approval is for whatever the plan is, not for one that somebody has read.
 func (r Request) approvesUnseen() bool { return r.AutoApprove && (r.Saved == nil || r.agreed) }
 
+// noteUnboundScript says that a script's plan is not certain, if it looks complete but the run is not held to it.
+func (s *session) noteUnboundScript() {
+	if s.shown == nil || !s.req.approvesUnseen() {
+		return
+	}
+	if s.shown.followReads && !s.shown.incomplete {
+		s.c.View.Warn("the plan is approved in advance, so the changes may differ if the script reads other values in the run")
+	}
+}
+
 // shownChanges are the parts of a script's approved plan that its run has not come to yet.
 type shownChanges struct {
 	left       []hostChanges
 	blocks     []engine.BlockPlan
 	incomplete bool
+	// followReads says that the changes may depend on what the script has read.
+	followReads bool
 	// readings are the times that the script has read in the plan. The run gets the same.
 	readings []replay.Entry
 }

@@ -30,6 +30,9 @@ func (s *session) previewScript(ctx context.Context) (*engine.Plan, error) {
 		s.plannedAt = s.req.Saved.plan.Created
 	}
 	tracker := &preview.Tracker{Patient: stepwise}
+	if s.req.Saved != nil && !s.req.approvesUnseen() {
+		tracker.Binding = len(s.req.Saved.plan.Incomplete) == 0
+	}
 	pass.clock = preview.NewClock(tracker, s.plannedAt)
 
 	root := pass.newLog()
@@ -64,6 +67,7 @@ func (s *session) previewScript(ctx context.Context) (*engine.Plan, error) {
 		return nil, Fail(ExitCode(failure), &ScriptError{failure})
 	}
 	s.shown = newShownChanges(plan, pass.stemOf, root.Readings())
+	s.shown.followReads = tracker.ChangesAfterRead()
 	return plan, nil
 }
 

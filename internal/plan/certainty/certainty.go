@@ -3,7 +3,6 @@
 package certainty
 
 import (
-	"path"
 	"slices"
 	"strings"
 
@@ -101,18 +100,6 @@ func (c Change) Affects(r Reader) bool {
 // IsDirect reports whether the change may bring or remove exactly what an affected task needs: it is the site's own code,
 // or it names the task's path.
 func (c Change) IsDirect() bool { return c.Reach == traits.Anything || c.Reach == traits.Listed }
-
-// Concerns reports whether the change is probably meant to alter what the site's own code reads: it runs programs, it waits,
-// or the code names its file. This decides only which expected changes a plan shows.
-func (c Change) Concerns(code string) bool {
-	if c.Reach != traits.Listed || len(c.Paths) == 0 {
-		return true
-	}
-	return slices.ContainsFunc(c.Paths, func(file string) bool {
-		dir := path.Dir(file)
-		return strings.Contains(code, path.Base(file)) || (strings.Count(dir, "/") > 1 && strings.Contains(code, dir))
-	})
-}
 
 // bypassesForecasts reports whether the change may alter Proxmox VE's objects without a module that knows them.
 func (c Change) bypassesForecasts() bool {

@@ -89,10 +89,3 @@ func TestADirectChangeGoesBeforeANewerOne(t *testing.T) {
 	assert.Equal(t, 0, all.Affecting(file("a", "/x"), func(*certainty.Change) bool { return true }).Task)
 	assert.Equal(t, 1, all.Affecting(file("a", "/x"), func(c *certainty.Change) bool { return c.Task > 0 }).Task)
 }
-
-func TestWhichChangesConcernARead(t *testing.T) {
-	assert.True(t, certainty.Change{Reach: traits.Anything}.Concerns("cat /etc/word"))
-	assert.True(t, edited("a", "/etc/word").Concerns("cd /etc; cat word"))
-	assert.True(t, edited("a", "/etc/app/main.conf").Concerns("cat /etc/app/*"))
-	assert.False(t, edited("a", "/etc/motd").Concerns("cat /etc/word"))
-}

@@ -45,6 +45,7 @@ func Skip(ctx context.Context, e Effect) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.calls++
+	t.changesAfterRead = t.hasRead
 	t.pauses = 0
 	t.pending.add(call.Subject, e)
 }

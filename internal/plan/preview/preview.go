@@ -36,6 +36,9 @@ const (
 type Tracker struct {
 	// Patient lets a script really wait while nothing is planned, since all that it sees then is true.
 	Patient bool
+	// Binding says that a complete plan was approved, so that the run refuses any other change. Reads then count only for their
+	// own machine, as they did in the saved plans of earlier releases.
+	Binding bool
 
 	mu      sync.Mutex
 	pending pending
@@ -44,6 +47,8 @@ type Tracker struct {
 	pauses  int         // skipped since the last of those
 	gaps    []Gap
 	repeats map[repeat]int
+
+	hasRead, changesAfterRead bool
 }
 
 type repeat struct {
@@ -116,5 +121,16 @@ func (t *Tracker) SkipPause() error {
 func (t *Tracker) Doubt(r Read) string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	t.hasRead = true
+	if t.Binding {
+		r = Read{Source: r.Source, Subject: r.Subject}
+	}
 	return t.pending.doubt(r)
+}
+
+// ChangesAfterRead reports whether a planned change follows a read, and so may depend on its answer.
+func (t *Tracker) ChangesAfterRead() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.changesAfterRead
 }

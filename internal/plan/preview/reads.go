@@ -1,10 +1,11 @@
 package preview
 
 import (
+	"path"
 	"slices"
 
-	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/certainty"
 )
 
 // Source is where a read gets its answer.
@@ -23,8 +24,10 @@ const (
 type Read struct {
 	Source Source
 	Subject
-	// Text is the command or the path, if it has one.
-	Text string
+	// Raw says that the read is the site's own command, which may see any machine.
+	Raw bool
+	// Path is the file that is read, if any.
+	Path string
 }
 
 // pending is what the run will have done by now, and the preview has not.
@@ -46,13 +49,6 @@ func (p *pending) add(about Subject, e Effect) {
 	}
 }
 
-// beyondHost matches the commands and paths by which one machine sees others.
-var beyondHost = lazy.Compile(`/(etc|mnt)/pve\b|\b(qm|pct|pve(sh|cm|sm|um|sr|ceph)|ha-manager|corosync-\w+|ceph|rbd|rados|` +
-	`zfs|lvs|ssh|curl|wget|ping|nc|dig|psql|mysql|mariadb|etcdctl|kubectl|patronictl)\b`)
-
-// LooksBeyondHost reports whether a command or a path is known to show the state of other machines.
-func LooksBeyondHost(text string) bool { return beyondHost.MatchString(text) }
-
 func (p pending) doubt(r Read) string {
 	switch {
 	case p.changes(r):
@@ -66,7 +62,7 @@ func (p pending) doubt(r Read) string {
 func (p pending) changes(r Read) bool {
 	hosts := len(p.hosts) > 0
 	anything := hosts || len(p.guests) > 0 || p.outside
-	if LooksBeyondHost(r.Text) {
+	if r.Raw || certainty.IsShared(path.Clean(r.Path)) {
 		return anything
 	}
 	switch r.Source {

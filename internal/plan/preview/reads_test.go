@@ -8,9 +8,10 @@ import (
 
 func TestAReadIsInDoubtAfterTheChangesThatReachIt(t *testing.T) {
 	reads := map[string]Read{
-		"host":        {Source: Host, Subject: Subject{Host: "pve1"}, Text: "uptime"},
-		"other host":  {Source: Host, Subject: Subject{Host: "pve2"}, Text: "uptime"},
-		"shared file": {Source: Host, Subject: Subject{Host: "pve2"}, Text: "/etc/pve/storage.cfg"},
+		"host":        {Source: Host, Subject: Subject{Host: "pve1"}, Path: "/etc/motd"},
+		"other host":  {Source: Host, Subject: Subject{Host: "pve2"}, Path: "/etc/motd"},
+		"command":     {Source: Host, Subject: Subject{Host: "pve2"}, Raw: true},
+		"shared file": {Source: Host, Subject: Subject{Host: "pve2"}, Path: "/etc/pve/storage.cfg"},
 		"guest":       {Source: Guest, Subject: Subject{Guest: 100}},
 		"other guest": {Source: Guest, Subject: Subject{Guest: 101}},
 		"config":      {Source: GuestConfig, Subject: Subject{Guest: 100}},
@@ -23,9 +24,9 @@ func TestAReadIsInDoubtAfterTheChangesThatReachIt(t *testing.T) {
 		effect  Effect
 		doubted []string
 	}{
-		"a task":    {Subject{}, onNode, []string{"host", "shared file", "guest", "other guest", "config", "cluster", "server"}},
-		"a guest":   {Subject{Guest: 100}, onNode, []string{"shared file", "guest", "cluster", "server"}},
-		"a request": {Subject{}, Effect{}, []string{"shared file", "server"}},
+		"a task":    {Subject{}, onNode, []string{"host", "command", "shared file", "guest", "other guest", "config", "cluster", "server"}},
+		"a guest":   {Subject{Guest: 100}, onNode, []string{"command", "shared file", "guest", "cluster", "server"}},
+		"a request": {Subject{}, Effect{}, []string{"command", "shared file", "server"}},
 	} {
 		var tracker Tracker
 		call := &Call{Subject: c.about}
@@ -38,5 +39,10 @@ func TestAReadIsInDoubtAfterTheChangesThatReachIt(t *testing.T) {
 			}
 		}
 		assert.ElementsMatch(t, c.doubted, doubted, name)
+		assert.False(t, tracker.ChangesAfterRead())
+		Skip(call.In(tracker.In(t.Context())), c.effect)
+		assert.True(t, tracker.ChangesAfterRead())
+		tracker.Binding = true
+		assert.Empty(t, tracker.Doubt(reads["command"]), name)
 	}
 }

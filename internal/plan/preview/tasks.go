@@ -37,6 +37,7 @@ func Planned(ctx context.Context, tasks []Task) {
 		for i := 0; i < len(earlier) && call.Doubt == ""; i++ {
 			call.Doubt = named.doubtAfter(earlier[i])
 		}
+		t.hasRead = t.hasRead || !task.Changes
 		if task.Changes {
 			t.tasks = append(t.tasks, named)
 		}

@@ -23,9 +23,7 @@ type Footprint struct {
 	// Reads is what the task's plan and outputs depend on. With System, ReadPaths are the files and directories among that.
 	Reads     Reach
 	ReadPaths []string
-	// Code is the text of the site's own read or guard. It only hints at what that is about, so it never makes a task certain.
-	Code string
-	// Volatile says that the read asks the clock or for random data, so that the run gets another answer than the plan.
+	// Volatile says that the read gives a different answer each time, as a clock does.
 	Volatile bool
 	// Writes is what the task's changes may alter. With Listed, those are WritePaths.
 	Writes     Reach

@@ -16,8 +16,8 @@ var managers = []string{
 
 const nameLength = 15
 
-// Mentioned reports whether a word of some texts is the name or path of a package manager.
-func Mentioned(texts ...string) bool {
+// namesManager reports whether a word in the arguments of a running ssh is the name or path of a package manager.
+func namesManager(texts []string) bool {
 	separates := func(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune(";&|()'\"`", r) }
 	for _, text := range texts {
 		for word := range strings.FieldsFuncSeq(text, separates) {
@@ -34,7 +34,7 @@ func Mentioned(texts ...string) bool {
 func (p Process) installs() bool {
 	switch p.Name {
 	case "ssh": // it carries the output of a program on another host
-		return Mentioned(p.args...)
+		return namesManager(p.args)
 	case "apt", "apt-get":
 		return aptVerb(p.args) != "update" // one that hangs on a mirror would keep its lock
 	default:
