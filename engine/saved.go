@@ -232,6 +232,8 @@ func (p *Plan) sameChanges(now *Plan) error {
 	}
 	if len(stale.Differences) == 0 {
 		differ("the details of the changes differ")
+		expected := now.withHosts(func(h *HostPlan) { h.Changes = slices.Concat(h.Changes, h.unlisted) }).lines()
+		stale.Differences = append(stale.Differences, linesOnlyIn("expected with the current values:", expected, after)...)
 	}
 	stale.Differences = append(stale.Differences, p.volatileAdvice(now)...)
 	return stale
