@@ -53,7 +53,7 @@ func TestAPreviewNamesTheLinesThatUseWhatItCannotKnow(t *testing.T) {
 		"results that nothing reads":   {"local r = a:run('x') task('file')", nil},
 		"whether a task changes":       {"assert(task('file').changed)", nil},
 		"outputs of an idle task":      {"local _ = task('idle').size", nil},
-		"each host before its change":  {"for _, h in ipairs(hosts()) do h:query('x') h:run('y') end", nil},
+		"each host before its change":  {"for _, h in ipairs(hosts()) do h:query('x') h:run('y') end", []int{1}},
 		"a wait that is over":          {"wait(function() return true end)", nil},
 		"a caught read":                {"pcall(a.query, a, 'x')", nil},
 		"an output":                    {"local r = task('upgrade')\nif r.reboot_required then end", []int{2}},
