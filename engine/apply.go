@@ -171,7 +171,7 @@ func (r *run) perform(ctx context.Context, p *Plan) error {
 	if p.Empty() && len(r.undos.ofScripts()) == 0 {
 		r.nothing(ctx, p)
 		r.printPlannedValues(ctx, p)
-		r.clearDebts(work)
+		r.clearFollowUpNotes(work)
 		r.recovery.readReport(work)
 		if err := r.endUnfinished(ctx, work); err != nil {
 			return err
@@ -207,7 +207,7 @@ func (r *run) perform(ctx context.Context, p *Plan) error {
 	r.undos.resolveRunbookUndos(work)
 	r.reportEarlyEnd(work)
 	r.reviewFindings(work)
-	r.clearDebts(work)
+	r.clearFollowUpNotes(work)
 	r.rollback.performSteps(work)
 	r.recovery.readReport(work)
 	return r.blocked()

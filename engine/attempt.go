@@ -62,7 +62,7 @@ func (r *run) attempt(ctx context.Context, n *node, subject string, on []invento
 		if o.result.Status != event.Skipped {
 			o.status = event.OK // this process changes nothing
 		}
-		r.pay(ctx, n, c, on[0].Name)
+		r.recordCompletion(ctx, n, c, on[0].Name)
 		return nil
 	}
 	if err != nil || c.skip != "" {
@@ -105,14 +105,14 @@ func (r *run) attempt(ctx context.Context, n *node, subject string, on []invento
 	if len(changes) > 0 && (hp == nil || len(hp.Changes) == 0 || hp.Condition != "" || hp.Changes[0].Predicted != "") {
 		r.e.tell(ctx, n.task.Path, subject, event.StepPlanned{Changes: n.shown(changes, r.e.cfg.Secrets)})
 	}
-	if err := r.borrow(ctx, n, c, changes); err != nil {
+	if err := r.recordChanges(ctx, n, c, changes); err != nil {
 		o.notDone = promises(changes)
 		return err
 	}
 	madeEarlier := len(o.done)
 	err = r.converge(ctx, unbounded, c, look, act, hp, changes, o)
 	if isUntouched(err) && len(o.done) == madeEarlier {
-		r.withdrawDebts(ctx, n, c, changes)
+		r.withdrawChanges(ctx, n, c, changes)
 	}
 	if err == nil && trial != nil {
 		err = trial.await(unbounded, look)
@@ -138,7 +138,7 @@ func (r *run) attempt(ctx context.Context, n *node, subject string, on []invento
 		err = r.result(ctx, n, look, c.args, changed, o)
 	}
 	if changed || err == nil { // a read is done only when it has its result
-		r.pay(ctx, n, c, on[0].Name)
+		r.recordCompletion(ctx, n, c, on[0].Name)
 	}
 	return err
 }

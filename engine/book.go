@@ -35,7 +35,7 @@ type book struct {
 
 	offline    []offlineNode
 	proposed   proposedPackages
-	debts      *debts
+	followUps  *pendingFollowUps
 	past       *pastWork // nil unless the run is resumed
 	identities identity.Digester
 	findings   *findings       // nil in a Series
@@ -105,7 +105,7 @@ func (e *Engine) readBook(rb *Runbook) (*book, diag.List) {
 		b.byName[rb.Site.Hosts[i].Name] = &rb.Site.Hosts[i]
 	}
 	b.flatten(rb.Steps, nil)
-	b.follow()
+	b.linkFollowUps()
 	b.openLedger()
 	seen := map[string]bool{}
 	var problems diag.List

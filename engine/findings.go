@@ -27,10 +27,10 @@ type findings struct {
 	due      []dueFollowUp
 }
 
-// dueFollowUp is a finding until its payment is made.
+// dueFollowUp is a finding until its completion is made.
 type dueFollowUp struct {
 	finding.Finding
-	payment payment
+	completion completion
 }
 
 func newFindings() *findings {
@@ -82,21 +82,21 @@ func (t *target) announce(f finding.Finding, listed bool) finding.Finding {
 	return f
 }
 
-// findDebts reports the follow-ups that are due: the task's hook, and the task itself if it has changes.
-func (t *target) findDebts(changes bool) {
+// reportPendingFollowUps reports the follow-ups that are due: the task's hook, and the task itself if it has changes.
+func (t *target) reportPendingFollowUps(changes bool) {
 	all, path, host := t.b.findings, t.n.task.Path, t.n.owner(t.key.host)
-	for _, debt := range t.b.open(t.n, t.key.host, t.key.item) {
-		if !changes && debt.Step != path {
+	for _, change := range t.b.pendingChanges(t.n, t.key.host, t.key.item) {
+		if !changes && change.Step != path {
 			continue
 		}
 		f := t.announce(finding.Finding{
 			Subject: "the follow-up in " + path, Host: host, State: finding.Pending, Severity: finding.Warning,
 			Text: fmt.Sprintf("still pending: %s made a change in run %s, and its follow-up task %s has not succeeded since then",
-				debt.Step, debt.Run, path),
+				change.Step, change.Run, path),
 		}, all != nil)
 		if all != nil {
 			all.mu.Lock()
-			all.due = append(all.due, dueFollowUp{f, payment{debt.Token, path, host, t.key.item}})
+			all.due = append(all.due, dueFollowUp{f, completion{change.Token, path, host, t.key.item}})
 			all.mu.Unlock()
 		}
 	}
@@ -141,7 +141,7 @@ func (b *book) listFindings() []finding.Finding {
 		found = append(found, all.last[key].found...)
 	}
 	for _, d := range all.due {
-		if !b.debts.paid[d.payment] {
+		if !b.followUps.completed[d.completion] {
 			due = append(due, d.Finding)
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pxrun/pxrun/internal/plan/owed"
+	"github.com/pxrun/pxrun/internal/plan/followup"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
@@ -129,11 +129,11 @@ func (m *machine) serveNotes(c transport.Command) (r transport.Result) {
 	defer m.w.mu.Unlock()
 	switch {
 	case m.noteFiles == nil:
-	case c.Script == owed.Read.Script:
+	case c.Script == followup.Read.Script:
 		for _, name := range slices.Sorted(maps.Keys(m.noteFiles)) {
 			r.Stdout = append(r.Stdout, m.noteFiles[name]...)
 		}
-	case c.Script == owed.Write().Script:
+	case c.Script == followup.Write().Script:
 		for pair := range slices.Chunk(c.Argv, 2) {
 			m.noteFiles[pair[0]] += pair[1] + "\n"
 		}

@@ -10,7 +10,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/depends"
-	"github.com/pxrun/pxrun/internal/plan/owed"
+	"github.com/pxrun/pxrun/internal/plan/followup"
 )
 
 // narrow leaves out of a task what the runbook's selection does not have.
@@ -81,10 +81,10 @@ func (b *book) partial(changed []Ref) *event.Partial {
 
 // awaits reports whether a task or item has to follow up one of the changes, or a change of an earlier run.
 func (b *book) awaits(n *node, item *Item, changes map[Ref]bool) bool {
-	open := b.open(n, "", cmp.Or(item, &Item{}).Key)
+	open := b.pendingChanges(n, "", cmp.Or(item, &Item{}).Key)
 	return slices.ContainsFunc(n.task.refers(item), func(r Ref) bool {
-		return slices.Contains(n.task.Follows, r.Path) && (changes[r] || slices.ContainsFunc(open, func(debt owed.Note) bool {
-			return debt.Step == r.Path && (r.Key == "" || r.Key == debt.Item)
+		return slices.Contains(n.task.Follows, r.Path) && (changes[r] || slices.ContainsFunc(open, func(change followup.Note) bool {
+			return change.Step == r.Path && (r.Key == "" || r.Key == change.Item)
 		}))
 	})
 }
@@ -101,11 +101,11 @@ func (p *Plan) changing() (all []Ref) {
 	return all
 }
 
-// borrowed are the tasks and items for whose changes this process has noted a debt.
-func (d *debts) borrowed() []Ref {
+// recordedChanges are the tasks and items whose changes this process has recorded.
+func (d *pendingFollowUps) recordedChanges() []Ref {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return lists.Map(d.own, func(debt owed.Note) Ref { return Ref{debt.Step, debt.Item} })
+	return lists.Map(d.own, func(change followup.Note) Ref { return Ref{change.Step, change.Item} })
 }
 
 // leftBefore describes the tasks and items up to n that the selection leaves out, as far as their arguments are known.

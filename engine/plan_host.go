@@ -226,7 +226,7 @@ func (p *planner) planCall(ctx context.Context, t *target, c *call, evidence cer
 		return
 	}
 	if !hp.guessed {
-		t.findDebts(len(hp.Changes) > 0)
+		t.reportPendingFollowUps(len(hp.Changes) > 0)
 	}
 	if !conditional {
 		hp.Printed = t.printed(c.args)

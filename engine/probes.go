@@ -163,7 +163,7 @@ func (e *Engine) reachHost(ctx context.Context, b *book, host string, cluster []
 		return
 	}
 	defer release()
-	first := b.debtProbes()
+	first := b.followUpProbes()
 	needFacts := false
 	for i, n := range b.nodes {
 		first = append(first, cluster[i][host]...)
@@ -180,7 +180,7 @@ func (e *Engine) reachHost(ctx context.Context, b *book, host string, cluster []
 	}
 	// A read that fails here fails again where a task makes it, and is reported there.
 	_ = k.ahead(ctx, first)
-	e.readDebts(ctx, b, k)
+	e.readFollowUpNotes(ctx, b, k)
 	if !needFacts || e.gather(ctx, k) != nil {
 		return
 	}

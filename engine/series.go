@@ -161,7 +161,7 @@ func (s *Series) Do(ctx context.Context, steps []Step, look Look) (TaskResult, e
 	if problems.HasErrors() {
 		return TaskResult{}, problems
 	}
-	clear(b.debts.followers) // a script decides itself what follows a change
+	clear(b.followUps.followers) // a script decides itself what follows a change
 	s.mu.Lock()
 	b.before, b.scripted = s.tasks, true
 	b.past = nil // a script is resumed by its steps
@@ -392,7 +392,7 @@ func (r *run) failed() error {
 	return errors.Join(errs...)
 }
 
-// End ends the series: after an interrupt it takes back what is safe. failed is why whoever decides on the tasks has given
+// End ends the series: after an interrupt it cancels what is safe. failed is why whoever decides on the tasks has given
 // up; nil if all went well. The summary tells of every task; the error is nil only if everything was done.
 func (s *Series) End(ctx context.Context, failed error) (event.Summary, error) {
 	rb := s.rb

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/pxrun/pxrun/engine"
-	"github.com/pxrun/pxrun/internal/plan/owed"
+	"github.com/pxrun/pxrun/internal/plan/followup"
 	"github.com/pxrun/pxrun/internal/testkit/storedkit"
 	"github.com/stretchr/testify/require"
 )
@@ -32,17 +32,17 @@ func TestStoredFactsDigest(t *testing.T) {
 }
 
 // As 42e63911 stores them.
-func TestStoredDebts(t *testing.T) {
-	const debt = `{"token":"T","step":"site/conf","run":"01RUN","at":"pve2","limit":["pve1"]}`
-	const payment = `{"token":"T","step":"site/conf","by":"site/reload","host":"pve1","item":"a"}`
+func TestStoredFollowUpNotes(t *testing.T) {
+	const change = `{"token":"T","step":"site/conf","run":"01RUN","at":"pve2","limit":["pve1"]}`
+	const completion = `{"token":"T","step":"site/conf","by":"site/reload","host":"pve1","item":"a"}`
 	const withdrawal = `{"token":"T","step":"site/conf","by":"-","at":"pve2","withdraws":true}`
-	require.Empty(t, slices.DeleteFunc(owed.WithoutWithdrawn(owed.Parse(debt+"\n"+withdrawal)), func(n owed.Note) bool { return n.Withdraws }))
-	require.Equal(t, []string{".owed", ".paid"}, []string{owed.Debts, owed.Payments})
+	require.Empty(t, slices.DeleteFunc(followup.WithoutWithdrawn(followup.Parse(change+"\n"+withdrawal)), func(n followup.Note) bool { return n.Withdraws }))
+	require.Equal(t, []string{".owed", ".paid"}, []string{followup.ChangesSuffix, followup.CompletionsSuffix})
 	for dir, unprivileged := range map[string]bool{"/var/lib/pxrun": false, "/home/ann/.local/state/pxrun": true} {
 		host := storedkit.NewHost(t, storedkit.Files{
-			dir + "/owed/T.owed": debt + "\n", dir + "/owed/T.paid": payment + "\n",
+			dir + "/owed/T.owed": change + "\n", dir + "/owed/T.paid": completion + "\n",
 		})
 		host.Unprivileged = unprivileged
-		storedkit.Kept(t, "["+debt+","+payment+"]", owed.Parse(host.Output(owed.Read)))
+		storedkit.Kept(t, "["+change+","+completion+"]", followup.Parse(host.Output(followup.Read)))
 	}
 }

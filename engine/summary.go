@@ -19,7 +19,7 @@ import (
 // summary tells of every task and host what was and what was not done.
 func (r *run) summary(p *Plan, why error) event.Summary {
 	s := event.Summary{Steps: make([]event.StepSummary, 0, len(r.records)), Findings: r.b.listFindings()}
-	s.Partial = r.b.partial(r.b.debts.borrowed())
+	s.Partial = r.b.partial(r.b.followUps.recordedChanges())
 	s.Recovery = r.recovery.report
 	s.Offline = p.Offline
 	s.Undeclared = p.Undeclared

@@ -21,7 +21,7 @@ func (r *run) discountChange(ctx context.Context, act *target, c module.Change) 
 		return false
 	}
 	if !act.n.hasScriptsAround() {
-		r.withdrawDebts(ctx, act.n, act.asked, []module.Change{c})
+		r.withdrawChanges(ctx, act.n, act.asked, []module.Change{c})
 	}
 	return true
 }

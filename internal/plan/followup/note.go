@@ -1,9 +1,9 @@
-// Package owed stores on hosts that a task has changed something, until the tasks that follow it up have run.
+// Package followup stores on hosts that a task has changed something, until the tasks that follow it up have run.
 //
-// A Note is one line of JSON in a file of /var/lib/pxrun/owed. A debt is appended to TOKEN.owed before the change is
-// made. A payment is appended to TOKEN.paid, on any host, when a follow-up has succeeded. A token stands for the changes
-// of one task in one process, so a payment never covers a change that came after it.
-package owed
+// A Note is one line of JSON in a file of /var/lib/pxrun/owed. The note of a change is appended to TOKEN.owed before the change is
+// made. A completion is appended to TOKEN.paid, on any host, when a follow-up has succeeded. A token stands for the changes
+// of one task in one process, so a completion never covers a change that came after it.
+package followup
 
 import (
 	"encoding/json"
@@ -14,7 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
-// Note is a debt, or a payment if By is set.
+// Note records a change, or the completion of a follow-up if By is set.
 type Note struct {
 	Token string `json:"token"`
 	// Step is the path of the task that changed something, and Run the run in which it did.
@@ -22,27 +22,27 @@ type Note struct {
 	Run  string `json:"run,omitempty"`
 	// By is the path of the task that has followed it up.
 	By string `json:"by,omitempty"`
-	// Host and Item are those of Step in a debt, and of By in a payment. Host is "" for a task that runs once.
+	// Host and Item are those of Step in a change, and of By in a completion. Host is "" for a task that runs once.
 	Host string `json:"host,omitempty"`
 	Item string `json:"item,omitempty"`
 	// At is where the change was made, and Limit the hosts to which its run was limited.
 	At    string   `json:"at,omitempty"`
 	Limit []string `json:"limit,omitempty"`
-	// Withdraws marks a payment that cancels one debt with the same Host, Item and At, because its change was not made.
+	// Withdraws marks a completion that cancels one change with the same Host, Item and At, because its change was not made.
 	Withdraws bool `json:"withdraws,omitempty"`
 }
 
-// Payment is the note that says that a task has followed a debt up for one of its hosts and items.
-func (debt Note) Payment(by, host, item string) Note {
-	return Note{Token: debt.Token, Step: debt.Step, By: by, Host: host, Item: item}
+// Completion is the note that says that a task has followed a change up for one of its hosts and items.
+func (change Note) Completion(by, host, item string) Note {
+	return Note{Token: change.Token, Step: change.Step, By: by, Host: host, Item: item}
 }
 
-// Withdrawal is the note that cancels a debt. Its By names no task, so older versions ignore it.
-func (debt Note) Withdrawal() Note {
-	return Note{Token: debt.Token, Step: debt.Step, By: "-", Host: debt.Host, Item: debt.Item, At: debt.At, Withdraws: true}
+// Withdrawal is the note that cancels a change. Its By names no task, so older versions ignore it.
+func (change Note) Withdrawal() Note {
+	return Note{Token: change.Token, Step: change.Step, By: "-", Host: change.Host, Item: change.Item, At: change.At, Withdraws: true}
 }
 
-// WithoutWithdrawn removes one debt for each withdrawal. A retry that has noted the debt again leaves it in place.
+// WithoutWithdrawn removes one change for each withdrawal. A retry that has noted the change again leaves it in place.
 func WithoutWithdrawn(notes []Note) []Note {
 	left := slices.Clone(notes)
 	for _, w := range notes {
@@ -56,14 +56,14 @@ func WithoutWithdrawn(notes []Note) []Note {
 	return left
 }
 
-func (debt Note) sameChange(other Note) bool {
-	return debt.Token == other.Token && debt.Host == other.Host && debt.Item == other.Item && debt.At == other.At
+func (change Note) sameChange(other Note) bool {
+	return change.Token == other.Token && change.Host == other.Host && change.Item == other.Item && change.At == other.At
 }
 
-// Within reports whether a run with this limit has all hosts that the debt's own run had.
-func (debt Note) Within(limit []string) bool {
+// Within reports whether a run with this limit has all hosts that the change's own run had.
+func (change Note) Within(limit []string) bool {
 	outside := func(host string) bool { return !slices.Contains(limit, host) }
-	return len(limit) == 0 || len(debt.Limit) > 0 && !slices.ContainsFunc(debt.Limit, outside)
+	return len(limit) == 0 || len(change.Limit) > 0 && !slices.ContainsFunc(change.Limit, outside)
 }
 
 const (
@@ -91,29 +91,29 @@ func isToken(text string) bool { return text != "" && !strings.ContainsAny(text,
 
 // Write is the command that appends notes to their files. They are on the disk when it ends.
 func Write(notes ...Note) transport.Command {
-	c := transport.Command{Mutates: true, Timeout: timeout, Script: "# note what a change owes\n" + folder +
+	c := transport.Command{Mutates: true, Timeout: timeout, Script: "# record the state of follow-ups\n" + folder +
 		`set -e; [ -d "$d" ] || mkdir -p "$d"; umask 077
 while [ $# -gt 0 ]; do printf '%s\n' "$2" >>"$d/$1"; sync "$d/$1" "$d"; shift 2; done`}
 	for _, n := range notes {
 		line, _ := json.Marshal(n) //nolint:errchkjson // only strings
-		file := n.Token + Debts
+		file := n.Token + ChangesSuffix
 		if n.By != "" {
-			file = n.Token + Payments
+			file = n.Token + CompletionsSuffix
 		}
 		c.Argv = append(c.Argv, file, string(line))
 	}
 	return c
 }
 
-// The endings of the two files of a token. All its debts must be removed before any payment, or they are due again.
+// The endings of the two files of a token. All its changes must be removed before any completion, or they are due again.
 const (
-	Debts    = ".owed"
-	Payments = ".paid"
+	ChangesSuffix     = ".owed"
+	CompletionsSuffix = ".paid"
 )
 
 // Remove is the command that removes one file of each token.
 func Remove(ending string, tokens []string) transport.Command {
 	return transport.Command{Mutates: true, Timeout: timeout, Argv: append([]string{ending}, tokens...),
-		Script: "# clear what was owed\n" + folder +
+		Script: "# remove the notes of completed follow-ups\n" + folder +
 			`e=$1; shift; for t in "$@"; do rm -f "$d/$t$e" || exit; done; rmdir "$d" 2>/dev/null; true`}
 }
