@@ -18,6 +18,7 @@ type callKey struct{ host, item string }
 // call is a task evaluated for one host and item.
 type call struct {
 	host, item string
+	each       *Item  // nil without for_each
 	skip       string // why it does not run
 	unknown    string // why it cannot be evaluated yet
 	// unknownCondition says that the unknown part is the task's when, and that the arguments were not evaluated.
@@ -74,7 +75,7 @@ func sameFacts(a, b cty.Value) bool {
 // evaluate makes a call anew. Without when, the task's condition is taken to hold.
 func (n *node) evaluate(s Scope, when func(Scope) (bool, *Unknown, diag.List)) *call {
 	key := keyOf(s)
-	c := &call{host: key.host, item: key.item, facts: s.Facts}
+	c := &call{host: key.host, item: key.item, each: s.Item, facts: s.Facts}
 	err := guard(n.spec.Name, func() error {
 		if when == nil || c.evaluateCondition(s, when) {
 			n.evaluateArguments(s, c)

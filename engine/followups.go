@@ -1,74 +1,113 @@
 package engine
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"sync"
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/followup"
 	"github.com/zclconf/go-cty/cty"
 )
 
-// pendingFollowUps are the changes whose follow-ups may not have run (ADR 80). This file decides; followups_notes.go reads and writes.
+// pendingFollowUps are the changes whose follow-ups may not have run (ADR 80). This file shows them to expressions.
+// followups_due.go decides which tasks run, and followups_notes.go reads and writes the notes on the hosts.
 type pendingFollowUps struct {
 	// followers are, by the path of a task, those that ask whether it has changed. An after hook follows its own task.
 	followers map[string][]*node
+	// declared has each follow-up as the site declares it, with expressions that see no earlier change.
+	declared map[*node]*Task
 
 	mu sync.Mutex
 	// earlier are the changes that other processes have left, own those of this one.
 	earlier, own []followup.Note
 	completions  []followup.Note // of other processes
-	completed    map[completion]bool
-	tokens       map[string]string            // this process's, by the path of their task
-	tokensByHost map[string][]string          // the tokens of which a host has a file
-	blocks       map[*Rolling][]followup.Note // those that were open when a block first asked
+	// completed has the completions of all processes, and completedNow those of this one.
+	completed, completedNow map[completion]bool
+	sequence                int                 // the highest in completions
+	tokens                  map[string]string   // this process's, by the path of their task
+	tokensByHost            map[string][]string // the tokens of which a host has a file
+	due                     *dueFollowUps       // nil until it is needed, and after more notes have been read
 }
 
 type completion struct{ token, by, host, item string }
 
 func completionOf(n followup.Note) completion { return completion{n.Token, n.By, n.Host, n.Item} }
 
-// follow finds the follow-ups of a book, and lets their expressions see earlier changes as changes.
+// linkFollowUps finds the tasks that depend on another task's change. If an earlier run made that change and then
+// stopped, they still run.
 func (b *book) linkFollowUps() {
 	b.followUps = &pendingFollowUps{
-		followers: map[string][]*node{}, completed: map[completion]bool{}, tokens: map[string]string{},
-		tokensByHost: map[string][]string{}, blocks: map[*Rolling][]followup.Note{},
+		followers: map[string][]*node{}, declared: map[*node]*Task{}, tokens: map[string]string{}, tokensByHost: map[string][]string{},
+		completed: map[completion]bool{}, completedNow: map[completion]bool{},
 	}
 	for _, n := range b.nodes {
 		for _, path := range n.follows() {
 			b.followUps.followers[path] = append(b.followUps.followers[path], n)
 		}
-		if len(n.task.Follows) == 0 {
-			continue
+		if len(n.task.Follows) > 0 {
+			b.followUps.declared[n] = n.task
+			n.plainWhen = n.task.When
+			n.task = b.asFollowUp(n)
 		}
-		t, plain := *n.task, n.task
-		t.Hosts, t.Items, t.Args = reminded(b, n, t.Hosts), reminded(b, n, t.Items), reminded(b, n, t.Args)
-		t.When = func(s Scope) (bool, *Unknown, diag.List) { // a change never keeps a task from running
-			if yes, unknown, problems := b.shouldRunFollowUp(n, plain, s); yes || unknown != nil || problems.HasErrors() {
-				return yes, unknown, problems
-			}
-			return b.shouldRunFollowUp(n, plain, b.remind(n, s))
-		}
-		n.task = &t
-		n.plainWhen = plain.When
 	}
 }
 
-// shouldRunFollowUp is the condition of a follow-up. Its hosts and items were chosen with the changes of all of them, so it asks
-// again whether the results of this scope lead to this host and item, and what each.value is then.
-func (b *book) shouldRunFollowUp(n *node, t *Task, s Scope) (bool, *Unknown, diag.List) {
-	b.followUps.mu.Lock()
-	pending := slices.ContainsFunc(b.followUps.earlier, func(change followup.Note) bool { return slices.Contains(t.Follows, change.Step) })
-	b.followUps.mu.Unlock()
-	if pending && t.Hosts != nil && n.owner(s.Host.Name) != "" {
+// asFollowUp returns a copy of a task in which every expression sees the changes of earlier runs.
+func (b *book) asFollowUp(n *node) *Task {
+	declared := n.task
+	t := *declared
+	t.Hosts = seeingChanges(b, n, t.Hosts)
+	t.Items = seeingChanges(b, n, t.Items)
+	t.Args = seeingChanges(b, n, t.Args)
+	t.When = func(s Scope) (bool, *Unknown, diag.List) { return b.shouldRunFollowUp(n, s) }
+	if t.Values != nil {
+		t.Values = func(s Scope) cty.Value { return declared.Values(b.followUpScope(n, s)) }
+	}
+	if t.KnownArgs != nil {
+		t.KnownArgs = func(s Scope) any { return declared.KnownArgs(b.followUpScope(n, s)) }
+	}
+	linkHook := func(h *Hook) *Hook {
+		if h == nil {
+			return nil
+		}
+		linked := *h
+		linked.Args = seeingChanges(b, n, h.Args)
+		return &linked
+	}
+	t.Before = linkHook(t.Before)
+	t.After = linkHook(t.After)
+	t.Checks = lists.Map(t.Checks, linkHook)
+	return &t
+}
+
+// shouldRunFollowUp is the condition of a follow-up. It must hold with the changes that all tasks of the host see, and
+// also without those for which this task is complete.
+func (b *book) shouldRunFollowUp(n *node, s Scope) (bool, *Unknown, diag.List) {
+	due := b.dueFollowUps()
+	if s.Host == nil || len(due.changesFor(n, "")) == 0 {
+		return b.followUps.declared[n].evaluateWhen(s)
+	}
+	holds, unknown, problems := b.selects(n, b.withChanges(s, due.toFollowUp(n, s.Host.Name, s.Item)))
+	if !holds {
+		return false, unknown, b.explainLostOutput(n, s, problems)
+	}
+	return b.selects(n, b.followUpScope(n, s))
+}
+
+// selects reports whether the hosts, the items and the condition of a follow-up all include the scope's host and item.
+func (b *book) selects(n *node, s Scope) (bool, *Unknown, diag.List) {
+	t := b.followUps.declared[n]
+	if t.Hosts != nil && n.owner(s.Host.Name) != "" {
 		hosts, unknown, problems := t.Hosts(Scope{Results: s.Results})
 		if hosts != nil && unknown == nil && !problems.HasErrors() && !slices.Contains(hosts, s.Host.Name) { // nil is all
 			return false, nil, nil
 		}
 	}
-	if pending && s.Item != nil {
+	if s.Item != nil {
 		items, unknown, problems := t.Items(s)
 		if i := slices.IndexFunc(items, func(item Item) bool { return item.Key == s.Item.Key }); i >= 0 {
 			s.Item = &items[i]
@@ -76,27 +115,25 @@ func (b *book) shouldRunFollowUp(n *node, t *Task, s Scope) (bool, *Unknown, dia
 			return false, nil, nil
 		}
 	}
+	return t.evaluateWhen(s)
+}
+
+func (t *Task) evaluateWhen(s Scope) (bool, *Unknown, diag.List) {
 	if t.When == nil {
 		return true, nil, nil
 	}
 	return t.When(s)
 }
 
-// over gives the hosts of a block, with those where one of its tasks has a change to follow up. They stay in it when they pay.
+// over gives the hosts of a rolling block, including those on which one of its follow-ups is due.
 func (b *book) over(block *Rolling, s Scope) ([]string, *Unknown, diag.List) {
-	var open []followup.Note
+	due := b.dueFollowUps()
 	for _, n := range b.nodes {
 		if n.block == block {
-			open = append(open, b.pendingChanges(n, "", "")...)
+			s = b.withChanges(s, due.selectingHosts(n))
 		}
 	}
-	b.followUps.mu.Lock()
-	open = append(open, b.followUps.blocks[block]...)
-	if len(open) > 0 && b.followUps.blocks[block] == nil {
-		b.followUps.blocks[block] = open
-	}
-	b.followUps.mu.Unlock()
-	return block.Over(b.withChanges(s, open))
+	return block.Over(s)
 }
 
 // follows are the paths of the tasks that a task follows up.
@@ -115,7 +152,7 @@ func (n *node) owner(subject string) string {
 	return subject
 }
 
-// open are the earlier changes that a task has yet to follow up for a host and item. With no host, as for the expression
+// pendingChanges are the earlier changes that a task has yet to follow up for a host and item. With no host, as for the expression
 // that gives its hosts, each change counts for its own.
 func (b *book) pendingChanges(n *node, host, item string) []followup.Note {
 	d := b.followUps
@@ -134,7 +171,7 @@ func (b *book) pendingChanges(n *node, host, item string) []followup.Note {
 		perHost := source == n || n.block != nil && source.block == n.block
 		switch {
 		case perHost && change.Host != "" && change.Host != subject, source == n && change.Item != item:
-		case n.task.Procedure != "" && n.task.Procedure != source.task.Procedure: // it is due whole until all of it has succeeded
+		case n.isBuiltInAfter(source):
 			open = append(open, change)
 		case !d.completed[completion{change.Token, n.task.Path, n.owner(subject), item}]:
 			open = append(open, change)
@@ -143,32 +180,53 @@ func (b *book) pendingChanges(n *node, host, item string) []followup.Note {
 	return open
 }
 
-// reminded is an expression of a task, to which the tasks that it has yet to follow up have changed something.
-func reminded[T any](b *book, n *node, evaluate func(Scope) (T, *Unknown, diag.List)) func(Scope) (T, *Unknown, diag.List) {
+// seeingChanges wraps an expression of a follow-up, so that it is evaluated in followUpScope.
+func seeingChanges[T any](b *book, n *node, evaluate func(Scope) (T, *Unknown, diag.List)) func(Scope) (T, *Unknown, diag.List) {
 	if evaluate == nil {
 		return nil
 	}
-	return func(s Scope) (T, *Unknown, diag.List) { return evaluate(b.remind(n, s)) }
+	return func(s Scope) (T, *Unknown, diag.List) {
+		value, unknown, problems := evaluate(b.followUpScope(n, s))
+		return value, unknown, b.explainLostOutput(n, s, problems)
+	}
 }
 
-// remind adds to a scope the changes that are open for its host and item.
-func (b *book) remind(n *node, s Scope) Scope {
-	var host, item string
-	if s.Host != nil {
-		host = s.Host.Name
+// explainLostOutput adds advice to the errors of a follow-up that uses the output of a command of an earlier run. Only that
+// run has the output, and the command's own guard keeps it from running again.
+func (b *book) explainLostOutput(n *node, s Scope, problems diag.List) diag.List {
+	if !problems.HasErrors() || s.Host == nil {
+		return problems
 	}
-	if s.Item != nil {
-		item = s.Item.Key
+	for _, change := range b.dueFollowUps().visible(n, s.Host.Name) {
+		source := b.byPath(change.Step)
+		result, ran := s.Results[source.task.Name].Hosts[s.Host.Name]
+		hasOutput := result.Outputs != cty.NilVal || result.Items != cty.NilVal
+		if ran && !hasOutput && b.usesOutputOf(n, source) {
+			detail := fmt.Sprintf("Task %q made its change in run %s, and only that run has the task's output. "+
+				"To finish the pending follow-up task %q, run `pxrun resume %[2]s`.", source.task.Name, change.Run, n.task.Name)
+			return slices.Concat(diag.Error("Output of an earlier run", detail, n.task.Range), problems)
+		}
 	}
-	return b.withChanges(s, b.pendingChanges(n, host, item))
+	return problems
 }
 
-func (b *book) withChanges(s Scope, open []followup.Note) Scope {
-	for _, change := range open {
-		name := b.byPath(change.Step).task.Name
-		if result, ran := s.Results[name]; ran {
-			s.Results = maps.Clone(s.Results)
-			s.Results[name] = withChange(result, change)
+// followUpScope adds the changes of earlier runs that still count on the scope's host.
+func (b *book) followUpScope(n *node, s Scope) Scope {
+	if s.Host == nil {
+		return b.withChanges(s, b.dueFollowUps().selectingHosts(n))
+	}
+	return b.withChanges(s, b.dueFollowUps().visible(n, s.Host.Name))
+}
+
+func (b *book) withChanges(s Scope, changes []followup.Note) Scope {
+	if len(changes) > 0 {
+		s.Results = maps.Clone(s.Results)
+	}
+	for _, change := range changes {
+		source := b.byPath(change.Step)
+		if result, ran := s.Results[source.task.Name]; ran {
+			change.Item = b.keyInResults(source, change, s)
+			s.Results[source.task.Name] = withChange(result, change)
 		}
 	}
 	return s
@@ -203,12 +261,14 @@ func (r *run) completedTokens() (tokens []string) {
 	d := r.b.followUps
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	checked := map[string]bool{}
 	for _, change := range slices.Concat(d.earlier, d.own) {
 		source := r.b.byPath(change.Step)
-		if source == nil || slices.Contains(tokens, change.Token) || !change.Within(r.e.cfg.Limit) {
+		if source == nil || checked[change.Token] || !change.Within(r.e.cfg.Limit) {
 			continue
 		}
-		if !slices.ContainsFunc(append([]*node{source}, d.followers[change.Step]...), func(n *node) bool {
+		checked[change.Token] = true
+		if !slices.ContainsFunc(append(r.b.withDependents(d.followers[change.Step]), source), func(n *node) bool {
 			return !r.endedWell(n) && (n != source || n.left == "" || n.task.After != nil)
 		}) {
 			tokens = append(tokens, change.Token)
@@ -234,11 +294,10 @@ func (r *run) endedWell(n *node) bool {
 	if n.left != "" || n.narrowed || hosts == nil || len(hosts) == 0 && len(r.e.cfg.Limit) > 0 {
 		return false
 	}
-	rec := r.records[n.index]
-	rec.mu.Lock()
-	defer rec.mu.Unlock()
-	return !slices.ContainsFunc(hosts, func(host string) bool {
-		o := rec.outcomes[host]
-		return o == nil || o.bypassed || severity[o.status] > severity[event.Changed]
-	})
+	return !slices.ContainsFunc(hosts, func(host string) bool { return !r.endedWellOn(n, host) })
+}
+
+func (r *run) endedWellOn(n *node, host string) bool {
+	o := r.records[n.index].outcomeOf(host)
+	return o != nil && !o.bypassed && severity[o.status] <= severity[event.Changed]
 }

@@ -45,17 +45,28 @@ func (e *Engine) readFollowUpNotes(ctx context.Context, b *book, k *link) {
 				"manually, then remove %s.* from /var/lib/pxrun/owed or ~/.local/state/pxrun/owed", note.Step, note.Run, note.Token)})
 		}
 	}
+	current, removed := b.renumberItems(followup.WithoutWithdrawn(notes))
+	for _, note := range removed {
+		e.tell(ctx, note.Step, k.host.Name, event.Warning{Text: fmt.Sprintf("item %q of %s made a change in run %s, and for_each no longer "+
+			"has that item. If a follow-up task is still pending for that item, do its work manually", note.Item, note.Step, note.Run)})
+	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, note := range notes {
 		d.tokensByHost[k.host.Name] = append(d.tokensByHost[k.host.Name], note.Token)
 	}
-	for _, note := range followup.WithoutWithdrawn(notes) {
-		if note.By != "" {
-			d.completed[completionOf(note)], d.completions = true, append(d.completions, note)
-		} else if note.Token != d.tokens[note.Step] { // a host is read again after a checkpoint
+	for _, note := range current {
+		switch {
+		case note.Token == d.tokens[note.Step], d.completedNow[completionOf(note)]: // a host is read again after a checkpoint
+			continue
+		case note.By == "":
 			d.earlier = append(d.earlier, note)
+		default:
+			d.completed[completionOf(note)] = true
+			d.completions = append(d.completions, note)
+			d.sequence = max(d.sequence, note.Sequence)
 		}
+		d.due = nil
 	}
 }
 
@@ -73,6 +84,7 @@ func (r *run) recordChanges(ctx context.Context, n *node, asked *call, changes [
 		return nil
 	}
 	var noted []string
+	value, length := r.b.listItem(n, asked)
 	for _, c := range acts(changes) {
 		if slices.Contains(noted, c.Host) {
 			continue
@@ -82,7 +94,7 @@ func (r *run) recordChanges(ctx context.Context, n *node, asked *call, changes [
 		d.tokens[path] = cmp.Or(d.tokens[path], rand.Text())
 		change := followup.Note{
 			Token: d.tokens[path], Step: path, Run: r.e.cfg.RunID, Host: n.owner(asked.host), Item: asked.item,
-			At: c.Host, Limit: r.e.cfg.Limit,
+			At: c.Host, Limit: r.e.cfg.Limit, Digest: itemDigest(d.tokens[path], value), Length: length,
 		}
 		d.own = append(d.own, change)
 		d.mu.Unlock()
@@ -125,12 +137,21 @@ func hostOf(c module.Change) string { return c.Host }
 // recordCompletion notes that a task has succeeded for a host and item, and so has followed up all changes that came before.
 func (r *run) recordCompletion(ctx context.Context, n *node, asked *call, at string) {
 	d := r.b.followUps
+	if len(n.follows()) == 0 {
+		return
+	}
 	var completions []followup.Note
+	value, length := r.b.listItem(n, asked)
 	d.mu.Lock()
 	for _, change := range slices.Concat(d.earlier, d.own) {
 		p := change.Completion(n.task.Path, n.owner(asked.host), asked.item)
-		if slices.Contains(n.follows(), change.Step) && !d.completed[completionOf(p)] {
-			d.completed[completionOf(p)], completions = true, append(completions, p)
+		if slices.Contains(n.follows(), change.Step) && !d.completedNow[completionOf(p)] {
+			d.completed[completionOf(p)] = true
+			d.completedNow[completionOf(p)] = true
+			p.Sequence = d.sequence + 1
+			p.Digest = itemDigest(p.Token, value)
+			p.Length = length
+			completions = append(completions, p)
 		}
 	}
 	d.mu.Unlock()
@@ -141,6 +162,75 @@ func (r *run) recordCompletion(ctx context.Context, n *node, asked *call, at str
 		text := "cannot record that the task succeeded, so a later apply may repeat it: " + err.Error()
 		r.e.tell(ctx, n.task.Path, asked.host, event.Warning{Text: text})
 	}
+}
+
+// recordFinishedFollowUps notes, for the changes that stay pending, which follow-ups have no work left on a host. A skipped
+// task writes no completion, so the next run could not otherwise distinguish it from a task that was never reached.
+func (r *run) recordFinishedFollowUps(ctx context.Context, completedTokens []string) {
+	d := r.b.followUps
+	byToken := map[string][]followup.Note{}
+	for _, change := range slices.Concat(d.earlier, d.own) {
+		if !slices.Contains(completedTokens, change.Token) {
+			byToken[change.Token] = append(byToken[change.Token], change)
+		}
+	}
+	if len(byToken) == 0 {
+		return
+	}
+	iter.Iterator[string]{MaxGoroutines: r.e.cfg.Parallelism}.ForEach(slices.Sorted(maps.Keys(r.b.byName)), func(host *string) {
+		var notes []followup.Note
+		for _, token := range slices.Sorted(maps.Keys(byToken)) {
+			notes = append(notes, r.finishedFollowUps(byToken[token], *host)...)
+		}
+		if len(notes) == 0 {
+			return
+		}
+		if _, err := r.runBeside(ctx, *host, followup.Write(notes...)); err != nil {
+			r.e.tell(ctx, "", *host, event.Warning{Text: "cannot record the finished follow-up tasks, so a later apply may repeat them: " + err.Error()})
+		}
+	})
+}
+
+// finishedFollowUps returns the notes of recordFinishedFollowUps for the changes of one token, and one host.
+func (r *run) finishedFollowUps(changes []followup.Note, host string) (notes []followup.Note) {
+	first := changes[0]
+	source := r.b.byPath(first.Step)
+	wasHidden := func(change followup.Note) bool { // from the conditions, by a failure or by the limit
+		succeeded := r.endedWellOn(source, change.Host) || r.endedWell(source)
+		return !succeeded || !change.Within(r.e.cfg.Limit)
+	}
+	if source == nil || source.left != "" || source.narrowed {
+		return nil
+	}
+	for _, n := range r.b.followUps.followers[first.Step] {
+		relevant := lists.Filter(changes, func(change followup.Note) bool { return n.seesChange(source, change, host) })
+		ranWhole := n.left == "" && !n.narrowed && n.includes(host)
+		if n == source || !ranWhole || slices.ContainsFunc(relevant, wasHidden) {
+			continue
+		}
+		finished := r.endedWellOn(n, host)
+		if n.runsForAllHosts() {
+			finished = r.endedWell(n)
+		}
+		if finished || r.blockIgnoredFailure(n, host) {
+			note := first.Finish(n.task.Path, n.followUpHost(host))
+			note.Sequence = r.b.followUps.sequence + 1
+			notes = append(notes, note)
+		}
+	}
+	return notes
+}
+
+// blockIgnoredFailure reports whether a block has made its changes despite an ignored failure of n. Such a failure must not
+// make every later apply repeat the block.
+func (r *run) blockIgnoredFailure(n *node, host string) bool {
+	if o := r.records[n.index].outcomeOf(host); o == nil || o.handled != event.Ignored {
+		return false
+	}
+	return slices.ContainsFunc(r.b.nodes, func(other *node) bool {
+		o := r.records[other.index].outcomeOf(host)
+		return o != nil && o.status == event.Changed && n.runsTogetherWith(other)
+	})
 }
 
 // errNoHostConnected says that there is no place for notes, as before machines are switched on.
@@ -186,6 +276,7 @@ func (r *run) runBeside(ctx context.Context, host string, c command) (asked bool
 // clearFollowUpNotes removes the notes of changes whose follow-ups are complete.
 func (r *run) clearFollowUpNotes(ctx context.Context) {
 	tokens, tokensByHost := r.completedTokens(), r.b.followUps.tokensByHost
+	r.recordFinishedFollowUps(ctx, tokens)
 	hosts := slices.DeleteFunc(slices.Sorted(maps.Keys(tokensByHost)), func(host string) bool {
 		return !slices.ContainsFunc(tokensByHost[host], func(token string) bool { return slices.Contains(tokens, token) })
 	})

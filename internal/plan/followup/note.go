@@ -30,11 +30,23 @@ type Note struct {
 	Limit []string `json:"limit,omitempty"`
 	// Withdraws marks a completion that cancels one change with the same Host, Item and At, because its change was not made.
 	Withdraws bool `json:"withdraws,omitempty"`
+	// Digest identifies the value of Item if Item is an index, and Length is the length of its list, if known.
+	Digest string `json:"digest,omitempty"`
+	Length int    `json:"length,omitempty"`
+	// Sequence orders completions: a process uses a higher number than any that it has read.
+	Sequence int `json:"sequence,omitempty"`
+	// Finished is the path of a follow-up that had no work left on Host when its run ended, also if it was skipped.
+	Finished string `json:"finished,omitempty"`
 }
 
 // Completion is the note that says that a task has followed a change up for one of its hosts and items.
 func (change Note) Completion(by, host, item string) Note {
 	return Note{Token: change.Token, Step: change.Step, By: by, Host: host, Item: item}
+}
+
+// Finish is the note that says that a task has no work left on a host. Its By names no task, so older versions ignore it.
+func (change Note) Finish(task, host string) Note {
+	return Note{Token: change.Token, Step: change.Step, By: "-", Host: host, Finished: task}
 }
 
 // Withdrawal is the note that cancels a change. Its By names no task, so older versions ignore it.
@@ -95,7 +107,7 @@ func Write(notes ...Note) transport.Command {
 		`set -e; [ -d "$d" ] || mkdir -p "$d"; umask 077
 while [ $# -gt 0 ]; do printf '%s\n' "$2" >>"$d/$1"; sync "$d/$1" "$d"; shift 2; done`}
 	for _, n := range notes {
-		line, _ := json.Marshal(n) //nolint:errchkjson // only strings
+		line, _ := json.Marshal(n) //nolint:errchkjson // only plain values
 		file := n.Token + ChangesSuffix
 		if n.By != "" {
 			file = n.Token + CompletionsSuffix
