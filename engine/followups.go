@@ -27,10 +27,11 @@ type pendingFollowUps struct {
 	completions  []followup.Note // of other processes
 	// completed has the completions of all processes, and completedNow those of this one.
 	completed, completedNow map[completion]bool
-	sequence                int                 // the highest in completions
-	tokens                  map[string]string   // this process's, by the path of their task
-	tokensByHost            map[string][]string // the tokens of which a host has a file
-	due                     *dueFollowUps       // nil until it is needed, and after more notes have been read
+	sequence                int                    // the highest in completions
+	tokens                  map[string]string      // this process's, by the path of their task
+	tokensByHost            map[string][]string    // the tokens of which a host has a file
+	limitAllows             func(host string) bool // set when notes are read
+	due                     *dueFollowUps          // nil until it is needed, and after more notes have been read
 }
 
 type completion struct{ token, by, host, item string }

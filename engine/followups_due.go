@@ -57,7 +57,8 @@ func (b *book) findDueFollowUps(changes, completions []followup.Note) *dueFollow
 			d.hosts[n] = []string{""}
 		}
 		for _, host := range d.hosts[n] {
-			if f := (followUpOn{n, host}); d.hasWorkLeft(f, s) {
+			selected := n.left == "" && (host == "" || b.followUps.limitAllows(host))
+			if f := (followUpOn{n, host}); selected && d.hasWorkLeft(f, s) {
 				d.pending[f] = true
 			}
 		}

@@ -36,7 +36,7 @@ func (e *Engine) readFollowUpNotes(ctx context.Context, b *book, k *link) {
 	if err = cmp.Or(err, r.Err(followup.Read)); err != nil {
 		e.tell(ctx, "", k.host.Name, event.Warning{Text: "cannot read the list of pending follow-up tasks: " + err.Error()})
 	}
-	notes := followup.Parse(r.Out())
+	notes := b.renumberCalls(followup.Parse(r.Out()))
 	for i, note := range notes {
 		first := i == 0 || notes[i-1].Token != note.Token
 		if first && note.By == "" && strings.HasPrefix(note.Step, b.rb.Name+"/") && b.byPath(note.Step) == nil {
@@ -55,6 +55,7 @@ func (e *Engine) readFollowUpNotes(ctx context.Context, b *book, k *link) {
 	for _, note := range notes {
 		d.tokensByHost[k.host.Name] = append(d.tokensByHost[k.host.Name], note.Token)
 	}
+	d.limitAllows = e.limitAllows
 	for _, note := range current {
 		switch {
 		case note.Token == d.tokens[note.Step], d.completedNow[completionOf(note)]: // a host is read again after a checkpoint
@@ -96,6 +97,7 @@ func (r *run) recordChanges(ctx context.Context, n *node, asked *call, changes [
 			Token: d.tokens[path], Step: path, Run: r.e.cfg.RunID, Host: n.owner(asked.host), Item: asked.item,
 			At: c.Host, Limit: r.e.cfg.Limit, Digest: itemDigest(d.tokens[path], value), Length: length,
 		}
+		change.Arguments = r.b.argumentsInCall(n, change)
 		d.own = append(d.own, change)
 		d.mu.Unlock()
 		follower := d.followers[path][0].task.Path

@@ -89,11 +89,20 @@ func (q question) isAskedInBinding(t taskUse) bool {
 	return (t.asksChange && slices.Equal(q, aboutChange)) || (t.asksFailure && slices.Equal(q, aboutFailure))
 }
 
+// passesWholeResult recognises { conf = task.conf }, with which a template can read any attribute of the result.
+func passesWholeResult(item hclsyntax.ObjectConsItem) bool {
+	reference, ok := item.ValueExpr.(*hclsyntax.ScopeTraversalExpr)
+	return ok && reference.Traversal.RootName() == "task" && len(reference.Traversal) == 2
+}
+
 // isAskedBy reports whether an expression takes one of the attributes of any value, also of a loop's variable.
 func (q question) isAskedBy(expr hclsyntax.Expression) (asks bool) {
 	_ = hclsyntax.VisitAll(expr, func(n hclsyntax.Node) hcl.Diagnostics {
 		if literal, ok := n.(*hclsyntax.LiteralValueExpr); ok { // as in lookup(task.conf, "changed", false)
 			asks = asks || literal.Val.RawEquals(cty.StringVal(q[0]))
+		}
+		if object, ok := n.(*hclsyntax.ObjectConsExpr); ok && slices.Equal(q, aboutChange) {
+			asks = asks || slices.ContainsFunc(object.Items, passesWholeResult)
 		}
 		asks = asks || slices.ContainsFunc(stepsOf(n), func(name string) bool { return slices.Contains(q, name) })
 		return nil

@@ -86,6 +86,25 @@ func TestANewApplyRepeatsWhatAPendingFollowUpNeeds(t *testing.T) {
 	}
 }
 
+func TestATemplateSeesThePendingChangeOfAFollowUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := startFollowUps(t, `try work CHANGED; task "template" "t" {; path = "/root/seen"; source = "t.tmpl"; vars = { c = task.conf }; }`, "")
+		s.write("t.tmpl", "changed: ${c.changed}")
+		s.applyAfresh(false)
+		s.shell(s.hosts[1], "rm /root/broken")
+		require.Equal(t, "|work|", s.applyAfresh(true))
+		require.Equal(t, "changed: true", s.shell(s.hosts[1], "cat /root/seen"))
+	})
+}
+
+func TestAFollowUpThatIsLeftOutDoesNotRepeatItsBlock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := startFollowUps(t, `block "b" {; CHANGED; log restart; log debug tags = ["never"]; }`, "")
+		require.Equal(t, "restart|restart|restart", s.applyAfresh(true))
+		require.Equal(t, "||", s.applyAfresh(true))
+	})
+}
+
 func TestARepeatedBlockStaysPendingUntilItsEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := startFollowUps(t, `block "b" {; CHANGED; log stop; try work; always {; task "command" "start" { run = "test ! -e /root/stuck" }; }; }`, "")
@@ -99,17 +118,22 @@ func TestARepeatedBlockStaysPendingUntilItsEnd(t *testing.T) {
 }
 
 func TestAPendingFollowUpMovesWithItsListItem(t *testing.T) {
-	for name, c := range map[string]struct{ loop, item string }{
-		"same list": {`for_each = local.all; when = task.f.items[each.key].changed`, "each.value"},
-		"results":   {`for_each = task.f.items; when = each.value.changed`, "local.all[each.key]"},
-		"filtered":  {`for_each = [for i, v in local.all : v if task.f.items[i].changed]`, "each.value"},
+	const (
+		file   = `task "file" "f" {; for_each = local.all; path = "/root/f-${each.value}"; content = "x"; }; `
+		reload = `task "command" "reload" {; run = "test ! -e /root/$I && echo $I >>/root/log"; `
+		part   = `runbook "part" {; argument "name" {}; task "file" "f" {; path = "/root/f-${arg.name}"; content = "x"; }; ` +
+			reload + `when = task.f.changed; env = { I = arg.name }; }; }`
+	)
+	for name, steps := range map[string]string{
+		"same list":      file + reload + `for_each = local.all; when = task.f.items[each.key].changed; env = { I = each.value }; }`,
+		"results":        file + reload + `for_each = task.f.items; when = each.value.changed; env = { I = local.all[each.key] }; }`,
+		"filtered":       file + reload + `for_each = [for i, v in local.all : v if task.f.items[i].changed]; env = { I = each.value }; }`,
+		"called runbook": `task "part" "u" {; for_each = local.all; name = each.value; }`,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				s := startFollowUps(t, `task "file" "f" {; for_each = local.all; path = "/root/f-${each.value}"; content = "x"; }; `+
-					`task "command" "reload" {; `+c.loop+`; env = { I = `+c.item+` }; run = "test ! -e /root/$I && echo $I >>/root/log"; }`,
-					`locals { all = ["first", "broken"] }`)
+				s := startFollowUps(t, steps, `locals { all = ["first", "broken"] }; `+part)
 				require.Equal(t, "first broken|first|first broken", s.applyAfresh(false))
 				text, err := os.ReadFile(s.path("site.hcl"))
 				require.NoError(t, err)

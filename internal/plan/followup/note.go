@@ -33,6 +33,8 @@ type Note struct {
 	// Digest identifies the value of Item if Item is an index, and Length is the length of its list, if known.
 	Digest string `json:"digest,omitempty"`
 	Length int    `json:"length,omitempty"`
+	// Arguments is a digest of the arguments of Step, if Step is in a runbook that is called for each item of a list.
+	Arguments string `json:"arguments,omitempty"`
 	// Sequence orders completions: a process uses a higher number than any that it has read.
 	Sequence int `json:"sequence,omitempty"`
 	// Finished is the path of a follow-up that had no work left on Host when its run ended, also if it was skipped.
