@@ -121,7 +121,7 @@ func TestAPendingFollowUpMovesWithItsListItem(t *testing.T) {
 	const (
 		file   = `task "file" "f" {; for_each = local.all; path = "/root/f-${each.value}"; content = "x"; }; `
 		reload = `task "command" "reload" {; run = "test ! -e /root/$I && echo $I >>/root/log"; `
-		part   = `runbook "part" {; argument "name" {}; task "file" "f" {; path = "/root/f-${arg.name}"; content = "x"; }; ` +
+		part   = `runbook "part" {; hosts = group.web; argument "name" {}; task "file" "f" {; path = "/root/f-${arg.name}"; content = "x"; }; ` +
 			reload + `when = task.f.changed; env = { I = arg.name }; }; }`
 	)
 	for name, steps := range map[string]string{
