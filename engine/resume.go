@@ -198,7 +198,7 @@ func (w *pastWork) resumption(n *node, c *call, s Scope, fresh *freshChanges) (r
 		return r
 	}
 	r = w.resumeGeneral(pc, fresh)
-	if r.decision.Action == resume.StartOver && n.block != nil && n.isOwnWork() {
+	if w.reopensHost(pc, r.decision, fresh) {
 		w.reopened.Store(blockHost{n.block, c.host}, true)
 	}
 	return r

@@ -180,8 +180,7 @@ func (p *planner) listDecision(n *node, r resumption, hp *HostPlan) {
 		}
 		listed = t.BegunItems[hp.Item] && n.causesWork()
 	case resume.FollowsChange, resume.Edited, resume.Undone, resume.CleanedUp:
-		isDropped := n.isImperative(nil) && w.hasFinishedHost(n, hp.Host) && !w.isReopened(n.block, hp.Host)
-		listed = hp.mayChange() && !isDropped
+		listed = hp.mayChange()
 	default:
 	}
 	if hp.Item != "" {
@@ -191,6 +190,18 @@ func (p *planner) listDecision(n *node, r resumption, hp *HostPlan) {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		w.decisions[decisionKey{n.index, hp.Host, hp.Item}] = item
+	}
+}
+
+// keepFinished corrects the decision about a call on a host that its rolling block leaves alone. A doubt stays.
+func (w *pastWork) keepFinished(n *node, hp HostPlan) {
+	if w == nil {
+		return
+	}
+	key := decisionKey{n.index, hp.Host, hp.Item}
+	if item := w.decisions[key]; item.Action == resume.StartOver || item.Action == resume.Retry {
+		item.Decision = resume.Decide(resume.History{Finished: true}, "")
+		w.decisions[key] = item
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/certainty"
 	"github.com/pxrun/pxrun/internal/plan/identity"
 	"github.com/pxrun/pxrun/internal/plan/progress"
+	"github.com/pxrun/pxrun/internal/plan/resume"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 )
 
@@ -82,6 +83,41 @@ func (f *freshChanges) precedes(b *book, n *node, host string, s Scope) bool {
 	}
 	holds, _, _ := n.plainWhen(s)
 	return holds
+}
+
+// has reports whether a task changes a host in this process. The empty name stands for any host.
+func (f *freshChanges) has(n *node, host string) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for name, tasks := range f.tasks {
+		if tasks[n] && (host == "" || host == name) {
+			return true
+		}
+	}
+	return false
+}
+
+// reopensHost reports whether a command runs again even if its rolling block has finished the host. A mere repetition of
+// the rollout's preparation is no reason for that, but a corrected or restored file is.
+func (w *pastWork) reopensHost(pc pastCall, decision resume.Decision, fresh *freshChanges) bool {
+	n := pc.n
+	if decision.Action != resume.StartOver || n.block == nil || !n.isOwnWork() || !n.isImperative(pc.c.args) {
+		return false
+	}
+	if decision.Reason != resume.FollowsChange || w.startsOver(n, pc.host, pc.t.Latest()) {
+		return decision.Reason != resume.OutputLost
+	}
+	return slices.ContainsFunc(w.b.nodes[:n.index], func(earlier *node) bool {
+		isRepeated := w.Temporary[earlier.task.Path] || w.cleanedUp[progress.Key{Step: earlier.task.Path, Host: pc.host}]
+		if isRepeated || earlier.block == n.block || earlier.spec.Purpose != module.State {
+			return false
+		}
+		if w.edited && slices.Contains(w.b.usersOf(earlier), n) && fresh.has(earlier, "") {
+			return true
+		}
+		changesHost := fresh.has(earlier, pc.host) || w.progressOf(earlier, pc.host).LastChange > pc.t.End
+		return changesHost && (w.edited || !earlier.isImperative(nil))
+	})
 }
 
 // renewsOutputFor reports whether a task uses the output of a task that runs again on another host. Call it with mu held.

@@ -298,6 +298,7 @@ func (p *planner) works(block *Rolling, hosts []string) map[string]*hostWork {
 	for _, t := range p.plan.Tasks {
 		for i, h := range t.Hosts {
 			if w := all[h.Host]; byStep[t.Step] != nil && w != nil && w.idle == doneBefore {
+				p.b.past.keepFinished(byStep[t.Step], h)
 				t.Hosts[i] = HostPlan{Host: h.Host, Item: h.Item, Skipped: doneBefore}
 			}
 		}
