@@ -228,7 +228,12 @@ func TestBlocksStartOverAfterTheyHaveFailed(t *testing.T) {
 			require.NotZero(t, p.exit)
 			s.takeLogs()
 			s.shell(s.hosts[1], "rm /root/broken")
-			assert.Zero(t, s.pxrun(p.state, "resume", p.events[0].Run, "--auto-approve").exit, steps)
+			resume := []string{"resume", p.events[0].Run, "--auto-approve"}
+			if mayHavePrepared := strings.HasPrefix(steps, "log p"); mayHavePrepared {
+				assert.Equal(t, 6, s.pxrun(p.state, resume...).exit, steps)
+				resume = append(resume, "--on-doubt=continue")
+			}
+			assert.Zero(t, s.pxrun(p.state, resume...).exit, steps)
 			assert.Equal(t, want, s.takeLogs(), steps)
 		})
 	}
