@@ -221,7 +221,7 @@ func (w *pastWork) editedBlockAfter(pc pastCall) string {
 		if !later.isGeneral() || w.progressOf(later, pc.host).LastChange < pc.t.LastChange {
 			continue
 		}
-		if !w.mayBeReverted(later, pc.host) && (!later.keepsGoing() || w.lastReactionTo(later, pc.host) == 0) {
+		if !w.mayLackPreparation(later, pc) {
 			continue
 		}
 		for _, other := range w.callsOf(later, pc.host, w.firstResults()) {
@@ -231,6 +231,18 @@ func (w *pastWork) editedBlockAfter(pc pastCall) string {
 		}
 	}
 	return ""
+}
+
+// mayLackPreparation reports whether work after a task may have reverted what an earlier call has prepared for that task.
+func (w *pastWork) mayLackPreparation(n *node, earlier pastCall) bool {
+	host := earlier.host
+	if w.mayBeReverted(n, host) || (n.keepsGoing() && w.lastReactionTo(n, host) > 0) {
+		return true
+	}
+	block := n.place.Outermost()
+	return block == earlier.n.place.Outermost() && slices.ContainsFunc(w.blocks[block], func(later *node) bool {
+		return later.index > n.index && !later.writesFiles() && w.hasChanged(later, host)
+	})
 }
 
 // changesAfterFailure identifies a change that has followed a later failure which the resume retries. That change may have

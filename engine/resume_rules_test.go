@@ -256,6 +256,15 @@ func TestAnEditedTaskGetsWhatItsBlockHasCleanedUp(t *testing.T) {
 	assert.Equal(t, []string{"aabbcc", "aabbcc"}, []string{s.writers("stop"), s.writers("start")})
 }
 
+func TestAnEditInTheMiddleOfAFinishedBlockAsks(t *testing.T) {
+	s := failedSite(t, `block "convert" {{ task "exec" "stop" {{ key = "stop" }}
+		task "exec" "work" {{ key = "work"; value = "v1" }}
+		task "exec" "start" {{ key = "start" }}
+		rescue {{ task "check" "give_up" {{ that = false }} }} }}`)
+	s.replace("v1", "v2")
+	assert.Equal(t, []string{"stop a may_have_prepared", "stop c may_have_prepared"}, s.start(edited).decisions(resume.Ask))
+}
+
 func TestAServiceThatWasStoppedAfterAFailedCheck(t *testing.T) {
 	s := failedSite(t, `task "exec" "start" {{ key = "service"; value = "up" }}
 		task "get" "health" {{ key = "health" }}
