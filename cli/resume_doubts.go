@@ -12,7 +12,7 @@ import (
 )
 
 const doubtQuestion = `
-  c  continue: the work in doubt stays finished
+  c  continue with the current values: the work in doubt stays finished
   s  start over: that work and the later work on its host run again
   q  quit without a change
 `

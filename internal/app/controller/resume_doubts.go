@@ -151,6 +151,6 @@ func (s *session) refuseDoubts(id string, typed Request, cause error) error {
 		flags += " --accept-changes"
 	}
 	return Fail(engine.ExitRefused, fmt.Errorf("%w. Nothing was changed.\n"+
-		"To leave the work in doubt finished: pxrun resume %[2]s --on-doubt=continue%[3]s\n"+
-		"To do that work again: pxrun resume %[2]s --on-doubt=start-over%[3]s", cause, id, flags))
+		"To continue with the current values, and leave that work finished: pxrun resume %[2]s --on-doubt=continue%[3]s\n"+
+		"To repeat that work and the later work on its host: pxrun resume %[2]s --on-doubt=start-over%[3]s", cause, id, flags))
 }

@@ -34,7 +34,8 @@ func mayAcceptChanges(r Request, run journal.Info) bool {
 // checkSources refuses to resume a run with other files than it was approved with, unless a person approves the new plan. asked is
 // the request without the recorded values. Runs of older versions have no fingerprints.
 func (s *session) checkSources(run journal.Info, asked Request) error {
-	s.edited = run.Sources == nil || addsArguments(run.Arguments, asked.Arguments)
+	// A takeover only supplies the arguments that the record withholds.
+	s.edited = run.Sources == nil || (!asked.unattended() && addsArguments(run.Arguments, asked.Arguments))
 	if run.Sources == nil {
 		return nil
 	}
