@@ -205,7 +205,14 @@ func (s *session) describeCall(l *lua.LState, name string, args []Value, stored 
 			d.Work += " " + strings.Join(what, " ")
 		}
 	}
-	d.Command = strings.HasSuffix(name, ":run") || d.Work == "task command"
+	d.Command = strings.HasSuffix(name, ":run") || d.Work == "task command" || d.Work == "task script"
+	if name == "task" && optionsOf(args)["sensitive"] != true {
+		for _, key := range []string{"name", "path", "run"} {
+			if what, isText := optionsOf(args)[key].(string); isText {
+				d.Work += " " + what
+			}
+		}
+	}
 	d.Unchecked = d.Command && optionsOf(args)["check"] == false
 	if out := storedOutput(name, stored); out != nil {
 		d.HasOutput = out["stdout"] != "" || out["stderr"] != ""

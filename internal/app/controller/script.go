@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/identity"
 	"github.com/pxrun/pxrun/internal/plan/library"
 	"github.com/pxrun/pxrun/internal/plan/preview"
 	"github.com/pxrun/pxrun/internal/plan/replay"
@@ -38,14 +39,15 @@ type scriptRun struct {
 
 // scriptPass is what the scripts of one preview, or of one run, share.
 type scriptPass struct {
-	series   *engine.Series
-	previews bool
-	silent   bool
-	trial    bool          // see replay.RunTrial
-	probing  chan struct{} // has an element while a probe is planned
-	printed  atomic.Bool
-	clock    *preview.Clock // nil for the real one
-	changed  atomic.Int64   // tasks that have changed something
+	series     *engine.Series
+	previews   bool
+	silent     bool
+	trial      bool               // see replay.RunTrial
+	probing    chan struct{}      // has an element while a probe is planned
+	identities *identity.Digester // nil outside a trial
+	printed    atomic.Bool
+	clock      *preview.Clock // nil for the real one
+	changed    atomic.Int64   // tasks that have changed something
 
 	mu    sync.Mutex
 	names map[string]int    // how many tasks have begun of each name, steps included

@@ -9,6 +9,7 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/identity"
 	"github.com/pxrun/pxrun/internal/plan/preview"
 	"github.com/pxrun/pxrun/internal/plan/replay"
 	"github.com/pxrun/pxrun/internal/plan/resume"
@@ -47,11 +48,13 @@ func (s *session) recordAnswers(series *engine.Series) {
 // trialsIn runs trials of the script in a preview.
 func (s *session) trialsIn(ctx context.Context, series *engine.Series) replay.RunTrial {
 	began := module.WallTime(series.Target())
+	identities := &identity.Digester{Store: s.run}
 	return func(root *replay.Scope) error {
 		pass := s.newScriptRun(series)
 		pass.previews = true
 		pass.silent = true
 		pass.trial = true
+		pass.identities = identities
 		tracker := &preview.Tracker{}
 		pass.clock = preview.NewClock(tracker, began)
 		root.OnSkip(func(stem string) { pass.countTask(stem) })

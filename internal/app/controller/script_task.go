@@ -56,6 +56,9 @@ func (s *scriptRun) Task(ctx context.Context, name string, args map[string]lua.V
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, inLua(err))
 	}
+	if call := replay.CallOf(ctx); call.IsProbe() {
+		call.SetSources(s.identities.Of(decoded, t.Sensitive))
+	}
 	t.Args = func(engine.Scope) (any, *engine.Unknown, diag.List) { return decoded, nil, nil }
 	result, err := s.do(ctx, t)
 	return resultOf(result, m.Spec().Scope == module.PerCluster), err

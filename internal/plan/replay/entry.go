@@ -30,6 +30,8 @@ const (
 	Recheck Kind = "recheck"
 	// AtStop has the answer that a call gave when the run had stopped.
 	AtStop Kind = "at_stop"
+	// Sources has the identity of a task's arguments with the contents of its source files, at the same time.
+	Sources Kind = "sources"
 	// Turns has the IDs of turns in its Value, in their order and with blanks between them.
 	Turns Kind = "turns"
 	// Guests has the state of the script's guests at the time when the script failed.

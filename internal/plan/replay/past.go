@@ -19,7 +19,7 @@ type pastCall struct {
 	undone, afresh bool
 	// revised says that a resume has replaced the answer, and redone that the present review has added a Redo.
 	revised, redone bool
-	atStop          Entry
+	atStop, sources Entry
 	stopPosition    int
 }
 
@@ -73,7 +73,7 @@ func readPast(entries []Entry) *past {
 		case Settled:
 			p.settled = i
 			p.raised = nil
-		case Retry, Redo, Revised, Reopened, AtStop:
+		case Retry, Redo, Revised, Reopened, AtStop, Sources:
 			p.applyDecision(i, e)
 		case Seed:
 			p.seed = e.Value
@@ -162,6 +162,8 @@ func (p *past) applyDecision(position int, e Entry) {
 	case e.Kind == Reopened:
 		p.reopenSteps(e.Scope)
 	case c == nil:
+	case e.Kind == Sources:
+		c.sources = e
 	case e.Kind == AtStop:
 		c.atStop = e
 		c.stopPosition = position

@@ -38,7 +38,7 @@ func newReviewer(cfg Config, run RunTrial) *reviewer {
 	log := New(cfg).Log
 	r := &reviewer{cfg: cfg, run: run, log: log, past: log.past, facts: map[*pastCall]*resume.History{}}
 	r.findings = &findings{
-		described: map[address]Description{}, outputUsed: map[address]bool{},
+		described: map[address]Description{}, outputUsed: map[address]bool{}, sources: map[string]string{},
 		present: map[string]Answer{}, own: map[address]Answer{}, checked: map[address]bool{},
 	}
 	for _, c := range r.past.order {

@@ -19,6 +19,9 @@ func RecordAnswers(ctx context.Context, cfg Config, run RunTrial) error {
 	}
 	r.runTrial(&trial{survey: true, atStop: true}, nil)
 	for _, c := range r.calls {
+		if sources := r.sources[c.address().digest()]; sources != "" {
+			r.decide(c.decision(Sources, sources))
+		}
 		if now := r.answerOf(c); now.Value != "" && !now.Secret && !now.Unavailable {
 			r.decide(c.decision(AtStop, now.Value))
 		}

@@ -29,11 +29,16 @@ func (r *reviewer) reopenEditedSteps() {
 
 // reviewEdits adds the facts for edited changes. An edit of a loop also reaches the machines and items that are done.
 func (r *reviewer) reviewEdits(t *trial) {
-	if !r.cfg.Edited {
-		return
-	}
 	removed := lists.Filter(r.calls, r.wasRemoved)
 	edits := r.findEdits(t)
+	for _, c := range lists.Filter(r.calls, r.hasOtherSources) {
+		removed = append(removed, c)
+		edits[c] = c.address()
+		r.decide(c.decision(Sources, r.sources[c.address().digest()]))
+	}
+	if len(edits) == 0 {
+		return
+	}
 	stoppedAt := lists.Filter(r.calls, func(c *pastCall) bool { return c.position > r.past.settled && !r.factsOf(c).Finished })
 	if len(stoppedAt) == 0 {
 		stoppedAt = r.calls[len(r.calls)-1:]
@@ -50,11 +55,17 @@ func (r *reviewer) reviewEdits(t *trial) {
 		if resume.Decide(*facts, "").Action == resume.Ask {
 			r.markPreparations(old)
 		}
-		if r.actionFor(old) == resume.Skip {
+		if r.actionFor(old) == resume.Skip && at != old.address() {
 			r.recordUnder(at, old)
 		}
 	}
 	r.current = r.try()
+}
+
+// hasOtherSources reports whether a source file of a finished task was edited after the stop.
+func (r *reviewer) hasOtherSources(c *pastCall) bool {
+	before, now := r.log.valueOf(c.sources), r.sources[c.address().digest()]
+	return r.isFinishedChange(c) && before != "" && now != "" && before != now
 }
 
 // wasRemoved reports whether the edited script no longer makes a change that the run has begun.

@@ -47,6 +47,8 @@ type findings struct {
 	outputUsed map[address]bool
 	// present has the answers of the hosts, by the digest of the call. Each host is asked once.
 	present map[string]Answer
+	// sources has the present values for entries of the kind Sources, by the same digests.
+	sources map[string]string
 	// own has the answers that hold for one call only.
 	own map[address]Answer
 	// checked has the recorded calls whose present answers are needed.
@@ -130,6 +132,13 @@ func (c *Call) SetAnswer(a Answer) {
 	c.scope.mu.Lock()
 	defer c.scope.mu.Unlock()
 	c.scope.trial.present[c.Digest] = a
+}
+
+// SetSources gives the review the identity of the task that a probe is for.
+func (c *Call) SetSources(identity string) {
+	c.scope.mu.Lock()
+	defer c.scope.mu.Unlock()
+	c.scope.trial.sources[c.Digest] = identity
 }
 
 // SetOwnAnswer keeps an answer that was derived from the call's recorded result.
