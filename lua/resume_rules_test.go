@@ -93,6 +93,10 @@ var resumeCases = map[string]resumeCase{
 		edited: `for _, flag in ipairs({"x", "y"}) do run("stop") run("grow " .. flag) run("start") end`,
 		asks:   resume.EditOfFinishedHost, continued: "grow y,start", startedOver: "stop,grow x,start,stop,grow y,start",
 	},
+	"a saved value that was used before a failed check": {
+		script:    `local v = get("x") run("clear x") run("log " .. v) assert(run("show ready").stdout == "yes")`,
+		continued: "show ready",
+	},
 	"a lost check": {script: `assert(get("x") == "yes") run("one") run("need ready")`, elsewhere: true, continued: "need ready"},
 	"a lost value": {
 		script: `local v = get("x") run("clear x") run("need ready") run("log " .. v)`, elsewhere: true,

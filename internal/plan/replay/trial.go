@@ -198,5 +198,12 @@ func (t *trial) failed() bool { return t.err != nil }
 
 // getsFurther reports whether the trial passes the point at which another trial has failed.
 func (t *trial) getsFurther(other *trial) bool {
-	return other.failed() && (!t.failed() || len(t.work()) > len(other.work()))
+	if !other.failed() || !t.failed() {
+		return other.failed()
+	}
+	if len(t.visits) <= len(other.visits) || len(t.work()) <= len(other.work()) {
+		return false
+	}
+	last := t.visits[len(t.visits)-1] // a detour that ends at the same check is no progress
+	return other.reached[last.address] == nil
 }
