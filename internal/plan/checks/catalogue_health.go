@@ -71,6 +71,7 @@ var upkeepChecks = []Entry{
 	{Name: "records", Forms: []string{"records"}, Accept: ByPattern},
 	{Name: "question", Forms: []string{"question:RUN"}, Accept: ByPattern},
 	{Name: "outbox", Forms: []string{"outbox"}, Accept: ByPattern},
+	{Name: "schedule", Forms: []string{"schedule:NAME", "schedule:NAME:paused"}, Accept: ByPattern},
 }
 
 // preflightChecks are made only by the module preflight.
