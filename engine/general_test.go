@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/claim"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/plan/traits"
@@ -47,9 +48,10 @@ func (a putArgs) Footprint() traits.Footprint {
 
 // execArgs are a raw command that sets a key and prints the value. With unless it has a guard.
 type execArgs struct {
-	Key    string `hcl:"key" doc:"The key."`
-	Value  string `hcl:"value,optional" doc:"The value." default:"1"`
-	Unless string `hcl:"unless,optional" doc:"Nothing is run if this key exists."`
+	Key    string      `hcl:"key" doc:"The key."`
+	Value  string      `hcl:"value,optional" doc:"The value." default:"1"`
+	Unless string      `hcl:"unless,optional" doc:"Nothing is run if this key exists."`
+	Source schema.Path `hcl:"source,optional" doc:"A local script."`
 }
 
 func (a execArgs) Footprint() traits.Footprint {

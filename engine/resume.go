@@ -69,13 +69,13 @@ func (e *Engine) readPastWork(b *book) *pastWork {
 		newAnswers: map[progress.Work]cty.Value{}, decisions: map[decisionKey]resume.Item{},
 	}
 	w.Index = progress.NewIndex(w.withoutFailedBlocks(e.cfg.Past.Progress))
-	w.edited = e.cfg.Edited || w.WasEdited
 	for key, t := range w.Tasks {
 		w.hostsOf[key.Step] = append(w.hostsOf[key.Step], key.Host)
 		if t.Ending == progress.Failed && !t.Handled {
 			w.failed[key.Host] = true
 		}
 	}
+	w.edited = e.cfg.Edited || w.WasEdited || slices.ContainsFunc(b.nodes, w.hasEditedSources)
 	w.retried = map[string]bool{}
 	for _, n := range b.nodes {
 		w.retried[n.task.Path] = len(w.failed) > 0 && w.isRetried(n)

@@ -55,7 +55,7 @@ func (w *pastWork) historyOf(pc pastCall, fresh *freshChanges) (resume.History, 
 	h.FollowsChange = outdated || w.startsOver(n, pc.host, pc.t.Latest()) || fresh.precedes(w.b, n, pc.host, pc.scope)
 	h.Edited = w.hasNewArguments(pc)
 	when := occasions{}
-	if w.edited && pc.c.runs() {
+	if pc.c.runs() && (w.edited || w.hasEditedSource(pc)) {
 		w.addEdits(&h, pc)
 		when[resume.EditOfFinishedHost] = w.b.identities.Of(pc.c.args, n.task.Sensitive)
 		when[resume.EditUnknown] = when[resume.EditOfFinishedHost]
@@ -76,6 +76,18 @@ func (w *pastWork) historyOf(pc pastCall, fresh *freshChanges) (resume.History, 
 // isDecidedByGuard reports whether the guard of a command has shown that its work was still in effect at the stop.
 func (w *pastWork) isDecidedByGuard(pc pastCall) bool {
 	return footprintOf(pc.c.args).Reads != traits.Nothing && w.stateAtStop(pc.n, pc.work()) == progress.Intact
+}
+
+// hasEditedSource finds the edit of a source file, which Config.Edited does not cover.
+func (w *pastWork) hasEditedSource(pc pastCall) bool {
+	return pc.c.runs() && identity.HasSource(pc.c.args) && !w.usesLostOutput(pc.n) && w.compareArguments(pc) == identity.Different
+}
+
+// hasEditedSources is hasEditedSource for the calls of a task that need no result.
+func (w *pastWork) hasEditedSources(n *node) bool {
+	return n.isGeneral() && slices.ContainsFunc(w.hostsOf[n.task.Path], func(host string) bool {
+		return w.b.host(host) != nil && slices.ContainsFunc(w.callsOf(n, host, nil), w.hasEditedSource)
+	})
 }
 
 // addEdits adds the facts that follow from an edit of the runbook.

@@ -3,6 +3,8 @@ package engine_test
 import (
 	"encoding/json"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -188,6 +190,17 @@ func TestAnEditIsRememberedAfterABlockedResume(t *testing.T) {
 	}
 	require.NoError(t, s.start().run())
 	assert.Equal(t, "v2,v2,v2", s.values("version"))
+}
+
+func TestAnEditedSourceFileIsAnEdit(t *testing.T) {
+	script := filepath.Join(t.TempDir(), "deploy.sh")
+	require.NoError(t, os.WriteFile(script, []byte("first"), 0o600))
+	s := failedSite(t, strings.Replace(rollOut, `value = "v1"`, fmt.Sprintf("source = %q", script), 1))
+	assert.Empty(t, s.start().decisions(resume.Ask))
+	require.NoError(t, os.WriteFile(script, []byte("second"), 0o600))
+	p := s.start()
+	assert.Equal(t, []string{"deploy a edit_of_finished_host"}, p.decisions(resume.Ask))
+	assert.Contains(t, p.decisions(resume.StartOver), "deploy b edited")
 }
 
 func TestAnEditOfARunOfAnEarlierReleaseAsks(t *testing.T) {

@@ -82,6 +82,20 @@ func (d *Digester) Compare(recorded string, args any) Match {
 	return Different
 }
 
+// HasSource reports whether arguments name a local file or directory.
+func HasSource(args any) bool {
+	v := reflect.Indirect(reflect.ValueOf(args))
+	if v.Kind() != reflect.Struct {
+		return false
+	}
+	for i := range v.NumField() {
+		if v.Field(i).Type() == reflect.TypeFor[schema.Path]() && !v.Field(i).IsZero() {
+			return true
+		}
+	}
+	return false
+}
+
 // Keyed digests a text with the run's key. The result begins with the ID of that key.
 func (d *Digester) Keyed(text string) string {
 	d.keyOnce.Do(d.loadKey)
