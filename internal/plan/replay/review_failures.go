@@ -163,11 +163,12 @@ func (r *reviewer) findLastCheck(position int, known []*pastCall) []*pastCall {
 
 // hasFinding reports whether a call has told the script something about the effect of its work.
 func (r *reviewer) hasFinding(c *pastCall) bool {
-	d := r.described[c.address()]
+	d, known := r.described[c.address()]
 	if c.Kind == Read {
 		return c.Value == TimedOut || r.past.followsChange(c)
 	}
-	return c.Kind == Change && (r.wasRemoved(c) || d.AsSuccess != "" || (d.HasOutput && r.outputUsed[c.address()]))
+	removed := !known && r.cfg.Edited // also if an undo has run since
+	return c.Kind == Change && (removed || d.AsSuccess != "" || (d.HasOutput && r.outputUsed[c.address()]))
 }
 
 func (r *reviewer) mayBeSilentCheck(c *pastCall) bool {
