@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/app/controller"
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/app/report"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/spf13/cobra"
 )
 
@@ -14,12 +16,13 @@ func newApproveCommand(a *app) *cobra.Command {
 	var reject bool
 	var o runOptions
 	cmd := &cobra.Command{
-		Use: "approve [RUN]", Short: "Approve a run that is waiting",
+		Use: "approve [RUN|SCHEDULE]", Short: "Approve a run or a schedule that is waiting",
 		Long: long(`Lets a waiting run continue. A run waits for approval of the next host if its "rolling" block sets pause = "before_node"
 or pause = "after_first". During "pxrun maintenance", the run waits until you confirm that your work is done.
-The journal records who approved.
+A "pause" task with a prompt waits too, and so does a schedule with an "approval" block. pxrun records who approved.
 
-RUN is a run ID, or the first or last characters of an ID. The default is the run that is waiting. With -i, you can also
+RUN is a run ID, or the first or last characters of an ID. The default is the run or schedule that is waiting. If several
+are waiting, pxrun lists them. With -i, or in the folder of a site that has a cluster or a schedule, you can also
 approve a run that pxrun started on another machine. pxrun then sends the approval through the nodes.
 
   pxrun approve
@@ -35,7 +38,18 @@ approve a run that pxrun started on another machine. pxrun then sends the approv
 }
 
 func runApprove(ctx context.Context, a *app, o runOptions, word string, yes bool) error {
-	id, q, err := a.controller(o.network).Approve(ctx, o.request(a), word, yes)
+	c := a.controller(o.network)
+	r, site := c.SiteToAnswer(ctx, o.request(a))
+	if names := schedulesToAnswer(site, word); len(names) > 0 {
+		if answered, err := a.answerSchedule(ctx, c, r, names, word, yes); answered || err != nil {
+			return err
+		}
+	}
+	return a.answerRun(ctx, c, r, word, yes)
+}
+
+func (a *app) answerRun(ctx context.Context, c *controller.Controller, r controller.Request, word string, yes bool) error {
+	id, q, err := c.Approve(ctx, r, word, yes)
 	if err != nil {
 		return err
 	}
@@ -47,7 +61,8 @@ func runApprove(ctx context.Context, a *app, o runOptions, word string, yes bool
 			Yes bool   `json:"yes"`
 		}{"approval", q, id, yes})
 	}
-	_, err = fmt.Fprintf(a.Out, "Run %s %s.\n", id, effectOfAnswer(q, yes))
+	lines := append(lists.Map(q.SoFar, report.Clean), fmt.Sprintf("Run %s %s.", id, effectOfAnswer(q, yes)))
+	_, err = fmt.Fprintln(a.Out, strings.Join(lines, "\n"))
 	return err
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
@@ -95,7 +96,8 @@ func runRunsList(ctx context.Context, a *app, o runOptions, most int) error {
 			if q.Handover {
 				status = "waiting for manual work on " + q.Host
 			} else if q.Asks != "" {
-				status = "waiting for confirmation"
+				first, _, _ := strings.Cut(strings.TrimSpace(q.Asks), "\n")
+				status = "waiting for confirmation: " + report.Clean(first)
 			}
 		}
 		if label := r.RollbackLabel(); label != "" {

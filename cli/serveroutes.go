@@ -17,6 +17,7 @@ func (a *app) openFleet(ctx context.Context, cmd *cobra.Command, o serveOptions)
 	sites.Lab = o.network.lab
 	config := a.fleetConfig(cmd, sites, o.network, !o.noSchedules)
 	config.Log = a.logger
+	config.PublicURL = o.server.PublicURL
 	return fleet.Open(ctx, config)
 }
 

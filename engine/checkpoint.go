@@ -124,7 +124,8 @@ func (r *run) review(ctx context.Context, c *Checkpoint, p *Plan) (err error) {
 			}
 		}
 	}
-	return r.question(ctx, r.b.hosts[0], fmt.Sprintf("Apply %s with these changes?\n- %s\n", c.Name, strings.Join(lines, "\n- ")))
+	text := fmt.Sprintf("Apply %s with these changes?\n- %s\n", c.Name, strings.Join(lines, "\n- "))
+	return r.question(ctx, PausePoint{Host: r.b.hosts[0], Question: text})
 }
 
 func withRisk(c module.Change) string {

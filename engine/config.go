@@ -77,9 +77,9 @@ type Config struct {
 	FinishBegun bool
 	// Source is a digest of the files and variables, which saved plans carry.
 	Source string
-	// Approve asks the person at the terminal; nil means that nobody is there.
+	// Approve answers the questions of tasks in place of Consent, without events. It may be nil.
 	Approve func(ctx context.Context, question string) error
-	// Consent waits until somebody lets a rolling block go on, and tells who. A no is a *RejectedError. nil means that nobody can.
+	// Consent waits until somebody lets the run go on, and tells who. A no is a *RejectedError. nil means that nobody can.
 	Consent func(ctx context.Context, p PausePoint) (by string, err error)
 	// LoggedInByKey reports whether the latest login to a host needed only a key. It may be nil.
 	LoggedInByKey func(host string) bool
@@ -132,7 +132,7 @@ type Config struct {
 	Clock Clock
 }
 
-// PausePoint is where a rolling block waits for an approval.
+// PausePoint is where a run waits for an approval.
 type PausePoint struct {
 	Block, Host string
 	// Number counts the approvals that the run has asked for, from 1.
@@ -141,6 +141,8 @@ type PausePoint struct {
 	Handover bool
 	// Question, if set, is what is asked instead.
 	Question string
+	// Prompt says that the runbook has worded Question, as a pause task does.
+	Prompt bool
 	// Releases are the hosts that a yes lets start.
 	Releases event.HostList
 	// Again says that an earlier process has asked the same question under this number, and may have been answered.

@@ -185,20 +185,21 @@ func (g *rolling) ask(ctx context.Context, host string, q event.Paused) error {
 	}
 	waiting, cancel := context.WithTimeoutCause(waiting, q.Until.Sub(e.cfg.Clock.Now()), expired)
 	defer cancel()
-	return e.ask(waiting, host, q, func(body event.Body) { g.record(ctx, host, body) })
+	return e.ask(waiting, PausePoint{Host: host}, q, func(body event.Body) { g.record(ctx, host, body) })
 }
 
 // ask puts a question to Config.Consent, and records it and its answer. A question that is asked again keeps its number, so an
 // answer that was given to an earlier process counts.
-func (e *Engine) ask(ctx context.Context, host string, q event.Paused, record func(event.Body)) error {
+func (e *Engine) ask(ctx context.Context, point PausePoint, q event.Paused, record func(event.Body)) error {
 	if q.Answer = "pxrun approve " + e.cfg.RunID; !q.Again {
 		q.Number = int(e.questions.Add(1))
 	}
 	record(q)
-	point := PausePoint{Block: q.Block, Host: host, Number: q.Number, Handover: q.Handover, Releases: q.Releases, Again: q.Again}
-	if q.Confirm {
-		point.Question = q.Reason
-	}
+	point.Block = q.Block
+	point.Number = q.Number
+	point.Handover = q.Handover
+	point.Releases = q.Releases
+	point.Again = q.Again
 	by, err := e.cfg.Consent(ctx, point)
 	if rejected, ok := errors.AsType[*RejectedError](err); ok {
 		record(event.Rejected{Block: q.Block, By: rejected.By})

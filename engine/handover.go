@@ -23,7 +23,7 @@ func (t *target) HandOver(ctx context.Context, h module.Handover) error {
 	switch earlier := t.e.earlierTerms().Of(paused.Block, h.Host).Attempt; {
 	case earlier.WorkDone:
 		return nil
-	case earlier.Question != nil && earlier.Question.Number > 0:
+	case earlier.Question != nil && earlier.Question.Handover && earlier.Question.Number > 0:
 		paused.Number, paused.Again, since = earlier.Question.Number, true, earlier.AskedAt
 	}
 	defer t.e.links.anew() // hours may have passed
@@ -34,7 +34,7 @@ func (t *target) HandOver(ctx context.Context, h module.Handover) error {
 		defer reminders.Wait()
 		defer stop()
 		reminders.Go(func() { t.e.remind(waiting, h, paused.Block, since) })
-		return t.e.ask(waiting, h.Host, paused, func(body event.Body) { t.e.tell(ctx, "", h.Host, body) })
+		return t.e.ask(waiting, PausePoint{Host: h.Host}, paused, func(body event.Body) { t.e.tell(ctx, "", h.Host, body) })
 	})
 }
 

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/pxrun/pxrun/engine/event"
-	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 )
@@ -44,28 +42,4 @@ func (t *target) TrustHostKey(ctx context.Context, host string, key transport.Ho
 	}
 	defer t.e.links.drop(host)
 	return t.e.cfg.HostKeys.TrustHostKey(ctx, k.host, key)
-}
-
-// Confirm implements module.Replacer.
-func (t *target) Confirm(ctx context.Context, host, question string) error {
-	if !t.acts {
-		return module.ErrUnattended
-	}
-	return t.run.question(ctx, host, question)
-}
-
-// question asks a person. Each question is a new one, so no answer to an earlier process counts.
-func (r *run) question(ctx context.Context, host, text string) error {
-	e := r.e
-	switch {
-	case e.cfg.Rehearsal:
-		e.tell(ctx, "", host, event.Note{Text: "a real run would ask: " + text, Result: true})
-		return nil
-	case e.cfg.Consent == nil:
-		return module.ErrUnattended
-	}
-	defer e.links.anew() // hours may have passed
-	return r.attend(ctx, answerDays, func(waiting context.Context) error {
-		return e.ask(waiting, host, event.Paused{Reason: text, Confirm: true}, func(body event.Body) { e.tell(ctx, "", host, body) })
-	})
 }

@@ -220,13 +220,6 @@ func (t *target) Sleep(ctx context.Context, d time.Duration) error {
 	return t.e.cfg.Clock.Sleep(ctx, d)
 }
 
-func (t *target) Approve(ctx context.Context, question string) error {
-	if !t.acts || t.e.cfg.Approve == nil {
-		return fmt.Errorf("no terminal to ask this question: %s", question)
-	}
-	return t.run.attend(ctx, answerDays, func(waiting context.Context) error { return t.e.cfg.Approve(waiting, question) })
-}
-
 // waiting bounds something that changes nothing: it ends some time after the first interrupt.
 func (t *target) waiting(ctx context.Context) (context.Context, func()) {
 	if t.run == nil {

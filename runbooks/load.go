@@ -248,8 +248,8 @@ func (l *loader) load(buildRunbooks func()) {
 	l.prepareRunbooks()
 	l.findUsedRunbooks()
 	buildRunbooks()
-	l.loadSchedules()
 	l.loadNotifies()
+	l.loadSchedules()
 	l.loadAcceptances()
 	l.loadBMCs()
 	if l.opts.CheckUnused {

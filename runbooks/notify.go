@@ -43,3 +43,8 @@ func (l *loader) loadNotifies() {
 		l.notifies = append(l.notifies, n)
 	}
 }
+
+// takesQuestions reports whether the block receives approval requests if no other block does.
+func (n Notify) takesQuestions() bool {
+	return slices.Contains(n.On, event.MomentPaused) || slices.Contains(n.On, string(event.Failed))
+}

@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/app/journal"
+	"github.com/pxrun/pxrun/internal/app/report"
 	"github.com/sourcegraph/conc"
 )
 
@@ -119,15 +120,9 @@ func waitingRun(store *journal.Store, word string) (string, error) {
 		id, err := store.Find(word)
 		return id, RecordError(err)
 	}
-	runs, err := store.List()
+	waiting, err := waitingRuns(store)
 	if err != nil {
 		return "", err
-	}
-	var waiting []string
-	for _, r := range runs {
-		if _, waits := store.Waiting(r.ID); waits && store.InScope(r.ID) {
-			waiting = append(waiting, r.ID)
-		}
 	}
 	switch len(waiting) {
 	case 0:
@@ -135,7 +130,7 @@ func waitingRun(store *journal.Store, word string) (string, error) {
 	case 1:
 		return waiting[0], nil
 	}
-	return "", Invalid("%d runs are waiting; specify one: %s", len(waiting), strings.Join(waiting, ", "))
+	return "", Invalid("%d runs are waiting; specify one: %s\nTo see their questions: pxrun runs", len(waiting), strings.Join(waiting, ", "))
 }
 
 // consent waits until somebody lets the run go on: at its own terminal, or by `pxrun approve`.
@@ -153,7 +148,7 @@ func (s *session) consent(run *journal.Run) func(context.Context, engine.PausePo
 		defer cancel()
 		q := journal.Question{
 			Number: p.Number, PID: os.Getpid(), Block: p.Block, Host: p.Host, Since: s.c.Now(), Handover: p.Handover,
-			Releases: p.Releases.Names(), Again: p.Again, Asks: p.Question,
+			Releases: p.Releases.Names(), Again: p.Again, Asks: s.c.Secrets.Redact(p.Question), SoFar: s.readSoFar(run),
 		}
 		asking.Go(func() {
 			answer, err := s.mirror.Ask(ctx, q)
@@ -172,11 +167,7 @@ func (s *session) consent(run *journal.Run) func(context.Context, engine.PausePo
 						}
 						return nil
 					}
-					ask, confirm := fmt.Sprintf("Start %s?", q.Hosts()), s.c.Prompter.Confirm
-					if p.Question != "" {
-						ask, confirm = "Do you confirm?", s.c.Prompter.ConfirmShown
-					}
-					yes, err := confirm(ctx, ask+" (or in another terminal: pxrun approve)")
+					yes, err := s.confirmAtTerminal(ctx, q, p.Prompt)
 					replies <- reply{journal.Answer{Yes: yes, By: s.c.Owner}, err}
 					return nil
 				})
@@ -194,4 +185,45 @@ func (s *session) consent(run *journal.Run) func(context.Context, engine.PausePo
 		}
 		return got.answer.By, nil
 	}
+}
+
+func (s *session) confirmAtTerminal(ctx context.Context, q journal.Question, prompt bool) (bool, error) {
+	const elsewhere = " (or in another terminal: pxrun approve)"
+	for _, line := range q.SoFar {
+		s.c.View.Info(line)
+	}
+	switch {
+	case prompt:
+		return s.c.Prompter.Confirm(ctx, q.Asks)
+	case q.Asks != "":
+		return s.c.Prompter.ConfirmShown(ctx, "Do you confirm?"+elsewhere)
+	}
+	return s.c.Prompter.Confirm(ctx, "Start "+q.Hosts()+"?"+elsewhere)
+}
+
+// readSoFar summarizes the run's journal. If the journal cannot be read, the question is asked without a summary.
+func (s *session) readSoFar(run *journal.Run) []string {
+	store, err := s.c.Store()
+	if err != nil {
+		return nil
+	}
+	record, err := store.Load(run.ID())
+	if err != nil {
+		return nil
+	}
+	var soFar report.SoFar
+	for _, e := range record.Events {
+		soFar.Add(e)
+	}
+	return soFar.Lines()
+}
+
+// blocksItsCaller reports whether a program, such as a CI job, would have to wait for the answer to a prompt.
+func (s *session) blocksItsCaller() bool {
+	background := s.detacher != nil || s.req.unattended()
+	return !background && s.c.Prompter == nil && !s.req.Rehearsal
+}
+
+func refusePrompt(_ context.Context, question string) error {
+	return fmt.Errorf("no terminal to ask this question: %s\nTo answer with pxrun approve, start or resume the run with --detach", question)
 }

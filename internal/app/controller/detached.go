@@ -2,7 +2,6 @@ package controller
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -18,10 +17,6 @@ const (
 	cancelPoll = 250 * time.Millisecond
 	// scheduledCancelPoll is the same for a run of a schedule, which may idle for hours.
 	scheduledCancelPoll = 2 * time.Second
-	// taskApprovalLimit bounds the wait for an answer to a task's question.
-	taskApprovalLimit = 24 * time.Hour
-	// taskQuestionBase keeps the numbers of tasks' questions apart from those of rolling blocks.
-	taskQuestionBase = 1_000_000
 )
 
 // detacher is the sink that calls Controller.Detach when the work begins. That is after the lease is taken, so a run that is refused ends
@@ -31,7 +26,6 @@ type detacher struct {
 	detach   func(*journal.Run) error
 	poll     time.Duration
 	armed    atomic.Bool
-	asked    int // the engine asks one question at a time
 	stop     context.CancelFunc
 	watching sync.WaitGroup
 }
@@ -115,30 +109,6 @@ func (d *detacher) Close() error {
 	}
 	d.watching.Wait()
 	return nil
-}
-
-// approve leaves a task's question to `pxrun approve`.
-func (d *detacher) approve(ctx context.Context, question string) error {
-	s := d.s
-	d.asked++
-	until, expired := engine.WithinWindow(s.c.Now().Add(taskApprovalLimit), s.req.BeginBy), errors.New("no approval within a day")
-	if until.Equal(s.req.BeginBy) {
-		expired = engine.ErrUnansweredInWindow
-	}
-	if !s.c.Now().Before(until) {
-		return expired
-	}
-	paused := event.Paused{Reason: `a task asks "` + question + `"`, Answer: "pxrun approve " + s.run.ID(), Until: until}
-	if err := s.bus.Emit(ctx, "", "", paused); err != nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeoutCause(ctx, until.Sub(s.c.Now()), expired)
-	defer cancel()
-	by, err := s.consent(s.run)(ctx, engine.PausePoint{Host: "the next task", Number: taskQuestionBase + d.asked})
-	if err != nil {
-		return err
-	}
-	return s.bus.Emit(ctx, "", "", event.Continued{By: by})
 }
 
 // Cancel asks a detached or scheduled run of this state folder to stop as after an interrupt; with now, as after two. It does not wait: see Follow.

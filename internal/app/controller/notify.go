@@ -31,6 +31,7 @@ func (c *Controller) Notify(ctx context.Context, doc *runbooks.Document, m notif
 	if len(only) == 0 {
 		to = notify.Recipients(to, m.Moment)
 	}
+	m.Body = c.readPages(doc).LinkedBody(m)
 	m.Subject, m.Body = c.Secrets.Redact(m.Subject), c.Secrets.Redact(m.Body)
 	return errors.Join(unknown, notify.Deliver(ctx, c.sender(), to, m))
 }
@@ -121,6 +122,7 @@ func (c *Controller) NotifyTest(ctx context.Context, r Request, names []string) 
 	return iter.Mapper[notify.Target, Delivery]{MaxGoroutines: len(to)}.Map(to, func(t *notify.Target) Delivery {
 		body := fmt.Sprintf("This is a test of the \"notify\" block %q, sent by %s. No action needed.\nThis destination receives these messages: %s.",
 			t.Name, c.Owner, cmp.Or(strings.Join(notify.Moments(all, *t), ", "), "none"))
+		body = c.readPages(doc).LinkedBody(notify.Message{Body: body})
 		return Delivery{t.Name, t.Deliver(ctx, c.sender(), notify.Message{Subject: "pxrun: test message", Body: body})}
 	}), nil
 }

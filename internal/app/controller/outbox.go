@@ -38,6 +38,8 @@ func (c *Controller) Outbox(doc *runbooks.Document, r Request, cluster string, s
 	}
 	box.Targets, _ = notifyTargets(doc, nil) // no name, so no unknown one
 	box.CommandFlags = c.CommandFlags(r) + ClusterFlag(cluster, len(doc.Site.Clusters))
+	box.Pages = c.readPages(doc)
+	box.Pages.Cluster = cluster
 	box.File = c.outboxFile(doc, r, cluster)
 	if cluster != "" || slices.ContainsFunc(doc.Schedules, func(s runbooks.Schedule) bool { return s.Cluster == "" }) {
 		box.Shared = func(ctx context.Context, change func(*outbox.Box, time.Time)) error {

@@ -109,6 +109,7 @@ func (s *scriptRun) post(ctx context.Context, m notify.Message, to []notify.Targ
 	if !ok {
 		return errors.New("this run cannot send messages")
 	}
+	m.Run = s.run.ID()
 	if len(m.Body) > outbox.MaxBody { // the outbox would shorten it
 		to = slices.DeleteFunc(to, func(t notify.Target) bool { return s.c.Notify(ctx, s.doc, m, t.Name) == nil })
 	}

@@ -253,10 +253,8 @@ func (s *session) start(cfg engine.Config, bus *event.Bus, signals *Interrupts) 
 	cfg.Limit, cfg.Tags, cfg.SkipTags, cfg.Parallelism = s.req.Limit, s.req.Tags, s.req.SkipTags, s.req.Parallelism
 	cfg.Facts = engine.Facts{Probes: []transport.Command{pve.FactsProbe()}, Gather: pve.Facts}
 	cfg.Clock, cfg.Detach, cfg.AtWork = s.c.Clock, s.c.Jobs.Run, s.c.Jobs.AtWork
-	if s.detacher != nil {
-		cfg.Approve = s.detacher.approve
-	} else if s.c.Prompter != nil {
-		cfg.Approve = s.approve
+	if s.blocksItsCaller() {
+		cfg.Approve = refusePrompt
 	}
 	cfg.Unreviewed = s.req.approvesUnseen()
 	s.engine = engine.New(cfg)
@@ -284,17 +282,6 @@ func (s *session) note(text string) {
 		return
 	}
 	s.c.View.Warn(text)
-}
-
-// approve asks a module's question.
-func (s *session) approve(ctx context.Context, question string) error {
-	return s.c.View.Suspend(func() error {
-		yes, err := s.c.Prompter.Confirm(ctx, question)
-		if err == nil && !yes {
-			err = errors.New("the answer was no")
-		}
-		return err
-	})
 }
 
 // Close ends the run: the engine's connections, the report, and a lab that was made for it.

@@ -28,6 +28,8 @@ type Question struct {
 	Handover bool `json:"handover,omitempty"`
 	// Asks, if set, is a question of its own, which starts no host.
 	Asks string `json:"asks,omitempty"`
+	// SoFar says what the run has done before the question.
+	SoFar []string `json:"so_far,omitempty"`
 	// Releases are all hosts that a yes lets start.
 	Releases []string `json:"releases,omitempty"`
 	// Again says that an earlier process of the run has asked it under the same number.

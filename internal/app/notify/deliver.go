@@ -17,6 +17,8 @@ type Message struct {
 	// ID is the same whichever controller makes the message. Only an Outbox needs it, Claim and Expires: see outbox.Item.
 	ID, Claim string
 	Expires   time.Time
+	// Run or Schedule is what the message is about, and selects the page that it links to. Both may be "".
+	Run, Schedule string
 }
 
 const (
@@ -34,9 +36,18 @@ func Recipients(all []Target, moment string) []Target {
 	return slices.DeleteFunc(slices.Clone(all), func(t Target) bool { return !wants(all, t, moment) })
 }
 
+// Approvers are the targets that receive a request for approval. ask has the names from an approval block, if any.
+func Approvers(all []Target, ask []string) []Target {
+	if len(ask) == 0 {
+		return Recipients(all, event.MomentPaused)
+	}
+	return slices.DeleteFunc(slices.Clone(all), func(t Target) bool { return !slices.Contains(ask, t.Name) })
+}
+
 // wants reports whether t hears of a moment. Moments that must not go unnoticed go with failures unless a target asks for them.
 func wants(all []Target, t Target, moment string) bool {
-	if !routed(all, moment) && slices.Contains([]string{string(event.Deferred), event.MomentMissed, event.MomentAttention, event.MomentDrift}, moment) {
+	important := []string{string(event.Deferred), event.MomentMissed, event.MomentAttention, event.MomentDrift, event.MomentPaused}
+	if !routed(all, moment) && slices.Contains(important, moment) {
 		moment = string(event.Failed)
 	}
 	return slices.Contains(t.On, moment)

@@ -60,9 +60,9 @@ func (u unit) cut(text string, most int) string {
 	return string(runes[:head]) + ellipsis + string(runes[tail:])
 }
 
-// essential finds the end of a line that its reader cannot do without: a command, the age of a late message, or the
+// essential finds the end of a line that its reader cannot do without: a command, a link, the age of a late message, or the
 // fix and the risk that precede an override.
-var essential = lazy.Compile(`^(?:.*\s)?(pxrun [a-z].*)$|^ *((?:Delayed:|fix:|Risk of) .*)$`)
+var essential = lazy.Compile(`^(?:.*\s)?(pxrun [a-z].*)$|^ *((?:Delayed:|Page:|fix:|Risk of) .*)$`)
 
 // fit shortens a text. Commands get their room first, then all lines in order.
 func (u unit) fit(text string, most int) string {

@@ -30,6 +30,8 @@ type Outbox struct {
 	Redact func(string) string
 	// CommandFlags complete the pxrun commands in a message.
 	CommandFlags string
+	// Pages gives each message its link.
+	Pages Pages
 	// Trouble is told of messages that could not be sent or stored.
 	Trouble func(text string)
 	// File is this machine's box. While it cannot be written, and if it is "", the box is in memory.
@@ -60,11 +62,12 @@ const (
 
 // Items are a message for each of some targets, ready to be added to a box.
 func (o *Outbox) Items(m Message, to []Target) []outbox.Item {
+	m.Body = suggest.Complete(m.Body, o.CommandFlags)
 	var items []outbox.Item
 	for _, t := range to {
 		items = append(items, outbox.Item{
 			ID: m.ID, To: t.Name, Moment: m.Moment, Subject: o.redact(m.Subject),
-			Body:    characters.fit(o.redact(suggest.Complete(m.Body, o.CommandFlags)), outbox.MaxBody),
+			Body:    characters.fit(o.redact(o.Pages.LinkedBody(m)), outbox.MaxBody),
 			Created: o.Now(), Expires: m.Expires, Claim: m.Claim,
 		})
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/app/report"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/watch"
 )
@@ -40,6 +41,7 @@ type tracker struct {
 	changed   bool // more than a cache, in any attempt
 	failed    bool // an earlier attempt ended badly
 	reverted  int
+	soFar     report.SoFar
 	nodesDone []string
 	results   []string // that tasks have told of the whole cluster
 	// earlier is the work of the attempts before this one, and current that of this one so far.
@@ -142,6 +144,7 @@ func (t *tracker) endID(status event.Status) string {
 
 func (t *tracker) observe(e event.Event) {
 	t.id = e.Run
+	t.soFar.Add(e)
 	switch b := e.Body.(type) {
 	case event.RunStarted:
 		if t.opening, t.Runbook, t.Cluster = b, b.Runbook, b.Cluster; t.current.ended {
@@ -217,8 +220,7 @@ func (t *tracker) messages(e event.Event, targets []Target) []Message {
 	t.observe(e)
 	switch b := e.Body.(type) {
 	case event.RunStarted, event.ChangeStarted:
-		// A scheduled run is announced with its first change: there may be none. A takeover repeats that under the same ID.
-		if !t.announced && (t.changed || !t.scheduled()) {
+		if !t.announced && t.startsWith(b) {
 			t.announced = true
 			m := t.started()
 			if m.ID = t.id + "/started"; !t.scheduled() {
@@ -246,11 +248,21 @@ func (t *tracker) messages(e event.Event, targets []Target) []Message {
 		m := t.ended(b)
 		var all []Message
 		for _, moment := range t.moments(b, targets) {
-			all = append(all, Message{Moment: moment, Subject: m.Subject, Body: m.Body, ID: t.endID(b.Status), Claim: t.Claim})
+			all = append(all, Message{Moment: moment, Run: m.Run, Subject: m.Subject, Body: m.Body, ID: t.endID(b.Status), Claim: t.Claim})
 		}
 		return all
 	}
 	return nil
+}
+
+// startsWith reports whether an event is the one to announce the run. A scheduled run may have nothing to change, and its
+// takeover repeats the message under the same ID. A resume may be refused until its first change.
+func (t *tracker) startsWith(body event.Body) bool {
+	if t.scheduled() {
+		return t.changed
+	}
+	_, isChange := body.(event.ChangeStarted)
+	return isChange || len(t.Past) == 0
 }
 
 // moments are all that the end of a run counts as.

@@ -41,7 +41,7 @@ func (t *tracker) message(moment, what string, lines ...string) Message {
 		subject = "[lab] " + subject
 		lines[0] = "(Lab run: no real machine is affected.) " + lines[0]
 	}
-	return Message{Moment: moment, Subject: subject, Body: report.Look{Lab: t.Lab}.Advice(strings.Join(lines, "\n"))}
+	return Message{Moment: moment, Run: t.id, Subject: subject, Body: report.Look{Lab: t.Lab}.Advice(strings.Join(lines, "\n"))}
 }
 
 func (t *tracker) started() Message {
@@ -59,16 +59,21 @@ func (t *tracker) paused(b event.Paused) Message {
 			moment = event.MomentAttention
 		}
 		return t.message(moment, "is waiting: "+b.Reason, "The run is waiting: "+b.Reason+".",
-			"The node stays out of service until somebody confirms that the work is done: "+b.Answer+t.SharedFlags)
+			"The node stays out of service until somebody confirms that the work is done: "+b.Answer+t.SharedFlags,
+			strings.Join(t.soFar.Lines(), "\n"))
+	}
+	question := b.Reason + ". "
+	if b.Confirm {
+		question = strings.TrimSpace(b.Reason) + "\n"
 	}
 	lines := []string{
-		"The run is waiting: " + b.Reason + ". To approve: " + b.Answer + t.SharedFlags,
+		"The run is waiting: " + question + "To approve: " + b.Answer + t.SharedFlags,
 		"To reject and stop the run: " + b.Answer + " --reject" + t.SharedFlags,
 	}
 	if !b.Until.IsZero() {
 		lines = append(lines, "If nobody answers, the run stops on "+b.Until.Format("Mon 2 Jan 15:04 MST")+".")
 	}
-	return t.message(event.MomentPaused, "is waiting: "+b.Reason, lines...)
+	return t.message(event.MomentPaused, "is waiting: "+gist(strings.TrimSpace(b.Reason)), append(lines, t.soFar.Lines()...)...)
 }
 
 func (t *tracker) handedOver() Message {

@@ -87,6 +87,9 @@ func (s Schedule) Decide(b *Board, due, now time.Time, h Holder) Decision {
 	case q != nil && q.By != "" && !q.Yes:
 		return drop(event.Skipped, rejectedBy+q.By)
 	case q != nil && q.By == "" && (!now.Before(q.Until) || s.TooLate(due, now)):
+		if q.Message == "" && q.AskedBy != "" { // the oldest releases record neither
+			return drop(Missed, `no notify block received the approval request: add "paused" to the events of one`)
+		}
 		if q.Message != "" && !b.Outbox.Reached(q.Message) {
 			return drop(Missed, "the approval request could not be delivered by "+s.Stamp(q.Until))
 		}

@@ -40,9 +40,12 @@ func (w *worker) items(m notify.Message, only ...string) []outbox.Item {
 	if w.site.Lab {
 		m.Subject = "[lab] " + m.Subject
 	}
+	if _, err := w.find(w.sch.Name); err == nil { // internal jobs and removed schedules have no page
+		m.Schedule = w.sch.Name
+	}
 	to := notify.Recipients(w.outbox.Targets, m.Moment)
 	if len(only) > 0 {
-		to = slices.DeleteFunc(slices.Clone(w.outbox.Targets), func(t notify.Target) bool { return !slices.Contains(only, t.Name) })
+		to = notify.Approvers(w.outbox.Targets, only)
 	}
 	return w.outbox.Items(m, to)
 }
@@ -116,7 +119,8 @@ func (w *worker) postHere(m notify.Message) {
 }
 
 // ask posts the request for an approval.
-func (w *worker) ask(q *schedule.Question, post post) {
+func (w *worker) ask(e *schedule.Entry, post post) {
+	q := e.Question
 	name, what := cmp.Or(w.sch.Family, w.sch.Name), w.sch.Terms()
 	if w.sch.Wave != nil {
 		what += ", followed by the later waves,"
@@ -124,6 +128,9 @@ func (w *worker) ask(q *schedule.Question, post post) {
 	approve := w.command("schedule approve", name)
 	body := fmt.Sprintf("%s is due %s. To approve it: %s\nIf nobody answers by %s, the run is skipped.\nTo see the plan: %s\nTo reject it: %s --reject",
 		what, w.sch.Stamp(q.Due), approve, w.sch.Stamp(q.Until), w.command("schedule plan", name), approve)
+	if n := len(e.History); n > 0 {
+		body += "\nThe previous run: " + Status{Schedule: w.sch}.Describe(e.History[n-1])
+	}
 	m := notify.Message{
 		ID:     fmt.Sprintf("%s%s/%d", schedule.QuestionPrefix, w.firingID(q.Due), w.c.Now().Unix()), // it may be asked anew
 		Moment: event.MomentPaused, Subject: w.subject("needs an approval"), Body: body, Expires: q.Until,
@@ -163,7 +170,9 @@ func (w *worker) outcome(o schedule.Outcome, moment string) notify.Message {
 	if next := w.sch.Next(w.c.Now()); !next.IsZero() {
 		body += "\nThe next run is " + w.sch.Stamp(next) + "."
 	}
-	return notify.Message{ID: w.firingID(o.Due) + "/" + string(o.Status), Moment: cmp.Or(moment, usual), Subject: w.subject(what), Body: body}
+	return notify.Message{
+		ID: w.firingID(o.Due) + "/" + string(o.Status), Moment: cmp.Or(moment, usual), Run: o.Run, Subject: w.subject(what), Body: body,
+	}
 }
 
 // reportUnknown tells of a firing whose time has passed while this controller could not read the board.

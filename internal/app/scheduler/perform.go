@@ -146,6 +146,11 @@ func (w *worker) run(ctx context.Context, claim schedule.Claim) (o schedule.Outc
 			r.Arguments, r.SpareArguments = nil, r.Arguments
 		}
 		err = w.c.Resume(ctx, claim.Run, r, w.signals)
+		if len(controller.DoubtsOf(err)) > 0 { // every further takeover would meet the same doubts
+			o.Status = schedule.Interrupted
+			o.Reason = "its controller stopped, and a person must choose whether to continue or to start over"
+			return o, string(event.Failed), err
+		}
 		o.Status = w.status(o.Run)
 		return o, "", err
 	}

@@ -108,7 +108,7 @@ func (s Status) State() (word, detail string) {
 		return "overdue", s.Stamp(due) + " has no result: no controller has started the run"
 	case s.Obstacle != nil:
 		return "blocked", s.Stamp(s.Obstacle.Due) + " has not started: " + oneLine(s.Obstacle.Reason)
-	case q != nil && q.By == "" && s.Now.Before(q.Until):
+	case s.AwaitsApproval():
 		return "waiting", "waiting for an approval until " + s.Stamp(q.Until)
 	case q != nil && q.Yes:
 		return "approved", s.Stamp(q.Due) + " is approved by " + q.By
@@ -118,6 +118,11 @@ func (s Status) State() (word, detail string) {
 		return "overdue", s.Stamp(due) + " has not started yet"
 	}
 	return "idle", ""
+}
+
+// AwaitsApproval reports whether the request for the next run's approval is open.
+func (s Status) AwaitsApproval() bool {
+	return s.Question != nil && s.Question.By == "" && s.Now.Before(s.Question.Until)
 }
 
 // lookAhead bounds the search for a firing that may run.

@@ -147,7 +147,7 @@ func (w *worker) follow(ctx context.Context, due time.Time) (schedule.Decision, 
 				post(w.differs(due, *e.Conflict))
 			}
 			if d = w.sch.Decide(b, due, now, w.me); d.Action == schedule.Ask {
-				w.ask(b.Entry(w.sch.Name).Question, post)
+				w.ask(b.Entry(w.sch.Name), post)
 			} else if d.Action == schedule.Drop && (!w.sch.Drift || d.Outcome.Status != schedule.LeftOut) { // drift gives way to runs
 				post(w.outcome(d.Outcome, ""))
 			}

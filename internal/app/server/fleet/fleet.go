@@ -28,6 +28,8 @@ type Config struct {
 	Spawn func(site controller.Request, schedule, log string) (wait func() error, err error)
 	// Refresh is the pause between two readings of a cluster; 0 means a minute.
 	Refresh time.Duration
+	// PublicURL is the address that messages link to. It may be "".
+	PublicURL string
 	// Log may be nil.
 	Log *slog.Logger
 }

@@ -63,6 +63,7 @@ func (f *Fleet) runOf(info journal.Info) Run {
 	if q, waits := f.store.Waiting(info.ID); waits {
 		r.Status, r.Question = StatusWaiting, &Question{ID: q.ID(), Block: q.Block, Host: q.Host, Since: q.Since, Releases: q.Releases}
 		r.Question.Asks = q.Asks
+		r.Question.SoFar = q.SoFar
 	}
 	return r
 }

@@ -12,6 +12,7 @@ import (
 	"sync"
 
 	"github.com/pxrun/pxrun/internal/app/controller"
+	"github.com/pxrun/pxrun/internal/app/notify"
 	"github.com/pxrun/pxrun/internal/app/report"
 	"github.com/pxrun/pxrun/internal/app/scheduler"
 	"github.com/pxrun/pxrun/runbooks"
@@ -74,6 +75,9 @@ func (f *Fleet) loadSite(ctx context.Context, found controller.Site, stamp strin
 	if err != nil {
 		s.info.Error = f.explain(err)
 		return s
+	}
+	if err := f.controller().PublishPages(doc, notify.Pages{URL: f.cfg.PublicURL, Site: found.Name}); err != nil {
+		f.cfg.Log.Warn("cannot save the address that messages link to: " + f.explain(err))
 	}
 	s.notifies = len(doc.Notifies) > 0
 	s.info.Nodes = map[string][]string{}

@@ -157,6 +157,8 @@ type Question struct {
 	Releases []string `json:"releases,omitempty"`
 	// Asks, if set, is what a yes confirms, such as a host key. It must be shown to whoever answers.
 	Asks string `json:"asks,omitempty"`
+	// SoFar says what the run has done before the question.
+	SoFar []string `json:"so_far,omitempty"`
 }
 
 // Hosts names everything that a yes releases.

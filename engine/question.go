@@ -1,0 +1,57 @@
+package engine
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
+)
+
+// Approve asks the question of a task.
+func (t *target) Approve(ctx context.Context, question string) error {
+	cfg := t.e.cfg
+	if t.acts && cfg.Approve != nil {
+		return t.run.attend(ctx, answerDays, func(waiting context.Context) error { return cfg.Approve(waiting, question) })
+	}
+	if !t.acts || cfg.Consent == nil {
+		return fmt.Errorf("no terminal to ask this question: %s", question)
+	}
+	return t.run.question(ctx, PausePoint{Host: t.Host().Name, Question: question, Prompt: true})
+}
+
+// Confirm implements module.Replacer.
+func (t *target) Confirm(ctx context.Context, host, question string) error {
+	if !t.acts {
+		return module.ErrUnattended
+	}
+	return t.run.question(ctx, PausePoint{Host: host, Question: question})
+}
+
+// question asks a person. Each question is a new one, so no answer to an earlier process counts.
+func (r *run) question(ctx context.Context, at PausePoint) error {
+	e := r.e
+	switch {
+	case e.cfg.Rehearsal:
+		e.tell(ctx, "", at.Host, event.Note{Text: "a real run would ask: " + at.Question, Result: true})
+		return nil
+	case e.cfg.Consent == nil:
+		return module.ErrUnattended
+	}
+	defer e.links.anew() // hours may have passed
+	return r.attend(ctx, answerDays, func(waiting context.Context) error {
+		now := e.cfg.Clock.Now()
+		until := WithinWindow(now.Add(answerDays*24*time.Hour), e.cfg.BeginBy)
+		if !now.Before(until) {
+			return ErrUnansweredInWindow
+		}
+		if until.Equal(e.cfg.BeginBy) {
+			var cancel context.CancelFunc
+			waiting, cancel = context.WithTimeoutCause(waiting, until.Sub(now), ErrUnansweredInWindow)
+			defer cancel()
+		}
+		paused := event.Paused{Reason: at.Question, Confirm: true, Until: until}
+		return e.ask(waiting, at, paused, func(body event.Body) { e.tell(ctx, "", at.Host, body) })
+	})
+}

@@ -1,0 +1,60 @@
+package controller
+
+import (
+	"context"
+
+	"github.com/pxrun/pxrun/internal/app/journal"
+	"github.com/pxrun/pxrun/runbooks"
+)
+
+// SiteToAnswer returns the site whose hosts may have open questions: the one that r names, or else the one in the current
+// folder. The document is nil if there is no such site. It reads no secret.
+func (c *Controller) SiteToAnswer(ctx context.Context, r Request) (Request, *runbooks.Document) {
+	named := len(r.Files) > 0
+	if _, isSite := runbooks.Peek(r.Paths()); !named && !isSite {
+		return r, nil
+	}
+	doc, problems, err := c.Read(ctx, r, false)
+	if err != nil || problems.HasErrors() {
+		c.View.Warn("the site cannot be loaded, so its schedules and hosts were not checked for questions. See: pxrun validate")
+		return r, nil
+	}
+	if named {
+		return r, doc
+	}
+	shared := len(doc.Site.Clusters) > 0 || len(doc.Schedules) > 0
+	if !shared || r.Lab != c.LabRuns(ctx, doc) { // somebody who works in a lab must not approve a real run by accident
+		return r, nil
+	}
+	r.Files = r.Paths()
+	return r, doc
+}
+
+// WaitingRuns lists the site's runs with an open question, as far as the state folder knows.
+func (c *Controller) WaitingRuns(ctx context.Context, r Request) ([]string, error) {
+	store, err := c.SiteStore(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	if err := store.AwaitAnnouncedQuestions(ctx); err != nil {
+		return nil, err
+	}
+	return waitingRuns(store)
+}
+
+// PullOpenRuns copies the unfinished runs of other controllers into the state folder.
+func (c *Controller) PullOpenRuns(ctx context.Context, r Request) error {
+	return c.visit(ctx, r, func(s *session) error {
+		return c.tolerate(s.pull(ctx, s.nodes(), func(string) bool { return false }))
+	})
+}
+
+func waitingRuns(store *journal.Store) (waiting []string, err error) {
+	runs, err := store.List()
+	for _, r := range runs {
+		if _, waits := store.Waiting(r.ID); waits && store.InScope(r.ID) {
+			waiting = append(waiting, r.ID)
+		}
+	}
+	return waiting, err
+}
