@@ -106,6 +106,7 @@ type loader struct {
 	variableBy      map[string]*Variable
 	secretBy        map[string]*secretDecl
 	optional        bool                 // secrets that are asked for now need not be there
+	forMessages     bool                 // likewise, and they may be empty; but a passphrase is still asked for
 	unread          map[string]diag.List // why such secrets were not read, by name
 	hidden          *hiddenTexts
 	defaults        siteDefaults

@@ -2,11 +2,14 @@ package runbooks
 
 import (
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/secret"
 )
 
@@ -15,6 +18,8 @@ type Notify struct {
 	Name string
 	// URL is where to, as shoutrrr writes it. Secret, since most services put a token into it.
 	URL secret.String
+	// Unreadable says why the secret of the URL could not be read. The URL is then empty.
+	Unreadable string
 	// On are the moments of runs that are told: see event.Moments.
 	On    []string
 	Range diag.Range
@@ -25,13 +30,18 @@ var notifySchema = &hcl.BodySchema{Attributes: []hcl.AttributeSchema{{Name: "url
 func (l *loader) loadNotifies() {
 	l.optional = l.opts.notifyIsOptional()
 	defer func() { l.optional = false }()
+	var unread diag.List
 	for _, name := range l.decls.notifies.order {
 		b := l.decls.notifies.byName[name]
 		content, diags := contentOf(b, notifySchema)
 		l.report(diags)
 		n := Notify{Name: name, On: []string{"failed", "refused", "unreachable", event.MomentPaused, event.MomentLeftover}, Range: b.DefRange}
 		a := l.attributes(content, scope{})
-		a.secretText("url", &n.URL)
+		problems := l.readMessageURL(a, "url", &n.URL)
+		unread = append(unread, problems...)
+		if n.URL.Empty() {
+			n.Unreadable = l.describeUnread(b.Body, problems)
+		}
 		if at, ok := a.texts("on", &n.On); ok {
 			for _, word := range n.On {
 				if !slices.Contains(event.Moments(), word) {
@@ -41,6 +51,49 @@ func (l *loader) loadNotifies() {
 			}
 		}
 		l.notifies = append(l.notifies, n)
+	}
+	if !l.optional && !l.recovers() {
+		l.reportUnreadNotifies(unread)
+	}
+}
+
+// readMessageURL reads the URL of a notify block or a monitor. It returns the problems of the secrets that it was the
+// first to use, and does not report them.
+func (l *loader) readMessageURL(a attributes, name string, into *secret.String) (problems diag.List) {
+	before := l.unread
+	l.forMessages = true
+	a.secretText(name, into)
+	l.forMessages = false
+	for _, key := range slices.Sorted(maps.Keys(l.unread)) {
+		if before[key] == nil {
+			problems = append(problems, l.unread[key]...)
+		}
+	}
+	return problems
+}
+
+// describeUnread also covers the secrets of a block that an earlier block has failed to read.
+func (l *loader) describeUnread(body hcl.Body, problems diag.List) string {
+	for name := range l.secretsIn(body) {
+		problems = append(problems, l.unread[name]...)
+	}
+	var causes []string
+	for _, p := range problems {
+		causes = lists.AppendNew(causes, p.Detail)
+	}
+	return strings.TrimSuffix(strings.Join(causes, " "), ".")
+}
+
+// reportUnreadNotifies reports errors only if no notify block is left to report a failure.
+func (l *loader) reportUnreadNotifies(problems diag.List) {
+	if !slices.ContainsFunc(l.notifies, func(n Notify) bool { return !n.URL.Empty() }) {
+		l.report(problems)
+		return
+	}
+	for _, n := range l.notifies {
+		if n.Unreadable != "" {
+			l.report(diag.Warning("Secret not read", fmt.Sprintf("%s. This machine cannot send to notify %q.", n.Unreadable, n.Name), n.Range))
+		}
 	}
 }
 

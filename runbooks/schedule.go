@@ -99,7 +99,7 @@ func (l scheduleLoader) evaluate(s Schedule, content *hcl.BodyContent) Schedule 
 	l.action(&s, a)
 	if _, ok := content.Attributes["ping"]; ok {
 		s.Ping, l.optional = &secret.String{}, true // the monitor reports a ping that stays away, so no run waits for its secret
-		a.secretText("ping", s.Ping)
+		l.readMessageURL(a, "ping", s.Ping)
 		l.optional = false
 	}
 	for _, inner := range content.Blocks {

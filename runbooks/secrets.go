@@ -136,7 +136,7 @@ func (l *loader) secretValue(s *secretDecl) cty.Value {
 		return unknown
 	}
 	raw, err := l.opts.Kept.read(l.ctx, r, source, words, identity)
-	excused := err != nil && l.optional
+	excused := l.forMessages || (err != nil && l.optional)
 	if err == nil {
 		raw, err = input.Content(raw)
 	}
@@ -148,7 +148,7 @@ func (l *loader) secretValue(s *secretDecl) cty.Value {
 	text := strings.TrimSuffix(strings.TrimSuffix(string(raw), "\n"), "\r")
 	if text == "" {
 		why := fmt.Sprintf("The secret %q was read, but its value is empty.", s.name)
-		l.notRead(s.name, diag.Error("Secret is empty", why, s.at), false)
+		l.notRead(s.name, diag.Error("Secret is empty", why, s.at), l.forMessages)
 		return unknown
 	}
 	if core := strings.TrimSpace(text); core != text && !strings.Contains(core, "\n") {

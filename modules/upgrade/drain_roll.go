@@ -102,6 +102,8 @@ func (w *world) simulateBlock(ctx context.Context, t module.Target, r module.Rol
 	}
 	if r.Planning && !takeback.In(t) {
 		p.ReviewPolicies(s)
+		args := blockArgsOf(r.Hosts)
+		p.ReviewMoveLimits(func(node string) time.Duration { return args.byHost[node].Move }, accept.PolicyOf(t))
 	}
 	return p
 }

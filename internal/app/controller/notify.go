@@ -84,7 +84,7 @@ func notifyTargets(doc *runbooks.Document, names []string) ([]notify.Target, err
 	for _, n := range doc.Notifies {
 		known = append(known, n.Name)
 		if len(names) == 0 || slices.Contains(names, n.Name) {
-			targets = append(targets, notify.Target{Name: n.Name, URL: n.URL, On: n.On})
+			targets = append(targets, notify.Target{Name: n.Name, URL: n.URL, On: n.On, Unreadable: n.Unreadable})
 		}
 	}
 	for _, name := range names {

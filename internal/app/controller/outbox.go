@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"fmt"
@@ -62,4 +63,21 @@ func (c *Controller) outboxFile(doc *runbooks.Document, r Request, cluster strin
 	}
 	name := fmt.Sprintf("%.8x-%s.json", sha256.Sum256(fmt.Append(nil, site, r.Lab)), url.PathEscape(cluster))
 	return filepath.Join(state, "outbox", name)
+}
+
+// PostAboutSite sends a message that concerns no single cluster, through this machine's outbox. It connects to no host.
+func (c *Controller) PostAboutSite(ctx context.Context, r Request, m notify.Message) error {
+	r.SecretsOf = []string{}
+	doc, problems, err := c.Read(ctx, r, true)
+	if doc == nil || len(doc.Notifies) == 0 { // errors in other blocks do not matter
+		return cmp.Or(err, firstError(problems))
+	}
+	if r.Lab {
+		m.Subject = "[lab] " + m.Subject
+	}
+	box := c.Outbox(doc, r, "", nil)
+	box.Shared = nil
+	box.Post(box.Items(m, notify.Recipients(box.Targets, m.Moment))...)
+	box.Flush(ctx)
+	return nil
 }

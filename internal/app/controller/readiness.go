@@ -26,7 +26,13 @@ import (
 func (c *Controller) Readiness(ctx context.Context, net Network, doc *runbooks.Document, r Request) []readiness.Readiness {
 	ctx, cancel := context.WithTimeout(ctx, reviewWithin)
 	defer cancel()
-	return review{c: c, doc: doc, net: &dialingOnce{Network: net}, req: r, reports: map[string]health.Report{}}.readiness(ctx)
+	v := review{c: c, doc: doc, net: &dialingOnce{Network: net}, req: r, reports: map[string]health.Report{}}
+	if len(UpgradeSchedules(doc, r.Cluster)) > 0 {
+		store := c.Board(doc, net, r.Cluster)
+		defer store.Close()
+		v.board, _, _ = store.Read(ctx) // without a board, the answers say that pauses were not checked
+	}
+	return v.readiness(ctx)
 }
 
 // upgradeRequests are those of the cluster's schedules, or else that of an upgrade with the site's defaults.
@@ -44,25 +50,33 @@ func upgradeRequests(doc *runbooks.Document, r Request) (all []Request) {
 	return all
 }
 
-// whyUnplannable is the reason why a plan would say nothing about the next upgrade, or "".
-func whyUnplannable(r health.Report) string {
+var errHAChanging = errors.New("HA is changing its state")
+
+// whyUnplannable is the reason why a plan would say nothing about the next upgrade, or nil.
+func whyUnplannable(r health.Report) error {
 	run, running := lists.Find(r.Findings, func(f pve.Finding) bool { return f.Check == "run" })
 	switch {
 	case !slices.ContainsFunc(r.Nodes, func(n pve.NodeReport) bool { return n.Error == "" }):
-		return "no node is reachable"
+		return errors.New("no node is reachable")
 	case running:
-		return runningError{run.Run}.Error()
+		return runningError{run.Run}
 	case !r.Formed && !r.Standalone:
-		return "the cluster was not found"
+		return errors.New("the cluster was not found")
 	case slices.ContainsFunc(r.Findings, func(f pve.Finding) bool { return f.Passing }):
-		return "HA is changing its state"
+		return errHAChanging
 	}
-	return ""
+	return nil
 }
 
-func unknownReadiness(requests []Request, reason string) []readiness.Readiness {
+func unknownReadiness(requests []Request, reason error) []readiness.Readiness {
+	_, running := errors.AsType[runningError](reason)
 	return lists.Map(requests, func(r Request) readiness.Readiness {
-		return readiness.Readiness{Runbook: r.Runbook, Schedule: r.ArgumentsOf, State: readiness.Unknown, Reason: reason}
+		answer := readiness.Readiness{Runbook: r.Runbook, Schedule: r.ArgumentsOf, State: readiness.Unknown}
+		if reason != nil {
+			answer.Reason = reason.Error()
+			answer.Postponed = running || errors.Is(reason, errHAChanging)
+		}
+		return answer
 	})
 }
 
@@ -73,14 +87,14 @@ func (c *Controller) planReadiness(
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	connect = connectUnlessLeased(ctx, cancel, connect)
-	answers = unknownReadiness(requests, "")
+	answers = unknownReadiness(requests, nil)
 	for i, r := range requests {
 		s, err := c.loadUpgrade(ctx, r)
 		if err == nil {
 			err = s.planAssumedUpdate(ctx, connect, site, &answers[i])
 		}
 		if running, found := errors.AsType[runningError](context.Cause(ctx)); found {
-			return unknownReadiness(requests, running.Error()), true
+			return unknownReadiness(requests, running), true
 		}
 		if err != nil {
 			answers[i].Reason = cmp.Or(context.Cause(ctx), err).Error()
@@ -114,7 +128,7 @@ func (c *Controller) loadUpgrade(ctx context.Context, r Request) (*session, erro
 
 // planAssumedUpdate completes answer. Unlike the session's own site, site has its secrets.
 func (s *session) planAssumedUpdate(ctx context.Context, connect engine.Connect, site *inventory.Site, answer *readiness.Readiness) error {
-	assumed := assumption{refused: map[string]module.Refusals{}}
+	assumed := assumption{refused: map[string]module.Refusals{}, blocks: map[string]*engine.Rolling{}}
 	book := *s.book
 	book.Site = site
 	book.Steps = assumed.rewrite(book.Steps)
@@ -135,6 +149,8 @@ func (s *session) planAssumedUpdate(ctx context.Context, connect engine.Connect,
 	answer.Problems = append(answer.Problems, assumed.packageRefusals()...)
 	s.req.beforeApply = true
 	answer.Remedy = remedy.Merge(answer.Problems, nil, s.describeInvocation("plan"))
+	answer.Unchecked = uncheckedParts(s.doc, s.book)
+	assumed.addTimeReview(answer, plan, scheduleNamed(s.doc, answer.Schedule), s.c.Accepts(s.doc, s.req), s.c.Now())
 	if len(answer.Problems) > 0 {
 		answer.State = readiness.Blocked
 	} else if answer.Reason == "" {

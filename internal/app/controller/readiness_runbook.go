@@ -55,6 +55,8 @@ type assumption struct {
 	refused map[string]module.Refusals
 	// setsSources says that a task which is left out sets the repositories.
 	setsSources bool
+	// blocks are the rolling blocks before the rewrite, by name.
+	blocks map[string]*engine.Rolling
 }
 
 func (a *assumption) packageRefusals() (all module.Refusals) {
@@ -81,10 +83,12 @@ func (a *assumption) rewrite(steps []engine.Step) (kept []engine.Step) {
 			}
 			kept = append(kept, a.rewrite(steps)...)
 		case *engine.Rolling:
+			a.blocks[s.Name] = s
 			block := *s
 			block.Steps = a.rewrite(s.Steps)
 			block.Between = a.rewrite(s.Between)
-			block.Hours = nil // the answer must not depend on the time of day
+			block.Hours = nil   // the answer must not depend on the time of day
+			block.StopAfter = 0 // addTimeReview covers both limits
 			kept = append(kept, &block)
 		}
 	}
@@ -110,6 +114,26 @@ func (a *assumption) rewriteTask(t engine.Task) *engine.Task {
 		t.Module = assumingModule{t.Module, a, t.Choices}
 	}
 	return &t
+}
+
+// uncheckedParts names the kinds of the site's code that a run would execute, and that the assumed plan leaves out.
+func uncheckedParts(doc *runbooks.Document, book *engine.Runbook) (parts []string) {
+	for _, t := range book.Tasks() {
+		name := t.Module.Spec().Name
+		planned := name == "upgrade" || slices.Contains(decidingModules, name)
+		own := t.Point != nil || slices.Contains(doc.Names, t.Range.Filename)
+		ownGate := own && name == "gate"
+		if ownGate || len(t.Checks)+len(t.Gates) > 0 {
+			parts = lists.AppendNew(parts, "your gates")
+		}
+		switch {
+		case t.Point != nil, t.Before != nil, t.After != nil:
+			parts = lists.AppendNew(parts, "your hooks")
+		case own && !planned && !ownGate:
+			parts = lists.AppendNew(parts, "your tasks")
+		}
+	}
+	return parts
 }
 
 // assumingModule plans a kernel update in place of the pending updates.

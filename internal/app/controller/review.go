@@ -31,6 +31,8 @@ type review struct {
 	net   Network
 	req   Request
 	store *board.Store
+	// board is as it was before the review; nil if it could not be read.
+	board *schedule.Board
 	// known are the conditions before the review, and reports the clusters that it has read.
 	known   schedule.Conditions
 	reports map[string]health.Report
@@ -57,6 +59,7 @@ func (c *Controller) reviewAfter(ctx context.Context, net Network, doc *runbooks
 	if err != nil {
 		return err
 	}
+	v.board = b
 	if v.known, err = b.Conditions(); err != nil {
 		c.View.Warn(err.Error())
 	}

@@ -7,17 +7,29 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/schedule"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/readiness"
 )
 
 // obstacleCalm exceeds a day, so that a guest or a server that is switched on daily is not reported daily.
 const obstacleCalm = 26 * time.Hour
 
-// readiness plans the cluster's upgrades between two readings of its state, since a run may begin meanwhile.
 func (v review) readiness(ctx context.Context) []readiness.Readiness {
+	answers := v.planUpgrades(ctx)
+	return lists.Map(answers, v.nextRun(ctx).complete)
+}
+
+func (v review) nextRun(ctx context.Context) nextRun {
+	return nextRun{doc: v.doc, report: v.report(ctx, v.req.Cluster), board: v.board, policy: v.c.Accepts(v.doc, v.req), now: v.c.Now()}
+}
+
+// planUpgrades plans the cluster's upgrades between two readings of its state, since a run may begin meanwhile.
+func (v review) planUpgrades(ctx context.Context) []readiness.Readiness {
 	requests := upgradeRequests(v.doc, v.req)
-	if reason := whyUnplannable(v.report(ctx, v.req.Cluster)); reason != "" {
+	if reason := whyUnplannable(v.report(ctx, v.req.Cluster)); reason != nil {
 		return unknownReadiness(requests, reason)
 	}
 	planning, cancel := context.WithTimeout(ctx, reviewWithin/2)
@@ -26,7 +38,7 @@ func (v review) readiness(ctx context.Context) []readiness.Readiness {
 	if slices.ContainsFunc(answers, func(a readiness.Readiness) bool { return a.State == readiness.Blocked }) {
 		delete(v.reports, v.req.Cluster)
 	}
-	if reason := whyUnplannable(v.report(ctx, v.req.Cluster)); reason != "" {
+	if reason := whyUnplannable(v.report(ctx, v.req.Cluster)); reason != nil {
 		return unknownReadiness(requests, reason)
 	}
 	return answers
@@ -39,10 +51,40 @@ func (v review) upgradeConditions(ctx context.Context, now time.Time) (seen []sc
 	}
 	var holds []string
 	for _, answer := range v.readiness(ctx) {
-		seen = append(seen, obstacleConditions(answer, v.known)...)
+		answer = v.nextRun(ctx).withoutIntendedPause(answer)
+		seen = slices.Concat(seen, obstacleConditions(answer, v.known), doubtConditions(answer))
 		holds = append(holds, answer.Holds...)
 	}
 	return append(seen, v.heldBackConditions(ctx, holds, now)...)
+}
+
+// withoutIntendedPause leaves out a pause that has an end or is accepted, since such a pause needs no message.
+func (n nextRun) withoutIntendedPause(answer readiness.Readiness) readiness.Readiness {
+	problem := pauseProblem(answer.Schedule)
+	pause := n.pauseOf(scheduleNamed(n.doc, answer.Schedule))
+	hasEnd := pause != nil && !pause.Until.IsZero()
+	if hasEnd || n.policy.Allows(problem) {
+		answer.Problems = lists.Filter(answer.Problems, func(p *module.Refusal) bool { return p.Problem != problem.Name() })
+	}
+	return answer
+}
+
+// doubtConditions report a check that could not be completed, and an interrupted installation that blocks nothing yet.
+func doubtConditions(answer readiness.Readiness) []schedule.Condition {
+	if answer.Postponed {
+		return nil
+	}
+	unchecked := schedule.Condition{Name: "unchecked " + answer.Schedule, Calm: obstacleCalm}
+	if answer.Reason != "" && len(answer.Problems) == 0 {
+		unchecked.Holds = true
+		unchecked.News = "the readiness of schedule " + answer.Schedule + " cannot be checked\nCause: " + answer.Reason
+	}
+	interrupted := schedule.Condition{Name: "half installed " + answer.Schedule, Calm: obstacleCalm}
+	if w, found := lists.Find(answer.Warnings, func(w readiness.Warning) bool { return checks.CheckOf(w.Problem) == "packages" }); found {
+		interrupted.Holds = true
+		interrupted.News = w.Problem + ": " + w.Saw + "\nfix: " + w.Fix
+	}
+	return []schedule.Condition{unchecked, interrupted}
 }
 
 // obstacleConditions has one condition for each problem. Each new problem is news, and so is the end of the last one.

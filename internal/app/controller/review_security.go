@@ -77,7 +77,7 @@ func heldBackNews(overdue []health.MissingFix) string {
 func (v review) readMissingFixes(ctx context.Context) (all []health.MissingFix, complete bool) {
 	const nodesAtOnce = 16
 	report := v.report(ctx, v.req.Cluster)
-	if report.Upkeep == nil || whyUnplannable(report) != "" {
+	if report.Upkeep == nil || whyUnplannable(report) != nil {
 		return nil, false
 	}
 	type answer struct {

@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/app/records"
+	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lists"
@@ -31,6 +32,8 @@ type ClusterStatus struct {
 	Left []event.Pending
 	// Err is set if the site or the state folder cannot be read. Nodes that do not answer are in the Report.
 	Err error
+
+	board *schedule.Board // nil if it was not read
 }
 
 // Code is the exit status. Upkeep and accepted problems have no part in it.
@@ -211,6 +214,7 @@ func (m *Monitor) readCluster(ctx context.Context, s *monitoredSite, cluster *in
 	s.reports.Store(cluster.Name, report)
 	status.Report = report.Under(m.policy(s, cluster.Name)).Folded()
 	status.Report.StaleAcceptances = m.staleAcceptances(s, cluster.Name)
+	status.board = peekedBoard(cluster, &lookout)
 	status.Report.Declared = m.declared(s, cluster, peekedBoard(cluster, &lookout))
 	return status
 }

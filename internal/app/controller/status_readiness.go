@@ -36,11 +36,23 @@ func readinessBasis(r health.Report) string {
 	return fmt.Sprint(r.Guests.Total, r.Guests.Running, lists.Map(r.Findings, func(f pve.Finding) string { return f.Name }))
 }
 
-// readWithReadiness plans beside the reading of health, over the same connections. planner loads the site for that.
+// readWithReadiness may reuse a plan, but takes pauses and the states of the nodes from each reading.
 func (m *Monitor) readWithReadiness(ctx context.Context, planner *Controller, s *monitoredSite, cluster *inventory.Cluster) ClusterStatus {
 	if !m.Readiness {
 		return m.readCluster(ctx, s, cluster, s.net.Conn)
 	}
+	complete := func(status ClusterStatus) ClusterStatus {
+		next := nextRun{doc: s.doc, report: status.Report, board: status.board, policy: m.policy(s, cluster.Name), now: m.c.Now()}
+		status.Report.Readiness = lists.Map(status.Report.Readiness, next.complete)
+		return status
+	}
+	return complete(m.readWithPlans(ctx, planner, s, cluster, complete))
+}
+
+// readWithPlans plans beside the reading of health, over the same connections. planner loads the site for that.
+func (m *Monitor) readWithPlans(
+	ctx context.Context, planner *Controller, s *monitoredSite, cluster *inventory.Cluster, complete func(ClusterStatus) ClusterStatus,
+) ClusterStatus {
 	r := s.Request
 	r.Cluster = cluster.Name
 	requests := upgradeRequests(s.doc, r)
@@ -69,9 +81,9 @@ func (m *Monitor) readWithReadiness(ctx context.Context, planner *Controller, s 
 		return status
 	}
 	if m.BeforeReadiness != nil && ctx.Err() == nil {
-		m.BeforeReadiness(status)
+		m.BeforeReadiness(complete(status))
 	}
-	if reason := whyUnplannable(status.Report); reason != "" {
+	if reason := whyUnplannable(status.Report); reason != nil {
 		status.Report.Readiness = unknownReadiness(requests, reason)
 	} else {
 		if !expired {

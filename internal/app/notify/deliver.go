@@ -86,7 +86,7 @@ func (t Target) Deliver(ctx context.Context, send Sender, m Message) error {
 
 func (t Target) attempt(ctx context.Context, send Sender, m Message) error {
 	if t.URL.Empty() {
-		return errNoURL
+		return t.missingURL()
 	}
 	ctx, cancel := context.WithTimeout(ctx, sendWithin)
 	defer cancel()
@@ -105,4 +105,11 @@ func (t Target) attempt(ctx context.Context, send Sender, m Message) error {
 			return err
 		}
 	}
+}
+
+func (t Target) missingURL() error {
+	if t.Unreadable == "" {
+		return errNoURL
+	}
+	return fmt.Errorf("%w. %s", errNoURL, t.Unreadable)
 }

@@ -17,6 +17,8 @@ type Target struct {
 	Name string
 	URL  secret.String
 	On   []string
+	// Unreadable says why the URL is empty, if that is known.
+	Unreadable string
 }
 
 // Sender sends one message.
@@ -48,6 +50,9 @@ func sendThrough(ctx context.Context, network *http.Transport, url secret.String
 
 // Validate reports whether the target has an address that can be used. It connects to nothing.
 func (t Target) Validate() error {
+	if t.Unreadable != "" {
+		return t.missingURL()
+	}
 	_, err := resolve(t.URL.Reveal())
 	return err
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/app/outbox"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/suggest"
 	"github.com/pxrun/pxrun/internal/base/wait"
 )
@@ -185,17 +186,33 @@ func (o *Outbox) notice(item outbox.Item, cause error) []outbox.Item {
 	if strings.HasPrefix(item.ID, noticePrefix) || o.Now().Sub(item.Created) < stuckAfter && !errors.Is(cause, errInvalidURL) {
 		return nil
 	}
-	broken := func(t Target) bool { return t.Name == item.To }
-	to := slices.DeleteFunc(Recipients(o.Targets, event.MomentAttention), broken)
-	if len(to) == 0 {
-		to = slices.DeleteFunc(slices.Clone(o.Targets), broken)
-	}
 	return o.Items(Message{
 		ID: noticePrefix + item.To + "/" + o.Now().UTC().Format(time.DateOnly), Moment: event.MomentAttention,
 		Subject: fmt.Sprintf("pxrun: cannot deliver messages to %s, check the service and its URL", item.To),
 		Body: fmt.Sprintf("%s cannot send to notify %q: %v. To test delivery: pxrun notify test %s\nThe oldest undelivered message:\n\n%s\n%s",
 			o.Owner, item.To, cause, item.To, item.Subject, item.Body),
-	}, to)
+	}, o.substitutesFor(item.To))
+}
+
+// substitutesFor are the targets that are notified when the named target fails.
+func (o *Outbox) substitutesFor(name string) []Target {
+	broken := func(t Target) bool { return t.Name == name || t.Unreadable != "" }
+	if to := slices.DeleteFunc(Recipients(o.Targets, event.MomentAttention), broken); len(to) > 0 {
+		return to
+	}
+	return slices.DeleteFunc(slices.Clone(o.Targets), broken)
+}
+
+// ReportUnreadable posts a message for the other targets about each target without a URL, at most once a day.
+func (o *Outbox) ReportUnreadable() {
+	for _, t := range lists.Filter(o.Targets, func(t Target) bool { return t.Unreadable != "" }) {
+		o.Post(o.Items(Message{
+			ID: noticePrefix + t.Name + "/secret/" + o.Now().UTC().Format(time.DateOnly), Moment: event.MomentAttention,
+			Subject: fmt.Sprintf("pxrun: cannot deliver messages to %s, check its secret", t.Name),
+			Body: fmt.Sprintf("%s cannot send to notify %q. %s.\nScheduled runs continue. To test delivery: pxrun notify test %s",
+				o.Owner, t.Name, t.Unreadable, t.Name),
+		}, o.substitutesFor(t.Name))...)
+	}
 }
 
 // exchange notes a result in both boxes, moves this machine's box into the shared one if it can, and calls use with the

@@ -119,8 +119,11 @@ func (s *Scheduler) checkNotifies() (all []Finding) {
 	heard := false
 	for _, n := range s.doc.Notifies {
 		f := passed("notify "+n.Name, "the URL is valid; to send a test message, run: pxrun notify test")
-		if err := (notify.Target{URL: n.URL}).Validate(); err != nil {
+		if err := (notify.Target{URL: n.URL, Unreadable: n.Unreadable}).Validate(); err != nil {
 			f = Finding{CheckFailed, f.Subject, err.Error(), "docs/guides/notifications.md shows the URL of each service"}
+		}
+		if n.Unreadable != "" {
+			f.Fix = "let this user read the secret, or use --credential " + secret.CredentialPrefix + "NAME=FILE"
 		}
 		all, heard = append(all, f), heard || slices.Contains(n.On, string(event.Failed))
 	}

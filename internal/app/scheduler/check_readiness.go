@@ -30,6 +30,9 @@ func (s *Scheduler) checkReadiness(ctx context.Context, clusters []*inventory.Cl
 		for _, a := range answers[i] {
 			text := suggest.Complete(a.Text(), controller.ClusterFlag(cluster.Name, len(s.doc.Site.Clusters)))
 			found = append(found, Finding{Status: status[a.State], Subject: "readiness of " + cluster.Name, Detail: text})
+			for _, w := range a.Warnings {
+				found = lists.AppendNew(found, Finding{CheckWarning, "readiness of " + cluster.Name, w.Saw, w.Fix})
+			}
 			explained[cluster.Name] = append(explained[cluster.Name], a.Names()...)
 		}
 	}

@@ -27,6 +27,8 @@ type cursor struct {
 	Terms string `json:"terms,omitempty"`
 	// Failing is since when the board cannot be reached.
 	Failing time.Time `json:"failing,omitzero"`
+	// Claimed says that the cluster had a scheduled run when the board was last read. That run may reboot the only node.
+	Claimed bool `json:"claimed,omitempty"`
 	// Orphan says that the timing changed while a firing was pending, or that this machine began to follow the schedule soon
 	// after one. Its run may still need a takeover.
 	Orphan bool `json:"orphan,omitempty"`

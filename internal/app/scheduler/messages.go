@@ -175,13 +175,16 @@ func (w *worker) outcome(o schedule.Outcome, moment string) notify.Message {
 	}
 }
 
-// reportUnknown tells of a firing whose time has passed while this controller could not read the board.
+// reportUnknown reports, once, a firing that is due while this controller cannot read the board.
 func (w *worker) reportUnknown(due time.Time, cause error) {
 	if _, free := w.sch.Blackout.Covers(due); free {
 		return
 	}
 	body := fmt.Sprintf("%s could not reach the cluster to run %s (due %s). To see whether another controller ran it: %s\n%s",
 		w.c.Owner, w.sch.Runbook, w.sch.Stamp(due), w.command("schedule list"), transport.Explain(cause))
+	if end := w.sch.LatestStart(due); w.c.Now().Before(end) {
+		body += "\nThe run can still start if the cluster is reachable before " + w.sch.Stamp(end) + "."
+	}
 	w.postHere(notify.Message{
 		ID: w.firingID(due) + "/unknown", Moment: event.MomentMissed, Subject: w.subject("may have been missed, check the cluster"), Body: body,
 	})

@@ -3,11 +3,15 @@ package scheduler
 import (
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/app/controller"
+	"github.com/pxrun/pxrun/internal/app/notify"
 	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -18,6 +22,8 @@ const (
 	reviewPrefix = "review@"
 	// reviewEvery is below the hour from which loadCursor distrusts a time.
 	reviewEvery = 59 * time.Minute
+	// outageGrace lets a single node reboot before a failed review is reported.
+	outageGrace = 15 * time.Minute
 )
 
 func isReview(sch schedule.Schedule) bool { return strings.HasPrefix(sch.Name, reviewPrefix) }
@@ -26,11 +32,17 @@ func isReview(sch schedule.Schedule) bool { return strings.HasPrefix(sch.Name, r
 // no firings. Their timing is a digest of what they review, so an edit or an expiry resets the cursor and makes them due.
 func (s *Scheduler) reviews() (all []schedule.Schedule) {
 	for _, cluster := range s.doc.Site.Clusters {
-		accepted := controller.ReviewedAcceptances(s.doc, cluster.Name)
+		accepted := slices.Clone(controller.ReviewedAcceptances(s.doc, cluster.Name))
 		policies := s.doc.GuestPolicies(cluster.Name)
 		upgrades := s.reviewedUpgrades(cluster.Name)
 		if len(accepted)+len(policies)+len(upgrades) == 0 {
 			continue
+		}
+		for i := range accepted { // controllers compare their digests, and may have the site in different folders
+			accepted[i].Place = ""
+		}
+		for i := range policies {
+			policies[i].Place = ""
 		}
 		digest := sha256.Sum256(fmt.Appendf(nil, "%#v %d %v %q", accepted, len(checks.InForce(accepted, s.c.Now())), policies, upgrades))
 		all = append(all, schedule.Schedule{
@@ -40,26 +52,77 @@ func (s *Scheduler) reviews() (all []schedule.Schedule) {
 	return all
 }
 
-// reviewedUpgrades are the names and arguments of the schedules whose readiness is notified.
+// reviewedUpgrades are the names, windows and arguments of the schedules whose readiness is notified.
 func (s *Scheduler) reviewedUpgrades(cluster string) (words []string) {
 	if len(s.doc.Notifies) == 0 {
 		return nil
 	}
 	for _, sch := range controller.UpgradeSchedules(s.doc, cluster) {
-		words = append(append(words, sch.Name), sch.Arguments...)
+		words = append(append(words, sch.Name, sch.Window.String()), sch.Arguments...)
 	}
 	return words
 }
 
-// review does not fail for a cluster that is off: its schedules report that.
+// review does not fail for a cluster that cannot be checked, but sends a message.
 func (w *worker) review(ctx context.Context, dir string) error {
 	c, err := loadCursor(dir, w.sch, w.c.Now())
 	if err != nil {
 		return err
 	}
-	if err := w.c.Review(ctx, w.net, w.doc, w.Request(w.sch)); err != nil {
-		w.c.View.Warn("upgrade readiness, accepted problems and guest policies were not checked: " + transport.Explain(err))
+	failure := w.reviewOnce(ctx)
+	now := w.c.Now()
+	c.NotBefore = now.Add(reviewEvery)
+	if failure == nil {
+		c.Failing = time.Time{}
+		return c.save(dir, w.sch.Name)
 	}
-	c.NotBefore = w.c.Now().Add(reviewEvery)
+	w.c.View.Warn("upgrade readiness, accepted problems and guest policies were not checked: " + transport.Explain(failure))
+	if c.Failing.IsZero() || c.Failing.After(now) {
+		c.Failing = now
+	}
+	switch {
+	case ctx.Err() != nil, len(w.reviewedUpgrades(w.sch.Cluster)) == 0:
+	case w.isLockedOut(failure), now.Sub(c.Failing) >= outageGrace:
+		w.reportUnchecked(ctx, c.Failing, failure)
+	default:
+		c.NotBefore = c.Failing.Add(outageGrace)
+	}
 	return c.save(dir, w.sch.Name)
+}
+
+// reviewOnce leaves the review to a controller that has begun it within the last hour. The claim proves this
+// controller's login in either case.
+func (w *worker) reviewOnce(ctx context.Context) error {
+	claimed := false
+	err := w.board.update(ctx, func(b *schedule.Board, now time.Time) error {
+		claimed = b.ClaimReview(w.sch.Cron, w.c.Owner, now, reviewEvery)
+		return nil
+	})
+	if err != nil || !claimed {
+		return err
+	}
+	return w.c.Review(ctx, w.net, w.doc, w.Request(w.sch))
+}
+
+// isLockedOut reports whether a failure to connect lasts until somebody acts.
+func (w *worker) isLockedOut(failure error) bool {
+	if _, noSecrets := w.net.(offline); noSecrets {
+		return true
+	}
+	e, ok := errors.AsType[*transport.UnreachableError](failure)
+	return ok && slices.Contains([]string{"configure", "host key", "authenticate"}, e.Phase)
+}
+
+// reportUnchecked sends one message for each week of a failure. The outbox drops the repetitions.
+func (w *worker) reportUnchecked(ctx context.Context, since time.Time, failure error) {
+	const week = 7 * 24 * time.Hour
+	w.outbox.Post(w.items(notify.Message{
+		ID: fmt.Sprintf("%s/%d", w.firingID(since), w.c.Now().Sub(since)/week), Moment: event.MomentAttention,
+		Subject: "pxrun: cluster " + w.sch.Cluster + ": the readiness check cannot run on " + w.c.Owner,
+		Body: fmt.Sprintf("The check has failed since %s, so the next upgrade may fail too. Run on that machine: %s\n%s",
+			w.sch.Stamp(since), w.command("schedule check"), transport.Explain(failure)),
+	})...)
+	if w.outbox.Due() {
+		w.outbox.Flush(ctx)
+	}
 }

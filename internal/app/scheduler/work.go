@@ -27,6 +27,7 @@ type worker struct {
 	// tested is what unmet has found on the cluster of the after block, for the next run.
 	tested  *module.TestedPackages
 	failing time.Time // since when this machine cannot reach the board
+	claimed bool      // see cursor.Claimed
 	// removed is why a sweep does not resume the schedule's run. needsSweep says that the board has the claim of such a run.
 	removed    string
 	needsSweep bool
@@ -113,9 +114,10 @@ func (s *Scheduler) Work(ctx context.Context, name string, signals *controller.I
 			break
 		}
 		var d schedule.Decision
-		w.failing = c.Failing
+		w.failing, w.claimed = c.Failing, c.Claimed
 		d, err = follow(ctx, due)
 		c.Failing = w.failing
+		c.Claimed = w.claimed && d.Action != schedule.Done
 		if w.restarting {
 			d.Until = w.c.Now().Add(goingDown)
 		}
@@ -151,6 +153,7 @@ func (w *worker) follow(ctx context.Context, due time.Time) (schedule.Decision, 
 			} else if d.Action == schedule.Drop && (!w.sch.Drift || d.Outcome.Status != schedule.LeftOut) { // drift gives way to runs
 				post(w.outcome(d.Outcome, ""))
 			}
+			w.claimed = b.Busy(now) != ""
 			return nil
 		})
 		if err != nil {
@@ -159,6 +162,9 @@ func (w *worker) follow(ctx context.Context, due time.Time) (schedule.Decision, 
 				w.failing = now
 			}
 			hasTime := due.IsZero() || (!w.sch.TooLate(due, now) && now.Before(w.sch.LatestStart(due)))
+			if hasTime && ctx.Err() == nil && w.isStartOverdue(due, now) {
+				w.reportUnknown(due, err)
+			}
 			if ctx.Err() != nil || hasTime {
 				return later, err
 			}
@@ -183,6 +189,7 @@ func (w *worker) follow(ctx context.Context, due time.Time) (schedule.Decision, 
 		case schedule.Drop:
 			return done, nil
 		case schedule.Start:
+			w.outbox.ReportUnreadable()
 			return later, w.perform(ctx, d.Claim) // the next tick reads on the board whether it is settled
 		case schedule.Recover:
 			if !watched && !d.Claim.HandedOver { // it may have expired only because its host was restarted, or quorum was lost
@@ -206,6 +213,14 @@ func (w *worker) follow(ctx context.Context, due time.Time) (schedule.Decision, 
 			return later, err
 		}
 	}
+}
+
+// isStartOverdue reports whether the board has been unreachable for some minutes of a window in which no run was seen.
+func (w *worker) isStartOverdue(due, now time.Time) bool {
+	if due.IsZero() || w.claimed {
+		return false
+	}
+	return min(now.Sub(due), now.Sub(w.failing)) >= watchFor
 }
 
 // takeOver deals with an expired claim. It returns the claim if this process is to go on with it. It returns nil if the run still

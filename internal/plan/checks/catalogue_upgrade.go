@@ -15,6 +15,7 @@ var upgradeChecks = []Entry{
 	},
 	{Name: "drain", Forms: []string{"drain:NODE:REASON"}},
 	{Name: "apt", Forms: []string{"apt:NODE", "apt:NODE:TOPIC"}},
+	{Name: "time_limit", Forms: []string{"time_limit:GUEST", "time_limit:NODE:PHASE"}, Accept: ByPattern},
 	{Name: "held_back", Forms: []string{"held_back:PACKAGE"}, Accept: ByPattern},
 	{
 		Name: "migration_network", Forms: []string{"migration_network:NODE", "migration_network:NODE:TARGET"}, Accept: ByPattern,

@@ -51,6 +51,10 @@ type Readiness struct {
 	Warnings []Warning `json:"warnings,omitempty"`
 	// Temporary names the Problems that do not justify a lasting guest policy.
 	Temporary []string `json:"-"`
+	// Unchecked are the parts of a run that the answer does not cover, such as "your gates".
+	Unchecked []string `json:"unchecked,omitempty"`
+	// Postponed says that the Reason ends by itself, as a run does.
+	Postponed bool `json:"-"`
 }
 
 // Warning is a problem that makes an upgrade more disruptive than necessary.
@@ -66,6 +70,15 @@ func Lasting(refused module.Refusals) module.Refusals {
 		return unread
 	}
 	return lists.Filter(refused, func(r *module.Refusal) bool { return !checks.EntryFor(r.Problem).Transient })
+}
+
+// With returns the answer with more problems.
+func (r Readiness) With(problems ...*module.Refusal) Readiness {
+	if len(problems) > 0 {
+		r.State = Blocked
+		r.Problems = slices.Concat(r.Problems, problems)
+	}
+	return r
 }
 
 // Names identify the problems, each once.
@@ -91,11 +104,15 @@ func (r Readiness) Summary() string {
 	if r.Schedule != "" {
 		subject += " (schedule " + r.Schedule + ")"
 	}
+	unchecked := ""
+	if len(r.Unchecked) > 0 {
+		unchecked = "; not checked: " + strings.Join(r.Unchecked, ", ")
+	}
 	switch r.State {
 	case Ready:
-		return subject + " could run now"
+		return subject + " could run now" + unchecked
 	case Blocked:
-		return subject + " would be refused: " + humanize.Few(r.Names(), mostNames)
+		return subject + " would be refused: " + humanize.Few(r.Names(), mostNames) + unchecked
 	}
 	return subject + " was not checked: " + r.Reason
 }

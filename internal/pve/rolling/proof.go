@@ -31,6 +31,8 @@ type Proof struct {
 	Warnings []string `json:"warnings,omitempty"`
 	// Needless are the policies that cause avoidable downtime. ReviewPolicies sets them.
 	Needless []pve.Finding `json:"-"`
+	// Overlong are the migrations whose estimate exceeds their time limit. ReviewMoveLimits sets them.
+	Overlong []pve.Finding `json:"-"`
 	// MayChange says what may be otherwise when it comes to it.
 	MayChange []string `json:"may_change,omitempty"`
 	// Moves counts migrations of guests, those home among them; Again is how often a guest leaves a node that it was put on

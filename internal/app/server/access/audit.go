@@ -2,9 +2,11 @@ package access
 
 import (
 	"bytes"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -49,12 +51,14 @@ const (
 	refusalBurst    = 60
 	refusalInterval = time.Minute
 	recentBytes     = 4 << 20
+	probeBytes      = 8 << 10
 )
 
 // Audit is the append-only log of acts. It opens its file for each line, so several processes can share it and it can
 // be rotated by renaming.
 type Audit struct {
-	path string
+	path      string
+	appending sync.Mutex
 
 	mu       sync.Mutex
 	refusals map[string]*refusalBudget // by person; strangers share the empty name
@@ -73,13 +77,23 @@ func OpenAudit(dir string) (*Audit, error) {
 	return &Audit{path: filepath.Join(dir, "audit.jsonl"), refusals: map[string]*refusalBudget{}}, nil
 }
 
-// Check reports whether the log can be opened for writing.
+// Check reports whether the log can be opened for writing, and whether its disk has space for more lines.
 func (a *Audit) Check() error {
 	f, err := a.open()
 	if err != nil {
 		return err
 	}
-	return f.Close()
+	return errors.Join(f.Close(), probeSpace(filepath.Dir(a.path)))
+}
+
+func probeSpace(dir string) error {
+	f, err := os.CreateTemp(dir, ".space-")
+	if err != nil {
+		return err
+	}
+	unlinked := os.Remove(f.Name())
+	_, err = io.CopyN(f, rand.Reader, probeBytes) // zeros would need no space on ZFS
+	return errors.Join(err, unlinked, f.Close())
 }
 
 // Begin records that an act is about to happen, and returns the entry to complete and pass to Record.
@@ -136,14 +150,32 @@ func (a *Audit) Record(e Entry) error {
 	if err != nil {
 		return err
 	}
-	if endsMidLine(f) {
-		line = append([]byte{'\n'}, line...)
-	}
-	_, err = f.Write(append(line, '\n'))
-	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
+	if err := errors.Join(a.appendLine(f, line), f.Sync(), f.Close()); err != nil {
 		return fmt.Errorf("audit log: %w", err)
 	}
 	return nil
+}
+
+// appendLine removes a partly written line again, because that line would stop programs that read the log.
+func (a *Audit) appendLine(f *os.File, line []byte) error {
+	a.appending.Lock()
+	defer a.appending.Unlock()
+	before, err := f.Stat()
+	if err != nil {
+		return err
+	}
+	if endsMidLine(f) {
+		line = append([]byte{'\n'}, line...)
+	}
+	written, err := f.Write(append(line, '\n'))
+	if err == nil {
+		return nil
+	}
+	after, unknown := f.Stat()
+	if unknown != nil || after.Size() != before.Size()+int64(written) { // another process has appended a line
+		return err
+	}
+	return errors.Join(err, f.Truncate(before.Size()))
 }
 
 // Recent returns the last word on each of up to limit acts, newest first, from the last 4 MiB of the log.
@@ -166,7 +198,7 @@ func (a *Audit) Recent(limit int) ([]Entry, error) {
 		if len(entries) >= limit {
 			break
 		}
-		// The first line may be partial, and so may one that met a full disk.
+		// The first line may be partial, and so may one that a crash has cut short.
 		var e Entry
 		if json.Unmarshal(line, &e) == nil && !seen[e.ID] {
 			seen[e.ID] = true

@@ -3,6 +3,7 @@ package webhook
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -10,6 +11,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/app/notify"
 	"github.com/pxrun/pxrun/internal/app/server/access"
 	"github.com/pxrun/pxrun/internal/app/server/fleet"
 )
@@ -180,6 +183,24 @@ func (w *worker) finish(ctx context.Context, d Delivery) {
 	}
 	w.cfg.Log.Log(ctx, level, "a push was handled", "site", w.hook.Site, "commit", d.Commit, "state", d.State, "reason", d.Reason)
 	w.warnUnrecorded(errors.Join(w.cfg.Audit.Record(w.entry(d, outcome)), w.history.update(d)))
+	if d.State == Failed && d.Run == "" { // a run sends its own messages
+		w.reportFailure(ctx, d)
+	}
+}
+
+// reportFailure sends one message for each commit and cause.
+func (w *worker) reportFailure(ctx context.Context, d Delivery) {
+	what := "was not updated from git"
+	effect := "Schedules continue with the old files."
+	if w.checkout.precedes(ctx, d.Commit, "HEAD") {
+		what = "was updated from git, but the push failed"
+		effect = "Schedules use the new files. Runbook " + w.hook.Runbook + " was not applied."
+	}
+	w.cfg.Fleet.Notify(ctx, w.hook.Site, notify.Message{
+		ID: fmt.Sprintf("push/%s/%.8x", d.Commit, sha256.Sum256([]byte(d.Reason))), Moment: event.MomentAttention,
+		Subject: "pxrun: site " + w.hook.Site + " " + what,
+		Body:    fmt.Sprintf("The push of commit %.12s failed: %s\n%s", d.Commit, d.Reason, effect),
+	})
 }
 
 func (w *worker) warnUnrecorded(err error) {

@@ -1,0 +1,106 @@
+package controller
+
+import (
+	"slices"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/app/schedule"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/plan/nodestate"
+	"github.com/pxrun/pxrun/internal/plan/readiness"
+	"github.com/pxrun/pxrun/internal/pve/health"
+	"github.com/pxrun/pxrun/runbooks"
+)
+
+// nextRun has what decides about the next upgrade besides its plan.
+type nextRun struct {
+	doc    *runbooks.Document
+	report health.Report
+	board  *schedule.Board // nil if it could not be read
+	policy checks.Policy
+	now    time.Time
+}
+
+// scheduleNamed is the zero value for "".
+func scheduleNamed(doc *runbooks.Document, name string) schedule.Schedule {
+	return lists.First(doc.Schedules, func(s runbooks.Schedule) bool { return s.Name == name }).Schedule
+}
+
+// complete adds to the answer of a plan. It does not modify the answer's lists, which a monitor reuses.
+func (n nextRun) complete(answer readiness.Readiness) readiness.Readiness {
+	answer = n.withHalfInstalled(answer)
+	if answer.Schedule == "" {
+		return answer
+	}
+	sch := scheduleNamed(n.doc, answer.Schedule)
+	answer.Unchecked = slices.Concat(answer.Unchecked, n.unchecked(sch))
+	if due, words := sch.Outlook(n.now); due.IsZero() {
+		answer = answer.With(&module.Refusal{Gate: "no upcoming run", Saw: "the schedule " + words, Fix: "correct the schedule's cron or blackouts"})
+	} else if pause := n.pauseOf(sch); pause.Covers(due) {
+		answer = answer.With(&module.Refusal{
+			Gate: "pause", Problem: pauseProblem(sch.Name).Name(),
+			Saw: "the schedule is " + pause.Describe(sch), Fix: "pxrun schedule resume " + sch.Name,
+		})
+	}
+	if n.asksNobody(sch) {
+		answer = answer.With(&module.Refusal{
+			Gate: "no approver", Saw: "each run needs an approval, but no notify block would receive the request",
+			Fix: `add a notify block, and name it in "ask" of the approval block`,
+		})
+	}
+	return answer
+}
+
+func pauseProblem(name string) checks.Problem {
+	return checks.Problem{Check: "schedule", Subject: name + ":paused"}
+}
+
+func (n nextRun) pauseOf(sch schedule.Schedule) *schedule.Pause {
+	if n.board == nil {
+		return nil
+	}
+	return n.board.Entry(sch.Name).Pause
+}
+
+func (n nextRun) asksNobody(sch schedule.Schedule) bool {
+	return false
+}
+
+func (n nextRun) unchecked(sch schedule.Schedule) (parts []string) {
+	if n.doc.ScriptOf(sch.Runbook) != nil {
+		parts = append(parts, "your script")
+	}
+	if sch.After != nil {
+		parts = append(parts, "the after block")
+	}
+	if sch.Wave != nil {
+		parts = append(parts, "the other clusters of the waves")
+	}
+	if n.board == nil {
+		parts = append(parts, "pauses")
+	}
+	return parts
+}
+
+// withHalfInstalled blocks the answer if a run has failed to install the packages. Otherwise it warns, because the next
+// run can complete an installation that was only interrupted.
+func (n nextRun) withHalfInstalled(answer readiness.Readiness) readiness.Readiness {
+	for _, node := range n.report.States {
+		problem := checks.Problem{Check: "packages", Node: node.Name}
+		saw := node.Name + " is " + node.Text()
+		switch {
+		case node.State != nodestate.HalfInstalled, node.Running:
+		case n.policy.Allows(problem), slices.Contains(answer.Names(), problem.Name()):
+		case node.Run != "":
+			answer = answer.With(&module.Refusal{Host: node.Name, Gate: "packages", Problem: problem.Name(), Saw: saw, Fix: node.Advice()})
+		default:
+			answer.Warnings = append(slices.Clip(answer.Warnings), readiness.Warning{
+				Problem: problem.Name(), Saw: saw + "; the next upgrade fails unless dpkg can complete the installation",
+				Fix: "run dpkg --configure -a on " + node.Name,
+			})
+		}
+	}
+	return answer
+}
