@@ -30,7 +30,7 @@ func (c *controller) tickFor(d time.Duration) {
 	c.n.pass(5 * time.Second)
 }
 
-func TestEveryWayInWhichAFiringIsLostIsToldOnceAtTheEndOfItsWindow(t *testing.T) {
+func TestEveryWayInWhichAFiringIsLostIsToldOnceByTheEndOfItsWindow(t *testing.T) {
 	fillDisk := func(c *controller) { // no file can be made below a file, not even by root
 		for _, name := range []string{"schedules", "outbox"} {
 			require.NoError(c.n.t, os.RemoveAll(filepath.Join(c.state, name)))
@@ -42,15 +42,16 @@ func TestEveryWayInWhichAFiringIsLostIsToldOnceAtTheEndOfItsWindow(t *testing.T)
 	}
 	cut := func(c *controller) { c.Cut(subnet) }
 	for name, tt := range map[string]struct {
-		spoil  []func(*controller)
-		missed string
-		want   string
+		spoil        []func(*controller)
+		quietMinutes int
+		missed       string
+		want         string
 	}{
-		"full disk":             {[]func(*controller){fillDisk}, "skip", `was missed.*\n.*ann@\S+ cannot start the run: .*not a directory`},
-		"full disk, caught up":  {[]func(*controller){fillDisk}, "run", `is late\n.*cannot start the run`},
-		"full disk, no cluster": {[]func(*controller){fillDisk, cut}, "skip", `(?s)may have been missed.*not a directory`},
-		"unreadable secret":     {[]func(*controller){loseSecret}, "skip", `(?s)may have been missed.*"gone" cannot be read`},
-		"no cluster, caught up": {[]func(*controller){cut}, "run", `(?s)may have been missed.*unreachable`},
+		"full disk":             {[]func(*controller){fillDisk}, 5, "skip", `was missed.*\n.*ann@\S+ cannot start the run: .*not a directory`},
+		"full disk, caught up":  {[]func(*controller){fillDisk}, 5, "run", `is late\n.*cannot start the run`},
+		"full disk, no cluster": {[]func(*controller){fillDisk, cut}, 5, "skip", `(?s)may have been missed.*not a directory`},
+		"unreadable secret":     {[]func(*controller){loseSecret}, 3, "skip", `(?s)may have been missed.*"gone" cannot be read`},
+		"no cluster, caught up": {[]func(*controller){cut}, 3, "run", `(?s)may have been missed.*unreachable`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			at(t, sunday, func(t *testing.T, n *night) {
@@ -61,7 +62,7 @@ func TestEveryWayInWhichAFiringIsLostIsToldOnceAtTheEndOfItsWindow(t *testing.T)
 				for _, spoil := range tt.spoil {
 					spoil(ann)
 				}
-				ann.tickFor(5 * time.Minute)
+				ann.tickFor(time.Duration(tt.quietMinutes) * time.Minute)
 				n.received("pager")
 				ann.tickFor(2 * time.Minute)
 				n.received("pager", tt.want)

@@ -19,6 +19,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/server/access"
 	"github.com/pxrun/pxrun/internal/app/server/fleet"
 	"github.com/pxrun/pxrun/internal/app/server/fleet/fleettest"
+	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/runbooks"
 	"github.com/stretchr/testify/assert"
@@ -65,6 +66,7 @@ type world struct {
 	receiver      *Receiver
 	origin, sites string
 	whilePlanning atomic.Pointer[func()]
+	messages      atomic.Int32
 }
 
 func inWorld(t *testing.T, action string, test func(*testing.T, *world)) {
@@ -90,6 +92,12 @@ func (w *world) configure(cfg *fleet.Config) {
 	w.sites = cfg.Sites.Files[0]
 	require.NoError(w.t, os.RemoveAll(w.sites))
 	w.git(w.origin, "clone", ".", w.sites)
+	cfg.Controller.Sandboxed = false
+	cfg.Controller.Environ = append(cfg.Controller.Environ, "HOOK=logger://")
+	cfg.Controller.Send = func(context.Context, secret.String, string, string) error {
+		w.messages.Add(1)
+		return nil
+	}
 	connect := cfg.Controller.Connect
 	cfg.Controller.Connect = func(ctx context.Context, doc *runbooks.Document, r controller.Request, warn func(string)) (controller.Network, error) {
 		if meanwhile := w.whilePlanning.Load(); meanwhile != nil && r.Runbook == "hello" {
@@ -264,4 +272,16 @@ func TestACommitThatDoesNotLoadIsNotCheckedOut(t *testing.T) {
 func TestAFolderThatCannotBeWrittenIsNamed(t *testing.T) {
 	require.NoError(t, writable(t.TempDir()))
 	require.ErrorContains(t, writable("/proc"), "ReadWritePaths=/proc") // not even root can write there
+}
+
+func TestAFailedUpdateIsNotifiedOnce(t *testing.T) {
+	inWorld(t, ActionPlan, func(t *testing.T, w *world) {
+		w.write(filepath.Join(w.origin, "north", "notify.hcl"), "secret \"hook\" { env = \"HOOK\" }\nnotify \"ops\" { url = secret.hook }\n")
+		w.push(w.commit(greeting("second")), Planned, "")
+		require.Zero(t, w.messages.Load())
+		broken := w.commit("{")
+		w.push(broken, Failed, "")
+		w.push(broken, Failed, "")
+		require.EqualValues(t, 1, w.messages.Load())
+	})
 }
