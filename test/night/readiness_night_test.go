@@ -77,6 +77,7 @@ func TestReadinessNeedsAnApproverAndNamesUncheckedParts(t *testing.T) {
 
 func TestReadinessComparesADrainWithItsTimeLimit(t *testing.T) {
 	at(t, sunday, func(t *testing.T, n *night) {
+		n.release = "9.1.8"
 		n.threeNodes()
 		n.schedule("yearly", "rolling_upgrade", december, `arguments = { drain_within = "2s" }`)
 		require.Regexp(t, `"problem":"time_limit:pve.:drain"`, n.laptop("ann").must("status", "--json"))
@@ -122,14 +123,16 @@ func TestAReadinessCheckThatCannotRunIsReportedOnce(t *testing.T) {
 
 func TestAnUnreadableNotifySecretStopsNoRun(t *testing.T) {
 	for _, source := range []string{`env = "GONE"`, `command = "true"`} {
-		at(t, sunday, func(t *testing.T, n *night) {
-			n.plainHosts()
-			n.nightly("visit")
-			n.site = strings.Replace(n.site, `env = "CHAT_URL"`, source, 1)
-			n.server("ann")
-			n.ends("nightly", "changed")
-			n.pass(time.Minute)
-			n.received("pager", `(?s)cannot deliver messages to chat.*The secret "chat"`)
+		t.Run(source, func(t *testing.T) {
+			at(t, sunday, func(t *testing.T, n *night) {
+				n.plainHosts()
+				n.nightly("visit")
+				n.site = strings.Replace(n.site, `env = "CHAT_URL"`, source, 1)
+				n.server("ann")
+				n.ends("nightly", "changed")
+				n.pass(time.Minute)
+				n.received("pager", `(?s)cannot deliver messages to chat.*The secret "chat"`)
+			})
 		})
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/app/notify"
 	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/checks"
@@ -21,6 +22,8 @@ type nextRun struct {
 	board  *schedule.Board // nil if it could not be read
 	policy checks.Policy
 	now    time.Time
+	// onTimer says that this process has the timer's secrets. Somebody who only reads the status may lack them.
+	onTimer bool
 }
 
 // scheduleNamed is the zero value for "".
@@ -47,7 +50,7 @@ func (n nextRun) complete(answer readiness.Readiness) readiness.Readiness {
 	if n.asksNobody(sch) {
 		answer = answer.With(&module.Refusal{
 			Gate: "no approver", Saw: "each run needs an approval, but no notify block would receive the request",
-			Fix: `add a notify block, and name it in "ask" of the approval block`,
+			Fix: `name a working notify block in "ask" of the approval block`,
 		})
 	}
 	return answer
@@ -65,7 +68,12 @@ func (n nextRun) pauseOf(sch schedule.Schedule) *schedule.Pause {
 }
 
 func (n nextRun) asksNobody(sch schedule.Schedule) bool {
-	return false
+	if sch.Approval == nil {
+		return false
+	}
+	all, _ := notifyTargets(n.doc, nil) // no name, so no unknown one
+	receives := func(t notify.Target) bool { return !n.onTimer || t.Unreadable == "" }
+	return !slices.ContainsFunc(notify.Approvers(all, sch.Approval.Ask), receives)
 }
 
 func (n nextRun) unchecked(sch schedule.Schedule) (parts []string) {

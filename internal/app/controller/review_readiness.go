@@ -23,7 +23,7 @@ func (v review) readiness(ctx context.Context) []readiness.Readiness {
 }
 
 func (v review) nextRun(ctx context.Context) nextRun {
-	return nextRun{doc: v.doc, report: v.report(ctx, v.req.Cluster), board: v.board, policy: v.c.Accepts(v.doc, v.req), now: v.c.Now()}
+	return nextRun{doc: v.doc, report: v.report(ctx, v.req.Cluster), board: v.board, policy: v.c.Accepts(v.doc, v.req), now: v.c.Now(), onTimer: true}
 }
 
 // planUpgrades plans the cluster's upgrades between two readings of its state, since a run may begin meanwhile.

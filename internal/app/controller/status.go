@@ -14,7 +14,6 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/app/records"
-	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lists"
@@ -32,8 +31,6 @@ type ClusterStatus struct {
 	Left []event.Pending
 	// Err is set if the site or the state folder cannot be read. Nodes that do not answer are in the Report.
 	Err error
-
-	board *schedule.Board // nil if it was not read
 }
 
 // Code is the exit status. Upkeep and accepted problems have no part in it.
@@ -90,6 +87,8 @@ type monitoredSite struct {
 	backups   sync.Map // of *health.BackupLists, by cluster
 	reports   sync.Map // the latest health.Report, by cluster
 	readiness sync.Map // of *keptReadiness, by cluster
+	// boards has the *schedule.Board of the last reading of each cluster; nil if that was not read.
+	boards sync.Map
 }
 
 // Monitor reads nothing yet. A request's Cluster selects that cluster. The caller closes the monitor.
@@ -191,7 +190,7 @@ func (m *Monitor) Read(ctx context.Context, ready func(ClusterStatus)) []Cluster
 
 func (m *Monitor) readCluster(ctx context.Context, s *monitoredSite, cluster *inventory.Cluster, connect engine.Connect) ClusterStatus {
 	var lookout records.Lookout
-	if len(s.doc.Notifies) > 0 || slices.ContainsFunc(s.doc.Schedules, func(sch runbooks.Schedule) bool { return sch.Drift }) {
+	if len(s.doc.Notifies)+len(s.doc.Schedules) > 0 {
 		lookout.Also = append(lookout.Also, m.c.Board(s.doc, s.net, cluster.Name).Peek())
 	}
 	ofGuests := askAboutGuests(&lookout, s.doc.GuestPolicies(cluster.Name))
@@ -214,7 +213,7 @@ func (m *Monitor) readCluster(ctx context.Context, s *monitoredSite, cluster *in
 	s.reports.Store(cluster.Name, report)
 	status.Report = report.Under(m.policy(s, cluster.Name)).Folded()
 	status.Report.StaleAcceptances = m.staleAcceptances(s, cluster.Name)
-	status.board = peekedBoard(cluster, &lookout)
+	s.boards.Store(cluster.Name, peekedBoard(cluster, &lookout))
 	status.Report.Declared = m.declared(s, cluster, peekedBoard(cluster, &lookout))
 	return status
 }

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/readiness"
 	"github.com/pxrun/pxrun/internal/pve"
@@ -42,7 +43,9 @@ func (m *Monitor) readWithReadiness(ctx context.Context, planner *Controller, s 
 		return m.readCluster(ctx, s, cluster, s.net.Conn)
 	}
 	complete := func(status ClusterStatus) ClusterStatus {
-		next := nextRun{doc: s.doc, report: status.Report, board: status.board, policy: m.policy(s, cluster.Name), now: m.c.Now()}
+		stored, _ := s.boards.Load(cluster.Name)
+		board, _ := stored.(*schedule.Board)
+		next := nextRun{doc: s.doc, report: status.Report, board: board, policy: m.policy(s, cluster.Name), now: m.c.Now()}
 		status.Report.Readiness = lists.Map(status.Report.Readiness, next.complete)
 		return status
 	}
