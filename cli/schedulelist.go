@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/report"
 	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/pxrun/pxrun/internal/app/scheduler"
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/spf13/cobra"
 )
 
@@ -64,6 +65,9 @@ type scheduleObject struct {
 	Drift       *drift.State       `json:"drift,omitempty"`
 	// Held says what keeps it from its turn in the waves.
 	Held string `json:"held,omitempty"`
+	// Problem is set if two due runs in a row have not succeeded since LastSuccess.
+	LastSuccess time.Time    `json:"last_success,omitzero"`
+	Problem     *pve.Finding `json:"problem,omitempty"`
 }
 
 func (a *app) showEdited(edited []scheduler.Status, err error) error {
@@ -86,7 +90,7 @@ func (a *app) showSchedule(s scheduler.Status, history bool) error {
 	if a.global.json {
 		return report.WriteObject(a.Out, scheduleObject{
 			"schedule", s.Name, s.Runbook, s.Cluster, word, detail, next,
-			s.Pause, s.History, s.Conflict, s.Undelivered, s.Found, held,
+			s.Pause, s.History, s.Conflict, s.Undelivered, s.Found, held, s.Success.Last, s.Problem,
 		})
 	}
 	what := s.Runbook
@@ -109,6 +113,9 @@ func (a *app) showSchedule(s scheduler.Status, history bool) error {
 		if !history {
 			break
 		}
+	}
+	if p := s.Problem; p != nil {
+		lines = append(lines, strings.TrimSuffix("  note  "+p.Saw+" ["+p.Name+"] "+p.Accepted, " "))
 	}
 	if s.Conflict != nil {
 		lines = append(lines, "  note  the controllers have different definitions of this schedule:\n        "+strings.ReplaceAll(s.Conflict.Text, "\n", "\n        "))

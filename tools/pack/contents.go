@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"context"
+	_ "embed"
 	"fmt"
 	"io/fs"
 	"os"
@@ -16,16 +17,20 @@ import (
 )
 
 const (
-	program       = "bin/pxrun"
-	docDir        = "share/doc/pxrun/"
-	zshCompletion = "share/zsh/site-functions/_pxrun"
+	program        = "bin/pxrun"
+	docDir         = "share/doc/pxrun/"
+	zshCompletion  = "share/zsh/site-functions/_pxrun"
+	alertRulesFile = "share/pxrun/prometheus-alerts.yml"
 )
+
+//go:embed prometheus/alerts.yml
+var alertRules []byte
 
 var completions = map[string]string{"bash": "share/bash-completion/completions/pxrun", "zsh": zshCompletion, "fish": "share/fish/vendor_completions.d/pxrun.fish"}
 
 // contents are the files below a prefix such as /usr. The binary is not run: it may be for another machine.
 func contents(ctx context.Context, binary string, r release) (files tree, err error) {
-	files = tree{}
+	files = tree{alertRulesFile: alertRules}
 	if files[program], err = os.ReadFile(binary); err != nil {
 		return nil, err
 	}

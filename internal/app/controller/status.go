@@ -31,6 +31,8 @@ type ClusterStatus struct {
 	Left []event.Pending
 	// Err is set if the site or the state folder cannot be read. Nodes that do not answer are in the Report.
 	Err error
+	// LastSuccess is by schedule. It has the zero time for a schedule that has never succeeded.
+	LastSuccess map[string]time.Time
 }
 
 // Code is the exit status. Upkeep and accepted problems have no part in it.
@@ -201,6 +203,7 @@ func (m *Monitor) readCluster(ctx context.Context, s *monitoredSite, cluster *in
 	report := health.Judge(snapshot, wanted)
 	status := ClusterStatus{Site: s.Name, Report: report}
 	m.readRecords(ctx, s, cluster, &lookout, &status)
+	m.readSchedules(ctx, s, cluster.Name, peekedBoard(cluster, &lookout), &status)
 	recorded := status.Report.Findings[len(report.Findings):]
 	snapshot.Reserved = reservations(status.Left)
 	snapshot.LastKnown = m.lastKnownStates(report.States, status.Left)

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/health"
@@ -40,6 +41,11 @@ func (g *Gauges) AddBool(name, help string, value bool, labels ...string) {
 	g.Add(name, help, truth(value), labels...)
 }
 
+// AddLastSuccess adds the time of a schedule's last success, which is zero if there was none.
+func (g *Gauges) AddLastSuccess(t time.Time, labels ...string) {
+	(&metrics{families: g.families}).lastSuccess(t, labels...)
+}
+
 // Write writes the gauges in the text format of Prometheus, sorted by name.
 func (g *Gauges) Write(w io.Writer) error {
 	for _, name := range slices.Sorted(maps.Keys(g.families)) {
@@ -68,6 +74,9 @@ func (m *metrics) cluster(c Cluster) {
 	m.votes(r)
 	m.problems(r)
 	m.readiness(r.Readiness)
+	for _, name := range slices.Sorted(maps.Keys(c.LastSuccess)) {
+		m.lastSuccess(c.LastSuccess[name], "schedule", name)
+	}
 	for _, n := range r.Nodes {
 		m.node(n)
 	}
@@ -78,6 +87,11 @@ func (m *metrics) cluster(c Cluster) {
 	if r.Upkeep != nil {
 		m.upkeep(r.Upkeep)
 	}
+}
+
+func (m *metrics) lastSuccess(t time.Time, labels ...string) {
+	const help = "End time of the schedule's last successful run; 0 if none is recorded."
+	m.set("schedule_last_success_timestamp_seconds", help, float64(max(t.Unix(), 0)), labels...)
 }
 
 // set adds a value of a gauge. labels are names and values in turn; every value has the cluster too.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/base/humanize"
@@ -20,6 +21,8 @@ type Cluster struct {
 	Report health.Report
 	Left   []event.Pending
 	Err    error
+	// LastSuccess is by schedule.
+	LastSuccess map[string]time.Time
 }
 
 // Name is "site/cluster", or the one of them that there is.

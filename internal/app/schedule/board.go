@@ -181,8 +181,12 @@ const (
 
 // Trim shortens the histories of a board with many schedules.
 func (b *Board) Trim() {
+	histories := 0
 	for _, e := range b.Schedules {
-		e.keepLast(max(1, maxOutcomes/len(b.Schedules)))
+		histories += min(1, len(e.History))
+	}
+	for _, e := range b.Schedules {
+		e.keepLast(max(1, maxOutcomes/max(1, histories)))
 	}
 }
 

@@ -27,6 +27,7 @@ import (
 // out the days is normal. Everything else would keep the cluster from its updates unnoticed.
 func (w *worker) unmet(ctx context.Context) (reason, moment string) {
 	w.tested, w.hold = nil, schedule.Hold{}
+	w.waiting = false
 	if w.sch.After == nil {
 		return "", ""
 	}
@@ -52,6 +53,7 @@ func (w *worker) unmet(ctx context.Context) (reason, moment string) {
 	case w.hold.Cause != schedule.NoHold:
 		return w.hold.Reason, event.MomentAttention
 	case m.Now.Before(w.sch.Ready(*m.Green)):
+		w.waiting = true
 		return fmt.Sprintf("the waiting period after schedule %s has not ended; it started %s",
 			m.Name, w.sch.Stamp(m.Green.Since)), event.MomentSkipped
 	case !w.sch.After.SameVersions:

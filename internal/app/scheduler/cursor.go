@@ -1,7 +1,6 @@
 package scheduler
 
 import (
-	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -11,7 +10,6 @@ import (
 	"time"
 
 	"github.com/gofrs/flock"
-	"github.com/pxrun/pxrun/internal/app/controller"
 	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/pxrun/pxrun/internal/base/safefile"
 )
@@ -39,17 +37,12 @@ type cursor struct {
 // firstLookBack lets the first tick of a schedule see a firing of the same minute.
 const firstLookBack = 90 * time.Second
 
-// folder holds this machine's files about the site's schedules. Sites may share a state folder.
+// folder creates the site's controller.ScheduleFolder.
 func (s *Scheduler) folder() (string, error) {
-	state, err := s.c.StateDir()
+	dir, err := s.c.ScheduleFolder(s.site)
 	if err != nil {
 		return "", err
 	}
-	paths, err := controller.Absolute(s.site.Paths())
-	if err != nil {
-		return "", err
-	}
-	dir := filepath.Join(state, "schedules", fmt.Sprintf("%.8x", sha256.Sum256(fmt.Append(nil, paths, s.site.Lab))))
 	return dir, os.MkdirAll(dir, 0o700)
 }
 

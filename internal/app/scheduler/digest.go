@@ -56,7 +56,8 @@ func (w *worker) digest(ctx context.Context, due time.Time) (schedule.Decision, 
 		var week []Status
 		for _, d := range w.doc.Schedules {
 			if d.Cluster == w.sch.Cluster {
-				week = append(week, Status{Schedule: d.Schedule, Entry: *b.Entry(d.Name), Now: now})
+				count := d.CountLost(b, w.c.ScheduleMemory(w.site, d.Name), now, schedule.SkipPlanned)
+				week = append(week, Status{Schedule: d.Schedule, Entry: *b.Entry(d.Name), Now: now, Success: count})
 			}
 		}
 		m := digestOf(week, due.AddDate(0, 0, -7), w.command("runs"))
@@ -73,7 +74,7 @@ func (w *worker) digest(ctx context.Context, due time.Time) (schedule.Decision, 
 // digestOf tells what the schedules of one cluster have done since a time. runs is the command that lists their runs.
 func digestOf(week []Status, since time.Time, runs string) notify.Message {
 	var body strings.Builder
-	firings, succeeded, which, interrupted := 0, 0, "", false
+	firings, succeeded, which, troubled := 0, 0, "", false
 	for _, s := range week {
 		fmt.Fprintf(&body, "\n%s (%s)\n", s.Name, s.Runbook)
 		if s.Forgotten.After(since) {
@@ -81,7 +82,7 @@ func digestOf(week []Status, since time.Time, runs string) notify.Message {
 			fmt.Fprintf(&body, "  earlier runs: %s\n", runs)
 		}
 		expired := s.Claim != nil && !s.Claim.Live(s.Now)
-		interrupted = interrupted || expired
+		troubled = troubled || expired || s.Success.Stalled()
 		for _, o := range s.History {
 			if o.Ended.After(since) {
 				firings++
@@ -99,7 +100,7 @@ func digestOf(week []Status, since time.Time, runs string) notify.Message {
 		}
 	}
 	verdict, advice := fmt.Sprintf("%d of %s%d runs succeeded", succeeded, which, firings), "Nothing to do."
-	if succeeded < firings || interrupted {
+	if succeeded < firings || troubled {
 		advice = "The reasons are listed below. For details: " + runs
 	}
 	return notify.Message{

@@ -41,7 +41,9 @@ func (t Ticker) load(ctx context.Context) (*Scheduler, error) {
 	s, err := Load(ctx, t.Controller, t.Site)
 	var trouble error
 	if err == nil {
-		trouble = s.keepLastGood()
+		if trouble = s.reportGone(ctx); trouble == nil {
+			trouble = s.keepLastGood()
+		}
 	} else if ctx.Err() == nil {
 		trouble = (&Scheduler{c: t.Controller, site: t.Site}).reportBroken(ctx, err)
 	}
@@ -92,14 +94,19 @@ func (s *Scheduler) reportBroken(ctx context.Context, cause error) error {
 	return good.save(dir, now)
 }
 
-func (s *Scheduler) sendBroken(ctx context.Context, good lastGood, cause error) error {
+// notifyLastGood sends a message to the notify blocks that the site had.
+func (s *Scheduler) notifyLastGood(ctx context.Context, good lastGood, m notify.Message) error {
 	r := s.site
 	r.Files, r.Unsaved, r.SecretsOf = slices.Sorted(maps.Keys(good.Files)), good.Files, []string{}
 	doc, _, err := s.c.Read(ctx, r, true) // a calendar or a script may be what is broken: only the notify blocks matter
 	if err != nil {
 		return err
 	}
-	return s.c.Notify(ctx, doc, notify.Message{
+	return s.c.Notify(ctx, doc, m)
+}
+
+func (s *Scheduler) sendBroken(ctx context.Context, good lastGood, cause error) error {
+	return s.notifyLastGood(ctx, good, notify.Message{
 		Moment: event.MomentMissed, Subject: "pxrun: schedules cannot run on " + s.c.Owner + ", fix the site's files",
 		Body: fmt.Sprintf("%s cannot load the site, so it cannot start any schedule. To see why, run on that machine: %s\n%s", s.c.Owner, s.command("schedule check"), cause),
 	})

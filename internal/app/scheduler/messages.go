@@ -58,8 +58,9 @@ type post func(m notify.Message, only ...string) bool
 func (w *worker) decide(ctx context.Context, change func(b *schedule.Board, now time.Time, post post) error) error {
 	var posted []notify.Message
 	var settled *schedule.Outcome
+	var check successCheck
 	waiting := false
-	err := w.board.update(ctx, func(b *schedule.Board, now time.Time) error {
+	err := w.board.update(ctx, func(b *schedule.Board, now time.Time) (err error) {
 		posted, settled = nil, nil
 		e := b.Entry(w.sch.Name)
 		defer func(before time.Time) {
@@ -68,12 +69,14 @@ func (w *worker) decide(ctx context.Context, change func(b *schedule.Board, now 
 				settled = &e.History[len(e.History)-1]
 			}
 		}(e.Settled)
-		return change(b, now, func(m notify.Message, only ...string) bool {
+		post := func(m notify.Message, only ...string) bool {
 			items := w.items(m, only...)
 			b.Outbox.Add(items...)
 			posted = append(posted, m)
 			return len(items) > 0
-		})
+		}
+		check, err = w.checkSuccess(b, now, post, func() error { return change(b, now, post) })
+		return err
 	})
 	if waiting {
 		w.outbox.Watch()
@@ -81,18 +84,20 @@ func (w *worker) decide(ctx context.Context, change func(b *schedule.Board, now 
 	if err != nil {
 		return err
 	}
+	w.rememberCheck(check)
 	for _, m := range posted {
 		w.c.View.Info(m.Subject + "\n" + m.Body)
 	}
 	if settled != nil {
 		signal := notify.PingFailure
 		trouble := slices.ContainsFunc(posted, func(m notify.Message) bool { return m.Moment == event.MomentAttention })
-		trouble = trouble || (w.passed != nil && w.passed.Held()) // also on the nights after its message
-		harmlessSkip := settled.Status == event.Skipped && !trouble
+		harmlessSkip := settled.Status == event.Skipped && !trouble && check.problem == ""
 		if settled.Succeeded() || harmlessSkip {
 			signal = notify.PingSuccess
 		}
 		w.ping(ctx, signal, Status{Schedule: w.sch}.Describe(*settled))
+	} else if check.notified {
+		w.ping(ctx, notify.PingFailure, check.problem)
 	}
 	return nil
 }

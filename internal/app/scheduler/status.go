@@ -9,6 +9,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/app/outbox"
 	"github.com/pxrun/pxrun/internal/app/schedule"
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/sourcegraph/conc/pool"
 )
@@ -31,6 +32,10 @@ type Status struct {
 	Held string
 	// Found is what a drift schedule has found; nil before its first firing.
 	Found *drift.State
+	// Success counts the runs since the last success, and Problem is set if they are too many. Only List sets both. With
+	// Err, they rest on this machine's memory.
+	Success schedule.Success
+	Problem *pve.Finding
 	// Err is why the state is not known.
 	Err error
 }
@@ -56,7 +61,10 @@ func (s *Scheduler) List(ctx context.Context, names ...string) ([]Status, error)
 			undelivered := s.c.Outbox(s.doc, s.site, cluster, nil).Waiting(b.Outbox)
 			for _, status := range statuses {
 				status.Err, status.Undelivered = err, undelivered
+				local := s.c.ScheduleMemory(s.site, status.Name)
 				if err != nil {
+					status.Success = status.CountLost(local.Board(status.Name), local, status.Now, schedule.SkipPlanned)
+					status.Problem = s.problem(status.Schedule, status.Success, nil)
 					continue
 				}
 				status.Found = driftOf(b, status.Schedule)
@@ -67,6 +75,8 @@ func (s *Scheduler) List(ctx context.Context, names ...string) ([]Status, error)
 				} else if record != nil && record.State == journal.Running && len(record.Resumed) > 0 {
 					status.Resuming = record.LastBy()
 				}
+				status.Success = status.CountLost(b, local, now, schedule.SkipPlanned)
+				status.Problem = s.problem(status.Schedule, status.Success, e)
 				status.Entry, status.Now, status.Asks = *e, now, s.asks(ctx, status.Schedule, e.Claim, now)
 			}
 		})
@@ -88,7 +98,7 @@ func (s *Scheduler) asks(ctx context.Context, sch schedule.Schedule, claim *sche
 
 // State is one word for the state of the schedule, and a phrase with the details.
 func (s Status) State() (word, detail string) {
-	due, overdue := s.Overdue(&s.Entry, s.Now)
+	due, overdue := s.Overdue(&s.Entry, s.Success, s.Now)
 	switch q := s.Question; {
 	case s.Err != nil:
 		return "unknown", transport.Explain(s.Err)

@@ -118,8 +118,12 @@ func (t Ticker) start(s *Scheduler, running map[string]bool, started func(name s
 	now := s.c.Now()
 	jobs, others, err := s.pending(dir, now, running)
 	for _, j := range jobs {
-		if len(running)+others >= t.MaxRuns {
-			break
+		limit := t.MaxRuns
+		if strings.HasPrefix(j.name, watchPrefix) { // runs that hang must not keep their own check from starting
+			limit++
+		}
+		if len(running)+others >= limit {
+			continue
 		}
 		j.cursor.NotBefore = now.Add(retryAfter)
 		if failed := j.cursor.save(dir, j.name); failed != nil {
@@ -153,7 +157,9 @@ func (s *Scheduler) refuseSensitiveVars() error {
 // first, so that clusters that do not answer keep nobody waiting; then the order is by due time, then that of the files.
 func (s *Scheduler) pending(dir string, now time.Time, running map[string]bool) (jobs []job, others int, err error) {
 	sweeps, err := s.dueSweeps(dir, now)
-	for _, sch := range slices.Concat(s.timed(), s.dueOutboxes(), sweeps, s.reviews(), s.monitors()) {
+	watches, unsaved := s.dueWatches(now)
+	err = errors.Join(err, unsaved)
+	for _, sch := range slices.Concat(s.timed(), s.dueOutboxes(), sweeps, s.reviews(), s.monitors(), watches) {
 		c, failed := loadCursor(dir, sch, now)
 		if failed != nil {
 			err = errors.Join(err, failed)
@@ -183,7 +189,8 @@ func (s *Scheduler) pending(dir string, now time.Time, running map[string]bool) 
 }
 
 func hasFirings(sch schedule.Schedule) bool {
-	return !isOutbox(sch) && !isSweep(sch) && !isReview(sch) && !isMonitor(sch)
+	isCheck := isReview(sch) || isMonitor(sch) || isWatch(sch)
+	return !isCheck && !isOutbox(sch) && !isSweep(sch)
 }
 
 // timed is everything that a tick looks at: the schedules and the digests.

@@ -48,6 +48,8 @@ type worker struct {
 	partial bool
 	// hold has the incidents that unmet has found.
 	hold schedule.Hold
+	// waiting says that unmet has found only that the waiting period has not ended.
+	waiting bool
 	// ran is the run of the last claim.
 	ran string
 }
@@ -72,7 +74,7 @@ const (
 
 // Work does what the pending firings of a schedule need now: ask, run, take over, report, or nothing.
 func (s *Scheduler) Work(ctx context.Context, name string, signals *controller.Interrupts) (err error) {
-	all := slices.Concat(s.timed(), s.outboxes(), s.sweeps(), s.reviews(), s.monitors())
+	all := slices.Concat(s.timed(), s.outboxes(), s.sweeps(), s.reviews(), s.monitors(), s.watches())
 	i := slices.IndexFunc(all, func(sch schedule.Schedule) bool { return sch.Name == name })
 	if i < 0 {
 		return controller.Invalid("the site has no schedule %q", name)
@@ -96,10 +98,17 @@ func (s *Scheduler) Work(ctx context.Context, name string, signals *controller.I
 		return w.sweep(ctx, dir)
 	}
 	if isReview(w.sch) {
+		defer w.announceSchedules(ctx)
 		return w.review(ctx, dir)
 	}
 	if isMonitor(w.sch) {
 		return s.monitorSoak(ctx, dir, w.sch)
+	}
+	if isWatch(w.sch) {
+		return s.watchSuccess(ctx, w.sch)
+	}
+	if s.c.ScheduleMemory(s.site, name).Lost > 0 {
+		_ = w.amend(ctx) // a person may have finished the lost run; follow reports an unreadable board
 	}
 	defer w.wakeMonitor() // another controller may have done the run
 	follow := w.follow

@@ -90,6 +90,7 @@ func (g gauges) cluster(c fleet.Cluster) {
 	}
 	latest := c.Latest
 	latest.Site, latest.Report.Cluster = c.Site, c.Name
+	latest.LastSuccess = nil // the readings of the schedules have these times
 	g.AddCluster(latest)
 	labels := []string{"cluster", c.Name, "site", c.Site}
 	g.AddBool("cluster_reachable", "Whether a node responded to the last attempt to read the cluster.", c.Health != fleet.HealthUnreachable, labels...)
@@ -101,6 +102,10 @@ func (g gauges) schedule(s fleet.Schedule) {
 	g.Add("schedule_state", "Always 1. The label 'state' shows the current state of the schedule.", 1, append(labels, "state", s.State)...)
 	g.age("schedule_reading_age_seconds", "Time since the schedule's state was read.", s.Read, labels...)
 	g.timestamp("schedule_next_timestamp_seconds", "Time of the next scheduled run that is not skipped.", s.Next, labels...)
+	known := !s.Read.IsZero() || !s.LastSuccess.IsZero()
+	if known && s.State != "disabled" {
+		g.AddLastSuccess(s.LastSuccess, labels...)
+	}
 	if len(s.History) > 0 {
 		last := s.History[0]
 		g.timestamp("schedule_last_timestamp_seconds", "End time of the last scheduled run, with its status.", last.Ended, append(labels, "status", string(last.Status))...)

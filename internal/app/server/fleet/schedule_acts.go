@@ -44,7 +44,7 @@ func (f *Fleet) editSchedule(ctx context.Context, person, site, name string, edi
 	if err != nil {
 		return Schedule{}, err
 	}
-	s, _, err := f.findSchedule(site, name)
+	s, before, err := f.findSchedule(site, name)
 	if err != nil {
 		return Schedule{}, err
 	}
@@ -63,6 +63,8 @@ func (f *Fleet) editSchedule(ctx context.Context, person, site, name string, edi
 		return Schedule{}, f.public(err)
 	}
 	state.read = f.now()
+	state.Success = before.Success // an edit does not count the runs
+	state.Problem = before.Problem
 	s.setSchedule(state)
 	f.changes.notify()
 	return f.scheduleOf(s, state), nil

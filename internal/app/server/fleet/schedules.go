@@ -59,7 +59,7 @@ func (f *Fleet) scheduleOf(s *site, state scheduleState) Schedule {
 	v := Schedule{
 		Site: s.info.Name, Name: state.Name, Runbook: state.Runbook, Cluster: state.Cluster, Cron: state.Cron, Timezone: state.Location.String(),
 		Read: state.read, ResumedBy: state.ResumedBy, Question: state.Question, History: slices.Clone(state.History),
-		Conflict: state.Conflict, Drift: state.Drift,
+		Conflict: state.Conflict, Drift: state.Drift, LastSuccess: state.Success.Last, Problem: state.Problem,
 	}
 	if state.Wave != nil {
 		v.Rollout = state.Family
@@ -95,6 +95,10 @@ func (s *site) setSchedule(reading scheduleState) {
 		state := &s.schedules[i]
 		if state.Name != reading.Name || state.Cluster != reading.Cluster || reading.read.Before(state.read) {
 			continue
+		}
+		if reading.Err == nil || reading.Problem != nil || state.read.IsZero() {
+			state.Success = reading.Success
+			state.Problem = reading.Problem
 		}
 		if state.Err = reading.Err; state.Err == nil {
 			state.Entry, state.Now, state.read = reading.Entry, reading.Now, reading.read

@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/plan/rights"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/changelog"
 	"github.com/pxrun/pxrun/internal/pve/health"
 )
@@ -332,6 +333,9 @@ type Schedule struct {
 	Question *schedule.Question `json:"question,omitempty"`
 	// History has the newest first.
 	History []schedule.Outcome `json:"history,omitempty"`
+	// LastSuccess is the end of the last successful run. Problem is set if two due runs in a row have not succeeded since.
+	LastSuccess time.Time    `json:"last_success,omitzero"`
+	Problem     *pve.Finding `json:"problem,omitempty"`
 	// Conflict says how the controllers differ in the schedule.
 	Conflict *schedule.Conflict `json:"conflict,omitempty"`
 	// Undelivered describes the messages about its cluster that wait in the outbox.

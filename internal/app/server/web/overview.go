@@ -21,15 +21,17 @@ const interruptedFor = 7 * 24 * time.Hour
 type overviewData struct {
 	// Troubled are the clusters with an open incident, and then those with a stopped upgrade.
 	Troubled []situation
-	// Attention counts Waiting, Interrupted, Asking, Plans and the Rollouts that are held.
+	// Attention counts Waiting, Interrupted, Asking, Stalled, Plans and the Rollouts that are held.
 	Attention            int
 	Waiting, Interrupted fleet.RunPage
 	Asking, Upcoming     []fleet.Schedule
-	Plans                []fleet.Plan
-	Rollouts             []fleet.Rollout
-	Sites                []fleet.Site
-	Clusters             []fleet.Cluster
-	Runs                 []fleet.Run
+	// Stalled are the schedules whose runs do not succeed, unless that is accepted.
+	Stalled  []fleet.Schedule
+	Plans    []fleet.Plan
+	Rollouts []fleet.Rollout
+	Sites    []fleet.Site
+	Clusters []fleet.Cluster
+	Runs     []fleet.Run
 }
 
 func (p *Pages) overview(*http.Request) (view, error) {
@@ -48,16 +50,19 @@ func (p *Pages) overview(*http.Request) (view, error) {
 		if s.State == fleet.StatusWaiting {
 			d.Asking = append(d.Asking, s)
 		}
+		if s.Problem != nil && s.Problem.Accepted == "" {
+			d.Stalled = append(d.Stalled, s)
+		}
 	}
 	d.Rollouts = p.fleet.Rollouts()
-	d.Upcoming = slices.DeleteFunc(outside(d.Rollouts, p.fleet.Schedules()), func(s fleet.Schedule) bool { return s.Next.IsZero() })
+	d.Upcoming = slices.DeleteFunc(outside(d.Rollouts, p.fleet.Schedules()), func(s fleet.Schedule) bool { return s.Next.IsZero() && s.Pause == nil })
 	slices.SortStableFunc(d.Upcoming, func(a, b fleet.Schedule) int { return a.Next.Compare(b.Next) })
 	d.Upcoming = d.Upcoming[:min(len(d.Upcoming), shortList)]
 	title, questions := "Overview", d.Waiting.Total+len(d.Asking)
 	if urgent := questions + len(d.Troubled); urgent > 0 {
 		title = fmt.Sprintf("(%d) %s", urgent, title)
 	}
-	d.Attention = questions + len(d.Interrupted.Runs) + len(d.Plans)
+	d.Attention = questions + len(d.Interrupted.Runs) + len(d.Plans) + len(d.Stalled)
 	for _, r := range d.Rollouts {
 		if r.Held != "" {
 			d.Attention++

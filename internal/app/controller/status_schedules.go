@@ -1,0 +1,120 @@
+package controller
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/internal/app/journal"
+	"github.com/pxrun/pxrun/internal/app/schedule"
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/runbooks"
+)
+
+// CheckSchedule is the catalogue's check of a schedule's last success.
+const CheckSchedule = "schedule"
+
+// StalledFinding describes a schedule whose count is stalled. e is nil if the board cannot be read.
+func (c *Controller) StalledFinding(doc *runbooks.Document, r Request, sch schedule.Schedule, count schedule.Success, e *schedule.Entry) pve.Finding {
+	last := "no successful run is recorded"
+	if !count.Last.IsZero() {
+		last = "the last success was " + sch.Stamp(count.Last)
+	}
+	target := sch.Name + c.Hint(r)
+	verdict := "did not succeed"
+	cause := "no controller has started the last run"
+	remedy := "check the timer, and run on its machine: pxrun schedule check " + target
+	switch {
+	case e == nil:
+		verdict = "have no known success"
+		cause = c.Owner + " cannot read the schedule board"
+	case e.Pause.Endless():
+		cause = e.Pause.Describe(sch)
+		remedy = "end the pause: pxrun schedule resume " + target
+	case e.Claim != nil:
+		cause = "the run on " + e.Claim.Controller + " has not finished"
+		remedy = "check that run: pxrun runs" + c.Hint(r)
+	case len(e.History) > 0 && !count.Counted.After(e.Settled):
+		o := e.History[len(e.History)-1]
+		cause = strings.TrimSuffix("last result: "+string(o.Status)+", "+strings.Join(strings.Fields(o.Reason), " "), ", ")
+		remedy = "fix the cause, then wait for the next run or start one: pxrun schedule run " + target
+	}
+	f := pve.Finding{
+		Severity: pve.Warning, Check: CheckSchedule, Subject: sch.Name, Look: "pxrun schedule list " + target, Remedy: remedy,
+		Saw: fmt.Sprintf("%d due runs of schedule %s in a row %s (%s); %s", count.Lost, sch.Name, verdict, cause, last),
+	}
+	r.Cluster = sch.Cluster
+	excuse, _ := c.Accepts(doc, r).Excuses(f.Problem())
+	f.Name = f.Problem().Name()
+	f.Accepted = excuse.Text
+	return f
+}
+
+// readSchedules adds the problems and last successes of a cluster's schedules. b is nil if the board cannot be read.
+// Schedules without a cluster have no status of their own, so they go with the site's first cluster.
+func (m *Monitor) readSchedules(ctx context.Context, s *monitoredSite, cluster string, b *schedule.Board, status *ClusterStatus) {
+	ctx, cancel := context.WithTimeout(ctx, recordsWithin)
+	defer cancel()
+	boards := map[string]*schedule.Board{cluster: b}
+	ofHosts := slices.ContainsFunc(s.doc.Schedules, func(d runbooks.Schedule) bool { return d.Enabled && d.Cluster == "" })
+	if ofHosts && cluster == s.doc.Site.Clusters[0].Name {
+		store := m.c.Board(s.doc, s.net, "")
+		defer store.Close()
+		boards[""], _, _ = store.Read(ctx) // the finding says if it rests on this machine's memory
+	}
+	status.LastSuccess = map[string]time.Time{}
+	for _, d := range s.doc.Schedules {
+		if b, own := boards[d.Cluster]; own && d.Enabled {
+			m.readSchedule(ctx, s, d.Schedule, b, status)
+		}
+	}
+}
+
+func (m *Monitor) readSchedule(ctx context.Context, s *monitoredSite, sch schedule.Schedule, b *schedule.Board, status *ClusterStatus) {
+	local := m.c.ScheduleMemory(s.Request, sch.Name)
+	var e *schedule.Entry
+	switch {
+	case b != nil:
+		e = b.Entry(sch.Name)
+	case local.Timing != "":
+		b = local.Board(sch.Name)
+	default:
+		return
+	}
+	count := sch.CountLost(b, local, m.c.Now(), schedule.SkipPlanned)
+	if count.Stalled() && e != nil {
+		m.amendResumedRun(ctx, s, sch, e)
+		count = sch.CountLost(b, local, m.c.Now(), schedule.SkipPlanned)
+	}
+	status.LastSuccess[sch.Name] = count.Last
+	if count.Stalled() {
+		status.Report.Findings = append(status.Report.Findings, m.c.StalledFinding(s.doc, s.Request, sch, count, e))
+	} else if e != nil && e.Pause.Endless() {
+		status.Report.Findings = append(status.Report.Findings, pve.Finding{
+			Severity: pve.Info, Check: CheckSchedule, Subject: sch.Name + ":paused",
+			Saw:    "schedule " + sch.Name + " has no upcoming run, because it is " + e.Pause.Describe(sch),
+			Remedy: "end the pause: pxrun schedule resume " + sch.Name + m.c.Hint(s.Request),
+		})
+	}
+}
+
+// amendResumedRun updates a copy of the entry if a person has finished its last run. The board learns of that later.
+func (m *Monitor) amendResumedRun(ctx context.Context, s *monitoredSite, sch schedule.Schedule, e *schedule.Entry) {
+	id := e.OpenRun(m.c.Now())
+	if id == "" {
+		return
+	}
+	r := s.Request
+	r.Runbook = sch.Runbook
+	r.Cluster = sch.Cluster
+	record, err := m.c.RecordOver(ctx, s.net, s.doc, r, id)
+	if err != nil || record.State != journal.Over || len(record.Rollbacks) > 0 {
+		return
+	}
+	o := schedule.Outcome{Firing: schedule.Firing{Run: id}, Status: record.History.Status, Ended: record.History.Last}
+	if o.Succeeded() {
+		e.Amend(o)
+	}
+}

@@ -1,0 +1,91 @@
+package schedule
+
+import "time"
+
+// Memory is what one machine knows about a schedule without a login. It says when the check of the last success is due,
+// and stands in for a board that cannot be read.
+type Memory struct {
+	// Success and Pause are copies from the board.
+	Success
+	Pause *Pause `json:"pause,omitempty"`
+
+	Runbook string `json:"runbook"`
+	Cluster string `json:"cluster,omitempty"`
+	Drift   bool   `json:"drift,omitempty"`
+	// Active says that the schedule had an upcoming run at the last tick.
+	Active bool `json:"active,omitempty"`
+	// Enabled is when the schedule came back after it was disabled or removed. No run was due in between.
+	Enabled time.Time `json:"enabled,omitzero"`
+	// Missing is since when the notification that the schedule is gone cannot be sent.
+	Missing time.Time `json:"missing,omitzero"`
+	// Checked is the time of the last check outside a run.
+	Checked time.Time `json:"checked,omitzero"`
+}
+
+// Remember adapts a memory to the schedule as a tick has read it.
+func (s Schedule) Remember(m Memory, now time.Time) Memory {
+	now = now.UTC()
+	if m.Cluster != s.Cluster {
+		m = Memory{Cluster: s.Cluster}
+	}
+	active := s.Enabled && !s.Next(now).IsZero()
+	if active && !m.Active && m.Timing != "" {
+		m.Enabled = now
+	}
+	clockWasWrong := m.Checked.After(now.Add(time.Hour)) || m.Counted.After(s.Next(now).Add(remindEvery))
+	if m.Timing != s.timing() || (active && clockWasWrong) {
+		m.Timing = s.timing()
+		m.Counted = now
+		m.Checked = time.Time{}
+	}
+	m.Runbook = s.Runbook
+	m.Drift = s.Drift
+	m.Active = active
+	m.Missing = time.Time{}
+	return m
+}
+
+// Continues reports whether the schedule still has the remembered runs. Reaching its last date is no change.
+func (s Schedule) Continues(m Memory, now time.Time) bool {
+	movedToThePast := m.Timing != s.timing() && s.Next(now).IsZero()
+	return s.Enabled && s.Cluster == m.Cluster && !movedToThePast
+}
+
+// Replaces reports whether the schedule does the work of a remembered one, under whatever name.
+func (s Schedule) Replaces(m Memory) bool {
+	return s.Enabled && s.Runbook == m.Runbook && s.Cluster == m.Cluster && s.Drift == m.Drift
+}
+
+// Board stands in for the board of the named schedule.
+func (m Memory) Board(name string) *Board {
+	return &Board{Schedules: map[string]*Entry{name: {Pause: m.Pause}}}
+}
+
+// CheckDue reports whether the last success needs a check that no run has made: a window has ended without a known
+// outcome, a reminder is due, or the board has yet to learn that the schedule is enabled again.
+func (s Schedule) CheckDue(m Memory, now time.Time) bool {
+	if !s.Enabled {
+		return false
+	}
+	reminder := m.Stalled() && now.Sub(m.Notified) >= remindEvery+claimWithin
+	if (reminder && now.Sub(m.Checked) >= oneDay) || m.Enabled.After(m.Checked) {
+		return true
+	}
+	return !s.LastEnded(m, now).IsZero()
+}
+
+// LastEnded is the latest due run without a known outcome whose window has ended since the last check; else zero.
+func (s Schedule) LastEnded(m Memory, now time.Time) (last time.Time) {
+	longest := s.LatestStart(now).Sub(now) + outcomeWithin
+	due := later(m.Counted, m.Checked.Add(-longest))
+	for range maxCounted {
+		due = s.Next(due)
+		if due.IsZero() || due.After(now) || now.Before(s.outcomeBy(due)) {
+			break
+		}
+		if s.outcomeBy(due).After(m.Checked) {
+			last = due
+		}
+	}
+	return last
+}

@@ -1,0 +1,121 @@
+package scheduler
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/app/notify"
+	"github.com/pxrun/pxrun/internal/app/schedule"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/runbooks"
+)
+
+// successCheck is the result of the check of a schedule's last success.
+type successCheck struct {
+	count schedule.Success
+	pause *schedule.Pause
+	// problem describes the lost runs; "" if there is no problem, or if it is accepted.
+	problem string
+	// notified says that this check has posted the problem.
+	notified bool
+}
+
+// checkSuccess makes a change to the board, counts the lost runs before and after it, and posts their problem.
+func (w *worker) checkSuccess(b *schedule.Board, now time.Time, post post, change func() error) (successCheck, error) {
+	if !w.hasSchedule(w.sch.Name, w.sch.Cluster) || !w.sch.Enabled {
+		return successCheck{}, change()
+	}
+	local := w.c.ScheduleMemory(w.site, w.sch.Name)
+	b.SetSuccess(w.sch.Name, w.sch.CountLost(b, local, now, schedule.SkipPlanned))
+	if err := change(); err != nil {
+		return successCheck{}, err
+	}
+	e := b.Entry(w.sch.Name)
+	check := successCheck{count: w.sch.CountLost(b, local, now, w.skip()), pause: e.Pause}
+	if f := w.problem(w.sch, check.count, e); f != nil && f.Accepted == "" {
+		check.problem = f.Saw
+		if check.notified = check.count.NeedsNotice(e, now); check.notified {
+			check.count.Notified = now.UTC()
+			post(w.stalled(*f, now))
+		}
+	}
+	b.SetSuccess(w.sch.Name, check.count)
+	return check, nil
+}
+
+// problem is nil unless the count is stalled. e is nil if the board cannot be read.
+func (s *Scheduler) problem(sch schedule.Schedule, count schedule.Success, e *schedule.Entry) *pve.Finding {
+	if !count.Stalled() {
+		return nil
+	}
+	f := s.c.StalledFinding(s.doc, s.site, sch, count, e)
+	f.Saw = s.c.Secrets.Redact(f.Saw)
+	return &f
+}
+
+// skip says how the run counts that the worker has skipped. A wave that only waits for another has lost nothing: the
+// other wave's schedule is checked too.
+func (w *worker) skip() schedule.Skip {
+	p := w.passed
+	switch {
+	case w.waiting:
+		return schedule.SkipWaiting
+	case p == nil:
+		return schedule.SkipLost
+	case p.Held() && !p.heldUntilDate():
+		return schedule.SkipLost
+	}
+	if slices.ContainsFunc(p.rollout, func(m schedule.Member) bool { return m.Name == w.sch.Name && p.rollout.Stage(m).Done() }) {
+		return schedule.SkipUpToDate
+	}
+	return schedule.SkipPlanned
+}
+
+// heldUntilDate reports whether the hold is a pause with an end.
+func (p *passedOver) heldUntilDate() bool {
+	return p.Hold.Cause == schedule.Paused && slices.ContainsFunc(p.rollout, func(m schedule.Member) bool {
+		return m.Name == p.Hold.By.Name && !m.Pause.Endless()
+	})
+}
+
+func (w *worker) stalled(f pve.Finding, now time.Time) notify.Message {
+	body := fmt.Sprintf("%s.\nTo do: %s\nSee: %s\nThis message is repeated every week, until a run succeeds or you accept the problem %s.",
+		f.Saw, f.Remedy, f.Look, f.Name)
+	return notify.Message{ID: w.firingID(now) + "/stalled", Moment: event.MomentAttention, Subject: w.subject("is not succeeding"), Body: body}
+}
+
+// rememberCheck copies the result to this machine, if a timer runs here.
+func (w *worker) rememberCheck(check successCheck) {
+	local := w.c.ScheduleMemory(w.site, w.sch.Name)
+	if local.Timing == "" || local.Timing != check.count.Timing {
+		return
+	}
+	local.Success = check.count
+	local.Pause = check.pause
+	if err := w.c.SaveScheduleMemory(w.site, w.sch.Name, local); err != nil {
+		w.c.View.Warn("cannot save the schedule's last success in the state folder: " + err.Error())
+	}
+}
+
+// announceSchedules starts the count of new schedules on the worker's board, so that every machine sees a first run that
+// never starts.
+func (w *worker) announceSchedules(ctx context.Context) {
+	fresh := lists.Filter(w.doc.Schedules, func(d runbooks.Schedule) bool {
+		return d.Enabled && d.Cluster == w.sch.Cluster && w.c.ScheduleMemory(w.site, d.Name).Last.IsZero()
+	})
+	if len(fresh) == 0 {
+		return
+	}
+	_ = w.board.update(ctx, func(b *schedule.Board, now time.Time) error { // the readiness check reports an unreadable board
+		for _, d := range fresh {
+			if b.Success(d.Name).Timing == "" {
+				b.SetSuccess(d.Name, d.CountLost(b, w.c.ScheduleMemory(w.site, d.Name), now, schedule.SkipPlanned))
+			}
+		}
+		return nil
+	})
+}
