@@ -46,7 +46,8 @@ func TestTheDeadRunOfARemovedScheduleIsReportedOnceAndCanBeResumed(t *testing.T)
 
 				require.Equal(t, id, n.ends("nightly", "interrupted").Run)
 				n.pass(2 * time.Minute)
-				n.received("pager", "(?s)schedule nightly.*does not have this schedule.*pxrun resume "+regexp.QuoteMeta(id))
+				gone := map[string][]string{"removed": {"is gone"}, "removed from plain hosts": {"is gone", "is gone"}} // these share no outbox
+				n.received("pager", append(gone[name], "(?s)schedule nightly.*does not have this schedule.*pxrun resume "+regexp.QuoteMeta(id))...)
 				connections := next.Connections()
 				n.pass(3 * time.Minute)
 				n.received("pager")
@@ -71,6 +72,6 @@ func TestARunWhoseScheduleOnlyOneControllerLacksIsTakenOver(t *testing.T) {
 		ann.kill()
 		bob.timer = true
 		n.ends("nightly", "changed")
-		n.received("pager")
+		n.received("pager", "is gone from the site, so cy@")
 	})
 }

@@ -122,3 +122,16 @@ func TestAScheduleThatIsGoneIsReportedOnce(t *testing.T) {
 		n.received("pager", "schedule nightly on pve is gone")
 	})
 }
+
+func TestTheCountContinuesAfterARename(t *testing.T) {
+	at(t, sunday, func(_ *testing.T, n *night) {
+		n.plainHosts()
+		n.failing()
+		n.nightly("failing")
+		ann := n.server("ann")
+		n.playNight(10)
+		ann.rewrite(`"nightly"`, `"daily"`)
+		n.playNight(11)
+		n.received("pager", "failed", "failed", "schedule:daily")
+	})
+}

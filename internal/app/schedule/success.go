@@ -32,7 +32,7 @@ const (
 	SkipPlanned Skip = iota
 	// SkipLost counts, unless a blackout or a pause with an end covers the run.
 	SkipLost
-	// SkipWaiting counts once the wait has lasted longer than the schedule declares.
+	// SkipWaiting counts once the wait has lasted a day longer than the schedule declares.
 	SkipWaiting
 	// SkipUpToDate ends the count, because the run had nothing to do.
 	SkipUpToDate
@@ -47,8 +47,8 @@ const (
 	// outcomeWithin is the time that a controller gets, after the end of a window, to record the outcome.
 	outcomeWithin = time.Minute
 	remindEvery   = 7 * oneDay
-	// remindEarly lets the outcome of a weekly run bring the reminder, also after a change of the clocks.
-	remindEarly = 2 * time.Hour
+	// clockSlack lets the same time on a later day count as whole days, also after a change of the clocks.
+	clockSlack = 2 * time.Hour
 )
 
 // Stalled reports whether so many runs in a row are lost that the schedule has a problem.
@@ -162,7 +162,7 @@ func (s Schedule) count(c *Success, skip Skip) {
 		if s.After != nil {
 			days += s.After.Days
 		}
-		if c.Counted.After(c.WaitingSince.AddDate(0, 0, days)) {
+		if c.Counted.Add(clockSlack).After(c.WaitingSince.AddDate(0, 0, days)) {
 			c.Lost += c.Waits
 			c.Waits = 0
 		}
@@ -193,7 +193,7 @@ func (c *Claim) inTime(now time.Time) bool {
 
 // NeedsNotice reports whether the problem is new, or was last notified a week ago. A run in progress may still end it.
 func (c Success) NeedsNotice(e *Entry, now time.Time) bool {
-	return c.Stalled() && !e.Claim.inTime(now) && now.Sub(c.Notified) >= remindEvery-remindEarly
+	return c.Stalled() && !e.Claim.inTime(now) && now.Sub(c.Notified) >= remindEvery-clockSlack
 }
 
 func later(a, b time.Time) time.Time {

@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/app/notify"
 	"github.com/pxrun/pxrun/internal/app/schedule"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/runbooks"
 )
 
@@ -26,8 +27,10 @@ func (s *Scheduler) reportGone(ctx context.Context) (err error) {
 			continue
 		}
 		var failed error
-		if !s.isRenamed(local) {
+		if next, renamed := s.successorOf(local); !renamed {
 			failed = s.sendGone(ctx, name, local)
+		} else if s.c.ScheduleMemory(s.site, next.Name).Timing == "" { // the count continues under the new name
+			failed = s.c.SaveScheduleMemory(s.site, next.Name, local)
 		}
 		local.Missing = cmp.Or(local.Missing, s.c.Now())
 		local.Active = failed != nil && s.c.Now().Sub(local.Missing) < brokenRetry
@@ -36,8 +39,8 @@ func (s *Scheduler) reportGone(ctx context.Context) (err error) {
 	return err
 }
 
-func (s *Scheduler) isRenamed(old schedule.Memory) bool {
-	return slices.ContainsFunc(s.doc.Schedules, func(d runbooks.Schedule) bool {
+func (s *Scheduler) successorOf(old schedule.Memory) (runbooks.Schedule, bool) {
+	return lists.Find(s.doc.Schedules, func(d runbooks.Schedule) bool {
 		return d.Replaces(old) && !s.c.ScheduleMemory(s.site, d.Name).Active
 	})
 }

@@ -91,6 +91,7 @@ func (w *worker) decide(ctx context.Context, change func(b *schedule.Board, now 
 	if settled != nil {
 		signal := notify.PingFailure
 		trouble := slices.ContainsFunc(posted, func(m notify.Message) bool { return m.Moment == event.MomentAttention })
+		trouble = trouble || (w.passed != nil && w.passed.Held()) // also on the nights after its message
 		harmlessSkip := settled.Status == event.Skipped && !trouble && check.problem == ""
 		if settled.Succeeded() || harmlessSkip {
 			signal = notify.PingSuccess

@@ -66,8 +66,11 @@ func (w *worker) skip() schedule.Skip {
 		return schedule.SkipWaiting
 	case p == nil:
 		return schedule.SkipLost
-	case p.Held() && !p.heldUntilDate():
+	case p.heldUntilDate():
+	case p.Held() && p.rollout.First(schedule.Member{Schedule: w.sch}):
 		return schedule.SkipLost
+	case p.Held(): // a later wave may have many start times on one day
+		return schedule.SkipWaiting
 	}
 	if slices.ContainsFunc(p.rollout, func(m schedule.Member) bool { return m.Name == w.sch.Name && p.rollout.Stage(m).Done() }) {
 		return schedule.SkipUpToDate
