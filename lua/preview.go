@@ -44,7 +44,10 @@ func subjectOf(values []Value) (about preview.Subject, found bool) {
 
 // callInPreview calls a function of the API, and notes what the plan cannot know of its results.
 func (s *session) callInPreview(l *lua.LState, f *Func, name string, args []Value, perform func(context.Context) ([]Value, error)) ([]Value, error) {
-	call := &preview.Call{}
+	if s.wide {
+		s.preview.NoteBranch()
+	}
+	call := &preview.Call{Literal: f.Name == "run" || f.Name == "write"}
 	call.Subject, _ = subjectOf(args)
 	if name == "time.sleep" && !s.preview.Waits() {
 		if err := s.preview.SkipPause(); err != nil {
@@ -59,6 +62,9 @@ func (s *session) callInPreview(l *lua.LState, f *Func, name string, args []Valu
 	}
 	if call.Skipped && err == nil {
 		return s.placeholders(l, name, call, values), nil
+	}
+	if name == "task" {
+		s.preview.NoteRead()
 	}
 	read := preview.Read{Source: sourceOf(name), Subject: call.Subject}
 	if read.Source == 0 {
@@ -105,6 +111,7 @@ func (s *session) watchGlobals() {
 	}
 	for _, name := range []string{"pcall", "xpcall"} {
 		around(name, func(l *lua.LState, original lua.LGFunction) int {
+			s.preview.NoteBranch()
 			before := s.preview.Skipped()
 			results := original(l)
 			if s.preview.Skipped() > before {

@@ -49,6 +49,9 @@ func (s *session) place(l *lua.LState) string {
 
 // readClock gives the script the time, in seconds since 1970. Every function that tells the time uses it.
 func (s *session) readClock(l *lua.LState) float64 {
+	if s.preview != nil {
+		s.preview.NoteRead()
+	}
 	seconds := float64(s.environment().Now().UnixMilli()) / 1000
 	scope := s.scopeOf(l)
 	if scope == nil {

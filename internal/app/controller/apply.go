@@ -130,7 +130,6 @@ func (s *session) perform(ctx context.Context, run *journal.Run) error {
 	s.inherit(ctx, run)
 	s.adoptRollback(ctx, plan)
 	if plan.Script {
-		s.noteUnboundScript()
 		return s.runScript(ctx, plan.Blocked())
 	}
 	if !plan.Empty() {

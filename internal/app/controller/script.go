@@ -50,9 +50,9 @@ type scriptPass struct {
 	changed    atomic.Int64   // tasks that have changed something
 
 	mu    sync.Mutex
-	names map[string]int    // how many tasks have begun of each name, steps included
-	stems map[string]string // those names by the tasks' paths
-	calls map[string]string // the digests of the calls that have asked for the tasks, by the same paths
+	names map[string]int         // how many tasks have begun of each name, steps included
+	stems map[string]string      // those names by the tasks' paths
+	calls map[string]plannedCall // the calls that have asked for the tasks, by the same paths
 	notes scriptNotes
 
 	binding sync.Mutex // one call of bindBlocks at a time
@@ -64,7 +64,7 @@ type scriptPass struct {
 }
 
 func (s *session) newScriptRun(series *engine.Series) *scriptRun {
-	pass := &scriptPass{series: series, names: map[string]int{}, stems: map[string]string{}, calls: map[string]string{}}
+	pass := &scriptPass{series: series, names: map[string]int{}, stems: map[string]string{}, calls: map[string]plannedCall{}}
 	pass.probing = make(chan struct{}, 1)
 	return &scriptRun{session: s, scriptPass: pass, current: s.script}
 }

@@ -34,7 +34,7 @@ func (s *scriptRun) look(ctx context.Context, p *engine.Plan, call *replay.Call)
 		return s.ask(ctx, p)
 	case s.shown == nil:
 		return errors.New("no terminal to ask for approval; use --auto-approve, or --check to preview the changes")
-	case s.shown.incomplete: // whoever approved the plan was told that more may come
+	case s.shown.incomplete && !s.shown.replacesFixed(withCall(p, call), s.stemOf): // whoever approved the plan was told that more may come
 		return nil
 	}
 	return &engine.StaleError{Differences: unshown}
@@ -53,13 +53,12 @@ func (s *scriptRun) ask(ctx context.Context, p *engine.Plan) error {
 // approvesUnseen reports whether the approval is for whatever the plan is, not for one that somebody has read.
 func (r Request) approvesUnseen() bool { return r.AutoApprove && (r.Saved == nil || r.agreed) }
 
-// noteUnboundScript says that a script's plan is not certain, if it looks complete but the run is not held to it.
-func (s *session) noteUnboundScript() {
-	if s.shown == nil || !s.req.approvesUnseen() {
-		return
-	}
-	if s.shown.followReads && !s.shown.incomplete {
-		s.c.View.Warn("the plan is approved in advance, so the changes may differ if the script reads other values in the run")
+// markReadInRun shows changes as conditional, because a run that is approved in advance uses current values.
+func markReadInRun(hosts []engine.HostPlan) {
+	for i, h := range hosts {
+		if len(h.Changes) > 0 && h.Condition == "" {
+			hosts[i].Condition = "with the values that the script reads in the run"
+		}
 	}
 }
 
@@ -68,14 +67,15 @@ type shownChanges struct {
 	left       []hostChanges
 	blocks     []engine.BlockPlan
 	incomplete bool
-	// followReads says that the changes may depend on what the script has read.
-	followReads bool
+	// calls are the calls of the plan, by the paths of their tasks.
+	calls map[string]plannedCall
 	// readings are the times that the script has read in the plan. The run gets the same.
 	readings []replay.Entry
 }
 
 // hostChanges is what one task does on one host.
 type hostChanges struct {
+	path string
 	// stem is the task's path without its number, which depends on the order of parallel functions.
 	stem string
 	// call is the digest of the script's arguments.
@@ -86,12 +86,12 @@ type hostChanges struct {
 func changesByHost(p *engine.Plan, stemOf func(path string) string) (all []hostChanges) {
 	for _, t := range p.Tasks {
 		if t.Deferred != "" {
-			all = append(all, hostChanges{stemOf(t.Step), t.Call, engine.HostPlan{Deferred: t.Deferred}})
+			all = append(all, hostChanges{t.Step, stemOf(t.Step), t.Call, engine.HostPlan{Deferred: t.Deferred}})
 		}
 		for _, h := range t.Hosts {
 			h.Changes = slices.DeleteFunc(slices.Clone(h.Changes), func(c module.Change) bool { return c.Asks })
 			if len(h.Changes) > 0 || h.Deferred != "" {
-				all = append(all, hostChanges{stemOf(t.Step), t.Call, h})
+				all = append(all, hostChanges{t.Step, stemOf(t.Step), t.Call, h})
 			}
 		}
 	}
@@ -139,6 +139,22 @@ func (s *shownChanges) take(p *engine.Plan, stemOf func(string) string) (unshown
 		}
 	}
 	return unshown
+}
+
+// replacesFixed reports whether a task takes the place of a command or content from the certain part of the plan.
+func (s *shownChanges) replacesFixed(p *engine.Plan, stemOf func(string) string) bool {
+	return slices.ContainsFunc(changesByHost(p, stemOf), func(now hostChanges) bool {
+		return slices.ContainsFunc(s.left, func(was hostChanges) bool { return s.calls[was.path].Fixed && now.replaces(was) })
+	})
+}
+
+func (h hostChanges) replaces(was hostChanges) bool {
+	if h.stem != was.stem || h.Host != was.Host || h.call == was.call {
+		return false
+	}
+	return slices.ContainsFunc(was.Changes, func(old module.Change) bool {
+		return old.Impact.Opaque || slices.ContainsFunc(h.Changes, func(c module.Change) bool { return c.ID == old.ID })
+	})
 }
 
 func (h hostChanges) describe() (lines []string) {

@@ -78,3 +78,17 @@ func TestAScriptTakesNoMoreHostsOutThanItsPlanShowed(t *testing.T) {
 	assert.NoError(t, s.look(t.Context(), now, nil))
 	assert.Equal(t, 1, now.Blocks[0].Limit)
 }
+
+func TestTheCertainPartOfAnIncompletePlanIsBinding(t *testing.T) {
+	command := func(text string) *engine.Plan {
+		return planOfChanges(module.Change{Host: "a", Action: module.Run, Summary: text, Impact: module.Impact{Opaque: true}})
+	}
+	s := (&session{c: &Controller{}, req: Request{AutoApprove: true, Saved: &SavedPlan{}}}).newScriptRun(nil)
+	s.shown = newShownChanges(command("rm 1"), s.stemOf, nil)
+	s.shown.incomplete = true
+	s.shown.calls = map[string]plannedCall{"job/task": {Certainty: preview.Certainty{Fixed: true}}}
+	other := &replay.Call{Digest: "other"}
+	assert.IsType(t, &engine.StaleError{}, s.look(t.Context(), command("rm 2"), other))
+	assert.NoError(t, s.look(t.Context(), command("rm 1"), nil))
+	assert.NoError(t, s.look(t.Context(), command("rm 2"), other), "after the certain part")
+}

@@ -55,7 +55,7 @@ func (s *scriptRun) runSteps(ctx context.Context, path string, steps []engine.St
 		return s.trySteps(ctx, steps)
 	}
 	call := replay.CallOf(ctx)
-	s.noteCall(call, lists.Map((&engine.Runbook{Steps: steps}).Tasks(), func(t *engine.Task) string { return t.Path })...)
+	s.noteCall(ctx, call, lists.Map((&engine.Runbook{Steps: steps}).Tasks(), func(t *engine.Task) string { return t.Path })...)
 	approved := false
 	result, err := s.series.Do(ctx, steps, func(ctx context.Context, p *engine.Plan) error {
 		if err := s.look(ctx, p, call); err != nil {

@@ -57,7 +57,11 @@ func (s *session) previewScript(ctx context.Context) (*engine.Plan, error) {
 		pass.addFailure(ctx, plan, failure)
 	}
 	for i := range plan.Tasks {
-		plan.Tasks[i].Call = pass.calls[plan.Tasks[i].Step]
+		call := pass.calls[plan.Tasks[i].Step]
+		plan.Tasks[i].Call = call.digest
+		if call.AfterRead && s.req.approvesUnseen() && !stepwise {
+			markReadInRun(plan.Tasks[i].Hosts)
+		}
 		plan.Tasks[i].Continue = plan.Tasks[i].Continue || (goesAhead && hasError(plan.Tasks[i]))
 	}
 	if err := pass.series.EndPreview(ctx, plan); err != nil {
@@ -67,7 +71,7 @@ func (s *session) previewScript(ctx context.Context) (*engine.Plan, error) {
 		return nil, Fail(ExitCode(failure), &ScriptError{failure})
 	}
 	s.shown = newShownChanges(plan, pass.stemOf, root.Readings())
-	s.shown.followReads = tracker.ChangesAfterRead()
+	s.shown.calls = pass.calls
 	return plan, nil
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/plan/preview"
 	"github.com/pxrun/pxrun/internal/plan/replay"
 )
 
@@ -70,15 +71,21 @@ func earlierFailures(lines []string) error {
 	return fmt.Errorf("%s failed before the run was interrupted. Resume again to retry", humanize.Few(slices.Compact(lines), 3))
 }
 
+// plannedCall is the call of a script that has asked for a task of the plan.
+type plannedCall struct {
+	digest string
+	preview.Certainty
+}
+
 // noteCall remembers which call of the script has asked for tasks, for the plan.
-func (s *scriptRun) noteCall(call *replay.Call, paths ...string) {
+func (s *scriptRun) noteCall(ctx context.Context, call *replay.Call, paths ...string) {
 	if call == nil || !s.previews {
 		return
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, path := range paths {
-		s.calls[path] = call.Digest
+		s.calls[path] = plannedCall{call.Digest, preview.CertaintyOf(ctx)}
 	}
 }
 

@@ -29,7 +29,7 @@ func (s *scriptRun) sendOut(ctx context.Context, a outside.Action, send func(con
 	path := s.path(ctx, a.Name)
 	call := replay.CallOf(ctx)
 	if !a.Kind.Informs() && s.previews {
-		s.noteCall(call, path)
+		s.noteCall(ctx, call, path)
 		_ = call.Begin(ctx, true) // a plan writes nothing
 	}
 	return s.series.Send(ctx, path, a, func(ctx context.Context, p *engine.Plan) error {

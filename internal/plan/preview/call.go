@@ -11,6 +11,8 @@ type Subject struct {
 // Call is one call of a function of pxrun by the script.
 type Call struct {
 	Subject
+	// Literal says that the arguments are the command or the content.
+	Literal bool
 	// Skipped says that the call was planned and not made, so that its results are placeholders.
 	Skipped bool
 	// Unsure says that it is not even known whether it will change anything.
@@ -45,7 +47,6 @@ func Skip(ctx context.Context, e Effect) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.calls++
-	t.changesAfterRead = t.hasRead
 	t.pauses = 0
 	t.pending.add(call.Subject, e)
 }

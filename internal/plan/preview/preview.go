@@ -48,7 +48,7 @@ type Tracker struct {
 	gaps    []Gap
 	repeats map[repeat]int
 
-	hasRead, changesAfterRead bool
+	hasRead, hasBranched bool
 }
 
 type repeat struct {
@@ -126,11 +126,4 @@ func (t *Tracker) Doubt(r Read) string {
 		r = Read{Source: r.Source, Subject: r.Subject}
 	}
 	return t.pending.doubt(r)
-}
-
-// ChangesAfterRead reports whether a planned change follows a read, and so may depend on its answer.
-func (t *Tracker) ChangesAfterRead() bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.changesAfterRead
 }

@@ -39,9 +39,6 @@ func TestAReadIsInDoubtAfterTheChangesThatReachIt(t *testing.T) {
 			}
 		}
 		assert.ElementsMatch(t, c.doubted, doubted, name)
-		assert.False(t, tracker.ChangesAfterRead())
-		Skip(call.In(tracker.In(t.Context())), c.effect)
-		assert.True(t, tracker.ChangesAfterRead())
 		tracker.Binding = true
 		assert.Empty(t, tracker.Doubt(reads["command"]), name)
 	}

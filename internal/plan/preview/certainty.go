@@ -1,0 +1,37 @@
+package preview
+
+import "context"
+
+// Certainty says how far a plan can promise the arguments of a call.
+type Certainty struct {
+	// AfterRead says that the arguments may come from a host or from the clock.
+	AfterRead bool
+	// Fixed says that the run makes this literal call before it reaches any gap, even if the plan is incomplete.
+	Fixed bool
+}
+
+// CertaintyOf describes the current call. It returns the zero value outside a preview.
+func CertaintyOf(ctx context.Context) Certainty {
+	t := Of(ctx)
+	call, ok := ctx.Value(callKey{}).(*Call)
+	if t == nil || !ok {
+		return Certainty{}
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return Certainty{AfterRead: t.hasRead, Fixed: call.Literal && len(t.gaps) == 0 && !t.hasBranched}
+}
+
+// NoteRead records that the script has got a value that may differ in the run.
+func (t *Tracker) NoteRead() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.hasRead = true
+}
+
+// NoteBranch records that the run may omit or reorder the next calls, because they are inside pcall or parallel.
+func (t *Tracker) NoteBranch() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.hasBranched = true
+}
