@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/plan/certainty"
 	"github.com/pxrun/pxrun/internal/plan/preview"
 	"github.com/pxrun/pxrun/internal/plan/replay"
 )
@@ -37,6 +38,9 @@ func readSubject(name string, args, results []Value) replay.Subject {
 		return replay.Anything
 	case source == preview.Host || source == preview.Guest:
 		if strings.HasSuffix(name, ":run") || strings.HasSuffix(name, ":query") {
+			return replay.Anything
+		}
+		if name == "host:read" && certainty.IsShared(path.Clean(fmt.Sprint(args[1]))) {
 			return replay.Anything
 		}
 		return changedSubject(name, args)

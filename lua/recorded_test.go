@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -74,6 +75,9 @@ func (r *recordedRun) command(ctx context.Context, c lua.Command, kill func()) (
 	verb, flag, _ := strings.Cut(c.Script, " ")
 	if verb == "probe" {
 		return lua.Output{Exit: map[bool]int{false: 1}[r.flags[flag]]}, nil
+	}
+	if verb == "status" {
+		return lua.Output{Stdout: fmt.Sprintf("x=%t y=%t time=%d", r.flags["x"], r.flags["y"], r.now.Unix())}, nil
 	}
 	if verb == "get" {
 		return lua.Output{Stdout: map[bool]string{true: "yes", false: "no"}[r.flags[flag]]}, nil

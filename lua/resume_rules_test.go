@@ -21,7 +21,25 @@ type resumeCase struct {
 	continued, startedOver string
 }
 
+const restartsRunning = `for flag in h:query("status"):gmatch("(%a)=true") do run("clear " .. flag) run("need ready") run("set " .. flag) end`
+
 var resumeCases = map[string]resumeCase{
+	"an own change beside a clock": {script: restartsRunning, continued: "need ready,set x"},
+	"an own change beside another person's": {
+		script: restartsRunning, toggled: "y", asks: resume.AnswerChanged,
+		continued: "need ready,set x,clear y,need ready,set y", startedOver: "clear x,need ready,set x,clear y,need ready,set y",
+	},
+	"reverted work beside a clock": {
+		script: restartsRunning, toggled: "x",
+		asks: resume.WorkReverted, continued: "need ready,set x", startedOver: "clear x,need ready,set x",
+	},
+	"a command inserted into finished work": {
+		script: `run("stop") run("start") run("need ready")`, edited: `run("stop") run("new") run("start") run("need ready")`,
+		asks: resume.EditUnknown, continued: "new,need ready", startedOver: "stop,new,start,need ready",
+	},
+	"a command inserted before the failure": {
+		script: `run("stop") run("need ready")`, edited: `run("stop") run("new") run("need ready")`, continued: "new,need ready",
+	},
 	"a saved value": {script: `local v = get("x") run("clear x") run("need ready") run("log " .. v)`, continued: "need ready,log yes"},
 	"an assert that no longer holds": {
 		script: `assert(get("x") == "yes") run("one") run("need ready") run("wipe")`, toggled: "x",

@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/plan/remedy"
 	"github.com/pxrun/pxrun/internal/plan/resume"
 )
@@ -117,10 +118,16 @@ func (s *session) discardOnDoubt(err error) error {
 func (s *session) maskItems(items []resume.Item) []resume.Item {
 	return lists.Map(items, func(item resume.Item) resume.Item {
 		item.Work = s.c.Secrets.Redact(item.Work)
-		item.Old = s.c.Secrets.Redact(item.Old)
-		item.New = s.c.Secrets.Redact(item.New)
+		item.Old = s.maskAnswer(item.Old)
+		item.New = s.maskAnswer(item.New)
 		return item
 	})
+}
+
+// maskAnswer hides the known secrets in a host's answer, and the lines that look like secrets.
+func (s *session) maskAnswer(text string) string {
+	shown, _ := secret.Shown(s.c.Secrets.WithholdOld(text, "")).(string)
+	return s.c.Secrets.Redact(strings.ReplaceAll(shown, " old text withheld:", " withheld:"))
 }
 
 // showResume reports the decisions of a resume where no plan shows them.

@@ -94,7 +94,7 @@ const (
 // shortenItem masks an item, and cuts its values to the part that differs.
 func (s *session) shortenItem(item resume.Item) resume.Item {
 	mask := func(text string) []rune { return []rune(s.c.Secrets.RedactCommand(s.c.Secrets.Redact(text))) }
-	before, now := mask(item.Old), mask(item.New)
+	before, now := mask(s.maskAnswer(item.Old)), mask(s.maskAnswer(item.New))
 	same := 0
 	for same < min(len(before), len(now)) && before[same] == now[same] {
 		same++

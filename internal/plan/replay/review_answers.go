@@ -109,7 +109,11 @@ func (r *reviewer) reviewAnswers() {
 		case r.isConditionOfRepeatedWork(c):
 			r.decide(c.decision(Retry, ""))
 			r.current = r.try()
-		case !r.afterCrash && !r.isOwnChange(c):
+		case r.afterCrash || r.isOwnChange(c):
+		case !c.void && !c.redone && r.looksReverted(c):
+			r.reviewFirstAnswer(c)
+		default:
+			r.removeOwnChanges(c)
 			changed = append(changed, c)
 		}
 	}
@@ -234,6 +238,7 @@ func (r *reviewer) reviewNewAnswers(changed []*pastCall) {
 			harmless = append(harmless, c)
 		case r.altersWork(t) || (saved && t.failed() && len(t.work()) > 0): // a trial that fails shows only a part
 			doubts = append(doubts, c)
+			r.omitted[c] = r.describeOmitted(t)
 		case !saved && slices.Equal(t.work(), r.current.work()):
 			harmless = append(harmless, c)
 		}

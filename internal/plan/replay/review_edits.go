@@ -1,6 +1,7 @@
 package replay
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
@@ -114,4 +115,44 @@ func (r *reviewer) findEdits(t *trial) map[*pastCall]address {
 		edits[old] = v.address
 	}
 	return edits
+}
+
+// reviewAdditions puts finished work in doubt if an edit has inserted a change before it on the same machine. The new
+// change may need that work, as a new file needs a restart.
+func (r *reviewer) reviewAdditions(t *trial) {
+	if !r.cfg.Edited {
+		return
+	}
+	replacements := slices.Collect(maps.Values(r.findEdits(t)))
+	retried := map[string]bool{} // by parallel item: from the first retry on, calls are new without an edit
+	for i, v := range t.visits {
+		item := r.past.itemAround(v.scope)
+		switch {
+		case r.past.calls[v.address] != nil:
+			retried[item] = retried[item] || !v.replayed
+		case slices.Contains(replacements, v.address):
+			retried[item] = true
+		case v.changes && !retried[item]:
+			r.markWorkAround(v, t.visits[:i], t.visits[i+1:])
+		}
+	}
+}
+
+func (r *reviewer) markWorkAround(added *visit, earlier, later []*visit) {
+	isRelated := func(v *visit) bool {
+		c := r.past.calls[v.address]
+		return v.replayed && r.isFinishedChange(c) && r.described[added.address].Machine.alters(r.machineOf(c))
+	}
+	followers := lists.Filter(later, isRelated)
+	for _, v := range followers {
+		r.factsOf(r.past.calls[v.address]).EditUnknown = true
+	}
+	if len(followers) == 0 || !r.described[added.address].Command {
+		return
+	}
+	for _, v := range lists.Filter(earlier, isRelated) {
+		if r.described[v.address].Command && r.past.isInside(added.scope, r.past.stepAround(v.scope)) {
+			r.factsOf(r.past.calls[v.address]).MayHavePrepared = true
+		}
+	}
 }
