@@ -33,6 +33,10 @@ var resumeCases = map[string]resumeCase{
 		script: restartsRunning, toggled: "x",
 		asks: resume.WorkReverted, continued: "need ready,set x", startedOver: "clear x,need ready,set x",
 	},
+	"reverted work on another controller": {
+		script:  `if h:run("probe y", {changes = false, check = false}).exit ~= 0 then run("set y") end run("need ready")`,
+		toggled: "y", elsewhere: true, asks: resume.WorkReverted, continued: "need ready", startedOver: "set y,need ready",
+	},
 	"a command inserted into finished work": {
 		script: `run("stop") run("start") run("need ready")`, edited: `run("stop") run("new") run("start") run("need ready")`,
 		asks: resume.EditUnknown, continued: "new,need ready", startedOver: "stop,new,start,need ready",

@@ -214,6 +214,9 @@ func (s *session) describeCall(l *lua.LState, name string, args []Value, stored 
 		}
 	}
 	d.Unchecked = d.Command && optionsOf(args)["check"] == false
+	if name == "host:read" && stored == (storedResults{Values: []any{nil}}).text() {
+		d.AsSuccess = storedResults{Values: []any{""}}.text()
+	}
 	if out := storedOutput(name, stored); out != nil {
 		d.HasOutput = out["stdout"] != "" || out["stderr"] != ""
 		if out["exit"] != 0.0 {

@@ -173,7 +173,7 @@ func (r *reviewer) reviewFirstAnswer(c *pastCall) {
 		r.decide(c.decision(Retry, ""))
 		return
 	}
-	if stop := r.stopOf(c); r.afterCrash || stop == "" || stop == r.firstOf(c) {
+	if stop := r.stopOf(c); r.afterCrash || stop == r.firstOf(c) || (stop == "" && !r.guardsFinishedWork(c)) {
 		return
 	}
 	staysFinished := func(later *pastCall) bool {
@@ -181,10 +181,22 @@ func (r *reviewer) reviewFirstAnswer(c *pastCall) {
 		return belongs && r.isFinishedChange(later) && r.actionFor(later) == resume.Skip
 	}
 	changes := r.changesOf(c)
-	changedSinceStop := len(changes) > 0 && changes[len(changes)-1].position > c.stopPosition
+	changedSinceStop := r.stopOf(c) != "" && len(changes) > 0 && changes[len(changes)-1].position > c.stopPosition
 	if !changedSinceStop && slices.ContainsFunc(changes, staysFinished) {
 		r.noteReverted(c)
 	}
+}
+
+// guardsFinishedWork reports whether the script has made changes only because a read found something missing.
+func (r *reviewer) guardsFinishedWork(c *pastCall) bool {
+	found := r.described[c.address()].AsSuccess
+	if found == "" {
+		return false
+	}
+	t := r.tryResults([]Entry{c.decision(Revised, found)})
+	isSkipped := func(later *pastCall) bool { return r.current.replays(later) && t.reached[later.address()] == nil }
+	sameRest := t.failed() == r.current.failed() && slices.Equal(t.work(), r.current.work())
+	return sameRest && slices.ContainsFunc(r.changesOf(c), isSkipped)
 }
 
 func (r *reviewer) noteReverted(c *pastCall) {

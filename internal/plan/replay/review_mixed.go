@@ -36,7 +36,8 @@ func (r *reviewer) removeOwnChanges(c *pastCall) {
 		return
 	}
 	known := slices.Concat(r.current.work(), r.try(c.decision(Revised, now.Value)).work())
-	if len(without(t.work(), known)) == 0 {
+	digests := lists.Map(known, address.digest)
+	if !slices.ContainsFunc(t.work(), func(at address) bool { return !slices.Contains(digests, at.digest()) }) {
 		now.Value = value
 		r.own[c.address()] = now
 	}
@@ -57,14 +58,10 @@ func (r *reviewer) looksReverted(c *pastCall) bool {
 
 // describeOmitted names the remaining work that a trial with a new answer leaves out, or returns "".
 func (r *reviewer) describeOmitted(t *trial) string {
-	omitted := without(r.current.work(), t.work())
+	omitted := lists.Filter(r.current.work(), func(at address) bool { return t.reached[at] == nil })
 	if t.failed() || len(t.work()) >= len(r.current.work()) {
 		return ""
 	}
 	names := lists.Map(omitted, func(at address) string { return r.described[at].Work })
 	return " (with the new answer, the script omits " + humanize.Few(names, 3) + ")"
-}
-
-func without(all, others []address) []address {
-	return lists.Filter(all, func(at address) bool { return !slices.Contains(others, at) })
 }
