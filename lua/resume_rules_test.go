@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/plan/replay"
 	"github.com/pxrun/pxrun/internal/plan/resume"
 	"github.com/stretchr/testify/require"
 )
@@ -192,4 +193,19 @@ func TestACheckThatRecoversBeforeTheStopPasses(t *testing.T) {
 	require.Error(t, err)
 	_, err = r.process(src)
 	require.NoError(t, err)
+}
+
+func TestContinueKeepsASavedValueWithoutAnAnswerFromTheStop(t *testing.T) {
+	for use, want := range map[string]string{`run("log " .. v)`: "log yes", `assert(v == "yes") run("wipe")`: "need ready"} {
+		src := resumeHelpers + `local v = get("x") run("clear x") run("need ready") ` + use
+		r := newRecordedRun(t, "x")
+		_, _ = r.process(src)
+		r.journal = slices.DeleteFunc(r.journal, func(e replay.Entry) bool { return e.Kind == replay.AtStop })
+		r.flags["ready"] = true
+		_, err := r.process(src)
+		require.ErrorIs(t, err, errDoubt)
+		r.choice = resume.ChoiceContinue
+		_, _ = r.process(src)
+		require.Equal(t, want, r.changes[len(r.changes)-1])
+	}
 }

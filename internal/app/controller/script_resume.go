@@ -41,6 +41,7 @@ func (s *session) recordAnswers(series *engine.Series) {
 	defer cancel()
 	cfg := s.replayConfig()
 	cfg.Past = s.run.History().Calls
+	cfg.Sleep = series.Target().Sleep
 	cfg.Write = s.writeBatch
 	_ = replay.RecordAnswers(ctx, cfg, s.trialsIn(ctx, series)) // without them, the resume compares with the first answers
 }

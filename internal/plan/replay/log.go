@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"time"
 )
 
 // Files keeps data on the controller.
@@ -22,6 +23,8 @@ type Files interface {
 
 // Config is what a Log works with.
 type Config struct {
+	// Sleep waits on the clock of the run. Only RecordAnswers uses it.
+	Sleep func(context.Context, time.Duration) error
 	// Past has the entries of the run's earlier processes. Edited says that the script or its inputs have changed since.
 	Past   []Entry
 	Edited bool

@@ -17,6 +17,8 @@ type pastCall struct {
 	void bool
 	// undone says that the reason is an undo, and afresh that even an altered answer is read again.
 	undone, afresh bool
+	// surelyUndone excludes the calls that only follow the first change after an `always` undo.
+	surelyUndone bool
 	// revised says that a resume has replaced the answer, and redone that the present review has added a Redo.
 	revised, redone bool
 	atStop, sources Entry
@@ -200,10 +202,14 @@ func (p *past) startsWith(scope, restarted string) bool {
 }
 
 func (p *past) voidCalls(from, to int) {
+	always := p.entries[from].Kind == Undo && p.entries[to].Value == Always
+	first := true
 	for _, c := range p.order[from:to] {
 		if c != nil {
 			c.void = true
 			c.undone = true
+			c.surelyUndone = c.surelyUndone || !always || first
+			first = first && (c.Kind != Change || c.On == People)
 		}
 	}
 }

@@ -29,8 +29,8 @@ type reviewer struct {
 	past  *past
 	calls []*pastCall
 	facts map[*pastCall]*resume.History
-	// omitted describes, for a read in doubt, the work that its new answer leaves out.
-	omitted map[*pastCall]string
+	// remarks explain, for a read in doubt, what the choices would do.
+	remarks map[*pastCall]string
 	// decided are the entries so far, and current is the trial with them.
 	decided []unwritten
 	current *trial
@@ -39,7 +39,7 @@ type reviewer struct {
 func newReviewer(cfg Config, run RunTrial) *reviewer {
 	log := New(cfg).Log
 	r := &reviewer{cfg: cfg, run: run, log: log, past: log.past, facts: map[*pastCall]*resume.History{}}
-	r.omitted = map[*pastCall]string{}
+	r.remarks = map[*pastCall]string{}
 	r.findings = &findings{
 		described: map[address]Description{}, outputUsed: map[address]bool{}, sources: map[string]string{},
 		present: map[string]Answer{}, own: map[address]Answer{}, checked: map[address]bool{},
@@ -69,6 +69,7 @@ func ReviewPast(cfg Config, choice resume.Choice, afterCrash bool, run RunTrial)
 	if r.past.ended > r.past.settled {
 		r.reviewFailures()
 	}
+	r.reviewAlwaysUndos()
 	r.reviewAdditions(beforeRetry)
 	r.reviewEdits(beforeRetry)
 	r.startOver()
@@ -227,7 +228,7 @@ func (r *reviewer) items() (items []resume.Item) {
 		}
 		if differs && item.Action == resume.Ask { // a plan is stored, so it must not have text from the hosts
 			item.Old, item.New = r.differenceOf(c)
-			item.Work += r.omitted[c]
+			item.Work += r.remarks[c]
 		}
 		items = append(items, item)
 	}

@@ -18,6 +18,7 @@ func RecordAnswers(ctx context.Context, cfg Config, run RunTrial) error {
 		return nil
 	}
 	r.runTrial(&trial{survey: true, atStop: true}, nil)
+	r.repeatCachedReads(ctx)
 	for _, c := range r.calls {
 		if sources := r.sources[c.address().digest()]; sources != "" {
 			r.decide(c.decision(Sources, sources))
@@ -241,7 +242,7 @@ func (r *reviewer) reviewNewAnswers(changed []*pastCall) {
 	tryAnswers := func(calls ...*pastCall) *trial {
 		return r.try(lists.Map(calls, func(c *pastCall) Entry { return c.decision(Revised, r.answerOf(c).Value) })...)
 	}
-	var doubts, harmless []*pastCall
+	var doubts, harmless, kept []*pastCall
 	for _, c := range changed {
 		t := tryAnswers(c)
 		saved := r.stopOf(c) != r.firstOf(c) && len(r.changesOf(c)) > 0
@@ -250,7 +251,11 @@ func (r *reviewer) reviewNewAnswers(changed []*pastCall) {
 			harmless = append(harmless, c)
 		case r.altersWork(t) || (saved && t.failed() && len(t.work()) > 0): // a trial that fails shows only a part
 			doubts = append(doubts, c)
-			r.omitted[c] = r.describeOmitted(t)
+			r.remarks[c] = r.describeOmitted(t)
+			if r.mayBeSavedValue(c, t) {
+				kept = append(kept, c)
+				r.remarks[c] += " (continue keeps the old value, and start-over uses the new one)"
+			}
 		case !saved && slices.Equal(t.work(), r.current.work()):
 			harmless = append(harmless, c)
 		}
@@ -264,10 +269,17 @@ func (r *reviewer) reviewNewAnswers(changed []*pastCall) {
 		c.redone = false
 	}
 	if r.choice == resume.ChoiceContinue && len(doubts) > 0 {
+		for _, c := range kept {
+			r.keepFirstAnswer(c)
+		}
+		doubts = slices.DeleteFunc(doubts, func(c *pastCall) bool { return slices.Contains(kept, c) })
 		r.keepFinished(tryAnswers(doubts...))
 	}
 	for _, c := range slices.Concat(doubts, harmless) { // a trial does not see what depends on the output of a change
 		r.usePresentAnswer(c)
+	}
+	if len(doubts) > 0 {
+		r.updateRetries(r.try())
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/resume"
 )
 
 // This file finds what has failed in the last attempt, and what the script has changed afterwards. If the script has
@@ -233,4 +234,28 @@ func (r *reviewer) reviewChangesAfter(failure *pastCall, succeeding *trial) {
 
 func (r *reviewer) touchesAny(c *pastCall, others []*pastCall) bool {
 	return slices.ContainsFunc(others, func(other *pastCall) bool { return r.shareMachine(c, other) })
+}
+
+// reviewAlwaysUndos asks about the commands outside steps that an `always` undo may or may not have reverted. The first
+// change after the undo's registration belongs to the undo. A later command may be a preparation too, or a backup.
+func (r *reviewer) reviewAlwaysUndos() {
+	before := len(r.decided)
+	for _, c := range r.calls {
+		unclear := c.Kind == Change && c.undone && !c.surelyUndone && r.past.stepAround(c.Scope) == ""
+		if r.afterCrash || !unclear || !r.described[c.address()].Command || !r.factsOf(c).Finished {
+			continue
+		}
+		r.factsOf(c).MayHavePrepared = true
+		if r.actionFor(c) == resume.StartOver {
+			c.redone = true // the undo has reopened the call already
+			continue
+		}
+		again := c.Entry
+		again.Value, again.File = r.log.valueOf(c.Entry), ""
+		r.decided = append(r.decided, unwritten{Entry: again, private: c.File != ""})
+		c.void = false
+	}
+	if len(r.decided) > before {
+		r.current = r.try()
+	}
 }

@@ -1,8 +1,11 @@
 package replay
 
 import (
+	"context"
 	"encoding/json"
+	"maps"
 	"slices"
+	"time"
 
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lists"
@@ -64,4 +67,54 @@ func (r *reviewer) describeOmitted(t *trial) string {
 	}
 	names := lists.Map(omitted, func(at address) string { return r.described[at].Work })
 	return " (with the new answer, the script omits " + humanize.Few(names, 3) + ")"
+}
+
+// cacheAge is how long Proxmox VE may take to show a change: pvestatd reports every ten seconds.
+const cacheAge = 12 * time.Second
+
+// repeatCachedReads gets the answers at the stop again if they may not show the run's last changes yet.
+func (r *reviewer) repeatCachedReads(ctx context.Context) {
+	cached := lists.Filter(r.calls, func(c *pastCall) bool { return r.described[c.address()].Cached && r.past.isAltered(c) })
+	if len(cached) == 0 || r.cfg.Sleep == nil || r.cfg.Sleep(ctx, cacheAge) != nil {
+		return
+	}
+	for _, c := range cached {
+		delete(r.present, c.address().digest())
+	}
+	r.runTrial(&trial{survey: true, atStop: true}, nil)
+}
+
+// mayBeSavedValue reports whether the run may need a first answer that no host can give again: the run may have
+// overwritten it, or has used it in a command, like a date in a name. t has the present answer, and must pass its checks.
+func (r *reviewer) mayBeSavedValue(c *pastCall, t *trial) bool {
+	if t.failed() || r.own[c.address()].Value != "" {
+		return false
+	}
+	if r.stopOf(c) == "" {
+		return r.touchesAny(c, r.changesOf(c))
+	}
+	isCommand := func(at address) bool { return r.described[at].Command }
+	return r.isMixed(c) && slices.ContainsFunc(slices.Collect(maps.Keys(r.replacedIn(t))), isCommand)
+}
+
+// keepFirstAnswer accepts the present answer as the run's own work, so that a later resume does not ask again.
+func (r *reviewer) keepFirstAnswer(c *pastCall) {
+	if now := r.answerOf(c); !now.Secret {
+		r.decide(c.decision(AtStop, now.Value))
+	}
+}
+
+// updateRetries corrects the descriptions of failed calls that new answers have altered or removed.
+func (r *reviewer) updateRetries(t *trial) {
+	before, after := r.current.work(), t.work()
+	for i, at := range before {
+		c := r.past.calls[at]
+		switch {
+		case c == nil || r.factsOf(c).Finished || t.failed() || t.reached[at] != nil:
+		case len(before) == len(after):
+			r.described[at] = r.described[after[i]]
+		case len(before) > len(after):
+			delete(r.described, at)
+		}
+	}
 }

@@ -37,6 +37,8 @@ type Description struct {
 	First Answer
 	// Command is true for a command, and Unchecked if its exit status raises no error.
 	Command, Unchecked, HasOutput bool
+	// Cached says that the answer comes from a cache, which shows a change only after cacheAge.
+	Cached bool
 	// AsSuccess is the recorded result with the exit status 0; "" unless the command had another status. For a missing
 	// file, it is the result for an empty file.
 	AsSuccess string
