@@ -254,7 +254,7 @@ func (r *reviewer) reviewNewAnswers(changed []*pastCall) {
 			r.remarks[c] = r.describeOmitted(t)
 			if r.mayBeSavedValue(c, t) {
 				kept = append(kept, c)
-				r.remarks[c] += " (continue keeps the old value, and start-over uses the new one)"
+				r.remarks[c] += " (as an exception, continue keeps the old value)"
 			}
 		case !saved && slices.Equal(t.work(), r.current.work()):
 			harmless = append(harmless, c)
