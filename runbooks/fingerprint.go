@@ -22,31 +22,8 @@ import (
 // cannot change what the run does: comments and layout, SSH settings, secrets, schedules, notifications, and all that the
 // runbook does not refer to. salt keeps fingerprints of different runs apart.
 func (d *Document) Sources(rb *engine.Runbook, salt string) map[string]string {
-	w := &sourceWalk{d: d, parts: d.parts(), found: map[string][]byte{}}
-	w.reach("runbook." + rb.Name)
-	w.reach("gate")
-	if rb.Cluster != nil {
-		w.reach("cluster." + rb.Cluster.Name)
-	}
-	hosts := slices.Compact(slices.Sorted(slices.Values(hostsOfSteps(rb.Steps))))
-	w.found["the selection of hosts"] = []byte(strings.Join(hosts, " "))
-	for _, name := range hosts {
-		w.reach("host." + name)
-		if h, ok := d.Site.Host(name); ok && h.Cluster != "" {
-			w.reach("cluster." + h.Cluster)
-		} else if h.Guest != nil { // and a guest in a group
-			for _, group := range h.Groups {
-				w.reach("group." + group)
-			}
-		}
-	}
-	for _, g := range d.Site.Groups { // they give their hosts variables
-		if slices.ContainsFunc(g.Hosts, func(host string) bool { _, in := slices.BinarySearch(hosts, host); return in }) {
-			w.reach("group." + g.Name)
-		}
-	}
-	w.reachLibraries(rb)
-	w.reachFiles()
+	w := d.newSourceWalk(d.parts())
+	w.reachRun(rb)
 	prints := make(map[string]string, len(w.found))
 	for name, content := range w.found {
 		h := hmac.New(sha256.New, []byte(salt))
@@ -112,6 +89,40 @@ type sourceWalk struct {
 	d     *Document
 	parts map[string][]hclsyntax.Node
 	found map[string][]byte
+	// runbooks are the names that were reached as runbooks, including those that the site does not declare.
+	runbooks []string
+}
+
+func (d *Document) newSourceWalk(parts map[string][]hclsyntax.Node) *sourceWalk {
+	return &sourceWalk{d: d, parts: parts, found: map[string][]byte{}}
+}
+
+// reachRun adds a runbook with its gates, hosts, libraries and files.
+func (w *sourceWalk) reachRun(rb *engine.Runbook) {
+	w.reach("runbook." + rb.Name)
+	w.reach("gate")
+	if rb.Cluster != nil {
+		w.reach("cluster." + rb.Cluster.Name)
+	}
+	hosts := slices.Compact(slices.Sorted(slices.Values(hostsOfSteps(rb.Steps))))
+	w.found["the selection of hosts"] = []byte(strings.Join(hosts, " "))
+	for _, name := range hosts {
+		w.reach("host." + name)
+		if h, ok := w.d.Site.Host(name); ok && h.Cluster != "" {
+			w.reach("cluster." + h.Cluster)
+		} else if h.Guest != nil { // and a guest in a group
+			for _, group := range h.Groups {
+				w.reach("group." + group)
+			}
+		}
+	}
+	for _, g := range w.d.Site.Groups { // they give their hosts variables
+		if slices.ContainsFunc(g.Hosts, func(host string) bool { _, in := slices.BinarySearch(hosts, host); return in }) {
+			w.reach("group." + g.Name)
+		}
+	}
+	w.reachLibraries(rb)
+	w.reachFiles()
 }
 
 // reach takes a part in, with all that it refers to. A name without a dot stands for all of its kind.
@@ -119,6 +130,9 @@ func (w *sourceWalk) reach(name string) {
 	kind, label, named := strings.Cut(name, ".")
 	if _, seen := w.found[name]; seen || kind == "secret" {
 		return
+	}
+	if kind == "runbook" && !slices.Contains(w.runbooks, label) {
+		w.runbooks = append(w.runbooks, label)
 	}
 	w.reachLibraryOf(kind, label)
 	switch {

@@ -187,6 +187,27 @@ func TestScenarioAClusterUpgradesItselfUnderItsOwnTimers(t *testing.T) {
 	}
 }
 
+func TestScenarioTheCanaryGoesFirstUnderItsOwnTimer(t *testing.T) {
+	for name, others := range map[string][]string{"with other timers": {"pve2", "pve3"}, "as the only timer": nil} {
+		t.Run(name, func(t *testing.T) {
+			at(t, sunday, func(t *testing.T, n *night) {
+				n.upgradeNightly(`window = "4h"`)
+				n.site += `defaults "rolling_upgrade" { canary_nodes = ["pve1"] }`
+				canary := n.onNode("pve1", true)
+				n.until(func() bool { return n.entry("nightly").Claim != nil })
+				for _, node := range others {
+					n.onNode(node, true)
+				}
+				n.until(func() bool { return canary.restart == 1 })
+				require.Equal(t, []string{"pve2", "pve3"}, n.having("9.1.8"))
+				n.ends("nightly", "changed")
+				n.upgraded(n.hosts...)
+				n.received("pager")
+			})
+		})
+	}
+}
+
 func TestScenarioARunSurvivesAPowerCutOfTheNodeThatHoldsIt(t *testing.T) {
 	at(t, sunday, func(t *testing.T, n *night) {
 		n.upgradeNightly(`window = "4h"`)

@@ -49,6 +49,8 @@ type Config struct {
 	// Cluster is "" for the board of schedules without one, which the site's first host keeps.
 	Cluster string
 	Open    func(ctx context.Context, h inventory.Host) (transport.Conn, error)
+	// Schedules are those of the cluster. Each read passes the pauses and answers of their former names to them.
+	Schedules []schedule.Schedule
 	// MayBeOff says which nodes are asked last. May be nil.
 	MayBeOff func(inventory.Host) bool
 	// Owner names this controller, and Now is its clock.
@@ -122,8 +124,11 @@ func (st *Store) Peek() transport.Command {
 }
 
 // Peeked reads the answer to Peek.
-func Peeked(r transport.Result) (*schedule.Board, bool) {
-	b, _, err := parseBoard(r.Stdout)
+func Peeked(r transport.Result, schedules []schedule.Schedule) (*schedule.Board, bool) {
+	b, now, err := parseBoard(r.Stdout)
+	if err == nil {
+		b.FollowRenames(schedules, now)
+	}
 	return b, r.Exit == 0 && err == nil
 }
 
@@ -204,6 +209,7 @@ func (st *Store) read(ctx context.Context) (b *schedule.Board, now time.Time, er
 	if err = cmp.Or(err, damaged); err != nil {
 		return nil, now, err
 	}
+	b.FollowRenames(st.cfg.Schedules, now)
 	return b, now, nil
 }
 

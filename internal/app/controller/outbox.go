@@ -25,7 +25,20 @@ func (c *Controller) Board(doc *runbooks.Document, network Network, cluster stri
 	open := func(ctx context.Context, h inventory.Host) (transport.Conn, error) { return network.Open(ctx, h) }
 	policy := c.Accepts(doc, Request{Cluster: cluster})
 	mayBeOff := func(h inventory.Host) bool { return policy.Allows(pve.OfflineProblem(h.Name)) }
-	return board.New(board.Config{Site: doc.Site, Cluster: cluster, Open: open, MayBeOff: mayBeOff, Owner: c.Owner, Now: c.Now})
+	return board.New(board.Config{
+		Site: doc.Site, Cluster: cluster, Schedules: SchedulesOn(doc, cluster),
+		Open: open, MayBeOff: mayBeOff, Owner: c.Owner, Now: c.Now,
+	})
+}
+
+// SchedulesOn lists the schedules that share the board of a cluster.
+func SchedulesOn(doc *runbooks.Document, cluster string) (all []schedule.Schedule) {
+	for _, s := range doc.Schedules {
+		if s.Cluster == cluster {
+			all = append(all, s.Schedule)
+		}
+	}
+	return all
 }
 
 // Outbox keeps and sends the messages about a cluster of a site; "" stands for hosts without one. To send, doc must be

@@ -203,7 +203,7 @@ func (m *Monitor) readCluster(ctx context.Context, s *monitoredSite, cluster *in
 	report := health.Judge(snapshot, wanted)
 	status := ClusterStatus{Site: s.Name, Report: report}
 	m.readRecords(ctx, s, cluster, &lookout, &status)
-	m.readSchedules(ctx, s, cluster.Name, peekedBoard(cluster, &lookout), &status)
+	m.readSchedules(ctx, s, cluster.Name, peekedBoard(s, cluster, &lookout), &status)
 	recorded := status.Report.Findings[len(report.Findings):]
 	snapshot.Reserved = reservations(status.Left)
 	snapshot.LastKnown = m.lastKnownStates(report.States, status.Left)
@@ -216,8 +216,8 @@ func (m *Monitor) readCluster(ctx context.Context, s *monitoredSite, cluster *in
 	s.reports.Store(cluster.Name, report)
 	status.Report = report.Under(m.policy(s, cluster.Name)).Folded()
 	status.Report.StaleAcceptances = m.staleAcceptances(s, cluster.Name)
-	s.boards.Store(cluster.Name, peekedBoard(cluster, &lookout))
-	status.Report.Declared = m.declared(s, cluster, peekedBoard(cluster, &lookout))
+	s.boards.Store(cluster.Name, peekedBoard(s, cluster, &lookout))
+	status.Report.Declared = m.declared(s, cluster, peekedBoard(s, cluster, &lookout))
 	return status
 }
 

@@ -64,17 +64,17 @@ func (m *Monitor) undelivered(s *monitoredSite, cluster *inventory.Cluster, seen
 		return nil
 	}
 	var shared outbox.Box
-	if b := peekedBoard(cluster, seen); b != nil {
+	if b := peekedBoard(s, cluster, seen); b != nil {
 		shared = b.Outbox
 	}
 	return m.c.Outbox(s.doc, s.Request, cluster.Name, nil).Waiting(shared)
 }
 
 // peekedBoard is nil if it was not asked for, or no node has it.
-func peekedBoard(cluster *inventory.Cluster, seen *records.Lookout) (found *schedule.Board) {
+func peekedBoard(s *monitoredSite, cluster *inventory.Cluster, seen *records.Lookout) (found *schedule.Board) {
 	for _, node := range cluster.Nodes {
 		for _, answer := range seen.Answers[node] {
-			if b, ok := board.Peeked(answer); ok {
+			if b, ok := board.Peeked(answer, SchedulesOn(s.doc, cluster.Name)); ok {
 				found = b
 			}
 		}

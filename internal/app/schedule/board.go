@@ -35,6 +35,9 @@ type Entry struct {
 	History  []Outcome `json:"history,omitempty"` // oldest first
 	// Forgotten is the end of the newest firing that History no longer holds.
 	Forgotten time.Time `json:"forgotten,omitzero"`
+	// PauseScope belongs to Pause, and AskedSettings has the fingerprints for Question. Earlier releases drop both.
+	PauseScope    *PauseScope       `json:"pause_scope,omitempty"`
+	AskedSettings map[string]string `json:"asked_settings,omitempty"`
 	// ResumedBy lifted the last pause.
 	ResumedBy string `json:"resumed_by,omitempty"`
 	// Obstacle is why the pending firing has not started.
@@ -247,7 +250,7 @@ func (e *Entry) Settle(o Outcome) {
 		e.Settled = o.Due
 	}
 	if e.Question != nil && !e.Question.Due.After(e.Settled) {
-		e.Question = nil
+		e.Question, e.AskedSettings = nil, nil
 	}
 	if e.Obstacle != nil && !e.Obstacle.Due.After(e.Settled) {
 		e.Obstacle = nil

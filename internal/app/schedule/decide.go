@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
@@ -28,6 +29,7 @@ type Decision struct {
 	Action   Action
 	Until    time.Time // of Wait and Ask: nothing can happen before
 	Question Question  // of Ask
+	Changed  []string  // of Ask: the settings that have changed since an earlier request for the same run
 	Claim    Claim     // of Start and Recover
 	Outcome  Outcome   // of Drop
 }
@@ -80,8 +82,14 @@ func (s Schedule) Decide(b *Board, due, now time.Time, h Holder) Decision {
 	}
 	// A question binds every controller, whatever its files say. Only the one that asked may take it back, when its own
 	// files have changed, and not after a rejection.
-	if q != nil && q.AskedBy == h.Controller && (q.By == "" || q.Yes) && (s.Approval == nil || !q.Covers(s)) {
-		q, e.Question, e.Obstacle = nil, nil, nil
+	var changed []string
+	if q != nil && q.AskedBy == h.Controller && (q.By == "" || q.Yes) {
+		changed = s.ChangedSettings(e)
+		if s.Approval == nil || !s.matchesRequest(e) {
+			q, e.Question, e.AskedSettings, e.Obstacle = nil, nil, nil, nil
+		} else {
+			e.AskedSettings = s.fingerprints() // completes the request of an earlier release
+		}
 	}
 	switch {
 	case q != nil && q.By != "" && !q.Yes:
@@ -104,15 +112,17 @@ func (s Schedule) Decide(b *Board, due, now time.Time, h Holder) Decision {
 			return drop(Missed, o.Reason)
 		}
 		return drop(Missed, "no controller started the run in time")
-	case q != nil && !q.Covers(s):
-		reason := fmt.Sprintf("the approval was requested for %s, but %s has %s", q.Terms, h.Controller, s.Terms())
+	case q != nil && !s.matchesRequest(e):
 		if e.Obstacle == nil || !e.Obstacle.Due.Equal(due) {
-			e.Obstacle = &Obstacle{Due: due, Reason: reason}
+			e.Obstacle = &Obstacle{Due: due, Reason: s.describeMismatch(e, h.Controller)}
 		}
 		return Decision{Action: Wait, Until: due}
 	case s.Approval != nil && q == nil:
 		e.Question = &Question{Due: due, Until: s.answerBy(due, now), Terms: s.Terms(), AskedBy: h.Controller}
-		return e.Question.ask()
+		e.AskedSettings = s.fingerprints()
+		d := e.Question.ask()
+		d.Changed = changed
+		return d
 	case q != nil && q.By == "" && !q.Resend.IsZero() && s.Approval != nil:
 		return q.ask()
 	case q != nil && q.By == "":
@@ -128,6 +138,15 @@ func (s Schedule) Decide(b *Board, due, now time.Time, h Holder) Decision {
 		f.ApprovedBy = q.By
 	}
 	return Decision{Action: Start, Claim: e.Take(Claim{Firing: f, Deadline: s.Deadline(due, now), AfterFailure: e.failedLast()}, now, h)}
+}
+
+func (s Schedule) describeMismatch(e *Entry, controller string) string {
+	q := e.Question
+	if !q.Covers(s) {
+		return fmt.Sprintf("the approval was requested for %s, but %s has %s", q.Terms, controller, s.Terms())
+	}
+	return fmt.Sprintf("%s requested the approval, but %s has other settings: %s",
+		q.AskedBy, controller, strings.Join(s.ChangedSettings(e), ", "))
 }
 
 func (q *Question) ask() Decision {
@@ -230,6 +249,8 @@ func (s Schedule) NoTakeover(b *Board, now time.Time, began bool) string {
 		return "the schedule is disabled"
 	case !began && s.TooLate(c.Due, now), now.Sub(c.Expires) > finishWithin && now.Sub(c.Deadline) > finishWithin:
 		return "no other controller took over the run in time"
+	case !began && e.Question != nil && !s.matchesRequest(e):
+		return "the settings have changed since the approval"
 	case !began:
 		return s.Blocked(e, now)
 	}

@@ -9,12 +9,9 @@ import (
 	"time"
 )
 
-// Terms say what a firing does: runbook, cluster and arguments. An approval is for these.
+// Terms say what a firing does: runbook, cluster and arguments. An approval is for these and for the Settings.
 func (s Schedule) Terms() string {
-	text := s.Runbook
-	if s.Drift {
-		text = "drift of " + text
-	}
+	text := s.work()
 	if s.Cluster != "" {
 		text += " on " + s.Cluster
 	}

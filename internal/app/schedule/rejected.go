@@ -7,3 +7,5 @@ import "strings"
 const rejectedBy = "rejected by "
 
 func (o Outcome) rejected() bool { return strings.HasPrefix(o.Reason, rejectedBy) }
+
+func (o Outcome) rejecter() string { return o.Reason[len(rejectedBy):] }

@@ -25,6 +25,8 @@ type Schedule struct {
 	Blackout Blackout
 	Approval *Approval
 	After    *After
+	// Settings is nil until the scheduler needs it for an approval.
+	Settings *Settings
 
 	// Family is the name of the block, if that has several clusters and so makes a schedule for each.
 	Family string

@@ -74,8 +74,10 @@ func Check(ctx context.Context, c *controller.Controller, site controller.Reques
 		strict.SecretsOf = append(strict.SecretsOf, sch.Runbook)
 	}
 	if _, err := c.Load(ctx, strict, true); err != nil {
-		return append(all, Finding{CheckFailed, "secrets", "some secrets cannot be read without your terminal and environment, which a scheduled run does not have",
-			"let this user read the secrets, or use --credential " + secret.CredentialPrefix + "NAME=FILE or --credential " + secret.CredentialAge + "=FILE"}), err
+		return append(all, Finding{CheckFailed, "secrets", "a scheduled run on this machine cannot read some secrets; the error below has the cause",
+			"each controller needs every secret in a file that this user can read. Copy a missing file to this machine, " +
+				"or keep it in /etc/pve/priv, which all nodes share. For a secret from a prompt or an environment variable, " +
+				"use --credential " + secret.CredentialPrefix + "NAME=FILE or --credential " + secret.CredentialAge + "=FILE"}), err
 	}
 	if s, err = Open(ctx, c, site); err != nil {
 		return all, err

@@ -23,6 +23,8 @@ type cursor struct {
 	NotBefore time.Time `json:"not_before,omitzero"`
 	// Terms are those of the schedule at that look. Others need a new approval, and so a look at once.
 	Terms string `json:"terms,omitempty"`
+	// Settings is a hash of the settings at the last tick that awaited an approved run. It has the same effect as Terms.
+	Settings string `json:"settings,omitempty"`
 	// Failing is since when the board cannot be reached.
 	Failing time.Time `json:"failing,omitzero"`
 	// Claimed says that the cluster had a scheduled run when the board was last read. That run may reboot the only node.

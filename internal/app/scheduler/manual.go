@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine"
@@ -13,7 +14,7 @@ import (
 )
 
 // edit changes the entry of a schedule.
-func (s *Scheduler) edit(ctx context.Context, name string, change func(sch schedule.Schedule, e *schedule.Entry, now time.Time) error) (status Status, err error) {
+func (s *Scheduler) edit(ctx context.Context, name string, change func(sch schedule.Schedule, b *schedule.Board, now time.Time) error) (status Status, err error) {
 	sch, err := s.find(name)
 	if err != nil {
 		return status, err
@@ -21,7 +22,7 @@ func (s *Scheduler) edit(ctx context.Context, name string, change func(sch sched
 	st := s.store(sch.Cluster)
 	defer st.close()
 	err = st.update(ctx, func(b *schedule.Board, now time.Time) error {
-		err := change(sch, b.Entry(name), now)
+		err := change(sch, b, now)
 		status = Status{Schedule: sch, Entry: *b.Entry(name), Now: now, Found: driftOf(b, sch)}
 		return err
 	})
@@ -54,9 +55,10 @@ func (s *Scheduler) Each(name string, edit func(name string) (Status, error)) (e
 // Pause keeps a schedule from starting, on all controllers. until is a date, a time or a duration; "" is for ever. A run that
 // is under way goes on.
 func (s *Scheduler) Pause(ctx context.Context, name, until, reason string) (Status, error) {
-	return s.edit(ctx, name, func(sch schedule.Schedule, e *schedule.Entry, now time.Time) (err error) {
+	return s.edit(ctx, name, func(sch schedule.Schedule, b *schedule.Board, now time.Time) (err error) {
+		e := b.Entry(name)
 		e.ResumedBy = ""
-		e.Pause = &schedule.Pause{By: s.c.Owner, Reason: s.c.Secrets.Redact(reason)}
+		b.SetPause(sch, controller.SchedulesOn(s.doc, sch.Cluster), &schedule.Pause{By: s.c.Owner, Reason: s.c.Secrets.Redact(reason)})
 		if until != "" {
 			e.Pause.Until, err = parseUntil(until, now.In(sch.Location))
 		}
@@ -80,9 +82,10 @@ func parseUntil(text string, now time.Time) (until time.Time, _ error) {
 
 // Resume lifts a pause.
 func (s *Scheduler) Resume(ctx context.Context, name string) (Status, error) {
-	return s.edit(ctx, name, func(_ schedule.Schedule, e *schedule.Entry, _ time.Time) error {
-		if e.Pause != nil {
-			e.Pause, e.ResumedBy = nil, s.c.Owner
+	return s.edit(ctx, name, func(sch schedule.Schedule, b *schedule.Board, _ time.Time) error {
+		if e := b.Entry(name); e.Pause != nil {
+			b.SetPause(sch, controller.SchedulesOn(s.doc, sch.Cluster), nil)
+			e.ResumedBy = s.c.Owner
 		}
 		return nil
 	})
@@ -95,7 +98,8 @@ func (s *Scheduler) Approve(ctx context.Context, name string, yes bool) (Status,
 
 // ApproveOnly is Approve for the firing that is due at a time; the zero time stands for any.
 func (s *Scheduler) ApproveOnly(ctx context.Context, name string, due time.Time, yes bool) (Status, error) {
-	return s.edit(ctx, name, func(sch schedule.Schedule, e *schedule.Entry, now time.Time) error {
+	status, err := s.edit(ctx, name, func(sch schedule.Schedule, b *schedule.Board, now time.Time) error {
+		e := b.Entry(name)
 		q := e.Question
 		switch {
 		case !due.IsZero() && (q == nil || !q.Due.Equal(due)):
@@ -117,6 +121,16 @@ func (s *Scheduler) ApproveOnly(ctx context.Context, name string, due time.Time,
 		q.By, q.Yes = s.c.Owner, yes
 		return nil
 	})
+	if err != nil || !yes || status.AskedSettings == nil {
+		return status, err
+	}
+	// This is not a refusal, because a person's shell often lacks the variables of the timer.
+	status.Settings = s.readSettings(ctx, status.Schedule)
+	if changed := status.ChangedSettings(&status.Entry); len(changed) > 0 {
+		s.c.View.Warn(fmt.Sprintf("the approval applies to the settings that %s had when it asked. Your settings differ: %s",
+			status.Question.AskedBy, strings.Join(changed, ", ")))
+	}
+	return status, nil
 }
 
 // Run runs a schedule now, for a person, with a window that begins now. force overrides a blackout, a pause, an

@@ -101,13 +101,13 @@ func (t Ticker) tick(ctx context.Context, running map[string]bool, started func(
 	if err != nil {
 		return err
 	}
-	if err = t.start(s, running, started); err != nil && ctx.Err() == nil {
+	if err = t.start(ctx, s, running, started); err != nil && ctx.Err() == nil {
 		err = errors.Join(err, s.reportStuck(ctx, err))
 	}
 	return err
 }
 
-func (t Ticker) start(s *Scheduler, running map[string]bool, started func(name string, wait func() error)) error {
+func (t Ticker) start(ctx context.Context, s *Scheduler, running map[string]bool, started func(name string, wait func() error)) error {
 	if err := s.refuseSensitiveVars(); err != nil {
 		return err
 	}
@@ -116,7 +116,7 @@ func (t Ticker) start(s *Scheduler, running map[string]bool, started func(name s
 		return err
 	}
 	now := s.c.Now()
-	jobs, others, err := s.pending(dir, now, running)
+	jobs, others, err := s.pending(ctx, dir, now, running)
 	for _, j := range jobs {
 		limit := t.MaxRuns
 		if strings.HasPrefix(j.name, watchPrefix) { // runs that hang must not keep their own check from starting
@@ -155,7 +155,7 @@ func (s *Scheduler) refuseSensitiveVars() error {
 
 // pending lists the schedules that need a process, and counts the processes of earlier ticks. Those that were never tried come
 // first, so that clusters that do not answer keep nobody waiting; then the order is by due time, then that of the files.
-func (s *Scheduler) pending(dir string, now time.Time, running map[string]bool) (jobs []job, others int, err error) {
+func (s *Scheduler) pending(ctx context.Context, dir string, now time.Time, running map[string]bool) (jobs []job, others int, err error) {
 	sweeps, err := s.dueSweeps(dir, now)
 	watches, unsaved := s.dueWatches(now)
 	err = errors.Join(err, unsaved)
@@ -171,6 +171,11 @@ func (s *Scheduler) pending(dir string, now time.Time, running map[string]bool) 
 		}
 		if !ok || running[sch.Name] {
 			continue
+		}
+		if sch.Approval != nil && now.Before(due) {
+			if settings := hashOf(s.readSettings(ctx, sch).Fingerprints); settings != c.Settings {
+				c.Settings, c.NotBefore = settings, time.Time{}
+			}
 		}
 		lock := workLock(dir, sch.Name)
 		free, failed := lock.TryLock()

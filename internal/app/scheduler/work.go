@@ -157,8 +157,9 @@ func (w *worker) follow(ctx context.Context, due time.Time) (schedule.Decision, 
 			if e := b.Entry(w.sch.Name); !due.IsZero() && w.sch.Observe(e, due, now, w.me.Controller) {
 				post(w.differs(due, *e.Conflict))
 			}
+			w.loadSettings(ctx, b.Entry(w.sch.Name))
 			if d = w.sch.Decide(b, due, now, w.me); d.Action == schedule.Ask {
-				w.ask(b.Entry(w.sch.Name), post)
+				w.ask(b.Entry(w.sch.Name), d.Changed, post)
 			} else if d.Action == schedule.Drop && (!w.sch.Drift || d.Outcome.Status != schedule.LeftOut) { // drift gives way to runs
 				post(w.outcome(d.Outcome, ""))
 			}

@@ -6,6 +6,7 @@ type turn int
 const (
 	begun turn = iota // it is out of service already
 	canary
+	ownCanary // pxrun runs on it, so it follows the other canaries
 	anytime
 	cephManager
 	haMaster
@@ -17,12 +18,16 @@ func (t turn) free() bool { return t >= anytime && t <= haMaster }
 
 // turn is that of a node.
 func (m *sim) turn(p *place) turn {
+	// A canary that is upgraded already may turn out to have nothing to do.
+	isCanary := p.node.Canary && (p.ahead == 0 || !p.node.Work.Unsure)
 	switch {
 	case p.maintained, p.drained:
 		return begun
+	case isCanary && p.name == m.s.Own.Node:
+		return ownCanary
 	case p.name == m.s.Own.Node:
 		return ours
-	case p.node.Canary && (p.ahead == 0 || !p.node.Work.Unsure): // one that is upgraded already may turn out to have nothing to do
+	case isCanary:
 		return canary // somebody wants it so, whatever else it is
 	case m.s.Site.HA != nil && m.s.Site.HA.Manager != nil && m.s.Site.HA.Manager.Master == p.name && len(m.ha.index) > 0:
 		return haMaster
@@ -102,7 +107,7 @@ func (m *sim) because(p *place, through int64) string {
 			return "it is drained already"
 		}
 		return "it is in maintenance already"
-	case canary:
+	case canary, ownCanary:
 		return "it is a canary"
 	case cephManager:
 		return "late: Ceph's active manager is on it"

@@ -47,6 +47,11 @@ func TestOrderOfNodes(t *testing.T) {
 			w.guest(100, "pve4", gib).managed(100)
 			w.s.Own = Own{Node: "pve2", Allow: true}
 		}, []string{"pve3", "pve4", "pve1", "pve2"}, "last: pxrun runs on it"},
+		"pxrun's own node after the other canaries, if it is a canary": {func(w *world) {
+			w.guest(100, "pve4", gib).managed(100)
+			w.node("pve2").Canary, w.node("pve3").Canary = true, true
+			w.s.Own = Own{Node: "pve2"}
+		}, []string{"pve3", "pve2", "pve4", "pve1"}, "late: it is the HA master"},
 		"what is in maintenance already before all others": {func(w *world) {
 			w.guest(100, "pve4", gib).managed(100)
 			w.node("pve2").Canary = true

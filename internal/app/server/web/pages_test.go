@@ -185,6 +185,21 @@ func TestBlockedPlanShowsAllAndOffersNoApply(t *testing.T) {
 	assert.NotContains(t, page, "<form")
 }
 
+func TestAnApprovalCanBeWithdrawnUntilTheRunStarts(t *testing.T) {
+	q := &schedule.Question{Due: time.Date(2030, 1, 6, 2, 0, 0, 0, time.UTC), By: "ann", Yes: true}
+	render := func(state string, operate bool) string {
+		s := fleet.Schedule{Site: "a", Name: "weekly", State: state, Question: q}
+		page, err := New(nil, nil).render(view{Operate: operate, Data: scheduleData{Schedule: s}}, "schedule")
+		require.NoError(t, err)
+		return page
+	}
+	const action = "/schedules/a/weekly/answer"
+	form := (&world{t: t}).formOn(render("approved", true), action, "answer=refuse")
+	assert.Equal(t, "2030-01-06T02:00:00Z", form.Get("due"))
+	assert.NotContains(t, render("approved", false), action)
+	assert.NotContains(t, render("running", true), action)
+}
+
 func TestScheduleAsksForOneFiring(t *testing.T) {
 	due := time.Date(2030, 1, 6, 2, 0, 0, 0, time.FixedZone("CET", 3600))
 	s := fleet.Schedule{

@@ -1,0 +1,95 @@
+package schedule
+
+import (
+	"encoding/json"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+var approvedDue = time.Date(2027, 1, 10, 2, 0, 0, 0, time.UTC)
+
+func approvedSchedule(name, runbook string) Schedule {
+	return Schedule{
+		Name: name, Runbook: runbook, Cluster: "prod", Enabled: true, Cron: "0 2 * * *", Location: time.UTC,
+		Approval: &Approval{Before: time.Hour}, Settings: &Settings{Fingerprints: map[string]string{"var.size": "1"}},
+	}
+}
+
+func boardWithOld(t *testing.T, entry string) *Board {
+	t.Helper()
+	b := &Board{}
+	require.NoError(t, json.Unmarshal([]byte(`{"format":1,"schedules":{"old":`+entry+`}}`), b))
+	return b
+}
+
+func TestStoredPausesFollowARename(t *testing.T) {
+	site := []Schedule{approvedSchedule("new", "up"), approvedSchedule("used", "up"), approvedSchedule("other", "backup")}
+	for entry, want := range map[string][]string{
+		`{"pause":{"by":"ann"},"pause_scope":{"work":"up","except":["used"]}}`:   {"new"},
+		`{"pause":{"by":"ann"},"pause_scope":{"work":"up"}}`:                     {"new", "used"},
+		`{"pause":{"by":"ann"},"pause_scope":{"work":"drift of up"}}`:            nil,
+		`{"pause":{"by":"ann"},"definitions":{"c":{"text":"up on prod; at 2"}}}`: {"new"},
+		`{"pause":{"by":"ann"}}`:                                {"new", "other"},
+		`{"pause":{"by":"ann","until":"2027-01-01T00:00:00Z"}}`: nil,
+	} {
+		b := boardWithOld(t, entry)
+		b.SetDrift("new", "{}")
+		b.Entry("used").Settled = approvedDue.AddDate(0, 0, -1)
+		b.FollowRenames(site, approvedDue)
+		var paused []string
+		for _, s := range site {
+			if b.Entry(s.Name).Pause != nil {
+				paused = append(paused, s.Name)
+			}
+		}
+		require.Equal(t, want, paused, entry)
+		require.NotNil(t, b.Entry("old").Pause, "a controller with the old files stays paused")
+
+		b.SetPause(site[0], site, nil)
+		b.FollowRenames(site, approvedDue)
+		require.Nil(t, b.Entry("new").Pause, entry)
+	}
+}
+
+func TestAnswersFollowARename(t *testing.T) {
+	old, renamed := approvedSchedule("old", "up"), approvedSchedule("new", "up")
+	early, h := approvedDue.Add(-time.Hour), Holder{Controller: "c"}
+	for yes, want := range map[bool]Action{true: Start, false: Drop} {
+		b := &Board{}
+		old.Decide(b, approvedDue, early, h)
+		q := b.Entry("old").Question
+		q.By, q.Yes = "ann", yes
+		old.Decide(b, approvedDue, early, h)
+		b.FollowRenames([]Schedule{renamed}, early)
+		require.Equal(t, want, renamed.Decide(b, approvedDue, approvedDue, h).Action)
+		b.FollowRenames([]Schedule{old}, approvedDue)
+		require.Nil(t, b.Entry("old").Question, "the answer counts once")
+	}
+}
+
+func TestStoredApprovalsHoldForTheirSettings(t *testing.T) {
+	const approval = `{"definitions":{"c":{"at":"2027-01-10T01:00:00Z"}},"question":{"due":"2027-01-10T02:00:00Z",
+		"until":"2027-01-10T03:00:00Z","by":"ann","yes":true,"terms":"up on prod","asked_by":"c"}`
+	for name, tt := range map[string]struct {
+		settings     string
+		edited       time.Duration // before the run
+		asker, other Action
+	}{
+		"same":                    {`,"asked_settings":{"var.size":"1"}`, 0, Start, Start},
+		"changed":                 {`,"asked_settings":{"var.size":"2"}`, 2 * time.Hour, Ask, Wait},
+		"removed":                 {`,"asked_settings":{"var.size":"1","gate.db":"1"}`, 0, Ask, Wait},
+		"earlier release":         {"", 2 * time.Hour, Start, Start},
+		"earlier release, edited": {"", time.Minute, Ask, Wait},
+	} {
+		s := approvedSchedule("old", "up")
+		s.Settings.Edited = approvedDue.Add(-tt.edited)
+		for controller, want := range map[string]Action{"c": tt.asker, "d": tt.other} {
+			b := boardWithOld(t, approval+tt.settings+"}")
+			require.Equal(t, want, s.Decide(b, approvedDue, approvedDue, Holder{Controller: controller}).Action, name)
+		}
+		b := boardWithOld(t, approval+tt.settings+`,"claim":{"due":"2027-01-10T02:00:00Z","expires":"2027-01-10T02:00:00Z"}}`)
+		require.Equal(t, tt.asker == Start, s.NoTakeover(b, approvedDue, false) == "", name)
+	}
+}

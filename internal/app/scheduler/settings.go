@@ -1,0 +1,52 @@
+package scheduler
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"os"
+	"slices"
+
+	"github.com/pxrun/pxrun/internal/app/schedule"
+	"github.com/pxrun/pxrun/runbooks"
+)
+
+// readSettings reads what an approval of the schedule covers. It reads no secrets, and connects to nothing.
+func (s *Scheduler) readSettings(ctx context.Context, sch schedule.Schedule) *schedule.Settings {
+	settings := &schedule.Settings{Fingerprints: s.readFingerprints(ctx, sch)}
+	for _, other := range s.doc.Schedules {
+		laterWave := sch.Approval != nil && other.Approval == nil && other.Wave != nil
+		if laterWave && other.Family == sch.Family { // the approval of the first wave covers this cluster too
+			fingerprints := s.doc.ScheduleSettings(other)
+			fingerprints["arguments"] = other.Terms()
+			settings.Fingerprints["the settings of cluster "+other.Cluster] = hashOf(fingerprints)
+		}
+	}
+	for _, file := range slices.Concat(s.doc.Names, s.site.VarFiles) {
+		if info, err := os.Stat(file); err == nil && info.ModTime().After(settings.Edited) {
+			settings.Edited = info.ModTime()
+		}
+	}
+	return settings
+}
+
+// readFingerprints loads the site as the run would, because only that evaluates the hooks and the arguments.
+func (s *Scheduler) readFingerprints(ctx context.Context, sch schedule.Schedule) map[string]string {
+	doc, problems, err := s.c.Read(ctx, s.Request(sch), false)
+	if err != nil || problems.HasErrors() { // the run fails for the same reason, and reports it
+		doc = s.doc
+	}
+	return doc.ScheduleSettings(runbooks.Schedule{Schedule: sch})
+}
+
+// loadSettings prepares a decision about an approval, which a controller with other files may have requested.
+func (w *worker) loadSettings(ctx context.Context, e *schedule.Entry) {
+	needed := w.sch.Approval != nil || e.Question != nil
+	if needed && w.sch.Settings == nil {
+		w.sch.Settings = w.readSettings(ctx, w.sch)
+	}
+}
+
+func hashOf(fingerprints map[string]string) string {
+	return fmt.Sprintf("%.6x", sha256.Sum256(fmt.Appendf(nil, "%q", fingerprints)))
+}

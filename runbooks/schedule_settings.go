@@ -1,0 +1,102 @@
+package runbooks
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/hashicorp/hcl/v2"
+	"github.com/hashicorp/hcl/v2/hclsyntax"
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/takeback"
+)
+
+// ScheduleSettings fingerprints everything outside a schedule block that determines what its run does: the parts that
+// Sources covers, the defaults in effect, and the accepted problems. The result does not depend on secrets.
+// The files and environment variables of hooks are included only if the document was loaded for the schedule's runbook.
+func (d *Document) ScheduleSettings(s Schedule) map[string]string {
+	parts := d.parts()
+	for name, nodes := range parts { // defaults count by value, and only if they apply to this run
+		parts[name] = slices.DeleteFunc(nodes, isDefaultsBlock)
+	}
+	rb, built := lists.Find(d.built, func(rb *engine.Runbook) bool { return rb.Name == s.Runbook })
+	if !built {
+		rb = &engine.Runbook{Name: s.Runbook}
+	}
+	for _, other := range d.further[s.Runbook] {
+		if other.Cluster != nil && other.Cluster.Name == s.Cluster {
+			rb = other
+		}
+	}
+	w := d.newSourceWalk(parts)
+	w.reach("cluster." + s.Cluster)
+	w.reachRun(rb)
+	w.addDefaults(s)
+	for _, a := range d.Acceptances {
+		if a.Cluster == "" || a.Cluster == s.Cluster {
+			w.found["accept "+a.Name] = append(w.found["accept "+a.Name], a.Until...)
+		}
+	}
+	prints := map[string]string{}
+	for name, content := range w.found {
+		prints[name] = fmt.Sprintf("%.6x", sha256.Sum256(content))
+	}
+	return prints
+}
+
+func isDefaultsBlock(node hclsyntax.Node) bool {
+	b, ok := node.(*hclsyntax.Block)
+	return ok && b.Type == "defaults"
+}
+
+// addDefaults adds the defaults and the inherited guest policies of each runbook that the walk has reached.
+func (w *sourceWalk) addDefaults(s Schedule) {
+	defaults := w.d.defaults.overlaidWith(w.d.clusterDefaults[s.Cluster])
+	for _, runbook := range w.runbooks {
+		values := map[string]given{}
+		maps.Copy(values, defaults.inheritedBy(runbook))
+		maps.Copy(values, defaults[runbook])
+		for name, g := range values {
+			overrides := func(argument string) bool { return strings.HasPrefix(argument, name+"=") }
+			if runbook != s.Runbook || !slices.ContainsFunc(s.Arguments, overrides) {
+				w.found[fmt.Sprintf("argument %s of %s", name, runbook)] = w.stableValue(g)
+			}
+		}
+		if slices.Contains(policyHeirs, runbook) {
+			w.addScheduledPolicies(s.Cluster)
+		}
+	}
+}
+
+// addScheduledPolicies adds the arguments of the cluster's upgrade schedules, which other runbooks inherit.
+func (w *sourceWalk) addScheduledPolicies(cluster string) {
+	const name = "the arguments of the upgrade schedules"
+	var arguments []string
+	for _, s := range w.d.Schedules {
+		if s.Cluster == cluster && s.Runbook == takeback.Upgrade {
+			arguments = append(arguments, s.Arguments...)
+		}
+	}
+	w.found[name] = fmt.Appendf(nil, "%q", slices.Sorted(slices.Values(arguments)))
+}
+
+// stableValue encodes a default. A value that depends on a secret or on the clock is represented by its sources.
+func (w *sourceWalk) stableValue(g given) []byte {
+	sources := w.d.newSourceWalk(w.parts)
+	text := fmt.Appendf(nil, "(%s\n)", w.d.text(g.at))
+	if expr, problems := hclsyntax.ParseExpression(text, g.at.Filename, hcl.InitialPos); !problems.HasErrors() {
+		sources.follow(expr)
+	}
+	text = fmt.Appendf(text, "%s", sources.found)
+	if !g.value.IsWhollyKnown() || g.value.ContainsMarked() {
+		return text
+	}
+	if bytes.Contains(text, []byte("timestamp")) {
+		return text
+	}
+	return canonical(g.value)
+}
