@@ -27,11 +27,12 @@ type pendingFollowUps struct {
 	completions  []followup.Note // of other processes
 	// completed has the completions of all processes, and completedNow those of this one.
 	completed, completedNow map[completion]bool
-	sequence                int                    // the highest in completions
-	tokens                  map[string]string      // this process's, by the path of their task
-	tokensByHost            map[string][]string    // the tokens of which a host has a file
-	limitAllows             func(host string) bool // set when notes are read
-	due                     *dueFollowUps          // nil until it is needed, and after more notes have been read
+	sequence                int                          // the highest in completions
+	tokens                  map[string]string            // this process's, by the path of their task
+	tokensByHost            map[string][]string          // the tokens of which a host has a file
+	limitAllows             func(host string) bool       // set when notes are read
+	outputsOfRun            func(run, key string) []byte // set when notes are read; may be nil
+	due                     *dueFollowUps                // nil until it is needed, and after more notes have been read
 }
 
 type completion struct{ token, by, host, item string }
@@ -92,7 +93,7 @@ func (b *book) shouldRunFollowUp(n *node, s Scope) (bool, *Unknown, diag.List) {
 	if s.Host == nil || len(due.changesFor(n, "")) == 0 {
 		return b.followUps.declared[n].evaluateWhen(s)
 	}
-	holds, unknown, problems := b.selects(n, b.withChanges(s, due.toFollowUp(n, s.Host.Name, s.Item)))
+	holds, unknown, problems := b.selects(n, b.withChangesAndOutputs(s, due.toFollowUp(n, s.Host.Name, s.Item)))
 	if !holds {
 		return false, unknown, b.explainLostOutput(n, s, problems)
 	}
@@ -202,7 +203,7 @@ func (b *book) explainLostOutput(n *node, s Scope, problems diag.List) diag.List
 		source := b.byPath(change.Step)
 		result, ran := s.Results[source.task.Name].Hosts[s.Host.Name]
 		hasOutput := result.Outputs != cty.NilVal || result.Items != cty.NilVal
-		if ran && !hasOutput && b.usesOutputOf(n, source) {
+		if ran && !hasOutput && b.usesOutputOf(n, source) && b.loadEarlierOutput(change, s) == cty.NilVal {
 			detail := fmt.Sprintf("Task %q made its change in run %s, and only that run has the task's output. "+
 				"To finish the pending follow-up task %q, run `pxrun resume %[2]s`.", source.task.Name, change.Run, n.task.Name)
 			return slices.Concat(diag.Error("Output of an earlier run", detail, n.task.Range), problems)
@@ -216,7 +217,7 @@ func (b *book) followUpScope(n *node, s Scope) Scope {
 	if s.Host == nil {
 		return b.withChanges(s, b.dueFollowUps().selectingHosts(n))
 	}
-	return b.withChanges(s, b.dueFollowUps().visible(n, s.Host.Name))
+	return b.withChangesAndOutputs(s, b.dueFollowUps().visible(n, s.Host.Name))
 }
 
 func (b *book) withChanges(s Scope, changes []followup.Note) Scope {

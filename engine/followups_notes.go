@@ -56,6 +56,7 @@ func (e *Engine) readFollowUpNotes(ctx context.Context, b *book, k *link) {
 		d.tokensByHost[k.host.Name] = append(d.tokensByHost[k.host.Name], note.Token)
 	}
 	d.limitAllows = e.limitAllows
+	d.outputsOfRun = e.cfg.OutputsOfRun
 	for _, note := range current {
 		switch {
 		case note.Token == d.tokens[note.Step], d.completedNow[completionOf(note)]: // a host is read again after a checkpoint

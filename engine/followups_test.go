@@ -3,6 +3,7 @@ package engine_test
 import (
 	"testing"
 
+	"github.com/pxrun/pxrun/engine"
 	"github.com/stretchr/testify/require"
 )
 
@@ -16,4 +17,24 @@ func TestAPendingFollowUpIsCheckedAgain(t *testing.T) {
 	s.machines["b"].onSet = nil
 	require.NoError(t, s.start().run())
 	require.Equal(t, "abbc", s.writers("restart"), "the failed attempt on b counts too")
+}
+
+func TestAPendingFollowUpGetsTheOutputOfAGuardedCommand(t *testing.T) {
+	s := failedSite(t, `task "exec" "key" {{ key = "key"; value = "first-${self.name}"; unless = "key" }}
+		task "exec" "work" {{ key = "work"; value = task.key.value; when = task.key.changed }}`)
+	earlier := s.outputs
+	s.journal = nil
+	s.outputs = &memoryOutputs{}
+	sameController := func(cfg *engine.Config) {
+		cfg.OutputsOfRun = func(_, key string) []byte {
+			data, _ := earlier.LoadOutputs(key)
+			return data
+		}
+	}
+	s.replace("first-", "second-")
+	_, problems := s.engine(t, sameController).Plan(t.Context(), s.load())
+	require.True(t, problems.HasErrors(), "the output is that of another command")
+	s.replace("second-", "first-")
+	require.NoError(t, s.start(sameController).run())
+	require.Equal(t, []string{"abc", "first-a,first-b,first-c"}, []string{s.writers("key"), s.values("work")})
 }

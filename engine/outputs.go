@@ -70,7 +70,9 @@ func (r *run) saveCommandOutput(ctx context.Context, act *target) {
 type storedOutputs struct {
 	// Arguments is a digest of the arguments that the task had.
 	Arguments string          `json:"arguments"`
-	Outputs   json.RawMessage `json:"outputs"`
+	Outputs   json.RawMessage `json:"outputs,omitempty"`
+	// Answer is the keyed digest of the answer of a read that may be secret. The other fields are then empty.
+	Answer string `json:"answer,omitempty"`
 }
 
 // saveOutputs stores the outputs that later tasks use, so that a resume can give them the same. Nothing is stored that
@@ -84,6 +86,8 @@ func (r *run) saveOutputs(ctx context.Context, n *node, key approvedKey, args an
 	if !r.e.mayBeSecret(r.b, n, args, outputs) {
 		value, _ := ctyjson.Marshal(outputs, cty.DynamicPseudoType) // it fails only for marked and unknown values
 		data, _ = json.Marshal(storedOutputs{Arguments: valueDigest(args), Outputs: value})
+	} else if isRead(footprintOf(args)) && outputs != cty.NilVal {
+		data, _ = json.Marshal(storedOutputs{Answer: r.b.answerDigest(outputs)})
 	}
 	if err := store.SaveOutputs(n.outputsKey(key), data); err != nil {
 		r.e.tell(ctx, key.step, key.host, event.Warning{Text: "the task's output cannot be saved, so a resumed run would repeat the task: " + err.Error()})

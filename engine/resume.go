@@ -48,7 +48,9 @@ type pastWork struct {
 	edited bool
 	// reopened has each blockHost on which finished work starts over.
 	reopened sync.Map
-	first    struct {
+	// causes has the causeOfWork of the planned tasks, by progress.Key.
+	causes sync.Map
+	first  struct {
 		once    sync.Once
 		results results
 	}
@@ -211,6 +213,12 @@ func (w *pastWork) resumeGeneral(pc pastCall, fresh *freshChanges) resumption {
 		return w.repeatCall(pc, choice.Decision)
 	}
 	h, when := w.historyOf(pc, fresh)
+	if decision, applies := w.decideOnRepetition(pc, h); applies {
+		if decision.Action == resume.StartOver {
+			return w.repeatCall(pc, decision)
+		}
+		return w.skipCall(pc, decision)
+	}
 	if !h.FollowsChange && !h.CleanedUp {
 		if r, applies := w.resumeWithOtherArguments(pc, h); applies {
 			return r
@@ -243,7 +251,9 @@ func (w *pastWork) resumeGeneral(pc pastCall, fresh *freshChanges) resumption {
 // moved within its for_each, or a read has got a new answer.
 func (w *pastWork) resumeWithOtherArguments(pc pastCall, h resume.History) (_ resumption, applies bool) {
 	finished := resume.Decide(resume.History{Finished: true}, "")
-	if choice, renewed := w.choiceOnAnswer(pc); renewed && h.Finished && pc.c.known() && w.compareArguments(pc) != identity.Same {
+	choice, renewed := w.choiceOnAnswer(pc)
+	isSameWork := renewed && h.Finished && pc.c.known() && !w.hasNewList(pc)
+	if isSameWork && w.compareArguments(pc) != identity.Same {
 		_, wasPerformed := pc.t.Identities[pc.c.item]
 		isWork := pc.n.causesWork() && !isRead(footprintOf(pc.c.args)) && (wasPerformed || pc.t.HasMade(pc.c.item))
 		if isWork && choice.Action == resume.Skip {

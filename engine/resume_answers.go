@@ -41,14 +41,26 @@ func (p *planner) resumeCall(ctx context.Context, n *node, c *call, s Scope) res
 	w := p.b.past
 	r := w.resumption(n, c, s, &p.fresh)
 	isSkipped := r.superseded && r.decision.Reason == resume.Finished && r.result.Status != event.Skipped
-	if !isSkipped || p.weighs || !w.mayAsk(n) || !c.runs() || !n.isCheckable(c) {
+	if w == nil || p.weighs || !w.mayAsk(n) || !c.runs() {
 		return r
 	}
 	pc := w.pastCallOf(n, c, s)
-	if pc.host != c.host {
+	var found interference
+	switch {
+	case r.decision.Reason == resume.FollowsChange && w.mayNotFollow(pc, &p.fresh):
+		if r.decision = w.decideOnFollowing(pc); r.decision.Action == resume.StartOver {
+			return r
+		}
+		return w.skipCall(pc, r.decision)
+	case pc.host != c.host || !n.isCheckable(c):
+		return r
+	case r.decision.Reason == resume.OutputLost:
+		found = w.compareLostAnswer(ctx, pc)
+	case isSkipped:
+		found = w.findInterference(ctx, pc, r)
+	default:
 		return r
 	}
-	found := w.findInterference(ctx, pc, r)
 	found.Finished = true
 	occasion := strconv.Itoa(w.CheckCount[pc.work()])
 	if found.renews {
@@ -106,7 +118,7 @@ func (w *pastWork) compareAnswers(ctx context.Context, pc pastCall, first cty.Va
 	}
 	atStop := w.answerAtStop(pc)
 	present := w.b.answerDigest(now.outputs)
-	if present == atStop.Digest {
+	if present == atStop.Digest || w.differsInDetailOnly(ctx, pc, first, atStop.outputs(), now.outputs) {
 		return found
 	}
 	old := first
@@ -123,14 +135,90 @@ func (w *pastWork) compareAnswers(ctx context.Context, pc pastCall, first cty.Va
 	return found
 }
 
+// compareLostAnswer judges a read that must be made again, because at most a digest of its first answer is stored here.
+// An answer that differs every time, such as a new token, causes no doubt.
+func (w *pastWork) compareLostAnswer(ctx context.Context, pc pastCall) (found interference) {
+	first := w.e.loadStored(pc.n, approvedKey{pc.n.task.Path, pc.host, pc.c.item}).Answer
+	atStop := w.answerAtStop(pc).Digest
+	if f := footprintOf(pc.c.args); !isRead(f) || f.Volatile {
+		return found
+	}
+	now := w.e.checkCall(ctx, w.b, pc.n, pc.c)
+	if now.state != progress.Intact {
+		return found
+	}
+	present := w.b.answerDigest(now.outputs)
+	if first == "" {
+		found.AnswerChanged = w.hasChangeAfter(pc, (*node).causesWork)
+	} else {
+		found.AnswerChanged = present != first && slices.Contains([]string{"", first, present}, atStop)
+	}
+	found.renews = found.AnswerChanged
+	found.oldValue = w.showAnswer(pc, cty.NilVal)
+	found.newValue = w.showAnswer(pc, now.outputs)
+	return found
+}
+
+// differsInDetailOnly reports whether the first answer holds although the present one is new: a volatile read still leads
+// to the same decisions, or the read shows the run's own change as it did at the stop.
+func (w *pastWork) differsInDetailOnly(ctx context.Context, pc pastCall, first, atStop, present cty.Value) bool {
+	if first == cty.NilVal {
+		return footprintOf(pc.c.args).Volatile
+	}
+	if footprintOf(pc.c.args).Volatile && w.haveSameEffect(ctx, pc, first, present) {
+		return true
+	}
+	return atStop != cty.NilVal && !w.haveSameEffect(ctx, pc, first, atStop) && w.haveSameEffect(ctx, pc, atStop, present)
+}
+
+// haveSameEffect reports whether the users of a read act alike with two answers. The clock and random numbers belong to
+// the run, so only conditions and assertions count for a volatile read.
+func (w *pastWork) haveSameEffect(ctx context.Context, pc pastCall, one, other cty.Value) bool {
+	volatile := footprintOf(pc.c.args).Volatile
+	isAlike := func(a, b pastCall) bool {
+		switch {
+		case !a.c.known() || !b.c.known():
+			return volatile
+		case a.c.skip != b.c.skip:
+			return false
+		case a.n.isAssertion():
+			return w.e.checkCall(ctx, w.b, a.n, a.c).state == w.e.checkCall(ctx, w.b, b.n, b.c).state
+		}
+		return volatile || w.isSameCall(a.c, b.c)
+	}
+	withOne := w.resultsWithAnswers(pc.host, map[progress.Work]cty.Value{pc.work(): one})
+	withOther := w.resultsWithAnswers(pc.host, map[progress.Work]cty.Value{pc.work(): other})
+	return !slices.ContainsFunc(w.b.usersOf(pc.n), func(user *node) bool {
+		hosts, _, _ := w.e.selectHosts(w.b, user, Scope{Results: withOne})
+		otherHosts, _, _ := w.e.selectHosts(w.b, user, Scope{Results: withOther})
+		if hosts == nil {
+			return !volatile && user.left == ""
+		}
+		return !slices.Equal(hosts, otherHosts) || slices.ContainsFunc(hosts, func(host string) bool {
+			if hasOwnAnswerToCome := !pc.n.once() && pc.n.includes(host) && !w.progressOf(pc.n, host).IsDone(); hasOwnAnswerToCome {
+				return false
+			}
+			return !slices.EqualFunc(w.callsOf(user, host, withOne), w.callsOf(user, host, withOther), isAlike)
+		})
+	})
+}
+
+func (n *node) isAssertion() bool {
+	return n.isGeneral() && n.spec.Purpose == module.Check && n.footprint(nil).Writes == traits.Nothing
+}
+
 // hasCommandAfter reports whether the run has finished work after a read that no plan would find reverted.
 func (w *pastWork) hasCommandAfter(pc pastCall) bool {
+	return w.hasChangeAfter(pc, func(later *node) bool { return later.isGeneral() && later.isImperative(nil) })
+}
+
+func (w *pastWork) hasChangeAfter(pc pastCall, counts func(*node) bool) bool {
 	return slices.ContainsFunc(w.b.nodes[pc.n.index+1:], func(later *node) bool {
 		hasMade := func(host string) bool {
 			concerned := host == pc.host || pc.n.once() || !pc.n.includes(host)
 			return concerned && len(w.progressOf(later, host).Made) > 0
 		}
-		return later.isGeneral() && later.isImperative(nil) && slices.ContainsFunc(w.hostsOf[later.task.Path], hasMade)
+		return counts(later) && slices.ContainsFunc(w.hostsOf[later.task.Path], hasMade)
 	})
 }
 
@@ -161,10 +249,14 @@ func (w *pastWork) resultsWithAnswer(pc pastCall, outputs cty.Value) map[string]
 	w.newAnswers[pc.work()] = outputs
 	answers := maps.Clone(w.newAnswers)
 	w.mu.Unlock()
+	return w.resultsWithAnswers(pc.host, answers)
+}
+
+func (w *pastWork) resultsWithAnswers(host string, answers map[progress.Work]cty.Value) map[string]TaskResult {
 	changed := results{byName: w.firstResults()}
 	for work := range answers {
 		read := w.b.byPath(work.Step)
-		if work.Host != pc.host && !read.once() {
+		if work.Host != host && !read.once() {
 			continue
 		}
 		hosts := map[string]HostResult{work.Host: w.resultWith(read, work.Host, w.firstResults(), answers)}
@@ -186,7 +278,7 @@ func (w *pastWork) altersCall(ctx context.Context, old, now pastCall, ownAnswer 
 		return old.c.known() || (ownAnswer && !isFinished)
 	case old.c.known() && w.isSameCall(old.c, now.c):
 		return false
-	case n.isGeneral() && n.spec.Purpose == module.Check && n.footprint(nil).Writes == traits.Nothing: // an assertion
+	case n.isAssertion():
 		return now.c.runs() && w.e.checkCall(ctx, w.b, n, now.c).state != progress.Intact
 	case !isFinished:
 		return true

@@ -166,6 +166,7 @@ func (p *planner) listDecision(n *node, r resumption, hp *HostPlan) {
 	if w == nil || p.weighs || r.failure != nil {
 		return
 	}
+	w.noteCause(n, r.decision, hp)
 	_, t := w.taskOn(n, hp.Host)
 	hasWork := len(acts(hp.Changes)) > 0 || hp.Deferred != ""
 	item := resume.Item{Decision: r.decision, Work: n.task.Name, Host: hp.Host, Old: r.oldValue, New: r.newValue}

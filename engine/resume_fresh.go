@@ -140,7 +140,7 @@ func (f *freshChanges) renewsOutputFor(b *book, n *node, host string) bool {
 func (w *pastWork) stands(n *node, host string, position int) bool {
 	return position > 0 && !w.startsOver(n, host, position) && !slices.ContainsFunc(w.b.nodes[:n.index], func(earlier *node) bool {
 		redone := w.Tasks[progress.Key{Step: earlier.task.Path, Host: host}].LastChange > position
-		return redone && w.b.makesDueAgain(earlier, n, host)
+		return redone && w.b.makesDueAgain(earlier, n, host) && !w.staysFinished(n, host, w.progressOf(earlier, host).LastChange)
 	})
 }
 
@@ -152,6 +152,8 @@ func (b *book) makesDueAgain(earlier, n *node, host string) bool {
 		return false
 	case earlier.task.Aside: // a later hook may end what this one begins
 		return n.task.Aside
+	case earlier.once() && len(earlier.task.Follows) > 0 && !n.once(): // it is no work for the host that happens to run it
+		return slices.Contains(b.usersOf(earlier), n)
 	case b.past.retried[earlier.task.Path], b.past.actsOnNewAnswer(earlier, host):
 		usesIt := slices.Contains(b.usersOf(earlier), n) && !b.past.outlastsRetry(earlier, n, host)
 		return usesIt || b.past.writeSameFile(earlier, n, host)

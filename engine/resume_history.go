@@ -2,6 +2,7 @@ package engine
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strconv"
 
@@ -39,6 +40,10 @@ func (pc pastCall) isFinishedCommand() bool {
 	return pc.c.runs() && pc.t.HasMade(pc.c.item) && footprintOf(pc.c.args).Writes == traits.Anything
 }
 
+func isUnguardedCommand(f traits.Footprint) bool {
+	return f.Writes == traits.Anything && f.Reads == traits.Nothing
+}
+
 func (c *call) runs() bool { return c.known() && c.skip == "" }
 
 // isImperative reports whether a task acts whatever the state is, as a command or a restart does.
@@ -53,7 +58,7 @@ func (w *pastWork) historyOf(pc pastCall, fresh *freshChanges) (resume.History, 
 	h := resume.History{Finished: pc.t.IsDone() || (n.task.Items != nil && pc.t.HasMade(pc.c.item))}
 	outdated := pc.t.IsDone() && !n.once() && !w.stands(n, pc.host, pc.t.End)
 	h.FollowsChange = outdated || w.startsOver(n, pc.host, pc.t.Latest()) || fresh.precedes(w.b, n, pc.host, pc.scope)
-	h.Edited = w.hasNewArguments(pc)
+	h.Edited = w.hasNewArguments(pc) || (w.hasNewList(pc) && w.compareArguments(pc) != identity.Same)
 	when := occasions{}
 	if pc.c.runs() && (w.edited || w.hasEditedSource(pc)) {
 		w.addEdits(&h, pc)
@@ -177,6 +182,56 @@ func (w *pastWork) callsOf(n *node, host string, results map[string]TaskResult) 
 	return calls
 }
 
+// hasNewList reports whether a task loops over a list from a read that has got a new answer. An index may then mean another item.
+func (w *pastWork) hasNewList(pc pastCall) bool {
+	if pc.n.task.Items == nil || !pc.c.runs() {
+		return false
+	}
+	withoutAnswers := maps.Clone(pc.scope.Results)
+	for _, choice := range w.listChoices() {
+		if read := w.b.byPath(choice.Step); read != nil && takesPresentAnswer(choice) {
+			delete(withoutAnswers, read.task.Name)
+		}
+	}
+	if len(withoutAnswers) == len(pc.scope.Results) {
+		return false
+	}
+	if _, unknown, _ := w.e.itemsOf(w.b, pc.n, pc.c.host, withoutAnswers); unknown == nil {
+		return false
+	}
+	items, _, _ := w.e.itemsOf(w.b, pc.n, pc.c.host, pc.scope.Results)
+	for i, item := range items {
+		if item.Key != strconv.Itoa(i) {
+			return false
+		}
+	}
+	return true
+}
+
+// mayBeRenamed reports whether a command has run as another task, which no longer has that command. The tasks of a called
+// runbook get other names when the call moves within its list.
+func (w *pastWork) mayBeRenamed(pc pastCall) bool {
+	if !w.edited || !pc.c.runs() || !pc.n.isOwnWork() || !isUnguardedCommand(footprintOf(pc.c.args)) {
+		return false
+	}
+	own := w.b.identities.Of(pc.c.args, pc.n.task.Sensitive)
+	if pc.t.Identities[pc.c.item] == own {
+		return false
+	}
+	mayHaveCommand := func(other pastCall) bool {
+		return !other.c.runs() || w.b.identities.Compare(own, other.c.args) == identity.Same
+	}
+	for step := range w.hostsOf {
+		if step == pc.n.task.Path || len(w.Tasks[progress.Key{Step: step, Host: pc.host}].MadeWith[own]) == 0 {
+			continue
+		}
+		if n := w.b.byPath(step); n == nil || !slices.ContainsFunc(w.callsOf(n, pc.host, nil), mayHaveCommand) {
+			return true
+		}
+	}
+	return false
+}
+
 // resultOfMovedItem finds the result of a command that has run under another key, before its for_each was edited.
 func (w *pastWork) resultOfMovedItem(pc pastCall) (_ HostResult, found bool) {
 	if pc.n.task.Items == nil || !pc.c.runs() || !pc.n.isImperative(pc.c.args) {
@@ -249,6 +304,12 @@ func (w *pastWork) editedBlockAfter(pc pastCall) string {
 func (w *pastWork) mayLackPreparation(n *node, earlier pastCall) bool {
 	host := earlier.host
 	if w.mayBeReverted(n, host) || (n.keepsGoing() && w.lastReactionTo(n, host) > 0) {
+		return true
+	}
+	hasRunCommand := func(m *node) bool {
+		return m.isGeneral() && m.isOwnWork() && !m.writesFiles() && m.causesWork() && w.progressOf(m, host).HasMade("")
+	}
+	if n.isImperative(nil) && hasRunCommand(n) && slices.ContainsFunc(w.b.nodes[n.index+1:], hasRunCommand) {
 		return true
 	}
 	block := n.place.Outermost()

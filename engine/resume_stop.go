@@ -29,12 +29,11 @@ func (n *node) declaresState(f traits.Footprint) bool {
 	return n.spec.Purpose == module.State && f.Reads == traits.System && !f.OutputsOfChange
 }
 
-// isCheckable reports whether the hosts can show that a finished call no longer holds. The clock and random numbers
-// belong to the run.
+// isCheckable reports whether the hosts can show that a finished call no longer holds.
 func (n *node) isCheckable(c *call) bool {
 	f := footprintOf(c.args)
 	assertsFacts := n.task.NeedsFacts && n.spec.Purpose == module.Check && f.Writes == traits.Nothing
-	return assertsFacts || (f.Reads != traits.Nothing && !f.Volatile)
+	return assertsFacts || f.Reads != traits.Nothing
 }
 
 // checkResult is the state of a call, and the answer if the call is a read.

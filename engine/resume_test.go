@@ -91,7 +91,8 @@ func TestAFileThatDiffersAfterALaterCommand(t *testing.T) {
 		require.Error(t, s.start().run())
 		s.failOn("a", "")
 		s.machines["a"].put("conf", "old")
-		require.NoError(t, s.start().run())
+		assert.Equal(t, []string{"restart a may_follow"}, s.start().decisions(resume.Ask))
+		require.NoError(t, s.start(startingOver).run())
 		assert.Equal(t, []string{"new,,", "aa"}, []string{s.values("conf"), s.writers("restart")})
 	})
 	t.Run("is reported after a kill", func(t *testing.T) {
@@ -419,7 +420,7 @@ func TestStoredState(t *testing.T) {
 		s.outputs = &memoryOutputs{}
 		s.outputs.Store(`state["site/conf","a",""]`, []byte(state))
 		s.asOfEarlierRelease()
-		assert.Equal(t, state == "", len(s.start().decisions(resume.Ask)) > 0, state)
+		assert.Equal(t, state != "altered", len(s.start().decisions(resume.Ask)) > 0, state)
 		require.NoError(t, s.start(continuing).run())
 		assert.Equal(t, want, s.values("conf"), state)
 	}

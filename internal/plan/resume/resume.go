@@ -26,6 +26,7 @@ const (
 	EditUnknown         Reason = "edit_unknown"
 	Edited              Reason = "edited"
 	FollowsChange       Reason = "follows_change"
+	MayFollow           Reason = "may_follow"
 	AnswerChanged       Reason = "answer_changed"
 	WorkReverted        Reason = "work_reverted"
 	ChangesAfterFailure Reason = "changes_after_failure"

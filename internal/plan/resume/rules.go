@@ -9,6 +9,7 @@ type History struct {
 	EditUnknown         bool
 	Edited              bool
 	FollowsChange       bool
+	MayFollow           bool
 	AnswerChanged       bool
 	WorkReverted        bool
 	ChangesAfterFailure bool
@@ -35,6 +36,7 @@ var Rules = []Rule{
 		func(h History) bool { return h.Edited && h.HostFinished },
 	},
 	{Decision{StartOver, Edited}, "its arguments were edited", func(h History) bool { return h.Edited }},
+	{Decision{Ask, MayFollow}, "it has run, but an earlier task was added or restores a state", func(h History) bool { return h.MayFollow }},
 	{Decision{StartOver, FollowsChange}, "earlier work changes the host again", func(h History) bool { return h.FollowsChange }},
 	{Decision{StartOver, OutputLost}, "its output is needed, but is secret or on another controller", func(h History) bool { return h.OutputLost }},
 	{Decision{Ask, EditUnknown}, "the run's records cannot show whether the edit concerns it", func(h History) bool { return h.EditUnknown }},
@@ -44,7 +46,7 @@ var Rules = []Rule{
 		Decision{Ask, ChangesAfterFailure}, "changes followed the failure, and no step or block says what belongs together",
 		func(h History) bool { return h.ChangesAfterFailure },
 	},
-	{Decision{Ask, MayHavePrepared}, "it may have prepared the block that failed", func(h History) bool { return h.MayHavePrepared }},
+	{Decision{Ask, MayHavePrepared}, "it may have prepared work that runs again", func(h History) bool { return h.MayHavePrepared }},
 	{Decision{Skip, Finished}, "it is finished", func(History) bool { return true }},
 }
 

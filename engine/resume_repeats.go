@@ -1,0 +1,86 @@
+package engine
+
+import (
+	"slices"
+	"strconv"
+
+	"github.com/pxrun/pxrun/internal/plan/progress"
+	"github.com/pxrun/pxrun/internal/plan/resume"
+)
+
+// When a resume restores a file or runs an added task, a later restart must follow, and a later backup must not. Unless
+// the command uses that task's result, only a person knows which kind it is.
+
+// causeOfWork says what the planned change of a task means for the finished commands after it.
+type causeOfWork int
+
+const (
+	// laterWorkFollows is an edit, a retry, or work that starts over.
+	laterWorkFollows causeOfWork = iota + 1
+	// laterWorkInDoubt is an added task, or a state that somebody has changed since the run stopped.
+	laterWorkInDoubt
+)
+
+// noteCause classifies a planned call.
+func (w *pastWork) noteCause(n *node, decision resume.Decision, hp *HostPlan) {
+	host, t := w.taskOn(n, hp.Host)
+	key := progress.Key{Step: n.task.Path, Host: hp.Host}
+	hasChanges := len(acts(hp.Changes)) > 0
+	isAdded := w.edited && t.Latest() == 0 && decision.Reason != resume.CleanedUp
+	wasIntact := w.stateAtStop(n, progress.Work{Step: n.task.Path, Host: host, Item: hp.Item}) == progress.Intact
+	isRestored := wasIntact && decision.Reason == resume.Finished
+	switch {
+	case !n.causesWork() || decision.Reason == resume.FollowsChange || decision.Action == resume.Ask:
+	case isAdded && hp.Deferred != "", (isAdded || isRestored) && hasChanges:
+		w.causes.LoadOrStore(key, laterWorkInDoubt)
+	case hasChanges:
+		w.causes.Store(key, laterWorkFollows)
+	}
+}
+
+// mayNotFollow reports whether a finished command would run again only because it stands after added or restored work.
+func (w *pastWork) mayNotFollow(pc pastCall, fresh *freshChanges) (inDoubt bool) {
+	n := pc.n
+	if !pc.c.runs() || !isUnguardedCommand(footprintOf(pc.c.args)) || !w.stands(n, pc.host, pc.t.MadeAt(pc.c.item)) {
+		return false
+	}
+	for _, earlier := range w.b.nodes[:n.index] {
+		cause, _ := w.causes.Load(progress.Key{Step: earlier.task.Path, Host: pc.host})
+		usesResult := fresh.has(earlier, "") && slices.Contains(w.b.usersOf(earlier), n)
+		if cause == laterWorkFollows || usesResult {
+			return false
+		}
+		inDoubt = inDoubt || cause == laterWorkInDoubt
+	}
+	return inDoubt
+}
+
+// decideOnFollowing raises that doubt. Only the plan does so, and the run obeys the choice.
+func (w *pastWork) decideOnFollowing(pc pastCall) resume.Decision {
+	occasion := strconv.Itoa(w.StopsBefore(thisProcess))
+	return w.decide(pc, resume.History{Finished: true, MayFollow: true}, occasions{resume.MayFollow: occasion})
+}
+
+// staysFinished reports whether somebody has chosen that a command does not follow a change at this position of the journal.
+func (w *pastWork) staysFinished(n *node, host string, position int) bool {
+	return slices.ContainsFunc(w.listChoices(), func(c progress.Choice) bool {
+		isAboutTask := c.Step == n.task.Path && c.Host == host && c.Reason == resume.MayFollow
+		return isAboutTask && c.Action == resume.Skip && w.StopsBefore(c.Position) == w.StopsBefore(position)
+	})
+}
+
+// decideOnRepetition decides on a command that has run under another name, or that somebody has chosen not to repeat.
+func (w *pastWork) decideOnRepetition(pc pastCall, h resume.History) (_ resume.Decision, applies bool) {
+	switch {
+	case h.CleanedUp || w.startsOver(pc.n, pc.host, pc.t.Latest()):
+	case w.mayBeRenamed(pc):
+		occasion := strconv.Itoa(w.StopsBefore(thisProcess))
+		if !h.FollowsChange { // the choice holds in later resumes
+			occasion = w.b.identities.Of(pc.c.args, pc.n.task.Sensitive)
+		}
+		return w.decide(pc, resume.History{Finished: true, EditUnknown: true}, occasions{resume.EditUnknown: occasion}), true
+	case !h.Edited && pc.t.HasMade(pc.c.item) && w.staysFinished(pc.n, pc.host, thisProcess):
+		return resume.Decision{Action: resume.Skip, Reason: resume.MayFollow}, true
+	}
+	return resume.Decision{}, false
+}

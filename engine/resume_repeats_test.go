@@ -1,0 +1,120 @@
+package engine_test
+
+import (
+	"testing"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/plan/resume"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// resumeTwice resumes with a choice, lets the work on b fail again, and resumes without a choice.
+func (s *site) resumeTwice(options ...func(*engine.Config)) {
+	s.t.Helper()
+	s.failOn("b", "work")
+	require.Error(s.t, s.start(options...).run())
+	s.failOn("b", "")
+	require.NoError(s.t, s.start().run())
+}
+
+func TestEachItemOfANewListRunsOnce(t *testing.T) {
+	for _, list := range []string{"z,work", "z,x,y,work", "work,z,y,x"} {
+		s := failedSite(t, `task "get" "list" {{ key = "list" }}
+			task "exec" "move" {{ for_each = split(",", task.list.value); key = each.value }}`, "abc list=x,y,work,z")
+		s.machines["b"].put("list", list)
+		s.resumeTwice(continuing)
+		assert.Equal(t, []string{"abc", "abc", "abc", "1,1,1"}, []string{s.writers("x"), s.writers("y"), s.writers("z"), s.values("work")}, list)
+	}
+}
+
+const configureAndGrow = `task "put" "conf" {{ key = "conf"; value = "v1" }}
+	task "exec" "restart" {{ key = "restart"; when = task.conf.changed }}
+	task "exec" "grow" {{ key = "disk" }}
+	task "exec" "work" {{ key = "work" }}`
+
+func TestACommandAfterARestoredFileAsks(t *testing.T) {
+	for want, choice := range map[string]func(*engine.Config){"abc": continuing, "abbc": startingOver} {
+		s := failedSite(t, configureAndGrow)
+		s.machines["b"].put("conf", "old")
+		assert.Equal(t, []string{"grow b may_follow"}, s.start().decisions(resume.Ask))
+		s.resumeTwice(choice)
+		assert.Equal(t, []string{"v1,v1,v1", "abbc", want}, []string{s.values("conf"), s.writers("restart"), s.writers("disk")})
+	}
+}
+
+func TestACommandAfterAnAddedTaskAsks(t *testing.T) {
+	s := failedSite(t, configureAndGrow)
+	s.replace(`task "exec" "grow"`, `task "install" "tool" { value = "1" }`+"\n"+`task "exec" "grow"`)
+	assert.Contains(t, s.start(edited).decisions(resume.Ask), "grow b may_follow")
+	s.resumeTwice(edited, continuing)
+	assert.Equal(t, []string{"1,1,1", "abc"}, []string{s.values("installed"), s.writers("disk")})
+}
+
+func TestARenamedCommandAsks(t *testing.T) {
+	for want, choice := range map[string]func(*engine.Config){"abc": continuing, "aabbcc": startingOver} {
+		s := failedSite(t, configureAndGrow)
+		s.replace(`"grow"`, `"resize"`)
+		assert.Contains(t, s.start(edited).decisions(resume.Ask), "resize b edit_unknown")
+		s.resumeTwice(edited, choice)
+		assert.Equal(t, want, s.writers("disk"))
+	}
+}
+
+func TestAnEditBetweenTwoFinishedCommandsAsks(t *testing.T) {
+	s := failedSite(t, `task "exec" "stop" {{ key = "stop" }}
+		task "exec" "convert" {{ key = "data"; value = "v1" }}
+		task "exec" "start" {{ key = "start" }}
+		task "exec" "work" {{ key = "work" }}`)
+	s.replace("v1", "v2")
+	assert.Contains(t, s.start(edited).decisions(resume.Ask), "stop b may_have_prepared")
+	s.resumeTwice(edited, startingOver)
+	assert.Equal(t, "aabbcc", s.writers("stop"))
+}
+
+func TestAFollowUpForAllHostsRepeatsNothingOnItsHost(t *testing.T) {
+	s := failedSite(t, `task "exec" "work" {{ key = "work"; on_failure = "continue" }}
+		task "put" "conf" {{ key = "conf"; value = "v1" }}
+		task "exec" "announce" {{ key = "announce"; run_once = true; when = task.conf.changed }}
+		task "exec" "grow" {{ key = "disk" }}`)
+	require.NoError(t, s.start().run())
+	assert.Equal(t, []string{"aa", "abc"}, []string{s.writers("announce"), s.writers("disk")})
+}
+
+func TestAVolatileReadIsCheckedForItsDecisions(t *testing.T) {
+	for _, user := range []string{
+		`task "check" "standby" {{ that = startswith(task.role.value, "standby") }}; task "exec" "work" {{ key = "work" }}`,
+		`task "exec" "work" {{ key = "work"; when = startswith(task.role.value, "standby") }}`,
+	} {
+		s := failedSite(t, `task "get" "role" {{ key = "clock" }}; `+user+`
+			task "exec" "note" {{ key = "note"; value = task.role.value }}`, "abc clock=standby1")
+		s.machines["b"].put("clock", "primary2")
+		assert.Equal(t, []string{"role b answer_changed"}, s.start().decisions(resume.Ask))
+		s.machines["b"].put("clock", "standby3")
+		require.NoError(t, s.start().run())
+		assert.Equal(t, "standby1,standby1,standby1", s.values("note"))
+	}
+}
+
+func TestSpaceThatTheRunHasUsedCausesNoQuestion(t *testing.T) {
+	s := failedSite(t, `task "get" "free" {{ key = "free" }}
+		task "check" "enough" {{ that = tonumber(task.free.value) > 50 }}
+		task "exec" "download" {{ key = "free"; value = "20" }}
+		task "exec" "work" {{ key = "work" }}`, "abc free=70")
+	s.machines["b"].put("free", "19")
+	require.NoError(t, s.start().run())
+}
+
+func TestASecretAnswerThatTheRunHasOverwrittenAsks(t *testing.T) {
+	s := failedSite(t, `task "get" "old" {{ key = "login" }}
+		task "exec" "replace" {{ hosts = ["b"]; key = "login"; value = "temporary" }}
+		task "exec" "work" {{ key = "work" }}
+		task "put" "restore" {{ key = "login"; value = task.old.value }}`, "abc login=password=t0ken9xQ2z")
+	assert.Equal(t, []string{"old b answer_changed"}, s.start().decisions(resume.Ask))
+	stored, _ := s.outputs.LoadOutputs(`["site/old","b",""]`)
+	assert.Regexp(t, `^{"arguments":"","answer":"\w{8}:\w{8}"}$`, string(stored))
+
+	s.outputs.Store(`["site/old","a",""]`, []byte(nil)) // as earlier releases have stored it
+	assert.Equal(t, []string{"old a answer_changed", "old b answer_changed"}, s.start().decisions(resume.Ask))
+	require.NoError(t, s.start(continuing).run())
+}
