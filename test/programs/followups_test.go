@@ -153,7 +153,7 @@ func TestAFollowUpWithoutItsOutputAdvisesAResume(t *testing.T) {
 		require.NotZero(t, s.pxrun(state, s.apply...).exit)
 		s.takeLogs()
 		s.shell(s.hosts[1], "rm /root/broken")
-		require.NotZero(t, s.pxrun(state, s.apply...).exit)
+		require.NotZero(t, s.pxrun(t.TempDir(), s.apply...).exit, "another controller")
 		advice := regexp.MustCompile("run `pxrun resume (\\w+)`\\.").FindStringSubmatch(s.log.String())
 		require.NotNil(t, advice)
 		require.Zero(t, s.pxrun(state, "resume", advice[1], "--auto-approve").exit)
