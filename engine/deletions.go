@@ -21,6 +21,12 @@ func announceDeletion(hp *HostPlan) []module.Change {
 	}}
 }
 
+// isAnnouncedDeletion reports whether a change comes from announceDeletion, and not from the task's module.
+func (h *HostPlan) isAnnouncedDeletion(c module.Change) bool {
+	id := c.Host + "/delete"
+	return c.ID == id || c.ID == id+"["+h.Item+"]"
+}
+
 // deletionOf describes what a task deletes, also while some of its arguments are unknown. It is "" for any other task.
 // All modules say so with state or ensure = "absent".
 func (n *node) deletionOf(arguments cty.Value) string {

@@ -99,7 +99,7 @@ func (p *planner) doubtsOnlyFiles(n *node) bool {
 // trusted more of those results, and a new plan must list the task in the same way to be compared with theirs.
 func (p *planner) savedPlanPredicts(n *node, hp *HostPlan) bool {
 	saved := p.e.saved[approvedKey{n.task.Path, hp.Host, hp.Item}]
-	if saved == nil || saved.Deferred != "" {
+	if saved == nil || saved.Deferred != "" || slices.ContainsFunc(saved.Changes, saved.isAnnouncedDeletion) {
 		return false
 	}
 	return saved.Skipped != "" || (hp.argumentsUnknown && len(saved.Changes) > 0)
