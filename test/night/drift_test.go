@@ -72,7 +72,7 @@ func TestADifferenceThatCannotBeReadIsNotGone(t *testing.T) {
 		ann.Reconnect()
 		n.skipTo("2027-01-10 02:30")
 		n.ends("nightly", "ok", "failed", "failed", "ok")
-		n.received("pager")
+		n.received("pager", "schedule:nightly")
 	})
 }
 

@@ -137,13 +137,13 @@ func TestAFirstWaveThatDoesNotFitItsWindowIsReported(t *testing.T) {
 	at(t, sunday, func(t *testing.T, n *night) {
 		n.fleet()
 		n.site = strings.NewReplacer("= cluster.staging", `= ["staging", "east"]`,
-			`task "upgrade"`, "task \"command\" \"slow\" { run = \"sleep 120\" }\ntask \"upgrade\"").Replace(n.site)
+			`task "upgrade"`, "task \"command\" \"slow\" { run = \"sleep 150\" }\ntask \"upgrade\"").Replace(n.site)
 		n.weekly()
 		n.server("ann")
 		n.pass(12 * time.Minute)
 		require.Len(t, n.having("9.1.9"), 1)
 		remedy := n.after("To continue now", n.paged())[1:]
-		n.received("pager", "Wave first and all later waves are on hold: the time window of cluster .* ended before its upgrade could start")
+		n.received("pager", "Wave first and all later waves are on hold: the time window of cluster .* ended before its upgrade could start", "is late")
 		n.controllers[0].run(append(remedy, "--auto-approve")...) // it ends at the soak, which is longer than the window
 		require.Len(t, n.having("9.1.9"), 2)
 	})

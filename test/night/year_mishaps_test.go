@@ -63,7 +63,7 @@ var mishaps = []mishap{
 	{"a task fails", byCheck, editing(`run = "true"`, `run = "false"`)},
 	{"the window is too short", byCheck, editing(`window = "10m"`, `window = "1s"`)},
 	{"nobody answers a question", byCheck, editing("# first", `task "pause" "ask" { prompt = "Go on?" }`)},
-	{"staging never runs", byCheck, adding("after { schedule = schedule.staging }")},
+	{"staging never runs", byCheck, adding("after {\n schedule = schedule.staging\n same_versions = false\n}")},
 	{"the network is down", byCheck, func(y *brokenYear) { y.isolated = true }},
 	{"the host keys have changed", byCheck, func(y *brokenYear) {
 		for _, node := range y.nodes {

@@ -84,7 +84,7 @@ func (w *worker) decide(ctx context.Context, change func(b *schedule.Board, now 
 	if err != nil {
 		return err
 	}
-	w.rememberCheck(check)
+	w.rememberCheck(w.sch.Name, check)
 	for _, m := range posted {
 		w.c.View.Info(m.Subject + "\n" + m.Body)
 	}

@@ -95,6 +95,7 @@ func (w *worker) review(ctx context.Context, dir string) error {
 func (w *worker) reviewOnce(ctx context.Context) error {
 	claimed := false
 	err := w.board.update(ctx, func(b *schedule.Board, now time.Time) error {
+		w.shareCounts(b, now)
 		claimed = b.ClaimReview(w.sch.Cron, w.c.Owner, now, reviewEvery)
 		return nil
 	})

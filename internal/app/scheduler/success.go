@@ -1,7 +1,6 @@
 package scheduler
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"time"
@@ -9,9 +8,7 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/app/notify"
 	"github.com/pxrun/pxrun/internal/app/schedule"
-	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve"
-	"github.com/pxrun/pxrun/runbooks"
 )
 
 // successCheck is the result of the check of a schedule's last success.
@@ -92,33 +89,29 @@ func (w *worker) stalled(f pve.Finding, now time.Time) notify.Message {
 }
 
 // rememberCheck copies the result to this machine, if a timer runs here.
-func (w *worker) rememberCheck(check successCheck) {
-	local := w.c.ScheduleMemory(w.site, w.sch.Name)
+func (w *worker) rememberCheck(name string, check successCheck) {
+	local := w.c.ScheduleMemory(w.site, name)
 	if local.Timing == "" || local.Timing != check.count.Timing {
 		return
 	}
 	local.Success = check.count
 	local.Pause = check.pause
-	if err := w.c.SaveScheduleMemory(w.site, w.sch.Name, local); err != nil {
+	if err := w.c.SaveScheduleMemory(w.site, name, local); err != nil {
 		w.c.View.Warn("cannot save the schedule's last success in the state folder: " + err.Error())
 	}
 }
 
-// announceSchedules starts the count of new schedules on the worker's board, so that every machine sees a first run that
-// never starts.
-func (w *worker) announceSchedules(ctx context.Context) {
-	fresh := lists.Filter(w.doc.Schedules, func(d runbooks.Schedule) bool {
-		return d.Enabled && d.Cluster == w.sch.Cluster && w.c.ScheduleMemory(w.site, d.Name).Last.IsZero()
-	})
-	if len(fresh) == 0 {
-		return
-	}
-	_ = w.board.update(ctx, func(b *schedule.Board, now time.Time) error { // the readiness check reports an unreadable board
-		for _, d := range fresh {
-			if b.Success(d.Name).Timing == "" {
-				b.SetSuccess(d.Name, d.CountLost(b, w.c.ScheduleMemory(w.site, d.Name), now, schedule.SkipPlanned))
-			}
+// shareCounts starts the count of new schedules on the board, so that every machine sees a first run that never starts.
+// It also copies the pauses to this machine, in case the cluster is switched off during a pause.
+func (w *worker) shareCounts(b *schedule.Board, now time.Time) {
+	for _, d := range w.doc.Schedules {
+		if !d.Enabled || d.Cluster != w.sch.Cluster {
+			continue
 		}
-		return nil
-	})
+		local := w.c.ScheduleMemory(w.site, d.Name)
+		if b.Success(d.Name).Timing == "" {
+			b.SetSuccess(d.Name, d.CountLost(b, local, now, schedule.SkipPlanned))
+		}
+		w.rememberCheck(d.Name, successCheck{count: local.Success, pause: b.Entry(d.Name).Pause})
+	}
 }

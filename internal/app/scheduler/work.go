@@ -98,7 +98,6 @@ func (s *Scheduler) Work(ctx context.Context, name string, signals *controller.I
 		return w.sweep(ctx, dir)
 	}
 	if isReview(w.sch) {
-		defer w.announceSchedules(ctx)
 		return w.review(ctx, dir)
 	}
 	if isMonitor(w.sch) {

@@ -210,6 +210,7 @@ func TestMetricsFollowTheLastAttempt(t *testing.T) {
 			`pxrun_runs{site="north",status="failed"} 1`,
 			`pxrun_runs{site="",status="failed"} 0`,
 			`pxrun_approvals_waiting{site="north"} 2`,
+			`pxrun_schedule_last_success_timestamp_seconds{schedule="weekly",site="north"} 0`,
 			`pxrun_schedule_state{schedule="weekly",site="north",state="waiting"} 1`,
 			`pxrun_node_reachable{cluster="prod",site="north",node="pve1"} 1`,
 		})
