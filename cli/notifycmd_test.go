@@ -36,7 +36,7 @@ notify "mail" { url = secret.mail }
 			return out.String() + errs.String()
 		}
 		out := run(exitFailed)
-		require.Regexp(t, "chat: sent\npager: not sent: 403 .*\nmail: not sent: cannot read the secret .*\n", out)
+		require.Regexp(t, "chat: sent\npager: not sent: 403 .*\nmail: not sent: cannot read the secret .*UNSET.*\n", out)
 		require.NotContains(t, out, "pager-token")
 		require.Contains(t, run(exitOK, "chat", "--json"), `{"type":"notify_test","name":"chat","sent":true}`)
 		require.Contains(t, run(exitInvalid, "chta"), `Did you mean "chat"?`)

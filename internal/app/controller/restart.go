@@ -109,6 +109,12 @@ func (s *session) tryAs(ctx context.Context, later *Controller, r Request) error
 	if problems.HasErrors() {
 		return fmt.Errorf("the site cannot be loaded %s: %v", without, firstError(problems)) //nolint:errorlint // it is no invalid input
 	}
+	for _, n := range doc.Notifies {
+		worksNow := func(own runbooks.Notify) bool { return own.Name == n.Name && own.Unreadable == "" }
+		if n.Unreadable != "" && slices.ContainsFunc(s.doc.Notifies, worksNow) {
+			return fmt.Errorf("notify %q would stop working %s. %s", n.Name, without, n.Unreadable)
+		}
+	}
 	network, err := later.Connect(ctx, doc, r, func(string) {})
 	if err != nil {
 		return err
