@@ -112,6 +112,8 @@ func (s Schedule) Decide(b *Board, due, now time.Time, h Holder) Decision {
 			return drop(Missed, o.Reason)
 		}
 		return drop(Missed, "no controller started the run in time")
+	case q != nil && q.By == "" && len(s.ChangedSettings(e)) > 0: // an obstacle would hide the open request
+		return Decision{Action: Wait, Until: due}
 	case q != nil && !s.matchesRequest(e):
 		if e.Obstacle == nil || !e.Obstacle.Due.Equal(due) {
 			e.Obstacle = &Obstacle{Due: due, Reason: s.describeMismatch(e, h.Controller)}

@@ -93,3 +93,11 @@ func TestStoredApprovalsHoldForTheirSettings(t *testing.T) {
 		require.Equal(t, tt.asker == Start, s.NoTakeover(b, approvedDue, false) == "", name)
 	}
 }
+
+func TestAControllerWithOtherSettingsLeavesTheRequestOpen(t *testing.T) {
+	s, b := approvedSchedule("old", "up"), &Board{}
+	s.Decide(b, approvedDue, approvedDue, Holder{Controller: "c"})
+	s.Settings = &Settings{}
+	require.Equal(t, Wait, s.Decide(b, approvedDue, approvedDue, Holder{Controller: "d"}).Action)
+	require.Nil(t, b.Entry("old").Obstacle)
+}
