@@ -71,7 +71,7 @@ func effectOfAnswer(q journal.Question, yes bool) string {
 	case q.Asks != "" && yes:
 		return "continues. You confirmed \"" + report.Clean(strings.TrimSpace(q.Asks)) + "\""
 	case q.Asks != "":
-		return "stops, and will ask again when you resume it"
+		return "stops, and will ask again when you resume it. You rejected \"" + report.Clean(strings.TrimSpace(q.Asks)) + "\""
 	case q.Handover && yes:
 		return "verifies " + q.Host + " and returns it to service"
 	case q.Handover:

@@ -14,7 +14,7 @@ func TestAQuestionEndsWithTheWindowAndTheNextFiringAsksAgain(t *testing.T) {
 				n.marking("a", `pause = "after_first"`)
 				n.schedule("nightly", "a", "0,12 2 * * *", `window = "10m"`)
 				ann := n.server("ann")
-				n.asked(`needed before web2(?s:.*)the run stops on .* 02:10`)
+				n.asked(`needed before web2(?s:.*)the run stops on .* 02:10(?s:.*)Nodes done: web1`)
 				if takeover {
 					ann.kill()
 					n.server("bob")

@@ -62,7 +62,7 @@ func TestStoredRuns(t *testing.T) {
 // As 42e63911 stores it.
 func TestStoredQuestion(t *testing.T) {
 	const text = `{"number":2,"pid":7,"block":"nodes","host":"pve1","since":"2026-11-22T01:02:03Z","handover":true,
-		"asks":"is it off?","releases":["pve2"],"again":true}`
+		"asks":"is it off?","so_far":["So far: 1 change."],"releases":["pve2"],"again":true}`
 	s := &Store{Dir: storedkit.Folder(t, storedkit.Files{
 		"runs/" + storedID + "/meta.json":     `{"command":"apply"}`,
 		"runs/" + storedID + "/question.json": text,
