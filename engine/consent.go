@@ -185,6 +185,12 @@ func (g *rolling) ask(ctx context.Context, host string, q event.Paused) error {
 	}
 	waiting, cancel := context.WithTimeoutCause(waiting, q.Until.Sub(e.cfg.Clock.Now()), expired)
 	defer cancel()
+	select { // a task of another host may have a question open
+	case e.asking <- struct{}{}:
+		defer func() { <-e.asking }()
+	case <-waiting.Done():
+		return context.Cause(waiting)
+	}
 	return e.ask(waiting, PausePoint{Host: host}, q, func(body event.Body) { g.record(ctx, host, body) })
 }
 

@@ -156,3 +156,21 @@ func TestATakeoverReportsADoubtOnce(t *testing.T) {
 		require.Regexp(t, `^\(\),\(+]$`, n.visits())
 	})
 }
+
+func TestAPromptAndTheApprovalOfAParallelHostComeOneAtATime(t *testing.T) {
+	at(t, sunday, func(t *testing.T, n *night) {
+		n.plainHosts()
+		n.marking("a", `max_unavailable = 2
+    pause = "before_node"
+    task "pause" "ask" { prompt = "In sync?" }`)
+		n.nightly("a", `window = "1h"`)
+		ann := n.server("ann")
+		for range 4 {
+			n.pass(2 * time.Minute)
+			n.received("pager", "is waiting")
+			ann.must("approve")
+		}
+		n.ends("nightly", "changed")
+		require.Equal(t, "a,a", n.marks())
+	})
+}

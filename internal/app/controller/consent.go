@@ -161,6 +161,9 @@ func (s *session) consent(run *journal.Run) func(context.Context, engine.PausePo
 		if s.c.Prompter != nil && s.detacher == nil {
 			asking.Go(func() {
 				err := s.c.View.Suspend(func() error {
+					for _, line := range q.SoFar {
+						s.c.View.Info(line)
+					}
 					if p.Handover {
 						if s.c.Prompter.WorkDone(ctx, p.Host) { // without input, pxrun approve can still answer
 							replies <- reply{answer: journal.Answer{Yes: true, By: s.c.Owner}}
@@ -189,9 +192,6 @@ func (s *session) consent(run *journal.Run) func(context.Context, engine.PausePo
 
 func (s *session) confirmAtTerminal(ctx context.Context, q journal.Question, prompt bool) (bool, error) {
 	const elsewhere = " (or in another terminal: pxrun approve)"
-	for _, line := range q.SoFar {
-		s.c.View.Info(line)
-	}
 	switch {
 	case prompt:
 		return s.c.Prompter.Confirm(ctx, q.Asks)

@@ -127,8 +127,10 @@ func TestADeferredRunIsReportedToWhoAsksOrElseWithFailures(t *testing.T) {
 		story(t, notify.New(notify.Options{Outbox: b.outbox(
 			notify.Target{URL: secret.New("pager"), On: []string{"failed"}}, notify.Target{URL: secret.New("chat"), On: []string{on}},
 		)}), event.RunDone{Status: event.Deferred, Reason: "2 left"})
-		require.Len(t, b.sent, 1)
-		require.Regexp(t, "^"+to+" . pxrun: weekly on lab deferred.*: pxrun resume 01RUN / 2 left / ", b.sent[0])
+		require.Len(t, b.sent, 2)
+		all := strings.Join(b.sent, "\n")
+		require.Regexp(t, "(?m)^pager . pxrun: weekly on lab is waiting", all)
+		require.Regexp(t, "(?m)^"+to+" . pxrun: weekly on lab deferred.*: pxrun resume 01RUN / 2 left / ", all)
 	}
 }
 

@@ -74,6 +74,7 @@ type work struct {
 type question struct {
 	number, reminders int
 	open              bool
+	text              string
 }
 
 func newTracker(r Run) *tracker {
@@ -119,8 +120,8 @@ func (t *tracker) ask(about string, b event.Paused) {
 		q.reminders++
 	case b.Again && q.number > 0: // also after a cancel
 		q.open = true
-	case !q.open:
-		*q = question{number: q.number + 1, open: true}
+	case !q.open, b.Confirm && b.Reason != q.text: // a takeover may come to another prompt
+		*q = question{number: q.number + 1, open: true, text: b.Reason}
 	}
 }
 

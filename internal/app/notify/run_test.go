@@ -174,7 +174,7 @@ func TestAControllerThatWasReplacedDoesNotReportItsFailure(t *testing.T) {
 			Outbox:     b.outbox(notify.Target{URL: secret.New("pager"), On: []string{"failed"}}),
 			Superseded: func(context.Context) bool { return superseded },
 		}), event.RunDone{Status: event.Failed})
-		require.Len(t, b.sent, want)
+		require.Len(t, b.sent, want+1, "the story has one question")
 	}
 }
 
