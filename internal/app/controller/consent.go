@@ -11,7 +11,7 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/app/journal"
-	"github.com/pxrun/pxrun/internal/app/report"
+	"github.com/pxrun/pxrun/internal/app/notify"
 	"github.com/sourcegraph/conc"
 )
 
@@ -211,7 +211,7 @@ func (s *session) readSoFar(run *journal.Run) []string {
 	if err != nil {
 		return nil
 	}
-	var soFar report.SoFar
+	var soFar notify.SoFar
 	for _, e := range record.Events {
 		soFar.Add(e)
 	}

@@ -6,7 +6,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/app/report"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/watch"
 )
@@ -41,7 +40,7 @@ type tracker struct {
 	changed   bool // more than a cache, in any attempt
 	failed    bool // an earlier attempt ended badly
 	reverted  int
-	soFar     report.SoFar
+	soFar     SoFar
 	nodesDone []string
 	results   []string // that tasks have told of the whole cluster
 	// earlier is the work of the attempts before this one, and current that of this one so far.

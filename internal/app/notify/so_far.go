@@ -1,4 +1,4 @@
-package report
+package notify
 
 import (
 	"maps"
@@ -7,6 +7,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/app/report"
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lists"
 )
@@ -65,7 +66,7 @@ func (s *SoFar) Add(e event.Event) {
 
 // Lines returns the summary.
 func (s *SoFar) Lines() []string {
-	lines := []string{"So far: " + Count(s.changes, "change") + "."}
+	lines := []string{"So far: " + report.Count(s.changes, "change") + "."}
 	list := func(title string, names []string) {
 		if len(names) > 0 {
 			lines = append(lines, title+": "+humanize.Few(names, soFarNames)+".")
@@ -88,7 +89,7 @@ func (s *SoFar) Lines() []string {
 	if len(s.latest) > 0 && !betweenNodes {
 		lines = slices.Concat(lines, []string{"Latest changes:"}, s.latest)
 	}
-	return lists.Map(lines, Clean)
+	return lists.Map(lines, report.Clean)
 }
 
 func (s *SoFar) packagesOf(nodes []string) (names []string) {
