@@ -115,7 +115,10 @@ func (a *app) showSchedule(s scheduler.Status, history bool) error {
 		}
 	}
 	if p := s.Problem; p != nil {
-		lines = append(lines, strings.TrimSuffix("  note  "+p.Saw+" ["+p.Name+"] "+p.Accepted, " "))
+		lines = append(lines, "  note  "+p.Saw+" ("+p.Name+")")
+		if p.Accepted != "" {
+			lines = append(lines, "        "+p.Accepted)
+		}
 	}
 	if s.Conflict != nil {
 		lines = append(lines, "  note  the controllers have different definitions of this schedule:\n        "+strings.ReplaceAll(s.Conflict.Text, "\n", "\n        "))

@@ -59,7 +59,11 @@ func TestScenarioBrokenYear(t *testing.T) {
 
 func TestScenarioHealthyYearIsQuiet(t *testing.T) {
 	playBrokenYears(t, func(y *brokenYear) {
-		for y.week < 52 {
+		weeks := 20
+		if *yearsFlag > 0 {
+			weeks = 52
+		}
+		for y.week < weeks {
 			if y.random.IntN(6) == 0 {
 				y.playMishap(declaredStops[y.random.IntN(len(declaredStops))])
 			}

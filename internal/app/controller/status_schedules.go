@@ -38,7 +38,10 @@ func (c *Controller) StalledFinding(doc *runbooks.Document, r Request, sch sched
 		remedy = "check that run: pxrun runs" + c.Hint(r)
 	case len(e.History) > 0 && !count.Counted.After(e.Settled):
 		o := e.History[len(e.History)-1]
-		cause = strings.TrimSuffix("last result: "+string(o.Status)+", "+strings.Join(strings.Fields(o.Reason), " "), ", ")
+		cause = "last result: " + string(o.Status)
+		if o.Reason != "" {
+			cause += ", " + strings.ReplaceAll(o.Reason, "\n", " ")
+		}
 		remedy = "fix the cause, then wait for the next run or start one: pxrun schedule run " + target
 	}
 	f := pve.Finding{

@@ -104,6 +104,9 @@ func (s Schedule) startCount(b *Board, local Memory, now time.Time) Success {
 	if last := e.LastGood().Ended.UTC(); last.After(c.Last) {
 		c = Success{Last: last, Counted: last, Timing: c.Timing}
 	}
+	if local.Last.After(c.Last) { // the schedule has succeeded under another name
+		c = local.Success
+	}
 	if c.Timing != s.timing() { // a changed schedule has no past runs
 		since := now.UTC()
 		if local.Timing == s.timing() {

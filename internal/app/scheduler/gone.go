@@ -29,7 +29,8 @@ func (s *Scheduler) reportGone(ctx context.Context) (err error) {
 		var failed error
 		if next, renamed := s.successorOf(local); !renamed {
 			failed = s.sendGone(ctx, name, local)
-		} else if s.c.ScheduleMemory(s.site, next.Name).Timing == "" { // the count continues under the new name
+		} else { // the count continues under the new name
+			local.Enabled = s.c.Now().Add(-firstLookBack).UTC() // the board may have an old count for that name
 			failed = s.c.SaveScheduleMemory(s.site, next.Name, local)
 		}
 		local.Missing = cmp.Or(local.Missing, s.c.Now())
