@@ -246,6 +246,9 @@ func (r *Report) votes(members, witnesses []NodeState, conf *CorosyncConf) {
 	b := BallotOf(conf, online, casting)
 	r.Quorate = anyWritable(members)
 	r.Votes = VoteReport{Expected: b.Expected(), Total: b.Total(), Quorum: b.Quorum(), Bearable: b.Bearable(), DeviceVotes: b.Device, DeviceOnline: b.DeviceOnline}
+	if !r.Quorate {
+		r.Votes.Total = largestPartitionVotes(members, conf)
+	}
 	if conf.Device != nil {
 		r.Votes.Device = conf.Device.Host
 	}
@@ -265,7 +268,7 @@ func (r *Report) votes(members, witnesses []NodeState, conf *CorosyncConf) {
 		r.add(Finding{
 			Severity: Warning, Check: "quorum", Subject: "margin", Follows: follows,
 			Saw:  fmt.Sprintf("%d of %d votes are present and %d are needed: the cluster loses quorum if one more node fails", b.Total(), b.Expected(), b.Quorum()),
-			Look: "pvecm status", Remedy: "bring offline nodes back, or add a third node or a QDevice",
+			Look: "pvecm status", Remedy: b.Remedy(),
 		})
 	}
 	if conf.Device != nil && !casting {
@@ -283,6 +286,18 @@ func (r *Report) votes(members, witnesses []NodeState, conf *CorosyncConf) {
 			Look: "pvecm status", Remedy: "add a QDevice or another node",
 		})
 	}
+}
+
+// largestPartitionVotes prefers corosync's own count to the members that pmxcfs lists.
+func largestPartitionVotes(members []NodeState, conf *CorosyncConf) (most int) {
+	for _, m := range members {
+		if m.Quorum != nil {
+			most = max(most, m.Quorum.Total)
+		} else if m.Units["corosync"].Running() {
+			most = max(most, BallotOf(conf, m.Members.Online, false).Total())
+		}
+	}
+	return most
 }
 
 func (r *Report) membership(states, members, witnesses []NodeState, conf *CorosyncConf) {

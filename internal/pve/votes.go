@@ -108,6 +108,23 @@ func (b Ballot) Bearable() int {
 // Pair reports whether the cluster is two nodes without a QDevice.
 func (b Ballot) Pair() bool { return len(b.Nodes) == 2 && b.Device == 0 }
 
+// Remedy says how to get more votes. Proxmox VE supports a QDevice only for an even number of nodes.
+func (b Ballot) Remedy() string {
+	offline := slices.ContainsFunc(b.Nodes, func(v Voter) bool { return !v.Online })
+	deviceFits := b.Device == 0 && len(b.Nodes)%2 == 0
+	switch {
+	case offline && deviceFits:
+		return "bring the offline nodes online, or set up a QDevice"
+	case offline:
+		return "bring the offline nodes online"
+	case deviceFits:
+		return "add a node or a QDevice"
+	case b.Device > 0 && !b.DeviceOnline:
+		return "bring the QDevice back"
+	}
+	return "add a node, or give each node one vote"
+}
+
 // QuorumLossCost is what it means to take one node of a Pair down.
 const QuorumLossCost = "while one node is down, the other has no quorum: its guests keep running, but /etc/pve is " +
 	"read-only, no guest can start, backups fail, and logins to the web interface may fail"

@@ -125,6 +125,16 @@ func (f *Failover) gapsOf(g Guest, recovery ha.Recovery, nodes []string) (gaps [
 	return gaps
 }
 
+// Obstacle returns why a guest of a failed node cannot start on a target, or "".
+func (f *Failover) Obstacle(g Guest, target string) string {
+	for _, need := range f.requirements(g, []string{target}) {
+		if !slices.Contains(need.nodes, target) {
+			return need.why
+		}
+	}
+	return ""
+}
+
 // requirement is something that a guest needs to start, and the nodes that have it.
 type requirement struct {
 	nodes    []string

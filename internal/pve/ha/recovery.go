@@ -8,19 +8,20 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
-// Recovery predicts where the HA manager restarts a guest whose node has failed while all other nodes are online. The
+// Recovery predicts where the HA manager restarts a guest whose node has failed. The
 // manager considers only groups and rules, never disks or devices (pve-ha-manager 5.2.0, Manager.pm, select_service_node).
 type Recovery struct {
 	state *State
 	nodes []string
 	// The rules in effect, by guest.
-	home  map[string]Rule
-	apart map[string][]Rule
+	home     map[string]Rule
+	apart    map[string][]Rule
+	together map[string][]string
 }
 
 // Recovery prepares the prediction for a cluster of these nodes.
 func (s *State) Recovery(nodes []string) Recovery {
-	r := Recovery{state: s, nodes: nodes, home: map[string]Rule{}, apart: map[string][]Rule{}}
+	r := Recovery{state: s, nodes: nodes, home: map[string]Rule{}, apart: map[string][]Rule{}, together: map[string][]string{}}
 	for _, resource := range s.Resources {
 		if g, there := s.Group(resource.Group); there {
 			r.home[resource.SID] = Rule{ID: g.Name, Nodes: g.Nodes, Strict: g.Restricted}
@@ -63,29 +64,55 @@ func (r Recovery) shareRules(together []string) {
 	for _, sid := range together {
 		r.home[sid] = home
 		r.apart[sid] = apart
+		r.together[sid] = together
 	}
 }
 
 // Targets returns the nodes among which the manager chooses for a guest on the node from, or why there is none.
 func (r Recovery) Targets(sid, from string) (targets []string, why string) {
+	if home := r.home[sid]; home.Strict {
+		if allowed := common(r.nodes, home.Preferred(r.nodes).Names()); len(allowed) == 1 {
+			from = allowed[0] // the manager moves the guest there
+		}
+	}
+	others := lists.Filter(r.nodes, func(node string) bool { return node != from })
+	return r.TargetsAmong(sid, others, func(other string) string {
+		if resource, _ := r.state.Resource(other); resource.State != "started" {
+			return ""
+		}
+		g, _ := r.state.Guest(other)
+		return g.Node
+	})
+}
+
+// Partners returns the guests that must run on one node with a guest, including that guest.
+func (r Recovery) Partners(sid string) []string { return r.together[sid] }
+
+// TargetsAmong is Targets when only some nodes are online. nodeOf returns the node that runs an HA guest, or "".
+func (r Recovery) TargetsAmong(sid string, online []string, nodeOf func(sid string) string) (targets []string, why string) {
 	home := r.home[sid]
 	preferred := home.Preferred(r.nodes)
-	allowed := r.nodes
+	allowed := online
 	if home.Strict {
 		allowed = common(r.nodes, preferred.Names())
 		name := "HA rule " + home.ID
 		if home.Type == "" {
 			name = "HA group " + home.ID
 		}
-		switch len(allowed) {
-		case 0:
+		remaining := common(allowed, online)
+		switch {
+		case len(remaining) > 0:
+			allowed = remaining
+		case len(allowed) == 0:
 			return nil, name + " allows no node of the cluster"
-		case 1:
+		case len(allowed) == 1:
 			return nil, fmt.Sprintf("%s restricts its guests to one node, %s", name, allowed[0])
+		default:
+			return nil, name + " allows none of the remaining nodes"
 		}
 	}
-	taken, rules := r.taken(sid)
-	free := lists.Filter(allowed, func(node string) bool { return node != from && !taken[node] })
+	taken, rules := r.taken(sid, nodeOf)
+	free := lists.Filter(allowed, func(node string) bool { return !taken[node] })
 	if len(free) == 0 {
 		return nil, "every other allowed node runs a guest that must be kept separate because of HA rule " + strings.Join(rules, " and ")
 	}
@@ -98,15 +125,12 @@ func (r Recovery) Targets(sid, from string) (targets []string, why string) {
 }
 
 // taken returns the nodes that run a guest from which sid must stay apart, and the rules that say so.
-func (r Recovery) taken(sid string) (nodes map[string]bool, rules []string) {
+func (r Recovery) taken(sid string, nodeOf func(string) string) (nodes map[string]bool, rules []string) {
 	nodes = map[string]bool{}
 	for _, rule := range r.apart[sid] {
 		rules = lists.AppendNew(rules, rule.ID)
 		for _, other := range rule.Resources {
-			if resource, _ := r.state.Resource(other); resource.State == "started" {
-				g, _ := r.state.Guest(other)
-				nodes[g.Node] = true
-			}
+			nodes[nodeOf(other)] = true
 		}
 	}
 	return nodes, rules

@@ -1,0 +1,99 @@
+package failure
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/infra"
+)
+
+// isInterrupted reports whether a provider goes down, even if it returns.
+func (p *prediction) isInterrupted(s provider) bool {
+	if s.guest != nil {
+		return p.stops(s.guest)
+	}
+	return p.interrupts(s.host) || slices.Contains(p.loss.Servers, s.host)
+}
+
+// lostProviders starts from the assumption that all are lost, and removes each that works without the rest.
+// Servers that need each other to start therefore stay lost.
+func (p *prediction) lostProviders() []provider {
+	lost := p.disturbedProviders()
+	for {
+		still := lists.Filter(lost, func(s provider) bool { return p.isLost(s, lost) })
+		if len(still) == len(lost) {
+			return lost
+		}
+		lost = still
+	}
+}
+
+// disturbedProviders are those that stop for any time, and the servers among their clients.
+func (p *prediction) disturbedProviders() (disturbed []provider) {
+	for {
+		more := lists.Filter(p.providers, func(s provider) bool { return p.isInterrupted(s) || p.isLost(s, disturbed) })
+		if len(more) == len(disturbed) {
+			return disturbed
+		}
+		disturbed = more
+	}
+}
+
+func (p *prediction) isLost(s provider, lost []provider) bool {
+	switch {
+	case s.guest != nil:
+		return p.stopped[s.guest.ID].Cause != "" || p.neededAmong(lost, s.guest) != ""
+	case s.host != "":
+		return slices.Contains(p.loss.Nodes, s.host) || slices.Contains(p.loss.Servers, s.host)
+	}
+	return p.cephStops(s)
+}
+
+// neededAmong names the first provider that a guest needs to keep running, or to start if it has stopped.
+func (p *prediction) neededAmong(providers []provider, g *guest.Guest) string {
+	for _, s := range providers {
+		if s.toRun[g.ID] || (s.toStart[g.ID] && p.stops(g)) {
+			return s.name
+		}
+	}
+	return ""
+}
+
+// followDependencies completes the outcome with the lost storages and the fate of each guest.
+func (p *prediction) followDependencies() {
+	lost := p.lostProviders()
+	for _, s := range lost {
+		p.LostStorages = lists.AppendNew(p.LostStorages, s.storages...)
+		roles := lists.Filter(s.roles, func(r infra.Role) bool { return r != infra.QDevice })
+		if len(s.pools) == 0 && len(roles) > 0 {
+			p.addReason(fmt.Sprintf("%s provides %s", s.name, strings.Join(lists.Map(roles, infra.Role.String), ", ")))
+		}
+	}
+	slices.Sort(p.LostStorages)
+	p.Storage = p.Storage && len(p.LostStorages) == 0
+	disturbed := p.disturbedProviders()
+	for _, g := range p.running {
+		p.addGuest(g, p.neededAmong(lost, g), p.neededAmong(disturbed, g))
+	}
+}
+
+func (p *prediction) addGuest(g *guest.Guest, lostServer, restartingServer string) {
+	switch fate, stopped := p.stopped[g.ID]; {
+	case fate.Cause != "":
+		p.Down = append(p.Down, fate)
+	case stopped && lostServer != "":
+		p.Down = append(p.Down, affected(g, NoServer, "cannot start without "+lostServer))
+	case stopped:
+		if restartingServer != "" {
+			fate.Why = "only if " + restartingServer + " is back before HA gives up"
+		}
+		p.Restarted = append(p.Restarted, fate)
+	case lostServer != "":
+		p.Hung = append(p.Hung, affected(g, NoServer, lostServer+" is unavailable"))
+	case restartingServer != "":
+		p.Paused = append(p.Paused, affected(g, NoServer, "until "+restartingServer+" is back"))
+	}
+}

@@ -1,0 +1,147 @@
+// Package failure predicts what happens to a cluster when some of its parts are lost (ADR 136). It performs no I/O.
+package failure
+
+import (
+	"slices"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/infra"
+)
+
+// Cluster is a cluster as it is, or as a plan would build it. Only Ballot is required.
+type Cluster struct {
+	Ballot pve.Ballot
+	// Corosync provides the links, and the QDevice's tie breaker.
+	Corosync *pve.CorosyncConf
+	// DeadLinks are the numbers of the links that are already down, by node.
+	DeadLinks map[string][]int
+	// Locations are the nodes of each location, by a name such as "datacenter a". Locations may overlap.
+	Locations map[string][]string
+	Ceph      *Ceph
+	// Site provides the guests, the storages, HA and the nodes' free memory.
+	Site *guest.Site
+	// Roles are those of the infrastructure guests, Servers the other machines that provide something.
+	Roles   infra.Roles
+	Servers []Server
+}
+
+// Server is a node or an external machine that provides storage or the QDevice.
+type Server struct {
+	// Name is the name of the node, or the address of the external machine.
+	Name  string
+	Roles []infra.Role
+}
+
+// Loss is a set of parts that fail at the same time, and do not return.
+type Loss struct {
+	Nodes []string
+	// Links are corosync links that fail on all nodes.
+	Links   []int
+	QDevice bool
+	// Servers are names of external servers, Guests the IDs of infrastructure guests.
+	Servers []string
+	Guests  []int
+}
+
+// Outcome is the state in which the cluster settles. Guests that it does not list are unaffected.
+type Outcome struct {
+	Quorum bool  `json:"quorum"`
+	Votes  Count `json:"votes"`
+	// Fenced are the nodes that reset themselves, because they lose quorum while their watchdog is armed.
+	Fenced []string `json:"fenced,omitempty"`
+	// Storage is false if Ceph, a pool or a shared storage stops.
+	Storage      bool     `json:"storage"`
+	LostStorages []string `json:"lost_storages,omitempty"`
+	// Monitors and Copies are Ceph's. Copies has the worst case of each pool.
+	Monitors Count            `json:"-"`
+	Copies   map[string]Count `json:"-"`
+	// Restarted are started by HA on another node. Down stop, and stay down.
+	Restarted []Guest `json:"restarted,omitempty"`
+	Down      []Guest `json:"down,omitempty"`
+	// Hung keep their process, but lose a disk or a server. Paused do so only until the server has restarted.
+	Hung   []Guest `json:"hung,omitempty"`
+	Paused []Guest `json:"paused,omitempty"`
+	// Reasons explain what happens to quorum, storage and other services.
+	Reasons []string `json:"reasons,omitempty"`
+}
+
+// Count compares the remaining votes, monitors or copies with their minimum.
+type Count struct {
+	Left   int `json:"left"`
+	Needed int `json:"needed"`
+}
+
+// Holds reports whether enough are left.
+func (c Count) Holds() bool { return c.Left >= c.Needed }
+
+// Guest is a running guest that a loss affects.
+type Guest struct {
+	ID   int    `json:"id"`
+	SID  string `json:"sid"`
+	Name string `json:"name,omitempty"`
+	// Target is the node on which HA is expected to restart the guest.
+	Target string `json:"target,omitempty"`
+	Cause  Cause  `json:"cause,omitempty"`
+	Why    string `json:"why,omitempty"`
+}
+
+// Cause classifies why a guest does not run.
+type Cause string
+
+// The causes.
+const (
+	Failed    Cause = "failed" // the guest itself is the lost part
+	NoHA      Cause = "no_ha"
+	Disarmed  Cause = "ha_disarmed"
+	NoQuorum  Cause = "quorum"
+	NoTarget  Cause = "ha_rule"
+	LocalPart Cause = "local_resource"
+	NoMemory  Cause = "memory"
+	NoServer  Cause = "dependency"
+)
+
+// Survives reports whether quorum and storage hold, and every HA guest runs afterwards.
+func (o Outcome) Survives() bool {
+	stranded := slices.ContainsFunc(o.Down, func(g Guest) bool { return g.Cause != NoHA })
+	return o.Quorum && o.Storage && !stranded && len(o.Hung) == 0
+}
+
+// Without predicts the outcome of a loss. Parts that are already down stay down.
+func (c Cluster) Without(loss Loss) Outcome { return newModel(c).predict(loss) }
+
+// prediction is the working state for one loss.
+type prediction struct {
+	*model
+	Outcome
+	loss Loss
+	// quorate are the nodes that keep quorum.
+	quorate []string
+	// stopped has the guests that went down. Those that HA restarts have a Target.
+	stopped map[int]Guest
+}
+
+func (m *model) predict(loss Loss) Outcome {
+	p := &prediction{model: m, loss: loss, stopped: map[int]Guest{}}
+	p.settleQuorum()
+	p.countCeph()
+	p.recoverGuests()
+	p.followDependencies()
+	return p.Outcome
+}
+
+func (p *prediction) addReason(text string) { p.Reasons = lists.AppendNew(p.Reasons, text) }
+
+// interrupts reports whether a node fails or resets itself.
+func (p *prediction) interrupts(node string) bool {
+	return slices.Contains(p.loss.Nodes, node) || slices.Contains(p.Fenced, node)
+}
+
+func (p *prediction) stops(g *guest.Guest) bool {
+	return p.interrupts(g.Node) || slices.Contains(p.loss.Guests, g.ID)
+}
+
+func affected(g *guest.Guest, cause Cause, why string) Guest {
+	return Guest{ID: g.ID, SID: g.SID(), Name: g.Name, Cause: cause, Why: why}
+}

@@ -1,0 +1,111 @@
+package failure
+
+import (
+	"slices"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/ha"
+	"github.com/pxrun/pxrun/internal/pve/infra"
+)
+
+// model is a cluster with the indexes that all its predictions share.
+type model struct {
+	Cluster
+	nodes   []string
+	running []*guest.Guest
+	// managed are the running HA guests by service ID.
+	managed   map[string]*guest.Guest
+	ha        *ha.State
+	recovery  ha.Recovery
+	providers []provider
+}
+
+// provider is something that guests or the cluster depend on. One of guest, host and pools is set.
+type provider struct {
+	name  string
+	guest *guest.Guest
+	host  string
+	pools []string
+	// cephFS says that the pools also need a metadata server.
+	cephFS bool
+
+	roles    []infra.Role
+	storages []string
+	// toRun and toStart have the IDs of its clients.
+	toRun, toStart map[int]bool
+}
+
+func newModel(c Cluster) *model {
+	m := &model{Cluster: c, ha: &ha.State{}, managed: map[string]*guest.Guest{}}
+	m.nodes = lists.Map(c.Ballot.Nodes, func(v pve.Voter) string { return v.Name })
+	slices.Sort(m.nodes)
+	if m.Site == nil {
+		m.Site = &guest.Site{}
+	}
+	if m.Site.HA != nil {
+		m.ha = m.Site.HA
+	}
+	m.recovery = m.ha.Recovery(m.nodes)
+	online := onlineNodes(c.Ballot)
+	for i := range m.Site.Guests {
+		g := &m.Site.Guests[i]
+		runs, known := m.Site.Runs(*g)
+		mayRun := (runs || !known) && !g.Template
+		if !mayRun || !slices.Contains(online, g.Node) {
+			continue
+		}
+		m.running = append(m.running, g)
+		if g.ByHA() {
+			m.managed[g.SID()] = g
+		}
+	}
+	m.addProviders()
+	return m
+}
+
+func (m *model) addProviders() {
+	for _, g := range m.running {
+		if roles := m.Roles[g.ID]; len(roles) > 0 {
+			m.addProvider(provider{name: g.String(), guest: g, roles: roles})
+		}
+	}
+	for _, s := range m.Servers {
+		m.addProvider(provider{name: s.Name, host: s.Name, roles: s.Roles})
+	}
+	for _, s := range m.Site.Storages {
+		if pools := m.Ceph.poolsOf(s); len(pools) > 0 {
+			m.addProvider(provider{name: "storage " + s.ID, pools: pools, cephFS: s.Type == "cephfs", roles: []infra.Role{storageRole(s.ID)}})
+		}
+	}
+}
+
+func (m *model) addProvider(p provider) {
+	const id = 0 // no guest has this ID
+	server := infra.New(m.Site, infra.Roles{id: p.roles})
+	for _, node := range m.nodes {
+		p.storages = lists.AppendNew(p.storages, server.Storages(id, node)...)
+	}
+	p.toRun = map[int]bool{}
+	p.toStart = map[int]bool{}
+	for _, g := range m.running {
+		if server.NeedsToStart(*g, id) {
+			p.toStart[g.ID] = true
+			p.toRun[g.ID] = server.NeedsToRun(*g, id)
+		}
+	}
+	m.providers = append(m.providers, p)
+}
+
+func storageRole(id string) infra.Role { return infra.Role("storage:" + id) }
+
+func onlineNodes(b pve.Ballot) (names []string) {
+	for _, v := range b.Nodes {
+		if v.Online {
+			names = append(names, v.Name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
