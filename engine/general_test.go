@@ -145,6 +145,11 @@ func planPut(ctx context.Context, t module.Target, a putArgs) (changes []module.
 	return changes, nil
 }
 
+// planObject stands for the modules of Proxmox VE, which declare no footprint.
+func planObject(ctx context.Context, t module.Target, a serveArgs) ([]module.Change, error) {
+	return planPut(ctx, t, putArgs{Key: "object", Value: a.Value})
+}
+
 func planExec(ctx context.Context, t module.Target, a execArgs) ([]module.Change, error) {
 	if done, err := getKey(ctx, t, a.Unless); err != nil || done != "" {
 		return nil, err
@@ -170,6 +175,8 @@ func (w *world) modules() module.Registry {
 				return planPut(ctx, t, putArgs{Key: "installed", Value: a.Value})
 			},
 		}),
+		module.Define(module.Spec{Name: "object"}, module.Funcs[serveArgs, struct{}]{Plan: planObject}),
+		module.Define(module.Spec{Name: "shared", Scope: module.PerCluster}, module.Funcs[serveArgs, struct{}]{Plan: planObject}),
 		module.Define(module.Spec{Name: "get"}, module.Funcs[getArgs, kvOut]{
 			Plan: nothing,
 			Read: func(ctx context.Context, t module.Target, a getArgs) (kvOut, error) {

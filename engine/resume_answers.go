@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/certainty"
 	"github.com/pxrun/pxrun/internal/plan/identity"
 	"github.com/pxrun/pxrun/internal/plan/progress"
 	"github.com/pxrun/pxrun/internal/plan/resume"
@@ -32,8 +33,8 @@ func takesPresentAnswer(c progress.Choice) bool { return strings.HasPrefix(c.Occ
 type interference struct {
 	resume.History
 	oldValue, newValue string
-	// renews says that the read or check is made again after either choice.
-	renews bool
+	// renews says that the read or check is made again after the choice. keepsOld is resume.Item.KeepsOld.
+	renews, keepsOld bool
 }
 
 // resumeCall decides on a call for the plan, with the present state of its host.
@@ -79,6 +80,7 @@ func (p *planner) resumeCall(ctx context.Context, n *node, c *call, s Scope) res
 	r.decision = decision
 	r.oldValue = found.oldValue
 	r.newValue = found.newValue
+	r.keepsOld = found.keepsOld && decision.Action != resume.StartOver
 	r.doubt = nil
 	return r
 }
@@ -95,6 +97,7 @@ func (w *pastWork) findInterference(ctx context.Context, pc pastCall, r resumpti
 	case reads || n.spec.Purpose == module.Check:
 		found.AnswerChanged = atStop != progress.Altered
 		found.renews = atStop == progress.Intact // otherwise the run itself may be the cause
+		found.keepsOld = !found.renews
 		found.oldValue = "passed"
 		found.newValue = "does not pass"
 	case atStop == progress.Intact:
@@ -127,12 +130,34 @@ func (w *pastWork) compareAnswers(ctx context.Context, pc pastCall, first cty.Va
 		old = atStop.outputs()
 	} else {
 		found.AnswerChanged = w.altersWork(ctx, pc, now.outputs)
-		found.renews = true
+		found.keepsOld = first != cty.NilVal && atStop.Digest == "" && !failedAtStop && w.mayBeSavedValue(ctx, pc, now.outputs)
+		startsOver := found.AnswerChanged && w.e.cfg.OnDoubt == resume.ChoiceStartOver && w.choiceOn(pc).Action != resume.Skip
+		found.renews = !found.keepsOld || startsOver
 	}
 	found.oldValue = w.showAnswer(pc, old)
 	found.newValue = w.showAnswer(pc, now.outputs)
 	found.oldValue, found.newValue = excerpts(found.oldValue, found.newValue)
 	return found
+}
+
+// mayBeSavedValue reports whether the run may have overwritten what a read has found, so that no host can give the first
+// answer again. The present answer must pass the assertions.
+func (w *pastWork) mayBeSavedValue(ctx context.Context, pc pastCall, present cty.Value) bool {
+	machine := pc.n.actsOn(w.b, pc.host).Name
+	mayOverwrite := func(change *certainty.Change) bool {
+		return change.Task > pc.n.index && (change.Host == machine || w.b.nodes[change.Task].whole())
+	}
+	if w.changed.Affecting(pc.n.readerOf(machine, footprintOf(pc.c.args)), mayOverwrite) == nil {
+		return false
+	}
+	results := w.resultsWithAnswer(pc, present)
+	fails := func(check pastCall) bool { return w.e.checkCall(ctx, w.b, check.n, check.c).state == progress.Altered }
+	return !slices.ContainsFunc(w.b.usersOf(pc.n), func(user *node) bool {
+		hosts, _, _ := w.e.selectHosts(w.b, user, Scope{Results: results})
+		return user.isAssertion() && slices.ContainsFunc(hosts, func(host string) bool {
+			return slices.ContainsFunc(w.callsOf(user, host, results), fails)
+		})
+	})
 }
 
 // compareLostAnswer judges a read that must be made again, because at most a digest of its first answer is stored here.

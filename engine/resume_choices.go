@@ -170,6 +170,7 @@ func (p *planner) listDecision(n *node, r resumption, hp *HostPlan) {
 	_, t := w.taskOn(n, hp.Host)
 	hasWork := len(acts(hp.Changes)) > 0 || hp.Deferred != ""
 	item := resume.Item{Decision: r.decision, Work: n.task.Name, Host: hp.Host, Old: r.oldValue, New: r.newValue}
+	item.KeepsOld = r.keepsOld
 	listed := true
 	switch item.Reason {
 	case "", resume.Failed:

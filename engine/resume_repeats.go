@@ -6,10 +6,11 @@ import (
 
 	"github.com/pxrun/pxrun/internal/plan/progress"
 	"github.com/pxrun/pxrun/internal/plan/resume"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 )
 
-// When a resume restores a file or runs an added task, a later restart must follow, and a later backup must not. Unless
-// the command uses that task's result, only a person knows which kind it is.
+// When a resume restores a file or an object, or runs an added task, a later restart must follow, and a later backup must not.
+// Unless the command uses that task's result, only a person knows which kind it is.
 
 // causeOfWork says what the planned change of a task means for the finished commands after it.
 type causeOfWork int
@@ -28,7 +29,8 @@ func (w *pastWork) noteCause(n *node, decision resume.Decision, hp *HostPlan) {
 	hasChanges := len(acts(hp.Changes)) > 0
 	isAdded := w.edited && t.Latest() == 0 && decision.Reason != resume.CleanedUp
 	wasIntact := w.stateAtStop(n, progress.Work{Step: n.task.Path, Host: host, Item: hp.Item}) == progress.Intact
-	isRestored := wasIntact && decision.Reason == resume.Finished
+	isFinishedObject := decision.Reason == "" && t.IsDone() && n.isOwnWork() && n.footprint(nil).Reads == traits.Objects
+	isRestored := isFinishedObject || (wasIntact && decision.Reason == resume.Finished)
 	switch {
 	case !n.causesWork() || decision.Reason == resume.FollowsChange || decision.Action == resume.Ask:
 	case isAdded && hp.Deferred != "", (isAdded || isRestored) && hasChanges:

@@ -118,3 +118,32 @@ func TestASecretAnswerThatTheRunHasOverwrittenAsks(t *testing.T) {
 	assert.Equal(t, []string{"old a answer_changed", "old b answer_changed"}, s.start().decisions(resume.Ask))
 	require.NoError(t, s.start(continuing).run())
 }
+
+func TestACommandAfterARestoredObjectAsks(t *testing.T) {
+	for _, kind := range []string{"object", "shared"} {
+		for want, choice := range map[string]func(*engine.Config){"abc": continuing, "aabc": startingOver} {
+			s := failedSite(t, `task "`+kind+`" "pool" {{ value = "v1" }}
+				task "exec" "grow" {{ key = "disk" }}
+				task "exec" "work" {{ key = "work" }}`)
+			assert.Empty(t, s.start().decisions(resume.Ask), kind)
+			s.machines["a"].put("object", "old")
+			assert.Contains(t, s.start().decisions(resume.Ask), "grow a may_follow", kind)
+			s.resumeTwice(choice)
+			assert.Equal(t, []string{"v1", want}, []string{s.machines["a"].get("object"), s.writers("disk")}, kind)
+		}
+	}
+}
+
+func TestContinueKeepsASavedValueWithoutAnAnswerFromTheStop(t *testing.T) {
+	for want, choice := range map[string]func(*engine.Config){"saved": continuing, "temporary": startingOver} {
+		s := failedSite(t, `task "get" "old" {{ key = "mode" }}
+			task "exec" "replace" {{ hosts = ["b"]; key = "mode"; value = "temporary" }}
+			task "exec" "work" {{ key = "work" }}
+			task "put" "restore" {{ key = "mode"; value = task.old.value }}`, "abc mode=saved")
+		s.asOfEarlierRelease()
+		doubt := resume.Decision{Action: resume.Ask, Reason: resume.AnswerChanged}
+		assert.Contains(t, s.start().plan.Resume, resume.Item{Decision: doubt, Work: "old", Host: "b", Old: "saved", New: "temporary", KeepsOld: true})
+		s.resumeTwice(choice)
+		assert.Equal(t, want, s.machines["b"].get("mode"))
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/plan/certainty"
+	"github.com/pxrun/pxrun/internal/plan/commandtext"
 	"github.com/pxrun/pxrun/internal/plan/preview"
 	"github.com/pxrun/pxrun/internal/plan/replay"
 )
@@ -37,7 +38,7 @@ func readSubject(name string, args, results []Value) replay.Subject {
 	case source == preview.Cluster || source == preview.Server:
 		return replay.Anything
 	case source == preview.Host || source == preview.Guest:
-		if strings.HasSuffix(name, ":run") || strings.HasSuffix(name, ":query") {
+		if isCommand(name) {
 			return replay.Anything
 		}
 		if name == "host:read" && certainty.IsShared(path.Clean(fmt.Sprint(args[1]))) {
@@ -48,6 +49,33 @@ func readSubject(name string, args, results []Value) replay.Subject {
 		return changedSubject(name, args)
 	}
 	return ""
+}
+
+func isCommand(name string) bool {
+	return strings.HasSuffix(name, ":run") || strings.HasSuffix(name, ":query")
+}
+
+// commandLine is the text of a command that is given as a string or as a list of words.
+func commandLine(command Value) string { return strings.Trim(fmt.Sprint(command), "[]") }
+
+// localSubject gives replay.Call.Local.
+func localSubject(name string, args []Value) replay.Subject {
+	if !isCommand(name) || len(args) < 2 || commandtext.ReadsOtherMachines(commandLine(args[1])) {
+		return ""
+	}
+	return changedSubject(name, args)
+}
+
+// isVolatile gives replay.Description.Volatile.
+func isVolatile(name string, args []Value) bool {
+	if name != "task" || args[0] != "command" {
+		return isCommand(name) && len(args) > 1 && commandtext.IsVolatile(commandLine(args[1]))
+	}
+	options := optionsOf(args)
+	if volatile, declared := options["volatile"].(bool); declared {
+		return volatile
+	}
+	return commandtext.IsVolatile(commandLine(options["run"]) + " " + commandLine(options["argv"]))
 }
 
 // hasText reports whether a value has a string that is not empty, or anything else that could be confidential.

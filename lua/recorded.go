@@ -94,6 +94,7 @@ func (s *session) callRecorded(l *lua.LState, f *Func, name string, args []Value
 	if scope.IsTrial() {
 		s.visitCall(l, f, name, args, call)
 	}
+	call.Local = localSubject(name, args)
 	stored, err := call.Replay(line)
 	if err != nil {
 		s.must(l, s.meter.end(err))

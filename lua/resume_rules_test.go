@@ -40,10 +40,26 @@ var resumeCases = map[string]resumeCase{
 	},
 	"a command inserted into finished work": {
 		script: `run("stop") run("start") run("need ready")`, edited: `run("stop") run("new") run("start") run("need ready")`,
-		asks: resume.EditUnknown, continued: "new,need ready", startedOver: "stop,new,start,need ready",
+		asks: resume.MayFollow, continued: "new,need ready", startedOver: "stop,new,start,need ready",
 	},
 	"a command inserted before the failure": {
 		script: `run("stop") run("need ready")`, edited: `run("stop") run("new") run("need ready")`, continued: "new,need ready",
+	},
+	"the time in a name": {
+		script: `local at = h:query("date +%s") run("make " .. at) run("need ready") run("link " .. at)`, continued: "need ready,link 4600",
+	},
+	"the time in a finished step and in a check": {
+		script: `local at = h:query("date +%s") step("s", function() run("set " .. at) end)
+			assert(get(at) == "yes") run("need ready") run("link " .. at)`,
+		continued: "need ready,link 4600",
+	},
+	"a check beside the time": {
+		script: `local v = h:query("status ; date") run("one") assert(v:find("x=true")) run("need ready") run("wipe")`, toggled: "x",
+		asks: resume.AnswerChanged, continued: "error", startedOver: "one,error",
+	},
+	"a condition beside the time": {
+		script: `local v = h:query("status ; date") run("need ready") run(v:find("x=true") and "wipe" or "keep")`, toggled: "x",
+		asks: resume.AnswerChanged, continued: "need ready,keep", startedOver: "need ready,keep",
 	},
 	"a saved value": {script: `local v = get("x") run("clear x") run("need ready") run("log " .. v)`, continued: "need ready,log yes"},
 	"an assert that no longer holds": {

@@ -214,6 +214,7 @@ func (s *session) describeCall(l *lua.LState, name string, args []Value, stored 
 		}
 	}
 	d.Cached = name == "cluster:api" && strings.Trim(fmt.Sprint(args[1]), "/") == "cluster/resources"
+	d.Volatile = isVolatile(name, args)
 	d.Unchecked = d.Command && optionsOf(args)["check"] == false
 	if name == "host:read" && stored == (storedResults{Values: []any{nil}}).text() {
 		d.AsSuccess = storedResults{Values: []any{""}}.text()

@@ -4,7 +4,7 @@ import (
 	"path"
 	"strings"
 
-	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/plan/commandtext"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 )
 
@@ -82,12 +82,8 @@ func (a commandArgs) isVolatile() bool {
 	if a.Volatile != nil {
 		return *a.Volatile
 	}
-	return volatileCode.MatchString(a.Run + " " + strings.Join(a.Argv, " "))
+	return commandtext.IsVolatile(a.Run + " " + strings.Join(a.Argv, " "))
 }
-
-// volatileCode gives the default of the argument volatile. Existing sites rely on this pattern: do not change or extend it.
-var volatileCode = lazy.Compile(
-	`(?:^|[\s;&|(\x60]|bin/)(?:date|mktemp|uuidgen|shuf|pwgen|openssl rand)(?:$|[\s;&|)\x60])|/u?random\b|\$RANDOM\b`)
 
 // Footprint implements traits.Footprinter.
 func (a scriptArgs) Footprint() traits.Footprint { return a.guards.footprint(a.ChangedWhen) }

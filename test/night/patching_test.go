@@ -275,15 +275,15 @@ func TestARollbackIsRepeatedIfTheGuestHasChangedSinceAKilledOne(t *testing.T) {
 			at(t, sunday, func(t *testing.T, n *night) {
 				n.patching("true")
 				n.script("job", `local g = cluster():guest(200)
-if g.host:read("/root/phase"):find("resumed") then g:`+change+` end -- another controller reads text again
+if g.host:query("hostname; ls /root"):find("resumed") then g:`+change+` end -- another controller reads text again
 g:rollback("old", {start = true})`)
 				ann, bob := n.laptop("ann"), n.laptop("bob")
-				ann.ask("pve1", "pct snapshot 200 old && echo first >/root/phase")
+				ann.ask("pve1", "pct snapshot 200 old")
 				ann.start("apply", "job", "--auto-approve")
 				n.until(func() bool { return strings.Contains(n.file("pve1", "/var/log/pve/tasks/active"), "vzrollback") })
 				ann.kill()
 				n.pass(3 * time.Minute)
-				bob.ask("pve1", "echo resumed >/root/phase")
+				bob.ask("pve1", "touch /root/resumed")
 				bob.must("resume", "--auto-approve")
 				require.Equal(t, 2, strings.Count(bob.ask("pve1", "pvenode task list --vmid 200 --output-format json"), `"vzrollback"`))
 			})

@@ -158,6 +158,6 @@ func (s *session) refuseDoubts(id string, typed Request, cause error) error {
 		flags += " --accept-changes"
 	}
 	return Fail(engine.ExitRefused, fmt.Errorf("%w. Nothing was changed.\n"+
-		"To continue with the current values, and leave that work finished: pxrun resume %[2]s --on-doubt=continue%[3]s\n"+
-		"To repeat that work and the later work on its host: pxrun resume %[2]s --on-doubt=start-over%[3]s", cause, id, flags))
+		"To leave that work finished, and use the new values except as noted: pxrun resume %[2]s --on-doubt=continue%[3]s\n"+
+		"To repeat that work and the later work on its host with the new values: pxrun resume %[2]s --on-doubt=start-over%[3]s", cause, id, flags))
 }

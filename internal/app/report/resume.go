@@ -30,6 +30,9 @@ func ResumeRows(items []resume.Item) []ResumeRow {
 	for _, item := range items {
 		host := item.Host
 		item.Host = ""
+		if item.KeepsOld {
+			item.Work += " (continue keeps the old value)"
+		}
 		merged.add(item, host)
 	}
 	return lists.Map(merged.keys, func(item resume.Item) ResumeRow {

@@ -14,10 +14,12 @@ type Call struct {
 	Digest string
 	// Changes is what the call may change.
 	Changes Subject
-	probe   bool
-	visit   *visit // nil outside a trial
-	key     string
-	first   bool
+	// Local is the machine of a command that is not known to read others. Only a change there makes its lost answer an ErrLost.
+	Local Subject
+	probe bool
+	visit *visit // nil outside a trial
+	key   string
+	first bool
 
 	// The other fields are guarded by the log's mutex.
 
@@ -91,7 +93,7 @@ func (c *Call) Replay(line func() string) (string, error) {
 	}
 	value := s.valueOf(was.Entry)
 	if value == "" {
-		return "", s.handleLoss(was, line)
+		return "", s.handleLoss(was, c.Local, line)
 	}
 	if startsAgain && !was.revised {
 		s.warnOnce(line() + " reuses its first result, because the run's own changes may have altered the data. A new run reads the data again")
@@ -118,12 +120,12 @@ func (c *Call) Replay(line func() string) (string, error) {
 }
 
 // handleLoss decides whether a call may be made again, since this controller does not have its results.
-func (s *Scope) handleLoss(was *pastCall, line func() string) error {
+func (s *Scope) handleLoss(was *pastCall, local Subject, line func() string) error {
 	if s.rerun != nil {
 		return nil
 	}
 	isRead := was.Kind == Read || was.Kind == Selection
-	if isRead && s.trial == nil && s.past.isAltered(was) {
+	if isRead && s.trial == nil && s.past.isAltered(was) && (local == "" || s.past.hasChangeAfter(was.position, local)) {
 		return ErrLost
 	}
 	s.detached = s.detached || was.Kind == Change

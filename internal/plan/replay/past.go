@@ -23,6 +23,8 @@ type pastCall struct {
 	revised, redone bool
 	atStop, sources Entry
 	stopPosition    int
+	// keepsOld is resume.Item.KeepsOld in the present review.
+	keepsOld bool
 }
 
 func (c *pastCall) address() address { return address{c.Scope, c.Key} }

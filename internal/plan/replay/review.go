@@ -229,6 +229,7 @@ func (r *reviewer) items() (items []resume.Item) {
 		if differs && item.Action == resume.Ask { // a plan is stored, so it must not have text from the hosts
 			item.Old, item.New = r.differenceOf(c)
 			item.Work += r.remarks[c]
+			item.KeepsOld = c.keepsOld
 		}
 		items = append(items, item)
 	}

@@ -3,7 +3,6 @@ package replay
 import (
 	"context"
 	"slices"
-	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/resume"
@@ -110,7 +109,7 @@ func (r *reviewer) reviewAnswers() {
 		case r.isConditionOfRepeatedWork(c):
 			r.decide(c.decision(Retry, ""))
 			r.current = r.try()
-		case r.afterCrash || r.isOwnChange(c):
+		case r.afterCrash || r.isOwnChange(c) || r.isOnlyVolatile(c):
 		case !c.void && !c.redone && r.looksReverted(c):
 			r.reviewFirstAnswer(c)
 		default:
@@ -254,7 +253,7 @@ func (r *reviewer) reviewNewAnswers(changed []*pastCall) {
 			r.remarks[c] = r.describeOmitted(t)
 			if r.mayBeSavedValue(c, t) {
 				kept = append(kept, c)
-				r.remarks[c] += " (as an exception, continue keeps the old value)"
+				c.keepsOld = true
 			}
 		case !saved && slices.Equal(t.work(), r.current.work()):
 			harmless = append(harmless, c)
@@ -308,9 +307,7 @@ func (r *reviewer) altersWork(t *trial) bool {
 
 // replacedIn finds the changes of a trial that stand in the place of finished ones, with other arguments.
 func (r *reviewer) replacedIn(t *trial) map[address]*pastCall {
-	byScope := func(a, b *visit) int { return strings.Compare(a.scope, b.scope) }
-	before := slices.SortedStableFunc(slices.Values(r.current.visits), byScope)
-	after := slices.SortedStableFunc(slices.Values(t.visits), byScope)
+	before, after := r.current.visitsByScope(), t.visitsByScope()
 	if len(before) != len(after) {
 		return nil
 	}
@@ -359,7 +356,7 @@ func (r *reviewer) reviewLostAnswer(c *pastCall) {
 	isInput := recordedIn(extended) == recordedIn(r.current) && !slices.Equal(extended.work(), r.current.work())
 	if !confirmed || isInput {
 		if r.afterCrash {
-			return // the script ends with ErrLost
+			return // handleLoss decides
 		}
 		*r.factsOf(c) = resume.History{Finished: true, AnswerChanged: true}
 	}

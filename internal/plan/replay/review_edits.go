@@ -145,7 +145,7 @@ func (r *reviewer) markWorkAround(added *visit, earlier, later []*visit) {
 	}
 	followers := lists.Filter(later, isRelated)
 	for _, v := range followers {
-		r.factsOf(r.past.calls[v.address]).EditUnknown = true
+		r.factsOf(r.past.calls[v.address]).MayFollow = true
 	}
 	if len(followers) == 0 || !r.described[added.address].Command {
 		return

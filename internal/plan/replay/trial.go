@@ -39,6 +39,8 @@ type Description struct {
 	Command, Unchecked, HasOutput bool
 	// Cached says that the answer comes from a cache, which shows a change only after cacheAge.
 	Cached bool
+	// Volatile says that the answer contains the time or random numbers.
+	Volatile bool
 	// AsSuccess is the recorded result with the exit status 0; "" unless the command had another status. For a missing
 	// file, it is the result for an empty file.
 	AsSuccess string
@@ -190,6 +192,10 @@ func (t *trial) work() (changes []address) {
 	}
 	slices.SortStableFunc(changes, func(a, b address) int { return strings.Compare(a.scope, b.scope) })
 	return changes
+}
+
+func (t *trial) visitsByScope() []*visit {
+	return slices.SortedStableFunc(slices.Values(t.visits), func(a, b *visit) int { return strings.Compare(a.scope, b.scope) })
 }
 
 func (t *trial) replays(c *pastCall) bool {

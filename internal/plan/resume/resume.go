@@ -37,7 +37,7 @@ const (
 // Choice is a person's answer to the doubts of a resume. The zero value means that nobody has chosen.
 type Choice string
 
-// The choices. With both, the remaining work uses the present answers of the hosts.
+// The choices. With both, the remaining work uses the present answers of the hosts, except for Item.KeepsOld.
 const (
 	// ChoiceContinue leaves the work in doubt finished.
 	ChoiceContinue Choice = "continue"
@@ -60,6 +60,8 @@ type Item struct {
 	// Old and New are the values that differ, if any, with secrets masked.
 	Old string `json:"old,omitempty"`
 	New string `json:"new,omitempty"`
+	// KeepsOld says that ChoiceContinue uses the old value, because the run itself may have overwritten it.
+	KeepsOld bool `json:"keeps_old,omitempty"`
 }
 
 // DoubtError stops a resume before its first change, because a person must choose.

@@ -1,0 +1,50 @@
+package replay
+
+import (
+	"slices"
+	"strings"
+	"unicode"
+)
+
+// The clock and random numbers belong to the run, so only conditions and checks count for a read that contains them.
+
+// isOnlyVolatile reports whether the present answer of a volatile read leads to the same calls, apart from its own text.
+func (r *reviewer) isOnlyVolatile(c *pastCall) bool {
+	read, now := r.described[c.address()], r.answerOf(c)
+	if !read.Volatile || now.Failed {
+		return false
+	}
+	t := r.try(c.decision(Revised, now.Value))
+	before, after := r.current.visitsByScope(), t.visitsByScope()
+	for i := range min(len(before), len(after)) {
+		old := before[i]
+		if old.address == after[i].address {
+			continue
+		}
+		if !differOnlyIn(r.described[old.address], r.described[after[i].address], read.First.Text, now.Text) {
+			return false
+		}
+		if r.steersTrial(old) {
+			return true
+		}
+	}
+	return len(before) == len(after) && t.failed() == r.current.failed()
+}
+
+// steersTrial reports whether the rest of a trial says nothing if this call gets other arguments, and so loses its result.
+func (r *reviewer) steersTrial(v *visit) bool {
+	wasChange := v.replayed && r.past.calls[v.address].Kind == Change
+	isRead := !v.changes && !wasChange && r.described[v.address].Reads != ""
+	return isRead || v.inFinishedStep || r.outputUsed[v.address]
+}
+
+// differOnlyIn reports whether two calls are equal without the words of two answers. Numbers are ignored, since scripts
+// calculate with times.
+func differOnlyIn(a, b Description, first, present string) bool {
+	withoutAnswers := strings.NewReplacer(strings.TrimSpace(first), " ", strings.TrimSpace(present), " ")
+	ownWords := func(d Description) []string {
+		words := strings.FieldsFunc(withoutAnswers.Replace(d.Work), func(r rune) bool { return !unicode.IsLetter(r) })
+		return slices.DeleteFunc(words, func(word string) bool { return strings.Contains(first+" "+present, word) })
+	}
+	return a.Function == b.Function && a.Machine == b.Machine && slices.Equal(ownWords(a), ownWords(b))
+}
