@@ -27,6 +27,7 @@ type statusOptions struct {
 	cluster controller.ClusterChoice
 	accept  []string
 
+	failures          bool
 	noReadiness       bool
 	watch, prometheus bool
 	every, timeout    time.Duration
@@ -43,6 +44,9 @@ For each problem, the report shows a name, a command to inspect the problem, and
 The report also lists routine maintenance: pending and security updates, required reboots, expiring certificates and
 subscriptions, and missing backups. The last section shows update readiness: whether pxrun could now install an update
 that needs a reboot. This section is shown even if no update is pending.
+
+--failures shows instead what happens after the loss of each node, location, corosync link, storage server and the
+QDevice. These predictions do not affect the exit status.
 
 --json prints the report as one object, --prometheus prints metrics, and --watch refreshes the report until you press
 Ctrl-C.
@@ -63,6 +67,9 @@ ignores settings that pxrun has reported as "configured but not in effect".`, ex
 			if o.prometheus && a.global.json {
 				return invalid("--json cannot be combined with --prometheus")
 			}
+			if o.failures && (o.watch || o.prometheus) {
+				return invalid("--failures cannot be combined with --watch or --prometheus")
+			}
 			if o.timeout < 0 {
 				return invalid("--timeout must not be negative")
 			}
@@ -76,6 +83,7 @@ ignores settings that pxrun has reported as "configured but not in effect".`, ex
 	f.DurationVar(&o.every, "every", 5*time.Second, "the refresh interval of --watch, at least 1s")
 	f.BoolVar(&o.prometheus, "prometheus", false, "write metrics in the Prometheus text format")
 	f.BoolVar(&o.noReadiness, "no-readiness", false, "do not check if the cluster is ready for updates with a reboot; pxrun then sends only one request to each node")
+	f.BoolVar(&o.failures, "failures", false, "show what happens to quorum, storage and guests after each single failure")
 	clusterFlag(f, &o.cluster)
 	acceptFlag(f, &o.accept)
 	f.DurationVar(&o.timeout, "timeout", 0, "how long to wait for the nodes of a cluster (default "+overviewTimeout.String()+" for several clusters)")
@@ -91,6 +99,7 @@ func runStatus(ctx context.Context, a *app, o statusOptions) (err error) {
 	sites := controller.FindSites(r)
 	s := statusReader{Monitor: a.controller(o.network).Monitor(sites...), cluster: strings.Join(o.cluster, ","), several: sites[0].Name != ""}
 	s.Readiness = !o.noReadiness
+	s.Failures = o.failures
 	if r.Cluster == "" {
 		s.Clusters = o.cluster
 	}
@@ -107,6 +116,9 @@ func runStatus(ctx context.Context, a *app, o statusOptions) (err error) {
 	}
 	if o.watch {
 		return a.watchStatus(ctx, s, o)
+	}
+	if o.failures && !a.global.json {
+		return a.showFailures(ctx, s)
 	}
 	if s.several && !o.prometheus && !a.global.json {
 		return a.streamOverview(ctx, s)
@@ -144,6 +156,20 @@ func (a *app) streamStatus(ctx context.Context, s statusReader) error {
 		s.BeforeReadiness(all[0])
 	}
 	return cmp.Or(writeErr, a.writeReadiness(a.Out, all[0].Report), exitWith(controller.StatusCode(all)))
+}
+
+// showFailures writes the table of failures of each cluster.
+func (a *app) showFailures(ctx context.Context, s statusReader) error {
+	s.Readiness = false
+	all, err := s.read(ctx, nil)
+	if err != nil {
+		return err
+	}
+	err = output.Masked(a.Out, &a.secrets, a.look(), func(w io.Writer, l report.Look) error {
+		l.Whole = a.level() >= report.Verbose
+		return report.Failures(w, reportClusters(all), l)
+	})
+	return cmp.Or(err, exitWith(controller.StatusCode(all)))
 }
 
 func (a *app) writeReadiness(out io.Writer, r health.Report) error {

@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
+	"github.com/pxrun/pxrun/internal/pve/failure"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/infra"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
@@ -190,23 +191,7 @@ func (w *world) askCeph(ctx context.Context, t module.Target, nodes []string) bo
 }
 
 // ballot is who votes.
-func (w *world) ballot() pve.Ballot {
-	conf := pve.NewestConf(w.states)
-	if conf == nil {
-		return pve.Ballot{}
-	}
-	device := conf.Device != nil
-	for _, s := range pve.Witnesses(w.states) {
-		if s.Quorum == nil {
-			continue
-		}
-		device = device && s.Quorum.Device != nil
-		for _, m := range s.Quorum.Members {
-			device = device && m.Casting()
-		}
-	}
-	return pve.BallotOf(conf, w.Online, device)
-}
+func (w *world) ballot() pve.Ballot { return failure.BallotOf(w.states, w.Online) }
 
 // consult asks Proxmox VE itself about the machines that run on some nodes: it is the authority on what can move (reference §6.4). Of those that
 // something is at work on it would only say that; they are waited for.

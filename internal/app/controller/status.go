@@ -76,6 +76,8 @@ type Monitor struct {
 	// status before the wait for a new answer.
 	Readiness       bool
 	BeforeReadiness func(ClusterStatus)
+	// Failures predicts the single failures even if no readiness check has read what that needs.
+	Failures bool
 
 	c     *Controller
 	sites []*monitoredSite
@@ -88,6 +90,7 @@ type monitoredSite struct {
 	net       Network
 	backups   sync.Map // of *health.BackupLists, by cluster
 	reports   sync.Map // the latest health.Report, by cluster
+	states    sync.Map // the latest []pve.NodeState, by cluster
 	readiness sync.Map // of *keptReadiness, by cluster
 	// boards has the *schedule.Board of the last reading of each cluster; nil if that was not read.
 	boards sync.Map
@@ -213,6 +216,7 @@ func (m *Monitor) readCluster(ctx context.Context, s *monitoredSite, cluster *in
 	report.Findings = slices.Concat(report.Findings, recorded)
 	report.FitRemedies(upkeep.Findings)
 	report.Upkeep = upkeep
+	s.states.Store(cluster.Name, snapshot.States())
 	s.reports.Store(cluster.Name, report)
 	status.Report = report.Under(m.policy(s, cluster.Name)).Folded()
 	status.Report.StaleAcceptances = m.staleAcceptances(s, cluster.Name)

@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/readiness"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/failure"
 	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
@@ -28,19 +29,25 @@ var errReadinessLate = errors.New("planning timed out; use pxrun schedule check,
 
 // keptReadiness is a monitor's last answer for a cluster.
 type keptReadiness struct {
-	answers []readiness.Readiness
-	basis   string
-	until   time.Time
+	answers  []readiness.Readiness
+	forecast failure.Forecast
+	basis    string
+	until    time.Time
 }
 
 func readinessBasis(r health.Report) string {
-	return fmt.Sprint(r.Guests.Total, r.Guests.Running, lists.Map(r.Findings, func(f pve.Finding) string { return f.Name }))
+	placement := lists.Map(r.GuestList, func(g health.Guest) string { return g.Node + "/" + g.HA })
+	return fmt.Sprint(r.Guests.Total, r.Guests.Running, placement, lists.Map(r.Findings, func(f pve.Finding) string { return f.Name }))
 }
 
 // readWithReadiness may reuse a plan, but takes pauses and the states of the nodes from each reading.
 func (m *Monitor) readWithReadiness(ctx context.Context, planner *Controller, s *monitoredSite, cluster *inventory.Cluster) ClusterStatus {
 	if !m.Readiness {
-		return m.readCluster(ctx, s, cluster, s.net.Conn)
+		status := m.readCluster(ctx, s, cluster, s.net.Conn)
+		if m.Failures {
+			status.Report.Forecast = m.predictFailures(ctx, s, cluster, &sharedReads{dial: s.net.Conn})
+		}
+		return status
 	}
 	complete := func(status ClusterStatus) ClusterStatus {
 		stored, _ := s.boards.Load(cluster.Name)
@@ -60,13 +67,14 @@ func (m *Monitor) readWithPlans(
 	r.Cluster = cluster.Name
 	requests := upgradeRequests(s.doc, r)
 	connect := (&dialingOnce{Network: s.net}).Conn
+	reads := &sharedReads{dial: connect}
 	var beside sync.WaitGroup
 	defer beside.Wait()
 	planning, cancel := context.WithTimeoutCause(ctx, cmp.Or(m.Timeout, readinessWithin), errReadinessLate)
 	defer cancel()
 	dialing, stop := m.withTimeout(ctx) // the plan's own limit must not end a login that the reading waits for
 	defer stop()
-	borrow := func(_ context.Context, host string) (transport.Conn, error) { return connect(dialing, host) }
+	borrow := func(_ context.Context, host string) (transport.Conn, error) { return reads.connect(dialing, host) }
 	var planned []readiness.Readiness
 	var leased bool
 	plan := func() { planned, leased = planner.planReadiness(planning, borrow, s.doc.Site, requests) }
@@ -79,6 +87,7 @@ func (m *Monitor) readWithPlans(
 	}
 	status := m.readCluster(ctx, s, cluster, connect)
 	status.Report.Readiness = kept.answers
+	status.Report.Forecast = kept.forecast
 	basis := readinessBasis(status.Report)
 	if !expired && basis == kept.basis {
 		return status
@@ -86,7 +95,14 @@ func (m *Monitor) readWithPlans(
 	if m.BeforeReadiness != nil && ctx.Err() == nil {
 		m.BeforeReadiness(complete(status))
 	}
+	predict := func(checked bool) failure.Forecast {
+		if !checked && !m.Failures {
+			return failure.Forecast{FailuresUnknown: "readiness was not checked (use --failures)"}
+		}
+		return m.predictFailures(ctx, s, cluster, reads)
+	}
 	if reason := whyUnplannable(status.Report); reason != nil {
+		status.Report.Forecast = predict(false)
 		status.Report.Readiness = unknownReadiness(requests, reason)
 	} else {
 		if !expired {
@@ -94,11 +110,12 @@ func (m *Monitor) readWithPlans(
 		}
 		beside.Wait()
 		status.Report.Readiness = planned
+		status.Report.Forecast = predict(!leased && planning.Err() == nil)
 		if leased { // the report lacks this run, so the basis would not change when the run ends
 			*kept = keptReadiness{answers: planned}
 			return status
 		}
 	}
-	*kept = keptReadiness{answers: status.Report.Readiness, basis: basis, until: m.c.Now().Add(readinessFor)}
+	*kept = keptReadiness{answers: status.Report.Readiness, forecast: status.Report.Forecast, basis: basis, until: m.c.Now().Add(readinessFor)}
 	return status
 }

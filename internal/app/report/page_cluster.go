@@ -24,6 +24,7 @@ type ClusterPage struct {
 	Nodes     pageTable
 	Sections  []pageSection
 	Readiness []pageReadiness
+	Failures  []failureRow
 }
 
 // NewClusterPage lays out the status of a cluster.
@@ -36,6 +37,7 @@ func NewClusterPage(r health.Report) ClusterPage {
 	p.Due = dueFindings(r.Upkeep)
 	p.Accepted = acceptedFindings(r)
 	p.Readiness = lists.Map(readinessBelowFindings(r), newPageReadiness)
+	p.Failures = Look{Whole: true}.failureRows(r.Failures)
 	p.Stale = staleFindings(r.StaleAcceptances)
 	p.Serious = lists.Filter(worstFirst(slices.Concat(p.Problems, p.Stale, p.Due)), pve.Finding.Counts)
 	p.Nodes = l.nodes(r).section("", "").Tables[0].trimmed()

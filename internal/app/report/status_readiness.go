@@ -16,9 +16,12 @@ import (
 
 var readinessRoles = map[string]role{readiness.Ready: good, readiness.Blocked: caution, readiness.Unknown: dim}
 
-// Readiness follows Status. It shows whether an update with a reboot could run now.
+// Readiness follows Status. It shows whether the cluster survives single failures, and whether an update with a reboot could run now.
 func Readiness(w io.Writer, r health.Report, l Look) error {
 	var lines []string
+	if summary := l.failureSummary(r); len(summary) > 0 {
+		lines = append([]string{""}, summary...)
+	}
 	for _, a := range readinessBelowFindings(r) {
 		lines = append(lines, "")
 		lines = append(lines, l.beside(l.paint(strong, "Readiness:")+" ", readinessRoles[a.State], a.Summary())...)

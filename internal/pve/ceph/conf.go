@@ -66,6 +66,16 @@ func (c *Conf) Daemons(kind string) []string {
 	return ids
 }
 
+// Place returns the host and the address that a daemon's section names. Either may be missing.
+func (c *Conf) Place(kind, id string) (host string, address netip.Addr) {
+	if c == nil {
+		return "", address
+	}
+	section := c.sections[kind+"."+id]
+	address, _ = netip.ParseAddr(section["public_addr"])
+	return section["host"], address
+}
+
 // Has reports whether a daemon has a section.
 func (c *Conf) Has(kind, id string) bool { return slices.Contains(c.Daemons(kind), id) }
 

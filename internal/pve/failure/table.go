@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
@@ -76,4 +77,42 @@ func (c Cluster) links() (numbers []int) {
 	}
 	slices.Sort(numbers)
 	return numbers
+}
+
+// Forecast is the table with its limits, or the reason why there is no table.
+type Forecast struct {
+	Failures []Row `json:"failures,omitempty"`
+	// FailureNotes say what the prediction cannot see.
+	FailureNotes    []string `json:"failure_notes,omitempty"`
+	FailuresUnknown string   `json:"failures_unknown,omitempty"`
+}
+
+// Forecast predicts each single failure.
+func (c Cluster) Forecast() Forecast {
+	notes := []string{"pxrun cannot see shared switches, cables or power, or redundancy inside a server."}
+	if len(c.links()) > 0 {
+		notes = append(notes, "A link's row assumes that only corosync uses its network.")
+	}
+	if len(c.Locations) > 0 {
+		notes = append(notes, c.locationNotes()...)
+	}
+	unread := lists.Filter(onlineNodes(c.Ballot), func(node string) bool {
+		return c.Site != nil && (c.Site.Nodes[node] == nil || c.Site.Nodes[node].Memory == 0)
+	})
+	if len(unread) > 0 {
+		notes = append(notes, "The free memory of "+humanize.Few(unread, 5)+" is unknown, and is assumed to suffice.")
+	}
+	return Forecast{Failures: c.Table(), FailureNotes: notes}
+}
+
+func (c Cluster) locationNotes() (notes []string) {
+	located := c.locatedNodes()
+	machines := onlineNodes(c.Ballot)
+	for _, s := range c.Servers {
+		machines = lists.AppendNew(machines, s.Name)
+	}
+	if unknown := lists.Filter(machines, func(name string) bool { return !slices.Contains(located, name) }); len(unknown) > 0 {
+		notes = append(notes, "The location of "+humanize.Few(unknown, 5)+" is unknown, and is assumed to be a separate one.")
+	}
+	return notes
 }

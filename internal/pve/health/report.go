@@ -8,6 +8,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/nodestate"
 	"github.com/pxrun/pxrun/internal/plan/readiness"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/failure"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/remote/detach"
 )
@@ -42,6 +43,8 @@ type Report struct {
 	StaleAcceptances []StaleAcceptance `json:"stale_acceptances,omitempty"`
 	// Readiness is set likewise. It has an entry for each upgrade of the cluster.
 	Readiness []readiness.Readiness `json:"readiness,omitempty"`
+	// Forecast is set likewise. It says what each single failure would cause.
+	failure.Forecast
 
 	unseen []blindSpot
 	disks  map[int][]string

@@ -7,6 +7,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
+	"github.com/pxrun/pxrun/internal/pve/failure"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 )
 
@@ -87,11 +88,13 @@ func (m *sim) votes(set []int) Votes {
 	if m.single() {
 		return Votes{}
 	}
-	rest := m.s.Ballot.Without(m.without(set)...)
-	rest.DeviceOnline = (rest.DeviceOnline || m.arbiterBack) && m.lostArbiter() == ""
-	v := Votes{Left: rest.Total(), Needed: rest.Quorum()}
-	if rest.DeviceOnline && v.Left > 0 {
-		v.Device = rest.Device
+	ballot := m.s.Ballot
+	ballot.DeviceOnline = ballot.DeviceOnline || m.arbiterBack
+	loss := failure.Loss{Nodes: m.without(set), QDevice: m.lostArbiter() != ""}
+	count := failure.VotesWithout(ballot, loss)
+	v := Votes{Left: count.Left, Needed: count.Needed}
+	if ballot.DeviceOnline && !loss.QDevice && v.Left > 0 {
+		v.Device = ballot.Device
 	}
 	return v
 }
@@ -108,7 +111,7 @@ func (m *sim) lacksVotes(set []int) *Block {
 	if v.Left >= v.Needed {
 		return nil
 	}
-	device, look, fix := "", "pvecm status", "bring the offline nodes online, or set up a QDevice"
+	device, look, fix := "", "pvecm status", m.s.Ballot.Without(m.without(nil)...).Remedy()
 	if m.s.Ballot.Device > 0 && !m.s.Ballot.DeviceOnline {
 		device, look, fix = "; the QDevice does not vote", "corosync-qdevice-tool -s",
 			"bring the QDevice back: start corosync-qnetd on its host, and corosync-qdevice on all nodes"
@@ -151,13 +154,8 @@ func (m *sim) lacksCeph(set []int) (said string, wrong *Block) {
 		return "", nil
 	}
 	var parts []string
-	left := len(c.Quorum)
 	for _, name := range m.without(set) {
-		mon := slices.Contains(c.Monitors, name)
-		if mon && slices.Contains(c.Quorum, name) {
-			left--
-		}
-		if mon || len(c.OSDs[name]) > 0 {
+		if slices.Contains(c.Monitors, name) || len(c.OSDs[name]) > 0 {
 			parts = append(parts, name)
 		}
 	}
@@ -171,7 +169,9 @@ func (m *sim) lacksCeph(set []int) (said string, wrong *Block) {
 	block := func(saw, want, look string) *Block {
 		return &Block{Gate: CephGate, Saw: saw, Want: want, Look: look, Fix: "wait, or repair Ceph first"}
 	}
-	if needed := len(c.Monitors)/2 + 1; left < needed && len(c.Monitors) > 0 {
+	monitors := (&failure.Ceph{Monitors: len(c.Monitors), Quorum: c.Quorum}).MonitorsWithout(m.without(set))
+	left, needed := monitors.Left, monitors.Needed
+	if !monitors.Holds() {
 		return "", block(fmt.Sprintf("without %s, only %d of %d monitors would be left, %d short", names, left, len(c.Monitors), needed-left), fmt.Sprintf("%d monitors", needed), "ceph quorum_status")
 	}
 	said = fmt.Sprintf("%d of %d monitors left", left, len(c.Monitors))

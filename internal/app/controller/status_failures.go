@@ -1,0 +1,139 @@
+package controller
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/base/wait"
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/ceph"
+	"github.com/pxrun/pxrun/internal/pve/failure"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/infra"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/inventory"
+	"github.com/zclconf/go-cty/cty"
+)
+
+// predictFailures follows a reading of the cluster's health. It asks only for what reads does not have yet.
+func (m *Monitor) predictFailures(ctx context.Context, s *monitoredSite, cluster *inventory.Cluster, reads *sharedReads) failure.Forecast {
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(m.Timeout, readinessWithin))
+	defer cancel()
+	stored, _ := s.states.Load(cluster.Name)
+	members, _ := stored.([]pve.NodeState)
+	if !pve.Standalone(members) {
+		members = pve.MembersOf(members, pve.WantedCluster(cluster, s.doc.Site).Cluster)
+	}
+	c, err := reads.readCluster(ctx, cluster, members)
+	if err != nil {
+		return failure.Forecast{FailuresUnknown: err.Error()}
+	}
+	c.SetLocations(nil, siteVariables(s.doc.Site, cluster))
+	return c.Forecast()
+}
+
+func (r *sharedReads) readCluster(ctx context.Context, cluster *inventory.Cluster, members []pve.NodeState) (failure.Cluster, error) {
+	quorate := lists.Filter(members, func(s pve.NodeState) bool { return s.Writable })
+	hosts := lists.Map(quorate, func(s pve.NodeState) string { return s.Host })
+	if len(hosts) == 0 {
+		return failure.Cluster{}, errors.New("no reachable member has quorum")
+	}
+	nodes := wait.All(hosts, 64, func(host string) nodeReading { return r.readNode(ctx, host, host == hosts[0]) })
+	site, err := r.readGuests(ctx, hosts[0])
+	if err != nil {
+		return failure.Cluster{}, err
+	}
+	var locations []infra.Location
+	for i, n := range nodes {
+		if n.err != nil {
+			return failure.Cluster{}, fmt.Errorf("%s: %w", hosts[i], n.err)
+		}
+		site.Nodes[quorate[i].Hostname] = n.node
+		locations = append(locations, n.locations...)
+	}
+	own, err := r.readCeph(ctx, hosts)
+	if err != nil {
+		return failure.Cluster{}, err
+	}
+	c := failure.Observed(members, site, own)
+	c.Roles = infra.Find(site, locations, false)
+	for id, declared := range cluster.Infrastructure {
+		c.Roles.Add(id, lists.Map(declared, func(role string) infra.Role { return infra.Role(role) })...)
+	}
+	c.AddExternalServers()
+	return c, nil
+}
+
+type nodeReading struct {
+	node      *guest.Node
+	locations []infra.Location
+	err       error
+}
+
+// readNode takes one round trip at most. The first node is also asked for what all nodes have alike.
+func (r *sharedReads) readNode(ctx context.Context, host string, first bool) nodeReading {
+	commands := []transport.Command{infra.Probe, guest.NodeProbe()}
+	if first {
+		commands = append(commands, guest.Probe(), ceph.ProbeCluster())
+	}
+	missing := lists.Filter(commands, func(c transport.Command) bool {
+		_, known := r.answer(host, c)
+		return !known
+	})
+	conn, err := r.replay(ctx, host)
+	if err == nil && len(missing) > 0 {
+		_, err = conn.Batch(ctx, missing)
+	}
+	if err != nil {
+		return nodeReading{err: err}
+	}
+	located, _ := r.answer(host, infra.Probe)
+	locations, err := infra.Parse(located)
+	return nodeReading{node: guest.ReadNode(ctx, host, conn), locations: locations, err: err}
+}
+
+func (r *sharedReads) readGuests(ctx context.Context, host string) (*guest.Site, error) {
+	conn, err := r.replay(ctx, host)
+	if err != nil {
+		return nil, err
+	}
+	site, err := guest.Read(ctx, host, conn)
+	if err == nil && len(site.Unread) > 0 {
+		what := slices.Min(slices.Collect(maps.Keys(site.Unread)))
+		err = fmt.Errorf("cannot read the %s on %s: %s", what, host, site.Unread[what])
+	}
+	return site, err
+}
+
+// readCeph returns nil for a cluster without Ceph.
+func (r *sharedReads) readCeph(ctx context.Context, hosts []string) (own *ceph.Cluster, err error) {
+	c, err := ceph.ReadAny(ctx, hosts, r.replay)
+	switch {
+	case err != nil:
+	case c.Answers:
+		own = c
+	case len(c.Unread) > 0, c.Conf != nil && len(c.Conf.MonHosts) > 0:
+		err = errors.New("cannot read the state of Ceph: " + c.Silence)
+	}
+	return own, err
+}
+
+// siteVariables groups the nodes by their variable "site".
+func siteVariables(site *inventory.Site, cluster *inventory.Cluster) map[string][]string {
+	groups := map[string][]string{}
+	for _, node := range cluster.Nodes {
+		host, _ := site.Host(node)
+		v, set := host.Vars["site"]
+		plain := set && v.IsKnown() && !v.IsNull() && !v.IsMarked()
+		if plain && v.Type() == cty.String && v.AsString() != "" {
+			name := "site " + v.AsString()
+			groups[name] = append(groups[name], node)
+		}
+	}
+	return groups
+}

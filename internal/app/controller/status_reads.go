@@ -1,0 +1,87 @@
+package controller
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/pve/ceph"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/infra"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+)
+
+// sharedReads keeps the answers that the readiness check gets, so that the table of failures need not ask again.
+type sharedReads struct {
+	dial    engine.Connect
+	answers sync.Map // of transport.Result, by sharedRead
+}
+
+type sharedRead struct{ host, script string }
+
+func (r *sharedReads) connect(ctx context.Context, host string) (transport.Conn, error) {
+	conn, err := r.dial(ctx, host)
+	if err != nil {
+		return nil, err
+	}
+	return sharingConn{conn, r, host}, nil
+}
+
+func (r *sharedReads) answer(host string, c transport.Command) (transport.Result, bool) {
+	stored, _ := r.answers.Load(sharedRead{host, c.Script})
+	result, known := stored.(transport.Result)
+	return result, known
+}
+
+func (r *sharedReads) keepAnswer(host string, c transport.Command, result transport.Result) {
+	shared := []string{guest.Probe().Script, guest.NodeProbe().Script, infra.Probe.Script, ceph.ProbeCluster().Script}
+	if slices.Contains(shared, c.Script) {
+		r.answers.Store(sharedRead{host, c.Script}, result)
+	}
+}
+
+// replay returns a connection that runs only the commands whose answers are not known yet.
+func (r *sharedReads) replay(ctx context.Context, host string) (transport.Conn, error) {
+	conn, err := r.dial(ctx, host)
+	if err != nil {
+		return nil, err
+	}
+	return replayingConn{sharingConn{conn, r, host}}, nil
+}
+
+type sharingConn struct {
+	transport.Conn
+	reads *sharedReads
+	host  string
+}
+
+// Run implements transport.Conn.
+func (c sharingConn) Run(ctx context.Context, command transport.Command) (transport.Result, error) {
+	result, err := c.Conn.Run(ctx, command)
+	if err == nil {
+		c.reads.keepAnswer(c.host, command, result)
+	}
+	return result, err
+}
+
+// Batch implements transport.Conn.
+func (c sharingConn) Batch(ctx context.Context, commands []transport.Command) ([]transport.Result, error) {
+	results, err := c.Conn.Batch(ctx, commands)
+	if err == nil {
+		for i, result := range results {
+			c.reads.keepAnswer(c.host, commands[i], result)
+		}
+	}
+	return results, err
+}
+
+type replayingConn struct{ sharingConn }
+
+// Run implements transport.Conn.
+func (c replayingConn) Run(ctx context.Context, command transport.Command) (transport.Result, error) {
+	if result, known := c.reads.answer(c.host, command); known {
+		return result, nil
+	}
+	return c.sharingConn.Run(ctx, command)
+}

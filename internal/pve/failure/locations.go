@@ -1,0 +1,57 @@
+package failure
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
+)
+
+// SetLocations combines three sources: the CRUSH map, the buckets that the site declares for nodes that are not in that
+// map, and the nodes' variable "site". Both arguments have the nodes by the name of their location.
+func (c *Cluster) SetLocations(buckets, sites map[string][]string) {
+	c.Locations = c.crushLocations()
+	mapped := c.locatedNodes()
+	for name, nodes := range buckets {
+		unmapped := lists.Filter(nodes, func(node string) bool { return !slices.Contains(mapped, node) })
+		c.Locations[name] = append(c.Locations[name], unmapped...)
+	}
+	mapped = c.locatedNodes()
+	for name, nodes := range sites {
+		inBuckets := lists.Filter(nodes, func(node string) bool { return slices.Contains(mapped, node) })
+		maps.DeleteFunc(c.Locations, func(_ string, bucket []string) bool { return sameNodes(bucket, inBuckets) })
+		c.Locations[name] = nodes
+	}
+	maps.DeleteFunc(c.Locations, func(_ string, nodes []string) bool { return len(nodes) == 0 || len(nodes) == len(c.Ballot.Nodes) })
+}
+
+func (c *Cluster) crushLocations() map[string][]string {
+	locations := map[string][]string{}
+	if c.Ceph == nil {
+		return locations
+	}
+	add := func(node, host string) {
+		for _, b := range c.Ceph.Map.Buckets {
+			if b.Kind != "host" && b.Kind != "root" && c.Ceph.Map.Under(host, b.Kind) == b.Name {
+				name := b.Kind + " " + b.Name
+				locations[name] = lists.AppendNew(locations[name], node)
+			}
+		}
+	}
+	for _, v := range c.Ballot.Nodes {
+		add(v.Name, v.Name)
+	}
+	for _, o := range c.Ceph.Map.OSDs {
+		add(cmp.Or(o.NodeName, o.Host), o.Host)
+	}
+	return locations
+}
+
+func (c Cluster) locatedNodes() []string {
+	return slices.Concat(slices.Collect(maps.Values(c.Locations))...)
+}
+
+func sameNodes(a, b []string) bool {
+	return slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
+}

@@ -1,0 +1,94 @@
+package failure
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/ceph"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/infra"
+)
+
+// BallotOf counts the votes as the quorate members see them. The QDevice counts only if it votes on all of them.
+func BallotOf(members []pve.NodeState, online func(node string) bool) pve.Ballot {
+	conf := pve.NewestConf(members)
+	if conf == nil {
+		return pve.Ballot{}
+	}
+	device := conf.Device != nil
+	for _, s := range pve.Witnesses(members) {
+		if s.Quorum == nil {
+			continue
+		}
+		device = device && s.Quorum.Device != nil
+		for _, m := range s.Quorum.Members {
+			device = device && m.Casting()
+		}
+	}
+	return pve.BallotOf(conf, online, device)
+}
+
+// Observed describes a running cluster. own is nil without Ceph. The caller adds the servers and the locations.
+func Observed(members []pve.NodeState, site *guest.Site, own *ceph.Cluster) Cluster {
+	c := Cluster{Ballot: BallotOf(members, site.Online), Corosync: pve.NewestConf(members), Site: site, DeadLinks: map[string][]int{}}
+	if c.Corosync == nil {
+		c.Ballot.Nodes = lists.Map(site.Names(), func(name string) pve.Voter { return pve.Voter{Name: name, Votes: 1, Online: true} })
+	} else {
+		for _, dead := range pve.DeadLinks(c.Corosync, pve.Witnesses(members)) {
+			c.DeadLinks[dead.Node] = append(c.DeadLinks[dead.Node], dead.Link)
+		}
+	}
+	if own != nil {
+		c.Ceph = &Ceph{Monitors: own.Status.MonMap.NumMons, Map: *own.Map, Rules: own.Rules, Filesystems: own.Filesystems}
+		c.Ceph.Quorum = lists.Map(own.Status.QuorumNames, func(id string) string { return nodeOfDaemon(own.Conf, "mon", id, site) })
+		c.Ceph.MetadataServers = lists.Map(own.Conf.Daemons("mds"), func(id string) string { return nodeOfDaemon(own.Conf, "mds", id, site) })
+	}
+	return c
+}
+
+// nodeOfDaemon finds the node of a Ceph daemon, whose ID need not be the node's name.
+func nodeOfDaemon(conf *ceph.Conf, kind, id string, site *guest.Site) string {
+	host, address := conf.Place(kind, id)
+	for _, name := range site.Names() {
+		if n := site.Nodes[name]; n != nil && slices.Contains(n.Addrs, address) {
+			return name
+		}
+	}
+	return cmp.Or(host, id)
+}
+
+// AddExternalServers adds the server of each storage that no known guest or node provides.
+func (c *Cluster) AddExternalServers() {
+	var known []infra.Role
+	for _, roles := range c.Roles {
+		known = append(known, roles...)
+	}
+	for _, s := range c.Servers {
+		known = append(known, s.Roles...)
+	}
+	for _, s := range c.Site.Storages {
+		host := cmp.Or(s.Values["server"], s.Values["portal"])
+		if monitors := s.Values["monhost"]; monitors != "" {
+			host = "Ceph at " + strings.NewReplacer(",", " ", ";", " ").Replace(monitors)
+		}
+		if role := storageRole(s.ID); host != "" && !s.Is("disable") && !slices.Contains(known, role) {
+			c.AddServer(host, role)
+		}
+	}
+	if c.Corosync != nil && c.Corosync.Device != nil && !slices.Contains(known, infra.QDevice) {
+		c.AddServer(c.Corosync.Device.Host, infra.QDevice)
+	}
+}
+
+// AddServer gives a node or an external machine further roles.
+func (c *Cluster) AddServer(name string, roles ...infra.Role) {
+	i := slices.IndexFunc(c.Servers, func(s Server) bool { return s.Name == name })
+	if i < 0 {
+		i = len(c.Servers)
+		c.Servers = append(c.Servers, Server{Name: name})
+	}
+	c.Servers[i].Roles = lists.AppendNew(c.Servers[i].Roles, roles...)
+}
