@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/nodestate"
+	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/plan/progress"
 	"github.com/pxrun/pxrun/internal/plan/remedy"
 	"github.com/pxrun/pxrun/internal/plan/resume"
@@ -62,6 +63,8 @@ type Config struct {
 	Tags, SkipTags []string
 	// Accepted are the known problems that do not stop this run.
 	Accepted []checks.Acceptance
+	// FindOffline lets any runbook skip an accepted node that is switched off. It may be nil.
+	FindOffline offline.FindFunc
 	// NodeStates reads Summary.Nodes when the run ends. It may be nil.
 	NodeStates func(ctx context.Context, status event.Status) nodestate.Nodes
 	// Invocation words the remedy for refusals.

@@ -13,8 +13,10 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/offline"
+	"github.com/pxrun/pxrun/internal/plan/progress"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/inventory"
 )
 
 const (
@@ -56,30 +58,98 @@ func (b *book) isOffline(host string) bool {
 	return slices.ContainsFunc(b.offline, func(o offlineNode) bool { return o.name == host })
 }
 
-// offlineFinders are the tasks that can work while a node is off. There are none if another task needs every node.
+func (b *book) selectedTasks() []*node {
+	return lists.Filter(b.nodes, func(n *node) bool { return n.left == "" })
+}
+
+// offlineFinders are the tasks that examine every node of the cluster.
 func (b *book) offlineFinders() []*node {
-	selected := lists.Filter(b.nodes, func(n *node) bool { return n.left == "" })
-	finders := lists.Filter(selected, func(n *node) bool {
+	return lists.Filter(b.selectedTasks(), func(n *node) bool {
 		_, finds := n.task.Module.NewArgs().(offline.Finder)
-		return finds
+		return finds && b.rb.Cluster != nil
 	})
-	if len(finders) == 0 || b.rb.Cluster == nil || len(b.closers()) > 0 {
-		return nil
-	}
-	needsAll := func(n *node) bool { return n.spec.Wakes || traits.Of(n.task.Module).NeedsEveryNode }
-	if slices.ContainsFunc(selected, needsAll) {
-		return nil
-	}
-	return finders
 }
 
 // leaveOutOffline takes the nodes that are off out of the run. It reads nothing if all nodes answer.
 func (e *Engine) leaveOutOffline(ctx context.Context, b *book) {
-	finders := b.offlineFinders()
-	if len(finders) == 0 || e.cfg.Compare {
+	tasks := b.selectedTasks()
+	needsAll := func(n *node) bool { return n.spec.Wakes || traits.Of(n.task.Module).NeedsEveryNode }
+	if len(tasks) == 0 || len(b.closers()) > 0 || slices.ContainsFunc(tasks, needsAll) {
 		return
 	}
-	silent := e.silentNodes(ctx, b)
+	if finders := b.offlineFinders(); len(finders) > 0 && !e.cfg.Compare {
+		e.leaveOutByFinders(ctx, b, finders)
+		return
+	}
+	var found []offlineNode
+	for _, cluster := range b.rb.Site.Clusters {
+		found = append(found, e.findAcceptedOffline(ctx, b, cluster)...)
+	}
+	if len(found) > 0 {
+		b.leaveOut(found)
+	}
+}
+
+// findAcceptedOffline returns the nodes of a cluster that are off and accepted, and that the runbook can do without.
+func (e *Engine) findAcceptedOffline(ctx context.Context, b *book, cluster *inventory.Cluster) (found []offlineNode) {
+	if e.cfg.FindOffline == nil {
+		return nil
+	}
+	policy := checks.PolicyOf(e.cfg.Accepted, cluster.Name).Observed(e.accepted.noteMatch)
+	readsCluster := b.rb.Cluster != nil && b.rb.Cluster.Name == cluster.Name && slices.ContainsFunc(b.selectedTasks(), (*node).whole)
+	accepted := lists.Filter(cluster.Nodes, func(name string) bool {
+		concerned := readsCluster || slices.Contains(b.hosts, name)
+		return concerned && policy.WouldAllow(offlineNode{name: name}.problem())
+	})
+	silent := e.silentNodes(ctx, b, accepted)
+	if len(silent) == 0 {
+		return nil
+	}
+	t := &target{e: e, b: b, n: b.selectedTasks()[0], hosts: b.inventory(cluster.Nodes)}
+	for _, name := range e.cfg.FindOffline(ctx, cluster.Nodes, silent, t.Conn) {
+		needed := e.hasTakenDown(name) || e.hasWorkedOn(name) || b.hasWorkOnlyFor(silent, name)
+		if needed && !e.cfg.Compare {
+			continue
+		}
+		o := offlineNode{name: name}
+		o.excuse, _ = policy.Excuses(o.problem())
+		o.record(t)
+		found = append(found, o)
+	}
+	return found
+}
+
+func (o offlineNode) record(t *target) {
+	r := o.refusal()
+	t.Record(o.name, accept.Excused(module.Reading{Gate: r.Gate, Saw: r.Saw, Want: r.Want}, o.problem(), o.excuse))
+}
+
+// hasWorkOnlyFor reports whether the whole run, or a command, check or procedure, has the named node and only silent
+// hosts. Later tasks may rely on such work, as on a backup. A declared state can wait until the node is online.
+func (b *book) hasWorkOnlyFor(silent []string, name string) bool {
+	answers := func(host string) bool { return !slices.Contains(silent, host) }
+	onlyFor := func(hosts []string) bool { return slices.Contains(hosts, name) && !slices.ContainsFunc(hosts, answers) }
+	return onlyFor(b.hosts) || slices.ContainsFunc(b.selectedTasks(), func(n *node) bool {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		return n.acts() && onlyFor(n.hosts)
+	})
+}
+
+// acts reports whether a task does more than declare a state.
+func (n *node) acts() bool {
+	return n.spec.Purpose != module.State || n.spec.MayBeAway || traits.Of(n.task.Module).Effects&traits.Opaque != 0
+}
+
+// hasWorkedOn reports whether a resumed run has begun work on a node. The node may be down because of that work, so
+// the resume must not succeed without it.
+func (e *Engine) hasWorkedOn(name string) bool {
+	return e.cfg.Past != nil && slices.ContainsFunc(e.cfg.Past.Progress, func(p progress.Entry) bool { return p.Host == name })
+}
+
+// leaveOutByFinders also refuses a node that is off without an acceptance, and applies the old argument tolerate.
+func (e *Engine) leaveOutByFinders(ctx context.Context, b *book, finders []*node) {
+	silent := e.silentNodes(ctx, b, b.rb.Cluster.Nodes)
 	if len(silent) == 0 {
 		return
 	}
@@ -95,8 +165,7 @@ func (e *Engine) leaveOutOffline(ctx context.Context, b *book) {
 		case e.hasTakenDown(name), b.hasBlockOnlyFor(silent, name):
 		case excused:
 			o.excuse = excuse
-			r := o.refusal()
-			t.Record(name, accept.Excused(module.Reading{Gate: r.Gate, Saw: r.Saw, Want: r.Want}, o.problem(), excuse))
+			o.record(t)
 			found = append(found, o)
 		case rolls && b.needs(name):
 			found = append(found, offlineNode{name: name, excuse: checks.Excuse{Text: assumedExcuse}, refused: true})
@@ -125,16 +194,16 @@ func (b *book) leaveOut(nodes []offlineNode) {
 	}
 }
 
-// silentNodes are the nodes of the cluster that show no sign of life. A node that rejects the login is running.
-func (e *Engine) silentNodes(ctx context.Context, b *book) (silent []string) {
-	failures := wait.All(b.rb.Cluster.Nodes, e.cfg.Dials, func(name string) error {
+// silentNodes are those of the named nodes that show no sign of life. A node that rejects the login is running.
+func (e *Engine) silentNodes(ctx context.Context, b *book, names []string) (silent []string) {
+	failures := wait.All(names, e.cfg.Dials, func(name string) error {
 		_, err := e.links.get(ctx, b.rb.Site, name)
 		return err
 	})
 	for i, err := range failures {
 		away, ok := errors.AsType[*transport.UnreachableError](err)
 		if ok && away.Phase != "host key" && away.Phase != "authenticate" {
-			silent = append(silent, b.rb.Cluster.Nodes[i])
+			silent = append(silent, names[i])
 		}
 	}
 	return silent

@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/nodestate"
+	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
@@ -65,6 +66,10 @@ func (e *Engine) addNodeStates(ctx context.Context, done *event.RunDone) {
 		return
 	}
 	nodes := e.cfg.NodeStates(ctx, done.Status)
+	nodes = slices.DeleteFunc(nodes, func(n nodestate.Node) bool { // the summary lists skipped nodes separately
+		untouched := n.State == nodestate.InService || n.State == nodestate.Unknown
+		return untouched && slices.ContainsFunc(done.Summary.Offline, func(o offline.Skipped) bool { return o.Node == n.Name })
+	})
 	done.Summary.Nodes = nodes
 	for i, u := range done.Summary.Left {
 		if u.Guest != nil && slices.Contains(strings.Split(nodes.Of(u.About).Restarted, "\n"), u.Guest.Guest) {

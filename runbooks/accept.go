@@ -12,7 +12,9 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/checks"
 )
 
-var acceptSchema = &hcl.BodySchema{Attributes: []hcl.AttributeSchema{{Name: "reason", Required: true}, {Name: "until"}, {Name: "cluster"}}}
+var acceptSchema = &hcl.BodySchema{Attributes: []hcl.AttributeSchema{
+	{Name: "reason", Required: true}, {Name: "until"}, {Name: "cluster"}, {Name: "intermittent"},
+}}
 
 func (l *loader) loadAcceptances() {
 	for _, b := range l.decls.accepts {
@@ -64,6 +66,7 @@ func (l *loader) loadAcceptance(b *hcl.Block) checks.Acceptance {
 			l.report(diag.Error(diag.InvalidValue, fmt.Sprintf(`The argument "until" must be a date such as "2027-02-01", not %q.`, accepted.Until), at))
 		}
 	}
+	a.flag("intermittent", &accepted.Intermittent)
 	if attr := content.Attributes["cluster"]; attr != nil {
 		accepted.Cluster = l.nameReference(attr.Expr, "cluster", l.decls.clusters.order, "Specify the cluster with cluster = cluster.NAME.")
 	}

@@ -23,11 +23,16 @@ type Ballot struct {
 	DeviceOnline bool
 	// twoNode is corosync's option two_node, which counts only for a Pair.
 	twoNode bool
+	// waitsForAll says that a node that has just started may get no quorum until it has seen the other nodes.
+	waitsForAll bool
 }
 
 // BallotOf counts the votes that a corosync.conf gives out. online says which nodes are there.
 func BallotOf(conf *CorosyncConf, online func(name string) bool, deviceOnline bool) Ballot {
 	b := Ballot{twoNode: conf.Root.Sub("quorum").Get("two_node") == "1"}
+	waitForAll := conf.Root.Sub("quorum").Get("wait_for_all")
+	impliesWait := b.twoNode || (conf.Device != nil && conf.Device.Algorithm == "lms")
+	b.waitsForAll = waitForAll != "0" && (waitForAll != "" || impliesWait)
 	for _, n := range conf.Nodes {
 		b.Nodes = append(b.Nodes, Voter{Name: n.Name, Votes: n.Votes, Online: online(n.Name)})
 	}
@@ -123,6 +128,13 @@ func (b Ballot) Remedy() string {
 		return "bring the QDevice back"
 	}
 	return "add a node, or give each node one vote"
+}
+
+// RestartsAlone reports whether a node is the only one that is online, and regains quorum by itself after a reboot.
+// Expected votes that were lowered with "pvecm expected" do not survive a reboot, so they do not count.
+func (b Ballot) RestartsAlone(name string) bool {
+	alone := !slices.ContainsFunc(b.Nodes, func(v Voter) bool { return v.Online != (v.Name == name) })
+	return alone && b.Quorate() && !b.waitsForAll
 }
 
 // QuorumLossCost is what it means to take one node of a Pair down.

@@ -16,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/object"
@@ -167,7 +168,7 @@ func open(ctx context.Context, t module.Target, a args) (*reconcile.Session, err
 	if rest, ok := strings.CutPrefix(a.Path, "/nodes/"); ok && t.Cluster() != nil {
 		if node, _, _ := strings.Cut(rest, "/"); slices.Contains(t.Cluster().Nodes, node) {
 			if !t.Selected(node) {
-				return nil, &module.Refusal{Gate: a.Path, Saw: node + " is excluded by --limit", Fix: "add the node to --limit"}
+				return nil, &module.Refusal{Gate: a.Path, Saw: node + " is " + offline.WhyExcluded(t, node), Fix: offline.HowToInclude(t, node)}
 			}
 			return reconcile.OpenOn(ctx, t, node, a.Path)
 		}

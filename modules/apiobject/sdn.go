@@ -14,6 +14,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
@@ -128,6 +129,9 @@ func nodesBehind(ctx context.Context, s *reconcile.Session, view *members.View, 
 		return nil
 	}
 	for _, node := range view.Nodes {
+		if offline.Skips(s.Target, node) {
+			continue
+		}
 		outside := func(n pve.NodeState) bool { return n.Host == node && n.Err == nil && n.Conf == nil }
 		if node != s.Node && slices.ContainsFunc(view.States, outside) {
 			if conf.hasZoneOn(node) || conf.routesOn(node) {
@@ -224,6 +228,9 @@ var frrPackages = []string{"frr", "frr-pythontools"}
 // readyForReload refuses a node that would miss the reload, or on which the reload would fail or activate a staged file.
 func readyForReload(ctx context.Context, s *reconcile.Session, nodes []string, conf sdnConfig) error {
 	for _, node := range nodes {
+		if offline.Skips(s.Target, node) {
+			return s.Refuse(node+" is offline, but its network must be reloaded too", "all nodes", offline.HowToInclude(s.Target, node))
+		}
 		if !s.Target.Selected(node) {
 			return s.Refuse(node+" is excluded by --limit, but its network would be reloaded too", "all nodes", "run without --limit")
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/modules/internal/flows"
@@ -161,7 +162,7 @@ func findDownLinks(t module.Target, conf *pve.CorosyncConf, members []pve.NodeSt
 		for _, m := range members {
 			for _, peer := range conf.Nodes {
 				down := func(l pve.PeerLink) bool { return l.NodeID == peer.ID && l.Link == link && !l.Connected }
-				if slices.ContainsFunc(m.Links, down) {
+				if slices.ContainsFunc(m.Links, down) && !offline.Skips(t, peer.Name) {
 					pairs = append(pairs, min(m.Hostname, peer.Name)+" and "+max(m.Hostname, peer.Name))
 				}
 			}

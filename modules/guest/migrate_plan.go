@@ -10,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/guest"
@@ -112,7 +113,7 @@ func (w *world) decide(chosen []guest.Guest, args migrateArgs, mine map[int]bool
 func leftOut(t module.Target, g guest.Guest, to string) bool {
 	for _, node := range []string{g.Node, to} {
 		if node != "" && !t.Selected(node) {
-			t.Warn(g.Node, fmt.Sprintf("skipping %s: %s is excluded by --limit", g, node))
+			t.Warn(g.Node, fmt.Sprintf("skipping %s: %s is %s", g, node, offline.WhyExcluded(t, node)))
 			return true
 		}
 	}

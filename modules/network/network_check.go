@@ -11,6 +11,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
@@ -154,7 +155,7 @@ func measure(ctx context.Context, t module.Target, args networkCheckArgs) (*netw
 	var errs []error
 	for _, s := range pve.ReadCluster(ctx, t.Cluster().Nodes, pve.Options{}, t.Conn) {
 		if s.Err != nil && !t.Selected(s.Host) {
-			t.Warn(s.Host, "not checked: the node is unreachable and excluded by --limit")
+			t.Warn(s.Host, "not checked: the node is unreachable and "+offline.WhyExcluded(t, s.Host))
 			v.absent = append(v.absent, s.Host)
 			v.wanted.Nodes = slices.DeleteFunc(v.wanted.Nodes, func(n pve.WantedNode) bool { return n.Name == s.Host })
 			continue

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/guest"
@@ -225,6 +226,8 @@ func (p *planning) source() (src blueprint, known bool, err error) {
 		err = p.refuse(fmt.Sprintf("the creation of %s is not finished", g), "a complete source", "apply the task of the source guest first")
 	case g.Kind == guest.CT && d.Running():
 		err = p.refuse(g.String()+" is running", "a template, or a stopped container", "shut down the source container first")
+	case offline.Skips(p.t, g.Node):
+		err = p.refuse(fmt.Sprintf("%s is on %s, which is offline", g, g.Node), "a source on a node that is online", offline.HowToInclude(p.t, g.Node))
 	case !p.t.Selected(g.Node):
 		err = p.refuse(fmt.Sprintf("%s is on %s, which --limit excludes", g, g.Node), "a source on a node that is part of the run", "add that node to --limit")
 	}

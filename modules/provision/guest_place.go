@@ -9,6 +9,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/ha"
@@ -159,7 +160,7 @@ func (p *planning) unfit(node *guest.Node, n needs, ranks map[string]int, choosi
 	case node.Err != nil:
 		return lack{saw: node.Err.Error(), look: "pvecm status", fix: "bring the node back online, or choose another node"}
 	case !p.t.Selected(node.Name):
-		return lack{saw: "the node is excluded by --limit", fix: "add the node to --limit"}
+		return lack{saw: "the node is " + offline.WhyExcluded(p.t, node.Name), fix: offline.HowToInclude(p.t, node.Name)}
 	case n.readers != nil && !slices.Contains(n.readers, node.Name):
 		return lack{saw: "only " + strings.Join(n.readers, ", ") + " can read the guest's backup", fix: "choose a node that can read the backup, or share the storage"}
 	case choosing && ranks[node.Name] < 0:

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/config"
@@ -123,9 +124,9 @@ func (p *planning) decide() ([]module.Change, error) {
 	if err := p.identify(g, have); err != nil {
 		return nil, err
 	}
-	if !p.t.Selected(g.Node) && !p.comparing {
+	if offline.Skips(p.t, g.Node) || (!p.t.Selected(g.Node) && !p.comparing) {
 		if !module.Performing(p.t) {
-			p.t.Warn(g.Node, fmt.Sprintf("skipping %s: %s is excluded by --limit", g, g.Node))
+			p.t.Warn(g.Node, fmt.Sprintf("skipping %s: %s is %s", g, g.Node, offline.WhyExcluded(p.t, g.Node)))
 		}
 		return nil, nil
 	}

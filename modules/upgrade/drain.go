@@ -157,7 +157,7 @@ func (d drainer) situation(w *world, args drainArgs, node string, away []string)
 		Policies: w.successors.withhold(args.policies()), Return: rolling.Return(args.BringHome),
 		Reserve: reserve, Overcommit: args.Overcommit, Speeds: w.speeds(args),
 		Scheduler: w.Scheduler, Space: w.Space, Drained: slices.Sorted(maps.Keys(w.ledgers)),
-		DeferStops: args.DeferStops && w.small(), QuorumLoss: args.QuorumLoss, Servers: w.servers,
+		DeferStops: args.DeferStops && w.small(), QuorumLoss: args.QuorumLoss, Servers: w.servers, Spares: w.spares,
 	}
 }
 

@@ -25,6 +25,7 @@ import (
 
 // world is a cluster as it is now, for those that empty its nodes and fill them again.
 type world struct {
+	spares []string // the nodes that the run skips because they are off
 	*guest.Site
 	states []pve.NodeState
 	// seen has the same states for the gates, with the clocks.
@@ -61,7 +62,7 @@ func lookThrough(
 	}
 	names := t.Cluster().Nodes
 	asked := slices.DeleteFunc(slices.Clone(names), func(n string) bool { return slices.Contains(away, n) })
-	w := &world{}
+	w := &world{spares: offline.Nodes(t)}
 	first := likely(offline.Without(t, asked), avoid)
 	var site *guest.Site
 	var nodes map[string]*guest.Node

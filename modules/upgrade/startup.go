@@ -15,7 +15,10 @@ import (
 )
 
 // small reports whether the site is a single node, or two without a QDevice.
-func (w *world) small() bool { return len(w.Names()) == 1 || w.ballot().Pair() }
+func (w *world) small() bool {
+	hasSpare := len(w.Names()) == 2 && len(w.spares) == 1
+	return len(w.Names()) == 1 || w.ballot().Pair() || hasSpare
+}
 
 // stage names the group of changes for guests with the same startup order.
 func stage(group string, g guest.Guest) string {

@@ -155,3 +155,78 @@ func TestScenarioOfflineNodeDuringMaintenance(t *testing.T) {
 		w.requireBack()
 	})
 }
+
+func TestScenarioOfflineSpareOfAPair(t *testing.T) {
+	const twoNode = `s/provider: .*/&\n  two_node: 1`
+	for name, pair := range map[string]struct {
+		edit string
+		code int
+	}{
+		"qdevice":       {"", done},
+		"no wait":       {twoNode + `\n  wait_for_all: 0/`, done},
+		"waits for all": {twoNode + "/", 6},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := sleepy(2, "pve1")
+			s.arbiter = pair.edit == ""
+			if !s.arbiter {
+				noHA(&s)
+			}
+			onSmallSite(t, s, func(w *world, c *controller) {
+				w.watch.end()
+				if !s.arbiter {
+					w.must("pve1", "cd /etc/pve && sed 's/config_version: .*/config_version: 99/; "+pair.edit+"' corosync.conf >new && mv new corosync.conf && sleep 5")
+				}
+				w.switchOff("pve1")
+				old := w.must("pve2", "uname -r")
+				c.onSite(6, "plan rolling_upgrade") // the guests need a policy
+				out := c.onSite(pair.code, "apply rolling_upgrade --auto-approve --arg soak=1s --arg policy=shutdown")
+				w.t.Log(out)
+				require.Equal(w.t, pair.code == done, old != w.must("pve2", "uname -r"))
+				require.NotRegexp(w.t, "pve1.*: in service", out)
+				for _, g := range s.guests {
+					require.Len(w.t, w.lab.Guests().Where(g.ID), 1, "guest %d", g.ID)
+				}
+			})
+		})
+	}
+}
+
+func TestScenarioOfflineNodeInTheRunbooksOfASite(t *testing.T) {
+	s := sleepy(3)
+	s.more = `accept "offline:pve1" {
+  reason       = "saves power"
+  intermittent = true
+}
+runbook "state" {
+  cluster = cluster.lab
+  task "corosync_link" "links" {}
+  task "file" "note" {
+    path    = "/root/note"
+    content = "x"
+  }
+}
+runbook "work" {
+  cluster = cluster.lab
+  task "command" "copy" {
+    hosts = ["pve1"]
+    run   = "true"
+  }
+  task "command" "delete" { run = "rm /root/note" }
+}
+`
+	inWorld(t, s, func(t *testing.T, w *world) {
+		c := w.controller()
+		require.NotContains(t, c.onSite(done, "status"), "remove the accept")
+		w.must("pve1", "systemctl stop ssh")
+		c.onSite(4, "plan state")
+		w.switchOff("pve1")
+		c.onSite(4, "plan state --limit pve1")
+		c.onSite(done, "plan state --out "+w.path("plan"))
+		c.expect(done, "apply", w.path("plan"))
+		c.onSite(4, "apply work --auto-approve")
+		require.Contains(t, c.onSite(done, "drift state"), "saves power")
+		w.switchOn("pve1")
+		c.onSite(2, "drift state")
+	})
+}

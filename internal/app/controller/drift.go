@@ -12,9 +12,12 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/app/drift"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/plan/rights"
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/existing"
+	"github.com/pxrun/pxrun/internal/pve/presence"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/runbooks"
@@ -94,7 +97,7 @@ func (c *Controller) DriftOfOne(ctx context.Context, r Request, undeclared bool,
 	report.Devices = lists.Map(devices.List(), c.Secrets.Redact)
 	if undeclared {
 		s.findUndeclared(ctx, report, all)
-	} else if report.Tasks == 0 && len(report.Unknown) == 0 {
+	} else if report.Tasks == 0 && len(report.Unknown) == 0 && !slices.ContainsFunc(all, skipsNodes) {
 		return nil, Invalid("no task of %s declares a desired state, so nothing was compared", strings.Join(report.Runbooks, ", "))
 	}
 	if ctx.Err() != nil {
@@ -102,6 +105,8 @@ func (c *Controller) DriftOfOne(ctx context.Context, r Request, undeclared bool,
 	}
 	return report, nil
 }
+
+func skipsNodes(p drift.Planned) bool { return p.Plan != nil && len(p.Plan.Offline) > 0 }
 
 // driftRunbooks names the runbooks to plan, and says why others are left out. It reads no secret.
 func (c *Controller) driftRunbooks(ctx context.Context, r Request, undeclared bool) (names, leftOut []string, err error) {
@@ -248,6 +253,10 @@ func (s *session) findUndeclared(ctx context.Context, report *drift.Report, all 
 		var nodes []existing.Node
 		reached := map[string]transport.Conn{}
 		for i, name := range names {
+			if why, skipped := s.excuseOffline(ctx, cluster, name, errs[i]); skipped {
+				report.SkipOffline(name, s.c.Secrets.Redact(why.Text))
+				continue
+			}
 			if errs[i] != nil {
 				report.AddUnknown(drift.Place{Cluster: cluster.Name, Host: name}, errs[i], s.c.Secrets.Redact)
 				continue
@@ -259,6 +268,15 @@ func (s *session) findUndeclared(ctx context.Context, report *drift.Report, all 
 		report.Access = rights.List(report.Access, s.survey(ctx, reached, s.compared, everything))
 		report.AddUndeclared(cluster.Name, all, existing.All(ctx, s.c.Modules.All(), nodes), s.c.Secrets.Redact)
 	}
+}
+
+// excuseOffline returns the acceptance of a node that could not be read because it is off.
+func (s *session) excuseOffline(ctx context.Context, cluster *inventory.Cluster, node string, failure error) (checks.Excuse, bool) {
+	why, accepted := checks.PolicyOf(s.acceptances(), cluster.Name).Excuses(pve.OfflineProblem(node))
+	if _, silent := errors.AsType[*transport.UnreachableError](failure); !silent || !accepted {
+		return why, false
+	}
+	return why, len(presence.FindOffline(ctx, cluster.Nodes, []string{node}, s.net.Conn)) > 0
 }
 
 // quorateConn refuses a node whose copy of /etc/pve may be old or missing.

@@ -66,7 +66,7 @@ func expiryNotice(a checks.Acceptance) schedule.Condition {
 func (v review) judgeAcceptance(ctx context.Context, a checks.Acceptance) (c schedule.Condition, known bool) {
 	stale := health.StaleAcceptance{Acceptance: a, Expired: a.Expired(v.c.Now())}
 	c = schedule.Condition{Name: "expired " + a.Name + " " + a.Until, Holds: true, News: stale.String() + "\nTo do: " + stale.Remedy()}
-	if stale.Expired || !a.SeenByStatus() {
+	if stale.Expired || a.Intermittent || !a.SeenByStatus() {
 		return c, stale.Expired
 	}
 	c.Name = fmt.Sprintf("gone %s %.4x", a.Name, sha256.Sum256([]byte(a.Reason))) // another reason is another acceptance

@@ -22,6 +22,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/lease"
 	"github.com/pxrun/pxrun/internal/pve/packages"
+	"github.com/pxrun/pxrun/internal/pve/presence"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/runbooks"
@@ -244,6 +245,7 @@ func (s *session) start(cfg engine.Config, bus *event.Bus, signals *Interrupts) 
 	}
 	cfg.BeginBy = s.req.BeginBy
 	cfg.Accepted = s.acceptances()
+	cfg.FindOffline = presence.FindOffline
 	cfg.Invocation = s.describeInvocation(cfg.Command)
 	cfg.Tested = s.req.Tested
 	if s.req.Saved != nil {

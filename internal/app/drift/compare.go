@@ -10,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/plan/prose"
@@ -64,6 +65,9 @@ func (r *Report) Compare(p Planned, redact func(string) string) {
 	}
 	r.Findings = finding.List(r.Findings)
 	r.Access = rights.List(r.Access, p.Plan.Undeclared)
+	for _, n := range p.Plan.Offline {
+		r.SkipOffline(n.Node, redact(n.Override))
+	}
 	modules := p.modules()
 	for _, t := range p.Plan.Tasks {
 		spec, at := modules[t.Step].Spec(), Place{Cluster: p.cluster(), Task: t.Step, Module: t.Module}
@@ -86,6 +90,11 @@ func (r *Report) Compare(p Planned, redact func(string) string) {
 			}
 		}
 	}
+}
+
+// SkipOffline notes a node that is not compared because it is off and accepted.
+func (r *Report) SkipOffline(node, acceptance string) {
+	r.LeftOut = lists.AppendNew(r.LeftOut, fmt.Sprintf("node %s and its guests: the node is offline (%s)", node, acceptance))
 }
 
 // host adds the differences of one host and item. It reports whether anything was compared.

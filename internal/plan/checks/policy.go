@@ -13,6 +13,8 @@ type Acceptance struct {
 	Reason string `json:"reason,omitempty"`
 	// Until is the last day on which it applies, as YYYY-MM-DD in the controller's time zone. Empty means no end.
 	Until string `json:"until,omitempty"`
+	// Intermittent says that the problem comes and goes, so its absence is no reason to remove the block.
+	Intermittent bool `json:"-"`
 	// Cluster limits it to one cluster.
 	Cluster string `json:"cluster,omitempty"`
 	// Place is the file and line of the block; empty for a flag.

@@ -6,9 +6,13 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
-// Finder is implemented by the arguments of a module whose runbook can work while a node is off.
+// FindFunc returns those of a cluster's unreachable nodes that the quorate nodes see as offline.
+type FindFunc func(ctx context.Context, nodes, unreachable []string, connect func(context.Context, string) (transport.Conn, error)) []string
+
+// Finder is implemented by the arguments of a module that examines every node, whatever the hosts of its task are.
 type Finder interface {
 	// FindOffline returns those of the unreachable nodes that the quorate nodes see as offline.
 	FindOffline(ctx context.Context, t module.Target, unreachable []string) []string
@@ -34,6 +38,22 @@ func Skips(t module.Target, node string) bool { return slices.Contains(Nodes(t),
 // Without returns the nodes that the run does not skip.
 func Without(t module.Target, nodes []string) []string {
 	return slices.DeleteFunc(slices.Clone(nodes), func(node string) bool { return Skips(t, node) })
+}
+
+// WhyExcluded says why the run does not work on a node. It completes "the node is".
+func WhyExcluded(t module.Target, node string) string {
+	if Skips(t, node) {
+		return "offline"
+	}
+	return "excluded by --limit"
+}
+
+// HowToInclude is the fix for a change that needs a node on which the run does not work.
+func HowToInclude(t module.Target, node string) string {
+	if Skips(t, node) {
+		return "power " + node + " on"
+	}
+	return "add the node to --limit"
 }
 
 // Skipped is such a node in a plan or a summary.

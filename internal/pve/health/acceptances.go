@@ -30,6 +30,9 @@ func (s StaleAcceptance) Remedy() string {
 	if s.Expired {
 		return "fix the problem and remove the accept block at " + s.Place + ", or extend the block's expiry date"
 	}
+	if checks.CheckOf(s.Name) == checks.Offline {
+		return "remove the accept block at " + s.Place + ", or set intermittent = true in the block if the node is often powered off"
+	}
 	return "remove the accept block at " + s.Place + ". Otherwise the block will hide this problem if the problem returns"
 }
 
@@ -42,7 +45,7 @@ func StaleAcceptances(all []checks.Acceptance, clusters []string, reports []Repo
 			return (a.Cluster == "" || a.Cluster == cluster) && (!read || r.mayHave(a))
 		}
 		gone := len(reports) > 0 && a.SeenByStatus() && !slices.ContainsFunc(clusters, possibleIn)
-		if gone || a.Expired(now) {
+		if (gone && !a.Intermittent) || a.Expired(now) {
 			stale = append(stale, StaleAcceptance{Acceptance: a, Expired: a.Expired(now)})
 		}
 	}

@@ -49,7 +49,9 @@ func (l *Locker) verdict(host, verb string, r transport.Result) (said answer, er
 		}
 		switch word {
 		case "held":
-			return said, l.conflict(host, file, left, strings.Join(lines[i+1:], ""))
+			other := l.conflict(host, file, left, strings.Join(lines[i+1:], ""))
+			other.inPmxcfs = place == "cluster"
+			return said, other
 		case "off":
 			return said, fmt.Errorf("%s %w", host, errPowersOff)
 		case "busy":

@@ -174,8 +174,9 @@ func each(n int, do func(i int)) {
 
 // conflict is a lease of somebody else.
 type conflict struct {
-	locked *engine.LockedError
-	left   time.Duration
+	locked   *engine.LockedError
+	left     time.Duration
+	inPmxcfs bool // the host has no lease of its own
 }
 
 func (c *conflict) Error() string { return c.locked.Error() }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/pxrun/pxrun/engine"
 )
@@ -57,6 +58,26 @@ func (l *Locker) Holder(ctx context.Context, host string, connect engine.Connect
 		return other.locked
 	}
 	return nil
+}
+
+// Stranded returns the run whose lease exists only in pmxcfs, and the time until that lease has expired on all nodes.
+// A run leaves such a lease if it ends while the cluster has no quorum. The time is zero if a node cannot be read or
+// has a lease of its own. Nothing is written.
+func (l *Locker) Stranded(ctx context.Context, nodes []string, connect engine.Connect) (run string, left time.Duration) {
+	looker := l.holding(anybody, []byte("{}"), connect)
+	errs := make([]error, len(nodes))
+	each(len(nodes), func(i int) { _, errs[i] = looker.step(ctx, "look", nodes[i]) })
+	for _, err := range errs {
+		other, held := errors.AsType[*conflict](err)
+		switch {
+		case err == nil:
+		case !held || !other.inPmxcfs:
+			return "", 0
+		case other.left > left:
+			run, left = other.locked.Owner.Run, other.left
+		}
+	}
+	return run, min(left, l.cfg.TTL)
 }
 
 // reached are the hosts that answered.

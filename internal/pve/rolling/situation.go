@@ -31,6 +31,8 @@ type Situation struct {
 	Drained []string
 	// Tolerated are nodes that may be out without the run's doing: they do not count against its number.
 	Tolerated []string
+	// Spares are the nodes that the run skips because they are switched off.
+	Spares []string
 	// Absent names the problems of the nodes that are down or do not answer.
 	Absent   map[string]checks.Problem
 	Policies Policies

@@ -6,10 +6,32 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ha"
+	"github.com/pxrun/pxrun/internal/pve/infra"
 )
 
-// single reports whether there is one node, in a cluster or not.
-func (m *sim) single() bool { return len(m.places) == 1 && len(m.s.Ballot.Nodes) <= 1 }
+// single reports whether there is one node, in a cluster or not, apart from a spare that is off.
+func (m *sim) single() bool {
+	return (len(m.places) == 1 && len(m.s.Ballot.Nodes) <= 1) || m.restartsAlone()
+}
+
+// restartsAlone reports whether one of two nodes is off, and the other regains quorum by itself after a reboot.
+func (m *sim) restartsAlone() bool {
+	ballot := m.s.Ballot
+	if len(ballot.Nodes) != 2 || len(m.s.Away) > 0 {
+		return false
+	}
+	for _, g := range m.s.Servers.Guests() {
+		if m.s.Servers.Has(g.ID, infra.QDevice) {
+			ballot.DeviceOnline = false // a guest cannot start before its node has quorum
+		}
+	}
+	for i, spare := range ballot.Nodes {
+		if slices.Contains(m.s.Spares, spare.Name) && ballot.RestartsAlone(ballot.Nodes[1-i].Name) {
+			return true
+		}
+	}
+	return false
+}
 
 // alone decides about a running guest of a single node.
 func (m *sim) alone(l *leaving) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/wait"
+	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/guest"
@@ -20,7 +21,8 @@ import (
 
 // Facts are what the gates are judged by, read at one time.
 type Facts struct {
-	Node string
+	spares []string // the nodes that the run skips because they are off
+	Node   string
 	// Proxmox says that the node has Proxmox VE. Err is why it could not be read.
 	Proxmox bool
 	Err     error
@@ -107,6 +109,7 @@ type reader struct {
 // Read reads everything that the gates rest on: each node in one round trip, then Ceph.
 func Read(ctx context.Context, t module.Target, node string, o ReadOptions) Facts {
 	r := &reader{t: t, o: o, node: node, f: Facts{Node: node, Spans: map[string]Span{}}, said: map[string]frame.Answers{}, began: time.Now()}
+	r.f.spares = offline.Nodes(t)
 	names := clusterOf(t, node)
 	r.f.States = make([]pve.NodeState, len(names))
 	all := pool.New().WithMaxGoroutines(64)
@@ -211,6 +214,14 @@ func (r *reader) clocks() {
 
 // elsewhere takes what all nodes have alike from a quorate one, the two that were asked for it first.
 func (r *reader) elsewhere(ctx context.Context) {
+	if r.f.besideSpare() {
+		own := r.said[r.node]
+		if r.ask(ctx, r.node, tellingProbe).Err == nil {
+			r.f.HA = ha.Of(r.node, r.said[r.node])
+		}
+		r.said[r.node] = own
+		return
+	}
 	for pass := range 2 {
 		for i, s := range r.f.States {
 			if s.Host == r.node || s.Err != nil || !s.Writable || slices.Contains(r.o.Away, s.Host) {

@@ -79,6 +79,9 @@ func (f Facts) down(o Options) []string {
 	if conf == nil {
 		return nil
 	}
+	if f.besideSpare() {
+		return slices.DeleteFunc(conf.Names(), func(name string) bool { return name == f.own() })
+	}
 	var out []string
 	for _, name := range conf.Names() {
 		offline := func(s pve.NodeState) bool {
@@ -132,6 +135,9 @@ const quorumLook = "corosync-quorumtool -s, on every node"
 // alive and votes on every node that stays (reference §7.5).
 func (f Facts) quorum(o Options) (Verdict, *module.Votes) {
 	const want = "quorum without this node, confirmed by all remaining nodes"
+	if f.besideSpare() {
+		return f.quorumAlone(o), nil
+	}
 	staying := f.witnesses(o)
 	if why := f.disagreement(staying); why != "" {
 		return closed(Quorum, why, want, quorumLook, "first make sure that all nodes report the same cluster members"), nil

@@ -210,7 +210,7 @@ func (w well) membership() Verdict {
 	if why := w.f.disagreement(append(slices.Clone(others), self)); why != "" && len(bad) == 0 {
 		bad = append(bad, why)
 	}
-	if len(others) == 0 {
+	if len(others) == 0 && !w.f.besideSpare() {
 		bad = append(bad, "no other node can be queried")
 	}
 	if len(bad) > 0 {

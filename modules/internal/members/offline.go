@@ -2,35 +2,12 @@ package members
 
 import (
 	"context"
-	"slices"
-	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/base/wait"
-	"github.com/pxrun/pxrun/internal/pve"
-	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/internal/pve/presence"
 )
 
 // FindOffline returns those of the unreachable nodes that every quorate node lists as offline.
 func FindOffline(ctx context.Context, t module.Target, unreachable []string) []string {
-	read := transport.Command{Argv: []string{"timeout", "10", "cat", "/etc/pve/.members"}, Timeout: 30 * time.Second}
-	others := lists.Filter(t.Cluster().Nodes, func(node string) bool { return !slices.Contains(unreachable, node) })
-	views := wait.All(others, 64, func(node string) *pve.Members {
-		r, err := Exec(ctx, t, node, read)
-		if err != nil {
-			return nil
-		}
-		view, _ := pve.ParseMembers(r.Stdout) // a node whose list cannot be read is no witness
-		return view
-	})
-	return lists.Filter(unreachable, func(node string) bool { return seenOffline(views, node) })
-}
-
-func seenOffline(views []*pve.Members, node string) bool {
-	quorate := lists.Filter(views, func(v *pve.Members) bool { return v != nil && v.Cluster != nil && bool(v.Cluster.Quorate) })
-	return len(quorate) > 0 && !slices.ContainsFunc(quorate, func(v *pve.Members) bool {
-		member, listed := v.Member(node)
-		return !listed || member.Online
-	})
+	return presence.FindOffline(ctx, t.Cluster().Nodes, unreachable, t.Conn)
 }
