@@ -48,6 +48,9 @@ type sighting struct {
 
 // Found keeps a finding of a task that declares a state and is being planned. Any other is a warning.
 func (t *target) Found(f finding.Finding) {
+	if t.b.isOffline(f.Host) { // the plan names the skipped node once
+		return
+	}
 	t.mu.Lock()
 	listed := t.collects
 	t.mu.Unlock()

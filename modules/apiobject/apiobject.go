@@ -107,6 +107,9 @@ func apiObject() module.Module {
 		Name: name, Summary: "Manage an object by its Proxmox VE API path, if no other module supports it", Doc: apiObjectDoc, Scope: module.PerCluster, ExplicitFacts: true,
 	}, module.Funcs[args, outputs]{
 		Plan: func(ctx context.Context, t module.Target, a args) ([]module.Change, error) {
+			if onOfflineNode(t, a) {
+				return nil, nil
+			}
 			s, err := open(ctx, t, a)
 			if err != nil {
 				return nil, err
@@ -134,6 +137,9 @@ func apiObject() module.Module {
 			return changes, err
 		},
 		Read: func(ctx context.Context, t module.Target, a args) (outputs, error) {
+			if onOfflineNode(t, a) {
+				return outputs{}, nil
+			}
 			s, err := open(ctx, t, a)
 			if err != nil {
 				return outputs{}, err
@@ -163,12 +169,17 @@ func proveFlows(ctx context.Context, t module.Target, a args, c module.Change) e
 	return err
 }
 
+// onOfflineNode reports whether the object belongs to a node that the run skips.
+func onOfflineNode(t module.Target, a args) bool {
+	return slices.ContainsFunc(offline.Nodes(t), func(node string) bool { return strings.HasPrefix(a.Path, "/nodes/"+node+"/") })
+}
+
 // open goes to the node that a path names: through another, pvesh would pass secrets on as arguments.
 func open(ctx context.Context, t module.Target, a args) (*reconcile.Session, error) {
 	if rest, ok := strings.CutPrefix(a.Path, "/nodes/"); ok && t.Cluster() != nil {
 		if node, _, _ := strings.Cut(rest, "/"); slices.Contains(t.Cluster().Nodes, node) {
 			if !t.Selected(node) {
-				return nil, &module.Refusal{Gate: a.Path, Saw: node + " is " + offline.WhyExcluded(t, node), Fix: offline.HowToInclude(t, node)}
+				return nil, &module.Refusal{Gate: a.Path, Saw: node + " is excluded by --limit", Fix: "add the node to --limit"}
 			}
 			return reconcile.OpenOn(ctx, t, node, a.Path)
 		}

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/offline"
 	fw "github.com/pxrun/pxrun/internal/pve/firewall"
 	"github.com/pxrun/pxrun/modules/internal/flows"
 )
@@ -44,7 +43,7 @@ func (w *world) onNftables(want fw.File) []string {
 
 // prove refuses a change that cannot be loaded and checked on each node, or that closes a flow.
 func (w *world) prove(t module.Target, want fw.File, warn func(host, text string)) error {
-	refusals := append(w.unguarded(t), w.blocked(t, want)...)
+	refusals := append(w.unguarded(t.Selected), w.blocked(t, want)...)
 	if nodes := w.onNftables(want); len(nodes) > 0 && w.at.scope != fw.Guest {
 		refusals.Add(&module.Refusal{
 			Gate: w.gate, Saw: "the option nftables is set on " + strings.Join(nodes, ", "), Look: "grep nftables /etc/pve/nodes/*/host.fw",
@@ -61,7 +60,7 @@ func (w *world) prove(t module.Target, want fw.File, warn func(host, text string
 	return nil
 }
 
-func (w *world) unguarded(t module.Target) (refusals module.Refusals) {
+func (w *world) unguarded(selected func(host string) bool) (refusals module.Refusals) {
 	for _, member := range w.view.Nodes {
 		r := &module.Refusal{Host: member, Gate: w.gate, Want: "all nodes reachable, so that the new rules can be verified and reverted"}
 		i := slices.IndexFunc(w.nodes, func(n node) bool { return n.name == member })
@@ -72,7 +71,7 @@ func (w *world) unguarded(t module.Target) (refusals module.Refusals) {
 			r.Host, r.Saw, r.Look, r.Fix = "", "the member "+member+" is not in the inventory", "pvecm nodes", "add the node to the \"cluster\" block"
 		case w.nodes[i].err != nil:
 			r.Saw, r.Look, r.Fix = w.nodes[i].err.Error(), "pvecm status", "bring the node back online, or remove it from the cluster"
-		case affected && !t.Selected(member):
+		case affected && !selected(member):
 			r.Saw, r.Fix = member+" is excluded by --limit, but would load the rules too", "add the node to --limit"
 		case affected && w.nodes[i].stopped:
 			r.Saw, r.Want, r.Look = "pve-firewall is not running", "a running daemon, which loads the rules", "pve-firewall status"

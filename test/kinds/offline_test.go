@@ -20,11 +20,18 @@ func TestScenarioTheWholeSiteWithANodeThatIsOff(t *testing.T) {
 			return s.expect(code, append(strings.Fields(line), "-i", s.dir)...)
 		}
 		pxrun(0, "apply site --auto-approve")
+		imported := filepath.Join(s.home, "imported.hcl")
+		s.expect(0, "import", "root@192.0.2.11", "--guests", "-o", imported)
 		accept := []byte(`accept "offline:pve1" { reason = "saves power" }`)
 		require.NoError(t, os.WriteFile(filepath.Join(s.dir, "accept.hcl"), accept, 0o600))
 		s.lab.Machine("pve1").PowerOff()
 		<-time.After(5 * time.Minute)
 
+		for _, l := range []string{"drift", "plan site", "drift --undeclared"} {
+			t.Log(s.run(append(strings.Fields(l), "-i", s.dir)...))
+		} //DBG
+		t.Log(s.run("drift", "-i", imported, "-i", filepath.Join(s.dir, "accept.hcl"))) //DBG
+		s.expect(0, "plan", "site", "--detailed-exitcode", "--accept", "offline:pve1", "-i", imported)
 		pxrun(0, "drift")
 		s.shellOn("pve2", "pvesh set /cluster/backup/nightly --schedule 12:00")
 		require.NotContains(t, pxrun(2, "drift --undeclared"), "no route")

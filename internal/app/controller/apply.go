@@ -35,6 +35,9 @@ func (c *Controller) Apply(ctx context.Context, r Request, signals *Interrupts) 
 	if err := s.connect(ctx); err != nil {
 		return "", err
 	}
+	if err := s.awaitStrandedLease(ctx); err != nil {
+		return "", err
+	}
 	if err := s.inheritPolicies(ctx); err != nil {
 		return "", err
 	}

@@ -28,6 +28,25 @@ func (c *Controller) Lease(ctx context.Context, net Network, host string) *engin
 	return lease.New(lease.Config{}).Holder(ctx, host, net.Conn)
 }
 
+// awaitStrandedLease lets a rollback wait for the lease of a run that ended while the cluster had no quorum. Nobody can
+// delete that lease. Ignoring it would be unsafe: it would end the rollback as soon as quorum returns.
+func (s *session) awaitStrandedLease(ctx context.Context) error {
+	if !s.isRollback() {
+		return nil
+	}
+	reading, cancel := context.WithTimeout(ctx, 15*time.Second)
+	defer cancel()
+	run, left := lease.New(lease.Config{}).Stranded(reading, s.book.Cluster.Nodes, s.net.Conn)
+	if left == 0 {
+		return nil
+	}
+	s.c.View.Info(fmt.Sprintf("waiting %s until the lease of run %s expires: that run could not remove it from /etc/pve", left, run))
+	if engine.SystemClock().Sleep(ctx, left+time.Second) != nil {
+		return Exit(engine.ExitInterrupted)
+	}
+	return nil
+}
+
 // machineOf is the host of user@host. Under sudo several users share a state folder.
 func machineOf(owner string) string { return owner[strings.LastIndex(owner, "@")+1:] }
 
