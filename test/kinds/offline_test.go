@@ -29,8 +29,6 @@ func TestScenarioTheWholeSiteWithANodeThatIsOff(t *testing.T) {
 
 		for _, l := range []string{"drift", "plan site", "drift --undeclared"} {
 			t.Log(s.run(append(strings.Fields(l), "-i", s.dir)...))
-		} //DBG
-		t.Log(s.run("drift", "-i", imported, "-i", filepath.Join(s.dir, "accept.hcl"))) //DBG
 		s.expect(0, "plan", "site", "--detailed-exitcode", "--accept", "offline:pve1", "-i", imported)
 		pxrun(0, "drift")
 		s.shellOn("pve2", "pvesh set /cluster/backup/nightly --schedule 12:00")

@@ -173,15 +173,13 @@ func TestScenarioOfflineSpareOfAPair(t *testing.T) {
 				noHA(&s)
 			}
 			onSmallSite(t, s, func(w *world, c *controller) {
-				w.watch.end()
 				if !s.arbiter {
 					w.must("pve1", "cd /etc/pve && sed 's/config_version: .*/config_version: 99/; "+pair.edit+"' corosync.conf >new && mv new corosync.conf && sleep 5")
 				}
 				w.switchOff("pve1")
 				old := w.must("pve2", "uname -r")
 				c.onSite(6, "plan rolling_upgrade") // the guests need a policy
-				out := c.onSite(pair.code, "apply rolling_upgrade --auto-approve --arg soak=1s --arg policy=shutdown")
-				w.t.Log(out)
+				out := c.onSite(pair.code, "apply rolling_upgrade --auto-approve --arg soak=1s --arg policy=shutdown --arg containers=shutdown")
 				require.Equal(w.t, pair.code == done, old != w.must("pve2", "uname -r"))
 				require.NotRegexp(w.t, "pve1.*: in service", out)
 				for _, g := range s.guests {
