@@ -42,6 +42,7 @@ func TestStatusTakesTwoRoundTripsOnceItIsLoggedIn(t *testing.T) {
 				countTripsOfStatus(t, f)
 				if size.nodes == 3 {
 					countTripsOfReadiness(t, f)
+					countTripsOfFailures(t, f)
 					countExchangesOfUpgradePlan(t, f)
 				}
 			})
@@ -84,6 +85,22 @@ func countTripsOfReadiness(t *testing.T, f *faraway) {
 	trips := int((far.took("all", "")[0]-near.took("all", "")[0]).Round(rtt)/rtt) - tripsToConnect - tripsToLogIn
 	require.LessOrEqual(t, trips, tripsForLease+tripsToCallAPI+tripsForClocks+tripsToAskCeph+tripsToCheckVMs)
 	require.Len(t, far.took("connect", "pve1"), 1, "the plan uses the connection of the report")
+}
+
+// countTripsOfFailures checks that the table repeats no read of the readiness check, and takes one batch without that check.
+func countTripsOfFailures(t *testing.T, f *faraway) {
+	t.Helper()
+	status := []string{"status", f.path("site.hcl"), "--failures", "--json"}
+	_, shared, withReadiness := f.pxrun(0, 0, status...)
+	_, own, alone := f.pxrun(0, 0, append(status, "--no-readiness")...)
+	require.Contains(t, shared, `"failures":[`)
+	require.Contains(t, own, `"failures":[`)
+	got := map[string]int{}
+	for _, h := range f.lab.Spec().Hosts {
+		got[h.Name] = len(withReadiness.took("exchange", h.Name))
+		require.Len(t, alone.took("exchange", h.Name), 2, h.Name)
+	}
+	require.Equal(t, map[string]int{"pve1": 0, "pve2": 0, "pve3": 0}, got, "the exchanges of health and readiness alone")
 }
 
 // countExchangesOfUpgradePlan guards the reads that an upgrade repeats before each node. A new one should travel with another.

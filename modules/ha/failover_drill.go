@@ -18,8 +18,8 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/boot"
+	"github.com/pxrun/pxrun/internal/pve/failure"
 	"github.com/pxrun/pxrun/internal/pve/guest"
-	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
@@ -136,7 +136,13 @@ func planDrill(ctx context.Context, t module.Target, args failoverDrillArgs, tur
 	snapshot := health.Read(ctx, t.Cluster().Nodes, t.Conn)
 	wanted := pve.WantedCluster(t.Cluster(), t.Site())
 	refusals := refuseUnhealthy(t, node, args, health.Judge(snapshot, wanted))
-	refusals = append(refusals, w.drillGates(node, args, votesOf(snapshot.States(), wanted.Cluster))...)
+	ballot := votesOf(snapshot.States(), wanted.Cluster)
+	outcome, err := w.predictDrill(ctx, t, node, ballot)
+	if err != nil {
+		return nil, err
+	}
+	refusals = append(refusals, w.drillGates(node, args, ballot, outcome)...)
+	refusals = append(refusals, refuseUnstartable(t, node, outcome)...)
 	refusals = append(refusals, refuseLostServers(ctx, t, node, "failover drill on "+node, snapshot.States())...)
 	if refusal := cephBears(ctx, t, w.actor, node); refusal != nil {
 		refusals = append(refusals, refusal)
@@ -210,17 +216,10 @@ const lrmAge = 30 * time.Second
 // votesOf counts the votes of a cluster as its members see them.
 func votesOf(states []pve.NodeState, cluster string) pve.Ballot {
 	members := pve.MembersOf(states, cluster)
-	conf := pve.NewestConf(members)
-	if conf == nil {
-		return pve.Ballot{}
-	}
 	online := func(name string) bool {
 		return slices.ContainsFunc(members, func(m pve.NodeState) bool { return m.Writable && m.Members.Online(name) })
 	}
-	casting := slices.ContainsFunc(members, func(m pve.NodeState) bool {
-		return m.Quorum != nil && m.Quorum.Device != nil && m.Quorum.Device.Votes > 0
-	})
-	return pve.BallotOf(conf, online, casting)
+	return failure.BallotOf(members, online)
 }
 
 // refuseUnhealthy refuses the problems of the cluster that are not accepted.
@@ -238,15 +237,15 @@ func refuseUnhealthy(t module.Target, node string, args failoverDrillArgs, r hea
 }
 
 // drillGates are the reasons not to cut a node off now: the drill may cost what it says, and no more.
-func (w *world) drillGates(node string, args failoverDrillArgs, b pve.Ballot) module.Refusals {
+func (w *world) drillGates(node string, args failoverDrillArgs, b pve.Ballot, o failure.Outcome) module.Refusals {
 	var refusals module.Refusals
 	gate := "failover drill on " + node
 	refuse := func(saw, want, look, fix string) *module.Listed {
 		return refusals.Add(&module.Refusal{Host: node, Gate: gate, Saw: saw, Want: want, Look: look, Fix: fix})
 	}
-	if rest := b.Without(node); !rest.Quorate() {
-		refuse(fmt.Sprintf("without the node, %d of %d votes remain, but %d are needed", rest.Total(), rest.Expected(), rest.Quorum()), "quorum without the node",
-			"pvecm status", "add a node or a QDevice first")
+	if !o.Quorum {
+		refuse(fmt.Sprintf("without the node, %d of %d votes remain, but %d are needed", o.Votes.Left, b.Expected(), o.Votes.Needed), "quorum without the node",
+			"pvecm status", b.Remedy())
 	}
 	if w.Manager == nil || len(w.startedOn(node)) == 0 {
 		refuse("no HA guest is running on the node", "at least one running HA guest for the drill", "ha-manager status",
@@ -264,15 +263,16 @@ func (w *world) drillGates(node string, args failoverDrillArgs, b pve.Ballot) mo
 			}
 		}
 	}
-	for _, sid := range w.startedOn(node) {
-		if home, alone := ha.Stranded(w.Rules, w.nodes)[sid]; alone && home == node {
-			refuse(fmt.Sprintf("a strict HA rule restricts %s to %s", sid, node), "another node for every HA guest", "ha-manager rules config",
+	for _, g := range o.Down {
+		if g.Cause == failure.NoTarget {
+			refuse(fmt.Sprintf("HA could not restart %s: %s", g.SID, g.Why), "another node for every HA guest", "ha-manager rules config",
 				"change the rule, or set the guest's HA state to \"stopped\" for the drill")
 		}
 	}
 	var lost []string
 	for _, g := range w.Guests {
-		_, managed := w.Resource(g.SID)
+		resource, listed := w.Resource(g.SID)
+		managed := listed && resource.State != "ignored"
 		if g.Node == node && !managed && g.Running != "stopped" && !g.Template {
 			lost = append(lost, g.SID)
 		}

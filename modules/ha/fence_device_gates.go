@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/boot"
+	"github.com/pxrun/pxrun/internal/pve/failure"
 	"github.com/pxrun/pxrun/modules/internal/gates"
 )
 
@@ -61,10 +62,10 @@ func (d device) clusterRefuses(ctx context.Context, t module.Target) module.Refu
 	var refusals module.Refusals
 	states := pve.ReadCluster(ctx, t.Cluster().Nodes, pve.Options{Brief: true}, t.Conn)
 	b := votesOf(states, t.Cluster().Name)
-	if rest := b.Without(d.node); b.Quorate() && !rest.Quorate() {
+	if rest := failure.VotesWithout(b, failure.Loss{Nodes: []string{d.node}}); b.Quorate() && !rest.Holds() {
 		refusals = append(refusals, &module.Refusal{
-			Host: d.node, Gate: "cut the power of " + d.node, Saw: fmt.Sprintf("without the node, %d of %d votes remain, but %d are needed", rest.Total(), rest.Expected(),
-				rest.Quorum()),
+			Host: d.node, Gate: "cut the power of " + d.node, Saw: fmt.Sprintf("without the node, %d of %d votes remain, but %d are needed", rest.Left, b.Expected(),
+				rest.Needed),
 			Want: "quorum without the node", Look: "pvecm status", Fix: "bring the other nodes back first",
 		})
 	}

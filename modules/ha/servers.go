@@ -9,6 +9,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/failure"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/infra"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
@@ -37,14 +38,14 @@ func refuseLostServers(ctx context.Context, t module.Target, node, gate string, 
 			Host: node, Gate: gate, Saw: h.Saw, Want: h.Want, Look: h.Look, Fix: "migrate " + h.Server.String() + " to another node first",
 		})...)
 	}
-	rest := votesOf(states, t.Cluster().Name).Without(node)
-	withDevice := rest.Quorate()
-	rest.DeviceOnline = false
-	if outage.Arbiter != "" && withDevice && !rest.Quorate() {
+	ballot := votesOf(states, t.Cluster().Name)
+	withDevice := failure.VotesWithout(ballot, failure.Loss{Nodes: []string{node}})
+	rest := failure.VotesWithout(ballot, failure.Loss{Nodes: []string{node}, QDevice: outage.Arbiter != ""})
+	if withDevice.Holds() && !rest.Holds() {
 		refusals = append(refusals, accept.Named(&module.Refusal{
 			Host: node, Gate: gate, Want: "quorum without the node", Look: "pvecm status", Fix: "migrate that guest to another node first",
 			Saw: fmt.Sprintf("the QDevice goes down with %s, so %d of %d votes remain, but %d are needed",
-				outage.Arbiter, rest.Total(), rest.Expected(), rest.Quorum()),
+				outage.Arbiter, rest.Left, ballot.Expected(), rest.Needed),
 		}, rolling.VotesProblem(node)))
 	}
 	return refusals

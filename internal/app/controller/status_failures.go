@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/pve"
@@ -17,6 +18,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/infra"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/runbooks"
 	"github.com/zclconf/go-cty/cty"
 )
 
@@ -33,7 +35,7 @@ func (m *Monitor) predictFailures(ctx context.Context, s *monitoredSite, cluster
 	if err != nil {
 		return failure.Forecast{FailuresUnknown: err.Error()}
 	}
-	c.SetLocations(nil, siteVariables(s.doc.Site, cluster))
+	c.SetLocations(declaredBuckets(s.doc, cluster), siteVariables(s.doc.Site, cluster))
 	return c.Forecast()
 }
 
@@ -121,6 +123,31 @@ func (r *sharedReads) readCeph(ctx context.Context, hosts []string) (own *ceph.C
 		err = errors.New("cannot read the state of Ceph: " + c.Silence)
 	}
 	return own, err
+}
+
+// declaredBuckets groups the nodes by the CRUSH locations in the runbooks. The CRUSH map lacks nodes without OSDs.
+func declaredBuckets(doc *runbooks.Document, cluster *inventory.Cluster) map[string][]string {
+	type locator interface {
+		Locations() (kind string, byNode map[string]string)
+	}
+	groups := map[string][]string{}
+	for _, book := range doc.Builds() {
+		for _, t := range book.Tasks() {
+			if _, locates := t.Module.NewArgs().(locator); !locates {
+				continue
+			}
+			args, known := doc.KnownArguments(t, engine.Scope{}).(locator)
+			if !known {
+				continue
+			}
+			kind, byNode := args.Locations()
+			for _, node := range lists.Filter(cluster.Nodes, func(node string) bool { return byNode[node] != "" }) {
+				name := kind + " " + byNode[node]
+				groups[name] = lists.AppendNew(groups[name], node)
+			}
+		}
+	}
+	return groups
 }
 
 // siteVariables groups the nodes by their variable "site".

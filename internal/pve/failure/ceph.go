@@ -71,7 +71,7 @@ const managerPool = ".mgr"
 
 // countCeph ignores fenced nodes: they boot again, and their daemons need no corosync quorum.
 func (p *prediction) countCeph() {
-	p.Storage = true
+	p.Storage = len(onlineNodes(p.Ballot.Without(p.loss.Nodes...))) > 0
 	if p.Ceph == nil {
 		return
 	}

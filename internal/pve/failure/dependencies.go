@@ -6,8 +6,10 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/infra"
+	"github.com/pxrun/pxrun/internal/pve/storage"
 )
 
 // isInterrupted reports whether a provider goes down, even if it returns.
@@ -45,7 +47,8 @@ func (p *prediction) disturbedProviders() (disturbed []provider) {
 func (p *prediction) isLost(s provider, lost []provider) bool {
 	switch {
 	case s.guest != nil:
-		return p.stopped[s.guest.ID].Cause != "" || p.neededAmong(lost, s.guest) != ""
+		staysDown := p.stops(s.guest) && p.stopped[s.guest.ID].Target == ""
+		return staysDown || p.neededAmong(lost, s.guest) != ""
 	case s.host != "":
 		return slices.Contains(p.loss.Nodes, s.host) || slices.Contains(p.loss.Servers, s.host)
 	}
@@ -73,21 +76,28 @@ func (p *prediction) followDependencies() {
 		}
 	}
 	slices.Sort(p.LostStorages)
-	p.Storage = p.Storage && len(p.LostStorages) == 0
+	p.Storage = p.Storage && !slices.ContainsFunc(p.LostStorages, p.holdsDisks)
 	disturbed := p.disturbedProviders()
 	for _, g := range p.running {
 		p.addGuest(g, p.neededAmong(lost, g), p.neededAmong(disturbed, g))
 	}
 }
 
+// holdsDisks is false for a storage that has only backups, ISO images or templates.
+func (p *prediction) holdsDisks(id string) bool {
+	s, known := config.FindSection(p.Site.Storages, id)
+	return !known || !storage.Rejects(s, "images") || !storage.Rejects(s, "rootdir")
+}
+
 func (p *prediction) addGuest(g *guest.Guest, lostServer, restartingServer string) {
 	switch fate, stopped := p.stopped[g.ID]; {
-	case fate.Cause != "":
+	case stopped && fate.Target == "":
 		p.Down = append(p.Down, fate)
 	case stopped && lostServer != "":
 		p.Down = append(p.Down, affected(g, NoServer, "cannot start without "+lostServer))
 	case stopped:
-		if restartingServer != "" {
+		if restartingServer != "" && fate.Cause == "" {
+			fate.Cause = NoServer
 			fate.Why = "only if " + restartingServer + " is back before HA gives up"
 		}
 		p.Restarted = append(p.Restarted, fate)

@@ -51,7 +51,7 @@ type Outcome struct {
 	Votes  Count `json:"votes"`
 	// Fenced are the nodes that reset themselves, because they lose quorum while their watchdog is armed.
 	Fenced []string `json:"fenced,omitempty"`
-	// Storage is false if Ceph, a pool or a shared storage stops.
+	// Storage is false if Ceph, a pool or a shared storage for guest disks stops.
 	Storage      bool     `json:"storage"`
 	LostStorages []string `json:"lost_storages,omitempty"`
 	// Monitors and Copies are Ceph's. Copies has the worst case of each pool.
@@ -87,7 +87,7 @@ type Guest struct {
 	Why    string `json:"why,omitempty"`
 }
 
-// Cause classifies why a guest does not run.
+// Cause classifies why a guest does not run, or why its restart is at risk.
 type Cause string
 
 // The causes.
@@ -104,8 +104,10 @@ const (
 
 // Survives reports whether quorum and storage hold, and every HA guest runs afterwards.
 func (o Outcome) Survives() bool {
-	stranded := slices.ContainsFunc(o.Down, func(g Guest) bool { return g.Cause != NoHA })
-	return o.Quorum && o.Storage && !stranded && len(o.Hung) == 0
+	stranded := slices.ContainsFunc(o.Down, func(g Guest) bool { return g.Cause != NoHA && g.Cause != Failed })
+	atRisk := slices.ContainsFunc(o.Restarted, func(g Guest) bool { return g.Cause != "" })
+	guestsRun := !stranded && !atRisk && len(o.Hung) == 0
+	return o.Quorum && o.Storage && guestsRun
 }
 
 // Without predicts the outcome of a loss. Parts that are already down stay down.

@@ -16,10 +16,12 @@ type model struct {
 	nodes   []string
 	running []*guest.Guest
 	// managed are the running HA guests by service ID.
-	managed   map[string]*guest.Guest
-	ha        *ha.State
-	recovery  ha.Recovery
-	providers []provider
+	managed map[string]*guest.Guest
+	// relocations has max_relocate by service ID.
+	relocations map[string]int
+	ha          *ha.State
+	recovery    ha.Recovery
+	providers   []provider
 }
 
 // provider is something that guests or the cluster depend on. One of guest, host and pools is set.
@@ -48,6 +50,10 @@ func newModel(c Cluster) *model {
 		m.ha = m.Site.HA
 	}
 	m.recovery = m.ha.Recovery(m.nodes)
+	m.relocations = map[string]int{}
+	for _, r := range m.ha.Resources {
+		m.relocations[r.SID] = r.MaxRelocate
+	}
 	online := onlineNodes(c.Ballot)
 	for i := range m.Site.Guests {
 		g := &m.Site.Guests[i]

@@ -18,7 +18,7 @@ func BallotOf(members []pve.NodeState, online func(node string) bool) pve.Ballot
 	if conf == nil {
 		return pve.Ballot{}
 	}
-	device := conf.Device != nil
+	device := conf.Device != nil && slices.ContainsFunc(members, func(s pve.NodeState) bool { return s.Quorum != nil })
 	for _, s := range pve.Witnesses(members) {
 		if s.Quorum == nil {
 			continue

@@ -18,7 +18,7 @@ func (p *prediction) recoverGuests() {
 		case !p.stops(g):
 		case slices.Contains(p.loss.Guests, g.ID):
 			p.stopped[g.ID] = affected(g, Failed, "the failed server")
-		case !g.ByHA() && slices.Contains(p.Fenced, g.Node):
+		case !p.Quorum && slices.Contains(p.Fenced, g.Node):
 			p.stopped[g.ID] = affected(g, NoQuorum, "no quorum")
 		case g.Managed.State != "started":
 			p.stopped[g.ID] = affected(g, NoHA, "not managed by HA")
@@ -125,33 +125,44 @@ func (s *scheduler) recoverGuest(g *guest.Guest) Guest {
 	s.assigned[g.SID()] = targets[0]
 	s.addLoad(g, targets[0])
 	failover := guest.Failover{Storages: s.Site.Storages, Jobs: g.Jobs, Mappings: s.Site.Mappings}
-	resource, _ := s.ha.Resource(g.SID())
+	disksOnly := guest.Guest{ID: g.ID, Node: g.Node, Volumes: g.Volumes}
+	var failed Guest
 	for attempt, node := range targets {
-		if attempt > resource.MaxRelocate {
+		if attempt > s.relocations[g.SID()] {
 			break
 		}
-		if why := failover.Obstacle(*g, node); why != "" {
+		n := cmp.Or(s.Site.Nodes[node], &guest.Node{})
+		switch why := failover.Obstacle(*g, node); {
+		case why != "" && failover.Obstacle(disksOnly, node) != "":
 			return affected(g, LocalPart, why)
-		}
-		if s.reserveMemory(g, node) {
-			s.assigned[g.SID()] = node
-			return Guest{ID: g.ID, SID: g.SID(), Name: g.Name, Target: node}
+		case why != "":
+			failed = affected(g, LocalPart, why)
+		case g.Kind == guest.VM && n.Memory > 0 && g.Memory > n.Memory+n.Swap:
+			failed = affected(g, NoMemory, "larger than the memory of "+node)
+		default:
+			return s.startGuest(g, node, n)
 		}
 	}
-	return affected(g, NoMemory, "not enough free memory on "+targets[0])
+	return failed
 }
 
-// reserveMemory counts a VM in full. A container's memory is only a limit, so its present use counts.
-func (s *scheduler) reserveMemory(g *guest.Guest, node string) bool {
+// startGuest counts a VM's memory in full. A container's memory is only a limit, so its present use counts.
+// The kernel overcommits: a guest that does not fit still starts.
+func (s *scheduler) startGuest(g *guest.Guest, node string, n *guest.Node) Guest {
+	started := affected(g, "", "")
+	started.Target = node
+	s.assigned[started.SID] = node
 	need := g.Memory
 	if g.Kind == guest.CT {
 		need = cmp.Or(int64(s.ha.GuestUsage[g.ID].Used.Memory), need)
 	}
-	n := s.Site.Nodes[node]
-	known := n != nil && n.Memory > 0
-	if known && s.taken[node]+need > n.Available {
-		return false
-	}
 	s.taken[node] += need
-	return true
+	switch {
+	case n.Memory > 0 && s.taken[node] > n.Available:
+		started.Cause = NoMemory
+		started.Why = node + " lacks the free memory, and may kill guests"
+	case len(g.Jobs) > 0:
+		started.Why = "from the last replica"
+	}
+	return started
 }

@@ -244,16 +244,3 @@ func common(a, b []string) []string {
 	}
 	return out
 }
-
-// Stranded lists resources that a strict rule binds to a single node: nothing can take them over when it fails.
-func Stranded(rules []Rule, nodes []string) map[string]string {
-	out := map[string]string{}
-	for _, r := range rules {
-		if left := common(r.Preferred(nodes).Names(), nodes); r.Type == NodeAffinity && r.Strict && !r.Disabled && len(left) == 1 {
-			for _, sid := range r.Resources {
-				out[sid] = left[0]
-			}
-		}
-	}
-	return out
-}

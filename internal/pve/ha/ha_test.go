@@ -252,7 +252,11 @@ func TestCommentsAreReadAsStored(t *testing.T) {
 	}
 }
 
-func TestStrandedCountsTheNodesThatAreLeft(t *testing.T) {
+func TestRecoveryCountsTheNodesThatAreLeft(t *testing.T) {
 	rules := []ha.Rule{avoiding("a", "vm:1"), avoiding("a,b", "vm:2"), placed("old", true, "a,gone", "vm:3")}
-	require.Equal(t, map[string]string{"vm:2": "c", "vm:3": "a"}, ha.Stranded(rules, []string{"a", "b", "c"}))
+	recovery := (&ha.State{Rules: rules}).Recovery([]string{"a", "b", "c"})
+	for sid, want := range map[string][]string{"vm:1": {"b"}, "vm:2": nil, "vm:3": nil} {
+		targets, _ := recovery.Targets(sid, "c")
+		require.Equal(t, want, targets, sid)
+	}
 }

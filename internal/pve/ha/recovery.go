@@ -27,7 +27,6 @@ func (s *State) Recovery(nodes []string) Recovery {
 			r.home[resource.SID] = Rule{ID: g.Name, Nodes: g.Nodes, Strict: g.Restricted}
 		}
 	}
-	var positive conflicts
 	found := Conflicts(s.Rules, nodes)
 	for _, rule := range s.Rules {
 		ignored := slices.ContainsFunc(found, func(c Conflict) bool { return !c.Kept && slices.Contains(c.Rules, rule.ID) })
@@ -42,13 +41,27 @@ func (s *State) Recovery(nodes []string) Recovery {
 				r.apart[sid] = append(r.apart[sid], rule)
 			}
 		default:
-			positive.together = append(positive.together, rule)
+			r.joinPartners(rule.Resources)
 		}
 	}
-	for _, b := range positive.bundles() {
-		r.shareRules(b.resources)
+	for sid, partners := range r.together {
+		if sid == partners[0] {
+			r.shareRules(partners)
+		}
 	}
 	return r
+}
+
+// joinPartners makes one set of some guests and their partners.
+func (r Recovery) joinPartners(guests []string) {
+	var all []string
+	for _, sid := range guests {
+		all = lists.AppendNew(all, sid)
+		all = lists.AppendNew(all, r.together[sid]...)
+	}
+	for _, sid := range all {
+		r.together[sid] = all
+	}
 }
 
 // shareRules applies the rules of each guest to all guests that must run together with it.
@@ -64,7 +77,6 @@ func (r Recovery) shareRules(together []string) {
 	for _, sid := range together {
 		r.home[sid] = home
 		r.apart[sid] = apart
-		r.together[sid] = together
 	}
 }
 
@@ -87,6 +99,22 @@ func (r Recovery) Targets(sid, from string) (targets []string, why string) {
 
 // Partners returns the guests that must run on one node with a guest, including that guest.
 func (r Recovery) Partners(sid string) []string { return r.together[sid] }
+
+// Home returns the node affinity or the group that applies to a guest.
+func (r Recovery) Home(sid string) (Rule, bool) { return r.home[sid], r.home[sid].Nodes != nil }
+
+// Separated returns the guests that must not run on the node of a guest.
+func (r Recovery) Separated(sid string) (others []string) {
+	for _, rule := range r.apart[sid] {
+		for _, other := range rule.Resources {
+			if other != sid && !slices.Contains(r.together[sid], other) {
+				others = lists.AppendNew(others, other)
+				others = lists.AppendNew(others, r.together[other]...)
+			}
+		}
+	}
+	return others
+}
 
 // TargetsAmong is Targets when only some nodes are online. nodeOf returns the node that runs an HA guest, or "".
 func (r Recovery) TargetsAmong(sid string, online []string, nodeOf func(sid string) string) (targets []string, why string) {
@@ -129,9 +157,9 @@ func (r Recovery) taken(sid string, nodeOf func(string) string) (nodes map[strin
 	nodes = map[string]bool{}
 	for _, rule := range r.apart[sid] {
 		rules = lists.AppendNew(rules, rule.ID)
-		for _, other := range rule.Resources {
-			nodes[nodeOf(other)] = true
-		}
+	}
+	for _, other := range r.Separated(sid) {
+		nodes[nodeOf(other)] = true
 	}
 	return nodes, rules
 }

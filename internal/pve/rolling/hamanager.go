@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 )
 
@@ -68,13 +69,13 @@ func newPlacement(m *sim) *placement {
 	if state == nil || len(p.index) == 0 {
 		return p
 	}
-	p.groups(m, state)
+	p.groups(state)
 	p.rules(m, state)
 	return p
 }
 
-// groups reads the groups of Proxmox VE 8, and who wants back to a better node.
-func (p *placement) groups(m *sim, state *ha.State) {
+// groups reads which guests return to a better node.
+func (p *placement) groups(state *ha.State) {
 	groups := map[string]ha.Group{}
 	for _, g := range state.Groups {
 		groups[g.Name] = g
@@ -82,7 +83,6 @@ func (p *placement) groups(m *sim, state *ha.State) {
 	for _, r := range state.Resources {
 		p.failback[r.SID] = r.Failback
 		if g, ok := groups[r.Group]; ok && r.Group != "" {
-			p.home(m, r.SID, g.Nodes, g.Restricted)
 			p.failback[r.SID] = !g.NoFailback
 		}
 	}
@@ -117,75 +117,24 @@ func (p *placement) rules(m *sim, state *ha.State) {
 		p.ignored = append(p.ignored, c.String())
 	}
 	for _, r := range rules {
-		switch {
-		case r.Disabled || bad[r.ID]:
-		case r.Unknown() != "":
+		if !r.Disabled && !bad[r.ID] && r.Unknown() != "" {
 			for _, sid := range r.Resources {
 				p.unknown[sid] = r.Unknown()
 			}
-		case r.Type == ha.NodeAffinity:
-			for _, sid := range r.Resources {
-				p.home(m, sid, r.Preferred(names), r.Strict)
-			}
-		case r.Affinity == ha.Negative:
-			relate(p.apart, r.Resources)
-		default:
-			relate(p.together, r.Resources)
 		}
 	}
-	p.inherit()
-}
-
-func relate(into map[string][]string, resources []string) {
-	for _, sid := range resources {
-		for _, other := range resources {
-			if other != sid && !slices.Contains(into[sid], other) {
-				into[sid] = append(into[sid], other)
-			}
+	recovery := state.Recovery(names)
+	for sid := range p.index {
+		if home, bound := recovery.Home(sid); bound {
+			p.home(m, sid, home.Preferred(names), home.Strict)
+		}
+		if partners := recovery.Partners(sid); len(partners) > 0 {
+			p.together[sid] = lists.Filter(partners, func(other string) bool { return other != sid })
+		}
+		if others := recovery.Separated(sid); len(others) > 0 {
+			p.apart[sid] = others
 		}
 	}
-}
-
-// inherit makes what holds for one of those that stay together hold for all of them.
-func (p *placement) inherit() {
-	seen := map[string]bool{}
-	for _, sid := range sortedKeys(p.together) {
-		if seen[sid] {
-			continue
-		}
-		set := p.connected(sid)
-		for _, one := range set {
-			seen[one] = true
-			for _, other := range set {
-				if other == one {
-					continue
-				}
-				if !slices.Contains(p.together[one], other) {
-					p.together[one] = append(p.together[one], other)
-				}
-				if home, ok := p.homes[one]; ok && p.homes[other] == nil {
-					p.homes[other], p.strict[other] = home, p.strict[one]
-				}
-				for _, enemy := range slices.Clone(p.apart[one]) {
-					relate(p.apart, []string{other, enemy})
-				}
-			}
-		}
-	}
-}
-
-// connected are all services that stay together with one, by name.
-func (p *placement) connected(sid string) []string {
-	set := []string{sid}
-	for i := 0; i < len(set); i++ {
-		for _, other := range p.together[set[i]] {
-			if !slices.Contains(set, other) {
-				set = append(set, other)
-			}
-		}
-	}
-	slices.Sort(set)
-	return set
 }
 
 // choose is the node on which the HA manager would have a service, and why. at < 0 is none. home is the node that it left for

@@ -175,7 +175,7 @@ func (f Facts) quorum(o Options) (Verdict, *module.Votes) {
 	if left+device >= needed {
 		return open(Quorum, saw, want), votes
 	}
-	v := closed(Quorum, saw, want, quorumLook, "bring offline nodes back, or add a node or a QDevice")
+	v := closed(Quorum, saw, want, quorumLook, pve.BallotOf(conf, staying[0].Members.Online, mute == "").Remedy())
 	v.Lasting = mute == "" && len(f.down(o)) == 0
 	if o.Outage.Arbiter != "" {
 		v.Fix = rolling.ArbiterRemedy

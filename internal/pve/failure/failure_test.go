@@ -1,0 +1,217 @@
+package failure_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/ceph"
+	"github.com/pxrun/pxrun/internal/pve/failure"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/ha"
+	"github.com/pxrun/pxrun/internal/pve/infra"
+	"github.com/pxrun/pxrun/internal/pve/storage"
+	"github.com/stretchr/testify/require"
+)
+
+const storages = "nfs: nas\n\tserver 192.0.2.50\n\tcontent images\n\nnfs: inner\n\tserver 192.0.2.51\n\tcontent images\n\n" +
+	"pbs: backups\n\tserver 192.0.2.52\n\tcontent backup\n\nzfspool: zfs\n\tpool tank\n\nrbd: vm\n\tpool vm\n\tcontent images\n"
+
+// cluster has one link, and nodes with 8 of 16 GiB free.
+func cluster(nodes int) *failure.Cluster {
+	site := &guest.Site{Storages: storage.ParseStorages([]byte(storages)), Nodes: map[string]*guest.Node{}}
+	site.HA = &ha.State{Manager: &ha.Manager{}, LRMs: map[string]ha.LRM{}}
+	conf := &pve.CorosyncConf{}
+	for id := 1; id <= nodes; id++ {
+		name := fmt.Sprint("pve", id)
+		conf.Nodes = append(conf.Nodes, pve.ConfNode{Name: name, ID: id, Votes: 1, Links: map[int]string{0: name}})
+		site.Nodes[name] = &guest.Node{Memory: 16 << 30, Available: 8 << 30, Running: map[int]guest.Kind{}}
+		site.HA.LRMs[name] = ha.LRM{State: "wait_for_agent_lock"}
+	}
+	return &failure.Cluster{Ballot: pve.BallotOf(conf, always, true), Corosync: conf, Site: site, Roles: infra.Roles{}}
+}
+
+func always(string) bool { return true }
+
+func withDevice(c *failure.Cluster, algorithm string, votes int) {
+	c.Corosync.Device = &pve.ConfDevice{Host: "arbiter", Algorithm: algorithm, Votes: votes}
+	c.Ballot = pve.BallotOf(c.Corosync, always, true)
+}
+
+// withCeph takes a letter for the room of each node. The first three nodes have the monitors.
+func withCeph(c *failure.Cluster, rooms string) {
+	c.Ceph = &failure.Ceph{Monitors: 3, Quorum: []string{"pve1", "pve2", "pve3"}}
+	m := &c.Ceph.Map
+	m.Pools = []ceph.Pool{{Name: "vm", Size: 3, MinSize: 2}}
+	m.Buckets = []ceph.Bucket{{Name: "a", Kind: "room"}, {Name: "b", Kind: "room"}}
+	for i, room := range strings.Split(rooms, "") {
+		host := fmt.Sprint("pve", i+1)
+		m.OSDs = append(m.OSDs, ceph.OSD{ID: i, Up: true, In: true, Host: host, Above: map[string]string{"room": room}})
+		m.Buckets = append(m.Buckets, ceph.Bucket{Name: host, Kind: "host", Parent: room})
+	}
+}
+
+// addVM adds a running VM with the next ID from 100.
+func addVM(c *failure.Cluster, node, disk string, managed bool) *guest.Guest {
+	s := c.Site
+	g := guest.Parse(guest.VM, 100+len(s.Guests), node, "memory: 2048\nscsi0: "+disk+":vm-disk\n")
+	s.Nodes[node].Running[g.ID] = g.Kind
+	if managed {
+		g.Managed.State = "started"
+		s.HA.Resources = append(s.HA.Resources, ha.Resource{SID: g.SID(), State: "started", MaxRelocate: 1})
+		s.HA.LRMs[node] = ha.LRM{State: "active"}
+	}
+	s.Guests = append(s.Guests, g)
+	return &s.Guests[len(s.Guests)-1]
+}
+
+func nodes(names ...string) failure.Loss { return failure.Loss{Nodes: names} }
+
+// fates lists the affected guests, each with its target and its cause.
+func fates(o failure.Outcome) string {
+	var all []string
+	for i, guests := range [][]failure.Guest{o.Restarted, o.Down, o.Hung, o.Paused} {
+		for _, g := range guests {
+			words := fmt.Sprintln(g.ID, []string{"on", "down", "hung", "paused"}[i], g.Target, g.Cause)
+			all = append(all, strings.Join(strings.Fields(words), " "))
+		}
+	}
+	return strings.Join(all, ", ")
+}
+
+func TestWhereHARestartsAGuest(t *testing.T) {
+	affinity := func(c *failure.Cluster, kind string) {
+		c.Site.HA.Rules = []ha.Rule{{Type: ha.ResourceAffinity, Affinity: kind, Resources: []string{"vm:100", "vm:101"}}}
+	}
+	group := func(c *failure.Cluster, allowed ha.Nodes) {
+		c.Site.HA.Groups = []ha.Group{{Name: "g", Nodes: allowed, Restricted: true}}
+		c.Site.HA.Resources[0].Group = "g"
+	}
+	replicated := func(c *failure.Cluster, target string) {
+		addVM(c, "pve1", "zfs", true).Jobs = []guest.Job{{Guest: 101, Target: target}}
+	}
+	for name, test := range map[string]struct {
+		want     string
+		survives bool
+		change   func(*failure.Cluster)
+	}{
+		"no HA":           {"100 on pve2, 101 down no_ha", true, func(c *failure.Cluster) { addVM(c, "pve1", "nas", false) }},
+		"fewest services": {"100 on pve3", true, func(c *failure.Cluster) { addVM(c, "pve2", "nas", true) }},
+		"priority":        {"100 on pve3", true, func(c *failure.Cluster) { group(c, ha.Nodes{"pve2": 1, "pve3": 2}) }},
+		"restricted":      {"100 down ha_rule", false, func(c *failure.Cluster) { group(c, ha.Nodes{"pve1": 0}) }},
+		"disarmed":        {"100 down ha_disarmed", false, func(c *failure.Cluster) { c.Site.HA.Manager.Disarmed = "freeze" }},
+		"replica":         {"100 on pve2, 101 on pve3", true, func(c *failure.Cluster) { replicated(c, "pve3") }},
+		"wrong replica":   {"100 on pve2, 101 down local_resource", false, func(c *failure.Cluster) { replicated(c, "pve2") }},
+		"overcommitted":   {"100 on pve2 memory", false, func(c *failure.Cluster) { c.Site.Guests[0].Memory = 9 << 30 }},
+		"too large":       {"100 down memory", false, func(c *failure.Cluster) { c.Site.Guests[0].Memory = 17 << 30 }},
+		"relocated":       {"100 on pve3", true, func(c *failure.Cluster) { c.Site.Nodes["pve2"].Memory = 1 << 30 }},
+		"together": {"100 on pve2, 101 on pve2", true, func(c *failure.Cluster) {
+			addVM(c, "pve1", "nas", true)
+			affinity(c, ha.Positive)
+		}},
+		"apart": {"100 down ha_rule", false, func(c *failure.Cluster) {
+			addVM(c, "pve2", "nas", true)
+			affinity(c, ha.Negative)
+			c.Site.HA.Manager.Maintenance = []string{"pve3"}
+		}},
+	} {
+		c := cluster(3)
+		addVM(c, "pve1", "nas", true)
+		test.change(c)
+		o := c.Without(nodes("pve1"))
+		require.Equal(t, test.want, fates(o), name)
+		require.Equal(t, test.survives, o.Survives(), name)
+	}
+}
+
+func TestOnlyArmedNodesFenceThemselves(t *testing.T) {
+	c := cluster(3)
+	c.Site.HA.Manager.Master = "pve2"
+	addVM(c, "pve1", "nas", true)
+	addVM(c, "pve2", "nas", false)
+	addVM(c, "pve3", "nas", false)
+	link := failure.Loss{Links: []int{0}}
+	require.Equal(t, "100 down quorum, 101 down quorum", fates(c.Without(link)))
+	for _, n := range c.Corosync.Nodes {
+		n.Links[1] = n.Name
+	}
+	require.Empty(t, fates(c.Without(link)))
+	c.DeadLinks = map[string][]int{"pve1": {1}}
+	require.Equal(t, "100 on pve2", fates(c.Without(link)))
+}
+
+func TestTheQDeviceVotesForOnePartition(t *testing.T) {
+	link := failure.Loss{Links: []int{0}}
+	c := cluster(2)
+	withDevice(c, "ffsplit", 1)
+	addVM(c, "pve1", "nas", true)
+	addVM(c, "pve2", "nas", true)
+	require.Equal(t, "101 on pve1", fates(c.Without(link)))
+	c.Roles.Add(101, infra.QDevice)
+	require.Equal(t, []string{"pve1", "pve2"}, c.Without(link).Fenced)
+	require.False(t, c.Without(nodes("pve2")).Quorum)
+	require.True(t, c.Without(nodes("pve1")).Quorum)
+
+	c = cluster(4)
+	withDevice(c, "ffsplit", 1)
+	require.False(t, c.Without(link).Quorum)
+	withDevice(c, "lms", 0)
+	require.True(t, c.Without(link).Quorum)
+	require.False(t, c.Without(failure.Loss{Nodes: []string{"pve1"}, QDevice: true}).Quorum)
+}
+
+func TestCopiesFollowTheCrushRule(t *testing.T) {
+	c := cluster(5)
+	withCeph(c, "aaabb")
+	addVM(c, "pve1", "vm", true)
+	require.True(t, c.Without(nodes("pve4")).Survives())
+	require.Equal(t, "100 hung dependency", fates(c.Without(nodes("pve4", "pve5"))))
+	c.Ceph.Map.Pools[0].Size = 4
+	for _, rule := range []ceph.Rule{{Domain: "room", Per: 2}, {Root: "b", Domain: "host", Per: 2}} {
+		c.Ceph.Rules = []ceph.Rule{rule}
+		require.True(t, c.Without(nodes("pve4", "pve5")).Survives())
+		require.Equal(t, failure.Count{Left: 2, Needed: 2}, c.Without(nodes("pve1", "pve2", "pve3")).Copies["vm"])
+	}
+	require.Equal(t, "100 down dependency", fates(c.Without(nodes("pve1", "pve2"))), "one monitor is left")
+	c.Ceph.Map.OSDs[0].Up = false
+	require.False(t, c.Without(nodes("pve4", "pve5")).Storage)
+}
+
+func TestALossCascadesThroughServers(t *testing.T) {
+	c := cluster(3)
+	c.AddServer("pve3", "storage:nas")
+	c.Roles.Add(addVM(c, "pve1", "nas", true).ID, "storage:inner")
+	addVM(c, "pve2", "inner", false)
+	addVM(c, "pve3", "inner", true)
+	require.Equal(t, "102 down dependency, 100 hung dependency, 101 hung dependency", fates(c.Without(nodes("pve3"))))
+	require.Equal(t, "100 on pve2, 101 paused dependency, 102 paused dependency", fates(c.Without(nodes("pve1"))))
+	c.Site.Guests[0].Volumes[0].Storage = "inner"
+	require.Equal(t, []string{"inner"}, c.Without(nodes("pve1")).LostStorages, "the server needs itself to start")
+	require.Empty(t, c.Without(nodes("pve2")).LostStorages)
+}
+
+func TestTheTableHasEachPartOnce(t *testing.T) {
+	c := cluster(4)
+	withDevice(c, "ffsplit", 1)
+	withCeph(c, "aab")
+	addVM(c, "pve2", "nas", true)
+	c.Roles.Add(100, "storage:inner")
+	c.AddExternalServers()
+	c.SetLocations(map[string][]string{"room b": {"pve4"}}, map[string][]string{"site north": {"pve1", "pve2"}})
+	require.Equal(t, []string{"pve3", "pve4"}, c.Locations["room b"])
+	var got []string
+	for _, row := range c.Table() {
+		got = append(got, fmt.Sprintf("%s %v %t", row.Kind, row.Parts, row.Survived))
+	}
+	require.Equal(t, []string{
+		"node [pve1 pve3 pve4] true", "node [pve2] true", "location [room b] true", "location [site north] false", "link [0] false",
+		"storage_server [vm:100] false", "storage_server [192.0.2.50] false", "storage_server [192.0.2.52] true", "qdevice [arbiter] true",
+	}, got)
+}
+
+func TestAQDeviceIsAdvisedOnlyForAnEvenNumberOfNodes(t *testing.T) {
+	for count := 2; count <= 5; count++ {
+		require.Equal(t, count%2 == 0, strings.Contains(cluster(count).Ballot.Without("pve1").Remedy(), "QDevice"))
+	}
+}
