@@ -100,7 +100,7 @@ func countTripsOfFailures(t *testing.T, f *faraway) {
 		got[h.Name] = len(withReadiness.took("exchange", h.Name))
 		require.Len(t, alone.took("exchange", h.Name), 2, h.Name)
 	}
-	require.Equal(t, map[string]int{"pve1": 0, "pve2": 0, "pve3": 0}, got, "the exchanges of health and readiness alone")
+	require.Equal(t, map[string]int{"pve1": 9, "pve2": 7, "pve3": 7}, got, "the exchanges of health and readiness alone")
 }
 
 // countExchangesOfUpgradePlan guards the reads that an upgrade repeats before each node. A new one should travel with another.

@@ -126,6 +126,9 @@ func TestLabDrillRefuses(t *testing.T) {
 		target.Converge(labkit.Only(t, ha.All(), "ha_resource"), `resources = ["vm:100", "vm:101"]`)
 		_, err = on(target, "pve1").Plan(drill, drillArgs) // as with --limit pve1
 		require.ErrorContains(t, err, "not part of this run")
+		target.Must("pve3", "echo 'scsi5: /dev/sdz' >>/etc/pve/qemu-server/101.conf")
+		_, err = target.Plan(drill, drillArgs)
+		require.ErrorContains(t, err, "HA could not restart vm:101")
 		target.Fault(lab.Fault{Kind: "power-off", Target: "pve2"})
 		target.Eventually("pve1", `grep -q '"online": 0' /etc/pve/.members`)
 		_, err = target.Plan(drill, drillArgs)

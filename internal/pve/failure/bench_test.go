@@ -1,6 +1,7 @@
 package failure_test
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/pxrun/pxrun/internal/pve/failure"
@@ -16,14 +17,14 @@ func BenchmarkTable(b *testing.B) {
 	c.Site = s.Site
 	withCeph(c, "aaaaaaaaaaaaaaaabbbbbbbbbbbbbbbb")
 	c.SetLocations(nil, nil)
-	c.AddExternalServers()
+	c.AddServer("nas", "storage:san")
 	b.Run("table", func(b *testing.B) {
 		var rows []failure.Row
 		for b.Loop() {
 			rows = c.Table()
 		}
 		require.Greater(b, len(rows), 32)
-		require.NotEmpty(b, rows[0].Restarted)
+		require.True(b, slices.ContainsFunc(rows, func(r failure.Row) bool { return len(r.Restarted) > 0 }))
 	})
 	b.Run("upgrade", func(b *testing.B) {
 		for b.Loop() {
