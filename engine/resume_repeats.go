@@ -46,6 +46,9 @@ func (w *pastWork) mayNotFollow(pc pastCall, fresh *freshChanges) (inDoubt bool)
 	if !pc.c.runs() || !isUnguardedCommand(footprintOf(pc.c.args)) || !w.stands(n, pc.host, pc.t.MadeAt(pc.c.item)) {
 		return false
 	}
+	if w.failedCheckUses(n, pc.host) { // it is retried in any case
+		return false
+	}
 	for _, earlier := range w.b.nodes[:n.index] {
 		cause, _ := w.causes.Load(progress.Key{Step: earlier.task.Path, Host: pc.host})
 		usesResult := fresh.has(earlier, "") && slices.Contains(w.b.usersOf(earlier), n)

@@ -147,3 +147,13 @@ func TestContinueKeepsASavedValueWithoutAnAnswerFromTheStop(t *testing.T) {
 		assert.Equal(t, want, s.machines["b"].get("mode"))
 	}
 }
+
+func TestACommandWithAFailedCheckIsRetriedAfterARestoredFile(t *testing.T) {
+	s := siteOf(t, `task "put" "conf" {{ key = "conf"; value = "v1" }}
+		task "exec" "probe" {{ key = "probe" }}
+		task "check" "healthy" {{ that = task.probe.value == "ok" }}`)
+	require.Error(t, s.start().run())
+	s.machines["b"].put("conf", "old")
+	require.Error(t, s.start().run())
+	assert.Equal(t, "aabbcc", s.writers("probe"))
+}
