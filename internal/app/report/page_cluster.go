@@ -27,6 +27,9 @@ type ClusterPage struct {
 	Failures  []failureRow
 }
 
+// mostGuestsInFailures is the size of a cluster up to which the page names every affected guest.
+const mostGuestsInFailures = 200
+
 // NewClusterPage lays out the status of a cluster.
 func NewClusterPage(r health.Report) ClusterPage {
 	l := Look{Unicode: true}
@@ -37,7 +40,7 @@ func NewClusterPage(r health.Report) ClusterPage {
 	p.Due = dueFindings(r.Upkeep)
 	p.Accepted = acceptedFindings(r)
 	p.Readiness = lists.Map(readinessBelowFindings(r), newPageReadiness)
-	p.Failures = Look{Whole: true}.failureRows(r.Failures)
+	p.Failures = Look{Whole: r.Guests.Total <= mostGuestsInFailures}.failureRows(r.Failures)
 	p.Stale = staleFindings(r.StaleAcceptances)
 	p.Serious = lists.Filter(worstFirst(slices.Concat(p.Problems, p.Stale, p.Due)), pve.Finding.Counts)
 	p.Nodes = l.nodes(r).section("", "").Tables[0].trimmed()
