@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/resilience"
 )
 
 //go:embed ceph_crush.md
@@ -114,6 +115,7 @@ func (w *world) crush(a crushSettings) []module.Change {
 	if len(before) > 0 && !w.mayMove(&c, p, gate) {
 		return nil
 	}
+	resilience.Attach(&c, func(l *resilience.Layout) { l.Locations.Place(a.Locations()) })
 	actor := c.Host
 	c.Apply = func(ctx context.Context, t module.Target) error { return p.move(ctx, t, actor) }
 	return w.plan([]module.Change{c})

@@ -34,7 +34,7 @@ type fsBlock struct {
 type initArgs struct {
 	networks
 	software
-	Mons      inventory.Refs        `hcl:"mons,optional" doc:"The nodes that should run a monitor (default: the first three of the task's hosts)." example:"cluster.lab.nodes"`
+	Mons      inventory.Refs        `hcl:"mons,optional" doc:"The nodes that should run a monitor (default: three of the task's hosts, spread over the CRUSH locations)." example:"cluster.lab.nodes"`
 	Addresses map[string]netip.Addr `hcl:"mon_addresses,optional" doc:"A map from node to monitor address, for nodes with several addresses in the public network." example:"{ pve1 = \"10.0.3.1\" }"`
 	Mgrs      inventory.Refs        `hcl:"mgrs,optional" doc:"The nodes that should run a manager (default: the nodes with a monitor)."`
 	MDS       inventory.Refs        `hcl:"mds,optional" doc:"The nodes that should run a metadata server. By default, if the task has \"fs\" blocks, pxrun creates one server for each file system, plus one standby. It creates these servers on the monitor nodes."`
@@ -98,7 +98,7 @@ func cephInit() module.Module {
 // parts before it are going to make.
 func (w *world) whole(t module.Target, a initArgs) []module.Change {
 	hosts := hostsOf(t)
-	mons := w.monHosts(t, a.Mons, hosts)
+	mons := w.monHosts(t, a, hosts)
 	changes := w.install(t, hosts, a.software)
 	changes = append(changes, w.initialise(w.fitted(a.networks, len(disksOf(t, a.Disks))), mons)...)
 	if len(w.refusals) > 0 || len(w.errs) > 0 {
@@ -132,20 +132,20 @@ func (w *world) whole(t module.Target, a initArgs) []module.Change {
 
 // monHosts are the nodes for monitors: those that are named; or else as many as are missing to three, after those that have
 // one.
-func (w *world) monHosts(t module.Target, named inventory.Refs, hosts []string) []string {
-	if len(named) > 0 {
-		return inRun(t, named)
+func (w *world) monHosts(t module.Target, a initArgs, hosts []string) []string {
+	if len(a.Mons) > 0 {
+		return inRun(t, a.Mons)
 	}
 	var with, without []string
 	for _, host := range hosts {
-		if _, ok := w.monOn(host); ok || w.will.mons[host] || w.hasLost(host, "mon") {
+		if w.hasMonitor(host) {
 			with = append(with, host)
 		} else {
 			without = append(without, host)
 		}
 	}
 	missing := max(0, fewestMons-max(w.countMons(), len(with)))
-	return append(with, without[:min(missing, len(without))]...)
+	return append(with, w.chooseMonitors(t, a.Crush, without, missing)...)
 }
 
 // mdsHosts are the nodes for metadata servers. File systems get one each, and one that stands by.

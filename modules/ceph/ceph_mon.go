@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/resilience"
 )
 
 //go:embed ceph_mon.md
@@ -23,7 +24,7 @@ var monDoc string
 const fewestMons = 3
 
 type monArgs struct {
-	Nodes     inventory.Refs        `hcl:"nodes,optional" doc:"The nodes that should have a monitor (default: the hosts of the task). A ceph_init task uses only the first three hosts by default." example:"cluster.lab.nodes"`
+	Nodes     inventory.Refs        `hcl:"nodes,optional" doc:"The nodes that should have a monitor (default: the hosts of the task). A ceph_init task uses only three hosts by default." example:"cluster.lab.nodes"`
 	Addresses map[string]netip.Addr `hcl:"addresses,optional" doc:"A map from node to monitor address, for nodes with several addresses in the public network." example:"{ pve1 = \"10.0.3.1\" }"`
 	Ensure    string                `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether the monitors should exist. pxrun refuses to remove a monitor if fewer than three monitors would remain."`
 }
@@ -295,6 +296,7 @@ func (w *world) withoutMonitors(named inventory.Refs, hosts []string) []module.C
 		changes = append(changes, module.Change{
 			ID: host + "/" + kindMon, Host: host, Action: module.Delete, Risk: module.RiskDestructive, Summary: "remove monitor " + id,
 			Facts:  []any{id},
+			Intent: resilience.Edit(func(l *resilience.Layout) { delete(l.Monitors, host) }),
 			Before: map[string]any{"monitor": id}, Apply: func(ctx context.Context, t module.Target) error { return removeMonitor(ctx, t, host, actor, id) },
 		})
 	}

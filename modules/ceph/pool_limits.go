@@ -32,19 +32,20 @@ type load struct {
 	pool      string
 	rule      ceph.Rule
 	pgs, size int
+	minSize   int
 }
 
 // loads is the Intent of a change of pools: how they are afterwards.
 type loads []load
 
 func (w *world) loadOf(p ceph.Pool) load {
-	return load{pool: p.Name, rule: w.RuleOf(p), pgs: p.PGs, size: p.Size}
+	return load{pool: p.Name, rule: w.RuleOf(p), pgs: p.PGs, size: p.Size, minSize: p.MinSize}
 }
 
 // firstLoad is that of a new replicated pool. pveceph makes it with the default rule and size, and then sets the others.
 func (w *world) firstLoad(pool string, pgs int) load {
-	size, _ := w.sizes("", poolSettings{})
-	first := load{pool: pool, rule: ceph.Rule{Name: defaultRule}, pgs: pgs, size: size}
+	size, minSize := w.sizes("", poolSettings{})
+	first := load{pool: pool, rule: ceph.Rule{Name: defaultRule}, pgs: pgs, size: size, minSize: minSize}
 	replicated := slices.DeleteFunc(slices.Clone(w.Rules), func(r ceph.Rule) bool { return r.Erasure })
 	if len(replicated) > 0 {
 		first.rule = slices.MinFunc(replicated, func(a, b ceph.Rule) int { return a.ID - b.ID })
@@ -57,11 +58,12 @@ func (w *world) admitsNew(gate, name string, s poolSettings) (after loads, ok bo
 	first := w.firstLoad(name, *cmp.Or(s.PGNum, new(proxmoxPGs)))
 	if e := s.Erasure; e != nil {
 		data := name + "-data"
-		after = loads{{pool: data, rule: ceph.Rule{Name: data, Class: e.DeviceClass}, pgs: first.pgs, size: e.K + e.M}}
+		rule := ceph.Rule{Name: data, Class: e.DeviceClass, Domain: e.FailureDomain}
+		after = loads{{pool: data, rule: rule, pgs: first.pgs, size: e.K + e.M, minSize: e.K + min(1, e.M-1)}}
 		first = w.firstLoad(name+"-metadata", codedMetadataPGs)
 	}
 	last := first
-	last.size, _ = w.sizes(name, s)
+	last.size, last.minSize = w.sizes(name, s)
 	steps := slices.Concat(after, loads{first, last})
 	if s.CrushRule != "" {
 		last.rule, _ = w.ruleOf(name, s)
@@ -84,6 +86,7 @@ func (w *world) admitsSettings(p ceph.Pool, diff []ceph.Setting, rule ceph.Rule)
 		steps = append(steps, after)
 	}
 	after.rule = rule
+	after.minSize = number("min_size", p.MinSize)
 	if after.pgs = number("pg_num", p.PGs); after.pgs > p.PGs {
 		steps = append(steps, after)
 	}

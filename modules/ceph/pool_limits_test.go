@@ -50,7 +50,7 @@ func TestAPlanRefusesWhatTheMonitorsWould(t *testing.T) {
 		"an OSD of another root": {before: func(w *world) {
 			w.Map.OSDs = append(w.Map.OSDs, ceph.OSD{In: true, Above: map[string]string{"root": "cold"}})
 		}, plan: creates(256), want: "hold 320"},
-		"a pool of another rule":          {before: earlier(0, loads{{"big", ceph.Rule{Name: "fast"}, 128, 3}}), plan: creates(128)},
+		"a pool of another rule":          {before: earlier(0, loads{{"big", ceph.Rule{Name: "fast"}, 128, 3, 2}}), plan: creates(128)},
 		"a raised limit":                  {before: earlier(0, limit("400")), plan: creates(256)},
 		"a lowered limit":                 {before: earlier(0, limit("100")), plan: creates(64), want: "at most 100"},
 		"a file that no monitor has read": {before: inFile, plan: func(w *world) { w.bears("", w.firstLoad("new", 256)) }, want: "at most 250"},

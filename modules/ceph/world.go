@@ -20,6 +20,7 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/inuse"
 	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/pxrun/pxrun/modules/internal/precheck"
+	"github.com/pxrun/pxrun/modules/internal/resilience"
 )
 
 var errNoCluster = errors.New(`the runbook has no cluster: add "cluster = cluster.<name>" to it`)
@@ -359,6 +360,10 @@ func (w *world) done(t module.Target, changes []module.Change) ([]module.Change,
 	for _, write := range w.writes {
 		precheck.Ask(t, write)
 	}
+	for i := range changes {
+		attachEdit(&changes[i])
+	}
+	resilience.Review(t, changes)
 	if w.coming != "" {
 		for i := range changes {
 			changes[i].Predicted = w.coming

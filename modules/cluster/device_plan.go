@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/members"
+	"github.com/pxrun/pxrun/modules/internal/resilience"
 )
 
 // deviceView is what planning a QDevice sees, and decides on without any I/O.
@@ -38,6 +39,7 @@ type deviceStep struct {
 	kind   stepKind
 	host   string
 	device string
+	macs   string // of the QDevice host
 }
 
 // The kinds of steps beside those that node_join shares.
@@ -69,6 +71,7 @@ func oddNodes(n int, configured bool) *module.Refusal {
 		r.Fix += `; ensure = "absent" removes the existing QDevice. Alternatively, ` +
 			`ensure = length(cluster.nodes) % 2 == 0 ? "present" : "absent" keeps a QDevice only while the number of nodes is even`
 	}
+	r.Fix += ". For a cluster in two locations, see " + resilience.Guide
 	return r
 }
 

@@ -25,6 +25,7 @@ type arbiterState struct {
 	Keys     string // sshd's PubkeyAuthentication
 	Ports    []int  // where sshd listens
 	HostKeys []string
+	MACs     string // one on each line
 }
 
 // arbiterScript reads the host of a QDevice in one round trip.
@@ -33,6 +34,7 @@ var arbiterScript = frame.Script(
 	frame.Read{Name: "package", Seconds: 10, Command: `dpkg-query -W -f '${Package} ${Version} ${db:Status-Status}\n' corosync-qnetd`},
 	frame.Read{Name: "unit", Seconds: 10, Command: `systemctl show -p Id,LoadState,ActiveState,SubState,UnitFileState corosync-qnetd`},
 	frame.Read{Name: "sshd", Seconds: 10, Command: `sshd -T`},
+	frame.Read{Name: "macs", Seconds: 5, Command: `sh -c 'cat /sys/class/net/*/address'`},
 	frame.Read{Name: "hostkeys", Seconds: 5, Command: `sh -c 'cat /etc/ssh/ssh_host_*_key.pub'`},
 )
 
@@ -56,6 +58,7 @@ func parseArbiter(host string, result transport.Result) (arbiterState, error) {
 		Host: host, UID: strings.TrimSpace(string(frames.Get("uid").Text)),
 		Package:  pve.ParsePackages(frames.Get("package").Text)["corosync-qnetd"] != "",
 		Unit:     pve.ParseUnits(append(frames.Get("unit").Text, "\n\n"...))["corosync-qnetd"],
+		MACs:     string(frames.Get("macs").Text),
 		HostKeys: pve.KeyLines(frames.Get("hostkeys").Text),
 	}
 	if frames.Get("hostkeys").RC != 0 {

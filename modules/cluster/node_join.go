@@ -19,6 +19,7 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/keycopy"
 	"github.com/pxrun/pxrun/modules/internal/members"
+	"github.com/pxrun/pxrun/modules/internal/resilience"
 )
 
 //go:embed node_join.md
@@ -75,7 +76,7 @@ func nodeJoin() module.Module {
 		Probes: func(t module.Target, _ nodeJoinArgs) []module.Probe {
 			return slices.Concat(members.Probes(t), flows.Probes(t, members.Peers(t)...), inheritanceProbes(t))
 		},
-		Plan: planJoin,
+		Plan: resilience.Reviewed(planJoin),
 		Read: func(ctx context.Context, t module.Target, args nodeJoinArgs) (clusterOut, error) {
 			if t.Cluster() == nil {
 				return clusterOut{}, errNoCluster
@@ -221,12 +222,15 @@ func (j *joining) change(s joinStep) module.Change {
 			c.Impact.Permanent = "a node that joins loses its own /etc/pve"
 		}
 		c.After = j.describe(s)
+		wanted, _ := j.wanted.Node(s.host)
+		resilience.Attach(&c, func(l *resilience.Layout) { l.AddNode(s.host, wanted.Votes) })
 		c.Facts = []any{j.cluster}
 		c.Apply = func(ctx context.Context, t module.Target) error { return run.join(ctx, t, s.host) }
 		keycopy.Guard(&c, keycopy.HostFolder, j.lostKeys[s.host]...)
 	case stepDeviceOff:
 		c.Summary, c.Action = fmt.Sprintf("remove the QDevice %s while nodes join", s.device), module.Delete
 		c.Before = map[string]any{"qdevice": s.device}
+		resilience.Attach(&c, (*resilience.Layout).RemoveQDevice)
 		c.Undo = undoDeviceOff(s.host, s.device)
 		c.Apply = func(ctx context.Context, t module.Target) error {
 			if err := device.note(ctx, t, s.host, s.device); err != nil {
@@ -237,6 +241,7 @@ func (j *joining) change(s joinStep) module.Change {
 	case stepDeviceOn:
 		c.Summary = fmt.Sprintf("set up the QDevice %s again", s.device)
 		c.After = map[string]any{"qdevice": s.device}
+		resilience.Attach(&c, func(l *resilience.Layout) { l.AddQDevice(s.device) })
 		c.Undoes = []string{s.host + "/" + string(stepDeviceOff)}
 		c.Apply = func(ctx context.Context, t module.Target) error { return device.on(ctx, t, s.host, s.device) }
 	case stepForget:

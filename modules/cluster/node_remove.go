@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/members"
+	"github.com/pxrun/pxrun/modules/internal/resilience"
 )
 
 //go:embed node_remove.md
@@ -64,7 +65,7 @@ func nodeRemove() module.Module {
 		Probes: func(t module.Target, a nodeRemoveArgs) []module.Probe {
 			return slices.DeleteFunc(members.Probes(t), func(p module.Probe) bool { return p.Host == a.Node })
 		},
-		Plan: planRemove,
+		Plan: resilience.Reviewed(planRemove),
 		Read: readRemove,
 	})
 }
@@ -183,6 +184,7 @@ func (v *removal) changes(actor string) []module.Change {
 		changes = append(changes, module.Change{
 			ID: actor + "/" + removing + node, Host: actor, Action: module.Delete, Risk: module.RiskDestructive, Summary: fmt.Sprintf("remove %s from cluster %q", node, v.cluster),
 			Facts:  []any{v.cluster},
+			Intent: resilience.Edit(func(l *resilience.Layout) { l.RemoveNode(node) }),
 			Before: map[string]any{"members": v.conf.Names(), "expected_votes": v.ballot(v.conf.Names()).Expected()},
 			After:  map[string]any{"members": v.others(), "expected_votes": v.ballot(v.others()).Expected()},
 			Apply:  func(ctx context.Context, t module.Target) error { return v.remove(ctx, t, device) },

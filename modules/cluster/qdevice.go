@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -20,6 +21,7 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/flows"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/members"
+	"github.com/pxrun/pxrun/modules/internal/resilience"
 )
 
 //go:embed qdevice.md
@@ -79,7 +81,7 @@ func qdevice() module.Module {
 		Probes: func(t module.Target, _ qdeviceArgs) []module.Probe {
 			return append(members.Probes(t), flows.Probes(t)...)
 		},
-		Plan: planDevice,
+		Plan: resilience.Reviewed(planDevice),
 		Read: readDevice,
 	})
 }
@@ -277,6 +279,9 @@ func (v *deviceView) changes(ctx context.Context, t module.Target, steps []devic
 			changes = append(changes, more...)
 			continue
 		}
+		if v.arbiter != nil {
+			s.macs = v.arbiter.MACs
+		}
 		c := s.change(run, v.args)
 		if v.growing != "" {
 			c.Predicted = v.growing
@@ -319,11 +324,16 @@ func (s deviceStep) change(run *deviceRun, args qdeviceArgs) module.Change {
 	case stepDeviceOff:
 		c.Action, c.Summary = module.Delete, "remove the QDevice "+s.device
 		c.Before = map[string]any{"qdevice": s.device}
+		resilience.Attach(&c, (*resilience.Layout).RemoveQDevice)
 		c.Apply = func(ctx context.Context, t module.Target) error { return run.off(ctx, t, s.host) }
 	case stepDeviceOn:
 		c.Action, c.Summary = module.Create, "set up the QDevice "+s.device
 		c.After = map[string]any{"qdevice": s.device, "algorithm": "ffsplit", "votes": 1}
 		c.Intent = flows.Arbiter(s.device)
+		resilience.Attach(&c, func(l *resilience.Layout) {
+			l.AddQDevice(s.device)
+			l.QDeviceMACs = strings.Fields(s.macs)
+		})
 		c.Undoes = []string{s.host + "/" + string(stepDeviceOff)} // of a run that was cut off while it was off
 		c.Apply = func(ctx context.Context, t module.Target) error { return run.on(ctx, t, s.host, s.device) }
 	case stepForget:

@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/moves"
+	"github.com/pxrun/pxrun/modules/internal/resilience"
 )
 
 // step is one change as the pure decisions of this family give it: what is shown, and the commands that make it.
@@ -65,6 +66,8 @@ func (w *world) plan(ctx context.Context, t module.Target, steps []step, own []s
 		return nil, module.Refusals{refusal}
 	}
 	w.warnOfRemovedRules(t)
+	resilience.Attach(c, func(l *resilience.Layout) { l.SetHA(w.State) })
+	resilience.Review(t, changes)
 	if apply := c.Apply; then != nil {
 		c.Apply = func(ctx context.Context, t module.Target) error {
 			if err := apply(ctx, t); err != nil {

@@ -1,0 +1,73 @@
+package resilience
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/depends"
+	"github.com/pxrun/pxrun/internal/pve/ceph"
+)
+
+// Locations are the CRUSH buckets of the nodes: by kind, such as "datacenter", and then by node.
+type Locations map[string]map[string]string
+
+// locator is the arguments of a task that can place nodes.
+type locator interface {
+	Locations() (kind string, byNode map[string]string)
+}
+
+// LocationsOf combines the CRUSH map with the runbook's tasks. Only the tasks know where a node without OSDs is.
+func LocationsOf(t module.Target, crush *ceph.OSDMap) Locations {
+	l := Locations{}
+	for _, kind := range ceph.Kinds {
+		for _, node := range t.Cluster().Nodes {
+			if bucket := crush.Under(node, kind); bucket != "" {
+				l.Place(kind, map[string]string{node: bucket})
+			}
+		}
+	}
+	if declarer, ok := t.(depends.Declarer); ok {
+		for _, args := range declarer.Declarations("", isLocator) {
+			l.Place(args.(locator).Locations())
+		}
+	}
+	return l
+}
+
+func isLocator(args any) bool {
+	_, ok := args.(locator)
+	return ok
+}
+
+// Place moves nodes to buckets of one kind.
+func (l Locations) Place(kind string, byNode map[string]string) {
+	if l[kind] == nil {
+		l[kind] = map[string]string{}
+	}
+	maps.Copy(l[kind], byNode)
+}
+
+// Kinds lists the kinds that have several locations, the largest kind first.
+func (l Locations) Kinds() (kinds []string) {
+	for _, kind := range slices.Backward(ceph.Kinds) {
+		buckets := slices.Compact(slices.Sorted(maps.Values(l[kind])))
+		if kind != "host" && kind != "root" && len(buckets) > 1 {
+			kinds = append(kinds, kind)
+		}
+	}
+	return kinds
+}
+
+// group sorts nodes by location, under names such as "datacenter a".
+func (l Locations) group(nodes []string) map[string][]string {
+	groups := map[string][]string{}
+	for _, kind := range l.Kinds() {
+		for _, node := range nodes {
+			if bucket := l[kind][node]; bucket != "" {
+				groups[kind+" "+bucket] = append(groups[kind+" "+bucket], node)
+			}
+		}
+	}
+	return groups
+}
