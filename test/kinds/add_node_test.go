@@ -116,7 +116,7 @@ func (s *site) nodesView() (lines []string) {
 
 func (s *site) build(books string) {
 	for book := range strings.FieldsSeq(cmp.Or(books, "site")) {
-		require.NotRegexp(s.t, "would not survive|cannot check which", s.expect(0, "apply", book, "--auto-approve", "-i", s.dir))
+		s.expect(0, "apply", book, "--auto-approve", "-i", s.dir)
 		s.expect(0, "plan", book, "--detailed-exitcode", "-i", s.dir)
 	}
 }

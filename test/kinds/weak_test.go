@@ -3,15 +3,21 @@ package kinds_test
 import (
 	"cmp"
 	"fmt"
+	"os"
 	"regexp"
+	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/pxrun/pxrun/internal/app/labsite"
 	"github.com/stretchr/testify/require"
 )
 
 const (
+	weakForm = `task "cluster_create" "form" {}
+	task "node_join" "members" { nodes = cluster.lab.nodes }
+	`
 	weakQDevice = `task "qdevice" "vote" { arbiter = host.arbiter }` + "\n"
 	weakShare   = `task "storage" "shared" {
 		type    = "nfs"
@@ -76,10 +82,76 @@ func (s *site) declareRooms(rooms, tasks string) {
 		host "arbiter" { address = "192.0.2.50" }
 		host "nas" { address = "192.0.2.60" }
 	`, nodes, locations)
-	s.declare("task \"cluster_create\" \"form\" {}\ntask \"node_join\" \"members\" { nodes = cluster.lab.nodes }\n" + tasks)
+	s.declare(weakForm + tasks)
 }
 
 var weakWarning = regexp.MustCompile(`(would not survive|cannot check which|HA cannot restart|a guest of this cluster).*`)
+
+func TestAPlanWarnsOfLocationsWithoutCeph(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &site{t: t, dir: t.TempDir(), home: t.TempDir()}
+		s.declareRooms("----", "")
+		for i, room := range "aabb" {
+			head := fmt.Sprintf("node \"pve%d\" {\n", i+1)
+			s.inventory = strings.Replace(s.inventory, head, fmt.Sprintf("%svars = { site = \"%c\" }\n", head, room), 1)
+		}
+		s.declare(weakForm + weakQDevice)
+		s.install(labsite.DefaultRelease)
+		defer s.close()
+		require.NotRegexp(t, weakWarning, s.expect(0, "plan", "-i", s.dir))
+		s.declare(weakForm)
+		require.Regexp(t, "site a or site b: 2 of 4 votes.*add a QDevice", s.expect(0, "plan", "-i", s.dir))
+	})
+}
+
+func TestAPlanWarnsOfAQDeviceThatIsAGuest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &site{t: t, dir: t.TempDir(), home: t.TempDir()}
+		s.declareRooms("--", weakShare+haGuest(100, "pve2", "shared", "1G"))
+		s.install(labsite.DefaultRelease)
+		defer s.close()
+		s.expect(0, "apply", "--auto-approve", "-i", s.dir)
+		s.shellOn("pve2", `printf 'net0: virtio=BC:24:11:00:00:50,bridge=vmbr0\nipconfig0: ip=192.0.2.50/24\n' >>/etc/pve/qemu-server/100.conf`)
+		<-time.After(30 * time.Second) // for pvestatd
+		s.declare(weakQDevice)
+		out := s.expect(0, "plan", "-i", s.dir)
+		require.Regexp(t, "QDevice 192.0.2.50 is vm 100.*pve2", out)
+		require.Regexp(t, "loss of pve2: 1 of 3 votes.*outside the cluster", out)
+	})
+}
+
+// TestTheArchitectureGuideHasTheRealTables builds each example of the guide, and compares its table of failures.
+func TestTheArchitectureGuideHasTheRealTables(t *testing.T) {
+	page, err := os.ReadFile("../../docs/guides/choose-architecture.md")
+	require.NoError(t, err)
+	for example, books := range map[string]string{"two-nodes-qdevice": "form guests", "three-nodes-ceph": "site", "five-nodes-two-sites": "site"} {
+		t.Run(example, func(t *testing.T) {
+			_, section, _ := strings.Cut(string(page), "`"+example+"`")
+			section, _, _ = strings.Cut(section, "\n## ")
+			synctest.Test(t, func(t *testing.T) {
+				s, _ := newExample(t, example)
+				defer s.close()
+				s.write("guests.hcl", codeBlock(section, "hcl"))
+				for book := range strings.FieldsSeq(books) {
+					require.NotRegexp(t, weakWarning, s.expect(0, "apply", book, "--auto-approve", "-i", s.dir))
+				}
+				<-time.After(time.Minute) // for pvestatd and HA
+				_, out := s.run("status", "--failures", "--no-readiness", "-i", s.dir)
+				table := codeBlock(section, "text")
+				require.NotEmpty(t, table)
+				if !strings.Contains(out, table) {
+					t.Errorf("the guide's table is not in the output:\n%s", out)
+				}
+			})
+		})
+	}
+}
+
+func codeBlock(markdown, language string) string {
+	_, rest, _ := strings.Cut(markdown, "```"+language+"\n")
+	code, _, _ := strings.Cut(rest, "```")
+	return code
+}
 
 func TestAPlanWarnsOfAWeakCluster(t *testing.T) {
 	shared := weakShare + haGuest(100, "pve1", "shared", "1G")
@@ -92,7 +164,7 @@ func TestAPlanWarnsOfAWeakCluster(t *testing.T) {
 		"QDevice is removed": {rooms: "--", built: weakQDevice + shared, tasks: `task "qdevice" "vote" { ensure = "absent" }`, want: "1 of 2 votes"},
 		"three nodes":        {rooms: "---", tasks: shared},
 		"local disk":         {rooms: "---", tasks: haGuest(100, "pve1", "local-lvm", "1G"), want: "vm:100.*local-lvm"},
-		"memory":             {rooms: "---", tasks: weakShare + haGuest(100, "pve1", "shared", "1024G"), want: "pve1: .*vm:100.*memory"},
+		"memory":             {rooms: "---", built: weakShare, tasks: haGuest(100, "pve1", "shared", "1024G"), want: "pve1: .*vm:100.*memory"},
 		"3+2":                {rooms: "aaabb", tasks: stretched, want: "datacenter a: 2 of 5 votes.*1 of 3 Ceph.*add a node and a QDevice"},
 		"2+2 and QDevice":    {rooms: "aabb", tasks: weakQDevice + stretched, want: "datacenter a: 1 of 3 Ceph monitors.*third location"},
 		"2+2+1":              {rooms: "aabb-", tasks: stretched + haGuest(100, "pve1", "vm", "1G")},

@@ -5,19 +5,24 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/depends"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
+	"github.com/zclconf/go-cty/cty"
 )
 
 // Locations are the CRUSH buckets of the nodes: by kind, such as "datacenter", and then by node.
 type Locations map[string]map[string]string
+
+// siteKind is the node variable that names a location, with or without Ceph.
+const siteKind = "site"
 
 // locator is the arguments of a task that can place nodes.
 type locator interface {
 	Locations() (kind string, byNode map[string]string)
 }
 
-// LocationsOf combines the CRUSH map with the runbook's tasks. Only the tasks know where a node without OSDs is.
+// LocationsOf combines the CRUSH map with the nodes' variables and the runbook's tasks. The map lacks nodes without OSDs.
 func LocationsOf(t module.Target, crush *ceph.OSDMap) Locations {
 	l := Locations{}
 	for _, kind := range ceph.Kinds {
@@ -25,6 +30,14 @@ func LocationsOf(t module.Target, crush *ceph.OSDMap) Locations {
 			if bucket := crush.Under(node, kind); bucket != "" {
 				l.Place(kind, map[string]string{node: bucket})
 			}
+		}
+	}
+	for _, node := range t.Cluster().Nodes {
+		host, _ := t.Site().Host(node)
+		v, set := host.Vars[siteKind]
+		plain := set && v.IsKnown() && !v.IsNull() && !v.IsMarked()
+		if plain && v.Type() == cty.String && v.AsString() != "" {
+			l.Place(siteKind, map[string]string{node: v.AsString()})
 		}
 	}
 	if declarer, ok := t.(depends.Declarer); ok {
@@ -50,7 +63,7 @@ func (l Locations) Place(kind string, byNode map[string]string) {
 
 // Kinds lists the kinds that have several locations, the largest kind first.
 func (l Locations) Kinds() (kinds []string) {
-	for _, kind := range slices.Backward(ceph.Kinds) {
+	for _, kind := range slices.Backward(append(slices.Clone(ceph.Kinds), siteKind)) {
 		buckets := slices.Compact(slices.Sorted(maps.Values(l[kind])))
 		if kind != "host" && kind != "root" && len(buckets) > 1 {
 			kinds = append(kinds, kind)
@@ -59,13 +72,16 @@ func (l Locations) Kinds() (kinds []string) {
 	return kinds
 }
 
-// group sorts nodes by location, under names such as "datacenter a".
+// group sorts nodes by location, under names such as "datacenter a". Locations with the same nodes count once.
 func (l Locations) group(nodes []string) map[string][]string {
 	groups := map[string][]string{}
 	for _, kind := range l.Kinds() {
 		for _, node := range nodes {
-			if bucket := l[kind][node]; bucket != "" {
-				groups[kind+" "+bucket] = append(groups[kind+" "+bucket], node)
+			bucket := l[kind][node]
+			together := lists.Filter(nodes, func(other string) bool { return l[kind][other] == bucket })
+			same := func(group []string) bool { return slices.Equal(group, together) }
+			if bucket != "" && !slices.ContainsFunc(slices.Collect(maps.Values(groups)), same) {
+				groups[kind+" "+bucket] = together
 			}
 		}
 	}

@@ -86,7 +86,8 @@ func (l *Layout) judge(o failure.Outcome, fix cephFixes, tied map[int]bool) (w w
 	if len(w.reasons) > 0 {
 		return w // the fate of the guests follows from these
 	}
-	stranded := lists.Filter(slices.Concat(o.Down, o.Hung), func(g failure.Guest) bool {
+	atRisk := lists.Filter(o.Restarted, func(g failure.Guest) bool { return g.Cause != "" })
+	stranded := lists.Filter(slices.Concat(o.Down, o.Hung, atRisk), func(g failure.Guest) bool {
 		resource, _ := l.cluster.Site.HA.Resource(g.SID)
 		return resource.State == "started" && !tied[g.ID]
 	})
@@ -94,7 +95,7 @@ func (l *Layout) judge(o failure.Outcome, fix cephFixes, tied map[int]bool) (w w
 		first := stranded[0]
 		alike := func(g failure.Guest) bool { return g.Why == first.Why }
 		sids := lists.Map(lists.Filter(stranded, alike), func(g failure.Guest) string { return g.SID })
-		w.add(fmt.Sprintf("HA cannot keep %s running (%s)", humanize.Few(sids, 5), first.Why), guestFix(first.Cause))
+		w.add(fmt.Sprintf("HA may not keep %s running (%s)", humanize.Few(sids, 5), first.Why), guestFix(first.Cause))
 		stranded = slices.DeleteFunc(stranded, alike)
 	}
 	return w
