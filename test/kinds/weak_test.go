@@ -155,6 +155,7 @@ func codeBlock(markdown, language string) string {
 
 func TestAPlanWarnsOfAWeakCluster(t *testing.T) {
 	shared := weakShare + haGuest(100, "pve1", "shared", "1G")
+	large := haGuest(100, "pve1", "shared", "10G") + strings.Replace(haGuest(101, "pve2", "shared", "10G"), "started", "ignored", 1)
 	stretched := weakCeph + weakPool
 	for name, c := range map[string]struct{ rooms, built, tasks, want string }{
 		"pair without HA":    {rooms: "--"},
@@ -164,7 +165,7 @@ func TestAPlanWarnsOfAWeakCluster(t *testing.T) {
 		"QDevice is removed": {rooms: "--", built: weakQDevice + shared, tasks: `task "qdevice" "vote" { ensure = "absent" }`, want: "1 of 2 votes"},
 		"three nodes":        {rooms: "---", tasks: shared},
 		"local disk":         {rooms: "---", tasks: haGuest(100, "pve1", "local-lvm", "1G"), want: "vm:100.*local-lvm"},
-		"memory":             {rooms: "---", built: weakShare, tasks: haGuest(100, "pve1", "shared", "1024G"), want: "pve1: .*vm:100.*memory"},
+		"memory":             {rooms: "--", built: weakShare + weakQDevice, tasks: large, want: "pve1: .*vm:100.*memory"},
 		"3+2":                {rooms: "aaabb", tasks: stretched, want: "datacenter a: 2 of 5 votes.*1 of 3 Ceph.*add a node and a QDevice"},
 		"2+2 and QDevice":    {rooms: "aabb", tasks: weakQDevice + stretched, want: "datacenter a: 1 of 3 Ceph monitors.*third location"},
 		"2+2+1":              {rooms: "aabb-", tasks: stretched + haGuest(100, "pve1", "vm", "1G")},
