@@ -95,3 +95,51 @@ func TestOnlyEditsThatAffectTheRunNeedANewApproval(t *testing.T) {
 		require.False(t, staysApproved(func() { ann.flags = []string{"--var", "soak=3s"} }))
 	})
 }
+
+func TestAPauseSurvivesARenameOfScheduleAndRunbook(t *testing.T) {
+	at(t, "2027-01-10 01:56", func(t *testing.T, n *night) {
+		n.plainHosts()
+		n.nightly("visit")
+		ann := n.server("ann")
+		n.pass(time.Minute)
+		n.laptop("bob").must("schedule", "pause", "nightly", "--until", "14d")
+		rename := strings.NewReplacer(`"nightly"`, `"weekly"`, `runbook "visit"`, `runbook "tour"`, "runbook.visit", "runbook.tour")
+		n.changeSite(rename.Replace(n.site), ann)
+		n.ends("weekly", "skipped")
+		n.received("pager", "the pause now applies to: weekly")
+		n.laptop("cat").must("schedule", "resume", "weekly")
+		ann.must("schedule", "run", "weekly", "--auto-approve")
+		require.Nil(t, n.entry("nightly").Pause)
+	})
+}
+
+func TestAnEditHoldsTheLaterWavesUntilItIsApproved(t *testing.T) {
+	for name, edit := range map[string][2]string{
+		"argument": {`reboot = "never"`, `reboot = "auto"`},
+		"default":  {`soak = "1s"`, `soak = "2s"`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			at(t, sunday, func(t *testing.T, n *night) {
+				n.cluster("staging", 1, "pve-manager=9.1.9")
+				n.cluster("east", 1, "pve-manager=9.1.9")
+				n.site += `
+					wave "first" { clusters = cluster.staging }
+					wave "second" { clusters = "*" }
+					defaults "rolling_upgrade" { soak = "1s" }
+				`
+				n.schedule("weekly", "rolling_upgrade", "0,20 2 * * SUN", `clusters = "*"`, `later_waves = "10,15,25 2 * * *"`,
+					`arguments = { reboot = "never" }`, "approval {}")
+				ann := n.server("ann")
+				n.pass(90 * time.Second)
+				ann.must("schedule", "approve", "weekly")
+				n.ends("weekly.staging", "changed")
+				n.changeSite(strings.Replace(n.site, edit[0], edit[1], 1), ann)
+				n.until(func() bool { return len(n.subjects("pager")) == 3 })
+				require.Equal(t, []string{"staging1"}, n.having("9.1.9"))
+				n.received("pager", "needs an approval", "cluster east have changed since the approval", "needs an approval")
+				ann.must("schedule", "approve", "weekly")
+				n.until(func() bool { return n.hasManager("east1", "9.1.9") })
+			})
+		})
+	}
+}

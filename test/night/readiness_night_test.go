@@ -106,6 +106,10 @@ func TestAnInterruptedInstallationIsNotified(t *testing.T) {
 		n.fault(lab.Fault{Kind: "die", Target: "east1", Phase: "apt:setup"})
 		ann.ask("east1", "apt-get update; ! apt-get -y dist-upgrade")
 		ann.reviewAfter(0, "packages:east1")
+		_, out := ann.run("status", "--json")
+		require.Contains(t, out, `"state":"blocked"`)
+		ann.ask("east1", "dpkg --configure -a")
+		require.Contains(t, ann.must("status", "--json"), `"state":"ready"`)
 	})
 }
 

@@ -92,8 +92,8 @@ func (n nextRun) unchecked(sch schedule.Schedule) (parts []string) {
 	return parts
 }
 
-// withHalfInstalled blocks the answer if a run has failed to install the packages. Otherwise it warns, because the next
-// run can complete an installation that was only interrupted.
+// withHalfInstalled blocks the answer for an unfinished installation. The next run would try to complete the
+// installation, but no read shows whether the packages' scripts will succeed.
 func (n nextRun) withHalfInstalled(answer readiness.Readiness) readiness.Readiness {
 	for _, node := range n.report.States {
 		problem := checks.Problem{Check: "packages", Node: node.Name}
@@ -104,8 +104,9 @@ func (n nextRun) withHalfInstalled(answer readiness.Readiness) readiness.Readine
 		case node.Run != "":
 			answer = answer.With(&module.Refusal{Host: node.Name, Gate: "packages", Problem: problem.Name(), Saw: saw, Fix: node.Advice()})
 		default:
-			answer.Warnings = append(slices.Clip(answer.Warnings), readiness.Warning{
-				Problem: problem.Name(), Saw: saw + "; the next upgrade fails unless dpkg can complete the installation",
+			answer = answer.With(&module.Refusal{
+				Host: node.Name, Gate: "packages", Problem: problem.Name(),
+				Saw: saw + "; the next upgrade fails unless dpkg can complete the installation",
 				Fix: "run dpkg --configure -a on " + node.Name,
 			})
 		}

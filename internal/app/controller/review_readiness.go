@@ -10,7 +10,6 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/readiness"
 )
 
@@ -69,7 +68,7 @@ func (n nextRun) withoutIntendedPause(answer readiness.Readiness) readiness.Read
 	return answer
 }
 
-// doubtConditions report a check that could not be completed, and an interrupted installation that blocks nothing yet.
+// doubtConditions report a check that could not be completed.
 func doubtConditions(answer readiness.Readiness) []schedule.Condition {
 	if answer.Postponed {
 		return nil
@@ -79,12 +78,7 @@ func doubtConditions(answer readiness.Readiness) []schedule.Condition {
 		unchecked.Holds = true
 		unchecked.News = "the readiness of schedule " + answer.Schedule + " cannot be checked\nCause: " + answer.Reason
 	}
-	interrupted := schedule.Condition{Name: "half installed " + answer.Schedule, Calm: obstacleCalm}
-	if w, found := lists.Find(answer.Warnings, func(w readiness.Warning) bool { return checks.CheckOf(w.Problem) == "packages" }); found {
-		interrupted.Holds = true
-		interrupted.News = w.Problem + ": " + w.Saw + "\nfix: " + w.Fix
-	}
-	return []schedule.Condition{unchecked, interrupted}
+	return []schedule.Condition{unchecked}
 }
 
 // obstacleConditions has one condition for each problem. Each new problem is news, and so is the end of the last one.

@@ -25,6 +25,8 @@ const (
 	Disabled
 	// OutOfTime is a cluster that has stopped waiting for its turn.
 	OutOfTime
+	// Unapproved is a cluster whose settings were edited after the approval of the first wave.
+	Unapproved
 )
 
 // Hold keeps a cluster from its turn until a person acts. The zero value is none.

@@ -12,6 +12,8 @@ type Memory struct {
 	Runbook string `json:"runbook"`
 	Cluster string `json:"cluster,omitempty"`
 	Drift   bool   `json:"drift,omitempty"`
+	// Formerly is Schedule.Formerly, separated by spaces.
+	Formerly string `json:"formerly,omitempty"`
 	// Active says that the schedule had an upcoming run at the last tick.
 	Active bool `json:"active,omitempty"`
 	// Enabled is when the schedule came back after it was disabled or removed. No run was due in between.

@@ -5,14 +5,18 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // PauseScope says which schedules inherit a pause when the paused schedule leaves the site.
 type PauseScope struct {
 	// Work is the runbook, with "drift of " before it for a drift check.
 	Work string `json:"work"`
-	// Except are the other schedules that had the same work when the pause began.
+	// Except are the other schedules that existed when the pause began, including those of other sites.
 	Except []string `json:"except,omitempty"`
+	// Resumed are the schedules that have inherited the pause, and for which a person has ended or replaced it.
+	Resumed []string `json:"resumed,omitempty"`
 }
 
 func (s Schedule) work() string {
@@ -22,11 +26,16 @@ func (s Schedule) work() string {
 	return s.Runbook
 }
 
-func (s Schedule) pauseScope(site []Schedule) *PauseScope {
+func (s Schedule) pauseScope(b *Board, site []Schedule) *PauseScope {
 	scope := &PauseScope{Work: s.work()}
 	for _, other := range site {
 		if other.Name != s.Name && other.work() == scope.Work {
 			scope.Except = append(scope.Except, other.Name)
+		}
+	}
+	for _, key := range slices.Sorted(maps.Keys(b.Schedules)) {
+		if name := strings.TrimPrefix(key, successPrefix); isAbsent(name, site) {
+			scope.Except = lists.AppendNew(scope.Except, name)
 		}
 	}
 	return scope
@@ -36,51 +45,76 @@ func (s Schedule) pauseScope(site []Schedule) *PauseScope {
 // run the same runbook now. site has the schedules of the board's cluster. A pause also stays under its old name,
 // because other controllers may still have the old files.
 func (b *Board) FollowRenames(site []Schedule, now time.Time) {
-	former := b.formerEntries(site)
+	absent := b.absentNames(site)
 	for _, s := range site {
-		for _, old := range former {
-			s.inheritPause(b.Entry(s.Name), old, now)
-			s.inheritAnswer(b.Entry(s.Name), old, now)
+		for _, old := range absent {
+			s.dropResumedPause(b, old)
+			s.inheritPause(b, old, now)
+			if e := b.Entry(s.Name); e.Settled.IsZero() || slices.Contains(s.Formerly, old) { // else old is of another site
+				s.inheritAnswer(e, b.Entry(old), now)
+			}
 		}
 		if e := b.Schedules[s.Name]; e != nil && e.Pause.Covers(now) {
 			if e.PauseScope == nil {
-				e.PauseScope = s.pauseScope(site)
+				e.PauseScope = s.pauseScope(b, site)
 			}
 			e.PauseScope.Work = s.work()
 		}
 	}
 }
 
-// SetPause replaces the pause of a schedule, and removes the pause from its former names. A nil pause resumes it.
+// SetPause replaces the pause of a schedule, including an inherited pause. A nil pause resumes the schedule.
 func (b *Board) SetPause(s Schedule, site []Schedule, pause *Pause) {
 	e := b.Entry(s.Name)
-	for _, old := range b.formerEntries(site) {
-		if e.Pause != nil && s.isInScopeOf(old) {
-			old.Pause, old.PauseScope = nil, nil
+	for _, name := range b.absentNames(site) {
+		old := b.Entry(name)
+		if e.Pause == nil || old.Pause == nil || !s.isInScopeOf(b, name) {
+			continue
 		}
+		if old.PauseScope == nil {
+			old.PauseScope = s.pauseScope(b, site)
+		}
+		old.PauseScope.Resumed = append(old.PauseScope.Resumed, s.Name)
+		s.dropResumedPause(b, name)
 	}
 	e.Pause, e.PauseScope = pause, nil
 	if pause != nil {
-		e.PauseScope = s.pauseScope(site)
+		e.PauseScope = s.pauseScope(b, site)
 	}
 }
 
-// formerEntries are the entries of schedules that the site no longer has.
-func (b *Board) formerEntries(site []Schedule) (former []*Entry) {
-	for _, name := range slices.Sorted(maps.Keys(b.Schedules)) {
-		exists := slices.ContainsFunc(site, func(s Schedule) bool { return s.Name == name })
-		if !exists && !strings.Contains(name, "@") {
-			former = append(former, b.Entry(name))
-		}
+// dropResumedPause removes the pause under an absent name only if that name is known to be the schedule's own.
+func (s Schedule) dropResumedPause(b *Board, name string) {
+	if old := b.Entry(name); s.wasResumed(old) && slices.Contains(s.Formerly, name) {
+		old.Pause, old.PauseScope = nil, nil
 	}
-	return former
 }
 
-func (s Schedule) isInScopeOf(old *Entry) bool {
-	if scope := old.PauseScope; scope != nil {
-		return scope.Work == s.work() && !slices.Contains(scope.Except, s.Name)
+func (s Schedule) wasResumed(old *Entry) bool {
+	return old.PauseScope != nil && slices.Contains(old.PauseScope.Resumed, s.Name)
+}
+
+// absentNames lists the board's schedules that have left the site, or that belong to another site.
+func (b *Board) absentNames(site []Schedule) []string {
+	return lists.Filter(slices.Sorted(maps.Keys(b.Schedules)), func(name string) bool { return isAbsent(name, site) })
+}
+
+func isAbsent(name string, site []Schedule) bool {
+	exists := slices.ContainsFunc(site, func(s Schedule) bool { return s.Name == name })
+	return !exists && !strings.Contains(name, "@")
+}
+
+func (s Schedule) isInScopeOf(b *Board, name string) bool {
+	switch old := b.Entry(name); {
+	case s.wasResumed(old):
+		return false
+	case slices.Contains(s.Formerly, name):
+		return true
+	case old.PauseScope != nil:
+		return old.PauseScope.Work == s.work() && !slices.Contains(old.PauseScope.Except, s.Name)
+	default:
+		return s.mayHaveWorkOf(old)
 	}
-	return s.mayHaveWorkOf(old)
 }
 
 // mayHaveWorkOf compares the runbook with the stored definitions. A schedule that was never due has no definition.
@@ -93,8 +127,9 @@ func (s Schedule) mayHaveWorkOf(old *Entry) bool {
 	return len(old.Definitions) == 0
 }
 
-func (s Schedule) inheritPause(e, old *Entry, now time.Time) {
-	if !old.Pause.Covers(now) || e.Pause.Covers(now) || !s.isInScopeOf(old) {
+func (s Schedule) inheritPause(b *Board, name string, now time.Time) {
+	e, old := b.Entry(s.Name), b.Entry(name)
+	if !old.Pause.Covers(now) || e.Pause.Covers(now) || !s.isInScopeOf(b, name) {
 		return
 	}
 	// Earlier releases store no scope. Their forgotten pauses must not stop a schedule that is already in use.
@@ -103,6 +138,7 @@ func (s Schedule) inheritPause(e, old *Entry, now time.Time) {
 		return
 	}
 	e.Pause, e.PauseScope, e.ResumedBy = new(*old.Pause), nil, ""
+	e.Pause.Reason = strings.TrimSpace(e.Pause.Reason + " (inherited from schedule " + name + ")")
 }
 
 // inheritAnswer copies a rejection, but moves an approval, so that one approval never starts two runs.

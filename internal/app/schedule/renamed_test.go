@@ -101,3 +101,62 @@ func TestAControllerWithOtherSettingsLeavesTheRequestOpen(t *testing.T) {
 	require.Equal(t, Wait, s.Decide(b, approvedDue, approvedDue, Holder{Controller: "d"}).Action)
 	require.Nil(t, b.Entry("old").Obstacle)
 }
+
+func TestSitesThatShareAClusterKeepTheirOwnPauses(t *testing.T) {
+	ours := []Schedule{approvedSchedule("ours", "up")}
+	theirs := []Schedule{approvedSchedule("ran", "up"), approvedSchedule("checked", "up"), approvedSchedule("new", "up")}
+	b := &Board{}
+	b.Entry("ran").Settled = approvedDue
+	b.SetSuccess("checked", Success{Timing: "daily"})
+	b.SetPause(ours[0], ours, &Pause{By: "ann"})
+	b.FollowRenames(theirs, approvedDue)
+	require.Nil(t, b.Entry("ran").Pause)
+	require.Nil(t, b.Entry("checked").Pause)
+	require.NotNil(t, b.Entry("new").Pause, "the board cannot distinguish this from a rename")
+	b.SetPause(theirs[2], theirs, nil)
+	b.FollowRenames(theirs, approvedDue)
+	require.Nil(t, b.Entry("new").Pause)
+	require.NotNil(t, b.Entry("ours").Pause)
+}
+
+func TestStoredPauseOfAKnownFormerName(t *testing.T) {
+	s := approvedSchedule("new", "renamed")
+	s.Formerly = []string{"old"}
+	for list, paused := range map[string]bool{"except": true, "resumed": false} {
+		b := boardWithOld(t, `{"pause":{"by":"ann"},"pause_scope":{"work":"up","`+list+`":["new"]}}`)
+		b.FollowRenames([]Schedule{s}, approvedDue)
+		require.Equal(t, paused, b.Entry("new").Pause != nil, list)
+		require.Equal(t, paused, b.Entry("old").Pause != nil, list)
+	}
+}
+
+func TestStoredApprovalOfWaves(t *testing.T) {
+	for stored, want := range map[string]Cause{
+		`{}`: NoHold,
+		`{"approved@w.a":{"pause":{"reason":"{\"b\":\"1\"}"}}}`: NoHold,
+		`{"approved@w.a":{"pause":{"reason":"{\"b\":\"2\"}"}}}`: Unapproved,
+		`{"approved@w.a":{"pause":{"reason":"{\"a\":\"1\"}"}}}`: Unapproved,
+		`{"approved@w.a":{"pause":{"reason":"damaged"}}}`:       Unapproved,
+	} {
+		b := &Board{}
+		require.NoError(t, json.Unmarshal([]byte(stored), &b.Schedules))
+		r := Rollout{
+			{Schedule: Schedule{Cluster: "a", Wave: &Wave{}}, Approved: b.Approved("w.a")},
+			{Schedule: Schedule{Cluster: "b", Wave: &Wave{}}},
+		}
+		require.Equal(t, want, r.ApprovalHold(r[1], "1").Cause, stored)
+	}
+}
+
+func TestAScheduleInUseTakesNoAnswerOfAnotherSite(t *testing.T) {
+	for _, yes := range []bool{true, false} {
+		b := &Board{}
+		b.Entry("theirs").Settled = approvedDue.AddDate(0, 0, -1)
+		approvedSchedule("ours", "up").Decide(b, approvedDue, approvedDue, Holder{Controller: "c"})
+		q := b.Entry("ours").Question
+		q.By, q.Yes = "ann", yes
+		b.FollowRenames([]Schedule{approvedSchedule("theirs", "up")}, approvedDue)
+		require.Nil(t, b.Entry("theirs").Question)
+		require.Equal(t, q, b.Entry("ours").Question)
+	}
+}

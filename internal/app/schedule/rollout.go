@@ -55,6 +55,8 @@ type Member struct {
 	Soak               int
 	// Began is the last round that an unread cluster has begun, as the first wave knows; nil if that does not.
 	Began *int
+	// Approved is from Board.Approved.
+	Approved map[string]string
 }
 
 // Rollout has the clusters of one upgrade, in the order of their waves.

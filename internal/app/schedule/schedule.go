@@ -27,6 +27,8 @@ type Schedule struct {
 	After    *After
 	// Settings is nil until the scheduler needs it for an approval.
 	Settings *Settings
+	// Formerly names the schedules that this one has replaced, as far as this machine's timer has seen.
+	Formerly []string
 
 	// Family is the name of the block, if that has several clusters and so makes a schedule for each.
 	Family string

@@ -43,6 +43,11 @@ func (s *Scheduler) Advice(r schedule.Rollout, h schedule.Hold) []string {
 		return []string{"Once the cause is fixed: " + s.again(h)}
 	case schedule.Disabled, schedule.OutOfTime:
 		return []string{"To continue now: " + s.again(h)}
+	case schedule.Unapproved:
+		return []string{
+			"The hold ends if you revert the edit, or with the next approved run of schedule " + r[0].Name + ".",
+			"To see the plan and continue now: " + s.again(h),
+		}
 	case schedule.NoHold:
 	}
 	return nil

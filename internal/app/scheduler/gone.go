@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
@@ -26,12 +27,16 @@ func (s *Scheduler) reportGone(ctx context.Context) (err error) {
 		if present || !local.Active {
 			continue
 		}
+		heirs := s.heirsOf(name, local)
 		var failed error
 		if next, renamed := s.successorOf(local); !renamed {
-			failed = s.sendGone(ctx, name, local)
+			failed = s.sendGone(ctx, name, local, heirs)
 		} else { // the count continues under the new name
 			local.Enabled = s.c.Now().Add(-firstLookBack).UTC() // the board may have an old count for that name
 			failed = s.c.SaveScheduleMemory(s.site, next.Name, local)
+		}
+		for _, heir := range heirs {
+			err = errors.Join(err, s.saveFormerName(heir, name, local))
 		}
 		local.Missing = cmp.Or(local.Missing, s.c.Now())
 		local.Active = failed != nil && s.c.Now().Sub(local.Missing) < brokenRetry
@@ -46,7 +51,45 @@ func (s *Scheduler) successorOf(old schedule.Memory) (runbooks.Schedule, bool) {
 	})
 }
 
-func (s *Scheduler) sendGone(ctx context.Context, name string, local schedule.Memory) error {
+// heirsOf names the schedules that inherit the pause of a schedule which has just left the site. If no new schedule has
+// the same runbook, the runbook may have been renamed too, so all new schedules of the cluster count.
+func (s *Scheduler) heirsOf(name string, old schedule.Memory) (heirs []string) {
+	if s.hasSchedule(name, old.Cluster) {
+		return nil
+	}
+	_, keepsRunbook := s.successorOf(old)
+	for _, d := range s.doc.Schedules {
+		similar := d.Enabled && d.Cluster == old.Cluster && d.Drift == old.Drift
+		if !similar || s.c.ScheduleMemory(s.site, d.Name).Active {
+			continue
+		}
+		if d.Replaces(old) || (!keepsRunbook && !s.replacesAnother(d)) {
+			heirs = append(heirs, d.Name)
+		}
+	}
+	return heirs
+}
+
+// replacesAnother reports whether a schedule with the same runbook has just left the site.
+func (s *Scheduler) replacesAnother(d runbooks.Schedule) bool {
+	return slices.ContainsFunc(s.c.RememberedSchedules(s.site), func(name string) bool {
+		old := s.c.ScheduleMemory(s.site, name)
+		return old.Active && d.Replaces(old) && !s.hasSchedule(name, old.Cluster)
+	})
+}
+
+func (s *Scheduler) saveFormerName(heir, name string, old schedule.Memory) error {
+	m := s.c.ScheduleMemory(s.site, heir)
+	if m.Cluster != old.Cluster {
+		m = schedule.Memory{Cluster: old.Cluster}
+	}
+	names := strings.Fields(m.Formerly + " " + old.Formerly + " " + name)
+	slices.Sort(names)
+	m.Formerly = strings.Join(slices.Compact(names), " ")
+	return s.c.SaveScheduleMemory(s.site, heir, m)
+}
+
+func (s *Scheduler) sendGone(ctx context.Context, name string, local schedule.Memory, heirs []string) error {
 	what := "is gone from the site"
 	if s.hasSchedule(name, local.Cluster) {
 		what = "is disabled or has no future date"
@@ -57,6 +100,9 @@ func (s *Scheduler) sendGone(ctx context.Context, name string, local schedule.Me
 		Body: fmt.Sprintf("Schedule %s %s, so %s no longer starts its runbook %s.\n"+
 			"If you intended this, no action is needed. Otherwise check the site's files on that machine: %s",
 			name, what, s.c.Owner, local.Runbook, s.command("schedule list")),
+	}
+	if len(heirs) > 0 {
+		m.Body += "\nIf the schedule was paused, the pause now applies to: " + strings.Join(heirs, ", ")
 	}
 	if len(s.doc.Notifies) > 0 {
 		box := schedule.Schedule{Name: name}

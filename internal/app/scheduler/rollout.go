@@ -81,6 +81,7 @@ func (w *worker) member(ctx context.Context) schedule.Member {
 		e.Take(schedule.Claim{Firing: schedule.Firing{Run: record.ID}}, now, schedule.Holder{Controller: record.LastBy()})
 	}
 	m.Entry, m.Round, m.Now = *e, b.Round(w.sch.Name), now
+	m.Approved = b.Approved(w.sch.Name)
 	return m
 }
 

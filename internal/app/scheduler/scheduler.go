@@ -7,6 +7,7 @@ import (
 	"context"
 	"crypto/rand"
 	"slices"
+	"strings"
 
 	"github.com/pxrun/pxrun/internal/app/controller"
 	"github.com/pxrun/pxrun/internal/app/schedule"
@@ -44,6 +45,9 @@ func Open(ctx context.Context, c *controller.Controller, site controller.Request
 	doc, err := c.Load(ctx, site, true)
 	if err != nil {
 		return nil, err
+	}
+	for i, d := range doc.Schedules {
+		doc.Schedules[i].Formerly = strings.Fields(c.ScheduleMemory(site, d.Name).Formerly)
 	}
 	if site.Lab && !c.LabRuns(ctx, doc) {
 		return nil, controller.Invalid("schedules keep their state on the cluster, so --lab needs a running lab.\nStart one with: pxrun lab up --detach")

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"time"
 
 	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/pxrun/pxrun/runbooks"
@@ -45,6 +46,33 @@ func (w *worker) loadSettings(ctx context.Context, e *schedule.Entry) {
 	if needed && w.sch.Settings == nil {
 		w.sch.Settings = w.readSettings(ctx, w.sch)
 	}
+}
+
+// readSettingsHash covers the settings and the schedule's own arguments.
+func (s *Scheduler) readSettingsHash(ctx context.Context, sch schedule.Schedule) string {
+	fingerprints := s.readFingerprints(ctx, sch)
+	fingerprints["arguments"] = sch.Terms()
+	return hashOf(fingerprints)
+}
+
+// saveApproval stores the settings of all waves, because the request is gone by the time the later waves start.
+func (w *worker) saveApproval(ctx context.Context) error {
+	settings := map[string]string{}
+	for _, m := range w.members {
+		settings[m.Cluster] = w.readSettingsHash(ctx, m)
+	}
+	return w.board.update(ctx, func(b *schedule.Board, _ time.Time) error {
+		b.SetApproved(w.sch.Name, settings)
+		return nil
+	})
+}
+
+// checkApproval compares the worker's settings with the approved settings. A manual start needs no approval.
+func (w *worker) checkApproval(ctx context.Context, r schedule.Rollout) schedule.Hold {
+	if w.chosen != nil || r[0].Approval == nil {
+		return schedule.Hold{}
+	}
+	return r.ApprovalHold(r[w.place()], w.readSettingsHash(ctx, w.sch))
 }
 
 func hashOf(fingerprints map[string]string) string {

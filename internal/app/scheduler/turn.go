@@ -29,6 +29,11 @@ func (w *worker) place() int {
 // awaitTurn waits for the other clusters while that can lead to a run in time, and enters the round. It sets w.passed
 // if the claim may not start its run.
 func (w *worker) awaitTurn(ctx context.Context, claim schedule.Claim) error {
+	if claim.ApprovedBy != "" {
+		if err := w.saveApproval(ctx); err != nil {
+			return err
+		}
+	}
 	patience := schedule.Patience{Began: w.c.Now(), Window: claim.Deadline, Unattended: claim.StartedBy == ""}
 	// Each cluster has its own pace, so that two which gave way to each other do not meet again.
 	offset := time.Duration(w.place()+1) * time.Second
@@ -77,6 +82,10 @@ func (w *worker) tryTurn(
 		turn.Reason = "the time window ended before the upgrade could start"
 		return turn, nil
 	}
+	if turn.Hold = w.checkApproval(ctx, r); turn.Held() {
+		turn.Reason = turn.Hold.Reason
+		return turn, nil
+	}
 	w.tested = nil
 	if !r.First(me) {
 		w.tested = w.testedFor(ctx, me.Cluster, leaders)
@@ -92,6 +101,8 @@ func (w *worker) tryTurn(
 func (w *worker) passOver(r schedule.Rollout, turn schedule.Turn, window time.Time) *passedOver {
 	me := r[w.place()]
 	switch {
+	case turn.Hold.Cause == schedule.Unapproved:
+		return &passedOver{Turn: turn, rollout: r, speaks: true}
 	case turn.Held():
 		return &passedOver{Turn: turn, rollout: r, speaks: r.Held().Of.Cluster == me.Cluster}
 	case turn.Soon && window.IsZero():
@@ -112,6 +123,9 @@ func (w *worker) enter(ctx context.Context, r schedule.Rollout, round int) (ente
 		return w.board.update(ctx, func(b *schedule.Board, now time.Time) error {
 			if _, err := w.held(b); err != nil {
 				return err
+			}
+			if w.chosen != nil && b.Round(w.sch.Name).Number != round { // a person has started this round
+				b.SetApproved(w.sch.Name, nil)
 			}
 			b.Enter(w.sch.Name, schedule.Round{Number: round, Entered: now, Token: token})
 			return nil

@@ -1,0 +1,42 @@
+package schedule
+
+import (
+	"encoding/json"
+	"slices"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
+)
+
+// approvedPrefix cannot begin the name of a schedule.
+const approvedPrefix = "approved@"
+
+// Approved has a hash of each cluster's settings at the last approved start of a schedule of the first wave. It is nil
+// after a manual start, and on the boards of earlier releases. It is stored as SetDrift stores its state.
+func (b *Board) Approved(name string) map[string]string {
+	e := b.Schedules[approvedPrefix+name]
+	if e == nil || e.Pause == nil {
+		return nil
+	}
+	settings := map[string]string{}
+	_ = json.Unmarshal([]byte(e.Pause.Reason), &settings) // a damaged record approves nothing
+	return settings
+}
+
+// SetApproved stores the hashes, or removes them if settings is nil.
+func (b *Board) SetApproved(name string, settings map[string]string) {
+	delete(b.Schedules, approvedPrefix+name)
+	if text, err := json.Marshal(settings); err == nil && settings != nil {
+		b.Entry(approvedPrefix + name).Pause = &Pause{Reason: string(text)}
+	}
+}
+
+// ApprovalHold keeps a cluster from starting with settings that no approval of the first wave covers.
+func (r Rollout) ApprovalHold(m Member, settings string) Hold {
+	approvals := lists.Filter(r, func(o Member) bool { return r.First(o) && o.Approved != nil })
+	covers := func(o Member) bool { return o.Approved[m.Cluster] == settings }
+	if len(approvals) == 0 || slices.ContainsFunc(approvals, covers) {
+		return Hold{}
+	}
+	reason := "the settings of cluster " + m.Cluster + " have changed since the approval"
+	return Hold{Cause: Unapproved, Reason: reason, By: m.Schedule, Of: m.Schedule}
+}
