@@ -109,6 +109,7 @@ func TestAnInterruptedInstallationIsNotified(t *testing.T) {
 		_, out := ann.run("status", "--json")
 		require.Contains(t, out, `"state":"blocked"`)
 		ann.ask("east1", "dpkg --configure -a")
+		n.pass(time.Minute)
 		require.Contains(t, ann.must("status", "--json"), `"state":"ready"`)
 	})
 }
@@ -151,5 +152,29 @@ func TestAnUnreachableClusterIsReportedWhileTheRunCanStillStart(t *testing.T) {
 		n.received("pager", "may have been missed")
 		ann.Reconnect()
 		n.ends("nightly", "changed")
+	})
+}
+
+func TestReadinessNeedsTheBoardAndSomebodyToApproveANode(t *testing.T) {
+	at(t, sunday, func(t *testing.T, n *night) {
+		n.cluster("east", 1)
+		n.schedule("yearly", "rolling_upgrade", december, `arguments = { pause = "before_node" }`)
+		ann := n.laptop("ann")
+		require.Contains(t, ann.must("status", "--json"), `"state":"ready"`)
+		n.site = strings.Replace(n.site, recipients, "", 1)
+		require.Contains(t, n.laptop("bob").must("status", "--json"), `"gate":"no approver"`)
+		ann.ask("east1", "mkdir -p /var/lib/pxrun; echo damaged >/var/lib/pxrun/pxrun-schedules.json")
+		require.NotContains(t, ann.must("status", "--json"), `"state":"ready"`)
+	})
+}
+
+func TestARequestForAnUnreadableBlockIsReportedToTheOthers(t *testing.T) {
+	at(t, askedAt, func(t *testing.T, n *night) {
+		n.plainHosts()
+		n.nightly("visit", askEarly)
+		n.site = strings.Replace(n.site, `env = "CHAT_URL"`, `env = "GONE"`, 1)
+		n.server("ann")
+		n.pass(2 * time.Minute)
+		n.received("pager", "cannot deliver messages to chat")
 	})
 }

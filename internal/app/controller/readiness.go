@@ -30,7 +30,7 @@ func (c *Controller) Readiness(ctx context.Context, net Network, doc *runbooks.D
 	if len(UpgradeSchedules(doc, r.Cluster)) > 0 {
 		store := c.Board(doc, net, r.Cluster)
 		defer store.Close()
-		v.board, _, _ = store.Read(ctx) // without a board, the answers say that pauses were not checked
+		v.board, _, _ = store.Read(ctx) // without a board, no answer is "ready"
 	}
 	return v.readiness(ctx)
 }
@@ -151,6 +151,9 @@ func (s *session) planAssumedUpdate(ctx context.Context, connect engine.Connect,
 	answer.Remedy = remedy.Merge(answer.Problems, nil, s.describeInvocation("plan"))
 	answer.Unchecked = uncheckedParts(s.doc, s.book)
 	assumed.addTimeReview(answer, plan, scheduleNamed(s.doc, answer.Schedule), s.c.Accepts(s.doc, s.req), s.c.Now())
+	if answer.Schedule != "" {
+		*answer = answer.With(assumed.unheardQuestions(s.doc, plan)...)
+	}
 	if len(answer.Problems) > 0 {
 		answer.State = readiness.Blocked
 	} else if answer.Reason == "" {

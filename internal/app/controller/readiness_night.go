@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/notify"
 	"github.com/pxrun/pxrun/internal/app/schedule"
@@ -53,7 +54,30 @@ func (n nextRun) complete(answer readiness.Readiness) readiness.Readiness {
 			Fix: `name a working notify block in "ask" of the approval block`,
 		})
 	}
+	if n.board == nil && answer.State == readiness.Ready {
+		answer.State = readiness.Unknown
+		answer.Reason = "the schedule board cannot be read, and no scheduled run starts without it; see pxrun schedule list"
+	}
 	return answer
+}
+
+// unheardQuestions refuses a scheduled run that waits for approval of a node, if nobody would receive that request.
+func (a *assumption) unheardQuestions(doc *runbooks.Document, plan *engine.Plan) module.Refusals {
+	asks := slices.ContainsFunc(plan.Blocks, func(planned engine.BlockPlan) bool {
+		block := a.blocks[planned.Name]
+		if block == nil {
+			return false
+		}
+		return block.Pause == engine.BeforeHost || (block.Pause == engine.AfterFirst && len(planned.Order) > 1)
+	})
+	all, _ := notifyTargets(doc, nil) // no name, so no unknown one
+	if !asks || len(notify.Approvers(all, nil)) > 0 {
+		return nil
+	}
+	return module.Refusals{{
+		Gate: "no approver", Saw: "the run waits for approval of a node, but no notify block would receive the request",
+		Fix: `add "paused" to the events of a notify block`,
+	}}
 }
 
 func pauseProblem(name string) checks.Problem {

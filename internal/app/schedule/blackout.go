@@ -68,6 +68,12 @@ func (p Period) near(from, to time.Time) iter.Seq2[time.Time, time.Time] {
 
 // Covers names the period that t lies in.
 func (b Blackout) Covers(t time.Time) (name string, ok bool) {
+	name, ends := b.covering(t)
+	return name, !ends.IsZero()
+}
+
+// covering gives the name and the end of an occurrence that contains t, or zero values.
+func (b Blackout) covering(t time.Time) (string, time.Time) {
 	for _, p := range b {
 		from := t
 		if s := p.repeat; s != nil {
@@ -75,11 +81,11 @@ func (b Blackout) Covers(t time.Time) (name string, ok bool) {
 		}
 		for begins, ends := range p.near(from, t) {
 			if !t.Before(begins) && t.Before(ends) {
-				return p.Name, true
+				return p.Name, ends
 			}
 		}
 	}
-	return "", false
+	return "", time.Time{}
 }
 
 // Next is when the first period after t begins; the zero time if none does within ten years.

@@ -96,3 +96,11 @@ func FuzzParseCron(f *testing.F) {
 		}
 	})
 }
+
+func TestAFrequentScheduleHasARunAfterAFreeze(t *testing.T) {
+	freeze, err := ParseDates("2026-12-20..2027-01-06", time.UTC)
+	require.NoError(t, err)
+	s := Schedule{Enabled: true, Cron: "*/5 * * * *", Location: time.UTC, Blackout: Blackout{freeze}}
+	due, _ := s.Outlook(freeze.From)
+	require.Equal(t, freeze.To, due)
+}

@@ -9,7 +9,7 @@ import (
 
 const (
 	wordsLayout = "Monday, 2 January 2006 at 15:04 MST"
-	// maxSkipped is how many firings in blackouts Outlook passes over.
+	// maxSkipped is how many firings in blackouts Outlook counts.
 	maxSkipped = 1000
 )
 
@@ -33,6 +33,9 @@ func (s Schedule) Outlook(now time.Time) (due time.Time, words string) {
 	if skipped > 0 {
 		words += fmt.Sprintf("; earlier runs skipped by blackouts: %d", skipped)
 	}
+	if skipped == maxSkipped {
+		words += " or more"
+	}
 	return due, words
 }
 
@@ -42,6 +45,14 @@ func (s Schedule) nextFree(t time.Time) (due time.Time, skipped int) {
 			return due, skipped
 		}
 		skipped++
+	}
+	// A frequent schedule reaches maxSkipped within an ordinary freeze, so continue with whole blackouts.
+	for i := 0; i < maxSkipped && !due.IsZero() && due.Before(t.AddDate(1, 0, 0)); i++ {
+		_, ends := s.Blackout.covering(due)
+		if ends.IsZero() {
+			return due, skipped
+		}
+		due = s.Next(ends.Add(-time.Second))
 	}
 	return time.Time{}, skipped
 }

@@ -15,7 +15,7 @@ type PauseScope struct {
 	Work string `json:"work"`
 	// Except are the other schedules that existed when the pause began, including those of other sites.
 	Except []string `json:"except,omitempty"`
-	// Resumed are the schedules that have inherited the pause, and for which a person has ended or replaced it.
+	// Resumed are the schedules whose pause a person has ended or replaced since. They do not inherit it again.
 	Resumed []string `json:"resumed,omitempty"`
 }
 
@@ -68,13 +68,15 @@ func (b *Board) SetPause(s Schedule, site []Schedule, pause *Pause) {
 	e := b.Entry(s.Name)
 	for _, name := range b.absentNames(site) {
 		old := b.Entry(name)
-		if e.Pause == nil || old.Pause == nil || !s.isInScopeOf(b, name) {
+		// A timer may have passed on a pause that is not in scope on this machine.
+		mayBeInherited := old.PauseScope != nil || s.isInScopeOf(b, name)
+		if e.Pause == nil || old.Pause == nil || !mayBeInherited {
 			continue
 		}
 		if old.PauseScope == nil {
 			old.PauseScope = s.pauseScope(b, site)
 		}
-		old.PauseScope.Resumed = append(old.PauseScope.Resumed, s.Name)
+		old.PauseScope.Resumed = lists.AppendNew(old.PauseScope.Resumed, s.Name)
 		s.dropResumedPause(b, name)
 	}
 	e.Pause, e.PauseScope = pause, nil
@@ -91,7 +93,8 @@ func (s Schedule) dropResumedPause(b *Board, name string) {
 }
 
 func (s Schedule) wasResumed(old *Entry) bool {
-	return old.PauseScope != nil && slices.Contains(old.PauseScope.Resumed, s.Name)
+	isOwn := func(name string) bool { return name == s.Name || slices.Contains(s.Formerly, name) }
+	return old.PauseScope != nil && slices.ContainsFunc(old.PauseScope.Resumed, isOwn)
 }
 
 // absentNames lists the board's schedules that have left the site, or that belong to another site.
@@ -138,7 +141,7 @@ func (s Schedule) inheritPause(b *Board, name string, now time.Time) {
 		return
 	}
 	e.Pause, e.PauseScope, e.ResumedBy = new(*old.Pause), nil, ""
-	e.Pause.Reason = strings.TrimSpace(e.Pause.Reason + " (inherited from schedule " + name + ")")
+	e.Pause.Reason = strings.TrimPrefix(e.Pause.Reason+"; inherited from schedule "+name, "; ")
 }
 
 // inheritAnswer copies a rejection, but moves an approval, so that one approval never starts two runs.

@@ -135,9 +135,6 @@ func (s Status) AwaitsApproval() bool {
 	return s.Question != nil && s.Question.By == "" && s.Now.Before(s.Question.Until)
 }
 
-// lookAhead bounds the search for a firing that may run.
-const lookAhead = 1000
-
 // NextRun is the next firing outside of blackouts and the pause; the zero time if none is in sight.
 func (s Status) NextRun() time.Time {
 	due := s.Now
@@ -147,12 +144,8 @@ func (s Status) NextRun() time.Time {
 		}
 		due = s.Pause.Until.Add(-time.Second)
 	}
-	for n := 0; s.Enabled && n < lookAhead; n++ {
-		if due = s.Next(due); due.IsZero() || s.Blocked(&s.Entry, due) == "" {
-			return due
-		}
-	}
-	return time.Time{}
+	due, _ = s.Outlook(due)
+	return due
 }
 
 // Describe tells an outcome of the schedule in one line.

@@ -193,7 +193,10 @@ func (w *worker) follow(ctx context.Context, due time.Time) (schedule.Decision, 
 		w.failing = time.Time{}
 		pause := watchEvery
 		switch d.Action {
-		case schedule.Done, schedule.Wait, schedule.Ask:
+		case schedule.Ask:
+			w.outbox.ReportUnreadable() // the request may be for that block alone
+			return d, nil
+		case schedule.Done, schedule.Wait:
 			return d, nil
 		case schedule.Drop:
 			return done, nil
