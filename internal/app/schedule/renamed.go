@@ -141,7 +141,10 @@ func (s Schedule) inheritPause(b *Board, name string, now time.Time) {
 		return
 	}
 	e.Pause, e.PauseScope, e.ResumedBy = new(*old.Pause), nil, ""
-	e.Pause.Reason = strings.TrimPrefix(e.Pause.Reason+"; inherited from schedule "+name, "; ")
+	if e.Pause.Reason != "" {
+		e.Pause.Reason += "; "
+	}
+	e.Pause.Reason += "inherited from schedule " + name
 }
 
 // inheritAnswer copies a rejection, but moves an approval, so that one approval never starts two runs.
