@@ -55,6 +55,7 @@ else
   run $plain "$go" test -vet=off -timeout 0 ./test/kinds -run TestScenarioRoundTrip -seed $first -trips 100
   run $plain "$go" test -vet=off -timeout 0 ./test/programs -run TestScenarioGeneratedPrograms -seed $first -programs 5000
   run $plain "$go" test -vet=off -timeout 0 ./test/programs -run TestScenarioDisturbedResumes -seed $first -disturbed 500
+  run $plain "$go" test -vet=off -timeout 0 ./test/failures -seed $first -clusters 500
 fi
 # Five programs for each second take a few percent of the time.
 run $plain "$go" test -vet=off -timeout 0 ./lua -run TestGeneratedPrograms -seed $first -programs $((${total:-20000} * 5))

@@ -1,0 +1,78 @@
+package failures_test
+
+import (
+	"flag"
+	"fmt"
+	"slices"
+	"testing"
+	"testing/synctest"
+
+	"github.com/pxrun/pxrun/internal/testkit/labkit"
+	"github.com/stretchr/testify/require"
+)
+
+var (
+	firstSeed    = flag.Uint64("seed", 1, "the seed of the first cluster")
+	clusterCount = flag.Uint64("clusters", 10, "how many clusters to draw")
+)
+
+func TestScenarioFailuresEndAsPredicted(t *testing.T) {
+	labkit.SkipIfQuick(t)
+	for seed := *firstSeed; seed < *firstSeed+*clusterCount; seed++ {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			c := drawCluster(seed)
+			t.Log(c)
+			c.testPrediction(t)
+		})
+	}
+}
+
+func (c *cluster) testPrediction(t *testing.T) {
+	var rows []row
+	synctest.Test(t, func(t *testing.T) {
+		l := c.startLab(t)
+		require.Empty(t, c.mismatches(row{Quorum: true}, c.observe(t, l)), "the cluster must work before a failure")
+		rows = c.readPrediction(t, l)
+	})
+	for _, f := range c.failures() {
+		t.Run(f.kind+" "+f.name, func(t *testing.T) {
+			at := slices.IndexFunc(rows, func(r row) bool { return r.Kind == f.kind && slices.Contains(r.Parts, f.name) })
+			require.NotEqual(t, -1, at, "no row in %v", rows)
+			synctest.Test(t, func(t *testing.T) {
+				for _, mismatch := range c.mismatches(rows[at], c.causeFailure(t, f)) {
+					t.Error(mismatch)
+				}
+			})
+		})
+	}
+}
+
+func (c *cluster) mismatches(r row, a aftermath) (all []string) {
+	if r.Quorum != a.quorate {
+		all = append(all, fmt.Sprintf("quorum is %t; predicted: %t", a.quorate, r.Quorum))
+	}
+	for _, g := range c.guests {
+		predicted, entry := r.fateOf(g.id)
+		if actual := a.fates[g.id]; actual != predicted {
+			all = append(all, fmt.Sprintf("guest %d is %s (process on %q); predicted: %s %v", g.id, actual, a.places[g.id], predicted, entry))
+		}
+	}
+	if a.overcommitted != nil {
+		all = append(all, fmt.Sprint("overcommitted ", a.overcommitted))
+	}
+	return all
+}
+
+func (r row) fateOf(id int) (fate, affectedGuest) {
+	for _, g := range slices.Concat(r.Down, r.Hung) {
+		if g.ID == id {
+			return down, g
+		}
+	}
+	for _, g := range r.Restarted {
+		if g.ID == id {
+			return restarted, g
+		}
+	}
+	return unchanged, affectedGuest{}
+}

@@ -1,0 +1,63 @@
+package failures_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pxrun/pxrun/cli"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/testkit"
+	"github.com/pxrun/pxrun/internal/testkit/labkit"
+	"github.com/pxrun/pxrun/lab"
+	"github.com/pxrun/pxrun/modules"
+	"github.com/stretchr/testify/require"
+)
+
+var builtIn = module.NewRegistry(modules.All()...)
+
+// row is a row of the table of failures, as the JSON output has it.
+type row struct {
+	Kind                          string
+	Parts                         []string
+	Quorum                        bool
+	Restarted, Down, Hung, Paused []affectedGuest
+}
+
+type affectedGuest struct {
+	ID                 int
+	Target, Cause, Why string
+}
+
+func (c *cluster) readPrediction(t *testing.T, l *lab.Lab) []row {
+	t.Helper()
+	home := t.TempDir()
+	controller := labkit.Controller{LabOf: func(string) *lab.Lab { return l }}
+	var out, errs testkit.Transcript
+	cli.Main([]string{"status", "--failures", "--json", "-i", c.writeSite(t, l, home), "--state-dir", home}, cli.Streams{
+		In: strings.NewReader(""), Out: &out, Err: &errs, Home: home, Now: time.Now,
+		Dial: controller.Dial, Signals: controller.Listen, Modules: builtIn,
+	})
+	controller.Processes.Wait()
+	var status struct{ Failures []row }
+	require.NoError(t, json.Unmarshal([]byte(out.String()), &status), "%s%s", &out, &errs)
+	require.NotEmpty(t, status.Failures, "%s%s", &out, &errs)
+	return status.Failures
+}
+
+func (c *cluster) writeSite(t *testing.T, l *lab.Lab, dir string) (file string) {
+	t.Helper()
+	key := filepath.Join(dir, "key")
+	require.NoError(t, os.WriteFile(key, l.ClientKey(), 0o600))
+	text := fmt.Sprintf("cluster \"lab\" {\nssh {\nuser = \"root\"\nidentity_file = %q\n}\n", key)
+	for i, n := range c.nodes {
+		text += fmt.Sprintf("node %q {\naddress = %q\nhost_key = %q\n}\n", n.name, nodeAddress(i), labkit.HostKey(t, l, n.name))
+	}
+	file = filepath.Join(dir, "site.hcl")
+	require.NoError(t, os.WriteFile(file, []byte(text+"}\n"), 0o600))
+	return file
+}
