@@ -32,6 +32,12 @@ func (m *Model) FilesystemUsage(node, name string) (total, used int64, err error
 	})
 }
 
+// connectTimeoutError is the error of a client that reaches no monitor in quorum.
+type connectTimeoutError struct{}
+
+func (connectTimeoutError) Error() string { return "rados_connect failed - Connection timed out" }
+func (connectTimeoutError) Timeout() bool { return true }
+
 func (m *Model) usageOf(node string, find func(*Cluster) (*pool, error)) (total, used int64, err error) {
 	n, err := m.node(node)
 	if err != nil {
@@ -46,7 +52,7 @@ func (m *Model) usageOf(node string, find func(*Cluster) (*pool, error)) (total,
 	}
 	c.settle()
 	if !n.hears(c, conf.monHosts()) {
-		return 0, 0, errors.New("rados_connect failed - Connection timed out")
+		return 0, 0, connectTimeoutError{}
 	}
 	p, err := find(c)
 	if err != nil || p == nil {

@@ -397,15 +397,24 @@ func (a *actor) activate(ctx context.Context, k *kind, c *Config, moved func(str
 	return nil
 }
 
-// findVolumes fails if a local block storage lacks a volume of the guest, as after HA has moved only its config.
+// findVolumes fails if a local storage lacks a volume of the guest, as after HA has moved only its config.
 func (a *actor) findVolumes(ctx context.Context, k *kind, id int, c *Config) error {
 	if a.w.images == (noImages{}) {
 		return nil
 	}
+	a.w.mu.Lock()
+	copied := a.w.copied[id]
+	a.w.mu.Unlock()
 	all := a.storages()
 	for _, d := range k.drivesOf(c.Values) {
 		sid, _, _ := d.volume()
-		if s := all[sid]; s == nil || s.shared || s.files() || d.unused || d.cdrom {
+		s := all[sid]
+		if s == nil || s.shared || d.unused || d.cdrom {
+			continue
+		}
+		// A snapshot contains no files, and a linked clone's file is listed without its base.
+		linked := strings.Count(d.file, "/") > 1
+		if s.files() && (copied || linked) {
 			continue
 		}
 		existing, err := a.w.images.Images(ctx, a.node, sid, id)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"maps"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -298,8 +299,15 @@ func (w *World) Usable(ctx context.Context, node *cluster.Node, id string) error
 	if w.node(node.Name()) == nil {
 		return nil
 	}
-	_, _, _, err := w.activated(ctx, node, id)
-	return err
+	n, _, s, err := w.activated(ctx, node, id)
+	if err != nil || s.Type != "rbd" {
+		return err
+	}
+	// Activation asks no monitor, but opening an image does. A pool that the lab does not simulate counts as usable.
+	if _, err := n.cephStatus(s); os.IsTimeout(err) {
+		return err
+	}
+	return nil
 }
 
 // Resources are the rows of storages in /cluster/resources, as a node sees them.
