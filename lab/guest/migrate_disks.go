@@ -201,6 +201,11 @@ var errTargetLost = errors.New("aborting")
 
 // copyOffline replicates, and copies the other volumes that are not mirrored.
 func (m *migration) copyOffline(ctx context.Context) error {
+	if !m.running { // HA may have recovered only the config to this node
+		if err := m.actor.findVolumes(ctx, m.k, m.id, m.conf); err != nil {
+			return err
+		}
+	}
 	if m.sync != nil {
 		if err := m.sync(); err != nil {
 			return err

@@ -44,12 +44,22 @@ func (c *cluster) failures() (all []failure) {
 		all = append(all, f)
 	}
 	if c.nfsHost == "nas" {
-		all = append(all, failure{part{"storage_server", nasAddress}, powerOff("nas")})
+		all = append(all, failure{part{"storage_server", c.nasName()}, powerOff("nas")})
 	}
 	if c.qdevice {
 		all = append(all, failure{part{"qdevice", arbiterAddress}, powerOff("arbiter")})
 	}
 	return all
+}
+
+// nasName is the name of the NAS in the table: its guest, or else its address.
+func (c *cluster) nasName() string {
+	for _, g := range c.guests {
+		if g.system == "nas" {
+			return g.sid()
+		}
+	}
+	return nasAddress
 }
 
 // fate is what a failure does to a guest.
@@ -71,7 +81,7 @@ type aftermath struct {
 }
 
 // recoveryTime covers fencing and all of HA's attempts. It ends before Ceph marks OSDs out and makes new copies.
-const recoveryTime = 9 * time.Minute
+const recoveryTime = 7 * time.Minute
 
 func (c *cluster) causeFailure(t *testing.T, f failure) aftermath {
 	t.Helper()
@@ -81,7 +91,19 @@ func (c *cluster) causeFailure(t *testing.T, f failure) aftermath {
 		require.NoError(t, err)
 	}
 	require.NoError(t, l.Clock().Sleep(t.Context(), recoveryTime))
+	c.stopHungNAS(t, l)
 	return c.observe(t, l)
+}
+
+// stopHungNAS switches off a NAS whose guest has lost its disk. The lab's machines do not read their guests' disks.
+func (c *cluster) stopHungNAS(t *testing.T, l *lab.Lab) {
+	for _, g := range c.guests {
+		for _, on := range l.Guests().Where(g.id) {
+			if g.system == "nas" && !storageAnswers(t, l, on, g.storage) {
+				l.Machine("nas").PowerOff()
+			}
+		}
+	}
 }
 
 func (c *cluster) observe(t *testing.T, l *lab.Lab) aftermath {
@@ -89,7 +111,6 @@ func (c *cluster) observe(t *testing.T, l *lab.Lab) aftermath {
 	a := aftermath{fates: map[int]fate{}, places: map[int]string{}}
 	places := l.Guests().Places()
 	outages := l.Guests().Outages()
-	poolServes := l.Ceph().Inactive() == 0
 	usedGiB := map[string]int{}
 	for _, g := range c.guests {
 		if g.stopped {
@@ -108,7 +129,7 @@ func (c *cluster) observe(t *testing.T, l *lab.Lab) aftermath {
 		// The pause of a live migration is shorter than a second.
 		wasStopped := func(o guest.Outage) bool { return o.Guest == g.id && o.Duration > time.Second }
 		switch {
-		case g.storage == "pool" && !poolServes, !storageAnswers(t, l.Machine(on), g.storage):
+		case !storageAnswers(t, l, on, g.storage):
 			// The process of a guest without its disk stays, but the guest hangs.
 		case slices.ContainsFunc(outages, wasStopped):
 			a.fates[g.id] = restarted
@@ -126,9 +147,12 @@ func (c *cluster) observe(t *testing.T, l *lab.Lab) aftermath {
 	return a
 }
 
-func storageAnswers(t *testing.T, node *machine.Machine, id string) bool {
+func storageAnswers(t *testing.T, l *lab.Lab, node, id string) bool {
+	if id == "pool" && l.Ceph().Inactive() > 0 {
+		return false
+	}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	proc := machine.Proc{Env: map[string]string{"PATH": "/usr/sbin:/usr/bin"}, Stdout: io.Discard, Stderr: io.Discard}
-	return node.Shell(ctx, "pvesm status --storage "+id+" | grep -w active", proc) == 0
+	return l.Machine(node).Shell(ctx, "pvesm status --storage "+id+" | grep -w active", proc) == 0
 }

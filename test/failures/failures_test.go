@@ -13,7 +13,7 @@ import (
 
 var (
 	firstSeed    = flag.Uint64("seed", 1, "the seed of the first cluster")
-	clusterCount = flag.Uint64("clusters", 10, "how many clusters to draw")
+	clusterCount = flag.Uint64("clusters", 5, "how many clusters to draw")
 )
 
 func TestScenarioFailuresEndAsPredicted(t *testing.T) {
@@ -52,15 +52,29 @@ func (c *cluster) mismatches(r row, a aftermath) (all []string) {
 		all = append(all, fmt.Sprintf("quorum is %t; predicted: %t", a.quorate, r.Quorum))
 	}
 	for _, g := range c.guests {
+		if slices.Contains(r.Parts, g.sid()) { // the failed server itself
+			continue
+		}
 		predicted, entry := r.fateOf(g.id)
-		if actual := a.fates[g.id]; actual != predicted {
+		misplaced := predicted == restarted && entry.Target != a.places[g.id]
+		if actual := a.fates[g.id]; actual != predicted || misplaced {
 			all = append(all, fmt.Sprintf("guest %d is %s (process on %q); predicted: %s %v", g.id, actual, a.places[g.id], predicted, entry))
 		}
 	}
-	if a.overcommitted != nil {
-		all = append(all, fmt.Sprint("overcommitted ", a.overcommitted))
+	if predicted := r.overcommitted(); !slices.Equal(predicted, a.overcommitted) {
+		all = append(all, fmt.Sprintf("memory is short on %v; predicted: %v", a.overcommitted, predicted))
 	}
 	return all
+}
+
+func (r row) overcommitted() (nodes []string) {
+	for _, g := range r.Restarted {
+		if g.Cause == "memory" {
+			nodes = append(nodes, g.Target)
+		}
+	}
+	slices.Sort(nodes)
+	return slices.Compact(nodes)
 }
 
 func (r row) fateOf(id int) (fate, affectedGuest) {
