@@ -33,10 +33,13 @@ func (m *Model) FilesystemUsage(node, name string) (total, used int64, err error
 }
 
 // connectTimeoutError is the error of a client that reaches no monitor in quorum.
-type connectTimeoutError struct{}
+type connectTimeoutError struct {
+	// commandsOnly says that the cause is the fault that hangs commands. That fault spares guests.
+	commandsOnly bool
+}
 
-func (connectTimeoutError) Error() string { return "rados_connect failed - Connection timed out" }
-func (connectTimeoutError) Timeout() bool { return true }
+func (connectTimeoutError) Error() string   { return "rados_connect failed - Connection timed out" }
+func (e connectTimeoutError) Timeout() bool { return !e.commandsOnly }
 
 func (m *Model) usageOf(node string, find func(*Cluster) (*pool, error)) (total, used int64, err error) {
 	n, err := m.node(node)
@@ -52,7 +55,7 @@ func (m *Model) usageOf(node string, find func(*Cluster) (*pool, error)) (total,
 	}
 	c.settle()
 	if !n.hears(c, conf.monHosts()) {
-		return 0, 0, connectTimeoutError{}
+		return 0, 0, connectTimeoutError{commandsOnly: n.deaf}
 	}
 	p, err := find(c)
 	if err != nil || p == nil {
