@@ -338,6 +338,10 @@ func (n *Node) sync(v *vfs.View, j job, begin int64) error {
 				return fmt.Errorf("command 'zfs list -o name -H %s' failed: exit code 1", s.Values["pool"])
 			}
 		}
+		isSource := func(i item) bool { return i.volid == d.storage+":"+d.name }
+		if !slices.ContainsFunc(n.blockVolumes(v, s, g.id), isSource) { // HA may have recovered only the config to this node
+			return fmt.Errorf("zfs error: cannot open '%s/%s': dataset does not exist", s.Values["pool"], d.name)
+		}
 		snapshot := fmt.Sprintf("%s/%s@__replicate_%s_%d__", s.Values["pool"], d.name, j.id, begin)
 		sent := volume{
 			storage: d.storage, name: d.name, vmid: g.id, size: d.size,

@@ -76,8 +76,8 @@ type aftermath struct {
 	quorate bool
 	fates   map[int]fate
 	places  map[int]string
-	// overcommitted are the nodes whose guests have more memory than the node.
-	overcommitted []string
+	// assignedGiB is the configured memory of the guests on each node.
+	assignedGiB map[string]int
 }
 
 // recoveryTime covers fencing and all of HA's attempts. It ends before Ceph marks OSDs out and makes new copies.
@@ -108,10 +108,9 @@ func (c *cluster) stopHungNAS(t *testing.T, l *lab.Lab) {
 
 func (c *cluster) observe(t *testing.T, l *lab.Lab) aftermath {
 	t.Helper()
-	a := aftermath{fates: map[int]fate{}, places: map[int]string{}}
+	a := aftermath{fates: map[int]fate{}, places: map[int]string{}, assignedGiB: map[string]int{}}
 	places := l.Guests().Places()
 	outages := l.Guests().Outages()
-	usedGiB := map[string]int{}
 	for _, g := range c.guests {
 		if g.stopped {
 			require.Empty(t, places[g.id], "the stopped guest %d runs", g.id)
@@ -125,7 +124,7 @@ func (c *cluster) observe(t *testing.T, l *lab.Lab) aftermath {
 		require.Len(t, places[g.id], 1, "guest %d runs twice", g.id)
 		on := places[g.id][0]
 		a.places[g.id] = on
-		usedGiB[on] += g.memoryGiB
+		a.assignedGiB[on] += g.memoryGiB
 		// The pause of a live migration is shorter than a second.
 		wasStopped := func(o guest.Outage) bool { return o.Guest == g.id && o.Duration > time.Second }
 		switch {
@@ -140,9 +139,6 @@ func (c *cluster) observe(t *testing.T, l *lab.Lab) aftermath {
 	for _, n := range c.nodes {
 		view, _ := l.Node(n.name)
 		a.quorate = a.quorate || view.Quorate
-		if usedGiB[n.name] > n.memoryGiB {
-			a.overcommitted = append(a.overcommitted, n.name)
-		}
 	}
 	return a
 }

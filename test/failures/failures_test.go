@@ -61,20 +61,22 @@ func (c *cluster) mismatches(r row, a aftermath) (all []string) {
 			all = append(all, fmt.Sprintf("guest %d is %s (process on %q); predicted: %s %v", g.id, actual, a.places[g.id], predicted, entry))
 		}
 	}
-	if predicted := r.overcommitted(); !slices.Equal(predicted, a.overcommitted) {
-		all = append(all, fmt.Sprintf("memory is short on %v; predicted: %v", a.overcommitted, predicted))
-	}
-	return all
+	return append(all, c.memoryMismatches(r, a)...)
 }
 
-func (r row) overcommitted() (nodes []string) {
-	for _, g := range r.Restarted {
-		if g.Cause == "memory" {
-			nodes = append(nodes, g.Target)
+// memoryMismatches requires a warning for a node whose guests use more memory than it has, and none for a node that
+// fits their configured memory. A guest of the lab uses half of its configured memory.
+func (c *cluster) memoryMismatches(r row, a aftermath) (all []string) {
+	for _, n := range c.nodes {
+		warned := slices.ContainsFunc(r.Restarted, func(g affectedGuest) bool { return g.Cause == "memory" && g.Target == n.name })
+		assigned := a.assignedGiB[n.name]
+		missed := !warned && assigned/2 > n.memoryGiB
+		needless := warned && assigned <= n.memoryGiB
+		if missed || needless {
+			all = append(all, fmt.Sprintf("%s has %d GiB for guests of %d GiB; shortage predicted: %t", n.name, n.memoryGiB, assigned, warned))
 		}
 	}
-	slices.Sort(nodes)
-	return slices.Compact(nodes)
+	return all
 }
 
 func (r row) fateOf(id int) (fate, affectedGuest) {
