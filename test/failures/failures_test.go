@@ -48,6 +48,8 @@ func (c *cluster) testPrediction(t *testing.T) {
 }
 
 func (c *cluster) mismatches(r row, a aftermath) (all []string) {
+	// HA recovers the nodes of a location in the order in which their locks expire, so the targets depend on timing.
+	knownTargets := r.Kind != "location"
 	if r.Quorum != a.quorate {
 		all = append(all, fmt.Sprintf("quorum is %t; predicted: %t", a.quorate, r.Quorum))
 	}
@@ -56,12 +58,15 @@ func (c *cluster) mismatches(r row, a aftermath) (all []string) {
 			continue
 		}
 		predicted, entry := r.fateOf(g.id)
-		misplaced := predicted == restarted && entry.Target != a.places[g.id]
+		misplaced := knownTargets && predicted == restarted && entry.Target != a.places[g.id]
 		if actual := a.fates[g.id]; actual != predicted || misplaced {
 			all = append(all, fmt.Sprintf("guest %d is %s (process on %q); predicted: %s %v", g.id, actual, a.places[g.id], predicted, entry))
 		}
 	}
-	return append(all, c.memoryMismatches(r, a)...)
+	if knownTargets {
+		all = append(all, c.memoryMismatches(r, a)...)
+	}
+	return all
 }
 
 // memoryMismatches requires a warning for a node whose guests use more memory than it has, and none for a node that
