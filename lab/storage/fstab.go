@@ -47,16 +47,22 @@ func (n *Node) mountPrograms(ctx context.Context, p *machine.Proc) (code int, ha
 	if private := mountns.Of(ctx); private != nil && f.NArg() == 2 {
 		return n.mountPrivately(p, private, *kind, f.Arg(0), f.Arg(1), *options), true
 	}
-	e := n.nfsExport(*kind, f.Arg(0))
+	source, point := f.Arg(0), f.Arg(1)
+	for _, entry := range n.readFstab() {
+		if f.NArg() == 1 && entry[1] == f.Arg(0) {
+			source, point, *kind, *options = entry[0], entry[1], entry[2], entry[3]
+		}
+	}
+	e := n.nfsExport(*kind, source)
 	if e == nil {
 		return 0, false
 	}
-	at, err := p.View().Realpath(f.Arg(1), false)
+	at, err := p.View().Realpath(point, false)
 	if err != nil {
-		return p.Fail(32, "mount point %s does not exist", f.Arg(1)), true
+		return p.Fail(32, "mount point %s does not exist", point), true
 	}
-	if !n.mountNFS(ctx, e, f.Arg(0), at, *options) {
-		return p.Fail(32, "Connection timed out for %s on %s", f.Arg(0), at), true
+	if !n.mountNFS(ctx, e, source, at, *options) {
+		return p.Fail(32, "Connection timed out for %s on %s", source, at), true
 	}
 	return 0, true
 }
@@ -98,16 +104,26 @@ func (n *Node) mountNFS(ctx context.Context, e *export, source, at, options stri
 	return n.mount(at, source, kind, options, e) == nil
 }
 
+// readFstab returns the fields of each entry of /etc/fstab.
+func (n *Node) readFstab() (entries [][]string) {
+	table, _ := n.n.Machine().FS.ReadFile("/etc/fstab") // it need not exist
+	for line := range strings.Lines(string(table)) {
+		if f := strings.Fields(line); len(f) >= 4 && !strings.HasPrefix(f[0], "#") {
+			f[1] = strings.ReplaceAll(f[1], `\040`, " ")
+			entries = append(entries, f)
+		}
+	}
+	return entries
+}
+
 // mountListed mounts the exports of /etc/fstab, as a boot does.
 func (n *Node) mountListed() {
 	m := n.n.Machine()
-	table, _ := m.FS.ReadFile("/etc/fstab") // it need not exist
-	for line := range strings.Lines(string(table)) {
-		f := strings.Fields(line)
-		if len(f) < 4 || slices.Contains(strings.Split(f[3], ","), "noauto") {
+	for _, f := range n.readFstab() {
+		if slices.Contains(strings.Split(f[3], ","), "noauto") {
 			continue
 		}
-		e, at := n.nfsExport(f[2], f[0]), strings.ReplaceAll(f[1], `\040`, " ")
+		e, at := n.nfsExport(f[2], f[0]), f[1]
 		mount := func(ctx context.Context) { n.mountNFS(ctx, e, f[0], at, f[3]) }
 		switch {
 		case e == nil:

@@ -24,7 +24,7 @@ func refuseLostServers(ctx context.Context, t module.Target, node, gate string, 
 	if len(witnesses) == 0 {
 		return nil
 	}
-	servers, err := readServers(ctx, t, lists.Map(witnesses, func(s pve.NodeState) string { return s.Host }))
+	servers, err := readServers(ctx, t, append(lists.Map(witnesses, func(s pve.NodeState) string { return s.Host }), node))
 	if err != nil {
 		return module.Refusals{accept.Named(&module.Refusal{
 			Host: node, Gate: gate, Saw: err.Error(), Want: "the list of guests that the cluster depends on",
@@ -32,10 +32,20 @@ func refuseLostServers(ctx context.Context, t module.Target, node, gate string, 
 		}, checks.Problem{Check: "unverified", Node: node, Subject: infra.Check})}
 	}
 	outage := servers.Without(node, func(guest.Guest) infra.Fate { return infra.Dies })
+	outage = servers.WithNodeDown(outage, node, func(g guest.Guest) string {
+		if servers.RunsOn(g) == node && g.ByHA() { // HA would try to start it without its disks
+			return lists.First(witnesses, func(s pve.NodeState) bool { return servers.NeedsNode(g, s.Host, node) }).Host
+		}
+		return servers.RunsOn(g)
+	})
 	var refusals module.Refusals
 	for _, h := range outage.Harms {
+		fix := "migrate " + h.Server.String() + " to another node first"
+		if h.Server.ID == 0 {
+			fix = "move the clients' data to a storage that " + node + " does not serve, or shut the clients down first"
+		}
 		refusals = append(refusals, accept.RefuseProblem(t, accept.PolicyOf(t), h.Problem, &module.Refusal{
-			Host: node, Gate: gate, Saw: h.Saw, Want: h.Want, Look: h.Look, Fix: "migrate " + h.Server.String() + " to another node first",
+			Host: node, Gate: gate, Saw: h.Saw, Want: h.Want, Look: h.Look, Fix: fix,
 		})...)
 	}
 	ballot := votesOf(states, t.Cluster().Name)
@@ -57,5 +67,7 @@ func readServers(ctx context.Context, t module.Target, nodes []string) (infra.Se
 		return infra.Servers{}, err
 	}
 	locations, err := gates.Locate(ctx, t, nodes)
-	return infra.New(site, gates.ServerRoles(t, site, locations)), err
+	servers := infra.New(site, gates.ServerRoles(t, site, locations))
+	servers.Exports = infra.FindExports(site, locations)
+	return servers, err
 }

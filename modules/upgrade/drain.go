@@ -240,7 +240,7 @@ func (d drainer) decide(ctx context.Context, t module.Target, args drainArgs) (c
 		return nil, false, refusals
 	}
 	refusals, waited, err := mayGoDown(ctx, t, node, gateOptions{
-		Gate: "drain " + node, Away: away, Policy: policy, Outage: e.outage(plans),
+		Gate: "drain " + node, Away: away, Policy: policy, Outage: e.outage(plans, args.ownWork(t, old)),
 		Noout: old.Noouts(), QuorumLoss: args.QuorumLoss, Settle: e.gateWait(module.Performing(t)),
 	})
 	if err != nil {
@@ -303,7 +303,7 @@ func (d drainer) chooseTargets(ctx context.Context, t module.Target, e *emptying
 // gateWait is how long closed gates are read again. The task that has locked a guest closes a gate too, and gets as long as the lock,
 // except in a plan.
 func (e emptying) gateWait(performing bool) time.Duration {
-	holdsBackups := slices.ContainsFunc(e.w.servers.Guests(), func(g guest.Guest) bool {
+	holdsBackups := e.w.servers.ServesBackups(e.node) || slices.ContainsFunc(e.w.servers.Guests(), func(g guest.Guest) bool {
 		return g.Node == e.node && e.w.servers.HoldsBackups(g.ID)
 	})
 	locked := func(g guest.Guest) bool {

@@ -98,7 +98,7 @@ func (s *stopping) look(ctx context.Context, t module.Target, within time.Durati
 		wave := 0
 		if n := s.nodes[node]; n.boot != "" && n.boot == s.ownBoot {
 			wave = 2
-		} else if n.monitor {
+		} else if n.monitor || s.servers.ServedBy(node) != "" {
 			wave = 1
 		}
 		waves[wave] = append(waves[wave], node)

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/power"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -50,9 +49,8 @@ func (r restoring) start(ctx context.Context, t module.Target, stage []guest.Gue
 }
 
 func (r restoring) startOne(ctx context.Context, t module.Target, g guest.Guest) error {
-	storages := r.servers.StoragesOf(g)
 	if r.usable(g.Node) {
-		if err := awaitTests(ctx, t, g.Node, "the storages of "+g.String(), lists.Map(storages, storageTest)); err != nil {
+		if err := awaitTests(ctx, t, g.Node, "the storages of "+g.String(), startTests(r.servers, g)); err != nil {
 			return err
 		}
 	}

@@ -47,13 +47,17 @@ func (v *powerView) orderServers(t module.Target, locations []infra.Location) {
 		}
 	}
 	roles := gates.ServerRoles(t, &now, locations)
+	exports := infra.FindExports(v.site, locations)
 	for _, entry := range v.record.Open(power.Serves) {
-		number, role, _ := strings.Cut(entry, "=")
-		if id, err := strconv.Atoi(number); err == nil {
+		server, role, _ := strings.Cut(entry, "=")
+		if id, err := strconv.Atoi(server); err == nil {
 			roles.Add(id, infra.Role(role))
+		} else if slices.Contains(v.up, server) {
+			exports.Restore(v.site, server, infra.Role(role))
 		}
 	}
 	v.servers = infra.New(v.site, roles)
+	v.servers.Exports = exports
 	v.servers.Order()
 }
 
@@ -62,6 +66,11 @@ func (v *powerView) servesEntries() (names []string) {
 	for id, roles := range v.servers.Roles {
 		for _, role := range roles {
 			names = append(names, strconv.Itoa(id)+"="+string(role))
+		}
+	}
+	for node := range v.servers.Exports {
+		for _, role := range v.servers.RolesOf(node) {
+			names = append(names, node+"="+string(role))
 		}
 	}
 	return names

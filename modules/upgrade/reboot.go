@@ -389,7 +389,7 @@ func changesOf(host string, s start, args rebootArgs, d decision) []module.Chang
 
 // gateOptionsOf are what the gates let pass for a restart.
 func gateOptionsOf(ctx context.Context, t module.Target, host string, args rebootArgs) gateOptions {
-	o := gateOptions{Gate: "reboot " + host, Empty: true, Policy: gatePolicy(t, args.Tolerate, args.Accept, args.Ignore)}
+	o := gateOptions{Gate: "reboot " + host, Empty: true, GoesDown: true, Policy: gatePolicy(t, args.Tolerate, args.Accept, args.Ignore)}
 	var others conc.WaitGroup
 	others.Go(func() { o = inBlock(ctx, t, host, o) })
 	drained := fromLedger(ctx, t, host)

@@ -30,7 +30,7 @@ func previewReboot(ctx context.Context, t module.Target, args rebootArgs, expect
 		doubt = unlessRepaired
 	}
 	o := gateOptionsOf(ctx, t, host, args)
-	f := gates.Read(ctx, t, host, gates.ReadOptions{Away: o.Away, NoGuests: true})
+	f := gates.Read(ctx, t, host, gates.ReadOptions{Away: o.Away, NoGuests: true, Clients: true})
 	for _, v := range gates.PreviewUndrained(f, o) {
 		refusals = append(refusals, reportPreview(t, v, host, o.Gate, doubt)...)
 	}

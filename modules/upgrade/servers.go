@@ -29,21 +29,7 @@ type locator struct {
 // connect returns a connection that asks for the servers in the round trip of another read.
 func (l *locator) connect(ctx context.Context, node string) (transport.Conn, error) {
 	conn, err := l.t.Conn(ctx, node)
-	return locatingConn{conn, l}, err
-}
-
-type locatingConn struct {
-	transport.Conn
-	into *locator
-}
-
-func (c locatingConn) Run(ctx context.Context, command transport.Command) (transport.Result, error) {
-	results, err := c.Batch(ctx, []transport.Command{infra.Probe, command})
-	if err != nil {
-		return transport.Result{}, err
-	}
-	c.into.add(infra.Parse(results[0]))
-	return results[1], nil
+	return gates.LocatingConn{Conn: conn, Node: node, Found: l.add}, err
 }
 
 func (l *locator) add(found []infra.Location, err error) {
@@ -60,18 +46,31 @@ func (w *world) findServers(l *locator) {
 		w.Unread["the neighbour tables"] = l.failure.Error()
 	}
 	w.servers.Roles = gates.ServerRoles(l.t, w.Site, l.locations)
+	w.servers.Exports = infra.FindExports(w.Site, l.locations)
 	w.recallServers()
 }
 
 // recallServers adds the servers of drain records, which cannot be found while they are stopped, and sets the start order.
 func (w *world) recallServers(records ...*ledger) {
+	exports := w.servers.Exports
 	w.servers = drainrecord.OrderServers(w.Site, w.servers.Roles, records...)
+	w.servers.Exports = exports
 }
 
-// outage is what the drain itself takes down. The gates of the reboot judge the guests that stay.
-func (e emptying) outage(plans []rolling.Plan) infra.Outage {
-	return e.w.outage(e.node, func(g guest.Guest) infra.Fate {
+// outage is what the drain itself takes down, and what the node serves if the work will take it down.
+// The gates of the reboot judge the guests that stay.
+func (e emptying) outage(plans []rolling.Plan, work rolling.Work) infra.Outage {
+	o := e.w.outage(e.node, func(g guest.Guest) infra.Fate {
 		return lists.First(plans, func(p rolling.Plan) bool { return p.ID == g.ID }).Interruption(false)
+	})
+	if work.Reboot != rolling.Yes && !e.args.Permanent {
+		return o
+	}
+	return e.w.servers.WithNodeDown(o, e.node, func(g guest.Guest) string {
+		if p, moves := lists.Find(plans, func(p rolling.Plan) bool { return p.ID == g.ID && p.Fate == rolling.Moves }); moves {
+			return p.To
+		}
+		return e.w.servers.RunsOn(g)
 	})
 }
 

@@ -30,6 +30,18 @@ func storageTest(id string) string {
 	return "timeout -s KILL 30 pvesm status --storage " + shellescape.Quote(id) + " 2>/dev/null | grep -q ' active '"
 }
 
+// mountTest mounts a share of /etc/fstab that the boot could not mount, and passes once the share responds.
+func mountTest(m infra.Mount) string {
+	const script = `mountpoint -q "$1" || ! grep -v '^#' /etc/fstab | grep -qF -- "$2" || mount "$1" && stat -f "$1"`
+	inFstab := strings.ReplaceAll(m.Path, " ", `\040`)
+	return "timeout -s KILL 30 " + shellescape.QuoteCommand([]string{"sh", "-c", script, "sh", m.Path, inFstab}) + " >/dev/null 2>&1"
+}
+
+// startTests pass when a guest's node has the shares and storages that the guest gets from servers in the cluster.
+func startTests(servers infra.Servers, g guest.Guest) []string {
+	return append(lists.Map(servers.MountsOf(g), mountTest), lists.Map(servers.StoragesOf(g), storageTest)...)
+}
+
 // awaitScript waits until all tests pass. Its status says whether they did.
 func awaitScript(tests []string) string {
 	return fmt.Sprintf(`(
@@ -52,8 +64,13 @@ func awaitTests(ctx context.Context, t module.Target, node, what string, tests [
 	return onlyWarn(ctx, t, err)
 }
 
-// awaitServer waits until a node has the storages and the vote that a guest provides.
+// awaitServer waits until a node has the storages and the vote that a guest provides, and all nodes have its shares.
 func (w *world) awaitServer(ctx context.Context, t module.Target, node string, id int) error {
+	for _, m := range w.servers.Mounts(id) {
+		if err := awaitTests(ctx, t, m.Node, "the share at "+m.Path, []string{mountTest(m)}); err != nil {
+			return err
+		}
+	}
 	tests := lists.Map(w.servers.Storages(id, node), storageTest)
 	if w.servers.Has(id, infra.QDevice) && w.ballot().Device > 0 {
 		tests = append(tests, votingTest)

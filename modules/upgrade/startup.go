@@ -89,8 +89,8 @@ func (e emptying) heldByOrder(l *ledger) []guest.Guest {
 // inOrder makes the command that starts a guest keep the start order: it follows the guests that the boot starts, and
 // waits the guest's delay afterwards.
 func (w *world) inOrder(g guest.Guest, c transport.Command) transport.Command {
-	if storages := w.servers.StoragesOf(g); len(storages) > 0 {
-		c.Script = awaitScript(lists.Map(storages, storageTest)) + c.Script
+	if tests := startTests(w.servers, g); len(tests) > 0 {
+		c.Script = awaitScript(tests) + c.Script
 		c.Timeout += serverWaitLimit
 	}
 	related := len(w.servers.Roles[g.ID]) > 0 || len(w.servers.Behind(g)) > 0

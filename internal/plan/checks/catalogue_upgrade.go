@@ -10,8 +10,8 @@ var upgradeChecks = []Entry{
 	{Name: "busy", Forms: []string{"busy:NODE:TASK"}, Accept: ByFullName, Transient: true, Outage: everyProblem},
 	{Name: "guest", Forms: []string{"guest:GUEST"}},
 	{
-		Name: "infrastructure", Forms: []string{"infrastructure:GUEST:REASON"}, Accept: ByFullName, FailsLater: []string{"*"},
-		Outage: everyProblem,
+		Name: "infrastructure", Forms: []string{"infrastructure:GUEST:REASON", "infrastructure:NODE:clients"}, Accept: ByFullName,
+		FailsLater: []string{"*"}, Outage: everyProblem,
 	},
 	{Name: "drain", Forms: []string{"drain:NODE:REASON"}},
 	{Name: "apt", Forms: []string{"apt:NODE", "apt:NODE:TOPIC"}},

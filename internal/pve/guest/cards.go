@@ -16,6 +16,9 @@ type Card struct {
 	MAC, Bridge string
 	// Addresses are the static ones of a container, or those that cloud-init gives a VM.
 	Addresses []netip.Addr
+
+	option    string
+	unplugged bool
 }
 
 // cloudAddressKeys are the options of cloud-init that cardsOf reads.
@@ -27,7 +30,7 @@ func cardsOf(values map[string]string) (cards []Card) {
 			continue
 		}
 		parts := config.ParseProperties(values[key]+","+values["ipconfig"+strings.TrimPrefix(key, "net")], "model")
-		card := Card{Bridge: parts["bridge"]}
+		card := Card{Bridge: parts["bridge"], option: key, unplugged: parts["link_down"] == "1"}
 		for _, value := range parts { // a VM has it under the name of its model
 			if mac, err := net.ParseMAC(value); err == nil && len(mac) == 6 {
 				card.MAC = mac.String()

@@ -197,6 +197,9 @@ type Node struct {
 	StockSSHD bool
 	Err       error
 
+	// privateBridges are the bridges without an uplink, each with the node's addresses on it.
+	privateBridges map[string][]netip.Addr
+
 	merged    int64           // bytes that KSM saves
 	signature string          // family and model number of the processors
 	qemuFlags map[string]bool // by flagKey; empty if unknown

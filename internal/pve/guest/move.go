@@ -53,6 +53,7 @@ const (
 	MemoryShort       Code = "memory"       // the target has not enough left
 	TargetLacks       Code = "target-lacks" // CPUs, a file, or something else that an option needs
 	UnknownOption     Code = "unknown-option"
+	PrivateBridge     Code = "private-bridge"
 	NeedsRestart      Code = "needs-restart"
 	ClipboardNotLive  Code = "clipboard"
 	PreconditionsSaid Code = "preconditions" // Proxmox VE's own check, of the target

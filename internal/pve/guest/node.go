@@ -43,6 +43,7 @@ var nodeReads = []frame.Read{
 	{Name: "interfaces", Seconds: readSeconds, Command: "cat /proc/net/dev"},
 	{Name: "speeds", Seconds: readSeconds, Command: `sh -c 'for f in /sys/class/net/*/speed; do s=; read -r s <"$f"; f=${f%/speed}; echo "${f##*/} $s"; done 2>/dev/null; :'`},
 	{Name: "addresses", Seconds: readSeconds, Command: "ip -j addr"},
+	{Name: "bridges", Seconds: readSeconds, Command: listBridges},
 	{Name: "versions", Seconds: readSeconds, Command: `dpkg-query -W -f '${Package} ${Version}\n' pve-qemu-kvm pve-manager pve-ha-manager qemu-server`},
 	sshd.LimitsRead,
 }
@@ -148,6 +149,7 @@ func ParseNode(name string, answers frame.Answers) *Node {
 		}
 	})
 	links, _ := pve.ParseInterfaces(answers.Get("addresses").Text) // without them, speeds and MTUs are not known
+	n.privateBridges = parsePrivateBridges(string(answers.Text("bridges")), links)
 	n.Speeds, n.MTUs = speeds(answers.Get("speeds").Text, links), map[string]int{}
 	for _, link := range links {
 		n.MTUs[link.Name] = link.MTU

@@ -270,6 +270,7 @@ func (d *decision) hardware() {
 	}
 	from := d.s.Nodes[d.g.Node]
 	d.machine(from, to)
+	d.checkPrivateBridges(from, to)
 	if d.g.Kind != VM || from == nil || from.Err != nil {
 		return
 	}

@@ -1,4 +1,4 @@
-// Package infra finds the guests that a cluster depends on, and decides what their outage costs (ADR 127).
+// Package infra finds the guests and nodes that a cluster depends on, and decides what their outage costs (ADR 127).
 package infra
 
 import (
@@ -17,7 +17,7 @@ import (
 // Role is what a guest provides. Sites declare these words, and records store them.
 type Role string
 
-// The roles, besides "storage:ID" and "guest:ID".
+// The roles, besides "storage:ID", "mount:NODE:PATH" and "guest:ID".
 const (
 	QDevice Role = "qdevice"
 	Gateway Role = "gateway"
@@ -27,6 +27,7 @@ const (
 
 	storagePrefix = "storage:"
 	guestPrefix   = "guest:"
+	mountPrefix   = "mount:"
 )
 
 var roleTexts = map[Role]string{
@@ -37,6 +38,9 @@ var roleTexts = map[Role]string{
 func (r Role) String() string {
 	if id, ok := strings.CutPrefix(string(r), guestPrefix); ok {
 		return "a service of guest " + id
+	}
+	if m, ok := r.Mount(); ok {
+		return "the share at " + m.Path
 	}
 	if text, ok := roleTexts[r]; ok {
 		return text
@@ -59,18 +63,21 @@ func (r Roles) Has(id int, roles ...Role) bool {
 	return slices.ContainsFunc(r[id], func(role Role) bool { return slices.Contains(roles, role) })
 }
 
-// Servers are the guests that a site depends on. The zero value has none.
+// Servers are the guests and nodes that a site depends on. The zero value has none.
 type Servers struct {
 	Roles
+	Exports
 	site *guest.Site
 	// storages are those that fail without each server.
 	storages map[int][]config.Section
+	mounts   map[int][]Mount
 }
 
 // New completes roles with the storages that are built on those of the servers.
 func New(site *guest.Site, roles Roles) Servers {
-	s := Servers{Roles: roles, site: site, storages: map[int][]config.Section{}}
+	s := Servers{Roles: roles, site: site, storages: map[int][]config.Section{}, mounts: map[int][]Mount{}}
 	for id := range roles {
+		s.mounts[id] = roles.Mounts(id)
 		own := lists.Filter(site.Storages, func(c config.Section) bool { return roles.Has(id, storagePrefix+Role(c.ID)) })
 		s.storages[id] = lists.Filter(site.Storages, func(c config.Section) bool {
 			return slices.ContainsFunc(own, func(under config.Section) bool { return restsOn(c, under) })
@@ -102,15 +109,26 @@ func (s Servers) Guests() (all []guest.Guest) {
 }
 
 // Provides names the roles of a guest for people.
-func (s Servers) Provides(id int) string {
-	return strings.Join(lists.Map(s.Roles[id], Role.String), ", ")
+func (s Servers) Provides(id int) string { return describe(s.Roles[id]) }
+
+func describe(roles []Role) string {
+	return strings.Join(lists.AppendNew([]string{}, lists.Map(roles, Role.String)...), ", ")
+}
+
+func isEnabledOn(c config.Section, node string) bool {
+	return !c.Is("disable") && len(storage.NodesOf(c, []string{node})) > 0
 }
 
 // Storages are the enabled storages that a node gets from a server.
 func (s Servers) Storages(server int, node string) (ids []string) {
 	for _, c := range s.storages[server] {
-		if !c.Is("disable") && len(storage.NodesOf(c, []string{node})) > 0 {
+		if isEnabledOn(c, node) {
 			ids = append(ids, c.ID)
+		}
+	}
+	for _, m := range lists.Filter(s.mounts[server], func(m Mount) bool { return m.Node == node }) {
+		for _, c := range storagesOn(s.site, m.role(), node) {
+			ids = lists.AppendNew(ids, c.ID)
 		}
 	}
 	return ids
@@ -118,15 +136,20 @@ func (s Servers) Storages(server int, node string) (ids []string) {
 
 // HoldsBackups reports whether a backup may be writing to a server.
 func (s Servers) HoldsBackups(server int) bool {
-	return slices.ContainsFunc(s.storages[server], func(c config.Section) bool { return !storage.Rejects(c, "backup") })
+	return slices.ContainsFunc(s.storages[server], takesBackups) || slices.ContainsFunc(s.mounts[server], func(m Mount) bool {
+		return slices.ContainsFunc(storagesOn(s.site, m.role(), m.Node), takesBackups)
+	})
 }
 
-// used are the storages of a server on which a guest has disks or bind mounts, or also media.
-func (s Servers) used(client guest.Guest, server int, media bool) (ids []string) {
-	for _, c := range s.storages[server] {
+func isAttached(v guest.Volume, media bool) bool {
+	return !v.Unused && !v.Detached && (media || !v.CDROM)
+}
+
+// usedAmong are the storages on which a guest has disks or bind mounts, or also media.
+func usedAmong(storages []config.Section, client guest.Guest, media bool) (ids []string) {
+	for _, c := range storages {
 		for _, v := range client.Volumes {
-			attached := !v.Unused && !v.Detached && (media || !v.CDROM)
-			if attached && (v.Storage == c.ID || holdsPath(c, v.File)) {
+			if isAttached(v, media) && (v.Storage == c.ID || holdsPath(c, v.File)) {
 				ids = lists.AppendNew(ids, c.ID)
 			}
 		}
@@ -134,24 +157,32 @@ func (s Servers) used(client guest.Guest, server int, media bool) (ids []string)
 	return ids
 }
 
-func (s Servers) declaredFor(client guest.Guest, server int) bool {
-	return s.Has(server, guestPrefix+Role(strconv.Itoa(client.ID)))
+func (s Servers) needs(client guest.Guest, server int, media bool) bool {
+	hasData := len(usedAmong(s.storages[server], client, media)) > 0 || len(s.usedMounts(client, server, media)) > 0
+	return hasData || s.Has(server, guestPrefix+Role(strconv.Itoa(client.ID)))
 }
 
 // NeedsToRun reports whether a guest fails without a server. It can do without an ISO image for a while.
 func (s Servers) NeedsToRun(client guest.Guest, server int) bool {
-	return len(s.used(client, server, false)) > 0 || s.declaredFor(client, server)
+	return s.needs(client, server, false)
 }
 
 // NeedsToStart reports whether a guest cannot start without a server.
 func (s Servers) NeedsToStart(client guest.Guest, server int) bool {
-	return len(s.used(client, server, true)) > 0 || s.declaredFor(client, server)
+	return s.needs(client, server, true)
 }
 
-// StoragesOf are the storages of other guests that a guest needs for its start.
+// StoragesOf are the storages of nodes and other guests that a guest needs for its start.
 func (s Servers) StoragesOf(client guest.Guest) (ids []string) {
 	for _, server := range s.Guests() {
-		ids = lists.AppendNew(ids, s.used(client, server.ID, true)...)
+		ids = lists.AppendNew(ids, usedAmong(s.storages[server.ID], client, true)...)
+	}
+	for _, node := range slices.Sorted(maps.Keys(s.Exports)) {
+		for _, e := range s.Exports[node] {
+			if e.client == client.Node {
+				ids = lists.AppendNew(ids, usedAmong(e.storages, client, true)...)
+			}
+		}
 	}
 	return ids
 }
@@ -184,6 +215,11 @@ func (s Servers) Notes() (notes []string) {
 			if _, known := config.FindSection(s.site.Storages, name); isStorage && !known {
 				notes = append(notes, fmt.Sprintf("the \"infrastructure\" setting refers to %s, which does not exist", role))
 			}
+		}
+	}
+	for _, node := range slices.Sorted(maps.Keys(s.Exports)) {
+		if served := s.ServedBy(node); served != "" {
+			notes = append(notes, fmt.Sprintf("the cluster depends on %s for %s", node, served))
 		}
 	}
 	return notes

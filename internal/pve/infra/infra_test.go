@@ -34,7 +34,7 @@ func siteOf(configs ...string) *guest.Site {
 }
 
 func found(t *testing.T, answer string) Roles {
-	locations, err := Parse(transport.Result{Stdout: []byte(answer)})
+	locations, err := Parse("pve1", transport.Result{Stdout: []byte(answer)})
 	require.NoError(t, err)
 	return Find(siteOf(
 		"name: nas\nnet0: virtio=BC:24:11:00:00:01,bridge=vmbr0",
@@ -48,6 +48,10 @@ func TestFind(t *testing.T) {
 		"server nas.lan -":                      {100: {"storage:tank"}},
 		"server nas.lan 192.0.2.9":              {},
 		"server [2001:db8::6]:3260 2001:db8::6": {101: {"storage:lun"}},
+		"access - 192.0.2.53":                   {102: {Access}},
+		"own - 192.0.2.53":                      {},
+		"mount /mnt/pve/tank 192.0.2.53":        {102: {"storage:tank"}},
+		`mount /mnt/a\040b 192.0.2.53`:          {102: {"mount:pve1:/mnt/a%20b"}},
 		"dns - 192.0.2.53":                      {102: {DNS}},
 
 		"dns - 192.0.2.53 192.0.2.53 dev vmbr0 lladdr bc:24:11:00:00:01 STALE": {100: {DNS}},
@@ -58,9 +62,12 @@ func TestFind(t *testing.T) {
 }
 
 func TestTheProbeInARealShell(t *testing.T) {
+	const mounts = `[ $3 != /proc/mounts ] || exec printf '%s\n' 'x:/a /a nfs4 rw,clientaddr=::1,addr=192.0.2.60,x 0 0' \
+	'//nas.lan/b /b cifs rw 0 0' 'me@[2001:db8::6]:/c /c fuse.sshfs rw 0 0'
+`
 	dir := t.TempDir()
 	for name, text := range map[string]string{
-		"grep":   "printf '%s\\n' 'nameserver 192.0.2.53' '  host: 198.51.100.5' '" + storages + "'",
+		"grep":   mounts + "printf '%s\\n' 'nameserver 192.0.2.53' '  host: 198.51.100.5' '" + storages + "'",
 		"getent": "echo '192.0.2.60      STREAM nas.lan'",
 		"ip": `case $* in
 "-6 route show default") echo "default via fe80::1 dev vmbr0 proto ra";;
@@ -75,7 +82,9 @@ esac`,
 	t.Setenv("SSH_CONNECTION", "198.51.100.7 50000 192.0.2.11 22")
 	out, err := exec.Command("sh", "-c", Probe.Script).Output()
 	require.NoError(t, err)
-	require.Equal(t, Roles{100: {"storage:tank"}, 101: {"storage:lun"}, 102: {Access, DNS, Gateway, QDevice}}, found(t, string(out)))
+	require.Equal(t, Roles{
+		100: {"mount:pve1:/a", "mount:pve1:/b", "storage:tank"}, 101: {"mount:pve1:/c", "storage:lun"}, 102: {Access, DNS, Gateway, QDevice},
+	}, found(t, string(out)))
 }
 
 func TestOrderFollowsAChainAndKeepsTheRest(t *testing.T) {
@@ -96,6 +105,8 @@ func TestJudge(t *testing.T) {
 		"live migration":       {tank, "", disk, []Fate{Runs, Runs}, ""},
 		"running client":       {tank, "", disk, []Fate{Stops, Runs}, "vm100:clients"},
 		"bind mount":           {tank, "", "hostname: a\nmp0: /mnt/pve/tank/a,mp=/a", []Fate{Stops, Runs}, "vm100:clients"},
+		"mounted share":        {"mount:pve1:/m", "", "hostname: a\nmp0: /m/a,mp=/a", []Fate{Stops, Runs}, "vm100:clients"},
+		"mounted elsewhere":    {"mount:pve2:/m", "", "hostname: a\nmp0: /m/a,mp=/a", []Fate{Stops, Runs}, ""},
 		"only an image":        {tank, "", iso, []Fate{Stops, Runs}, ""},
 		"both stop":            {tank, "", disk, []Fate{Stops, Stops}, ""},
 		"restart":              {tank, "", disk, []Fate{Restarts, Stops}, "vm100:clients"},

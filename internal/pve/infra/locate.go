@@ -3,6 +3,7 @@ package infra
 import (
 	_ "embed"
 	"fmt"
+	"net"
 	"net/netip"
 	"slices"
 	"strings"
@@ -12,6 +13,8 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/sshd"
+	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
@@ -20,21 +23,33 @@ var locateScript string
 
 // Probe asks a node where its servers are. It sends no packet but those that resolve their names.
 var Probe = transport.Command{
-	Script:  "# locate the servers of the node\ntimeout -s KILL 10 sh -c " + shellescape.Quote(locateScript),
+	Script: "# locate the servers of the node\ntimeout -s KILL 10 sh -c " +
+		shellescape.Quote("connection=$("+sshd.ShowConnection+")\n"+locateScript),
 	Timeout: 30 * time.Second,
 }
 
+// The kinds of locations that are not roles.
+const (
+	serverKind = "server" // a host of storage.cfg
+	mountKind  = "mount"  // the server of a mounted share; the location's host is the mount point
+	ownKind    = "own"    // an address of the node itself
+)
+
 // Location is where a node finds a server, or the router on the way to it.
 type Location struct {
-	// kind is a Role, or "server" for a host of storage.cfg.
+	// node is the node that was asked.
+	node string
+	// kind is a Role, or one of the kinds above.
 	kind, host string
 	address    netip.Addr
 	// mac and device are those of the neighbour table, if the address has answered.
 	mac, device string
+	// routed says that the address is that of the router.
+	routed bool
 }
 
-// Parse reads the answer to Probe.
-func Parse(r transport.Result) (all []Location, err error) {
+// Parse reads a node's answer to Probe.
+func Parse(node string, r transport.Result) (all []Location, err error) {
 	for line := range strings.Lines(string(r.Stdout)) {
 		words := strings.Fields(line)
 		if len(words) < 3 {
@@ -44,12 +59,25 @@ func Parse(r transport.Result) (all []Location, err error) {
 		all = append(all, Location{
 			kind: words[0], host: words[1], address: address.WithZone("").Unmap(),
 			mac: wordAfter(words[3:], "lladdr"), device: wordAfter(words[3:], "dev"),
+			node: node, routed: words[len(words)-1] == "routed",
 		})
 	}
 	if r.Exit != 0 {
 		err = fmt.Errorf("cannot locate the servers that the node depends on: exit %d", r.Exit)
 	}
 	return all, err
+}
+
+func (l Location) isStorageServer() bool {
+	return (l.kind == serverKind || l.kind == mountKind) && !l.routed
+}
+
+// hostName is the host without a port or brackets.
+func (l Location) hostName() string {
+	if host, _, err := net.SplitHostPort(l.host); err == nil {
+		return host
+	}
+	return strings.Trim(l.host, "[]")
 }
 
 func wordAfter(words []string, key string) string {
@@ -94,6 +122,13 @@ func (l Location) roles(storages []config.Section) (roles []Role) {
 	if role := Role(l.kind); slices.Contains([]Role{QDevice, Gateway, DNS, Access}, role) {
 		return []Role{role}
 	}
+	if l.kind == mountKind {
+		m := Mount{Node: l.node, Path: mountEscapes.Replace(l.host)}
+		if s, found := lists.Find(storages, func(s config.Section) bool { return storage.OwnMount(s) == m.Path }); found {
+			return []Role{storagePrefix + Role(s.ID)}
+		}
+		return []Role{m.role()}
+	}
 	for _, s := range storages {
 		if s.Values["server"] == l.host || s.Values["portal"] == l.host {
 			roles = append(roles, storagePrefix+Role(s.ID))
@@ -106,8 +141,14 @@ func (l Location) roles(storages []config.Section) (roles []Role) {
 func Find(site *guest.Site, locations []Location, byName bool) Roles {
 	found := Roles{}
 	var resolvers []netip.Addr
-	for _, l := range lists.AppendNew([]Location{}, locations...) {
-		for _, g := range l.guests(site) {
+	guestsAt := map[Location][]guest.Guest{} // most nodes give the same answers
+	for _, l := range locations {
+		place := l
+		place.node = ""
+		if _, known := guestsAt[place]; !known && l.kind != ownKind {
+			guestsAt[place] = l.guests(site)
+		}
+		for _, g := range guestsAt[place] {
 			found.Add(g.ID, l.roles(site.Storages)...)
 		}
 		if Role(l.kind) == DNS {

@@ -1,20 +1,21 @@
 # Prints where the node finds its servers: KIND HOST ADDRESS, and the address's entry in the neighbour table. For a server
 # behind a router, a further line has the router's address. The address of a name that does not resolve is "-".
+# The HOST of a share is its mount point. The node's own addresses have the KIND "own". $connection is SSH_CONNECTION.
 near() {
 	entry=$(ip neigh show to "${3%%%*}")
-	printf '%s\n' "$1 $2 $3 $entry"
+	printf '%s\n' "$1 $2 $3 $entry $4"
 }
 router() {
 	route=$(ip route get "$3")
 	case $route in *" via "*)
 		route=${route#* via }
 		route=${route#inet6 }
-		near "$1" "$2" "${route%% *}"
+		near "$1" "$2" "${route%% *}" routed
 		;;
 	esac
 }
 locate() {
-	host=$2
+	host=${3:-$2}
 	case $host in
 	"["*) host=${host#?} && host=${host%%]*} ;;
 	*:*:*) ;;
@@ -30,12 +31,25 @@ locate() {
 		[ -n "$entry" ] || router "$1" "$2" "$address"
 	done
 }
-[ -z "$SSH_CONNECTION" ] || router access - "${SSH_CONNECTION%% *}"
+if [ -n "$connection" ]; then
+	near access - "${connection%% *}"
+	router access - "${connection%% *}"
+fi
+ip -o addr | while read -r _ _ _ address _; do
+	printf '%s\n' "own - ${address%/*}"
+done
 {
 	ip -4 route show default
 	ip -6 route show default
 	grep -hsE '^[[:space:]]*(nameserver|host:|server|portal)[[:space:]]' \
 		/etc/resolv.conf /etc/corosync/corosync.conf /etc/pve/storage.cfg
+	grep -sE '^[^ ]+ [^ ]+ (nfs4?|cifs|smb3|fuse.sshfs) ' /proc/mounts | while read -r source point _ options _; do
+		case ,$options in
+		*,addr=*) host=,$options && host=${host##*,addr=} && host=${host%%,*} ;;
+		*) host=${source#//} && host=${host%%/*} && host=${host#*@} ;;
+		esac
+		printf '%s\n' "mount $point $host"
+	done
 } | {
 	seen=
 	while read -r key value hop _; do
@@ -45,6 +59,7 @@ locate() {
 		default | nexthop) [ "$value" != via ] || near gateway - "$hop" ;;
 		nameserver) near dns - "$value" ;;
 		host:) locate qdevice "$value" & ;;
+		mount) locate mount "$value" "$hop" & ;;
 		server | portal) locate server "$value" & ;;
 		esac
 	done

@@ -27,6 +27,8 @@ const (
 
 // Harm is a reason not to let a server go down.
 type Harm struct {
+	// Node is the server's node. Server is the zero value if that node itself is the server.
+	Node    string
 	Server  guest.Guest
 	Clients []guest.Guest
 	Problem checks.Problem
@@ -109,6 +111,7 @@ func (s Servers) locksOut(server guest.Guest, fate Fate) bool {
 
 func harmOf(server guest.Guest, topic string) Harm {
 	return Harm{
+		Node:    server.Node,
 		Server:  server,
 		Problem: checks.Problem{Check: Check, Subject: fmt.Sprintf("%s%d:%s", server.Kind, server.ID, topic)},
 		Look:    fmt.Sprintf("%s config %d", server.Kind.Tool(), server.ID),

@@ -76,6 +76,9 @@ func (m *sim) stopsForAServer(r *resident, stopping map[int]bool) bool {
 	if r.Kind == guest.CT && len(m.s.Servers.Roles[r.ID]) > 0 {
 		return true
 	}
+	if slices.ContainsFunc(m.places, func(p place) bool { return p.name != r.Node && m.s.Servers.NeedsNode(r.Guest, p.name, r.Node) }) {
+		return true
+	}
 	return slices.ContainsFunc(m.s.Servers.Behind(r.Guest), func(server int) bool { return stopping[server] })
 }
 

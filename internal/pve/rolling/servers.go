@@ -49,7 +49,7 @@ func (m *sim) resident(id int) *resident {
 
 // outage is what the cluster loses while a drained set is out.
 func (m *sim) outage(s set) infra.Outage {
-	return m.s.Servers.Judge(func(g guest.Guest) infra.Fate {
+	o := m.s.Servers.Judge(func(g guest.Guest) infra.Fate {
 		if r := m.resident(g.ID); r == nil || !r.takes() {
 			return infra.Off
 		}
@@ -59,6 +59,20 @@ func (m *sim) outage(s set) infra.Outage {
 		}
 		return p.Interruption(m.places[m.at[p.From]].node.Work.Reboot != No)
 	})
+	for _, at := range m.emptied(s.nodes) {
+		if p := &m.places[at]; p.node.Work.Reboot != No {
+			o = m.s.Servers.WithNodeDown(o, p.name, m.runsOn)
+		}
+	}
+	return o
+}
+
+// runsOn is the node that a guest has reached in the simulation, or "" if the guest is stopped.
+func (m *sim) runsOn(g guest.Guest) string {
+	if r := m.resident(g.ID); r != nil && r.takes() {
+		return m.places[r.at].name
+	}
+	return ""
 }
 
 func (s set) planOf(id int) (Plan, bool) {
@@ -80,18 +94,20 @@ func (m *sim) harmBlocks(s set, harms []infra.Harm) (blocks []Block) {
 			Gate: ServerGate, Problem: h.Problem.Name(),
 			Saw: h.Saw, Want: h.Want, Look: h.Look, Fix: h.Fix,
 		}
-		apart := slices.ContainsFunc(h.Clients, func(g guest.Guest) bool { return g.Node != h.Server.Node })
+		apart := slices.ContainsFunc(h.Clients, func(g guest.Guest) bool { return g.Node != h.Node })
 		switch {
 		case h.MustStay && !m.s.Policies.Permanent:
 			b.Fix = "set the guest's policy to \"leave\", or run pxrun on a host in the nodes' own network"
 			b.Override = policyFor([]int{h.Server.ID}, Leave, m.named)
 			b.stops = []int{h.Server.ID}
 		case len(h.Clients) == 0:
+		case m.s.Policies.Permanent && h.Server.ID == 0:
+			b.Fix = "move the clients' data to a storage that " + h.Node + " does not serve"
 		case m.s.Policies.Permanent:
 			b.Fix = "shut the clients down manually, and start them when their server has migrated"
 		case !apart:
 			ids := lists.Map(h.Clients, func(g guest.Guest) int { return g.ID })
-			if p, _ := s.planOf(h.Server.ID); p.Fate != Stays {
+			if p, isGuest := s.planOf(h.Server.ID); isGuest && p.Fate != Stays {
 				ids = append(ids, p.ID)
 			}
 			b.Override = policyFor(ids, Shutdown, m.named)
@@ -112,6 +128,11 @@ func (m *sim) harmBlocks(s set, harms []infra.Harm) (blocks []Block) {
 func (m *sim) sharedOutage(nodes []int) *Block {
 	if len(nodes)+len(m.away) < 2 {
 		return nil
+	}
+	for _, node := range m.without(nodes) {
+		if served := m.s.Servers.ServedBy(node); served != "" && !slices.Contains(m.foreign, node) {
+			return &Block{Gate: ServerGate, Saw: node + " must be the only node out of service: it serves " + served}
+		}
 	}
 	for _, g := range m.s.Servers.Guests() {
 		r := m.resident(g.ID)

@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/ha"
+	"github.com/pxrun/pxrun/internal/pve/infra"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/sourcegraph/conc/pool"
 )
@@ -49,6 +50,9 @@ type Facts struct {
 	// Mons and OSDs are the monitors and OSDs that have a folder on the node, in use or not.
 	Mons []string
 	OSDs []int
+
+	// served is what the cluster loses with the storages that the node serves.
+	served infra.Outage
 }
 
 // ReadOptions say what is read beyond what the gates need, and what is not.
@@ -61,6 +65,8 @@ type ReadOptions struct {
 	NoStop, NoGuests, NoCeph bool
 	// AllBackups counts the backups of the other nodes among the node's tasks.
 	AllBackups bool
+	// Clients looks for guests on other nodes that need a storage which the node serves.
+	Clients bool
 }
 
 const (
@@ -96,6 +102,8 @@ const witnesses = 2
 
 // reader collects facts.
 type reader struct {
+	locations []infra.Location // guarded by mu
+
 	t    module.Target
 	o    ReadOptions
 	node string
@@ -129,6 +137,7 @@ func Read(ctx context.Context, t module.Target, node string, o ReadOptions) Fact
 		all.Go(func() { r.running(ctx) })
 	}
 	all.Wait()
+	r.readClients(ctx)
 	r.own()
 	r.elsewhere(ctx)
 	r.clocks()
@@ -161,6 +170,9 @@ func (r *reader) ask(ctx context.Context, host string, command transport.Command
 	conn, err := r.t.Conn(ctx, host)
 	if err != nil {
 		return failed(err)
+	}
+	if r.o.Clients {
+		conn = LocatingConn{Conn: conn, Node: host, Found: r.addLocations}
 	}
 	asked := time.Since(r.began)
 	answers, err := frame.Ask(ctx, conn, command)

@@ -67,6 +67,8 @@ type Options struct {
 	QuorumLoss bool
 	// Outage is what the cluster loses with the node's guests.
 	Outage infra.Outage
+	// GoesDown says that the node is about to reboot or power off, which stops the storages that it serves.
+	GoesDown bool
 	// StaysUp says that the node keeps its vote and its Ceph daemons, so nobody has to spare them.
 	StaysUp bool
 	// NoCeph says that Ceph is not asked, and not judged: what is done lets its daemons be.
@@ -155,7 +157,7 @@ func StillClosed(verdicts []Verdict, cause error) error {
 
 // Look reads and judges once, and records nothing.
 func Look(ctx context.Context, t module.Target, node string, o Options) Judgement {
-	return Judge(Read(ctx, t, node, ReadOptions{Away: o.Away, NoCeph: o.NoCeph, AllBackups: o.Outage.Backups}), o)
+	return Judge(Read(ctx, t, node, ReadOptions{Away: o.Away, NoCeph: o.NoCeph, AllBackups: o.Outage.Backups, Clients: o.GoesDown}), o)
 }
 
 // Judge decides on what was read.
@@ -189,7 +191,7 @@ func Judge(f Facts, o Options) Judgement {
 		add(f.clocks(o))
 		add(f.ha(o))
 	}
-	for _, h := range o.Outage.Harms {
+	for _, h := range slices.Concat(o.Outage.Harms, f.served.Harms) {
 		add(HarmVerdict(h))
 	}
 	for _, v := range f.ceph(o) {
@@ -221,7 +223,7 @@ func Preview(f Facts, o Options) []Verdict {
 
 // PreviewUndrained is Preview with votes and Ceph, for a node that no simulation covers. It needs the facts of Read.
 func PreviewUndrained(f Facts, o Options) []Verdict {
-	o.Only = []string{Quorum, Ceph, CephFlags, CephStop}
+	o.Only = []string{Quorum, Ceph, CephFlags, CephStop, infra.Check}
 	stays := func(v Verdict) bool { return !v.OK && (v.Lasting || v.Gate == Quorum) }
 	return append(Preview(f, o), lists.Filter(Judge(f, o).Verdicts, stays)...)
 }

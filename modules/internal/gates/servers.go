@@ -7,9 +7,12 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/wait"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/infra"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 // Locate asks nodes where their servers are. It fails only if none gives a whole answer.
@@ -22,7 +25,7 @@ func Locate(ctx context.Context, t module.Target, nodes []string) ([]infra.Locat
 		}
 		r, err := conn.Run(ctx, infra.Probe)
 		if err == nil {
-			found[slices.Index(nodes, node)], err = infra.Parse(r)
+			found[slices.Index(nodes, node)], err = infra.Parse(node, r)
 		}
 		return err
 	})
@@ -53,4 +56,75 @@ func HarmVerdict(h infra.Harm) Verdict {
 	v := lasting(closed(infra.Check, h.Saw, h.Want, h.Look, h.Fix).about(h.Problem))
 	v.firm = true
 	return v
+}
+
+// LocatingConn asks a node for its servers in the round trip of another read.
+type LocatingConn struct {
+	transport.Conn
+	Node  string
+	Found func([]infra.Location, error)
+}
+
+// Run runs the command, and passes the node's locations to Found.
+func (c LocatingConn) Run(ctx context.Context, command transport.Command) (transport.Result, error) {
+	results, err := c.Batch(ctx, []transport.Command{infra.Probe, command})
+	if err != nil {
+		return transport.Result{}, err
+	}
+	c.Found(infra.Parse(c.Node, results[0]))
+	return results[1], nil
+}
+
+// addLocations also takes an incomplete answer, since a slow DNS server must not prevent a reboot.
+func (r *reader) addLocations(found []infra.Location, _ error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.locations = append(r.locations, found...)
+}
+
+// readClients finds the running guests that need a storage of the node. For a node that serves none, it reads nothing.
+func (r *reader) readClients(ctx context.Context) {
+	if len(r.f.States) < 2 || !infra.MayExport(r.node, r.locations) {
+		return
+	}
+	site, err := r.readGuests(ctx)
+	if err != nil {
+		r.f.served.Harms = []infra.Harm{{
+			Problem: checks.Problem{Check: "unverified", Node: r.node, Subject: infra.Check},
+			Saw:     "the node serves a storage, and its clients cannot be read: " + err.Error(),
+			Want:    "the list of guests that use the storage", Look: "pxrun status", Fix: "plan again when /etc/pve is readable",
+		}}
+		return
+	}
+	servers := infra.New(site, nil)
+	servers.Exports = infra.FindExports(site, r.locations)
+	r.f.served = servers.WithNodeDown(infra.Outage{}, r.node, servers.RunsOn)
+	r.o.AllBackups = r.o.AllBackups || r.f.served.Backups
+}
+
+// readGuests reads the guests' configurations, from a quorate node if there is one, and asks the nodes which guests run.
+func (r *reader) readGuests(ctx context.Context) (*guest.Site, error) {
+	from := r.node
+	var answering []string
+	for _, s := range r.f.States {
+		if s.Err == nil {
+			answering = lists.AppendNew(answering, s.Host)
+		}
+		if s.Writable {
+			from = s.Host
+		}
+	}
+	conn, err := r.t.Conn(ctx, from)
+	if err != nil {
+		return nil, err
+	}
+	site, err := guest.Read(ctx, from, conn)
+	if err != nil {
+		return nil, err
+	}
+	if why := site.Missing("configs", "storages", "members"); why != "" {
+		return nil, errors.New(why)
+	}
+	site.ReadNodes(ctx, answering, r.t.Conn)
+	return site, nil
 }

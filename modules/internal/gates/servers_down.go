@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/wait"
@@ -22,7 +23,7 @@ var drainRecordRead = frame.Read{Name: "drain_record", Seconds: readSeconds, Com
 // DownForDrains is what an unfinished drain has taken down with some guests.
 type DownForDrains struct {
 	roles []infra.Role
-	// Storages include those that are built on another.
+	// Storages include those that are built on another, and mounted shares under the names that their problems have.
 	Storages []string
 }
 
@@ -45,6 +46,9 @@ func ReadDownForDrains(ctx context.Context, t module.Target, nodes []string) (do
 		site := &guest.Site{Storages: storage.ParseStorages(answers.Text(health.StorageConfigRead.Name))}
 		together := infra.New(site, infra.Roles{0: roles})
 		down.roles = append(down.roles, roles...)
+		for _, m := range together.Mounts(0) {
+			down.Storages = append(down.Storages, strings.TrimPrefix(m.Path, "/mnt/pve/"))
+		}
 		for _, node := range nodes {
 			down.Storages = append(down.Storages, together.Storages(0, node)...)
 		}

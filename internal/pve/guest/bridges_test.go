@@ -1,0 +1,39 @@
+package guest
+
+import (
+	"net/netip"
+	"testing"
+
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/stretchr/testify/require"
+)
+
+func TestABridgeWithoutPortsTiesItsGuests(t *testing.T) {
+	type bridge struct{ port, address string }
+	bare, uplink := bridge{"fwpr100p0", "fe80::1/64"}, bridge{"bond0.7", "10.0.0.1/24"}
+	nat := bridge{"tap100i0", "10.0.1.1/24"}
+	for name, c := range map[string]struct {
+		from, to   bridge
+		peer, tied bool
+	}{
+		"uplinks":                 {uplink, bridge{"vxlan_a", "10.0.0.2/24"}, true, false},
+		"another gateway":         {nat, bridge{"veth101i0", "10.0.2.1/24"}, false, true},
+		"the same gateway":        {nat, nat, true, false},
+		"a peer":                  {bare, bare, true, true},
+		"nothing to reach":        {bare, bare, false, false},
+		"no uplink on the target": {uplink, bare, false, true},
+	} {
+		g := vm("net0: virtio=BC:24:11:00:00:01,bridge=vmbr0")
+		s := cluster(g)
+		for node, b := range map[string]bridge{"pve1": c.from, "pve2": c.to} {
+			links := []pve.Interface{{Name: "vmbr0", Addrs: []netip.Prefix{netip.MustParsePrefix(b.address)}}}
+			s.Nodes[node].privateBridges = parsePrivateBridges("vmbr0/bridge vmbr0/brif/"+b.port, links)
+		}
+		if c.peer {
+			s.Guests = append(s.Guests, Guest{ID: 900, Kind: VM, Node: "pve1", Bridges: g.Bridges})
+			s.Nodes["pve1"].Running[900] = VM
+		}
+		require.Equal(t, c.tied, CanMove(s, g, "pve2", Options{}).Has(PrivateBridge), name)
+		require.True(t, CanMove(s, g, "pve2", Options{Ignore: []string{"net0"}}).Can(), name)
+	}
+}
