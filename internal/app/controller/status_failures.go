@@ -67,6 +67,10 @@ func (r *sharedReads) readCluster(ctx context.Context, cluster *inventory.Cluste
 	for id, declared := range cluster.Infrastructure {
 		c.Roles.Add(id, lists.Map(declared, func(role string) infra.Role { return infra.Role(role) })...)
 	}
+	servers := infra.FindHosts(site, locations)
+	for _, name := range slices.Sorted(maps.Keys(servers)) {
+		c.AddServer(name, servers[name]...)
+	}
 	c.AddExternalServers()
 	return c, nil
 }
@@ -95,7 +99,7 @@ func (r *sharedReads) readNode(ctx context.Context, host string, first bool) nod
 		return nodeReading{err: err}
 	}
 	located, _ := r.answer(host, infra.Probe)
-	locations, err := infra.Parse(located)
+	locations, err := infra.Parse(host, located)
 	return nodeReading{node: guest.ReadNode(ctx, host, conn), locations: locations, err: err}
 }
 
