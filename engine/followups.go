@@ -170,7 +170,7 @@ func (b *book) pendingChanges(n *node, host, item string) []followup.Note {
 		if host == "" {
 			subject = change.Host
 		}
-		perHost := source == n || n.block != nil && source.block == n.block
+		perHost := source == n || (n.block != nil && source.block == n.block)
 		switch {
 		case perHost && change.Host != "" && change.Host != subject, source == n && change.Item != item:
 		case n.isBuiltInAfter(source):
@@ -238,7 +238,7 @@ func (b *book) withChanges(s Scope, changes []followup.Note) Scope {
 func withChange(result TaskResult, change followup.Note) TaskResult {
 	hosts := maps.Clone(result.Hosts)
 	for name, h := range hosts {
-		if h.Failed || h.Status == event.NotRun || change.Host != "" && change.Host != name {
+		if h.Failed || h.Status == event.NotRun || (change.Host != "" && change.Host != name) {
 			continue
 		}
 		h.Changed, h.Status = true, worse(h.Status, event.Changed)
@@ -293,7 +293,7 @@ func (r *run) endedWell(n *node) bool {
 	n.mu.Lock()
 	hosts := n.hosts
 	n.mu.Unlock()
-	if n.left != "" || n.narrowed || hosts == nil || len(hosts) == 0 && len(r.e.cfg.Limit) > 0 {
+	if n.left != "" || n.narrowed || hosts == nil || (len(hosts) == 0 && len(r.e.cfg.Limit) > 0) {
 		return false
 	}
 	return !slices.ContainsFunc(hosts, func(host string) bool { return !r.endedWellOn(n, host) })

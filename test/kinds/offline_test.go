@@ -27,8 +27,6 @@ func TestScenarioTheWholeSiteWithANodeThatIsOff(t *testing.T) {
 		s.lab.Machine("pve1").PowerOff()
 		<-time.After(5 * time.Minute)
 
-		for _, l := range []string{"drift", "plan site", "drift --undeclared"} {
-			t.Log(s.run(append(strings.Fields(l), "-i", s.dir)...))
 		s.expect(0, "plan", "site", "--detailed-exitcode", "--accept", "offline:pve1", "-i", imported)
 		pxrun(0, "drift")
 		s.shellOn("pve2", "pvesh set /cluster/backup/nightly --schedule 12:00")

@@ -29,7 +29,7 @@ type Decision struct {
 	Action   Action
 	Until    time.Time // of Wait and Ask: nothing can happen before
 	Question Question  // of Ask
-	Changed  []string  // of Ask: the settings that have changed since an earlier request for the same run
+	Changed  string    // of Ask: the settings that have changed since an earlier request for the same run
 	Claim    Claim     // of Start and Recover
 	Outcome  Outcome   // of Drop
 }
@@ -123,7 +123,7 @@ func (s Schedule) Decide(b *Board, due, now time.Time, h Holder) Decision {
 		e.Question = &Question{Due: due, Until: s.answerBy(due, now), Terms: s.Terms(), AskedBy: h.Controller}
 		e.AskedSettings = s.fingerprints()
 		d := e.Question.ask()
-		d.Changed = changed
+		d.Changed = strings.Join(changed, ", ")
 		return d
 	case q != nil && q.By == "" && !q.Resend.IsZero() && s.Approval != nil:
 		return q.ask()

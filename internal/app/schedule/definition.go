@@ -120,8 +120,8 @@ type Conflict struct {
 // claimWithin is how long after its time a firing is claimed if any timer works.
 const claimWithin = 3 * time.Minute
 
-// Overdue is the latest firing that should have a claim or an outcome by now, and has neither. c is from CountLost.
-func (s Schedule) Overdue(e *Entry, c Success, now time.Time) (due time.Time, ok bool) {
+// OverdueRun is a due run that should have a claim or an outcome by now, and has neither. c is from CountLost.
+func (s Schedule) OverdueRun(e *Entry, c Success, now time.Time) (due time.Time, ok bool) {
 	if !s.Enabled || e.Claim != nil || c.Timing == "" {
 		return due, false
 	}
@@ -130,4 +130,30 @@ func (s Schedule) Overdue(e *Entry, c Success, now time.Time) (due time.Time, ok
 	}
 	due = s.Next(c.Counted.Add(-time.Second))
 	return due, c.Lost > 0 && due.Equal(c.Counted) && due.After(e.Settled)
+}
+
+// Overdue is the latest due run without a claim or an outcome. It is part of the released API.
+//
+// Deprecated: use OverdueRun, which also covers a schedule that has never run.
+func (s Schedule) Overdue(e *Entry, now time.Time) (last time.Time, ok bool) {
+	from := e.Settled
+	if from.IsZero() {
+		for _, d := range e.Definitions {
+			from = d.Due.Add(-time.Second)
+		}
+	}
+	retimed := e.Timing != "" && e.Timing != s.timing()
+	if !s.Enabled || e.Claim != nil || from.IsZero() || retimed {
+		return last, false
+	}
+	for _, span := range []time.Duration{time.Hour, 24 * time.Hour, forgetAfter} { // spares counting the firings of years
+		if t := now.Add(-span); t.After(from) && s.Next(t).Before(now.Add(-claimWithin)) {
+			from = t
+			break
+		}
+	}
+	for due := s.Next(from); !due.IsZero() && (s.TooLate(due, now) || now.Sub(due) > claimWithin); due = s.Next(due) {
+		last, ok = due, true
+	}
+	return last, ok
 }

@@ -125,7 +125,7 @@ func (w *worker) postHere(m notify.Message) {
 }
 
 // ask posts the request for an approval.
-func (w *worker) ask(e *schedule.Entry, changed []string, post post) {
+func (w *worker) ask(e *schedule.Entry, changed string, post post) {
 	q := e.Question
 	name, what := cmp.Or(w.sch.Family, w.sch.Name), w.sch.Terms()
 	if w.sch.Wave != nil {
@@ -134,8 +134,8 @@ func (w *worker) ask(e *schedule.Entry, changed []string, post post) {
 	approve := w.command("schedule approve", name)
 	body := fmt.Sprintf("%s is due %s. To approve it: %s\nIf nobody answers by %s, the run is skipped.\nTo see the plan: %s\nTo reject it: %s --reject",
 		what, w.sch.Stamp(q.Due), approve, w.sch.Stamp(q.Until), w.command("schedule plan", name), approve)
-	if len(changed) > 0 {
-		body += "\nThis request replaces the earlier request and its approval. Changed since then: " + strings.Join(changed, ", ")
+	if changed != "" {
+		body += "\nThis request replaces the earlier request and its approval. Changed since then: " + changed
 	}
 	if n := len(e.History); n > 0 {
 		body += "\nThe previous run: " + Status{Schedule: w.sch}.Describe(e.History[n-1])

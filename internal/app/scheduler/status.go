@@ -98,7 +98,7 @@ func (s *Scheduler) asks(ctx context.Context, sch schedule.Schedule, claim *sche
 
 // State is one word for the state of the schedule, and a phrase with the details.
 func (s Status) State() (word, detail string) {
-	due, overdue := s.Overdue(&s.Entry, s.Success, s.Now)
+	due, overdue := s.OverdueRun(&s.Entry, s.Success, s.Now)
 	switch q := s.Question; {
 	case s.Err != nil:
 		return "unknown", transport.Explain(s.Err)

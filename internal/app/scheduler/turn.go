@@ -82,7 +82,8 @@ func (w *worker) tryTurn(
 		turn.Reason = "the time window ended before the upgrade could start"
 		return turn, nil
 	}
-	if turn.Hold = w.checkApproval(ctx, r); turn.Held() {
+	turn.Hold = w.checkApproval(ctx, r)
+	if turn.Held() {
 		turn.Reason = turn.Hold.Reason
 		return turn, nil
 	}

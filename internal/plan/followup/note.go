@@ -77,7 +77,7 @@ func (change Note) sameChange(other Note) bool {
 // Within reports whether a run with this limit has all hosts that the change's own run had.
 func (change Note) Within(limit []string) bool {
 	outside := func(host string) bool { return !slices.Contains(limit, host) }
-	return len(limit) == 0 || len(change.Limit) > 0 && !slices.ContainsFunc(change.Limit, outside)
+	return len(limit) == 0 || (len(change.Limit) > 0 && !slices.ContainsFunc(change.Limit, outside))
 }
 
 const (

@@ -162,7 +162,8 @@ func (d *Digester) addFields(e *encoder, args reflect.Value) {
 			continue
 		}
 		field := args.Type().Field(i)
-		if name, _, _ := strings.Cut(field.Tag.Get("hcl"), ","); field.Anonymous {
+		name, _, _ := strings.Cut(field.Tag.Get("hcl"), ",")
+		if field.Anonymous {
 			d.addFields(e, args.Field(i))
 		} else if field.IsExported() && name != "-" {
 			d.addValue(e, name, args.Field(i))

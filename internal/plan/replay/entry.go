@@ -90,7 +90,17 @@ type Entry struct {
 	Tasks []string `json:"tasks,omitempty"`
 	// On is what a Read has read, or what any other call may change.
 	On Subject `json:"on,omitempty"`
+	Use
 }
+
+// Use is what earlier releases have recorded about a script's use of an answer. No decision depends on it.
+type Use struct {
+	Role  Role `json:"role,omitempty"`
+	Calls int  `json:"calls,omitempty"`
+}
+
+// Role is "check", "guard" or "input".
+type Role string
 
 // Batch is the event that writes entries to the journal.
 type Batch struct {

@@ -13,7 +13,8 @@ import (
 // RecordAnswers repeats the reads of a run that has stopped, and keeps the answers on the controller.
 func RecordAnswers(ctx context.Context, cfg Config, run RunTrial) error {
 	r := newReviewer(cfg, run)
-	if r.selectChecked(); len(r.checked) == 0 {
+	r.selectChecked()
+	if len(r.checked) == 0 {
 		return nil
 	}
 	r.runTrial(&trial{survey: true, atStop: true}, nil)

@@ -70,7 +70,7 @@ const (
 func (p Program) MayAsk() bool {
 	interfered := slices.Contains([]Disturbance{ChangeValue, RevertWork, ReplaceGuest, EditFinished}, p.Disturbance)
 	// Any command before a block that cleaned up may have prepared the block.
-	return interfered || p.cleansUp() || p.Disturbance == EditFailed && p.failingHost != Hosts[0]
+	return interfered || p.cleansUp() || (p.Disturbance == EditFailed && p.failingHost != Hosts[0])
 }
 
 // MayStop reports whether the disturbance can make it impossible to finish the run.
@@ -182,14 +182,14 @@ func (p Program) isInEffect(r Resume, u unit) bool {
 	version, file := p.version(u, Form{Edited: true}), r.After.Files[u.name]
 	// The choice to continue leaves the disturbed work as it is.
 	waived := r.Continued && u == p.target
-	isCurrent := func(value string) bool { return value == version || waived && value != "" }
+	isCurrent := func(value string) bool { return value == version || (waived && value != "") }
 	switch u.kind {
 	case action:
 		return isCurrent(r.After.last(u.name).Argument)
 	case config:
 		return isCurrent(file) && isCurrent(r.After.last(u.name).Found)
 	case guarded:
-		return file == version || waived && r.After.last(u.name).Name != ""
+		return file == version || (waived && r.After.last(u.name).Name != "")
 	case argument, branch, asserted, overwritten:
 		return r.After.last(u.name+"use").Name != ""
 	default:
