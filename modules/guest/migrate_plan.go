@@ -223,6 +223,11 @@ func (w *world) changes(steps []step, args migrateArgs, coming map[int]string) [
 			},
 		}
 		c.Impact.Migrations = []module.Moved{{Guest: g.String(), From: from, To: s.Target}}
+		for _, n := range s.Notes {
+			if n.Code == guest.PrivateBridge {
+				c.Impact.Warnings = append(c.Impact.Warnings, g.String()+": "+n.Saw)
+			}
+		}
 		if s.ByHA {
 			c.Summary += " through the HA manager"
 		}
@@ -251,7 +256,9 @@ func (s step) place(speed guest.Speed) place {
 		p.Down = "about " + rough(down)
 	}
 	for _, n := range s.Notes {
-		p.How += "; " + n.Saw
+		if n.Code != guest.PrivateBridge { // saved plans compare How, and those of earlier releases lack this note
+			p.How += "; " + n.Saw
+		}
 	}
 	return p
 }
