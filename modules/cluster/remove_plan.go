@@ -119,7 +119,8 @@ func (v *removal) gate() module.Refusals {
 	case len(seen) > 0:
 		refuse(node, node+" is online, seen by "+strings.Join(seen, ", "),
 			"a node that is permanently powered off (first drain the node, and remove its Ceph daemons and replication jobs)", "cat /etc/pve/.members",
-			"power off the node first: removing a running node stops its corosync, and the cluster may lose quorum")
+			"power off the node first: removing a running node stops its corosync, and the cluster may lose quorum. "+
+				"If the node serves a storage, move that data before the power-off")
 	case alive != nil:
 		out = append(out, alive)
 	}

@@ -8,7 +8,9 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/infra"
 	"github.com/pxrun/pxrun/internal/pve/sshkey"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/gates"
@@ -152,6 +154,10 @@ func (r *replacing) mayPowerOff(ctx context.Context, t module.Target) error {
 	}
 	if v := gates.CephBears(ctx, t, now.from, r.node); !v.OK {
 		return r.refuse(v.Saw, v.Want, v.Look, v.Fix)
+	}
+	clients := gates.Options{GoesDown: true, NoCeph: true, Only: []string{infra.Check}, Policy: accept.PolicyOf(t)}
+	if refusals := gates.Look(ctx, t, r.node, clients).Refusals("replace " + r.node); len(refusals) > 0 {
+		return refusals
 	}
 	return nil
 }

@@ -137,6 +137,16 @@ func TestANodeIsCheckedAgainBeforeItIsPoweredOff(t *testing.T) {
 			Fails: "guest 300 is now on the node",
 			Never: off,
 		},
+		"a client of its storage has started": {
+			Then: canned.All(
+				canned.Says(`# locate the servers`, "server pve2 -\n"),
+				canned.Read("storages", "nfs: tank\n\tserver pve2\n\texport /tank\n\tcontent images\n"),
+				canned.Guest(300, "pve1", "scsi0: tank:300/vm-300-disk-0.raw,size=1G"),
+				canned.Running(300),
+			),
+			Fails: "its clients are running",
+			Never: off,
+		},
 		"Ceph cannot be asked": {Then: canned.Fails(cephIsSetUp, ""), Fails: "Ceph", Never: off},
 		"the record cannot be written": {
 			Given: canned.Fails(`powered_off`, "read-only"),

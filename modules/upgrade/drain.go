@@ -336,7 +336,7 @@ var gateTitles = map[rolling.Gate]string{
 	rolling.GuestGate:   "a guest cannot leave its node",
 	rolling.SingleGate:  "no other node can run the guests",
 	rolling.HAGate:      "HA cannot handle a guest",
-	rolling.ServerGate:  "the cluster depends on a guest",
+	rolling.ServerGate:  "the cluster depends on a guest or node",
 	rolling.OwnGate:     "pxrun would stop itself",
 	rolling.AwayGate:    "too many nodes would be out of service",
 	rolling.UnknownGate: "the cluster state is unknown",
