@@ -23,16 +23,14 @@ type Ballot struct {
 	DeviceOnline bool
 	// twoNode is corosync's option two_node, which counts only for a Pair.
 	twoNode bool
-	// waitsForAll says that a node that has just started may get no quorum until it has seen the other nodes.
-	waitsForAll bool
+	// mayStall says that a node that starts alone may get no quorum, whatever its votes are.
+	mayStall bool
 }
 
 // BallotOf counts the votes that a corosync.conf gives out. online says which nodes are there.
 func BallotOf(conf *CorosyncConf, online func(name string) bool, deviceOnline bool) Ballot {
 	b := Ballot{twoNode: conf.Root.Sub("quorum").Get("two_node") == "1"}
-	waitForAll := conf.Root.Sub("quorum").Get("wait_for_all")
-	impliesWait := b.twoNode || (conf.Device != nil && conf.Device.Algorithm == "lms")
-	b.waitsForAll = waitForAll != "0" && (waitForAll != "" || impliesWait)
+	b.mayStall = mayStallAtStart(conf)
 	for _, n := range conf.Nodes {
 		b.Nodes = append(b.Nodes, Voter{Name: n.Name, Votes: n.Votes, Online: online(n.Name)})
 	}
@@ -44,6 +42,23 @@ func BallotOf(conf *CorosyncConf, online func(name string) bool, deviceOnline bo
 		}
 	}
 	return b
+}
+
+// mayStallAtStart reports whether corosync may wait for all nodes, or has conflicting options. A running corosync
+// tolerates such a conflict, but at its next start it exits or drops two_node (votequorum.c, votequorum_readconfig).
+func mayStallAtStart(conf *CorosyncConf) bool {
+	quorum := conf.Root.Sub("quorum")
+	isOn := func(option string) bool { return quorum.Get(option) != "" && quorum.Get(option) != "0" }
+	excludedByDevice := []string{"two_node", "auto_tie_breaker", "last_man_standing", "allow_downscale"}
+	switch {
+	case conf.Device != nil && slices.ContainsFunc(excludedByDevice, isOn):
+		return true
+	case isOn("auto_tie_breaker") && (isOn("two_node") || isOn("last_man_standing")):
+		return true
+	case quorum.Get("wait_for_all") != "":
+		return isOn("wait_for_all")
+	}
+	return isOn("two_node") || (conf.Device != nil && conf.Device.Algorithm == "lms")
 }
 
 // Expected is the number of all votes, of absent nodes and the device too.
@@ -134,7 +149,7 @@ func (b Ballot) Remedy() string {
 // Expected votes that were lowered with "pvecm expected" do not survive a reboot, so they do not count.
 func (b Ballot) RestartsAlone(name string) bool {
 	alone := !slices.ContainsFunc(b.Nodes, func(v Voter) bool { return v.Online != (v.Name == name) })
-	return alone && b.Quorate() && !b.waitsForAll
+	return alone && b.Quorate() && !b.mayStall
 }
 
 // QuorumLossCost is what it means to take one node of a Pair down.

@@ -134,3 +134,39 @@ func TestBearableHoldsForEverySet(t *testing.T) {
 		}
 	})
 }
+
+func TestWhichNodeRegainsQuorumAlone(t *testing.T) {
+	const (
+		ffsplit = "device {\nmodel: net\nvotes: 1\nnet {\nhost: 192.0.2.50\nalgorithm: ffsplit\n}\n}\n"
+		lms     = "device {\nmodel: net\nnet {\nhost: 192.0.2.50\nalgorithm: lms\n}\n}\n"
+		noWait  = "two_node: 1\nwait_for_all: 0\n"
+		node    = "node {\nname: pve%[1]d\nnodeid: %[1]d\nring0_addr: 192.0.2.%[1]d\nquorum_votes: %[2]d\n}\n"
+	)
+	for _, c := range []struct {
+		options string
+		votes   int
+		regains bool
+	}{
+		{"", 1, false},
+		{"", 2, true},
+		{"wait_for_all: 1", 2, false},
+		{"two_node: 1", 1, false},
+		{noWait, 1, true},
+		{noWait + "auto_tie_breaker: 1", 1, false},
+		{ffsplit, 1, true},
+		{ffsplit + "two_node: 0", 1, true},
+		{ffsplit + "wait_for_all: 1", 1, false},
+		{ffsplit + noWait, 1, false},
+		{ffsplit + "last_man_standing: 1", 1, false},
+		{lms, 1, false},
+		{lms + "wait_for_all: 0", 1, true},
+	} {
+		nodes := fmt.Sprintf(node, 1, 1) + fmt.Sprintf(node, 2, c.votes)
+		text := "totem {\ncluster_name: lab\nconfig_version: 1\n}\nnodelist {\n" + nodes + "}\nquorum {\n" + c.options + "\n}\n"
+		conf, err := ParseCorosyncConf([]byte(text))
+		require.NoError(t, err)
+		both := BallotOf(conf, func(string) bool { return true }, true)
+		require.False(t, both.RestartsAlone("pve2"), text)
+		require.Equal(t, c.regains, both.Without("pve1").RestartsAlone("pve2"), text)
+	}
+}

@@ -127,6 +127,7 @@ func (a upgradeArgs) clusterGates(ctx context.Context, t module.Target, gate str
 		}
 	}
 	o.Only = want
+	_, o.StopsQDevice = s.Upgrade.Find(qdevice)
 	j := gates.Look(ctx, t, host, o)
 	var mine []gates.Verdict
 	for _, v := range j.Verdicts {

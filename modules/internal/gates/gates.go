@@ -69,6 +69,8 @@ type Options struct {
 	Outage infra.Outage
 	// GoesDown says that the node is about to reboot or power off, which stops the storages that it serves.
 	GoesDown bool
+	// StopsQDevice says that the node's QDevice daemon stops during the work. It is judged regardless of Only.
+	StopsQDevice bool
 	// StaysUp says that the node keeps its vote and its Ceph daemons, so nobody has to spare them.
 	StaysUp bool
 	// NoCeph says that Ceph is not asked, and not judged: what is done lets its daemons be.
@@ -190,6 +192,9 @@ func Judge(f Facts, o Options) Judgement {
 		add(f.links(o))
 		add(f.clocks(o))
 		add(f.ha(o))
+	}
+	if o.StopsQDevice {
+		j.Verdicts = append(j.Verdicts, Decide(f.Node, o.Policy, f.fencingWithoutDevice()...)...)
 	}
 	for _, h := range slices.Concat(o.Outage.Harms, f.served.Harms) {
 		add(HarmVerdict(h))

@@ -5,6 +5,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/rolling"
 )
 
 func (f Facts) ownState() pve.NodeState {
@@ -34,4 +35,20 @@ func (f Facts) quorumAlone(o Options) Verdict {
 	v := closed(Quorum, f.Node+" would not regain quorum by itself", want, quorumLook, "power the other node on")
 	v.Lasting = ballot.Device == 0
 	return v
+}
+
+// fencingWithoutDevice is a closed gate if HA could reset a node beside a spare while its QDevice daemon is stopped.
+func (f Facts) fencingWithoutDevice() []Verdict {
+	if !f.besideSpare() {
+		return nil
+	}
+	ballot := pve.BallotOf(f.conf(), func(name string) bool { return name == f.own() }, false)
+	armed := f.HA.Armed()
+	if ballot.Device == 0 || ballot.Quorate() || armed == "" {
+		return nil
+	}
+	saw := f.Node + " has no quorum while corosync-qdevice is upgraded; " + armed + ", so the node could fence itself"
+	v := lasting(closed(Quorum, saw, "quorum without the QDevice", quorumLook, "power the other node on for this upgrade"))
+	v.Fault, v.firm = rolling.VotesProblem(f.Node), true
+	return []Verdict{v}
 }
