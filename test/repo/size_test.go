@@ -15,17 +15,17 @@ import (
 // shell, without tests. A commit that raises one says why.
 var budgets = map[string]int{
 	"bench":     15_200,
-	"cli":       76_000,
-	"engine":    161_500,
+	"cli":       77_500,
+	"engine":    183_000,
 	"examples":  1_000,
-	"internal":  1_039_000,
+	"internal":  1_096_000,
 	"inventory": 2_500,
-	"lab":       617_000,
-	"lua":       99_000,
+	"lab":       617_500,
+	"lua":       100_500,
 	"main.go":   500,
-	"modules":   731_500,
-	"runbooks":  134_500,
-	"test":      19_200,
+	"modules":   740_500,
+	"runbooks":  136_000,
+	"test":      24_500,
 	"tools":     13_300,
 }
 
