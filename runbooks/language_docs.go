@@ -195,10 +195,11 @@ var languageDocs = map[string]string{
 	"notify.url":                   "The service URL, as a secret. See docs/guides/notifications.md for the format.",
 	"notify.on":                    "The events that are reported.",
 
-	"accept":         "Accepts a known problem, so that it does not stop runs. `pxrun status` shows the names of problems.",
-	"accept.reason":  "Why the problem is accepted. The reason is shown next to the problem.",
-	"accept.until":   "The last day on which the problem is accepted, as YYYY-MM-DD.",
-	"accept.cluster": "The only cluster for which the problem is accepted: cluster.NAME.",
+	"accept":              "Accepts a known problem, so that it does not stop runs. `pxrun status` shows the names of problems.",
+	"accept.reason":       "Why the problem is accepted. The reason is shown next to the problem.",
+	"accept.until":        "The last day on which the problem is accepted, as YYYY-MM-DD.",
+	"accept.intermittent": "Set to true if the problem comes and goes. pxrun then does not advise removing the block.",
+	"accept.cluster":      "The only cluster for which the problem is accepted: cluster.NAME.",
 
 	"cluster.infrastructure": "Guests that the cluster depends on, if pxrun cannot detect them. Map each guest ID to a list of roles.",
 

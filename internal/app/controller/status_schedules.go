@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -35,7 +36,7 @@ func (c *Controller) StalledFinding(doc *runbooks.Document, r Request, sch sched
 		remedy = "end the pause: pxrun schedule resume " + target
 	case e.Claim != nil:
 		cause = "the run on " + e.Claim.Controller + " has not finished"
-		remedy = "check that run: pxrun runs" + c.Hint(r)
+		remedy = "check that run: pxrun runs show " + cmp.Or(e.Claim.Run, "last") + c.Hint(r)
 	case len(e.History) > 0 && !count.Counted.After(e.Settled):
 		o := e.History[len(e.History)-1]
 		cause = "last result: " + string(o.Status)

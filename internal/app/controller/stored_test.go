@@ -20,6 +20,7 @@ func TestStoredPlan(t *testing.T) {
 		"findings":[` + storedFinding + `],
 		"undeclared_access":[{"object":"account/ben","hosts":["pve1"],"text":"account ben exists","grave":true}],
 		"partial":{"only":["site/cron"],"added":["site/conf"],"left_out":2,"owed":["site/reload"]},
+		"resume":[{"action":"skip","reason":"finished","work":"site/conf","host":"pve1"}],
 		"script":true,"incomplete":[{"file":"site.lua","line":7,"why":"it reads what it has changed"}]`
 	dir := storedkit.Folder(t, storedkit.Files{"site.plan": `{"type":"pxrun plan","paths":["site.hcl"],
 		"only":["site/cron"],"inputs":{},"plan":{` + plan + `,"digest":"0a1b"}}`})

@@ -82,4 +82,12 @@ func TestStoredSuccess(t *testing.T) {
 	var local Memory
 	require.NoError(t, json.Unmarshal([]byte(count), &local))
 	require.Equal(t, b.Success("n"), local.Success)
+
+	const memory = `{"timing":"t","counted":"2027-01-04T02:00:00Z","runbook":"r","cluster":"c","drift":true,"formerly":"a b","active":true,
+"enabled":"2027-01-01T00:00:00Z","missing":"2027-01-02T00:00:00Z","checked":"2027-01-03T00:00:00Z"}`
+	var kept Memory
+	require.NoError(t, json.Unmarshal([]byte(memory), &kept))
+	written, err := json.Marshal(kept)
+	require.NoError(t, err)
+	require.JSONEq(t, memory, string(written))
 }

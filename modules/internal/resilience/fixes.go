@@ -22,12 +22,12 @@ func (l *Layout) locationFixes() cephFixes {
 	if len(l.cluster.Locations) > 2 {
 		return cephFixes{
 			monitors: "spread the monitors, so that each location has fewer than half of them",
-			copies:   "give the pool a crush_rule whose failure_domain leaves min_size copies outside each location",
+			copies:   "give the ceph_pool task a crush_rule whose failure_domain leaves min_size copies outside each location",
 		}
 	}
 	return cephFixes{
 		monitors: "run one monitor on a node at a third location, and equally many at the other two",
-		copies:   "give the pool size = 4, min_size = 2 and a crush_rule with copies_per_domain = 2, with OSDs on two hosts at each location",
+		copies:   "give the ceph_pool task size = 4, min_size = 2 and a crush_rule with copies_per_domain = 2, with OSDs on two hosts at each location",
 	}
 }
 
