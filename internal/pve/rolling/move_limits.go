@@ -30,7 +30,7 @@ func (p *Proof) ReviewMoveLimits(limitOf func(node string) time.Duration, policy
 		}
 		seen[g.ID] = true
 		f := pve.Finding{
-			Node: g.From, Name: problem.Name(), Remedy: "increase the time limit for migrations, as pxrun explain time_limit describes",
+			Node: g.From, Name: problem.Name(), Remedy: "increase the limit. For details: pxrun explain " + problem.Name(),
 			Saw: fmt.Sprintf("the migration of %s takes about %s, but its time limit is %s",
 				g.Guest, humanize.Span(Duration(g.Seconds).Round(time.Minute)), humanize.Span(limit)),
 		}
