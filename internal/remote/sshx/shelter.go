@@ -83,7 +83,9 @@ func shelteredSession(command string) string {
 // spare is asked before each attempt to kill the session of a shell. It returns nil if that may be done, and otherwise the error of the
 // command that is left running.
 func (l *link) spare(ctx context.Context, c transport.Command, shell int) error {
+	heard := l.wire.heard.Load()
 	table, err := l.processes(ctx)
+	l.doubt(heard) // if the server has said nothing, the next command must not wait for its whole limit
 	installer, found := table.Sheltered() // until the shell has told its ID, any may be its own
 	begun := shell != 0
 	if begun {
