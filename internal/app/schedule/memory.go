@@ -69,7 +69,8 @@ func (s Schedule) CheckDue(m Memory, now time.Time) bool {
 	if !s.Enabled {
 		return false
 	}
-	reminder := m.Stalled() && now.Sub(m.Notified) >= remindEvery+claimWithin
+	// The next weekly run may end the problem, and is an hour later when summer time ends.
+	reminder := m.Stalled() && now.Sub(m.Notified) >= remindEvery+clockSlack
 	if (reminder && now.Sub(m.Checked) >= oneDay) || m.Enabled.After(m.Checked) {
 		return true
 	}
