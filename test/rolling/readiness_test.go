@@ -37,7 +37,7 @@ func TestReadinessAgreesWithThePlanOnAnInterruptedDpkg(t *testing.T) {
 				w.must("pve1", "apt-get update; ! apt-get -y dist-upgrade")
 				code, plan := c.runbook("plan")
 				_, out := c.run("status", "-i", w.path("site.hcl"))
-				require.Contains(w.t, out, map[bool]string{true: "would be refused", false: "could run now"}[code == refused], plan)
+				require.Contains(w.t, out, map[bool]string{true: "would be refused", false: "may fail: packages:pve1"}[code == refused], plan)
 			})
 		})
 	}

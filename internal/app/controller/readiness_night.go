@@ -129,7 +129,7 @@ func (n nextRun) withHalfInstalled(answer readiness.Readiness) readiness.Readine
 			answer = answer.With(&module.Refusal{Host: node.Name, Gate: "packages", Problem: problem.Name(), Saw: saw, Fix: node.Advice()})
 		default:
 			answer = answer.With(&module.Refusal{
-				Host: node.Name, Gate: "packages", Problem: problem.Name(),
+				Host: node.Name, Gate: readiness.GateRepair, Problem: problem.Name(),
 				Saw: saw + "; the next upgrade fails unless dpkg can complete the installation",
 				Fix: "run dpkg --configure -a on " + node.Name,
 			})

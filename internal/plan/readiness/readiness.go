@@ -112,9 +112,21 @@ func (r Readiness) Summary() string {
 	case Ready:
 		return subject + " could run now" + unchecked
 	case Blocked:
-		return subject + " would be refused: " + humanize.Few(r.Names(), mostNames) + unchecked
+		return subject + " " + r.consequence() + ": " + humanize.Few(r.Names(), mostNames) + unchecked
 	}
 	return subject + " was not checked: " + r.Reason
+}
+
+// GateRepair marks a problem that does not refuse a run, because the run would try to repair it.
+const GateRepair = "repair"
+
+func (r Readiness) consequence() string {
+	for _, p := range r.Problems {
+		if p.Gate != GateRepair {
+			return "would be refused"
+		}
+	}
+	return "may fail"
 }
 
 // SiteRemedy is the remedy with text for the site, or "".
