@@ -300,6 +300,7 @@ func TestAnUpdateThatHasStoppedHalfwayHoldsOtherClusters(t *testing.T) {
 			ann.run(command...)
 		})
 		n.until(func() bool { return len(n.having("9.1.9")) > 0 })
+		n.until(func() bool { return !n.drained(n.having("9.1.9")[0]) }) // an earlier oops keeps the node out of service
 		n.faultOn(lab.Fault{Kind: "kernel-oops", Target: n.having("9.1.9")[0]})
 		<-ended
 		out := ann.stops(command...)

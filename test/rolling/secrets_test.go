@@ -130,7 +130,7 @@ func TestScenarioNothingMadeOfASecretIsWritten(t *testing.T) {
 		token := "--var=token=" + values[2]
 		h.do(done, "plan", "leak", token, "-vv", "--out", h.state+"/saved.plan")
 		out := h.do(partly, "apply", "leak", token, "--auto-approve", "-vv", "--log", h.state+"/debug.log")
-		h.do(partly, "resume", token, "--auto-approve", "-vv", "--json")
+		h.do(nothingDone, "resume", token, "--auto-approve", "-vv", "--json") // only the failed command runs again
 		h.do(done, "runs", "show", token)
 		h.do(done, "report", "--html", token)
 		h.do(done, "report", "--markdown", token)
