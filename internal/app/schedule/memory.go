@@ -69,8 +69,11 @@ func (s Schedule) CheckDue(m Memory, now time.Time) bool {
 	if !s.Enabled {
 		return false
 	}
-	// The next weekly run may end the problem, and is an hour later when summer time ends.
-	reminder := m.Stalled() && now.Sub(m.Notified) >= remindEvery+clockSlack
+	delay := claimWithin
+	if next := s.Next(now.Add(-claimWithin)); !next.IsZero() && next.Sub(now) < clockSlack {
+		delay = clockSlack // that run may end the problem, and is an hour later when summer time ends
+	}
+	reminder := m.Stalled() && now.Sub(m.Notified) >= remindEvery+delay
 	if (reminder && now.Sub(m.Checked) >= oneDay) || m.Enabled.After(m.Checked) {
 		return true
 	}
