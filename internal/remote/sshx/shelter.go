@@ -85,7 +85,8 @@ func shelteredSession(command string) string {
 func (l *link) spare(ctx context.Context, c transport.Command, shell int) error {
 	heard := l.wire.heard.Load()
 	table, err := l.processes(ctx)
-	l.doubt(heard) // if the server has said nothing, the next command must not wait for its whole limit
+	// If the server has said nothing, the next command must not wait for its whole limit.
+	l.doubt(heard)
 	installer, found := table.Sheltered() // until the shell has told its ID, any may be its own
 	begun := shell != 0
 	if begun {
