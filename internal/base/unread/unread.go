@@ -1,0 +1,38 @@
+// Package unread has the error for output that pxrun does not understand (ADR 137).
+package unread
+
+import (
+	"fmt"
+	"strings"
+)
+
+// ReportCommand saves the output that a maintainer needs.
+const ReportCommand = "pxrun doctor --report FILE"
+
+// maxLine is the number of characters that a message quotes.
+const maxLine = 120
+
+// Error says that a program has answered, or a file was read, and that the content has an unknown form.
+type Error struct {
+	// Program is the command without its variable arguments, or the path of the file.
+	Program string
+	// Line is the first line that was not understood. It is empty if expected output is missing.
+	Line string
+}
+
+// Output returns the error for text, which starts at the first line that was not understood.
+func Output(program, text string) *Error {
+	line, _, _ := strings.Cut(strings.TrimSpace(text), "\n")
+	return &Error{Program: program, Line: strings.TrimSpace(line)}
+}
+
+// Summary is the message without the advice.
+func (e *Error) Summary() string {
+	source := "the output of "
+	if strings.HasPrefix(e.Program, "/") {
+		source = "the content of "
+	}
+	return fmt.Sprintf("pxrun does not understand %s%s: %.*q", source, e.Program, maxLine, e.Line)
+}
+
+func (e *Error) Error() string { return e.Summary() + " (to report this, run " + ReportCommand + ")" }
