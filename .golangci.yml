@@ -16,6 +16,7 @@ linters:
     - errorlint
     - exhaustive
     - forbidigo
+    - gocyclo
     - gosec
     - govet
     - ineffassign
@@ -38,6 +39,8 @@ linters:
           msg: write to the streams that you were given
         - pattern: ^time\.Sleep$
           msg: wait for a condition, or use testing/synctest
+    gocyclo:
+      min-complexity: 40
     gosec:
       excludes:
         - G104 # errcheck looks for lost errors

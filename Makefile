@@ -77,9 +77,6 @@ SCRIPTS   = $(shell git grep -l '^\#!' -- '*.sh' .ci/run tools/pack/debian)
 FRAGMENTS = $(filter-out $(SCRIPTS),$(shell git ls-files '*.sh'))
 EXPECTED := SC2034,SC2154,SC1007,SC1010,SC1090,SC2045,SC2046,SC2125,SC2254
 
-# Lines that have changed since this commit have no dense conditions.
-PLAIN_SINCE := 42e63911
-
 .DEFAULT_GOAL := help
 .PHONY: help build package release quick test scenarios stories simulations race mutants soak lint fmt fuzz lab docs generate api verify cover bench e2e e2e-vm accept demo demo-night picture clean
 
@@ -134,7 +131,6 @@ soak: ## run everything, as long as it takes or FOR=30m: all tests, most with th
 lint: ## check formatting and suspicious code, in what is new since the first release; needs shellcheck
 	@unformatted=$$(gofmt -l $$(git ls-files '*.go')); \
 	  if [ -n "$$unformatted" ]; then echo "not formatted:"; echo "$$unformatted"; exit 1; fi
-	$(PLAIN) $(GO) run ./tools/conditions -since $(PLAIN_SINCE)
 	shellcheck --severity=warning $(SCRIPTS)
 	shellcheck --severity=warning --shell=dash --exclude=$(EXPECTED) $(FRAGMENTS)
 	$(PLAIN) $(ACTIONLINT)
