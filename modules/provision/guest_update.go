@@ -39,38 +39,15 @@ func (p *planning) planUpdate(g guest.Guest, have guestconf.Config, marked bool)
 	}
 	editing := env // a finished guest is shut down first, so that the edit need not plug anything
 	editing.Running = env.Running && (marked || p.State != stateStopped)
-	edit, refusals := guestconf.Compare(have, p.want, editing)
-	p.findOtherDevices(g, have)
-	if p.comparing { // what an apply cannot correct is a difference too, and must not hide the others
-		for i, r := range refusals {
-			edit.Fields = append(edit.Fields, guestconf.Field{
-				Name: fmt.Sprint("conflict ", i+1), Before: r.Saw, After: r.Want, When: guestconf.Now,
-			})
-		}
-		refusals = nil
-	}
-	switch {
-	case g.Template && p.Template != nil && !*p.Template:
-		return nil, p.refuse(g.String()+" is a template", "a guest that is not a template", "set template = true, or clone the template to a new guest ID")
-	case len(refusals) > 0:
-		return nil, refusals
-	case len(edit.Destroy) > 0 && !p.named:
-		return nil, p.refuse("the task destroys a disk, but does not set the \"name\" argument", "the guest's name as well as its id", fmt.Sprintf("set name = %q", p.name))
-	}
-	for _, v := range edit.Destroy {
-		if err := p.unshared(v.ID); err != nil {
-			return nil, err
-		}
+	edit, err := p.compareConfig(g, have, editing)
+	if err != nil {
+		return nil, err
 	}
 	handBack, state := moves.HandBack(p.ctx, p.t, g)
 	d.Managed.State = state
 	busy, mayRun := p.busy(node, d), p.State != stateStopped && !g.Template
-	switch {
-	case node.Err != nil && mayRun:
-		p.report(g, finding.Unreachable, fmt.Sprintf("%s cannot be reached: %v", g, node.Err), "only its config was compared")
-	case d.RefuseHA("error") != nil && mayRun:
-		p.report(g, finding.Stopped, g.String()+" is in HA's error state",
-			"fix the cause, then: ha-manager set "+g.SID()+" --state disabled, and set its state again")
+	if mayRun {
+		p.reportOutage(g, d, node.Err)
 	}
 	changes, err := p.planPool(g)
 	if err != nil {
@@ -106,6 +83,45 @@ func (p *planning) planUpdate(g guest.Guest, have guestconf.Config, marked bool)
 	}
 	raw := guestconf.Config{}.After(guestconf.Edit{Raw: edit.Raw}, g.ID)
 	return append(downloads, changes...), p.require(g.Node, p.lacks(node, needsOf(g.Kind, withRaw(parameters(edit.Set), raw))))
+}
+
+// compareConfig returns the edit that gives a guest its declared configuration, or refuses that edit.
+func (p *planning) compareConfig(g guest.Guest, have guestconf.Config, editing guestconf.Env) (guestconf.Edit, error) {
+	edit, refusals := guestconf.Compare(have, p.want, editing)
+	p.findOtherDevices(g, have)
+	if p.comparing { // what an apply cannot correct is a difference too, and must not hide the others
+		for i, r := range refusals {
+			edit.Fields = append(edit.Fields, guestconf.Field{
+				Name: fmt.Sprint("conflict ", i+1), Before: r.Saw, After: r.Want, When: guestconf.Now,
+			})
+		}
+		refusals = nil
+	}
+	switch {
+	case g.Template && p.Template != nil && !*p.Template:
+		return edit, p.refuse(g.String()+" is a template", "a guest that is not a template", "set template = true, or clone the template to a new guest ID")
+	case len(refusals) > 0:
+		return edit, refusals
+	case len(edit.Destroy) > 0 && !p.named:
+		return edit, p.refuse("the task destroys a disk, but does not set the \"name\" argument", "the guest's name as well as its id", fmt.Sprintf("set name = %q", p.name))
+	}
+	for _, v := range edit.Destroy {
+		if err := p.unshared(v.ID); err != nil {
+			return edit, err
+		}
+	}
+	return edit, nil
+}
+
+// reportOutage reports a guest that should run, if its node is unreachable or HA has given up on it.
+func (p *planning) reportOutage(g guest.Guest, d guest.Detail, nodeErr error) {
+	switch {
+	case nodeErr != nil:
+		p.report(g, finding.Unreachable, fmt.Sprintf("%s cannot be reached: %v", g, nodeErr), "only its config was compared")
+	case d.RefuseHA("error") != nil:
+		p.report(g, finding.Stopped, g.String()+" is in HA's error state",
+			"fix the cause, then: ha-manager set "+g.SID()+" --state disabled, and set its state again")
+	}
 }
 
 // planEdit plans the changes of a finished guest. Unless it is settled, as in a migration or a backup, whether it runs says nothing.

@@ -58,17 +58,8 @@ func (s Schedule) Decide(b *Board, due, now time.Time, h Holder) Decision {
 		e.Settle(o)
 		return Decision{Action: Drop, Outcome: o}
 	}
-	switch c := e.Claim; {
-	case c.Live(now.Add(-ClaimTTL)) && c.Failure != "" && c.Controller == h.Controller: // another one may do better
-		return Decision{Action: Wait}
-	case c != nil && !c.Live(now):
-		return Decision{Action: Recover, Claim: *c}
-	case c != nil && c.Expires.Sub(now) < overdue:
-		return Decision{Action: Watch}
-	case c != nil && c.StartedBy == "" && !due.After(c.Due):
-		return Decision{Action: Wait}
-	case !due.After(e.Settled):
-		return Decision{Action: Done}
+	if decision, decided := e.decideByClaim(due, now, h); decided {
+		return decision
 	}
 	if reason := s.Blocked(e, due); reason != "" {
 		if now.Before(due) { // a pause may be lifted until then
@@ -95,23 +86,9 @@ func (s Schedule) Decide(b *Board, due, now time.Time, h Holder) Decision {
 	case q != nil && q.By != "" && !q.Yes:
 		return drop(event.Skipped, rejectedBy+q.By)
 	case q != nil && q.By == "" && (!now.Before(q.Until) || s.TooLate(due, now)):
-		if q.Message == "" && q.AskedBy != "" { // the oldest releases record neither
-			return drop(Missed, `no notify block received the approval request: add "paused" to the events of one`)
-		}
-		if q.Message != "" && !b.Outbox.Reached(q.Message) {
-			return drop(Missed, "the approval request could not be delivered by "+s.Stamp(q.Until))
-		}
-		return drop(event.Skipped, "nobody approved the run by "+s.Stamp(q.Until))
+		return drop(s.explainMissingAnswer(b, q))
 	case s.TooLate(due, now):
-		if other := b.occupant(due, s.LatestStart(due)); other != "" {
-			return drop(LeftOut, "a run of schedule "+other+" was still working on the cluster")
-		}
-		if o := e.Obstacle; o != nil && o.Due.Equal(due) && o.Locked != "" {
-			return drop(LeftOut, o.Reason)
-		} else if o != nil && o.Due.Equal(due) {
-			return drop(Missed, o.Reason)
-		}
-		return drop(Missed, "no controller started the run in time")
+		return drop(s.explainMissedStart(b, due))
 	case q != nil && q.By == "" && len(s.ChangedSettings(e)) > 0: // an obstacle would hide the open request
 		return Decision{Action: Wait, Until: due}
 	case q != nil && !s.matchesRequest(e):
@@ -140,6 +117,48 @@ func (s Schedule) Decide(b *Board, due, now time.Time, h Holder) Decision {
 		f.ApprovedBy = q.By
 	}
 	return Decision{Action: Start, Claim: e.Take(Claim{Firing: f, Deadline: s.Deadline(due, now), AfterFailure: e.failedLast()}, now, h)}
+}
+
+// decideByClaim decides about a scheduled run that a controller has already claimed or finished.
+func (e *Entry) decideByClaim(due, now time.Time, h Holder) (decision Decision, decided bool) {
+	switch c := e.Claim; {
+	case c.Live(now.Add(-ClaimTTL)) && c.Failure != "" && c.Controller == h.Controller: // another one may do better
+		return Decision{Action: Wait}, true
+	case c != nil && !c.Live(now):
+		return Decision{Action: Recover, Claim: *c}, true
+	case c != nil && c.Expires.Sub(now) < overdue:
+		return Decision{Action: Watch}, true
+	case c != nil && c.StartedBy == "" && !due.After(c.Due):
+		return Decision{Action: Wait}, true
+	case !due.After(e.Settled):
+		return Decision{Action: Done}, true
+	}
+	return Decision{}, false
+}
+
+// explainMissingAnswer returns the result of a scheduled run whose approval request has expired.
+func (s Schedule) explainMissingAnswer(b *Board, q *Question) (status event.Status, reason string) {
+	if q.Message == "" && q.AskedBy != "" { // the oldest releases record neither
+		return Missed, `no notify block received the approval request: add "paused" to the events of one`
+	}
+	if q.Message != "" && !b.Outbox.Reached(q.Message) {
+		return Missed, "the approval request could not be delivered by " + s.Stamp(q.Until)
+	}
+	return event.Skipped, "nobody approved the run by " + s.Stamp(q.Until)
+}
+
+// explainMissedStart returns the result of a scheduled run whose latest start has passed.
+func (s Schedule) explainMissedStart(b *Board, due time.Time) (status event.Status, reason string) {
+	e := b.Entry(s.Name)
+	if other := b.occupant(due, s.LatestStart(due)); other != "" {
+		return LeftOut, "a run of schedule " + other + " was still working on the cluster"
+	}
+	if o := e.Obstacle; o != nil && o.Due.Equal(due) && o.Locked != "" {
+		return LeftOut, o.Reason
+	} else if o != nil && o.Due.Equal(due) {
+		return Missed, o.Reason
+	}
+	return Missed, "no controller started the run in time"
 }
 
 func (s Schedule) describeMismatch(e *Entry, controller string) string {
