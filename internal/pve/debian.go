@@ -15,6 +15,8 @@ type Unit struct {
 	Active  string `json:"active"` // active, inactive, failed, activating, …
 	Sub     string `json:"sub,omitempty"`
 	Enabled string `json:"enabled,omitempty"`
+	// Queued says that systemd has a job for the unit, as during a boot.
+	Queued bool `json:"-"`
 }
 
 // Running reports whether the unit is active.
@@ -51,6 +53,8 @@ func ParseUnits(text []byte) map[string]Unit {
 			u.Active = value
 		case "SubState":
 			u.Sub = value
+		case "Job":
+			u.Queued = value != "" && value != "0"
 		case "UnitFileState":
 			u.Enabled = value
 		}

@@ -91,7 +91,7 @@ func (s NodeState) GoingDown() (run string, since time.Duration, yes bool) {
 
 // ReadNode reads a node. It returns a state in every case; Err in it is set when nothing could be read.
 func ReadNode(ctx context.Context, host string, conn transport.Conn, o Options) NodeState {
-	answers, err := frame.Ask(ctx, conn, ProbeNode(o))
+	answers, err := AskSettled(ctx, conn, ProbeNode(o))
 	if err != nil {
 		return NodeState{Host: host, Err: fmt.Errorf("cannot read the state of %s: %w", host, err)}
 	}

@@ -46,7 +46,7 @@ var reads = []read{
 	{"quorum", `corosync-quorumtool -siH`, true, false},
 	{"links", `corosync-cfgtool -n`, false, false},
 	{"stats", `sh -c "corosync-cmapctl -m stats | grep -E 'link[0-9]\.(connected|latency_ave|latency_max|down_count|mtu) '"`, false, false},
-	{"units", `systemctl show -p Id,LoadState,ActiveState,SubState,UnitFileState ` + strings.Join(Services, " ") + ` corosync-qdevice chrony`, false, false},
+	{"units", unitsCommand, false, false},
 	{"time", `chronyc -c tracking`, false, false},
 	{"packages", PackagesRead("proxmox-ve", "pve-manager", "pve-cluster", "pve-ha-manager", "libpve-storage-perl", "corosync", "corosync-qdevice").Command, false, true},
 	{"joining", `pgrep -af '[p]vecm (add|create) '`, true, false},

@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/pxrun/pxrun/modules/internal/moves"
@@ -27,6 +28,7 @@ const orphanLooks = 3
 func (e emptying) unlocked(ctx context.Context, t module.Target, which guest.Guest) error {
 	orphaned := 0
 	locked := func(ctx context.Context) error {
+		ctx = transport.Afresh(ctx)
 		site, err := moves.Read(ctx, t, e.w.actor)
 		if err != nil {
 			return err
@@ -105,6 +107,7 @@ func (w *world) refuseStaleLocks(ctx context.Context, t module.Target, ids []int
 
 // hasStaleLock is false in doubt. It reads the lock again, because the task may have ended after the first read.
 func (w *world) hasStaleLock(ctx context.Context, t module.Target, g guest.Guest) bool {
+	ctx = transport.Afresh(ctx)
 	f := gates.Read(ctx, t, g.Node, gates.ReadOptions{NoCeph: true, NoGuests: true})
 	mayHold := func(task gates.Worker) bool {
 		concerns := task.ID == "" || strings.Contains(task.ID, strconv.Itoa(g.ID)) // a job for several guests names none

@@ -16,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/gates"
+	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/sourcegraph/conc/iter"
 )
 
@@ -91,13 +92,25 @@ func readNodePackages(ctx context.Context, t module.Target) ([]packages.Node, er
 		}
 		n.State = minorUpgrade.Bind(t, h.Name, afterHousekeeping(t, h.Name, n.State))
 		preview, _ := frame.Split(r[1]) // it only adds a warning
-		before := gates.ParseBaseline(preview)
-		if known := before.Problems(); len(known) > 0 && !module.Performing(t) {
-			t.Warn(h.Name, fmt.Sprintf("%s: this problem exists before the drain, so it will not prevent the node's return to service (%s)",
-				strings.Join(known, "; "), strings.Join(before.Names(h.Name), ", ")))
-		}
+		warnOfOldProblems(ctx, t, h.Name, gates.ParseBaseline(preview))
 		return n, nil
 	})
+}
+
+// warnOfOldProblems names the problems that a node may keep. A drained node may keep only those that its drain has recorded.
+func warnOfOldProblems(ctx context.Context, t module.Target, host string, found gates.Baseline) {
+	if len(found.Problems()) == 0 || module.Performing(t) {
+		return
+	}
+	if mayBeDrained(ctx, t, host) {
+		result, _ := members.Try(ctx, t, host, transport.Command{Script: frame.Script(baselineRead)})
+		answers, _ := frame.Split(result) // an unread record excuses nothing
+		found = found.Within(gates.ParseBaseline(frame.Stored(answers.Get(baselineRead.Name))))
+	}
+	if known := found.Problems(); len(known) > 0 {
+		t.Warn(host, fmt.Sprintf("%s: this problem exists before the drain, so it will not prevent the node's return to service (%s)",
+			strings.Join(known, "; "), strings.Join(found.Names(host), ", ")))
+	}
 }
 
 func planUpgradeCheck(ctx context.Context, t module.Target, a upgradeCheckArgs) ([]module.Change, error) {

@@ -53,6 +53,9 @@ func (c Command) Run(ctx context.Context, args ...string) ([]byte, error) {
 	if err == nil || errors.Is(err, exec.ErrWaitDelay) { // a persistent ssh master may hold the pipes open
 		return out, nil
 	}
+	if errors.Is(err, exec.ErrNotFound) {
+		return nil, fmt.Errorf("git is not installed on this machine; install it, for example with: apt install git (%w)", exec.ErrNotFound)
+	}
 	err = cmp.Or(context.Cause(ctx), err)
 	if stderr.Len() > 0 {
 		err = fmt.Errorf("%w: %s", err, Excerpt(stderr.String()))

@@ -107,7 +107,16 @@ func writeGroup(b *strings.Builder, reads []Read) {
 
 // groupHead starts the shell of a group: r NAME COMMAND… makes one read. $1 is the nonce.
 const groupHead = `N=$1; shift
-r() { printf '@@%s %s\n' "$N" "$1"; shift; "$@" 2>&1 </dev/null; printf '\n@@%s rc %s\n' "$N" "$?"; }
+` + repeatable + `r() {
+	k=$1; shift
+	for try in 1 2 3; do
+		printf '@@%s %s\n' "$N" "$k"; "$@" 2>&1 </dev/null; e=$?
+		case $e,$try in 0,* | *,3) break ;; esac
+		repeatable "$e" "$@" || break
+		printf '\n@@%s rc ` + repeated + `\n' "$N"
+	done
+	printf '\n@@%s rc %s\n' "$N" "$e"
+}
 `
 
 // frameHead starts a snapshot script: it defines c NAME SECONDS COMMAND…, which makes one read, and p SECONDS NAMES SCRIPT

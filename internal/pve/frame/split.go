@@ -65,6 +65,10 @@ func parse(out []byte) (map[string]Answer, error) {
 			return frames, fmt.Errorf("snapshot is truncated in %q", name)
 		}
 		status, next, found := bytes.Cut(after, []byte("\n"))
+		if string(status) == repeated {
+			body = next
+			continue
+		}
 		rc, convErr := strconv.Atoi(string(status))
 		if !found || convErr != nil {
 			return frames, fmt.Errorf("snapshot is truncated after %q", name)

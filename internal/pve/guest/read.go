@@ -44,7 +44,8 @@ var reads = append(ha.Reads(),
 
 var mappingsRead = frame.Read{
 	Name: "mappings", Seconds: readSeconds, Pmxcfs: true,
-	Command: `sh -c 'for k in pci usb directory; do echo "#$k"; cat "/etc/pve/mapping/$k.cfg" 2>/dev/null; echo; done'`,
+	Command: `sh -c '` + frame.Reappears + `for k in pci usb directory; do echo "#$k"; f=/etc/pve/mapping/$k.cfg; ` +
+		`if [ -e "$f" ] || reappears "$f"; then cat "$f" 2>/dev/null || { reappears "$f" && cat "$f" 2>/dev/null; }; fi; echo; done'`,
 }
 
 var probe = transport.Command{Timeout: siteTimeout, Script: frame.Script(reads...)}

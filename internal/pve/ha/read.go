@@ -18,6 +18,9 @@ const (
 	probeTimeout = 40 * time.Second
 )
 
+const lrmCommand = `sh -c '` + frame.Reappears + `for d in /etc/pve/nodes/*/; do echo "#$d"; f=$d/lrm_status; ` +
+	`for try in 1 2 3; do cat "$f" 2>/dev/null && break; reappears "$f" || break; done; echo; done'`
+
 // reads are named apart from those of a node's own state, so that one script can hold both.
 var reads = []frame.Read{
 	frame.Read{Name: "ha_time", Seconds: readSeconds, Command: "date +%s"},
@@ -27,7 +30,7 @@ var reads = []frame.Read{
 	frame.File("ha_rules", "/etc/pve/ha/rules.cfg"),
 	frame.File("ha_manager", "/etc/pve/ha/manager_status"),
 	frame.File("ha_commands", "/etc/pve/ha/crm_commands"),
-	frame.Read{Name: "ha_lrm", Seconds: readSeconds, Pmxcfs: true, Command: `sh -c 'for d in /etc/pve/nodes/*/; do echo "#$d"; cat "$d/lrm_status" 2>/dev/null; echo; done'`},
+	frame.Read{Name: "ha_lrm", Seconds: readSeconds, Pmxcfs: true, Command: lrmCommand},
 	frame.File("ha_guests", "/etc/pve/.vmlist"),
 	frame.File("ha_rrd", "/etc/pve/.rrd"),
 }

@@ -186,7 +186,7 @@ func readNode(ctx context.Context, host string, command transport.Command, conne
 	if err != nil {
 		return failed(err)
 	}
-	answers, err := frame.Ask(ctx, conn, command)
+	answers, err := pve.AskSettled(ctx, conn, command)
 	if err != nil {
 		return failed(fmt.Errorf("read the state of %s: %w", host, err))
 	}

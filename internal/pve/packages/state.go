@@ -101,6 +101,11 @@ const (
 // listAge prints how many seconds ago the lists were fetched; lists from before the last change of the sources count from 1970.
 const listAge = `l=$(stat -c %Y ` + listsDir + ` 2>/dev/null || echo 0); c=$(stat -c %Y /etc/apt/sources.list /etc/apt/sources.list.d /etc/apt/sources.list.d/* 2>/dev/null | sort -n | tail -n 1); if [ "${c:-0}" -gt "$l" ]; then l=0; fi; echo $(($(date +%s) - l))`
 
+// busyCommand lists the host's own package managers. A process of a container has a second ID in NSpid.
+const busyCommand = `sh -c 'ps -e -o pid,comm,args | ` +
+	`grep -E "^ *[0-9]+ (apt|apt-get|dpkg|aptitude|unattended-upgr|unattended-upgrade) " | grep -v NoLocking | ` +
+	`while read -r pid rest; do grep -qsE "^NSpid:.[0-9]+[^0-9]+[0-9]" "/proc/$pid/status" || printf "%s\n" "$pid $rest"; done; true'`
+
 // Simulate makes the arguments of an apt-get that takes no lock and writes nothing. Even a simulation writes the
 // planner's log, unless that has no name.
 func Simulate(args ...string) []string {
@@ -130,7 +135,7 @@ func Reads() []frame.Read {
 		{Name: "interrupted", Seconds: 5, Command: `sh -c 'for f in /var/lib/dpkg/updates/[0-9]*; do if [ -e "$f" ]; then echo yes; break; fi; done'`},
 		{Name: "held", Seconds: 20, Command: `apt-mark showhold`},
 		{Name: "df", Seconds: 10, Command: `sh -c 'for p in / /boot ` + archives + `; do echo "at $p"; df -PB1 "$p"; done'`},
-		{Name: "busy", Seconds: 5, Command: `sh -c 'ps -e -o pid,comm,args | grep -E "^ *[0-9]+ (apt|apt-get|dpkg|aptitude|unattended-upgr|unattended-upgrade) " | grep -v NoLocking; true'`},
+		{Name: "busy", Seconds: 5, Command: busyCommand},
 		{Name: "unattended", Seconds: 10, Command: `sh -c 'apt-config dump APT::Periodic::Unattended-Upgrade; dpkg-query -W -f "\${db:Status-Status}\n" unattended-upgrades 2>/dev/null; true'`},
 		{Name: "offered", Seconds: 30, Command: `sh -c 'find /etc -xdev -name "*.dpkg-dist" -o -xdev -name "*.dpkg-new" -o -xdev -name "*.ucf-dist" 2>/dev/null; true'`},
 		{Name: "nics", Seconds: 10, Command: nicsRead},

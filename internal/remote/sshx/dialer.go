@@ -227,7 +227,7 @@ func (d *Dialer) linkTo(ctx context.Context, ep endpoint) (*link, error) {
 			return l, nil
 		}
 		if !isRefusal(err) || !d.refusals.refused(id, errors.Is(err, errTurnedAway)) || try == moreTries {
-			return nil, err
+			return nil, ep.explainHostName(err)
 		}
 		after = " after " + err.Error()
 	}

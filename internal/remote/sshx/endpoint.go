@@ -25,6 +25,9 @@ type endpoint struct {
 	user      string
 	namedHost string // what known_hosts calls it after "ssh NAME", or before it moved
 
+	// ignoredHostName is the HostName of a host whose address is another IP address.
+	ignoredHostName string
+
 	identities     []string // key files that were named
 	defaults       bool     // none was named: the usual files
 	named          bool     // the inventory named them, so that a missing one is an error
@@ -88,6 +91,8 @@ func resolve(h inventory.Host, cfg Config, config hostConfig, w way) (endpoint, 
 	if _, err := netip.ParseAddr(h.Address); err != nil {
 		// An address stands for itself; a name may be an alias.
 		ep.address = expandHostName(config.first("hostname"), h.Address)
+	} else if name := config.first("hostname"); expandHostName(name, h.Address) != h.Address {
+		ep.ignoredHostName = name
 	}
 	if ep.become.Method != "" && ep.become.Method != "sudo" {
 		return endpoint{}, fmt.Errorf("the \"become\" method %q is not known; use \"sudo\"", ep.become.Method)

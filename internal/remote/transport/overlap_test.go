@@ -16,7 +16,7 @@ func TestReadsBehindAChangeAreDroppedIfAnotherOverlappedIt(t *testing.T) {
 			p.after(wanted{}, nil)
 		}
 		p.after(follow, []Result{{}})
-		_, kept := p.take(read)
+		_, kept := p.take(t.Context(), read)
 		require.Equal(t, !overlap, kept)
 	}
 }

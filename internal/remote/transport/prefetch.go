@@ -122,12 +122,12 @@ func (p *Prefetch) keep(sent wanted, results []Result, epoch int) {
 }
 
 // take hands out an answer.
-func (p *Prefetch) take(c Command) (Result, bool) {
+func (p *Prefetch) take(ctx context.Context, c Command) (Result, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	id := c.Identity()
 	a := p.answers[id]
-	if a == nil {
+	if a == nil || WantsFresh(ctx) {
 		p.stats.Misses++
 		p.stats.Trips++
 		return Result{}, false
@@ -199,7 +199,7 @@ func (p *Prefetch) after(follow wanted, results []Result) {
 // Run answers a read from what was fetched, if it was.
 func (p *Prefetch) Run(ctx context.Context, c Command) (Result, error) {
 	if !c.Mutates {
-		if r, ok := p.take(c); ok {
+		if r, ok := p.take(ctx, c); ok {
 			replay(c, r)
 			return r, nil
 		}
@@ -252,7 +252,7 @@ func (p *Prefetch) batchReads(ctx context.Context, cs []Command) ([]Result, erro
 	var send []Command
 	var place []int
 	for i, c := range cs {
-		if r, ok := p.take(c); ok {
+		if r, ok := p.take(ctx, c); ok {
 			replay(c, r)
 			results[i] = r
 			continue

@@ -35,10 +35,10 @@ type together struct {
 
 // Run answers a read from what was fetched, or together with others.
 func (t *together) Run(ctx context.Context, c Command) (Result, error) {
-	if c.Mutates || c.Output != nil {
+	if c.Mutates || c.Output != nil || WantsFresh(ctx) {
 		return t.Prefetch.Run(ctx, c)
 	}
-	if r, ok := t.take(c); ok {
+	if r, ok := t.take(ctx, c); ok {
 		return r, nil
 	}
 	epoch, still := t.quiet()

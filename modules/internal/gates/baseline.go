@@ -30,9 +30,21 @@ type Baseline struct {
 // BaselineScript prints what ParseBaseline reads.
 var BaselineScript = frame.Unbuffered(slices.Concat(
 	WellReads(),
+	[]frame.Read{clearedRead},
 	slices.DeleteFunc(pve.NodeReads(), func(r frame.Read) bool { return r.Name != "links" }),
 	[]frame.Read{{Name: "osds", Seconds: readSeconds, Command: `sh -c 'for d in /var/lib/ceph/osd/ceph-*; do if [ -d "$d" ]; then exec ceph osd dump -f json 2>/dev/null; fi; done'`}},
 )...)
+
+// The IDs of systemd's messages that a unit has failed, and that it has started.
+const (
+	unitFailedID  = "MESSAGE_ID=d9b373ed55a64feb8242e02dbe79a49c"
+	unitStartedID = "MESSAGE_ID=39f53479d3a045ac8e11786248231fbf"
+)
+
+// clearedRead names the units that have failed in this boot and have not started since, even after systemctl reset-failed.
+var clearedRead = frame.Read{Name: "cleared", Seconds: 3, Command: `sh -c '` +
+	`log() { journalctl -q --no-pager -b 0 -o cat "$@" ` + unitFailedID + ` 2>/dev/null | sed -n "s/: Failed with result .*//p"; }; ` +
+	`log | sort -u | while read -r unit; do log -n 1 "UNIT=$unit" ` + unitStartedID + `; done'`}
 
 // PreviewProbe is the cheap part of BaselineScript, for plans.
 var PreviewProbe = probe(slices.DeleteFunc(systemReads(), func(r frame.Read) bool { return r == major.UnfinishedRead }))
@@ -44,6 +56,9 @@ var optionalServices = []string{"pveproxy", "pvescheduler", "pve-ha-lrm", "pve-h
 func ParseBaseline(answers frame.Answers) Baseline {
 	b := Baseline{state: pve.NodeOf("", answers), items: map[string][]string{WellUnits: failedUnits(answers.Text("well_failed"))}}
 	_, b.items[WellNetwork], _ = interfacesOf(answers.Text("well_network"))
+	for _, unit := range failedUnits(answers.Text(clearedRead.Name)) {
+		b.items[WellUnits] = lists.AppendNew(b.items[WellUnits], unit)
+	}
 	b.local = health.LocalOf("", answers)
 	b.unfinished, _ = major.ParseUnfinished(answers.Get(major.UnfinishedRead.Name))
 	for _, name := range optionalServices {
@@ -64,7 +79,8 @@ func ParseBaseline(answers frame.Answers) Baseline {
 
 // stopped is false for a unit that is just starting or stopping.
 func stopped(u pve.Unit) bool {
-	return u.Installed() && (u.Active == "inactive" || u.Active == "failed")
+	down := u.Active == "inactive" || u.Active == "failed"
+	return u.Installed() && down && !u.Starting()
 }
 
 func (b Baseline) had(check, item string) bool { return slices.Contains(b.items[check], item) }
@@ -123,6 +139,18 @@ func (b Baseline) Problems() []string {
 		out = append(out, "chrony does not synchronise the clock")
 	}
 	return out
+}
+
+// Within returns those Problems of b that an earlier baseline has too.
+func (b Baseline) Within(earlier Baseline) Baseline {
+	both := Baseline{items: map[string][]string{}}
+	for check, items := range b.items {
+		both.items[check] = lists.Filter(items, func(item string) bool { return earlier.had(check, item) })
+	}
+	if earlier.unsynced() {
+		both.state = b.state
+	}
+	return both
 }
 
 // Names are those of the Problems of a node.
