@@ -15,7 +15,7 @@ DIST := dist
 having = $(patsubst %/,./%,$(sort $(dir $(shell git grep --untracked -l '$(1)' -- $(2)))))
 ALL = $(shell $(GO) list ./... | sed 's,^github.com/pxrun/pxrun,.,')
 # These play whole stories on the lab. Those in simulated time never wait, and cost less when few run at once.
-SIMULATED := ./test/rolling ./test/kinds ./test/night ./test/programs ./test/failures
+SIMULATED := ./test/rolling ./test/kinds ./test/night ./test/programs ./test/failures ./test/screens
 STORIES := $(SIMULATED) ./cli
 # One story for each main job, and what else `make test` wants of those packages.
 MAIN_JOBS := TestFreshNodesGetTheirNetworkAndFormACluster TestPoolsStoragesAndAGuestAreOnePlan \
@@ -33,7 +33,7 @@ export GOFLAGS := $(GOFLAGS) -gcflags=all=-dwarf=false
 unexport PXRUN_LAB
 # Checks compile pxrun's own code without inlining, which saves a quarter of the time. The lab needs it to be fast.
 NO_INLINING := '-gcflags=github.com/pxrun/pxrun/...=-l -dwarf=false' -gcflags=github.com/pxrun/pxrun/lab/...=-dwarf=false
-quick test stories simulations race e2e e2e-vm accept mutants lint generate api verify: GOFLAGS += $(NO_INLINING)
+quick test stories simulations race e2e e2e-vm accept mutants lint generate expected api verify: GOFLAGS += $(NO_INLINING)
 PLAIN := CGO_ENABLED=0 GOGC=800 GOMEMLIMIT=1GiB
 TEST  := test -vet=off $(TESTFLAGS)
 # Most tests wait for simulated nodes, so more of them run at once than there are processors.
@@ -78,7 +78,7 @@ FRAGMENTS = $(filter-out $(SCRIPTS),$(shell git ls-files '*.sh'))
 EXPECTED := SC2034,SC2154,SC1007,SC1010,SC1090,SC2045,SC2046,SC2125,SC2254
 
 .DEFAULT_GOAL := help
-.PHONY: help build package release quick test scenarios stories simulations race mutants soak lint fmt fuzz lab docs generate api verify cover bench e2e e2e-vm accept demo demo-night picture clean
+.PHONY: help build package release quick test scenarios stories simulations race mutants soak lint fmt fuzz lab docs generate expected api verify cover bench e2e e2e-vm accept demo demo-night picture clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9_-]+:.*## / { printf "  %-10s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -157,6 +157,14 @@ docs: generate ## the same as generate
 generate: ## write the reference pages that come from the code
 	$(PLAIN) $(GO) generate ./...
 	$(PLAIN) $(GO) $(TEST) ./cli -run TestReference -update
+
+# Packages with expected files declare the flag -update. Scripts compare their output with a section named *.golden.
+GOLDEN_PACKAGES = $(filter-out ./cli,$(call having,flag.Bool."update",'*_test.go'))
+GOLDEN_SCRIPTS = $(basename $(notdir $(shell git grep --untracked -l '^cmp .*\.golden$$' -- 'cli/testdata/*.txtar')))
+
+expected: ## rewrite the expected output of all tests; review the result with git diff
+	$(CHECK) $(GOLDEN_PACKAGES) -update
+	$(CHECK) ./cli -run 'TestReference|^Test(Scripts|Scenarios)$$/^($(subst $() ,|,$(GOLDEN_SCRIPTS)))$$' -update
 
 api: ## check that the Go API is compatible with every release
 	$(PLAIN) $(GO) run ./tools/apicheck -releases tools/apicheck/releases.txt

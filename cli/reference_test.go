@@ -17,7 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-var update = flag.Bool("update", false, "rewrite docs/reference/cli.md")
+var update = flag.Bool("update", false, "rewrite the reference pages and the expected output of scripts")
 
 // quietStreams are streams of nobody: no terminal, no environment but what is needed.
 func quietStreams(t *testing.T, environ ...string) (Streams, *bytes.Buffer, *bytes.Buffer) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/xml"
 	"errors"
+	"flag"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -60,7 +61,7 @@ func runScripts(t *testing.T, dir string) {
 		t.Fatal(err)
 	}
 	testscript.Run(t, testscript.Params{
-		Dir: dir, RequireExplicitExec: true, RequireUniqueNames: true, UpdateScripts: os.Getenv("UPDATE_SCRIPTS") != "",
+		Dir: dir, RequireExplicitExec: true, RequireUniqueNames: true, UpdateScripts: updatesExpected(),
 		Setup: func(env *testscript.Env) error {
 			state := filepath.Join(env.WorkDir, ".state")
 			home := filepath.Join(env.WorkDir, ".home")
@@ -82,6 +83,9 @@ func runScripts(t *testing.T, dir string) {
 		},
 	})
 }
+
+// updatesExpected reads the flag -update, which the tests inside the package declare.
+func updatesExpected() bool { return flag.Lookup("update").Value.String() == "true" }
 
 // endLabs takes down what a script left running.
 func endLabs(state string) {

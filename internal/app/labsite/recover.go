@@ -56,7 +56,7 @@ func Lost(ctx context.Context, s *snapshot.Snapshot, doc *runbooks.Document, o O
 	for _, g := range s.Guests {
 		c.keepDisks(old, g)
 	}
-	made, err := start(ctx, "site", c.spec, reloads)
+	made, err := o.start(ctx, "site", c.spec, reloads)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -35,6 +35,8 @@ type Options struct {
 	Cabling *runbooks.Document
 	// Tasks, if set, gives a copy stand-ins for what the tasks of this site expect and no snapshot has.
 	Tasks *runbooks.Document
+	// InMemory opens no ports, so that the lab can run in simulated time. Lab.Accept takes its connections.
+	InMemory bool
 
 	subscribed bool // the site takes working repositories as given
 	lost       bool // nothing of lostKinds is assumed
@@ -45,7 +47,7 @@ type Options struct {
 func Fresh(ctx context.Context, doc *runbooks.Document, o Options) (*lab.Lab, error) {
 	spec, _ := siteSpec(doc, o, true)
 	reloads := assume(&spec, doc, o)
-	return start(ctx, "inventory", spec, reloads)
+	return o.start(ctx, "inventory", spec, reloads)
 }
 
 // AsAssumed is Fresh, unless the site takes its clusters for granted.
@@ -67,7 +69,7 @@ func AsAssumed(ctx context.Context, doc *runbooks.Document, o Options) (*lab.Lab
 		spec.Assumed = append(spec.Assumed, "cluster "+c.Name)
 	}
 	wirings = append(wirings, assume(&spec, doc, o, clusters...)...)
-	return start(ctx, "inventory", spec, wirings, clusters...)
+	return o.start(ctx, "inventory", spec, wirings, clusters...)
 }
 
 // assumesCluster reports whether a site declares anything of a whole cluster, and has no task that forms one.
@@ -105,7 +107,7 @@ func Formed(ctx context.Context, doc *runbooks.Document, c *inventory.Cluster, s
 	}
 	g.formed.Node = c.Nodes[0]
 	wirings = append(wirings, assume(&g.spec, doc, o, g.formed)...)
-	return start(ctx, "inventory", g.spec, wirings, g.formed)
+	return o.start(ctx, "inventory", g.spec, wirings, g.formed)
 }
 
 // Sample starts a lab in which every cluster of the site is in service, with a few guests and updates waiting.
@@ -116,7 +118,7 @@ func Sample(ctx context.Context, doc *runbooks.Document, o Options) (*lab.Lab, e
 		return nil, err
 	}
 	wirings = append(wirings, assume(&spec, doc, o, clusters...)...)
-	return start(ctx, "inventory", spec, wirings, clusters...)
+	return o.start(ctx, "inventory", spec, wirings, clusters...)
 }
 
 // Copy starts a lab in the state of a snapshot, with the site's other hosts. notes say what it lacks of the original.
@@ -140,7 +142,7 @@ func Copy(
 	}
 	c.addBackups(s, nil)
 	wirings := c.cableAsDeclared(o)
-	made, err := start(ctx, "cluster", c.spec, wirings, c.formed)
+	made, err := o.start(ctx, "cluster", c.spec, wirings, c.formed)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -195,14 +197,16 @@ func siteSpec(doc *runbooks.Document, o Options, fresh bool) (lab.Spec, []wiring
 }
 
 // start makes a lab, starts it and forms its clusters. source names what spec was made of, for errors.
-func start(ctx context.Context, source string, spec lab.Spec, wirings []wiring, clusters ...lab.Formed) (*lab.Lab, error) {
+func (o Options) start(ctx context.Context, source string, spec lab.Spec, wirings []wiring, clusters ...lab.Formed) (*lab.Lab, error) {
 	made, err := lab.New(spec)
 	if err != nil {
 		return nil, controller.Invalid("the %s cannot be simulated: %w", source, err)
 	}
-	if err := made.Start(ctx); err != nil {
-		made.Close()
-		return nil, err
+	if !o.InMemory {
+		if err := made.Start(ctx); err != nil {
+			made.Close()
+			return nil, err
+		}
 	}
 	for _, w := range wirings {
 		if err := w.apply(ctx, made); err != nil {
