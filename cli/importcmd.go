@@ -240,8 +240,11 @@ func writeImported(a *app, o importOptions, result importedObject, inFolder bool
 		if o.ansible {
 			summary = report.Count(result.Hosts, "host") + ". Check it with: pxrun inventory -i"
 		}
-		if place = written; len(files) > 1 {
-			written, place = written+" and "+report.Count(len(files)-1, "file")+" next to it", filepath.Dir(written)
+		if place = written; len(files) > 1 || filepath.Base(written) == scaffold.SiteFile {
+			place = filepath.Dir(written)
+		}
+		if len(files) > 1 {
+			written += " and " + report.Count(len(files)-1, "file") + " next to it"
 		}
 		result.HCL, text = "", fmt.Sprintf("Wrote %s: %s %s\n", written, summary, place)
 		if o.network.lab {
