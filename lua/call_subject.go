@@ -58,14 +58,6 @@ func isCommand(name string) bool {
 // commandLine is the text of a command that is given as a string or as a list of words.
 func commandLine(command Value) string { return strings.Trim(fmt.Sprint(command), "[]") }
 
-// localSubject gives replay.Call.Local.
-func localSubject(name string, args []Value) replay.Subject {
-	if !isCommand(name) || len(args) < 2 || commandtext.ReadsOtherMachines(commandLine(args[1])) {
-		return ""
-	}
-	return changedSubject(name, args)
-}
-
 // isVolatile gives replay.Description.Volatile.
 func isVolatile(name string, args []Value) bool {
 	if name != "task" || args[0] != "command" {

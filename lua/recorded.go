@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/plan/replay"
 	lua "github.com/yuin/gopher-lua"
 )
@@ -94,7 +95,6 @@ func (s *session) callRecorded(l *lua.LState, f *Func, name string, args []Value
 	if scope.IsTrial() {
 		s.visitCall(l, f, name, args, call)
 	}
-	call.Local = localSubject(name, args)
 	stored, err := call.Replay(line)
 	if err != nil {
 		s.must(l, s.meter.end(err))
@@ -185,10 +185,23 @@ func (s *session) outcomeOf(scope *replay.Scope, name string, args []Value, resu
 	if failure != nil {
 		stored.Error = failure.Error()
 	}
-	values, err := (&encoder{s: s, isSecret: scope.IsSecret}).encodeAll(results)
+	mayBeSecret := optionsOf(args)["sensitive"] == true || secret.InText(stored.Error)
+	isSecret := func(text string) bool {
+		mayBeSecret = mayBeSecret || (!o.Harmless && secret.InText(text))
+		return scope.IsSecret(text)
+	}
+	values, err := (&encoder{s: s, isSecret: isSecret}).encodeAll(results)
 	stored.Values = values
 	if text := stored.text(); err == nil && !scope.IsSecret(stored.Error) && !scope.IsSecret(text) {
 		o.Value = text
+	}
+	if o.Value == "" || mayBeSecret {
+		return o
+	}
+	o.Comparable = o.Value
+	if stored.Guest != nil {
+		stored.Guest = nil
+		o.Comparable = stored.text()
 	}
 	return o
 }

@@ -94,7 +94,9 @@ func (s *session) encodeAnswer(l *lua.LState, name string, args, values []Value,
 	if stored.Values, err = (&encoder{s: s}).encodeAll(s.pushAll(l, name, values)); err != nil {
 		return replay.Answer{}
 	}
-	answer := s.answerIn(l, args, stored.text())
+	text := stored.text()
+	answer := s.answerIn(l, args, text)
+	answer.Comparable = text
 	_, exited := errors.AsType[*exitError](failure)
 	answer.Unavailable = failure != nil && !exited
 	return answer

@@ -32,6 +32,7 @@ func (s *session) replayConfig() replay.Config {
 	cfg := replay.Config{Seed: s.seed(), Redact: s.c.Secrets.Redact}
 	if s.past != nil {
 		cfg.Past = s.past.Calls
+		cfg.Attended = !s.req.unattended()
 		cfg.Edited = s.edited
 		if s.req.Script.File != "" { // a file of the command line is not among the site's sources
 			cfg.Edited = s.run.Meta().Extra[extraDigest] != s.scriptDigest

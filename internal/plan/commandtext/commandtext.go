@@ -8,10 +8,3 @@ var volatileCode = lazy.Compile(
 
 // IsVolatile reports whether a command is known to use the clock or random numbers. It is the default of the argument volatile.
 func IsVolatile(command string) bool { return volatileCode.MatchString(command) }
-
-var remoteCode = lazy.Compile(`/(etc|mnt)/pve\b|\b(qm|pct|pve(sh|cm|sm|um|sr|ceph)|ha-manager|corosync-\w+|ceph|rbd|rados|` +
-	`zfs|lvs|ssh|curl|wget|ping|nc|dig|psql|mysql|mariadb|etcdctl|kubectl|patronictl)\b`)
-
-// ReadsOtherMachines reports whether a command is known to show the state of other machines. It is only a safety net for a
-// killed script whose answers are lost. Plans assume that every command may read any machine.
-func ReadsOtherMachines(command string) bool { return remoteCode.MatchString(command) }

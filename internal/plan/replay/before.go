@@ -41,11 +41,9 @@ func (s Subject) machine() Subject {
 }
 
 // isAltered reports whether the run has begun a change, after a read, that may alter its answer.
-func (p *past) isAltered(read *pastCall) bool { return p.hasChangeAfter(read.position, read.On) }
-
-func (p *past) hasChangeAfter(position int, read Subject) bool {
+func (p *past) isAltered(read *pastCall) bool {
 	for subject, last := range p.lastChange {
-		if last > position && subject.alters(read) {
+		if last > read.position && subject.alters(read.On) {
 			return true
 		}
 	}

@@ -14,12 +14,10 @@ type Call struct {
 	Digest string
 	// Changes is what the call may change.
 	Changes Subject
-	// Local is the machine of a command that is not known to read others. Only a change there makes its lost answer an ErrLost.
-	Local Subject
-	probe bool
-	visit *visit // nil outside a trial
-	key   string
-	first bool
+	probe   bool
+	visit   *visit // nil outside a trial
+	key     string
+	first   bool
 
 	// The other fields are guarded by the log's mutex.
 
@@ -72,7 +70,7 @@ func (c *Call) past() *pastCall { return c.scope.past.calls[address{c.scope.name
 // ErrLost refuses a resume that needs the first answer to a read, and does not have it.
 var ErrLost = errors.New("the run cannot be resumed: the run's own changes may have altered the data that this script line has read. " +
 	"The data that was read originally is not available, because it contained a secret or is stored on another controller. " +
-	"Resume on the controller that started the run, or check the hosts and start a new run")
+	"Resume on the controller that started the run, or check the hosts and run pxrun resume to see the choices")
 
 // IsRecorded reports whether an earlier process has made the call.
 func (c *Call) IsRecorded() bool { return c.past() != nil }
@@ -93,7 +91,7 @@ func (c *Call) Replay(line func() string) (string, error) {
 	}
 	value := s.valueOf(was.Entry)
 	if value == "" {
-		return "", s.handleLoss(was, c.Local, line)
+		return "", s.handleLoss(was, line)
 	}
 	if startsAgain && !was.revised {
 		s.warnOnce(line() + " reuses its first result, because the run's own changes may have altered the data. A new run reads the data again")
@@ -120,12 +118,12 @@ func (c *Call) Replay(line func() string) (string, error) {
 }
 
 // handleLoss decides whether a call may be made again, since this controller does not have its results.
-func (s *Scope) handleLoss(was *pastCall, local Subject, line func() string) error {
+func (s *Scope) handleLoss(was *pastCall, line func() string) error {
 	if s.rerun != nil {
 		return nil
 	}
 	isRead := was.Kind == Read || was.Kind == Selection
-	if isRead && s.trial == nil && s.past.isAltered(was) && (local == "" || s.past.hasChangeAfter(was.position, local)) {
+	if isRead && s.trial == nil && s.past.isAltered(was) {
 		return ErrLost
 	}
 	s.detached = s.detached || was.Kind == Change
@@ -198,6 +196,8 @@ func (c *Call) Fail() {
 type Outcome struct {
 	// Value has its results or its error; "" if they cannot be stored.
 	Value string
+	// Comparable is the text from which Entry.Checksum is made; "" if the results may be secret.
+	Comparable string
 	// Failed says that it has raised an error. Selects says that it lists guests.
 	Failed, Selects bool
 	// Harmless says that the value may be in the journal although the call made no change. Confidential says that it
@@ -262,5 +262,8 @@ func (c *Call) entry(kind Kind, value string) Entry {
 func (c *Call) readEntry(kind Kind, o Outcome) Entry {
 	e := c.entry(kind, o.Value)
 	e.On = o.Read
+	if o.Comparable != "" && o.Read != "" && !o.Harmless && !o.Textless {
+		e.Checksum = c.scope.checksumOf(o.Comparable)
+	}
 	return e
 }

@@ -86,6 +86,8 @@ type Entry struct {
 	// Value has the results. If it is empty, they are in the controller's File, or were not stored.
 	Value string `json:"value,omitempty"`
 	File  string `json:"file,omitempty"`
+	// Checksum lets a controller without the File recognise the answer to a Read.
+	Checksum string `json:"checksum,omitempty"`
 	// Tasks are the paths of the call's tasks, without their numbers.
 	Tasks []string `json:"tasks,omitempty"`
 	// On is what a Read has read, or what any other call may change.

@@ -28,6 +28,8 @@ type Config struct {
 	// Past has the entries of the run's earlier processes. Edited says that the script or its inputs have changed since.
 	Past   []Entry
 	Edited bool
+	// Attended says that a person has started the resume, and can answer a question.
+	Attended bool
 	// Review has the decisions of a resume.
 	Review Review
 	// Planned are the clock readings of the approved plan.

@@ -173,6 +173,7 @@ func (p *past) applyDecision(position int, e Entry) {
 		c.stopPosition = position
 	case e.Kind == Revised:
 		c.Value, c.File = e.Value, e.File
+		c.Checksum = e.Checksum
 		c.revised = true
 		c.atStop = e
 		c.stopPosition = position

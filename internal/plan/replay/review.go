@@ -22,7 +22,7 @@ type reviewer struct {
 	cfg    Config
 	run    RunTrial
 	choice resume.Choice
-	// afterCrash says that nobody has interfered, so that nothing is asked.
+	// afterCrash says that nobody has interfered, so that only a lost answer causes a question.
 	afterCrash bool
 	// log has the record without the decisions. calls are its latest entries, in order.
 	log   *Log

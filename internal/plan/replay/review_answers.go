@@ -41,9 +41,10 @@ func (r *reviewer) selectChecked() {
 			nextChange[c.Scope] = c.Kind
 			reads[c.Scope] = map[string]bool{}
 		}
-		earlierPoll := reads[c.Scope][at.digest()] && r.past.isPolled(c)
+		lost := r.log.valueOf(c.Entry) == ""
+		earlierPoll := !lost && reads[c.Scope][at.digest()] && r.past.isPolled(c)
 		reads[c.Scope][at.digest()] = true
-		needed := c.Kind == Read && (c.void || nextChange[c.Scope] == Begun || r.log.valueOf(c.Entry) == "")
+		needed := c.Kind == Read && (c.void || nextChange[c.Scope] == Begun || lost)
 		if c.Kind != Begun && c.Kind != Failure && !earlierPoll && (needed || !r.afterCrash) {
 			r.checked[at] = true
 		}
@@ -340,26 +341,4 @@ func (r *reviewer) recordUnder(at address, old *pastCall) {
 	e := Entry{Kind: Change, Scope: at.scope, Key: at.key, Value: r.log.valueOf(old.Entry), Tasks: old.Tasks, On: old.On}
 	r.decided = append(r.decided, unwritten{Entry: e, private: old.File != ""})
 	r.decide(old.decision(Redo, ""), Entry{Kind: AtStop, Scope: at.scope, Key: at.key, Value: NotInEffect})
-}
-
-// reviewLostAnswer handles a read whose first answer is missing, and which the run may have altered. The present answer
-// replaces it without a question if it is only a condition, and leads to the calls that the run has made.
-func (r *reviewer) reviewLostAnswer(c *pastCall) {
-	v, now := r.current.reached[c.address()], r.answerOf(c)
-	if v == nil || v.inFinishedStep || !r.past.isAltered(c) {
-		return
-	}
-	recordedIn := func(t *trial) int {
-		return len(lists.Filter(r.calls, func(other *pastCall) bool { return t.reached[other.address()] != nil }))
-	}
-	blank, extended := r.try(c.decision(Revised, now.Blank)), r.try(c.decision(Revised, now.Extended))
-	confirmed := !blank.crashed && recordedIn(blank) < recordedIn(r.current)
-	isInput := recordedIn(extended) == recordedIn(r.current) && !slices.Equal(extended.work(), r.current.work())
-	if !confirmed || isInput {
-		if r.afterCrash {
-			return // handleLoss decides
-		}
-		*r.factsOf(c) = resume.History{Finished: true, AnswerChanged: true}
-	}
-	r.usePresentAnswer(c)
 }

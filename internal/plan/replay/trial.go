@@ -20,6 +20,8 @@ type Answer struct {
 	Unavailable bool
 	// Blank is Value with each string replaced, and Extended is Value with each string made longer.
 	Blank, Extended string
+	// Comparable has the form of Outcome.Comparable. Only a present answer has it.
+	Comparable string
 }
 
 // The answers for a call that declares a state, such as the content of a file.

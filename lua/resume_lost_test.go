@@ -1,0 +1,89 @@
+package lua_test
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/pxrun/pxrun/internal/plan/replay"
+	"github.com/pxrun/pxrun/internal/plan/resume"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// killedElsewhere runs a script until it dies, and removes what only its controller has stored.
+func killedElsewhere(t *testing.T, src string) *recordedRun {
+	t.Helper()
+	r := newRecordedRun(t, "x")
+	_, err := r.process(src)
+	require.ErrorIs(t, err, context.Canceled)
+	clear(r.files)
+	r.changes = nil
+	return r
+}
+
+const readThroughOtherHost = `local was = host("pve2"):query("get x") h:run("clear x") h:run("die") h:run("log " .. was)`
+
+func TestATakeoverRefusesAnAnswerThatTheRunHasAltered(t *testing.T) {
+	const twoConditions = `assert(was:find("x=")) h:run("clear x") h:run("die") if was:find("x=true") then h:run("set x") end`
+	for _, src := range []string{
+		readThroughOtherHost,
+		`local was = h:query("status") ` + twoConditions,
+		`local was = h:query("login") ` + twoConditions,
+	} {
+		r := killedElsewhere(t, src)
+		_, err := r.process(src)
+		require.ErrorIs(t, err, replay.ErrLost, src)
+		assert.Empty(t, r.changes, src)
+	}
+}
+
+func TestTwoTakeoversRecogniseAnUnchangedAnswer(t *testing.T) {
+	const src = `local a, b = host("pve2"):query("get x"), h:query("get z") h:run("set y") h:run("die") h:run("log " .. a .. b)`
+	r := killedElsewhere(t, src)
+	r.died = false
+	_, err := r.process(src)
+	require.ErrorIs(t, err, context.Canceled)
+	clear(r.files)
+	_, err = r.process(src)
+	require.NoError(t, err)
+	assert.Equal(t, []string{"die", "log yesno"}, r.changes)
+}
+
+func TestAPersonDecidesOnALostAnswerAfterAKill(t *testing.T) {
+	for choice, want := range map[resume.Choice]string{resume.ChoiceContinue: "die,log no", resume.ChoiceStartOver: "clear x,die,log no"} {
+		for _, src := range []string{readThroughOtherHost, `for i = 1, 2 do h:query("get x") end ` + readThroughOtherHost} {
+			r := killedElsewhere(t, src)
+			r.attended = true
+			_, err := r.process(src)
+			require.ErrorIs(t, err, errDoubt)
+			r.choice = choice
+			_, err = r.process(src)
+			require.NoError(t, err)
+			if choice == resume.ChoiceStartOver && src == readThroughOtherHost {
+				assert.Equal(t, []string{"die", "log no"}, r.changes, "only the work on the read's host starts over")
+				continue
+			}
+			assert.Equal(t, want, strings.Join(r.changes, ","))
+		}
+	}
+}
+
+func TestAnAnswerThatLooksSecretHasNoChecksum(t *testing.T) {
+	r := killedElsewhere(t, `h:query("login") h:run("set y") h:run("die")`)
+	assert.False(t, slices.ContainsFunc(r.journal, func(e replay.Entry) bool { return e.Checksum != "" }))
+}
+
+func TestStoredChecksums(t *testing.T) {
+	const src = `local was = h:query("get x") h:run("set y") h:run("die") h:run("log " .. was)`
+	for stored, want := range map[string]error{`{"kind":"read","checksum":"51dfd8"}`: nil, `{"kind":"read"}`: replay.ErrLost} {
+		r := killedElsewhere(t, src)
+		read := &r.journal[slices.IndexFunc(r.journal, func(e replay.Entry) bool { return e.Kind == replay.Read })]
+		read.Checksum = ""
+		require.NoError(t, json.Unmarshal([]byte(stored), read))
+		_, err := r.process(src)
+		require.ErrorIs(t, err, want)
+	}
+}
