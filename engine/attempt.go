@@ -52,6 +52,9 @@ func (r *run) attempt(ctx context.Context, n *node, subject string, on []invento
 	if look.resumed.decision.Action == resume.Ask {
 		return lateDoubt(n, subject)
 	}
+	if refusal := r.b.past.checkOverwritten(n, c); refusal != nil {
+		return refusal
+	}
 	act.identity = r.noteCall(o, look, c, item)
 	if f := look.resumed.failure; f != nil {
 		o.result.Outputs = f.outputs()

@@ -34,6 +34,8 @@ type pastWork struct {
 	retried map[string]bool
 	// lost has the paths of the tasks that run again for lack of their outputs.
 	lost sync.Map
+	// overwritten has the progress.Work of each read whose secret answer the run has replaced.
+	overwritten sync.Map
 	// unneeded has the paths of the tasks whose outputs are lost, and are used only by completed tasks.
 	unneeded sync.Map
 	// rolledBack has the hosts on which another run has rolled this run's upgrade back.
@@ -200,6 +202,9 @@ func (w *pastWork) resumption(n *node, c *call, s Scope, fresh *freshChanges) (r
 		}
 		return r
 	}
+	if w.keepsFile(pc, fresh) {
+		return w.skipCall(pc, resume.Decision{Action: resume.Skip, Reason: resume.WorkReverted})
+	}
 	r = w.resumeGeneral(pc, fresh)
 	if w.reopensHost(pc, r.decision, fresh) {
 		w.reopened.Store(blockHost{n.block, c.host}, true)
@@ -229,7 +234,7 @@ func (w *pastWork) resumeGeneral(pc pastCall, fresh *freshChanges) resumption {
 	if decision.Action == resume.StartOver {
 		return w.repeatCall(pc, decision)
 	}
-	if decision.Reason == resume.EditOfFinishedHost {
+	if decision.Reason == resume.EditOfFinishedHost || decision.Reason == resume.EditOfFinishedBlock {
 		return w.skipCall(pc, decision)
 	}
 	mayNowPass := h.Edited || (w.edited && h.FollowsChange) || w.startsOver(pc.n, pc.host, pc.t.Latest())

@@ -42,12 +42,18 @@ func (p *planner) resumeCall(ctx context.Context, n *node, c *call, s Scope) res
 	w := p.b.past
 	r := w.resumption(n, c, s, &p.fresh)
 	isSkipped := r.superseded && r.decision.Reason == resume.Finished && r.result.Status != event.Skipped
-	if w == nil || p.weighs || !w.mayAsk(n) || !c.runs() {
+	if w == nil || p.weighs || !n.isOwnWork() || !c.runs() {
 		return r
 	}
 	pc := w.pastCallOf(n, c, s)
 	var found interference
 	switch {
+	case w.hasOverwrittenAnswer(ctx, pc, r.decision):
+		w.overwritten.Store(pc.work(), true)
+		r.problem = w.checkOverwritten(n, c)
+		return r
+	case !w.mayAsk(n):
+		return r
 	case r.decision.Reason == resume.FollowsChange && w.mayNotFollow(pc, &p.fresh):
 		if r.decision = w.decideOnFollowing(pc); r.decision.Action == resume.StartOver {
 			return r
@@ -57,6 +63,8 @@ func (p *planner) resumeCall(ctx context.Context, n *node, c *call, s Scope) res
 		return r
 	case r.decision.Reason == resume.OutputLost:
 		found = w.compareLostAnswer(ctx, pc)
+	case w.overwritesRepair(ctx, pc, r, &p.fresh):
+		return w.decideOnFile(pc)
 	case isSkipped:
 		found = w.findInterference(ctx, pc, r)
 	default:
@@ -143,11 +151,7 @@ func (w *pastWork) compareAnswers(ctx context.Context, pc pastCall, first cty.Va
 // mayBeSavedValue reports whether the run may have overwritten what a read has found, so that no host can give the first
 // answer again. The present answer must pass the assertions.
 func (w *pastWork) mayBeSavedValue(ctx context.Context, pc pastCall, present cty.Value) bool {
-	machine := pc.n.actsOn(w.b, pc.host).Name
-	mayOverwrite := func(change *certainty.Change) bool {
-		return change.Task > pc.n.index && (change.Host == machine || w.b.nodes[change.Task].whole())
-	}
-	if w.changed.Affecting(pc.n.readerOf(machine, footprintOf(pc.c.args)), mayOverwrite) == nil {
+	if !w.mayHaveOverwritten(pc) {
 		return false
 	}
 	results := w.resultsWithAnswer(pc, present)
@@ -160,11 +164,19 @@ func (w *pastWork) mayBeSavedValue(ctx context.Context, pc pastCall, present cty
 	})
 }
 
+// mayHaveOverwritten reports whether a later change of the run may have altered the answer of a read.
+func (w *pastWork) mayHaveOverwritten(pc pastCall) bool {
+	machine := pc.n.actsOn(w.b, pc.host).Name
+	mayOverwrite := func(change *certainty.Change) bool {
+		return change.Task > pc.n.index && (change.Host == machine || w.b.nodes[change.Task].whole())
+	}
+	return w.changed.Affecting(pc.n.readerOf(machine, footprintOf(pc.c.args)), mayOverwrite) != nil
+}
+
 // compareLostAnswer judges a read that must be made again, because at most a digest of its first answer is stored here.
 // An answer that differs every time, such as a new token, causes no doubt.
 func (w *pastWork) compareLostAnswer(ctx context.Context, pc pastCall) (found interference) {
 	first := w.e.loadStored(pc.n, approvedKey{pc.n.task.Path, pc.host, pc.c.item}).Answer
-	atStop := w.answerAtStop(pc).Digest
 	if f := footprintOf(pc.c.args); !isRead(f) || f.Volatile {
 		return found
 	}
@@ -176,7 +188,7 @@ func (w *pastWork) compareLostAnswer(ctx context.Context, pc pastCall) (found in
 	if first == "" {
 		found.AnswerChanged = w.hasChangeAfter(pc, (*node).causesWork)
 	} else {
-		found.AnswerChanged = present != first && slices.Contains([]string{"", first, present}, atStop)
+		found.AnswerChanged = present != first && w.isStableAnswer(ctx, pc, present)
 	}
 	found.renews = found.AnswerChanged
 	found.oldValue = w.showAnswer(pc, cty.NilVal)

@@ -63,6 +63,8 @@ func (w *pastWork) historyOf(pc pastCall, fresh *freshChanges) (resume.History, 
 	if pc.c.runs() && (w.edited || w.hasEditedSource(pc)) {
 		w.addEdits(&h, pc)
 		when[resume.EditOfFinishedHost] = w.b.identities.Of(pc.c.args, n.task.Sensitive)
+		h.BlockFinished = h.Edited && w.isInFinishedBlock(pc, fresh)
+		when[resume.EditOfFinishedBlock] = when[resume.EditOfFinishedHost]
 		when[resume.EditUnknown] = when[resume.EditOfFinishedHost]
 	}
 	if w.cleanedUp[progress.Key{Step: n.task.Path, Host: pc.host}] && pc.t.Latest() == 0 {
@@ -167,6 +169,28 @@ func (w *pastWork) isBlockEdited(pc pastCall) bool {
 			return matters && w.compareArguments(other) == identity.Different
 		})
 	})
+}
+
+// isInFinishedBlock reports whether a command would run again without an earlier command of its block, although later work
+// of that block may have reverted the earlier one. The block's rescue shows that these tasks belong together.
+func (w *pastWork) isInFinishedBlock(pc pastCall, fresh *freshChanges) bool {
+	n := pc.n
+	if n.place.Rescuer() == nil || !w.mayAsk(n) || !pc.isFinishedCommand() || w.mayBeReverted(n, pc.host) {
+		return false
+	}
+	staysFinished := func(earlier *node) bool {
+		if earlier.index >= n.index || !earlier.isGeneral() || fresh.has(earlier, pc.host) {
+			return false
+		}
+		return slices.ContainsFunc(w.callsOf(earlier, pc.host, w.firstResults()), func(other pastCall) bool {
+			return other.isFinishedCommand() && other.t.LastChange < pc.t.LastChange && !w.isDecidedByGuard(other)
+		})
+	}
+	mayHaveReverted := func(later *node) bool {
+		return later.index > n.index && !later.writesFiles() && w.hasChanged(later, pc.host)
+	}
+	tasks := w.blocks[n.place.Outermost()]
+	return !w.startsOver(n, pc.host, pc.t.Latest()) && slices.ContainsFunc(tasks, staysFinished) && slices.ContainsFunc(tasks, mayHaveReverted)
 }
 
 // callsOf evaluates all items of a task for a host. A for_each that cannot be evaluated gives one unknown call.

@@ -6,7 +6,9 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/identity"
 	"github.com/pxrun/pxrun/internal/plan/progress"
+	"github.com/pxrun/pxrun/internal/plan/resume"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/zclconf/go-cty/cty"
 )
@@ -128,4 +130,59 @@ func (w *pastWork) checkCondition(n *node, c *call, t progress.Task) error {
 		}
 	}
 	return nil
+}
+
+// hasOverwrittenAnswer reports whether a read that is made again would give the run's own value instead of its first answer,
+// of which only a digest is stored. No choice can make that right.
+func (w *pastWork) hasOverwrittenAnswer(ctx context.Context, pc pastCall, decision resume.Decision) bool {
+	if f := footprintOf(pc.c.args); !isRead(f) || f.Volatile || pc.host != pc.c.host {
+		return false
+	}
+	isNeeded := false
+	switch decision.Reason {
+	case resume.OutputLost:
+		isNeeded = w.needsOutput(pc.n, pc.host) || w.e.cfg.OnDoubt == resume.ChoiceStartOver
+	case resume.FollowsChange:
+		isNeeded = w.isUnchangedRead(pc)
+	case resume.Failed: // an earlier resume may have gone on after this refusal
+		isNeeded = pc.t.Ending == progress.Failed && w.compareArguments(pc) != identity.Different
+	default:
+	}
+	first := w.e.loadStored(pc.n, approvedKey{pc.n.task.Path, pc.host, pc.c.item}).Answer
+	mayBeAltered := w.hasChangeAfter(pc, (*node).causesWork) || w.mayHaveOverwritten(pc)
+	if !isNeeded || first == "" || !mayBeAltered {
+		return false
+	}
+	now := w.e.checkCall(ctx, w.b, pc.n, pc.c)
+	if now.state != progress.Intact {
+		return false
+	}
+	present := w.b.answerDigest(now.outputs)
+	atStop := w.answerAtStop(pc).Digest
+	changedByPerson := atStop != "" && atStop != present
+	return present != first && !changedByPerson && w.isStableAnswer(ctx, pc, present)
+}
+
+// isStableAnswer reports false for a read whose answer differs every time, such as a new token. present is a digest.
+func (w *pastWork) isStableAnswer(ctx context.Context, pc pastCall, present string) bool {
+	machine := pc.n.actsOn(w.b, pc.host).Name
+	w.e.links.forgetReads(func(host string) bool { return host == machine })
+	again := w.e.checkCall(ctx, w.b, pc.n, pc.c)
+	return again.state != progress.Intact || w.b.answerDigest(again.outputs) == present
+}
+
+// checkOverwritten refuses a read for which the plan has found an overwritten answer.
+func (w *pastWork) checkOverwritten(n *node, c *call) error {
+	if w == nil {
+		return nil
+	}
+	if _, found := w.overwritten.Load(progress.Work{Step: n.task.Path, Host: c.host, Item: c.item}); !found {
+		return nil
+	}
+	return safeguardError{&module.Refusal{
+		Host: c.host, Gate: "resume task " + n.task.Name,
+		Saw:  "the task now reads a different value, which the run itself may have written. The first value was not saved, because it may be secret",
+		Want: "the value that the task read first",
+		Fix:  "restore that value on the host, and resume again. If the present value is correct, start a new run",
+	}}
 }

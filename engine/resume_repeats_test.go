@@ -1,6 +1,7 @@
 package engine_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/pxrun/pxrun/engine"
@@ -33,14 +34,31 @@ const configureAndGrow = `task "put" "conf" {{ key = "conf"; value = "v1" }}
 	task "exec" "grow" {{ key = "disk" }}
 	task "exec" "work" {{ key = "work" }}`
 
-func TestACommandAfterARestoredFileAsks(t *testing.T) {
-	for want, choice := range map[string]func(*engine.Config){"abc": continuing, "abbc": startingOver} {
-		s := failedSite(t, configureAndGrow)
-		s.machines["b"].put("conf", "old")
-		assert.Equal(t, []string{"grow b may_follow"}, s.start().decisions(resume.Ask))
-		s.resumeTwice(choice)
-		assert.Equal(t, []string{"v1,v1,v1", "abbc", want}, []string{s.values("conf"), s.writers("restart"), s.writers("disk")})
+func TestAFileThatWasRepairedByHandAsks(t *testing.T) {
+	const tasks = `task "put" "conf" {{ key = "conf"; value = "v1" }}; task "exec" "work" {{ key = "work" }}`
+	for _, tasks := range []string{
+		tasks, configureAndGrow,
+		`rolling "r" {{ over = ["a", "b", "c"]; ` + tasks + ` }}`,
+		`block "b" {{ ` + tasks + `; always {{ task "exec" "tidy" {{ key = "tidy" }} }} }}`,
+	} {
+		for want, choice := range map[string]func(*engine.Config){"v1,repaired,v1": continuing, "v1,v1,v1": startingOver} {
+			s := failedSite(t, tasks)
+			assert.Empty(t, s.start().decisions(resume.Ask), tasks)
+			s.machines["b"].put("conf", "repaired")
+			assert.Equal(t, []string{"conf b work_reverted"}, s.start().decisions(resume.Ask), tasks)
+			s.resumeTwice(choice)
+			assert.Equal(t, want, s.values("conf"), tasks)
+		}
 	}
+}
+
+func TestAnEditReachesAFileThatWasKept(t *testing.T) {
+	s := failedSite(t, configureAndGrow)
+	s.machines["b"].put("conf", "repaired")
+	s.start(continuing).runUntil("b", "run work=1")
+	s.replace("v1", "v2")
+	require.NoError(t, s.start(edited).run())
+	assert.Equal(t, "v2,v2,v2", s.values("conf"))
 }
 
 func TestACommandAfterAnAddedTaskAsks(t *testing.T) {
@@ -105,11 +123,45 @@ func TestSpaceThatTheRunHasUsedCausesNoQuestion(t *testing.T) {
 	require.NoError(t, s.start().run())
 }
 
-func TestASecretAnswerThatTheRunHasOverwrittenAsks(t *testing.T) {
-	s := failedSite(t, `task "get" "old" {{ key = "login" }}
-		task "exec" "replace" {{ hosts = ["b"]; key = "login"; value = "temporary" }}
-		task "exec" "work" {{ key = "work" }}
-		task "put" "restore" {{ key = "login"; value = task.old.value }}`, "abc login=password=t0ken9xQ2z")
+const replaceLogin = `task "put" "conf" {{ key = "conf"; value = "v1" }}
+	task "get" "old" {{ key = "login" }}
+	task "exec" "replace" {{ hosts = ["b"]; key = "login"; value = "temporary" }}
+	task "exec" "work" {{ key = "work" }}
+	task "put" "restore" {{ key = "restored"; value = task.old.value }}`
+
+func TestASecretAnswerThatTheRunHasOverwrittenIsNeverUsed(t *testing.T) {
+	const login = "password=t0ken9xQ2z"
+	for name, stop := range map[string]func() *site{
+		"a failure": func() *site { return failedSite(t, replaceLogin, "abc login="+login) },
+		"a read that may fail": func() *site {
+			return failedSite(t, strings.Replace(replaceLogin, `"login" }}`, `"login"; on_failure = "keep_going" }}`, 1), "abc login="+login)
+		},
+		"a kill": func() *site {
+			s := siteOf(t, replaceLogin, "abc login="+login)
+			s.start().runUntil("b", "run work=1")
+			return s
+		},
+	} {
+		s := stop()
+		for _, choice := range []func(*engine.Config){oneAtATime, continuing, startingOver} {
+			require.Error(t, s.start(choice).run(), name)
+			assert.Empty(t, s.machines["b"].get("restored"), name)
+		}
+		s.machines["b"].put("login", login)
+		require.NoError(t, s.start().run(), name)
+		assert.Equal(t, login, s.machines["b"].get("restored"), name)
+	}
+}
+
+func TestAnEditDoesNotRepeatTheReadOfAnOverwrittenSecret(t *testing.T) {
+	s := failedSite(t, replaceLogin, "abc login=password=t0ken9xQ2z")
+	s.replace("v1", "v2")
+	require.ErrorAs(t, s.start(edited, continuing).run(), new(*engine.BlockedError))
+}
+
+func TestASecretAnswerThatSomebodyHasChangedAsks(t *testing.T) {
+	s := failedSite(t, replaceLogin, "abc login=password=t0ken9xQ2z")
+	s.machines["b"].put("login", "newer")
 	assert.Equal(t, []string{"old b answer_changed"}, s.start().decisions(resume.Ask))
 	stored, _ := s.outputs.LoadOutputs(`["site/old","b",""]`)
 	assert.Regexp(t, `^{"arguments":"","answer":"\w{8}:\w{8}"}$`, string(stored))
@@ -154,6 +206,6 @@ func TestACommandWithAFailedCheckIsRetriedAfterARestoredFile(t *testing.T) {
 		task "check" "healthy" {{ that = task.probe.value == "ok" }}`)
 	require.Error(t, s.start().run())
 	s.machines["b"].put("conf", "old")
-	require.Error(t, s.start().run())
+	require.Error(t, s.start(startingOver).run())
 	assert.Equal(t, "aabbcc", s.writers("probe"))
 }

@@ -156,7 +156,7 @@ func TestAFinishedFileIsNotWrittenAgainWithAnOldAnswer(t *testing.T) {
 		task "put" "add" {{ key = "list"; value = "${task.list.value}+mine" }}
 		task "exec" "work" {{ key = "work" }}`, "abc list=first")
 	s.machines["b"].put("list", "first+mine+newer")
-	assert.Equal(t, []string{"list b answer_changed"}, s.start().decisions(resume.Ask))
+	assert.Equal(t, []string{"list b answer_changed", "add b work_reverted"}, s.start().decisions(resume.Ask))
 	require.NoError(t, s.start(continuing).run())
 	assert.Equal(t, "first+mine,first+mine+newer,first+mine", s.values("list"))
 }
@@ -270,12 +270,17 @@ func TestAnEditedTaskGetsWhatItsBlockHasCleanedUp(t *testing.T) {
 }
 
 func TestAnEditInTheMiddleOfAFinishedBlockAsks(t *testing.T) {
-	s := failedSite(t, `block "convert" {{ task "exec" "stop" {{ key = "stop" }}
-		task "exec" "work" {{ key = "work"; value = "v1" }}
-		task "exec" "start" {{ key = "start" }}
-		rescue {{ task "check" "give_up" {{ that = false }} }} }}`)
-	s.replace("v1", "v2")
-	assert.Equal(t, []string{"stop a may_have_prepared", "stop c may_have_prepared"}, s.start(edited).decisions(resume.Ask))
+	for want, choice := range map[string]func(*engine.Config){"abbbc v1,v2,v1": continuing, "aabbbcc v2,v2,v2": startingOver} {
+		s := failedSite(t, `block "convert" {{ task "exec" "stop" {{ key = "stop" }}
+			task "exec" "work" {{ key = "work"; value = "v1" }}
+			task "exec" "start" {{ key = "start" }}
+			rescue {{ task "exec" "restore" {{ key = "start" }}; task "check" "give_up" {{ that = false }} }} }}`)
+		s.replace("v1", "v2")
+		doubts := []string{"stop a may_have_prepared", "stop c may_have_prepared", "work a edit_of_finished_block", "work c edit_of_finished_block"}
+		assert.Equal(t, doubts, s.start(edited).decisions(resume.Ask))
+		s.resumeTwice(edited, choice)
+		assert.Equal(t, want, s.writers("stop")+" "+s.values("work"))
+	}
 }
 
 func TestAServiceThatWasStoppedAfterAFailedCheck(t *testing.T) {

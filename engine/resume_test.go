@@ -91,7 +91,7 @@ func TestAFileThatDiffersAfterALaterCommand(t *testing.T) {
 		require.Error(t, s.start().run())
 		s.failOn("a", "")
 		s.machines["a"].put("conf", "old")
-		assert.Equal(t, []string{"restart a may_follow"}, s.start().decisions(resume.Ask))
+		assert.Equal(t, []string{"conf a work_reverted"}, s.start().decisions(resume.Ask))
 		require.NoError(t, s.start(startingOver).run())
 		assert.Equal(t, []string{"new,,", "aa"}, []string{s.values("conf"), s.writers("restart")})
 	})
@@ -241,15 +241,15 @@ func TestAResumeWithoutTheOutputRunsTheTaskAgainAndSaysSo(t *testing.T) {
 func TestAReadIsKeptUnlessItMayBecomeASecretArgument(t *testing.T) {
 	for use, want := range map[string]string{
 		`value = "yes"; when = task.read.value == "old"`:   "yes,,",
-		`value = try(task.read.value, "none")`:             "new,,",
-		`value = each.value; for_each = [task.read.value]`: "new,,",
+		`value = try(task.read.value, "none")`:             ",,",
+		`value = each.value; for_each = [task.read.value]`: ",,",
 	} {
 		s := siteOf(t, `task "get" "read" {{ hosts = ["a"]; key = "state" }}
 			task "exec" "change" {{ hosts = ["a"]; key = "state"; value = "new" }}
 			task "exec" "cut" {{ hosts = ["a"]; key = "cut" }}
 			task "install" "use" {{ hosts = ["a"]; `+use+` }}`, "a state=old")
 		s.start().runUntil("a", "run cut=1")
-		require.NoError(t, s.start().run())
+		assert.Equal(t, want == ",,", s.start().run() != nil, "refused: %s", use)
 		assert.Equal(t, want, s.values("installed"), use)
 	}
 }
@@ -409,7 +409,7 @@ func TestAResumeAfterAFailureKeepsWhatLaterCommandsDid(t *testing.T) {
 }
 
 func TestStoredState(t *testing.T) {
-	for state, want := range map[string]string{"intact": "new,,", "altered": "other,,", "": "other,,"} {
+	for state, want := range map[string]string{"intact": "other,,", "altered": "other,,", "": "other,,"} {
 		s := siteOf(t, `task "put" "conf" {{ hosts = ["a"]; key = "conf"; value = "new" }}
 			task "exec" "work" {{ hosts = ["a"]; key = "work" }}
 			task "exec" "last" {{ hosts = ["a"]; key = "last" }}`)

@@ -32,6 +32,7 @@ const (
 	ChangesAfterFailure Reason = "changes_after_failure"
 	MayHavePrepared     Reason = "may_have_prepared"
 	EditOfFinishedHost  Reason = "edit_of_finished_host"
+	EditOfFinishedBlock Reason = "edit_of_finished_block"
 )
 
 // Choice is a person's answer to the doubts of a resume. The zero value means that nobody has chosen.

@@ -16,6 +16,8 @@ type History struct {
 	MayHavePrepared     bool
 	// HostFinished says that a rolling block has finished the host.
 	HostFinished bool
+	// BlockFinished says that the work stands between finished commands of a block with a rescue.
+	BlockFinished bool
 }
 
 // Rule is one row of the decision table.
@@ -34,6 +36,10 @@ var Rules = []Rule{
 	{
 		Decision{Ask, EditOfFinishedHost}, "it was edited, and its rolling block has finished the host",
 		func(h History) bool { return h.Edited && h.HostFinished },
+	},
+	{
+		Decision{Ask, EditOfFinishedBlock}, "it was edited, but its block is finished and can only start over as a whole",
+		func(h History) bool { return h.Edited && h.BlockFinished },
 	},
 	{Decision{StartOver, Edited}, "its arguments were edited", func(h History) bool { return h.Edited }},
 	{Decision{Ask, MayFollow}, "it has run, but an earlier task was added or restores a state", func(h History) bool { return h.MayFollow }},
