@@ -48,8 +48,6 @@ func (c *cluster) testPrediction(t *testing.T) {
 }
 
 func (c *cluster) mismatches(r row, a aftermath) (all []string) {
-	// HA recovers the nodes of a location in the order in which their locks expire, so the targets depend on timing.
-	knownTargets := r.Kind != "location"
 	if r.Quorum != a.quorate {
 		all = append(all, fmt.Sprintf("quorum is %t; predicted: %t", a.quorate, r.Quorum))
 	}
@@ -58,15 +56,15 @@ func (c *cluster) mismatches(r row, a aftermath) (all []string) {
 			continue
 		}
 		predicted, entry := r.fateOf(g.id)
-		misplaced := knownTargets && predicted == restarted && entry.Target != a.places[g.id]
+		if predicted == down && entry.Cause == "fencing_order" && a.fates[g.id] == restarted {
+			continue // the table has the worst order
+		}
+		misplaced := predicted == restarted && !entry.mayRunOn(a.places[g.id])
 		if actual := a.fates[g.id]; actual != predicted || misplaced {
 			all = append(all, fmt.Sprintf("guest %d is %s (process on %q); predicted: %s %v", g.id, actual, a.places[g.id], predicted, entry))
 		}
 	}
-	if knownTargets {
-		all = append(all, c.memoryMismatches(r, a)...)
-	}
-	return all
+	return append(all, c.memoryMismatches(r, a)...)
 }
 
 // memoryMismatches requires a warning for a node whose guests use more memory than it has, and none for a node that
@@ -75,7 +73,10 @@ func (c *cluster) memoryMismatches(r row, a aftermath) (all []string) {
 	for _, n := range c.nodes {
 		warned := slices.ContainsFunc(r.Restarted, func(g affectedGuest) bool { return g.Cause == "memory" && g.Target == n.name })
 		assigned := a.assignedGiB[n.name]
-		missed := !warned && assigned/2 > n.memoryGiB
+		atRisk := slices.ContainsFunc(r.Restarted, func(g affectedGuest) bool {
+			return (g.Cause == "memory" || g.Cause == "fencing_order") && g.mayRunOn(n.name)
+		})
+		missed := !atRisk && assigned/2 > n.memoryGiB
 		needless := warned && assigned <= n.memoryGiB
 		if missed || needless {
 			all = append(all, fmt.Sprintf("%s has %d GiB for guests of %d GiB; shortage predicted: %t", n.name, n.memoryGiB, assigned, warned))

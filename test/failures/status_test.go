@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -31,6 +32,11 @@ type row struct {
 type affectedGuest struct {
 	ID                 int
 	Target, Cause, Why string
+	PossibleTargets    []string `json:"possible_targets"`
+}
+
+func (g affectedGuest) mayRunOn(node string) bool {
+	return g.Target == node || slices.Contains(g.PossibleTargets, node)
 }
 
 func (c *cluster) readPrediction(t *testing.T, l *lab.Lab) []row {

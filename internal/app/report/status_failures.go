@@ -99,8 +99,12 @@ func (l Look) failureRows(rows []failure.Row) []failureRow {
 		if len(guests) == 0 {
 			guests = []string{"no guest stops"}
 		}
+		quorum := state[row.Quorum]
+		if row.Standalone {
+			quorum = "-"
+		}
 		return failureRow{
-			Lost: Clean(strings.Join(lostParts(row), " or ")), Quorum: state[row.Quorum], Storage: state[row.Storage], Survived: row.Survived,
+			Lost: Clean(strings.Join(lostParts(row), " or ")), Quorum: quorum, Storage: state[row.Storage], Survived: row.Survived,
 			Effects: lists.Map(slices.Concat(row.Reasons, guests), Clean),
 		}
 	})

@@ -47,7 +47,7 @@ func (p *prediction) disturbedProviders() (disturbed []provider) {
 func (p *prediction) isLost(s provider, lost []provider) bool {
 	switch {
 	case s.guest != nil:
-		staysDown := p.stops(s.guest) && p.stopped[s.guest.ID].Target == ""
+		staysDown := p.stops(s.guest) && p.stopped[s.guest.ID].staysDown()
 		return staysDown || p.neededAmong(lost, s.guest) != ""
 	case s.host != "":
 		return slices.Contains(p.loss.Nodes, s.host) || slices.Contains(p.loss.Servers, s.host)
@@ -91,7 +91,7 @@ func (p *prediction) holdsDisks(id string) bool {
 
 func (p *prediction) addGuest(g *guest.Guest, lostServer, restartingServer string) {
 	switch fate, stopped := p.stopped[g.ID]; {
-	case stopped && fate.Target == "":
+	case stopped && fate.staysDown():
 		p.Down = append(p.Down, fate)
 	case stopped && lostServer != "":
 		p.Down = append(p.Down, affected(g, NoServer, "cannot start without "+lostServer))

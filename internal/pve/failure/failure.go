@@ -83,8 +83,10 @@ type Guest struct {
 	Name string `json:"name,omitempty"`
 	// Target is the node on which HA is expected to restart the guest.
 	Target string `json:"target,omitempty"`
-	Cause  Cause  `json:"cause,omitempty"`
-	Why    string `json:"why,omitempty"`
+	// PossibleTargets replaces Target if the node depends on the order in which HA fences the lost nodes.
+	PossibleTargets []string `json:"possible_targets,omitempty"`
+	Cause           Cause    `json:"cause,omitempty"`
+	Why             string   `json:"why,omitempty"`
 }
 
 // Cause classifies why a guest does not run, or why its restart is at risk.
@@ -100,6 +102,8 @@ const (
 	LocalPart Cause = "local_resource"
 	NoMemory  Cause = "memory"
 	NoServer  Cause = "dependency"
+	// FencingOrder marks the worst case of a guest that fares better if HA fences the lost nodes in another order.
+	FencingOrder Cause = "fencing_order"
 )
 
 // Survives reports whether quorum and storage hold, and every HA guest runs afterwards.
@@ -120,7 +124,7 @@ type prediction struct {
 	loss Loss
 	// quorate are the nodes that keep quorum.
 	quorate []string
-	// stopped has the guests that went down. Those that HA restarts have a Target.
+	// stopped has the guests that went down. Those that HA restarts have a Target or PossibleTargets.
 	stopped map[int]Guest
 }
 

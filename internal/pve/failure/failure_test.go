@@ -215,3 +215,20 @@ func TestAQDeviceIsAdvisedOnlyForAnEvenNumberOfNodes(t *testing.T) {
 		require.Equal(t, count%2 == 0, strings.Contains(cluster(count).Ballot.Without("pve1").Remedy(), "QDevice"))
 	}
 }
+
+func TestALossOfSeveralNodesCoversEachFencingOrder(t *testing.T) {
+	c := cluster(5)
+	addVM(c, "pve1", "nas", true)
+	lost := nodes("pve1", "pve2")
+	require.Equal(t, "100 on pve3", fates(c.Without(lost)))
+
+	addVM(c, "pve2", "nas", true).Memory = 6 << 30
+	o := c.Without(lost)
+	require.Equal(t, "100 on, 101 on", fates(o))
+	require.Equal(t, []string{"pve3", "pve4"}, o.Restarted[1].PossibleTargets)
+	require.True(t, o.Survives())
+
+	c.Site.Nodes["pve3"].Available = 4 << 30 // too little only if pve2 is fenced first
+	require.Equal(t, "100 on, 101 on fencing_order", fates(c.Without(lost)))
+	require.False(t, c.Without(lost).Survives())
+}

@@ -30,12 +30,33 @@ func (p *prediction) recoverGuests() {
 			waiting[g.SID()] = g
 		}
 	}
-	if len(waiting) == 0 {
-		return
+	if len(waiting) > 0 {
+		sids := slices.Sorted(maps.Keys(waiting)) // the HA manager's order within a round
+		p.recoverInEachOrder(lists.Map(sids, func(sid string) *guest.Guest { return waiting[sid] }))
 	}
-	s := p.newScheduler()
-	for _, sid := range slices.Sorted(maps.Keys(waiting)) { // the HA manager's order
-		p.stopped[waiting[sid].ID] = s.recoverGuest(waiting[sid])
+}
+
+// recoverInEachOrder covers the timing of a loss of several nodes: HA recovers a node's guests when that node's lock expires.
+func (p *prediction) recoverInEachOrder(waiting []*guest.Guest) {
+	var nodes, untried []string
+	for _, g := range waiting {
+		nodes = lists.AppendNew(nodes, g.Node)
+	}
+	fates := map[int][]Guest{}
+	for _, rounds := range fencingOrders(len(nodes)) {
+		byRound := func(a, b *guest.Guest) int {
+			return rounds[slices.Index(nodes, a.Node)] - rounds[slices.Index(nodes, b.Node)]
+		}
+		s := p.newScheduler()
+		for _, g := range slices.SortedStableFunc(slices.Values(waiting), byRound) {
+			fates[g.ID] = append(fates[g.ID], s.recoverGuest(g))
+		}
+		if len(nodes) > mostOrderedNodes {
+			untried = s.online
+		}
+	}
+	for id, all := range fates {
+		p.stopped[id] = mergeFates(all, untried)
 	}
 }
 

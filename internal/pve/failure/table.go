@@ -27,6 +27,8 @@ type Row struct {
 	Kind     Kind     `json:"kind"`
 	Parts    []string `json:"parts"`
 	Survived bool     `json:"survives"`
+	// Standalone says that the node is in no cluster, so quorum does not apply.
+	Standalone bool `json:"standalone,omitempty"`
 	Outcome
 }
 
@@ -39,7 +41,7 @@ func (c Cluster) Table() (rows []Row) {
 		o.Copies = nil
 		i := slices.IndexFunc(rows, func(r Row) bool { return r.Kind == kind && reflect.DeepEqual(r.Outcome, o) })
 		if i < 0 {
-			rows = append(rows, Row{Kind: kind, Parts: []string{part}, Survived: o.Survives(), Outcome: o})
+			rows = append(rows, Row{Kind: kind, Parts: []string{part}, Survived: o.Survives(), Standalone: c.Corosync == nil, Outcome: o})
 		} else {
 			rows[i].Parts = append(rows[i].Parts, part)
 		}
