@@ -32,6 +32,9 @@ func storageTest(id string) string {
 
 // mountTest mounts a share of /etc/fstab that the boot could not mount, and passes once the share responds.
 func mountTest(m infra.Mount) string {
+	if m.IsDevice() {
+		return "test -e " + shellescape.Quote(m.Path)
+	}
 	const script = `mountpoint -q "$1" || ! grep -v '^#' /etc/fstab | grep -qF -- "$2" || mount "$1" && stat -f "$1"`
 	inFstab := strings.ReplaceAll(m.Path, " ", `\040`)
 	return "timeout -s KILL 30 " + shellescape.QuoteCommand([]string{"sh", "-c", script, "sh", m.Path, inFstab}) + " >/dev/null 2>&1"

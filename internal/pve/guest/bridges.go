@@ -1,6 +1,7 @@
 package guest
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -12,8 +13,9 @@ import (
 	"github.com/pxrun/pxrun/internal/pve"
 )
 
-// listBridges prints NAME/bridge for each Linux bridge, and NAME/brif/PORT for each of its ports.
-const listBridges = `sh -c 'cd /sys/class/net && echo */bridge */brif/*'`
+// listBridges prints NAME/bridge for each Linux bridge, and NAME/brif/PORT for each of its ports, all on one line.
+// The bridges of Open vSwitch follow, if the kernel has its datapath.
+const listBridges = `sh -c 'cd /sys/class/net && echo */bridge */brif/*; [ ! -e ovs-system ] || ovs-vsctl --timeout=3 show; :'`
 
 // localPort matches the ports that do not lead off the node: those of guests and their firewalls, and dummies.
 var localPort = lazy.Compile(`^((tap|veth|fwln|fwpr)\d+[ip]|dummy)\d+$`)
@@ -21,7 +23,8 @@ var localPort = lazy.Compile(`^((tap|veth|fwln|fwpr)\d+[ip]|dummy)\d+$`)
 // parsePrivateBridges returns the bridges without an uplink, each with the node's addresses on it.
 func parsePrivateBridges(listing string, links []pve.Interface) map[string][]netip.Addr {
 	private := map[string][]netip.Addr{}
-	for word := range strings.FieldsSeq(listing) {
+	linux, ovs, _ := strings.Cut(listing, "\n")
+	for word := range strings.FieldsSeq(linux) {
 		if name, isBridge := strings.CutSuffix(word, "/bridge"); isBridge {
 			private[name] = nil
 		}
@@ -29,14 +32,51 @@ func parsePrivateBridges(listing string, links []pve.Interface) map[string][]net
 			delete(private, name)
 		}
 	}
+	bridgeOf := map[string]string{} // of the node's own interfaces on Open vSwitch
+	for bridge, ports := range parseOVSBridges(ovs) {
+		if slices.ContainsFunc(ports, ovsPort.isUplink) {
+			continue
+		}
+		private[bridge] = nil
+		for _, port := range ports {
+			bridgeOf[port.name] = bridge
+		}
+	}
 	for _, link := range links {
+		bridge := cmp.Or(bridgeOf[link.Name], link.Name)
 		for _, a := range link.Addrs {
-			if known, isPrivate := private[link.Name]; isPrivate && a.Addr().IsGlobalUnicast() {
-				private[link.Name] = append(known, a.Addr())
+			if known, isPrivate := private[bridge]; isPrivate && a.Addr().IsGlobalUnicast() {
+				private[bridge] = append(known, a.Addr())
 			}
 		}
 	}
 	return private
+}
+
+// ovsPort is an interface of an Open vSwitch bridge. An internal one belongs to the node itself.
+type ovsPort struct {
+	name     string
+	internal bool
+}
+
+func (p ovsPort) isUplink() bool { return !p.internal && !localPort.MatchString(p.name) }
+
+// parseOVSBridges reads the output of ovs-vsctl show.
+func parseOVSBridges(text string) map[string][]ovsPort {
+	bridges := map[string][]ovsPort{}
+	var bridge string
+	fields([]byte(text), " ", func(key, value string) {
+		value = strings.Trim(value, `"`)
+		switch ports := bridges[bridge]; {
+		case key == "Bridge":
+			bridge = value
+		case key == "Interface":
+			bridges[bridge] = append(ports, ovsPort{name: value})
+		case key == "type:" && len(ports) > 0:
+			ports[len(ports)-1].internal = value == "internal"
+		}
+	})
+	return bridges
 }
 
 // checkPrivateBridges keeps a running guest from moving to a bridge that has the same name, but is another network.

@@ -37,3 +37,35 @@ func TestABridgeWithoutPortsTiesItsGuests(t *testing.T) {
 		require.True(t, CanMove(s, g, "pve2", Options{Ignore: []string{"net0"}}).Can(), name)
 	}
 }
+
+func TestOpenVSwitchBridgesWithoutAnUplink(t *testing.T) {
+	const listing = `fwbr100i0/bridge fwbr100i0/brif/fwln100o0 fwbr100i0/brif/tap100i0
+0b6f0c5e-6f4b-4c57-9d1c-2f1f6f0f7a11
+    Bridge vmbr0
+        Port bond0
+            Interface eno1
+            Interface eno2
+        Port vmbr0
+            Interface vmbr0
+                type: internal
+    Bridge "vmbr1"
+        Port gateway
+            tag: 7
+            Interface gateway
+                type: internal
+        Port fwln100o0
+            Interface fwln100o0
+                type: internal
+        Port "tap101i0"
+            Interface "tap101i0"
+    Bridge vmbr2
+        Port tunnel
+            Interface tunnel
+                type: vxlan
+                options: {remote_ip="192.0.2.12"}
+    ovs_version: "3.5.0"
+`
+	gateway := netip.MustParsePrefix("10.0.1.1/24")
+	links := []pve.Interface{{Name: "gateway", Addrs: []netip.Prefix{gateway}}}
+	require.Equal(t, map[string][]netip.Addr{"vmbr1": {gateway.Addr()}}, parsePrivateBridges(listing, links))
+}

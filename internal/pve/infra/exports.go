@@ -77,10 +77,12 @@ func FindExports(site *guest.Site, locations []Location) Exports {
 		if !slices.Contains(names, server) {
 			continue
 		}
-		for _, role := range l.roles(site.Storages) {
-			e := Export{client: l.node, role: role, storages: storagesOn(site, role, l.node)}
-			if isInUse(site, role, l.node) {
-				found[server] = append(found[server], e)
+		for _, role := range l.roles(site) {
+			for _, client := range l.clientsOf(site, role) {
+				known := slices.ContainsFunc(found[server], func(e Export) bool { return e.client == client && e.role == role })
+				if !known && isInUse(site, role, client) {
+					found[server] = append(found[server], Export{client: client, role: role, storages: storagesOn(site, role, client)})
+				}
 			}
 		}
 	}
@@ -153,7 +155,7 @@ func FindHosts(site *guest.Site, locations []Location) map[string][]Role {
 		if l.address.IsValid() {
 			name = cmp.Or(names[l.address], l.address.String())
 		}
-		for _, role := range l.roles(site.Storages) {
+		for _, role := range l.roles(site) {
 			if !slices.Contains(inCluster, role) && isInUse(site, role, l.node) {
 				hosts[name] = lists.AppendNew(hosts[name], role)
 			}

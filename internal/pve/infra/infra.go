@@ -40,6 +40,9 @@ func (r Role) String() string {
 		return "a service of guest " + id
 	}
 	if m, ok := r.Mount(); ok {
+		if m.IsDevice() {
+			return "the device " + m.Path
+		}
 		return "the share at " + m.Path
 	}
 	if text, ok := roleTexts[r]; ok {

@@ -24,7 +24,7 @@ var locateScript string
 // Probe asks a node where its servers are. It sends no packet but those that resolve their names.
 var Probe = transport.Command{
 	Script: "# locate the servers of the node\ntimeout -s KILL 10 sh -c " +
-		shellescape.Quote("connection=$("+sshd.ShowConnection+")\n"+locateScript),
+		shellescape.Quote("connection=$("+sshd.ShowConnection+")\n"+locateScript+disksScript),
 	Timeout: 30 * time.Second,
 }
 
@@ -32,6 +32,7 @@ var Probe = transport.Command{
 const (
 	serverKind = "server" // a host of storage.cfg
 	mountKind  = "mount"  // the server of a mounted share; the location's host is the mount point
+	targetKind = "target" // an iSCSI or NVMe target; the location's host is a path that depends on its disks
 	ownKind    = "own"    // an address of the node itself
 )
 
@@ -50,9 +51,10 @@ type Location struct {
 
 // Parse reads a node's answer to Probe.
 func Parse(node string, r transport.Result) (all []Location, err error) {
+	disks := remoteDisks{}
 	for line := range strings.Lines(string(r.Stdout)) {
 		words := strings.Fields(line)
-		if len(words) < 3 {
+		if len(words) < 3 || disks.addLine(words) {
 			continue
 		}
 		address, _ := netip.ParseAddr(words[2]) // a name that does not resolve has none
@@ -65,11 +67,11 @@ func Parse(node string, r transport.Result) (all []Location, err error) {
 	if r.Exit != 0 {
 		err = fmt.Errorf("cannot locate the servers that the node depends on: exit %d", r.Exit)
 	}
-	return all, err
+	return disks.expandTargets(all), err
 }
 
 func (l Location) isStorageServer() bool {
-	return (l.kind == serverKind || l.kind == mountKind) && !l.routed
+	return slices.Contains([]string{serverKind, mountKind, targetKind}, l.kind) && !l.routed
 }
 
 // hostName is the host without a port or brackets.
@@ -118,18 +120,21 @@ func mayRun(site *guest.Site, g guest.Guest) bool {
 	return !g.Template && (runs || !known)
 }
 
-func (l Location) roles(storages []config.Section) (roles []Role) {
+func (l Location) roles(site *guest.Site) (roles []Role) {
 	if role := Role(l.kind); slices.Contains([]Role{QDevice, Gateway, DNS, Access}, role) {
 		return []Role{role}
 	}
+	if l.kind == targetKind {
+		return diskRoles(site, Mount{Node: l.node, Path: l.host})
+	}
 	if l.kind == mountKind {
 		m := Mount{Node: l.node, Path: mountEscapes.Replace(l.host)}
-		if s, found := lists.Find(storages, func(s config.Section) bool { return storage.OwnMount(s) == m.Path }); found {
+		if s, found := lists.Find(site.Storages, func(s config.Section) bool { return storage.OwnMount(s) == m.Path }); found {
 			return []Role{storagePrefix + Role(s.ID)}
 		}
 		return []Role{m.role()}
 	}
-	for _, s := range storages {
+	for _, s := range site.Storages {
 		if s.Values["server"] == l.host || s.Values["portal"] == l.host {
 			roles = append(roles, storagePrefix+Role(s.ID))
 		}
@@ -149,7 +154,7 @@ func Find(site *guest.Site, locations []Location, byName bool) Roles {
 			guestsAt[place] = l.guests(site)
 		}
 		for _, g := range guestsAt[place] {
-			found.Add(g.ID, l.roles(site.Storages)...)
+			found.Add(g.ID, l.roles(site)...)
 		}
 		if Role(l.kind) == DNS {
 			resolvers = lists.AppendNew(resolvers, l.address)

@@ -11,7 +11,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/guest"
 )
 
-// Mount is a share in a node's mount table that is not a storage of Proxmox VE.
+// Mount is a share in a node's mount table that is not a storage of Proxmox VE, or a device on a remote disk.
 type Mount struct{ Node, Path string }
 
 var mountEscapes = strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
@@ -28,6 +28,9 @@ func (r Role) Mount() (Mount, bool) {
 	path, err := url.PathUnescape(escaped)
 	return Mount{Node: node, Path: path}, isMount && err == nil && path != ""
 }
+
+// IsDevice reports whether the path is that of a device, which cannot be mounted.
+func (m Mount) IsDevice() bool { return strings.HasPrefix(m.Path, deviceDir) }
 
 func (m Mount) holds(path string) bool { return strings.HasPrefix(path+"/", m.Path+"/") }
 
