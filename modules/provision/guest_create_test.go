@@ -236,6 +236,10 @@ func TestACloneIsRefused(t *testing.T) {
 			Given:   template("#" + guest.Mark(900)),
 			Refused: "a complete source",
 		},
+		"a source on a node that the run skips": {
+			Given:   canned.Skipped("pve1"),
+			Refused: "a source on a node that is online",
+		},
 		"a source outside the limit": {
 			Given:   canned.Limit("pve2"),
 			Refused: "a source on a node that is part of the run",

@@ -39,6 +39,12 @@ func TestAChangeOfAGuestIsRefused(t *testing.T) {
 			Given:   canned.Off("pve1"),
 			Refused: "a reachable node",
 		},
+		"a node that the run skips": {
+			Args:  "cores = 2",
+			Given: canned.Skipped("pve1"),
+			Plans: canned.Nothing,
+			Warns: "pve1 is offline",
+		},
 		"a node that has left": {
 			Args:    "cores = 2",
 			Given:   canned.Guest(200, "pve9", "name: web"),

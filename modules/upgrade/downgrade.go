@@ -97,6 +97,9 @@ func planDowngrade(ctx context.Context, t module.Target, a downgradeArgs) ([]mod
 		if err := b.check(ctx, t); err != nil {
 			return nil, err
 		}
+		if rs := a.gates().refuseQDeviceStop(ctx, t, rollbackGate, b.Packages); len(rs) > 0 {
+			return nil, rs
+		}
 	}
 	if rs := together(t, host); len(rs) > 0 {
 		return nil, rs

@@ -8,8 +8,11 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
@@ -26,6 +29,19 @@ const restoreVoteScript = `if [ -n "$(` + startQDeviceScript + `)" ]; then
 	n=0
 	until [ $n -ge 60 ] || corosync-quorumtool -s | grep -q ' A,V,.*(local)'; do n=$((n + 1)); sleep 1; done
 fi`
+
+// refuseQDeviceStop refuses a plan whose installation stops the QDevice daemon of a node that HA would then fence.
+// clusterGates repeats the check before the installation.
+func (a upgradeArgs) refuseQDeviceStop(ctx context.Context, t module.Target, gate string, installs packages.Simulation) module.Refusals {
+	if _, replaced := installs.Find(qdevice); !replaced || slices.Contains(a.Hold, qdevice) {
+		return nil
+	}
+	if module.Performing(t) || len(offline.Nodes(t)) == 0 {
+		return nil
+	}
+	o := gateOptions{Policy: gatePolicy(t, a.Tolerate, nil, a.Ignore), Only: []string{}, NoCeph: true, StaysUp: true, StopsQDevice: true}
+	return gates.Look(ctx, t, t.Host().Name, o).Refusals(gate)
+}
 
 // startQDevice brings the QDevice's vote back: Debian's package stops its daemon when it is upgraded and does not start it again.
 // Without that vote, the node loses quorum as soon as the other one of two is gone.

@@ -161,6 +161,7 @@ func planUpgradeOf(ctx context.Context, t module.Target, args upgradeArgs, s pac
 		objections = objections.Except("sources", "release")
 	}
 	rs := append(together(t, host), refused(host, "upgrade "+host, objections)...)
+	rs = append(rs, args.refuseQDeviceStop(ctx, t, "upgrade "+host, s.Upgrade)...)
 	if s.ListAge > args.MaxAge && !planned(t, forecast.Sources|forecast.Downloads) {
 		rs = append(rs, unsubscribed(host, "upgrade "+host, s, args.limits())...)
 	}

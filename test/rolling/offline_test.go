@@ -190,6 +190,29 @@ func TestScenarioOfflineSpareOfAPair(t *testing.T) {
 	}
 }
 
+func TestScenarioOfflineSpareBlocksAChangeOfTheQDevicePackage(t *testing.T) {
+	s := sleepy(2, "pve1")
+	s.arbiter = true
+	onSmallSite(t, s, func(w *world, c *controller) {
+		const name, policies = "corosync-qdevice", " --arg soak=1s --arg policy=shutdown --arg containers=shutdown"
+		old := w.version("pve2", name)
+		for _, node := range s.names() {
+			update, _ := w.lab.Machine(node).Installed(name)
+			update.Version += "+u1"
+			w.lab.Machine(node).Publish(update)
+			w.must(node, "apt-get update")
+		}
+		for _, runbook := range []string{"rolling_upgrade", "rollback"} {
+			w.switchOff("pve1")
+			require.Contains(w.t, c.onSite(refused, "plan "+runbook+policies), "could fence itself")
+			w.switchOn("pve1")
+			c.onSite(done, "apply --auto-approve "+runbook+policies)
+			w.must("pve2", "corosync-quorumtool -s | grep 'Total votes: *3'")
+		}
+		require.Equal(w.t, old, w.version("pve2", name))
+	})
+}
+
 func TestScenarioOfflineNodeInTheRunbooksOfASite(t *testing.T) {
 	s := sleepy(3)
 	s.more = `accept "offline:pve1" {

@@ -105,6 +105,14 @@ func After(pattern string, facts ...Fact) Fact {
 // Limit is --limit.
 func Limit(nodes ...string) Fact { return func(c *Cluster) { c.Target.Limit = nodes } }
 
+// Skipped is a node that is off, and that the run skips.
+func Skipped(node string) Fact {
+	return All(Off(node), func(c *Cluster) { c.Target.skipped = append(c.Target.skipped, node) })
+}
+
+// OfflineNodes implements offline.Informed.
+func (t *Target) OfflineNodes() []string { return t.skipped }
+
 // Approved is the task's change in the approved plan.
 func Approved(change module.Change) Fact {
 	return func(c *Cluster) { c.Target.situation.Approved = []module.Change{change} }

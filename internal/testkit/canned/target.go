@@ -21,6 +21,7 @@ type Target struct {
 	cluster   *Cluster
 	memory    sync.Map
 	situation module.Situation
+	skipped   []string
 	declared  map[string]any
 	gates     map[string]error
 	key       transport.HostKey

@@ -47,8 +47,8 @@ func (f Facts) fencingWithoutDevice() []Verdict {
 	if ballot.Device == 0 || ballot.Quorate() || armed == "" {
 		return nil
 	}
-	saw := f.Node + " has no quorum while corosync-qdevice is upgraded; " + armed + ", so the node could fence itself"
-	v := lasting(closed(Quorum, saw, "quorum without the QDevice", quorumLook, "power the other node on for this upgrade"))
+	saw := f.Node + " has no quorum while corosync-qdevice is replaced; " + armed + ", so the node could fence itself"
+	v := lasting(closed(Quorum, saw, "quorum without the QDevice", quorumLook, "power the other node on for this run"))
 	v.Fault, v.firm = rolling.VotesProblem(f.Node), true
 	return []Verdict{v}
 }
