@@ -260,7 +260,8 @@ func (w *world) diskChanges(g guest.Guest, v guest.Volume, args moveDiskArgs) []
 			Facts:   op.Facts(g.String(), args.Disk),
 			Impact:  module.Impact{Stops: []module.Stop{{Guest: g.String()}}},
 			Undo: &module.Undo{Host: g.Node, Summary: fmt.Sprintf("start %s", g), State: g.String() + " is shut down", Command: transport.Command{
-				Script: `pct status "$1" | grep -q running || pct start "$1"`, Argv: []string{id}, Mutates: true, Timeout: 2 * time.Minute,
+				Script: guest.StartFunc + `pct status "$1" | grep -q running || start_guest pct "$1"`,
+				Argv:   []string{id}, Mutates: true, Timeout: 5 * time.Minute,
 			}},
 			Apply: func(ctx context.Context, t module.Target) error {
 				return moves.ShutDown(ctx, t, g, op, "stopped")
@@ -289,7 +290,7 @@ func speedOf(bwlimit int) guest.Speed {
 // startContainer starts a container and waits until it runs.
 func (w *world) startContainer(ctx context.Context, t module.Target, g guest.Guest) error {
 	argv := []string{"pct", "start", strconv.Itoa(g.ID)}
-	r, err := t.Detach(ctx, g.Node, module.Job{Name: fmt.Sprintf("%s-%d", argv[1], g.ID), Command: transport.Command{Argv: argv, Mutates: true}, Timeout: 5 * time.Minute})
+	r, err := t.Detach(ctx, g.Node, module.Job{Name: fmt.Sprintf("%s-%d", argv[1], g.ID), Command: g.StartCommand(0), Timeout: 5 * time.Minute})
 	if err != nil {
 		return err
 	}

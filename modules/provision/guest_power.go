@@ -142,6 +142,25 @@ func (p *planning) foreseeHA(d guest.Detail, state string, c *module.Change) err
 	return moves.Edit{Before: before, After: after, Nodes: p.nodes, Timeout: powerWait}.Foresee(p.ctx, p.t, c)
 }
 
+// callStart starts a guest through the API. If another task has just locked the guest, it waits and tries again.
+func (l *lifecycle) callStart(ctx context.Context, t module.Target, g guest.Guest) error {
+	start := guestCall(http.MethodPost, g, nil, "status", "start")
+	failure := members.Call(ctx, t, g.Node, start, nil)
+	if !guest.FailedOnLock(failure) {
+		return failure
+	}
+	err := l.await(ctx, t, g.String()+" is unlocked", func(now observed) error {
+		if now.Lock != "" {
+			return failure
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return members.Call(ctx, t, g.Node, start, nil)
+}
+
 // switchTo starts a guest or shuts it down, with its HA state if it has one, and waits until its node confirms it.
 func (l *lifecycle) switchTo(ctx context.Context, t module.Target, d guest.Detail, state string) error {
 	op := l.toState(state)
@@ -158,7 +177,7 @@ func (l *lifecycle) switchTo(ctx context.Context, t module.Target, d guest.Detai
 	case step.HAState != "":
 		_, err = members.Run(ctx, t, d.Node, strings.Join(step.Argv[:2], " "), transport.Command{Argv: step.Argv})
 	case state == stateRunning:
-		err = members.Call(ctx, t, d.Node, guestCall(http.MethodPost, d.Guest, nil, "status", "start"), nil)
+		err = l.callStart(ctx, t, d.Guest)
 	default:
 		err = l.callShutdown(ctx, t, d.Guest, "shutdown")
 	}

@@ -381,7 +381,8 @@ const startLimit = 5 * time.Minute
 
 // startScript starts a guest ($2, with the program $1) that was shut down for the node, or was left to go down with it ($5), unless it runs. One that the
 // HA manager has stopped ($3, wanted in state $4) is started by it. A shutdown that is still at work, in the unit $6, is waited for: the guest goes down yet.
-const startScript = endedScript + haStateScript + `[ -e "` + stoppedNotes + `$3" ] || [ "$5" = ` + drainrecord.StoredStays + ` ] || exit 0
+var startScript = guest.StartFunc + endedScript + haStateScript +
+	`[ -e "` + stoppedNotes + `$3" ] || [ "$5" = ` + drainrecord.StoredStays + ` ] || exit 0
 if [ -n "$4" ] && [ "$4" != ignored ]; then
 	ha-manager set "$3" --state "$4" || exit 1
 else
@@ -390,7 +391,7 @@ else
 	if [ "${managed:-ignored}" != ignored ]; then
 		echo "` + module.UndoCaveat + `$2 is left to the HA manager, in state $managed"
 	elif ! "$1" status "$2" | grep -qv -e stopped -e prelaunch; then # a paused VM is up; a backup's QEMU is not
-		"$1" start "$2" || exit 1
+		start_guest "$1" "$2" || exit 1
 		"$1" status "$2" | grep -q running || { echo "$2 was started, and does not run" >&2; exit 1; }
 	fi
 fi

@@ -4,6 +4,7 @@ import (
 	_ "embed"
 	"time"
 
+	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/shellfile"
 	"github.com/pxrun/pxrun/internal/pve/drainrecord"
@@ -16,6 +17,7 @@ import (
 // revive leaves a guest that a person has stopped or removed. One that is down on the node that it was sent to goes
 // home first: it has run there, and a stopped VM may go to an older version.
 var reviveScript = haStateScript + haManagerScript + olderScript + ordersScript +
+	"\nstart_function=" + shellescape.Quote(guest.StartFunc) + "\n" +
 	shellfile.Fill(reviveFile, "caveat", module.UndoCaveat, "stopped", stoppedNotes, "ledger", ledgerFile) + "\n"
 
 //go:embed drain_revive.sh

@@ -55,6 +55,7 @@ revive() (
 	sid=$1 id=${1#*:} home=$2 away=${3:-$2} tool=qm
 	[ "${sid%:*}" = vm ] || tool=pct
 	locate
+	if [ "$status" = prelaunch ] && on "$at" "qm config $id" | grep -q '^lock: backup'; then status=stopped; fi
 	case $status in running | paused | suspended | prelaunch | gone) exit 0 ;; esac
 	[ -n "$at" ] || down "/etc/pve does not say where it is"
 	managed=$(ha_state "$sid") || down "its HA state cannot be read"
@@ -65,7 +66,7 @@ revive() (
 		on "$at" "systemd-run --quiet --collect --wait --unit=pxrun-back-$id $tool migrate $id '$home'" 7200 >/dev/null 2>&1
 		locate
 	fi
-	said=$(on "$at" "$tool start $id" 300 2>&1 | tail -n 1)
+	said=$(on "$at" "$start_function start_guest $tool $id" 300 2>&1 | tail -n 1)
 	locate
 	[ "$status" = running ] || down "does not start on $at: $said"
 	[ "$at" = "$home" ] || echo "@caveat@$id was started on $at, and stays there"

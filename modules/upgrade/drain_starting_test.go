@@ -95,7 +95,7 @@ func TestOnlyAGuestThatWasBootingGetsASecondShutdown(t *testing.T) {
 // The backup of a stopped VM runs a QEMU without its guest.
 func TestTheQEMUOfABackupIsNoRunningGuest(t *testing.T) {
 	t.Parallel()
-	const backUp = "systemd-run --quiet vzdump 100 --storage local; sleep 1"
+	const backUp = beginBackup + "; sleep 0.001" // QEMU starts at the instant of the lock
 	for name, c := range map[string]struct {
 		ran             bool
 		policy          string

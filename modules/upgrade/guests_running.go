@@ -286,9 +286,7 @@ func (a guestsRunningArgs) changes(t module.Target, lost []lostGuest) []module.C
 // startAgain starts a guest where it is, and proves that it runs.
 func startAgain(ctx context.Context, t module.Target, g guest.Guest, within time.Duration) error {
 	since := nodeTime(ctx, t, g.Node) / 1000
-	err := runOn(ctx, t, g.Node, "start "+g.String(), transport.Command{
-		Argv: []string{g.Kind.Tool(), "start", strconv.Itoa(g.ID)}, Mutates: true, Timeout: within,
-	})
+	err := runOn(ctx, t, g.Node, "start "+g.String(), g.StartCommand(within))
 	if err != nil {
 		within = min(within, standsStill/2) // long enough for a start that somebody else has begun
 	}

@@ -15,9 +15,12 @@ import (
 )
 
 // startOnceScript starts a guest unless the boot has. A backup's lock cannot have outlived the stop of its guest.
-const startOnceScript = guest.RunningFunc + awaitBootScript + `running_guests | grep -qx "$3" && exit 0
-[ "$4" != backup ] || "$1" unlock "$2"
-exec "$1" start "$2"`
+var startOnceScript = guest.StartFunc + guest.RunningFunc + awaitBootScript + `if running_guests | grep -qx "$3"; then
+	[ "$1" = qm ] && qm status "$2" | grep -q prelaunch || exit 0 # a backup's QEMU does not run the guest
+elif [ "$4" = backup ]; then
+	"$1" unlock "$2"
+fi
+start_guest "$1" "$2"`
 
 func (r restoring) start(ctx context.Context, t module.Target, stage []guest.Guest) error {
 	const atOnce = 4 // for each node

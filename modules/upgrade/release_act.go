@@ -156,6 +156,9 @@ func (f filling) start(ctx context.Context, t module.Target, g guest.Guest, d le
 		stopped = 0
 	}
 	err := f.runStartScript(ctx, t, g, d)
+	if guest.FailedOnLock(err) && f.awaitLockingTask(ctx, t, g) {
+		err = f.runStartScript(ctx, t, g, d)
+	}
 	if failed := f.restoreHA(ctx, t, g); failed != nil {
 		return errors.Join(err, failed)
 	}
@@ -168,6 +171,18 @@ func (f filling) start(ctx context.Context, t module.Target, g guest.Guest, d le
 	}
 	f.recordDowntime(ctx, t, g, stopped)
 	return nil
+}
+
+// awaitLockingTask waits for a task that holds its lock for longer than a start may take. It reports whether the lock is gone.
+func (f filling) awaitLockingTask(ctx context.Context, t module.Target, g guest.Guest) bool {
+	site, err := moves.Read(ctx, t, f.w.actor)
+	if err != nil {
+		return false
+	}
+	if now, _ := site.Guest(g.ID); now.Lock != "" && f.w.hasStaleLock(ctx, t, now) {
+		return false
+	}
+	return emptying{node: f.node, w: f.w, args: drainArgs{Lock: f.args.Move}}.unlocked(ctx, t, g) == nil
 }
 
 func (f filling) runStartScript(ctx context.Context, t module.Target, g guest.Guest, d ledgerGuest) error {

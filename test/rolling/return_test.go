@@ -1,7 +1,9 @@
 package rolling_test
 
 import (
+	"regexp"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -88,4 +90,24 @@ func TestScenarioGuestsStayAwayFromABrokenNode(t *testing.T) {
 		w.requireOnFirstNode(100, 101, 102)
 		require.False(w.t, w.has("pve1", drainRecordFile)())
 	})
+}
+
+func TestScenarioTheFirstAdviceStartsAGuestThatIsStuckWithItsDisk(t *testing.T) {
+	for name, broken := range map[string]string{"locked": "unlock|start|migrate", "unlocked": "start|migrate"} {
+		t.Run(name, func(t *testing.T) {
+			s := three(noHA, with("reboot=never", "policy=migrate_with_disks"))
+			s.guests[2].Disks[0].Storage = "local-lvm"
+			onSmallSite(t, s, func(w *world, c *controller) {
+				w.breakWithUpdate("(pct (" + broken + ")|pvesh create)")
+				out := c.onSite(partly, strings.Join(upgradeWords(w), " ")+" --auto-approve")
+				require.Empty(w.t, w.lab.Guests().Where(102))
+				require.Regexp(w.t, `ct 102.* is down`, out)
+				w.t.Log(out)
+				advice := regexp.MustCompile(`pxrun ((apply|resume|release)\b.*)`).FindStringSubmatch(out)
+				require.NotNil(w.t, advice, out)
+				c.expect(done, append(strings.Fields(advice[1]), "--auto-approve")...)
+				w.requireOnFirstNode(100, 101, 102)
+			})
+		})
+	}
 }

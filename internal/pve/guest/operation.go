@@ -146,7 +146,9 @@ func (s Shutdown) Facts(facts ...any) []any {
 }
 
 //go:embed shutdown.sh
-var shutdownScript string
+var shutdownFile string
+
+var shutdownScript = StartFunc + shutdownFile
 
 // StillRuns is the exit status of Shutdown.Command for a guest that has not shut down.
 const StillRuns = 3
