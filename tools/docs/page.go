@@ -16,11 +16,32 @@ const header = "<!-- Generated from the declarations of the modules; do not edit
 // pageOfManual is how a module's text, which a terminal shows too, names another page.
 var pageOfManual = regexp.MustCompile("`docs/([a-z/-]+\\.md)`")
 
+// sharedOutputs is the size from which a table of outputs appears only on the page of the first module that has it.
+const sharedOutputs = 5
+
+// glossaryLinks replaces the explanations that a module's text needs in a terminal.
+var glossaryLinks = strings.NewReplacer(
+	"gate (safety check)", "[gate](../../glossary.md#checks)",
+	"gates (safety checks)", "[gates](../../glossary.md#checks)",
+	"token (a confirmation code)", "[token](../../glossary.md#checks)",
+	"drift (a difference from your files)", "[drift](../../glossary.md#plans-and-runs)",
+	"controller (the machine that runs pxrun)", "[controller](../../glossary.md#files-and-machines)",
+)
+
 // pages are all files of the reference, by name.
 func pages(all []module.Module) map[string]string {
 	files := map[string]string{"README.md": docwidth.Fit(index(all))}
+	firstWithOutputs := map[string]string{}
 	for _, m := range all {
-		files[m.Spec().Name+".md"] = docwidth.Fit(pageOfManual.ReplaceAllString(page(m), "[$0](../../$1)"))
+		text := page(m)
+		outputs := m.Outputs().OutputsMarkdown()
+		if first, repeated := firstWithOutputs[outputs]; repeated {
+			text = strings.Replace(text, ":\n\n"+outputs, fmt.Sprintf(": the same outputs as [`%s`](%[1]s.md#outputs).\n", first), 1)
+		} else if len(m.Outputs().Fields()) >= sharedOutputs {
+			firstWithOutputs[outputs] = m.Spec().Name
+		}
+		text = glossaryLinks.Replace(text)
+		files[m.Spec().Name+".md"] = docwidth.Fit(pageOfManual.ReplaceAllString(text, "[$0](../../$1)"))
 	}
 	return files
 }
