@@ -3,10 +3,12 @@ package runbooks
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/hashicorp/hcl/v2"
+	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/checks"
@@ -25,6 +27,7 @@ func (l *loader) loadAcceptances() {
 			l.report(diag.Warning("Problem accepted twice", detail, b.LabelRanges[0]))
 		}
 		l.checkAcceptedNode(a, b.LabelRanges[0])
+		l.checkAcceptedGuest(a.Name, b.LabelRanges[0])
 		l.accepted = append(l.accepted, a)
 	}
 }
@@ -58,12 +61,17 @@ func (l *loader) loadAcceptance(b *hcl.Block) checks.Acceptance {
 	content, diags := contentOf(b, acceptSchema)
 	l.report(diags)
 	a := l.attributes(content, scope{})
-	if at, ok := a.text("reason", &accepted.Reason); ok && strings.TrimSpace(accepted.Reason) == "" {
+	at, isText := a.text("reason", &accepted.Reason)
+	if (isText && strings.TrimSpace(accepted.Reason) == "") || a.isNull("reason") {
 		l.report(diag.Error(diag.InvalidValue, "The argument \"reason\" must explain why the problem is accepted.", at))
 	}
 	if at, ok := a.text("until", &accepted.Until); ok {
 		if _, err := time.Parse(time.DateOnly, accepted.Until); err != nil {
-			l.report(diag.Error(diag.InvalidValue, fmt.Sprintf(`The argument "until" must be a date such as "2027-02-01", not %q.`, accepted.Until), at))
+			detail := fmt.Sprintf(`The argument "until" must be a date such as "2027-02-01", not %q.`, accepted.Until)
+			if _, subtracts := content.Attributes["until"].Expr.(*hclsyntax.BinaryOpExpr); subtracts {
+				detail = `Put the date in quotes, as in until = "2027-02-01". Without quotes, HCL subtracts the numbers.`
+			}
+			l.report(diag.Error(diag.InvalidValue, detail, at))
 		}
 	}
 	a.flag("intermittent", &accepted.Intermittent)
@@ -71,4 +79,27 @@ func (l *loader) loadAcceptance(b *hcl.Block) checks.Acceptance {
 		accepted.Cluster = l.nameReference(attr.Expr, "cluster", l.decls.clusters.order, "Specify the cluster with cluster = cluster.NAME.")
 	}
 	return accepted
+}
+
+// isNull reports whether an argument is present and null.
+func (a attributes) isNull(name string) bool {
+	attr, given := a.from[name]
+	return given && a.eval(attr.Expr).IsNull()
+}
+
+// checkAcceptedGuest warns of a name that has a bare ID in the place of a guest, and so matches no problem.
+func (l *loader) checkAcceptedGuest(name string, at hcl.Range) {
+	parts := strings.Split(name, ":")
+	for _, form := range checks.EntryFor(name).Forms {
+		i := slices.Index(strings.Split(form, ":"), "GUEST")
+		if i < 0 || i >= len(parts) {
+			continue
+		}
+		if _, err := strconv.Atoi(parts[i]); err == nil {
+			before, after := strings.Join(parts[:i], ":"), strings.Join(parts[i:], ":")
+			detail := fmt.Sprintf("%q matches no problem. Did you mean %q or %q?", name, before+":vm"+after, before+":ct"+after)
+			l.report(diag.Warning("Guest without its type", detail, at))
+			return
+		}
+	}
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
@@ -16,11 +17,16 @@ import (
 type StaleAcceptance struct {
 	checks.Acceptance
 	Expired bool `json:"expired"`
+	// similar is a current problem whose name was probably meant.
+	similar string
 }
 
 func (s StaleAcceptance) String() string {
 	if s.Expired {
 		return fmt.Sprintf("the acceptance of %s expired after %s (%s)", s.Name, s.Until, s.Reason)
+	}
+	if s.similar != "" {
+		return fmt.Sprintf("no problem has the accepted name %s; did you mean %s?", s.Name, s.similar)
 	}
 	return fmt.Sprintf("the accepted problem %s is gone (%s)", s.Name, s.Reason)
 }
@@ -29,6 +35,9 @@ func (s StaleAcceptance) String() string {
 func (s StaleAcceptance) Remedy() string {
 	if s.Expired {
 		return "fix the problem and remove the accept block at " + s.Place + ", or extend the block's expiry date"
+	}
+	if s.similar != "" {
+		return "correct the name in the accept block at " + s.Place
 	}
 	if checks.CheckOf(s.Name) == checks.Offline {
 		return "remove the accept block at " + s.Place + ", or set intermittent = true in the block if the node is often powered off"
@@ -46,10 +55,24 @@ func StaleAcceptances(all []checks.Acceptance, clusters []string, reports []Repo
 		}
 		gone := len(reports) > 0 && a.SeenByStatus() && !slices.ContainsFunc(clusters, possibleIn)
 		if (gone && !a.Intermittent) || a.Expired(now) {
-			stale = append(stale, StaleAcceptance{Acceptance: a, Expired: a.Expired(now)})
+			stale = append(stale, StaleAcceptance{Acceptance: a, Expired: a.Expired(now), similar: similarProblem(a.Name, reports)})
 		}
 	}
 	return stale
+}
+
+// similarProblem finds a problem whose name differs only in case or in the guest's type. A name with another ID or
+// node is not similar: that is another problem, which nobody has accepted.
+func similarProblem(name string, reports []Report) string {
+	untyped := strings.NewReplacer(":vm", ":", ":ct", ":")
+	for _, r := range reports {
+		for _, f := range r.Problems(checks.Policy{}) {
+			if other := f.Problem().Name(); other != name && strings.EqualFold(untyped.Replace(other), untyped.Replace(name)) {
+				return other
+			}
+		}
+	}
+	return ""
 }
 
 // mayHave reports whether the cluster has an acceptance's problem, at any level, or could have it unseen.
