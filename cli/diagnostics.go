@@ -27,6 +27,9 @@ func (a *app) writeProblems(problems diag.List) error {
 	}
 	if !a.global.json {
 		return output.Masked(a.Err, &a.secrets, a.lookOn(a.ErrTerminal), func(w io.Writer, l report.Look) error {
+			if a.global.verbose == 0 {
+				return report.MergedDiagnostics(w, problems, a.source, l)
+			}
 			return report.Diagnostics(w, problems, a.source, l)
 		})
 	}

@@ -17,14 +17,18 @@ import (
 
 func newRunsCommand(a *app) *cobra.Command {
 	var most int
+	var all bool
 	var o runOptions
 	cmd := &cobra.Command{
 		Use: "runs", Short: "List, show, follow or cancel runs",
 		Long: long(`Lists the runs in the state folder, newest first. With -i, it also lists the runs that are recorded on the site's nodes.
-In a site's folder, or with -i, the column "site" marks the runs of other sites.
+
+A terminal shows short IDs, which all commands accept. In a site's folder, or with -i, it shows only the runs of that site.
+With -v or in a pipe, the list has full IDs and all runs, and the column "site" marks the runs of other sites.
+
 For the details of a run, use "pxrun runs show RUN".`, exitOK),
 		Args: checked(cobra.NoArgs),
-		RunE: func(cmd *cobra.Command, _ []string) error { return runRunsList(cmd.Context(), a, o, most) },
+		RunE: func(cmd *cobra.Command, _ []string) error { return runRunsList(cmd.Context(), a, o, most, all) },
 	}
 	list := &cobra.Command{
 		Use: "list", Short: "List runs",
@@ -49,6 +53,9 @@ with -i, that is the last run of this site.`, exitOK),
 		},
 	}
 	cmd.PersistentFlags().IntVar(&most, "limit", 20, "maximum number of runs to list; 0 lists all runs")
+	for _, lister := range []*cobra.Command{cmd, list} {
+		lister.Flags().BoolVar(&all, "all", false, "in a terminal, also list the runs of other sites")
+	}
 	o.recordFlags(cmd.PersistentFlags())
 	cmd.AddCommand(list, show, newFollowCommand(a, &o), newCancelCommand(a, &o), newHandOverCommand(a, &o))
 	return cmd
@@ -63,10 +70,14 @@ type runObject struct {
 	OtherSite bool `json:"other_site,omitempty"`
 }
 
-func runRunsList(ctx context.Context, a *app, o runOptions, most int) error {
+func runRunsList(ctx context.Context, a *app, o runOptions, most int, all bool) error {
 	store, err := a.runs(ctx, o, "")
 	if err != nil {
 		return err
+	}
+	brief := a.OutTerminal && a.global.verbose == 0 && !a.global.json
+	if brief && !all {
+		return a.writeRunsOfSite(store, most)
 	}
 	runs, err := store.Newest(most)
 	if err != nil {
@@ -81,8 +92,11 @@ func runRunsList(ctx context.Context, a *app, o runOptions, most int) error {
 		return nil
 	}
 	if len(runs) == 0 {
-		_, err := fmt.Fprintln(a.Out, "There are no runs yet.")
+		_, err := fmt.Fprintln(a.Out, noRuns)
 		return err
+	}
+	if brief {
+		return a.writeBriefRuns(store, runs)
 	}
 	rows := make([][]string, len(runs))
 	for i, r := range runs {
@@ -90,19 +104,7 @@ func runRunsList(ctx context.Context, a *app, o runOptions, most int) error {
 		if r.Ended != nil {
 			changes, took = fmt.Sprint(r.Ended.Changes), report.Duration(r.Elapsed())
 		}
-		status := r.Status()
-		if q, waits := store.Waiting(r.ID); waits {
-			status = "waiting for approval to start " + q.Hosts()
-			if q.Handover {
-				status = "waiting for manual work on " + q.Host
-			} else if q.Asks != "" {
-				first, _, _ := strings.Cut(strings.TrimSpace(q.Asks), "\n")
-				status = "waiting for confirmation: " + report.Clean(first)
-			}
-		}
-		if label := r.RollbackLabel(); label != "" {
-			status += ", " + label
-		}
+		status := describeRunStatus(store, r)
 		if r.OutputRemoved {
 			status += " (output removed)"
 		}
@@ -121,7 +123,25 @@ func runRunsList(ctx context.Context, a *app, o runOptions, most int) error {
 			rows[i] = append(rows[i], map[bool]string{true: "this", false: "other"}[store.InScope(r.ID)])
 		}
 	}
-	return report.Table(a.Out, head, rows, a.look(), "by", "time", "changes", "cluster")
+	return report.Table(a.Out, head, rows, a.look())
+}
+
+// describeRunStatus is the status of a run, with its open question or its rollback.
+func describeRunStatus(store *journal.Store, r journal.Info) string {
+	status := r.Status()
+	if q, waits := store.Waiting(r.ID); waits {
+		status = "waiting for approval to start " + q.Hosts()
+		if q.Handover {
+			status = "waiting for manual work on " + q.Host
+		} else if q.Asks != "" {
+			first, _, _ := strings.Cut(strings.TrimSpace(q.Asks), "\n")
+			status = "waiting for confirmation: " + report.Clean(first)
+		}
+	}
+	if label := r.RollbackLabel(); label != "" {
+		status += ", " + label
+	}
+	return status
 }
 
 func runRunsShow(ctx context.Context, a *app, o runOptions, word string) error {

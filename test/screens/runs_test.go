@@ -23,6 +23,13 @@ func TestTenRuns(t *testing.T) {
 			s.run(engine.ExitDone, "apply rotate_all_logs --auto-approve")
 		}
 		s.run(engine.ExitFailed, "apply broken --auto-approve")
-		s.run(engine.ExitDone, "runs").expectLong("runs")
+		s.run(engine.ExitDone, "runs").expect("runs")
+
+		id := s.runIDs()[9]
+		s.run(engine.ExitDone, "runs show "+id[len(id)-6:])
+		s.write("../other/site.hcl", `host "web" { address = "192.0.2.50" }`)
+		s.t.Chdir("../other")
+		s.run(engine.ExitDone, "runs").expect("runs-of-other-sites")
+		s.run(engine.ExitDone, "runs --all --limit 2").expect("runs-all")
 	})
 }

@@ -45,6 +45,11 @@ func (s *Store) allIDs() ([]string, error) {
 
 // Newest is like List, but includes the archive and reads only the newest n runs; 0 means all.
 func (s *Store) Newest(n int) ([]Info, error) {
+	return s.NewestWhere(n, func(string) bool { return true })
+}
+
+// NewestWhere is Newest for the runs that match.
+func (s *Store) NewestWhere(n int, match func(id string) bool) ([]Info, error) {
 	ids, err := s.allIDs()
 	if err != nil {
 		return nil, err
@@ -53,6 +58,9 @@ func (s *Store) Newest(n int) ([]Info, error) {
 	for _, id := range slices.Backward(ids) {
 		if n > 0 && len(runs) == n {
 			break
+		}
+		if !match(id) {
+			continue
 		}
 		if info, err := s.holding(id).info(id); err == nil {
 			runs = append(runs, info)
