@@ -82,6 +82,9 @@ func (a *app) applyDetached(cmd *cobra.Command, o runOptions, r controller.Reque
 	return a.startDetached(cmd, background.Order{Request: r})
 }
 
+// savedPlanFlags are the flags whose values a saved plan contains.
+var savedPlanFlags = []string{"cluster", "limit", "tags", "skip-tags", "only", "accept"}
+
 // applyRequest reads the words of apply: a saved plan, or a runbook and paths.
 func (o *runOptions) applyRequest(a *app, cmd *cobra.Command, args []string) (r controller.Request, err error) {
 	var saved *controller.SavedPlan
@@ -99,7 +102,7 @@ func (o *runOptions) applyRequest(a *app, cmd *cobra.Command, args []string) (r 
 	if a.labByVariable && !saved.Lab {
 		return r, invalid("%s was planned on the real hosts, so it cannot be applied with --lab", args[0])
 	}
-	for _, flag := range []string{"cluster", "limit", "tags", "skip-tags", "only", "accept"} {
+	for _, flag := range savedPlanFlags {
 		if cmd.Flags().Changed(flag) {
 			return r, invalid("--%s is part of the saved plan and cannot be specified again", flag)
 		}

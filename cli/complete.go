@@ -239,6 +239,7 @@ func (c complete) labHosts(cmd *cobra.Command, args []string) []string {
 // completions tells cobra what may stand where.
 func completions(a *app, root *cobra.Command) {
 	c := complete{a}
+	c.registerValues(root)
 	oneSchedule := c.words(first(c.schedules), false)
 	for path, list := range map[string]cobra.CompletionFunc{
 		"plan": c.words(c.runbooks, true), "apply": c.words(c.runbooks, true), "resume": c.words(first(c.runs), false), "release": c.words(c.released, false),
@@ -247,6 +248,7 @@ func completions(a *app, root *cobra.Command) {
 		"lab guest add": c.words(c.labHosts, false), "lab guest remove": c.words(c.labHosts, false),
 		"schedule list": c.words(c.schedules, false), "schedule next": c.words(c.schedules, false), "schedule plan": oneSchedule, "schedule run": oneSchedule,
 		"schedule pause": oneSchedule, "schedule resume": oneSchedule, "schedule approve": oneSchedule,
+		"rehearse": c.words(c.runbooks, true), "drift": c.words(c.runbooks, true),
 		"run": luaFiles, "gate": c.gateArguments, "runbooks args": c.words(c.runbooks, false), "maintenance": c.words(c.labHosts, false),
 	} {
 		if cmd, rest, err := root.Find(strings.Fields(path)); err == nil && len(rest) == 0 {
@@ -256,6 +258,7 @@ func completions(a *app, root *cobra.Command) {
 	for _, cmd := range root.Commands() {
 		for flag, list := range map[string]cobra.CompletionFunc{
 			"limit": c.separated(c.hosts), "tags": c.separated(c.tags), "skip-tags": c.separated(c.tags), "cluster": c.separated(c.clusters),
+			"fault":   c.faultFlag,
 			"example": c.words(exampleNames, false), "only": c.words(c.tasks, false), "on-doubt": c.words(doubtChoices, false),
 		} {
 			if cmd.Flags().Lookup(flag) != nil {

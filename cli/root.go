@@ -80,8 +80,10 @@ func (a *app) main(ctx context.Context, args []string) int {
 	root := newRootCommand(a)
 	if len(args) > 0 && strings.HasPrefix(args[0], cobra.ShellCompRequestCmd) {
 		completions(a, root) // cobra never lets go of them, nor of what they know
+	} else {
+		args = expandOneDash(root, args)
 	}
-	root.SetArgs(oneDash(args))
+	root.SetArgs(args)
 	root.SetIn(a.In)
 	root.SetOut(a.Out)
 	root.SetErr(a.Err)
@@ -96,10 +98,10 @@ func (a *app) main(ctx context.Context, args []string) int {
 	cmd, err := root.ExecuteContextC(ctx)
 	if err = cmp.Or(err, a.helpErr); err != nil {
 		a.global.json = a.global.json || wantsJSON(args)
-		if cmd == root && slices.Contains(args, "--lab") {
-			a.onLab.Store(true) // the hint for an unknown command must not lead to the real hosts
+		if a.command == "" && slices.Contains(args, "--lab") {
+			a.onLab.Store(true) // the hint for an unknown command or flag must not lead to the real hosts
 		}
-		a.fail(cmd, err)
+		a.failWithCorrection(ctx, cmd, args, err)
 	}
 	if a.logFile != nil {
 		a.logger.Debug("end", "command", cmd.CommandPath(), "exit", exitCode(err))

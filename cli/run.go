@@ -1,8 +1,6 @@
 package cli
 
 import (
-	"slices"
-
 	"github.com/pxrun/pxrun/internal/app/controller"
 	"github.com/pxrun/pxrun/internal/app/luafile"
 	"github.com/spf13/cobra"
@@ -85,18 +83,4 @@ func (o *runOptions) takeScript(words []string) ([]string, error) {
 
 func needsDeclaration(what, file string) error {
 	return invalid("%s needs a runbook that is declared in the site.\nDeclare the script, and use that name: runbook \"NAME\" { script = %q }", what, file)
-}
-
-// oneDash lets --check be written with one dash.
-func oneDash(args []string) []string {
-	args = slices.Clone(args)
-	for i, arg := range args {
-		if arg == "--" {
-			break
-		}
-		if arg == "-check" {
-			args[i] = "--check"
-		}
-	}
-	return args
 }

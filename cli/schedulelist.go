@@ -29,7 +29,8 @@ the recent runs of that schedule. Undelivered notifications are listed under the
 				return err
 			}
 			if len(all) == 0 {
-				a.note("the site has no schedule block. To create an example, run this command in an empty folder: pxrun init --example nightly-upgrade")
+				a.note(cmp.Or(controller.OmittedFilesHint(o.request(a), a.command+a.stateFlag()),
+					"the site has no schedule block. To create an example, run this command in an empty folder: pxrun init --example nightly-upgrade"))
 			}
 			s.AddHolds(ctx, all)
 			code, shown := exitOK, map[string]bool{}

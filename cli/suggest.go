@@ -9,10 +9,8 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/diag"
-	"github.com/pxrun/pxrun/internal/base/input"
 	"github.com/pxrun/pxrun/runbooks/stock"
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 )
 
 // wantSubcommands makes every command that has subcommands explain a word that is none of them.
@@ -30,9 +28,6 @@ func wantSubcommands(cmd *cobra.Command) {
 			return err
 		}
 		hint := didYouMean(args[0], commandNames(cmd))
-		if verb := describes[cmd.Name()]; hint == "" && verb != "" {
-			hint = fmt.Sprintf("\nDid you mean: %s %s %s", cmd.CommandPath(), verb, args[0])
-		}
 		return invalid("unknown command %q of %s%s\nSee: %s --help", args[0], commandName(cmd), hint, cmd.CommandPath())
 	}
 }
@@ -85,8 +80,8 @@ func commandNames(cmd *cobra.Command) []string {
 	return names
 }
 
-// runbookHint shows how to run the built-in runbook that a word names or means. It is empty for other words.
-func runbookHint(word string) string {
+// builtInRunbookFor is the built-in runbook that a word names or means. It is empty for other words.
+func builtInRunbookFor(word string) string {
 	name := strings.ReplaceAll(word, "-", "_")
 	if name == "upgrade" || name == "update" {
 		name = "rolling_upgrade"
@@ -94,7 +89,7 @@ func runbookHint(word string) string {
 	if !slices.Contains(stock.Names(), name) {
 		return ""
 	}
-	return fmt.Sprintf("\nDid you mean the built-in runbook %[1]s?\nTo see its plan: pxrun plan %[1]s\nTo run it: pxrun apply %[1]s", name)
+	return name
 }
 
 // unknownCommand explains a word that is no command.
@@ -102,29 +97,20 @@ func unknownCommand(root *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
 	}
-	if input.HasSuffix(args[0], ".hcl") {
-		return invalid("unknown command %q\nDid you mean: pxrun apply %s", args[0], args[0])
-	}
-	if hint := runbookHint(args[0]); hint != "" {
-		return invalid("unknown command %q%s", args[0], hint)
+	if name := builtInRunbookFor(args[0]); name != "" {
+		return invalid("unknown command %q\n%s is a built-in runbook. See: pxrun apply --help", args[0], name)
 	}
 	return invalid("unknown command %q%s\nSee: pxrun --help", args[0], didYouMean(args[0], commandNames(root)))
 }
 
 // flagError explains a flag that a command does not have, or a value that it does not take.
 func flagError(cmd *cobra.Command, err error) error {
-	if words := cmd.Flags().Args(); !cmd.HasParent() && len(words) > 0 && runbookHint(words[0]) != "" {
+	if words := cmd.Flags().Args(); !cmd.HasParent() && len(words) > 0 {
 		return unknownCommand(cmd, words) // "pxrun upgrade --lab": the command is the mistake, not the flag
 	}
 	hint := ""
 	if given, ok := strings.CutPrefix(err.Error(), "unknown flag: --"); ok {
-		var names []string
-		cmd.Flags().VisitAll(func(f *pflag.Flag) { // parsing has added the inherited ones
-			if !f.Hidden {
-				names = append(names, f.Name)
-			}
-		})
-		if name := diag.Suggest(given, names); name != "" {
+		if name := diag.Suggest(given, flagNames(cmd)); name != "" && given != "no-"+name {
 			hint = "\nDid you mean: --" + name
 		}
 	}

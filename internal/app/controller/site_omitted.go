@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
@@ -29,6 +30,23 @@ func omittedFiles(r Request) []string {
 	}
 	site := readOutline(r.Files...)
 	return lists.Filter(beside, func(file string) bool { return readOutline(file).extends(site) })
+}
+
+// OmittedFilesHint names the site's files that a request does not read, and repeats a command with the site's folder.
+// It is empty if the request reads all files.
+func OmittedFilesHint(r Request, command string) string {
+	files := omittedFiles(r)
+	if len(files) == 0 {
+		return ""
+	}
+	var paths []string
+	for _, path := range r.Files {
+		if isRegularFile(path) {
+			path = filepath.Dir(path)
+		}
+		paths = lists.AppendNew(paths, shellescape.Quote(path))
+	}
+	return fmt.Sprintf("this command does not read %s.\n  Use: pxrun %s -i %s", strings.Join(files, ", "), command, strings.Join(paths, " -i "))
 }
 
 // warnOfOmittedFiles warns once, also if the command works on several clusters.

@@ -61,6 +61,9 @@ func Check(ctx context.Context, c *controller.Controller, site controller.Reques
 	}
 	enabled, _ := s.Schedules() // no name, so no unknown one
 	if len(enabled) == 0 {
+		if hint := controller.OmittedFilesHint(site, "schedule check"); hint != "" {
+			return s.checkUnscheduled(ctx), controller.Invalid("%s", hint)
+		}
 		return s.checkUnscheduled(ctx),
 			controller.Invalid("the site has no schedule block.\nSee docs/reference/schedules.md, or create an example in an empty folder: pxrun init --example nightly-upgrade")
 	}
