@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/base/wait"
+	"github.com/pxrun/pxrun/internal/pve/forms"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
@@ -27,6 +28,8 @@ type NodeState struct {
 	// Unread are reads that failed although the thing is there, with the reason, by the name of the read. A gate that
 	// rests on one of them counts as closed.
 	frame.Unread
+	// NotUnderstood is the output of an unknown form in all answers that came with the state.
+	NotUnderstood forms.List
 
 	UID             int
 	FQDN            string
@@ -111,7 +114,7 @@ func ReadCluster(ctx context.Context, hosts []string, o Options, connect func(ct
 
 // NodeOf makes a state of the answers to NodeReads.
 func NodeOf(host string, frames frame.Answers) NodeState {
-	s := NodeState{Host: host, Unread: map[string]string{}}
+	s := NodeState{Host: host, Unread: map[string]string{}, NotUnderstood: frames.NotUnderstood()}
 	p := parser{frames, &s}
 	p.identity()
 	p.system()
@@ -136,6 +139,8 @@ func (p parser) text(name string, okay ...int) ([]byte, bool) {
 		return nil, false
 	case f.RC == 0 || slices.Contains(okay, f.RC):
 		return f.Text, true
+	case p.NotUnderstood.Has(name):
+		p.Unread[name] = string(f.Text)
 	case f.Hung():
 		p.Unread[name] = "no response within the time limit"
 	case f.RC == 126:

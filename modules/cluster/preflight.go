@@ -174,6 +174,9 @@ func planPreflight(ctx context.Context, t module.Target, args preflightArgs, now
 		site.hosts = append(site.hosts, h)
 	}
 	found := site.check(args)
+	for _, s := range site.states {
+		found = withUnread(found, s.Host, s.NotUnderstood)
+	}
 	clocks, err := readClocks(ctx, t, names, now)
 	if err != nil {
 		return err

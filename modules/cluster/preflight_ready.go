@@ -18,6 +18,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/forms"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/function"
 	"github.com/pxrun/pxrun/internal/pve/health"
@@ -77,7 +78,7 @@ func (v siteView) ready(ctx context.Context, t module.Target, args preflightArgs
 	for _, n := range nodes {
 		n.members, n.inactive = pve.NewestConf(v.states).Names(), inactive
 		n.users = users
-		found = append(found, n.judge(args)...)
+		found = append(found, withUnread(n.judge(args), n.host, n.answers.NotUnderstood())...)
 	}
 	if args.Backups > 0 {
 		found = append(found, v.backups(ctx, t, nodes, args.Backups)...)
@@ -188,6 +189,8 @@ func (n readyNode) storages(full int) []problem {
 		return lists.Map(n.hanging(), func(id string) problem { return bad(id, hangs, repair) })
 	case late:
 		return []problem{bad("unread", hangs, repair)}
+	case forms.In(n.unlisted) != nil:
+		return withUnread(nil, n.host, forms.In(n.unlisted))
 	case n.unlisted != nil:
 		unread := bad("unread", n.unlisted.Error(), "")
 		unread.is.Causes = append(unread.is.Causes, checks.Problem{Check: function.Check, Node: n.host, Subject: function.API})

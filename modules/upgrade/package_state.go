@@ -51,7 +51,7 @@ func readUnbound(ctx context.Context, t module.Target, host string) (packages.St
 		return packages.State{}, err
 	}
 	s, err := packages.Read(r)
-	return afterHousekeeping(t, host, s), err
+	return afterHousekeeping(t, host, s), gates.RefuseUnread(host, err)
 }
 
 // refused turns objections into refusals.

@@ -88,7 +88,7 @@ func readNodePackages(ctx context.Context, t module.Target) ([]packages.Node, er
 			return n, err
 		}
 		if n.State, err = packages.Read(r[0]); err != nil {
-			return n, fmt.Errorf("%s: %w", h.Name, err)
+			return n, gates.RefuseUnread(h.Name, fmt.Errorf("%s: %w", h.Name, err))
 		}
 		n.State = minorUpgrade.Bind(t, h.Name, afterHousekeeping(t, h.Name, n.State))
 		preview, _ := frame.Split(r[1]) // it only adds a warning

@@ -74,9 +74,14 @@ var upkeepChecks = []Entry{
 	{Name: "schedule", Forms: []string{"schedule:NAME", "schedule:NAME:paused"}, Accept: ByPattern},
 }
 
-// preflightChecks are made only by the module preflight.
+// preflightChecks are made only by the module preflight, except that any task can report unread output.
 var preflightChecks = []Entry{
-	{Name: "read", Forms: []string{"read:NODE:WHAT"}, Accept: ByFullName},
+	{
+		Name: "read", Forms: []string{"read:NODE:WHAT"}, Accept: ByFullName, Levels: []string{"essential"}, NeverFrom: 2,
+		Outage: []string{
+			"read:NODE:udevadm", "read:NODE:ifquery", "read:NODE:grub-fstest", "read:NODE:efibootmgr", "read:NODE:fsck.fat", "read:NODE:dkms",
+		},
+	},
 	{Name: "count", Forms: []string{"count"}, Accept: ByFullName},
 	{Name: "root", Forms: []string{"root:NODE"}},
 	{

@@ -12,6 +12,10 @@ link_files() {
 	done
 	grep -sv '^#' /dev/null "$@" | sed 's/^/line /'
 }
+# expect PATTERN TEXT reports output of udevadm that lacks the pattern.
+expect() {
+	case $2 in ''|*$1*) ;; *) printf '%s\n' "$2" | sed 's/^/unread udevadm /';; esac
+}
 for d in /sys/class/net/*; do
 	[ -e "$d/device" ] || continue
 	echo "card ${d##*/}"
@@ -25,8 +29,12 @@ for d in /sys/class/net/*; do
 		link_files
 	fi
 	udevadm info -q property "$d" 2>/dev/null | sed 's/^ID_NET_NAME_FROM_DATABASE=/ID_NET_NAME_FROM_DATABASE /; s/^[^ ]*=/property &/'
-	udevadm test-builtin net_id "$d" 2>/dev/null | sed 's/=/ /'
-	l=$(udevadm test-builtin --action=$a net_setup_link "$d" 2>/dev/null | sed -n 's/^ID_NET_LINK_FILE=//p')
+	said=$(udevadm test-builtin net_id "$d" 2>/dev/null)
+	expect 'ID_NET_*=' "$said"
+	printf '%s\n' "$said" | sed 's/=/ /'
+	said=$(udevadm test-builtin --action=$a net_setup_link "$d" 2>/dev/null)
+	case $said in *.link*) expect ID_NET_LINK_FILE=/ "$said";; *) expect 'ID_NET_*=' "$said";; esac
+	l=$(printf '%s\n' "$said" | sed -n 's/^.*ID_NET_LINK_FILE=//p')
 	[ -f "$l" ] || continue
 	echo "link $l"; echo "action $a"
 	grep -hsE '^[[:space:]]*Name(Policy)? *=' "$l" "$l".d/*.conf "/etc/systemd/network/${l##*/}".d/*.conf | sed 's/=/ /'

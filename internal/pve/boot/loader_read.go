@@ -19,7 +19,11 @@ fi
 if [ -s /etc/kernel/proxmox-boot-uuids ]; then
 for u in $(cat /etc/kernel/proxmox-boot-uuids); do
 echo "esp $u"
-fsck.fat -n -l "/dev/disk/by-uuid/$u" 2>/dev/null | awk -v u="$u" '/^Checking file / && !/\.(mod|MOD)/ { print "file:" u, $3 }'
+fsck.fat -n -l "/dev/disk/by-uuid/$u" 2>/dev/null | awk -v u="$u" '/^Checking file / && !/\.(mod|MOD)/ { print "file:" u, $3; n++ }
+NF && !/^fsck/ && first == "" { first = $0 }
+/^fsck/ { known = 1 }
+/ clusters$/ && !/ 0 files/ { known = 0 }
+END { if (!n && !known && first != "") print "unread fsck.fat", first }'
 done
 exit 0
 fi

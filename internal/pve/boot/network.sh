@@ -4,10 +4,35 @@ printf '%s\n' "$files" | sed 's/^/conf /'
 # ifquery -c does not miss an address whose stanza is gone, so those by which the node is known are looked for in $1.
 loses() {
 	for a in $(ip -o addr show | awk '/scope global/ && !/dynamic/ { sub(/\/.*/, "", $4); print $4 }'); do
-		if grep -qswF "$a" /etc/hosts /etc/corosync/corosync.conf && ! grep -qswF "$a" /etc/frr/frr.conf; then
+		if grep -qswF "$a" /etc/hosts /etc/corosync/corosync.conf && ! grep -qswF "$a" /etc/frr/frr.conf /etc/keepalived/keepalived.conf; then
 			printf '%s\n' "$1" | grep -qwiF "$a" || echo "loses $a"
 		fi
 	done
+}
+# foreign INTERFACE ADDRESS succeeds for a running address that ifupdown2 did not set, as from SLAAC, keepalived or a hook.
+# An address that was only removed from the files is still in ifupdown2's saved state.
+foreign() {
+	ip -o addr show dev "$1" 2>/dev/null | grep -qF -e " $2 " -e " ${2%/*} peer " || return 1
+	printf '%s\n' "$files" | grep -E '^[[:space:]]*(pre-|post-)?up[[:space:]].* a(ddr|ddress)? (add|replace) ' |
+		grep -qwiF "${2%/*}" ||
+		! grep -aqswiF "${2%/*}" /run/network/ifstatenew /var/tmp/network/ifstatenew
+}
+# differs prints the interfaces that fail the check in $1 for another reason than a foreign address.
+differs() {
+	printf '%s\n' "$1" | awk '
+		$1 == "iface" { if (bare) print name; name = $2; failed = /\[fail\]/; bare = failed; next }
+		failed && /\[fail\]/ { bare = 0; if ($1 == "address") print name, $2; else print name }
+		END { if (bare) print name }' | while read -r name a; do
+		if [ -z "$a" ] || ! foreign "$name" "$a"; then echo "differs $name"; fi
+	done | sort -u
+}
+# unknown prints the first line of ifquery's output if that has no interface, or else the first unknown verdict.
+unknown() {
+	printf '%s\n' "$1" | awk '
+		NF && first == "" { first = $0 }
+		$1 == "iface" { known = 1 }
+		$1 == "iface" && /\[[A-Za-z]+\]/ && !/\[(pass|fail|unknown)\]/ && odd == "" { odd = $0 }
+		END { if (!known) odd = first; if (odd != "") print "unread ifquery", odd }'
 }
 # plain succeeds if the files have no range, pattern or template, and include no other file.
 plain() {
@@ -33,7 +58,11 @@ elif ! checked=$(ifquery -c -a 2>/dev/null) || ! passed=$(printf '%s\n' "$checke
 	! plain || [ -n "$(loses "$passed")" ]; then
 	if expanded=$(ifquery -a 2>&1); then k=conf; else k=broken; fi
 	printf '%s\n' "$expanded" | sed "s/^/$k /"
-	printf '%s\n' "$checked" | awk '$1 == "iface" && /\[fail\]/ { print "differs", $2 }'
+	differs "$checked"
+	if [ $k = conf ] && [ -n "$checked" ]; then
+		unknown "$checked"
+		if unknown "$expanded" | grep .; then expanded=$files; fi
+	fi
 	loses "$expanded" | while read -r _ a; do
 		echo "loses $a"
 		grep -qswF "$a" /etc/corosync/corosync.conf || continue

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/internal/pve/forms"
 	"github.com/pxrun/pxrun/internal/pve/major"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 )
@@ -41,6 +42,12 @@ func (s State) Proofs() []Proof {
 	}
 	if s.system.has("encrypted") {
 		proofs = append(proofs, Proof{"crypttab", "systemd can open the volumes of /etc/crypttab", "dpkg -l systemd-cryptsetup", s.proveCrypttab()})
+	}
+	for i := range proofs {
+		proofs[i].Findings = s.withoutGuesses(proofs[i].Findings)
+	}
+	if len(s.unread) > 0 {
+		proofs = append(proofs, Proof{"unread output", forms.Want, s.unread[0].Look(), s.unreadFindings()})
 	}
 	return proofs
 }

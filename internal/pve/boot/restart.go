@@ -28,7 +28,7 @@ type Ahead struct {
 
 var (
 	// anyHost are the findings that hold on a host without Proxmox VE too.
-	anyHost = lazy.Compile(`^(kernel:|fstab:|btrfs:|ssh:|nic:.*:renamed$|network:(pending|unapplied)$)`)
+	anyHost = lazy.Compile(`^(kernel:|fstab:|btrfs:|ssh:|unread:(udevadm|fsck)|nic:.*:renamed$|network:(pending|unapplied)$)`)
 	// reinstalled are the findings that an installation makes or removes.
 	reinstalled = lazy.Compile(`^(dpkg$|boot:(menu|grub)$|crypttab:|initramfs:)`)
 	// unchanged are the findings with which the node has booted before, or which name a risk that nothing can test.
@@ -67,7 +67,7 @@ func (s State) Restart(ahead Ahead) []Proof {
 		}
 	}
 	return append(proofs,
-		Proof{"updates", "the node can still boot after the updates", "dkms status; efibootmgr -v; findmnt /boot/efi", s.foresee(ahead)},
+		Proof{"updates", "the node can still boot after the updates", "dkms status; efibootmgr -v; findmnt /boot/efi", s.withoutGuesses(s.foresee(ahead))},
 		Proof{"Ceph", "no unfinished upgrade of Ceph", "ceph versions; dpkg-query -W ceph-base", s.proveCeph()})
 }
 
@@ -158,5 +158,5 @@ func Pending(answers frame.Answers, kernels packages.Boot) ([]major.Finding, err
 	s.Boot = kernels
 	found := slices.Concat(s.proveKernel(), s.cardFindings(false), s.network.findings(), s.network.sdn(s.network.has("commits")),
 		s.provePartitions(), s.proveSystem())
-	return slices.DeleteFunc(found, func(f major.Finding) bool { return f.Kind == major.Note || s.bootsAnyway(f.Name) }), nil
+	return slices.DeleteFunc(s.withoutGuesses(found), func(f major.Finding) bool { return f.Kind == major.Note || s.bootsAnyway(f.Name) }), nil
 }

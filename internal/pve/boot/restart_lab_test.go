@@ -19,6 +19,13 @@ func TestEditsThatWaitForTheNextBoot(t *testing.T) {
 		moved = "s/192.0.2.11/192.0.2.99/"
 
 		loseESP = "rm /dev/disk/by-uuid/3C2A-91F4"
+		// After a harmless edit, ifquery -c fails for one address.
+		surplus = `echo '# a comment' >>$i; mkdir -p /usr/local/sbin; cat >/usr/local/sbin/ifquery <<'END'
+#!/bin/sh
+[ "$1" = -c ] || exec /usr/sbin/ifquery "$@"
+printf 'iface vmbr0 inet static [fail]\n\taddress 198.51.100.7/24 [fail]\n'; exit 1
+END
+chmod 755 /usr/local/sbin/ifquery; `
 	)
 	for _, c := range []struct {
 		edit, want string
@@ -29,6 +36,10 @@ func TestEditsThatWaitForTheNextBoot(t *testing.T) {
 		{"sed " + moved + " $i >$i.new", "network:pending", true, true},
 		{"sed -i " + moved + " $i", "network:unapplied", true, true},
 		{"sed -i '/^auto vmbr0/d; /192.0.2.11/d' $i", "network:unapplied", true, true},
+		{surplus + "ip addr add 198.51.100.7/24 dev vmbr0", "", false, false},
+		{surplus + "true", "network:unapplied", true, false},
+		{surplus + "ip addr add 198.51.100.7/24 dev vmbr0; mkdir -p /var/tmp/network; echo 198.51.100.7/24 >/var/tmp/network/ifstatenew",
+			"network:unapplied", true, false},
 		{"systemctl disable networking", "network:service", true, true},
 		{"touch /etc/pve/local/host.fw.new", "firewall:pending", true, false},
 		{"mkdir -p /etc/pve/sdn /lib/systemd/system; echo 'simple: a' >/etc/pve/sdn/zones.cfg; " +

@@ -12,6 +12,7 @@ import (
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
+	"github.com/pxrun/pxrun/internal/pve/forms"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -32,6 +33,7 @@ type State struct {
 	system     facts
 	// cephVersions is nil on a node without daemons of Ceph.
 	cephVersions ceph.Versions
+	unread       forms.List
 }
 
 // facts are the values of lines "key value", by key.
@@ -122,7 +124,7 @@ func parse(frames frame.Answers, needed []frame.Read) (State, error) {
 		installed: pve.ParsePackages(frames.Get("boot_packages").Text), loader: parseLoader(text("boot_loader")),
 		network: network{parseFacts(staged + text("boot_network") + text("boot_hooks"))}, cards: parseCards(text("boot_cards")),
 		drivers: parseDrivers(text("boot_dkms")), system: parseFacts(staged + text("boot_system") + text("boot_dkms")),
-		cephVersions: ceph.ParseVersions(text(cephRead.Name)),
+		cephVersions: ceph.ParseVersions(text(cephRead.Name)), unread: frames.NotUnderstood(),
 	}
 	for line := range strings.Lines(text("boot_packages")) {
 		if f := strings.Fields(line); len(f) == 3 && !slices.Contains([]string{"installed", "config-files", "not-installed"}, f[2]) {

@@ -17,7 +17,7 @@ var Survey = major.Survey{Subject: "boot setup", Command: Probe, Judge: func(std
 	if err != nil {
 		return nil, err
 	}
-	found := s.survey()
+	found := append(s.withoutGuesses(s.survey()), s.unreadFindings()...)
 	for i := range found {
 		found[i].OfBoot = true
 	}

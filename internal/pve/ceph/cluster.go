@@ -115,6 +115,10 @@ func ParseCluster(host string, answers frame.Answers) *Cluster {
 	c.Keyring = answers.Get("keyring").RC == 0
 	c.Storages, _ = config.ParseSections(answers.Text("storages"))
 	c.Firewall = len(answers.Text("firewall")) > 0
+	if answers.NotUnderstood().Has("ceph") {
+		c.Silence = string(answers.Get("ceph").Text)
+		return c
+	}
 	c.conversation(answers.Get("ceph"))
 	return c
 }

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"iter"
 	"maps"
+
+	"github.com/pxrun/pxrun/internal/pve/forms"
 )
 
 // Answer is what one read printed, standard error included, and its exit status.
@@ -30,6 +32,8 @@ func (a Answer) Found() (text []byte, why string) {
 		return a.Text, ""
 	case a.RC == absent:
 		return nil, "missing from the node's response"
+	case a.RC == notUnderstood && len(said) > 0:
+		return nil, string(said)
 	case a.Hung():
 		return nil, "no response within the time limit"
 	case len(said) == 0 && a.RC == 1: // grep without a match, or a test that fails
@@ -46,13 +50,21 @@ func (a Answer) Found() (text []byte, why string) {
 
 // Answers are the answers to the reads of a script, by name. It is no map, so that a read that is absent cannot pass for
 // one that has succeeded and printed nothing.
-type Answers struct{ byName map[string]Answer }
+type Answers struct {
+	byName map[string]Answer
+	// corrected has the answers that parsers must not get as they were printed.
+	corrected map[string]Answer
+	unknown   forms.List
+}
 
 // Of puts single answers together.
-func Of(byName map[string]Answer) Answers { return Answers{byName} }
+func Of(byName map[string]Answer) Answers { return Answers{byName: byName} }
 
-// Get returns the answer to a read. One that is absent has failed.
+// Get returns the answer to a read. One that is absent or not understood has failed.
 func (a Answers) Get(name string) Answer {
+	if answer, ok := a.corrected[name]; ok {
+		return answer
+	}
 	if answer, ok := a.byName[name]; ok {
 		return answer
 	}
@@ -62,7 +74,7 @@ func (a Answers) Get(name string) Answer {
 // Has reports whether the script has made a read.
 func (a Answers) Has(name string) bool { return a.Get(name).RC != absent }
 
-// All yields the answers, in no order.
+// All yields the answers as they were printed, in no order.
 func (a Answers) All() iter.Seq2[string, Answer] { return maps.All(a.byName) }
 
 // Text returns what a read has found. It is nil for a file that does not exist and for a read that failed: Missing and

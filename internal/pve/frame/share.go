@@ -62,7 +62,7 @@ func Batch(ctx context.Context, conn transport.Conn, cs []transport.Command, sha
 		answers := map[string]Answer{}
 		for _, name := range borrowed[i] {
 			if from := own[first[name]]; from.Has(name) {
-				answers[name] = from.Get(name)
+				answers[name] = from.byName[name]
 			}
 		}
 		if len(answers) > 0 {

@@ -29,14 +29,14 @@ func Split(r transport.Result) (Answers, error) {
 	if err != nil {
 		return Answers{}, err
 	}
-	return Answers{all}, nil
+	return judge(all), nil
 }
 
 // Stored splits a file into which an Unbuffered script has printed. If the script was killed, the reads that it had
 // finished count, and the others are unread.
 func Stored(file Answer) Answers {
 	all, _ := parse(file.Text)
-	return Answers{all}
+	return judge(all)
 }
 
 // parse takes the output of a snapshot script apart. It returns what could be read even when the output is cut

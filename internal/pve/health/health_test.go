@@ -168,7 +168,7 @@ func TestFindings(t *testing.T) {
 		"disarmed": {func(a, _ map[string]string) {
 			a["ha_manager"] = strings.Replace(a["ha_manager"], `{"master`, `{"disarm":{"mode":"freeze"},"master`, 1)
 		}, "warning maintenance : HA is disarmed (freeze)"},
-		"unreadable manager": {func(a, _ map[string]string) { a["ha_manager"] = "{" }, "critical ha pve1: reading manager failed"},
+		"unreadable manager": {func(a, _ map[string]string) { a["ha_manager"] = "{" }, "critical unread pve1: unread output"},
 		"locked guest":       {func(a, _ map[string]string) { a["h_locks"] = "pve1/qemu-server/100.conf:lock: backup\n" }, "info guests : locked: 100 (backup)"},
 		"storage away": {func(a, _ map[string]string) {
 			a["h_storage"] += "\nnfs: nas\n\tpath /mnt/pve/nas\n\tserver 10.0.0.9\n\texport /x\n\tnodes pve2\n"

@@ -41,6 +41,7 @@ var nodeReads = []frame.Read{
 	read("h_load", `cat /proc/uptime /proc/loadavg`),
 	read("h_started", `grep -m 1 starttime /etc/pve/.version`),
 	SpaceRead,
+	journalRead,
 	read("h_failed", FailedUnitsCommand),
 	read("h_replication", `cat /var/lib/pve-manager/pve-replication-state.json`),
 	read("h_cert", `openssl x509 -enddate -noout -in /etc/pve/local/pve-ssl.pem`),

@@ -220,6 +220,7 @@ func Judge(s Snapshot, w pve.Wanted) Report {
 	for _, storage := range r.Storages {
 		r.nameDeadStorage(storage)
 	}
+	r.reportUnread(s)
 	r.Findings = pve.WithCauses(pve.Distinct(r.Findings))
 	if s.shared >= 0 {
 		r.openIncidents(s)

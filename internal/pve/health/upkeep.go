@@ -113,6 +113,7 @@ func judgeUpkeep(s Snapshot, cache UpdateCache, lists *BackupLists) *Upkeep {
 	u.oldCode(s)
 	u.backups(s)
 	u.warnOfLosses(u.recovery(s, lists))
+	u.Findings = s.withoutGuesses(u.Findings)
 	return u
 }
 

@@ -71,7 +71,6 @@ func TestUpkeepFindings(t *testing.T) {
 		{"u_updates", fmt.Sprint(now, "\nf\n", lists), "sources have changed"},
 		{"u_updates", "60\nf\n*_Packages*\n", "no package list for Proxmox VE"},
 		{"u_updates", "60\nf\nx_dists_trixie_pve-test_Packages\n", "no package list for Debian's security"},
-		{"u_updates", "60\nf\n" + lists + "a 1 -> 2\n", "unexpected output"},
 		{"u_updates", "rc100|60\nf\nE: broken", "cannot read the pending updates: E: broken"},
 		{"boot_maps", "corosync /lib/libc.so.6", "a reboot is due: corosync"},
 		{"boot_maps", "rc124|", "cannot read the reboot status"},

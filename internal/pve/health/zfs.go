@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/pve"
 )
 
@@ -48,14 +49,17 @@ func (l Local) Pools() []Pool {
 	return parsePools(text)
 }
 
+var poolHeading = lazy.Compile(`(?m)^ *pool: `)
+
 func parsePools(text string) (pools []Pool) {
 	status, list, _ := strings.Cut(text, listMark)
 	used := map[string]int64{}
 	for line := range strings.Lines(list) {
 		name, percent, _ := strings.Cut(strings.TrimSpace(line), "\t")
-		used[name] = number(percent)
+		percent, _, _ = strings.Cut(percent, "\t")
+		used[name] = number(strings.TrimSuffix(percent, "%"))
 	}
-	for _, part := range strings.Split("\n"+status, "\n  pool: ")[1:] {
+	for _, part := range poolHeading.Compiled().Split(status, -1)[1:] {
 		p := parsePool(part)
 		p.Percent = used[p.Name]
 		pools = append(pools, p)

@@ -103,7 +103,7 @@ func (s search) onNode(n node) []candidate {
 }
 
 func (s search) unread(n node, what string) []candidate {
-	state := checks.Problem{Causes: s.Report.Offline(n.host)}
+	state := checks.Problem{Causes: s.Report.Offline(n.host), Parts: n.unknown}
 	return []candidate{{node: &n, Incident: Incident{Kind: Unread, Node: n.host, At: s.now(), Seen: true, What: what, state: state}}}
 }
 

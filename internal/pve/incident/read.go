@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/function"
@@ -33,6 +34,8 @@ type node struct {
 	// silent is why it tells nothing, and unread says which traces it cannot tell.
 	silent string
 	unread []string
+	// unknown are the problems of the traces whose form is not understood.
+	unknown []checks.Problem
 
 	now, booted time.Time
 	boot        string
@@ -158,6 +161,11 @@ func nodeOf(state pve.NodeState, answers frame.Answers) node {
 	seconds, _, _ := strings.Cut(text("i_uptime", "the uptime"), " ")
 	uptime, _ := time.ParseDuration(seconds + "s") // without it, a boot is dated now
 	n.booted = n.now.Add(-uptime)
+	for _, u := range answers.NotUnderstood() {
+		if strings.HasPrefix(u.Read, "i_") {
+			n.unknown = append(n.unknown, u.Problem(n.host))
+		}
+	}
 	return n
 }
 

@@ -165,6 +165,9 @@ func Read(result transport.Result) (State, error) {
 // Parse takes what Reads brought. A read that decides and failed is an error; a simulation that apt refuses is Unknown.
 func Parse(frames frame.Answers) (State, error) {
 	s := State{}
+	if err := frames.NotUnderstood().Err(); err != nil {
+		return s, fmt.Errorf("cannot inspect the packages: %w", err)
+	}
 	text := func(name string) string { return string(frames.Get(name).Text) }
 	for _, r := range Reads() {
 		a := frames.Get(r.Name)

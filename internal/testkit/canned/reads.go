@@ -23,7 +23,7 @@ func (c conn) framed(script string) []byte {
 		if !prepared {
 			a, prepared = c.reads[name]
 		}
-		if !prepared {
+		if !prepared && !strings.Contains(line, "chronyc") { // another read is also named "time"
 			a.Text = []byte(usual[name])
 		}
 		out = fmt.Appendf(out, "@@n %s\n%s\n@@n rc %d\n", name, a.Text, a.RC)

@@ -208,6 +208,11 @@ func Judge(f Facts, o Options) Judgement {
 			add(f.guests(o))
 		}
 	}
+	for _, s := range f.States {
+		if o.Only == nil && !slices.Contains(o.Away, s.Host) {
+			j.Verdicts = withUnread(j.Verdicts, s, o.Policy)
+		}
+	}
 	return j
 }
 

@@ -36,6 +36,7 @@ func (f Facts) unreportedLinks(nodes []pve.NodeState) (bad faults) {
 		peer, member := conf.Node(nameOf(to))
 		for _, from := range nodes {
 			reported := slices.ContainsFunc(from.Links, func(l pve.PeerLink) bool { return l.NodeID == peer.ID })
+			reported = reported || from.NotUnderstood.Has("links") // that is a problem of its own
 			if member && !reported && from.Host != to.Host {
 				bad.add(pve.MembershipProblem(from.Host), from.Host+" reports no links to "+peer.Name)
 			}

@@ -105,7 +105,7 @@ func Well(f Facts, o WellOptions) []Verdict {
 	slices.SortStableFunc(verdicts, func(a, b Verdict) int {
 		return slices.Index(WellChecks, a.Gate) - slices.Index(WellChecks, b.Gate)
 	})
-	return append(verdicts, local...)
+	return withUnread(append(verdicts, local...), well{f, o}.self(), o.Policy)
 }
 
 // localVerdicts has one for each finding that status has of the node's disks, paths, bonds, shares and sshd.
@@ -365,6 +365,8 @@ func (w well) clock() Verdict {
 	want := "a clock in sync, no more than " + humanize.Span(w.o.MaxOffset) + " off"
 	s := w.self()
 	switch {
+	case s.NotUnderstood.Has("time"): // that is a problem of its own
+		return open(WellClock, "unknown", want)
 	case s.Tracking == nil && !s.Units["chrony"].Installed():
 		return open(WellClock, "unknown: chrony is not installed", want)
 	case s.Tracking == nil && w.o.Before.chronyOff(), s.Tracking != nil && !s.Tracking.Synced && w.o.Before.unsynced():

@@ -1,0 +1,168 @@
+// Package forms knows the form of each answer that status and an upgrade read, and finds the answers that have another
+// form (ADR 137). A parser therefore never gets output of which it would silently understand nothing.
+package forms
+
+import (
+	"errors"
+	"path"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/pxrun/pxrun/internal/base/unread"
+	"github.com/pxrun/pxrun/internal/plan/checks"
+)
+
+// The texts that all reports of unread output share.
+const (
+	Check  = "unread"
+	Want   = "output that pxrun understands"
+	Remedy = "check whether the output is damaged. Otherwise update pxrun, or report the output: " + unread.ReportCommand
+)
+
+// Weight says what depends on an answer.
+type Weight int
+
+const (
+	// Needed answers feed a check. An admin can make that check by hand, and accept the problem.
+	Needed Weight = iota
+	// Minor answers are only displayed.
+	Minor
+	// Essential answers are the facts on which pxrun acts. Their problem cannot be accepted.
+	Essential
+)
+
+// form describes the output of one program in the answers to some reads.
+type form struct {
+	// reads are names, separated by spaces. "a+b" is the read a in a script that also has the read b, because unrelated
+	// scripts reuse short names.
+	reads   string
+	program string
+	weight  Weight
+	shape   shape
+	// hides are the problems that would follow from the missing answer, as prefixes of CHECK:SUBJECT.
+	hides string
+	// exit is a status besides 0 with which the program prints an answer.
+	exit int
+	// partial says that the rest of the answer remains usable.
+	partial bool
+}
+
+type entry struct {
+	form
+	beside string
+}
+
+var byRead = sync.OnceValue(func() map[string][]entry {
+	index := map[string][]entry{}
+	for _, f := range slices.Concat(systemForms(), clusterForms(), storageForms(), packageForms(), bootForms()) {
+		for read := range strings.FieldsSeq(f.reads) {
+			name, beside, _ := strings.Cut(read, "+")
+			index[name] = append(index[name], entry{f, beside})
+		}
+	}
+	return index
+})
+
+// Script reports whether a script has a read.
+type Script func(read string) bool
+
+func (s Script) uses(e entry) bool { return e.beside == "" || s(e.beside) }
+
+// Knows reports whether a read of the script has a form.
+func (s Script) Knows(read string) bool { return slices.ContainsFunc(byRead()[read], s.uses) }
+
+// Judge returns an answer without the warnings that would disturb its parser, and the output in it that is not understood.
+// It leaves the answer of a failed command alone.
+func (s Script) Judge(read string, exit int, answer []byte) (clean []byte, found List) {
+	for _, e := range byRead()[read] {
+		answered := exit == 0 || exit == e.exit
+		if !answered || !s.uses(e) {
+			continue
+		}
+		text, unknown := e.shape(string(answer))
+		if unknown != "" {
+			found = append(found, Unread{Error: unread.Output(e.program, unknown), Read: read, Weight: e.weight, Partial: e.partial, hides: e.hides})
+		} else if len(text) != len(answer) {
+			answer = []byte(text)
+		}
+	}
+	return answer, found
+}
+
+// Unread is output that is not understood.
+type Unread struct {
+	*unread.Error
+	Read   string
+	Weight Weight
+	// Partial says that the rest of the answer remains usable.
+	Partial bool
+
+	hides string
+}
+
+// Subject is the name of the program or file.
+func (u Unread) Subject() string {
+	program, _, _ := strings.Cut(u.Program, " ")
+	return strings.TrimPrefix(path.Base(program), ".")
+}
+
+// Saw is the text of a finding.
+func (u Unread) Saw() string { return "unread output: " + u.Summary() }
+
+// Look is the command that shows the output.
+func (u Unread) Look() string {
+	if path.IsAbs(u.Program) {
+		return "grep -r . " + u.Program
+	}
+	return u.Program
+}
+
+// Problem names the unread output of a node.
+func (u Unread) Problem(node string) checks.Problem {
+	p := Problem(node, u.Subject())
+	if u.Weight == Essential {
+		p.Level = 2
+	}
+	return p
+}
+
+// Problem names unread output that is not essential. An update may have changed the output, so a rollback tolerates it.
+func Problem(node, subject string) checks.Problem {
+	return checks.Problem{Check: "read", Node: node, Subject: subject, Repairable: true}
+}
+
+// List is the unread output of one node.
+type List []Unread
+
+// Has reports whether a read is in the list.
+func (l List) Has(read string) bool {
+	return slices.ContainsFunc(l, func(u Unread) bool { return u.Read == read })
+}
+
+// Explains reports whether a problem only follows from the node's unread output.
+func (l List) Explains(node string, p checks.Problem) bool {
+	if p.Node != node && p.Node != "" {
+		return false
+	}
+	matches := func(prefix string) bool { return strings.HasPrefix(p.Check+":"+p.Subject, prefix) }
+	return slices.ContainsFunc(l, func(u Unread) bool { return slices.ContainsFunc(strings.Fields(u.hides), matches) })
+}
+
+// Err is the error of the first essential output; nil if there is none.
+func (l List) Err() error {
+	for _, u := range l {
+		if u.Weight == Essential {
+			return u.Error
+		}
+	}
+	return nil
+}
+
+// In returns the unread output that has caused an error. Such output is essential, because its reader has given up.
+func In(err error) List {
+	if cause, ok := errors.AsType[*unread.Error](err); ok {
+		return List{{Error: cause, Weight: Essential}}
+	}
+	return nil
+}

@@ -1,0 +1,55 @@
+package forms
+
+const packageStates = `(installed|not-installed|config-files|half-installed|unpacked|half-configured|triggers-awaited|triggers-pending)`
+
+// packageForms are those of apt and dpkg.
+func packageForms() []form {
+	const query = "dpkg-query -W"
+	const counts = `^\d+ upgraded, .* to remove`
+	simulation := all(where(`^\d+ .*newly installed`, counts), some(counts), where(`^Inst `, `^Inst \S+ .*\(\S`))
+	return []form{
+		{
+			reads: "packages+id installed+policy boot_packages", program: query, weight: Essential, exit: 1, hides: "read:packages release:",
+			shape: all(some(` `+packageStates+`$`), where(`^[a-z0-9][^\s:]+ \d\S* \S+$`, ` `+packageStates+`$`)),
+		},
+		{reads: "packages+summary_at", program: query, weight: Essential, shape: some(`\t\w+ \w+ ` + packageStates + `\t`)},
+		{reads: "built_from", program: query, weight: Essential, shape: some(`^\S+ \S+ \d`)},
+		{reads: "versions+cpu", program: query, weight: Essential, shape: some(`^\S+ (\d|$)`), exit: 1},
+		{reads: "h_ceph_installed", program: query, shape: value(`^\d\S*$`)},
+		{reads: "arch+summary_at", program: "dpkg --print-architecture", weight: Essential, shape: value(`^[a-z0-9-]+$`)},
+		{reads: "audit+installed", program: "dpkg --audit", weight: Essential, shape: some(`^(The following |Another process has locked)`)},
+		{reads: "held+installed", program: "apt-mark showhold", weight: Essential, shape: rows(`^[a-z0-9][\w.+:-]*$`)},
+		{reads: "auto+zfs_pools", program: "apt-mark showauto", weight: Essential, shape: rows(`^[a-z0-9][\w.+:-]*$`)},
+		{reads: "policy+installed", program: "apt-cache policy", weight: Essential, shape: all(some(`^\s+Installed: `), some(`^\s+Candidate: `))},
+		{reads: "origins+installed", program: "apt-cache policy", weight: Essential, shape: some(`^Package files:|^ *-?\d+ \S*/`)},
+		{reads: "simulation+uris", program: "apt-get -s dist-upgrade", weight: Essential, shape: simulation},
+		{reads: "uris", program: "apt-get --print-uris dist-upgrade", weight: Essential, shape: where(`^'|\.deb\b`, `^'.+' \S+ \d+`)},
+		{
+			reads: "u_updates", program: "apt list --upgradable", weight: Minor, hides: "updates:unread",
+			shape: rows(`^([\w-]+$|\S*_Packages|/|Listing|[^\s/]+/\S* \d|\S+: )`),
+		},
+		{reads: "i_packages", program: "/var/log/dpkg.log", shape: some(`^([-+]\d{4}$|\d{4}-\d\d-\d\d )`)},
+	}
+}
+
+// bootForms are those of the programs that predict the next boot.
+func bootForms() []form {
+	menu := sections("file @loader the EFI", "file ", before("|firmware ", prefixed("|", some(`^\s*(menuentry|set|default|timeout)\s`))))
+	drivers := rows(`^[^\s/,]+[/,] ?\S.*: (added|built|installed|broken)|^(manual|loaded) \S+$|^Error! |^(File|Missing|Manual|Please)\b`)
+	return []form{
+		{reads: "boot_kernel", program: "uname -r", weight: Essential, shape: all(some(`^\d+\.\d`), rows(`^(\d+\.\d|\S+$)`)), hides: "reboot:unread"},
+		{reads: "boot_since", program: "/proc/stat", weight: Essential, shape: some(`^btime \d+`), hides: "reboot:unread"},
+		{reads: "boot_files kernel_sizes", program: "ls /boot", weight: Essential, shape: rows(`^(\d+ )?/boot/`), hides: "reboot:unread"},
+		{reads: "boot_needrestart", program: "needrestart -b -r l", weight: Essential, shape: some(`^NEEDRESTART-`)},
+		{reads: "boot_choice", program: "grub-fstest", shape: menu, partial: true},
+		{reads: "boot_cards", program: "udevadm test-builtin", shape: reported("udevadm"), partial: true, hides: "next_boot:nic:"},
+		{reads: "boot_network", program: "ifquery -c -a", shape: reported("ifquery"), partial: true},
+		{
+			reads: "boot_loader", program: "efibootmgr -v", partial: true, hides: "next_boot:boot:order next_boot:boot:removable",
+			shape: prefixed("firmware ", some(`^(Boot(Current:|Order:|[[:xdigit:]]{4})|No BootOrder|Timeout:|EFI variables)`)),
+		},
+		{reads: "boot_loader", program: "fsck.fat -n -l", shape: reported("fsck.fat"), partial: true, hides: "next_boot:boot:esp next_boot:boot:menu"},
+		{reads: "esps", program: "fsck.fat -n -v", weight: Minor, shape: where(`^/dev/.* clusters`, `\d+/\d+ clusters`), partial: true},
+		{reads: "boot_dkms", program: "dkms status", shape: drivers, partial: true},
+	}
+}

@@ -1,0 +1,30 @@
+package frame
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/pxrun/pxrun/internal/pve/forms"
+)
+
+// notUnderstood is the status of an answer that has an unknown form (EX_DATAERR). Its text is the error message.
+const notUnderstood = 65
+
+// judge compares each answer with its form. An answer that is not understood counts as a failed read.
+func judge(raw map[string]Answer) Answers {
+	a := Answers{byName: raw, corrected: map[string]Answer{}}
+	for name, answer := range raw {
+		clean, found := forms.Script(a.Has).Judge(name, answer.RC, answer.Text)
+		if i := slices.IndexFunc(found, func(u forms.Unread) bool { return !u.Partial }); i >= 0 {
+			a.corrected[name] = Answer{Text: []byte(found[i].Error.Error()), RC: notUnderstood}
+		} else if len(clean) != len(answer.Text) {
+			a.corrected[name] = Answer{Text: clean, RC: answer.RC}
+		}
+		a.unknown = append(a.unknown, found...)
+	}
+	slices.SortStableFunc(a.unknown, func(x, y forms.Unread) int { return cmp.Compare(x.Read, y.Read) })
+	return a
+}
+
+// NotUnderstood lists the output that has an unknown form.
+func (a Answers) NotUnderstood() forms.List { return a.unknown }

@@ -1,0 +1,41 @@
+package gates
+
+import (
+	"slices"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/forms"
+)
+
+// withUnread adds a closed gate for each unread output of a node, and removes the verdicts that only follow from it.
+// A rollback tolerates essential output too. The gates that need that output then stay closed.
+func withUnread(verdicts []Verdict, s pve.NodeState, policy checks.Policy) []Verdict {
+	for _, u := range s.NotUnderstood {
+		if u.Weight == forms.Minor {
+			continue
+		}
+		problem := u.Problem(s.Host)
+		if u.Weight != forms.Essential || !policy.Allows(problem) {
+			verdicts = slices.DeleteFunc(verdicts, func(v Verdict) bool {
+				return !v.OK && v.Gate != forms.Check && forms.List{u}.Explains(s.Host, v.Fault)
+			})
+		}
+		v := closed(forms.Check, s.Host+": "+u.Saw(), forms.Want, u.Look(), forms.Remedy).about(problem)
+		verdicts = append(verdicts, Decide(s.Host, policy, v)...)
+	}
+	return verdicts
+}
+
+// RefuseUnread turns an error about unread output into a refusal. It returns any other error unchanged.
+func RefuseUnread(host string, err error) error {
+	found := forms.In(err)
+	if len(found) == 0 {
+		return err
+	}
+	u := found[0]
+	return &module.Refusal{
+		Host: host, Gate: forms.Check, Saw: u.Saw(), Want: forms.Want, Look: u.Look(), Fix: forms.Remedy, Problem: u.Problem(host).Name(),
+	}
+}

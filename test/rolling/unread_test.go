@@ -1,0 +1,193 @@
+package rolling_test
+
+import (
+	"bytes"
+	"context"
+	"flag"
+	"io"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/pxrun/pxrun/internal/pve/forms"
+	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/lab/machine"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+var everyProgram = flag.Bool("every-program", false, "TestScenarioUnreadPrograms changes the output of all programs")
+
+const (
+	unknownLine = "~ a new format ~\n"
+	warningLine = "WARNING: this option is deprecated\n"
+)
+
+// formless are the reads that have no form, by the reason.
+var formless = map[string]string{
+	"pxrun wrote the file": `h_stop h_service h_lease h_update u_recovery qdevice_note rejected rejected_shared rejected_pins boot_notes
+		boot_settings stock summary summary_at records baseline sent policy_owners i_wayback rollback ceph_notes`,
+	"names of files, or whether files exist": `here certs h_osds u_keys templates offered interrupted subscription ceph_conf version
+		ceph_dirs keyring bridges zfs_module boot_flag boot_system`,
+	"free text, in which any line is valid": `keys hostkeys h_watchdog boot_pins ha_commands qemu_flags u_cron files conf f_scripts`,
+	"a search, which prints only the lines that match": `joining h_locks h_mons u_pools u_guest_lines u_backups u_subscription u_proxy_cert
+		u_versions unfinished busy unattended firewall sshd_limits boot_maps boot_bridges i_backups i_backup_jobs i_devices`,
+	"pxrun's script decides on the node, and prints its own words": `h_jobs jobs h_shares h_btrfs old_code boot_shared boot_staged boot_hooks
+		u_lists node_state age exposure nics wayback workers speeds running secure_boot i_running i_agents
+		f_requests f_tools f_reports f_nftables f_daemons f_wait`,
+}
+
+// embedded has unknown output for the reads whose scripts wrap the output of programs.
+var embedded = map[string]string{
+	"id": "time ", "h_bonds": "@ bond0\n", "h_sshd": "@ user=root\n", "ha_lrm": "#/etc/pve/nodes/pve1/\n", "ceph": "#status 0\n",
+	"boot_choice": "file @loader the EFI system partition A\n|", "boot_cards": "unread udevadm ", "boot_network": "unread ifquery ",
+	"boot_loader": "firmware ", "esps": "/dev/sda2: many clusters ", "uris": "a.deb ",
+}
+
+// recordScripts returns a function that lists the answers of all read scripts on a host.
+func (w *world) recordScripts(host string) func() []frame.Answers {
+	var mu sync.Mutex
+	var outputs []*bytes.Buffer
+	w.lab.Machine(host).BeforeExec(func(_ context.Context, p *machine.Proc) (int, bool) {
+		if p.Name() == "sed" && strings.HasSuffix(strings.Join(p.Argv, " "), " end/q") {
+			mu.Lock()
+			defer mu.Unlock()
+			outputs = append(outputs, &bytes.Buffer{})
+			p.Stdout = io.MultiWriter(outputs[len(outputs)-1], p.Stdout)
+		}
+		return 0, false
+	})
+	return func() (scripts []frame.Answers) {
+		mu.Lock()
+		defer mu.Unlock()
+		for _, out := range outputs {
+			if answers, err := frame.Split(transport.Result{Stdout: out.Bytes()}); err == nil { // a reboot cuts some
+				scripts = append(scripts, answers)
+			}
+		}
+		return scripts
+	}
+}
+
+func withEveryStorage(s *shape) { s.ceph, s.zfs, s.twins = true, true, true }
+
+func TestScenarioEveryReadHasAForm(t *testing.T) {
+	exempt := strings.Fields(strings.Join(slices.Collect(maps.Values(formless)), " "))
+	onSmallSite(t, three(withEveryStorage), func(w *world, c *controller) {
+		w.must("pve1", useBootTool+" && apt-get update")
+		recorded := w.recordScripts("pve1")
+		code, out := c.run("status", "-i", w.path("site.hcl"))
+		require.Zero(w.t, code, out)
+		code, out = c.upgrade()
+		require.Zero(w.t, code, out)
+		missing, checked := map[string]bool{}, map[string]bool{}
+		for _, answers := range recorded() {
+			require.Empty(w.t, answers.NotUnderstood())
+			script := forms.Script(answers.Has)
+			for name, answer := range answers.All() {
+				if script.Knows(name) {
+					checked[name] = true
+					checkForm(w.t, script, name, answer)
+				} else if !slices.Contains(exempt, name) {
+					missing[name] = true
+				}
+			}
+		}
+		require.Empty(w.t, missing, "describe these reads in internal/pve/forms")
+		require.Greater(w.t, len(checked), 80)
+	})
+}
+
+func checkForm(t require.TestingT, script forms.Script, name string, answer frame.Answer) {
+	unread := func(text string) forms.List {
+		_, found := script.Judge(name, 0, []byte(text))
+		return found
+	}
+	found := unread(embedded[name] + unknownLine)
+	require.NotEmpty(t, found, name)
+	require.Contains(t, found[0].Line, strings.TrimSpace(unknownLine), name)
+	require.Empty(t, unread(""), name)
+	if answer.RC == 0 {
+		require.Empty(t, unread(warningLine+string(answer.Text)+"\n"+warningLine), name)
+	}
+}
+
+// onProgram lets change run before each of the named programs on pve1. If change returns true, the program succeeds without running.
+func (w *world) onProgram(names []string, change func(*machine.Proc) bool) {
+	w.lab.Machine("pve1").BeforeExec(func(_ context.Context, p *machine.Proc) (int, bool) {
+		return 0, slices.Contains(names, p.Name()) && change(p)
+	})
+}
+
+func printUnknown(p *machine.Proc) bool {
+	p.Printf(unknownLine)
+	return true
+}
+
+var (
+	acceptablePrograms = strings.Fields("zpool corosync-cfgtool chronyc journalctl grub-fstest udevadm ifquery efibootmgr fsck.fat")
+	essentialPrograms  = strings.Fields("corosync-quorumtool apt-get apt-cache apt-mark dpkg-query df ceph ip systemctl pvesm")
+	problemName        = regexp.MustCompile(`"problem":"([^"]+)"`)
+)
+
+// problems are the names in the output of status and of a plan.
+func (c *controller) problems() (planCode int, names []string) {
+	_, status := c.run("status", "-i", c.w.path("site.hcl"), "--json", "--no-readiness")
+	planCode, plan := c.runbook("plan", "--json")
+	for _, m := range problemName.FindAllStringSubmatch(status+plan, -1) {
+		names = append(names, m[1])
+	}
+	return planCode, slices.Compact(slices.Sorted(slices.Values(names)))
+}
+
+func TestScenarioUnreadPrograms(t *testing.T) {
+	programs := essentialPrograms[:2]
+	if *everyProgram {
+		programs = essentialPrograms
+	}
+	for _, program := range programs {
+		t.Run(program, func(t *testing.T) {
+			onSmallSite(t, three(withEveryStorage), func(w *world, c *controller) {
+				w.must("pve1", "apt-get update")
+				_, usual := c.problems()
+				w.onProgram([]string{program}, printUnknown)
+				name := "read:pve1:" + program
+				_, names := w.controller().problems()
+				assert.Contains(w.t, names, name+"+essential")
+				assert.Subset(w.t, append(usual, name, name+"+essential"), names)
+				code, out := w.controller().upgrade("--accept", name)
+				require.Equal(w.t, refused, code, out)
+			})
+		})
+	}
+}
+
+func TestScenarioUnreadOutputIsAcceptedByName(t *testing.T) {
+	onSmallSite(t, three(withEveryStorage), func(w *world, c *controller) {
+		w.must("pve1", useBootTool+" && apt-get update")
+		_, want := c.problems()
+		w.onProgram(slices.Concat(acceptablePrograms, essentialPrograms), func(p *machine.Proc) bool {
+			_, err := io.WriteString(p.Stderr, warningLine)
+			return err != nil
+		})
+		code, names := w.controller().problems()
+		assert.Zero(w.t, code)
+		assert.Equal(w.t, want, names, "a warning is harmless")
+
+		w.onProgram(acceptablePrograms, printUnknown)
+		var flags []string
+		for _, program := range acceptablePrograms {
+			want = append(want, "read:pve1:"+program)
+			flags = append(flags, "--accept", "read:pve1:"+program)
+		}
+		code, names = w.controller().problems()
+		assert.Equal(w.t, refused, code)
+		assert.ElementsMatch(w.t, want, names)
+		code, out := w.controller().upgrade(flags...)
+		require.Zero(w.t, code, out)
+	})
+}
