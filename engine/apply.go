@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/plan/outside"
+	"github.com/pxrun/pxrun/internal/plan/reasons"
 	"github.com/sourcegraph/conc"
 )
 
@@ -316,7 +317,7 @@ func (r *run) step(ctx context.Context, s Step, only []string) bool {
 	switch s := s.(type) {
 	case *Task:
 		n := r.b.byTask[s]
-		if n.left == NotSelected { // without events: a large site would bury the few tasks that run
+		if n.leftCode == reasons.NotSelected { // without events: a large site would bury the few tasks that run
 			r.results.put(n.task, nil)
 			return true
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/reasons"
 )
 
 // approved is what the plan announced, by task, host and item.
@@ -27,7 +28,7 @@ func approve(p *Plan) approved {
 			a[approvedKey{t.Step, h.Host, h.Item}] = h
 		}
 		if t.Deferred != "" {
-			a[approvedKey{step: t.Step}] = &HostPlan{Deferred: t.Deferred}
+			a[approvedKey{step: t.Step}] = &HostPlan{Deferred: t.Deferred, Code: t.Code}
 		}
 	}
 	return a
@@ -53,7 +54,7 @@ func (h *HostPlan) refuse(changes []module.Change) error {
 	if h == nil {
 		h = &HostPlan{}
 	}
-	if h.argumentsUnknown || (h.Deferred != "" && h.Deferred != SecondPlan && !h.failsNow) {
+	if h.argumentsUnknown || (h.Deferred != "" && h.Code != reasons.SecondPlan && !h.failsNow) {
 		return nil
 	}
 	known := map[string]*module.Change{}
@@ -89,7 +90,7 @@ func (h *HostPlan) refuse(changes []module.Change) error {
 // showsDeletion reports whether the plan announces that the task deletes what it names, in whatever state it is by then.
 func (h *HostPlan) showsDeletion() bool {
 	deletes := func(c module.Change) bool { return c.Action == module.Delete }
-	mayGrow := h.Condition != "" && h.Condition != unlessDoneElsewhere
+	mayGrow := h.Condition != "" && h.Code != reasons.SharedPath
 	return mayGrow && h.footprint.Deletion != "" && slices.ContainsFunc(h.Changes, deletes)
 }
 
@@ -137,6 +138,7 @@ func (h *HostPlan) hide(n *node, secrets *secret.Redactor) {
 			h.hiddenFields[c.ID] = changedFields(c)
 		}
 	}
+	h.keepHiddenValues(n, h.Changes)
 	h.Changes = n.shown(h.Changes, secrets)
 }
 

@@ -44,11 +44,12 @@ type book struct {
 
 // node is one task of the runbook.
 type node struct {
-	task  *Task
-	spec  module.Spec
-	index int
-	block *Rolling // the rolling block that it stands in
-	left  string   // why tags or the selection leave it out
+	task     *Task
+	spec     module.Spec
+	index    int
+	block    *Rolling // the rolling block that it stands in
+	left     string   // why tags or the selection leave it out
+	leftCode string   // the code of left, if it has one
 	// narrowed says that the selection has only some of its items.
 	narrowed bool
 	// repaired says that a later task of its rolling block handles its failure.

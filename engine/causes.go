@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/event"
-	"github.com/pxrun/pxrun/internal/plan/prose"
 )
 
 // causes remember what stood against which task, so that the same thing is told once. Several modules look at the same
@@ -38,7 +37,7 @@ func (c causes) follow(step string, hosts []HostPlan) {
 		}
 		if all && first != "" {
 			h.Follows = first
-			h.Error = prose.NotPlanned + fmt.Sprintf("task %q %s", path.Base(first), followed(h.status()))
+			h.Error = fmt.Sprintf("not planned: task %q %s", path.Base(first), followed(h.status()))
 		}
 	}
 }

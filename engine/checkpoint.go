@@ -10,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/reasons"
 )
 
 // Checkpoint divides the top-level steps of a runbook. While the steps before it have work to do, those after it are not
@@ -33,9 +34,9 @@ func (p *planner) checkpoint(c *Checkpoint, rest []Step) bool {
 	later := &book{byTask: map[*Task]*node{}}
 	later.flatten(rest, nil)
 	for _, n := range later.nodes {
-		tp := TaskPlan{Step: n.task.Path, Module: n.spec.Name, Deferred: SecondPlan}
-		if left := p.b.byTask[n.task].left; left != "" {
-			tp.Deferred, tp.Skipped = "", left
+		tp := TaskPlan{Step: n.task.Path, Module: n.spec.Name, Deferred: SecondPlan, Code: reasons.SecondPlan}
+		if own := p.b.byTask[n.task]; own.left != "" {
+			tp.Deferred, tp.Skipped, tp.Code = "", own.left, own.leftCode
 		}
 		p.plan.Tasks = append(p.plan.Tasks, tp)
 	}
@@ -90,7 +91,7 @@ func (r *run) secondPlan(ctx context.Context, c *Checkpoint) error {
 	e.approvePackages(ctx, r.b)
 	forgetPlannedHosts(r.b.nodes[len(r.b.nodes)-len(plan.Tasks):])
 	e.links.anew()
-	maps.DeleteFunc(r.approved, func(_ approvedKey, h *HostPlan) bool { return h.Deferred == SecondPlan })
+	maps.DeleteFunc(r.approved, func(_ approvedKey, h *HostPlan) bool { return h.Code == reasons.SecondPlan })
 	maps.Copy(r.approved, approve(p.plan))
 	r.courses = p.plan.Blocks
 	copy(r.plan.Tasks[len(r.plan.Tasks)-len(p.plan.Tasks):], p.plan.Tasks)

@@ -9,6 +9,7 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/certainty"
+	"github.com/pxrun/pxrun/internal/plan/reasons"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
@@ -231,7 +232,7 @@ func (p *planner) markSharedPaths(n *node, plans []HostPlan) {
 		}
 		others := func(c *certainty.Change) bool { return c.Task == n.index && c.Subject != h.Host }
 		if p.changed.Affecting(h.reader, others) != nil {
-			h.Condition = unlessDoneElsewhere
+			h.Condition, h.Code = unlessDoneElsewhere, reasons.SharedPath
 			h.result = nil
 		}
 	}
@@ -255,7 +256,7 @@ func (p *planner) markConcurrent(tasks []TaskPlan, mayPrecede func(c *certainty.
 		for i, n := range nodes {
 			for j := range tasks[i].Hosts {
 				h := &tasks[i].Hosts[j]
-				if cmp.Or(h.Condition, h.Deferred, h.Error) != "" || h.Skipped == doneBefore || n.spec.Serves || p.idle[h.Host] != "" {
+				if cmp.Or(h.Condition, h.Deferred, h.Error) != "" || h.Code == reasons.DoneBefore || n.spec.Serves || p.idle[h.Host] != nil {
 					continue
 				}
 				counts := func(c *certainty.Change) bool { return inBlock[c.Task] && mayPrecede(c, n, h.Host) }

@@ -80,6 +80,8 @@ type Config struct {
 	FinishBegun bool
 	// Source is a digest of the files and variables, which saved plans carry.
 	Source string
+	// PlanKey lets a saved plan compare the values of sensitive tasks without revealing them. With nil it compares their texts.
+	PlanKey []byte
 	// Approve answers the questions of tasks in place of Consent, without events. It may be nil.
 	Approve func(ctx context.Context, question string) error
 	// Consent waits until somebody lets the run go on, and tells who. A no is a *RejectedError. nil means that nobody can.

@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/plan/reasons"
 )
 
 // RejectedError is the answer no to a question of Config.Consent.
@@ -129,7 +130,7 @@ func (g *rolling) beginSoak(ctx context.Context, host string) {
 		return
 	}
 	served, _ := g.soakServed(host)
-	g.record(ctx, host, event.Waiting{For: event.SoakOver, Saw: "soaking", Duration: served, Limit: g.b.Soak})
+	g.record(ctx, host, event.Waiting{For: event.SoakOver, Code: reasons.Soak, Saw: "soaking", Duration: served, Limit: g.b.Soak})
 }
 
 // endSoak waits for the rest of a soak that has begun.
@@ -140,7 +141,7 @@ func (g *rolling) endSoak(ctx context.Context, host string) {
 	}
 	clock := g.r.e.cfg.Clock
 	began := clock.Now()
-	waited := event.Waited{For: event.SoakOver}
+	waited := event.Waited{For: event.SoakOver, Code: reasons.Soak}
 	if err := g.monitor.sleep(ctx, g.b.Soak-served); err != nil {
 		waited.Error = err.Error()
 	}

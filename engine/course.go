@@ -86,7 +86,7 @@ func (p *planner) rolling(ctx context.Context, block *Rolling, planned []module.
 	planned = p.steps(ctx, all, planned, func(n *node) bool { return !n.yields() })
 	hosts, err := p.over(block)
 	works := p.works(block, hosts)
-	p.idle = idleOf(works)
+	p.idle = idleHosts(works)
 	p.unfinished = p.findUnfinished(ctx, block, works)
 	p.b.showWork(block, hosts, works)
 	first := p.b.opening(block)

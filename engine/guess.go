@@ -63,12 +63,13 @@ func (p *planner) guess(ctx context.Context, t *target, s *subject, scope Scope,
 		return p.withDeletion(n, scope, deferred)
 	case hp.argumentsUnknown && !dangerous && (doubtful || len(hp.Changes) == 0 || expected.skip != ""):
 		if expected.skip == "" && p.doubtsOnlyFiles(n) {
+			deferred.keepHiddenValues(n, hp.Changes)
 			deferred.unlisted = n.shown(hp.Changes, p.e.cfg.Secrets)
 		}
 		return p.withDeletion(n, scope, deferred)
 	case expected.skip != "" && !dangerous && !doubtful && len(n.task.Handles) == 0:
 		hp.Changes = nil // nothing in the plan calls for the task
-		hp.Skipped = expected.skip
+		hp.Skipped, hp.Code = expected.skip, ""
 	}
 	hp.Condition = condition
 	hp.result = nil

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/plan/reasons"
 )
 
 // A run_once task acts on the first host that is still in the run. In a rolling block it acts once for the whole block, on
@@ -105,6 +106,9 @@ func (r *run) approval(n *node, host, item string) *HostPlan {
 		if planned := r.approved.of(n.task.Path, other, item); planned != nil && planned.Error == "" && !planned.passedOver {
 			moved := *planned
 			moved.Condition = "in place of " + other
+			if moved.Code == reasons.SharedPath {
+				moved.Code = ""
+			}
 			return &moved
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/depends"
 	"github.com/pxrun/pxrun/internal/plan/followup"
+	"github.com/pxrun/pxrun/internal/plan/reasons"
 )
 
 // narrow leaves out of a task what the runbook's selection does not have.
@@ -19,7 +20,7 @@ func (b *book) narrow(n *node) {
 	switch {
 	case s == nil || s.covers(Ref{Path: t.Path}):
 	case !s.tasks[t.Path]:
-		n.left = NotSelected
+		n.left, n.leftCode = NotSelected, reasons.NotSelected
 	case t.Items != nil:
 		narrowed := *t
 		narrowed.Items = func(scope Scope) ([]Item, *Unknown, diag.List) {

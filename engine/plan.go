@@ -55,6 +55,9 @@ type Plan struct {
 
 	// The digests of a plan that was loaded; its texts may have been redacted since. Older files have no factsDigest.
 	digest, factsDigest string
+	savedValues         planValues
+	// key is Config.PlanKey.
+	key []byte
 	// until is where planning stopped; nil if it went to the end.
 	until *Checkpoint
 }
@@ -76,6 +79,8 @@ type TaskPlan struct {
 	Hosts    []HostPlan `json:"hosts,omitempty"`
 	// Call is a digest of the arguments with which a script has called for the task, including those that are not shown.
 	Call string `json:"call,omitempty"`
+	// Code identifies Skipped or Deferred for programs, whatever the wording. It may be empty.
+	Code string `json:"reason_code,omitempty"`
 }
 
 // BlockPlan is how a rolling block would go.
@@ -115,6 +120,8 @@ type HostPlan struct {
 	// Condition, if set, says that the run decides on the changes, and on what: "if task.conf.changed". Without changes,
 	// the task has nothing to do now and is checked again in the run.
 	Condition string `json:"condition,omitempty"`
+	// Code identifies Deferred, Skipped or Condition for programs, whatever the wording. It may be empty.
+	Code string `json:"reason_code,omitempty"`
 	// Printed is the value that a debug task shows, if the plan knows it. It is no part of what is approved.
 	Printed string `json:"printed,omitempty"`
 	// Error is a failed or refused plan; an apply of such a plan does not start.
@@ -136,6 +143,8 @@ type HostPlan struct {
 	sheet *claim.Sheet
 	// hiddenFields are the fields that the changes of a sensitive task would show, by change ID.
 	hiddenFields map[string][]string
+	// hidden are the values of those changes, by change ID. Only a keyed digest of them is saved.
+	hidden map[string]*hiddenValues
 	// spared is what a task would do that was skipped since the host is idle; looked says that this was found out.
 	spared []module.Change
 	looked bool

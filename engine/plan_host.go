@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/certainty"
 	"github.com/pxrun/pxrun/internal/plan/claim"
 	"github.com/pxrun/pxrun/internal/plan/depends"
+	"github.com/pxrun/pxrun/internal/plan/reasons"
 	"github.com/pxrun/pxrun/internal/plan/sitecode"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -62,7 +63,7 @@ func (p *planner) host(ctx context.Context, n *node, s *subject) (plans []HostPl
 		items = p.guessItems(n, s)
 		defer func() { plans = append(plans, p.guessDeletion(n, s, plans)...) }()
 	case len(items) == 0:
-		hp := HostPlan{Host: s.name, Skipped: noItems}
+		hp := HostPlan{Host: s.name, Skipped: noItems, Code: reasons.NoItems}
 		hp.result = new(joinResults(nil, nil))
 		return []HostPlan{hp}
 	}
@@ -86,13 +87,13 @@ func (p *planner) host(ctx context.Context, n *node, s *subject) (plans []HostPl
 // after an earlier run, or was left undone by it, is not left out.
 func (p *planner) unlessIdle(ctx context.Context, n *node, s *subject, item *Item) HostPlan {
 	idle := p.idle[s.name]
-	if idle == "" || n.block == nil || !n.yields() {
+	if idle == nil || n.block == nil || !n.yields() {
 		return p.item(ctx, n, s, item)
 	}
 	if slices.Contains(p.unfinished[s.name], n) || p.b.owesBetween(p.e.earlierTerms(), n, s.name) {
 		return p.item(ctx, n, s, item)
 	}
-	hp := HostPlan{Host: s.name, Item: cmp.Or(item, &Item{}).Key, Skipped: idle}
+	hp := HostPlan{Host: s.name, Item: cmp.Or(item, &Item{}).Key, Skipped: idle.idle, Code: idle.idleCode}
 	hp.result = new(p.b.past.resultOf(n, s.name))
 	parts, _ := p.b.partsOf(n.block)
 	if n.spec.Serves && slices.Contains(parts.after, n) {
@@ -136,7 +137,7 @@ func (p *planner) item(ctx context.Context, n *node, s *subject, item *Item) (hp
 	t.resumed = p.resumeCall(ctx, n, c, scope)
 	defer p.listDecision(n, t.resumed, &hp)
 	if t.resumed.superseded {
-		hp.Skipped = doneBefore
+		hp.Skipped, hp.Code = doneBefore, reasons.DoneBefore
 		hp.result = &t.resumed.result
 		p.warnOfDifference(ctx, t, c)
 		return hp
@@ -238,7 +239,7 @@ func (p *planner) planCall(ctx context.Context, t *target, c *call, evidence cer
 	case len(hp.Changes) > 0:
 		hp.result = cmp.Or(p.asFound(ctx, n, t, c.args, hp.Changes), n.forecast(t, c.args))
 	case t.madeBefore:
-		hp.Skipped = doneBefore
+		hp.Skipped, hp.Code = doneBefore, reasons.DoneBefore
 		p.predictOutputs(ctx, t, c, hp)
 		return
 	case evidence.Cause != nil && isRead(hp.footprint):

@@ -16,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/certainty"
 	"github.com/pxrun/pxrun/internal/plan/depends"
+	"github.com/pxrun/pxrun/internal/plan/reasons"
 	"github.com/pxrun/pxrun/internal/plan/sitecode"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
@@ -33,7 +34,7 @@ func (e *Engine) Plan(ctx context.Context, rb *Runbook) (*Plan, diag.List) {
 	if problems.HasErrors() {
 		return nil, diag.Sort(problems)
 	}
-	p := e.newPlanner(b, &Plan{Format: PlanFormat, Created: start, Runbook: rb.Name, Source: e.cfg.Source}, nil)
+	p := e.newPlanner(b, &Plan{Format: PlanFormat, Created: start, Runbook: rb.Name, Source: e.cfg.Source, key: e.cfg.PlanKey}, nil)
 	if rb.Cluster != nil {
 		p.plan.Cluster = rb.Cluster.Name
 	}
@@ -82,7 +83,7 @@ type planner struct {
 	owners   owners
 	crew     *crew // may be nil
 	// idle are the hosts of the block at hand on which it has nothing to do, with the reason.
-	idle map[string]string
+	idle map[string]*hostWork
 	// unfinished are the tasks that an interrupted run has left undone on those hosts.
 	unfinished map[string][]*node
 	// weighs says that this only finds out whether there is something to do: no check is asked.
@@ -203,7 +204,7 @@ func (p *planner) prepare(n *node, tp *TaskPlan) []string {
 	scope := Scope{Results: p.results.view()}
 	hosts, unknown, problems := p.e.hostsOf(p.b, n, scope)
 	if n.left != "" {
-		tp.Skipped = n.left
+		tp.Skipped, tp.Code = n.left, n.leftCode
 		return hosts
 	}
 	p.collect(problems)
@@ -231,7 +232,7 @@ const (
 func (tp *TaskPlan) sumUpItems() {
 	empty, unknown := 0, 0
 	for _, h := range tp.Hosts {
-		if h.Skipped == noItems {
+		if h.Code == reasons.NoItems {
 			empty++
 		}
 		if h.itemsUnknown {
@@ -241,7 +242,7 @@ func (tp *TaskPlan) sumUpItems() {
 	guesses := lists.Filter(tp.Hosts, func(h HostPlan) bool { return h.guessed })
 	switch {
 	case empty > 0 && empty == len(tp.Hosts):
-		tp.Skipped = noItems
+		tp.Skipped, tp.Code = noItems, reasons.NoItems
 		tp.Hosts = nil
 	case unknown > 0 && unknown+len(guesses) == len(tp.Hosts):
 		tp.Deferred = tp.Hosts[0].Deferred
@@ -361,7 +362,7 @@ func (p *planner) report(ctx context.Context, n *node, tp TaskPlan, start time.T
 	planned := make([]module.Planned, 0, len(tp.Hosts))
 	status := event.OK
 	if tp.Skipped != "" || tp.Deferred != "" {
-		p.tell(ctx, tp.Step, "", event.StepPlanned{Deferred: tp.Deferred, Skipped: tp.Skipped})
+		p.tell(ctx, tp.Step, "", event.StepPlanned{Deferred: tp.Deferred, Skipped: tp.Skipped, Code: tp.Code})
 		status = event.Skipped
 		if tp.Deferred != "" {
 			status = event.Deferred
@@ -374,7 +375,7 @@ func (p *planner) report(ctx context.Context, n *node, tp TaskPlan, start time.T
 			p.tell(ctx, tp.Step, h.Host, event.HostDone{Status: h.status(), Error: h.Error})
 		case len(h.Changes) > 0 || cmp.Or(h.Deferred, h.Skipped, h.Condition) != "":
 			p.tell(ctx, tp.Step, h.Host, event.StepPlanned{
-				Changes: n.shown(h.Changes, p.e.cfg.Secrets), Deferred: h.Deferred, Skipped: h.Skipped, Condition: h.Condition,
+				Changes: n.shown(h.Changes, p.e.cfg.Secrets), Deferred: h.Deferred, Skipped: h.Skipped, Condition: h.Condition, Code: h.Code,
 			})
 		}
 		for _, c := range h.Changes {

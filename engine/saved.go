@@ -16,6 +16,7 @@ type saved struct {
 	*Plan
 	Digest      string `json:"digest"`
 	FactsDigest string `json:"facts_digest,omitempty"`
+	planValues
 }
 
 // Save writes the plan for a later apply. redact takes secrets out of texts; nil means that there are none.
@@ -27,7 +28,7 @@ func (p *Plan) Save(w io.Writer, redact func(string) string) error {
 	if err != nil {
 		return fmt.Errorf("save the plan: %w", err)
 	}
-	if err := enc.Encode(saved{shown, p.Digest(), p.facts()}); err != nil {
+	if err := enc.Encode(saved{shown, p.Digest(), p.facts(), p.values()}); err != nil {
 		return fmt.Errorf("save the plan: %w", err)
 	}
 	return nil
@@ -46,6 +47,8 @@ func LoadPlan(r io.Reader) (*Plan, error) {
 		return nil, fmt.Errorf("this is not a saved plan: it has no digest")
 	}
 	s.digest, s.factsDigest = s.Digest, s.FactsDigest
+	s.savedValues = s.planValues
+	s.addLegacyCodes()
 	return s.Plan, nil
 }
 
@@ -70,7 +73,7 @@ func (p *Plan) redacted(redact func(string) string) (*Plan, error) {
 }
 
 // planNames are the fields by which a plan is read and applied. A secret can match them only by chance.
-var planNames = []string{"created", "runbook", "cluster", "source", "step", "module", "action", "risk", "severity", "call"}
+var planNames = []string{"created", "runbook", "cluster", "source", "step", "module", "action", "risk", "severity", "call", "reason_code"}
 
 func redactTree(v any, keep []string, redact func(string) string) any {
 	switch v := v.(type) {
@@ -100,20 +103,6 @@ func (p *Plan) Digest() string {
 		return p.digest
 	}
 	return p.sum(changeDigest)
-}
-
-// facts is the digest without the wording; "" for a file that has none.
-func (p *Plan) facts() string {
-	if p.digest != "" {
-		return p.factsDigest
-	}
-	return p.withHosts((*HostPlan).keepComparedValues).sum(factsDigest)
-}
-
-// hasFactsOf compares the digests without wording. Earlier releases included volatile values in theirs.
-func (p *Plan) hasFactsOf(now *Plan) bool {
-	saved := p.facts()
-	return saved == now.facts() || saved == now.sum(factsDigest)
 }
 
 func (p *Plan) sum(digest func(module.Change) string) string {
@@ -197,22 +186,21 @@ func (p *Plan) sameCalls(now *Plan) error {
 	return stale
 }
 
-func (p *Plan) sameChanges(now *Plan) error {
-	if p.facts() == "" && p.Digest() == now.Digest() {
-		return nil
+func (p *Plan) hasChangesOf(now *Plan) bool {
+	saved, current := p.values(), now.values()
+	if !saved.canCompare(current) {
+		return p.matchesLegacyDigests(now)
 	}
-	if p.hasFactsOf(now) {
+	return saved == current || saved == now.alignedWith(p).values()
+}
+
+func (p *Plan) sameChanges(now *Plan) error {
+	if p.hasChangesOf(now) {
 		return nil
 	}
 	now = now.alignedWith(p)
-	if p.hasFactsOf(now) {
-		return nil
-	}
-	switch reworded := now.merged(p, withSavedWording); {
-	case p.Digest() != reworded.Digest():
+	if reworded := now.wordedLike(p); p.Digest() != reworded.Digest() {
 		now = reworded // so that rewordings are not listed as differences
-	case p.facts() == "":
-		return nil
 	}
 	stale := &StaleError{}
 	differ := func(format string, args ...any) {

@@ -27,6 +27,7 @@ func stored(t *testing.T, p *engine.Plan, old bool) *engine.Plan {
 	require.Contains(t, fields, "facts_digest")
 	if old {
 		delete(fields, "facts_digest")
+		delete(fields, "values_digest")
 	}
 	text, err := json.Marshal(fields)
 	require.NoError(t, err)

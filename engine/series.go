@@ -68,7 +68,7 @@ func (e *Engine) Begin(ctx context.Context, rb *Runbook) *Series {
 func (e *Engine) newSeries(ctx context.Context, rb *Runbook) *Series {
 	s := &Series{
 		e: e, rb: *rb, began: e.cfg.Clock.Now(), state: e.newState(), stop: newStopper(), leases: heldLeases{}, dropped: map[string]string{},
-		plan: Plan{Format: PlanFormat, Created: e.cfg.Clock.Now(), Runbook: rb.Name, Source: e.cfg.Source},
+		plan: Plan{Format: PlanFormat, Created: e.cfg.Clock.Now(), Runbook: rb.Name, Source: e.cfg.Source, key: e.cfg.PlanKey},
 	}
 	s.rb.Steps = nil
 	s.holding = make(chan struct{}, 1)

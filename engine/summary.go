@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/nodestate"
 	"github.com/pxrun/pxrun/internal/plan/offline"
+	"github.com/pxrun/pxrun/internal/plan/reasons"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
@@ -134,6 +135,9 @@ func (r *run) stepSummary(rec *record, tp TaskPlan, why error) event.StepSummary
 			}
 			h.NotDone = announced(n, tp, host)
 		}
+		if h.Error != "" && followsEarlierError(tp, host) {
+			h.Code = reasons.NotPlanned
+		}
 		step.Status = stepStatus(step.Status, r.summarizeHandled(n, o, &h))
 		step.Hosts = append(step.Hosts, h)
 	}
@@ -152,10 +156,15 @@ func (r *run) stepSummary(rec *record, tp TaskPlan, why error) event.StepSummary
 	return step
 }
 
+func followsEarlierError(tp TaskPlan, host string) bool {
+	failed := failedPlan(tp, host)
+	return failed != nil && failed.Follows != ""
+}
+
 // wasDoneBefore reports whether an earlier process of the run has done all of a task for a host.
 func wasDoneBefore(tp TaskPlan, host string) bool {
 	own := lists.Filter(tp.Hosts, func(h HostPlan) bool { return h.Host == host })
-	return len(own) > 0 && !slices.ContainsFunc(own, func(h HostPlan) bool { return h.Skipped != doneBefore })
+	return len(own) > 0 && !slices.ContainsFunc(own, func(h HostPlan) bool { return h.Code != reasons.DoneBefore })
 }
 
 // endReason is why a run did not do everything, for readers who have not seen its plan.

@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/nodestate"
 	"github.com/pxrun/pxrun/internal/plan/prose"
+	"github.com/pxrun/pxrun/internal/plan/reasons"
 	"github.com/pxrun/pxrun/internal/plan/undo"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
@@ -133,6 +134,7 @@ func (e *Engine) putBackIn(ctx context.Context, during *run, site *inventory.Sit
 	} else if _, rest, ok := strings.Cut("\n"+out, "\n"+module.UndoCaveat); ok {
 		caveat, _, _ := strings.Cut(rest, "\n")
 		told.Summary += prose.IncompleteUndo
+		told.Code = reasons.IncompleteUndo
 		e.tell(ctx, p.Step, told.About, event.Warning{Text: p.Undo.Summary + ": " + caveat})
 	} else if p.Undo.Guest != nil {
 		guest := *p.Undo.Guest

@@ -9,7 +9,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/depends"
-	"github.com/pxrun/pxrun/internal/plan/prose"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/zclconf/go-cty/cty"
 )
@@ -77,7 +76,7 @@ func (p *planner) explain(t depends.Task, h *HostPlan) {
 	case len(own) > 0:
 		h.Refused, h.Error = own, own.Error()
 	default:
-		h.Follows, h.Error = first, prose.NotPlanned+fmt.Sprintf("it depends on task %q", path.Base(first))
+		h.Follows, h.Error = first, fmt.Sprintf("not planned: it depends on task %q", path.Base(first))
 	}
 }
 

@@ -112,7 +112,7 @@ func (p *Plan) volatileAdvice(now *Plan) (advice []string) {
 		for _, h := range t.Hosts {
 			differs := func(c module.Change) bool {
 				was := saved[changeKey{t.Step, h.Host, h.Item, c.ID}]
-				return was.Text() != c.Text() || valueDigest(was.After) != valueDigest(c.After)
+				return h.hidden[c.ID] != nil || was.Text() != c.Text() || valueDigest(was.After) != valueDigest(c.After)
 			}
 			if !h.varies && slices.ContainsFunc(slices.Concat(acts(h.Changes), h.unlisted), differs) {
 				advice = lists.AppendNew(advice, h.volatileAdvice()...)

@@ -9,15 +9,17 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/prose"
+	"github.com/pxrun/pxrun/internal/plan/reasons"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/sourcegraph/conc/pool"
 )
 
 // hostWork is what a rolling block has to do on a host.
 type hostWork struct {
-	changes []module.Planned // of the tasks for which the others make way
-	unknown string           // why some cannot be told yet
-	idle    string           // why there are none; "" if there are, or may be
+	changes  []module.Planned // of the tasks for which the others make way
+	unknown  string           // why some cannot be told yet
+	idle     string           // why there are none; "" if there are, or may be
+	idleCode string           // the code of idle, if it has one
 	// cleanUp says that the host is idle and something is left on it that the last tasks of the block clear up.
 	cleanUp bool
 	// unfinished are the hooks and checks that an earlier run has left undone on an idle host. They make cleanUp true.
@@ -148,7 +150,7 @@ func (e *Engine) finishedBefore(b *book, block *Rolling, host string) bool {
 func (w *hostWork) settle(finished bool) {
 	bare := !slices.ContainsFunc(w.changes, func(c module.Planned) bool { return provable(c.Change) })
 	if finished && bare && len(w.changes) > 0 {
-		*w = hostWork{idle: doneBefore}
+		*w = hostWork{idle: doneBefore, idleCode: reasons.DoneBefore}
 		return
 	}
 	if len(w.changes) > 0 || w.unknown != "" {
@@ -297,13 +299,22 @@ func (p *planner) works(block *Rolling, hosts []string) map[string]*hostWork {
 	}
 	for _, t := range p.plan.Tasks {
 		for i, h := range t.Hosts {
-			if w := all[h.Host]; byStep[t.Step] != nil && w != nil && w.idle == doneBefore {
+			if w := all[h.Host]; byStep[t.Step] != nil && w != nil && w.idleCode == reasons.DoneBefore {
 				p.b.past.keepFinished(byStep[t.Step], h)
-				t.Hosts[i] = HostPlan{Host: h.Host, Item: h.Item, Skipped: doneBefore}
+				t.Hosts[i] = HostPlan{Host: h.Host, Item: h.Item, Skipped: doneBefore, Code: reasons.DoneBefore}
 			}
 		}
 	}
 	return all
+}
+
+// idleHosts selects the hosts on which the block has nothing to do.
+func idleHosts(works map[string]*hostWork) map[string]*hostWork {
+	idle := map[string]*hostWork{}
+	for host := range idleOf(works) {
+		idle[host] = works[host]
+	}
+	return idle
 }
 
 // idleOf are the idle hosts with the reason.

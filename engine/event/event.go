@@ -74,6 +74,8 @@ type (
 		Skipped  string          `json:"skipped,omitempty"`  // why it won't run
 		// Condition says on what the run decides whether the changes are made.
 		Condition string `json:"condition,omitempty"`
+		// Code identifies the reason for programs, whatever the wording. It may be empty.
+		Code string `json:"reason_code,omitempty"`
 	}
 	// ChangeStarted is the journal's "about to".
 	ChangeStarted struct {
@@ -152,6 +154,8 @@ type (
 		Limit    time.Duration `json:"limit_ns"`    // of the whole wait
 		// Gates are the closed gates that the run is waiting for.
 		Gates []string `json:"gates,omitempty"`
+		// Code identifies the wait for programs, whatever the wording. It may be empty.
+		Code string `json:"reason_code,omitempty"`
 	}
 	// Waited is a wait for something on a host that is over, for very verbose output and the host's log.
 	Waited struct {
@@ -161,6 +165,8 @@ type (
 		// Pause is how long before the last look nobody had looked: it may have come at any time in it.
 		Pause time.Duration `json:"pause_ns"`
 		Error string        `json:"error,omitempty"`
+		// Code identifies the wait for programs, whatever the wording. It may be empty.
+		Code string `json:"reason_code,omitempty"`
 	}
 	// Note is a sentence for the user's log; Warning one that he should read.
 	Note struct {
@@ -197,6 +203,8 @@ type (
 		ByChange bool `json:"by_change,omitempty"`
 		// Guest is the guest that it was about, with the time that it took: it is moved back, or started again, unless it was already.
 		Guest *module.Moved `json:"guest,omitempty"`
+		// Code identifies the outcome for programs, whatever the wording. It may be empty.
+		Code string `json:"reason_code,omitempty"`
 	}
 	// BlockPlanned is the course of a rolling block: while planning, and whenever it was proved anew.
 	BlockPlanned struct {
@@ -402,4 +410,6 @@ type HostSummary struct {
 	Done    []string `json:"done,omitempty"`     // summaries of the changes made
 	NotDone []string `json:"not_done,omitempty"` // summaries of those that were planned and not made
 	Error   string   `json:"error,omitempty"`
+	// Code identifies Error for programs, whatever the wording. It may be empty.
+	Code string `json:"reason_code,omitempty"`
 }

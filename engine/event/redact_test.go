@@ -14,7 +14,7 @@ import (
 )
 
 // identifiers are the fields that resume and reports match on. They hold names and fixed words, and are not masked.
-var identifiers = strings.Fields(`ID Host Hosts Node Order About Of Block Step Stage Module Runbook Cluster Address Status Stream Action Risk Hook
+var identifiers = strings.Fields(`Code ID Host Hosts Node Order About Of Block Step Stage Module Runbook Cluster Address Status Stream Action Risk Hook
 	Outside Entry.Kind Origin.Kind Origin.Key Origin.Task Origin.Item Origin.Steps Node.Name Node.State Node.Run Node.Rollback
 	Group Undoes By RejectedBy Releases Who Guest From To Way Why How BootID RunStarted.Command Phase.Name Version.Package Version.Before Version.After
 	PackageSet.Task InPlace.Task TestedPackages.Kernels TestedPackages.Repositories HandedOver.Restart Finding.State Finding.Severity Finding.Task

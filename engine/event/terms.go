@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/reasons"
 )
 
 // Terms are what a run was granted and what it still owes in its rolling blocks. They are folded from its events, so every
@@ -118,10 +119,10 @@ func (t *Terms) Add(e Event) {
 			t.at(b.Block, e.Host).done(b)
 		}
 	case Waiting:
-		t.soak(e.Host, b.For, e.Time.Add(-b.Duration))
+		t.soak(e.Host, b.Code, e.Time.Add(-b.Duration))
 	case Waited:
 		if b.Error == "" {
-			t.soak(e.Host, b.For, time.Time{})
+			t.soak(e.Host, b.Code, time.Time{})
 		}
 	case Paused:
 		if b.Answer != "" && e.Host != "" && !b.Overdue && !b.Again {
@@ -187,8 +188,8 @@ func (h *HostTerms) done(b NodeDone) {
 }
 
 // soak notes the start or the end of a host's soak. Its events name no block.
-func (t *Terms) soak(host, wait string, since time.Time) {
-	if wait != SoakOver {
+func (t *Terms) soak(host, code string, since time.Time) {
+	if code != reasons.Soak {
 		return
 	}
 	t.each(func(h *HostTerms) {

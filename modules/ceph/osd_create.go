@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/legacy"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/blockdev"
@@ -70,7 +71,7 @@ func (w *world) create(d disk, m ceph.Match, gate string, upWait time.Duration, 
 	if wipe {
 		c.Summary = fmt.Sprintf("WIPE %s on %s and create an OSD on it", path.Base(d.Device), d.host)
 		c.Risk = module.RiskDestructive
-		c.Before = map[string]any{"destroyed": savedWording.Replace(strings.Join(contents(m), "; "))}
+		c.Before = map[string]any{"destroyed": legacy.StoredDiskContents(strings.Join(contents(m), "; "))}
 	}
 	planned := making{disk: d, serial: m.Disk.Serial, size: m.Disk.Size, wipe: wipe, wait: upWait}
 	if partitions || len(w.local[d.host].OSDsOn(m.Disk)) > 0 {
@@ -274,12 +275,3 @@ func (m making) await(ctx context.Context, t module.Target) error {
 		},
 	})
 }
-
-// savedWording turns a Match.Saw into the text that saved plans digest. It matters only if lsblk does not show an OSD's volumes.
-var savedWording = strings.NewReplacer(
-	"the disk contains the ", "it holds the ",
-	"the disk contains osd.", "osd.",
-	"an unknown Ceph cluster", "a Ceph cluster that this one knows nothing of",
-	", which is down and belongs to no host: its creation was interrupted or is in progress",
-	" is on it, down, and part of no host: its creation was cut off, or is under way",
-)

@@ -3,11 +3,12 @@ package ceph
 import (
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/plan/legacy"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/stretchr/testify/assert"
 )
 
-// Saved plans digest these texts. If a message of MatchDisk changes, extend savedWording instead of editing them.
+// Saved plans digest these texts. If a message of MatchDisk changes, extend StoredDiskContents instead of editing them.
 func TestWipeKeepsReleasedWording(t *testing.T) {
 	osds := &ceph.OSDMap{OSDs: []ceph.OSD{{ID: 9, State: []string{"new"}}}}
 	for _, tt := range []struct {
@@ -28,7 +29,7 @@ func TestWipeKeepsReleasedWording(t *testing.T) {
 			Volumes: []ceph.Volume{tt.volume},
 		}
 		if found := contents(ceph.MatchDisk(node, osds, tt.fsid, device)); assert.Len(t, found, 1) {
-			assert.Equal(t, tt.released, savedWording.Replace(found[0]))
+			assert.Equal(t, tt.released, legacy.StoredDiskContents(found[0]))
 		}
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/wait"
-	"github.com/pxrun/pxrun/internal/plan/prose"
+	"github.com/pxrun/pxrun/internal/plan/legacy"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/infra"
@@ -220,26 +220,12 @@ func wholeCluster(t module.Target, gate string) ([]string, error) {
 	return t.Cluster().Nodes, nil
 }
 
-// powerStep is a change that checks its own outcome.
-func powerStep(host, id, summary string, apply func(context.Context, module.Target) error) module.Change {
-	c := module.Change{ID: "power/" + id, Host: host, Action: module.Run, Summary: summary, Imperative: true, Apply: apply}
-	if shown := powerWording.Display(summary); shown != summary {
-		c.Shown = shown
+// powerStep is a change that checks its own outcome. facts are the values that its summary shows.
+func powerStep(host, id, summary string, apply func(context.Context, module.Target) error, facts ...any) module.Change {
+	return module.Change{
+		ID: "power/" + id, Host: host, Action: module.Run, Summary: summary, Imperative: true, Apply: apply,
+		Facts: legacy.AddedFacts(facts...),
 	}
-	return c
-}
-
-// powerWording rewords summaries for display. The summaries themselves cannot change, because saved plans digest them.
-var powerWording = prose.Rewording{
-	"record on all nodes which guests run", "save the list of running guests on all nodes",
-	"no guest moves", "no guest migrates",
-	"Ceph's noout", "Ceph's noout flag",
-	"whatever the gates and other runs say", "even if gates are closed or other runs are active",
-	"until somebody switches them on", "for a manual power-on",
-	"withdraw the order to power off from", "cancel the scheduled power-off of",
-	"that the stop has recorded, and revert its settings", "that ran before the cluster stopped, and revert the temporary settings",
-	"Ceph serves all data", "all Ceph data is available",
-	"verify, and remove the record of the stop of", "verify the cluster start, and remove the shutdown record of",
 }
 
 // guestList names guests for a plan.

@@ -206,30 +206,33 @@ func (s *stopping) cannotStart(ctx context.Context, t module.Target) module.Refu
 }
 
 func (s *stopping) steps(c *ceph.Cluster) (out []module.Change) {
-	add := func(id, summary string, apply func(context.Context, module.Target) error) {
-		out = append(out, powerStep(s.up[0], id, summary, apply))
+	add := func(id, summary string, apply func(context.Context, module.Target) error, facts ...any) {
+		out = append(out, powerStep(s.up[0], id, summary, apply, facts...))
 	}
-	add("record", "record on all nodes which guests run", func(ctx context.Context, t module.Target) error {
+	add("record", "save the list of running guests on all nodes", func(ctx context.Context, t module.Target) error {
 		return runOnEach(ctx, t, s.up, "write the shutdown record", power.Append(s.entries()))
 	})
 	if s.HA {
-		add("ha", "stop the HA services, so that no guest moves and no node is fenced", func(ctx context.Context, t module.Target) error {
+		add("ha", "stop the HA services, so that no guest migrates and no node is fenced", func(ctx context.Context, t module.Target) error {
 			return runOnEach(ctx, t, s.up, "stop the HA services", s.StopHA())
 		})
 	}
 	for i, stage := range s.Stages {
 		if len(stage) > 0 {
-			add(stageName(stage), "shut down "+guestList(stage), func(ctx context.Context, t module.Target) error { return s.shutDown(ctx, t, i) })
+			add(stageName(stage), "shut down "+guestList(stage), func(ctx context.Context, t module.Target) error {
+				return s.shutDown(ctx, t, i)
+			}, guestList(stage))
 			out[len(out)-1].Impact = stopsOf(stage)
 		}
 	}
 	if onboots, resources := s.holds(); len(onboots)+len(resources) > 0 && s.quorate() {
-		add("hold", "keep onboot and HA from starting "+guestList(slices.Concat(onboots, resources))+" before cluster_start", s.hold)
+		guests := guestList(slices.Concat(onboots, resources))
+		add("hold", "keep onboot and HA from starting "+guests+" before cluster_start", s.hold, guests)
 	}
 	if c != nil && !slices.Contains(c.Map.Flags, "noout") {
-		add("noout", "set Ceph's noout", func(ctx context.Context, t module.Target) error { return s.setNoout(ctx, t, c.From) })
+		add("noout", "set Ceph's noout flag", func(ctx context.Context, t module.Target) error { return s.setNoout(ctx, t, c.From) })
 	}
-	add("off", s.ending(), s.powerOff)
+	add("off", s.ending(), s.powerOff, s.endingFacts())
 	out[len(out)-1].Risk, out[len(out)-1].Impact = module.RiskDisruptive, stopsOf(s.Last)
 	out[len(out)-1].Impact.Outages = []string{allNodes}
 	return out
@@ -334,6 +337,15 @@ func (s *stopping) ending() string {
 		return "end the run, shut down " + guestList(s.Last) + " and power off " + strings.Join(waves, "; ")
 	}
 	return "end the run and power off " + strings.Join(waves, "; ")
+}
+
+// endingFacts are the values that ending shows.
+func (s *stopping) endingFacts() []any {
+	facts := []any{guestList(s.Last)}
+	for i, nodes := range s.Waves {
+		facts = append(facts, nodes, s.Delay(i))
+	}
+	return facts
 }
 
 func (s *stopping) farewell(t module.Target) {

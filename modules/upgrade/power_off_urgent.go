@@ -25,13 +25,16 @@ const urgentPatience = 5 * time.Second
 // no single node, so that the summary tells those that go off from those that may not.
 func (s *stopping) planUrgent(ctx context.Context, t module.Target) ([]module.Change, error) {
 	h := &hurrying{stopping: s, boots: map[string]string{}}
-	c := powerStep(s.all[0], "deadline", fmt.Sprintf("shut down all guests and power off %s within %s, whatever the gates and other runs say",
-		strings.Join(s.all, ", "), humanize.Duration(s.args.Deadline)), h.hurry)
+	summary := fmt.Sprintf("shut down all guests and power off %s within %s, even if gates are closed or other runs are active",
+		strings.Join(s.all, ", "), humanize.Duration(s.args.Deadline))
+	c := powerStep(s.all[0], "deadline", summary, h.hurry, s.all, s.args.Deadline)
 	c.Risk, c.Impact = module.RiskDisruptive, module.Impact{Takes: s.args.Deadline, Outages: []string{"all guests", allNodes}}
 	if situation := module.SituationOf(t); !module.Performing(t) && !situation.Urgent { // somebody reads this plan
 		s.look(ctx, t, urgentPatience)
 		s.Within = s.args.Deadline
 		c.Varies, c.After = true, s.timetable()
+		c.Prose = []string{"then", "without quorum"}
+		c.Facts = append(c.Facts, s.endingFacts())
 	}
 	changes := []module.Change{c}
 	for _, node := range s.all {

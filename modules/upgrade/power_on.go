@@ -64,10 +64,10 @@ func planPowerOn(ctx context.Context, t module.Target, args powerOnArgs) ([]modu
 	}
 	summary := "wait for all nodes and for quorum"
 	if len(v.away) > 0 {
-		summary = fmt.Sprintf("wake %s or wait until somebody switches them on; wait for quorum", strings.Join(v.away, ", "))
+		summary = fmt.Sprintf("wake %s or wait for a manual power-on; wait for quorum", strings.Join(v.away, ", "))
 	}
 	if len(ordered) > 0 {
-		summary = fmt.Sprintf("withdraw the order to power off from %s; %s", strings.Join(ordered, ", "), summary)
+		summary = fmt.Sprintf("cancel the scheduled power-off of %s; %s", strings.Join(ordered, ", "), summary)
 	}
 	return []module.Change{powerStep(slices.Concat(v.up, t.Cluster().Nodes)[0], "on", summary, func(ctx context.Context, t module.Target) error {
 		withdraw := transport.Command{Argv: []string{"rm", "-rf", power.Orders}, Mutates: true, Timeout: time.Minute}
@@ -75,7 +75,7 @@ func planPowerOn(ctx context.Context, t module.Target, args powerOnArgs) ([]modu
 			return err
 		}
 		return awaitNodes(ctx, t, nodes, args.Within)
-	})}, nil
+	}, strings.Join(v.away, ","), strings.Join(ordered, ","))}, nil
 }
 
 // joined reports whether the nodes that answer are in the quorum. After a boot, sshd answers before corosync has joined.

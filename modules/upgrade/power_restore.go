@@ -54,7 +54,7 @@ func planPowerRestore(ctx context.Context, t module.Target, args powerRestoreArg
 		return nil, err
 	}
 	if forecast.Of(t).Will(forecast.PowersOn) {
-		c := powerStep(t.Cluster().Nodes[0], "restore", "start the guests that the stop has recorded, and revert its settings",
+		c := powerStep(t.Cluster().Nodes[0], "restore", "start the guests that ran before the cluster stopped, and revert the temporary settings",
 			func(context.Context, module.Target) error { return errors.New("a forecast cannot be applied") })
 		c.Predicted = "the shutdown record is read when the nodes are on"
 		return []module.Change{c}, nil
@@ -128,40 +128,43 @@ const thawScript = `for n in "$@"; do
 done`
 
 func (r restoring) steps() (out []module.Change) {
-	add := func(id, summary string, apply func(context.Context, module.Target) error) {
-		out = append(out, powerStep(r.site.From, id, summary, apply))
+	add := func(id, summary string, apply func(context.Context, module.Target) error, facts ...any) {
+		out = append(out, powerStep(r.site.From, id, summary, apply, facts...))
 	}
 	if len(r.cephNodes()) > 0 && r.args.CephWithin > 0 {
-		add("ceph", "wait until Ceph serves all data", r.awaitCeph)
+		add("ceph", "wait until all Ceph data is available", r.awaitCeph)
 	}
 	if r.record.Has(power.Flag, "noout") && len(r.cephNodes()) > 0 {
-		add("noout", "unset Ceph's noout", r.unsetNoout)
+		add("noout", "unset Ceph's noout flag", r.unsetNoout)
 	}
 	if off := slices.DeleteFunc(r.where(func(n powerNode) bool { return n.haOff }), func(n string) bool { return !r.record.Has(power.HAOff, n) }); len(off) > 0 {
 		add("ha", "start the HA services on "+strings.Join(off, ", "), func(ctx context.Context, t module.Target) error {
 			return runOnEach(ctx, t, off, "start the HA services", transport.Command{
 				Argv: []string{"systemctl", "start", "pve-ha-crm", "pve-ha-lrm"}, Mutates: true, Timeout: 5 * time.Minute,
 			})
-		})
+		}, off)
 	}
 	if len(r.args.Dead) > 0 && len(r.site.HA.Resources) > 0 {
 		add("dead", "let HA recover the guests of "+strings.Join(r.args.Dead, ", "), func(ctx context.Context, t module.Target) error {
 			return runOn(ctx, t, r.site.From, "unfreeze HA resources", transport.Command{Script: thawScript, Argv: r.args.Dead, Mutates: true, Timeout: time.Minute})
-		})
+		}, r.args.Dead)
 	}
 	for _, stage := range power.Stages(r.guests(r.startable)) {
-		add(stageName(stage), "start "+guestList(stage), func(ctx context.Context, t module.Target) error { return r.start(ctx, t, stage) })
+		add(stageName(stage), "start "+guestList(stage), func(ctx context.Context, t module.Target) error {
+			return r.start(ctx, t, stage)
+		}, guestList(stage))
 	}
 	if onboots := r.guests(func(g guest.Guest) bool { return r.record.Has(power.Onboot, g.SID()) && r.usable(g.Node) }); len(onboots) > 0 {
 		summary := "turn on onboot of " + guestList(onboots) + " again"
-		if strays := slices.DeleteFunc(slices.Clone(onboots), func(g guest.Guest) bool { return !r.stray(g) }); len(strays) > 0 {
+		strays := slices.DeleteFunc(slices.Clone(onboots), func(g guest.Guest) bool { return !r.stray(g) })
+		if len(strays) > 0 {
 			summary += ", and shut down " + guestList(strays) + ", which did not run before the stop"
 		}
 		add("onboot", summary, func(ctx context.Context, t module.Target) error {
 			return onlyWarn(ctx, t, byNode(ctx, onboots, func(ctx context.Context, g guest.Guest) error { return r.restoreOnboot(ctx, t, g) }))
-		})
+		}, guestList(onboots), guestList(strays))
 	}
-	add("close", "verify, and remove the record of the stop of "+r.record.Since(), r.close)
+	add("close", "verify the cluster start, and remove the shutdown record of "+r.record.Since(), r.close, r.record.Since())
 	return out
 }
 

@@ -54,7 +54,7 @@ func (c *Controller) planAndSave(ctx context.Context, r Request, signals *Interr
 		return nil, err
 	}
 	if save != nil {
-		if s.source, err = c.digest(s.doc); err != nil {
+		if err := s.digestSources(); err != nil {
 			return nil, stateError(err)
 		}
 	}

@@ -188,14 +188,16 @@ func (p *SavedPlan) Parse() (err error) {
 	return err
 }
 
-// digest identifies the files and values that a plan rests on. Its key stays in the state folder, so that a plan does
+// digestSources identifies the files and values that a plan rests on. The key stays in the state folder, so that a plan does
 // not help in guessing secrets.
-func (c *Controller) digest(doc *runbooks.Document) (string, error) {
-	key, err := c.planKey()
+func (s *session) digestSources() error {
+	key, err := s.c.planKey()
 	if err != nil {
-		return "", err
+		return err
 	}
-	return doc.Digest(key), nil
+	s.planKey = key
+	s.source = s.doc.Digest(key)
+	return nil
 }
 
 func (c *Controller) planKey() ([]byte, error) {

@@ -86,7 +86,7 @@ type hostChanges struct {
 func changesByHost(p *engine.Plan, stemOf func(path string) string) (all []hostChanges) {
 	for _, t := range p.Tasks {
 		if t.Deferred != "" {
-			all = append(all, hostChanges{t.Step, stemOf(t.Step), t.Call, engine.HostPlan{Deferred: t.Deferred}})
+			all = append(all, hostChanges{t.Step, stemOf(t.Step), t.Call, engine.HostPlan{Deferred: t.Deferred, Code: t.Code}})
 		}
 		for _, h := range t.Hosts {
 			h.Changes = slices.DeleteFunc(slices.Clone(h.Changes), func(c module.Change) bool { return c.Asks })

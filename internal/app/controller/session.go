@@ -55,6 +55,7 @@ type session struct {
 	reverted  []journal.Meta  // the runs whose temporary changes this one reverts
 	run       *journal.Run    // nil unless the run is recorded
 	source    string          // digest of the files; "" unless the plan is saved or recorded
+	planKey   []byte          // the key of that digest
 	recorded  bool            // the run is in the journal and ends with a summary
 	restarter *restarter      // nil until the engine is made
 	began     time.Time       // of the command; zero unless it is an apply
@@ -134,14 +135,13 @@ func (c *Controller) createRun(store *journal.Store, m journal.Meta) (*journal.R
 // record makes the engine of a run that is written down, that others are kept off, and that can be resumed.
 func (s *session) record(run *journal.Run, past *event.History, cfg engine.Config, signals *Interrupts) error {
 	c := s.c
-	source, err := c.digest(s.doc)
-	if err != nil {
+	if err := s.digestSources(); err != nil {
 		return stateError(err)
 	}
 	if s.req.Saved.portable() { // its digest may have another key; checkCheckout compares the sources instead
-		source = s.req.Saved.plan.Source
+		s.source = s.req.Saved.plan.Source
 	}
-	s.recorded, s.run, s.source = true, run, source
+	s.recorded, s.run = true, run
 	s.past = past
 	s.mirror = s.mirrorTo(run)
 	sinks := []event.Sink{run}
@@ -232,6 +232,7 @@ func (s *session) start(cfg engine.Config, bus *event.Bus, signals *Interrupts) 
 	cfg.Rehearsal = s.req.Rehearsal
 	s.bus, s.signals = bus, signals
 	cfg.Bus, cfg.Interrupts, cfg.Shutdown, cfg.Source = bus, signals.C, signals.shutdown, s.source
+	cfg.PlanKey = s.planKey
 	cfg.DueHooks = sync.OnceValue(s.dueHooks)
 	cfg.NodeStates = s.readNodeStates
 	cfg.Declaring = s.declaring

@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/plan/prose"
+	"github.com/pxrun/pxrun/internal/plan/reasons"
 	"github.com/pxrun/pxrun/internal/plan/rights"
 )
 
@@ -72,7 +73,7 @@ func (r *Report) Compare(p Planned, redact func(string) string) {
 	for _, t := range p.Plan.Tasks {
 		spec, at := modules[t.Step].Spec(), Place{Cluster: p.cluster(), Task: t.Step, Module: t.Module}
 		switch {
-		case spec.Purpose != module.State, t.Skipped == engine.NotSelected:
+		case spec.Purpose != module.State, t.Code == reasons.NotSelected:
 		case t.Skipped != "":
 			r.LeftOut = append(r.LeftOut, fmt.Sprintf("task %s: %s", t.Step, t.Skipped))
 		case t.Deferred != "":

@@ -182,7 +182,7 @@ func logLine(e event.Event) (text string, flush bool) {
 		if b.Error != "" {
 			return fmt.Sprintf("could not be reverted: %s: %s", cmp.Or(b.Summary, b.ID), b.Error), true
 		}
-		return prose.UndoOutcome(cmp.Or(b.Summary, b.ID)), true
+		return prose.UndoOutcome(cmp.Or(b.Summary, b.ID), b.Code), true
 	default:
 		return "", false
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/notify"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/plan/nodestate"
+	"github.com/pxrun/pxrun/internal/plan/reasons"
 	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/stretchr/testify/require"
 )
@@ -96,6 +97,9 @@ func TestACauseOfSeveralTasksIsListedOnce(t *testing.T) {
 	done.Status = event.Refused
 	for i, text := range []string{"pve3: no route", `not planned: task "a" could not reach the host either`, "pve3: no route", "disk full"} {
 		hosts := []event.HostSummary{{Host: "pve3", Status: event.Refused, Error: text}}
+		if i == 1 {
+			hosts[0].Code = reasons.NotPlanned
+		}
 		done.Summary.Steps = append(done.Summary.Steps, event.StepSummary{Step: "abcd"[i : i+1], Hosts: hosts})
 	}
 	heard := hear(t, notify.Run{}, attempt(done), "refused")

@@ -16,11 +16,9 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/nodestate"
 	"github.com/pxrun/pxrun/internal/plan/outside"
-	"github.com/pxrun/pxrun/internal/plan/prose"
+	"github.com/pxrun/pxrun/internal/plan/reasons"
 	"github.com/pxrun/pxrun/internal/plan/remedy"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
-	"github.com/pxrun/pxrun/internal/plan/watch"
-	"github.com/pxrun/pxrun/internal/pve/packages"
 )
 
 // Services limit the size of a message, so lists and errors are shortened.
@@ -137,7 +135,7 @@ func (t *tracker) stopped(b event.RunDone) (what string, lines []string) {
 				}
 				cause := " on " + h.Host + ": " + gist(strings.TrimPrefix(h.Error, h.Host+": "))
 				told := slices.ContainsFunc(causes, func(earlier string) bool { return strings.HasSuffix(earlier, cause) })
-				if !told && (len(causes) == 0 || !prose.IsNotPlanned(h.Error)) {
+				if !told && (len(causes) == 0 || h.Code != reasons.NotPlanned) {
 					causes = append(causes, step.Step+cause)
 				}
 			}
@@ -157,7 +155,7 @@ func (t *tracker) stopped(b event.RunDone) (what string, lines []string) {
 	action, command := t.next(b)
 	advice := action + ": " + command
 	var resume takeback.Way // empty if the first line has that command
-	if i := slices.IndexFunc(b.Summary.Refused, func(r *module.Refusal) bool { return r.Gate == watch.Gate }); i >= 0 {
+	if i := slices.IndexFunc(b.Summary.Refused, func(r *module.Refusal) bool { return r.Code == reasons.Incident }); i >= 0 {
 		if len(b.Summary.Remedy.Offers()) > 0 { // a plain resume would be refused; the commands follow below
 			action = "roll back, or accept the incident"
 			advice = action + "."
@@ -337,7 +335,7 @@ func (t *tracker) chores(b event.RunDone) []chore {
 		versions = t.diverged()
 	}
 	for _, f := range b.Summary.Findings {
-		if f.Subject == packages.HeldBackSubject {
+		if f.Code == reasons.HeldBack {
 			versions = append(versions, chore{"updates are kept back", f.Statement()})
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/expect"
+	"github.com/pxrun/pxrun/internal/plan/reasons"
 	"github.com/pxrun/pxrun/internal/plan/replay"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/inventory"
@@ -153,7 +154,7 @@ func (m *Mirror) Handle(_ context.Context, e event.Event) error {
 	case event.NodeStarted:
 		m.atWork[e.Host] = true
 	case event.Waiting:
-		if b.For == event.SoakOver {
+		if b.Code == reasons.Soak {
 			m.soon()
 		}
 	case event.NodeDone:

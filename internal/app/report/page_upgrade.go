@@ -13,8 +13,8 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/suggest"
 	"github.com/pxrun/pxrun/internal/plan/nodestate"
+	"github.com/pxrun/pxrun/internal/plan/reasons"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
-	"github.com/pxrun/pxrun/internal/plan/watch"
 )
 
 // This file describes an upgrade that has stopped or was rolled back, and a rollback.
@@ -131,7 +131,7 @@ func (p *Page) HasIncident() bool { return len(p.incidents()) > 0 }
 
 const acceptIncident = "If the update is not the cause, accept the incident:"
 
-func isIncident(r *module.Refusal) bool { return r.Gate == watch.Gate }
+func isIncident(r *module.Refusal) bool { return r.Code == reasons.Incident }
 
 // wayToResume accepts the run's incidents, since those stay open after their cause is fixed.
 // It is empty if the page has that command elsewhere.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/reasons"
 )
 
 // Plan shows all that a run would do: one paragraph a task, changes that are alike on several hosts once.
@@ -56,7 +57,7 @@ func (v *planView) body() {
 	v.heading()
 	if v.plan.Partial != nil {
 		selected := *v.plan
-		selected.Tasks = slices.DeleteFunc(slices.Clone(selected.Tasks), func(t engine.TaskPlan) bool { return t.Skipped == engine.NotSelected })
+		selected.Tasks = slices.DeleteFunc(slices.Clone(selected.Tasks), func(t engine.TaskPlan) bool { return t.Code == reasons.NotSelected })
 		v.plan = &selected
 	}
 	v.writeDoneBefore()
@@ -171,7 +172,7 @@ func (v *planView) task(t engine.TaskPlan) {
 	case t.Skipped != "":
 		heading(v.paint(dim, v.pick("·", "-")), v.paint(dim, "skipped: "+t.Skipped))
 		return
-	case t.Deferred == engine.SecondPlan:
+	case t.Code == reasons.SecondPlan:
 		v.secondPlan(t)
 		return
 	case t.Deferred != "":
@@ -353,7 +354,7 @@ func riskNote(c module.Change) string {
 
 // secondPlan is one line for all tasks after a checkpoint, at the first of them. The plan's last lines name them.
 func (v *planView) secondPlan(t engine.TaskPlan) {
-	later := slices.DeleteFunc(slices.Clone(v.plan.Tasks), func(x engine.TaskPlan) bool { return x.Deferred != engine.SecondPlan })
+	later := slices.DeleteFunc(slices.Clone(v.plan.Tasks), func(x engine.TaskPlan) bool { return x.Code != reasons.SecondPlan })
 	if later[0].Step == t.Step {
 		v.hanging(v.paint(caution, "?")+" ", caution, fmt.Sprintf("%s, starting with task %s, will be planned and approved separately after the tasks above",
 			Count(len(later), "task"), stepName(t.Step, v.plan.Runbook)))

@@ -9,6 +9,7 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/report"
+	"github.com/pxrun/pxrun/internal/plan/reasons"
 	"github.com/stretchr/testify/require"
 )
 
@@ -44,7 +45,9 @@ func conditionalPlan() *engine.Plan {
 		Summary: "stop old.service", Action: module.Update, Risk: module.RiskDisruptive,
 		Impact: module.Impact{Unit: "old.service", Off: "old.service"},
 	}
-	done := func(host string) engine.HostPlan { return engine.HostPlan{Host: host, Skipped: doneBefore} }
+	done := func(host string) engine.HostPlan {
+		return engine.HostPlan{Host: host, Skipped: doneBefore, Code: reasons.DoneBefore}
+	}
 	later := taskOf("service", "retire", onHost("pve1", "based on the expected result of task read", stop))
 	later.Deferred = "known after read: its hosts"
 	return sitePlan(

@@ -8,6 +8,7 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/plan/prose"
+	"github.com/pxrun/pxrun/internal/plan/reasons"
 )
 
 // doneBefore is the engine's reason for skipping work that an earlier attempt of the run has completed.
@@ -15,8 +16,8 @@ const doneBefore = prose.DoneBefore
 
 // wasDoneBefore reports whether a resumed run leaves out a task or a part of it. A rolling block names its finished hosts instead.
 func wasDoneBefore(t engine.TaskPlan) bool {
-	done := func(h engine.HostPlan) bool { return h.Skipped == doneBefore }
-	return t.Block == "" && (t.Skipped == doneBefore || slices.ContainsFunc(t.Hosts, done))
+	done := func(h engine.HostPlan) bool { return h.Code == reasons.DoneBefore }
+	return t.Block == "" && (t.Code == reasons.DoneBefore || slices.ContainsFunc(t.Hosts, done))
 }
 
 // isOnlyDoneBefore reports whether the line of writeDoneBefore says all that there is to say of a task.
@@ -29,12 +30,12 @@ func (v *planView) donePart(t engine.TaskPlan) string {
 	var hosts []string
 	done := 0
 	for _, h := range t.Hosts {
-		if h.Skipped == doneBefore {
+		if h.Code == reasons.DoneBefore {
 			hosts = appendNew(hosts, h.Host)
 			done++
 		}
 	}
-	halfDone := func(h engine.HostPlan) bool { return h.Skipped != doneBefore && slices.Contains(hosts, h.Host) }
+	halfDone := func(h engine.HostPlan) bool { return h.Code != reasons.DoneBefore && slices.Contains(hosts, h.Host) }
 	switch {
 	case done == 0 || done == len(t.Hosts):
 		return ""

@@ -5,6 +5,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/reasons"
 	"github.com/pxrun/pxrun/internal/plan/remedy"
 	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/stretchr/testify/require"
@@ -14,7 +15,7 @@ func TestOnlyTheRemedyOffersToAcceptAnIncident(t *testing.T) {
 	refusal := func(gate, name string) *module.Refusal {
 		return permit.With(&module.Refusal{Gate: gate, Problem: name, Saw: name + "\nand more"}, permit.Accept(name))
 	}
-	refused := module.Refusals{refusal(watch.Gate, "function:pve1:pct"), {Gate: watch.Gate}, refusal("drain", "time:pve2")}
+	refused := module.Refusals{refusal(watch.Gate, "function:pve1:pct"), {Gate: watch.Gate, Code: reasons.Incident}, refusal("drain", "time:pve2")}
 	log := withoutRemedy(refused.Error())
 	require.NotContains(t, log, "--accept function")
 	require.Contains(t, log, "--accept time")

@@ -7,6 +7,7 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/nodestate"
+	"github.com/pxrun/pxrun/internal/plan/reasons"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/stretchr/testify/assert"
@@ -19,7 +20,7 @@ func TestNoReleaseOfAnUpgradedNodeIsAdvisedAfterAnIncident(t *testing.T) {
 	s := event.Summary{Left: []module.Undo{{}}, Nodes: nodestate.Nodes{{Run: "R", State: nodestate.Upgraded}}}
 	assert.Contains(t, strings.Join(run.left(s), "\n"), "pxrun release R")
 
-	s.Refused = module.Refusals{{Gate: watch.Gate}}
+	s.Refused = module.Refusals{{Gate: watch.Gate, Code: reasons.Incident}}
 	assert.NotContains(t, strings.Join(run.left(s), "\n"), "pxrun release")
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/reasons"
 )
 
 // Level is how much a person wants to read.
@@ -139,7 +140,7 @@ func (t *tracker) see(e event.Event) *stepState {
 	case event.StepPlanned:
 		if s != nil && s.planning {
 			t.planned[e.Step] = t.planned[e.Step].plus(b)
-			if b.Skipped == doneBefore {
+			if b.Code == reasons.DoneBefore {
 				t.doneBefore[stepOnHost{e.Step, e.Host}] = true
 			}
 		}

@@ -167,7 +167,7 @@ func (t transcript) undone(e event.Event, b event.UndoDone) []string {
 	what := cmp.Or(b.Summary, b.ID)
 	e.Host = cmp.Or(b.About, e.Host)
 	if b.Error == "" {
-		return t.remark(e, dim, prose.UndoOutcome(what))
+		return t.remark(e, dim, prose.UndoOutcome(what, b.Code))
 	}
 	return t.remark(e, bad, "could not be reverted: "+what+": "+b.Error)
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/plan/reasons"
 )
 
 // A log gets a line for a wait after logNewReading if the reading has changed, and else after logSameReading.
@@ -90,7 +91,7 @@ func (w *waitState) obstacle() string {
 // activity is what a host's row says: the latest reading while it waits, since the summary of a change tells how things were before it.
 func (t *tracker) activity(host, doing string) string {
 	for _, w := range t.waits {
-		if w.host == host && w.For == event.SoakOver {
+		if w.host == host && w.Code == reasons.Soak {
 			return "soaking until " + w.deadline().Local().Format(time.TimeOnly)
 		}
 		if w.host == host && len(w.Gates) > 0 { // the gate has a row of its own
@@ -107,7 +108,7 @@ func (t *tracker) activity(host, doing string) string {
 func (t transcript) waitRows(now time.Time) []string {
 	var rows []string
 	for _, w := range t.waits[:min(len(t.waits), frameRows)] {
-		if w.For == event.SoakOver { // the host's row has it
+		if w.Code == reasons.Soak { // the host's row has it
 			continue
 		}
 		row := fmt.Sprintf("    %s until %s", w.atMost(since(now, w.deadline())), strings.Join(strings.Fields(Clean(w.For)), " "))
@@ -124,7 +125,7 @@ func (t transcript) waitRows(now time.Time) []string {
 
 // waitLines is the line of a log for a wait that the tracker has seen, if one is due.
 func (t transcript) waitLines(e event.Event, b event.Waiting) []string {
-	if b.For == event.SoakOver {
+	if b.Code == reasons.Soak {
 		return t.remark(e, dim, "soaking for "+Duration(b.Limit))
 	}
 	w := t.waits[t.findWait(e, b.For)]

@@ -55,6 +55,8 @@ type Finding struct {
 	Cluster string `json:"cluster,omitempty"`
 	Task    string `json:"task,omitempty"`
 	Item    string `json:"item,omitempty"`
+	// Code identifies the kind of finding for programs, whatever the wording. It may be empty.
+	Code string `json:"reason_code,omitempty"`
 }
 
 // Statement is the text with its fix.

@@ -9,6 +9,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/reasons"
 )
 
 const (
@@ -52,28 +53,16 @@ func NamesItsHost(c module.Change) bool {
 // WithoutSubject shortens a sentence for a list that names its subject already.
 func WithoutSubject(saw, subject string) string { return strings.TrimPrefix(saw, subject+" ") }
 
-// DoneBefore is the reason for skipping what an earlier process of the run has completed. Plans have no other mark of it.
+// DoneBefore is the reason for skipping what an earlier process of the run has completed.
 const DoneBefore = "done before the run was resumed"
 
-// NotPlanned begins the error of a task that only follows from that of another. Records have no other mark of it.
-const NotPlanned = "not planned: "
-
-// IsNotPlanned reports whether an error in a record is of that kind.
-func IsNotPlanned(reason string) bool { return strings.HasPrefix(reason, NotPlanned) }
-
-// IncompleteUndo ends the summary of an undo that ran without an error but did only a part of its work. Records store it.
+// IncompleteUndo ends the summary of an undo that ran without an error but did only a part of its work.
 const IncompleteUndo = " (not in full)"
 
 // UndoOutcome is the line for an undo that ran without an error.
-func UndoOutcome(summary string) string {
-	if what, ok := strings.CutSuffix(summary, IncompleteUndo); ok {
-		return "not completed: " + what + " (see the warning)"
+func UndoOutcome(summary, code string) string {
+	if code == reasons.IncompleteUndo {
+		return "not completed: " + strings.TrimSuffix(summary, IncompleteUndo) + " (see the warning)"
 	}
 	return "reverted: " + summary
 }
-
-// A Rewording has pairs of phrases: one that saved plans digest, and the clearer one that is displayed instead.
-type Rewording []string
-
-// Display returns a digested text as people should see it.
-func (r Rewording) Display(text string) string { return strings.NewReplacer(r...).Replace(text) }

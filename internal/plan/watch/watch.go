@@ -7,7 +7,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 )
 
-// Gate is the gate of every refusal that reports an incident. Journals store it.
+// Gate is the gate of every refusal that reports an incident. Decisions read the code of the refusal.
 const Gate = "an incident stops the update"
 
 // Keeper is a Roller that watches its block.

@@ -6,18 +6,9 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/plan/legacy"
 	"github.com/pxrun/pxrun/internal/plan/permit"
-	"github.com/pxrun/pxrun/internal/plan/prose"
 )
-
-// refusalWording rewords the texts of check for a refusal. As notes they must not change, because saved plans digest them.
-var refusalWording = prose.Rewording{
-	"cannot tell what its option", "cannot determine whether the guest's option",
-	" needs of a node", " works on another node",
-	", which its option", ", which the guest's option",
-	"could not be asked", "could not be checked",
-	"does not have the processors of", "does not have the same CPU model as",
-}
 
 // ties checks what the guest's options ask of the target. For a guest that does not run, only what binds it to its node
 // is a reason; the rest are notes.
@@ -32,7 +23,7 @@ func (d *decision) ties() {
 		case r.Saw == "":
 		case d.running || t.need == needOwnDevice || t.need == needOwnFolder:
 			r.Look, r.Override = d.show(), permit.List("ignore_options", own)
-			r.Saw, r.Ignorable = refusalWording.Display(r.Saw), true
+			r.Saw, r.Ignorable = legacy.DisplayedTie(r.Saw), true
 			d.m.Reasons = append(d.m.Reasons, r)
 		case t.need != needStop:
 			d.note(r.Code, r.Saw)

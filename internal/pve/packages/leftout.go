@@ -8,9 +8,6 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
-// HeldBackSubject is the subject of the finding that newer versions need rejected ones.
-const HeldBackSubject = "updates that need rejected versions"
-
 // leaveOut takes the rejected versions out of an upgrade. apt's pins do that too, but not for a set that a run has pinned
 // before, nor on a node that was away. Only apt knows what else then stays behind.
 func (rs Rejections) leaveOut(sim Simulation) Simulation {

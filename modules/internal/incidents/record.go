@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/safefile"
 	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/plan/reasons"
 	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/internal/pve/incident"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -99,7 +100,7 @@ func parse(text []byte) (*record, error) {
 		return nil, nil
 	}
 	refusal := &module.Refusal{
-		Gate: gate, Want: "a readable record of the unfinished update", Look: "cat " + file,
+		Gate: gate, Code: reasons.Incident, Want: "a readable record of the unfinished update", Look: "cat " + file,
 		Fix: "check the cluster manually, then remove the file",
 	}
 	var r record

@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/accept"
+	"github.com/pxrun/pxrun/internal/plan/reasons"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/internal/pve/incident"
@@ -47,7 +48,7 @@ func refusal(open []incident.Incident, down []string, updated map[string][]strin
 		if i.Node != "" && i.Kind != incident.Unread {
 			got[i.Node] = i.Packages
 		}
-		r := &module.Refusal{Gate: gate, Saw: i.Event(), Want: "no incident since the upgrade started", Look: i.Look, Fix: fix}
+		r := &module.Refusal{Gate: gate, Code: reasons.Incident, Saw: i.Event(), Want: "no incident since the upgrade started", Look: i.Look, Fix: fix}
 		if i.Look != "" && i.Node != "" {
 			r.Look = "on " + i.Node + ": " + i.Look
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/plan/reasons"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/members"
@@ -38,7 +39,7 @@ func reportNeeded(ctx context.Context, t module.Target, host string, s packages.
 	}
 	slices.Sort(needed)
 	finding.Report(t, finding.Finding{
-		Subject: packages.HeldBackSubject, State: finding.Pending,
+		Subject: "updates that need rejected versions", Code: reasons.HeldBack, State: finding.Pending,
 		Text: "the update of " + humanize.Few(kept, 5) + " is kept back: it needs the blocked " + humanize.Few(needed, 5),
 		Fix:  "if a different package caused the rollback, unblock these versions: " + packages.HowToAllow(needed...),
 	})

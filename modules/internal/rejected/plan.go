@@ -28,31 +28,26 @@ func Allowed(t module.Target, host string) (words []string, settles bool) {
 func Plan(host string, b packages.Boot, misinformed bool, words []string) []module.Change {
 	lifted := lists.Map(b.Rejected.Named(words), packages.Rejection.String)
 	next := packages.State{Boot: b}.Allowing(words).Boot
-	// Older saved plans compare the exact summary when it does not mention all facts, so only Shown may be reworded.
-	var parts, shown []string
-	add := func(summary, text, rest string) {
-		parts, shown = append(parts, summary+rest), append(shown, text+rest)
-	}
+	var parts []string
 	if len(lifted) > 0 {
-		add("allow the rejected ", "unblock ", humanize.Few(lifted, 5))
+		parts = append(parts, "unblock "+humanize.Few(lifted, 5))
 	} else if misinformed {
-		add("tell apt which versions are rejected", "update apt's list of blocked versions", "")
+		parts = append(parts, "update apt's list of blocked versions")
 	}
 	switch {
 	case b.SamePin(next):
 	case b.Pin == next.Pin && b.LoaderOutdated():
-		add("", "", "update the boot loader's default, because "+b.Deviation())
+		parts = append(parts, "update the boot loader's default, because "+b.Deviation())
 	case next.Stays():
-		add("pin kernel "+next.Pin+", since the newer one is rejected", "pin kernel "+next.Pin+", because the newer kernel is blocked", "")
+		parts = append(parts, "pin kernel "+next.Pin+", because the newer kernel is blocked")
 	default:
-		add("end pxrun's kernel pin", "remove pxrun's kernel pin", ": the next boot uses "+next.Next())
+		parts = append(parts, "remove pxrun's kernel pin: the next boot uses "+next.Next())
 	}
 	if len(parts) == 0 {
 		return nil
 	}
 	return []module.Change{{
 		ID: host + "/rejected", Host: host, Action: module.Update, Summary: strings.Join(parts, "; "),
-		Shown:     strings.Join(shown, "; "),
 		Facts:     []any{lifted, []string{next.Pin}},
 		Implied:   len(lifted) == 0,
 		CacheOnly: len(lifted) == 0 && b.SamePin(next),

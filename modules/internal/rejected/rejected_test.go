@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/plan/legacy"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/stretchr/testify/assert"
 )
@@ -47,7 +48,7 @@ func TestWhichRejectedVersionsAreNeeded(t *testing.T) {
 	}
 }
 
-func TestPlanIsRewordedOnlyForDisplay(t *testing.T) {
+func TestPlanMatchesReleasedPlans(t *testing.T) {
 	b := packages.Boot{Running: good, Kernels: []string{good, bad}}
 	b.Initramfs, b.Rejected = b.Kernels, packages.Rejections{packages.RejectKernel(good, bad)}
 	for _, tt := range []struct {
@@ -67,8 +68,10 @@ func TestPlanIsRewordedOnlyForDisplay(t *testing.T) {
 		},
 	} {
 		if changes := Plan("pve1", tt.boot, true, tt.allow); assert.Len(t, changes, 1) {
-			assert.Equal(t, tt.released, changes[0].Summary)
-			assert.Equal(t, tt.shown, changes[0].Shown)
+			saved := changes[0]
+			saved.Summary = tt.released
+			assert.Equal(t, tt.released, legacy.WithReleasedPhrases(changes[0], saved).Summary)
+			assert.Equal(t, tt.shown, changes[0].Summary)
 		}
 	}
 }

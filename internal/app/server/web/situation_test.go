@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/server/access"
 	"github.com/pxrun/pxrun/internal/app/server/fleet"
 	"github.com/pxrun/pxrun/internal/plan/nodestate"
+	"github.com/pxrun/pxrun/internal/plan/reasons"
 	"github.com/pxrun/pxrun/internal/plan/remedy"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/plan/watch"
@@ -28,7 +29,7 @@ func (w *world) addStoppedUpgrade(lab string) (id string) {
 	})
 	run.Emit("", "pve3", takeback.Installing{WayBack: true})
 	run.Emit("", "", event.RunDone{Status: event.Failed, Summary: event.Summary{
-		Refused:  module.Refusals{{Gate: watch.Gate, Saw: "pve3: vm 101 crashed (2026-03-01 02:14:07 UTC)", Fix: "pxrun apply rollback"}},
+		Refused:  module.Refusals{{Gate: watch.Gate, Code: reasons.Incident, Saw: "pve3: vm 101 crashed (2026-03-01 02:14:07 UTC)", Fix: "pxrun apply rollback"}},
 		Remedy:   &remedy.Remedy{Accept: []string{"crash:pve3:vm101"}},
 		Rollback: &takeback.Report{Ahead: []string{"pve3"}},
 		Nodes:    nodestate.Nodes{{Name: "pve1", State: nodestate.InService}, {Name: "pve3", State: nodestate.Upgraded}},

@@ -1,4 +1,4 @@
-package engine
+package legacy
 
 import (
 	"maps"
@@ -11,8 +11,24 @@ import (
 	"github.com/pxrun/pxrun/internal/base/secret"
 )
 
-// factsDigest covers what a change does, without its wording. The keys are part of the stored format.
-func factsDigest(c module.Change) string {
+type addedFacts []any
+
+// AddedFacts returns the Facts of a change that had none in earlier releases, whose plans compare its texts instead.
+func AddedFacts(facts ...any) []any { return []any{append(addedFacts{}, facts...)} }
+
+// hadFacts reports whether earlier releases declared the facts of a change.
+func hadFacts(c module.Change) bool {
+	return c.Facts != nil && !slices.ContainsFunc(c.Facts, func(fact any) bool {
+		_, added := fact.(addedFacts)
+		return added
+	})
+}
+
+// Facts returns what the facts_digest of a saved plan covers of a change.
+func Facts(c module.Change) map[string]any {
+	if !hadFacts(c) {
+		c.Facts = nil
+	}
 	facts := map[string]any{
 		"id": c.ID, "host": c.Host, "action": c.Action, "risk": c.Risk, "before": c.Before, "after": c.After,
 		"predicted": c.Predicted != "", "repair": c.Repair, "final": c.Final != "", "imperative": c.Imperative,
@@ -28,7 +44,7 @@ func factsDigest(c module.Change) string {
 		blank := func(string, string) string { return "" }
 		facts["before"], facts["after"] = mapProse(c.Before, c.Prose, blank), mapProse(c.After, c.Prose, blank)
 	}
-	return valueDigest(facts)
+	return facts
 }
 
 // mapProse copies Before or After, with other texts for the given keys.
@@ -46,21 +62,38 @@ func mapProse(values any, keys []string, replace func(key, text string) string) 
 	return fields
 }
 
-// withSavedWording gives a change the texts of its saved counterpart where they are only worded differently. A file without a
-// facts digest is compared this way: its digest covers the old texts, and the file itself holds them.
-func withSavedWording(c, saved module.Change) module.Change {
-	if c.Facts == nil || !mentions(saved.Summary+"\n"+saved.Final, c.Facts) {
-		return c
-	}
-	c.Summary, c.Final = oldWording(c.Summary, saved.Summary), oldWording(c.Final, saved.Final)
+// WithReleasedPhrases gives a change the texts of its saved counterpart where they differ only in known phrases.
+func WithReleasedPhrases(c, saved module.Change) module.Change {
+	return mergeTexts(c, saved, func(text, old string) string {
+		if isTranslation(text, old) {
+			return old
+		}
+		return text
+	})
+}
+
+func mergeTexts(c, saved module.Change, choose func(text, old string) string) module.Change {
+	c.Summary = choose(c.Summary, saved.Summary)
+	c.Final = choose(c.Final, saved.Final)
 	if c.Undo != nil && saved.Undo != nil {
 		undo := *c.Undo
-		undo.Summary = oldWording(undo.Summary, saved.Undo.Summary)
+		undo.Summary = choose(undo.Summary, saved.Undo.Summary)
 		c.Undo = &undo
 	}
+	return c
+}
+
+// WithSavedWording gives a change the texts of its saved counterpart where they are only worded differently. A file without a
+// facts digest is compared this way: its digest covers the old texts, and the file itself holds them.
+func WithSavedWording(c, saved module.Change) module.Change {
+	if !hadFacts(c) || !mentions(saved.Summary+"\n"+saved.Final, c.Facts) {
+		return c
+	}
+	c = mergeTexts(c, saved, oldWording)
 	from := func(values any) func(key, text string) string {
 		return func(key, text string) string {
-			old, _ := fieldsOf(values)[key].(string)
+			fields, _ := values.(map[string]any)
+			old, _ := fields[key].(string)
 			return oldWording(text, old)
 		}
 	}

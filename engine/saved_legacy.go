@@ -1,0 +1,56 @@
+package engine
+
+import (
+	"cmp"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/legacy"
+)
+
+// This file applies package legacy to whole plans.
+
+// addLegacyCodes completes a loaded plan that has only sentences.
+func (p *Plan) addLegacyCodes() {
+	for i := range p.Tasks {
+		t := &p.Tasks[i]
+		t.Code = cmp.Or(t.Code, legacy.TaskCode(t.Deferred, t.Skipped, ""))
+		for j := range t.Hosts {
+			h := &t.Hosts[j]
+			h.Code = cmp.Or(h.Code, legacy.TaskCode(h.Deferred, h.Skipped, h.Condition))
+			legacy.AddRefusalCodes(h.Refused)
+		}
+	}
+	for _, b := range p.Blocks {
+		legacy.AddRefusalCodes(b.Refused)
+	}
+	legacy.AddFindingCodes(p.Findings)
+}
+
+// matchesLegacyDigests compares a saved plan whose digest of values is missing or has another key.
+func (p *Plan) matchesLegacyDigests(now *Plan) bool {
+	if p.facts() == "" {
+		return p.Digest() == now.Digest() || p.Digest() == now.wordedLike(p).Digest()
+	}
+	return p.hasFactsOf(now) || p.hasFactsOf(now.alignedWith(p).merged(p, legacy.WithReleasedPhrases))
+}
+
+// wordedLike copies p, with the texts of a saved plan wherever they seem to say the same.
+func (p *Plan) wordedLike(saved *Plan) *Plan {
+	return p.alignedWith(saved).merged(saved, legacy.WithReleasedPhrases).merged(saved, legacy.WithSavedWording)
+}
+
+func factsDigest(c module.Change) string { return valueDigest(legacy.Facts(c)) }
+
+// facts is the digest without the wording; "" for a file that has none.
+func (p *Plan) facts() string {
+	if p.digest != "" {
+		return p.factsDigest
+	}
+	return p.withHosts((*HostPlan).keepComparedValues).sum(factsDigest)
+}
+
+// hasFactsOf compares the digests without wording. Earlier releases included volatile values in theirs.
+func (p *Plan) hasFactsOf(now *Plan) bool {
+	saved := p.facts()
+	return saved == now.facts() || saved == now.sum(factsDigest)
+}

@@ -1,0 +1,31 @@
+// Package reasons lists the codes that accompany sentences in plans, events and JSON. Decisions read the code, so the
+// sentence can be reworded. The codes are stored and must not change. They are plain strings because released structs hold them.
+package reasons
+
+// Codes of a task in a plan.
+const (
+	// SecondPlan defers a task to the plan after a checkpoint. The first approval does not cover the task.
+	SecondPlan = "second_plan"
+	// NotSelected skips a task that --only leaves out.
+	NotSelected = "not_selected"
+	// NoItems skips a task whose for_each is empty.
+	NoItems = "no_items"
+	// DoneBefore skips work that an earlier process of the run has completed.
+	DoneBefore = "done_before"
+	// SharedPath makes a task conditional because another host may change the same shared file first.
+	SharedPath = "shared_path"
+)
+
+// Codes of events and of a run's summary.
+const (
+	// NotPlanned marks an error that only follows from the error of an earlier task.
+	NotPlanned = "not_planned"
+	// Soak marks the wait after the work on a host in a rolling block.
+	Soak = "soak"
+	// IncompleteUndo marks an undo that succeeded but deliberately did only a part of its work.
+	IncompleteUndo = "incomplete_undo"
+	// Incident marks a refusal that reports an incident.
+	Incident = "incident"
+	// HeldBack marks the finding that updates depend on blocked versions.
+	HeldBack = "held_back"
+)
