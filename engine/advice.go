@@ -37,7 +37,9 @@ func (n *node) advise(err error) error {
 	var pairs []string
 	for _, r := range all {
 		before := r.Error()
-		if r.Fix != "" {
+		if n.task.AdviseFix != nil {
+			r.Fix = n.task.AdviseFix(r)
+		} else if r.Fix != "" {
 			r.Fix = n.task.Advise(r.Fix)
 		}
 		if n.task.AdviseOverride != nil {

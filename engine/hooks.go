@@ -119,6 +119,7 @@ func (n *node) planPastHook(ctx context.Context, t *target, asked *call) ([]modu
 	}
 	for i := range changes {
 		changes[i].Predicted = "prerequisites are missing, but the task's \"before\" hook may create them"
+		changes[i].Code = ""
 	}
 	return changes, nil
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 )
 
 // forecast is what the hours of a block and its length leave time for, as the plan reckons it.
@@ -92,10 +93,11 @@ func (f forecast) tell(c *module.Course) {
 	switch {
 	case len(f.late) == 0:
 	case len(f.late) == len(c.Order):
-		c.Refusals = append(c.Refusals, &module.Refusal{
+		fix := permit.Attribute("stop_after").After("set a longer time window or a higher ").Then(", or start at another time")
+		c.Refusals = append(c.Refusals, permit.WithFix(&module.Refusal{
 			Host: f.late[0], Gate: "the window is too short", Saw: fmt.Sprintf("the host needs about %s, and %s", minutes(c.Takes[f.late[0]]), f.ends),
-			Want: "time for at least one host", Fix: "set a longer time window or a higher stop_after, or start at another time",
-		})
+			Want: "time for at least one host",
+		}, fix))
 	default:
 		lead = append(lead, fmt.Sprintf("There is time for %s%d of %d hosts: %s. Left for the next run: %s.",
 			f.most, len(c.Order)-len(f.late), len(c.Order), f.ends, strings.Join(f.late, ", ")))

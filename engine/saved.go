@@ -134,7 +134,7 @@ func (h HostPlan) sum(digest func(module.Change) string) string {
 // changeDigest covers everything that a person approves about a change. Values go through plain JSON first, so that a
 // plan that was stored has the digest of the one that was made.
 func changeDigest(c module.Change) string {
-	c.Shown = "" // older plans have none
+	c.Shown, c.Code = "", "" // older plans have neither
 	return valueDigest(c)
 }
 

@@ -126,6 +126,8 @@ type Task struct {
 	Advise func(override string) string
 	// AdviseOverride, if set beside Advise, rewrites the override in its place. It sees the whole refusal.
 	AdviseOverride func(*module.Refusal) string
+	// AdviseFix does the same for the fix.
+	AdviseFix func(*module.Refusal) string
 	// Choices gives module.Refusal.Choices for a refusal as the module made it; may be nil.
 	Choices func(*module.Refusal) []module.Choice
 	// Checks must let the task begin, Before and After are done around its changes; nil where there is none.

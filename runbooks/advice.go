@@ -57,6 +57,7 @@ func (bu *builder) advise(t *engine.Task, task *hcl.Block, p position) {
 		a.arguments[f.Name] = argumentIn(body.Attributes[f.Name])
 	}
 	t.Choices, t.Advise, t.AdviseOverride = a.choices, a.rewrite, a.rewriteOverride
+	t.AdviseFix = a.rewriteFix
 }
 
 // plainArguments maps the attributes of a block that are just arg.NAME to that name.
@@ -114,6 +115,16 @@ func settingsOf(r *module.Refusal) []permit.Setting {
 	}
 	return prose.Settings(r.Override)
 }
+
+// fixSettings is settingsOf for the fix.
+func fixSettings(r *module.Refusal) []permit.Setting {
+	if p, ok := permit.FixOf(r); ok {
+		return p.Settings()
+	}
+	return prose.Settings(r.Fix)
+}
+
+func (a advice) rewriteFix(r *module.Refusal) string { return a.translate(r.Fix, fixSettings(r)) }
 
 // own are the settings of attributes that the task has.
 func (a advice) own(settings []permit.Setting) []permit.Setting {
@@ -178,7 +189,7 @@ func (a advice) choices(r *module.Refusal) []module.Choice {
 	override, _ := permit.Of(r) // a mere text has no settings, so no remedy uses it
 	settable := func(attribute string) bool { return outermost(a.passed, a.arguments[attribute]) != "" }
 	preferred := remedy.Prefer(override.Settings(), settable)
-	return append(a.choicesIn(r.Fix, prose.Settings(r.Fix), nil, false), a.choicesIn(r.Override, settingsOf(r), preferred, true)...)
+	return append(a.choicesIn(r.Fix, fixSettings(r), nil, false), a.choicesIn(r.Override, settingsOf(r), preferred, true)...)
 }
 
 func (a advice) choicesIn(advised string, settings, preferred []permit.Setting, overrides bool) []module.Choice {

@@ -92,3 +92,11 @@ func TestAnOverrideThatIsAValueIsNotParsed(t *testing.T) {
 		{Text: "policies", Override: true, Arguments: `policies={ "100" = "leave" }`, Kind: "leave", Preferred: true},
 	}, a.choices(r)[1:])
 }
+
+func TestAFixThatIsAValueIsNotParsed(t *testing.T) {
+	a := advice{arguments: map[string]string{"wait": "within", "no_op": "other"}}
+	r := permit.WithFix(&module.Refusal{}, permit.Attribute("wait").After("no_op: increase "))
+	require.Equal(t, "no_op: increase within", a.rewriteFix(r))
+	r.Fix = "set no_op"
+	require.Equal(t, "set other", a.rewriteFix(r))
+}

@@ -208,7 +208,7 @@ func redactReading(r module.Reading, redact func(string) string) module.Reading 
 
 func redactRefusal(r module.Refusal, redact func(string) string) *module.Refusal {
 	texts := []*string{&r.Gate, &r.Saw, &r.Want, &r.Look, &r.Fix, &r.Override, &r.Decision, &r.Guest, &r.Problem}
-	r.Permission = nil // it repeats Override
+	r.Permission, r.Advice = nil, nil // they repeat Override and Fix
 	if r.Choices != nil {
 		choices := slices.Clone(*r.Choices)
 		for i := range choices {

@@ -158,6 +158,8 @@ type Change struct {
 	// Predicted is why this change is a forecast: it rests on changes of earlier tasks that are not made yet. It is
 	// planned anew when they are.
 	Predicted string `json:"predicted,omitempty"`
+	// Code identifies Predicted for programs, whatever the wording. It may be empty.
+	Code string `json:"reason_code,omitempty"`
 	// Repair is the command of a change that removes an obstacle to the run. The plan lists such changes together.
 	Repair string `json:"repair,omitempty"`
 	// Final says what cannot be undone once the change has begun. The plan lists each such text once, with its hosts.

@@ -28,6 +28,8 @@ type Refusal struct {
 	Choices *[]Choice `json:"choices,omitempty"`
 	// Permission is Override as a value, which built-in modules give. Other modules leave it nil.
 	Permission any `json:"-"`
+	// Advice is Fix as a value, which built-in modules give if Fix names their arguments. Other modules leave it nil.
+	Advice any `json:"-"`
 	// Code identifies the kind of refusal for programs, whatever the wording. It may be empty.
 	Code string `json:"reason_code,omitempty"`
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/legacy"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/lua"
@@ -108,6 +109,10 @@ func (g *scriptGuest) change(ctx context.Context, task guestTask) (bool, error) 
 	return changed, err
 }
 
+func stepFacts(d guest.Detail, step *guest.Step) []any {
+	return legacy.AddedFacts(d.String(), step.HAState, step.Facts)
+}
+
 func (g *scriptGuest) plan(ctx context.Context, task guestTask) (*guestChange, error) {
 	d, err := g.read(ctx)
 	if err != nil {
@@ -118,6 +123,7 @@ func (g *scriptGuest) plan(ctx context.Context, task guestTask) (*guestChange, e
 		return nil, err
 	}
 	c := module.Change{ID: d.SID() + "/" + task.name, Host: d.Node, Summary: step.Summary, Action: task.action, Risk: task.risk}
+	c.Facts = stepFacts(d, step)
 	switch task.Operation.(type) {
 	case guest.Shutdown:
 		c.Impact.Stops = []module.Stop{{Guest: d.String()}}

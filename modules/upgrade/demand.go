@@ -8,6 +8,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/expect"
+	"github.com/pxrun/pxrun/internal/plan/reasons"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -33,10 +34,10 @@ func demandOf(ctx context.Context, t module.Target, s packages.State, sim packag
 
 // bounded reports whether an upgrade installs nothing but what its change shows.
 func bounded(c module.Change, s packages.State) bool {
-	if c.Predicted == rejectionsFirst {
+	if c.Code == reasons.OutdatedPins {
 		return !s.MayOfferMore()
 	}
-	return c.Predicted == "" || c.Predicted == afterDownload
+	return c.Predicted == "" || c.Code == reasons.AfterDownload
 }
 
 // demand is that of an upgrade. known says that no package is added to it.

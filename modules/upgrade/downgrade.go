@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/reasons"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/packages"
@@ -126,6 +127,7 @@ func (a downgradeArgs) afterReboot(t module.Target, b rollback) []module.Change 
 	c := a.change(t.Host().Name, packages.Simulation{Removes: b.Later})
 	c.Summary = "remove kernel " + b.state.Boot.Running
 	c.Predicted = onceRebooted
+	c.Code = reasons.AfterReboot
 	forecast.Add(&c, packages.Demand{})
 	return []module.Change{c}
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/expect"
+	"github.com/pxrun/pxrun/internal/plan/reasons"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/inventory"
@@ -68,15 +69,15 @@ func TestAnUnshownRebootIsWithheld(t *testing.T) {
 
 func TestNewPinsAreNoNewLists(t *testing.T) {
 	for name, tt := range map[string]struct {
-		predicted, have    string
-		refreshes, bounded bool
+		predicted, code, have string
+		refreshes, bounded    bool
 	}{
 		"exact":              {have: "2", bounded: true},
-		"pins keep back":     {predicted: rejectionsFirst, have: "2", bounded: true},
-		"pins may show more": {predicted: rejectionsFirst, have: "1"},
+		"pins keep back":     {predicted: "any words", code: reasons.OutdatedPins, have: "2", bounded: true},
+		"pins may show more": {predicted: "any words", code: reasons.OutdatedPins, have: "1"},
 		"old lists":          {predicted: "the lists are old", have: "2", refreshes: true},
 	} {
-		c := module.Change{Host: "pve1", Predicted: tt.predicted}
+		c := module.Change{Host: "pve1", Predicted: tt.predicted, Code: tt.code}
 		h := module.RollHost{Work: []module.Planned{traits.Planned("", forecast.Downloads, c)}}
 		require.Equal(t, tt.refreshes, forecast.Work(h).Some(refreshes), name)
 

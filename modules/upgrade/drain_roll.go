@@ -322,7 +322,7 @@ func workOf(h module.RollHost) rolling.Work {
 			w.QEMU, w.Manager = cmp.Or(versions["pve-qemu-kvm"], w.QEMU), cmp.Or(versions["pve-manager"], w.Manager)
 			w.Server = cmp.Or(versions["qemu-server"], w.Server)
 			w.Packages = max(w.Packages+len(versions), 1)
-			w.Unsure = w.Unsure || !slices.Contains([]string{"", afterDownload, onceRebooted}, c.Predicted)
+			w.Unsure = w.Unsure || !hasKnownVersions(c)
 		case c.Does(forecast.HandsOver | forecast.Replaces):
 			w.Reboot, w.Manual = rolling.Yes, true
 		case c.Action == module.Reboot:

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/modules/internal/gates"
 )
 
@@ -128,12 +129,15 @@ func (w *waiting) refusals(bad []gates.Verdict, limit time.Duration, stalled str
 				argument = "ceph_stalled"
 			}
 		}
-		fix := "resolve the cause, then resume; or set a longer " + argument + " (a time limit of this task)"
-		if v.Fix != "" {
-			fix = v.Fix + "; then resume"
+		v.Saw = saw
+		r := v.Refusal(w.host, fmt.Sprintf("%s is healthy within %s: %s", w.host, humanize.Span(limit), v.Gate))
+		if r.Fix != "" {
+			r.Fix += "; then resume"
+		} else {
+			fix := permit.Attribute(argument).After("resolve the cause, then resume; or set a longer ")
+			permit.WithFix(r, fix.Then(" (a time limit of this task)"))
 		}
-		v.Saw, v.Fix = saw, fix
-		out = append(out, v.Refusal(w.host, fmt.Sprintf("%s is healthy within %s: %s", w.host, humanize.Span(limit), v.Gate)))
+		out = append(out, r)
 	}
 	return out
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/reasons"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/modules/internal/apt"
@@ -96,6 +97,7 @@ func planDownloadOf(ctx context.Context, t module.Target, args downloadArgs, s p
 		}
 	case awaitsRejections(s):
 		c.Summary, c.Predicted = "download updates", rejectionsFirst
+		c.Code = reasons.OutdatedPins
 	case s.Estimated(): // described below
 	case len(anotherRelease(s)) > 0:
 		return nil, refused(host, gate, anotherRelease(s))
@@ -115,6 +117,7 @@ func planDownloadOf(ctx context.Context, t module.Target, args downloadArgs, s p
 	}
 	if s.Terms.Tested != nil && !s.Terms.Pinned {
 		c.Summary, c.Predicted = "download the versions that "+s.Terms.Tested.By+" has tested", testedFirst(s)
+		c.Code = ""
 		c.Facts = []any{s.Terms.Tested.By}
 	}
 	c.Before, c.After = versions(s.Upgrade)

@@ -52,7 +52,7 @@ func (a *powerOffArgs) Urgent() bool { return a.Deadline > 0 }
 func powerOff(ownBootID, ownMachine func() string) module.Module {
 	return module.Define(module.Spec{
 		Name: "power_off", Summary: "Record which guests run, shut them down in order, and power off the nodes", Doc: powerOffDoc,
-		Scope: module.PerCluster, Risk: module.RiskDisruptive, Purpose: module.Procedure,
+		Scope: module.PerCluster, Risk: module.RiskDisruptive, Purpose: module.Procedure, ExplicitFacts: true,
 	}, module.Funcs[powerOffArgs, struct{}]{
 		Plan: func(ctx context.Context, t module.Target, args powerOffArgs) ([]module.Change, error) {
 			nodes, err := wholeCluster(t, stopGate)

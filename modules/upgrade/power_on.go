@@ -37,7 +37,7 @@ const (
 func powerOn() module.Module {
 	return module.Define(module.Spec{
 		Name: "power_on", Summary: "Wake the nodes of a stopped cluster, and wait for them and for quorum", Doc: powerOnDoc,
-		Scope: module.PerCluster, Purpose: module.Procedure, Wakes: true,
+		Scope: module.PerCluster, Purpose: module.Procedure, ExplicitFacts: true, Wakes: true,
 	}, module.Funcs[powerOnArgs, struct{}]{Plan: planPowerOn})
 }
 

@@ -36,7 +36,7 @@ func (powerRestoreArgs) Traits() traits.Traits {
 func powerRestore() module.Module {
 	return module.Define(module.Spec{
 		Name: "power_restore", Summary: "Start the guests that ran before power_off, and revert its settings", Doc: powerRestoreDoc,
-		Scope: module.PerCluster, Purpose: module.Procedure,
+		Scope: module.PerCluster, Purpose: module.Procedure, ExplicitFacts: true,
 	}, module.Funcs[powerRestoreArgs, struct{}]{Plan: planPowerRestore})
 }
 

@@ -2,7 +2,6 @@ package upgrade
 
 import (
 	"context"
-	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -36,7 +35,7 @@ func aheadOf(earlier forecast.Earlier) (ahead boot.Ahead) {
 		if !c.Does(forecast.Upgrades) {
 			continue
 		}
-		if c.ID == c.Host+"/"+Job && !slices.Contains([]string{"", afterDownload, onceRebooted}, c.Predicted) {
+		if c.ID == c.Host+"/"+Job && !hasKnownVersions(c) {
 			ahead.Unsure = true
 		}
 		for name := range versions {

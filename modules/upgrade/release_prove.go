@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/modules/internal/moves"
 )
@@ -191,8 +192,8 @@ func (f filling) judgeDead(t module.Target, dead []deadGuest) error {
 	if g.Lock != "" {
 		cure = fmt.Sprintf("if no task is running for the guest, remove the lock (%s unlock %d) and %s", g.Kind.Tool(), g.ID, cure)
 	}
-	return module.Refusals{{
+	cure += ", then pxrun resume\nOnly if the guest is meant to stay down, add its ID to the argument "
+	return module.Refusals{permit.WithFix(&module.Refusal{
 		Host: f.node, Gate: "return " + f.node + " to service (" + gate + ")", Saw: strings.Join(sawOf(refused), "; "), Want: want, Look: look,
-		Fix: cure + ", then pxrun resume\nOnly if the guest is meant to stay down, add its ID to the argument may_stop",
-	}}
+	}, permit.Attribute("may_stop").After(cure))}
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/reasons"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/guest"
@@ -49,15 +50,15 @@ func TestTimesAreReckonedFromTheLinksThatGuestsGoOver(t *testing.T) {
 }
 
 func TestVersionsThatAnUpgradeLeavesAreNotTakenForNewer(t *testing.T) {
-	upgrade := func(id, predicted string, versions forecast.Packages) rolling.Work {
+	upgrade := func(id, code string, versions forecast.Packages) rolling.Work {
 		return workOf(module.RollHost{Work: []module.Planned{
 			traits.Planned("upgrade", forecast.Installs|forecast.Upgrades, module.Change{
-				ID: "pve1/" + id, Host: "pve1", Predicted: predicted, Intent: versions,
+				ID: "pve1/" + id, Host: "pve1", Predicted: code, Code: code, Intent: versions,
 			}),
 		}})
 	}
 	nodes := []rolling.Node{
-		{Name: "pve1", Work: upgrade(Job, afterDownload, forecast.Packages{"libc6": "2"})},
+		{Name: "pve1", Work: upgrade(Job, reasons.AfterDownload, forecast.Packages{"libc6": "2"})},
 		{Name: "pve1", Work: upgrade("configure", "", forecast.Packages{"pve-qemu-kvm": "installed"})},
 		{Name: "pve2", Work: workOf(module.RollHost{Unknown: "refused\n  saw: no kernel"})},
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/reasons"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/drainrecord"
@@ -120,6 +121,7 @@ func planUpgradeOf(ctx context.Context, t module.Target, args upgradeArgs, s pac
 	if job, ok := s.Running(Job); ok {
 		c := upgradeChange(t, args, s)
 		c.Summary, c.Predicted = fmt.Sprintf("wait for the upgrade started by run %s", job.Run), "the upgrade is still running"
+		c.Code = ""
 		c.Facts = []any{job.Run}
 		return []module.Change{c}, nil
 	}
@@ -146,7 +148,7 @@ func planUpgradeOf(ctx context.Context, t module.Target, args upgradeArgs, s pac
 	}
 	// The versions are pinned when they are first shown, unless the nodes are still to be compared.
 	pin := func() {
-		if (c.Predicted == "" || c.Predicted == afterDownload) && !planned(t, forecast.Compares) {
+		if (c.Predicted == "" || c.Code == reasons.AfterDownload) && !planned(t, forecast.Compares) {
 			minorUpgrade.Pin(t, packages.Node{Name: host, State: s})
 		}
 	}
@@ -202,6 +204,11 @@ func together(t module.Target, host string) module.Refusals {
 	}}
 }
 
+// hasKnownVersions reports whether a change of packages is exact, even if it rests on an earlier task.
+func hasKnownVersions(c forecast.Change) bool {
+	return c.Predicted == "" || c.Code == reasons.AfterDownload || c.Code == reasons.AfterReboot
+}
+
 // afterDownload marks an upgrade that rests on an earlier task although its versions are known.
 const afterDownload = "the packages are downloaded first"
 
@@ -242,8 +249,10 @@ func upgradeChange(t module.Target, args upgradeArgs, s packages.State) module.C
 		c.Predicted = "dpkg was interrupted: the remaining work is known after the repair"
 	case awaitsRejections(s):
 		c.Predicted = rejectionsFirst
+		c.Code = reasons.OutdatedPins
 	case downloadPlanned(t):
 		c.Predicted = afterDownload
+		c.Code = reasons.AfterDownload
 	}
 	if c.Predicted != "" && s.Upgrade.Nothing() {
 		c.Summary = "upgrade packages: the latest versions available at that time"

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/reasons"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/packages"
@@ -142,6 +143,7 @@ func planUpgradeCheck(ctx context.Context, t module.Target, a upgradeCheckArgs) 
 				c.Predicted = "only if the other nodes find newer packages"
 				if slices.ContainsFunc(fetching, n.Ahead) && !slices.Contains(outdated, n.Name) {
 					c.Predicted = upgradedAlready
+					c.Code = reasons.AlreadyUpgraded
 				}
 				changes = append(changes, c)
 			}
@@ -159,6 +161,7 @@ func planUpgradeCheck(ctx context.Context, t module.Target, a upgradeCheckArgs) 
 	}
 	if slices.ContainsFunc(nodes, func(n packages.Node) bool { return pinsPlanned(t, n.Name) }) {
 		last.Predicted = rejectionsFirst
+		last.Code = reasons.OutdatedPins
 		return []module.Change{last}, nil
 	}
 	if err := a.judge(t, nodes); err != nil || !module.Performing(t) {
@@ -184,14 +187,14 @@ func refreshPlanned(t module.Target, host string) bool {
 
 // refreshes reports whether a change is expected to fetch package lists. New pins need none.
 func refreshes(c forecast.Change) bool {
-	fetches := c.Does(forecast.Downloads) && c.Predicted != "" && c.Predicted != rejectionsFirst
-	catchesUp := c.Does(forecast.Compares) && c.ID == c.Host+"/lists" && c.Predicted != upgradedAlready
+	fetches := c.Does(forecast.Downloads) && c.Predicted != "" && c.Code != reasons.OutdatedPins
+	catchesUp := c.Does(forecast.Compares) && c.ID == c.Host+"/lists" && c.Code != reasons.AlreadyUpgraded
 	return fetches || catchesUp
 }
 
 // pinsPlanned reports whether the download on a host waits for apt to learn the rejected versions.
 func pinsPlanned(t module.Target, host string) bool {
-	return forecast.Of(t).On(host).Some(func(c forecast.Change) bool { return c.Predicted == rejectionsFirst })
+	return forecast.Of(t).On(host).Some(func(c forecast.Change) bool { return c.Code == reasons.OutdatedPins })
 }
 
 // lags leaves out nodes on which apt cannot say what it would install.

@@ -7,13 +7,12 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/reasons"
-	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/stretchr/testify/require"
 )
 
 func TestTheFirstLineNamesTheIncidentThatStoppedTheRun(t *testing.T) {
 	link := &module.Refusal{Gate: "links", Saw: "link 1 is down"}
-	crash := &module.Refusal{Gate: watch.Gate, Code: reasons.Incident, Saw: "pve3: vm 101 crashed\ninstalled on pve3: pve-qemu-kvm 10.0.2-4"}
+	crash := &module.Refusal{Gate: "any words", Code: reasons.Incident, Saw: "pve3: vm 101 crashed\ninstalled on pve3: pve-qemu-kvm 10.0.2-4"}
 	for name, c := range map[string]struct {
 		refused module.Refusals
 		done    []string

@@ -11,7 +11,6 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/reasons"
 	"github.com/pxrun/pxrun/internal/plan/remedy"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
-	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/stretchr/testify/require"
 )
 
@@ -31,7 +30,7 @@ func TestAnIncidentIsNotifiedWithItsChoices(t *testing.T) {
 	for lab, fix := range map[bool]string{false: "pxrun apply rollback\n", true: "pxrun apply rollback --lab\n"} {
 		m := newTracker(Run{Runbook: "rolling_upgrade", Lab: lab}).ended(event.RunDone{Status: event.Failed, Summary: event.Summary{
 			Steps:   []event.StepSummary{{Hosts: []event.HostSummary{{Host: "pve2", Status: event.Refused, Error: "refused"}}}},
-			Refused: module.Refusals{{Gate: watch.Gate, Code: reasons.Incident, Saw: "vm 101 crashed on pve3", Fix: "pxrun apply rollback"}},
+			Refused: module.Refusals{{Gate: "any words", Code: reasons.Incident, Saw: "vm 101 crashed on pve3", Fix: "pxrun apply rollback"}},
 			Remedy:  &remedy.Remedy{Command: "pxrun resume R --accept crash"},
 		}})
 		require.Contains(t, m.Subject, "rolling_upgrade was stopped by an incident; roll back, or accept the incident")
@@ -41,7 +40,7 @@ func TestAnIncidentIsNotifiedWithItsChoices(t *testing.T) {
 }
 
 func TestOneRollbackCommandComesBeforeTheAcceptance(t *testing.T) {
-	incident := &module.Refusal{Gate: watch.Gate, Code: reasons.Incident, Problem: "function:pve3:api", Fix: takeback.IncidentFix + ": " + takeback.Command}
+	incident := &module.Refusal{Gate: "any words", Code: reasons.Incident, Problem: "function:pve3:api", Fix: takeback.IncidentFix + ": " + takeback.Command}
 	s := event.Summary{Refused: module.Refusals{permit.With(incident, permit.Accept(incident.Problem))}}
 	s.Remedy = remedy.Merge(s.Refused, nil, remedy.Invocation{Resume: "pxrun resume R"})
 	for _, s.Rollback = range []*takeback.Report{nil, {Ahead: []string{"pve3"}}} {
@@ -55,7 +54,7 @@ func TestOneRollbackCommandComesBeforeTheAcceptance(t *testing.T) {
 }
 
 func TestNoReleaseIsAdvisedAfterAnIncidentOrAFailedFunction(t *testing.T) {
-	for r, want := range map[*module.Refusal]bool{{Gate: watch.Gate, Code: reasons.Incident}: false, {Problem: "function:pve1:pct"}: false, {Problem: "time:pve1"}: true} {
+	for r, want := range map[*module.Refusal]bool{{Gate: "any words", Code: reasons.Incident}: false, {Problem: "function:pve1:pct"}: false, {Problem: "time:pve1"}: true} {
 		s := event.Summary{Refused: module.Refusals{r}, Left: []module.Undo{{State: "pve1 is in maintenance"}}}
 		m := newTracker(Run{Command: "apply"}).ended(event.RunDone{Status: event.Failed, Summary: s})
 		require.Equal(t, want, strings.Contains(m.Body, "pxrun release"), m.Body)
@@ -63,7 +62,7 @@ func TestNoReleaseIsAdvisedAfterAnIncidentOrAFailedFunction(t *testing.T) {
 }
 
 func TestTheRollbackComesBeforeTheResumeOfABrokenNode(t *testing.T) {
-	s := event.Summary{Refused: module.Refusals{{Gate: watch.Gate, Code: reasons.Incident}}, Rollback: &takeback.Report{Ahead: []string{"pve3"}}}
+	s := event.Summary{Refused: module.Refusals{{Gate: "any words", Code: reasons.Incident}}, Rollback: &takeback.Report{Ahead: []string{"pve3"}}}
 	run := newTracker(Run{Command: "apply"})
 	run.began = true
 	before, after, _ := strings.Cut(run.ended(event.RunDone{Status: event.Failed, Summary: s}).Body, takeback.Command)

@@ -95,7 +95,7 @@ func TestWhoHearsOfARun(t *testing.T) {
 func TestACauseOfSeveralTasksIsListedOnce(t *testing.T) {
 	var done event.RunDone
 	done.Status = event.Refused
-	for i, text := range []string{"pve3: no route", `not planned: task "a" could not reach the host either`, "pve3: no route", "disk full"} {
+	for i, text := range []string{"pve3: no route", "any words", "pve3: no route", "disk full"} {
 		hosts := []event.HostSummary{{Host: "pve3", Status: event.Refused, Error: text}}
 		if i == 1 {
 			hosts[0].Code = reasons.NotPlanned

@@ -210,7 +210,7 @@ func (v *manyView) step(step string) {
 		}
 		text := v.text(c, func(one *planView) {
 			if t.Deferred != "" {
-				one.hanging("    "+one.paint(caution, "?")+" ", caution, deferredText(t.Deferred))
+				one.hanging("    "+one.paint(caution, "?")+" ", caution, deferredTaskText(t))
 			} else if !v.short || hasClosedGate(t) {
 				one.gates(t)
 			}

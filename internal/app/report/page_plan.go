@@ -107,7 +107,7 @@ func newPagePlanTask(p *engine.Plan, t engine.TaskPlan) pagePlanTask {
 	task := pagePlanTask{Name: stepName(t.Step, p.Runbook), Module: t.Module, Remark: pageRemark(t, len(changes))}
 	task.Conditions = slices.Collect(strings.Lines(planText(p, func(v *planView) {
 		if t.Deferred != "" && len(changes) > 0 { // the page shows no remark beside changes
-			v.line("? %s", deferredText(t.Deferred))
+			v.line("? %s", deferredTaskText(t))
 		}
 		if wasDoneBefore(t) && !isOnlyDoneBefore(t) {
 			v.line("%s%s", doneBefore, v.donePart(t))
@@ -151,7 +151,7 @@ func pageRemark(t engine.TaskPlan, changes int) pageField {
 	case t.Skipped != "":
 		return pageMarked("skipped: "+t.Skipped, "dim")
 	case t.Deferred != "":
-		return pageMarked(deferredText(t.Deferred), "warn")
+		return pageMarked(deferredTaskText(t), "warn")
 	case changes > 0:
 		return pageText(Count(changes, "change"))
 	case hasErrors(t):

@@ -74,7 +74,7 @@ func (p *Page) dropAdvice() {
 	p.Remedy = nil
 	var pairs []string
 	p.refused = lists.Map(p.refused, func(r *module.Refusal) *module.Refusal {
-		bare := &module.Refusal{Host: r.Host, Gate: r.Gate, Saw: r.Saw, Look: r.Look, Problem: r.Problem, Guest: r.Guest}
+		bare := &module.Refusal{Host: r.Host, Gate: r.Gate, Code: r.Code, Saw: r.Saw, Look: r.Look, Problem: r.Problem, Guest: r.Guest}
 		if _, before, ok := strings.Cut(r.Error(), "\n"); ok {
 			_, after, _ := strings.Cut(bare.Error(), "\n")
 			pairs = append(pairs, before, after)

@@ -176,7 +176,7 @@ func (v *planView) task(t engine.TaskPlan) {
 		v.secondPlan(t)
 		return
 	case t.Deferred != "":
-		heading(v.paint(caution, "?"), v.paint(caution, deferredText(t.Deferred)))
+		heading(v.paint(caution, "?"), v.paint(caution, deferredTaskText(t)))
 		if len(changes) == 0 {
 			return
 		}

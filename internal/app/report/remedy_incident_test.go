@@ -16,6 +16,7 @@ func TestOnlyTheRemedyOffersToAcceptAnIncident(t *testing.T) {
 		return permit.With(&module.Refusal{Gate: gate, Problem: name, Saw: name + "\nand more"}, permit.Accept(name))
 	}
 	refused := module.Refusals{refusal(watch.Gate, "function:pve1:pct"), {Gate: watch.Gate, Code: reasons.Incident}, refusal("drain", "time:pve2")}
+	refused[0].Code = reasons.Incident
 	log := withoutRemedy(refused.Error())
 	require.NotContains(t, log, "--accept function")
 	require.Contains(t, log, "--accept time")

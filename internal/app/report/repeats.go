@@ -7,6 +7,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/reasons"
 )
 
 // This file looks into sentences, also those of old records, only to avoid saying a thing twice. A rewording that it
@@ -53,11 +54,16 @@ func eachOf(saw string) string {
 	return saw
 }
 
-// deferredText says what must happen before a task can be planned.
-func deferredText(reason string) string {
-	if reason == engine.SecondPlan { // saved plans contain the constant's wording
+// deferredTaskText is deferredText for a whole task.
+func deferredTaskText(t engine.TaskPlan) string {
+	if t.Code == reasons.SecondPlan {
 		return "planned and approved separately, after the earlier tasks"
 	}
+	return deferredText(t.Deferred)
+}
+
+// deferredText says what must happen before a task can be planned.
+func deferredText(reason string) string {
 	reason = Clean(reason)
 	if strings.HasPrefix(reason, "known after") || strings.HasPrefix(reason, "needs ") {
 		return reason

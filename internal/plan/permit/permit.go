@@ -176,3 +176,15 @@ func Of(r *module.Refusal) (p Permission, ok bool) {
 	}
 	return Text(r.Override), false
 }
+
+// WithFix makes p the fix of a refusal.
+func WithFix(r *module.Refusal, p Permission) *module.Refusal {
+	r.Fix, r.Advice = p.text, p
+	return r
+}
+
+// FixOf is the fix of a refusal. ok is false if the fix was given, or replaced since, as a text.
+func FixOf(r *module.Refusal) (p Permission, ok bool) {
+	p, ok = r.Advice.(Permission)
+	return p, ok && p.text == r.Fix
+}

@@ -16,6 +16,18 @@ const (
 	SharedPath = "shared_path"
 )
 
+// Codes of a change that is a forecast.
+const (
+	// AfterDownload marks an upgrade whose versions are known, and whose packages an earlier task downloads.
+	AfterDownload = "after_download"
+	// AfterReboot marks a removal of known packages that follows a reboot.
+	AfterReboot = "after_reboot"
+	// OutdatedPins marks a change that apt has worked out before its list of blocked versions is updated.
+	OutdatedPins = "outdated_pins"
+	// AlreadyUpgraded marks a refresh that is not expected, because the other nodes only catch up with this one.
+	AlreadyUpgraded = "already_upgraded"
+)
+
 // Codes of events and of a run's summary.
 const (
 	// NotPlanned marks an error that only follows from the error of an earlier task.

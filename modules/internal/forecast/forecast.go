@@ -79,7 +79,7 @@ func (e Earlier) All() iter.Seq[Change] {
 		for i := range e.planned {
 			p := &e.planned[i]
 			if (e.hosts == nil || slices.Contains(e.hosts, p.Host)) &&
-				!yield(Change{p.ID, p.Host, p.Predicted, p.Action, p.Imperative, p.CacheOnly, p}) {
+				!yield(Change{p.ID, p.Host, p.Predicted, p.Code, p.Action, p.Imperative, p.CacheOnly, p}) {
 				return
 			}
 		}
@@ -151,10 +151,10 @@ func (e Earlier) MayAdd(deferred Effect, what string, need Need) string {
 
 // Change is a change of an earlier task. Its ID is only for comparing: values say what it does.
 type Change struct {
-	ID, Host, Predicted   string
-	Action                module.Action
-	Imperative, CacheOnly bool
-	planned               *module.Planned
+	ID, Host, Predicted, Code string
+	Action                    module.Action
+	Imperative, CacheOnly     bool
+	planned                   *module.Planned
 }
 
 // Does reports whether the change has one of the effects.

@@ -7,6 +7,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/report"
 	"github.com/pxrun/pxrun/internal/app/server/fleet"
+	"github.com/pxrun/pxrun/internal/plan/reasons"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -15,7 +16,7 @@ func TestAPlanShowsItsConditionsAsText(t *testing.T) {
 	const condition, escaped = "if a <b> c", "if a &lt;b&gt; c"
 	restart := []module.Change{{Summary: "restart cron.service", Risk: module.RiskDisruptive, Impact: module.Impact{Unit: "cron.service"}}}
 	plan := &engine.Plan{Tasks: []engine.TaskPlan{
-		{Step: "dump", Hosts: []engine.HostPlan{{Host: "pve1", Skipped: "done before the run was resumed"}}},
+		{Step: "dump", Hosts: []engine.HostPlan{{Host: "pve1", Skipped: "any words", Code: reasons.DoneBefore}}},
 		{Step: "read", Hosts: []engine.HostPlan{{Host: "pve1", Condition: condition}}},
 		{Step: "cron", Deferred: "known after read", Hosts: []engine.HostPlan{
 			{Host: "pve1", Condition: condition, Changes: restart}, {Host: "pve2", Condition: condition},

@@ -1,0 +1,23 @@
+package legacy
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/stretchr/testify/assert"
+)
+
+func TestAPhraseIsTranslatedOnlyWithTheSameValues(t *testing.T) {
+	fill := func(pattern, value string) string { return strings.ReplaceAll(pattern, "%s", value) + " " + value }
+	for _, p := range phrases {
+		assert.True(t, isTranslation(fill(p.present, "red"), fill(p.released, "red")), p.released)
+		assert.False(t, isTranslation(fill(p.present, "blue"), fill(p.released, "red")), p.released)
+	}
+}
+
+func TestAddedFactsLeaveOldPlansToCompareTexts(t *testing.T) {
+	c := module.Change{Summary: "wake alpha", Facts: AddedFacts("alpha")}
+	assert.Equal(t, Facts(module.Change{Summary: c.Summary}), Facts(c))
+	assert.Equal(t, c.Summary, WithSavedWording(c, module.Change{Summary: "wake beta"}).Summary)
+}
