@@ -143,7 +143,11 @@ func importCluster(ctx context.Context, a *app, o importOptions) (result importe
 	defer func() { _ = conn.Close() }()
 	var others closers
 	defer others.close()
-	found, notes, err := siteimport.Read(ctx, first.Name, conn, func(ctx context.Context, name, address string) (transport.Conn, error) {
+	var peers siteimport.Peers
+	peers.HasAlias = func(ctx context.Context, name, address string) bool {
+		return !o.network.lab && net.dialer.HasAlias(ctx, inventory.Host{Name: name, Address: address, SSH: first.SSH})
+	}
+	peers.Connect = func(ctx context.Context, name, address string) (transport.Conn, error) {
 		h := first
 		h.Name, h.Address, h.SSH.KnownHosts = name, address, login.KnownHostsOf(name)
 		conn, err := net.Open(ctx, h)
@@ -151,7 +155,8 @@ func importCluster(ctx context.Context, a *app, o importOptions) (result importe
 			others.add(conn)
 		}
 		return conn, err
-	}, siteimport.Modules(a.Modules.All(), o.guests))
+	}
+	found, notes, err := siteimport.Read(ctx, first.Name, conn, peers, siteimport.Modules(a.Modules.All(), o.guests))
 	if err != nil {
 		return result, err
 	}

@@ -92,6 +92,10 @@ func (n *network) LastWarnings(ctx context.Context, status event.Status) (lines 
 	if len(l.access.Assumed) > 0 {
 		lines = append(lines, labsite.AssumedNote(l.access.Assumed))
 	}
+	if l.running && l.access.OfOtherBuild() {
+		lines = append(lines, "Another version of pxrun started this lab, and an older lab may lack what this version needs. "+
+			"To restart the lab: pxrun lab down, pxrun lab up")
+	}
 	if l.running && (status == event.Refused || status == event.Failed) && l.access.Outgrown(l.doc) {
 		lines = append(lines, "The site has changed since the lab was built. To rebuild the lab: pxrun lab down, pxrun lab up")
 	}

@@ -9,6 +9,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"slices"
 	"strings"
 )
@@ -30,6 +31,8 @@ type Access struct {
 	Spec   Spec              `json:"spec"`
 	// StandIns are those of Lab.StandIns.
 	StandIns []string `json:"stand_ins,omitempty"`
+	// Build is the version of the program that runs the lab; "" for a lab that is older than this field.
+	Build string `json:"build,omitempty"`
 }
 
 // ErrNoLab says that a folder holds no running lab.
@@ -174,6 +177,9 @@ func (l *Lab) Access(dir string) (Access, error) {
 		Dir: dir, IdentityFile: filepath.Join(dir, "id_ed25519"), KnownHosts: filepath.Join(dir, "known_hosts"),
 		SSHConfig: filepath.Join(dir, "ssh_config"), PID: os.Getpid(), Spec: l.Spec(), Listen: map[string]string{},
 		StandIns: l.StandIns(),
+	}
+	if info, ok := debug.ReadBuildInfo(); ok {
+		a.Build = info.Main.Version
 	}
 	for _, h := range l.all() {
 		for _, name := range slices.Concat([]string{h.spec.Name}, h.spec.addresses()) {

@@ -22,6 +22,7 @@ type lastLooks map[string]lastLook
 type lastLook struct {
 	Time     time.Time         `json:"time"`
 	Findings []finding.Finding `json:"findings,omitempty"`
+	LabID    string            `json:"lab_id,omitempty"`
 }
 
 // lastLooks knows a cluster by its name and first address, so that it does not matter how the files were named.
@@ -31,6 +32,11 @@ func (c *Controller) lastLooks(site *inventory.Site, cluster *inventory.Cluster,
 		first, _ = site.Host(cluster.Nodes[0]) // a node is a host
 	}
 	return cached[lastLooks](c, "findings", fmt.Sprintf("%q %q %t", cluster.Name, first.Address, lab))
+}
+
+// dropOtherLabs removes the findings of earlier labs. Real hosts have the ID "".
+func (looks lastLooks) dropOtherLabs(id string) {
+	maps.DeleteFunc(looks, func(_ string, l lastLook) bool { return l.LabID != id })
 }
 
 // whole reports whether the session is for all tasks and hosts of its runbook.
@@ -49,19 +55,22 @@ func (s *session) remember(plan *engine.Plan, found []finding.Finding) {
 	seen.Findings = lists.Filter(found, func(f finding.Finding) bool { return f.State != finding.Outdated })
 	r.Compare(drift.Planned{Runbook: s.book, Plan: &seen}, s.c.Secrets.Redact)
 	looks, save := s.c.lastLooks(s.doc.Site, s.book.Cluster, s.req.Lab)
-	looks[s.book.Name] = lastLook{s.c.Now(), r.FindingsAfter(looks[s.book.Name].Findings)}
+	lab := labOf(s.net)
+	looks.dropOtherLabs(lab)
+	looks[s.book.Name] = lastLook{Time: s.c.Now(), Findings: r.FindingsAfter(looks[s.book.Name].Findings), LabID: lab}
 	save(looks)
 }
 
 // declared joins the newest look at each runbook: this machine's, or that of a drift schedule on the board, which may be nil.
 func (m *Monitor) declared(s *monitoredSite, cluster *inventory.Cluster, board *schedule.Board) *health.Declared {
 	looks, _ := m.c.lastLooks(s.doc.Site, cluster, s.Request.Lab)
+	looks.dropOtherLabs(labOf(s.net))
 	for _, sch := range s.doc.Schedules {
 		if board == nil || !sch.Drift || sch.Cluster != cluster.Name {
 			continue
 		}
 		if state, err := drift.ParseState(board.Drift(sch.Name)); err == nil && state.Checked.After(looks[sch.Runbook].Time) {
-			looks[sch.Runbook] = lastLook{state.Checked, state.Findings}
+			looks[sch.Runbook] = lastLook{Time: state.Checked, Findings: state.Findings}
 		}
 	}
 	all := maps.Clone(looks)

@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"slices"
 	"strings"
 
@@ -55,6 +56,12 @@ func (l *Access) DialContext(ctx context.Context, network, addr string) (net.Con
 // ID differs for each start of a lab, because each lab generates its own login key. It is "" if the lab is gone.
 func (l *Access) ID() string { return idOf(l.IdentityFile) }
 
+// OfOtherBuild reports whether another version of pxrun has started the lab.
+func (l *Access) OfOtherBuild() bool {
+	info, ok := debug.ReadBuildInfo()
+	return ok && l.lab.Build != info.Main.Version
+}
+
 // IDs are those of the labs in a state folder.
 func IDs(state string) (ids []string) {
 	labs := filepath.Join(state, "lab")
@@ -99,8 +106,9 @@ func NewAccess(site *inventory.Site, keys lab.Access, dial Dialer) *Access {
 		h.SSH.Port, h.SSH.NoConfig, h.SSH.HostKeys = 0, true, inventory.HostKeysStrict
 		if h.Guest == nil && !moves(*h) {
 			h.Address = labAddress(site, i)
-			if m := machineOf(&keys.Spec, h.Name); m != nil && madeUp(h.Address) && madeUp(m.Address) {
-				h.Address = m.Address // its place in the inventory may have changed since
+			chosenByLab := madeUp(h.Address) || slices.Contains(l.Assumed, forwarding(*h))
+			if m := machineOf(&keys.Spec, h.Name); m != nil && chosenByLab {
+				h.Address = m.Address
 			}
 			l.names[h.Address] = h.Name
 		}

@@ -483,6 +483,10 @@ func addServer(spec *lab.Spec, server string) {
 	if server == "" || strings.HasSuffix(server, ".invalid") || slices.ContainsFunc(spec.Hosts, func(h lab.HostSpec) bool { return serves(h, server) }) {
 		return
 	}
+	if server == sharedAddress { // the site was imported from a lab
+		sharedServer(spec)
+		return
+	}
 	h := lab.HostSpec{Name: server, Address: fmt.Sprintf("198.18.254.%d", len(spec.Hosts)%250+1)}
 	if _, err := netip.ParseAddr(server); err == nil {
 		h.Name, h.Address = "server-"+strings.NewReplacer(".", "-", ":", "-").Replace(server), server

@@ -22,6 +22,7 @@ import (
 type device struct {
 	Name, Ensure, Parent string
 	Address, Address6    *string
+	Gateway, Gateway6    string
 	Ports, Members       []string
 	Tag, MTU             int
 }

@@ -8,10 +8,12 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/guest"
+	"github.com/pxrun/pxrun/runbooks"
 )
 
 // sampleSpec adds the machines that the clusters need, and describes each cluster.
-func sampleSpec(spec lab.Spec, site *inventory.Site, o Options) (lab.Spec, []lab.Formed, error) {
+func sampleSpec(spec lab.Spec, doc *runbooks.Document, o Options) (lab.Spec, []lab.Formed, error) {
+	site := doc.Site
 	var all []lab.Formed
 	hasCeph := false // a lab has at most one Ceph
 	for _, c := range site.Clusters {
@@ -21,6 +23,13 @@ func sampleSpec(spec lab.Spec, site *inventory.Site, o Options) (lab.Spec, []lab
 		want := Setup{Guests: sampleGuests(c.Nodes, 100*(len(all)+1))}
 		if len(c.Nodes) == 2 {
 			want.QDevice = "lab-qdevice" // without it neither node may go down
+		}
+		if describesRunning(doc, c.Name) {
+			samples := want.Guests
+			want = runningSetup(doc, c)
+			if !listsGuests(site, c) {
+				want.Guests = samples
+			}
 		}
 		if !hasCeph && len(c.Nodes) >= monitors && declaresOSDs(site, c) {
 			want.Ceph, hasCeph = true, true
@@ -42,6 +51,10 @@ func sampleSpec(spec lab.Spec, site *inventory.Site, o Options) (lab.Spec, []lab
 		return spec, nil, controller.Invalid("--formed needs a cluster with nodes, and the site has none")
 	}
 	return spec, all, nil
+}
+
+func listsGuests(site *inventory.Site, c *inventory.Cluster) bool {
+	return slices.ContainsFunc(nodesOf(site, c), func(h inventory.Host) bool { return len(h.Node.Guests) > 0 })
 }
 
 func declaresOSDs(site *inventory.Site, c *inventory.Cluster) bool {

@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/controller"
 	"github.com/pxrun/pxrun/internal/app/snapshot"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/runbooks"
@@ -53,20 +54,30 @@ func Fresh(ctx context.Context, doc *runbooks.Document, o Options) (*lab.Lab, er
 // AsAssumed is Fresh, unless the site takes its clusters for granted.
 func AsAssumed(ctx context.Context, doc *runbooks.Document, o Options) (*lab.Lab, error) {
 	o.subscribed = len(declarations(doc, "repository")) == 0 && len(declarations(doc, "apt_repository", "upgrade")) > 0
-	several := func(c *inventory.Cluster) bool { return len(c.Nodes) > 1 }
-	if !slices.ContainsFunc(doc.Site.Clusters, several) || !assumesCluster(doc) {
+	assumed := assumesCluster(doc)
+	existing := lists.Filter(doc.Site.Clusters, func(c *inventory.Cluster) bool {
+		return assumed && len(c.Nodes) > 1 || describesRunning(doc, c.Name)
+	})
+	if len(existing) == 0 {
 		return Fresh(ctx, doc, o)
 	}
 	spec, wirings := siteSpec(doc, o, false)
 	var clusters []lab.Formed
-	for _, c := range slices.DeleteFunc(slices.Clone(doc.Site.Clusters), func(c *inventory.Cluster) bool { return !several(c) }) {
-		g, err := grow(spec, doc.Site, c, Setup{}, o.Release)
+	for _, c := range existing {
+		var setup Setup
+		if describesRunning(doc, c.Name) {
+			setup = runningSetup(doc, c)
+		}
+		g, err := grow(spec, doc.Site, c, setup, o.Release)
 		if err != nil {
 			return nil, err
 		}
-		g.formed.Node, g.formed.Files["storage.cfg"] = c.Nodes[0], installedStorages(o.Release)
+		g.formed.Node, g.formed.Files["storage.cfg"] = c.Nodes[0], installedStorages(o.Release)+setup.storages
 		spec, clusters = g.spec, append(clusters, g.formed)
 		spec.Assumed = append(spec.Assumed, "cluster "+c.Name)
+		if len(setup.Guests) > 0 {
+			spec.Assumed = append(spec.Assumed, "placeholders for the guests of "+c.Name)
+		}
 	}
 	wirings = append(wirings, assume(&spec, doc, o, clusters...)...)
 	return o.start(ctx, "inventory", spec, wirings, clusters...)
@@ -113,7 +124,7 @@ func Formed(ctx context.Context, doc *runbooks.Document, c *inventory.Cluster, s
 // Sample starts a lab in which every cluster of the site is in service, with a few guests and updates waiting.
 func Sample(ctx context.Context, doc *runbooks.Document, o Options) (*lab.Lab, error) {
 	spec, wirings := siteSpec(doc, o, false)
-	spec, clusters, err := sampleSpec(spec, doc.Site, o)
+	spec, clusters, err := sampleSpec(spec, doc, o)
 	if err != nil {
 		return nil, err
 	}
@@ -175,6 +186,7 @@ func (c *copied) cableAsDeclared(o Options) []wiring {
 // siteSpec describes the hosts of a site, with what its storage and network tasks need.
 func siteSpec(doc *runbooks.Document, o Options, fresh bool) (lab.Spec, []wiring) {
 	spec := labSpec(doc.Site, o.Release, o.Speed, o.Seed)
+	useDeclaredAddresses(&spec, doc)
 	addBackends(&spec, doc)
 	addDisks(&spec, doc)
 	addWanted(&spec, doc)

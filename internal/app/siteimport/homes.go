@@ -45,3 +45,14 @@ func setIDs(b *hclwrite.Body, name string, ids []int64) {
 	slices.Sort(ids)
 	b.SetAttributeValue(name, cty.TupleVal(lists.Map(ids, cty.NumberIntVal)))
 }
+
+// noteStrandedGuests names the guests whose configuration is in the folder of a node that is not a member.
+func (w *writer) noteStrandedGuests() {
+	members := w.nodeNames()
+	for _, g := range w.Storage.Guests {
+		if !slices.Contains(members, g.Node) {
+			w.note("guest %s cannot start: its configuration is in /etc/pve/nodes/%s, and %[2]s is not a node of the cluster. "+
+				"If the guest runs nowhere else, move its configuration to a node that has its disks, and import again", g.ID, g.Node)
+		}
+	}
+}

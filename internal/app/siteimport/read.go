@@ -42,16 +42,21 @@ type Found struct {
 	Objects []existing.Listing
 
 	reached []existing.Node
+	aliased []string // the nodes that were reached by their names
 	traits  map[string]traits.Traits
 }
 
-// Connect dials a node by its name and the address that the cluster knows it by.
-type Connect func(ctx context.Context, name, address string) (transport.Conn, error)
+// Peers reaches the other nodes, each given by its name and an address.
+type Peers struct {
+	Connect func(ctx context.Context, name, address string) (transport.Conn, error)
+	// HasAlias reports whether ssh_config leads the name to another address.
+	HasAlias func(ctx context.Context, name, address string) bool
+}
 
 // Read reads a cluster: the given node, then the others that it names. A node that cannot be reached is left out of what is
 // read per node, and told in notes. The objects of modules are written in the order of these.
 func Read(
-	ctx context.Context, host string, conn transport.Conn, connect Connect, modules []module.Module,
+	ctx context.Context, host string, conn transport.Conn, peers Peers, modules []module.Module,
 ) (f *Found, notes []string, err error) {
 	s := pve.ReadNode(ctx, host, conn, pve.Options{})
 	switch {
@@ -70,7 +75,7 @@ func Read(
 		return nil, nil, err
 	}
 	if f.Conf != nil {
-		notes = f.others(ctx, s, connect)
+		notes = f.others(ctx, s, peers)
 	}
 	if err := f.askCeph(ctx); err != nil {
 		return nil, nil, err
@@ -155,8 +160,9 @@ func (f *Found) askCeph(ctx context.Context) error {
 }
 
 // others reads the other members at once.
-func (f *Found) others(ctx context.Context, first pve.NodeState, connect Connect) (notes []string) {
+func (f *Found) others(ctx context.Context, first pve.NodeState, peers Peers) (notes []string) {
 	states, conns := make([]pve.NodeState, len(f.Conf.Nodes)), make([]transport.Conn, len(f.Conf.Nodes))
+	aliased := make([]bool, len(f.Conf.Nodes))
 	p := pool.New().WithMaxGoroutines(32)
 	for i, n := range f.Conf.Nodes {
 		if n.Name == first.Hostname {
@@ -164,7 +170,11 @@ func (f *Found) others(ctx context.Context, first pve.NodeState, connect Connect
 			continue
 		}
 		p.Go(func() {
-			conn, err := connect(ctx, n.Name, f.address(n.Name))
+			states[i], conns[i] = f.readByAlias(ctx, n.Name, first, peers)
+			if aliased[i] = conns[i] != nil; aliased[i] {
+				return
+			}
+			conn, err := peers.Connect(ctx, n.Name, f.address(n.Name))
 			if err != nil {
 				states[i] = pve.NodeState{Host: n.Name, Hostname: n.Name, Err: err}
 				return
@@ -174,6 +184,9 @@ func (f *Found) others(ctx context.Context, first pve.NodeState, connect Connect
 	}
 	p.Wait()
 	for i, s := range states {
+		if aliased[i] {
+			f.aliased = append(f.aliased, s.Host)
+		}
 		if conns[i] != nil {
 			f.reached = append(f.reached, existing.Node{Name: f.Conf.Nodes[i].Name, Conn: conns[i]})
 		}
@@ -183,6 +196,22 @@ func (f *Found) others(ctx context.Context, first pve.NodeState, connect Connect
 	}
 	f.Nodes = states
 	return notes
+}
+
+// readByAlias returns no connection unless the node's alias leads to this member: another cluster may have the same names.
+func (f *Found) readByAlias(ctx context.Context, name string, first pve.NodeState, peers Peers) (pve.NodeState, transport.Conn) {
+	if !peers.HasAlias(ctx, name, f.address(name)) {
+		return pve.NodeState{}, nil
+	}
+	conn, err := peers.Connect(ctx, name, name)
+	if err != nil {
+		return pve.NodeState{}, nil
+	}
+	s := pve.ReadNode(ctx, name, conn, pve.Options{})
+	if s.Hostname != name || s.ConfSum != first.ConfSum {
+		return pve.NodeState{}, nil
+	}
+	return s, conn
 }
 
 // disks reads on which disks OSDs lie.

@@ -139,6 +139,7 @@ func (w *writer) rest() {
 		}
 	}
 	w.restOfFiles(string(text[fileList]))
+	w.noteStrandedGuests()
 	asked := slices.ContainsFunc(w.Objects, func(l existing.Listing) bool { return makesGuests(l.Module) })
 	if n := len(w.Storage.Guests); n > 0 && !asked {
 		w.note("not imported: guests (%d); use --guests to import them", n)

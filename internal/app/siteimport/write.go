@@ -220,11 +220,14 @@ func (w *writer) inventory(l Login) {
 
 // reachedAt is the address at which the import has read a member, or has tried to.
 func (w *writer) reachedAt(node string, l Login) string {
+	if slices.Contains(w.aliased, node) {
+		return node
+	}
 	known := w.address(node)
 	if node != w.First || l.Address == "" || l.Address == known {
 		return known
 	}
-	if len(w.Conf.Nodes) > 1 {
+	if len(w.Conf.Nodes) > 1+len(w.aliased) {
 		w.note("%s keeps the address %s, which pxrun connected to; its address in the cluster is %s. "+
 			"The other nodes use their cluster addresses. Change these addresses if you connect to the nodes differently",
 			node, l.Address, known)
