@@ -7,17 +7,29 @@ import (
 )
 
 func newDoctorCommand(a *app) *cobra.Command {
-	return &cobra.Command{
-		Use: "doctor", Short: "Check this installation of pxrun", Args: checked(cobra.NoArgs),
+	var o doctorOptions
+	cmd := &cobra.Command{
+		Use: "doctor [PATH...]", Short: "Check this installation of pxrun, or write a fault report",
 		Long: long(`Checks the pxrun program, the state folder, your SSH keys and the systemd services that run schedules on this machine.
 It also lists runs that left temporary changes in place. For each problem, it shows a fix.
 
-The command does not connect to any host and does not repair anything. Warnings do not affect the exit status.
+These checks do not connect to any host and do not repair anything. Warnings do not affect the exit status.
 
-To check a site, use "pxrun validate", "pxrun status" and "pxrun schedule check".`, exitOK, exitFailed),
-		RunE: func(cmd *cobra.Command, _ []string) error {
+--report reads the cluster of a site instead, as "pxrun status" and the plan of an upgrade do. It changes nothing, says
+which answers pxrun has understood, and saves the commands and their answers in a file for a bug report. The file
+contains names and addresses. Secrets, keys and notes are masked, and pxrun sends the file nowhere. The exit status is 0
+if the file was written, even if a node is down.
+
+To check a site, use "pxrun validate", "pxrun status" and "pxrun schedule check".`, exitOK, exitFailed, exitInvalid),
+		RunE: func(cmd *cobra.Command, args []string) error {
 			if a.practice != nil {
 				return invalid("pxrun doctor does not work inside a test")
+			}
+			if o.site.paths = args; cmd.Flags().Changed("report") {
+				return a.writeFaultReport(cmd.Context(), o)
+			}
+			if len(args) > 0 || o.cluster != "" {
+				return invalid("pxrun doctor reads a site only with --report FILE")
 			}
 			program, err := programPath()
 			if err != nil {
@@ -31,13 +43,8 @@ To check a site, use "pxrun validate", "pxrun status" and "pxrun schedule check"
 				Program: program, Version: buildInfo().Version, Path: a.Env("PATH"), Home: a.Home, Agent: a.Env("SSH_AUTH_SOCK"), StateDir: state, Flags: a.stateFlag(),
 				Labs: a.labIDs,
 			}.Check(cmd.Context())
-			for _, f := range found {
-				if a.global.quiet && f.Status == scheduler.CheckOK {
-					continue
-				}
-				if err := a.showFinding(f); err != nil {
-					return err
-				}
+			if err := a.showDoctorFindings(found); err != nil {
+				return err
 			}
 			if scheduler.Failed(found) {
 				return exitWith(exitFailed)
@@ -45,4 +52,6 @@ To check a site, use "pxrun validate", "pxrun status" and "pxrun schedule check"
 			return nil
 		},
 	}
+	o.flags(cmd.Flags())
+	return cmd
 }

@@ -46,7 +46,8 @@ func heedsLabVariable(cmd *cobra.Command) bool {
 	given := cmd.Flags().Changed
 	child := given(background.WorkerFlag) || given(afterBootFlag) || commandName(cmd) == "schedule work"
 	offline := given("example") || given("blank") || given("ansible")
-	return !given("lab") && !child && !offline
+	local := commandName(cmd) == "doctor" && !given("report")
+	return !given("lab") && !child && !offline && !local
 }
 
 // hasLabFlag reports whether an argument, which may be a line for a shell, has the word --lab.

@@ -5,6 +5,9 @@ import (
 	"log/slog"
 	"os"
 	"time"
+
+	"github.com/pxrun/pxrun/internal/app/readings"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 // openLog starts the debug log of --log. It is for whoever looks for a mistake of pxrun; what happens to hosts is in
@@ -28,6 +31,14 @@ func (a *app) openLog() (io.Closer, error) {
 		},
 	}))
 	return f, nil
+}
+
+// logAnswers makes a connection log what the checks read.
+func (a *app) logAnswers(host string, conn transport.Conn) transport.Conn {
+	if a.global.log == "" {
+		return conn
+	}
+	return readings.Log(host, a.logger, &a.secrets)(conn)
 }
 
 // traceDial logs the steps of connecting, and the exchanges with connected hosts.

@@ -58,7 +58,8 @@ type network struct {
 	trace   *output.Tracer
 	slow    func(host string, why error) // is told that a host's API is not reached by HTTPS
 
-	reinstall func(host string) error // see networkOptions; may be nil
+	logAnswers func(host string, conn transport.Conn) transport.Conn
+	reinstall  func(host string) error // see networkOptions; may be nil
 
 	opening singleflight.Group // many guests ask the same node at once
 
@@ -70,6 +71,7 @@ type network struct {
 // one more file of known hosts.
 func (a *app) network(ctx context.Context, doc *runbooks.Document, o networkOptions, note func(string)) (*network, error) {
 	n := &network{site: doc.Site, conns: map[string]transport.Conn{}, trace: a.tracer(), sandbox: a.practice, reinstall: o.reinstall}
+	n.logAnswers = a.logAnswers
 	n.slow = func(host string, why error) {
 		text := host + ": API calls use pvesh, which takes about a second per call: " + why.Error()
 		if a.logger.Debug(text); a.level() >= report.Verbose {
@@ -172,7 +174,7 @@ func (n *network) login(ctx context.Context, h inventory.Host) (transport.Conn, 
 		if err != nil {
 			return nil, err
 		}
-		return api.Serve(conn, h.Name, func(why error) { n.slow(h.Name, why) }), nil
+		return n.logAnswers(h.Name, api.Serve(conn, h.Name, func(why error) { n.slow(h.Name, why) })), nil
 	}
 	if n.sandbox == nil {
 		return dial()

@@ -132,12 +132,7 @@ func (s *session) planAssumedUpdate(ctx context.Context, connect engine.Connect,
 	book := *s.book
 	book.Site = site
 	book.Steps = assumed.rewrite(book.Steps)
-	dial := func(ctx context.Context, h inventory.Host) (transport.Conn, error) {
-		conn, err := connect(ctx, h.Name)
-		return borrowedConn{conn}, err
-	}
-	bus := event.NewBus(event.BusConfig{Now: s.c.Now, Redact: s.c.Secrets.Redact})
-	s.start(engine.Config{Command: "plan", Dial: dial}, bus, NewInterrupts())
+	s.startOnConnections(connect)
 	defer func() { _ = s.Close() }() // it has only read
 	plan, problems := s.engine.Plan(ctx, &book)
 	if err := firstError(problems); err != nil {
@@ -160,6 +155,16 @@ func (s *session) planAssumedUpdate(ctx context.Context, connect engine.Connect,
 		answer.State = readiness.Ready
 	}
 	return nil
+}
+
+// startOnConnections makes an engine that plans silently, over connections that stay open.
+func (s *session) startOnConnections(connect engine.Connect) {
+	dial := func(ctx context.Context, h inventory.Host) (transport.Conn, error) {
+		conn, err := connect(ctx, h.Name)
+		return borrowedConn{conn}, err
+	}
+	bus := event.NewBus(event.BusConfig{Now: s.c.Now, Redact: s.c.Secrets.Redact})
+	s.start(engine.Config{Command: "plan", Dial: dial}, bus, NewInterrupts())
 }
 
 // lastingObstacles are the refusals of a plan that do not pass by themselves. unplanned is its first other error.

@@ -57,6 +57,8 @@ type assumption struct {
 	setsSources bool
 	// blocks are the rolling blocks before the rewrite, by name.
 	blocks map[string]*engine.Rolling
+	// keeps, if set, selects the tasks that are planned for the pending updates instead.
+	keeps func(engine.Task) bool
 }
 
 func (a *assumption) packageRefusals() (all module.Refusals) {
@@ -98,6 +100,9 @@ func (a *assumption) rewrite(steps []engine.Step) (kept []engine.Step) {
 func (a *assumption) rewriteTask(t engine.Task) *engine.Task {
 	t.Checks, t.Gates = nil, nil
 	t.Before, t.After = nil, nil
+	if a.keeps != nil && a.keeps(t) {
+		return &t
+	}
 	a.setsSources = a.setsSources || t.Module.Spec().Name == "repository"
 	_, installs := t.Module.NewArgs().(readiness.Assumer)
 	decides := installs || slices.Contains(decidingModules, t.Module.Spec().Name)

@@ -37,6 +37,8 @@ type session struct {
 	edited bool
 	// replays is engine.Config.Replay.
 	replays bool
+	// uncached makes each host answer every read about its packages.
+	uncached bool
 
 	// dialed has the connections of the engine, by host. compared are the runbooks of a comparison.
 	dialed   *sync.Map
@@ -227,6 +229,9 @@ func (s *session) start(cfg engine.Config, bus *event.Bus, signals *Interrupts) 
 			return nil, err
 		}
 		dialed.Store(h.Name, conn)
+		if s.uncached {
+			return conn, nil
+		}
 		return packages.Memoize(h.Name, conn), nil
 	}
 	cfg.Rehearsal = s.req.Rehearsal

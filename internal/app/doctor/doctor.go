@@ -1,4 +1,4 @@
-// Package doctor checks an installation of pxrun on this machine. It connects to no host.
+// Package doctor checks an installation of pxrun on this machine, and collects the fault report of a cluster.
 package doctor
 
 import (

@@ -1,0 +1,117 @@
+package controller
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/pve/health"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/inventory"
+)
+
+// The phases of Diagnose.
+const (
+	PhaseStatus = "status"
+	PhasePlan   = "plan"
+)
+
+const (
+	diagnoseStatusWithin = 2 * time.Minute
+	diagnosePlanWithin   = 15 * time.Minute
+)
+
+// Diagnosis is the result of status and of an upgrade's plan. Its texts are not redacted.
+type Diagnosis struct {
+	Nodes  []inventory.Host
+	Status health.Report
+	// Plan is nil if PlanErr is set. A refused plan is not an error.
+	Plan    *engine.Plan
+	PlanErr error
+}
+
+// Tap returns the connection to a node for a phase of Diagnose. connect reaches the node itself.
+type Tap func(ctx context.Context, phase string, node inventory.Host, connect engine.Connect) (transport.Conn, error)
+
+// Diagnose makes the reads of status and of an upgrade's plan on one cluster. Each node answers every read itself, since
+// no cache is used. The site's tasks, hooks and gates are left out.
+func (c *Controller) Diagnose(ctx context.Context, r Request, tap Tap) (d Diagnosis, err error) {
+	state, err := os.MkdirTemp("", "pxrun-report-")
+	if err != nil {
+		return d, err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(state)) }()
+	fresh := *c
+	fresh.StateDir = func() (string, error) { return state, nil }
+	m := fresh.Monitor(Site{Request: r})
+	m.Readiness = true
+	m.Timeout = diagnoseStatusWithin
+	defer func() { _ = m.Close() }() // it has only read
+	if _, err := m.Open(ctx); err != nil {
+		return d, err
+	}
+	site := m.sites[0]
+	cluster, err := ChooseCluster(site.doc, r.Cluster)
+	if err != nil {
+		return d, err
+	}
+	d.Nodes = lists.Filter(site.doc.Site.Hosts, func(h inventory.Host) bool { return slices.Contains(cluster.Nodes, h.Name) })
+	net := &dialingOnce{Network: site.net}
+	site.net = tappedNetwork{net, d.Nodes, PhaseStatus, tap}
+	d.Status = m.Read(ctx, nil)[0].Report
+	site.net = tappedNetwork{net, d.Nodes, PhasePlan, tap}
+	r.Cluster = cluster.Name
+	d.Plan, d.PlanErr = fresh.planPendingUpdates(ctx, site, r)
+	return d, context.Cause(ctx)
+}
+
+// planPendingUpdates plans the built-in upgrade, with the arguments of its first schedule.
+func (c *Controller) planPendingUpdates(ctx context.Context, site *monitoredSite, r Request) (*engine.Plan, error) {
+	ctx, cancel := context.WithTimeout(ctx, diagnosePlanWithin)
+	defer cancel()
+	r.Runbook = usualUpgrade
+	if scheduled, found := lists.Find(upgradeRequests(site.doc, r), func(r Request) bool { return r.Runbook == usualUpgrade }); found {
+		r = scheduled
+	}
+	s, err := c.loadUpgrade(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	s.uncached = true
+	steps := assumption{refused: map[string]module.Refusals{}, blocks: map[string]*engine.Rolling{}}
+	steps.keeps = func(t engine.Task) bool {
+		return t.Point == nil && t.Module.Spec().Name != "gate" && !slices.Contains(s.doc.Names, t.Range.Filename)
+	}
+	book := *s.book
+	book.Site = site.doc.Site
+	book.Steps = steps.rewrite(book.Steps)
+	s.startOnConnections(site.net.Conn)
+	defer func() { _ = s.Close() }() // it has only read
+	plan, problems := s.engine.Plan(ctx, &book)
+	if err := cmp.Or(ctx.Err(), firstError(problems)); err != nil {
+		return nil, err
+	}
+	return plan, nil
+}
+
+type tappedNetwork struct {
+	Network
+	nodes []inventory.Host
+	phase string
+	tap   Tap
+}
+
+// Conn implements Network.
+func (n tappedNetwork) Conn(ctx context.Context, host string) (transport.Conn, error) {
+	node, found := lists.Find(n.nodes, func(h inventory.Host) bool { return h.Name == host })
+	if !found {
+		return n.Network.Conn(ctx, host)
+	}
+	return n.tap(ctx, n.phase, node, n.Network.Conn)
+}

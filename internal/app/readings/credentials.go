@@ -1,0 +1,71 @@
+package readings
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/base/lazy"
+)
+
+const (
+	secretName = `(?:[\w.-]*(?:passw(?:or)?d\d*|passphrase|secret|token|credentials?|authorization|psk|apikey|authkey|privkey|privatekey)` +
+		`(?:[_-](?:in|value|data))?|(?:[\w.-]*[_.-])?(?:pass\d?|pwd?|key\d?|pubkey|cookie|ticket|community))`
+	quotedOrWord = `(?:\\"[^"]*"|"[^"]*"|'[^']*'|(?:[^\s,"\\]|,,|\\[^"])+)`
+)
+
+var secretHints = []string{"pass", "pw", "secret", "token", "cred", "auth", "psk", "key", "cookie", "ticket", "community"}
+
+// credentials are tried on each line that has one of their hints, which saves time. The first group of a pattern is kept.
+var credentials = []struct {
+	hints   []string
+	pattern *lazy.Regexp
+}{
+	{[]string{`"`}, lazy.Compile(`(?i)("(?:` + secretName + `|notes|notes-template|comments?|description|ifalias|_cmdline)"\s*:\s*")(?:\\.|[^"\\])+`)},
+	{secretHints, lazy.Compile(`(?i)((?:^|[^\w.-])` + secretName + `=)` + quotedOrWord)},
+	{secretHints, lazy.Compile(`(?i)(\s--?` + secretName + `\s+)` + quotedOrWord)},
+	{secretHints, lazy.Compile(`(?i)` + linePrefix + `(?:[a-z ]*\b` + secretName + `\s+=\s*|` + secretName + `:\s*))\S.*`)},
+	{secretHints, lazy.Compile(`(?i)^((?:[a-z]+ \s*|\s+)` + secretName + `\s+)[^\s=].*`)},
+	{secretHints, lazy.Compile(`(?i)(\b(?:password|passphrase|secret|authorization): +)[^"\\]+`)},
+	{[]string{"bearer"}, lazy.Compile(`(?i)(\bbearer )[\w.~+/=-]+`)},
+	{[]string{"--notes", "--comment", "--mailto"}, lazy.Compile(`(--(?:notes-template|comment|mailto)[ =])(?:'[^']*'|"[^"]*"|[^\s"])+`)},
+	{[]string{"command '"}, lazy.Compile(`(command '[^\s']+ )(?:\\.|[^"\\])*`)}, // as Proxmox VE quotes it in a task's error
+	{[]string{"iscsi:", "proxy"}, lazy.Compile(`(?i)(iscsi:|proxy\s*[:=]\s*)[^\s/"]+@`)},
+	{[]string{" aaaa"}, lazy.Compile(`^().*\b(?:ssh|ecdsa|sk)-\S+ AAAA.*`)},
+	{[]string{"pve", "pbs", "pmg", "pom"}, lazy.Compile(`()\b(?:pve\d*[cbsp]|pbs[cbsp]|pmg[cbsp]|pom)-[0-9a-f]{10}\b`)},
+	{[]string{"$"}, lazy.Compile(`()\$(?:[1567y]|2[aby]|gy)\$[\w./$=]+`)},
+	{[]string{"="}, lazy.Compile(`()(?:AQ[A-Za-z0-9+/]{36}==|[A-Za-z0-9+/]{43,}={1,2}\B)`)},
+	{[]string{"/etc/pve/priv/"}, lazy.Compile(`^()[0-9a-f]{16,}\b`)}, // the digest of a key
+}
+
+var (
+	base64Line = lazy.Compile(`^[A-Za-z0-9+/=]+\r?$`)
+	// corosyncToken is a timeout.
+	corosyncToken = lazy.Compile(`^\s*token: *\d{1,6}\s*$`)
+	address       = lazy.Compile(`:(?://|\\/\\/)[^\s"]+`)
+	userInfo      = lazy.Compile(`^(:[\\/]+).*@`)
+	query         = lazy.Compile(`\?[^'\\]+`)
+	// pathToken is how commercial repositories identify a customer.
+	pathToken = lazy.Compile(`/(?:[\w-]*[A-Za-z0-9]{16,}[\w-]*|[0-9a-f-]{36})(/|$)`)
+)
+
+func maskCredentials(line string) string {
+	if corosyncToken.MatchString(line) {
+		return line
+	}
+	line = maskURLs(line)
+	lower := strings.ToLower(line)
+	for _, c := range credentials {
+		if slices.ContainsFunc(c.hints, func(hint string) bool { return strings.Contains(lower, hint) }) {
+			line = c.pattern.ReplaceAllString(line, "${1}"+masked)
+		}
+	}
+	return line
+}
+
+func maskURLs(text string) string {
+	return address.ReplaceAllStringFunc(text, func(url string) string {
+		url = userInfo.ReplaceAllString(url, "${1}"+masked+"@")
+		url = query.ReplaceAllString(url, "?"+masked)
+		return pathToken.ReplaceAllString(url, "/"+masked+"${1}")
+	})
+}

@@ -1,0 +1,39 @@
+package readings
+
+import (
+	"log/slog"
+	"strings"
+	"sync"
+
+	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+)
+
+// loggedRead matches the names of the reads behind health checks and upgrades. Any runbook can write a log, and other
+// reads may print arbitrary files, for which no masking is reliable.
+var loggedRead = lazy.Compile(`^((h|u|i|f|ha|boot|well|zfs|ceph)_\w+|ceph|osds|members|quorum|links|stats|units|time|addr|` +
+	`addresses|bridges|mem|memory|cpu|running|os|packages|versions|installed|policy|origins|simulation|solving|uris|audit|held|` +
+	`df|esps|nics|old_code|workers|conf|localconf|guests|GET /nodes/[^/]+/(storage|qemu/\d+/migrate))$`)
+
+// Log makes a connection write the masked answers of health checks and upgrades to a log, whenever they change.
+func Log(host string, log *slog.Logger, secrets *secret.Redactor) transport.Middleware {
+	var last sync.Map // of Answer, by Question
+	return transport.Trace(host, func(t transport.Traced) {
+		if t.Err != nil {
+			return
+		}
+		reads := split(t)
+		for _, q := range sortedQuestions(reads) {
+			if reads[q].Unread == "" && !loggedRead.MatchString(q.Name) {
+				continue
+			}
+			stored, _ := last.Swap(q, reads[q])
+			if before, known := stored.(Answer); known && before.repeats(reads[q]) {
+				continue
+			}
+			a := maskAnswer(q, reads[q], secrets)
+			log.Debug("answer", "host", host, "read", q.Name, "status", a.Exit, "output", strings.Join(append(a.Output, a.Stderr...), "\n"))
+		}
+	})
+}
