@@ -38,7 +38,7 @@ func (a *app) logAnswers(host string, conn transport.Conn) transport.Conn {
 	if a.global.log == "" {
 		return conn
 	}
-	return readings.Log(host, a.logger, &a.secrets)(conn)
+	return transport.Trace(host, readings.Log(a.logger, &a.secrets))(conn)
 }
 
 // traceDial logs the steps of connecting, and the exchanges with connected hosts.

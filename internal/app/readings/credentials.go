@@ -23,9 +23,8 @@ var credentials = []struct {
 	{[]string{`"`}, lazy.Compile(`(?i)("(?:` + secretName + `|notes|notes-template|comments?|description|ifalias|_cmdline)"\s*:\s*")(?:\\.|[^"\\])+`)},
 	{secretHints, lazy.Compile(`(?i)((?:^|[^\w.-])` + secretName + `=)` + quotedOrWord)},
 	{secretHints, lazy.Compile(`(?i)(\s--?` + secretName + `\s+)` + quotedOrWord)},
-	{secretHints, lazy.Compile(`(?i)` + linePrefix + `(?:[a-z ]*\b` + secretName + `\s+=\s*|` + secretName + `:\s*))\S.*`)},
-	{secretHints, lazy.Compile(`(?i)^((?:[a-z]+ \s*|\s+)` + secretName + `\s+)[^\s=].*`)},
-	{secretHints, lazy.Compile(`(?i)(\b(?:password|passphrase|secret|authorization): +)[^"\\]+`)},
+	{secretHints, lazy.Compile(`(?i)(\b(?:password|passphrase|secret|token|key|authorization): +)[^"\\]+`)},
+	{[]string{"description="}, lazy.Compile(`(\bdescription=)(?:"[^"]*"|[^,"]+)`)},
 	{[]string{"bearer"}, lazy.Compile(`(?i)(\bbearer )[\w.~+/=-]+`)},
 	{[]string{"--notes", "--comment", "--mailto"}, lazy.Compile(`(--(?:notes-template|comment|mailto)[ =])(?:'[^']*'|"[^"]*"|[^\s"])+`)},
 	{[]string{"command '"}, lazy.Compile(`(command '[^\s']+ )(?:\\.|[^"\\])*`)}, // as Proxmox VE quotes it in a task's error
@@ -38,7 +37,9 @@ var credentials = []struct {
 }
 
 var (
-	base64Line = lazy.Compile(`^[A-Za-z0-9+/=]+\r?$`)
+	// secretSetting is only for configuration files, since lists of packages have names such as passwd.
+	secretSetting = lazy.Compile(`(?i)` + linePrefix + `(?:[a-z ]*\b` + secretName + `\s+=\s*|` + secretName + `[:\s]\s*))\S.*`)
+	base64Line    = lazy.Compile(`^[A-Za-z0-9+/=]+\r?$`)
 	// corosyncToken is a timeout.
 	corosyncToken = lazy.Compile(`^\s*token: *\d{1,6}\s*$`)
 	address       = lazy.Compile(`:(?://|\\/\\/)[^\s"]+`)

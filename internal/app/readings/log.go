@@ -16,16 +16,17 @@ var loggedRead = lazy.Compile(`^((h|u|i|f|ha|boot|well|zfs|ceph)_\w+|ceph|osds|m
 	`addresses|bridges|mem|memory|cpu|running|os|packages|versions|installed|policy|origins|simulation|solving|uris|audit|held|` +
 	`df|esps|nics|old_code|workers|conf|localconf|guests|GET /nodes/[^/]+/(storage|qemu/\d+/migrate))$`)
 
-// Log makes a connection write the masked answers of health checks and upgrades to a log, whenever they change.
-func Log(host string, log *slog.Logger, secrets *secret.Redactor) transport.Middleware {
+// Log returns the tracer for one connection. It writes the masked answers of health checks and upgrades to a log, whenever they change.
+func Log(log *slog.Logger, secrets *secret.Redactor) func(transport.Traced) {
 	var last sync.Map // of Answer, by Question
-	return transport.Trace(host, func(t transport.Traced) {
+	return func(t transport.Traced) {
 		if t.Err != nil {
 			return
 		}
 		reads := split(t)
 		for _, q := range sortedQuestions(reads) {
-			if reads[q].Unread == "" && !loggedRead.MatchString(q.Name) {
+			routine := loggedRead.MatchString(q.Name) && !strings.Contains(q.Command, "cat /etc/pve/storage.cfg") // plugins keep credentials there
+			if reads[q].Unread == "" && !routine {
 				continue
 			}
 			stored, _ := last.Swap(q, reads[q])
@@ -33,7 +34,7 @@ func Log(host string, log *slog.Logger, secrets *secret.Redactor) transport.Midd
 				continue
 			}
 			a := maskAnswer(q, reads[q], secrets)
-			log.Debug("answer", "host", host, "read", q.Name, "status", a.Exit, "output", strings.Join(append(a.Output, a.Stderr...), "\n"))
+			log.Debug("answer", "host", t.Host, "read", q.Name, "status", a.Exit, "output", strings.Join(append(a.Output, a.Stderr...), "\n"))
 		}
-	})
+	}
 }

@@ -19,10 +19,10 @@ var (
 	heading = lazy.Compile(`^# ?/(etc|var|run|proc|sys)/\S+$`)
 	// freeText is a setting whose whole value is written by a person.
 	freeText = lazy.Compile(linePrefix + `(?:comments?|description|notes|notes-template|alias|consent-text|mailto|email_from|` +
-		`args|env|entrypoint|ciuser|sshkeys|exec_\w+|ovs_extra|lxc\.(?:environment|init|seccomp\.notify)[\w.]*)(?:\s*[:=]\s*|\s+))[^\s:=].*`)
+		`args|env|entrypoint|ciuser|sshkeys|exec_\w+|ovs_extra|lxc\.(?:environment|init|seccomp\.notify)[\w.]*)(?:\s*[:=]\s*|\s+))\S.*`)
 	smbios     = lazy.Compile(`\b(serial|sku|family|manufacturer|product|version)=[^,]*`)
 	guestHook  = lazy.Compile(linePrefix + `lxc\.(?:hook|net\.\d+\.script)\.[\w-]+\s*[:=]\s*\S+) .*`)
-	shellLine  = lazy.Compile(`^(hook \S+ |(?:.*?\s)??(?:pre-|post-)(?:up|down)\s|(?:[a-z]+ )?\s*(?:up|down)\s)(.*)`)
+	shellLine  = lazy.Compile(`^(hook \S+ |(?:[a-z]+ )?\s*(?:up|down)\s|.*?(?:pre-|post-)(?:up|down)\s)(.*)`)
 	process    = lazy.Compile(`^(\s*\d+ )(.*)`)
 	failedUnit = lazy.Compile(`^(.*\.[a-z]+ +\S+ +failed +\S+ +).*`)
 	poolLine   = lazy.Compile(`^(pool:[^:]*:)[^:]+`)
@@ -95,6 +95,9 @@ func maskSetting(line, command string) string {
 	}
 	if strings.Contains(line, "smbios1") {
 		line = smbios.ReplaceAllString(line, "${1}="+masked)
+	}
+	if !corosyncToken.MatchString(line) {
+		line = secretSetting.ReplaceAllString(line, "${1}"+masked)
 	}
 	line = guestHook.ReplaceAllString(line, "${1} "+masked)
 	return freeText.ReplaceAllString(line, "${1}"+masked)

@@ -1,0 +1,90 @@
+package readings
+
+import (
+	"encoding/base64"
+	"fmt"
+	"log/slog"
+	"net/url"
+	"strings"
+	"testing"
+
+	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/stretchr/testify/assert"
+)
+
+func TestMaskRemovesSecretsAndNotes(t *testing.T) {
+	for command, texts := range map[string][]string{
+		"cat /etc/pve/a.cfg": {
+			"#c0ffee", "#/c0ffee", "description: a c0ffee", "\tcomment a c0ffee", "\tcomment :) c0ffee", "cipassword: c0ffee", "args: -x c0ffee",
+			"lxc.environment = A=c0ffee", "pve1/lxc/1.conf:env: A=c0ffee", "lxc.hook.mount: /bin/a c0ffee", "smbios1: uuid=1,serial=c0ffee",
+			"\tpassword a c0ffee", "\tfreenas_password c0ffee", "\toptions ro,pass=a,,c0ffee", "\tkey = c0ffee", "rgw admin password = c0ffee",
+			"\tmap node=a,description=my c0ffee", "exec_ping: /bin/a c0ffee", "0 1 * * 6 root vzdump --notes-template 'a c0ffee'",
+			"http_proxy: me:c0ffee@proxy", `command="c0ffee" ssh-rsa AAAAc0ffee c0ffee`, "/etc/apt/a.list:deb http://a b # c0ffee",
+		},
+		"cat /etc/pve/user.cfg": {"user:a@pve:1:0:::::c0ffee:", "pool:a:c0ffee:100::"},
+		"cat /etc/network/interfaces": {
+			"conf \twpa-psk c0ffee", "conf \tup a c0ffee", "conf \tup a c0ffee post-up b", "conf \tpost-up a \\\nconf \tc0ffee", "hook /a.sh A=c0ffee",
+			"conf \tovs_options options:psk=c0ffee",
+		},
+		"ps -e -o pid,comm,args": {" 12 apt-get apt-get -o A=c0ffee"},
+		"systemctl list-units":   {"run-1.service loaded failed failed /bin/a c0ffee"},
+		"other": {
+			"'https://me:a@c0ffee@host/a.deb' a.deb 1", "https://host/a?b=c0ffee", "500 https://host/c0ffee0123456789/deb stable",
+			`[{"notes":"a \"b\" c0ffee"}]`, `{"MESSAGE":"a password=c0ffee"}`, "netroot=iscsi:me:c0ffee@host", "pve2c-c0ffee0123",
+			"$5$a$c0ffee", "UPID:a: command 'a -p c0ffee' failed", "a --password c0ffee", "c0ffee" + strings.Repeat("A", 37) + "=",
+			"-----BEGIN PRIVATE KEY-----\n" + strings.Repeat("c0ffee", 10) + "\n-----END PRIVATE KEY-----",
+		},
+	} {
+		for _, text := range texts {
+			assert.NotContains(t, Mask(Question{Command: command}, text, &secret.Redactor{}), "c0ffee")
+		}
+	}
+}
+
+func TestMaskRemovesEncodedSecretsOfTheSite(t *testing.T) {
+	const password = "open sesame/42!"
+	for _, form := range []string{password, url.QueryEscape(password), base64.StdEncoding.EncodeToString([]byte(password))} {
+		assert.NotContains(t, Mask(Question{}, "a "+form, secret.NewRedactor(secret.New(password))), form)
+	}
+}
+
+func TestMaskKeepsWhatParsersNeed(t *testing.T) {
+	for _, text := range []string{
+		"  token: 3000", "#/etc/pve/nodes/pve1/", "#pci", "passwd 1:4.17 installed", "Inst passwd [1] (2 Debian [amd64])",
+		"install passwd 1:4.17", "  passwd (1 => 2)", "  base-passwd libc6", "passwd:amd64 1", "passwordauthentication no",
+		"pool:a::100::", "conf \tpost-up systemctl restart frr", "http://deb.debian.org/debian/pool/a.deb", `{"a": "b #1"}`,
+	} {
+		command := "cat /etc/network/interfaces user.cfg pci"
+		if strings.Contains(text, "passwd") {
+			command = "apt-get"
+		}
+		assert.Equal(t, text, Mask(Question{Command: command}, text, &secret.Redactor{}))
+	}
+}
+
+func TestPrivateAnswersAreWithheld(t *testing.T) {
+	var r Recorder
+	for _, c := range []transport.Command{
+		{Script: "cat /etc/pve/priv/a"}, {Argv: []string{"cat", "/var/lib/pxrun/runs/a"}}, {Request: &transport.Request{SecretAnswer: true}},
+	} {
+		r.Record("status", transport.Traced{Command: c, Result: transport.Result{Stdout: []byte("c0ffee")}})
+	}
+	reads := r.Masked(&secret.Redactor{})
+	assert.Len(t, reads, 3)
+	assert.NotContains(t, fmt.Sprint(reads), "c0ffee")
+}
+
+func TestTheLogHasEachAnswerOfACheckOnce(t *testing.T) {
+	var text strings.Builder
+	log := Log(slog.New(slog.NewTextHandler(&text, &slog.HandlerOptions{Level: slog.LevelDebug})), &secret.Redactor{})
+	traced := transport.Traced{
+		Command: transport.Command{Script: frame.Script(frame.File("ha_rules", "/a"), frame.File("own", "/b"))},
+		Result:  frame.Join(map[string]frame.Answer{"ha_rules": {Text: []byte("one\nunknown")}, "own": {Text: []byte("c0ffee")}}),
+	}
+	log(traced)
+	log(traced)
+	assert.Equal(t, 1, strings.Count(text.String(), "unknown"))
+	assert.NotContains(t, text.String(), "c0ffee")
+}
