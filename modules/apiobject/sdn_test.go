@@ -55,8 +55,10 @@ func TestWhatSDNNeedsOfTheNodes(t *testing.T) {
 		`"nodes":[{"state":"new","pending":{"fabric_id":"f","node_id":"pve2","interfaces":["name=a,ip=b"]}}]}`)
 	skippedFRR := canned.All(zoneWith(`"type":"evpn"`), canned.Read("sdn_reload@pve3", oldReload+" 65000001 OK\nfrr is not installed"))
 	canned.Table{
-		"in effect":                    {Plans: canned.Nothing},
-		"a skipped node is not behind": {Given: canned.Skipped("pve3"), Plans: canned.Nothing},
+		"in effect": {Plans: canned.Nothing},
+		"a skipped node is not behind": {
+			Given: canned.All(skippedFRR, equipped, canned.Skipped("pve3")), Plans: canned.Nothing,
+		},
 		"a skipped node would miss the reload": {
 			Given: canned.All(dhcp, equipped, canned.Skipped("pve3")), Refused: "pve3 is offline, but its network",
 		},

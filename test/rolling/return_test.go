@@ -92,21 +92,31 @@ func TestScenarioGuestsStayAwayFromABrokenNode(t *testing.T) {
 	})
 }
 
-func TestScenarioTheFirstAdviceStartsAGuestThatIsStuckWithItsDisk(t *testing.T) {
-	for name, broken := range map[string]string{"locked": "unlock|start|migrate", "unlocked": "start|migrate"} {
+func TestScenarioARollbackStartsAGuestThatIsStuckWithItsDisk(t *testing.T) {
+	for name, command := range map[string]string{
+		"the first advice": `(?s:ct 102 \S+ is down.*?)pxrun (.*)`,
+		"from the summary": `pxrun (apply rollback --arg run=.*)`,
+		"automatically":    "",
+	} {
 		t.Run(name, func(t *testing.T) {
 			s := three(noHA, with("reboot=never", "policy=migrate_with_disks"))
+			if command == "" {
+				with("on_node_failure=rollback")(&s)
+			}
 			s.guests[2].Disks[0].Storage = "local-lvm"
 			onSmallSite(t, s, func(w *world, c *controller) {
-				w.breakWithUpdate("(pct (" + broken + ")|pvesh create)")
+				w.breakWithUpdate("(pct (unlock|start|migrate)|pvesh create)")
 				out := c.onSite(partly, strings.Join(upgradeWords(w), " ")+" --auto-approve")
-				require.Empty(w.t, w.lab.Guests().Where(102))
 				require.Regexp(w.t, `ct 102.* is down`, out)
-				w.t.Log(out)
-				advice := regexp.MustCompile(`pxrun ((apply|resume|release)\b.*)`).FindStringSubmatch(out)
-				require.NotNil(w.t, advice, out)
-				c.expect(done, append(strings.Fields(advice[1]), "--auto-approve")...)
-				w.requireOnFirstNode(100, 101, 102)
+				if command != "" {
+					require.Empty(w.t, w.lab.Guests().Where(102))
+					advice := regexp.MustCompile(command).FindStringSubmatch(out)
+					require.NotNil(w.t, advice, out)
+					c.expect(done, append(strings.Fields(advice[1]), "--auto-approve")...)
+				}
+				for _, g := range s.guests {
+					require.Len(w.t, w.lab.Guests().Where(g.ID), 1, "guest %d", g.ID)
+				}
 			})
 		})
 	}

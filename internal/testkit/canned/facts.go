@@ -105,9 +105,9 @@ func After(pattern string, facts ...Fact) Fact {
 // Limit is --limit.
 func Limit(nodes ...string) Fact { return func(c *Cluster) { c.Target.Limit = nodes } }
 
-// Skipped is a node that is off, and that the run skips.
+// Skipped is a node that the run skips, because it was off when the run was planned. Without Off, it is on again.
 func Skipped(node string) Fact {
-	return All(Off(node), func(c *Cluster) { c.Target.skipped = append(c.Target.skipped, node) })
+	return func(c *Cluster) { c.Target.skipped = append(c.Target.skipped, node) }
 }
 
 // OfflineNodes implements offline.Informed.

@@ -69,6 +69,8 @@ func guestFix(cause failure.Cause) string {
 	switch cause {
 	case failure.NoMemory:
 		return "add memory or a node, or give the guests less memory"
+	case failure.FencingOrder:
+		return "add an HA group or rule that prefers nodes with the guests' disks and enough memory"
 	case failure.NoTarget:
 		return "allow nodes of another location in the HA group or rule"
 	case failure.LocalPart:
