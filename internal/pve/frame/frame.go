@@ -55,11 +55,11 @@ func Grep(options, patterns string) string {
 }
 
 // Script makes the script of some reads. Its text is the same for the same reads, so that a module can list it as a probe. What
-// touches pmxcfs comes last.
+// touches pmxcfs comes last. The first read may be a wait; the others keep their order only if they have the same limit.
 //
 // sed buffers the many small writes, each of which would be a packet. Unlike a command substitution it ends at the last marker, even if
 // a read that could not be killed holds the pipe open. What such a read prints later cannot reach the next command of the shell.
-func Script(reads ...Read) string { return script(reads, ` | sed "/^@@$N end/q"`) }
+func Script(reads ...Read) string { return script(reads, buffer) }
 
 // Unbuffered is like Script, for a script that may be killed: the answers up to then have been printed.
 func Unbuffered(reads ...Read) string { return script(reads, "") }
@@ -128,8 +128,7 @@ N=$(cat /proc/sys/kernel/random/uuid 2>/dev/null)
 [ -n "$N" ] || N=$$-$(date +%s%N)
 LC_ALL=C; export LC_ALL
 h=
-c() { k=$1; t=$2; shift 2; printf '@@%s %s\n' "$N" "$k"; timeout -s KILL "$t" "$@" 2>&1 </dev/null; printf '\n@@%s rc %s\n' "$N" "$?"; }
-p() {
+` + singleRead + `p() {
 	t=$1 n=$2 s=$3; shift 3
 	if [ -z "$h" ]; then
 		timeout -s KILL "$t" sh -c "$s" sh "$N" "$@" </dev/null
@@ -140,6 +139,14 @@ p() {
 {
 printf '@@%s begin\n' "$N"
 `
+
+const singleRead = `c() { k=$1; t=$2; shift 2; printf '@@%s %s\n' "$N" "$k"; timeout -s KILL "$t" "$@" 2>&1 </dev/null; printf '\n@@%s rc %s\n' "$N" "$?"; }
+`
+
+const (
+	buffer       = ` | sed "/^@@$N end/q"`
+	bufferedTail = frameTail + buffer + "\nexit 0\n"
+)
 
 // frameTail ends a snapshot script. Without its line the output is known to be cut.
 const frameTail = `printf '@@%s end\n' "$N"

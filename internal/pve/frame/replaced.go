@@ -10,7 +10,7 @@ const Reappears = `reappears() { for new in "$1".tmp*; do [ ! -e "$new" ] || sle
 const repeatable = Reappears + `repeatable() {
 	case "$1 $2" in
 	"1 cat" | "2 grep") shift $(($# - 1)); reappears "$1" ;;
-	"2 sh") sleep 0.1 ;;
+	"2 sh" | "2 inline") sleep 0.1 ;;
 	*) return 1 ;;
 	esac
 }

@@ -21,7 +21,7 @@ func Without(script string, r Read) (rest string, had bool) {
 	return before + "\n" + after, true
 }
 
-// Unless makes a script skip a read when a shell condition holds.
+// Unless makes a script skip a read when a shell condition holds. The variables of the condition must be exported, and in upper case.
 func Unless(script string, r Read, condition string) string {
 	return strings.Replace(script, "\n"+r.line(), "\n"+condition+" || "+r.line(), 1)
 }

@@ -37,17 +37,17 @@ set -- $(printf '%s\n' "$out" | sed -n 's/^Inst \([^ ]*\) [^(]*(\([^ ]*\) .*/\1=
 var guardedScript = sync.OnceValue(func() string {
 	title, script, _ := strings.Cut(frame.Script(append(Reads(), solvingRead)...), "\n")
 	for _, r := range reusedReads() {
-		script = frame.Unless(script, r, `[ "$state" = unchanged ]`)
+		script = frame.Unless(script, r, `[ "$APT_INPUTS" = unchanged ]`)
 	}
 	for _, r := range Select("simulation", "uris") {
-		script = frame.Unless(script, r, `[ "$state" != unknown ]`)
+		script = frame.Unless(script, r, `[ "$APT_INPUTS" != unknown ]`)
 	}
-	script = frame.Unless(script, solvingRead, `[ "$state" != changed ]`)
+	script = frame.Unless(script, solvingRead, `[ "$APT_INPUTS" != changed ]`)
 	return title + `
-state=unknown
+export APT_INPUTS=unknown
 if inputs=$(` + printInputs + `); then
 	printf 'inputs %s\nend of inputs\n' "$inputs" >&2
-	case $inputs in "$1  -"*) state=unchanged ;; *) state=changed ;; esac
+	case $inputs in "$1  -"*) APT_INPUTS=unchanged ;; *) APT_INPUTS=changed ;; esac
 fi
 ` + script
 })

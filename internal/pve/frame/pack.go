@@ -1,0 +1,96 @@
+package frame
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"al.essio.dev/pkg/shellescape"
+)
+
+// interrupted is the name of the last answer of a packed script whose worker was killed. The later reads were not made.
+const interrupted = "-interrupted"
+
+// workerReads limits a worker, which reports the number of its next read as an exit status from 150 to 249.
+const workerReads = 100
+
+// packedHead defines c as frameHead does, and w SECONDS SCRIPT ARGUMENT…, which runs a worker until it has made all its reads.
+const packedHead = `N=; read -r N 2>/dev/null </proc/sys/kernel/random/uuid
+[ -n "$N" ] || N=$(date +%s%N)
+LC_ALL=C; export LC_ALL
+` + singleRead + `w() {
+	t=$1 s=$2 e=150; shift 2
+	while [ $e -ge 150 ] && [ $e -lt 250 ]; do timeout -s KILL "$t" sh -c "$s" sh "$N" "$t" $e "$@" </dev/null; e=$?; done
+	case $e in 250) return ;; 137) e=124 ;; esac
+	printf '\n@@%s rc %s\n@@%s ` + interrupted + `\n\n@@%s rc 0\n@@%s end\n' "$N" $e "$N" "$N" "$N"
+	exit
+}
+{
+printf '@@%s begin\n' "$N"
+`
+
+// workerHead starts a shell that makes many reads under one time limit. R NUMBER NAME TRIES COMMAND… makes one of them.
+// A worker that has used a tenth of its time leaves the next read to a new worker, so that slow reads do not add up.
+// A missing program is left to timeout, whose message callers know.
+const workerHead = `N=$1 LIMIT=$2 FIRST=$3 LATE=; shift 3
+` + repeatable + `R() {
+	[ $1 -ge $FIRST ] || return
+	IFS='. ' read -r UP CENTS _ </proc/uptime
+	UP=$((UP * 100 + 1$CENTS))
+	[ $UP -le ${LATE:=$((UP + LIMIT * 10))} ] || exit $1
+	READ=$2 TRIES=$3; shift 3
+	while :; do
+		printf '@@%s %s\n' "$N" "$READ"; "$@" 2>&1; RC=$?
+		case $RC,$1 in
+		0,* | 127,inline | 127,sh | 127,timeout) break ;;
+		127,*) set -- timeout --foreground $LIMIT "$@" ;;
+		*) [ $((TRIES -= 1)) -gt 0 ] && repeatable $RC "$@" || break ;;
+		esac
+		printf '\n@@%s rc ` + repeated + `\n' "$N"
+	done
+	printf '\n@@%s rc %s\n' "$N" $RC
+}
+`
+
+// pack returns a script with the same answers, in which reads with the same time limit share a worker.
+func (l listing) pack() string {
+	var b strings.Builder
+	b.WriteString(l.prelude + packedHead)
+	for reads := l.sortedByLimit(); len(reads) > 0; {
+		n := 1
+		for n < min(len(reads), workerReads) && reads[n].Seconds == reads[0].Seconds {
+			n++
+		}
+		if first := reads[0]; n == 1 && !first.Pmxcfs {
+			b.WriteString(first.condition + first.line())
+		} else {
+			fmt.Fprintf(&b, "w %d %s \"$@\"\n", first.Seconds, shellescape.Quote(workerScript(reads[:n])))
+		}
+		reads = reads[n:]
+	}
+	b.WriteString(bufferedTail)
+	return b.String()
+}
+
+// sortedByLimit moves each read up to those with the same limit. The first read stays first, and those of pmxcfs stay last.
+func (l listing) sortedByLimit() []listedRead {
+	rank := func(r listedRead) int {
+		return slices.IndexFunc(l.reads, func(o listedRead) bool { return o.Seconds == r.Seconds && o.Pmxcfs == r.Pmxcfs })
+	}
+	return slices.SortedStableFunc(slices.Values(l.reads), func(a, b listedRead) int { return rank(a) - rank(b) })
+}
+
+func workerScript(reads []listedRead) string {
+	var b strings.Builder
+	b.WriteString(workerHead)
+	for i, r := range reads {
+		tries := 1
+		if r.Pmxcfs {
+			tries = 3
+		}
+		inlined := inlinedCommands.get(r.Command, inline)
+		fmt.Fprintf(&b, "%s%sR %d %s %d %s\n", inlined.definition, r.condition, 150+i, r.Name, tries, inlined.call)
+	}
+	b.WriteString("exit 250\n")
+	return b.String()
+}
