@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/testbench"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/pve/api"
+	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/guesthost"
 	"github.com/pxrun/pxrun/internal/remote/sshx"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -174,7 +175,8 @@ func (n *network) login(ctx context.Context, h inventory.Host) (transport.Conn, 
 		if err != nil {
 			return nil, err
 		}
-		return n.logAnswers(h.Name, api.Serve(conn, h.Name, func(why error) { n.slow(h.Name, why) })), nil
+		conn = api.Serve(conn, h.Name, func(why error) { n.slow(h.Name, why) })
+		return n.logAnswers(h.Name, frame.Packing(h.Name, conn)), nil
 	}
 	if n.sandbox == nil {
 		return dial()

@@ -26,10 +26,18 @@ type read struct {
 	facts   bool   // also read for self.facts
 }
 
+// identityScript runs in nearly every check, so it starts as few programs as possible.
+const identityScript = `set -- $(uname -nrm)
+read -r boot </proc/sys/kernel/random/boot_id
+read -r machine 2>/dev/null </etc/machine-id
+printf "%s\n" "uid $(id -u)" "hostname $1" "kernel $2" "arch $3" "cpus $(nproc)" "time $(date +%s.%N)" "boot_id $boot" "machine_id $machine"
+if [ -e ` + RestartNote + ` ]; then sed -n "s/^/sent_/p" ` + RestartNote + `; fi
+if [ -e ` + HandoverNote + ` ]; then sed "s/^/handover /" ` + HandoverNote + `; fi`
+
 // reads is everything that a snapshot holds. All are single files or programs in C, no interpreter is started: the
 // whole costs a node less than one call of pvesh.
 var reads = []read{
-	{"id", `sh -c 'echo "uid $(id -u)"; echo "hostname $(hostname)"; echo "kernel $(uname -r)"; echo "arch $(uname -m)"; echo "cpus $(nproc)"; echo "time $(date +%s.%N)"; echo "boot_id $(cat /proc/sys/kernel/random/boot_id)"; echo "machine_id $(cat /etc/machine-id)"; if [ -e ` + RestartNote + ` ]; then sed -n "s/^/sent_/p" ` + RestartNote + `; fi; if [ -e ` + HandoverNote + ` ]; then sed "s/^/handover /" ` + HandoverNote + `; fi'`, true, true},
+	{"id", `sh -c '` + identityScript + `'`, true, true},
 	{"fqdn", `hostname -f`, false, true},
 	{"os", `cat /etc/os-release`, false, true},
 	{"mem", `sh -c '` + MemoryScript + `'`, false, true},

@@ -268,7 +268,7 @@ func TestOnlyTheControllerLoadsSitesAndStartsEngines(t *testing.T) {
 func TestAnswersHaveOneReader(t *testing.T) {
 	rules := map[*regexp.Regexp][]string{
 		regexp.MustCompile(`@@.* (begin|rc)\b|" begin"`): {
-			"internal/pve/frame/frame.go", "internal/pve/frame/split.go",
+			"internal/pve/frame/frame.go", "internal/pve/frame/pack.go", "internal/pve/frame/split.go",
 			"internal/testkit/canned/reads.go", // it plays the node, and reads no answer
 		},
 		regexp.MustCompile(`frame\.Stored\(`): {"modules/upgrade/node_healthy.go", "modules/upgrade/node_healthy_baseline.go"},

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 	"time"
 
 	"github.com/pxrun/pxrun/internal/app/schedule"
@@ -13,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/readiness"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/failure"
+	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
@@ -59,7 +59,7 @@ func (m *Monitor) readWithReadiness(ctx context.Context, planner *Controller, s 
 	return complete(m.readWithPlans(ctx, planner, s, cluster, complete))
 }
 
-// readWithPlans plans beside the reading of health, over the same connections. planner loads the site for that.
+// readWithPlans plans after the reading of health, with its connections and answers. planner loads the site for that.
 func (m *Monitor) readWithPlans(
 	ctx context.Context, planner *Controller, s *monitoredSite, cluster *inventory.Cluster, complete func(ClusterStatus) ClusterStatus,
 ) ClusterStatus {
@@ -68,23 +68,11 @@ func (m *Monitor) readWithPlans(
 	requests := upgradeRequests(s.doc, r)
 	connect := (&dialingOnce{Network: s.net}).Conn
 	reads := &sharedReads{dial: connect}
-	var beside sync.WaitGroup
-	defer beside.Wait()
-	planning, cancel := context.WithTimeoutCause(ctx, cmp.Or(m.Timeout, readinessWithin), errReadinessLate)
-	defer cancel()
-	dialing, stop := m.withTimeout(ctx) // the plan's own limit must not end a login that the reading waits for
-	defer stop()
-	borrow := func(_ context.Context, host string) (transport.Conn, error) { return reads.connect(dialing, host) }
-	var planned []readiness.Readiness
-	var leased bool
-	plan := func() { planned, leased = planner.planReadiness(planning, borrow, s.doc.Site, requests) }
+	ctx = frame.Once(ctx, readsOfHealthAndPlan())
 
 	stored, _ := s.readiness.LoadOrStore(cluster.Name, &keptReadiness{})
 	kept, _ := stored.(*keptReadiness)
 	expired := !m.c.Now().Before(kept.until)
-	if expired {
-		beside.Go(plan)
-	}
 	status := m.readCluster(ctx, s, cluster, connect)
 	status.Report.Readiness = kept.answers
 	status.Report.Forecast = kept.forecast
@@ -105,10 +93,10 @@ func (m *Monitor) readWithPlans(
 		status.Report.Forecast = predict(false)
 		status.Report.Readiness = unknownReadiness(requests, reason)
 	} else {
-		if !expired {
-			plan()
-		}
-		beside.Wait()
+		planning, cancel := context.WithTimeoutCause(ctx, cmp.Or(m.Timeout, readinessWithin), errReadinessLate)
+		defer cancel()
+		borrow := func(_ context.Context, host string) (transport.Conn, error) { return reads.connect(planning, host) }
+		planned, leased := planner.planReadiness(planning, borrow, s.doc.Site, requests)
 		status.Report.Readiness = planned
 		status.Report.Forecast = predict(!leased && planning.Err() == nil)
 		if leased { // the report lacks this run, so the basis would not change when the run ends

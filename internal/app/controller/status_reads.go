@@ -6,11 +6,25 @@ import (
 	"sync"
 
 	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/boot"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
+	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/internal/pve/infra"
+	"github.com/pxrun/pxrun/internal/pve/major"
+	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
+
+// readsOfHealthAndPlan are the reads that the readiness check takes from the reading of health, a moment earlier.
+// The read "id" has the node's clock, and "guests" must match the guests' configurations.
+func readsOfHealthAndPlan() []frame.Read {
+	node := slices.DeleteFunc(pve.NodeReads(), func(r frame.Read) bool { return r.Name == "id" || r.Name == "guests" })
+	return slices.Concat(node, health.LocalReads(), packages.BootReads(), packages.ESPReads(), boot.PendingReads(),
+		[]frame.Read{health.SpaceRead, major.UnfinishedRead})
+}
 
 // sharedReads keeps the answers that the readiness check gets, so that the table of failures need not ask again.
 type sharedReads struct {

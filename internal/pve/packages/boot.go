@@ -86,10 +86,10 @@ func kernelReads() []frame.Read {
 		info[i] = "/var/lib/dpkg/info/" + p + ".list"
 	}
 	return append(NextBootReads(), []frame.Read{
-		{Name: "boot_kernel", Seconds: 5, Command: `sh -c 'uname -r; cat /proc/sys/kernel/random/boot_id'`},
-		{Name: "boot_since", Seconds: 5, Command: `sh -c 'grep ^btime /proc/stat; stat -c "%Y %n" ` + strings.Join(info, " ") + ` 2>/dev/null; true'`},
+		{Name: "boot_kernel", Seconds: 10, Command: `sh -c 'uname -r; read -r id </proc/sys/kernel/random/boot_id && echo "$id"'`},
+		{Name: "boot_since", Seconds: 10, Command: `sh -c 'grep ^btime /proc/stat; stat -c "%Y %n" ` + strings.Join(info, " ") + ` 2>/dev/null; true'`},
 		{Name: "boot_maps", Seconds: 10, Command: `sh -c 'for n in ` + strings.Join(staleDaemons, " ") + `; do for p in $(pidof $n); do sed -n "s|^.* \(/.*\.so[^ ]*\) (deleted)$|$n \1|p" /proc/$p/maps 2>/dev/null; done; done; true'`},
-		{Name: "boot_flag", Seconds: 5, Command: `sh -c 'if [ -e /var/run/reboot-required ]; then echo required; cat /var/run/reboot-required.pkgs 2>/dev/null; fi; true'`},
+		{Name: "boot_flag", Seconds: 10, Command: `sh -c 'if [ -e /var/run/reboot-required ]; then echo required; cat /var/run/reboot-required.pkgs 2>/dev/null; fi; true'`},
 		kernel.NotedRead(),
 		{Name: "boot_needrestart", Seconds: 60, Command: `sh -c 'if command -v needrestart >/dev/null; then exec needrestart -b -r l; fi'`},
 	}...)

@@ -19,7 +19,7 @@ type ESP struct {
 var espRead = frame.Read{Name: "esps", Seconds: 30, Command: `sh -c 'f=/etc/kernel/proxmox-boot-uuids; [ -s $f ] || exit 0; for u in $(cat $f); do echo "esp $u"; fsck.fat -n -v "/dev/disk/by-uuid/$u" | grep cluster; done'`}
 
 // kernelSizeRead measures the kernels in /boot, each with its initramfs.
-var kernelSizeRead = frame.Read{Name: "kernel_sizes", Seconds: 5, Command: `sh -c 'stat -c "%s %n" /boot/vmlinuz-* /boot/initrd.img-* 2>/dev/null; true'`}
+var kernelSizeRead = frame.Read{Name: "kernel_sizes", Seconds: 10, Command: `sh -c 'stat -c "%s %n" /boot/vmlinuz-* /boot/initrd.img-* 2>/dev/null; true'`}
 
 const (
 	// usualKernelSize stands in where no kernel can be measured.

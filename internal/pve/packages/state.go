@@ -99,7 +99,9 @@ const (
 )
 
 // listAge prints how many seconds ago the lists were fetched; lists from before the last change of the sources count from 1970.
-const listAge = `l=$(stat -c %Y ` + listsDir + ` 2>/dev/null || echo 0); c=$(stat -c %Y /etc/apt/sources.list /etc/apt/sources.list.d /etc/apt/sources.list.d/* 2>/dev/null | sort -n | tail -n 1); if [ "${c:-0}" -gt "$l" ]; then l=0; fi; echo $(($(date +%s) - l))`
+const listAge = `l=$(stat -c %Y ` + listsDir + ` 2>/dev/null) || l=0; ` +
+	`for c in $(stat -c %Y /etc/apt/sources.list /etc/apt/sources.list.d /etc/apt/sources.list.d/* 2>/dev/null); do ` +
+	`[ "$c" -le "$l" ] || l=0; done; echo $(($(date +%s) - l))`
 
 // busyCommand lists the host's own package managers. A process of a container has a second ID in NSpid.
 const busyCommand = `sh -c 'ps -e -o pid,comm,args | ` +
@@ -116,8 +118,9 @@ func Simulate(args ...string) []string {
 func Reads() []frame.Read {
 	names := strings.Join(tracked, " ")
 	return append([]frame.Read{
-		{Name: "os", Seconds: 5, Command: `cat /etc/os-release`},
-		{Name: "files", Seconds: 10, Command: `sh -c 'for f in /etc/apt/sources.list /etc/apt/sources.list.d/*.list /etc/apt/sources.list.d/*.sources; do if [ -f "$f" ]; then grep -H "" "$f"; fi; done; true'`},
+		{Name: "os", Seconds: 10, Command: `cat /etc/os-release`},
+		{Name: "files", Seconds: 10, Command: `sh -c 'for f in /etc/apt/sources.list /etc/apt/sources.list.d/*.list /etc/apt/sources.list.d/*.sources; do ` +
+			`[ ! -f "$f" ] || set -- "$@" "$f"; done; grep -H "" /dev/null "$@"; true'`},
 		{Name: "installed", Seconds: 20, Command: `dpkg-query -W -f '${Package} ${Version} ${db:Status-Status}\n'`},
 		{Name: "built_from", Seconds: 20, Command: `dpkg-query -W -f '${Package} ${source:Package} ${source:Version}\n'`},
 		{Name: "policy", Seconds: 60, Command: `apt-cache policy ` + names},
@@ -127,21 +130,21 @@ func Reads() []frame.Read {
 		wayBackRead,
 		exposureRead,
 		// pve-manager 9.2.11, PVE/API2/Subscription.pm, writes both; apt only needs the second.
-		{Name: "subscription", Seconds: 5, Command: `sh -c 'if [ -s /etc/subscription ] || cat /etc/apt/auth.conf /etc/apt/auth.conf.d/*.conf 2>/dev/null | grep -q enterprise.proxmox.com; then echo yes; fi'`},
+		{Name: "subscription", Seconds: 10, Command: `sh -c 'if [ -s /etc/subscription ] || grep -qs enterprise.proxmox.com /etc/apt/auth.conf /etc/apt/auth.conf.d/*.conf; then echo yes; fi'`},
 		{Name: "age", Seconds: 10, Command: `sh -c '` + listAge + `'`},
 		{Name: "simulation", Seconds: 240, Command: "apt-get " + strings.Join(Simulate(), " ") + " dist-upgrade"},
 		{Name: "uris", Seconds: 120, Command: `apt-get -y -qq -o Debug::NoLocking=1 --print-uris dist-upgrade`},
 		{Name: "audit", Seconds: 30, Command: `dpkg --audit`},
-		{Name: "interrupted", Seconds: 5, Command: `sh -c 'for f in /var/lib/dpkg/updates/[0-9]*; do if [ -e "$f" ]; then echo yes; break; fi; done'`},
+		{Name: "interrupted", Seconds: 10, Command: `sh -c 'for f in /var/lib/dpkg/updates/[0-9]*; do if [ -e "$f" ]; then echo yes; break; fi; done'`},
 		{Name: "held", Seconds: 20, Command: `apt-mark showhold`},
 		{Name: "df", Seconds: 10, Command: `sh -c 'for p in / /boot ` + archives + `; do echo "at $p"; df -PB1 "$p"; done'`},
-		{Name: "busy", Seconds: 5, Command: busyCommand},
+		{Name: "busy", Seconds: 10, Command: busyCommand},
 		{Name: "unattended", Seconds: 10, Command: `sh -c 'apt-config dump APT::Periodic::Unattended-Upgrade; dpkg-query -W -f "\${db:Status-Status}\n" unattended-upgrades 2>/dev/null; true'`},
 		{Name: "offered", Seconds: 30, Command: `sh -c 'find /etc -xdev -name "*.dpkg-dist" -o -xdev -name "*.dpkg-new" -o -xdev -name "*.ucf-dist" 2>/dev/null; true'`},
 		{Name: "nics", Seconds: 10, Command: nicsRead},
-		{Name: "summary", Seconds: 5, Command: "cat " + SummaryFile},
-		{Name: "stock", Seconds: 5, Command: "cat " + StockFile},
-		{Name: "rejected_pins", Seconds: 5, Command: "cat " + RejectedPins},
+		{Name: "summary", Seconds: 10, Command: "cat " + SummaryFile},
+		{Name: "stock", Seconds: 10, Command: "cat " + StockFile},
+		{Name: "rejected_pins", Seconds: 10, Command: "cat " + RejectedPins},
 		{Name: "jobs", Seconds: 10, Command: detach.ListCommand("")},
 	}, BootReads()...)
 }

@@ -59,8 +59,8 @@ func (b *Boot) parseNotes(text []byte) {
 
 // rejectionReads are of files that most nodes lack.
 var rejectionReads = []frame.Read{
-	{Name: "boot_notes", Seconds: 5, Command: frame.Grep(`""`, noteFiles)},
-	{Name: "rejected", Seconds: 5, Command: "cat " + RejectedFile},
+	{Name: "boot_notes", Seconds: 10, Command: frame.Grep(`""`, noteFiles)},
+	{Name: "rejected", Seconds: 10, Command: "cat " + RejectedFile},
 	{Name: "rejected_shared", Seconds: 5, Command: "cat " + RejectedShared, Pmxcfs: true},
 }
 
