@@ -125,7 +125,8 @@ func splitCommandLine(root *cobra.Command, args []string) commandLine {
 		default:
 			line.flags = append(line.flags, splitFlags(cmd, arg)...)
 			last := &line.flags[len(line.flags)-1]
-			if !last.hasValue && takesValue(cmd, last.name) && i+1 < len(args) {
+			valueFollows := i+1 < len(args) && !strings.HasPrefix(args[i+1], "-") // --lab or --check must not vanish as a value
+			if !last.hasValue && takesValue(cmd, last.name) && valueFollows {
 				i++
 				*last = flagWith(last.name, args[i])
 			}

@@ -132,6 +132,7 @@ func (c *correction) correctCommand() {
 	}
 	if c.is("run") && len(c.words) > 0 && c.meansRunbook(c.words[0]) {
 		c.switchTo("apply")
+		c.addNote(`The command "run" takes a Lua file.`)
 		c.words = append(c.words, c.passed...)
 		c.passed = nil
 	}

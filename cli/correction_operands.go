@@ -155,9 +155,12 @@ func (c *correction) passFrom(args []string, word int) {
 			c.flags = append(c.flags, f)
 			continue
 		}
-		restricts := slices.Contains(previewFlags, f.name) || f.name == "limit" || c.site.selectsHosts(f.value)
+		habit, _ := findFlagHabit(f.name)
+		previews := slices.Contains(previewFlags, f.name) || habit.command != ""
+		restricts := previews || f.name == "limit" || c.site.selectsHosts(f.value)
 		c.blocked = c.blocked || restricts || lookupFlag(c.cmd, f.name) != nil // the flag may be meant for either program
 	}
+	c.blocked = c.blocked || slices.ContainsFunc(c.words[word:], c.site.selectsHosts)
 	c.words = c.words[:word]
 	c.passed = slices.DeleteFunc(slices.Clone(args[start:]), func(arg string) bool { return arg == "--lab" })
 	c.changed = true

@@ -91,6 +91,9 @@ var corrections = map[string]string{
 	"exec all reboot --check":                     "",
 	"exec all reboot -l pve1":                     "",
 	"exec all reboot pve1 -i .":                   "",
+	"exec all reboot --except pve1":               "",
+	"exec all reboot --list-hosts":                "",
+	"apply -y -t --check":                         "",
 	"all -a reboot --check":                       "",
 	"prod -a reboot -l pve1":                      "",
 	"all -a true;reboot":                          "",
@@ -120,6 +123,12 @@ func TestSuggestedCommands(t *testing.T) {
 			}
 		}
 		require.Equal(s.t, corrections, got)
+	})
+}
+
+func TestOfferedRunbooksKeepTheSelection(t *testing.T) {
+	onLab(t, threeNodes+twoRunbooks, func(s *site) {
+		s.run(engine.ExitInvalid, "apply --tags a --skip-tags b --arg reboot=never").expect("several-runbooks")
 	})
 }
 
