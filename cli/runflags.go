@@ -110,10 +110,6 @@ func (a *app) commandsWith(names []string, o runOptions) string {
 	if len(o.SkipTags) > 0 {
 		files += " --skip-tags " + shellescape.Quote(strings.Join(o.SkipTags, ","))
 	}
-	for _, argument := range o.Arguments {
-		name, _, _ := strings.Cut(argument, "=") // only the runbook knows whether the value is sensitive
-		files += " --arg " + shellescape.Quote(name+"=...")
-	}
 	for _, selector := range o.Only {
 		files += " --only " + shellescape.Quote(selector)
 	}

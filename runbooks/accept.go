@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/hashicorp/hcl/v2"
-	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/zclconf/go-cty/cty"
 )
 
 var acceptSchema = &hcl.BodySchema{Attributes: []hcl.AttributeSchema{
@@ -68,7 +68,7 @@ func (l *loader) loadAcceptance(b *hcl.Block) checks.Acceptance {
 	if at, ok := a.text("until", &accepted.Until); ok {
 		if _, err := time.Parse(time.DateOnly, accepted.Until); err != nil {
 			detail := fmt.Sprintf(`The argument "until" must be a date such as "2027-02-01", not %q.`, accepted.Until)
-			if _, subtracts := content.Attributes["until"].Expr.(*hclsyntax.BinaryOpExpr); subtracts {
+			if value, _, _ := a.value("until"); value.Type() == cty.Number {
 				detail = `Put the date in quotes, as in until = "2027-02-01". Without quotes, HCL subtracts the numbers.`
 			}
 			l.report(diag.Error(diag.InvalidValue, detail, at))

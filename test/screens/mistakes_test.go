@@ -128,7 +128,7 @@ func TestSuggestedCommands(t *testing.T) {
 
 func TestOfferedRunbooksKeepTheSelection(t *testing.T) {
 	onLab(t, threeNodes+twoRunbooks, func(s *site) {
-		s.run(engine.ExitInvalid, "apply --tags a --skip-tags b --arg reboot=never").expect("several-runbooks")
+		s.run(engine.ExitInvalid, "apply --tags a --skip-tags b").expect("several-runbooks")
 	})
 }
 

@@ -44,7 +44,7 @@ func OmittedFilesHint(r Request, command string) string {
 		if isRegularFile(path) {
 			path = filepath.Dir(path)
 		}
-		paths = lists.AppendNew(paths, shellescape.Quote(path))
+		paths = lists.AppendNew(paths, shellescape.Quote(realPath(path)))
 	}
 	return fmt.Sprintf("this command does not read %s.\n  Use: pxrun %s -i %s", strings.Join(files, ", "), command, strings.Join(paths, " -i "))
 }
