@@ -18,7 +18,7 @@ var identifiers = strings.Fields(`Code ID Host Hosts Node Order About Of Block S
 	Outside Entry.Kind Origin.Kind Origin.Key Origin.Task Origin.Item Origin.Steps Node.Name Node.State Node.Run Node.Rollback
 	Group Undoes By RejectedBy Releases Who Guest From To Way Why How BootID RunStarted.Command Phase.Name Version.Package Version.Before Version.After
 	PackageSet.Task InPlace.Task TestedPackages.Kernels TestedPackages.Repositories HandedOver.Restart Finding.State Finding.Severity Finding.Task
-	Report.State Report.Ahead Guest.State ChangeStarted.For Entry.Scope Entry.Key Entry.File Entry.Tasks Origin.Limit Use.Role
+	Report.State Report.Ahead Guest.State ChangeStarted.For Entry.Scope Entry.Key Entry.Checksum Entry.File Entry.Tasks Origin.Limit Use.Role
 	Restoring.Upgrades HostDone.Handled Option.Kind Node.WentDown Node.Restarted
 	Work.Item Check.State Check.Identity Decision.Reason Choice.Occasion Identities`)
 
