@@ -50,7 +50,11 @@ func assume(spec *lab.Spec, doc *runbooks.Document, o Options, formed ...lab.For
 		}
 		if len(a.nodes) > 0 {
 			a.cephNetworks(doc)
-			a.all()
+			installed := a.storages
+			if o.placeholders && wantsPlaceholders(doc, c) {
+				a.addPlaceholders(doc, c)
+			}
+			a.all(installed)
 		}
 		reloads = append(reloads, a.reloads...)
 	}
@@ -85,7 +89,7 @@ func (c *copied) assumeUnseen(doc *runbooks.Document) {
 	c.spec.Assumed = nil
 }
 
-func (a *assumer) all() {
+func (a *assumer) all(installed string) {
 	for _, d := range a.tasks {
 		if id := cmp.Or(d.get("id"), d.label); d.module == "storage" && d.get("server") != "" {
 			a.places[id] = d.get("server") + ":" + cmp.Or(d.get("export"), d.get("share"))
@@ -93,7 +97,6 @@ func (a *assumer) all() {
 			a.places[id] = d.get("path")
 		}
 	}
-	installed := a.storages
 	a.installer()
 	give := map[string]func(need){
 		aStorage: a.storage, aVolume: a.volume, aBridge: a.bridge, aPath: a.path, aDevice: a.path, aPCI: a.pci, aUSB: a.usb,

@@ -21,8 +21,6 @@ type Setup struct {
 	QDevice string // the host that is the arbiter, which is added if the site lacks it; "" for none
 	Guests  []Guest
 	Files   map[string]string // by their path in /etc/pve
-
-	storages string // further entries of storage.cfg
 }
 
 // Guest is a guest of a formed cluster.
@@ -77,7 +75,7 @@ func grow(spec lab.Spec, site *inventory.Site, cluster *inventory.Cluster, o Set
 		g.formed.Ceph = g.ceph()
 		storages += "rbd: vm\n\tcontent images,rootdir\n\tkrbd 0\n\tpool vm\n\n"
 	}
-	g.formed.Files["storage.cfg"] = storages + o.storages
+	g.formed.Files["storage.cfg"] = storages
 	if err := g.guests(); err != nil {
 		return nil, err
 	}

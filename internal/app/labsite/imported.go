@@ -1,15 +1,11 @@
 package labsite
 
 import (
-	"cmp"
-	"fmt"
 	"slices"
-	"strconv"
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/inventory"
-	"github.com/pxrun/pxrun/lab/guest"
 	"github.com/pxrun/pxrun/runbooks"
 )
 
@@ -50,38 +46,11 @@ func declaredArbiter(doc *runbooks.Document, c *inventory.Cluster) string {
 	return ""
 }
 
-// runningSetup is what an imported site takes for granted: its QDevice, and the guests that its nodes list and no task creates.
-func runningSetup(doc *runbooks.Document, c *inventory.Cluster) Setup {
-	s := Setup{QDevice: declaredArbiter(doc, c)}
-	created := valuesAt(presentIn(doc, c, "vm", "container"), "id")
-	resources := valuesAt(presentIn(doc, c, "ha_resource"), "resources")
-	replicated := valuesAt(presentIn(doc, c, "replication"), "guest")
-	zfs := lists.First(presentIn(doc, c, "storage"), func(d declared) bool { return d.get("type") == "zfspool" })
-	for _, h := range nodesOf(doc.Site, c) {
-		for _, id := range h.Node.Guests {
-			number := strconv.Itoa(id)
-			if slices.Contains(created, number) {
-				continue
-			}
-			const smallMiB = 128
-			g := guest.Spec{ID: id, Name: "placeholder", MemoryMiB: smallMiB, Running: slices.Contains(h.Node.Running, id)}
-			if slices.Contains(resources, "ct:"+number) {
-				g.Type = "lxc"
-			}
-			if pool := zfs.get("pool"); pool != "" && slices.Contains(replicated, number) {
-				storage := cmp.Or(zfs.get("id"), zfs.label)
-				s.storages = fmt.Sprintf("zfspool: %s\n\tpool %s\n\tcontent images,rootdir\n\n", storage, pool)
-				g.Disks = []guest.Disk{{Storage: storage, SizeGiB: 1}}
-			}
-			s.Guests = append(s.Guests, Guest{Node: h.Name, Spec: g})
-		}
+// wantsPlaceholders reports whether a site describes nodes in service, and lists their guests.
+func wantsPlaceholders(doc *runbooks.Document, c *inventory.Cluster) bool {
+	if !slices.ContainsFunc(nodesOf(doc.Site, c), func(h inventory.Host) bool { return len(h.Node.Guests) > 0 }) {
+		return false
 	}
-	return s
-}
-
-func valuesAt(tasks []declared, path string) (values []string) {
-	for _, d := range tasks {
-		values = append(values, d.values[path]...)
-	}
-	return values
+	standalone := len(c.Nodes) == 1 && len(presentIn(doc, c, "preflight")) > 0
+	return standalone || describesRunning(doc, c.Name)
 }

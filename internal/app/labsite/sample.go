@@ -25,11 +25,10 @@ func sampleSpec(spec lab.Spec, doc *runbooks.Document, o Options) (lab.Spec, []l
 			want.QDevice = "lab-qdevice" // without it neither node may go down
 		}
 		if describesRunning(doc, c.Name) {
-			samples := want.Guests
-			want = runningSetup(doc, c)
-			if !listsGuests(site, c) {
-				want.Guests = samples
-			}
+			want.QDevice = declaredArbiter(doc, c)
+		}
+		if wantsPlaceholders(doc, c) {
+			want.Guests = nil
 		}
 		if !hasCeph && len(c.Nodes) >= monitors && declaresOSDs(site, c) {
 			want.Ceph, hasCeph = true, true
@@ -51,10 +50,6 @@ func sampleSpec(spec lab.Spec, doc *runbooks.Document, o Options) (lab.Spec, []l
 		return spec, nil, controller.Invalid("--formed needs a cluster with nodes, and the site has none")
 	}
 	return spec, all, nil
-}
-
-func listsGuests(site *inventory.Site, c *inventory.Cluster) bool {
-	return slices.ContainsFunc(nodesOf(site, c), func(h inventory.Host) bool { return len(h.Node.Guests) > 0 })
 }
 
 func declaresOSDs(site *inventory.Site, c *inventory.Cluster) bool {

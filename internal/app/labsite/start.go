@@ -42,6 +42,8 @@ type Options struct {
 	subscribed bool // the site takes working repositories as given
 	lost       bool // nothing of lostKinds is assumed
 	onZFS      bool // the nodes are installed on ZFS
+
+	placeholders bool // the guests that an imported site lists exist
 }
 
 // Fresh starts a lab in which nodes are freshly installed and in no cluster.
@@ -54,6 +56,7 @@ func Fresh(ctx context.Context, doc *runbooks.Document, o Options) (*lab.Lab, er
 // AsAssumed is Fresh, unless the site takes its clusters for granted.
 func AsAssumed(ctx context.Context, doc *runbooks.Document, o Options) (*lab.Lab, error) {
 	o.subscribed = len(declarations(doc, "repository")) == 0 && len(declarations(doc, "apt_repository", "upgrade")) > 0
+	o.placeholders = true
 	assumed := assumesCluster(doc)
 	existing := lists.Filter(doc.Site.Clusters, func(c *inventory.Cluster) bool {
 		return assumed && len(c.Nodes) > 1 || describesRunning(doc, c.Name)
@@ -66,18 +69,15 @@ func AsAssumed(ctx context.Context, doc *runbooks.Document, o Options) (*lab.Lab
 	for _, c := range existing {
 		var setup Setup
 		if describesRunning(doc, c.Name) {
-			setup = runningSetup(doc, c)
+			setup.QDevice = declaredArbiter(doc, c)
 		}
 		g, err := grow(spec, doc.Site, c, setup, o.Release)
 		if err != nil {
 			return nil, err
 		}
-		g.formed.Node, g.formed.Files["storage.cfg"] = c.Nodes[0], installedStorages(o.Release)+setup.storages
+		g.formed.Node, g.formed.Files["storage.cfg"] = c.Nodes[0], installedStorages(o.Release)
 		spec, clusters = g.spec, append(clusters, g.formed)
 		spec.Assumed = append(spec.Assumed, "cluster "+c.Name)
-		if len(setup.Guests) > 0 {
-			spec.Assumed = append(spec.Assumed, "placeholders for the guests of "+c.Name)
-		}
 	}
 	wirings = append(wirings, assume(&spec, doc, o, clusters...)...)
 	return o.start(ctx, "inventory", spec, wirings, clusters...)
@@ -124,6 +124,7 @@ func Formed(ctx context.Context, doc *runbooks.Document, c *inventory.Cluster, s
 // Sample starts a lab in which every cluster of the site is in service, with a few guests and updates waiting.
 func Sample(ctx context.Context, doc *runbooks.Document, o Options) (*lab.Lab, error) {
 	spec, wirings := siteSpec(doc, o, false)
+	o.placeholders = true
 	spec, clusters, err := sampleSpec(spec, doc, o)
 	if err != nil {
 		return nil, err
