@@ -1,0 +1,44 @@
+package controller
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/health"
+)
+
+// dropEndedLocks updates a report with the guests that the readiness check has read since. It sends no command.
+func (r *sharedReads) dropEndedLocks(ctx context.Context, report *health.Report, nodes []string) {
+	for _, node := range nodes {
+		if _, known := r.answer(node, guest.Probe()); !known || report.Guests.Locked == 0 {
+			continue
+		}
+		conn, err := r.replay(ctx, node)
+		if err != nil {
+			continue
+		}
+		site, err := guest.Read(ctx, node, conn)
+		if err == nil && site.Quorate && site.Missing("configs") == "" {
+			*report = withoutEndedLocks(*report, site.Guest)
+		}
+	}
+}
+
+func withoutEndedLocks(r health.Report, current func(id int) (guest.Guest, bool)) health.Report {
+	r.GuestList = slices.Clone(r.GuestList)
+	for i, g := range r.GuestList {
+		if now, found := current(g.ID); g.Lock == "" || !found || now.Lock != "" {
+			continue
+		}
+		r.GuestList[i].Lock = ""
+		r.Guests.Locked--
+		r.Findings = lists.Filter(r.Findings, func(f pve.Finding) bool {
+			return f.Fault.Check != "locked" || f.Fault.Subject != fmt.Sprint(g.Type, g.ID)
+		})
+	}
+	return r
+}
