@@ -35,8 +35,8 @@ var formless = map[string]string{
 		ceph_dirs keyring bridges zfs_module boot_flag boot_system`,
 	"free text, in which any line is valid": `keys hostkeys h_watchdog boot_pins ha_commands qemu_flags u_cron files conf f_scripts`,
 	"a search, which prints only the lines that match": `joining h_locks h_mons u_pools u_guest_lines u_backups u_subscription u_proxy_cert
-		u_versions unfinished busy unattended firewall sshd_limits boot_maps boot_bridges i_backups i_backup_jobs i_devices`,
-	"pxrun's script decides on the node, and prints its own words": `h_jobs jobs h_shares h_btrfs old_code boot_shared boot_staged boot_hooks
+		u_versions selections unfinished busy unattended firewall sshd_limits boot_maps boot_bridges i_backups i_backup_jobs i_devices`,
+	"pxrun's script decides on the node, and prints its own words": `h_jobs jobs h_shares h_btrfs old_code boot_shared boot_hooks
 		u_lists node_state age exposure nics wayback workers speeds running secure_boot i_running i_agents
 		f_requests f_tools f_reports f_nftables f_daemons f_wait`,
 }
@@ -45,7 +45,7 @@ var formless = map[string]string{
 var embedded = map[string]string{
 	"id": "time ", "h_bonds": "@ bond0\n", "h_sshd": "@ user=root\n", "ha_lrm": "#/etc/pve/nodes/pve1/\n", "ceph": "#status 0\n",
 	"boot_choice": "file @loader the EFI system partition A\n|", "boot_cards": "unread udevadm ", "boot_network": "unread ifquery ",
-	"boot_loader": "firmware ", "esps": "/dev/sda2: many clusters ", "uris": "a.deb ",
+	"boot_loader": "firmware ", "esps": "/dev/sda2: many clusters ", "boot_staged": "unit ", "uris": "a.deb ",
 }
 
 // recordScripts returns a function that lists the answers of all read scripts on a host.
@@ -130,7 +130,7 @@ func printUnknown(p *machine.Proc) bool {
 
 var (
 	acceptablePrograms = strings.Fields("zpool corosync-cfgtool chronyc journalctl grub-fstest udevadm ifquery efibootmgr fsck.fat")
-	essentialPrograms  = strings.Fields("corosync-quorumtool apt-get apt-cache apt-mark dpkg-query df ceph ip systemctl pvesm")
+	essentialPrograms  = strings.Fields("corosync-quorumtool apt-get apt-cache apt-mark dpkg-query df ceph ip systemctl")
 	problemName        = regexp.MustCompile(`"problem":"([^"]+)"`)
 )
 
@@ -158,7 +158,8 @@ func TestScenarioUnreadPrograms(t *testing.T) {
 				name := "read:pve1:" + program
 				_, names := w.controller().problems()
 				assert.Contains(w.t, names, name+"+essential")
-				assert.Subset(w.t, append(usual, name, name+"+essential"), names)
+				// The simulation of the drain says that it lacks facts, and quotes the same line.
+				assert.Subset(w.t, append(usual, "drain:pve1:unknown", name, name+"+essential"), names)
 				code, out := w.controller().upgrade("--accept", name)
 				require.Equal(w.t, refused, code, out)
 			})
@@ -187,7 +188,8 @@ func TestScenarioUnreadOutputIsAcceptedByName(t *testing.T) {
 		code, names = w.controller().problems()
 		assert.Equal(w.t, refused, code)
 		assert.ElementsMatch(w.t, want, names)
-		code, out := w.controller().upgrade(flags...)
+		w.onProgram([]string{"pvesm"}, printUnknown) // only a run starts it
+		code, out := w.controller().upgrade(append(flags, "--accept", "read:pve1:pvesm")...)
 		require.Zero(w.t, code, out)
 	})
 }

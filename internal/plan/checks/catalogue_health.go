@@ -80,6 +80,7 @@ var preflightChecks = []Entry{
 		Name: "read", Forms: []string{"read:NODE:WHAT"}, Accept: ByFullName, Levels: []string{"essential"}, NeverFrom: 2,
 		Outage: []string{
 			"read:NODE:udevadm", "read:NODE:ifquery", "read:NODE:grub-fstest", "read:NODE:efibootmgr", "read:NODE:fsck.fat", "read:NODE:dkms",
+			"read:NODE:systemctl",
 		},
 	},
 	{Name: "count", Forms: []string{"count"}, Accept: ByFullName},

@@ -15,7 +15,8 @@ func clusterForms() []form {
 	section := some(`^[\w-]+:\s*\S`)
 	votes := all(some(`^Expected votes:`), some(`^Total votes:`), some(`^Quorum:`))
 	quorum := all(where(`^Quorate:`, `:\s+(Yes|No)\s*$`), where(`^(Expected votes|Total votes|Quorum):`, `:\s+\d+`),
-		some(`^Quorate:`), sections("Quorate:          Yes", "Membership", votes))
+		some(`^(Quorate|Expected votes):`), sections("Quorum provider:", "Membership", some(`^Quorate:`)),
+		sections("Quorate:          Yes", "Membership", votes))
 	links := all(some(`^(Local node ID|nodeid:) \d`), rows(`^(Local node ID |\s*[\w ()/-]+: )`), where(`reachable`, `^\s*nodeid: \d+ `),
 		where(`LINK|->`, `^\s*LINK: \d+[\w ]*(\(.*\))?( +(en|dis)abled)?( +(dis|dyn)?connected\b.*| +\w+: .*|\s*)$`))
 	manager := document("node_status.*=online|maintenance|unknown|fence|gone", "service_status.*.state="+serviceStates, "timestamp?=#")

@@ -17,7 +17,7 @@ func packageForms() []form {
 		{reads: "versions+cpu", program: query, weight: Essential, shape: some(`^\S+ (\d|$)`), exit: 1},
 		{reads: "h_ceph_installed", program: query, shape: value(`^\d\S*$`)},
 		{reads: "arch+summary_at", program: "dpkg --print-architecture", weight: Essential, shape: value(`^[a-z0-9-]+$`)},
-		{reads: "audit+installed", program: "dpkg --audit", weight: Essential, shape: some(`^(The following |Another process has locked)`)},
+		{reads: "audit+files", program: "dpkg --audit", weight: Essential, shape: some(`^(The following |Another process has locked)`)},
 		{reads: "held+installed", program: "apt-mark showhold", weight: Essential, shape: rows(`^[a-z0-9][\w.+:-]*$`)},
 		{reads: "auto+zfs_pools", program: "apt-mark showauto", weight: Essential, shape: rows(`^[a-z0-9][\w.+:-]*$`)},
 		{reads: "policy+installed", program: "apt-cache policy", weight: Essential, shape: all(some(`^\s+Installed: `), some(`^\s+Candidate: `))},
@@ -35,13 +35,16 @@ func packageForms() []form {
 // bootForms are those of the programs that predict the next boot.
 func bootForms() []form {
 	menu := sections("file @loader the EFI", "file ", before("|firmware ", prefixed("|", some(`^\s*(menuentry|set|default|timeout)\s`))))
-	drivers := rows(`^[^\s/,]+[/,] ?\S.*: (added|built|installed|broken)|^(manual|loaded) \S+$|^Error! |^(File|Missing|Manual|Please)\b`)
+	const driver = `^[^\s/,]+[/,] ?\S.*: (added|built|installed|broken)`
+	drivers := all(some(driver+`|^Error! `), where(`^[^\s/,]+/\S+, .*: `, driver))
+	unit := prefixed("unit ", some(`^(enabled|linked|alias|masked|static|indirect|disabled|generated|transient|bad|not-found)`))
 	return []form{
 		{reads: "boot_kernel", program: "uname -r", weight: Essential, shape: all(some(`^\d+\.\d`), rows(`^(\d+\.\d|\S+$)`)), hides: "reboot:unread"},
 		{reads: "boot_since", program: "/proc/stat", weight: Essential, shape: some(`^btime \d+`), hides: "reboot:unread"},
 		{reads: "boot_files kernel_sizes", program: "ls /boot", weight: Essential, shape: rows(`^(\d+ )?/boot/`), hides: "reboot:unread"},
 		{reads: "boot_needrestart", program: "needrestart -b -r l", weight: Essential, shape: some(`^NEEDRESTART-`)},
 		{reads: "boot_choice", program: "grub-fstest", shape: menu, partial: true},
+		{reads: "boot_staged", program: "systemctl is-enabled networking", shape: unit, partial: true, hides: "next_boot:network:service"},
 		{reads: "boot_cards", program: "udevadm test-builtin", shape: reported("udevadm"), partial: true, hides: "next_boot:nic:"},
 		{reads: "boot_network", program: "ifquery -c -a", shape: reported("ifquery"), partial: true},
 		{

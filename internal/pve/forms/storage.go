@@ -14,7 +14,7 @@ func storageForms() []form {
 	storages := all(some(`^\S+ +\S+ +(active|inactive|disabled) +\d+ +\d`), where(`^\S+ +\S+ +\S+ +\d+ +\d+ +\d`, `^\S+ +\S+ +(active|inactive|disabled) `))
 	const health = "health.status=HEALTH_OK|HEALTH_WARN|HEALTH_ERR"
 	status := document(health, "osdmap.num_osds=#", "osdmap.num_up_osds=#", "pgmap.num_pgs=#", "pgmap.pgs_by_state?.*.state_name")
-	osds := document("osds.*.osd=#", "osds.*.up?=0|1", "osds.*.in?=0|1")
+	osds := document("osds.*.osd=#", "osds.*.up=0|1", "osds.*.in=0|1")
 	question := func(name, program string, s shape) form {
 		return form{reads: "ceph+keyring", program: program, weight: Essential, shape: sections("#"+name+" 0", "#", s), hides: ofCeph}
 	}
@@ -28,17 +28,17 @@ func storageForms() []form {
 		{reads: "zfs_pools", program: "zpool get all", shape: some(`^[^\t]+\t\S+\t|ZFS modules|^/dev/zfs|^no pools`)},
 		{reads: "zfs_tools", program: "zpool upgrade -v", shape: some(`^[a-z0-9]+_\w+`)},
 		{reads: "h_raid", program: "/proc/mdstat", shape: arrays, hides: "raid:unread"},
-		{reads: "h_multipath", program: "multipathd show paths", shape: rows(`^[^|]*\|(active|failed|undef)\|[^|]+$`), hides: "multipath:unread"},
-		{reads: "well_storages", program: "pvesm status", weight: Essential, shape: storages, hides: "storage:unread"},
+		{reads: "h_multipath", program: "multipathd show paths", shape: rows(`^[^|]*\|(active|failed|undef)\|[^|]+$|^ok$`), hides: "multipath:unread"},
+		{reads: "well_storages", program: "pvesm status", shape: storages, hides: "storage:unread"},
 		{reads: "h_replication i_replication", program: replicationState, shape: document("*.*.fail_count?=#")},
 		{reads: "replicating", program: replicationState, weight: Essential, shape: some(`^\s*\{`), hides: "unverified:"},
 		{reads: "h_ceph", program: "ceph -s -f json", weight: Essential, shape: before("#", document(health, "health.checks?.*")), hides: ofCeph},
 		{reads: "h_ceph", program: "ceph versions", shape: sections("#versions", "#", some(`"ceph version \d`)), partial: true},
-		{reads: "h_ceph", program: "ceph osd dump -f json", weight: Essential, shape: sections("#osdmap", "#", osds), partial: true},
+		{reads: "h_ceph", program: "ceph osd dump -f json", weight: Minor, shape: sections("#osdmap", "#", osds), partial: true},
 		{reads: "boot_ceph", program: "ceph versions", shape: some(`"ceph version \d`)},
 		{reads: "osds+well_failed", program: "ceph osd dump -f json", weight: Essential, shape: osds},
 		question("status", "ceph -s -f json", status),
-		question("dump", "ceph osd dump -f json", document("osds.*.osd=#", "osds.*.up=0|1", "osds.*.in=0|1")),
+		question("dump", "ceph osd dump -f json", osds),
 		question("tree", "ceph osd tree -f json", document("nodes.*.id=#", "nodes.*.type")),
 		question("metadata", "ceph osd metadata -f json", document("*.id=#")),
 		question("rules", "ceph osd crush rule dump -f json", document("*.rule_name")),

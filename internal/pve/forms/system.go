@@ -2,13 +2,14 @@ package forms
 
 const (
 	activeState = `^ActiveState=(active|inactive|failed|activating|deactivating|reloading|refreshing|maintenance)$`
-	journal     = "h_journal i_boots i_units i_containers i_ends i_kernel i_nics i_iommu i_hardware i_controllers i_requests i_noise i_boot_errors"
+	journal     = "h_journal i_boots i_units i_containers i_ends i_kernel i_nics i_iommu i_hardware i_controllers i_requests i_noise"
 )
 
 // systemForms are those of the kernel, systemd and Debian's tools.
 func systemForms() []form {
 	units := all(some(`^Id=`), some(`^ActiveState=`), where(`^ActiveState=`, activeState))
-	entries := all(rows(`^\{.*\}$`), where(`^\{`, `"__REALTIME_TIMESTAMP" ?: ?"\d+"`), some(`"MESSAGE" ?:`))
+	entries := all(some(`^\{|^-- No entries|journal (file|boot)|specified boot`),
+		where(`^\{`, `"__REALTIME_TIMESTAMP" ?: ?"\d+"`), where(`^\{`, `"MESSAGE" ?:`))
 	bond := all(some(`^Bonding Mode: `), some(`^MII Status: `), where(`^MII Status: `, `: (up|down|going down|going back|unknown)$`),
 		where(`^\w+ Interface: `, `^Slave `))
 	return []form{
@@ -17,7 +18,7 @@ func systemForms() []form {
 		{reads: "h_storage_time", program: "stat -c %Y /etc/pve/storage.cfg", weight: Minor, shape: value(`^\d+$`)},
 		{reads: "fqdn+id", program: "hostname -f", weight: Minor, shape: value(`^\S+$`)},
 		{reads: "resolve+id", program: "getent ahosts $(hostname)", shape: some(`^[[:xdigit:]]*[.:]\S+\s`), hides: "hostname:"},
-		{reads: "os+id os+installed", program: "/etc/os-release", weight: Essential, shape: some(`^(ID|VERSION_CODENAME)=`), hides: "release:"},
+		{reads: "os+id os+files", program: "/etc/os-release", weight: Essential, shape: some(`^(ID|VERSION_CODENAME)=`), hides: "release:"},
 		{
 			reads: "mem+id memory+cpu", program: "/proc/meminfo", weight: Essential, hides: "memory:",
 			shape: all(some(`^MemTotal:`), where(`^Mem(Total|Available):`, `:\s+\d+ kB`)),
@@ -44,6 +45,7 @@ func systemForms() []form {
 			shape: value(`^([^,]*,){4}[-+]?[\d.]+,([^,]*,){8}(Normal|Insert second|Delete second|Not synchronised)(,|$)`),
 		},
 		{reads: journal, program: "journalctl -n 1 -o json", shape: entries},
+		{reads: "i_boot_errors", program: "journalctl -n 1 -o json", weight: Minor, shape: entries, partial: true},
 		{reads: "h_sshd", program: "sshd -T", shape: sections("@ ", "@ ", some(`(?i)^(port|permit\w+|\w+forwarding) \S`)), hides: "sshd:unread"},
 		{reads: "h_cert", program: "openssl x509 -enddate", shape: value(`^notAfter=\w{3} +\d+ [\d:]+ \d+ GMT$`), hides: "certificate:unread"},
 	}

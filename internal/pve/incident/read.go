@@ -162,7 +162,7 @@ func nodeOf(state pve.NodeState, answers frame.Answers) node {
 	uptime, _ := time.ParseDuration(seconds + "s") // without it, a boot is dated now
 	n.booted = n.now.Add(-uptime)
 	for _, u := range answers.NotUnderstood() {
-		if strings.HasPrefix(u.Read, "i_") {
+		if strings.HasPrefix(u.Read, "i_") && !u.Partial {
 			n.unknown = append(n.unknown, u.Problem(n.host))
 		}
 	}

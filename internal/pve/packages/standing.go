@@ -31,6 +31,9 @@ func ReadStanding(result transport.Result) (State, error) {
 	if err != nil {
 		return State{}, fmt.Errorf("cannot inspect the packages: %w", err)
 	}
+	if err := frames.NotUnderstood().Err(); err != nil {
+		return State{}, fmt.Errorf("cannot inspect the packages: %w", err)
+	}
 	text := func(name string) string { return string(frames.Get(name).Text) }
 	for _, name := range []string{"os", "files", "subscription", "selections"} {
 		if frames.Get(name).RC != 0 {
