@@ -42,7 +42,7 @@ func clusterForms() []form {
 		},
 		{reads: "h_started", program: "/etc/pve/.version", weight: Minor, shape: some(`"starttime": ?\d`)},
 		{reads: "h_rrd ha_rrd", program: "/etc/pve/.rrd", weight: Essential, shape: some(`^pve[\w.-]+/[^:]+:`), hides: "statistics: storage: " + ofHA},
-		{reads: "ha_manager", program: "/etc/pve/ha/manager_status", weight: Essential, shape: orEmpty(manager), hides: ofHA},
+		{reads: "ha_manager", program: "/etc/pve/ha/manager_status", weight: Essential, shape: orEmpty(manager), hides: ofHA, partial: true},
 		{reads: "ha_lrm", program: "/etc/pve/nodes/*/lrm_status", weight: Essential, shape: sections("#", "#", orEmpty(agent)), hides: ofHA, partial: true},
 		{reads: "ha_resources", program: "/etc/pve/ha/resources.cfg", weight: Essential, shape: section, hides: ofHA},
 		{reads: "ha_groups", program: "/etc/pve/ha/groups.cfg", weight: Essential, shape: section, hides: ofHA},

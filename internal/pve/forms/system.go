@@ -17,7 +17,7 @@ func systemForms() []form {
 		{reads: "clock+id ha_time i_now", program: "date +%s", weight: Essential, shape: value(`^\d+$`), hides: "ha:"},
 		{reads: "h_storage_time", program: "stat -c %Y /etc/pve/storage.cfg", weight: Minor, shape: value(`^\d+$`)},
 		{reads: "fqdn+id", program: "hostname -f", weight: Minor, shape: value(`^\S+$`)},
-		{reads: "resolve+id", program: "getent ahosts $(hostname)", shape: some(`^[[:xdigit:]]*[.:]\S+\s`), hides: "hostname:"},
+		{reads: "resolve+id", program: "getent ahosts $(hostname)", shape: some(`^[[:xdigit:]]*[.:]\S+\s| STREAM\b`), hides: "hostname:"},
 		{reads: "os+id os+files", program: "/etc/os-release", weight: Essential, shape: some(`^(ID|VERSION_CODENAME)=`), hides: "release:"},
 		{
 			reads: "mem+id memory+cpu", program: "/proc/meminfo", weight: Essential, hides: "memory:",
