@@ -62,7 +62,7 @@ chmod +x /usr/local/sbin/apt-get`
 		disturb func(*world)
 		want    string
 	}{
-		"unread output": {three(func(s *shape) { s.ceph, s.zfs = true, true }), func(w *world) { w.must("pve2", changeApt) }, "read:pve2:apt-get"},
+		"unread output": {three(func(s *shape) { s.ceph, s.zfs = true, true }), func(w *world) { w.must("pve2", changeApt) }, "read:pve2:apt-get+essential"},
 		"node down":     {three(), func(w *world) { w.switchOff("pve3") }, "reachable:pve3"},
 	} {
 		t.Run(name, func(t *testing.T) {

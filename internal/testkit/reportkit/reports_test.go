@@ -28,7 +28,7 @@ func TestStoredReports(t *testing.T) {
 		file            string
 		present, absent []string
 	}{
-		{"unknown-apt-summary.json", []string{"read:pve1:apt-get"}, []string{"read:pve1:dpkg-query"}},
+		{"unknown-apt-summary.json", []string{"read:pve1:apt-get+essential"}, []string{"read:pve1:dpkg-query+essential"}},
 	} {
 		t.Run(row.file, func(t *testing.T) {
 			result := Replay(t, Load(t, "testdata/"+row.file), "")
