@@ -63,13 +63,13 @@ chmod +x /usr/local/sbin/apt-get`
 		want    string
 	}{
 		"unread output": {three(func(s *shape) { s.ceph, s.zfs = true, true }), func(w *world) { w.must("pve2", changeApt) }, "read:pve2:apt-get+essential"},
-		"node down":     {three(), func(w *world) { w.switchOff("pve3") }, "reachable:pve3"},
+		"node down":     {three(), func(w *world) { w.switchOff("pve3") }, "offline:pve3"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			file := t.TempDir() + "/report.json"
 			onSmallSite(t, story.shape, func(w *world, c *controller) {
 				story.disturb(w)
-				w.t.Log(c.expect(0, "doctor", w.path("site.hcl"), "--report", file))
+				c.expect(0, "doctor", w.path("site.hcl"), "--report", file)
 			})
 			report := reportkit.Load(t, file)
 			result := reportkit.Replay(t, report, "")

@@ -9,7 +9,7 @@ import (
 
 const (
 	secretName = `(?:[\w.-]*(?:passw(?:or)?d\d*|passphrase|secret|token|credentials?|authorization|psk|apikey|authkey|privkey|privatekey)` +
-		`(?:[_-](?:in|value|data))?|(?:[\w.-]*[_.-])?(?:pass\d?|pwd?|key\d?|pubkey|cookie|ticket|community))`
+		`(?:[_-](?:in|value|data|pbkdf2))?|(?:[\w.-]*[_.-])?(?:pass\d?|pwd?|key\d?|pubkey|cookie|ticket|community))`
 	quotedOrWord = `(?:\\"[^"]*"|"[^"]*"|'[^']*'|(?:[^\s,"\\]|,,|\\[^"])+)`
 )
 

@@ -11,12 +11,15 @@ import (
 const masked = "MASKED"
 
 // linePrefix is what a read may print before a line of a file: the file's name, or a label.
-const linePrefix = `^((?:\S*/[^\s:]+:|(?:conf|broken|sshd|checked|failed) )?\s*`
+const linePrefix = `^((?:\S*/[^\s:]+:|(?:conf|broken|sshd|checked|failed) |\|)?\s*`
 
 var (
-	comment = lazy.Compile(`(^|[\s:])[#;].*`)
-	// heading is a comment by which a read separates files.
-	heading = lazy.Compile(`^# ?/(etc|var|run|proc|sys)/\S+$`)
+	comment     = lazy.Compile(`(^\|?|[\s:])#.*`)
+	cephComment = lazy.Compile(`;.*`)
+	// label is a comment by which a read separates answers, with an optional exit status. Its word is in the command.
+	label = lazy.Compile(`^#([a-z_-]*)( \d{1,3})?$`)
+	// heading is a comment by which a read or GRUB separates files.
+	heading = lazy.Compile(`^\|?(# ?/(etc|var|run|proc|sys)/\S+|### (BEGIN|END) \S+ ###|# GRUB Environment Block|#+)$`)
 	// freeText is a setting whose whole value is written by a person.
 	freeText = lazy.Compile(linePrefix + `(?:comments?|description|notes|notes-template|alias|consent-text|mailto|email_from|` +
 		`args|env|entrypoint|ciuser|sshkeys|exec_\w+|ovs_extra|lxc\.(?:environment|init|seccomp\.notify)[\w.]*)(?:\s*[:=]\s*|\s+))\S.*`)
@@ -72,6 +75,7 @@ func rulesFor(q Question) (rules []func(line string) string) {
 		{"/etc/", func(line string) string { return maskSetting(line, q.Command) }},
 		{"/etc/network", func(line string) string { return maskCommandLine(shellLine, line) }},
 		{"ifquery", func(line string) string { return maskCommandLine(shellLine, line) }},
+		{"cat /etc/pve/ceph.conf", func(line string) string { return cephComment.ReplaceAllString(line, "; "+masked) }},
 		{"user.cfg", maskUsers},
 		{"list-units", func(line string) string { return failedUnit.ReplaceAllString(line, "${1}"+masked) }},
 		{"comm,args", func(line string) string { return maskCommandLine(process, line) }},
@@ -86,8 +90,8 @@ func rulesFor(q Question) (rules []func(line string) string) {
 
 // maskSetting removes the free text from a line of a configuration file. The notes of guests and of the datacenter are comments.
 func maskSetting(line, command string) string {
-	label, isComment := strings.CutPrefix(line, "#")
-	if heading.MatchString(line) || (isComment && strings.Contains(command, label)) {
+	word := label.FindStringSubmatch(line)
+	if heading.MatchString(line) || (word != nil && strings.Contains(command, word[1])) {
 		return line
 	}
 	if !strings.Contains(line, `":`) || !strings.ContainsAny(strings.TrimSpace(line)[:1], `{["`) { // JSON has no comments

@@ -23,7 +23,9 @@ func TestMaskRemovesSecretsAndNotes(t *testing.T) {
 			"\tmap node=a,description=my c0ffee", "exec_ping: /bin/a c0ffee", "0 1 * * 6 root vzdump --notes-template 'a c0ffee'",
 			"http_proxy: me:c0ffee@proxy", `command="c0ffee" ssh-rsa AAAAc0ffee c0ffee`, "/etc/apt/a.list:deb http://a b # c0ffee",
 		},
-		"cat /etc/pve/user.cfg": {"user:a@pve:1:0:::::c0ffee:", "pool:a:c0ffee:100::"},
+		"cat /etc/pve/ceph.conf": {"a = b ; c0ffee"},
+		"cat /etc/grub.d/a":      {"|password_pbkdf2 root c0ffee", "|# c0ffee"},
+		"cat /etc/pve/user.cfg":  {"user:a@pve:1:0:::::c0ffee:", "pool:a:c0ffee:100::"},
 		"cat /etc/network/interfaces": {
 			"conf \twpa-psk c0ffee", "conf \tup a c0ffee", "conf \tup a c0ffee post-up b", "conf \tpost-up a \\\nconf \tc0ffee", "hook /a.sh A=c0ffee",
 			"conf \tovs_options options:psk=c0ffee",
@@ -52,7 +54,8 @@ func TestMaskRemovesEncodedSecretsOfTheSite(t *testing.T) {
 
 func TestMaskKeepsWhatParsersNeed(t *testing.T) {
 	for _, text := range []string{
-		"  token: 3000", "#/etc/pve/nodes/pve1/", "#pci", "passwd 1:4.17 installed", "Inst passwd [1] (2 Debian [amd64])",
+		"  token: 3000", "#/etc/pve/nodes/pve1/", "#pci", "#pci 0", "|### BEGIN custom.cfg ###", "|# GRUB Environment Block", "|if a ; then",
+		"passwd 1:4.17 installed", "Inst passwd [1] (2 Debian [amd64])",
 		"install passwd 1:4.17", "  passwd (1 => 2)", "  base-passwd libc6", "passwd:amd64 1", "passwordauthentication no",
 		"pool:a::100::", "conf \tpost-up systemctl restart frr", "http://deb.debian.org/debian/pool/a.deb", `{"a": "b #1"}`,
 	} {
