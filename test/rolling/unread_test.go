@@ -36,7 +36,7 @@ var formless = map[string]string{
 	"free text, in which any line is valid": `keys hostkeys h_watchdog boot_pins ha_commands qemu_flags u_cron files conf f_scripts`,
 	"a search, which prints only the lines that match": `joining h_locks h_mons u_pools u_guest_lines u_backups u_subscription u_proxy_cert
 		u_versions selections unfinished busy unattended firewall sshd_limits boot_maps boot_bridges i_backups i_backup_jobs i_devices`,
-	"pxrun's script decides on the node, and prints its own words": `h_jobs jobs h_shares h_btrfs old_code boot_shared boot_hooks
+	"pxrun's script decides on the node, and prints its own words": `id h_jobs jobs h_shares h_btrfs old_code boot_shared boot_hooks
 		u_lists node_state age exposure nics wayback workers speeds running secure_boot i_running i_agents
 		f_requests f_tools f_reports f_nftables f_daemons f_wait`,
 }
