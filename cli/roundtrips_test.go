@@ -19,9 +19,9 @@ const (
 	tripsToReread  = 1 // in a session that is open
 )
 
-// Readiness adds what cannot travel in its first batch.
+// Readiness follows the reading of health, and adds what cannot travel in its first batch.
 const (
-	tripsForLease   = 2 // whether a run is working on the node, in a further session
+	tripsForLease   = 1 // whether a run is working on the node
 	tripsToCallAPI  = 7 // a ticket, a tunnel and TLS; the batch is answered meanwhile
 	tripsForClocks  = 2 // preflight and the gates each time an answer
 	tripsToAskCeph  = 1 // whether the OSDs that the batch has listed may stop
@@ -83,7 +83,7 @@ func countTripsOfReadiness(t *testing.T, f *faraway) {
 	_, out, far := f.pxrun(2*rtt, 0, "status", f.path("site.hcl"))
 	require.Contains(t, out, "would be refused: guest:ct")
 	trips := int((far.took("all", "")[0]-near.took("all", "")[0]).Round(rtt)/rtt) - tripsToConnect - tripsToLogIn
-	require.LessOrEqual(t, trips, tripsForLease+tripsToCallAPI+tripsForClocks+tripsToAskCeph+tripsToCheckVMs)
+	require.LessOrEqual(t, trips, tripsToRead+tripsForLease+tripsToCallAPI+tripsForClocks+tripsToAskCeph+tripsToCheckVMs)
 	require.Len(t, far.took("connect", "pve1"), 1, "the plan uses the connection of the report")
 }
 

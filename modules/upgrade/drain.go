@@ -364,17 +364,17 @@ func readDrain(ctx context.Context, t module.Target, _ drainArgs) (drainOut, err
 	if err != nil {
 		return drainOut{}, err
 	}
-	n := guest.ReadNode(ctx, node, conn)
-	if n.Err != nil {
-		return drainOut{}, n.Err
+	running, err := guest.ReadRunning(ctx, node, conn)
+	if err != nil {
+		return drainOut{}, err
 	}
 	l, err := readLedger(ctx, t, node)
 	if err != nil {
 		return drainOut{}, err
 	}
 	out := drainOut{Empty: true, Left: []string{}}
-	for _, id := range slices.Sorted(maps.Keys(n.Running)) {
-		sid := fmt.Sprintf("%s:%d", n.Running[id], id)
+	for _, id := range slices.Sorted(maps.Keys(running)) {
+		sid := fmt.Sprintf("%s:%d", running[id], id)
 		if g, ok := l.Find(sid); ok && g.MayRun() {
 			out.Left = append(out.Left, sid)
 			continue

@@ -480,12 +480,12 @@ func readRelease(ctx context.Context, t module.Target, _ releaseArgs) (releaseOu
 	if err != nil {
 		return releaseOut{}, err
 	}
-	n := guest.ReadNode(ctx, node, conn)
-	if n.Err != nil {
-		return releaseOut{}, n.Err
+	running, err := guest.ReadRunning(ctx, node, conn)
+	if err != nil {
+		return releaseOut{}, err
 	}
 	out := releaseOut{InService: l == nil, Home: []string{}}
-	for id, kind := range n.Running {
+	for id, kind := range running {
 		out.Home = append(out.Home, string(kind)+":"+strconv.Itoa(id))
 	}
 	slices.Sort(out.Home)

@@ -82,13 +82,18 @@ func TestScenarioEveryReadHasAForm(t *testing.T) {
 		recorded := w.recordScripts("pve1")
 		code, out := c.run("status", "-i", w.path("site.hcl"))
 		require.Zero(w.t, code, out)
+		ofStatus := len(recorded())
 		code, out = c.upgrade()
 		require.Zero(w.t, code, out)
 		missing, checked := map[string]bool{}, map[string]bool{}
-		for _, answers := range recorded() {
+		scripts := recorded()
+		for i, answers := range scripts {
 			require.Empty(w.t, answers.NotUnderstood())
-			script := forms.Script(answers.Has)
 			for name, answer := range answers.All() {
+				script := forms.Script(answers.Has)
+				if i < ofStatus && !script.Knows(name) { // the readiness check takes some answers from the first script
+					script = func(read string) bool { return answers.Has(read) || scripts[0].Has(read) }
+				}
 				if script.Knows(name) {
 					checked[name] = true
 					checkForm(w.t, script, name, answer)

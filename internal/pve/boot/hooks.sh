@@ -11,8 +11,9 @@ called() {
 all=$(for f in /etc/network/if-*up.d/*; do if [ -f "$f" ] && [ -x "$f" ]; then echo "$f"; fi; done
 for f in /etc/systemd/system/networking.service.d/*.conf; do if [ -f "$f" ]; then echo "$f"; fi; done
 sourced=$(awk '$1 == "source" { print $2 }' /etc/network/interfaces 2>/dev/null)
-cat /etc/network/interfaces /etc/network/interfaces.new /etc/network/interfaces.d/* $sourced 2>/dev/null |
-	grep -E '^[[:space:]]*(pre-|post-)?up[[:space:]]' | called)
+lines=$(grep -hsE '^[[:space:]]*(pre-|post-)?up[[:space:]]' \
+	/etc/network/interfaces /etc/network/interfaces.new /etc/network/interfaces.d/* $sourced)
+[ -z "$lines" ] || printf '%s\n' "$lines" | called)
 [ -n "$all" ] || exit 0
 new=$all
 for level in 2 3; do

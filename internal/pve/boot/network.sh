@@ -73,5 +73,5 @@ elif ! checked=$(ifquery -c -a 2>/dev/null) || ! passed=$(printf '%s\n' "$checke
 elif [ -n "$digest" ]; then
 	echo "settled $digest"
 fi
-grep -hs '^[^#]*"net"' /etc/udev/rules.d/*.rules | sed -n 's/.*[ ,]NAME:*="\([^"]*\)".*/rule \1/p'
+sed -n '/^[^#]*"net"/s/.*[ ,]NAME:*="\([^"]*\)".*/rule \1/p' /etc/udev/rules.d/*.rules 2>/dev/null
 if grep -qE 'net\.ifnames=(0|no|off|false)' /proc/cmdline; then echo classic; fi

@@ -32,6 +32,9 @@ func inline(command string) inlined {
 		reset = "unset " + strings.Join(slices.Sorted(maps.Keys(in.variables)), " ") + "; "
 	}
 	definition := "inline() { " + reset + in.edited + script[in.copied:] + "\n}\n"
+	if in.changesFolder {
+		arguments += `; cd "$FOLDER" || cd /`
+	}
 	return inlined{definition, "inline" + arguments}
 }
 
@@ -69,8 +72,10 @@ type inliner struct {
 	script     string
 	edited     string // replaces script[:copied]
 	copied     uint
-	variables  map[string]bool // assigned by the script, which expects them to be unset at first
+	variables  map[string]bool // the script expects these to be unset at first
 	needsShell bool
+
+	changesFolder bool
 }
 
 func (in *inliner) visit(root syntax.Node, where scope) {
@@ -127,7 +132,9 @@ func (in *inliner) visitCall(call *syntax.CallExpr, where scope) {
 		return
 	}
 	switch word := call.Args[0]; word.Lit() {
-	case "cd", "trap", "export", "unset", "readonly", "umask", "ulimit", "eval", ".":
+	case "cd":
+		in.changesFolder = true
+	case "trap", "export", "unset", "readonly", "umask", "ulimit", "eval", ".":
 		in.needsShell = true
 	case "set":
 		in.refuseIf(len(call.Args) < 2 || call.Args[1].Lit() != "--")

@@ -44,7 +44,7 @@ func parseListing(script string) (l listing, ok bool) {
 		seconds, _ := strconv.Atoi(words[2])
 		l.reads = append(l.reads, listedRead{Read{Name: words[1], Seconds: seconds, Command: words[3]}, line[:at]})
 	}
-	return l, len(l.reads) > 0
+	return l, true
 }
 
 // parseGroup is the inverse of writeGroup.

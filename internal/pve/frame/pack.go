@@ -32,10 +32,10 @@ printf '@@%s begin\n' "$N"
 // workerHead starts a shell that makes many reads under one time limit. R NUMBER NAME TRIES COMMAND… makes one of them.
 // A worker that has used a tenth of its time leaves the next read to a new worker, so that slow reads do not add up.
 // A missing program is left to timeout, whose message callers know.
-const workerHead = `N=$1 LIMIT=$2 FIRST=$3 LATE=; shift 3
+const workerHead = `N=$1 LIMIT=$2 FIRST=$3 FOLDER=$PWD LATE=; shift 3
 ` + repeatable + `R() {
 	[ $1 -ge $FIRST ] || return
-	IFS='. ' read -r UP CENTS _ </proc/uptime
+	IFS='. ' read -r UP CENTS _ </proc/uptime || exit 1
 	UP=$((UP * 100 + 1$CENTS))
 	[ $UP -le ${LATE:=$((UP + LIMIT * 10))} ] || exit $1
 	READ=$2 TRIES=$3; shift 3

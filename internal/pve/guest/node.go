@@ -23,8 +23,8 @@ const (
 )
 
 // memory tells what the node has, what its OSDs and the cache of ZFS take of it, and how many pages KSM saves.
-const memory = `sh -c '` + pve.MemoryScript + `; ps -C ceph-osd -o rss= | while read -r k; do echo "osd: $k kB"; done; ` +
-	`read -r k </sys/kernel/mm/ksm/pages_sharing && echo "ksm: $k"; :' 2>/dev/null`
+const memory = `sh -c '` + pve.MemoryScript + `; for k in $(ps -C ceph-osd -o rss=); do echo "osd: $k kB"; done; ` +
+	`read -r k </sys/kernel/mm/ksm/pages_sharing && echo "ksm: $k"; :'`
 
 const pageBytes = 4096
 

@@ -61,7 +61,7 @@ func (b *Boot) parseNotes(text []byte) {
 var rejectionReads = []frame.Read{
 	{Name: "boot_notes", Seconds: 10, Command: frame.Grep(`""`, noteFiles)},
 	{Name: "rejected", Seconds: 10, Command: "cat " + RejectedFile},
-	{Name: "rejected_shared", Seconds: 5, Command: "cat " + RejectedShared, Pmxcfs: true},
+	{Name: "rejected_shared", Seconds: 10, Command: "cat " + RejectedShared, Pmxcfs: true},
 }
 
 // parseRejected unites the node's two copies. While pmxcfs is down or hangs, its own has to do.

@@ -10,7 +10,8 @@ import (
 
 // SyncingCommand prints the state of a node's replication jobs, and the status of each process in it that exists.
 const SyncingCommand = `sh -c 'f=/var/lib/pve-manager/pve-replication-state.json; [ -e "$f" ] || exit 0
-tr -d "\n" <"$f"; echo
+state=$(tr -d "\n" <"$f"); printf "%s\n" "$state"
+case $state in *pid*) ;; *) exit 0 ;; esac
 for p in $(grep -oE "\"pid\" *: *\"?[0-9]+" "$f" | grep -oE "[0-9]+$"); do
 	read -r stat <"/proc/$p/stat" && echo "$p ${stat##*) }"
 done 2>/dev/null; exit 0'`

@@ -126,7 +126,7 @@ func reads() []frame.Read {
 		{Name: "records", Seconds: 10, Command: frame.Grep(`""`, files)},
 		{Name: "files", Seconds: 10, Command: `sh -c 'stat -c "%s %n" ` + Dir + `/*/* 2>/dev/null; true'`},
 		{Name: "free", Seconds: 10, Command: `sh -c 'cd ` + Dir + ` 2>/dev/null || cd /var/lib; df -PB1 .'`},
-		{Name: "summary_at", Seconds: 5, Command: "stat -c %Y " + packages.SummaryFile},
+		{Name: "summary_at", Seconds: 10, Command: "stat -c %Y " + packages.SummaryFile},
 	}, packages.Select("summary")...)
 }
 
