@@ -27,7 +27,7 @@ func TestScenarioRejectedUntilNewerOrAllowed(t *testing.T) {
 		back := []packages.Change{{Name: "pve-docs", From: "9.9.2", To: "9.1.1"}}
 		require.NoError(t, rejected.Record(t.Context(), tgt, "pve1", back))
 		require.NoError(t, rejected.Kernel(t.Context(), tgt, "pve1", "6.17.2-1-pve", "6.17.4-1-pve"))
-		require.Equal(t, []string{"pin kernel 6.17.2-1-pve, since the newer one is rejected"},
+		require.Equal(t, []string{"pin kernel 6.17.2-1-pve, because the newer kernel is blocked"},
 			tgt.Converge(reboot(func() string { return "" }), ""))
 		require.Len(t, upkeep().Rejected, 2)
 		require.Empty(t, upkeep().Nodes[0].Updates.Packages)
