@@ -220,6 +220,9 @@ func (p *Plan) sameChanges(now *Plan) error {
 	}
 	if len(stale.Differences) == 0 {
 		differ("the details of the changes differ")
+		if p.savedValues.KeyID != "" {
+			differ("the difference may be in the hidden values of a sensitive task")
+		}
 		expected := now.withHosts(func(h *HostPlan) { h.Changes = slices.Concat(h.Changes, h.unlisted) }).lines()
 		stale.Differences = append(stale.Differences, linesOnlyIn("expected with the current values:", expected, after)...)
 	}

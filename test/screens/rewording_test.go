@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"testing"
 
 	"github.com/pxrun/pxrun/modules"
@@ -53,10 +54,10 @@ func TestRewordedPlansAndJournalsDecideAsBefore(t *testing.T) {
 		s.run(0, "exec pve1 -- cp /etc/hosts /root/token")
 		s.run(6, "apply saved.plan") // only a hidden value differs
 		s.run(0, "exec pve1 -- cp /etc/hostname /root/token")
+		earlier := s.runIDs() // runs of the same instant have no order
 		s.run(5, "apply saved.plan")
 
-		runs := s.runIDs()
-		failed := runs[len(runs)-1]
+		failed := slices.DeleteFunc(s.runIDs(), func(id string) bool { return slices.Contains(earlier, id) })[0]
 		s.reword(filepath.Join(s.home, ".local", "state", "pxrun", "runs", failed, "journal.jsonl"))
 		s.run(0, "exec pve1,pve2,pve3 -- mkdir /root/repaired")
 		s.run(0, "resume --auto-approve "+failed) // a second mkdir would fail
