@@ -74,6 +74,7 @@ func (v *clusterView) Report(run *journal.Run) event.Sink {
 	}
 	if run != nil {
 		o.Logs, o.Started = func(string) string { return run.Dir() }, run.History().Started
+		o.Past = pastEvents(run)
 		if run.Meta().Command != "rehearse" {
 			v.all.mu.Lock()
 			a.surviveLostOutput(run)

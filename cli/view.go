@@ -32,6 +32,7 @@ func (v *view) Report(run *journal.Run) (sink event.Sink) {
 	switch {
 	case run != nil:
 		o.Logs, o.Started = func(string) string { return run.Dir() }, run.History().Started
+		o.Past = pastEvents(run)
 		o.Look = v.lookFor(run.Meta().Cluster)
 		o.Site = controller.SiteFlags(run.Meta())
 		if run.Meta().Command != "rehearse" { // it changes nothing real, and its folder is temporary
@@ -50,6 +51,12 @@ func (v *view) Report(run *journal.Run) (sink event.Sink) {
 		return v.queue
 	}
 	return sink
+}
+
+// pastEvents are those of a resumed run's earlier attempts. A journal that cannot be read only shortens the summary.
+func pastEvents(run *journal.Run) []event.Event {
+	events, _, _ := journal.Read(io.NewSectionReader(run, 0, run.Size()))
+	return events
 }
 
 // flush writes the queued lines, so that a text from outside the run follows them.

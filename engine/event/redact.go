@@ -94,6 +94,9 @@ func redactBody(body Body, redact func(string) string) Body {
 		return b
 	case module.Reading:
 		return redactReading(b, redact)
+	case module.Downtime:
+		b.Error = redact(b.Error)
+		return b
 	case module.KeptFile:
 		b.Path, b.New = redact(b.Path), redact(b.New)
 		return b

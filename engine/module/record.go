@@ -29,6 +29,8 @@ type (
 		Least bool `json:"least,omitempty"`
 		// Ago is how long before this record it ran again, where that was found out later.
 		Ago time.Duration `json:"ago_ns,omitempty"`
+		// Error is set, with Least, if the guest has failed to start. Such a guest is notified during the run.
+		Error string `json:"error,omitempty"`
 	}
 	// Votes is a reading of the quorum.
 	Votes struct {

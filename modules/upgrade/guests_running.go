@@ -19,6 +19,7 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/members"
+	"github.com/pxrun/pxrun/modules/internal/moves"
 	"github.com/sourcegraph/conc/pool"
 )
 
@@ -290,6 +291,7 @@ func startAgain(ctx context.Context, t module.Target, g guest.Guest, within time
 	if err != nil {
 		within = min(within, standsStill/2) // long enough for a start that somebody else has begun
 	}
+	recorded := false
 	// What a program says of a start counts less than whether the process is there.
 	return t.WaitFor(ctx, module.Condition{Name: g.String() + " runs", Timeout: within, Every: 2 * time.Second, Check: func(ctx context.Context) error {
 		conn, failed := t.Conn(ctx, g.Node)
@@ -298,7 +300,14 @@ func startAgain(ctx context.Context, t module.Target, g guest.Guest, within time
 		}
 		running, failed := guest.ReadRunning(ctx, g.Node, conn)
 		if failed == nil && (running[g.ID] != "" || takenOver(ctx, t, g, since)) {
+			if recorded {
+				moves.RecordRecovery(t, g.Node, g)
+			}
 			return nil
+		}
+		if err != nil && !recorded {
+			recorded = true
+			moves.RecordFailedStart(t, g.Node, g, err)
 		}
 		return errors.Join(err, failed, fmt.Errorf("%s is not running (check: %s status %d)", g, g.Kind.Tool(), g.ID))
 	}})

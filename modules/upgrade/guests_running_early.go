@@ -35,21 +35,27 @@ func (lossReporter) ReportEarlyEnd(ctx context.Context, t module.Target) {
 				t.Warn(o.node, o.describe(g))
 			}
 		}
+		down := module.Downtime{Guest: g.String(), How: "stopped", Least: true}
 		switch n := w.Nodes[h.node]; {
 		case h.running && !w.Online(h.node) && (n == nil || n.Err != nil):
 			t.Warn(h.node, fmt.Sprintf("%s last ran on %s, which is offline", g, h.node))
+			t.Record(h.node, down)
 		case h.lostWithNode:
 			if byHand, _ := stoppedByHand(ctx, t, g, h.since); !byHand { // in doubt it is reported
 				t.Warn(h.node, fmt.Sprintf("%s went down with %s and is not running (check: %s status %d on %s)", g, h.node, g.Kind.Tool(), g.ID, g.Node))
-				t.Record(h.node, module.Downtime{Guest: g.String(), How: "stopped", Least: true})
+				t.Record(h.node, down)
 			}
 		case !h.running && g.Lock == "":
 			if byHand, _ := stoppedByHand(ctx, t, g, h.since, h.node); !byHand {
 				t.Warn(g.Node, fmt.Sprintf("%s is not running on %s, but was running before (check: %s status %d)",
 					g, g.Node, g.Kind.Tool(), g.ID))
+				t.Record(g.Node, down)
 			}
 		case !h.running:
 			t.Warn(g.Node, fmt.Sprintf("%s is not running on %s and is locked (%s)", g, g.Node, g.Lock))
+			if g.Lock != "backup" { // a backup starts its guest again
+				t.Record(g.Node, down)
+			}
 		}
 	}
 }

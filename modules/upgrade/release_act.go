@@ -207,6 +207,7 @@ func (f filling) upAgain(ctx context.Context, t module.Target, g guest.Guest, er
 	if err == nil && !g.ByHA() {
 		return nil // startScript has seen it run; should it have stopped since, prove asks why
 	}
+	recorded := false
 	return t.WaitFor(ctx, module.Condition{Name: g.String() + " runs", Timeout: f.args.Start, Every: 2 * time.Second, Check: func(ctx context.Context) error {
 		site, failed := moves.Read(ctx, t, f.w.actor)
 		if failed != nil {
@@ -217,10 +218,17 @@ func (f filling) upAgain(ctx context.Context, t module.Target, g guest.Guest, er
 			return nil // somebody has removed or moved it
 		}
 		moves.AskNodes(ctx, t, site, []string{f.node, at.Node})
-		if up, known := site.Runs(at); !known || !up {
-			return errors.Join(err, fmt.Errorf("%s is not running (check: %s status %d)", g, g.Kind.Tool(), g.ID))
+		up, known := site.Runs(at)
+		if known && up {
+			return nil
 		}
-		return nil
+		down := errors.Join(err, fmt.Errorf("%s is not running (check: %s status %d)", g, g.Kind.Tool(), g.ID))
+		haGaveUp := at.ByHA() && at.Managed.Service.State == "error"
+		if !recorded && (err != nil || haGaveUp) {
+			recorded = true
+			moves.RecordFailedStart(t, at.Node, g, down)
+		}
+		return down
 	}})
 }
 

@@ -168,6 +168,9 @@ func (f filling) judgeDead(t module.Target, dead []deadGuest) error {
 			continue
 		}
 		refused = append(refused, d)
+		if d.stopped || d.lasting {
+			moves.RecordFailedStart(t, d.guest.Node, d.guest, errors.New(d.saw))
+		}
 	}
 	r := module.Reading{Gate: gate, Saw: "all guests are running", Want: want, OK: len(dead) == 0}
 	if len(dead) > 0 {

@@ -43,6 +43,7 @@ func (f filling) rescue(ctx context.Context, t module.Target, g guest.Guest, las
 	if !exists || !isStoppedOn(site, g, f.node, last) {
 		return failure
 	}
+	moves.RecordFailedStart(t, g.Node, g, failure)
 	node, err := f.startOnLastNode(ctx, t, site, g, last)
 	if err != nil {
 		// The advice precedes the details, whose commands need the tools that have just failed.
@@ -50,6 +51,7 @@ func (f filling) rescue(ctx context.Context, t module.Target, g guest.Guest, las
 			"next: if an update of %[2]s is the cause, the rollback starts the guest: %[3]s\n"+
 			"%w\nIt could not be started on %s either: %w", g, f.node, takeback.Command, failure, last, err)
 	}
+	moves.RecordRecovery(t, node, g)
 	return fmt.Errorf("%s failed while returning to %s, and was started again on %s: %s", g, f.node, node, moves.FirstLine(failure))
 }
 

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/charmbracelet/x/ansi"
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/app/outbox"
 	"github.com/pxrun/pxrun/internal/base/lists"
@@ -63,7 +64,7 @@ const (
 
 // Items are a message for each of some targets, ready to be added to a box.
 func (o *Outbox) Items(m Message, to []Target) []outbox.Item {
-	m.Body = suggest.Complete(m.Body, o.CommandFlags)
+	m.Body = suggest.Complete(ansi.Strip(m.Body), o.CommandFlags)
 	var items []outbox.Item
 	for _, t := range to {
 		items = append(items, outbox.Item{

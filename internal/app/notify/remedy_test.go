@@ -34,7 +34,7 @@ func TestAnIncidentIsNotifiedWithItsChoices(t *testing.T) {
 			Remedy:  &remedy.Remedy{Command: "pxrun resume R --accept crash"},
 		}})
 		require.Contains(t, m.Subject, "rolling_upgrade was stopped by an incident; roll back, or accept the incident")
-		require.Contains(t, m.Body, "crashed on pve3. Roll back, or accept the incident.\n")
+		require.Contains(t, m.Body, "crashed on pve3\n")
 		require.Contains(t, m.Body, fix)
 	}
 }

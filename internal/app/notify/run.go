@@ -6,6 +6,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/app/summary"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/watch"
 )
@@ -41,7 +42,6 @@ type tracker struct {
 	failed    bool // an earlier attempt ended badly
 	reverted  int
 	soFar     SoFar
-	nodesDone []string
 	results   []string // that tasks have told of the whole cluster
 	// earlier is the work of the attempts before this one, and current that of this one so far.
 	earlier, current work
@@ -54,6 +54,9 @@ type tracker struct {
 	packages event.Packages
 	// expected are the differences in versions that each check before an upgrade first saw, found those of each check after one.
 	expected, found map[string]map[string]string // by task and package
+
+	notifiedDown   summary.Outages
+	outageMessages int
 
 	// What the IDs of messages are made of. It comes from the events alone, so every controller counts alike.
 	attempts, ends int
@@ -86,6 +89,7 @@ func newTracker(r Run) *tracker {
 		}
 		if done, ok := e.Body.(event.RunDone); ok {
 			t.failed = Failure(done.Status)
+			t.notifiedDown = t.soFar.summary.Down().Failed()
 		}
 	}
 	return t
@@ -182,10 +186,6 @@ func (t *tracker) observe(e event.Event) {
 	case event.UndoDone:
 		if b.Error == "" && !b.ByChange {
 			t.reverted++
-		}
-	case event.NodeDone:
-		if succeeded(b.Status) {
-			t.nodesDone = lists.AppendNew(t.nodesDone, e.Host)
 		}
 	case module.NodeDown:
 		t.down = lists.AppendNew(t.down, e.Host)

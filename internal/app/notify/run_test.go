@@ -104,7 +104,7 @@ func TestACauseOfSeveralTasksIsListedOnce(t *testing.T) {
 	}
 	heard := hear(t, notify.Run{}, attempt(done), "refused")
 	require.Len(t, heard, 1)
-	require.Contains(t, heard[0], " / a on pve3: no route / d on pve3: disk full / Not done")
+	require.Contains(t, heard[0], " / Cause: the task a on pve3: no route / Cause: the task d on pve3: disk full / Fix")
 }
 
 func TestAMessageAdvisesNoReleaseOfAHalfInstalledNode(t *testing.T) {
@@ -125,13 +125,13 @@ func TestAFailureIsOneMessageThatSaysWhatToDo(t *testing.T) {
 		Left:  []module.Undo{{Host: "pve1", Summary: "disable maintenance mode on pve2", State: "pve2 is in maintenance"}},
 	}}
 	require.Equal(t, []string{"failed+leftover | pxrun: weekly on prod failed at pve2: pve2 is in maintenance; fix the cause, then resume | " + strings.Join([]string{
-		"The run failed at pve2; pve2 is in maintenance. Fix the cause, then resume: pxrun resume 01RUN -i /site",
-		"weekly/evacuate on pve2: no room",
+		"The run failed at pve2; pve2 is in maintenance.",
+		"Cause: the task evacuate on pve2: no room",
+		"Hosts: pve2: not finished.",
+		"Left on pve1: pve2 is in maintenance.",
+		"Fix the cause, then resume: pxrun resume 01RUN -i /site",
 		"To revert the temporary changes instead: pxrun release 01RUN -i /site",
-		"Pending undo on pve1: disable maintenance mode on pve2",
-		"Not done: pve2.", "1 change in 0s.",
-		"Started by schedule night (pxrun@ops).",
-		"For details, run on that machine: pxrun runs show 01RUN -i /site --state-dir /s",
+		"Started by schedule night (pxrun@ops). Details on that machine: pxrun runs show 01RUN -i /site --state-dir /s",
 	}, " / ")}, hear(t, run, attempt(event.ChangeStarted{}, done), "failed+leftover"))
 }
 
@@ -149,7 +149,7 @@ func TestTheLastMessageCountsTheWorkOfAllProcesses(t *testing.T) {
 	}}
 	heard := hear(t, notify.Run{Schedule: "night", Past: past}, attempt(made, done), "done")
 	require.Len(t, heard, 1)
-	require.Contains(t, heard[0], "4 changes in 6m. / Temporary changes reverted: 1.")
+	require.Contains(t, heard[0], "4 changes in 6m. Temporary changes reverted: 1.")
 }
 
 func TestDeliverRetriesAnErrorButNotATimeout(t *testing.T) {
@@ -196,9 +196,9 @@ func TestAHostWithAHandledFailureIsDone(t *testing.T) {
 	for _, status := range []event.Status{event.Rescued, event.Ignored} {
 		step := event.StepSummary{Step: "try", Hosts: []event.HostSummary{{Host: "pve2", Status: status, Error: "exit 1"}}}
 		done := event.RunDone{Status: event.OK, Summary: event.Summary{Steps: []event.StepSummary{step}}}
-		heard := hear(t, notify.Run{}, attempt(done), "ok")
+		heard := hear(t, notify.Run{}, attempt(event.ChangeStarted{}, done), "ok")
 		require.Len(t, heard, 1)
 		require.Contains(t, heard[0], string(status)+": try on pve2: exit 1")
-		require.NotContains(t, heard[0], "Not done")
+		require.Contains(t, heard[0], "pve2: done")
 	}
 }

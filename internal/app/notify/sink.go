@@ -2,10 +2,12 @@ package notify
 
 import (
 	"context"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/outbox"
 	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/sourcegraph/conc"
@@ -42,6 +44,9 @@ type Sink struct {
 	// end is held until Close, when the nodes know that the run is over: nobody continues a run whose end was reported.
 	end    []Message
 	failed bool
+	// mu guards the events that run has seen, and outageDue. It is never held while sending.
+	mu        sync.Mutex
+	outageDue bool
 }
 
 // New makes a sink. Close must be called.
@@ -74,7 +79,13 @@ func New(o Options) *Sink {
 
 // Handle takes an event. It does not wait for the network: a slow service does not slow the run.
 func (s *Sink) Handle(_ context.Context, e event.Event) error {
+	s.mu.Lock()
 	alternatives := s.run.messages(e, s.o.Outbox.Targets)
+	switch e.Body.(type) {
+	case module.Downtime, module.Census, event.UndoDone:
+		s.watchOutages()
+	}
+	s.mu.Unlock()
 	s.share.Store(s.run.shared())
 	if done, ok := e.Body.(event.RunDone); ok {
 		s.end, s.failed = alternatives, Failure(done.Status)

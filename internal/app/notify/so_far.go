@@ -1,13 +1,12 @@
 package notify
 
 import (
-	"maps"
 	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/event"
-	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/report"
+	"github.com/pxrun/pxrun/internal/app/summary"
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lists"
 )
@@ -24,17 +23,16 @@ type SoFar struct {
 	changes  int
 	begun    map[changeOnHost]string
 	latest   []string
-	nodes    map[string]event.Status // "" during the work on a node
 	failures []string
-	packages event.Packages
+	summary  summary.Builder
 }
 
 type changeOnHost struct{ task, host, id string }
 
 // Add takes the next event.
 func (s *SoFar) Add(e event.Event) {
-	if s.nodes == nil {
-		s.nodes = map[string]event.Status{}
+	s.summary.Add(e)
+	if s.begun == nil {
 		s.begun = map[changeOnHost]string{}
 	}
 	switch b := e.Body.(type) {
@@ -55,34 +53,25 @@ func (s *SoFar) Add(e event.Event) {
 		if b.Error != "" {
 			s.failures = lists.AppendNew(s.failures, e.Step+" on "+e.Host)
 		}
-	case event.NodeStarted:
-		s.nodes[e.Host] = ""
-	case event.NodeDone:
-		s.nodes[e.Host] = b.Status
-	case module.PackageSet:
-		s.packages = s.packages.With(b)
 	}
 }
 
 // Lines returns the summary.
 func (s *SoFar) Lines() []string {
 	lines := []string{"So far: " + report.Count(s.changes, "change") + "."}
+	run := s.summary.Run()
+	if len(run.Down) > 0 {
+		lines = slices.Insert(lines, 0, run.Down.Text()+".")
+	}
 	list := func(title string, names []string) {
 		if len(names) > 0 {
 			lines = append(lines, title+": "+humanize.Few(names, soFarNames)+".")
 		}
 	}
-	var done, unfinished []string
-	for _, node := range slices.Sorted(maps.Keys(s.nodes)) {
-		switch s.nodes[node] {
-		case event.OK, event.Changed, event.Skipped:
-			done = append(done, node)
-		default:
-			unfinished = append(unfinished, node)
-		}
-	}
+	done := run.Hosts.With(summary.Done)
+	unfinished := run.Hosts.With(summary.Unfinished, summary.Failed)
 	list("Nodes done", done)
-	list("Their updates", s.packagesOf(done))
+	lines = append(lines, capped(run.Installed.Lines())...)
 	list("Started, but not done", unfinished)
 	list("Failed tasks", s.failures)
 	betweenNodes := len(done) > 0 && len(unfinished) == 0
@@ -90,14 +79,4 @@ func (s *SoFar) Lines() []string {
 		lines = slices.Concat(lines, []string{"Latest changes:"}, s.latest)
 	}
 	return lists.Map(lines, report.Clean)
-}
-
-func (s *SoFar) packagesOf(nodes []string) (names []string) {
-	for key, versions := range s.packages.Sets {
-		if slices.Contains(nodes, key.Host) {
-			names = append(names, lists.Map(versions, func(v module.Version) string { return v.Package })...)
-		}
-	}
-	slices.Sort(names)
-	return slices.Compact(names)
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/app/summary"
 	"github.com/pxrun/pxrun/internal/plan/nodestate"
 	"github.com/pxrun/pxrun/internal/plan/remedy"
 	"github.com/pxrun/pxrun/internal/plan/salvage"
@@ -79,6 +80,7 @@ type Page struct {
 	Nodes     nodestate.Nodes `json:"node_states,omitempty"`
 	Rollbacks takeback.Fate   `json:"rollbacks,omitempty"`
 
+	overall     summary.Run
 	update      takeback.History
 	superseded  bool            // see WithoutAdvice
 	showsRemedy bool            // the server puts the remedy beside the report

@@ -8,6 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/app/summary"
 )
 
 // pageMaker folds events into a page.
@@ -15,6 +16,7 @@ type pageMaker struct {
 	p       *Page
 	of      PageOf
 	story   event.Folding
+	overall summary.Builder
 	cells   map[[2]string]int // step and host to the index of the cell
 	modules map[string]string // of steps
 	index   map[string]int    // of steps: their place in the runbook
@@ -69,6 +71,7 @@ func (m *pageMaker) attempt() *PageAttempt {
 
 func (m *pageMaker) add(e event.Event) {
 	m.story.Add(e)
+	m.overall.Add(e)
 	if b, ok := e.Body.(event.RunStarted); ok {
 		m.begin(e, b)
 	}
@@ -88,7 +91,7 @@ func (m *pageMaker) add(e event.Event) {
 	case event.RunDone:
 		now.Status, m.p.Status, m.summary = b.Status, b.Status, b.Summary
 		m.p.elapsed, m.p.refused = m.story.History().Elapsed, b.Summary.Refused
-		m.p.Remedy = besideRollback(b.Summary.Remedy, b.Summary.Rollback)
+		m.p.Remedy = summary.BesideRollback(b.Summary.Remedy, b.Summary.Rollback)
 		m.p.rollback = b.Summary.Rollback
 		m.p.recovery = b.Summary.Recovery
 		m.settle(e.Time, false)

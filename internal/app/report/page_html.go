@@ -51,6 +51,9 @@ type PageView struct {
 	Urgent, Sections, Plans []pageSection
 	Chart                   *pageChart
 	Footer                  string
+	// Outage precedes the verdict, and Summary follows it.
+	Outage  string
+	Summary []string
 	// Problems are the refusals that ended the run. Only LiveView has them.
 	Problems []problemGroup
 	// Commands belong to the first step of the remedy. Only LiveView has them.
@@ -61,7 +64,7 @@ type PageView struct {
 func (p *Page) View() PageView {
 	v := PageView{
 		Page: p, Title: p.title(), Subtitle: p.subtitle(), Mark: p.mark(), Facts: p.pageFacts(), Footer: p.footer(),
-		Urgent: p.urgent(), Sections: p.sections(), Plans: p.planned(),
+		Urgent: p.urgent(), Sections: p.sections(), Plans: p.planned(), Outage: p.outageText(), Summary: p.summaryLines(),
 	}
 	if len(p.Spans) > 0 || len(p.Turns) > 0 {
 		v.Chart = p.chart()
@@ -146,7 +149,7 @@ func (p *Page) mark() string {
 	case p.Running:
 		return ""
 	case p.well() || p.Status == event.Skipped:
-		if len(p.down())+len(p.inPlace())+len(p.Rollbacks) > 0 {
+		if len(p.overall.Down)+len(p.inPlace())+len(p.Rollbacks) > 0 {
 			return "warn"
 		}
 		return "ok"

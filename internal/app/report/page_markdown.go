@@ -13,7 +13,14 @@ import (
 // aligned, so that it can be read as it is on a terminal.
 func (p *Page) Markdown(w io.Writer) error {
 	var b bytes.Buffer
-	fmt.Fprintf(&b, "# %s\n\n%s\n\n**%s**\n\n", markdownText(p.title()), markdownText(p.subtitle()), markdownText(p.Verdict))
+	fmt.Fprintf(&b, "# %s\n\n%s\n\n", markdownText(p.title()), markdownText(p.subtitle()))
+	if outage := p.outageText(); outage != "" {
+		fmt.Fprintf(&b, "**%s**\n\n", markdownText(outage))
+	}
+	fmt.Fprintf(&b, "**%s**\n\n", markdownText(p.Verdict))
+	for _, line := range p.summaryLines() {
+		fmt.Fprintf(&b, "%s\n\n", markdownText(line))
+	}
 	facts := pageTable{Columns: pageColumns("", "")}
 	for _, f := range p.pageFacts() {
 		facts.add(f[0], f[1])

@@ -68,6 +68,9 @@ func (m *pageMaker) guest(name string) *PageGuest {
 func (m *pageMaker) downtime(at time.Time, d module.Downtime) {
 	g := m.guest(d.Guest)
 	took := max(d.Took, 0)
+	if g.Down && took == 0 {
+		took = max(at.Sub(g.Since), 0)
+	}
 	if g.Down && d.Ago > 0 {
 		// The node's clock says which share of the time since the stop it was down; the journal's how long that time was.
 		took = min(took, time.Duration(float64(at.Sub(g.Since))*float64(took)/float64(took+d.Ago)))
@@ -157,6 +160,7 @@ func (m *pageMaker) page() *Page {
 	if n := len(p.Attempts); n > 0 && p.Attempts[n-1].Status == "" {
 		m.settle(m.last, !p.Running)
 	}
+	p.overall = m.overall.Run()
 	m.foldVersions()
 	m.foldGuests()
 	m.left()
@@ -338,7 +342,7 @@ func (p *Page) bottom() string {
 	if n := p.moved(); n > 0 {
 		parts = append(parts, Count(n, "guest")+" migrated")
 	}
-	if n := len(p.down()); n > 0 {
+	if n := len(p.overall.Down); n > 0 {
 		parts = append(parts, Count(n, "guest")+" still down")
 	}
 	if n := len(p.inPlace()); n > 0 {
@@ -392,11 +396,6 @@ func (p *Page) moved() int {
 		}
 	}
 	return len(guests)
-}
-
-// down are the guests that were not seen running again.
-func (p *Page) down() []PageGuest {
-	return slices.DeleteFunc(slices.Clone(p.Guests), func(g PageGuest) bool { return !g.Down })
 }
 
 // inPlace are the temporary changes that nobody has taken back.

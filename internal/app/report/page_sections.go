@@ -92,7 +92,7 @@ func (p *Page) pageFacts() [][2]string {
 	if down > 0 {
 		add("longest downtime", Duration(down))
 	}
-	if n := len(p.down()); n > 0 {
+	if n := len(p.overall.Down); n > 0 {
 		add("still down", Count(n, "guest"))
 	}
 	if len(p.Votes) > 0 {
@@ -133,9 +133,9 @@ func (p *Page) lowest() PageVotes {
 // urgent are the chapters that stand above the picture, sections those below it. Chapters without content are left out.
 func (p *Page) urgent() []pageSection {
 	if p.well() {
-		return pageFilled(p.recoverySection(), p.leftSection(), p.downSection())
+		return pageFilled(p.recoverySection(), p.leftSection())
 	}
-	return pageFilled(p.recoverySection(), p.errorsSection(), p.leftSection(), p.downSection())
+	return pageFilled(p.recoverySection(), p.errorsSection(), p.leftSection())
 }
 
 // well reports whether the run ended well, so that errors on the way are history.
@@ -209,7 +209,7 @@ func (p *Page) errorsSection() pageSection {
 			s.Notes = []string{strings.TrimSpace("The upgrade failed; " + outcome + ". " + p.rollback.Problem)}
 		}
 		ways := p.rollback.Ways(p.Run, p.site+p.flags, p.wayToResume())
-		if p.HasIncident() && p.rollback.Outcome() == "" { // the rollback comes before the acceptance
+		if p.RollbackFirst() {
 			slices.Reverse(ways)
 		}
 		for _, way := range ways {
@@ -258,14 +258,6 @@ func (p *Page) leftSection() pageSection {
 		s.Notes = []string{"To revert:"}
 	}
 	return s
-}
-
-func (p *Page) downSection() pageSection {
-	t := pageTable{Columns: pageColumns("guest", "down since")}
-	for _, g := range p.down() {
-		t.add(g.Guest, pageMarked(p.clock(g.Since), "bad"))
-	}
-	return pageSection{ID: "down", Title: "Guests that are still down", Tables: []pageTable{t}}
 }
 
 // tasksSection is the matrix of nodes and tasks.

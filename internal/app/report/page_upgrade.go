@@ -8,6 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/app/summary"
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/lists"
@@ -29,7 +30,7 @@ func (m *pageMaker) foldUpgrade() {
 		p.Nodes = h.Nodes.List(h.Hosts)
 	}
 	p.Nodes = lists.Map(p.Nodes, p.afterLaterRuns)
-	if RulesOutRelease(m.summary.Refused) || !p.Nodes.Releasable(p.Run) {
+	if summary.RulesOutRelease(m.summary.Refused) || !p.Nodes.Releasable(p.Run) {
 		for i := range p.Left {
 			p.Left[i].Command = ""
 		}
@@ -178,8 +179,8 @@ func (p *Page) upgradeVerdict() string {
 		clauses = append(clauses, own.Outcome())
 	}
 	clauses = append(clauses, p.whereNodesStand()...)
-	if down := p.down(); len(down) > 0 && !p.Rollbacks.ByOthers(p.Run) {
-		names := lists.Map(down, func(g PageGuest) string { return g.Guest })
+	if down := p.overall.Down; len(down) > 0 && !p.Rollbacks.ByOthers(p.Run) {
+		names := lists.Map(down, func(g summary.Outage) string { return g.Guest })
 		clauses = append(clauses, withVerb(names)+" still down")
 	}
 	return strings.Join(clauses, "; ") + "."
@@ -208,13 +209,6 @@ func (p *Page) whatHappened() string {
 	return subject + " stopped" + p.cause()
 }
 
-// stages name the work of the modules of a rolling upgrade.
-var stages = map[string]string{
-	"drain": "the drain", "upgrade": "the installation", "major_install": "the installation", "downgrade": "the downgrade",
-	"reboot": "the reboot", "node_healthy": "the health check", "release": "the return to service",
-	"health": "the cluster's health check", "guests_running": "the guest check",
-}
-
 func (p *Page) cause() string {
 	switch incidents := p.incidents(); {
 	case len(incidents) == 1:
@@ -225,7 +219,7 @@ func (p *Page) cause() string {
 	endings := map[event.Status]string{event.Failed: "failed", event.Refused: "was refused", event.Unreachable: "got no response"}
 	if c, found := lists.Find(p.Cells, func(c PageCell) bool { return endings[c.Status] != "" }); found {
 		task := lists.First(p.Tasks, func(t PageTask) bool { return t.Step == c.Step })
-		stage := cmp.Or(stages[task.Module], "the task "+stepName(c.Step, p.Runbook))
+		stage := summary.Work(task.Module, stepName(c.Step, p.Runbook))
 		return " because " + stage + " " + endings[c.Status] + " on " + c.Host
 	}
 	reasons := lists.Map(p.NotDone, func(n PageNotDone) string { return n.Reason })

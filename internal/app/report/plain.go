@@ -24,7 +24,7 @@ type plainSink struct {
 // NewPlain makes the sink for output that is no terminal.
 func NewPlain(w io.Writer, o Options) event.Sink {
 	o.Width = 0
-	return &plainSink{w, transcript{o, newTracker()}}
+	return &plainSink{w, newTranscript(o)}
 }
 
 // Handle writes an event's lines at once.

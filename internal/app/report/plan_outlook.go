@@ -10,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/app/summary"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/expect"
 )
@@ -189,7 +190,7 @@ func (o *outlook) task(name string, t engine.TaskPlan, timed bool) {
 		named := len(c.Impact.Stops) > 0 || c.Impact.Unit != "" // guests and units have lines of their own
 		if (risky && !named) || c.Action == module.Reboot {
 			o.disruptive = appendNew(o.disruptive, name)
-			o.interruptions = appendNew(o.interruptions, cmp.Or(stages[t.Module], `the task "`+name+`"`))
+			o.interruptions = appendNew(o.interruptions, cmp.Or(summary.Stage(t.Module), `the task "`+name+`"`))
 		}
 		switch {
 		case c.Final != "": // ListsOf has it

@@ -17,7 +17,7 @@ type quietSink struct {
 // NewQuiet makes the sink for -q.
 func NewQuiet(w io.Writer, o Options) event.Sink {
 	o.Level = Quiet
-	return &quietSink{w, transcript{o, newTracker()}}
+	return &quietSink{w, newTranscript(o)}
 }
 
 // Handle writes what cannot be left out.

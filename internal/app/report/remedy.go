@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/lists"
@@ -41,39 +40,6 @@ func (l Look) remedyLines(r *remedy.Remedy, commands ...string) []string {
 	}
 	lines[0] = l.paint(strong, lines[0])
 	return append([]string{""}, lines...)
-}
-
-// RemedyOfRun is the remedy of a run that has stopped, and the commands that belong to its first step. The rollback is
-// among those commands, and so is resume, unless an incident would refuse it.
-func RemedyOfRun(s event.Summary, run, flags string, resume takeback.Way) (*remedy.Remedy, []takeback.Way) {
-	if slices.ContainsFunc(s.Refused, isIncident) && len(s.Remedy.Offers()) > 0 {
-		resume = takeback.Way{}
-	}
-	return besideRollback(s.Remedy, s.Rollback), rankWays(s.Rollback.Ways(run, flags, resume), resume, s.Refused)
-}
-
-// rankWays puts resume after the rollback if an incident has stopped the run.
-func rankWays(ways []takeback.Way, resume takeback.Way, refused module.Refusals) []takeback.Way {
-	if len(ways) > 1 && ways[0] == resume && slices.ContainsFunc(refused, isIncident) {
-		return slices.Concat(ways[1:], ways[:1])
-	}
-	return ways
-}
-
-// besideRollback removes the general rollback command from a remedy if the run has its own.
-func besideRollback(r *remedy.Remedy, back *takeback.Report) *remedy.Remedy {
-	if back == nil || len(back.Ahead) == 0 {
-		return r
-	}
-	return r.Map(takeback.WithoutCommand)
-}
-
-// RulesOutRelease reports whether an incident or a failed function is among the refusals. A release would then be refused,
-// or would move guests to a node whose update is suspect.
-func RulesOutRelease(refused module.Refusals) bool {
-	return slices.ContainsFunc(refused, func(r *module.Refusal) bool {
-		return isIncident(r) || checks.Parse(r.Problem, "").Check == "function"
-	})
 }
 
 var incidentOverride = lazy.Compile(`(refused: ` + watch.Gate + `(?:\n  .*)*?)\n +override: --accept .*`)

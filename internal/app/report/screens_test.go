@@ -64,5 +64,5 @@ func TestASummaryNamesTheReasonAndTheState(t *testing.T) {
 		{Host: "web1", Summary: "start nginx"},
 	}
 	text := strings.Join(view.summary(event.Event{}, event.RunDone{Status: event.Refused, Reason: "no quorum", Summary: event.Summary{Left: left}}), "\n")
-	require.Contains(t, text, "Reason: no quorum\n\nLeft in place:\n  pve1  pve1 is in maintenance\n  pve1  vm 100 has not returned to pve1\n  web1  to do: start nginx")
+	require.Contains(t, text, "Reason: no quorum\n\nLeft in place:\n  pve1  pve1 is in maintenance; not migrated back: vm 100\n  web1  to do: start nginx")
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/app/summary"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/nodestate"
 	"github.com/pxrun/pxrun/internal/plan/remedy"
@@ -18,7 +19,7 @@ import (
 const tableHosts = 20
 
 // notDoneLines is how much of a long list of what was not done is shown without -v.
-const notDoneLines = 10
+const notDoneLines = 4
 
 // rehearsal is the command whose cluster ends with the run, so that nothing can be resumed or reverted.
 const rehearsal = "rehearse"
@@ -69,18 +70,32 @@ func tally(s event.Summary, order []string) []hostTally {
 	return all
 }
 
-// summary says what was and was not done, and what to do next.
+// summary shows the end of a run, beginning with the guests that are down.
 func (t transcript) summary(e event.Event, b event.RunDone) []string {
 	if t.start.Command == "plan" {
 		return nil
 	}
+	run := t.overall.EndedBy(b)
+	lines := t.result(e, b, run)
+	if len(run.Down) == 0 || t.RolledBack {
+		return lines
+	}
+	if lines[0] == "" {
+		lines = lines[1:]
+	}
+	return slices.Concat([]string{""}, t.beside(t.statusSymbol(event.Failed)+" ", bad, run.Down.Text()+"."), lines)
+}
+
+// result says how the run has ended, where the hosts stand, and what to do next.
+func (t transcript) result(e event.Event, b event.RunDone, run summary.Run) []string {
 	b.Duration = b.Elapsed(cmp.Or(t.Started, t.first), e.Time)
 	tallies := tally(b.Summary, t.hosts)
 	if t.start.Command == "" && b.Status == event.Changed { // release: a run without tasks
 		return []string{"", t.paint(good, "Done.") + " " + Count(t.restored, "temporary change") + " reverted." + t.paint(dim, fmt.Sprintf("  %s, run %s", Duration(b.Duration), e.Run))}
 	}
 	if b.Status == event.Deferred {
-		return slices.Concat(t.hang("", t.verdict(b, tallies)), wrap(Clean(b.Reason), t.Width), t.nodeStates(b.Summary.Nodes), t.left(b.Summary), t.next(b))
+		return slices.Concat(t.hang("", t.verdict(b, tallies)), wrap(Clean(b.Reason), t.Width),
+			t.standing(run, b.Summary.Nodes), t.left(b.Summary), t.next(b))
 	}
 	if !t.acted && (b.Status == event.OK || b.Status == event.Changed) {
 		return slices.Concat(t.hang(t.verdict(b, tallies)), t.partial(b.Summary.Partial), t.offline(b.Summary.Offline),
@@ -88,48 +103,35 @@ func (t transcript) summary(e event.Event, b event.RunDone) []string {
 			t.recovery(b.Summary.Recovery), t.acceptedLines(b.Summary.Accepted), t.handledFailures(b.Summary))
 	}
 	lines := t.hang("", t.verdict(b, tallies))
-	if why := recordedReason(b); t.Replay && why != "" {
-		lines = append(lines, "Reason: "+Clean(why))
-	}
+	lines = append(lines, t.causes(run)...)
 	if !t.acted && t.start.Command != "" && !slices.ContainsFunc(tallies, func(h hostTally) bool { return len(h.counts) != 1 || h.counts[event.NotRun] == 0 }) {
 		return lines // nothing was begun: why follows, with what to do
 	}
 	if t.Level >= Verbose {
 		lines = append(lines, t.againstPlan(b)...)
 	}
-	lines = append(lines, t.table(tallies)...)
+	showsTasks := run.Began && (!run.Drains || t.Level >= Verbose)
+	if showsTasks {
+		lines = append(lines, t.table(tallies)...)
+	}
 	lines = append(lines, t.handledFailures(b.Summary)...)
 	if t.RolledBack {
 		return lines
 	}
+	lines = append(lines, t.standing(run, b.Summary.Nodes)...)
 	lines = append(lines, t.partial(b.Summary.Partial)...)
 	lines = append(lines, t.offline(b.Summary.Offline)...)
-	lines = append(lines, t.hang(t.notDone(b.Summary)...)...)
+	if showsTasks {
+		lines = append(lines, t.hang(t.notDone(b.Summary)...)...)
+	}
 	lines = append(lines, t.undeclaredAfter(b.Summary.Undeclared)...)
 	lines = append(lines, t.notInEffect(b.Summary.Findings, "")...)
-	lines = append(lines, t.nodeStates(b.Summary.Nodes)...)
 	lines = append(lines, t.left(b.Summary)...)
 	lines = append(lines, t.recovery(b.Summary.Recovery)...)
 	if t.acted || t.Replay || t.scripted() { // otherwise the plan has just shown them
 		lines = append(lines, t.acceptedLines(b.Summary.Accepted)...)
 	}
 	return append(lines, t.next(b)...)
-}
-
-// recordedReason is why a run did not do everything. Older journals have it only with the tasks.
-func recordedReason(b event.RunDone) string {
-	reason := ""
-	for _, step := range b.Summary.Steps {
-		for _, h := range step.Hosts {
-			if h.Error != "" && !IsHandled(h.Status) {
-				return cmp.Or(b.Reason, h.Error)
-			}
-		}
-		if step.Status == event.NotRun {
-			reason = cmp.Or(reason, step.Reason)
-		}
-	}
-	return cmp.Or(b.Reason, reason)
 }
 
 func (t transcript) verdict(b event.RunDone, tallies []hostTally) string {
@@ -314,40 +316,58 @@ func notDoneTexts(h event.HostSummary) []string {
 	return nil
 }
 
-func (t transcript) nodeStates(nodes nodestate.Nodes) []string {
-	if len(nodes) == 0 {
+// standing shows the state of each node, and what was installed.
+func (t transcript) standing(run summary.Run, nodes nodestate.Nodes) (lines []string) {
+	if len(nodes) > 0 || (run.Drains && run.Began) {
+		lines = []string{"Nodes:"}
+		for _, line := range slices.Concat(run.Hosts.Lines(), nodes.Cautions()) {
+			lines = append(lines, t.hang("  "+Clean(line))...)
+		}
+	}
+	for _, line := range run.Installed.Lines() {
+		lines = append(lines, t.beside("", plain, line)...)
+	}
+	if len(lines) == 0 {
 		return nil
 	}
-	lines := []string{"", "Nodes:"}
-	for _, line := range slices.Concat(nodes.Lines(), nodes.Cautions()) {
-		lines = append(lines, t.hang("  "+Clean(line))...)
+	return append([]string{""}, lines...)
+}
+
+// causes repeats why the run has stopped, since the error itself may have left the screen.
+func (t transcript) causes(run summary.Run) (lines []string) {
+	shownByPlan := !run.Began && !t.Replay
+	if shownByPlan || len(run.Causes) == 0 {
+		return nil
 	}
-	return lines
+	text := run.Causes[0].String()
+	if more := len(run.Causes) - 1; more > 0 {
+		text += " (and " + Count(more, "more problem") + " above)"
+	}
+	return t.beside("Reason: ", plain, t.Advice(text))
 }
 
 func (t transcript) left(s event.Summary) []string {
 	if len(s.Left) == 0 {
 		return nil
 	}
-	lines := []string{"", t.paint(caution, "Left in place:")}
-	for _, undo := range s.Left {
-		lines = append(lines, t.hang(fmt.Sprintf("  %s  %s", cmp.Or(undo.About, undo.Host), Clean(undo.Describe())))...)
+	lines := []string{t.paint(caution, "Left in place:")}
+	if len(s.Nodes) == 0 {
+		lines = slices.Insert(lines, 0, "")
 	}
-	if offersRollback(s) { // the release follows the rollback
-		return lines
+	for _, left := range summary.Leftovers(s, t.Level >= Verbose) {
+		lines = append(lines, t.beside("  "+left.Host+"  ", plain, left.Text)...)
 	}
-	return append(lines, t.releaseAdvice(s, "  To revert")...)
+	return lines
 }
 
-func offersRollback(s event.Summary) bool { return s.Rollback != nil && len(s.Rollback.Ahead) > 0 }
-
-func (t transcript) releaseAdvice(s event.Summary, lead string) []string {
-	if t.start.Command == "" || t.start.Command == rehearsal { // those of a release are other runs'
+func (t transcript) releaseAdvice(s event.Summary) []string {
+	if len(s.Left) == 0 || t.start.Command == "" || t.start.Command == rehearsal { // those of a release are other runs'
 		return nil
 	}
-	if RulesOutRelease(s.Refused) || !s.Nodes.Releasable("") { // a later run may have taken over a node of this one
+	if summary.RulesOutRelease(s.Refused) || !s.Nodes.Releasable("") { // a later run may have taken over a node of this one
 		return nil
 	}
+	lead := "To revert the temporary changes"
 	if slices.ContainsFunc(s.Nodes, func(n nodestate.Node) bool { return n.Run == t.run && n.State == nodestate.Upgraded }) {
 		lead += " and keep the update"
 	}
@@ -364,14 +384,14 @@ func abandoned(s event.Summary) bool {
 
 func (t transcript) next(b event.RunDone) []string {
 	if b.Status == event.OK || b.Status == event.Changed || b.Status == event.Skipped {
-		return nil
+		return t.releaseAdvice(b.Summary)
 	}
 	var shown *remedy.Remedy
 	if t.acted || t.Replay || t.scripted() { // otherwise the plan has just shown it
 		shown = b.Summary.Remedy
 	}
 	if t.run == "" || t.start.Command == "exec" || t.start.Command == "repl" || abandoned(b.Summary) {
-		return t.remedyLines(shown)
+		return append(t.remedyLines(shown), t.releaseAdvice(b.Summary)...)
 	}
 	lead, command := "Fix the cause, then run:", "pxrun resume "+t.run+t.Flags
 	switch {
@@ -400,10 +420,9 @@ func (t transcript) next(b event.RunDone) []string {
 	if shown != nil || !advises(b.Summary.Recovery) || t.start.Command == rehearsal {
 		lines = append(lines, t.waysForward(b.Summary, shown != nil, resume)...)
 	}
-	if offersRollback(b.Summary) && len(b.Summary.Left) > 0 {
-		lines = append(lines, t.releaseAdvice(b.Summary, "To revert the temporary changes")...)
-	}
-	if t.Logs != nil {
+	lines = append(lines, t.releaseAdvice(b.Summary)...)
+	explained := b.Status == event.Cancelled || len(b.Summary.Refused) > 0
+	if t.Logs != nil && (!explained || t.Level >= Verbose) {
 		lines = append(lines, "Logs: "+t.Logs(t.run))
 	}
 	return lines
@@ -420,12 +439,15 @@ func releaseAgain(left []module.Undo) string {
 
 // waysForward are the commands after a failure, within the remedy or on their own.
 func (t transcript) waysForward(s event.Summary, withRemedy bool, resume takeback.Way) (lines []string) {
-	r, ways := RemedyOfRun(s, t.run, t.Site+t.Flags, resume)
+	r, ways := t.overall.Run().Next(s, t.run, t.Site+t.Flags, resume)
 	for i, way := range ways {
 		if way.Command != resume.Command {
 			ways[i].Command = t.Advice(way.Command)
 		}
 		lines = append(lines, t.suggest(way.Lead, ways[i].Command)...)
+	}
+	if t.Level < Verbose && !t.Replay {
+		r = summary.ForThisRun(r)
 	}
 	if all := t.remedyLines(r, lists.Map(ways, takeback.Way.String)...); withRemedy && len(all) > 0 {
 		return all[1:]

@@ -18,10 +18,10 @@ func TestNoReleaseOfAnUpgradedNodeIsAdvisedAfterAnIncident(t *testing.T) {
 	run.run = "R"
 	run.start.Command = "apply"
 	s := event.Summary{Left: []module.Undo{{}}, Nodes: nodestate.Nodes{{Run: "R", State: nodestate.Upgraded}}}
-	assert.Contains(t, strings.Join(run.left(s), "\n"), "pxrun release R")
+	assert.Contains(t, strings.Join(run.releaseAdvice(s), "\n"), "pxrun release R")
 
 	s.Refused = module.Refusals{{Gate: watch.Gate, Code: reasons.Incident}}
-	assert.NotContains(t, strings.Join(run.left(s), "\n"), "pxrun release")
+	assert.NotContains(t, strings.Join(run.releaseAdvice(s), "\n"), "pxrun release")
 }
 
 func TestTheRollbackIsAdvisedAboveTheRelease(t *testing.T) {

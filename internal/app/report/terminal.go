@@ -39,7 +39,7 @@ type Terminal struct {
 
 // NewTerminal makes the sink and starts its goroutine; Close ends it.
 func NewTerminal(w io.Writer, o Options) *Terminal {
-	t := &Terminal{w: w, t: transcript{o, newTracker()}, bar: newBar(o.Look), stop: make(chan struct{})}
+	t := &Terminal{w: w, t: newTranscript(o), bar: newBar(o.Look), stop: make(chan struct{})}
 	t.ended.Go(t.loop)
 	return t
 }

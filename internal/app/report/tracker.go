@@ -7,6 +7,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/app/summary"
 	"github.com/pxrun/pxrun/internal/plan/reasons"
 )
 
@@ -40,10 +41,13 @@ type Options struct {
 	RolledBack bool
 	// Started is when a resumed run first began, if the events of its earlier attempts are not shown.
 	Started time.Time
+	// Past are the events of those attempts. The summary includes their work.
+	Past []event.Event
 }
 
 // tracker is what is known of a run from its events so far. It is a fold: no clock, no writer.
 type tracker struct {
+	overall    summary.Builder // of all attempts
 	run        string
 	start      event.RunStarted
 	began      time.Time
@@ -110,6 +114,7 @@ func (t *tracker) meet(host string) {
 // see takes an event in. It returns the step that the event is about, if any.
 func (t *tracker) see(e event.Event) *stepState {
 	t.run = e.Run
+	t.overall.Add(e)
 	t.meet(e.Host)
 	s := t.steps[e.Step]
 	t.turn(e, s)
@@ -118,7 +123,9 @@ func (t *tracker) see(e event.Event) *stepState {
 	switch b := e.Body.(type) {
 	case event.RunStarted:
 		first := cmp.Or(t.first, e.Time)
+		overall := t.overall
 		*t = *newTracker()
+		t.overall = overall
 		t.run, t.start, t.began, t.first = e.Run, b, e.Time, first
 		for _, host := range b.Hosts {
 			t.meet(host)

@@ -18,6 +18,15 @@ type transcript struct {
 	*tracker
 }
 
+func newTranscript(o Options) transcript {
+	t := transcript{o, newTracker()}
+	for _, e := range o.Past {
+		t.overall.Add(e)
+	}
+	t.Past = nil
+	return t
+}
+
 // lines returns what is to be written for an event that the tracker has seen, each line without its end.
 func (t transcript) lines(e event.Event, s *stepState) []string {
 	switch b := e.Body.(type) {

@@ -415,6 +415,9 @@ func (m *Move) settle(ctx context.Context, t module.Target, failed error) error 
 		},
 	})
 	m.DownOnTarget = last.down
+	if last.down && ctx.Err() == nil {
+		RecordFailedStart(t, m.Target, m.Guest, errors.Join(failed, errors.New(last.text)))
+	}
 	switch {
 	case last.done && failed == nil:
 		return nil

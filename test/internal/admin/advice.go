@@ -13,7 +13,7 @@ import (
 )
 
 var (
-	remedyHeading = regexp.MustCompile(`(?m)^ *Remedy:`)
+	remedyHeading = regexp.MustCompile(`(?m)^ *(?:Remedy|1\. Fix the cause):`)
 	secondStep    = regexp.MustCompile(`(?m)^ +2\. `)
 	// rollbackRow is a part of the plan, and not advice.
 	rollbackRow  = regexp.MustCompile(`(?m)^  Rollback  .*`)

@@ -1,0 +1,160 @@
+package summary
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/takeback"
+)
+
+const (
+	managerPackage = "pve-manager"
+	runningKernel  = "kernel" // see module.Version
+)
+
+// Installation is what a run has installed on the hosts that reached the same versions.
+type Installation struct {
+	Hosts []string
+	Effect
+	// Packages are those that changed on any of the hosts, sorted by name.
+	Packages []module.Version
+}
+
+// Effect is the result of an installation. A version is "" if it has not changed.
+type Effect struct {
+	Proxmox, Kernel      string
+	Rebooted, RolledBack bool
+}
+
+// Installations are sorted by their first host.
+type Installations []Installation
+
+// Headline is short enough for a subject; "" if nothing was installed.
+func (all Installations) Headline() string {
+	var versions, packages []string
+	for _, i := range all {
+		versions = lists.AppendNew(versions, i.versions()...)
+		packages = lists.AppendNew(packages, lists.Map(i.Packages, packageText)...)
+	}
+	if len(versions) > 0 {
+		return humanize.Few(versions, 3)
+	}
+	return humanize.Few(packages, 2)
+}
+
+// Lines has one sentence for each installation.
+func (all Installations) Lines() []string { return lists.Map(all, Installation.text) }
+
+func (e Effect) versions() (parts []string) {
+	if e.Proxmox != "" {
+		parts = append(parts, "Proxmox VE "+e.Proxmox)
+	}
+	if e.Kernel != "" {
+		parts = append(parts, "kernel "+e.Kernel)
+	}
+	return parts
+}
+
+func (i Installation) text() string {
+	hosts := humanize.Few(i.Hosts, mostNames)
+	parts := i.versions()
+	count := humanize.Count(len(i.Packages), "package")
+	switch {
+	case len(i.Packages) == 0:
+		return strings.Join(append([]string{"Rebooted " + hosts}, parts...), " into ") + "."
+	case len(parts) == 0:
+		count += " (" + humanize.Few(lists.Map(i.Packages, packageText), 3) + ")"
+	}
+	verb := "Installed"
+	if i.RolledBack {
+		verb = "Restored"
+	}
+	reboot := ""
+	if i.Rebooted {
+		reboot = "; rebooted"
+	}
+	return fmt.Sprintf("%s on %s: %s%s.", verb, hosts, strings.Join(append(parts, count), ", "), reboot)
+}
+
+func packageText(v module.Version) string {
+	if v.After == "" {
+		return v.Package + " removed"
+	}
+	return v.Package + " " + v.After
+}
+
+type packageLog struct{ hosts map[string]*hostPackages }
+
+type hostPackages struct {
+	versions                        map[string]module.Version // from the first version to the latest
+	upgraded, restoring, rolledBack bool
+	rebooting, rebooted             bool
+}
+
+func (l *packageLog) of(host string) *hostPackages {
+	if l.hosts == nil {
+		l.hosts = map[string]*hostPackages{}
+	}
+	if l.hosts[host] == nil {
+		l.hosts[host] = &hostPackages{versions: map[string]module.Version{}}
+	}
+	return l.hosts[host]
+}
+
+func (l *packageLog) add(e event.Event) {
+	switch b := e.Body.(type) {
+	case module.Version:
+		h := l.of(e.Host)
+		if first, known := h.versions[b.Package]; known {
+			b.Before = first.Before
+		}
+		h.versions[b.Package] = b
+		h.rolledBack = h.restoring
+	case takeback.Installing:
+		l.of(e.Host).upgraded = true
+	case takeback.Restoring:
+		l.of(e.Host).restoring = true
+	case event.ChangeStarted:
+		if b.Change.Action == module.Reboot {
+			l.of(e.Host).rebooting = true
+		}
+	case event.ChangeDone:
+		if b.Untouched {
+			l.of(e.Host).rebooting = false
+		}
+	case module.Phase: // after a takeover, only the health check shows that the node is back
+		h := l.of(e.Host)
+		h.rebooted = h.rebooted || b.Name == "reboot" || (b.Name == "verify" && h.rebooting)
+	}
+}
+
+func (l *packageLog) installations() (all Installations) {
+	for _, host := range slices.Sorted(maps.Keys(l.hosts)) {
+		h := l.hosts[host]
+		changed := maps.Clone(h.versions)
+		maps.DeleteFunc(changed, func(_ string, v module.Version) bool { return v.Before == v.After })
+		reverted := h.upgraded && h.rolledBack
+		if reverted || (len(changed) == 0 && !h.rebooted) {
+			continue
+		}
+		effect := Effect{changed[managerPackage].After, changed[runningKernel].After, h.rebooted, h.rolledBack}
+		delete(changed, runningKernel)
+		at := slices.IndexFunc(all, func(i Installation) bool { return i.Effect == effect && (len(i.Packages) == 0) == (len(changed) == 0) })
+		if at < 0 {
+			at = len(all)
+			all = append(all, Installation{Effect: effect})
+		}
+		for _, v := range all[at].Packages {
+			changed[v.Package] = v
+		}
+		all[at].Hosts = append(all[at].Hosts, host)
+		all[at].Packages = lists.Map(slices.Sorted(maps.Keys(changed)), func(name string) module.Version { return changed[name] })
+	}
+	return all
+}

@@ -1,0 +1,69 @@
+package summary
+
+import (
+	"slices"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/plan/reasons"
+	"github.com/pxrun/pxrun/internal/plan/remedy"
+	"github.com/pxrun/pxrun/internal/plan/takeback"
+)
+
+// Next is the remedy of a run that has stopped, and the commands that belong to its first step. The rollback is
+// among those commands, and so is resume, unless an incident would refuse it.
+func (r Run) Next(s event.Summary, run, flags string, resume takeback.Way) (*remedy.Remedy, []takeback.Way) {
+	if slices.ContainsFunc(s.Refused, isIncident) && len(s.Remedy.Offers()) > 0 {
+		resume = takeback.Way{}
+	}
+	ways := s.Rollback.Ways(run, flags, resume)
+	if r.RollbackFirst(s) {
+		slices.Reverse(ways)
+	}
+	return BesideRollback(s.Remedy, s.Rollback), ways
+}
+
+// RollbackFirst reports whether a rollback does less harm than a resume: after an incident, and if a guest is down
+// because it does not start on the upgraded node.
+func (r Run) RollbackFirst(s event.Summary) bool {
+	if s.Rollback == nil || s.Rollback.State != "" || len(s.Rollback.Ahead) == 0 {
+		return false
+	}
+	stuck := func(o Outage) bool { return o.Returning && slices.Contains(s.Rollback.Ahead, o.Node) }
+	return slices.ContainsFunc(s.Refused, isIncident) || slices.ContainsFunc(r.Down.Failed(), stuck)
+}
+
+// BesideRollback removes the general rollback command from a remedy if the run has its own.
+func BesideRollback(r *remedy.Remedy, back *takeback.Report) *remedy.Remedy {
+	if back == nil || len(back.Ahead) == 0 {
+		return r
+	}
+	return r.Map(takeback.WithoutCommand)
+}
+
+// RulesOutRelease reports whether an incident or a failed function is among the refusals. A release would then be refused,
+// or would move guests to a node whose update is suspect.
+func RulesOutRelease(refused module.Refusals) bool {
+	return slices.ContainsFunc(refused, func(r *module.Refusal) bool {
+		return isIncident(r) || checks.Parse(r.Problem, "").Check == "function"
+	})
+}
+
+func isIncident(r *module.Refusal) bool { return r.Code == reasons.Incident }
+
+// ForThisRun shortens a remedy: it omits the text that would accept a problem for later runs too. r may be nil.
+func ForThisRun(r *remedy.Remedy) *remedy.Remedy {
+	if r == nil {
+		return nil
+	}
+	brief := *r
+	brief.Options = lists.Map(r.Offers(), func(o remedy.Option) remedy.Option {
+		if o.Kind == remedy.KindAccept && o.Command != "" {
+			o.Site = ""
+		}
+		return o
+	})
+	return &brief
+}

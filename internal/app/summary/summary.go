@@ -1,0 +1,79 @@
+// Package summary builds the summary of a run from its events. The terminal, notifications and web pages show the same
+// value, in the order of its fields (ADR 140). Texts from hosts may contain control characters, which the caller removes.
+package summary
+
+import (
+	"slices"
+
+	"github.com/pxrun/pxrun/engine/event"
+)
+
+// Run is the summary of a run, over all of its attempts.
+type Run struct {
+	Down Outages
+	// Status is "" until the run has ended.
+	Status    event.Status
+	Causes    []Cause
+	Hosts     Hosts
+	Installed Installations
+	// Began says that the latest attempt got beyond its plan.
+	Began bool
+	// Drains says that the runbook takes nodes out of service. The nodes' states then say more than the tasks do.
+	Drains bool
+}
+
+// Builder collects events. The zero value is ready to use.
+type Builder struct {
+	runbook  string
+	began    bool
+	end      event.RunDone
+	guests   guestLog
+	hosts    hostLog
+	packages packageLog
+}
+
+// Add takes the next event.
+func (b *Builder) Add(e event.Event) {
+	switch body := e.Body.(type) {
+	case event.RunStarted:
+		b.runbook = body.Runbook
+		b.began = false
+		b.end = event.RunDone{}
+	case event.StepStarted:
+		b.began = b.began || !body.Planning
+	case event.ChangeStarted, event.NodeStarted, event.StageStarted:
+		b.began = true
+	case event.RunDone:
+		b.end = body
+	}
+	b.guests.add(e)
+	b.hosts.add(e)
+	b.packages.add(e)
+}
+
+// Down returns the guests that are down now.
+func (b *Builder) Down() Outages { return b.guests.down() }
+
+// Run returns the summary of the events so far.
+func (b *Builder) Run() Run { return b.EndedBy(b.end) }
+
+// EndedBy returns the summary of a run with the given end.
+func (b *Builder) EndedBy(end event.RunDone) Run {
+	hasDrain := slices.ContainsFunc(end.Summary.Steps, func(s event.StepSummary) bool { return s.Module == "drain" })
+	return Run{
+		Down:      b.Down(),
+		Status:    end.Status,
+		Causes:    causesOf(end, b.runbook),
+		Hosts:     b.hosts.list(end),
+		Installed: b.packages.installations(),
+		Began:     b.began,
+		Drains:    hasDrain || len(end.Summary.Nodes) > 0,
+	}
+}
+
+func succeeded(s event.Status) bool { return s == event.OK || s == event.Changed || s == event.Skipped }
+
+func handled(s event.Status) bool { return s == event.Rescued || s == event.Ignored }
+
+// mostNames is the length at which a list of hosts or guests is shortened.
+const mostNames = 6
