@@ -31,9 +31,10 @@ LAB_MODULES = $(call having,labkit\.,'modules/*_test.go')
 # quarter less time when their garbage is collected less often. `make lint` has `go vet`.
 export GOFLAGS := $(GOFLAGS) -gcflags=all=-dwarf=false
 unexport PXRUN_LAB
-# Checks compile pxrun's own code without inlining, which saves a quarter of the time. The lab needs it to be fast.
+# The demo and the checks share one compilation without inlining, which saves a quarter of the time. The lab needs inlining to be fast.
+# `make build`, packages and releases are fully optimised.
 NO_INLINING := '-gcflags=github.com/pxrun/pxrun/...=-l -dwarf=false' -gcflags=github.com/pxrun/pxrun/lab/...=-dwarf=false
-quick test stories simulations race e2e e2e-vm accept mutants lint generate expected api verify: GOFLAGS += $(NO_INLINING)
+demo demo-night quick test stories simulations race e2e e2e-vm accept mutants lint generate expected api verify: GOFLAGS += $(NO_INLINING)
 PLAIN := CGO_ENABLED=0 GOGC=800 GOMEMLIMIT=1GiB
 TEST  := test -vet=off $(TESTFLAGS)
 # Most tests wait for simulated nodes, so more of them run at once than there are processors.
@@ -84,7 +85,8 @@ help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9_-]+:.*## / { printf "  %-10s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 build: ## build the binary ./pxrun
-	$(PLAIN) $(GO) build $(STAMP) -ldflags '$(LDFLAGS)' -o pxrun .
+	@echo 'Compiling pxrun. The first time, this takes about 2 minutes on two processors.'
+	@$(PLAIN) $(GO) build $(STAMP) -ldflags '$(LDFLAGS)' -o pxrun .
 
 package: ## build a .deb, an archive and checksums in dist/; takes GOARCH, GOOS, VERSION, MAINTAINER
 	$(PLAIN) $(GO) build $(STAMP) -trimpath -ldflags '$(LDFLAGS)' -o '$(DIST)/pxrun' .
