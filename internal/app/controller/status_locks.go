@@ -9,21 +9,23 @@ import (
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/health"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
-// dropEndedLocks updates a report with the guests that the readiness check has read since. It sends no command.
+// dropEndedLocks reads the guests again if a report has locks: their tasks may have ended during the readiness check.
 func (r *sharedReads) dropEndedLocks(ctx context.Context, report *health.Report, nodes []string) {
 	for _, node := range nodes {
-		if _, known := r.answer(node, guest.Probe()); !known || report.Guests.Locked == 0 {
-			continue
+		if report.Guests.Locked == 0 {
+			return
 		}
-		conn, err := r.replay(ctx, node)
+		conn, err := r.dial(ctx, node)
 		if err != nil {
 			continue
 		}
-		site, err := guest.Read(ctx, node, conn)
+		site, err := guest.Read(transport.Afresh(ctx), node, conn)
 		if err == nil && site.Quorate && site.Missing("configs") == "" {
 			*report = withoutEndedLocks(*report, site.Guest)
+			return
 		}
 	}
 }

@@ -98,8 +98,8 @@ func (m *Monitor) readWithPlans(
 		borrow := func(_ context.Context, host string) (transport.Conn, error) { return reads.connect(planning, host) }
 		planned, leased := planner.planReadiness(planning, borrow, s.doc.Site, requests)
 		status.Report.Readiness = planned
-		reads.dropEndedLocks(ctx, &status.Report, cluster.Nodes)
 		status.Report.Forecast = predict(!leased && planning.Err() == nil)
+		reads.dropEndedLocks(planning, &status.Report, cluster.Nodes)
 		if leased { // the report lacks this run, so the basis would not change when the run ends
 			*kept = keptReadiness{answers: planned}
 			return status
