@@ -343,6 +343,7 @@ func (r *run) result(ctx context.Context, n *node, look *target, args any, chang
 	}
 	if !footprintOf(args).OutputsOfChange {
 		r.saveOutputs(ctx, n, look.key, args, outputs)
+		r.noteChecksum(n, args, o)
 	}
 	return nil
 }

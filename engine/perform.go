@@ -254,6 +254,7 @@ func (r *run) conclude(ctx context.Context, n *node, ended map[string]*outcome, 
 		status = worse(status, o.status)
 		if o.status != event.NotRun && !r.e.continuesAfterRestart(o.status) {
 			done := event.HostDone{Status: o.status, Changed: len(o.done), Duration: o.took, Handled: o.handled, Identities: o.identities()}
+			done.Checksums = o.checksums()
 			if o.err != nil {
 				done.Error = transport.Explain(o.err)
 			}

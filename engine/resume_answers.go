@@ -46,8 +46,9 @@ func (p *planner) resumeCall(ctx context.Context, n *node, c *call, s Scope) res
 		return r
 	}
 	pc := w.pastCallOf(n, c, s)
-	var found interference
+	found := w.confirmLostAnswer(ctx, pc, r)
 	switch {
+	case found.AnswerChanged:
 	case w.hasOverwrittenAnswer(ctx, pc, r.decision):
 		w.overwritten.Store(pc.work(), true)
 		r.problem = w.checkOverwritten(n, c)

@@ -38,7 +38,8 @@ func (w *pastWork) decide(pc pastCall, h resume.History, when occasions) resume.
 		c.Position = 0
 		return c == continued
 	}
-	if !w.mayAsk(pc.n) || slices.ContainsFunc(w.listChoices(), isSameDoubt) {
+	mayAsk := w.mayAsk(pc.n) || h.AnswerChanged // after a crash, only confirmLostAnswer finds that
+	if !mayAsk || slices.ContainsFunc(w.listChoices(), isSameDoubt) {
 		return continued.Decision
 	}
 	if decision = resume.Decide(h, w.e.cfg.OnDoubt); decision.Action != resume.Ask {

@@ -42,6 +42,7 @@ func (s *site) asOfEarlierRelease() {
 			body.Identities = nil
 			s.journal[i].Body = body
 		case event.HostDone:
+			body.Checksums = nil
 			body.Identities = nil
 			s.journal[i].Body = body
 		}

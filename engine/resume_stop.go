@@ -110,6 +110,8 @@ type performedCall struct {
 	item *Item
 	// identity is "" if the journal keeps the identity from an earlier process.
 	identity string
+	// checksum is "" unless this process has read an answer that is not secret.
+	checksum string
 }
 
 // noteCall adds a call to an outcome, and returns its identity for the journal.
@@ -190,10 +192,12 @@ type storedAnswer struct {
 
 func (a storedAnswer) outputs() cty.Value { return decodeOutputs(a.Outputs) }
 
-func (b *book) answerDigest(outputs cty.Value) string {
+func (b *book) answerDigest(outputs cty.Value) string { return b.identities.Keyed(answerText(outputs)) }
+
+func answerText(outputs cty.Value) string {
 	plain, _ := outputs.UnmarkDeep()
 	data, _ := ctyjson.Marshal(plain, plain.Type()) // it fails only for unknown values
-	return b.identities.Keyed(string(data))
+	return string(data)
 }
 
 func (n *node) storedKey(kind string, work progress.Work) string {

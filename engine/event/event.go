@@ -117,6 +117,8 @@ type (
 		Handled Status `json:"handled,omitempty"`
 		// Identities lets a resume tell whether the task was edited. It may be nil.
 		Identities *progress.Identities `json:"identities,omitempty"`
+		// Checksums lets another controller recognise the answers of a read. It may be nil.
+		Checksums *progress.Checksums `json:"checksums,omitempty"`
 	}
 	// Progress counts the items of a task that run at once on a host. It comes before the first, and after each.
 	Progress struct {

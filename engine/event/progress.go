@@ -42,6 +42,7 @@ func (f *Folding) addProgress(e Event) {
 		}
 		entry.Kind = endingOf(b.Status)
 		entry.Identities = b.Identities
+		entry.Checksums = b.Checksums
 		if b.Status == Failed || b.Status == Refused {
 			entry.Failure = b.Error
 			entry.Handled = b.Handled != ""

@@ -37,9 +37,13 @@ type Entry struct {
 	Failure    string
 	Handled    bool
 	Identities *Identities
+	Checksums  *Checksums
 	Checked    *Checked
 	Chosen     *Chosen
 }
+
+// Checksums has the resume.Checksum of a read's answer by the key of each item.
+type Checksums map[string]string
 
 // Task is the progress of one task on one host. Its numbers are positions in the journal, counted from 1; 0 means never.
 type Task struct {
@@ -59,6 +63,8 @@ type Task struct {
 	// Identities are those with which the items were last performed. MadeWith lists, by identity, the items that made a change.
 	Identities Identities
 	MadeWith   map[string][]string
+	// Checksums are those of the answers that the items last read.
+	Checksums Checksums
 }
 
 // Latest is the position of the task's last change or end.
@@ -134,10 +140,14 @@ func NewIndex(entries []Entry) Index {
 		if !known {
 			t = Task{Made: map[string]int{}, BegunItems: map[string]bool{}, ChangedItems: map[string]bool{}, UnchangedItems: map[string]bool{}}
 			t.Identities = Identities{}
+			t.Checksums = Checksums{}
 			t.MadeWith = map[string][]string{}
 		}
 		if e.Identities != nil {
 			maps.Copy(t.Identities, *e.Identities)
+		}
+		if e.Checksums != nil {
+			maps.Copy(t.Checksums, *e.Checksums)
 		}
 		change := Entry{Step: e.Step, Host: e.Host, Change: e.Change}
 		switch e.Kind {

@@ -1,8 +1,6 @@
 package replay
 
 import (
-	"crypto/sha256"
-	"encoding/hex"
 	"slices"
 	"strconv"
 
@@ -12,13 +10,9 @@ import (
 
 // This file handles reads whose first answer is missing, because it was secret or is stored on another controller.
 
-// checksumSize is small, so that the journal reveals little about a confidential text that was not recognised as one.
-const checksumSize = 3
-
-// checksumOf gives Entry.Checksum. The seed makes it differ between runs.
+// checksumOf gives Entry.Checksum.
 func (l *Log) checksumOf(answer string) string {
-	sum := sha256.Sum256([]byte(strconv.FormatUint(l.Seed(), 10) + ":" + answer))
-	return hex.EncodeToString(sum[:checksumSize])
+	return resume.Checksum(strconv.FormatUint(l.Seed(), 10), answer)
 }
 
 // reviewLostAnswer handles a lost answer that the run may have altered. The present answer replaces it only if the record

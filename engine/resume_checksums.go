@@ -1,0 +1,86 @@
+package engine
+
+import (
+	"context"
+
+	"github.com/pxrun/pxrun/internal/plan/certainty"
+	"github.com/pxrun/pxrun/internal/plan/progress"
+	"github.com/pxrun/pxrun/internal/plan/resume"
+	"github.com/zclconf/go-cty/cty"
+)
+
+// The answers of reads stay on the controller. Another controller reads again, and may then see the run's own changes.
+// A checksum in the journal shows whether the present answer is the first one.
+
+func (e *Engine) checksumOf(outputs cty.Value) string {
+	return resume.Checksum(e.cfg.RunID, answerText(outputs))
+}
+
+// noteChecksum adds the checksum of a read's answer to the outcome of one item.
+func (r *run) noteChecksum(n *node, args any, o *outcome) {
+	outputs := o.result.Outputs
+	if len(o.calls) == 0 || outputs == cty.NilVal || !n.outputsUsed() {
+		return
+	}
+	if isRead(footprintOf(args)) && !r.e.mayBeSecret(r.b, n, args, outputs) {
+		o.calls[0].checksum = r.e.checksumOf(outputs)
+	}
+}
+
+func (o *outcome) checksums() *progress.Checksums {
+	var all *progress.Checksums
+	for _, done := range o.calls {
+		if done.checksum == "" {
+			continue
+		}
+		if all == nil {
+			all = &progress.Checksums{}
+		}
+		(*all)[done.c.item] = done.checksum
+	}
+	return all
+}
+
+// confirmLostAnswer raises a doubt, even after a crash, if the remaining work would use an answer that the run may have
+// altered and that the journal does not confirm.
+func (w *pastWork) confirmLostAnswer(ctx context.Context, pc pastCall, r resumption) (found interference) {
+	if !w.needsLostAnswer(pc, r) {
+		return found
+	}
+	machine := pc.n.actsOn(w.b, pc.c.host).Name
+	isLater := func(change *certainty.Change) bool { return change.Task > pc.n.index }
+	if w.changed.Affecting(pc.n.readerOf(machine, footprintOf(pc.c.args)), isLater) == nil {
+		return found
+	}
+	now := w.e.checkCall(ctx, w.b, pc.n, pc.c)
+	isConfirmed := now.outputs != cty.NilVal && w.e.checksumOf(now.outputs) == pc.t.Checksums[pc.c.item]
+	if isConfirmed || w.e.links.failed(machine) { // the plan reports an unreachable host
+		return found
+	}
+	found.AnswerChanged = true
+	found.renews = true
+	found.oldValue = w.showAnswer(pc, cty.NilVal)
+	found.newValue = "does not pass"
+	if now.state == progress.Intact {
+		found.newValue = w.showAnswer(pc, now.outputs)
+	}
+	return found
+}
+
+// needsLostAnswer reports whether a finished read is made again for later tasks, and nothing about its answer is stored here.
+func (w *pastWork) needsLostAnswer(pc pastCall, r resumption) bool {
+	n := pc.n
+	if f := footprintOf(pc.c.args); !isRead(f) || f.Volatile || r.result.Outputs != cty.NilVal {
+		return false
+	}
+	isNeeded := false
+	switch r.decision.Reason {
+	case resume.OutputLost:
+		isNeeded = w.needsOutput(n, pc.host)
+	case resume.FollowsChange:
+		hadAnswer := n.outputsUsed() && pc.t.Ending == progress.Completed
+		isNeeded = hadAnswer && w.isUnchangedRead(pc) && !w.startsOver(n, pc.host, pc.t.Latest())
+	default:
+	}
+	return isNeeded && w.e.loadStored(n, approvedKey{n.task.Path, pc.host, pc.c.item}).Answer == ""
+}

@@ -1,0 +1,88 @@
+package engine_test
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/plan/resume"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+const readThenChange = `task "get" "mode" {{ hosts = ["a"]; key = "mode" }}
+	task "exec" "enter" {{ hosts = ["a"]; key = "CHANGED"; value = "maintenance" }}
+	task "exec" "work" {{ hosts = ["a"]; key = "work" }}
+	task "exec" "leave" {{ hosts = ["a"]; key = "restored"; value = task.mode.value }}
+	task "exec" "last" {{ hosts = ["a"]; key = "last" }}`
+
+// killedElsewhere kills readThenChange at a change, and removes what only its controller has stored.
+func killedElsewhere(t *testing.T, change string, replacements ...string) *site {
+	t.Helper()
+	s := siteOf(t, strings.NewReplacer(replacements...).Replace(readThenChange), "a mode=normal")
+	s.start().runUntil("a", change)
+	s.outputs = &memoryOutputs{}
+	return s
+}
+
+func TestAnotherControllerAsksAboutAnOverwrittenAnswer(t *testing.T) {
+	for name, read := range map[string][]string{
+		"plain":     nil,
+		"once":      {`"mode" }}`, `"mode"; run_once = true }}`},
+		"sensitive": {`"mode" }}`, `"mode"; sensitive = true }}`},
+		"loop":      {`"mode" }}`, `"mode"; for_each = { x = 1 } }}`, "mode.value", "mode.items.x.value"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := killedElsewhere(t, "run work=1", append(read, "CHANGED", "mode")...)
+			p := s.start()
+			_, err := p.Apply(t.Context(), p.rb, p.plan)
+			require.ErrorAs(t, err, new(*resume.DoubtError))
+			assert.Empty(t, s.writers("restored"))
+			require.NoError(t, s.start(continuing).run())
+			assert.Equal(t, []string{"maintenance,,", "a"}, []string{s.values("restored"), s.writers("mode")})
+		})
+	}
+}
+
+func TestTwoTakeoversRecogniseAnUnchangedAnswer(t *testing.T) {
+	s := killedElsewhere(t, "run work=1")
+	s.start().runUntil("a", "run restored=normal")
+	s.outputs = &memoryOutputs{}
+	require.NoError(t, s.start().run())
+	assert.Equal(t, "normal,,", s.values("restored"))
+}
+
+func TestALostAnswerThatNoTaskNeedsCausesNoQuestion(t *testing.T) {
+	s := killedElsewhere(t, "run last=1", "CHANGED", "mode")
+	require.NoError(t, s.start().run())
+	assert.Equal(t, "normal,,", s.values("restored"))
+}
+
+func TestALostAnswerIsConfirmedWhenEarlierWorkIsRepeated(t *testing.T) {
+	const first = `task "put" "conf" {{ hosts = ["a"]; key = "conf"; value = "v1" }}` + "\n"
+	s := killedElsewhere(t, "run work=1", "CHANGED", "mode", `task "get"`, first+`task "get"`)
+	s.replace("v1", "v2")
+	assert.Equal(t, []string{"mode a answer_changed"}, s.start(edited).decisions(resume.Ask))
+}
+
+func TestASensitiveAnswerHasNoChecksum(t *testing.T) {
+	for _, e := range killedElsewhere(t, "run work=1", `"mode" }}`, `"mode"; sensitive = true }}`).journal {
+		done, _ := e.Body.(event.HostDone)
+		assert.Nil(t, done.Checksums)
+	}
+}
+
+func TestStoredChecksums(t *testing.T) {
+	for stored, questions := range map[string]int{`{"status":"ok","checksums":{"":"SUM"}}`: 0, `{"status":"ok"}`: 1} {
+		s := killedElsewhere(t, "run work=1")
+		var done event.HostDone
+		require.NoError(t, json.Unmarshal([]byte(stored), &done))
+		for i, e := range s.journal {
+			if e.Step == "site/mode" && e.Body.Kind() == done.Kind() {
+				s.journal[i].Body = done
+			}
+		}
+		assert.Len(t, s.start().decisions(resume.Ask), questions, stored)
+	}
+}
