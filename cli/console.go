@@ -19,6 +19,7 @@ type console struct {
 
 	streams     []*output.Held
 	live        atomic.Pointer[report.Terminal] // nil without a live report
+	asking      atomic.Bool                     // a question is open
 	interrupted atomic.Bool                     // at a question for a secret
 }
 
@@ -53,6 +54,8 @@ func (a *app) converse(ctx context.Context, ask func(screen io.Writer) error) er
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
+	c.asking.Store(true)
+	defer c.asking.Store(false)
 	return c.withoutLive(func() error {
 		for _, s := range c.streams {
 			defer s.Hold()()

@@ -88,7 +88,7 @@ func (v *clusterView) Report(run *journal.Run) event.Sink {
 	case a.global.quiet:
 		sink = output.Quiet(v, v, o)
 	default:
-		sink = report.NewPlain(v, o)
+		sink = a.plainSink(v, v, o)
 	}
 	v.queue = event.Buffered(sink, readerBacklog)
 	return v.queue

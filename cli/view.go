@@ -107,18 +107,23 @@ func (v *view) Info(text string) {
 	if v.global.json || v.global.quiet {
 		return
 	}
-	v.flush()
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	for line := range strings.SplitSeq(v.secrets.Redact(text), "\n") {
-		_, _ = fmt.Fprintln(v.Out, report.Clean(line))
-	}
+	_ = v.Suspend(func() error { // a lost line ends nothing
+		v.mu.Lock()
+		defer v.mu.Unlock()
+		for line := range strings.SplitSeq(v.secrets.Redact(text), "\n") {
+			_, _ = fmt.Fprintln(v.Out, report.Clean(line))
+		}
+		return nil
+	})
 }
 
 func (v *view) Warn(text string) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.note(text)
+	_ = v.console.withoutLive(func() error { // the next frame would erase the warning
+		v.note(text)
+		return nil
+	})
 }
 
 // note writes a warning where there is no run to report it.
@@ -148,8 +153,21 @@ func (a *app) sink(o report.Options) (event.Sink, *report.Terminal) {
 	case a.practice != nil && a.practice.Heard != nil:
 		return overheard{report.NewPlain(a.Out, o), a.practice.Heard}, nil
 	default:
-		return report.NewPlain(a.Out, o), nil
+		notices := a.Out
+		if a.command == "plan" || a.command == "run" { // their output is a result that people keep or parse
+			notices = a.Err
+		}
+		return a.plainSink(a.Out, notices, o), nil
 	}
+}
+
+// plainSink is the log of a command that is running. Only the streams of a process may be written from a timer, and the
+// prompt is idle between its commands.
+func (a *app) plainSink(out, notices io.Writer, o report.Options) event.Sink {
+	if isProcess := a.SurviveBrokenPipe != nil; !isProcess || a.command == "repl" {
+		return report.NewPlain(out, o)
+	}
+	return report.NewLog(out, notices, o, a.console.asking.Load)
 }
 
 // readerBacklog is how many events wait for a slow reader before output lines are left out.

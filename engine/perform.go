@@ -21,7 +21,9 @@ func (r *run) task(ctx context.Context, n *node, only []string) bool {
 	hosts, skip, err := r.prepare(n)
 	rec.begin(r.e.cfg.Clock.Now())
 	if rec.announce() {
-		r.e.tell(ctx, n.task.Path, "", event.StepStarted{Index: r.b.before + n.index + 1, Module: n.spec.Name, Hosts: hosts})
+		r.e.tell(ctx, n.task.Path, "", event.StepStarted{
+			Index: r.b.before + n.index + 1, Module: n.spec.Name, Hosts: hosts, Remaining: r.estimateFromTask(n),
+		})
 	}
 	if only != nil {
 		hosts = slices.DeleteFunc(slices.Clone(hosts), func(h string) bool { return !slices.Contains(only, h) })

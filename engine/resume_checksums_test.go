@@ -74,7 +74,7 @@ func TestASensitiveAnswerHasNoChecksum(t *testing.T) {
 }
 
 func TestStoredChecksums(t *testing.T) {
-	for stored, questions := range map[string]int{`{"status":"ok","checksums":{"":"SUM"}}`: 0, `{"status":"ok"}`: 1} {
+	for stored, questions := range map[string]int{`{"status":"ok","checksums":{"":"b8d836"}}`: 0, `{"status":"ok"}`: 1} {
 		s := killedElsewhere(t, "run work=1")
 		var done event.HostDone
 		require.NoError(t, json.Unmarshal([]byte(stored), &done))

@@ -106,6 +106,8 @@ type rolling struct {
 	trials []module.Trial
 	favor  map[string]string
 	trial  *openTrial
+	// remaining estimates the rest of the run from the last course.
+	remaining time.Duration
 
 	mu    sync.Mutex
 	terms event.Terms
@@ -339,6 +341,7 @@ func (g *rolling) next(ctx context.Context) (string, bool) {
 		takes += cmp.Or(v.trialLimit, trialBefore(g.trials, host).Wait)
 		g.record(ctx, host, event.NodeStarted{
 			Block: g.b.Name, Index: g.count, Of: g.total, Takes: takes, First: v.first, Limit: limitOf(g.r.courses, g.b.Name),
+			Remaining: g.remaining, Phases: g.phases(),
 		})
 		return host, true
 	}
@@ -405,6 +408,7 @@ func (g *rolling) choose(ctx context.Context) (host string, takes time.Duration,
 		return "", 0, false
 	}
 	g.trials, g.favor = course.Trials, course.Favor
+	g.remaining = r.estimateFromCourse(n, course)
 	r.e.tellCourse(ctx, n.task.Path, g.b.Name, course)
 	next := slices.DeleteFunc(slices.Clone(course.Next), func(h string) bool { return !slices.Contains(w.left, h) })
 	switch {

@@ -113,6 +113,7 @@ func (e *Engine) putBack(ctx context.Context, site *inventory.Site, p event.Pend
 
 // putBackIn is putBack during a run, whose tasks and results the undo of a script may need.
 func (e *Engine) putBackIn(ctx context.Context, during *run, site *inventory.Site, p event.Pending) error {
+	defer e.reportSlowUndo(ctx, p.Step, e.undoneOf(site, p))()
 	began := e.cfg.Clock.Now()
 	var out string
 	var err error

@@ -63,3 +63,23 @@ func (t *target) ReportWait(ctx context.Context, name string, limit time.Duratio
 		t.e.tell(context.WithoutCancel(ctx), t.n.task.Path, t.Host().Name, over)
 	}
 }
+
+// slowUndo is the time after which a running undo is reported as a wait.
+const slowUndo = 5 * time.Second
+
+// reportSlowUndo names an undo that takes long. An undo has no event for its start.
+func (e *Engine) reportSlowUndo(ctx context.Context, step string, undo event.UndoDone) (end func()) {
+	const until = "a temporary change is reverted"
+	began := e.cfg.Clock.Now()
+	reported := make(chan struct{})
+	timer := time.AfterFunc(slowUndo, func() {
+		defer close(reported)
+		e.tell(ctx, step, undo.About, event.Waiting{For: until, Saw: undo.Summary, Duration: slowUndo})
+	})
+	return func() {
+		if !timer.Stop() {
+			<-reported
+			e.tell(context.WithoutCancel(ctx), step, undo.About, event.Waited{For: until, Duration: e.cfg.Clock.Now().Sub(began)})
+		}
+	}
+}

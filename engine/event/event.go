@@ -66,6 +66,8 @@ type (
 		Module   string   `json:"module"`
 		Hosts    []string `json:"hosts"`
 		Planning bool     `json:"planning"`
+		// Remaining estimates the rest of the whole run; 0 is unknown.
+		Remaining time.Duration `json:"remaining_ns,omitempty"`
 	}
 	// StepPlanned is what a task would change.
 	StepPlanned struct {
@@ -224,6 +226,10 @@ type (
 		First bool `json:"first,omitempty"`
 		// Limit is the most hosts that the plan takes out at once, if that is fewer than the block allows.
 		Limit int `json:"limit,omitempty"`
+		// Remaining estimates the rest of the whole run; 0 is unknown.
+		Remaining time.Duration `json:"remaining_ns,omitempty"`
+		// Phases are the tasks of the block, without hooks. Only the host with Index 1 has them.
+		Phases *[]progress.Phase `json:"phases,omitempty"`
 	}
 	// NodeDone is a host that is through a rolling block, or out of it.
 	NodeDone struct {

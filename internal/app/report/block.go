@@ -21,6 +21,9 @@ func (t transcript) turn(e event.Event) []string {
 		if b.Takes > 0 {
 			text += t.paint(dim, ", about "+roughly(max(b.Takes, time.Second)))
 		}
+		if b.Remaining > b.Takes && b.Index < b.Of {
+			text += t.paint(dim, "; "+roughly(b.Remaining)+" left in total")
+		}
 		return []string{text}
 	case event.ChangeStarted: // the paragraph of its task comes only after the last host
 		inTurn := slices.ContainsFunc(t.turns, func(h *turnState) bool { return h.host == e.Host })

@@ -122,6 +122,6 @@ func TestATurnShowsItsChangesAsTheyStart(t *testing.T) {
 		synctest.Wait()
 		shown := screen(t, bytes.Clone(out.Bytes()))
 		require.Contains(t, shown, "▸ pve1 (1 of 1), about 6 min\n~ upgrade packages: 16 upgraded\n─")
-		require.Contains(t, shown, "upgrade packages: 16 upgraded  0:00  total 0:00\n", "the estimate gives way")
+		require.Contains(t, shown, "▸ upgrade 0:00\n    upgrade packages: 16 upgraded\n")
 	})
 }

@@ -54,40 +54,42 @@ func (t transcript) frame(b *bar, now time.Time) []string {
 	if t.run == "" && t.start.Command == "" {
 		return nil
 	}
-	if len(t.active) == 0 && t.finished > 0 && t.finished >= t.start.Tasks && !t.scripted() {
+	// The plan, its question and the summary need the screen for themselves.
+	isPlanned := len(t.active) == 0 && t.finished > 0 && t.finished >= t.start.Tasks && t.working.IsZero()
+	if t.over || (isPlanned && !t.scripted()) {
 		return nil
 	}
-	what := "connecting"
-	if t.connected > 0 {
-		what = fmt.Sprintf("connected to %s", Count(t.connected, "host"))
+	return t.clipped(append([]string{t.frameHead(b, now)}, t.rows(now)...))
+}
+
+// frameHead is the line for the whole run.
+func (t transcript) frameHead(b *bar, now time.Time) string {
+	clock := t.paint(dim, "  "+since(cmp.Or(t.working, t.began), now))
+	if left := t.timeLeft(now); left != "" {
+		clock = ", " + left
 	}
-	if n := len(t.active); n > 0 {
-		last := t.active[n-1]
-		what = stepName(last.path, t.start.Runbook)
-		if last.planning {
-			what = "planning " + what
-		}
+	var lead string
+	switch {
+	case t.rollout.total > 0:
+		return t.paint(accent, b.text(t.nodesDone(), t.rollout.total)) + " " + t.position() + clock
+	case t.scripted():
+		lead = t.paint(accent, t.pick("▸", ">")) + " "
+	default:
+		lead = fmt.Sprintf("%s %d/%d  ", t.paint(accent, b.text(t.finished, t.start.Tasks)), min(t.finished, t.start.Tasks), t.start.Tasks)
 	}
-	done, total := t.finished, t.start.Tasks
-	if r := t.rollout; r.total > 0 {
-		done, total, what = t.nodesDone(), r.total, "hosts done"
-		if t.start.Cluster != "" {
-			what = "nodes done"
-		}
-		if t.scripted() {
-			what = fmt.Sprintf("%d/%d %s", done, total, what)
-		}
+	return lead + t.fit(t.stage(), max(t.Width-1-ansi.StringWidth(lead+clock), 24)) + clock
+}
+
+// position says how far a rolling block has come.
+func (t transcript) position() string {
+	noun := "host"
+	if t.start.Cluster != "" {
+		noun = "node"
 	}
-	if t.scripted() {
-		if len(t.active) == 0 {
-			what = t.start.Runbook
-		}
-		what = t.paint(accent, t.pick("▸", ">")) + " " + t.fit(what, 24)
-		return t.clipped(append([]string{what + t.paint(dim, "  "+since(t.began, now))}, t.rows(now)...))
+	if len(t.turns) == 1 {
+		return fmt.Sprintf("%s %d of %d", noun, t.rollout.started, t.rollout.total)
 	}
-	head := fmt.Sprintf("%s %d/%d  %s", t.paint(accent, b.text(done, total)), min(done, total), total, t.fit(what, 24))
-	lines := []string{head + t.paint(dim, "  "+since(cmp.Or(t.working, t.began), now))}
-	return t.clipped(append(lines, t.rows(now)...))
+	return fmt.Sprintf("%d of %s done", t.nodesDone(), Count(t.rollout.total, noun))
 }
 
 // clipped cuts lines to the width: one that wraps would be counted as one and left behind.
@@ -107,6 +109,9 @@ func (t transcript) rows(now time.Time) []string {
 func (t transcript) hostRows(now time.Time) []string {
 	if len(t.turns) > 0 || t.rollout.pause != nil {
 		return t.turnRows(now)
+	}
+	if t.rollout.total > 0 {
+		return []string{t.paint(dim, "  "+t.stage())}
 	}
 	width := 0
 	for _, s := range t.active {
@@ -142,44 +147,4 @@ func (t transcript) hostRows(now time.Time) []string {
 		rows = append(rows, t.paint(dim, "  "+what))
 	}
 	return rows
-}
-
-// turnRows has a row for each host whose turn it is: in which step it is, what it does there and since when, and for how long
-// its turn has lasted.
-func (t transcript) turnRows(now time.Time) []string {
-	width, steps := 0, 0
-	for _, h := range t.turns {
-		width, steps = max(width, len(h.host)), max(steps, len(t.turnStep(h)))
-	}
-	var rows []string
-	for i, h := range t.turns {
-		if i == frameRows {
-			return append(rows, t.paint(dim, "  "+Count(len(t.turns)-i, "more host")))
-		}
-		doing, elapsed := "checking", ""
-		if s := t.steps[h.at]; s != nil {
-			if at, known := s.at[h.host]; known && at.doing != "" {
-				doing, elapsed = Clean(at.doing), "  "+since(at.since, now)
-			}
-		}
-		lasts := "  total " + since(h.began, now)
-		doing = t.activity(h.host, doing)
-		room := t.Width - width - steps - len(elapsed) - len(lasts) - 7
-		estimate := " of about " + since(now, now.Add(h.takes))
-		// The turn's heading has the estimate too, so it gives way to what the host does.
-		if h.takes > 0 && (t.Width == 0 || room-len(estimate) >= textWidth(doing)) {
-			lasts += estimate
-		}
-		rows = append(rows, fmt.Sprintf("  %s  %s  %s", t.paint(strong, pad(h.host, width)), pad(t.turnStep(h), steps), t.fit(doing, max(room, 12)))+t.paint(dim, elapsed+lasts))
-	}
-	return rows
-}
-
-// turnStep is the name of the step in which a host is.
-func (t transcript) turnStep(h *turnState) string {
-	if h.at == "" {
-		return "-"
-	}
-	name := stepName(h.at, t.start.Runbook)
-	return name[strings.LastIndex(name, "/")+1:]
 }

@@ -31,7 +31,7 @@ func TestTheLiveStateHasNodesDeadlinesAndClosedGates(t *testing.T) {
 
 	look := Look{Width: 70}
 	screen := strings.Join(transcript{Options{Look: look}, live.t}.frame(newBar(look), now), "\n")
-	require.Contains(t, screen, "1/3  nodes done")
+	require.Contains(t, screen, "node 2 of 3")
 	require.Contains(t, screen, "(deadline 22:59:00)\n    closed gate tasks: a backup runs")
 
 	add("", event.RunDone{Status: event.Cancelled})

@@ -16,6 +16,7 @@ import (
 type rollout struct {
 	started, total, failed int
 	pause                  *event.Paused
+	phases                 []phase
 }
 
 // trackProgress follows what the bar and its timer show.
@@ -25,9 +26,16 @@ func (t *tracker) trackProgress(e event.Event) {
 		if !b.Planning {
 			t.startWork(e.Time)
 		}
+	case event.Interrupted:
+		t.stopping = true
+	case event.RunDone, event.HandedOver:
+		t.over = true
 	case event.NodeStarted:
 		t.startWork(e.Time)
-		t.rollout = rollout{started: b.Index, total: b.Of, failed: t.rollout.failed}
+		t.rollout = rollout{started: b.Index, total: b.Of, failed: t.rollout.failed, phases: t.rollout.phases}
+		if b.Phases != nil {
+			t.rollout.phases = phasesOf(*b.Phases)
+		}
 	case event.NodeDone:
 		if b.Status == event.Failed || b.Status == event.Cancelled {
 			t.rollout.failed++

@@ -35,6 +35,7 @@ type Terminal struct {
 	drawn   int // lines of the live part that are on the screen
 	holds   int // calls of Suspend that have not returned
 	err     error
+	silence silence
 }
 
 // NewTerminal makes the sink and starts its goroutine; Close ends it.
@@ -106,6 +107,7 @@ func (t *Terminal) Close() error {
 // draw writes the pending lines and, if wanted, the live part below them, in one piece so that nothing flickers.
 // t.drawing is held.
 func (t *Terminal) draw(live bool) {
+	isTick := live
 	if w, ok := t.w.(interface{ Redirected() bool }); ok && w.Redirected() {
 		live = false
 	}
@@ -121,6 +123,11 @@ func (t *Terminal) draw(live bool) {
 	}
 	if live {
 		frame = t.t.frame(t.bar, t.t.Now())
+	}
+	if isTick && len(lines)+len(frame) == 0 {
+		lines = t.silence.extend(refresh, t.t)
+	} else {
+		t.silence = silence{}
 	}
 	t.mu.Unlock()
 	var text strings.Builder

@@ -57,10 +57,13 @@ type tracker struct {
 	finished   int // steps
 	broken     int // changes that were begun and failed
 	raw        rawChanges
-	planning   bool // tasks are being planned, before the first one acts
-	acted      bool // the first task that acts has been announced
-	restored   int  // temporary changes that were taken back
-	connected  int
+	planning   bool            // tasks are being planned, before the first one acts
+	acted      bool            // the first task that acts has been announced
+	restored   int             // temporary changes that were taken back
+	dialled    map[string]bool // hosts whose first connection has succeeded or failed
+	stopping   bool            // the run was interrupted
+	over       bool            // the summary is written
+	estimate   estimate
 	times      map[string]time.Duration // of each host, all steps together
 	hosts      []string                 // in the order in which they were first heard of
 	places     map[string]int           // of each host in hosts, from 1
@@ -100,6 +103,7 @@ type hostState struct {
 func newTracker() *tracker {
 	return &tracker{
 		steps: map[string]*stepState{}, times: map[string]time.Duration{}, places: map[string]int{},
+		dialled:  map[string]bool{},
 		warnedBy: map[string]string{}, planned: map[string]plannedCount{}, doneBefore: map[stepOnHost]bool{},
 	}
 }
@@ -118,6 +122,8 @@ func (t *tracker) see(e event.Event) *stepState {
 	t.meet(e.Host)
 	s := t.steps[e.Step]
 	t.turn(e, s)
+	t.trackPhases(e)
+	t.trackEstimate(e)
 	t.trackWaits(e)
 	t.trackProgress(e)
 	switch b := e.Body.(type) {
@@ -135,9 +141,7 @@ func (t *tracker) see(e event.Event) *stepState {
 	case event.BlockPlanned:
 		t.rolls = true
 	case event.HostConnected:
-		if b.Error == "" {
-			t.connected++
-		}
+		t.dialled[e.Host] = true
 	case event.UndoDone:
 		if b.Error == "" && !b.ByChange {
 			t.restored++
@@ -251,6 +255,10 @@ type turnState struct {
 	began time.Time
 	takes time.Duration
 	at    string // the step in which it is
+	// ended has the tasks that are over for the host, and lastEnd the time at which its present phase began.
+	ended   map[string]event.Status
+	lastEnd time.Time
+	failed  bool
 }
 
 // turn follows the hosts of rolling blocks.
@@ -261,7 +269,7 @@ func (t *tracker) turn(e event.Event, s *stepState) {
 	switch b := e.Body.(type) {
 	case event.NodeStarted:
 		drop()
-		t.turns = append(t.turns, &turnState{host: e.Host, began: e.Time, takes: b.Takes})
+		t.turns = append(t.turns, &turnState{host: e.Host, began: e.Time, lastEnd: e.Time, takes: b.Takes, ended: map[string]event.Status{}})
 		return
 	case event.NodeDone:
 		drop()

@@ -132,7 +132,7 @@ func (t transcript) opening(b event.StepStarted) []string {
 func (t transcript) brief() bool { return t.rolls && t.Level < Verbose && !t.Replay }
 
 // scripted reports whether a script decides on the tasks, so that nobody knows how many there will be.
-func (t transcript) scripted() bool { return t.start.Command != "" && t.start.Tasks == 0 }
+func (t *tracker) scripted() bool { return t.start.Command != "" && t.start.Tasks == 0 }
 
 func (t transcript) stageDone(b event.StageDone) string {
 	line := fmt.Sprintf("%s step %s", t.statusSymbol(event.OK), t.paint(strong, Clean(b.Stage)))

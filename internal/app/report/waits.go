@@ -88,27 +88,24 @@ func (w *waitState) obstacle() string {
 	return label + " " + Clean(strings.Join(w.Gates, ", ")) + ": " + reading
 }
 
-// activity is what a host's row says: the latest reading while it waits, since the summary of a change tells how things were before it.
-func (t *tracker) activity(host, doing string) string {
+// waitOf returns the oldest wait of a host, or nil.
+func (t *tracker) waitOf(host string) *waitState {
 	for _, w := range t.waits {
-		if w.host == host && w.Code == reasons.Soak {
-			return "soaking until " + w.deadline().Local().Format(time.TimeOnly)
-		}
-		if w.host == host && len(w.Gates) > 0 { // the gate has a row of its own
-			return "waiting"
-		}
 		if w.host == host {
-			return w.reading()
+			return w
 		}
 	}
-	return doing
+	return nil
 }
 
-// waitRows say what is waited for and for how much longer, with the reading unless the row of a host's turn has it.
+// waitRows say what is waited for and for how much longer, with the latest reading.
 func (t transcript) waitRows(now time.Time) []string {
 	var rows []string
-	for _, w := range t.waits[:min(len(t.waits), frameRows)] {
-		if w.Code == reasons.Soak { // the host's row has it
+	for _, w := range t.waits {
+		if len(rows) >= frameRows {
+			break
+		}
+		if w.Code == reasons.Soak && t.turnOf(w.host) != nil { // the host's row has it
 			continue
 		}
 		row := fmt.Sprintf("    %s until %s", w.atMost(since(now, w.deadline())), strings.Join(strings.Fields(Clean(w.For)), " "))
@@ -116,7 +113,7 @@ func (t transcript) waitRows(now time.Time) []string {
 		rows = append(rows, t.paint(dim, t.fit(row, t.Width-1-len(deadline))+deadline))
 		if len(w.Gates) > 0 {
 			rows = append(rows, t.paint(caution, t.fit("    "+w.obstacle(), t.Width-1)))
-		} else if len(t.turns) == 0 || t.activity(w.host, "") != w.reading() {
+		} else {
 			rows = append(rows, t.paint(dim, t.fit("    "+w.host+": "+w.reading(), t.Width-1)))
 		}
 	}

@@ -24,12 +24,12 @@ func TestAWaitShowsItsLatestReadingAndItsLimit(t *testing.T) {
 		waited := time.Duration(i) * time.Minute
 		rows = rowsAfter(waited, event.Waiting{For: "it is well", Saw: saw, Duration: waited, Limit: 20 * time.Minute})
 	}
-	require.Equal(t, "  pve1  -  pveproxy failed  total 2:00\n    waiting up to 18:00 more until it is well (deadline 00:20:00)", rows)
+	require.Equal(t, "  pve1  > work 2:00\n    waiting up to 18:00 more until it is well (deadline 00:20:00)\n    pve1: pveproxy failed", rows)
 	require.Equal(t, "verify: pve1: waiting up to 19m00s more until it is well: pveproxy failed\n", log.String())
-	require.Equal(t, "  pve1  -  checking  total 3:00", rowsAfter(3*time.Minute, event.Waited{For: "it is well"}))
+	require.Equal(t, "  pve1  > work 3:00", rowsAfter(3*time.Minute, event.Waited{For: "it is well"}))
 
 	log.Reset()
 	rows = rowsAfter(4*time.Minute, event.Waiting{For: "it is back", Saw: "silence", Duration: time.Minute})
-	require.Equal(t, "  pve1  -  silence  total 4:00\n    waiting until it is back", rows)
+	require.Equal(t, "  pve1  > work 4:00\n    waiting until it is back\n    pve1: silence", rows)
 	require.Equal(t, "verify: pve1: waiting until it is back: silence\n", log.String())
 }

@@ -1,0 +1,95 @@
+package engine
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/progress"
+)
+
+// This file gives the progress display what lies ahead. No decision depends on it.
+
+// estimate is the time for a block with its soaks; 0 is unknown.
+func (b BlockPlan) estimate() time.Duration {
+	if b.Impact.Takes == 0 || len(b.Order) == 0 {
+		return 0
+	}
+	soaks := cmp.Or(b.Rounds, len(b.Order)) - 1
+	return b.Impact.Takes + b.Soak*time.Duration(soaks) + b.TrialTime
+}
+
+// estimate is the time for the task's slowest host.
+func (t TaskPlan) estimate() (longest time.Duration) {
+	byHost := map[string]time.Duration{}
+	for _, h := range t.Hosts {
+		for _, c := range h.Changes {
+			byHost[h.Host] += c.Impact.Takes
+		}
+		longest = max(longest, byHost[h.Host])
+	}
+	return longest
+}
+
+// estimateFromCourse is the time for the hosts that the block of n has not begun, and for all later work.
+func (r *run) estimateFromCourse(n *node, c *module.Course) time.Duration {
+	rest := BlockPlan{Order: c.Order, Impact: c.Impact, Rounds: c.Rounds, Soak: n.block.Soak, TrialTime: n.block.trialTime(c.Order, c.Trials)}
+	if rest.estimate() == 0 {
+		return 0
+	}
+	return rest.estimate() + r.estimateOutsideBlock(n)
+}
+
+// estimateFromTask is the time for a task and all later work. It is 0 for a task of a rolling block.
+func (r *run) estimateFromTask(n *node) time.Duration {
+	if n.block != nil {
+		return 0
+	}
+	return r.estimateOutsideBlock(n)
+}
+
+// estimateOutsideBlock adds up the plan from a task on, without that task's own rolling block. Most tasks have no estimate,
+// so the sum is 0 unless the run has a block with one.
+func (r *run) estimateOutsideBlock(from *node) (sum time.Duration) {
+	blocks := map[string]time.Duration{}
+	for _, b := range r.courses {
+		if b.estimate() > 0 {
+			blocks[b.Name] = b.estimate()
+		}
+	}
+	if r.plan == nil || len(blocks) == 0 {
+		return 0
+	}
+	if from.block != nil {
+		delete(blocks, from.block.Name)
+	}
+	first := slices.IndexFunc(r.plan.Tasks, func(t TaskPlan) bool { return t.Step == from.task.Path })
+	if first < 0 {
+		return 0
+	}
+	for _, t := range r.plan.Tasks[first:] {
+		if t.Block == "" {
+			sum += t.estimate()
+		}
+		sum += blocks[t.Block]
+		delete(blocks, t.Block)
+	}
+	return sum
+}
+
+// phases gives event.NodeStarted.Phases.
+func (g *rolling) phases() *[]progress.Phase {
+	if g.count > 1 {
+		return nil
+	}
+	phases := []progress.Phase{}
+	for _, step := range g.b.Steps {
+		for _, n := range g.r.b.under(step) {
+			if !n.task.Aside && n.left == "" {
+				phases = append(phases, progress.Phase{Step: n.task.Path, Module: n.spec.Name})
+			}
+		}
+	}
+	return &phases
+}

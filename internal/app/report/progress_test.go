@@ -1,0 +1,122 @@
+package report_test
+
+import (
+	"bytes"
+	"fmt"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/app/report"
+	"github.com/pxrun/pxrun/internal/plan/progress"
+	"github.com/pxrun/pxrun/internal/plan/reasons"
+	"github.com/stretchr/testify/require"
+)
+
+// watchedRun feeds a sink in simulated time.
+type watchedRun struct {
+	t    *testing.T
+	sink event.Sink
+	mu   sync.Mutex
+	out  bytes.Buffer
+}
+
+func (r *watchedRun) Write(p []byte) (int, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.out.Write(p)
+}
+
+// emit returns what is written in the time after an event.
+func (r *watchedRun) emit(step, host string, body event.Body, wait time.Duration) string {
+	require.NoError(r.t, r.sink.Handle(r.t.Context(), event.Event{Run: "01RUN", Step: step, Host: host, Time: time.Now(), Body: body}))
+	r.mu.Lock()
+	r.out.Reset()
+	r.mu.Unlock()
+	<-time.After(wait)
+	synctest.Wait()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.out.String()
+}
+
+var threeHosts = event.RunStarted{Command: "apply", Runbook: "weekly", Hosts: []string{"pve1", "pve2", "pve3"}, Tasks: 1}
+
+func TestALogIsNeverSilent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := &watchedRun{t: t}
+		var asking atomic.Bool
+		r.sink = report.NewLog(r, r, options(report.Normal), asking.Load)
+		defer r.sink.Close()
+		var log strings.Builder
+		wait := func(host string, body event.Body, d time.Duration) {
+			notices := r.emit("weekly/work", host, body, d)
+			require.NotEmpty(t, notices, body.Kind())
+			log.WriteString(notices)
+		}
+		const short = 15 * time.Second
+		wait("", threeHosts, short)
+		wait("pve1", event.HostConnected{}, short)
+		wait("", event.StepStarted{Planning: true}, short)
+		wait("", event.StepDone{}, short)
+		asking.Store(true)
+		require.Empty(t, r.emit("weekly/work", "", event.StepStarted{}, time.Minute))
+		asking.Store(false)
+		wait("pve1", event.ChangeStarted{Change: module.Change{Summary: "run backup"}}, time.Hour)
+		wait("", event.StepDone{Status: event.Failed}, short)
+		wait("", event.Interrupted{Count: 1}, short)
+		wait("", event.RunDone{Status: event.Cancelled}, short)
+		golden(t, "notices.txt", log.String())
+	})
+}
+
+func TestATerminalIsNeverSilent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := &watchedRun{t: t}
+		r.sink = report.NewTerminal(r, options(report.Normal))
+		defer r.sink.Close()
+		for _, body := range []event.Body{
+			threeHosts, event.StepStarted{Planning: true}, event.StepDone{}, event.StepStarted{}, event.StepDone{}, event.RunDone{},
+		} {
+			r.emit("weekly/work", "", body, time.Second)
+			require.NotEmpty(t, r.emit("", "pve1", event.CommandRan{}, 15*time.Second), body.Kind())
+		}
+	})
+}
+
+func TestPhasesAndTheTimeLeft(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := &watchedRun{t: t}
+		o := options(report.Normal)
+		o.Width = 80
+		r.sink = report.NewTerminal(r, o)
+		defer r.sink.Close()
+		var frames strings.Builder
+		show := func(title, output string) {
+			all := strings.Split(output, "\x1b[J")
+			fmt.Fprintf(&frames, "# %s\n%s", title, screen(t, []byte(all[len(all)-1])))
+		}
+		var phases []progress.Phase
+		for _, name := range strings.Fields("drain upgrade reboot flash_firmware restart_agents node_healthy release") {
+			phases = append(phases, progress.Phase{Step: name, Module: name})
+		}
+		const minute = time.Minute
+		r.emit("", "", threeHosts, 0)
+		show("on time", r.emit("", "pve1", event.NodeStarted{Index: 1, Of: 3, Takes: 2 * minute, Remaining: 10 * minute, Phases: &phases}, minute))
+		show("late", r.emit("drain", "pve1", event.HostDone{Status: event.Changed}, 2*minute))
+		r.emit("upgrade", "pve1", event.HostDone{Status: event.Changed}, 0)
+		show("no reboot", r.emit("reboot", "pve1", event.HostDone{Status: event.OK}, 3*time.Second))
+		r.emit("", "pve1", event.Waiting{Code: reasons.Soak, Limit: 2 * minute}, 2*minute)
+		r.emit("", "pve1", event.Waited{}, 0)
+		show("after the soak", r.emit("", "pve1", event.NodeDone{Status: event.OK, Duration: 5 * minute}, 3*time.Second))
+		show("from finished hosts", r.emit("", "pve2", event.NodeStarted{Index: 2, Of: 3}, minute))
+		show("two at once", r.emit("", "pve3", event.NodeStarted{Index: 3, Of: 3}, 3*time.Second))
+		show("failed", r.emit("drain", "pve3", event.HostDone{Status: event.Failed, Error: "no"}, 3*time.Second))
+		golden(t, "phases.txt", frames.String())
+	})
+}
