@@ -134,6 +134,9 @@ func (t *target) WallTime() time.Time {
 	return time.Now()
 }
 
+// HasCondition tells a module that the task, or a block around it, has a "when".
+func (t *target) HasCondition() bool { return t.n.task.When != nil }
+
 // Situation implements module.Situated.
 func (t *target) Situation() module.Situation {
 	s := module.Situation{

@@ -124,7 +124,7 @@ func (a *arguments) preview(s engine.Scope) diag.List {
 		diags = append(diags, a.previewName(v)...)
 	}
 	a.checkTemplate(args)
-	return append(diags, a.scriptWarnings(args)...)
+	return slices.Concat(diags, a.scriptWarnings(args), a.habitWarnings(args, v))
 }
 
 // previewName judges the task's name while some arguments are unknown. Any of them may come to name the object, so

@@ -157,6 +157,21 @@ func (a *arguments) scriptWarnings(args any) diag.List {
 	return diags
 }
 
+// habitWarnings are for the arguments that mean something else in Ansible.
+func (a *arguments) habitWarnings(args any, written cty.Value) (diags diag.List) {
+	habits, ok := args.(interface {
+		HabitWarnings(written map[string]cty.Value) []*schema.Error
+	})
+	if !ok || !written.IsKnown() {
+		return nil
+	}
+	written, _ = written.UnmarkDeep()
+	for _, e := range habits.HabitWarnings(written.AsValueMap()) {
+		diags = append(diags, diag.Warning(e.Summary, e.Detail, a.module.Args().RangeOf(a.body, e.Path))...)
+	}
+	return diags
+}
+
 // checkHosts reports hosts that an argument names and the inventory does not have, and hosts that are no nodes where only a
 // node of the runbook's cluster will do.
 func (a *arguments) checkHosts(args any, locate locator) diag.List {

@@ -28,7 +28,8 @@ var keywordEquivalents = equivalents{
 	"depends_on": "Tasks run in file order, so put a task below the tasks that it depends on. " +
 		"To react to a change, use when = task.<name>.changed.",
 	"become become_user become_method sudo ansible_become": `To run as root, put become { method = "sudo" } in the ssh block of the host or cluster, ` +
-		`or in a top-level ssh block.`,
+		`or in a top-level ssh block. To run a command or script as another user, set user = "<name>" in its task.`,
+	"remote_src":                       `To copy a file on the host, set remote_source = "<path>" in a file task.`,
 	"register":                         "Results are available to later tasks automatically: task.<name>.stdout, task.<name>.changed.",
 	"notify handler handlers triggers": "Instead of a handler, add a later task with when = task.<name>.changed.",
 	"ignore_errors":                    `Use on_failure = "ignore".`,
@@ -75,7 +76,7 @@ var synonyms = map[string]string{
 	"ip": "address", "ip_address": "address", "host": "address", "hostname": "address", "ansible_host": "address",
 	"username": "user", "private_key": "identity_file", "bastion_host": "jump", "proxy_jump": "jump",
 	"src": "source", "dest": "path", "destination": "path", "cmd": "run", "command": "run", "inline": "run", "chdir": "dir",
-	"msg": "value", "var": "value",
+	"recurse": "recursive", "regexp": "match", "msg": "value", "var": "value",
 	"environment": "env", "no_log": "sensitive", "serial": "max_unavailable", "retries": "attempts", "hosts": "over",
 }
 

@@ -16,7 +16,10 @@ const archiveMagic = "!<arch>\n"
 
 // runDpkgDeb builds an archive of an installed package. Its programs and scripts are Go, so the machine remembers them.
 func runDpkgDeb(_ context.Context, p *Proc) int {
-	opts, args, ok := p.getopt("bZ:z:", "build=b", "nocheck")
+	opts, args, ok := p.getopt("bfZ:z:", "build=b", "field=f", "nocheck")
+	if ok && opts.has("f") && len(args) > 0 && slices.Equal(args[1:], []string{"Package", "Version"}) {
+		return p.printArchiveFields(args[0])
+	}
 	if !ok || !opts.has("b") || len(args) != 2 {
 		return p.Fail(2, "all but --build DIRECTORY ARCHIVE is not simulated")
 	}
@@ -47,6 +50,18 @@ func runDpkgDeb(_ context.Context, p *Proc) int {
 	}
 	p.Machine.packages.built.Store(title, pkg)
 	p.Printf("dpkg-deb: building package '%s' in '%s'.\n", pkg.Name, args[1])
+	return 0
+}
+
+func (p *Proc) printArchiveFields(file string) int {
+	pkg, valid := p.readArchive(file)
+	switch {
+	case strings.HasPrefix(pkg.Name, "debian-binary"):
+		return p.Fail(2, "reading an archive from outside the lab is not simulated")
+	case !valid:
+		return p.Fail(2, "error: '%s' is not a Debian format archive", file)
+	}
+	p.Printf("Package: %s\nVersion: %s\n", pkg.Name, pkg.Version)
 	return 0
 }
 

@@ -211,6 +211,10 @@ func properties(u UnitState) [][2]string {
 	}
 	active := map[bool]string{true: enter}[u.Active == "active"]
 	reload := map[bool]string{true: "yes", false: "no"}[u.OnReload != nil]
+	wantedBy := ""
+	if u.Enabled {
+		wantedBy = "multi-user.target"
+	}
 	return [][2]string{
 		{"Type", kind}, {"Restart", "no"}, {"MainPID", strconv.Itoa(u.MainPID)}, {"Result", u.Result}, {"NRestarts", strconv.Itoa(u.Restarts)},
 		{"ReloadResult", map[bool]string{true: "exit-code", false: "success"}[u.reloadFailed]},
@@ -218,7 +222,7 @@ func properties(u UnitState) [][2]string {
 		{"Id", u.Name}, {"Names", u.Name}, {"Description", descriptionOf(u)}, {"LoadState", u.Load}, {"ActiveState", u.Active}, {"FreezerState", "running"}, {"SubState", u.Sub},
 		{"FragmentPath", fragment}, {"UnitFileState", fileState(u)}, {"StateChangeTimestamp", enter}, {"ActiveEnterTimestamp", active}, {"InactiveEnterTimestamp", ""},
 		{"CanStart", "yes"}, {"CanStop", "yes"}, {"CanReload", reload}, {"NeedDaemonReload", "no"}, {"Transient", map[bool]string{true: "yes", false: "no"}[u.Transient]},
-		{"InvocationID", ""}, {"WantedBy", "multi-user.target"}, {"ConditionResult", "yes"}, {"CollectMode", "inactive"},
+		{"InvocationID", ""}, {"WantedBy", wantedBy}, {"ConditionResult", "yes"}, {"CollectMode", "inactive"},
 	}
 }
 

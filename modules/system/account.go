@@ -29,7 +29,8 @@ var accountDoc string
 
 type accountArgs struct {
 	Name         string   `hcl:"name" doc:"The Linux user." example:"ann"`
-	Groups       []string `hcl:"groups,optional" doc:"The complete list of supplementary groups (default: unchanged)."`
+	Groups       []string `hcl:"groups,optional" doc:"The supplementary groups (default: unchanged). Without \"append\", the user is removed from all other groups."`
+	Append       bool     `hcl:"append,optional" json:",omitzero" doc:"Add the user to the listed groups, and keep the user's other groups." default:"false"`
 	CreateGroups bool     `hcl:"create_groups,optional" doc:"If a group named in the \"group\" or \"groups\" argument does not exist, create that group." default:"false"`
 	Shell        string   `hcl:"shell,optional" doc:"The login shell (default: unchanged). New accounts get /bin/bash, and new system accounts get /usr/sbin/nologin."`
 	SSHKeys      []string `hcl:"ssh_keys,optional" doc:"The public SSH keys with which the user may log in. Write each key like a line in authorized_keys."`
@@ -80,6 +81,7 @@ func (a accountArgs) Validate() error {
 		errs.add(!userName.MatchString(group), fmt.Sprintf("groups[%d]", i), "not a valid group name")
 	}
 	errs.add(a.Shell != "" && (!plainPath(a.Shell) || strings.Contains(a.Shell, ":")), "shell", "must be an absolute path")
+	errs.add(a.Append && a.Groups == nil, "append", `requires the argument "groups"`)
 	errs.add(a.RemoveHome && a.Ensure != "absent", "remove_home", `requires ensure = "absent"`)
 	errs.add(a.Sudo != nil && *a.Sudo && len(a.SudoRules) > 0, "sudo", "sudo = true allows every command: remove either sudo = true or the sudo_rule blocks")
 	if hash := a.PasswordHash; hash.Given() && hash.Reveal() != "*" {
@@ -119,7 +121,8 @@ func planAccount(ctx context.Context, t module.Target, a accountArgs) ([]module.
 		} else {
 			o.Arguments(a, "sudo")
 		}
-		o.Arguments(a, "groups", "shell", "uid", "group", "gid", "home")
+		a.claimGroups(o)
+		o.Arguments(a, "shell", "uid", "group", "gid", "home")
 		if o.Hidden = true; a.OtherKeys == "remove" {
 			o.Arguments(a, "ssh_keys")
 		}
@@ -133,6 +136,9 @@ func planAccount(ctx context.Context, t module.Target, a accountArgs) ([]module.
 		return nil, err
 	}
 	s.logins = logins
+	if a.Append {
+		a.Groups = slices.Concat(s.groups, a.Groups)
+	}
 	host := t.Host().Name
 	if r := cmp.Or(a.refuseIdentity(s), a.refuse(s)); r != nil {
 		r.Host, r.Gate, r.Look = host, "change the account "+a.Name, "id "+a.Name
@@ -219,7 +225,14 @@ func (a accountArgs) planUser(host string, s accountState) []module.Change {
 	if shell != "" && shell != s.shell {
 		before["shell"], after["shell"], argv = s.shell, shell, append(argv, "-s", shell)
 	}
-	if groups := s.supplementary(a.Groups); a.Groups != nil && (regroups || !slices.Equal(groups, s.groups)) {
+	switch groups := s.supplementary(a.Groups); {
+	case a.Append && s.exists:
+		added := slices.DeleteFunc(groups, func(group string) bool { return slices.Contains(s.groups, group) })
+		if len(added) > 0 {
+			after["added_groups"] = added
+			argv = append(argv, "-a", "-G", strings.Join(added, ","))
+		}
+	case a.Groups != nil && (regroups || !slices.Equal(groups, s.groups)):
 		before["groups"], after["groups"], argv = s.groups, groups, append(argv, "-G", strings.Join(groups, ","))
 	}
 	if len(after) == 0 {

@@ -263,7 +263,8 @@ func (a *accountAudit) memberships() {
 	stay := []string{}
 	for _, group := range a.groups {
 		v := a.judge(func(t rights.Task) bool {
-			return t.Has("groups", group) || t.Has("group", group) || (t.Running && t.Gives("groups"))
+			removesOthers := t.Running && t.Gives("groups") && !t.Has("append", "true")
+			return t.Has("groups", group) || t.Has("group", group) || removesOthers
 		}, "groups", "group")
 		r := rights.Right{Grave: slices.Contains(rootGroups, group), Doubt: v.Doubt, Stays: a.guarded()}
 		if v.Declared || !a.add("/groups/"+group, "is in the group "+group, r) {

@@ -32,8 +32,11 @@ func numeric(name string) bool { return strings.Trim(name, "0123456789") == "" }
 // claim takes the path that links lead to.
 func (a fileArgs) claim(t module.Target, path string, want content) {
 	o := pathOf(t, path)
-	if !o.Ensure(a.State) {
+	if !o.Ensure(a.State) || a.keepsExisting() {
 		return
+	}
+	if a.Mode.isSymbolic() { // it leaves other bits to other tasks
+		a.Mode = ""
 	}
 	o.Same = func(field, x, y string) bool { // only the host knows the number of a name
 		return (field == "owner" || field == "group") && numeric(x) != numeric(y)
@@ -51,7 +54,7 @@ func (a fileArgs) claim(t module.Target, path string, want content) {
 func (a lineArgs) claim(t module.Target, path string) {
 	o, line := pathOf(t, path), a.Line.Reveal()
 	if a.Replace.Given() {
-		a.claimReplacement(o)
+		a.claimReplacement(o, isConditional(t))
 		return
 	}
 	part, value := "a line", line
@@ -99,6 +102,19 @@ func (a mountArgs) claim(t module.Target) {
 		edited, err := a.editTable(slices.Clone(lines))
 		return err != nil || !slices.Equal(edited, lines)
 	})
+}
+
+// claimGroups contradicts another complete list of groups. With append, it contradicts only a list that lacks a group.
+func (a accountArgs) claimGroups(o claim.Object) {
+	if !a.Append {
+		o.Arguments(a, "groups")
+		return
+	}
+	for _, group := range a.Groups {
+		o.Part("groups", "the group "+group, group, func(by claim.Claim) bool {
+			return by.Part == "" && !slices.Contains(strings.Split(by.Value, ","), group)
+		})
+	}
 }
 
 // claim takes the unit's own name, not an alias.

@@ -45,6 +45,7 @@ type commandArgs struct {
 	ReadOnly bool              `hcl:"read_only,optional" doc:"Set this to true if the command changes nothing. pxrun then runs the command only to get its output, and never reports a change." default:"false"`
 	Volatile *bool             `hcl:"volatile,optional" doc:"Set this to true if a read_only command prints a different value each time. A new value then does not make the plan stale (default: true for common sources of time and random data, such as date)."`
 	Detach   bool              `hcl:"detach,optional" doc:"Run the command as a systemd unit. If the connection is lost, the command keeps running, and a later run can reconnect to the command." default:"false"`
+	User     string            `hcl:"user,optional" json:",omitzero" doc:"The user that runs the command, and the commands in unless and only_if (default: the user that runs all other tasks)."`
 	guards
 	conditions
 }
@@ -73,7 +74,7 @@ type commandResult struct {
 
 // Validate checks what the tags can't say.
 func (a commandArgs) Validate() error {
-	errs := []error{a.guards.validate()}
+	errs := []error{a.guards.validate(), a.workplace().validateUser()}
 	if (a.Run == "") == (len(a.Argv) == 0) {
 		errs = append(errs, errors.New("set either run or argv"))
 	}
@@ -118,10 +119,10 @@ func planCommand(ctx context.Context, t module.Target, a commandArgs) ([]module.
 	host := t.Host().Name
 	return []module.Change{{
 		ID: host + "/run", Host: host, Summary: "run " + a.name(), Action: module.Run, Imperative: !a.proving(), Predicted: predicted,
-		Facts: []any{a.name(), map[string]any{"run": a.Run, "argv": a.Argv, "env": a.Env, "dir": a.Dir}}, // name may be cut short
+		Facts: []any{a.name(), a.workplace().withUser(map[string]any{"run": a.Run, "argv": a.Argv, "env": a.Env, "dir": a.Dir})}, // name may be cut short
 		Shown: a.shown(), Impact: module.Impact{Opaque: true},
 		Apply: func(ctx context.Context, t module.Target) error {
-			return a.perform(ctx, t, a.command(), a.name(), a.Detach, a.OKExit)
+			return a.perform(ctx, t, a.workplace().asUser(a.command()), a.name(), a.Detach, a.OKExit)
 		},
 	}}, nil
 }
@@ -133,7 +134,14 @@ func readCommand(ctx context.Context, t module.Target, a commandArgs) (commandRe
 	if sitecode.Skip(ctx, "task "+t.Task()+": the read_only command") {
 		return commandResult{}, sitecode.ErrSkipped
 	}
-	c := a.command()
+	coming, err := a.workplace().needUser(ctx, t)
+	if coming != "" {
+		err = depends.Later(fmt.Errorf("the user %s does not exist yet", a.User))
+	}
+	if err != nil {
+		return commandResult{}, err
+	}
+	c := a.workplace().asUser(a.command())
 	c.Timeout, c.Secrets = limit(ctx, attachedLimit), module.SecretsOf(t)
 	r, err := look(ctx, t, c)
 	if err != nil {
@@ -161,7 +169,7 @@ func readCommand(ctx context.Context, t module.Target, a commandArgs) (commandRe
 // lacksSomething matches the complaint about a missing program, file or folder.
 var lacksSomething = lazy.Compile(`: not found|No such file|can't cd to`)
 
-func (a commandArgs) workplace() workplace { return workplace{dir: a.Dir, env: a.Env} }
+func (a commandArgs) workplace() workplace { return workplace{dir: a.Dir, env: a.Env, user: a.User} }
 
 func (a commandArgs) name() string {
 	if a.Run != "" {
@@ -175,7 +183,7 @@ var passwordLines = lazy.Compile(`^(?:\S{6,}(?:\n|$))+$`)
 
 // shown is all that is run, where name does not show that. Saved plans digest name, so it stays as it is.
 func (a commandArgs) shown() string {
-	script, where := cmp.Or(strings.TrimSpace(a.Run), transport.Words(a.Argv)), setting(a.Dir, a.Env)
+	script, where := cmp.Or(strings.TrimSpace(a.Run), transport.Words(a.Argv)), setting(a.User, a.Dir, a.Env)
 	text := "run " + script
 	switch {
 	case strings.Contains(script, "\n"):
@@ -197,10 +205,13 @@ func (a commandArgs) shown() string {
 	return text
 }
 
-// setting says in which directory and with which variables a command runs, without values that look like secrets.
-func setting(dir string, env map[string]string) (text string) {
+// setting says as whom, in which directory and with which variables a command runs, without values that look like secrets.
+func setting(user, dir string, env map[string]string) (text string) {
+	if user != "" {
+		text = " as " + user
+	}
 	if dir != "" {
-		text = " in " + transport.Words([]string{dir})
+		text += " in " + transport.Words([]string{dir})
 	}
 	for i, name := range slices.Sorted(maps.Keys(env)) {
 		value := transport.Words([]string{env[name]})

@@ -143,7 +143,7 @@ func (e edit) check(ctx context.Context, t module.Target, text string) error {
 }
 
 func (e edit) write(ctx context.Context, t module.Target, have textFile, text string) error {
-	file := fileArgs{Path: have.path, Mode: e.mode}
+	file := fileArgs{Path: have.path, Mode: octalMode(e.mode)}
 	switch {
 	case e.own && text == "":
 		return fileArgs{Path: e.path}.change(ctx, t, "remove a path", removePath)

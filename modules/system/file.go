@@ -6,7 +6,6 @@ import (
 	_ "embed"
 	"errors"
 	"fmt"
-	"io/fs"
 	"path"
 	"regexp"
 	"slices"
@@ -32,7 +31,7 @@ type fileArgs struct {
 	Content   secret.Text `hcl:"content,optional" doc:"The file's whole content. If the content is a secret, pxrun never shows it."`
 	Source    schema.Path `hcl:"source,optional" doc:"A local file or directory to copy to the host. For a directory, pxrun copies its contents into the destination path."`
 	Target    string      `hcl:"target,optional" doc:"The target of the symbolic link."`
-	Mode      fs.FileMode `hcl:"mode,optional" doc:"The permissions (default: unchanged). New files with secret content get 0600." example:"0644"`
+	Mode      fileMode    `hcl:"mode,optional" doc:"The permissions, in octal or symbolic form such as \"u+x\" (default: unchanged). New files with secret content get 0600." example:"0644"`
 	Owner     string      `hcl:"owner,optional" doc:"The user that owns the path (default: unchanged)."`
 	Group     string      `hcl:"group,optional" doc:"The group that owns the path (default: unchanged)."`
 	Parents   bool        `hcl:"parents,optional" doc:"Create missing parent directories." default:"false"`
@@ -41,8 +40,10 @@ type fileArgs struct {
 	Validator string      `hcl:"validate,optional" doc:"A shell command that validates the new content before it is written; %s is the path of a temporary copy." example:"sshd -t -f %s"`
 
 	// A resume compares the JSON of the arguments with that of older versions, hence omitzero.
-	DirectoryMode fs.FileMode `hcl:"directory_mode,optional" json:",omitzero" doc:"The permissions for directories when the task copies a directory tree. The \"mode\" argument then applies only to files." example:"0755"`
-	Recursive     bool        `hcl:"recursive,optional" json:",omitzero" doc:"Remove a directory together with everything in it. Requires state = \"absent\"." default:"false"`
+	DirectoryMode fileMode `hcl:"directory_mode,optional" json:",omitzero" doc:"The permissions for directories in a copied tree or with \"recursive\". The \"mode\" argument then applies only to files." example:"0755"`
+	Recursive     bool     `hcl:"recursive,optional" json:",omitzero" doc:"With state = \"absent\", remove a directory with everything in it. With state = \"directory\", set the owner, group and mode of everything in it." default:"false"`
+	RemoteSource  string   `hcl:"remote_source,optional" json:",omitzero" doc:"The absolute path of a file on the host to copy to the destination path."`
+	Overwrite     *bool    `hcl:"overwrite,optional" json:",omitzero" doc:"Set this to false to write the file only if it is missing. An existing file also keeps its mode and owner (default: true)."`
 
 	AllowLost  []string `hcl:"allow_lost_logins,optional" oneof:"pxrun nodes migration" doc:"The task refuses a change that would break SSH logins. List here the logins that may break: \"pxrun\" (pxrun's own login), \"nodes\" (logins between the nodes) or \"migration\" (only the connections for live migration)."`
 	AllowInUse []string `hcl:"allow_in_use,optional" doc:"pxrun refuses to remove or replace a path that is in use, for example as a home directory. To allow the change anyway, list the names that the error message shows." example:"[\"account www-data\"]"`
@@ -71,7 +72,7 @@ func (a fileArgs) Validate() error {
 	case a.Path == "/" || path.Clean(a.Path) != strings.TrimSuffix(a.Path, "/"):
 		wrong("path", "must not be /, and must not contain double slashes or the path components \".\" and \"..\"")
 	}
-	hasText := a.Content.Given() || a.Source != ""
+	hasText := a.hasContent()
 	switch {
 	case a.Content.Given() && a.Source != "":
 		wrong("source", "set either content or source")
@@ -82,19 +83,11 @@ func (a fileArgs) Validate() error {
 	if a.Validator != "" && (!hasText || !strings.Contains(a.Validator, "%s")) {
 		wrong("validate", "requires \"content\" or \"source\", and must contain %%s as a placeholder for the file to check")
 	}
-	if a.Recursive && a.State != "absent" {
-		wrong("recursive", `requires state = "absent"; a source that is a directory is always copied recursively`)
-	}
-	if a.Recursive && a.Backup {
-		wrong("backup", "a directory that is removed recursively cannot be backed up: remove either \"backup\" or \"recursive\"")
-	}
-	if a.DirectoryMode != 0 && a.Source == "" {
-		wrong("directory_mode", "requires a source that is a directory; use the argument \"mode\" for a single directory")
-	}
+	errs = append(errs, a.validateCopyAndTree()...)
 	if (a.State == "link") != (a.Target != "") {
 		wrong("target", "this argument is required with state = \"link\", and not allowed otherwise")
 	}
-	if a.State == "link" && a.Mode != 0 {
+	if a.State == "link" && a.Mode != "" {
 		wrong("mode", "a link has no mode of its own")
 	}
 	for at, name := range map[string]string{"owner": a.Owner, "group": a.Group} {
@@ -103,7 +96,7 @@ func (a fileArgs) Validate() error {
 		}
 	}
 	if onPmxcfs(a.Path) {
-		if a.Mode != 0 || a.DirectoryMode != 0 || a.Owner != "" || a.Group != "" {
+		if a.setsPermissions() {
 			wrong("path", "/etc/pve sets modes and owners itself: omit the arguments \"mode\", \"owner\" and \"group\"")
 		}
 		if a.State == "link" {
@@ -111,6 +104,38 @@ func (a fileArgs) Validate() error {
 		}
 	}
 	return errors.Join(errs...)
+}
+
+func (a fileArgs) validateCopyAndTree() (errs problems) {
+	setsTree := a.Recursive && a.State == "directory" && a.Source == ""
+	errs.add(a.Recursive && a.State != "absent" && !setsTree, "recursive",
+		`requires state = "absent", or state = "directory" without a source; a source that is a directory is always copied recursively`)
+	errs.add(setsTree && !a.setsPermissions(), "recursive", "requires an owner, a group or a mode; to create parent directories, set parents = true")
+	errs.add(a.Recursive && a.Backup, "backup", `a whole directory cannot be backed up: remove either "backup" or "recursive"`)
+	errs.add(a.DirectoryMode != "" && a.Source == "" && !setsTree, "directory_mode",
+		`requires a source that is a directory, or "recursive"; use the argument "mode" for a single directory`)
+	errs.add(a.keepsExisting() && !a.hasContent(), "overwrite", `requires "content", "source" or "remote_source"`)
+	errs.add(a.keepsExisting() && a.Force, "force", "cannot be combined with overwrite = false, which replaces nothing")
+	if a.RemoteSource != "" {
+		errs.add(!plainPath(a.RemoteSource), "remote_source", `must be the absolute path of a file, without "." or ".." components`)
+		errs.add(a.Content.Given() || a.Source != "", "remote_source", "set only one of content, source and remote_source")
+	}
+	return errs
+}
+
+func (a fileArgs) hasContent() bool {
+	return a.Content.Given() || a.Source != "" || a.RemoteSource != ""
+}
+
+func (a fileArgs) setsPermissions() bool {
+	return a.Mode+a.DirectoryMode != "" || a.Owner+a.Group != ""
+}
+
+func (a fileArgs) keepsExisting() bool { return a.Overwrite != nil && !*a.Overwrite }
+
+// keeps reports whether overwrite = false leaves a path as it is.
+func (a fileArgs) keeps(have state) bool {
+	return a.keepsExisting() && a.State != "directory" && (have.kind == "file" || have.kind == "link")
 }
 
 var userName = lazy.Compile(`^[A-Za-z0-9_][A-Za-z0-9_.-]*\$?$`)
@@ -151,7 +176,19 @@ func planFile(ctx context.Context, t module.Target, a fileArgs) ([]module.Change
 	if a.copiesTree() {
 		return a.planCopy(ctx, t, logins, have)
 	}
+	if a.Recursive && a.State == "directory" {
+		a.Path = path.Clean(a.Path)
+		return a.planPermissions(ctx, t, logins, have)
+	}
+	if a, have, err = a.throughLink(ctx, t, have); err != nil {
+		return nil, err
+	}
 	a.claim(t, have.path, want)
+	if a.RemoteSource != "" && !a.keeps(have.afterPlanned(t, a.Path)) {
+		if want, err = a.remoteContent(ctx, t); err != nil {
+			return nil, err
+		}
+	}
 	if a.Recursive {
 		a.Path = path.Clean(a.Path)
 		return a.planRemoval(ctx, t, logins, have)
@@ -171,6 +208,7 @@ func (a fileArgs) planPath(ctx context.Context, t module.Target, logins *login.G
 	if have, err = a.foresee(ctx, t, have, want); err != nil {
 		return nil, err
 	}
+	a.Mode = a.modeFor(have, want)
 	todo, cleared, err := a.decide(ctx, t, have, want)
 	if err != nil {
 		return nil, err
@@ -179,7 +217,7 @@ func (a fileArgs) planPath(ctx context.Context, t module.Target, logins *login.G
 		return nil, err
 	}
 	appears := cmp.Or(have.doubt, a.mayAppear(t, have))
-	coming := cmp.Or(cleared.coming, appears, todo.guess(have), a.awaitsFolder(t, have))
+	coming := cmp.Or(cleared.coming, want.coming, appears, todo.guess(have), a.awaitsFolder(t, have))
 	if appears != "" && a.State == "absent" && todo.nothing() {
 		todo = fileWork{action: module.Delete, risk: lossOf(a), replace: true}
 	}
@@ -190,7 +228,7 @@ func (a fileArgs) planPath(ctx context.Context, t module.Target, logins *login.G
 	if err := needWritable(t, todo.summary(a), have.path); err != nil && appears == "" {
 		return nil, err
 	}
-	if want.secret && a.Mode == 0 && !todo.replace && have.mode&0o004 != 0 {
+	if want.secret && a.Mode == "" && !todo.replace && have.mode&0o004 != 0 {
 		t.Warn(t.Host().Name,
 			fmt.Sprintf("%s will contain a secret and has mode %s, so every user of the host can read it. Set mode = \"0600\", or mode = %[2]q to accept that",
 				a.Path, safefile.FormatMode(have.mode)))
@@ -206,7 +244,7 @@ func (a fileArgs) planPath(ctx context.Context, t module.Target, logins *login.G
 		Before: before, After: after, Predicted: coming, Impact: impactOfFile(a.Path),
 		Apply: func(ctx context.Context, t module.Target) error { return todo.apply(ctx, t, a, have, want) },
 	}}
-	if have.shared && todo.keepsCopy(a) {
+	if have.shared && todo.happensOnce(a) {
 		changes[0].Slots = slotOf(host, have.path, true)
 	}
 	changes[0].Intent = a.intent(have, todo, want)
@@ -331,7 +369,7 @@ func (a fileArgs) asEdit(want content) *edit {
 	switch {
 	case a.State == "absent":
 		e.change, e.own = func(string) (string, error) { return "", nil }, true
-	case a.State != "file" || want.local != "":
+	case a.State != "file" || want.local != "" || want.remote != "":
 		return nil
 	case want.given:
 		e.change = func(string) (string, error) { return string(want.text), nil }

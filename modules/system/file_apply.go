@@ -72,7 +72,7 @@ if [ -L "$1" ] || [ ! -r "$1" ]; then settle "${1%/*}"; else sync -- "$1" || syn
 
 // apply brings a path from the state have into its own.
 func (w fileWork) apply(ctx context.Context, t module.Target, a fileArgs, have state, want content) error {
-	if have.shared && w.keepsCopy(a) { // the new content of another host must not replace the backup
+	if have.shared && w.happensOnce(a) { // another host may have written the file since the plan
 		now, err := readState(ctx, t, uncached(a.probe()))
 		if err != nil {
 			return module.Untouched(err)
@@ -117,10 +117,12 @@ func (w fileWork) perform(ctx context.Context, t module.Target, a fileArgs, shar
 		if err := a.change(ctx, t, "make a directory", makeDirectory); err != nil {
 			return err
 		}
+	case w.content && want.remote != "":
+		return w.copyOnHost(ctx, t, a, want)
 	case w.content || w.replace:
 		return w.put(ctx, t, a, want)
 	case w.mode: // older versions did not mark a closed file
-		if err := want.mark(ctx, t, a.Path, a.Mode); err != nil {
+		if err := want.mark(ctx, t, a.Path, a.Mode.bits()); err != nil {
 			return err
 		}
 	}
@@ -210,8 +212,8 @@ func (w fileWork) permissions(a fileArgs) (owner, bits string) {
 			owner += ":" + a.Group
 		}
 	}
-	if (w.mode || w.replace || owner != "") && a.Mode != 0 {
-		bits = safefile.FormatMode(a.Mode)
+	if (w.mode || w.replace || owner != "") && a.Mode != "" {
+		bits = string(a.Mode)
 	}
 	return owner, bits
 }

@@ -35,6 +35,9 @@ func (w fileWork) keepsCopy(a fileArgs) bool {
 	return a.Backup && (w.content || w.replace) && w.action != module.Create
 }
 
+// happensOnce reports whether only the first of the hosts that share a path may do the work.
+func (w fileWork) happensOnce(a fileArgs) bool { return w.keepsCopy(a) || a.keepsExisting() }
+
 // compareFile decides. It refuses to put one kind of thing in the place of another unless it was told to.
 func compareFile(have state, a fileArgs, want content) (fileWork, error) {
 	if a.State == "absent" {
@@ -42,6 +45,9 @@ func compareFile(have state, a fileArgs, want content) (fileWork, error) {
 	}
 	if have.kind == "absent" {
 		return fileWork{action: module.Create, replace: true, content: want.given}, nil
+	}
+	if a.keeps(have) {
+		return fileWork{}, nil
 	}
 	if have.kind != a.State {
 		if have.kind == "directory" || a.State == "directory" || have.kind == "other" || !a.Force {
@@ -55,8 +61,8 @@ func compareFile(have state, a fileArgs, want content) (fileWork, error) {
 	}
 	w := fileWork{
 		replace: a.State == "link" && have.target != a.Target,
-		content: want.given && (have.size != want.size || have.sum != want.sum),
-		mode:    a.Mode != 0 && a.Mode != have.mode,
+		content: want.given && (want.coming != "" || have.size != want.size || have.sum != want.sum),
+		mode:    a.Mode != "" && a.Mode.bits() != have.mode,
 		owner:   a.Owner != "" && a.Owner != have.owner && a.Owner != have.uid || a.Group != "" && a.Group != have.group && a.Group != have.gid,
 	}
 	if w.replace || w.content || w.mode || w.owner {
@@ -70,7 +76,7 @@ func removal(have state, a fileArgs) (fileWork, error) {
 	case have.kind == "absent":
 		return fileWork{}, nil
 	case have.kind == "directory" && have.full:
-		return fileWork{}, fmt.Errorf("%s is a directory that is not empty, so it cannot be removed: empty it first", a.Path)
+		return fileWork{}, fmt.Errorf("%s is a directory that is not empty, so it cannot be removed: empty it first, or set recursive = true", a.Path)
 	}
 	w := fileWork{action: module.Delete, replace: true}
 	if have.kind == "file" {
@@ -88,10 +94,16 @@ func lossOf(a fileArgs) module.Risk {
 }
 
 func forceHint(have state, a fileArgs) string {
-	if have.kind == "directory" || a.State == "directory" || have.kind == "other" {
+	switch {
+	case have.kind == "directory" && a.hasContent():
+		return ": to write a file into the directory, add the file's name to the argument \"path\""
+	case have.kind == "directory" && a.State == "file":
+		return `: to manage the directory, set state = "directory"`
+	case have.kind == "link" && (a.State == "directory" || !a.hasContent()):
+		return fmt.Sprintf(`: it points to %s. Use that path; a directory needs state = "directory"`, have.target)
+	case have.kind == "directory" || a.State == "directory" || have.kind == "other":
 		return ": remove it first"
-	}
-	if have.kind == "link" {
+	case have.kind == "link":
 		return fmt.Sprintf(": it points to %s. Use that path, or set force = true to replace the link", have.target)
 	}
 	return ": set force = true to replace it"
@@ -142,7 +154,7 @@ func (w fileWork) shown(ctx context.Context, t module.Target, have state, a file
 	if len(afterMap) == 1 && (have.kind == "file" || have.kind == "absent") {
 		before, after = beforeMap["content"], afterMap["content"]
 	}
-	if !want.secret {
+	if !want.secret && want.coming == "" {
 		before, after = old.visible(before, after, have.kind == "file", text)
 	}
 	return before, after, nil
@@ -215,6 +227,9 @@ func (w fileWork) wanted(have state, a fileArgs, want content) map[string]any {
 	}
 	if w.content {
 		m["content"] = digest(want.size, want.sum)
+		if want.coming != "" {
+			m["content"] = "(a copy of " + want.remote + ")"
+		}
 		if want.secret {
 			m["content"] = "(secret, another one)"
 			if w.replace {
@@ -233,8 +248,8 @@ func (w fileWork) wanted(have state, a fileArgs, want content) map[string]any {
 
 // newMode is the mode that is set: the one that was written, and for a new secret one that only the owner can read.
 func (a fileArgs) newMode(w fileWork, want content) fs.FileMode {
-	if a.Mode == 0 && w.replace && want.secret && !onPmxcfs(a.Path) {
+	if a.Mode == "" && w.replace && want.secret && !onPmxcfs(a.Path) {
 		return 0o600
 	}
-	return a.Mode
+	return a.Mode.bits()
 }

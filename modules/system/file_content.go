@@ -19,15 +19,17 @@ type content struct {
 	secret bool
 	size   int64
 	sum    string
-	text   []byte // nil when local names the file
+	text   []byte // nil when local or remote names the file
 	local  string
+	remote string // a file on the host
+	coming string // why the content is not known yet
 }
 
 // content works out digest and size. A file that is being written while it is read is noticed when it is sent.
 func (a fileArgs) content() (content, error) {
 	switch {
 	case a.copiesTree(): // each of its files has a content
-	case a.Source != "" && (a.State == "directory" || a.DirectoryMode != 0):
+	case a.Source != "" && (a.State == "directory" || a.DirectoryMode != ""):
 		return content{}, fmt.Errorf("source: %s is not a directory", a.Source)
 	case a.Source != "":
 		return localContent(string(a.Source))

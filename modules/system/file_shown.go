@@ -140,7 +140,7 @@ func (o oldFile) without(text, declared string) string {
 
 // whole is the content if it is text that can be compared, and else nil.
 func (c content) whole() []byte {
-	if c.secret || c.size > compareLimit {
+	if c.secret || c.remote != "" || c.size > compareLimit {
 		return nil
 	}
 	from, err := c.open()

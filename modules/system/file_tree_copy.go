@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -41,7 +42,7 @@ func (a fileArgs) copiesTree() bool {
 func (a fileArgs) below(name, kind string) fileArgs {
 	one := fileArgs{
 		Path: path.Join(a.Path, name), State: kind, Owner: a.Owner, Group: a.Group,
-		Backup: a.Backup, Force: a.Force, AllowLost: a.AllowLost, AllowInUse: a.AllowInUse,
+		Backup: a.Backup, Force: a.Force, AllowLost: a.AllowLost, AllowInUse: a.AllowInUse, Overwrite: a.Overwrite,
 	}
 	switch kind {
 	case "directory":
@@ -72,6 +73,7 @@ func (a fileArgs) readSource() (entries []*treeEntry, err error) {
 			e.args = a.below(name, "directory")
 		case info.Mode().IsRegular():
 			e.args = a.below(name, "file")
+			e.args.Source = schema.Path(local)
 			e.executable = info.Mode()&0o100 != 0
 			e.want, err = localContent(local)
 		case info.Mode()&fs.ModeSymlink != 0:
@@ -103,6 +105,19 @@ func (a fileArgs) planCopy(ctx context.Context, t module.Target, logins *login.G
 	if err := inspectEntries(ctx, t, root, entries); err != nil {
 		return nil, fmt.Errorf("cannot inspect %s: %w", a.Path, err)
 	}
+	for _, e := range entries {
+		e.args.claim(t, e.have.path, e.want)
+	}
+	changes, err := planEntries(ctx, t, logins, top.Path, root, entries)
+	if err != nil {
+		return nil, err
+	}
+	return append(all, changes...), nil
+}
+
+// planEntries plans the paths below the directory dir, whose state is root.
+func planEntries(ctx context.Context, t module.Target, logins *login.Guard, dir string, root state, entries []*treeEntry,
+) (all []module.Change, _ error) {
 	batcher := &treeBatcher{root: root.path, enter: "write_in"}
 	for _, e := range entries {
 		changes, err := e.plan(ctx, t, logins, batcher)
@@ -110,7 +125,7 @@ func (a fileArgs) planCopy(ctx context.Context, t module.Target, logins *login.G
 			return nil, err
 		}
 		if len(changes) > 0 && changes[0].Predicted != "" { // a plan lists each different reason
-			changes[0].Predicted = "an earlier task may change the contents of " + top.Path
+			changes[0].Predicted = "an earlier task may change the contents of " + dir
 		}
 		all = append(all, changes...)
 	}
@@ -214,13 +229,15 @@ func (e *treeEntry) plan(ctx context.Context, t module.Target, logins *login.Gua
 		return nil, err
 	}
 	inCluster := onPmxcfs(e.have.path)
-	if inCluster && (a.State == "link" || a.Mode != 0 || a.Owner+a.Group != "") {
+	if inCluster && (a.State == "link" || a.Mode != "" || a.Owner+a.Group != "") {
 		return nil, fmt.Errorf("%s is in /etc/pve, which supports no links, modes or owners", a.Path)
 	}
-	a.claim(t, e.have.path, e.want)
-	if e.executable && !inCluster && e.have.afterPlanned(t, a.Path).kind != "file" {
-		a.Mode = cmp.Or(a.Mode, 0o755)
+	planned := e.have.afterPlanned(t, a.Path)
+	if e.executable && !inCluster && planned.kind != "file" {
+		a.Mode = cmp.Or(a.Mode, "0755")
+		planned = state{kind: "file", mode: 0o755}
 	}
+	a.Mode = a.modeFor(planned, e.want)
 	a.Parents = true // an earlier change of this task makes the directory
 	changes, err := a.planPath(ctx, t, logins, e.have, e.want)
 	if err != nil || len(changes) == 0 {

@@ -51,6 +51,12 @@ func (a fileArgs) planRemoval(ctx context.Context, t module.Target, logins *logi
 	if err != nil {
 		return nil, err
 	}
+	if len(states) > treeLimit {
+		return nil, &module.Refusal{
+			Host: t.Host().Name, Gate: removalOfTree(a.Path), Saw: fmt.Sprintf("the directory contains %d paths", len(states)),
+			Want: fmt.Sprintf("at most %d paths, because the plan lists every path", treeLimit), Fix: "remove the directory with a \"command\" task",
+		}
+	}
 	names := append([]string{"."}, slices.SortedFunc(maps.Keys(states), byDirectory)...)
 	states["."] = root
 	batcher := &treeBatcher{root: root.path, enter: "visit"}
@@ -71,12 +77,6 @@ func (a fileArgs) foreseeTree(ctx context.Context, t module.Target, now, root st
 	if now.kind == "directory" {
 		if states, err = readTree(ctx, t, now.path); err != nil {
 			return nil, err
-		}
-	}
-	if len(states) > treeLimit {
-		return nil, &module.Refusal{
-			Host: t.Host().Name, Gate: removalOfTree(a.Path), Saw: fmt.Sprintf("the directory contains %d paths", len(states)),
-			Want: fmt.Sprintf("at most %d paths, because the plan lists every path", treeLimit), Fix: "remove the directory with a \"command\" task",
 		}
 	}
 	for c := range forecast.Touching(t, root.path) {

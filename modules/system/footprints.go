@@ -50,14 +50,17 @@ func (a fileArgs) Footprint() traits.Footprint {
 	if a.State == "absent" && a.Path != "" {
 		f.Deletion = "remove " + a.Path
 	}
-	if a.Recursive && a.Path != "" {
+	if a.Recursive && a.State != "directory" && a.Path != "" {
 		f.Deletion = removalOfTree(a.Path)
 	}
 	copies := a.copiesTree()
 	if copies || a.Recursive {
 		f.ReadPaths = []string{cleanPath(a.Path), cleanPath(a.Path) + "/"}
 	}
-	if copies { // as with a link, an update may change any path below, and may bring directories
+	if a.RemoteSource != "" {
+		f.ReadPaths = []string{cleanPath(a.Path), a.RemoteSource}
+	}
+	if copies || (a.Recursive && a.State == "directory") { // as with a link, an update may change any path below, and may bring directories
 		f.Link = true
 		f.Parents = true
 	}
@@ -141,6 +144,9 @@ var unitPaths = []string{"/etc/systemd/", "/run/systemd/", "/lib/systemd/", "/us
 // Footprint implements traits.Footprinter.
 func (a packageArgs) Footprint() traits.Footprint {
 	f := onApt()
+	if a.Deb != "" {
+		f.ReadPaths = append(f.ReadPaths, a.Deb)
+	}
 	if a.State == "absent" && len(a.Names) > 0 {
 		f.Deletion = "remove the packages " + strings.Join(a.Names, ", ")
 	}

@@ -37,10 +37,10 @@ func (g guards) validate() error {
 // proving reports whether a guard can tell after the run that it was done.
 func (g guards) proving() bool { return g.Creates != "" || g.Removes != "" || g.Unless != "" }
 
-// workplace is the directory and the environment of a task. Both may be empty.
+// workplace is the directory, the environment and the user of a task. Each may be empty.
 type workplace struct {
-	dir string
-	env map[string]string
+	dir, user string
+	env       map[string]string
 }
 
 // shell is a guard's shell text in the workplace. If the directory is missing, the text runs in the login directory.
@@ -49,7 +49,7 @@ func (w workplace) shell(text string) transport.Command {
 	if w.dir != "" {
 		c.Script, c.Argv = "cd \"$1\" 2>/dev/null; shift\n"+text, []string{w.dir}
 	}
-	return c
+	return w.asUser(c)
 }
 
 // findMatch succeeds if the path $1 exists, or a match of the pattern $2. An empty IFS keeps the pattern in one piece.
@@ -104,7 +104,7 @@ func (g guards) reads(w workplace) []transport.Command {
 		cs = append(cs, one.read)
 	}
 	if g.needsDir(w) {
-		cs = append(cs, transport.Command{Script: `cd "$1"`, Argv: []string{w.dir}})
+		cs = append(cs, w.asUser(transport.Command{Script: `cd "$1"`, Argv: []string{w.dir}}))
 	}
 	return cs
 }
@@ -160,9 +160,12 @@ func (g guards) due(ctx context.Context, t module.Target, w workplace) (due bool
 			due = false
 		}
 	}
-	switch {
-	case !due:
+	if !due {
 		return false, "", nil
+	}
+	switch coming, err := w.needUser(ctx, t); {
+	case err != nil || coming != "":
+		return err == nil, coming, err
 	case noDir:
 		return dueWithoutDir(t, w.dir, closedElsewhere)
 	}

@@ -55,41 +55,80 @@ func (a lineArgs) validateReplace(errs *problems) {
 }
 
 // replaceAll replaces every match in a text. It leaves a guest's snapshots and pending changes alone.
-func (a lineArgs) replaceAll(text string) string {
+func (a lineArgs) replaceAll(text string, replace func(re *regexp.Regexp, text, template string) string) string {
 	re := regexp.MustCompile("(?m)" + a.Match)
 	template, _ := expansion(re, a.Replace.Reveal())
 	if at := firstSection.Compiled().FindStringIndex(text); at != nil && guestConfig.MatchString(a.Path) {
-		return re.ReplaceAllString(text[:at[0]], template) + text[at[0]:]
+		return replace(re, text[:at[0]], template) + text[at[0]:]
 	}
 	if lineEnd(text) == "\n" || namesReturn.MatchString(a.Match+" "+a.Replace.Reveal()) {
-		return re.ReplaceAllString(text, template)
+		return replace(re, text, template)
 	}
-	text = re.ReplaceAllString(strings.ReplaceAll(text, "\r\n", "\n"), template)
+	text = replace(re, strings.ReplaceAll(text, "\r\n", "\n"), template)
 	return strings.ReplaceAll(text, "\n", "\r\n")
 }
 
+// replaceUnlessInserted is ReplaceAllString, but skips a match where it would only insert a text next to the same text.
+func replaceUnlessInserted(re *regexp.Regexp, text, template string) string {
+	var out strings.Builder
+	done := 0
+	for _, at := range re.FindAllStringSubmatchIndex(text, -1) {
+		old, replaced := text[at[0]:at[1]], string(re.ExpandString(nil, template, text, at))
+		same := 0
+		for same < min(len(old), len(replaced)) && old[same] == replaced[same] {
+			same++
+		}
+		inserted, onlyInserts := strings.CutSuffix(replaced[same:], old[same:])
+		before, after := text[:at[0]+same], text[at[0]+same:]
+		if onlyInserts && (strings.HasSuffix(before, inserted) || strings.HasPrefix(after, inserted)) {
+			continue
+		}
+		out.WriteString(text[done:at[0]] + replaced)
+		done = at[1]
+	}
+	return out.String() + text[done:]
+}
+
+func isConditional(t module.Target) bool {
+	task, knows := t.(interface{ HasCondition() bool })
+	return knows && task.HasCondition()
+}
+
+// replaced is the new text, and whether a second replacement would keep it. A task with a condition may insert text
+// that its expression matches again. Even then, neither a resume nor another node that shares the file may insert it twice.
+func (a lineArgs) replaced(text string, conditional bool) (once string, stable bool) {
+	once = a.replaceAll(text, (*regexp.Regexp).ReplaceAllString)
+	stable = len(once) > compareLimit || a.replaceAll(once, (*regexp.Regexp).ReplaceAllString) == once // settled reports the size
+	if stable || !conditional {
+		return once, stable
+	}
+	once = a.replaceAll(text, replaceUnlessInserted)
+	return once, a.replaceAll(once, replaceUnlessInserted) == once
+}
+
 // replacement is the edit of a task with replace.
-func (a lineArgs) replacement(host string) edit {
+func (a lineArgs) replacement(host string, conditional bool) edit {
 	e := edit{path: a.Path, summary: "replace text in " + a.Path, secret: a.Replace.Sensitive(), validate: placeholder.Replace(a.Validator)}
 	e.change = func(text string) (string, error) {
-		once := a.replaceAll(text)
-		if len(once) > compareLimit || a.replaceAll(once) == once { // settled reports the size
+		if once, stable := a.replaced(text, conditional); stable {
 			return once, nil
 		}
 		return "", textRefusal{&module.Refusal{
 			Host: host, Gate: e.summary, Saw: "the regular expression also matches the new text, so the next run would change the file again",
-			Fix: "narrow the regular expression, for example with ^ and $",
+			Fix: "narrow the regular expression, for example with ^ and $. To insert text at one place of each match, " +
+				"give the task a \"when\" condition that checks whether the text is missing",
 		}}
 	}
 	return e
 }
 
 // claimReplacement contradicts a content, line or block that the task would edit.
-func (a lineArgs) claimReplacement(o claim.Object) {
+func (a lineArgs) claimReplacement(o claim.Object, conditional bool) {
 	const part = "a replacement"
 	o.Hidden = true
 	o.Part("content", part, a.Match+"\n"+a.Replace.Reveal(), func(by claim.Claim) bool {
-		return by.Part != part && by.Value != "" && a.replaceAll(by.Value) != by.Value
+		edited, _ := a.replaced(by.Value, conditional)
+		return by.Part != part && by.Value != "" && edited != by.Value
 	})
 }
 

@@ -7,12 +7,14 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"path"
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/claim"
+	"github.com/pxrun/pxrun/internal/plan/depends"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/modules/internal/apt"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -23,7 +25,8 @@ import (
 var packageDoc string
 
 type packageArgs struct {
-	Names       []string `hcl:"names" doc:"The Debian packages, without version or architecture." min:"1" example:"[\"chrony\"]"`
+	Names       []string `hcl:"names,optional" doc:"The Debian packages, without version or architecture. Set either \"names\" or \"deb\"." min:"1" example:"[\"chrony\"]"`
+	Deb         string   `hcl:"deb,optional" json:",omitzero" doc:"The absolute path of a .deb file on the host. apt installs the package with its dependencies."`
 	State       string   `hcl:"state,optional" doc:"The desired state. \"present\" installs missing packages. \"latest\" also upgrades the packages to the newest available version. \"absent\" removes the packages." default:"present" oneof:"present latest absent"`
 	Purge       bool     `hcl:"purge,optional" doc:"With state = \"absent\", also delete the packages' configuration files. If a listed package was already removed, its remaining configuration files are deleted too." default:"false"`
 	UpdateCache bool     `hcl:"update_cache,optional" doc:"Refresh the package lists before an installation, if they are more than an hour old or the repositories in /etc/apt have changed." default:"true"`
@@ -49,7 +52,13 @@ var packageName = lazy.Compile(`^[a-z0-9][a-z0-9+.-]+$`)
 
 // Validate checks what the tags can't say.
 func (a packageArgs) Validate() error {
-	var errs []error
+	var errs problems
+	errs.add((len(a.Names) == 0) == (a.Deb == ""), "names", "set either names or deb")
+	if a.Deb != "" {
+		errs.add(!plainPath(a.Deb) || path.Ext(a.Deb) != ".deb", "deb",
+			"must be an absolute path on the host that ends in .deb; upload or download the file with an earlier task")
+		errs.add(a.State != apt.Present, "deb", `requires state = "present"; to remove the package, use the argument "names"`)
+	}
 	for i, name := range a.Names {
 		at := fmt.Sprintf("names[%d]", i)
 		if !packageName.MatchString(name) {
@@ -92,13 +101,25 @@ func newPackage() module.Module {
 		Name: "package", Summary: "Install or remove Debian packages", Doc: packageDoc, Risk: module.RiskDisruptive,
 		ExplicitFacts: true,
 	}, module.Funcs[packageArgs, packageResult]{
-		Probes: func(t module.Target, a packageArgs) []module.Probe { return probesOf(t, a.request().Probe()) },
-		Plan:   planPackage,
-		Read:   readPackage,
+		Probes: func(t module.Target, a packageArgs) []module.Probe {
+			if a.Deb != "" { // the name is not known yet
+				return nil
+			}
+			return probesOf(t, a.request().Probe())
+		},
+		Plan: planPackage,
+		Read: readPackage,
 	})
 }
 
 func planPackage(ctx context.Context, t module.Target, a packageArgs) ([]module.Change, error) {
+	a, err := a.resolveDeb(ctx, t)
+	if depends.IsLater(err) {
+		return a.predictDeb(t.Host().Name, err), nil
+	}
+	if err != nil {
+		return nil, err
+	}
 	r := a.request()
 	for _, name := range a.Names {
 		claimed := claim.OnHost(t, "package "+name)
@@ -108,6 +129,9 @@ func planPackage(ctx context.Context, t module.Target, a packageArgs) ([]module.
 		}
 	}
 	r.Judge = func(ctx context.Context, t module.Target, gate string, e apt.Effects) error {
+		if err := a.refuseOldDeb(t.Host().Name, gate, e); err != nil {
+			return err
+		}
 		return login.Packages(ctx, t, a.AllowLost, gate, e.Removes, slices.Collect(maps.Keys(e.Installs)))
 	}
 	changes, err := apt.Plan(ctx, t, t.Host().Name, r)
@@ -124,7 +148,7 @@ func (a packageArgs) request() apt.Request {
 			versions[name] = version
 		}
 	}
-	return apt.Request{Names: a.Names, Versions: versions, State: a.State, UpdateCache: a.UpdateCache, Purge: a.Purge}
+	return apt.Request{Names: a.Names, File: a.Deb, Versions: versions, State: a.State, UpdateCache: a.UpdateCache, Purge: a.Purge}
 }
 
 type packageResult struct {
@@ -132,6 +156,10 @@ type packageResult struct {
 }
 
 func readPackage(ctx context.Context, t module.Target, a packageArgs) (packageResult, error) {
+	a, err := a.resolveDeb(ctx, t)
+	if err != nil {
+		return packageResult{}, err
+	}
 	have, err := apt.Read(ctx, t, t.Host().Name, a.request())
 	if err != nil {
 		return packageResult{}, err

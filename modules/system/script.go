@@ -34,6 +34,7 @@ type scriptArgs struct {
 	Dir         string            `hcl:"dir,optional" doc:"The directory on the host in which the script runs (default: /). If you set a directory, conditions such as only_if also run there."`
 	OKExit      []int             `hcl:"ok_exit,optional" doc:"The exit statuses that mean success." default:"[0]" min:"1"`
 	Detach      bool              `hcl:"detach,optional" doc:"Run the script as a systemd unit. If the connection is lost, the script keeps running, and a later run can reconnect to the script." default:"false"`
+	User        string            `hcl:"user,optional" json:",omitzero" doc:"The user that runs the script, and the commands in unless and only_if (default: the user that runs all other tasks)."`
 	guards
 	conditions
 }
@@ -51,7 +52,7 @@ func (scriptArgs) Traits() traits.Traits {
 
 // Validate checks what the tags can't say.
 func (a scriptArgs) Validate() error {
-	errs := []error{a.guards.validate()}
+	errs := []error{a.guards.validate(), a.workplace().validateUser()}
 	if (a.Source == "") == !a.Content.Given() {
 		errs = append(errs, errors.New("set either source or content"))
 	}
@@ -87,15 +88,15 @@ func planScript(ctx context.Context, t module.Target, a scriptArgs) ([]module.Ch
 	host := t.Host().Name
 	return []module.Change{{
 		ID: host + "/run", Host: host, Summary: "run " + a.name(), Action: module.Run, Imperative: !a.proving(), Predicted: predicted,
-		Facts: []any{a.name(), map[string]any{"args": a.Args, "interpreter": public.Interpreter, "env": a.Env, "dir": a.Dir}},
+		Facts: []any{a.name(), a.workplace().withUser(map[string]any{"args": a.Args, "interpreter": public.Interpreter, "env": a.Env, "dir": a.Dir})},
 		Shown: public.shown(text), Impact: module.Impact{Opaque: true},
 		Apply: func(ctx context.Context, t module.Target) error {
-			return a.perform(ctx, t, a.command(text), a.name(), a.Detach, a.OKExit)
+			return a.perform(ctx, t, a.workplace().asUser(a.command(text)), a.name(), a.Detach, a.OKExit)
 		},
 	}}, nil
 }
 
-func (a scriptArgs) workplace() workplace { return workplace{dir: a.Dir, env: a.Env} }
+func (a scriptArgs) workplace() workplace { return workplace{dir: a.Dir, env: a.Env, user: a.User} }
 
 // withDefaults fills in the directory and the interpreter with which a script runs.
 func (a scriptArgs) withDefaults(script []byte) scriptArgs {
@@ -148,7 +149,7 @@ func (a scriptArgs) shown(script []byte) string {
 	if !slices.Equal(a.Interpreter, []string{"/bin/sh"}) {
 		how += " by " + transport.Words(a.Interpreter)
 	}
-	how += setting(strings.TrimSuffix(a.Dir, "/"), a.Env)
+	how += setting(a.User, strings.TrimSuffix(a.Dir, "/"), a.Env)
 	switch body := strings.TrimSpace(string(script)); {
 	case a.Content.Sensitive() && how == "":
 		return ""

@@ -28,7 +28,7 @@ func simulate(ctx context.Context, t module.Target, host string, w work) (Effect
 		return Effects{}, err
 	}
 	if err := Error(r, c); err != nil {
-		if len(w.versions) > 0 {
+		if len(w.versions) > 0 && w.file == "" {
 			err = fmt.Errorf("%w; list the available versions with: apt-cache madison %s", err, strings.Join(w.names, " "))
 		}
 		return Effects{}, err

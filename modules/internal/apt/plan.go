@@ -24,6 +24,8 @@ type Request struct {
 	State string   // Present, Latest or Absent
 	// Versions are the exact ones that some of the packages are to have, with Present.
 	Versions map[string]string
+	// File is a .deb file on the host to install from. Names and Versions then have only its package.
+	File string
 	// UpdateCache refreshes the lists first when something may have to be installed and they are old.
 	UpdateCache bool
 	// Purge, with Absent, deletes the configuration too, also of packages that were removed before.
@@ -117,6 +119,7 @@ type work struct {
 	verb    string // install, remove or purge
 	names   []string
 	unknown []string // those of the names that dpkg does not have
+	file    string
 	refresh bool
 	wanted  map[string]any
 	// versions are the exact ones that are asked for. replaces says that one takes the place of another.
@@ -126,13 +129,16 @@ type work struct {
 
 // words name the packages to apt.
 func (w work) words() []string {
+	if w.file != "" {
+		return []string{w.file}
+	}
 	return lists.Map(w.names, func(name string) string { return strings.TrimSuffix(name+"="+w.versions[name], "=") })
 }
 
 // decide compares. With state latest and old lists it can't know what the newest version is: refreshing is part of the
 // work then.
 func decide(have State, r Request) work {
-	w := work{verb: "install", wanted: map[string]any{}, versions: r.Versions}
+	w := work{verb: "install", wanted: map[string]any{}, versions: r.Versions, file: r.File}
 	if r.Purge {
 		w.verb = "purge"
 	} else if r.State == Absent {

@@ -247,6 +247,9 @@ func (h *Host) inside(name, dir string) bool {
 		within(path.Join(a.root, name[len(a.point):]), path.Join(b.root, dir[len(b.point):]))
 }
 
+// MountPoint returns the point of the mount that shows a resolved path.
+func (h *Host) MountPoint(name string) string { return h.mountOf(name).point }
+
 // mountOf returns the mount that shows a resolved path.
 func (h *Host) mountOf(name string) (found mount) {
 	for _, m := range h.mounts {
