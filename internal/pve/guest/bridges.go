@@ -9,13 +9,14 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/unread"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve"
 )
 
 // listBridges prints NAME/bridge for each Linux bridge, and NAME/brif/PORT for each of its ports, all on one line.
 // The bridges of Open vSwitch follow, if the kernel has its datapath.
-const listBridges = `sh -c 'cd /sys/class/net && echo */bridge */brif/*; [ ! -e ovs-system ] || ovs-vsctl --timeout=3 show; :'`
+const listBridges = `sh -c 'cd /sys/class/net && echo */bridge */brif/*; [ ! -e ovs-system ] || ovs-vsctl --timeout=3 show || echo "exit $?"'`
 
 // localPort matches the ports that do not lead off the node: those of guests and their firewalls, and dummies.
 var localPort = lazy.Compile(`^((tap|veth|fwln|fwpr)\d+[ip]|dummy)\d+$`)
@@ -33,10 +34,7 @@ func parsePrivateBridges(listing string, links []pve.Interface) map[string][]net
 		}
 	}
 	bridgeOf := map[string]string{} // of the node's own interfaces on Open vSwitch
-	for bridge, ports := range parseOVSBridges(ovs) {
-		if slices.ContainsFunc(ports, ovsPort.isUplink) {
-			continue
-		}
+	for bridge, ports := range withoutConnected(parseOVSBridges(ovs)) {
 		private[bridge] = nil
 		for _, port := range ports {
 			bridgeOf[port.name] = bridge
@@ -53,32 +51,6 @@ func parsePrivateBridges(listing string, links []pve.Interface) map[string][]net
 	return private
 }
 
-// ovsPort is an interface of an Open vSwitch bridge. An internal one belongs to the node itself.
-type ovsPort struct {
-	name     string
-	internal bool
-}
-
-func (p ovsPort) isUplink() bool { return !p.internal && !localPort.MatchString(p.name) }
-
-// parseOVSBridges reads the output of ovs-vsctl show.
-func parseOVSBridges(text string) map[string][]ovsPort {
-	bridges := map[string][]ovsPort{}
-	var bridge string
-	fields([]byte(text), " ", func(key, value string) {
-		value = strings.Trim(value, `"`)
-		switch ports := bridges[bridge]; {
-		case key == "Bridge":
-			bridge = value
-		case key == "Interface":
-			bridges[bridge] = append(ports, ovsPort{name: value})
-		case key == "type:" && len(ports) > 0:
-			ports[len(ports)-1].internal = value == "internal"
-		}
-	})
-	return bridges
-}
-
 // checkPrivateBridges keeps a running guest from moving to a bridge that has the same name, but is another network.
 func (d *decision) checkPrivateBridges(from, to *Node) {
 	if from == nil || d.o.Returning {
@@ -87,14 +59,20 @@ func (d *decision) checkPrivateBridges(from, to *Node) {
 	for _, card := range d.g.Cards {
 		_, here := from.privateBridges[card.Bridge]
 		_, there := to.privateBridges[card.Bridge]
-		if (!here && !there) || card.unplugged || !slices.Contains(to.Interfaces, card.Bridge) {
+		unlisted := cmp.Or(from.whyUnlisted(card.Bridge), to.whyUnlisted(card.Bridge))
+		connected := !here && !there && unlisted == ""
+		if connected || card.unplugged || !slices.Contains(to.Interfaces, card.Bridge) {
 			continue
 		}
 		own := strconv.Itoa(d.g.ID) + ":" + card.option
 		if slices.Contains(d.o.Ignore, card.option) || slices.Contains(d.o.Ignore, own) {
 			continue
 		}
-		if why := d.bridgeDifference(card.Bridge, from, to); why != "" {
+		if unlisted != "" {
+			r := d.no(StateUnknown, unlisted, "the ports of the bridge", "ovs-vsctl show",
+				"repair Open vSwitch. If it works, report the output: "+unread.ReportCommand)
+			r.Ignorable, r.Override = true, permit.List("ignore_options", own)
+		} else if why := d.bridgeDifference(card.Bridge, from, to); why != "" {
 			saw := fmt.Sprintf("a migration would put the guest on another network: the bridge %s %s", card.Bridge, why)
 			r := d.no(PrivateBridge, saw, "a bridge that connects the nodes", "ip link show master "+card.Bridge,
 				"connect "+card.Bridge+" between the nodes, for example with a VLAN or VXLAN")

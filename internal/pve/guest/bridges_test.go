@@ -69,3 +69,34 @@ func TestOpenVSwitchBridgesWithoutAnUplink(t *testing.T) {
 	links := []pve.Interface{{Name: "gateway", Addrs: []netip.Prefix{gateway}}}
 	require.Equal(t, map[string][]netip.Addr{"vmbr1": {gateway.Addr()}}, parsePrivateBridges(listing, links))
 }
+
+func TestAPatchPortConnectsOnlyToAConnectedBridge(t *testing.T) {
+	patch := func(name, peer string) string {
+		return "Interface " + name + "\ntype: patch\noptions: {peer=" + peer + "}\n"
+	}
+	chain := "\nBridge a\n" + patch("ab", "ba") + "Bridge b\n" + patch("ba", "ab") + patch("bc", `"c.b"`) + "Bridge c\n" + patch(`"c.b"`, "bc")
+	for rest, private := range map[string]int{
+		"":                                       3,
+		"Interface eno1\n":                       0,
+		"Interface eno1\nerror: \"no device\"\n": 3,
+		patch("cd", "missing") + "Bridge d\nInterface eno1\n": 3,
+	} {
+		require.Len(t, parsePrivateBridges(chain+rest, nil), private, rest)
+	}
+}
+
+func TestABridgeThatOpenVSwitchDoesNotListIsUnknown(t *testing.T) {
+	for listing, unknown := range map[string]bool{
+		"*/bridge\nexit 142\n":                                true,
+		"*/bridge\nSwitch vmbr0\nInterface eno1\n":            true,
+		"*/bridge\na warning\nBridge vmbr0\nInterface eno1\n": false,
+		"vmbr0/bridge vmbr0/brif/eno1\nexit 1\n":              false,
+	} {
+		for _, node := range []string{"pve1", "pve2"} {
+			g := vm("net0: virtio=BC:24:11:00:00:01,bridge=vmbr0")
+			s := cluster(g)
+			s.Nodes[node].ovs = parseOVSFailure(listing)
+			require.Equal(t, unknown, CanMove(s, g, "pve2", Options{}).Has(StateUnknown), listing)
+		}
+	}
+}

@@ -199,6 +199,7 @@ type Node struct {
 
 	// privateBridges are the bridges without an uplink, each with the node's addresses on it.
 	privateBridges map[string][]netip.Addr
+	ovs            ovsFailure
 
 	merged    int64           // bytes that KSM saves
 	signature string          // family and model number of the processors

@@ -153,6 +153,7 @@ func ParseNode(name string, answers frame.Answers) *Node {
 	})
 	links, _ := pve.ParseInterfaces(answers.Get("addresses").Text) // without them, speeds and MTUs are not known
 	n.privateBridges = parsePrivateBridges(string(answers.Text("bridges")), links)
+	n.ovs = parseOVSFailure(string(answers.Text("bridges")))
 	n.Speeds, n.MTUs = speeds(answers.Get("speeds").Text, links), map[string]int{}
 	for _, link := range links {
 		n.MTUs[link.Name] = link.MTU
