@@ -8,6 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/safefile"
+	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
@@ -41,7 +42,7 @@ func replaceRecordPath(node string) string { return "/etc/pve/priv/pxrun-replace
 // readIfThere prints the file $1 of pmxcfs, if it exists.
 const readIfThere = `# read a file of the cluster
 ls /etc/pve/priv >/dev/null || exit
-[ ! -e "$1" ] || cat "$1"`
+` + frame.ReadIfPresent
 
 func readClusterFile(ctx context.Context, t module.Target, from, path string) ([]byte, error) {
 	out, err := act(ctx, t, from, transport.Command{Script: readIfThere, Argv: []string{path}, Timeout: removeTimeout})

@@ -182,7 +182,8 @@ func planLocalDisk(ctx context.Context, t module.Target, a localDiskArgs) ([]mod
 
 // storagesBelow prints the paths of the storages in a folder.
 const storagesBelow = `# find the storages in a folder
-[ ! -e /etc/pve/storage.cfg ] || awk -v dir="$1/" '$1 == "path" && index($2 "/", dir) == 1 { print $2 }' /etc/pve/storage.cfg`
+` + frame.ReadFile + `
+! present /etc/pve/storage.cfg || awk -v dir="$1/" '$1 == "path" && index($2 "/", dir) == 1 { print $2 }' /etc/pve/storage.cfg`
 
 // checkPoolMount refuses a new ZFS pool whose mount point is taken. zpool create would notice only after the wipes.
 func checkPoolMount(ctx context.Context, t module.Target, a localDiskArgs) error {

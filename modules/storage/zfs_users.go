@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/inuse"
 	"github.com/pxrun/pxrun/modules/internal/keycopy"
@@ -38,7 +39,7 @@ func (x *transition) withdrawn(name string) bool {
 
 // storageUsers adds the storages that lose a guest's volume, or could not make a usable one any more.
 func (x *transition) storageUsers(ctx context.Context, names []string, users map[string]string) error {
-	text, err := x.ask(ctx, `[ -e /etc/pve/storage.cfg ] || exit 0; timeout 10 cat /etc/pve/storage.cfg`)
+	text, err := x.ask(ctx, frame.ReadFile+`present /etc/pve/storage.cfg || exit 0; timeout 10 cat /etc/pve/storage.cfg`)
 	storages, _ := config.ParseSections([]byte(text + "\n")) // Proxmox VE skips the same lines
 	for _, st := range storages {
 		pool, nodes := st.Values["pool"], config.SplitList(st.Values["nodes"])

@@ -3,11 +3,11 @@ conf=$([ "$kind" = lxc ] && echo lxc || echo qemu-server)
 case $kind in lxc) sid="ct:$2";; *) sid="vm:$2";; esac
 ended "pxrun-back-$2" || exit 1
 grep -qs '^lock: migrate' "/etc/pve/nodes/$4/$conf/$2.conf" && { echo "$2 is on its way from $4 to $3 still, or locked by a migration that has died" >&2; exit 1; }
-if [ -e "/etc/pve/nodes/$4/$conf/$2.conf" ]; then
+if present "/etc/pve/nodes/$4/$conf/$2.conf"; then
 	lost=$(revive "$sid" "$4" "$3" 2>&1) || echo "@caveat@$lost" # the ledger's undo fails for it
 	exit 0
 fi
-[ -e "/etc/pve/nodes/$3/$conf/$2.conf" ] || { echo "@caveat@$2 is no longer on $3, and is left where it is"; exit 0; }
+present "/etc/pve/nodes/$3/$conf/$2.conf" || { echo "@caveat@$2 is no longer on $3, and is left where it is"; exit 0; }
 grep -q '^lock:' "/etc/pve/nodes/$3/$conf/$2.conf" && { echo "$2 is locked" >&2; exit 1; }
 if [ "$kind" = lxc ]; then set -- "$@" --restart 1; else set -- "$@" --online 1 --with-local-disks 1; fi
 tool=$1 id=$2 from=$3 to=$4; shift 4
@@ -28,4 +28,4 @@ if ! lost=$(revive "$sid" "$to" "$from" 2>&1); then
 	echo "@caveat@$lost; it runs on $from again"
 	exit 0
 fi
-[ -e "/etc/pve/nodes/$to/$conf/$id.conf" ] || { echo "$id did not come back to $to" >&2; exit 1; }
+present "/etc/pve/nodes/$to/$conf/$id.conf" || { echo "$id did not come back to $to" >&2; exit 1; }

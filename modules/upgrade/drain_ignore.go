@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/members"
@@ -23,9 +24,10 @@ const quorateScript = `[ "$(timeout -k 1 10 stat -c %a /etc/pve/local)" = 755 ] 
 `
 
 // haStateScript defines ha_state, which prints the requested state of a resource (vm:100), or nothing if there is no such resource.
-const haStateScript = `ha_state() {
-	[ -e /etc/pve/ha/resources.cfg ] || return 0
-	section=$(sed -n "/^${1%:*}: *${1#*:} *\$/,/^\$/p" /etc/pve/ha/resources.cfg) || return 1
+const haStateScript = frame.ReadFile + `ha_state() {
+	present /etc/pve/ha/resources.cfg || return 0
+	resources=$(read_file /etc/pve/ha/resources.cfg) || return 1
+	section=$(printf '%s\n' "$resources" | sed -n "/^${1%:*}: *${1#*:} *\$/,/^\$/p") || return 1
 	[ -n "$section" ] || return 0
 	state=$(printf '%s\n' "$section" | sed -n 's/^[[:space:]]*state[[:space:]]*\([a-z]*\).*/\1/p')
 	echo "${state:-started}"

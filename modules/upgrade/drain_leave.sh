@@ -1,13 +1,17 @@
 node=$1
-look() { status=$(tr -d ' \n' </etc/pve/ha/manager_status) || exit 1; }
+look() {
+	status=$(read_file /etc/pve/ha/manager_status) || exit 1
+	status=$(printf %s "$status" | tr -d ' \n')
+}
+file_has() { present "$1" && read_file "$1" | grep -q "$2"; }
 has() { printf '%s\n' "$status" | grep -q "$1"; }
 asked() {
-	grep -q "maintenance.* $node\$" /etc/pve/ha/crm_commands 2>/dev/null && return 0
+	file_has /etc/pve/ha/crm_commands "maintenance.* $node\$" && return 0
 	look
 	has "\"node_request\":{.*\"$node\":{\"maintenance\":1}"
 }
 up() { grep -q "\"$node\": *{.*\"online\": *1" /etc/pve/.members; }
-lingers() { has "\"$node\":\"maintenance\"" || grep -qs '"mode" *: *"maintenance"' "/etc/pve/nodes/$node/lrm_status"; }
+lingers() { has "\"$node\":\"maintenance\"" || file_has "/etc/pve/nodes/$node/lrm_status" '"mode" *: *"maintenance"'; }
 moving() { printf '%s\n' "$status" | tr '}' '\n' | grep -E '"state":"(migrate|relocate)"' | grep -qE "\"(target|maintenance_node)\":\"$node\""; }
 if asked; then ha_manager crm-command node-maintenance disable "$node" || exit 1; fi
 i=0

@@ -18,7 +18,7 @@ within() {
 		sleep 2
 	done
 }
-service_has() { tr -d ' \n' </etc/pve/ha/manager_status | grep -q "\"$sid\":{[^}]*\"$1\":\"$2\""; }
+service_has() { read_file /etc/pve/ha/manager_status | tr -d ' \n' | grep -q "\"$sid\":{[^}]*\"$1\":\"$2\""; }
 rests_at_home() { service_has node "$home" && service_has state stopped; }
 ha_done() {
 	locate

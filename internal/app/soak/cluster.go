@@ -16,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/internal/pve/incident"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -110,7 +111,7 @@ func (c Cluster) Resolved(ctx context.Context, stored, found []incident.Incident
 
 // Stopped are the incidents at which an update of the cluster has stopped halfway.
 func (c Cluster) Stopped(ctx context.Context) ([]incident.Incident, error) {
-	r, err := c.Store.Run(ctx, transport.Command{Script: `[ ! -e "$1" ] || cat "$1"`, Argv: []string{health.UpdateFile}})
+	r, err := c.Store.Run(ctx, transport.Command{Script: frame.ReadIfPresent, Argv: []string{health.UpdateFile}})
 	if err != nil || len(r.Stdout) == 0 {
 		return nil, err
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 func TestAFileThatIsBeingReplacedIsReadAgain(t *testing.T) {
-	for _, command := range []string{"cat status", "grep new status", "sh -c 'grep new status'"} {
+	for _, command := range []string{"cat status", "grep new status", "sh -c 'grep new status'", "sh -c '" + frame.ReadIfPresent + "' sh status"} {
 		dir := t.TempDir()
 		require.NoError(t, os.WriteFile(filepath.Join(dir, "status.tmp.7"), []byte("new\n"), 0o600))
 		// The replacement ends during the first pause.

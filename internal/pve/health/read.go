@@ -61,7 +61,7 @@ var sharedReads = []frame.Read{
 	read("h_storage_time", `stat -c %Y /etc/pve/storage.cfg`),
 	guestsRead,
 	updateRead,
-	read("h_lease", `sh -c 'if [ -e /etc/pve/priv/pxrun-lease.json ]; then cat /etc/pve/priv/pxrun-lease.json; fi'`),
+	read("h_lease", `sh -c '`+frame.ReadIfPresent+`' sh /etc/pve/priv/pxrun-lease.json`),
 	read("h_mons", `grep "^\[mon\." /etc/pve/ceph.conf`),
 }
 

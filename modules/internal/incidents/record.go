@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/safefile"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/reasons"
+	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/internal/pve/incident"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -88,7 +89,7 @@ func names(all []incident.Incident) []string {
 
 // load gives nil if there is no record.
 func load(ctx context.Context, t module.Target) (*record, error) {
-	text, err := onQuorateNode(ctx, t, transport.Command{Script: `[ ! -e "$1" ] || cat "$1"`})
+	text, err := onQuorateNode(ctx, t, transport.Command{Script: frame.ReadIfPresent})
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", file, err)
 	}

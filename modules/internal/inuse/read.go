@@ -38,7 +38,8 @@ func pathReads() []frame.Read {
 		{Name: "accounts", Seconds: readSeconds, Command: "getent passwd"},
 		grepAll("tables", `^\s*[^#[:space:]]`, "/etc/fstab /etc/crypttab /proc/swaps /sys/block/loop*/loop/backing_file"),
 		grepAll("units", `^\s*(What|Where)\s*=`, "/etc/systemd/system/*.mount /etc/systemd/system/*.swap /run/systemd/system/*.mount"),
-		{Name: "storages", Seconds: readSeconds, Pmxcfs: true, Command: `sh -c 'if [ -r /etc/pve/storage.cfg ]; then cat /etc/pve/storage.cfg; ` +
+		{Name: "storages", Seconds: readSeconds, Pmxcfs: true, Command: `sh -c '` + frame.ReadFile +
+			`if present /etc/pve/storage.cfg && [ -r /etc/pve/storage.cfg ]; then read_file /etc/pve/storage.cfg; ` +
 			`elif { [ -d /etc/pve ] || [ -d /var/lib/pve-cluster ]; } && ! mountpoint -q /etc/pve; then ` +
 			`echo "/etc/pve is not mounted"; exit 1; fi'`},
 		guests,
