@@ -252,3 +252,13 @@ func TestANodeThatHasFailedIsNotCountedOn(t *testing.T) {
 		require.ErrorContains(t, err, "1 of 3 votes remain without pve2, pve3, and 2 are needed")
 	})
 }
+
+func TestANodeWithUnreadOutputIsNotCalledUnreachable(t *testing.T) {
+	onDrainLab(t, func(t *testing.T, tgt *labkit.Target) {
+		addGuest(t, tgt, "pve2", onSAN(100))
+		tgt.Must("pve2", `mkdir -p /usr/local/sbin && cd /usr/local/sbin && printf '#!/bin/sh\necho a new format\n' >ip && chmod 755 ip`)
+		refusals := blockRefusals(t, tgt, drainArgs{})
+		require.Len(t, refusals, 1)
+		require.Equal(t, "read:pve2:ip+essential", refusals[0].Problem)
+	})
+}

@@ -3,6 +3,7 @@ package upgrade
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -16,6 +17,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/zclconf/go-cty/cty"
 )
 
@@ -66,6 +68,10 @@ func (d drainer) roll(ctx context.Context, t module.Target, r module.Roll) (modu
 	if !r.Planning && len(clean) > 0 {
 		// They take nothing away, and give back what the others need.
 		c.Next, c.Why = clean[:1], ""
+		return c, nil
+	}
+	if unread := w.refuseUnread(r); r.Planning && len(p.Blocks) > 0 && len(unread) > 0 {
+		c.Refusals = unread // the blocks would call these nodes unreachable
 		return c, nil
 	}
 	blocks := p.Blocks
@@ -348,4 +354,18 @@ func showingOf(p rolling.Proof) *module.Showing {
 		s.Tables = append(s.Tables, table)
 	}
 	return s
+}
+
+// refuseUnread refuses the nodes of a block whose guests are unknown because of unread output.
+func (w *world) refuseUnread(r module.Roll) (refusals module.Refusals) {
+	for _, h := range r.Hosts {
+		n := w.Nodes[h.Name]
+		if n == nil {
+			continue
+		}
+		if refusal, ok := errors.AsType[*module.Refusal](gates.RefuseUnread(h.Name, n.Err)); ok {
+			refusals = append(refusals, refusal)
+		}
+	}
+	return refusals
 }

@@ -2,6 +2,7 @@
 package unread
 
 import (
+	"encoding/json"
 	"fmt"
 	"strings"
 )
@@ -24,6 +25,14 @@ type Error struct {
 func Output(program, text string) *Error {
 	line, _, _ := strings.Cut(strings.TrimSpace(text), "\n")
 	return &Error{Program: program, Line: strings.TrimSpace(line)}
+}
+
+// DecodeJSON decodes the output of a program, or returns an *Error.
+func DecodeJSON(program string, text []byte, into any) error {
+	if json.Unmarshal(text, into) != nil {
+		return Output(program, string(text))
+	}
+	return nil
 }
 
 // Summary is the message without the advice.

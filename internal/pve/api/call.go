@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/base/unread"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
@@ -114,9 +115,19 @@ func (c Call) Decode(r transport.Result, answer any) error {
 		return err
 	}
 	if err := json.Unmarshal(data, answer); err != nil {
-		return fmt.Errorf("%s: unexpected response: %w", c, err)
+		return c.NotUnderstood(data, err)
 	}
 	return nil
+}
+
+// NotUnderstood is the error for a response that could not be decoded. JSON and the response to a write may contain a
+// secret, such as a new token, so the decoder's message takes their place.
+func (c Call) NotUnderstood(data []byte, cause error) error {
+	line := c.mask(string(data))
+	if c.Method != http.MethodGet || strings.Contains(line, `"`) {
+		line = cause.Error()
+	}
+	return unread.Output(c.String(), line)
 }
 
 // Error is a call that Proxmox VE has refused.

@@ -1,10 +1,11 @@
 package ceph
 
 import (
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/base/unread"
 )
 
 // OSD is an object storage daemon as the cluster knows it.
@@ -93,8 +94,8 @@ func ParseDump(text []byte) (*OSDMap, error) {
 		Pools    []rawPool          `json:"pools"`
 		Profiles map[string]Profile `json:"erasure_code_profiles"`
 	}
-	if err := json.Unmarshal(text, &raw); err != nil {
-		return nil, fmt.Errorf("ceph osd dump: %w", err)
+	if err := unread.DecodeJSON("ceph osd dump -f json", text, &raw); err != nil {
+		return nil, err
 	}
 	m := &OSDMap{NodeFlags: raw.NodeFlags, ClassFlags: raw.ClassFlags, Profiles: raw.Profiles, Flags: raw.FlagsSet}
 	if raw.FlagsSet == nil {
@@ -163,8 +164,8 @@ func (m *OSDMap) addTree(text []byte) error {
 			Weight   float64 `json:"crush_weight"`
 		} `json:"nodes"`
 	}
-	if err := json.Unmarshal(text, &raw); err != nil {
-		return fmt.Errorf("ceph osd tree: %w", err)
+	if err := unread.DecodeJSON("ceph osd tree -f json", text, &raw); err != nil {
+		return err
 	}
 	parents, kinds, names := map[int]int{}, map[int]string{}, map[int]string{}
 	for _, n := range raw.Nodes {
@@ -266,8 +267,8 @@ func (m *OSDMap) addMetadata(text []byte) error {
 		Host      string `json:"hostname"`
 		DeviceIDs string `json:"device_ids"`
 	}
-	if err := json.Unmarshal(text, &raw); err != nil {
-		return fmt.Errorf("ceph osd metadata: %w", err)
+	if err := unread.DecodeJSON("ceph osd metadata -f json", text, &raw); err != nil {
+		return err
 	}
 	for _, r := range raw {
 		i := slices.IndexFunc(m.OSDs, func(o OSD) bool { return o.ID == r.ID })

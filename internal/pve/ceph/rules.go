@@ -1,10 +1,11 @@
 package ceph
 
 import (
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/base/unread"
 )
 
 // Rule is a CRUSH rule.
@@ -41,8 +42,8 @@ func ParseRules(text []byte) ([]Rule, error) {
 			Num  int    `json:"num"`
 		} `json:"steps"`
 	}
-	if err := json.Unmarshal(text, &raw); err != nil {
-		return nil, fmt.Errorf("ceph osd crush rule dump: %w", err)
+	if err := unread.DecodeJSON("ceph osd crush rule dump -f json", text, &raw); err != nil {
+		return nil, err
 	}
 	rules := make([]Rule, 0, len(raw))
 	for _, r := range raw {
@@ -77,8 +78,8 @@ func (f Filesystem) Pools() []string { return append([]string{f.Metadata}, f.Dat
 // ParseFilesystems reads the output of ceph fs ls -f json.
 func ParseFilesystems(text []byte) ([]Filesystem, error) {
 	var list []Filesystem
-	if err := json.Unmarshal(text, &list); err != nil {
-		return nil, fmt.Errorf("ceph fs ls: %w", err)
+	if err := unread.DecodeJSON("ceph fs ls -f json", text, &list); err != nil {
+		return nil, err
 	}
 	slices.SortFunc(list, func(a, b Filesystem) int { return strings.Compare(a.Name, b.Name) })
 	return list, nil

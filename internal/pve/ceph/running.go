@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/unread"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
@@ -113,7 +114,7 @@ func (a *answerReader) decode(name string, into any) {
 		// Some answers span lines whatever the format.
 		start := max(0, strings.Index(body, "\n"+string(JSONOf(body))))
 		if err := json.NewDecoder(strings.NewReader(body[start:])).Decode(into); err != nil {
-			a.err = fmt.Errorf("ceph: invalid output of query %q: %w", name, err)
+			a.err = fmt.Errorf("query %q: %w", name, unread.Output("ceph", body[start:]))
 		}
 	}
 }

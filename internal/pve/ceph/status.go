@@ -2,12 +2,12 @@ package ceph
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/base/unread"
 )
 
 // Status is what ceph -s says.
@@ -71,11 +71,11 @@ type PGState struct {
 // ParseStatus reads the output of ceph -s -f json.
 func ParseStatus(text []byte) (*Status, error) {
 	var s Status
-	if err := json.Unmarshal(text, &s); err != nil {
-		return nil, fmt.Errorf("ceph -s: %w", err)
+	if err := unread.DecodeJSON("ceph -s -f json", text, &s); err != nil {
+		return nil, err
 	}
 	if s.Health.Status == "" {
-		return nil, fmt.Errorf("ceph -s: the output has no health status")
+		return nil, unread.Output("ceph -s -f json", string(text))
 	}
 	return &s, nil
 }
@@ -173,8 +173,11 @@ func MonNames(text []byte) ([]string, error) {
 			Name string `json:"name"`
 		} `json:"mons"`
 	}
-	if err := json.Unmarshal(text, &raw); err != nil {
-		return nil, fmt.Errorf("ceph mon dump: %w", err)
+	if err := unread.DecodeJSON("ceph mon dump -f json", text, &raw); err != nil {
+		return nil, err
+	}
+	if raw.Mons == nil {
+		return nil, unread.Output("ceph mon dump -f json", string(text))
 	}
 	names := make([]string, len(raw.Mons))
 	for i, m := range raw.Mons {

@@ -1,10 +1,33 @@
 package forms
 
+import "github.com/pxrun/pxrun/internal/base/unread"
+
 const (
+	cephHealth       = "health.status=HEALTH_OK|HEALTH_WARN|HEALTH_ERR"
 	deviceStates     = `(ONLINE|DEGRADED|FAULTED|OFFLINE|REMOVED|UNAVAIL|SUSPENDED|SPLIT|AVAIL|INUSE)\b`
 	replicationState = "/var/lib/pve-manager/pve-replication-state.json"
 	ofCeph           = "ceph_unavailable: unverified:"
 )
+
+// CephGate judges the answers on which the gates decide. They are not read in a frame.
+func CephGate(status, dump, tree, metadata string) error {
+	for _, answer := range []struct {
+		program, text string
+		shape         shape
+	}{
+		{"ceph -s -f json", status, document(cephHealth, "pgmap.num_pgs=#", "pgmap.pgs_by_state?.*.state_name")},
+		{"ceph osd dump -f json", dump, osdDump()},
+		{"ceph osd tree -f json", tree, document("nodes.*.id=#", "nodes.*.type")},
+		{"ceph osd metadata -f json", metadata, document("*.id=#")},
+	} {
+		if _, unknown := answer.shape(answer.text); unknown != "" {
+			return unread.Output(answer.program, unknown)
+		}
+	}
+	return nil
+}
+
+func osdDump() shape { return document("osds.*.osd=#", "osds.*.up=0|1", "osds.*.in=0|1") }
 
 // storageForms are those of disks, storages and Ceph.
 func storageForms() []form {
@@ -12,9 +35,8 @@ func storageForms() []form {
 		where(`^\s+\S+ +\S+ +\d+ +\d+ +\d+(\s|$)`, `^\s+\S+ +`+deviceStates))
 	arrays := all(some(`^(Personalities|md\S+) :`), where(`^md`, `^md\S+ : (active|inactive|broken)\b`), where(`\[\d+/\d+\]`, `\] \[[U_]+\]`))
 	storages := all(some(`^\S+ +\S+ +(active|inactive|disabled) +\d+ +\d`), where(`^\S+ +\S+ +\S+ +\d+ +\d+ +\d`, `^\S+ +\S+ +(active|inactive|disabled) `))
-	const health = "health.status=HEALTH_OK|HEALTH_WARN|HEALTH_ERR"
-	status := document(health, "osdmap.num_osds=#", "osdmap.num_up_osds=#", "pgmap.num_pgs=#", "pgmap.pgs_by_state?.*.state_name")
-	osds := document("osds.*.osd=#", "osds.*.up=0|1", "osds.*.in=0|1")
+	status := document(cephHealth, "osdmap.num_osds=#", "osdmap.num_up_osds=#", "pgmap.num_pgs=#", "pgmap.pgs_by_state?.*.state_name")
+	osds := osdDump()
 	question := func(name, program string, s shape) form {
 		return form{reads: "ceph+keyring", program: program, weight: Essential, shape: sections("#"+name+" 0", "#", s), hides: ofCeph}
 	}
@@ -32,7 +54,7 @@ func storageForms() []form {
 		{reads: "well_storages", program: "pvesm status", shape: storages, hides: "storage:unread"},
 		{reads: "h_replication i_replication", program: replicationState, shape: document("*.*.fail_count?=#")},
 		{reads: "replicating", program: replicationState, weight: Essential, shape: some(`^\s*\{`), hides: "unverified:"},
-		{reads: "h_ceph", program: "ceph -s -f json", weight: Essential, shape: before("#", document(health, "health.checks?.*")), hides: ofCeph},
+		{reads: "h_ceph", program: "ceph -s -f json", weight: Essential, shape: before("#", document(cephHealth, "health.checks?.*")), hides: ofCeph},
 		{reads: "h_ceph", program: "ceph versions", shape: sections("#versions", "#", some(`"ceph version \d`)), partial: true},
 		{reads: "h_ceph", program: "ceph osd dump -f json", weight: Minor, shape: sections("#osdmap", "#", osds), partial: true},
 		{reads: "boot_ceph", program: "ceph versions", shape: some(`"ceph version \d`)},

@@ -29,7 +29,7 @@ func systemForms() []form {
 		{reads: "i_boot_id", program: "/proc/sys/kernel/random/boot_id", weight: Essential, shape: value(`^[\w-]+$`)},
 		{
 			reads: "addr+id addresses+cpu", program: "ip -j addr", weight: Essential, shape: document("*.ifname", "*.addr_info?.*"),
-			hides: "read:addr hostname: inventory: link_setup: configuration:",
+			hides: "read:addr hostname: inventory: link_setup: links: configuration:",
 		},
 		{reads: "interfaces+cpu well_network", program: "/proc/net/dev", weight: Essential, shape: some(`^\s*\S+:( *\d|\s*$)`), hides: "unverified:network"},
 		{reads: "h_bonds", program: "/proc/net/bonding", shape: sections("@ ", "@ ", bond), hides: "bonds:unread"},

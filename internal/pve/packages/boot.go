@@ -117,6 +117,9 @@ func ParseBoot(frames frame.Answers) (Boot, error) {
 		if r.Name == "boot_needrestart" || r.Name == kernel.ChoiceRead.Name {
 			continue // an extra
 		}
+		if unknown := frames.NotUnderstood(); unknown.Has(r.Name) && unknown.Err() != nil {
+			return b, fmt.Errorf("cannot inspect the kernels: %w", unknown.Err())
+		}
 		if a.RC != 0 {
 			return b, fmt.Errorf("cannot inspect the kernels: reading %q failed: %s", r.Name, strings.TrimSpace(string(a.Text)))
 		}

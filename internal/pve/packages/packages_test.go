@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/unread"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/stretchr/testify/require"
@@ -52,6 +53,7 @@ func TestSimulations(t *testing.T) {
 			got, err := ParseSimulation(c.text)
 			if c.failure != "" {
 				require.ErrorContains(t, err, c.failure)
+				require.ErrorAs(t, err, new(*unread.Error))
 				return
 			}
 			require.NoError(t, err)

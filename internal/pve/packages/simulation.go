@@ -1,11 +1,14 @@
 package packages
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/base/unread"
 )
 
 // Change is a package that apt would install, bring to another version, or remove.
@@ -61,7 +64,10 @@ func ParseSimulation(text string) (Simulation, error) {
 	slices.SortFunc(s.Removes, byName)
 	slices.Sort(s.KeptBack)
 	s.KeptBack = slices.Compact(s.KeptBack)
-	return s, s.check(counted)
+	if err := s.check(counted); err != nil {
+		return s, fmt.Errorf("%w: %w", err, unread.Output("apt-get -s", cmp.Or(counted, text)))
+	}
+	return s, nil
 }
 
 // installLine reads one "Inst" line. What follows the closing parenthesis, such as "[]", says what is unmet meanwhile.

@@ -42,7 +42,7 @@ func (f Facts) ceph(o Options) []Verdict {
 		return nil
 	}
 	if c.Silence != "" {
-		return []Verdict{silent(c.Silence)}
+		return []Verdict{c.explainSilence(f.Node, silent(c.Silence))}
 	}
 	health, stop := f.CephHealth(o), f.cephStop(o)
 	busy := strings.Contains(c.OSDRefusal, "EBUSY") || strings.Contains(c.MonRefusal, "EBUSY") // as Ceph answers

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
+	"github.com/pxrun/pxrun/internal/pve/forms"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
@@ -16,8 +17,10 @@ import (
 type CephFacts struct {
 	// Silence is why nothing, or not all, is known; nothing else counts then.
 	Silence string
-	Status  *ceph.Status
-	Map     *ceph.OSDMap
+	// unread is the cause of Silence if Ceph has answered in an unknown form.
+	unread forms.List
+	Status *ceph.Status
+	Map    *ceph.OSDMap
 	// Mons are all monitors, in quorum or not. OSDs are those of each node, by where they truly run: their bucket in the CRUSH map may
 	// bear any name, and a node may have several. An OSD that never ran is known by its bucket alone.
 	Mons []string
@@ -134,6 +137,7 @@ func (r *reader) askCeph(ctx context.Context) {
 // askAny has the conversation on one host after the other, until Ceph answers.
 func askAny(ctx context.Context, t module.Target, hosts []string, ask func(transport.Conn) (CephFacts, bool, error)) CephFacts {
 	silence, tries := "no node has a connection to a monitor", 0
+	var unread forms.List
 	for _, host := range hosts {
 		conn, err := t.Conn(ctx, host)
 		if err != nil {
@@ -147,14 +151,14 @@ func askAny(ctx context.Context, t module.Target, hosts []string, ask func(trans
 		case c.Silence == "":
 			return c
 		default:
-			silence = c.Silence
+			silence, unread = c.Silence, c.unread
 			tries++
 		}
 		if tries == ceph.Tries {
 			break
 		}
 	}
-	return CephFacts{Silence: silence}
+	return CephFacts{Silence: silence, unread: unread}
 }
 
 // unused is the status of the question where the cluster has no Ceph.
@@ -180,7 +184,7 @@ func CephBears(ctx context.Context, t module.Target, from, node string) Verdict 
 		return converse(ctx, conn, []string{node}, nil, nil, false)
 	})
 	if c.Silence != "" {
-		return silent(c.Silence)
+		return c.explainSilence(node, silent(c.Silence))
 	}
 	return Facts{Node: node, Ceph: &c}.cephStop(Options{})
 }
@@ -220,8 +224,11 @@ func ParseCeph(out []byte, exit int) CephFacts {
 		}
 		return c
 	}
-	var err error
-	if c.Status, err = ceph.StatusOf([]byte(parts["status"])); err == nil {
+	err := forms.CephGate(parts["status"], parts["dump"], parts["tree"], parts["metadata"])
+	if err == nil {
+		c.Status, err = ceph.StatusOf([]byte(parts["status"]))
+	}
+	if err == nil {
 		c.Map, err = ceph.ParseDump(ceph.JSONOf(parts["dump"]))
 	}
 	if err == nil {
@@ -232,6 +239,7 @@ func ParseCeph(out []byte, exit int) CephFacts {
 	}
 	if err != nil {
 		c.Silence = "cannot parse Ceph's response: " + err.Error()
+		c.unread = forms.In(err)
 		return c
 	}
 	c.groupOSDs()

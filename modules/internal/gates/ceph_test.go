@@ -6,6 +6,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // A task on another node closes the gate if it restarts Ceph's daemons, and the noout that it has set is waited for.
@@ -48,5 +49,16 @@ func TestCephStopsWithItsOnlyNode(t *testing.T) {
 		f := cluster(row.nodes, 0, func(f *Facts) { f.Node, f.Ceph = "pve1", &c })
 		row.change(&f)
 		assert.Equal(t, row.open, f.cephStop(Options{}).OK, name)
+	}
+}
+
+func TestUnknownOutputOfCephClosesItsGate(t *testing.T) {
+	for _, question := range []string{"status", "dump", "tree", "metadata", "mons"} {
+		for _, answer := range []string{"a new format", `{"renamed":[]}`} {
+			c := ParseCeph([]byte(cephSays(func(p map[string]string) { p[question] = answer })), 0)
+			refusals := Judge(cluster(3, 0, func(f *Facts) { f.Ceph = &c }), Options{}).Refusals("pve2")
+			require.Len(t, refusals, 1, question)
+			require.Equal(t, "read:pve2:ceph+essential", refusals[0].Problem, question)
+		}
 	}
 }

@@ -39,3 +39,15 @@ func RefuseUnread(host string, err error) error {
 		Host: host, Gate: forms.Check, Saw: u.Saw(), Want: forms.Want, Look: u.Look(), Fix: forms.Remedy, Problem: u.Problem(host).Name(),
 	}
 }
+
+// explainSilence replaces the verdict on a silent Ceph if Ceph has answered in an unknown form. Not even a rollback
+// tolerates that, because this verdict stands for all of Ceph's gates.
+func (c CephFacts) explainSilence(node string, v Verdict) Verdict {
+	if len(c.unread) == 0 {
+		return v
+	}
+	u := c.unread[0]
+	problem := u.Problem(node)
+	problem.Repairable = false
+	return closed(v.Gate, u.Saw(), forms.Want, u.Look(), forms.Remedy).about(problem)
+}

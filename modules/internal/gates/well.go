@@ -429,7 +429,8 @@ func (w well) ceph() []Verdict {
 	const look = "ceph -s; ceph osd tree"
 	c := w.f.Ceph
 	if c.Silence != "" {
-		return []Verdict{closed(WellCeph, c.Silence, "a response from Ceph", look, "").about(ceph.UnavailableProblem())}
+		v := closed(WellCeph, c.Silence, "a response from Ceph", look, "").about(ceph.UnavailableProblem())
+		return []Verdict{c.explainSilence(w.f.Node, v)}
 	}
 	out := []Verdict{open(WellCeph, "monitors in quorum: "+strings.Join(c.Status.QuorumNames, ", "), "the node's monitor in quorum")}
 	for _, m := range append([]string{w.f.own()}, w.f.Mons...) {

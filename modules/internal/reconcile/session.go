@@ -66,7 +66,7 @@ func (s *Session) Get(ctx context.Context, path string, params url.Values, answe
 		})
 	if err == nil && len(data) > 0 {
 		if err = json.Unmarshal(data, answer); err != nil {
-			err = fmt.Errorf("%s: unexpected response: %w", call, err)
+			err = call.NotUnderstood(data, err)
 		}
 	}
 	if err != nil {
