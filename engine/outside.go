@@ -9,6 +9,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/legacy"
 	"github.com/pxrun/pxrun/internal/plan/outside"
 	"github.com/pxrun/pxrun/internal/plan/preview"
 )
@@ -74,7 +75,10 @@ func (t *target) Send(ctx context.Context, a outside.Action, send func(context.C
 }
 
 func outsideChange(host string, a outside.Action) module.Change {
-	return module.Change{ID: a.To + "/" + a.Name, Host: host, Action: module.Run, Summary: a.Summary, Imperative: true}
+	return module.Change{
+		ID: a.To + "/" + a.Name, Host: host, Action: module.Run, Summary: a.Summary, Imperative: true,
+		Facts: legacy.AddedFacts(a.Path),
+	}
 }
 
 // sendOut makes a change outside the hosts: first it is written down. It needs no lease, since a run may have to tell

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/legacy"
 )
 
 // planValues identifies what a plan does, whatever its wording.
@@ -59,7 +60,8 @@ func changeValuesDigest(c module.Change) string {
 	if c.Facts == nil { // a module of the site or of a third party may have a value only in its texts
 		return valueDigest(append(values, c.Before, c.After, nil, texts))
 	}
-	return valueDigest(append(values, withoutProse(c.Before, c.Prose), withoutProse(c.After, c.Prose), c.Facts))
+	keys := legacy.ProseKeys(c)
+	return valueDigest(append(values, withoutProse(c.Before, keys), withoutProse(c.After, keys), c.Facts))
 }
 
 // withoutProse copies Before or After, and empties the explanations under the given keys.

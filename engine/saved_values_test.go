@@ -7,6 +7,8 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/legacy"
+	"github.com/pxrun/pxrun/internal/plan/outside"
 	"github.com/pxrun/pxrun/internal/plan/reasons"
 	"github.com/stretchr/testify/require"
 )
@@ -72,4 +74,28 @@ func TestAnApprovalDoesNotCoverASecondPlanInAnyWording(t *testing.T) {
 		approval := approve(&Plan{Tasks: []TaskPlan{{Step: "t", Deferred: "any words", Code: code}}})
 		require.Equal(t, covered, approval.of("t", "a", "").Covers([]module.Change{{ID: "x"}}))
 	}
+}
+
+func TestAnExplanationIsComparedByItsValues(t *testing.T) {
+	released := func(how string) module.Change {
+		return module.Change{ID: "x", After: map[string]any{"node": "b", "how": how}, Facts: []any{}}
+	}
+	explained := func(how string, size int) module.Change {
+		c := released(how)
+		legacy.AddProse(&c, []string{"how"}, size)
+		return c
+	}
+	digest := changeValuesDigest(explained("live", 4))
+	require.Equal(t, digest, changeValuesDigest(explained("while it runs", 4)))
+	require.NotEqual(t, digest, changeValuesDigest(explained("live", 8)))
+	require.Equal(t, legacy.Facts(released("live")), legacy.Facts(explained("live", 4)))
+}
+
+func TestAnOutsideActionIsComparedByItsValues(t *testing.T) {
+	digest := func(name, path, summary string) string {
+		return changeValuesDigest(outsideChange("a", outside.Action{Name: name, Path: path, Summary: summary}))
+	}
+	require.Equal(t, digest("post", "", "send"), digest("post", "", "make"))
+	require.NotEqual(t, digest("post", "", "send"), digest("delete", "", "send"))
+	require.NotEqual(t, digest("report", "a", "save"), digest("report", "b", "save"))
 }

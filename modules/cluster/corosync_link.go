@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/plan/legacy"
 	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
@@ -201,6 +202,7 @@ func (v *linkView) change(w linkWork) module.Change {
 		Before: w.before, After: w.after, Intent: w.edit,
 		Apply: func(ctx context.Context, t module.Target) error { return applyLink(ctx, t, v.args, w) },
 	}
+	legacy.AddProse(&c, []string{"steps"})
 	switch w.kind {
 	case linkAdd:
 		c.Action, c.Risk = module.Create, module.RiskNone

@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/legacy"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/inventory"
@@ -225,6 +226,7 @@ func (j *joining) change(s joinStep) module.Change {
 		wanted, _ := j.wanted.Node(s.host)
 		resilience.Attach(&c, func(l *resilience.Layout) { l.AddNode(s.host, wanted.Votes) })
 		c.Facts = []any{j.cluster}
+		legacy.AddProse(&c, []string{"replaces", "reason"}, s.phase)
 		c.Apply = func(ctx context.Context, t module.Target) error { return run.join(ctx, t, s.host) }
 		keycopy.Guard(&c, keycopy.HostFolder, j.lostKeys[s.host]...)
 	case stepDeviceOff:

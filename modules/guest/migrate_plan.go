@@ -10,6 +10,8 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/legacy"
 	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/traits"
@@ -222,6 +224,8 @@ func (w *world) changes(steps []step, args migrateArgs, coming map[int]string) [
 				return s.mover(w.actor, args).Run(ctx, t)
 			},
 		}
+		notes := lists.Map(s.Notes, func(n guest.Reason) guest.Code { return n.Code })
+		legacy.AddProse(&c, []string{"how", "takes", "down"}, guest.FormatBytes(s.RAM), guest.FormatBytes(s.Disk), args.speed(), notes)
 		c.Impact.Migrations = []module.Moved{{Guest: g.String(), From: from, To: s.Target}}
 		for _, n := range s.Notes {
 			if n.Code == guest.PrivateBridge {
@@ -256,7 +260,7 @@ func (s step) place(speed guest.Speed) place {
 		p.Down = "about " + rough(down)
 	}
 	for _, n := range s.Notes {
-		if n.Code != guest.PrivateBridge { // saved plans compare How, and those of earlier releases lack this note
+		if n.Code != guest.PrivateBridge { // the saved plans of earlier releases compare How, and lack this note
 			p.How += "; " + n.Saw
 		}
 	}

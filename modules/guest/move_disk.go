@@ -12,6 +12,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/legacy"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/config"
@@ -247,6 +248,7 @@ func (w *world) diskChanges(g guest.Guest, v guest.Volume, args moveDiskArgs) []
 			return (&diskMover{actor: w.actor, guest: g, volume: v, args: args}).move(ctx, t)
 		},
 	}
+	legacy.AddProse(&move, []string{"source", "takes"}, args.DeleteSource || v.CloudInit, args.Bwlimit)
 	if running, _ := w.Runs(g); g.Kind != guest.CT || !running {
 		return []module.Change{move}
 	}

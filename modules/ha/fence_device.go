@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/legacy"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/inventory"
@@ -191,10 +192,12 @@ func (d device) cutChange(turns *turns, whose identity) module.Change {
 	if !whose.proved {
 		after["proved"] = fmt.Sprintf("no (%s); unproved = %q", whose.saw, d.args.Unproved)
 	}
-	return module.Change{
+	c := module.Change{
 		ID: d.node + "/power", Host: d.node, Action: module.Run, Summary: summary, Risk: risk, After: after, Imperative: d.args.Power == "cycle",
 		Apply: func(ctx context.Context, t module.Target) error { return d.cut(ctx, t, turns) },
 	}
+	legacy.AddProse(&c, []string{"guests", "proved"}, d.args.Unproved)
+	return c
 }
 
 // switchOn gives a node its power.

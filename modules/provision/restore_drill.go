@@ -13,6 +13,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/legacy"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/inventory"
@@ -135,7 +136,7 @@ func (d *drill) change() module.Change {
 	if len(stale) > 0 {
 		after["first_removes"] = "what interrupted drills have left: " + strings.Join(stale, ", ")
 	}
-	return module.Change{
+	c := module.Change{
 		ID: d.copy.changeID(), Host: d.copy.node, Action: module.Run, Imperative: true, After: after,
 		Summary: fmt.Sprintf("restore guest %d as %s on %s without network, check the copy, and remove it", d.Guest, name, d.copy.node),
 		Facts:   []any{name, d.Limit}, Undoes: slices.Compact(undoes),
@@ -144,6 +145,8 @@ func (d *drill) change() module.Change {
 			State: fmt.Sprintf("%s, a copy of guest %d, may be on %s", name, d.Guest, d.copy.node),
 		},
 	}
+	legacy.AddProse(&c, []string{"first_removes"}, stale)
+	return c
 }
 
 func (d *drill) asksAgent() bool { return d.backup.agent && d.Agent == "check" }

@@ -57,7 +57,8 @@ func (s *scriptRun) saveReport(ctx context.Context, path, text string) error {
 	if err != nil {
 		return err
 	}
-	a := outside.Action{Kind: outside.File, Name: "report", Summary: "save " + filepath.Join(folder, path)}
+	a := outside.Action{Kind: outside.File, Name: "report", Path: filepath.Join(folder, path)}
+	a.Summary = "save " + a.Path
 	return s.deliver(ctx, a, text, func(context.Context) error {
 		if err := os.MkdirAll(folder, 0o700); err != nil {
 			return err

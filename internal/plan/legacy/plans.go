@@ -16,6 +16,28 @@ type addedFacts []any
 // AddedFacts returns the Facts of a change that had none in earlier releases, whose plans compare its texts instead.
 func AddedFacts(facts ...any) []any { return []any{append(addedFacts{}, facts...)} }
 
+type addedProse struct {
+	keys   []string
+	Values []any `json:"values"`
+}
+
+// AddProse declares that the given keys of Before and After are explanations of values, which new plans compare instead.
+// It takes the place of Change.Prose where the plans of earlier releases compare the explanations.
+func AddProse(c *module.Change, keys []string, values ...any) {
+	c.Facts = append(c.Facts, addedProse{keys: keys, Values: values})
+}
+
+// ProseKeys returns Change.Prose and the keys of AddProse.
+func ProseKeys(c module.Change) []string {
+	keys := c.Prose
+	for _, fact := range c.Facts {
+		if added, ok := fact.(addedProse); ok {
+			keys = slices.Concat(keys, added.keys)
+		}
+	}
+	return keys
+}
+
 // hadFacts reports whether earlier releases declared the facts of a change.
 func hadFacts(c module.Change) bool {
 	return c.Facts != nil && !slices.ContainsFunc(c.Facts, func(fact any) bool {
@@ -29,6 +51,10 @@ func Facts(c module.Change) map[string]any {
 	if !hadFacts(c) {
 		c.Facts = nil
 	}
+	c.Facts = slices.DeleteFunc(slices.Clone(c.Facts), func(fact any) bool {
+		_, added := fact.(addedProse)
+		return added
+	})
 	facts := map[string]any{
 		"id": c.ID, "host": c.Host, "action": c.Action, "risk": c.Risk, "before": c.Before, "after": c.After,
 		"predicted": c.Predicted != "", "repair": c.Repair, "final": c.Final != "", "imperative": c.Imperative,

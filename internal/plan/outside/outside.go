@@ -28,6 +28,8 @@ type Action struct {
 	// Name is that of its task: "post". To is the server, or "controller".
 	Name, To string
 	Summary  string
+	// Path is where a file is saved.
+	Path string
 	// Reads says that it changes nothing.
 	Reads bool
 }
