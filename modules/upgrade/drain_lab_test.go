@@ -262,3 +262,13 @@ func TestANodeWithUnreadOutputIsNotCalledUnreachable(t *testing.T) {
 		require.Equal(t, "read:pve2:ip+essential", refusals[0].Problem)
 	})
 }
+
+func TestAFailingOpenVSwitchStopsNoGuest(t *testing.T) {
+	onDrainLab(t, func(t *testing.T, tgt *labkit.Target) {
+		addGuest(t, tgt, "pve2", onSAN(100))
+		tgt.Must("pve2", "qm set 100 --net0 virtio,bridge=vmbr0")
+		tgt.Must("pve2", "cd /sys/class/net && mkdir ovs-system && rm -rf vmbr0/bridge vmbr0/brif")
+		_, err := tgt.Plan(drainModule(), `policy = "shutdown"`)
+		require.ErrorContains(t, err, "ovs-vsctl")
+	})
+}

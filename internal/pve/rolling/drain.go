@@ -246,7 +246,8 @@ func (m *sim) fall(l *leaving, blocks []Block) {
 	// Memory that is short is no property of the guest: it stops only if that was said of this very guest.
 	short := slices.ContainsFunc(blocks, func(b Block) bool { return b.Gate == MemoryGate })
 	// The same holds for a guest that may well be able to move.
-	short = short || !slices.ContainsFunc(blocks, func(b Block) bool { return b.Code != guest.UnknownOption })
+	certain := func(b Block) bool { return b.Code != guest.UnknownOption && b.Code != guest.StateUnknown }
+	short = short || !slices.ContainsFunc(blocks, certain)
 	switch {
 	case !short && m.blockPinned(l):
 	case l.otherwise == Shutdown && !short:
