@@ -21,7 +21,7 @@ func (a *app) controller(o networkOptions) *controller.Controller {
 	c.Connect = func(ctx context.Context, doc *runbooks.Document, r controller.Request, warn func(string)) (controller.Network, error) {
 		o := o
 		o.lab, o.cluster = r.Lab, r.Cluster
-		o.scripted = r.Scripted
+		o.scripted, o.runbook = r.Scripted, r.Runbook
 		if r.Saved != nil && r.Saved.Checkout != nil && r.Lab {
 			a.plannedIn = r.Saved.Checkout.Root
 		}

@@ -109,7 +109,7 @@ func (a *app) labOnce(ctx context.Context, doc *runbooks.Document, o networkOpti
 	if found.site == doc.Site {
 		return found.access, nil, nil
 	}
-	access, stop, err := a.labFor(ctx, doc, o.release, o.speed)
+	access, stop, err := a.labFor(ctx, doc, o)
 	if err == nil && stop == nil {
 		found.site, found.access = doc.Site, access
 	}
@@ -117,7 +117,7 @@ func (a *app) labOnce(ctx context.Context, doc *runbooks.Document, o networkOpti
 }
 
 // labFor finds the running lab of a site, or makes one in this process that stop takes down.
-func (a *app) labFor(ctx context.Context, doc *runbooks.Document, release string, speed float64) (_ *labsite.Access, stop func(), err error) {
+func (a *app) labFor(ctx context.Context, doc *runbooks.Document, o networkOptions) (_ *labsite.Access, stop func(), err error) {
 	running, err := a.runningLab(ctx, doc)
 	if err == nil {
 		if running, err = a.withNewHosts(ctx, running, doc); err != nil {
@@ -129,7 +129,7 @@ func (a *app) labFor(ctx context.Context, doc *runbooks.Document, release string
 		return nil, nil, err
 	}
 	a.noteTemporaryLab(doc)
-	access, stop, err := labsite.Temporary(ctx, doc, labsite.Options{Release: release, Speed: speed, Seed: 1})
+	access, stop, err := labsite.Temporary(ctx, doc, labsite.Options{Release: o.release, Speed: o.speed, Seed: 1, Runbook: o.runbook})
 	if err == nil {
 		a.noteStandIns(access.StandIns)
 	}

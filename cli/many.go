@@ -67,7 +67,7 @@ func (a *app) oneLab(ctx context.Context, o *networkOptions, r controller.Reques
 		return nil, err
 	}
 	var access *labsite.Access
-	if access, stop, err = a.labFor(ctx, doc, o.release, o.speed); stop == nil {
+	if access, stop, err = a.labFor(ctx, doc, *o); stop == nil {
 		return func() {}, err
 	}
 	o.rehearsal = access

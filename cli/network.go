@@ -32,6 +32,8 @@ type networkOptions struct {
 	release string
 	// cluster is the one that the files were loaded for; "" if none was chosen.
 	cluster string
+	// runbook is the one that the command names.
+	runbook string
 	// scripted says that a script decides on the commands.
 	scripted bool
 	// rehearsal is a lab that is there already, clock its time.

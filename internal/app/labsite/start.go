@@ -36,6 +36,8 @@ type Options struct {
 	Cabling *runbooks.Document
 	// Tasks, if set, gives a copy stand-ins for what the tasks of this site expect and no snapshot has.
 	Tasks *runbooks.Document
+	// Runbook is the runbook for which a temporary lab is started; "" if there is none.
+	Runbook string
 	// InMemory opens no ports, so that the lab can run in simulated time. Lab.Accept takes its connections.
 	InMemory bool
 
@@ -53,11 +55,16 @@ func Fresh(ctx context.Context, doc *runbooks.Document, o Options) (*lab.Lab, er
 	return o.start(ctx, "inventory", spec, reloads)
 }
 
+// maintenanceRunbooks are the built-in runbooks that need nothing but a running cluster.
+var maintenanceRunbooks = []string{"rolling_upgrade", "rolling_reboot", "rolling_restart", "maintenance", "health_check", "cluster_stop"}
+
 // AsAssumed is Fresh, unless the site takes its clusters for granted.
 func AsAssumed(ctx context.Context, doc *runbooks.Document, o Options) (*lab.Lab, error) {
-	o.subscribed = len(declarations(doc, "repository")) == 0 && len(declarations(doc, "apt_repository", "upgrade")) > 0
+	inService := slices.Contains(maintenanceRunbooks, o.Runbook) && len(declarations(doc, "cluster_create", "node_join")) == 0
+	needsPackages := inService || len(declarations(doc, "apt_repository", "upgrade")) > 0
+	o.subscribed = len(declarations(doc, "repository")) == 0 && needsPackages
 	o.placeholders = true
-	assumed := assumesCluster(doc)
+	assumed := inService || assumesCluster(doc)
 	existing := lists.Filter(doc.Site.Clusters, func(c *inventory.Cluster) bool {
 		return assumed && len(c.Nodes) > 1 || describesRunning(doc, c.Name)
 	})
