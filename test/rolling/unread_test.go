@@ -91,7 +91,8 @@ func TestScenarioEveryReadHasAForm(t *testing.T) {
 			require.Empty(w.t, answers.NotUnderstood())
 			for name, answer := range answers.All() {
 				script := forms.Script(answers.Has)
-				if i < ofStatus && !script.Knows(name) { // the readiness check takes some answers from the first script
+				unknown := !script.Knows(name) && !slices.Contains(exempt, name)
+				if unknown && i < ofStatus { // the readiness check takes some answers from the first script
 					script = func(read string) bool { return answers.Has(read) || scripts[0].Has(read) }
 				}
 				if script.Knows(name) {
