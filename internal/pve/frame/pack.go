@@ -32,21 +32,28 @@ printf '@@%s begin\n' "$N"
 // workerHead starts a shell that makes many reads under one time limit. R NUMBER NAME TRIES COMMAND… makes one of them.
 // A worker that has used a tenth of its time leaves the next read to a new worker, so that slow reads do not add up.
 // A missing program is left to timeout, whose message callers know.
-const workerHead = `N=$1 LIMIT=$2 FIRST=$3 FOLDER=$PWD LATE=; shift 3
+const workerHead = `N=$1 LIMIT=$2 FIRST=$3 FOLDER=$PWD LATE= SEEN=; shift 3
 ` + repeatable + `R() {
-	[ $1 -ge $FIRST ] || return
-	IFS='. ' read -r UP CENTS _ </proc/uptime || exit 1
-	UP=$((UP * 100 + 1$CENTS))
-	[ $UP -le ${LATE:=$((UP + LIMIT * 10))} ] || exit $1
+	[ "$1" -ge "$FIRST" ] || return
+	read -r UP _ </proc/uptime || exit 1
+	[ "$UP" = "$SEEN" ] || yield_if_late "$1"
 	READ=$2 TRIES=$3; shift 3
+	printf '@@%s %s\n' "$N" "$READ"
+	if "$@" 2>&1; then printf '\n@@%s rc 0\n' "$N"; else end_failed_read $? "$@"; fi
+}
+yield_if_late() {
+	SEEN=$UP UP=$((${UP%.*} * 100 + 1${UP#*.}))
+	[ $UP -le ${LATE:=$((UP + LIMIT * 10))} ] || exit $1
+}
+end_failed_read() {
+	RC=$1; shift
 	while :; do
-		printf '@@%s %s\n' "$N" "$READ"; "$@" 2>&1; RC=$?
-		case $RC,$1 in
-		0,* | 127,inline | 127,sh | 127,timeout) break ;;
-		127,*) set -- timeout --foreground $LIMIT "$@" ;;
-		*) [ $((TRIES -= 1)) -gt 0 ] && repeatable $RC "$@" || break ;;
+		case $RC in
+		127) case $1 in inline | sh | timeout) break ;; esac; set -- timeout --foreground $LIMIT "$@" ;;
+		*) [ $TRIES -gt 1 ] && repeatable $RC "$@" || break; TRIES=$((TRIES - 1)) ;;
 		esac
-		printf '\n@@%s rc ` + repeated + `\n' "$N"
+		printf '\n@@%s rc ` + repeated + `\n@@%s %s\n' "$N" "$N" "$READ"
+		"$@" 2>&1; RC=$?
 	done
 	printf '\n@@%s rc %s\n' "$N" $RC
 }

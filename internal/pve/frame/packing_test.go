@@ -111,3 +111,13 @@ func TestAPhaseAsksOnceUnlessItAsksAgain(t *testing.T) {
 		require.NotEqual(t, first["shared"], askAll(ctx, t, node, shared, own)["shared"])
 	})
 }
+
+func TestAWorkerRereadsAFileThatIsBeingReplaced(t *testing.T) {
+	for _, command := range []string{"cat /tmp/status", "sh -c 'grep new /tmp/status'"} {
+		onMachine(t, func(t *testing.T, conn transport.Conn) {
+			replace := shellRead("replace", "cd /tmp; echo new >status.tmp.7; { sleep 0.05; mv status.tmp.7 status; } >/dev/null 2>&1 &")
+			got := askAll(t.Context(), t, frame.Packing("pve1", conn), replace, pmxcfs("status", command))
+			require.Equal(t, answer("new\n", 0), got["status"])
+		})
+	}
+}
