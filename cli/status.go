@@ -173,7 +173,10 @@ func (a *app) showFailures(ctx context.Context, s statusReader) error {
 }
 
 func (a *app) writeReadiness(out io.Writer, r health.Report) error {
-	return output.Masked(out, &a.secrets, a.look(), func(w io.Writer, l report.Look) error { return report.Readiness(w, r, l) })
+	return output.Masked(out, &a.secrets, a.look(), func(w io.Writer, l report.Look) error {
+		l.Whole = a.level() >= report.Verbose
+		return report.Readiness(w, r, l)
+	})
 }
 
 // statusReader is the monitor of a command line.

@@ -68,6 +68,8 @@ type TaskPlan struct {
 	Module string `json:"module"`
 	// Block names the rolling block that it stands in. It is not saved.
 	Block string `json:"-"`
+	// BuiltIn is Task.BuiltIn. It is not saved.
+	BuiltIn bool `json:"-"`
 	// On are the hosts that the task is for. Hosts has fewer entries when the module is of cluster scope.
 	On []string `json:"on,omitempty"`
 	// Skipped, if set, is why the task will not run: its when, tags, or no hosts.

@@ -164,7 +164,7 @@ func (p *planner) steps(ctx context.Context, steps []Step, planned []module.Plan
 func (p *planner) task(ctx context.Context, n *node, planned []module.Planned) []module.Planned {
 	e, path := p.e, n.task.Path
 	start := e.cfg.Clock.Now()
-	tp := TaskPlan{Step: path, Module: n.spec.Name, Continue: n.task.OnFailure == Continue}
+	tp := TaskPlan{Step: path, Module: n.spec.Name, Continue: n.task.OnFailure == Continue, BuiltIn: n.task.BuiltIn}
 	if n.block != nil {
 		tp.Block = n.block.Name
 	}

@@ -148,6 +148,8 @@ type Task struct {
 	ItemsOf string
 	// Procedure is the path of the built-in runbook that the task is part of, or "". That runs whole or not at all.
 	Procedure string
+	// BuiltIn says that a built-in runbook declares the task. It is false for the tasks of a site's hooks.
+	BuiltIn bool
 	// Blocks are the paths of the blocks around the task, by which it can be selected.
 	Blocks []string
 	// NeedsFacts says that an expression uses self.facts.

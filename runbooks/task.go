@@ -62,6 +62,7 @@ func (bu *builder) task(b *hcl.Block, p position, each cty.Value) *engine.Task {
 		Range: b.DefRange, OnFailure: engine.Stop, Aside: p.hook, ShowsReads: true, Unreferenced: true, OutputsUnused: true, Procedure: bu.procedure,
 	}
 	t.Declared = t.Path
+	t.BuiltIn = bu.l.isBuiltIn(b.DefRange.Filename)
 	bu.constants(t, content)
 	bu.advise(t, b, p)
 	sc := bu.scope(p, b.Labels[1])

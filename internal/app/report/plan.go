@@ -62,7 +62,7 @@ func (v *planView) body() {
 	}
 	v.writeDoneBefore()
 	if v.column = v.nameWidth(); v.short || v.folded {
-		v.shortTasks()
+		v.shortTasks(planHosts(v.plan))
 	} else {
 		v.withForecasts(func() {
 			for _, t := range v.plan.Tasks {
@@ -76,6 +76,11 @@ func (v *planView) body() {
 	v.writeSigns()
 	v.packages()
 	v.blocks()
+	v.writeNotices()
+}
+
+// writeNotices writes what every form of a plan shows, besides the work.
+func (v *planView) writeNotices() {
 	v.lists()
 	v.warnings()
 	v.notInEffect()

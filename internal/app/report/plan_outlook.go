@@ -51,6 +51,7 @@ type outlook struct {
 	final           []PlanItem
 	wayBack         []string
 	worthAttention  bool
+	belowTable      bool // a table of the nodes has shown what happens
 	hosts           func(hosts []string, most int) string
 }
 
@@ -392,7 +393,7 @@ func (o outlook) rows(most int, arrow string, line func(label string, r role, te
 			}
 		}
 	}
-	if o.worthAttention {
+	if o.worthAttention && !o.belowTable {
 		row("What happens", plain, o.what())
 	}
 	row("Disks used", caution, o.named(o.disks))

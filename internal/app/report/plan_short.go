@@ -21,7 +21,12 @@ const (
 
 // ShortPlan is Plan without -v. If the plan has a rollout, each change gets one line, and the placement of guests and the
 // reasons for forecasts are left out. Problems, warnings, the start of each diff and what cannot be undone are always shown.
+// On a terminal, built-in rollouts and refusals are shorter still: see planScreen.
 func ShortPlan(w io.Writer, p *engine.Plan, l Look) error {
+	if text := l.planScreen(p); text != "" {
+		_, err := io.WriteString(w, text)
+		return err
+	}
 	rollout := slices.ContainsFunc(p.Blocks, func(b engine.BlockPlan) bool { return b.Rounds > 0 })
 	_, err := io.WriteString(w, l.fitting(func(folded bool) string {
 		return (&planView{Look: l, plan: p, short: rollout, folded: folded && !rollout}).render()
@@ -30,8 +35,7 @@ func ShortPlan(w io.Writer, p *engine.Plan, l Look) error {
 }
 
 // shortTasks lists the changes of all tasks, and names the other tasks in one line.
-func (v *planView) shortTasks() {
-	all := planHosts(v.plan)
+func (v *planView) shortTasks(all []string) {
 	who := func(hosts []string) string {
 		if len(hosts) > 1 && len(slices.Compact(slices.Sorted(slices.Values(hosts)))) == len(all) {
 			return "all"

@@ -16,6 +16,9 @@ import (
 
 // Status shows how a cluster is: one line that says it all, a table of the nodes, and what should be done.
 func Status(w io.Writer, r health.Report, l Look) error {
+	if l.isScreen() {
+		return writeLines(w, l.statusScreen(r))
+	}
 	lines := append(l.statusHead(r), l.upkeepHead(r)...)
 	lines[0] += l.labRemark()
 	lines = append(lines, "")

@@ -18,6 +18,9 @@ var readinessRoles = map[string]role{readiness.Ready: good, readiness.Blocked: c
 
 // Readiness follows Status. It shows whether the cluster survives single failures, and whether an update with a reboot could run now.
 func Readiness(w io.Writer, r health.Report, l Look) error {
+	if l.isScreen() {
+		return writeLines(w, l.readinessScreen(r))
+	}
 	var lines []string
 	if summary := l.failureSummary(r); len(summary) > 0 {
 		lines = append([]string{""}, summary...)

@@ -41,6 +41,9 @@ func (l Look) upkeepHead(r health.Report) []string {
 		reboots += " (" + hostList(due, 5) + ")"
 	}
 	lines := []string{"Updates: " + updateTotals(t), "Reboots due: " + reboots}
+	if l.isScreen() && t.Reboots == (health.Tally{}) {
+		lines = lines[:1]
+	}
 	for _, kernel := range slices.Sorted(maps.Keys(pinned)) {
 		lines = append(lines, "Pinned kernel: "+Clean(kernel)+" ("+hostList(pinned[kernel], 5)+")")
 	}
@@ -58,6 +61,9 @@ func (l Look) upkeepHead(r health.Report) []string {
 			line += "; keep the backup encryption key outside the cluster"
 		}
 		lines = append(lines, line)
+	}
+	if l.isScreen() { // a finding reports a guest that cannot be restored, and anything that expires soon
+		return lines
 	}
 	if r.Guests.Total > 0 {
 		lines = append(lines, "Recovery: "+recoveryLine(u.Recovery, templatesOf(r)))

@@ -1,0 +1,126 @@
+package report
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/plan/nodestate"
+	"github.com/pxrun/pxrun/internal/plan/readiness"
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/failure"
+	"github.com/pxrun/pxrun/internal/pve/health"
+)
+
+// statusScreen is Status on a terminal. During an outage, routine maintenance is only counted.
+func (l Look) statusScreen(r health.Report) []string {
+	outage := hasOutage(r)
+	lines := l.statusHead(r)
+	lines[0] += l.labRemark()
+	if !outage {
+		lines = append(lines, l.upkeepHead(r)...)
+	}
+	r.States = lists.Filter(r.States, isUnusualState)
+	lines = slices.Concat(lines, []string{""}, l.nodes(r).lines(), l.statesOfNodes(r))
+	declared := l.declared(r.Declared)
+	if open := unaccepted(r.Findings); len(open) > 0 {
+		lines = append(lines, l.findings(lists.Map(open, func(f pve.Finding) pve.Finding { return shortOutage(r, f) }))...)
+	} else if declared == nil {
+		verdict := withoutFindings(r)
+		lines = append(lines, "", l.paint(verdict.role, verdict.text))
+	}
+	lines = append(lines, l.dueLines(dueFindings(r.Upkeep), outage)...)
+	lines = append(lines, declared...)
+	if accepted := acceptedFindings(r); len(accepted) > 0 {
+		names := lists.Map(accepted, func(f pve.Finding) string { return f.Name })
+		lines = append(lines, l.beside(l.paint(strong, "Accepted problems:")+" ", plain, strings.Join(names, ", "))...)
+	}
+	return append(lines, l.findingsUnder(staleHeading, staleFindings(r.StaleAcceptances))...)
+}
+
+func isOutage(f pve.Finding) bool { return checks.CheckOf(f.Name) == "offline" && !isAccepted(f) }
+
+func hasOutage(r health.Report) bool { return slices.ContainsFunc(r.Findings, isOutage) }
+
+// isUnusualState reports whether a node's state adds anything to the table of nodes.
+func isUnusualState(n nodestate.Node) bool {
+	return n.OutOfService || (n.State != nodestate.InService && n.State != nodestate.Unknown)
+}
+
+// shortOutage names the guests of a node that is down. Most other effects repeat the lines on votes, HA and Ceph.
+func shortOutage(r health.Report, f pve.Finding) pve.Finding {
+	if !isOutage(f) {
+		return f
+	}
+	var guests, effects []string
+	for _, g := range r.GuestList {
+		if g.Node == f.Node && g.Status != "template" {
+			guests = append(guests, strings.TrimSuffix(fmt.Sprintf("%v (%s)", g.ID, g.Name), " ()"))
+		}
+	}
+	if len(guests) > 0 {
+		effects = append(effects, "guests on "+f.Node+": "+hostList(guests, shortStops))
+	}
+	if more := len(f.Consequences) - 1; more > 1 {
+		f.Consequences = []string{fmt.Sprintf("%s (-v shows %d more)", f.Consequences[0], more)}
+	}
+	f.Consequences = append(effects, f.Consequences...)
+	f.Look = ""
+	return f
+}
+
+// dueLines list the maintenance that is due. Only a single finding has room for its fix.
+func (l Look) dueLines(due []pve.Finding, outage bool) []string {
+	if outage && len(due) > 0 {
+		return []string{l.paint(strong, "Maintenance:") + " " + Count(len(due), "item") + " due (see -v)"}
+	}
+	for i := range due {
+		due[i].Name = ""
+		due[i].Look = ""
+		if len(due) > 1 {
+			due[i].Remedy = ""
+		}
+	}
+	lines := l.findings(due)[1:]
+	if len(due) > 1 {
+		lines = append(lines, l.paint(dim, "  -v shows the fixes."))
+	}
+	return lines
+}
+
+// readinessScreen is Readiness on a terminal. It never explains how to upgrade during an outage.
+func (l Look) readinessScreen(r health.Report) (lines []string) {
+	label := l.paint(strong, "Readiness:") + " "
+	outage := hasOutage(r)
+	if !outage {
+		lines = append(l.failureSummary(r), l.fatalLocations(r.Failures)...)
+	}
+	for _, a := range r.Readiness {
+		text := a.Summary()
+		switch {
+		case a.State == readiness.Blocked && outage:
+			lines = appendNew(lines, l.beside(label, caution, "upgrades are blocked during this outage (see -v)")...)
+			continue
+		case a.State == readiness.Blocked:
+			text += " " + unbroken("(-v shows the fixes)")
+		}
+		lines = append(lines, l.beside(label, readinessRoles[a.State], text)...)
+		for _, w := range a.Warnings {
+			lines = append(lines, l.beside(l.paint(caution, "!")+" ", plain, w.Saw)...)
+		}
+	}
+	return lines
+}
+
+// fatalLocations say why the cluster does not survive the loss of a location.
+func (l Look) fatalLocations(rows []failure.Row) (lines []string) {
+	for _, row := range rows {
+		if row.Kind == failure.Location && !row.Survived && len(row.Reasons) > 0 {
+			text := "Without " + strings.Join(row.Parts, " or ") + ": " + strings.Join(row.Reasons, "; ")
+			lines = append(lines, l.beside(l.paint(caution, "!")+" ", plain, text)...)
+		}
+	}
+	return lines
+}
