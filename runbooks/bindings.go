@@ -24,6 +24,8 @@ type binding struct {
 	results []taskUse
 	// accept converts and validates the value of an argument. It is nil for a local value.
 	accept func(cty.Value) (cty.Value, diag.List)
+	// compute, if set, gives the value in place of expr.
+	compute func(moment) boundValue
 	// invalid says that an error in the expression has been reported. The value is then unknown.
 	invalid bool
 
@@ -61,6 +63,14 @@ func (all bindings) find(r ref) []*binding {
 	return nil
 }
 
+// String is the binding as the site refers to it.
+func (b *binding) String() string {
+	if b.kind == itemKind {
+		return "The loop item"
+	}
+	return b.ref.String()
+}
+
 // collectUses sets uses and results. Those of the bindings that the expression refers to must be set already.
 func (b *binding) collectUses() {
 	b.uses = b.env.usesIn("", nil, b.expr)
@@ -91,7 +101,7 @@ func (l *loader) checkBindings(t hcl.Traversal, sc scope) diag.List {
 		switch {
 		case b.uses.self && !sc.self:
 			return diag.Error("Reference to self not allowed here", fmt.Sprintf("%s depends on self (%s), but this value must be the same for all hosts.",
-				b.ref, place(b.expr.Range())), at)
+				b, place(b.expr.Range())), at)
 		case len(b.results) > 0 && sc.tasks == nil:
 			return b.results[0].neededEarly(b.String(), at)
 		case b.kind == "local":

@@ -82,10 +82,10 @@ func (e *environment) fixedValues(refs []ref) map[string]map[string]cty.Value {
 		if objects[r.kind] == nil {
 			objects[r.kind] = map[string]cty.Value{}
 		}
-		all := e.base.Variables[r.kind]
+		all, exists := e.base.Variables[r.kind]
 		if r.name == "" {
 			maps.Copy(objects[r.kind], valueMap(all))
-		} else if all.Type().HasAttribute(r.name) {
+		} else if exists && all.Type().HasAttribute(r.name) {
 			objects[r.kind][r.name] = all.GetAttr(r.name)
 		}
 	}
@@ -99,6 +99,10 @@ func (b *binding) value(m moment, user reading, done map[*binding]boundValue) bo
 	}
 	if v, found := done[b]; found {
 		return v
+	}
+	if b.compute != nil {
+		done[b] = b.compute(m)
+		return done[b]
 	}
 	host := ""
 	if b.uses.self && m.Host != nil {

@@ -56,7 +56,7 @@ func (bu *builder) block(b *hcl.Block, p position) ([]engine.Step, map[string]ta
 		maps.Copy(made, done)
 	}
 	body, rescue, always := sections[0], sections[1], sections[2]
-	if len(rescue)+len(always) == 0 && !p.parallel {
+	if len(rescue)+len(always) == 0 && p.parallel == nil {
 		return body, made
 	}
 	bu.checkSections(b, p, body, rescue, always)

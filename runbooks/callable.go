@@ -159,19 +159,20 @@ func (bu *builder) expand(called *hcl.Block, b *hcl.Block, p position) ([]engine
 	switch {
 	case l.taskCount > maxExpandedTasks, l.stopped(), l.hasTooManyErrors():
 		return nil, wrong
-	case p.rolling != nil || p.parallel:
-		l.report(diag.Error("Runbook inside a block", fmt.Sprintf("%q is a runbook, so it cannot be used inside a parallel or rolling block.", b.Labels[0]), b.LabelRanges[0]))
-		return nil, wrong
 	case slices.Contains(bu.calls, called.Labels[0]):
 		l.report(diag.Error("Recursive runbook",
 			fmt.Sprintf("The runbook %q would contain itself: %s.", called.Labels[0], strings.Join(append(bu.calls, called.Labels[0]), " → ")), b.LabelRanges[0]))
 		return nil, wrong
 	case hasScript(called):
-		detail := fmt.Sprintf("The tasks of %q are known only when its script runs, so this runbook cannot be used as a task here. "+
-			"Apply the runbook separately, or call task(%[1]q) in a script.", b.Labels[0])
+		detail := fmt.Sprintf("The tasks of %q (%s) are known only when its script runs, so this runbook cannot be used as a task here. "+
+			"Apply the runbook separately, or call task(%[1]q) in a script.", b.Labels[0], place(called.DefRange))
 		l.report(diag.Error("Script runbook used as a task", detail, b.LabelRanges[0]))
 		return nil, wrong
 	case bu.passesOver(called, b):
+		return nil, wrong
+	}
+	if refused := bu.checkBuiltInCall(called, b, p); refused != nil {
+		l.report(refused)
 		return nil, wrong
 	}
 	content, diags := contentOf(called, runbookSchema)
@@ -195,18 +196,18 @@ func (bu *builder) expand(called *hcl.Block, b *hcl.Block, p position) ([]engine
 	}
 	inner.env = l.newEnvironment(called.DefRange.Filename, bu.cluster)
 	inner.passed = bu.passedBy(b)
-	inner.chooseHosts(bu, content)
+	inner.chooseHosts(bu, content, p)
 	values, missing := bu.givenTo(b, declared, p)
 	call := callSite{values: values, at: b.DefRange}
 	defer l.relocate(len(l.diags), call)
 	inner.bind(declared, values, missing, called.Labels[0])
 	inner.declareLocals(content)
-	if refused := bu.allowCall(inner, called, b); refused != nil {
+	if refused := bu.allowCall(inner, called, b, p); refused != nil {
 		l.report(refused)
 		return nil, wrong
 	}
 	if !inherits.replacesHosts {
-		bu.limitOwnHosts(inner, content, b)
+		bu.limitOwnHosts(inner, content, b, p)
 	}
 	inherits.replacesHosts = inherits.replacesHosts && !inner.hasOwnHosts()
 	inner.collectTasks(content.Blocks)
@@ -216,8 +217,12 @@ func (bu *builder) expand(called *hcl.Block, b *hcl.Block, p position) ([]engine
 		l.report(diag.Error("Too many tasks", fmt.Sprintf("Runbooks that are used as tasks add more than %d tasks to the site. Use for_each to repeat a task.", maxExpandedTasks), b.DefRange))
 		return nil, wrong
 	}
-	steps, _ := inner.steps(content.Blocks, position{inherited: inherits})
+	start := p.insideCall(b)
+	start.inherited = inherits
+	steps, made := inner.steps(content.Blocks, start)
 	bu.env.tasks[label] = usedShape(inner.env.tasks)
+	bu.env.tasks[label].env = inner.env
+	bu.env.tasks[label].returns = inner.declareOutputs(content, start.with(made))
 	inner.hooksDone()
 	bu.warnOfPrefix(b, steps)
 	bu.checks = append(bu.checks, func() {

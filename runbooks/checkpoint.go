@@ -53,6 +53,10 @@ func (bu *builder) applied(b *hcl.Block, p position) ([]engine.Step, map[string]
 		}
 		return nil, nil
 	}
+	if where := p.insideCall(b).calledIn.describe(); where != "" {
+		l.report(diag.Error("Step not allowed in this block", where+" apply_runbook needs a separate approval, so it cannot run there.", b.DefRange))
+		return nil, nil
+	}
 	own, _, _ := called.Body.PartialContent(runbookSchema)
 	l.askForSecrets(called.Body)
 	caller := *bu

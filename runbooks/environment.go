@@ -47,6 +47,11 @@ type taskShape struct {
 	// usesRunbook says that parts are the tasks of a used runbook. byItem has them for each item of the use.
 	usesRunbook bool
 	byItem      map[string]*taskShape
+	// loop is set if the keys of byItem are slots.
+	loop *resultLoop
+	// returns are the outputs of the used runbook. env is nil if that was not built.
+	returns runbookOutputs
+	env     *environment
 }
 
 func (l *loader) newEnvironment(filename string, cluster *clusterDecl) *environment {

@@ -52,7 +52,6 @@ var keywordEquivalents = equivalents{
 	"remote_user ansible_user ansible_port ansible_ssh_private_key_file": "Put the login settings in an ssh block: user, port, identity_file.",
 	"terraform backend required_providers":                               "pxrun has no providers and no state file. To require a version, use pxrun { required_version = … }.",
 	"data":                                                               "To read from a host, use self.facts, or a command task with read_only = true.",
-	"output":                                                             "Results are available to later tasks as task.<name>, and to other programs with --json.",
 	"lifecycle": "pxrun has no state file: removing a task destroys nothing. " +
 		"For a precondition, use an assert task.",
 	"dynamic": "Only the blocks inside a module's task can be dynamic. To repeat a task, use for_each.",

@@ -51,7 +51,7 @@ func (bu *builder) askedIn(body *hclsyntax.Body, q question, iterator string, so
 func resultsIn(expr hcl.Expression, sources map[string][]hcl.Traversal) (used []hcl.Traversal) {
 	seen := map[string]bool{}
 	for _, t := range expr.Variables() {
-		if root := t.RootName(); root == "task" || (sources[root] == nil && (root == "local" || root == "arg")) {
+		if root := t.RootName(); root == "task" || root == itemKind || (sources[root] == nil && (root == "local" || root == "arg")) {
 			used = append(used, t)
 		} else if !seen[root] {
 			used, seen[root] = append(used, sources[root]...), true

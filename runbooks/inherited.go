@@ -18,6 +18,8 @@ type hostSelector = func(engine.Scope) ([]string, *engine.Unknown, diag.List)
 // inherited is what tasks get from the blocks around them, and from the tasks that use their runbook.
 type inherited struct {
 	when condition
+	// hasItem is the part of when that is false in an empty slot of a loop over results.
+	hasItem condition
 	// off says that the condition is false on every host.
 	off bool
 	// hosts limit those of the tasks; nil does not. replacesHosts says that they take the place of the runbook's.
@@ -186,7 +188,7 @@ func (bu *builder) limitRolling(r *engine.Rolling, in inherited) {
 		names, unknown, diags := over(s)
 		return slices.DeleteFunc(slices.Clone(names), func(name string) bool {
 			host, _ := bu.l.site.Host(name)
-			return in.isFalse(engine.Scope{Host: &host})
+			return in.isFalse(engine.Scope{Host: &host}) || in.hasItem.isFalse(engine.Scope{Host: &host, Results: s.Results})
 		}), unknown, diags
 	}
 }

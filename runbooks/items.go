@@ -109,9 +109,22 @@ func eachOf(item *engine.Item) cty.Value {
 func (bu *builder) expandEach(called, b *hcl.Block, p position) (steps []engine.Step, made map[string]taskInfo) {
 	body, isSyntax := b.Body.(*hclsyntax.Body)
 	content, _, _ := called.Body.PartialContent(runbookSchema) // expand reports what is wrong
-	own := slices.ContainsFunc(content.Blocks.OfType("argument"), func(a *hcl.Block) bool { return a.Labels[0] == "for_each" })
-	if !isSyntax || own || body.Attributes["for_each"] == nil {
+	declares := func(name string) bool {
+		return slices.ContainsFunc(content.Blocks.OfType("argument"), func(a *hcl.Block) bool { return a.Labels[0] == name })
+	}
+	if !isSyntax || declares("for_each") || body.Attributes["for_each"] == nil {
 		return bu.expand(called, b, p)
+	}
+	var loop *resultLoop
+	if u := bu.env.usesOf(body.Attributes["for_each"].Expr.Variables()); len(u.tasks) > 0 && !u.facts { // an item could change facts
+		body = rewritten(body, func(attr *hclsyntax.Attribute) hclsyntax.Expression { return attr.Expr })
+		if !declares("when") {
+			p = bu.inheritGuard(body, p)
+		}
+		loop = bu.loopOverResults(body, p)
+		if !declares("max_items") {
+			delete(body.Attributes, "max_items")
+		}
 	}
 	byItem := map[string]*taskShape{}
 	byHost := bu.itemsByHost(called, b, body, p)
@@ -122,6 +135,11 @@ func (bu *builder) expandEach(called, b *hcl.Block, p position) (steps []engine.
 			bind = byHost.bindEach(key)
 			at = bu.onlyHostsWith(byHost, key, p)
 		}
+		if loop != nil {
+			slot := bu.bindSlot(loop, b, key)
+			bind = bindEachToSlot(slot)
+			at = bu.onlyIfFilled(loop, slot, b, p)
+		}
 		one := callForItem(b, rewritten(body, bind), key)
 		more, _ := bu.expand(called, one, at)
 		if item != nil {
@@ -130,13 +148,18 @@ func (bu *builder) expandEach(called, b *hcl.Block, p position) (steps []engine.
 		}
 		delete(bu.env.tasks, one.Labels[1])
 	}
-	if byHost != nil {
+	switch {
+	case loop != nil:
+		bu.buildEach(loop.slotItems(), loop.forEach, build)
+	case byHost != nil:
 		bu.buildEach(byHost.keys(), byHost.forEach, build)
-	} else {
+	default:
 		bu.forEach(body.Attributes["for_each"], p, build)
 	}
 	bu.env.tasks[b.Labels[1]] = usedShape(byItem)
 	bu.env.tasks[b.Labels[1]].byItem = byItem
+	bu.env.tasks[b.Labels[1]].loop = loop
+	bu.env.tasks[b.Labels[1]].env = bu.env
 	return steps, map[string]taskInfo{b.Labels[1]: {any: true}}
 }
 
@@ -148,12 +171,12 @@ func (bu *builder) forEach(attr *hclsyntax.Attribute, p position, build func(ite
 	sc.self = true
 	items, _, diags := bu.itemsFunc(attr.AsHCLAttribute(), nil, sc, p)(engine.Scope{})
 	l.report(diags)
-	if !diags.HasErrors() && u.self {
+	if !diags.HasErrors() && (u.self || u.facts) {
 		items = nil
 		l.report(diag.Error("Items depend on the host", "These items determine the run's steps, hosts or settings, so they must be known before the run. "+
 			"In a module's task, use each.key and each.value only in the arguments and in the \"when\" condition. "+
-			"In a task that calls a runbook, for_each can use self.vars, but not "+
-			"facts or results. Pass such values as an argument, and put for_each on the tasks inside the called runbook.", attr.Expr.Range()))
+			"In a task that calls a runbook, for_each can use self.vars and results, but not "+
+			"facts. Pass facts as an argument, and put for_each on the tasks inside the called runbook.", attr.Expr.Range()))
 	} else if !diags.HasErrors() && len(u.tasks) > 0 {
 		items = nil
 		l.report(diag.Error("Items not known before the run", "for_each cannot use a task's result here, because the items "+

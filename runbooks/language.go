@@ -66,7 +66,7 @@ func Language(modules module.Registry) *BlockType {
 // inside are the bodies of the blocks, by the words that these begin with; locals has none.
 func inside() map[string]*hcl.BodySchema {
 	return map[string]*hcl.BodySchema{
-		"bmc": bmcSchema, "library": librarySchema,
+		"bmc": bmcSchema, "library": librarySchema, "output": outputSchema,
 		"ssh": sshSchema, "become": becomeSchema, "cluster": clusterSchema, "node": nodeSchema, "host": hostSchema, "group": groupSchema,
 		"variable": variableSchema, "argument": argumentSchema, "validation": validationSchema, "secret": secretSchema,
 		"runbook": runbookSchema, "parallel": parallelSchema, "rolling": rollingSchema, "between": parallelSchema, "hook": hookStepsSchema,

@@ -99,7 +99,7 @@ func (l *loader) manyOf(b *hcl.Block) []string {
 	}
 	var clusters []string
 	needed := false // runbooks whose tasks all name their hosts can share one run
-	for _, task := range withoutBlocks(content.Blocks).OfType("task") {
+	for _, task := range taskBlocksIn(b) {
 		if called, ok := l.decls.runbooks.get(task.Labels[0]); ok {
 			inner, _, _ := called.Body.PartialContent(runbookSchema)
 			bound := l.boundTo(called)

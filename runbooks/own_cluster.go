@@ -112,9 +112,9 @@ func (l *loader) clustersOf(names []string) (clusters []string) {
 
 // allowCall refuses a task that would have the runbook which inner builds work on a cluster that it does not name: a used
 // runbook gets the cluster of its caller, and also the hosts unless it has its own.
-func (bu *builder) allowCall(inner *builder, called, task *hcl.Block) diag.List {
+func (bu *builder) allowCall(inner *builder, called, task *hcl.Block, p position) diag.List {
 	content, _, _ := called.Body.PartialContent(runbookSchema)
-	own, targets := bu.l.ownClusterOf(called), bu.l.clustersOf(bu.knownHosts())
+	own, targets := bu.l.ownClusterOf(called), bu.l.clustersOf(bu.hostsAt(p))
 	var named []string
 	if inner.hasOwnHosts() {
 		named = bu.l.clustersOf(inner.knownHosts())

@@ -51,11 +51,8 @@ func (bu *builder) refer(t *engine.Task, node hclsyntax.Node, p position) {
 	}
 }
 
-// refsInBindings are the tasks that a body or an expression refers to through local values and arguments.
+// refsInBindings are the tasks that a body or an expression refers to through local values, arguments and outputs.
 func (e *environment) refsInBindings(node hclsyntax.Node) (refs []engine.Ref) {
-	if len(e.bindings) == 0 {
-		return nil
-	}
 	var traversals []hcl.Traversal
 	switch node := node.(type) {
 	case *hclsyntax.Body:
@@ -77,6 +74,9 @@ func (e *environment) refsInBindings(node hclsyntax.Node) (refs []engine.Ref) {
 
 // refs are the references to an item of a task, or for "" to all of it.
 func (s *taskShape) refs(key string) (refs []engine.Ref) {
+	if s.loop != nil && s.loop.numbered {
+		key = "" // any slot may hold the item
+	}
 	if s.usesRunbook && key != "" {
 		return cmp.Or(s.byItem[key], s).refs("")
 	}

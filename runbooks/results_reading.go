@@ -176,6 +176,9 @@ func (e *environment) explainMissingOutputs(diags diag.List, m moment, u uses) d
 		if !result.Type().IsObjectType() || !result.Type().HasAttribute("changed") {
 			continue
 		}
+		if e.explainRunbookOutput(d, m, u.reading, output) {
+			continue
+		}
 		if source := e.sourceOf(d, u, output); source.name != "" {
 			d.Summary = "Missing output"
 			d.Detail = source.env.missingOutput(m, u.reading.task, source.name, output, result)

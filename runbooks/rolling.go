@@ -1,6 +1,7 @@
 package runbooks
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"math"
@@ -25,7 +26,8 @@ func (bu *builder) rolling(b *hcl.Block, p position) (engine.Step, map[string]ta
 	content, diags := contentOf(b, rollingSchema)
 	bu.l.report(diags)
 	if p.rolling != nil {
-		bu.l.report(diag.Error("Nested rolling block", "Rolling blocks cannot be nested: the outer block already runs host by host.", b.DefRange))
+		outer := cmp.Or(p.calledIn.rolling, fmt.Sprintf("The outer block is at %s.", place(p.rolling.Range)))
+		bu.l.report(diag.Error("Nested rolling block", "Rolling blocks cannot be nested: the outer block already runs host by host. "+outer, b.DefRange))
 	}
 	r := &engine.Rolling{Name: b.Labels[0], Range: b.DefRange, MaxUnavailable: engine.Amount{N: 1}}
 	bu.l.report(identifier("rolling block", r.Name, b.LabelRanges[0]))
@@ -59,6 +61,7 @@ func (bu *builder) rolling(b *hcl.Block, p position) (engine.Step, map[string]ta
 	bu.limitRolling(r, p.inherited)
 	inner := p
 	inner.rolling = r
+	inner.calledIn.rolling = ""
 	var checks, steps, between hcl.Blocks
 	for _, s := range content.Blocks {
 		switch s.Type {

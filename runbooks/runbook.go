@@ -28,7 +28,9 @@ var (
 			{Name: "cluster"}, {Name: "clusters"}, {Name: "description"}, {Name: "hosts"}, {Name: "drift"}, {Name: "plain_names"},
 			{Name: "script"}, {Name: "http"}, {Name: "timeout"},
 		},
-		Blocks: append([]hcl.BlockHeaderSchema{{Type: "argument", LabelNames: []string{"name"}}, {Type: "locals"}}, stepBlocks...),
+		Blocks: append([]hcl.BlockHeaderSchema{
+			{Type: "argument", LabelNames: []string{"name"}}, {Type: "output", LabelNames: []string{"name"}}, {Type: "locals"},
+		}, stepBlocks...),
 	}
 	parallelSchema = &hcl.BodySchema{Blocks: stepBlocks}
 )
@@ -215,7 +217,9 @@ func (l *loader) loadRunbook(b *hcl.Block, fallback *clusterDecl) {
 	info.script = bu.script(b)
 	bu.collectTasks(content.Blocks)
 	bu.collectHooks()
-	rb.Steps, _ = bu.steps(content.Blocks, position{})
+	steps, made := bu.steps(content.Blocks, position{})
+	rb.Steps = steps
+	bu.declareOutputs(content, position{}.with(made))
 	bu.hooksDone()
 	for _, check := range bu.checks {
 		if !l.stopped() {
@@ -329,9 +333,10 @@ type position struct {
 	visible   visibleTasks
 	beside    *otherBranches
 	rolling   *engine.Rolling
-	parallel  bool
+	parallel  *engine.Parallel
 	hook      bool // inside of a hook
 	inherited inherited
+	calledIn  callPlaces
 }
 
 // with is the position after some tasks.
@@ -360,11 +365,7 @@ func (bu *builder) steps(blocks hcl.Blocks, p position) ([]engine.Step, map[stri
 			add(bu.applied(b, p))
 			continue
 		}
-		if called, ok := bu.calledBy(b); ok {
-			add(bu.expandEach(called, b, p))
-			continue
-		}
-		hooks := p.rolling != nil && b.Type == "task" && !p.hook
+		hooks := p.ownsRolling() && b.Type == "task" && !p.hook
 		if hooks {
 			add(bu.hookedAt(p, module.Before, b))
 		}
@@ -377,7 +378,9 @@ func (bu *builder) steps(blocks hcl.Blocks, p position) ([]engine.Step, map[stri
 }
 
 // isStep tells the steps of a runbook from its declarations.
-func isStep(b *hcl.Block) bool { return b.Type != "argument" && b.Type != "locals" }
+func isStep(b *hcl.Block) bool {
+	return b.Type != "argument" && b.Type != "locals" && b.Type != "output"
+}
 
 // calledBy is the runbook that a task uses as its module, if it does.
 func (bu *builder) calledBy(b *hcl.Block) (*hcl.Block, bool) {
@@ -398,6 +401,9 @@ func (bu *builder) step(b *hcl.Block, p position) ([]engine.Step, map[string]tas
 	case "rolling":
 		s, made := bu.rolling(b, p)
 		return []engine.Step{s}, made
+	}
+	if called, ok := bu.calledBy(b); ok {
+		return bu.expandEach(called, b, p)
 	}
 	if p.inherited.off {
 		b = bu.switchOff(b)
@@ -425,14 +431,13 @@ func (bu *builder) parallel(b *hcl.Block, p position) (engine.Step, map[string]t
 	}
 	for i, inner := range content.Blocks {
 		branch := p
-		branch.parallel = true
+		branch.parallel = par
 		branch.visible = p.visible.branch()
 		branch.beside = &otherBranches{branchOf: branchOf, own: i, outer: p.beside}
-		if called, ok := bu.calledBy(inner); ok {
-			_, _ = bu.expand(called, inner, branch) // which says that it cannot stand here
-			continue
-		}
 		steps, done := bu.step(bu.namesakes.rename(inner), branch)
+		if _, calls := bu.calledBy(inner); calls && len(steps) > 0 { // the runbook's steps are one branch
+			steps = []engine.Step{&engine.Parallel{Steps: steps, Range: inner.DefRange, Block: &engine.Block{Name: bu.prefix + inner.Labels[1]}}}
+		}
 		par.Steps = append(par.Steps, steps...)
 		for name, info := range done {
 			made[name] = info

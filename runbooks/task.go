@@ -95,6 +95,7 @@ func (bu *builder) task(b *hcl.Block, p position, each cty.Value) *engine.Task {
 	}
 	bu.around(t, content.Blocks, when, sc, p)
 	bu.gated(t, p)
+	bu.checkCalledTask(t, p)
 	skipInvalidItems(t, when.uses)
 	bu.checks = append(bu.checks, func() { bu.dryRun(t, args, when) })
 	bu.env.tasks[b.Labels[1]] = shape
@@ -200,7 +201,7 @@ func (bu *builder) taskHosts(t *engine.Task, content *hcl.BodyContent, p positio
 	switch {
 	case own:
 		return bu.hostsFunc(attr, p, t.Name)
-	case p.rolling != nil, p.inherited.replacesHosts:
+	case p.ownsRolling(), p.rolling != nil && bu.hosts == nil, p.inherited.replacesHosts:
 		return func(engine.Scope) ([]string, *engine.Unknown, diag.List) { return nil, nil, nil }
 	case bu.hosts != nil:
 		return bu.runbookHosts(t.Name)

@@ -38,6 +38,18 @@ func (bu *builder) knownHosts() (names []string) {
 	return probe.withinCaller(names)
 }
 
+// hostsAt is knownHosts for a step that may be in a rolling block.
+func (bu *builder) hostsAt(p position) []string {
+	if p.rolling == nil {
+		return bu.knownHosts()
+	}
+	over, _, _ := p.rolling.Over(engine.Scope{})
+	if p.ownsRolling() {
+		return over
+	}
+	return sharedHosts(over, bu.knownHosts())
+}
+
 // withinCaller keeps those of the runbook's own hosts that its caller has too, in the caller's order.
 func (bu *builder) withinCaller(own []string) []string {
 	if bu.callerHosts == nil || own == nil {
@@ -46,9 +58,9 @@ func (bu *builder) withinCaller(own []string) []string {
 	return slices.DeleteFunc(slices.Clone(bu.callerHosts), func(host string) bool { return !slices.Contains(own, host) })
 }
 
-// chooseHosts gives a used runbook its own hosts attribute, or else that of its caller.
-func (bu *builder) chooseHosts(caller *builder, content *hcl.BodyContent) {
-	if bu.hosts = content.Attributes["hosts"]; bu.hosts == nil && caller.hosts != nil {
+// chooseHosts gives a used runbook its own hosts attribute, or else that of its caller. A rolling block replaces the latter.
+func (bu *builder) chooseHosts(caller *builder, content *hcl.BodyContent, p position) {
+	if bu.hosts = content.Attributes["hosts"]; bu.hosts == nil && caller.hosts != nil && !p.ownsRolling() {
 		bu.hosts = caller.hosts
 		bu.hostsOwner = cmp.Or(caller.hostsOwner, caller)
 	}
@@ -60,7 +72,7 @@ func (bu *builder) hasOwnHosts() bool { return bu.hosts != nil && bu.hostsOwner 
 // limitOwnHosts keeps a used runbook that names hosts to those that its caller has too. Earlier releases ran it on all
 // hosts of the caller, so running it on others would surprise a site, and running it on fewer gets a warning. Hosts that
 // the caller passes as an argument are not limited. A task with for_each gets one message.
-func (bu *builder) limitOwnHosts(inner *builder, content *hcl.BodyContent, task *hcl.Block) {
+func (bu *builder) limitOwnHosts(inner *builder, content *hcl.BodyContent, task *hcl.Block, p position) {
 	if !inner.hasOwnHosts() || !tasksWithoutHosts(content.Blocks) {
 		return
 	}
@@ -68,8 +80,8 @@ func (bu *builder) limitOwnHosts(inner *builder, content *hcl.BodyContent, task 
 	if usesArgument || (bu.hosts != nil && bu.hosts.Range == inner.hosts.Range) { // the latter is apply_runbook
 		return
 	}
-	own, callers := inner.knownHosts(), bu.knownHosts()
-	if bu.hosts == nil && bu.cluster != nil {
+	own, callers := inner.knownHosts(), bu.hostsAt(p)
+	if bu.hosts == nil && bu.cluster != nil && p.rolling == nil {
 		callers = bu.cluster.nodeNames()
 	}
 	inner.callerHosts = callers
@@ -99,9 +111,11 @@ func (bu *builder) getsHostsFromCaller() bool {
 // findUsedRunbooks fills loader.usedAsTask.
 func (l *loader) findUsedRunbooks() {
 	l.usedAsTask = map[string]bool{}
+	for _, task := range taskBlocksIn(l.decls.hooks...) {
+		l.usedAsTask[task.Labels[0]] = true
+	}
 	for name, caller := range l.decls.runbooks.byName {
-		content, _, _ := caller.Body.PartialContent(runbookSchema)
-		for _, task := range withoutBlocks(content.Blocks).OfType("task") {
+		for _, task := range taskBlocksIn(caller) {
 			if task.Labels[0] != name {
 				l.usedAsTask[task.Labels[0]] = true
 			}
@@ -123,7 +137,7 @@ func summarizeHosts(names []string) string {
 // clusterOfUsed finds a cluster for a runbook that has none: that of a used runbook which runs on its own hosts.
 // Those hosts may be cluster.nodes, and the run needs the lease of that cluster. It returns nil if there is none.
 func (l *loader) clusterOfUsed(content *hcl.BodyContent, visited map[*hcl.Block]bool) (found *clusterDecl) {
-	for _, task := range withoutBlocks(content.Blocks).OfType("task") {
+	for _, task := range taskBlocksIn(content.Blocks...) {
 		called, ok := l.decls.runbooks.get(task.Labels[0])
 		if !ok || visited[called] {
 			continue

@@ -26,17 +26,45 @@ func (s *taskShape) usedValue(m moment, how reading, byHost bool) cty.Value {
 	if result, ran := s.sumOfParts(m); ran {
 		summed.Results = map[string]engine.TaskResult{"": result}
 	}
-	v := (&taskShape{}).value(summed, how, byHost)
+	attrs := (&taskShape{}).value(summed, how, byHost).AsValueMap()
+	s.addItemsOrOutputs(attrs, m, how)
+	if byHost && attrs["results"].IsKnown() {
+		results := valueMap(attrs["results"])
+		for host, result := range results {
+			own := result.AsValueMap()
+			s.addItemsOrOutputs(own, s.env.onHost(m, host), how)
+			results[host] = cty.ObjectVal(own)
+		}
+		attrs["results"] = cty.ObjectVal(results)
+	}
+	return cty.ObjectVal(attrs)
+}
+
+// addItemsOrOutputs completes the attributes of a call's result. As with a module, a loop that reads outputs does not get skipped items.
+func (s *taskShape) addItemsOrOutputs(attrs map[string]cty.Value, m moment, how reading) {
 	if s.byItem == nil {
-		return v
+		s.addReturned(attrs, m, how)
+		return
+	}
+	attrs["items"] = cty.DynamicVal
+	calls := s.callsByKey(m)
+	if calls == nil {
+		return
 	}
 	all := items{}
-	for key, item := range s.byItem {
-		all[key] = item.usedValue(m, how, false).AsValueMap()
+	for key, call := range calls {
+		if outputs := call.returns.names(); len(outputs) > 0 && !how.seesAllItems(outputs) {
+			skipped, known := call.isSkipped(m)
+			if !known {
+				return
+			}
+			if skipped {
+				continue
+			}
+		}
+		all[key] = call.usedValue(m, how, false).AsValueMap()
 	}
-	attrs := v.AsValueMap()
 	attrs["items"] = how.collect(all)
-	return cty.ObjectVal(attrs)
 }
 
 // sumOfParts reports false while a task of the runbook has no result.
@@ -48,6 +76,10 @@ func (s *taskShape) sumOfParts(m moment) (engine.TaskResult, bool) {
 		if !ran {
 			return engine.TaskResult{}, false
 		}
+		// In a rolling block, Hosts has only the current host.
+		all.Changed = all.Changed || result.Changed
+		all.Failed = all.Failed || result.Failed
+		all.Forecast = all.Forecast || result.Forecast
 		for host, r := range result.Hosts {
 			hosts[host] = addResult(hosts[host], r)
 			all = addResult(all, r)

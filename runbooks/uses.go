@@ -70,10 +70,11 @@ func (e *environment) usesOf(traversals []hcl.Traversal) uses {
 			})
 		case "secret":
 			u.secrets = lists.AppendNew(u.secrets, refOf(t).name)
-		case "local", "arg":
+		case "local", "arg", itemKind:
 			u.addNamed(refOf(t), e.bindings)
 		}
 	}
+	u.addOutputs()
 	return u
 }
 
