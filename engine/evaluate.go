@@ -27,6 +27,7 @@ type call struct {
 	args             any
 	hooks            map[*Hook]any // their arguments
 	facts            cty.Value     // that it was evaluated with
+	loopItem         cty.Value     // of Task.LoopItem
 	probes           []module.Probe
 	probed           bool
 }
@@ -111,6 +112,9 @@ func (n *node) evaluateArguments(s Scope, c *call) {
 	c.problems = append(c.problems, problems...)
 	if unknown != nil {
 		c.unknown = unknown.Reason
+	}
+	if n.task.LoopItem != nil {
+		c.loopItem = n.task.LoopItem(s)
 	}
 	n.evaluateHooks(s, c)
 }

@@ -69,6 +69,9 @@ func (b *book) asFollowUp(n *node) *Task {
 	if t.Values != nil {
 		t.Values = func(s Scope) cty.Value { return declared.Values(b.followUpScope(n, s)) }
 	}
+	if t.LoopItem != nil {
+		t.LoopItem = func(s Scope) cty.Value { return declared.LoopItem(b.followUpScope(n, s)) }
+	}
 	if t.KnownArgs != nil {
 		t.KnownArgs = func(s Scope) any { return declared.KnownArgs(b.followUpScope(n, s)) }
 	}
@@ -93,8 +96,11 @@ func (b *book) shouldRunFollowUp(n *node, s Scope) (bool, *Unknown, diag.List) {
 	if s.Host == nil || len(due.changesFor(n, "")) == 0 {
 		return b.followUps.declared[n].evaluateWhen(s)
 	}
+	if problems := b.checkLoopItem(n, s); problems != nil {
+		return false, nil, problems
+	}
 	holds, unknown, problems := b.selects(n, b.withChangesAndOutputs(s, due.toFollowUp(n, s.Host.Name, s.Item)))
-	if !holds {
+	if !holds && !b.completedOtherItem(n, s) {
 		return false, unknown, b.explainLostOutput(n, s, problems)
 	}
 	return b.selects(n, b.followUpScope(n, s))

@@ -99,6 +99,7 @@ func (r *run) recordChanges(ctx context.Context, n *node, asked *call, changes [
 			At: c.Host, Limit: r.e.cfg.Limit, Digest: itemDigest(d.tokens[path], value), Length: length,
 		}
 		change.Arguments = r.b.argumentsInCall(n, change)
+		change.LoopItem = itemDigest(change.Token, asked.loopItem)
 		d.own = append(d.own, change)
 		d.mu.Unlock()
 		follower := d.followers[path][0].task.Path
@@ -154,6 +155,7 @@ func (r *run) recordCompletion(ctx context.Context, n *node, asked *call, at str
 			p.Sequence = d.sequence + 1
 			p.Digest = itemDigest(p.Token, value)
 			p.Length = length
+			p.LoopItem = itemDigest(p.Token, asked.loopItem)
 			completions = append(completions, p)
 		}
 	}

@@ -23,6 +23,7 @@ func (r *run) task(ctx context.Context, n *node, only []string) bool {
 	if rec.announce() {
 		r.e.tell(ctx, n.task.Path, "", event.StepStarted{
 			Index: r.b.before + n.index + 1, Module: n.spec.Name, Hosts: hosts, Remaining: r.estimateFromTask(n),
+			Reserved: n.task.LoopItem != nil,
 		})
 	}
 	if only != nil {

@@ -188,6 +188,7 @@ func (p *planner) task(ctx context.Context, n *node, planned []module.Planned) [
 		p.noteBlockFailures(n, hosts, tp.Hosts)
 		tp.sumUpItems()
 	}
+	p.markLoopItem(n, &tp)
 	p.noteDeferred(n, tp)
 	p.trace(n, tp.Hosts)
 	p.noteSetbacks(n, &tp)
@@ -220,6 +221,20 @@ func (p *planner) prepare(n *node, tp *TaskPlan) []string {
 		tp.Skipped = noHosts
 	}
 	return hosts
+}
+
+// markLoopItem gives its code to a task that a loop over results has reserved.
+func (p *planner) markLoopItem(n *node, tp *TaskPlan) {
+	if n.task.LoopItem == nil || n.left != "" {
+		return
+	}
+	isUnknown := func(host string) bool {
+		return !n.task.LoopItem(p.e.scope(p.b, n, p.b.host(host), nil, p.results.view())).IsWhollyKnown()
+	}
+	tp.Code = reasons.LoopItem
+	if len(tp.On) == 0 || slices.ContainsFunc(tp.On, isUnknown) {
+		tp.Code = reasons.UnknownItem
+	}
 }
 
 // Reasons for skipping a task.

@@ -77,6 +77,9 @@ func (r *run) rolling(ctx context.Context, b *Rolling, only []string) bool {
 			len(w.done), humanize.Count(len(order), "node"), len(w.left), w.reason)})
 		return false
 	}
+	if w.warning != "" {
+		r.e.tell(ctx, "", "", event.Warning{Text: w.warning})
+	}
 	if w.refused {
 		r.e.tell(ctx, "", "", event.Warning{Text: w.reason})
 	}

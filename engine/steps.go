@@ -146,6 +146,8 @@ type Task struct {
 	Refers func(*Item) []Ref
 	// ItemsOf is the path of the task whose items are this one's for_each, or "".
 	ItemsOf string
+	// LoopItem is set in a runbook that is called in a loop over results. Its value identifies the item that the task works on.
+	LoopItem func(Scope) cty.Value
 	// Procedure is the path of the built-in runbook that the task is part of, or "". That runs whole or not at all.
 	Procedure string
 	// BuiltIn says that a built-in runbook declares the task. It is false for the tasks of a site's hooks.

@@ -29,6 +29,7 @@ type window struct {
 	refused   bool   // the reason is a gate that said no
 	postponed bool   // the reason is that the time is used up
 	reason    string // why no further host is begun
+	warning   string // explains a reason that max_failed does not suggest
 }
 
 // newWindow makes the window of a block over hosts in their order.
@@ -106,7 +107,7 @@ func (w *window) ended(host string, ok bool) {
 	}
 	w.failed = append(w.failed, host)
 	if w.canaries > 0 {
-		w.halt(host + " was the first host, and it failed")
+		w.haltDespiteMaxFailed(host+" was the first host, and it failed", "A failed canary always stops the block.")
 	}
 	w.judge(host + " failed")
 }
@@ -122,7 +123,8 @@ func (w *window) judge(what string) {
 	case len(w.failed) > w.maxFailed:
 		w.halt(what)
 	case !w.tolerant && len(w.failed) >= w.max && len(w.left) > 0:
-		w.halt(fmt.Sprintf("%s, and no more than %s may be unavailable", what, humanize.Count(w.max, "host")))
+		w.haltDespiteMaxFailed(fmt.Sprintf("%s, and no more than %s may be unavailable", what, humanize.Count(w.max, "host")),
+			`A failed host counts towards max_unavailable. To continue after a failure, set on_node_failure = "skip".`)
 	}
 }
 
@@ -144,6 +146,14 @@ func (w *window) halt(reason string) {
 	if w.reason == "" {
 		w.reason = reason
 	}
+}
+
+// haltDespiteMaxFailed is halt for a rule that takes precedence over max_failed.
+func (w *window) haltDespiteMaxFailed(reason, rule string) {
+	if w.reason == "" && !w.tolerant && len(w.failed) <= w.maxFailed && len(w.left) > 0 {
+		w.warning = fmt.Sprintf("the rolling block stops although max_failed is %d. %s", w.maxFailed, rule)
+	}
+	w.halt(reason)
 }
 
 // refuse is halt by a gate.

@@ -183,10 +183,30 @@ func (bu *builder) onlyIfFilled(r *resultLoop, slot *binding, call *hcl.Block, p
 	})
 	p.inherited = bu.inherit(hcl.Attributes{"when": when}, p, "")
 	p.inherited.settings.Condition += " has this item"
+	p.inherited.settings.LoopItem = identifyItem(slot, p.inherited.settings.LoopItem)
 	p.inherited.hasItem = p.inherited.when
 	p.calledIn.loop = describeCall(call, "a loop over results")
 	p.calledIn.numbered = p.calledIn.numbered || r.numbered
 	return p
+}
+
+// identifyItem makes engine.Task.LoopItem. outer is that of an enclosing loop, or nil. An item that may contain a task's
+// result differs between runs, so only its key identifies it.
+func identifyItem(slot *binding, outer func(engine.Scope) cty.Value) func(engine.Scope) cty.Value {
+	return func(m moment) cty.Value {
+		identity := slot.compute(m).value
+		if identity.IsKnown() && !identity.IsNull() {
+			key, value := identity.GetAttr("key"), identity.GetAttr("value")
+			_, isIndex := inNumericOrder([]string{key.AsString()})
+			if !isIndex || (slot.uses.takesAllItems() && !value.Type().IsPrimitiveType()) {
+				identity = key
+			}
+		}
+		if outer == nil {
+			return identity
+		}
+		return cty.TupleVal([]cty.Value{outer(m), identity})
+	}
 }
 
 // inheritGuard takes a condition that does not use each out of body, so that for_each need not be valid where it is false.

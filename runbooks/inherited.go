@@ -77,6 +77,7 @@ func (in inherited) passTo(t *engine.Task, own condition) condition {
 		return own
 	}
 	t.Tags = lists.AppendNew(t.Tags, outer.Tags...)
+	t.LoopItem = outer.LoopItem
 	t.Follows = lists.AppendNew(t.Follows, outer.Follows...)
 	t.Handles = lists.AppendNew(t.Handles, outer.Handles...)
 	refers := t.Refers

@@ -68,6 +68,8 @@ type (
 		Planning bool     `json:"planning"`
 		// Remaining estimates the rest of the whole run; 0 is unknown.
 		Remaining time.Duration `json:"remaining_ns,omitempty"`
+		// Reserved says that the task belongs to a loop over results, which skips it if there is no item for it.
+		Reserved bool `json:"reserved,omitempty"`
 	}
 	// StepPlanned is what a task would change.
 	StepPlanned struct {

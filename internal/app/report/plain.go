@@ -55,7 +55,7 @@ func (p *plainSink) lines(e event.Event, s *stepState) []string {
 	}
 	switch b := e.Body.(type) {
 	case event.StepStarted:
-		if len(p.t.turns) > 0 || p.t.brief() {
+		if len(p.t.turns) > 0 || p.t.brief() || b.Reserved {
 			return p.t.opening(b) // it goes from host to host: what it does to each is told in its turn
 		}
 		return append(p.t.opening(b), fmt.Sprintf("%s: %s on %s", at, b.Module, hostList(b.Hosts, 5)))
@@ -83,6 +83,9 @@ func (p *plainSink) lines(e event.Event, s *stepState) []string {
 		b.Error = strings.TrimPrefix(strings.TrimPrefix(b.Error, e.Host+": "), statusWord(b.Status)+": ") // both are told before it
 		return p.host(at, b)
 	case event.StepDone:
+		if s.wasUnused(b) {
+			return nil
+		}
 		if p.t.endedAsBefore(s, b.Status) {
 			return []string{at + ": " + doneBefore}
 		}

@@ -55,6 +55,8 @@ func (v *planView) render() string {
 // body writes all that precedes the total.
 func (v *planView) body() {
 	v.heading()
+	v.plan = new(*v.plan)
+	v.plan.Tasks = foldLoops(v.plan.Tasks)
 	if v.plan.Partial != nil {
 		selected := *v.plan
 		selected.Tasks = slices.DeleteFunc(slices.Clone(selected.Tasks), func(t engine.TaskPlan) bool { return t.Code == reasons.NotSelected })

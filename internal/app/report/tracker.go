@@ -79,6 +79,9 @@ type tracker struct {
 
 // stepState is one task under way.
 type stepState struct {
+	// reserved is event.StepStarted.Reserved. Such a task is shown only if it runs.
+	reserved bool
+
 	path, module string
 	planning     bool
 	hosts        []string
@@ -194,7 +197,7 @@ func (t *tracker) see(e event.Event) *stepState {
 
 func (t *tracker) begin(e event.Event, b event.StepStarted) *stepState {
 	s := &stepState{
-		path: e.Step, module: b.Module, planning: b.Planning, hosts: b.Hosts, began: e.Time,
+		path: e.Step, module: b.Module, planning: b.Planning, reserved: b.Reserved, hosts: b.Hosts, began: e.Time,
 		at: map[string]*hostState{}, outcome: map[event.Status]int{}, running: map[string]*module.Change{},
 		since: map[string]time.Time{}, items: map[string]event.Progress{},
 	}
@@ -205,6 +208,11 @@ func (t *tracker) begin(e event.Event, b event.StepStarted) *stepState {
 	t.steps[e.Step] = s
 	t.active = append(t.active, s)
 	return s
+}
+
+// wasUnused reports whether a loop over results has skipped a task that it had reserved.
+func (s *stepState) wasUnused(b event.StepDone) bool {
+	return s != nil && s.reserved && b.Status == event.Skipped
 }
 
 func (s *stepState) host(name string) *hostState {

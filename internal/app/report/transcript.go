@@ -35,7 +35,7 @@ func (t transcript) lines(e event.Event, s *stepState) []string {
 	case event.HostConnected:
 		return t.connection(e, b)
 	case event.StepDone:
-		if s == nil || s.planning {
+		if s == nil || s.planning || s.wasUnused(b) {
 			return nil
 		}
 		return t.ended(s, b)

@@ -35,6 +35,8 @@ type Note struct {
 	Length int    `json:"length,omitempty"`
 	// Arguments is a digest of the arguments of Step, if Step is in a runbook that is called for each item of a list.
 	Arguments string `json:"arguments,omitempty"`
+	// LoopItem is a digest of the item, if the task is in a runbook that is called in a loop over results.
+	LoopItem string `json:"loop_item,omitempty"`
 	// Sequence orders completions: a process uses a higher number than any that it has read.
 	Sequence int `json:"sequence,omitempty"`
 	// Finished is the path of a follow-up that had no work left on Host when its run ended, also if it was skipped.

@@ -10,6 +10,10 @@ const (
 	NotSelected = "not_selected"
 	// NoItems skips a task whose for_each is empty.
 	NoItems = "no_items"
+	// LoopItem marks a task that a loop over results has reserved for an item.
+	LoopItem = "loop_item"
+	// UnknownItem replaces LoopItem if only the run knows the item.
+	UnknownItem = "unknown_item"
 	// DoneBefore skips work that an earlier process of the run has completed.
 	DoneBefore = "done_before"
 	// SharedPath makes a task conditional because another host may change the same shared file first.

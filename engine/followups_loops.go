@@ -1,0 +1,43 @@
+package engine
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/plan/followup"
+)
+
+// In a loop over results, a task's path has only the position of its item. This file keeps a note of an earlier run from
+// being applied to another item that has this position now.
+
+// hasOtherItem reports whether a task works on another item than it did when a note was written.
+func (b *book) hasOtherItem(n *node, note followup.Note, s Scope) bool {
+	t := cmp.Or(b.followUps.declared[n], n.task)
+	if note.LoopItem == "" || t.LoopItem == nil || !hostsOverlap(note.Host, s.Host.Name) {
+		return false
+	}
+	now := itemDigest(note.Token, t.LoopItem(b.followUpScope(n, s)))
+	return now != "" && now != note.LoopItem
+}
+
+// checkLoopItem refuses a follow-up in a loop that is pending for another item.
+func (b *book) checkLoopItem(n *node, s Scope) diag.List {
+	for _, change := range b.dueFollowUps().toFollowUp(n, s.Host.Name, s.Item) {
+		if n.task.LoopItem != nil && b.hasOtherItem(b.byPath(change.Step), change, s) {
+			return diag.Error("Follow-up of another item", fmt.Sprintf("Task %q is pending since run %s, but the items of its loop have changed. "+
+				"Run `pxrun resume %[2]s`. Alternatively, do the task's work manually, then remove %s.* from /var/lib/pxrun/owed "+
+				"or ~/.local/state/pxrun/owed on %s.", n.task.Name, change.Run, change.Token, change.At), n.task.Range)
+		}
+	}
+	return nil
+}
+
+// completedOtherItem reports whether the earlier runs have completed a follow-up, but never for its present item.
+func (b *book) completedOtherItem(n *node, s Scope) bool {
+	notes := b.dueFollowUps().completions[followUpOn{n, n.owner(s.Host.Name)}]
+	forOther := func(note followup.Note) bool { return b.hasOtherItem(n, note, s) }
+	forThis := func(note followup.Note) bool { return note.LoopItem != "" && !forOther(note) }
+	return slices.ContainsFunc(notes, forOther) && !slices.ContainsFunc(notes, forThis)
+}
