@@ -37,7 +37,7 @@ func TestStoredFollowUpNotes(t *testing.T) {
 	const completion = `{"token":"T","step":"site/conf","by":"site/reload","host":"pve1","item":"a"}`
 	const withdrawal = `{"token":"T","step":"site/conf","by":"-","at":"pve2","withdraws":true}`
 	require.Empty(t, slices.DeleteFunc(followup.WithoutWithdrawn(followup.Parse(change+"\n"+withdrawal)), func(n followup.Note) bool { return n.Withdraws }))
-	const added = `{"token":"T","step":"site/conf","digest":"d","length":2,"arguments":"a","sequence":1,"finished":"site/reload"}`
+	const added = `{"token":"T","step":"site/conf","digest":"d","length":2,"arguments":"a","loop_item":"i","sequence":1,"finished":"site/reload"}`
 	storedkit.Kept(t, "["+added+"]", followup.Parse(added))
 	require.Equal(t, []string{".owed", ".paid"}, []string{followup.ChangesSuffix, followup.CompletionsSuffix})
 	for dir, unprivileged := range map[string]bool{"/var/lib/pxrun": false, "/home/ann/.local/state/pxrun": true} {

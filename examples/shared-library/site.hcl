@@ -1,4 +1,4 @@
-# Two sites that share a library: this one and branch/ both use baseline/. See docs/guides/libraries.md. Try it in this folder:
+# Three sites that share a library: this one, branch/ and datacenter/ use baseline/. See docs/guides/libraries.md. Try it in this folder:
 #
 #   pxrun apply --lab
 #   pxrun apply --lab -i branch

@@ -5,3 +5,12 @@ for name, folder in pairs({["head office"] = ".", branch = "branch"}) do
     expect.equal(c:plan("site").exit, 0)
   end)
 end
+
+test("the data center gets the baseline node by node", function()
+  local c = lab {site = "datacenter", guests = {{id = 100, node = "pve1", disk = "shared:32"}}}
+  local run = c:apply("site")
+  expect.equal(run.exit, 0)
+  expect.contains(run.output, "VM 100")
+  expect.contains(c:host("pve3"):read("/etc/motd"), "pve3 belongs to: Data center")
+  expect.equal(c:plan("site").exit, 0)
+end)

@@ -231,6 +231,15 @@ runbook "site" {
 		want:    [3]string{"9.1.8", "9.1.9", "9.1.8"},
 	},
 	{
+		head:    `runbook "read_version"`,
+		start:   webHosts,
+		args:    []string{"publish_version"},
+		prepare: "mkdir -p /srv; echo 1 >/srv/version",
+		differ:  [3]string{"", "echo 2 >/srv/version", ""},
+		inspect: "cat /etc/motd",
+		want:    [3]string{"Version 1", "Version 2", "Version 1"},
+	},
+	{
 		head:  `runbook "restart_web"`,
 		start: webHosts,
 		files: map[string]string{
