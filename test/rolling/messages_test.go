@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -14,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/cli"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/lab"
+	"github.com/pxrun/pxrun/test/internal/admin"
 	"github.com/stretchr/testify/require"
 )
 
@@ -106,12 +106,12 @@ func TestScenarioMessagesOfANodeThatReturnsTooLate(t *testing.T) {
 		(&mix{t: t, w: c.w, ctx: t.Context()}).fault(lab.Fault{Kind: "slow", Value: "10m", Phase: "boot:start", Target: "pve1"})
 		paged := next()["to://pager"]
 		require.Len(t, paged, 1)
-		require.Regexp(t, `at pve1: node down: pve1.*\n.*pxrun resume \w+ -i \S+site.hcl\n`, paged[0])
+		require.Regexp(t, `at pve1: node down: pve1(?s:.*)pxrun resume \w+ -i \S+site.hcl\n`, paged[0])
 
 		// A colleague types the suggested command on a machine that has never seen the run.
 		require.NoError(t, c.w.lab.Clock().Sleep(t.Context(), 10*time.Minute))
-		_, command, _ := strings.Cut(strings.Split(paged[0], "\n")[1], ": pxrun ")
-		code, sent := c.w.controller().notified(append(strings.Fields(command), "--auto-approve")...)
+		command := admin.FirstAdvice(t, paged[0]).Command
+		code, sent := c.w.controller().notified(append(command, "--auto-approve")...)
 		require.Equal(t, done, code)
 		require.Empty(t, sent["to://pager"])
 		require.Regexp(t, "(?s)works again.*Started by schedule night .*, resumed by ", sent["to://chat"])

@@ -44,6 +44,7 @@ type site struct {
 	testdata   string
 	lab        *lab.Lab
 	controller labkit.Controller
+	inbox      inbox
 }
 
 // onLab runs a test in the folder of a site. Its clusters are formed, and have guests and pending updates.
@@ -103,8 +104,8 @@ func (s *site) runOn(out *terminal, status int, line string) screen {
 	got := cli.Main(strings.Fields(line), cli.Streams{
 		Modules: builtIn, In: strings.NewReader(""), Out: out, Err: out, OutTerminal: true, ErrTerminal: true,
 		Width: func() int { return columns }, Height: func() int { return lines },
-		Environ: []string{"LC_ALL=C.UTF-8", "TERM=xterm", "NO_COLOR=1", "USER=admin"}, Home: s.home, Hostname: "desk",
-		Now: time.Now, Dial: s.controller.Dial, Signals: s.controller.Listen,
+		Environ: []string{"LC_ALL=C.UTF-8", "TERM=xterm", "NO_COLOR=1", "USER=admin", "NOTIFY_URL=to://ops"}, Home: s.home, Hostname: "desk",
+		Now: time.Now, Dial: s.controller.Dial, Signals: s.controller.Listen, Send: s.inbox.receive,
 	})
 	require.Equal(s.t, status, got, "pxrun %s\n%s", line, out)
 	return screen{s, out.String()}

@@ -111,8 +111,12 @@ func (t *tracker) stopped(b event.RunDone, run summary.Run) ending {
 	s := b.Summary
 	what, first := stopHeadings(b, run)
 	if situation := t.situation(b); situation != "" {
-		what += ": " + situation
-		first += "; " + situation
+		if len(run.Down) == 0 || len(t.down) > 0 { // otherwise the subject begins with a worse effect
+			what += ": " + situation
+		}
+		if situation != state(s.Left) { // the temporary changes have their own line
+			first += "; " + situation
+		}
 	}
 	action, command := t.next(b)
 	resume := takeback.Way{Lead: strings.ToUpper(action[:1]) + action[1:] + ":", Command: command}

@@ -130,7 +130,7 @@ func TestADeferredRunIsReportedToWhoAsksOrElseWithFailures(t *testing.T) {
 		require.Len(t, b.sent, 2)
 		all := strings.Join(b.sent, "\n")
 		require.Regexp(t, "(?m)^pager . pxrun: weekly on lab is waiting", all)
-		require.Regexp(t, "(?m)^"+to+" . pxrun: weekly on lab deferred.*: pxrun resume 01RUN / 2 left / ", all)
+		require.Regexp(t, "(?m)^"+to+" . pxrun: weekly on lab deferred.*2 left / .*: pxrun resume 01RUN / ", all)
 	}
 }
 
@@ -141,5 +141,5 @@ func TestAFailedReleaseNamesItsRunAndItsReason(t *testing.T) {
 	require.NoError(t, s.Handle(t.Context(), event.Event{Run: "01RUN", Body: event.RunDone{Status: event.Failed, Reason: why.Error()}}))
 	require.NoError(t, s.Close())
 	require.Len(t, b.sent, 1)
-	require.Regexp(t, "pxrun: release on lab failed.*: pxrun release / pve3: refused: release: no quorum / .*pxrun runs show 01RUN", b.sent[0])
+	require.Regexp(t, "pxrun: release on lab failed.*pve3: refused: release: no quorum / .*: pxrun release / .*pxrun runs show 01RUN", b.sent[0])
 }

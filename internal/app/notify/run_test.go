@@ -125,7 +125,7 @@ func TestAFailureIsOneMessageThatSaysWhatToDo(t *testing.T) {
 		Left:  []module.Undo{{Host: "pve1", Summary: "disable maintenance mode on pve2", State: "pve2 is in maintenance"}},
 	}}
 	require.Equal(t, []string{"failed+leftover | pxrun: weekly on prod failed at pve2: pve2 is in maintenance; fix the cause, then resume | " + strings.Join([]string{
-		"The run failed at pve2; pve2 is in maintenance.",
+		"The run failed at pve2.",
 		"Cause: the task evacuate on pve2: no room",
 		"Hosts: pve2: not finished.",
 		"Left on pve1: pve2 is in maintenance.",

@@ -209,7 +209,7 @@ func (p *Page) errorsSection() pageSection {
 			s.Notes = []string{strings.TrimSpace("The upgrade failed; " + outcome + ". " + p.rollback.Problem)}
 		}
 		ways := p.rollback.Ways(p.Run, p.site+p.flags, p.wayToResume())
-		if p.RollbackFirst() {
+		if p.overall.RollbackFirst(event.Summary{Refused: p.refused, Rollback: p.rollback}) {
 			slices.Reverse(ways)
 		}
 		for _, way := range ways {
@@ -322,6 +322,9 @@ func (c PageCell) field(ran bool) pageField {
 }
 
 func (p *Page) notDoneSection() pageSection {
+	if p.overall.PlanFailed() {
+		return pageSection{}
+	}
 	t := pageTable{Columns: pageColumns("task", "hosts", "change", "reason"), Fold: len(p.NotDone) > pageLong}
 	for _, n := range p.NotDone {
 		t.add(stepName(n.Step, p.Runbook), hostList(n.Hosts, 6), n.What, n.Reason)

@@ -3,7 +3,6 @@ package report
 import (
 	"strings"
 
-	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
@@ -35,9 +34,4 @@ func (p *Page) summaryLines() (lines []string) {
 		lines = append(lines, text)
 	}
 	return lists.Map(append(lines, p.overall.Installed.Lines()...), pageClean)
-}
-
-// RollbackFirst reports whether the rollback is the first advice.
-func (p *Page) RollbackFirst() bool {
-	return p.overall.RollbackFirst(event.Summary{Refused: p.refused, Rollback: p.rollback})
 }

@@ -121,7 +121,7 @@ func upgradedNight() []event.Event {
 	n.tell(0, "", "pve2", event.NodeDone{Block: "nodes", Status: event.Failed, Reason: "in rolling_upgrade/restart", Duration: 2 * time.Minute})
 	n.tell(0, "", "", event.RunDone{Status: event.Failed, Duration: 3 * time.Minute, Summary: event.Summary{Steps: []event.StepSummary{
 		{Step: "rolling_upgrade/restart", Module: "reboot", Status: event.Failed, Hosts: []event.HostSummary{
-			{Host: "pve2", Status: event.Failed, NotDone: []string{"restart pve2"}, Error: "…"}, {Host: "pve1", Status: event.NotRun},
+			{Host: "pve2", Status: event.Failed, NotDone: []string{"restart pve2"}, Error: "no answer"}, {Host: "pve1", Status: event.NotRun},
 		}},
 	}}})
 	return n.events

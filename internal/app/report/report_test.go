@@ -79,7 +79,7 @@ func halfJoined() []event.Event {
 		{Step: "site/members", Module: "node_join", Status: event.Failed, Hosts: []event.HostSummary{
 			{Host: "pve1", Status: event.OK},
 			{Host: "pve2", Status: event.Changed, Done: []string{"join pve2 to cluster lab"}},
-			{Host: "pve3", Status: event.Failed, NotDone: []string{"join pve3 to cluster lab"}, Error: "…"},
+			{Host: "pve3", Status: event.Failed, NotDone: []string{"join pve3 to cluster lab"}, Error: "pvecm add: exit 2"},
 		}},
 		{Step: "site/announce", Module: "command", Status: event.NotRun, Reason: "an earlier task failed", Hosts: []event.HostSummary{
 			{Host: "pve1", Status: event.NotRun}, {Host: "pve2", Status: event.NotRun}, {Host: "pve3", Status: event.NotRun},

@@ -110,7 +110,7 @@ func (t transcript) result(e event.Event, b event.RunDone, run summary.Run) []st
 	if t.Level >= Verbose {
 		lines = append(lines, t.againstPlan(b)...)
 	}
-	showsTasks := run.Began && (!run.Drains || t.Level >= Verbose)
+	showsTasks := !run.PlanFailed() && (!run.Drains || t.Level >= Verbose)
 	if showsTasks {
 		lines = append(lines, t.table(tallies)...)
 	}
@@ -421,8 +421,8 @@ func (t transcript) next(b event.RunDone) []string {
 		lines = append(lines, t.waysForward(b.Summary, shown != nil, resume)...)
 	}
 	lines = append(lines, t.releaseAdvice(b.Summary)...)
-	explained := b.Status == event.Cancelled || len(b.Summary.Refused) > 0
-	if t.Logs != nil && (!explained || t.Level >= Verbose) {
+	brief := b.Status == event.Cancelled || len(b.Summary.Refused) > 0 || len(b.Summary.Nodes) > 0
+	if t.Logs != nil && (!brief || t.Level >= Verbose) {
 		lines = append(lines, "Logs: "+t.Logs(t.run))
 	}
 	return lines

@@ -65,13 +65,23 @@ func causesOf(end event.RunDone, runbook string) []Cause {
 			reason = cmp.Or(reason, step.Reason)
 		}
 	}
-	if back := end.Summary.Rollback; back != nil {
-		reason = cmp.Or(back.Cause, reason)
+	if back := end.Summary.Rollback; back != nil && back.Cause != "" {
+		causes = withOriginalCause(causes, back.Cause)
 	}
 	if len(causes) == 0 && reason != "" {
 		return []Cause{{Text: Gist(reason)}}
 	}
 	return causes
+}
+
+// withOriginalCause puts the cause of an automatic rollback first. The summary of a resumed rollback has no task with that error.
+func withOriginalCause(causes []Cause, original string) []Cause {
+	const compared = 80 // only the ends are equal, since the original names its task and host
+	original = Gist(original)
+	if len(causes) > 0 && strings.HasSuffix(original, causes[0].Text[max(len(causes[0].Text)-compared, 0):]) {
+		return causes
+	}
+	return slices.Insert(causes, 0, Cause{Text: original})
 }
 
 func hasFailed(h event.HostSummary) bool {
@@ -98,8 +108,11 @@ func Gist(text string) string {
 	if saw, ok := strings.CutPrefix(rest, "  saw: "); ok {
 		saw, _, _ = strings.Cut(saw, "\n")
 		first += ": " + saw
+	} else if strings.HasSuffix(first, ":") {
+		next, _, _ := strings.Cut(rest, "\n")
+		first = strings.TrimSpace(first + " " + strings.TrimSpace(next))
 	}
-	first = sshOptions.ReplaceAllString(first, "ssh")
+	first = sshOptions.ReplaceAllString(strings.TrimRight(first, ": "), "ssh")
 	if runes := []rune(first); len(runes) > head+tail {
 		return string(runes[:head]) + "…" + string(runes[len(runes)-tail:])
 	}

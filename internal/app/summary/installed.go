@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/nodestate"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 )
 
@@ -89,9 +90,15 @@ func packageText(v module.Version) string {
 	return v.Package + " " + v.After
 }
 
-type packageLog struct{ hosts map[string]*hostPackages }
+type packageLog struct {
+	hosts    map[string]*hostPackages
+	planning bool
+}
 
 type hostPackages struct {
+	planned []module.Version
+	// unconfirmed are the packages of installations whose task has not succeeded yet, by task.
+	unconfirmed                     map[string][]module.Version
 	versions                        map[string]module.Version // from the first version to the latest
 	upgraded, restoring, rolledBack bool
 	rebooting, rebooted             bool
@@ -102,7 +109,7 @@ func (l *packageLog) of(host string) *hostPackages {
 		l.hosts = map[string]*hostPackages{}
 	}
 	if l.hosts[host] == nil {
-		l.hosts[host] = &hostPackages{versions: map[string]module.Version{}}
+		l.hosts[host] = &hostPackages{versions: map[string]module.Version{}, unconfirmed: map[string][]module.Version{}}
 	}
 	return l.hosts[host]
 }
@@ -116,8 +123,18 @@ func (l *packageLog) add(e event.Event) {
 		}
 		h.versions[b.Package] = b
 		h.rolledBack = h.restoring
+	case event.StepStarted:
+		l.planning = b.Planning
 	case takeback.Installing:
-		l.of(e.Host).upgraded = true
+		h := l.of(e.Host)
+		h.upgraded = true
+		h.unconfirmed[e.Step] = slices.Concat(h.planned, h.unconfirmed[e.Step])
+	case module.PackageSet:
+		for _, g := range b.Groups {
+			for _, host := range g.Hosts {
+				l.of(host).planned = g.Packages
+			}
+		}
 	case takeback.Restoring:
 		l.of(e.Host).restoring = true
 	case event.ChangeStarted:
@@ -127,6 +144,11 @@ func (l *packageLog) add(e event.Event) {
 	case event.ChangeDone:
 		if b.Untouched {
 			l.of(e.Host).rebooting = false
+			delete(l.of(e.Host).unconfirmed, e.Step)
+		}
+	case event.HostDone:
+		if !l.planning && (b.Status == event.OK || b.Status == event.Changed) {
+			l.of(e.Host).confirm(e.Step)
 		}
 	case module.Phase: // after a takeover, only the health check shows that the node is back
 		h := l.of(e.Host)
@@ -134,13 +156,24 @@ func (l *packageLog) add(e event.Event) {
 	}
 }
 
-func (l *packageLog) installations() (all Installations) {
+// confirm adds the packages that have no record, because an interrupted installation has ended later.
+func (h *hostPackages) confirm(task string) {
+	for _, v := range h.unconfirmed[task] {
+		if _, recorded := h.versions[v.Package]; !recorded {
+			h.versions[v.Package] = v
+		}
+	}
+	delete(h.unconfirmed, task)
+}
+
+func (l *packageLog) installations(nodes nodestate.Nodes) (all Installations) {
 	for _, host := range slices.Sorted(maps.Keys(l.hosts)) {
 		h := l.hosts[host]
 		changed := maps.Clone(h.versions)
 		maps.DeleteFunc(changed, func(_ string, v module.Version) bool { return v.Before == v.After })
 		reverted := h.upgraded && h.rolledBack
-		if reverted || (len(changed) == 0 && !h.rebooted) {
+		incomplete := nodes.Of(host).State == nodestate.HalfInstalled
+		if reverted || incomplete || (len(changed) == 0 && !h.rebooted) {
 			continue
 		}
 		effect := Effect{changed[managerPackage].After, changed[runningKernel].After, h.rebooted, h.rolledBack}

@@ -3,6 +3,7 @@ package summary
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/event"
@@ -51,6 +52,7 @@ func describeBriefly(undos []module.Undo, drained bool) string {
 		states = append(states[:mostNames], fmt.Sprintf("and %d more", len(states)-mostNames))
 	}
 	if len(away) > 0 {
+		slices.Sort(away)
 		states = append(states, "not migrated back: "+humanize.Few(away, 3))
 	}
 	return cmp.Or(strings.Join(states, "; "), undos[0].Describe())

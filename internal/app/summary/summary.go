@@ -22,6 +22,11 @@ type Run struct {
 	Drains bool
 }
 
+// PlanFailed reports whether the run has ended because its plan was refused or could not be made.
+func (r Run) PlanFailed() bool {
+	return !r.Began && slices.Contains([]event.Status{event.Refused, event.Failed, event.Unreachable}, r.Status)
+}
+
 // Builder collects events. The zero value is ready to use.
 type Builder struct {
 	runbook  string
@@ -65,7 +70,7 @@ func (b *Builder) EndedBy(end event.RunDone) Run {
 		Status:    end.Status,
 		Causes:    causesOf(end, b.runbook),
 		Hosts:     b.hosts.list(end),
-		Installed: b.packages.installations(),
+		Installed: b.packages.installations(end.Summary.Nodes),
 		Began:     b.began,
 		Drains:    hasDrain || len(end.Summary.Nodes) > 0,
 	}

@@ -1,0 +1,112 @@
+package screens_test
+
+import (
+	"context"
+	"os"
+	"regexp"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/lab"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+const (
+	quickUpgrade = "apply rolling_upgrade --auto-approve --arg soak=0s"
+	notifiedSite = threeNodes + `
+secret "url" { env = "NOTIFY_URL" }
+notify "ops" {
+  url = secret.url
+  on  = ["done", "failed", "refused", "cancelled", "paused"]
+}
+`
+	messageLines = 10
+)
+
+// inbox receives the notifications of a site.
+type inbox struct {
+	mu       sync.Mutex
+	messages []message
+}
+
+type message struct {
+	at            time.Time
+	subject, body string
+}
+
+func (i *inbox) receive(_ context.Context, _ secret.String, subject, body string) error {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	i.messages = append(i.messages, message{time.Now(), subject, body})
+	return nil
+}
+
+// expectMessages compares all notifications so far with an expected file, and checks their length.
+func (s *site) expectMessages(name string) {
+	var texts []string
+	for _, m := range s.inbox.messages {
+		assert.Less(s.t, strings.Count(m.body, "\n"), messageLines, m.body)
+		texts = append(texts, "Subject: "+m.subject+"\n"+m.body+"\n")
+	}
+	screen{s, strings.Join(texts, "\n")}.withoutTimes().expectLong(name)
+}
+
+var anyTime = regexp.MustCompile(`\b(\d+(\.\d+)?(ms|h|m|s))+\b|\d\d:\d\d(:\d\d)?|\d{4}T\d{6}`)
+
+// withoutTimes hides even the form of times, and the time in the name of an incident.
+func (s screen) withoutTimes() screen {
+	return screen{s.site, anyTime.ReplaceAllString(s.text, "[time]")}
+}
+
+func (s *site) breakLab(f lab.Fault) {
+	_, err := s.lab.AddFault(f)
+	require.NoError(s.t, err)
+}
+
+func TestEndOfAFailedAndResumedUpgrade(t *testing.T) {
+	onLab(t, notifiedSite, func(s *site) {
+		s.breakLab(lab.Fault{Kind: "fail", Target: "pve2", Phase: "apt:setup:pve-manager"})
+		s.run(engine.ExitPartly, quickUpgrade).from(`^Failed`).withoutTimes().expect("end-failed")
+		require.NoError(t, s.lab.ClearFault(0))
+		s.run(engine.ExitDone, "resume --auto-approve").from(`^Done`).withoutTimes().expect("end-done")
+		s.expectMessages("messages-failed-and-done")
+	})
+}
+
+func TestEndOfACancelledUpgrade(t *testing.T) {
+	onLab(t, notifiedSite, func(s *site) {
+		defer time.AfterFunc(30*time.Minute, func() { s.controller.Signal(os.Interrupt) }).Stop()
+		s.run(engine.ExitInterrupted, quickUpgrade+" --arg pause=after_first").from(`^Cancelled`).withoutTimes().expect("end-cancelled")
+		s.expectMessages("messages-question-and-cancelled")
+	})
+}
+
+func TestEndOfARefusedUpgrade(t *testing.T) {
+	onLab(t, notifiedSite, func(s *site) {
+		s.breakLab(lab.Fault{Kind: "skew", Target: "pve2", Value: "30s"})
+		s.run(engine.ExitRefused, quickUpgrade).from(`^Refused`).withoutTimes().expect("end-refused")
+		s.expectMessages("messages-refused")
+	})
+}
+
+func TestEndAfterAnIncident(t *testing.T) {
+	onLab(t, notifiedSite, func(s *site) {
+		s.breakLab(lab.Fault{Kind: "guest-crash", Package: "pve-qemu-kvm", Phase: "guest:arrived:vm", After: 3 * time.Minute})
+		out := s.run(engine.ExitPartly, "apply rolling_upgrade --auto-approve --arg soak=10m")
+		out.from(`is DOWN`).withoutTimes().expect("end-incident")
+	})
+}
+
+func TestAGuestThatFailsToStartIsNotifiedDuringTheRun(t *testing.T) {
+	onLab(t, notifiedSite, func(s *site) {
+		s.breakLab(lab.Fault{Kind: "fail", Match: "qm start 103", Every: true, Value: "startup failed"})
+		s.run(engine.ExitPartly, quickUpgrade+` --arg guests={"103"="shutdown"}`).from(` DOWN`).withoutTimes().expect("end-guest-down")
+		s.expectMessages("messages-guest-down")
+		require.Greater(t, time.Since(s.inbox.messages[0].at), 4*time.Minute, "the run waits five minutes for the start")
+	})
+}
