@@ -1,28 +1,20 @@
 package ansible
 
 import (
-	"bytes"
 	"cmp"
 	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/pxrun/pxrun/internal/base/input"
-	"github.com/pxrun/pxrun/internal/base/lazy"
 	"go.yaml.in/yaml/v3"
 )
-
-var indentingTab = lazy.Compile(`(?m)^ *\t`)
 
 // parseYAML keeps the nodes, because the order of hosts matters. The document is finite once its aliases are expanded.
 func parseYAML(text []byte) (*yaml.Node, error) {
 	var document yaml.Node
 	if err := yaml.Unmarshal(text, &document); err != nil {
-		if at := indentingTab.FindIndex(text); at != nil {
-			line := 1 + bytes.Count(text[:at[0]], []byte("\n"))
-			return nil, fmt.Errorf("%w; line %d is indented with a tab, and YAML allows only spaces", err, line)
-		}
-		return nil, err
+		return nil, input.ExplainYAMLTab(text, err)
 	}
 	if len(document.Content) == 0 {
 		return &yaml.Node{Kind: yaml.MappingNode}, nil

@@ -29,7 +29,7 @@ func YAML(raw []byte) (any, error) {
 		if err := decoder.Decode(&document); errors.Is(err, io.EOF) {
 			return result, nil
 		} else if err != nil {
-			return nil, err
+			return nil, ExplainYAMLTab(text, err)
 		}
 		switch v, err := r.value(document.Content[0], 0); {
 		case err != nil:
@@ -40,6 +40,20 @@ func YAML(raw []byte) (any, error) {
 			return nil, fmt.Errorf("line %d: a second document starts here; only one is supported", document.Line)
 		}
 	}
+}
+
+var tabIndent = lazy.Compile(`^[ -]*\t`)
+
+// ExplainYAMLTab adds to a syntax error the first line, from the error's line on, that is indented with a tab.
+func ExplainYAMLTab(text []byte, err error) error {
+	from := 0
+	_, _ = fmt.Sscanf(err.Error(), "yaml: line %d:", &from) // an error in the first line has no number
+	for i, line := range strings.Split(string(text), "\n") {
+		if i+1 >= from && tabIndent.MatchString(line) {
+			return fmt.Errorf("%w; line %d is indented with a tab, and YAML allows only spaces", err, i+1)
+		}
+	}
+	return err
 }
 
 // YAMLNode is YAML for a part of a document that is parsed already.
