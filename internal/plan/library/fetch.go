@@ -39,6 +39,9 @@ func Fetch(ctx context.Context, s Source, environ []string) (Outcome, error) {
 		return Local, err
 	case errors.Is(err, ErrAltered):
 		outcome = Restored
+	case err == nil:
+		_ = s.protectLineEndings() // a read-only checkout is still verified
+		return Verified, nil
 	case !errors.Is(err, ErrNotFetched):
 		return Verified, err
 	}
@@ -152,7 +155,19 @@ func (d *download) writeFiles() error {
 			return fmt.Errorf("write to %s: %w", d.Dir(), err)
 		}
 	}
+	if err := d.protectLineEndings(); err != nil {
+		return err
+	}
 	return os.WriteFile(d.proofFile(), d.proof, 0o644)
+}
+
+// protectLineEndings stops git from converting the libraries that a site commits. It keeps an existing attributes file.
+func (s Source) protectLineEndings() error {
+	name := filepath.Join(filepath.Dir(s.Dir()), ".gitattributes")
+	if _, err := os.Lstat(name); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return os.WriteFile(name, []byte("* -text -ident -filter\n"), 0o644) //nolint:gosec // as readable as the libraries
 }
 
 func writeFile(root *os.Root, name string, f file, content []byte) error {

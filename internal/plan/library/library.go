@@ -59,7 +59,13 @@ func (l *Library) CheckPath(path string) error {
 }
 
 func (l *Library) holds(path string) bool {
-	return inside(l.Root, path) && !slices.ContainsFunc(l.excluded, func(folder string) bool { return inside(folder, path) })
+	return inside(l.Root, path) && !l.Excludes(path)
+}
+
+// Excludes reports whether a path lies in the library's folder without being part of the library.
+func (l *Library) Excludes(path string) bool {
+	path = absolute(path)
+	return slices.ContainsFunc(l.excluded, func(folder string) bool { return inside(folder, path) })
 }
 
 // Set is the libraries of a site.

@@ -156,3 +156,18 @@ func TestAFolderDoesNotIncludeToolFilesOrItsSite(t *testing.T) {
 		require.Error(t, after.CheckPath(filepath.Join(root, name)))
 	}
 }
+
+func TestACommittedLibrarySurvivesAutocrlfAndAFileManager(t *testing.T) {
+	s := published(t, "sha1")
+	requireFetch(t, s, Fetched)
+	runGit(t, s.Base, "init")
+	runGit(t, s.Base, "add", ".")
+	runGit(t, s.Base, "commit", "-m", "site")
+	clone := t.TempDir()
+	runGit(t, clone, "clone", "--config", "core.autocrlf=true", s.Base, ".")
+	s.Base = clone
+	put(t, s.Dir(), "files/.DS_Store", "x")
+	l, err := Open(s)
+	require.NoError(t, err)
+	require.Error(t, l.CheckPath(filepath.Join(s.Dir(), "files/.DS_Store")), "an unverified file must not be readable")
+}

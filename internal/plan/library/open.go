@@ -31,7 +31,7 @@ func Open(s Source) (*Library, error) {
 		}
 	}
 	l := &Library{Name: s.Name, Root: absolute(s.Dir())}
-	files, err := l.scan(s)
+	files, err := l.scan(s, pinned)
 	if err != nil {
 		return nil, err
 	}
@@ -71,8 +71,11 @@ func (s Source) pinnedFiles() (map[string]file, error) {
 // toolFile matches what git, pxrun and editors leave in a folder that somebody works in.
 var toolFile = lazy.Compile(`^(\.(git|pxrun|idea|vscode|DS_Store)|\.#.*|#.*#|\..*\.sw[a-p]|.*~)$`)
 
+// viewerFile matches what file managers and editors leave in a folder that somebody only reads.
+var viewerFile = lazy.Compile(`^(\.DS_Store|Thumbs\.db|desktop\.ini|\.directory|\..*\.sw[a-p])$`)
+
 // scan hashes the library's files. A site inside the library, such as the one for its tests, is not part of it.
-func (l *Library) scan(s Source) (map[string]file, error) {
+func (l *Library) scan(s Source, pinned map[string]file) (map[string]file, error) {
 	root, err := os.OpenRoot(s.Dir())
 	if err != nil {
 		return nil, err
@@ -92,7 +95,12 @@ func (l *Library) scan(s Source) (map[string]file, error) {
 			return errTooManyFiles
 		}
 		path := filepath.Join(l.Root, name)
-		if s.Commit == "" && (path == site || toolFile.MatchString(d.Name())) {
+		isForeign := path == site || toolFile.MatchString(d.Name())
+		if s.Commit != "" {
+			_, isPinned := pinned[name]
+			isForeign = !isPinned && d.Type().IsRegular() && viewerFile.MatchString(d.Name())
+		}
+		if isForeign {
 			l.excluded = append(l.excluded, path)
 			if d.IsDir() {
 				return fs.SkipDir
