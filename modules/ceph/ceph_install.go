@@ -25,13 +25,16 @@ var installDoc string
 // software is what to install, for ceph_install and ceph_init.
 type software struct {
 	Version        string        `hcl:"version,optional" doc:"The Ceph release: quincy, reef or squid on Proxmox VE 8, and squid or tentacle on Proxmox VE 9. By default, pxrun uses the cluster's current release. If Ceph is not installed yet, pxrun uses the release that another task specifies. If no task specifies a release, pxrun uses the Proxmox VE default." example:"\"squid\""`
-	Repository     string        `hcl:"repository,optional" default:"enterprise" oneof:"enterprise no-subscription test manual" doc:"The package repository. The enterprise repository requires a subscription on every node. With \"manual\", pxrun does not change the APT sources."`
+	Repository     string        `hcl:"repository,optional" oneof:"enterprise no-subscription test manual" doc:"The package repository. The default is the Ceph repository that the runbook chooses elsewhere, or else enterprise. The enterprise repository requires a subscription on every node. With \"manual\", pxrun does not change the APT sources."`
 	Experimental   bool          `hcl:"experimental,optional" doc:"Allow the installation of a Ceph release that Proxmox marks as a technology preview."`
 	InstallTimeout time.Duration `hcl:"install_timeout,optional" default:"30m" min:"1m" doc:"How long the installation may take on a node."`
 }
 
 // ChosenRelease implements ceph.Chooser.
 func (s software) ChosenRelease() string { return s.Version }
+
+// ChosenRepository implements ceph.Chooser.
+func (s software) ChosenRepository() string { return s.Repository }
 
 func (s software) validate() error {
 	if known := append(ceph.Offered(8, ""), ceph.Offered(9, "")...); s.Version != "" && !slices.Contains(known, s.Version) {
@@ -71,11 +74,16 @@ func cephInstall() module.Module {
 // install plans the installation on each host that lacks it. Nodes install beside each other.
 func (w *world) install(t module.Target, hosts []string, s software) []module.Change {
 	var changes []module.Change
+	repository := s.Repository
+	s.Repository = cmp.Or(repository, declaredRepository(t, ""))
 	if s.Version == "" {
 		s.Version = w.release(t, s.Repository)
 	}
 	for _, host := range hosts {
 		gate := "install Ceph on " + host
+		if repository == "" {
+			s.Repository = declaredRepository(t, host)
+		}
 		if !w.needInstall(host, gate) || !w.installable(host, gate, s) {
 			continue
 		}

@@ -99,6 +99,16 @@ func (w *world) release(t module.Target, repository string) string {
 	return oldest
 }
 
+// declaredRepository is the repository for a task that names none. host is "" for any host.
+func declaredRepository(t module.Target, host string) string {
+	for _, other := range depends.DeclaredOn[ceph.Chooser](t, host) {
+		if chosen := other.ChosenRepository(); chosen != "" {
+			return chosen
+		}
+	}
+	return pve.RepoEnterprise
+}
+
 // checkSupply refuses an installation that apt cannot make. pveceph overwrites the repository before it finds that out.
 func (w *world) checkSupply(t module.Target, host, gate string, s software) {
 	supply := w.supplies[host]

@@ -53,7 +53,7 @@ func TestAnInstallationThatMustFailIsRefused(t *testing.T) {
 type choosing struct{ *testkit.Target }
 
 func (choosing) Declarations(string, func(any) bool) iter.Seq2[string, any] {
-	return func(yield func(string, any) bool) { yield("packages", software{Version: "squid"}) }
+	return func(yield func(string, any) bool) { yield("packages", software{Version: "squid", Repository: "test"}) }
 }
 
 func TestANewClusterGetsTheReleaseThatAnotherTaskNames(t *testing.T) {
@@ -62,6 +62,12 @@ func TestANewClusterGetsTheReleaseThatAnotherTaskNames(t *testing.T) {
 	w, err := look(t.Context(), s.target())
 	require.NoError(t, err)
 	require.Equal(t, "squid", w.release(choosing{s.target()}, "test"))
+}
+
+func TestTheRepositoryFollowsAnotherTask(t *testing.T) {
+	s := newSite(t, "pve1")
+	require.Equal(t, "test", declaredRepository(choosing{s.target()}, "pve1"))
+	require.Equal(t, "enterprise", declaredRepository(s.target(), "pve1"))
 }
 
 func TestWhatPvecephWouldRejectIsRefused(t *testing.T) {

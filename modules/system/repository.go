@@ -46,6 +46,9 @@ func (repositoryArgs) Traits() traits.Traits {
 // ChosenRelease implements ceph.Chooser.
 func (a repositoryArgs) ChosenRelease() string { return a.CephRelease }
 
+// ChosenRepository implements ceph.Chooser.
+func (a repositoryArgs) ChosenRepository() string { return a.Ceph }
+
 // Validate checks what belongs together.
 func (a repositoryArgs) Validate() error {
 	switch {

@@ -23,6 +23,8 @@ func TooNew(version string) bool { return pve.Major(version) > newestMajor }
 type Chooser interface {
 	// ChosenRelease is "" if the task names none.
 	ChosenRelease() string
+	// ChosenRepository is "" if the task names none.
+	ChosenRepository() string
 }
 
 // arm64 is that architecture as uname names it. Proxmox builds Ceph for it from tentacle on (PVE/Ceph/Releases.pm).
