@@ -159,6 +159,7 @@ docs: generate ## the same as generate
 generate: ## write the reference pages that come from the code
 	$(PLAIN) $(GO) generate ./...
 	$(PLAIN) $(GO) $(TEST) ./cli -run TestReference -update
+	$(PLAIN) $(GO) $(TEST) ./runbooks -run TestFunctionsPage -update
 
 # Packages with expected files declare the flag -update. Scripts compare their output with a section named *.golden.
 GOLDEN_PACKAGES = $(filter-out ./cli,$(call having,flag.Bool."update",'*_test.go'))

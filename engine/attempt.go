@@ -154,16 +154,17 @@ func (r *run) readsOtherHosts(hp *HostPlan) bool {
 	return hp != nil && hp.Condition != "" && len(r.b.hosts) > 1 && hp.reader.SeesOtherHosts()
 }
 
-func (r *run) gatherFacts(ctx context.Context, n *node, subject string) {
+func (r *run) gatherFacts(ctx context.Context, n *node, subject string, item *Item) {
 	if n.task.NeedsFacts {
 		if k, err := r.e.links.get(ctx, r.b.rb.Site, subject); err == nil {
 			_ = r.e.gather(ctx, k) // told as a warning; the expression that needs them fails
 		}
+		r.e.gatherOtherFacts(ctx, r.b, n, r.e.scope(r.b, n, r.b.host(subject), item, r.results.view()))
 	}
 }
 
 func (r *run) evaluate(ctx context.Context, n *node, subject string, item *Item) (*call, error) {
-	r.gatherFacts(ctx, n, subject)
+	r.gatherFacts(ctx, n, subject, item)
 	c := n.callOf(r.e.scope(r.b, n, r.b.host(subject), item, r.results.view()))
 	switch {
 	case c.problems.HasErrors():
@@ -207,7 +208,7 @@ func (r *run) change(ctx context.Context, n *node, act *target, c module.Change)
 	started := event.ChangeStarted{Change: shown, HookDue: n.task.After != nil, Raw: c.Impact.Opaque, Identities: act.identity}
 	if act.asked != nil {
 		r.fresh.add(n, act.asked.host)
-		if n.task.DelegateTo != "" {
+		if n.isDelegated() {
 			started.For = act.asked.host
 		}
 	}
@@ -350,7 +351,7 @@ func (r *run) result(ctx context.Context, n *node, look *target, args any, chang
 
 // strict tasks judge by more than their own host, so reads from before a change anywhere do not count.
 func (n *node) strict() bool {
-	return n.spec.Scope == module.PerCluster || n.block != nil || n.task.DelegateTo != ""
+	return n.spec.Scope == module.PerCluster || n.block != nil || n.isDelegated()
 }
 
 // warm fetches what the task is about to read, together with what later tasks will, up to the next change. Failed
@@ -440,7 +441,7 @@ func (r *run) expectsChange(n *node, host string) bool {
 
 // followUp sends the proof of a host's last change, and what the next tasks read, along with the change itself.
 func (r *run) followUp(n *node, c *call, on []inventory.Host, changes []module.Change) {
-	if n.whole() || n.task.DelegateTo != "" {
+	if n.whole() || n.isDelegated() {
 		return
 	}
 	k, err := r.e.links.of(r.b.rb.Site, on[0].Name)

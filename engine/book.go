@@ -2,6 +2,7 @@ package engine
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 
@@ -44,6 +45,9 @@ type book struct {
 
 // node is one task of the runbook.
 type node struct {
+	// factHosts has, for each of the task's hosts, the hosts whose facts its expressions have asked for. mu guards it.
+	factHosts map[string][]string
+
 	task     *Task
 	spec     module.Spec
 	index    int
@@ -119,7 +123,10 @@ func (e *Engine) readBook(rb *Runbook) (*book, diag.List) {
 			problems = append(problems, diag.Error("Duplicate task", fmt.Sprintf("The runbook has more than one task %q.", n.task.Path), n.task.Range)...)
 		}
 		seen[n.task.Path] = true
-		if to := n.task.DelegateTo; to != "" && b.host(to) == nil {
+		for _, to := range n.task.DelegatesOf(slices.Sorted(maps.Keys(n.task.Delegates))...) {
+			if b.host(to) != nil {
+				continue
+			}
 			problems = append(problems, diag.Error("Unknown host", fmt.Sprintf("Task %q is delegated to %q, which is not a host of this site.", n.task.Path, to), n.task.Range)...)
 		}
 	}
@@ -144,8 +151,8 @@ func (e *Engine) readBook(rb *Runbook) (*book, diag.List) {
 		for _, h := range hosts {
 			used[h] = true
 		}
-		if n.task.DelegateTo != "" {
-			used[n.task.DelegateTo] = true
+		for _, delegate := range n.task.DelegatesOf(hosts...) {
+			used[delegate] = true
 		}
 	}
 	for _, h := range rb.Site.Hosts {

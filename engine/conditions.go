@@ -100,7 +100,7 @@ func (p *planner) evidenceOf(n *node, s *subject, c *call, hp *HostPlan) certain
 	earlier := p.comesBefore(n, s.name)
 	e.Cause = p.changed.Affecting(hp.reader, earlier)
 	if e.Cause == nil && n.task.NeedsFacts {
-		e.Cause = p.changed.Affecting(certainty.Facts(s.name), earlier)
+		e.Cause = n.changeOfFacts(s.name, p.changed.Affecting, earlier)
 	}
 	if e.Cause != nil && c.args != nil && !n.isGeneral() {
 		hp.footprint.Deletion = n.deletionOf(n.task.Module.Args().Encode(c.args))
@@ -114,7 +114,7 @@ func (p *planner) comesBefore(n *node, host string) func(*certainty.Change) bool
 	return func(c *certainty.Change) bool {
 		sameBlock := n.block != nil && p.b.nodes[c.Task].block == n.block
 		if c.Task == n.index || sameBlock {
-			return c.Task <= n.index && (c.Subject == host || n.task.DelegateTo != "")
+			return c.Task <= n.index && (c.Subject == host || n.isDelegated())
 		}
 		return c.Task < n.index
 	}
@@ -260,7 +260,8 @@ func (p *planner) markConcurrent(tasks []TaskPlan, mayPrecede func(c *certainty.
 					continue
 				}
 				counts := func(c *certainty.Change) bool { return inBlock[c.Task] && mayPrecede(c, n, h.Host) }
-				if cause := cmp.Or(p.changed.Affecting(h.reader, counts), n.inheritedCause(causes)); cause != nil {
+				ofFacts := n.changeOfOtherFacts(h.Host, p.changed.Affecting, counts)
+				if cause := cmp.Or(p.changed.Affecting(h.reader, counts), ofFacts, n.inheritedCause(causes)); cause != nil {
 					p.markLate(n, h, cause)
 					causes[n.task.Path] = cause
 					marked = true

@@ -40,6 +40,9 @@ func (n *node) callOf(s Scope) *call {
 	if n.block != nil || len(n.task.Follows) > 0 || !fixedItems {
 		return n.evaluate(s, n.task.When)
 	}
+	if n.task.NeedsFacts && len(n.factHostsOf(s.Host.Name)) > 0 {
+		return n.evaluate(s, n.task.When)
+	}
 	key := keyOf(s)
 	n.mu.Lock()
 	c := n.calls[key]
@@ -172,6 +175,7 @@ func forgetPlannedHosts(nodes []*node) {
 func (e *Engine) scope(b *book, n *node, h *inventory.Host, item *Item, results map[string]TaskResult) Scope {
 	return Scope{
 		Host: h, Item: item, Results: b.seen(n, h.Name, results), Facts: e.links.facts(h.Name), AllHosts: n.whole() || n.once(),
+		FactsOf: e.factsFor(n, h.Name),
 	}
 }
 

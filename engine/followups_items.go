@@ -170,7 +170,7 @@ func (b *book) keyInResults(source *node, change followup.Note, s Scope) string 
 	if change.Digest == "" || source.task.Items == nil {
 		return change.Item
 	}
-	items, _ := b.evaluateDeclaredItems(source, Scope{Host: cmp.Or(b.host(change.Host), s.Host), Facts: s.Facts, Results: s.Results})
+	items, _ := b.evaluateDeclaredItems(source, Scope{Host: cmp.Or(b.host(change.Host), s.Host), Facts: s.Facts, FactsOf: s.FactsOf, Results: s.Results})
 	if !isList(items) {
 		return change.Item
 	}

@@ -68,7 +68,9 @@ func (t *target) askGate(ctx context.Context, item *Item) error {
 			_ = t.e.gather(ctx, k) // told as a warning; the expression that needs them fails
 		}
 	}
-	c := t.n.callOf(t.e.scope(t.b, t.n, host, item, nil))
+	scope := t.e.scope(t.b, t.n, host, item, nil)
+	t.e.gatherOtherFacts(ctx, t.b, t.n, scope)
+	c := t.n.callOf(scope)
 	switch {
 	case c.problems.HasErrors():
 		return c.problems

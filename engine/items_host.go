@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/internal/base/diag"
-	"github.com/pxrun/pxrun/internal/plan/certainty"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/zclconf/go-cty/cty"
 )
@@ -44,12 +43,13 @@ func (p *planner) itemsOf(ctx context.Context, n *node, host string) ([]*Item, *
 	}
 	p.gatherFacts(ctx, host)
 	scope := p.e.scope(p.b, n, p.b.host(host), nil, p.results.view())
+	p.e.gatherOtherFacts(ctx, p.b, n, scope)
 	items, unknown, problems := n.evaluateItems(scope)
 	if unknown != nil || !p.plan.Conditional {
 		return items, unknown, problems
 	}
-	cause := p.changed.Affecting(certainty.Facts(host), p.comesBefore(n, host))
-	scope.Facts = cty.NilVal
+	cause := n.changeOfFacts(host, p.changed.Affecting, p.comesBefore(n, host))
+	scope.Facts, scope.FactsOf = cty.NilVal, nil
 	if _, needsFacts, _ := n.evaluateItems(scope); needsFacts != nil && cause != nil {
 		return nil, &Unknown{Reason: "uses self.facts, which are read again after task " + p.b.nodes[cause.Task].task.Name}, nil
 	}

@@ -67,6 +67,6 @@ func (b *book) dispensable(away *transport.UnreachableError) bool {
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		stops := n.task.OnFailure != Continue && !n.keepsGoing()
-		return n.left == "" && stops && (slices.Contains(n.hosts, host) || n.task.DelegateTo == host)
+		return n.left == "" && stops && (slices.Contains(n.hosts, host) || slices.Contains(n.task.DelegatesOf(n.hosts...), host))
 	})
 }

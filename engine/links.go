@@ -85,6 +85,8 @@ type link struct {
 	reads *transport.Prefetch // over raw
 	step  string              // what the host is at, for reported commands
 	facts cty.Value
+	// factsErr says why another host's task could not get the facts.
+	factsErr error
 	// factsOutdated says that the host may have changed since the facts were read.
 	factsOutdated bool
 	warm          int // tasks up to this index were prefetched; -1 for none

@@ -34,7 +34,9 @@ func (p *planner) planOnce(n *node, hosts []string, plan func(host string) []Hos
 }
 
 // losesOnlyItsHost reports whether the plan of such a task has failed because its host does not answer.
-func (n *node) losesOnlyItsHost(h HostPlan) bool { return h.Unreachable && n.task.DelegateTo == "" }
+func (n *node) losesOnlyItsHost(h HostPlan) bool {
+	return h.Unreachable && n.task.DelegatesOf(h.Host) == nil
+}
 
 // failsForAll reports whether a task runs once and has failed in the plan, so that it fails for all of its hosts.
 func (n *node) failsForAll(h HostPlan) bool {

@@ -52,7 +52,7 @@ func (t *target) readOutputs(ctx context.Context, args any) (cty.Value, error) {
 		return cty.NilVal, err
 	}
 	value := t.n.encode(outputs)
-	if own := t.resumed.ownAnswer; own != "" && own == t.b.answerDigest(value) {
+	if own := t.resumed.ownAnswer; own != "" && own == t.b.answerDigest(t.n, value) {
 		return t.resumed.result.Outputs, nil
 	}
 	return value, nil
@@ -82,16 +82,36 @@ func (r *run) saveOutputs(ctx context.Context, n *node, key approvedKey, args an
 	if store == nil || !n.isGeneral() || r.b.scripted || !n.outputsUsed() {
 		return
 	}
+	outputs = r.e.storable(n, outputs)
 	var data []byte // also empty data replaces what an earlier process has stored
 	if !r.e.mayBeSecret(r.b, n, args, outputs) {
 		value, _ := ctyjson.Marshal(outputs, cty.DynamicPseudoType) // it fails only for marked and unknown values
 		data, _ = json.Marshal(storedOutputs{Arguments: valueDigest(args), Outputs: value})
 	} else if isRead(footprintOf(args)) && outputs != cty.NilVal {
-		data, _ = json.Marshal(storedOutputs{Answer: r.b.answerDigest(outputs)})
+		data, _ = json.Marshal(storedOutputs{Answer: r.b.answerDigest(n, outputs)})
 	}
 	if err := store.SaveOutputs(n.outputsKey(key), data); err != nil {
 		r.e.tell(ctx, key.step, key.host, event.Warning{Text: "the task's output cannot be saved, so a resumed run would repeat the task: " + err.Error()})
 	}
+}
+
+// splitStderr separates the error output of a command from its other outputs.
+func splitStderr(outputs cty.Value) (others cty.Value, stderr string) {
+	parts := attributes(outputs)
+	v, found := parts["stderr"]
+	if !found || v.IsMarked() || v.Type() != cty.String || v.IsNull() || !v.IsKnown() {
+		return outputs, ""
+	}
+	delete(parts, "stderr")
+	return cty.ObjectVal(parts), v.AsString()
+}
+
+// storable drops an unused error output that looks secret, which would keep the other outputs from being stored.
+func (e *Engine) storable(n *node, outputs cty.Value) cty.Value {
+	if others, stderr := splitStderr(outputs); !n.task.UsesStderr && e.looksSecret(stderr) {
+		return others
+	}
+	return outputs
 }
 
 func (e *Engine) mayBeSecret(b *book, n *node, args any, outputs cty.Value) bool {

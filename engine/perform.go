@@ -116,7 +116,7 @@ func (r *run) work(ctx context.Context, n *node, hosts []string) map[string]*out
 	default:
 		outcomes := make([]*outcome, len(going))
 		atOnce := r.e.cfg.Parallelism
-		if n.task.DelegateTo != "" {
+		if n.isDelegated() {
 			atOnce = 1 // in the order of the hosts, as planned
 		}
 		r.crew.each(len(going), atOnce, func(i int) { outcomes[i] = r.perHost(ctx, n, going[i]) })
@@ -187,7 +187,7 @@ func (r *run) outBefore(n *node, host string) *outcome {
 }
 
 func (r *run) perHost(ctx context.Context, n *node, subject string) *outcome {
-	if n.task.DelegateTo != "" && !n.once() { // the hosts of a rolling block may arrive together
+	if n.isDelegated() && !n.once() { // the hosts of a rolling block may arrive together
 		n.turn.Lock()
 		defer n.turn.Unlock()
 	}
@@ -198,7 +198,7 @@ func (r *run) perHost(ctx context.Context, n *node, subject string) *outcome {
 // host performs all items of a task for one subject.
 func (r *run) host(ctx context.Context, n *node, subject string, on []inventory.Host) *outcome {
 	if n.itemsMayUseFacts() {
-		r.gatherFacts(ctx, n, subject)
+		r.gatherFacts(ctx, n, subject, nil)
 	}
 	items, unknown, problems := r.e.itemsOf(r.b, n, subject, r.results.view())
 	switch {

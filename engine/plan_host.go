@@ -133,6 +133,7 @@ func (p *planner) item(ctx context.Context, n *node, s *subject, item *Item) (hp
 		}
 		scope.Facts = p.e.links.facts(s.name)
 	}
+	p.e.gatherOtherFacts(ctx, p.b, n, scope)
 	c := n.callOf(scope)
 	t.resumed = p.resumeCall(ctx, n, c, scope)
 	defer p.listDecision(n, t.resumed, &hp)
@@ -336,9 +337,18 @@ func (p *planner) dropFailedHosts(n *node, hosts []string, plans []HostPlan) {
 
 // warnOfDelegate says that a task changes a host which --limit excludes.
 func (p *planner) warnOfDelegate(ctx context.Context, n *node, plans []HostPlan) {
-	delegate := n.task.DelegateTo
-	if delegate == "" || p.e.limitAllows(delegate) || !slices.ContainsFunc(plans, HostPlan.mayChange) {
+	if !n.isDelegated() {
 		return
 	}
-	p.warn(ctx, owner{n: n}, "task "+n.task.Name+" changes its delegate "+delegate+", although --limit excludes that host")
+	var changing []string
+	for _, h := range plans {
+		if h.mayChange() {
+			changing = append(changing, h.Host)
+		}
+	}
+	for _, delegate := range n.task.DelegatesOf(changing...) {
+		if len(changing) > 0 && !p.e.limitAllows(delegate) {
+			p.warn(ctx, owner{n: n}, "task "+n.task.Name+" changes its delegate "+delegate+", although --limit excludes that host")
+		}
+	}
 }

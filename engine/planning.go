@@ -278,7 +278,7 @@ func (p *planner) hosts(ctx context.Context, n *node, hosts []string, planned []
 		return p.planOnce(n, hosts, func(host string) []HostPlan { return plan(host, []string{host}) })
 	}
 	atOnce := p.e.cfg.Parallelism
-	if n.task.DelegateTo != "" {
+	if n.isDelegated() {
 		atOnce = 1 // each host finds the delegate as the host before it has left it
 	}
 	all := make([][]HostPlan, len(hosts))

@@ -53,10 +53,7 @@ func (n *node) callToProbe(s Scope, planning bool) *call {
 
 // actsOn gives the host whose reads and changes a task makes for a subject: another one with delegate_to.
 func (n *node) actsOn(b *book, subject string) *inventory.Host {
-	if n.task.DelegateTo != "" {
-		return b.host(n.task.DelegateTo)
-	}
-	return b.host(subject)
+	return b.host(n.machineOf(subject))
 }
 
 // hostProbes lists the reads of one task on one host, for all of its items. Tasks whose arguments rest on results or
@@ -134,8 +131,8 @@ func (e *Engine) reach(ctx context.Context, b *book) {
 		for _, h := range hosts {
 			wanted[h] = true
 		}
-		if n.task.DelegateTo != "" {
-			wanted[n.task.DelegateTo] = true
+		for _, delegate := range n.task.DelegatesOf(hosts...) {
+			wanted[delegate] = true
 		}
 		if n.whole() && !n.task.NeedsFacts {
 			cluster[i] = e.clusterProbes(b, n, nil)

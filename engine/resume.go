@@ -358,8 +358,8 @@ func (w *pastWork) failedCheckUses(n *node, host string) bool {
 
 // changeID is the ID that a change had when a run_once task ran for another host.
 func (w *pastWork) changeID(n *node, id, now, then string) string {
-	if rest, found := strings.CutPrefix(id, now+"/"); found && n.task.DelegateTo == "" {
-		return then + "/" + rest
+	if rest, found := strings.CutPrefix(id, n.machineOf(now)+"/"); found {
+		return n.machineOf(then) + "/" + rest
 	}
 	return id
 }
@@ -408,7 +408,7 @@ func (w *pastWork) isSuperseded(n *node, host string, c *call, t progress.Task) 
 	checksAgain := declaresState && w.restoresState(n, c, func(wanted func(*certainty.Change) bool) *certainty.Change {
 		return w.changed.Affecting(reader, func(change *certainty.Change) bool { return later(change) && wanted(change) })
 	})
-	if n.task.NeedsFacts && !checksAgain && w.changed.Affecting(certainty.Facts(host), later) != nil {
+	if n.task.NeedsFacts && !checksAgain && n.changeOfFacts(host, w.changed.Affecting, later) != nil {
 		return true, nil
 	}
 	if !c.known() || c.skip != "" {
@@ -433,7 +433,7 @@ func (n *node) sharesWork(change *certainty.Change, host string) bool {
 	if change.Subject == host {
 		return n.task.Items != nil
 	}
-	return n.task.DelegateTo != ""
+	return n.isDelegated()
 }
 
 // hasRepairedFailure reports whether a task of a block has failed on a host whose turn then went on.

@@ -129,12 +129,12 @@ func (w *pastWork) compareAnswers(ctx context.Context, pc pastCall, first cty.Va
 		return found
 	}
 	atStop := w.answerAtStop(pc)
-	present := w.b.answerDigest(now.outputs)
+	present := w.b.answerDigest(pc.n, now.outputs)
 	if present == atStop.Digest || w.differsInDetailOnly(ctx, pc, first, atStop.outputs(), now.outputs) {
 		return found
 	}
 	old := first
-	if first != cty.NilVal && present == w.b.answerDigest(first) {
+	if first != cty.NilVal && present == w.b.answerDigest(pc.n, first) {
 		found.WorkReverted = (failedAtStop || atStop.Digest != "") && w.hasCommandAfter(pc)
 		old = atStop.outputs()
 	} else {
@@ -185,7 +185,7 @@ func (w *pastWork) compareLostAnswer(ctx context.Context, pc pastCall) (found in
 	if now.state != progress.Intact {
 		return found
 	}
-	present := w.b.answerDigest(now.outputs)
+	present := w.b.answerDigest(pc.n, now.outputs)
 	if first == "" {
 		found.AnswerChanged = w.hasChangeAfter(pc, (*node).causesWork)
 	} else {

@@ -12,8 +12,8 @@ import (
 // The answers of reads stay on the controller. Another controller reads again, and may then see the run's own changes.
 // A checksum in the journal shows whether the present answer is the first one.
 
-func (e *Engine) checksumOf(outputs cty.Value) string {
-	return resume.Checksum(e.cfg.RunID, answerText(outputs))
+func (e *Engine) checksumOf(n *node, outputs cty.Value) string {
+	return resume.Checksum(e.cfg.RunID, answerText(n, outputs))
 }
 
 // noteChecksum adds the checksum of a read's answer to the outcome of one item.
@@ -23,7 +23,7 @@ func (r *run) noteChecksum(n *node, args any, o *outcome) {
 		return
 	}
 	if isRead(footprintOf(args)) && !r.e.mayBeSecret(r.b, n, args, outputs) {
-		o.calls[0].checksum = r.e.checksumOf(outputs)
+		o.calls[0].checksum = r.e.checksumOf(n, outputs)
 	}
 }
 
@@ -53,7 +53,7 @@ func (w *pastWork) confirmLostAnswer(ctx context.Context, pc pastCall, r resumpt
 		return found
 	}
 	now := w.e.checkCall(ctx, w.b, pc.n, pc.c)
-	isConfirmed := now.outputs != cty.NilVal && w.e.checksumOf(now.outputs) == pc.t.Checksums[pc.c.item]
+	isConfirmed := now.outputs != cty.NilVal && w.e.checksumOf(pc.n, now.outputs) == pc.t.Checksums[pc.c.item]
 	if isConfirmed || w.e.links.failed(machine) { // the plan reports an unreachable host
 		return found
 	}

@@ -69,7 +69,7 @@ func (r *run) encodeFailure(n *node, o *outcome) []byte {
 	if r.e.looksSecret(f.Text) {
 		return nil
 	}
-	if outputs := o.result.Outputs; outputs != cty.NilVal && n.outputsUsed() {
+	if outputs := r.e.storable(n, o.result.Outputs); outputs != cty.NilVal && n.outputsUsed() {
 		if r.e.mayBeSecret(r.b, n, nil, outputs) {
 			return nil
 		}

@@ -157,7 +157,7 @@ func (w *pastWork) hasOverwrittenAnswer(ctx context.Context, pc pastCall, decisi
 	if now.state != progress.Intact {
 		return false
 	}
-	present := w.b.answerDigest(now.outputs)
+	present := w.b.answerDigest(pc.n, now.outputs)
 	atStop := w.answerAtStop(pc).Digest
 	changedByPerson := atStop != "" && atStop != present
 	return present != first && !changedByPerson && w.isStableAnswer(ctx, pc, present)
@@ -168,7 +168,7 @@ func (w *pastWork) isStableAnswer(ctx context.Context, pc pastCall, present stri
 	machine := pc.n.actsOn(w.b, pc.host).Name
 	w.e.links.forgetReads(func(host string) bool { return host == machine })
 	again := w.e.checkCall(ctx, w.b, pc.n, pc.c)
-	return again.state != progress.Intact || w.b.answerDigest(again.outputs) == present
+	return again.state != progress.Intact || w.b.answerDigest(pc.n, again.outputs) == present
 }
 
 // checkOverwritten refuses a read for which the plan has found an overwritten answer.

@@ -159,7 +159,7 @@ func (r *run) checkItem(ctx context.Context, n *node, done performedCall) progre
 	c := done.c
 	check := progress.Check{Work: progress.Work{Step: n.task.Path, Host: c.host, Item: c.item}}
 	if n.task.NeedsFacts && ctx.Err() == nil && !r.e.links.failed(c.host) {
-		r.gatherFacts(ctx, n, c.host)
+		r.gatherFacts(ctx, n, c.host, done.item)
 		c = n.evaluate(r.e.scope(r.b, n, r.b.host(c.host), done.item, r.results.view()), nil)
 		if c.runs() {
 			check.Identity = r.b.identities.Of(c.args, n.task.Sensitive)
@@ -173,7 +173,8 @@ func (r *run) checkItem(ctx context.Context, n *node, done performedCall) progre
 	if result.outputs == cty.NilVal || !n.outputsUsed() {
 		return check
 	}
-	answer := storedAnswer{Digest: r.b.answerDigest(result.outputs), Stop: r.b.past.checkCount(check.Work) + 1}
+	result.outputs = r.e.storable(n, result.outputs)
+	answer := storedAnswer{Digest: r.b.answerDigest(n, result.outputs), Stop: r.b.past.checkCount(check.Work) + 1}
 	if !r.e.mayBeSecret(r.b, n, c.args, result.outputs) {
 		answer.Outputs, _ = ctyjson.Marshal(result.outputs, cty.DynamicPseudoType) // it fails only for marked and unknown values
 	}
@@ -192,10 +193,16 @@ type storedAnswer struct {
 
 func (a storedAnswer) outputs() cty.Value { return decodeOutputs(a.Outputs) }
 
-func (b *book) answerDigest(outputs cty.Value) string { return b.identities.Keyed(answerText(outputs)) }
+func (b *book) answerDigest(n *node, outputs cty.Value) string {
+	return b.identities.Keyed(answerText(n, outputs))
+}
 
-func answerText(outputs cty.Value) string {
+// answerText ignores an error output that is unused or empty. Progress meters vary, and older digests have no stderr.
+func answerText(n *node, outputs cty.Value) string {
 	plain, _ := outputs.UnmarkDeep()
+	if others, stderr := splitStderr(plain); stderr == "" || !n.task.UsesStderr {
+		plain = others
+	}
 	data, _ := ctyjson.Marshal(plain, plain.Type()) // it fails only for unknown values
 	return string(data)
 }

@@ -116,6 +116,8 @@ type Task struct {
 	Sensitive  bool // output lines and diffs are withheld
 	RunOnce    bool // the first host stands for all; its result is every host's
 	DelegateTo string
+	// Delegates replaces DelegateTo if the delegate depends on the host. A host without an entry acts for itself.
+	Delegates map[string]string
 	// Aside says that the task stands in a hook or between hosts: what it does is no reason to begin a host of a rolling block.
 	Aside bool
 	// Point is where a hook block has put the task; nil for any other.
@@ -154,12 +156,14 @@ type Task struct {
 	BuiltIn bool
 	// Blocks are the paths of the blocks around the task, by which it can be selected.
 	Blocks []string
-	// NeedsFacts says that an expression uses self.facts.
+	// NeedsFacts says that an expression uses the facts of a host.
 	NeedsFacts bool
 	// ShowsReads says that no expression uses what the task reads, so that it cannot become a secret later and may be shown.
 	ShowsReads bool
 	// OutputsUnused says that expressions use at most the status of the task.
 	OutputsUnused bool
+	// UsesStderr says that an expression may use the output stderr. Otherwise a resume ignores that output.
+	UsesStderr bool
 	// Unreferenced says that no expression uses the task's result, so that Scope.Results may lack it.
 	Unreferenced bool
 
@@ -217,6 +221,8 @@ type Scope struct {
 	Facts   cty.Value // self.facts; cty.NilVal if they were not gathered
 	Item    *Item
 	Results map[string]TaskResult // by task name; a task that has not run is absent
+	// FactsOf gives the facts of any host, or cty.NilVal until they are gathered. May be nil.
+	FactsOf func(host string) (cty.Value, error)
 	// AllHosts says that Host stands for all hosts of the task, so that changed, failed and status mean "on any host".
 	AllHosts bool
 }

@@ -115,6 +115,7 @@ func (e *Engine) tryItems(ctx context.Context, b *book, one tryable, host string
 			return []tryout.Answer{answerOfError(err, false)}
 		}
 	}
+	e.gatherOtherFacts(ctx, b, n, e.scope(b, n, b.host(host), nil, nil))
 	items, unknown, problems := e.itemsOf(b, n, host, nil)
 	if answer, known := answerOfEvaluation(unknown != nil, problems); !known {
 		return []tryout.Answer{answer}
@@ -127,6 +128,7 @@ func (e *Engine) tryItems(ctx context.Context, b *book, one tryable, host string
 
 func (e *Engine) tryItem(ctx context.Context, b *book, one tryable, s Scope) tryout.Answer {
 	n := one.n
+	e.gatherOtherFacts(ctx, b, n, s)
 	// A condition that needs a result may hold in a run, so only one that is false now prevents the try.
 	if n.task.When != nil {
 		holds, unknown, problems := n.task.When(s)

@@ -80,8 +80,8 @@ func (e *Engine) aside(ctx context.Context, during *run, p event.Pending) (*run,
 
 // placeOf is the host that the task acts on for a subject.
 func (n *node) placeOf(subject string) string {
-	if n.task.DelegateTo != "" && !n.whole() {
-		return n.task.DelegateTo
+	if !n.whole() {
+		return n.machineOf(subject)
 	}
 	return subject
 }
@@ -94,7 +94,7 @@ func (s siteUndo) evaluateOrigin(ctx context.Context, n *node, h *Hook, o undo.O
 	if hosts, _, _ := r.e.hostsOf(r.b, n, Scope{}); n.whole() && len(hosts) > 0 {
 		subject = hosts[0]
 	}
-	r.gatherFacts(ctx, n, subject)
+	r.gatherFacts(ctx, n, subject, nil)
 	var item *Item
 	if n.task.Items != nil {
 		items, _, _ := r.e.itemsOf(r.b, n, subject, r.results.view())
@@ -103,6 +103,7 @@ func (s siteUndo) evaluateOrigin(ctx context.Context, n *node, h *Hook, o undo.O
 			return nil, nil, fmt.Errorf("task %s has no item %q now", o.Task, o.Item)
 		}
 		item = items[i]
+		r.gatherFacts(ctx, n, subject, item)
 	}
 	evaluate := n.task.Args
 	if h != nil {

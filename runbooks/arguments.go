@@ -19,6 +19,7 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/zclconf/go-cty/cty"
 	"github.com/zclconf/go-cty/cty/convert"
+	"github.com/zclconf/go-cty/cty/function"
 )
 
 // arguments evaluates and decodes what belongs to the module of one task. It is safe for concurrent use.
@@ -35,6 +36,8 @@ type arguments struct {
 	seen   *filesSeen
 	reads  *checkout.Reads // may be nil
 	wrong  diag.List       // what is wrong whatever the host
+
+	functions map[string]function.Function // for a functionUser
 
 	libraries library.Set
 	library   *library.Library // nil for a task of the site

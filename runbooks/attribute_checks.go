@@ -136,6 +136,9 @@ func (c *attributeCheck) call(e *hclsyntax.FunctionCallExpr, locals map[string]*
 	for i, arg := range e.Args {
 		args[i] = c.follow(arg, locals)
 	}
+	if e.Name == factsName {
+		return shapeOf(c.l.opts.Facts)
+	}
 	if e.Name == "contains" && len(args) == 2 && !e.ExpandFinal {
 		c.compareElements(e, args, locals)
 	}
@@ -228,6 +231,9 @@ func (c *attributeCheck) source(expr hclsyntax.Expression) string {
 	case *hclsyntax.AnonSymbolExpr:
 		return c.source(c.items[e].of) + "[*]"
 	case *hclsyntax.FunctionCallExpr:
+		if e.Name == factsName {
+			return c.source(e.Args[0]) + ".facts"
+		}
 		return e.Name + "(…)"
 	}
 	return "The value"

@@ -109,7 +109,8 @@ func (b *binding) value(m moment, user reading, done map[*binding]boundValue) bo
 		host = m.Host.Name
 	}
 	seesResults := len(b.results) > 0 && len(m.Results) > 0
-	mayChange := seesResults || (b.uses.facts && hasFacts(m.Facts))
+	seesFacts := b.uses.facts && (hasFacts(m.Facts) || m.FactsOf != nil)
+	mayChange := seesResults || seesFacts
 	if cached, found := b.cache.Load(host); found && !mayChange {
 		return cached.(boundValue)
 	}

@@ -118,7 +118,7 @@ func (bu *builder) warnOfHostsOutsideBlock(t *engine.Task, p position) {
 // keepToCurrentHost refuses a change that is delegated to another host of the rolling block. If results select the
 // block's hosts, the plan or the run makes this check.
 func (bu *builder) keepToCurrentHost(t *engine.Task, p position) {
-	if t.DelegateTo == "" || onlyReads(t) {
+	if len(possibleDelegates(t, nil)) == 0 || onlyReads(t) {
 		return
 	}
 	hosts := t.Hosts
@@ -127,7 +127,7 @@ func (bu *builder) keepToCurrentHost(t *engine.Task, p position) {
 		over, _, _ := p.rolling.Over(s)
 		for _, name := range sharedHosts(over, own) {
 			host, _ := bu.l.site.Host(name)
-			delegate := t.DelegateTo
+			delegate := cmp.Or(t.DelegateTo, t.Delegates[name])
 			if delegate != name && slices.Contains(over, delegate) && !switchedOff(t, engine.Scope{Host: &host}) {
 				return diag.Error("Task not allowed in this call", fmt.Sprintf("%s This task would change %s while the block works on %s. "+
 					"If that is intended, write the task directly in the rolling block or hook.", p.calledIn.rolling, delegate, name), t.Range)

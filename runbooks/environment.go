@@ -132,6 +132,9 @@ func (e *environment) withMoment(base *hcl.EvalContext, m moment, u uses) *hcl.E
 	if u.self {
 		ctx.Variables["self"] = e.selfValue(m, u.facts)
 	}
+	if u.facts {
+		ctx.Variables[factsName] = cty.CapsuleVal(factsSourceType, &factsSource{m.FactsOf})
+	}
 	if u.each {
 		ctx.Variables["each"] = eachOf(m.Item)
 	}

@@ -65,7 +65,7 @@ var referenceEquivalents = equivalents{
 	"result": "The variable \"result\" is available only in failed_when and changed_when. " +
 		"The result of an earlier task is task.<name>.",
 	"rc stdout stderr": "In failed_when and changed_when, use result.exit, result.stdout and result.stderr.",
-	"hostvars":         "Use self.vars or host.<name>.vars.",
+	"hostvars":         "Use self.vars, host.<name>.vars or host.<name>.facts.",
 	"path":             "Paths are already relative to the folder of this file, so path.module is not needed.",
 	"data module":      "The result of an earlier task is task.<name>.",
 }

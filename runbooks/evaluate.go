@@ -39,6 +39,7 @@ func (l *loader) functions(filename string) map[string]function.Function {
 		around := l.around
 		around.library = l.libraries.byFile[filename]
 		all = around.in(dir)
+		all[factsName] = factsFunc
 		l.functionsIn[dir] = all
 	}
 	return all

@@ -42,9 +42,7 @@ func hostsOfSteps(steps []engine.Step) (hosts []string) {
 			if s.Hosts != nil {
 				named, _, _ = s.Hosts(engine.Scope{})
 			}
-			if s.DelegateTo != "" {
-				hosts = append(hosts, s.DelegateTo)
-			}
+			hosts = append(hosts, possibleDelegates(s, named)...)
 		case *engine.Parallel:
 			named = hostsOfSteps(s.Steps)
 		case *engine.Rolling:

@@ -115,7 +115,7 @@ func (bu *builder) gated(t *engine.Task, p position) {
 	_, asks := args.(interface{ AsksGates() })
 	_, stops := args.(module.Urgency)
 	_, drains := t.Module.(module.Roller)
-	inItsTurn := p.rolling != nil && t.DelegateTo == ""
+	inItsTurn := p.rolling != nil && t.DelegateTo == "" && len(t.Delegates) == 0
 	if asks || stops || (drains && !inItsTurn) {
 		t.Gates = bu.gateTasks(t.Path)
 	}

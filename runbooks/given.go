@@ -79,7 +79,10 @@ type Given struct {
 // Decode makes what the module takes. The error names each argument that is wrong and what is wanted.
 func (g Given) Decode() (any, error) {
 	body, args := g.Module.Args(), g.Module.NewArgs()
-	wrong := body.DecodeIn(g.Dir, g.Value, args)
+	wrong := body.DecodeStrictly(g.Dir, g.Value, args)
+	if template, ok := args.(functionUser); ok { // Document.BindFunctions adds the functions that need a site
+		template.UseFunctions(templateFunctions(pureFunctions, nil))
+	}
 	if len(wrong) == 0 {
 		names := hostNames{hosts: valuesOf(g.Site.Hosts, func(h inventory.Host) string { return h.Name })}
 		if g.Cluster != nil {

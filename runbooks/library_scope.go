@@ -123,5 +123,8 @@ func (l *loader) optionsFor(script string) Options {
 // decodeInto decodes evaluated arguments, and keeps those of a library's task to the library's files.
 func (a *arguments) decodeInto(v cty.Value, args any) []*schema.Error {
 	wrong := a.module.Args().DecodeIn(a.dir, v, args)
+	if template, ok := args.(functionUser); ok {
+		template.UseFunctions(a.functions)
+	}
 	return append(wrong, a.libraries.Bind(a.library, a.module.Args(), args)...)
 }

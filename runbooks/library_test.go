@@ -86,6 +86,7 @@ func TestALibraryReachesNothingOfTheSite(t *testing.T) {
 		run(`local.private`):               `no local value "private"`,
 		run(`local[lower("PRIVATE")]`):     "lib.hcl:2",
 		run(`env("TOKEN")`):                "cannot read the environment",
+		run(`one(fileset("../y", "t*"))`):  "outside the library",
 		run(`file("../text")`):             "outside the library",
 		run(`fileexists("../y/text")`):     "outside the library",
 		run(`templatefile("../text", {})`): "outside the library",

@@ -1,6 +1,7 @@
 package runbooks
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -77,6 +78,7 @@ func (bu *builder) keepToCluster(t *engine.Task, block *engine.Rolling) {
 		if t.DelegateTo != "" {
 			names = []string{t.DelegateTo}
 		}
+		names = valuesOf(names, func(host string) string { return cmp.Or(t.Delegates[host], host) })
 		clusters := bu.l.clustersOf(names)
 		other := slices.IndexFunc(clusters, func(c string) bool { return c != bu.cluster.name })
 		if other < 0 || whole && slices.Contains(clusters, bu.cluster.name) {

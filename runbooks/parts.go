@@ -119,10 +119,10 @@ func hasTrait(step engine.Step, is func(traits.Traits) bool) bool {
 }
 
 func (l *loader) partOf(t *engine.Task) (part traits.Part, fixed bool) {
-	hosts := []string{t.DelegateTo}
+	hosts := possibleDelegates(t, nil)
 	if t.Hosts != nil {
 		own, _, _ := t.Hosts(engine.Scope{}) // hosts that only a run knows are taken for nodes
-		hosts = append(hosts, own...)
+		hosts = slices.Concat(own, possibleDelegates(t, own))
 	}
 	if slices.ContainsFunc(hosts, func(name string) bool { h, _ := l.site.Host(name); return h.Guest != nil }) {
 		return traits.AfterStart, true

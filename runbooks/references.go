@@ -128,6 +128,12 @@ func (l *loader) checkTraversal(t hcl.Traversal, sc scope) diag.List {
 					"in its \"when\" and \"for_each\" settings, and in a runbook's locals.", at)
 		}
 		return l.checkAttribute(t, 1, "self", selfAttributes)
+	case factsName:
+		if !sc.self {
+			return diag.Error("Facts not available here", "Facts are read from the host during the plan. They are available only in a task's arguments, "+
+				"in its \"when\" and \"for_each\" settings, and in a runbook's locals.", at)
+		}
+		return nil
 	case "each":
 		if !sc.each {
 			detail := "The variable \"each\" refers to the current item of for_each. It is available only inside a task that has for_each."
@@ -194,7 +200,7 @@ func (l *loader) checkAttribute(t hcl.Traversal, i int, kind string, attributes 
 		return nil
 	}
 	hint := suggestion(name, attributes)
-	if kind == "host" && name == "groups" || name == "facts" {
+	if kind == "host" && name == "groups" {
 		hint = " This attribute is available only on self."
 	}
 	return diag.Error(diag.Unknown("attribute"), fmt.Sprintf("%s has no attribute %q.%s", written(t[:i]), name, hint),
@@ -333,6 +339,8 @@ type taskInfo struct {
 // too. A reference without a name may mean any task.
 func (n *taskNames) refer(t hcl.Traversal) {
 	attr, _ := step(t, 2)
+	last, _ := step(t, len(t)-1)
+	mayTakeAny := slices.Contains([]string{"", "items", "results"}, attr) && last != "stdout" && last != "exit"
 	meant := n.built
 	if name, named := step(t, 1); named {
 		meant = map[string]*taskShape{name: n.built[name]}
@@ -343,6 +351,7 @@ func (n *taskNames) refer(t hcl.Traversal) {
 		}
 		for _, part := range shape.all() {
 			part.task.Unreferenced = false
+			part.task.UsesStderr = part.task.UsesStderr || attr == "stderr" || mayTakeAny
 			onlyStatus := slices.Contains(aboutChange, attr) || slices.Contains(aboutFailure, attr)
 			part.task.OutputsUnused = part.task.OutputsUnused && onlyStatus
 			part.task.ShowsReads = part.task.ShowsReads && (onlyStatus || attr == "exit")

@@ -90,7 +90,7 @@ func (s taskSearch) hostsOf(t *engine.Task) []string {
 			own = s.hosts
 		}
 	}
-	if slices.Contains(s.hosts, t.DelegateTo) {
+	if slices.ContainsFunc(possibleDelegates(t, nil), func(host string) bool { return slices.Contains(s.hosts, host) }) {
 		s.hosts = nil
 		for _, host := range s.d.Site.Hosts {
 			s.hosts = append(s.hosts, host.Name)

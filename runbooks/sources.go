@@ -218,6 +218,7 @@ func parse(src []byte, name string) (*hcl.File, diag.List) {
 	}
 	file, diags := hclsyntax.ParseConfig(src, name, hcl.InitialPos)
 	if body, ok := file.Body.(*hclsyntax.Body); ok && !diags.HasErrors() {
+		prepareBody(body, src)
 		return file, append(diags, budget.CheckKeys(body, src)...)
 	}
 	return file, explainSyntax(diags, src)

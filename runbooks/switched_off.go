@@ -131,7 +131,7 @@ func (bu *builder) withoutInvalidSettings(b *hcl.Block, each cty.Value) (valid *
 	}
 	context := func(traversals []hcl.Traversal) *hcl.EvalContext {
 		ctx := bu.env.fixedContext(traversals).NewChild()
-		ctx.Variables = map[string]cty.Value{"self": cty.DynamicVal, "task": cty.DynamicVal, "each": each}
+		ctx.Variables = map[string]cty.Value{"self": cty.DynamicVal, "task": cty.DynamicVal, "each": each, factsName: cty.DynamicVal}
 		return ctx
 	}
 	when := body.Attributes["when"].Expr

@@ -64,6 +64,7 @@ func (bu *builder) task(b *hcl.Block, p position, each cty.Value) *engine.Task {
 	t.Declared = t.Path
 	t.BuiltIn = bu.l.isBuiltIn(b.DefRange.Filename)
 	bu.constants(t, content)
+	withoutDelegate := bu.setDelegates(t, content, p)
 	bu.advise(t, b, p)
 	sc := bu.scope(p, b.Labels[1])
 	shape := &taskShape{task: t, name: t.Name, block: p.rolling, once: t.RunOnce || m.Spec().Scope == module.PerCluster && p.rolling == nil}
@@ -94,6 +95,7 @@ func (bu *builder) task(b *hcl.Block, p position, each cty.Value) *engine.Task {
 		bu.checkMayFail(t, p.rolling)
 	}
 	bu.around(t, content.Blocks, when, sc, p)
+	bu.requireDelegates(t, withoutDelegate, when, p.rolling)
 	bu.gated(t, p)
 	bu.checkCalledTask(t, p)
 	skipInvalidItems(t, when.uses)
@@ -160,16 +162,6 @@ func (bu *builder) constants(t *engine.Task, content *hcl.BodyContent) {
 		}
 		if !slices.Contains(bu.info.Tags, tag) {
 			bu.info.Tags = append(bu.info.Tags, tag)
-		}
-	}
-	if v, at, ok := a.value("delegate_to"); ok {
-		names, diags := selectHosts(bu.l.site, v, placesIn(content.Attributes["delegate_to"].Expr))
-		if len(names) != 1 && !diags.HasErrors() {
-			diags = diag.Error("One host needed", fmt.Sprintf("delegate_to must name exactly one host, not %d.", len(names)), at)
-		}
-		bu.l.report(append(diags, bu.warnOfHosts(names, content.Attributes["delegate_to"])...))
-		if !diags.HasErrors() {
-			t.DelegateTo = names[0]
 		}
 	}
 	seen := false
@@ -301,6 +293,9 @@ func (bu *builder) arguments(t *engine.Task, b *hcl.Block, rest hcl.Body, sc sco
 		env: bu.env, module: t.Module, body: rest, spec: spec, block: p.rolling, task: t.Label, label: b.LabelRanges[len(b.LabelRanges)-1],
 		dir: filepath.Dir(bu.l.src.open(b.DefRange.Filename)), seen: bu.l.around.seen, reads: checkout.Of(bu.l.ctx),
 		libraries: bu.l.libraries.all, library: bu.l.libraries.byFile[b.DefRange.Filename],
+	}
+	if _, renders := t.Module.NewArgs().(functionUser); renders {
+		a.functions = templateFunctions(bu.l.functions(b.DefRange.Filename), bu.env.secrets)
 	}
 	if body, ok := rest.(*hclsyntax.Body); ok {
 		a.body = bu.l.withResultConditions(body, t.Module.Args())

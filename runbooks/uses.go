@@ -58,6 +58,8 @@ func (e *environment) usesOf(traversals []hcl.Traversal) uses {
 			if attr, ok := step(t, 1); !ok || attr == "facts" {
 				u.facts = true
 			}
+		case factsName:
+			u.self, u.facts = true, true
 		case "each":
 			u.each = true
 		case "task":

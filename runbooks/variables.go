@@ -267,6 +267,7 @@ func (v *Variable) parseText(text, from, filename string) (cty.Value, diag.List)
 	if diags.HasErrors() {
 		return cty.NilVal, wrong(diags[0].Detail)
 	}
+	prepareExpression(&expr, []byte(text), nil)
 	if len(expr.Variables()) > 0 {
 		return cty.NilVal, wrong(`strings need double quotes. Put the whole argument in single quotes, so that the shell keeps the double quotes: 'name=["a", "b"]'.`)
 	}

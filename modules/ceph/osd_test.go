@@ -152,7 +152,7 @@ func TestArguments(t *testing.T) {
 		{cephOSD(), one(byIDOf("a", "b"), fmt.Sprintf("db_device = %q", byIDOf("a", "b"))), "do not repeat that disk in db_device or wal_device"},
 		{cephOSD(), one(byIDOf("a", "b"), fmt.Sprintf("db_device = %q", byIDOf("a", "c")), fmt.Sprintf("wal_device = %q", byIDOf("a", "c"))), "omit wal_device"},
 		{cephOSD(), "disk {\n  node = [\"pve1\", \"pve2\"]\n  device = \"" + byIDOf("a", "b") + "\"\n}", "specify exactly one node for a disk"},
-		{cephOSD(), one(byIDOf("a", "b"), "wipe = true"), "wipe must be a string, not a bool"},
+		{cephOSD(), one(byIDOf("a", "b"), "wipe = true"), "plan again to see the token for this disk"},
 		{cephOSD(), one(byIDOf("a", "b"), `wipe = "all"`), "plan again to see the token for this disk"},
 		{cephOSD(), "ensure = \"absent\"\nids = [1]\nstart_stopped = true", "only when OSDs are created"},
 		{cephInstall(), `version = "hammer"`, `"hammer" is not a release of Ceph`},

@@ -157,7 +157,7 @@ func (m *scripted) Read(ctx context.Context, t module.Target, args any) (any, er
 			table[name] = concealed(table[name], module.SecretsOf(t))
 		}
 	}
-	if problems := m.outputs.Decode(expression(table), outputs); len(problems) > 0 {
+	if problems := m.outputs.DecodeStrictly("", expression(table), outputs); len(problems) > 0 {
 		return nil, m.failed("read", problems[0].Detail)
 	}
 	return outputs, nil

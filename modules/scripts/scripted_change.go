@@ -84,7 +84,7 @@ func (m *scripted) change(t module.Target, args any, v lua.Value) (module.Change
 		return module.Change{}, errors.New(`a change must be a table, such as { summary = "write /etc/motd" }`)
 	}
 	var c change
-	if problems := changeTables.Decode(expression(table), &c); len(problems) > 0 {
+	if problems := changeTables.DecodeStrictly("", expression(table), &c); len(problems) > 0 {
 		return module.Change{}, errors.New("a change: " + problems[0].Detail)
 	}
 	if c.Summary == "" || strings.ContainsAny(c.Summary, "\r\n") {

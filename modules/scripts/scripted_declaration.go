@@ -157,7 +157,7 @@ func names(path cty.Path) []string {
 // declaration reads the table.
 func (r *reader) declaration() declaration {
 	var d declaration
-	r.reportAll(declarations.Decode(expression(r.values), &d))
+	r.reportAll(declarations.DecodeStrictly("", expression(r.values), &d))
 	if len(r.wrong) > 0 {
 		return d
 	}

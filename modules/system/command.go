@@ -70,6 +70,11 @@ const (
 type commandResult struct {
 	Stdout string `hcl:"stdout" doc:"The standard output of the command, without the last newline."`
 	Exit   int    `hcl:"exit" doc:"The exit status of the command."`
+	Stderr string `hcl:"stderr" doc:"The error output of the command, without the last newline."`
+}
+
+func resultOf(r transport.Result) commandResult {
+	return commandResult{Stdout: r.Out(), Stderr: strings.TrimSuffix(string(r.Stderr), "\n"), Exit: r.Exit}
 }
 
 // Validate checks what the tags can't say.
@@ -148,6 +153,7 @@ func readCommand(ctx context.Context, t module.Target, a commandArgs) (commandRe
 		return commandResult{}, err
 	}
 	c.Secrets.Recognize(string(r.Stdout)) // an expression may take one line of a key
+	c.Secrets.Recognize(string(r.Stderr))
 	if echoer, ok := t.(module.Echoer); ok {
 		shown := r.Abridged(c.Secrets)
 		if shown.Dropped > 0 {
@@ -156,7 +162,7 @@ func readCommand(ctx context.Context, t module.Target, a commandArgs) (commandRe
 		echoer.Echo(t.Host().Name, shown.Stdout, shown.Stderr)
 	}
 	if err = a.judge(t, r, a.name(), a.OKExit); err == nil {
-		return commandResult{Stdout: r.Out(), Exit: r.Exit}, nil
+		return resultOf(r), nil
 	}
 	keepOutputs(t, r) // for a task that handles the failure
 	if (r.Exit == 127 || lacksSomething.MatchString(string(r.Stderr))) &&
@@ -275,7 +281,7 @@ func keepOutputs(t module.Target, r transport.Result) {
 	switch {
 	case !ok:
 	case r.Dropped == 0:
-		keeper.KeepOutputs(commandResult{Stdout: r.Out(), Exit: r.Exit})
+		keeper.KeepOutputs(resultOf(r))
 	case keeper.OutputsUsed():
 		t.Warn(t.Host().Name, "the command's output is too large for later tasks to use; write it to a file instead")
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/login"
 	"github.com/zclconf/go-cty/cty"
+	"github.com/zclconf/go-cty/cty/function"
 )
 
 //go:embed template.md
@@ -32,7 +33,12 @@ type templateArgs struct {
 
 	AllowInUse []string `hcl:"allow_in_use,optional" doc:"pxrun refuses to replace a path that is in use. To replace it anyway, list the names that the error message shows." example:"[\"account www-data\"]"`
 	AllowLost  []string `hcl:"allow_lost_logins,optional" oneof:"pxrun nodes migration" doc:"The task refuses a change that would break SSH logins. List here the logins that may break: \"pxrun\" (pxrun's own login), \"nodes\" (logins between the nodes) or \"migration\" (only the connections for live migration)."`
+
+	Functions map[string]function.Function `hcl:"-" json:"-"`
 }
+
+// UseFunctions receives the functions of the file that has the task.
+func (a *templateArgs) UseFunctions(all map[string]function.Function) { a.Functions = all }
 
 // Traits implements traits.Declarer.
 func (templateArgs) Traits() traits.Traits {
@@ -85,7 +91,7 @@ func planTemplate(ctx context.Context, t module.Target, a templateArgs) ([]modul
 		return nil, fmt.Errorf("template: %w", err)
 	}
 	f := a.file()
-	if f.Content, err = schema.RenderTemplate(ctx, string(a.Source), string(text), a.Vars, module.SecretsOf(t)); err != nil {
+	if f.Content, err = schema.RenderTemplate(ctx, string(a.Source), string(text), a.Vars, a.Functions); err != nil {
 		return nil, fmt.Errorf("template: %w", err)
 	}
 	return planFile(ctx, t, f)

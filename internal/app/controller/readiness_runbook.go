@@ -111,7 +111,7 @@ func (a *assumption) rewriteTask(t engine.Task) *engine.Task {
 		t.When = func(engine.Scope) (bool, *engine.Unknown, diag.List) { return false, nil, nil }
 		t.Hosts, t.Items = nil, nil
 		t.Follows, t.Point = nil, nil
-		t.DelegateTo = ""
+		t.DelegateTo, t.Delegates = "", nil
 	case t.Refers != nil && len(t.Refers(nil)) > 0: // its condition may depend on a task that is left out
 		t.When = nil
 	}

@@ -52,6 +52,7 @@ func (s *scriptRun) Task(ctx context.Context, name string, args map[string]lua.V
 	if wrong := s.doc.Libraries.Bind(s.libraryOf(s.current), m.Args(), decoded); len(wrong) > 0 {
 		return nil, fmt.Errorf("%s: %s", name, wrong[0].Detail)
 	}
+	s.doc.BindFunctions(decoded, s.folder(), s.libraryOf(s.current))
 	s.reads.Arguments(decoded)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, inLua(err))

@@ -157,7 +157,7 @@ func (f *follower) tell(t *engine.Task, s engine.Scope, args any) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	host, e := s.Host.Name, &f.expected
-	host = cmp.Or(t.DelegateTo, host)
+	host = cmp.Or(t.DelegateTo, t.Delegates[host], host)
 	switch module := t.Module.Spec().Name; module {
 	case "package", "kernel", "sysctl":
 		var u usage

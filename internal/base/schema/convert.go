@@ -14,12 +14,16 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// value converts one attribute, strictly: a number is no string and a string is no number. Only Proxmox VE's own
-// spellings are translated.
+// value converts one attribute. Numbers and booleans become text, and Proxmox VE's own spellings are translated.
+// Otherwise a string does not become a number.
 func (d *decoder) value(f *Field, v cty.Value, into reflect.Value, path cty.Path) {
 	k := kindOf(into.Type())
 	if k != kindPointer {
 		v = f.respell(v, into.Type())
+	}
+	v, ok := d.convertToText(f, k, v, path)
+	if !ok {
+		return
 	}
 	switch k {
 	case kindPointer:

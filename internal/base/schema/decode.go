@@ -21,11 +21,19 @@ func (b *Body) Decode(v cty.Value, into any) []*Error { return b.DecodeIn("", v,
 
 // DecodeIn is Decode with the directory that relative local paths start at.
 func (b *Body) DecodeIn(dir string, v cty.Value, into any) []*Error {
+	return b.decode(decoder{dir: dir, top: true}, v, into)
+}
+
+// DecodeStrictly is DecodeIn without the conversion to text. It is for Lua, where 0644 cannot be told from 644.
+func (b *Body) DecodeStrictly(dir string, v cty.Value, into any) []*Error {
+	return b.decode(decoder{dir: dir, top: true, strict: true}, v, into)
+}
+
+func (b *Body) decode(d decoder, v cty.Value, into any) []*Error {
 	rv := reflect.ValueOf(into)
 	if rv.Kind() != reflect.Pointer || rv.IsNil() || rv.Elem().Type() != b.typ {
 		panic(fmt.Sprintf("schema: Decode wants a *%s, not %T", b.typ, into))
 	}
-	d := decoder{dir: dir, top: true}
 	d.body(b, v, rv.Elem(), nil)
 	return d.errs
 }
@@ -37,6 +45,7 @@ type decoder struct {
 	base    int  // the steps of a path that lead to the innermost block; messages name what comes after
 	top     bool // the struct at hand is the outermost one, whose labels are read elsewhere
 	trusted bool // the value comes from the program itself: a default
+	strict  bool // numbers and booleans do not become text
 }
 
 func (d *decoder) report(path cty.Path, summary, format string, args ...any) {

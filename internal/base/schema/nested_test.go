@@ -182,8 +182,8 @@ func TestProblemsOfNestedArgumentsPointAtTheirPlace(t *testing.T) {
 		`keys = { a = "x" }`:                               {`"x": Literal secret: keys["a"] is a literal secret: anyone with the files could read it. Declare it with a secret block and write secret.<name> here.`},
 		"pool \"longlonglong\" {\n}":                       {`"longlonglong": Value out of bounds: name must have at most 8 characters, but has 12.`},
 		"pool \"a\" {\n size = 1\n}":                       {`pool "a": Invalid value: 2 copies are needed, and only 1 are kept.`},
-		"pool \"a\" {\n rule \"x\" {\n host = 1\n}\n}": {
-			`"x": Invalid value: kind: "x" is not one of read, write.`, `1: Wrong type: host must be a string, not a number. Write it in quotes.`,
+		"pool \"a\" {\n rule \"x\" {\n host = {}\n}\n}": {
+			`"x": Invalid value: kind: "x" is not one of read, write.`, `{}: Wrong type: host must be a string, not an object.`,
 		},
 		"pool \"a\" {}\npool \"a\" {}":                                      {`"a": Duplicate block: The block pool "a" is already defined. Each block needs a unique name.`},
 		"pool \"a\" {}\npool \"b\" {}\npool \"c\" {}\npool \"d\" {}":        {`pool "a": Wrong number of blocks: pool must have at most 3 blocks, but has 4.`},

@@ -165,7 +165,7 @@ func TestDecodeAppliesDefaults(t *testing.T) {
 
 func TestDecodeReportsEveryProblemWithItsPlace(t *testing.T) {
 	for _, tt := range []struct{ name, src, path, at, summary, detail string }{
-		{"number for string", `name = 5`, "name", "5", "Wrong type", `name must be a string, not a number. Write it in quotes.`},
+		{"object for string", `name = {}`, "name", "{}", "Wrong type", `name must be a string, not an object.`},
 		{"string for number", `count = "5"`, "count", `"5"`, "Wrong type", `count must be a whole number, not a string. Write it without quotes.`},
 		{"fraction", `count = 1.5`, "count", "1.5", "Invalid value", `count: must be a whole number, not 1.5.`},
 		{"out of bounds", `count = 33`, "count", "33", "Value out of bounds", `count must be between 1 and 32, but is 33.`},
@@ -176,7 +176,7 @@ func TestDecodeReportsEveryProblemWithItsPlace(t *testing.T) {
 		{"bare mode", `mode = 0644`, "mode", "0644", "Wrong type", `mode must be a file mode, not a number. Write the mode in quotes: "0644".`},
 		{"address with mask", `address = "192.0.2.1/24"`, "address", `"192.0.2.1/24"`, "Invalid value", `address: "192.0.2.1/24" is not a valid IP address. Write it without a mask, such as "192.0.2.10" or "2001:db8::10".`},
 		{"element of a list", `links = ["192.0.2.1", "x"]`, "links[1]", `"x"`, "Invalid value", `links[1]: "x" is not a valid IP address. Write it without a mask, such as "192.0.2.10" or "2001:db8::10".`},
-		{"element of a map", `env = { A = "1", B = 2 }`, `env["B"]`, "2", "Wrong type", `env["B"] must be a string, not a number. Write it in quotes.`},
+		{"element of a map", `env = { A = "1", B = {} }`, `env["B"]`, "{}", "Wrong type", `env["B"] must be a string, not an object.`},
 		{"object in a list", `disks = [{ devise = "x" }]`, "disks[0].devise", `"x"`, "Unsupported argument", `"devise" is not an argument here. Did you mean "device"?`},
 		{"literal secret", `password = "hunter2!"`, "password", `"hunter2!"`, "Literal secret", `password is a literal secret: anyone with the files could read it. Declare it with a secret block and write secret.<name> here.`},
 		{"secret in plain", `state = secret.pw`, "state", `secret.pw`, "Secret in a plain argument", `state contains a secret, which would be visible in plans or in the process list. This argument does not accept secrets.`},
@@ -210,7 +210,7 @@ func TestDecodeReportsEveryProblemWithItsPlace(t *testing.T) {
 }
 
 func TestDecodeReportsAllProblemsAtOnce(t *testing.T) {
-	_, errs := decode(t, "name = 1\nstate = 2\ncount = 99\npool \"a\" {\n size = 1\n}")
+	_, errs := decode(t, "name = {}\nstate = 2\ncount = 99\npool \"a\" {\n size = 1\n}")
 	var paths []string
 	for _, e := range errs {
 		paths = append(paths, schema.FormatPath(e.Path))

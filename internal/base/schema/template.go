@@ -13,13 +13,11 @@ import (
 	"github.com/zclconf/go-cty/cty"
 	"github.com/zclconf/go-cty/cty/convert"
 	"github.com/zclconf/go-cty/cty/function"
-	"github.com/zclconf/go-cty/cty/function/stdlib"
 )
 
 // RenderTemplate fills in an HCL template: ${…} for values, %{ for … } and %{ if … } for control. vars is an object
-// whose attributes are the names in scope. Only functions that depend on nothing but their arguments are there. The
-// result is sensitive when anything secret went into it; secrets, which may be nil, learns what functions make of that.
-func RenderTemplate(ctx context.Context, name, src string, vars cty.Value, secrets *secret.Redactor) (secret.Text, error) {
+// whose attributes are the names in scope. The result is sensitive when anything secret went into it.
+func RenderTemplate(ctx context.Context, name, src string, vars cty.Value, functions map[string]function.Function) (secret.Text, error) {
 	if diags := budget.CheckTemplate([]byte(src), name); diags != nil {
 		return secret.Text{}, templateError(diags)
 	}
@@ -31,7 +29,7 @@ func RenderTemplate(ctx context.Context, name, src string, vars cty.Value, secre
 	if err != nil {
 		return secret.Text{}, fmt.Errorf("%s: %w", name, err)
 	}
-	v, diags := budget.New(ctx, budget.Default()).Evaluate(expr, &hcl.EvalContext{Variables: scope, Functions: secrets.Watch(templateFunctions())})
+	v, diags := budget.New(ctx, budget.Default()).Evaluate(expr, &hcl.EvalContext{Variables: scope, Functions: functions})
 	if diags.HasErrors() {
 		return secret.Text{}, templateError(diags)
 	}
@@ -83,19 +81,4 @@ func templateError(diags hcl.Diagnostics) error {
 		lines = append(lines, at+d.Summary+": "+d.Detail)
 	}
 	return fmt.Errorf("%s", strings.Join(lines, "\n"))
-}
-
-func templateFunctions() map[string]function.Function {
-	return map[string]function.Function{
-		"abs": stdlib.AbsoluteFunc, "ceil": stdlib.CeilFunc, "floor": stdlib.FloorFunc, "max": stdlib.MaxFunc, "min": stdlib.MinFunc,
-		"chomp": stdlib.ChompFunc, "format": stdlib.FormatFunc, "formatlist": stdlib.FormatListFunc, "indent": stdlib.IndentFunc,
-		"join": stdlib.JoinFunc, "lower": stdlib.LowerFunc, "upper": stdlib.UpperFunc, "title": stdlib.TitleFunc,
-		"replace": stdlib.ReplaceFunc, "regexall": stdlib.RegexAllFunc, "split": stdlib.SplitFunc, "substr": stdlib.SubstrFunc,
-		"trim": stdlib.TrimFunc, "trimspace": stdlib.TrimSpaceFunc, "trimprefix": stdlib.TrimPrefixFunc, "trimsuffix": stdlib.TrimSuffixFunc,
-		"coalesce": stdlib.CoalesceFunc, "compact": stdlib.CompactFunc, "concat": stdlib.ConcatFunc, "contains": stdlib.ContainsFunc,
-		"distinct": stdlib.DistinctFunc, "element": stdlib.ElementFunc, "flatten": stdlib.FlattenFunc, "keys": stdlib.KeysFunc,
-		"length": stdlib.LengthFunc, "lookup": stdlib.LookupFunc, "merge": stdlib.MergeFunc, "range": stdlib.RangeFunc,
-		"reverse": stdlib.ReverseListFunc, "slice": stdlib.SliceFunc, "sort": stdlib.SortFunc, "values": stdlib.ValuesFunc,
-		"zipmap": stdlib.ZipmapFunc, "jsonencode": stdlib.JSONEncodeFunc, "jsondecode": jsonDecodeFunc,
-	}
 }

@@ -7,6 +7,8 @@ import (
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/stretchr/testify/require"
 	"github.com/zclconf/go-cty/cty"
+	"github.com/zclconf/go-cty/cty/function"
+	"github.com/zclconf/go-cty/cty/function/stdlib"
 )
 
 func TestRenderTemplate(t *testing.T) {
@@ -26,7 +28,7 @@ func TestRenderTemplate(t *testing.T) {
 		{"a list alone", "${nodes}", "", "motd: the template produces a list, not a string"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			got, err := schema.RenderTemplate(t.Context(), "motd", tt.src, vars, nil)
+			got, err := schema.RenderTemplate(t.Context(), "motd", tt.src, vars, map[string]function.Function{"upper": stdlib.UpperFunc})
 			if tt.problem != "" {
 				require.ErrorContains(t, err, tt.problem)
 				return

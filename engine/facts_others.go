@@ -1,0 +1,109 @@
+package engine
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/base/wait"
+	"github.com/pxrun/pxrun/internal/plan/certainty"
+	"github.com/zclconf/go-cty/cty"
+)
+
+// An expression can compute the host whose facts it reads. So an evaluation records the hosts that it asks for, and
+// the engine gathers their facts and evaluates again. No other host is contacted.
+
+// factsFor is Scope.FactsOf for one host of a task.
+func (e *Engine) factsFor(n *node, subject string) func(string) (cty.Value, error) {
+	if !n.task.NeedsFacts {
+		return nil
+	}
+	return func(host string) (cty.Value, error) {
+		n.mu.Lock()
+		if n.factHosts == nil {
+			n.factHosts = map[string][]string{}
+		}
+		n.factHosts[subject] = lists.AppendNew(n.factHosts[subject], host)
+		n.mu.Unlock()
+		return e.links.factsOrError(host)
+	}
+}
+
+// factsOrError does not return facts that could not be refreshed.
+func (l *links) factsOrError(host string) (cty.Value, error) {
+	l.mu.Lock()
+	k := l.byHost[host]
+	l.mu.Unlock()
+	if k == nil {
+		return cty.NilVal, nil
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.factsErr != nil {
+		return cty.NilVal, fmt.Errorf("the facts of %s cannot be read: %w", host, k.factsErr)
+	}
+	return k.facts, nil
+}
+
+// factHostsOf lists the hosts whose facts were asked for, in the order of the first request.
+func (n *node) factHostsOf(subject string) []string {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return slices.Clip(n.factHosts[subject])
+}
+
+// gatherOtherFacts reads the facts that a call asks for. Without an item, it does so for the task's for_each.
+func (e *Engine) gatherOtherFacts(ctx context.Context, b *book, n *node, s Scope) {
+	if !n.task.NeedsFacts {
+		return
+	}
+	for gathered := 0; ; {
+		if s.Item == nil && n.task.Items != nil {
+			_, _, _ = n.evaluateItems(s)
+		} else if n.callOf(s).unknownCondition && len(n.factHostsOf(s.Host.Name)) == gathered {
+			n.evaluate(s, nil) // the plan shows what the task would do
+		}
+		missing := n.factHostsOf(s.Host.Name)[gathered:]
+		if len(missing) == 0 {
+			return
+		}
+		wait.All(missing, e.cfg.Parallelism, func(host string) error { return e.refreshFacts(ctx, b, host) })
+		gathered += len(missing)
+	}
+}
+
+// refreshFacts keeps its error for the expressions that need the facts.
+func (e *Engine) refreshFacts(ctx context.Context, b *book, host string) error {
+	k, err := e.links.get(ctx, b.rb.Site, host)
+	if k == nil {
+		return err
+	}
+	if err == nil {
+		err = e.gather(ctx, k)
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.factsErr = err
+	return err
+}
+
+// changeSearch finds a selected change that affects a reader.
+type changeSearch func(certainty.Reader, func(*certainty.Change) bool) *certainty.Change
+
+// changeOfFacts finds a change that may alter any facts that the task uses for a host.
+func (n *node) changeOfFacts(subject string, find changeSearch, selected func(*certainty.Change) bool) *certainty.Change {
+	if change := find(certainty.Facts(subject), selected); change != nil {
+		return change
+	}
+	return n.changeOfOtherFacts(subject, find, selected)
+}
+
+func (n *node) changeOfOtherFacts(subject string, find changeSearch, selected func(*certainty.Change) bool) *certainty.Change {
+	for _, host := range n.factHostsOf(subject) {
+		if change := find(certainty.Facts(host), selected); change != nil {
+			return change
+		}
+	}
+	return nil
+}

@@ -1,0 +1,112 @@
+package runbooks
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/hashicorp/hcl/v2"
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/zclconf/go-cty/cty"
+)
+
+// delegateProblems has the diagnostics of delegate_to, by host.
+type delegateProblems map[string]diag.List
+
+const unknownDelegate = "Delegate not known"
+
+// setDelegates evaluates delegate_to. If it uses self, it is evaluated for every host of the site, because a result may
+// select the task's hosts. A problem then counts only for a host that runs the task: see requireDelegates.
+func (bu *builder) setDelegates(t *engine.Task, content *hcl.BodyContent, p position) delegateProblems {
+	attr := content.Attributes["delegate_to"]
+	if attr == nil {
+		return nil
+	}
+	u := bu.env.usesOf(attr.Expr.Variables())
+	if !u.self {
+		if v, _, ok := bu.attributes(content).value(attr.Name); ok {
+			name, diags := bu.selectDelegate(v, attr)
+			t.DelegateTo = name
+			bu.l.report(diags)
+		}
+		return nil
+	}
+	unknown := diag.Error(unknownDelegate, "pxrun must know the delegate before it connects to any host. "+
+		"delegate_to can use self.name and self.vars, but no facts or results.", attr.Expr.Range())
+	sc := bu.scope(p, t.Name)
+	sc.self = true
+	wrong := bu.l.check(attr.Expr, sc)
+	if len(u.tasks) > 0 {
+		wrong = unknown
+	}
+	if bu.l.report(wrong); wrong.HasErrors() {
+		return nil
+	}
+	t.Delegates = map[string]string{}
+	problems := delegateProblems{}
+	for _, host := range bu.l.site.Hosts {
+		v, diags := bu.env.value(attr.Expr, moment{Host: &host}, u)
+		switch {
+		case diags.HasErrors(), v.IsNull():
+		case namesKnown(v) || v.IsWhollyKnown():
+			t.Delegates[host.Name], diags = bu.selectDelegate(v, attr)
+		case u.facts:
+			bu.l.report(unknown)
+			return nil
+		default: // the site is loaded again with the missing argument or secret
+			diags = diag.List{new(*unknown[0])}
+		}
+		problems[host.Name] = appliesTo(diags, host.Name)
+	}
+	return problems
+}
+
+func (bu *builder) selectDelegate(v cty.Value, attr *hcl.Attribute) (string, diag.List) {
+	names, diags := selectHosts(bu.l.site, v, placesIn(attr.Expr))
+	switch {
+	case diags.HasErrors():
+		return "", diags
+	case len(names) != 1:
+		return "", diag.Error("One host needed", fmt.Sprintf("delegate_to must name exactly one host, not %d.", len(names)), attr.Expr.Range())
+	}
+	return names[0], append(diags, bu.warnOfHosts(names, attr)...)
+}
+
+// requireDelegates fails the task for a host whose delegate is invalid. The task would otherwise act on that host itself.
+func (bu *builder) requireDelegates(t *engine.Task, problems delegateProblems, when condition, block *engine.Rolling) {
+	if len(problems) == 0 {
+		return
+	}
+	evaluate := t.Args
+	t.Args = func(s engine.Scope) (any, *engine.Unknown, diag.List) {
+		if s.Host != nil && problems[s.Host.Name].HasErrors() {
+			return nil, nil, problems[s.Host.Name]
+		}
+		return evaluate(s)
+	}
+	bu.checks = append(bu.checks, func() {
+		hosts, _, _ := t.Hosts(engine.Scope{})
+		if hosts == nil && block != nil {
+			hosts, _, _ = block.Over(engine.Scope{})
+		}
+		for _, name := range hosts {
+			host, _ := bu.l.site.Host(name)
+			diags := problems[name]
+			if len(diags) == 0 || diags[0].Summary == unknownDelegate || when.isFalse(engine.Scope{Host: &host}) {
+				continue
+			}
+			if bu.l.report(diags); diags.HasErrors() {
+				return
+			}
+		}
+	})
+}
+
+// possibleDelegates are the delegates of a task for its hosts. If those are nil, they may be any.
+func possibleDelegates(t *engine.Task, hosts []string) []string {
+	if hosts == nil {
+		hosts = slices.Sorted(maps.Keys(t.Delegates))
+	}
+	return t.DelegatesOf(hosts...)
+}
