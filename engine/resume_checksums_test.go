@@ -17,6 +17,8 @@ const readThenChange = `task "get" "mode" {{ hosts = ["a"]; key = "mode" }}
 	task "exec" "leave" {{ hosts = ["a"]; key = "restored"; value = task.mode.value }}
 	task "exec" "last" {{ hosts = ["a"]; key = "last" }}`
 
+const secretUse = `value = "maintenance"; when = task.mode.value != ""`
+
 // killedElsewhere kills readThenChange at a change, and removes what only its controller has stored.
 func killedElsewhere(t *testing.T, change string, replacements ...string) *site {
 	t.Helper()
@@ -30,7 +32,7 @@ func TestAnotherControllerAsksAboutAnOverwrittenAnswer(t *testing.T) {
 	for name, read := range map[string][]string{
 		"plain":     nil,
 		"once":      {`"mode" }}`, `"mode"; run_once = true }}`},
-		"sensitive": {`"mode" }}`, `"mode"; sensitive = true }}`},
+		"sensitive": {`"mode" }}`, `"mode"; sensitive = true }}`, "value = task.mode.value", secretUse},
 		"loop":      {`"mode" }}`, `"mode"; for_each = { x = 1 } }}`, "mode.value", "mode.items.x.value"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -67,7 +69,7 @@ func TestALostAnswerIsConfirmedWhenEarlierWorkIsRepeated(t *testing.T) {
 }
 
 func TestASensitiveAnswerHasNoChecksum(t *testing.T) {
-	for _, e := range killedElsewhere(t, "run work=1", `"mode" }}`, `"mode"; sensitive = true }}`).journal {
+	for _, e := range killedElsewhere(t, "run work=1", `"mode" }}`, `"mode"; sensitive = true }}`, "value = task.mode.value", secretUse).journal {
 		done, _ := e.Body.(event.HostDone)
 		assert.Nil(t, done.Checksums)
 	}

@@ -20,13 +20,14 @@ type bar struct {
 	Look
 	drawing *progressbar.ProgressBar
 	total   int
+	done    int
 }
 
 func newBar(l Look) *bar { return &bar{Look: l} }
 
 // text draws the bar with done of total tasks.
 func (b *bar) text(done, total int) string {
-	if b.drawing == nil || b.total != total {
+	if b.drawing == nil || b.total != total || done < b.done { // progressbar does not go back to 0
 		theme := progressbar.Theme{Saucer: "=", SaucerHead: ">", SaucerPadding: " ", BarStart: "[", BarEnd: "]"}
 		if b.Unicode {
 			theme = progressbar.Theme{Saucer: "━", SaucerHead: "╸", SaucerPadding: "─", BarStart: "", BarEnd: ""}
@@ -37,6 +38,7 @@ func (b *bar) text(done, total int) string {
 			progressbar.OptionSetElapsedTime(false), progressbar.OptionSetPredictTime(false),
 			progressbar.OptionThrottle(0), progressbar.OptionUseANSICodes(true), progressbar.OptionSetRenderBlankState(true))
 	}
+	b.done = done
 	// A full bar refuses to be drawn again, so it is left a little short of full: the summary says when all is done.
 	if done < total {
 		_ = b.drawing.Set(done) // it writes to io.Discard, which cannot fail

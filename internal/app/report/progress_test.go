@@ -81,7 +81,7 @@ func TestATerminalIsNeverSilent(t *testing.T) {
 		r.sink = report.NewTerminal(r, options(report.Normal))
 		defer r.sink.Close()
 		for _, body := range []event.Body{
-			threeHosts, event.StepStarted{Planning: true}, event.StepDone{}, event.StepStarted{}, event.StepDone{}, event.RunDone{},
+			threeHosts, event.StepStarted{Planning: true}, event.StepDone{}, event.StepStarted{}, event.StepDone{}, event.RunDone{Status: event.OK},
 		} {
 			r.emit("weekly/work", "", body, time.Second)
 			require.NotEmpty(t, r.emit("", "pve1", event.CommandRan{}, 15*time.Second), body.Kind())
@@ -117,6 +117,8 @@ func TestPhasesAndTheTimeLeft(t *testing.T) {
 		show("from finished hosts", r.emit("", "pve2", event.NodeStarted{Index: 2, Of: 3}, minute))
 		show("two at once", r.emit("", "pve3", event.NodeStarted{Index: 3, Of: 3}, 3*time.Second))
 		show("failed", r.emit("drain", "pve3", event.HostDone{Status: event.Failed, Error: "no"}, 3*time.Second))
+		r.emit("", "pve2", event.NodeDone{Status: event.OK}, 0)
+		show("after the failure", r.emit("", "pve3", event.NodeDone{Status: event.Failed}, 3*time.Second))
 		golden(t, "phases.txt", frames.String())
 	})
 }

@@ -60,7 +60,7 @@ func (t *tracker) stage() string {
 	case t.stopping:
 		return "stopping"
 	case t.rollout.total > 0:
-		return "checking before the run goes on"
+		return "checking the hosts"
 	case len(t.active) > 0:
 		last := t.active[len(t.active)-1]
 		if last.planning {

@@ -55,7 +55,8 @@ func (t *tracker) trackEstimate(e event.Event) {
 // timeLeft describes the rest of the run, or is "" if that is unknown. A slow host does not use up the time of later hosts.
 func (t *tracker) timeLeft(now time.Time) string {
 	est := t.estimate
-	if t.stopping || t.over || (!est.isPlanned && est.finished == 0) {
+	mayEndEarly := t.stopping || (t.rollout.failed > 0 && len(t.turns) == 0)
+	if mayEndEarly || t.over || (!est.isPlanned && est.finished == 0) {
 		return ""
 	}
 	var average, running time.Duration
