@@ -44,10 +44,16 @@ func TestALockIsReadAfreshBeforeItCountsAsStale(t *testing.T) {
 	})
 }
 
+type previewingTarget struct{ *labkit.Target }
+
+func (previewingTarget) Performing() bool { return false }
+
 func TestOnlyProblemsFromBeforeTheDrainAreCalledOld(t *testing.T) {
 	onDrainLab(t, func(t *testing.T, tgt *labkit.Target) {
 		tgt.Lab.Machine("pve2").LogResult("early.service", "exit-code")
+		addGuest(t, tgt, "pve2", onSAN(100))
 		applyDrain(t, tgt, "")
+		require.True(t, mayBeDrained(t.Context(), tgt, "pve2"))
 		tgt.Lab.Machine("pve2").LogResult("late.service", "exit-code")
 		result, err := tgt.Conns["pve2"].Run(t.Context(), transport.Command{Script: gates.BaselineScript})
 		require.NoError(t, err)
@@ -55,7 +61,7 @@ func TestOnlyProblemsFromBeforeTheDrainAreCalledOld(t *testing.T) {
 		require.Len(t, found.Names("pve2"), 2)
 
 		before := len(tgt.Warnings())
-		warnOfOldProblems(t.Context(), tgt, "pve2", found)
+		warnOfOldProblems(t.Context(), previewingTarget{tgt}, "pve2", found)
 		warned := strings.Join(tgt.Warnings()[before:], "\n")
 		require.Contains(t, warned, "early.service")
 		require.NotContains(t, warned, "late.service")
