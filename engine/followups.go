@@ -100,7 +100,7 @@ func (b *book) shouldRunFollowUp(n *node, s Scope) (bool, *Unknown, diag.List) {
 		return false, nil, problems
 	}
 	holds, unknown, problems := b.selects(n, b.withChangesAndOutputs(s, due.toFollowUp(n, s.Host.Name, s.Item)))
-	if !holds && !b.completedOtherItem(n, s) {
+	if !holds && !b.hasNewLoopItem(n, s) {
 		return false, unknown, b.explainLostOutput(n, s, problems)
 	}
 	return b.selects(n, b.followUpScope(n, s))

@@ -34,10 +34,9 @@ func (b *book) checkLoopItem(n *node, s Scope) diag.List {
 	return nil
 }
 
-// completedOtherItem reports whether the earlier runs have completed a follow-up, but never for its present item.
-func (b *book) completedOtherItem(n *node, s Scope) bool {
+// hasNewLoopItem reports whether a follow-up is in a loop, and no earlier run has completed it for its present item.
+func (b *book) hasNewLoopItem(n *node, s Scope) bool {
 	notes := b.dueFollowUps().completions[followUpOn{n, n.owner(s.Host.Name)}]
-	forOther := func(note followup.Note) bool { return b.hasOtherItem(n, note, s) }
-	forThis := func(note followup.Note) bool { return note.LoopItem != "" && !forOther(note) }
-	return slices.ContainsFunc(notes, forOther) && !slices.ContainsFunc(notes, forThis)
+	completes := func(note followup.Note) bool { return note.Finished == "" && !b.hasOtherItem(n, note, s) }
+	return n.task.LoopItem != nil && !slices.ContainsFunc(notes, completes)
 }

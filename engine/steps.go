@@ -148,7 +148,7 @@ type Task struct {
 	Refers func(*Item) []Ref
 	// ItemsOf is the path of the task whose items are this one's for_each, or "".
 	ItemsOf string
-	// LoopItem is set in a runbook that is called in a loop over results. Its value identifies the item that the task works on.
+	// LoopItem is set in a runbook that is called in a loop over results. Its value identifies the task's item; null means none.
 	LoopItem func(Scope) cty.Value
 	// Procedure is the path of the built-in runbook that the task is part of, or "". That runs whole or not at all.
 	Procedure string

@@ -127,7 +127,7 @@ func (r *run) stepSummary(rec *record, tp TaskPlan, why error) event.StepSummary
 			if o.status == event.NotRun && len(h.NotDone) == 0 {
 				h.NotDone = announced(n, tp, host)
 			}
-		case tp.Skipped != "" || wasDoneBefore(tp, host):
+		case tp.Skipped != "", wasDoneBefore(tp, host), r.lacksLoopItem(n, host):
 			h.Status = event.Skipped
 		default:
 			if failed := failedPlan(tp, host); failed != nil {
@@ -154,6 +154,11 @@ func (r *run) stepSummary(rec *record, tp TaskPlan, why error) event.StepSummary
 		step.Status = event.Failed
 	}
 	return step
+}
+
+// lacksLoopItem reports whether a loop over results has no item for a task that it has reserved.
+func (r *run) lacksLoopItem(n *node, host string) bool {
+	return n.task.LoopItem != nil && n.task.LoopItem(Scope{Host: r.b.host(host), Results: r.results.view()}).IsNull()
 }
 
 func followsEarlierError(tp TaskPlan, host string) bool {

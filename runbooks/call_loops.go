@@ -190,6 +190,30 @@ func (bu *builder) onlyIfFilled(r *resultLoop, slot *binding, call *hcl.Block, p
 	return p
 }
 
+// hostsWithItem keeps a rolling block in a slot from visiting the hosts on which that slot is empty.
+func (bu *builder) hostsWithItem(hasItem condition, over hostSelector) hostSelector {
+	if hasItem.evaluate == nil || hasItem.facts {
+		return over
+	}
+	return func(s engine.Scope) ([]string, *engine.Unknown, diag.List) {
+		names, unknown, diags := over(s)
+		if unknown != nil || diags.HasErrors() {
+			return nil, unknown, diags
+		}
+		kept := []string{}
+		for _, name := range names {
+			holds, undecided, problems := hasItem.evaluate(bu.env.onHost(s, name))
+			if undecided != nil {
+				return nil, undecided, diags
+			}
+			if holds || problems.HasErrors() { // the host's first task reports the error
+				kept = append(kept, name)
+			}
+		}
+		return kept, nil, diags
+	}
+}
+
 // identifyItem makes engine.Task.LoopItem. outer is that of an enclosing loop, or nil. An item that may contain a task's
 // result differs between runs, so only its key identifies it.
 func identifyItem(slot *binding, outer func(engine.Scope) cty.Value) func(engine.Scope) cty.Value {
@@ -202,10 +226,14 @@ func identifyItem(slot *binding, outer func(engine.Scope) cty.Value) func(engine
 				identity = key
 			}
 		}
-		if outer == nil {
+		if outer == nil || identity.IsNull() {
 			return identity
 		}
-		return cty.TupleVal([]cty.Value{outer(m), identity})
+		enclosing := outer(m)
+		if enclosing.IsNull() {
+			return enclosing
+		}
+		return cty.TupleVal([]cty.Value{enclosing, identity})
 	}
 }
 

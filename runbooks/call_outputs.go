@@ -172,6 +172,9 @@ func (e *environment) onHost(m moment, name string) moment {
 		host, _ := e.site.Host(name)
 		m.Host = &host
 		m.Facts = cty.NilVal
+		if m.FactsOf != nil {
+			m.Facts, _ = m.FactsOf(name) // without them, an output that uses them stays unknown
+		}
 	}
 	return m
 }

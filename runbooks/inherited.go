@@ -180,7 +180,7 @@ func (bu *builder) limitHosts(in inherited, own hostSelector, at hcl.Range) host
 
 // limitRolling keeps a rolling block to the inherited hosts. Hosts on which the condition is false before the run get no turn.
 func (bu *builder) limitRolling(r *engine.Rolling, in inherited) {
-	over := bu.limitHosts(in, r.Over, r.Range)
+	over := bu.hostsWithItem(in.hasItem, bu.limitHosts(in, r.Over, r.Range))
 	r.Over = over
 	if in.when.evaluate == nil {
 		return
@@ -189,7 +189,7 @@ func (bu *builder) limitRolling(r *engine.Rolling, in inherited) {
 		names, unknown, diags := over(s)
 		return slices.DeleteFunc(slices.Clone(names), func(name string) bool {
 			host, _ := bu.l.site.Host(name)
-			return in.isFalse(engine.Scope{Host: &host}) || in.hasItem.isFalse(engine.Scope{Host: &host, Results: s.Results})
+			return in.isFalse(engine.Scope{Host: &host})
 		}), unknown, diags
 	}
 }

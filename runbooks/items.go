@@ -115,16 +115,16 @@ func (bu *builder) expandEach(called, b *hcl.Block, p position) (steps []engine.
 	if !isSyntax || declares("for_each") || body.Attributes["for_each"] == nil {
 		return bu.expand(called, b, p)
 	}
+	body = rewritten(body, func(attr *hclsyntax.Attribute) hclsyntax.Expression { return attr.Expr })
 	var loop *resultLoop
 	if u := bu.env.usesOf(body.Attributes["for_each"].Expr.Variables()); len(u.tasks) > 0 && !u.facts { // an item could change facts
-		body = rewritten(body, func(attr *hclsyntax.Attribute) hclsyntax.Expression { return attr.Expr })
 		if !declares("when") {
 			p = bu.inheritGuard(body, p)
 		}
 		loop = bu.loopOverResults(body, p)
-		if !declares("max_items") {
-			delete(body.Attributes, "max_items")
-		}
+	}
+	if !declares("max_items") { // whether an argument holds results depends on the caller
+		delete(body.Attributes, "max_items")
 	}
 	byItem := map[string]*taskShape{}
 	byHost := bu.itemsByHost(called, b, body, p)

@@ -351,6 +351,9 @@ func (n *taskNames) refer(t hcl.Traversal) {
 		}
 		for _, part := range shape.all() {
 			part.task.Unreferenced = false
+			if shape.returns.byName[attr] != nil {
+				continue // the output block has marked what it reads
+			}
 			part.task.UsesStderr = part.task.UsesStderr || attr == "stderr" || mayTakeAny
 			onlyStatus := slices.Contains(aboutChange, attr) || slices.Contains(aboutFailure, attr)
 			part.task.OutputsUnused = part.task.OutputsUnused && onlyStatus
