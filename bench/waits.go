@@ -11,7 +11,7 @@ import (
 
 const waitsRow = "waits"
 
-// waits measures the first table of docs/performance.md: small tasks on loopback, and work on the cluster of -node.
+// waits measures the elapsed time of everyday commands: small tasks on loopback, and work on the cluster of -node.
 func (r *report) waits(ctx context.Context, dir string) error {
 	if err := r.smallTasks(ctx, dir); err != nil {
 		return err

@@ -444,6 +444,9 @@ func (r *run) followUp(n *node, c *call, on []inventory.Host, changes []module.C
 	if n.whole() || n.isDelegated() {
 		return
 	}
+	if n.spec.PinsPackages { // its first write only prepares the installation, which discards the answers
+		return
+	}
 	k, err := r.e.links.of(r.b.rb.Site, on[0].Name)
 	if err != nil {
 		return

@@ -21,7 +21,7 @@ func (e *Engine) probesOf(b *book, n *node, c *call, hosts []inventory.Host, pla
 		return nil
 	}
 	n.mu.Lock()
-	probed, probes := c.probed, c.probes
+	probed, probes := c.probed && c.probedForPlan == planning, c.probes
 	n.mu.Unlock()
 	if probed {
 		return probes
@@ -34,6 +34,7 @@ func (e *Engine) probesOf(b *book, n *node, c *call, hosts []inventory.Host, pla
 	_ = guard(n.spec.Name, func() error { probes = n.task.Module.Probes(t, c.args); return nil })
 	n.mu.Lock()
 	c.probed, c.probes = true, probes
+	c.probedForPlan = planning
 	n.mu.Unlock()
 	return probes
 }

@@ -86,7 +86,7 @@ func nodeHealthy() module.Module {
 			if module.Performing(t) && expect.KeptInPlace(t, t.Host().Name) { // it has just passed, and nothing is booting
 				return nodeHealthyOut{Healthy: true, Problems: []string{}}, nil
 			}
-			_, bad, _ := examine(ctx, t, t.Host().Name, args)
+			_, bad := examine(ctx, t, t.Host().Name, args)
 			return nodeHealthyOut{Healthy: len(bad) == 0, Problems: append([]string{}, texts(bad)...)}, nil
 		},
 	})
@@ -112,7 +112,7 @@ func planHealthy(ctx context.Context, t module.Target, args nodeHealthyArgs) ([]
 		change.Predicted = "earlier tasks change the node first"
 		return []module.Change{change}, nil
 	}
-	all, bad, _ := examine(ctx, t, host, args)
+	all, bad := examine(ctx, t, host, args)
 	for _, v := range all {
 		if v.Reading.Override == gates.NotNew {
 			t.Warn(host, v.Problem+": "+v.Saw)
@@ -132,29 +132,38 @@ func planHealthy(ctx context.Context, t module.Target, args nodeHealthyArgs) ([]
 	return []module.Change{change}, nil
 }
 
-// examine makes all checks of a node once. bad are those that are not fulfilled and not ignored; lacking is what Ceph lacks.
-func examine(ctx context.Context, t module.Target, host string, args nodeHealthyArgs) (all, bad []gates.Verdict, lacking *lacks) {
-	away := t.Block().Out()
+// examine makes all checks of a node once. bad are those that are not fulfilled and not ignored.
+func examine(ctx context.Context, t module.Target, host string, args nodeHealthyArgs) (all, bad []gates.Verdict) {
+	all = judgeHealth(t, host, args, readHealthFacts(ctx, t, host, args))
+	return all, lists.Filter(all, gates.Verdict.Stops)
+}
+
+// readHealthFacts reads the node and its cluster, and records the votes.
+func readHealthFacts(ctx context.Context, t module.Target, host string, args nodeHealthyArgs) gates.Facts {
 	reads := append(gates.WellReads(), sentRead, baselineRead, health.StorageConfigRead)
 	if args.UpgradedTo != nil {
 		reads = append(reads, upgradedReads...)
 	}
-	f := gates.Read(ctx, t, host, gates.ReadOptions{Away: away, Extra: reads, NoStop: true, NoGuests: true})
+	f := gates.Read(ctx, t, host, gates.ReadOptions{Away: t.Block().Out(), Extra: reads, NoStop: true, NoGuests: true})
+	if votes := f.VotesNow(); votes != nil {
+		t.Record(host, *votes)
+	}
+	return f
+}
+
+func judgeHealth(t module.Target, host string, args nodeHealthyArgs, f gates.Facts) []gates.Verdict {
 	policy := args.policy(t)
-	all = gates.Well(f, gates.WellOptions{
-		Away: away, Policy: policy, MaxOffset: args.MaxOffset,
+	all := gates.Well(f, gates.WellOptions{
+		Away: t.Block().Out(), Policy: policy, MaxOffset: args.MaxOffset,
 		Before: gates.ParseBaseline(frame.Stored(f.Own.Get(baselineRead.Name))),
 	})
 	if args.UpgradedTo != nil && f.Err == nil {
 		all = append(all, decideOutcome(host, policy, upgradedVerdicts(f.Own)...)...)
 	}
-	if votes := f.VotesNow(); votes != nil {
-		t.Record(host, *votes)
-	}
 	if v, known := kernelOf(f, t.Run()); known {
 		all = append(decideOutcome(host, policy, v), all...)
 	}
-	return all, lists.Filter(all, gates.Verdict.Stops), lacksOf(f.Ceph)
+	return all
 }
 
 func (a nodeHealthyArgs) policy(t module.Target) checks.Policy {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -88,16 +87,17 @@ func (w *waiting) whole(ctx context.Context) error {
 // when it changes.
 func (w *waiting) until(ctx context.Context, name string, limit time.Duration, counts func(gates.Verdict) bool) ([]gates.Verdict, error) {
 	var last []gates.Verdict
+	poll := newHealthPoll(w.t, w.host, w.args, counts)
 	err := w.t.WaitFor(ctx, module.Condition{
 		Name: name, Timeout: limit, Every: 2 * time.Second,
 		Check: func(ctx context.Context) error {
-			all, bad, lacking := examine(ctx, w.t, w.host, w.args)
+			poll.refresh(ctx)
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
 			}
-			w.all = all
-			w.note(lacking)
-			last = slices.DeleteFunc(bad, func(v gates.Verdict) bool { return !counts(v) })
+			w.all = poll.verdicts
+			w.note(lacksOf(poll.facts.Ceph))
+			last = poll.failing()
 			if len(last) == 0 {
 				return nil
 			}

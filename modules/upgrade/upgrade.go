@@ -88,7 +88,7 @@ func upgradePackages() module.Module {
 		Purpose:       module.Procedure,
 	}, module.Funcs[upgradeArgs, upgradeOut]{
 		Probes: func(t module.Target, _ upgradeArgs) []module.Probe {
-			if module.Performing(t) {
+			if b := t.Block(); b != nil && !b.Planning {
 				return packageProbes(t)
 			}
 			return append(packageProbes(t), module.Probe{Host: t.Host().Name, Command: wayback.Probe()})

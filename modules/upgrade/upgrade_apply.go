@@ -137,7 +137,7 @@ func followJob(ctx context.Context, t module.Target, c transport.Command) (trans
 const pmxcfsMode = "stat -c %a /etc/pve/local 2>/dev/null; true"
 
 // beforeInstall reports whether /etc/pve takes changes. If this run has restarted the node, it removes the note of that: the restart
-// does not count for packages that come after it. It writes only then, because the first write carries the reads of the proof along.
+// does not count for packages that come after it.
 func beforeInstall(ctx context.Context, t module.Target, s packages.State) (bool, error) {
 	host := t.Host().Name
 	r, err := members.Try(ctx, t, host, transport.Command{Script: pmxcfsMode + "; " + sentRead.Command, Timeout: askTimeout})

@@ -31,7 +31,7 @@ type speedSite struct {
 	dir, address string
 }
 
-// BenchmarkRealCluster prints the figures of docs/performance.md that need real programs, each beside its limit.
+// BenchmarkRealCluster prints the elapsed times of everyday commands on real programs, each beside its limit.
 // It does not time a new bridge, whose target is 10 s beyond the reload.
 func BenchmarkRealCluster(b *testing.B) {
 	if *realNodeLogin == "" {

@@ -51,7 +51,7 @@ func Glob(patterns string) string {
 // Grep is the command of a read that prints lines of the files that Glob finds, each behind its file's name. options
 // are shell words, the expression among them. Its status is 2 unless grep has read every file.
 func Grep(options, patterns string) string {
-	return "sh -c " + shellescape.Quote(Glob(patterns)+"grep -aH "+options+` /dev/null "$@" || [ $? = 1 ] || exit 2`)
+	return "sh -c " + shellescape.Quote(Glob(patterns)+"[ $# = 0 ] || grep -aH "+options+` /dev/null "$@" || [ $? = 1 ] || exit 2`)
 }
 
 // Script makes the script of some reads. Its text is the same for the same reads, so that a module can list it as a probe. What

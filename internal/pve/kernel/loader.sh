@@ -6,10 +6,11 @@ on_esp() {
 	if [ -n "$mounted" ]; then "$1" "$mounted$2"; else grub-fstest "/dev/disk/by-uuid/$u" "$@"; fi 2>/dev/null
 	echo
 }
-on_boot() { if [ -f "/boot$2" ]; then "$1" "/boot$2" 2>/dev/null; echo; fi; }
+on_boot() { if [ -f "/boot$2" ]; then sed 's/^/|/' "/boot$2" 2>/dev/null; echo; fi; }
+# $1 prints a file, and $2 is the prefix that it gives to each line.
 grub_files() {
 	"$1" cat /grub/grub.cfg
-	echo '### BEGIN custom.cfg ###'
+	echo "${2:-}### BEGIN custom.cfg ###"
 	"$1" cat /grub/custom.cfg
 	"$1" cat /grub/grubenv
 }
@@ -18,7 +19,8 @@ uuids=
 if [ -s /etc/kernel/proxmox-boot-uuids ]; then
 	uuids=$(cat /etc/kernel/proxmox-boot-uuids)
 else
-	grub_files on_boot | show "loader /boot/grub/grub.cfg"
+	echo "file @loader /boot/grub/grub.cfg"
+	grub_files on_boot '|'
 fi
 for u in $uuids; do
 	if [ ! -e "/dev/disk/by-uuid/$u" ]; then echo "lost $u"; continue; fi

@@ -105,8 +105,9 @@ const listAge = `l=$(stat -c %Y ` + listsDir + ` 2>/dev/null) || l=0; ` +
 
 // busyCommand lists the host's own package managers. A process of a container has a second ID in NSpid.
 const busyCommand = `sh -c 'ps -e -o pid,comm,args | ` +
-	`grep -E "^ *[0-9]+ (apt|apt-get|dpkg|aptitude|unattended-upgr|unattended-upgrade) " | grep -v NoLocking | ` +
-	`while read -r pid rest; do grep -qsE "^NSpid:.[0-9]+[^0-9]+[0-9]" "/proc/$pid/status" || printf "%s\n" "$pid $rest"; done; true'`
+	`grep -E "^ *[0-9]+ (apt|apt-get|dpkg|aptitude|unattended-upgr|unattended-upgrade) " | ` +
+	`while read -r pid rest; do case $rest in *NoLocking*) continue ;; esac; ` +
+	`grep -qsE "^NSpid:.[0-9]+[^0-9]+[0-9]" "/proc/$pid/status" || printf "%s\n" "$pid $rest"; done; true'`
 
 // Simulate makes the arguments of an apt-get that takes no lock and writes nothing. Even a simulation writes the
 // planner's log, unless that has no name.

@@ -161,6 +161,23 @@ func askAny(ctx context.Context, t module.Target, hosts []string, ask func(trans
 	return CephFacts{Silence: silence, unread: unread}
 }
 
+// ReadCephStatus asks one host for Ceph's status alone.
+func ReadCephStatus(ctx context.Context, t module.Target, host string) (*ceph.Status, error) {
+	conn, err := t.Conn(ctx, host)
+	if err != nil {
+		return nil, err
+	}
+	c := transport.Command{Script: ceph.IfAble + ceph.AskFunctions + "q -s -f json", Timeout: cephTimeout}
+	r, err := conn.Run(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	if err := r.Err(c); err != nil {
+		return nil, err
+	}
+	return ceph.StatusOf(r.Stdout)
+}
+
 // unused is the status of the question where the cluster has no Ceph.
 const unused = 4
 
