@@ -7,6 +7,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/runbooks/stock"
 	"github.com/zclconf/go-cty/cty"
 )
 
@@ -18,9 +19,9 @@ var policyHeirs = []string{"maintenance", takeback.Runbook, "rolling_reboot", "r
 func (d siteDefaults) inheritedBy(runbook string) map[string]given {
 	inherited := map[string]given{}
 	for name, g := range d[takeback.Upgrade] {
-		policy := slices.Contains(policyHeirs, runbook) && takeback.IsGuestPolicy(name)
+		policy := slices.Contains(policyHeirs, runbook) && stock.Inherited.Includes(name)
 		// Without the upgrade's overrides too, the rollback that messages advise would be refused.
-		advised := runbook == takeback.Runbook && takeback.Advised(name)
+		advised := runbook == takeback.Runbook && stock.Advised.Includes(name)
 		if policy || advised {
 			g.from = fmt.Sprintf("defaults %q", takeback.Upgrade)
 			inherited[name] = g
@@ -46,7 +47,7 @@ func (bu *builder) inheritPolicies(values map[string]given, declared []*Variable
 			continue
 		}
 		values[name] = g
-		if takeback.IsGuestPolicy(name) {
+		if stock.Inherited.Includes(name) {
 			bySource[g.from] = append(bySource[g.from], name)
 		}
 	}
@@ -102,7 +103,7 @@ func (l *loader) policiesOfSchedule(name string, c *clusterDecl) map[string]give
 	policies := map[string]given{}
 	for argument, v := range values {
 		usable := v.IsWhollyKnown() && !v.IsNull() && !v.ContainsMarked()
-		if enabled && usable && takeback.IsGuestPolicy(argument) {
+		if enabled && usable && stock.Inherited.Includes(argument) {
 			policies[argument] = given{value: v, from: fmt.Sprintf("schedule %q", name), at: a.from["arguments"].Expr.Range()}
 		}
 	}

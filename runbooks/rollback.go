@@ -3,7 +3,6 @@ package runbooks
 import (
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/hashicorp/hcl/v2"
@@ -11,14 +10,11 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/runbooks/stock"
 	"github.com/zclconf/go-cty/cty"
 	"github.com/zclconf/go-cty/cty/convert"
 	ctyjson "github.com/zclconf/go-cty/cty/json"
 )
-
-// ofUpgradeOnly are the arguments that a rollback does not take over from the upgrade: nothing holds it up.
-var ofUpgradeOnly = strings.Fields(`on_node_failure max_failed max_unavailable max_unavailable_per canary
-	canary_nodes soak pause pause_timeout window stop_after backups_within fallback_kernel`)
 
 // wayBack gives the block of the rolling upgrade its rollback: the built-in runbook, with the same arguments.
 func (bu *builder) wayBack(r *engine.Rolling, b *hcl.Block, content *hcl.BodyContent) {
@@ -45,7 +41,7 @@ func (bu *builder) wayBack(r *engine.Rolling, b *hcl.Block, content *hcl.BodyCon
 			attributes[name].Expr = &hclsyntax.ScopeTraversalExpr{Traversal: reference, SrcRange: b.DefRange}
 		}
 		// A value that is secret or unknown has no JSON.
-		if text, err := (ctyjson.SimpleJSONValue{Value: given[name]}).MarshalJSON(); err == nil && takeback.Advised(name) {
+		if text, err := (ctyjson.SimpleJSONValue{Value: given[name]}).MarshalJSON(); err == nil && stock.Advised.Includes(name) {
 			r.RollbackFlags += " --arg " + name + "=" + flagValue(string(text))
 		}
 	}
@@ -71,7 +67,7 @@ var rollbackArguments = sync.OnceValue(func() []Argument { return BuiltInArgumen
 func (bu *builder) givenForRollback() map[string]cty.Value {
 	given, values := map[string]cty.Value{}, bu.env.base.Variables["arg"]
 	for _, a := range rollbackArguments() {
-		if !slices.Contains(bu.args, a.Name) || slices.Contains(ofUpgradeOnly, a.Name) {
+		if !slices.Contains(bu.args, a.Name) || stock.UpgradeOnly.Includes(a.Name) {
 			continue
 		}
 		v := values.GetAttr(a.Name)

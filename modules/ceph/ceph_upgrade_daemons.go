@@ -10,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -95,7 +96,7 @@ func (u *upgrade) restarts(t module.Target, start time.Duration) []module.Change
 		return len(u.local[host].Daemons) == 0 || len(u.step.Missing(u.local[host].Packages)) == 0
 	})
 	if len(behind) > 0 {
-		return u.blocked(changes, ceph.Obstacle{
+		return u.blocked(changes, checks.Diagnosis{
 			Saw: u.step.To + " is not installed on " + strings.Join(behind, ", "), Want: "the new packages on all nodes", Look: "dpkg -l 'ceph*'", Fix: "put ceph_upgrade_packages before this task",
 		})
 	}
@@ -103,7 +104,7 @@ func (u *upgrade) restarts(t module.Target, start time.Duration) []module.Change
 }
 
 // blocked makes changes a forecast that rests on an earlier task, which may be only planned, or refused. They refuse to be applied.
-func (u *upgrade) blocked(changes []module.Change, o ceph.Obstacle) []module.Change {
+func (u *upgrade) blocked(changes []module.Change, o checks.Diagnosis) []module.Change {
 	changes[0].Predicted = o.Saw + " until an earlier task has run"
 	for i := range changes {
 		changes[i].Apply = func(context.Context, module.Target) error { return module.Untouched(u.refusal("", o)) }

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 )
@@ -47,7 +48,7 @@ func (u *upgrade) finish() []module.Change {
 		},
 	}}
 	if old := u.running.Outdated(to); len(old) > 0 {
-		return u.blocked(changes, ceph.Obstacle{
+		return u.blocked(changes, checks.Diagnosis{
 			Saw: fmt.Sprintf("%s still runs %s", old[0], old[0].Version), Want: "all daemons on " + to, Look: "ceph versions", Fix: "put ceph_upgrade_daemons before this task",
 		})
 	}

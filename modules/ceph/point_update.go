@@ -126,34 +126,34 @@ type hosted struct {
 }
 
 // judgePoint says why no daemon may restart. unasked says that the restarts only follow other work.
-func judgePoint(all []hosted, release string, unasked bool) *ceph.Obstacle {
+func judgePoint(all []hosted, release string, unasked bool) *checks.Diagnosis {
 	const look = "ceph versions; dpkg -l 'ceph*'"
 	for _, d := range all {
 		next := ceph.ReleaseOf(d.installed)
 		switch {
 		case d.installed == "":
-			return &ceph.Obstacle{
+			return &checks.Diagnosis{
 				Saw: fmt.Sprintf("ceph-%s is not completely installed on %s", d.Kind, d.host), Want: "a finished installation",
 				Look: look, Fix: "pxrun apply rolling_upgrade",
 			}
 		case next != release || ceph.ReleaseOf(d.Version) != release:
-			return &ceph.Obstacle{
+			return &checks.Diagnosis{
 				Saw:  fmt.Sprintf("a Ceph release upgrade is unfinished: %s runs %s, but %s has %s installed", d, d.Version, d.host, d.installed),
 				Want: "the same release installed and running", Look: look, Fix: "pxrun apply ceph_upgrade --arg to=" + max(next, release),
 			}
 		case d.installed != all[0].installed:
-			return &ceph.Obstacle{
+			return &checks.Diagnosis{
 				Saw:  fmt.Sprintf("%s has Ceph %s, and %s has %s", all[0].host, all[0].installed, d.host, d.installed),
 				Want: "the same version on all nodes with daemons", Look: look,
 				Fix: "remove any apt hold on the Ceph packages, then upgrade all nodes: pxrun apply rolling_upgrade",
 			}
 		case d.old && !d.selected:
-			return &ceph.Obstacle{
+			return &checks.Diagnosis{
 				Saw: d.host + " is not part of this run", Want: "a run that includes all nodes with outdated daemons, because the restart order is cluster-wide",
 				Look: look, Fix: "without --limit: " + oldcode.Ceph.Command(),
 			}
 		case unasked && pve.CompareVersions(d.installed, d.Version) < 0:
-			return &ceph.Obstacle{
+			return &checks.Diagnosis{
 				Saw: fmt.Sprintf("%s would be downgraded from %s to %s", d, d.Version, d.installed), Want: "a newer version",
 				Look: look, Fix: "if that is intended: " + oldcode.Ceph.Command(),
 			}

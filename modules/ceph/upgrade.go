@@ -142,13 +142,13 @@ func (u *upgrade) locate() {
 	}
 }
 
-func (u *upgrade) object(host string, o *ceph.Obstacle) {
+func (u *upgrade) object(host string, o *checks.Diagnosis) {
 	if o != nil {
 		u.refusals.Add(u.refusal(host, *o))
 	}
 }
 
-func (u *upgrade) refusal(host string, o ceph.Obstacle) *module.Refusal {
+func (u *upgrade) refusal(host string, o checks.Diagnosis) *module.Refusal {
 	return &module.Refusal{Host: host, Gate: u.gate, Saw: o.Saw, Want: o.Want, Look: o.Look, Fix: o.Fix}
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/claim"
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/plan/traits"
@@ -261,8 +262,8 @@ func (n *node) planACME(ctx context.Context, t module.Target, a acmeArgs) (chang
 		return changes, nil
 	}
 	if n.keyFile != customKey {
-		return nil, n.refuse(flaw{"", "pveproxy reads its key from " + n.keyFile + ", but an order creates a new key",
-			"no TLS_KEY_FILE", "remove TLS_KEY_FILE from /etc/default/pveproxy"})
+		return nil, n.refuse(checks.Diagnosis{Saw: "pveproxy reads its key from " + n.keyFile + ", but an order creates a new key",
+			Want: "no TLS_KEY_FILE", Fix: "remove TLS_KEY_FILE from /etc/default/pveproxy"})
 	}
 	return append(changes, n.orderChange(a, want, why, use.limit)), nil
 }

@@ -70,7 +70,7 @@ func TestFlaws(t *testing.T) {
 	} {
 		var got []string
 		for _, f := range c.chain.flaws(today.AddDate(0, 0, c.days), []string{"pve1", "pve1.example.com"}) {
-			got = append(got, f.allow)
+			got = append(got, f.Allow)
 		}
 		require.Equal(t, c.want, got, name)
 	}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 )
 
 // chain is a server's certificate, followed by its issuers.
@@ -153,29 +154,26 @@ func (c chain) keyOf(text secret.String) (secret.String, error) {
 	return secret.String{}, fmt.Errorf("the key does not match %s", c)
 }
 
-// flaw is something that Proxmox VE accepts although it is probably a mistake. allow is the word that lets it pass.
-type flaw struct{ allow, saw, want, fix string }
-
 // flaws judges a chain for a node that has the given names.
-func (c chain) flaws(now time.Time, names []string) (flaws []flaw) {
+func (c chain) flaws(now time.Time, names []string) (flaws []checks.Diagnosis) {
 	for i, cert := range c {
 		which := fmt.Sprintf("certificate %d of the chain (%q)", i+1, cert.Subject)
 		if now.After(cert.NotAfter) {
-			flaws = append(flaws, flaw{"expired", which + " expired on " + day(cert.NotAfter),
-				"a valid certificate", "renew the certificate"})
+			flaws = append(flaws, checks.Diagnosis{Allow: "expired", Saw: which + " expired on " + day(cert.NotAfter),
+				Want: "a valid certificate", Fix: "renew the certificate"})
 		}
 		if now.Before(cert.NotBefore) {
-			flaws = append(flaws, flaw{"not_yet_valid", which + " is not valid before " + day(cert.NotBefore),
-				"a valid certificate", "wait, or correct the clock of this machine"})
+			flaws = append(flaws, checks.Diagnosis{Allow: "not_yet_valid", Saw: which + " is not valid before " + day(cert.NotBefore),
+				Want: "a valid certificate", Fix: "wait, or correct the clock of this machine"})
 		}
 		if i > 0 && !issued(cert, c[i-1]) {
-			flaws = append(flaws, flaw{"chain_order", which + " is not the issuer of the previous certificate",
-				"the node's certificate first, then each issuer in turn", "reorder the chain, and remove unrelated certificates"})
+			flaws = append(flaws, checks.Diagnosis{Allow: "chain_order", Saw: which + " is not the issuer of the previous certificate",
+				Want: "the node's certificate first, then each issuer in turn", Fix: "reorder the chain, and remove unrelated certificates"})
 		}
 	}
 	if !slices.ContainsFunc(names, func(name string) bool { return c[0].VerifyHostname(name) == nil }) {
-		flaws = append(flaws, flaw{"other_name", c.String() + " has no subject alternative name that matches the node",
-			"one of " + strings.Join(names, ", "), "use this node's certificate"})
+		flaws = append(flaws, checks.Diagnosis{Allow: "other_name", Saw: c.String() + " has no subject alternative name that matches the node",
+			Want: "one of " + strings.Join(names, ", "), Fix: "use this node's certificate"})
 	}
 	return flaws
 }

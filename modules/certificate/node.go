@@ -14,6 +14,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -153,7 +154,7 @@ func (n *node) writable(changes []module.Change) ([]module.Change, error) {
 	if len(changes) == 0 || !n.readOnly {
 		return changes, nil
 	}
-	r := n.refuse(flaw{"", "the node has no quorum, so /etc/pve is read-only", "a quorate node", "bring offline nodes back"})
+	r := n.refuse(checks.Diagnosis{Saw: "the node has no quorum, so /etc/pve is read-only", Want: "a quorate node", Fix: "bring offline nodes back"})
 	r.Look = "pvecm status"
 	return nil, r
 }
@@ -163,8 +164,8 @@ func (n *node) onlyTask(t module.Target) error {
 	if earlier := forecast.Of(t); !earlier.Changes(certificateID(n.name)) && !earlier.Changes(orderID(n.name)) {
 		return nil
 	}
-	return n.refuse(flaw{"", "an earlier task changes the node's certificate too", "one task for each node",
-		"remove one of the tasks, or exclude the node from one of the tasks"})
+	return n.refuse(checks.Diagnosis{Saw: "an earlier task changes the node's certificate too", Want: "one task for each node",
+		Fix: "remove one of the tasks, or exclude the node from one of the tasks"})
 }
 
 func (n *node) handshake(ctx context.Context) (chain, error) {
@@ -190,16 +191,16 @@ func (n *node) unverifiable(allow []string) *module.Refusal {
 	if n.served != nil || !n.running || n.hasCustom && !n.custom.hasKey(n.key) || slices.Contains(allow, "unverified") {
 		return nil
 	}
-	r := n.refuse(flaw{"unverified", "pveproxy runs, but a TLS handshake with " + n.address + " fails on the node",
-		"a connection to verify the served certificate", "allow connections from the node itself in /etc/default/pveproxy"})
+	r := n.refuse(checks.Diagnosis{Allow: "unverified", Saw: "pveproxy runs, but a TLS handshake with " + n.address + " fails on the node",
+		Want: "a connection to verify the served certificate", Fix: "allow connections from the node itself in /etc/default/pveproxy"})
 	r.Look = n.look()
 	return r
 }
 
-func (n *node) refuse(f flaw) *module.Refusal {
-	r := &module.Refusal{Host: n.name, Gate: "certificate of " + n.name, Saw: f.saw, Want: f.want, Fix: f.fix}
-	if f.allow != "" {
-		permit.Offer(r, permit.List("allow", f.allow))
+func (n *node) refuse(f checks.Diagnosis) *module.Refusal {
+	r := &module.Refusal{Host: n.name, Gate: "certificate of " + n.name, Saw: f.Saw, Want: f.Want, Fix: f.Fix}
+	if f.Allow != "" {
+		permit.Offer(r, permit.List("allow", f.Allow))
 	}
 	return r
 }
@@ -270,8 +271,8 @@ func (n *node) readAgain(ctx context.Context, t module.Target) (files, error) {
 }
 
 func (n *node) changedMeanwhile(what string) error {
-	return n.refuse(flaw{"", "somebody else has changed " + what + " in the meantime", "no change since the plan was created",
-		"plan and apply again"})
+	return n.refuse(checks.Diagnosis{Saw: "somebody else has changed " + what + " in the meantime", Want: "no change since the plan was created",
+		Fix: "plan and apply again"})
 }
 
 // checkAllow refuses words that the module does not know.

@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
@@ -20,15 +21,12 @@ import (
 // scratchVolume matches the volumes that Proxmox VE makes for itself.
 var scratchVolume = lazy.Compile(`[:/]vm-\d+-(cloudinit|state-|fleece-)[^/]*$`)
 
-// doubt is a sign of data whose place something blank would take. allow_blank lets it pass by its name.
-type doubt struct{ name, saw, fix string }
-
-// withoutDoubt refuses what allow_blank does not name.
-func (p *planning) withoutDoubt(look string, find func() []doubt) error {
+// withoutDoubt refuses each sign of data that something blank would replace, unless allow_blank names it.
+func (p *planning) withoutDoubt(look string, find func() []checks.Diagnosis) error {
 	if p.comparing {
 		return nil
 	}
-	open := func() []doubt { return slices.DeleteFunc(find(), p.allowed) }
+	open := func() []checks.Diagnosis { return slices.DeleteFunc(find(), p.allowed) }
 	doubts := open()
 	if len(doubts) > 0 && module.Performing(p.t) { // earlier tasks may have removed what the plan has seen
 		p.surveyed().lists.Clear()
@@ -40,7 +38,7 @@ func (p *planning) withoutDoubt(look string, find func() []doubt) error {
 	var saw, fix []string
 	names := slices.Clone(p.AllowBlank)
 	for _, d := range doubts {
-		saw, fix, names = lists.AppendNew(saw, d.saw), lists.AppendNew(fix, d.fix), lists.AppendNew(names, d.name)
+		saw, fix, names = lists.AppendNew(saw, d.Saw), lists.AppendNew(fix, d.Fix), lists.AppendNew(names, d.Allow)
 	}
 	r := p.refuse(strings.Join(saw, "\n"), "no existing data that an empty guest or disk would replace", strings.Join(fix, "\n"))
 	r.Look = look
@@ -48,10 +46,10 @@ func (p *planning) withoutDoubt(look string, find func() []doubt) error {
 	return r
 }
 
-func (p *planning) allowed(d doubt) bool {
+func (p *planning) allowed(d checks.Diagnosis) bool {
 	return slices.ContainsFunc(p.AllowBlank, func(name string) bool {
 		prefix, pattern := strings.CutSuffix(name, "*")
-		return name == d.name || pattern && strings.HasPrefix(d.name, prefix)
+		return name == d.Allow || pattern && strings.HasPrefix(d.Allow, prefix)
 	})
 }
 
@@ -62,25 +60,25 @@ func (p *planning) checkID(leftover bool) error {
 			p.warnOnce(fmt.Sprintf("an earlier task sets up storage %s; if it contains backups with a new guest's ID, that guest will not be created", name))
 		}
 	}
-	return p.withoutDoubt(fmt.Sprint("pvesm list STORAGE --vmid ", p.ID), func() []doubt {
+	return p.withoutDoubt(fmt.Sprint("pvesm list STORAGE --vmid ", p.ID), func() []checks.Diagnosis {
 		found, unread := p.find(p.shelves("backup", "images", "rootdir"))
-		var doubts []doubt
+		var doubts []checks.Diagnosis
 		slices.SortStableFunc(found, func(a, b entry) int { return cmp.Compare(b.CTime, a.CTime) })
 		if i := slices.IndexFunc(found, func(e entry) bool { return e.Content == "backup" }); i >= 0 {
 			restore := "qmrestore %[1]s %[2]d"
 			if strings.Contains(found[i].Volid, "/vzdump-lxc-") || strings.Contains(found[i].Volid, "/ct/") {
 				restore = "pct restore %[2]d %[1]s"
 			}
-			doubts = append(doubts, doubt{
-				found[i].Volid, fmt.Sprintf("guest %d does not exist, but has a backup: %s", p.ID, found[i]),
-				"use another id, or restore the guest with restore_from, with pxrun apply recover, or with " + fmt.Sprintf(restore, found[i].Volid, p.ID),
+			doubts = append(doubts, checks.Diagnosis{
+				Allow: found[i].Volid, Saw: fmt.Sprintf("guest %d does not exist, but has a backup: %s", p.ID, found[i]),
+				Fix: "use another id, or restore the guest with restore_from, with pxrun apply recover, or with " + fmt.Sprintf(restore, found[i].Volid, p.ID),
 			})
 		}
 		for _, e := range found {
 			if e.isDisk() && !leftover && !p.want.Names(e.Volid) {
-				doubts = append(doubts, doubt{
-					e.Volid, fmt.Sprintf("guest %d does not exist, but has the volume %s", p.ID, e),
-					"attach the volume with the \"volume\" argument of a disk's block, or destroy the volume with pvesm free",
+				doubts = append(doubts, checks.Diagnosis{
+					Allow: e.Volid, Saw: fmt.Sprintf("guest %d does not exist, but has the volume %s", p.ID, e),
+					Fix: "attach the volume with the \"volume\" argument of a disk's block, or destroy the volume with pvesm free",
 				})
 			}
 		}
@@ -90,7 +88,7 @@ func (p *planning) checkID(leftover bool) error {
 
 // unlisted are the doubts about what cannot be listed. A storage that is known to be away is one only if a backup job
 // writes to it: otherwise every outage of a node would stop all new guests.
-func (p *planning) unlisted(unread []shelf) (doubts []doubt) {
+func (p *planning) unlisted(unread []shelf) (doubts []checks.Diagnosis) {
 	for _, at := range unread {
 		saw := fmt.Sprintf("%s may contain guest data, but cannot be listed: %v", at, at.err)
 		switch _, there, planned := p.storage(at.name); {
@@ -98,7 +96,7 @@ func (p *planning) unlisted(unread []shelf) (doubts []doubt) {
 		case errors.Is(at.err, errAway) && !p.takesBackups(at):
 			p.warnOnce(saw)
 		default:
-			doubts = append(doubts, doubt{"unlisted:" + at.String(), saw, "make the storage available"})
+			doubts = append(doubts, checks.Diagnosis{Allow: "unlisted:" + at.String(), Saw: saw, Fix: "make the storage available"})
 		}
 	}
 	return doubts
@@ -124,7 +122,7 @@ func (p *planning) checkSlots(have guestconf.Config) error {
 	if len(slots) == 0 {
 		return nil
 	}
-	return p.withoutDoubt(fmt.Sprintf("%s config %d", p.kind.Tool(), p.ID), func() (doubts []doubt) {
+	return p.withoutDoubt(fmt.Sprintf("%s config %d", p.kind.Tool(), p.ID), func() (doubts []checks.Diagnosis) {
 		types := map[guest.Kind][]string{guest.VM: {"qmmove", "qmdestroy"}, guest.CT: {"move_volume", "vzdestroy"}}[p.kind]
 		found, unread := p.find(append(p.shelves("images", "rootdir"), p.taskShelves(types...)...))
 		stored, born := map[string]int64{}, number(0)
@@ -145,7 +143,7 @@ func (p *planning) checkSlots(have guestconf.Config) error {
 					displaced[e.ID] = "is a task that reassigned a disk to guest " + strings.Replace(to, "-", ", as ", 1)
 				}
 			}
-			maps.DeleteFunc(displaced, func(name, _ string) bool { return p.allowed(doubt{name: name}) })
+			maps.DeleteFunc(displaced, func(name, _ string) bool { return p.allowed(checks.Diagnosis{Allow: name}) })
 			doubts = append(doubts, slotDoubts(slot, displaced)...)
 		}
 		return append(doubts, p.unlisted(unread)...)
@@ -153,7 +151,7 @@ func (p *planning) checkSlots(have guestconf.Config) error {
 }
 
 // slotDoubts name all candidates in one line: a summary shows no more, and the first may be the wrong disk.
-func slotDoubts(slot string, displaced map[string]string) []doubt {
+func slotDoubts(slot string, displaced map[string]string) []checks.Diagnosis {
 	names := slices.Sorted(maps.Keys(displaced))
 	places := lists.Map(names, func(name string) string { return name + " " + displaced[name] })
 	which := "this volume"
@@ -162,7 +160,7 @@ func slotDoubts(slot string, displaced map[string]string) []doubt {
 	}
 	saw := fmt.Sprintf("%s would get a new volume, but %s", slot, strings.Join(places, "; "))
 	fix := fmt.Sprintf("if %s is the intended disk, attach it as %s again, or declare its current slot", which, slot)
-	return lists.Map(names, func(name string) doubt { return doubt{name, saw, fix} })
+	return lists.Map(names, func(name string) checks.Diagnosis { return checks.Diagnosis{Allow: name, Saw: saw, Fix: fix} })
 }
 
 // failed reports whether a task has ended badly, or has died with its node.
@@ -173,9 +171,10 @@ func (e entry) failed() bool {
 // checkWhole refuses to finish a marked guest that is not locked, and yet half-made: somebody may have unlocked it.
 func (p *planning) checkWhole(g guest.Guest, have guestconf.Config) error {
 	fix := fmt.Sprintf("destroy the incomplete guest, and apply again: %[1]s set %[2]d --protection 0 && %[1]s destroy %[2]d", g.Kind.Tool(), g.ID)
-	return p.withoutDoubt(fmt.Sprintf("%s config %d; pvenode task list", g.Kind.Tool(), g.ID), func() (doubts []doubt) {
+	return p.withoutDoubt(fmt.Sprintf("%s config %d; pvenode task list", g.Kind.Tool(), g.ID), func() (doubts []checks.Diagnosis) {
 		lacks := func(name, format string, args ...any) {
-			doubts = append(doubts, doubt{name, fmt.Sprintf("the creation of %s was interrupted, and ", g) + fmt.Sprintf(format, args...), fix})
+			doubts = append(doubts, checks.Diagnosis{Allow: name,
+				Saw: fmt.Sprintf("the creation of %s was interrupted, and ", g) + fmt.Sprintf(format, args...), Fix: fix})
 		}
 		src, there := p.Guest(p.Clone)
 		if p.Clone != 0 && !there {

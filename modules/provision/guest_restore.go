@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/config"
@@ -118,8 +119,8 @@ func (p *planning) planReturn(begun *restoreNote) ([]module.Change, error) {
 	}
 	b, found := p.choose(c, begun)
 	if !found {
-		none := doubt{"no-backup", p.restore.lacks(c, p.lifecycle), "correct restore_from or restore_before"}
-		if err := p.withoutDoubt(fmt.Sprintf("pvesm list %s --vmid %d", from, p.ID), func() []doubt { return []doubt{none} }); err != nil {
+		none := checks.Diagnosis{Allow: "no-backup", Saw: p.restore.lacks(c, p.lifecycle), Fix: "correct restore_from or restore_before"}
+		if err := p.withoutDoubt(fmt.Sprintf("pvesm list %s --vmid %d", from, p.ID), func() []checks.Diagnosis { return []checks.Diagnosis{none} }); err != nil {
 			return nil, err
 		}
 		return p.planCreation(false)

@@ -189,7 +189,7 @@ func (d drainer) decide(ctx context.Context, t module.Target, args drainArgs) (c
 		changes, err = blindDrain(ctx, t, args, err)
 		return changes, false, err
 	}
-	if takeback.In(t) {
+	if takeback.Tolerates(t).BrokenNodes {
 		w.assumeMended([]string{node})
 		if starts := w.startAgents(ctx, t, append([]string{node}, later...)); len(starts) > 0 {
 			return starts, false, nil

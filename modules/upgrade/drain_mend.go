@@ -85,7 +85,7 @@ func (w *world) startAgents(ctx context.Context, t module.Target, nodes []string
 // toMend are the nodes that a rollback is yet to begin; none in any other block.
 func toMend(t module.Target, r module.Roll) (nodes []string) {
 	for _, h := range r.Hosts {
-		if takeback.In(t) && h.Idle == "" && !slices.Contains(slices.Concat(r.Away, r.Done, r.Failed), h.Name) {
+		if takeback.Tolerates(t).BrokenNodes && h.Idle == "" && !slices.Contains(slices.Concat(r.Away, r.Done, r.Failed), h.Name) {
 			nodes = append(nodes, h.Name)
 		}
 	}
@@ -140,7 +140,7 @@ func blindCourse(ctx context.Context, t module.Target, r module.Roll, unread err
 
 // blindDrain is the drain of that course. It only takes the ledger over.
 func blindDrain(ctx context.Context, t module.Target, args drainArgs, unread error) ([]module.Change, error) {
-	if !takeback.In(t) {
+	if !takeback.Tolerates(t).NoQuorum {
 		return nil, unread
 	}
 	l, err := readLedger(ctx, t, t.Host().Name)

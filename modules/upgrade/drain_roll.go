@@ -51,7 +51,7 @@ func (d drainer) roll(ctx context.Context, t module.Target, r module.Roll) (modu
 	if err != nil {
 		return module.Course{}, err
 	}
-	if takeback.In(t) { // the old versions need no trial
+	if takeback.Tolerates(t).UntriedVersions { // the old versions need no trial
 		w.mendFirst(&s, toMend(t, r))
 	} else if s.Soak, err = w.soak(ctx, t, r, s.Nodes); err != nil {
 		return module.Course{}, err
@@ -106,7 +106,7 @@ func (w *world) simulateBlock(ctx context.Context, t module.Target, r module.Rol
 	if s.Unstartable = w.findUnstartable(ctx, t, doubtful); len(s.Unstartable) > 0 {
 		p = rolling.Prove(s)
 	}
-	if r.Planning && !takeback.In(t) {
+	if r.Planning && !takeback.Tolerates(t).CostlyPolicies {
 		p.ReviewPolicies(s)
 		args := blockArgsOf(r.Hosts)
 		p.ReviewMoveLimits(func(node string) time.Duration { return args.byHost[node].Move }, accept.PolicyOf(t))

@@ -57,14 +57,14 @@ func (b blockArgs) excusedStops(t module.Target, p rolling.Proof) (ids []int) {
 }
 
 // findUnstartable checks whether some guests could start again. A check that fails is left to refuseToStop.
-func (w *world) findUnstartable(ctx context.Context, t module.Target, ids []int) map[int]rolling.StartFailure {
-	failures := map[int]rolling.StartFailure{}
+func (w *world) findUnstartable(ctx context.Context, t module.Target, ids []int) map[int]checks.Diagnosis {
+	failures := map[int]checks.Diagnosis{}
 	refusals := provision.StartRefusals(ctx, t, ids...)
 	for _, id := range ids {
 		g, _ := w.Guest(id)
 		name := pve.CannotStartProblem(problemSubject(g)).Name()
 		if r, found := lists.Find(refusals, func(r *module.Refusal) bool { return r.Problem == name }); found {
-			failures[id] = rolling.StartFailure{Saw: r.Saw, Fix: r.Fix}
+			failures[id] = checks.Diagnosis{Saw: r.Saw, Fix: r.Fix}
 		}
 	}
 	return failures

@@ -191,7 +191,7 @@ func waitHealthy(ctx context.Context, t module.Target, host string, args nodeHea
 	if err != nil {
 		began = 0 // the phase is not measured
 	}
-	if takeback.In(t) { // the downgrade may have been cut off before it did
+	if takeback.Tolerates(t).BrokenNodes { // the downgrade may have been cut off before it did
 		startDaemons(ctx, t, host)
 	}
 	w := waiting{t: t, host: host, args: args}

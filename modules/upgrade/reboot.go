@@ -171,7 +171,7 @@ func (r rebooter) plan(ctx context.Context, t module.Target, args rebootArgs) ([
 	if err != nil {
 		return nil, err
 	}
-	if takeback.In(t) && forecast.Of(t).On(host).Will(forecast.Upgrades) { // the downgrade drops the upgrade's notes
+	if takeback.Tolerates(t).PendingReboot && forecast.Of(t).On(host).Will(forecast.Upgrades) { // the downgrade drops the upgrade's notes
 		s.sent, s.pinned = nil, nil
 	}
 	var settle []module.Change

@@ -21,7 +21,7 @@ func planNextBoot(ctx context.Context, t module.Target, host string, decided map
 	}
 	ahead := aheadOf(earlier)
 	ahead.Repin = repin
-	if ahead.Packages && takeback.In(t) { // it returns to a kernel that has run
+	if ahead.Packages && takeback.Tolerates(t).UntriedVersions { // it returns to a kernel that has run
 		ahead.Drivers = true
 		ahead.Unsure = false
 	}

@@ -31,7 +31,7 @@ func deferredStops(ctx context.Context, t module.Target, node string, args reboo
 		return nil, err
 	}
 	w, err := lookAfterStarts(ctx, t, node, b.Out())
-	if err != nil && takeback.In(t) { // the reboot may bring the quorum back, and its gates refuse a running guest
+	if err != nil && takeback.Tolerates(t).NoQuorum { // the reboot may bring the quorum back, and its gates refuse a running guest
 		return nil, nil
 	}
 	if err != nil {
@@ -83,7 +83,7 @@ func deferredStops(ctx context.Context, t module.Target, node string, args reboo
 // checkGuestTools refuses to stop guests if the update has broken a tool that must start them again. A rollback is
 // exempt, because its reboot may be the repair.
 func checkGuestTools(ctx context.Context, t module.Target, node string, stopping []guest.Guest) error {
-	if takeback.In(t) {
+	if takeback.Tolerates(t).BrokenTools {
 		return nil
 	}
 	var tools []string

@@ -89,7 +89,7 @@ func withOutage(ctx context.Context, t module.Target, node string, o gateOptions
 		return o, nil
 	}
 	w, err := lookWithLedgers(ctx, t, node, o.Away)
-	if err != nil && takeback.In(t) { // the reboot may bring the quorum back
+	if err != nil && takeback.Tolerates(t).NoQuorum { // the reboot may bring the quorum back
 		return o, nil
 	}
 	if err != nil {

@@ -17,7 +17,7 @@ runbook "maintenance" {
   }
 
   # Which guests may stop, and how.
-  arguments "rolling_upgrade" "policy containers tagged guests reserve overcommit ignore_options parallel on_stall" {}
+  arguments "rolling_upgrade" "@drain -bring_home" {}
   argument "bring_home" {
     type        = string
     default     = "moved"
@@ -43,25 +43,7 @@ runbook "maintenance" {
     over = [arg.node]
 
     task "drain" "evacuate" {
-      ignore_options    = arg.ignore_options
-      allow_quorum_loss = arg.allow_quorum_loss
-
-      policy      = arg.policy
-      containers  = arg.containers
-      tagged      = arg.tagged
-      guests      = try({ for id in arg.guests : regex("^(?:vm|ct):([0-9]+)$", id)[0] => "leave" }, arg.guests)
-      bring_home  = arg.bring_home
-      reserve     = arg.reserve
-      overcommit  = arg.overcommit
-      parallel    = arg.parallel
-      timeout     = arg.drain_within
-      ceph_accept = arg.ceph_accept
-      tolerate    = arg.tolerate
-      ignore      = arg.ignore
-
-      on_stall     = arg.on_stall
-      move_timeout = arg.move_within
-      lock_timeout = arg.unlocked_within
+      settings_of "rolling_upgrade" {}
     }
 
     task "handover" "work" {
@@ -73,15 +55,7 @@ runbook "maintenance" {
       decided       = arg.decided
     }
 
-    task "node_healthy" "verify" {
-      ceph_within  = arg.healthy_within
-      ceph_stalled = arg.stalled_within
-      ignore       = arg.ignore_checks
-      allow_failed = arg.allow_failed
-      tolerate     = arg.tolerate
-
-      allow_inactive_storages = contains(arg.ignore_preflight, "storages")
-    }
+    task_of "rolling_upgrade" "node_healthy" {}
 
     task "release" "back" {
       timeout  = arg.release_within
@@ -90,7 +64,5 @@ runbook "maintenance" {
     }
   }
 
-  task "guests_running" "guests" {
-    may_stop = arg.may_stop
-  }
+  task_of "rolling_upgrade" "guests_running" {}
 }

@@ -32,7 +32,7 @@ runbook "major_upgrade" {
   }
 
   # Which guests may stop, and how.
-  arguments "rolling_upgrade" "policy containers tagged guests bring_home reserve overcommit ignore_options parallel on_stall" {}
+  arguments "rolling_upgrade" "@drain" {}
 
   # What is installed.
   argument "channel" {
@@ -130,29 +130,10 @@ runbook "major_upgrade" {
     stop_after    = arg.stop_after
 
     task "drain" "evacuate" {
-      ignore_options    = arg.ignore_options
-      allow_quorum_loss = arg.allow_quorum_loss
-      accept_incidents  = arg.accept_incidents
-
-      policy     = arg.policy
-      containers = arg.containers
-      tagged     = arg.tagged
-      guests     = try({ for id in arg.guests : regex("^(?:vm|ct):([0-9]+)$", id)[0] => "leave" }, arg.guests)
-      bring_home = arg.bring_home
-      reserve    = arg.reserve
-      overcommit = arg.overcommit
-      parallel   = arg.parallel
-      canary     = arg.canary_nodes
-      timeout    = arg.drain_within
-      tolerate   = arg.tolerate
-      ignore     = arg.ignore
-
       # Ceph reports its existing keys as insecure once the first monitor is upgraded.
       ceph_accept = concat(arg.ceph_accept, ["legacy_keys"])
 
-      on_stall     = arg.on_stall
-      move_timeout = arg.move_within
-      lock_timeout = arg.unlocked_within
+      settings_of "rolling_upgrade" {}
     }
 
     task "major_install" "packages" {
@@ -198,15 +179,10 @@ runbook "major_upgrade" {
     # Proxmox VE converts the groups as soon as the last node leaves maintenance.
     task "ha_groups_save" "edits" {}
 
-    task "release" "back" {
-      timeout  = arg.release_within
-      may_stop = arg.may_stop
-    }
+    task_of "rolling_upgrade" "release" {}
   }
 
-  task "guests_running" "guests" {
-    may_stop = arg.may_stop
-  }
+  task_of "rolling_upgrade" "guests_running" {}
 
   task "ha_migrated" "rules" {
     accept = arg.accept_rules

@@ -28,7 +28,7 @@ runbook "rollback" {
   arguments "rolling_upgrade" "drain reboot" {}
 
   # Which guests may stop, and how.
-  arguments "rolling_upgrade" "policy containers tagged guests bring_home reserve overcommit ignore_options parallel on_stall" {}
+  arguments "rolling_upgrade" "@drain" {}
 
   # Order and pace.
   arguments "rolling_upgrade" "max_unavailable max_unavailable_per max_failed canary canary_nodes allow_own soak" {}
@@ -108,11 +108,5 @@ runbook "rollback" {
 
   task "old_code" "old_code" {}
 
-  task "health" "after" {
-    within   = "5m"
-    ignore   = arg.ignore_findings
-    tolerate = arg.tolerate
-
-    ask_before = true
-  }
+  task_of "rolling_upgrade" "health" {}
 }

@@ -12,7 +12,7 @@ runbook "rolling_reboot" {
   arguments "rolling_upgrade" "fallback_kernel drain" {}
 
   # Which guests may stop, and how.
-  arguments "rolling_upgrade" "policy containers tagged guests bring_home reserve overcommit ignore_options parallel on_stall" {}
+  arguments "rolling_upgrade" "@drain" {}
 
   # Order and pace.
   arguments "rolling_upgrade" "max_unavailable max_unavailable_per max_failed canary canary_nodes allow_own soak" {}

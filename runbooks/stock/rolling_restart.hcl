@@ -11,7 +11,7 @@ runbook "rolling_restart" {
   }
 
   # Which VMs may stop, and how.
-  arguments "rolling_upgrade" "policy tagged guests bring_home reserve overcommit ignore_options parallel on_stall" {}
+  arguments "rolling_upgrade" "@drain -containers" {}
 
   # Order and pace.
   arguments "rolling_upgrade" "canary_nodes soak pause pause_timeout" {}
@@ -43,30 +43,13 @@ runbook "rolling_restart" {
     pause_timeout = arg.pause_timeout
 
     task "drain" "evacuate" {
-      only_old_code    = true
-      ignore_options   = arg.ignore_options
-      accept_incidents = arg.accept_incidents
+      only_old_code = true
 
       # No node goes down.
       allow_quorum_loss = true
       allow_own         = true
 
-      policy      = arg.policy
-      tagged      = arg.tagged
-      guests      = try({ for id in arg.guests : regex("^(?:vm|ct):([0-9]+)$", id)[0] => "leave" }, arg.guests)
-      bring_home  = arg.bring_home
-      reserve     = arg.reserve
-      overcommit  = arg.overcommit
-      parallel    = arg.parallel
-      canary      = arg.canary_nodes
-      timeout     = arg.drain_within
-      ceph_accept = arg.ceph_accept
-      tolerate    = arg.tolerate
-      ignore      = arg.ignore
-
-      on_stall     = arg.on_stall
-      move_timeout = arg.move_within
-      lock_timeout = arg.unlocked_within
+      settings_of "rolling_upgrade" {}
     }
 
     task "old_code_restart" "vms" {

@@ -4,7 +4,7 @@
 runbook "rolling_upgrade" {
   description = "Upgrade a cluster one node at a time: drain, upgrade, reboot, verify, return to service"
 
-  argument "drain" {
+  argument "drain" { # @advised
     type        = string
     default     = "always"
     description = "Which nodes to drain: always, or auto (only nodes whose update requires a drain)"
@@ -12,61 +12,61 @@ runbook "rolling_upgrade" {
   }
 
   # Which guests may stop, and how.
-  argument "policy" {
+  argument "policy" { # @drain @inherited @advised @remedy @policy
     type        = string
     default     = "block"
     description = "For VMs that cannot migrate live: migrate_with_disks (copy local disks), shutdown (start again later), leave (stay on the node) or block (refuse)"
     choices     = ["migrate_with_disks", "shutdown", "leave", "block"]
   }
-  argument "containers" {
+  argument "containers" { # @drain @inherited @advised @remedy @policy
     type        = string
     default     = "block"
     description = "Policy for containers: restart_container, shutdown, leave or block"
     choices     = ["restart_container", "shutdown", "leave", "block"]
   }
-  argument "tagged" {
+  argument "tagged" { # @drain @inherited @advised
     type        = map(string)
     default     = {}
     description = "Policies by guest tag"
     group       = "Guests"
   }
-  argument "guests" {
+  argument "guests" { # @drain @inherited @advised @remedy @policy
     default     = {}
     description = "A map from guest ID to policy; a list such as [\"vm:104\"] gives those guests the policy leave"
     group       = "Guests"
   }
-  argument "bring_home" {
+  argument "bring_home" { # @drain @advised
     type        = string
     default     = "never"
     description = "Which guests migrate back to their node: never (none), moved (all) or balanced (only to even out memory use)"
     choices     = ["never", "moved", "balanced"]
   }
-  argument "reserve" {
+  argument "reserve" { # @drain @inherited @advised
     type        = string
     default     = "2GiB"
     description = "Memory to keep free on every node: a size or a percentage"
     group       = "Guests"
   }
-  argument "overcommit" {
+  argument "overcommit" { # @drain @inherited @advised @remedy
     type        = bool
     default     = false
     description = "Allow the guests' configured memory to exceed a node's memory"
     group       = "Guests"
   }
-  argument "ignore_options" {
+  argument "ignore_options" { # @drain @inherited @advised @remedy
     type        = list(string)
     default     = []
     description = "Guest options that are not checked against the target node: a name, or ID:name"
     group       = "Guests"
   }
-  argument "parallel" {
+  argument "parallel" { # @drain
     type        = number
     default     = 0
     description = "Concurrent migrations from a node; 0 uses the datacenter's max_workers"
     group       = "Guests"
   }
 
-  argument "on_stall" {
+  argument "on_stall" { # @drain @inherited @advised
     type        = string
     default     = "block"
     description = "Policy for a VM that writes memory too fast for its migration to finish: block or shutdown"
@@ -75,13 +75,13 @@ runbook "rolling_upgrade" {
   }
 
   # What is installed.
-  argument "hold" {
+  argument "hold" { # @remedy
     type        = list(string)
     default     = []
     description = "Packages to keep at their current version"
     group       = "Packages"
   }
-  argument "allow_removals" {
+  argument "allow_removals" { # @remedy
     type        = list(string)
     default     = []
     description = "Packages that the upgrade may remove"
@@ -93,19 +93,19 @@ runbook "rolling_upgrade" {
     description = "Repositories, by address, whose suite, origin and subscription are not checked"
     group       = "Packages"
   }
-  argument "allow_different" {
+  argument "allow_different" { # @remedy
     type        = list(string)
     default     = []
     description = "Packages that may end up in different versions on different nodes"
     group       = "Packages"
   }
-  argument "allow_other_versions" {
+  argument "allow_other_versions" { # @remedy
     type        = list(string)
     default     = []
     description = "Packages that may get another version if the planned version is no longer available"
     group       = "Packages"
   }
-  argument "allow_rejected" {
+  argument "allow_rejected" { # @remedy
     type        = list(string)
     default     = []
     description = "Blocked (rolled back) versions to allow again: a package, package=version, kernel, a run ID, or all"
@@ -117,13 +117,13 @@ runbook "rolling_upgrade" {
     description = "Remove old kernels first; keep the running, pinned and newest kernels, and the kernel needed for a rollback"
     group       = "Packages"
   }
-  argument "min_free_root" {
+  argument "min_free_root" { # @remedy
     type        = number
     default     = 2048
     description = "Required free space on / in MiB, on top of the download"
     group       = "Packages"
   }
-  argument "min_free_boot" {
+  argument "min_free_boot" { # @remedy
     type        = number
     default     = 200
     description = "Required free space for kernels in MiB"
@@ -137,7 +137,7 @@ runbook "rolling_upgrade" {
     description = "When to reboot nodes: auto, always, never, or major_upgrade (only if Proxmox VE 9 is installed but not yet booted)"
     choices     = ["auto", "always", "never", "major_upgrade"]
   }
-  argument "fallback_kernel" {
+  argument "fallback_kernel" { # @upgrade_only
     type        = bool
     default     = false
     description = "Boot a new kernel once as a test; if it fails, the node automatically boots the previous kernel"
@@ -151,74 +151,74 @@ runbook "rolling_upgrade" {
   }
 
   # Order and pace.
-  argument "max_unavailable" {
+  argument "max_unavailable" { # @upgrade_only
     type        = string
     default     = "1"
     description = "How many nodes may be out of service at the same time: a number or a percentage"
     group       = "Order and pace"
   }
-  argument "max_unavailable_per" {
+  argument "max_unavailable_per" { # @upgrade_only
     type        = string
     default     = "cluster"
     description = "Scope of max_unavailable: cluster, or site (from vars.site)"
     choices     = ["cluster", "site"]
     group       = "Order and pace"
   }
-  argument "max_failed" {
+  argument "max_failed" { # @upgrade_only
     type        = number
     default     = 0
     description = "How many nodes may fail without stopping the run"
     group       = "Order and pace"
   }
-  argument "canary" {
+  argument "canary" { # @upgrade_only
     type        = number
     default     = 0
     description = "Number of canary nodes, which are processed first and one at a time"
     group       = "Order and pace"
   }
-  argument "canary_nodes" {
+  argument "canary_nodes" { # @upgrade_only
     type        = list(string)
     default     = []
     description = "Nodes to process first"
     choices     = cluster.nodes
     group       = "Order and pace"
   }
-  argument "allow_own" {
+  argument "allow_own" { # @advised
     type        = bool
     default     = false
     description = "Drain the node that pxrun runs on, even if the run could not continue after a reboot; pxrun then refuses to reboot that node"
     group       = "Order and pace"
   }
-  argument "soak" {
+  argument "soak" { # @upgrade_only
     type        = string
     default     = "1m"
     description = "How long to wait between nodes"
     group       = "Order and pace"
   }
-  argument "pause" {
+  argument "pause" { # @upgrade_only
     type        = string
     default     = "never"
     description = "When to ask for approval: never, before_node or after_first"
     choices     = ["never", "before_node", "after_first"]
   }
-  argument "pause_timeout" {
+  argument "pause_timeout" { # @upgrade_only
     type        = string
     default     = "24h"
     description = "How long to wait for an approval, such as \"3d\""
     group       = "Order and pace"
   }
-  argument "window" {
+  argument "window" { # @upgrade_only
     type        = string
     default     = null
     description = "Maintenance window in which work on a node may start, such as \"22:00-05:00\""
   }
-  argument "stop_after" {
+  argument "stop_after" { # @upgrade_only
     type        = string
     default     = null
     description = "Time limit for the run; work on a node starts only if it is expected to finish in time"
     group       = "Order and pace"
   }
-  argument "on_node_failure" {
+  argument "on_node_failure" { # @upgrade_only
     type        = string
     default     = "stop"
     description = "What to do when a node fails: stop, skip, or rollback (roll back that node, then stop)"
@@ -233,74 +233,74 @@ runbook "rolling_upgrade" {
     description = "Incidents, by name, that do not stop the upgrade"
     group       = "Old overrides"
   }
-  argument "ceph_accept" {
+  argument "ceph_accept" { # @advised
     type        = list(string)
     default     = []
     description = "Ceph health checks to ignore"
     group       = "Old overrides"
   }
-  argument "tolerate" {
+  argument "tolerate" { # @advised
     type        = list(string)
     default     = []
     description = "Nodes that may be down or in maintenance during the run"
     choices     = cluster.nodes
     group       = "Old overrides"
   }
-  argument "allow_quorum_loss" {
+  argument "allow_quorum_loss" { # @advised @remedy
     type        = bool
     default     = false
     description = "In a two-node cluster without a QDevice, allow a node to go down although the other node loses quorum"
     group       = "Overrides"
   }
-  argument "ignore" {
+  argument "ignore" { # @advised
     type        = list(string)
     default     = []
     description = "Gates to ignore: others, links, clocks, ha, tasks, ceph_flags, migration_network, cannot_start"
     group       = "Old overrides"
   }
-  argument "decided" {
+  argument "decided" { # @advised
     type        = map(string)
     default     = {}
     description = "Pre-reboot warnings to ignore, as a map from warning to reason"
     group       = "Old overrides"
   }
-  argument "ignore_preflight" {
+  argument "ignore_preflight" { # @advised
     type        = list(string)
     default     = []
     description = "Preflight checks to treat as warnings"
     group       = "Old overrides"
   }
-  argument "max_nodes" {
+  argument "max_nodes" { # @advised @remedy
     type        = number
     default     = 32
     description = "Maximum number of nodes in the cluster"
     group       = "Overrides"
   }
-  argument "backups_within" {
+  argument "backups_within" { # @upgrade_only
     type        = string
     default     = "0s"
     description = "Maximum age of each guest's newest backup; 0s disables the check"
     group       = "Overrides"
   }
-  argument "ignore_checks" {
+  argument "ignore_checks" { # @advised
     type        = list(string)
     default     = []
     description = "Node health checks to ignore (see the module node_healthy)"
     group       = "Old overrides"
   }
-  argument "allow_failed" {
+  argument "allow_failed" { # @advised
     type        = list(string)
     default     = []
     description = "Failed systemd units to ignore; * is a wildcard"
     group       = "Old overrides"
   }
-  argument "ignore_findings" {
+  argument "ignore_findings" { # @advised
     type        = list(string)
     default     = []
     description = "Checks to ignore in the final health check"
     group       = "Old overrides"
   }
-  argument "may_stop" {
+  argument "may_stop" { # @inherited @advised @remedy
     type        = list(string)
     default     = []
     description = "IDs of guests that may stay stopped although they were running before"

@@ -2,6 +2,7 @@ package stock
 
 import (
 	"bytes"
+	"fmt"
 	"regexp"
 	"strings"
 
@@ -10,7 +11,7 @@ import (
 
 // sharedLine is a line such as `arguments "rolling_upgrade" "policy soak" {}`. It is not part of the language: Source replaces it with the
 // declarations of those arguments in the named runbook, so that each is written once and every printed runbook is complete.
-var sharedLine = lazy.Compile(`(?m)^  arguments "(\w+)" "([\w ]+)" \{\}\n`)
+var sharedLine = lazy.Compile(`(?m)^  arguments "(\w+)" "([\w @-]+)" \{\}\n`)
 
 // withShared expands the shared lines. One that names something unknown stays, and makes the runbook invalid.
 func withShared(text []byte) []byte {
@@ -21,7 +22,7 @@ func withShared(text []byte) []byte {
 			return line
 		}
 		var out []byte
-		for name := range strings.FieldsSeq(string(labels[2])) {
+		for _, name := range selectArguments(string(labels[2])) {
 			const end = "\n  }\n"
 			begin := `  argument "` + name + `" {`
 			_, rest, _ := bytes.Cut(origin, []byte(begin))
@@ -71,5 +72,40 @@ func withTasks(text []byte) []byte {
 			return line
 		}
 		return []byte(begin + string(body) + end)
+	})
+}
+
+// settingsTask is a task that ends with a line such as `settings_of "rolling_upgrade" {}`. Source replaces that line with the
+// settings by which the same task of the named runbook passes arguments on. It omits the settings that this task has
+// itself, and those whose argument this runbook lacks.
+var (
+	settingsTask   = lazy.Compile(`(?m)^(    task .*\n)((?:      .*\n|\n)*)      settings_of "(\w+)" \{\}\n`)
+	passedArgument = lazy.Compile(`(?m)^      (\w+) += (.*\barg\.(\w+).*)$`)
+)
+
+func withSettings(text []byte) []byte {
+	return settingsTask.ReplaceAllFunc(text, func(task []byte) []byte {
+		parts := settingsTask.FindStringSubmatch(string(task))
+		header, own := parts[1], parts[2]
+		origin, _ := files.ReadFile(parts[3] + ".hcl") // then the task is not found
+		_, rest, _ := strings.Cut(string(origin), header)
+		body, _, found := strings.Cut(rest, "\n    }\n")
+		if !found {
+			return task
+		}
+		var settings [][]string
+		width := 0
+		for _, setting := range passedArgument.FindAllStringSubmatch(body, -1) {
+			declared := bytes.Contains(text, []byte(`  argument "`+setting[3]+`" {`))
+			if declared && !strings.Contains(own, "      "+setting[1]+" ") {
+				settings = append(settings, setting)
+				width = max(width, len(setting[1]))
+			}
+		}
+		out := []byte(header + own)
+		for _, setting := range settings {
+			out = fmt.Appendf(out, "      %-*s = %s\n", width, setting[1], setting[2])
+		}
+		return out
 	})
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/runbooks"
+	"github.com/pxrun/pxrun/runbooks/stock"
 )
 
 // inheritPolicies gives a rollback the guest policies of the run that it rolls back. They become arguments of the
@@ -53,7 +54,7 @@ func (s *session) policiesOf(upgrade *journal.Record) []string {
 	own = append(own, lists.Map(s.req.Arguments, assignedName)...)
 	return lists.Filter(upgrade.Arguments, func(argument string) bool {
 		name := assignedName(argument)
-		return takeback.IsGuestPolicy(name) && !slices.Contains(own, name) && !s.doc.SetsDefault(takeback.Runbook, name)
+		return stock.Inherited.Includes(name) && !slices.Contains(own, name) && !s.doc.SetsDefault(takeback.Runbook, name)
 	})
 }
 
@@ -85,7 +86,7 @@ func RollbackArguments(upgrade *journal.Record) []string {
 	}
 	byName := map[string]string{}
 	for _, argument := range given {
-		if name := assignedName(argument); takeback.Advised(name) {
+		if name := assignedName(argument); stock.Advised.Includes(name) {
 			byName[name] = argument
 		}
 	}

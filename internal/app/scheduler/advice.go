@@ -17,6 +17,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/pve/incident"
+	"github.com/pxrun/pxrun/runbooks/stock"
 )
 
 // Advice has the details of a hold and the ways on, one on a line. The terminal, the notification and the page show it.
@@ -115,7 +116,7 @@ func (s *Scheduler) rollback(sch schedule.Schedule) string {
 	words := []string{"apply", takeback.Runbook, "--cluster", shellescape.Quote(sch.Cluster)}
 	for _, a := range s.Request(sch).Arguments {
 		name, _, _ := strings.Cut(a, "=")
-		if sch.Runbook == takeback.Upgrade && takeback.Advised(name) {
+		if sch.Runbook == takeback.Upgrade && stock.Advised.Includes(name) {
 			words = append(words, "--arg", shellescape.Quote(a))
 		}
 	}

@@ -37,6 +37,8 @@ type Entry struct {
 	// Outage are patterns of the problems whose acceptance can leave a node unbootable or unreachable, or a guest down.
 	// Only pxrun explain shows how to accept those (ADR 133). NoOutage are exceptions from these patterns.
 	Outage, NoOutage []string
+	// Redundancy says that it finds a lost part of a node that has a spare.
+	Redundancy bool
 	// Transient says that its problems end by themselves.
 	Transient bool
 	// Unread says that its problem is a node that runs, but cannot be read.

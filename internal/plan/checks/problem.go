@@ -37,6 +37,13 @@ type Problem struct {
 	Legacy string
 }
 
+// Diagnosis is what a check saw, what must hold, the command that shows it, and what removes the cause.
+type Diagnosis struct {
+	Saw, Want, Look, Fix string
+	// Allow is the word by which an argument of the task lets it pass, if there is one.
+	Allow string
+}
+
 // Name is CHECK[:NODE][:SUBJECT][+LEVEL][@TIME].
 func (p Problem) Name() string {
 	name := p.series()

@@ -5,14 +5,11 @@ import (
 	"strings"
 )
 
-// redundancyChecks find a lost part of a node that has a spare.
-var redundancyChecks = []string{"links", "zfs", "raid", "multipath", "bonds"}
-
 // ForRepairOf adds what the maintenance of a node tolerates: the redundancy that this node has lost.
 func (p Policy) ForRepairOf(node string) Policy {
 	own := func(problem Problem) bool {
 		otherFault := problem.Check == "zfs" && strings.Contains(problem.Subject, ":") // such as a suspended or full pool
-		return problem.Node == node && slices.Contains(redundancyChecks, problem.Check) && problem.Acceptable() && !otherFault
+		return problem.Node == node && entryOf(problem.Check).Redundancy && problem.Acceptable() && !otherFault
 	}
 	return p.with(Excuse{Text: "the maintenance of " + node + " may fix this problem"}, func(problem Problem) bool {
 		return own(problem) || slices.ContainsFunc(problem.Causes, own)

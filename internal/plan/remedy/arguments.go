@@ -12,16 +12,8 @@ import (
 	"github.com/pxrun/pxrun/internal/base/input"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/runbooks/stock"
 	"github.com/zclconf/go-cty/cty"
-)
-
-// The attributes that a remedy may set. Other overrides destroy data or need a person's own answer, so one pasted
-// command or one click must not give them.
-var (
-	policyAttributes = strings.Fields("guests policy containers")
-	listAttributes   = strings.Fields("ignore_options may_stop hold allow_removals allow_different allow_other_versions allow_rejected")
-	limitAttributes  = strings.Fields("overcommit allow_quorum_loss max_nodes min_free_root min_free_boot")
-	routine          = slices.Concat(policyAttributes, listAttributes, limitAttributes)
 )
 
 // guestPolicies are ordered so that a later one works for guests for which an earlier one does not.
@@ -36,10 +28,10 @@ func isRoutine(s permit.Setting) bool {
 	if s.Attribute == "may_stop" { // it leaves a guest down
 		return false
 	}
-	if slices.Contains(policyAttributes, s.Attribute) {
+	if stock.Policy.Includes(s.Attribute) {
 		return IsGuestPolicy(s.Word)
 	}
-	return s.Value != "" && slices.Contains(routine, s.Attribute)
+	return s.Value != "" && stock.Remedy.Includes(s.Attribute)
 }
 
 // arguments are the values of a runbook's arguments, by name.
@@ -49,7 +41,8 @@ type arguments map[string]cty.Value
 func parseArgument(assignment string) (string, cty.Value) {
 	name, text, _ := strings.Cut(assignment, "=")
 	name = strings.TrimSpace(name)
-	if slices.Contains(listAttributes, name) && !strings.HasPrefix(strings.TrimSpace(text), "[") {
+	isList := stock.Remedy.Includes(name) && stock.List.Includes(name)
+	if isList && !strings.HasPrefix(strings.TrimSpace(text), "[") {
 		return name, cty.TupleVal(lists.Map(input.List(text), cty.StringVal))
 	}
 	if expr, diags := hclsyntax.ParseExpression([]byte(text), "", hcl.InitialPos); !diags.HasErrors() {

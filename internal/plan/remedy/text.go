@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/runbooks/stock"
 	"github.com/zclconf/go-cty/cty"
 )
 
@@ -76,7 +77,7 @@ func (in Invocation) option(kind string, names []string, choices []module.Choice
 	var others []string
 	for _, assignment := range in.Arguments {
 		name, value := parseArgument(assignment)
-		if _, replaced := needed[name]; replaced || slices.Contains(routine, name) {
+		if _, replaced := needed[name]; replaced || stock.Remedy.Includes(name) {
 			overrides[name] = value
 		} else {
 			others = append(others, assignment)

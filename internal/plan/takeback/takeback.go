@@ -4,7 +4,6 @@ package takeback
 import (
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
 )
@@ -43,6 +42,29 @@ func In(t module.Target) bool {
 	return ok && part.RollsBack()
 }
 
+// Tolerances are the conditions in which a rollback continues, while any other run would stop, wait or warn.
+type Tolerances struct {
+	NoQuorum        bool // the cluster's state cannot be read
+	BrokenNodes     bool // nodes are silent, out of service or without their daemons, until the run repairs them
+	BrokenTools     bool // a node's tools, such as qm, fail
+	BrokenBaseline  bool // the first reading has the update's damage, so it does not show which tools must work
+	DistantTrouble  bool // an incident is unconfirmed, or in another cluster
+	UntriedVersions bool // the versions have run before, so they need no new trial
+	PendingReboot   bool // the upgrade has left the notes of a reboot
+	CostlyPolicies  bool // guest policies and time limits may cause more downtime than necessary
+}
+
+// Tolerates returns the tolerances of a task. Outside a rollback it has none.
+func Tolerates(t module.Target) Tolerances {
+	if !In(t) {
+		return Tolerances{}
+	}
+	return Tolerances{
+		NoQuorum: true, BrokenNodes: true, BrokenTools: true, BrokenBaseline: true, DistantTrouble: true,
+		UntriedVersions: true, PendingReboot: true, CostlyPolicies: true,
+	}
+}
+
 // OfOwnRun reports whether a task is part of the rollback by which a run takes its own upgrade back.
 func OfOwnRun(t module.Target) bool {
 	part, ok := t.(Informed)
@@ -60,14 +82,6 @@ func MayTell(t module.Target, host string) bool {
 
 // Command takes the last upgrade back.
 const Command = "pxrun apply " + Runbook
-
-// Advised reports whether an argument of the upgrade belongs to that command: its plan may be refused without it.
-func Advised(argument string) bool {
-	return slices.Contains(strings.Fields(`policy containers tagged guests bring_home reserve overcommit
-		ignore_options on_stall drain
-		allow_own ceph_accept tolerate allow_quorum_loss ignore decided max_nodes ignore_checks allow_failed ignore_findings
-		ignore_preflight may_stop`), argument)
-}
 
 // Installing is recorded when a host begins to install an upgrade.
 type Installing struct {

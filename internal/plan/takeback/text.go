@@ -70,3 +70,8 @@ func (r *Report) allWays(run, flags string, resume Way) []Way {
 	}
 	return ways
 }
+
+// PolicyNote is the sentence by which a plan says where inherited guest policies come from.
+func PolicyNote(source string, arguments []string) string {
+	return "Guest policies from " + source + ": " + strings.Join(slices.Sorted(slices.Values(arguments)), ", ") + "."
+}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
 )
 
@@ -25,9 +26,6 @@ func StepTo(release string) (Step, bool) {
 	return lists.Find(steps, func(s Step) bool { return s.To == release })
 }
 
-// Obstacle is a reason against a Step.
-type Obstacle struct{ Saw, Want, Look, Fix string }
-
 // CorePackages are those whose release is the release of a node.
 var CorePackages = []string{"ceph-common", "ceph-base", "ceph-mon", "ceph-mgr", "ceph-osd", "ceph-mds"}
 
@@ -44,26 +42,27 @@ func (s Step) Missing(installed map[string]string) []string {
 }
 
 // JudgeCluster says why the running cluster is not before, within or after the step.
-func (s Step) JudgeCluster(r *Running) *Obstacle {
+func (s Step) JudgeCluster(r *Running) *checks.Diagnosis {
 	for _, p := range r.Processes {
 		if release := ReleaseOf(p.Version); release != s.From && release != s.To {
 			fix := "upgrade one release at a time: to " + s.From + " first"
 			if release > s.To {
 				fix = "specify a later release: Ceph cannot be downgraded"
 			}
-			return &Obstacle{fmt.Sprintf("%s runs %s", p, cmp.Or(p.Version, "an unknown version")), "all daemons on " + s.From + " or " + s.To, "ceph versions", fix}
+			return &checks.Diagnosis{Saw: fmt.Sprintf("%s runs %s", p, cmp.Or(p.Version, "an unknown version")),
+				Want: "all daemons on " + s.From + " or " + s.To, Look: "ceph versions", Fix: fix}
 		}
 	}
 	if r.OSDRelease != s.From && r.OSDRelease != s.To {
-		return &Obstacle{
-			fmt.Sprintf("require_osd_release is %q: the last upgrade was not finished", r.OSDRelease), "require_osd_release " + s.From,
-			"ceph osd dump | grep require_osd_release", "ceph osd require-osd-release " + s.From,
+		return &checks.Diagnosis{
+			Saw: fmt.Sprintf("require_osd_release is %q: the last upgrade was not finished", r.OSDRelease), Want: "require_osd_release " + s.From,
+			Look: "ceph osd dump | grep require_osd_release", Fix: "ceph osd require-osd-release " + s.From,
 		}
 	}
 	if len(r.FileStore) > 0 { // Ceph's own warning can be muted
-		return &Obstacle{
-			"FileStore is in use by " + strings.Join(r.FileStore, ", "), "only BlueStore OSDs: reef and later do not support FileStore",
-			"ceph osd count-metadata osd_objectstore", "destroy these OSDs and create them again, one at a time",
+		return &checks.Diagnosis{
+			Saw: "FileStore is in use by " + strings.Join(r.FileStore, ", "), Want: "only BlueStore OSDs: reef and later do not support FileStore",
+			Look: "ceph osd count-metadata osd_objectstore", Fix: "destroy these OSDs and create them again, one at a time",
 		}
 	}
 	if s.To != "tentacle" || r.MonRelease == s.To {
@@ -72,49 +71,51 @@ func (s Step) JudgeCluster(r *Running) *Obstacle {
 	// restful is enabled by default, and serves only once it has a certificate.
 	for _, name := range r.Modules {
 		if name == "zabbix" || name == "restful" && r.Services[name] != "" {
-			return &Obstacle{"the manager module " + name + " is in use", "no modules that were removed in tentacle",
-				"ceph mgr module ls; ceph mgr services", "switch to an alternative, then run: ceph mgr module disable " + name}
+			return &checks.Diagnosis{Saw: "the manager module " + name + " is in use", Want: "no modules that were removed in tentacle",
+				Look: "ceph mgr module ls; ceph mgr services", Fix: "switch to an alternative, then run: ceph mgr module disable " + name}
 		}
 	}
 	return nil
 }
 
 // JudgeNode says why a node with these packages cannot take the step.
-func (s Step) JudgeNode(installed map[string]string) *Obstacle {
+func (s Step) JudgeNode(installed map[string]string) *checks.Diagnosis {
 	const update = "install the node's updates first: pxrun apply rolling_upgrade"
 	manager, have := installed["pve-manager"], installed["ceph-base"]
 	switch needs := Installable[s.To]; {
 	case !slices.Contains(Offered(pve.Major(manager), ""), s.To):
-		return &Obstacle{"Proxmox VE " + manager + " does not support Ceph " + s.To, "a Proxmox VE release that supports this Ceph release",
-			"pveversion", "upgrade Proxmox VE first: pxrun apply major_upgrade"}
+		return &checks.Diagnosis{Saw: "Proxmox VE " + manager + " does not support Ceph " + s.To, Want: "a Proxmox VE release that supports this Ceph release",
+			Look: "pveversion", Fix: "upgrade Proxmox VE first: pxrun apply major_upgrade"}
 	case !needs.In(installed):
-		return &Obstacle{needs.Saw(installed), needs.Want(), needs.Look(), update}
+		return &checks.Diagnosis{Saw: needs.Saw(installed), Want: needs.Want(), Look: needs.Look(), Fix: update}
 	case have != "" && pve.CompareVersions(have, s.Oldest) < 0:
-		return &Obstacle{"Ceph " + have + " is installed", "Ceph " + s.Oldest + " or newer", "dpkg-query -W ceph-base", update}
+		return &checks.Diagnosis{Saw: "Ceph " + have + " is installed", Want: "Ceph " + s.Oldest + " or newer", Look: "dpkg-query -W ceph-base", Fix: update}
 	}
 	return nil
 }
 
 // JudgeLibrary says why a node with these packages could not use RBD storages with the client in the repository. 20.2.4 has dropped
 // the option auth_supported, which libpve-storage-perl 9.1.7 still sets for each of them.
-func JudgeLibrary(installed map[string]string, offered string) *Obstacle {
+func JudgeLibrary(installed map[string]string, offered string) *checks.Diagnosis {
 	const lastBroken = "9.1.7"
 	library := installed["libpve-storage-perl"]
 	if library == "" || pve.CompareVersions(library, lastBroken) > 0 || pve.CompareVersions(offered, "20.2.4") < 0 {
 		return nil
 	}
-	return &Obstacle{
-		fmt.Sprintf("libpve-storage-perl %s cannot use RBD storages with the client of Ceph %s", library, offered), "a libpve-storage-perl newer than " + lastBroken,
-		"apt-cache policy libpve-storage-perl", "pxrun release; check that the Proxmox VE repository is up to date; then pxrun apply rolling_upgrade",
+	return &checks.Diagnosis{
+		Saw:  fmt.Sprintf("libpve-storage-perl %s cannot use RBD storages with the client of Ceph %s", library, offered),
+		Want: "a libpve-storage-perl newer than " + lastBroken,
+		Look: "apt-cache policy libpve-storage-perl", Fix: "pxrun release; check that the Proxmox VE repository is up to date; then pxrun apply rolling_upgrade",
 	}
 }
 
 // JudgeOffer says why the version in the repository cannot follow one that the cluster has.
-func (s Step) JudgeOffer(have, offered string) *Obstacle {
+func (s Step) JudgeOffer(have, offered string) *checks.Diagnosis {
 	if HasNewCipher(have) && !HasNewCipher(offered) {
-		return &Obstacle{
-			fmt.Sprintf("the repository offers %s, whose daemons would fail. That version does not support the cipher introduced in %s", offered, have),
-			"Ceph " + newCipherSince[s.To] + " or newer", "apt-cache policy ceph-common", "update the mirror, or wait until the repository offers the required Ceph version",
+		return &checks.Diagnosis{
+			Saw:  fmt.Sprintf("the repository offers %s, whose daemons would fail. That version does not support the cipher introduced in %s", offered, have),
+			Want: "Ceph " + newCipherSince[s.To] + " or newer", Look: "apt-cache policy ceph-common",
+			Fix: "update the mirror, or wait until the repository offers the required Ceph version",
 		}
 	}
 	return nil

@@ -155,8 +155,9 @@ func (i Incident) Repeats(other Incident) bool {
 func CheckName(name string) error {
 	kinds := []Kind{Boot, Crash, Paused, Start, Agent, Function, Daemon, Kernel, NIC, Backup, Replication, Redundancy, Storage, StorageError, Hardware, Unread}
 	kind, rest, _ := strings.Cut(name, ":")
-	losses := []string{"zfs", "raid", "multipath", "bonds", "links", "ceph", "qdevice"}
-	if slices.Contains(losses, kind) {
+	entry := checks.EntryFor(kind)
+	lostPart := entry.Redundancy && entry.Name == kind
+	if lostPart || kind == "ceph" || kind == "qdevice" {
 		return checks.Validate(name)
 	}
 	if _, err := path.Match(name, ""); err != nil || rest == "" || !slices.Contains(kinds, Kind(kind)) {

@@ -3,6 +3,7 @@ package rolling
 import (
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/infra"
 	"github.com/stretchr/testify/require"
@@ -131,7 +132,7 @@ func TestAGuestThatCannotStartIsNotOfferedAStop(t *testing.T) {
 		w := newWorld(nodes...).guest(100, "a", gib, device).guest(101, "a", gib, device)
 		require.Equal(t, []int{100, 101}, OfferedStops(w.prove().Blocks))
 
-		w.s.Unstartable = map[int]StartFailure{100: {Fix: eject}}
+		w.s.Unstartable = map[int]checks.Diagnosis{100: {Fix: eject}}
 		p := w.prove()
 		require.Equal(t, eject, p.Blocks[0].Fix)
 		require.Zero(t, p.Blocks[0].Override)

@@ -76,7 +76,7 @@ type Situation struct {
 	// Favor maps a node to the one that gets a VM and a container of it if it can, as in Proof.Favor.
 	Favor map[string]string
 	// Unstartable are the guests, by ID, that are known not to start again. No policy that stops them is offered.
-	Unstartable map[int]StartFailure
+	Unstartable map[int]checks.Diagnosis
 	// ejected are the VMs whose CD drives the simulation treats as empty.
 	ejected map[int]bool
 	// lead are the nodes that go first where the order is free, and leadWhy the reason.

@@ -3,11 +3,9 @@ package rolling
 import (
 	"slices"
 
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 )
-
-// StartFailure says why a running guest would not start again, and how to fix that.
-type StartFailure struct{ Saw, Fix string }
 
 // OfferedStops are the guests that the blocks advise to stop. The caller checks whether they can start again.
 func OfferedStops(blocks []Block) (ids []int) {
@@ -22,7 +20,7 @@ func OfferedStops(blocks []Block) (ids []int) {
 }
 
 // withholdStop replaces the offer to stop a guest with the fix that lets the guest start.
-func (b *Block) withholdStop(failure StartFailure) {
+func (b *Block) withholdStop(failure checks.Diagnosis) {
 	b.Saw += "; " + failure.Saw
 	b.Fix = failure.Fix
 	b.Override, b.stay, b.stops = permit.Permission{}, permit.Permission{}, nil

@@ -56,7 +56,7 @@ func CheckNode(ctx context.Context, t module.Target, node string, left time.Time
 		w = New(nil, nil)
 	}
 	failing := lists.Filter(function.All(), func(name string) bool { return results[name].Failure != "" && !results[name].Unclear })
-	suspect := incident.SuspectFunctions(results, progress.Mark.Nodes[node], takeback.In(t))
+	suspect := incident.SuspectFunctions(results, progress.Mark.Nodes[node], takeback.Tolerates(t).BrokenBaseline)
 	policy := accept.PolicyOf(t).WithIncidents(w.accept)
 	hazards = slices.DeleteFunc(hazards, func(i incident.Incident) bool { return policy.WouldAllow(i.Problem()) })
 	if len(suspect) == 0 && len(hazards) == 0 {

@@ -26,7 +26,7 @@ const (
 
 // mayBeSilent reports whether a node's silence is expected. A rollback repairs what it can, beside nodes that have failed.
 func (w *Watch) mayBeSilent(t module.Target, node string) bool {
-	if takeback.In(t) {
+	if takeback.Tolerates(t).BrokenNodes {
 		return slices.Contains(w.out(t), node)
 	}
 	off := slices.Contains(w.tolerated, node) || slices.Contains(offline.Nodes(t), node)

@@ -45,7 +45,7 @@ func (w *Watch) announceIncidents(t module.Target) {
 
 // announceDoubts alerts the run to each unusual doubt once. Outside a soak, a node's own task reports its silence.
 func (w *Watch) announceDoubts(t module.Target) {
-	if takeback.In(t) {
+	if takeback.Tolerates(t).DistantTrouble {
 		return
 	}
 	news := lists.Filter(newAmong(w.doubts, w.announcedDoubts), func(i incident.Incident) bool {

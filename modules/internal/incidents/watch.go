@@ -180,11 +180,12 @@ func (w *Watch) over(t module.Target, how watch.Ending) bool {
 // begin makes the first reading: against the mark of an unfinished update, or for a new mark.
 func (w *Watch) begin(ctx context.Context, t module.Target, earlier *record) {
 	rollingBack := earlier != nil && earlier.Update != nil
-	if takeback.In(t) && !rollingBack {
+	inRollback := takeback.In(t)
+	if inRollback && !rollingBack {
 		w.beginRollback(ctx, t, earlier)
 		return
 	}
-	if rollingBack && !takeback.In(t) { // an unfinished rollback has settled nothing
+	if rollingBack && !inRollback { // an unfinished rollback has settled nothing
 		earlier.Open, earlier.Update = slices.Concat(earlier.Update.Open, earlier.Open), nil
 	}
 	w.record, w.stored = earlier, earlier != nil
@@ -216,7 +217,7 @@ func (w *Watch) look(ctx context.Context, t module.Target) error {
 		w.read(ctx, t, w.record.Mark)
 	} else {
 		earlier, err := load(ctx, t)
-		if err != nil && !takeback.In(t) { // the update may have cost the quorum
+		if err != nil && !takeback.Tolerates(t).NoQuorum { // the update may have cost the quorum
 			return err
 		}
 		w.begin(ctx, t, earlier)
@@ -245,7 +246,7 @@ func (w *Watch) halfDone(t module.Target) []string {
 
 // lookElsewhere asks the other clusters of a round. A silent one does not stop a run: no cluster needs another.
 func (w *Watch) lookElsewhere(ctx context.Context, t module.Target) {
-	if takeback.In(t) {
+	if takeback.Tolerates(t).DistantTrouble {
 		return
 	}
 	found, dismissed, err := incident.Elsewhere(ctx)
