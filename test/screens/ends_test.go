@@ -98,7 +98,7 @@ func TestEndAfterAnIncident(t *testing.T) {
 	onLab(t, notifiedSite, func(s *site) {
 		s.breakLab(lab.Fault{Kind: "guest-crash", Package: "pve-qemu-kvm", Phase: "guest:arrived:vm", After: 3 * time.Minute})
 		out := s.run(engine.ExitPartly, "apply rolling_upgrade --auto-approve --arg soak=10m")
-		out.from(`is DOWN`).withoutTimes().expect("end-incident")
+		out.from(`^Failed`).withoutTimes().expect("end-incident") // HA may have restarted the guest by now
 	})
 }
 

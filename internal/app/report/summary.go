@@ -186,7 +186,7 @@ func (t transcript) verdict(b event.RunDone, tallies []hostTally) string {
 		}
 		return t.paint(good, "Done.") + " " + Count(done, "change") + " on " + Count(on, "host") + t.raw.proof(done) + "." + tail
 	default:
-		word := statusWord(b.Status)
+		word := cmp.Or(statusWord(b.Status), "ended")
 		if b.Status == event.NotRun && done > 0 {
 			word = "not finished"
 		}

@@ -53,12 +53,19 @@ func RulesOutRelease(refused module.Refusals) bool {
 
 func isIncident(r *module.Refusal) bool { return r.Code == reasons.Incident }
 
-// ForThisRun shortens a remedy: it omits the text that would accept a problem for later runs too. r may be nil.
+// ForThisRun shortens a remedy: it keeps one fix for each problem, and omits the text that accepts a problem for later runs.
+// r may be nil.
 func ForThisRun(r *remedy.Remedy) *remedy.Remedy {
 	if r == nil {
 		return nil
 	}
 	brief := *r
+	named := map[string]bool{}
+	brief.Fixes = lists.Filter(r.Fixes, func(o remedy.Obstacle) bool {
+		repeated := named[o.Problem]
+		named[o.Problem] = repeated || (o.Problem != "" && o.Fix != "")
+		return !repeated
+	})
 	brief.Options = lists.Map(r.Offers(), func(o remedy.Option) remedy.Option {
 		if o.Kind == remedy.KindAccept && o.Command != "" {
 			o.Site = ""
