@@ -27,6 +27,9 @@ func (l Look) refusalScreen(p *engine.Plan) string {
 		return "" // errors are best understood beside their tasks
 	}
 	offers := p.Remedy.Offers()
+	if slices.ContainsFunc(problems, isOfflineNode) { // the outage comes first
+		offers = nil
+	}
 	for {
 		v := &planView{Look: l, plan: p, short: true}
 		v.heading()
@@ -47,9 +50,11 @@ func (l Look) refusalScreen(p *engine.Plan) string {
 	}
 }
 
+func isOfflineNode(p Problem) bool { return checks.CheckOf(p.name()) == "offline" }
+
 // writeRefusals merges the problems that have the same heading and fix. While a node is offline, its usual effects are only named.
 func (v *planView) writeRefusals(problems []Problem) {
-	offline := slices.ContainsFunc(problems, func(p Problem) bool { return checks.CheckOf(p.name()) == "offline" })
+	offline := slices.ContainsFunc(problems, isOfflineNode)
 	type cause struct{ heading, advice string }
 	var causes folded[cause]
 	var unnamed []Problem

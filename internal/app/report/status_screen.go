@@ -51,6 +51,9 @@ func isUnusualState(n nodestate.Node) bool {
 
 // shortOutage names the guests of a node that is down. Most other effects repeat the lines on votes, HA and Ceph.
 func shortOutage(r health.Report, f pve.Finding) pve.Finding {
+	if hasOutage(r) {
+		f.Look = ""
+	}
 	if !isOutage(f) {
 		return f
 	}
@@ -67,7 +70,6 @@ func shortOutage(r health.Report, f pve.Finding) pve.Finding {
 		f.Consequences = []string{fmt.Sprintf("%s (-v shows %d more)", f.Consequences[0], more)}
 	}
 	f.Consequences = append(effects, f.Consequences...)
-	f.Look = ""
 	return f
 }
 

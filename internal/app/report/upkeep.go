@@ -62,7 +62,7 @@ func (l Look) upkeepHead(r health.Report) []string {
 		}
 		lines = append(lines, line)
 	}
-	if l.isScreen() { // a finding reports a guest that cannot be restored, and anything that expires soon
+	if l.isScreen() && u.Recovery.Error == "" { // a finding reports a guest that cannot be restored, and anything that expires soon
 		return lines
 	}
 	if r.Guests.Total > 0 {
