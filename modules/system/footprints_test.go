@@ -78,7 +78,7 @@ func TestAChangingCommandHasItsOutput(t *testing.T) {
 		changes, err := m.Plan(t.Context(), plain, testkit.Args(t, m, test.args))
 		require.NoError(t, err)
 		assert.Equal(t, test.fails, changes[0].Apply(t.Context(), target) != nil)
-		want := cty.ObjectVal(map[string]cty.Value{"stdout": cty.StringVal(test.stdout), "exit": cty.NumberIntVal(test.exit)})
+		want := cty.ObjectVal(map[string]cty.Value{"stdout": cty.StringVal(test.stdout), "stderr": cty.StringVal(""), "exit": cty.NumberIntVal(test.exit)})
 		assert.True(t, want.RawEquals(m.Outputs().Encode(target.outputs)), "%#v", target.outputs)
 	}
 }
