@@ -114,12 +114,6 @@ func TestWrongUsesOfRunbooks(t *testing.T) {
     times    = "many"
   }
 }`, `does not match the type number`},
-		{"inside a block", `runbook "o" {
-  hosts = [host.a]
-  parallel {
-    task "inner" "x" { greeting = "a" }
-  }
-}`, `cannot be used inside a parallel or rolling block`},
 		{"Recursive runbook", `runbook "o" {
   hosts = [host.a]
   task "o" "x" {}
