@@ -47,7 +47,7 @@ func TestLineEdits(t *testing.T) {
 		"never settles":         {args: lineArgs{Block: secret.Plain(block), Marker: "m"}, fail: "changed again by every run"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			got, err := tt.args.edit("pve1").settled(tt.before)
+			got, err := tt.args.edit("pve1", false).settled(tt.before)
 			if tt.fail != "" {
 				require.ErrorContains(t, err, tt.fail)
 				return

@@ -37,6 +37,9 @@ func (fileMode) CtyTypeName() string { return "file mode" }
 
 // FromCty reads a mode. It refuses a number, because HCL reads 0644 as decimal.
 func (m *fileMode) FromCty(v cty.Value) error {
+	if v.Type() == cty.Number {
+		return errors.New(`mode must be a file mode, not a number. Write the mode in quotes: "0644"`)
+	}
 	if v.Type() != cty.String || v.IsMarked() {
 		return errors.New(`a file mode must be a plain string. Write the mode in quotes: "0644"`)
 	}

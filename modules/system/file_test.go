@@ -116,8 +116,8 @@ func TestFile(t *testing.T) {
 
 func TestFileIsNeverPutInThePlaceOfAnotherKindUnasked(t *testing.T) {
 	for _, tt := range []struct{ name, before, args, problem string }{
-		{"file on directory", "755/", `content = "a"`, "x is a directory, not a file: remove it first"},
-		{"file on directory, forced", "755/", "content = \"a\"\nforce = true", "x is a directory, not a file: remove it first"},
+		{"file on directory", "755/", `content = "a"`, "x is a directory, not a file: to write a file into"},
+		{"file on directory, forced", "755/", "content = \"a\"\nforce = true", "x is a directory, not a file: to write a file into"},
 		{"file on link", "-> elsewhere", `content = "a"`, "it points to elsewhere. Use that path, or set force = true to replace the link"},
 		{"directory on file", "644 a", `state = "directory"`, "x is a file, not a directory: remove it first"},
 		{"link on file", "644 a", "state = \"link\"\ntarget = \"b\"", "x is a file, not a link: set force = true to replace it"},

@@ -92,10 +92,7 @@ func planLine(ctx context.Context, t module.Target, a lineArgs) ([]module.Change
 		return nil, err
 	}
 	a.claim(t, have.path)
-	e := a.edit(host)
-	if a.Replace.Given() {
-		e = a.replacement(host, isConditional(t))
-	}
+	e := a.edit(host, isConditional(t))
 	have, coming := have.behind(t, a.Path)
 	if then, _ := have.afterPlanned(t); !then.exists {
 		coming = cmp.Or(coming, mayBring(t, a.Path), mayBring(t, have.path))
@@ -142,7 +139,10 @@ func planLine(ctx context.Context, t module.Target, a lineArgs) ([]module.Change
 
 var placeholder = strings.NewReplacer(`'%s'`, `"$1"`, `"%s"`, `"$1"`, `%s`, `"$1"`)
 
-func (a lineArgs) edit(host string) edit {
+func (a lineArgs) edit(host string, conditional bool) edit {
+	if a.Replace.Given() {
+		return a.replacement(host, conditional)
+	}
 	what, change := "a line", a.editLine
 	if a.Marker != "" {
 		what, change = "a block", a.editBlock
