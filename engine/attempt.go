@@ -410,7 +410,7 @@ func (r *run) upcoming(from int, host string, block *Rolling) (probes []command,
 			probes = append(probes, r.e.cfg.Facts.Probes...)
 			withFacts = true
 		}
-		probes = append(probes, r.e.hostProbes(r.b, m, host, view)...)
+		probes = append(probes, r.e.hostProbes(r.b, m, host, view, false)...)
 		upTo = i
 		if r.expectsChange(m, host) {
 			break

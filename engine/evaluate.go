@@ -30,7 +30,6 @@ type call struct {
 	loopItem         cty.Value     // of Task.LoopItem
 	probes           []module.Probe
 	probed           bool
-	probedForPlan    bool // a plan may read more than its run
 }
 
 func (c *call) known() bool { return c.unknown == "" && !c.problems.HasErrors() }

@@ -21,7 +21,7 @@ func (e *Engine) probesOf(b *book, n *node, c *call, hosts []inventory.Host, pla
 		return nil
 	}
 	n.mu.Lock()
-	probed, probes := c.probed && c.probedForPlan == planning, c.probes
+	probed, probes := c.probed, c.probes
 	n.mu.Unlock()
 	if probed {
 		return probes
@@ -34,7 +34,6 @@ func (e *Engine) probesOf(b *book, n *node, c *call, hosts []inventory.Host, pla
 	_ = guard(n.spec.Name, func() error { probes = n.task.Module.Probes(t, c.args); return nil })
 	n.mu.Lock()
 	c.probed, c.probes = true, probes
-	c.probedForPlan = planning
 	n.mu.Unlock()
 	return probes
 }
@@ -59,7 +58,7 @@ func (n *node) actsOn(b *book, subject string) *inventory.Host {
 
 // hostProbes lists the reads of one task on one host, for all of its items. Tasks whose arguments rest on results or
 // facts that are not there yet list none.
-func (e *Engine) hostProbes(b *book, n *node, host string, results map[string]TaskResult) []command {
+func (e *Engine) hostProbes(b *book, n *node, host string, results map[string]TaskResult, planning bool) []command {
 	hosts, unknown, problems := e.hostsOf(b, n, Scope{Results: results})
 	if unknown != nil || problems.HasErrors() || n.left != "" || !slices.Contains(hosts, host) {
 		return nil
@@ -78,8 +77,8 @@ func (e *Engine) hostProbes(b *book, n *node, host string, results map[string]Ta
 	on := []inventory.Host{*h}
 	var cs []command
 	for _, item := range items {
-		c := n.callToProbe(e.scope(b, n, h, item, results), results == nil)
-		for _, p := range e.probesOf(b, n, c, on, results == nil) {
+		c := n.callToProbe(e.scope(b, n, h, item, results), planning)
+		for _, p := range e.probesOf(b, n, c, on, planning) {
 			if p.Host == host {
 				cs = append(cs, p.Command)
 			}
@@ -170,7 +169,7 @@ func (e *Engine) reachHost(ctx context.Context, b *book, host string, cluster []
 			continue
 		}
 		if !n.whole() {
-			first = append(first, e.hostProbes(b, n, host, nil)...)
+			first = append(first, e.hostProbes(b, n, host, nil, true)...)
 		}
 	}
 	if needFacts {
@@ -185,7 +184,7 @@ func (e *Engine) reachHost(ctx context.Context, b *book, host string, cluster []
 	var second []command
 	for _, n := range b.nodes {
 		if n.task.NeedsFacts && !n.whole() {
-			second = append(second, e.hostProbes(b, n, host, nil)...)
+			second = append(second, e.hostProbes(b, n, host, nil, true)...)
 		}
 	}
 	_ = k.ahead(ctx, second)

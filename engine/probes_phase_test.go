@@ -11,24 +11,29 @@ import (
 )
 
 func TestARunDoesNotInheritTheProbesOfItsPlan(t *testing.T) {
-	var listedForRun atomic.Bool
+	var running, askedAsPlan atomic.Bool
 	m := module.Define(module.Spec{Name: "phased", Summary: "a key"}, module.Funcs[kv, kvOut]{
 		Probes: func(t module.Target, a kv) []module.Probe {
-			if !t.Block().Planning {
-				listedForRun.Store(true)
+			if running.Load() && t.Block().Planning {
+				askedAsPlan.Store(true)
 			}
 			return a.probes(t.Host().Name)
 		},
 		Plan: func(ctx context.Context, t module.Target, a kv) ([]module.Change, error) {
+			if module.Performing(t) {
+				running.Store(true)
+			}
 			return a.plan(ctx, t, t.Host().Name)
 		},
 	})
+	unreferenced := func(t *engine.Task) { t.Module, t.Unreferenced = m, true }
 	w := newWorld("a")
 	block := &engine.Rolling{Name: "nodes", Over: hostList("a"), Steps: []engine.Step{
-		task("first", kv{Key: "x", Value: "1"}),
-		task("second", kv{Key: "y", Value: "1"}, func(t *engine.Task) { t.Module = m }),
+		task("first", kv{Key: "x", Value: "1"}, unreferenced),
+		task("second", kv{Key: "y", Value: "1"}, unreferenced),
 	}}
 	_, err := w.engine(t).apply(t, w.runbook(block))
 	require.NoError(t, err)
-	require.True(t, listedForRun.Load())
+	require.True(t, running.Load())
+	require.False(t, askedAsPlan.Load())
 }
