@@ -296,6 +296,7 @@ func (s *goSource) formatted(args []ast.Expr, unknown func(ast.Expr)) string {
 var notAdvice = []struct{ pkg, typ, field string }{
 	{"engine/module", "Refusal", "Gate"},
 	{"engine/module", "Refusal", "Saw"},
+	{"engine/module", "Refusal", "Want"},
 	{"engine/module", "Reading", "Gate"},
 	{"engine/module", "Reading", "Saw"},
 	{"engine/module", "Reading", "Override"},
