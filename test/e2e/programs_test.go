@@ -6,8 +6,10 @@ import (
 	"encoding/json"
 	"flag"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/pxrun/pxrun/test/internal/generator"
@@ -49,19 +51,44 @@ const (
 // and the action logs of all hosts.
 func TestGeneratedProgramsAgreeWithAnsible(t *testing.T) {
 	t.Parallel()
-	hosts := newHosts(t, generator.Hosts...)
-	ansible := newAnsible(t, hosts)
 	counts, played := map[string]int{}, generator.Played{}
-	for _, seed := range chosenSeeds() {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			counts[compareWithAnsible(t, ansible, hostsOf(t, hosts), generator.Draw(seed), played)]++
+	var mu sync.Mutex
+	var workers sync.WaitGroup
+	defer workers.Wait()
+	const mostWorkers = 3
+	for seeds := range slices.Chunk(chosenSeeds(), max(len(usualSeeds), int(*programCount)/mostWorkers+1)) {
+		hosts := newProgramHosts(t)
+		ansible := newAnsible(t, hosts)
+		workers.Go(func() {
+			for _, seed := range seeds {
+				t.Run(fmt.Sprint(seed), func(t *testing.T) {
+					own := generator.Played{}
+					ending := compareWithAnsible(t, ansible, hostsOf(t, hosts), generator.Draw(seed), own)
+					t.Logf("seed %d plays %q", seed, slices.Sorted(maps.Keys(own)))
+					mu.Lock()
+					defer mu.Unlock()
+					counts[ending]++
+					maps.Copy(played, own)
+				})
+			}
 		})
 	}
+	workers.Wait()
 	t.Log(counts)
 	require.LessOrEqual(t, counts[knownFailure]+counts[contradiction], 2+int(*programCount)/8, "too few programs have run")
 	if *programCount == 0 {
 		require.Empty(t, played.Missing())
 	}
+}
+
+func newProgramHosts(t *testing.T) []*host {
+	t.Helper()
+	hosts := newHosts(t, generator.Hosts...)
+	for _, h := range hosts {
+		h.sh("rm -rf /etc/apt/sources.list.d/*; : >/etc/apt/sources.list; : >/var/lib/dpkg/status") // so that apt starts quickly
+		h.publish("Package: " + generator.PackageName + "\nVersion: 1.0")
+	}
+	return hosts
 }
 
 // hostsOf gives the hosts to a subtest, so that their errors end that test.
@@ -93,7 +120,7 @@ func compareWithAnsible(t *testing.T, ansible *admin, hosts []*host, p *generato
 
 	if !began && run.exit != 0 {
 		require.Equal(t, before, after, "a refused plan changes nothing")
-		require.NotEmpty(t, failures)
+		require.NotEmpty(t, failures, run.stdout)
 		return judgeRefusal(t, p, failures, want)
 	}
 	require.Equal(t, want.States, after)

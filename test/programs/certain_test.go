@@ -1,7 +1,6 @@
 package programs_test
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -91,7 +90,7 @@ func (tr trial) checkCertainChanges(tp engine.TaskPlan, run taskRun, hasFailed b
 
 // covers reports whether a change belongs to the host and item of a plan.
 func covers(task *generator.Task, h engine.HostPlan, c module.Change) bool {
-	sameHost := task.Once || c.Host == cmp.Or(task.Delegate, h.Host)
+	sameHost := task.Once || c.Host == task.RunsOn(h.Host)
 	return sameHost && (h.Item == "" || strings.HasSuffix(c.ID, "["+h.Item+"]"))
 }
 

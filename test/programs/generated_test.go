@@ -117,6 +117,9 @@ func newTrial(t *testing.T, p *generator.Program) trial {
 	for path, content := range generator.Sources {
 		tr.write(path, content)
 	}
+	for _, host := range generator.Hosts { // the lab's form of a package file
+		tr.shell(host, fmt.Sprintf(`mkdir -p /srv/apt; printf '!<arch>\n%s 1.0\n' >%s`, generator.PackageName, generator.PackageFile))
+	}
 	tr.reset()
 	_, _ = fmt.Fprintf(&tr.log, "%s%v\n", p.Runbook(), tr.inspect())
 	return tr

@@ -94,7 +94,7 @@ func (d *drawer) drawBlock() {
 	switch {
 	case d.block != "" && d.chance(35):
 		d.block = ""
-	case d.block == "" && d.chance(9):
+	case d.block == "" && (d.chance(9) || d.extra(6)):
 		d.block = fmt.Sprint("roll", len(d.Tasks)+1)
 	}
 }
@@ -113,6 +113,9 @@ func (d *drawer) newTask() *Task {
 	if d.chance(11) {
 		t.Delegate = pick(d, Hosts)
 	}
+	if !t.Once && d.extra(6) {
+		t.Delegate = toPeer
+	}
 	return t
 }
 
@@ -127,7 +130,7 @@ func (d *drawer) drawTask() {
 	switch {
 	case isRead:
 		d.drawRead(t)
-	case d.extra(42):
+	case d.extra(50):
 		d.drawExtra(t)
 	case n < 37:
 		d.drawFile(t)

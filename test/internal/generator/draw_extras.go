@@ -4,6 +4,7 @@ package generator
 func (d *drawer) drawExtra(t *Task) {
 	pick(d, []func(*Task){
 		d.drawJudgedCommand, d.drawJudgedCommand, d.drawDebug, d.drawAccount, d.drawInsertion, d.drawReplacement, d.drawTree, d.drawTree,
+		d.drawCopy, d.drawOwnership, d.drawCommandAsUser, d.drawPackage,
 	})(t)
 }
 
@@ -46,6 +47,7 @@ func (d *drawer) drawAccount(t *Task) {
 		uid:        901 + d.IntN(2),
 		home:       pick(d, homes),
 		createHome: d.chance(60),
+		appends:    d.chance(60),
 		groups:     pick(d, [][]string{{"adm"}, {"adm", "users"}, {"users"}}),
 	}
 }
@@ -55,6 +57,9 @@ func (d *drawer) drawInsertion(t *Task) {
 	t.Create = true
 	t.InsertAfter = pick(d, []string{"^(red|green)", "^blue", "^[a-z]+$"})
 	t.Text = both("after-%s", d.word(t))
+	if d.chance(35) {
+		t.Text = inText(fileCount)
+	}
 	if d.chance(25) {
 		t.Match = "^key="
 		t.Text = both("key=%s", pick(d, words))
@@ -91,3 +96,35 @@ func (d *drawer) drawTree(t *Task) {
 	t.Mode = pick(d, []string{"", "0600"})
 	d.folderMade = d.folderMade || d.reachesEveryHost(t)
 }
+
+// drawCopy draws a copy on the host, which fails if its source is missing. Without a mode, the tools differ on private sources.
+func (d *drawer) drawCopy(t *Task) {
+	t.Kind = Copy
+	t.MayFail = true
+	t.Text = both(root + pick(d, files))
+	t.Mode = pick(d, fileModes)
+	d.declare(t)
+	if d.chance(85) {
+		fill := d.helperFor(t, "fill", Content)
+		fill.Path = t.Text
+		fill.Text = both("default\n")
+		fill.keeps = true
+		d.Tasks = append(d.Tasks, fill)
+	}
+}
+
+func (d *drawer) drawOwnership(t *Task) {
+	t.Kind = Directory
+	t.Path = both(folder)
+	t.owner = pick(d, []string{"daemon", "nobody"})
+	t.Mode = pick(d, append([]string{"0750"}, symbolicModes...))
+	d.folderMade = d.folderMade || d.reachesEveryHost(t)
+}
+
+func (d *drawer) drawCommandAsUser(t *Task) {
+	t.Kind = Command
+	t.user = pick(d, []string{"daemon", "nobody"})
+	t.Text = both("%s; test $(id -un) = %s || exit 9; %s; id -un >&2", logAction(t, d.word(t)), t.user, d.probe())
+}
+
+func (d *drawer) drawPackage(t *Task) { t.Kind = Package }

@@ -10,6 +10,14 @@ const maxDepth = 3
 
 // drawStep adds a task or a group.
 func (d *drawer) drawStep() {
+	if d.block != "" && len(d.places) == 0 && d.extra(14) {
+		d.drawCallInHook()
+		return
+	}
+	if len(d.places) < maxDepth && d.extra(3) {
+		d.drawCallInLoop()
+		return
+	}
 	if len(d.places) < maxDepth && len(d.Tasks) < 10 && d.extra(27) {
 		d.drawGroup()
 		return
@@ -32,7 +40,13 @@ func (d *drawer) drawGroup() {
 			d.drawStep()
 		}
 	}
+	if g.isRunbook() {
+		d.drawOutput(g)
+	}
 	d.places = outer
+	if g.output.isSet() {
+		d.addLogCommand(both("got-%s", inText(Expr{"task." + g.name + ".answer", g.output.Jinja})))
+	}
 	if g.isRunbook() {
 		d.drawRunbookHandler(g)
 	}
@@ -61,7 +75,7 @@ func (d *drawer) newGroup() *group {
 	if d.chance(60) {
 		g.tags = d.drawTags()
 	}
-	if d.block != "" || d.chance(70) {
+	if d.chance(60) {
 		g.parts = pick(d, [][]part{{body}, {body, rescue}, {body, rescue}, {body, always}, {body, rescue, always}})
 		return g
 	}
@@ -86,7 +100,9 @@ func (d *drawer) hostsFor(t *Task) []string {
 // drawRunbookHandler adds a command that runs where a used runbook has changed or failed, if each host has its own answer.
 func (d *drawer) drawRunbookHandler(g *group) {
 	tasks, status := d.tasksIn(g, body), "changed"
-	undefined := func(t *Task) bool { return t.Once || (t.MayFail && t.Loop.isSet()) }
+	undefined := func(t *Task) bool {
+		return t.Once || (t.MayFail && t.Loop.isSet()) || runbookOf(t.places).loop.isSet() // the playbook keeps only the last item's result
+	}
 	if g.hosts != nil || slices.ContainsFunc(tasks, undefined) {
 		return
 	}
@@ -119,14 +135,19 @@ func (d *drawer) newLocal(value Expr) Expr {
 func (d *drawer) drawOwnFiles(t *Task) Expr {
 	names := ownFiles
 	if d.chance(50) {
-		read := d.helperFor(t, "list", Read)
-		read.Text = both("ls %s | grep -x '[abc]' || true", root)
-		read.lists = true
-		d.Tasks = append(d.Tasks, read)
-		names = stdoutLines(read)
+		names = d.addListing(t)
 	}
 	if d.chance(40) {
 		return d.newLocal(inText(names))
 	}
 	return names
+}
+
+// addListing adds a read before a task, and returns the names of the files that it finds.
+func (d *drawer) addListing(t *Task) Expr {
+	read := d.helperFor(t, "list", Read)
+	read.Text = both("ls %s | grep -x '[abc]' || true", root)
+	read.lists = true
+	d.Tasks = append(d.Tasks, read)
+	return stdoutLines(read)
 }

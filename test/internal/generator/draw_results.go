@@ -1,6 +1,10 @@
 package generator
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+	"strings"
+)
 
 // runsEverywhere reports whether a task gives a result to every host that gets to the next task.
 func (d *drawer) runsEverywhere(t *Task) bool {
@@ -48,6 +52,10 @@ func (d *drawer) word(user *Task) Expr {
 	if d.extra(20) {
 		return inText(d.newLocal(both("%s-%s", inText(self), d.word(user))))
 	}
+	if d.extra(8) {
+		d.factsOf = cmp.Or(d.factsOf, pick(d, Hosts))
+		return inText(spell("host.%s.facts.hostname", "hostvars.%s.ansible_hostname", d.factsOf))
+	}
 	if runbook := runbookOf(d.places); runbook != nil && d.chance(60) {
 		return inText(argumentOf(runbook))
 	}
@@ -80,6 +88,9 @@ func (d *drawer) output(user *Task) Expr {
 	source := d.printer()
 	if source == nil {
 		return Expr{}
+	}
+	if strings.HasSuffix(source.Text.HCL, ">&2") && d.chance(60) {
+		return spell("task.%s.stderr", "(%s.stderr | trim)", source.Name)
 	}
 	if d.hasRunOnAllHosts(source) && d.chance(25) {
 		return stdoutOn(source, pick(d, Hosts))

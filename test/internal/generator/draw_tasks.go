@@ -61,7 +61,11 @@ func (d *drawer) drawFile(t *Task) {
 	if t.Kind == Touch || (t.Kind == Content && d.chance(30)) {
 		t.Mode = pick(d, fileModes)
 	}
+	if t.Mode != "" && d.extra(35) {
+		t.Mode = pick(d, symbolicModes)
+	}
 	if t.Kind == Content {
+		t.keeps = d.extra(40)
 		t.Text = both("%s\n", d.sharedWord(t))
 	}
 	if (d.folderMade && d.chance(50)) || d.chance(1) {
@@ -99,6 +103,8 @@ func (d *drawer) drawLine(t *Task) {
 	case n < 7:
 		t.loopOver(words[d.IntN(2):][:2])
 		t.Text = inText(item)
+	case d.extra(40):
+		t.Text = inText(fileCount)
 	default:
 		t.Text = d.word(t)
 	}
@@ -139,7 +145,7 @@ func (d *drawer) drawCommand(t *Task) {
 	if t.Loop.isSet() {
 		word = both("%s-%s", word, inText(item))
 	}
-	t.Text = both("%s; %s; %s", logAction(t, word), effect, d.probe())
+	t.Text = both("%s; %s; %s", logAction(t, word), effect, d.probeWithStderr())
 	if !t.isConditional() && d.selects(t) {
 		clear(d.declared)
 	}
@@ -201,6 +207,14 @@ func (d *drawer) probe() Expr {
 	}), root+pick(d, files))
 }
 
+// probeWithStderr is a probe that may print a second word on standard error.
+func (d *drawer) probeWithStderr() Expr {
+	if d.extra(60) {
+		return both("%s; echo err-$(%s) >&2", d.probe(), d.probe())
+	}
+	return d.probe()
+}
+
 // test is shell text that exits with 0 or 1.
 func (d *drawer) test() Expr {
 	path := root + pick(d, files)
@@ -222,7 +236,7 @@ func (d *drawer) drawRead(t *Task) {
 		t.MayFail = true
 		t.Text = both("wc -l <%s", root+pick(d, files))
 	default:
-		t.Text = d.probe()
+		t.Text = d.probeWithStderr()
 	}
 }
 

@@ -12,6 +12,8 @@ var (
 	self      = Expr{"self.name", "inventory_hostname"}
 	item      = Expr{"each.value", "item"}
 	itemIndex = Expr{"each.key", "index"}
+	peer      = Expr{"self.vars.peer", "peers[inventory_hostname]"}
+	fileCount = spell("length(%s)", "%s | length", ownFiles)
 	ownFiles  = Expr{"self.vars.files", "files[inventory_hostname]"}
 )
 

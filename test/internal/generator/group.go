@@ -11,6 +11,9 @@ type group struct {
 	parts []part
 	// argument is the text that a used runbook is given. A block has none.
 	argument Expr
+	// loop has the items of a call, output is what the runbook returns, and hook is the position of a call in a hook.
+	loop, output Expr
+	hook         string
 	// onFailure is that of all tasks in a block with rescue or always, except those that ignore their failure.
 	onFailure string
 }
@@ -45,7 +48,9 @@ func (g *group) isRunbook() bool { return g.argument.isSet() }
 func (g *group) catches() bool { return len(g.parts) > 1 }
 
 // maySkip reports whether a host can get past a group without running all of its tasks.
-func (g *group) maySkip() bool { return g.when.isSet() || g.hosts != nil || g.catches() }
+func (g *group) maySkip() bool {
+	return g.when.isSet() || g.hosts != nil || g.catches() || g.loop.isSet()
+}
 
 // runbookOf is the innermost used runbook, or nil.
 func runbookOf(places []place) *group {

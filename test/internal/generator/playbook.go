@@ -14,7 +14,13 @@ const guardExit = 77
 // Playbook is the program in Ansible's YAML. A rolling block is a play of its own.
 func (p *Program) Playbook() (string, error) {
 	var plays []mapping
-	vars := mapping{"files": filesOf}
+	vars := mapping{"files": filesOf, "peers": peerOf}
+	if p.factsOf != "" {
+		plays = append(plays, mapping{"hosts": "all", "gather_facts": false, "tasks": []mapping{{
+			"setup": mapping{"gather_subset": "!all,!min,platform"}, "tags": "always",
+			"delegate_to": p.factsOf, "delegate_facts": true, "run_once": true,
+		}}})
+	}
 	for _, l := range p.locals {
 		vars[l.name] = l.value.Jinja
 	}
@@ -38,6 +44,8 @@ func (p *Program) yamlSteps(tasks []*Task, depth int) []mapping {
 			task := s.task.action()
 			s.task.addKeywords(task)
 			all = append(all, task)
+		case s.group.loop.isSet():
+			all = append(all, p.yamlLoop(s.group, depth+1)...)
 		case s.group == catcherOf(p.tasksIn(s.group, body)[0].places):
 			all = append(all, failAfter(s.group, p.yamlGroup(s.group, depth+1))...)
 		default:
@@ -68,6 +76,17 @@ func (p *Program) yamlGroup(g *group, depth int) mapping {
 	return block
 }
 
+// yamlLoop repeats a call for each possible item, because a block cannot have a loop.
+func (p *Program) yamlLoop(g *group, depth int) (blocks []mapping) {
+	for i := range files {
+		block := p.yamlGroup(g, depth)
+		block["when"] = fmt.Sprintf("%s | length > %d", g.loop.Jinja, i)
+		block["vars"] = mapping{argumentName(g): fmt.Sprintf("{{ (%s)[%d] }}", g.loop.Jinja, i)}
+		blocks = append(blocks, block)
+	}
+	return blocks
+}
+
 // failAfter applies on_failure when all hosts have ended a block. Within the block, any_errors_fatal would fail them all.
 func failAfter(g *group, block mapping) []mapping {
 	failed, tags := g.name+"_failed", []string{"always"}
@@ -82,7 +101,7 @@ func (t *Task) action() mapping {
 	path, text := t.Path.Jinja, t.Text.Jinja
 	switch t.Kind {
 	case Content, Tree:
-		args := mapping{"dest": path, "content": text}
+		args := mapping{"dest": path, "content": text, "force": !t.keeps}
 		if t.Kind == Tree {
 			args = mapping{"dest": path + "/", "src": text + "/"}
 		}
@@ -90,11 +109,18 @@ func (t *Task) action() mapping {
 			args["mode"] = t.Mode
 		}
 		return mapping{"copy": args}
+	case Copy:
+		return mapping{"copy": mapping{"dest": path, "src": text, "remote_src": true, "mode": t.Mode}}
+	case Package:
+		return mapping{"apt": mapping{"deb": PackageFile}}
 	case Touch:
 		return mapping{"file": mapping{
 			"path": path, "state": "touch", "mode": t.Mode, "access_time": "preserve", "modification_time": "preserve",
 		}}
 	case Directory:
+		if t.owner != "" {
+			return mapping{"file": mapping{"path": path, "state": "directory", "mode": t.Mode, "owner": t.owner, "recurse": true}}
+		}
 		return mapping{"file": mapping{"path": path, "state": "directory", "mode": t.Mode}}
 	case Absent:
 		if t.RemovesFolder() { // the file module would remove its entries too
@@ -116,7 +142,7 @@ func (t *Task) action() mapping {
 		return mapping{"file": mapping{"path": path, "state": "absent"}}
 	case Account:
 		return mapping{"user": mapping{
-			"name": accountName, "system": true, "shell": accountShell,
+			"name": accountName, "system": true, "shell": accountShell, "append": t.account.appends,
 			"uid": t.account.uid, "home": t.account.home, "create_home": t.account.createHome, "groups": t.account.groups,
 		}}
 	case Debug:
@@ -181,11 +207,15 @@ func (t *Task) addKeywords(task mapping) {
 	if t.Tags != nil {
 		task["tags"] = t.Tags
 	}
+	if t.user != "" {
+		task["become"] = true
+		task["become_user"] = t.user
+	}
 	if t.Once {
 		task["run_once"] = true
 	}
 	if t.Delegate != "" {
-		task["delegate_to"] = t.Delegate
+		task["delegate_to"] = t.delegate().Jinja
 		task["throttle"] = 1
 	}
 	switch t.OnFailure {

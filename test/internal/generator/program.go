@@ -3,6 +3,7 @@
 package generator
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 )
@@ -19,6 +20,8 @@ type Program struct {
 
 	groups []*group
 	locals []local
+	// factsOf is the host whose facts the other hosts read, if there is one.
+	factsOf string
 }
 
 // Kind is what a task does.
@@ -40,6 +43,8 @@ const (
 	NoTree                // Path does not exist, whatever it contained
 	Account               // the system account exists
 	Debug                 // Text is printed
+	Copy                  // Path has the content of the host's file Text, and Mode
+	Package               // the package in PackageFile is installed
 )
 
 // Module is the name of pxrun's module for the kind.
@@ -47,6 +52,8 @@ func (k Kind) Module() string {
 	switch k {
 	case Account:
 		return "account"
+	case Package:
+		return "package"
 	case Debug:
 		return "debug"
 	case Line, NoLine, Replace:
@@ -76,6 +83,7 @@ type account struct {
 	uid        int
 	home       string
 	createHome bool
+	appends    bool
 	groups     []string
 }
 
@@ -87,6 +95,10 @@ type Task struct {
 	Mode, Match string
 	InsertAfter string
 	account     account
+	// keeps leaves an existing file as it is.
+	keeps bool
+	// owner makes a Directory recursive. user runs a Command.
+	owner, user string
 	// Script makes a Command use the script module.
 	Script                  bool
 	FailedWhen, ChangedWhen Expr
@@ -119,6 +131,24 @@ type Task struct {
 	LeavesGuardOpen bool
 }
 
+// toPeer is the Delegate of a task that each host delegates to a different host.
+const toPeer = "peer"
+
+// RunsOn is the host that does a task's work for a host.
+func (t *Task) RunsOn(host string) string {
+	if t.Delegate == toPeer {
+		return peerOf[host]
+	}
+	return cmp.Or(t.Delegate, host)
+}
+
+func (t *Task) delegate() Expr {
+	if t.Delegate == toPeer {
+		return inText(peer)
+	}
+	return both(t.Delegate)
+}
+
 // Flags are the command-line flags of the selection. pxrun and ansible-playbook spell them alike.
 func (p *Program) Flags() []string {
 	var flags []string
@@ -146,7 +176,7 @@ func (p *Program) Task(step string) *Task {
 func (p *Program) BuildsOn(t, source *Task) bool {
 	expressions := t.When.HCL + t.Loop.HCL + t.Text.HCL + t.GuardArg.HCL
 	for _, in := range t.places {
-		expressions += in.when.HCL
+		expressions += in.when.HCL + in.loop.HCL
 	}
 	expressions = p.withDefinitions(expressions)
 	mentions := func(name string) bool { return strings.Contains(expressions, "task."+name+".") }

@@ -10,7 +10,8 @@ import (
 func (p *Program) Runbook() string {
 	var file, site attributes
 	for _, host := range Hosts {
-		file.block(`group "only_`+host+`"`, attributes{"hosts = [host." + host + "]", "vars = { files = " + list(filesOf[host]) + " }"})
+		vars := fmt.Sprintf("vars = { files = %s, peer = %q }", list(filesOf[host]), peerOf[host])
+		file.block(`group "only_`+host+`"`, attributes{"hosts = [host." + host + "]", vars})
 	}
 	site.list("hosts", Hosts)
 	site.block("locals", p.localsOf(nil))
@@ -32,6 +33,10 @@ func (p *Program) hclSteps(tasks []*Task, depth int, file *attributes) attribute
 	for _, s := range stepsOf(tasks, depth) {
 		if t := s.task; t != nil {
 			a.block(fmt.Sprintf("task %q %q", t.module(), t.Name), append(t.arguments(), t.settings()...))
+		} else if s.group.hook != "" {
+			var call attributes
+			call.block(p.hclGroup(s.group, depth+1, file))
+			file.block(fmt.Sprintf(`hook "site" %q`, s.group.hook), call)
 		} else {
 			a.block(p.hclGroup(s.group, depth+1, file))
 		}
@@ -41,12 +46,16 @@ func (p *Program) hclSteps(tasks []*Task, depth int, file *attributes) attribute
 
 func (p *Program) hclGroup(g *group, depth int, file *attributes) (header string, a attributes) {
 	a.set("when", g.when.HCL)
+	a.set("for_each", g.loop.HCL)
 	a.list("hosts", g.hosts)
 	a.list("tags", g.tags)
 	steps := p.hclSteps(p.tasksIn(g, body), depth, file)
 	if g.isRunbook() {
 		runbook := attributes{fmt.Sprintf("argument %q { type = string }", argumentName(g))}
 		runbook.block("locals", p.localsOf(g))
+		if g.output.isSet() {
+			steps.block(`output "answer"`, attributes{"value = " + g.output.HCL})
+		}
 		file.block(fmt.Sprintf(`runbook "role_%s"`, g.name), append(runbook, steps...))
 		a.text(argumentName(g), g.argument.HCL)
 		return fmt.Sprintf(`task "role_%[1]s" %[1]q`, g.name), a
@@ -117,6 +126,11 @@ func (t *Task) arguments() attributes {
 	switch t.Kind {
 	case Content, Touch:
 		a.text("content", t.Text.HCL)
+	case Copy:
+		a.text("remote_source", t.Text.HCL)
+	case Package:
+		a.text("deb", PackageFile)
+		a.set("update_cache", "false")
 	case Directory:
 		a.text("state", "directory")
 	case Absent:
@@ -133,7 +147,7 @@ func (t *Task) arguments() attributes {
 		a.set("match", strconv.Quote(t.Match))
 		a.set("replace", strconv.Quote(t.Text.HCL))
 	case Tree:
-		a.text("source", t.Text.HCL)
+		a.text("source", t.Text.HCL+"/")
 	case NoTree:
 		a.text("state", "absent")
 		a.set("recursive", "true")
@@ -144,6 +158,7 @@ func (t *Task) arguments() attributes {
 		a.text("home", t.account.home)
 		a.set("create_home", fmt.Sprint(t.account.createHome))
 		a.list("groups", t.account.groups)
+		a.set("append", fmt.Sprint(t.account.appends))
 		a.text("shell", accountShell)
 	case Debug:
 		a.text("value", t.Text.HCL)
@@ -163,6 +178,14 @@ func (t *Task) arguments() attributes {
 		a.set("that", "["+t.Text.HCL+"]")
 	}
 	a.text("mode", t.Mode)
+	a.text("user", t.user)
+	if t.keeps {
+		a.set("overwrite", "false")
+	}
+	if t.owner != "" {
+		a.text("owner", t.owner)
+		a.set("recursive", "true")
+	}
 	if t.Tests {
 		a.set("ok_exit", "[0, 1]")
 	}
@@ -173,7 +196,7 @@ func (t *Task) settings() attributes {
 	var a attributes
 	a.set("for_each", t.Loop.HCL)
 	a.set("when", t.When.HCL)
-	a.text("delegate_to", t.Delegate)
+	a.text("delegate_to", t.delegate().HCL)
 	a.list("hosts", t.Hosts)
 	a.list("tags", t.Tags)
 	if t.Once {

@@ -22,17 +22,25 @@ const (
 	accountShell = "/usr/sbin/nologin"
 )
 
+// The package that a program may install. Each host needs its file.
+const (
+	PackageName = "program-tool"
+	PackageFile = "/srv/apt/" + PackageName + "_1.0_all.deb"
+)
+
 // Sources are the files that have to be beside the runbook and the playbook, by path.
 var Sources = map[string]string{"deep/x": "red\n", "deep/sub/y": "green\n", "flat/x": "blue\n"}
 
 var (
 	homes = []string{"/srv/home1", "/srv/home2"}
 	// filesOf is a variable of each host.
-	filesOf     = map[string][]string{"h1": {"b"}, "h2": {"c", "a"}, "h3": {"a", "b"}}
-	files       = []string{"a", "b", "c"}
-	words       = []string{"red", "green", "blue"}
-	fileModes   = []string{"0644", "0600", "0755"}
-	folderModes = []string{"0755", "0750"}
+	filesOf       = map[string][]string{"h1": {"b"}, "h2": {"c", "a"}, "h3": {"a", "b"}}
+	peerOf        = map[string]string{"h1": "h2", "h2": "h3", "h3": "h1"}
+	symbolicModes = []string{"u+x", "go-r", "g=u,o=", "u=rwX,g=rX,o=", "a+rX"}
+	files         = []string{"a", "b", "c"}
+	words         = []string{"red", "green", "blue"}
+	fileModes     = []string{"0644", "0600", "0755"}
+	folderModes   = []string{"0755", "0750"}
 )
 
 // setup draws a script that replaces whatever an earlier program left on a host, pxrun's own notes included.
@@ -58,22 +66,26 @@ func (d *drawer) setup() string {
 	if d.extra(25) {
 		lines = append(lines, fmt.Sprintf("useradd -r -u 901 -M -d %s -s /bin/sh -G adm %s", homes[0], accountName))
 	}
+	if !d.basic {
+		lines = append(lines, "chmod 666 "+actionLog, fmt.Sprintf("if dpkg-query -W %[1]s; then apt-get -y purge %[1]s; fi", PackageName))
+	}
 	return strings.Join(lines, "\n")
 }
 
 // Inspect is a shell script that prints the state of a host, for ParseState.
 const Inspect = `for p in $(find ` + root + ` -mindepth 1 | sort); do
-  stat -c '%n %a %F' "$p"
+  stat -c '%n %a %U %F' "$p"
   if [ -f "$p" ]; then sed 's/^/    /' "$p"; fi
 done
 getent passwd ` + accountName + ` && id ` + accountName + `
 stat -c '%n %u %g' /srv/home? 2>/dev/null
+dpkg-query -W ` + PackageName + ` 2>/dev/null
 echo ==
 cat ` + actionLog
 
 // State is what a program can change on a host.
 type State struct {
-	// Files lists each path with its mode, type and content, and then the system account.
+	// Files lists each path with its mode, owner, type and content, and then the system account and the package.
 	Files string
 	// Actions are the lines of the action log.
 	Actions []string
