@@ -126,7 +126,11 @@ func compareWithAnsible(t *testing.T, ansible *admin, hosts []*host, p *generato
 	require.Equal(t, want.States, after)
 	require.Equal(t, want.failed(p), run.exit != 0, "whether the run has failed")
 	executed := afterPlanning(run)
-	require.Equal(t, generator.DebugValues(want.Output), generator.DebugValues(executed.stdout))
+	printed := executed.stdout
+	if !began { // with nothing to change, the plan prints the values
+		printed = run.stdout
+	}
+	require.Equal(t, generator.DebugValues(want.Output), generator.DebugValues(printed))
 	for _, e := range only(executed.events(), "host_done") {
 		if task := p.Task(e.Step); task != nil {
 			played.Add(p, task, e.Status)
