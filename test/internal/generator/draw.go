@@ -116,6 +116,9 @@ func (d *drawer) newTask() *Task {
 	if !t.Once && d.extra(6) {
 		t.Delegate = toPeer
 	}
+	if d.block != "" && runbookOf(d.places) != nil { // validate refuses a call that changes another host of its rolling block
+		t.Delegate = ""
+	}
 	return t
 }
 
