@@ -21,8 +21,11 @@ var (
 	programCount = flag.Uint64("programs", 0, "how many generated programs are compared with Ansible, instead of the usual ones")
 )
 
-// usualSeeds draw a few programs that together play each feature. A change of the generator may call for others.
-var usualSeeds = []uint64{26, 34, 39, 63, 64}
+// usualSeeds draw a few programs that together play all but rareFeatures. A change of the generator may call for others.
+var usualSeeds = []uint64{1011, 1014, 1016, 1027, 1048}
+
+// rareFeatures need more programs than the usual ones. The lab plays them in test/programs.
+var rareFeatures = []string{"call in a hook", "number as text", "stderr"}
 
 func chosenSeeds() []uint64 {
 	if *programCount == 0 {
@@ -77,7 +80,7 @@ func TestGeneratedProgramsAgreeWithAnsible(t *testing.T) {
 	t.Log(counts)
 	require.LessOrEqual(t, counts[knownFailure]+counts[contradiction], 2+int(*programCount)/8, "too few programs have run")
 	if *programCount == 0 {
-		require.Empty(t, played.Missing())
+		require.Equal(t, rareFeatures, played.Missing())
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -134,7 +135,14 @@ func (tr trial) reset() {
 func (tr trial) inspect() map[string]generator.State {
 	states := map[string]generator.State{}
 	for _, host := range generator.Hosts {
-		states[host] = generator.ParseState(tr.shell(host, generator.Inspect))
+		state := generator.ParseState(tr.shell(host, generator.Inspect))
+		seen := map[string]bool{}
+		state.Actions = slices.DeleteFunc(state.Actions, func(line string) bool { // a resume runs the hooks of an unfinished host again
+			isRepeat := seen[line]
+			seen[line] = true
+			return isRepeat && tr.Task(strings.Fields(line)[0]).InHook()
+		})
+		states[host] = state
 	}
 	return states
 }

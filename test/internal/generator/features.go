@@ -54,7 +54,7 @@ func (p *Program) features(t *Task, status string) map[string]bool {
 		"replace":                 changed && t.Kind == Replace,
 		"copy of a tree":          changed && t.Kind == Tree,
 		"call in a rolling block": t.Block != "" && within(func(in place) bool { return in.isRunbook() && in.hook == "" }),
-		"call in a hook":          within(func(in place) bool { return in.hook != "" }),
+		"call in a hook":          t.InHook(),
 		"call in a loop":          within(func(in place) bool { return in.loop.isSet() }),
 		"output of a runbook":     strings.Contains(text, ".answer"),
 		"stderr":                  strings.Contains(text, ".stderr"),

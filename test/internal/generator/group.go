@@ -78,6 +78,11 @@ func (t *Task) Catcher() string {
 	return ""
 }
 
+// InHook reports whether a hook calls the task's runbook.
+func (t *Task) InHook() bool {
+	return slices.ContainsFunc(t.places, func(in place) bool { return in.hook != "" })
+}
+
 func (t *Task) isConditional() bool {
 	return t.When.isSet() || slices.ContainsFunc(t.places, place.maySkip)
 }
