@@ -19,11 +19,11 @@ func (e *advisedError) Error() string { return e.text }
 // Unwrap gives the cause.
 func (e *advisedError) Unwrap() error { return e.cause }
 
-// nextStep is the line of an error that says how to go on.
-var nextStep = lazy.Compile(`(?m)^ +next: .*`)
+// nextStepLine is the line of an error that says how to go on.
+var nextStepLine = lazy.Compile(`(?m)^ +next: .*`)
 
-// advise rewrites the next step of an error, and the fixes and overrides of its refusals, once.
-func (n *node) advise(err error) error {
+// rewriteAdvice rewrites the next step of an error, and the fixes and overrides of its refusals, once.
+func (n *node) rewriteAdvice(err error) error {
 	all := refusals(err)
 	for _, r := range all {
 		if r.Choices == nil && n.task.Choices != nil {
@@ -51,7 +51,7 @@ func (n *node) advise(err error) error {
 			pairs = append(pairs, before, after)
 		}
 	}
-	for _, line := range nextStep.FindAllString(text, -1) {
+	for _, line := range nextStepLine.FindAllString(text, -1) {
 		if after := n.task.Advise(line); after != line {
 			pairs = append(pairs, line, after)
 		}
@@ -62,8 +62,8 @@ func (n *node) advise(err error) error {
 	return &advisedError{strings.NewReplacer(pairs...).Replace(text), err}
 }
 
-// adviseTables rewrites the columns "fix" and "override" in place, so that a table gives the same advice as its refusals.
-func (n *node) adviseTables(s *module.Showing) {
+// rewriteTableAdvice rewrites the columns "fix" and "override" in place, so that a table gives the same advice as its refusals.
+func (n *node) rewriteTableAdvice(s *module.Showing) {
 	if s == nil || n.task.Advise == nil {
 		return
 	}

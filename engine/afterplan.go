@@ -30,8 +30,8 @@ func (t *target) AfterPlan(check func(context.Context) error) bool {
 	return true
 }
 
-// checkLate runs the late checks of the tasks that have changes, and fails the plans of those that do not pass.
-func (p *planner) checkLate(ctx context.Context) {
+// runLateChecks runs the late checks of the tasks that have changes, and fails the plans of those that do not pass.
+func (p *planner) runLateChecks(ctx context.Context) {
 	if len(p.late.all) == 0 {
 		return
 	}

@@ -68,10 +68,10 @@ func (r *run) verdict(ctx context.Context, s event.Summary, err error) (event.St
 	for _, step := range s.Steps {
 		status = worse(status, step.Status)
 	}
-	if blocked, ok := errors.AsType[*BlockedError](err); ok && !r.e.handingOver() {
+	if blocked, ok := errors.AsType[*BlockedError](err); ok && !r.e.isHandingOver() {
 		return blocked.Status, err
 	}
-	if r.interrupts() > 0 || ctx.Err() != nil || r.e.handingOver() && err != nil {
+	if r.interrupts() > 0 || ctx.Err() != nil || r.e.isHandingOver() && err != nil {
 		return event.Cancelled, &RunError{Status: event.Cancelled, Reason: "the run was interrupted"}
 	}
 	if ended, ok := errors.AsType[*RunError](err); ok && ended.postponed && !isFailure(status) {
@@ -80,7 +80,7 @@ func (r *run) verdict(ctx context.Context, s event.Summary, err error) (event.St
 	if err != nil {
 		return worse(status, statusOf(err)), err
 	}
-	if ended := r.incomplete(); ended != nil {
+	if ended := r.setbackError(); ended != nil {
 		return worse(status, ended.Status), ended
 	}
 	if severity[status] > severity[event.Deferred] {
@@ -100,8 +100,8 @@ type run struct {
 	fresh    freshChanges
 	failures blockFailures
 	records  []*record
-	crew     *crew    // may be nil
-	activity sync.Map // watch.Activity by host
+	crew     *workerPool // may be nil
+	activity sync.Map    // watch.Activity by host
 	*stopper
 	*state
 
@@ -169,12 +169,12 @@ func (r *run) perform(ctx context.Context, p *Plan) error {
 	defer endWatch()
 
 	r.e.tellUnknown(ctx)
-	if p.Empty() && len(r.undos.ofScripts()) == 0 {
+	if p.Empty() && len(r.undos.pendingScriptUndos()) == 0 {
 		r.nothing(ctx, p)
 		r.printPlannedValues(ctx, p)
 		r.clearFollowUpNotes(work)
 		r.recovery.readReport(work)
-		if err := r.endUnfinished(ctx, work); err != nil {
+		if err := r.endUnfinishedWatches(ctx, work); err != nil {
 			return err
 		}
 		return r.yield(ctx, work)
@@ -199,15 +199,15 @@ func (r *run) perform(ctx context.Context, p *Plan) error {
 			return err
 		}
 	}
-	r.crew = newCrew()
-	defer r.crew.dismiss()
+	r.crew = newWorkerPool()
+	defer r.crew.stopWorkers()
 	r.steps(work, r.b.rb.Steps, nil)
 	if errors.Is(r.stopped(), ErrInterrupted) && r.interrupts() == 1 {
 		r.undos.revertSafeChanges(work)
 	}
 	r.undos.resolveRunbookUndos(work)
 	r.reportEarlyEnd(work)
-	r.reviewFindings(work)
+	r.recheckFindings(work)
 	r.clearFollowUpNotes(work)
 	r.rollback.performSteps(work)
 	r.recovery.readReport(work)
@@ -329,15 +329,15 @@ func (r *run) step(ctx context.Context, s Step, only []string) bool {
 		goesOn := wait.All(s.Steps, len(s.Steps), func(child Step) bool { return r.step(ctx, child, only) })
 		return !slices.Contains(goesOn, false)
 	case *Rolling:
-		if r.b.passesOver(s) {
+		if r.b.skipsRollingBlock(s) {
 			return r.steps(ctx, slices.Concat(s.Steps, s.Between), only)
 		}
 		if r.b.keepsGoingPast(s) {
-			return r.rollOrPass(ctx, s, only)
+			return r.rollAndKeepGoing(ctx, s, only)
 		}
 		return r.rolling(ctx, s, only)
 	case *Checkpoint:
-		return r.checkpoint(ctx, s)
+		return r.passCheckpoint(ctx, s)
 	default:
 		return false
 	}

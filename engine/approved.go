@@ -40,7 +40,7 @@ func (a approved) of(step, host, item string) *HostPlan {
 	if h, ok := a[approvedKey{step, host, item}]; ok {
 		return h
 	}
-	if h := a[approvedKey{step, host, ""}]; h != nil && (h.itemsUnknown || h.standsBy) {
+	if h := a[approvedKey{step, host, ""}]; h != nil && (h.itemsUnknown || h.isUnneededRescue) {
 		return h
 	}
 	return a[approvedKey{step: step}]
@@ -54,7 +54,7 @@ func (h *HostPlan) refuse(changes []module.Change) error {
 	if h == nil {
 		h = &HostPlan{}
 	}
-	if h.argumentsUnknown || (h.Deferred != "" && h.Code != reasons.SecondPlan && !h.failsNow) {
+	if h.argumentsUnknown || (h.Deferred != "" && h.Code != reasons.SecondPlan && !h.failureDeferred) {
 		return nil
 	}
 	known := map[string]*module.Change{}
@@ -67,7 +67,7 @@ func (h *HostPlan) refuse(changes []module.Change) error {
 		was, why := known[c.ID], ""
 		switch {
 		case h.showsDeletion() && c.Action == module.Delete:
-		case forecast || h.Condition != "" || h.failsNow:
+		case forecast || h.Condition != "" || h.failureDeferred:
 			why = h.beyondForecast(was, c)
 		case was == nil:
 			why = "this change was not planned"

@@ -8,9 +8,9 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/traits"
 )
 
-// rejectOtherValues fails if the plan showed a general task as certain, and the task now has other arguments, another
+// rejectChangedValues fails if the plan showed a general task as certain, and the task now has other arguments, another
 // script or another content. The error has no argument's value, because a value may be secret.
-func (n *node) rejectOtherValues(hp *HostPlan, args any, changes []module.Change) error {
+func (n *node) rejectChangedValues(hp *HostPlan, args any, changes []module.Change) error {
 	if hp == nil || len(changes) == 0 || !hp.hasCertainValues() {
 		return nil
 	}

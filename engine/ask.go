@@ -14,11 +14,11 @@ import (
 // plan asks the module what it would change.
 func (n *node) plan(ctx context.Context, t *target, asked *call) ([]module.Change, error) {
 	var changes []module.Change
-	err := t.collect(asked, func() error {
+	err := t.collectFindings(asked, func() error {
 		return guard(n.spec.Name, func() error {
 			var err error
 			changes, err = n.task.Module.Plan(ctx, t, asked.args)
-			return n.advise(err)
+			return n.rewriteAdvice(err)
 		})
 	})
 	if err != nil {
@@ -44,7 +44,7 @@ func (n *node) plan(ctx context.Context, t *target, asked *call) ([]module.Chang
 	if t.madeBefore = t.madeBeforeRestart(changes) || t.resumed.covers(changes); t.madeBefore {
 		return nil, nil
 	}
-	if err := t.b.unguarded(n, changes); err != nil {
+	if err := t.b.refuseRiskAfterSetback(n, changes); err != nil {
 		return nil, err
 	}
 	return changes, nil

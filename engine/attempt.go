@@ -28,7 +28,7 @@ func (r *run) attempt(ctx context.Context, n *node, subject string, on []invento
 	defer func() { err = cause(ctx, err) }()
 
 	block := r.blockOf(n.block, on[0].Name)
-	trial := r.dueTrial(n, subject)
+	trial := r.pendingCanaryTest(n, subject)
 	if trial != nil {
 		block.InTrial = true
 	}
@@ -42,20 +42,20 @@ func (r *run) attempt(ctx context.Context, n *node, subject string, on []invento
 		}
 	}()
 	if n.needsHost() {
-		if err := look.await(ctx, on[0]); err != nil {
+		if err := look.connectWhenBooted(ctx, on[0]); err != nil {
 			return err
 		}
 	}
 	c, err := r.evaluate(ctx, n, subject, item)
 	look.key = approvedKey{n.task.Path, subject, cmp.Or(item, &Item{}).Key}
-	look.resumed = r.b.past.resumption(n, c, r.e.scope(r.b, n, r.b.host(subject), item, r.results.view()), &r.fresh)
+	look.resumed = r.b.past.decideResumption(n, c, r.e.scope(r.b, n, r.b.host(subject), item, r.results.view()), &r.fresh)
 	if look.resumed.decision.Action == resume.Ask {
-		return lateDoubt(n, subject)
+		return lateDoubtError(n, subject)
 	}
 	if refusal := r.b.past.checkOverwritten(n, c); refusal != nil {
 		return refusal
 	}
-	act.identity = r.noteCall(o, look, c, item)
+	act.identity = r.recordPerformedCall(o, look, c, item)
 	if f := look.resumed.failure; f != nil {
 		o.result.Outputs = f.outputs()
 		return f
@@ -78,8 +78,8 @@ func (r *run) attempt(ctx context.Context, n *node, subject string, on []invento
 	}
 	r.warm(ctx, n, c, on)
 	changes, err := n.planPastHook(ctx, look, c)
-	if err == nil && len(changes) > 0 && (len(n.task.Checks) > 0 || n.gatesFirst()) {
-		if err := look.passGates(ctx); err != nil {
+	if err == nil && len(changes) > 0 && (len(n.task.Checks) > 0 || n.needsGateCheck()) {
+		if err := look.checkGates(ctx); err != nil {
 			return err
 		}
 		if err := n.pass(ctx, look, c, changes); err != nil {
@@ -97,11 +97,11 @@ func (r *run) attempt(ctx context.Context, n *node, subject string, on []invento
 	if len(before) > 0 {
 		changes = slices.Concat(before, changes)
 	}
-	if err := cmp.Or(n.unapproved(hp, changes), n.rejectOtherValues(hp, c.args, changes)); err != nil {
+	if err := cmp.Or(n.rejectUnapproved(hp, changes), n.rejectChangedValues(hp, c.args, changes)); err != nil {
 		o.notDone = promises(changes)
 		return hp.addVolatileAdvice(err)
 	}
-	if err := r.passWatch(ctx, n, subject, changes); err != nil {
+	if err := r.checkIncidentsBeforeWork(ctx, n, subject, changes); err != nil {
 		o.notDone = promises(changes)
 		return safeguardError{err}
 	}
@@ -239,7 +239,7 @@ func (r *run) change(ctx context.Context, n *node, act *target, c module.Change)
 	} else {
 		r.owe(n, c, true)
 		r.saveCommandOutput(ctx, act)
-		r.hangUp(c)
+		r.disconnectRestartedGuest(c)
 		if c.Action == module.Create && act.asked != nil {
 			r.b.ledger.Creates(act.asked.args)
 		}
@@ -344,7 +344,7 @@ func (r *run) result(ctx context.Context, n *node, look *target, args any, chang
 	}
 	if !footprintOf(args).OutputsOfChange {
 		r.saveOutputs(ctx, n, look.key, args, outputs)
-		r.noteChecksum(n, args, o)
+		r.recordChecksum(n, args, o)
 	}
 	return nil
 }
@@ -359,7 +359,7 @@ func (n *node) strict() bool {
 func (r *run) warm(ctx context.Context, n *node, c *call, on []inventory.Host) {
 	if n.whole() {
 		probes := map[string][]command{}
-		if !n.itemsAtOnce() { // the changes of other items would void what is fetched ahead
+		if !n.runsItemsInParallel() { // the changes of other items would void what is fetched ahead
 			for _, p := range r.e.probesOf(r.b, n, c, on, false) {
 				probes[p.Host] = append(probes[p.Host], p.Command)
 			}

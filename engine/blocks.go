@@ -55,7 +55,7 @@ func (b *book) flattenParallel(s *Parallel, rolling *Rolling) {
 		for _, n := range b.nodes[first:] {
 			switch {
 			case s.hasSections():
-				n.enclose(flow.Frame{Block: b.sections[s], Section: s.sectionOf(i)}, rolling)
+				n.addEnclosingBlock(flow.Frame{Block: b.sections[s], Section: s.sectionOf(i)}, rolling)
 			case s.Block != nil:
 			case n.branches == nil:
 				n.branches = map[*Parallel]int{s: i}
@@ -66,15 +66,15 @@ func (b *book) flattenParallel(s *Parallel, rolling *Rolling) {
 	}
 }
 
-func (n *node) enclose(outer flow.Frame, rolling *Rolling) {
+func (n *node) addEnclosingBlock(outer flow.Frame, rolling *Rolling) {
 	n.enclosing = slices.Insert(n.enclosing, 0, outer)
 	if n.block == rolling && (rolling != nil || n.task.Procedure == "") {
 		n.place = slices.Insert(n.place, 0, outer)
 	}
 }
 
-// findRescues marks the blocks that rescue. One whose rescue tasks are all left out by tags does not.
-func (b *book) findRescues() {
+// markRescuingBlocks marks the blocks that rescue. One whose rescue tasks are all left out by tags does not.
+func (b *book) markRescuingBlocks() {
 	for _, n := range b.nodes {
 		for _, frame := range n.place {
 			if frame.Section == flow.Rescue && n.left == "" {
@@ -100,8 +100,8 @@ func (n *node) cleansUpAfter(earlier *node) bool {
 	return follows
 }
 
-// handling is event.Ignored or event.Rescued if the runbook handles failures of the task, and otherwise "".
-func (n *node) handling() event.Status {
+// handledStatus is event.Ignored or event.Rescued if the runbook handles failures of the task, and otherwise "".
+func (n *node) handledStatus() event.Status {
 	switch {
 	case n.task.OnFailure == Ignore:
 		return event.Ignored
@@ -111,20 +111,20 @@ func (n *node) handling() event.Status {
 	return ""
 }
 
-// mayReplayInBlock reports whether the rules of blocks_resume.go apply to the task.
-func (n *node) mayReplayInBlock() bool { return len(n.place) > 0 || n.task.OnFailure == Ignore }
+// isInBlockOrIgnored reports whether the rules of blocks_resume.go apply to the task.
+func (n *node) isInBlockOrIgnored() bool { return len(n.place) > 0 || n.task.OnFailure == Ignore }
 
 // safeguardError is the objection of a safeguard that is not part of the task, such as the watch for incidents.
 type safeguardError struct{ error }
 
 func (e safeguardError) Unwrap() error { return e.error }
 
-// handles reports whether an error of the task is ignored or rescued.
-func (n *node) handles(err error) bool {
+// handlesError reports whether an error of the task is ignored or rescued.
+func (n *node) handlesError(err error) bool {
 	if replayed, ok := errors.AsType[*replayedError](err); ok && replayed.unhandled {
 		return false
 	}
-	if n.handling() == "" || !isFailure(statusOf(err)) {
+	if n.handledStatus() == "" || !isFailure(statusOf(err)) {
 		return false
 	}
 	for _, kind := range []any{
@@ -164,18 +164,18 @@ func (l *blockFailures) add(f blockFailure) {
 	l.all[block] = append(l.all[block], f)
 }
 
-func (l *blockFailures) in(block *flow.Block) []blockFailure {
+func (l *blockFailures) failuresIn(block *flow.Block) []blockFailure {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return slices.Clip(l.all[block])
 }
 
-// before lists the failures that decide on a task for a host. A task for a whole cluster follows all of its hosts.
-func (l *blockFailures) before(n *node, host string) (found []flow.Failure) {
+// failuresBefore lists the failures that decide on a task for a host. A task for a whole cluster follows all of its hosts.
+func (l *blockFailures) failuresBefore(n *node, host string) (found []flow.Failure) {
 	if len(n.place) == 0 {
 		return nil
 	}
-	for _, f := range l.in(n.place.Outermost()) {
+	for _, f := range l.failuresIn(n.place.Outermost()) {
 		concerns := f.host == host || (n.whole() && n.includes(f.host))
 		if !concerns || !n.comesAfter(f.n) {
 			continue
@@ -190,5 +190,5 @@ func (l *blockFailures) before(n *node, host string) (found []flow.Failure) {
 }
 
 func (l *blockFailures) decide(n *node, host string) flow.Verdict {
-	return flow.Decide(n.place, l.before(n, host))
+	return flow.Decide(n.place, l.failuresBefore(n, host))
 }

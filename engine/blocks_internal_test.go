@@ -12,13 +12,13 @@ import (
 
 func TestOnlyATasksOwnFailureIsHandled(t *testing.T) {
 	n := &node{task: &Task{OnFailure: Ignore}}
-	assert.True(t, n.handles(errors.New("exit 1")))
-	assert.True(t, n.handles(&module.Refusal{}))
+	assert.True(t, n.handlesError(errors.New("exit 1")))
+	assert.True(t, n.handlesError(&module.Refusal{}))
 	for _, err := range []error{
 		ErrInterrupted, &transport.UnreachableError{}, &transport.LostError{}, &StaleError{}, &PanicError{}, safeguardError{&module.Refusal{}},
 	} {
-		assert.False(t, n.handles(fmt.Errorf("task: %w", err)), "%T", err)
+		assert.False(t, n.handlesError(fmt.Errorf("task: %w", err)), "%T", err)
 	}
 	n.task.Gates = []*Task{{}}
-	assert.False(t, n.handles(&module.Refusal{}), "If the gate is declared in the site")
+	assert.False(t, n.handlesError(&module.Refusal{}), "If the gate is declared in the site")
 }

@@ -20,16 +20,16 @@ type blockPrediction struct {
 	// cause is the error behind HostPlan.Error, and failedOutputs the outputs that the task has with it.
 	cause         error
 	failedOutputs cty.Value
-	// failsNow says that the failure is left to the run, and handled that the runbook ignores or rescues it.
-	failsNow, handled bool
-	// standsBy marks the plan of a rescue task for which no failure is in sight. It stands for all items.
-	standsBy bool
-	// passedOver says that the block skips the task on this host.
-	passedOver bool
+	// failureDeferred says that the failure is left to the run, and handled that the runbook ignores or rescues it.
+	failureDeferred, handled bool
+	// isUnneededRescue marks the plan of a rescue task for which no failure is in sight. It stands for all items.
+	isUnneededRescue bool
+	// skippedByBlock says that the block skips the task on this host.
+	skippedByBlock bool
 }
 
 // failsForCertain reports whether the plan expects the run to meet the same failure.
-func (h HostPlan) failsForCertain() bool { return h.failsNow && h.result != nil }
+func (h HostPlan) failsForCertain() bool { return h.failureDeferred && h.result != nil }
 
 func rescueCondition(block *flow.Block) string { return "if block " + block.Name + " fails" }
 
@@ -42,25 +42,25 @@ func (p *planner) planSkipInBlock(n *node, host string) []HostPlan {
 	switch {
 	case p.failures.certain.decide(n, host) == flow.Bypassed:
 		hp.Skipped = "an earlier task of its block fails"
-	case !flow.IsNeeded(n.place, p.failures.possible.before(n, host)):
+	case !flow.IsNeeded(n.place, p.failures.possible.failuresBefore(n, host)):
 		hp.Skipped = "no task fails, so \"rescue\" tasks are not needed"
 		hp.Condition = rescueCondition(n.place.RescueOf())
-		hp.standsBy = true
+		hp.isUnneededRescue = true
 	default:
 		return nil
 	}
-	hp.passedOver = true
+	hp.skippedByBlock = true
 	hp.result = &HostResult{Status: event.Skipped}
 	return []HostPlan{hp}
 }
 
-// asRescue makes the call of a rescue task one whose condition only the run knows.
-func (p *planner) asRescue(n *node, c *call) *call {
+// withRescueCondition makes the call of a rescue task one whose condition only the run knows.
+func (p *planner) withRescueCondition(n *node, c *call) *call {
 	block := n.place.RescueOf()
 	if block == nil || c.skip != "" {
 		return c
 	}
-	if !p.guesses() && p.failures.certain.decide(n, c.host) == flow.Runs {
+	if !p.showsLikelyChanges() && p.failures.certain.decide(n, c.host) == flow.Runs {
 		return c
 	}
 	return &call{host: c.host, item: c.item, facts: c.facts, unknown: "it runs " + rescueCondition(block), unknownCondition: true}
@@ -69,20 +69,20 @@ func (p *planner) asRescue(n *node, c *call) *call {
 // leavesFailureToRun reports whether an error of a task does not refuse the plan. A resume has to finish a block that
 // it is in the middle of, whatever fails there.
 func (p *planner) leavesFailureToRun(n *node, host string, err error) bool {
-	if err == nil || !n.mayReplayInBlock() {
+	if err == nil || !n.isInBlockOrIgnored() {
 		return false
 	}
-	return n.handles(err) || (statusOf(err) != event.Unreachable && p.b.past.isInsideBlock(n, host))
+	return n.handlesError(err) || (statusOf(err) != event.Unreachable && p.b.past.isInsideBlock(n, host))
 }
 
-// fitToBlock completes the plan of a task whose failure is handled, or that an earlier failure may bypass.
-func (p *planner) fitToBlock(n *node, hp *HostPlan) {
+// adjustPlanForBlock completes the plan of a task whose failure is handled, or that an earlier failure may bypass.
+func (p *planner) adjustPlanForBlock(n *node, hp *HostPlan) {
 	if hp.Error != "" && (p.leavesFailureToRun(n, hp.Host, hp.cause) || (hp.replaysFailure && len(n.place) > 0)) {
 		p.deferFailure(n, hp)
 	}
 	hp.cause = nil
 	hp.failedOutputs = cty.NilVal
-	failure, mayBeBypassed := lists.Find(p.failures.possible.before(n, hp.Host), func(f flow.Failure) bool { return f.Bypasses(n.place) })
+	failure, mayBeBypassed := lists.Find(p.failures.possible.failuresBefore(n, hp.Host), func(f flow.Failure) bool { return f.Bypasses(n.place) })
 	if !mayBeBypassed || hp.Skipped != "" || hp.Error != "" {
 		return
 	}
@@ -97,23 +97,23 @@ func (p *planner) fitToBlock(n *node, hp *HostPlan) {
 
 // deferFailure turns a failed plan into one that leaves the task to the run.
 func (p *planner) deferFailure(n *node, hp *HostPlan) {
-	hp.failsNow = true
-	hp.handled = n.handles(hp.cause)
+	hp.failureDeferred = true
+	hp.handled = n.handlesError(hp.cause)
 	concurrent := !p.weighs && (n.block != nil || n.branches != nil)
 	isOpen := concurrent || hp.guessed || p.changed.Affecting(hp.reader, p.comesBefore(n, hp.Host)) != nil
 	if !hp.replaysFailure && !isOpen {
 		hp.result = &HostResult{Status: hp.status(), Failed: true, Error: hp.Error, Outputs: hp.failedOutputs}
 	}
 	text := "the task currently fails"
-	why := gist(hp.Refused, hp.Error)
+	why := oneLineReason(hp.Refused, hp.Error)
 	if hp.replaysFailure {
 		text = "the task failed earlier in this run"
-		why = gist(nil, hp.result.Error)
+		why = oneLineReason(nil, hp.result.Error)
 	}
 	if hp.handled {
-		text += fmt.Sprintf(", and the failure is %s", n.handling())
+		text += fmt.Sprintf(", and the failure is %s", n.handledStatus())
 	}
-	if p.e.cfg.Compare && n.works() {
+	if p.e.cfg.Compare && n.performsAction() {
 		hp.Skipped = text
 	} else {
 		hp.Deferred = text + ": " + why
@@ -132,7 +132,7 @@ func (p *planner) noteBlockFailures(n *node, hosts []string, plans []HostPlan) {
 		goesOn := n.task.OnFailure == Continue || n.keepsGoing()
 		certain := h.failsForCertain() || (h.Error != "" && goesOn)
 		isOpen := len(h.Changes) > 0 || h.Deferred != "" || h.Condition != ""
-		possible := isOpen && !h.passedOver && !p.e.cfg.Compare && (n.handling() != "" || goesOn)
+		possible := isOpen && !h.skippedByBlock && !p.e.cfg.Compare && (n.handledStatus() != "" || goesOn)
 		concerned := []string{h.Host}
 		if (n.whole() || n.once()) && !h.Unreachable {
 			concerned = hosts
@@ -157,8 +157,8 @@ func (p *planner) noteUnknownHosts(n *node) {
 	p.noteBlockFailures(n, p.b.hosts, lists.Map(p.b.hosts, func(host string) HostPlan { return HostPlan{Host: host, Deferred: noHosts} }))
 }
 
-// leftAt is the path of the task in which a host leaves the run before n; "" if it takes part in n.
-func (p *planner) leftAt(n *node, host string) string {
+// droppedByTask is the path of the task in which a host leaves the run before n; "" if it takes part in n.
+func (p *planner) droppedByTask(n *node, host string) string {
 	step := p.dropped[host]
 	if step != "" && len(n.place) > 0 && n.sharesBlockWith(p.b.byPath(step)) && !p.unreachable(host) {
 		return ""
@@ -183,6 +183,6 @@ func (n *node) conditionPrecedesBlock(b *book) bool {
 	})
 }
 
-func isPassedOver(plans []HostPlan) bool {
-	return slices.ContainsFunc(plans, func(h HostPlan) bool { return h.passedOver })
+func isSkippedByBlock(plans []HostPlan) bool {
+	return slices.ContainsFunc(plans, func(h HostPlan) bool { return h.skippedByBlock })
 }

@@ -117,15 +117,15 @@ func (w *pastWork) isInsideBlock(n *node, host string) bool {
 
 // handledFailure is the error with which a task was ignored or rescued before the resume, or "".
 func (w *pastWork) handledFailure(n *node, host string) string {
-	if w == nil || n.handling() == "" || !w.progressOf(n, host).Handled {
+	if w == nil || n.handledStatus() == "" || !w.progressOf(n, host).Handled {
 		return ""
 	}
 	return w.progressOf(n, host).Failure
 }
 
-// holdsInBlock reports whether a task fails again without being tried. An ignored failure is tried again if a check of
+// shouldReplayInBlock reports whether a task fails again without being tried. An ignored failure is tried again if a check of
 // its result has ended the run.
-func (w *pastWork) holdsInBlock(n *node, host string) bool {
+func (w *pastWork) shouldReplayInBlock(n *node, host string) bool {
 	t := w.progressOf(n, host)
 	if t.Failure == "" || (!t.Handled && len(n.place) == 0) {
 		return false
@@ -139,12 +139,12 @@ func (w *pastWork) holdsInBlock(n *node, host string) bool {
 
 // resumeInBlock decides on a task that is in a block, or whose failure is ignored. It reports false if the usual rules apply.
 func (w *pastWork) resumeInBlock(n *node, c *call, s Scope, fresh *freshChanges) (resumption, bool) {
-	if !n.mayReplayInBlock() {
+	if !n.isInBlockOrIgnored() {
 		return resumption{}, false
 	}
 	host, t := w.taskOn(n, c.host)
-	failedOn, hasFailed := lists.Find(w.hostsOf[n.task.Path], func(h string) bool { return (h == host || n.whole()) && w.holdsInBlock(n, h) })
-	isDueAgain := fresh.precedes(w.b, n, host, s) || !w.stands(n, host, t.End)
+	failedOn, hasFailed := lists.Find(w.hostsOf[n.task.Path], func(h string) bool { return (h == host || n.whole()) && w.shouldReplayInBlock(n, h) })
+	isDueAgain := fresh.requiresRerun(w.b, n, host, s) || !w.isStillValid(n, host, t.End)
 	switch {
 	case hasFailed && (n.task.OnFailure != Ignore || !isDueAgain):
 		return w.replayFailure(n, c, failedOn)

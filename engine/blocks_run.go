@@ -32,7 +32,7 @@ func (r *run) performBlock(ctx context.Context, s *Parallel, only []string) bool
 			r.markProcedureFailed(step)
 		}
 		if !goesOn {
-			r.completeStep(step, only)
+			r.fillMissingResults(step, only)
 		}
 	}
 	return r.leaveBlock(s, only) && goesOn
@@ -73,8 +73,8 @@ func (r *run) markProcedureFailed(step Step) {
 	r.results.put(nodes[len(nodes)-1].task, failed)
 }
 
-// completeStep gives a result to the tasks of a step that have not run, since the always section may ask for it.
-func (r *run) completeStep(step Step, only []string) {
+// fillMissingResults gives a result to the tasks of a step that have not run, since the always section may ask for it.
+func (r *run) fillMissingResults(step Step, only []string) {
 	if only == nil {
 		only = r.b.hosts
 	}
@@ -89,14 +89,14 @@ func (r *run) leaveBlock(s *Parallel, only []string) bool {
 	if only == nil {
 		return r.stopForFailures(block, func(n *node) bool { return n.task.OnFailure != Continue && !n.keepsGoing() })
 	}
-	return !slices.ContainsFunc(r.failures.in(block), func(f blockFailure) bool {
+	return !slices.ContainsFunc(r.failures.failuresIn(block), func(f blockFailure) bool {
 		return !f.rescued && !f.n.repaired && slices.Contains(only, f.host)
 	})
 }
 
 // stopForFailures ends the run if a task of a block has a failure that stops it, and reports whether the run goes on.
 func (r *run) stopForFailures(block *flow.Block, stops func(*node) bool) bool {
-	open := lists.Filter(r.failures.in(block), func(f blockFailure) bool { return !f.rescued && stops(f.n) })
+	open := lists.Filter(r.failures.failuresIn(block), func(f blockFailure) bool { return !f.rescued && stops(f.n) })
 	if len(open) == 0 {
 		return true
 	}
@@ -164,9 +164,9 @@ func (r *run) skipsEverywhere(n *node) bool {
 	return len(n.place) > 0 && !slices.ContainsFunc(r.b.hosts, runs)
 }
 
-// noteFailures marks the failures of a task that are ignored or rescued, and records those that its block must follow.
-func (r *run) noteFailures(n *node, ended map[string]*outcome) {
-	if !n.mayReplayInBlock() {
+// recordBlockFailures marks the failures of a task that are ignored or rescued, and records those that its block must follow.
+func (r *run) recordBlockFailures(n *node, ended map[string]*outcome) {
+	if !n.isInBlockOrIgnored() {
 		return
 	}
 	var shared *outcome // a task for a whole cluster fails for all of its hosts
@@ -183,8 +183,8 @@ func (r *run) noteFailures(n *node, ended map[string]*outcome) {
 		if !isFailure(cause.status) {
 			continue
 		}
-		if cause.status != event.Unreachable && n.handles(cause.err) {
-			o.handled = n.handling()
+		if cause.status != event.Unreachable && n.handlesError(cause.err) {
+			o.handled = n.handledStatus()
 		}
 		goesOn := o.handled == event.Ignored || (o.handled == "" && n.block == nil && isPartial(cause.err))
 		if !goesOn {
@@ -205,7 +205,7 @@ func (r *run) summarizeHandled(n *node, o *outcome, h *event.HostSummary) event.
 	case o.handled == event.Rescued && !r.hasRescued(n, h.Host):
 		return h.Status
 	}
-	h.Status = n.handling()
+	h.Status = n.handledStatus()
 	h.NotDone = nil
 	if len(h.Done) > 0 {
 		return event.Changed
@@ -239,9 +239,9 @@ func (s siteUndo) performTasks(ctx context.Context, tasks []*node, host string) 
 		err := s.performTask(ctx, n, host)
 		switch {
 		case err == nil:
-		case alone.handles(err):
-			s.r.e.tell(ctx, n.task.Path, host, event.Warning{Text: fmt.Sprintf("%s: %v", alone.handling(), err)})
-			if alone.handling() == event.Rescued {
+		case alone.handlesError(err):
+			s.r.e.tell(ctx, n.task.Path, host, event.Warning{Text: fmt.Sprintf("%s: %v", alone.handledStatus(), err)})
+			if alone.handledStatus() == event.Rescued {
 				failures.add(blockFailure{n: alone, host: host, rescued: true})
 			}
 		default:
@@ -255,7 +255,7 @@ func (s siteUndo) performTasks(ctx context.Context, tasks []*node, host string) 
 
 // hasLeftHook reports whether a host has a failure that keeps it from completing the hook of a task.
 func (r *run) hasLeftHook(n *node, host string) bool {
-	return slices.ContainsFunc(r.failures.in(n.place.Outermost()), func(f blockFailure) bool {
+	return slices.ContainsFunc(r.failures.failuresIn(n.place.Outermost()), func(f blockFailure) bool {
 		if f.host != host || !f.rescued {
 			return f.host == host
 		}

@@ -111,14 +111,14 @@ func (e *Engine) readBook(rb *Runbook) (*book, diag.List) {
 	}
 	b.flatten(rb.Steps, nil)
 	b.linkFollowUps()
-	b.openLedger()
+	b.initSetbacks()
 	seen := map[string]bool{}
 	var problems diag.List
 	for _, n := range b.nodes {
 		if n.left = leftOutByTags(n.task.Tags, e.cfg.Tags, e.cfg.SkipTags); n.left == "" && e.cfg.Compare {
-			n.left = n.notCompared()
+			n.left = n.reasonNotCompared()
 		}
-		b.narrow(n)
+		b.applySelection(n)
 		if seen[n.task.Path] {
 			problems = append(problems, diag.Error("Duplicate task", fmt.Sprintf("The runbook has more than one task %q.", n.task.Path), n.task.Range)...)
 		}
@@ -138,8 +138,8 @@ func (e *Engine) readBook(rb *Runbook) (*book, diag.List) {
 	if problems.HasErrors() {
 		return nil, problems
 	}
-	b.findRepairs()
-	b.findRescues()
+	b.markRepairedTasks()
+	b.markRescuingBlocks()
 	b.identities.Store = e.cfg.Outputs
 	b.past = e.readPastWork(b)
 	used := map[string]bool{}
@@ -171,7 +171,7 @@ func (b *book) host(name string) *inventory.Host { return b.byName[name] }
 // A guest comes and goes, so the nodes of its cluster hold the lease for it.
 func (b *book) leased() []string {
 	hosts := slices.DeleteFunc(slices.Clone(b.hosts), func(name string) bool { return b.host(name).Guest != nil })
-	more := b.underGuests()
+	more := b.nodesHostingGuests()
 	if b.rb.Cluster != nil && slices.ContainsFunc(b.nodes, func(n *node) bool {
 		_, rolls := n.task.Module.(module.Roller)
 		return rolls && n.left == ""
@@ -288,7 +288,7 @@ func (e *Engine) wantedHosts(b *book, n *node, s Scope) ([]string, *Unknown, dia
 		own = names
 	}
 	if n.block != nil {
-		over, unknown, problems := b.over(n.block, s)
+		over, unknown, problems := b.rollingHosts(n.block, s)
 		if unknown != nil || problems.HasErrors() || own == nil {
 			return over, unknown, problems
 		}

@@ -25,10 +25,10 @@ func (*Checkpoint) step() {}
 // SecondPlan is TaskPlan.Deferred of the tasks after a Checkpoint.
 const SecondPlan = "gets a plan and an approval of its own when the tasks before it are done"
 
-// checkpoint reports whether the plan ends at c, and then lists the rest as deferred. Without a person, nobody would see
+// deferAfterCheckpoint reports whether the plan ends at c, and then lists the rest as deferred. Without a person, nobody would see
 // them in this plan either.
-func (p *planner) checkpoint(c *Checkpoint, rest []Step) bool {
-	if p.e.cfg.Compare || (p.idleSoFar() && !p.e.cfg.FinishBegun) {
+func (p *planner) deferAfterCheckpoint(c *Checkpoint, rest []Step) bool {
+	if p.e.cfg.Compare || (p.isEmptySoFar() && !p.e.cfg.FinishBegun) {
 		return false
 	}
 	later := &book{byTask: map[*Task]*node{}}
@@ -44,12 +44,12 @@ func (p *planner) checkpoint(c *Checkpoint, rest []Step) bool {
 	return true
 }
 
-// checkpoint plans the steps after c and has them approved. It reports whether the run may go on.
-func (r *run) checkpoint(ctx context.Context, c *Checkpoint) bool {
+// passCheckpoint plans the steps after c and has them approved. It reports whether the run may go on.
+func (r *run) passCheckpoint(ctx context.Context, c *Checkpoint) bool {
 	if r.plan == nil || r.plan.until != c {
 		return true
 	}
-	err := r.secondPlan(ctx, c)
+	err := r.planAfterCheckpoint(ctx, c)
 	if err == nil || r.stopped() != nil {
 		return err == nil
 	}
@@ -61,7 +61,7 @@ func (r *run) checkpoint(ctx context.Context, c *Checkpoint) bool {
 	return false
 }
 
-func (r *run) secondPlan(ctx context.Context, c *Checkpoint) error {
+func (r *run) planAfterCheckpoint(ctx context.Context, c *Checkpoint) error {
 	e, steps := r.e, r.b.rb.Steps
 	for _, n := range r.b.nodes { // what was evaluated may rest on the facts of another machine
 		n.mu.Lock()
@@ -70,7 +70,7 @@ func (r *run) secondPlan(ctx context.Context, c *Checkpoint) error {
 	}
 	e.links.anew()
 	e.reach(ctx, r.b)
-	e.leaveOutSilent(ctx, r.b)
+	e.excludeUnreachableNodes(ctx, r.b)
 	if err := r.unlock()(); err != nil { // hosts that answer again join the lease
 		return err
 	}
@@ -79,13 +79,13 @@ func (r *run) secondPlan(ctx context.Context, c *Checkpoint) error {
 	p.crew = r.crew
 	p.quiet = true
 	p.steps(ctx, steps[slices.Index(steps, Step(c))+1:], nil, nil)
-	p.checkLate(ctx)
-	p.nameTwins(ctx)
-	p.closeSetbacks()
+	p.runLateChecks(ctx)
+	p.warnOfDuplicateKeys(ctx)
+	p.recordFinalSetbacks()
 	if p.problems.HasErrors() {
 		return p.problems
 	}
-	if err := errors.Join(r.goOn(ctx), r.review(ctx, c, p.plan)); err != nil {
+	if err := errors.Join(r.goOn(ctx), r.approveSecondPlan(ctx, c, p.plan)); err != nil {
 		return err
 	}
 	e.approvePackages(ctx, r.b)
@@ -99,8 +99,8 @@ func (r *run) secondPlan(ctx context.Context, c *Checkpoint) error {
 	return nil
 }
 
-// review shows a second plan, and asks unless it is approved already.
-func (r *run) review(ctx context.Context, c *Checkpoint, p *Plan) (err error) {
+// approveSecondPlan shows a second plan, and asks unless it is approved already.
+func (r *run) approveSecondPlan(ctx context.Context, c *Checkpoint, p *Plan) (err error) {
 	approved := false
 	if r.e.cfg.Review != nil && r.goOn(ctx) == nil {
 		if approved, err = r.e.cfg.Review(p); err != nil {
@@ -126,7 +126,7 @@ func (r *run) review(ctx context.Context, c *Checkpoint, p *Plan) (err error) {
 		}
 	}
 	text := fmt.Sprintf("Apply %s with these changes?\n- %s\n", c.Name, strings.Join(lines, "\n- "))
-	return r.question(ctx, PausePoint{Host: r.b.hosts[0], Question: text})
+	return r.askConfirmation(ctx, PausePoint{Host: r.b.hosts[0], Question: text})
 }
 
 func withRisk(c module.Change) string {

@@ -15,13 +15,13 @@ import (
 // Sheet implements claim.Keeper.
 func (t *target) Sheet() *claim.Sheet { return t.sheet }
 
-// owner is a task for one host and item.
-type owner struct {
+// claimOwner is a task for one host and item.
+type claimOwner struct {
 	n          *node
 	host, item string
 }
 
-func (o owner) String() string {
+func (o claimOwner) String() string {
 	name := o.n.task.Path
 	if o.item != "" {
 		name += "[" + o.item + "]"
@@ -32,44 +32,44 @@ func (o owner) String() string {
 	return name
 }
 
-type owned struct {
-	by owner
+type ownedClaim struct {
+	by claimOwner
 	claim.Claim
 }
 
-// owners are the claims of a plan that no later task has overridden, by object.
-type owners struct {
-	claims   map[string][]owned
-	changing map[owner]bool
-	naturals []claim.Natural
-	makers   []owner // of the naturals
+// claimIndex are the claims of a plan that no later task has overridden, by object.
+type claimIndex struct {
+	claims        map[string][]ownedClaim
+	changing      map[claimOwner]bool
+	naturals      []claim.Natural
+	naturalOwners []claimOwner // of the naturals
 }
 
-// own compares the claims of a task with those before it. It fails the plans that contradict one, unless the two tasks
+// checkClaims compares the claims of a task with those before it. It fails the plans that contradict one, unless the two tasks
 // are a procedure.
-func (p *planner) own(ctx context.Context, n *node, plans []HostPlan) {
+func (p *planner) checkClaims(ctx context.Context, n *node, plans []HostPlan) {
 	if p.owners.claims == nil {
-		p.owners.claims, p.owners.changing = map[string][]owned{}, map[owner]bool{}
+		p.owners.claims, p.owners.changing = map[string][]ownedClaim{}, map[claimOwner]bool{}
 	}
 	first := map[[2]string]*module.Refusal{} // by host and object: many items that disagree are one mistake
 	for i := range plans {
 		h := &plans[i]
 		sheet := h.sheet
-		if h.sheet = nil; sheet == nil || n.works() { // a script may plan other modules, and set a thing back
+		if h.sheet = nil; sheet == nil || n.performsAction() { // a script may plan other modules, and set a thing back
 			continue
 		}
-		by := owner{n, h.Host, h.Item}
+		by := claimOwner{n, h.Host, h.Item}
 		var refused module.Refusals
-		for _, pair := range p.owners.enter(by, sheet) {
+		for _, pair := range p.owners.addClaims(by, sheet) {
 			was, now := pair[0], pair[1]
-			if fix := p.b.contest(was, now); fix != "" && !p.wasConditional(was.by.n, n) {
+			if fix := p.b.conflictFix(was, now); fix != "" && !p.wasConditional(was.by.n, n) {
 				at := [2]string{h.Host, now.ID}
-				first[at] = cmp.Or(first[at], &module.Refusal{Gate: now.Name, Saw: wishes(was, now), Want: "one value", Fix: fix})
+				first[at] = cmp.Or(first[at], &module.Refusal{Gate: now.Name, Saw: describeConflict(was, now), Want: "one value", Fix: fix})
 				refused = slices.Compact(append(refused, first[at]))
 			} else if h.Error == "" {
 				p.warn(ctx, by, fmt.Sprintf("%s: %s overrides %s of task %s", now.Name, now.Claim, was.Claim, was.by))
 				if p.owners.changing[was.by] && !p.e.cfg.Compare {
-					h.restOn(fmt.Sprintf("it sets %s back to %s after task %s", now.Name, now.Claim, was.by.n.task.Name))
+					h.markAsForecast(fmt.Sprintf("it sets %s back to %s after task %s", now.Name, now.Claim, was.by.n.task.Name))
 				}
 			}
 		}
@@ -85,15 +85,15 @@ func (p *planner) own(ctx context.Context, n *node, plans []HostPlan) {
 // wasConditional reports whether the first plan of a resumed run could not compare two tasks in sequence, because one
 // depends on results. The run would have done both, so the resume does.
 func (p *planner) wasConditional(first, second *node) bool {
-	if p.b.past == nil || p.e.cfg.Edited || first == second || atOnce(p.b.rb.Steps, first.task, second.task) {
+	if p.b.past == nil || p.e.cfg.Edited || first == second || runInParallel(p.b.rb.Steps, first.task, second.task) {
 		return false
 	}
 	return len(first.task.refers(nil))+len(second.task.refers(nil)) > 0
 }
 
-// restOn makes a forecast of a plan that was compared with a value which an earlier task is about to change. Without
+// markAsForecast makes a forecast of a plan that was compared with a value which an earlier task is about to change. Without
 // changes it is deferred.
-func (h *HostPlan) restOn(why string) {
+func (h *HostPlan) markAsForecast(why string) {
 	for i := range h.Changes {
 		h.Changes[i].Predicted = cmp.Or(h.Changes[i].Predicted, why)
 	}
@@ -104,13 +104,13 @@ func (h *HostPlan) restOn(why string) {
 	}
 }
 
-// enter adds claims, and drops those that they contradict. It returns one such pair for each object and earlier owner.
-func (o *owners) enter(by owner, sheet *claim.Sheet) (pairs [][2]owned) {
+// addClaims adds claims, and drops those that they contradict. It returns one such pair for each object and earlier owner.
+func (o *claimIndex) addClaims(by claimOwner, sheet *claim.Sheet) (pairs [][2]ownedClaim) {
 	slices.SortFunc(sheet.Claims, claim.Compare)
 	for _, c := range sheet.Claims {
 		c.Hidden = c.Hidden || by.n.task.Sensitive
-		now := owned{by, c}
-		o.claims[c.ID] = append(slices.DeleteFunc(o.claims[c.ID], func(was owned) bool {
+		now := ownedClaim{by, c}
+		o.claims[c.ID] = append(slices.DeleteFunc(o.claims[c.ID], func(was ownedClaim) bool {
 			inTurn := by.n.block != nil && was.by.n.block == by.n.block && was.by.host != by.host
 			if was.by == by || was.by.n.index > by.n.index || inTurn {
 				return false
@@ -118,21 +118,21 @@ func (o *owners) enter(by owner, sheet *claim.Sheet) (pairs [][2]owned) {
 			if !c.Contradicts(was.Claim) {
 				return c.Removes() // its fields go with it
 			}
-			if !slices.ContainsFunc(pairs, func(p [2]owned) bool { return p[0].by == was.by && p[0].ID == c.ID }) {
-				pairs = append(pairs, [2]owned{was, now})
+			if !slices.ContainsFunc(pairs, func(p [2]ownedClaim) bool { return p[0].by == was.by && p[0].ID == c.ID }) {
+				pairs = append(pairs, [2]ownedClaim{was, now})
 			}
 			return true
 		}), now)
 	}
 	for _, natural := range sheet.Naturals {
-		o.naturals, o.makers = append(o.naturals, natural), append(o.makers, by)
+		o.naturals, o.naturalOwners = append(o.naturals, natural), append(o.naturalOwners, by)
 	}
 	return pairs
 }
 
-// wishes shows two claims with their places.
-func wishes(was, now owned) string {
-	wish := func(o owned) string {
+// describeConflict shows two claims with their places.
+func describeConflict(was, now ownedClaim) string {
+	wish := func(o ownedClaim) string {
 		if was.by.n == now.by.n && was.by.host != now.by.host {
 			return fmt.Sprintf("task %s requires %s for %s", o.by, o.Claim, o.by.host)
 		}
@@ -141,11 +141,11 @@ func wishes(was, now owned) string {
 	return wish(was) + "\n" + wish(now)
 }
 
-// contest says how to end the contradiction of two claims; "" if the later one may override the earlier.
-func (b *book) contest(was, now owned) string {
+// conflictFix says how to end the contradiction of two claims; "" if the later one may override the earlier.
+func (b *book) conflictFix(was, now ownedClaim) string {
 	first, second := was.by.n, now.by.n
 	oneModule := first.spec.Name == second.spec.Name
-	needsFirst := func(n *node) bool { return n.works() && (oneModule || !n.followsOnlyOthers(first)) }
+	needsFirst := func(n *node) bool { return n.performsAction() && (oneModule || !n.followsOnlyOthers(first)) }
 	switch {
 	case was.Fix != "":
 		return was.Fix
@@ -153,7 +153,7 @@ func (b *book) contest(was, now owned) string {
 		return "the hosts share this setting: use the same value for all hosts, or set run_once = true"
 	case first == second:
 		return "give each for_each item its own object, or declare the whole object in one task without for_each"
-	case atOnce(b.rb.Steps, first.task, second.task):
+	case runInParallel(b.rb.Steps, first.task, second.task):
 		return "the tasks run at the same time: set the value in only one task"
 	case oneModule && !now.Sole, slices.ContainsFunc(b.nodes[first.index+1:second.index], needsFirst):
 		return ""
@@ -164,8 +164,8 @@ func (b *book) contest(was, now owned) string {
 		"(such as a command or a pause) between the two tasks"
 }
 
-// works reports whether a task does something else than to declare a state.
-func (n *node) works() bool {
+// performsAction reports whether a task does something else than to declare a state.
+func (n *node) performsAction() bool {
 	_, works := n.task.Module.NewArgs().(claim.Work)
 	return works || n.spec.Purpose != module.State
 }
@@ -175,8 +175,8 @@ func (n *node) followsOnlyOthers(other *node) bool {
 	return len(n.task.Follows) > 0 && other.task.When == nil && !slices.Contains(n.task.Follows, other.task.Path)
 }
 
-// atOnce reports whether two tasks are in different branches of a parallel block.
-func atOnce(steps []Step, a, b *Task) bool {
+// runInParallel reports whether two tasks are in different branches of a parallel block.
+func runInParallel(steps []Step, a, b *Task) bool {
 	holdsBoth := func(s Step) bool {
 		tasks := (&Runbook{Steps: []Step{s}}).Tasks()
 		return slices.Contains(tasks, a) && slices.Contains(tasks, b)
@@ -184,29 +184,29 @@ func atOnce(steps []Step, a, b *Task) bool {
 	if i := slices.IndexFunc(steps, holdsBoth); i >= 0 {
 		switch s := steps[i].(type) {
 		case *Rolling:
-			return atOnce(slices.Concat(s.Steps, s.Between), a, b)
+			return runInParallel(slices.Concat(s.Steps, s.Between), a, b)
 		case *Parallel:
-			return (s.Block == nil && !slices.ContainsFunc(s.Steps, holdsBoth)) || atOnce(s.Steps, a, b)
+			return (s.Block == nil && !slices.ContainsFunc(s.Steps, holdsBoth)) || runInParallel(s.Steps, a, b)
 		}
 	}
 	return false
 }
 
-// nameTwins warns of the objects that get a natural key of another.
-func (p *planner) nameTwins(ctx context.Context) {
+// warnOfDuplicateKeys warns of the objects that get a natural key of another.
+func (p *planner) warnOfDuplicateKeys(ctx context.Context) {
 	o := &p.owners
-	removed := func(id string) bool { return slices.ContainsFunc(o.claims[id], owned.Removes) }
-	for _, twin := range claim.Twins(o.naturals, removed) {
+	removed := func(id string) bool { return slices.ContainsFunc(o.claims[id], ownedClaim.Removes) }
+	for _, twin := range claim.FindDuplicates(o.naturals, removed) {
 		original := twin.Original.Name + ", which already exists"
 		if claims := o.claims[twin.Original.ID]; len(claims) > 0 {
 			original = twin.Original.Name + " of task " + claims[0].by.String()
 		}
-		p.warn(ctx, o.makers[twin.At], fmt.Sprintf("%s gets the same %s as %s",
+		p.warn(ctx, o.naturalOwners[twin.At], fmt.Sprintf("%s gets the same %s as %s",
 			o.naturals[twin.At].Name, strings.Join(twin.Shared, " and "), original))
 	}
 }
 
-func (p *planner) warn(ctx context.Context, by owner, text string) {
+func (p *planner) warn(ctx context.Context, by claimOwner, text string) {
 	if !p.weighs && !by.n.warned(by.host+"\n"+text) {
 		p.e.tell(ctx, by.n.task.Path, by.host, event.Warning{Text: text})
 	}

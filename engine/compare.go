@@ -8,27 +8,27 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 )
 
-// notCompared says why a comparison leaves a task out; "" if it plans it. A check outside of rolling blocks is planned,
+// reasonNotCompared says why a comparison leaves a task out; "" if it plans it. A check outside of rolling blocks is planned,
 // since later tasks may use its outputs.
-func (n *node) notCompared() string {
+func (n *node) reasonNotCompared() string {
 	if n.spec.Purpose == module.Procedure || n.task.Aside || n.spec.Purpose == module.Check && n.block != nil {
 		return "the task has no desired state to compare"
 	}
 	return ""
 }
 
-// buildsOn reports whether later tasks are planned as if a change were made. In a comparison they must not react to
+// shouldAssumeChange reports whether later tasks are planned as if a change were made. In a comparison they must not react to
 // what is no difference.
-func (p *planner) buildsOn(n *node, c module.Change) bool {
+func (p *planner) shouldAssumeChange(n *node, c module.Change) bool {
 	if p.e.cfg.Compare && (c.Imperative || n.spec.Purpose != module.State) {
 		return false
 	}
 	return c.Hook == "" && !c.Asks
 }
 
-// asFound is, in a comparison, the result of a task whose objects exist and differ: nothing changes, so tasks that refer
+// readCurrentResult is, in a comparison, the result of a task whose objects exist and differ: nothing changes, so tasks that refer
 // to it can be compared too. Otherwise it is nil, and they are deferred.
-func (p *planner) asFound(ctx context.Context, n *node, t *target, args any, changes []module.Change) *HostResult {
+func (p *planner) readCurrentResult(ctx context.Context, n *node, t *target, args any, changes []module.Change) *HostResult {
 	if !p.e.cfg.Compare || slices.ContainsFunc(changes, func(c module.Change) bool { return c.Imperative || c.Action != module.Update }) {
 		return nil
 	}
@@ -39,8 +39,8 @@ func (p *planner) asFound(ctx context.Context, n *node, t *target, args any, cha
 	return &HostResult{Status: event.OK, Outputs: n.encode(outputs)}
 }
 
-// declares returns the IDs of a task's objects, not nil; or nil if its module does not tell them.
-func (n *node) declares(t *target, args any) (ids []string) {
+// declaredObjectIDs returns the IDs of a task's objects, not nil; or nil if its module does not tell them.
+func (n *node) declaredObjectIDs(t *target, args any) (ids []string) {
 	if m, ok := n.task.Module.(module.Declarer); ok {
 		_ = guard(n.spec.Name, func() error { // after a panic the objects are not known
 			ids = append([]string{}, m.Declares(t, args)...)

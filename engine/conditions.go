@@ -41,8 +41,8 @@ type prediction struct {
 	blockPrediction
 }
 
-// isOpen reports whether the plan cannot tell later tasks what this one will do.
-func (h HostPlan) isOpen() bool { return h.Deferred != "" || h.guessed }
+// isUnpredictable reports whether the plan cannot tell later tasks what this one will do.
+func (h HostPlan) isUnpredictable() bool { return h.Deferred != "" || h.guessed }
 
 // mayChange reports whether the run may make a change for this host and item.
 func (h HostPlan) mayChange() bool {
@@ -170,13 +170,13 @@ func (p *planner) mayBeFixed(n *node, hp *HostPlan, cause *certainty.Change, err
 	return cause.IsDirect() && cause.Affects(hp.reader) && statusOf(err) == event.Failed
 }
 
-func (p *planner) failsNow(cause *certainty.Change, err error) string {
+func (p *planner) describeCurrentFailure(cause *certainty.Change, err error) string {
 	return fmt.Sprintf("the task would fail now, and is checked again after task %s: %s",
-		p.b.nodes[cause.Task].task.Name, gist(refusals(err), transport.Explain(err)))
+		p.b.nodes[cause.Task].task.Name, oneLineReason(refusals(err), transport.Explain(err)))
 }
 
-// noteChanges records what a task may change for a host and item, for the tasks and items after it.
-func (p *planner) noteChanges(n *node, s *subject, hp *HostPlan, item *Item) {
+// recordPossibleChanges records what a task may change for a host and item, for the tasks and items after it.
+func (p *planner) recordPossibleChanges(n *node, s *subject, hp *HostPlan, item *Item) {
 	if hp.failsForCertain() {
 		return
 	}
@@ -262,7 +262,7 @@ func (p *planner) markConcurrent(tasks []TaskPlan, mayPrecede func(c *certainty.
 				counts := func(c *certainty.Change) bool { return inBlock[c.Task] && mayPrecede(c, n, h.Host) }
 				ofFacts := n.changeOfOtherFacts(h.Host, p.changed.Affecting, counts)
 				if cause := cmp.Or(p.changed.Affecting(h.reader, counts), ofFacts, n.inheritedCause(causes)); cause != nil {
-					p.markLate(n, h, cause)
+					p.makeConditionalLate(n, h, cause)
 					causes[n.task.Path] = cause
 					marked = true
 				}
@@ -284,8 +284,8 @@ func (n *node) inheritedCause(causes map[string]*certainty.Change) *certainty.Ch
 	return nil
 }
 
-// markLate makes a plan conditional whose result was already given out as certain.
-func (p *planner) markLate(n *node, h *HostPlan, cause *certainty.Change) {
+// makeConditionalLate makes a plan conditional whose result was already given out as certain.
+func (p *planner) makeConditionalLate(n *node, h *HostPlan, cause *certainty.Change) {
 	if h.Skipped != "" {
 		args, _ := n.argumentsOf(p.e.scope(p.b, n, p.b.host(h.Host), nil, p.results.view()))
 		h.footprint = n.footprint(args)

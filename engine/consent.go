@@ -65,19 +65,19 @@ func (g *rolling) currentTerms() event.Terms {
 }
 
 // decide says what is due before a host may begin; with "", what is due before one is chosen.
-func (g *rolling) decide(host string, takes time.Duration) verdict {
+func (g *rolling) decide(host string, takes time.Duration) rollingDecision {
 	cfg := g.r.e.cfg
-	return position{
+	return rollingSnapshot{
 		block: g.b, terms: g.currentTerms(), now: cfg.Clock.Now(), began: g.began, beginBy: cfg.BeginBy, unattended: cfg.FinishBegun,
-		left: g.w.left, idle: g.unclosed, away: g.w.away, host: host, takes: takes, trial: trialBefore(g.trials, host),
+		notStarted: g.w.left, idle: g.unclosed, inProgress: g.w.away, host: host, takes: takes, trial: canaryTestBefore(g.trials, host),
 		incident: g.monitor.incident() != nil,
 	}.decide()
 }
 
 // obey carries out a verdict other than proceed. Afterwards the cluster may have changed, and the block may have ended.
-func (g *rolling) obey(ctx context.Context, v verdict) {
+func (g *rolling) obey(ctx context.Context, v rollingDecision) {
 	switch v.action {
-	case closeTurn:
+	case finishIdleHost:
 		g.unclosed = without(g.unclosed, v.host)
 		g.publish()
 		if end := g.turn(ctx, v.host, nil, module.Trial{}); !end.ok {
@@ -94,7 +94,7 @@ func (g *rolling) obey(ctx context.Context, v verdict) {
 		g.awaitWindow(ctx, v.until)
 	case askApproval:
 		if err := g.ask(ctx, v.host, v.ask); errors.Is(err, ErrUnansweredInWindow) {
-			g.w.postpone(fmt.Sprintf("%s was not started: %v, %s", v.host, err, stamp(v.ask.Until)))
+			g.w.postpone(fmt.Sprintf("%s was not started: %v, %s", v.host, err, formatDayAndTime(v.ask.Until)))
 		} else if err != nil {
 			g.w.refuse(fmt.Sprintf("%s was not started: %v", v.host, err))
 		}
@@ -153,7 +153,7 @@ func (g *rolling) endSoak(ctx context.Context, host string) {
 func (g *rolling) awaitWindow(ctx context.Context, until time.Time) {
 	r := g.r
 	r.e.tell(ctx, "", "", event.Paused{Block: g.b.Name, Reason: "waiting for the window", Until: until})
-	retake := g.unlock()
+	retake := g.releaseIdleLease()
 	waiting, stop := r.untilStopped(ctx)
 	defer stop()
 	if err := r.e.cfg.Clock.Sleep(waiting, until.Sub(r.e.cfg.Clock.Now())); err != nil {
@@ -161,7 +161,7 @@ func (g *rolling) awaitWindow(ctx context.Context, until time.Time) {
 		return
 	}
 	if retake != nil {
-		if err := g.relock(waiting, retake); err != nil {
+		if err := g.reacquireLease(waiting, retake); err != nil {
 			g.w.refuse("no host was started: " + err.Error())
 			return
 		}

@@ -18,20 +18,20 @@ type HookPoint struct {
 	Counterpart *HookPoint
 }
 
-// counterpart is the point that must follow the task; nil if none must.
-func (n *node) counterpart() *HookPoint {
+// matchingAfterHook is the point that must follow the task; nil if none must.
+func (n *node) matchingAfterHook() *HookPoint {
 	if n.task.Point == nil {
 		return nil
 	}
 	return n.task.Point.Counterpart
 }
 
-// counterpartTasks are the tasks of that point.
-func (b *book) counterpartTasks(n *node) []*node {
-	if n.counterpart() == nil {
+// afterHookTasks are the tasks of that point.
+func (b *book) afterHookTasks(n *node) []*node {
+	if n.matchingAfterHook() == nil {
 		return nil
 	}
-	return slices.DeleteFunc(slices.Clone(b.nodes), func(m *node) bool { return m.task.Point != n.counterpart() })
+	return slices.DeleteFunc(slices.Clone(b.nodes), func(m *node) bool { return m.task.Point != n.matchingAfterHook() })
 }
 
 // registerAfterHook records the after hook that must follow a change, if a before hook is about to make the change.
@@ -47,13 +47,13 @@ func (u *undos) registerAfterHook(ctx context.Context, act *target, c module.Cha
 	case c.Hook == module.Before && n.task.After != nil:
 		hook.Summary = fmt.Sprintf("run the after hook of task %q", name)
 		hook.State = fmt.Sprintf("the \"before\" hook of task %q has run, but its \"after\" hook has not", name)
-	case c.Hook == "" && n.counterpart() != nil && c.Undo == nil && !onlyLooks:
-		hook.Summary = fmt.Sprintf("run the hook %s, which follows task %q", n.counterpart().Name, name)
-		hook.State = fmt.Sprintf("task %q of the hook %s has run, but the hook %s has not", name, n.task.Point.Name, n.counterpart().Name)
+	case c.Hook == "" && n.matchingAfterHook() != nil && c.Undo == nil && !onlyLooks:
+		hook.Summary = fmt.Sprintf("run the hook %s, which follows task %q", n.matchingAfterHook().Name, name)
+		hook.State = fmt.Sprintf("task %q of the hook %s has run, but the hook %s has not", name, n.task.Point.Name, n.matchingAfterHook().Name)
 	default:
 		return nil
 	}
-	hook.Origin = new(act.placed(undo.Origin{Kind: undo.Counterpart}, c.Host, c.Hook))
+	hook.Origin = new(act.completeOrigin(undo.Origin{Kind: undo.Counterpart}, c.Host, c.Hook))
 	return u.registerScriptUndo(ctx, n, hook)
 }
 
@@ -62,7 +62,7 @@ func (u *undos) recordAfterHook(ctx context.Context, act *target, host string) e
 	if act.asked == nil {
 		return nil
 	}
-	before := act.placed(undo.Origin{}, host, module.Before)
+	before := act.completeOrigin(undo.Origin{}, host, module.Before)
 	return u.dropWhere(ctx, func(p pendingUndo) bool {
 		o := p.Undo.Origin
 		return o != nil && !o.Always && o.Host == before.Host && o.Task == before.Task && o.Item == before.Item &&
@@ -81,21 +81,21 @@ func (u *undos) recordHookTask(ctx context.Context, n *node, host string) {
 	u.mu.Unlock()
 	missing := func(m *node) bool { return !u.hooked[event.Owed{Step: m.task.Path, Host: host}] }
 	_ = u.dropWhere(ctx, func(p pendingUndo) bool { // the list stays longer than it must be
-		o, opener := p.Undo.Origin, u.r.b.originOf(p.Pending)
+		o, opener := p.Undo.Origin, u.r.b.taskOfUndo(p.Pending)
 		if opener == nil || o.Always || o.Hook != "" || o.Host != host {
 			return false
 		}
-		return opener.counterpart() == n.task.Point && !slices.ContainsFunc(u.r.b.counterpartTasks(opener), missing)
+		return opener.matchingAfterHook() == n.task.Point && !slices.ContainsFunc(u.r.b.afterHookTasks(opener), missing)
 	})
 }
 
-// originOf is the task whose hook or script has left a temporary change; nil if the book has none.
-func (b *book) originOf(p event.Pending) *node {
+// taskOfUndo is the task whose hook or script has left a temporary change; nil if the book has none.
+func (b *book) taskOfUndo(p event.Pending) *node {
 	if p.Undo.Origin == nil {
 		return nil
 	}
 	for _, n := range b.nodes {
-		if n.declared() == p.Undo.Origin.Task {
+		if n.declaredPath() == p.Undo.Origin.Task {
 			return n
 		}
 	}

@@ -64,10 +64,10 @@ func (e *Engine) course(ctx context.Context, b *book, t *target, a asked, result
 		return err
 	})
 	if err != nil {
-		return nil, cause(ctx, n.advise(err))
+		return nil, cause(ctx, n.rewriteAdvice(err))
 	}
-	_ = n.advise(course.Refusals) // in place
-	n.adviseTables(course.Showing)
+	_ = n.rewriteAdvice(course.Refusals) // in place
+	n.rewriteTableAdvice(course.Showing)
 	return &course, nil
 }
 
@@ -88,7 +88,7 @@ func (p *planner) rolling(ctx context.Context, block *Rolling, planned []module.
 	works := p.works(block, hosts)
 	p.idle = idleHosts(works)
 	p.unfinished = p.findUnfinished(ctx, block, works)
-	p.b.showWork(block, hosts, works)
+	p.b.publishBlockWork(block, hosts, works)
 	first := p.b.opening(block)
 	planned = append(planned, p.steps(ctx, all, before, func(n *node) bool { return n.index < first })[len(before):]...)
 	planned = p.steps(ctx, all, planned, func(n *node) bool { return n.yields() && n.index >= first })
@@ -113,7 +113,7 @@ func (p *planner) rolling(ctx context.Context, block *Rolling, planned []module.
 		bp.Error = err.Error()
 		bp.Order = []string{}
 	} else {
-		p.watchedCourse(ctx, block, &bp, hosts, works)
+		p.planCourseAndWatch(ctx, block, &bp, hosts, works)
 	}
 	if block.Pause == BeforeHost || block.Pause == AfterFirst && len(bp.Order) > 1 {
 		bp.Impact.Excludes = append(bp.Impact.Excludes, "the wait for approval")
@@ -152,7 +152,7 @@ func (p *planner) leftovers(block *Rolling, works map[string]*hostWork) {
 
 // over gives the hosts of a block in their order; none and no error if that is not known yet: its tasks say so.
 func (p *planner) over(block *Rolling) ([]string, error) {
-	hosts, unknown, problems := p.b.over(block, Scope{Results: p.results.view()})
+	hosts, unknown, problems := p.b.rollingHosts(block, Scope{Results: p.results.view()})
 	p.collect(problems)
 	if problems.HasErrors() || unknown != nil {
 		return nil, nil
@@ -181,13 +181,13 @@ func (p *planner) course(ctx context.Context, block *Rolling, bp *BlockPlan, hos
 	bp.Impact, bp.Rounds = course.Impact, course.Rounds
 	bp.limitTo(course.AtOnce)
 	bp.limitTo(earlierLimit(p.e.earlierTerms(), block.Name))
-	bp.TrialTime = block.trialTime(course.Order, course.Trials)
+	bp.TrialTime = block.canaryTestTime(course.Order, course.Trials)
 	n, _ := p.b.roller(block)
 	if !p.e.cfg.mustFinish(block, hosts...) {
 		f := block.foresee(p.e.cfg.Clock.Now(), course, bp.AtOnce)
 		advised := len(course.Refusals)
 		f.tell(course)
-		_ = n.advise(course.Refusals[advised:]) // in place
+		_ = n.rewriteAdvice(course.Refusals[advised:]) // in place
 		if bp.Late = len(f.late); !f.opens.IsZero() {
 			bp.Impact.Excludes = append(bp.Impact.Excludes, "the wait for the window")
 		}

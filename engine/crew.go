@@ -8,26 +8,26 @@ import (
 	"github.com/sourcegraph/conc/panics"
 )
 
-// crew keeps goroutines from one task to the next. A task needs a deep stack, and growing a new one for each host costs more than a
+// workerPool keeps goroutines from one task to the next. A task needs a deep stack, and growing a new one for each host costs more than a
 // small task itself.
-type crew struct {
-	idle    chan func()
-	members conc.WaitGroup
+type workerPool struct {
+	idle       chan func()
+	goroutines conc.WaitGroup
 }
 
-func newCrew() *crew { return &crew{idle: make(chan func())} }
+func newWorkerPool() *workerPool { return &workerPool{idle: make(chan func())} }
 
-// dismiss ends the goroutines. No call of each may be under way.
-func (c *crew) dismiss() {
+// stopWorkers ends the goroutines. No call of each may be under way.
+func (c *workerPool) stopWorkers() {
 	close(c.idle)
-	c.members.Wait()
+	c.goroutines.Wait()
 }
 
 // each calls do for 0 to n-1, at most limit at a time, and waits for all. Calls may overlap. A nil crew keeps no goroutines.
-func (c *crew) each(n, limit int, do func(i int)) {
+func (c *workerPool) each(n, limit int, do func(i int)) {
 	if c == nil {
-		c = newCrew()
-		defer c.dismiss()
+		c = newWorkerPool()
+		defer c.stopWorkers()
 	}
 	var next atomic.Int64
 	var working sync.WaitGroup
@@ -46,11 +46,11 @@ func (c *crew) each(n, limit int, do func(i int)) {
 	crashes.Repanic()
 }
 
-func (c *crew) start(job func()) {
+func (c *workerPool) start(job func()) {
 	select {
 	case c.idle <- job:
 	default:
-		c.members.Go(func() {
+		c.goroutines.Go(func() {
 			job()
 			for job := range c.idle {
 				job()

@@ -12,9 +12,9 @@ import (
 
 func TestACrewDoesEverythingOnceWithinItsLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { // which fails if a goroutine is left
-		kept := newCrew()
-		defer kept.dismiss()
-		for _, c := range []*crew{nil, kept, kept} {
+		kept := newWorkerPool()
+		defer kept.stopWorkers()
+		for _, c := range []*workerPool{nil, kept, kept} {
 			var begun atomic.Int32
 			var caller sync.WaitGroup
 			gate, done := make(chan struct{}), make([]int, 7)

@@ -66,7 +66,7 @@ func (p *planner) withDeletion(n *node, scope Scope, deferred HostPlan) HostPlan
 	if n.task.Values == nil {
 		return deferred
 	}
-	hp := HostPlan{Host: deferred.Host, Item: deferred.Item, Condition: "depends on the result of " + n.sources()}
+	hp := HostPlan{Host: deferred.Host, Item: deferred.Item, Condition: "depends on the result of " + n.describeUsedTasks()}
 	args, _ := n.argumentsOf(scope)
 	hp.footprint = n.footprint(args)
 	hp.reader = n.readerOf(n.actsOn(p.b, hp.Host).Name, hp.footprint)
@@ -82,7 +82,7 @@ func (p *planner) withDeletion(n *node, scope Scope, deferred HostPlan) HostPlan
 // guessDeletion is withDeletion for a task whose items or hosts are not known, unless its plans show a deletion already.
 func (p *planner) guessDeletion(n *node, s *subject, plans []HostPlan) []HostPlan {
 	shown := func(h HostPlan) bool { return slices.ContainsFunc(h.Changes, isDangerous) }
-	if !p.guesses() || slices.ContainsFunc(plans, shown) {
+	if !p.showsLikelyChanges() || slices.ContainsFunc(plans, shown) {
 		return nil
 	}
 	hp := p.withDeletion(n, p.e.scope(p.b, n, p.b.host(s.name), nil, p.results.view()), HostPlan{Host: s.name})

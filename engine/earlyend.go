@@ -7,8 +7,8 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 )
 
-// earlyEndWithin bounds how long reports may delay the end of a run.
-const earlyEndWithin = 2 * time.Minute
+// earlyEndTimeout bounds how long reports may delay the end of a run.
+const earlyEndTimeout = 2 * time.Minute
 
 // reportEarlyEnd lets the tasks that were not reached report: see module.EarlyEndReporter.
 func (r *run) reportEarlyEnd(ctx context.Context) {
@@ -17,7 +17,7 @@ func (r *run) reportEarlyEnd(ctx context.Context) {
 	}
 	ctx, stop := r.stopper.untilStopped(ctx)
 	defer stop()
-	ctx, cancel := context.WithTimeout(ctx, earlyEndWithin)
+	ctx, cancel := context.WithTimeout(ctx, earlyEndTimeout)
 	defer cancel()
 	for _, rec := range r.records {
 		n := rec.n

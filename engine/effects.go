@@ -22,17 +22,17 @@ func (d deferredModules) with(m module.Module) deferredModules {
 	return deferredModules{append(slices.Clip(d.names), m.Spec().Name), d.effects | traits.Of(m).Effects}
 }
 
-// noteDeferred tells the later tasks of a plan that the changes of a task, or of its hooks, are not known yet.
-func (p *planner) noteDeferred(n *node, tp TaskPlan) {
-	if n.mayReplayInBlock() {
+// recordDeferredEffects tells the later tasks of a plan that the changes of a task, or of its hooks, are not known yet.
+func (p *planner) recordDeferredEffects(n *node, tp TaskPlan) {
+	if n.isInBlockOrIgnored() {
 		tp.Hosts = slices.DeleteFunc(slices.Clone(tp.Hosts), HostPlan.failsForCertain)
 	}
-	if tp.Deferred != "" || slices.ContainsFunc(tp.Hosts, HostPlan.isOpen) {
+	if tp.Deferred != "" || slices.ContainsFunc(tp.Hosts, HostPlan.isUnpredictable) {
 		p.deferred = p.deferred.with(n.task.Module)
 		p.unsure = p.unsure || n.whole()
 	}
 	writesMore := func(h HostPlan) bool {
-		return h.isOpen() && (h.footprint.Writes != traits.Listed || h.footprint.Parents)
+		return h.isUnpredictable() && (h.footprint.Writes != traits.Listed || h.footprint.Parents)
 	}
 	if tp.Deferred != "" || slices.ContainsFunc(tp.Hosts, writesMore) {
 		p.deferredBesidesFiles = p.deferredBesidesFiles.with(n.task.Module)

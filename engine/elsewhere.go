@@ -6,9 +6,9 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 )
 
-// noteElsewhere keeps the changes of a task on hosts that are not its own, such as the arbiter of a QDevice. They count in the summary,
+// recordOtherHostChanges keeps the changes of a task on hosts that are not its own, such as the arbiter of a QDevice. They count in the summary,
 // but give those hosts no result of the task.
-func (rec *record) noteElsewhere(o *outcome, own []string) {
+func (rec *record) recordOtherHostChanges(o *outcome, own []string) {
 	others := func(all []made) []made {
 		return slices.DeleteFunc(slices.Clone(all), func(m made) bool { return slices.Contains(own, m.host) })
 	}
@@ -18,8 +18,8 @@ func (rec *record) noteElsewhere(o *outcome, own []string) {
 	rec.notDoneElsewhere = append(rec.notDoneElsewhere, others(o.notDone)...)
 }
 
-// addElsewhere adds them to the task's summary. rec.mu is held.
-func (rec *record) addElsewhere(step *event.StepSummary) {
+// summarizeOtherHosts adds them to the task's summary. rec.mu is held.
+func (rec *record) summarizeOtherHosts(step *event.StepSummary) {
 	row := func(host string, status event.Status) *event.HostSummary {
 		i := slices.IndexFunc(step.Hosts, func(h event.HostSummary) bool { return h.Host == host })
 		if i < 0 {

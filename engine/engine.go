@@ -23,7 +23,7 @@ type Engine struct {
 
 	censuses  censusLog
 	rollbacks rollbackLog
-	packages  packageTerms
+	packages  packagePins
 	outside   outsideLog
 	accepted  acceptedLog
 
@@ -87,8 +87,8 @@ func (e *Engine) end(ctx context.Context, done event.RunDone) error {
 		return nil
 	}
 	e.ended = true
-	if e.handingOver() && done.Status == event.Cancelled {
-		return e.handOver(ctx)
+	if e.isHandingOver() && done.Status == event.Cancelled {
+		return e.emitHandedOver(ctx)
 	}
 	done.Summary.Accepted = e.accepted.list()
 	e.addNodeStates(ctx, &done)
@@ -107,7 +107,7 @@ func (e *Engine) open(ctx context.Context, rb *Runbook) (*book, diag.List) {
 		return e.book, nil
 	}
 	e.rollbacks.upgrade = rb
-	b, problems := e.readBook(cmp.Or(e.rollingBack(), rb))
+	b, problems := e.readBook(cmp.Or(e.switchToRollback(), rb))
 	if problems.HasErrors() {
 		return nil, problems
 	}
@@ -119,13 +119,13 @@ func (e *Engine) open(ctx context.Context, rb *Runbook) (*book, diag.List) {
 			started.Cluster = rb.Cluster.Name
 		}
 		e.tell(ctx, "", "", started)
-		e.bindPackages(ctx)
+		e.initPackagePins(ctx)
 		last := e.rollbacks.read().Last
 		if b.rb.rescue {
 			last.State, last.Problem = takeback.Started, ""
-			e.tellRollback(ctx, last)
+			e.reportRollback(ctx, last)
 		} else if last.State != "" { // the upgrade goes on
-			e.tellRollback(ctx, takeback.Report{})
+			e.reportRollback(ctx, takeback.Report{})
 		}
 	}
 	return b, problems

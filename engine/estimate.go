@@ -34,7 +34,7 @@ func (t TaskPlan) estimate() (longest time.Duration) {
 
 // estimateFromCourse is the time for the hosts that the block of n has not begun, and for all later work.
 func (r *run) estimateFromCourse(n *node, c *module.Course) time.Duration {
-	rest := BlockPlan{Order: c.Order, Impact: c.Impact, Rounds: c.Rounds, Soak: n.block.Soak, TrialTime: n.block.trialTime(c.Order, c.Trials)}
+	rest := BlockPlan{Order: c.Order, Impact: c.Impact, Rounds: c.Rounds, Soak: n.block.Soak, TrialTime: n.block.canaryTestTime(c.Order, c.Trials)}
 	if rest.estimate() == 0 {
 		return 0
 	}

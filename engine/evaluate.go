@@ -174,14 +174,14 @@ func forgetPlannedHosts(nodes []*node) {
 // scope makes the scope of a host and item.
 func (e *Engine) scope(b *book, n *node, h *inventory.Host, item *Item, results map[string]TaskResult) Scope {
 	return Scope{
-		Host: h, Item: item, Results: b.seen(n, h.Name, results), Facts: e.links.facts(h.Name), AllHosts: n.whole() || n.once(),
+		Host: h, Item: item, Results: b.visibleResults(n, h.Name, results), Facts: e.links.facts(h.Name), AllHosts: n.whole() || n.once(),
 		FactsOf: e.factsFor(n, h.Name),
 	}
 }
 
-// seen is what a task sees of the results. In a rolling block, another task of the block shows only the result of the
+// visibleResults is what a task sees of the results. In a rolling block, another task of the block shows only the result of the
 // same host, since it depends on the order which other hosts have one. Its sums still cover all hosts so far.
-func (b *book) seen(n *node, host string, results map[string]TaskResult) map[string]TaskResult {
+func (b *book) visibleResults(n *node, host string, results map[string]TaskResult) map[string]TaskResult {
 	if n.block == nil || len(results) == 0 {
 		return results
 	}

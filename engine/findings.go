@@ -22,23 +22,23 @@ type findings struct {
 	changes atomic.Int64 // that the run has begun
 
 	mu       sync.Mutex
-	last     map[approvedKey]sighting
+	last     map[approvedKey]taskFindings
 	intended map[[2]string]bool // by subject and host
-	due      []dueFollowUp
+	due      []followUpFinding
 }
 
-// dueFollowUp is a finding until its completion is made.
-type dueFollowUp struct {
+// followUpFinding is a finding until its completion is made.
+type followUpFinding struct {
 	finding.Finding
 	completion completion
 }
 
 func newFindings() *findings {
-	return &findings{last: map[approvedKey]sighting{}, intended: map[[2]string]bool{}}
+	return &findings{last: map[approvedKey]taskFindings{}, intended: map[[2]string]bool{}}
 }
 
-// sighting is what one plan of a task has found, with all that is needed to plan it again.
-type sighting struct {
+// taskFindings is what one plan of a task has found, with all that is needed to plan it again.
+type taskFindings struct {
 	n       *node
 	asked   *call
 	hosts   []inventory.Host
@@ -54,7 +54,7 @@ func (t *target) Found(f finding.Finding) {
 	t.mu.Lock()
 	listed := t.collects
 	t.mu.Unlock()
-	if f = t.announce(f, listed); listed {
+	if f = t.emitFinding(f, listed); listed {
 		t.mu.Lock()
 		defer t.mu.Unlock()
 		t.found = append(t.found, f)
@@ -70,8 +70,8 @@ func (t *target) Intended(subject, host string) {
 	}
 }
 
-// announce emits a finding once, and returns it as the list has it.
-func (t *target) announce(f finding.Finding, listed bool) finding.Finding {
+// emitFinding emits a finding once, and returns it as the list has it.
+func (t *target) emitFinding(f finding.Finding, listed bool) finding.Finding {
 	if t.n.task.Sensitive {
 		f.Text, f.Fix = fmt.Sprintf("%s is %s (details withheld: the task is sensitive)", f.Subject, f.State), ""
 	}
@@ -87,26 +87,26 @@ func (t *target) announce(f finding.Finding, listed bool) finding.Finding {
 
 // reportPendingFollowUps reports the follow-ups that are due: the task's hook, and the task itself if it has changes.
 func (t *target) reportPendingFollowUps(changes bool) {
-	all, path, host := t.b.findings, t.n.task.Path, t.n.owner(t.key.host)
+	all, path, host := t.b.findings, t.n.task.Path, t.n.hostKey(t.key.host)
 	for _, change := range t.b.pendingChanges(t.n, t.key.host, t.key.item) {
 		if !changes && change.Step != path {
 			continue
 		}
-		f := t.announce(finding.Finding{
+		f := t.emitFinding(finding.Finding{
 			Subject: "the follow-up in " + path, Host: host, State: finding.Pending, Severity: finding.Warning,
 			Text: fmt.Sprintf("still pending: %s made a change in run %s, and its follow-up task %s has not succeeded since then",
 				change.Step, change.Run, path),
 		}, all != nil)
 		if all != nil {
 			all.mu.Lock()
-			all.due = append(all.due, dueFollowUp{f, completion{change.Token, path, host, t.key.item}})
+			all.due = append(all.due, followUpFinding{f, completion{change.Token, path, host, t.key.item}})
 			all.mu.Unlock()
 		}
 	}
 }
 
-// collect runs a look at the target's task. Its findings replace those of the last, unless it fails without any.
-func (t *target) collect(asked *call, look func() error) error {
+// collectFindings runs a look at the target's task. Its findings replace those of the last, unless it fails without any.
+func (t *target) collectFindings(asked *call, look func() error) error {
 	all := t.b.findings
 	if all == nil || t.key.step == "" {
 		return look()
@@ -119,7 +119,7 @@ func (t *target) collect(asked *call, look func() error) error {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	if len(t.found) > 0 {
-		all.last[t.key] = sighting{t.n, asked, t.hosts, all.changes.Load(), t.found}
+		all.last[t.key] = taskFindings{t.n, asked, t.hosts, all.changes.Load(), t.found}
 	} else if err == nil {
 		delete(all.last, t.key)
 	}
@@ -153,8 +153,8 @@ func (b *book) listFindings() []finding.Finding {
 	return finding.List(slices.DeleteFunc(found, intended), due)
 }
 
-// reviewFindings plans the tasks again whose findings are older than the run's last change, which may have mended them.
-func (r *run) reviewFindings(ctx context.Context) {
+// recheckFindings plans the tasks again whose findings are older than the run's last change, which may have mended them.
+func (r *run) recheckFindings(ctx context.Context) {
 	all := r.b.findings
 	if all == nil || r.stopped() != nil {
 		return

@@ -47,7 +47,7 @@ func (b *book) linkFollowUps() {
 		completed: map[completion]bool{}, completedNow: map[completion]bool{},
 	}
 	for _, n := range b.nodes {
-		for _, path := range n.follows() {
+		for _, path := range n.followedPaths() {
 			b.followUps.followers[path] = append(b.followUps.followers[path], n)
 		}
 		if len(n.task.Follows) > 0 {
@@ -62,9 +62,9 @@ func (b *book) linkFollowUps() {
 func (b *book) asFollowUp(n *node) *Task {
 	declared := n.task
 	t := *declared
-	t.Hosts = seeingChanges(b, n, t.Hosts)
-	t.Items = seeingChanges(b, n, t.Items)
-	t.Args = seeingChanges(b, n, t.Args)
+	t.Hosts = withFollowUpScope(b, n, t.Hosts)
+	t.Items = withFollowUpScope(b, n, t.Items)
+	t.Args = withFollowUpScope(b, n, t.Args)
 	t.When = func(s Scope) (bool, *Unknown, diag.List) { return b.shouldRunFollowUp(n, s) }
 	if t.Values != nil {
 		t.Values = func(s Scope) cty.Value { return declared.Values(b.followUpScope(n, s)) }
@@ -80,7 +80,7 @@ func (b *book) asFollowUp(n *node) *Task {
 			return nil
 		}
 		linked := *h
-		linked.Args = seeingChanges(b, n, h.Args)
+		linked.Args = withFollowUpScope(b, n, h.Args)
 		return &linked
 	}
 	t.Before = linkHook(t.Before)
@@ -99,17 +99,17 @@ func (b *book) shouldRunFollowUp(n *node, s Scope) (bool, *Unknown, diag.List) {
 	if problems := b.checkLoopItem(n, s); problems != nil {
 		return false, nil, problems
 	}
-	holds, unknown, problems := b.selects(n, b.withChangesAndOutputs(s, due.toFollowUp(n, s.Host.Name, s.Item)))
+	holds, unknown, problems := b.followUpApplies(n, b.withChangesAndOutputs(s, due.changesToFollowUp(n, s.Host.Name, s.Item)))
 	if !holds && !b.hasNewLoopItem(n, s) {
 		return false, unknown, b.explainLostOutput(n, s, problems)
 	}
-	return b.selects(n, b.followUpScope(n, s))
+	return b.followUpApplies(n, b.followUpScope(n, s))
 }
 
-// selects reports whether the hosts, the items and the condition of a follow-up all include the scope's host and item.
-func (b *book) selects(n *node, s Scope) (bool, *Unknown, diag.List) {
+// followUpApplies reports whether the hosts, the items and the condition of a follow-up all include the scope's host and item.
+func (b *book) followUpApplies(n *node, s Scope) (bool, *Unknown, diag.List) {
 	t := b.followUps.declared[n]
-	if t.Hosts != nil && n.owner(s.Host.Name) != "" {
+	if t.Hosts != nil && n.hostKey(s.Host.Name) != "" {
 		hosts, unknown, problems := t.Hosts(Scope{Results: s.Results})
 		if hosts != nil && unknown == nil && !problems.HasErrors() && !slices.Contains(hosts, s.Host.Name) { // nil is all
 			return false, nil, nil
@@ -133,27 +133,27 @@ func (t *Task) evaluateWhen(s Scope) (bool, *Unknown, diag.List) {
 	return t.When(s)
 }
 
-// over gives the hosts of a rolling block, including those on which one of its follow-ups is due.
-func (b *book) over(block *Rolling, s Scope) ([]string, *Unknown, diag.List) {
+// rollingHosts gives the hosts of a rolling block, including those on which one of its follow-ups is due.
+func (b *book) rollingHosts(block *Rolling, s Scope) ([]string, *Unknown, diag.List) {
 	due := b.dueFollowUps()
 	for _, n := range b.nodes {
 		if n.block == block {
-			s = b.withChanges(s, due.selectingHosts(n))
+			s = b.withChanges(s, due.changesForHostSelection(n))
 		}
 	}
 	return block.Over(s)
 }
 
-// follows are the paths of the tasks that a task follows up.
-func (n *node) follows() []string {
+// followedPaths are the paths of the tasks that a task follows up.
+func (n *node) followedPaths() []string {
 	if n.task.After != nil {
 		return append(slices.Clip(n.task.Follows), n.task.Path)
 	}
 	return n.task.Follows
 }
 
-// owner is a subject as notes have it: a task that runs once may have another one in the next run.
-func (n *node) owner(subject string) string {
+// hostKey is a subject as notes have it: a task that runs once may have another one in the next run.
+func (n *node) hostKey(subject string) string {
 	if n.whole() || n.once() {
 		return ""
 	}
@@ -169,7 +169,7 @@ func (b *book) pendingChanges(n *node, host, item string) []followup.Note {
 	var open []followup.Note
 	for _, change := range d.earlier {
 		source := b.byPath(change.Step)
-		if source == nil || !slices.Contains(n.follows(), change.Step) {
+		if source == nil || !slices.Contains(n.followedPaths(), change.Step) {
 			continue
 		}
 		subject := host
@@ -181,15 +181,15 @@ func (b *book) pendingChanges(n *node, host, item string) []followup.Note {
 		case perHost && change.Host != "" && change.Host != subject, source == n && change.Item != item:
 		case n.isBuiltInAfter(source):
 			open = append(open, change)
-		case !d.completed[completion{change.Token, n.task.Path, n.owner(subject), item}]:
+		case !d.completed[completion{change.Token, n.task.Path, n.hostKey(subject), item}]:
 			open = append(open, change)
 		}
 	}
 	return open
 }
 
-// seeingChanges wraps an expression of a follow-up, so that it is evaluated in followUpScope.
-func seeingChanges[T any](b *book, n *node, evaluate func(Scope) (T, *Unknown, diag.List)) func(Scope) (T, *Unknown, diag.List) {
+// withFollowUpScope wraps an expression of a follow-up, so that it is evaluated in followUpScope.
+func withFollowUpScope[T any](b *book, n *node, evaluate func(Scope) (T, *Unknown, diag.List)) func(Scope) (T, *Unknown, diag.List) {
 	if evaluate == nil {
 		return nil
 	}
@@ -205,7 +205,7 @@ func (b *book) explainLostOutput(n *node, s Scope, problems diag.List) diag.List
 	if !problems.HasErrors() || s.Host == nil {
 		return problems
 	}
-	for _, change := range b.dueFollowUps().visible(n, s.Host.Name) {
+	for _, change := range b.dueFollowUps().visibleChanges(n, s.Host.Name) {
 		source := b.byPath(change.Step)
 		result, ran := s.Results[source.task.Name].Hosts[s.Host.Name]
 		hasOutput := result.Outputs != cty.NilVal || result.Items != cty.NilVal
@@ -221,9 +221,9 @@ func (b *book) explainLostOutput(n *node, s Scope, problems diag.List) diag.List
 // followUpScope adds the changes of earlier runs that still count on the scope's host.
 func (b *book) followUpScope(n *node, s Scope) Scope {
 	if s.Host == nil {
-		return b.withChanges(s, b.dueFollowUps().selectingHosts(n))
+		return b.withChanges(s, b.dueFollowUps().changesForHostSelection(n))
 	}
-	return b.withChangesAndOutputs(s, b.dueFollowUps().visible(n, s.Host.Name))
+	return b.withChangesAndOutputs(s, b.dueFollowUps().visibleChanges(n, s.Host.Name))
 }
 
 func (b *book) withChanges(s Scope, changes []followup.Note) Scope {
@@ -277,7 +277,7 @@ func (r *run) completedTokens() (tokens []string) {
 		}
 		checked[change.Token] = true
 		if !slices.ContainsFunc(append(r.b.withDependents(d.followers[change.Step]), source), func(n *node) bool {
-			return !r.endedWell(n) && (n != source || n.left == "" || n.task.After != nil)
+			return !r.hasSucceeded(n) && (n != source || n.left == "" || n.task.After != nil)
 		}) {
 			tokens = append(tokens, change.Token)
 		}
@@ -294,18 +294,18 @@ func (r *run) completedTokens() (tokens []string) {
 	return tokens
 }
 
-// endedWell reports whether a task is through on all of its hosts, and nothing of it was left out.
-func (r *run) endedWell(n *node) bool {
+// hasSucceeded reports whether a task is through on all of its hosts, and nothing of it was left out.
+func (r *run) hasSucceeded(n *node) bool {
 	n.mu.Lock()
 	hosts := n.hosts
 	n.mu.Unlock()
 	if n.left != "" || n.narrowed || hosts == nil || (len(hosts) == 0 && len(r.e.cfg.Limit) > 0) {
 		return false
 	}
-	return !slices.ContainsFunc(hosts, func(host string) bool { return !r.endedWellOn(n, host) })
+	return !slices.ContainsFunc(hosts, func(host string) bool { return !r.hasSucceededOn(n, host) })
 }
 
-func (r *run) endedWellOn(n *node, host string) bool {
+func (r *run) hasSucceededOn(n *node, host string) bool {
 	o := r.records[n.index].outcomeOf(host)
 	return o != nil && !o.bypassed && severity[o.status] <= severity[event.Changed]
 }

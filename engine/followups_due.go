@@ -65,7 +65,7 @@ func (b *book) findDueFollowUps(changes, completions []followup.Note) *dueFollow
 	}
 	expanded := map[followUpOn]bool{}
 	for f := range d.pending {
-		d.repeatNeeded(f, true, expanded)
+		d.markDependenciesRepeated(f, true, expanded)
 	}
 	return d
 }
@@ -139,7 +139,7 @@ func (b *book) unchangedResult(n *node) (result TaskResult, known bool) {
 
 func (d *dueFollowUps) scopeOn(f followUpOn, s Scope) Scope {
 	s.Host = d.b.host(f.host)
-	s.AllHosts = f.n.owner(f.host) == ""
+	s.AllHosts = f.n.hostKey(f.host) == ""
 	return s
 }
 
@@ -150,7 +150,7 @@ func (d *dueFollowUps) hasWorkLeft(f followUpOn, s Scope) bool {
 		d.repeated[f] = true
 		return true
 	}
-	overtaken := d.isOvertaken(f)
+	overtaken := d.hasBlockRerunSince(f)
 	if !overtaken && d.hasFinished(f, changes) && !d.usesPending(f) {
 		return false
 	}
@@ -203,8 +203,8 @@ func (d *dueFollowUps) usesPending(f followUpOn) bool {
 	return false
 }
 
-// isOvertaken reports whether an earlier task of a follow-up's block has run again since the follow-up last ended.
-func (d *dueFollowUps) isOvertaken(f followUpOn) bool {
+// hasBlockRerunSince reports whether an earlier task of a follow-up's block has run again since the follow-up last ended.
+func (d *dueFollowUps) hasBlockRerunSince(f followUpOn) bool {
 	last := 0
 	for _, note := range slices.Concat(d.completions[f], d.completions[followUpOn{f.n, ""}]) {
 		last = max(last, note.Sequence)
@@ -224,15 +224,15 @@ func (d *dueFollowUps) isOvertaken(f followUpOn) bool {
 // notCompleted lists the changes for which an item of a follow-up has no completion.
 func (d *dueFollowUps) notCompleted(f followUpOn, item *Item) []followup.Note {
 	return lists.Filter(d.changesFor(f.n, f.host), func(change followup.Note) bool {
-		return !slices.ContainsFunc(d.completions[followUpOn{f.n, f.n.owner(f.host)}], func(note followup.Note) bool {
+		return !slices.ContainsFunc(d.completions[followUpOn{f.n, f.n.hostKey(f.host)}], func(note followup.Note) bool {
 			return note.Finished == "" && note.Token == change.Token && coversItem(note, item)
 		})
 	})
 }
 
-// repeatNeeded marks what a follow-up needs, and what that needs in turn. A read that is repeated for the sake of its own
+// markDependenciesRepeated marks what a follow-up needs, and what that needs in turn. A read that is repeated for the sake of its own
 // block does not start that block on further hosts, so withBlock is false for it.
-func (d *dueFollowUps) repeatNeeded(f followUpOn, withBlock bool, expanded map[followUpOn]bool) {
+func (d *dueFollowUps) markDependenciesRepeated(f followUpOn, withBlock bool, expanded map[followUpOn]bool) {
 	if hadBlock, seen := expanded[f]; seen && (hadBlock || !withBlock) {
 		return
 	}
@@ -249,7 +249,7 @@ func (d *dueFollowUps) repeatNeeded(f followUpOn, withBlock bool, expanded map[f
 		for _, host := range hosts {
 			if everywhere || host == f.host {
 				d.repeated[followUpOn{other, host}] = true
-				d.repeatNeeded(followUpOn{other, host}, needsItsBlock, expanded)
+				d.markDependenciesRepeated(followUpOn{other, host}, needsItsBlock, expanded)
 			}
 		}
 	}
@@ -284,15 +284,15 @@ func (d *dueFollowUps) isDue(n *node, host string) bool {
 	})
 }
 
-// visible lists the changes that the expressions of a host see: those of which any follow-up is due there.
-func (d *dueFollowUps) visible(n *node, host string) []followup.Note {
+// visibleChanges lists the changes that the expressions of a host see: those of which any follow-up is due there.
+func (d *dueFollowUps) visibleChanges(n *node, host string) []followup.Note {
 	return lists.Filter(d.changesFor(n, host), func(change followup.Note) bool {
 		return slices.ContainsFunc(d.b.followUps.followers[change.Step], func(other *node) bool { return d.isDue(other, n.followUpHost(host)) })
 	})
 }
 
-// toFollowUp lists the changes for which an item of a follow-up has to run on a host.
-func (d *dueFollowUps) toFollowUp(n *node, host string, item *Item) []followup.Note {
+// changesToFollowUp lists the changes for which an item of a follow-up has to run on a host.
+func (d *dueFollowUps) changesToFollowUp(n *node, host string, item *Item) []followup.Note {
 	switch f := (followUpOn{n, n.followUpHost(host)}); {
 	case d.repeated[f]:
 		return d.changesFor(n, host)
@@ -302,9 +302,9 @@ func (d *dueFollowUps) toFollowUp(n *node, host string, item *Item) []followup.N
 	return nil
 }
 
-// selectingHosts lists the changes with which the hosts of a follow-up are chosen. It omits the changes of hosts that have
+// changesForHostSelection lists the changes with which the hosts of a follow-up are chosen. It omits the changes of hosts that have
 // finished, unless a host on which the follow-up is due would then not be chosen.
-func (d *dueFollowUps) selectingHosts(n *node) []followup.Note {
+func (d *dueFollowUps) changesForHostSelection(n *node) []followup.Note {
 	all := d.changesFor(n, "")
 	unfinished := lists.Filter(all, func(change followup.Note) bool { return d.isDue(n, change.Host) })
 	for _, host := range d.hosts[n] {

@@ -24,7 +24,7 @@ func (b *book) hasOtherItem(n *node, note followup.Note, s Scope) bool {
 
 // checkLoopItem refuses a follow-up in a loop that is pending for another item.
 func (b *book) checkLoopItem(n *node, s Scope) diag.List {
-	for _, change := range b.dueFollowUps().toFollowUp(n, s.Host.Name, s.Item) {
+	for _, change := range b.dueFollowUps().changesToFollowUp(n, s.Host.Name, s.Item) {
 		if n.task.LoopItem != nil && b.hasOtherItem(b.byPath(change.Step), change, s) {
 			return diag.Error("Follow-up of another item", fmt.Sprintf("Task %q is pending since run %s, but the items of its loop have changed. "+
 				"Run `pxrun resume %[2]s`. Alternatively, do the task's work manually, then remove %s.* from /var/lib/pxrun/owed "+
@@ -36,7 +36,7 @@ func (b *book) checkLoopItem(n *node, s Scope) diag.List {
 
 // hasNewLoopItem reports whether a follow-up is in a loop, and no earlier run has completed it for its present item.
 func (b *book) hasNewLoopItem(n *node, s Scope) bool {
-	notes := b.dueFollowUps().completions[followUpOn{n, n.owner(s.Host.Name)}]
+	notes := b.dueFollowUps().completions[followUpOn{n, n.hostKey(s.Host.Name)}]
 	completes := func(note followup.Note) bool { return note.Finished == "" && !b.hasOtherItem(n, note, s) }
 	return n.task.LoopItem != nil && !slices.ContainsFunc(notes, completes)
 }

@@ -72,8 +72,8 @@ func (e *Engine) readFollowUpNotes(ctx context.Context, b *book, k *link) {
 	}
 }
 
-// hookDue reports whether another process has changed a host, and has not run the task's after hook there.
-func (t *target) hookDue(asked *call, host string) bool {
+// isAfterHookPending reports whether another process has changed a host, and has not run the task's after hook there.
+func (t *target) isAfterHookPending(asked *call, host string) bool {
 	return slices.ContainsFunc(t.b.pendingChanges(t.n, asked.host, asked.item), func(change followup.Note) bool {
 		return change.Step == t.n.task.Path && change.At == host
 	})
@@ -95,7 +95,7 @@ func (r *run) recordChanges(ctx context.Context, n *node, asked *call, changes [
 		d.mu.Lock()
 		d.tokens[path] = cmp.Or(d.tokens[path], rand.Text())
 		change := followup.Note{
-			Token: d.tokens[path], Step: path, Run: r.e.cfg.RunID, Host: n.owner(asked.host), Item: asked.item,
+			Token: d.tokens[path], Step: path, Run: r.e.cfg.RunID, Host: n.hostKey(asked.host), Item: asked.item,
 			At: c.Host, Limit: r.e.cfg.Limit, Digest: itemDigest(d.tokens[path], value), Length: length,
 		}
 		change.Arguments = r.b.argumentsInCall(n, change)
@@ -119,7 +119,7 @@ func (r *run) withdrawChanges(ctx context.Context, n *node, asked *call, changes
 	for _, host := range slices.Compact(slices.Sorted(slices.Values(lists.Map(acts(changes), hostOf)))) {
 		d.mu.Lock()
 		i := slices.IndexFunc(d.own, func(change followup.Note) bool {
-			return change.Step == n.task.Path && change.Host == n.owner(asked.host) && change.Item == asked.item && change.At == host
+			return change.Step == n.task.Path && change.Host == n.hostKey(asked.host) && change.Item == asked.item && change.At == host
 		})
 		if i < 0 {
 			d.mu.Unlock()
@@ -141,15 +141,15 @@ func hostOf(c module.Change) string { return c.Host }
 // recordCompletion notes that a task has succeeded for a host and item, and so has followed up all changes that came before.
 func (r *run) recordCompletion(ctx context.Context, n *node, asked *call, at string) {
 	d := r.b.followUps
-	if len(n.follows()) == 0 {
+	if len(n.followedPaths()) == 0 {
 		return
 	}
 	var completions []followup.Note
 	value, length := r.b.listItem(n, asked)
 	d.mu.Lock()
 	for _, change := range slices.Concat(d.earlier, d.own) {
-		p := change.Completion(n.task.Path, n.owner(asked.host), asked.item)
-		if slices.Contains(n.follows(), change.Step) && !d.completedNow[completionOf(p)] {
+		p := change.Completion(n.task.Path, n.hostKey(asked.host), asked.item)
+		if slices.Contains(n.followedPaths(), change.Step) && !d.completedNow[completionOf(p)] {
 			d.completed[completionOf(p)] = true
 			d.completedNow[completionOf(p)] = true
 			p.Sequence = d.sequence + 1
@@ -190,7 +190,7 @@ func (r *run) recordFinishedFollowUps(ctx context.Context, completedTokens []str
 		if len(notes) == 0 {
 			return
 		}
-		if _, err := r.runBeside(ctx, *host, followup.Write(notes...)); err != nil {
+		if _, err := r.runIfConnected(ctx, *host, followup.Write(notes...)); err != nil {
 			r.e.tell(ctx, "", *host, event.Warning{Text: "cannot record the finished follow-up tasks, so a later apply may repeat them: " + err.Error()})
 		}
 	})
@@ -201,7 +201,7 @@ func (r *run) finishedFollowUps(changes []followup.Note, host string) (notes []f
 	first := changes[0]
 	source := r.b.byPath(first.Step)
 	wasHidden := func(change followup.Note) bool { // from the conditions, by a failure or by the limit
-		succeeded := r.endedWellOn(source, change.Host) || r.endedWell(source)
+		succeeded := r.hasSucceededOn(source, change.Host) || r.hasSucceeded(source)
 		return !succeeded || !change.Within(r.e.cfg.Limit)
 	}
 	if source == nil || source.left != "" || source.narrowed {
@@ -213,9 +213,9 @@ func (r *run) finishedFollowUps(changes []followup.Note, host string) (notes []f
 		if n == source || !ranWhole || slices.ContainsFunc(relevant, wasHidden) {
 			continue
 		}
-		finished := r.endedWellOn(n, host)
+		finished := r.hasSucceededOn(n, host)
 		if n.runsForAllHosts() {
-			finished = r.endedWell(n)
+			finished = r.hasSucceeded(n)
 		}
 		if finished || r.blockIgnoredFailure(n, host) {
 			note := first.Finish(n.task.Path, n.followUpHost(host))
@@ -244,7 +244,7 @@ var errNoHostConnected = errors.New("no host is connected")
 // writeNotes writes notes of one task on a host, or else on the first other host that takes them.
 func (r *run) writeNotes(ctx context.Context, host string, notes ...followup.Note) (err error) {
 	for _, name := range slices.Compact(append([]string{host}, r.b.hosts...)) {
-		asked, failure := r.runBeside(ctx, name, followup.Write(notes...))
+		asked, failure := r.runIfConnected(ctx, name, followup.Write(notes...))
 		if !asked {
 			continue
 		}
@@ -261,8 +261,8 @@ func (r *run) writeNotes(ctx context.Context, host string, notes ...followup.Not
 	return cmp.Or(err, errNoHostConnected)
 }
 
-// runBeside runs a command on a host, if that is connected, and leaves the reads that were fetched ahead as they are.
-func (r *run) runBeside(ctx context.Context, host string, c command) (asked bool, err error) {
+// runIfConnected runs a command on a host, if that is connected, and leaves the reads that were fetched ahead as they are.
+func (r *run) runIfConnected(ctx context.Context, host string, c command) (asked bool, err error) {
 	k, err := r.e.links.of(r.b.rb.Site, host)
 	if err != nil {
 		return false, err
@@ -287,7 +287,7 @@ func (r *run) clearFollowUpNotes(ctx context.Context) {
 	})
 	for _, ending := range []string{followup.ChangesSuffix, followup.CompletionsSuffix} {
 		_, err := iter.Mapper[string, bool]{MaxGoroutines: r.e.cfg.Parallelism}.MapErr(hosts, func(host *string) (bool, error) {
-			asked, err := r.runBeside(ctx, *host, followup.Remove(ending, tokens))
+			asked, err := r.runIfConnected(ctx, *host, followup.Remove(ending, tokens))
 			if !asked {
 				err = fmt.Errorf("%s is not connected", *host)
 			}

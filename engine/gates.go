@@ -21,7 +21,7 @@ func (t *target) Gates() (all []module.Gate) {
 				asking := t.at(*t.b.host(host))
 				asking.n, asking.acts = n, false
 				all = append(all, module.Gate{Name: task.Label, Host: host, Ask: func(ctx context.Context) error {
-					err := asking.askGate(ctx, item)
+					err := asking.evaluateGate(ctx, item)
 					if err != nil && ctx.Err() == nil && task.OnFailure == Continue {
 						t.Warn(host, err.Error())
 						return nil
@@ -34,17 +34,17 @@ func (t *target) Gates() (all []module.Gate) {
 	return all
 }
 
-// gatesFirst reports whether the task takes its host out of service, and no rolling block has asked the gates for it.
-func (n *node) gatesFirst() bool { return n.drains() && len(n.task.Gates) > 0 }
+// needsGateCheck reports whether the task takes its host out of service, and no rolling block has asked the gates for it.
+func (n *node) needsGateCheck() bool { return n.drains() && len(n.task.Gates) > 0 }
 
 func (n *node) drains() bool {
 	_, rolls := n.task.Module.(module.Roller)
 	return rolls
 }
 
-// passGates asks the gates of such a task about its host.
-func (t *target) passGates(ctx context.Context) error {
-	if !t.n.gatesFirst() {
+// checkGates asks the gates of such a task about its host.
+func (t *target) checkGates(ctx context.Context) error {
+	if !t.n.needsGateCheck() {
 		return nil
 	}
 	for _, gate := range t.Gates() {
@@ -58,8 +58,8 @@ func (t *target) passGates(ctx context.Context) error {
 	return nil
 }
 
-// askGate plans the target's task, which is a gate.
-func (t *target) askGate(ctx context.Context, item *Item) error {
+// evaluateGate plans the target's task, which is a gate.
+func (t *target) evaluateGate(ctx context.Context, item *Item) error {
 	ctx, cancel := t.n.timeout(ctx)
 	defer cancel()
 	host := &t.hosts[0]

@@ -15,15 +15,15 @@ import (
 
 // This file shows what a task will probably do that depends on a result which only the run has.
 
-// guesses reports whether the plan shows the likely changes of tasks that depend on results.
-func (p *planner) guesses() bool { return p.plan.Conditional && !p.weighs }
+// showsLikelyChanges reports whether the plan shows the likely changes of tasks that depend on results.
+func (p *planner) showsLikelyChanges() bool { return p.plan.Conditional && !p.weighs }
 
-// guess plans a task that uses a result which only the run has. If that is only its condition, the task is conditional.
+// planLikelyChanges plans a task that uses a result which only the run has. If that is only its condition, the task is conditional.
 // Otherwise it is deferred, and the plan shows the changes that follow if every planned change is made.
-func (p *planner) guess(ctx context.Context, t *target, s *subject, scope Scope, c *call) HostPlan {
+func (p *planner) planLikelyChanges(ctx context.Context, t *target, s *subject, scope Scope, c *call) HostPlan {
 	n := t.n
 	deferred := HostPlan{Host: s.name, Item: c.item, Deferred: cmp.Or(c.unknown, s.assumption)}
-	if !p.guesses() {
+	if !p.showsLikelyChanges() {
 		return deferred
 	}
 	hp := HostPlan{Host: s.name, Item: c.item, Condition: s.assumption}
@@ -140,10 +140,10 @@ func (n *node) ownConditionText() string {
 }
 
 // assumption is the condition of changes that were planned from likely results.
-func (n *node) assumption() string { return "based on the expected result of " + n.sources() }
+func (n *node) assumption() string { return "based on the expected result of " + n.describeUsedTasks() }
 
-// sources names the tasks whose results the task uses.
-func (n *node) sources() string {
+// describeUsedTasks names the tasks whose results the task uses.
+func (n *node) describeUsedTasks() string {
 	var names []string
 	for _, r := range n.task.refers(nil) {
 		names = lists.AppendNew(names, path.Base(r.Path))
@@ -171,7 +171,7 @@ func (p *planner) likelyScope(n *node, s *subject, item *Item) Scope {
 
 // guessItems gives the likely items of a task whose for_each is not known yet.
 func (p *planner) guessItems(n *node, s *subject) []*Item {
-	if !p.guesses() {
+	if !p.showsLikelyChanges() {
 		return nil
 	}
 	s.assumption = n.assumption()
@@ -181,7 +181,7 @@ func (p *planner) guessItems(n *node, s *subject) []*Item {
 
 // guessHosts plans a task whose hosts are not known yet for its likely hosts.
 func (p *planner) guessHosts(ctx context.Context, n *node, planned []module.Planned) []HostPlan {
-	if !p.guesses() {
+	if !p.showsLikelyChanges() {
 		return nil
 	}
 	args, _ := n.argumentsOf(Scope{})

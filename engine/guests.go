@@ -13,11 +13,11 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 )
 
-// guestWithin is how long a task waits for a host that is a guest to accept a login.
-const guestWithin = 5 * time.Minute
+// guestLoginTimeout is how long a task waits for a host that is a guest to accept a login.
+const guestLoginTimeout = 5 * time.Minute
 
-// guestChange is the ID of the changes that create or update a guest. Those of its other changes begin with it.
-func guestChange(g *inventory.Guest) string { return "guest/" + strconv.Itoa(g.ID) }
+// guestChangeID is the ID of the changes that create or update a guest. Those of its other changes begin with it.
+func guestChangeID(g *inventory.Guest) string { return "guest/" + strconv.Itoa(g.ID) }
 
 // stoppedError is what dialling a guest gives that exists and does not run.
 type stoppedError interface {
@@ -25,12 +25,12 @@ type stoppedError interface {
 	Stopped()
 }
 
-// awaited says why the plan leaves a guest that cannot be reached to the run; "" if nothing is going to bring it up.
-func (p *planner) awaited(h inventory.Host, planned []module.Planned, unreachable error) string {
+// reasonToAwaitGuest says why the plan leaves a guest that cannot be reached to the run; "" if nothing is going to bring it up.
+func (p *planner) reasonToAwaitGuest(h inventory.Host, planned []module.Planned, unreachable error) string {
 	if h.Guest == nil {
 		return ""
 	}
-	id := guestChange(h.Guest)
+	id := guestChangeID(h.Guest)
 	_, stopped := errors.AsType[stoppedError](unreachable)
 	coming := slices.ContainsFunc(planned, func(c module.Planned) bool {
 		if stopped && c.Action == module.Update {
@@ -48,8 +48,8 @@ func (p *planner) awaited(h inventory.Host, planned []module.Planned, unreachabl
 
 const awaitedGuest = "known after the guest is up"
 
-// await connects to the host of a task. It gives a guest the time to boot.
-func (t *target) await(ctx context.Context, h inventory.Host) error {
+// connectWhenBooted connects to the host of a task. It gives a guest the time to boot.
+func (t *target) connectWhenBooted(ctx context.Context, h inventory.Host) error {
 	connect := func(ctx context.Context) error {
 		_, err := t.link(ctx, h.Name)
 		return err
@@ -57,11 +57,11 @@ func (t *target) await(ctx context.Context, h inventory.Host) error {
 	if h.Guest == nil {
 		return connect(ctx)
 	}
-	return t.WaitFor(ctx, module.Condition{Name: fmt.Sprintf("%s accepts a login", h.Name), Check: connect, Timeout: guestWithin})
+	return t.WaitFor(ctx, module.Condition{Name: fmt.Sprintf("%s accepts a login", h.Name), Check: connect, Timeout: guestLoginTimeout})
 }
 
-// hangUp ends the connection to a guest that a change has started anew: its address and host key may be others.
-func (r *run) hangUp(c module.Change) {
+// disconnectRestartedGuest ends the connection to a guest that a change has started anew: its address and host key may be others.
+func (r *run) disconnectRestartedGuest(c module.Change) {
 	id, what, _ := strings.Cut(strings.TrimPrefix(c.ID, "guest/"), "/")
 	if what, _, _ = strings.Cut(what, "["); what != "start" && what != "restart" {
 		return
@@ -81,8 +81,8 @@ func (b *book) clusterOf(host string) string {
 	return ""
 }
 
-// underGuests are the nodes of the clusters in which the book's guests run.
-func (b *book) underGuests() (nodes []string) {
+// nodesHostingGuests are the nodes of the clusters in which the book's guests run.
+func (b *book) nodesHostingGuests() (nodes []string) {
 	seen := map[string]bool{}
 	for _, name := range b.hosts {
 		g := b.host(name).Guest

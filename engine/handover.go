@@ -33,13 +33,13 @@ func (t *target) HandOver(ctx context.Context, h module.Handover) error {
 		var reminders conc.WaitGroup
 		defer reminders.Wait()
 		defer stop()
-		reminders.Go(func() { t.e.remind(waiting, h, paused.Block, since) })
+		reminders.Go(func() { t.e.sendReminders(waiting, h, paused.Block, since) })
 		return t.e.ask(waiting, PausePoint{Host: h.Host}, paused, func(body event.Body) { t.e.tell(ctx, "", h.Host, body) })
 	})
 }
 
-// remind reports a handover as overdue until ctx ends. The reminders count from when it was first asked for.
-func (e *Engine) remind(ctx context.Context, h module.Handover, block string, since time.Time) {
+// sendReminders reports a handover as overdue until ctx ends. The reminders count from when it was first asked for.
+func (e *Engine) sendReminders(ctx context.Context, h module.Handover, block string, since time.Time) {
 	if h.RemindEvery <= 0 {
 		return
 	}

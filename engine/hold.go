@@ -108,7 +108,7 @@ func (r *run) lock(ctx context.Context) (Lease, error) {
 	var ahead atomic.Pointer[func(string) ([]command, int)]
 	ahead.Store(new(func(host string) ([]command, int) { return r.upcoming(0, host, nil) }))
 	defer ahead.Store(nil)
-	return r.e.acquire(ctx, r.b.rb.Name, leaseGroup{r.b.rb.Cluster, hosts}, r.e.connect(r.b.rb.Site, &ahead), r.b.dispensable)
+	return r.e.acquireGroupLease(ctx, r.b.rb.Name, leaseGroup{r.b.rb.Cluster, hosts}, r.e.connect(r.b.rb.Site, &ahead), r.b.canContinueWithout)
 }
 
 // owner is who takes a lease.
@@ -201,7 +201,7 @@ func (e *Engine) Hold(ctx context.Context, site *inventory.Site, hosts []string)
 			continue
 		}
 		lease, err := e.await(ctx, func() (Lease, error) {
-			return e.acquire(ctx, e.cfg.Command, g, e.connect(site, &ahead), func(*transport.UnreachableError) bool { return true })
+			return e.acquireGroupLease(ctx, e.cfg.Command, g, e.connect(site, &ahead), func(*transport.UnreachableError) bool { return true })
 		})
 		if away, ok := errors.AsType[*transport.UnreachableError](err); ok && len(g.hosts) == 1 && e.links.exclude(away) {
 			continue

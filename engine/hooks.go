@@ -135,7 +135,7 @@ func (n *node) around(ctx context.Context, t *target, asked *call, changes []mod
 		begun = t.changing(changes)
 	}
 	ended := slices.DeleteFunc(slices.Clone(t.hosts), func(h inventory.Host) bool {
-		return !owed(h.Name) && !t.hookDue(asked, h.Name) &&
+		return !owed(h.Name) && !t.isAfterHookPending(asked, h.Name) &&
 			!slices.ContainsFunc(begun, func(b inventory.Host) bool { return b.Name == h.Name })
 	})
 	if before, err = n.hookChanges(ctx, t, asked, n.task.Before, begun, module.Before); err != nil {

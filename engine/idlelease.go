@@ -11,25 +11,25 @@ import (
 )
 
 const (
-	// relockEvery is the pause between attempts to get the lease back.
-	relockEvery = 15 * time.Second
-	// relockFailures is how often that may fail for another reason than a run that holds it: connections have been idle for hours.
-	relockFailures = 3
+	// leaseRetryInterval is the pause between attempts to get the lease back.
+	leaseRetryInterval = 15 * time.Second
+	// maxLeaseFailures is how often that may fail for another reason than a run that holds it: connections have been idle for hours.
+	maxLeaseFailures = 3
 )
 
-// unlock gives the lease back while the block waits for its window. It returns nil and keeps the lease if other steps run beside the block, or
+// releaseIdleLease gives the lease back while the block waits for its window. It returns nil and keeps the lease if other steps run beside the block, or
 // if temporary changes of this run are in place.
-func (g *rolling) unlock() (retake func() error) {
+func (g *rolling) releaseIdleLease() (retake func() error) {
 	r := g.r
-	inPlace := slices.ContainsFunc(r.undos.inPlace(), func(p pendingUndo) bool { return p.Run == r.e.cfg.RunID })
+	inPlace := slices.ContainsFunc(r.undos.listPending(), func(p pendingUndo) bool { return p.Run == r.e.cfg.RunID })
 	if r.unlock == nil || inPlace || !slices.Contains(r.b.rb.Steps, Step(g.b)) {
 		return nil
 	}
 	return r.unlock()
 }
 
-// relock takes the lease again. A run that has it is waited for until the window closes.
-func (g *rolling) relock(ctx context.Context, retake func() error) error {
+// reacquireLease takes the lease again. A run that has it is waited for until the window closes.
+func (g *rolling) reacquireLease(ctx context.Context, retake func() error) error {
 	e := g.r.e
 	_, closes := g.b.Hours.At(e.cfg.Clock.Now())
 	failures, holder := 0, ""
@@ -46,17 +46,17 @@ func (g *rolling) relock(ctx context.Context, retake func() error) error {
 			e.tell(ctx, "", "", event.Paused{Block: g.b.Name, Until: closes, Reason: fmt.Sprintf("waiting for run %s of %s (%s), which holds the lease (lock)",
 				holder, other.Owner.Controller, other.Owner.Runbook)})
 		}
-		if failures == relockFailures || !e.cfg.Clock.Now().Add(relockEvery).Before(closes) {
+		if failures == maxLeaseFailures || !e.cfg.Clock.Now().Add(leaseRetryInterval).Before(closes) {
 			return err
 		}
-		if err := e.cfg.Clock.Sleep(ctx, relockEvery); err != nil {
+		if err := e.cfg.Clock.Sleep(ctx, leaseRetryInterval); err != nil {
 			return cause(ctx, err)
 		}
 	}
 }
 
-// unlock gives back the leases of a series for the wait of one task, unless other tasks rely on them.
-func (s *Series) unlock(going context.Context, r *run) (retake func() error) {
+// releaseIdleLeases gives back the leases of a series for the wait of one task, unless other tasks rely on them.
+func (s *Series) releaseIdleLeases(going context.Context, r *run) (retake func() error) {
 	s.holding <- struct{}{}
 	defer func() { <-s.holding }()
 	if s.users.Load() > 1 {

@@ -21,8 +21,8 @@ type blockWatch struct {
 	changing sync.Map
 }
 
-// watchOf is nil if a block is not watched.
-func (e *Engine) watchOf(b *book, block *Rolling, hosts []string, results map[string]TaskResult) *blockWatch {
+// newBlockWatch is nil if a block is not watched.
+func (e *Engine) newBlockWatch(b *book, block *Rolling, hosts []string, results map[string]TaskResult) *blockWatch {
 	n, roller := b.roller(block)
 	keeper, keeps := roller.(watch.Keeper)
 	if _, hasWork := b.partsOf(block); !keeps || !hasWork || len(hosts) == 0 {
@@ -42,19 +42,19 @@ func (e *Engine) watchOf(b *book, block *Rolling, hosts []string, results map[st
 	return &blockWatch{Watch: w, n: n, hosts: hosts}
 }
 
-func (w *blockWatch) ask(ctx context.Context, t *target, question func(module.Target) error) error {
+func (w *blockWatch) runCheck(ctx context.Context, t *target, question func(module.Target) error) error {
 	t.n, t.hosts = w.n, t.b.inventory(w.hosts)
-	return cause(ctx, w.n.advise(guard(w.n.spec.Name, func() error { return question(t) })))
+	return cause(ctx, w.n.rewriteAdvice(guard(w.n.spec.Name, func() error { return question(t) })))
 }
 
-// watching is the target of a watch, as a host of its block sees it. It may write, to keep its record.
-func (r *run) watching(w *blockWatch, host string) *target {
+// watchTarget is the target of a watch, as a host of its block sees it. It may write, to keep its record.
+func (r *run) watchTarget(w *blockWatch, host string) *target {
 	return &target{e: r.e, b: r.b, run: r, acts: true, block: r.blockOf(w.n.block, host)}
 }
 
-// watchedCourse plans the course of a block, and meanwhile asks its watch.
-func (p *planner) watchedCourse(ctx context.Context, block *Rolling, bp *BlockPlan, hosts []string, works map[string]*hostWork) {
-	w := p.e.watchOf(p.b, block, hosts, p.results.view())
+// planCourseAndWatch plans the course of a block, and meanwhile asks its watch.
+func (p *planner) planCourseAndWatch(ctx context.Context, block *Rolling, bp *BlockPlan, hosts []string, works map[string]*hostWork) {
+	w := p.e.newBlockWatch(p.b, block, hosts, p.results.view())
 	if w == nil {
 		p.course(ctx, block, bp, hosts, works)
 		return
@@ -63,12 +63,12 @@ func (p *planner) watchedCourse(ctx context.Context, block *Rolling, bp *BlockPl
 	var both conc.WaitGroup
 	both.Go(func() { p.course(ctx, block, bp, hosts, works) })
 	both.Go(func() {
-		err = w.ask(ctx, &target{e: p.e, b: p.b}, func(t module.Target) error { return w.Plan(ctx, t) })
+		err = w.runCheck(ctx, &target{e: p.e, b: p.b}, func(t module.Target) error { return w.Plan(ctx, t) })
 	})
 	both.Wait()
 	p.b.watched.Store(block, w)
 	if w.Unfinished() {
-		p.b.unfinished.Store(block, p.e.watchOf(p.b, block, hosts, p.results.view()))
+		p.b.unfinished.Store(block, p.e.newBlockWatch(p.b, block, hosts, p.results.view()))
 	}
 	if err == nil {
 		return
@@ -79,15 +79,15 @@ func (p *planner) watchedCourse(ctx context.Context, block *Rolling, bp *BlockPl
 	bp.Step, bp.Error, bp.Refused = w.n.task.Path, bp.Error+err.Error(), append(bp.Refused, refusals(err)...)
 }
 
-// watchedCourse asks the Roller, and meanwhile the watch. After an incident the course has only the hosts to finish.
-func (g *rolling) watchedCourse(ctx context.Context, t *target) (*module.Course, error) {
+// nextCourseWithWatch asks the Roller, and meanwhile the watch. After an incident the course has only the hosts to finish.
+func (g *rolling) nextCourseWithWatch(ctx context.Context, t *target) (*module.Course, error) {
 	r := g.r
 	var finish []string
 	var incidents error
 	var beside conc.WaitGroup
 	if w := g.watch; w != nil {
 		beside.Go(func() {
-			incidents = w.ask(ctx, r.watching(w, ""), func(t module.Target) (err error) {
+			incidents = w.runCheck(ctx, r.watchTarget(w, ""), func(t module.Target) (err error) {
 				finish, err = w.BeforeTurn(ctx, t)
 				return err
 			})
@@ -115,8 +115,8 @@ func (g *rolling) watchedCourse(ctx context.Context, t *target) (*module.Course,
 	return course, nil
 }
 
-// passWatch asks the watch before the first work after a host's drain, and before any installation.
-func (r *run) passWatch(ctx context.Context, n *node, host string, changes []module.Change) error {
+// checkIncidentsBeforeWork asks the watch before the first work after a host's drain, and before any installation.
+func (r *run) checkIncidentsBeforeWork(ctx context.Context, n *node, host string, changes []module.Change) error {
 	if n.block == nil || n.yields() || len(acts(changes)) == 0 {
 		return nil
 	}
@@ -130,15 +130,15 @@ func (r *run) passWatch(ctx context.Context, n *node, host string, changes []mod
 	if !first && !n.spec.PinsPackages {
 		return nil
 	}
-	err := r.askBeforeChange(ctx, w, host)
+	err := r.checkWatchBeforeChange(ctx, w, host)
 	if err == nil && first {
 		w.changing.Store(host, true)
 	}
 	return err
 }
 
-func (r *run) askBeforeChange(ctx context.Context, w *blockWatch, host string) error {
-	return w.ask(ctx, r.watching(w, host), func(t module.Target) error { return w.BeforeChange(ctx, t, host) })
+func (r *run) checkWatchBeforeChange(ctx context.Context, w *blockWatch, host string) error {
+	return w.runCheck(ctx, r.watchTarget(w, host), func(t module.Target) error { return w.BeforeChange(ctx, t, host) })
 }
 
 // endWatch makes a block fail after an incident, whatever else it has come to.
@@ -171,15 +171,15 @@ func (g *rolling) endWatch(ctx context.Context) {
 }
 
 func (r *run) endWatch(ctx context.Context, w *blockWatch, how watch.Ending) error {
-	err := w.ask(ctx, r.watching(w, ""), func(t module.Target) error { return w.End(ctx, t, how) })
+	err := w.runCheck(ctx, r.watchTarget(w, ""), func(t module.Target) error { return w.End(ctx, t, how) })
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.refused = append(r.refused, refusals(err)...)
 	return err
 }
 
-// endUnfinished is for a plan with nothing to do. An earlier run may have ended after its last host, before its watch.
-func (r *run) endUnfinished(ctx, work context.Context) error {
+// endUnfinishedWatches is for a plan with nothing to do. An earlier run may have ended after its last host, before its watch.
+func (r *run) endUnfinishedWatches(ctx, work context.Context) error {
 	for _, block := range RollingBlocks(r.b.rb.Steps) {
 		value, _ := r.b.unfinished.Load(block)
 		w, _ := value.(*blockWatch)

@@ -8,7 +8,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/expect"
 )
 
-func (t *target) inPlace(node string) expect.InPlace {
+func (t *target) inPlaceRecord(node string) expect.InPlace {
 	if roller, _ := t.b.roller(t.n.block); roller != nil {
 		return expect.InPlace{Task: roller.task.Path, Node: node}
 	}
@@ -20,31 +20,31 @@ func (t *target) KeepInPlace(node string) {
 	t.e.packages.mu.Lock()
 	defer t.e.packages.mu.Unlock()
 	if t.b.proposed.approved {
-		t.e.keepInPlace(context.Background(), t.inPlace(node))
+		t.e.recordInPlace(context.Background(), t.inPlaceRecord(node))
 		return
 	}
-	t.b.proposed.inPlace = append(t.b.proposed.inPlace, t.inPlace(node))
+	t.b.proposed.inPlace = append(t.b.proposed.inPlace, t.inPlaceRecord(node))
 }
 
 // KeptInPlace implements expect.Keeper.
 func (t *target) KeptInPlace(node string) bool {
 	t.e.packages.mu.Lock()
 	defer t.e.packages.mu.Unlock()
-	return slices.Contains(t.e.packages.inPlace, t.inPlace(node))
+	return slices.Contains(t.e.packages.inPlace, t.inPlaceRecord(node))
 }
 
 // RunsLater serves expect.RunsLater.
 func (t *target) RunsLater(name, host string) bool {
-	return t.mayRun(name, host, func(n *node) bool { return n.index > t.n.index })
+	return t.mayRunModule(name, host, func(n *node) bool { return n.index > t.n.index })
 }
 
 // RunsEarlierInBlock serves expect.RunsEarlierInBlock.
 func (t *target) RunsEarlierInBlock(name, host string) bool {
-	return t.n.block != nil && t.mayRun(name, host, func(n *node) bool { return n.block == t.n.block && n.index < t.n.index })
+	return t.n.block != nil && t.mayRunModule(name, host, func(n *node) bool { return n.block == t.n.block && n.index < t.n.index })
 }
 
-// mayRun looks for a module among some tasks. A condition that is not known yet may hold.
-func (t *target) mayRun(name, host string, among func(*node) bool) bool {
+// mayRunModule looks for a module among some tasks. A condition that is not known yet may hold.
+func (t *target) mayRunModule(name, host string, among func(*node) bool) bool {
 	return slices.ContainsFunc(t.b.nodes, func(n *node) bool {
 		if !among(n) || n.spec.Name != name || n.left != "" {
 			return false
@@ -57,8 +57,8 @@ func (t *target) mayRun(name, host string, among func(*node) bool) bool {
 	})
 }
 
-// keepInPlace needs the lock of the packages.
-func (e *Engine) keepInPlace(ctx context.Context, records ...expect.InPlace) {
+// recordInPlace needs the lock of the packages.
+func (e *Engine) recordInPlace(ctx context.Context, records ...expect.InPlace) {
 	for _, record := range records {
 		if !slices.Contains(e.packages.inPlace, record) {
 			e.packages.inPlace = append(e.packages.inPlace, record)
@@ -67,8 +67,8 @@ func (e *Engine) keepInPlace(ctx context.Context, records ...expect.InPlace) {
 	}
 }
 
-// showWork lets the tasks that serve a block see its work, before its Roller is asked.
-func (b *book) showWork(block *Rolling, hosts []string, works map[string]*hostWork) {
+// publishBlockWork lets the tasks that serve a block see its work, before its Roller is asked.
+func (b *book) publishBlockWork(block *Rolling, hosts []string, works map[string]*hostWork) {
 	roll := module.Roll{Block: block.Name, Planning: true}
 	for _, host := range hosts {
 		w := works[host]

@@ -31,10 +31,10 @@ func (b *Rolling) foresee(now time.Time, c *module.Course, most int) forecast {
 			f.opens, now = change, change
 			_, change = b.Hours.At(change)
 		}
-		end, f.ends = change, "the window closes "+stamp(change)
+		end, f.ends = change, "the window closes "+formatDayAndTime(change)
 	}
 	if b.StopAfter > 0 && (end.IsZero() || now.Add(b.StopAfter).Before(end)) {
-		end, f.ends = now.Add(b.StopAfter), "stop_after ends "+stamp(now.Add(b.StopAfter))
+		end, f.ends = now.Add(b.StopAfter), "stop_after ends "+formatDayAndTime(now.Add(b.StopAfter))
 	}
 	if end.IsZero() {
 		return f
@@ -53,10 +53,10 @@ func (b *Rolling) foresee(now time.Time, c *module.Course, most int) forecast {
 				first = j
 			}
 		}
-		done, trial := free[first].Add(c.Takes[host]), trialBefore(c.Trials, host)
+		done, trial := free[first].Add(c.Takes[host]), canaryTestBefore(c.Trials, host)
 		if spare := end.Sub(done); i == 0 && spare > 0 && spare < trial.Wait {
-			trial.Wait = shortTrial(spare)
-			f.shortened = shortTrialText(trial, trial.Wait)
+			trial.Wait = shortCanaryWait(spare)
+			f.shortened = shortCanaryWarning(trial, trial.Wait)
 		}
 		done = done.Add(trial.Wait)
 		if done.After(end) {
@@ -66,9 +66,9 @@ func (b *Rolling) foresee(now time.Time, c *module.Course, most int) forecast {
 		for j := range free { // nobody begins during a trial
 			free[j] = free[j].Add(trial.Wait)
 		}
-		own := trialOf(c.Trials, host)
+		own := canaryTestOf(c.Trials, host)
 		free[first] = done
-		if !b.soaksDuring(own) {
+		if !b.overlapsSoak(own) {
 			free[first] = done.Add(b.Soak)
 		}
 		if i < b.Canary || own.First == host { // nobody begins beside it
@@ -85,7 +85,7 @@ func (b *Rolling) foresee(now time.Time, c *module.Course, most int) forecast {
 func (f forecast) tell(c *module.Course) {
 	var lead []string
 	if !f.opens.IsZero() {
-		lead = append(lead, fmt.Sprintf("The first host starts when the window opens, %s.", stamp(f.opens)))
+		lead = append(lead, fmt.Sprintf("The first host starts when the window opens, %s.", formatDayAndTime(f.opens)))
 	}
 	if f.shortened != "" {
 		lead = append(lead, f.shortened)

@@ -12,20 +12,20 @@ import (
 )
 
 const (
-	// mostItems bounds the items of one task that are under way, besides Config.Parallelism.
-	mostItems = 16
+	// maxParallelItems bounds the items of one task that are under way, besides Config.Parallelism.
+	maxParallelItems = 16
 	// queuedItems is how many more items are begun than a slot holds, so that it is never idle while they read or start.
 	queuedItems = 3
 )
 
-// itemsAtOnce reports whether the task's items run beside each other. Hooks and checks stand around one item at a time.
-func (n *node) itemsAtOnce() bool {
+// runsItemsInParallel reports whether the task's items run beside each other. Hooks and checks stand around one item at a time.
+func (n *node) runsItemsInParallel() bool {
 	return n.spec.ItemsAtOnce && n.task.Items != nil && len(n.task.hooks()) == 0
 }
 
-// items performs the items of a task for one subject. After a failure none is begun, and those under way go on to their end.
+// performItems performs the items of a task for one subject. After a failure none is begun, and those under way go on to their end.
 // The outcome has the order of the items, whichever ended first.
-func (r *run) items(ctx context.Context, n *node, subject string, on []inventory.Host, items []*Item) *outcome {
+func (r *run) performItems(ctx context.Context, n *node, subject string, on []inventory.Host, items []*Item) *outcome {
 	parts := make([]*outcome, len(items))
 	do := func(i int) bool {
 		o := &outcome{status: event.Skipped, result: HostResult{Status: event.Skipped}}
@@ -37,25 +37,25 @@ func (r *run) items(ctx context.Context, n *node, subject string, on []inventory
 		parts[i] = o
 		return o.err == nil || n.goesOnAfter(o.err)
 	}
-	if n.itemsAtOnce() {
-		r.besideEachOther(ctx, n, subject, items, do)
+	if n.runsItemsInParallel() {
+		r.runItemsInParallel(ctx, n, subject, items, do)
 	} else {
 		for i := 0; i < len(items) && do(i); {
 			i++
 		}
 	}
 	joined := r.joinItems(n, subject, items, parts)
-	if n.task.Items != nil && n.mayReplayInBlock() { // it tells a resume that the records of the items are complete
+	if n.task.Items != nil && n.isInBlockOrIgnored() { // it tells a resume that the records of the items are complete
 		r.saveFailure(n, subject, nil, joined)
 	}
 	return joined
 }
 
-// besideEachOther calls do for items until one fails. An item that would only queue for a slot lets others overtake it.
-func (r *run) besideEachOther(ctx context.Context, n *node, subject string, items []*Item, do func(i int) bool) {
+// runItemsInParallel calls do for items until one fails. An item that would only queue for a slot lets others overtake it.
+func (r *run) runItemsInParallel(ctx context.Context, n *node, subject string, items []*Item, do func(i int) bool) {
 	w := &slotPlan{held: map[string]int{}, entered: make([]bool, len(items))}
 	for _, item := range items {
-		w.slots = append(w.slots, n.admission(r.approved.of(n.task.Path, subject, item.Key)))
+		w.slots = append(w.slots, n.slotLimits(r.approved.of(n.task.Path, subject, item.Key)))
 	}
 	type result struct {
 		i  int
@@ -67,7 +67,7 @@ func (r *run) besideEachOther(ctx context.Context, n *node, subject string, item
 	progress := event.Progress{Of: len(items)}
 	for under, failed := 0, false; ; under-- {
 		r.e.tell(ctx, n.task.Path, subject, progress)
-		for ; !failed && under < min(mostItems, r.e.cfg.Parallelism); under++ {
+		for ; !failed && under < min(maxParallelItems, r.e.cfg.Parallelism); under++ {
 			i := w.enter()
 			if i < 0 {
 				break
@@ -91,10 +91,10 @@ func (r *run) besideEachOther(ctx context.Context, n *node, subject string, item
 	}
 }
 
-// admission says how many items may be under way for each slot that the approved changes of one need. With a timeout
+// slotLimits says how many items may be under way for each slot that the approved changes of one need. With a timeout
 // none queues, since the wait would count against it. Nor does one for a disruptive change:
 // it would follow one that has failed.
-func (n *node) admission(approved *HostPlan) map[string]int {
+func (n *node) slotLimits(approved *HostPlan) map[string]int {
 	if approved == nil {
 		return nil
 	}
@@ -123,7 +123,7 @@ func (r *run) joinItems(n *node, subject string, items []*Item, parts []*outcome
 		o.status, results[i] = worse(o.status, part.status), part.result
 		o.done, o.notDone = append(o.done, part.done...), append(o.notDone, part.notDone...)
 		o.calls = append(o.calls, part.calls...)
-		severalMayFail := n.itemsAtOnce() || ((n.keepsGoing() || n.task.OnFailure == Ignore) && items[i] != nil)
+		severalMayFail := n.runsItemsInParallel() || ((n.keepsGoing() || n.task.OnFailure == Ignore) && items[i] != nil)
 		switch {
 		case part.err == nil:
 		case severalMayFail && isFailure(statusOf(part.err)):
@@ -142,12 +142,12 @@ func (r *run) joinItems(n *node, subject string, items []*Item, parts []*outcome
 	return o
 }
 
-// laterItemsSee adds what one item plans to what the next ones build on: all changes on a host, configuration, hooks,
+// appendItemChanges adds what one item plans to what the next ones build on: all changes on a host, configuration, hooks,
 // and all that items compete for, such as the memory of a node or the placement groups of a cluster.
-func (p *planner) laterItemsSee(planned []module.Planned, n *node, h HostPlan) []module.Planned {
+func (p *planner) appendItemChanges(planned []module.Planned, n *node, h HostPlan) []module.Planned {
 	for _, c := range h.Changes {
 		competes := n.spec.ItemsAtOnce || (n.spec.Scope == module.PerCluster && c.Intent != nil)
-		onHost := n.spec.Scope == module.PerHost && p.buildsOn(n, c)
+		onHost := n.spec.Scope == module.PerHost && p.shouldAssumeChange(n, c)
 		if c.Setting || onHost || (competes && c.Hook == "") {
 			planned = append(planned, plannedBy(n, h, c))
 		} else if c.Hook != "" && !n.spec.ItemsAtOnce {

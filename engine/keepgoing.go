@@ -22,8 +22,8 @@ import (
 
 func (n *node) keepsGoing() bool { return n.task.OnFailure == KeepGoing }
 
-// openLedger gives an empty ledger to a book with tasks that keep going.
-func (b *book) openLedger() {
+// initSetbacks gives an empty ledger to a book with tasks that keep going.
+func (b *book) initSetbacks() {
 	if slices.ContainsFunc(b.nodes, (*node).keepsGoing) {
 		b.ledger = &salvage.Ledger{}
 	}
@@ -53,8 +53,8 @@ func (n *node) argumentsOf(s Scope) (args any, value cty.Value) {
 	return args, value
 }
 
-// setBack notes that a task which keeps going has failed for the host and item of a scope.
-func (b *book) setBack(n *node, s Scope, status event.Status, why string) {
+// recordSetback notes that a task which keeps going has failed for the host and item of a scope.
+func (b *book) recordSetback(n *node, s Scope, status event.Status, why string) {
 	args, value := n.argumentsOf(s)
 	label := cmp.Or(n.task.Label, n.task.Name)
 	setback := salvage.Setback{
@@ -66,7 +66,7 @@ func (b *book) setBack(n *node, s Scope, status event.Status, why string) {
 		Makes:   depends.Describe(n.task.Module, label, value, nil).Makes,
 		Paths:   depends.Paths(n.task.Module, label, value),
 		Guards:  traits.Of(n.task.Module).Guards,
-		After:   b.lacking(n, s),
+		After:   b.failedDependency(n, s),
 	}
 	if s.Item != nil {
 		setback.Item = s.Item.Key
@@ -78,9 +78,9 @@ func (b *book) setBack(n *node, s Scope, status event.Status, why string) {
 	b.ledger.Add(setback)
 }
 
-// lacking is the setback of something that a task builds on: a task that it refers to or that makes one of its paths,
+// failedDependency is the setback of something that a task builds on: a task that it refers to or that makes one of its paths,
 // or the guest that it works in. It is nil if there is none.
-func (b *book) lacking(n *node, s Scope) *salvage.Setback {
+func (b *book) failedDependency(n *node, s Scope) *salvage.Setback {
 	if !n.keepsGoing() || s.Host == nil {
 		return nil
 	}
@@ -107,17 +107,17 @@ func (b *book) lacking(n *node, s Scope) *salvage.Setback {
 	})
 }
 
-// barred is why a task is not tried, or nil.
-func (b *book) barred(n *node, s Scope) error {
-	if lacks := b.lacking(n, s); lacks != nil {
+// checkDependencies is why a task is not tried, or nil.
+func (b *book) checkDependencies(n *node, s Scope) error {
+	if lacks := b.failedDependency(n, s); lacks != nil {
 		return fmt.Errorf("the task depends on %s, which was skipped", lacks.Subject)
 	}
 	return nil
 }
 
-// unguarded refuses harmful changes after a setback that would have ended any other run. After a failed check no data is
+// refuseRiskAfterSetback refuses harmful changes after a setback that would have ended any other run. After a failed check no data is
 // destroyed. Where guests run, no service is interrupted either, nor after a task that has failed at doing so.
-func (b *book) unguarded(n *node, changes []module.Change) error {
+func (b *book) refuseRiskAfterSetback(n *node, changes []module.Change) error {
 	if !n.keepsGoing() {
 		return nil
 	}
@@ -147,8 +147,8 @@ func (b *book) unguarded(n *node, changes []module.Change) error {
 	return nil
 }
 
-// noteSetbacks notes what cannot be planned of a task that keeps going. That does not block the plan.
-func (p *planner) noteSetbacks(n *node, tp *TaskPlan) {
+// recordPlanSetbacks notes what cannot be planned of a task that keeps going. That does not block the plan.
+func (p *planner) recordPlanSetbacks(n *node, tp *TaskPlan) {
 	if !n.keepsGoing() {
 		return
 	}
@@ -163,30 +163,30 @@ func (p *planner) noteSetbacks(n *node, tp *TaskPlan) {
 		if i := slices.IndexFunc(items, func(item *Item) bool { return item != nil && item.Key == h.Item }); i >= 0 {
 			scope.Item = items[i]
 		}
-		p.b.setBack(n, scope, h.status(), gist(h.Refused, h.Error))
+		p.b.recordSetback(n, scope, h.status(), oneLineReason(h.Refused, h.Error))
 	}
 }
 
-// closeSetbacks adds the setbacks that only the whole plan shows.
-func (p *planner) closeSetbacks() {
+// recordFinalSetbacks adds the setbacks that only the whole plan shows.
+func (p *planner) recordFinalSetbacks() {
 	if p.b.ledger == nil {
 		return
 	}
 	for i := range p.plan.Tasks {
-		p.noteSetbacks(p.b.byPath(p.plan.Tasks[i].Step), &p.plan.Tasks[i])
+		p.recordPlanSetbacks(p.b.byPath(p.plan.Tasks[i].Step), &p.plan.Tasks[i])
 	}
 	for i, block := range p.plan.Blocks {
 		first := slices.IndexFunc(p.b.nodes, func(n *node) bool { return n.block != nil && n.block.Name == block.Name })
 		if block.Error != "" && first >= 0 && p.b.keepsGoingPast(p.b.nodes[first].block) {
 			p.plan.Blocks[i].leftOut = true
-			p.b.setBack(p.b.nodes[first], Scope{}, block.status(), gist(block.Refused, block.Error))
+			p.b.recordSetback(p.b.nodes[first], Scope{}, block.status(), oneLineReason(block.Refused, block.Error))
 		}
 	}
 	p.plan.Setbacks = len(p.b.ledger.All())
 }
 
-// gist is a problem in one line.
-func gist(refused module.Refusals, text string) string {
+// oneLineReason is a problem in one line.
+func oneLineReason(refused module.Refusals, text string) string {
 	if len(refused) > 0 {
 		text = cmp.Or(refused[0].Saw, text)
 	}
@@ -194,8 +194,8 @@ func gist(refused module.Refusals, text string) string {
 	return first
 }
 
-// idleSoFar reports whether the plan is empty but for the tasks that it leaves out, and for memos.
-func (p *planner) idleSoFar() bool {
+// isEmptySoFar reports whether the plan is empty but for the tasks that it leaves out, and for memos.
+func (p *planner) isEmptySoFar() bool {
 	rest := Plan{Blocks: p.plan.Blocks}
 	for _, tp := range p.plan.Tasks {
 		if tp.Continue && p.b.byPath(tp.Step).keepsGoing() {
@@ -232,12 +232,12 @@ func (r *run) tryItem(n *node, subject string, item *Item, do func() error) erro
 		return do()
 	}
 	scope := r.e.scope(r.b, n, r.b.host(subject), item, r.results.view())
-	err := r.b.barred(n, scope)
+	err := r.b.checkDependencies(n, scope)
 	if err == nil {
 		err = do()
 	}
-	if isFailure(statusOf(err)) && !isPartial(err) && !n.handles(err) {
-		r.b.setBack(n, scope, statusOf(err), gist(refusals(err), transport.Explain(err)))
+	if isFailure(statusOf(err)) && !isPartial(err) && !n.handlesError(err) {
+		r.b.recordSetback(n, scope, statusOf(err), oneLineReason(refusals(err), transport.Explain(err)))
 	}
 	return err
 }
@@ -245,14 +245,14 @@ func (r *run) tryItem(n *node, subject string, item *Item, do func() error) erro
 // goesOnAfter reports whether a task's other items and hosts are tried after an error.
 func (n *node) goesOnAfter(err error) bool {
 	if n.task.OnFailure == Ignore {
-		return n.handles(err)
+		return n.handlesError(err)
 	}
 	return n.keepsGoing() && (n.block == nil || n.repaired) && isFailure(statusOf(err))
 }
 
-// findRepairs marks the tasks of rolling blocks whose failure a later task of the block handles. Any other failure there
+// markRepairedTasks marks the tasks of rolling blocks whose failure a later task of the block handles. Any other failure there
 // ends the work on its host, and so does every failure in a block that takes nodes out of service.
-func (b *book) findRepairs() {
+func (b *book) markRepairedTasks() {
 	for _, repair := range b.nodes {
 		if repair.block == nil || len(repair.task.Handles) == 0 {
 			continue
@@ -266,9 +266,9 @@ func (b *book) findRepairs() {
 	}
 }
 
-// staysIn reports whether a host that has failed takes part in later tasks. A silent one that is no node does not:
+// staysInRun reports whether a host that has failed takes part in later tasks. A silent one that is no node does not:
 // each task would wait for it.
-func (r *run) staysIn(n *node, host string, o *outcome) bool {
+func (r *run) staysInRun(n *node, host string, o *outcome) bool {
 	silent := o.status == event.Unreachable && !n.whole() && r.b.host(host).Node == nil
 	return isPartial(o.err) || (n.keepsGoing() && !silent)
 }
@@ -278,8 +278,8 @@ func (b *book) keepsGoingPast(block *Rolling) bool {
 	return b.ledger != nil && !slices.ContainsFunc(b.under(&Parallel{Steps: block.Steps}), stops)
 }
 
-// rollOrPass does a block whose tasks all keep going. It still ends at a failure, but the run does not.
-func (r *run) rollOrPass(ctx context.Context, block *Rolling, only []string) bool {
+// rollAndKeepGoing does a block whose tasks all keep going. It still ends at a failure, but the run does not.
+func (r *run) rollAndKeepGoing(ctx context.Context, block *Rolling, only []string) bool {
 	ofBlock := func(s salvage.Setback) bool { return s.Task != "" && r.b.byPath(s.Task).block == block }
 	if r.b.ledger.Find(ofBlock) != nil || r.rolling(ctx, block, only) {
 		return true
@@ -289,13 +289,13 @@ func (r *run) rollOrPass(ctx context.Context, block *Rolling, only []string) boo
 	if r.failure == nil || r.failure.postponed {
 		return false
 	}
-	r.b.ledger.Add(salvage.Setback{Subject: "rolling " + block.Name, Why: gist(nil, r.failure.Reason), Failed: true})
+	r.b.ledger.Add(salvage.Setback{Subject: "rolling " + block.Name, Why: oneLineReason(nil, r.failure.Reason), Failed: true})
 	r.failure = nil
 	return true
 }
 
-// incomplete is the end of a run that has gone on without something; nil if it has not.
-func (r *run) incomplete() *RunError {
+// setbackError is the end of a run that has gone on without something; nil if it has not.
+func (r *run) setbackError() *RunError {
 	all := r.b.ledger.All()
 	if len(all) == 0 {
 		return nil

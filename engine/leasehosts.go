@@ -9,9 +9,9 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 )
 
-// acquire takes the lease of a group. A host may accept the login and then run no command: sudo refuses, or its shell is nologin. If the run can
+// acquireGroupLease takes the lease of a group. A host may accept the login and then run no command: sudo refuses, or its shell is nologin. If the run can
 // do without it, it is left out like one that does not answer.
-func (e *Engine) acquire(ctx context.Context, runbook string, g leaseGroup, connect Connect, dispensable func(*transport.UnreachableError) bool) (Lease, error) {
+func (e *Engine) acquireGroupLease(ctx context.Context, runbook string, g leaseGroup, connect Connect, dispensable func(*transport.UnreachableError) bool) (Lease, error) {
 	for hosts := g.hosts; ; {
 		lease, err := e.cfg.Locker.Acquire(ctx, e.owner(runbook), g.cluster, hosts, connect)
 		if _, locked := errors.AsType[*LockedError](err); err == nil || locked || ctx.Err() != nil {
@@ -60,8 +60,8 @@ func (l *links) exclude(why *transport.UnreachableError) bool {
 	return true
 }
 
-// dispensable reports whether a host has tasks, and all of them go on without it.
-func (b *book) dispensable(away *transport.UnreachableError) bool {
+// canContinueWithout reports whether a host has tasks, and all of them go on without it.
+func (b *book) canContinueWithout(away *transport.UnreachableError) bool {
 	host := away.Host
 	return slices.Contains(b.hosts, host) && !slices.ContainsFunc(b.nodes, func(n *node) bool {
 		n.mu.Lock()

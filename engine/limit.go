@@ -27,8 +27,8 @@ func earlierLimit(terms event.Terms, block string) int {
 	return first.Attempt.Limit
 }
 
-// sameLimits refuses a plan that takes more hosts out at once than the saved one.
-func (p *Plan) sameLimits(now *Plan) error {
+// rejectHigherLimits refuses a plan that takes more hosts out at once than the saved one.
+func (p *Plan) rejectHigherLimits(now *Plan) error {
 	for _, b := range now.Blocks {
 		if saved := limitOf(p.Blocks, b.Name); saved > 0 && b.AtOnce > saved {
 			difference := fmt.Sprintf("%d hosts would be out of service at the same time, but the saved plan showed %d", b.AtOnce, saved)

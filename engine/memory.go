@@ -11,7 +11,7 @@ import (
 // memory holds the values that tasks share: see module.Memory.
 type memory struct{ values, counters sync.Map }
 
-type remembered struct {
+type cachedValue struct {
 	value  any
 	at     time.Time
 	writes uint64
@@ -31,7 +31,7 @@ func (t *target) Remember(key string, lifetime module.Lifetime, read func() (any
 	l := t.e.links
 	now, writes := t.e.cfg.Clock.Now(), l.writes.Load()
 	if found, ok := l.memory.values.Load(key); ok {
-		r, _ := found.(remembered)
+		r, _ := found.(cachedValue)
 		if (t.run == nil || now.Sub(r.at) <= fresh) && (lifetime == module.AcrossSettings || r.writes == writes) {
 			return r.value, nil
 		}
@@ -40,7 +40,7 @@ func (t *target) Remember(key string, lifetime module.Lifetime, read func() (any
 	value, err := read()
 	// What was read during a change may be from before or after it.
 	if later, _ := l.calm.quiet(); err == nil && still && later == epoch {
-		l.memory.values.Store(key, remembered{value, now, writes})
+		l.memory.values.Store(key, cachedValue{value, now, writes})
 	}
 	return value, err
 }

@@ -74,7 +74,7 @@ func (b *book) offlineFinders() []*node {
 func (e *Engine) leaveOutOffline(ctx context.Context, b *book) {
 	tasks := b.selectedTasks()
 	needsAll := func(n *node) bool { return n.spec.Wakes || traits.Of(n.task.Module).NeedsEveryNode }
-	if len(tasks) == 0 || len(b.closers()) > 0 || slices.ContainsFunc(tasks, needsAll) {
+	if len(tasks) == 0 || len(b.recoveryReporters()) > 0 || slices.ContainsFunc(tasks, needsAll) {
 		return
 	}
 	if finders := b.offlineFinders(); len(finders) > 0 && !e.cfg.Compare {
@@ -86,7 +86,7 @@ func (e *Engine) leaveOutOffline(ctx context.Context, b *book) {
 		found = append(found, e.findAcceptedOffline(ctx, b, cluster)...)
 	}
 	if len(found) > 0 {
-		b.leaveOut(found)
+		b.excludeOfflineNodes(found)
 	}
 }
 
@@ -101,7 +101,7 @@ func (e *Engine) findAcceptedOffline(ctx context.Context, b *book, cluster *inve
 		concerned := readsCluster || slices.Contains(b.hosts, name)
 		return concerned && policy.WouldAllow(offlineNode{name: name}.problem())
 	})
-	silent := e.silentNodes(ctx, b, accepted)
+	silent := e.unresponsiveNodes(ctx, b, accepted)
 	if len(silent) == 0 {
 		return nil
 	}
@@ -113,13 +113,13 @@ func (e *Engine) findAcceptedOffline(ctx context.Context, b *book, cluster *inve
 		}
 		o := offlineNode{name: name}
 		o.excuse, _ = policy.Excuses(o.problem())
-		o.record(t)
+		o.recordAcceptance(t)
 		found = append(found, o)
 	}
 	return found
 }
 
-func (o offlineNode) record(t *target) {
+func (o offlineNode) recordAcceptance(t *target) {
 	r := o.refusal()
 	t.Record(o.name, accept.Excused(module.Reading{Gate: r.Gate, Saw: r.Saw, Want: r.Want}, o.problem(), o.excuse))
 }
@@ -132,12 +132,12 @@ func (b *book) hasWorkOnlyFor(silent []string, name string) bool {
 	return onlyFor(b.hosts) || slices.ContainsFunc(b.selectedTasks(), func(n *node) bool {
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		return n.acts() && onlyFor(n.hosts)
+		return n.doesMoreThanDeclare() && onlyFor(n.hosts)
 	})
 }
 
-// acts reports whether a task does more than declare a state.
-func (n *node) acts() bool {
+// doesMoreThanDeclare reports whether a task does more than declare a state.
+func (n *node) doesMoreThanDeclare() bool {
 	return n.spec.Purpose != module.State || n.spec.MayBeAway || traits.Of(n.task.Module).Effects&traits.Opaque != 0
 }
 
@@ -149,7 +149,7 @@ func (e *Engine) hasWorkedOn(name string) bool {
 
 // leaveOutByFinders also refuses a node that is off without an acceptance, and applies the old argument tolerate.
 func (e *Engine) leaveOutByFinders(ctx context.Context, b *book, finders []*node) {
-	silent := e.silentNodes(ctx, b, b.rb.Cluster.Nodes)
+	silent := e.unresponsiveNodes(ctx, b, b.rb.Cluster.Nodes)
 	if len(silent) == 0 {
 		return
 	}
@@ -165,27 +165,27 @@ func (e *Engine) leaveOutByFinders(ctx context.Context, b *book, finders []*node
 		case e.hasTakenDown(name), b.hasBlockOnlyFor(silent, name):
 		case excused:
 			o.excuse = excuse
-			o.record(t)
+			o.recordAcceptance(t)
 			found = append(found, o)
-		case rolls && b.needs(name):
+		case rolls && b.requiresNode(name):
 			found = append(found, offlineNode{name: name, excuse: checks.Excuse{Text: assumedExcuse}, refused: true})
 		}
 	}
-	b.leaveOut(found)
+	b.excludeOfflineNodes(found)
 }
 
-// needs reports whether the plan fails without a node. The preflight check of a built-in runbook reads every node,
+// requiresNode reports whether the plan fails without a node. The preflight check of a built-in runbook reads every node,
 // whatever --limit says.
-func (b *book) needs(name string) bool {
+func (b *book) requiresNode(name string) bool {
 	if slices.Contains(b.hosts, name) {
-		return !b.dispensable(&transport.UnreachableError{Host: name})
+		return !b.canContinueWithout(&transport.UnreachableError{Host: name})
 	}
 	return slices.ContainsFunc(b.nodes, func(n *node) bool {
 		return n.left == "" && n.task.Procedure != "" && n.spec.Name == "preflight"
 	})
 }
 
-func (b *book) leaveOut(nodes []offlineNode) {
+func (b *book) excludeOfflineNodes(nodes []offlineNode) {
 	b.offline = nodes
 	for _, n := range b.nodes {
 		n.mu.Lock()
@@ -194,8 +194,8 @@ func (b *book) leaveOut(nodes []offlineNode) {
 	}
 }
 
-// silentNodes are those of the named nodes that show no sign of life. A node that rejects the login is running.
-func (e *Engine) silentNodes(ctx context.Context, b *book, names []string) (silent []string) {
+// unresponsiveNodes are those of the named nodes that show no sign of life. A node that rejects the login is running.
+func (e *Engine) unresponsiveNodes(ctx context.Context, b *book, names []string) (silent []string) {
 	failures := wait.All(names, e.cfg.Dials, func(name string) error {
 		_, err := e.links.get(ctx, b.rb.Site, name)
 		return err
@@ -261,7 +261,7 @@ func (p *planner) refuseOffline(o offlineNode) {
 	task := &p.plan.Tasks[max(first, 0)]
 	task.Continue = false
 	hp := HostPlan{Host: o.name}
-	setFailure(&hp, p.b.byPath(task.Step).advise(module.Refusals{o.refusal()}))
+	setFailure(&hp, p.b.byPath(task.Step).rewriteAdvice(module.Refusals{o.refusal()}))
 	// A runbook without a drain has no gate that refuses, and exits as for any unreachable host.
 	hp.Unreachable = !slices.ContainsFunc(p.b.nodes, func(n *node) bool {
 		_, drains := n.task.Module.(module.Roller)

@@ -11,15 +11,15 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
-// warnOfOldReading names the hosts on which a task would have acted differently when changed, failed and status still
+// warnOfLegacyResultScope names the hosts on which a task would have acted differently when changed, failed and status still
 // meant "on any host".
-func (p *planner) warnOfOldReading(ctx context.Context, n *node, plans []HostPlan) {
+func (p *planner) warnOfLegacyResultScope(ctx context.Context, n *node, plans []HostPlan) {
 	if p.weighs || p.e.cfg.Compare || n.whole() || n.once() {
 		return
 	}
 	results := p.likely.view()
-	if hosts := p.readDifferently(n, p.sourcesOutside(n, n.task.Follows), plans, results); len(hosts) > 0 {
-		p.warn(ctx, owner{n: n}, "task "+n.task.Name+" reacts only to changes on its own host. Earlier versions of pxrun would also "+
+	if hosts := p.hostsAffectedByScope(n, p.sourcesOutside(n, n.task.Follows), plans, results); len(hosts) > 0 {
+		p.warn(ctx, claimOwner{n: n}, "task "+n.task.Name+" reacts only to changes on its own host. Earlier versions of pxrun would also "+
 			"have acted on "+humanize.Few(hosts, 5)+". To get the old behaviour, use \"any_changed\" instead of \"changed\". "+
 			"To keep the current behaviour without this warning, use task.NAME.results[self.name].changed")
 		return
@@ -35,8 +35,8 @@ func (p *planner) warnOfOldReading(ctx context.Context, n *node, plans []HostPla
 		failed.Status = event.Failed
 		results[source.task.Name] = failed
 	}
-	if hosts := p.readDifferently(n, sources, plans, results); len(hosts) > 0 {
-		p.warn(ctx, owner{n: n}, "task "+n.task.Name+" reacts only to a failure on its own host. Earlier versions of pxrun would have acted on "+
+	if hosts := p.hostsAffectedByScope(n, sources, plans, results); len(hosts) > 0 {
+		p.warn(ctx, claimOwner{n: n}, "task "+n.task.Name+" reacts only to a failure on its own host. Earlier versions of pxrun would have acted on "+
 			humanize.Few(hosts, 5)+" after a failure on any host. To get the old behaviour, use \"any_failed\" instead of \"failed\"")
 	}
 }
@@ -52,8 +52,8 @@ func (p *planner) sourcesOutside(n *node, paths []string) (sources []*node) {
 	return sources
 }
 
-// readDifferently lists the hosts for which the results of the sources on all hosts lead to another call than their own.
-func (p *planner) readDifferently(n *node, sources []*node, plans []HostPlan, results map[string]TaskResult) (hosts []string) {
+// hostsAffectedByScope lists the hosts for which the results of the sources on all hosts lead to another call than their own.
+func (p *planner) hostsAffectedByScope(n *node, sources []*node, plans []HostPlan, results map[string]TaskResult) (hosts []string) {
 	if len(sources) == 0 {
 		return nil
 	}

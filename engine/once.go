@@ -15,7 +15,7 @@ import (
 // planOnce plans such a task for each host that may be the one.
 func (p *planner) planOnce(n *node, hosts []string, plan func(host string) []HostPlan) (all []HostPlan) {
 	for _, host := range hosts {
-		if p.leftAt(n, host) != "" && host != hosts[len(hosts)-1] {
+		if p.droppedByTask(n, host) != "" && host != hosts[len(hosts)-1] {
 			continue
 		}
 		plans := plan(host)
@@ -23,7 +23,7 @@ func (p *planner) planOnce(n *node, hosts []string, plan func(host string) []Hos
 		mayPassOn := func(h HostPlan) bool {
 			return h.guessed || (h.Skipped != "" && (h.result == nil || h.result.Status == event.Skipped))
 		}
-		if isPassedOver(plans) || (n.task.OnFailure == Continue && slices.ContainsFunc(plans, n.losesOnlyItsHost)) {
+		if isSkippedByBlock(plans) || (n.task.OnFailure == Continue && slices.ContainsFunc(plans, n.losesOnlyItsHost)) {
 			continue
 		}
 		if n.block == nil || !p.plan.Conditional || !slices.ContainsFunc(plans, mayPassOn) {
@@ -105,7 +105,7 @@ func (r *run) approval(n *node, host, item string) *HostPlan {
 		return hp
 	}
 	for _, other := range r.b.hosts {
-		if planned := r.approved.of(n.task.Path, other, item); planned != nil && planned.Error == "" && !planned.passedOver {
+		if planned := r.approved.of(n.task.Path, other, item); planned != nil && planned.Error == "" && !planned.skippedByBlock {
 			moved := *planned
 			moved.Condition = "in place of " + other
 			if moved.Code == reasons.SharedPath {

@@ -47,19 +47,19 @@ func (rb *Runbook) Only(selectors []string) (*Runbook, error) {
 	s := &selection{b: &book{rb: rb, byTask: map[*Task]*node{}}, has: map[Ref]bool{}, tasks: map[string]bool{}}
 	s.b.flatten(rb.Steps, nil)
 	for _, text := range selectors {
-		if err := s.ask(text); err != nil {
+		if err := s.addSelector(text); err != nil {
 			return nil, fmt.Errorf("--only %s: %w", text, err)
 		}
 	}
 	for size := 0; size < len(s.has); {
 		size = len(s.has)
-		s.pull()
+		s.addDependencies()
 	}
 	for _, n := range s.b.nodes {
-		if unit := n.task.Procedure; unit != "" && !s.tasks[n.task.Path] && s.any(func(o *node) bool { return o.task.Procedure == unit }) {
+		if unit := n.task.Procedure; unit != "" && !s.tasks[n.task.Path] && s.anySelected(func(o *node) bool { return o.task.Procedure == unit }) {
 			way := "run the runbook without --only"
 			if unit != rb.Name {
-				way = "select the whole runbook: --only " + s.name(Ref{Path: unit})
+				way = "select the whole runbook: --only " + s.selectorOf(Ref{Path: unit})
 			}
 			return nil, fmt.Errorf("--only cannot select part of a built-in runbook, because its tasks are only safe together.\nInstead, %s", way)
 		}
@@ -74,32 +74,32 @@ func (rb *Runbook) Selectors() (names []string) {
 	s := &selection{b: &book{rb: rb, byTask: map[*Task]*node{}}}
 	s.b.flatten(rb.Steps, nil)
 	for _, n := range s.b.nodes {
-		names = append(names, s.name(Ref{Path: n.task.Path}))
+		names = append(names, s.selectorOf(Ref{Path: n.task.Path}))
 		items, _ := s.items(n)
 		for _, item := range items {
-			names = append(names, s.name(Ref{n.task.Path, item.Key}))
+			names = append(names, s.selectorOf(Ref{n.task.Path, item.Key}))
 		}
 	}
 	return slices.Compact(names)
 }
 
-// name is a reference as a selector.
-func (s *selection) name(r Ref) string {
+// selectorOf is a reference as a selector.
+func (s *selection) selectorOf(r Ref) string {
 	if r.Key != "" && !strings.HasSuffix(r.Path, "["+r.Key+"]") {
 		r.Path += "[" + r.Key + "]"
 	}
 	return strings.TrimPrefix(r.Path, s.b.rb.Name+"/")
 }
 
-// flag is the flag that adds a reference, for a shell.
-func (s *selection) flag(r Ref) string {
-	return "--only " + shellescape.Quote(s.name(r))
+// onlyFlag is the flag that adds a reference, for a shell.
+func (s *selection) onlyFlag(r Ref) string {
+	return "--only " + shellescape.Quote(s.selectorOf(r))
 }
 
 var selectorForm = lazy.Compile(`^([^\[]+)(?:\[(?:"(.+)"|'(.+)'|(.+))\])?$`)
 
-func (s *selection) ask(text string) error {
-	if s.askSteps(text) {
+func (s *selection) addSelector(text string) error {
+	if s.selectItemSteps(text) {
 		return nil
 	}
 	parts := selectorForm.FindStringSubmatch(strings.TrimSpace(text))
@@ -117,25 +117,25 @@ func (s *selection) ask(text string) error {
 	for _, n := range nodes {
 		r := Ref{n.task.Path, key}
 		if items, known := s.items(n); key != "" && known && !slices.ContainsFunc(items, hasKey(key)) {
-			return noItem(key, items)
+			return unknownItemError(key, items)
 		}
 		s.asked = append(s.asked, r)
 		s.add(r)
 	}
 	name := parts[1]
 	if len(nodes) == 1 {
-		name = s.name(Ref{nodes[0].task.Path, key})
+		name = s.selectorOf(Ref{nodes[0].task.Path, key})
 	}
 	s.named = lists.AppendNew(s.named, name)
 	return nil
 }
 
-// askSteps selects items that are steps of their own, such as web[a] or all[a]/web, and reports whether there are any.
-func (s *selection) askSteps(text string) (found bool) {
+// selectItemSteps selects items that are steps of their own, such as web[a] or all[a]/web, and reports whether there are any.
+func (s *selection) selectItemSteps(text string) (found bool) {
 	given := strings.NewReplacer(`["`, "[", `"]`, "]", "['", "[", "']", "]").Replace(strings.TrimPrefix(text, "task."))
 	for _, n := range s.b.nodes {
 		r := Ref{Path: n.task.Path}
-		rest, ok := strings.CutPrefix(s.name(r), given)
+		rest, ok := strings.CutPrefix(s.selectorOf(r), given)
 		if ok && strings.Contains(r.Path, "[") && (rest == "" || rest[0] == '[' || rest[0] == '/' && strings.Contains(given, "[")) {
 			s.asked, found = append(s.asked, r), true
 			s.add(r)
@@ -167,7 +167,7 @@ func (s *selection) find(given string) ([]*node, error) {
 		}
 	}
 	names := func(nodes []*node) []string {
-		return lists.Map(nodes, func(n *node) string { return s.name(Ref{Path: n.task.Path}) })
+		return lists.Map(nodes, func(n *node) string { return s.selectorOf(Ref{Path: n.task.Path}) })
 	}
 	inner := where(func(n *node) bool {
 		return strings.HasSuffix(n.task.Path, "/"+name) || n.spec.Name+"/"+path.Base(n.task.Path) == name // as in vm.web
@@ -176,20 +176,20 @@ func (s *selection) find(given string) ([]*node, error) {
 	case len(inner) > 1:
 		return nil, fmt.Errorf("several tasks have that name: %s", strings.Join(names(inner), ", "))
 	case len(inner) == 0:
-		return nil, fmt.Errorf("the runbook %q has no such task.%s", s.b.rb.Name, among(name, names(s.b.nodes)))
+		return nil, fmt.Errorf("the runbook %q has no such task.%s", s.b.rb.Name, suggestNames(name, names(s.b.nodes)))
 	}
 	return inner, nil
 }
 
 func hasKey(key string) func(Item) bool { return func(item Item) bool { return item.Key == key } }
 
-func noItem(key string, items []Item) error {
+func unknownItemError(key string, items []Item) error {
 	keys := lists.Map(items, func(item Item) string { return item.Key })
-	return fmt.Errorf("the task has no item %q.%s", key, among(key, keys))
+	return fmt.Errorf("the task has no item %q.%s", key, suggestNames(key, keys))
 }
 
-// among suggests a name, and lists the first that exist.
-func among(given string, names []string) string {
+// suggestNames suggests a name, and lists the first that exist.
+func suggestNames(given string, names []string) string {
 	const most = 30
 	hint := diag.DidYouMean(given, names)
 	if len(names) > most {
@@ -237,15 +237,15 @@ func (s *selection) add(r Ref) { s.has[r], s.tasks[r.Path] = true, true }
 
 func (s *selection) covers(r Ref) bool { return s.has[r] || s.has[Ref{Path: r.Path}] }
 
-// any reports whether a selected task meets a condition.
-func (s *selection) any(is func(*node) bool) bool {
+// anySelected reports whether a selected task meets a condition.
+func (s *selection) anySelected(is func(*node) bool) bool {
 	return slices.ContainsFunc(s.b.nodes, func(n *node) bool { return s.tasks[n.task.Path] && is(n) })
 }
 
-// pull adds what the selected tasks refer to, and what protects them. References lead backwards.
-func (s *selection) pull() {
+// addDependencies adds what the selected tasks refer to, and what protects them. References lead backwards.
+func (s *selection) addDependencies() {
 	for _, n := range slices.Backward(s.b.nodes) {
-		if s.protects(n) {
+		if s.isRequiredSafeguard(n) {
 			s.add(Ref{Path: n.task.Path})
 		}
 		if !s.tasks[n.task.Path] {
@@ -270,15 +270,15 @@ func (t *Task) refers(item *Item) []Ref {
 	return t.Refers(item)
 }
 
-// protects reports whether a selected task must not run without n: in a rolling block its checks, hooks, drain and
+// isRequiredSafeguard reports whether a selected task must not run without n: in a rolling block its checks, hooks, drain and
 // release; elsewhere a gate before it, in its runbook, in a caller, or in a runbook of nothing but gates.
 // The rescue and always sections of its blocks belong to it too.
-func (s *selection) protects(n *node) bool {
-	if len(n.place) > 0 && s.any(n.cleansUpAfter) {
+func (s *selection) isRequiredSafeguard(n *node) bool {
+	if len(n.place) > 0 && s.anySelected(n.cleansUpAfter) {
 		return true
 	}
 	if n.block != nil {
-		return (n.yields() || n.spec.Purpose == module.Check) && s.any(func(o *node) bool { return o.block == n.block })
+		return (n.yields() || n.spec.Purpose == module.Check) && s.anySelected(func(o *node) bool { return o.block == n.block })
 	}
 	guards := func(o *node) bool { return traits.Of(o.task.Module).Guards }
 	if !guards(n) {
@@ -286,7 +286,7 @@ func (s *selection) protects(n *node) bool {
 	}
 	inside := func(o *node) bool { return strings.HasPrefix(o.task.Path, path.Dir(n.task.Path)+"/") }
 	onlyGates := !slices.ContainsFunc(s.b.nodes, func(o *node) bool { return inside(o) && !guards(o) })
-	return s.any(func(o *node) bool {
-		return o.index > n.index && (onlyGates || inside(o)) && !atOnce(s.b.rb.Steps, n.task, o.task)
+	return s.anySelected(func(o *node) bool {
+		return o.index > n.index && (onlyGates || inside(o)) && !runInParallel(s.b.rb.Steps, n.task, o.task)
 	})
 }

@@ -19,7 +19,7 @@ type record struct {
 	// acted says that a change was more than a look.
 	acted atomic.Bool
 	// trial is what the task of a Roller has yet to wait for.
-	trial atomic.Pointer[openTrial]
+	trial atomic.Pointer[activeCanaryTest]
 	// announced says that the beginning of the task was told.
 	announced bool
 	start     time.Time

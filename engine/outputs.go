@@ -82,7 +82,7 @@ func (r *run) saveOutputs(ctx context.Context, n *node, key approvedKey, args an
 	if store == nil || !n.isGeneral() || r.b.scripted || !n.outputsUsed() {
 		return
 	}
-	outputs = r.e.storable(n, outputs)
+	outputs = r.e.withoutSecretStderr(n, outputs)
 	var data []byte // also empty data replaces what an earlier process has stored
 	if !r.e.mayBeSecret(r.b, n, args, outputs) {
 		value, _ := ctyjson.Marshal(outputs, cty.DynamicPseudoType) // it fails only for marked and unknown values
@@ -106,8 +106,8 @@ func splitStderr(outputs cty.Value) (others cty.Value, stderr string) {
 	return cty.ObjectVal(parts), v.AsString()
 }
 
-// storable drops an unused error output that looks secret, which would keep the other outputs from being stored.
-func (e *Engine) storable(n *node, outputs cty.Value) cty.Value {
+// withoutSecretStderr drops an unused error output that looks secret, which would keep the other outputs from being stored.
+func (e *Engine) withoutSecretStderr(n *node, outputs cty.Value) cty.Value {
 	if others, stderr := splitStderr(outputs); !n.task.UsesStderr && e.looksSecret(stderr) {
 		return others
 	}
@@ -173,7 +173,7 @@ func (b *book) usersOf(n *node) []*node {
 
 // outputsKey names the stored outputs of a task for a host and item.
 func (n *node) outputsKey(key approvedKey) string {
-	text, _ := json.Marshal([]string{key.step, n.owner(key.host), key.item}) //nolint:errchkjson // only strings
+	text, _ := json.Marshal([]string{key.step, n.hostKey(key.host), key.item}) //nolint:errchkjson // only strings
 	return string(text)
 }
 

@@ -71,7 +71,7 @@ func (t *target) Send(ctx context.Context, a outside.Action, send func(context.C
 	c := outsideChange(t.Host().Name, a)
 	c.Summary = a.String()
 	c.ID += fmt.Sprintf("-%d", t.e.outside.begun.Add(1)) // a script may have several under way
-	return t.run.sendOut(ctx, t.n, c, a, send)
+	return t.run.sendExternal(ctx, t.n, c, a, send)
 }
 
 func outsideChange(host string, a outside.Action) module.Change {
@@ -81,9 +81,9 @@ func outsideChange(host string, a outside.Action) module.Change {
 	}
 }
 
-// sendOut makes a change outside the hosts: first it is written down. It needs no lease, since a run may have to tell
+// sendExternal makes a change outside the hosts: first it is written down. It needs no lease, since a run may have to tell
 // somebody that the nodes are down.
-func (r *run) sendOut(ctx context.Context, n *node, c module.Change, a outside.Action, send func(context.Context) error) error {
+func (r *run) sendExternal(ctx context.Context, n *node, c module.Change, a outside.Action, send func(context.Context) error) error {
 	if err := r.announce(ctx, n, c.Host, event.ChangeStarted{Change: c, Outside: a.Kind}); err != nil {
 		return err
 	}
@@ -130,11 +130,11 @@ func (s *Series) Send(ctx context.Context, path string, a outside.Action, look L
 	if err := door.run.goOn(ctx); err != nil {
 		return err
 	}
-	return s.asTask(ctx, task, func() error { return door.run.sendOut(ctx, &node{task: &Task{Path: path}}, c, a, send) })
+	return s.runWithTaskEvents(ctx, task, func() error { return door.run.sendExternal(ctx, &node{task: &Task{Path: path}}, c, a, send) })
 }
 
-// asTask tells of the beginning and the end of a task that no module performs.
-func (s *Series) asTask(ctx context.Context, task TaskPlan, perform func() error) error {
+// runWithTaskEvents tells of the beginning and the end of a task that no module performs.
+func (s *Series) runWithTaskEvents(ctx context.Context, task TaskPlan, perform func() error) error {
 	s.mu.Lock()
 	s.tasks++
 	index := s.tasks

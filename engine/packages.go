@@ -12,8 +12,8 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/expect"
 )
 
-// packageTerms are the package versions that bind the run.
-type packageTerms struct {
+// packagePins are the package versions that bind the run.
+type packagePins struct {
 	mu sync.Mutex
 	event.Packages
 	inPlace []expect.InPlace
@@ -26,8 +26,8 @@ type proposedPackages struct {
 	approved bool
 }
 
-// bindPackages takes over the versions of an earlier process of the run, or records those that a new run is bound to.
-func (e *Engine) bindPackages(ctx context.Context) {
+// initPackagePins takes over the versions of an earlier process of the run, or records those that a new run is bound to.
+func (e *Engine) initPackagePins(ctx context.Context) {
 	e.packages.mu.Lock()
 	defer e.packages.mu.Unlock()
 	if e.cfg.Past != nil {
@@ -44,21 +44,21 @@ func (e *Engine) bindPackages(ctx context.Context) {
 func (e *Engine) approvePackages(ctx context.Context, b *book) {
 	e.packages.mu.Lock()
 	defer e.packages.mu.Unlock()
-	e.pin(ctx, b.proposed.sets)
-	e.keepInPlace(ctx, b.proposed.inPlace...)
+	e.pinVersions(ctx, b.proposed.sets)
+	e.recordInPlace(ctx, b.proposed.inPlace...)
 	b.proposed = proposedPackages{approved: true}
 }
 
-// pin needs the lock. A journal that cannot take the record stops the run at its next change.
-func (e *Engine) pin(ctx context.Context, sets map[event.TaskHost][]module.Version) {
+// pinVersions needs the lock. A journal that cannot take the record stops the run at its next change.
+func (e *Engine) pinVersions(ctx context.Context, sets map[event.TaskHost][]module.Version) {
 	for _, set := range (event.Packages{Sets: sets}).Grouped() {
 		e.packages.Packages = e.packages.With(set)
 		e.tell(ctx, "", "", set)
 	}
 }
 
-// installing finds the task whose set this one works on. Without one, the set is the asking task's own.
-func (t *target) installing(installer, host string) event.TaskHost {
+// packageSetKey finds the task whose set this one works on. Without one, the set is the asking task's own.
+func (t *target) packageSetKey(installer, host string) event.TaskHost {
 	return event.TaskHost{Task: cmp.Or(t.nextOf(host, installer), t.n).task.Path, Host: host}
 }
 
@@ -85,7 +85,7 @@ func (t *target) NextModule(host string, among ...string) string {
 
 // PinnedPackages implements module.PackageKeeper.
 func (t *target) PinnedPackages(installer, host string) ([]module.Version, bool) {
-	key := t.installing(installer, host)
+	key := t.packageSetKey(installer, host)
 	t.e.packages.mu.Lock()
 	defer t.e.packages.mu.Unlock()
 	set, ok := t.e.packages.Sets[key]
@@ -96,13 +96,13 @@ func (t *target) PinnedPackages(installer, host string) ([]module.Version, bool)
 func (t *target) PinPackages(installer string, byHost map[string][]module.Version) {
 	sets := make(map[event.TaskHost][]module.Version, len(byHost))
 	for host, set := range byHost {
-		sets[t.installing(installer, host)] = set
+		sets[t.packageSetKey(installer, host)] = set
 	}
 	t.e.packages.mu.Lock()
 	defer t.e.packages.mu.Unlock()
 	switch proposed := &t.b.proposed; {
 	case proposed.approved:
-		t.e.pin(context.Background(), sets)
+		t.e.pinVersions(context.Background(), sets)
 	case proposed.sets == nil:
 		proposed.sets = sets
 	default:

@@ -14,8 +14,8 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/reasons"
 )
 
-// narrow leaves out of a task what the runbook's selection does not have.
-func (b *book) narrow(n *node) {
+// applySelection leaves out of a task what the runbook's selection does not have.
+func (b *book) applySelection(n *node) {
 	s, t := b.rb.only, n.task
 	switch {
 	case s == nil || s.covers(Ref{Path: t.Path}):
@@ -28,7 +28,7 @@ func (b *book) narrow(n *node) {
 			for _, r := range s.asked {
 				missing := r.Path == t.Path && unknown == nil && !problems.HasErrors() && !slices.ContainsFunc(all, hasKey(r.Key))
 				if missing && !b.otherHostMayHave(t, scope, r.Key) {
-					problems = diag.Error("Unknown item", fmt.Sprintf("%s: %v", s.flag(r), noItem(r.Key, all)), t.Range)
+					problems = diag.Error("Unknown item", fmt.Sprintf("%s: %v", s.onlyFlag(r), unknownItemError(r.Key, all)), t.Range)
 				}
 			}
 			return slices.DeleteFunc(all, func(item Item) bool { return !s.has[Ref{t.Path, item.Key}] }), unknown, problems
@@ -37,14 +37,14 @@ func (b *book) narrow(n *node) {
 	}
 }
 
-// passesOver reports whether the selection has no task of a block. Its hosts then get no turn, pause or soak.
-func (b *book) passesOver(block *Rolling) bool {
+// skipsRollingBlock reports whether the selection has no task of a block. Its hosts then get no turn, pause or soak.
+func (b *book) skipsRollingBlock(block *Rolling) bool {
 	s := b.rb.only // it knows tasks by their paths, since the steps may have been copied since
 	return s != nil && !slices.ContainsFunc(b.nodes, func(n *node) bool { return n.block == block && s.tasks[n.task.Path] })
 }
 
-// partial describes the selection; nil without one. changed are the tasks and items that change something.
-func (b *book) partial(changed []Ref) *event.Partial {
+// describeSelection describes the selection; nil without one. changed are the tasks and items that change something.
+func (b *book) describeSelection(changed []Ref) *event.Partial {
 	s := b.rb.only
 	if s == nil {
 		return nil
@@ -60,7 +60,7 @@ func (b *book) partial(changed []Ref) *event.Partial {
 		whole := Ref{Path: n.task.Path}
 		if s.has[whole] {
 			if n.left == "" && !slices.Contains(s.asked, whole) {
-				p.Added = append(p.Added, s.name(whole))
+				p.Added = append(p.Added, s.selectorOf(whole))
 			}
 			continue
 		}
@@ -71,17 +71,17 @@ func (b *book) partial(changed []Ref) *event.Partial {
 			switch {
 			case slices.Contains(s.asked, part):
 			case s.has[part]:
-				p.Added = append(p.Added, s.name(part))
-			case b.awaits(n, item, changes):
-				p.Owed = append(p.Owed, s.name(part))
+				p.Added = append(p.Added, s.selectorOf(part))
+			case b.hasChangeToFollowUp(n, item, changes):
+				p.Owed = append(p.Owed, s.selectorOf(part))
 			}
 		}
 	}
 	return p
 }
 
-// awaits reports whether a task or item has to follow up one of the changes, or a change of an earlier run.
-func (b *book) awaits(n *node, item *Item, changes map[Ref]bool) bool {
+// hasChangeToFollowUp reports whether a task or item has to follow up one of the changes, or a change of an earlier run.
+func (b *book) hasChangeToFollowUp(n *node, item *Item, changes map[Ref]bool) bool {
 	open := b.pendingChanges(n, "", cmp.Or(item, &Item{}).Key)
 	return slices.ContainsFunc(n.task.refers(item), func(r Ref) bool {
 		return slices.Contains(n.task.Follows, r.Path) && (changes[r] || slices.ContainsFunc(open, func(change followup.Note) bool {
@@ -90,8 +90,8 @@ func (b *book) awaits(n *node, item *Item, changes map[Ref]bool) bool {
 	})
 }
 
-// changing are the tasks and items of a plan that have changes.
-func (p *Plan) changing() (all []Ref) {
+// changingTasks are the tasks and items of a plan that have changes.
+func (p *Plan) changingTasks() (all []Ref) {
 	for _, t := range p.Tasks {
 		for _, h := range t.Hosts {
 			if len(acts(h.Changes)) > 0 {
@@ -109,8 +109,8 @@ func (d *pendingFollowUps) recordedChanges() []Ref {
 	return lists.Map(d.own, func(change followup.Note) Ref { return Ref{change.Step, change.Item} })
 }
 
-// leftBefore describes the tasks and items up to n that the selection leaves out, as far as their arguments are known.
-func (p *planner) leftBefore(n *node) (all []unplanned) {
+// unselectedBefore describes the tasks and items up to n that the selection leaves out, as far as their arguments are known.
+func (p *planner) unselectedBefore(n *node) (all []unplannedTask) {
 	s := p.b.rb.only
 	if s == nil {
 		return nil
@@ -124,14 +124,14 @@ func (p *planner) leftBefore(n *node) (all []unplanned) {
 			if args, _, _ := o.task.Args(Scope{Item: item}); args != nil {
 				h.args = args
 			}
-			all = append(all, unplanned{p.dependent(o, h), s.flag(part)})
+			all = append(all, unplannedTask{p.describeDependencies(o, h), s.onlyFlag(part)})
 		}
 	}
 	return all
 }
 
-// suggestLeft adds to the problems of a plan the task that --only leaves out and that may make what they lack.
-func (h *HostPlan) suggestLeft(t depends.Task, left []unplanned) {
+// suggestUnselectedTasks adds to the problems of a plan the task that --only leaves out and that may make what they lack.
+func (h *HostPlan) suggestUnselectedTasks(t depends.Task, left []unplannedTask) {
 	hint := func(saw string) string {
 		var flags []string
 		for _, byName := range []bool{true, false} {

@@ -34,7 +34,7 @@ func (r *run) task(ctx context.Context, n *node, only []string) bool {
 	case err != nil:
 		rec.because(err.Error())
 		if n.keepsGoing() {
-			r.b.setBack(n, Scope{}, event.Failed, gist(nil, err.Error()))
+			r.b.recordSetback(n, Scope{}, event.Failed, oneLineReason(nil, err.Error()))
 		}
 		ended = r.everywhere(hosts, &outcome{status: event.Failed, err: err})
 		if len(hosts) == 0 {
@@ -104,7 +104,7 @@ func (r *run) work(ctx context.Context, n *node, hosts []string) map[string]*out
 	switch {
 	case n.whole():
 		o := r.host(ctx, n, hosts[0], r.b.inventory(going))
-		r.records[n.index].noteElsewhere(o, going)
+		r.records[n.index].recordOtherHostChanges(o, going)
 		for h, part := range o.split(going) {
 			ended[h] = part
 		}
@@ -136,7 +136,7 @@ func (r *run) inTurn(ctx context.Context, n *node, hosts []string, ended map[str
 		case ended[h] != nil:
 		case failed == "":
 			ended[h] = r.perHost(ctx, n, h)
-			if isFailure(ended[h].status) && !n.goesOnAfter(ended[h].err) && !n.handles(ended[h].err) {
+			if isFailure(ended[h].status) && !n.goesOnAfter(ended[h].err) && !n.handlesError(ended[h].err) {
 				failed = h
 			}
 			if len(ended[h].done) > 0 {
@@ -221,7 +221,7 @@ func (r *run) host(ctx context.Context, n *node, subject string, on []inventory.
 		}
 	}
 	r.records[n.index].count(1, start)
-	o := r.items(ctx, n, subject, on, items)
+	o := r.performItems(ctx, n, subject, on, items)
 	o.took = r.e.cfg.Clock.Now().Sub(start)
 	r.records[n.index].count(-1, start.Add(o.took))
 	return o
@@ -229,8 +229,8 @@ func (r *run) host(ctx context.Context, n *node, subject string, on []inventory.
 
 // failItems is the outcome on a host for which the task's for_each cannot be evaluated.
 func (r *run) failItems(n *node, subject string, err error) *outcome {
-	if n.keepsGoing() && !n.handles(err) {
-		r.b.setBack(n, Scope{Host: r.b.host(subject)}, event.Failed, gist(nil, err.Error()))
+	if n.keepsGoing() && !n.handlesError(err) {
+		r.b.recordSetback(n, Scope{Host: r.b.host(subject)}, event.Failed, oneLineReason(nil, err.Error()))
 	}
 	o := &outcome{}
 	o.end(err)
@@ -243,7 +243,7 @@ func (r *run) conclude(ctx context.Context, n *node, ended map[string]*outcome, 
 	results := make(map[string]HostResult, len(ended))
 	status := event.Skipped
 	var failed []string
-	r.noteFailures(n, ended)
+	r.recordBlockFailures(n, ended)
 	for host, o := range ended {
 		o.done = lists.Filter(o.done, func(m made) bool { return !m.waited })
 		if o.status == event.Changed && n.spec.Purpose == module.Check && !rec.acted.Load() {
@@ -269,7 +269,7 @@ func (r *run) conclude(ctx context.Context, n *node, ended map[string]*outcome, 
 		if isFailure(o.status) && (inBlock || !isPartial(o.err)) {
 			failed = append(failed, host)
 		}
-		if isFailure(o.status) && !r.staysIn(n, host, o) {
+		if isFailure(o.status) && !r.staysInRun(n, host, o) {
 			r.drop(host, n.task.Path)
 		}
 	}
@@ -325,7 +325,7 @@ func (r *run) item(ctx context.Context, n *node, subject string, on []inventory.
 	}
 	for try := 1; ; try++ {
 		o.notDone = nil
-		err := r.attemptDrained(ctx, n, subject, on, item, o)
+		err := r.attemptWithRedrain(ctx, n, subject, on, item, o)
 		if err == nil {
 			return nil
 		}

@@ -31,9 +31,9 @@ type subject struct {
 	likelyItems map[string]*Item
 }
 
-// host plans one task for one subject and all of its items.
-func (p *planner) host(ctx context.Context, n *node, s *subject) (plans []HostPlan) {
-	if step := p.leftAt(n, s.name); step != "" && !n.whole() {
+// planHost plans one task for one subject and all of its items.
+func (p *planner) planHost(ctx context.Context, n *node, s *subject) (plans []HostPlan) {
+	if step := p.droppedByTask(n, s.name); step != "" && !n.whole() {
 		hp := HostPlan{Host: s.name, Skipped: "the host fails in task " + step}
 		hp.result = &HostResult{Status: event.NotRun}
 		return []HostPlan{hp}
@@ -42,12 +42,12 @@ func (p *planner) host(ctx context.Context, n *node, s *subject) (plans []HostPl
 		return skipped
 	}
 	items, unknown, problems := p.itemsOf(ctx, n, s.name)
-	if problems.HasErrors() && (n.handling() != "" || n.place.RescueOf() != nil) {
-		unknown = &Unknown{Reason: "for_each cannot be evaluated yet: " + gist(nil, problems.Error())}
+	if problems.HasErrors() && (n.handledStatus() != "" || n.place.RescueOf() != nil) {
+		unknown = &Unknown{Reason: "for_each cannot be evaluated yet: " + oneLineReason(nil, problems.Error())}
 		problems = nil
 	}
 	if unknown != nil && n.itemsMayUseFacts() && p.unreachable(s.name) {
-		if hp := p.item(ctx, n, s, nil); hp.Error != "" {
+		if hp := p.planItem(ctx, n, s, nil); hp.Error != "" {
 			return []HostPlan{hp}
 		}
 	}
@@ -58,7 +58,7 @@ func (p *planner) host(ctx context.Context, n *node, s *subject) (plans []HostPl
 	case unknown != nil:
 		hp := HostPlan{Host: s.name, Deferred: unknown.Reason}
 		hp.itemsUnknown = true
-		p.noteChanges(n, s, &hp, nil)
+		p.recordPossibleChanges(n, s, &hp, nil)
 		plans = append(plans, hp)
 		items = p.guessItems(n, s)
 		defer func() { plans = append(plans, p.guessDeletion(n, s, plans)...) }()
@@ -68,36 +68,36 @@ func (p *planner) host(ctx context.Context, n *node, s *subject) (plans []HostPl
 		return []HostPlan{hp}
 	}
 	for _, item := range items {
-		hp := p.unlessIdle(ctx, n, s, item)
+		hp := p.planItemUnlessIdle(ctx, n, s, item)
 		if s.assumption != "" && len(hp.Changes) == 0 {
 			continue
 		}
-		p.fitToBlock(n, &hp)
-		p.noteChanges(n, s, &hp, item)
+		p.adjustPlanForBlock(n, &hp)
+		p.recordPossibleChanges(n, s, &hp, item)
 		p.markUnreviewed(n, &hp)
 		plans = append(plans, hp)
 		if item != nil && !hp.guessed {
-			s.planned = p.laterItemsSee(s.planned, n, hp)
+			s.planned = p.appendItemChanges(s.planned, n, hp)
 		}
 	}
 	return plans
 }
 
-// unlessIdle leaves out the tasks of a rolling block that serve others which have nothing to do on the host. What clears up
+// planItemUnlessIdle leaves out the tasks of a rolling block that serve others which have nothing to do on the host. What clears up
 // after an earlier run, or was left undone by it, is not left out.
-func (p *planner) unlessIdle(ctx context.Context, n *node, s *subject, item *Item) HostPlan {
+func (p *planner) planItemUnlessIdle(ctx context.Context, n *node, s *subject, item *Item) HostPlan {
 	idle := p.idle[s.name]
 	if idle == nil || n.block == nil || !n.yields() {
-		return p.item(ctx, n, s, item)
+		return p.planItem(ctx, n, s, item)
 	}
 	if slices.Contains(p.unfinished[s.name], n) || p.b.owesBetween(p.e.earlierTerms(), n, s.name) {
-		return p.item(ctx, n, s, item)
+		return p.planItem(ctx, n, s, item)
 	}
 	hp := HostPlan{Host: s.name, Item: cmp.Or(item, &Item{}).Key, Skipped: idle.idle, Code: idle.idleCode}
 	hp.result = new(p.b.past.resultOf(n, s.name))
 	parts, _ := p.b.partsOf(n.block)
 	if n.spec.Serves && slices.Contains(parts.after, n) {
-		then := p.item(ctx, n, s, item)
+		then := p.planItem(ctx, n, s, item)
 		if then.needsCleanUp() {
 			return then
 		}
@@ -106,8 +106,8 @@ func (p *planner) unlessIdle(ctx context.Context, n *node, s *subject, item *Ite
 	return hp
 }
 
-// item plans a task for one subject and item.
-func (p *planner) item(ctx context.Context, n *node, s *subject, item *Item) (hp HostPlan) {
+// planItem plans a task for one subject and item.
+func (p *planner) planItem(ctx context.Context, n *node, s *subject, item *Item) (hp HostPlan) {
 	hp = HostPlan{Host: s.name, Item: cmp.Or(item, &Item{}).Key}
 	if len(s.on) == 0 {
 		hp.Error = "none of the task's hosts can be reached"
@@ -120,13 +120,13 @@ func (p *planner) item(ctx context.Context, n *node, s *subject, item *Item) (hp
 	t := p.newTarget(n, s, hp.Item)
 	hp.sheet = t.sheet
 	scope := p.e.scope(p.b, n, p.b.host(s.name), item, t.results)
-	if err := p.b.barred(n, scope); err != nil {
+	if err := p.b.checkDependencies(n, scope); err != nil {
 		setFailure(&hp, err)
 		return hp
 	}
 	if n.needsHost() {
 		if _, err := t.link(ctx, s.on[0].Name); err != nil {
-			if hp.Deferred = p.awaited(s.on[0], s.planned, err); hp.Deferred == "" {
+			if hp.Deferred = p.reasonToAwaitGuest(s.on[0], s.planned, err); hp.Deferred == "" {
 				setFailure(&hp, err)
 			}
 			return hp
@@ -136,7 +136,7 @@ func (p *planner) item(ctx context.Context, n *node, s *subject, item *Item) (hp
 	p.e.gatherOtherFacts(ctx, p.b, n, scope)
 	c := n.callOf(scope)
 	t.resumed = p.resumeCall(ctx, n, c, scope)
-	defer p.listDecision(n, t.resumed, &hp)
+	defer p.recordResumeDecision(n, t.resumed, &hp)
 	if t.resumed.superseded {
 		hp.Skipped, hp.Code = doneBefore, reasons.DoneBefore
 		hp.result = &t.resumed.result
@@ -151,7 +151,7 @@ func (p *planner) item(ctx context.Context, n *node, s *subject, item *Item) (hp
 		setFailure(&hp, t.resumed.problem)
 		return hp
 	}
-	c = p.asRescue(n, c)
+	c = p.withRescueCondition(n, c)
 	evidence := p.evidenceOf(n, s, c, &hp)
 	switch {
 	case c.problems.HasErrors() && evidence.Cause == nil && p.leavesFailureToRun(n, s.name, c.problems):
@@ -163,7 +163,7 @@ func (p *planner) item(ctx context.Context, n *node, s *subject, item *Item) (hp
 		}
 		hp.Error = c.problems.Error()
 	case c.problems.HasErrors(): // the facts may still change
-		hp.Deferred = p.failsNow(evidence.Cause, c.problems)
+		hp.Deferred = p.describeCurrentFailure(evidence.Cause, c.problems)
 	case c.skip != "":
 		hp.Skipped = c.skip
 		hp.result = &HostResult{Status: event.Skipped}
@@ -171,7 +171,7 @@ func (p *planner) item(ctx context.Context, n *node, s *subject, item *Item) (hp
 			p.makeConditional(n, &hp, evidence.Cause)
 		}
 	case c.unknown != "" || s.assumption != "":
-		hp = p.guess(ctx, t, s, scope, c)
+		hp = p.planLikelyChanges(ctx, t, s, scope, c)
 		p.markVolatile(n, &hp)
 	default:
 		p.planCall(ctx, t, c, evidence, &hp)
@@ -198,7 +198,7 @@ func (p *planner) newTarget(n *node, s *subject, item string) *target {
 func (p *planner) planCall(ctx context.Context, t *target, c *call, evidence certainty.Evidence, hp *HostPlan) {
 	n := t.n
 	if p.e.cfg.Compare {
-		hp.Declares = n.declares(t, c.args)
+		hp.Declares = n.declaredObjectIDs(t, c.args)
 	}
 	release, err := p.e.fork(ctx)
 	if err != nil {
@@ -212,13 +212,13 @@ func (p *planner) planCall(ctx context.Context, t *target, c *call, evidence cer
 	if p.plan.Conditional && evidence.Cause == nil && hp.footprint.Writes == traits.Listed {
 		t.deferred = p.deferredBesidesFiles // the others write other paths
 	}
-	hp.Changes, err = p.changes(ctx, n, t, c)
+	hp.Changes, err = p.planChangesWithHooks(ctx, n, t, c)
 	hp.Gates = t.gates.said()
 	switch {
 	case err != nil && conditional && p.mayBeFixed(n, hp, evidence.Cause, err):
 		hp.Changes = nil
 		p.makeConditional(n, hp, evidence.Cause)
-		p.warn(ctx, owner{n: n}, "task "+n.task.Name+": "+p.failsNow(evidence.Cause, err))
+		p.warn(ctx, claimOwner{n: n}, "task "+n.task.Name+": "+p.describeCurrentFailure(evidence.Cause, err))
 		return
 	case err != nil:
 		hp.Changes = nil
@@ -238,7 +238,7 @@ func (p *planner) planCall(ctx context.Context, t *target, c *call, evidence cer
 	}
 	switch {
 	case len(hp.Changes) > 0:
-		hp.result = cmp.Or(p.asFound(ctx, n, t, c.args, hp.Changes), n.forecast(t, c.args))
+		hp.result = cmp.Or(p.readCurrentResult(ctx, n, t, c.args, hp.Changes), n.forecast(t, c.args))
 	case t.madeBefore:
 		hp.Skipped, hp.Code = doneBefore, reasons.DoneBefore
 		p.predictOutputs(ctx, t, c, hp)
@@ -260,14 +260,14 @@ func (p *planner) planCall(ctx context.Context, t *target, c *call, evidence cer
 	}
 }
 
-// changes are those of a task with what its hooks do around them, if its checks let them pass.
-func (p *planner) changes(ctx context.Context, n *node, t *target, c *call) ([]module.Change, error) {
+// planChangesWithHooks are those of a task with what its hooks do around them, if its checks let them pass.
+func (p *planner) planChangesWithHooks(ctx context.Context, n *node, t *target, c *call) ([]module.Change, error) {
 	changes, err := n.planPastHook(ctx, t, c)
 	if p.e.cfg.Compare {
 		return changes, err
 	}
 	if err == nil && len(changes) > 0 && !p.weighs && t.sheet != nil {
-		if err := t.passGates(ctx); err != nil {
+		if err := t.checkGates(ctx); err != nil {
 			return nil, err
 		}
 		err = n.pass(ctx, t, c, changes)
@@ -281,7 +281,7 @@ func (p *planner) changes(ctx context.Context, n *node, t *target, c *call) ([]m
 
 // predictOutputs reads the result of a task that has nothing to do.
 func (p *planner) predictOutputs(ctx context.Context, t *target, c *call, hp *HostPlan) {
-	if t.n.mayReplayInBlock() {
+	if t.n.isInBlockOrIgnored() {
 		t.output = &commandOutput{}
 	}
 	outputs, err := t.readOutputs(ctx, c.args)
@@ -311,7 +311,7 @@ func (p *planner) warnOfDifference(ctx context.Context, t *target, c *call) {
 	}
 	t.sheet = nil
 	if changes, err := t.n.plan(ctx, t, c); err != nil || len(changes) > 0 {
-		p.warn(ctx, owner{t.n, c.host, c.item}, fmt.Sprintf("task %s was completed, but its state has changed since. Task %s may be the cause, "+
+		p.warn(ctx, claimOwner{t.n, c.host, c.item}, fmt.Sprintf("task %s was completed, but its state has changed since. Task %s may be the cause, "+
 			"so the resumed run does not restore the state. A new apply will restore the state", t.n.task.Name, p.b.nodes[t.resumed.doubt.Task].task.Name))
 	}
 }
@@ -348,7 +348,7 @@ func (p *planner) warnOfDelegate(ctx context.Context, n *node, plans []HostPlan)
 	}
 	for _, delegate := range n.task.DelegatesOf(changing...) {
 		if len(changing) > 0 && !p.e.limitAllows(delegate) {
-			p.warn(ctx, owner{n: n}, "task "+n.task.Name+" changes its delegate "+delegate+", although --limit excludes that host")
+			p.warn(ctx, claimOwner{n: n}, "task "+n.task.Name+" changes its delegate "+delegate+", although --limit excludes that host")
 		}
 	}
 }

@@ -38,19 +38,19 @@ func (e *Engine) Plan(ctx context.Context, rb *Runbook) (*Plan, diag.List) {
 	if rb.Cluster != nil {
 		p.plan.Cluster = rb.Cluster.Name
 	}
-	p.crew = newCrew()
-	defer p.crew.dismiss()
+	p.crew = newWorkerPool()
+	defer p.crew.stopWorkers()
 	b.noProbes = sitecode.Forbidden(ctx)
 	e.reach(ctx, b)
-	e.leaveOutSilent(ctx, b)
+	e.excludeUnreachableNodes(ctx, b)
 	e.leaveOutOffline(ctx, b)
 	p.steps(ctx, b.rb.Steps, nil, nil)
 	p.plan.Resume = b.past.listDecisions()
 	p.addOffline()
-	p.checkLate(ctx)
-	p.nameTwins(ctx)
-	p.closeSetbacks()
-	p.plan.Findings, p.plan.Partial = b.listFindings(), b.partial(p.plan.changing())
+	p.runLateChecks(ctx)
+	p.warnOfDuplicateKeys(ctx)
+	p.recordFinalSetbacks()
+	p.plan.Findings, p.plan.Partial = b.listFindings(), b.describeSelection(p.plan.changingTasks())
 	e.addRemedy(p.plan)
 	problems = diag.Sort(append(problems, p.problems...))
 	if ctx.Err() != nil {
@@ -78,10 +78,10 @@ type planner struct {
 	// doubtful has the paths of the tasks whose likely result is a poor guess: the earlier changes are probably meant to alter it.
 	doubtful sync.Map
 	told     causes
-	failed   []unplanned
+	failed   []unplannedTask
 	late     lateChecks
-	owners   owners
-	crew     *crew // may be nil
+	owners   claimIndex
+	crew     *workerPool // may be nil
 	// idle are the hosts of the block at hand on which it has nothing to do, with the reason.
 	idle map[string]*hostWork
 	// unfinished are the tasks that an interrupted run has left undone on those hosts.
@@ -126,7 +126,7 @@ func (p *planner) steps(ctx context.Context, steps []Step, planned []module.Plan
 		}
 		switch s := s.(type) {
 		case *Checkpoint:
-			if p.checkpoint(s, steps[i+1:]) {
+			if p.deferAfterCheckpoint(s, steps[i+1:]) {
 				return planned
 			}
 		case *Task:
@@ -151,7 +151,7 @@ func (p *planner) steps(ctx context.Context, steps []Step, planned []module.Plan
 			switch {
 			case p.e.cfg.Compare:
 				planned = p.steps(ctx, s.Steps, planned, wanted)
-			case p.b.passesOver(s):
+			case p.b.skipsRollingBlock(s):
 				planned = p.steps(ctx, slices.Concat(s.Steps, s.Between), planned, wanted)
 			default:
 				planned = p.rolling(ctx, s, planned)
@@ -179,19 +179,19 @@ func (p *planner) task(ctx context.Context, n *node, planned []module.Planned) [
 		p.noteUnknownHosts(n)
 	case len(hosts) > 0:
 		tp.Hosts = p.hosts(ctx, n, hosts, planned, "")
-		p.own(ctx, n, tp.Hosts)
+		p.checkClaims(ctx, n, tp.Hosts)
 		p.markSharedPaths(n, tp.Hosts)
 		p.putResults(n, hosts, tp.Hosts)
-		p.warnOfOldReading(ctx, n, tp.Hosts)
+		p.warnOfLegacyResultScope(ctx, n, tp.Hosts)
 		p.warnOfDelegate(ctx, n, tp.Hosts)
 		p.dropFailedHosts(n, hosts, tp.Hosts)
 		p.noteBlockFailures(n, hosts, tp.Hosts)
 		tp.sumUpItems()
 	}
 	p.markLoopItem(n, &tp)
-	p.noteDeferred(n, tp)
-	p.trace(n, tp.Hosts)
-	p.noteSetbacks(n, &tp)
+	p.recordDeferredEffects(n, tp)
+	p.collapseDependentErrors(n, tp.Hosts)
+	p.recordPlanSetbacks(n, &tp)
 	planned = p.report(ctx, n, tp, start)
 	for i := range tp.Hosts {
 		tp.Hosts[i].hide(n, p.e.cfg.Secrets)
@@ -269,7 +269,7 @@ func (tp *TaskPlan) sumUpItems() {
 func (p *planner) hosts(ctx context.Context, n *node, hosts []string, planned []module.Planned, assumption string) []HostPlan {
 	plan := func(host string, on []string) []HostPlan {
 		s := &subject{name: host, on: p.targetHosts(n, on), planned: slices.Clip(planned), assumption: assumption}
-		return p.host(ctx, n, s)
+		return p.planHost(ctx, n, s)
 	}
 	switch {
 	case n.whole():
@@ -289,7 +289,7 @@ func (p *planner) hosts(ctx context.Context, n *node, hosts []string, planned []
 // targetHosts are the machines that a task acts on for its subjects.
 func (p *planner) targetHosts(n *node, subjects []string) []inventory.Host {
 	if n.whole() {
-		subjects = lists.Filter(subjects, func(host string) bool { return p.leftAt(n, host) == "" })
+		subjects = lists.Filter(subjects, func(host string) bool { return p.droppedByTask(n, host) == "" })
 		if n.task.OnFailure == Continue {
 			subjects = slices.DeleteFunc(slices.Clone(subjects), p.unreachable)
 		}
@@ -394,7 +394,7 @@ func (p *planner) report(ctx context.Context, n *node, tp TaskPlan, start time.T
 			})
 		}
 		for _, c := range h.Changes {
-			if !h.guessed && p.buildsOn(n, c) {
+			if !h.guessed && p.shouldAssumeChange(n, c) {
 				planned = append(planned, plannedBy(n, h, c))
 			}
 		}

@@ -138,7 +138,7 @@ func (e *Engine) reach(ctx context.Context, b *book) {
 			cluster[i] = e.clusterProbes(b, n, nil)
 		}
 	}
-	for _, node := range b.underGuests() {
+	for _, node := range b.nodesHostingGuests() {
 		wanted[node] = true
 	}
 	dialling := pool.New().WithMaxGoroutines(max(len(wanted), 1))

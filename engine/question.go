@@ -18,7 +18,7 @@ func (t *target) Approve(ctx context.Context, question string) error {
 	if !t.acts || cfg.Consent == nil {
 		return fmt.Errorf("no terminal to ask this question: %s", question)
 	}
-	return t.run.question(ctx, PausePoint{Host: t.Host().Name, Question: question, Prompt: true})
+	return t.run.askConfirmation(ctx, PausePoint{Host: t.Host().Name, Question: question, Prompt: true})
 }
 
 // Confirm implements module.Replacer.
@@ -26,11 +26,11 @@ func (t *target) Confirm(ctx context.Context, host, question string) error {
 	if !t.acts {
 		return module.ErrUnattended
 	}
-	return t.run.question(ctx, PausePoint{Host: host, Question: question})
+	return t.run.askConfirmation(ctx, PausePoint{Host: host, Question: question})
 }
 
-// question asks a person. Each question is a new one, so no answer to an earlier process counts.
-func (r *run) question(ctx context.Context, at PausePoint) error {
+// askConfirmation asks a person. Each question is a new one, so no answer to an earlier process counts.
+func (r *run) askConfirmation(ctx context.Context, at PausePoint) error {
 	e := r.e
 	switch {
 	case e.cfg.Rehearsal:

@@ -22,8 +22,8 @@ type recovery struct {
 	report *salvage.Report // nil if the run is no recovery, or was stopped
 }
 
-// closers are the tasks that may have the table of a recovery.
-func (b *book) closers() []*node {
+// recoveryReporters are the tasks that may have the table of a recovery.
+func (b *book) recoveryReporters() []*node {
 	if b.ledger == nil || b.rb.Cluster == nil {
 		return nil
 	}
@@ -33,11 +33,11 @@ func (b *book) closers() []*node {
 	})
 }
 
-// leaveOutSilent takes the nodes that do not answer out of a recovery, as --limit would. They stay out if they come
+// excludeUnreachableNodes takes the nodes that do not answer out of a recovery, as --limit would. They stay out if they come
 // back, since they have missed tasks. A drill changes no node, and has no checkpoint.
-func (e *Engine) leaveOutSilent(ctx context.Context, b *book) {
+func (e *Engine) excludeUnreachableNodes(ctx context.Context, b *book) {
 	inParts := slices.ContainsFunc(b.rb.Steps, func(s Step) bool { _, is := s.(*Checkpoint); return is })
-	if !inParts || len(b.closers()) == 0 {
+	if !inParts || len(b.recoveryReporters()) == 0 {
 		return
 	}
 	chosen := lists.Filter(b.rb.Cluster.Nodes, e.limitAllows)
@@ -56,7 +56,7 @@ func (e *Engine) leaveOutSilent(ctx context.Context, b *book) {
 		}
 		e.links.exclude(away)
 		why := strings.TrimPrefix(transport.Explain(err), node+": ")
-		b.ledger.Add(salvage.Setback{Subject: "node " + node, Node: node, Why: gist(nil, why), Failed: true})
+		b.ledger.Add(salvage.Setback{Subject: "node " + node, Node: node, Why: oneLineReason(nil, why), Failed: true})
 		e.tell(ctx, "", node, event.Warning{Text: "the recovery continues without this node: " + why})
 	}
 	for _, n := range b.nodes {
@@ -69,7 +69,7 @@ func (e *Engine) leaveOutSilent(ctx context.Context, b *book) {
 // readReport asks the first task that has the table of a recovery for it.
 func (c *recovery) readReport(ctx context.Context) {
 	r := c.r
-	closers := r.b.closers()
+	closers := r.b.recoveryReporters()
 	if len(closers) == 0 || r.goOn(ctx) != nil {
 		return
 	}
@@ -90,24 +90,24 @@ func (c *recovery) readReport(ctx context.Context) {
 			report = &salvage.Report{Unread: err.Error()}
 		}
 		if report != nil {
-			r.b.complete(n, report)
+			r.b.completeRecoveryReport(n, report)
 			c.report = report
 			return
 		}
 	}
 }
 
-// complete adds to a report the commands of pxrun, and the setbacks that are no guest's.
-func (b *book) complete(n *node, report *salvage.Report) {
+// completeRecoveryReport adds to a report the commands of pxrun, and the setbacks that are no guest's.
+func (b *book) completeRecoveryReport(n *node, report *salvage.Report) {
 	for i, g := range report.Guests {
 		if g.Refusal != nil {
-			report.Guests[i].Next = b.waysOn(n, g.Refusal)
+			report.Guests[i].Next = b.commandsForRefusal(n, g.Refusal)
 		}
 	}
 	for i, way := range report.ByHand {
 		if way.Node == "" && way.Command != "" {
 			site := lists.Filter(b.rb.Given, func(given string) bool { return argumentName(given) == "runbook" })
-			report.ByHand[i].Command += b.flags(site)
+			report.ByHand[i].Command += b.commandFlags(site)
 		}
 	}
 	for _, s := range b.ledger.All() {
@@ -124,12 +124,12 @@ func (b *book) complete(n *node, report *salvage.Report) {
 			report.LeftOut[i].Hosts = append(report.LeftOut[i].Hosts, s.Host)
 			slices.Sort(report.LeftOut[i].Hosts)
 		}
-		report.Again = salvage.Way{Text: "fix the cause or correct the site's files, then run", Command: b.again()}
+		report.Again = salvage.Way{Text: "fix the cause or correct the site's files, then run", Command: b.rerunCommand()}
 	}
 }
 
-// waysOn are the fix and the override of a refusal as commands.
-func (b *book) waysOn(n *node, refusal *module.Refusal) (ways []salvage.Way) {
+// commandsForRefusal are the fix and the override of a refusal as commands.
+func (b *book) commandsForRefusal(n *node, refusal *module.Refusal) (ways []salvage.Way) {
 	choices := []module.Choice{{Text: refusal.Fix}}
 	if n.task.Choices != nil {
 		choices = n.task.Choices(refusal)
@@ -147,7 +147,7 @@ func (b *book) waysOn(n *node, refusal *module.Refusal) (ways []salvage.Way) {
 			settings = append(settings, c.Arguments)
 		}
 		way := &ways[len(ways)-1]
-		way.Command = b.again(settings...)
+		way.Command = b.rerunCommand(settings...)
 		if c.Override && c.Arguments != "" {
 			p, _ := permit.Of(refusal)
 			way.Text = cmp.Or(p.Remark(), way.Text)
@@ -156,15 +156,15 @@ func (b *book) waysOn(n *node, refusal *module.Refusal) (ways []salvage.Way) {
 	return ways
 }
 
-// again is the command of this run, with some arguments in place of its own.
-func (b *book) again(settings ...string) string {
+// rerunCommand is the command of this run, with some arguments in place of its own.
+func (b *book) rerunCommand(settings ...string) string {
 	kept := lists.Filter(b.rb.Given, func(given string) bool {
 		return !slices.Contains(lists.Map(settings, argumentName), argumentName(given))
 	})
-	return "pxrun apply " + b.rb.Name + b.flags(slices.Concat(kept, settings))
+	return "pxrun apply " + b.rb.Name + b.commandFlags(slices.Concat(kept, settings))
 }
 
-func (b *book) flags(arguments []string) string {
+func (b *book) commandFlags(arguments []string) string {
 	var flags strings.Builder
 	if len(b.rb.Site.Clusters) > 1 {
 		flags.WriteString(" --cluster " + b.rb.Cluster.Name)

@@ -9,16 +9,16 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 )
 
-// mostRedrains ends a race with somebody who keeps starting guests.
-const mostRedrains = 3
+// maxRedrains ends a race with somebody who keeps starting guests.
+const maxRedrains = 3
 
-// attemptDrained is attempt for a task that needs its host drained. People start guests on such a host, or move some
+// attemptWithRedrain is attempt for a task that needs its host drained. People start guests on such a host, or move some
 // there. The block's Roller then drains it again, under the same policies.
-func (r *run) attemptDrained(ctx context.Context, n *node, subject string, on []inventory.Host, item *Item, o *outcome) error {
+func (r *run) attemptWithRedrain(ctx context.Context, n *node, subject string, on []inventory.Host, item *Item, o *outcome) error {
 	for redrains := 0; ; redrains++ {
-		err := n.advise(r.attempt(ctx, n, subject, on, item, o))
+		err := n.rewriteAdvice(r.attempt(ctx, n, subject, on, item, o))
 		refusal, needsDrain := errors.AsType[*watch.DrainedError](err)
-		if !needsDrain || n.block == nil || redrains == mostRedrains {
+		if !needsDrain || n.block == nil || redrains == maxRedrains {
 			return err
 		}
 		roller, _ := r.b.roller(n.block)
@@ -27,7 +27,7 @@ func (r *run) attemptDrained(ctx context.Context, n *node, subject string, on []
 		}
 		changed, failed := r.redrain(ctx, roller, subject, on, o)
 		if failed != nil {
-			return errors.Join(err, roller.advise(failed))
+			return errors.Join(err, roller.rewriteAdvice(failed))
 		}
 		if !changed && !refusal.Passed {
 			return err

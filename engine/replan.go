@@ -33,7 +33,7 @@ func (r *run) converge(ctx, unbounded context.Context, c *call, look, act *targe
 			r.crossOffSome(unbounded, n, look, c, applied, o)
 			return err
 		}
-		if !invalidated && !slices.ContainsFunc(changes, provable) {
+		if !invalidated && !slices.ContainsFunc(changes, isVerifiable) {
 			return r.prove(ctx, n, look, applied, nil, o)
 		}
 		r.warm(ctx, n, c, look.hosts)
@@ -43,7 +43,7 @@ func (r *run) converge(ctx, unbounded context.Context, c *call, look, act *targe
 			return err
 		case err != nil:
 			return fmt.Errorf("the change was made but could not be verified: %w", err)
-		case len(changes) == 0 || !invalidated && (!n.spec.Replans || repeats(applied, changes)):
+		case len(changes) == 0 || !invalidated && (!n.spec.Replans || repeatsAppliedChange(applied, changes)):
 			o.notDone = nil
 			return r.prove(ctx, n, look, applied, changes, o)
 		}
@@ -51,7 +51,7 @@ func (r *run) converge(ctx, unbounded context.Context, c *call, look, act *targe
 		if pass == maxPasses {
 			return fmt.Errorf("there are still changes to make after %d passes: %s", pass, changes[len(changes)-1].Summary)
 		}
-		if err := n.unapproved(hp, slices.DeleteFunc(slices.Clone(changes), implied)); err != nil {
+		if err := n.rejectUnapproved(hp, slices.DeleteFunc(slices.Clone(changes), isImplied)); err != nil {
 			return err
 		}
 		if err := n.pass(ctx, look, c, changes); err != nil {
@@ -61,24 +61,24 @@ func (r *run) converge(ctx, unbounded context.Context, c *call, look, act *targe
 	}
 }
 
-// unapproved refuses changes that the approved plan lacks. Auxiliary tasks of a rolling block are exempt: they follow what the others do.
-func (n *node) unapproved(hp *HostPlan, changes []module.Change) error {
+// rejectUnapproved refuses changes that the approved plan lacks. Auxiliary tasks of a rolling block are exempt: they follow what the others do.
+func (n *node) rejectUnapproved(hp *HostPlan, changes []module.Change) error {
 	if n.yields() && n.block != nil {
 		return nil
 	}
 	return hp.refuse(changes)
 }
 
-func implied(c module.Change) bool { return c.Implied }
+func isImplied(c module.Change) bool { return c.Implied }
 
-func provable(c module.Change) bool { return !c.Imperative }
+func isVerifiable(c module.Change) bool { return !c.Imperative }
 
-// repeats reports whether a plan asks again for a change that was made. An implied one without an undo may recur, as following HA
+// repeatsAppliedChange reports whether a plan asks again for a change that was made. An implied one without an undo may recur, as following HA
 // guests does when another one arrives.
-func repeats(applied, planned []module.Change) bool {
+func repeatsAppliedChange(applied, planned []module.Change) bool {
 	return slices.ContainsFunc(planned, func(p module.Change) bool {
 		mayRecur := p.Recurs || (p.Implied && p.Undo == nil)
 		wasMade := slices.ContainsFunc(applied, func(a module.Change) bool { return a.ID == p.ID })
-		return provable(p) && wasMade && !mayRecur
+		return isVerifiable(p) && wasMade && !mayRecur
 	})
 }

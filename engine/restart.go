@@ -67,7 +67,7 @@ func (e *Engine) restartingMachine() string {
 // continuesAfterRestart reports whether a task that ends with a status is only left to the next process. Reported as
 // cancelled, a reboot would seem not to happen.
 func (e *Engine) continuesAfterRestart(status event.Status) bool {
-	return status == event.Cancelled && e.restartingMachine() != "" && e.handingOver()
+	return status == event.Cancelled && e.restartingMachine() != "" && e.isHandingOver()
 }
 
 // madeBeforeRestart reports whether a task's changes act, cannot be read back, and were all made before the run restarted
@@ -79,6 +79,6 @@ func (t *target) madeBeforeRestart(changes []module.Change) bool {
 	}
 	acts := func(c module.Change) bool { return c.Impact.Opaque || c.Risk != module.RiskNone }
 	return slices.ContainsFunc(changes, acts) && !slices.ContainsFunc(changes, func(c module.Change) bool {
-		return provable(c) || !slices.Contains(past.BeforeRestart, event.Completed{Step: t.n.task.Path, Host: c.Host, ID: c.ID})
+		return isVerifiable(c) || !slices.Contains(past.BeforeRestart, event.Completed{Step: t.n.task.Path, Host: c.Host, ID: c.ID})
 	})
 }

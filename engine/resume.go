@@ -96,7 +96,7 @@ func (e *Engine) readPastWork(b *book) *pastWork {
 
 func (w *pastWork) isRetried(n *node) bool {
 	hasFailed := func(host string) bool {
-		return w.Tasks[progress.Key{Step: n.task.Path, Host: host}].Ending == progress.Failed && !w.holdsInBlock(n, host)
+		return w.Tasks[progress.Key{Step: n.task.Path, Host: host}].Ending == progress.Failed && !w.shouldReplayInBlock(n, host)
 	}
 	if n.task.OnFailure != Stop && slices.ContainsFunc(w.hostsOf[n.task.Path], hasFailed) {
 		return true
@@ -175,7 +175,7 @@ type resumption struct {
 // covers reports whether all changes of a plan are commands or restarts that were made before the resume.
 func (r resumption) covers(changes []module.Change) bool {
 	return r.made != nil && len(changes) > 0 && !slices.ContainsFunc(changes, func(c module.Change) bool {
-		return provable(c) || c.Asks || !r.made(c.ID)
+		return isVerifiable(c) || c.Asks || !r.made(c.ID)
 	})
 }
 
@@ -184,8 +184,8 @@ func (t *target) changedBefore() bool {
 	return t.resumed.result.Changed || (t.madeBefore && !t.resumed.ranUnchanged)
 }
 
-// resumption decides on a task, given its call and what the present process changes before it.
-func (w *pastWork) resumption(n *node, c *call, s Scope, fresh *freshChanges) (r resumption) {
+// decideResumption decides on a task, given its call and what the present process changes before it.
+func (w *pastWork) decideResumption(n *node, c *call, s Scope, fresh *freshChanges) (r resumption) {
 	if w == nil || w.b.repeatsOnResume(n) {
 		return r
 	}
@@ -215,7 +215,7 @@ func (w *pastWork) resumption(n *node, c *call, s Scope, fresh *freshChanges) (r
 // resumeGeneral applies the rules of package resume to a call.
 func (w *pastWork) resumeGeneral(pc pastCall, fresh *freshChanges) resumption {
 	choice := w.choiceOn(pc)
-	if choice.Action == resume.StartOver || takesPresentAnswer(choice) {
+	if choice.Action == resume.StartOver || usesCurrentAnswer(choice) {
 		return w.repeatCall(pc, choice.Decision)
 	}
 	h, when := w.historyOf(pc, fresh)
@@ -322,7 +322,7 @@ func (w *pastWork) reuseResult(pc pastCall) (r resumption) {
 	case !outputsLost:
 		r.superseded = superseded
 		r.doubt = doubt
-		r.made = func(id string) bool { return w.stands(n, host, t.Made[w.changeID(n, id, c.host, host)]) }
+		r.made = func(id string) bool { return w.isStillValid(n, host, t.Made[w.changeID(n, id, c.host, host)]) }
 	case !superseded && !ran:
 	case !servesComparison && t.IsDone() && !w.needsOutput(n, host):
 		w.unneeded.Store(n.task.Path, true)
@@ -389,7 +389,7 @@ func (w *pastWork) isSuperseded(n *node, host string, c *call, t progress.Task) 
 	if host != c.host || (hostFinished && !declaresState) {
 		return true, nil
 	}
-	if !w.stands(n, host, t.End) {
+	if !w.isStillValid(n, host, t.End) {
 		return false, nil
 	}
 	later := func(change *certainty.Change) bool {

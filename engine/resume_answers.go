@@ -21,28 +21,30 @@ import (
 
 // The plan of a resume checks the finished work that it is about to skip, and compares with resume_stop.go's record.
 
-// shownLength bounds a value in a question, in characters.
-const shownLength = 200
+// maxShownLength bounds a value in a question, in characters.
+const maxShownLength = 200
 
-// presentAnswer begins the occasion of a choice after which a read or check is made again.
-const presentAnswer = "answer "
+// currentAnswerPrefix begins the occasion of a choice after which a read or check is made again.
+const currentAnswerPrefix = "answer "
 
-func takesPresentAnswer(c progress.Choice) bool { return strings.HasPrefix(c.Occasion, presentAnswer) }
+func usesCurrentAnswer(c progress.Choice) bool {
+	return strings.HasPrefix(c.Occasion, currentAnswerPrefix)
+}
 
-// interference is what somebody has done to finished work since the run stopped.
-type interference struct {
+// externalChange is what somebody has done to finished work since the run stopped.
+type externalChange struct {
 	resume.History
 	oldValue, newValue string
-	// renews says that the read or check is made again after the choice. keepsOld is resume.Item.KeepsOld.
-	renews, keepsOld bool
+	// readsAgain says that the read or check is made again after the choice. keepsOld is resume.Item.KeepsOld.
+	readsAgain, keepsOld bool
 }
 
 // resumeCall decides on a call for the plan, with the present state of its host.
 func (p *planner) resumeCall(ctx context.Context, n *node, c *call, s Scope) resumption {
 	w := p.b.past
-	r := w.resumption(n, c, s, &p.fresh)
+	r := w.decideResumption(n, c, s, &p.fresh)
 	isSkipped := r.superseded && r.decision.Reason == resume.Finished && r.result.Status != event.Skipped
-	if w == nil || p.weighs || !n.isOwnWork() || !c.runs() {
+	if w == nil || p.weighs || !n.isUserTask() || !c.runs() {
 		return r
 	}
 	pc := w.pastCallOf(n, c, s)
@@ -55,7 +57,7 @@ func (p *planner) resumeCall(ctx context.Context, n *node, c *call, s Scope) res
 		return r
 	case !w.mayAsk(n):
 		return r
-	case r.decision.Reason == resume.FollowsChange && w.mayNotFollow(pc, &p.fresh):
+	case r.decision.Reason == resume.FollowsChange && w.isRepeatInDoubt(pc, &p.fresh):
 		if r.decision = w.decideOnFollowing(pc); r.decision.Action == resume.StartOver {
 			return r
 		}
@@ -73,19 +75,19 @@ func (p *planner) resumeCall(ctx context.Context, n *node, c *call, s Scope) res
 	}
 	found.Finished = true
 	occasion := strconv.Itoa(w.CheckCount[pc.work()])
-	if found.renews {
-		occasion = presentAnswer + strconv.Itoa(pc.t.End)
+	if found.readsAgain {
+		occasion = currentAnswerPrefix + strconv.Itoa(pc.t.End)
 	}
 	decision := w.decide(pc, found.History, occasions{resume.Decide(found.History, "").Reason: occasion})
 	if decision.Reason == resume.Finished {
-		if !found.renews || w.e.cfg.OnDoubt == "" {
+		if !found.readsAgain || w.e.cfg.OnDoubt == "" {
 			return r
 		}
 		// The new answer is harmless alone, but may matter together with one that is in doubt.
 		decision.Reason = resume.AnswerChanged
 		w.addChoice(progress.Choice{Work: pc.work(), Decision: decision, Occasion: occasion})
 	}
-	r = w.resumption(n, c, s, &p.fresh)
+	r = w.decideResumption(n, c, s, &p.fresh)
 	r.decision = decision
 	r.oldValue = found.oldValue
 	r.newValue = found.newValue
@@ -94,7 +96,7 @@ func (p *planner) resumeCall(ctx context.Context, n *node, c *call, s Scope) res
 	return r
 }
 
-func (w *pastWork) findInterference(ctx context.Context, pc pastCall, r resumption) (found interference) {
+func (w *pastWork) findInterference(ctx context.Context, pc pastCall, r resumption) (found externalChange) {
 	n := pc.n
 	atStop := w.stateAtStop(n, pc.work())
 	now := w.e.checkCall(ctx, w.b, n, pc.c)
@@ -105,8 +107,8 @@ func (w *pastWork) findInterference(ctx context.Context, pc pastCall, r resumpti
 	case now.state == progress.Intact:
 	case reads || n.spec.Purpose == module.Check:
 		found.AnswerChanged = atStop != progress.Altered
-		found.renews = atStop == progress.Intact // otherwise the run itself may be the cause
-		found.keepsOld = !found.renews
+		found.readsAgain = atStop == progress.Intact // otherwise the run itself may be the cause
+		found.keepsOld = !found.readsAgain
 		found.oldValue = "passed"
 		found.newValue = "does not pass"
 	case atStop == progress.Intact:
@@ -119,7 +121,7 @@ func (w *pastWork) findInterference(ctx context.Context, pc pastCall, r resumpti
 }
 
 // compareAnswers judges the present answer of a read. first is cty.NilVal if the first answer was not stored.
-func (w *pastWork) compareAnswers(ctx context.Context, pc pastCall, first cty.Value, now checkResult) (found interference) {
+func (w *pastWork) compareAnswers(ctx context.Context, pc pastCall, first cty.Value, now checkResult) (found externalChange) {
 	n := pc.n
 	failedAtStop := w.stateAtStop(n, pc.work()) == progress.Altered
 	if !n.outputsUsed() {
@@ -141,7 +143,7 @@ func (w *pastWork) compareAnswers(ctx context.Context, pc pastCall, first cty.Va
 		found.AnswerChanged = w.altersWork(ctx, pc, now.outputs)
 		found.keepsOld = first != cty.NilVal && atStop.Digest == "" && !failedAtStop && w.mayBeSavedValue(ctx, pc, now.outputs)
 		startsOver := found.AnswerChanged && w.e.cfg.OnDoubt == resume.ChoiceStartOver && w.choiceOn(pc).Action != resume.Skip
-		found.renews = !found.keepsOld || startsOver
+		found.readsAgain = !found.keepsOld || startsOver
 	}
 	found.oldValue = w.showAnswer(pc, old)
 	found.newValue = w.showAnswer(pc, now.outputs)
@@ -176,7 +178,7 @@ func (w *pastWork) mayHaveOverwritten(pc pastCall) bool {
 
 // compareLostAnswer judges a read that must be made again, because at most a digest of its first answer is stored here.
 // An answer that differs every time, such as a new token, causes no doubt.
-func (w *pastWork) compareLostAnswer(ctx context.Context, pc pastCall) (found interference) {
+func (w *pastWork) compareLostAnswer(ctx context.Context, pc pastCall) (found externalChange) {
 	first := w.e.loadStored(pc.n, approvedKey{pc.n.task.Path, pc.host, pc.c.item}).Answer
 	if f := footprintOf(pc.c.args); !isRead(f) || f.Volatile {
 		return found
@@ -191,7 +193,7 @@ func (w *pastWork) compareLostAnswer(ctx context.Context, pc pastCall) (found in
 	} else {
 		found.AnswerChanged = present != first && w.isStableAnswer(ctx, pc, present)
 	}
-	found.renews = found.AnswerChanged
+	found.readsAgain = found.AnswerChanged
 	found.oldValue = w.showAnswer(pc, cty.NilVal)
 	found.newValue = w.showAnswer(pc, now.outputs)
 	return found
@@ -262,7 +264,7 @@ func (w *pastWork) hasChangeAfter(pc pastCall, counts func(*node) bool) bool {
 
 // altersWork evaluates the users of a read with its first answer and with the new answers of its host.
 func (w *pastWork) altersWork(ctx context.Context, pc pastCall, outputs cty.Value) bool {
-	before := w.firstResults()
+	before := w.originalResults()
 	after := w.resultsWithAnswer(pc, outputs)
 	return slices.ContainsFunc(w.b.usersOf(pc.n), func(user *node) bool {
 		if user.left != "" {
@@ -291,13 +293,13 @@ func (w *pastWork) resultsWithAnswer(pc pastCall, outputs cty.Value) map[string]
 }
 
 func (w *pastWork) resultsWithAnswers(host string, answers map[progress.Work]cty.Value) map[string]TaskResult {
-	changed := results{byName: w.firstResults()}
+	changed := results{byName: w.originalResults()}
 	for work := range answers {
 		read := w.b.byPath(work.Step)
 		if work.Host != host && !read.once() {
 			continue
 		}
-		hosts := map[string]HostResult{work.Host: w.resultWith(read, work.Host, w.firstResults(), answers)}
+		hosts := map[string]HostResult{work.Host: w.resultWith(read, work.Host, w.originalResults(), answers)}
 		if read.once() {
 			spreadResult(hosts, w.hostsOf[work.Step])
 		}
@@ -375,11 +377,11 @@ func excerpts(a, b string) (ofA, ofB string) {
 		common++
 	}
 	cut := func(text []rune) string {
-		if from := common - shownLength/4; from > 0 {
+		if from := common - maxShownLength/4; from > 0 {
 			text = slices.Concat([]rune("…"), text[from:])
 		}
-		if len(text) > shownLength {
-			return string(text[:shownLength]) + "…"
+		if len(text) > maxShownLength {
+			return string(text[:maxShownLength]) + "…"
 		}
 		return string(text)
 	}

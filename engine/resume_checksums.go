@@ -16,8 +16,8 @@ func (e *Engine) checksumOf(n *node, outputs cty.Value) string {
 	return resume.Checksum(e.cfg.RunID, answerText(n, outputs))
 }
 
-// noteChecksum adds the checksum of a read's answer to the outcome of one item.
-func (r *run) noteChecksum(n *node, args any, o *outcome) {
+// recordChecksum adds the checksum of a read's answer to the outcome of one item.
+func (r *run) recordChecksum(n *node, args any, o *outcome) {
 	outputs := o.result.Outputs
 	if len(o.calls) == 0 || outputs == cty.NilVal || !n.outputsUsed() {
 		return
@@ -43,7 +43,7 @@ func (o *outcome) checksums() *progress.Checksums {
 
 // confirmLostAnswer raises a doubt, even after a crash, if the remaining work would use an answer that the run may have
 // altered and that the journal does not confirm.
-func (w *pastWork) confirmLostAnswer(ctx context.Context, pc pastCall, r resumption) (found interference) {
+func (w *pastWork) confirmLostAnswer(ctx context.Context, pc pastCall, r resumption) (found externalChange) {
 	if !w.needsLostAnswer(pc, r) {
 		return found
 	}
@@ -58,7 +58,7 @@ func (w *pastWork) confirmLostAnswer(ctx context.Context, pc pastCall, r resumpt
 		return found
 	}
 	found.AnswerChanged = true
-	found.renews = true
+	found.readsAgain = true
 	found.oldValue = w.showAnswer(pc, cty.NilVal)
 	found.newValue = "does not pass"
 	if now.state == progress.Intact {

@@ -22,10 +22,10 @@ const thisProcess = math.MaxInt
 // occasions has progress.Choice.Occasion for each reason.
 type occasions map[resume.Reason]string
 
-// isOwnWork is false for the tasks of built-in runbooks and of hooks, which never cause a question.
-func (n *node) isOwnWork() bool { return n.task.Procedure == "" && !n.task.Aside }
+// isUserTask is false for the tasks of built-in runbooks and of hooks, which never cause a question.
+func (n *node) isUserTask() bool { return n.task.Procedure == "" && !n.task.Aside }
 
-func (w *pastWork) mayAsk(n *node) bool { return n.isOwnWork() && (!w.e.cfg.Replay || w.e.cfg.Edited) }
+func (w *pastWork) mayAsk(n *node) bool { return n.isUserTask() && (!w.e.cfg.Replay || w.e.cfg.Edited) }
 
 // decide applies the rules to a call, with the choice that an earlier resume or this one has made.
 func (w *pastWork) decide(pc pastCall, h resume.History, when occasions) resume.Decision {
@@ -93,7 +93,7 @@ func (w *pastWork) choiceOn(pc pastCall) progress.Choice {
 func (w *pastWork) choiceOnAnswer(pc pastCall) (_ progress.Choice, found bool) {
 	for _, c := range slices.Backward(w.listChoices()) {
 		usesIt := func(r Ref) bool { return r.Path == c.Step }
-		if !takesPresentAnswer(c) || c.Position < pc.t.LastChange || !slices.ContainsFunc(pc.n.task.refers(nil), usesIt) {
+		if !usesCurrentAnswer(c) || c.Position < pc.t.LastChange || !slices.ContainsFunc(pc.n.task.refers(nil), usesIt) {
 			continue
 		}
 		if read := w.b.byPath(c.Step); c.Host == pc.host || read.once() || !read.includes(pc.host) {
@@ -151,8 +151,8 @@ func (p *Plan) rejectDoubts() error {
 	return &resume.DoubtError{Doubts: doubts}
 }
 
-// lateDoubt stops a run at a doubt that depended on a result, so that the plan could not ask.
-func lateDoubt(n *node, host string) error {
+// lateDoubtError stops a run at a doubt that depended on a result, so that the plan could not ask.
+func lateDoubtError(n *node, host string) error {
 	return safeguardError{&module.Refusal{
 		Host: host, Gate: "resume task " + n.task.Name,
 		Saw:  "the task has finished earlier in this run, but may have to run again",
@@ -161,13 +161,13 @@ func lateDoubt(n *node, host string) error {
 	}}
 }
 
-// listDecision adds the decision about a call to the plan. It leaves out the tasks that neither had nor have anything to do.
-func (p *planner) listDecision(n *node, r resumption, hp *HostPlan) {
+// recordResumeDecision adds the decision about a call to the plan. It leaves out the tasks that neither had nor have anything to do.
+func (p *planner) recordResumeDecision(n *node, r resumption, hp *HostPlan) {
 	w := p.b.past
 	if w == nil || p.weighs || r.failure != nil {
 		return
 	}
-	w.noteCause(n, r.decision, hp)
+	w.recordCauseOfWork(n, r.decision, hp)
 	_, t := w.taskOn(n, hp.Host)
 	hasWork := len(acts(hp.Changes)) > 0 || hp.Deferred != ""
 	item := resume.Item{Decision: r.decision, Work: n.task.Name, Host: hp.Host, Old: r.oldValue, New: r.newValue}

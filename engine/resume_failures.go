@@ -47,7 +47,7 @@ func (n *node) failureKey(host, item string) string {
 // saveFailure stores how an item has failed, or removes the failure of an earlier process.
 func (r *run) saveFailure(n *node, host string, item *Item, o *outcome) {
 	store := r.e.cfg.Outputs
-	mayReplay := n.mayReplayInBlock() || (n.keepsGoing() && n.isGeneral())
+	mayReplay := n.isInBlockOrIgnored() || (n.keepsGoing() && n.isGeneral())
 	if store == nil || !mayReplay || r.b.scripted {
 		return
 	}
@@ -69,7 +69,7 @@ func (r *run) encodeFailure(n *node, o *outcome) []byte {
 	if r.e.looksSecret(f.Text) {
 		return nil
 	}
-	if outputs := r.e.storable(n, o.result.Outputs); outputs != cty.NilVal && n.outputsUsed() {
+	if outputs := r.e.withoutSecretStderr(n, o.result.Outputs); outputs != cty.NilVal && n.outputsUsed() {
 		if r.e.mayBeSecret(r.b, n, nil, outputs) {
 			return nil
 		}
@@ -79,9 +79,9 @@ func (r *run) encodeFailure(n *node, o *outcome) []byte {
 	return data
 }
 
-// failureHolds reports whether a task has failed on a host, and the run was then killed, or has ended in the middle of the
+// shouldReplayFailure reports whether a task has failed on a host, and the run was then killed, or has ended in the middle of the
 // tasks that handle the failure. A retry that passes would drop the rest of those, such as the start after a stop.
-func (w *pastWork) failureHolds(n *node, host string) bool {
+func (w *pastWork) shouldReplayFailure(n *node, host string) bool {
 	key := progress.Key{Step: n.task.Path, Host: host}
 	if w.Tasks[key].Ending != progress.Failed {
 		return false
@@ -94,7 +94,7 @@ func (w *pastWork) failureHolds(n *node, host string) bool {
 			unfinished = unfinished || (begun && !t.IsDone() && !repair.keepsGoing() && repair.spec.Purpose != module.Check)
 		}
 	}
-	return unfinished || w.FailedBeforeKill(key) || w.holdsInBlock(n, host)
+	return unfinished || w.FailedBeforeKill(key) || w.shouldReplayInBlock(n, host)
 }
 
 // revertsForRetry reports whether a change belongs to the repair of a failure that this resume retries, and the failed
@@ -103,7 +103,7 @@ func (w *pastWork) revertsForRetry(n *node, change *certainty.Change) bool {
 	return slices.ContainsFunc(w.b.nodes[change.Task].task.Handles, func(path string) bool {
 		failed := w.b.byPath(path)
 		hasFailed := w.Tasks[progress.Key{Step: path, Host: change.Subject}].Ending == progress.Failed
-		return failed != nil && failed.index > n.index && hasFailed && !w.failureHolds(failed, change.Subject)
+		return failed != nil && failed.index > n.index && hasFailed && !w.shouldReplayFailure(failed, change.Subject)
 	})
 }
 
@@ -113,7 +113,7 @@ func (w *pastWork) failureToReplay(n *node, c *call) *replayedError {
 		return nil
 	}
 	hasFailed := func(host string) bool {
-		return (host == c.host || n.once()) && w.failureHolds(n, host)
+		return (host == c.host || n.once()) && w.shouldReplayFailure(n, host)
 	}
 	if !c.known() || c.skip != "" || !slices.ContainsFunc(w.hostsOf[n.task.Path], hasFailed) {
 		return nil

@@ -12,8 +12,8 @@ import (
 
 // A person may have repaired a managed file since the run stopped, so a resume asks before it writes that file again.
 
-// changedFile begins the occasion of such a choice. The identity of the task's arguments follows.
-const changedFile = "file "
+// changedFilePrefix begins the occasion of such a choice. The identity of the task's arguments follows.
+const changedFilePrefix = "file "
 
 // overwritesRepair reports whether a finished, unedited call would write a file that somebody else has changed.
 func (w *pastWork) overwritesRepair(ctx context.Context, pc pastCall, r resumption, fresh *freshChanges) bool {
@@ -42,7 +42,7 @@ func (w *pastWork) overwritesRepair(ctx context.Context, pc pastCall, r resumpti
 func (w *pastWork) decideOnFile(pc pastCall) resumption {
 	decision := resume.Decide(resume.History{Finished: true, WorkReverted: true}, w.e.cfg.OnDoubt)
 	if decision.Action != resume.Ask {
-		occasion := changedFile + w.b.identities.Of(pc.c.args, pc.n.task.Sensitive)
+		occasion := changedFilePrefix + w.b.identities.Of(pc.c.args, pc.n.task.Sensitive)
 		w.addChoice(progress.Choice{Work: pc.work(), Decision: decision, Occasion: occasion})
 	}
 	if decision.Action == resume.StartOver {
@@ -55,7 +55,7 @@ func (w *pastWork) decideOnFile(pc pastCall) resumption {
 // is edited or starts over.
 func (w *pastWork) keepsFile(pc pastCall, fresh *freshChanges) bool {
 	return pc.c.runs() && slices.ContainsFunc(w.listChoices(), func(c progress.Choice) bool {
-		arguments, isAboutFile := strings.CutPrefix(c.Occasion, changedFile)
+		arguments, isAboutFile := strings.CutPrefix(c.Occasion, changedFilePrefix)
 		if !isAboutFile || c.Work != pc.work() || c.Action != resume.Skip || c.Position < pc.t.MadeAt(pc.c.item) {
 			return false
 		}

@@ -47,9 +47,9 @@ func (f *freshChanges) copyFrom(other *freshChanges) {
 	}
 }
 
-// precedes reports whether a completed task is due again, because an earlier task changes its host in this process, or
+// requiresRerun reports whether a completed task is due again, because an earlier task changes its host in this process, or
 // because it follows up such a change on another host.
-func (f *freshChanges) precedes(b *book, n *node, host string, s Scope) bool {
+func (f *freshChanges) requiresRerun(b *book, n *node, host string, s Scope) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for earlier := range f.tasks[host] {
@@ -101,7 +101,7 @@ func (f *freshChanges) has(n *node, host string) bool {
 // the rollout's preparation is no reason for that, but a corrected or restored file is.
 func (w *pastWork) reopensHost(pc pastCall, decision resume.Decision, fresh *freshChanges) bool {
 	n := pc.n
-	if decision.Action != resume.StartOver || n.block == nil || !n.isOwnWork() || !n.isImperative(pc.c.args) {
+	if decision.Action != resume.StartOver || n.block == nil || !n.isUserTask() || !n.isImperative(pc.c.args) {
 		return false
 	}
 	if decision.Reason != resume.FollowsChange || w.startsOver(n, pc.host, pc.t.Latest()) {
@@ -135,9 +135,9 @@ func (f *freshChanges) renewsOutputFor(b *book, n *node, host string) bool {
 	return false
 }
 
-// stands reports whether work that a task did for a host at a position of the journal still counts: no task before it has
+// isStillValid reports whether work that a task did for a host at a position of the journal still counts: no task before it has
 // changed the host since.
-func (w *pastWork) stands(n *node, host string, position int) bool {
+func (w *pastWork) isStillValid(n *node, host string, position int) bool {
 	return position > 0 && !w.startsOver(n, host, position) && !slices.ContainsFunc(w.b.nodes[:n.index], func(earlier *node) bool {
 		redone := w.Tasks[progress.Key{Step: earlier.task.Path, Host: host}].LastChange > position
 		return redone && w.b.makesDueAgain(earlier, n, host) && !w.staysFinished(n, host, w.progressOf(earlier, host).LastChange)
@@ -148,7 +148,7 @@ func (w *pastWork) stands(n *node, host string, position int) bool {
 // goes on past a task that keeps going, so the retry of such a task, and what follows from it, concerns only their users.
 func (b *book) makesDueAgain(earlier, n *node, host string) bool {
 	switch {
-	case earlier.index >= n.index || !earlier.causesWork() || atOnce(b.rb.Steps, earlier.task, n.task):
+	case earlier.index >= n.index || !earlier.causesWork() || runInParallel(b.rb.Steps, earlier.task, n.task):
 		return false
 	case earlier.task.Aside: // a later hook may end what this one begins
 		return n.task.Aside
@@ -197,7 +197,9 @@ func (w *pastWork) writeSameFile(earlier, n *node, host string) bool {
 }
 
 // writesFiles reports whether a task declares the state of the paths that it names.
-func (n *node) writesFiles() bool { return !n.works() && n.footprint(nil).Writes == traits.Listed }
+func (n *node) writesFiles() bool {
+	return !n.performsAction() && n.footprint(nil).Writes == traits.Listed
+}
 
 // causesWork reports whether the changes of a task can make later tasks due again.
 func (n *node) causesWork() bool { return n.spec.Purpose != module.Check && !n.spec.Serves }

@@ -56,8 +56,8 @@ func (n *node) isImperative(args any) bool {
 func (w *pastWork) historyOf(pc pastCall, fresh *freshChanges) (resume.History, occasions) {
 	n := pc.n
 	h := resume.History{Finished: pc.t.IsDone() || (n.task.Items != nil && pc.t.HasMade(pc.c.item))}
-	outdated := pc.t.IsDone() && !n.once() && !w.stands(n, pc.host, pc.t.End)
-	h.FollowsChange = outdated || w.startsOver(n, pc.host, pc.t.Latest()) || fresh.precedes(w.b, n, pc.host, pc.scope)
+	outdated := pc.t.IsDone() && !n.once() && !w.isStillValid(n, pc.host, pc.t.End)
+	h.FollowsChange = outdated || w.startsOver(n, pc.host, pc.t.Latest()) || fresh.requiresRerun(w.b, n, pc.host, pc.scope)
 	h.Edited = w.hasNewArguments(pc) || (w.hasNewList(pc) && w.compareArguments(pc) != identity.Same)
 	when := occasions{}
 	if pc.c.runs() && (w.edited || w.hasEditedSource(pc)) {
@@ -114,7 +114,7 @@ func (w *pastWork) addEdits(h *resume.History, pc pastCall) {
 		h.Edited = h.Edited || match == identity.Different
 	case !imperative || !hasRun:
 		h.Edited = true
-	case n.isOwnWork():
+	case n.isUserTask():
 		h.EditUnknown = true
 	default:
 		h.Edited = w.e.cfg.Edited
@@ -164,7 +164,7 @@ func (w *pastWork) isBlockEdited(pc pastCall) bool {
 		if later.index <= pc.n.index || !later.isGeneral() || later.cleansUpAfter(pc.n) {
 			return false
 		}
-		return slices.ContainsFunc(w.callsOf(later, pc.c.host, w.firstResults()), func(other pastCall) bool {
+		return slices.ContainsFunc(w.callsOf(later, pc.c.host, w.originalResults()), func(other pastCall) bool {
 			matters := other.t.Ending == progress.Failed || (later.causesWork() && !isRead(footprintOf(other.c.args)))
 			return matters && w.compareArguments(other) == identity.Different
 		})
@@ -182,7 +182,7 @@ func (w *pastWork) isInFinishedBlock(pc pastCall, fresh *freshChanges) bool {
 		if earlier.index >= n.index || !earlier.isGeneral() || fresh.has(earlier, pc.host) {
 			return false
 		}
-		return slices.ContainsFunc(w.callsOf(earlier, pc.host, w.firstResults()), func(other pastCall) bool {
+		return slices.ContainsFunc(w.callsOf(earlier, pc.host, w.originalResults()), func(other pastCall) bool {
 			return other.isFinishedCommand() && other.t.LastChange < pc.t.LastChange && !w.isDecidedByGuard(other)
 		})
 	}
@@ -213,7 +213,7 @@ func (w *pastWork) hasNewList(pc pastCall) bool {
 	}
 	withoutAnswers := maps.Clone(pc.scope.Results)
 	for _, choice := range w.listChoices() {
-		if read := w.b.byPath(choice.Step); read != nil && takesPresentAnswer(choice) {
+		if read := w.b.byPath(choice.Step); read != nil && usesCurrentAnswer(choice) {
 			delete(withoutAnswers, read.task.Name)
 		}
 	}
@@ -235,7 +235,7 @@ func (w *pastWork) hasNewList(pc pastCall) bool {
 // mayBeRenamed reports whether a command has run as another task, which no longer has that command. The tasks of a called
 // runbook get other names when the call moves within its list.
 func (w *pastWork) mayBeRenamed(pc pastCall) bool {
-	if !w.edited || !pc.c.runs() || !pc.n.isOwnWork() || !isUnguardedCommand(footprintOf(pc.c.args)) {
+	if !w.edited || !pc.c.runs() || !pc.n.isUserTask() || !isUnguardedCommand(footprintOf(pc.c.args)) {
 		return false
 	}
 	own := w.b.identities.Of(pc.c.args, pc.n.task.Sensitive)
@@ -263,7 +263,7 @@ func (w *pastWork) resultOfMovedItem(pc pastCall) (_ HostResult, found bool) {
 	}
 	own := w.b.identities.Of(pc.c.args, pc.n.task.Sensitive)
 	oldKeys := slices.Clone(pc.t.MadeWith[own])
-	if len(oldKeys) == 0 || !w.stands(pc.n, pc.host, pc.t.LastChange) {
+	if len(oldKeys) == 0 || !w.isStillValid(pc.n, pc.host, pc.t.LastChange) {
 		return HostResult{}, false
 	}
 	var newKeys []string
@@ -315,7 +315,7 @@ func (w *pastWork) editedBlockAfter(pc pastCall) string {
 		if !w.mayLackPreparation(later, pc) {
 			continue
 		}
-		for _, other := range w.callsOf(later, pc.host, w.firstResults()) {
+		for _, other := range w.callsOf(later, pc.host, w.originalResults()) {
 			if other.t.IsDone() && w.compareArguments(other) == identity.Different {
 				return w.b.identities.Of(other.c.args, later.task.Sensitive)
 			}
@@ -331,7 +331,7 @@ func (w *pastWork) mayLackPreparation(n *node, earlier pastCall) bool {
 		return true
 	}
 	hasRunCommand := func(m *node) bool {
-		return m.isGeneral() && m.isOwnWork() && !m.writesFiles() && m.causesWork() && w.progressOf(m, host).HasMade("")
+		return m.isGeneral() && m.isUserTask() && !m.writesFiles() && m.causesWork() && w.progressOf(m, host).HasMade("")
 	}
 	if n.isImperative(nil) && hasRunCommand(n) && slices.ContainsFunc(w.b.nodes[n.index+1:], hasRunCommand) {
 		return true
@@ -350,8 +350,8 @@ func (w *pastWork) changesAfterFailure(pc pastCall) string {
 	}
 	for _, later := range w.b.nodes[pc.n.index+1:] {
 		hasFailed := w.progressOf(later, pc.host).Ending == progress.Failed
-		isRetried := (hasFailed && !w.failureHolds(later, pc.host)) || (!hasFailed && w.failedCheckUses(later, pc.host))
-		if !isRetried || !later.isOwnWork() {
+		isRetried := (hasFailed && !w.shouldReplayFailure(later, pc.host)) || (!hasFailed && w.failedCheckUses(later, pc.host))
+		if !isRetried || !later.isUserTask() {
 			continue
 		}
 		if position := w.lastReactionTo(later, pc.host); position > pc.t.LastChange {
@@ -377,8 +377,8 @@ func (w *pastWork) lastReactionTo(n *node, host string) (position int) {
 	return position
 }
 
-// firstResults are the results that the tasks had when the run stopped.
-func (w *pastWork) firstResults() map[string]TaskResult {
+// originalResults are the results that the tasks had when the run stopped.
+func (w *pastWork) originalResults() map[string]TaskResult {
 	w.first.once.Do(func() {
 		for _, n := range w.b.nodes {
 			if n.task.Unreferenced || !n.isGeneral() {

@@ -42,7 +42,7 @@ func (e *Engine) unfinishedTasks(b *book, p parts, host string, outOfService fun
 	}
 	released := b.past.leftOutOfService(p, host) && !outOfService()
 	for _, n := range b.under(&Parallel{Steps: block.Steps}) {
-		if released && !b.past.isUnprovedHook(n, host) { // a release or a rollback has ended the work on the host
+		if released && !b.past.isFailedHookToRetry(n, host) { // a release or a rollback has ended the work on the host
 			continue
 		}
 		follows := n.index > p.work[first].index
@@ -63,16 +63,16 @@ func (w *pastWork) leftOutOfService(p parts, host string) bool {
 	return slices.ContainsFunc(w.b.under(&Parallel{Steps: p.work[0].block.Steps}), serves)
 }
 
-// isUnprovedHook reports whether a task belongs to a hook that has failed on a host, such as a smoke test, and that a
+// isFailedHookToRetry reports whether a task belongs to a hook that has failed on a host, such as a smoke test, and that a
 // release does not run. A release runs the after hook of each before hook that has made a change.
-func (w *pastWork) isUnprovedHook(n *node, host string) bool {
+func (w *pastWork) isFailedHookToRetry(n *node, host string) bool {
 	if _, rolledBack := w.rolledBack.Load(host); rolledBack {
 		return false
 	}
 	failed := func(m *node) bool {
 		return m.task.Point == n.task.Point && w.Tasks[progress.Key{Step: m.task.Path, Host: host}].Ending == progress.Failed
 	}
-	opens := func(m *node) bool { return m.counterpart() == n.task.Point && w.hasChanged(m, host) }
+	opens := func(m *node) bool { return m.matchingAfterHook() == n.task.Point && w.hasChanged(m, host) }
 	return n.task.Point != nil && slices.ContainsFunc(w.b.nodes, failed) && !slices.ContainsFunc(w.b.nodes, opens)
 }
 
@@ -92,7 +92,7 @@ func (w *pastWork) hasCompleted(n *node, host string) bool {
 		return false
 	}
 	t := w.Tasks[progress.Key{Step: n.task.Path, Host: host}]
-	return t.IsDone() && w.stands(n, host, t.End)
+	return t.IsDone() && w.isStillValid(n, host, t.End)
 }
 
 // findUnfinished is unfinishedTasks for the idle hosts of a block that is planned.

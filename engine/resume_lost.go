@@ -25,7 +25,7 @@ func (w *pastWork) needsOutput(n *node, host string) bool {
 		if _, fixed := user.inventoryItems(w.b.host(host)); !fixed || unknown != nil || w.b.repeatsOnResume(user) || w.Temporary[user.task.Path] {
 			return true
 		}
-		if perHost := n.owner(host) != "" && user.owner(host) != ""; perHost && slices.Contains(hosts, host) {
+		if perHost := n.hostKey(host) != "" && user.hostKey(host) != ""; perHost && slices.Contains(hosts, host) {
 			hosts = []string{host}
 		}
 		return slices.ContainsFunc(hosts, func(h string) bool {

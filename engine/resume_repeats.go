@@ -22,14 +22,14 @@ const (
 	laterWorkInDoubt
 )
 
-// noteCause classifies a planned call.
-func (w *pastWork) noteCause(n *node, decision resume.Decision, hp *HostPlan) {
+// recordCauseOfWork classifies a planned call.
+func (w *pastWork) recordCauseOfWork(n *node, decision resume.Decision, hp *HostPlan) {
 	host, t := w.taskOn(n, hp.Host)
 	key := progress.Key{Step: n.task.Path, Host: hp.Host}
 	hasChanges := len(acts(hp.Changes)) > 0
 	isAdded := w.edited && t.Latest() == 0 && decision.Reason != resume.CleanedUp
 	wasIntact := w.stateAtStop(n, progress.Work{Step: n.task.Path, Host: host, Item: hp.Item}) == progress.Intact
-	isFinishedObject := decision.Reason == "" && t.IsDone() && n.isOwnWork() && n.footprint(nil).Reads == traits.Objects
+	isFinishedObject := decision.Reason == "" && t.IsDone() && n.isUserTask() && n.footprint(nil).Reads == traits.Objects
 	isRestored := isFinishedObject || (wasIntact && decision.Reason == resume.Finished)
 	switch {
 	case !n.causesWork() || decision.Reason == resume.FollowsChange || decision.Action == resume.Ask:
@@ -40,10 +40,10 @@ func (w *pastWork) noteCause(n *node, decision resume.Decision, hp *HostPlan) {
 	}
 }
 
-// mayNotFollow reports whether a finished command would run again only because it stands after added or restored work.
-func (w *pastWork) mayNotFollow(pc pastCall, fresh *freshChanges) (inDoubt bool) {
+// isRepeatInDoubt reports whether a finished command would run again only because it stands after added or restored work.
+func (w *pastWork) isRepeatInDoubt(pc pastCall, fresh *freshChanges) (inDoubt bool) {
 	n := pc.n
-	if !pc.c.runs() || !isUnguardedCommand(footprintOf(pc.c.args)) || !w.stands(n, pc.host, pc.t.MadeAt(pc.c.item)) {
+	if !pc.c.runs() || !isUnguardedCommand(footprintOf(pc.c.args)) || !w.isStillValid(n, pc.host, pc.t.MadeAt(pc.c.item)) {
 		return false
 	}
 	if w.failedCheckUses(n, pc.host) { // it is retried in any case

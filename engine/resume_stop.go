@@ -21,8 +21,8 @@ import (
 // these apart, a run that fails or is cancelled checks its finished tasks once more. The states go into the journal, and
 // the answers of reads stay on the controller.
 
-// checkWithin bounds that check.
-const checkWithin = 20 * time.Second
+// stopCheckTimeout bounds that check.
+const stopCheckTimeout = 20 * time.Second
 
 // declaresState reports whether a task with this footprint brings a file, a unit or the like to a state.
 func (n *node) declaresState(f traits.Footprint) bool {
@@ -61,7 +61,7 @@ func (e *Engine) checkCall(ctx context.Context, b *book, n *node, c *call) check
 	switch {
 	case err != nil && (!isAnswer || n.declaresState(f)):
 		return checkResult{}
-	case err != nil, slices.ContainsFunc(changes, provable), len(changes) > 0 && !n.declaresState(f):
+	case err != nil, slices.ContainsFunc(changes, isVerifiable), len(changes) > 0 && !n.declaresState(f):
 		return checkResult{state: progress.Altered}
 	}
 	return result
@@ -70,10 +70,10 @@ func (e *Engine) checkCall(ctx context.Context, b *book, n *node, c *call) check
 // checkFinishedWork makes the check at the end of a run that may be resumed.
 func (r *run) checkFinishedWork(ctx context.Context) {
 	hasActed := slices.ContainsFunc(r.records, func(rec *record) bool { return rec.acted.Load() })
-	if r.e.cfg.Outputs == nil || (!hasActed && r.b.past == nil) || r.e.handingOver() {
+	if r.e.cfg.Outputs == nil || (!hasActed && r.b.past == nil) || r.e.isHandingOver() {
 		return
 	}
-	bounded, cancel := context.WithTimeout(ctx, checkWithin)
+	bounded, cancel := context.WithTimeout(ctx, stopCheckTimeout)
 	defer cancel()
 	if !r.undos.mayRevert() { // nothing is read, but what an earlier process has recorded is replaced
 		cancel()
@@ -91,7 +91,7 @@ func (r *run) checkHost(ctx context.Context, host string) (checks []progress.Che
 	for _, states := range []bool{true, false} {
 		for _, n := range r.b.nodes {
 			isWanted := n.isGeneral() && !n.whole() && n.declaresState(n.footprint(nil)) == states
-			if !isWanted || (!states && !n.isOwnWork()) {
+			if !isWanted || (!states && !n.isUserTask()) {
 				continue
 			}
 			for _, done := range r.finishedCalls(n, host) {
@@ -114,8 +114,8 @@ type performedCall struct {
 	checksum string
 }
 
-// noteCall adds a call to an outcome, and returns its identity for the journal.
-func (r *run) noteCall(o *outcome, look *target, c *call, item *Item) *progress.Identities {
+// recordPerformedCall adds a call to an outcome, and returns its identity for the journal.
+func (r *run) recordPerformedCall(o *outcome, look *target, c *call, item *Item) *progress.Identities {
 	n := look.n
 	wasSkipped := look.resumed.superseded && look.resumed.result.Status == event.Skipped
 	if !n.isGeneral() || !c.runs() || wasSkipped || r.b.scripted || r.e.cfg.Outputs == nil {
@@ -173,7 +173,7 @@ func (r *run) checkItem(ctx context.Context, n *node, done performedCall) progre
 	if result.outputs == cty.NilVal || !n.outputsUsed() {
 		return check
 	}
-	result.outputs = r.e.storable(n, result.outputs)
+	result.outputs = r.e.withoutSecretStderr(n, result.outputs)
 	answer := storedAnswer{Digest: r.b.answerDigest(n, result.outputs), Stop: r.b.past.checkCount(check.Work) + 1}
 	if !r.e.mayBeSecret(r.b, n, c.args, result.outputs) {
 		answer.Outputs, _ = ctyjson.Marshal(result.outputs, cty.DynamicPseudoType) // it fails only for marked and unknown values

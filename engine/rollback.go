@@ -46,13 +46,13 @@ func (l *rollbackLog) read() takeback.History {
 	return l.history
 }
 
-func (e *Engine) tellRollback(ctx context.Context, report takeback.Report) {
+func (e *Engine) reportRollback(ctx context.Context, report takeback.Report) {
 	e.rollbacks.add("", report)
 	e.tell(ctx, "", "", report)
 }
 
-// rollingBack turns the engine to the rollback that the run has begun, and returns its runbook; nil if there is none.
-func (e *Engine) rollingBack() *Runbook {
+// switchToRollback turns the engine to the rollback that the run has begun, and returns its runbook; nil if there is none.
+func (e *Engine) switchToRollback() *Runbook {
 	last, rb := e.rollbacks.read().Last, e.rollbacks.upgrade
 	block, found := lists.Find(RollingBlocks(rb.Steps), func(b *Rolling) bool { return b.Name == last.Block })
 	if !last.State.Binds() || !found || len(block.Rollback) == 0 {
@@ -96,7 +96,7 @@ func (k *rollback) startForFailedHosts(ctx context.Context, block *Rolling, w *b
 		}
 	}
 	if len(report.Hosts) > 0 {
-		r.e.tellRollback(ctx, report)
+		r.e.reportRollback(ctx, report)
 	}
 	return len(report.Hosts) > 0
 }
@@ -142,7 +142,7 @@ func (k *rollback) performSteps(ctx context.Context) {
 	if r.b.rb.rescue || r.stopped() != nil {
 		return
 	}
-	rb := r.e.rollingBack()
+	rb := r.e.switchToRollback()
 	if rb == nil {
 		return
 	}
@@ -154,7 +154,7 @@ func (k *rollback) performSteps(ctx context.Context) {
 			if back != nil {
 				report.Override = back.rollback.firstOverride()
 			}
-			r.e.tellRollback(ctx, report)
+			r.e.reportRollback(ctx, report)
 		}
 		return
 	}
@@ -180,7 +180,7 @@ func (k *rollback) planSteps(ctx context.Context, rb *Runbook) (*run, error) {
 	if problems.HasErrors() {
 		return nil, problems
 	}
-	b.leaveOut(r.b.offline)
+	b.excludeOfflineNodes(r.b.offline)
 	e.links.anew()
 	e.reach(ctx, b)
 	p := &planner{e: e, b: b, told: causes{}, crew: r.crew, quiet: true}
@@ -205,7 +205,7 @@ func (k *rollback) recordEnd(ctx context.Context, failure error) {
 		return
 	}
 	report := r.e.rollbacks.read().Last
-	report.State, report.Problem = takeback.Whole, ""
+	report.State, report.Problem = takeback.Healthy, ""
 	hasWork := func(b BlockPlan) bool { return len(b.Idle) < len(report.Hosts) }
 	if failure == nil {
 		failure = k.checkHealth(ctx)
@@ -214,23 +214,23 @@ func (k *rollback) recordEnd(ctx context.Context, failure error) {
 	}
 	if failure != nil {
 		report.Problem = cmp.Or(append(lists.Map(r.b.hosts, k.failureOn), endReason(failure))...)
-		if report.State == takeback.Whole {
+		if report.State == takeback.Healthy {
 			report.State = takeback.Done
 		}
 	}
-	r.e.tellRollback(ctx, report)
+	r.e.reportRollback(ctx, report)
 }
 
 // checkHealth finds what the rollback's own checks do not see: pending undos and open incidents.
 func (k *rollback) checkHealth(ctx context.Context) error {
 	r := k.r
-	if p, found := lists.Find(r.undos.inPlace(), func(p pendingUndo) bool { return p.Run == r.e.cfg.RunID }); found {
+	if p, found := lists.Find(r.undos.listPending(), func(p pendingUndo) bool { return p.Run == r.e.cfg.RunID }); found {
 		return errors.New("left in place: " + p.Left().Describe())
 	}
 	for _, block := range RollingBlocks(r.b.rb.Steps) {
-		if w := r.e.watchOf(r.b, block, r.b.hosts, nil); w != nil {
+		if w := r.e.newBlockWatch(r.b, block, r.b.hosts, nil); w != nil {
 			r.e.links.forget(everyHost)
-			return w.ask(ctx, &target{e: r.e, b: r.b}, func(t module.Target) error { return w.Remaining(ctx, t) })
+			return w.runCheck(ctx, &target{e: r.e, b: r.b}, func(t module.Target) error { return w.Remaining(ctx, t) })
 		}
 	}
 	return nil
@@ -294,15 +294,15 @@ func (n *node) downgrades() bool {
 	return n.spec.Name == takeback.Module && n.spec.Purpose == module.Procedure && n.left == ""
 }
 
-// orphans are the undos that hooks of a failed turn have left on a host, if the block rolls it back. Their own turn
+// orphanedUndos are the undos that hooks of a failed turn have left on a host, if the block rolls it back. Their own turn
 // will never end, so they are paid when the host is back in service.
-func (e *Engine) orphans(b *book, block *Rolling, host string, all []pendingUndo) []pendingUndo {
+func (e *Engine) orphanedUndos(b *book, block *Rolling, host string, all []pendingUndo) []pendingUndo {
 	if !b.rollsBack(block) {
 		return nil
 	}
 	return lists.Filter(all, func(p pendingUndo) bool {
 		o := p.Undo.Origin
-		if o == nil || o.Host != host || o.Task == "" || b.originOf(p.Pending) != nil {
+		if o == nil || o.Host != host || o.Task == "" || b.taskOfUndo(p.Pending) != nil {
 			return false
 		}
 		own := b.rb.rescue && p.Run == e.cfg.RunID
@@ -325,7 +325,7 @@ func (p *planner) announceRollback(block *Rolling, bp *BlockPlan) {
 		notes = append(notes, rollbackNote)
 	}
 	for _, host := range bp.Order {
-		for _, left := range p.e.orphans(p.b, block, host, p.e.inherited()) {
+		for _, left := range p.e.orphanedUndos(p.b, block, host, p.e.inherited()) {
 			notes = append(notes, fmt.Sprintf("When %s is back in service, pxrun runs a pending undo of run %s: %s.", host, left.Run, left.Undo.Summary))
 		}
 	}

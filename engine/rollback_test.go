@@ -39,8 +39,8 @@ func TestWhatARunRollsBack(t *testing.T) {
 		state                                takeback.State
 		back, ahead                          []string
 	}{
-		"the failed host only": {installs: good, fails: "h00", state: takeback.Whole, back: []string{"h00"}, ahead: []string{"h01"}},
-		"an incident's host":   {installs: good, suspect: "h01", state: takeback.Whole, back: []string{"h01"}},
+		"the failed host only": {installs: good, fails: "h00", state: takeback.Healthy, back: []string{"h00"}, ahead: []string{"h01"}},
+		"an incident's host":   {installs: good, suspect: "h01", state: takeback.Healthy, back: []string{"h01"}},
 		"unless it is old":     {installs: good, suspect: "h00", ahead: []string{"h01"}},
 		"nothing is installed": {fails: "h01"},
 		"no way back":          {installs: &takeback.Installing{}, fails: "h01", state: takeback.Refused},
@@ -49,10 +49,10 @@ func TestWhatARunRollsBack(t *testing.T) {
 		"a failure": {
 			installs: good, fails: "h01", failure: broken, state: takeback.Failed, back: []string{"h01"}, ahead: []string{"h01"},
 		},
-		"a cut in the rollback": {state: takeback.Whole, back: []string{"h01"}, past: &event.History{
+		"a cut in the rollback": {state: takeback.Healthy, back: []string{"h01"}, past: &event.History{
 			Rollback: installed.With("", takeback.Report{State: takeback.Started, Block: "nodes", Hosts: []string{"h01"}}),
 		}},
-		"a takeover meets the failure": {blocked: broken, state: takeback.Whole, back: []string{"h01"}, past: &event.History{
+		"a takeover meets the failure": {blocked: broken, state: takeback.Healthy, back: []string{"h01"}, past: &event.History{
 			Rollback: installed,
 			Terms:    event.Terms{Hosts: []event.HostTerms{{Obligation: event.Obligation{Block: "nodes", Host: "h01"}, Open: true}}},
 		}},
@@ -84,7 +84,7 @@ func TestWhatARunRollsBack(t *testing.T) {
 				var back []string
 				b.Rollback = []engine.Step{block("back", &watcher{from: 99, remaining: c.remaining},
 					doing(c.refused, func(target module.Target, host string) error {
-						assert.True(t, takeback.MayTell(target, "h00") && takeback.MayTell(target, "h01"))
+						assert.True(t, takeback.MayBlockVersionsOn(target, "h00") && takeback.MayBlockVersionsOn(target, "h01"))
 						back = append(back, host)
 						return c.failure
 					}))}

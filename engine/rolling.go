@@ -33,8 +33,8 @@ func (r *run) rolling(ctx context.Context, b *Rolling, only []string) bool {
 	if cl := r.b.rb.Cluster; cl != nil { // a rejection also binds a run that is limited to other nodes
 		concerned = slices.Concat(order, cl.Nodes)
 	}
-	roll.terms = termsOf(r.e.earlierTerms(), b.Name, concerned, r.e.cfg.FinishBegun)
-	roll.watch = r.e.watchOf(r.b, b, order, r.results.view())
+	roll.terms = blockProgress(r.e.earlierTerms(), b.Name, concerned, r.e.cfg.FinishBegun)
+	roll.watch = r.e.newBlockWatch(r.b, b, order, r.results.view())
 	watched := roll.watch
 	roll.monitor = newSoakMonitor(r, b, watched)
 	r.watches.Store(b, watched)
@@ -108,7 +108,7 @@ type rolling struct {
 	// trials and favor are those of the last course. trial is the one that is open.
 	trials []module.Trial
 	favor  map[string]string
-	trial  *openTrial
+	trial  *activeCanaryTest
 	// remaining estimates the rest of the run from the last course.
 	remaining time.Duration
 
@@ -149,7 +149,7 @@ func (g *rolling) through(ctx context.Context) {
 			}
 			w.begin(host)
 			g.publish()
-			steps, trial := g.stepsFor(host), trialOf(g.trials, host)
+			steps, trial := g.stepsFor(host), canaryTestOf(g.trials, host)
 			hosts.Go(func() { g.ends <- g.turn(ctx, host, steps, trial) })
 		}
 		g.publish()
@@ -181,7 +181,7 @@ func (g *rolling) awaitTurn(ctx context.Context) {
 	select {
 	case end := <-g.ends:
 		g.ended(end)
-	case <-g.trialPassed():
+	case <-g.canaryPassed():
 		g.trial = nil
 		g.collect()
 	case <-due:
@@ -244,7 +244,7 @@ func (g *rolling) stepsFor(host string) []Step {
 // turn takes a host through the steps, lets it soak, and does what is between hosts. trial is to prove the host.
 func (g *rolling) turn(ctx context.Context, host string, steps []Step, trial module.Trial) turn {
 	r, start := g.r, g.r.e.cfg.Clock.Now()
-	orphans := r.e.orphans(r.b, g.b, host, r.undos.inPlace())
+	orphans := r.e.orphanedUndos(r.b, g.b, host, r.undos.listPending())
 	endWork := r.beginActivity(host, watch.Working)
 	ok := r.steps(ctx, steps, []string{host})
 	endWork()
@@ -252,7 +252,7 @@ func (g *rolling) turn(ctx context.Context, host string, steps []Step, trial mod
 		ok = false
 	}
 	if ok {
-		r.undos.resolveHostUndos(ctx, g.b, host, endedWell) // before the soak, which must see the host as it will stay
+		r.undos.resolveHostUndos(ctx, g.b, host, workSucceeded) // before the soak, which must see the host as it will stay
 		r.undos.runOrphanedUndos(ctx, orphans)
 	}
 	unfinished := false
@@ -265,7 +265,7 @@ func (g *rolling) turn(ctx context.Context, host string, steps []Step, trial mod
 		}
 	}
 	if ok && !unfinished {
-		r.undos.resolveHostUndos(ctx, g.b, host, endedWell)
+		r.undos.resolveHostUndos(ctx, g.b, host, workSucceeded)
 	}
 	asItWas := !ok && r.undos.revertHost(ctx, g.b, host)
 	done := event.NodeDone{Block: g.b.Name, Status: event.OK, Duration: r.e.cfg.Clock.Now().Sub(start), Unfinished: unfinished}
@@ -281,7 +281,7 @@ func (g *rolling) turn(ctx context.Context, host string, steps []Step, trial mod
 			done.Reason = "in " + step
 		}
 	}
-	if ok && !unfinished || !r.e.handingOver() { // else the turn goes on in the next process
+	if ok && !unfinished || !r.e.isHandingOver() { // else the turn goes on in the next process
 		g.record(ctx, host, done)
 	}
 	return turn{host, ok, asItWas}
@@ -340,8 +340,8 @@ func (g *rolling) next(ctx context.Context) (string, bool) {
 			continue
 		}
 		g.count++
-		g.openTrialBefore(ctx, host, v.trialLimit)
-		takes += cmp.Or(v.trialLimit, trialBefore(g.trials, host).Wait)
+		g.startCanaryTest(ctx, host, v.trialLimit)
+		takes += cmp.Or(v.trialLimit, canaryTestBefore(g.trials, host).Wait)
 		g.record(ctx, host, event.NodeStarted{
 			Block: g.b.Name, Index: g.count, Of: g.total, Takes: takes, First: v.first, Limit: limitOf(g.r.courses, g.b.Name),
 			Remaining: g.remaining, Phases: g.phases(),
@@ -369,9 +369,9 @@ func (g *rolling) skipIdle(ctx context.Context) bool {
 			g.total--
 			g.r.skipped(g.b, host, func(*node) bool { return true })
 			g.r.putResults(g.b, host, work.results)
-			g.r.undos.resolveHostUndos(ctx, g.b, host, endedWell)
+			g.r.undos.resolveHostUndos(ctx, g.b, host, workSucceeded)
 			if g.r.b.rb.rescue {
-				g.r.undos.runOrphanedUndos(ctx, g.r.e.orphans(g.r.b, g.b, host, g.r.undos.inPlace()))
+				g.r.undos.runOrphanedUndos(ctx, g.r.e.orphanedUndos(g.r.b, g.b, host, g.r.undos.listPending()))
 			}
 			if err := g.r.blocked(); err != nil {
 				g.w.halt(err.Error())
@@ -391,11 +391,11 @@ func (g *rolling) choose(ctx context.Context) (host string, takes time.Duration,
 	r, w := g.r, g.w
 	n, _ := r.b.roller(g.b)
 	if n == nil {
-		return preferred(g.currentTerms(), g.b.Name, w.left), 0, true
+		return preferredHost(g.currentTerms(), g.b.Name, w.left), 0, true
 	}
 	r.e.links.forget(everyHost)
 	t := &target{e: r.e, b: r.b, run: r, block: r.blockOf(g.b, "")}
-	course, err := g.watchedCourse(ctx, t)
+	course, err := g.nextCourseWithWatch(ctx, t)
 	if err == nil && course.Restarts != "" {
 		err = r.e.expectRestart(ctx, course.Restarts)
 	}
@@ -416,7 +416,7 @@ func (g *rolling) choose(ctx context.Context) (host string, takes time.Duration,
 	next := slices.DeleteFunc(slices.Clone(course.Next), func(h string) bool { return !slices.Contains(w.left, h) })
 	switch {
 	case len(next) > 0:
-		host = preferred(g.currentTerms(), g.b.Name, next)
+		host = preferredHost(g.currentTerms(), g.b.Name, next)
 		return host, course.Takes[host], true
 	case len(w.away) == 0:
 		w.refuse(course.Why)
@@ -455,7 +455,7 @@ func (g *rolling) fresh(ctx context.Context, host string) bool {
 
 // over gives the hosts of a block in their order, within the selection.
 func (r *run) over(b *Rolling, only []string) ([]string, error) {
-	hosts, unknown, problems := r.b.over(b, Scope{Results: r.results.view()})
+	hosts, unknown, problems := r.b.rollingHosts(b, Scope{Results: r.results.view()})
 	if problems.HasErrors() {
 		return nil, problems
 	}

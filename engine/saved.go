@@ -28,7 +28,7 @@ func (p *Plan) Save(w io.Writer, redact func(string) string) error {
 	if err != nil {
 		return fmt.Errorf("save the plan: %w", err)
 	}
-	if err := enc.Encode(saved{shown, p.Digest(), p.facts(), p.values()}); err != nil {
+	if err := enc.Encode(saved{shown, p.Digest(), p.digestWithoutWording(), p.values()}); err != nil {
 		return fmt.Errorf("save the plan: %w", err)
 	}
 	return nil
@@ -157,7 +157,7 @@ func (p *Plan) Same(now *Plan) error {
 	if err := p.sameChanges(now); err != nil {
 		return err
 	}
-	if err := p.sameLimits(now); err != nil {
+	if err := p.rejectHigherLimits(now); err != nil {
 		return err
 	}
 	return p.sameCalls(now)

@@ -12,15 +12,15 @@ import (
 // undos are run and tracked, the wording of why a change is a forecast, and the absence of tasks that change nothing. The saved digest covers
 // these, and cannot be computed again from a redacted file. The copy is only for comparing.
 func (p *Plan) alignedWith(saved *Plan) *Plan {
-	aligned := p.merged(saved, alignChange)
+	aligned := p.mergedWith(saved, alignChange)
 	aligned.Tasks = slices.DeleteFunc(aligned.Tasks, func(t TaskPlan) bool {
 		return t.changesNothing() && !slices.ContainsFunc(saved.Tasks, func(s TaskPlan) bool { return s.Step == t.Step })
 	})
 	return aligned
 }
 
-// merged copies p, with each change merged with its counterpart in the saved plan, or with a zero change if it has none.
-func (p *Plan) merged(saved *Plan, merge func(now, saved module.Change) module.Change) *Plan {
+// mergedWith copies p, with each change merged with its counterpart in the saved plan, or with a zero change if it has none.
+func (p *Plan) mergedWith(saved *Plan, merge func(now, saved module.Change) module.Change) *Plan {
 	merged, known := *p, saved.changesByKey()
 	merged.digest, merged.Tasks = "", nil
 	for _, t := range p.Tasks {

@@ -28,29 +28,29 @@ func (p *Plan) addLegacyCodes() {
 
 // matchesLegacyDigests compares a saved plan whose digest of values is missing or has another key.
 func (p *Plan) matchesLegacyDigests(now *Plan) bool {
-	if p.facts() == "" {
+	if p.digestWithoutWording() == "" {
 		return p.Digest() == now.Digest() || p.Digest() == now.wordedLike(p).Digest()
 	}
-	return p.hasFactsOf(now) || p.hasFactsOf(now.alignedWith(p).merged(p, legacy.WithReleasedPhrases))
+	return p.matchesWithoutWording(now) || p.matchesWithoutWording(now.alignedWith(p).mergedWith(p, legacy.WithReleasedPhrases))
 }
 
 // wordedLike copies p, with the texts of a saved plan wherever they seem to say the same.
 func (p *Plan) wordedLike(saved *Plan) *Plan {
-	return p.alignedWith(saved).merged(saved, legacy.WithReleasedPhrases).merged(saved, legacy.WithSavedWording)
+	return p.alignedWith(saved).mergedWith(saved, legacy.WithReleasedPhrases).mergedWith(saved, legacy.WithSavedWording)
 }
 
 func factsDigest(c module.Change) string { return valueDigest(legacy.Facts(c)) }
 
-// facts is the digest without the wording; "" for a file that has none.
-func (p *Plan) facts() string {
+// digestWithoutWording is the digest without the wording; "" for a file that has none.
+func (p *Plan) digestWithoutWording() string {
 	if p.digest != "" {
 		return p.factsDigest
 	}
 	return p.withHosts((*HostPlan).keepComparedValues).sum(factsDigest)
 }
 
-// hasFactsOf compares the digests without wording. Earlier releases included volatile values in theirs.
-func (p *Plan) hasFactsOf(now *Plan) bool {
-	saved := p.facts()
-	return saved == now.facts() || saved == now.sum(factsDigest)
+// matchesWithoutWording compares the digests without wording. Earlier releases included volatile values in theirs.
+func (p *Plan) matchesWithoutWording(now *Plan) bool {
+	saved := p.digestWithoutWording()
+	return saved == now.digestWithoutWording() || saved == now.sum(factsDigest)
 }

@@ -49,7 +49,7 @@ func (e *concealedError) Error() string {
 
 var errMaskedUndo = errors.New("the recorded command contained a secret, which was masked. The command cannot be run without the secret, so revert the change manually")
 
-// masked reports whether a command from a journal has lost a part to the redactor.
-func masked(c transport.Command) bool {
+// hasMaskedSecret reports whether a command from a journal has lost a part to the redactor.
+func hasMaskedSecret(c transport.Command) bool {
 	return strings.Contains(c.Script+strings.Join(c.Argv, " ")+string(c.Stdin), secret.Masked)
 }

@@ -17,14 +17,14 @@ func (t *target) OutOfTime() string {
 	for _, block := range RollingBlocks(t.b.rb.Steps) {
 		value, _ := t.run.passed.Load(block)
 		began, passed := value.(time.Time)
-		if why := block.outOfTime(began, now); passed && why != "" {
+		if why := block.timeLimitReason(began, now); passed && why != "" {
 			return why
 		}
 	}
 	return ""
 }
 
-func (b *Rolling) outOfTime(began, now time.Time) string {
+func (b *Rolling) timeLimitReason(began, now time.Time) string {
 	if b.Hours != nil {
 		if open, _ := b.Hours.At(now); !open {
 			return "the window is closed"

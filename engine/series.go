@@ -84,7 +84,7 @@ func (e *Engine) newSeries(ctx context.Context, rb *Runbook) *Series {
 	if !e.opened {
 		e.opened = true
 		e.tell(ctx, "", "", started)
-		e.bindPackages(ctx)
+		e.initPackagePins(ctx)
 	}
 
 	work, cancel := context.WithCancelCause(ctx)
@@ -192,7 +192,7 @@ func (s *Series) Do(ctx context.Context, steps []Step, look Look) (TaskResult, e
 		return found, err
 	}
 	if err == nil {
-		if late := s.outOfTime(b); late != nil {
+		if late := s.checkScheduleWindow(b); late != nil {
 			return TaskResult{}, late
 		}
 	}
@@ -248,7 +248,7 @@ func (s *Series) look(going context.Context, b *book, earlier []module.Planned) 
 	planned := p.steps(going, b.rb.Steps, earlier, nil)[len(earlier):]
 	p.addOffline()
 	if s.previews || p.plan.changeCount() > 1 { // the host judges a lone change anyway, before it is made
-		p.checkLate(going)
+		p.runLateChecks(going)
 	}
 	switch {
 	case going.Err() != nil:
@@ -290,7 +290,7 @@ func (s *Series) perform(going context.Context, r *run, p *Plan, found TaskResul
 		if err != nil {
 			return TaskResult{}, err
 		}
-		r.lease, r.unlock = lease, func() func() error { return s.unlock(going, r) }
+		r.lease, r.unlock = lease, func() func() error { return s.releaseIdleLeases(going, r) }
 	}
 	r.approved = approve(p)
 	r.courses = p.Blocks
@@ -407,7 +407,7 @@ func (s *Series) End(ctx context.Context, failed error) (event.Summary, error) {
 	if errors.Is(s.stop.stopped(), ErrInterrupted) && s.stop.interrupts() == 1 {
 		r.undos.revertSafeChanges(s.work)
 	}
-	failed = s.settleSeries(r, failed)
+	failed = s.resolveScriptUndos(r, failed)
 	s.giveBack()
 	s.close()
 	sum := r.summary(&Plan{}, nil)

@@ -63,10 +63,10 @@ func (s *Series) acquire(going context.Context, g leaseGroup, b *book) (Lease, e
 	}
 	var ahead atomic.Pointer[func(string) ([]command, int)]
 	dispensable := func(away *transport.UnreachableError) bool {
-		return runsNothing(away) && (!slices.Contains(b.leased(), away.Host) || b.dispensable(away))
+		return runsNothing(away) && (!slices.Contains(b.leased(), away.Host) || b.canContinueWithout(away))
 	}
 	lease, err := s.e.await(going, func() (Lease, error) {
-		return s.e.acquire(s.work, s.rb.Name, there, s.e.connect(s.rb.Site, &ahead), dispensable)
+		return s.e.acquireGroupLease(s.work, s.rb.Name, there, s.e.connect(s.rb.Site, &ahead), dispensable)
 	})
 	if away, ok := errors.AsType[*transport.UnreachableError](err); ok && len(there.hosts) == 1 && dispensable(away) && s.e.links.exclude(away) {
 		return nil, nil
@@ -96,7 +96,7 @@ func (s *Series) giveBack() {
 			if len(g.hosts) == 0 {
 				continue
 			}
-			lease, err := s.e.acquire(s.work, s.rb.Name, g, s.e.connect(s.rb.Site, &ahead), runsNothing)
+			lease, err := s.e.acquireGroupLease(s.work, s.rb.Name, g, s.e.connect(s.rb.Site, &ahead), runsNothing)
 			if err == nil { // else it is not this run's any more
 				s.release = append(s.release, s.e.keep(context.WithoutCancel(s.work), lease, func(error) {}))
 			}

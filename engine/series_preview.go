@@ -36,7 +36,7 @@ func (s *Series) EndPreview(ctx context.Context, p *Plan) error {
 func (s *Series) AfterStop(read func(*Series)) { s.afterStop = read }
 
 func (s *Series) readAfterStop(ctx context.Context) {
-	if s.afterStop == nil || ctx.Err() != nil || s.stop.interrupts() > 1 || s.e.handingOver() {
+	if s.afterStop == nil || ctx.Err() != nil || s.stop.interrupts() > 1 || s.e.isHandingOver() {
 		return
 	}
 	reads := s.e.Preview(ctx, &s.rb)

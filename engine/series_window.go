@@ -6,9 +6,9 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 )
 
-// outOfTime keeps a script from taking a further host out of service after Config.BeginBy. A rolling block sees to that
+// checkScheduleWindow keeps a script from taking a further host out of service after Config.BeginBy. A rolling block sees to that
 // itself.
-func (s *Series) outOfTime(b *book) error {
+func (s *Series) checkScheduleWindow(b *book) error {
 	end := s.e.cfg.BeginBy
 	if end.IsZero() || s.e.cfg.Clock.Now().Before(end) {
 		return nil

@@ -15,8 +15,8 @@ const shutdownGrace = time.Minute
 // ErrHandedOver is why things stop when the controller shuts down: see Config.Shutdown. It is an ErrInterrupted.
 var ErrHandedOver = fmt.Errorf("%w: the controller is shutting down", ErrInterrupted)
 
-// handingOver reports whether the run is left to another process. A person's interrupt is final, whichever came first.
-func (e *Engine) handingOver() bool {
+// isHandingOver reports whether the run is left to another process. A person's interrupt is final, whichever came first.
+func (e *Engine) isHandingOver() bool {
 	select {
 	case <-e.cfg.Shutdown:
 		return !e.cancelled.Load()
@@ -42,8 +42,8 @@ func (e *Engine) untilShutdown(ctx context.Context) (context.Context, func()) {
 	}
 }
 
-// handOver is the last event of a process that leaves the run unfinished.
-func (e *Engine) handOver(ctx context.Context) error {
+// emitHandedOver is the last event of a process that leaves the run unfinished.
+func (e *Engine) emitHandedOver(ctx context.Context) error {
 	last := event.HandedOver{BeginBy: e.cfg.BeginBy, Restart: e.restartingMachine()}
 	if err := e.cfg.Bus.Emit(context.WithoutCancel(ctx), "", "", last); err != nil {
 		return &UnrecordedError{err}

@@ -83,7 +83,7 @@ func (m *soakMonitor) poll(ctx context.Context) {
 	if w == nil || m.incident() != nil || m.r.stopped() != nil {
 		return
 	}
-	err := w.ask(ctx, m.r.watching(w, ""), func(t module.Target) error { return w.Poll(ctx, t) })
+	err := w.runCheck(ctx, m.r.watchTarget(w, ""), func(t module.Target) error { return w.Poll(ctx, t) })
 	if refused := refusals(err); len(refused) > 0 {
 		m.r.e.tell(ctx, "", "", event.Warning{Text: "the soak ends early because of the incident " + refused[0].Problem})
 		m.trip(err)
@@ -111,7 +111,7 @@ func (g *rolling) soakHost(ctx context.Context, host string, trial module.Trial)
 	if g.b.Soak > 0 {
 		g.beginSoak(ctx, host)
 	}
-	if !g.b.soaksDuring(trial) {
+	if !g.b.overlapsSoak(trial) {
 		g.endSoak(ctx, host)
 	}
 	if r.blocked() != nil || g.monitor.incident() != nil {

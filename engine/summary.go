@@ -21,7 +21,7 @@ import (
 // summary tells of every task and host what was and what was not done.
 func (r *run) summary(p *Plan, why error) event.Summary {
 	s := event.Summary{Steps: make([]event.StepSummary, 0, len(r.records)), Findings: r.b.listFindings()}
-	s.Partial = r.b.partial(r.b.followUps.recordedChanges())
+	s.Partial = r.b.describeSelection(r.b.followUps.recordedChanges())
 	s.Recovery = r.recovery.report
 	s.Offline = p.Offline
 	s.Undeclared = p.Undeclared
@@ -47,7 +47,7 @@ func (r *run) summary(p *Plan, why error) event.Summary {
 // leftInPlace are the temporary changes of the run. For a drained node that the run has taken over, or on which its
 // rolling block has failed, the changes of earlier runs are included. Call it with mu held.
 func (r *run) leftInPlace() (left []module.Undo) {
-	all, run := r.undos.inPlace(), r.e.cfg.RunID
+	all, run := r.undos.listPending(), r.e.cfg.RunID
 	for i, p := range all {
 		failedTask := r.b.byPath(r.dropped[p.Subject()])
 		failed := failedTask != nil && failedTask.block != nil
@@ -141,7 +141,7 @@ func (r *run) stepSummary(rec *record, tp TaskPlan, why error) event.StepSummary
 		step.Status = stepStatus(step.Status, r.summarizeHandled(n, o, &h))
 		step.Hosts = append(step.Hosts, h)
 	}
-	rec.addElsewhere(&step)
+	rec.summarizeOtherHosts(&step)
 	switch {
 	case tp.Skipped != "":
 		step.Status, step.Reason = event.Skipped, cmp.Or(step.Reason, tp.Skipped)

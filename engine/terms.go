@@ -10,9 +10,9 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 )
 
-// position is all that decides what a rolling block may do next. A run that was never interrupted is only the simplest case:
+// rollingSnapshot is all that decides what a rolling block may do next. A run that was never interrupted is only the simplest case:
 // its terms come from its own events.
-type position struct {
+type rollingSnapshot struct {
 	block *Rolling
 	terms event.Terms // of this block's hosts
 	now   time.Time
@@ -21,8 +21,8 @@ type position struct {
 	// beginBy and unattended are Config.BeginBy and Config.FinishBegun.
 	beginBy    time.Time
 	unattended bool
-	// left are the hosts with work that have not begun in this process, idle those without, away those in their turn.
-	left, idle, away []string
+	// notStarted are the hosts with work that have not begun in this process, idle those without, away those in their turn.
+	notStarted, idle, inProgress []string
 	// host is the candidate, and takes its expected time; "" asks what is due before one is chosen.
 	host  string
 	takes time.Duration
@@ -35,18 +35,18 @@ type position struct {
 type action int
 
 const (
-	proceed      action = iota
-	closeTurn           // serve the soak of an idle host whose turn was cut off, and do the tasks between hosts
-	countFailure        // count a host as failed, as the earlier process would have
-	awaitSoak           // wait for the rest of a host's soak
-	awaitWindow         // wait until the block's hours begin
+	proceed        action = iota
+	finishIdleHost        // serve the soak of an idle host whose turn was cut off, and do the tasks between hosts
+	countFailure          // count a host as failed, as the earlier process would have
+	awaitSoak             // wait for the rest of a host's soak
+	awaitWindow           // wait until the block's hours begin
 	askApproval
 	postponeRest // the time is used up
 	refuseRest
 )
 
-// verdict is an action with what it needs.
-type verdict struct {
+// rollingDecision is an action with what it needs.
+type rollingDecision struct {
 	action action
 	host   string
 	until  time.Time    // of awaitWindow
@@ -60,69 +60,69 @@ type verdict struct {
 
 // decide is the one function that says what may happen next: for the first process of a run, a takeover, a resume, and the
 // run that follows an unfinished one.
-func (p position) decide() verdict {
+func (p rollingSnapshot) decide() rollingDecision {
 	own := p.terms.Of(p.block.Name, p.host)
-	if _, due := p.terms.Find(p.cutOff); due && (p.host == "" || p.cutOff(own)) {
-		return verdict{}
+	if _, due := p.terms.Find(p.mustFinishFirst); due && (p.host == "" || p.mustFinishFirst(own)) {
+		return rollingDecision{}
 	}
-	waiting := slices.Concat(p.left, p.idle)
+	waiting := slices.Concat(p.notStarted, p.idle)
 	if h, found := p.terms.Find(func(h event.HostTerms) bool { return h.Attempt.Failed && slices.Contains(waiting, h.Host) }); found {
-		return verdict{action: countFailure, host: h.Host}
+		return rollingDecision{action: countFailure, host: h.Host}
 	}
 	if h, found := p.terms.Find(func(h event.HostTerms) bool { return h.Attempt.Rejected }); found && p.unattended {
-		return verdict{action: refuseRest, reason: fmt.Sprintf("%s was not started: rejected by %s", h.Host, h.RejectedBy)}
+		return rollingDecision{action: refuseRest, reason: fmt.Sprintf("%s was not started: rejected by %s", h.Host, h.RejectedBy)}
 	}
 	if h, found := p.terms.Find(func(h event.HostTerms) bool { return h.Open && slices.Contains(p.idle, h.Host) }); found {
-		return verdict{action: closeTurn, host: h.Host}
+		return rollingDecision{action: finishIdleHost, host: h.Host}
 	}
 	if p.host == "" {
-		return verdict{}
+		return rollingDecision{}
 	}
-	if h, found := p.terms.Find(p.soaking); found && !p.incident {
-		return verdict{action: awaitSoak, host: h.Host}
+	if h, found := p.terms.Find(p.hasSoakLeft); found && !p.incident {
+		return rollingDecision{action: awaitSoak, host: h.Host}
 	}
-	if h, found := p.terms.Find(p.stillAsked); found && p.needsApproval(own) {
+	if h, found := p.terms.Find(p.hasOpenQuestion); found && p.needsApproval(own) {
 		again := *h.Attempt.Question
 		if again.Again = true; !p.unattended { // the window of an earlier process does not bind a person
 			again.Until = h.Attempt.AskedAt.Add(p.block.pauseLimit())
 		}
 		again.Until = WithinWindow(again.Until, p.beginBy)
-		return verdict{action: askApproval, host: h.Host, ask: again}
+		return rollingDecision{action: askApproval, host: h.Host, ask: again}
 	}
-	v := p.inTimeWithTrial()
+	v := p.checkTimeWithCanary()
 	if v.action != proceed {
 		return v
 	}
 	if p.needsApproval(own) {
-		return verdict{action: askApproval, host: p.host, ask: p.question()}
+		return rollingDecision{action: askApproval, host: p.host, ask: p.approvalQuestion()}
 	}
 	v.first = p.block.Pause == AfterFirst && !own.Approved && !own.Started
 	return v
 }
 
-// cutOff reports whether a takeover has yet to finish a host. That comes first, whatever the time.
-func (p position) cutOff(h event.HostTerms) bool {
-	return p.unattended && h.Open && !h.Attempt.StartedAt.IsZero() && !h.Attempt.Failed && slices.Contains(p.left, h.Host)
+// mustFinishFirst reports whether a takeover has yet to finish a host. That comes first, whatever the time.
+func (p rollingSnapshot) mustFinishFirst(h event.HostTerms) bool {
+	return p.unattended && h.Open && !h.Attempt.StartedAt.IsZero() && !h.Attempt.Failed && slices.Contains(p.notStarted, h.Host)
 }
 
-// soaking reports whether another host's soak has time left that no turn of this process is serving.
-func (p position) soaking(h event.HostTerms) bool {
-	served := h.Host == p.host || slices.Contains(p.away, h.Host) || p.servesSoak(h.Host)
+// hasSoakLeft reports whether another host's soak has time left that no turn of this process is serving.
+func (p rollingSnapshot) hasSoakLeft(h event.HostTerms) bool {
+	served := h.Host == p.host || slices.Contains(p.inProgress, h.Host) || p.canaryCoversSoak(h.Host)
 	return !h.SoakSince.IsZero() && !served && p.now.Before(h.SoakSince.Add(p.block.Soak))
 }
 
-// stillAsked reports whether a question of an earlier process covers the candidate. One that has expired meanwhile stands for
+// hasOpenQuestion reports whether a question of an earlier process covers the candidate. One that has expired meanwhile stands for
 // a takeover, which then ends as the earlier process would have; a person gets a new one.
-func (p position) stillAsked(h event.HostTerms) bool {
+func (p rollingSnapshot) hasOpenQuestion(h event.HostTerms) bool {
 	q := h.Attempt.Question
 	return q != nil && !q.Handover && slices.Contains(q.Releases.Names(), p.host) && (p.unattended || p.now.Before(q.Until))
 }
 
-func (p position) rejection() (event.HostTerms, bool) {
+func (p rollingSnapshot) rejection() (event.HostTerms, bool) {
 	return p.terms.Find(func(h event.HostTerms) bool { return h.RejectedBy != "" })
 }
 
-func (p position) needsApproval(own event.HostTerms) bool {
+func (p rollingSnapshot) needsApproval(own event.HostTerms) bool {
 	if own.Approved || own.Started {
 		return false
 	}
@@ -134,11 +134,11 @@ func (p position) needsApproval(own event.HostTerms) bool {
 	return p.block.Pause == BeforeHost || p.block.Pause == AfterFirst && followsFirst && !own.First
 }
 
-// question asks for the candidate, and names every host that a yes releases.
-func (p position) question() event.Paused {
+// approvalQuestion asks for the candidate, and names every host that a yes releases.
+func (p rollingSnapshot) approvalQuestion() event.Paused {
 	releases := []string{p.host}
 	if p.block.Pause != BeforeHost {
-		releases = append(releases, without(p.left, p.host)...)
+		releases = append(releases, without(p.notStarted, p.host)...)
 	}
 	until := WithinWindow(p.now.Add(p.block.pauseLimit()), p.beginBy)
 	q := event.Paused{Block: p.block.Name, Releases: event.NewHostList(releases...), Until: until}
@@ -149,14 +149,14 @@ func (p position) question() event.Paused {
 	return q
 }
 
-// inTime holds the candidate against the schedule's window, the block's hours and stop_after.
-func (p position) inTime() verdict {
-	late := func(format string, args ...any) verdict {
-		return verdict{action: postponeRest, reason: p.host + " was not started: " + fmt.Sprintf(format, args...)}
+// checkTimeLimits holds the candidate against the schedule's window, the block's hours and stop_after.
+func (p rollingSnapshot) checkTimeLimits() rollingDecision {
+	late := func(format string, args ...any) rollingDecision {
+		return rollingDecision{action: postponeRest, reason: p.host + " was not started: " + fmt.Sprintf(format, args...)}
 	}
 	b, done := p.block, p.now.Add(p.takes)
-	if !p.beginBy.IsZero() && !b.earliest(p.now).Add(p.takes).Before(p.beginBy) {
-		return late("the work would not finish before the schedule's window ends, %s", stamp(p.beginBy))
+	if !p.beginBy.IsZero() && !b.earliestStart(p.now).Add(p.takes).Before(p.beginBy) {
+		return late("the work would not finish before the schedule's window ends, %s", formatDayAndTime(p.beginBy))
 	}
 	began, working := p.began, false
 	for _, h := range p.terms.Hosts {
@@ -169,21 +169,21 @@ func (p position) inTime() verdict {
 	if b.Hours != nil {
 		switch open, change := b.Hours.At(p.now); {
 		case !open && !working:
-			return verdict{action: awaitWindow, until: change}
+			return rollingDecision{action: awaitWindow, until: change}
 		case !open:
-			return late("the window is closed; resume the run when the window opens again, %s", stamp(change))
+			return late("the window is closed; resume the run when the window opens again, %s", formatDayAndTime(change))
 		case done.After(change):
-			return late("the work takes about %s, and the window closes %s; resume the run in the next window", minutes(p.takes), stamp(change))
+			return late("the work takes about %s, and the window closes %s; resume the run in the next window", minutes(p.takes), formatDayAndTime(change))
 		}
 	}
 	if end := began.Add(b.StopAfter); b.StopAfter > 0 && done.After(end) {
-		return late("the work takes about %s, and the time limit stop_after ends %s; resume the run when there is time", minutes(p.takes), stamp(end))
+		return late("the work takes about %s, and the time limit stop_after ends %s; resume the run when there is time", minutes(p.takes), formatDayAndTime(end))
 	}
-	return verdict{}
+	return rollingDecision{}
 }
 
-// preferred is the candidate to go on with: one whose turn is open, else one that was asked about or approved, else the first.
-func preferred(terms event.Terms, block string, candidates []string) string {
+// preferredHost is the candidate to go on with: one whose turn is open, else one that was asked about or approved, else the first.
+func preferredHost(terms event.Terms, block string, candidates []string) string {
 	for _, wanted := range []func(event.HostTerms) bool{
 		func(h event.HostTerms) bool { return h.Open && h.Started && !h.Attempt.Failed },
 		func(h event.HostTerms) bool { return h.Attempt.Question != nil || h.Approved && !h.Started },
@@ -195,9 +195,9 @@ func preferred(terms event.Terms, block string, candidates []string) string {
 	return candidates[0]
 }
 
-// termsOf selects the terms of a block on some hosts: a script may run blocks of one name on several clusters. A person who
+// blockProgress selects the terms of a block on some hosts: a script may run blocks of one name on several clusters. A person who
 // resumes begins a new attempt, with the whole of stop_after, and with another try for the hosts that failed.
-func termsOf(all event.Terms, block string, hosts []string, unattended bool) event.Terms {
+func blockProgress(all event.Terms, block string, hosts []string, unattended bool) event.Terms {
 	var own event.Terms
 	for _, h := range all.Hosts {
 		if h.Block != block || !slices.Contains(hosts, h.Host) {
@@ -218,8 +218,8 @@ func (b *Rolling) pauseLimit() time.Duration {
 	return b.PauseLimit
 }
 
-// earliest is the first moment from now on at which the block's own hours let a host begin.
-func (b *Rolling) earliest(now time.Time) time.Time {
+// earliestStart is the first moment from now on at which the block's own hours let a host begin.
+func (b *Rolling) earliestStart(now time.Time) time.Time {
 	if b.Hours != nil {
 		if open, change := b.Hours.At(now); !open {
 			return change
@@ -228,4 +228,4 @@ func (b *Rolling) earliest(now time.Time) time.Time {
 	return now
 }
 
-func stamp(t time.Time) string { return t.Format("Mon 15:04 MST") }
+func formatDayAndTime(t time.Time) string { return t.Format("Mon 15:04 MST") }

@@ -12,67 +12,67 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
-// trialBefore is the trial that a host has to wait for; the zero Trial if there is none.
-func trialBefore(trials []module.Trial, host string) module.Trial {
+// canaryTestBefore is the trial that a host has to wait for; the zero Trial if there is none.
+func canaryTestBefore(trials []module.Trial, host string) module.Trial {
 	return lists.First(trials, func(t module.Trial) bool { return t.Second == host })
 }
 
-// trialOf is the trial that proves a host; the zero Trial if there is none.
-func trialOf(trials []module.Trial, host string) module.Trial {
+// canaryTestOf is the trial that proves a host; the zero Trial if there is none.
+func canaryTestOf(trials []module.Trial, host string) module.Trial {
 	return lists.First(trials, func(t module.Trial) bool { return t.First == host })
 }
 
-// soaksDuring reports whether the second host of a trial may be drained during the soak of the first, so that one wait
+// overlapsSoak reports whether the second host of a trial may be drained during the soak of the first, so that one wait
 // serves both. Tasks between hosts and approvals come after that soak and before that drain, which rules it out.
-func (b *Rolling) soaksDuring(t module.Trial) bool {
+func (b *Rolling) overlapsSoak(t module.Trial) bool {
 	pauses := b.Pause == BeforeHost || b.Pause == AfterFirst
 	return t.Loads && len(b.Between) == 0 && !pauses
 }
 
-// trialTime is what trials add to the soaks between the hosts of an order.
-func (b *Rolling) trialTime(order []string, trials []module.Trial) (sum time.Duration) {
+// canaryTestTime is what trials add to the soaks between the hosts of an order.
+func (b *Rolling) canaryTestTime(order []string, trials []module.Trial) (sum time.Duration) {
 	for _, host := range order {
-		sum += trialBefore(trials, host).Wait
-		if b.soaksDuring(trialOf(trials, host)) {
+		sum += canaryTestBefore(trials, host).Wait
+		if b.overlapsSoak(canaryTestOf(trials, host)) {
 			sum -= b.Soak
 		}
 	}
 	return sum
 }
 
-// shortTrial is the wait of a trial that the time does not allow in full. spare is what the host's work leaves of that
+// shortCanaryWait is the wait of a trial that the time does not allow in full. spare is what the host's work leaves of that
 // time. Half of it is kept, since the work may take longer than estimated.
-func shortTrial(spare time.Duration) time.Duration {
+func shortCanaryWait(spare time.Duration) time.Duration {
 	return max(spare/2, time.Second).Round(time.Second)
 }
 
-func shortTrialText(t module.Trial, most time.Duration) string {
+func shortCanaryWarning(t module.Trial, most time.Duration) string {
 	return fmt.Sprintf("The canary %s is tested with guests for only %s, "+
 		"because there is not enough time for both the soak and the upgrade of %s. "+
 		"Give the run more time, or shorten the soak.",
 		t.First, humanize.Span(most), t.Second)
 }
 
-// withTrial is the position whose candidate also takes the time of its trial.
-func (p position) withTrial() position {
+// withCanaryTime is the position whose candidate also takes the time of its trial.
+func (p rollingSnapshot) withCanaryTime() rollingSnapshot {
 	p.takes += p.trial.Wait
 	return p
 }
 
-// servesSoak reports whether the candidate's trial stands for the rest of a host's soak.
-func (p position) servesSoak(host string) bool {
-	return host == p.trial.First && p.block.soaksDuring(p.trial) && p.withTrial().inTime().action == proceed
+// canaryCoversSoak reports whether the candidate's trial stands for the rest of a host's soak.
+func (p rollingSnapshot) canaryCoversSoak(host string) bool {
+	return host == p.trial.First && p.block.overlapsSoak(p.trial) && p.withCanaryTime().checkTimeLimits().action == proceed
 }
 
-// inTimeWithTrial is inTime for the candidate and its trial. If they do not fit although no other host has used up
+// checkTimeWithCanary is inTime for the candidate and its trial. If they do not fit although no other host has used up
 // time, they would not in the next window either. The trial is then shortened, or the cluster would never be finished.
-func (p position) inTimeWithTrial() verdict {
-	v := p.withTrial().inTime()
+func (p rollingSnapshot) checkTimeWithCanary() rollingDecision {
+	v := p.withCanaryTime().checkTimeLimits()
 	_, working := p.terms.Find(func(h event.HostTerms) bool { return !h.Attempt.StartedAt.IsZero() })
 	if v.action != postponeRest || working {
 		return v
 	}
-	if alone := p.inTime(); alone.action != proceed {
+	if alone := p.checkTimeLimits(); alone.action != proceed {
 		return alone
 	}
 	done := p.now.Add(p.takes)
@@ -84,11 +84,11 @@ func (p position) inTimeWithTrial() verdict {
 	if p.block.StopAfter > 0 {
 		end = WithinWindow(end, p.began.Add(p.block.StopAfter))
 	}
-	return verdict{trialLimit: shortTrial(end.Sub(done))}
+	return rollingDecision{trialLimit: shortCanaryWait(end.Sub(done))}
 }
 
-// openTrial is a trial whose second host is in its turn. No further host begins until it has passed.
-type openTrial struct {
+// activeCanaryTest is a trial whose second host is in its turn. No further host begins until it has passed.
+type activeCanaryTest struct {
 	module.Trial
 	g      *rolling
 	limit  time.Duration // of the wait; 0 is none
@@ -97,27 +97,27 @@ type openTrial struct {
 	stopChecks func()
 }
 
-// openTrialBefore opens the trial that a host has to wait for, if there is one.
-func (g *rolling) openTrialBefore(ctx context.Context, host string, limit time.Duration) {
-	t := trialBefore(g.trials, host)
+// startCanaryTest opens the trial that a host has to wait for, if there is one.
+func (g *rolling) startCanaryTest(ctx context.Context, host string, limit time.Duration) {
+	t := canaryTestBefore(g.trials, host)
 	if t.Await == nil {
 		return
 	}
-	g.trial = &openTrial{Trial: t, g: g, limit: limit, passed: make(chan struct{}), stopChecks: g.monitor.start(ctx)}
+	g.trial = &activeCanaryTest{Trial: t, g: g, limit: limit, passed: make(chan struct{}), stopChecks: g.monitor.start(ctx)}
 	n, _ := g.r.b.roller(g.b)
 	g.r.records[n.index].trial.Store(g.trial)
 }
 
-// trialPassed is closed when the open trial has passed. Without one it never is.
-func (g *rolling) trialPassed() <-chan struct{} {
+// canaryPassed is closed when the open trial has passed. Without one it never is.
+func (g *rolling) canaryPassed() <-chan struct{} {
 	if g.trial == nil {
 		return nil
 	}
 	return g.trial.passed
 }
 
-// dueTrial is the trial that a task has to wait for on a host; nil if there is none.
-func (r *run) dueTrial(n *node, host string) *openTrial {
+// pendingCanaryTest is the trial that a task has to wait for on a host; nil if there is none.
+func (r *run) pendingCanaryTest(n *node, host string) *activeCanaryTest {
 	if t := r.records[n.index].trial.Load(); t != nil && t.Second == host {
 		return t
 	}
@@ -125,7 +125,7 @@ func (r *run) dueTrial(n *node, host string) *openTrial {
 }
 
 // await waits until the first host has run guests for the soak time, and at least for the rest of its own soak.
-func (t *openTrial) await(ctx context.Context, look *target) error {
+func (t *activeCanaryTest) await(ctx context.Context, look *target) error {
 	r := t.g.r
 	look.lookAgain()
 	err := guard(look.n.spec.Name, func() error {
@@ -136,7 +136,7 @@ func (t *openTrial) await(ctx context.Context, look *target) error {
 	}
 	t.stopChecks()
 	if incident := t.g.monitor.incident(); incident != nil {
-		return cmp.Or(r.askBeforeChange(ctx, t.g.monitor.watch, t.Second), incident)
+		return cmp.Or(r.checkWatchBeforeChange(ctx, t.g.monitor.watch, t.Second), incident)
 	}
 	if err := cmp.Or(err, r.stopped()); err != nil {
 		return err
@@ -148,11 +148,11 @@ func (t *openTrial) await(ctx context.Context, look *target) error {
 	return nil
 }
 
-func (t *openTrial) sleep(ctx context.Context, look *target, until string, d time.Duration) error {
+func (t *activeCanaryTest) sleep(ctx context.Context, look *target, until string, d time.Duration) error {
 	e, step := look.e, look.n.task.Path
 	if t.limit > 0 && t.limit < d {
 		d = t.limit
-		look.Warn(t.Second, shortTrialText(t.Trial, d))
+		look.Warn(t.Second, shortCanaryWarning(t.Trial, d))
 	} else {
 		e.tell(ctx, step, t.Second, event.Note{Text: "waiting until " + until, Result: true})
 	}
@@ -184,12 +184,12 @@ func (r *run) convergeLate(
 	n, host := look.n, look.key.host
 	value, _ := r.watches.Load(n.block)
 	if w, _ := value.(*blockWatch); w != nil { // no guest is shut down for a host that will not be changed
-		if err := r.askBeforeChange(ctx, w, host); err != nil {
+		if err := r.checkWatchBeforeChange(ctx, w, host); err != nil {
 			return err
 		}
 	}
 	approved := r.approved.of(n.task.Path, host, c.item)
-	if err := n.unapproved(approved, changes); err != nil {
+	if err := n.rejectUnapproved(approved, changes); err != nil {
 		return err
 	}
 	if err := n.pass(ctx, look, c, changes); err != nil {

@@ -14,13 +14,13 @@ import (
 	"github.com/sourcegraph/conc/iter"
 )
 
-// tryable is one gate or hook. hook is nil unless it is a check, before or after block of the node's task.
-type tryable struct {
+// gateOrHook is one gate or hook. hook is nil unless it is a check, before or after block of the node's task.
+type gateOrHook struct {
 	tryout.Subject
 	n    *node
 	hook *Hook
-	// late says that a run changes something before it gets here.
-	late bool
+	// afterChanges says that a run changes something before it gets here.
+	afterChanges bool
 }
 
 // TryGates tries the gates and hooks that the site has in a runbook, once on each of their hosts, whether or not a run
@@ -33,17 +33,17 @@ func (e *Engine) TryGates(ctx context.Context, rb *Runbook, own func(*Task) bool
 	}
 	var results []tryout.Result
 	skipped := func(r tryout.Result) bool { return r.Outcome == tryout.Skipped }
-	for _, one := range b.tryables(own) {
+	for _, one := range b.gatesAndHooks(own) {
 		if ctx.Err() == nil && wanted(one.Subject) {
-			one.late = one.late || slices.ContainsFunc(results, skipped) // a skipped hook may create what this one reads
+			one.afterChanges = one.afterChanges || slices.ContainsFunc(results, skipped) // a skipped hook may create what this one reads
 			results = append(results, e.tryOnHosts(ctx, b, one)...)
 		}
 	}
 	return results, nil
 }
 
-// tryables lists the gates and hooks of the site in the order of a run.
-func (b *book) tryables(own func(*Task) bool) (all []tryable) {
+// gatesAndHooks lists the gates and hooks of the site in the order of a run.
+func (b *book) gatesAndHooks(own func(*Task) bool) (all []gateOrHook) {
 	late := false
 	for _, n := range b.nodes {
 		if n.left != "" {
@@ -52,16 +52,16 @@ func (b *book) tryables(own func(*Task) bool) (all []tryable) {
 		task := n.task
 		for _, gate := range task.Gates {
 			subject := tryout.Subject{Name: gate.Label, Path: task.Path + "/" + gate.Label, Module: gate.Module.Spec().Name, Declared: gate.Range}
-			all = append(all, tryable{Subject: subject, n: &node{task: gate, spec: gate.Module.Spec(), calls: map[callKey]*call{}}, late: late})
+			all = append(all, gateOrHook{Subject: subject, n: &node{task: gate, spec: gate.Module.Spec(), calls: map[callKey]*call{}}, afterChanges: late})
 		}
 		for _, h := range task.hooks() {
 			subject := tryout.Subject{Name: h.Name, Path: task.Path + " " + h.Name, Module: h.Module.Spec().Name, Declared: task.Range, InTask: true}
-			all = append(all, tryable{Subject: subject, n: n, hook: h, late: late || h == task.After})
+			all = append(all, gateOrHook{Subject: subject, n: n, hook: h, afterChanges: late || h == task.After})
 		}
 		isGate := n.spec.Name == "gate" || n.spec.Name == "assert"
 		if own(task) && (task.Aside || isGate) {
 			subject := tryout.Subject{Name: task.Name, Path: task.Path, Module: n.spec.Name, Declared: task.Range}
-			all = append(all, tryable{Subject: subject, n: n, late: late})
+			all = append(all, gateOrHook{Subject: subject, n: n, afterChanges: late})
 		}
 		mayChange := n.spec.Purpose != module.Check && (own(task) || n.block != nil)
 		late = late || n.drains() || (mayChange && !task.Aside)
@@ -71,7 +71,7 @@ func (b *book) tryables(own func(*Task) bool) (all []tryable) {
 
 const needsResult = "the task needs a result that is available only during a run"
 
-func (e *Engine) tryOnHosts(ctx context.Context, b *book, one tryable) []tryout.Result {
+func (e *Engine) tryOnHosts(ctx context.Context, b *book, one gateOrHook) []tryout.Result {
 	hosts, unknown, problems := e.hostsOf(b, one.n, Scope{})
 	if answer, known := answerOfEvaluation(unknown != nil, problems); !known {
 		return []tryout.Result{{Subject: one.Subject, Answer: answer}}
@@ -104,7 +104,7 @@ func answerOfEvaluation(unknown bool, problems diag.List) (answer tryout.Answer,
 	return answer, true
 }
 
-func (e *Engine) tryItems(ctx context.Context, b *book, one tryable, host string) (answers []tryout.Answer) {
+func (e *Engine) tryItems(ctx context.Context, b *book, one gateOrHook, host string) (answers []tryout.Answer) {
 	n := one.n
 	if n.task.NeedsFacts {
 		k, err := e.links.get(ctx, b.rb.Site, host)
@@ -126,7 +126,7 @@ func (e *Engine) tryItems(ctx context.Context, b *book, one tryable, host string
 	return answers
 }
 
-func (e *Engine) tryItem(ctx context.Context, b *book, one tryable, s Scope) tryout.Answer {
+func (e *Engine) tryItem(ctx context.Context, b *book, one gateOrHook, s Scope) tryout.Answer {
 	n := one.n
 	e.gatherOtherFacts(ctx, b, n, s)
 	// A condition that needs a result may hold in a run, so only one that is false now prevents the try.
@@ -138,7 +138,7 @@ func (e *Engine) tryItem(ctx context.Context, b *book, one tryable, s Scope) try
 		if unknown == nil && !holds {
 			return tryout.Answer{Outcome: tryout.Skipped, Reading: "its condition is false"}
 		}
-		one.late = one.late || unknown != nil
+		one.afterChanges = one.afterChanges || unknown != nil
 	}
 	m, evaluate, within := n.task.Module, n.task.Args, n.timeout
 	if one.hook != nil {
@@ -158,7 +158,7 @@ func (e *Engine) tryItem(ctx context.Context, b *book, one tryable, s Scope) try
 	if answer.Outcome != tryout.Error {
 		return answer
 	}
-	judged := answerOfError(answer.Err, one.late)
+	judged := answerOfError(answer.Err, one.afterChanges)
 	judged.Printed = answer.Printed
 	return judged
 }

@@ -51,18 +51,18 @@ func (e *Engine) inherited() []pendingUndo {
 func (u *undos) recordChange(n *node, c module.Change) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	u.moment++
+	u.changeCounter++
 	if n.block != nil && !n.yields() && !c.Prepares {
-		u.worked[c.Host] = u.moment
+		u.lastBlockWork[c.Host] = u.changeCounter
 	}
 	if n.task.Before != nil && c.Hook == "" {
-		u.changed[event.Owed{Step: n.task.Path, Host: c.Host}] = u.moment
+		u.changed[event.Owed{Step: n.task.Path, Host: c.Host}] = u.changeCounter
 	}
 	if c.Undo == nil {
-		u.settled[c.Host] = u.moment
+		u.lastIrreversible[c.Host] = u.changeCounter
 		return
 	}
-	if u.registered(n, c) {
+	if u.isRegistered(n, c) {
 		return
 	}
 	u.pending = slices.DeleteFunc(u.pending, func(p pendingUndo) bool { // an attempt before this one has made the same
@@ -70,7 +70,7 @@ func (u *undos) recordChange(n *node, c module.Change) {
 	})
 	u.pending = append(u.pending, pendingUndo{
 		Pending: event.Pending{Run: u.r.e.cfg.RunID, Step: n.task.Path, ID: c.ID, Since: u.r.e.cfg.Clock.Now(), Undo: *c.Undo},
-		begun:   u.moment, on: c.Host, prepares: c.Prepares, interim: c.Interim,
+		begun:   u.changeCounter, on: c.Host, prepares: c.Prepares, interim: c.Interim,
 	})
 }
 
@@ -124,7 +124,7 @@ func (e *Engine) putBackIn(ctx context.Context, during *run, site *inventory.Sit
 	switch {
 	case err != nil:
 	case origin != nil && origin.Kind != undo.Command:
-		err = e.fromSite(ctx, during, p)
+		err = e.runSiteUndo(ctx, during, p)
 	default:
 		out, err = e.takeBack(ctx, site, p)
 	}
@@ -166,7 +166,7 @@ func (e *Engine) undoneOf(site *inventory.Site, p event.Pending) event.UndoDone 
 func (u *undos) revertSafeChanges(ctx context.Context) {
 	r := u.r
 	kept, failing, told := map[string]bool{}, map[string]bool{}, map[string]bool{}
-	for _, p := range slices.Backward(u.inPlace()) {
+	for _, p := range slices.Backward(u.listPending()) {
 		if p.Undo.Origin != nil { // see resolveUndos
 			continue
 		}
@@ -174,7 +174,7 @@ func (u *undos) revertSafeChanges(ctx context.Context) {
 			continue
 		}
 		u.mu.Lock()
-		unsettled := u.settled[p.Undo.Host] < p.begun && u.settled[p.on] < p.begun
+		unsettled := u.lastIrreversible[p.Undo.Host] < p.begun && u.lastIrreversible[p.on] < p.begun
 		safe := p.begun > 0 && (unsettled || u.onlyPrepared(p))
 		u.mu.Unlock()
 		_, out := r.droppedAt(p.Undo.Host)
@@ -206,7 +206,7 @@ func (u *undos) reportRevert(ctx context.Context, p pendingUndo, told map[string
 // The host is then unchanged, whatever was moved off it. Call it with mu held.
 func (u *undos) onlyPrepared(p pendingUndo) bool {
 	n := u.r.b.byPath(p.Step)
-	worked := u.worked[p.on]
+	worked := u.lastBlockWork[p.on]
 	return n != nil && n.block != nil && (n.spec.Serves || p.prepares) && (worked == 0 || p.interim && worked < p.begun)
 }
 
@@ -217,7 +217,7 @@ func (u *undos) revertPreparations(ctx context.Context, b *Rolling, host string)
 	r := u.r
 	_, out := r.droppedAt(host)
 	u.mu.Lock()
-	spared := u.worked[host] > 0
+	spared := u.lastBlockWork[host] > 0
 	all := slices.Clone(u.pending)
 	// What an earlier process has set is not known well enough to be taken back here: release works it off.
 	spared = spared || slices.ContainsFunc(all, func(p pendingUndo) bool { return p.begun == 0 && strings.HasPrefix(p.ID, host+"/") })
@@ -286,7 +286,7 @@ func (e *Engine) standIns(site *inventory.Site, p event.Pending) []string {
 }
 
 func (e *Engine) undoOn(ctx context.Context, site *inventory.Site, p event.Pending, host string) (stdout string, err error) {
-	if masked(p.Undo.Command) {
+	if hasMaskedSecret(p.Undo.Command) {
 		return "", errMaskedUndo
 	}
 	k, err := e.links.get(ctx, site, host)

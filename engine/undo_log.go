@@ -24,26 +24,26 @@ type pendingUndo struct {
 // undoLog has the pending undos of a run, and the order of the changes that decides whether they may run. All tasks of a
 // Series share one.
 type undoLog struct {
-	mu      sync.Mutex
-	pending []pendingUndo // temporary changes in place
-	moment  int           // orders what is begun on hosts
+	mu            sync.Mutex
+	pending       []pendingUndo // temporary changes in place
+	changeCounter int           // orders what is begun on hosts
 
-	worked  map[string]int     // by host: when work of a rolling block was last begun
-	settled map[string]int     // by host: when a change without an undo was last begun, or one failed
-	changed map[event.Owed]int // when a task with a before hook last began a change of its own
+	lastBlockWork    map[string]int     // by host: when work of a rolling block was last begun
+	lastIrreversible map[string]int     // by host: when a change without an undo was last begun, or one failed
+	changed          map[event.Owed]int // when a task with a before hook last began a change of its own
 
 	renewals map[string]func() // ends the renewal, by the ID of its undo
 }
 
 func newUndoLog(inherited []pendingUndo) *undoLog {
 	return &undoLog{
-		pending: inherited, worked: map[string]int{}, settled: map[string]int{}, changed: map[event.Owed]int{},
+		pending: inherited, lastBlockWork: map[string]int{}, lastIrreversible: map[string]int{}, changed: map[event.Owed]int{},
 		renewals: map[string]func(){},
 	}
 }
 
-// inPlace are the temporary changes that are in place now, oldest first.
-func (l *undoLog) inPlace() []pendingUndo {
+// listPending are the temporary changes that are in place now, oldest first.
+func (l *undoLog) listPending() []pendingUndo {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return slices.Clone(l.pending)
@@ -63,9 +63,9 @@ func (l *undoLog) removeWhere(which func(pendingUndo) bool) (removed []pendingUn
 	return removed
 }
 
-// registered reports whether an earlier pass has registered the undo of a change. It then keeps its place in the order of undos.
+// isRegistered reports whether an earlier pass has registered the undo of a change. It then keeps its place in the order of undos.
 // Call it with mu held.
-func (l *undoLog) registered(n *node, c module.Change) bool {
+func (l *undoLog) isRegistered(n *node, c module.Change) bool {
 	return n.spec.Replans && slices.ContainsFunc(l.pending, func(p pendingUndo) bool {
 		return p.begun > 0 && p.ID == c.ID && reflect.DeepEqual(p.Undo, *c.Undo)
 	})
@@ -75,8 +75,8 @@ func (l *undoLog) registered(n *node, c module.Change) bool {
 func (l *undoLog) recordFailure(host string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.moment++
-	l.settled[host] = l.moment
+	l.changeCounter++
+	l.lastIrreversible[host] = l.changeCounter
 }
 
 // hostBaseline is what the log has about a host before a change.
@@ -85,14 +85,14 @@ type hostBaseline struct{ settled, worked int }
 func (l *undoLog) baseline(host string) hostBaseline {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return hostBaseline{l.settled[host], l.worked[host]}
+	return hostBaseline{l.lastIrreversible[host], l.lastBlockWork[host]}
 }
 
 // restoreBaseline reverts what recordChange has noted of a change that then changed nothing.
 func (l *undoLog) restoreBaseline(host string, before hostBaseline) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.settled[host], l.worked[host] = before.settled, before.worked
+	l.lastIrreversible[host], l.lastBlockWork[host] = before.settled, before.worked
 }
 
 // endRenewal returns when the change of an undo is no longer renewed.

@@ -25,12 +25,12 @@ func undoID(o undo.Origin) string {
 	return "script:" + path.Join(o.Host, o.Task, o.Item, o.Hook, cmp.Or(o.Key, string(o.Kind)))
 }
 
-// declared is the path by which origins know the task.
-func (n *node) declared() string { return cmp.Or(n.task.Declared, n.task.Path) }
+// declaredPath is the path by which origins know the task.
+func (n *node) declaredPath() string { return cmp.Or(n.task.Declared, n.task.Path) }
 
-// placed fills in where an undo comes from. host is the one that the script or hook acts on.
-func (t *target) placed(o undo.Origin, host string, side module.Hook) undo.Origin {
-	o.Host, o.Task, o.Item, o.Hook = t.asked.host, t.n.declared(), t.asked.item, string(side)
+// completeOrigin fills in where an undo comes from. host is the one that the script or hook acts on.
+func (t *target) completeOrigin(o undo.Origin, host string, side module.Hook) undo.Origin {
+	o.Host, o.Task, o.Item, o.Hook = t.asked.host, t.n.declaredPath(), t.asked.item, string(side)
 	if t.n.whole() {
 		o.Host = host
 	}
@@ -42,7 +42,7 @@ func (t *target) RegisterUndo(ctx context.Context, req undo.Request) error {
 	if t.asked == nil {
 		return errors.New("an undo can be registered only while a task makes its changes")
 	}
-	origin := t.placed(req.Origin, t.Host().Name, t.side)
+	origin := t.completeOrigin(req.Origin, t.Host().Name, t.side)
 	origin.Trusted = true
 	if req.OfRunbook {
 		origin.Task = ""
@@ -58,7 +58,7 @@ func (t *target) RegisterUndo(ctx context.Context, req undo.Request) error {
 		t.run.undos.startRenewal(t.n, origin, req)
 	}
 	// The hook has said itself what takes it back.
-	counterpart := undoID(t.placed(undo.Origin{Kind: undo.Counterpart}, t.Host().Name, t.side))
+	counterpart := undoID(t.completeOrigin(undo.Origin{Kind: undo.Counterpart}, t.Host().Name, t.side))
 	return t.run.undos.dropWhere(ctx, func(p pendingUndo) bool { return p.ID == counterpart })
 }
 
@@ -99,7 +99,7 @@ func (t *target) SaveUndoText(name, text string) error {
 func (t *target) isOwnUndo(key string) func(pendingUndo) bool {
 	var own undo.Origin // that of a runbook's script has no task
 	if t.asked != nil {
-		own = t.placed(undo.Origin{Key: key}, t.Host().Name, t.side)
+		own = t.completeOrigin(undo.Origin{Key: key}, t.Host().Name, t.side)
 	}
 	return func(p pendingUndo) bool {
 		o := p.Undo.Origin
@@ -113,7 +113,7 @@ func (t *target) isOwnUndo(key string) func(pendingUndo) bool {
 // registerChangeUndo writes the undo of a change to the journal.
 func (u *undos) registerChangeUndo(ctx context.Context, n *node, c module.Change) error {
 	u.mu.Lock()
-	known := u.registered(n, c)
+	known := u.isRegistered(n, c)
 	u.mu.Unlock()
 	if known {
 		return nil
@@ -129,7 +129,7 @@ func (u *undos) registerScriptUndo(ctx context.Context, n *node, own module.Undo
 	}
 	id, run := undoID(*own.Origin), u.r.e.cfg.RunID
 	same := func(p pendingUndo) bool { return p.ID == id && p.Run == run }
-	if slices.ContainsFunc(u.inPlace(), same) {
+	if slices.ContainsFunc(u.listPending(), same) {
 		return nil
 	}
 	if err := u.r.announce(ctx, n, own.Host, event.UndoRegistered{ID: id, Undo: own}); err != nil {
@@ -137,9 +137,9 @@ func (u *undos) registerScriptUndo(ctx context.Context, n *node, own module.Undo
 	}
 	entry := event.Pending{Run: run, Step: n.task.Path, ID: id, Since: u.r.e.cfg.Clock.Now(), Undo: own}
 	u.mu.Lock()
-	u.moment++
+	u.changeCounter++
 	if !slices.ContainsFunc(u.pending, same) { // a parallel function may have been quicker
-		u.pending = append(u.pending, pendingUndo{Pending: entry, begun: u.moment, on: own.Origin.Host})
+		u.pending = append(u.pending, pendingUndo{Pending: entry, begun: u.changeCounter, on: own.Origin.Host})
 	}
 	u.mu.Unlock()
 	return u.dropWhere(ctx, func(p pendingUndo) bool { return p.ID == id && p.Run != run })

@@ -11,21 +11,21 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/undo"
 )
 
-// ending is how the task, turn or run that an undo belongs to has ended.
-type ending int
+// workEnding is how the task, turn or run that an undo belongs to has ended.
+type workEnding int
 
 const (
-	notEnded  ending = iota
-	reverting        // it has failed, and pxrun's own temporary changes are still to be reverted
-	endedBadly
-	endedWell
+	notEnded  workEnding = iota
+	reverting            // it has failed, and pxrun's own temporary changes are still to be reverted
+	workFailed
+	workSucceeded
 )
 
-// settlement is what becomes of an undo.
-type settlement int
+// undoAction is what becomes of an undo.
+type undoAction int
 
 const (
-	keepUndo settlement = iota
+	keepUndo undoAction = iota
 	runUndo
 	dropUndo
 )
@@ -34,25 +34,25 @@ const (
 type undoFacts struct {
 	kind   undo.Kind
 	always bool
-	// awaited says that its hook has a counterpart, which has not run; leftOut, that the user has excluded that.
-	awaited, leftOut bool
-	// builtOn says that something came after its change, and is not reverted.
-	builtOn bool
+	// afterHookPending says that its hook has a counterpart, which has not run; leftOut, that the user has excluded that.
+	afterHookPending, leftOut bool
+	// hasLaterChanges says that something came after its change, and is not reverted.
+	hasLaterChanges bool
 }
 
-func (f undoFacts) settle(end ending) settlement {
+func (f undoFacts) decideUndoAction(end workEnding) undoAction {
 	switch {
 	case end == notEnded:
 		return keepUndo
 	case f.always && end != reverting:
 		return runUndo
-	case end == endedWell && !f.awaited:
+	case end == workSucceeded && !f.afterHookPending:
 		return dropUndo
-	case end == endedWell && f.leftOut:
+	case end == workSucceeded && f.leftOut:
 		return keepUndo
-	case end == endedWell: // a resume has found nothing else to do
+	case end == workSucceeded: // a resume has found nothing else to do
 		return runUndo
-	case f.builtOn, f.kind == undo.Counterpart: // a counterpart was written for a success, so a person decides
+	case f.hasLaterChanges, f.kind == undo.Counterpart: // a counterpart was written for a success, so a person decides
 		return keepUndo
 	}
 	return runUndo
@@ -67,22 +67,22 @@ func (u *undos) factsOf(p pendingUndo, n *node) undoFacts {
 	inherited, ofRun := p.begun == 0, false
 	switch {
 	case n != nil && o.Hook != "":
-		f.awaited = o.Hook == string(module.Before) && n.task.After != nil
-		f.builtOn = inherited || u.changed[event.Owed{Step: n.task.Path, Host: n.placeOf(o.Host)}] > p.begun
+		f.afterHookPending = o.Hook == string(module.Before) && n.task.After != nil
+		f.hasLaterChanges = inherited || u.changed[event.Owed{Step: n.task.Path, Host: n.actingHost(o.Host)}] > p.begun
 	case n != nil && n.block != nil:
-		f.awaited = n.counterpart() != nil
-		f.leftOut = slices.ContainsFunc(u.r.b.counterpartTasks(n), func(m *node) bool { return m.left != "" })
-		f.builtOn = inherited || u.worked[o.Host] > p.begun
+		f.afterHookPending = n.matchingAfterHook() != nil
+		f.leftOut = slices.ContainsFunc(u.r.b.afterHookTasks(n), func(m *node) bool { return m.left != "" })
+		f.hasLaterChanges = inherited || u.lastBlockWork[o.Host] > p.begun
 	default:
 		ofRun = true
 	}
-	f.builtOn = f.builtOn || restsOn(u.pending, p, ofRun)
+	f.hasLaterChanges = f.hasLaterChanges || isBlockedByOtherUndo(u.pending, p, ofRun)
 	return f
 }
 
-// restsOn reports whether another temporary change must be reverted before an undo is paid. For an undo of the whole
+// isBlockedByOtherUndo reports whether another temporary change must be reverted before an undo is paid. For an undo of the whole
 // run, that includes what the run has in place on any host.
-func restsOn(all []pendingUndo, p pendingUndo, ofRun bool) bool {
+func isBlockedByOtherUndo(all []pendingUndo, p pendingUndo, ofRun bool) bool {
 	at := slices.IndexFunc(all, p.is)
 	for i, q := range all {
 		sameHost, sameRun, later := q.Subject() == p.Subject(), q.Run == p.Run, i > at
@@ -105,25 +105,25 @@ func (p pendingUndo) is(q pendingUndo) bool { return p.Run == q.Run && p.ID == q
 // mayRevert is false once the run has lost its lease, is handed over, or was interrupted twice.
 func (u *undos) mayRevert() bool {
 	_, lost := errors.AsType[*LostLeaseError](u.r.stopped())
-	return !lost && !u.r.e.handingOver() && u.r.interrupts() < 2
+	return !lost && !u.r.e.isHandingOver() && u.r.interrupts() < 2
 }
 
-// ofScripts are the pending undos of this run's hooks and scripts, oldest first.
-func (u *undos) ofScripts() []pendingUndo {
-	return slices.DeleteFunc(u.inPlace(), func(p pendingUndo) bool { return p.Undo.Origin == nil || p.Run != u.r.e.cfg.RunID })
+// pendingScriptUndos are the pending undos of this run's hooks and scripts, oldest first.
+func (u *undos) pendingScriptUndos() []pendingUndo {
+	return slices.DeleteFunc(u.listPending(), func(p pendingUndo) bool { return p.Undo.Origin == nil || p.Run != u.r.e.cfg.RunID })
 }
 
 // resolveUndos runs or drops the undos of hooks and scripts, newest first. ended gets the origin of each, and its task
 // if the book has it. An undo that fails stays pending, is not tried again, and fails the run.
-func (u *undos) resolveUndos(ctx context.Context, ended func(undo.Origin, *node) ending) {
+func (u *undos) resolveUndos(ctx context.Context, ended func(undo.Origin, *node) workEnding) {
 	u.dropObsolete(ctx, ended)
-	for _, p := range slices.Backward(u.ofScripts()) {
-		n := u.r.b.originOf(p.Pending)
+	for _, p := range slices.Backward(u.pendingScriptUndos()) {
+		n := u.r.b.taskOfUndo(p.Pending)
 		end := ended(*p.Undo.Origin, n)
 		if end == notEnded || p.failed {
 			continue
 		}
-		outcome := u.factsOf(p, n).settle(end)
+		outcome := u.factsOf(p, n).decideUndoAction(end)
 		if outcome != keepUndo || end != reverting {
 			u.endRenewal(p.ID)
 		}
@@ -135,12 +135,12 @@ func (u *undos) resolveUndos(ctx context.Context, ended func(undo.Origin, *node)
 
 // dropObsolete drops the undos whose work has succeeded, all in one event. If the journal cannot be written, its list of
 // pending undos stays longer than it must be.
-func (u *undos) dropObsolete(ctx context.Context, ended func(undo.Origin, *node) ending) {
+func (u *undos) dropObsolete(ctx context.Context, ended func(undo.Origin, *node) workEnding) {
 	var dropped []pendingUndo
 	var obsolete undo.Obsolete
-	for _, p := range slices.Backward(u.ofScripts()) {
-		n := u.r.b.originOf(p.Pending)
-		if ended(*p.Undo.Origin, n) == endedWell && !p.failed && u.factsOf(p, n).settle(endedWell) == dropUndo {
+	for _, p := range slices.Backward(u.pendingScriptUndos()) {
+		n := u.r.b.taskOfUndo(p.Pending)
+		if ended(*p.Undo.Origin, n) == workSucceeded && !p.failed && u.factsOf(p, n).decideUndoAction(workSucceeded) == dropUndo {
 			u.endRenewal(p.ID)
 			dropped = append(dropped, p)
 			obsolete.Undos = append(obsolete.Undos, undo.Ref{Host: p.Undo.Host, ID: p.ID})
@@ -169,16 +169,16 @@ func (u *undos) runUndo(ctx context.Context, p pendingUndo) {
 	}
 }
 
-func endingOf(well bool) ending {
+func endingOf(well bool) workEnding {
 	if well {
-		return endedWell
+		return workSucceeded
 	}
-	return endedBadly
+	return workFailed
 }
 
 // resolveTaskUndos resolves the undos of a task's before and after hooks, for one subject and item.
-func (u *undos) resolveTaskUndos(ctx context.Context, n *node, subject string, item *Item, end ending) {
-	u.resolveUndos(ctx, func(o undo.Origin, from *node) ending {
+func (u *undos) resolveTaskUndos(ctx context.Context, n *node, subject string, item *Item, end workEnding) {
+	u.resolveUndos(ctx, func(o undo.Origin, from *node) workEnding {
 		sameHost := n.whole() || o.Host == subject
 		sameItem := item == nil || o.Item == item.Key
 		if from != n || o.Hook == "" || !sameHost || !sameItem {
@@ -189,8 +189,8 @@ func (u *undos) resolveTaskUndos(ctx context.Context, n *node, subject string, i
 }
 
 // resolveHostUndos resolves the undos of a rolling block's work on one host.
-func (u *undos) resolveHostUndos(ctx context.Context, b *Rolling, host string, end ending) {
-	u.resolveUndos(ctx, func(o undo.Origin, from *node) ending {
+func (u *undos) resolveHostUndos(ctx context.Context, b *Rolling, host string, end workEnding) {
+	u.resolveUndos(ctx, func(o undo.Origin, from *node) workEnding {
 		if from == nil || from.block != b || o.Host != host {
 			return notEnded
 		}
@@ -204,7 +204,7 @@ func (u *undos) revertHost(ctx context.Context, b *Rolling, host string) (asItWa
 	u.resolveHostUndos(ctx, b, host, reverting)
 	asItWas = u.revertPreparations(ctx, b, host)
 	if u.r.stopped() == nil {
-		u.resolveHostUndos(ctx, b, host, endedBadly)
+		u.resolveHostUndos(ctx, b, host, workFailed)
 	}
 	return asItWas
 }
@@ -212,7 +212,7 @@ func (u *undos) revertHost(ctx context.Context, b *Rolling, host string) (asItWa
 // resolveRunbookUndos resolves the remaining undos of the book's tasks.
 func (u *undos) resolveRunbookUndos(ctx context.Context) {
 	finished := u.r.blocked() == nil && ctx.Err() == nil
-	u.resolveUndos(ctx, func(o undo.Origin, from *node) ending {
+	u.resolveUndos(ctx, func(o undo.Origin, from *node) workEnding {
 		if from == nil {
 			return notEnded
 		}
@@ -221,10 +221,10 @@ func (u *undos) resolveRunbookUndos(ctx context.Context) {
 	})
 }
 
-// settleSeries settles the undos of a runbook's own script, and those that its tasks had to leave. It returns the
+// resolveScriptUndos settles the undos of a runbook's own script, and those that its tasks had to leave. It returns the
 // script's error, or else that of an undo.
-func (s *Series) settleSeries(r *run, failed error) error {
-	left := r.undos.ofScripts()
+func (s *Series) resolveScriptUndos(r *run, failed error) error {
+	left := r.undos.pendingScriptUndos()
 	notBegun := failed != nil && len(s.done) == 0 // such as a resume whose plan is refused
 	if len(left) == 0 || s.previews || notBegun {
 		return failed
@@ -242,14 +242,14 @@ func (s *Series) settleSeries(r *run, failed error) error {
 	}
 	// The run fails also if the script has caught the failure of a task.
 	taskFailed := slices.ContainsFunc(s.steps, func(step event.StepSummary) bool { return isFailure(step.Status) })
-	r.undos.resolveUndos(s.work, func(o undo.Origin, from *node) ending {
+	r.undos.resolveUndos(s.work, func(o undo.Origin, from *node) workEnding {
 		switch {
 		case o.Task == "":
 			return endingOf(failed == nil && !taskFailed && r.stopped() == nil)
 		case from == nil:
 			return notEnded
 		}
-		return endedBadly
+		return workFailed
 	})
 	if failed == nil && r.failure != nil {
 		return r.failure

@@ -12,26 +12,26 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 )
 
-// undoPayer is implemented by the arguments of a module whose script can register a function as its undo.
-type undoPayer interface {
+// undoFunctionRunner is implemented by the arguments of a module whose script can register a function as its undo.
+type undoFunctionRunner interface {
 	PayUndo(ctx context.Context, t module.Target, o undo.Origin) error
 }
 
 // siteUndo runs one undo whose code is in the site, in a run that serves only this undo.
 type siteUndo struct{ r *run }
 
-// fromSite pays an undo whose code is in the site: the record only says whose it is. during is the run under way, or nil.
-func (e *Engine) fromSite(ctx context.Context, during *run, p event.Pending) error {
+// runSiteUndo pays an undo whose code is in the site: the record only says whose it is. during is the run under way, or nil.
+func (e *Engine) runSiteUndo(ctx context.Context, during *run, p event.Pending) error {
 	o := *p.Undo.Origin
 	if o.Host != p.Undo.Host { // only that one was checked against the source of the record
 		return fmt.Errorf("the undo's record refers to both %s and %s", p.Undo.Host, o.Host)
 	}
 	o.Trusted = o.Trusted || (e.cfg.RecordedHere != nil && e.cfg.RecordedHere(p.Run))
-	r, err := e.aside(ctx, during, p)
+	r, err := e.newUndoRun(ctx, during, p)
 	if err != nil {
 		return err
 	}
-	n := r.b.originOf(p)
+	n := r.b.taskOfUndo(p)
 	if n == nil {
 		return fmt.Errorf("the site has no task %s any more", o.Task)
 	}
@@ -53,13 +53,13 @@ func (e *Engine) fromSite(ctx context.Context, during *run, p event.Pending) err
 	case o.Hook != "":
 		return s.runAfterHook(ctx, n, o)
 	}
-	return s.runCounterpart(ctx, n, o.Host)
+	return s.runMatchingAfterHook(ctx, n, o.Host)
 }
 
-// aside makes a run for one undo. It has a stopper of its own, since an undo is paid after an interrupt too.
-func (e *Engine) aside(ctx context.Context, during *run, p event.Pending) (*run, error) {
+// newUndoRun makes a run for one undo. It has a stopper of its own, since an undo is paid after an interrupt too.
+func (e *Engine) newUndoRun(ctx context.Context, during *run, p event.Pending) (*run, error) {
 	fresh := &state{undoLog: newUndoLog(nil), owed: map[event.Owed]bool{}}
-	if during != nil && during.b.originOf(p) != nil {
+	if during != nil && during.b.taskOfUndo(p) != nil {
 		r := e.newRun(during.b, newStopper(), fresh)
 		r.results.byName = during.results.all()
 		return r, nil
@@ -78,8 +78,8 @@ func (e *Engine) aside(ctx context.Context, during *run, p event.Pending) (*run,
 	return e.newRun(b, newStopper(), fresh), nil
 }
 
-// placeOf is the host that the task acts on for a subject.
-func (n *node) placeOf(subject string) string {
+// actingHost is the host that the task acts on for a subject.
+func (n *node) actingHost(subject string) string {
 	if !n.whole() {
 		return n.machineOf(subject)
 	}
@@ -116,7 +116,7 @@ func (s siteUndo) evaluateOrigin(ctx context.Context, n *node, h *Hook, o undo.O
 	case unknown != nil:
 		return nil, nil, fmt.Errorf("task %s %s: resume the run instead", o.Task, unknown.Reason)
 	}
-	on := []inventory.Host{*r.b.host(n.placeOf(o.Host))}
+	on := []inventory.Host{*r.b.host(n.actingHost(o.Host))}
 	return &target{e: r.e, b: r.b, n: n, hosts: on, run: r, acts: true}, args, nil
 }
 
@@ -133,7 +133,7 @@ func (s siteUndo) callFunction(ctx context.Context, n *node, o undo.Origin) erro
 	if err != nil {
 		return err
 	}
-	payer, ok := args.(undoPayer)
+	payer, ok := args.(undoFunctionRunner)
 	if !ok {
 		return fmt.Errorf("task %s no longer runs a script", o.Task)
 	}
@@ -161,11 +161,11 @@ func (s siteUndo) runAfterHook(ctx context.Context, n *node, o undo.Origin) erro
 	return s.resolveOwnUndos(ctx, err)
 }
 
-// runCounterpart performs the hook that follows a task, once for all tasks that wait for it on the host.
-func (s siteUndo) runCounterpart(ctx context.Context, opener *node, host string) error {
-	tasks := s.r.b.counterpartTasks(opener)
+// runMatchingAfterHook performs the hook that follows a task, once for all tasks that wait for it on the host.
+func (s siteUndo) runMatchingAfterHook(ctx context.Context, opener *node, host string) error {
+	tasks := s.r.b.afterHookTasks(opener)
 	if len(tasks) == 0 {
-		return fmt.Errorf("no hook follows task %s any more", opener.declared())
+		return fmt.Errorf("no hook follows task %s any more", opener.declaredPath())
 	}
 	key := event.Owed{Step: tasks[0].task.Path, Host: host}
 	if _, ran := s.r.e.counterparts.Load(key); ran {
@@ -191,7 +191,7 @@ func (s siteUndo) performTask(ctx context.Context, n *node, host string) error {
 
 // resolveOwnUndos resolves the undos that an after hook has registered itself.
 func (s siteUndo) resolveOwnUndos(ctx context.Context, err error) error {
-	s.r.undos.resolveUndos(ctx, func(undo.Origin, *node) ending { return endingOf(err == nil) })
+	s.r.undos.resolveUndos(ctx, func(undo.Origin, *node) workEnding { return endingOf(err == nil) })
 	return errors.Join(err, s.r.blocked())
 }
 

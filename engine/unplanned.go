@@ -13,23 +13,23 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// unplanned is a task that could not be planned for a host and item. step is the one whose problem is shown for it.
-type unplanned struct {
+// unplannedTask is a task that could not be planned for a host and item. step is the one whose problem is shown for it.
+type unplannedTask struct {
 	depends.Task
 	step string
 }
 
-// trace takes from the plans of a task the problems that follow from earlier tasks, so that one mistake gives one message.
-func (p *planner) trace(n *node, hosts []HostPlan) {
-	tasks, left := map[int]depends.Task{}, sync.OnceValue(func() []unplanned { return p.leftBefore(n) })
+// collapseDependentErrors takes from the plans of a task the problems that follow from earlier tasks, so that one mistake gives one message.
+func (p *planner) collapseDependentErrors(n *node, hosts []HostPlan) {
+	tasks, left := map[int]depends.Task{}, sync.OnceValue(func() []unplannedTask { return p.unselectedBefore(n) })
 	for i := range hosts {
 		if h := &hosts[i]; h.args != nil {
 			h.needsAll = h.needsAll || slices.ContainsFunc(h.Away, func(a Away) bool { return !p.e.limitAllows(a.Host) })
-			if tasks[i] = p.dependent(n, h); !h.Unreachable {
-				p.explain(tasks[i], h)
+			if tasks[i] = p.describeDependencies(n, h); !h.Unreachable {
+				p.attributeToEarlierTask(tasks[i], h)
 			}
 			if !h.Unreachable && h.Follows == "" {
-				h.suggestLeft(tasks[i], left())
+				h.suggestUnselectedTasks(tasks[i], left())
 			}
 		}
 	}
@@ -39,13 +39,13 @@ func (p *planner) trace(n *node, hosts []HostPlan) {
 	for i := range hosts {
 		// A run goes on without a task that may fail, so what later tasks lack is then their own problem.
 		if h := &hosts[i]; h.args != nil && n.task.OnFailure != Continue && !n.keepsGoing() {
-			p.failed = append(p.failed, unplanned{tasks[i], cmp.Or(h.Follows, n.task.Path)})
+			p.failed = append(p.failed, unplannedTask{tasks[i], cmp.Or(h.Follows, n.task.Path)})
 		}
 		hosts[i].args = nil // they may hold secrets
 	}
 }
 
-func (p *planner) dependent(n *node, h *HostPlan) depends.Task {
+func (p *planner) describeDependencies(n *node, h *HostPlan) depends.Task {
 	var nodes []inventory.Host
 	if c := p.b.rb.Cluster; c != nil {
 		nodes = slices.DeleteFunc(p.b.inventory(c.Nodes), func(h inventory.Host) bool { return h.Node == nil })
@@ -60,11 +60,11 @@ func (p *planner) dependent(n *node, h *HostPlan) depends.Task {
 	return t
 }
 
-// explain leaves a plan the refusals that are its own. If it has none, it names the earlier task instead.
-func (p *planner) explain(t depends.Task, h *HostPlan) {
+// attributeToEarlierTask leaves a plan the refusals that are its own. If it has none, it names the earlier task instead.
+func (p *planner) attributeToEarlierTask(t depends.Task, h *HostPlan) {
 	first := ""
 	follows := func(saw string) bool {
-		i := slices.IndexFunc(p.failed, func(u unplanned) bool { return u.Explains(t, saw) })
+		i := slices.IndexFunc(p.failed, func(u unplannedTask) bool { return u.Explains(t, saw) })
 		if i >= 0 {
 			first = cmp.Or(first, p.failed[i].step)
 		}

@@ -148,7 +148,7 @@ func (e *Engine) finishedBefore(b *book, block *Rolling, host string) bool {
 
 // settle decides whether the host is idle. Bare commands are always due, so on a finished host they do not count.
 func (w *hostWork) settle(finished bool) {
-	bare := !slices.ContainsFunc(w.changes, func(c module.Planned) bool { return provable(c.Change) })
+	bare := !slices.ContainsFunc(w.changes, func(c module.Planned) bool { return isVerifiable(c.Change) })
 	if finished && bare && len(w.changes) > 0 {
 		*w = hostWork{idle: doneBefore, idleCode: reasons.DoneBefore}
 		return
@@ -242,7 +242,7 @@ func (p *planner) planAlone(ctx context.Context, n *node, host string, planned [
 		return nil
 	}
 	on := []inventory.Host{*n.actsOn(p.b, host)} // readBook has seen to it that there is one
-	plans := p.host(ctx, n, &subject{name: host, on: on, planned: slices.Clip(planned)})
+	plans := p.planHost(ctx, n, &subject{name: host, on: on, planned: slices.Clip(planned)})
 	p.putResults(n, []string{host}, plans)
 	p.noteBlockFailures(n, []string{host}, plans)
 	return plans
@@ -255,7 +255,7 @@ func allOf(plans []HostPlan) (changes []module.Change, ok bool) {
 			changes = append(changes, h.spared...)
 			continue
 		}
-		if h.Error != "" || h.isOpen() || h.Skipped != "" {
+		if h.Error != "" || h.isUnpredictable() || h.Skipped != "" {
 			return nil, false
 		}
 		changes = append(changes, h.Changes...)

@@ -129,11 +129,11 @@ func (s *session) function(f *Func, name, class string) lua.LGFunction {
 		if s.root != nil && isRecorded(name) {
 			return s.noteSource(l, name, args, s.callRecorded(l, f, name, args))
 		}
-		if s.undos.due != nil && isLookup(name) && s.replayLookup(l, f, args) {
+		if s.undos.invocation != nil && isLookup(name) && s.replayLookup(l, f, args) {
 			return 1
 		}
 		if len(s.undos.followed) > 0 && isRecorded(name) {
-			s.must(l, s.followVariables(l))
+			s.must(l, s.saveUndoRecords(l))
 		}
 		if !f.Computes {
 			defer s.keepOrder(l, name)()
@@ -233,7 +233,7 @@ func (s *session) arguments(l *lua.LState, f *Func, class string) ([]Value, erro
 		take = s.exactValue
 	}
 	for i, p := range f.Params {
-		s.revealWithin(l, l.Get(first+i))
+		s.resolvePlaceholdersIn(l, l.Get(first+i))
 		v, err := take(l.Get(first + i))
 		if err == nil {
 			v, err = p.convert(v)

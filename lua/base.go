@@ -102,7 +102,7 @@ func (s *session) openNil() {
 		if name == "" {
 			l.RaiseError("attempt to call a nil value")
 		}
-		l.RaiseError("the function %q is not defined (nil).%s", name, cmp.Or(s.yieldHint(name), s.callHint(l, name)))
+		l.RaiseError("the function %q is not defined (nil).%s", name, cmp.Or(s.shadowedGlobalHint(name), s.callHint(l, name)))
 		return 0
 	}))
 	meta.RawSetString("__len", s.state.NewFunction(func(l *lua.LState) int {
@@ -111,7 +111,7 @@ func (s *session) openNil() {
 	}))
 	meta.RawSetString("__index", s.state.NewFunction(func(l *lua.LState) int {
 		if name := s.missing(l, l.Get(2)); name != "" {
-			l.RaiseError("%q is not defined (nil).%s", name, cmp.Or(elsewhere[name], s.yieldHint(name), diag.DidYouMean(name, s.globalNames())))
+			l.RaiseError("%q is not defined (nil).%s", name, cmp.Or(elsewhere[name], s.shadowedGlobalHint(name), diag.DidYouMean(name, s.globalNames())))
 		}
 		l.RaiseError("attempt to read the field %s of a nil value", shortKey(l.Get(2)))
 		return 0

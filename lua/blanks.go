@@ -2,9 +2,9 @@ package lua
 
 import "bytes"
 
-// plainBlanks replaces what Lua skips and the parser refuses: form feeds, vertical tabs, and the bracket of a comment such
+// normalizeBlanks replaces what Lua skips and the parser refuses: form feeds, vertical tabs, and the bracket of a comment such
 // as `--[== title`, which only looks like a long one. Every byte keeps its place.
-func plainBlanks(src []byte) []byte {
+func normalizeBlanks(src []byte) []byte {
 	src = bytes.Clone(src)
 	for rest := src; len(rest) > 0; {
 		length := max(longBracketLength(rest), 1)

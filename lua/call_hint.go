@@ -13,20 +13,20 @@ import (
 // callHint says what a script may have meant that has called a function which does not exist.
 func (s *session) callHint(l *lua.LState, name string) string {
 	globals := l.G.Global
-	if owner := s.ownerOf(l, name); owner != "" {
+	if owner := s.globalTableLacking(l, name); owner != "" {
 		if own := functionsOf(globals.RawGetString(owner)); len(own) > 0 {
-			return cmp.Or(diag.DidYouMean(name, own), fmt.Sprintf(" The functions in %s are %s.", owner, strings.Join(own, ", "))+s.sameName(name))
+			return cmp.Or(diag.DidYouMean(name, own), fmt.Sprintf(" The functions in %s are %s.", owner, strings.Join(own, ", "))+s.suggestQualifiedName(name))
 		}
 	}
 	var all []string
 	for _, global := range s.globalNames() {
 		all = append(all, functionsOf(globals.RawGetString(global))...) // _G is one of them
 	}
-	return cmp.Or(s.sameName(name), diag.DidYouMean(name, all))
+	return cmp.Or(s.suggestQualifiedName(name), diag.DidYouMean(name, all))
 }
 
-// sameName lists the functions of a name in global tables.
-func (s *session) sameName(name string) string {
+// suggestQualifiedName lists the functions of a name in global tables.
+func (s *session) suggestQualifiedName(name string) string {
 	var found []string
 	for _, global := range s.globalNames() {
 		if !slices.Contains(functionsOf(s.state.G.Global.RawGetString(global)), name) {
@@ -44,8 +44,8 @@ func (s *session) sameName(name string) string {
 	return " Did you mean " + strings.Join(found, " or ") + "?"
 }
 
-// ownerOf is the global table of which the running line reads a field that is nil; "" if there is none.
-func (s *session) ownerOf(l *lua.LState, field string) string {
+// globalTableLacking is the global table of which the running line reads a field that is nil; "" if there is none.
+func (s *session) globalTableLacking(l *lua.LState, field string) string {
 	p, line := s.runningLine(l)
 	if p == nil {
 		return ""

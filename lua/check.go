@@ -126,7 +126,7 @@ func asTexts(v Value) (Value, bool, error) {
 		case string:
 			texts[i] = item
 		case float64:
-			texts[i] = number(item)
+			texts[i] = formatNumber(item)
 		case hostObject:
 			texts[i] = item.Name()
 		case secret.String:

@@ -191,7 +191,7 @@ func (s *session) beginWait(l *lua.LState, timeout time.Duration) (timeOut func(
 	if s.root == nil {
 		return raise
 	}
-	call := s.scopeOf(l).Start([]string{"wait", s.place(l)})
+	call := s.scopeOf(l).Start([]string{"wait", s.currentLineKey(l)})
 	if s.root.IsTrial() && call.IsRecorded() {
 		call.Visit(func() replay.Description { return replay.Description{Work: "wait"} })
 	}

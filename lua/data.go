@@ -217,7 +217,7 @@ func clock(env Environment) []Func {
 			Call: func(context.Context, []Value) ([]Value, error) {
 				return []Value{float64(env.Now().UnixMilli()) / 1000}, nil
 			},
-			builtin: tellTime,
+			builtin: timeNow,
 		},
 		{
 			Name: "time.format", Doc: "Formats a time as a string, in UTC.",

@@ -157,11 +157,11 @@ func Declare(env Environment) *API {
 	api.Funcs = append(api.Funcs, performing(env)...)
 	api.Funcs = append(api.Funcs, undoFuncs(env)...)
 	api.Funcs = append(api.Funcs, sites(env)...)
-	for _, f := range slices.Concat(data(), regexes(), textFuncs(), formats()) {
+	for _, f := range slices.Concat(data(), regexes(), textFuncs(), reportFormatFuncs()) {
 		f.Computes = true
 		api.Funcs = append(api.Funcs, f)
 	}
-	api.Funcs = append(api.Funcs, deliveries(env)...)
+	api.Funcs = append(api.Funcs, reportDeliveryFuncs(env)...)
 	api.Funcs = append(api.Funcs, listFuncs()...)
 	api.Funcs = append(api.Funcs, clock(env)...)
 	api.Funcs = append(api.Funcs, web(env)...)

@@ -196,7 +196,7 @@ func (c conversion) unsigned(n float64, verb byte) string {
 
 func (c conversion) float(n float64, verb byte) string {
 	if math.IsInf(n, 0) || math.IsNaN(n) {
-		return c.padded(c.sign(n < 0) + number(math.Abs(n)))
+		return c.padded(c.sign(n < 0) + formatNumber(math.Abs(n)))
 	}
 	if c.precision < 0 {
 		c.precision = 6

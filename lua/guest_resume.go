@@ -166,8 +166,8 @@ func (s *session) recordGuestsAtFailure() {
 // selectingFields are those by which a script's own code chooses guests. A guest's methods check its status themselves.
 var selectingFields = []string{"name", "tags", "pool", "template"}
 
-// presentGuests gives a recorded list or lookup with the fields that somebody has changed since the failure.
-func (s *session) presentGuests(l *lua.LState, text string) replay.Answer {
+// currentGuestsAnswer gives a recorded list or lookup with the fields that somebody has changed since the failure.
+func (s *session) currentGuestsAnswer(l *lua.LState, text string) replay.Answer {
 	var stored storedResults
 	if json.Unmarshal([]byte(text), &stored) != nil || s.environment().Cluster == nil || s.loadGuestStates() != nil {
 		return replay.Answer{}
@@ -184,7 +184,7 @@ func (s *session) presentGuests(l *lua.LState, text string) replay.Answer {
 			s.guestChecks.updateFields(table, decodeGuestFields(fields), s.root)
 		}
 	}
-	answer := s.answerIn(l, nil, stored.text())
+	answer := s.answerFromStored(l, nil, stored.text())
 	answer.Unavailable = true // the entry with the guests at the failure serves as the answer at the stop
 	return answer
 }

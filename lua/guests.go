@@ -72,7 +72,7 @@ func (s *session) guestMetatable() *lua.LTable {
 	methods, class := s.state.NewTable(), guestClass()
 	for i := range class.Methods {
 		f := &class.Methods[i]
-		methods.RawSetString(f.Name, s.state.NewFunction(s.refreshing(s.function(f, typeGuest+":"+f.Name, typeGuest))))
+		methods.RawSetString(f.Name, s.state.NewFunction(s.withFieldRefresh(s.function(f, typeGuest+":"+f.Name, typeGuest))))
 	}
 	meta := s.state.CreateTable(0, 1)
 	meta.RawSetString("__index", s.state.NewFunction(func(l *lua.LState) int {
@@ -92,8 +92,8 @@ func (s *session) guestMetatable() *lua.LTable {
 	return meta
 }
 
-// refreshing updates a guest's table with what a method has seen.
-func (s *session) refreshing(method lua.LGFunction) lua.LGFunction {
+// withFieldRefresh updates a guest's table with what a method has seen.
+func (s *session) withFieldRefresh(method lua.LGFunction) lua.LGFunction {
 	return func(l *lua.LState) int {
 		n := method(l)
 		for name, field := range s.guests[l.Get(1)].visibleFields() {

@@ -113,7 +113,7 @@ func (e *Environment) request(ctx context.Context, method, address string, body 
 		err = send(ctx)
 	}
 	if left, ok := errors.AsType[*outside.LeftOutError](err); ok {
-		return leftOutResponse{left.Door, method + " " + address + " " + hidden(body).Reveal()}, nil
+		return skippedResponse{left.Door, method + " " + address + " " + hidden(body).Reveal()}, nil
 	}
 	return response, err
 }

@@ -10,16 +10,16 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// leftOutResponse stands for the response to a request that a rehearsal has left out. The script goes on as long as it
+// skippedResponse stands for the response to a request that a rehearsal has left out. The script goes on as long as it
 // can do with the status 200, so that what it does to hosts is rehearsed. Where it needs more, it ends without failing.
-type leftOutResponse struct {
+type skippedResponse struct {
 	door outside.Door
 	// request tells it from other requests. It is never shown.
 	request string
 }
 
-// omissions are the requests of a session that were left out.
-type omissions struct {
+// skippedRequests are the requests of a session that were left out.
+type skippedRequests struct {
 	door    outside.Door // nil if there is none
 	repeats map[string]int
 	// assumed says that the script has read a status.
@@ -31,9 +31,9 @@ const maxRepeats = 10
 
 var errNeedsAnswer = errors.New("the script needs the response to a request that was skipped")
 
-func (s *session) leftOutTable(l *lua.LState, r leftOutResponse) (lua.LValue, error) {
+func (s *session) skippedResponseTable(l *lua.LState, r skippedResponse) (lua.LValue, error) {
 	if s.omitted.door == nil {
-		s.omitted = omissions{door: r.door, repeats: map[string]int{}}
+		s.omitted = skippedRequests{door: r.door, repeats: map[string]int{}}
 	}
 	s.omitted.repeats[r.request]++
 	if s.omitted.repeats[r.request] > maxRepeats {
@@ -53,9 +53,9 @@ func (s *session) leftOutTable(l *lua.LState, r leftOutResponse) (lua.LValue, er
 	return response, s.meter.alloc(2*tableCost + objectCost + int64(len(r.request)))
 }
 
-// excuse turns the end of a script that may be due to a missing answer into an entry of what was left out. An error of
+// tolerateSkippedRequests turns the end of a script that may be due to a missing answer into an entry of what was left out. An error of
 // a host or of a limit stays one.
-func (s *session) excuse(result Result, err error) (Result, error) {
+func (s *session) tolerateSkippedRequests(result Result, err error) (Result, error) {
 	if s.omitted.door == nil {
 		return result, err
 	}

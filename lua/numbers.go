@@ -9,8 +9,8 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// number formats as Lua 5.1 does, with %.14g, except that integers keep all their digits: sizes in bytes can have more than 14.
-func number(n float64) string {
+// formatNumber formats as Lua 5.1 does, with %.14g, except that integers keep all their digits: sizes in bytes can have more than 14.
+func formatNumber(n float64) string {
 	switch {
 	case math.IsNaN(n):
 		return "nan"
@@ -29,7 +29,7 @@ func number(n float64) string {
 // stringOf is v.String(), which would format numbers as Go does.
 func stringOf(v lua.LValue) string {
 	if n, ok := v.(lua.LNumber); ok {
-		return number(float64(n))
+		return formatNumber(float64(n))
 	}
 	return v.String()
 }
@@ -37,7 +37,7 @@ func stringOf(v lua.LValue) string {
 // checkString is l.CheckString with Lua's number format.
 func checkString(l *lua.LState, arg int) string {
 	if n, ok := l.Get(arg).(lua.LNumber); ok {
-		return number(float64(n))
+		return formatNumber(float64(n))
 	}
 	return l.CheckString(arg)
 }

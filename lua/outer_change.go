@@ -8,9 +8,9 @@ import (
 	"github.com/yuin/gopher-lua/ast"
 )
 
-// outerChange finds a line at which a step's function, or a function of the script that it can call, changes a variable
+// findOuterChange finds a line at which a step's function, or a function of the script that it can call, changes a variable
 // or table from outside. It gives 0 if the text shows none.
-func (s *session) outerChange(f *lua.LFunction) (line int) {
+func (s *session) findOuterChange(f *lua.LFunction) (line int) {
 	if s.functionTexts == nil {
 		s.functionTexts = map[int][]*ast.FunctionExpr{}
 		walk(s.script.statements(), func(node any) {

@@ -26,8 +26,8 @@ func nameUses(src []byte) map[string]nameUse {
 	return uses
 }
 
-// noteUses adds a script, a library or a line of the prompt to what the session has loaded.
-func (s *session) noteUses(script *Script) {
+// addNameUses adds a script, a library or a line of the prompt to what the session has loaded.
+func (s *session) addNameUses(script *Script) {
 	if s.uses == nil {
 		s.uses = make(map[string]nameUse, len(script.uses))
 	}

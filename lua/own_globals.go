@@ -27,8 +27,8 @@ func assignedGlobals(proto *lua.FunctionProto) []string {
 	return names
 }
 
-// yieldGlobals leaves to a script the names that it assigns.
-func (s *session) yieldGlobals(script *Script) {
+// clearShadowedGlobals leaves to a script the names that it assigns.
+func (s *session) clearShadowedGlobals(script *Script) {
 	for _, name := range script.assigns {
 		if _, given := s.call.Globals[name]; !given && !slices.Contains(s.yielded, name) {
 			s.yielded = append(s.yielded, name)
@@ -37,8 +37,8 @@ func (s *session) yieldGlobals(script *Script) {
 	}
 }
 
-// yieldHint explains why a global of the API is nil; "" if that is not the reason.
-func (s *session) yieldHint(name string) string {
+// shadowedGlobalHint explains why a global of the API is nil; "" if that is not the reason.
+func (s *session) shadowedGlobalHint(name string) string {
 	if !slices.Contains(s.yielded, name) {
 		return ""
 	}

@@ -104,7 +104,7 @@ func (s *session) watchGlobals() {
 	for _, name := range []string{"pairs", "next", "rawget", "setmetatable"} {
 		around(name, func(l *lua.LState, original lua.LGFunction) int {
 			if t, ok := l.Get(1).(*lua.LTable); ok {
-				s.reveal(l, t, "")
+				s.resolvePlaceholder(l, t, "")
 			}
 			return original(l)
 		})

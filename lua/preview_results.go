@@ -29,13 +29,13 @@ func (s *session) placeholders(l *lua.LState, function string, call *preview.Cal
 			}
 			values[i] = p
 		case string: // it cannot tell when it is used
-			s.noteGap(l, usesResult(function, ""))
+			s.noteGap(l, unknownResultReason(function, ""))
 		}
 	}
 	return values
 }
 
-func usesResult(function, field string) string {
+func unknownResultReason(function, field string) string {
 	if field != "" {
 		return "uses " + field + " from " + function + ", which is known only in the run"
 	}
@@ -51,7 +51,7 @@ func (s *session) placeholderTable(l *lua.LState, p placeholder) (lua.LValue, er
 	meta := l.CreateTable(0, 1)
 	meta.RawSetString("__index", l.NewFunction(func(l *lua.LState) int {
 		key := l.Get(2)
-		s.reveal(l, t, shortKey(key))
+		s.resolvePlaceholder(l, t, shortKey(key))
 		l.Push(t.RawGet(key))
 		return 1
 	}))
@@ -63,8 +63,8 @@ func (s *session) placeholderTable(l *lua.LState, p placeholder) (lua.LValue, er
 	return t, nil
 }
 
-// reveal makes a plain table of a placeholder that the script looks into. It leaves other tables alone.
-func (s *session) reveal(l *lua.LState, t *lua.LTable, field string) {
+// resolvePlaceholder makes a plain table of a placeholder that the script looks into. It leaves other tables alone.
+func (s *session) resolvePlaceholder(l *lua.LState, t *lua.LTable, field string) {
 	p, ok := s.unread[t]
 	if !ok {
 		return
@@ -83,11 +83,11 @@ func (s *session) reveal(l *lua.LState, t *lua.LTable, field string) {
 		return
 	}
 	s.lastCall = p.call
-	s.noteGap(l, usesResult(p.function, field))
+	s.noteGap(l, unknownResultReason(p.function, field))
 }
 
-// revealWithin reveals the placeholders in a value that leaves the script.
-func (s *session) revealWithin(l *lua.LState, v lua.LValue) {
+// resolvePlaceholdersIn reveals the placeholders in a value that leaves the script.
+func (s *session) resolvePlaceholdersIn(l *lua.LState, v lua.LValue) {
 	if len(s.unread) == 0 {
 		return
 	}
@@ -98,7 +98,7 @@ func (s *session) revealWithin(l *lua.LState, v lua.LValue) {
 			continue
 		}
 		seen[t] = true
-		s.reveal(l, t, "")
+		s.resolvePlaceholder(l, t, "")
 		t.ForEach(func(_, item lua.LValue) { queue = append(queue, item) })
 	}
 }

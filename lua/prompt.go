@@ -29,7 +29,7 @@ var ErrIncomplete = errors.New("incomplete input")
 func (r *Runtime) Prompt(call Call) (*Prompt, error) {
 	call.Limits = call.Limits.withDefaults()
 	p := &Prompt{s: newSession(context.Background(), &Script{Name: promptName, runtime: r, source: &source{}}, call), call: call}
-	p.s.undos.typed = true
+	p.s.undos.fromPrompt = true
 	return p, p.s.setGlobals()
 }
 

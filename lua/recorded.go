@@ -36,8 +36,8 @@ func (s *session) currentLine(l *lua.LState) (file string, line int) {
 	}
 }
 
-// place identifies that line by its text, so that an edit of other lines does not change it.
-func (s *session) place(l *lua.LState) string {
+// currentLineKey identifies that line by its text, so that an edit of other lines does not change it.
+func (s *session) currentLineKey(l *lua.LState) string {
 	file, line := s.currentLine(l)
 	if s.lines == nil {
 		s.lines = bytes.Split(s.script.text, []byte("\n"))
@@ -56,17 +56,17 @@ func (s *session) readClock(l *lua.LState) float64 {
 	seconds := float64(s.environment().Now().UnixMilli()) / 1000
 	scope := s.scopeOf(l)
 	if scope == nil {
-		return s.noteReading(seconds)
+		return s.trackClockReading(seconds)
 	}
-	seconds, ok := scope.ReadClock(s.place(l), seconds, s.preview != nil && len(s.preview.Gaps()) > 0)
+	seconds, ok := scope.ReadClock(s.currentLineKey(l), seconds, s.preview != nil && len(s.preview.Gaps()) > 0)
 	if !ok {
 		s.raiseDiverged(l)
 	}
-	return s.noteReading(seconds)
+	return s.trackClockReading(seconds)
 }
 
-// tellTime is time.now.
-func tellTime(s *session, l *lua.LState, _ []Value) int {
+// timeNow is time.now.
+func timeNow(s *session, l *lua.LState, _ []Value) int {
 	l.Push(lua.LNumber(s.readClock(l)))
 	return 1
 }
@@ -124,7 +124,7 @@ func (s *session) recordCall(l *lua.LState, f *Func, name string, args []Value, 
 	scope := s.scopeOf(l)
 	s.verifyGuests(l, strings.HasPrefix(name, "guest:"))
 	call.Changes = changedSubject(name, args)
-	if err := s.followVariables(l); err != nil {
+	if err := s.saveUndoRecords(l); err != nil {
 		s.raise(l, name, err)
 	}
 	values, err := s.callFunc(l, f, name, args, call)

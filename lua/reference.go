@@ -155,7 +155,7 @@ func shownDefault(v Value) string {
 		}
 		return fmt.Sprintf("%q", v)
 	case float64:
-		return number(v)
+		return formatNumber(v)
 	case bool:
 		return fmt.Sprint(v)
 	case time.Duration:

@@ -11,8 +11,8 @@ import (
 	"github.com/charmbracelet/x/ansi"
 )
 
-// formats are the functions that turn rows into text.
-func formats() []Func {
+// reportFormatFuncs are the functions that turn rows into text.
+func reportFormatFuncs() []Func {
 	format := func(name, doc string, write func([][]string) (string, error)) Func {
 		return Func{
 			Name: name, Doc: doc,
@@ -123,8 +123,8 @@ func csvText(rows [][]string) (string, error) {
 	return text.String(), err
 }
 
-// deliveries are the functions by which a runbook's results leave the run.
-func deliveries(env Environment) []Func {
+// reportDeliveryFuncs are the functions by which a runbook's results leave the run.
+func reportDeliveryFuncs(env Environment) []Func {
 	const rules = " Secrets are masked. `--check` only lists the action. In `pxrun test`, the text is written to the run's output instead. Only available in runbooks."
 	return []Func{
 		{

@@ -84,7 +84,7 @@ func (s *session) require(l *lua.LState) int {
 	}
 	s.loading = append(s.loading, name)
 	defer func() { s.loading = s.loading[:len(s.loading)-1] }()
-	s.noteUses(script)
+	s.addNameUses(script)
 	l.Push(l.NewFunctionFromProto(script.proto))
 	for _, f := range s.charges {
 		l.Push(f)

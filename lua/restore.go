@@ -21,8 +21,8 @@ var errDamaged = errors.New("the record is damaged")
 type decoder struct {
 	s *session
 	l *lua.LState
-	// other, if set, is asked first for each object. It reports whether it has decoded the object itself.
-	other func(stored map[string]any, old lua.LValue) (v lua.LValue, done bool, err error)
+	// decodeHook, if set, is asked first for each object. It reports whether it has decoded the object itself.
+	decodeHook func(stored map[string]any, old lua.LValue) (v lua.LValue, done bool, err error)
 	// compare, if set, is told each string together with the value in its place.
 	compare func(text string, old lua.LValue)
 
@@ -41,8 +41,8 @@ func (d *decoder) decode(stored any, old lua.LValue) (lua.LValue, error) {
 		}
 		return d.s.lua(d.l, stored)
 	}
-	if d.other != nil {
-		if v, done, err := d.other(object, old); done || err != nil {
+	if d.decodeHook != nil {
+		if v, done, err := d.decodeHook(object, old); done || err != nil {
 			return v, err
 		}
 	}

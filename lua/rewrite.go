@@ -160,7 +160,7 @@ func (r *rewriter) blockUntil(stmts []ast.Stmt, until *ast.Expr, in *frame) []as
 		rewritten = append(rewritten, r.stmt(s, &own)...)
 	}
 	if until != nil {
-		*until = tested(r.expr(*until, &own))
+		*until = nonConstantCondition(r.expr(*until, &own))
 	}
 	if len(stmts) == 0 {
 		return charge(own.cost, *until)
@@ -171,7 +171,7 @@ func (r *rewriter) blockUntil(stmts []ast.Stmt, until *ast.Expr, in *frame) []as
 		if !is[*ast.LabelStmt](s) {
 			continue
 		}
-		out = append(out, mark(closeMark, s))
+		out = append(out, markerStatement(closeMark, s))
 		if i < len(rewritten)-1 {
 			out = append(out, charge(own.cost, s)...)
 		}
@@ -190,15 +190,15 @@ func (r *rewriter) stmt(s ast.Stmt, f *frame) []ast.Stmt {
 	case *ast.DoBlockStmt:
 		s.Stmts = r.block(s.Stmts, f)
 	case *ast.IfStmt:
-		s.Condition = tested(r.expr(s.Condition, f))
+		s.Condition = nonConstantCondition(r.expr(s.Condition, f))
 		s.Then = r.block(s.Then, f)
 		s.Else = r.block(s.Else, f)
 	case *ast.WhileStmt, *ast.RepeatStmt, *ast.NumberForStmt, *ast.GenericForStmt:
-		return []ast.Stmt{r.loop(s, f), mark(closeMark, s)}
+		return []ast.Stmt{r.loop(s, f), markerStatement(closeMark, s)}
 	case *ast.BreakStmt:
-		return []ast.Stmt{mark(closeMark, s), s}
+		return []ast.Stmt{markerStatement(closeMark, s), s}
 	case *ast.GotoStmt:
-		return []ast.Stmt{mark(skipMark, s), s} // its first instruction closes upvalues
+		return []ast.Stmt{markerStatement(skipMark, s), s} // its first instruction closes upvalues
 	case *ast.FuncDefStmt:
 		f.cost += fieldCost
 		if s.Name.Func != nil {

@@ -11,17 +11,17 @@ import (
 func (r *rewriter) assign(s *ast.AssignStmt, f *frame) ast.Stmt {
 	r.exprs(s.Lhs, f)
 	r.exprs(s.Rhs, f)
-	if len(s.Lhs) == 1 && len(s.Rhs) == 1 && r.direct(s.Lhs[0], s.Rhs[0]) {
+	if len(s.Lhs) == 1 && len(s.Rhs) == 1 && r.canAssignDirectly(s.Lhs[0], s.Rhs[0]) {
 		return assignment(s.Lhs[0], s.Rhs[0])
 	}
 	return r.assignInSteps(s)
 }
 
-// direct reports whether a value can go to its target without a temporary.
-func (r *rewriter) direct(target, value ast.Expr) bool {
+// canAssignDirectly reports whether a value can go to its target without a temporary.
+func (r *rewriter) canAssignDirectly(target, value ast.Expr) bool {
 	if field, ok := target.(*ast.AttrGetExpr); ok {
 		readsLate := r.inRegister(field.Object) || r.inRegister(field.Key)
-		return !readsLate || (inert(field.Key) && inert(value))
+		return !readsLate || (hasNoSideEffects(field.Key) && hasNoSideEffects(value))
 	}
 	switch value.(type) {
 	case *ast.LogicalOpExpr, *ast.FuncCallExpr, *ast.Comma3Expr:
@@ -31,8 +31,8 @@ func (r *rewriter) direct(target, value ast.Expr) bool {
 	return true
 }
 
-// inert reports whether an expression is a constant or a name, so that evaluating it changes nothing.
-func inert(e ast.Expr) bool {
+// hasNoSideEffects reports whether an expression is a constant or a name, so that evaluating it changes nothing.
+func hasNoSideEffects(e ast.Expr) bool {
 	_, constant := constantTruth(e)
 	return constant || is[*ast.IdentExpr](e)
 }

@@ -13,8 +13,8 @@ const (
 	skipMark  = "(skip)"  // skips the next instruction
 )
 
-// mark compiles to one instruction, which reads a global into the first free register. tame replaces it.
-func mark(name string, like ast.PositionHolder) ast.Stmt {
+// markerStatement compiles to one instruction, which reads a global into the first free register. tame replaces it.
+func markerStatement(name string, like ast.PositionHolder) ast.Stmt {
 	return doBlock(like, declaration(like, []string{name}, variable(name, like)))
 }
 
@@ -29,10 +29,10 @@ func withOpcode(instruction uint32, opcode int) uint32 {
 	return instruction&(1<<opcodeShift-1) | uint32(opcode)<<opcodeShift
 }
 
-// tame replaces the marks in compiled functions, and takes two things out. Tail calls: the interpreter counts them without
+// patchBytecode replaces the marks in compiled functions, and takes two things out. Tail calls: the interpreter counts them without
 // end and then lists each in an error's trace; as calls they count against the depth. And the table `arg` of functions with
 // `...`, which would be allocated at each call.
-func tame(proto *lua.FunctionProto) {
+func patchBytecode(proto *lua.FunctionProto) {
 	proto.IsVarArg &^= lua.VarArgNeedsArg
 	for i, instruction := range proto.Code {
 		switch int(instruction >> opcodeShift) {
@@ -51,6 +51,6 @@ func tame(proto *lua.FunctionProto) {
 		proto.DbgCalls[i].Name = cmp.Or(called.Name, "?") // a trace through t[""]() would panic
 	}
 	for _, inner := range proto.FunctionPrototypes {
-		tame(inner)
+		patchBytecode(inner)
 	}
 }

@@ -109,7 +109,7 @@ func (r *rewriter) operation(e *ast.ArithmeticOpExpr, name string, o operator) a
 	switch {
 	case leftKnown && rightKnown:
 		return numeral(o.compute(a, b), e)
-	case r.inRegister(e.Lhs) && !inert(e.Rhs):
+	case r.inRegister(e.Lhs) && !hasNoSideEffects(e.Rhs):
 		return single(call(name, e, e.Lhs, e.Rhs, e.Lhs))
 	}
 	return single(call(name, e, e.Lhs, single(e.Rhs)))

@@ -20,8 +20,8 @@ func constantTruth(e ast.Expr) (truth, constant bool) {
 	return false, false
 }
 
-// tested hides a constant condition in a comparison.
-func tested(e ast.Expr) ast.Expr {
+// nonConstantCondition hides a constant condition in a comparison.
+func nonConstantCondition(e ast.Expr) ast.Expr {
 	truth, constant := constantTruth(e)
 	if !constant {
 		return e
@@ -66,7 +66,7 @@ func (r *rewriter) loop(s ast.Stmt, f *frame) ast.Stmt {
 		condition := frame{names: f.names}
 		s.Condition = r.expr(s.Condition, &condition)
 		if !is[*ast.TrueExpr](s.Condition) { // that is not tested at all
-			s.Condition = tested(s.Condition)
+			s.Condition = nonConstantCondition(s.Condition)
 		}
 		f.cost += condition.cost
 		s.Stmts = append(charge(condition.cost, s), r.block(s.Stmts, f)...)
@@ -80,7 +80,7 @@ func (r *rewriter) loop(s ast.Stmt, f *frame) ast.Stmt {
 		r.exprs(s.Exprs, f)
 		r.declare(s.Names...)
 		s.Stmts = r.block(s.Stmts, f)
-		return iteratorFirst(s)
+		return hoistIterator(s)
 	}
 	return s
 }
@@ -94,9 +94,9 @@ func (r *rewriter) bound(e ast.Expr, f *frame) ast.Expr {
 	return single(call(boundName, e, single(r.expr(e, f))))
 }
 
-// iteratorFirst evaluates a loop's three values before the loop. In its head the compiler overwrites the results of inner
+// hoistIterator evaluates a loop's three values before the loop. In its head the compiler overwrites the results of inner
 // calls, and leaves old values where fewer than three are given.
-func iteratorFirst(s *ast.GenericForStmt) ast.Stmt {
+func hoistIterator(s *ast.GenericForStmt) ast.Stmt {
 	names := []string{"(iterator)", "(state)", "(control)"}
 	first := declaration(s, names, s.Exprs...)
 	s.Exprs = nil

@@ -52,7 +52,7 @@ func performing(env Environment) []Func {
 			Returns: []Param{{Name: "result", Type: typeAny, Doc: "copies of the function's return values: strings, numbers, booleans, hosts, guests, and tables of them"}},
 			Errors:  "the function fails (a resumed run calls it again); a result cannot be stored, such as a function, a secret or more than 1 MiB of data",
 			Example: `local version = step("look", function() return hosts()[1]:facts().hostname end)`,
-			builtin: stepping(env),
+			builtin: stepBuiltin(env),
 		},
 	}
 }

@@ -94,7 +94,7 @@ func compile(name string, src []byte, change func([]ast.Stmt)) (proto *lua.Funct
 	if line, _, _ := bytes.Cut(src, []byte("\n")); bytes.HasPrefix(line, []byte("#!")) {
 		src = append(bytes.Repeat([]byte(" "), len(line)), src[len(line):]...)
 	}
-	src = plainBlanks(src)
+	src = normalizeBlanks(src)
 	// The compiler panics on what it cannot express, such as a function with too many locals.
 	defer func() {
 		if p := recover(); p != nil {
@@ -122,7 +122,7 @@ func compile(name string, src []byte, change func([]ast.Stmt)) (proto *lua.Funct
 	if err != nil {
 		return nil, err
 	}
-	tame(proto)
+	patchBytecode(proto)
 	return proto, nil
 }
 

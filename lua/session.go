@@ -51,7 +51,7 @@ type session struct {
 	state   *lua.LState
 	charges []lua.LValue // what instrument's chunk takes
 	turn    turn
-	omitted omissions
+	omitted skippedRequests
 
 	random     map[string]*rand.Rand // by the name of the scope
 	patterns   map[string]*pattern.Pattern
@@ -125,7 +125,7 @@ func (s *Script) perform(ctx context.Context, call Call, then func(run *session)
 	defer run.meter.cancel(context.Canceled)
 	run.turn.Lock()
 	defer run.turn.Unlock()
-	return run.excuse(run.run(then))
+	return run.tolerateSkippedRequests(run.run(then))
 }
 
 func newSession(ctx context.Context, script *Script, call Call) *session {
@@ -186,7 +186,7 @@ func (s *session) execute(script *Script, then func(run *session) error) (Result
 		s.declares = false
 		err = then(s)
 	}
-	s.endFollowing(err != nil)
+	s.finishTracking(err != nil)
 	result := Result{Steps: s.meter.steps, Memory: s.meter.memory}
 	if err != nil {
 		if raised, ok := errors.AsType[*lua.ApiError](err); ok && s.meter.over == nil {
@@ -215,8 +215,8 @@ func (s *session) execute(script *Script, then func(run *session) error) (Result
 
 // load makes a script's function in this session.
 func (s *session) load(script *Script) (lua.LValue, error) {
-	s.yieldGlobals(script)
-	s.noteUses(script)
+	s.clearShadowedGlobals(script)
+	s.addNameUses(script)
 	s.state.Push(s.state.NewFunctionFromProto(script.proto))
 	for _, f := range s.charges {
 		s.state.Push(f)

@@ -27,7 +27,7 @@ func show(v Value, indent string) string {
 	case string:
 		return strconv.Quote(v)
 	case float64:
-		return number(v)
+		return formatNumber(v)
 	case *Function:
 		return "function"
 	case secret.String:

@@ -14,7 +14,7 @@ import (
 // maxStepName bounds the names of steps, in bytes.
 const maxStepName = 100
 
-func stepping(env Environment) builtin {
+func stepBuiltin(env Environment) builtin {
 	return func(s *session, l *lua.LState, args []Value) int {
 		name, f := args[0].(string), args[1].(*Function).f
 		switch {
@@ -143,7 +143,7 @@ type stepResults struct {
 
 func (s *session) storeResults(l *lua.LState, scope *replay.Scope, results []lua.LValue) (kept stepResults, err error) {
 	for _, v := range results {
-		s.revealWithin(l, v)
+		s.resolvePlaceholdersIn(l, v)
 	}
 	e := &encoder{s: s}
 	if scope != nil {
@@ -197,7 +197,7 @@ func (s *session) restoreResults(l *lua.LState, name string, kept stepResults) [
 		s.raise(l, "step", errDamaged)
 	}
 	d := &decoder{s: s, l: l}
-	d.other = func(object map[string]any, old lua.LValue) (lua.LValue, bool, error) {
+	d.decodeHook = func(object map[string]any, old lua.LValue) (lua.LValue, bool, error) {
 		id, _ := object["id"].(float64)
 		if object["guest"] == nil {
 			return nil, false, nil

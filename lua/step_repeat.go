@@ -28,7 +28,7 @@ func (s *session) repeatStep(l *lua.LState, name string, f *lua.LFunction, plain
 		s.checkStoredGuests(l, recorded.exact, nil)
 		return s.restoreResults(l, name, recorded)
 	}
-	if line := s.outerChange(f); line > 0 {
+	if line := s.findOuterChange(f); line > 0 {
 		s.must(l, s.meter.end(fmt.Errorf(cannotReplay, name, line, whyNotReplayed(scope))))
 	}
 	file, line := s.currentLine(l)

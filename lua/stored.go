@@ -38,8 +38,8 @@ var errStoredSecret = errors.New("the value contains a secret, which must not be
 type encoder struct {
 	s        *session
 	isSecret func(string) bool
-	// other, if set, is asked first for each value. It reports whether it has encoded the value itself.
-	other func(path string, v lua.LValue) (stored any, done bool, err error)
+	// encodeHook, if set, is asked first for each value. It reports whether it has encoded the value itself.
+	encodeHook func(path string, v lua.LValue) (stored any, done bool, err error)
 
 	ids   map[*lua.LTable]int
 	depth int
@@ -49,8 +49,8 @@ type encoder struct {
 
 // encode encodes a value. path names it in errors.
 func (e *encoder) encode(path string, v lua.LValue) (any, error) {
-	if e.other != nil {
-		if stored, done, err := e.other(path, v); done || err != nil {
+	if e.encodeHook != nil {
+		if stored, done, err := e.encodeHook(path, v); done || err != nil {
 			return stored, err
 		}
 	}
@@ -126,7 +126,7 @@ func (e *encoder) encodeTable(path string, t *lua.LTable) (_ any, err error) {
 	case isGuest:
 		stored.Guest = g.Fields()
 	case t.Metatable == lua.LNil:
-	case e.other == nil:
+	case e.encodeHook == nil:
 		return nil, atPath(path, errors.New("a table with a metatable cannot be stored"))
 	default:
 		if stored.Meta, err = e.encode(path+".metatable", t.Metatable); err != nil {

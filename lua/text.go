@@ -71,7 +71,7 @@ func textFuncs() []Func {
 				for math.Abs(n) >= 1024 && len(units) > 1 {
 					n, units = n/1024, units[1:]
 				}
-				return []Value{fmt.Sprintf("%s %s", number(math.Round(n*10)/10), units[0])}, nil
+				return []Value{fmt.Sprintf("%s %s", formatNumber(math.Round(n*10)/10), units[0])}, nil
 			},
 		},
 	}

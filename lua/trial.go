@@ -18,8 +18,8 @@ import (
 
 // This file describes the calls of a trial to package replay, and gets their present answers.
 
-// declaringCalls make a change only if the state that they declare is not in effect.
-var declaringCalls = []string{"task", "host:write", "guest:set", "guest:start", "guest:shutdown", "guest:snapshot"}
+// declarativeCalls make a change only if the state that they declare is not in effect.
+var declarativeCalls = []string{"task", "host:write", "guest:set", "guest:start", "guest:shutdown", "guest:snapshot"}
 
 // visitCall adds a call to its trial.
 func (s *session) visitCall(l *lua.LState, f *Func, name string, args []Value, call *replay.Call) {
@@ -27,13 +27,13 @@ func (s *session) visitCall(l *lua.LState, f *Func, name string, args []Value, c
 	if !call.Visit(func() replay.Description { return s.describeCall(l, name, args, stored) }) {
 		return
 	}
-	declares := slices.Contains(declaringCalls, name)
+	declares := slices.Contains(declarativeCalls, name)
 	reads := readSubject(name, args, nil) != ""
 	if name == "task" && args[0] == "command" {
 		declares, reads = false, true
 	}
 	if name == "cluster:guests" || name == "cluster:guest" {
-		call.SetOwnAnswer(s.presentGuests(l, stored))
+		call.SetOwnAnswer(s.currentGuestsAnswer(l, stored))
 		return
 	}
 	if !declares && (changed || !reads) {
@@ -95,15 +95,15 @@ func (s *session) encodeAnswer(l *lua.LState, name string, args, values []Value,
 		return replay.Answer{}
 	}
 	text := stored.text()
-	answer := s.answerIn(l, args, text)
+	answer := s.answerFromStored(l, args, text)
 	answer.Comparable = text
 	_, exited := errors.AsType[*exitError](failure)
 	answer.Unavailable = failure != nil && !exited
 	return answer
 }
 
-// answerIn makes a comparable answer from the text of storedResults.
-func (s *session) answerIn(l *lua.LState, args []Value, text string) (a replay.Answer) {
+// answerFromStored makes a comparable answer from the text of storedResults.
+func (s *session) answerFromStored(l *lua.LState, args []Value, text string) (a replay.Answer) {
 	var stored storedResults
 	if json.Unmarshal([]byte(text), &stored) != nil {
 		return a
@@ -183,7 +183,7 @@ func optionsOf(args []Value) (options map[string]Value) {
 }
 
 func (s *session) describeCall(l *lua.LState, name string, args []Value, stored string) replay.Description {
-	d := replay.Description{Function: name, Work: name, Reads: readSubject(name, args, nil), First: s.answerIn(l, args, stored)}
+	d := replay.Description{Function: name, Work: name, Reads: readSubject(name, args, nil), First: s.answerFromStored(l, args, stored)}
 	d.Machine = changedSubject(name, args)
 	about, _ := subjectOf(args)
 	if name == "task" {

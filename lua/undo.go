@@ -62,7 +62,7 @@ func undoFuncs(env Environment) []Func {
 			},
 			Returns: id, Errors: "the script is a gate or a module; the command contains a secret",
 			Example: `undo.run(host("pve1"), "systemctl start cron")`,
-			builtin: registering(env, "undo.run", commandUndo),
+			builtin: undoRegistrationBuiltin(env, "undo.run", commandUndo),
 		},
 		{
 			Name: "undo.define", Doc: "Defines a named function for undo.call. Call undo.define before the script first accesses a host or a server.",
@@ -92,7 +92,7 @@ func undoFuncs(env Environment) []Func {
 			},
 			Returns: id, Errors: "the script is a gate or a module; there is no such function; a value is not a number, a boolean or a single word",
 			Example: "undo.define(\"say\", function(values) print(values.node) end)\nundo.call(\"say\", {node = \"pve1\"})",
-			builtin: registering(env, "undo.call", functionUndo),
+			builtin: undoRegistrationBuiltin(env, "undo.call", functionUndo),
 		},
 		{
 			Name: "undo.drop", Doc: "Cancels an undo that this script has registered. The undo does not run.",
@@ -106,8 +106,8 @@ func undoFuncs(env Environment) []Func {
 
 var undoIDForm = lazy.Compile(`^[0-9a-f]{16}$`)
 
-// registering makes a function that registers the undo which read finds in its arguments.
-func registering(env Environment, name string, read func(*session, []Value) (Undo, error)) builtin {
+// undoRegistrationBuiltin makes a function that registers the undo which read finds in its arguments.
+func undoRegistrationBuiltin(env Environment, name string, read func(*session, []Value) (Undo, error)) builtin {
 	return func(s *session, l *lua.LState, args []Value) int {
 		if env.Undos == nil {
 			s.raise(l, name, errNoUndos)
@@ -135,7 +135,7 @@ func registering(env Environment, name string, read func(*session, []Value) (Und
 		}
 		if c != nil {
 			c.id = u.ID
-			s.startFollowing(c)
+			s.startTracking(c)
 		}
 		if !s.isRerun(l) {
 			err = s.registerUndo(l, u, callTexts(name, args))
@@ -199,7 +199,7 @@ func functionUndo(s *session, args []Value) (Undo, error) {
 		return Undo{}, fmt.Errorf("argument 1 (name): no function %q was defined with undo.define.%s",
 			name, diag.DidYouMean(name, keysOf(s.undos.defined)))
 	}
-	if err := checkPlain(values); err != nil {
+	if err := checkUndoValues(values); err != nil {
 		return Undo{}, fmt.Errorf("argument 2 (values): %w", err)
 	}
 	renew, given := args[2].(map[string]Value)["renew"].(time.Duration)
@@ -212,10 +212,10 @@ func functionUndo(s *session, args []Value) (Undo, error) {
 func defineUndo(s *session, l *lua.LState, args []Value) int {
 	name := args[0].(string)
 	switch {
-	case s.undos.typed:
+	case s.undos.fromPrompt:
 		l.RaiseError("undo.define: a function entered at the prompt cannot be reloaded later: use undo.run")
-	case s.undos.firstAct != "":
-		l.RaiseError("undo.define: move this call above the first call of %s, because an undo runs the script only up to that point", s.undos.firstAct)
+	case s.undos.preambleEndedBy != "":
+		l.RaiseError("undo.define: move this call above the first call of %s, because an undo runs the script only up to that point", s.undos.preambleEndedBy)
 	case name == "":
 		l.RaiseError("undo.define: argument 1 (name) is empty")
 	case s.undos.defined[name] != nil:
@@ -226,6 +226,6 @@ func defineUndo(s *session, l *lua.LState, args []Value) int {
 		s.undos.updated = map[string]bool{}
 	}
 	s.undos.defined[name] = args[1].(*Function)
-	s.undos.declared[name] = s.survey(l, name).slots
+	s.undos.declared[name] = s.scanUndoVariables(l, name).slots
 	return 0
 }

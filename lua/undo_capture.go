@@ -54,10 +54,10 @@ type capture struct {
 
 	// preamble has the functions, secrets and texts by their paths, as they were at the end of the preamble.
 	preamble map[string]lua.LValue
-	// learns says that the capture only serves to fill preamble and slots.
-	learns bool
-	slots  map[slotKey]*slot
-	tables map[*lua.LTable]*capturedTable
+	// scanOnly says that the capture only serves to fill preamble and slots.
+	scanOnly bool
+	slots    map[slotKey]*slot
+	tables   map[*lua.LTable]*capturedTable
 	reached
 }
 
@@ -110,10 +110,10 @@ func (s *session) newCapture(l *lua.LState, name string, preamble map[string]lua
 	return &capture{s: s, l: l, name: name, preamble: preamble, slots: map[slotKey]*slot{}, tables: map[*lua.LTable]*capturedTable{}}
 }
 
-// survey finds what a function of undo.define can reach now.
-func (s *session) survey(l *lua.LState, name string) *capture {
+// scanUndoVariables finds what a function of undo.define can reach now.
+func (s *session) scanUndoVariables(l *lua.LState, name string) *capture {
 	c := s.newCapture(l, name, map[string]lua.LValue{})
-	c.learns = true
+	c.scanOnly = true
 	_ = c.encodeVariables() // the registration reports what is wrong
 	return c
 }
@@ -122,7 +122,7 @@ func (s *session) survey(l *lua.LState, name string) *capture {
 func (s *session) notePreamble(l *lua.LState) {
 	s.undos.preambles = map[string]map[string]lua.LValue{}
 	for name := range s.undos.defined {
-		s.undos.preambles[name] = s.survey(l, name).preamble
+		s.undos.preambles[name] = s.scanUndoVariables(l, name).preamble
 	}
 }
 
@@ -145,7 +145,7 @@ func (s *session) captureUndo(l *lua.LState, name string) (*capture, error) {
 // encodeVariables writes the values of the slots to the record. It adds a slot for each variable and field that has none.
 func (c *capture) encodeVariables() (err error) {
 	c.reached = reached{functions: map[*lua.LFunction]bool{}}
-	c.encoder = &encoder{s: c.s, other: c.encodeSpecial}
+	c.encoder = &encoder{s: c.s, encodeHook: c.encodeSpecial}
 	c.record.Globals, c.record.Modules = nil, nil
 	c.record.Private = map[int]string{}
 	if f := c.s.undos.defined[c.name].f; !f.IsG {
@@ -155,7 +155,7 @@ func (c *capture) encodeVariables() (err error) {
 		switch {
 		case len(c.record.Globals)/2 < len(c.globals):
 			err = c.encodeGlobal(c.globals[len(c.record.Globals)/2])
-		case c.lacksModule():
+		case c.hasUnrecordedModule():
 			err = c.encodeModule(c.s.undos.modules[len(c.record.Modules)/2])
 		case len(c.postponed) > 0:
 			err = c.postponed[0]()
@@ -295,8 +295,8 @@ func (s *session) isLibrary(v lua.LValue) bool {
 // encodeSpecial encodes tables, functions, secrets, and texts that may be secrets.
 func (c *capture) encodeSpecial(path string, v lua.LValue) (stored any, done bool, err error) {
 	if t, isTable := v.(*lua.LTable); isTable && !c.s.isLibrary(t) {
-		if !c.learns {
-			c.s.reveal(c.l, t, "")
+		if !c.scanOnly {
+			c.s.resolvePlaceholder(c.l, t, "")
 		}
 		stored, err = c.encodeTable(path, c.captureTable(t))
 		return stored, true, err
@@ -307,7 +307,7 @@ func (c *capture) encodeSpecial(path string, v lua.LValue) (stored any, done boo
 	if !required && !isText {
 		return nil, false, nil
 	}
-	if c.learns {
+	if c.scanOnly {
 		c.preamble[path] = v
 	}
 	switch {

@@ -51,8 +51,8 @@ func (s *session) undoID(identity string) string {
 	}
 }
 
-// startFollowing adds a registration. What the script has assigned for it does not reach the function's earlier ones.
-func (s *session) startFollowing(c *capture) {
+// startTracking adds a registration. What the script has assigned for it does not reach the function's earlier ones.
+func (s *session) startTracking(c *capture) {
 	s.undos.followed = slices.DeleteFunc(s.undos.followed, func(old *capture) bool { return old.id == c.id })
 	for _, old := range s.undos.followed {
 		if old.name != c.name {
@@ -95,9 +95,9 @@ func (c *capture) addNewFields() {
 	}
 }
 
-// follow takes the script's assignments into the record, and returns the slots whose assignments it has left out.
+// applyAssignments takes the script's assignments into the record, and returns the slots whose assignments it has left out.
 // Before a mere read, a slot is not emptied: the script may be preparing its next registration.
-func (c *capture) follow(l *lua.LState, beforeRead bool) (kept []*slot, err error) {
+func (c *capture) applyAssignments(l *lua.LState, beforeRead bool) (kept []*slot, err error) {
 	c.l = l
 	c.addNewFields()
 	// Once the script reuses a value, its other variables may be about something else too.
@@ -119,7 +119,7 @@ func (c *capture) follow(l *lua.LState, beforeRead bool) (kept []*slot, err erro
 	if c.s.preview != nil { // it has no record, and must not read results that are not known yet
 		return kept, nil
 	}
-	if c.outdated || c.lacksModule() {
+	if c.outdated || c.hasUnrecordedModule() {
 		c.outdated = true
 		if err := c.encodeVariables(); err != nil {
 			return nil, err
@@ -133,9 +133,9 @@ func (c *capture) follow(l *lua.LState, beforeRead bool) (kept []*slot, err erro
 	return kept, nil
 }
 
-// begin notes the first change after the registration. A variable that the script has set to false, 0 or "" for the
+// markFirstChange notes the first change after the registration. A variable that the script has set to false, 0 or "" for the
 // registration, and has left so until now, holds an old value and not progress.
-func (c *capture) begin() {
+func (c *capture) markFirstChange() {
 	c.begun = true
 	for _, at := range c.usedSlots {
 		declared := c.s.undos.declared[c.name][at.slotKey]
@@ -157,8 +157,8 @@ func (c *capture) refuseAmbiguity(kept []*slot) error {
 	return nil
 }
 
-// warnOfKept reports the first slot that is not reported yet.
-func (c *capture) warnOfKept(keeper undoRecorder, kept []*slot) {
+// warnOfIgnoredAssignments reports the first slot that is not reported yet.
+func (c *capture) warnOfIgnoredAssignments(keeper undoRecorder, kept []*slot) {
 	i := slices.IndexFunc(kept, func(at *slot) bool { return !at.warned })
 	if i < 0 || c.superseded || c.s.preview != nil {
 		return
@@ -180,7 +180,7 @@ func (s *session) noteAssignments(l *lua.LState, changes bool) error {
 		if !ok || c.ended || !c.registered {
 			continue
 		}
-		kept, err := c.follow(l, !changes)
+		kept, err := c.applyAssignments(l, !changes)
 		if err != nil {
 			return err
 		}
@@ -190,16 +190,16 @@ func (s *session) noteAssignments(l *lua.LState, changes bool) error {
 		if err := c.refuseAmbiguity(kept); err != nil {
 			return err
 		}
-		c.warnOfKept(keeper, kept)
+		c.warnOfIgnoredAssignments(keeper, kept)
 		if !c.begun {
-			c.begin()
+			c.markFirstChange()
 		}
 	}
 	return nil
 }
 
-// followVariables writes the records that noteAssignments has changed to the journal.
-func (s *session) followVariables(*lua.LState) error {
+// saveUndoRecords writes the records that noteAssignments has changed to the journal.
+func (s *session) saveUndoRecords(*lua.LState) error {
 	keeper, ok := s.environment().Undos.(undoRecorder)
 	if !ok || s.preview != nil {
 		return nil
@@ -221,8 +221,8 @@ func (s *session) followVariables(*lua.LState) error {
 	return nil
 }
 
-// endFollowing completes the records when the script has ended. After a failure it warns of values that they do not have.
-func (s *session) endFollowing(failed bool) {
+// finishTracking completes the records when the script has ended. After a failure it warns of values that they do not have.
+func (s *session) finishTracking(failed bool) {
 	keeper, ok := s.environment().Undos.(undoRecorder)
 	if !ok || s.preview != nil || len(s.undos.followed) == 0 {
 		return
@@ -235,24 +235,24 @@ func (s *session) endFollowing(failed bool) {
 		if c.ended {
 			continue
 		}
-		if kept, err := c.follow(s.state, false); err != nil {
+		if kept, err := c.applyAssignments(s.state, false); err != nil {
 			keeper.Warn(err.Error())
 		} else if failed {
-			c.warnOfKept(keeper, kept)
+			c.warnOfIgnoredAssignments(keeper, kept)
 		}
 	}
-	if err := s.followVariables(s.state); err != nil {
+	if err := s.saveUndoRecords(s.state); err != nil {
 		keeper.Warn(err.Error())
 	}
 }
 
-// noteReading remembers a time for the records of undos, or replaces it while an undo runs.
-func (s *session) noteReading(seconds float64) float64 {
+// trackClockReading remembers a time for the records of undos, or replaces it while an undo runs.
+func (s *session) trackClockReading(seconds float64) float64 {
 	const most = 100
-	if s.undos.due != nil {
-		return s.undos.due.replayClock(seconds)
+	if s.undos.invocation != nil {
+		return s.undos.invocation.replayClock(seconds)
 	}
-	if s.undos.firstAct == "" && len(s.undos.readings) < most {
+	if s.undos.preambleEndedBy == "" && len(s.undos.readings) < most {
 		s.undos.readings = append(s.undos.readings, seconds)
 	}
 	s.undos.lastReading = seconds

@@ -30,8 +30,8 @@ func (s *session) noteLookup(f *Func, args []Value) {
 	}
 }
 
-// noteWrittenLookups remembers the calls whose arguments the script's text has, since the function may make them first.
-func (s *session) noteWrittenLookups() {
+// addLiteralLookups remembers the calls whose arguments the script's text has, since the function may make them first.
+func (s *session) addLiteralLookups() {
 	for _, use := range s.script.Uses() {
 		i := slices.IndexFunc(s.call.API.Funcs, func(f Func) bool { return f.Name == use.Name })
 		if i < 0 || !isLookup(use.Name) || !use.Called {
@@ -49,7 +49,7 @@ func (c *capture) captureLookups() {
 	s := c.s
 	if !s.undos.scanned {
 		s.undos.scanned = true
-		s.noteWrittenLookups()
+		s.addLiteralLookups()
 	}
 	c.lookups = len(s.undos.lookups)
 	c.record.Lookups = map[string]any{}
@@ -88,7 +88,7 @@ func (c *capture) addLookup(key, name string, result Value) {
 	if err != nil {
 		return
 	}
-	e := &encoder{s: c.s, other: func(path string, v lua.LValue) (any, bool, error) {
+	e := &encoder{s: c.s, encodeHook: func(path string, v lua.LValue) (any, bool, error) {
 		text, isText := v.(lua.LString)
 		hidden := isText && (c.s.isSecretText(string(text)) || looksSecret(path, string(text)))
 		return fromPreamble, hidden || isSecret(v), nil
@@ -100,10 +100,10 @@ func (c *capture) addLookup(key, name string, result Value) {
 
 // replayField gives an undo the value that the field of an object had in its run.
 func (s *session) replayField(l *lua.LState, o Object, name string, now lua.LValue) lua.LValue {
-	if s.undos.due == nil {
+	if s.undos.invocation == nil {
 		return now
 	}
-	stored, known := s.undos.due.record.Lookups[lookupKey(name, []Value{o})]
+	stored, known := s.undos.invocation.record.Lookups[lookupKey(name, []Value{o})]
 	if !known {
 		return now
 	}
@@ -114,7 +114,7 @@ func (s *session) replayField(l *lua.LState, o Object, name string, now lua.LVal
 
 // replayLookup gives the function of an undo, or its preamble, the recorded result of a call. It reports false without one.
 func (s *session) replayLookup(l *lua.LState, f *Func, args []Value) bool {
-	due := s.undos.due
+	due := s.undos.invocation
 	stored, known := due.record.Lookups[lookupKey(f.Name, args)]
 	if !known {
 		return false

@@ -11,7 +11,7 @@ import (
 
 func modulePath(name string) string { return fmt.Sprintf("require(%q)", name) }
 
-func (c *capture) lacksModule() bool {
+func (c *capture) hasUnrecordedModule() bool {
 	return c.requires && len(c.record.Modules)/2 < len(c.s.undos.modules)
 }
 
@@ -23,12 +23,12 @@ func (c *capture) encodeModule(name string) error {
 
 // noteModule follows the loading of a module. An undo can load the module again, so its code counts as preamble.
 func (s *session) noteModule(l *lua.LState, name string) error {
-	if due := s.undos.due; due != nil && due.restorer != nil {
+	if due := s.undos.invocation; due != nil && due.restorer != nil {
 		return s.restoreModule(name)
 	}
 	s.undos.modules = append(s.undos.modules, name)
 	for function, preamble := range s.undos.preambles {
-		for path, v := range s.survey(l, function).preamble {
+		for path, v := range s.scanUndoVariables(l, function).preamble {
 			if strings.HasPrefix(path, modulePath(name)) {
 				preamble[path] = v
 			}
@@ -39,7 +39,7 @@ func (s *session) noteModule(l *lua.LState, name string) error {
 
 // restoreModules also decodes the modules that are not loaded yet, since variables may share their tables.
 func (s *session) restoreModules(d *decoder) error {
-	due := s.undos.due
+	due := s.undos.invocation
 	due.restorer = d
 	for i := 0; i < len(due.record.Modules); i += 2 {
 		name, _ := due.record.Modules[i].(string)
@@ -51,7 +51,7 @@ func (s *session) restoreModules(d *decoder) error {
 }
 
 func (s *session) restoreModule(name string) error {
-	due := s.undos.due
+	due := s.undos.invocation
 	old, isLoaded := s.loaded[name]
 	if !isLoaded {
 		old = lua.LNil

@@ -20,12 +20,12 @@ import (
 // undoState is what a session knows of the functions that are undos.
 type undoState struct {
 	defined map[string]*Function
-	// firstAct names the call that has ended the script's preamble; "" until then.
-	firstAct string
-	// typed says that the code comes from a prompt, and cannot be read again.
-	typed bool
-	// due is nil unless the session only serves to call one of the functions.
-	due *dueUndo
+	// preambleEndedBy names the call that has ended the script's preamble; "" until then.
+	preambleEndedBy string
+	// fromPrompt says that the code comes from a prompt, and cannot be read again.
+	fromPrompt bool
+	// invocation is nil unless the session only serves to call one of the functions.
+	invocation *undoInvocation
 
 	// preambles has what cannot be recorded of each function's variables, as it was when the preamble ended.
 	preambles map[string]map[string]lua.LValue
@@ -44,8 +44,8 @@ type undoState struct {
 	lastReading float64
 }
 
-// dueUndo is a call from a record.
-type dueUndo struct {
+// undoInvocation is a call from a record.
+type undoInvocation struct {
 	function string
 	values   map[string]Value
 	named    []string // texts of the site that may name servers
@@ -72,10 +72,10 @@ var errUndone = errors.New("the undo has finished")
 // The values may come from a node, and must not lead a request astray. If there are any, the function can only ask
 // servers that the script's files or one of the texts in named spell out.
 func (s *Script) Undo(ctx context.Context, call Call, function string, values map[string]Value, named []string) error {
-	if err := checkPlain(values); err != nil {
+	if err := checkUndoValues(values); err != nil {
 		return fmt.Errorf("cannot use the recorded values of %q: %w", function, err)
 	}
-	due := &dueUndo{function: function, values: values, named: slices.Clone(named), hasValues: len(values) > 0, inputs: undo.InputsOf(ctx)}
+	due := &undoInvocation{function: function, values: values, named: slices.Clone(named), hasValues: len(values) > 0, inputs: undo.InputsOf(ctx)}
 	if due.inputs.Record != "" {
 		if err := json.Unmarshal([]byte(due.inputs.Record), &due.record); err != nil {
 			return fmt.Errorf("cannot use the recorded variables of %q: %w", function, errDamaged)
@@ -92,7 +92,7 @@ func (s *Script) Undo(ctx context.Context, call Call, function string, values ma
 	defer cancel()
 	run := newSession(ctx, s, call)
 	defer run.meter.cancel(context.Canceled)
-	run.undos.due = due
+	run.undos.invocation = due
 	run.turn.Lock()
 	defer run.turn.Unlock()
 	_, err := run.run(func(run *session) error {
@@ -100,7 +100,7 @@ func (s *Script) Undo(ctx context.Context, call Call, function string, values ma
 		return nil
 	})
 	if due.called {
-		_, err = run.excuse(Result{}, due.err)
+		_, err = run.tolerateSkippedRequests(Result{}, due.err)
 	}
 	return err
 }
@@ -112,15 +112,15 @@ var inPreamble = []string{
 
 // beforeCall precedes each function of the API.
 func (s *session) beforeCall(l *lua.LState, f *Func, name string, args []Value) {
-	if s.undos.firstAct == "" && !f.Computes {
+	if s.undos.preambleEndedBy == "" && !f.Computes {
 		table, _, _ := strings.Cut(name, ".")
 		if !slices.Contains(inPreamble, name) && !slices.Contains(inPreamble, table) {
 			s.endPreamble(l, name)
 			s.must(l, s.meter.over)
 		}
 	}
-	if due := s.undos.due; due != nil {
-		if err := due.checkReach(name, args); err != nil {
+	if due := s.undos.invocation; due != nil {
+		if err := due.checkAccess(name, args); err != nil {
 			s.raise(l, name, err)
 		}
 	} else if isLookup(name) && s.environment().Undos != nil {
@@ -134,18 +134,18 @@ func (s *session) beforeCall(l *lua.LState, f *Func, name string, args []Value) 
 
 // endPreamble calls the function that is due, if one is, and then ends the script.
 func (s *session) endPreamble(l *lua.LState, by string) {
-	s.undos.firstAct = by
-	if s.undos.due == nil && len(s.undos.defined) > 0 {
+	s.undos.preambleEndedBy = by
+	if s.undos.invocation == nil && len(s.undos.defined) > 0 {
 		s.notePreamble(l)
 	}
-	if due := s.undos.due; due != nil && !due.called {
+	if due := s.undos.invocation; due != nil && !due.called {
 		due.called = true
 		due.err = s.callUndo(l, due)
 		_ = s.meter.end(errUndone) // an earlier end is in due.err
 	}
 }
 
-func (s *session) callUndo(l *lua.LState, due *dueUndo) error {
+func (s *session) callUndo(l *lua.LState, due *undoInvocation) error {
 	f := s.undos.defined[due.function]
 	if f == nil {
 		return &Error{File: s.script.Name, Message: fmt.Sprintf("the script does not define the undo %q", due.function)}
@@ -182,8 +182,8 @@ func isPlainWord(text string) bool {
 	return plainWord.MatchString(text) && !strings.Contains(text, "..") && !strings.Contains(text, "//")
 }
 
-// checkPlain refuses values that cannot be recorded, or that could do harm if a record were forged.
-func checkPlain(values map[string]Value) error {
+// checkUndoValues refuses values that cannot be recorded, or that could do harm if a record were forged.
+func checkUndoValues(values map[string]Value) error {
 	for _, name := range keysOf(values) {
 		if !plainWord.MatchString(name) {
 			return fmt.Errorf("the name %q is not a single word", name)

@@ -109,7 +109,7 @@ func (c *capture) encodePrivate(path, text string) (any, error) {
 var errPrivate = errors.New("the value may be secret, so it was stored only on the machine that registered the undo: run pxrun release there")
 
 func decodePrivate(d *decoder, index int, old lua.LValue) (lua.LValue, error) {
-	due := d.s.undos.due
+	due := d.s.undos.invocation
 	if due.inputs.LoadText == nil {
 		return nil, errPrivate
 	}

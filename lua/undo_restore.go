@@ -13,8 +13,8 @@ import (
 
 // newRestorer makes a decoder that takes code and secrets from the preamble that has just run.
 func (s *session) newRestorer(l *lua.LState) *decoder {
-	d := &decoder{s: s, l: l, compare: s.undos.due.noteText}
-	d.other = func(stored map[string]any, old lua.LValue) (lua.LValue, bool, error) {
+	d := &decoder{s: s, l: l, compare: s.undos.invocation.classifyRestoredText}
+	d.decodeHook = func(stored map[string]any, old lua.LValue) (lua.LValue, bool, error) {
 		if index, isPrivate := stored["private"].(float64); isPrivate {
 			v, err := decodePrivate(d, int(index), old)
 			return v, true, err
@@ -46,7 +46,7 @@ func restoreUpvalues(d *decoder, f *lua.LFunction, stored []any) error {
 		}
 		if at >= 0 && !slices.Contains(hiddenNames, name) {
 			f.Upvalues[at].SetValue(value)
-			d.s.undos.due.restored[slotKey{upvalue: f.Upvalues[at]}] = true
+			d.s.undos.invocation.restored[slotKey{upvalue: f.Upvalues[at]}] = true
 		}
 	}
 	return nil
@@ -68,7 +68,7 @@ func (s *session) restoreVariables(l *lua.LState, f *lua.LFunction, record undoR
 		}
 		if !s.isLibrary(old) {
 			globals.RawSetString(name, value)
-			s.undos.due.restored[s.globalKey(name)] = true
+			s.undos.invocation.restored[s.globalKey(name)] = true
 		}
 	}
 	if err := s.restoreModules(d); err != nil {
@@ -79,11 +79,11 @@ func (s *session) restoreVariables(l *lua.LState, f *lua.LFunction, record undoR
 
 // refuseUnrecorded fails if an edit has given the function a variable whose value in the run is not known.
 func (s *session) refuseUnrecorded(l *lua.LState) error {
-	due := s.undos.due
+	due := s.undos.invocation
 	if due.inputs.Record == "" {
 		return nil
 	}
-	for _, at := range s.survey(l, due.function).usedSlots {
+	for _, at := range s.scanUndoVariables(l, due.function).usedSlots {
 		neverRecorded := at.value.Type() == lua.LTFunction || isSecret(at.value) || s.isLibrary(at.value)
 		if at.isVariable && !neverRecorded && !due.restored[at.slotKey] {
 			return fmt.Errorf("the function now uses %s, which the original run did not record: revert that edit of the script, and try again", at.path)
@@ -92,8 +92,8 @@ func (s *session) refuseUnrecorded(l *lua.LState) error {
 	return nil
 }
 
-// noteText takes account of a recorded string that the site does not give by itself.
-func (due *dueUndo) noteText(text string, old lua.LValue) {
+// classifyRestoredText takes account of a recorded string that the site does not give by itself.
+func (due *undoInvocation) classifyRestoredText(text string, old lua.LValue) {
 	switch {
 	case old == lua.LString(text):
 	case due.inputs.Trusted:
@@ -106,7 +106,7 @@ func (due *dueUndo) noteText(text string, old lua.LValue) {
 }
 
 // replayClock gives the preamble its readings again. For the function, the time goes on from the registration.
-func (due *dueUndo) replayClock(actual float64) float64 {
+func (due *undoInvocation) replayClock(actual float64) float64 {
 	if !due.called && len(due.record.Readings) > 0 {
 		reading := due.record.Readings[0]
 		due.record.Readings = due.record.Readings[1:]
@@ -139,8 +139,8 @@ func mayChange(name string, args []Value) bool {
 	return !slices.Contains(readingCalls, name) && options["changes"] != false
 }
 
-// checkReach refuses a call that the run itself could not have made, or that a forged record could lead astray.
-func (due *dueUndo) checkReach(name string, args []Value) error {
+// checkAccess refuses a call that the run itself could not have made, or that a forged record could lead astray.
+func (due *undoInvocation) checkAccess(name string, args []Value) error {
 	if strings.HasPrefix(name, "http.") {
 		if due.unverified {
 			return errors.New(unverifiedAdvice)

@@ -44,7 +44,7 @@ func (s *Script) Uses() []Use {
 			waiting = append(waiting, part)
 		}
 	}
-	uses := slices.DeleteFunc(reachable(waiting), func(u Use) bool {
+	uses := slices.DeleteFunc(reachableUses(waiting), func(u Use) bool {
 		root, _, _ := strings.Cut(u.Name, ".")
 		return own[root] || own[u.Name]
 	})
@@ -72,8 +72,8 @@ type section struct {
 	uses     []Use
 }
 
-// reachable are the uses of all sections but the functions that no other reachable section mentions.
-func reachable(waiting []*section) (uses []Use) {
+// reachableUses are the uses of all sections but the functions that no other reachable section mentions.
+func reachableUses(waiting []*section) (uses []Use) {
 	mentioned := map[string]bool{"": true}
 	for before := 0; before != len(waiting); {
 		before = len(waiting)

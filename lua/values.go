@@ -162,8 +162,8 @@ func (s *session) luaAt(l *lua.LState, v Value, depth int) (lua.LValue, error) {
 		return s.guestTable(l, v, depth)
 	case Object:
 		return s.object(v), s.meter.alloc(objectCost)
-	case leftOutResponse:
-		return s.leftOutTable(l, v)
+	case skippedResponse:
+		return s.skippedResponseTable(l, v)
 	case *Function:
 		return v.f, nil
 	case []string:
@@ -230,7 +230,7 @@ func (s *session) named(l *lua.LState, keys []string, depth int, item func(k str
 func (s *session) object(v Object) lua.LValue {
 	host, isHost := v.(hostObject)
 	// Only a run and its undos have one site. A test may have several labs whose hosts share their names.
-	shared := isHost && (s.root != nil || s.undos.due != nil)
+	shared := isHost && (s.root != nil || s.undos.invocation != nil)
 	if shared && s.hosts[host.Name()] != nil {
 		return s.hosts[host.Name()]
 	}

@@ -31,8 +31,8 @@ type advice struct {
 	passed map[string]string
 }
 
-// advise sets Advise and Choices. The former stays nil for a task of the site's own files, which includes hooks.
-func (bu *builder) advise(t *engine.Task, task *hcl.Block, p position) {
+// attachAdvice sets Advise and Choices. The former stays nil for a task of the site's own files, which includes hooks.
+func (bu *builder) attachAdvice(t *engine.Task, task *hcl.Block, p position) {
 	a := advice{
 		arguments: map[string]string{}, passed: bu.passed,
 		flags: bu.l.opts.CommandLine && len(bu.calls) == 1, values: bu.env.base.Variables["arg"],
@@ -77,12 +77,12 @@ func plainArguments(b *hcl.Block) map[string]string {
 func (bu *builder) passedBy(task *hcl.Block) map[string]string {
 	passed := plainArguments(task)
 	for name, argument := range passed {
-		passed[name] = outermost(bu.passed, argument)
+		passed[name] = outermostArgument(bu.passed, argument)
 	}
 	return passed
 }
 
-func outermost(passed map[string]string, argument string) string {
+func outermostArgument(passed map[string]string, argument string) string {
 	if passed == nil {
 		return argument
 	}
@@ -126,8 +126,8 @@ func fixSettings(r *module.Refusal) []permit.Setting {
 
 func (a advice) rewriteFix(r *module.Refusal) string { return a.translate(r.Fix, fixSettings(r)) }
 
-// own are the settings of attributes that the task has.
-func (a advice) own(settings []permit.Setting) []permit.Setting {
+// knownSettings are the settings of attributes that the task has.
+func (a advice) knownSettings(settings []permit.Setting) []permit.Setting {
 	return lists.Filter(settings, func(s permit.Setting) bool {
 		_, known := a.arguments[s.Attribute]
 		return known
@@ -144,7 +144,7 @@ func (a advice) rewriteOverride(r *module.Refusal) string {
 func (a advice) translate(advised string, settings []permit.Setting) string {
 	var missing []string
 	text, done := "", 0
-	for _, s := range a.own(settings) {
+	for _, s := range a.knownSettings(settings) {
 		argument := a.arguments[s.Attribute]
 		written := argument + advised[s.From+len(s.Attribute):s.To]
 		switch {
@@ -154,12 +154,12 @@ func (a advice) translate(advised string, settings []permit.Setting) string {
 				missing = append(missing, s.Attribute)
 			}
 		case a.flags:
-			written = "--arg " + argument + "=" + flagValue(a.withPresent(argument, s.Value))
+			written = "--arg " + argument + "=" + flagValue(a.withCurrentElements(argument, s.Value))
 		}
 		text, done = text+advised[done:s.From]+written, s.To
 	}
 	text = flagRemark.ReplaceAllString(flagSeparator.ReplaceAllString(text+advised[done:], " $1"), "$1  # ")
-	text = outOfComments(text)
+	text = moveFlagsOutOfComments(text)
 	if len(missing) > 0 {
 		text += fmt.Sprintf(" (%s can be set only in your own copy of the runbook: pxrun runbooks show %s)",
 			strings.Join(missing, ", "), a.runbook)
@@ -167,8 +167,8 @@ func (a advice) translate(advised string, settings []permit.Setting) string {
 	return text
 }
 
-// outOfComments starts a new line for each flag that follows a comment, at its "or" if it has one.
-func outOfComments(text string) string {
+// moveFlagsOutOfComments starts a new line for each flag that follows a comment, at its "or" if it has one.
+func moveFlagsOutOfComments(text string) string {
 	flags, comment, _ := strings.Cut(text, "  #")
 	end := strings.Index(comment, " --arg ")
 	if end < 0 {
@@ -180,14 +180,14 @@ func outOfComments(text string) string {
 	if remark := strings.TrimRight(comment[:end], ",;"); remark != "" {
 		flags += "  #" + remark
 	}
-	return flags + "\n" + outOfComments(comment[end+1:])
+	return flags + "\n" + moveFlagsOutOfComments(comment[end+1:])
 }
 
 // choices offers each setting of a refusal that an argument of the outermost runbook can make.
 func (a advice) choices(r *module.Refusal) []module.Choice {
 	a.flags = false
 	override, _ := permit.Of(r) // a mere text has no settings, so no remedy uses it
-	settable := func(attribute string) bool { return outermost(a.passed, a.arguments[attribute]) != "" }
+	settable := func(attribute string) bool { return outermostArgument(a.passed, a.arguments[attribute]) != "" }
 	preferred := remedy.Prefer(override.Settings(), settable)
 	return append(a.choicesIn(r.Fix, fixSettings(r), nil, false), a.choicesIn(r.Override, settingsOf(r), preferred, true)...)
 }
@@ -197,23 +197,23 @@ func (a advice) choicesIn(advised string, settings, preferred []permit.Setting, 
 		return nil
 	}
 	all := []module.Choice{{Text: a.translate(advised, settings), Override: overrides}}
-	for _, s := range a.own(settings) {
+	for _, s := range a.knownSettings(settings) {
 		argument := a.arguments[s.Attribute]
-		c := module.Choice{Text: outermost(a.passed, argument), Override: overrides, Kind: s.Attribute}
+		c := module.Choice{Text: outermostArgument(a.passed, argument), Override: overrides, Kind: s.Attribute}
 		c.Preferred = slices.Contains(preferred, s)
 		if remedy.IsGuestPolicy(s.Word) {
 			c.Kind = s.Word
 		}
 		if c.Text != "" {
-			c.Arguments = c.Text + "=" + argumentValue(a.withPresent(argument, s.Value))
+			c.Arguments = c.Text + "=" + argumentValue(a.withCurrentElements(argument, s.Value))
 			all = append(all, c)
 		}
 	}
 	return all
 }
 
-// withPresent adds the elements that an argument has now to a list or map, because a second --arg replaces the first.
-func (a advice) withPresent(argument, value string) string {
+// withCurrentElements adds the elements that an argument has now to a list or map, because a second --arg replaces the first.
+func (a advice) withCurrentElements(argument, value string) string {
 	advised, ok := literalOf(value)
 	if !ok || !a.values.Type().IsObjectType() || !a.values.Type().HasAttribute(argument) {
 		return value

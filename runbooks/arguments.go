@@ -79,7 +79,7 @@ func (a *arguments) read(s engine.Scope) (cty.Value, locator, diag.List) {
 	}
 	v, more := hcldec.Decode(body, a.spec, ctx)
 	return x.withUnknown(v), func(e *schema.Error) *hcl.Diagnostic {
-		return appliesTo(diag.Error(e.Summary, a.detail(e), a.module.Args().RangeOf(body, e.Path)), x.elementAt(e.Path))[0]
+		return annotateErrors(diag.Error(e.Summary, a.detail(e), a.module.Args().RangeOf(body, e.Path)), x.elementAt(e.Path))[0]
 	}, a.explain(a.env.explainMissingOutputs(withRejection(append(diags, more...), ctx), s, a.uses))
 }
 
@@ -317,7 +317,7 @@ func firstWrong(find func(string) (inventory.Host, bool), hosts []string, items 
 		general := slices.DeleteFunc(slices.Clone(evaluate(engine.Scope{})), func(d *hcl.Diagnostic) bool { return d.Severity != hcl.DiagError })
 		for _, d := range diags {
 			if d.Subject != nil && !overlaps(general, *d.Subject) {
-				appliesTo(diag.List{d}, fmt.Sprintf("the item %q", first.Item.Key))
+				annotateErrors(diag.List{d}, fmt.Sprintf("the item %q", first.Item.Key))
 			}
 		}
 	}
@@ -328,7 +328,7 @@ func firstWrong(find func(string) (inventory.Host, bool), hosts []string, items 
 			if d.Severity != hcl.DiagError {
 				diags = diag.Sort(append(diags, d)) // without repetitions
 			} else if d.Subject == nil || !overlaps(before, *d.Subject) {
-				diags, wrong = append(diags, appliesTo(diag.List{d}, who)...), true
+				diags, wrong = append(diags, annotateErrors(diag.List{d}, who)...), true
 			}
 		}
 		return wrong

@@ -45,7 +45,7 @@ func (a *arguments) placeOf(d *hcl.Diagnostic) bodyPlace {
 		if inner == nil {
 			break
 		}
-		name := cmp.Or(generates(inner), inner.Type)
+		name := cmp.Or(generatedBlockType(inner), inner.Type)
 		if inner.Type == "dynamic" {
 			inner = blockAround(inner.Body, *d.Subject)
 		}
@@ -88,7 +88,7 @@ func (a *arguments) follows(e *schema.Error, diags diag.List) bool {
 		}
 		name, isBlock, ok := p.nameAt(d)
 		last, isAttr := e.Path[len(e.Path)-1].(cty.GetAttrStep)
-		if ok && isAttr && (name == last.Name || slices.Contains(p.intended(name, isBlock), last.Name)) {
+		if ok && isAttr && (name == last.Name || slices.Contains(p.suggestedNames(name, isBlock), last.Name)) {
 			return true
 		}
 	}

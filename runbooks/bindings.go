@@ -78,8 +78,8 @@ func (b *binding) collectUses() {
 	if !ok || len(b.uses.tasks) == 0 {
 		return
 	}
-	asksChange := aboutChange.isAskedBy(syntax)
-	asksFailure := aboutFailure.isAskedBy(syntax)
+	asksChange := changeAttributes.areReadBy(syntax)
+	asksFailure := failureAttributes.areReadBy(syntax)
 	seen := map[taskUse]bool{}
 	for _, t := range b.uses.tasks {
 		t.indirect = true
@@ -103,7 +103,7 @@ func (l *loader) checkBindings(t hcl.Traversal, sc scope) diag.List {
 			return diag.Error("Reference to self not allowed here", fmt.Sprintf("%s depends on self (%s), but this value must be the same for all hosts.",
 				b, place(b.expr.Range())), at)
 		case len(b.results) > 0 && sc.tasks == nil:
-			return b.results[0].neededEarly(b.String(), at)
+			return b.results[0].unavailableResultError(b.String(), at)
 		case b.kind == "local":
 			if diags := l.checkResultsOf(b, sc, at); diags != nil {
 				return diags
@@ -113,8 +113,8 @@ func (l *loader) checkBindings(t hcl.Traversal, sc scope) diag.List {
 	return nil
 }
 
-// neededEarly is the error for a value that uses the result although it is needed before the run.
-func (t taskUse) neededEarly(user string, at hcl.Range) diag.List {
+// unavailableResultError is the error for a value that uses the result although it is needed before the run.
+func (t taskUse) unavailableResultError(user string, at hcl.Range) diag.List {
 	return diag.Error("Task result not available", fmt.Sprintf("%s depends on %s (%s), but this value is needed before any task runs.",
 		user, t.written, place(t.reference.SourceRange())), at)
 }

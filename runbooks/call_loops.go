@@ -39,7 +39,7 @@ func (bu *builder) loopOverResults(body *hclsyntax.Body, p position) *resultLoop
 	sc := bu.scope(p, "")
 	sc.self = true
 	loop := &resultLoop{forEach: attr, evaluate: bu.itemsFunc(attr.AsHCLAttribute(), body, sc, p)}
-	items, unknown, diags := emptyWhereOff(p.inherited, loop.evaluate)(engine.Scope{})
+	items, unknown, diags := emptyWhereSkipped(p.inherited, loop.evaluate)(engine.Scope{})
 	bu.l.report(diags)
 	loop.slots = itemKeys(items)
 	if unknown != nil {
@@ -237,8 +237,8 @@ func identifyItem(slot *binding, outer func(engine.Scope) cty.Value) func(engine
 	}
 }
 
-// inheritGuard takes a condition that does not use each out of body, so that for_each need not be valid where it is false.
-func (bu *builder) inheritGuard(body *hclsyntax.Body, p position) position {
+// hoistCondition takes a condition that does not use each out of body, so that for_each need not be valid where it is false.
+func (bu *builder) hoistCondition(body *hclsyntax.Body, p position) position {
 	if when := body.Attributes["when"]; when != nil && !slices.ContainsFunc(when.Expr.Variables(), isEach) {
 		p.inherited = bu.inherit(hcl.Attributes{"when": when.AsHCLAttribute()}, p, "")
 		delete(body.Attributes, "when")

@@ -109,8 +109,8 @@ func (u *uses) addOutputsOf(outputs runbookOutputs, attr string) {
 	}
 }
 
-// addReturned adds the outputs of a call to the attributes of its result. An output without a value is left out.
-func (s *taskShape) addReturned(attrs map[string]cty.Value, m moment, how reading) {
+// addRunbookOutputs adds the outputs of a call to the attributes of its result. An output without a value is left out.
+func (s *taskShape) addRunbookOutputs(attrs map[string]cty.Value, m moment, how reading) {
 	for name := range s.returns.byName {
 		if v, missing := s.outputValue(name, m, how); missing == "" {
 			attrs[name] = v
@@ -122,7 +122,7 @@ func (s *taskShape) addReturned(attrs map[string]cty.Value, m moment, how readin
 // outputValue evaluates an output for the current host, or for the only host of the call. missing says why it has no value.
 func (s *taskShape) outputValue(name string, m moment, how reading) (v cty.Value, missing string) {
 	b, when := s.returns.byName[name], s.returns.when
-	result, ran := s.sumOfParts(m)
+	result, ran := s.combinedResult(m)
 	needsHost := b.uses.self || when.self
 	if !ran && needsHost {
 		return cty.DynamicVal, ""
@@ -153,7 +153,7 @@ func (s *taskShape) isSkipped(m moment) (skipped, known bool) {
 	if s.returns.when.evaluate == nil {
 		return false, true
 	}
-	result, ran := s.sumOfParts(m)
+	result, ran := s.combinedResult(m)
 	status := result.Status
 	if m.Host != nil {
 		status = cmp.Or(result.Hosts[m.Host.Name].Status, status)

@@ -101,7 +101,7 @@ func (bu *builder) checkCalledTask(t *engine.Task, p position) {
 		refuse(in.loop, fmt.Sprintf("The object would be named after the item's position, which can change. Set %q.", nameArgument(t.Module)))
 	case in.rolling != "":
 		bu.warnOfHostsOutsideBlock(t, p)
-		bu.keepToCurrentHost(t, p)
+		bu.restrictToCurrentHost(t, p)
 	}
 }
 
@@ -115,9 +115,9 @@ func (bu *builder) warnOfHostsOutsideBlock(t *engine.Task, p position) {
 	}
 }
 
-// keepToCurrentHost refuses a change that is delegated to another host of the rolling block. If results select the
+// restrictToCurrentHost refuses a change that is delegated to another host of the rolling block. If results select the
 // block's hosts, the plan or the run makes this check.
-func (bu *builder) keepToCurrentHost(t *engine.Task, p position) {
+func (bu *builder) restrictToCurrentHost(t *engine.Task, p position) {
 	if len(possibleDelegates(t, nil)) == 0 || onlyReads(t) {
 		return
 	}

@@ -62,7 +62,7 @@ func (l *loader) giveArguments(declared []*Variable, values map[string]given, at
 				if l.opts.CommandLine && runbook == l.opts.Runbook {
 					detail += fmt.Sprintf("\nSet it with --arg %s=VALUE", v.Name)
 				}
-				l.report(blame(v.Name, diag.Error("Missing argument", detail, at)))
+				l.report(tagWithArgument(v.Name, diag.Error("Missing argument", detail, at)))
 				continue
 			}
 		}
@@ -72,7 +72,7 @@ func (l *loader) giveArguments(declared []*Variable, values map[string]given, at
 		}
 		if diags := v.accept(g, l.functions(v.Range.Filename)); diags.HasErrors() {
 			if g.from == "--arg" {
-				blame(v.Name, diags)
+				tagWithArgument(v.Name, diags)
 			}
 			l.report(diags)
 			continue
@@ -103,7 +103,7 @@ func (l *loader) directArguments(declared []*Variable, runbook string, at hcl.Ra
 			continue
 		}
 		v, diags := declared[i].parseText(a.Value, "--arg", "--arg "+a.Name)
-		l.report(blame(a.Name, diags))
+		l.report(tagWithArgument(a.Name, diags))
 		if !diags.HasErrors() {
 			values[a.Name] = given{value: v, from: "--arg"}
 			l.around.inputs.add("--arg "+a.Name, canonical(v))
@@ -155,7 +155,7 @@ const maxExpandedTasks = 20000
 func (bu *builder) expand(called *hcl.Block, b *hcl.Block, p position) ([]engine.Step, map[string]taskInfo) {
 	l, label := bu.l, b.Labels[1]
 	wrong := map[string]taskInfo{label: {any: true}}
-	bu.env.tasks[label] = usedShape(nil)
+	bu.env.tasks[label] = runbookCallShape(nil)
 	switch {
 	case l.taskCount > maxExpandedTasks, l.stopped(), l.hasTooManyErrors():
 		return nil, wrong
@@ -168,7 +168,7 @@ func (bu *builder) expand(called *hcl.Block, b *hcl.Block, p position) ([]engine
 			"Apply the runbook separately, or call task(%[1]q) in a script.", b.Labels[0], place(called.DefRange))
 		l.report(diag.Error("Script runbook used as a task", detail, b.LabelRanges[0]))
 		return nil, wrong
-	case bu.passesOver(called, b):
+	case bu.skipCallOnCluster(called, b):
 		return nil, wrong
 	}
 	if refused := bu.checkBuiltInCall(called, b, p); refused != nil {
@@ -184,7 +184,7 @@ func (bu *builder) expand(called *hcl.Block, b *hcl.Block, p position) ([]engine
 		hooksOf: called.Labels[0], calls: append(slices.Clone(bu.calls), called.Labels[0]),
 		defined: map[string]hcl.Range{}, blocks: map[string]hcl.Range{}, blockNames: bu.blockNames, info: &RunbookInfo{},
 		own: bu.own, procedure: bu.procedure, namesakes: namesakes{}, noDefaults: bu.noDefaults,
-		many: lists.AppendNew(slices.Clone(bu.many), l.manyOf(called)...),
+		many: lists.AppendNew(slices.Clone(bu.many), l.clustersToBuildFor(called)...),
 	}
 	if bu.procedure == "" && l.isBuiltIn(called.DefRange.Filename) {
 		inner.procedure = inner.name
@@ -199,10 +199,10 @@ func (bu *builder) expand(called *hcl.Block, b *hcl.Block, p position) ([]engine
 	inner.chooseHosts(bu, content, p)
 	values, missing := bu.givenTo(b, declared, p)
 	call := callSite{values: values, at: b.DefRange}
-	defer l.relocate(len(l.diags), call)
+	defer l.relocateDiagnostics(len(l.diags), call)
 	inner.bind(declared, values, missing, called.Labels[0])
 	inner.declareLocals(content)
-	if refused := bu.allowCall(inner, called, b, p); refused != nil {
+	if refused := bu.checkCallCluster(inner, called, b, p); refused != nil {
 		l.report(refused)
 		return nil, wrong
 	}
@@ -220,13 +220,13 @@ func (bu *builder) expand(called *hcl.Block, b *hcl.Block, p position) ([]engine
 	start := p.insideCall(b)
 	start.inherited = inherits
 	steps, made := inner.steps(content.Blocks, start)
-	bu.env.tasks[label] = usedShape(inner.env.tasks)
+	bu.env.tasks[label] = runbookCallShape(inner.env.tasks)
 	bu.env.tasks[label].env = inner.env
 	bu.env.tasks[label].returns = inner.declareOutputs(content, start.with(made))
 	inner.hooksDone()
 	bu.warnOfPrefix(b, steps)
 	bu.checks = append(bu.checks, func() {
-		defer l.relocate(len(l.diags), call)
+		defer l.relocateDiagnostics(len(l.diags), call)
 		for _, check := range inner.checks {
 			check()
 		}
@@ -253,7 +253,7 @@ func (bu *builder) givenTo(b *hcl.Block, declared []*Variable, p position) (valu
 	}
 	values = map[string]given{}
 	for _, v := range declared {
-		if g, ok := bu.giveArgument(v, content, bu.scope(p, b.Labels[1])); ok {
+		if g, ok := bu.readCallArgument(v, content, bu.scope(p, b.Labels[1])); ok {
 			values[v.Name] = g
 		}
 	}
@@ -265,7 +265,7 @@ func (bu *builder) bind(declared []*Variable, values map[string]given, at hcl.Ra
 	var defaults map[string]given
 	if !bu.noDefaults {
 		defaults = bu.effectiveDefaults()[runbook]
-		values = bu.effectiveDefaults().under(values, runbook)
+		values = bu.effectiveDefaults().fillDefaults(values, runbook)
 		bu.inheritPolicies(values, declared, runbook)
 	}
 	bu.args = namesOf(declared)

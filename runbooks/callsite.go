@@ -15,9 +15,9 @@ type callSite struct {
 	at     hcl.Range
 }
 
-// relocate moves the problems from index first on out of built-in files, to the argument that caused them or else to the call.
+// relocateDiagnostics moves the problems from index first on out of built-in files, to the argument that caused them or else to the call.
 // In any file, it notes which --arg has caused them.
-func (l *loader) relocate(first int, call callSite) {
+func (l *loader) relocateDiagnostics(first int, call callSite) {
 	for _, d := range l.diags[first:] {
 		if d.Subject == nil || l.src.files[d.Subject.Filename] == nil {
 			continue
@@ -28,7 +28,7 @@ func (l *loader) relocate(first int, call callSite) {
 				if at = g.at; g.from == "--arg" {
 					d.Extra, name = aboutArgument(name), "--arg "+name
 				}
-				detail = renamed(detail, attr.Name, name)
+				detail = withArgumentName(detail, attr.Name, name)
 			}
 		}
 		if !l.isBuiltIn(d.Subject.Filename) {
@@ -57,8 +57,8 @@ func (c callSite) argumentIn(expr hcl.Expression) (string, given, bool) {
 	return "", given{}, false
 }
 
-// renamed makes a message start with the name that the user wrote, in place of the inner one.
-func renamed(detail, inner, outer string) string {
+// withArgumentName makes a message start with the name that the user wrote, in place of the inner one.
+func withArgumentName(detail, inner, outer string) string {
 	if rest, ok := strings.CutPrefix(detail, inner); ok && strings.IndexAny(rest, " :[.") == 0 {
 		return outer + rest
 	}

@@ -17,12 +17,12 @@ import (
 // Its tasks then keep going, as they do with on_failure.
 const applyRunbook = "apply_runbook"
 
-// applies reports whether a block is that task. A site's own module or runbook of the same name comes first in its files.
-func (bu *builder) applies(b *hcl.Block) bool {
-	return b.Type == "task" && b.Labels[0] == applyRunbook && (!bu.l.shadows(applyRunbook) || bu.l.isBuiltIn(b.DefRange.Filename) || bu.l.leavesLibrary(b))
+// isApplyRunbook reports whether a block is that task. A site's own module or runbook of the same name comes first in its files.
+func (bu *builder) isApplyRunbook(b *hcl.Block) bool {
+	return b.Type == "task" && b.Labels[0] == applyRunbook && (!bu.l.shadows(applyRunbook) || bu.l.isBuiltIn(b.DefRange.Filename) || bu.l.refersOutsideLibrary(b))
 }
 
-func (bu *builder) applied(b *hcl.Block, p position) ([]engine.Step, map[string]taskInfo) {
+func (bu *builder) buildApplyRunbook(b *hcl.Block, p position) ([]engine.Step, map[string]taskInfo) {
 	l := bu.l
 	content, diags := contentOf(b, &hcl.BodySchema{Attributes: []hcl.AttributeSchema{
 		{Name: "name", Required: true}, {Name: "part"}, {Name: "on_failure"},
@@ -69,7 +69,7 @@ func (bu *builder) applied(b *hcl.Block, p position) ([]engine.Step, map[string]
 	}
 	if part != "" {
 		delete(bu.env.tasks, b.Labels[1]) // its tasks run later
-		bu.parts = l.inParts(steps)
+		bu.parts = l.splitIntoRecoveryParts(steps)
 		return append(bu.parts[traits.BeforeRestore], &engine.Checkpoint{Name: "the recovery of the guests"}), made
 	}
 	return append([]engine.Step{&engine.Checkpoint{Name: fmt.Sprintf("the runbook %q", name)}}, steps...), made

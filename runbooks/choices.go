@@ -47,7 +47,7 @@ func (v *Variable) declareChoices(content *hcl.BodyContent) (diags diag.List) {
 		return wrong(fmt.Sprintf("Write a list of constants of the type %s, or cluster.nodes.", element.FriendlyName()))
 	}
 	v.choices = Words(list)
-	if why := v.notAChoice(v.Default); why != "" {
+	if why := v.choiceViolation(v.Default); why != "" {
 		v.choices = nil // said once
 		return wrong("The default " + why)
 	}
@@ -60,9 +60,9 @@ func isClusterNodes(expr hcl.Expression) bool {
 	return len(t) == 2 && t.RootName() == "cluster" && name == "nodes"
 }
 
-// notAChoice says why a value, or an item of it, is not allowed; "" if it is. Null always is, and so is the empty
+// choiceViolation says why a value, or an item of it, is not allowed; "" if it is. Null always is, and so is the empty
 // string if the default is null.
-func (v *Variable) notAChoice(val cty.Value) string {
+func (v *Variable) choiceViolation(val cty.Value) string {
 	if len(v.choices) == 0 {
 		return ""
 	}
@@ -109,7 +109,7 @@ func Words(val cty.Value) (words []string) {
 // aboutArgument is the Extra of a problem that a value from --arg has caused, or the lack of one.
 type aboutArgument string
 
-func blame(argument string, diags diag.List) diag.List {
+func tagWithArgument(argument string, diags diag.List) diag.List {
 	for _, d := range diags {
 		d.Extra = aboutArgument(argument)
 	}

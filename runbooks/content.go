@@ -55,7 +55,7 @@ func (p bodyPlace) meant(diags diag.List) []string {
 	var names []string
 	for _, d := range diags {
 		if name, isBlock, ok := p.nameAt(d); ok {
-			names = append(names, p.intended(name, isBlock)...)
+			names = append(names, p.suggestedNames(name, isBlock)...)
 		}
 	}
 	return names
@@ -101,14 +101,14 @@ func (p bodyPlace) unknown(d *hcl.Diagnostic) *hcl.Diagnostic {
 	}
 	switch {
 	case isBlock && slices.Contains(p.known(false), name):
-		return problem("%q is an argument, not a block: write %s = ….%s", name, name, p.contents(*d.Subject))
+		return problem("%q is an argument, not a block: write %s = ….%s", name, name, p.blockContentHint(*d.Subject))
 	case !isBlock && slices.Contains(p.known(true), name):
 		return problem("%q is a block, not an argument: write %s, without an equals sign.", name, p.header(name))
 	}
 	if home, exists := homes[name]; exists && isBlock {
 		return problem("A %s block is not allowed here: it belongs %s.", name, home)
 	}
-	hint := p.hint(name, isBlock) + p.contents(*d.Subject)
+	hint := p.hint(name, isBlock) + p.blockContentHint(*d.Subject)
 	if p.at == (hcl.Range{}) {
 		return problem("There is no %s %q at the top of a file.%s", kind, name, hint)
 	}
@@ -159,7 +159,7 @@ func (p bodyPlace) labels(d *hcl.Diagnostic) *hcl.Diagnostic {
 	if extra {
 		what = "There is an extra label."
 	}
-	what += p.contents(*d.Subject)
+	what += p.blockContentHint(*d.Subject)
 	return diag.Error("Wrong number of labels", fmt.Sprintf("A %s must have the form %s. %s", blockNoun(name), p.header(name), what), *d.Subject)[0]
 }
 

@@ -19,8 +19,8 @@ var (
 	beforeRelease = hookPlace{module.Before, "release"}
 	afterRelease  = hookPlace{module.After, "release"}
 
-	// mirrored are the counterparts of the places around a drain, the likelier first: a release ends a drain.
-	mirrored = map[hookPlace][]hookPlace{
+	// matchingPlaces are the counterparts of the places around a drain, the likelier first: a release ends a drain.
+	matchingPlaces = map[hookPlace][]hookPlace{
 		beforeDrain: {afterRelease, beforeRelease},
 		afterDrain:  {beforeRelease, afterRelease},
 	}
@@ -32,8 +32,8 @@ type placedHook struct {
 	point *engine.HookPoint
 }
 
-// notePoint tells the tasks of hooks where they stand. Hooks that only check are part of no pair.
-func (l *loader) notePoint(block *engine.Rolling, at hookPlace, name string, steps []engine.Step) {
+// registerHookPoint tells the tasks of hooks where they stand. Hooks that only check are part of no pair.
+func (l *loader) registerHookPoint(block *engine.Rolling, at hookPlace, name string, steps []engine.Step) {
 	point, acts := &engine.HookPoint{Name: name}, false
 	for _, t := range tasksIn(steps...) {
 		t.Point = point
@@ -51,12 +51,12 @@ func (l *loader) notePoint(block *engine.Rolling, at hookPlace, name string, ste
 // pairHooks gives each hook of a block its counterpart. They are in the order in which they run.
 func pairHooks(hooks []placedHook) {
 	for i, h := range hooks {
-		h.point.Counterpart = counterpartOf(h.hookPlace, hooks[i+1:])
+		h.point.Counterpart = matchingAfterHook(h.hookPlace, hooks[i+1:])
 	}
 }
 
-func counterpartOf(at hookPlace, later []placedHook) *engine.HookPoint {
-	for _, wanted := range mirrored[at] {
+func matchingAfterHook(at hookPlace, later []placedHook) *engine.HookPoint {
+	for _, wanted := range matchingPlaces[at] {
 		if i := slices.IndexFunc(later, func(h placedHook) bool { return h.hookPlace == wanted }); i >= 0 {
 			return later[i].point
 		}

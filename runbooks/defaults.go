@@ -60,8 +60,8 @@ func (l *loader) defaultsIn(b, runbook *hcl.Block) map[string]given {
 	return values
 }
 
-// under adds the defaults of a runbook to the arguments that are given.
-func (d siteDefaults) under(values map[string]given, runbook string) map[string]given {
+// fillDefaults adds the defaults of a runbook to the arguments that are given.
+func (d siteDefaults) fillDefaults(values map[string]given, runbook string) map[string]given {
 	all := map[string]given{}
 	maps.Copy(all, d[runbook])
 	maps.Copy(all, values)

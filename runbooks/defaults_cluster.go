@@ -49,7 +49,7 @@ func (d siteDefaults) overlaidWith(cluster siteDefaults) siteDefaults {
 	all := siteDefaults{}
 	maps.Copy(all, d)
 	for runbook, values := range cluster {
-		all[runbook] = d.under(values, runbook)
+		all[runbook] = d.fillDefaults(values, runbook)
 	}
 	return all
 }

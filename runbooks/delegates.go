@@ -57,7 +57,7 @@ func (bu *builder) setDelegates(t *engine.Task, content *hcl.BodyContent, p posi
 		default: // the site is loaded again with the missing argument or secret
 			diags = diag.List{new(*unknown[0])}
 		}
-		problems[host.Name] = appliesTo(diags, host.Name)
+		problems[host.Name] = annotateErrors(diags, host.Name)
 	}
 	return problems
 }

@@ -22,8 +22,8 @@ type dynamic struct {
 	content  *hclsyntax.Body
 }
 
-// generates is the type of the blocks that a dynamic block stands for; "" for any other block.
-func generates(b *hclsyntax.Block) string {
+// generatedBlockType is the type of the blocks that a dynamic block stands for; "" for any other block.
+func generatedBlockType(b *hclsyntax.Block) string {
 	if b.Type != "dynamic" || len(b.Labels) != 1 {
 		return ""
 	}
@@ -35,7 +35,7 @@ func iteratorOf(b *hclsyntax.Block) string {
 	if attr := b.Body.Attributes["iterator"]; attr != nil {
 		return hcl.ExprAsKeyword(attr.Expr)
 	}
-	return generates(b)
+	return generatedBlockType(b)
 }
 
 func dynamicSchema(labelled bool) *hcl.BodySchema {
@@ -74,8 +74,8 @@ func readDynamic(b *hclsyntax.Block, header hcl.BlockHeaderSchema) (*dynamic, di
 	return d, nil
 }
 
-// inside is the scope of the labels and the content.
-func (d *dynamic) inside(l *loader, sc scope) scope {
+// contentScope is the scope of the labels and the content.
+func (d *dynamic) contentScope(l *loader, sc scope) scope {
 	collection, _ := l.shapeIn(d.forEach, sc) // checked with for_each
 	iterators := map[string]*shape{}
 	maps.Copy(iterators, sc.iterators)
@@ -84,8 +84,8 @@ func (d *dynamic) inside(l *loader, sc scope) scope {
 	return sc
 }
 
-// survey checks what is wrong in a body whatever the host, and finds its dynamic blocks and its references.
-func (a *arguments) survey(l *loader, body *hclsyntax.Body, known *schema.Body, sc scope) (used []hcl.Traversal) {
+// checkBodyStatically checks what is wrong in a body whatever the host, and finds its dynamic blocks and its references.
+func (a *arguments) checkBodyStatically(l *loader, body *hclsyntax.Body, known *schema.Body, sc scope) (used []hcl.Traversal) {
 	refer := func(expr hcl.Expression, sc scope) {
 		a.wrong = append(a.wrong, l.check(expr, sc)...)
 		used = append(used, sc.outer(expr.Variables())...)
@@ -97,7 +97,7 @@ func (a *arguments) survey(l *loader, body *hclsyntax.Body, known *schema.Body, 
 	}
 	for _, b := range body.Blocks {
 		if f, own := known.Field(b.Type); own && f.Block {
-			used = append(used, a.survey(l, b.Body, f.Body, sc)...)
+			used = append(used, a.checkBodyStatically(l, b.Body, f.Body, sc)...)
 		}
 		if b.Type != "dynamic" {
 			continue
@@ -106,18 +106,18 @@ func (a *arguments) survey(l *loader, body *hclsyntax.Body, known *schema.Body, 
 		d, diags := a.dynamicIn(b, known)
 		a.wrong, a.dynamics[b] = append(a.wrong, diags...), nil
 		if d == nil {
-			if f, own := known.Field(generates(b)); own && f.Block && len(b.Body.Blocks) == 1 && b.Body.Blocks[0].Type == "content" {
+			if f, own := known.Field(generatedBlockType(b)); own && f.Block && len(b.Body.Blocks) == 1 && b.Body.Blocks[0].Type == "content" {
 				a.wrong = append(a.wrong, a.checkContent(b.Body.Blocks[0].Body, f.Body)...)
 			}
 			continue
 		}
 		refer(d.forEach, sc)
-		inside := d.inside(l, sc)
+		inside := d.contentScope(l, sc)
 		for _, label := range d.labels {
 			refer(label, inside)
 		}
 		f, _ := known.Field(d.header.Type)
-		used = append(used, a.survey(l, d.content, f.Body, inside)...)
+		used = append(used, a.checkBodyStatically(l, d.content, f.Body, inside)...)
 		if a.wrong = append(a.wrong, a.checkContent(d.content, f.Body)...); !a.wrong[before:].HasErrors() {
 			a.dynamics[b] = d
 		}
@@ -162,11 +162,11 @@ func (a *arguments) checkContent(content *hclsyntax.Body, known *schema.Body) di
 
 // literalsOf is a body without dynamic blocks, in which all that is not a literal is unknown.
 func literalsOf(body *hclsyntax.Body) *hclsyntax.Body {
-	plain := rewritten(body, func(attr *hclsyntax.Attribute) hclsyntax.Expression {
+	plain := rewriteAttributes(body, func(attr *hclsyntax.Attribute) hclsyntax.Expression {
 		if _, diags := attr.Expr.Value(nil); !diags.HasErrors() {
 			return attr.Expr
 		}
-		return fixed(attr.Expr, cty.DynamicVal)
+		return withFixedValue(attr.Expr, cty.DynamicVal)
 	})
 	plain.Blocks = nil
 	for _, b := range body.Blocks {

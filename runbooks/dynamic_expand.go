@@ -57,7 +57,7 @@ func (x *expansion) generate(d *dynamic, ctx *hcl.EvalContext) (all []generated,
 		if known {
 			iterator := ctx.Variables[d.iterator].WithMarks(marks) // the extension marks it only in the content
 			text, wrong := x.label(expr, withName(ctx, d.iterator, iterator))
-			diags = append(diags, appliesTo(wrong, d.element(iterator))...)
+			diags = append(diags, annotateErrors(wrong, d.element(iterator))...)
 			if known = text.IsKnown(); known {
 				return text, nil
 			}
@@ -82,10 +82,10 @@ func (x *expansion) generate(d *dynamic, ctx *hcl.EvalContext) (all []generated,
 
 // skeleton is the block as the extension gets it: with its collection evaluated, and the iterator as its only content.
 func (d *dynamic) skeleton(collection cty.Value, label evaluation) hcl.Body {
-	body := rewritten(d.block.Body, func(attr *hclsyntax.Attribute) hclsyntax.Expression {
+	body := rewriteAttributes(d.block.Body, func(attr *hclsyntax.Attribute) hclsyntax.Expression {
 		switch attr.Name {
 		case "for_each":
-			return fixed(attr.Expr, collection)
+			return withFixedValue(attr.Expr, collection)
 		case "labels":
 			return &hclsyntax.TupleConsExpr{Exprs: valuesOf(d.labels, func(expr hcl.Expression) hclsyntax.Expression {
 				return replace(expr.(hclsyntax.Expression), label)
@@ -133,13 +133,13 @@ func (d *dynamic) element(iterator cty.Value) string {
 func (x *expansion) expand(
 	body *hclsyntax.Body, known *schema.Body, ctx *hcl.EvalContext, path cty.Path, element string,
 ) (plain *hclsyntax.Body, diags diag.List) {
-	plain = rewritten(body, func(attr *hclsyntax.Attribute) hclsyntax.Expression {
+	plain = rewriteAttributes(body, func(attr *hclsyntax.Attribute) hclsyntax.Expression {
 		if element == "" {
 			return attr.Expr
 		}
 		v, wrong := x.evaluate(attr.Expr, ctx)
-		diags = append(diags, appliesTo(wrong, element)...)
-		return fixed(attr.Expr, v)
+		diags = append(diags, annotateErrors(wrong, element)...)
+		return withFixedValue(attr.Expr, v)
 	})
 	plain.Blocks = nil
 	count := map[string]int{}
@@ -166,7 +166,7 @@ func (x *expansion) expand(
 		if d != nil {
 			var wrong diag.List
 			all, complete, wrong = x.generate(d, ctx)
-			diags = append(diags, appliesTo(wrong, element)...)
+			diags = append(diags, annotateErrors(wrong, element)...)
 		}
 		for _, g := range all {
 			name := d.element(g.iterator)
@@ -179,7 +179,7 @@ func (x *expansion) expand(
 			}
 		}
 		if !complete {
-			x.unknown[schema.FormatPath(path.GetAttr(generates(b)))] = true
+			x.unknown[schema.FormatPath(path.GetAttr(generatedBlockType(b)))] = true
 		}
 	}
 	return plain, diags

@@ -152,7 +152,7 @@ func (w *sourceWalk) reach(name string) {
 		w.found[name] = nil // references may be circular
 		var content []byte
 		for _, node := range w.parts[name] {
-			content = w.read(content, node)
+			content = w.appendNode(content, node)
 		}
 		w.found[name] = content
 		if kind == "runbook" {
@@ -179,8 +179,8 @@ func (w *sourceWalk) reachScript(s *Script) {
 	}
 }
 
-// read appends what a block or an attribute says, and reaches what it refers to.
-func (w *sourceWalk) read(content []byte, node hclsyntax.Node) []byte {
+// appendNode appends what a block or an attribute says, and reaches what it refers to.
+func (w *sourceWalk) appendNode(content []byte, node hclsyntax.Node) []byte {
 	switch n := node.(type) {
 	case *hclsyntax.Block:
 		if n.Type == "ssh" {
@@ -196,17 +196,17 @@ func (w *sourceWalk) read(content []byte, node hclsyntax.Node) []byte {
 			if n.Type == "locals" {
 				attr.Name = "local." + name // it is not an SSH setting, whatever its name
 			}
-			content = w.read(content, &attr)
+			content = w.appendNode(content, &attr)
 		}
 		for _, inner := range n.Body.Blocks {
-			content = w.read(content, inner)
+			content = w.appendNode(content, inner)
 		}
 		return append(content, '}')
 	case *hclsyntax.Attribute:
 		if n.Name == "host_key" {
 			return content
 		}
-		w.follow(n.Expr)
+		w.reachReferences(n.Expr)
 		tokens, _ := hclsyntax.LexConfig(append(slices.Clone(w.d.text(n.Range())), '\n'), "", hcl.InitialPos)
 		for _, t := range tokens {
 			if t.Type != hclsyntax.TokenComment && t.Type != hclsyntax.TokenNewline {
@@ -217,7 +217,7 @@ func (w *sourceWalk) read(content []byte, node hclsyntax.Node) []byte {
 	return content
 }
 
-func (w *sourceWalk) follow(expr hclsyntax.Expression) {
+func (w *sourceWalk) reachReferences(expr hclsyntax.Expression) {
 	for _, t := range expr.Variables() {
 		if t.RootName() == "local" && w.d.libraryOf[t.SourceRange().Filename] != nil {
 			continue // reachLibrary takes in its locals
@@ -256,7 +256,7 @@ func (w *sourceWalk) reachFiles() {
 	for path, sum := range w.d.reads {
 		names := func(text []byte) bool { return bytes.Contains(text, []byte(filepath.Base(path))) }
 		named := slices.ContainsFunc(own, names)
-		if w.leavesToLibrary(path, named) {
+		if w.isCoveredByLibrary(path, named) {
 			continue
 		}
 		if named || !slices.ContainsFunc(others, names) {

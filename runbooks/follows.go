@@ -10,25 +10,25 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// question lists the attributes of a result that answer one question.
-type question []string
+// statusAttributes lists the attributes of a result that answer one question.
+type statusAttributes []string
 
 var (
-	aboutChange  = question{"changed", "any_changed", "status"}
-	aboutFailure = question{"failed", "any_failed", "status"}
+	changeAttributes  = statusAttributes{"changed", "any_changed", "status"}
+	failureAttributes = statusAttributes{"failed", "any_failed", "status"}
 )
 
-// askedOf are the paths of the earlier tasks of which an attribute in a task's body asks a question.
-func (bu *builder) askedOf(body hcl.Body, q question) (paths []string) {
+// tasksTestedByBody are the paths of the earlier tasks of which an attribute in a task's body asks a question.
+func (bu *builder) tasksTestedByBody(body hcl.Body, q statusAttributes) (paths []string) {
 	syntax, ok := body.(*hclsyntax.Body)
 	if !ok {
 		return nil
 	}
-	return slices.Compact(slices.Sorted(slices.Values(bu.askedIn(syntax, q, "each", map[string][]hcl.Traversal{}))))
+	return slices.Compact(slices.Sorted(slices.Values(bu.tasksTestedInBlocks(syntax, q, "each", map[string][]hcl.Traversal{}))))
 }
 
-// askedIn is askedBy for a body and its blocks. iterator is the name for the elements of the body's for_each.
-func (bu *builder) askedIn(body *hclsyntax.Body, q question, iterator string, sources map[string][]hcl.Traversal) (paths []string) {
+// tasksTestedInBlocks is askedBy for a body and its blocks. iterator is the name for the elements of the body's for_each.
+func (bu *builder) tasksTestedInBlocks(body *hclsyntax.Body, q statusAttributes, iterator string, sources map[string][]hcl.Traversal) (paths []string) {
 	inside := sources
 	if forEach := body.Attributes["for_each"]; forEach != nil {
 		inside = maps.Clone(sources)
@@ -36,13 +36,13 @@ func (bu *builder) askedIn(body *hclsyntax.Body, q question, iterator string, so
 	}
 	for name, attr := range body.Attributes {
 		if name == "for_each" {
-			paths = append(paths, bu.askedBy(attr.Expr, q, sources)...)
+			paths = append(paths, bu.tasksTestedByExpr(attr.Expr, q, sources)...)
 		} else {
-			paths = append(paths, bu.askedBy(attr.Expr, q, inside)...)
+			paths = append(paths, bu.tasksTestedByExpr(attr.Expr, q, inside)...)
 		}
 	}
 	for _, b := range body.Blocks {
-		paths = append(paths, bu.askedIn(b.Body, q, iteratorOf(b), inside)...)
+		paths = append(paths, bu.tasksTestedInBlocks(b.Body, q, iteratorOf(b), inside)...)
 	}
 	return paths
 }
@@ -60,22 +60,22 @@ func resultsIn(expr hcl.Expression, sources map[string][]hcl.Traversal) (used []
 	return used
 }
 
-// followOver makes the tasks of a block follow up those whose changes choose its hosts.
-func (bu *builder) followOver(r *engine.Rolling, over hcl.Expression, p position) {
+// linkRollingFollowUps makes the tasks of a block follow up those whose changes choose its hosts.
+func (bu *builder) linkRollingFollowUps(r *engine.Rolling, over hcl.Expression, p position) {
 	if syntax, ok := over.(hclsyntax.Expression); ok {
 		for _, t := range (&engine.Runbook{Steps: r.Steps}).Tasks() {
-			t.Follows = slices.Compact(slices.Sorted(slices.Values(append(bu.askedBy(syntax, aboutChange, nil), t.Follows...))))
-			bu.refer(t, syntax, p)
+			t.Follows = slices.Compact(slices.Sorted(slices.Values(append(bu.tasksTestedByExpr(syntax, changeAttributes, nil), t.Follows...))))
+			bu.addTaskReferences(t, syntax, p)
 		}
 	}
 }
 
-// askedBy are the paths of the tasks of which an expression asks a question, also through iterators.
-func (bu *builder) askedBy(expr hclsyntax.Expression, q question, sources map[string][]hcl.Traversal) (paths []string) {
-	asks := q.isAskedBy(expr)
+// tasksTestedByExpr are the paths of the tasks of which an expression asks a question, also through iterators.
+func (bu *builder) tasksTestedByExpr(expr hclsyntax.Expression, q statusAttributes, sources map[string][]hcl.Traversal) (paths []string) {
+	asks := q.areReadBy(expr)
 	for _, t := range bu.env.usesOf(resultsIn(expr, sources)).tasks {
 		answers := slices.Contains([]string{"", "results", "items"}, t.attr) || slices.Contains(q, t.attr)
-		if !answers || !(asks || q.isAskedInBinding(t)) {
+		if !answers || !(asks || q.areReadInBinding(t)) {
 			continue
 		}
 		for _, shape := range t.shapes() {
@@ -85,8 +85,8 @@ func (bu *builder) askedBy(expr hclsyntax.Expression, q question, sources map[st
 	return paths
 }
 
-func (q question) isAskedInBinding(t taskUse) bool {
-	return (t.asksChange && slices.Equal(q, aboutChange)) || (t.asksFailure && slices.Equal(q, aboutFailure))
+func (q statusAttributes) areReadInBinding(t taskUse) bool {
+	return (t.asksChange && slices.Equal(q, changeAttributes)) || (t.asksFailure && slices.Equal(q, failureAttributes))
 }
 
 // passesWholeResult recognises { conf = task.conf }, with which a template can read any attribute of the result.
@@ -95,13 +95,13 @@ func passesWholeResult(item hclsyntax.ObjectConsItem) bool {
 	return ok && reference.Traversal.RootName() == "task" && len(reference.Traversal) == 2
 }
 
-// isAskedBy reports whether an expression takes one of the attributes of any value, also of a loop's variable.
-func (q question) isAskedBy(expr hclsyntax.Expression) (asks bool) {
+// areReadBy reports whether an expression takes one of the attributes of any value, also of a loop's variable.
+func (q statusAttributes) areReadBy(expr hclsyntax.Expression) (asks bool) {
 	_ = hclsyntax.VisitAll(expr, func(n hclsyntax.Node) hcl.Diagnostics {
 		if literal, ok := n.(*hclsyntax.LiteralValueExpr); ok { // as in lookup(task.conf, "changed", false)
 			asks = asks || literal.Val.RawEquals(cty.StringVal(q[0]))
 		}
-		if object, ok := n.(*hclsyntax.ObjectConsExpr); ok && slices.Equal(q, aboutChange) {
+		if object, ok := n.(*hclsyntax.ObjectConsExpr); ok && slices.Equal(q, changeAttributes) {
 			asks = asks || slices.ContainsFunc(object.Items, passesWholeResult)
 		}
 		asks = asks || slices.ContainsFunc(stepsOf(n), func(name string) bool { return slices.Contains(q, name) })

@@ -16,9 +16,9 @@ type functionUser interface {
 	UseFunctions(map[string]function.Function)
 }
 
-// releasedInTemplates keeps the results of existing templates. In the module template, replace takes "/var/" literally,
+// legacyTemplateFunctions keeps the results of existing templates. In the module template, replace takes "/var/" literally,
 // coalesce accepts an empty string, and one secret element does not make the result of length or lookup secret.
-var releasedInTemplates = map[string]function.Function{
+var legacyTemplateFunctions = map[string]function.Function{
 	"replace":  stdlib.ReplaceFunc,
 	"coalesce": stdlib.CoalesceFunc,
 	"length":   withFallback(stdlib.LengthFunc, lengthFunc),
@@ -49,7 +49,7 @@ func withFallback(first, second function.Function) function.Function {
 // templateFunctions adapts the functions of a file to the module template.
 func templateFunctions(ofFile map[string]function.Function, secrets *secret.Redactor) map[string]function.Function {
 	all := maps.Clone(ofFile)
-	maps.Copy(all, secrets.Watch(releasedInTemplates))
+	maps.Copy(all, secrets.Watch(legacyTemplateFunctions))
 	return all
 }
 

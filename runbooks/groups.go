@@ -17,7 +17,7 @@ func (l *loader) evalGroup(g *groupDecl) cty.Value {
 	v, _, ok := a.value("hosts")
 	if pending := l.skeleton.pendingGroups(); len(pending) > 0 && g.content.Attributes["hosts"] != nil {
 		known := namesKnown(v) || v.IsWhollyKnown()
-		g.pending = g.pending || !known || pending.affect(v)
+		g.pending = g.pending || !known || pending.mayMatchValue(v)
 	}
 	if ok {
 		// Groups of groups are written with references, so that circles among them are found.

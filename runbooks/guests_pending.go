@@ -42,8 +42,8 @@ func (p pendingGroups) mayMatch(patterns []string) bool {
 	return startsFromAll
 }
 
-// affect is mayMatch for the value of a hosts attribute.
-func (p pendingGroups) affect(hosts cty.Value) bool {
+// mayMatchValue is mayMatch for the value of a hosts attribute.
+func (p pendingGroups) mayMatchValue(hosts cty.Value) bool {
 	return len(p) > 0 && p.mayMatch(patternsIn(hosts))
 }
 
@@ -82,7 +82,7 @@ func (d *Document) TagsToSelect(runbooks, patterns []string) map[string][]string
 		if slices.Contains(runbooks, rb.Name) {
 			w.reach("runbook." + rb.Name)
 			w.reach("gate")
-			all = all || awaitGuests(rb) || d.varsAwaitGuests(rb)
+			all = all || hostsAwaitGuests(rb) || d.varsAwaitGuests(rb)
 		}
 	}
 	used := map[string]bool{}
@@ -105,8 +105,8 @@ func (p pendingGroups) hasTagGroup(name string) bool {
 	return slices.ContainsFunc(p, func(g *groupDecl) bool { return g.name == name && g.tag != "" })
 }
 
-// awaitGuests reports whether a host pattern of a runbook may match guests that have not been selected.
-func awaitGuests(rb *engine.Runbook) bool {
+// hostsAwaitGuests reports whether a host pattern of a runbook may match guests that have not been selected.
+func hostsAwaitGuests(rb *engine.Runbook) bool {
 	for _, block := range engine.RollingBlocks(rb.Steps) {
 		if _, why, _ := block.Over(engine.Scope{}); why == awaitsGuests {
 			return true

@@ -57,14 +57,14 @@ func (p bodyPlace) meaning(name string) words.Meaning {
 	return m
 }
 
-// intended are the known names that the hint offers.
-func (p bodyPlace) intended(name string, isBlock bool) []string {
+// suggestedNames are the known names that the hint offers.
+func (p bodyPlace) suggestedNames(name string, isBlock bool) []string {
 	known := p.known(isBlock)
 	return []string{diag.Slip(name, known), cmp.Or(p.meaning(name).Name, diag.Suggest(name, known))}
 }
 
-// contents translates the arguments of a block that cannot be read, so that they do not take another attempt.
-func (p bodyPlace) contents(at hcl.Range) string {
+// blockContentHint translates the arguments of a block that cannot be read, so that they do not take another attempt.
+func (p bodyPlace) blockContentHint(at hcl.Range) string {
 	body, _ := p.body.(*hclsyntax.Body)
 	if body == nil {
 		return ""

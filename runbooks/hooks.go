@@ -66,7 +66,7 @@ func (bu *builder) hookedAt(p position, side module.Hook, task *hcl.Block) ([]en
 	steps, made := bu.hooked(p, points...)
 	written := slices.IndexFunc(points, func(point string) bool { return len(bu.l.hooksAt(bu.hooksOf, point)) > 0 })
 	if written >= 0 {
-		bu.l.notePoint(p.rolling, hookPlace{side, task.Labels[0]}, points[written], steps)
+		bu.l.registerHookPoint(p.rolling, hookPlace{side, task.Labels[0]}, points[written], steps)
 	}
 	return steps, made
 }

@@ -49,10 +49,10 @@ func (bu *builder) inherit(attrs hcl.Attributes, p position, name string) inheri
 	sc := bu.scope(p, "")
 	sc.self = true
 	own := bu.when(t, content, sc, p)
-	t.Follows = bu.askedOf(body, aboutChange)
-	t.Handles = bu.askedOf(body, aboutFailure)
-	bu.refer(t, body, p)
-	in.when = in.passTo(t, own)
+	t.Follows = bu.tasksTestedByBody(body, changeAttributes)
+	t.Handles = bu.tasksTestedByBody(body, failureAttributes)
+	bu.addTaskReferences(t, body, p)
+	in.when = in.applyToTask(t, own)
 	in.settings = t
 	in.off = in.isFalse(engine.Scope{})
 	if attr := attrs["hosts"]; attr != nil {
@@ -69,8 +69,8 @@ func (bu *builder) inherit(attrs hcl.Attributes, p position, name string) inheri
 	return in
 }
 
-// passTo adds everything but the hosts to a task whose own condition is given, and returns its whole condition.
-func (in inherited) passTo(t *engine.Task, own condition) condition {
+// applyToTask adds everything but the hosts to a task whose own condition is given, and returns its whole condition.
+func (in inherited) applyToTask(t *engine.Task, own condition) condition {
 	t.Blocks = in.blocks
 	outer := in.settings
 	if outer == nil {
@@ -98,7 +98,7 @@ func (in inherited) passTo(t *engine.Task, own condition) condition {
 	both := in.when.and(own)
 	t.When = both.evaluate
 	t.NeedsFacts = t.NeedsFacts || both.facts
-	t.Items = emptyWhereOff(in, t.Items)
+	t.Items = emptyWhereSkipped(in, t.Items)
 	return both
 }
 
@@ -134,8 +134,8 @@ func (c condition) isFalse(s engine.Scope) bool {
 
 func (in inherited) isFalse(s engine.Scope) bool { return in.when.isFalse(s) }
 
-// emptyWhereOff lets a list be invalid or unknown where the inherited condition is false.
-func emptyWhereOff[T any](
+// emptyWhereSkipped lets a list be invalid or unknown where the inherited condition is false.
+func emptyWhereSkipped[T any](
 	in inherited, list func(engine.Scope) ([]T, *engine.Unknown, diag.List),
 ) func(engine.Scope) ([]T, *engine.Unknown, diag.List) {
 	if list == nil || in.when.evaluate == nil {
@@ -152,7 +152,7 @@ func emptyWhereOff[T any](
 
 // limitHosts keeps those of some hosts that are inherited too, and warns if none remains.
 func (bu *builder) limitHosts(in inherited, own hostSelector, at hcl.Range) hostSelector {
-	own = emptyWhereOff(in, own)
+	own = emptyWhereSkipped(in, own)
 	if in.hosts == nil {
 		return own
 	}
@@ -206,9 +206,9 @@ func (bu *builder) switchOff(b *hcl.Block) *hcl.Block {
 		return b
 	}
 	off := *b
-	off.Body = rewritten(body, func(attr *hclsyntax.Attribute) hclsyntax.Expression {
+	off.Body = rewriteAttributes(body, func(attr *hclsyntax.Attribute) hclsyntax.Expression {
 		if attr.Name == "when" {
-			return fixed(attr.Expr, cty.False)
+			return withFixedValue(attr.Expr, cty.False)
 		}
 		return attr.Expr
 	})
@@ -221,7 +221,7 @@ func (bu *builder) inheritFromCall(b *hcl.Block, declared []*Variable, p positio
 	if !isSyntax {
 		return b, p.inherited
 	}
-	rest := rewritten(body, func(attr *hclsyntax.Attribute) hclsyntax.Expression { return attr.Expr })
+	rest := rewriteAttributes(body, func(attr *hclsyntax.Attribute) hclsyntax.Expression { return attr.Expr })
 	attrs := hcl.Attributes{}
 	for _, common := range blockSchema.Attributes {
 		if attr := body.Attributes[common.Name]; attr != nil && !slices.Contains(namesOf(declared), attr.Name) {

@@ -15,12 +15,12 @@ import (
 // The engine has one set of hosts, one timeout and so on for a task. So a task whose settings use each becomes one
 // task for each item, and so does the use of a runbook.
 
-// withSettings is a task's body with other expressions for what is fixed before the run.
-func withSettings(
+// rewriteSettings is a task's body with other expressions for what is fixed before the run.
+func rewriteSettings(
 	body *hclsyntax.Body, common *hcl.BodySchema, expr func(*hclsyntax.Attribute) hclsyntax.Expression,
 ) *hclsyntax.Body {
 	only := func(body *hclsyntax.Body, names []string) *hclsyntax.Body {
-		return rewritten(body, func(attr *hclsyntax.Attribute) hclsyntax.Expression {
+		return rewriteAttributes(body, func(attr *hclsyntax.Attribute) hclsyntax.Expression {
 			if attr.Name != "when" && attr.Name != "for_each" && slices.Contains(names, attr.Name) {
 				return expr(attr)
 			}
@@ -34,8 +34,8 @@ func withSettings(
 		switch {
 		case slices.Contains(task.known(true), b.Type):
 			return withBody(b, only(b.Body, settings))
-		case slices.Contains(task.known(true), generates(b)):
-			inner := rewritten(b.Body, expr)
+		case slices.Contains(task.known(true), generatedBlockType(b)):
+			inner := rewriteAttributes(b.Body, expr)
 			if iteratorOf(b) != "each" { // which hides the task's
 				inner.Blocks = valuesOf(inner.Blocks, func(c *hclsyntax.Block) *hclsyntax.Block {
 					return withBody(c, only(c.Body, settings))
@@ -57,7 +57,7 @@ func (bu *builder) tasks(b *hcl.Block, p position) (all []*engine.Task) {
 	m, _ := bu.resolve(b)
 	perItem := false
 	if isSyntax && m != nil && body.Attributes["for_each"] != nil {
-		withSettings(body, commonSchema(m), func(attr *hclsyntax.Attribute) hclsyntax.Expression {
+		rewriteSettings(body, commonSchema(m), func(attr *hclsyntax.Attribute) hclsyntax.Expression {
 			perItem = perItem || slices.ContainsFunc(attr.Expr.Variables(), isEach)
 			return attr.Expr
 		})
@@ -72,7 +72,7 @@ func (bu *builder) tasks(b *hcl.Block, p position) (all []*engine.Task) {
 	valid, _ := bu.withoutInvalidSettings(b, cty.NilVal)
 	bu.forEach(valid.Body.(*hclsyntax.Body).Attributes["for_each"], p, func(item *engine.Item, each cty.Value) {
 		one := *b
-		one.Body = withSettings(body, commonSchema(m), bindEach(each))
+		one.Body = rewriteSettings(body, commonSchema(m), bindEach(each))
 		t := bu.conditionalTask(&one, p, each)
 		shape := bu.env.tasks[b.Labels[1]]
 		whole.path = t.Path
@@ -95,7 +95,7 @@ func (bu *builder) tasks(b *hcl.Block, p position) (all []*engine.Task) {
 func isEach(t hcl.Traversal) bool { return t.RootName() == "each" }
 
 func bindEach(each cty.Value) func(*hclsyntax.Attribute) hclsyntax.Expression {
-	return func(attr *hclsyntax.Attribute) hclsyntax.Expression { return bound(attr.Expr, "each", each) }
+	return func(attr *hclsyntax.Attribute) hclsyntax.Expression { return withBoundName(attr.Expr, "each", each) }
 }
 
 func eachOf(item *engine.Item) cty.Value {
@@ -115,11 +115,11 @@ func (bu *builder) expandEach(called, b *hcl.Block, p position) (steps []engine.
 	if !isSyntax || declares("for_each") || body.Attributes["for_each"] == nil {
 		return bu.expand(called, b, p)
 	}
-	body = rewritten(body, func(attr *hclsyntax.Attribute) hclsyntax.Expression { return attr.Expr })
+	body = rewriteAttributes(body, func(attr *hclsyntax.Attribute) hclsyntax.Expression { return attr.Expr })
 	var loop *resultLoop
 	if u := bu.env.usesOf(body.Attributes["for_each"].Expr.Variables()); len(u.tasks) > 0 && !u.facts { // an item could change facts
 		if !declares("when") {
-			p = bu.inheritGuard(body, p)
+			p = bu.hoistCondition(body, p)
 		}
 		loop = bu.loopOverResults(body, p)
 	}
@@ -140,7 +140,7 @@ func (bu *builder) expandEach(called, b *hcl.Block, p position) (steps []engine.
 			bind = bindEachToSlot(slot)
 			at = bu.onlyIfFilled(loop, slot, b, p)
 		}
-		one := callForItem(b, rewritten(body, bind), key)
+		one := callForItem(b, rewriteAttributes(body, bind), key)
 		more, _ := bu.expand(called, one, at)
 		if item != nil {
 			steps = append(steps, more...)
@@ -156,7 +156,7 @@ func (bu *builder) expandEach(called, b *hcl.Block, p position) (steps []engine.
 	default:
 		bu.forEach(body.Attributes["for_each"], p, build)
 	}
-	bu.env.tasks[b.Labels[1]] = usedShape(byItem)
+	bu.env.tasks[b.Labels[1]] = runbookCallShape(byItem)
 	bu.env.tasks[b.Labels[1]].byItem = byItem
 	bu.env.tasks[b.Labels[1]].loop = loop
 	bu.env.tasks[b.Labels[1]].env = bu.env
@@ -201,7 +201,7 @@ func (bu *builder) buildEach(items []engine.Item, attr *hclsyntax.Attribute, bui
 	about := func(item engine.Item, do func()) {
 		if first := len(l.diags); !wrong {
 			do()
-			wrong = appliesTo(l.diags[first:], fmt.Sprintf("the item %q", item.Key)).HasErrors()
+			wrong = annotateErrors(l.diags[first:], fmt.Sprintf("the item %q", item.Key)).HasErrors()
 		}
 	}
 	for _, item := range items {
@@ -219,7 +219,7 @@ func (bu *builder) withCommonBlocks(body *hclsyntax.Body, common *hcl.BodySchema
 	plain := *body
 	plain.Blocks = nil
 	for _, b := range body.Blocks {
-		i := slices.IndexFunc(common.Blocks, func(h hcl.BlockHeaderSchema) bool { return h.Type == generates(b) })
+		i := slices.IndexFunc(common.Blocks, func(h hcl.BlockHeaderSchema) bool { return h.Type == generatedBlockType(b) })
 		if i < 0 {
 			plain.Blocks = append(plain.Blocks, b)
 			continue
@@ -230,7 +230,7 @@ func (bu *builder) withCommonBlocks(body *hclsyntax.Body, common *hcl.BodySchema
 			sc.each = each != cty.NilVal
 			diags = bu.l.check(d.forEach, sc)
 			for _, label := range d.labels {
-				diags = append(diags, bu.l.check(label, d.inside(bu.l, sc))...)
+				diags = append(diags, bu.l.check(label, d.contentScope(bu.l, sc))...)
 			}
 		}
 		if bu.l.report(diags); diags.HasErrors() {
@@ -241,8 +241,8 @@ func (bu *builder) withCommonBlocks(body *hclsyntax.Body, common *hcl.BodySchema
 		all, _, diags := x.generate(d, withName(ctx, "each", each)) // only a secret that was not read is unknown
 		bu.l.report(diags)
 		for _, g := range all {
-			g.block.Body = rewritten(d.content, func(attr *hclsyntax.Attribute) hclsyntax.Expression {
-				return bound(attr.Expr, d.iterator, g.iterator)
+			g.block.Body = rewriteAttributes(d.content, func(attr *hclsyntax.Attribute) hclsyntax.Expression {
+				return withBoundName(attr.Expr, d.iterator, g.iterator)
 			})
 			plain.Blocks = append(plain.Blocks, g.block)
 		}

@@ -49,7 +49,7 @@ func (bu *builder) dryRunEachHost(t *engine.Task, a *arguments, when condition, 
 			checked = true
 			bu.dryRunItems(a, when, []string{name}, items)
 		}
-		if appliesTo(bu.l.diags[first:], name).HasErrors() {
+		if annotateErrors(bu.l.diags[first:], name).HasErrors() {
 			return
 		}
 	}

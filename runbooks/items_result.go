@@ -21,9 +21,9 @@ func (s *taskShape) all() []*taskShape {
 	return []*taskShape{s}
 }
 
-// joined is task.NAME of a task that was built for each item. If an item runs on the current host, those for other hosts
+// joinedValue is task.NAME of a task that was built for each item. If an item runs on the current host, those for other hosts
 // count as skipped there.
-func (s *taskShape) joined(m moment, how reading, byHost bool) cty.Value {
+func (s *taskShape) joinedValue(m moment, how reading, byHost bool) cty.Value {
 	unordered := how
 	unordered.onlyLoopsOverItems = false
 	runsHere := slices.ContainsFunc(s.parts, func(part *taskShape) bool { return part.hasOwnResult(m) })
@@ -61,7 +61,7 @@ func joinAttribute(name string, values []cty.Value) cty.Value {
 	case slices.Contains([]string{"changed", "failed", "any_changed", "any_failed"}, name):
 		return cty.BoolVal(slices.ContainsFunc(values, cty.True.RawEquals))
 	case name == "status":
-		return slices.MinFunc(values, func(a, b cty.Value) int { return harmless(a) - harmless(b) })
+		return slices.MinFunc(values, func(a, b cty.Value) int { return statusRank(a) - statusRank(b) })
 	case name == "results":
 		return mergeObjects(values, func(_ string, ofHost []cty.Value) cty.Value { return joinResults(ofHost) })
 	case name == "items" && last.Type().IsObjectType() && !last.IsMarked():
@@ -75,8 +75,8 @@ func joinAttribute(name string, values []cty.Value) cty.Value {
 	return last
 }
 
-// harmless is lowest for a failure.
-func harmless(status cty.Value) int {
+// statusRank is lowest for a failure.
+func statusRank(status cty.Value) int {
 	return slices.Index([]event.Status{event.Changed, event.OK, event.Skipped}, event.Status(status.AsString()))
 }
 

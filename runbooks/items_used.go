@@ -45,7 +45,7 @@ func (bu *builder) itemsByHost(called, b *hcl.Block, body *hclsyntax.Body, p pos
 			continue
 		}
 		items, _, diags := evaluate(on)
-		diags = appliesTo(diags, name)
+		diags = annotateErrors(diags, name)
 		if certain {
 			bu.l.report(diags)
 		} else {
@@ -72,7 +72,7 @@ func (bu *builder) stepsOfAnyItem(called, b *hcl.Block, body *hclsyntax.Body, p 
 	caller.info = &RunbookInfo{}
 	caller.blockNames = map[string]bool{}
 	caller.checks = nil
-	steps, _ := caller.expand(called, callForItem(b, rewritten(body, bindEach(cty.DynamicVal)), "0"), p)
+	steps, _ := caller.expand(called, callForItem(b, rewriteAttributes(body, bindEach(cty.DynamicVal)), "0"), p)
 	delete(bu.env.tasks, b.Labels[1]+"[0]")
 	return steps
 }

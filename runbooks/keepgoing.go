@@ -48,15 +48,15 @@ func (l *loader) failWithoutSecret(t *engine.Task) {
 	}
 }
 
-// recovers reports whether the files are loaded for the built-in runbook of a recovery, or of its end.
-func (l *loader) recovers() bool {
+// isRecovery reports whether the files are loaded for the built-in runbook of a recovery, or of its end.
+func (l *loader) isRecovery() bool {
 	_, own := l.decls.runbooks.get(l.opts.Runbook)
 	return !own && (l.opts.Runbook == "recover" || l.opts.Runbook == "recover_complete")
 }
 
-// notRead notes why a secret has no value. That is an error of the files, unless it is excused or this is a recovery.
-func (l *loader) notRead(name string, why diag.List, excused bool) {
-	if !excused && !l.recovers() {
+// recordUnreadSecret notes why a secret has no value. That is an error of the files, unless it is excused or this is a recovery.
+func (l *loader) recordUnreadSecret(name string, why diag.List, excused bool) {
+	if !excused && !l.isRecovery() {
 		l.report(why)
 		return
 	}

@@ -10,9 +10,9 @@ import (
 	"github.com/zclconf/go-cty/cty/function"
 )
 
-// giveArgument reads one attribute of a task that uses a runbook. ok is false if the argument keeps its default.
+// readCallArgument reads one attribute of a task that uses a runbook. ok is false if the argument keeps its default.
 // sc is the scope of that task.
-func (bu *builder) giveArgument(declared *Variable, content *hcl.BodyContent, sc scope) (g given, ok bool) {
+func (bu *builder) readCallArgument(declared *Variable, content *hcl.BodyContent, sc scope) (g given, ok bool) {
 	attr := content.Attributes[declared.Name]
 	if attr == nil {
 		return g, false
@@ -91,7 +91,7 @@ func (a lateArgument) accept(value cty.Value) (cty.Value, diag.List) {
 func (bu *builder) checkHostsAreFixed() {
 	for _, t := range bu.env.usesOf(bu.hosts.Expr.Variables()).tasks {
 		if t.env != bu.env {
-			diags := t.neededEarly("The hosts attribute of the runbook", bu.hosts.Expr.Range())
+			diags := t.unavailableResultError("The hosts attribute of the runbook", bu.hosts.Expr.Range())
 			diags[0].Detail += " Set \"hosts\" in each task of that runbook instead."
 			bu.l.report(diags)
 			return

@@ -111,7 +111,7 @@ func (l *loader) readLibrary(source library.Source) error {
 	if err != nil {
 		return err
 	}
-	if lib.Files, err = l.src.readApart(dir); err != nil {
+	if lib.Files, err = l.src.readLibraryFiles(dir); err != nil {
 		return err
 	}
 	l.around.seen.add(lib.Root, lib.Digest)
@@ -132,8 +132,8 @@ func (l *loader) readLibrary(source library.Source) error {
 	return nil
 }
 
-// readApart parses the files of a folder without making them files of the site. A folder may have none.
-func (s *sources) readApart(dir string) ([]string, error) {
+// readLibraryFiles parses the files of a folder without making them files of the site. A folder may have none.
+func (s *sources) readLibraryFiles(dir string) ([]string, error) {
 	entries, err := os.ReadDir(s.open(dir))
 	if err != nil || !slices.ContainsFunc(entries, IsSource) {
 		return nil, err

@@ -68,8 +68,8 @@ func (l *loader) qualifyTasks(lib *library.Library, runbook string, body hcl.Bod
 // withoutLibrary is a name as its own library writes it.
 func withoutLibrary(name string) string { return name[strings.LastIndexByte(name, '.')+1:] }
 
-// leavesLibrary reports whether a task of a library names something else than the library's own runbooks and modules.
-func (l *loader) leavesLibrary(task *hcl.Block) bool {
+// refersOutsideLibrary reports whether a task of a library names something else than the library's own runbooks and modules.
+func (l *loader) refersOutsideLibrary(task *hcl.Block) bool {
 	lib := l.libraries.byFile[task.DefRange.Filename]
 	return lib != nil && !strings.HasPrefix(task.Labels[0], lib.Name+".")
 }
@@ -99,13 +99,13 @@ func (l *loader) explainLibraryTask(task *hcl.Block) bool {
 	switch lib := l.libraries.byName[prefix]; {
 	case l.inUnusableLibrary(name):
 		return true
-	case declared && l.leavesLibrary(task):
+	case declared && l.refersOutsideLibrary(task):
 		detail = fmt.Sprintf("%q is not part of this library. A library can use only built-in runbooks and modules, and the ones that it defines.", name)
 	case !declared && lib != nil && short != "":
 		detail = fmt.Sprintf("The library %q has no runbook or module %q.%s", prefix, short, suggestion(short, slices.Sorted(maps.Keys(lib.Tasks))))
 	case !declared && short != "" && !strings.Contains(short, "."):
 		detail = fmt.Sprintf("%q is not a module, and there is no library %q.%s", name, prefix, diag.DidYouMean(prefix, l.decls.libraries.order))
-	case !declared && qualified != "" && !l.leavesLibrary(task):
+	case !declared && qualified != "" && !l.refersOutsideLibrary(task):
 		detail = fmt.Sprintf("%q is not a module. Did you mean %q?", name, qualified)
 	default:
 		return false

@@ -16,7 +16,7 @@ func (w *sourceWalk) reachLibrary(name string) {
 		}
 		w.found[part] = lib.Digest
 		for _, locals := range w.parts[part] {
-			w.read(nil, locals) // they may refer to the inventory
+			w.appendNode(nil, locals) // they may refer to the inventory
 		}
 	}
 }
@@ -41,9 +41,9 @@ func (w *sourceWalk) reachLibraryOf(kind, label string) {
 	}
 }
 
-// leavesToLibrary reports whether a file that was read needs no fingerprint of its own, because it belongs to a library
+// isCoveredByLibrary reports whether a file that was read needs no fingerprint of its own, because it belongs to a library
 // that has one, or that the runbook does not use. named says that the runbook has the file's name in its text.
-func (w *sourceWalk) leavesToLibrary(path string, named bool) bool {
+func (w *sourceWalk) isCoveredByLibrary(path string, named bool) bool {
 	lib := w.d.Libraries.Holding(path)
 	return lib != nil && (w.found["library."+lib.Name] != nil || path == lib.Root || !named)
 }

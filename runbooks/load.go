@@ -247,7 +247,7 @@ func (l *loader) load(buildRunbooks func()) {
 	l.loadWaves()
 	l.describeLibraryRunbooks()
 	l.prepareRunbooks()
-	l.findUsedRunbooks()
+	l.findCalledRunbooks()
 	buildRunbooks()
 	l.loadNotifies()
 	l.loadSchedules()

@@ -26,8 +26,8 @@ func (s *skeleton) hasVars(c *clusterDecl) bool {
 	return !taken && slices.ContainsFunc(s.clusters, func(o *clusterDecl) bool { return o.content.Attributes["vars"] != nil })
 }
 
-// isOwn reports whether cluster.NAME is a part of the cluster at hand, and no cluster.
-func (s *skeleton) isOwn(name string) bool {
+// isCurrentClusterAttribute reports whether cluster.NAME is a part of the cluster at hand, and no cluster.
+func (s *skeleton) isCurrentClusterAttribute(name string) bool {
 	return name == "nodes" || name == "name" || name == "vars" && s.clusterBy[name] == nil
 }
 
@@ -39,7 +39,7 @@ func (l *loader) clustersSeenFrom(c *clusterDecl) cty.Value {
 	clusters := l.values["cluster"].AsValueMap()
 	own := clusters[c.name]
 	clusters["nodes"], clusters["name"] = own.GetAttr("nodes"), own.GetAttr("name")
-	if l.skeleton.hasVars(c) && l.skeleton.isOwn("vars") {
+	if l.skeleton.hasVars(c) && l.skeleton.isCurrentClusterAttribute("vars") {
 		clusters["vars"] = own.GetAttr("vars")
 	}
 	l.seenFrom[c] = cty.ObjectVal(clusters)
@@ -81,16 +81,16 @@ func (l *loader) selectClusters(attr *hcl.Attribute) (chosen []string) {
 	return chosen
 }
 
-// manyOf lists the clusters that a runbook is built for, one at a time: those of its attribute clusters, or else
+// clustersToBuildFor lists the clusters that a runbook is built for, one at a time: those of its attribute clusters, or else
 // those of the runbooks that it uses. It is nil for a runbook that is built once.
-func (l *loader) manyOf(b *hcl.Block) []string {
+func (l *loader) clustersToBuildFor(b *hcl.Block) []string {
 	if clusters, known := l.many[b]; known {
 		return clusters
 	}
 	l.many[b] = nil // a runbook may use itself, which is reported later
 	content, _, _ := b.Body.PartialContent(runbookSchema)
 	if attr := content.Attributes["clusters"]; attr != nil {
-		l.report(alone(attr, content, "cluster", "hosts"))
+		l.report(rejectConflictingAttributes(attr, content, "cluster", "hosts"))
 		l.many[b] = l.selectClusters(attr)
 		return l.many[b]
 	}
@@ -102,9 +102,9 @@ func (l *loader) manyOf(b *hcl.Block) []string {
 	for _, task := range taskBlocksIn(b) {
 		if called, ok := l.decls.runbooks.get(task.Labels[0]); ok {
 			inner, _, _ := called.Body.PartialContent(runbookSchema)
-			bound := l.boundTo(called)
+			bound := l.allowedClusters(called)
 			clusters = lists.AppendNew(clusters, bound...)
-			needed = needed || bound != nil && leavesToCaller(called, inner)
+			needed = needed || bound != nil && usesCallersTargets(called, inner)
 		}
 	}
 	if needed {
@@ -113,8 +113,8 @@ func (l *loader) manyOf(b *hcl.Block) []string {
 	return l.many[b]
 }
 
-// alone refuses other attributes beside one.
-func alone(attr *hcl.Attribute, content *hcl.BodyContent, others ...string) (diags diag.List) {
+// rejectConflictingAttributes refuses other attributes beside one.
+func rejectConflictingAttributes(attr *hcl.Attribute, content *hcl.BodyContent, others ...string) (diags diag.List) {
 	for _, name := range others {
 		if other := content.Attributes[name]; other != nil {
 			diags = append(diags, diag.Error("Conflicting attributes",
@@ -124,16 +124,16 @@ func alone(attr *hcl.Attribute, content *hcl.BodyContent, others ...string) (dia
 	return diags
 }
 
-// boundTo lists the clusters that a runbook may work on; nil for any.
-func (l *loader) boundTo(b *hcl.Block) []string {
+// allowedClusters lists the clusters that a runbook may work on; nil for any.
+func (l *loader) allowedClusters(b *hcl.Block) []string {
 	if own := l.ownClusterOf(b); own.name != "" {
 		return []string{own.name}
 	}
-	return l.manyOf(b)
+	return l.clustersToBuildFor(b)
 }
 
-// notAmong refuses a cluster that a runbook of several is not for. who would lead it there.
-func notAmong(runbook string, clusters []string, cluster, who string, at hcl.Range) diag.List {
+// rejectOtherCluster refuses a cluster that a runbook of several is not for. who would lead it there.
+func rejectOtherCluster(runbook string, clusters []string, cluster, who string, at hcl.Range) diag.List {
 	if clusters == nil || slices.Contains(clusters, cluster) {
 		return nil
 	}
@@ -145,32 +145,32 @@ func notAmong(runbook string, clusters []string, cluster, who string, at hcl.Ran
 		runbook, enumerate(clusters), who, where), at)
 }
 
-// passesOver reports whether a used runbook has no part on the cluster that is built. It has one on another cluster
+// skipCallOnCluster reports whether a used runbook has no part on the cluster that is built. It has one on another cluster
 // of its caller, or that is reported.
-func (bu *builder) passesOver(called, task *hcl.Block) bool {
+func (bu *builder) skipCallOnCluster(called, task *hcl.Block) bool {
 	l, cluster := bu.l, ""
 	if bu.cluster != nil {
 		cluster = bu.cluster.name
 	}
-	bound := l.boundTo(called)
+	bound := l.allowedClusters(called)
 	if !slices.Contains(bound, cluster) && slices.ContainsFunc(bound, func(c string) bool { return slices.Contains(bu.many, c) }) {
 		bu.info.Uses = append(bu.info.Uses, called.Labels[0])
 		return true
 	}
-	refused := notAmong(called.Labels[0], l.manyOf(called), cluster, "this task", task.DefRange)
+	refused := rejectOtherCluster(called.Labels[0], l.clustersToBuildFor(called), cluster, "this task", task.DefRange)
 	l.report(refused)
 	return refused != nil
 }
 
-// loadForEach builds a runbook of several clusters for the chosen one. Without a choice it checks it for each, and
+// loadForClusters builds a runbook of several clusters for the chosen one. Without a choice it checks it for each, and
 // keeps it for the first.
-func (l *loader) loadForEach(b *hcl.Block, clusters []string) {
+func (l *loader) loadForClusters(b *hcl.Block, clusters []string) {
 	name, chosen := b.Labels[0], l.opts.Cluster
 	if slices.Contains(clusters, chosen) {
 		clusters = []string{chosen}
 	} else if l.skeleton.clusterBy[chosen] != nil {
 		if clusters = clusters[:1]; l.opts.Runbook == name {
-			l.report(notAmong(name, l.manyOf(b), chosen, "this run", b.DefRange))
+			l.report(rejectOtherCluster(name, l.clustersToBuildFor(b), chosen, "this run", b.DefRange))
 		}
 	}
 	kept, tasks, used := len(l.runbooks), l.taskCount, l.usedOnce

@@ -57,7 +57,7 @@ func (l *loader) shadows(name string) bool {
 // resolve finds the module, or else the runbook, that a task's first label names; neither if there is none.
 func (bu *builder) resolve(task *hcl.Block) (module.Module, *hcl.Block) {
 	l, name := bu.l, task.Labels[0]
-	if l.leavesLibrary(task) {
+	if l.refersOutsideLibrary(task) {
 		return l.resolveBuiltIn(name)
 	}
 	builtIn, isBuiltIn := l.opts.Modules.Get(name)

@@ -15,7 +15,7 @@ type namesakes map[string][]*hcl.Block
 
 // rename returns a block under the name that it has in the run.
 func (n namesakes) rename(b *hcl.Block) *hcl.Block {
-	if b.Type != "task" || !n.isLater(b, b.Labels[1]) {
+	if b.Type != "task" || !n.isLaterDuplicate(b, b.Labels[1]) {
 		return b
 	}
 	renamed := *b
@@ -23,15 +23,15 @@ func (n namesakes) rename(b *hcl.Block) *hcl.Block {
 	return &renamed
 }
 
-// written undoes rename.
-func (n namesakes) written(b *hcl.Block) string {
-	if name := strings.TrimSuffix(b.Labels[1], "-"+strings.ReplaceAll(b.Labels[0], ".", "-")); n.isLater(b, name) {
+// originalName undoes rename.
+func (n namesakes) originalName(b *hcl.Block) string {
+	if name := strings.TrimSuffix(b.Labels[1], "-"+strings.ReplaceAll(b.Labels[0], ".", "-")); n.isLaterDuplicate(b, name) {
 		return name
 	}
 	return b.Labels[1]
 }
 
-func (n namesakes) isLater(b *hcl.Block, name string) bool {
+func (n namesakes) isLaterDuplicate(b *hcl.Block, name string) bool {
 	return slices.IndexFunc(n[name], func(other *hcl.Block) bool { return other.DefRange == b.DefRange }) > 0
 }
 
@@ -42,8 +42,8 @@ func (n namesakes) add(b *hcl.Block) {
 	}
 }
 
-// ambiguous refuses a reference that comes after several tasks of its name.
-func (n namesakes) ambiguous(name string, visible visibleTasks, at hcl.Range) diag.List {
+// rejectAmbiguousReference refuses a reference that comes after several tasks of its name.
+func (n namesakes) rejectAmbiguousReference(name string, visible visibleTasks, at hcl.Range) diag.List {
 	for i, b := range n[name] {
 		if _, ended := visible.get(n.rename(b).Labels[1]); ended && i > 0 {
 			return diag.Error("Ambiguous task", fmt.Sprintf("The tasks at %s and %s are both named %q. Rename one of them.",

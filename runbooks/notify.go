@@ -52,7 +52,7 @@ func (l *loader) loadNotifies() {
 		}
 		l.notifies = append(l.notifies, n)
 	}
-	if !l.optional && !l.recovers() {
+	if !l.optional && !l.isRecovery() {
 		l.reportUnreadNotifies(unread)
 	}
 }
@@ -97,7 +97,7 @@ func (l *loader) reportUnreadNotifies(problems diag.List) {
 	}
 }
 
-// takesQuestions reports whether the block receives approval requests if no other block does.
-func (n Notify) takesQuestions() bool {
+// receivesApprovalRequests reports whether the block receives approval requests if no other block does.
+func (n Notify) receivesApprovalRequests() bool {
 	return slices.Contains(n.On, event.MomentPaused) || slices.Contains(n.On, string(event.Failed))
 }

@@ -30,8 +30,8 @@ func (l *loader) ownClusterOf(runbook *hcl.Block) (own ownCluster) {
 	return own
 }
 
-// allow refuses another cluster. who is what would lead the runbook there, and stands at at.
-func (o ownCluster) allow(cluster, who string, at hcl.Range) diag.List {
+// requireSameCluster refuses another cluster. who is what would lead the runbook there, and stands at at.
+func (o ownCluster) requireSameCluster(cluster, who string, at hcl.Range) diag.List {
 	if o.name == "" || cluster == "" || cluster == o.name {
 		return nil
 	}
@@ -54,19 +54,19 @@ func (bu *builder) warnOfHosts(names []string, attr *hcl.Attribute) diag.List {
 	return nil
 }
 
-// throughCluster are the modules that work on one host, but by way of the runbook's cluster.
-var throughCluster = []string{"drain", "fence_device", "handover", "release"}
+// clusterBoundModules are the modules that work on one host, but by way of the runbook's cluster.
+var clusterBoundModules = []string{"drain", "fence_device", "handover", "release"}
 
-// keepToCluster refuses a task that would work on the runbook's cluster where it names another, or the reverse.
-func (bu *builder) keepToCluster(t *engine.Task, block *engine.Rolling) {
+// restrictToCluster refuses a task that would work on the runbook's cluster where it names another, or the reverse.
+func (bu *builder) restrictToCluster(t *engine.Task, block *engine.Rolling) {
 	if bu.cluster == nil || len(bu.l.skeleton.clusters) < 2 {
 		return
 	}
 	spec, hosts := t.Module.Spec(), t.Hosts
 	whole := spec.Scope == module.PerCluster && spec.Name != "pause"
-	bound := whole || slices.Contains(throughCluster, spec.Name)
+	bound := whole || slices.Contains(clusterBoundModules, spec.Name)
 	if bound || spec.Name == "lua" { // a script gets the cluster as a global
-		bu.l.report(bu.own.allow(bu.cluster.name, "its caller", t.Range))
+		bu.l.report(bu.own.requireSameCluster(bu.cluster.name, "its caller", t.Range))
 	}
 	if !bound {
 		return
@@ -112,9 +112,9 @@ func (l *loader) clustersOf(names []string) (clusters []string) {
 	return clusters
 }
 
-// allowCall refuses a task that would have the runbook which inner builds work on a cluster that it does not name: a used
+// checkCallCluster refuses a task that would have the runbook which inner builds work on a cluster that it does not name: a used
 // runbook gets the cluster of its caller, and also the hosts unless it has its own.
-func (bu *builder) allowCall(inner *builder, called, task *hcl.Block, p position) diag.List {
+func (bu *builder) checkCallCluster(inner *builder, called, task *hcl.Block, p position) diag.List {
 	content, _, _ := called.Body.PartialContent(runbookSchema)
 	own, targets := bu.l.ownClusterOf(called), bu.l.clustersOf(bu.hostsAt(p))
 	var named []string
@@ -131,13 +131,13 @@ func (bu *builder) allowCall(inner *builder, called, task *hcl.Block, p position
 		own = ownCluster{called.Labels[0], named[0], content.Attributes["hosts"].Range}
 	}
 	i := slices.IndexFunc(targets, func(c string) bool { return !slices.Contains(named, c) })
-	if i < 0 || !leavesToCaller(called, content) {
+	if i < 0 || !usesCallersTargets(called, content) {
 		return nil
 	}
-	return own.allow(targets[i], "the task at "+place(task.DefRange), task.DefRange)
+	return own.requireSameCluster(targets[i], "the task at "+place(task.DefRange), task.DefRange)
 }
 
-// leavesToCaller reports whether a runbook uses the hosts or the cluster that it is given.
-func leavesToCaller(runbook *hcl.Block, content *hcl.BodyContent) bool {
+// usesCallersTargets reports whether a runbook uses the hosts or the cluster that it is given.
+func usesCallersTargets(runbook *hcl.Block, content *hcl.BodyContent) bool {
 	return tasksWithoutHosts(content.Blocks) || usesOwnCluster(runbook.Body) || len(withoutBlocks(content.Blocks).OfType("rolling")) > 0
 }

@@ -13,9 +13,9 @@ import (
 // partNames are the names of the parts, from traits.BeforeRestore on.
 var partNames = []string{"frame", "guests", "rest"}
 
-// inParts sorts the steps of a site into the parts of a recovery (ADR 92). Within a part they keep their order,
+// splitIntoRecoveryParts sorts the steps of a site into the parts of a recovery (ADR 92). Within a part they keep their order,
 // but for the network.
-func (l *loader) inParts(steps []engine.Step) map[traits.Part][]engine.Step {
+func (l *loader) splitIntoRecoveryParts(steps []engine.Step) map[traits.Part][]engine.Step {
 	parts, fixed := make([]traits.Part, len(steps)), make([]bool, len(steps))
 	uses, stepOf, usual := make([][]int, len(steps)), map[string]int{}, traits.BeforeRestore
 	pools := map[string]int{}
@@ -50,7 +50,7 @@ func (l *loader) inParts(steps []engine.Step) map[traits.Part][]engine.Step {
 			}
 		}
 	}
-	postpone(steps, parts, uses)
+	postponeLateSteps(steps, parts, uses)
 	sorted := map[traits.Part][]engine.Step{}
 	for _, i := range networkFirst(steps, uses) {
 		for _, used := range uses[i] {
@@ -72,9 +72,9 @@ func poolOf(t *engine.Task) (pool string) {
 	return pool
 }
 
-// postpone moves the Late steps after the start, back to the last one that an earlier part may need. They may need
+// postponeLateSteps moves the Late steps after the start, back to the last one that an earlier part may need. They may need
 // guests themselves, such as a directory or a metric server.
-func postpone(steps []engine.Step, parts []traits.Part, uses [][]int) {
+func postponeLateSteps(steps []engine.Step, parts []traits.Part, uses [][]int) {
 	needed := map[int]bool{}
 	for i, step := range slices.Backward(steps) {
 		late := !hasTrait(step, func(t traits.Traits) bool { return t.Part != traits.Late })

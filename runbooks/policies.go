@@ -11,15 +11,15 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// policyHeirs are the built-in runbooks that inherit the upgrade's guest policies. replace_node does not: a guest that
+// runbooksInheritingPolicies are the built-in runbooks that inherit the upgrade's guest policies. replace_node does not: a guest that
 // stays on its node would be lost.
-var policyHeirs = []string{"maintenance", takeback.Runbook, "rolling_reboot", "rolling_restart", "major_upgrade"}
+var runbooksInheritingPolicies = []string{"maintenance", takeback.Runbook, "rolling_reboot", "rolling_restart", "major_upgrade"}
 
 // inheritedBy is what a built-in runbook takes from the defaults of the upgrade.
 func (d siteDefaults) inheritedBy(runbook string) map[string]given {
 	inherited := map[string]given{}
 	for name, g := range d[takeback.Upgrade] {
-		policy := slices.Contains(policyHeirs, runbook) && stock.Inherited.Includes(name)
+		policy := slices.Contains(runbooksInheritingPolicies, runbook) && stock.Inherited.Includes(name)
 		// Without the upgrade's overrides too, the rollback that messages advise would be refused.
 		advised := runbook == takeback.Runbook && stock.Advised.Includes(name)
 		if policy || advised {
@@ -32,7 +32,7 @@ func (d siteDefaults) inheritedBy(runbook string) map[string]given {
 
 // inheritPolicies adds the upgrade's values for the arguments that have none, and notes their sources for the plan.
 func (bu *builder) inheritPolicies(values map[string]given, declared []*Variable, runbook string) {
-	if _, own := bu.l.decls.runbooks.get(runbook); own || !slices.Contains(policyHeirs, runbook) {
+	if _, own := bu.l.decls.runbooks.get(runbook); own || !slices.Contains(runbooksInheritingPolicies, runbook) {
 		return
 	}
 	inherited := bu.effectiveDefaults().inheritedBy(runbook)

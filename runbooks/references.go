@@ -212,7 +212,7 @@ func (l *loader) checkCluster(t hcl.Traversal, sc scope) diag.List {
 	if !ok {
 		return nil
 	}
-	if l.skeleton.isOwn(name) {
+	if l.skeleton.isCurrentClusterAttribute(name) {
 		if sc.cluster != nil {
 			return nil
 		}
@@ -268,7 +268,7 @@ func (l *loader) checkTask(t hcl.Traversal, sc scope) diag.List {
 		return diag.Error(diag.Unknown("task"),
 			fmt.Sprintf("The runbook has no task %q.%s", name, suggestion(name, sc.tasks.names())), at)
 	}
-	return sc.tasks.namesakes.ambiguous(name, sc.tasks.visible, at)
+	return sc.tasks.namesakes.rejectAmbiguousReference(name, sc.tasks.visible, at)
 }
 
 // suggestion is a did-you-mean, or the list of what there is when it is short.
@@ -355,7 +355,7 @@ func (n *taskNames) refer(t hcl.Traversal) {
 				continue // the output block has marked what it reads
 			}
 			part.task.UsesStderr = part.task.UsesStderr || attr == "stderr" || mayTakeAny
-			onlyStatus := slices.Contains(aboutChange, attr) || slices.Contains(aboutFailure, attr)
+			onlyStatus := slices.Contains(changeAttributes, attr) || slices.Contains(failureAttributes, attr)
 			part.task.OutputsUnused = part.task.OutputsUnused && onlyStatus
 			part.task.ShowsReads = part.task.ShowsReads && (onlyStatus || attr == "exit")
 		}

@@ -12,8 +12,8 @@ import (
 	"github.com/zclconf/go-cty/cty/convert"
 )
 
-// refer adds the references in a task's body, or in the hosts of its block, to Task.Refers.
-func (bu *builder) refer(t *engine.Task, node hclsyntax.Node, p position) {
+// addTaskReferences adds the references in a task's body, or in the hosts of its block, to Task.Refers.
+func (bu *builder) addTaskReferences(t *engine.Task, node hclsyntax.Node, p position) {
 	before, env := t.Refers, bu.env
 	indirect := env.refsInBindings(node)
 	t.Refers = func(item *engine.Item) (refs []engine.Ref) {

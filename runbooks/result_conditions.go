@@ -38,7 +38,7 @@ func (l *loader) withResultConditions(body *hclsyntax.Body, known *schema.Body) 
 		if f, own := known.Field(name); !own || f.Type != traits.ConditionType {
 			continue
 		}
-		body = rewritten(body, func(attr *hclsyntax.Attribute) hclsyntax.Expression {
+		body = rewriteAttributes(body, func(attr *hclsyntax.Attribute) hclsyntax.Expression {
 			if attr.Name != name {
 				return attr.Expr
 			}

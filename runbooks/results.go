@@ -23,8 +23,8 @@ func (s *taskShape) hasOwnResult(m moment) bool {
 	return runsHere
 }
 
-// here is the result whose outputs the current host sees; nil if the task has run on several other hosts, or on none.
-func (s *taskShape) here(m moment) *engine.HostResult {
+// visibleResult is the result whose outputs the current host sees; nil if the task has run on several other hosts, or on none.
+func (s *taskShape) visibleResult(m moment) *engine.HostResult {
 	hosts := m.Results[s.name].Hosts
 	if s.once {
 		for _, name := range slices.Sorted(maps.Keys(hosts)) {
@@ -49,17 +49,17 @@ func (s *taskShape) here(m moment) *engine.HostResult {
 // value is task.NAME. Its results by host are made only if byHost asks for them.
 func (s *taskShape) value(m moment, how reading, byHost bool) cty.Value {
 	if s.usesRunbook {
-		return s.usedValue(m, how, byHost)
+		return s.runbookCallValue(m, how, byHost)
 	}
 	if s.parts != nil {
-		return s.joined(m, how, byHost)
+		return s.joinedValue(m, how, byHost)
 	}
 	result, ran := m.Results[s.name]
 	if !ran {
 		return s.unknownValue()
 	}
 	parts := make(map[string]cty.Value, 7+len(s.outputs))
-	here := s.here(m)
+	here := s.visibleResult(m)
 	s.addOutputs(parts, here, how)
 	sum := engine.HostResult{Changed: result.Changed, Failed: result.Failed, Status: result.Status, Forecast: result.Forecast}
 	parts["any_changed"] = knownUnless(sum.Forecast, cty.BoolVal(sum.Changed))
@@ -71,9 +71,9 @@ func (s *taskShape) value(m moment, how reading, byHost bool) cty.Value {
 	addStatus(parts, sum)
 	switch {
 	case s.items && (own || s.once):
-		parts["items"] = how.collect(itemResults(here, s.outputs, how))
+		parts["items"] = how.itemsValue(itemResults(here, s.outputs, how))
 	case s.items:
-		parts["items"] = how.collect(s.itemsOfAll(result, here, how))
+		parts["items"] = how.itemsValue(s.itemsOfAll(result, here, how))
 	}
 	if byHost {
 		all := make(map[string]cty.Value, len(result.Hosts))
@@ -110,7 +110,7 @@ func (s *taskShape) hostResult(r *engine.HostResult, how reading) cty.Value {
 	addStatus(parts, *r)
 	parts["error"] = knownUnless(r.Forecast, textOrNull(r.Error))
 	if s.items {
-		parts["items"] = how.collect(itemResults(r, s.outputs, how))
+		parts["items"] = how.itemsValue(itemResults(r, s.outputs, how))
 	}
 	return cty.ObjectVal(parts)
 }
@@ -235,8 +235,8 @@ func valueMap(object cty.Value) map[string]cty.Value {
 	return object.AsValueMap()
 }
 
-// collect makes task.NAME.items.
-func (how reading) collect(all items) cty.Value {
+// itemsValue makes task.NAME.items.
+func (how reading) itemsValue(all items) cty.Value {
 	if all == nil {
 		return cty.DynamicVal
 	}

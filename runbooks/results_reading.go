@@ -204,7 +204,7 @@ func (e *environment) missingOutput(m moment, user, source, output string, resul
 	}
 	shape := e.tasks[source].all()[0]
 	isTask := result.Type().HasAttribute("any_changed")
-	if isTask && shape.here(m) == nil && len(m.Results[shape.name].Hosts) > 1 {
+	if isTask && shape.visibleResult(m) == nil && len(m.Results[shape.name].Hosts) > 1 {
 		return text + fmt.Sprintf(`, which ran on several other hosts. Specify the host: task.%s.results["HOST"].%s.`, source, output)
 	}
 	where := ""

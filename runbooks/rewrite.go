@@ -36,13 +36,13 @@ func (r *replaced) Variables() []hcl.Traversal {
 	return append(all, r.implied...)
 }
 
-// fixed is an expression whose value is known already.
-func fixed(expr hclsyntax.Expression, v cty.Value) hclsyntax.Expression {
+// withFixedValue is an expression whose value is known already.
+func withFixedValue(expr hclsyntax.Expression, v cty.Value) hclsyntax.Expression {
 	return replace(expr, func(hcl.Expression, *hcl.EvalContext) (cty.Value, diag.List) { return v, nil })
 }
 
-// bound is an expression in which a name has a value.
-func bound(expr hclsyntax.Expression, name string, v cty.Value) hclsyntax.Expression {
+// withBoundName is an expression in which a name has a value.
+func withBoundName(expr hclsyntax.Expression, name string, v cty.Value) hclsyntax.Expression {
 	r := replace(expr, func(expr hcl.Expression, ctx *hcl.EvalContext) (cty.Value, diag.List) {
 		return expr.Value(withName(ctx, name, v))
 	})
@@ -56,8 +56,8 @@ func withName(ctx *hcl.EvalContext, name string, v cty.Value) *hcl.EvalContext {
 	return ctx
 }
 
-// rewritten is a copy of a body with other expressions for its own attributes.
-func rewritten(body *hclsyntax.Body, expr func(*hclsyntax.Attribute) hclsyntax.Expression) *hclsyntax.Body {
+// rewriteAttributes is a copy of a body with other expressions for its own attributes.
+func rewriteAttributes(body *hclsyntax.Body, expr func(*hclsyntax.Attribute) hclsyntax.Expression) *hclsyntax.Body {
 	other := *body
 	other.Attributes = make(hclsyntax.Attributes, len(body.Attributes))
 	for name, attr := range body.Attributes {
@@ -73,8 +73,8 @@ func withBody(b *hclsyntax.Block, body *hclsyntax.Body) *hclsyntax.Block {
 	return &other
 }
 
-// appliesTo adds to errors what they are about.
-func appliesTo(diags diag.List, what string) diag.List {
+// annotateErrors adds to errors what they are about.
+func annotateErrors(diags diag.List, what string) diag.List {
 	for _, d := range diags {
 		if note := " This applies to " + what + "."; what != "" && d.Severity == hcl.DiagError && !strings.Contains(d.Detail, note) {
 			d.Detail += note

@@ -16,8 +16,8 @@ import (
 	ctyjson "github.com/zclconf/go-cty/cty/json"
 )
 
-// wayBack gives the block of the rolling upgrade its rollback: the built-in runbook, with the same arguments.
-func (bu *builder) wayBack(r *engine.Rolling, b *hcl.Block, content *hcl.BodyContent) {
+// attachRollback gives the block of the rolling upgrade its rollback: the built-in runbook, with the same arguments.
+func (bu *builder) attachRollback(r *engine.Rolling, b *hcl.Block, content *hcl.BodyContent) {
 	wanted := r.OnHostFailure == takeback.Runbook
 	if bu.hooksOf != takeback.Upgrade || !bu.l.isBuiltIn(b.DefRange.Filename) {
 		if wanted {

@@ -81,13 +81,13 @@ func (bu *builder) rolling(b *hcl.Block, p position) (engine.Step, map[string]ta
 	pairHooks(bu.l.placedHooks[r])
 	r.Steps = slices.Concat(held, asked, done)
 	if over, ok := content.Attributes["over"]; ok {
-		bu.followOver(r, over.Expr, p)
+		bu.linkRollingFollowUps(r, over.Expr, p)
 	}
 	maps.Copy(made, passed)
 	bu.between(r, between, inner.with(made))
 	r.Between = append(r.Between, released...)
 	r.Notes = bu.notes
-	bu.wayBack(r, b, content)
+	bu.attachRollback(r, b, content)
 	if outer := p.inherited.settings; outer != nil { // the tags that select an upgrade select its rollback
 		for _, t := range (&engine.Runbook{Steps: r.Rollback}).Tasks() {
 			t.Tags = append(t.Tags, outer.Tags...)

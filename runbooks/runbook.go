@@ -117,8 +117,8 @@ func (l *loader) prepareRunbooks() {
 }
 
 func (l *loader) buildRunbook(name string) {
-	if b, ok := l.callable(name); ok && l.manyOf(b) != nil {
-		l.loadForEach(b, l.manyOf(b))
+	if b, ok := l.callable(name); ok && l.clustersToBuildFor(b) != nil {
+		l.loadForClusters(b, l.clustersToBuildFor(b))
 	} else if ok {
 		l.loadRunbook(b, nil)
 	}
@@ -184,12 +184,12 @@ func (l *loader) loadRunbook(b *hcl.Block, fallback *clusterDecl) {
 	bu.blockNames, bu.plainNames, bu.namesakes = map[string]bool{}, l.plainNames(b, content), namesakes{}
 	bu.cluster, bu.own = cmp.Or(l.runbookCluster(content, b.Body), fallback), l.ownClusterOf(b)
 	if bu.cluster == nil && content.Attributes["cluster"] == nil {
-		bu.cluster = l.clusterOfUsed(content, map[*hcl.Block]bool{})
+		bu.cluster = l.clusterOfCalledRunbook(content, map[*hcl.Block]bool{})
 	}
-	bu.many = l.manyOf(b)
-	info.Clusters, info.InWaves = bu.many, len(l.waves) > 0 && l.upgrades(rb.Name)
+	bu.many = l.clustersToBuildFor(b)
+	info.Clusters, info.InWaves = bu.many, len(l.waves) > 0 && l.installsUpdates(rb.Name)
 	if chosen := l.skeleton.clusterBy[l.opts.Cluster]; chosen != nil && l.opts.Runbook == rb.Name && bu.many == nil {
-		l.report(bu.own.allow(chosen.name, "this run", b.DefRange))
+		l.report(bu.own.requireSameCluster(chosen.name, "this run", b.DefRange))
 		bu.cluster = chosen
 	}
 	if bu.cluster != nil {
@@ -210,7 +210,7 @@ func (l *loader) loadRunbook(b *hcl.Block, fallback *clusterDecl) {
 	}
 	first := len(l.diags)
 	values := l.directArguments(declared, rb.Name, b.DefRange)
-	defer l.relocate(first, callSite{values: values})
+	defer l.relocateDiagnostics(first, callSite{values: values})
 	bu.bind(declared, values, at, rb.Name)
 	bu.declareLocals(content)
 	info.known = at != hcl.Range{}
@@ -297,7 +297,7 @@ func (bu *builder) collectTasks(blocks hcl.Blocks) {
 	for _, b := range withoutBlocks(blocks) {
 		switch b.Type {
 		case "task":
-			if _, called := bu.calledBy(b); !called && !bu.applies(b) { // the name of those precedes that of objects
+			if _, called := bu.calledBy(b); !called && !bu.isApplyRunbook(b) { // the name of those precedes that of objects
 				bu.namesakes.add(b)
 			}
 			bu.define(bu.namesakes.rename(b))
@@ -361,8 +361,8 @@ func (bu *builder) steps(blocks hcl.Blocks, p position) ([]engine.Step, map[stri
 			continue
 		}
 		b = bu.namesakes.rename(b)
-		if bu.applies(b) {
-			add(bu.applied(b, p))
+		if bu.isApplyRunbook(b) {
+			add(bu.buildApplyRunbook(b, p))
 			continue
 		}
 		hooks := p.ownsRolling() && b.Type == "task" && !p.hook

@@ -65,10 +65,10 @@ func (l scheduleLoader) schedule(name string, b *hcl.Block) []Schedule {
 		s.Runbook = l.scheduledRunbook(attr.Expr)
 	}
 	if clusters, several := l.clusters(s, content); several {
-		return l.members(s, content, clusters)
+		return l.schedulesPerCluster(s, content, clusters)
 	}
 	s.Cluster = l.cluster(s, content.Attributes["cluster"])
-	l.withoutWaves(content)
+	l.rejectLaterWaves(content)
 	return []Schedule{l.evaluate(s, content)}
 }
 
@@ -77,16 +77,16 @@ func (l scheduleLoader) clusters(s Schedule, content *hcl.BodyContent) (clusters
 	var bound []string
 	b, own := l.decls.runbooks.get(s.Runbook)
 	if own {
-		bound = l.boundTo(b)
+		bound = l.allowedClusters(b)
 	}
 	attr := content.Attributes["clusters"]
 	if attr == nil {
-		return bound, own && l.manyOf(b) != nil && content.Attributes["cluster"] == nil
+		return bound, own && l.clustersToBuildFor(b) != nil && content.Attributes["cluster"] == nil
 	}
-	l.report(alone(attr, content, "cluster"))
+	l.report(rejectConflictingAttributes(attr, content, "cluster"))
 	clusters = l.selectClusters(attr)
 	for _, c := range clusters {
-		l.report(notAmong(s.Runbook, bound, c, "this schedule", attr.Range))
+		l.report(rejectOtherCluster(s.Runbook, bound, c, "this schedule", attr.Range))
 	}
 	return clusters, true
 }
@@ -192,8 +192,8 @@ func (l scheduleLoader) cluster(s Schedule, attr *hcl.Attribute) string {
 			return ""
 		}
 		if own {
-			l.report(l.ownClusterOf(b).allow(c.name, "this schedule", attr.Range))
-			l.report(notAmong(s.Runbook, l.manyOf(b), c.name, "this schedule", attr.Range))
+			l.report(l.ownClusterOf(b).requireSameCluster(c.name, "this schedule", attr.Range))
+			l.report(rejectOtherCluster(s.Runbook, l.clustersToBuildFor(b), c.name, "this schedule", attr.Range))
 		}
 		return c.name
 	}

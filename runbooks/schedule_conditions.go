@@ -72,7 +72,7 @@ func (l scheduleLoader) approval(b *hcl.Block) *schedule.Approval {
 	case len(approval.Ask) > 0:
 	case len(l.notifies) == 0:
 		l.report(diag.Warning("No recipient for approvals", "The site has no notify block, so the approval request is not sent. Add a notify block.", b.DefRange))
-	case !slices.ContainsFunc(l.notifies, Notify.takesQuestions):
+	case !slices.ContainsFunc(l.notifies, Notify.receivesApprovalRequests):
 		l.report(diag.Warning("No recipient for approvals", `No notify block has the event "paused" or "failed", so the approval request is not sent. `+
 			`Add "paused" to a notify block, or set ask = [notify.<name>].`, b.DefRange))
 	}

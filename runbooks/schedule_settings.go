@@ -66,7 +66,7 @@ func (w *sourceWalk) addDefaults(s Schedule) {
 				w.found[fmt.Sprintf("argument %s of %s", name, runbook)] = w.stableValue(g)
 			}
 		}
-		if slices.Contains(policyHeirs, runbook) {
+		if slices.Contains(runbooksInheritingPolicies, runbook) {
 			w.addScheduledPolicies(s.Cluster)
 		}
 	}
@@ -89,7 +89,7 @@ func (w *sourceWalk) stableValue(g given) []byte {
 	sources := w.d.newSourceWalk(w.parts)
 	text := fmt.Appendf(nil, "(%s\n)", w.d.text(g.at))
 	if expr, problems := hclsyntax.ParseExpression(text, g.at.Filename, hcl.InitialPos); !problems.HasErrors() {
-		sources.follow(expr)
+		sources.reachReferences(expr)
 	}
 	text = fmt.Appendf(text, "%s", sources.found)
 	if !g.value.IsWhollyKnown() || g.value.ContainsMarked() {

@@ -80,7 +80,7 @@ func (l *loader) compileScript(runbook *hcl.Block) *lua.Script {
 // script builds the body of a runbook that has the attribute script. For any other it returns nil.
 func (bu *builder) script(runbook *hcl.Block) *Script {
 	l := bu.l
-	l.report(bu.mixedBody())
+	l.report(bu.rejectMixedBody())
 	if bu.content.Attributes["script"] == nil {
 		return nil
 	}
@@ -89,7 +89,7 @@ func (bu *builder) script(runbook *hcl.Block) *Script {
 	for name, v := range args {
 		args[name] = secret.Spread(v)
 	}
-	s := &Script{Code: file.code, Args: cty.ObjectVal(args), Installs: l.upgrades(bu.name), tasks: l.calledTasks(file)}
+	s := &Script{Code: file.code, Args: cty.ObjectVal(args), Installs: l.installsUpdates(bu.name), tasks: l.calledTasks(file)}
 	a := bu.attributes(bu.content)
 	a.flag("http", &s.HTTP)
 	a.duration("timeout", &s.Timeout)
@@ -104,8 +104,8 @@ func (bu *builder) script(runbook *hcl.Block) *Script {
 	return s
 }
 
-// mixedBody refuses steps beside a script, and the attributes of a script beside steps.
-func (bu *builder) mixedBody() (wrong diag.List) {
+// rejectMixedBody refuses steps beside a script, and the attributes of a script beside steps.
+func (bu *builder) rejectMixedBody() (wrong diag.List) {
 	attributes := bu.content.Attributes
 	if attributes["script"] == nil {
 		for _, name := range []string{"http", "timeout"} {

@@ -24,7 +24,7 @@ func (l *loader) guard(t *engine.Task, cluster string) diag.List {
 		info:      &RunbookInfo{},
 		namesakes: namesakes{},
 	}
-	bu.keepToCluster(t, nil)
+	bu.restrictToCluster(t, nil)
 	bu.gated(t, position{})
 	for _, check := range bu.checks {
 		check()

@@ -142,13 +142,13 @@ func (l *loader) secretValue(s *secretDecl) cty.Value {
 	}
 	if err != nil {
 		why := fmt.Sprintf("The secret %q cannot be read: %v.", s.name, err)
-		l.notRead(s.name, diag.Error("Secret not read", why, s.at), excused)
+		l.recordUnreadSecret(s.name, diag.Error("Secret not read", why, s.at), excused)
 		return unknown
 	}
 	text := strings.TrimSuffix(strings.TrimSuffix(string(raw), "\n"), "\r")
 	if text == "" {
 		why := fmt.Sprintf("The secret %q was read, but its value is empty.", s.name)
-		l.notRead(s.name, diag.Error("Secret is empty", why, s.at), l.forMessages)
+		l.recordUnreadSecret(s.name, diag.Error("Secret is empty", why, s.at), l.forMessages)
 		return unknown
 	}
 	if core := strings.TrimSpace(text); core != text && !strings.Contains(core, "\n") {

@@ -10,10 +10,10 @@ import (
 // for once. The zero value is ready, and is safe for concurrent use.
 type KeptSecrets struct {
 	mu    sync.Mutex
-	reads map[string]keptRead
+	reads map[string]cachedSecret
 }
 
-type keptRead struct {
+type cachedSecret struct {
 	raw []byte
 	err error
 	// asked says that a passphrase could be asked for.
@@ -32,7 +32,7 @@ func (k *KeptSecrets) read(ctx context.Context, r secretReader, source string, w
 	if !ok || got.err != nil && !got.asked && r.prompt != nil {
 		got.raw, got.err = r.read(ctx, source, words, identity)
 		if got.asked = r.prompt != nil; k.reads == nil {
-			k.reads = map[string]keptRead{}
+			k.reads = map[string]cachedSecret{}
 		}
 		k.reads[key] = got
 	}

@@ -42,7 +42,7 @@ func (s *shared) load(ctx context.Context, paths []string, o Options) (*Document
 	key := fmt.Sprintf("%q %q %q %q", o.BaseDir, paths, o.Vars, o.VarFiles) +
 		fmt.Sprint(o.ResolveSecrets, o.notifyIsOptional(), o.WithoutGates, o.CommandLine, o.TaggedGuests)
 	for _, site := range s.sites[key] {
-		if slices.Equal(site.lacking(o), site.lacking(site.base.opts)) {
+		if slices.Equal(site.missingSecrets(o), site.missingSecrets(site.base.opts)) {
 			return site.document(o)
 		}
 	}
@@ -74,7 +74,7 @@ func newSharedSite(l *loader) *sharedSite {
 	s := &sharedSite{base: l, unread: map[string][]string{}, builds: map[buildKey]*build{}}
 	l.load(func() {
 		for _, name := range l.decls.runbooks.order {
-			l.manyOf(l.decls.runbooks.byName[name])
+			l.clustersToBuildFor(l.decls.runbooks.byName[name])
 		}
 	})
 	for name, b := range l.decls.runbooks.byName {
@@ -88,8 +88,8 @@ func newSharedSite(l *loader) *sharedSite {
 	return s
 }
 
-// lacking are the secrets that a load needs and that were not read.
-func (s *sharedSite) lacking(o Options) (names []string) {
+// missingSecrets are the secrets that a load needs and that were not read.
+func (s *sharedSite) missingSecrets(o Options) (names []string) {
 	for runbook, unread := range s.unread {
 		if o.needsSecretsOf(runbook) {
 			names = append(names, unread...)
@@ -104,7 +104,7 @@ func (s *sharedSite) document(o Options) (*Document, diag.List) {
 	s.base.afterLoad.Lock()
 	defer s.base.afterLoad.Unlock()
 	l := s.base.branch(o)
-	l.takeIn(s.base.diags, s.base.around.seen, s.base.around.inputs)
+	l.mergeDiagnosticsAndInputs(s.base.diags, s.base.around.seen, s.base.around.inputs)
 	l.secretText = maps.Clone(l.secretText)
 	wanted := l.wanted()
 	l.infos = slices.Grow(l.infos, len(wanted))
@@ -112,7 +112,7 @@ func (s *sharedSite) document(o Options) (*Document, diag.List) {
 		if name == o.Runbook { // it has the arguments
 			l.buildRunbook(name)
 		} else {
-			l.join(s.build(name, o))
+			l.mergeBuild(s.build(name, o))
 		}
 	}
 	if l.taskCount > maxExpandedTasks || l.stopped() {
@@ -124,7 +124,7 @@ func (s *sharedSite) document(o Options) (*Document, diag.List) {
 // build is a runbook of the files other than the one that is run.
 func (s *sharedSite) build(name string, o Options) *build {
 	key := buildKey{runbook: name}
-	if many := s.base.manyOf(s.base.decls.runbooks.byName[name]); many != nil {
+	if many := s.base.clustersToBuildFor(s.base.decls.runbooks.byName[name]); many != nil {
 		key.cluster = o.Cluster
 		if s.base.skeleton.clusterBy[o.Cluster] != nil && !slices.Contains(many, o.Cluster) {
 			key.cluster = many[0]
@@ -154,9 +154,9 @@ func (l *loader) branch(o Options) *loader {
 	return &b
 }
 
-// join does to a loader what building the runbook would.
-func (l *loader) join(b *build) {
-	l.takeIn(b.diags, &b.read, &b.given)
+// mergeBuild does to a loader what building the runbook would.
+func (l *loader) mergeBuild(b *build) {
+	l.mergeDiagnosticsAndInputs(b.diags, &b.read, &b.given)
 	l.runbooks, l.infos = append(l.runbooks, b.runbooks...), append(l.infos, b.infos...)
 	maps.Copy(l.further, b.further)
 	for _, block := range b.stock {
@@ -169,7 +169,7 @@ func (l *loader) join(b *build) {
 	}
 }
 
-func (l *loader) takeIn(problems diag.List, read, given *filesSeen) {
+func (l *loader) mergeDiagnosticsAndInputs(problems diag.List, read, given *filesSeen) {
 	for _, d := range problems {
 		l.diags = append(l.diags, new(*d))
 	}

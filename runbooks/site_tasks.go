@@ -23,7 +23,7 @@ func (d *Document) Tasks(running ...string) rights.Site {
 				search := taskSearch{d, rb, hosts, modules}
 				found := search.ofSchedules()
 				scheduled := len(found)
-				if runs || !d.onlyPart(rb) {
+				if runs || !d.dependsOnCaller(rb) {
 					found = append(found, search.all()...)
 				}
 				for i, t := range found {
@@ -40,8 +40,8 @@ func (d *Document) infoOf(runbook string) RunbookInfo {
 	return lists.First(d.Runbooks, func(r RunbookInfo) bool { return r.Name == runbook })
 }
 
-// onlyPart reports whether a runbook gets its arguments or its cluster from those that use it, which have its tasks.
-func (d *Document) onlyPart(rb *engine.Runbook) bool {
+// dependsOnCaller reports whether a runbook gets its arguments or its cluster from those that use it, which have its tasks.
+func (d *Document) dependsOnCaller(rb *engine.Runbook) bool {
 	used := slices.ContainsFunc(d.Runbooks, func(r RunbookInfo) bool { return slices.Contains(r.Uses, rb.Name) })
 	return used && (rb.Cluster == nil || len(d.infoOf(rb.Name).Arguments) > 0)
 }
@@ -71,8 +71,8 @@ func (s taskSearch) all() (all rights.Tasks) {
 	return all
 }
 
-// among keeps the wanted ones of some hosts. nil stands for those of the runbook.
-func (s taskSearch) among(hosts []string) []string {
+// matchingHosts keeps the wanted ones of some hosts. nil stands for those of the runbook.
+func (s taskSearch) matchingHosts(hosts []string) []string {
 	if hosts == nil && s.rb.Cluster == nil {
 		return s.hosts
 	}
@@ -96,7 +96,7 @@ func (s taskSearch) hostsOf(t *engine.Task) []string {
 			s.hosts = append(s.hosts, host.Name)
 		}
 	}
-	hosts := s.among(own)
+	hosts := s.matchingHosts(own)
 	if t.Module.Spec().Scope == module.PerCluster && t.When == nil {
 		return hosts[:min(1, len(hosts))]
 	}
@@ -170,19 +170,19 @@ func knownTexts(v cty.Value) (texts []string) {
 // ofScript reads the calls of task() as they are written.
 func (s taskSearch) ofScript(script *Script) (all rights.Tasks) {
 	if script.Code == nil {
-		return s.anyOf(s.modules)
+		return s.opaqueTasks(s.modules)
 	}
 	for _, use := range script.Code.Uses() {
 		args := slices.Concat(use.Args, make([]lua.Value, 2))
 		fields, written := args[1].(map[string]lua.Value)
 		_, ownHosts := fields["hosts"]
-		elsewhere := written && !ownHosts && len(s.among(script.Hosts)) == 0
+		elsewhere := written && !ownHosts && len(s.matchingHosts(script.Hosts)) == 0
 		if use.Name != "task" || elsewhere {
 			continue
 		}
 		switch name, named := args[0].(string); {
 		case !named:
-			all = append(all, s.anyOf(s.modules)...)
+			all = append(all, s.opaqueTasks(s.modules)...)
 		case slices.Contains(s.modules, name):
 			all = append(all, withFields(rights.Task{Module: name, Opaque: !written}, fields))
 		default:
@@ -195,7 +195,7 @@ func (s taskSearch) ofScript(script *Script) (all rights.Tasks) {
 // ofSchedules stands for what the runbook declares when a schedule gives it arguments.
 func (s taskSearch) ofSchedules() rights.Tasks {
 	gives := func(sch Schedule) bool { return sch.Runbook == s.rb.Name && len(sch.Arguments) > 0 }
-	if !slices.ContainsFunc(s.d.Schedules, gives) || len(s.among(nil)) == 0 {
+	if !slices.ContainsFunc(s.d.Schedules, gives) || len(s.matchingHosts(nil)) == 0 {
 		return nil
 	}
 	return s.ofCalled(s.rb.Name)
@@ -208,13 +208,13 @@ func (s taskSearch) ofCalled(runbook string) rights.Tasks {
 		return nil
 	}
 	if len(s.d.infoOf(runbook).Arguments) > 0 {
-		return s.anyOf(lists.Map(called.Tasks(), func(t *engine.Task) string { return t.Module.Spec().Name }))
+		return s.opaqueTasks(lists.Map(called.Tasks(), func(t *engine.Task) string { return t.Module.Spec().Name }))
 	}
 	s.rb = called
 	return s.all()
 }
 
-func (s taskSearch) anyOf(modules []string) (all rights.Tasks) {
+func (s taskSearch) opaqueTasks(modules []string) (all rights.Tasks) {
 	for _, name := range modules {
 		if slices.Contains(s.modules, name) {
 			all = append(all, rights.Task{Module: name, Opaque: true})

@@ -103,8 +103,8 @@ func (a *arguments) withUnknownValues() *arguments {
 
 // withUnknownAttributes leaves dynamic blocks as they are, because arguments.dynamics finds them by their address.
 func withUnknownAttributes(body *hclsyntax.Body) *hclsyntax.Body {
-	other := rewritten(body, func(attr *hclsyntax.Attribute) hclsyntax.Expression {
-		return fixed(attr.Expr, cty.DynamicVal)
+	other := rewriteAttributes(body, func(attr *hclsyntax.Attribute) hclsyntax.Expression {
+		return withFixedValue(attr.Expr, cty.DynamicVal)
 	})
 	other.Blocks = valuesOf(body.Blocks, func(b *hclsyntax.Block) *hclsyntax.Block {
 		if b.Type == "dynamic" {
@@ -140,16 +140,16 @@ func (bu *builder) withoutInvalidSettings(b *hcl.Block, each cty.Value) (valid *
 	}
 	ctx := context(bodyVariables(body))
 	common := commonSchema(m)
-	settings := withSettings(body, common, func(attr *hclsyntax.Attribute) hclsyntax.Expression {
+	settings := rewriteSettings(body, common, func(attr *hclsyntax.Attribute) hclsyntax.Expression {
 		if bu.isValidSetting(attr, ctx) {
 			return attr.Expr
 		}
 		noHosts = noHosts || attr.Name == "hosts"
-		return fixed(attr.Expr, cty.DynamicVal)
+		return withFixedValue(attr.Expr, cty.DynamicVal)
 	})
 	_, own := m.Args().Field("for_each")
 	if attr := settings.Attributes["for_each"]; attr != nil && !own && !bu.isValidSetting(attr, ctx) {
-		attr.Expr = fixed(attr.Expr, cty.EmptyTupleVal)
+		attr.Expr = withFixedValue(attr.Expr, cty.EmptyTupleVal)
 	}
 	valid = new(*b)
 	valid.Body = settings

@@ -58,21 +58,21 @@ func (bu *builder) task(b *hcl.Block, p position, each cty.Value) *engine.Task {
 	content, rest, diags := body.PartialContent(common)
 	bu.l.report(bodyPlace{what: "The task block", body: body, schema: common, at: b.DefRange}.explain(diags))
 	t := &engine.Task{
-		Path: bu.name + "/" + b.Labels[1], Name: bu.prefix + b.Labels[1], Label: bu.objectPrefix + bu.namesakes.written(b), Module: m,
+		Path: bu.name + "/" + b.Labels[1], Name: bu.prefix + b.Labels[1], Label: bu.objectPrefix + bu.namesakes.originalName(b), Module: m,
 		Range: b.DefRange, OnFailure: engine.Stop, Aside: p.hook, ShowsReads: true, Unreferenced: true, OutputsUnused: true, Procedure: bu.procedure,
 	}
 	t.Declared = t.Path
 	t.BuiltIn = bu.l.isBuiltIn(b.DefRange.Filename)
 	bu.constants(t, content)
 	withoutDelegate := bu.setDelegates(t, content, p)
-	bu.advise(t, b, p)
+	bu.attachAdvice(t, b, p)
 	sc := bu.scope(p, b.Labels[1])
 	shape := &taskShape{task: t, name: t.Name, block: p.rolling, once: t.RunOnce || m.Spec().Scope == module.PerCluster && p.rolling == nil}
 	for _, f := range m.Outputs().Fields() {
 		shape.outputs = append(shape.outputs, f.Name)
 	}
 	t.Hosts = bu.limitHosts(p.inherited, bu.taskHosts(t, content, p), b.DefRange)
-	bu.keepToCluster(t, p.rolling)
+	bu.restrictToCluster(t, p.rolling)
 	if forEach, ok := content.Attributes["for_each"]; ok {
 		sc.self = !bu.inGate
 		t.NeedsFacts = bu.env.usesOf(forEach.Expr.Variables()).facts
@@ -85,12 +85,12 @@ func (bu *builder) task(b *hcl.Block, p position, each cty.Value) *engine.Task {
 	t.Args, t.KnownArgs, bu.l.argumentsOf[t] = args.evaluate, args.known, args
 	t.Values = args.values
 	t.NeedsFacts = t.NeedsFacts || when.facts || args.uses.facts
-	t.Follows = bu.askedOf(b.Body, aboutChange)
-	t.Handles = bu.askedOf(b.Body, aboutFailure)
+	t.Follows = bu.tasksTestedByBody(b.Body, changeAttributes)
+	t.Handles = bu.tasksTestedByBody(b.Body, failureAttributes)
 	if body, ok := b.Body.(*hclsyntax.Body); ok {
-		bu.refer(t, body, p)
+		bu.addTaskReferences(t, body, p)
 	}
-	when = p.inherited.passTo(t, when)
+	when = p.inherited.applyToTask(t, when)
 	if t.OnFailure == engine.Ignore {
 		bu.checkMayFail(t, p.rolling)
 	}
@@ -232,7 +232,7 @@ func (bu *builder) hostsFunc(attr *hcl.Attribute, p position, task string) func(
 		if !namesKnown(v) && !v.IsWhollyKnown() {
 			return nil, bu.env.unknown(m, u), nil
 		}
-		if bu.l.pending.affect(v) {
+		if bu.l.pending.mayMatchValue(v) {
 			return nil, awaitsGuests, nil
 		}
 		names, diags := selectHosts(bu.l.site, v, places)
@@ -300,7 +300,7 @@ func (bu *builder) arguments(t *engine.Task, b *hcl.Block, rest hcl.Body, sc sco
 	if body, ok := rest.(*hclsyntax.Body); ok {
 		a.body = bu.l.withResultConditions(body, t.Module.Args())
 		a.dynamics, a.budget = map[*hclsyntax.Block]*dynamic{}, bu.l.src.budget
-		a.uses = bu.env.usesOf(a.survey(bu.l, body, t.Module.Args(), sc))
+		a.uses = bu.env.usesOf(a.checkBodyStatically(bu.l, body, t.Module.Args(), sc))
 		if len(a.uses.tasks) > 0 {
 			a.uses.reading = readingOf(t.Name, p.rolling, ownPart(body, t.Module))
 		}

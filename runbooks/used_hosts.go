@@ -108,8 +108,8 @@ func (bu *builder) getsHostsFromCaller() bool {
 	return bu.l.opts.Runbook != outermost && bu.l.usedAsTask[outermost]
 }
 
-// findUsedRunbooks fills loader.usedAsTask.
-func (l *loader) findUsedRunbooks() {
+// findCalledRunbooks fills loader.usedAsTask.
+func (l *loader) findCalledRunbooks() {
 	l.usedAsTask = map[string]bool{}
 	for _, task := range taskBlocksIn(l.decls.hooks...) {
 		l.usedAsTask[task.Labels[0]] = true
@@ -134,9 +134,9 @@ func summarizeHosts(names []string) string {
 	return enumerate(names)
 }
 
-// clusterOfUsed finds a cluster for a runbook that has none: that of a used runbook which runs on its own hosts.
+// clusterOfCalledRunbook finds a cluster for a runbook that has none: that of a used runbook which runs on its own hosts.
 // Those hosts may be cluster.nodes, and the run needs the lease of that cluster. It returns nil if there is none.
-func (l *loader) clusterOfUsed(content *hcl.BodyContent, visited map[*hcl.Block]bool) (found *clusterDecl) {
+func (l *loader) clusterOfCalledRunbook(content *hcl.BodyContent, visited map[*hcl.Block]bool) (found *clusterDecl) {
 	for _, task := range taskBlocksIn(content.Blocks...) {
 		called, ok := l.decls.runbooks.get(task.Labels[0])
 		if !ok || visited[called] {
@@ -144,11 +144,11 @@ func (l *loader) clusterOfUsed(content *hcl.BodyContent, visited map[*hcl.Block]
 		}
 		visited[called] = true
 		inner, _, _ := called.Body.PartialContent(runbookSchema)
-		if inner.Attributes["hosts"] != nil && leavesToCaller(called, inner) {
+		if inner.Attributes["hosts"] != nil && usesCallersTargets(called, inner) {
 			l.quietly(func() { found = l.runbookCluster(inner, called.Body) })
 		}
 		if found == nil {
-			found = l.clusterOfUsed(inner, visited)
+			found = l.clusterOfCalledRunbook(inner, visited)
 		}
 		if found != nil {
 			return found

@@ -10,8 +10,8 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// usedShape is the shape of a task that uses a runbook, from the shapes of that runbook's tasks or of the task's items.
-func usedShape(inner map[string]*taskShape) *taskShape {
+// runbookCallShape is the shape of a task that uses a runbook, from the shapes of that runbook's tasks or of the task's items.
+func runbookCallShape(inner map[string]*taskShape) *taskShape {
 	s := &taskShape{usesRunbook: true, parts: []*taskShape{}}
 	for _, name := range slices.Sorted(maps.Keys(inner)) {
 		s.parts = append(s.parts, inner[name].all()...)
@@ -19,11 +19,11 @@ func usedShape(inner map[string]*taskShape) *taskShape {
 	return s
 }
 
-// usedValue is task.NAME of such a task. It has changed or failed where any of the runbook's tasks has.
-func (s *taskShape) usedValue(m moment, how reading, byHost bool) cty.Value {
+// runbookCallValue is task.NAME of such a task. It has changed or failed where any of the runbook's tasks has.
+func (s *taskShape) runbookCallValue(m moment, how reading, byHost bool) cty.Value {
 	summed := m
 	summed.Results = nil
-	if result, ran := s.sumOfParts(m); ran {
+	if result, ran := s.combinedResult(m); ran {
 		summed.Results = map[string]engine.TaskResult{"": result}
 	}
 	attrs := (&taskShape{}).value(summed, how, byHost).AsValueMap()
@@ -43,7 +43,7 @@ func (s *taskShape) usedValue(m moment, how reading, byHost bool) cty.Value {
 // addItemsOrOutputs completes the attributes of a call's result. As with a module, a loop that reads outputs does not get skipped items.
 func (s *taskShape) addItemsOrOutputs(attrs map[string]cty.Value, m moment, how reading) {
 	if s.byItem == nil {
-		s.addReturned(attrs, m, how)
+		s.addRunbookOutputs(attrs, m, how)
 		return
 	}
 	attrs["items"] = cty.DynamicVal
@@ -62,13 +62,13 @@ func (s *taskShape) addItemsOrOutputs(attrs map[string]cty.Value, m moment, how 
 				continue
 			}
 		}
-		all[key] = call.usedValue(m, how, false).AsValueMap()
+		all[key] = call.runbookCallValue(m, how, false).AsValueMap()
 	}
-	attrs["items"] = how.collect(all)
+	attrs["items"] = how.itemsValue(all)
 }
 
-// sumOfParts reports false while a task of the runbook has no result.
-func (s *taskShape) sumOfParts(m moment) (engine.TaskResult, bool) {
+// combinedResult reports false while a task of the runbook has no result.
+func (s *taskShape) combinedResult(m moment) (engine.TaskResult, bool) {
 	hosts := map[string]engine.HostResult{}
 	all := engine.HostResult{Status: event.Skipped}
 	for _, part := range s.parts {

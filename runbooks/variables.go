@@ -127,7 +127,7 @@ func (v *Variable) accept(g given, functions map[string]function.Function) diag.
 		}
 		val = v.Default
 	}
-	if why := v.notAChoice(val); why != "" {
+	if why := v.choiceViolation(val); why != "" {
 		name := v.Name
 		if g.from == "--arg" {
 			name = "--arg " + name

@@ -36,8 +36,8 @@ func (l *loader) loadWaves() {
 	}
 }
 
-// upgrades reports whether a runbook, or one that it uses, has a task that installs updates.
-func (l *loader) upgrades(runbook string) bool {
+// installsUpdates reports whether a runbook, or one that it uses, has a task that installs updates.
+func (l *loader) installsUpdates(runbook string) bool {
 	seen := map[*hcl.Block]bool{}
 	var in func(body hcl.Body) bool
 	var installs func(task string) bool
@@ -65,15 +65,15 @@ func (l *loader) upgrades(runbook string) bool {
 	return called(runbook)
 }
 
-// members makes a schedule for each cluster of a block that has several. They are named BLOCK.CLUSTER.
-func (l scheduleLoader) members(block Schedule, content *hcl.BodyContent, clusters []string) (all []Schedule) {
+// schedulesPerCluster makes a schedule for each cluster of a block that has several. They are named BLOCK.CLUSTER.
+func (l scheduleLoader) schedulesPerCluster(block Schedule, content *hcl.BodyContent, clusters []string) (all []Schedule) {
 	l.forClusters(clusters, func(c *clusterDecl) {
 		s := block
 		s.Name, s.Family, s.Cluster = block.Name+"."+c.name, block.Name, c.name
 		all = append(all, l.evaluate(s, content))
 	})
-	if len(all) == 0 || len(l.waves) == 0 || all[0].Drift || !l.upgrades(block.Runbook) {
-		l.withoutWaves(content)
+	if len(all) == 0 || len(l.waves) == 0 || all[0].Drift || !l.installsUpdates(block.Runbook) {
+		l.rejectLaterWaves(content)
 		return all
 	}
 	if all[0].After != nil {
@@ -105,8 +105,8 @@ func (l scheduleLoader) members(block Schedule, content *hcl.BodyContent, cluste
 	return ordered
 }
 
-// withoutWaves refuses what only a schedule in waves can have.
-func (l scheduleLoader) withoutWaves(content *hcl.BodyContent) {
+// rejectLaterWaves refuses what only a schedule in waves can have.
+func (l scheduleLoader) rejectLaterWaves(content *hcl.BodyContent) {
 	if attr := content.Attributes["later_waves"]; attr != nil {
 		l.report(diag.Error("Invalid schedule",
 			"The argument later_waves needs \"wave\" blocks in the site, a schedule with several clusters, and a runbook that installs updates.", attr.Range))

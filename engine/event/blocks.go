@@ -8,13 +8,13 @@ import (
 // Lines returns the lines of the output, without line ends.
 func (o Output) Lines() iter.Seq[string] { return strings.SplitSeq(o.Line, "\n") }
 
-// count is how many sequence numbers the event takes: a block of output has one for each line. Blocks travel as one event so that
+// sequenceCount is how many sequence numbers the event takes: a block of output has one for each line. Blocks travel as one event so that
 // only the sinks that show lines pay for each of them.
-func (e Event) count() int {
+func (e Event) sequenceCount() int {
 	if o, ok := e.Body.(Output); ok {
 		return 1 + strings.Count(o.Line, "\n")
 	}
 	return 1
 }
 
-func (e Event) lastSeq() uint64 { return e.Seq + uint64(e.count()) - 1 } //nolint:gosec // count is positive
+func (e Event) lastSeq() uint64 { return e.Seq + uint64(e.sequenceCount()) - 1 } //nolint:gosec // count is positive

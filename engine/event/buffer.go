@@ -50,7 +50,7 @@ func (b *buffered) Handle(_ context.Context, e Event) error {
 			if b.dropped == nil {
 				b.dropped = map[string]int{}
 			}
-			b.dropped[e.Host] += e.count()
+			b.dropped[e.Host] += e.sequenceCount()
 			return b.err
 		case CommandRan, Waiting, Waited:
 			return b.err
@@ -63,7 +63,7 @@ func (b *buffered) Handle(_ context.Context, e Event) error {
 		b.queue = append(b.queue, Event{Time: e.Time, Seq: b.queue[len(b.queue)-1].lastSeq(), Run: e.Run, Host: host, Body: Dropped{Lines: n}})
 	}
 	b.queue = append(b.queue, e)
-	b.waiting += e.count()
+	b.waiting += e.sequenceCount()
 	b.queued += len(b.dropped) + 1
 	b.dropped = nil
 	b.some.Broadcast()

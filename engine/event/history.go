@@ -298,7 +298,7 @@ func (f *Folding) undone(e Event, b UndoDone) {
 		f.h.Undone = append(f.h.Undone, Undone{b.Of, e.Host, b.ID})
 	default:
 		if !b.ByChange {
-			f.pending[undoKey{e.Host, b.ID}].reopen(f.stages)
+			f.pending[undoKey{e.Host, b.ID}].forgetStepResults(f.stages)
 		}
 		delete(f.pending, undoKey{e.Host, b.ID})
 	}

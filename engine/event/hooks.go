@@ -36,14 +36,14 @@ func (h *History) Reverted(p Pending) {
 	if p.Undo.Origin == nil {
 		return
 	}
-	p.reopen(h.Stages)
+	p.forgetStepResults(h.Stages)
 	h.BeforeRestart = slices.DeleteFunc(slices.Clone(h.BeforeRestart), func(c Completed) bool {
 		return c.Step == p.Step && c.Host == p.Subject()
 	})
 }
 
-// reopen forgets the results of the steps in which a script has registered the undo.
-func (p Pending) reopen(stages map[string]any) {
+// forgetStepResults forgets the results of the steps in which a script has registered the undo.
+func (p Pending) forgetStepResults(stages map[string]any) {
 	if p.Undo.Origin == nil {
 		return
 	}

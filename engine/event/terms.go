@@ -91,7 +91,7 @@ func (t Terms) index(block, host string) int {
 	return slices.IndexFunc(t.Hosts, func(h HostTerms) bool { return h.Block == block && h.Host == host })
 }
 
-func (t *Terms) at(block, host string) *HostTerms {
+func (t *Terms) ensureHost(block, host string) *HostTerms {
 	i := t.index(block, host)
 	if i < 0 {
 		i, t.Hosts = len(t.Hosts), append(t.Hosts, HostTerms{Obligation: Obligation{Block: block, Host: host}})
@@ -113,27 +113,27 @@ func (t *Terms) Add(e Event) {
 			t.inherit(owed)
 		}
 	case NodeStarted:
-		t.started(e, b)
+		t.recordStart(e, b)
 	case NodeDone:
 		if t.index(b.Block, e.Host) >= 0 {
-			t.at(b.Block, e.Host).done(b)
+			t.ensureHost(b.Block, e.Host).recordDone(b)
 		}
 	case Waiting:
-		t.soak(e.Host, b.Code, e.Time.Add(-b.Duration))
+		t.recordSoak(e.Host, b.Code, e.Time.Add(-b.Duration))
 	case Waited:
 		if b.Error == "" {
-			t.soak(e.Host, b.Code, time.Time{})
+			t.recordSoak(e.Host, b.Code, time.Time{})
 		}
 	case Paused:
 		if b.Answer != "" && e.Host != "" && !b.Overdue && !b.Again {
 			t.Questions++
-			a := &t.at(b.Block, e.Host).Attempt
+			a := &t.ensureHost(b.Block, e.Host).Attempt
 			a.Question, a.AskedAt = &b, e.Time
 		}
 	case Continued:
-		t.approved(b.Block, e.Host)
+		t.recordApproval(b.Block, e.Host)
 	case Rejected:
-		t.rejected(e.Host, b)
+		t.recordRejection(e.Host, b)
 	case RunDone:
 		t.each(func(h *HostTerms) {
 			h.Attempt = Attempt{}
@@ -145,21 +145,21 @@ func (t *Terms) Add(e Event) {
 }
 
 func (t *Terms) inherit(owed Obligation) {
-	h := t.at(owed.Block, owed.Host)
+	h := t.ensureHost(owed.Block, owed.Host)
 	if h.Obligation = owed; owed.Unclosed {
 		h.Open, h.Soaked = true, owed.Served
 	}
 	if owed.RejectedBy != "" {
-		t.revoke(owed.Block)
+		t.revokeApprovals(owed.Block)
 	}
 }
 
-// revoke takes back the approvals of a block.
-func (t *Terms) revoke(block string) {
+// revokeApprovals takes back the approvals of a block.
+func (t *Terms) revokeApprovals(block string) {
 	t.each(func(h *HostTerms) { h.Approved = h.Approved && h.Block != block })
 }
 
-func (t *Terms) started(e Event, b NodeStarted) {
+func (t *Terms) recordStart(e Event, b NodeStarted) {
 	if !t.Of(b.Block, e.Host).Started {
 		t.each(func(h *HostTerms) {
 			if h.Block == b.Block {
@@ -167,7 +167,7 @@ func (t *Terms) started(e Event, b NodeStarted) {
 			}
 		})
 	}
-	h := t.at(b.Block, e.Host)
+	h := t.ensureHost(b.Block, e.Host)
 	h.Started, h.Open, h.First = true, true, h.First || b.First
 	h.SoakSince, h.Soaked = time.Time{}, false
 	if h.Attempt.StartedAt.IsZero() {
@@ -176,7 +176,7 @@ func (t *Terms) started(e Event, b NodeStarted) {
 	}
 }
 
-func (h *HostTerms) done(b NodeDone) {
+func (h *HostTerms) recordDone(b NodeDone) {
 	h.Attempt.WorkDone = false
 	switch b.Status {
 	case OK, Changed, Skipped:
@@ -187,8 +187,8 @@ func (h *HostTerms) done(b NodeDone) {
 	}
 }
 
-// soak notes the start or the end of a host's soak. Its events name no block.
-func (t *Terms) soak(host, code string, since time.Time) {
+// recordSoak notes the start or the end of a host's soak. Its events name no block.
+func (t *Terms) recordSoak(host, code string, since time.Time) {
 	if code != reasons.Soak {
 		return
 	}
@@ -199,17 +199,17 @@ func (t *Terms) soak(host, code string, since time.Time) {
 	})
 }
 
-func (t *Terms) approved(block, host string) {
+func (t *Terms) recordApproval(block, host string) {
 	q := t.Of(block, host).Attempt.Question
 	if q == nil {
 		return
 	}
-	a := &t.at(block, host).Attempt
+	a := &t.ensureHost(block, host).Attempt
 	if a.Question, a.WorkDone = nil, q.Handover; q.Handover || q.Confirm {
 		return
 	}
 	for _, released := range append([]string{host}, q.Releases.Names()...) {
-		t.at(block, released).Approved = true
+		t.ensureHost(block, released).Approved = true
 	}
 	t.each(func(h *HostTerms) {
 		if h.Block == block {
@@ -218,12 +218,12 @@ func (t *Terms) approved(block, host string) {
 	})
 }
 
-func (t *Terms) rejected(host string, b Rejected) {
-	h := t.at(b.Block, host)
+func (t *Terms) recordRejection(host string, b Rejected) {
+	h := t.ensureHost(b.Block, host)
 	q := h.Attempt.Question
 	if h.Attempt.Question = nil; q != nil && (q.Handover || q.Confirm) {
 		return // the work is not done; that forbids nothing
 	}
 	h.RejectedBy, h.Attempt.Rejected = b.By, true
-	t.revoke(b.Block)
+	t.revokeApprovals(b.Block)
 }

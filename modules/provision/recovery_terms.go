@@ -243,7 +243,7 @@ func (r *recovery) planEarlyTerms() ([]module.Change, error) {
 	}
 	r.showTerms()
 	changes := r.planTerms()
-	sequel, knowsApproval := r.t.(watch.Sequel)
+	sequel, knowsApproval := r.t.(watch.Continuation)
 	unapproved := knowsApproval && sequel.Unapproved() // by a plan of a version without terms
 	if len(changes) == 0 || unapproved || r.needless() {
 		return nil, nil

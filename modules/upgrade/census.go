@@ -59,19 +59,19 @@ type guestHistory struct {
 
 // outage is a time for which a guest was down with its node: at most from when it was last seen to when it was seen again.
 type outage struct {
-	node string
-	most time.Duration
+	node        string
+	maxDuration time.Duration
 }
 
-// historiesOf follows each guest through the run, by ID.
-func historiesOf(t module.Target) map[int]*guestHistory {
+// guestHistories follows each guest through the run, by ID.
+func guestHistories(t module.Target) map[int]*guestHistory {
 	if keeper, ok := t.(module.CensusKeeper); ok {
-		return followGuests(keeper.Censuses())
+		return buildGuestHistories(keeper.Censuses())
 	}
 	return nil
 }
 
-func followGuests(censuses []module.Census) map[int]*guestHistory {
+func buildGuestHistories(censuses []module.Census) map[int]*guestHistory {
 	all := map[int]*guestHistory{}
 	latest, restarted := map[string]module.Census{}, map[string]bool{}
 	for _, c := range censuses {
@@ -87,13 +87,13 @@ func followGuests(censuses []module.Census) map[int]*guestHistory {
 			if all[id] == nil {
 				all[id] = &guestHistory{initial: !seen, afterBoot: restarted[c.Node]}
 			}
-			all[id].seenIn(c)
+			all[id].addCensus(c)
 		}
 	}
 	return all
 }
 
-func (h *guestHistory) seenIn(c module.Census) {
+func (h *guestHistory) addCensus(c module.Census) {
 	if h.lostWithNode {
 		h.outages = append(h.outages, outage{h.node, time.Duration(max(c.At-h.until, 0)) * time.Second})
 	}

@@ -14,7 +14,7 @@ import (
 )
 
 func TestFollowGuests(t *testing.T) {
-	all := followGuests([]module.Census{
+	all := buildGuestHistories([]module.Census{
 		{Node: "pve1", BootID: "a", At: 10, Running: []int{100, 101, 102, 103}},
 		{Node: "pve2", BootID: "x", At: 10},
 		{Node: "pve1", BootID: "a", At: 20, Running: []int{100, 102, 103}},

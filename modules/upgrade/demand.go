@@ -32,8 +32,8 @@ func demandOf(ctx context.Context, t module.Target, s packages.State, sim packag
 	return d
 }
 
-// bounded reports whether an upgrade installs nothing but what its change shows.
-func bounded(c module.Change, s packages.State) bool {
+// installsOnlyShownPackages reports whether an upgrade installs nothing but what its change shows.
+func installsOnlyShownPackages(c module.Change, s packages.State) bool {
 	if c.Code == reasons.OutdatedPins {
 		return !s.MayOfferMore()
 	}

@@ -39,7 +39,7 @@ func (*downgradeArgs) Traits() traits.Traits {
 
 // Validate checks names.
 func (a *downgradeArgs) Validate() error {
-	errs := []error{a.gates().Validate()}
+	errs := []error{a.asUpgradeArgs().Validate()}
 	for i, word := range a.Packages {
 		if name, _, _ := strings.Cut(word, ":"); !debianName.MatchString(name) {
 			err := fmt.Errorf("%q is not a valid Debian package name", word)
@@ -53,8 +53,8 @@ func (a *downgradeArgs) Validate() error {
 	return errors.Join(errs...)
 }
 
-// gates is an upgrade with the same gates.
-func (a downgradeArgs) gates() *upgradeArgs {
+// asUpgradeArgs is an upgrade with the same gates.
+func (a downgradeArgs) asUpgradeArgs() *upgradeArgs {
 	return &upgradeArgs{Tolerate: a.Tolerate, Ignore: a.Ignore}
 }
 
@@ -72,11 +72,11 @@ func downgrade() module.Module {
 	})
 }
 
-// takenBack is the intent of a downgrade: what was asked for.
-type takenBack string
+// rollbackIntent is the intent of a downgrade: what was asked for.
+type rollbackIntent string
 
-func (a downgradeArgs) intent() takenBack {
-	return takenBack(fmt.Sprint(a.Run, a.KernelOnly, a.Packages))
+func (a downgradeArgs) intent() rollbackIntent {
+	return rollbackIntent(fmt.Sprint(a.Run, a.KernelOnly, a.Packages))
 }
 
 func planDowngrade(ctx context.Context, t module.Target, a downgradeArgs) ([]module.Change, error) {
@@ -84,21 +84,21 @@ func planDowngrade(ctx context.Context, t module.Target, a downgradeArgs) ([]mod
 	if takeback.OfOwnRun(t) { // if its installation has changed nothing, the last upgrade is a good one
 		a.Run = t.Run()
 	}
-	b, err := a.read(ctx, t)
+	b, err := a.readRollback(ctx, t)
 	if err != nil {
 		return nil, err
 	}
-	earlier, _ := forecast.Last[takenBack](forecast.Of(t).On(host))
+	earlier, _ := forecast.Last[rollbackIntent](forecast.Of(t).On(host))
 	job, running := b.state.Running(Job)
 	idle := b.Nothing() && len(b.Objections) == 0 && !running
 	if idle || earlier == a.intent() {
-		return a.afterReboot(t, b), nil
+		return a.predictKernelRemoval(t, b), nil
 	}
 	if !running {
 		if err := b.check(ctx, t); err != nil {
 			return nil, err
 		}
-		if rs := a.gates().refuseQDeviceStop(ctx, t, rollbackGate, b.Packages); len(rs) > 0 {
+		if rs := a.asUpgradeArgs().refuseQDeviceStop(ctx, t, rollbackGate, b.Packages); len(rs) > 0 {
 			return nil, rs
 		}
 	}
@@ -116,17 +116,17 @@ func planDowngrade(ctx context.Context, t module.Target, a downgradeArgs) ([]mod
 	return []module.Change{c}, nil
 }
 
-// onceRebooted marks a removal that rests on a reboot although its packages are known.
-const onceRebooted = "the kernel is removed after the reboot"
+// removedAfterReboot marks a removal that rests on a reboot although its packages are known.
+const removedAfterReboot = "the kernel is removed after the reboot"
 
-// afterReboot foresees the removal of the kernel that still runs.
-func (a downgradeArgs) afterReboot(t module.Target, b rollback) []module.Change {
+// predictKernelRemoval foresees the removal of the kernel that still runs.
+func (a downgradeArgs) predictKernelRemoval(t module.Target, b rollback) []module.Change {
 	if len(b.Later) == 0 || !planned(t, forecast.Reboots) {
 		return nil
 	}
 	c := a.change(t.Host().Name, packages.Simulation{Removes: b.Later})
 	c.Summary = "remove kernel " + b.state.Boot.Running
-	c.Predicted = onceRebooted
+	c.Predicted = removedAfterReboot
 	c.Code = reasons.AfterReboot
 	forecast.Add(&c, packages.Demand{})
 	return []module.Change{c}

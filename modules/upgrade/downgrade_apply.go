@@ -20,10 +20,10 @@ func (a downgradeArgs) apply(ctx context.Context, t module.Target) error {
 	if err != nil {
 		return err
 	}
-	if err := dropAttempt(ctx, t, host); err != nil {
+	if err := removeLeftoverFallback(ctx, t, host); err != nil {
 		return err
 	}
-	writable, err := b.begin(ctx, t)
+	writable, err := b.beginInstall(ctx, t)
 	if err != nil {
 		return module.Untouched(err)
 	}
@@ -46,9 +46,9 @@ func (a downgradeArgs) apply(ctx context.Context, t module.Target) error {
 	return rejected.Settle(ctx, t, host)
 }
 
-// begin is beforeInstall, except for the removal of a kernel after the reboot. The note of that reboot must stay, or it
+// beginInstall is beforeInstall, except for the removal of a kernel after the reboot. The note of that reboot must stay, or it
 // counts as an incident.
-func (b rollback) begin(ctx context.Context, t module.Target) (writable bool, _ error) {
+func (b rollback) beginInstall(ctx context.Context, t module.Target) (writable bool, _ error) {
 	booted := b.Kernel == "" || b.Kernel == b.state.Boot.Running
 	if booted && len(b.Packages.Installs) == 0 {
 		return pmxcfsWritable(ctx, t)
@@ -58,7 +58,7 @@ func (b rollback) begin(ctx context.Context, t module.Target) (writable bool, _ 
 
 // prepare waits for an installation that is still running, and reads the gates.
 func (a downgradeArgs) prepare(ctx context.Context, t module.Target) (rollback, error) {
-	b, err := a.read(ctx, t)
+	b, err := a.readRollback(ctx, t)
 	if err != nil {
 		return b, module.Untouched(err)
 	}
@@ -66,7 +66,7 @@ func (a downgradeArgs) prepare(ctx context.Context, t module.Target) (rollback, 
 		if _, err := followJob(ctx, t, transport.Command{Argv: []string{"true"}}); err != nil {
 			return b, err
 		}
-		if b, err = a.read(ctx, t); err != nil {
+		if b, err = a.readRollback(ctx, t); err != nil {
 			return b, err
 		}
 		if err := b.check(ctx, t); err != nil {
@@ -78,7 +78,7 @@ func (a downgradeArgs) prepare(ctx context.Context, t module.Target) (rollback, 
 	}
 	s := b.state
 	s.Upgrade = b.Packages
-	if err := a.gates().clusterGates(ctx, t, rollbackGate, s); err != nil {
+	if err := a.asUpgradeArgs().checkClusterGates(ctx, t, rollbackGate, s); err != nil {
 		return b, module.Untouched(err)
 	}
 	return b, nil
@@ -98,11 +98,11 @@ func (b rollback) install(ctx context.Context, t module.Target) (rollback, error
 	if after.state, err = readPackages(ctx, t); err != nil {
 		return b, err
 	}
-	if after.kept, err = readWayBack(ctx, t, host, wayback.FullProbe()); err != nil {
+	if after.archivedVersions, err = readRollbackArchive(ctx, t, host, wayback.FullProbe()); err != nil {
 		return b, err
 	}
-	after.Plan = after.kept.Plan(after.state, b.records, b.request)
-	missing := b.report(t, after, r)
+	after.Plan = after.archivedVersions.Plan(after.state, b.records, b.request)
+	missing := b.recordResult(t, after, r)
 	err = apt.Error(r, apt.Get("install"))
 	if err == nil && len(missing) > 0 {
 		err = fmt.Errorf("apt-get succeeded, but these packages were not rolled back: %s", strings.Join(missing, ", "))
@@ -114,11 +114,11 @@ func (b rollback) install(ctx context.Context, t module.Target) (rollback, error
 	return after, nil
 }
 
-// report records what the job has done, and returns the packages that it has not finished.
-func (b rollback) report(t module.Target, after rollback, r transport.Result) (missing []string) {
+// recordResult records what the job has done, and returns the packages that it has not finished.
+func (b rollback) recordResult(t module.Target, after rollback, r transport.Result) (missing []string) {
 	host := t.Host().Name
 	for _, c := range slices.Concat(b.Packages.Installs, b.Packages.Removes) {
-		if after.kept.Reached(c) {
+		if after.archivedVersions.Reached(c) {
 			t.Record(host, module.Version{Package: c.Name, Before: c.From, After: c.To})
 		} else {
 			missing = append(missing, c.Name)
@@ -130,8 +130,8 @@ func (b rollback) report(t module.Target, after rollback, r transport.Result) (m
 	for _, text := range b.StayForSecureBoot().Texts() {
 		t.Warn(host, "not rolled back: "+text)
 	}
-	reportKept(t, b.state, after.state, r)
-	if took, ok := duration(r.Out()); ok {
+	reportKeptConfigFiles(t, b.state, after.state, r)
+	if took, ok := parseJobDuration(r.Out()); ok {
 		t.Record(host, module.Phase{Name: "upgrade", Took: took})
 	}
 	return missing

@@ -61,21 +61,21 @@ func startDaemons(ctx context.Context, t module.Target, host string) {
 	}
 }
 
-// dropAttempt ends the attempt of a new kernel that the upgrade has left open.
-func dropAttempt(ctx context.Context, t module.Target, host string) error {
+// removeLeftoverFallback ends the attempt of a new kernel that the upgrade has left open.
+func removeLeftoverFallback(ctx context.Context, t module.Target, host string) error {
 	s, err := readStart(ctx, t, host)
 	if err != nil || s.pinned == nil {
 		return err
 	}
-	err = endAttempt(ctx, t, host, s)
+	err = removeFallbackPins(ctx, t, host, s)
 	if _, known := errors.AsType[fellBackError](err); known {
 		return nil
 	}
 	return err
 }
 
-// crashed reports whether a guest has died on its node since a time, in seconds.
-func crashed(ctx context.Context, t module.Target, g guest.Guest, since int64) bool {
+// hasCrashedSince reports whether a guest has died on its node since a time, in seconds.
+func hasCrashedSince(ctx context.Context, t module.Target, g guest.Guest, since int64) bool {
 	r := incident.Look(ctx, []string{g.Node}, t.Conn, pve.WantedCluster(t.Cluster(), t.Site()), incident.Mark{})
 	return r.Crashed(strings.ReplaceAll(g.SID(), ":", ""), time.Unix(since, 0))
 }

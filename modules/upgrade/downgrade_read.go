@@ -24,29 +24,29 @@ const rollbackGate = "roll back the upgrade"
 // rollback is the plan of one host, with what it was made from.
 type rollback struct {
 	wayback.Plan
-	state   packages.State
-	kept    wayback.Host
-	records []wayback.Record
-	request wayback.Request
+	state            packages.State
+	archivedVersions wayback.Host
+	records          []wayback.Record
+	request          wayback.Request
 }
 
-func (a downgradeArgs) read(ctx context.Context, t module.Target) (b rollback, err error) {
+func (a downgradeArgs) readRollback(ctx context.Context, t module.Target) (b rollback, err error) {
 	if b.state, err = readPackages(ctx, t); err != nil {
 		return b, err
 	}
-	if b.kept, err = readWayBack(ctx, t, t.Host().Name, wayback.FullProbe()); err != nil {
+	if b.archivedVersions, err = readRollbackArchive(ctx, t, t.Host().Name, wayback.FullProbe()); err != nil {
 		return b, err
 	}
-	if b.records, err = a.find(ctx, t, b.kept); err != nil {
+	if b.records, err = a.findUpgrades(ctx, t, b.archivedVersions); err != nil {
 		return b, err
 	}
 	b.request = wayback.Request{KernelOnly: a.KernelOnly, Packages: a.Packages, UnreadPools: a.UnreadPools}
-	b.Plan = b.kept.Plan(b.state, b.records, b.request)
+	b.Plan = b.archivedVersions.Plan(b.state, b.records, b.request)
 	return b, nil
 }
 
-// find returns the upgrades of the host that are to be taken back.
-func (a downgradeArgs) find(ctx context.Context, t module.Target, own wayback.Host) ([]wayback.Record, error) {
+// findUpgrades returns the upgrades of the host that are to be taken back.
+func (a downgradeArgs) findUpgrades(ctx context.Context, t module.Target, own wayback.Host) ([]wayback.Record, error) {
 	cluster := []wayback.Host{own}
 	named := a.Run != "" && len(a.objections(cluster)) == 0
 	if !named {
@@ -77,7 +77,7 @@ func (a downgradeArgs) readCluster(ctx context.Context, t module.Target, own way
 		if *node == host {
 			return own, nil
 		}
-		h, err := readWayBack(ctx, t, *node, wayback.Probe())
+		h, err := readRollbackArchive(ctx, t, *node, wayback.Probe())
 		if err == nil || a.Run != "" || slices.Contains(away, *node) {
 			return h, nil
 		}
@@ -101,7 +101,7 @@ func (b rollback) check(ctx context.Context, t module.Target) error {
 		return err
 	}
 	b.request.Damaged = strings.Fields(r.Out())
-	if rs := refused(host, rollbackGate, b.kept.Plan(b.state, b.records, b.request).Objections); len(rs) > 0 {
+	if rs := refused(host, rollbackGate, b.archivedVersions.Plan(b.state, b.records, b.request).Objections); len(rs) > 0 {
 		return rs
 	}
 	args, possible := b.Simulate()

@@ -154,20 +154,20 @@ func (d drainer) situation(w *world, args drainArgs, node string, away []string)
 	reserve, _ := reserveOf(args.Reserve) // validated
 	return rolling.Situation{
 		Site: w.Site, Ballot: w.ballot(), Nodes: []rolling.Node{{Name: node}}, Away: away,
-		Policies: w.successors.withhold(args.policies()), Return: rolling.Return(args.BringHome),
+		Policies: w.successors.dropUnconfirmedPolicies(args.policies()), Return: rolling.Return(args.BringHome),
 		Reserve: reserve, Overcommit: args.Overcommit, Speeds: w.speeds(args),
 		Scheduler: w.Scheduler, Space: w.Space, Drained: slices.Sorted(maps.Keys(w.ledgers)),
-		DeferStops: args.DeferStops && w.small(), QuorumLoss: args.QuorumLoss, Servers: w.servers, Spares: w.spares,
+		DeferStops: args.DeferStops && w.isSmallCluster(), QuorumLoss: args.QuorumLoss, Servers: w.servers, Spares: w.spares,
 	}
 }
 
 func (d drainer) plan(ctx context.Context, t module.Target, args drainArgs) ([]module.Change, error) {
 	b := t.Block()
 	if b != nil && b.Planning {
-		return args.predict(ctx, t)
+		return args.predictDrain(ctx, t)
 	}
 	if b == nil && followsRelease(t) {
-		return args.predict(ctx, t)
+		return args.predictDrain(ctx, t)
 	}
 	changes, waited, err := d.decide(ctx, t, args)
 	if waited && err == nil && len(changes) > 0 {
@@ -184,18 +184,18 @@ func (d drainer) decide(ctx context.Context, t module.Target, args drainArgs) (c
 	if b != nil {
 		away, later = b.Out(), b.Later
 	}
-	w, err := lookAfterStarts(ctx, t, node, away)
+	w, err := readClusterAfterStarts(ctx, t, node, away)
 	if err != nil {
-		changes, err = blindDrain(ctx, t, args, err)
+		changes, err = drainWithoutClusterState(ctx, t, args, err)
 		return changes, false, err
 	}
 	if takeback.Tolerates(t).BrokenNodes {
-		w.assumeMended([]string{node})
-		if starts := w.startAgents(ctx, t, append([]string{node}, later...)); len(starts) > 0 {
+		w.assumeRejoined([]string{node})
+		if starts := w.planHAAgentStarts(ctx, t, append([]string{node}, later...)); len(starts) > 0 {
 			return starts, false, nil
 		}
 	}
-	if held := w.refuseAnyHeld(t.Run(), module.Roll{}); b == nil && len(held) > 0 { // in a block, roll has checked it
+	if held := w.refuseAnyReserved(t.Run(), module.Roll{}); b == nil && len(held) > 0 { // in a block, roll has checked it
 		return nil, false, held
 	}
 	silent := w.silence != ""
@@ -211,7 +211,7 @@ func (d drainer) decide(ctx context.Context, t module.Target, args drainArgs) (c
 	if !slices.Contains(w.Names(), node) {
 		return nil, false, module.Refusals{{Host: node, Gate: "drain " + node, Saw: "the node is not a member of the cluster", Want: "a cluster member", Look: "pvecm nodes"}}
 	}
-	if w.small() && old != nil && old.Run == t.Run() {
+	if w.isSmallCluster() && old != nil && old.Run == t.Run() {
 		// The guests that a reboot during manual work has started are not shut down a second time.
 		if heldBy, _, err := readHandover(ctx, t, node); err != nil || heldBy != "" {
 			return nil, false, err
@@ -221,8 +221,8 @@ func (d drainer) decide(ctx context.Context, t module.Target, args drainArgs) (c
 	if refusals := e.taken(t); len(refusals) > 0 {
 		return nil, false, refusals
 	}
-	if args.ownWork(t, old).InPlace {
-		return e.inPlace(ctx, t)
+	if args.workForTaskNode(t, old).InPlace {
+		return e.planWithoutDrain(ctx, t)
 	}
 	policy := args.gatePolicy(t)
 	plans, err := d.chooseTargets(ctx, t, &e)
@@ -236,11 +236,11 @@ func (d drainer) decide(ctx context.Context, t module.Target, args drainArgs) (c
 	if len(changes) == 0 {
 		return nil, false, nil
 	}
-	if refusals := refuseToStop(ctx, t, policy, args.stopping(plans, false)); len(refusals) > 0 {
+	if refusals := refuseToStop(ctx, t, policy, args.guestsToStop(plans, false)); len(refusals) > 0 {
 		return nil, false, refusals
 	}
 	refusals, waited, err := mayGoDown(ctx, t, node, gateOptions{
-		Gate: "drain " + node, Away: away, Policy: policy, Outage: e.outage(plans, args.ownWork(t, old)),
+		Gate: "drain " + node, Away: away, Policy: policy, Outage: e.outage(plans, args.workForTaskNode(t, old)),
 		Noout: old.Noouts(), QuorumLoss: args.QuorumLoss, Settle: e.gateWait(module.Performing(t)),
 	})
 	if err != nil {
@@ -261,7 +261,7 @@ func (d drainer) chooseTargets(ctx context.Context, t module.Target, e *emptying
 		away, later, done, failed = b.Out(), b.Later, b.Done, b.Failed
 	}
 	if b == nil {
-		w.successors.warnOfWithheld(t, args)
+		w.successors.warnOfUnconfirmedPolicies(t, args)
 	}
 	s := d.situation(w, args, node, away)
 	w.addAbsences(&s, policy)
@@ -276,11 +276,11 @@ func (d drainer) chooseTargets(ctx context.Context, t module.Target, e *emptying
 	}
 	for _, name := range later {
 		h, _ := blockwatch.RollOf(t).Find(name)
-		work := rolling.Work{InPlace: args.work(t, h, w.ledgers[name]).InPlace}
+		work := rolling.Work{InPlace: args.workFor(t, h, w.ledgers[name]).InPlace}
 		s.Nodes = append(s.Nodes, rolling.Node{Name: name, Work: work}) // so that room is left for what must leave them
 	}
 	var err error
-	if s.Only, err = args.concerned(ctx, t, append([]string{node}, later...)...); err != nil {
+	if s.Only, err = args.guestsToDrain(ctx, t, append([]string{node}, later...)...); err != nil {
 		return nil, err
 	}
 	w.addDowngrades(t, s.Nodes)

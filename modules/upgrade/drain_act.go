@@ -23,16 +23,16 @@ const retryPause = 10 * time.Second
 
 func (m *mover) run(ctx context.Context, t module.Target) error {
 	if m.guest.Lock != "" {
-		if err := m.unlocked(ctx, t, m.guest); err != nil {
+		if err := m.awaitUnlocked(ctx, t, m.guest); err != nil {
 			return err
 		}
 	}
 	if err := m.doubts.await(ctx, m.to); err != nil {
 		return err
 	}
-	own := &doubt{guest: m.guest.String(), target: m.to, settled: make(chan struct{})}
+	own := &suspectMigration{guest: m.guest.String(), target: m.to, settled: make(chan struct{})}
 	defer close(own.settled)
-	err := m.attempts(ctx, t, func() { m.doubts.raise(own) })
+	err := m.attempts(ctx, t, func() { m.doubts.register(own) })
 	own.failed = err != nil
 	return err
 }
@@ -60,7 +60,7 @@ func (m *mover) attempts(ctx context.Context, t module.Target, taskFailed func()
 		if j.Ran && errors.Is(err, moves.ErrStopped) && m.guest.Kind == guest.CT {
 			return last // that attempt has shut it down
 		}
-		if why := overtaken(ctx, t, j, err, m.w.Now.Unix()); why != "" {
+		if why := whyMigrationIsObsolete(ctx, t, j, err, m.w.Now.Unix()); why != "" {
 			t.Warn(m.node, why)
 			return nil
 		}
@@ -80,7 +80,7 @@ func (m *mover) attempts(ctx context.Context, t module.Target, taskFailed func()
 		case refused && !waited && j.Has(guest.IsLocked):
 			// A backup or a snapshot began since the node was looked at.
 			waited = true
-			if err := m.unlocked(ctx, t, m.guest); err != nil {
+			if err := m.awaitUnlocked(ctx, t, m.guest); err != nil {
 				return err
 			}
 			try--
@@ -199,7 +199,7 @@ func (e emptying) powerDown(ctx context.Context, t module.Target, g guest.Guest,
 		if failed := shutdownError(lastLine(r)); !failed.metALock() || waited > c.Timeout {
 			return fmt.Errorf("%s: cannot shut down %s: %w", e.node, g, failed)
 		}
-		if err := e.unlocked(ctx, t, g); err != nil { // a backup may have begun since the last look
+		if err := e.awaitUnlocked(ctx, t, g); err != nil { // a backup may have begun since the last look
 			return err
 		}
 	}
@@ -223,7 +223,7 @@ func (e emptying) deservesAnother(ctx context.Context, t module.Target, g guest.
 
 // shutDown stops a guest in order once nothing holds it, and proves that it does not run. It is never stopped hard.
 func (e emptying) shutDown(ctx context.Context, t module.Target, g guest.Guest) error {
-	if err := e.unlocked(ctx, t, g); err != nil {
+	if err := e.awaitUnlocked(ctx, t, g); err != nil {
 		return err
 	}
 	timeout := cmp.Or(g.Startup.Down, e.args.Shutdown)

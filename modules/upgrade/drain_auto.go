@@ -20,9 +20,9 @@ import (
 // drainAuto is the mode that drains a node only if its work needs that.
 const drainAuto = "auto"
 
-// leastFor is the work of a node under drainAuto. open is its ledger, if it has one. kept says that the run is bound
+// minimalWork is the work of a node under drainAuto. open is its ledger, if it has one. kept says that the run is bound
 // to leave its guests in place.
-func leastFor(h module.RollHost, open *ledger, kept bool) rolling.Work {
+func minimalWork(h module.RollHost, open *ledger, kept bool) rolling.Work {
 	w, changes := workOf(h), forecast.Work(h)
 	d := sumOfDemands(changes)
 	other := changes.Some(func(c forecast.Change) bool {
@@ -50,29 +50,29 @@ func leastFor(h module.RollHost, open *ledger, kept bool) rolling.Work {
 	return w
 }
 
-// work is what is done on a node under these arguments.
-func (a drainArgs) work(t module.Target, h module.RollHost, open *ledger) rolling.Work {
+// workFor is what is done on a node under these arguments.
+func (a drainArgs) workFor(t module.Target, h module.RollHost, open *ledger) rolling.Work {
 	if a.Mode != drainAuto {
 		return workOf(h)
 	}
-	w := leastFor(h, open, expect.KeptInPlace(t, h.Name))
+	w := minimalWork(h, open, expect.KeptInPlace(t, h.Name))
 	w.MayStay = w.MayStay && !module.Performing(t) // what is still unknown then is drained
 	return w
 }
 
-// ownWork is work for the task's node. Outside of a rolling block nothing is known of it.
-func (a drainArgs) ownWork(t module.Target, open *ledger) rolling.Work {
+// workForTaskNode is work for the task's node. Outside of a rolling block nothing is known of it.
+func (a drainArgs) workForTaskNode(t module.Target, open *ledger) rolling.Work {
 	h, found := blockwatch.RollOf(t).Find(t.Host().Name)
 	if !found {
 		return rolling.Work{}
 	}
-	return a.work(t, h, open)
+	return a.workFor(t, h, open)
 }
 
 func inPlaceID(node string) string { return node + "/in-place" }
 
-// predict is the drain in the plan of a block. The block's course says where the guests would go now.
-func (a drainArgs) predict(ctx context.Context, t module.Target) ([]module.Change, error) {
+// predictDrain is the drain in the plan of a block. The block's course says where the guests would go now.
+func (a drainArgs) predictDrain(ctx context.Context, t module.Target) ([]module.Change, error) {
 	node := t.Host().Name
 	c := module.Change{
 		ID: node + "/drain", Host: node, Action: module.Run, Summary: "drain the running guests from " + node,
@@ -81,13 +81,13 @@ func (a drainArgs) predict(ctx context.Context, t module.Target) ([]module.Chang
 			return errors.New("a predicted change cannot be applied")
 		},
 	}
-	work := a.ownWork(t, nil)
+	work := a.workForTaskNode(t, nil)
 	if work.InPlace {
 		open, err := readLedger(ctx, t, node)
 		if err != nil {
 			return nil, err
 		}
-		work = a.ownWork(t, open)
+		work = a.workForTaskNode(t, open)
 	}
 	switch {
 	case work.InPlace:
@@ -100,8 +100,8 @@ func (a drainArgs) predict(ctx context.Context, t module.Target) ([]module.Chang
 	return []module.Change{c}, nil
 }
 
-// inPlace begins the turn of a node that keeps its guests: it passes the gates, and writes the ledger and the baseline.
-func (e emptying) inPlace(ctx context.Context, t module.Target) (_ []module.Change, waited bool, _ error) {
+// planWithoutDrain begins the turn of a node that keeps its guests: it passes the gates, and writes the ledger and the baseline.
+func (e emptying) planWithoutDrain(ctx context.Context, t module.Target) (_ []module.Change, waited bool, _ error) {
 	expect.KeepInPlace(t, e.node)
 	if e.old != nil && e.old.Run == t.Run() {
 		return nil, false, nil
@@ -146,12 +146,12 @@ func refuseUndrained(host, gate string, d packages.Demand) module.Refusals {
 	}}
 }
 
-// deferBlocks turns into warnings what stands only against a drain that may not be needed. The run proves all nodes
+// deferDrainObstacles turns into warnings what stands only against a drain that may not be needed. The run proves all nodes
 // again when their packages are known, before it changes the first.
-func deferBlocks(p *rolling.Proof, nodes []rolling.Node) {
+func deferDrainObstacles(p *rolling.Proof, nodes []rolling.Node) {
 	var warnings []string
 	p.Blocks = slices.DeleteFunc(p.Blocks, func(b rolling.Block) bool {
-		if !mayStay(nodes, b.Node) || b.Gate == rolling.AwayGate || b.Gate == rolling.UnknownGate {
+		if !maySkipDrain(nodes, b.Node) || b.Gate == rolling.AwayGate || b.Gate == rolling.UnknownGate {
 			return false
 		}
 		what := "cannot be drained: " + b.Saw
@@ -167,20 +167,20 @@ func deferBlocks(p *rolling.Proof, nodes []rolling.Node) {
 	}
 }
 
-func mayStay(nodes []rolling.Node, name string) bool {
+func maySkipDrain(nodes []rolling.Node, name string) bool {
 	return slices.ContainsFunc(nodes, func(n rolling.Node) bool { return n.Name == name && n.Work.MayStay })
 }
 
-// certainPart is a proof without the rounds whose drains may not be needed.
-func certainPart(p rolling.Proof, nodes []rolling.Node) rolling.Proof {
+// withoutOptionalDrains is a proof without the rounds whose drains may not be needed.
+func withoutOptionalDrains(p rolling.Proof, nodes []rolling.Node) rolling.Proof {
 	p.Rounds = lists.Filter(p.Rounds, func(r rolling.Round) bool {
-		return slices.ContainsFunc(r.Nodes, func(name string) bool { return !mayStay(nodes, name) })
+		return slices.ContainsFunc(r.Nodes, func(name string) bool { return !maySkipDrain(nodes, name) })
 	})
 	return p
 }
 
-// begun reports whether a run has had a node's turn.
-func (w *world) begun(run string) bool {
+// hasRunStartedNode reports whether a run has had a node's turn.
+func (w *world) hasRunStartedNode(run string) bool {
 	for _, l := range w.latest {
 		if l.Run == run {
 			return true
@@ -189,13 +189,13 @@ func (w *world) begun(run string) bool {
 	return false
 }
 
-// savings is the line that says what drainAuto would spare a run; none if nothing.
-func (w *world) savings(s rolling.Situation, r module.Roll, usual rolling.Proof) []string {
+// describeAutoSavings is the line that says what drainAuto would spare a run; none if nothing.
+func (w *world) describeAutoSavings(s rolling.Situation, r module.Roll, usual rolling.Proof) []string {
 	s.Nodes = slices.Clone(s.Nodes)
 	spared, verb := 0, "would avoid"
 	for i, n := range s.Nodes {
 		h, _ := r.Find(n.Name)
-		least := leastFor(h, w.ledgers[n.Name], false)
+		least := minimalWork(h, w.ledgers[n.Name], false)
 		if least.MayStay {
 			verb = "may avoid"
 		}

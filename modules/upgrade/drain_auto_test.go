@@ -34,13 +34,13 @@ func TestTheLeastForANode(t *testing.T) {
 	} {
 		install := module.Change{ID: "pve1/" + Job, Host: "pve1", Intent: tt.demand}
 		h := module.RollHost{Work: []module.Planned{traits.Planned("", forecast.Upgrades, install)}}
-		expected := foresee(packages.Boot{Running: "1", Pin: tt.next}, tt.mode, forecast.Work(h))
+		expected := predictRebootNeed(packages.Boot{Running: "1", Pin: tt.next}, tt.mode, forecast.Work(h))
 		restart := module.Change{Action: module.Reboot, Predicted: "later", Intent: expected}
 		h.Work = append(h.Work, traits.Planned("", forecast.Reboots, restart))
 		if tt.script {
 			h.Work = append(h.Work, traits.Planned("", forecast.Opaque, module.Change{}))
 		}
-		require.Equal(t, "1 package, "+want, leastFor(h, tt.open, tt.kept).String())
+		require.Equal(t, "1 package, "+want, minimalWork(h, tt.open, tt.kept).String())
 	}
 }
 
@@ -61,10 +61,10 @@ func (a approvedTurn) Situation() module.Situation {
 
 func TestAnUnshownRebootIsWithheld(t *testing.T) {
 	due, auto := decision{restart: true}, rebootArgs{OnlyPlanned: true}
-	require.True(t, due.withheld(approvedTurn{kept: true, shown: module.Reboot}, rebootArgs{}))
-	require.True(t, due.withheld(approvedTurn{}, auto))
-	require.False(t, due.withheld(approvedTurn{shown: module.Reboot}, auto))
-	require.False(t, due.withheld(approvedTurn{}, rebootArgs{}))
+	require.True(t, due.isUnapproved(approvedTurn{kept: true, shown: module.Reboot}, rebootArgs{}))
+	require.True(t, due.isUnapproved(approvedTurn{}, auto))
+	require.False(t, due.isUnapproved(approvedTurn{shown: module.Reboot}, auto))
+	require.False(t, due.isUnapproved(approvedTurn{}, rebootArgs{}))
 }
 
 func TestNewPinsAreNoNewLists(t *testing.T) {
@@ -83,7 +83,7 @@ func TestNewPinsAreNoNewLists(t *testing.T) {
 
 		s := packages.State{Versions: map[string]string{"pve-docs": tt.have}}
 		s.Boot.Rejected = packages.Rejections{packages.Reject("pve-docs", "2", "3")}
-		require.Equal(t, tt.bounded, bounded(c, s), name)
+		require.Equal(t, tt.bounded, installsOnlyShownPackages(c, s), name)
 	}
 }
 

@@ -33,8 +33,8 @@ func (b blockArgs) of(host string) drainArgs {
 	return b.fallback
 }
 
-// common lists the overrides that all of the hosts have. What concerns the whole cluster would stop any host that lacks its override.
-func (b blockArgs) common(hosts []string, list func(drainArgs) []string) []string {
+// sharedOverrides lists the overrides that all of the hosts have. What concerns the whole cluster would stop any host that lacks its override.
+func (b blockArgs) sharedOverrides(hosts []string, list func(drainArgs) []string) []string {
 	if len(hosts) == 0 {
 		return list(b.fallback)
 	}
@@ -53,7 +53,7 @@ func (b blockArgs) settings(w *world, hosts []string) map[string]rolling.Setting
 		a := b.of(host)
 		reserve, _ := reserveOf(a.Reserve) // validated
 		out[host] = rolling.Settings{
-			Policies: w.successors.withhold(a.policies()), Return: rolling.Return(a.BringHome),
+			Policies: w.successors.dropUnconfirmedPolicies(a.policies()), Return: rolling.Return(a.BringHome),
 			Reserve: reserve, Overcommit: a.Overcommit, Speeds: w.speeds(a),
 		}
 	}
@@ -63,7 +63,7 @@ func (b blockArgs) settings(w *world, hosts []string) map[string]rolling.Setting
 // gatePolicy is what the gates of all of the hosts let pass.
 func (b blockArgs) gatePolicy(t module.Target, hosts []string) checks.Policy {
 	return gatePolicy(t,
-		b.common(hosts, func(a drainArgs) []string { return a.Tolerate }),
-		b.common(hosts, func(a drainArgs) []string { return a.Accept }),
-		b.common(hosts, func(a drainArgs) []string { return a.Ignore }))
+		b.sharedOverrides(hosts, func(a drainArgs) []string { return a.Tolerate }),
+		b.sharedOverrides(hosts, func(a drainArgs) []string { return a.Accept }),
+		b.sharedOverrides(hosts, func(a drainArgs) []string { return a.Ignore }))
 }

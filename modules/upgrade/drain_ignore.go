@@ -59,13 +59,13 @@ func restoreHACommand(sid, state string) transport.Command {
 	return transport.Command{Script: restoreHAScript, Argv: []string{sid, state}, Mutates: true, Timeout: haManagerLimit}
 }
 
-func ignoreID(node, sid string) string { return node + "/ha/" + sid }
+func suspendHAChangeID(node, sid string) string { return node + "/ha/" + sid }
 
-// ignore suspends HA for a guest. The evacuation that follows waits until the HA manager has dropped the service.
-func (e emptying) ignore(g guest.Guest) module.Change {
+// planSuspendHA suspends HA for a guest. The evacuation that follows waits until the HA manager has dropped the service.
+func (e emptying) planSuspendHA(g guest.Guest) module.Change {
 	sid, state := g.SID(), g.Managed.State
 	return module.Change{
-		ID: ignoreID(e.node, sid), Host: e.node, Action: module.Update, Before: state, After: haIgnored,
+		ID: suspendHAChangeID(e.node, sid), Host: e.node, Action: module.Update, Before: state, After: haIgnored,
 		Summary: fmt.Sprintf("suspend HA for %s, which stays on %s", g, e.node),
 		Facts:   []any{g.String()},
 		Undo: &module.Undo{
@@ -84,7 +84,7 @@ func (e emptying) ignore(g guest.Guest) module.Change {
 // resumeHA hands suspended guests back to the HA manager, except those whose start does that.
 func (f filling) resumeHA(starts []module.Change) (out []module.Change) {
 	for _, g := range f.w.Guests {
-		id := ignoreID(f.node, g.SID())
+		id := suspendHAChangeID(f.node, g.SID())
 		if !f.l.Suspended(g) || slices.ContainsFunc(starts, func(c module.Change) bool { return slices.Contains(c.Undoes, id) }) {
 			continue
 		}

@@ -21,11 +21,11 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/moves"
 )
 
-// orphanLooks is how often in a row a lock must be seen without its task: the task may end between the two reads.
-const orphanLooks = 3
+// orphanedLockChecks is how often in a row a lock must be seen without its task: the task may end between the two reads.
+const orphanedLockChecks = 3
 
-// unlocked waits until nothing holds the guest: a backup, a snapshot. pxrun never takes a lock away.
-func (e emptying) unlocked(ctx context.Context, t module.Target, which guest.Guest) error {
+// awaitUnlocked waits until nothing holds the guest: a backup, a snapshot. pxrun never takes a lock away.
+func (e emptying) awaitUnlocked(ctx context.Context, t module.Target, which guest.Guest) error {
 	orphaned := 0
 	locked := func(ctx context.Context) error {
 		ctx = transport.Afresh(ctx)
@@ -37,11 +37,11 @@ func (e emptying) unlocked(ctx context.Context, t module.Target, which guest.Gue
 		if !ok || g.Lock == "" || g.Lock == "migrate" && (g.ByHA() || moves.UnderWay(ctx, t, []guest.Guest{g})[g.ID]) {
 			return nil
 		}
-		if orphaned++; g.Lock != "migrate" || mayMigrate(ctx, t, g) {
+		if orphaned++; g.Lock != "migrate" || mayHaveRunningTask(ctx, t, g) {
 			orphaned = 0
 		}
-		if orphaned == orphanLooks {
-			return module.Fatal(orphanedLock(ctx, t, g))
+		if orphaned == orphanedLockChecks {
+			return module.Fatal(orphanedLockError(ctx, t, g))
 		}
 		return fmt.Errorf("%s is locked (%s); check: %s config %d; pvenode task list --source active", g, g.Lock, g.Kind.Tool(), g.ID)
 	}
@@ -52,15 +52,15 @@ func (e emptying) unlocked(ctx context.Context, t module.Target, which guest.Gue
 	})
 }
 
-// mayMigrate reports whether a task is running for a guest, or a node cannot tell.
-func mayMigrate(ctx context.Context, t module.Target, g guest.Guest) bool {
+// mayHaveRunningTask reports whether a task is running for a guest, or a node cannot tell.
+func mayHaveRunningTask(ctx context.Context, t module.Target, g guest.Guest) bool {
 	f := gates.Read(ctx, t, g.Node, gates.ReadOptions{NoCeph: true})
 	return f.WorkersErr != nil || slices.ContainsFunc(f.States, func(s pve.NodeState) bool { return s.Err != nil }) ||
 		slices.ContainsFunc(f.Workers, func(w gates.Worker) bool { return w.ID == strconv.Itoa(g.ID) && w.Type != "vncproxy" })
 }
 
-// orphanedLock explains the lock of a migration that has died. One that died at the switch-over has left its VM paused.
-func orphanedLock(ctx context.Context, t module.Target, g guest.Guest) error {
+// orphanedLockError explains the lock of a migration that has died. One that died at the switch-over has left its VM paused.
+func orphanedLockError(ctx context.Context, t module.Target, g guest.Guest) error {
 	saw, cure := "", fmt.Sprintf("%s unlock %d", g.Kind.Tool(), g.ID)
 	if g.Kind == guest.VM {
 		if state, err := moves.QEMUState(ctx, t, g.Node, g.ID); err != nil {

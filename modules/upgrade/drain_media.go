@@ -16,8 +16,8 @@ import (
 
 const listImagesWithin = 20 * time.Second
 
-// migrating are the guests that a run migrates, unless their drain ignores failed starts.
-func (b blockArgs) migrating(p rolling.Proof) (ids []int) {
+// migratingGuests are the guests that a run migrates, unless their drain ignores failed starts.
+func (b blockArgs) migratingGuests(p rolling.Proof) (ids []int) {
 	for _, step := range p.Steps() {
 		ignored := slices.Contains(b.of(step.Node).Ignore, gates.CannotStart)
 		for _, g := range step.Guests {

@@ -16,9 +16,9 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
-// assumeMended takes drained nodes that have dropped out of the cluster for members, since a rollback is about to mend
+// assumeRejoined takes drained nodes that have dropped out of the cluster for members, since a rollback is about to mend
 // them. That only serves the proof: the gates read the cluster as it is.
-func (w *world) assumeMended(nodes []string) {
+func (w *world) assumeRejoined(nodes []string) {
 	for i, member := range w.Members.Nodes {
 		n := w.answers[member.Name]
 		if n != nil && n.Err == nil && w.ledgers[member.Name] != nil && slices.Contains(nodes, member.Name) {
@@ -27,8 +27,8 @@ func (w *world) assumeMended(nodes []string) {
 	}
 }
 
-// droppedOut refuses nodes that answer, but have left the cluster while they were in service.
-func (w *world) droppedOut(nodes []string) (out module.Refusals) {
+// refuseDisconnectedNodes refuses nodes that answer, but have left the cluster while they were in service.
+func (w *world) refuseDisconnectedNodes(nodes []string) (out module.Refusals) {
 	for _, member := range w.Members.Nodes {
 		n := w.answers[member.Name]
 		answers := n != nil && n.Err == nil
@@ -37,22 +37,22 @@ func (w *world) droppedOut(nodes []string) (out module.Refusals) {
 				Host: member.Name, Gate: "drain " + member.Name,
 				Saw: "the node is reachable but disconnected from the cluster, so its guests cannot migrate", Want: "a member of the cluster",
 				Look: "systemctl status corosync pve-cluster",
-				Fix:  "run on the node: systemctl start pve-cluster corosync. " + inPlace(member.Name),
+				Fix:  "run on the node: systemctl start pve-cluster corosync. " + undrainedRollbackAdvice(member.Name),
 			})
 		}
 	}
 	return out
 }
 
-// inPlace is the way back for a node that cannot be drained.
-func inPlace(node string) string {
+// undrainedRollbackAdvice is the way back for a node that cannot be drained.
+func undrainedRollbackAdvice(node string) string {
 	return "If this fails because of the update, first roll back without a drain. Use a runbook with: " +
 		`task "downgrade" "now" { hosts = ["` + node + `"] }`
 }
 
-// startAgents starts the HA agents that are down on nodes in service. Without its agent, a node does not enter
+// planHAAgentStarts starts the HA agents that are down on nodes in service. Without its agent, a node does not enter
 // maintenance, and freezes the HA guests that it gets.
-func (w *world) startAgents(ctx context.Context, t module.Target, nodes []string) (changes []module.Change) {
+func (w *world) planHAAgentStarts(ctx context.Context, t module.Target, nodes []string) (changes []module.Change) {
 	if !slices.ContainsFunc(w.Guests, guest.Guest.ByHA) {
 		return nil
 	}
@@ -70,7 +70,7 @@ func (w *world) startAgents(ctx context.Context, t module.Target, nodes []string
 			Implied: true,
 			Apply: func(ctx context.Context, t module.Target) error {
 				if err := runOn(ctx, t, node, "start pve-ha-lrm", start); err != nil {
-					return fmt.Errorf("%w\n  next: start the service manually. %s", err, inPlace(node))
+					return fmt.Errorf("%w\n  next: start the service manually. %s", err, undrainedRollbackAdvice(node))
 				}
 				return nil
 			},
@@ -82,8 +82,8 @@ func (w *world) startAgents(ctx context.Context, t module.Target, nodes []string
 	return changes
 }
 
-// toMend are the nodes that a rollback is yet to begin; none in any other block.
-func toMend(t module.Target, r module.Roll) (nodes []string) {
+// nodesAwaitingRollback are the nodes that a rollback is yet to begin; none in any other block.
+func nodesAwaitingRollback(t module.Target, r module.Roll) (nodes []string) {
 	for _, h := range r.Hosts {
 		if takeback.Tolerates(t).BrokenNodes && h.Idle == "" && !slices.Contains(slices.Concat(r.Away, r.Done, r.Failed), h.Name) {
 			nodes = append(nodes, h.Name)
@@ -92,8 +92,8 @@ func toMend(t module.Target, r module.Roll) (nodes []string) {
 	return nodes
 }
 
-// lacksCeph reports whether an OSD or the monitor of a node is down.
-func (w *world) lacksCeph(node string) bool {
+// hasCephDaemonDown reports whether an OSD or the monitor of a node is down.
+func (w *world) hasCephDaemonDown(node string) bool {
 	if w.ceph == nil {
 		return false
 	}
@@ -103,10 +103,10 @@ func (w *world) lacksCeph(node string) bool {
 	})
 }
 
-// mendFirst lets the nodes go first whose Ceph daemons are down. Until they are back, Ceph can spare no other, so it is
+// prioritizeBrokenCephNodes lets the nodes go first whose Ceph daemons are down. Until they are back, Ceph can spare no other, so it is
 // left to the gates of each drain.
-func (w *world) mendFirst(s *rolling.Situation, nodes []string) {
-	broken := lists.Filter(nodes, w.lacksCeph)
+func (w *world) prioritizeBrokenCephNodes(s *rolling.Situation, nodes []string) {
+	broken := lists.Filter(nodes, w.hasCephDaemonDown)
 	if len(broken) == 0 {
 		return
 	}
@@ -124,10 +124,10 @@ func drainedAmong(ctx context.Context, t module.Target, nodes []string) []string
 	})
 }
 
-// blindCourse is for a rollback where no node can tell the state of the guests, as on a single node without pmxcfs.
+// courseWithoutClusterState is for a rollback where no node can tell the state of the guests, as on a single node without pmxcfs.
 // A node that is drained already needs none of that. Otherwise the course fails with unread.
-func blindCourse(ctx context.Context, t module.Target, r module.Roll, unread error) (module.Course, error) {
-	left := toMend(t, r)
+func courseWithoutClusterState(ctx context.Context, t module.Target, r module.Roll, unread error) (module.Course, error) {
+	left := nodesAwaitingRollback(t, r)
 	drained := drainedAmong(ctx, t, left)
 	if len(drained) == 0 || len(r.Away) > 0 {
 		return module.Course{}, unread
@@ -138,8 +138,8 @@ func blindCourse(ctx context.Context, t module.Target, r module.Roll, unread err
 	return c, nil
 }
 
-// blindDrain is the drain of that course. It only takes the ledger over.
-func blindDrain(ctx context.Context, t module.Target, args drainArgs, unread error) ([]module.Change, error) {
+// drainWithoutClusterState is the drain of that course. It only takes the ledger over.
+func drainWithoutClusterState(ctx context.Context, t module.Target, args drainArgs, unread error) ([]module.Change, error) {
 	if !takeback.Tolerates(t).NoQuorum {
 		return nil, unread
 	}

@@ -38,13 +38,13 @@ type emptying struct {
 	deferring bool
 	// inTrial says that the node is yet to wait for the first one. No guest is shut down before that.
 	inTrial bool
-	doubts  *doubts
+	doubts  *suspectMigrations
 }
 
 // changes are what is left to do until the node is empty: nothing if it is.
 func (e emptying) changes(t module.Target, plans []rolling.Plan) []module.Change {
 	l := e.nextRecord(t)
-	e.doubts = &doubts{}
+	e.doubts = &suspectMigrations{}
 	var acts []module.Change
 	if unset := e.wantsNoout(); len(unset) > 0 {
 		l.NooutHosts, l.Noout, l.NooutFrom = union(l.NooutHosts, unset), true, e.w.ceph.From
@@ -74,7 +74,7 @@ func (e emptying) changes(t module.Target, plans []rolling.Plan) []module.Change
 		// A service in state error is not active, and its state cannot be set.
 		if d.DownWithNode() && g.Managed.State == "started" && g.Managed.Service.State != "error" {
 			l.Ignored[d.SID], following = g.Managed.State, true
-			early = append(early, e.ignore(g))
+			early = append(early, e.planSuspendHA(g))
 		}
 		following = following || (e.old.Suspended(g) && g.Managed.Known) // the HA manager has yet to drop it
 		decided = append(decided, d)
@@ -86,7 +86,7 @@ func (e emptying) changes(t module.Target, plans []rolling.Plan) []module.Change
 	l = l.With(decided)
 	acts = append(acts, moving...)
 	if !e.inTrial {
-		acts = append(acts, e.goDown(&l, stopping)...)
+		acts = append(acts, e.planShutdowns(&l, stopping)...)
 	}
 	if len(acts) == 0 && e.recorded(t, decided) {
 		return nil
@@ -96,7 +96,7 @@ func (e emptying) changes(t module.Target, plans []rolling.Plan) []module.Change
 
 // nextRecord continues the record of an earlier attempt, or begins one.
 func (e emptying) nextRecord(t module.Target) ledger {
-	l := ledger{Run: t.Run(), Node: e.node, Since: e.w.Now.Unix(), Home: e.args.BringHome, Guests: e.stranded(t.Run())}
+	l := ledger{Run: t.Run(), Node: e.node, Since: e.w.Now.Unix(), Home: e.args.BringHome, Guests: e.strandedGuests(t.Run())}
 	if e.old != nil {
 		l = *e.old
 		if l.Run != t.Run() {
@@ -197,7 +197,7 @@ func (e emptying) note(l ledger) module.Change {
 		Impact:     module.Impact{Routine: len(left) == 0},
 		Imperative: true, // it is written anew when something is decided otherwise
 		Undo: &module.Undo{Host: e.node, Summary: "delete the drain record of " + e.node, State: e.node + " has a record of an unfinished drain", Minor: true, Command: transport.Command{
-			Script: revertLedgerScript, Argv: []string{l.Claim(), e.node}, Mutates: true, Timeout: reviveLimit,
+			Script: revertDrainRecordScript, Argv: []string{l.Claim(), e.node}, Mutates: true, Timeout: reviveLimit,
 		}},
 		Apply: func(ctx context.Context, t module.Target) error { return writeLedger(ctx, t, l) },
 	}
@@ -224,7 +224,7 @@ func (e emptying) wantsMaintenance() (used, enter bool) {
 // taken refuses a node that somebody else has in maintenance: whoever works on it would find it emptied and restarted.
 func (e emptying) taken(t module.Target) module.Refusals {
 	ours := e.old != nil && e.old.Maintenance
-	if ours || !e.w.maintains(e.node) {
+	if ours || !e.w.isInHAMaintenance(e.node) {
 		return nil
 	}
 	return accept.RefuseProblem(t, e.args.gatePolicy(t), pve.MaintenanceProblem(e.node), &module.Refusal{
@@ -271,7 +271,7 @@ func (e emptying) maintain(plans []rolling.Plan, enter, more bool) module.Change
 	c.Facts = []any{restarted}
 	c.Impact.Routine = len(restarted) == 0
 	c.Implied = !enter && len(restarted) == 0
-	f := &evacuation{node: e.node, actor: actor, workers: e.workers, args: e.args, enter: enter, expected: plans, unlocked: e.unlocked}
+	f := &evacuation{node: e.node, actor: actor, workers: e.workers, args: e.args, enter: enter, expected: plans, unlocked: e.awaitUnlocked}
 	c.Apply = f.run
 	if more {
 		c.Invalidates = f.deviated // their targets were chosen by the memory that the HA guests would leave
@@ -363,12 +363,12 @@ var bringBackFile string
 // stop shuts a guest down for the time that the node is away.
 func (e emptying) stop(g guest.Guest) module.Change {
 	c := module.Change{
-		ID: e.id(g), Host: e.node, Action: module.Update, Risk: module.RiskDisruptive, Group: stage(e.node+"/stop", g),
+		ID: e.id(g), Host: e.node, Action: module.Update, Risk: module.RiskDisruptive, Group: startupGroup(e.node+"/stop", g),
 		Impact:  module.Impact{Stops: []module.Stop{{Guest: g.String()}}},
 		Slots:   map[string]int{"from " + e.node: max(e.workers, 1)},
 		Summary: fmt.Sprintf("shut down %s until %s is back", g, e.node), Before: "running", After: "stopped",
 		Facts: []any{g.String()}, Recurs: true,
-		Undo: &module.Undo{Host: e.node, Summary: "start " + g.String(), State: g.String() + " is shut down", Command: e.w.inOrder(g, transport.Command{
+		Undo: &module.Undo{Host: e.node, Summary: "start " + g.String(), State: g.String() + " is shut down", Command: e.w.withStartOrder(g, transport.Command{
 			Script: startScript, Argv: e.startArgs(g), Mutates: true, Timeout: shutdownLimit(g, e.args.Shutdown) + startLimit,
 		}), Apart: true, Guest: e.startedHere(g)},
 		Apply: func(ctx context.Context, t module.Target) error { return e.shutDown(ctx, t, g) },

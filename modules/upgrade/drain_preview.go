@@ -13,19 +13,19 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/gates"
 )
 
-// maintains reports whether a node was put into HA's maintenance mode.
-func (w *world) maintains(node string) bool {
+// isInHAMaintenance reports whether a node was put into HA's maintenance mode.
+func (w *world) isInHAMaintenance(node string) bool {
 	return w.HA != nil && w.HA.Manager != nil && slices.Contains(w.HA.Manager.Maintenance, node)
 }
 
-// forgetID identifies the last change of a release, which deletes the node's drain record.
-func forgetID(node string) string { return node + "/forget" }
+// deleteRecordChangeID identifies the last change of a release, which deletes the node's drain record.
+func deleteRecordChangeID(node string) string { return node + "/forget" }
 
 // followsRelease reports whether the plan first releases another node that is drained now. The present state of the cluster
 // then says nothing about this drain, whose gates and targets are left to the run.
 func followsRelease(t module.Target) bool {
 	return !module.Performing(t) && forecast.Of(t).Some(func(c forecast.Change) bool {
-		return c.Host != t.Host().Name && c.ID == forgetID(c.Host)
+		return c.Host != t.Host().Name && c.ID == deleteRecordChangeID(c.Host)
 	})
 }
 
@@ -36,9 +36,9 @@ func (w *world) addAbsences(s *rolling.Situation, policy checks.Policy) {
 	s.Tolerated = lists.Filter(w.Names(), func(node string) bool { return policy.Allows(s.AbsenceOf(node)) })
 }
 
-// viewpoints is how many nodes' gates together see all problems of the cluster. A gate leaves out its own node, and a
+// previewNodeCount is how many nodes' gates together see all problems of the cluster. A gate leaves out its own node, and a
 // link has two ends.
-const viewpoints = 3
+const previewNodeCount = 3
 
 // previewGates refuses a plan for the lasting problems at which the gates of some nodes would stop the run.
 func (w *world) previewGates(t module.Target, r module.Roll, nodes []string) (refusals module.Refusals) {
@@ -54,7 +54,7 @@ func (w *world) previewGates(t module.Target, r module.Roll, nodes []string) (re
 		doubt = unlessRepaired
 	}
 	reported := map[string]bool{}
-	for _, node := range nodes[:min(len(nodes), viewpoints)] {
+	for _, node := range nodes[:min(len(nodes), previewNodeCount)] {
 		f.Node = node
 		for _, v := range gates.Preview(f, o) {
 			if !reported[v.Problem] {

@@ -13,9 +13,9 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
-// lookWithLedgers is look for those who choose nodes and targets: it also reads which nodes a drain has left out of service.
+// readClusterWithRecords is look for those who choose nodes and targets: it also reads which nodes a drain has left out of service.
 // Without HA only their ledgers tell.
-func lookWithLedgers(ctx context.Context, t module.Target, avoid string, away []string) (*world, error) {
+func readClusterWithRecords(ctx context.Context, t module.Target, avoid string, away []string) (*world, error) {
 	var mu sync.Mutex
 	ledgers, latest, errs := map[string]*ledger{}, map[string]*ledger{}, map[string]error{}
 	w, err := lookThrough(ctx, t, avoid, away, true, func(ctx context.Context, node string) (transport.Conn, error) {
@@ -33,13 +33,13 @@ func lookWithLedgers(ctx context.Context, t module.Target, avoid string, away []
 		if err != nil {
 			got(nil, nil, err)
 		}
-		return withLedger{conn, node, got}, err
+		return drainRecordConn{conn, node, got}, err
 	})
 	if err != nil {
 		return nil, err
 	}
 	w.ledgers, w.latest = ledgers, latest
-	w.recallServers(slices.Collect(maps.Values(ledgers))...)
+	w.addRecordedServers(slices.Collect(maps.Values(ledgers))...)
 	for node, err := range errs {
 		if n := w.Nodes[node]; n != nil && n.Err == nil {
 			n.Err = err // it may be out, so it neither goes nor gets guests
@@ -48,21 +48,21 @@ func lookWithLedgers(ctx context.Context, t module.Target, avoid string, away []
 	return w, nil
 }
 
-// withLedger reads a node's ledger in the round trip of another read. A look uses all four sessions of a connection already.
-type withLedger struct {
+// drainRecordConn reads a node's ledger in the round trip of another read. A look uses all four sessions of a connection already.
+type drainRecordConn struct {
 	transport.Conn
-	node string
-	got  func(open, closed *ledger, err error)
+	node      string
+	onRecords func(open, closed *ledger, err error)
 }
 
 // Run runs c behind the read of the ledger.
-func (w withLedger) Run(ctx context.Context, c transport.Command) (transport.Result, error) {
+func (w drainRecordConn) Run(ctx context.Context, c transport.Command) (transport.Result, error) {
 	results, err := w.Batch(ctx, []transport.Command{ledgerProbe, c})
 	if len(results) == 0 {
-		w.got(nil, nil, fmt.Errorf("%s: cannot read %s: %w", w.node, ledgerFile, err))
+		w.onRecords(nil, nil, fmt.Errorf("%s: cannot read %s: %w", w.node, ledgerFile, err))
 		return transport.Result{}, err
 	}
-	w.got(parseLedgers(w.node, results[0]))
+	w.onRecords(parseLedgers(w.node, results[0]))
 	if err != nil {
 		return transport.Result{}, err
 	}

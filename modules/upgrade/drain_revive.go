@@ -40,8 +40,8 @@ if up; then
 		echo "` + module.UndoCaveat + `$lost"
 fi`
 
-// revertLedgerScript gives up a claim ($1) on the ledger of a node ($2). The last one goes only when all guests run.
-var revertLedgerScript = restorePinScript + reviveAllScript + `others=$(ls ` + claimFiles + `* 2>/dev/null | grep -v -e "-$1\$")
+// revertDrainRecordScript gives up a claim ($1) on the ledger of a node ($2). The last one goes only when all guests run.
+var revertDrainRecordScript = restorePinScript + reviveAllScript + `others=$(ls ` + claimFiles + `* 2>/dev/null | grep -v -e "-$1\$")
 if [ -z "$others" ] && [ -e ` + ledgerFile + ` ] && ! lost=$(revive_all "$2" '[a-z]*' <` + ledgerFile + `); then
 	echo "$lost. Fix that and run pxrun release $2, or name the guest in may_stop of the runbook release_nodes" >&2
 	exit 1

@@ -26,20 +26,20 @@ const drainRetry = 30 * time.Second
 
 // roll proves the whole run on one snapshot, or says which node is next.
 func (d drainer) roll(ctx context.Context, t module.Target, r module.Roll) (module.Course, error) {
-	w, err := lookWithLedgers(ctx, t, "", slices.Concat(r.Away, r.Failed))
+	w, err := readClusterWithRecords(ctx, t, "", slices.Concat(r.Away, r.Failed))
 	if err != nil {
-		return blindCourse(ctx, t, r, err)
+		return courseWithoutClusterState(ctx, t, r, err)
 	}
-	w.assumeMended(toMend(t, r))
-	if out := w.droppedOut(toMend(t, r)); r.Planning && len(out) > 0 {
+	w.assumeRejoined(nodesAwaitingRollback(t, r))
+	if out := w.refuseDisconnectedNodes(nodesAwaitingRollback(t, r)); r.Planning && len(out) > 0 {
 		return module.Course{Refusals: out, Why: out.Error()}, nil
 	}
-	if held := w.refuseAnyHeld(t.Run(), r); len(held) > 0 {
+	if held := w.refuseAnyReserved(t.Run(), r); len(held) > 0 {
 		return module.Course{Refusals: held, Why: held.Error()}, nil
 	}
 	clean := leftOver(r)
 	if r.Planning {
-		w.successors.warnOfWithheld(t, blockArgsOf(r.Hosts).fallback)
+		w.successors.warnOfUnconfirmedPolicies(t, blockArgsOf(r.Hosts).fallback)
 		r.Done = slices.Concat(r.Done, clean) // they are given back before any other goes
 		for _, name := range clean {
 			w.inService(name)
@@ -52,8 +52,8 @@ func (d drainer) roll(ctx context.Context, t module.Target, r module.Roll) (modu
 		return module.Course{}, err
 	}
 	if takeback.Tolerates(t).UntriedVersions { // the old versions need no trial
-		w.mendFirst(&s, toMend(t, r))
-	} else if s.Soak, err = w.soak(ctx, t, r, s.Nodes); err != nil {
+		w.prioritizeBrokenCephNodes(&s, nodesAwaitingRollback(t, r))
+	} else if s.Soak, err = w.readSoak(ctx, t, r, s.Nodes); err != nil {
 		return module.Course{}, err
 	}
 	if s.Only != nil { // a trial would move guests that need not move
@@ -61,10 +61,10 @@ func (d drainer) roll(ctx context.Context, t module.Target, r module.Roll) (modu
 	}
 	p := w.simulateBlock(ctx, t, r, s)
 	p.ReleaseOnly = clean
-	deferBlocks(&p, s.Nodes)
+	deferDrainObstacles(&p, s.Nodes)
 	c := w.courseOf(p, s)
 	c.Order = slices.Concat(clean, c.Order)
-	announceOwn(&c, s.Own, r)
+	announceControllerRestart(&c, s.Own, r)
 	if !r.Planning && len(clean) > 0 {
 		// They take nothing away, and give back what the others need.
 		c.Next, c.Why = clean[:1], ""
@@ -77,15 +77,15 @@ func (d drainer) roll(ctx context.Context, t module.Target, r module.Roll) (modu
 	blocks := p.Blocks
 	auto := blockArgsOf(r.Hosts).fallback.Mode == drainAuto
 	if r.Planning && !auto && s.Only == nil {
-		c.Showing.Lead = append(c.Showing.Lead, w.savings(s, r, p)...)
+		c.Showing.Lead = append(c.Showing.Lead, w.describeAutoSavings(s, r, p)...)
 	}
-	provesAll := r.Planning || (auto && len(r.Away)+len(r.Failed) == 0 && !w.begun(t.Run()))
+	provesAll := r.Planning || (auto && len(r.Away)+len(r.Failed) == 0 && !w.hasRunStartedNode(t.Run()))
 	if !provesAll {
 		blocks = standing(p, len(r.Away) > 0)
 	}
 	c.Refusals = w.successors.refuse(blocks)
 	if provesAll {
-		p = certainPart(p, s.Nodes)
+		p = withoutOptionalDrains(p, s.Nodes)
 		refusals, err := w.checkAllNodes(ctx, t, r, p)
 		if err != nil {
 			return module.Course{}, err
@@ -122,7 +122,7 @@ func (w *world) courseOf(p rolling.Proof, s rolling.Situation) module.Course {
 	for _, round := range p.Rounds {
 		c.AtOnce = max(c.AtOnce, len(round.Nodes))
 	}
-	c.Trials, c.Favor = w.trialsOf(p), p.Favor
+	c.Trials, c.Favor = w.canarySoaksOf(p), p.Favor
 	if len(p.Trials) > 0 && len(c.Next) > 1 {
 		c.Next = c.Next[:1] // the others would not wait for the trial
 	}
@@ -146,7 +146,7 @@ func (w *world) checkAllNodes(ctx context.Context, t module.Target, r module.Rol
 		return nil, err
 	}
 	args := blockArgsOf(r.Hosts)
-	starting := lists.AppendNew(args.stopping(p), w.findDeletedMedia(ctx, t, args.migrating(p))...)
+	starting := lists.AppendNew(args.guestsToStop(p), w.findDeletedMedia(ctx, t, args.migratingGuests(p))...)
 	stuck := refuseToStop(ctx, t, accept.PolicyOf(t), starting)
 	return slices.Concat(taken, closed, stuck), nil
 }
@@ -172,7 +172,7 @@ func foreign(ctx context.Context, t module.Target, w *world, r module.Roll) (mod
 			continue
 		}
 		e := emptying{node: h.Name, args: *args, w: w}
-		if !w.maintains(h.Name) {
+		if !w.isInHAMaintenance(h.Name) {
 			continue
 		}
 		var err error
@@ -225,7 +225,7 @@ func (d drainer) whole(ctx context.Context, t module.Target, w *world, r module.
 	if r.Percent > 0 {
 		s.Max = rolling.Limit{Percent: r.Percent, PerSite: r.PerSite}
 	}
-	s.Own = d.own(ctx, t, w, r, args)
+	s.Own = d.locateController(ctx, t, w, r, args)
 	var asked []string
 	for _, name := range left {
 		if !slices.Contains(r.Away, name) && !slices.Contains(r.Failed, name) {
@@ -245,7 +245,7 @@ func (d drainer) whole(ctx context.Context, t module.Target, w *world, r module.
 			continue
 		}
 		n := rolling.Node{Name: h.Name, Idle: h.Idle, Canary: slices.Contains(args.of(h.Name).Canary, h.Name)}
-		n.Work = args.of(h.Name).work(t, h, w.ledgers[h.Name])
+		n.Work = args.of(h.Name).workFor(t, h, w.ledgers[h.Name])
 		n.Work.OldVMs = args.of(h.Name).OnlyOld
 		n.Work.Ceph = n.Work.Ceph && w.ceph != nil && expect.RunsLater(t, "ceph_restart", h.Name)
 		if n.Work.InPlace {
@@ -261,11 +261,11 @@ func (d drainer) whole(ctx context.Context, t module.Target, w *world, r module.
 	w.expectCurrentVersions(s.Nodes)
 	w.readMachines(ctx, t, s.Nodes)
 	w.addEarlierDrains(&s, asked)
-	if r.Planning || (args.fallback.Mode == drainAuto && !w.begun(t.Run())) {
+	if r.Planning || (args.fallback.Mode == drainAuto && !w.hasRunStartedNode(t.Run())) {
 		s.Preconditions = w.consult(ctx, t, left) // later each node is asked when it is drained
 	}
 	var err error
-	s.Only, err = args.fallback.concerned(ctx, t, asked...)
+	s.Only, err = args.fallback.guestsToDrain(ctx, t, asked...)
 	return s, err
 }
 

@@ -17,8 +17,8 @@ import (
 	"github.com/pxrun/pxrun/modules/provision"
 )
 
-// stopping are the guests that a drain shuts down, and those that go down with their node if that reboots.
-func (a drainArgs) stopping(plans []rolling.Plan, reboots bool) (ids []int) {
+// guestsToStop are the guests that a drain shuts down, and those that go down with their node if that reboots.
+func (a drainArgs) guestsToStop(plans []rolling.Plan, reboots bool) (ids []int) {
 	for _, p := range plans {
 		withNode := p.Deferred || p.Fate == rolling.Stays && p.Policy == rolling.Leave
 		if withNode && reboots || !withNode && p.Fate == rolling.StopsIt {
@@ -28,11 +28,11 @@ func (a drainArgs) stopping(plans []rolling.Plan, reboots bool) (ids []int) {
 	return ids
 }
 
-// stopping are the guests that stop in a whole run.
-func (b blockArgs) stopping(p rolling.Proof) (ids []int) {
+// guestsToStop are the guests that stop in a whole run.
+func (b blockArgs) guestsToStop(p rolling.Proof) (ids []int) {
 	for _, step := range p.Steps() {
 		if a := b.of(step.Node); !slices.Contains(a.Ignore, gates.CannotStart) { // its drain records what is ignored
-			ids = append(ids, a.stopping(step.Guests, step.Reboot != rolling.No)...)
+			ids = append(ids, a.guestsToStop(step.Guests, step.Reboot != rolling.No)...)
 		}
 	}
 	slices.Sort(ids)

@@ -67,10 +67,10 @@ func startedWithin(
 	}), nil
 }
 
-// lookAfterStarts is lookWithLedgers at a time when no guest of the node is about to run.
-func lookAfterStarts(ctx context.Context, t module.Target, node string, away []string) (*world, error) {
+// readClusterAfterStarts is lookWithLedgers at a time when no guest of the node is about to run.
+func readClusterAfterStarts(ctx context.Context, t module.Target, node string, away []string) (*world, error) {
 	for waited := time.Duration(0); ; waited += 2 * time.Second {
-		w, err := lookWithLedgers(ctx, t, node, away)
+		w, err := readClusterWithRecords(ctx, t, node, away)
 		if err != nil || !module.Performing(t) {
 			return w, err
 		}

@@ -38,7 +38,7 @@ func TestAGuestThatRebootsIsNotTakenForStopped(t *testing.T) {
 		addGuest(t, tgt, "pve2", onSAN(100))
 		tgt.Must("pve2", "qm reboot 100")
 		require.Empty(t, tgt.Lab.Guests().Where(100), "the gap of its reboot")
-		w, err := lookAfterStarts(t.Context(), tgt, "pve2", nil)
+		w, err := readClusterAfterStarts(t.Context(), tgt, "pve2", nil)
 		require.NoError(t, err)
 		g, _ := w.Guest(100)
 		runs, _ := w.Runs(g)

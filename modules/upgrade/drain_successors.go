@@ -14,12 +14,12 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 )
 
-// successors are the guests, by ID, that have the ID of another guest's policy and are not confirmed for it.
-type successors map[int]pve.Finding
+// reusedGuestIDs are the guests, by ID, that have the ID of another guest's policy and are not confirmed for it.
+type reusedGuestIDs map[int]pve.Finding
 
-func (w *world) findSuccessors(t module.Target) {
+func (w *world) findReusedGuestIDs(t module.Target) {
 	state := guestpolicy.Of(w.Site)
-	w.successors = successors{}
+	w.successors = reusedGuestIDs{}
 	for id := range state.Present {
 		if f, replaced := state.Successor(id); replaced && !accept.PolicyOf(t).Allows(f.Problem()) {
 			w.successors[id] = f
@@ -27,8 +27,8 @@ func (w *world) findSuccessors(t module.Target) {
 	}
 }
 
-// withhold removes their policies. The policy block stays: it stops no guest, and cannot go unnoticed.
-func (s successors) withhold(p rolling.Policies) rolling.Policies {
+// dropUnconfirmedPolicies removes their policies. The policy block stays: it stops no guest, and cannot go unnoticed.
+func (s reusedGuestIDs) dropUnconfirmedPolicies(p rolling.Policies) rolling.Policies {
 	maps.DeleteFunc(p.Guests, func(id int, policy rolling.Policy) bool {
 		_, replaced := s[id]
 		return replaced && policy != rolling.Refuse
@@ -36,7 +36,7 @@ func (s successors) withhold(p rolling.Policies) rolling.Policies {
 	return p
 }
 
-func (s successors) warnOfWithheld(t module.Target, args drainArgs) {
+func (s reusedGuestIDs) warnOfUnconfirmedPolicies(t module.Target, args drainArgs) {
 	for _, id := range slices.Sorted(maps.Keys(s)) {
 		if policy := args.policies().Guests[id]; policy != "" && policy != rolling.Refuse {
 			t.Warn("", s[id].Saw+"; to confirm the policy, add "+permit.Accept(s[id].Problem().Name()).String())
@@ -45,7 +45,7 @@ func (s successors) warnOfWithheld(t module.Target, args drainArgs) {
 }
 
 // refuse is refusalsOf, with the confirmation that an advised policy needs in order to apply.
-func (s successors) refuse(blocks []rolling.Block) module.Refusals {
+func (s reusedGuestIDs) refuse(blocks []rolling.Block) module.Refusals {
 	all := refusalsOf(blocks)
 	var advised []permit.Setting
 	for _, b := range rolling.ByGuest(blocks) {

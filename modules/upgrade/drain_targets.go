@@ -7,27 +7,27 @@ import (
 	"sync"
 )
 
-// doubts are the moves of a drain whose task has failed. It takes a while to see what has become of such a guest, and no
+// suspectMigrations are the moves of a drain whose task has failed. It takes a while to see what has become of such a guest, and no
 // other sets out for its target meanwhile.
-type doubts struct {
+type suspectMigrations struct {
 	mu  sync.Mutex
-	all []*doubt
+	all []*suspectMigration
 }
 
-type doubt struct {
+type suspectMigration struct {
 	guest, target string
 	settled       chan struct{}
 	failed        bool // valid once it is settled
 }
 
-func (d *doubts) raise(one *doubt) {
+func (d *suspectMigrations) register(one *suspectMigration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.all = append(d.all, one)
 }
 
 // await waits for the doubts about a target, each of which ends with its move. It fails if one of those has.
-func (d *doubts) await(ctx context.Context, target string) error {
+func (d *suspectMigrations) await(ctx context.Context, target string) error {
 	d.mu.Lock()
 	all := slices.Clone(d.all)
 	d.mu.Unlock()

@@ -17,16 +17,16 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 )
 
-// turns are the latest ledgers of a cluster's nodes. They tell any run, on any machine, which node has gone first.
-type turns struct {
+// drainHistory are the latest ledgers of a cluster's nodes. They tell any run, on any machine, which node has gone first.
+type drainHistory struct {
 	finished []*ledger // of the block's nodes that need nothing more
 	waiting  []*ledger // of those with work
 	outside  []*ledger // of nodes that --limit leaves out, and that may have the update
 }
 
-// unproved is the node that has gone first and that no second one has followed; "" if there is none. opening says that
+// pendingCanary is the node that has gone first and that no second one has followed; "" if there is none. opening says that
 // this run has finished no node.
-func (t turns) unproved(run string) (node string, opening bool) {
+func (t drainHistory) pendingCanary(run string) (node string, opening bool) {
 	ofRun := func(run string) func(*ledger) bool { return func(l *ledger) bool { return l.Run == run } }
 	switch own := lists.Filter(t.finished, ofRun(run)); {
 	case len(own) == 1:
@@ -48,8 +48,8 @@ func (t turns) unproved(run string) (node string, opening bool) {
 	return latest.Node, true
 }
 
-// turnsOf sorts the latest ledgers by what a block has to do with their nodes.
-func (w *world) turnsOf(t module.Target, r module.Roll, left []rolling.Node) (all turns) {
+// drainHistoryOf sorts the latest ledgers by what a block has to do with their nodes.
+func (w *world) drainHistoryOf(t module.Target, r module.Roll, left []rolling.Node) (all drainHistory) {
 	for _, node := range slices.Sorted(maps.Keys(w.latest)) {
 		l := w.latest[node]
 		switch h, inBlock := r.Find(node); {
@@ -58,25 +58,25 @@ func (w *world) turnsOf(t module.Target, r module.Roll, left []rolling.Node) (al
 			all.finished = append(all.finished, l)
 		case inBlock:
 			all.waiting = append(all.waiting, l)
-		case !t.Selected(node) && w.ledgers[node] == nil && !w.behind(node, left):
+		case !t.Selected(node) && w.ledgers[node] == nil && !w.lacksPlannedVersions(node, left):
 			all.outside = append(all.outside, l)
 		}
 	}
 	return all
 }
 
-// behind reports whether a node is known to lack versions that others are about to get.
-func (w *world) behind(node string, others []rolling.Node) bool {
+// lacksPlannedVersions reports whether a node is known to lack versions that others are about to get.
+func (w *world) lacksPlannedVersions(node string, others []rolling.Node) bool {
 	has := w.Nodes[node]
 	return has == nil || slices.ContainsFunc(others, func(n rolling.Node) bool {
 		return pve.CompareVersions(has.QEMU, n.Work.QEMU) < 0 || pve.CompareVersions(has.Manager, n.Work.Manager) < 0
 	})
 }
 
-// soak is what the proof of a block has to arrange.
-func (w *world) soak(ctx context.Context, t module.Target, r module.Roll, left []rolling.Node) (*rolling.Soak, error) {
+// readSoak is what the proof of a block has to arrange.
+func (w *world) readSoak(ctx context.Context, t module.Target, r module.Roll, left []rolling.Node) (*rolling.Soak, error) {
 	s := &rolling.Soak{Seconds: r.Soak.Seconds()}
-	s.First, s.Opening = w.turnsOf(t, r, left).unproved(t.Run())
+	s.First, s.Opening = w.drainHistoryOf(t, r, left).pendingCanary(t.Run())
 	if s.Opening && r.Soak == 0 {
 		s.First = "" // such a block, as that of a maintenance, need not continue an earlier run
 	}
@@ -85,16 +85,16 @@ func (w *world) soak(ctx context.Context, t module.Target, r module.Roll, left [
 	}
 	if n := w.Nodes[s.First]; n != nil && n.Err == nil && (r.Soak == 0 || len(n.Running) == 0) {
 		// No age matters, which saves a round trip.
-		s.Ran = witnessesOf(guest.Uptimes{Running: n.Running}, w.Site, w.latest[s.First])
+		s.Ran = canaryGuestsOf(guest.Uptimes{Running: n.Running}, w.Site, w.latest[s.First])
 		return s, nil
 	}
 	var err error
-	s.Ran, err = w.witnesses(ctx, t, s.First)
+	s.Ran, err = w.readCanaryGuests(ctx, t, s.First)
 	return s, err
 }
 
-// witnesses reads the guests that prove a finished node.
-func (w *world) witnesses(ctx context.Context, t module.Target, node string) ([]rolling.Witness, error) {
+// readCanaryGuests reads the guests that prove a finished node.
+func (w *world) readCanaryGuests(ctx context.Context, t module.Target, node string) ([]rolling.Witness, error) {
 	conn, err := t.Conn(ctx, node)
 	if err != nil {
 		return nil, err
@@ -103,11 +103,11 @@ func (w *world) witnesses(ctx context.Context, t module.Target, node string) ([]
 	if err != nil {
 		return nil, err
 	}
-	return witnessesOf(u, w.Site, w.latest[node]), nil
+	return canaryGuestsOf(u, w.Site, w.latest[node]), nil
 }
 
-// witnessesOf leaves out paused guests, and those that have run on through the node's turn: they use the old programs.
-func witnessesOf(u guest.Uptimes, site *guest.Site, turn *ledger) (all []rolling.Witness) {
+// canaryGuestsOf leaves out paused guests, and those that have run on through the node's turn: they use the old programs.
+func canaryGuestsOf(u guest.Uptimes, site *guest.Site, turn *ledger) (all []rolling.Witness) {
 	for _, id := range slices.Sorted(maps.Keys(u.Running)) {
 		g, known := site.Guest(id)
 		if !known {
@@ -122,8 +122,8 @@ func witnessesOf(u guest.Uptimes, site *guest.Site, turn *ledger) (all []rolling
 	return all
 }
 
-// trialsOf are the trials of a proof for the engine.
-func (w *world) trialsOf(p rolling.Proof) (all []module.Trial) {
+// canarySoaksOf are the trials of a proof for the engine.
+func (w *world) canarySoaksOf(p rolling.Proof) (all []module.Trial) {
 	for _, trial := range p.Trials {
 		out := module.Trial{
 			First: trial.First, Second: trial.Second, Wait: rolling.Duration(trial.Wait), Loads: trial.Loads,
@@ -131,7 +131,7 @@ func (w *world) trialsOf(p rolling.Proof) (all []module.Trial) {
 		// The HA manager may close a gap, against the prediction.
 		if trial.Loads || trial.Wait > 0 || len(trial.Gaps) > 0 {
 			out.Await = func(ctx context.Context, t module.Target, sleep func(string, time.Duration) error) error {
-				return w.awaitTrial(ctx, t, trial, sleep)
+				return w.awaitCanarySoak(ctx, t, trial, sleep)
 			}
 		}
 		all = append(all, out)
@@ -139,12 +139,12 @@ func (w *world) trialsOf(p rolling.Proof) (all []module.Trial) {
 	return all
 }
 
-// awaitTrial waits for what the guests on the first node lack of the soak time. Whether one that is gone afterwards has
+// awaitCanarySoak waits for what the guests on the first node lack of the soak time. Whether one that is gone afterwards has
 // crashed or was stopped is for the look for incidents to say.
-func (w *world) awaitTrial(
+func (w *world) awaitCanarySoak(
 	ctx context.Context, t module.Target, trial rolling.Trial, sleep func(string, time.Duration) error,
 ) error {
-	ran, err := w.witnesses(ctx, t, trial.First)
+	ran, err := w.readCanaryGuests(ctx, t, trial.First)
 	if err != nil {
 		return err
 	}
@@ -159,7 +159,7 @@ func (w *world) awaitTrial(
 		if err := sleep(until, rolling.Duration(left)); err != nil {
 			return err
 		}
-		if ran, err = w.witnesses(ctx, t, trial.First); err != nil {
+		if ran, err = w.readCanaryGuests(ctx, t, trial.First); err != nil {
 			return err
 		}
 	}

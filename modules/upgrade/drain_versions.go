@@ -19,9 +19,9 @@ import (
 //go:embed drain_older.sh
 var olderScript string
 
-// stranded are the guests that this run moved off the node in a drain that was reverted, and that could not return then. They
+// strandedGuests are the guests that this run moved off the node in a drain that was reverted, and that could not return then. They
 // enter the new ledger, so that bring_home applies to them once the node is upgraded.
-func (e emptying) stranded(run string) []ledgerGuest {
+func (e emptying) strandedGuests(run string) []ledgerGuest {
 	out := []ledgerGuest{}
 	if e.closed == nil || e.closed.Run != run {
 		return out

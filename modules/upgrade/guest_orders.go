@@ -68,8 +68,8 @@ func stoppedByHand(ctx context.Context, t module.Target, g guest.Guest, since in
 	return false, nil
 }
 
-// heldByTask reports whether a guest is locked by a task that is still running, such as a backup that has stopped it.
-func heldByTask(ctx context.Context, t module.Target, g guest.Guest) bool {
+// isLockedByRunningTask reports whether a guest is locked by a task that is still running, such as a backup that has stopped it.
+func isLockedByRunningTask(ctx context.Context, t module.Target, g guest.Guest) bool {
 	if g.Lock == "" {
 		return false
 	}
@@ -81,8 +81,8 @@ func heldByTask(ctx context.Context, t module.Target, g guest.Guest) bool {
 	})
 }
 
-// overtaken says why a move that has failed is not needed any more; "" if it is. since is when it was decided.
-func overtaken(ctx context.Context, t module.Target, j *moves.Move, failed error, since int64) string {
+// whyMigrationIsObsolete says why a move that has failed is not needed any more; "" if it is. since is when it was decided.
+func whyMigrationIsObsolete(ctx context.Context, t module.Target, j *moves.Move, failed error, since int64) string {
 	if errors.Is(failed, moves.ErrStopped) {
 		return j.Guest.String() + " is no longer running, so it stays on " + j.Guest.Node
 	}
@@ -115,8 +115,8 @@ func restartedInPlace(ctx context.Context, t module.Target, j *moves.Move, since
 	return order == orderStart && !j.DownOnTarget
 }
 
-// takenOver reports whether somebody has removed, moved or stopped a guest that was to be started at a time.
-func takenOver(ctx context.Context, t module.Target, was guest.Guest, since int64) bool {
+// wasChangedExternally reports whether somebody has removed, moved or stopped a guest that was to be started at a time.
+func wasChangedExternally(ctx context.Context, t module.Target, was guest.Guest, since int64) bool {
 	site, err := moves.Read(ctx, t, was.Node)
 	if err != nil {
 		return false

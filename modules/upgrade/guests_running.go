@@ -120,7 +120,7 @@ func (a guestsRunningArgs) compare(ctx context.Context, t module.Target) (compar
 	if t.Cluster() == nil {
 		return comparison{}, errNoCluster
 	}
-	c := comparison{ran: readBaseline(ctx, t), histories: historiesOf(t)}
+	c := comparison{ran: readBaseline(ctx, t), histories: guestHistories(t)}
 	// A run that is planned for the first time has only just taken its census.
 	changed := slices.ContainsFunc(slices.Collect(maps.Values(c.histories)), func(h *guestHistory) bool { return h.lostWithNode })
 	if len(c.ran.Guests) == 0 && !changed && (len(c.histories) == 0 || !module.Performing(t)) {
@@ -130,7 +130,7 @@ func (a guestsRunningArgs) compare(ctx context.Context, t module.Target) (compar
 	if err != nil {
 		return c, err
 	}
-	c.guests, c.histories = w.Guests, historiesOf(t)
+	c.guests, c.histories = w.Guests, guestHistories(t)
 	c.ran.include(c.guests, c.histories)
 	for _, d := range deadGuests(c.ran.ledger, w.Site) {
 		g, h := d.guest, c.histories[d.guest.ID]
@@ -149,7 +149,7 @@ func (a guestsRunningArgs) compare(ctx context.Context, t module.Target) (compar
 			lost.cause = "the run had stopped or migrated it"
 		case h != nil && h.lostWithNode && h.node == g.Node && t.Selected(g.Node):
 			lost.cause = "went down with its node"
-		case h != nil && takeback.OfOwnRun(t) && t.Selected(g.Node) && crashed(ctx, t, g, h.since):
+		case h != nil && takeback.OfOwnRun(t) && t.Selected(g.Node) && hasCrashedSince(ctx, t, g, h.since):
 			lost.cause = "crashed after the update"
 		}
 		c.lost = append(c.lost, lost)
@@ -215,7 +215,7 @@ func (c comparison) report(t module.Target) {
 		}
 		for _, o := range h.outages {
 			t.Warn(o.node, o.describe(g))
-			t.Record(o.node, module.Downtime{Guest: g.String(), How: "stopped", Took: o.most})
+			t.Record(o.node, module.Downtime{Guest: g.String(), How: "stopped", Took: o.maxDuration})
 		}
 	}
 	for _, l := range c.lost {
@@ -299,7 +299,7 @@ func startAgain(ctx context.Context, t module.Target, g guest.Guest, within time
 			return failed
 		}
 		running, failed := guest.ReadRunning(ctx, g.Node, conn)
-		if failed == nil && (running[g.ID] != "" || takenOver(ctx, t, g, since)) {
+		if failed == nil && (running[g.ID] != "" || wasChangedExternally(ctx, t, g, since)) {
 			if recorded {
 				moves.RecordRecovery(t, g.Node, g)
 			}

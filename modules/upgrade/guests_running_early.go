@@ -15,7 +15,7 @@ type lossReporter struct{ module.Module }
 
 // ReportEarlyEnd names the guests that ran, and do not now.
 func (lossReporter) ReportEarlyEnd(ctx context.Context, t module.Target) {
-	if len(historiesOf(t)) == 0 {
+	if len(guestHistories(t)) == 0 {
 		return
 	}
 	w, err := look(ctx, t, "", nil)
@@ -23,7 +23,7 @@ func (lossReporter) ReportEarlyEnd(ctx context.Context, t module.Target) {
 		t.Warn("", "cannot verify that all guests still run: the cluster state cannot be read (check: pxrun status)")
 		return
 	}
-	histories := historiesOf(t)
+	histories := guestHistories(t)
 	ran := sync.OnceValue(func() *ledger { b := readBaseline(ctx, t); return &b.ledger })
 	for _, g := range w.Guests {
 		h := histories[g.ID]
@@ -61,5 +61,5 @@ func (lossReporter) ReportEarlyEnd(ctx context.Context, t module.Target) {
 }
 
 func (o outage) describe(g guest.Guest) string {
-	return fmt.Sprintf("%s went down with %s, for at most %s", g, o.node, humanize.Span(o.most))
+	return fmt.Sprintf("%s went down with %s, for at most %s", g, o.node, humanize.Span(o.maxDuration))
 }

@@ -72,7 +72,7 @@ func planHandover(ctx context.Context, t module.Target, args handoverArgs) ([]mo
 	if err != nil || confirmedIn != "" && confirmedIn == t.Run() {
 		return nil, err
 	}
-	h := &handing{host: host, args: args, resumed: heldBy != ""}
+	h := &manualHandover{host: host, args: args, resumed: heldBy != ""}
 	if !h.resumed {
 		if refusals := planNextBoot(ctx, t, host, args.Decided, false); len(refusals) > 0 {
 			return nil, refusals
@@ -80,7 +80,7 @@ func planHandover(ctx context.Context, t module.Target, args handoverArgs) ([]mo
 	}
 	// The wait is a change of its own, without an undo: once it has begun, the engine reverts nothing on the host by itself.
 	return []module.Change{{
-		ID: HoldID(host), Host: host, Action: module.Run, Imperative: true, Undo: holdUndo(host), Prepares: !h.resumed,
+		ID: HoldID(host), Host: host, Action: module.Run, Imperative: true, Undo: reservationUndo(host), Prepares: !h.resumed,
 		Summary: "verify that the cluster tolerates losing " + host + ", and reserve it", Apply: h.reserve,
 	}, {
 		ID: host + "/handover", Host: host, Action: module.Run, Imperative: true, Risk: module.RiskDisruptive,
@@ -89,8 +89,8 @@ func planHandover(ctx context.Context, t module.Target, args handoverArgs) ([]mo
 	}}, nil
 }
 
-// handing is the handover of one node.
-type handing struct {
+// manualHandover is the handover of one node.
+type manualHandover struct {
 	host string
 	args handoverArgs
 	// resumed says that the node was handed over before, so somebody may be working on it.
@@ -99,7 +99,7 @@ type handing struct {
 	state string
 }
 
-func (h *handing) reserve(ctx context.Context, t module.Target) error {
+func (h *manualHandover) reserve(ctx context.Context, t module.Target) error {
 	o := gateOptionsOf(ctx, t, h.host, rebootArgs{Tolerate: h.args.Tolerate, Accept: h.args.Accept, Ignore: h.args.Ignore})
 	o.Gate = "hand over " + h.host
 	if !h.resumed {
@@ -126,7 +126,7 @@ func (h *handing) reserve(ctx context.Context, t module.Target) error {
 		nodes = len(c.Nodes)
 	}
 	h.state = handoverState(h.host, o.Stay, refusals, nodes == 1, nodes == 2 && o.QuorumLoss)
-	return writeHold(ctx, t, h.host)
+	return writeReservation(ctx, t, h.host)
 }
 
 // handoverState tells the person what they may do with the node.
@@ -148,7 +148,7 @@ func handoverState(host string, running []string, closed module.Refusals, single
 	return empty + ": you may reboot it or power it off" + cost
 }
 
-func (h *handing) await(ctx context.Context, t module.Target) error {
+func (h *manualHandover) await(ctx context.Context, t module.Target) error {
 	err := module.HandOver(ctx, t, module.Handover{Host: h.host, State: h.state, RemindEvery: h.args.NotifyAfter})
 	if err == nil {
 		err = t.WaitFor(ctx, module.Condition{

@@ -22,8 +22,8 @@ const confirmedFile = notesDir + "/handover-done"
 // HoldID is the id of the temporary change that reserves a host for manual work.
 func HoldID(host string) string { return host + "/hold" }
 
-// holdUndo runs only on the node itself. If the node is off, the reservation outlasts a pxrun release.
-func holdUndo(host string) *module.Undo {
+// reservationUndo runs only on the node itself. If the node is off, the reservation outlasts a pxrun release.
+func reservationUndo(host string) *module.Undo {
 	return &module.Undo{
 		Host: host, Summary: "end the reservation of " + host + " for manual work", State: host + " is reserved for manual work",
 		Command: transport.Command{Argv: []string{"rm", "-f", pve.HandoverNote}, Mutates: true},
@@ -48,7 +48,7 @@ func readHandover(ctx context.Context, t module.Target, host string) (heldBy, co
 	return heldBy, strings.TrimSpace(confirmedIn), nil
 }
 
-func writeHold(ctx context.Context, t module.Target, host string) error {
+func writeReservation(ctx context.Context, t module.Target, host string) error {
 	return writeRunID(ctx, t, host, pve.HandoverNote)
 }
 
@@ -65,14 +65,14 @@ func writeRunID(ctx context.Context, t module.Target, host, file string) error {
 	})
 }
 
-// heldBy is the run that has reserved a node for manual work; "" if none has.
-func (w *world) heldBy(node string) string {
+// reservedBy is the run that has reserved a node for manual work; "" if none has.
+func (w *world) reservedBy(node string) string {
 	return lists.First(w.states, func(s pve.NodeState) bool { return s.Host == node }).HandedOverBy
 }
 
-// refuseHeld refuses a node that another run has reserved, unless the planned changes ask a person about it again.
-func (w *world) refuseHeld(node, run string, earlier forecast.Earlier) module.Refusals {
-	holder := w.heldBy(node)
+// refuseReserved refuses a node that another run has reserved, unless the planned changes ask a person about it again.
+func (w *world) refuseReserved(node, run string, earlier forecast.Earlier) module.Refusals {
+	holder := w.reservedBy(node)
 	if holder == "" || holder == run || earlier.On(node).Will(forecast.HandsOver) {
 		return nil
 	}
@@ -82,22 +82,22 @@ func (w *world) refuseHeld(node, run string, earlier forecast.Earlier) module.Re
 	}}
 }
 
-// refuseAnyHeld keeps a block from starting while a node may lose its power at any moment.
-func (w *world) refuseAnyHeld(run string, r module.Roll) module.Refusals {
+// refuseAnyReserved keeps a block from starting while a node may lose its power at any moment.
+func (w *world) refuseAnyReserved(run string, r module.Roll) module.Refusals {
 	var all module.Refusals
 	for _, s := range w.states {
 		h, _ := r.Find(s.Host)
-		all = append(all, w.refuseHeld(s.Host, run, forecast.Work(h))...)
+		all = append(all, w.refuseReserved(s.Host, run, forecast.Work(h))...)
 	}
 	return all
 }
 
-// endHold is the change that ends a node's reservation, if it has one.
-func (w *world) endHold(node string) []module.Change {
-	if w.heldBy(node) == "" {
+// planEndReservation is the change that ends a node's reservation, if it has one.
+func (w *world) planEndReservation(node string) []module.Change {
+	if w.reservedBy(node) == "" {
 		return nil
 	}
-	undo := holdUndo(node)
+	undo := reservationUndo(node)
 	return []module.Change{{
 		ID: node + "/unhold", Host: node, Action: module.Update, Summary: undo.Summary, Undoes: []string{HoldID(node)},
 		Apply: func(ctx context.Context, t module.Target) error {

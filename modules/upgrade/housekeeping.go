@@ -19,8 +19,8 @@ type housekeeping struct {
 	removeKernels bool
 }
 
-// before plans the housekeeping, and then the task's own changes on the state that it leaves.
-func (h housekeeping) before(
+// planBefore plans the housekeeping, and then the task's own changes on the state that it leaves.
+func (h housekeeping) planBefore(
 	ctx context.Context, t module.Target, own func(packages.State) ([]module.Change, error),
 ) ([]module.Change, error) {
 	host := t.Host().Name
@@ -71,10 +71,10 @@ func downloadPlanned(t module.Target) bool {
 	})
 }
 
-// rejectionsFirst marks an upgrade that apt has worked out with outdated pins.
-const rejectionsFirst = "apt's list of blocked versions is updated first, so the versions may differ"
+// blockedVersionsFirst marks an upgrade that apt has worked out with outdated pins.
+const blockedVersionsFirst = "apt's list of blocked versions is updated first, so the versions may differ"
 
-func awaitsRejections(s packages.State) bool { return s.MayOfferOthers() && !s.Terms.Pinned }
+func awaitsBlockedVersions(s packages.State) bool { return s.MayOfferOthers() && !s.Terms.Pinned }
 
 // readRefreshed reads a host after a refresh. New lists may have further versions that a rejection covers.
 func readRefreshed(ctx context.Context, t module.Target, host string) (packages.State, error) {
@@ -116,14 +116,14 @@ func removeKernels(host string, s packages.State, old packages.OldKernels) modul
 			if err := apt.PurgeKernels(ctx, t, host, old); err != nil {
 				return err
 			}
-			return settleAfter(ctx, t, s)
+			return reconcilePins(ctx, t, s)
 		},
 	}
 }
 
-// settleAfter ends the pins that a change of packages has made needless, and restores a pin that an update of the boot
+// reconcilePins ends the pins that a change of packages has made needless, and restores a pin that an update of the boot
 // loader has dropped. before is the state that it began with.
-func settleAfter(ctx context.Context, t module.Target, before packages.State) error {
+func reconcilePins(ctx context.Context, t module.Target, before packages.State) error {
 	if len(before.Boot.Rejected) == 0 && !before.Boot.Fixed() {
 		return nil
 	}

@@ -41,7 +41,7 @@ func TestWhenANodeIsNotReleased(t *testing.T) {
 func TestANodeIsReservedForTheRunThatHandedItOver(t *testing.T) {
 	for holder, want := range map[string]string{"": "", "own": "", "other": "run other has reserved the node"} {
 		w := &world{states: []pve.NodeState{{Host: "pve1", HandedOverBy: holder}}}
-		testkit.Refused(t, w.refuseHeld("pve1", "own", forecast.Earlier{}), want)
+		testkit.Refused(t, w.refuseReserved("pve1", "own", forecast.Earlier{}), want)
 	}
 }
 
@@ -57,7 +57,7 @@ func TestAnUpgradeInABlockNeedsTheDrainsRecord(t *testing.T) {
 	for record, want := range map[string]string{"": "", `{"run":`: "cannot read the drain record"} {
 		target := canned.New(t, canned.Says(ledgerFile, record)).Target
 		target.Rolls = &module.Block{}
-		testkit.Refused(t, upgradeArgs{}.clusterGates(t.Context(), target, "upgrade", node), want)
+		testkit.Refused(t, upgradeArgs{}.checkClusterGates(t.Context(), target, "upgrade", node), want)
 	}
 }
 
@@ -72,7 +72,7 @@ func TestANodeMustComeBackWithItsKernelSettings(t *testing.T) {
 	for reason, want := range map[string]string{"the card is gone": "", "": "kernel settings are not in effect"} {
 		s := start{sent: &sentNote{Run: "run1", BootID: "before"}}
 		s.Settings = []kernel.Difference{{Configured: "on", Running: "off", Missed: true}}
-		left, _ := s.under(checks.Policy{}.With(checks.Overrides{Decided: map[string]string{missedSettings: reason}}))
+		left, _ := s.withoutAcceptedSettings(checks.Policy{}.With(checks.Overrides{Decided: map[string]string{missedSettings: reason}}))
 		_, err := decide(left, rebootArgs{}, "run1", "")
 		testkit.Refused(t, err, want)
 	}

@@ -115,7 +115,7 @@ func planMajorDownload(ctx context.Context, t module.Target, args MajorArgs) ([]
 		ID: host + "/download", Host: host, Action: module.Update, CacheOnly: true, Predicted: predicted,
 		Summary: "fetch the package lists of Proxmox VE 9, check the upgrade and download it",
 		Apply: func(ctx context.Context, t module.Target) error {
-			return module.Untouched(args.stage(ctx, t, s.Live, sources))
+			return module.Untouched(args.stageUpgrade(ctx, t, s.Live, sources))
 		},
 	}
 	return []module.Change{c}, nil
@@ -130,12 +130,12 @@ func (a MajorArgs) preview(ctx context.Context, t module.Target, s major.AptStat
 		return sources, "", err
 	}
 	switch {
-	case !a.fetched(s, sources), !s.Staged.Stocked():
+	case !a.hasCurrentLists(s, sources), !s.Staged.Stocked():
 		return sources, "the packages are known after the Proxmox VE 9 package lists are fetched", nil
 	case planned(t, forecast.Stages):
 		return sources, "the node is prepared first", nil
 	}
-	_, err = judgeMajor(ctx, t, s.Staged, a.limits(), slices.Concat(major.StagedOptions, apt.StockLists))
+	_, err = checkMajorUpgrade(ctx, t, s.Staged, a.limits(), slices.Concat(major.StagedOptions, apt.StockLists))
 	return sources, "", err
 }
 
@@ -152,12 +152,12 @@ func (a MajorArgs) sources(host string, s packages.State) (major.Sources, error)
 	return sources, asError(rs)
 }
 
-func (a MajorArgs) fetched(s major.AptState, sources major.Sources) bool {
+func (a MajorArgs) hasCurrentLists(s major.AptState, sources major.Sources) bool {
 	return s.Fetched == sources.Digest() && (s.FetchedAge <= a.MaxAge || s.Staged.Terms.Pinned)
 }
 
-// judgeMajor refuses an upgrade that does not lead to a whole node of 9. options are those of its simulation.
-func judgeMajor(ctx context.Context, t module.Target, s packages.State, l packages.Limits, options []string) (major.Removals, error) {
+// checkMajorUpgrade refuses an upgrade that does not lead to a whole node of 9. options are those of its simulation.
+func checkMajorUpgrade(ctx context.Context, t module.Target, s packages.State, l packages.Limits, options []string) (major.Removals, error) {
 	var relations major.Relations
 	if len(s.Upgrade.Removes) > 0 {
 		var err error
@@ -168,8 +168,8 @@ func judgeMajor(ctx context.Context, t module.Target, s packages.State, l packag
 	return major.SortRemovals(s, relations), asError(refused(t.Host().Name, majorGate, major.JudgeUpgrade(s, relations, l, options)))
 }
 
-// stage fetches the lists of 9 beside the live ones, judges the upgrade, and fills apt's cache.
-func (a MajorArgs) stage(ctx context.Context, t module.Target, live packages.State, sources major.Sources) error {
+// stageUpgrade fetches the lists of 9 beside the live ones, judges the upgrade, and fills apt's cache.
+func (a MajorArgs) stageUpgrade(ctx context.Context, t module.Target, live packages.State, sources major.Sources) error {
 	host := t.Host().Name
 	if rs := refused(host, majorGate, major.PackageBlockers(live)); len(rs) > 0 {
 		return rs
@@ -182,7 +182,7 @@ func (a MajorArgs) stage(ctx context.Context, t module.Target, live packages.Sta
 		return err
 	}
 	judge := func(ctx context.Context, s packages.State, options []string) (major.Removals, error) {
-		removals, err := judgeMajor(ctx, t, s, a.limits(), options)
+		removals, err := checkMajorUpgrade(ctx, t, s, a.limits(), options)
 		if err != nil {
 			// The next run fetches the lists again: a mirror may be the cause.
 			err = errors.Join(err, members.Do(ctx, t, host, transport.Command{Argv: []string{"rm", "-f", major.FetchedFile}, Mutates: true}))
@@ -194,7 +194,7 @@ func (a MajorArgs) stage(ctx context.Context, t module.Target, live packages.Sta
 			return err
 		}
 	}
-	stock := a.stock()
+	stock := a.newDownloader()
 	stock.Lists, stock.Options = major.StagingDir+"/lists", slices.Concat(major.StagedOptions, stock.Options)
 	stock.Refresh = func(ctx context.Context) error { return fetchStaged(ctx, t, sources) }
 	stock.Judge = func(ctx context.Context, s packages.State) error {
@@ -212,7 +212,7 @@ func (a MajorArgs) stage(ctx context.Context, t module.Target, live packages.Sta
 	return err
 }
 
-func (a MajorArgs) stock() apt.Stock {
+func (a MajorArgs) newDownloader() apt.Stock {
 	return apt.Stock{Installer: majorUpgrade, Gate: majorGate, Job: "major-download", Options: []string{major.FixBroken}, Allow: a.Other}
 }
 

@@ -115,7 +115,7 @@ func (a majorInstallArgs) switchChange(host string, s major.AptState, sources ma
 		},
 		Apply: func(ctx context.Context, t module.Target) error {
 			if predicted != "" {
-				if err := a.stage(ctx, t, s.Live, sources); err != nil {
+				if err := a.stageUpgrade(ctx, t, s.Live, sources); err != nil {
 					return module.Untouched(err)
 				}
 			}
@@ -141,7 +141,7 @@ func (a majorInstallArgs) install(ctx context.Context, t module.Target) error {
 		return err
 	}
 	if s.Stage <= major.Switched {
-		return a.judgeAndInstall(ctx, t, s.Live, a.limits())
+		return a.checkAndInstall(ctx, t, s.Live, a.limits())
 	}
 	err = a.resume(ctx, t, s)
 	if untouched, ok := errors.AsType[*module.UntouchedError](err); ok {
@@ -150,24 +150,24 @@ func (a majorInstallArgs) install(ctx context.Context, t module.Target) error {
 	return err
 }
 
-func (a majorInstallArgs) judgeAndInstall(ctx context.Context, t module.Target, s packages.State, l packages.Limits) error {
+func (a majorInstallArgs) checkAndInstall(ctx context.Context, t module.Target, s packages.State, l packages.Limits) error {
 	host := t.Host().Name
 	if !s.Terms.Pinned && !s.Estimated() {
-		if _, err := judgeMajor(ctx, t, s, l, nil); err != nil {
+		if _, err := checkMajorUpgrade(ctx, t, s, l, nil); err != nil {
 			return module.Untouched(err)
 		}
 	}
-	stock := a.stock()
+	stock := a.newDownloader()
 	stock.Refresh = func(ctx context.Context) error { return refreshLists(ctx, t, host, majorGate) }
 	stock.Judge = func(ctx context.Context, s packages.State) error {
-		_, err := judgeMajor(ctx, t, s, l, apt.StockLists)
+		_, err := checkMajorUpgrade(ctx, t, s, l, apt.StockLists)
 		return err
 	}
 	s, err := stock.Fill(ctx, t, host, s)
 	if err != nil || s.Upgrade.Nothing() && len(s.Unfinished) == 0 {
 		return module.Untouched(err)
 	}
-	if err := (upgradeArgs{Tolerate: a.Tolerate, Ignore: a.Ignore}).clusterGates(ctx, t, majorGate, s); err != nil {
+	if err := (upgradeArgs{Tolerate: a.Tolerate, Ignore: a.Ignore}).checkClusterGates(ctx, t, majorGate, s); err != nil {
 		return module.Untouched(err)
 	}
 	return runUpgradeJob(ctx, t, s, majorCommand())
@@ -211,7 +211,7 @@ func (a majorInstallArgs) resume(ctx context.Context, t module.Target, s major.A
 	}
 	l := a.limits()
 	l.FreeRoot = min(l.FreeRoot, resumeFreeRoot)
-	return a.judgeAndInstall(ctx, t, s.Live, l)
+	return a.checkAndInstall(ctx, t, s.Live, l)
 }
 
 func disableStrayEnterprise(ctx context.Context, t module.Target, s major.AptState) error {

@@ -27,10 +27,10 @@ import (
 type nextBoot struct {
 	start
 	// drain is nil if the node is in service, or if its record is damaged.
-	drain   *ledger
-	damaged error
-	answers frame.Answers
-	unread  error
+	drain       *ledger
+	recordErr   error
+	answers     frame.Answers
+	bootReadErr error
 }
 
 // bootHazard is a reason to expect that a node's next boot fails.
@@ -65,13 +65,13 @@ func readNextBoot(ctx context.Context, conn transport.Conn, node string) (n next
 	if err != nil {
 		return n, fmt.Errorf("%s: cannot read %s: %w", node, ledgerFile, err)
 	}
-	if n.drain, _, n.damaged = parseLedgers(node, results[0]); n.drain == nil && n.damaged == nil {
+	if n.drain, _, n.recordErr = parseLedgers(node, results[0]); n.drain == nil && n.recordErr == nil {
 		return n, nil
 	}
 	n.node = node
 	n.sent, n.pinned = parseNotes(results[2].Out())
-	if n.answers, n.unread = frame.Split(results[1]); n.unread == nil {
-		n.Boot, n.unread = packages.ParseBoot(n.answers)
+	if n.answers, n.bootReadErr = frame.Split(results[1]); n.bootReadErr == nil {
+		n.Boot, n.bootReadErr = packages.ParseBoot(n.answers)
 	}
 	return n, nil
 }
@@ -89,14 +89,14 @@ func readForRelease(ctx context.Context, t module.Target, node string) (nextBoot
 		return nextBoot{}, fmt.Errorf("%s: cannot read %s: %w", node, ledgerFile, err)
 	}
 	n, err := readNextBoot(ctx, conn, node)
-	return n, cmp.Or(err, n.damaged)
+	return n, cmp.Or(err, n.recordErr)
 }
 
 func (n nextBoot) gate() string { return "return " + n.node + " to service" }
 
 func (n nextBoot) hazards() (all []bootHazard) {
-	if n.unread != nil {
-		return []bootHazard{n.unreadable(n.unread)}
+	if n.bootReadErr != nil {
+		return []bootHazard{n.unreadable(n.bootReadErr)}
 	}
 	if n.pinned != nil && !n.fellBack() { // the end of the attempt makes its kernel the default
 		n.OneShotPin = n.pinned.New
@@ -183,15 +183,15 @@ func (n nextBoot) refusals(accepted func(checks.Problem) bool) (all module.Refus
 	return all
 }
 
-// mustEndAttempt reports whether an open attempt with a fallback kernel would undo the remedy of a hazard.
-func (n nextBoot) mustEndAttempt() bool {
-	return n.unread == nil && n.pinned != nil && len(n.hazards()) > 0
+// mustRemoveFallback reports whether an open attempt with a fallback kernel would undo the remedy of a hazard.
+func (n nextBoot) mustRemoveFallback() bool {
+	return n.bootReadErr == nil && n.pinned != nil && len(n.hazards()) > 0
 }
 
 // mustPin reports whether a pin that is already decided is missing from the node or its boot loader.
 func (n nextBoot) mustPin() bool {
 	settled := n.Settled()
-	return n.unread == nil && !n.SamePin(settled) && (settled.Stays() || n.LoaderOutdated())
+	return n.bootReadErr == nil && !n.SamePin(settled) && (settled.Stays() || n.LoaderOutdated())
 }
 
 // plan returns the repair of the next boot, or refuses a hazard that only the admin can remove.
@@ -201,13 +201,13 @@ func (n nextBoot) plan(t module.Target, decided map[string]string) ([]module.Cha
 		t.Warn(n.node, "the boot loader cannot be read, so the pin on kernel "+n.Pin+" is not verified")
 	}
 	summary := "end the attempt to boot a new kernel on " + n.node
-	repairs := n.mustEndAttempt() || n.mustPin()
+	repairs := n.mustRemoveFallback() || n.mustPin()
 	if n.mustPin() {
 		n.Boot = n.Settled()
 		summary = "make kernel " + n.Intended() + " the boot loader's default on " + n.node
 	}
 	var refusals module.Refusals
-	if !n.mustEndAttempt() {
+	if !n.mustRemoveFallback() {
 		for _, h := range n.hazards() {
 			refusals = append(refusals, accept.RefuseProblem(t, policy, h.problem, h.refusal)...)
 		}
@@ -240,9 +240,9 @@ func SecureNextBoot(ctx context.Context, conn transport.Conn, node string, accep
 
 func secureNextBoot(ctx context.Context, conn transport.Conn, node string, accepted func(checks.Problem) bool, log func(string)) error {
 	n, err := readNextBoot(ctx, conn, node)
-	if err == nil && n.mustEndAttempt() {
+	if err == nil && n.mustRemoveFallback() {
 		log("ending the attempt to boot kernel " + n.pinned.New)
-		n, err = n.endAttempt(ctx, conn)
+		n, err = n.removeFallback(ctx, conn)
 	}
 	if err == nil && n.mustPin() {
 		log("making kernel " + n.Settled().Intended() + " the boot loader's default")
@@ -254,7 +254,7 @@ func secureNextBoot(ctx context.Context, conn transport.Conn, node string, accep
 	return asError(n.refusals(accepted))
 }
 
-func (n nextBoot) endAttempt(ctx context.Context, conn transport.Conn) (nextBoot, error) {
+func (n nextBoot) removeFallback(ctx context.Context, conn transport.Conn) (nextBoot, error) {
 	end := fallback.Undo(rejected.KernelScript(n.Boot, n.pinned.Old, n.pinned.New))
 	r, err := conn.Run(ctx, end)
 	if err := cmp.Or(err, r.Err(end)); err != nil {

@@ -97,8 +97,8 @@ func runsNewCode(ctx context.Context, t module.Target, host, service string) err
 	return members.Do(ctx, t, host, active)
 }
 
-// concerned are the guests that have to leave some nodes; nil stands for all.
-func (a drainArgs) concerned(ctx context.Context, t module.Target, nodes ...string) (map[int]bool, error) {
+// guestsToDrain are the guests that have to leave some nodes; nil stands for all.
+func (a drainArgs) guestsToDrain(ctx context.Context, t module.Target, nodes ...string) (map[int]bool, error) {
 	if !a.OnlyOld {
 		return nil, nil
 	}

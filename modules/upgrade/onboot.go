@@ -16,7 +16,7 @@ import (
 // stoppedMeanwhile finds the guests of the node that somebody has stopped during the run, and that a restart of the node would start.
 func (e emptying) stoppedMeanwhile(ctx context.Context, t module.Target) ([]guest.Guest, error) {
 	var out []guest.Guest
-	histories := historiesOf(t)
+	histories := guestHistories(t)
 	for _, g := range e.w.Guests {
 		h := histories[g.ID]
 		if g.Node != e.node || !g.Autostarts() || h == nil || h.running {
@@ -41,13 +41,13 @@ func onbootID(node, sid string) string { return node + "/onboot/" + sid }
 // suspendOnboot keeps those guests stopped over a restart, and enters them in the ledger.
 func (e emptying) suspendOnboot(l *ledger) []module.Change {
 	var out []module.Change
-	for _, g := range e.heldBack(l) {
+	for _, g := range e.guestsNotToAutostart(l) {
 		why := "it was stopped outside this run"
 		if e.startsAfterServer(l, g) {
 			why = "the guest must wait for an infrastructure guest"
 		} else if _, ran := l.Find(g.SID()); ran {
 			why = "the guest must start after another guest that has no onboot"
-		} else if e.w.small() {
+		} else if e.w.isSmallCluster() {
 			why = "the guest must stay stopped"
 		}
 		l.OnbootOff = union(l.OnbootOff, []string{g.SID()})
@@ -61,7 +61,7 @@ func (e emptying) suspendOnboot(l *ledger) []module.Change {
 			},
 			Apply: func(ctx context.Context, t module.Target) error {
 				if g.Lock != hibernated {
-					if err := e.unlocked(ctx, t, g); err != nil {
+					if err := e.awaitUnlocked(ctx, t, g); err != nil {
 						return err
 					}
 				}

@@ -11,8 +11,8 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 )
 
-// own is where pxrun itself runs, and whether the run could continue after a restart of that.
-func (d drainer) own(ctx context.Context, t module.Target, w *world, r module.Roll, args blockArgs) rolling.Own {
+// locateController is where pxrun itself runs, and whether the run could continue after a restart of that.
+func (d drainer) locateController(ctx context.Context, t module.Target, w *world, r module.Roll, args blockArgs) rolling.Own {
 	var own rolling.Own
 	if id := d.ownBootID(); id != "" {
 		for _, s := range w.states {
@@ -23,7 +23,7 @@ func (d drainer) own(ctx context.Context, t module.Target, w *world, r module.Ro
 	}
 	ids := strings.Fields(strings.ToLower(d.ownMachine()))
 	for _, g := range w.Site.Guests {
-		if running, _ := w.Site.Runs(g); isOwn(g, ids) && (own.Guest == 0 || running) { // a copy may have the same identity
+		if running, _ := w.Site.Runs(g); isControllerGuest(g, ids) && (own.Guest == 0 || running) { // a copy may have the same identity
 			if own.Guest, own.Container = g.ID, g.Kind == guest.CT; own.Container {
 				own.Node = g.Node
 			}
@@ -42,13 +42,13 @@ func (d drainer) own(ctx context.Context, t module.Target, w *world, r module.Ro
 	return own
 }
 
-// isOwn reports whether a guest has one of the identities that ownMachine lists.
-func isOwn(g guest.Guest, ids []string) bool {
+// isControllerGuest reports whether a guest has one of the identities that ownMachine lists.
+func isControllerGuest(g guest.Guest, ids []string) bool {
 	return slices.Contains(ids, g.UUID) || slices.ContainsFunc(g.MACs, func(mac string) bool { return slices.Contains(ids, mac) })
 }
 
-// announceOwn adds to a course what it does to the machine that pxrun runs on.
-func announceOwn(c *module.Course, own rolling.Own, r module.Roll) {
+// announceControllerRestart adds to a course what it does to the machine that pxrun runs on.
+func announceControllerRestart(c *module.Course, own rolling.Own, r module.Roll) {
 	h, inBlock := r.Find(own.Node)
 	if own.Obstacle != "" || !inBlock {
 		return

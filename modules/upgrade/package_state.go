@@ -127,7 +127,7 @@ func minorStock(
 			if wayback.Secured(s) && !s.LacksSpace(l) {
 				return nil
 			}
-			return secureWayBack(ctx, t, host, s, l)
+			return prepareRollback(ctx, t, host, s, l)
 		},
 	}
 }

@@ -70,7 +70,7 @@ func (a downloadArgs) limits() packages.Limits {
 
 func planDownload(ctx context.Context, t module.Target, args downloadArgs) ([]module.Change, error) {
 	first := housekeeping{allow: args.Rejected, removeKernels: args.OldKernels}
-	return first.before(ctx, t, func(s packages.State) ([]module.Change, error) { return planDownloadOf(ctx, t, args, s) })
+	return first.planBefore(ctx, t, func(s packages.State) ([]module.Change, error) { return planDownloadOf(ctx, t, args, s) })
 }
 
 func planDownloadOf(ctx context.Context, t module.Target, args downloadArgs, s packages.State) ([]module.Change, error) {
@@ -95,8 +95,8 @@ func planDownloadOf(ctx context.Context, t module.Target, args downloadArgs, s p
 		if rs := unsubscribed(host, gate, s, args.limits()); len(rs) > 0 {
 			return nil, rs
 		}
-	case awaitsRejections(s):
-		c.Summary, c.Predicted = "download updates", rejectionsFirst
+	case awaitsBlockedVersions(s):
+		c.Summary, c.Predicted = "download updates", blockedVersionsFirst
 		c.Code = reasons.OutdatedPins
 	case s.Estimated(): // described below
 	case len(anotherRelease(s)) > 0:
@@ -170,7 +170,7 @@ func (a downloadArgs) download(ctx context.Context, t module.Target, host, gate 
 		if !open {
 			minorUpgrade.Pin(t, packages.Node{Name: host, State: s})
 		}
-		return secureWayBack(ctx, t, host, s, a.limits()) // what an earlier night has noted may be out of date
+		return prepareRollback(ctx, t, host, s, a.limits()) // what an earlier night has noted may be out of date
 	}
 	stock := minorStock(t, host, gate, a.Hold, a.Other, a.limits(), judge)
 	stock.Open = open

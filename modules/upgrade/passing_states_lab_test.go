@@ -40,7 +40,7 @@ func TestALockIsReadAfreshBeforeItCountsAsStale(t *testing.T) {
 		tgt.Must("pve2", "qm unlock 100")
 		require.Empty(t, w.refuseStaleLocks(t.Context(), tgt, []int{100}))
 		g, _ := w.Guest(100)
-		require.NoError(t, emptying{w: w, node: "pve2"}.unlocked(t.Context(), tgt, g))
+		require.NoError(t, emptying{w: w, node: "pve2"}.awaitUnlocked(t.Context(), tgt, g))
 	})
 }
 

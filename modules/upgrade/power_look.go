@@ -23,13 +23,13 @@ import (
 
 // powerNode is what a node says of itself without /etc/pve.
 type powerNode struct {
-	boot    string
+	bootID  string
 	running []string // "vm:100"
 	// monitor and ceph say what it has of Ceph; ha that an HA service has not ended, haOff that one is not active.
 	monitor, ceph, ha, haOff bool
-	// ordered says that it has an order, going that this powers it off now, stopping that it shuts down for whatever reason.
-	ordered, going, stopping bool
-	record                   string
+	// offScheduled says that it has an order, going that this powers it off now, stopping that it shuts down for whatever reason.
+	offScheduled, poweringOff, stopping bool
+	record                              string
 }
 
 const powerNodeScript = guest.RunningFunc + `echo "boot $(cat /proc/sys/kernel/random/boot_id)"
@@ -55,16 +55,16 @@ func readPowerNode(ctx context.Context, t module.Target, node string) (powerNode
 		return slices.ContainsFunc(words, func(w string) bool { return slices.Contains(lines, w) })
 	}
 	n = powerNode{
-		boot: strings.TrimPrefix(lines[0], "boot "), record: record, monitor: has("monitor"), ceph: has("ceph"), ordered: has("ordered"),
+		bootID: strings.TrimPrefix(lines[0], "boot "), record: record, monitor: has("monitor"), ceph: has("ceph"), offScheduled: has("ordered"),
 		ha: has("active", "activating", "deactivating"), haOff: has("inactive", "failed", "deactivating"),
-		going: has("going"), stopping: has("stopping"),
+		poweringOff: has("going"), stopping: has("stopping"),
 	}
 	n.running = slices.DeleteFunc(lines, func(l string) bool { return !strings.HasPrefix(l, "vm:") && !strings.HasPrefix(l, "ct:") })
 	return n, nil
 }
 
-// restarts reports whether a node is going down by somebody else's will. That ends its order.
-func (n powerNode) restarts() bool { return n.stopping && !n.going }
+// isRebooting reports whether a node is going down by somebody else's will. That ends its order.
+func (n powerNode) isRebooting() bool { return n.stopping && !n.poweringOff }
 
 func outputOf(ctx context.Context, t module.Target, host, what string, c transport.Command) (string, error) {
 	r, err := members.Try(ctx, t, host, c)
@@ -91,20 +91,20 @@ func runOnEach(ctx context.Context, t module.Target, nodes []string, what string
 
 // powerView is as much of a cluster as could be read.
 type powerView struct {
-	nodes    map[string]powerNode // those that answer
-	up, away []string
-	why      error // of those that are away
-	record   power.Record
+	nodes                map[string]powerNode // those that answer
+	up, unreachableNodes []string
+	unreachableErr       error // of those that are away
+	record               power.Record
 	// site is that of a quorate node if there is one. It is empty if no node can read /etc/pve.
 	site    *guest.Site
 	servers infra.Servers
 }
 
-// lookAtNodes asks nodes, each for a limited time.
-func lookAtNodes(ctx context.Context, t module.Target, nodes []string, within time.Duration) *powerView {
+// readPowerNodes asks nodes, each for a limited time.
+func readPowerNodes(ctx context.Context, t module.Target, nodes []string, within time.Duration) *powerView {
 	v := &powerView{nodes: map[string]powerNode{}, record: power.Record{}, site: &guest.Site{}}
 	var mu sync.Mutex
-	v.why = onEach(ctx, nodes, within, func(ctx context.Context, node string) error {
+	v.unreachableErr = onEach(ctx, nodes, within, func(ctx context.Context, node string) error {
 		n, err := readPowerNode(ctx, t, node)
 		if err == nil {
 			mu.Lock()
@@ -118,15 +118,15 @@ func lookAtNodes(ctx context.Context, t module.Target, nodes []string, within ti
 		if _, answers := v.nodes[node]; answers {
 			v.up = append(v.up, node)
 		} else {
-			v.away = append(v.away, node)
+			v.unreachableNodes = append(v.unreachableNodes, node)
 		}
 	}
 	return v
 }
 
-// lookAtCluster is lookAtNodes with the guests' configuration.
-func lookAtCluster(ctx context.Context, t module.Target, nodes []string, within time.Duration) *powerView {
-	v := lookAtNodes(ctx, t, nodes, within)
+// readPowerView is lookAtNodes with the guests' configuration.
+func readPowerView(ctx context.Context, t module.Target, nodes []string, within time.Duration) *powerView {
+	v := readPowerNodes(ctx, t, nodes, within)
 	ctx, cancel := context.WithTimeout(ctx, 2*within)
 	defer cancel()
 	var mu sync.Mutex
@@ -165,23 +165,23 @@ func (v *powerView) runs(g guest.Guest) bool {
 			return true
 		}
 	}
-	return len(v.where(func(n powerNode) bool { return slices.Contains(n.running, g.SID()) })) > 0
+	return len(v.nodesWhere(func(n powerNode) bool { return slices.Contains(n.running, g.SID()) })) > 0
 }
 
-func (v *powerView) where(is func(powerNode) bool) []string {
+func (v *powerView) nodesWhere(is func(powerNode) bool) []string {
 	return slices.DeleteFunc(slices.Clone(v.up), func(node string) bool { return !is(v.nodes[node]) })
 }
 
-func (v *powerView) guests(is func(guest.Guest) bool) []guest.Guest {
+func (v *powerView) guestsWhere(is func(guest.Guest) bool) []guest.Guest {
 	return slices.DeleteFunc(slices.Clone(v.site.Guests), func(g guest.Guest) bool { return !is(g) })
 }
 
 // cephNodes are the nodes through which Ceph can be asked.
 func (v *powerView) cephNodes() []string {
-	if monitors := v.where(func(n powerNode) bool { return n.monitor }); len(monitors) > 0 {
+	if monitors := v.nodesWhere(func(n powerNode) bool { return n.monitor }); len(monitors) > 0 {
 		return monitors
 	}
-	return v.where(func(n powerNode) bool { return n.ceph })
+	return v.nodesWhere(func(n powerNode) bool { return n.ceph })
 }
 
 // askCeph returns Ceph's status and flags; nil if the cluster has no Ceph.
@@ -233,8 +233,8 @@ func guestList(guests []guest.Guest) string {
 	return strings.Join(lists.Map(guests, guest.Guest.String), ", ")
 }
 
-// byNode works on guests: on all nodes at once, and on each node in order.
-func byNode(ctx context.Context, guests []guest.Guest, do func(context.Context, guest.Guest) error) error {
+// forGuestsByNode works on guests: on all nodes at once, and on each node in order.
+func forGuestsByNode(ctx context.Context, guests []guest.Guest, do func(context.Context, guest.Guest) error) error {
 	var nodes []string
 	for _, g := range guests {
 		nodes = union(nodes, []string{g.Node})

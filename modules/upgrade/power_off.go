@@ -81,22 +81,22 @@ type stopping struct {
 	power.Stop
 }
 
-// look reads the cluster and lays out the stop.
-func (s *stopping) look(ctx context.Context, t module.Target, within time.Duration) {
-	s.powerView = lookWithServers(ctx, t, s.all, within)
+// readAndSchedule reads the cluster and lays out the stop.
+func (s *stopping) readAndSchedule(ctx context.Context, t module.Target, within time.Duration) {
+	s.powerView = readPowerViewWithServers(ctx, t, s.all, within)
 	needed, servers := s.lastGuests()
 	last := func(g guest.Guest) bool { return slices.Contains(needed, g.ID) || slices.Contains(servers, g.ID) }
 	s.Stop = power.Stop{ID: module.WallTime(t).Unix(), HA: s.site.HA.Armed() != ""}
-	s.Last = s.guests(func(g guest.Guest) bool { return s.runs(g) && last(g) })
-	s.LastServers = s.guests(func(g guest.Guest) bool { return s.runs(g) && slices.Contains(servers, g.ID) })
-	s.Stages = power.Stages(s.guests(func(g guest.Guest) bool { return s.runs(g) && !last(g) }))
+	s.Last = s.guestsWhere(func(g guest.Guest) bool { return s.runs(g) && last(g) })
+	s.LastServers = s.guestsWhere(func(g guest.Guest) bool { return s.runs(g) && slices.Contains(servers, g.ID) })
+	s.Stages = power.Stages(s.guestsWhere(func(g guest.Guest) bool { return s.runs(g) && !last(g) }))
 	if slices.Reverse(s.Stages); len(s.Stages) == 0 {
 		s.Stages = [][]guest.Guest{nil}
 	}
 	waves := make([][]string, 3)
 	for _, node := range s.all {
 		wave := 0
-		if n := s.nodes[node]; n.boot != "" && n.boot == s.ownBoot {
+		if n := s.nodes[node]; n.bootID != "" && n.bootID == s.ownBoot {
 			wave = 2
 		} else if n.monitor || s.servers.ServedBy(node) != "" {
 			wave = 1
@@ -106,18 +106,18 @@ func (s *stopping) look(ctx context.Context, t module.Target, within time.Durati
 	s.Waves = slices.DeleteFunc(waves, func(nodes []string) bool { return len(nodes) == 0 })
 }
 
-// ran reports whether a guest is to run again. Of a node that has just died, the cluster remembers that for some minutes.
-func (s *stopping) ran(g guest.Guest) bool {
-	return s.runs(g) && !onlyForBackup(g) || slices.Contains(s.away, g.Node) && g.Status == "running"
+// wasRunning reports whether a guest is to run again. Of a node that has just died, the cluster remembers that for some minutes.
+func (s *stopping) wasRunning(g guest.Guest) bool {
+	return s.runs(g) && !onlyForBackup(g) || slices.Contains(s.unreachableNodes, g.Node) && g.Status == "running"
 }
 
 // onlyForBackup reports whether a VM is stopped, and has a process because a backup reads its disks.
 func onlyForBackup(g guest.Guest) bool { return g.Lock == "backup" && g.Status == "prelaunch" }
 
-// held reports whether a guest must not start before cluster_start.
-func (s *stopping) held(g guest.Guest) bool {
+// mustStayStopped reports whether a guest must not start before cluster_start.
+func (s *stopping) mustStayStopped(g guest.Guest) bool {
 	switch {
-	case !s.ran(g) && !s.record.Has(power.Ran, g.SID()) && g.Managed.State != "started":
+	case !s.wasRunning(g) && !s.record.Has(power.Ran, g.SID()) && g.Managed.State != "started":
 		return true
 	case s.args.Autostart, s.args.Urgent():
 		return false
@@ -125,16 +125,18 @@ func (s *stopping) held(g guest.Guest) bool {
 	return !slices.ContainsFunc(s.Last, func(l guest.Guest) bool { return l.ID == g.ID })
 }
 
-// holds are the guests whose onboot is turned off, and those that HA is told to leave stopped.
-func (s *stopping) holds() (onboots, resources []guest.Guest) {
-	return s.guests(func(g guest.Guest) bool { return g.Autostarts() && s.held(g) && slices.Contains(s.up, g.Node) }),
-		s.guests(func(g guest.Guest) bool { // HA neither starts a resource in the state error nor lets it be set to stopped
-			return g.Managed.State == "started" && g.Managed.Service.State != "error" && s.held(g)
+// autostartsToDisable are the guests whose onboot is turned off, and those that HA is told to leave stopped.
+func (s *stopping) autostartsToDisable() (onboots, resources []guest.Guest) {
+	return s.guestsWhere(func(g guest.Guest) bool {
+			return g.Autostarts() && s.mustStayStopped(g) && slices.Contains(s.up, g.Node)
+		}),
+		s.guestsWhere(func(g guest.Guest) bool { // HA neither starts a resource in the state error nor lets it be set to stopped
+			return g.Managed.State == "started" && g.Managed.Service.State != "error" && s.mustStayStopped(g)
 		})
 }
 
-// entries are what the record must hold before anything changes, with all that it held.
-func (s *stopping) entries() power.Record {
+// shutdownRecord are what the record must hold before anything changes, with all that it held.
+func (s *stopping) shutdownRecord() power.Record {
 	r := power.Record{}
 	r.Add(s.record.String())
 	add := func(kind, name string) { r[power.Entry{Stop: s.ID, Kind: kind, Name: name}] = false }
@@ -146,16 +148,16 @@ func (s *stopping) entries() power.Record {
 			add(power.Ran, sid)
 		}
 	}
-	for _, g := range s.guests(s.ran) {
+	for _, g := range s.guestsWhere(s.wasRunning) {
 		add(power.Ran, g.SID())
 	}
-	for _, g := range s.guests(onlyForBackup) { // done outweighs what its node notes
+	for _, g := range s.guestsWhere(onlyForBackup) { // done outweighs what its node notes
 		r[power.Entry{Stop: s.ID, Kind: power.Ran, Name: g.SID()}] = true
 	}
 	for _, name := range s.servesEntries() {
 		add(power.Serves, name)
 	}
-	onboots, resources := s.holds()
+	onboots, resources := s.autostartsToDisable()
 	for _, g := range onboots {
 		add(power.Onboot, g.SID())
 	}
@@ -166,21 +168,21 @@ func (s *stopping) entries() power.Record {
 }
 
 func (s *stopping) plan(ctx context.Context, t module.Target) ([]module.Change, error) {
-	if s.look(ctx, t, 30*time.Second); len(s.up) == 0 {
-		return nil, s.why
+	if s.readAndSchedule(ctx, t, 30*time.Second); len(s.up) == 0 {
+		return nil, s.unreachableErr
 	}
 	asked := s.siteGates(t)
-	refusals := askGates(ctx, asked)
+	refusals := checkSiteGates(ctx, asked)
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
 	if len(asked) > 0 && module.Performing(t) { // they may have been waited for
-		if s.look(ctx, t, 30*time.Second); len(s.up) == 0 {
-			return nil, s.why
+		if s.readAndSchedule(ctx, t, 30*time.Second); len(s.up) == 0 {
+			return nil, s.unreachableErr
 		}
 	}
 	c, silence := s.askCeph(ctx, t)
-	for _, v := range s.closed(c, silence, s.policy(t)) {
+	for _, v := range s.findProblems(c, silence, s.policy(t)) {
 		if v.Stops() {
 			refusals = append(refusals, v.Refusal("", stopGate))
 		} else {
@@ -199,7 +201,7 @@ func (s *stopping) plan(ctx context.Context, t module.Target) ([]module.Change, 
 // cannotStart refuses the guests that cluster_start would not bring back. Without quorum their configs may be stale.
 func (s *stopping) cannotStart(ctx context.Context, t module.Target) module.Refusals {
 	var ids []int
-	for _, g := range s.guests(func(g guest.Guest) bool { return s.quorate() && s.ran(g) && slices.Contains(s.up, g.Node) }) {
+	for _, g := range s.guestsWhere(func(g guest.Guest) bool { return s.quorate() && s.wasRunning(g) && slices.Contains(s.up, g.Node) }) {
 		ids = append(ids, g.ID)
 	}
 	return provision.StartRefusals(ctx, t, ids...)
@@ -210,7 +212,7 @@ func (s *stopping) steps(c *ceph.Cluster) (out []module.Change) {
 		out = append(out, powerStep(s.up[0], id, summary, apply, facts...))
 	}
 	add("record", "save the list of running guests on all nodes", func(ctx context.Context, t module.Target) error {
-		return runOnEach(ctx, t, s.up, "write the shutdown record", power.Append(s.entries()))
+		return runOnEach(ctx, t, s.up, "write the shutdown record", power.Append(s.shutdownRecord()))
 	})
 	if s.HA {
 		add("ha", "stop the HA services, so that no guest migrates and no node is fenced", func(ctx context.Context, t module.Target) error {
@@ -225,14 +227,14 @@ func (s *stopping) steps(c *ceph.Cluster) (out []module.Change) {
 			out[len(out)-1].Impact = stopsOf(stage)
 		}
 	}
-	if onboots, resources := s.holds(); len(onboots)+len(resources) > 0 && s.quorate() {
+	if onboots, resources := s.autostartsToDisable(); len(onboots)+len(resources) > 0 && s.quorate() {
 		guests := guestList(slices.Concat(onboots, resources))
-		add("hold", "keep onboot and HA from starting "+guests+" before cluster_start", s.hold, guests)
+		add("hold", "keep onboot and HA from starting "+guests+" before cluster_start", s.disableAutostarts, guests)
 	}
 	if c != nil && !slices.Contains(c.Map.Flags, "noout") {
 		add("noout", "set Ceph's noout flag", func(ctx context.Context, t module.Target) error { return s.setNoout(ctx, t, c.From) })
 	}
-	add("off", s.ending(), s.powerOff, s.endingFacts())
+	add("off", s.powerOffSummary(), s.powerOff, s.powerOffFacts())
 	out[len(out)-1].Risk, out[len(out)-1].Impact = module.RiskDisruptive, stopsOf(s.Last)
 	out[len(out)-1].Impact.Outages = []string{allNodes}
 	return out
@@ -240,25 +242,25 @@ func (s *stopping) steps(c *ceph.Cluster) (out []module.Change) {
 
 // powerOff gives the orders of a planned stop. A node that has restarted meanwhile runs HA and guests again.
 func (s *stopping) powerOff(ctx context.Context, t module.Target) error {
-	if err := s.steady(ctx, t); err != nil {
+	if err := s.checkNoReboots(ctx, t); err != nil {
 		return fmt.Errorf("%w\nNo node was powered off. When all nodes are up, run: pxrun apply cluster_stop", err)
 	}
 	err := onEach(ctx, s.up, time.Minute, func(ctx context.Context, node string) error {
 		return runOn(ctx, t, node, "schedule the power-off", s.Order(node, 0))
 	})
-	if err = errors.Join(err, s.steady(ctx, t)); err != nil {
+	if err = errors.Join(err, s.checkNoReboots(ctx, t)); err != nil {
 		return fmt.Errorf("%w\nThe other nodes will power off. Manually power off any node that stays on", err)
 	}
-	s.farewell(t)
+	s.announcePowerOff(t)
 	return nil
 }
 
-// steady fails unless all nodes are still in the boot in which the stop found them.
-func (s *stopping) steady(ctx context.Context, t module.Target) error {
-	v := lookAtNodes(ctx, t, s.up, startPatience)
-	err := v.why
+// checkNoReboots fails unless all nodes are still in the boot in which the stop found them.
+func (s *stopping) checkNoReboots(ctx context.Context, t module.Target) error {
+	v := readPowerNodes(ctx, t, s.up, powerReadTimeout)
+	err := v.unreachableErr
 	for _, node := range v.up {
-		if n := v.nodes[node]; n.restarts() || n.boot != s.nodes[node].boot {
+		if n := v.nodes[node]; n.isRebooting() || n.bootID != s.nodes[node].bootID {
 			err = errors.Join(err, errors.New(node+" is rebooting or has rebooted"))
 		}
 	}
@@ -275,7 +277,7 @@ func stopsOf(guests []guest.Guest) (impact module.Impact) {
 }
 
 // stageName names a stage after its first guest's order.
-func stageName(guests []guest.Guest) string { return stage("guests", guests[0]) }
+func stageName(guests []guest.Guest) string { return startupGroup("guests", guests[0]) }
 
 func (s *stopping) shutDown(ctx context.Context, t module.Target, stage int) error {
 	within := s.args.Within
@@ -287,12 +289,12 @@ func (s *stopping) shutDown(ctx context.Context, t module.Target, stage int) err
 			"To start the other guests again: pxrun apply cluster_start", err)
 	}
 	if s.args.Force {
-		s.tellHard(t, lookAtNodes(ctx, t, s.up, time.Minute).record, s.Stages[stage])
+		s.warnOfForcedStops(t, readPowerNodes(ctx, t, s.up, time.Minute).record, s.Stages[stage])
 	}
 	return nil
 }
 
-func (s *stopping) tellHard(t module.Target, r power.Record, guests []guest.Guest) {
+func (s *stopping) warnOfForcedStops(t module.Target, r power.Record, guests []guest.Guest) {
 	for _, g := range guests {
 		if _, hard := r[power.Entry{Stop: s.ID, Kind: power.Hard, Name: g.SID()}]; hard {
 			t.Warn(g.Node, g.String()+" did not shut down in time and was forced to stop")
@@ -300,12 +302,12 @@ func (s *stopping) tellHard(t module.Target, r power.Record, guests []guest.Gues
 	}
 }
 
-func (s *stopping) hold(ctx context.Context, t module.Target) error {
+func (s *stopping) disableAutostarts(ctx context.Context, t module.Target) error {
 	if !s.quorate() { // /etc/pve is read-only: the start deals with what the boot does
 		return nil
 	}
-	onboots, resources := s.holds()
-	err := byNode(ctx, onboots, func(ctx context.Context, g guest.Guest) error {
+	onboots, resources := s.autostartsToDisable()
+	err := forGuestsByNode(ctx, onboots, func(ctx context.Context, g guest.Guest) error {
 		return runOn(ctx, t, g.Node, "turn off onboot of "+g.String(), transport.Command{
 			Argv: append([]string{g.Kind.Tool(), "set", strconv.Itoa(g.ID), "--onboot", "0"}, skipLock(g)...), Mutates: true, Timeout: time.Minute,
 		})
@@ -321,14 +323,14 @@ func (s *stopping) setNoout(ctx context.Context, t module.Target, via string) er
 	if err := runOn(ctx, t, via, "write the shutdown record", power.Append(entry)); err != nil {
 		return err
 	}
-	_ = onEach(ctx, s.up, urgentPatience, func(ctx context.Context, node string) error { // copies, in case that node stays off
+	_ = onEach(ctx, s.up, urgentTimeout, func(ctx context.Context, node string) error { // copies, in case that node stays off
 		return runOn(ctx, t, node, "write the shutdown record", power.Append(entry))
 	})
 	return runOn(ctx, t, via, "set noout", nooutCommand("set"))
 }
 
-// ending says what happens after the run.
-func (s *stopping) ending() string {
+// powerOffSummary says what happens after the run.
+func (s *stopping) powerOffSummary() string {
 	var waves []string
 	for i, nodes := range s.Waves {
 		waves = append(waves, fmt.Sprintf("%s after %s", strings.Join(nodes, ", "), humanize.Duration(s.Delay(i))))
@@ -339,8 +341,8 @@ func (s *stopping) ending() string {
 	return "end the run and power off " + strings.Join(waves, "; ")
 }
 
-// endingFacts are the values that ending shows.
-func (s *stopping) endingFacts() []any {
+// powerOffFacts are the values that ending shows.
+func (s *stopping) powerOffFacts() []any {
 	facts := []any{guestList(s.Last)}
 	for i, nodes := range s.Waves {
 		facts = append(facts, nodes, s.Delay(i))
@@ -348,7 +350,7 @@ func (s *stopping) endingFacts() []any {
 	return facts
 }
 
-func (s *stopping) farewell(t module.Target) {
+func (s *stopping) announcePowerOff(t module.Target) {
 	module.Tell(t, "", fmt.Sprintf("the nodes start to power off within %s. To start the cluster: pxrun apply cluster_start",
 		humanize.Duration(s.Delay(len(s.Waves)-1))))
 }

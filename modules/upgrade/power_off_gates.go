@@ -19,8 +19,8 @@ import (
 	"github.com/sourcegraph/conc/iter"
 )
 
-// undeclared are the members of the cluster that the site lacks.
-func (s *stopping) undeclared() []string { return without(s.site.Names(), s.all) }
+// undeclaredNodes are the members of the cluster that the site lacks.
+func (s *stopping) undeclaredNodes() []string { return without(s.site.Names(), s.all) }
 
 func without(names, others []string) []string {
 	return slices.DeleteFunc(slices.Clone(names), func(n string) bool { return slices.Contains(others, n) })
@@ -41,20 +41,20 @@ func siteGateProblem(g module.Gate) checks.Problem {
 	return p
 }
 
-// closed lists the problems of the cluster. The gate of each is its word in the old argument ignore.
-func (s *stopping) closed(c *ceph.Cluster, silence error, policy checks.Policy) (all []gates.Verdict) {
+// findProblems lists the problems of the cluster. The gate of each is its word in the old argument ignore.
+func (s *stopping) findProblems(c *ceph.Cluster, silence error, policy checks.Policy) (all []gates.Verdict) {
 	add := func(gate string, p checks.Problem, saw, want, look string) {
 		p.Legacy = gate
 		all = append(all, gates.Verdict{Reading: module.Reading{Gate: gate, Saw: saw, Want: want}, Look: look, Fault: p})
 	}
-	for _, node := range s.away {
+	for _, node := range s.unreachableNodes {
 		p := pve.OfflineProblem(node)
 		if s.site.Online(node) {
 			p = pve.ReachableProblem(node)
 		}
-		add("nodes", p, fmt.Sprintf("cannot reach %s: %v", node, s.why), "all nodes are reachable", "pxrun status")
+		add("nodes", p, fmt.Sprintf("cannot reach %s: %v", node, s.unreachableErr), "all nodes are reachable", "pxrun status")
 	}
-	for _, node := range s.undeclared() {
+	for _, node := range s.undeclaredNodes() {
 		add("nodes", shutdownProblem("undeclared:"+node), "the site does not declare "+node,
 			"all members are in the site", "pvecm nodes")
 	}
@@ -74,7 +74,7 @@ func (s *stopping) closed(c *ceph.Cluster, silence error, policy checks.Policy) 
 				fmt.Sprintf("the argument \"last\" lists guest %d, which does not exist", id), "IDs of existing guests", "pxrun status")
 		}
 	}
-	for _, g := range s.guests(s.runs) {
+	for _, g := range s.guestsWhere(s.runs) {
 		if why := cmp.Or(g.Lock, map[bool]string{true: "paused"}[g.Paused()]); why != "" {
 			add("guests", shutdownProblem(fmt.Sprintf("%s%d", g.Kind, g.ID)), fmt.Sprintf("%s is busy: %s", g, why),
 				"no running guest is locked or paused", fmt.Sprintf("%s config %d", g.Kind.Tool(), g.ID))
@@ -84,7 +84,7 @@ func (s *stopping) closed(c *ceph.Cluster, silence error, policy checks.Policy) 
 		add("ceph", shutdownProblem("ceph"), silence.Error(), "a healthy Ceph", "ceph -s")
 	} else if c != nil {
 		f := gates.Facts{Ceph: gates.CephOf(c.Status, c.Map, c.Conf)}
-		f.Offline = lists.Filter(s.away, func(node string) bool { return !s.site.Online(node) })
+		f.Offline = lists.Filter(s.unreachableNodes, func(node string) bool { return !s.site.Online(node) })
 		for _, v := range gates.Decide("", policy, f.CephHealth(gateOptions{})) {
 			if v.Stops() && !v.Fault.Acceptable() {
 				v.Fault = shutdownProblem("ceph")
@@ -100,20 +100,20 @@ func (s *stopping) closed(c *ceph.Cluster, silence error, policy checks.Policy) 
 // siteGates are the gate blocks to ask, for the nodes that answer. A stop that is half done would close them itself.
 func (s *stopping) siteGates(t module.Target) []module.Gate {
 	all := slices.DeleteFunc(module.GatesOf(t), func(g module.Gate) bool {
-		return slices.Contains(s.away, g.Host) || s.policy(t).Allows(siteGateProblem(g)) // asking may take long
+		return slices.Contains(s.unreachableNodes, g.Host) || s.policy(t).Allows(siteGateProblem(g)) // asking may take long
 	})
 	if len(all) == 0 {
 		return nil
 	}
-	if down := s.guests(func(g guest.Guest) bool { return s.record.Has(power.Ran, g.SID()) && !s.runs(g) }); len(down) > 0 {
+	if down := s.guestsWhere(func(g guest.Guest) bool { return s.record.Has(power.Ran, g.SID()) && !s.runs(g) }); len(down) > 0 {
 		t.Warn("", fmt.Sprintf("the site's gates (safety checks) are skipped: guests are still down after the cluster stop of %s", s.record.Since()))
 		return nil
 	}
 	return all
 }
 
-// askGates asks all at once, and returns those that are closed.
-func askGates(ctx context.Context, all []module.Gate) module.Refusals {
+// checkSiteGates asks all at once, and returns those that are closed.
+func checkSiteGates(ctx context.Context, all []module.Gate) module.Refusals {
 	closed := iter.Mapper[module.Gate, *module.Refusal]{MaxGoroutines: len(all)}.Map(all, func(g *module.Gate) *module.Refusal {
 		err := g.Ask(ctx)
 		if err == nil {

@@ -30,8 +30,8 @@ func (powerOnArgs) Traits() traits.Traits {
 }
 
 const (
-	startGate     = "start the cluster"
-	startPatience = 15 * time.Second
+	startGate        = "start the cluster"
+	powerReadTimeout = 15 * time.Second
 )
 
 func powerOn() module.Module {
@@ -41,8 +41,8 @@ func powerOn() module.Module {
 	}, module.Funcs[powerOnArgs, struct{}]{Plan: planPowerOn})
 }
 
-// living are the nodes of the cluster but the dead ones.
-func living(t module.Target, dead []string) ([]string, error) {
+// nodesExceptDead are the nodes of the cluster but the dead ones.
+func nodesExceptDead(t module.Target, dead []string) ([]string, error) {
 	nodes, err := wholeCluster(t, startGate)
 	for _, node := range dead {
 		if err == nil && !slices.Contains(nodes, node) {
@@ -53,18 +53,18 @@ func living(t module.Target, dead []string) ([]string, error) {
 }
 
 func planPowerOn(ctx context.Context, t module.Target, args powerOnArgs) ([]module.Change, error) {
-	nodes, err := living(t, args.Dead)
+	nodes, err := nodesExceptDead(t, args.Dead)
 	if err != nil {
 		return nil, err
 	}
-	v := lookAtCluster(ctx, t, nodes, startPatience)
-	ordered := v.where(func(n powerNode) bool { return n.ordered })
-	if len(ordered) == 0 && v.quorate() && (len(v.away) == 0 && v.joined() || v.record.Since() == "") {
+	v := readPowerView(ctx, t, nodes, powerReadTimeout)
+	ordered := v.nodesWhere(func(n powerNode) bool { return n.offScheduled })
+	if len(ordered) == 0 && v.quorate() && (len(v.unreachableNodes) == 0 && v.allJoined() || v.record.Since() == "") {
 		return nil, nil
 	}
 	summary := "wait for all nodes and for quorum"
-	if len(v.away) > 0 {
-		summary = fmt.Sprintf("wake %s or wait for a manual power-on; wait for quorum", strings.Join(v.away, ", "))
+	if len(v.unreachableNodes) > 0 {
+		summary = fmt.Sprintf("wake %s or wait for a manual power-on; wait for quorum", strings.Join(v.unreachableNodes, ", "))
 	}
 	if len(ordered) > 0 {
 		summary = fmt.Sprintf("cancel the scheduled power-off of %s; %s", strings.Join(ordered, ", "), summary)
@@ -75,11 +75,11 @@ func planPowerOn(ctx context.Context, t module.Target, args powerOnArgs) ([]modu
 			return err
 		}
 		return awaitNodes(ctx, t, nodes, args.Within)
-	}, strings.Join(v.away, ","), strings.Join(ordered, ","))}, nil
+	}, strings.Join(v.unreachableNodes, ","), strings.Join(ordered, ","))}, nil
 }
 
-// joined reports whether the nodes that answer are in the quorum. After a boot, sshd answers before corosync has joined.
-func (v *powerView) joined() bool {
+// allJoined reports whether the nodes that answer are in the quorum. After a boot, sshd answers before corosync has joined.
+func (v *powerView) allJoined() bool {
 	return v.quorate() && !slices.ContainsFunc(v.up, func(node string) bool { return !v.site.Online(node) })
 }
 
@@ -92,23 +92,23 @@ done
 func awaitNodes(ctx context.Context, t module.Target, nodes []string, within time.Duration) error {
 	warned := false
 	err := t.WaitFor(ctx, module.Condition{Name: "all nodes are on and have quorum", Timeout: within, Every: 10 * time.Second, Check: func(ctx context.Context) error {
-		v := lookAtCluster(ctx, t, nodes, startPatience)
-		if len(v.up) > 0 && len(v.away) > 0 {
-			wake := transport.Command{Script: wakeScript, Argv: v.away, Mutates: true, Timeout: time.Minute}
+		v := readPowerView(ctx, t, nodes, powerReadTimeout)
+		if len(v.up) > 0 && len(v.unreachableNodes) > 0 {
+			wake := transport.Command{Script: wakeScript, Argv: v.unreachableNodes, Mutates: true, Timeout: time.Minute}
 			if err := runOn(ctx, t, v.up[0], "wake-on-LAN", wake); err != nil && !warned && ctx.Err() == nil {
 				warned = true
 				t.Warn(v.up[0], err.Error())
 			}
 		}
-		if len(v.away) > 0 {
-			return fmt.Errorf("cannot reach %s: power on any node that is off", strings.Join(v.away, ", "))
+		if len(v.unreachableNodes) > 0 {
+			return fmt.Errorf("cannot reach %s: power on any node that is off", strings.Join(v.unreachableNodes, ", "))
 		}
-		if !v.joined() {
+		if !v.allJoined() {
 			return errors.New("not all nodes have joined the cluster")
 		}
 		return nil
 	}})
-	if err == nil || ctx.Err() != nil || !lookAtCluster(ctx, t, nodes, startPatience).quorate() {
+	if err == nil || ctx.Err() != nil || !readPowerView(ctx, t, nodes, powerReadTimeout).quorate() {
 		return err
 	}
 	t.Warn(nodes[0], "continuing with the nodes that have quorum: "+err.Error())

@@ -40,8 +40,8 @@ func powerRestore() module.Module {
 	}, module.Funcs[powerRestoreArgs, struct{}]{Plan: planPowerRestore})
 }
 
-// restoring is one start of a cluster. A guest that fails is only a warning until the last step, so that the others start.
-type restoring struct {
+// clusterRestore is one start of a cluster. A guest that fails is only a warning until the last step, so that the others start.
+type clusterRestore struct {
 	args powerRestoreArgs
 	all  []string
 	*powerView
@@ -49,7 +49,7 @@ type restoring struct {
 
 func planPowerRestore(ctx context.Context, t module.Target, args powerRestoreArgs) ([]module.Change, error) {
 	held.Ends(t)
-	nodes, err := living(t, args.Dead)
+	nodes, err := nodesExceptDead(t, args.Dead)
 	if err != nil {
 		return nil, err
 	}
@@ -59,10 +59,10 @@ func planPowerRestore(ctx context.Context, t module.Target, args powerRestoreArg
 		c.Predicted = "the shutdown record is read when the nodes are on"
 		return []module.Change{c}, nil
 	}
-	r := restoring{args, nodes, lookAtCluster(ctx, t, nodes, startPatience)}
+	r := clusterRestore{args, nodes, readPowerView(ctx, t, nodes, powerReadTimeout)}
 	switch {
 	case len(r.up) == 0:
-		return nil, errors.Join(errNoQuorum, r.why)
+		return nil, errors.Join(errNoQuorum, r.unreachableErr)
 	case r.record.Since() == "":
 		t.Warn(r.up[0], "no shutdown record was found on "+strings.Join(r.up, ", ")+": no guest is started")
 		return nil, nil
@@ -77,14 +77,14 @@ func planPowerRestore(ctx context.Context, t module.Target, args powerRestoreArg
 				Want: "only powered-off nodes listed as dead", Fix: `remove the node from the argument "dead"`}}
 		}
 	}
-	r.recall(t)
+	r.warnOfStopProblems(t)
 	r.orderServers(t, nil)
 	return r.steps(), nil
 }
 
-// recall tells what went wrong in the stop, whose output nobody may have seen.
-func (r restoring) recall(t module.Target) {
-	if hard := r.guests(func(g guest.Guest) bool { return r.record.Has(power.Hard, g.SID()) }); len(hard) > 0 {
+// warnOfStopProblems tells what went wrong in the stop, whose output nobody may have seen.
+func (r clusterRestore) warnOfStopProblems(t module.Target) {
+	if hard := r.guestsWhere(func(g guest.Guest) bool { return r.record.Has(power.Hard, g.SID()) }); len(hard) > 0 {
 		t.Warn("", "the cluster stop forced "+guestList(hard)+" to power off: check the guest file systems and databases")
 	}
 	took := r.record.Open(power.Stopped)
@@ -93,8 +93,8 @@ func (r restoring) recall(t module.Target) {
 	}
 }
 
-// wanted reports whether the record has a guest run. One that HA was stopping anyway stays stopped.
-func (r restoring) wanted(g guest.Guest) bool {
+// shouldRun reports whether the record has a guest run. One that HA was stopping anyway stays stopped.
+func (r clusterRestore) shouldRun(g guest.Guest) bool {
 	switch {
 	case slices.Contains(r.args.Skip, g.ID), g.Template:
 		return false
@@ -105,19 +105,19 @@ func (r restoring) wanted(g guest.Guest) bool {
 	return r.record.Has(power.Ran, g.SID())
 }
 
-// owed reports whether a wanted guest is not yet as it was.
-func (r restoring) owed(g guest.Guest) bool {
+// needsStart reports whether a wanted guest is not yet as it was.
+func (r clusterRestore) needsStart(g guest.Guest) bool {
 	notRequested := g.ByHA() && g.Managed.State != "started"
-	return r.wanted(g) && (!r.runs(g) || notRequested)
+	return r.shouldRun(g) && (!r.runs(g) || notRequested)
 }
 
-func (r restoring) usable(node string) bool {
+func (r clusterRestore) usable(node string) bool {
 	return slices.Contains(r.up, node) && r.site.Online(node)
 }
 
-func (r restoring) startable(g guest.Guest) bool {
+func (r clusterRestore) startable(g guest.Guest) bool {
 	movedByHA := g.ByHA() && slices.Contains(r.args.Dead, g.Node)
-	return r.owed(g) && (r.usable(g.Node) || movedByHA)
+	return r.needsStart(g) && (r.usable(g.Node) || movedByHA)
 }
 
 // thawScript lets HA fence dead nodes. It leaves a node's resources frozen for as long as the agent's last status says "restart".
@@ -127,7 +127,7 @@ const thawScript = `for n in "$@"; do
 	status=$(sed 's/"restart"/"active"/' "$f") && printf '%s\n' "$status" >"$f" || exit 1
 done`
 
-func (r restoring) steps() (out []module.Change) {
+func (r clusterRestore) steps() (out []module.Change) {
 	add := func(id, summary string, apply func(context.Context, module.Target) error, facts ...any) {
 		out = append(out, powerStep(r.site.From, id, summary, apply, facts...))
 	}
@@ -137,7 +137,7 @@ func (r restoring) steps() (out []module.Change) {
 	if r.record.Has(power.Flag, "noout") && len(r.cephNodes()) > 0 {
 		add("noout", "unset Ceph's noout flag", r.unsetNoout)
 	}
-	if off := slices.DeleteFunc(r.where(func(n powerNode) bool { return n.haOff }), func(n string) bool { return !r.record.Has(power.HAOff, n) }); len(off) > 0 {
+	if off := slices.DeleteFunc(r.nodesWhere(func(n powerNode) bool { return n.haOff }), func(n string) bool { return !r.record.Has(power.HAOff, n) }); len(off) > 0 {
 		add("ha", "start the HA services on "+strings.Join(off, ", "), func(ctx context.Context, t module.Target) error {
 			return runOnEach(ctx, t, off, "start the HA services", transport.Command{
 				Argv: []string{"systemctl", "start", "pve-ha-crm", "pve-ha-lrm"}, Mutates: true, Timeout: 5 * time.Minute,
@@ -149,22 +149,22 @@ func (r restoring) steps() (out []module.Change) {
 			return runOn(ctx, t, r.site.From, "unfreeze HA resources", transport.Command{Script: thawScript, Argv: r.args.Dead, Mutates: true, Timeout: time.Minute})
 		}, r.args.Dead)
 	}
-	for _, stage := range power.Stages(r.guests(r.startable)) {
+	for _, stage := range power.Stages(r.guestsWhere(r.startable)) {
 		add(stageName(stage), "start "+guestList(stage), func(ctx context.Context, t module.Target) error {
 			return r.start(ctx, t, stage)
 		}, guestList(stage))
 	}
-	if onboots := r.guests(func(g guest.Guest) bool { return r.record.Has(power.Onboot, g.SID()) && r.usable(g.Node) }); len(onboots) > 0 {
+	if onboots := r.guestsWhere(func(g guest.Guest) bool { return r.record.Has(power.Onboot, g.SID()) && r.usable(g.Node) }); len(onboots) > 0 {
 		summary := "turn on onboot of " + guestList(onboots) + " again"
-		strays := slices.DeleteFunc(slices.Clone(onboots), func(g guest.Guest) bool { return !r.stray(g) })
+		strays := slices.DeleteFunc(slices.Clone(onboots), func(g guest.Guest) bool { return !r.startsUnwanted(g) })
 		if len(strays) > 0 {
 			summary += ", and shut down " + guestList(strays) + ", which did not run before the stop"
 		}
 		add("onboot", summary, func(ctx context.Context, t module.Target) error {
-			return onlyWarn(ctx, t, byNode(ctx, onboots, func(ctx context.Context, g guest.Guest) error { return r.restoreOnboot(ctx, t, g) }))
+			return onlyWarn(ctx, t, forGuestsByNode(ctx, onboots, func(ctx context.Context, g guest.Guest) error { return r.restoreOnboot(ctx, t, g) }))
 		}, guestList(onboots), guestList(strays))
 	}
-	add("close", "verify the cluster start, and remove the shutdown record of "+r.record.Since(), r.close, r.record.Since())
+	add("close", "verify the cluster start, and remove the shutdown record of "+r.record.Since(), r.verifyAndCloseRecord, r.record.Since())
 	return out
 }
 
@@ -180,7 +180,7 @@ func onlyWarn(ctx context.Context, t module.Target, err error) error {
 	return nil
 }
 
-func (r restoring) awaitCeph(ctx context.Context, t module.Target) error {
+func (r clusterRestore) awaitCeph(ctx context.Context, t module.Target) error {
 	err := t.WaitFor(ctx, module.Condition{Name: "all Ceph data is available", Timeout: r.args.CephWithin, Every: 5 * time.Second, Check: func(ctx context.Context) error {
 		c, err := r.askCeph(ctx, t)
 		if c != nil && c.Status.Serving() != "" {
@@ -194,25 +194,25 @@ func (r restoring) awaitCeph(ctx context.Context, t module.Target) error {
 	return nil
 }
 
-func (r restoring) unsetNoout(ctx context.Context, t module.Target) error {
+func (r clusterRestore) unsetNoout(ctx context.Context, t module.Target) error {
 	err := runOn(ctx, t, r.cephNodes()[0], "unset noout", nooutCommand("unset"))
 	if err == nil { // at once: a noout that is there later is somebody else's
-		err = r.settle(ctx, t, func(e power.Entry) bool { return e.Kind == power.Flag })
+		err = r.markDone(ctx, t, func(e power.Entry) bool { return e.Kind == power.Flag })
 	}
 	return onlyWarn(ctx, t, err)
 }
 
-// settle marks entries as done on the nodes that answer.
-func (r restoring) settle(ctx context.Context, t module.Target, done func(power.Entry) bool) error {
+// markDone marks entries as done on the nodes that answer.
+func (r clusterRestore) markDone(ctx context.Context, t module.Target, done func(power.Entry) bool) error {
 	for e, was := range r.record {
 		r.record[e] = was || done(e)
 	}
 	return runOnEach(ctx, t, r.up, "write the shutdown record", power.Append(r.record))
 }
 
-// close reads the cluster again, settles what holds, and fails if anything is left.
-func (r restoring) close(ctx context.Context, t module.Target) error {
-	r.powerView = lookAtCluster(ctx, t, r.all, startPatience)
+// verifyAndCloseRecord reads the cluster again, settles what holds, and fails if anything is left.
+func (r clusterRestore) verifyAndCloseRecord(ctx context.Context, t module.Target) error {
+	r.powerView = readPowerView(ctx, t, r.all, powerReadTimeout)
 	if !r.quorate() || r.site.Missing("configs") != "" {
 		return errNoQuorum
 	}
@@ -225,7 +225,7 @@ func (r restoring) close(ctx context.Context, t module.Target) error {
 		}
 	}
 	for _, g := range r.site.Guests {
-		if r.owed(g) {
+		if r.needsStart(g) {
 			why := fmt.Sprintf("%s is not running on %s", g, g.Node)
 			if g.Lock != "" {
 				why += fmt.Sprintf(". It is locked (%s): check the guest, then run on its node: %s unlock %d", g.Lock, g.Kind.Tool(), g.ID)
@@ -245,7 +245,7 @@ func (r restoring) close(ctx context.Context, t module.Target) error {
 	for _, name := range r.record.Open(power.Serves) { // the next attempt needs the order too
 		open[power.Entry{Kind: power.Serves, Name: name}] = len(left) > 0
 	}
-	if err := r.settle(ctx, t, func(e power.Entry) bool { return !open[power.Entry{Kind: e.Kind, Name: e.Name}] }); err != nil {
+	if err := r.markDone(ctx, t, func(e power.Entry) bool { return !open[power.Entry{Kind: e.Kind, Name: e.Name}] }); err != nil {
 		return err
 	}
 	if len(left) > 0 {

@@ -22,7 +22,7 @@ elif [ "$4" = backup ]; then
 fi
 start_guest "$1" "$2"`
 
-func (r restoring) start(ctx context.Context, t module.Target, stage []guest.Guest) error {
+func (r clusterRestore) start(ctx context.Context, t module.Target, stage []guest.Guest) error {
 	const atOnce = 4 // for each node
 	starts := pool.New().WithErrors().WithMaxGoroutines(atOnce * len(r.up))
 	begun := make([]bool, len(stage))
@@ -37,7 +37,7 @@ func (r restoring) start(ctx context.Context, t module.Target, stage []guest.Gue
 	}
 	failed := starts.Wait()
 	err := t.WaitFor(ctx, module.Condition{Name: "the guests are running", Timeout: r.args.StartWithin, Check: func(ctx context.Context) error {
-		now := lookAtNodes(ctx, t, r.up, startPatience)
+		now := readPowerNodes(ctx, t, r.up, powerReadTimeout)
 		for i, g := range stage {
 			if begun[i] && !now.runs(g) {
 				return fmt.Errorf("%s is not running", g)
@@ -51,7 +51,7 @@ func (r restoring) start(ctx context.Context, t module.Target, stage []guest.Gue
 	return t.Sleep(ctx, delay)
 }
 
-func (r restoring) startOne(ctx context.Context, t module.Target, g guest.Guest) error {
+func (r clusterRestore) startOne(ctx context.Context, t module.Target, g guest.Guest) error {
 	if r.usable(g.Node) {
 		if err := awaitTests(ctx, t, g.Node, "the storages of "+g.String(), startTests(r.servers, g)); err != nil {
 			return err
@@ -77,7 +77,7 @@ func (r restoring) startOne(ctx context.Context, t module.Target, g guest.Guest)
 }
 
 // clearError takes a resource out of the state error, where HA puts it if its storage was late at the boot.
-func (r restoring) clearError(ctx context.Context, t module.Target, g guest.Guest) error {
+func (r clusterRestore) clearError(ctx context.Context, t module.Target, g guest.Guest) error {
 	note := power.Append(power.Record{{Stop: module.WallTime(t).Unix(), Kind: power.HAState, Name: g.SID()}: false})
 	if err := runOnEach(ctx, t, r.up, "write the shutdown record", note); err != nil {
 		return err
@@ -86,7 +86,7 @@ func (r restoring) clearError(ctx context.Context, t module.Target, g guest.Gues
 		return err
 	}
 	return t.WaitFor(ctx, module.Condition{Name: g.String() + " has left the HA error state", Timeout: r.args.StartWithin, Check: func(ctx context.Context) error {
-		now := lookAtCluster(ctx, t, []string{r.site.From}, startPatience)
+		now := readPowerView(ctx, t, []string{r.site.From}, powerReadTimeout)
 		if again, _ := now.site.Guest(g.ID); !again.Managed.Known || again.Managed.Service.State == "error" {
 			return errors.New("the HA manager has not processed the change yet")
 		}
@@ -94,14 +94,16 @@ func (r restoring) clearError(ctx context.Context, t module.Target, g guest.Gues
 	}})
 }
 
-// stray reports whether the boot starts a guest that did not run, because the stop could not turn off its onboot.
-func (r restoring) stray(g guest.Guest) bool { return g.OnBoot && !r.record.Has(power.Ran, g.SID()) }
+// startsUnwanted reports whether the boot starts a guest that did not run, because the stop could not turn off its onboot.
+func (r clusterRestore) startsUnwanted(g guest.Guest) bool {
+	return g.OnBoot && !r.record.Has(power.Ran, g.SID())
+}
 
 const stopStrayScript = guest.RunningFunc + awaitBootScript + `running_guests | grep -qx "$3" || exit 0
 exec "$1" shutdown "$2"`
 
-func (r restoring) restoreOnboot(ctx context.Context, t module.Target, g guest.Guest) error {
-	if r.stray(g) {
+func (r clusterRestore) restoreOnboot(ctx context.Context, t module.Target, g guest.Guest) error {
+	if r.startsUnwanted(g) {
 		return runOn(ctx, t, g.Node, "shut down "+g.String(), transport.Command{
 			Script: stopStrayScript, Argv: []string{g.Kind.Tool(), strconv.Itoa(g.ID), g.SID()}, Mutates: true, Timeout: awaitBootLimit,
 		})

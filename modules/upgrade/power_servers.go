@@ -15,8 +15,8 @@ import (
 	"github.com/sourcegraph/conc"
 )
 
-// lookWithServers is lookAtCluster with the guests that the cluster depends on.
-func lookWithServers(ctx context.Context, t module.Target, nodes []string, within time.Duration) *powerView {
+// readPowerViewWithServers is lookAtCluster with the guests that the cluster depends on.
+func readPowerViewWithServers(ctx context.Context, t module.Target, nodes []string, within time.Duration) *powerView {
 	var locations []infra.Location
 	var unread error
 	var beside conc.WaitGroup
@@ -25,7 +25,7 @@ func lookWithServers(ctx context.Context, t module.Target, nodes []string, withi
 		defer cancel()
 		locations, unread = gates.Locate(ctx, t, nodes)
 	})
-	v := lookAtCluster(ctx, t, nodes, within)
+	v := readPowerView(ctx, t, nodes, within)
 	beside.Wait()
 	if unread != nil && len(v.up) > 0 {
 		t.Warn("", "infrastructure guests may stop before the guests that depend on them: "+unread.Error())
@@ -41,7 +41,7 @@ func (v *powerView) orderServers(t module.Target, locations []infra.Location) {
 	for _, node := range v.up {
 		now.Nodes[node] = &guest.Node{Running: map[int]guest.Kind{}}
 	}
-	for _, g := range v.guests(v.runs) {
+	for _, g := range v.guestsWhere(v.runs) {
 		if n := now.Nodes[g.Node]; n != nil {
 			n.Running[g.ID] = g.Kind
 		}
@@ -78,9 +78,9 @@ func (v *powerView) servesEntries() (names []string) {
 
 // lastGuests are the IDs of the guests that run until the run has ended, and of the servers that these need.
 func (s *stopping) lastGuests() (last, servers []int) {
-	for _, g := range s.guests(s.runs) {
-		neededVote := len(s.away) > 0 && s.servers.Has(g.ID, infra.QDevice)
-		neededByRun := neededVote || isOwn(g, s.ownIDs) || s.servers.Has(g.ID, infra.Access, infra.Names)
+	for _, g := range s.guestsWhere(s.runs) {
+		neededVote := len(s.unreachableNodes) > 0 && s.servers.Has(g.ID, infra.QDevice)
+		neededByRun := neededVote || isControllerGuest(g, s.ownIDs) || s.servers.Has(g.ID, infra.Access, infra.Names)
 		if neededByRun || slices.Contains(s.args.Last, g.ID) {
 			last = append(last, g.ID)
 			servers = append(servers, s.servers.Behind(g)...)

@@ -193,9 +193,9 @@ func (r rebooter) planSettled(ctx context.Context, t module.Target, args rebootA
 	if err != nil || !next.restart && !next.unpin {
 		return nil, withHost(host, err)
 	}
-	next.expected = foresee(s.Boot, args.Mode, forecast.Of(t).On(host))
-	if next.restart && next.withheld(t, args) {
-		next.warnOfWithheld(t)
+	next.expected = predictRebootNeed(s.Boot, args.Mode, forecast.Of(t).On(host))
+	if next.restart && next.isUnapproved(t, args) {
+		next.warnOfSkippedReboot(t)
 		return nil, nil
 	}
 	if next.restart {
@@ -306,7 +306,7 @@ func decide(s start, args rebootArgs, run, coming string) (decision, error) {
 		return decision{unpin: true, restart: coming != "" && args.Mode != packages.RebootNever, predicted: coming}, nil
 	case args.Mode == packages.RebootNever:
 		return decision{}, nil
-	case p != nil && s.passedOver():
+	case p != nil && s.skippedNewKernel():
 		return decision{}, &module.Refusal{
 			Saw:  fmt.Sprintf("the node booted kernel %s instead of %s", s.Running, p.New),
 			Want: "kernel " + p.New, Look: "proxmox-boot-tool status", Fix: untriedHelp,
@@ -323,8 +323,8 @@ func decide(s start, args rebootArgs, run, coming string) (decision, error) {
 			Saw:  fmt.Sprintf("this run has rebooted the node, but it booted kernel %s instead of %s", s.Running, s.sent.Expect),
 			Want: "kernel " + s.sent.Expect, Look: "uname -r; proxmox-boot-tool kernel list; proxmox-boot-tool status", Fix: bootLoaderHelp,
 		}
-	case restarted && slices.ContainsFunc(s.Settings, missed):
-		return decision{}, refuseMissed(s)
+	case restarted && slices.ContainsFunc(s.Settings, isMissedSetting):
+		return decision{}, refuseMissedSettings(s)
 	case restarted && args.Mode == packages.RebootAlways:
 		needed = len(s.Reasons()) > 0
 	}
@@ -348,7 +348,7 @@ func changesOf(host string, s start, args rebootArgs, d decision) []module.Chang
 		next = s.pinned.New
 	}
 	if d.pin {
-		changes = append(changes, armChange(host, s, next, args))
+		changes = append(changes, pinFallbackChange(host, s, next, args))
 	}
 	if d.restart {
 		c := module.Change{
@@ -367,7 +367,7 @@ func changesOf(host string, s start, args rebootArgs, d decision) []module.Chang
 				c.Summary = "reboot " + host + ": " + strings.Join(d.reasons, "; ")
 			}
 		}
-		c.Shown, c.Intent = d.shown(host), d.expected
+		c.Shown, c.Intent = d.displayText(host), d.expected
 		if d.predicted == "" {
 			c.Intent = expect.Reboot{Likelihood: expect.Certain, Why: d.expected.Why}
 		}
@@ -382,7 +382,7 @@ func changesOf(host string, s start, args rebootArgs, d decision) []module.Chang
 		changes = append(changes, c)
 	}
 	if d.unpin {
-		changes = append(changes, endChange(host, s, args, d))
+		changes = append(changes, unpinFallbackChange(host, s, args, d))
 	}
 	return changes
 }

@@ -34,7 +34,7 @@ func restart(ctx context.Context, t module.Target, host string, args rebootArgs,
 	}
 	var breaker *powercycle.Switch
 	if d.cycle && s.pinned != nil && s.pinned.Counted {
-		breaker = provedSwitch(ctx, t, host)
+		breaker = verifyPowerSwitch(ctx, t, host)
 	}
 	o := gateOptionsOf(ctx, t, host, args)
 	o.Settle = args.Wait
@@ -64,7 +64,7 @@ func restart(ctx context.Context, t module.Target, host string, args rebootArgs,
 	if err := send(ctx, t, host, s, expect, o.Stay, replyDelay); err != nil {
 		return err
 	}
-	grantCycle(ctx, t, breaker, args.Return)
+	allowPowerCycle(ctx, t, breaker, args.Return)
 	t.Log(host, "restarting")
 	took, err := waitForStart(ctx, t, host, s.BootID, args.Return, breaker)
 	if err != nil {
@@ -72,7 +72,7 @@ func restart(ctx context.Context, t module.Target, host string, args rebootArgs,
 	}
 	now, err := readStart(ctx, t, host)
 	if s.pinned != nil {
-		now, err = awaitVerdict(ctx, t, host, args)
+		now, err = awaitKernelCheck(ctx, t, host, args)
 	}
 	if err != nil {
 		return err
@@ -87,7 +87,7 @@ func checkBootedKernel(t module.Target, host, before, expect string, now start) 
 	if now.fellBack() {
 		return nil // the next change rejects the kernel, and fails
 	}
-	if now.passedOver() && now.Running != expect {
+	if now.skippedNewKernel() && now.Running != expect {
 		return fmt.Errorf("%s booted kernel %s instead of %s: %s", host, now.Running, expect, untriedHelp)
 	}
 	return cameBack(t, host, before, expect, now.Running)

@@ -19,7 +19,7 @@ func planNextBoot(ctx context.Context, t module.Target, host string, decided map
 	if earlier.Will(forecast.RepairsBoot) || module.Performing(t) && t.Block() != nil {
 		return nil
 	}
-	ahead := aheadOf(earlier)
+	ahead := plannedBootChanges(earlier)
 	ahead.Repin = repin
 	if ahead.Packages && takeback.Tolerates(t).UntriedVersions { // it returns to a kernel that has run
 		ahead.Drivers = true
@@ -28,8 +28,8 @@ func planNextBoot(ctx context.Context, t module.Target, host string, decided map
 	return gates.NextBoot(ctx, t, host, decided, ahead)
 }
 
-// aheadOf is what planned changes will install on a host.
-func aheadOf(earlier forecast.Earlier) (ahead boot.Ahead) {
+// plannedBootChanges is what planned changes will install on a host.
+func plannedBootChanges(earlier forecast.Earlier) (ahead boot.Ahead) {
 	ahead.Packages = earlier.Will(forecast.Upgrades)
 	for c, versions := range forecast.Each[forecast.Packages](earlier) {
 		if !c.Does(forecast.Upgrades) {

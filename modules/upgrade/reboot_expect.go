@@ -13,8 +13,8 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
-// foresee says whether a node will need a reboot once the earlier changes are made.
-func foresee(b packages.Boot, mode string, earlier forecast.Earlier) expect.Reboot {
+// predictRebootNeed says whether a node will need a reboot once the earlier changes are made.
+func predictRebootNeed(b packages.Boot, mode string, earlier forecast.Earlier) expect.Reboot {
 	d := sumOfDemands(earlier)
 	certain, possible := d.Reboot, slices.Concat(d.MayReboot, d.Foreign)
 	if _, due := forecast.Last[kernel.NeedsReboot](earlier); due {
@@ -46,8 +46,8 @@ func foresee(b packages.Boot, mode string, earlier forecast.Earlier) expect.Rebo
 	return expect.Reboot{Likelihood: expect.Unexpected}
 }
 
-// withheld reports whether the reboot is left out because no approved plan shows it.
-func (d decision) withheld(t module.Target, args rebootArgs) bool {
+// isUnapproved reports whether the reboot is left out because no approved plan shows it.
+func (d decision) isUnapproved(t module.Target, args rebootArgs) bool {
 	switch {
 	case expect.KeptInPlace(t, t.Host().Name):
 		return true
@@ -60,15 +60,15 @@ func (d decision) withheld(t module.Target, args rebootArgs) bool {
 	return d.predicted != "" && !d.unpin && d.expected.Likelihood == expect.Unexpected
 }
 
-func (d decision) warnOfWithheld(t module.Target) {
+func (d decision) warnOfSkippedReboot(t module.Target) {
 	if d.predicted == "" {
 		t.Warn(t.Host().Name, "a reboot is needed, but was skipped because the plan did not show it: "+
 			strings.Join(d.reasons, "; ")+". To reboot: pxrun apply rolling_reboot")
 	}
 }
 
-// shown words a predicted reboot by what is known of it. Its summary stays, since old saved plans compare that.
-func (d decision) shown(host string) string {
+// displayText words a predicted reboot by what is known of it. Its summary stays, since old saved plans compare that.
+func (d decision) displayText(host string) string {
 	switch {
 	case d.predicted == "" || d.expected.Likelihood == expect.Possible:
 		return ""

@@ -13,8 +13,8 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/rejected"
 )
 
-// patience is how long a new kernel has to bring up the network. Two self-tests must fit into return_within as well.
-func (a *rebootArgs) patience() time.Duration { return max(a.Return/4, 2*time.Minute) }
+// networkTimeout is how long a new kernel has to bring up the network. Two self-tests must fit into return_within as well.
+func (a *rebootArgs) networkTimeout() time.Duration { return max(a.Return/4, 2*time.Minute) }
 
 // fellBack reports whether the node has tried the new kernel and runs another.
 func (s start) fellBack() bool {
@@ -22,8 +22,8 @@ func (s start) fellBack() bool {
 	return p != nil && !p.Untried && s.BootID != p.BootID && s.Running != p.New
 }
 
-// passedOver reports whether the node was restarted for the attempt, and its boot loader has not made it.
-func (s start) passedOver() bool {
+// skippedNewKernel reports whether the node was restarted for the attempt, and its boot loader has not made it.
+func (s start) skippedNewKernel() bool {
 	p := s.pinned
 	return p != nil && p.Untried && s.BootID != p.BootID && s.sent != nil && s.sent.BootID == p.BootID
 }
@@ -39,37 +39,37 @@ func planFallback(ctx context.Context, t module.Target, host string) (mayCycle b
 		return false, nil
 	}
 	if !module.Performing(t) {
-		provedSwitch(ctx, t, host) // for its warning: the proof that counts is the one right before the reboot
+		verifyPowerSwitch(ctx, t, host) // for its warning: the proof that counts is the one right before the reboot
 	}
 	return powercycle.Allowed(t, host) != nil, nil
 }
 
-const cycleYourself = "if the new kernel hangs, you must power-cycle the node manually: "
+const manualPowerCycleWarning = "if the new kernel hangs, you must power-cycle the node manually: "
 
-// provedSwitch returns nil if the power must not be cycled, with a warning if the site expects otherwise.
-func provedSwitch(ctx context.Context, t module.Target, host string) *powercycle.Switch {
+// verifyPowerSwitch returns nil if the power must not be cycled, with a warning if the site expects otherwise.
+func verifyPowerSwitch(ctx context.Context, t module.Target, host string) *powercycle.Switch {
 	bmc := powercycle.Allowed(t, host)
 	if bmc == nil {
 		return nil
 	}
 	p, err := powercycle.Prove(ctx, t, host, bmc)
 	if err != nil {
-		t.Warn(host, cycleYourself+err.Error())
+		t.Warn(host, manualPowerCycleWarning+err.Error())
 	}
 	return p
 }
 
-// grantCycle allows the one power cycle, also to a process that resumes the run.
-func grantCycle(ctx context.Context, t module.Target, p *powercycle.Switch, after time.Duration) {
+// allowPowerCycle allows the one power cycle, also to a process that resumes the run.
+func allowPowerCycle(ctx context.Context, t module.Target, p *powercycle.Switch, after time.Duration) {
 	if p == nil {
 		return
 	}
 	if err := p.Grant(ctx, t, t.Run(), after); err != nil {
-		t.Warn(t.Host().Name, cycleYourself+err.Error())
+		t.Warn(t.Host().Name, manualPowerCycleWarning+err.Error())
 	}
 }
 
-func armChange(host string, s start, next string, args rebootArgs) module.Change {
+func pinFallbackChange(host string, s start, next string, args rebootArgs) module.Change {
 	return module.Change{
 		ID: host + "/pin", Host: host, Action: module.Update, Prepares: true,
 		Summary: fmt.Sprintf("pin kernel %s for the next boot of %s, and %s for later boots", next, host, s.Running),
@@ -80,12 +80,12 @@ func armChange(host string, s start, next string, args rebootArgs) module.Change
 			Command: fallback.Undo(rejected.KernelScript(s.Boot, s.Running, next)),
 		},
 		Apply: func(ctx context.Context, t module.Target) error {
-			return runOn(ctx, t, host, "pin kernels", fallback.Arm(s.BootID, s.Running, next, args.patience()))
+			return runOn(ctx, t, host, "pin kernels", fallback.Arm(s.BootID, s.Running, next, args.networkTimeout()))
 		},
 	}
 }
 
-func endChange(host string, planned start, args rebootArgs, d decision) module.Change {
+func unpinFallbackChange(host string, planned start, args rebootArgs, d decision) module.Change {
 	c := module.Change{
 		ID: host + "/unpin", Host: host, Action: module.Update, Predicted: d.predicted,
 		Summary: "check the kernel, and remove the kernel pins on " + host,
@@ -99,11 +99,11 @@ func endChange(host string, planned start, args rebootArgs, d decision) module.C
 		c.Facts = []any{p.New, p.Old}
 	}
 	c.Apply = func(ctx context.Context, t module.Target) error {
-		s, err := awaitVerdict(ctx, t, host, args)
+		s, err := awaitKernelCheck(ctx, t, host, args)
 		if err != nil {
 			return err
 		}
-		err = endAttempt(ctx, t, host, s)
+		err = removeFallbackPins(ctx, t, host, s)
 		// A run on the node itself resumes with nobody reading its plan, so it must fail to be noticed.
 		if failed, ok := errors.AsType[fellBackError](err); ok && planned.fellBack() && !d.own {
 			t.Warn(host, failed.what()+". To roll back the rest of the upgrade: pxrun apply rollback")
@@ -114,11 +114,11 @@ func endChange(host string, planned start, args rebootArgs, d decision) module.C
 	return c
 }
 
-// awaitVerdict reads a node once it has judged its new kernel. One that answers SSH may still lack its cluster network,
+// awaitKernelCheck reads a node once it has judged its new kernel. One that answers SSH may still lack its cluster network,
 // and then restarts once more.
-func awaitVerdict(ctx context.Context, t module.Target, host string, args rebootArgs) (start, error) {
+func awaitKernelCheck(ctx context.Context, t module.Target, host string, args rebootArgs) (start, error) {
 	err := t.WaitFor(ctx, module.Condition{
-		Name: host + " has checked its network", Timeout: args.patience() + args.Return, Every: time.Second,
+		Name: host + " has checked its network", Timeout: args.networkTimeout() + args.Return, Every: time.Second,
 		Check: func(ctx context.Context) error {
 			r, err := members.Try(ctx, t, host, fallback.Judged())
 			if err == nil && r.Exit != 0 {
@@ -133,8 +133,8 @@ func awaitVerdict(ctx context.Context, t module.Target, host string, args reboot
 	return readStart(ctx, t, host)
 }
 
-// endAttempt takes the fallback off a node. It returns a fellBackError if the new kernel has failed.
-func endAttempt(ctx context.Context, t module.Target, host string, s start) error {
+// removeFallbackPins takes the fallback off a node. It returns a fellBackError if the new kernel has failed.
+func removeFallbackPins(ctx context.Context, t module.Target, host string, s start) error {
 	const what = "remove the kernel pins"
 	if !s.fellBack() {
 		return runOn(ctx, t, host, what, fallback.End(""))

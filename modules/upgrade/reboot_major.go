@@ -20,7 +20,7 @@ const rebootMajor = "major_upgrade"
 func decideReboot(ctx context.Context, t module.Target, s start, args rebootArgs) (decision, error) {
 	host := t.Host().Name
 	s.node = host
-	s, excused := s.under(accept.PolicyOf(t).With(checks.Overrides{Decided: args.Decided}))
+	s, excused := s.withoutAcceptedSettings(accept.PolicyOf(t).With(checks.Overrides{Decided: args.Decided}))
 	if excused != nil {
 		t.Record(host, *excused)
 	}

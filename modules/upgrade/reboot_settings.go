@@ -15,16 +15,16 @@ import (
 // missedSettings is the finding that a boot has not put the configured kernel settings into effect.
 const missedSettings = "kernel:settings"
 
-func missed(d kernel.Difference) bool { return d.Missed }
+func isMissedSetting(d kernel.Difference) bool { return d.Missed }
 
 // newSettingsSince reports whether kernel settings that wait for a restart were changed after the last one.
 func (s start) newSettingsSince() bool {
 	return slices.ContainsFunc(s.Settings, func(d kernel.Difference) bool { return !d.Missed && !d.AtOnce })
 }
 
-// refuseMissed names the kernel settings that a node has come back without.
-func refuseMissed(s start) error {
-	all := slices.DeleteFunc(slices.Clone(s.Settings), func(d kernel.Difference) bool { return !missed(d) })
+// refuseMissedSettings names the kernel settings that a node has come back without.
+func refuseMissedSettings(s start) error {
+	all := slices.DeleteFunc(slices.Clone(s.Settings), func(d kernel.Difference) bool { return !isMissedSetting(d) })
 	return accept.Named(&module.Refusal{
 		Saw:  "this run has rebooted the node, but these kernel settings are not in effect: " + kernel.List(all),
 		Want: "all configured kernel settings in effect",
@@ -37,14 +37,14 @@ func missedProblem(host string) checks.Problem {
 	return boot.Problem(host, major.Finding{Name: missedSettings, Kind: major.Decision})
 }
 
-// under leaves out the missed kernel settings if a policy excuses them, and then returns the record of that.
-func (s start) under(policy checks.Policy) (start, *module.Reading) {
-	all := lists.Filter(s.Settings, missed)
+// withoutAcceptedSettings leaves out the missed kernel settings if a policy excuses them, and then returns the record of that.
+func (s start) withoutAcceptedSettings(policy checks.Policy) (start, *module.Reading) {
+	all := lists.Filter(s.Settings, isMissedSetting)
 	why, excused := policy.Excuses(missedProblem(s.node))
 	if !excused || len(all) == 0 {
 		return s, nil
 	}
-	s.Settings = slices.DeleteFunc(slices.Clone(s.Settings), missed)
+	s.Settings = slices.DeleteFunc(slices.Clone(s.Settings), isMissedSetting)
 	saw := module.Reading{Gate: "kernel settings", Saw: "not in effect: " + kernel.List(all)}
 	saw = accept.Excused(saw, missedProblem(s.node), why)
 	return s, &saw

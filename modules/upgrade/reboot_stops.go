@@ -30,7 +30,7 @@ func deferredStops(ctx context.Context, t module.Target, node string, args reboo
 	if err != nil || l == nil || l.Deferred == nil || l.Run != t.Run() {
 		return nil, err
 	}
-	w, err := lookAfterStarts(ctx, t, node, b.Out())
+	w, err := readClusterAfterStarts(ctx, t, node, b.Out())
 	if err != nil && takeback.Tolerates(t).NoQuorum { // the reboot may bring the quorum back, and its gates refuse a running guest
 		return nil, nil
 	}
@@ -52,7 +52,7 @@ func deferredStops(ctx context.Context, t module.Target, node string, args reboo
 		}
 	}
 	next := l.With(decided)
-	changes := e.goDown(&next, stopping)
+	changes := e.planShutdowns(&next, stopping)
 	if len(changes) == 0 {
 		return nil, nil
 	}
@@ -66,7 +66,7 @@ func deferredStops(ctx context.Context, t module.Target, node string, args reboo
 			if err := checkGuestTools(ctx, t, node, stopping); err != nil {
 				return module.Untouched(err)
 			}
-			if err := e.mayReboot(ctx, t, args, running); err != nil {
+			if err := e.checkRebootGates(ctx, t, args, running); err != nil {
 				return module.Untouched(err)
 			}
 			return writeLedger(ctx, t, next)
@@ -75,7 +75,7 @@ func deferredStops(ctx context.Context, t module.Target, node string, args reboo
 		ID: node + "/stops/census", Host: node, Action: module.Run, Imperative: true, Prepares: true,
 		Summary: "record which guests still run on " + node,
 		Apply: func(ctx context.Context, t module.Target) error {
-			return e.stayDown(ctx, t, stopping)
+			return e.ensureGuestsStopped(ctx, t, stopping)
 		},
 	}}), nil
 }
@@ -100,10 +100,10 @@ func checkGuestTools(ctx context.Context, t module.Target, node string, stopping
 	return nil
 }
 
-// stayDown looks at the node, or else the stopped guests would count as lost with it. One that has come up again, by a
+// ensureGuestsStopped looks at the node, or else the stopped guests would count as lost with it. One that has come up again, by a
 // reboot that was under way, is shut down once more.
-func (e emptying) stayDown(ctx context.Context, t module.Target, stopped []guest.Guest) error {
-	w, err := lookAfterStarts(ctx, t, e.node, t.Block().Out())
+func (e emptying) ensureGuestsStopped(ctx context.Context, t module.Target, stopped []guest.Guest) error {
+	w, err := readClusterAfterStarts(ctx, t, e.node, t.Block().Out())
 	if err != nil {
 		return err
 	}
@@ -125,7 +125,7 @@ func (e emptying) stayDown(ctx context.Context, t module.Target, stopped []guest
 // predictStops announces what deferredStops may do, so that the approved plan covers it.
 func predictStops(ctx context.Context, t module.Target, node string) []module.Change {
 	w, err := look(ctx, t, "", nil)
-	if err != nil || !w.small() { // drain reports a cluster that cannot be read
+	if err != nil || !w.isSmallCluster() { // drain reports a cluster that cannot be read
 		return nil
 	}
 	return []module.Change{{
@@ -135,8 +135,8 @@ func predictStops(ctx context.Context, t module.Target, node string) []module.Ch
 	}}
 }
 
-// mayReboot reads the gates of a reboot while the guests that are about to stop still run.
-func (e emptying) mayReboot(ctx context.Context, t module.Target, args rebootArgs, running []string) error {
+// checkRebootGates reads the gates of a reboot while the guests that are about to stop still run.
+func (e emptying) checkRebootGates(ctx context.Context, t module.Target, args rebootArgs, running []string) error {
 	o := gateOptionsOf(ctx, t, e.node, args)
 	o.Stay, o.Settle = append(o.Stay, running...), e.gateWait(true)
 	refusals, _, err := mayGoDown(ctx, t, e.node, o)

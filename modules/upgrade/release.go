@@ -98,10 +98,10 @@ func planReturn(ctx context.Context, t module.Target, args releaseArgs, l *ledge
 	if err != nil {
 		return nil, err
 	}
-	w.recallServers(l)
+	w.addRecordedServers(l)
 	f := filling{node: node, args: args, w: w, l: *l, stopped: map[string]bool{}, going: map[string]bool{}}
 	f.functions = &functionTest{done: make(chan struct{})}
-	f.doubts = &doubts{}
+	f.doubts = &suspectMigrations{}
 	f.drainPlanned = drained
 	if n := w.Nodes[node]; n == nil || n.Err != nil || !w.Online(node) {
 		return nil, module.Refusals{{
@@ -111,7 +111,7 @@ func planReturn(ctx context.Context, t module.Target, args releaseArgs, l *ledge
 			Fix:  "bring the node online, then run pxrun resume. To wait for a node after a reboot task, add a node_healthy task before the \"release\" task",
 		}}
 	}
-	if refusals := w.refuseHeld(node, t.Run(), forecast.Of(t)); len(refusals) > 0 {
+	if refusals := w.refuseReserved(node, t.Run(), forecast.Of(t)); len(refusals) > 0 {
 		return nil, refusals
 	}
 	if refusals := f.unknown(); len(refusals) > 0 {
@@ -127,7 +127,7 @@ func planReturn(ctx context.Context, t module.Target, args releaseArgs, l *ledge
 		ahead := func(name string) bool { return w.Nodes[node].Versions().Behind(w.Nodes[name].Versions()) }
 		w.ReadMachines(ctx, t.Conn, lists.Filter(slices.Sorted(maps.Keys(w.Nodes)), ahead))
 	}
-	return append(w.endHold(node), f.afterFunctionTest(f.changes())...), nil
+	return append(w.planEndReservation(node), f.afterFunctionTest(f.changes())...), nil
 }
 
 // readStops fills f.stopped and f.going.
@@ -215,7 +215,7 @@ type filling struct {
 
 	functions *functionTest
 	// doubts keep further guests from migrating back after one has failed.
-	doubts *doubts
+	doubts *suspectMigrations
 }
 
 // changes are what is left to do until nothing of drain is left. The ledger goes last: as long as it is there, release is not done.
@@ -309,8 +309,8 @@ func (f filling) starts() (out []module.Change, away []string) {
 			continue
 		}
 		out = append(out, module.Change{
-			ID: f.node + "/start/" + d.SID, Host: f.node, Action: module.Update, Group: stage(f.node+"/start", g), Slots: map[string]int{"start on " + f.node: f.starters(g)},
-			Summary: "start " + g.String() + " again", Before: "stopped", After: "running", Undoes: []string{f.node + "/drain/" + d.SID, ignoreID(f.node, d.SID)},
+			ID: f.node + "/start/" + d.SID, Host: f.node, Action: module.Update, Group: startupGroup(f.node+"/start", g), Slots: map[string]int{"start on " + f.node: f.maxParallelStarts(g)},
+			Summary: "start " + g.String() + " again", Before: "stopped", After: "running", Undoes: []string{f.node + "/drain/" + d.SID, suspendHAChangeID(f.node, d.SID)},
 			Facts: []any{g.String()},
 			Apply: func(ctx context.Context, t module.Target) error { return f.start(ctx, t, g, d) },
 		})
@@ -441,14 +441,14 @@ func (f filling) forget(stay []string) module.Change {
 		undoes = append(undoes, onbootID(f.node, sid))
 	}
 	for _, sid := range slices.Sorted(maps.Keys(f.l.Ignored)) {
-		undoes = append(undoes, ignoreID(f.node, sid))
+		undoes = append(undoes, suspendHAChangeID(f.node, sid))
 	}
 	summary := "delete the drain record of " + f.node + ": the node is back in service"
 	if f.l.InPlace {
 		summary = "delete the upgrade record of " + f.node + ": work on the node has ended"
 	}
 	return module.Change{
-		ID: forgetID(f.node), Host: f.node, Action: module.Delete, Undoes: undoes,
+		ID: deleteRecordChangeID(f.node), Host: f.node, Action: module.Delete, Undoes: undoes,
 		Summary: summary,
 		Implied: true, Impact: module.Impact{Routine: true},
 		Apply: func(ctx context.Context, t module.Target) error {

@@ -146,8 +146,8 @@ func failsBack(s *ha.State, sid string) bool {
 
 // start starts a guest that was stopped for the node, and proves that it runs.
 func (f filling) start(ctx context.Context, t module.Target, g guest.Guest, d ledgerGuest) error {
-	if !onlyForBackup(g) && heldByTask(ctx, t, g) { // such a VM starts within its backup
-		if err := (emptying{node: f.node, w: f.w, args: drainArgs{Lock: f.args.Move}}).unlocked(ctx, t, g); err != nil {
+	if !onlyForBackup(g) && isLockedByRunningTask(ctx, t, g) { // such a VM starts within its backup
+		if err := (emptying{node: f.node, w: f.w, args: drainArgs{Lock: f.args.Move}}).awaitUnlocked(ctx, t, g); err != nil {
 			return err
 		}
 	}
@@ -182,14 +182,14 @@ func (f filling) awaitLockingTask(ctx context.Context, t module.Target, g guest.
 	if now, _ := site.Guest(g.ID); now.Lock != "" && f.w.hasStaleLock(ctx, t, now) {
 		return false
 	}
-	return emptying{node: f.node, w: f.w, args: drainArgs{Lock: f.args.Move}}.unlocked(ctx, t, g) == nil
+	return emptying{node: f.node, w: f.w, args: drainArgs{Lock: f.args.Move}}.awaitUnlocked(ctx, t, g) == nil
 }
 
 func (f filling) runStartScript(ctx context.Context, t module.Target, g guest.Guest, d ledgerGuest) error {
 	if !g.ByHA() {
 		d.State = "" // it is started in place: the HA manager might move it first (ha-rebalance-on-start)
 	}
-	return runOn(ctx, t, f.node, "start "+g.String(), f.w.inOrder(g, transport.Command{
+	return runOn(ctx, t, f.node, "start "+g.String(), f.w.withStartOrder(g, transport.Command{
 		Script: startScript, Argv: []string{g.Kind.Tool(), strconv.Itoa(g.ID), d.SID, d.State, d.StoredFate(), shutDownUnit(f.node, g)}, Mutates: true,
 		Timeout: shutdownLimit(g, f.args.Shutdown) + f.args.Start, // it may be shutting down still
 	}))
@@ -251,12 +251,12 @@ func (f filling) bringHome(ctx context.Context, t module.Target, g guest.Guest) 
 	if err := f.doubts.await(ctx, f.node); err != nil {
 		return module.Untouched(err)
 	}
-	own := &doubt{guest: g.String(), target: f.node, settled: make(chan struct{})}
+	own := &suspectMigration{guest: g.String(), target: f.node, settled: make(chan struct{})}
 	defer close(own.settled)
 	j := &moves.Move{
 		Guest: g, Move: guest.Move{Target: f.node}, Actor: f.w.actor, Options: f.returnOptions(),
 		Shutdown: f.args.Shutdown, Timeout: f.args.Move, EndStalled: true, OnlyRunning: true,
-		TaskFailed: func() { f.doubts.raise(own) },
+		TaskFailed: func() { f.doubts.register(own) },
 	}
 	move := func() error { return j.Run(ctx, t) }
 	took, err := timed(ctx, t, f.w.actor, move)
@@ -265,7 +265,7 @@ func (f filling) bringHome(ctx context.Context, t module.Target, g guest.Guest) 
 		j.Ran = true
 		took, err = timed(ctx, t, f.w.actor, move)
 	}
-	why := overtaken(ctx, t, j, err, f.w.Now.Unix())
+	why := whyMigrationIsObsolete(ctx, t, j, err, f.w.Now.Unix())
 	mustStay := j.Has(guest.IsLocked) || j.Has(guest.IsHalted) || j.Has(guest.MemoryShort)
 	if why == "" && mustStay {
 		why = fmt.Sprintf("%s stays on %s: %s", g, g.Node, j.Reasons[0])
@@ -288,7 +288,7 @@ func (f filling) bringHome(ctx context.Context, t module.Target, g guest.Guest) 
 		return nil
 	}
 	own.failed = true
-	f.doubts.raise(own)
+	f.doubts.register(own)
 	return f.rescue(ctx, t, g, g.Node, err)
 }
 

@@ -128,7 +128,7 @@ func (f filling) explained(ctx context.Context, t module.Target, d deadGuest) bo
 	}
 	was, _ := f.l.Find(d.guest.SID())
 	byHand, _ := stoppedByHand(ctx, t, d.guest, f.l.Since, f.node, was.To) // in doubt it has to run
-	return byHand || mayStayDown(t, f.l, d.guest) || heldByTask(ctx, t, d.guest)
+	return byHand || mayStayDown(t, f.l, d.guest) || isLockedByRunningTask(ctx, t, d.guest)
 }
 
 // restartDead starts the guests that have stopped since the release was planned. again reports whether any of them may

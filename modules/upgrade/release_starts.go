@@ -23,7 +23,7 @@ fi
 // Undos run from last to first, so the guests that others depend on are last. Each start waits for the guest's storages.
 func StartUndos(f drainrecord.Facts, site *guest.Site) []module.Undo {
 	w := &world{Site: site}
-	w.recallServers(f.Record)
+	w.addRecordedServers(f.Record)
 	var starts []module.Undo
 	for _, g := range slices.Backward(slices.SortedStableFunc(slices.Values(site.Guests), guest.StartOrder)) {
 		was, _ := f.Record.Find(g.SID())
@@ -35,7 +35,7 @@ func StartUndos(f drainrecord.Facts, site *guest.Site) []module.Undo {
 		command := transport.Command{Script: startInPlaceScript, Argv: append(e.startArgs(g), f.Node), Mutates: true, Timeout: 2 * startLimit}
 		starts = append(starts, module.Undo{
 			Host: f.Node, About: f.Node, Summary: "start " + g.String(), State: g.String() + " is shut down", Apart: true, Guest: e.startedHere(g),
-			Command: w.inOrder(g, command),
+			Command: w.withStartOrder(g, command),
 		})
 	}
 	return starts

@@ -16,8 +16,8 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/gates"
 )
 
-// locator collects where the nodes find their servers.
-type locator struct {
+// serverLocator collects where the nodes find their servers.
+type serverLocator struct {
 	t  module.Target
 	mu sync.Mutex
 
@@ -27,12 +27,12 @@ type locator struct {
 }
 
 // connect returns a connection that asks for the servers in the round trip of another read.
-func (l *locator) connect(ctx context.Context, node string) (transport.Conn, error) {
+func (l *serverLocator) connect(ctx context.Context, node string) (transport.Conn, error) {
 	conn, err := l.t.Conn(ctx, node)
 	return gates.LocatingConn{Conn: conn, Node: node, Found: l.add}, err
 }
 
-func (l *locator) add(found []infra.Location, err error) {
+func (l *serverLocator) add(found []infra.Location, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.locations = append(l.locations, found...)
@@ -41,17 +41,17 @@ func (l *locator) add(found []infra.Location, err error) {
 }
 
 // findServers finds the running guests that the cluster depends on.
-func (w *world) findServers(l *locator) {
+func (w *world) findServers(l *serverLocator) {
 	if !l.complete && l.failure != nil {
 		w.Unread["the neighbour tables"] = l.failure.Error()
 	}
 	w.servers.Roles = gates.ServerRoles(l.t, w.Site, l.locations)
 	w.servers.Exports = infra.FindExports(w.Site, l.locations)
-	w.recallServers()
+	w.addRecordedServers()
 }
 
-// recallServers adds the servers of drain records, which cannot be found while they are stopped, and sets the start order.
-func (w *world) recallServers(records ...*ledger) {
+// addRecordedServers adds the servers of drain records, which cannot be found while they are stopped, and sets the start order.
+func (w *world) addRecordedServers(records ...*ledger) {
 	exports := w.servers.Exports
 	w.servers = drainrecord.OrderServers(w.Site, w.servers.Roles, records...)
 	w.servers.Exports = exports
@@ -88,7 +88,7 @@ func withOutage(ctx context.Context, t module.Target, node string, o gateOptions
 	if !inCluster || !o.Empty || len(o.Stay) == 0 {
 		return o, nil
 	}
-	w, err := lookWithLedgers(ctx, t, node, o.Away)
+	w, err := readClusterWithRecords(ctx, t, node, o.Away)
 	if err != nil && takeback.Tolerates(t).NoQuorum { // the reboot may bring the quorum back
 		return o, nil
 	}

@@ -18,10 +18,10 @@ import (
 )
 
 const (
-	// serverBoot is how long a server that was started may take until it serves.
-	serverBoot = 10 * time.Minute
+	// serverBootTimeout is how long a server that was started may take until it serves.
+	serverBootTimeout = 10 * time.Minute
 	// serverWaitLimit bounds awaitScript.
-	serverWaitLimit = serverBoot + 2*time.Minute
+	serverWaitLimit = serverBootTimeout + 2*time.Minute
 
 	votingTest = `corosync-quorumtool -s | grep -q ' A,V,.*(local)'`
 )
@@ -54,7 +54,7 @@ func awaitScript(tests []string) string {
 		sleep 3
 	done
 )
-`, int(serverBoot.Seconds()), strings.Join(tests, " && "))
+`, int(serverBootTimeout.Seconds()), strings.Join(tests, " && "))
 }
 
 // awaitTests only warns if a service stays away: a start or a gate that needs it fails with a better message.
@@ -120,7 +120,7 @@ func (w *waiting) startServers(ctx context.Context) error {
 	if err := w.within(ctx, w.args.Within, func(v gates.Verdict) bool { return slices.Contains(basicChecks, v.Gate) }); err != nil {
 		return err
 	}
-	now, err := lookWithLedgers(ctx, w.t, w.host, w.t.Block().Out())
+	now, err := readClusterWithRecords(ctx, w.t, w.host, w.t.Block().Out())
 	if err != nil {
 		return err
 	}

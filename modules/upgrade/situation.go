@@ -42,7 +42,7 @@ type world struct {
 	// latest also has the last closed ledger of the other nodes.
 	latest map[string]*ledger
 
-	successors successors
+	successors reusedGuestIDs
 	servers    infra.Servers
 }
 
@@ -68,7 +68,7 @@ func lookThrough(
 	var nodes map[string]*guest.Node
 	var told world // what Ceph told
 	settled := false
-	located := &locator{t: t}
+	located := &serverLocator{t: t}
 	var all conc.WaitGroup
 	all.Go(func() { w.seen = gates.ReadStates(ctx, asked, links, states) })
 	all.Go(func() {
@@ -91,7 +91,7 @@ func lookThrough(
 		}
 		w.Site, w.actor = site, name
 		w.takeNodes(nodes)
-		w.findSuccessors(t)
+		w.findReusedGuestIDs(t)
 		w.askIdleMachines(ctx, t)
 		w.findServers(located)
 		w.ReadFiles(ctx, t.Conn)

@@ -14,14 +14,14 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
-// small reports whether the site is a single node, or two without a QDevice.
-func (w *world) small() bool {
+// isSmallCluster reports whether the site is a single node, or two without a QDevice.
+func (w *world) isSmallCluster() bool {
 	hasSpare := len(w.Names()) == 2 && len(w.spares) == 1
 	return len(w.Names()) == 1 || w.ballot().Pair() || hasSpare
 }
 
-// stage names the group of changes for guests with the same startup order.
-func stage(group string, g guest.Guest) string {
+// startupGroup names the group of changes for guests with the same startup order.
+func startupGroup(group string, g guest.Guest) string {
 	if lead := g.Startup.Lead; lead > 0 {
 		return fmt.Sprintf("%s/%d-%d", group, g.Startup.Rank(), lead)
 	}
@@ -31,9 +31,9 @@ func stage(group string, g guest.Guest) string {
 	return fmt.Sprintf("%s/%d", group, g.Startup.Order)
 }
 
-// goDown shuts guests down as stopall does, but never by force, and turns off onboot where a boot must not start a guest.
-func (e emptying) goDown(l *ledger, guests []guest.Guest) []module.Change {
-	if e.w.small() || slices.ContainsFunc(guests, func(g guest.Guest) bool { return g.Startup.Ordered || g.Startup.Lead > 0 }) {
+// planShutdowns shuts guests down as stopall does, but never by force, and turns off onboot where a boot must not start a guest.
+func (e emptying) planShutdowns(l *ledger, guests []guest.Guest) []module.Change {
+	if e.w.isSmallCluster() || slices.ContainsFunc(guests, func(g guest.Guest) bool { return g.Startup.Ordered || g.Startup.Lead > 0 }) {
 		slices.SortFunc(guests, func(a, b guest.Guest) int { return guest.StartOrder(b, a) })
 	}
 	locked := slices.DeleteFunc(slices.Clone(guests), func(g guest.Guest) bool { return g.Lock == "" })
@@ -43,7 +43,7 @@ func (e emptying) goDown(l *ledger, guests []guest.Guest) []module.Change {
 		stop := c.Apply
 		c.Apply = func(ctx context.Context, t module.Target) error {
 			for _, other := range locked { // no guest is down while the lock of another is waited for
-				if err := e.unlocked(ctx, t, other); err != nil {
+				if err := e.awaitUnlocked(ctx, t, other); err != nil {
 					return err
 				}
 			}
@@ -57,9 +57,9 @@ func (e emptying) goDown(l *ledger, guests []guest.Guest) []module.Change {
 	return append(out, e.suspendOnboot(l)...)
 }
 
-// heldBack are the guests that the node's boot must not start. pxrun may need one to reach the node at all.
-func (e emptying) heldBack(l *ledger) []guest.Guest {
-	byOrder := lists.Map(e.heldByOrder(l), guest.Guest.SID)
+// guestsNotToAutostart are the guests that the node's boot must not start. pxrun may need one to reach the node at all.
+func (e emptying) guestsNotToAutostart(l *ledger) []guest.Guest {
+	byOrder := lists.Map(e.guestsDelayedByOrder(l), guest.Guest.SID)
 	return lists.Filter(e.w.Guests, func(g guest.Guest) bool {
 		if _, ran := l.Find(g.SID()); ran && e.w.servers.Has(g.ID, infra.Access, infra.Names) {
 			return false
@@ -68,10 +68,10 @@ func (e emptying) heldBack(l *ledger) []guest.Guest {
 	})
 }
 
-// heldByOrder are those that are held back whatever they depend on. On a small site these are all that did not run, and
+// guestsDelayedByOrder are those that are held back whatever they depend on. On a small site these are all that did not run, and
 // those that come after a guest which only release will start.
-func (e emptying) heldByOrder(l *ledger) []guest.Guest {
-	if !e.w.small() {
+func (e emptying) guestsDelayedByOrder(l *ledger) []guest.Guest {
+	if !e.w.isSmallCluster() {
 		return e.keepStopped
 	}
 	firstByRelease := math.MaxInt
@@ -86,15 +86,15 @@ func (e emptying) heldByOrder(l *ledger) []guest.Guest {
 	})
 }
 
-// inOrder makes the command that starts a guest keep the start order: it follows the guests that the boot starts, and
+// withStartOrder makes the command that starts a guest keep the start order: it follows the guests that the boot starts, and
 // waits the guest's delay afterwards.
-func (w *world) inOrder(g guest.Guest, c transport.Command) transport.Command {
+func (w *world) withStartOrder(g guest.Guest, c transport.Command) transport.Command {
 	if tests := startTests(w.servers, g); len(tests) > 0 {
 		c.Script = awaitScript(tests) + c.Script
 		c.Timeout += serverWaitLimit
 	}
 	related := len(w.servers.Roles[g.ID]) > 0 || len(w.servers.Behind(g)) > 0
-	if w.small() || g.Startup.Ordered || related {
+	if w.isSmallCluster() || g.Startup.Ordered || related {
 		c.Script, c.Timeout = awaitBootScript+c.Script, c.Timeout+awaitBootLimit
 	}
 	if up := g.Startup.Up; up > 0 {
@@ -114,8 +114,8 @@ func (f filling) inStartOrder() []ledgerGuest {
 	})
 }
 
-// starters is how many guests start at once in the stage of a guest. A start delay holds up the next guest.
-func (f filling) starters(g guest.Guest) int {
+// maxParallelStarts is how many guests start at once in the stage of a guest. A start delay holds up the next guest.
+func (f filling) maxParallelStarts(g guest.Guest) int {
 	if slices.ContainsFunc(f.w.Guests, func(o guest.Guest) bool {
 		return o.Node == f.node && o.Startup.Up > 0 && o.Startup.Compare(g.Startup) == 0
 	}) {

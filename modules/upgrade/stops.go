@@ -75,7 +75,7 @@ func (w *world) cephFacts(ctx context.Context, t module.Target, nodes, away []st
 // maintenance, so Ceph must not either.
 func (w *world) stopGroups(nodes, away []string) (groups [][]string) {
 	offline := lists.Filter(w.Names(), func(name string) bool { return !w.Online(name) })
-	maintained := lists.Filter(w.Names(), w.maintains)
+	maintained := lists.Filter(w.Names(), w.isInHAMaintenance)
 	for _, node := range nodes {
 		group := lists.AppendNew([]string{node}, slices.Concat(away, offline)...)
 		if wider := lists.AppendNew(slices.Clone(group), maintained...); len(wider) > len(group) {

@@ -113,7 +113,7 @@ const (
 
 func planUpgrade(ctx context.Context, t module.Target, args upgradeArgs) ([]module.Change, error) {
 	first := housekeeping{allow: args.Rejected, removeKernels: args.OldKernels}
-	return first.before(ctx, t, func(s packages.State) ([]module.Change, error) { return planUpgradeOf(ctx, t, args, s) })
+	return first.planBefore(ctx, t, func(s packages.State) ([]module.Change, error) { return planUpgradeOf(ctx, t, args, s) })
 }
 
 func planUpgradeOf(ctx context.Context, t module.Target, args upgradeArgs, s packages.State) ([]module.Change, error) {
@@ -136,8 +136,8 @@ func planUpgradeOf(ctx context.Context, t module.Target, args upgradeArgs, s pac
 	changes = append(changes, hold...)
 	c := upgradeChange(t, args, s)
 	if c.Predicted != "" || !s.Upgrade.Nothing() {
-		forecast.Add(&c, args.demand(ctx, t, s, bounded(c, s)))
-		describeWayBack(ctx, t, s, args.limits(), &c.Impact)
+		forecast.Add(&c, args.demand(ctx, t, s, installsOnlyShownPackages(c, s)))
+		describeRollback(ctx, t, s, args.limits(), &c.Impact)
 		changes = append(changes, c)
 	}
 	if s.RolledBack() {
@@ -247,8 +247,8 @@ func upgradeChange(t module.Target, args upgradeArgs, s packages.State) module.C
 		c.Predicted = "the package lists are " + old(s.ListAge)
 	case len(s.Unfinished) > 0 || s.Interrupted:
 		c.Predicted = "dpkg was interrupted: the remaining work is known after the repair"
-	case awaitsRejections(s):
-		c.Predicted = rejectionsFirst
+	case awaitsBlockedVersions(s):
+		c.Predicted = blockedVersionsFirst
 		c.Code = reasons.OutdatedPins
 	case downloadPlanned(t):
 		c.Predicted = afterDownload

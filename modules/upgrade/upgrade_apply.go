@@ -109,10 +109,10 @@ func runUpgradeJob(ctx context.Context, t module.Target, s packages.State, c tra
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(finish(ctx, t, s, r), backAgain(ctx, t, writable)); err != nil {
+	if err := errors.Join(verifyAndRecordUpgrade(ctx, t, s, r), backAgain(ctx, t, writable)); err != nil {
 		return err
 	}
-	return settleAfter(ctx, t, s)
+	return reconcilePins(ctx, t, s)
 }
 
 // followJob starts the job that installs packages, or follows the running one.
@@ -209,12 +209,12 @@ func configure(ctx context.Context, t module.Target) error {
 	if err != nil {
 		return err
 	}
-	reportKept(t, after, after, r) // only those that dpkg names
+	reportKeptConfigFiles(t, after, after, r) // only those that dpkg names
 	if err := r.Err(c); err != nil || len(after.Unfinished) > 0 || after.Interrupted {
 		if err == nil {
 			err = errors.New("dpkg --configure -a succeeded")
 		}
-		return fmt.Errorf("%w, and dpkg has not finished with %s%s\n  check: dpkg --audit\n  next: %s", err, names(after.Unfinished), apt.Failures(r), packages.RepairAdvice)
+		return fmt.Errorf("%w, and dpkg has not finished with %s%s\n  check: dpkg --audit\n  next: %s", err, describeBrokenPackages(after.Unfinished), apt.Failures(r), packages.RepairAdvice)
 	}
 	t.Log(host, "dpkg has finished the interrupted installation")
 	return nil

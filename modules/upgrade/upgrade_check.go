@@ -127,7 +127,7 @@ func planUpgradeCheck(ctx context.Context, t module.Target, a upgradeCheckArgs) 
 		return module.Change{
 			ID: host + "/lists", Host: host, Action: module.Update, Group: "lists", CacheOnly: true, Imperative: true, Summary: "refresh the package lists and download updates: another node has newer lists",
 			Apply: func(ctx context.Context, t module.Target) error {
-				return module.Untouched(a.catchUp(ctx, t, host))
+				return module.Untouched(a.refreshAndDownload(ctx, t, host))
 			},
 		}
 	}
@@ -136,7 +136,7 @@ func planUpgradeCheck(ctx context.Context, t module.Target, a upgradeCheckArgs) 
 		Apply: func(ctx context.Context, t module.Target) error { return module.Untouched(a.recheck(ctx, t)) },
 	}
 	var changes []module.Change
-	outdated := a.outdated(nodes)
+	outdated := a.nodesWithOldLists(nodes)
 	if fetching := slices.DeleteFunc(slices.Clone(nodes), func(n packages.Node) bool { return !refreshPlanned(t, n.Name) }); len(fetching) > 0 {
 		for _, n := range nodes {
 			if c := refresh(n.Name); !refreshPlanned(t, n.Name) {
@@ -160,11 +160,11 @@ func planUpgradeCheck(ctx context.Context, t module.Target, a upgradeCheckArgs) 
 		return append(changes, last), nil
 	}
 	if slices.ContainsFunc(nodes, func(n packages.Node) bool { return pinsPlanned(t, n.Name) }) {
-		last.Predicted = rejectionsFirst
+		last.Predicted = blockedVersionsFirst
 		last.Code = reasons.OutdatedPins
 		return []module.Change{last}, nil
 	}
-	if err := a.judge(t, nodes); err != nil || !module.Performing(t) {
+	if err := a.checkUpgrades(t, nodes); err != nil || !module.Performing(t) {
 		return nil, err
 	}
 	// What was just fetched and compared is pinned for all nodes at once. Older lists are for the task upgrade to judge.
@@ -197,16 +197,16 @@ func pinsPlanned(t module.Target, host string) bool {
 	return forecast.Of(t).On(host).Some(func(c forecast.Change) bool { return c.Code == reasons.OutdatedPins })
 }
 
-// lags leaves out nodes on which apt cannot say what it would install.
-func (a upgradeCheckArgs) lags(nodes []packages.Node) []packages.Lag {
+// laggingPackages leaves out nodes on which apt cannot say what it would install.
+func (a upgradeCheckArgs) laggingPackages(nodes []packages.Node) []packages.Lag {
 	known := slices.DeleteFunc(slices.Clone(nodes), func(n packages.Node) bool { return !n.IsNode() || n.Unknown != "" })
 	return packages.Lags(known, slices.Concat(a.Different, a.Hold))
 }
 
-// outdated are the nodes whose package lists lack something that the newer lists of another node have.
-func (a upgradeCheckArgs) outdated(nodes []packages.Node) []string {
+// nodesWithOldLists are the nodes whose package lists lack something that the newer lists of another node have.
+func (a upgradeCheckArgs) nodesWithOldLists(nodes []packages.Node) []string {
 	var hosts []string
-	for _, l := range a.lags(nodes) {
+	for _, l := range a.laggingPackages(nodes) {
 		if l.OldLists {
 			hosts = append(hosts, l.Node)
 		}
@@ -214,8 +214,8 @@ func (a upgradeCheckArgs) outdated(nodes []packages.Node) []string {
 	return slices.Compact(hosts)
 }
 
-// catchUp fetches the lists of a node and what they bring, so that it is not downloaded while the node is out of service.
-func (a upgradeCheckArgs) catchUp(ctx context.Context, t module.Target, host string) error {
+// refreshAndDownload fetches the lists of a node and what they bring, so that it is not downloaded while the node is out of service.
+func (a upgradeCheckArgs) refreshAndDownload(ctx context.Context, t module.Target, host string) error {
 	if minorUpgrade.Bind(t, host, packages.State{}).Terms.Pinned {
 		return nil
 	}
@@ -231,9 +231,9 @@ func (a upgradeCheckArgs) recheck(ctx context.Context, t module.Target) error {
 	if err != nil {
 		return err
 	}
-	if overtaken := a.outdated(nodes); len(overtaken) > 0 {
+	if overtaken := a.nodesWithOldLists(nodes); len(overtaken) > 0 {
 		for _, host := range overtaken {
-			if err := a.catchUp(ctx, t, host); err != nil {
+			if err := a.refreshAndDownload(ctx, t, host); err != nil {
 				return err
 			}
 		}
@@ -241,16 +241,16 @@ func (a upgradeCheckArgs) recheck(ctx context.Context, t module.Target) error {
 			return err
 		}
 	}
-	if err := a.judge(t, nodes); err != nil {
+	if err := a.checkUpgrades(t, nodes); err != nil {
 		return err
 	}
 	minorUpgrade.Pin(t, nodes...)
 	return nil
 }
 
-// judge refuses an upgrade that would stop at a node or leave the nodes different. In a plan the task upgrade raises its own
+// checkUpgrades refuses an upgrade that would stop at a node or leave the nodes different. In a plan the task upgrade raises its own
 // objections.
-func (a upgradeCheckArgs) judge(t module.Target, nodes []packages.Node) error {
+func (a upgradeCheckArgs) checkUpgrades(t module.Target, nodes []packages.Node) error {
 	if module.Performing(t) {
 		t.Record("", module.VersionCheck{Differ: packages.Differences(nodes, a.Hold)})
 	}
@@ -258,7 +258,7 @@ func (a upgradeCheckArgs) judge(t module.Target, nodes []packages.Node) error {
 		return nil
 	}
 	var rs module.Refusals
-	lags := a.lags(nodes)
+	lags := a.laggingPackages(nodes)
 	for _, n := range nodes {
 		if _, running := n.Running(Job); module.Performing(t) && !running && !n.Upgrade.Nothing() {
 			rs = append(rs, refused(n.Name, checkGate, n.Objections(a.limits()))...)

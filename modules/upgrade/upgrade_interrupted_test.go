@@ -15,8 +15,8 @@ func TestInterruptedUpgradeIsReportedBriefly(t *testing.T) {
 		Offered:    []string{"/etc/crontab.dpkg-new", "/etc/issue.dpkg-dist"},
 		Unfinished: slices.Repeat([]packages.Broken{{Name: "cron", State: "unpacked"}}, 282),
 	}
-	require.Equal(t, []string{"/etc/issue"}, kept(packages.State{}, after, ""))
-	require.Contains(t, nextStep(after, ""), "cron (unpacked), and 262 more\n")
+	require.Equal(t, []string{"/etc/issue"}, keptConfigFiles(packages.State{}, after, ""))
+	require.Contains(t, failedUpgradeAdvice(after, ""), "cron (unpacked), and 262 more\n")
 }
 
 func TestInterruptedUpgradeReportsFilesKeptLater(t *testing.T) {

@@ -22,12 +22,12 @@ func (a upgradeArgs) prepare(ctx context.Context, t module.Target, gate string, 
 		return s, rs
 	}
 	downloaded := s.Stocked()
-	s, err := a.stock(ctx, t, host, s)
+	s, err := a.downloadPackages(ctx, t, host, s)
 	if err != nil || s.Upgrade.Nothing() {
 		return s, err
 	}
 	if !downloaded {
-		if err := a.stockLater(ctx, t); err != nil {
+		if err := a.downloadForLaterHosts(ctx, t); err != nil {
 			return s, err
 		}
 	}
@@ -36,11 +36,11 @@ func (a upgradeArgs) prepare(ctx context.Context, t module.Target, gate string, 
 			return s, rs
 		}
 	}
-	return s, a.clusterGates(ctx, t, gate, s)
+	return s, a.checkClusterGates(ctx, t, gate, s)
 }
 
-// stock fetches lists that are old, unless the host has its set already, and has apt work out what the set needs.
-func (a upgradeArgs) stock(ctx context.Context, t module.Target, host string, s packages.State) (packages.State, error) {
+// downloadPackages fetches lists that are old, unless the host has its set already, and has apt work out what the set needs.
+func (a upgradeArgs) downloadPackages(ctx context.Context, t module.Target, host string, s packages.State) (packages.State, error) {
 	gate := "upgrade " + host
 	judge := func(s packages.State) packages.Objections { return s.Objections(a.limits()) }
 	if s.ListAge > a.MaxAge {
@@ -68,9 +68,9 @@ func (a upgradeArgs) stock(ctx context.Context, t module.Target, host string, s 
 	return minorStock(t, host, gate, a.Hold, a.Other, a.limits(), judge).Fill(ctx, t, host, s)
 }
 
-// stockLater lets the first host of a rolling block do for the others what packages_download has not done: all get their sets
+// downloadForLaterHosts lets the first host of a rolling block do for the others what packages_download has not done: all get their sets
 // before any is changed. A host that cannot be read now is left to its own turn.
-func (a upgradeArgs) stockLater(ctx context.Context, t module.Target) error {
+func (a upgradeArgs) downloadForLaterHosts(ctx context.Context, t module.Target) error {
 	b := t.Block()
 	if b == nil || len(b.Done)+len(b.Away) > 0 {
 		return nil
@@ -87,15 +87,15 @@ func (a upgradeArgs) stockLater(ctx context.Context, t module.Target) error {
 		if keepsHouse := len(a.Rejected) > 0 || (a.OldKernels && len(s.OldKernels()) > 0); keepsHouse || s.Misinformed() {
 			return none, nil // what it can install is known after its housekeeping
 		}
-		_, err = a.stock(ctx, t, *host, s)
+		_, err = a.downloadPackages(ctx, t, *host, s)
 		return none, err
 	})
 	return err
 }
 
-// clusterGates are those of the cluster: nobody else is away, the quorum bears that corosync restarts here, and a node that a
+// checkClusterGates are those of the cluster: nobody else is away, the quorum bears that corosync restarts here, and a node that a
 // rolling run has drained is empty still.
-func (a upgradeArgs) clusterGates(ctx context.Context, t module.Target, gate string, s packages.State) error {
+func (a upgradeArgs) checkClusterGates(ctx context.Context, t module.Target, gate string, s packages.State) error {
 	host := t.Host().Name
 	if !s.IsNode() {
 		return nil
@@ -153,13 +153,13 @@ func (a upgradeArgs) clusterGates(ctx context.Context, t module.Target, gate str
 	return &blockwatch.DrainedError{Cause: refusals, Passed: occupied && becomesEmpty(ctx, t, host, o)}
 }
 
-// guestsSettle is how long a task may be at work on a guest of a drained node.
-const guestsSettle = 5 * time.Minute
+// guestTaskTimeout is how long a task may be at work on a guest of a drained node.
+const guestTaskTimeout = 5 * time.Minute
 
 // becomesEmpty waits for such tasks. A backup of a stopped VM leaves the node empty; a guest that arrives can be drained
 // only when it is there.
 func becomesEmpty(ctx context.Context, t module.Target, host string, o gateOptions) bool {
-	o.Only, o.Settle = []string{gates.Guests}, guestsSettle
+	o.Only, o.Settle = []string{gates.Guests}, guestTaskTimeout
 	refusals, _, err := gates.Check(ctx, t, host, o)
 	return err == nil && len(refusals) == 0
 }

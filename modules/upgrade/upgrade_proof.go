@@ -25,8 +25,8 @@ type summary struct {
 	Kept     []string          `json:"kept,omitempty"`
 }
 
-// finish proves what the job has done, records it, and turns what apt complained of into the error.
-func finish(ctx context.Context, t module.Target, before packages.State, r transport.Result) error {
+// verifyAndRecordUpgrade proves what the job has done, records it, and turns what apt complained of into the error.
+func verifyAndRecordUpgrade(ctx context.Context, t module.Target, before packages.State, r transport.Result) error {
 	host := t.Host().Name
 	after, earlier, err := readOutcome(ctx, t)
 	if err != nil {
@@ -45,29 +45,29 @@ func finish(ctx context.Context, t module.Target, before packages.State, r trans
 			missing = append(missing, fmt.Sprintf("%s is %s and should be %s", c.Name, orAbsent(version), orAbsent(c.To)))
 		}
 	}
-	done.Kept = reportKept(t, before, after, r)
-	if took, ok := duration(string(r.Stdout)); ok {
+	done.Kept = reportKeptConfigFiles(t, before, after, r)
+	if took, ok := parseJobDuration(string(r.Stdout)); ok {
 		t.Record(host, module.Phase{Name: "upgrade", Took: took})
 	}
-	if err := keepSummary(ctx, t, earlier, done); err != nil {
+	if err := writeUpgradeSummary(ctx, t, earlier, done); err != nil {
 		return err
 	}
-	err = proved(r, after, missing)
+	err = verifyInstallation(r, after, missing)
 	if r.Exit != 0 && len(done.Packages) == 0 && len(after.Versions) == len(before.Versions) && len(after.Unfinished) == 0 && !after.Interrupted {
 		return module.Untouched(err) // it did not get dpkg's lock, say
 	}
 	return err
 }
 
-// proved is nil when all of an upgrade can be seen to be there.
-func proved(r transport.Result, after packages.State, missing []string) error {
+// verifyInstallation is nil when all of an upgrade can be seen to be there.
+func verifyInstallation(r transport.Result, after packages.State, missing []string) error {
 	if r.Exit != 0 {
 		err := apt.Error(r, transport.Command{Argv: []string{"apt-get", "dist-upgrade"}})
-		return fmt.Errorf("%w%s", err, nextStep(after, string(r.Stdout)))
+		return fmt.Errorf("%w%s", err, failedUpgradeAdvice(after, string(r.Stdout)))
 	}
 	var failed []error
 	if len(after.Unfinished) > 0 {
-		failed = append(failed, fmt.Errorf("apt-get succeeded, but dpkg has not finished with %s%s", names(after.Unfinished), nextStep(after, "")))
+		failed = append(failed, fmt.Errorf("apt-get succeeded, but dpkg has not finished with %s%s", describeBrokenPackages(after.Unfinished), failedUpgradeAdvice(after, "")))
 	}
 	if len(missing) > 0 {
 		failed = append(failed, fmt.Errorf("apt-get succeeded, but not every package has its new version: %s", strings.Join(missing, "; ")))
@@ -78,7 +78,7 @@ func proved(r transport.Result, after packages.State, missing []string) error {
 	return errors.Join(failed...)
 }
 
-func names(list []packages.Broken) string {
+func describeBrokenPackages(list []packages.Broken) string {
 	const most = 20 // an interrupted major upgrade leaves hundreds
 	var out []string
 	for _, b := range list[:min(len(list), most)] {
@@ -90,8 +90,8 @@ func names(list []packages.Broken) string {
 	return strings.Join(out, ", ")
 }
 
-// nextStep says what an upgrade that failed has left, and what to do.
-func nextStep(after packages.State, out string) string {
+// failedUpgradeAdvice says what an upgrade that failed has left, and what to do.
+func failedUpgradeAdvice(after packages.State, out string) string {
 	var b strings.Builder
 	for line := range strings.Lines(out) {
 		if strings.Contains(line, "No space left on device") {
@@ -101,7 +101,7 @@ func nextStep(after packages.State, out string) string {
 	}
 	switch {
 	case len(after.Unfinished) > 0 || after.Interrupted:
-		fmt.Fprintf(&b, "\n  left behind: packages that dpkg has not finished with: %s\n  check: dpkg --audit; the output is in %s\n  next: fix the cause and try again; pxrun first runs dpkg --configure -a", names(after.Unfinished), logDir)
+		fmt.Fprintf(&b, "\n  left behind: packages that dpkg has not finished with: %s\n  check: dpkg --audit; the output is in %s\n  next: fix the cause and try again; pxrun first runs dpkg --configure -a", describeBrokenPackages(after.Unfinished), logDir)
 	default:
 		b.WriteString("\n  no package is left half installed; the output is in " + logDir)
 	}
@@ -110,9 +110,9 @@ func nextStep(after packages.State, out string) string {
 
 func orAbsent(version string) string { return cmp.Or(version, "not installed") }
 
-// kept are the configuration files that were kept although their package brought others: those that dpkg told of, and those whose
+// keptConfigFiles are the configuration files that were kept although their package brought others: those that dpkg told of, and those whose
 // new version lies beside them since.
-func kept(before, after packages.State, out string) []string {
+func keptConfigFiles(before, after packages.State, out string) []string {
 	var list []string
 	for line := range strings.Lines(out) {
 		if path, ok := strings.CutPrefix(strings.TrimSpace(line), "Configuration file '"); ok {
@@ -126,21 +126,21 @@ func kept(before, after packages.State, out string) []string {
 		}
 	}
 	slices.Sort(list)
-	return slices.DeleteFunc(slices.Compact(list), func(path string) bool { return offered(after, path) == "" })
+	return slices.DeleteFunc(slices.Compact(list), func(path string) bool { return newConfigPath(after, path) == "" })
 }
 
-// reportKept records and returns the files that a run of dpkg has kept.
-func reportKept(t module.Target, before, after packages.State, r transport.Result) []string {
-	host, paths := t.Host().Name, kept(before, after, string(r.Stdout)+"\n"+string(r.Stderr))
+// reportKeptConfigFiles records and returns the files that a run of dpkg has kept.
+func reportKeptConfigFiles(t module.Target, before, after packages.State, r transport.Result) []string {
+	host, paths := t.Host().Name, keptConfigFiles(before, after, string(r.Stdout)+"\n"+string(r.Stderr))
 	for _, path := range paths {
-		t.Record(host, module.KeptFile{Path: path, New: offered(after, path)})
-		t.Warn(host, fmt.Sprintf("%s was modified on this node and is kept; compare it with the package's version in %s", path, offered(after, path)))
+		t.Record(host, module.KeptFile{Path: path, New: newConfigPath(after, path)})
+		t.Warn(host, fmt.Sprintf("%s was modified on this node and is kept; compare it with the package's version in %s", path, newConfigPath(after, path)))
 	}
 	return paths
 }
 
-// offered is where the new version of a kept file lies. A .dpkg-new says nothing: every configuration file of an unpacked package has one.
-func offered(after packages.State, path string) string {
+// newConfigPath is where the new version of a kept file lies. A .dpkg-new says nothing: every configuration file of an unpacked package has one.
+func newConfigPath(after packages.State, path string) string {
 	for _, suffix := range []string{".dpkg-dist", ".ucf-dist"} {
 		if slices.Contains(after.Offered, path+suffix) {
 			return path + suffix
@@ -149,16 +149,16 @@ func offered(after packages.State, path string) string {
 	return ""
 }
 
-// duration is how long the job says that it took.
-func duration(out string) (time.Duration, bool) {
+// parseJobDuration is how long the job says that it took.
+func parseJobDuration(out string) (time.Duration, bool) {
 	_, rest, ok := strings.Cut(out, "pxrun: took ")
 	word, _, found := strings.Cut(rest, " ")
 	n, err := strconv.Atoi(word)
 	return time.Duration(n) * time.Second, ok && found && err == nil && n >= 0
 }
 
-// keepSummary leaves on the node what this run has done, also before it was resumed, for the outputs of the task.
-func keepSummary(ctx context.Context, t module.Target, earlier, done summary) error {
+// writeUpgradeSummary leaves on the node what this run has done, also before it was resumed, for the outputs of the task.
+func writeUpgradeSummary(ctx context.Context, t module.Target, earlier, done summary) error {
 	for _, c := range earlier.Packages {
 		if !slices.ContainsFunc(done.Packages, func(d packages.Change) bool { return d.Name == c.Name }) {
 			done.Packages = append(done.Packages, c)

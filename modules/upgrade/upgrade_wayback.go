@@ -15,7 +15,7 @@ import (
 
 const repackLimit = 30 * time.Minute
 
-func readWayBack(ctx context.Context, t module.Target, host string, probe transport.Command) (wayback.Host, error) {
+func readRollbackArchive(ctx context.Context, t module.Target, host string, probe transport.Command) (wayback.Host, error) {
 	r, err := members.Try(ctx, t, host, probe)
 	if err != nil {
 		return wayback.Host{}, err
@@ -23,9 +23,9 @@ func readWayBack(ctx context.Context, t module.Target, host string, probe transp
 	return wayback.Read(r)
 }
 
-// secureWayBack keeps what takes the upgrade of a state back. A failure is only a warning, unless the upgrade needs the
+// prepareRollback keeps what takes the upgrade of a state back. A failure is only a warning, unless the upgrade needs the
 // space of earlier archives.
-func secureWayBack(ctx context.Context, t module.Target, host string, s packages.State, l packages.Limits) error {
+func prepareRollback(ctx context.Context, t module.Target, host string, s packages.State, l packages.Limits) error {
 	if s.Upgrade.Nothing() {
 		return nil
 	}
@@ -38,7 +38,7 @@ func secureWayBack(ctx context.Context, t module.Target, host string, s packages
 }
 
 func keepOldVersions(ctx context.Context, t module.Target, host string, s packages.State, l packages.Limits) error {
-	h, err := readWayBack(ctx, t, host, wayback.FullProbe())
+	h, err := readRollbackArchive(ctx, t, host, wayback.FullProbe())
 	if err != nil {
 		return err
 	}
@@ -63,12 +63,12 @@ func keepOldVersions(ctx context.Context, t module.Target, host string, s packag
 	return r.Err(c)
 }
 
-// describeWayBack lets the plan of an upgrade say what can be taken back.
-func describeWayBack(ctx context.Context, t module.Target, s packages.State, l packages.Limits, impact *module.Impact) {
+// describeRollback lets the plan of an upgrade say what can be taken back.
+func describeRollback(ctx context.Context, t module.Target, s packages.State, l packages.Limits, impact *module.Impact) {
 	if module.Performing(t) {
 		return
 	}
-	h, err := readWayBack(ctx, t, t.Host().Name, wayback.Probe())
+	h, err := readRollbackArchive(ctx, t, t.Host().Name, wayback.Probe())
 	if err != nil {
 		impact.Permanent = "package upgrades (" + err.Error() + ")"
 		return

@@ -32,7 +32,7 @@ func (s *session) undeclaredAccess(ctx context.Context, plan *engine.Plan) []rig
 	info := lists.First(s.doc.Runbooks, func(r runbooks.RunbookInfo) bool { return r.Name == s.book.Name })
 	declares := func(kind rights.Surveyor) bool {
 		return slices.ContainsFunc(plan.Tasks, func(t engine.TaskPlan) bool {
-			return slices.Contains(kind.Granting(), t.Module) && (t.Skipped == "" || s.whole())
+			return slices.Contains(kind.Granting(), t.Module) && (t.Skipped == "" || s.coversWholeRunbook())
 		})
 	}
 	aboutAccess := slices.ContainsFunc(s.c.Modules.All(), func(m module.Module) bool {
@@ -50,11 +50,11 @@ func (s *session) undeclaredAccess(ctx context.Context, plan *engine.Plan) []rig
 			conns[host.Name], _ = conn.(transport.Conn)
 		}
 	}
-	return s.survey(ctx, conns, append([]string{s.book.Name}, s.compared...), declares)
+	return s.surveyAccess(ctx, conns, append([]string{s.book.Name}, s.compared...), declares)
 }
 
-// survey asks each kind of access on each host, or on one node of each cluster. What cannot be read is listed too.
-func (s *session) survey(
+// surveyAccess asks each kind of access on each host, or on one node of each cluster. What cannot be read is listed too.
+func (s *session) surveyAccess(
 	ctx context.Context, conns map[string]transport.Conn, running []string, everything func(rights.Surveyor) bool,
 ) []rights.Right {
 	ctx, cancel := context.WithTimeout(ctx, surveyWithin)

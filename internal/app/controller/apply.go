@@ -20,8 +20,8 @@ func (c *Controller) Apply(ctx context.Context, r Request, signals *Interrupts) 
 	if err != nil {
 		return "", err
 	}
-	defer func() { err = closing(s, err) }()
-	s.hurry(began)
+	defer func() { err = closeSession(s, err) }()
+	s.markUrgent(began)
 	c.warnOfOmittedFiles(r)
 	asksFirst := !s.req.AutoApprove && !r.agreed && !r.Script.Stepwise
 	if asksFirst && c.Prompter == nil {
@@ -44,7 +44,7 @@ func (c *Controller) Apply(ctx context.Context, r Request, signals *Interrupts) 
 	if s.urgent {
 		c.ensureState()
 	}
-	meta, err := s.invocation()
+	meta, err := s.newRunMeta()
 	if err != nil {
 		return "", err
 	}
@@ -52,11 +52,11 @@ func (c *Controller) Apply(ctx context.Context, r Request, signals *Interrupts) 
 	if err != nil {
 		return "", err
 	}
-	return run.ID(), s.perform(ctx, run)
+	return run.ID(), s.planAndApply(ctx, run)
 }
 
-// invocation is the record of a new run.
-func (s *session) invocation() (journal.Meta, error) {
+// newRunMeta is the record of a new run.
+func (s *session) newRunMeta() (journal.Meta, error) {
 	switch {
 	case s.req.Script.File != "":
 		return s.fileMeta()
@@ -66,8 +66,8 @@ func (s *session) invocation() (journal.Meta, error) {
 	return s.meta("apply")
 }
 
-// perform plans, shows, asks and applies.
-func (s *session) perform(ctx context.Context, run *journal.Run) error {
+// planAndApply plans, shows, asks and applies.
+func (s *session) planAndApply(ctx context.Context, run *journal.Run) error {
 	defer s.noteHandover()
 	if s.req.Script.Stepwise {
 		return s.runScript(ctx, nil)
@@ -76,7 +76,7 @@ func (s *session) perform(ctx context.Context, run *journal.Run) error {
 		run.DiscardAttempt()
 		return err
 	}
-	plan, err := s.planUnderTerms(ctx)
+	plan, err := s.planWithObligations(ctx)
 	if err == nil {
 		err = doubtError(plan)
 	}
@@ -88,12 +88,12 @@ func (s *session) perform(ctx context.Context, run *journal.Run) error {
 		return err
 	}
 	stale := s.checkCheckout(true)
-	decidesAnew := plan.Script && s.req.approvesUnseen()
+	decidesAnew := plan.Script && s.req.approvesAnyPlan()
 	if stale == nil && s.req.Saved != nil && !decidesAnew {
 		stale = s.req.Saved.plan.Same(plan)
 	}
 	if stale == nil || plan.Blocked() != nil { // the error lists the differences, but no refusals
-		if err := s.showWithWay(plan); err != nil {
+		if err := s.showPlanWithAdvice(plan); err != nil {
 			return err
 		}
 	}
@@ -101,7 +101,7 @@ func (s *session) perform(ctx context.Context, run *journal.Run) error {
 		s.engine.Abandon(ctx, "the saved plan is stale")
 		return Fail(engine.ExitRefused, stale)
 	}
-	if err := s.changelogs(ctx, plan); err != nil {
+	if err := s.showPlanChangelogs(ctx, plan); err != nil {
 		s.engine.Abandon(ctx, "it was stopped before the approval")
 		return err
 	}
@@ -130,7 +130,7 @@ func (s *session) perform(ctx context.Context, run *journal.Run) error {
 			return err
 		}
 	}
-	s.inherit(ctx, run)
+	s.inheritPendingUndos(ctx, run)
 	s.adoptRollback(ctx, plan)
 	if plan.Script {
 		return s.runScript(ctx, plan.Blocked())
@@ -143,20 +143,20 @@ func (s *session) perform(ctx context.Context, run *journal.Run) error {
 	if err != nil {
 		s.recordGuestsAtStop(ctx, run)
 	}
-	s.remember(plan, summary.Findings)
+	s.saveFindings(plan, summary.Findings)
 	s.skipped = summary.Offline
-	if err == nil && s.whole() {
+	if err == nil && s.coversWholeRunbook() {
 		s.clearOutdatedJobs(ctx)
 	}
 	code := engine.ExitCode(summary, err)
-	if err != nil && unexplained(err) {
+	if err != nil && needsErrorMessage(err) {
 		return Fail(code, err)
 	}
-	return exitTold(code, err)
+	return exitAfterReport(code, err)
 }
 
-// unexplained reports whether an error says more than the plan and the summary have shown.
-func unexplained(err error) bool {
+// needsErrorMessage reports whether an error says more than the plan and the summary have shown.
+func needsErrorMessage(err error) bool {
 	var blocked *engine.BlockedError
 	var run *engine.RunError
 	return !errors.As(err, &blocked) && !errors.As(err, &run) && !errors.Is(err, engine.ErrInterrupted)
@@ -170,8 +170,8 @@ func (s *session) agree(ctx context.Context, plan *engine.Plan) error {
 	return s.c.View.Suspend(func() error { return s.c.Prompter.ApprovePlan(ctx) })
 }
 
-// review shows a plan that is made while the run is under way. Only --auto-approve, typed by a person, covers it: a saved plan,
+// reviewLatePlan shows a plan that is made while the run is under way. Only --auto-approve, typed by a person, covers it: a saved plan,
 // a schedule or a click in the server did not show it.
-func (s *session) review(plan *engine.Plan) (approved bool, err error) {
-	return s.req.approvesUnseen() && !s.req.unattended() && !s.signals.HandsOver.Load(), s.showPlan(plan)
+func (s *session) reviewLatePlan(plan *engine.Plan) (approved bool, err error) {
+	return s.req.approvesAnyPlan() && !s.req.unattended() && !s.signals.HandsOver.Load(), s.showPlan(plan)
 }

@@ -22,14 +22,14 @@ func (s *session) awaitCeph(ctx context.Context, past event.History) error {
 	for _, u := range append(goesOn(past), past.Rebooted...) {
 		if h, known := s.doc.Site.Host(u.Change.Host); known && h.Cluster != "" && u.Change.Action == module.Reboot {
 			limit := min(recoverWithin, u.Since.Add(restartWithin).Sub(s.c.Now()))
-			return s.awaitNode(ctx, h, limit, "was rebooting", u.Since, s.recovering)
+			return s.awaitNode(ctx, h, limit, "was rebooting", u.Since, s.describeCephRecovery)
 		}
 	}
 	return nil
 }
 
-// recovering says that placement groups are not clean; "" if they are, or the node cannot tell.
-func (s *session) recovering(ctx context.Context, h inventory.Host) string {
+// describeCephRecovery says that placement groups are not clean; "" if they are, or the node cannot tell.
+func (s *session) describeCephRecovery(ctx context.Context, h inventory.Host) string {
 	conn, err := s.net.Open(ctx, h)
 	if err != nil {
 		return ""

@@ -14,15 +14,15 @@ import (
 )
 
 const (
-	// reformWithin is how long after it was begun a change of a cluster's members is waited for, its cluster included: a QDevice may take five minutes.
-	reformWithin = 6 * time.Minute
+	// membershipChangeTimeout is how long after it was begun a change of a cluster's members is waited for, its cluster included: a QDevice may take five minutes.
+	membershipChangeTimeout = 6 * time.Minute
 	// settleWithin is how long a cluster may take after the job's end to be quorate and complete.
 	settleWithin = time.Minute
 )
 
-// reforming makes a look at a cluster whose members runs were changing. It says what is still going on there: a job of the runs, and for some time
+// newMembershipCheck makes a look at a cluster whose members runs were changing. It says what is still going on there: a job of the runs, and for some time
 // after its end a cluster that has not settled. The connections are kept: a node that joins refuses new logins for some seconds.
-func (s *session) reforming(runs []string) func(context.Context, inventory.Host) string {
+func (s *session) newMembershipCheck(runs []string) func(context.Context, inventory.Host) string {
 	var ended time.Time // when no job was at work any more
 	return func(ctx context.Context, h inventory.Host) string {
 		var mu sync.Mutex

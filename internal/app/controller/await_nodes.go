@@ -36,7 +36,7 @@ func (s *session) awaitNodes(ctx context.Context, runs []string, cut []event.Unf
 		limit := u.Since.Add(within).Sub(s.c.Now())
 		reforms := cluster.Reforms(u.Change)
 		if reforms {
-			limit -= max(0, within-reformWithin)
+			limit -= max(0, within-membershipChangeTimeout)
 		}
 		h, known := s.doc.Site.Host(u.Change.Host)
 		if !known || limit <= 0 {
@@ -49,7 +49,7 @@ func (s *session) awaitNodes(ctx context.Context, runs []string, cut []event.Unf
 		case u.Change.ID == h.Name+"/"+upgrade.Job:
 			err = s.awaitNode(ctx, h, limit, "was being upgraded", u.Since, s.installing)
 		case reforms:
-			err = s.awaitNode(ctx, h, limit, fmt.Sprintf("was changing its cluster (%s)", u.Change.Summary), u.Since, s.reforming(runs))
+			err = s.awaitNode(ctx, h, limit, fmt.Sprintf("was changing its cluster (%s)", u.Change.Summary), u.Since, s.newMembershipCheck(runs))
 		}
 		if err != nil {
 			return err

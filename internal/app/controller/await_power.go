@@ -12,12 +12,12 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 )
 
-// lookWithin is the least time in which a node can show that it is back.
-const lookWithin = 20 * time.Second
+// minRebootWait is the least time in which a node can show that it is back.
+const minRebootWait = 20 * time.Second
 
-// cycleHung makes the power cycle that a run had not made yet when it was cut off during a reboot. The waits for such a
+// powerCycleHungNodes makes the power cycle that a run had not made yet when it was cut off during a reboot. The waits for such a
 // node begin anew. It returns what it has done, for the journal.
-func (s *session) cycleHung(ctx context.Context, run string, cut []event.Unfinished) (done []string, _ error) {
+func (s *session) powerCycleHungNodes(ctx context.Context, run string, cut []event.Unfinished) (done []string, _ error) {
 	hosts := &dialer{s: s}
 	defer hosts.close()
 	for i, u := range cut {
@@ -29,7 +29,7 @@ func (s *session) cycleHung(ctx context.Context, run string, cut []event.Unfinis
 		if power == nil {
 			continue
 		}
-		if err := s.awaitNode(ctx, h, max(due, lookWithin), "was rebooting", u.Since, s.notBack); err != nil {
+		if err := s.awaitNode(ctx, h, max(due, minRebootWait), "was rebooting", u.Since, s.notBack); err != nil {
 			return done, err
 		}
 		if _, err := hosts.Conn(ctx, h.Name); err == nil {

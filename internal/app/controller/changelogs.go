@@ -11,8 +11,8 @@ import (
 
 // How long a changelog is waited for: by a command, and where nothing else waits.
 const (
-	changelogPatience  = 4 * time.Second
-	backgroundPatience = 15 * time.Second
+	changelogTimeout           = 4 * time.Second
+	backgroundChangelogTimeout = 15 * time.Second
 )
 
 // ChangelogView is a View that can show changelogs.
@@ -35,20 +35,20 @@ func UpdatesOf(plan *engine.Plan) changelog.Updates {
 
 // Changelogs asks the hosts of a site what some updates change.
 func (c *Controller) Changelogs(ctx context.Context, r Request, updates changelog.Updates) (changelog.Report, error) {
-	reader := changelog.NewReader(backgroundPatience)
-	err := c.visit(ctx, r, func(s *session) error {
+	reader := changelog.NewReader(backgroundChangelogTimeout)
+	err := c.withSession(ctx, r, func(s *session) error {
 		reader.Read(ctx, updates, s.net.Conn)
 		return nil
 	})
 	return reader.Report(c.Secrets.Redact), err
 }
 
-// changelogs follow the plan, if they were asked for. Those of several clusters are left to PlanMany.
-func (s *session) changelogs(ctx context.Context, plan *engine.Plan) error {
+// showPlanChangelogs follow the plan, if they were asked for. Those of several clusters are left to PlanMany.
+func (s *session) showPlanChangelogs(ctx context.Context, plan *engine.Plan) error {
 	if !s.req.Changelogs || s.req.amongOthers {
 		return nil
 	}
-	reader := changelog.NewReader(changelogPatience)
+	reader := changelog.NewReader(changelogTimeout)
 	reader.Read(ctx, UpdatesOf(plan), s.net.Conn)
 	if ctx.Err() != nil {
 		return context.Cause(ctx)

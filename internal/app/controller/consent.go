@@ -31,7 +31,7 @@ func (c *Controller) ApproveOnly(ctx context.Context, r Request, word, question 
 	}
 	id, err = waitingRun(store, word)
 	if err == nil {
-		if err := c.keepToLab(r, store, id); err != nil {
+		if err := c.rejectRealRunInLab(r, store, id); err != nil {
 			return id, q, err
 		}
 		q, err = store.AnswerOnly(id, question, yes, c.Owner)
@@ -41,16 +41,16 @@ func (c *Controller) ApproveOnly(ctx context.Context, r Request, word, question 
 	}
 	if err != nil && len(r.Files) > 0 {
 		r.Lab = r.Lab || isLabRun(store, id)
-		failed := c.visit(ctx, r, func(s *session) error {
+		failed := c.withSession(ctx, r, func(s *session) error {
 			id, q, err = s.answerOnNodes(ctx, store, word, question, yes)
 			return nil
 		})
 		err = cmp.Or(failed, err)
 	}
 	if none, ok := errors.AsType[*journal.NoQuestionError](err); ok {
-		err = cmp.Or(openQuestion(store, none.ID, c.Hint(r)), Invalid("%w", none))
+		err = cmp.Or(interruptedQuestionError(store, none.ID, c.Hint(r)), Invalid("%w", none))
 	} else if errors.Is(err, errNobodyWaits) {
-		err = cmp.Or(openQuestion(store, "", c.Hint(r)), err)
+		err = cmp.Or(interruptedQuestionError(store, "", c.Hint(r)), err)
 	}
 	return id, q, err
 }
@@ -75,9 +75,9 @@ func (c *Controller) Asks(id string) string {
 
 var errNobodyWaits = Invalid("no run is waiting for approval\nSee: pxrun runs")
 
-// openQuestion is the error for an answer to a run that was interrupted while it waited; nil if it was not. Without an id it
+// interruptedQuestionError is the error for an answer to a run that was interrupted while it waited; nil if it was not. Without an id it
 // looks at the newest run.
-func openQuestion(store *journal.Store, id, flags string) error {
+func interruptedQuestionError(store *journal.Store, id, flags string) error {
 	if id == "" {
 		newest, _ := store.Latest(func(m journal.Meta) bool { return store.InScope(m.ID) })
 		id = newest.ID
@@ -97,7 +97,7 @@ func openQuestion(store *journal.Store, id, flags string) error {
 }
 
 func (s *session) answerOnNodes(ctx context.Context, store *journal.Store, word, question string, yes bool) (id string, q journal.Question, err error) {
-	if err := s.c.tolerate(s.pull(ctx, s.nodes(), func(id string) bool { return word != "" && matching(word)(id) })); err != nil {
+	if err := s.c.warnIfInconclusive(s.pullRecords(ctx, s.nodes(), func(id string) bool { return word != "" && matchPartialID(word)(id) })); err != nil {
 		return "", q, err
 	}
 	if id, err = waitingRun(store, word); err != nil {
@@ -133,8 +133,8 @@ func waitingRun(store *journal.Store, word string) (string, error) {
 	return "", Invalid("%d runs are waiting; specify one: %s\nTo see their questions: pxrun runs", len(waiting), strings.Join(waiting, ", "))
 }
 
-// consent waits until somebody lets the run go on: at its own terminal, or by `pxrun approve`.
-func (s *session) consent(run *journal.Run) func(context.Context, engine.PausePoint) (string, error) {
+// newApprovalWaiter waits until somebody lets the run go on: at its own terminal, or by `pxrun approve`.
+func (s *session) newApprovalWaiter(run *journal.Run) func(context.Context, engine.PausePoint) (string, error) {
 	return func(ctx context.Context, p engine.PausePoint) (string, error) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()

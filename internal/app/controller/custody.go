@@ -24,7 +24,7 @@ import (
 func (s *session) mirrorTo(run *journal.Run) *records.Mirror {
 	return records.NewMirror(records.Config{
 		Run: run, Site: s.doc.Site, Connect: s.net.Conn, Warn: s.note,
-		Export:     func(m journal.Meta) journal.Meta { return exported(m, s.c.Secrets.Redact) },
+		Export:     func(m journal.Meta) journal.Meta { return exportMeta(m, s.c.Secrets.Redact) },
 		Disruptive: func(c module.Change) bool { return c.Action == module.Reboot || cluster.Reforms(c) },
 	})
 }
@@ -42,7 +42,7 @@ func (k *custody) Acquire(ctx context.Context, o engine.Owner, cl *inventory.Clu
 	if err := k.s.mirror.Err(); err != nil { // it must not compete with its successor
 		return nil, err
 	}
-	held, err := k.outwait(ctx, func() (engine.Lease, error) { return k.leases.Acquire(ctx, o, cl, hosts, connect) })
+	held, err := k.acquireAfterExpiry(ctx, func() (engine.Lease, error) { return k.leases.Acquire(ctx, o, cl, hosts, connect) })
 	if tell := k.s.req.Locked; tell != nil && !k.held.Load() {
 		other, _ := errors.AsType[*engine.LockedError](err)
 		tell(other)
@@ -54,7 +54,7 @@ func (k *custody) Acquire(ctx context.Context, o engine.Owner, cl *inventory.Clu
 	if cl != nil {
 		k.s.mirror.Cover(slices.Concat(names, cl.Nodes))
 	}
-	if err := k.claim(ctx, names); err != nil {
+	if err := k.claimRecords(ctx, names); err != nil {
 		within, cancel := context.WithTimeout(context.WithoutCancel(ctx), 30*time.Second)
 		defer cancel()
 		return nil, errors.Join(err, held.Release(within))
@@ -62,8 +62,8 @@ func (k *custody) Acquire(ctx context.Context, o engine.Owner, cl *inventory.Clu
 	return held, nil
 }
 
-// outwait waits for the end of a lease that another controller of the same run has left, and refuses if that one renews it.
-func (k *custody) outwait(ctx context.Context, take func() (engine.Lease, error)) (engine.Lease, error) {
+// acquireAfterExpiry waits for the end of a lease that another controller of the same run has left, and refuses if that one renews it.
+func (k *custody) acquireAfterExpiry(ctx context.Context, take func() (engine.Lease, error)) (engine.Lease, error) {
 	const slack = 10 * time.Second // the end is known only roughly
 	var end time.Time
 	for {
@@ -85,9 +85,9 @@ func (k *custody) outwait(ctx context.Context, take func() (engine.Lease, error)
 	}
 }
 
-// claim checks, under the lease, that nobody has continued the journals that this process acts on. Runs that other controllers watch are put
+// claimRecords checks, under the lease, that nobody has continued the journals that this process acts on. Runs that other controllers watch are put
 // on record at once; any other with its first change.
-func (k *custody) claim(ctx context.Context, hosts []string) error {
+func (k *custody) claimRecords(ctx context.Context, hosts []string) error {
 	s, meta := k.s, k.run.Meta()
 	s.mirror.Cover(hosts)
 	relied := slices.Clone(s.reverted)
@@ -112,20 +112,20 @@ func (k *custody) dial(ctx context.Context, h inventory.Host) (transport.Conn, e
 	if err != nil {
 		return nil, err
 	}
-	return fenced{Conn: conn, bare: bare, check: func(ctx context.Context) error {
+	return fencedConn{Conn: conn, bare: bare, check: func(ctx context.Context) error {
 		return cmp.Or(k.s.mirror.Err(), k.leases.Fence(ctx, h.Name))
 	}}, nil
 }
 
-// fenced is a connection that changes nothing once another controller may have taken over.
-type fenced struct {
+// fencedConn is a connection that changes nothing once another controller may have taken over.
+type fencedConn struct {
 	transport.Conn
 	bare  transport.Conn // for the lease's own commands
 	check func(context.Context) error
 }
 
 // Run runs one command.
-func (f fenced) Run(ctx context.Context, c transport.Command) (transport.Result, error) {
+func (f fencedConn) Run(ctx context.Context, c transport.Command) (transport.Result, error) {
 	conn, err := f.route(ctx, c)
 	if err != nil {
 		return transport.Result{}, err
@@ -134,7 +134,7 @@ func (f fenced) Run(ctx context.Context, c transport.Command) (transport.Result,
 }
 
 // Batch runs several commands.
-func (f fenced) Batch(ctx context.Context, cs []transport.Command) ([]transport.Result, error) {
+func (f fencedConn) Batch(ctx context.Context, cs []transport.Command) ([]transport.Result, error) {
 	conn, err := f.route(ctx, cs...)
 	if err != nil {
 		return nil, err
@@ -143,14 +143,14 @@ func (f fenced) Batch(ctx context.Context, cs []transport.Command) ([]transport.
 }
 
 // Put writes a file.
-func (f fenced) Put(ctx context.Context, file transport.File) error {
+func (f fencedConn) Put(ctx context.Context, file transport.File) error {
 	if err := f.check(ctx); err != nil {
 		return err
 	}
 	return f.Conn.Put(ctx, file)
 }
 
-func (f fenced) route(ctx context.Context, cs ...transport.Command) (transport.Conn, error) {
+func (f fencedConn) route(ctx context.Context, cs ...transport.Command) (transport.Conn, error) {
 	for _, c := range cs {
 		if lease.IsCommand(c) {
 			return f.bare, nil

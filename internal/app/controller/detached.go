@@ -30,8 +30,8 @@ type detacher struct {
 	watching sync.WaitGroup
 }
 
-// cancellable is the detacher for a run of a schedule, which is in the background already and only has to heed Cancel.
-func (s *session) cancellable() *detacher {
+// newCancelWatcher is the detacher for a run of a schedule, which is in the background already and only has to heed Cancel.
+func (s *session) newCancelWatcher() *detacher {
 	d := &detacher{s: s, detach: func(*journal.Run) error { return nil }, poll: scheduledCancelPoll}
 	d.armed.Store(true)
 	return d
@@ -129,7 +129,7 @@ func (c *Controller) Cancel(ctx context.Context, r Request, word string, now boo
 	case !run.Detached:
 		return "", Fail(engine.ExitRefused, fmt.Errorf("run %s of %s is not detached: press Ctrl-C in its terminal, or send SIGTERM to its process", run.ID, run.LastBy()))
 	}
-	if err := c.keepToLab(r, store, run.ID); err != nil {
+	if err := c.rejectRealRunInLab(r, store, run.ID); err != nil {
 		return "", err
 	}
 	return run.ID, store.Cancel(run.ID, journal.Cancellation{By: c.Owner, Now: now})

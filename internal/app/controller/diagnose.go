@@ -75,8 +75,8 @@ func (c *Controller) Diagnose(ctx context.Context, r Request, tap Tap) (d Diagno
 func (c *Controller) planPendingUpdates(ctx context.Context, site *monitoredSite, r Request) (*engine.Plan, error) {
 	ctx, cancel := context.WithTimeout(ctx, diagnosePlanWithin)
 	defer cancel()
-	r.Runbook = usualUpgrade
-	if scheduled, found := lists.Find(upgradeRequests(site.doc, r), func(r Request) bool { return r.Runbook == usualUpgrade }); found {
+	r.Runbook = defaultUpgradeRunbook
+	if scheduled, found := lists.Find(upgradeRequests(site.doc, r), func(r Request) bool { return r.Runbook == defaultUpgradeRunbook }); found {
 		r = scheduled
 	}
 	s, err := c.loadUpgrade(ctx, r)
@@ -84,7 +84,7 @@ func (c *Controller) planPendingUpdates(ctx context.Context, site *monitoredSite
 		return nil, err
 	}
 	s.uncached = true
-	steps := assumption{refused: map[string]module.Refusals{}, blocks: map[string]*engine.Rolling{}}
+	steps := assumedUpdate{refused: map[string]module.Refusals{}, blocks: map[string]*engine.Rolling{}}
 	steps.keeps = func(t engine.Task) bool {
 		return t.Point == nil && t.Module.Spec().Name != "gate" && !slices.Contains(s.doc.Names, t.Range.Filename)
 	}

@@ -90,7 +90,7 @@ func (c *Controller) DriftOfOne(ctx context.Context, r Request, undeclared bool,
 	defer func() { err = errors.Join(err, s.net.Close()) }()
 	devices := &finding.Devices{OfAllGuests: undeclared}
 	ctx = finding.WithDevices(ctx, devices)
-	all, err := s.compare(ctx, report)
+	all, err := s.compareRunbooks(ctx, report)
 	if err != nil {
 		return nil, err
 	}
@@ -126,7 +126,7 @@ func (c *Controller) driftRunbooks(ctx context.Context, r Request, undeclared bo
 		if doc.ScriptOf(book.Name) != nil {
 			return nil, nil, Invalid("runbook %q is a script, so it declares no desired state to compare.\nTo see what it would change: pxrun plan %[1]s", book.Name)
 		}
-		if err := needsChoice(doc, book.Name, r.Cluster); err != nil {
+		if err := requireSingleCluster(doc, book.Name, r.Cluster); err != nil {
 			return nil, nil, err
 		}
 		if names = append(names, book.Name); !undeclared || book.Cluster == nil {
@@ -136,11 +136,11 @@ func (c *Controller) driftRunbooks(ctx context.Context, r Request, undeclared bo
 	}
 	for _, info := range doc.Runbooks {
 		whole := r.Runbook == "" && !r.apart // all of the site
-		elsewhere := !whole && !slices.Contains(worksOn(info), cluster)
+		elsewhere := !whole && !slices.Contains(clustersOfRunbook(info), cluster)
 		if info.BuiltIn || info.Name == r.Runbook || elsewhere || isPart(doc, info) {
 			continue
 		}
-		if why := notDeclaring(doc, info); why == "" {
+		if why := whyExcludedFromDrift(doc, info); why == "" {
 			if len(info.Clusters) > 1 && (whole || info.Cluster != cluster) {
 				return nil, nil, Fail(engine.ExitInvalid, &SeveralError{info.Name, info.Clusters, doc})
 			}
@@ -159,12 +159,12 @@ func (c *Controller) driftRunbooks(ctx context.Context, r Request, undeclared bo
 // isPart reports whether a runbook is compared as a task of another one, so that its differences would be listed twice.
 func isPart(doc *runbooks.Document, part runbooks.RunbookInfo) bool {
 	return len(part.Arguments) == 0 && part.Cluster != "" && slices.ContainsFunc(doc.Runbooks, func(whole runbooks.RunbookInfo) bool {
-		return whole.Cluster == part.Cluster && slices.Contains(whole.Uses, part.Name) && notDeclaring(doc, whole) == ""
+		return whole.Cluster == part.Cluster && slices.Contains(whole.Uses, part.Name) && whyExcludedFromDrift(doc, whole) == ""
 	})
 }
 
-// notDeclaring says why a runbook is compared only if it is named; "" if it is compared anyway.
-func notDeclaring(doc *runbooks.Document, info runbooks.RunbookInfo) string {
+// whyExcludedFromDrift says why a runbook is compared only if it is named; "" if it is compared anyway.
+func whyExcludedFromDrift(doc *runbooks.Document, info runbooks.RunbookInfo) string {
 	if doc.ScriptOf(info.Name) != nil {
 		return "it is a script"
 	}
@@ -192,8 +192,8 @@ func checkTagsOf(doc *runbooks.Document, names, tags []string) error {
 	return nil
 }
 
-// compare plans the runbooks of SecretsOf, one after the other. It returns all of the site but their parts.
-func (s *session) compare(ctx context.Context, report *drift.Report) (all []drift.Planned, err error) {
+// compareRunbooks plans the runbooks of SecretsOf, one after the other. It returns all of the site but their parts.
+func (s *session) compareRunbooks(ctx context.Context, report *drift.Report) (all []drift.Planned, err error) {
 	for _, info := range s.doc.Runbooks {
 		// Only findUndeclared asks for runbooks that are not planned, and only for those that may concern its cluster.
 		elsewhere := s.req.apart && info.Cluster != "" && info.Cluster != s.req.Cluster
@@ -210,7 +210,7 @@ func (s *session) compare(ctx context.Context, report *drift.Report) (all []drif
 		}
 		p := drift.Planned{Runbook: book}
 		if slices.Contains(s.req.SecretsOf, info.Name) {
-			if book, err = s.req.part(book); err != nil {
+			if book, err = s.req.selectTasks(book); err != nil {
 				return nil, err
 			}
 			if p.Plan, err = s.planToCompare(ctx, book); err != nil {
@@ -228,7 +228,7 @@ func (s *session) compare(ctx context.Context, report *drift.Report) (all []drif
 func (s *session) planToCompare(ctx context.Context, book *engine.Runbook) (*engine.Plan, error) {
 	s.book = book
 	bus := event.NewBus(event.BusConfig{Now: s.c.Now, Redact: s.c.Secrets.Redact})
-	s.start(engine.Config{Command: "plan", Compare: true, Dial: s.net.Dial}, bus, s.signals)
+	s.startEngine(engine.Config{Command: "plan", Compare: true, Dial: s.net.Dial}, bus, s.signals)
 	plan, err := s.plan(ctx)
 	return plan, errors.Join(err, s.engine.Close(), bus.Close())
 }
@@ -265,7 +265,7 @@ func (s *session) findUndeclared(ctx context.Context, report *drift.Report, all 
 			reached[name] = conns[i]
 		}
 		everything := func(rights.Surveyor) bool { return true }
-		report.Access = rights.List(report.Access, s.survey(ctx, reached, s.compared, everything))
+		report.Access = rights.List(report.Access, s.surveyAccess(ctx, reached, s.compared, everything))
 		report.AddUndeclared(cluster.Name, all, existing.All(ctx, s.c.Modules.All(), nodes), s.c.Secrets.Redact)
 	}
 }

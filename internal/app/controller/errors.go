@@ -69,8 +69,8 @@ func (e *ScriptError) Error() string { return e.Cause.Error() }
 // Unwrap gives the cause.
 func (e *ScriptError) Unwrap() error { return e.Cause }
 
-// exitTold ends the command after a run whose report has told err, but for an end that is not in the journal.
-func exitTold(code int, err error) error {
+// exitAfterReport ends the command after a run whose report has told err, but for an end that is not in the journal.
+func exitAfterReport(code int, err error) error {
 	if unrecorded, ok := errors.AsType[*engine.UnrecordedError](err); ok {
 		return Fail(code, unrecorded)
 	}

@@ -28,10 +28,10 @@ func (i *Interrupts) Fan() *Fan {
 		for shutdown := i.shutdown; ; {
 			select {
 			case <-i.C:
-				f.pass(false)
+				f.forwardInterrupt(false)
 			case <-shutdown:
 				shutdown = nil
-				f.pass(true)
+				f.forwardInterrupt(true)
 			case <-f.closed:
 				return
 			}
@@ -40,8 +40,8 @@ func (i *Interrupts) Fan() *Fan {
 	return f
 }
 
-// pass does for each run what the command line does for its only one.
-func (f *Fan) pass(handOver bool) {
+// forwardInterrupt does for each run what the command line does for its only one.
+func (f *Fan) forwardInterrupt(handOver bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.stop()

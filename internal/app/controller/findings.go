@@ -16,65 +16,65 @@ import (
 	"github.com/pxrun/pxrun/runbooks"
 )
 
-// lastLooks are the findings of a cluster's runbooks, by their names, as last seen. Status shows them (ADR 84).
-type lastLooks map[string]lastLook
+// findingsCache are the findings of a cluster's runbooks, by their names, as last seen. Status shows them (ADR 84).
+type findingsCache map[string]cachedFindings
 
-type lastLook struct {
+type cachedFindings struct {
 	Time     time.Time         `json:"time"`
 	Findings []finding.Finding `json:"findings,omitempty"`
 	LabID    string            `json:"lab_id,omitempty"`
 }
 
-// lastLooks knows a cluster by its name and first address, so that it does not matter how the files were named.
-func (c *Controller) lastLooks(site *inventory.Site, cluster *inventory.Cluster, lab bool) (lastLooks, func(lastLooks)) {
+// loadFindingsCache knows a cluster by its name and first address, so that it does not matter how the files were named.
+func (c *Controller) loadFindingsCache(site *inventory.Site, cluster *inventory.Cluster, lab bool) (findingsCache, func(findingsCache)) {
 	var first inventory.Host
 	if len(cluster.Nodes) > 0 {
 		first, _ = site.Host(cluster.Nodes[0]) // a node is a host
 	}
-	return cached[lastLooks](c, "findings", fmt.Sprintf("%q %q %t", cluster.Name, first.Address, lab))
+	return loadCache[findingsCache](c, "findings", fmt.Sprintf("%q %q %t", cluster.Name, first.Address, lab))
 }
 
 // dropOtherLabs removes the findings of earlier labs. Real hosts have the ID "".
-func (looks lastLooks) dropOtherLabs(id string) {
-	maps.DeleteFunc(looks, func(_ string, l lastLook) bool { return l.LabID != id })
+func (looks findingsCache) dropOtherLabs(id string) {
+	maps.DeleteFunc(looks, func(_ string, l cachedFindings) bool { return l.LabID != id })
 }
 
-// whole reports whether the session is for all tasks and hosts of its runbook.
-func (s *session) whole() bool {
+// coversWholeRunbook reports whether the session is for all tasks and hosts of its runbook.
+func (s *session) coversWholeRunbook() bool {
 	rollsBack := s.past != nil && s.past.Rollback.Last.State.Binds()
 	return !rollsBack && len(s.req.Limit)+len(s.req.Tags)+len(s.req.SkipTags)+len(s.req.Only) == 0
 }
 
-// remember keeps the findings of a plan, or those at the end of its run, if the whole runbook was looked at.
-func (s *session) remember(plan *engine.Plan, found []finding.Finding) {
-	if s.book.Cluster == nil || s.req.Rehearsal || !s.whole() {
+// saveFindings keeps the findings of a plan, or those at the end of its run, if the whole runbook was looked at.
+func (s *session) saveFindings(plan *engine.Plan, found []finding.Finding) {
+	if s.book.Cluster == nil || s.req.Rehearsal || !s.coversWholeRunbook() {
 		return
 	}
 	var r drift.Report
 	seen := *plan
 	seen.Findings = lists.Filter(found, func(f finding.Finding) bool { return f.State != finding.Outdated })
 	r.Compare(drift.Planned{Runbook: s.book, Plan: &seen}, s.c.Secrets.Redact)
-	looks, save := s.c.lastLooks(s.doc.Site, s.book.Cluster, s.req.Lab)
+	looks, save := s.c.loadFindingsCache(s.doc.Site, s.book.Cluster, s.req.Lab)
 	lab := labOf(s.net)
 	looks.dropOtherLabs(lab)
-	looks[s.book.Name] = lastLook{Time: s.c.Now(), Findings: r.FindingsAfter(looks[s.book.Name].Findings), LabID: lab}
+	looks[s.book.Name] = cachedFindings{Time: s.c.Now(), Findings: r.FindingsAfter(looks[s.book.Name].Findings), LabID: lab}
 	save(looks)
 }
 
-// declared joins the newest look at each runbook: this machine's, or that of a drift schedule on the board, which may be nil.
-func (m *Monitor) declared(s *monitoredSite, cluster *inventory.Cluster, board *schedule.Board) *health.Declared {
-	looks, _ := m.c.lastLooks(s.doc.Site, cluster, s.Request.Lab)
+// latestFindings joins the newest look at each runbook: this machine's, or that of a drift schedule on the board, which may be nil.
+func (m *Monitor) latestFindings(s *monitoredSite, cluster *inventory.Cluster, board *schedule.Board) *health.Declared {
+	looks, _ := m.c.loadFindingsCache(s.doc.Site, cluster, s.Request.Lab)
 	looks.dropOtherLabs(labOf(s.net))
 	for _, sch := range s.doc.Schedules {
 		if board == nil || !sch.Drift || sch.Cluster != cluster.Name {
 			continue
 		}
 		if state, err := drift.ParseState(board.Drift(sch.Name)); err == nil && state.Checked.After(looks[sch.Runbook].Time) {
-			looks[sch.Runbook] = lastLook{Time: state.Checked, Findings: state.Findings}
+			looks[sch.Runbook] = cachedFindings{Time: state.Checked, Findings: state.Findings}
 		}
 	}
 	all := maps.Clone(looks)
-	maps.DeleteFunc(looks, func(name string, l lastLook) bool { return outdated(s.doc, all, name, l.Time) })
+	maps.DeleteFunc(looks, func(name string, l cachedFindings) bool { return areFindingsOutdated(s.doc, all, name, l.Time) })
 	if len(looks) == 0 {
 		return nil
 	}
@@ -92,14 +92,14 @@ func (m *Monitor) declared(s *monitoredSite, cluster *inventory.Cluster, board *
 	return d
 }
 
-// outdated reports whether a runbook is gone from the files, is not compared, or was seen later as a part of another.
-func outdated(doc *runbooks.Document, looks lastLooks, name string, seen time.Time) bool {
+// areFindingsOutdated reports whether a runbook is gone from the files, is not compared, or was seen later as a part of another.
+func areFindingsOutdated(doc *runbooks.Document, looks findingsCache, name string, seen time.Time) bool {
 	counts := false
 	for _, info := range doc.Runbooks {
 		if slices.Contains(info.Uses, name) && looks[info.Name].Time.After(seen) {
 			return true
 		}
-		counts = counts || info.Name == name && !info.BuiltIn && notDeclaring(doc, info) == ""
+		counts = counts || info.Name == name && !info.BuiltIn && whyExcludedFromDrift(doc, info) == ""
 	}
 	return !counts
 }

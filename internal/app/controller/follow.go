@@ -40,15 +40,15 @@ func (c *Controller) Follow(ctx context.Context, r Request, word string, sink ev
 	local, named := namedRun(store, word)
 	if runsHere := named && local.State == journal.Running && local.Remote == nil; len(r.Files) > 0 && !runsHere {
 		r.Lab = r.Lab || local.Lab
-		err = c.visit(ctx, r, func(s *session) error {
-			err := s.pull(ctx, s.nodes(), matching(word))
+		err = c.withSession(ctx, r, func(s *session) error {
+			err := s.pullRecords(ctx, s.nodes(), matchPartialID(word))
 			if _, unknown := store.Find(word); unknown == nil {
-				err = c.tolerate(err)
+				err = c.warnIfInconclusive(err)
 			}
 			if err != nil {
 				return err
 			}
-			f.pull = func() error { return s.pull(ctx, s.nodes(), only(f.ID)) }
+			f.pull = func() error { return s.pullRecords(ctx, s.nodes(), matchRunIDs(f.ID)) }
 			return f.follow(ctx, word)
 		})
 		if err != nil || f.pull != nil {
@@ -109,11 +109,11 @@ func (f *follower) follow(ctx context.Context, word string) error {
 		pause := followLocal
 		if (onOtherController(run) || f.awaitsRestart(run)) && f.pull != nil {
 			pause = followRemote
-			if unread = f.pull(); unread != nil && !inconclusive(unread) {
+			if unread = f.pull(); unread != nil && !isInconclusive(unread) {
 				return unread
 			}
 		}
-		if run, err = f.advance(ctx); err != nil {
+		if run, err = f.forwardNewEvents(ctx); err != nil {
 			return err
 		}
 		switch {
@@ -135,8 +135,8 @@ func onOtherController(run journal.Info) bool {
 	return run.Remote != nil && !run.Remote.Closed && !run.Remote.Diverged
 }
 
-// advance hands the sink what is new in the journal.
-func (f *follower) advance(ctx context.Context) (journal.Info, error) {
+// forwardNewEvents hands the sink what is new in the journal.
+func (f *follower) forwardNewEvents(ctx context.Context) (journal.Info, error) {
 	tail, err := f.store.Tail(f.ID, f.offset)
 	if err != nil {
 		return journal.Info{}, err
@@ -193,7 +193,7 @@ func (f *follower) result(run journal.Info) error {
 	if info, err := os.Stat(log); err == nil && info.Size() > 0 {
 		advice = "\nThe run's last messages are in: " + log
 	}
-	if !run.Urgent && f.c.resumable(run, Request{}) == nil {
+	if !run.Urgent && f.c.rejectUnresumable(run, Request{}) == nil {
 		advice += "\nTo continue: pxrun resume " + run.ID
 	}
 	return Fail(code, fmt.Errorf("run %s ended without a result: its process was killed, or the machine that ran it is down or unreachable%s", run.ID, advice))

@@ -5,8 +5,8 @@ import (
 	"github.com/pxrun/pxrun/internal/app/journal"
 )
 
-// dueHooks are the after hooks that earlier runs of the same site have left due.
-func (s *session) dueHooks() map[event.Owed]string {
+// pendingAfterHooks are the after hooks that earlier runs of the same site have left due.
+func (s *session) pendingAfterHooks() map[event.Owed]string {
 	due, err := s.readDueHooks()
 	if err != nil {
 		s.note("cannot check whether \"after\" hooks of an earlier run are still pending: " + err.Error())
@@ -28,5 +28,5 @@ func (s *session) readDueHooks() (map[event.Owed]string, error) {
 
 // sameMachines reports whether host names mean the same machines in two runs.
 func sameMachines(a, b journal.Meta) bool {
-	return shareFiles(a.Files, b.Files) && a.Cluster == b.Cluster && a.Lab == b.Lab && !otherLab(a.LabID, b.LabID)
+	return shareFiles(a.Files, b.Files) && a.Cluster == b.Cluster && a.Lab == b.Lab && !isDifferentLab(a.LabID, b.LabID)
 }

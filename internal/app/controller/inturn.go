@@ -18,9 +18,9 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
-// relay passes an update from cluster to cluster where no waves do, and stops it after an incident. The clusters keep
+// incidentGate passes an update from cluster to cluster where no waves do, and stops it after an incident. The clusters keep
 // the marks, so that repeating the command forgets nothing. A nil relay lets all pass.
-type relay struct {
+type incidentGate struct {
 	c        *Controller
 	net      Network
 	policies map[string]checks.Policy
@@ -33,21 +33,21 @@ type relay struct {
 	pending []string
 }
 
-// updates reports whether a plan installs updates or takes nodes out of service.
-func (c *Controller) updates(p *Part) bool {
-	return p.runs() && slices.ContainsFunc(p.Plan.Tasks, func(t engine.TaskPlan) bool {
+// updatesOrDrainsNodes reports whether a plan installs updates or takes nodes out of service.
+func (c *Controller) updatesOrDrainsNodes(p *Part) bool {
+	return p.shouldRun() && slices.ContainsFunc(p.Plan.Tasks, func(t engine.TaskPlan) bool {
 		m, known := c.Modules.Get(t.Module)
 		return t.Skipped == "" && known && (m.Spec().PinsPackages || t.Module == "drain")
 	})
 }
 
-// newRelay is nil if the parts pass no update on. It must be closed.
-func (c *Controller) newRelay(ctx context.Context, parts []*Part) (*relay, error) {
+// newIncidentGate is nil if the parts pass no update on. It must be closed.
+func (c *Controller) newIncidentGate(ctx context.Context, parts []*Part) (*incidentGate, error) {
 	parts = lists.Filter(parts, func(p *Part) bool { return !p.Skip && p.Request.Cluster != "" })
-	if len(parts) < 2 || !slices.ContainsFunc(parts, c.updates) {
+	if len(parts) < 2 || !slices.ContainsFunc(parts, c.updatesOrDrainsNodes) {
 		return nil, nil
 	}
-	r := lists.First(parts, c.updates).Request
+	r := lists.First(parts, c.updatesOrDrainsNodes).Request
 	accept, err := soak.Accepted(r.Arguments)
 	if err != nil {
 		return nil, Invalid("--arg %w", err)
@@ -61,20 +61,20 @@ func (c *Controller) newRelay(ctx context.Context, parts []*Part) (*relay, error
 	if err != nil {
 		return nil, err
 	}
-	y := &relay{c: c, net: net, policies: map[string]checks.Policy{}, flags: c.Hint(r), clusters: map[string]soak.Cluster{}}
+	y := &incidentGate{c: c, net: net, policies: map[string]checks.Policy{}, flags: c.Hint(r), clusters: map[string]soak.Cluster{}}
 	for _, p := range parts {
 		name := p.Request.Cluster
 		y.names = append(y.names, name)
 		y.policies[name] = c.Accepts(doc, p.Request).WithIncidents(accept)
 		y.clusters[name] = soak.Of(doc.Site, name, "@apply", c.Board(doc, net, name), net.Open)
-		if p.runs() || p.Code() != engine.ExitDone {
+		if p.shouldRun() || p.Code() != engine.ExitDone {
 			y.pending = append(y.pending, name)
 		}
 	}
 	return y, nil
 }
 
-func (y *relay) close() {
+func (y *incidentGate) close() {
 	if y == nil {
 		return
 	}
@@ -84,14 +84,14 @@ func (y *relay) close() {
 	_ = y.net.Close() // every write was confirmed or reported
 }
 
-// hold says why a cluster may not begin, and shows the way on; "" if it may.
-func (y *relay) hold(ctx context.Context, next string) string {
+// checkCanStart says why a cluster may not begin, and shows the way on; "" if it may.
+func (y *incidentGate) checkCanStart(ctx context.Context, next string) string {
 	if y == nil {
 		return ""
 	}
 	y.mu.Lock()
 	defer y.mu.Unlock()
-	against := func(name string) []string { return y.against(ctx, name, next) }
+	against := func(name string) []string { return y.describeBlocker(ctx, name, next) }
 	for _, lines := range wait.All(y.names, len(y.names), against) {
 		if len(lines) > 0 {
 			y.c.View.Warn(next + " is held: " + strings.Join(lines, "\n"))
@@ -101,9 +101,9 @@ func (y *relay) hold(ctx context.Context, next string) string {
 	return ""
 }
 
-// against is what one cluster has against the next: a reason, and then advice.
-func (y *relay) against(ctx context.Context, name, next string) []string {
-	open, err := y.incidents(ctx, name, next)
+// describeBlocker is what one cluster has against the next: a reason, and then advice.
+func (y *incidentGate) describeBlocker(ctx context.Context, name, next string) []string {
+	open, err := y.readBlockingIncidents(ctx, name, next)
 	switch {
 	case err != nil && slices.Contains(y.pending, name): // it cannot be planned, and is left out
 	case err != nil:
@@ -121,8 +121,8 @@ func (y *relay) against(ctx context.Context, name, next string) []string {
 	return nil
 }
 
-// incidents are those of a cluster that hold the next. That one only remembers its own, before its mark goes.
-func (y *relay) incidents(ctx context.Context, name, next string) ([]incident.Incident, error) {
+// readBlockingIncidents are those of a cluster that hold the next. That one only remembers its own, before its mark goes.
+func (y *incidentGate) readBlockingIncidents(ctx context.Context, name, next string) ([]incident.Incident, error) {
 	cluster := y.clusters[name]
 	defer cluster.Store.Close() // its nodes may boot before the next look
 	record, err := cluster.Read(ctx)
@@ -140,8 +140,8 @@ func (y *relay) incidents(ctx context.Context, name, next string) ([]incident.In
 	return slices.Concat(ofSoak, stopped), err
 }
 
-// passed notes that a cluster has got the update: it is watched for those that follow, and nothing is for it any more.
-func (y *relay) passed(ctx context.Context, p *Part) {
+// recordUpdated notes that a cluster has got the update: it is watched for those that follow, and nothing is for it any more.
+func (y *incidentGate) recordUpdated(ctx context.Context, p *Part) {
 	if y == nil {
 		return
 	}

@@ -41,8 +41,8 @@ func siteRoot(files []string) string {
 	return filepath.Dir(files[0])
 }
 
-// exported is an invocation as nodes may have it: without paths of this machine, and without values that hold a secret.
-func exported(m journal.Meta, redact func(string) string) journal.Meta {
+// exportMeta is an invocation as nodes may have it: without paths of this machine, and without values that hold a secret.
+func exportMeta(m journal.Meta, redact func(string) string) journal.Meta {
 	root := siteRoot(m.Files)
 	relative := func(path string) string {
 		if rel, err := filepath.Rel(root, path); err == nil && filepath.IsLocal(rel) {
@@ -81,9 +81,9 @@ func exported(m journal.Meta, redact func(string) string) journal.Meta {
 // risky matches values that could name a script or a file outside the site, or mean something to a shell.
 var risky = lazy.Compile(`\.\.|\.lua|(^|[^\w])[/~]|[\\$;|&<>()\x60[:cntrl:]]`)
 
-// localized makes an invocation from a node usable with the site in files. The node is not trusted to name anything on this machine: what
+// localizeMeta makes an invocation from a node usable with the site in files. The node is not trusted to name anything on this machine: what
 // could do so is left out and listed in Unconfirmed, unless local, this machine's earlier record of the run, has it too.
-func localized(m journal.Meta, local *journal.Meta, files []string) journal.Meta {
+func localizeMeta(m journal.Meta, local *journal.Meta, files []string) journal.Meta {
 	known := cmp.Or(local, &journal.Meta{})
 	root, out := siteRoot(files), m
 	out.Files, out.Folder, out.VarFiles, out.Vars, out.Unconfirmed = files, "", nil, map[string]string{}, nil
@@ -139,8 +139,8 @@ func hasDigest(file, digest string) bool {
 	return err == nil && fmt.Sprintf("%x", sha256.Sum256(text)) == digest
 }
 
-// gives reports whether the request has a value for an entry of Withheld or Unconfirmed.
-func (r Request) gives(entry string) bool {
+// hasValueFor reports whether the request has a value for an entry of Withheld or Unconfirmed.
+func (r Request) hasValueFor(entry string) bool {
 	flag, value, _ := strings.Cut(entry, " ")
 	sameName := func(given string) bool { return assignedName(given) == assignedName(value) }
 	switch flag + " " {
@@ -156,15 +156,15 @@ func (r Request) gives(entry string) bool {
 	return false
 }
 
-// complete asks for the sensitive values that the record of a run lacks, and refuses if r lacks anything else that only the user can give.
-func (c *Controller) complete(ctx context.Context, r Request, m journal.Meta) (Request, error) {
+// askForWithheldValues asks for the sensitive values that the record of a run lacks, and refuses if r lacks anything else that only the user can give.
+func (c *Controller) askForWithheldValues(ctx context.Context, r Request, m journal.Meta) (Request, error) {
 	for _, arg := range slices.Concat(r.SpareArguments, c.environmentArguments()) {
-		if slices.ContainsFunc(slices.Concat(m.Withheld, m.Unconfirmed), Request{Arguments: []string{arg}}.gives) {
+		if slices.ContainsFunc(slices.Concat(m.Withheld, m.Unconfirmed), Request{Arguments: []string{arg}}.hasValueFor) {
 			r.Arguments = append([]string{arg}, r.Arguments...)
 		}
 	}
-	if open := slices.DeleteFunc(slices.Clone(m.Unconfirmed), r.gives); len(open) > 0 {
-		return r, unconfirmed(m, open)
+	if open := slices.DeleteFunc(slices.Clone(m.Unconfirmed), r.hasValueFor); len(open) > 0 {
+		return r, unconfirmedOptionsError(m, open)
 	}
 	for _, entry := range m.Withheld {
 		_, name, _ := strings.Cut(entry, " ")
@@ -173,7 +173,7 @@ func (c *Controller) complete(ctx context.Context, r Request, m journal.Meta) (R
 		switch {
 		case entry == secretWords:
 			return r, Invalid("the script of run %s was given a secret, which is not recorded: start the script again instead of resuming", m.ID)
-		case r.gives(entry), isVar && inEnviron:
+		case r.hasValueFor(entry), isVar && inEnviron:
 			continue
 		case isVar && (len(r.VarFiles) > 0 || c.AskSecret == nil): // loading reports a variable without a value
 			c.View.Warn(fmt.Sprintf("run %s was given %s, which is sensitive and not recorded: its value now comes from a variable file or its default", m.ID, entry))
@@ -194,7 +194,7 @@ func (c *Controller) complete(ctx context.Context, r Request, m journal.Meta) (R
 	return r, nil
 }
 
-func unconfirmed(m journal.Meta, entries []string) error {
+func unconfirmedOptionsError(m journal.Meta, entries []string) error {
 	var text strings.Builder
 	for _, entry := range entries {
 		flag, value, _ := strings.Cut(entry, " ")

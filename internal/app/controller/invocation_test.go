@@ -12,7 +12,7 @@ import (
 
 func TestARecordFromANodeNamesNothingOnThisMachine(t *testing.T) {
 	site := []string{t.TempDir()}
-	m := localized(journal.Meta{
+	m := localizeMeta(journal.Meta{
 		Command: "apply", Files: []string{"/srv/other"}, VarFiles: []string{"../night.vars"},
 		Vars:      map[string]string{"size": "3", "key": "/srv/key"},
 		Arguments: []string{"timezone=Europe/Berlin", `nodes=["a", "b"]`, "hook=other.lua"},
@@ -23,21 +23,21 @@ func TestARecordFromANodeNamesNothingOnThisMachine(t *testing.T) {
 	}, m)
 
 	r := Request{Vars: []string{"key=mine"}, VarFiles: []string{"mine.vars"}}
-	_, err := (&Controller{}).complete(t.Context(), r, m)
+	_, err := (&Controller{}).askForWithheldValues(t.Context(), r, m)
 	require.ErrorContains(t, err, "command:\n  --arg hook=other.lua")
 	r.SpareArguments = []string{"hook=mine.lua", "timezone=UTC"}
-	r, err = (&Controller{}).complete(t.Context(), r, m)
+	r, err = (&Controller{}).askForWithheldValues(t.Context(), r, m)
 	require.NoError(t, err)
 	require.Equal(t, []string{"hook=mine.lua"}, r.Arguments)
 }
 
 func TestValuesWithSecretsStayOffTheNodesAndAreAskedFor(t *testing.T) {
-	m := exported(journal.Meta{Vars: map[string]string{"url": "a:hunter2"}, Arguments: []string{"word=hunter2", "n=1"}}, strings.NewReplacer("hunter2", "***").Replace)
+	m := exportMeta(journal.Meta{Vars: map[string]string{"url": "a:hunter2"}, Arguments: []string{"word=hunter2", "n=1"}}, strings.NewReplacer("hunter2", "***").Replace)
 	require.NotContains(t, fmt.Sprint(m), "hunter2")
 	c := &Controller{AskSecret: func(context.Context, string) (string, error) { return "typed", nil }}
-	r, err := c.complete(t.Context(), Request{}, m)
+	r, err := c.askForWithheldValues(t.Context(), Request{}, m)
 	require.NoError(t, err)
-	r = r.resuming(m)
+	r = r.withRecordedRun(m)
 	require.Equal(t, []string{"url=typed"}, r.Vars)
 	require.Equal(t, []string{"n=1", "word=typed"}, r.Arguments)
 }

@@ -32,8 +32,8 @@ func (c *Controller) FlagsOfRun(r Request, word string) string {
 	return flags
 }
 
-// keepToLab refuses to let a request for the lab act on a run of real hosts.
-func (c *Controller) keepToLab(r Request, store *journal.Store, id string) error {
+// rejectRealRunInLab refuses to let a request for the lab act on a run of real hosts.
+func (c *Controller) rejectRealRunInLab(r Request, store *journal.Store, id string) error {
 	if !r.Lab || c.Sandboxed || isLabRun(store, id) {
 		return nil
 	}
@@ -54,5 +54,5 @@ func labOf(net Network) string {
 	return ""
 }
 
-// otherLab reports whether two IDs are known to mean different labs.
-func otherLab(a, b string) bool { return a != "" && b != "" && a != b }
+// isDifferentLab reports whether two IDs are known to mean different labs.
+func isDifferentLab(a, b string) bool { return a != "" && b != "" && a != b }

@@ -17,7 +17,7 @@ func TestTheLabApprovesNoRealRun(t *testing.T) {
 	require.NoError(t, err)
 	_, _, err = c.ApproveOnly(t.Context(), Request{Lab: true}, run.ID(), "", true)
 	require.ErrorContains(t, err, "works on real hosts")
-	require.NoError(t, c.keepToLab(Request{}, store, run.ID()))
+	require.NoError(t, c.rejectRealRunInLab(Request{}, store, run.ID()))
 	require.False(t, c.FollowsLab(Request{Lab: true}, ""))
 	require.NoError(t, run.Close())
 }

@@ -127,14 +127,14 @@ func (c *Controller) prepare(ctx context.Context, r Request) (*session, error) {
 	if err := checkTags(doc, s.book.Name, slices.Concat(r.Tags, r.SkipTags)); err != nil {
 		return nil, err
 	}
-	if s.book, err = r.part(s.book); err != nil {
+	if s.book, err = r.selectTasks(s.book); err != nil {
 		return nil, err
 	}
 	return s, s.limitTo(r.Limit)
 }
 
-// part is what --only selects of a runbook.
-func (r Request) part(book *engine.Runbook) (*engine.Runbook, error) {
+// selectTasks is what --only selects of a runbook.
+func (r Request) selectTasks(book *engine.Runbook) (*engine.Runbook, error) {
 	if len(r.Only) > 0 && len(r.Tags) > 0 {
 		return nil, Invalid("--only and --tags both select tasks: use one of them")
 	}

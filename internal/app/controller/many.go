@@ -73,12 +73,14 @@ func (c *Controller) ReadSecretsOnce() {
 }
 
 // For gives a controller for one cluster, which may work beside those of others.
-func (c *Controller) For(cluster string) *Controller { return c.viewed(ManyView.For, cluster) }
+func (c *Controller) For(cluster string) *Controller { return c.withClusterView(ManyView.For, cluster) }
 
 // Alone gives a controller for one cluster, while no other is worked on.
-func (c *Controller) Alone(cluster string) *Controller { return c.viewed(ManyView.Alone, cluster) }
+func (c *Controller) Alone(cluster string) *Controller {
+	return c.withClusterView(ManyView.Alone, cluster)
+}
 
-func (c *Controller) viewed(choose func(ManyView, string) View, cluster string) *Controller {
+func (c *Controller) withClusterView(choose func(ManyView, string) View, cluster string) *Controller {
 	one := *c
 	if v, ok := c.View.(ManyView); ok {
 		one.View = choose(v, cluster)
@@ -101,11 +103,11 @@ func (p *Part) Code() int {
 
 // Ready reports whether the cluster has a plan with something to do, and nothing stands against it.
 func (p *Part) Ready() bool {
-	return p.runs() && !p.Plan.Empty()
+	return p.shouldRun() && !p.Plan.Empty()
 }
 
-// runs reports whether the cluster gets a run. A script gets one without any change, for what it prints.
-func (p *Part) runs() bool {
+// shouldRun reports whether the cluster gets a run. A script gets one without any change, for what it prints.
+func (p *Part) shouldRun() bool {
 	planned := !p.Began && p.Plan != nil && p.Code() == engine.ExitDone && p.Held == ""
 	return planned && (p.Plan.Script || !p.Plan.Empty())
 }
@@ -148,7 +150,7 @@ func (c *Controller) ReadMany(ctx context.Context, parts []*Part, read func(one 
 // PlanMany plans the clusters at once, and shows one plan. What stands against a single cluster is in its part, and is no error.
 func (c *Controller) PlanMany(ctx context.Context, parts []*Part, signals *Interrupts) error {
 	signals.SetWorking(false) // plans change nothing, so an interrupt simply ends ctx
-	changelogs := changelog.NewReader(changelogPatience)
+	changelogs := changelog.NewReader(changelogTimeout)
 	err := c.ReadMany(ctx, parts, func(one *Controller, p *Part) (err error) {
 		p.Request.amongOthers = true
 		p.Plan, err = one.planAndSave(ctx, p.Request, NewInterrupts(), func(s *session, plan *engine.Plan) (err error) {
@@ -235,7 +237,7 @@ func (c *Controller) ApplyMany(ctx context.Context, parts []*Part, signals *Inte
 	if err := c.AgreeMany(ctx, parts); err != nil {
 		return err
 	}
-	update, err := c.newRelay(ctx, parts)
+	update, err := c.newIncidentGate(ctx, parts)
 	if err != nil {
 		return err
 	}
@@ -243,7 +245,7 @@ func (c *Controller) ApplyMany(ctx context.Context, parts []*Part, signals *Inte
 	fan := signals.Fan()
 	defer fan.Close()
 	var failed atomic.Bool
-	for todo := slices.DeleteFunc(slices.Clone(parts), func(p *Part) bool { return !p.runs() }); len(todo) > 0; {
+	for todo := slices.DeleteFunc(slices.Clone(parts), func(p *Part) bool { return !p.shouldRun() }); len(todo) > 0; {
 		wave := slices.DeleteFunc(slices.Clone(todo), func(p *Part) bool { return p.Wave != todo[0].Wave })
 		todo = todo[len(wave):]
 		atOnce, viewed := min(max(wave[0].AtOnce, 1), len(wave)), c.For
@@ -256,7 +258,7 @@ func (c *Controller) ApplyMany(ctx context.Context, parts []*Part, signals *Inte
 				if failed.Load() || fan.Interrupted() || ctx.Err() != nil {
 					return
 				}
-				if reason := update.hold(ctx, p.Request.Cluster); reason != "" {
+				if reason := update.checkCanStart(ctx, p.Request.Cluster); reason != "" {
 					p.Err = Fail(engine.ExitRefused, errors.New("held: "+reason))
 					failed.Store(true)
 					return
@@ -269,7 +271,7 @@ func (c *Controller) ApplyMany(ctx context.Context, parts []*Part, signals *Inte
 					failed.Store(true)
 					return
 				}
-				update.passed(ctx, p)
+				update.recordUpdated(ctx, p)
 			})
 		}
 		running.Wait()

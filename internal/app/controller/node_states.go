@@ -41,7 +41,7 @@ func (s *session) beganBesideDrain(nodes []string) bool {
 	if !s.run.History().Began || len(s.run.Meta().Blocks) == 0 {
 		return false
 	}
-	left := s.leftBefore(s.run)
+	left := s.pendingUndosOfOtherRuns(s.run)
 	return slices.ContainsFunc(nodes, func(node string) bool { return hasDrain(left, node) })
 }
 

@@ -14,20 +14,20 @@ import (
 	"github.com/pxrun/pxrun/internal/app/records"
 )
 
-// planUnderTerms plans, and binds the run to what other runs have left owed. Planning has asked the nodes for such runs on
+// planWithObligations plans, and binds the run to what other runs have left owed. Planning has asked the nodes for such runs on
 // its way, so only tasks that are owed cost a second plan.
-func (s *session) planUnderTerms(ctx context.Context) (*engine.Plan, error) {
+func (s *session) planWithObligations(ctx context.Context) (*engine.Plan, error) {
 	plan, err := s.plan(ctx)
 	if err != nil || len(plan.Blocks) == 0 || plan.Script { // a script binds its blocks when it comes to them
 		return plan, err
 	}
 	blocks, tasksOf := engine.RollingBlocks(s.book.Steps), ""
 	if !plan.Empty() {
-		if tasksOf, err = s.inheritTerms(ctx, blocks); err != nil {
+		if tasksOf, err = s.inheritObligations(ctx, blocks); err != nil {
 			return nil, err
 		}
 	}
-	switch err := s.noteBlocks(blocks); {
+	switch err := s.recordBlockOrigins(blocks); {
 	case err != nil || tasksOf == "":
 		return plan, err
 	case s.req.Saved != nil:
@@ -37,8 +37,8 @@ func (s *session) planUnderTerms(ctx context.Context) (*engine.Plan, error) {
 	return s.plan(ctx)
 }
 
-// noteBlocks records the origins of rolling blocks, for later runs.
-func (s *session) noteBlocks(blocks []*engine.Rolling) error {
+// recordBlockOrigins records the origins of rolling blocks, for later runs.
+func (s *session) recordBlockOrigins(blocks []*engine.Rolling) error {
 	origins := map[string]string{}
 	maps.Copy(origins, s.run.Meta().Blocks)
 	for _, b := range blocks {
@@ -51,10 +51,10 @@ func (s *session) noteBlocks(blocks []*engine.Rolling) error {
 	return nil
 }
 
-// inheritTerms binds rolling blocks to what the last run of their runbook on the cluster has left owed. tasksOf is a run that
+// inheritObligations binds rolling blocks to what the last run of their runbook on the cluster has left owed. tasksOf is a run that
 // has left tasks between hosts; "" if none has.
-func (s *session) inheritTerms(ctx context.Context, blocks []*engine.Rolling) (tasksOf string, err error) {
-	all, err := s.readOwed(ctx, blocks)
+func (s *session) inheritObligations(ctx context.Context, blocks []*engine.Rolling) (tasksOf string, err error) {
+	all, err := s.readObligations(ctx, blocks)
 	if err != nil {
 		return "", fmt.Errorf("cannot read the unfinished tasks of the previous run: %w", err)
 	}
@@ -72,8 +72,8 @@ func (s *session) inheritTerms(ctx context.Context, blocks []*engine.Rolling) (t
 	return tasksOf, nil
 }
 
-// readOwed returns what is owed for each block, by the records of all machines.
-func (s *session) readOwed(ctx context.Context, blocks []*engine.Rolling) ([]event.Inherited, error) {
+// readObligations returns what is owed for each block, by the records of all machines.
+func (s *session) readObligations(ctx context.Context, blocks []*engine.Rolling) ([]event.Inherited, error) {
 	store, err := s.c.Store()
 	if err != nil {
 		return nil, err
@@ -83,38 +83,38 @@ func (s *session) readOwed(ctx context.Context, blocks []*engine.Rolling) ([]eve
 		nodes.Hosts = s.book.Cluster.Nodes
 	}
 	hasTerms := func(b *engine.Rolling) bool {
-		return b.Pause == engine.AfterFirst || b.Pause == engine.BeforeHost || hasEnd(b)
+		return b.Pause == engine.AfterFirst || b.Pause == engine.BeforeHost || hasWorkAfterHost(b)
 	}
 	if len(s.mirror.Unsettled(store)) > 0 || !s.mirror.Asked() && slices.ContainsFunc(blocks, hasTerms) {
-		if err := s.c.tolerate(s.pull(ctx, nodes, only())); err != nil {
+		if err := s.c.warnIfInconclusive(s.pullRecords(ctx, nodes, matchRunIDs())); err != nil {
 			return nil, err
 		}
 	}
-	all, err := owedBefore(store, s.run.Meta(), blocks)
+	all, err := findEarlierObligations(store, s.run.Meta(), blocks)
 	if err != nil || !slices.ContainsFunc(all, func(o event.Inherited) bool { return len(o.Terms) > 0 }) {
 		return all, err
 	}
 	later := func(id string) bool { // another machine may have settled it since
 		return slices.ContainsFunc(all, func(o event.Inherited) bool { return len(o.Terms) > 0 && id > o.From })
 	}
-	if err := s.c.tolerate(s.pull(ctx, nodes, later)); err != nil {
+	if err := s.c.warnIfInconclusive(s.pullRecords(ctx, nodes, later)); err != nil {
 		return nil, err
 	}
-	return owedBefore(store, s.run.Meta(), blocks)
+	return findEarlierObligations(store, s.run.Meta(), blocks)
 }
 
-// hasEnd reports whether something is due after a host's own tasks.
-func hasEnd(b *engine.Rolling) bool { return b.Soak > 0 || len(b.Between) > 0 }
+// hasWorkAfterHost reports whether something is due after a host's own tasks.
+func hasWorkAfterHost(b *engine.Rolling) bool { return b.Soak > 0 || len(b.Between) > 0 }
 
-// owedBefore reads for each block what its predecessor has left owed: the run that last worked with its runbook on the same
+// findEarlierObligations reads for each block what its predecessor has left owed: the run that last worked with its runbook on the same
 // machines, directly, as a task or from a script. A block that the run has had before inherits only what happened since.
-func owedBefore(store *journal.Store, mine journal.Meta, blocks []*engine.Rolling) ([]event.Inherited, error) {
+func findEarlierObligations(store *journal.Store, mine journal.Meta, blocks []*engine.Rolling) ([]event.Inherited, error) {
 	runs, err := store.List()
 	if err != nil {
 		return nil, err
 	}
 	runs = slices.DeleteFunc(runs, func(r journal.Info) bool {
-		return r.ID == mine.ID || r.Command == "rehearse" || !sameMachines(r.Meta, mine) || settlesNothing(r.Meta)
+		return r.ID == mine.ID || r.Command == "rehearse" || !sameMachines(r.Meta, mine) || fulfillsNoObligation(r.Meta)
 	})
 	slices.SortStableFunc(runs, func(a, b journal.Info) int { return lastStart(b.Meta).Compare(lastStart(a.Meta)) })
 	mine.Resumed = mine.Resumed[:max(len(mine.Resumed)-1, 0)]
@@ -124,7 +124,7 @@ func owedBefore(store *journal.Store, mine journal.Meta, blocks []*engine.Rollin
 			if mine.Blocks[b.Name] != "" && !lastStart(r.Meta).After(lastStart(mine)) {
 				break
 			}
-			names := counterparts(r.Blocks, b, blocks)
+			names := matchingBlockNames(r.Blocks, b, blocks)
 			if len(names) == 0 {
 				continue
 			}
@@ -133,7 +133,7 @@ func owedBefore(store *journal.Store, mine journal.Meta, blocks []*engine.Rollin
 				return nil, err
 			}
 			if record.History.Began {
-				all[i] = event.Inherited{From: r.ID, Terms: owedIn(b, names, record.History.Terms)}
+				all[i] = event.Inherited{From: r.ID, Terms: obligationsForBlock(b, names, record.History.Terms)}
 				break
 			}
 		}
@@ -141,8 +141,8 @@ func owedBefore(store *journal.Store, mine journal.Meta, blocks []*engine.Rollin
 	return all, nil
 }
 
-// settlesNothing reports whether a run did nothing, or succeeded with only a part of its runbook.
-func settlesNothing(m journal.Meta) bool {
+// fulfillsNoObligation reports whether a run did nothing, or succeeded with only a part of its runbook.
+func fulfillsNoObligation(m journal.Meta) bool {
 	partial := len(m.Limit)+len(m.Tags)+len(m.SkipTags)+len(m.Only) > 0
 	return m.Ended != nil && (!m.Ended.Began || partial && wentWell(m.Ended.Status) && m.Ended.Changes == 0)
 }
@@ -154,8 +154,8 @@ func lastStart(m journal.Meta) time.Time {
 	return m.Created
 }
 
-// counterparts are the names that a block had in another run. A block of its runbook that is gone counts as renamed.
-func counterparts(origins map[string]string, b *engine.Rolling, present []*engine.Rolling) (names []string) {
+// matchingBlockNames are the names that a block had in another run. A block of its runbook that is gone counts as renamed.
+func matchingBlockNames(origins map[string]string, b *engine.Rolling, present []*engine.Rolling) (names []string) {
 	for name, origin := range origins {
 		gone := !slices.ContainsFunc(present, func(p *engine.Rolling) bool { return p.Origin == origin })
 		if origin == b.Origin || gone && path.Dir(origin) == path.Dir(b.Origin) {
@@ -165,13 +165,13 @@ func counterparts(origins map[string]string, b *engine.Rolling, present []*engin
 	return names
 }
 
-// owedIn gives what the named blocks of another run owe to a block of this one.
-func owedIn(b *engine.Rolling, names []string, terms event.Terms) (owed []event.Obligation) {
+// obligationsForBlock gives what the named blocks of another run owe to a block of this one.
+func obligationsForBlock(b *engine.Rolling, names []string, terms event.Terms) (owed []event.Obligation) {
 	for _, o := range terms.Owed() {
 		if !slices.Contains(names, o.Block) {
 			continue
 		}
-		o.Block, o.Unclosed = b.Name, o.Unclosed && hasEnd(b)
+		o.Block, o.Unclosed = b.Name, o.Unclosed && hasWorkAfterHost(b)
 		if o.First || o.RejectedBy != "" || !o.SoakSince.IsZero() || o.Unclosed {
 			owed = append(owed, o)
 		}

@@ -29,8 +29,8 @@ func (e *SeveralError) Error() string {
 		e.Runbook, len(e.Clusters), strings.Join(e.Clusters, ", "))
 }
 
-// needsChoice refuses a runbook of several clusters, unless cluster is one of them.
-func needsChoice(doc *runbooks.Document, runbook, cluster string) error {
+// requireSingleCluster refuses a runbook of several clusters, unless cluster is one of them.
+func requireSingleCluster(doc *runbooks.Document, runbook, cluster string) error {
 	if all := infoOf(doc, runbook).Clusters; len(all) > 1 && !slices.Contains(all, cluster) {
 		return Fail(engine.ExitInvalid, &SeveralError{runbook, all, doc})
 	}
@@ -107,7 +107,7 @@ func (c *Controller) Parts(ctx context.Context, r Request, split Split) ([]*Part
 	if err != nil {
 		return nil, err
 	}
-	parts, err := divide(doc, r, split)
+	parts, err := splitByCluster(doc, r, split)
 	if err != nil && problems.HasErrors() { // otherwise each part reports them, if they concern its cluster
 		err = c.check(problems)
 	}
@@ -123,7 +123,7 @@ func (c *Controller) outline(ctx context.Context, r Request, known *SeveralError
 	return c.Read(ctx, r, false)
 }
 
-func divide(doc *runbooks.Document, r Request, split Split) (parts []*Part, err error) {
+func splitByCluster(doc *runbooks.Document, r Request, split Split) (parts []*Part, err error) {
 	if doc == nil || doc.Site == nil || len(doc.Site.Clusters) == 0 {
 		return nil, Invalid("the files declare no cluster.\n" + addCluster)
 	}
@@ -134,13 +134,13 @@ func divide(doc *runbooks.Document, r Request, split Split) (parts []*Part, err 
 	}
 	names, whose := clusterNames(doc.Site), "the site"
 	if info := infoOf(doc, r.Runbook); !info.BuiltIn && info.Cluster != "" {
-		names, whose = worksOn(info), fmt.Sprintf("runbook %q", r.Runbook)
+		names, whose = clustersOfRunbook(info), fmt.Sprintf("runbook %q", r.Runbook)
 	}
 	if err := split.Clusters.Check(names, whose); err != nil {
 		return nil, err
 	}
 	r.apart = true
-	if r.Runbook == "" && len(split.Clusters) == 0 && declaresFor(doc, "") {
+	if r.Runbook == "" && len(split.Clusters) == 0 && hasDriftRunbook(doc, "") {
 		names = append(names, "")
 	}
 	for _, name := range names {
@@ -152,7 +152,7 @@ func divide(doc *runbooks.Document, r Request, split Split) (parts []*Part, err 
 		if i := slices.IndexFunc(doc.Waves, func(w schedule.Wave) bool { return slices.Contains(w.Clusters, name) }); i >= 0 && !split.Drift {
 			p.Wave, p.AtOnce, p.Note = i, doc.Waves[i].MaxParallel, "wave "+doc.Waves[i].Name
 		}
-		if r.Runbook == "" && !split.Undeclared && !declaresFor(doc, name) {
+		if r.Runbook == "" && !split.Undeclared && !hasDriftRunbook(doc, name) {
 			p.Skip, p.Note = true, "no runbook declares its state"
 		}
 		parts = append(parts, p)
@@ -161,18 +161,18 @@ func divide(doc *runbooks.Document, r Request, split Split) (parts []*Part, err 
 	return parts, skipOutside(parts, doc.Site, r.Limit)
 }
 
-// worksOn lists the clusters of a runbook; "" stands for none.
-func worksOn(info runbooks.RunbookInfo) []string {
+// clustersOfRunbook lists the clusters of a runbook; "" stands for none.
+func clustersOfRunbook(info runbooks.RunbookInfo) []string {
 	if len(info.Clusters) > 0 {
 		return info.Clusters
 	}
 	return []string{info.Cluster}
 }
 
-// declaresFor reports whether drift has a runbook to compare a cluster with.
-func declaresFor(doc *runbooks.Document, cluster string) bool {
+// hasDriftRunbook reports whether drift has a runbook to compare a cluster with.
+func hasDriftRunbook(doc *runbooks.Document, cluster string) bool {
 	return slices.ContainsFunc(doc.Runbooks, func(info runbooks.RunbookInfo) bool {
-		return !info.BuiltIn && slices.Contains(worksOn(info), cluster) && notDeclaring(doc, info) == ""
+		return !info.BuiltIn && slices.Contains(clustersOfRunbook(info), cluster) && whyExcludedFromDrift(doc, info) == ""
 	})
 }
 

@@ -45,7 +45,7 @@ func (c *Controller) planAndSave(ctx context.Context, r Request, signals *Interr
 	if err != nil {
 		return nil, err
 	}
-	defer func() { err = closing(s, err) }()
+	defer func() { err = closeSession(s, err) }()
 	c.warnOfOmittedFiles(r)
 	if err := s.connect(ctx); err != nil {
 		return nil, err
@@ -63,13 +63,13 @@ func (c *Controller) planAndSave(ctx context.Context, r Request, signals *Interr
 	if err != nil {
 		return nil, err
 	}
-	if err := s.showWithWay(plan); err != nil {
+	if err := s.showPlanWithAdvice(plan); err != nil {
 		return plan, err
 	}
 	if save != nil {
 		err = save(s, plan)
 	}
-	return plan, cmp.Or(err, s.changelogs(ctx, plan))
+	return plan, cmp.Or(err, s.showPlanChangelogs(ctx, plan))
 }
 
 // plan makes the plan and tells problems of the runbook's expressions.
@@ -98,7 +98,7 @@ func (s *session) plan(ctx context.Context) (*engine.Plan, error) {
 		return nil, err
 	}
 	if !sitecode.Forbidden(ctx) { // status must not show the findings of a branch under review
-		s.remember(plan, plan.Findings)
+		s.saveFindings(plan, plan.Findings)
 	}
 	plan.Undeclared = s.undeclaredAccess(ctx, plan)
 	return plan, nil

@@ -37,7 +37,7 @@ func (c *Controller) Readiness(ctx context.Context, net Network, doc *runbooks.D
 
 // upgradeRequests are those of the cluster's schedules, or else that of an upgrade with the site's defaults.
 func upgradeRequests(doc *runbooks.Document, r Request) (all []Request) {
-	r.Runbook, r.Arguments = usualUpgrade, nil
+	r.Runbook, r.Arguments = defaultUpgradeRunbook, nil
 	r.ArgumentsInFile, r.ArgumentsOf = true, ""
 	for _, sch := range UpgradeSchedules(doc, r.Cluster) {
 		r.Runbook, r.Arguments = sch.Runbook, sch.Arguments
@@ -118,7 +118,7 @@ func (c *Controller) loadUpgrade(ctx context.Context, r Request) (*session, erro
 	if !scripted {
 		return s, nil
 	}
-	if len(call.Args) > 1 && !isSpelledOut(call.Args[1]) {
+	if len(call.Args) > 1 && !isLiteralValue(call.Args[1]) {
 		return nil, errors.New("the script computes the upgrade arguments at run time")
 	}
 	called := s.requestOfCall(calledName(call), call)
@@ -128,7 +128,7 @@ func (c *Controller) loadUpgrade(ctx context.Context, r Request) (*session, erro
 
 // planAssumedUpdate completes answer. Unlike the session's own site, site has its secrets.
 func (s *session) planAssumedUpdate(ctx context.Context, connect engine.Connect, site *inventory.Site, answer *readiness.Readiness) error {
-	assumed := assumption{refused: map[string]module.Refusals{}, blocks: map[string]*engine.Rolling{}}
+	assumed := assumedUpdate{refused: map[string]module.Refusals{}, blocks: map[string]*engine.Rolling{}}
 	book := *s.book
 	book.Site = site
 	book.Steps = assumed.rewrite(book.Steps)
@@ -147,7 +147,7 @@ func (s *session) planAssumedUpdate(ctx context.Context, connect engine.Connect,
 	answer.Unchecked = uncheckedParts(s.doc, s.book)
 	assumed.addTimeReview(answer, plan, scheduleNamed(s.doc, answer.Schedule), s.c.Accepts(s.doc, s.req), s.c.Now())
 	if answer.Schedule != "" {
-		*answer = answer.With(assumed.unheardQuestions(s.doc, plan)...)
+		*answer = answer.With(assumed.refuseWithoutApprover(s.doc, plan)...)
 	}
 	if len(answer.Problems) > 0 {
 		answer.State = readiness.Blocked
@@ -164,7 +164,7 @@ func (s *session) startOnConnections(connect engine.Connect) {
 		return borrowedConn{conn}, err
 	}
 	bus := event.NewBus(event.BusConfig{Now: s.c.Now, Redact: s.c.Secrets.Redact})
-	s.start(engine.Config{Command: "plan", Dial: dial}, bus, NewInterrupts())
+	s.startEngine(engine.Config{Command: "plan", Dial: dial}, bus, NewInterrupts())
 }
 
 // lastingObstacles are the refusals of a plan that do not pass by themselves. unplanned is its first other error.

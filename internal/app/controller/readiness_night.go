@@ -32,8 +32,8 @@ func scheduleNamed(doc *runbooks.Document, name string) schedule.Schedule {
 	return lists.First(doc.Schedules, func(s runbooks.Schedule) bool { return s.Name == name }).Schedule
 }
 
-// complete adds to the answer of a plan. It does not modify the answer's lists, which a monitor reuses.
-func (n nextRun) complete(answer readiness.Readiness) readiness.Readiness {
+// addObstacles adds to the answer of a plan. It does not modify the answer's lists, which a monitor reuses.
+func (n nextRun) addObstacles(answer readiness.Readiness) readiness.Readiness {
 	answer = n.withHalfInstalled(answer)
 	if answer.Schedule == "" {
 		return answer
@@ -48,7 +48,7 @@ func (n nextRun) complete(answer readiness.Readiness) readiness.Readiness {
 			Saw: "the schedule is " + pause.Describe(sch), Fix: "pxrun schedule resume " + sch.Name,
 		})
 	}
-	if n.asksNobody(sch) {
+	if n.lacksApprover(sch) {
 		answer = answer.With(&module.Refusal{
 			Gate: "no approver", Saw: "each run needs an approval, but no notify block would receive the request",
 			Fix: `name a working notify block in "ask" of the approval block`,
@@ -61,8 +61,8 @@ func (n nextRun) complete(answer readiness.Readiness) readiness.Readiness {
 	return answer
 }
 
-// unheardQuestions refuses a scheduled run that waits for approval of a node, if nobody would receive that request.
-func (a *assumption) unheardQuestions(doc *runbooks.Document, plan *engine.Plan) module.Refusals {
+// refuseWithoutApprover refuses a scheduled run that waits for approval of a node, if nobody would receive that request.
+func (a *assumedUpdate) refuseWithoutApprover(doc *runbooks.Document, plan *engine.Plan) module.Refusals {
 	asks := slices.ContainsFunc(plan.Blocks, func(planned engine.BlockPlan) bool {
 		block := a.blocks[planned.Name]
 		if block == nil {
@@ -91,7 +91,7 @@ func (n nextRun) pauseOf(sch schedule.Schedule) *schedule.Pause {
 	return n.board.Entry(sch.Name).Pause
 }
 
-func (n nextRun) asksNobody(sch schedule.Schedule) bool {
+func (n nextRun) lacksApprover(sch schedule.Schedule) bool {
 	if sch.Approval == nil {
 		return false
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/pxrun/pxrun/runbooks"
 )
 
-const usualUpgrade = "rolling_upgrade"
+const defaultUpgradeRunbook = "rolling_upgrade"
 
 // UpgradeSchedules are the enabled schedules that install updates on a cluster.
 func UpgradeSchedules(doc *runbooks.Document, cluster string) []runbooks.Schedule {
@@ -24,15 +24,15 @@ func UpgradeSchedules(doc *runbooks.Document, cluster string) []runbooks.Schedul
 			return false
 		}
 		_, calls := upgradeCall(doc, sch.Runbook)
-		return calls || rollsUpdates(doc, sch.Runbook)
+		return calls || isRollingUpgrade(doc, sch.Runbook)
 	})
 }
 
-// rollsUpdates reports whether the tasks of a runbook drain nodes and upgrade them.
-func rollsUpdates(doc *runbooks.Document, name string) bool {
+// isRollingUpgrade reports whether the tasks of a runbook drain nodes and upgrade them.
+func isRollingUpgrade(doc *runbooks.Document, name string) bool {
 	book, _ := doc.Runbook(name)
 	if book == nil { // it is built only when it is named
-		return name == usualUpgrade || slices.Contains(infoOf(doc, name).Uses, usualUpgrade)
+		return name == defaultUpgradeRunbook || slices.Contains(infoOf(doc, name).Uses, defaultUpgradeRunbook)
 	}
 	modules := lists.Map(book.Tasks(), func(t *engine.Task) string { return t.Module.Spec().Name })
 	return slices.Contains(modules, "drain") && slices.Contains(modules, "upgrade")
@@ -44,11 +44,11 @@ func upgradeCall(doc *runbooks.Document, name string) (lua.Use, bool) {
 	if script == nil || script.Code == nil {
 		return lua.Use{}, false
 	}
-	return lists.Find(script.Code.Uses(), func(u lua.Use) bool { return u.Name == "task" && rollsUpdates(doc, calledName(u)) })
+	return lists.Find(script.Code.Uses(), func(u lua.Use) bool { return u.Name == "task" && isRollingUpgrade(doc, calledName(u)) })
 }
 
-// assumption turns the steps of an upgrade into those of an assumed kernel update.
-type assumption struct {
+// assumedUpdate turns the steps of an upgrade into those of an assumed kernel update.
+type assumedUpdate struct {
 	mu    sync.Mutex
 	holds []string
 	// refused are the package faults by host. They stay out of the plan, where they would hide the drain and the reboot.
@@ -61,7 +61,7 @@ type assumption struct {
 	keeps func(engine.Task) bool
 }
 
-func (a *assumption) packageRefusals() (all module.Refusals) {
+func (a *assumedUpdate) packageRefusals() (all module.Refusals) {
 	for _, host := range slices.Sorted(maps.Keys(a.refused)) {
 		all = append(all, a.refused[host]...)
 	}
@@ -72,7 +72,7 @@ func (a *assumption) packageRefusals() (all module.Refusals) {
 var decidingModules = []string{"preflight", "drain", "reboot", "node_healthy", "release"}
 
 // rewrite copies the steps, since documents share them.
-func (a *assumption) rewrite(steps []engine.Step) (kept []engine.Step) {
+func (a *assumedUpdate) rewrite(steps []engine.Step) (kept []engine.Step) {
 	for _, step := range steps {
 		switch s := step.(type) {
 		case *engine.Task:
@@ -97,7 +97,7 @@ func (a *assumption) rewrite(steps []engine.Step) (kept []engine.Step) {
 	return kept
 }
 
-func (a *assumption) rewriteTask(t engine.Task) *engine.Task {
+func (a *assumedUpdate) rewriteTask(t engine.Task) *engine.Task {
 	t.Checks, t.Gates = nil, nil
 	t.Before, t.After = nil, nil
 	if a.keeps != nil && a.keeps(t) {
@@ -144,7 +144,7 @@ func uncheckedParts(doc *runbooks.Document, book *engine.Runbook) (parts []strin
 // assumingModule plans a kernel update in place of the pending updates.
 type assumingModule struct {
 	module.Module
-	shared *assumption
+	shared *assumedUpdate
 	// choices is that of the task, or nil. The engine never sees the package faults, so it cannot add their choices.
 	choices func(*module.Refusal) []module.Choice
 }

@@ -20,7 +20,7 @@ import (
 const windowGate = "the window is too short"
 
 // addTimeReview compares the estimates of a plan with the schedule's window and the time limits. sch may be the zero value.
-func (a *assumption) addTimeReview(answer *readiness.Readiness, plan *engine.Plan, sch schedule.Schedule, policy checks.Policy, now time.Time) {
+func (a *assumedUpdate) addTimeReview(answer *readiness.Readiness, plan *engine.Plan, sch schedule.Schedule, policy checks.Policy, now time.Time) {
 	for _, planned := range plan.Blocks {
 		block := a.blocks[planned.Name]
 		if block == nil || planned.Showing == nil {
@@ -28,7 +28,7 @@ func (a *assumption) addTimeReview(answer *readiness.Readiness, plan *engine.Pla
 		}
 		proof, _ := planned.Showing.Data.(rolling.Proof)
 		available := availableTime(sch, block, now)
-		late := nodesBeyond(available, planned)
+		late := refuseSlowNodes(available, planned)
 		*answer = answer.With(slices.Concat(late, exceededLimits(proof, block, policy))...)
 		total := rolling.Duration(proof.Seconds) + planned.TrialTime + planned.Soak*time.Duration(max(planned.Rounds-1, 0))
 		if len(late) == 0 && total > available {
@@ -67,8 +67,8 @@ func availableTime(sch schedule.Schedule, block *engine.Rolling, now time.Time) 
 	return longest
 }
 
-// nodesBeyond refuses the nodes that no run would start, because each alone needs more than the available time.
-func nodesBeyond(available time.Duration, planned engine.BlockPlan) (refused module.Refusals) {
+// refuseSlowNodes refuses the nodes that no run would start, because each alone needs more than the available time.
+func refuseSlowNodes(available time.Duration, planned engine.BlockPlan) (refused module.Refusals) {
 	for _, node := range planned.Order {
 		if takes := planned.Takes[node]; takes >= available {
 			refused = append(refused, &module.Refusal{

@@ -30,7 +30,7 @@ func (c *Controller) Record(ctx context.Context, r Request, id string) (*journal
 		return store.Load(id)
 	}
 	r.Lab = r.Lab || local.Lab
-	if err := c.visit(ctx, r, func(s *session) error { return s.pull(ctx, s.nodes(), only(id)) }); err != nil {
+	if err := c.withSession(ctx, r, func(s *session) error { return s.pullRecords(ctx, s.nodes(), matchRunIDs(id)) }); err != nil {
 		return nil, err
 	}
 	return store.Load(id)
@@ -46,7 +46,7 @@ func (c *Controller) RecordOver(ctx context.Context, net Network, doc *runbooks.
 		return nil, &journal.NotFoundError{Prefix: id}
 	}
 	s := &session{c: c, doc: doc, req: r, net: net}
-	if err := s.pull(ctx, s.nodes(), only(id)); err != nil {
+	if err := s.pullRecords(ctx, s.nodes(), matchRunIDs(id)); err != nil {
 		return nil, err
 	}
 	return store.Load(id)
@@ -60,31 +60,31 @@ func (c *Controller) Runs(ctx context.Context, r Request, word string) (*journal
 		return store, err
 	}
 	r.Lab = r.Lab || isLabRun(store, word)
-	err = c.visit(ctx, r, func(s *session) error { return s.pull(ctx, s.nodes(), matching(word)) })
+	err = c.withSession(ctx, r, func(s *session) error { return s.pullRecords(ctx, s.nodes(), matchPartialID(word)) })
 	if _, unknown := store.WithScope(nil).Find(word); unknown != nil {
 		return store, err
 	}
-	return store, c.tolerate(err)
+	return store, c.warnIfInconclusive(err)
 }
 
 // WatchRecords connects to the nodes of r's site, or of r.Cluster, for the time of loop. Each pull copies the new records of the runs that
 // word may mean into the store. For a lab that is not running, loop is not called.
 func (c *Controller) WatchRecords(ctx context.Context, r Request, word string, loop func(pull func(context.Context) error) error) error {
-	return c.visit(ctx, r, func(s *session) error {
-		return loop(func(ctx context.Context) error { return s.pull(ctx, s.nodes(), matching(word)) })
+	return c.withSession(ctx, r, func(s *session) error {
+		return loop(func(ctx context.Context) error { return s.pullRecords(ctx, s.nodes(), matchPartialID(word)) })
 	})
 }
 
-// tolerate turns nodes that could not be read into a warning.
-func (c *Controller) tolerate(err error) error {
-	if !inconclusive(err) {
+// warnIfInconclusive turns nodes that could not be read into a warning.
+func (c *Controller) warnIfInconclusive(err error) error {
+	if !isInconclusive(err) {
 		return err
 	}
 	c.View.Warn(err.Error())
 	return nil
 }
 
-func inconclusive(err error) bool {
+func isInconclusive(err error) bool {
 	_, is := errors.AsType[*records.InconclusiveError](err)
 	return is
 }
@@ -104,17 +104,17 @@ func isLabRun(store *journal.Store, word string) bool {
 	return info.Lab
 }
 
-func only(ids ...string) func(string) bool {
+func matchRunIDs(ids ...string) func(string) bool {
 	return func(id string) bool { return slices.Contains(ids, id) }
 }
 
-// matching selects the runs that a word may mean.
-func matching(word string) func(string) bool {
+// matchPartialID selects the runs that a word may mean.
+func matchPartialID(word string) func(string) bool {
 	return func(id string) bool { return word == "last" || strings.Contains(id, strings.ToUpper(word)) }
 }
 
-// visit loads a site and connects to it for work outside a run. A lab that is not running has no records, so f is not called then.
-func (c *Controller) visit(ctx context.Context, r Request, f func(*session) error) (err error) {
+// withSession loads a site and connects to it for work outside a run. A lab that is not running has no records, so f is not called then.
+func (c *Controller) withSession(ctx context.Context, r Request, f func(*session) error) (err error) {
 	site := Request{Files: r.Files, VarFiles: r.VarFiles, Vars: r.Vars, SecretsOf: []string{}, Lab: r.Lab}
 	doc, problems, err := c.Read(ctx, site, true)
 	if err != nil {
@@ -132,7 +132,7 @@ func (c *Controller) visit(ctx context.Context, r Request, f func(*session) erro
 		return nil
 	}
 	s := &session{c: c, doc: doc, req: site}
-	defer func() { err = closing(s, err) }()
+	defer func() { err = closeSession(s, err) }()
 	if err := s.connect(ctx); err != nil {
 		return err
 	}
@@ -144,8 +144,8 @@ func (s *session) nodes() records.Nodes {
 	return records.Nodes{Site: s.doc.Site, Hosts: records.Hosts(s.doc.Site, s.req.Cluster), Connect: s.net.Conn}
 }
 
-// pull copies records from the nodes into the store.
-func (s *session) pull(ctx context.Context, from records.Nodes, wanted func(id string) bool) error {
+// pullRecords copies records from the nodes into the store.
+func (s *session) pullRecords(ctx context.Context, from records.Nodes, wanted func(id string) bool) error {
 	store, err := s.c.Store()
 	if err != nil {
 		return err
@@ -156,37 +156,37 @@ func (s *session) pull(ctx context.Context, from records.Nodes, wanted func(id s
 	}
 	return from.Pull(ctx, records.Import{
 		Store: store, Wanted: wanted, Lab: s.req.Lab, Now: s.c.Now,
-		Localize: func(m journal.Meta, local *journal.Meta) journal.Meta { return localized(m, local, files) },
+		Localize: func(m journal.Meta, local *journal.Meta) journal.Meta { return localizeMeta(m, local, files) },
 	})
 }
 
-// inherit hands the engine what runs of other machines have left in place. It connects to nothing unless planning has come across such a run.
-func (s *session) inherit(ctx context.Context, run *journal.Run) {
+// inheritPendingUndos hands the engine what runs of other machines have left in place. It connects to nothing unless planning has come across such a run.
+func (s *session) inheritPendingUndos(ctx context.Context, run *journal.Run) {
 	store, err := s.c.Store()
 	if err != nil || len(run.Meta().Resumed) > 0 { // resuming has read the nodes
 		return
 	}
 	if hosts := s.mirror.Unsettled(store); len(hosts) > 0 { // none if they were read for the run's terms
-		if err := s.pull(ctx, records.Nodes{Site: s.doc.Site, Hosts: hosts, Connect: s.mirror.Conn}, only()); err != nil {
+		if err := s.pullRecords(ctx, records.Nodes{Site: s.doc.Site, Hosts: hosts, Connect: s.mirror.Conn}, matchRunIDs()); err != nil {
 			s.note(err.Error())
 		}
 	}
-	s.engine.Inherit(s.leftBefore(run))
+	s.engine.Inherit(s.pendingUndosOfOtherRuns(run))
 }
 
-// catchUp makes sure that the local journal of a run is the newest, and that no other controller still works on it. One whose heartbeat has
+// syncJournal makes sure that the local journal of a run is the newest, and that no other controller still works on it. One whose heartbeat has
 // not expired is watched until it beats again or expires. Nodes that cannot be read are left to the lease.
 // wanted selects the records to copy, and must include the run.
-func (s *session) catchUp(ctx context.Context, store *journal.Store, id string, wanted func(string) bool) (journal.Info, error) {
+func (s *session) syncJournal(ctx context.Context, store *journal.Store, id string, wanted func(string) bool) (journal.Info, error) {
 	record, err := store.Load(id)
 	if err != nil {
 		return journal.Info{}, RecordError(err)
 	}
 	nodes := s.nodes()
-	nodes.Hosts = Selection{Words: slices.Concat(record.History.Hosts, record.History.Looked)}.concerned(store, s.doc.Site, record.History.Pending)
+	nodes.Hosts = Selection{Words: slices.Concat(record.History.Hosts, record.History.Looked)}.affectedHosts(store, s.doc.Site, record.History.Pending)
 	var first *journal.Remote
 	for record.Generation > 0 {
-		if err := s.pull(ctx, nodes, wanted); err != nil && !inconclusive(err) {
+		if err := s.pullRecords(ctx, nodes, wanted); err != nil && !isInconclusive(err) {
 			return journal.Info{}, err
 		}
 		info, err := store.Info(id)

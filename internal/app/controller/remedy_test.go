@@ -17,8 +17,8 @@ func TestStoredAcceptedNames(t *testing.T) {
 	stored := []byte(`{"accept":["links:pve2:1","zfs:*"]}`)
 	var m journal.Meta
 	require.NoError(t, json.Unmarshal(stored, &m))
-	fromNodes := localized(exported(m, func(text string) string { return text }), nil, nil)
-	require.Equal(t, []string{"links:pve2:1", "time:pve1"}, Request{Accept: []string{"time:pve1"}}.resuming(fromNodes).Accept)
+	fromNodes := localizeMeta(exportMeta(m, func(text string) string { return text }), nil, nil)
+	require.Equal(t, []string{"links:pve2:1", "time:pve1"}, Request{Accept: []string{"time:pve1"}}.withRecordedRun(fromNodes).Accept)
 
 	saved := SavedPlan{plan: &engine.Plan{}}
 	require.NoError(t, json.Unmarshal(stored, &saved))

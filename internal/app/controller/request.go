@@ -124,8 +124,8 @@ func (r Request) Paths() []string {
 	return paths
 }
 
-// onSite puts the files, variables and accepted problems of a recorded run before those of r.
-func (r Request) onSite(m journal.Meta) Request {
+// withRecordedSite puts the files, variables and accepted problems of a recorded run before those of r.
+func (r Request) withRecordedSite(m journal.Meta) Request {
 	vars := lists.Map(slices.Sorted(maps.Keys(m.Vars)), func(name string) string { return name + "=" + m.Vars[name] })
 	r.Files, r.VarFiles, r.Vars, r.Lab = slices.Concat(m.Files, r.Files), slices.Concat(m.VarFiles, r.VarFiles), append(vars, r.Vars...), m.Lab
 	r.Accept = lists.AppendNew(slices.Clone(m.Accept), r.Accept...)
@@ -133,12 +133,12 @@ func (r Request) onSite(m journal.Meta) Request {
 	return r
 }
 
-// resuming is the request of a recorded run, with the values of r on top.
-func (r Request) resuming(m journal.Meta) Request {
+// withRecordedRun is the request of a recorded run, with the values of r on top.
+func (r Request) withRecordedRun(m journal.Meta) Request {
 	if len(r.Files) > 0 && (m.Holder != "" || slices.ContainsFunc(m.Files, missing)) {
 		m.Files = nil // they only say where the site was when the record was read
 	}
-	r = r.onSite(m)
+	r = r.withRecordedSite(m)
 	r.timestamp = recordedTimestamp(m)
 	r.Limit, r.Tags, r.SkipTags, r.Only = m.Limit, m.Tags, m.SkipTags, m.Only
 	if m.Command != "run" {

@@ -49,13 +49,13 @@ func (k *restarter) Check(ctx context.Context) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if !k.checked {
-		k.obstacle, k.checked = k.try(ctx), ctx.Err() == nil
+		k.obstacle, k.checked = k.checkResumable(ctx), ctx.Err() == nil
 	}
 	return k.obstacle
 }
 
-// try does what the process after the boot will do first.
-func (k *restarter) try(ctx context.Context) error {
+// checkResumable does what the process after the boot will do first.
+func (k *restarter) checkResumable(ctx context.Context) error {
 	s := k.s
 	m, err := s.meta("apply")
 	if s.run != nil {
@@ -85,11 +85,11 @@ func (k *restarter) try(ctx context.Context) error {
 	if s.req.Script.File != "" { // a script reads its site as a whole
 		m.Command, m.Runbook, m.Arguments = "apply", "", nil
 	}
-	return s.tryAs(ctx, s.c.Boot.Controller(), Request{}.resuming(m))
+	return s.checkWithController(ctx, s.c.Boot.Controller(), Request{}.withRecordedRun(m))
 }
 
-// tryAs checks that another controller reads the site as this session has, and can log in to the run's cluster.
-func (s *session) tryAs(ctx context.Context, later *Controller, r Request) error {
+// checkWithController checks that another controller reads the site as this session has, and can log in to the run's cluster.
+func (s *session) checkWithController(ctx context.Context, later *Controller, r Request) error {
 	const without = "without your terminal, SSH agent and environment"
 	if r.Runbook != "" {
 		r.SecretsOf = []string{r.Runbook}
@@ -156,7 +156,7 @@ func (k *restarter) Prepare(ctx context.Context) error {
 	if k.prepared {
 		return nil
 	}
-	if err := k.try(ctx); err != nil {
+	if err := k.checkResumable(ctx); err != nil {
 		return err
 	}
 	s, unit := k.s, !k.supervised()

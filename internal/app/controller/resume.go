@@ -64,8 +64,8 @@ func DescribeRollbacks(run journal.Info, flags string) string {
 	return strings.Join(lines, "\n")
 }
 
-// resumable refuses runs that cannot be resumed as r asks.
-func (c *Controller) resumable(run journal.Info, r Request) error {
+// rejectUnresumable refuses runs that cannot be resumed as r asks.
+func (c *Controller) rejectUnresumable(run journal.Info, r Request) error {
 	switch {
 	case run.State == journal.Running && run.Remote == nil:
 		return RecordError(&journal.BusyError{ID: run.ID})
@@ -94,7 +94,7 @@ func (c *Controller) resume(ctx context.Context, store *journal.Store, id string
 	if err != nil {
 		return RecordError(err)
 	}
-	if err := c.resumable(info, r); err != nil {
+	if err := c.rejectUnresumable(info, r); err != nil {
 		return err
 	}
 	if c.reportFinished(info) {
@@ -104,17 +104,17 @@ func (c *Controller) resume(ctx context.Context, store *journal.Store, id string
 		return err
 	}
 	c.expectKeys(store, id)
-	if r, err = c.complete(ctx, r, info.Meta); err != nil {
+	if r, err = c.askForWithheldValues(ctx, r, info.Meta); err != nil {
 		return err
 	}
 	asked := r
-	r = r.resuming(info.Meta)
+	r = r.withRecordedRun(info.Meta)
 	s, err := c.prepare(ctx, r)
 	if err != nil {
 		return err
 	}
 	if err := s.checkSources(info, asked); err != nil {
-		return closing(s, err)
+		return closeSession(s, err)
 	}
 	return s.resumeOrAsk(ctx, store, info, asked, signals)
 }
@@ -149,11 +149,11 @@ func (s *session) takeOver(ctx context.Context, store *journal.Store, known jour
 	if err := s.connect(ctx); err != nil {
 		return err
 	}
-	if otherLab(known.LabID, labOf(s.net)) {
+	if isDifferentLab(known.LabID, labOf(s.net)) {
 		return Invalid("run %s was started in a lab that no longer runs; the running lab has new nodes, so the run cannot continue there", id)
 	}
 	thisAndLater := func(other string) bool { return other >= id }
-	switch newest, err := s.catchUp(ctx, store, id, thisAndLater); {
+	switch newest, err := s.syncJournal(ctx, store, id, thisAndLater); {
 	case err != nil || c.reportFinished(newest):
 		return err
 	case rolledBack(newest):
@@ -174,12 +174,12 @@ func (s *session) takeOver(ctx context.Context, store *journal.Store, known jour
 			err = errors.Join(err, run.Close())
 		}
 	}()
-	if err := s.noteResumption(run); err != nil {
+	if err := s.recordResume(run); err != nil {
 		return err
 	}
 	s.replays = isReplay(record.Events, s.req.unattended(), c.Now())
 	cut := goesOn(record.History)
-	cycled, err := s.cycleHung(ctx, id, cut)
+	cycled, err := s.powerCycleHungNodes(ctx, id, cut)
 	if err != nil {
 		return err
 	}
@@ -195,7 +195,7 @@ func (s *session) takeOver(ctx context.Context, store *journal.Store, known jour
 	if err := s.awaitCeph(ctx, record.History); err != nil {
 		return err
 	}
-	if err := s.record(run, &record.History, engine.Config{Command: "resume"}, signals); err != nil {
+	if err := s.startRecordedEngine(run, &record.History, engine.Config{Command: "resume"}, signals); err != nil {
 		return err
 	}
 	owned = false
@@ -205,7 +205,7 @@ func (s *session) takeOver(ctx context.Context, store *journal.Store, known jour
 	if run.Meta().Extra[extraDigest] != s.scriptDigest {
 		s.note(s.book.Name + " has changed since the run started; finished calls keep their results")
 	}
-	if err := s.perform(ctx, run); err != nil {
+	if err := s.planAndApply(ctx, run); err != nil {
 		return err
 	}
 	if len(record.History.Unknown) > 0 { // else nothing was cut off
@@ -214,8 +214,8 @@ func (s *session) takeOver(ctx context.Context, store *journal.Store, known jour
 	return nil
 }
 
-// noteResumption records who resumes, and for a record from the nodes what this machine has made of the invocation.
-func (s *session) noteResumption(run *journal.Run) error {
+// recordResume records who resumes, and for a record from the nodes what this machine has made of the invocation.
+func (s *session) recordResume(run *journal.Run) error {
 	now, err := s.meta("resume")
 	if err != nil {
 		return err

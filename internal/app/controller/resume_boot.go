@@ -58,7 +58,7 @@ func (c *Controller) ResumeAfterBoot(ctx context.Context, id string, signals *In
 		}
 		if ExitCode(err) == engine.ExitRefused || c.Now().Sub(began) > bootPatience ||
 			engine.SystemClock().Sleep(ctx, bootRetry) != nil {
-			return c.leaveToPerson(context.WithoutCancel(ctx), store, run.Meta, err)
+			return c.reportFailedResume(context.WithoutCancel(ctx), store, run.Meta, err)
 		}
 	}
 }
@@ -77,9 +77,9 @@ func requestAfterBoot(record *journal.Record, now time.Time) (Request, error) {
 	return r, nil
 }
 
-// leaveToPerson reports a run that cannot be resumed: to its followers, and through the site's notify blocks.
-func (c *Controller) leaveToPerson(ctx context.Context, store *journal.Store, m journal.Meta, cause error) error {
-	r := Request{SecretsOf: []string{}}.onSite(m)
+// reportFailedResume reports a run that cannot be resumed: to its followers, and through the site's notify blocks.
+func (c *Controller) reportFailedResume(ctx context.Context, store *journal.Store, m journal.Meta, cause error) error {
+	r := Request{SecretsOf: []string{}}.withRecordedSite(m)
 	text := fmt.Sprintf("run %s was not resumed after the boot, and a node may be out of service: %s\nTo continue: pxrun resume %[1]s%[3]s",
 		m.ID, c.Secrets.Redact(transport.Explain(cause)), c.Flags)
 	failed := os.WriteFile(filepath.Join(store.Folder(m.ID), journal.StderrLog), []byte(text+"\n"), 0o600)

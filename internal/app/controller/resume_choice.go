@@ -18,15 +18,15 @@ func (c *Controller) findRun(ctx context.Context, store *journal.Store, word str
 	if run, known := namedRun(store, word); known {
 		return run.ID, nil
 	}
-	runs, err := candidates(store, r)
+	runs, err := resumeCandidates(store, r)
 	if err != nil {
 		return "", err
 	}
 	site := r
-	if open := unfinished(runs); len(open) > 0 && (word == "" || word == "last") {
+	if open := unfinishedRuns(runs); len(open) > 0 && (word == "" || word == "last") {
 		// The run may supply variables, or the files that those of r only add to. A run of a lab never leads to real hosts.
 		if shareFiles(open[0].Files, r.Files) || len(r.Files) > 0 && !c.hasHosts(ctx, r) {
-			site = r.resuming(open[0].Meta)
+			site = r.withRecordedRun(open[0].Meta)
 			site.Cluster = r.Cluster
 			c.expectKeys(store, open[0].ID)
 		}
@@ -46,8 +46,8 @@ func (c *Controller) hasHosts(ctx context.Context, r Request) bool {
 	return err == nil && !problems.HasErrors() && len(doc.Site.Hosts) > 0
 }
 
-// candidates are the runs that resume may mean: those of r's site if there are any. Whether another controller lives is found out later.
-func candidates(store *journal.Store, r Request) ([]journal.Info, error) {
+// resumeCandidates are the runs that resume may mean: those of r's site if there are any. Whether another controller lives is found out later.
+func resumeCandidates(store *journal.Store, r Request) ([]journal.Info, error) {
 	runs, err := store.List()
 	runs = slices.DeleteFunc(runs, func(run journal.Info) bool {
 		return run.Command == "release" || run.Command == replName || run.Urgent || r.Lab && !run.Lab
@@ -70,11 +70,11 @@ func (c *Controller) chooseRun(ctx context.Context, store *journal.Store, word s
 		id, err := store.Find(word)
 		return id, RecordError(err)
 	}
-	runs, err := candidates(store, req)
+	runs, err := resumeCandidates(store, req)
 	if err != nil {
 		return "", err
 	}
-	open := slices.DeleteFunc(unfinished(runs), func(r journal.Info) bool { return ReplacedBy(store, r.Meta) != "" })
+	open := slices.DeleteFunc(unfinishedRuns(runs), func(r journal.Info) bool { return ReplacedBy(store, r.Meta) != "" })
 	if i := slices.IndexFunc(runs, func(r journal.Info) bool { return r.State == journal.Running }); len(open) == 0 && i >= 0 {
 		return "", Invalid("there is no run to resume: run %s is still running.\nSee: pxrun runs follow %[1]s%s", runs[i].ID, c.Flags)
 	}
@@ -101,14 +101,14 @@ func (c *Controller) chooseRun(ctx context.Context, store *journal.Store, word s
 	return c.Prompter.ChooseRun(ctx, open)
 }
 
-// unfinished lists the runs to go on with, the newest first, one for each invocation. A repetition that failed before it changed anything
+// unfinishedRuns lists the runs to go on with, the newest first, one for each invocation. A repetition that failed before it changed anything
 // gives way to the run that it repeated. A run that was successfully repeated does not count.
-func unfinished(runs []journal.Info) []journal.Info {
+func unfinishedRuns(runs []journal.Info) []journal.Info {
 	var open, succeeded []journal.Info
 	for _, r := range runs {
 		same := func(other journal.Info) bool { return sameInvocation(r.Meta, other.Meta) }
 		switch i := slices.IndexFunc(open, same); {
-		case r.State == journal.Running || givenUp(r) || rolledBack(r):
+		case r.State == journal.Running || endedBeforeFirstTask(r) || rolledBack(r):
 		case r.Ended != nil && wentWell(r.Ended.Status):
 			succeeded = append(succeeded, r)
 		case slices.ContainsFunc(succeeded, same):
@@ -136,8 +136,8 @@ func sameInvocation(a, b journal.Meta) bool {
 		slices.Equal(a.Only, b.Only)
 }
 
-// givenUp tells a run that ended before its first task: refused, not approved, or not to be planned.
-func givenUp(r journal.Info) bool {
+// endedBeforeFirstTask tells a run that ended before its first task: refused, not approved, or not to be planned.
+func endedBeforeFirstTask(r journal.Info) bool {
 	return r.State == journal.Over && r.Ended != nil && !wentWell(r.Ended.Status) && !r.Ended.Began && !r.Waited && r.Ended.Status != event.Deferred && r.Ended.Changes == 0
 }
 
@@ -147,7 +147,7 @@ func nothingToResume(runs []journal.Info) error {
 	var text strings.Builder
 	n, newest := 0, ""
 	for _, r := range runs {
-		if !givenUp(r) {
+		if !endedBeforeFirstTask(r) {
 			continue
 		}
 		if n++; n == 1 {

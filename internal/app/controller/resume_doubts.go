@@ -49,7 +49,7 @@ func (s *session) resumeOrAsk(ctx context.Context, store *journal.Store, run jou
 	err := s.c.resolveDoubts(ctx, s.req, func(choice resume.Choice) error {
 		attempt := *s
 		attempt.req.OnDoubt = choice
-		return closing(&attempt, attempt.discardOnDoubt(attempt.takeOver(ctx, store, run, signals)))
+		return closeSession(&attempt, attempt.discardOnDoubt(attempt.takeOver(ctx, store, run, signals)))
 	})
 	if len(DoubtsOf(err)) > 0 {
 		return s.refuseDoubts(run.ID, typed, err)

@@ -45,7 +45,7 @@ func TestResumeChoosesTheRunThatIsUnfinished(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			var got []string
-			for _, r := range unfinished(tt.runs) {
+			for _, r := range unfinishedRuns(tt.runs) {
 				got = append(got, r.ID)
 			}
 			require.Equal(t, tt.want, strings.Join(got, " "))

@@ -29,7 +29,7 @@ type Selection struct {
 
 // Revert undoes temporary changes that runs left behind. Without files in r it connects as those runs did.
 func (c *Controller) Revert(ctx context.Context, r Request, o Selection) error {
-	store, err := c.revertible(ctx, r, o)
+	store, err := c.loadStoreForRevert(ctx, r, o)
 	if err != nil {
 		return err
 	}
@@ -43,7 +43,7 @@ func (c *Controller) Revert(ctx context.Context, r Request, o Selection) error {
 		}
 	}
 	chosen := choosePending(store, pending, o)
-	if err := notUnderWay(store, chosen); err != nil {
+	if err := rejectActiveRuns(store, chosen); err != nil {
 		return err
 	}
 	parts, err := c.releaseParts(store, r, o, chosen)
@@ -51,7 +51,7 @@ func (c *Controller) Revert(ctx context.Context, r Request, o Selection) error {
 		return err
 	}
 	if len(parts) == 0 {
-		if err := o.known(store, store.PendingInScope(pending), nil); err != nil {
+		if err := o.validateWords(store, store.PendingInScope(pending), nil); err != nil {
 			return err
 		}
 		c.nothingLeft(o)
@@ -61,8 +61,8 @@ func (c *Controller) Revert(ctx context.Context, r Request, o Selection) error {
 		if ctx.Err() != nil {
 			break
 		}
-		site := r.onSite(part.site)
-		orphans, failed := c.takeBack(ctx, store, site, o, pending, part.chosen)
+		site := r.withRecordedSite(part.site)
+		orphans, failed := c.revertOnSite(ctx, store, site, o, pending, part.chosen)
 		err = errors.Join(err, failed)
 		for _, orphan := range orphans {
 			err = errors.Join(err, c.releaseOrphan(ctx, site, orphan))
@@ -71,8 +71,8 @@ func (c *Controller) Revert(ctx context.Context, r Request, o Selection) error {
 	return cmp.Or(err, context.Cause(ctx))
 }
 
-// revertible is the store with the records of r's site. If the selection means changes in a lab, only the lab is asked.
-func (c *Controller) revertible(ctx context.Context, r Request, o Selection) (*journal.Store, error) {
+// loadStoreForRevert is the store with the records of r's site. If the selection means changes in a lab, only the lab is asked.
+func (c *Controller) loadStoreForRevert(ctx context.Context, r Request, o Selection) (*journal.Store, error) {
 	store, err := c.SiteStore(ctx, r)
 	if err != nil {
 		return nil, err
@@ -89,8 +89,8 @@ func (c *Controller) revertible(ctx context.Context, r Request, o Selection) (*j
 	return c.Runs(ctx, r, "")
 }
 
-// builtIn reports whether a module has made a temporary change, and no hook or script.
-func builtIn(p event.Pending) bool { return p.Undo.Origin == nil }
+// isModuleUndo reports whether a module has made a temporary change, and no hook or script.
+func isModuleUndo(p event.Pending) bool { return p.Undo.Origin == nil }
 
 func subjectsOf(pending []event.Pending) (hosts []string) {
 	for _, p := range pending {
@@ -112,7 +112,7 @@ func (s *session) stillPending(ctx context.Context, store *journal.Store, o Sele
 		if slices.ContainsFunc(s.reverted, func(m journal.Meta) bool { return m.ID == id }) {
 			continue
 		}
-		info, err := s.catchUp(ctx, store, id, only(id))
+		info, err := s.syncJournal(ctx, store, id, matchRunIDs(id))
 		if err != nil {
 			return nil, err
 		}
@@ -122,8 +122,8 @@ func (s *session) stillPending(ctx context.Context, store *journal.Store, o Sele
 	return slices.DeleteFunc(choosePending(store, pending, o), func(p event.Pending) bool { return !slices.Contains(runs, p.Run) }), err
 }
 
-// takeBack undoes temporary changes in a run of its own, so that the journal knows what was taken back.
-func (c *Controller) takeBack(
+// revertOnSite undoes temporary changes in a run of its own, so that the journal knows what was taken back.
+func (c *Controller) revertOnSite(
 	ctx context.Context, store *journal.Store, r Request, o Selection, left, chosen []event.Pending,
 ) (_ []orphanedDrain, err error) {
 	r.SecretsOf = []string{} // none but the inventory's must be there
@@ -133,18 +133,18 @@ func (c *Controller) takeBack(
 	if err != nil {
 		return nil, err
 	}
-	if err := o.known(store, left, doc.Site); err != nil {
+	if err := o.validateWords(store, left, doc.Site); err != nil {
 		return nil, err
 	}
 	s := &session{c: c, doc: doc, req: r, book: &engine.Runbook{Name: "release", Site: doc.Site}}
-	defer func() { err = closing(s, err) }()
+	defer func() { err = closeSession(s, err) }()
 	if err := s.connect(ctx); err != nil {
 		return nil, err
 	}
 	if chosen, err = s.stillPending(ctx, store, o, runsOf(chosen)); err != nil {
 		return nil, err
 	}
-	if err := c.reclaim(ctx, s.net, store, o.concerned(store, doc.Site, chosen)); err != nil {
+	if err := c.reclaim(ctx, s.net, store, o.affectedHosts(store, doc.Site, chosen)); err != nil {
 		return nil, err
 	}
 	if err := s.awaitRuns(ctx, store, runsOf(chosen)); err != nil {
@@ -190,19 +190,19 @@ func (s *session) awaitRuns(ctx context.Context, store *journal.Store, runs []st
 // revertScope runs the undos that are safe, and then checks the nodes.
 func (s *session) revertScope(ctx context.Context, store *journal.Store, o Selection, scope releaseScope) ([]orphanedDrain, error) {
 	if o.Forget {
-		return s.settleUndos(ctx, o, scope, nil)
+		return s.runUndos(ctx, o, scope, nil)
 	}
 	unfit, err := s.findUnfit(ctx, store, scope, o.Unfinished)
 	if err != nil {
 		return nil, err
 	}
-	scope.undos = s.completeStarts(ctx, scope, unfit)
+	scope.undos = s.addMissingGuestStarts(ctx, scope, unfit)
 	permitted, withheld := unfit.split(scope)
 	if err := s.secureNextBoots(ctx, lists.Filter(permitted, func(p event.Pending) bool { return !unfit.has(p.Subject()) })); err != nil {
 		return nil, err
 	}
 	if len(permitted) > 0 {
-		return s.settleUndos(ctx, o, scope, unfit)
+		return s.runUndos(ctx, o, scope, unfit)
 	}
 	found, err := s.verifyRelease(ctx, scope, withheld, unfit)
 	if len(unfit) == 0 {
@@ -213,8 +213,8 @@ func (s *session) revertScope(ctx context.Context, store *journal.Store, o Selec
 	return found.orphans, Fail(engine.ExitRefused, errors.Join(unfit.err(), err))
 }
 
-// settleUndos is the recorded part of a release.
-func (s *session) settleUndos(ctx context.Context, o Selection, scope releaseScope, unfit unfitNodes) ([]orphanedDrain, error) {
+// runUndos is the recorded part of a release.
+func (s *session) runUndos(ctx context.Context, o Selection, scope releaseScope, unfit unfitNodes) ([]orphanedDrain, error) {
 	c, site := s.c, s.doc.Site
 	meta := journal.Meta{
 		Command: "release", Runbook: "release", Cluster: clusterOfPending(site, scope.undos), Version: c.Version, Controller: c.Owner, Lab: s.req.Lab,
@@ -229,7 +229,7 @@ func (s *session) settleUndos(ctx context.Context, o Selection, scope releaseSco
 	began := c.Now()
 	permitted, withheld := unfit.split(scope)
 	kept, err := settle(ctx, site, permitted)
-	if len(kept) > 0 && !o.Forget && !slices.ContainsFunc(kept, builtIn) {
+	if len(kept) > 0 && !o.Forget && !slices.ContainsFunc(kept, isModuleUndo) {
 		err = fmt.Errorf("%w\nFix the cause and repeat this command. Or revert the change manually, and then run: pxrun release --forget %s%s",
 			err, strings.Join(subjectsOf(kept), " "), c.Hint(s.req))
 	}

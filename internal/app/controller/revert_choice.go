@@ -14,11 +14,11 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 )
 
-// known refuses words that name neither a run, nor a host of the site, nor something that is left: with a slip of the hand
+// validateWords refuses words that name neither a run, nor a host of the site, nor something that is left: with a slip of the hand
 // nothing would be taken back, and all would seem well.
-func (o Selection) known(store *journal.Store, pending []event.Pending, site *inventory.Site) error {
+func (o Selection) validateWords(store *journal.Store, pending []event.Pending, site *inventory.Site) error {
 	for _, word := range o.Words {
-		if _, err := store.Find(word); err == nil || slices.ContainsFunc(pending, func(p event.Pending) bool { return named(p, word) }) {
+		if _, err := store.Find(word); err == nil || slices.ContainsFunc(pending, func(p event.Pending) bool { return matchesUndo(p, word) }) {
 			continue
 		}
 		if site == nil {
@@ -31,13 +31,13 @@ func (o Selection) known(store *journal.Store, pending []event.Pending, site *in
 	return nil
 }
 
-// named reports whether a word of the command line means something that is left by its host or its id.
-func named(p event.Pending, word string) bool {
+// matchesUndo reports whether a word of the command line means something that is left by its host or its id.
+func matchesUndo(p event.Pending, word string) bool {
 	return p.Subject() == word || strings.HasPrefix(p.ID, word+"/")
 }
 
-// notUnderWay refuses to take back what a run has set that is still at work.
-func notUnderWay(store *journal.Store, chosen []event.Pending) error {
+// rejectActiveRuns refuses to take back what a run has set that is still at work.
+func rejectActiveRuns(store *journal.Store, chosen []event.Pending) error {
 	runs, err := store.List()
 	if err != nil {
 		return err
@@ -52,7 +52,7 @@ func notUnderWay(store *journal.Store, chosen []event.Pending) error {
 
 func choosePending(store *journal.Store, pending []event.Pending, o Selection) []event.Pending {
 	if o.Forget {
-		pending = slices.DeleteFunc(slices.Clone(pending), builtIn)
+		pending = slices.DeleteFunc(slices.Clone(pending), isModuleUndo)
 	}
 	if o.All {
 		return lists.Filter(pending, func(p event.Pending) bool { return store.InScope(p.Run) || slices.Contains(o.runs(store), p.Run) })
@@ -61,7 +61,7 @@ func choosePending(store *journal.Store, pending []event.Pending, o Selection) [
 		return !slices.ContainsFunc(o.Words, func(word string) bool {
 			id, err := store.Find(word)
 			ofRun := err == nil && (id == p.Run || listsDrain(store, id, p))
-			return ofRun || (named(p, word) && store.InScope(p.Run))
+			return ofRun || (matchesUndo(p, word) && store.InScope(p.Run))
 		})
 	})
 }
@@ -82,9 +82,9 @@ func listsDrain(store *journal.Store, run string, p event.Pending) bool {
 	return listed && err == nil && sameMachines(earlier.Meta, record.Meta)
 }
 
-// concerned are the hosts on which a dead run may hold a lease: for a run or everything that is left all of the site, for hosts those of
+// affectedHosts are the hosts on which a dead run may hold a lease: for a run or everything that is left all of the site, for hosts those of
 // their clusters.
-func (o Selection) concerned(store *journal.Store, site *inventory.Site, chosen []event.Pending) []string {
+func (o Selection) affectedHosts(store *journal.Store, site *inventory.Site, chosen []event.Pending) []string {
 	words := slices.Clone(o.Words)
 	for _, p := range chosen {
 		words = append(words, p.Undo.Host, p.Subject())

@@ -15,8 +15,8 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/incident"
 )
 
-// functionPatience is how long a failed function is tested again, because the node may be booting.
-const functionPatience = time.Minute
+// functionRetryTimeout is how long a failed function is tested again, because the node may be booting.
+const functionRetryTimeout = time.Minute
 
 // checkFunctions refuses a node whose API or tools have stopped working during its drain, or that endangers its guests.
 func (s *session) checkFunctions(ctx context.Context, node string) unfitNode {
@@ -26,7 +26,7 @@ func (s *session) checkFunctions(ctx context.Context, node string) unfitNode {
 	}
 	var refusals module.Refusals
 	// An interrupted wait leaves the refusals of the last test.
-	_ = incident.Retest(ctx, engine.SystemClock().Sleep, functionPatience, func(waited time.Duration) (final bool, _ error) {
+	_ = incident.Retest(ctx, engine.SystemClock().Sleep, functionRetryTimeout, func(waited time.Duration) (final bool, _ error) {
 		refusals, final = s.testNode(ctx, f)
 		if !final && waited == 0 {
 			s.c.View.Info(node + ": waiting for this fault to pass: " + refusals[0].Saw)

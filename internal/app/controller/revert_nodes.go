@@ -86,8 +86,8 @@ func (s *session) addSharedUndos(ctx context.Context, store *journal.Store, scop
 		return slices.ContainsFunc(scope.drained, func(f drainrecord.Facts) bool { return f.Record.DrainedBy(run) })
 	}
 	nodes := s.nodes()
-	nodes.Hosts = Selection{Words: lists.Map(scope.drained, func(f drainrecord.Facts) string { return f.Node })}.concerned(store, s.doc.Site, nil)
-	if err := s.pull(ctx, nodes, inRecord); err != nil && !inconclusive(err) {
+	nodes.Hosts = Selection{Words: lists.Map(scope.drained, func(f drainrecord.Facts) string { return f.Node })}.affectedHosts(store, s.doc.Site, nil)
+	if err := s.pullRecords(ctx, nodes, inRecord); err != nil && !isInconclusive(err) {
 		return nil, err
 	}
 	belongs := func(p event.Pending) bool {
@@ -103,7 +103,7 @@ func (s *session) addSharedUndos(ctx context.Context, store *journal.Store, scop
 		return nil, err
 	}
 	pending = lists.Filter(pending, belongs)
-	if err := notUnderWay(store, pending); err != nil {
+	if err := rejectActiveRuns(store, pending); err != nil {
 		return nil, err
 	}
 	pending, err = s.stillPending(ctx, store, Selection{All: true}, runsOf(pending))
@@ -134,7 +134,7 @@ func inDrainOrder(undos []event.Pending) (ordered []event.Pending) {
 		ownDrain := func(q event.Pending) bool { return ofNode(q) && q.Run == p.Run }
 		beforeOwnDrain := slices.ContainsFunc(undos, ownDrain) && !slices.ContainsFunc(ordered, ownDrain)
 		at := slices.IndexFunc(ordered, ofNode)
-		if at < 0 || builtIn(p) || !beforeOwnDrain {
+		if at < 0 || isModuleUndo(p) || !beforeOwnDrain {
 			at = len(ordered)
 		}
 		ordered = slices.Insert(ordered, at, p)

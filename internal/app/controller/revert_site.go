@@ -9,9 +9,9 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 )
 
-// declaring implements engine.Config.Declaring. It reads the site as a resume of the undo's run would, so a record from
+// loadUndoRunbook implements engine.Config.Declaring. It reads the site as a resume of the undo's run would, so a record from
 // the nodes chooses no more here than it does there.
-func (s *session) declaring(ctx context.Context, p event.Pending) (book *engine.Runbook, err error) {
+func (s *session) loadUndoRunbook(ctx context.Context, p event.Pending) (book *engine.Runbook, err error) {
 	err = s.c.View.Suspend(func() error { // a passphrase may be asked for
 		book, err = s.readDeclaring(ctx, p)
 		return err
@@ -74,14 +74,14 @@ func (s *session) requestOf(ctx context.Context, run string) (Request, error) {
 	if s.run != nil && s.run.Meta().Command == "apply" && s.run.Meta().Runbook != info.Runbook { // a rollback has its own
 		asked.Arguments, asked.SpareArguments = nil, s.req.Arguments
 	}
-	r, err := s.c.complete(ctx, asked, info.Meta)
+	r, err := s.c.askForWithheldValues(ctx, asked, info.Meta)
 	if err != nil {
 		return Request{}, err
 	}
 	if info.Command != "run" { // --script is for another of the runs
 		r.Script = Script{}
 	}
-	r = r.resuming(info.Meta)
+	r = r.withRecordedRun(info.Meta)
 	r.Files, r.Tags, r.SkipTags, r.Only, r.optionalNotify = s.req.Files, nil, nil, nil, true
 	return r, nil
 }

@@ -20,10 +20,10 @@ func startsGuestOn(node string) func(event.Pending) bool {
 	return func(p event.Pending) bool { return startsGuest(p) && p.Subject() == node }
 }
 
-// completeStarts returns the undos of a scope, with starts for the stopped guests that no journal would start: those with
+// addMissingGuestStarts returns the undos of a scope, with starts for the stopped guests that no journal would start: those with
 // the policy leave, and those of a lost journal. On a fit node the last undo starts such guests, which is too late only
 // for a server.
-func (s *session) completeStarts(ctx context.Context, scope releaseScope, unfit unfitNodes) []event.Pending {
+func (s *session) addMissingGuestStarts(ctx context.Context, scope releaseScope, unfit unfitNodes) []event.Pending {
 	undos := scope.undos
 	for _, f := range scope.drained {
 		n, isUnfit := lists.Find(unfit, func(n unfitNode) bool { return n.name == f.Node })

@@ -12,8 +12,8 @@ func TestReleasingANodeLeavesTheDrainOfAnotherInPlace(t *testing.T) {
 	onPve2 := module.Undo{Host: "pve2"}
 	for _, id := range []string{"pve1/maintenance", "pve1/noout", "pve1/drain/vm:101"} {
 		drain := event.Pending{ID: id, Undo: onPve2}
-		require.True(t, named(drain, "pve1"), id)
-		require.False(t, named(drain, "pve2"), id)
+		require.True(t, matchesUndo(drain, "pve1"), id)
+		require.False(t, matchesUndo(drain, "pve2"), id)
 	}
-	require.True(t, named(event.Pending{ID: "qdevice/remove", Undo: onPve2}, "pve2"))
+	require.True(t, matchesUndo(event.Pending{ID: "qdevice/remove", Undo: onPve2}, "pve2"))
 }

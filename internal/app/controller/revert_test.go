@@ -22,7 +22,7 @@ func TestReleaseConnectsAsTheRunsDid(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, parts, 2)
 	require.Equal(t, left[2:], parts[0].chosen)
-	require.Equal(t, Request{Files: files, Vars: []string{"port=2222"}, Lab: true}, Request{}.onSite(parts[0].site))
+	require.Equal(t, Request{Files: files, Vars: []string{"port=2222"}, Lab: true}, Request{}.withRecordedSite(parts[0].site))
 	require.False(t, parts[1].site.Lab)
 
 	parts, err = c.releaseParts(store, Request{}, Selection{Words: []string{left[0].Run}}, nil)

@@ -7,8 +7,8 @@ import (
 	"github.com/pxrun/pxrun/modules/upgrade"
 )
 
-// untestedIn is the last run that has installed packages on a node, if the node has not returned to service since; else "".
-func untestedIn(events []event.Event, node string) (run string) {
+// findUntestedInstall is the last run that has installed packages on a node, if the node has not returned to service since; else "".
+func findUntestedInstall(events []event.Event, node string) (run string) {
 	for _, e := range events {
 		switch b := e.Body.(type) {
 		case event.ChangeDone:
@@ -24,9 +24,9 @@ func untestedIn(events []event.Event, node string) (run string) {
 	return run
 }
 
-// unfinishedIn is the run that has begun to install packages on a node, if no installation has succeeded since; else "".
+// findUnfinishedInstall is the run that has begun to install packages on a node, if no installation has succeeded since; else "".
 // A release upgrade ends only with the restart, before which its boot is checked.
-func unfinishedIn(events []event.Event, node string) (run string) {
+func findUnfinishedInstall(events []event.Event, node string) (run string) {
 	var before string
 	var begun module.Change
 	for _, e := range events {

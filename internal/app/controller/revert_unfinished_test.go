@@ -31,6 +31,6 @@ func TestUnfinishedInstallationInTheJournal(t *testing.T) {
 		"major, not restarted": {[]event.Event{major, ok, reboot, refused("pve1/reboot")}, true},
 		"major, restarted":     {[]event.Event{major, ok, reboot}, false},
 	} {
-		require.Equal(t, c.unfinished, unfinishedIn(c.events, "pve1") == "a", name)
+		require.Equal(t, c.unfinished, findUnfinishedInstall(c.events, "pve1") == "a", name)
 	}
 }

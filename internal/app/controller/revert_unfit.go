@@ -105,10 +105,10 @@ func (s *session) checkInstallation(ctx context.Context, node string, events []e
 	n := unfitNode{refusals: module.Refusals{r}}
 	conn, err := s.net.Conn(ctx, node)
 	if err != nil {
-		run := unfinishedIn(events, node)
+		run := findUnfinishedInstall(events, node)
 		r.Saw = "the node is not responding, and its package installation in run " + run + " may not have finished"
 		if run == "" {
-			run = untestedIn(events, node)
+			run = findUntestedInstall(events, node)
 			r.Saw = "the node is not responding, so its functions cannot be tested after the update of run " + run
 			r.Want = "a node that works with the update"
 			n.permits = enablesRecovery

@@ -63,7 +63,7 @@ func (c *Controller) reviewAfter(ctx context.Context, net Network, doc *runbooks
 	if v.known, err = b.Conditions(); err != nil {
 		c.View.Warn(err.Error())
 	}
-	ofGuests, err := v.followGuests(ctx)
+	ofGuests, err := v.trackPolicyGuests(ctx)
 	if len(doc.Notifies) == 0 {
 		return err
 	}
@@ -108,8 +108,8 @@ func (v review) message(news []string) notify.Message {
 	return notify.Message{ID: "conditions/" + rand.Text(), Moment: event.MomentAttention, Subject: subject, Body: body}
 }
 
-// holding are the known conditions with a prefix, without it.
-func (v review) holding(prefix string) (names []string) {
+// activeConditions are the known conditions with a prefix, without it.
+func (v review) activeConditions(prefix string) (names []string) {
 	for _, name := range slices.Sorted(maps.Keys(v.known)) {
 		if rest, found := strings.CutPrefix(name, prefix); found && v.known[name].Holds {
 			names = append(names, rest)

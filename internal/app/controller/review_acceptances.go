@@ -16,8 +16,8 @@ import (
 	"github.com/pxrun/pxrun/runbooks"
 )
 
-// acceptanceCalm is longer than the cycle of a server that wakes once a month.
-const acceptanceCalm = 35 * 24 * time.Hour
+// acceptanceQuietPeriod is longer than the cycle of a server that wakes once a month.
+const acceptanceQuietPeriod = 35 * 24 * time.Hour
 
 // expiryNoticeDays is how long before its expiry an acceptance is notified. An acceptance ends at midnight, so a
 // notification at its expiry would come too late for that night's run.
@@ -70,7 +70,7 @@ func (v review) judgeAcceptance(ctx context.Context, a checks.Acceptance) (c sch
 		return c, stale.Expired
 	}
 	c.Name = fmt.Sprintf("gone %s %.4x", a.Name, sha256.Sum256([]byte(a.Reason))) // another reason is another acceptance
-	c.Calm = acceptanceCalm
+	c.Calm = acceptanceQuietPeriod
 	cluster, possible := lists.Find(clustersOf(v.doc.Site, a), func(cluster string) bool { return !v.isGone(ctx, a.Name, cluster) })
 	if !possible {
 		return c, true

@@ -26,8 +26,8 @@ func policyIDs(entries []guestrule.Entry) (ids []int) {
 	return ids
 }
 
-// askAboutGuests lets the read of the guests that have policies travel with the lookout. The result gives its findings.
-func askAboutGuests(lookout *records.Lookout, entries []guestrule.Entry) func(nodes []string) []pve.Finding {
+// addGuestPolicyRead lets the read of the guests that have policies travel with the lookout. The result gives its findings.
+func addGuestPolicyRead(lookout *records.Lookout, entries []guestrule.Entry) func(nodes []string) []pve.Finding {
 	place := len(lookout.Also)
 	if len(entries) > 0 {
 		lookout.Also = append(lookout.Also, guestpolicy.Command(policyIDs(entries)))
@@ -42,8 +42,8 @@ func askAboutGuests(lookout *records.Lookout, entries []guestrule.Entry) func(no
 	}
 }
 
-// followGuests records which guest each policy is for, and returns the policies whose guest is gone or replaced.
-func (v review) followGuests(ctx context.Context) ([]schedule.Condition, error) {
+// trackPolicyGuests records which guest each policy is for, and returns the policies whose guest is gone or replaced.
+func (v review) trackPolicyGuests(ctx context.Context) ([]schedule.Condition, error) {
 	entries := v.doc.GuestPolicies(v.req.Cluster)
 	file := board.File[guestpolicy.Owners]{Store: v.store, Name: guest.PolicyOwnersFile}
 	recorded, err := file.Read(ctx)

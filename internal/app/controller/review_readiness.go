@@ -13,12 +13,12 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/readiness"
 )
 
-// obstacleCalm exceeds a day, so that a guest or a server that is switched on daily is not reported daily.
-const obstacleCalm = 26 * time.Hour
+// obstacleQuietPeriod exceeds a day, so that a guest or a server that is switched on daily is not reported daily.
+const obstacleQuietPeriod = 26 * time.Hour
 
 func (v review) readiness(ctx context.Context) []readiness.Readiness {
 	answers := v.planUpgrades(ctx)
-	return lists.Map(answers, v.nextRun(ctx).complete)
+	return lists.Map(answers, v.nextRun(ctx).addObstacles)
 }
 
 func (v review) nextRun(ctx context.Context) nextRun {
@@ -51,7 +51,7 @@ func (v review) upgradeConditions(ctx context.Context, now time.Time) (seen []sc
 	var holds []string
 	for _, answer := range v.readiness(ctx) {
 		answer = v.nextRun(ctx).withoutIntendedPause(answer)
-		seen = slices.Concat(seen, obstacleConditions(answer, v.known), doubtConditions(answer))
+		seen = slices.Concat(seen, obstacleConditions(answer, v.known), incompleteCheckConditions(answer))
 		holds = append(holds, answer.Holds...)
 	}
 	return append(seen, v.heldBackConditions(ctx, holds, now)...)
@@ -68,12 +68,12 @@ func (n nextRun) withoutIntendedPause(answer readiness.Readiness) readiness.Read
 	return answer
 }
 
-// doubtConditions report a check that could not be completed.
-func doubtConditions(answer readiness.Readiness) []schedule.Condition {
+// incompleteCheckConditions report a check that could not be completed.
+func incompleteCheckConditions(answer readiness.Readiness) []schedule.Condition {
 	if answer.Postponed {
 		return nil
 	}
-	unchecked := schedule.Condition{Name: "unchecked " + answer.Schedule, Calm: obstacleCalm}
+	unchecked := schedule.Condition{Name: "unchecked " + answer.Schedule, Calm: obstacleQuietPeriod}
 	if answer.Reason != "" && len(answer.Problems) == 0 {
 		unchecked.Holds = true
 		unchecked.News = "the readiness of schedule " + answer.Schedule + " cannot be checked\nCause: " + answer.Reason
@@ -86,7 +86,7 @@ func obstacleConditions(answer readiness.Readiness, known schedule.Conditions) (
 	prefix := "obstacle " + answer.Schedule + " "
 	names, text := answer.Names(), answer.Text()
 	for _, name := range names {
-		seen = append(seen, schedule.Condition{Name: prefix + name, Holds: true, News: text, Calm: obstacleCalm})
+		seen = append(seen, schedule.Condition{Name: prefix + name, Holds: true, News: text, Calm: obstacleQuietPeriod})
 	}
 	if !answer.Complete() {
 		return seen
@@ -97,7 +97,7 @@ func obstacleConditions(answer readiness.Readiness, known schedule.Conditions) (
 	}
 	for _, key := range slices.Sorted(maps.Keys(known)) {
 		if name, found := strings.CutPrefix(key, prefix); found && !slices.Contains(names, name) {
-			seen = append(seen, schedule.Condition{Name: key, News: news, Calm: obstacleCalm})
+			seen = append(seen, schedule.Condition{Name: key, News: news, Calm: obstacleQuietPeriod})
 		}
 	}
 	return seen

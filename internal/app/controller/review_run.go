@@ -66,7 +66,7 @@ func (v review) hiddenProblems(ctx context.Context, run runProblems) (seen []sch
 	for _, name := range run.refused { // the run has reported these
 		seen = append(seen, schedule.Condition{Name: prefix + name, Holds: true})
 	}
-	for _, name := range v.holding(prefix) {
+	for _, name := range v.activeConditions(prefix) {
 		if _, hidden := run.hidden[name]; hidden || slices.Contains(run.refused, name) {
 			continue
 		}
@@ -98,8 +98,8 @@ func (s *session) afterRun() {
 	}
 	r := s.req
 	r.Cluster = s.book.Cluster.Name
-	s.problems.whole = s.whole() && s.past == nil
-	if err := s.endFailedTurn(context.Background()); err != nil {
+	s.problems.whole = s.coversWholeRunbook() && s.past == nil
+	if err := s.clearWaveFailure(context.Background()); err != nil {
 		s.c.View.Warn("an earlier failure of this cluster may still block its wave (group of clusters): " + transport.Explain(err))
 	}
 	if !s.needsReview() {
@@ -124,12 +124,12 @@ func (s *session) needsReview() bool {
 	return confirms || (concerned && len(s.doc.GuestPolicies(cluster))+len(ReviewedAcceptances(s.doc, cluster)) > 0)
 }
 
-// endFailedTurn lets a successful run of one cluster stand in for its failed run in the waves.
-func (s *session) endFailedTurn(ctx context.Context) error {
+// clearWaveFailure lets a successful run of one cluster stand in for its failed run in the waves.
+func (s *session) clearWaveFailure(ctx context.Context) error {
 	cluster := s.book.Cluster.Name
 	o := schedule.Outcome{Firing: schedule.Firing{Run: s.run.ID(), StartedBy: s.c.Owner}, Status: s.problems.status}
 	inWaves := slices.ContainsFunc(s.doc.Runbooks, func(info runbooks.RunbookInfo) bool { return info.Name == s.book.Name && info.InWaves })
-	if !inWaves || !o.Succeeded() || !s.whole() || s.req.Superseded != nil { // the scheduler settles its own runs
+	if !inWaves || !o.Succeeded() || !s.coversWholeRunbook() || s.req.Superseded != nil { // the scheduler settles its own runs
 		return nil
 	}
 	names := []string{s.book.Name + "." + cluster}

@@ -43,7 +43,7 @@ func (v review) heldBackConditions(ctx context.Context, holds []string, now time
 		seen = append(seen, schedule.Condition{Name: heldBackPrefix + fix.Key(), Holds: true, News: news})
 	}
 	keys := lists.Map(missing, health.MissingFix.Key)
-	for _, key := range v.holding(missingPrefix) {
+	for _, key := range v.activeConditions(missingPrefix) {
 		if complete && !slices.Contains(keys, key) {
 			seen = append(seen, schedule.Condition{Name: missingPrefix + key}, schedule.Condition{Name: heldBackPrefix + key})
 		}

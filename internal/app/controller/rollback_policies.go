@@ -130,13 +130,13 @@ func (s *session) findUpgrade(ctx context.Context) (record *journal.Record) {
 		s.warnOfUnreadRecords(err)
 		return nil
 	}
-	wanted := matching(s.namedUpgrade())
+	wanted := matchPartialID(s.namedUpgrade())
 	nodes := s.nodes()
 	nodes.Hosts = s.book.Cluster.Nodes
-	s.warnOfUnreadRecords(s.pull(ctx, nodes, wanted))
+	s.warnOfUnreadRecords(s.pullRecords(ctx, nodes, wanted))
 	files, _ := Absolute(s.req.Paths()) // the site was just read from them
 	_, found := store.Latest(func(m journal.Meta) bool {
-		ofSite := m.Lab == s.req.Lab && !otherLab(m.LabID, labOf(s.net)) && siteRoot(m.Files) == siteRoot(files)
+		ofSite := m.Lab == s.req.Lab && !isDifferentLab(m.LabID, labOf(s.net)) && siteRoot(m.Files) == siteRoot(files)
 		if !ofSite || m.Cluster != s.book.Cluster.Name || !wanted(m.ID) {
 			return false
 		}

@@ -45,7 +45,7 @@ func TestRollbackArgumentsAreThoseOfTheAdvisedCommand(t *testing.T) {
 func TestARunThatWasRolledBackIsNotResumed(t *testing.T) {
 	run := journal.Info{Meta: journal.Meta{ID: "01A"}, State: journal.Interrupted}
 	run.Rollbacks = takeback.Fate{{Run: "01B", Hosts: []string{"pve1"}, Partial: true, Finished: true}}
-	require.ErrorContains(t, new(Controller).resumable(run, Request{}), "run 01B rolled back a part of the update on pve1")
+	require.ErrorContains(t, new(Controller).rejectUnresumable(run, Request{}), "run 01B rolled back a part of the update on pve1")
 	require.False(t, Incomplete(run, true))
-	require.Empty(t, unfinished([]journal.Info{run}))
+	require.Empty(t, unfinishedRuns([]journal.Info{run}))
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/checkout"
 )
 
-// place is where the session's site lies.
-func (s *session) place() (checkout.Place, error) {
+// checkoutPlace is where the session's site lies.
+func (s *session) checkoutPlace() (checkout.Place, error) {
 	paths, err := Absolute([]string{siteRoot(s.req.Paths()), "."})
 	if err != nil {
 		return checkout.Place{}, err
@@ -21,7 +21,7 @@ func (s *session) place() (checkout.Place, error) {
 
 // manifest describes the inputs of a plan that is saved to file.
 func (s *session) manifest(file string) (*checkout.Manifest, error) {
-	at, err := s.place()
+	at, err := s.checkoutPlace()
 	if err != nil {
 		return nil, err
 	}
@@ -40,7 +40,7 @@ func (s *session) checkCheckout(planned bool) error {
 	if !s.req.Saved.portable() {
 		return nil
 	}
-	at, err := s.place()
+	at, err := s.checkoutPlace()
 	if err != nil {
 		return err
 	}

@@ -91,7 +91,7 @@ func (s *session) checkInputs(saved SavedPlan) error {
 		c.View.Info(strings.TrimSuffix(line, "\n"))
 	}
 	if saved.portable() {
-		if at, err := s.place(); err == nil && at.Root != at.Dir {
+		if at, err := s.checkoutPlace(); err == nil && at.Root != at.Dir {
 			c.View.Info("Using the site in " + at.Root)
 		}
 		return s.checkCheckout(false)

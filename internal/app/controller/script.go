@@ -87,7 +87,7 @@ func (s *session) runScript(ctx context.Context, obstacle error) error {
 	run := s.newScriptRun(s.engine.Begin(ctx, s.book))
 	if obstacle != nil {
 		summary, err := run.series.End(ctx, obstacle)
-		return exitTold(engine.ExitCode(summary, err), err)
+		return exitAfterReport(engine.ExitCode(summary, err), err)
 	}
 	err := s.detachNow(ctx)
 	if err == nil {
@@ -145,7 +145,7 @@ func (s *scriptRun) call() lua.Call {
 }
 
 func (s *scriptRun) globals() map[string]lua.Value {
-	var args lua.Value = told(s.req.Script.Words)
+	var args lua.Value = scriptArgsTable(s.req.Script.Words)
 	if s.declared() {
 		args = scripts.Values(s.current.Args)
 	}
@@ -196,7 +196,7 @@ func (s *session) seed() uint64 {
 func (s *scriptRun) environment() lua.Environment {
 	env := scripts.Runbook(s.series.Target(), s, s.current.HTTP)
 	if s.declared() {
-		env.Own = func(h lua.Host) bool { return s.isFor(h.Name()) }
+		env.Own = func(h lua.Host) bool { return s.targetsHost(h.Name()) }
 	}
 	if s.clock != nil {
 		env.Now = s.clock.Now(env.Now)
@@ -211,8 +211,8 @@ func (s *scriptRun) environment() lua.Environment {
 	}
 	env.Task, env.Steps = s.Task, &scriptSteps{run: s, begun: map[string]time.Time{}}
 	env.SaveReport, env.Notify = s.saveReport, s.sendMessage
-	env.OnLookup = func(excluded string) { s.remember(func(n *scriptNotes) { n.excluded = excluded }) }
-	env.Send = s.request
+	env.OnLookup = func(excluded string) { s.updateNotes(func(n *scriptNotes) { n.excluded = excluded }) }
+	env.Send = s.sendHTTPRequest
 	return env
 }
 

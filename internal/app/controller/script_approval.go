@@ -12,19 +12,19 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/replay"
 )
 
-// look decides whether a task of the script may make its changes. call is the one that has asked for the task, or nil.
-func (s *scriptRun) look(ctx context.Context, p *engine.Plan, call *replay.Call) error {
+// approveChanges decides whether a task of the script may make its changes. call is the one that has asked for the task, or nil.
+func (s *scriptRun) approveChanges(ctx context.Context, p *engine.Plan, call *replay.Call) error {
 	s.asking.Lock()
 	defer s.asking.Unlock()
 	if s.shown != nil {
 		s.shown.limitBlocks(p)
 	}
-	if s.all || s.req.approvesUnseen() {
+	if s.all || s.req.approvesAnyPlan() {
 		return nil
 	}
 	var unshown []string
 	if s.shown != nil {
-		if unshown = s.shown.take(withCall(p, call), s.stemOf); len(unshown) == 0 {
+		if unshown = s.shown.consumeApproved(withCall(p, call), s.stemOf); len(unshown) == 0 {
 			return nil
 		}
 	}
@@ -50,8 +50,8 @@ func (s *scriptRun) ask(ctx context.Context, p *engine.Plan) error {
 	})
 }
 
-// approvesUnseen reports whether the approval is for whatever the plan is, not for one that somebody has read.
-func (r Request) approvesUnseen() bool { return r.AutoApprove && (r.Saved == nil || r.agreed) }
+// approvesAnyPlan reports whether the approval is for whatever the plan is, not for one that somebody has read.
+func (r Request) approvesAnyPlan() bool { return r.AutoApprove && (r.Saved == nil || r.agreed) }
 
 // markReadInRun shows changes as conditional, because a run that is approved in advance uses current values.
 func markReadInRun(hosts []engine.HostPlan) {
@@ -126,9 +126,9 @@ func withCall(p *engine.Plan, call *replay.Call) *engine.Plan {
 	return &marked
 }
 
-// take crosses off what a task is about to do, and lists what the plan did not show. A command that was shown once is
+// consumeApproved crosses off what a task is about to do, and lists what the plan did not show. A command that was shown once is
 // approved once.
-func (s *shownChanges) take(p *engine.Plan, stemOf func(string) string) (unshown []string) {
+func (s *shownChanges) consumeApproved(p *engine.Plan, stemOf func(string) string) (unshown []string) {
 	for _, now := range changesByHost(p, stemOf) {
 		i := slices.IndexFunc(s.left, func(was hostChanges) bool { return was.covers(now) })
 		switch {
@@ -179,15 +179,15 @@ func (h hostChanges) covers(now hostChanges) bool {
 	}
 	for _, c := range now.Changes {
 		i := slices.IndexFunc(h.Changes, func(was module.Change) bool { return was.ID == c.ID })
-		if i >= 0 && h.Changes[i].Predicted == "" && outcome(h.Changes[i]) != outcome(c) {
+		if i >= 0 && h.Changes[i].Predicted == "" && describeEffect(h.Changes[i]) != describeEffect(c) {
 			return false
 		}
 	}
 	return true
 }
 
-// outcome is the command of a change, or else its new values.
-func outcome(c module.Change) string {
+// describeEffect is the command of a change, or else its new values.
+func describeEffect(c module.Change) string {
 	if c.Impact.Opaque {
 		return c.Text()
 	}

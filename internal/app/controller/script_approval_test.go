@@ -53,7 +53,7 @@ func TestWithoutAPersonAScriptKeepsToItsPlan(t *testing.T) {
 		}
 		s.shown = newShownChanges(planOfChanges(touch, write("x"), remove("snap-1")), s.stemOf, nil)
 		s.shown.incomplete = c.incomplete
-		err := s.look(t.Context(), c.run, c.call)
+		err := s.approveChanges(t.Context(), c.run, c.call)
 		if c.approved {
 			assert.NoError(t, err, name)
 		} else {
@@ -75,7 +75,7 @@ func TestAScriptTakesNoMoreHostsOutThanItsPlanShowed(t *testing.T) {
 	s := (&session{c: &Controller{}, req: Request{AutoApprove: true}}).newScriptRun(nil)
 	s.shown = newShownChanges(&engine.Plan{Blocks: []engine.BlockPlan{{Name: "nodes", AtOnce: 1, Limit: 1}}}, s.stemOf, nil)
 	now := &engine.Plan{Blocks: []engine.BlockPlan{{Name: "nodes", AtOnce: 2}}}
-	assert.NoError(t, s.look(t.Context(), now, nil))
+	assert.NoError(t, s.approveChanges(t.Context(), now, nil))
 	assert.Equal(t, 1, now.Blocks[0].Limit)
 }
 
@@ -88,7 +88,7 @@ func TestTheCertainPartOfAnIncompletePlanIsBinding(t *testing.T) {
 	s.shown.incomplete = true
 	s.shown.calls = map[string]plannedCall{"job/task": {Certainty: preview.Certainty{Fixed: true}}}
 	other := &replay.Call{Digest: "other"}
-	assert.IsType(t, &engine.StaleError{}, s.look(t.Context(), command("rm 2"), other))
-	assert.NoError(t, s.look(t.Context(), command("rm 1"), nil))
-	assert.NoError(t, s.look(t.Context(), command("rm 2"), other), "after the certain part")
+	assert.IsType(t, &engine.StaleError{}, s.approveChanges(t.Context(), command("rm 2"), other))
+	assert.NoError(t, s.approveChanges(t.Context(), command("rm 1"), nil))
+	assert.NoError(t, s.approveChanges(t.Context(), command("rm 2"), other), "after the certain part")
 }

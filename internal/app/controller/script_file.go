@@ -107,8 +107,8 @@ func (s *session) fileMeta() (journal.Meta, error) {
 
 var namedWord = lazy.Compile(`^[A-Za-z_][A-Za-z0-9_-]*=`)
 
-// told is the script's table args.
-func told(words []string) lua.Table {
+// scriptArgsTable is the script's table args.
+func scriptArgsTable(words []string) lua.Table {
 	t := lua.Table{Named: map[string]lua.Value{}}
 	for _, word := range words {
 		if name, value, _ := strings.Cut(word, "="); namedWord.MatchString(word) {

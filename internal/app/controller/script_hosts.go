@@ -9,8 +9,8 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 )
 
-// isFor reports whether a host is one of the runbook's own: one that it names, or else any but a node of another cluster.
-func (s *scriptRun) isFor(host string) bool {
+// targetsHost reports whether a host is one of the runbook's own: one that it names, or else any but a node of another cluster.
+func (s *scriptRun) targetsHost(host string) bool {
 	if s.current.Hosts != nil {
 		return slices.Contains(s.current.Hosts, host)
 	}
@@ -26,8 +26,8 @@ func (s *session) otherClusterOf(host string) string {
 	return h.Cluster
 }
 
-// guard gives a task of the script the safeguards that it would have in the files.
-func (s *scriptRun) guard(t *engine.Task) error {
+// addSafeguards gives a task of the script the safeguards that it would have in the files.
+func (s *scriptRun) addSafeguards(t *engine.Task) error {
 	if s.book.Cluster == nil {
 		return nil
 	}
@@ -45,7 +45,7 @@ func (s *scriptRun) guard(t *engine.Task) error {
 }
 
 func (s *scriptRun) firstUse(host string) (first bool) {
-	s.remember(func(n *scriptNotes) {
+	s.updateNotes(func(n *scriptNotes) {
 		if first = !slices.Contains(n.foreign, host); first {
 			n.foreign = append(n.foreign, host)
 		}

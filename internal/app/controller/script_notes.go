@@ -43,7 +43,7 @@ func (n scriptNotes) warnings(failed error) []string {
 	return all
 }
 
-func (s *scriptRun) remember(update func(*scriptNotes)) {
+func (s *scriptRun) updateNotes(update func(*scriptNotes)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	update(&s.notes)
@@ -58,7 +58,7 @@ func (s *scriptRun) runSteps(ctx context.Context, path string, steps []engine.St
 	s.noteCall(ctx, call, lists.Map((&engine.Runbook{Steps: steps}).Tasks(), func(t *engine.Task) string { return t.Path })...)
 	approved := false
 	result, err := s.series.Do(ctx, steps, func(ctx context.Context, p *engine.Plan) error {
-		if err := s.look(ctx, p, call); err != nil {
+		if err := s.approveChanges(ctx, p, call); err != nil {
 			return err
 		}
 		approved = true
@@ -71,7 +71,7 @@ func (s *scriptRun) runSteps(ctx context.Context, path string, steps []engine.St
 		call.Fail()
 	}
 	if err != nil && (!approved || result.Status == "") && !s.previews && !errors.Is(err, engine.ErrInterrupted) {
-		s.remember(func(n *scriptNotes) {
+		s.updateNotes(func(n *scriptNotes) {
 			n.unstarted = append(n.unstarted, unstartedTask{strings.TrimPrefix(path, s.book.Name+"/"), err})
 		})
 	}

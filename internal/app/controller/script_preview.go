@@ -30,7 +30,7 @@ func (s *session) previewScript(ctx context.Context) (*engine.Plan, error) {
 		s.plannedAt = s.req.Saved.plan.Created
 	}
 	tracker := &preview.Tracker{Patient: stepwise}
-	if s.req.Saved != nil && !s.req.approvesUnseen() {
+	if s.req.Saved != nil && !s.req.approvesAnyPlan() {
 		tracker.Binding = len(s.req.Saved.plan.Incomplete) == 0
 	}
 	pass.clock = preview.NewClock(tracker, s.plannedAt)
@@ -59,7 +59,7 @@ func (s *session) previewScript(ctx context.Context) (*engine.Plan, error) {
 	for i := range plan.Tasks {
 		call := pass.calls[plan.Tasks[i].Step]
 		plan.Tasks[i].Call = call.digest
-		if call.AfterRead && s.req.approvesUnseen() && !stepwise {
+		if call.AfterRead && s.req.approvesAnyPlan() && !stepwise {
 			markReadInRun(plan.Tasks[i].Hosts)
 		}
 		plan.Tasks[i].Continue = plan.Tasks[i].Continue || (goesAhead && hasError(plan.Tasks[i]))

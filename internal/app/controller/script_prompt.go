@@ -27,7 +27,7 @@ func (c *Controller) Interact(ctx context.Context, r Request, changes bool, sign
 	if err != nil {
 		return err
 	}
-	defer func() { err = closing(s, err) }()
+	defer func() { err = closeSession(s, err) }()
 	if err := s.openPrompt(ctx, changes, signals); err != nil {
 		return err
 	}
@@ -42,7 +42,7 @@ func (c *Controller) Interact(ctx context.Context, r Request, changes bool, sign
 	cut := p.Context().Err() != nil
 	summary, ended := run.series.End(ctx, err)
 	if code := engine.ExitCode(summary, ended); code == engine.ExitInterrupted && cut {
-		return exitTold(code, ended)
+		return exitAfterReport(code, ended)
 	}
 	if unrecorded, ok := errors.AsType[*engine.UnrecordedError](ended); ok && err == nil {
 		return unrecorded

@@ -56,7 +56,7 @@ func (s *scriptRun) newLog() *replay.Scope {
 	if s.previews {
 		return replay.New(cfg)
 	}
-	if s.shown != nil && !s.req.approvesUnseen() {
+	if s.shown != nil && !s.req.approvesAnyPlan() {
 		cfg.Planned = s.shown.readings
 	}
 	cfg.Write = s.writeBatch

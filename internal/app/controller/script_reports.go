@@ -126,7 +126,7 @@ func (s *scriptRun) deliver(ctx context.Context, a outside.Action, content strin
 		return nil
 	}
 	a.To = "controller"
-	err := s.sendOut(ctx, a, send)
+	err := s.runExternalAction(ctx, a, send)
 	if _, leftOut := errors.AsType[*outside.LeftOutError](err); leftOut {
 		return nil
 	}

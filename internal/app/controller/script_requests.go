@@ -12,17 +12,17 @@ import (
 	"github.com/pxrun/pxrun/lua"
 )
 
-// request gets every HTTP request of a script.
-func (s *scriptRun) request(ctx context.Context, r lua.Request, send func(context.Context) error) error {
+// sendHTTPRequest gets every HTTP request of a script.
+func (s *scriptRun) sendHTTPRequest(ctx context.Context, r lua.Request, send func(context.Context) error) error {
 	a := outside.HTTP(r.Method, r.Server, r.Changes)
 	if r.Changes && s.previews {
-		s.remember(func(n *scriptNotes) { n.skipped = "http." + a.Name + " to " + a.To })
+		s.updateNotes(func(n *scriptNotes) { n.skipped = "http." + a.Name + " to " + a.To })
 	}
-	return s.sendOut(ctx, a, send)
+	return s.runExternalAction(ctx, a, send)
 }
 
-// sendOut makes a task of what a script sends past the hosts.
-func (s *scriptRun) sendOut(ctx context.Context, a outside.Action, send func(context.Context) error) error {
+// runExternalAction makes a task of what a script sends past the hosts.
+func (s *scriptRun) runExternalAction(ctx context.Context, a outside.Action, send func(context.Context) error) error {
 	if a.Reads {
 		return outside.DoorOf(s.series.Target()).Send(ctx, a, send)
 	}
@@ -36,7 +36,7 @@ func (s *scriptRun) sendOut(ctx context.Context, a outside.Action, send func(con
 		err := s.approveSending(ctx, a, p)
 		if err != nil && !errors.Is(err, engine.ErrInterrupted) {
 			task := unstartedTask{strings.TrimPrefix(path, s.book.Name+"/"), err}
-			s.remember(func(n *scriptNotes) { n.unstarted = append(n.unstarted, task) })
+			s.updateNotes(func(n *scriptNotes) { n.unstarted = append(n.unstarted, task) })
 		}
 		if err == nil {
 			err = call.Begin(ctx, true)
@@ -67,7 +67,7 @@ func (s *scriptRun) approveSending(ctx context.Context, a outside.Action, p *eng
 		return nil
 	}
 	if planned || s.c.Prompter != nil || s.req.AutoApprove {
-		return s.look(ctx, p, replay.CallOf(ctx))
+		return s.approveChanges(ctx, p, replay.CallOf(ctx))
 	}
 	if !a.Kind.Informs() {
 		s.unasked.Do(func() {

@@ -27,7 +27,7 @@ func (s *session) reviewScript(ctx context.Context) error {
 		return nil
 	}
 	series := s.engine.Preview(ctx, s.book)
-	s.scriptReview = replay.ReviewPast(s.replayConfig(), s.req.OnDoubt, s.replays, s.trialsIn(series.Context(), series))
+	s.scriptReview = replay.ReviewPast(s.replayConfig(), s.req.OnDoubt, s.replays, s.newTrialRunner(series.Context(), series))
 	if err := series.EndPreview(ctx, &engine.Plan{}); err != nil {
 		return Exit(engine.ExitInterrupted) // the report has said so
 	}
@@ -43,11 +43,11 @@ func (s *session) recordAnswers(series *engine.Series) {
 	cfg.Past = s.run.History().Calls
 	cfg.Sleep = series.Target().Sleep
 	cfg.Write = s.writeBatch
-	_ = replay.RecordAnswers(ctx, cfg, s.trialsIn(ctx, series)) // without them, the resume compares with the first answers
+	_ = replay.RecordAnswers(ctx, cfg, s.newTrialRunner(ctx, series)) // without them, the resume compares with the first answers
 }
 
-// trialsIn runs trials of the script in a preview.
-func (s *session) trialsIn(ctx context.Context, series *engine.Series) replay.RunTrial {
+// newTrialRunner runs trials of the script in a preview.
+func (s *session) newTrialRunner(ctx context.Context, series *engine.Series) replay.RunTrial {
 	began := module.WallTime(series.Target())
 	identities := &identity.Digester{Store: s.run}
 	return func(root *replay.Scope) error {

@@ -38,7 +38,7 @@ func (s *scriptRun) runbook(ctx context.Context, name string, args map[string]lu
 		return nil, err
 	}
 	if !problems.HasErrors() {
-		if err := needsChoice(doc, name, r.Cluster); err != nil {
+		if err := requireSingleCluster(doc, name, r.Cluster); err != nil {
 			return nil, err
 		}
 		book, more := doc.Runbook(name)
@@ -102,10 +102,10 @@ func (s *scriptRun) bindBlocks(ctx context.Context, blocks []*engine.Rolling) er
 			b.Name = b.Origin
 		}
 	}
-	if _, err := s.inheritTerms(ctx, blocks); err != nil {
+	if _, err := s.inheritObligations(ctx, blocks); err != nil {
 		return err
 	}
-	return s.noteBlocks(blocks)
+	return s.recordBlockOrigins(blocks)
 }
 
 // argumentText writes a value as it is written behind --arg NAME=. A host stands for its name.

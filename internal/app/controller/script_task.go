@@ -183,7 +183,7 @@ func (s *scriptRun) Run(ctx context.Context, host string, c lua.Command) (lua.Ou
 	var out lua.Output
 	err := s.act(ctx, host, scripts.NewCommand(c, &out), cty.EmptyObjectVal)
 	if s.previews && c.KnownChange == "" {
-		s.remember(func(n *scriptNotes) { n.skipped = fmt.Sprintf("%q on %s", scripts.OneLine(c), host) })
+		s.updateNotes(func(n *scriptNotes) { n.skipped = fmt.Sprintf("%q on %s", scripts.OneLine(c), host) })
 	}
 	if c.Check && out.Exit != 0 {
 		return out, nil // the task has failed; host:run raises the error in the same words as in any other script
@@ -234,7 +234,7 @@ func (s *scriptRun) Previews() bool { return s.previews && s.current.Code != nil
 // do has the engine perform a task.
 func (s *scriptRun) do(ctx context.Context, t *engine.Task) (engine.TaskResult, error) {
 	t.Path = s.path(ctx, t.Module.Spec().Name)
-	if err := s.guard(t); err != nil {
+	if err := s.addSafeguards(t); err != nil {
 		return engine.TaskResult{}, err
 	}
 	return s.runSteps(ctx, t.Path, []engine.Step{t})

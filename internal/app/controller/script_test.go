@@ -12,7 +12,7 @@ func TestWordsOfAScript(t *testing.T) {
 	require.Equal(t, lua.Table{
 		List:  []lua.Value{"pve1", "=x", "1=2"},
 		Named: map[string]lua.Value{"reboot": "no", "max-load": "a=b", "empty": ""},
-	}, told([]string{"pve1", "reboot=no", "=x", "max-load=a=b", "1=2", "empty="}))
+	}, scriptArgsTable([]string{"pve1", "reboot=no", "=x", "max-load=a=b", "1=2", "empty="}))
 }
 
 func TestArgumentsOfARunbookAreWrittenAsOnTheCommandLine(t *testing.T) {

@@ -42,7 +42,7 @@ func (s *session) undoBook(host string) (*engine.Runbook, error) {
 		body.Library, body.Secret = lib.Root, library.NoSecret
 	}
 	if run.declared() {
-		body.Own = func(h lua.Host) bool { return run.isFor(h.Name()) }
+		body.Own = func(h lua.Host) bool { return run.targetsHost(h.Name()) }
 	}
 	task := &engine.Task{
 		Module: m,

@@ -102,7 +102,7 @@ func (s *session) planOnly(signals *Interrupts) {
 		Now: s.c.Now, Redact: s.c.Secrets.Redact, LastWarnings: s.lastWarnings,
 		Sinks: []event.Sink{s.c.View.Report(nil), s.warnings},
 	})
-	s.start(engine.Config{Command: "plan", Dial: s.net.Dial}, bus, signals)
+	s.startEngine(engine.Config{Command: "plan", Dial: s.net.Dial}, bus, signals)
 }
 
 // begin creates a new run in the journal, and its engine.
@@ -116,7 +116,7 @@ func (s *session) begin(m journal.Meta, signals *Interrupts) (*journal.Run, erro
 	if err != nil {
 		return nil, stateError(err)
 	}
-	if err := s.record(run, nil, engine.Config{Command: m.Command}, signals); err != nil {
+	if err := s.startRecordedEngine(run, nil, engine.Config{Command: m.Command}, signals); err != nil {
 		return nil, errors.Join(err, run.Close())
 	}
 	return run, nil
@@ -134,8 +134,8 @@ func (c *Controller) createRun(store *journal.Store, m journal.Meta) (*journal.R
 	return run, nil
 }
 
-// record makes the engine of a run that is written down, that others are kept off, and that can be resumed.
-func (s *session) record(run *journal.Run, past *event.History, cfg engine.Config, signals *Interrupts) error {
+// startRecordedEngine makes the engine of a run that is written down, that others are kept off, and that can be resumed.
+func (s *session) startRecordedEngine(run *journal.Run, past *event.History, cfg engine.Config, signals *Interrupts) error {
 	c := s.c
 	if err := s.digestSources(); err != nil {
 		return stateError(err)
@@ -154,7 +154,7 @@ func (s *session) record(run *journal.Run, past *event.History, cfg engine.Confi
 		s.detacher = &detacher{s: s, detach: c.Detach, poll: cancelPoll}
 		sinks = append(sinks, s.detacher)
 	} else if s.req.Schedule != "" {
-		sinks = append(sinks, s.cancellable())
+		sinks = append(sinks, s.newCancelWatcher())
 	}
 	s.problems = runProblems{runbook: s.book.Name, hidden: map[string]module.Reading{}}
 	sinks = append(sinks, c.View.Report(run), &s.problems)
@@ -169,12 +169,12 @@ func (s *session) record(run *journal.Run, past *event.History, cfg engine.Confi
 	cfg.Edited = s.edited
 	cfg.OnDoubt = s.req.OnDoubt
 	cfg.Replay = s.replays
-	cfg.Consent, cfg.Review = s.consent(run), s.review
-	cfg.Pending = s.leftBefore(run)
-	keeper := &custody{s: s, run: run, leases: lease.New(lease.Config{Yield: yieldTo(s.book)})}
+	cfg.Consent, cfg.Review = s.newApprovalWaiter(run), s.reviewLatePlan
+	cfg.Pending = s.pendingUndosOfOtherRuns(run)
+	keeper := &custody{s: s, run: run, leases: lease.New(lease.Config{Yield: emergencyStopFile(s.book)})}
 	cfg.Locker, cfg.Dial, cfg.Gone = keeper, keeper.dial, c.Gone
 	if cfg.Began, cfg.Urgent = s.began, s.urgent; s.urgent {
-		cfg.Locker, cfg.Dial = nil, s.dialInHaste
+		cfg.Locker, cfg.Dial = nil, s.dialUrgently
 	}
 	if cfg.Redial, _ = s.net.(engine.Redialer); cfg.Redial != nil && past != nil {
 		for host, address := range past.Addresses {
@@ -183,13 +183,13 @@ func (s *session) record(run *journal.Run, past *event.History, cfg engine.Confi
 	}
 	cfg.Owner = engine.Owner{Run: run.ID(), Controller: c.Owner, PID: os.Getpid(), Runbook: s.book.Name, Since: c.Now()}
 	cfg.Owner.Holder, cfg.Owner.Generation = run.Meta().Holder, records.NextGeneration(run.Meta())
-	s.start(cfg, bus, signals)
+	s.startEngine(cfg, bus, signals)
 	return nil
 }
 
-// leftBefore are the temporary changes that other runs of the same cluster have left in place: a task that takes one back for good
+// pendingUndosOfOtherRuns are the temporary changes that other runs of the same cluster have left in place: a task that takes one back for good
 // crosses it off. Runs that share no file with this one may be about other machines of the same names.
-func (s *session) leftBefore(run *journal.Run) []event.Pending {
+func (s *session) pendingUndosOfOtherRuns(run *journal.Run) []event.Pending {
 	store, err := s.c.Store()
 	if err != nil {
 		return nil
@@ -219,8 +219,8 @@ func shareFiles(a, b []string) bool {
 	})
 }
 
-// start makes the engine. Sinks come from the caller since only recorded runs have a journal.
-func (s *session) start(cfg engine.Config, bus *event.Bus, signals *Interrupts) {
+// startEngine makes the engine. Sinks come from the caller since only recorded runs have a journal.
+func (s *session) startEngine(cfg engine.Config, bus *event.Bus, signals *Interrupts) {
 	dial, dialed := cfg.Dial, &sync.Map{}
 	s.dialed, cfg.SiteTasks = dialed, s.siteTasks()
 	cfg.Dial = func(ctx context.Context, h inventory.Host) (transport.Conn, error) {
@@ -238,9 +238,9 @@ func (s *session) start(cfg engine.Config, bus *event.Bus, signals *Interrupts) 
 	s.bus, s.signals = bus, signals
 	cfg.Bus, cfg.Interrupts, cfg.Shutdown, cfg.Source = bus, signals.C, signals.shutdown, s.source
 	cfg.PlanKey = s.planKey
-	cfg.DueHooks = sync.OnceValue(s.dueHooks)
+	cfg.DueHooks = sync.OnceValue(s.pendingAfterHooks)
 	cfg.NodeStates = s.readNodeStates
-	cfg.Declaring = s.declaring
+	cfg.Declaring = s.loadUndoRunbook
 	cfg.RecordedHere = s.c.recordedHere
 	cfg.OutputsOfRun = s.c.outputsOfRun
 	s.restarter = &restarter{s: s}
@@ -264,7 +264,7 @@ func (s *session) start(cfg engine.Config, bus *event.Bus, signals *Interrupts) 
 	if s.blocksItsCaller() {
 		cfg.Approve = refusePrompt
 	}
-	cfg.Unreviewed = s.req.approvesUnseen()
+	cfg.Unreviewed = s.req.approvesAnyPlan()
 	s.engine = engine.New(cfg)
 	if cfg.Rehearsal { // it has no notifier
 		for _, n := range s.doc.Notifies {
@@ -315,8 +315,8 @@ func (s *session) Close() error {
 	return err
 }
 
-// closing ends a session and keeps the first error. The exit code of a recorded run describes the hosts, so a lost log is only a warning.
-func closing(s *session, err error) error {
+// closeSession ends a session and keeps the first error. The exit code of a recorded run describes the hosts, so a lost log is only a warning.
+func closeSession(s *session, err error) error {
 	if s.restarter.finish() {
 		err = Exit(engine.ExitRestarting)
 		defer s.c.View.Info(fmt.Sprintf("To follow the run after this machine has rebooted: pxrun runs follow %s%s", s.run.ID(), s.c.Hint(s.req)))

@@ -131,7 +131,7 @@ func (s *session) revokedAccess(ctx context.Context, task engine.TaskPlan) (name
 		}
 	}
 	ofTask := func(kind rights.Surveyor) bool { return slices.Contains(kind.Granting(), task.Module) }
-	for _, right := range s.survey(ctx, conns, nil, ofTask) {
+	for _, right := range s.surveyAccess(ctx, conns, nil, ofTask) {
 		switch {
 		case right.Object == rights.Unread:
 			return nil, fmt.Errorf("the existing access is %s", right.Text)

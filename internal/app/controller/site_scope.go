@@ -65,7 +65,7 @@ func (c *Controller) isCopyOfSite(ctx context.Context, r Request, m journal.Meta
 		}
 		return lists.Map(doc.Site.Hosts, func(h inventory.Host) string { return h.Cluster + " " + h.Name + " " + h.Address })
 	}
-	recorded := hostsOf(Request{}.onSite(m))
+	recorded := hostsOf(Request{}.withRecordedSite(m))
 	return len(recorded) > 0 && containsAll(hostsOf(r), recorded)
 }
 

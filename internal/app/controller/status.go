@@ -198,7 +198,7 @@ func (m *Monitor) readCluster(ctx context.Context, s *monitoredSite, cluster *in
 	if len(s.doc.Notifies)+len(s.doc.Schedules) > 0 {
 		lookout.Also = append(lookout.Also, m.c.Board(s.doc, s.net, cluster.Name).Peek())
 	}
-	ofGuests := askAboutGuests(&lookout, s.doc.GuestPolicies(cluster.Name))
+	ofGuests := addGuestPolicyRead(&lookout, s.doc.GuestPolicies(cluster.Name))
 	snapshot, upkeep := m.readHealth(ctx, s, cluster, lookout.Along(connect))
 	upkeep.Findings = append(upkeep.Findings, ofGuests(cluster.Nodes)...)
 	snapshot.Resolved = m.findResolvedIncidents(ctx, s.doc.Site, snapshot.UpdateRecord(), connect)
@@ -221,7 +221,7 @@ func (m *Monitor) readCluster(ctx context.Context, s *monitoredSite, cluster *in
 	status.Report = report.Under(m.policy(s, cluster.Name)).Folded()
 	status.Report.StaleAcceptances = m.staleAcceptances(s, cluster.Name)
 	s.boards.Store(cluster.Name, peekedBoard(s, cluster, &lookout))
-	status.Report.Declared = m.declared(s, cluster, peekedBoard(s, cluster, &lookout))
+	status.Report.Declared = m.latestFindings(s, cluster, peekedBoard(s, cluster, &lookout))
 	return status
 }
 
@@ -260,12 +260,12 @@ func (m *Monitor) leftInCluster(site *monitoredSite, cluster *inventory.Cluster)
 	pending, err := read()
 	return slices.DeleteFunc(slices.Clone(pending), func(p event.Pending) bool {
 		host, known := site.doc.Site.Host(p.Subject())
-		ofSite := !builtIn(p) && known && host.Cluster == "" // such a host has no status of its own
+		ofSite := !isModuleUndo(p) && known && host.Cluster == "" // such a host has no status of its own
 		if !ofSite && !slices.Contains(cluster.Nodes, p.Undo.Host) && !slices.Contains(cluster.Nodes, p.Subject()) {
 			return true
 		}
 		run, err := store.Info(p.Run)
-		return err == nil && (ranElsewhere(run.Meta, own[0], cluster.Name) || otherLab(run.LabID, labOf(site.net)))
+		return err == nil && (ranElsewhere(run.Meta, own[0], cluster.Name) || isDifferentLab(run.LabID, labOf(site.net)))
 	}), err
 }
 

@@ -27,8 +27,8 @@ const (
 
 var errReadinessLate = errors.New("planning timed out; use pxrun schedule check, which has a longer timeout")
 
-// keptReadiness is a monitor's last answer for a cluster.
-type keptReadiness struct {
+// cachedReadiness is a monitor's last answer for a cluster.
+type cachedReadiness struct {
 	answers  []readiness.Readiness
 	forecast failure.Forecast
 	basis    string
@@ -53,7 +53,7 @@ func (m *Monitor) readWithReadiness(ctx context.Context, planner *Controller, s 
 		stored, _ := s.boards.Load(cluster.Name)
 		board, _ := stored.(*schedule.Board)
 		next := nextRun{doc: s.doc, report: status.Report, board: board, policy: m.policy(s, cluster.Name), now: m.c.Now()}
-		status.Report.Readiness = lists.Map(status.Report.Readiness, next.complete)
+		status.Report.Readiness = lists.Map(status.Report.Readiness, next.addObstacles)
 		return status
 	}
 	return complete(m.readWithPlans(ctx, planner, s, cluster, complete))
@@ -70,8 +70,8 @@ func (m *Monitor) readWithPlans(
 	reads := &sharedReads{dial: connect}
 	ctx = frame.Once(ctx, readsOfHealthAndPlan())
 
-	stored, _ := s.readiness.LoadOrStore(cluster.Name, &keptReadiness{})
-	kept, _ := stored.(*keptReadiness)
+	stored, _ := s.readiness.LoadOrStore(cluster.Name, &cachedReadiness{})
+	kept, _ := stored.(*cachedReadiness)
 	expired := !m.c.Now().Before(kept.until)
 	status := m.readCluster(ctx, s, cluster, connect)
 	status.Report.Readiness = kept.answers
@@ -101,10 +101,10 @@ func (m *Monitor) readWithPlans(
 		status.Report.Forecast = predict(!leased && planning.Err() == nil)
 		reads.dropEndedLocks(planning, &status.Report, cluster.Nodes)
 		if leased { // the report lacks this run, so the basis would not change when the run ends
-			*kept = keptReadiness{answers: planned}
+			*kept = cachedReadiness{answers: planned}
 			return status
 		}
 	}
-	*kept = keptReadiness{answers: status.Report.Readiness, forecast: status.Report.Forecast, basis: basis, until: m.c.Now().Add(readinessFor)}
+	*kept = cachedReadiness{answers: status.Report.Readiness, forecast: status.Report.Forecast, basis: basis, until: m.c.Now().Add(readinessFor)}
 	return status
 }

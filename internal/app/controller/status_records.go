@@ -35,7 +35,7 @@ func (m *Monitor) readRecords(ctx context.Context, s *monitoredSite, cluster *in
 	if store, err := m.c.Store(); err == nil && len(up) > 0 && m.Pending == nil {
 		if news := seen.News(store); len(news)+len(status.Left) > 0 {
 			visit := &session{c: m.c, doc: s.doc, req: s.Request}
-			if err := visit.pull(ctx, records.Nodes{Site: s.doc.Site, Hosts: up, Connect: s.net.Conn}, only(news...)); err != nil {
+			if err := visit.pullRecords(ctx, records.Nodes{Site: s.doc.Site, Hosts: up, Connect: s.net.Conn}, matchRunIDs(news...)); err != nil {
 				warn(pve.Finding{Check: "records", Saw: "runs that were started on other machines may be missing here: " + err.Error(), Look: "pxrun runs"})
 			}
 			status.Left, status.Err = m.leftInCluster(s, cluster)

@@ -38,6 +38,6 @@ func TestStoredFindings(t *testing.T) {
 	var c Controller
 	c.StateDir = func() (string, error) { return dir, nil }
 	site := &inventory.Site{Hosts: []inventory.Host{{Name: "pve1", Address: "192.0.2.11"}}}
-	looks, _ := c.lastLooks(site, &inventory.Cluster{Name: "lab", Nodes: []string{"pve1"}}, false)
+	looks, _ := c.loadFindingsCache(site, &inventory.Cluster{Name: "lab", Nodes: []string{"pve1"}}, false)
 	storedkit.Kept(t, text, looks)
 }

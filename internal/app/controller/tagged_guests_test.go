@@ -14,7 +14,7 @@ func TestStoredTaggedGuests(t *testing.T) {
 	var m journal.Meta
 	want.recordIn(&m)
 	require.JSONEq(t, stored, m.Extra["guests"])
-	require.Equal(t, want, Request{}.onSite(m).guests)
+	require.Equal(t, want, Request{}.withRecordedSite(m).guests)
 	var saved SavedPlan
 	require.NoError(t, json.Unmarshal([]byte(`{"guests":`+stored+`}`), &saved))
 	require.Equal(t, want, saved.Guests)

@@ -15,6 +15,6 @@ func TestStoredTimestamp(t *testing.T) {
 	} {
 		var m journal.Meta
 		require.NoError(t, json.Unmarshal([]byte(stored), &m))
-		require.Equal(t, hour, Request{}.resuming(m).timestamp.Hour())
+		require.Equal(t, hour, Request{}.withRecordedRun(m).timestamp.Hour())
 	}
 }

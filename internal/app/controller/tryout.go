@@ -24,12 +24,12 @@ func (c *Controller) tryRunbook(ctx context.Context, r Request, wanted func(tryo
 	if err != nil {
 		return nil, err
 	}
-	defer func() { err = closing(s, err) }()
+	defer func() { err = closeSession(s, err) }()
 	if err := s.connect(ctx); err != nil {
 		return nil, err
 	}
 	bus := event.NewBus(event.BusConfig{Now: c.Now, Redact: c.Secrets.Redact})
-	s.start(engine.Config{Command: "plan", Dial: s.net.Dial}, bus, NewInterrupts())
+	s.startEngine(engine.Config{Command: "plan", Dial: s.net.Dial}, bus, NewInterrupts())
 	book := *s.book
 	if s.script != nil {
 		book.Steps = s.gatedCalls()
@@ -114,15 +114,15 @@ func (s *session) requestOfCall(name string, call lua.Use) Request {
 	}
 	args, _ := call.Args[1].(map[string]lua.Value)
 	for _, argument := range slices.Sorted(maps.Keys(args)) {
-		if text, err := argumentText(args[argument]); err == nil && isSpelledOut(args[argument]) {
+		if text, err := argumentText(args[argument]); err == nil && isLiteralValue(args[argument]) {
 			r.Arguments = append(r.Arguments, argument+"="+text)
 		}
 	}
 	return r
 }
 
-func isSpelledOut(v lua.Value) bool {
-	computed := func(item lua.Value) bool { return !isSpelledOut(item) }
+func isLiteralValue(v lua.Value) bool {
+	computed := func(item lua.Value) bool { return !isLiteralValue(item) }
 	switch v := v.(type) {
 	case []lua.Value:
 		return !slices.ContainsFunc(v, computed)

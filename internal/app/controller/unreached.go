@@ -9,20 +9,20 @@ import (
 	"github.com/pxrun/pxrun/engine"
 )
 
-// showWithWay shows the plan of a runbook, and the way around hosts that do not answer.
-func (s *session) showWithWay(plan *engine.Plan) error {
+// showPlanWithAdvice shows the plan of a runbook, and the way around hosts that do not answer.
+func (s *session) showPlanWithAdvice(plan *engine.Plan) error {
 	if s.req.amongOthers && (!s.recorded || s.req.Saved != nil && plan.Blocked() == nil) {
 		return nil // see PlanMany
 	}
 	err := s.showPlan(plan)
-	if way := s.wayAround(plan); way != "" {
+	if way := s.unreachableHostsAdvice(plan); way != "" {
 		s.c.View.Info(way)
 	}
 	return err
 }
 
-// wayAround says how to go on with a plan that unreachable hosts stand against; "" if there is nothing to say.
-func (s *session) wayAround(plan *engine.Plan) string {
+// unreachableHostsAdvice says how to go on with a plan that unreachable hosts stand against; "" if there is nothing to say.
+func (s *session) unreachableHostsAdvice(plan *engine.Plan) string {
 	away, needy, more := plan.Unreached()
 	answers := func(host string) bool { return !slices.Contains(away, host) }
 	names := strings.Join(away, ", ")

@@ -18,11 +18,11 @@ func aptCache[M ~map[string]V, V any](c *Controller, r Request, kind, cluster st
 	if err != nil {
 		return M{}, func(M) {}
 	}
-	return cached[M](c, kind, fmt.Sprintf("%q %q %t", paths, cluster, r.Lab))
+	return loadCache[M](c, kind, fmt.Sprintf("%q %q %t", paths, cluster, r.Lab))
 }
 
-// cached reads a file of the state folder's cache. One that cannot be read or written is as none.
-func cached[M ~map[string]V, V any](c *Controller, kind, about string) (cache M, save func(M)) {
+// loadCache reads a file of the state folder's cache. One that cannot be read or written is as none.
+func loadCache[M ~map[string]V, V any](c *Controller, kind, about string) (cache M, save func(M)) {
 	dir, err := c.StateDir()
 	if err != nil {
 		return M{}, func(M) {}

@@ -19,18 +19,18 @@ import (
 // urgentDial is how long an urgent run waits for a login. Its task tries again.
 const urgentDial = 8 * time.Second
 
-// hurry makes a run urgent if its runbook is: it takes no lease and leaves no record on nodes, so that neither another run
+// markUrgent makes a run urgent if its runbook is: it takes no lease and leaves no record on nodes, so that neither another run
 // nor a node can hold it up, and no controller takes it over when the power is back.
-func (s *session) hurry(began time.Time) {
+func (s *session) markUrgent(began time.Time) {
 	s.began, s.urgent = began, len(s.req.Tags)+len(s.req.SkipTags)+len(s.req.Only) == 0 && s.book.Urgent()
 	if s.urgent && len(s.book.Steps) == 1 {
 		s.req.AutoApprove = true
 	}
 }
 
-// yieldTo is the file by which nodes that power off under a deadline end a run, lest it moves guests or restarts a node.
+// emergencyStopFile is the file by which nodes that power off under a deadline end a run, lest it moves guests or restarts a node.
 // It is "" for a runbook that stops or starts the cluster itself.
-func yieldTo(book *engine.Runbook) string {
+func emergencyStopFile(book *engine.Runbook) string {
 	for _, t := range book.Tasks() {
 		if _, stops := t.Module.NewArgs().(module.Urgency); stops || t.Module.Spec().Wakes {
 			return ""
@@ -43,13 +43,13 @@ func yieldTo(book *engine.Runbook) string {
 func (c *Controller) ensureState() {
 	dir, err := c.StateDir()
 	if err == nil {
-		err = hasRoom(dir)
+		err = checkWritable(dir)
 	}
 	if err == nil {
 		return
 	}
 	for _, parent := range []string{"", "/dev/shm"} {
-		if hasRoom(cmp.Or(parent, os.TempDir())) != nil {
+		if checkWritable(cmp.Or(parent, os.TempDir())) != nil {
 			continue
 		}
 		if spare, failed := os.MkdirTemp(parent, "pxrun-state-"); failed == nil {
@@ -60,7 +60,7 @@ func (c *Controller) ensureState() {
 	}
 }
 
-func hasRoom(dir string) error {
+func checkWritable(dir string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
@@ -91,7 +91,7 @@ func (c *Controller) loadToRun(ctx context.Context, r Request) (*runbooks.Docume
 	}
 	if !problems.HasErrors() { // the warnings are shown by the loads for each cluster
 		name, _ := runbookName(doc, r.Runbook) // prepare reports that there is none
-		if err := needsChoice(doc, name, r.Cluster); err != nil {
+		if err := requireSingleCluster(doc, name, r.Cluster); err != nil {
 			return nil, err
 		}
 	}
@@ -114,7 +114,7 @@ func (c *Controller) loadUrgent(ctx context.Context, r Request) *runbooks.Docume
 	return doc
 }
 
-func (s *session) dialInHaste(ctx context.Context, h inventory.Host) (transport.Conn, error) {
+func (s *session) dialUrgently(ctx context.Context, h inventory.Host) (transport.Conn, error) {
 	limited, cancel := context.WithTimeout(ctx, urgentDial)
 	defer cancel()
 	conn, err := s.net.Dial(limited, h)

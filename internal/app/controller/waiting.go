@@ -44,8 +44,8 @@ func (c *Controller) WaitingRuns(ctx context.Context, r Request) ([]string, erro
 
 // PullOpenRuns copies the unfinished runs of other controllers into the state folder.
 func (c *Controller) PullOpenRuns(ctx context.Context, r Request) error {
-	return c.visit(ctx, r, func(s *session) error {
-		return c.tolerate(s.pull(ctx, s.nodes(), func(string) bool { return false }))
+	return c.withSession(ctx, r, func(s *session) error {
+		return c.warnIfInconclusive(s.pullRecords(ctx, s.nodes(), func(string) bool { return false }))
 	})
 }
 

@@ -175,7 +175,7 @@ func (p *Page) upgradeVerdict() string {
 		return p.whatHappened() + "; the rollback has started but has not finished."
 	case len(p.Rollbacks) > 0 && len(p.Nodes) == 0:
 		clauses = append(clauses, p.Rollbacks.Text(p.Run))
-	case own.State != "" && own.State != takeback.Whole && !p.Rollbacks.ByOthers(p.Run):
+	case own.State != "" && own.State != takeback.Healthy && !p.Rollbacks.ByOthers(p.Run):
 		clauses = append(clauses, own.Outcome())
 	}
 	clauses = append(clauses, p.whereNodesStand()...)

@@ -38,8 +38,8 @@ func (s *series) excludes(wall time.Time) bool {
 	return slices.ContainsFunc(s.exceptRules, func(r *rule) bool { return slices.Collect(r.between(wall, wall)) != nil })
 }
 
-// near yields the start and end of each occurrence that begins between two times, and of some others, in any order.
-func (p Period) near(from, to time.Time) iter.Seq2[time.Time, time.Time] {
+// occurrencesNear yields the start and end of each occurrence that begins between two times, and of some others, in any order.
+func (p Period) occurrencesNear(from, to time.Time) iter.Seq2[time.Time, time.Time] {
 	return func(yield func(begins, ends time.Time) bool) {
 		s := p.repeat
 		if s == nil {
@@ -79,7 +79,7 @@ func (b Blackout) covering(t time.Time) (string, time.Time) {
 		if s := p.repeat; s != nil {
 			from = t.UTC().AddDate(0, 0, -s.length.days).Add(-s.length.exact)
 		}
-		for begins, ends := range p.near(from, t) {
+		for begins, ends := range p.occurrencesNear(from, t) {
 			if !t.Before(begins) && t.Before(ends) {
 				return p.Name, ends
 			}
@@ -94,7 +94,7 @@ func (b Blackout) Next(t time.Time) time.Time { return b.NextBefore(t, t.AddDate
 // NextBefore is when the first period between t and limit begins; the zero time if none does.
 func (b Blackout) NextBefore(t, limit time.Time) (first time.Time) {
 	for _, p := range b {
-		for begins := range p.near(t, limit) {
+		for begins := range p.occurrencesNear(t, limit) {
 			if begins.After(t) && begins.Before(limit) {
 				first, limit = begins, begins
 			}

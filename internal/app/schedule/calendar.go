@@ -36,7 +36,7 @@ func ParseCalendar(raw []byte, loc *time.Location) (all Blackout, _ error) {
 	events = latestRevisions(events)
 	changed := map[string][]*component{} // repetitions that were moved or cancelled, by UID
 	for _, e := range events {
-		if uid := e.text("UID"); uid != "" && isChange(e) {
+		if uid := e.text("UID"); uid != "" && isModifiedOccurrence(e) {
 			changed[uid] = append(changed[uid], e)
 		}
 	}
@@ -44,7 +44,7 @@ func ParseCalendar(raw []byte, loc *time.Location) (all Blackout, _ error) {
 		if cancelled(e) {
 			continue
 		}
-		periods, err := c.periods(e, changed[e.text("UID")])
+		periods, err := c.readPeriods(e, changed[e.text("UID")])
 		if err != nil {
 			return nil, fmt.Errorf("event %q in line %d: %w", summary(e), e.line, err)
 		}
@@ -53,9 +53,9 @@ func ParseCalendar(raw []byte, loc *time.Location) (all Blackout, _ error) {
 	return all, nil
 }
 
-func summary(e *component) string { return cmp.Or(e.text("SUMMARY"), "calendar event") }
-func cancelled(e *component) bool { return strings.EqualFold(e.text("STATUS"), "CANCELLED") }
-func isChange(e *component) bool  { return e.text("RECURRENCE-ID") != "" }
+func summary(e *component) string            { return cmp.Or(e.text("SUMMARY"), "calendar event") }
+func cancelled(e *component) bool            { return strings.EqualFold(e.text("STATUS"), "CANCELLED") }
+func isModifiedOccurrence(e *component) bool { return e.text("RECURRENCE-ID") != "" }
 
 // latestRevisions drops the events that the file also has with a higher SEQUENCE.
 func latestRevisions(events []*component) []*component {
@@ -71,18 +71,18 @@ func latestRevisions(events []*component) []*component {
 // maxRepeated is the longest event that may repeat, in days.
 const maxRepeated = 3660
 
-func (c *calendarReader) periods(e *component, changes []*component) ([]Period, error) {
-	start, lasts, err := c.span(e)
+func (c *calendarReader) readPeriods(e *component, changes []*component) ([]Period, error) {
+	start, lasts, err := c.readSpan(e)
 	if err != nil {
 		return nil, err
 	}
 	p := Period{Name: summary(e), From: start.instant(), To: lasts.after(start.wall, start.loc)}
 	single := changes == nil && slices.Concat(e.all("RRULE"), e.all("RDATE"), e.all("EXDATE")) == nil
-	if isChange(e) || single {
+	if isModifiedOccurrence(e) || single {
 		return []Period{p}, nil
 	}
 	p.repeat = &series{loc: start.loc, length: lasts, dates: []time.Time{start.wall}, except: map[int64]bool{}}
-	extra, err := c.repetitions(e, start, p.repeat)
+	extra, err := c.readRepetitions(e, start, p.repeat)
 	if err != nil {
 		return nil, err
 	}
@@ -93,14 +93,14 @@ func (c *calendarReader) periods(e *component, changes []*component) ([]Period, 
 	return append(all, extra...), err
 }
 
-// span reads when an event begins, and how long it lasts.
-func (c *calendarReader) span(e *component) (start moment, l length, err error) {
-	if start, err = c.single(e, "DTSTART", moment{loc: c.loc}); err != nil {
+// readSpan reads when an event begins, and how long it lasts.
+func (c *calendarReader) readSpan(e *component) (start calendarTime, l length, err error) {
+	if start, err = c.readSingleTime(e, "DTSTART", calendarTime{loc: c.loc}); err != nil {
 		return start, l, err
 	}
 	if e.text("DTEND") != "" {
-		var end moment
-		if end, err = c.single(e, "DTEND", moment{loc: start.loc}); err == nil {
+		var end calendarTime
+		if end, err = c.readSingleTime(e, "DTEND", calendarTime{loc: start.loc}); err == nil {
 			l, err = lengthUntil(start, end)
 		}
 	} else if text := e.text("DURATION"); text != "" {
@@ -112,7 +112,7 @@ func (c *calendarReader) span(e *component) (start moment, l length, err error) 
 	return start, l, err
 }
 
-func lengthUntil(start, end moment) (length, error) {
+func lengthUntil(start, end calendarTime) (length, error) {
 	from, to := start.instant(), end.instant()
 	switch days := daysBetween(start.wall, end.wall); {
 	case end.date && days == 0:
@@ -126,20 +126,20 @@ func lengthUntil(start, end moment) (length, error) {
 	return length{exact: to.Sub(from)}, nil
 }
 
-func (c *calendarReader) single(e *component, name string, series moment) (moment, error) {
+func (c *calendarReader) readSingleTime(e *component, name string, series calendarTime) (calendarTime, error) {
 	all := e.all(name)
 	if all == nil {
-		return moment{}, fmt.Errorf("%s is missing", name)
+		return calendarTime{}, fmt.Errorf("%s is missing", name)
 	}
 	if slices.ContainsFunc(all, func(p property) bool { return p.value != all[0].value }) {
-		return moment{}, fmt.Errorf("%s is specified more than once", name)
+		return calendarTime{}, fmt.Errorf("%s is specified more than once", name)
 	}
-	return c.moment(all[0], all[0].value, series)
+	return c.readTime(all[0], all[0].value, series)
 }
 
-// moment reads one value of a property. Without a zone it has that of the series. A series of whole days needs none.
-func (c *calendarReader) moment(p property, value string, series moment) (moment, error) {
-	m, err := parseMoment(value, series.loc)
+// readTime reads one value of a property. Without a zone it has that of the series. A series of whole days needs none.
+func (c *calendarReader) readTime(p property, value string, series calendarTime) (calendarTime, error) {
+	m, err := parseCalendarTime(value, series.loc)
 	if id := p.parameters["TZID"]; err == nil && id != "" && !m.date && !m.utc && (!series.date || p.name == "RDATE") {
 		m.loc, err = c.zone(id)
 	}
@@ -149,8 +149,8 @@ func (c *calendarReader) moment(p property, value string, series moment) (moment
 	return m, nil
 }
 
-// repetitions fills s. It returns the repetitions that have a length of their own.
-func (c *calendarReader) repetitions(e *component, start moment, s *series) (extra []Period, _ error) {
+// readRepetitions fills s. It returns the repetitions that have a length of their own.
+func (c *calendarReader) readRepetitions(e *component, start calendarTime, s *series) (extra []Period, _ error) {
 	for _, p := range slices.Concat(e.all("RRULE"), e.all("EXRULE")) {
 		r, err := c.rule(p, start)
 		if err != nil {
@@ -165,15 +165,15 @@ func (c *calendarReader) repetitions(e *component, start moment, s *series) (ext
 	for _, p := range slices.Concat(e.all("EXDATE"), e.all("RDATE")) {
 		for value := range strings.FieldsFuncSeq(p.value, func(r rune) bool { return r == ',' }) {
 			value, end, isPeriod := strings.Cut(value, "/")
-			m, err := c.moment(p, value, start)
+			m, err := c.readTime(p, value, start)
 			switch {
 			case err != nil:
 				return nil, err
 			case p.name == "EXDATE":
-				s.except[m.on(start).Unix()] = true
+				s.except[m.wallTimeIn(start).Unix()] = true
 			case !isPeriod:
-				s.dates = append(s.dates, m.on(start))
-			case !s.except[m.on(start).Unix()]:
+				s.dates = append(s.dates, m.wallTimeIn(start))
+			case !s.except[m.wallTimeIn(start).Unix()]:
 				l, err := periodLength(m, end)
 				if err != nil {
 					return nil, fmt.Errorf("RDATE: %w", err)
@@ -185,11 +185,11 @@ func (c *calendarReader) repetitions(e *component, start moment, s *series) (ext
 	return extra, nil
 }
 
-func periodLength(start moment, text string) (length, error) {
+func periodLength(start calendarTime, text string) (length, error) {
 	if strings.ContainsAny(text, "Pp") {
 		return parseLength(text)
 	}
-	end, err := parseMoment(text, start.loc)
+	end, err := parseCalendarTime(text, start.loc)
 	if err != nil {
 		return length{}, err
 	}
@@ -198,20 +198,20 @@ func periodLength(start moment, text string) (length, error) {
 
 // applyChanges takes the changed repetitions out of a series; they are events of their own. A change that also applies to
 // all later repetitions splits the series.
-func (c *calendarReader) applyChanges(p Period, start moment, changes []*component) ([]Period, error) {
+func (c *calendarReader) applyChanges(p Period, start calendarTime, changes []*component) ([]Period, error) {
 	type split struct {
 		at time.Time
 		by *component
 	}
 	var splits []split
 	for _, e := range changes {
-		id, err := c.single(e, "RECURRENCE-ID", start)
+		id, err := c.readSingleTime(e, "RECURRENCE-ID", start)
 		if err != nil {
 			return nil, fmt.Errorf("modified occurrence in line %d: %w", e.line, err)
 		}
-		p.repeat.except[id.on(start).Unix()] = true
+		p.repeat.except[id.wallTimeIn(start).Unix()] = true
 		if strings.EqualFold(e.all("RECURRENCE-ID")[0].parameters["RANGE"], "THISANDFUTURE") {
-			splits = append(splits, split{id.on(start), e})
+			splits = append(splits, split{id.wallTimeIn(start), e})
 		}
 	}
 	slices.SortFunc(splits, func(a, b split) int { return a.at.Compare(b.at) })
@@ -222,11 +222,11 @@ func (c *calendarReader) applyChanges(p Period, start moment, changes []*compone
 		if cancelled(s.by) {
 			continue
 		}
-		moved, l, err := c.span(s.by)
+		moved, l, err := c.readSpan(s.by)
 		if err != nil {
 			return nil, fmt.Errorf("modified occurrence in line %d: %w", s.by.line, err)
 		}
-		rest.shift, rest.length = moved.on(start).Sub(s.at), l
+		rest.shift, rest.length = moved.wallTimeIn(start).Sub(s.at), l
 		all = append(all, Period{Name: summary(s.by), From: moved.instant(), To: l.after(moved.wall, moved.loc), repeat: &rest})
 	}
 	return all, nil

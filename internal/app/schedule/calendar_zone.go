@@ -64,7 +64,7 @@ func (c *calendarReader) clockChanges(part *component) (all []clockChange, _ err
 	from, fromErr := parseOffset(part.text("TZOFFSETFROM"))
 	to, toErr := parseOffset(part.text("TZOFFSETTO"))
 	before := time.FixedZone("", from)
-	start, startErr := parseMoment(part.text("DTSTART"), before)
+	start, startErr := parseCalendarTime(part.text("DTSTART"), before)
 	if err := cmp.Or(fromErr, toErr, startErr); err != nil {
 		return nil, err
 	}
@@ -72,11 +72,11 @@ func (c *calendarReader) clockChanges(part *component) (all []clockChange, _ err
 	add(start.wall)
 	for _, p := range part.all("RDATE") {
 		for value := range strings.SplitSeq(p.value, ",") {
-			m, err := parseMoment(value, before)
+			m, err := parseCalendarTime(value, before)
 			if err != nil {
 				return nil, err
 			}
-			add(m.on(start))
+			add(m.wallTimeIn(start))
 		}
 	}
 	for _, p := range part.all("RRULE") {
@@ -85,7 +85,7 @@ func (c *calendarReader) clockChanges(part *component) (all []clockChange, _ err
 			return nil, err
 		}
 		epoch := time.Unix(0, 0).UTC()
-		if err := c.spend(r, epoch, r.until); err != nil {
+		if err := c.chargeWork(r, epoch, r.until); err != nil {
 			return nil, err
 		}
 		for wall := range r.between(epoch, endOfTime) {

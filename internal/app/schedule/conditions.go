@@ -58,7 +58,7 @@ func (b *Board) Observe(seen []Condition, now time.Time) (news []string) {
 	stored, damage := b.Conditions()
 	maps.Copy(all, stored)
 	for _, c := range seen {
-		o := all[c.Name].after(c, now)
+		o := all[c.Name].updatedBy(c, now)
 		if o.Reported != all[c.Name].Reported && c.News != "" && !slices.Contains(news, c.News) {
 			news = append(news, c.News)
 		}
@@ -77,7 +77,7 @@ func (b *Board) Observe(seen []Condition, now time.Time) (news []string) {
 	return news
 }
 
-func (o Observation) after(c Condition, now time.Time) Observation {
+func (o Observation) updatedBy(c Condition, now time.Time) Observation {
 	o.Seen = now.UTC().Truncate(24 * time.Hour)
 	// This comes first, because no tick may have run between the end of the calm period and the next change.
 	if now.Sub(o.Since) >= c.Calm {

@@ -38,8 +38,8 @@ type Decision struct {
 type Holder struct{ Controller, Token string }
 
 const (
-	// overdue is how little time a claim has left when a renewal has failed to come.
-	overdue = ClaimTTL - RenewEvery - 10*time.Second
+	// renewalOverdue is how little time a claim has left when a renewal has failed to come.
+	renewalOverdue = ClaimTTL - RenewEvery - 10*time.Second
 	// takeoverGrace is how long other schedules leave the cluster to whoever takes a dead run over.
 	takeoverGrace = 5 * time.Minute
 	// finishWithin is how long after its controller died, or its window ended, a run is still taken over. Later a person decides.
@@ -97,7 +97,7 @@ func (s Schedule) Decide(b *Board, due, now time.Time, h Holder) Decision {
 		}
 		return Decision{Action: Wait, Until: due}
 	case s.Approval != nil && q == nil:
-		e.Question = &Question{Due: due, Until: s.answerBy(due, now), Terms: s.Terms(), AskedBy: h.Controller}
+		e.Question = &Question{Due: due, Until: s.approvalDeadline(due, now), Terms: s.Terms(), AskedBy: h.Controller}
 		e.AskedSettings = s.fingerprints()
 		d := e.Question.ask()
 		d.Changed = strings.Join(changed, ", ")
@@ -126,7 +126,7 @@ func (e *Entry) decideByClaim(due, now time.Time, h Holder) (decision Decision, 
 		return Decision{Action: Wait}, true
 	case c != nil && !c.Live(now):
 		return Decision{Action: Recover, Claim: *c}, true
-	case c != nil && c.Expires.Sub(now) < overdue:
+	case c != nil && c.Expires.Sub(now) < renewalOverdue:
 		return Decision{Action: Watch}, true
 	case c != nil && c.StartedBy == "" && !due.After(c.Due):
 		return Decision{Action: Wait}, true
@@ -194,8 +194,8 @@ func (s Schedule) Blocked(e *Entry, t time.Time) string {
 	return ""
 }
 
-// answerBy is the end of a question that is sent at now.
-func (s Schedule) answerBy(due, now time.Time) time.Time {
+// approvalDeadline is the end of a question that is sent at now.
+func (s Schedule) approvalDeadline(due, now time.Time) time.Time {
 	last := s.LatestStart(due)
 	if !now.Before(last) { // it is caught up
 		last = s.LatestStart(now)

@@ -11,7 +11,7 @@ import (
 
 // Terms say what a firing does: runbook, cluster and arguments. An approval is for these and for the Settings.
 func (s Schedule) Terms() string {
-	text := s.work()
+	text := s.describeWork()
 	if s.Cluster != "" {
 		text += " on " + s.Cluster
 	}

@@ -53,9 +53,9 @@ func (r Rollout) Awaited(m Member, round int) bool {
 }
 
 // Hold is what keeps a cluster from its turn in the current round, even if some others are run before it.
-func (r Rollout) Hold(m Member, run []string) Hold { return r.hold(r.Round(), m, run) }
+func (r Rollout) Hold(m Member, run []string) Hold { return r.holdInRound(r.Round(), m, run) }
 
-func (r Rollout) hold(round int, m Member, run []string) Hold {
+func (r Rollout) holdInRound(round int, m Member, run []string) Hold {
 	before := len(r.Before(m))
 	for i, o := range r {
 		earlier := i < before
@@ -63,7 +63,7 @@ func (r Rollout) hold(round int, m Member, run []string) Hold {
 		if !earlier && !peer {
 			continue
 		}
-		h := r.holdBy(round, o, m, earlier)
+		h := r.holdCausedBy(round, o, m, earlier)
 		endsWithItsRun := h.Cause == HasFailed || h.Cause == Rejected || h.Cause == Disabled
 		if h.Cause == NoHold || (endsWithItsRun && slices.Contains(run, o.Cluster)) {
 			continue
@@ -74,8 +74,8 @@ func (r Rollout) hold(round int, m Member, run []string) Hold {
 	return Hold{}
 }
 
-// holdBy is what one cluster has against m. One of the same wave counts only with what the update may have done to it.
-func (r Rollout) holdBy(round int, o, m Member, earlier bool) Hold {
+// holdCausedBy is what one cluster has against m. One of the same wave counts only with what the update may have done to it.
+func (r Rollout) holdCausedBy(round int, o, m Member, earlier bool) Hold {
 	stage, cluster := r.stageIn(round, o), "cluster "+o.Cluster
 	incidents := o.Against(m)
 	nothingNew := o.Began != nil && (*o.Began == 0 || m.Has(*o.Began))

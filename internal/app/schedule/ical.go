@@ -128,15 +128,15 @@ func parseProperty(text string) (p property, ok bool) {
 
 var parameterForm = lazy.Compile(`; *([\w-]+)=("[^"]*"|[^;]*)`)
 
-// moment is a date or a time as a calendar writes it.
-type moment struct {
+// calendarTime is a date or a time as a calendar writes it.
+type calendarTime struct {
 	wall time.Time
 	loc  *time.Location
 	date bool
 	utc  bool
 }
 
-func parseMoment(text string, loc *time.Location) (m moment, err error) {
+func parseCalendarTime(text string, loc *time.Location) (m calendarTime, err error) {
 	digits, utc := strings.CutSuffix(strings.ToUpper(strings.TrimSpace(text)), "Z")
 	layout := "20060102T150405"
 	m.loc, m.date = loc, len(digits) == 8
@@ -151,10 +151,10 @@ func parseMoment(text string, loc *time.Location) (m moment, err error) {
 	return m, nil
 }
 
-func (m moment) instant() time.Time { return instant(m.wall, m.loc) }
+func (m calendarTime) instant() time.Time { return instant(m.wall, m.loc) }
 
-// on is m on the wall clock of the series that begins at start. Programs mix dates and times, though they should not.
-func (m moment) on(start moment) time.Time {
+// wallTimeIn is m on the wall clock of the series that begins at start. Programs mix dates and times, though they should not.
+func (m calendarTime) wallTimeIn(start calendarTime) time.Time {
 	switch {
 	case m.date:
 		return m.wall.Add(start.wall.Sub(midnight(start.wall)))
@@ -171,14 +171,14 @@ func (m moment) on(start moment) time.Time {
 }
 
 // asUntil is the last time that a rule with UNTIL=m includes.
-func (m moment) asUntil(start moment) time.Time {
+func (m calendarTime) asUntil(start calendarTime) time.Time {
 	switch {
 	case m.date:
 		return m.wall.Add(oneDay - time.Second)
 	case start.date && m.utc && m.wall.Minute()%30 == 29: // the end of a day in the zone of the calendar's owner
 		return m.wall.Round(oneDay).Add(-time.Second)
 	}
-	return m.on(start)
+	return m.wallTimeIn(start)
 }
 
 // length is how long an event lasts: calendar days, whose hours depend on clock changes, and then an exact time.

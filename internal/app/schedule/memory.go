@@ -86,10 +86,10 @@ func (s Schedule) LastEnded(m Memory, now time.Time) (last time.Time) {
 	due := later(m.Counted, m.Checked.Add(-longest))
 	for range maxCounted {
 		due = s.Next(due)
-		if due.IsZero() || due.After(now) || now.Before(s.outcomeBy(due)) {
+		if due.IsZero() || due.After(now) || now.Before(s.outcomeDeadline(due)) {
 			break
 		}
-		if s.outcomeBy(due).After(m.Checked) {
+		if s.outcomeDeadline(due).After(m.Checked) {
 			last = due
 		}
 	}

@@ -19,7 +19,7 @@ func (s Schedule) Outlook(now time.Time) (due time.Time, words string) {
 	if !s.Enabled {
 		return due, "is disabled"
 	}
-	due, skipped := s.nextFree(now)
+	due, skipped := s.nextOutsideBlackouts(now)
 	switch {
 	case due.IsZero() && skipped > 0:
 		return due, "has no upcoming run: blackouts skip " + humanize.Count(skipped, "scheduled run")
@@ -27,7 +27,7 @@ func (s Schedule) Outlook(now time.Time) (due time.Time, words string) {
 		return due, "has no upcoming run: all its dates have passed"
 	}
 	words = "runs next on " + due.Format(wordsLayout)
-	if then, _ := s.nextFree(due); !then.IsZero() {
+	if then, _ := s.nextOutsideBlackouts(due); !then.IsZero() {
 		words += ", then on " + then.Format(wordsLayout)
 	}
 	if skipped > 0 {
@@ -39,7 +39,7 @@ func (s Schedule) Outlook(now time.Time) (due time.Time, words string) {
 	return due, words
 }
 
-func (s Schedule) nextFree(t time.Time) (due time.Time, skipped int) {
+func (s Schedule) nextOutsideBlackouts(t time.Time) (due time.Time, skipped int) {
 	for due = s.Next(t); !due.IsZero() && skipped < maxSkipped; due = s.Next(due) {
 		if _, covered := s.Blackout.Covers(due); !covered {
 			return due, skipped

@@ -11,9 +11,9 @@ const (
 	LongestWait = 12 * time.Hour
 	// bootWithin is how long a silent cluster is waited for: its only node may be booting.
 	bootWithin = 15 * time.Minute
-	// turnEvery paces the wait for other clusters, and examineEvery the looks at those that soak.
-	turnEvery    = 30 * time.Second
-	examineEvery = time.Minute
+	// wavePollInterval paces the wait for other clusters, and examineEvery the looks at those that soak.
+	wavePollInterval = 30 * time.Second
+	soakPollInterval = time.Minute
 )
 
 // Patience decides how long a cluster waits for its turn.
@@ -35,16 +35,16 @@ func (p *Patience) Pause(t Turn, now time.Time) time.Duration {
 	quiet := cmp.Or(p.busy, p.Began)
 	limit := p.Window
 	if limit.IsZero() {
-		limit = sooner(quiet.Add(ShortSoak+2*turnEvery), p.Began.Add(LongestWait))
+		limit = sooner(quiet.Add(ShortSoak+2*wavePollInterval), p.Began.Add(LongestWait))
 	}
 	mayBoot := t.Hold.Cause == Unreadable && (p.Unattended || !p.busy.IsZero())
 	switch {
 	case !now.Before(limit):
 		return 0
 	case t.Soon, mayBoot && now.Sub(quiet) < bootWithin:
-		return turnEvery
+		return wavePollInterval
 	case !t.Until.IsZero() && t.Until.Before(limit):
-		return max(time.Second, min(examineEvery, t.Until.Sub(now)))
+		return max(time.Second, min(soakPollInterval, t.Until.Sub(now)))
 	}
 	return 0
 }

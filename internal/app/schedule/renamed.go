@@ -19,7 +19,7 @@ type PauseScope struct {
 	Resumed []string `json:"resumed,omitempty"`
 }
 
-func (s Schedule) work() string {
+func (s Schedule) describeWork() string {
 	if s.Drift {
 		return "drift of " + s.Runbook
 	}
@@ -27,9 +27,9 @@ func (s Schedule) work() string {
 }
 
 func (s Schedule) pauseScope(b *Board, site []Schedule) *PauseScope {
-	scope := &PauseScope{Work: s.work()}
+	scope := &PauseScope{Work: s.describeWork()}
 	for _, other := range site {
-		if other.Name != s.Name && other.work() == scope.Work {
+		if other.Name != s.Name && other.describeWork() == scope.Work {
 			scope.Except = append(scope.Except, other.Name)
 		}
 	}
@@ -58,7 +58,7 @@ func (b *Board) FollowRenames(site []Schedule, now time.Time) {
 			if e.PauseScope == nil {
 				e.PauseScope = s.pauseScope(b, site)
 			}
-			e.PauseScope.Work = s.work()
+			e.PauseScope.Work = s.describeWork()
 		}
 	}
 }
@@ -69,7 +69,7 @@ func (b *Board) SetPause(s Schedule, site []Schedule, pause *Pause) {
 	for _, name := range b.absentNames(site) {
 		old := b.Entry(name)
 		// A timer may have passed on a pause that is not in scope on this machine.
-		mayBeInherited := old.PauseScope != nil || s.isInScopeOf(b, name)
+		mayBeInherited := old.PauseScope != nil || s.inheritsPauseOf(b, name)
 		if e.Pause == nil || old.Pause == nil || !mayBeInherited {
 			continue
 		}
@@ -107,23 +107,23 @@ func isAbsent(name string, site []Schedule) bool {
 	return !exists && !strings.Contains(name, "@")
 }
 
-func (s Schedule) isInScopeOf(b *Board, name string) bool {
+func (s Schedule) inheritsPauseOf(b *Board, name string) bool {
 	switch old := b.Entry(name); {
 	case s.wasResumed(old):
 		return false
 	case slices.Contains(s.Formerly, name):
 		return true
 	case old.PauseScope != nil:
-		return old.PauseScope.Work == s.work() && !slices.Contains(old.PauseScope.Except, s.Name)
+		return old.PauseScope.Work == s.describeWork() && !slices.Contains(old.PauseScope.Except, s.Name)
 	default:
-		return s.mayHaveWorkOf(old)
+		return s.mayHaveSameRunbook(old)
 	}
 }
 
-// mayHaveWorkOf compares the runbook with the stored definitions. A schedule that was never due has no definition.
-func (s Schedule) mayHaveWorkOf(old *Entry) bool {
+// mayHaveSameRunbook compares the runbook with the stored definitions. A schedule that was never due has no definition.
+func (s Schedule) mayHaveSameRunbook(old *Entry) bool {
 	for _, d := range old.Definitions {
-		if strings.HasPrefix(d.Text, s.work()+" ") || strings.HasPrefix(d.Text, s.work()+";") {
+		if strings.HasPrefix(d.Text, s.describeWork()+" ") || strings.HasPrefix(d.Text, s.describeWork()+";") {
 			return true
 		}
 	}
@@ -132,7 +132,7 @@ func (s Schedule) mayHaveWorkOf(old *Entry) bool {
 
 func (s Schedule) inheritPause(b *Board, name string, now time.Time) {
 	e, old := b.Entry(s.Name), b.Entry(name)
-	if !old.Pause.Covers(now) || e.Pause.Covers(now) || !s.isInScopeOf(b, name) {
+	if !old.Pause.Covers(now) || e.Pause.Covers(now) || !s.inheritsPauseOf(b, name) {
 		return
 	}
 	// Earlier releases store no scope. Their forgotten pauses must not stop a schedule that is already in use.
@@ -150,7 +150,7 @@ func (s Schedule) inheritPause(b *Board, name string, now time.Time) {
 // inheritAnswer copies a rejection, but moves an approval, so that one approval never starts two runs.
 func (s Schedule) inheritAnswer(e, old *Entry, now time.Time) {
 	q := old.lastAnswer()
-	if q == nil || !s.mayHaveWorkOf(old) {
+	if q == nil || !s.mayHaveSameRunbook(old) {
 		return
 	}
 	isDueThen := s.Next(q.Due.Add(-time.Second)).Equal(q.Due)

@@ -115,7 +115,7 @@ func (r Rollout) stageIn(round int, m Member) Stage {
 		return Waiting
 	case began && c.Run != "":
 		return Failed
-	case m.Green != nil && !r.First(m) && r.blind():
+	case m.Green != nil && !r.First(m) && r.isRoundUncertain():
 		return Waiting
 	case m.Green != nil && m.Now.Before(m.Soaked()) && m.Wave != r[len(r)-1].Wave:
 		return Soaking
@@ -127,8 +127,8 @@ func (r Rollout) stageIn(round int, m Member) Stage {
 	return Waiting
 }
 
-// blind reports whether the round is in doubt: a cluster of the first wave may have begun a new one, and is silent.
-func (r Rollout) blind() bool {
+// isRoundUncertain reports whether the round is in doubt: a cluster of the first wave may have begun a new one, and is silent.
+func (r Rollout) isRoundUncertain() bool {
 	return slices.ContainsFunc(r, func(m Member) bool {
 		return m.Unread != "" && r.First(m) && (m.Began == nil || *m.Began > r.Round())
 	})
@@ -186,7 +186,7 @@ func (r Rollout) Turn(m Member, chosen []string) Turn {
 	if r.First(m) && (t.Round == 0 || (r.Stage(m).Done() && r.Over(chosen))) {
 		t.Round++
 	}
-	switch stage, hold := r.stageIn(t.Round, m), r.hold(t.Round, m, nil); {
+	switch stage, hold := r.stageIn(t.Round, m), r.holdInRound(t.Round, m, nil); {
 	case stage.Done() && r.First(m):
 		t.Reason = "the later waves have not installed this cluster's package versions yet"
 	case stage.Done():
@@ -196,13 +196,13 @@ func (r Rollout) Turn(m Member, chosen []string) Turn {
 	case hold.Cause != NoHold:
 		t.Reason, t.Hold = hold.Reason, hold
 	default:
-		r.queue(m, &t)
+		r.setWaitReason(m, &t)
 	}
 	return t
 }
 
-// queue fills in what a cluster waits for in the normal course.
-func (r Rollout) queue(m Member, t *Turn) {
+// setWaitReason fills in what a cluster waits for in the normal course.
+func (r Rollout) setWaitReason(m Member, t *Turn) {
 	running, earlier := 0, r.Before(m)
 	for _, o := range r {
 		if r.stageIn(t.Round, o) == Running && o.Cluster != m.Cluster && o.Wave == m.Wave {

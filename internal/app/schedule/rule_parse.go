@@ -18,9 +18,9 @@ const (
 
 var (
 	ruleWeekdays = []string{"SU", "MO", "TU", "WE", "TH", "FR", "SA"}
-	// idleParts change nothing. Some programs write such a COUNT for "no limit".
-	idleParts  = []string{"", "RSCALE=GREGORIAN", "SKIP=OMIT", "COUNT=-1", "COUNT=0"}
-	errTooMuch = errors.New("the calendar has too many repetitions to count; use UNTIL instead of COUNT, or export fewer events")
+	// ignoredParts change nothing. Some programs write such a COUNT for "no limit".
+	ignoredParts = []string{"", "RSCALE=GREGORIAN", "SKIP=OMIT", "COUNT=-1", "COUNT=0"}
+	errTooMuch   = errors.New("the calendar has too many repetitions to count; use UNTIL instead of COUNT, or export fewer events")
 )
 
 // ruleParts holds the parts of a rule that have not been read yet, and the first error.
@@ -80,14 +80,14 @@ func orElse[T any](list []T, fallback ...T) []T {
 }
 
 // rule reads an RRULE or EXRULE for an event that begins at start.
-func (c *calendarReader) rule(line property, start moment) (*rule, error) {
+func (c *calendarReader) rule(line property, start calendarTime) (*rule, error) {
 	p := &ruleParts{left: map[string]string{}}
 	for part := range strings.SplitSeq(strings.ToUpper(strings.Join(strings.Fields(line.value), "")), ";") {
 		name, value, _ := strings.Cut(part, "=")
 		if _, twice := p.left[name]; twice {
 			p.fail("%s is specified twice", name)
 		}
-		if !strings.HasPrefix(name, "X-") && !slices.Contains(idleParts, part) {
+		if !strings.HasPrefix(name, "X-") && !slices.Contains(ignoredParts, part) {
 			p.left[name] = value
 		}
 	}
@@ -98,10 +98,10 @@ func (c *calendarReader) rule(line property, start moment) (*rule, error) {
 		monthDays: p.numbers("BYMONTHDAY", -31, 31), positions: p.numbers("BYSETPOS", -366, 366),
 	}
 	r.readTimes(p, start.date)
-	r.complete(p)
+	r.applyDefaults(p)
 	count, until := p.numbers("COUNT", 1, 1<<31-1), p.take("UNTIL")
 	if until != "" {
-		if end, err := parseMoment(until, start.loc); err != nil {
+		if end, err := parseCalendarTime(until, start.loc); err != nil {
 			p.fail("UNTIL: %w", err)
 		} else {
 			r.until = end.asUntil(start)
@@ -140,8 +140,8 @@ func (r *rule) readTimes(p *ruleParts, wholeDays bool) {
 	}
 }
 
-// complete takes from the start what the rule leaves open, and checks that its parts fit its frequency.
-func (r *rule) complete(p *ruleParts) {
+// applyDefaults takes from the start what the rule leaves open, and checks that its parts fit its frequency.
+func (r *rule) applyDefaults(p *ruleParts) {
 	noDay := r.weekdays == nil && r.monthDays == nil && r.yearDays == nil
 	switch r.frequency {
 	case "YEARLY", "MONTHLY", "WEEKLY", "DAILY", "HOURLY":
@@ -187,11 +187,11 @@ func (c *calendarReader) endAfter(r *rule, count int, startCounts bool) error {
 		searched = r.until
 	}
 	r.until = last
-	return c.spend(r, r.start, searched)
+	return c.chargeWork(r, r.start, searched)
 }
 
-// spend books the work of going through a rule from one time to another.
-func (c *calendarReader) spend(r *rule, from, to time.Time) error {
+// chargeWork books the work of going through a rule from one time to another.
+func (c *calendarReader) chargeWork(r *rule, from, to time.Time) error {
 	if c.work += max(0, min(daysBetween(from, to), daysBetween(from, endOfTime))) * len(r.times); c.work > maxWork {
 		return errTooMuch
 	}

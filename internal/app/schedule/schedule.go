@@ -79,24 +79,24 @@ func (s Schedule) Next(t time.Time) time.Time {
 // two count: one stands for all that were missed, and one may still run.
 func (s Schedule) Pending(settled, now time.Time) (due time.Time, ok bool) {
 	due = s.Next(settled)
-	if !s.Enabled || due.IsZero() || now.Before(s.opens(due)) {
+	if !s.Enabled || due.IsZero() || now.Before(s.firstActionAt(due)) {
 		return due, false
 	}
-	for s.superseded(due, now) && s.superseded(s.Next(due), now) {
+	for s.isSuperseded(due, now) && s.isSuperseded(s.Next(due), now) {
 		due = s.Next(due)
 	}
 	return due, true
 }
 
-// opens is when a firing first needs a controller.
-func (s Schedule) opens(due time.Time) time.Time {
+// firstActionAt is when a firing first needs a controller.
+func (s Schedule) firstActionAt(due time.Time) time.Time {
 	if s.Approval != nil {
 		return due.Add(-s.Approval.Before)
 	}
 	return due
 }
 
-func (s Schedule) superseded(due, now time.Time) bool {
+func (s Schedule) isSuperseded(due, now time.Time) bool {
 	next := s.Next(due)
 	return !next.IsZero() && !now.Before(next)
 }
@@ -107,7 +107,7 @@ func (s Schedule) LatestStart(due time.Time) time.Time { return due.Add(cmp.Or(s
 // TooLate reports whether a firing may not start any more.
 func (s Schedule) TooLate(due, now time.Time) bool {
 	expired := !s.CatchUp && !now.Before(s.LatestStart(due))
-	return s.superseded(due, now) || expired
+	return s.isSuperseded(due, now) || expired
 }
 
 // horizon is how far a run without a window looks for the next blackout.

@@ -80,12 +80,12 @@ func (s Schedule) CountLost(b *Board, local Memory, now time.Time, skip Skip) Su
 	}
 	for range maxCounted {
 		due := s.Next(c.Counted)
-		open := due.After(e.Settled) && now.Before(s.outcomeBy(due))
-		if due.IsZero() || open || e.Claim.inTime(now) {
+		open := due.After(e.Settled) && now.Before(s.outcomeDeadline(due))
+		if due.IsZero() || open || e.Claim.isRunningOnTime(now) {
 			return c
 		}
 		c.Counted = due.UTC()
-		s.count(&c, s.classify(b, due, skip))
+		s.countRun(&c, s.classify(b, due, skip))
 	}
 	c.Counted = now.UTC()
 	return c
@@ -130,7 +130,7 @@ func (s Schedule) classify(b *Board, due time.Time, skip Skip) Skip {
 		claimed := e.Claim != nil && e.Claim.Due.Equal(due)
 		trimmed := !claimed && !due.After(e.Settled) // its outcome has left the history
 		switch {
-		case trimmed, s.frozen(e, due):
+		case trimmed, s.isPlannedBreak(e, due):
 			return SkipPlanned
 		case s.Drift && b.Busy(due) != "":
 			return SkipWaiting
@@ -142,7 +142,7 @@ func (s Schedule) classify(b *Board, due time.Time, skip Skip) Skip {
 		return SkipWaiting
 	case o.Status != event.Skipped:
 		return SkipLost
-	case s.frozen(e, due), s.frozen(e, later(due, o.Ended)):
+	case s.isPlannedBreak(e, due), s.isPlannedBreak(e, later(due, o.Ended)):
 		return SkipPlanned
 	case e.Pause.Endless():
 		return SkipLost
@@ -150,8 +150,8 @@ func (s Schedule) classify(b *Board, due time.Time, skip Skip) Skip {
 	return skip
 }
 
-// count adds the run that was due at c.Counted.
-func (s Schedule) count(c *Success, skip Skip) {
+// countRun adds the run that was due at c.Counted.
+func (s Schedule) countRun(c *Success, skip Skip) {
 	switch skip {
 	case SkipPlanned:
 	case SkipLost:
@@ -172,8 +172,8 @@ func (s Schedule) count(c *Success, skip Skip) {
 	}
 }
 
-// frozen reports whether a blackout, or a pause with an end, covers a time.
-func (s Schedule) frozen(e *Entry, t time.Time) bool {
+// isPlannedBreak reports whether a blackout, or a pause with an end, covers a time.
+func (s Schedule) isPlannedBreak(e *Entry, t time.Time) bool {
 	_, blackout := s.Blackout.Covers(t)
 	return blackout || (e.Pause.Covers(t) && !e.Pause.Endless())
 }
@@ -181,13 +181,13 @@ func (s Schedule) frozen(e *Entry, t time.Time) bool {
 // Endless reports whether there is a pause, and only a person can end it.
 func (p *Pause) Endless() bool { return p != nil && p.Until.IsZero() }
 
-// outcomeBy is when a due run that has not started is lost.
-func (s Schedule) outcomeBy(due time.Time) time.Time {
+// outcomeDeadline is when a due run that has not started is lost.
+func (s Schedule) outcomeDeadline(due time.Time) time.Time {
 	return sooner(s.LatestStart(due), s.Next(due)).Add(outcomeWithin)
 }
 
-// inTime reports whether a run is in progress, and has not taken so long that it counts as lost.
-func (c *Claim) inTime(now time.Time) bool {
+// isRunningOnTime reports whether a run is in progress, and has not taken so long that it counts as lost.
+func (c *Claim) isRunningOnTime(now time.Time) bool {
 	if c == nil || c.Abandoned(now) {
 		return false
 	}
@@ -196,7 +196,7 @@ func (c *Claim) inTime(now time.Time) bool {
 
 // NeedsNotice reports whether the problem is new, or was last notified a week ago. A run in progress may still end it.
 func (c Success) NeedsNotice(e *Entry, now time.Time) bool {
-	return c.Stalled() && !e.Claim.inTime(now) && now.Sub(c.Notified) >= remindEvery-clockSlack
+	return c.Stalled() && !e.Claim.isRunningOnTime(now) && now.Sub(c.Notified) >= remindEvery-clockSlack
 }
 
 func later(a, b time.Time) time.Time {

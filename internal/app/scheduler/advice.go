@@ -25,41 +25,41 @@ func (s *Scheduler) Advice(r schedule.Rollout, h schedule.Hold) []string {
 	switch h.Cause {
 	case schedule.HasIncidents:
 		lines := append(soak.Details(h.Incidents),
-			"If the update is the cause, install a fixed version on that cluster before you accept the incident: "+s.apply(h.By, h.By.Cluster))
+			"If the update is the cause, install a fixed version on that cluster before you accept the incident: "+s.applyCommand(h.By, h.By.Cluster))
 		if incident.WayBack(h.Incidents) {
-			lines = append(lines, "Or roll back the update: "+s.rollback(h.By))
+			lines = append(lines, "Or roll back the update: "+s.rollbackCommand(h.By))
 		}
-		return append(lines, explain.Acceptance("If the update is not the cause: "+s.again(h), soak.Names(h.Incidents))...)
+		return append(lines, explain.Acceptance("If the update is not the cause: "+s.continueCommand(h), soak.Names(h.Incidents))...)
 	case schedule.Unreadable:
 		silent := lists.First(r, func(m schedule.Member) bool { return m.Cluster == h.By.Cluster })
-		return []string{silent.Unread, "To see what to fix: " + s.command("status --cluster", h.By.Cluster), s.around(r, h)}
+		return []string{silent.Unread, "To see what to fix: " + s.command("status --cluster", h.By.Cluster), s.skipClusterAdvice(r, h)}
 	case schedule.Unhealthy:
 		look := "To see what to fix: " + s.command("status --cluster", h.By.Cluster)
-		return slices.Concat([]string{look}, s.acceptance(h), []string{s.outOfTurn(h.Of)})
+		return slices.Concat([]string{look}, s.acceptanceAdvice(h), []string{s.untestedUpgradeAdvice(h.Of)})
 	case schedule.Paused:
-		return []string{"To end the pause: " + s.command("schedule resume", h.By.Name), s.around(r, h)}
+		return []string{"To end the pause: " + s.command("schedule resume", h.By.Name), s.skipClusterAdvice(r, h)}
 	case schedule.Rejected, schedule.Changed:
-		return []string{"To start a new round now: " + s.again(h)}
+		return []string{"To start a new round now: " + s.continueCommand(h)}
 	case schedule.HasFailed:
-		return []string{"Once the cause is fixed: " + s.again(h)}
+		return []string{"Once the cause is fixed: " + s.continueCommand(h)}
 	case schedule.Disabled, schedule.OutOfTime:
-		return []string{"To continue now: " + s.again(h)}
+		return []string{"To continue now: " + s.continueCommand(h)}
 	case schedule.Unapproved:
 		return []string{
 			"The hold ends if you revert the edit, or with the next approved run of schedule " + r[0].Name + ".",
-			"To see the plan and continue now: " + s.again(h),
+			"To see the plan and continue now: " + s.continueCommand(h),
 		}
 	case schedule.NoHold:
 	}
 	return nil
 }
 
-// acceptance is the remedy for an unhealthy cluster, as a command and as text for the site.
-func (s *Scheduler) acceptance(h schedule.Hold) []string {
+// acceptanceAdvice is the remedy for an unhealthy cluster, as a command and as text for the site.
+func (s *Scheduler) acceptanceAdvice(h schedule.Hold) []string {
 	if len(h.Accept) == 0 {
 		return nil
 	}
-	lines := explain.Acceptance("To continue without a fix: "+s.again(h), h.Accept)
+	lines := explain.Acceptance("To continue without a fix: "+s.continueCommand(h), h.Accept)
 	if slices.ContainsFunc(h.Accept, checks.RisksOutage) {
 		return lines
 	}
@@ -67,19 +67,19 @@ func (s *Scheduler) acceptance(h schedule.Hold) []string {
 	return append(lines, strings.Split(s.c.AcceptBlocks(s.doc.Site, h.By.Cluster, h.Accept...), "\n")...)
 }
 
-// again is the command that takes the round up, with the cluster that holds it.
-func (s *Scheduler) again(h schedule.Hold) string {
+// continueCommand is the command that takes the round up, with the cluster that holds it.
+func (s *Scheduler) continueCommand(h schedule.Hold) string {
 	switch {
 	case s.applying != nil:
-		return s.apply(h.Of, lists.AppendNew(slices.Clone(s.applying), h.By.Cluster)...)
+		return s.applyCommand(h.Of, lists.AppendNew(slices.Clone(s.applying), h.By.Cluster)...)
 	case h.Of.Wave == nil:
-		return s.withVariables("schedule run", h.Of.Name)
+		return s.commandWithOptions("schedule run", h.Of.Name)
 	}
-	return s.withVariables("schedule run", h.Of.Family)
+	return s.commandWithOptions("schedule run", h.Of.Family)
 }
 
-// around is the way on without an absent cluster.
-func (s *Scheduler) around(r schedule.Rollout, h schedule.Hold) string {
+// skipClusterAdvice is the way on without an absent cluster.
+func (s *Scheduler) skipClusterAdvice(r schedule.Rollout, h schedule.Hold) string {
 	var others []string
 	for _, m := range r {
 		wanted := s.applying == nil || slices.Contains(s.applying, m.Cluster)
@@ -89,17 +89,17 @@ func (s *Scheduler) around(r schedule.Rollout, h schedule.Hold) string {
 	}
 	needed := slices.ContainsFunc(r.Without(others), func(m schedule.Member) bool { return m.Cluster == h.By.Cluster })
 	if needed || len(others) == 0 || h.By.Cluster == h.Of.Cluster {
-		return s.outOfTurn(h.Of)
+		return s.untestedUpgradeAdvice(h.Of)
 	}
-	return "To continue without that cluster: " + s.apply(h.Of, append(others, "!"+h.By.Cluster)...)
+	return "To continue without that cluster: " + s.applyCommand(h.Of, append(others, "!"+h.By.Cluster)...)
 }
 
-func (s *Scheduler) outOfTurn(sch schedule.Schedule) string {
-	return "To upgrade " + sch.Cluster + " anyway, to untested versions: " + s.apply(sch, sch.Cluster)
+func (s *Scheduler) untestedUpgradeAdvice(sch schedule.Schedule) string {
+	return "To upgrade " + sch.Cluster + " anyway, to untested versions: " + s.applyCommand(sch, sch.Cluster)
 }
 
-// apply is the command that runs a schedule's runbook on some clusters, with the values that are in effect here.
-func (s *Scheduler) apply(sch schedule.Schedule, clusters ...string) string {
+// applyCommand is the command that runs a schedule's runbook on some clusters, with the values that are in effect here.
+func (s *Scheduler) applyCommand(sch schedule.Schedule, clusters ...string) string {
 	words := []string{"apply", sch.Runbook, "--cluster", shellescape.Quote(strings.Join(clusters, ","))}
 	for _, a := range s.Request(sch).Arguments {
 		name, _, _ := strings.Cut(a, "=")
@@ -108,11 +108,11 @@ func (s *Scheduler) apply(sch schedule.Schedule, clusters ...string) string {
 		}
 		words = append(words, "--arg", shellescape.Quote(a))
 	}
-	return s.withVariables(words...)
+	return s.commandWithOptions(words...)
 }
 
-// rollback is the command that takes a schedule's last upgrade back, under its policies.
-func (s *Scheduler) rollback(sch schedule.Schedule) string {
+// rollbackCommand is the command that takes a schedule's last upgrade back, under its policies.
+func (s *Scheduler) rollbackCommand(sch schedule.Schedule) string {
 	words := []string{"apply", takeback.Runbook, "--cluster", shellescape.Quote(sch.Cluster)}
 	for _, a := range s.Request(sch).Arguments {
 		name, _, _ := strings.Cut(a, "=")
@@ -120,12 +120,12 @@ func (s *Scheduler) rollback(sch schedule.Schedule) string {
 			words = append(words, "--arg", shellescape.Quote(a))
 		}
 	}
-	return s.withVariables(words...)
+	return s.commandWithOptions(words...)
 }
 
-// withVariables is command with the variables and acceptances of this one. Values are never printed, so a --var is left
+// commandWithOptions is command with the variables and acceptances of this one. Values are never printed, so a --var is left
 // to the reader.
-func (s *Scheduler) withVariables(words ...string) string {
+func (s *Scheduler) commandWithOptions(words ...string) string {
 	files, _ := controller.Absolute(s.site.VarFiles) // they were read
 	for _, file := range files {
 		words = append(words, "--var-file", shellescape.Quote(file))
@@ -136,8 +136,8 @@ func (s *Scheduler) withVariables(words ...string) string {
 	return s.command(words...)
 }
 
-// explain is a hold with its advice, for the terminal.
-func (s *Scheduler) explain(r schedule.Rollout, h schedule.Hold) string {
+// explainHold is a hold with its advice, for the terminal.
+func (s *Scheduler) explainHold(r schedule.Rollout, h schedule.Hold) string {
 	lines := append([]string{h.Reason}, s.Advice(r, h)...)
 	if len(s.site.Vars) > 0 {
 		lines = append(lines, "Add the same --var options that you used for this command.")
@@ -162,7 +162,7 @@ func (s *Scheduler) AddHolds(ctx context.Context, all []Status) {
 		case h.Reason == first.Reason && m.Name != first.Of.Name && len(all) >= len(r): // the advice is shown once
 			all[i].Held = h.Reason
 		default:
-			all[i].Held = s.explain(r, h)
+			all[i].Held = s.explainHold(r, h)
 		}
 	}
 }
@@ -171,7 +171,7 @@ func (s *Scheduler) AddHolds(ctx context.Context, all []Status) {
 func (w *worker) heldMessage(o schedule.Outcome) notify.Message {
 	lines := slices.Concat(
 		[]string{"Wave " + w.sch.Wave.Name + " and all later waves are on hold: " + o.Reason + "."},
-		w.Advice(w.passed.rollout, w.passed.Hold),
+		w.Advice(w.skippedByWave.rollout, w.skippedByWave.Hold),
 	)
 	name := w.sch.Family
 	if slices.Contains(w.Families(), name) { // pxrun apply needs no schedule
@@ -179,7 +179,7 @@ func (w *worker) heldMessage(o schedule.Outcome) notify.Message {
 		name = "schedule " + name
 	}
 	return notify.Message{
-		ID: w.firingID(o.Due) + "/held", Moment: event.MomentAttention, Body: w.c.Secrets.Redact(strings.Join(lines, "\n")),
+		ID: w.messageIDPrefix(o.Due) + "/held", Moment: event.MomentAttention, Body: w.c.Secrets.Redact(strings.Join(lines, "\n")),
 		Subject: "pxrun: the waves of " + name + " are on hold",
 	}
 }

@@ -23,9 +23,9 @@ import (
 	"github.com/sourcegraph/conc/pool"
 )
 
-// unmet says why the schedule's after block holds a firing back, and at which moment that is reported; "" if it does not. Waiting
+// checkAfterBlock says why the schedule's after block holds a firing back, and at which moment that is reported; "" if it does not. Waiting
 // out the days is normal. Everything else would keep the cluster from its updates unnoticed.
-func (w *worker) unmet(ctx context.Context) (reason, moment string) {
+func (w *worker) checkAfterBlock(ctx context.Context) (reason, moment string) {
 	w.tested, w.hold = nil, schedule.Hold{}
 	w.waiting = false
 	if w.sch.After == nil {
@@ -35,9 +35,9 @@ func (w *worker) unmet(ctx context.Context) (reason, moment string) {
 	if err != nil {
 		return err.Error(), event.MomentAttention
 	}
-	first := w.worker(sch, nil)
+	first := w.newWorker(sch, nil)
 	defer first.board.close()
-	m := first.member(ctx)
+	m := first.readMember(ctx)
 	switch {
 	case m.Unread != "":
 		return "schedule " + m.Name + ": " + m.Unread, event.MomentAttention
@@ -46,7 +46,7 @@ func (w *worker) unmet(ctx context.Context) (reason, moment string) {
 	case m.Green == nil:
 		return "schedule " + m.Name + " has not run yet, or its last run did not succeed", event.MomentAttention
 	}
-	record, err := w.heed(ctx, first, m)
+	record, err := w.holdOnIncidents(ctx, first, m)
 	switch {
 	case err != nil:
 		return "schedule " + m.Name + ": " + err.Error(), event.MomentAttention
@@ -68,12 +68,12 @@ func (w *worker) unmet(ctx context.Context) (reason, moment string) {
 	return "", ""
 }
 
-// heed sets w.hold if the first schedule's cluster has had incidents with an update that this one has yet to get.
-func (w *worker) heed(ctx context.Context, first *worker, m schedule.Member) (soak.Record, error) {
-	if !heeds(w.sch, first.sch) {
+// holdOnIncidents sets w.hold if the first schedule's cluster has had incidents with an update that this one has yet to get.
+func (w *worker) holdOnIncidents(ctx context.Context, first *worker, m schedule.Member) (soak.Record, error) {
+	if !waitsForSoakOf(w.sch, first.sch) {
 		return soak.Record{}, nil
 	}
-	record, err := first.soakOf(ctx, m, true)
+	record, err := first.readSoakRecord(ctx, m, true)
 	if err != nil {
 		return record, err
 	}
@@ -82,7 +82,7 @@ func (w *worker) heed(ctx context.Context, first *worker, m schedule.Member) (so
 		current = soak.Record{Accepted: record.Accepted}
 	}
 	policy := w.incidentPolicy(m.Cluster, w.sch)
-	ofSoak, stopped, err := first.soak().Holding(ctx, current, first.happened(ctx, m, current, true), policy, true)
+	ofSoak, stopped, err := first.soakStore().Holding(ctx, current, first.incidentsSinceUpgrade(ctx, m, current, true), policy, true)
 	if open := slices.Concat(ofSoak, stopped); len(open) > 0 {
 		w.hold = schedule.IncidentsOf(m.Cluster, open)
 		w.hold.By, w.hold.Of = first.sch, w.sch
@@ -100,14 +100,14 @@ var refreshLists = transport.Command{
 func (w *worker) testedVersions(
 	ctx context.Context, first *worker, green schedule.Green, record soak.Record,
 ) (*module.TestedPackages, error) {
-	states, stale, err := first.soaked(ctx, green, record)
+	states, stale, err := first.readSoakedPackages(ctx, green, record)
 	switch {
 	case err != nil:
 		return nil, err
 	case stale != "":
 		return nil, fmt.Errorf("%s; the waiting period restarts with the next run of schedule %s", stale, first.sch.Name)
 	case !w.installsExactly(ctx):
-		return nil, w.sameVersions(ctx, first.sch, versionsOf(states))
+		return nil, w.requireTestedVersions(ctx, first.sch, versionsOf(states))
 	}
 	return testedBy([]leader{{first.sch.Cluster, states}}), nil
 }
@@ -117,15 +117,15 @@ func (s *Scheduler) testedFor(ctx context.Context, cluster string, leaders []lea
 	if len(leaders) == 0 {
 		return nil
 	}
-	if len(alike(leaders, leaders[0].nodes)) < len(leaders) {
+	if len(mostSimilarLeaders(leaders, leaders[0].nodes)) < len(leaders) {
 		own, _ := s.readPackages(ctx, cluster) // its run reports the nodes that do not answer
-		leaders = alike(leaders, own)
+		leaders = mostSimilarLeaders(leaders, own)
 	}
 	return testedBy(leaders)
 }
 
-// alike prefers the leaders that have the release of some nodes, and of these the ones that have their repositories.
-func alike(leaders []leader, nodes map[string]packages.State) []leader {
+// mostSimilarLeaders prefers the leaders that have the release of some nodes, and of these the ones that have their repositories.
+func mostSimilarLeaders(leaders []leader, nodes map[string]packages.State) []leader {
 	for _, trait := range []func(packages.State) string{
 		func(s packages.State) string { return s.OS.Codename },
 		func(s packages.State) string { return s.RepositoriesOf("pve") },
@@ -178,23 +178,23 @@ func (w *worker) installsExactly(ctx context.Context) bool {
 		return script.Installs
 	}
 	rb, problems := doc.Runbook(w.sch.Runbook)
-	return !problems.HasErrors() && slices.ContainsFunc(rb.Steps, installs)
+	return !problems.HasErrors() && slices.ContainsFunc(rb.Steps, pinsPackages)
 }
 
-func installs(step engine.Step) bool {
+func pinsPackages(step engine.Step) bool {
 	switch s := step.(type) {
 	case *engine.Task:
 		return s.Module.Spec().PinsPackages
 	case *engine.Parallel:
-		return slices.ContainsFunc(s.Steps, installs)
+		return slices.ContainsFunc(s.Steps, pinsPackages)
 	case *engine.Rolling:
-		return slices.ContainsFunc(s.Steps, installs)
+		return slices.ContainsFunc(s.Steps, pinsPackages)
 	}
 	return false
 }
 
-// sameVersions is for a runbook that upgrades in its own way, as with a command. It fails unless apt offers the tested versions.
-func (w *worker) sameVersions(ctx context.Context, first schedule.Schedule, tested schedule.Versions) error {
+// requireTestedVersions is for a runbook that upgrades in its own way, as with a command. It fails unless apt offers the tested versions.
+func (w *worker) requireTestedVersions(ctx context.Context, first schedule.Schedule, tested schedule.Versions) error {
 	states, err := w.readPackages(ctx, w.sch.Cluster, refreshLists)
 	if err != nil {
 		return err

@@ -33,7 +33,7 @@ type cursor struct {
 	// after one. Its run may still need a takeover.
 	Orphan bool `json:"orphan,omitempty"`
 	// Soak is the state of a monitor.
-	Soak monitored `json:"soak,omitzero"`
+	Soak soakMonitorState `json:"soak,omitzero"`
 }
 
 // firstLookBack lets the first tick of a schedule see a firing of the same minute.

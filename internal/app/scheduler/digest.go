@@ -22,8 +22,8 @@ const (
 
 func isDigest(sch schedule.Schedule) bool { return strings.HasPrefix(sch.Name, digestPrefix) }
 
-// digests time the weekly digest of each cluster that has schedules, if anybody asks for it.
-func (s *Scheduler) digests() []schedule.Schedule {
+// digestJobs time the weekly digest of each cluster that has schedules, if anybody asks for it.
+func (s *Scheduler) digestJobs() []schedule.Schedule {
 	if !slices.ContainsFunc(s.doc.Notifies, func(n runbooks.Notify) bool { return slices.Contains(n.On, event.MomentDigest) }) {
 		return nil
 	}
@@ -38,17 +38,17 @@ func (s *Scheduler) digests() []schedule.Schedule {
 	return all
 }
 
-// digest sends the digest of a week, unless another controller has.
-func (w *worker) digest(ctx context.Context, due time.Time) (schedule.Decision, error) {
+// sendDigest sends the digest of a week, unless another controller has.
+func (w *worker) sendDigest(ctx context.Context, due time.Time) (schedule.Decision, error) {
 	if w.sch.TooLate(due, w.c.Now()) {
 		return schedule.Decision{Action: schedule.Done}, nil
 	}
 	for _, d := range w.doc.Schedules {
 		if d.Cluster == w.sch.Cluster {
-			w.amendOther(ctx, d.Name)
+			w.refreshOutcomeOf(ctx, d.Name)
 		}
 	}
-	err := w.decide(ctx, func(b *schedule.Board, now time.Time, post post) error {
+	err := w.updateAndNotify(ctx, func(b *schedule.Board, now time.Time, post postFunc) error {
 		if !due.After(b.Digest) {
 			return nil
 		}
@@ -61,7 +61,7 @@ func (w *worker) digest(ctx context.Context, due time.Time) (schedule.Decision, 
 			}
 		}
 		m := digestOf(week, due.AddDate(0, 0, -7), w.command("runs"))
-		m.ID = w.firingID(due)
+		m.ID = w.messageIDPrefix(due)
 		post(m)
 		return nil
 	})
@@ -104,7 +104,7 @@ func digestOf(week []Status, since time.Time, runs string) notify.Message {
 		advice = "The reasons are listed below. For details: " + runs
 	}
 	return notify.Message{
-		Moment: event.MomentDigest, Subject: "pxrun: weekly summary" + on(week[0].Cluster) + ": " + verdict,
+		Moment: event.MomentDigest, Subject: "pxrun: weekly summary" + onClusterSuffix(week[0].Cluster) + ": " + verdict,
 		Body: verdict + ". " + advice + "\n" + body.String(),
 	}
 }

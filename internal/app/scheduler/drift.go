@@ -16,10 +16,10 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/finding"
 )
 
-// compare is the work of a drift schedule's claim. The outcome has no status if it was interrupted.
-func (w *worker) compare(ctx context.Context, claim schedule.Claim) (schedule.Outcome, error) {
+// checkDrift is the work of a drift schedule's claim. The outcome has no status if it was interrupted.
+func (w *worker) checkDrift(ctx context.Context, claim schedule.Claim) (schedule.Outcome, error) {
 	o := schedule.Outcome{Firing: claim.Firing}
-	found, err := w.c.Drift(ctx, w.request(claim), w.sch.Undeclared, w.signals)
+	found, err := w.c.Drift(ctx, w.requestForClaim(claim), w.sch.Undeclared, w.signals)
 	if ctx.Err() != nil || controller.ExitCode(err) == engine.ExitInterrupted {
 		return o, err
 	}
@@ -27,10 +27,10 @@ func (w *worker) compare(ctx context.Context, claim schedule.Claim) (schedule.Ou
 		found = &drift.Report{}
 		found.AddUnknown(drift.Place{}, err, w.c.Secrets.Redact)
 	}
-	if other := w.lease(ctx, claim); other != nil && claim.StartedBy == "" { // a run began meanwhile, and is half done
+	if other := w.findOtherLease(ctx, claim); other != nil && claim.StartedBy == "" { // a run began meanwhile, and is half done
 		return o, &lockedOut{other}
 	}
-	w.found, o.Status, o.Reason = found, event.OK, found.Summary()
+	w.driftReport, o.Status, o.Reason = found, event.OK, found.Summary()
 	if len(found.Unknown) > 0 {
 		o.Status, o.Reason = event.Failed, o.Reason+": "+found.Unknown[0].Reason
 		err = cmp.Or(err, fmt.Errorf("schedule %s: %s", w.sch.Name, o.Reason))
@@ -43,21 +43,21 @@ func (w *worker) compare(ctx context.Context, claim schedule.Claim) (schedule.Ou
 
 // storeDrift puts a comparison on the board, and posts what is new. Both are one write, under the claim, so that
 // neither a takeover nor a second controller repeats a message.
-func (w *worker) storeDrift(b *schedule.Board, due, now time.Time, post post) {
+func (w *worker) storeDrift(b *schedule.Board, due, now time.Time, post postFunc) {
 	before, err := drift.ParseState(b.Drift(w.sch.Name))
 	if err != nil {
 		before = drift.State{} // all is reported anew
 	}
-	state, news := before.After(w.found, now)
+	state, news := before.After(w.driftReport, now)
 	b.SetDrift(w.sch.Name, state.Encode())
 	see := "To see all differences: " + w.command("schedule plan", w.sch.Name)
 	tell := func(id, moment, what string, body ...string) {
-		post(notify.Message{ID: w.firingID(due) + "/" + id, Moment: moment, Subject: w.subject(what), Body: strings.Join(body, "")})
+		post(notify.Message{ID: w.messageIDPrefix(due) + "/" + id, Moment: moment, Subject: w.subject(what), Body: strings.Join(body, "")})
 	}
 	if len(news.New)+len(news.NewFindings) > 0 {
-		caveats := lines(state.Caveats, func(text string) string { return "Some of these objects may be declared by " + text })
-		tell("drift", event.MomentDrift, "found drift", lines(news.New, drift.Difference.Text), caveats,
-			lines(news.NewFindings, func(f finding.Finding) string { return "Not in effect: " + f.Line() }),
+		caveats := formatLines(state.Caveats, func(text string) string { return "Some of these objects may be declared by " + text })
+		tell("drift", event.MomentDrift, "found drift", formatLines(news.New, drift.Difference.Text), caveats,
+			formatLines(news.NewFindings, func(f finding.Finding) string { return "Not in effect: " + f.Line() }),
 			"Nothing was changed. Current state: ", state.Summary(), ". ", see)
 	}
 	if len(news.Gone)+len(news.GoneFindings)+news.MoreGone > 0 {
@@ -65,12 +65,12 @@ func (w *worker) storeDrift(b *schedule.Board, due, now time.Time, post post) {
 		if news.MoreGone > 0 {
 			more = fmt.Sprintf("%d more are resolved.\n", news.MoreGone)
 		}
-		gone := lines(news.Gone, func(d drift.Difference) string { return "Resolved: " + d.Text() }) +
-			lines(news.GoneFindings, func(f finding.Finding) string { return "Resolved: " + f.Line() })
+		gone := formatLines(news.Gone, func(d drift.Difference) string { return "Resolved: " + d.Text() }) +
+			formatLines(news.GoneFindings, func(f finding.Finding) string { return "Resolved: " + f.Line() })
 		tell("drift-gone", event.MomentDrift, "found that drift is resolved", gone, more, "Current state: ", state.Summary(), ".")
 	}
 	if news.Unreadable {
-		tell("drift-unknown", string(event.Failed), "could not compare everything", lines(state.Unknown, unknownText), see)
+		tell("drift-unknown", string(event.Failed), "could not compare everything", formatLines(state.Unknown, unknownText), see)
 	}
 	if news.Readable {
 		tell("drift-known", event.MomentRecovered, "can compare everything again", "Current state: ", state.Summary(), ".")
@@ -79,8 +79,8 @@ func (w *worker) storeDrift(b *schedule.Board, due, now time.Time, post post) {
 
 func unknownText(u drift.Unknown) string { return u.Label() + ": " + oneLine(u.Reason) }
 
-// lines lists the first items.
-func lines[T any](items []T, text func(T) string) string {
+// formatLines lists the first items.
+func formatLines[T any](items []T, text func(T) string) string {
 	const most = 30
 	var b strings.Builder
 	for _, item := range items[:min(len(items), most)] {

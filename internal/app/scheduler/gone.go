@@ -27,7 +27,7 @@ func (s *Scheduler) reportGone(ctx context.Context) (err error) {
 		if present || !local.Active {
 			continue
 		}
-		heirs := s.heirsOf(name, local)
+		heirs := s.pauseInheritors(name, local)
 		var failed error
 		if next, renamed := s.successorOf(local); !renamed {
 			failed = s.sendGone(ctx, name, local, heirs)
@@ -51,9 +51,9 @@ func (s *Scheduler) successorOf(old schedule.Memory) (runbooks.Schedule, bool) {
 	})
 }
 
-// heirsOf names the schedules that inherit the pause of a schedule which has just left the site. If no new schedule has
+// pauseInheritors names the schedules that inherit the pause of a schedule which has just left the site. If no new schedule has
 // the same runbook, the runbook may have been renamed too, so all new schedules of the cluster count.
-func (s *Scheduler) heirsOf(name string, old schedule.Memory) (heirs []string) {
+func (s *Scheduler) pauseInheritors(name string, old schedule.Memory) (heirs []string) {
 	if s.hasSchedule(name, old.Cluster) {
 		return nil
 	}
@@ -96,7 +96,7 @@ func (s *Scheduler) sendGone(ctx context.Context, name string, local schedule.Me
 	}
 	m := notify.Message{
 		ID: name + "/gone/" + s.c.Now().UTC().Format(time.DateOnly), Moment: event.MomentAttention,
-		Subject: "pxrun: schedule " + name + on(local.Cluster) + " " + what,
+		Subject: "pxrun: schedule " + name + onClusterSuffix(local.Cluster) + " " + what,
 		Body: fmt.Sprintf("Schedule %s %s, so %s no longer starts its runbook %s.\n"+
 			"If you intended this, no action is needed. Otherwise check the site's files on that machine: %s",
 			name, what, s.c.Owner, local.Runbook, s.command("schedule list")),
@@ -109,7 +109,7 @@ func (s *Scheduler) sendGone(ctx context.Context, name string, local schedule.Me
 		if len(s.hosts(local.Cluster)) > 0 {
 			box.Cluster = local.Cluster
 		}
-		s.worker(box, nil).postHere(m)
+		s.newWorker(box, nil).postLocally(m)
 		return nil
 	}
 	dir, err := s.folder()

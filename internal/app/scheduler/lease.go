@@ -12,9 +12,9 @@ import (
 // lockedOut says that a firing has changed nothing, because another run has the lease.
 type lockedOut struct{ *engine.LockedError }
 
-// lease is that of another run on the hosts of a firing; nil if none is seen. A cluster's lease shows on each node. Of
+// findOtherLease is that of another run on the hosts of a firing; nil if none is seen. A cluster's lease shows on each node. Of
 // other hosts only the one is asked at which the firing was locked out before.
-func (w *worker) lease(ctx context.Context, claim schedule.Claim) *engine.LockedError {
+func (w *worker) findOtherLease(ctx context.Context, claim schedule.Claim) *engine.LockedError {
 	b, _, err := w.board.read(ctx)
 	if err != nil {
 		return nil //nolint:nilerr // the run finds the lease by itself then
@@ -28,18 +28,18 @@ func (w *worker) lease(ctx context.Context, claim schedule.Claim) *engine.Locked
 	return nil
 }
 
-// standBack gives a claim up, so that the firing waits for another run. It is planned anew when that has ended.
-func (w *worker) standBack(ctx context.Context, claim schedule.Claim, other *engine.LockedError) error {
+// postponeForLease gives a claim up, so that the firing waits for another run. It is planned anew when that has ended.
+func (w *worker) postponeForLease(ctx context.Context, claim schedule.Claim, other *engine.LockedError) error {
 	reason := fmt.Sprintf("run %s of %s (%s) has the lease on %s", other.Owner.Run, other.Owner.Controller, other.Owner.Runbook, other.Host)
 	w.c.View.Info("schedule " + w.sch.Name + " is waiting: " + reason)
-	return w.decide(ctx, func(b *schedule.Board, now time.Time, post post) error {
-		e, err := w.held(b)
+	return w.updateAndNotify(ctx, func(b *schedule.Board, now time.Time, post postFunc) error {
+		e, err := w.claimedEntry(b)
 		if err != nil {
 			return err
 		}
 		e.Claim, e.Obstacle = nil, &schedule.Obstacle{Due: claim.Due, Reason: reason, Locked: other.Host}
 		if w.sch.CatchUp && !now.Before(w.sch.LatestStart(claim.Due)) {
-			post(w.late(claim.Due, reason))
+			post(w.lateMessage(claim.Due, reason))
 		}
 		return nil
 	})

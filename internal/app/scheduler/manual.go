@@ -13,8 +13,8 @@ import (
 	"github.com/pxrun/pxrun/internal/base/input"
 )
 
-// edit changes the entry of a schedule.
-func (s *Scheduler) edit(ctx context.Context, name string, change func(sch schedule.Schedule, b *schedule.Board, now time.Time) error) (status Status, err error) {
+// editEntry changes the entry of a schedule.
+func (s *Scheduler) editEntry(ctx context.Context, name string, change func(sch schedule.Schedule, b *schedule.Board, now time.Time) error) (status Status, err error) {
 	sch, err := s.find(name)
 	if err != nil {
 		return status, err
@@ -55,7 +55,7 @@ func (s *Scheduler) Each(name string, edit func(name string) (Status, error)) (e
 // Pause keeps a schedule from starting, on all controllers. until is a date, a time or a duration; "" is for ever. A run that
 // is under way goes on.
 func (s *Scheduler) Pause(ctx context.Context, name, until, reason string) (Status, error) {
-	return s.edit(ctx, name, func(sch schedule.Schedule, b *schedule.Board, now time.Time) (err error) {
+	return s.editEntry(ctx, name, func(sch schedule.Schedule, b *schedule.Board, now time.Time) (err error) {
 		e := b.Entry(name)
 		e.ResumedBy = ""
 		b.SetPause(sch, controller.SchedulesOn(s.doc, sch.Cluster), &schedule.Pause{By: s.c.Owner, Reason: s.c.Secrets.Redact(reason)})
@@ -82,7 +82,7 @@ func parseUntil(text string, now time.Time) (until time.Time, _ error) {
 
 // Resume lifts a pause.
 func (s *Scheduler) Resume(ctx context.Context, name string) (Status, error) {
-	return s.edit(ctx, name, func(sch schedule.Schedule, b *schedule.Board, _ time.Time) error {
+	return s.editEntry(ctx, name, func(sch schedule.Schedule, b *schedule.Board, _ time.Time) error {
 		if e := b.Entry(name); e.Pause != nil {
 			b.SetPause(sch, controller.SchedulesOn(s.doc, sch.Cluster), nil)
 			e.ResumedBy = s.c.Owner
@@ -98,7 +98,7 @@ func (s *Scheduler) Approve(ctx context.Context, name string, yes bool) (Status,
 
 // ApproveOnly is Approve for the firing that is due at a time; the zero time stands for any.
 func (s *Scheduler) ApproveOnly(ctx context.Context, name string, due time.Time, yes bool) (Status, error) {
-	status, err := s.edit(ctx, name, func(sch schedule.Schedule, b *schedule.Board, now time.Time) error {
+	status, err := s.editEntry(ctx, name, func(sch schedule.Schedule, b *schedule.Board, now time.Time) error {
 		e := b.Entry(name)
 		q := e.Question
 		switch {
@@ -143,7 +143,7 @@ func (s *Scheduler) Run(ctx context.Context, name string, force bool, signals *c
 	if !s.site.AutoApprove && s.c.Prompter == nil && !sch.Drift {
 		return controller.Invalid("no terminal to ask for approval.\nUse --auto-approve")
 	}
-	w := s.worker(sch, signals)
+	w := s.newWorker(sch, signals)
 	defer w.board.close()
 	w.forced, w.chosen = force, []string{sch.Cluster}
 	heldBack := func(reason string) error {
@@ -151,11 +151,11 @@ func (s *Scheduler) Run(ctx context.Context, name string, force bool, signals *c
 	}
 	if !force {
 		if sch.After != nil {
-			s.amendOther(ctx, sch.After.Schedule)
+			s.refreshOutcomeOf(ctx, sch.After.Schedule)
 		}
-		reason, _ := w.unmet(ctx)
+		reason, _ := w.checkAfterBlock(ctx)
 		if w.hold.Cause != schedule.NoHold {
-			reason = s.explain(nil, w.hold)
+			reason = s.explainHold(nil, w.hold)
 		}
 		if reason != "" {
 			return heldBack(reason)
@@ -182,13 +182,13 @@ func (s *Scheduler) Run(ctx context.Context, name string, force bool, signals *c
 	if sch.Drift { // a run sends its own messages; those of a comparison would wait for a tick
 		defer w.outbox.Flush(ctx)
 	}
-	switch err := w.perform(ctx, claim); {
-	case err != nil || w.passed == nil:
+	switch err := w.runClaim(ctx, claim); {
+	case err != nil || w.skippedByWave == nil:
 		return err
-	case w.passed.Held():
-		return heldBack(s.explain(w.passed.rollout, w.passed.Hold))
+	case w.skippedByWave.Held():
+		return heldBack(s.explainHold(w.skippedByWave.rollout, w.skippedByWave.Hold))
 	}
-	return heldBack(w.passed.Reason)
+	return heldBack(w.skippedByWave.Reason)
 }
 
 func refused(format string, args ...any) error {

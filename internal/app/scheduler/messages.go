@@ -21,7 +21,7 @@ func (s *Scheduler) command(words ...string) string {
 	return "pxrun " + strings.Join(words, " ") + s.c.Hint(s.site)
 }
 
-func on(cluster string) string {
+func onClusterSuffix(cluster string) string {
 	if cluster == "" {
 		return ""
 	}
@@ -29,14 +29,16 @@ func on(cluster string) string {
 }
 
 func (w *worker) subject(what string) string {
-	return "pxrun: schedule " + w.sch.Name + on(w.sch.Cluster) + " " + what
+	return "pxrun: schedule " + w.sch.Name + onClusterSuffix(w.sch.Cluster) + " " + what
 }
 
-// firingID begins the IDs of the messages about a firing.
-func (w *worker) firingID(due time.Time) string { return fmt.Sprintf("%s/%d", w.sch.Name, due.Unix()) }
+// messageIDPrefix begins the IDs of the messages about a firing.
+func (w *worker) messageIDPrefix(due time.Time) string {
+	return fmt.Sprintf("%s/%d", w.sch.Name, due.Unix())
+}
 
-// items routes a message to the blocks that ask for its moment, or to those that only names.
-func (w *worker) items(m notify.Message, only ...string) []outbox.Item {
+// outboxItems routes a message to the blocks that ask for its moment, or to those that only names.
+func (w *worker) outboxItems(m notify.Message, only ...string) []outbox.Item {
 	if w.site.Lab {
 		m.Subject = "[lab] " + m.Subject
 	}
@@ -50,12 +52,12 @@ func (w *worker) items(m notify.Message, only ...string) []outbox.Item {
 	return w.outbox.Items(m, to)
 }
 
-// post puts a message into the outbox of a board, and reports whether any block gets it.
-type post func(m notify.Message, only ...string) bool
+// postFunc puts a message into the outbox of a board, and reports whether any block gets it.
+type postFunc func(m notify.Message, only ...string) bool
 
-// decide changes the board. The messages that change posts are stored in the same write, so no decision is without its
+// updateAndNotify changes the board. The messages that change posts are stored in the same write, so no decision is without its
 // message. They are logged here, and sent by the next flush. The monitor hears of a firing that change settles.
-func (w *worker) decide(ctx context.Context, change func(b *schedule.Board, now time.Time, post post) error) error {
+func (w *worker) updateAndNotify(ctx context.Context, change func(b *schedule.Board, now time.Time, post postFunc) error) error {
 	var posted []notify.Message
 	var settled *schedule.Outcome
 	var check successCheck
@@ -70,7 +72,7 @@ func (w *worker) decide(ctx context.Context, change func(b *schedule.Board, now 
 			}
 		}(e.Settled)
 		post := func(m notify.Message, only ...string) bool {
-			items := w.items(m, only...)
+			items := w.outboxItems(m, only...)
 			b.Outbox.Add(items...)
 			posted = append(posted, m)
 			return len(items) > 0
@@ -91,7 +93,7 @@ func (w *worker) decide(ctx context.Context, change func(b *schedule.Board, now 
 	if settled != nil {
 		signal := notify.PingFailure
 		trouble := slices.ContainsFunc(posted, func(m notify.Message) bool { return m.Moment == event.MomentAttention })
-		trouble = trouble || (w.passed != nil && w.passed.Held()) // also on the nights after its message
+		trouble = trouble || (w.skippedByWave != nil && w.skippedByWave.Held()) // also on the nights after its message
 		harmlessSkip := settled.Status == event.Skipped && !trouble && check.problem == ""
 		if settled.Succeeded() || harmlessSkip {
 			signal = notify.PingSuccess
@@ -118,14 +120,14 @@ func (w *worker) ping(ctx context.Context, signal, text string) {
 	}
 }
 
-// postHere logs a message and puts it into this machine's outbox, for when the board cannot be written.
-func (w *worker) postHere(m notify.Message) {
+// postLocally logs a message and puts it into this machine's outbox, for when the board cannot be written.
+func (w *worker) postLocally(m notify.Message) {
 	w.c.View.Info(m.Subject + "\n" + m.Body)
-	w.outbox.Post(w.items(m)...)
+	w.outbox.Post(w.outboxItems(m)...)
 }
 
-// ask posts the request for an approval.
-func (w *worker) ask(e *schedule.Entry, changed string, post post) {
+// requestApproval posts the request for an approval.
+func (w *worker) requestApproval(e *schedule.Entry, changed string, post postFunc) {
 	q := e.Question
 	name, what := cmp.Or(w.sch.Family, w.sch.Name), w.sch.Terms()
 	if w.sch.Wave != nil {
@@ -141,7 +143,7 @@ func (w *worker) ask(e *schedule.Entry, changed string, post post) {
 		body += "\nThe previous run: " + Status{Schedule: w.sch}.Describe(e.History[n-1])
 	}
 	m := notify.Message{
-		ID:     fmt.Sprintf("%s%s/%d", schedule.QuestionPrefix, w.firingID(q.Due), w.c.Now().Unix()), // it may be asked anew
+		ID:     fmt.Sprintf("%s%s/%d", schedule.QuestionPrefix, w.messageIDPrefix(q.Due), w.c.Now().Unix()), // it may be asked anew
 		Moment: event.MomentPaused, Subject: w.subject("needs an approval"), Body: body, Expires: q.Until,
 	}
 	if post(m, w.sch.Approval.Ask...) {
@@ -149,8 +151,8 @@ func (w *worker) ask(e *schedule.Entry, changed string, post post) {
 	}
 }
 
-// outcome is the message for an outcome that no run reports. moment may be "" for that of its status.
-func (w *worker) outcome(o schedule.Outcome, moment string) notify.Message {
+// outcomeMessage is the message for an outcome that no run reports. moment may be "" for that of its status.
+func (w *worker) outcomeMessage(o schedule.Outcome, moment string) notify.Message {
 	what, usual := "ended with status "+string(o.Status), string(event.Failed)
 	switch {
 	case o.Status == event.Skipped:
@@ -180,7 +182,7 @@ func (w *worker) outcome(o schedule.Outcome, moment string) notify.Message {
 		body += "\nThe next run is " + w.sch.Stamp(next) + "."
 	}
 	return notify.Message{
-		ID: w.firingID(o.Due) + "/" + string(o.Status), Moment: cmp.Or(moment, usual), Run: o.Run, Subject: w.subject(what), Body: body,
+		ID: w.messageIDPrefix(o.Due) + "/" + string(o.Status), Moment: cmp.Or(moment, usual), Run: o.Run, Subject: w.subject(what), Body: body,
 	}
 }
 
@@ -194,26 +196,26 @@ func (w *worker) reportUnknown(due time.Time, cause error) {
 	if end := w.sch.LatestStart(due); w.c.Now().Before(end) {
 		body += "\nThe run can still start if the cluster is reachable before " + w.sch.Stamp(end) + "."
 	}
-	w.postHere(notify.Message{
-		ID: w.firingID(due) + "/unknown", Moment: event.MomentMissed, Subject: w.subject("may have been missed, check the cluster"), Body: body,
+	w.postLocally(notify.Message{
+		ID: w.messageIDPrefix(due) + "/unknown", Moment: event.MomentMissed, Subject: w.subject("may have been missed, check the cluster"), Body: body,
 	})
 }
 
-// late is the message for a firing whose window has passed, and that may still be started or taken over.
-func (w *worker) late(due time.Time, reason string) notify.Message {
+// lateMessage is the message for a firing whose window has passed, and that may still be started or taken over.
+func (w *worker) lateMessage(due time.Time, reason string) notify.Message {
 	body := fmt.Sprintf("%s (due %s) did not finish within its time window: %s. See: %s",
 		w.sch.Runbook, w.sch.Stamp(due), strings.TrimSuffix(oneLine(reason), "."), w.command("schedule list"))
-	return notify.Message{ID: w.firingID(due) + "/late", Moment: event.MomentMissed, Subject: w.subject("is late"), Body: body}
+	return notify.Message{ID: w.messageIDPrefix(due) + "/late", Moment: event.MomentMissed, Subject: w.subject("is late"), Body: body}
 }
 
-func (w *worker) differs(due time.Time, c schedule.Conflict) notify.Message {
+func (w *worker) conflictMessage(due time.Time, c schedule.Conflict) notify.Message {
 	return notify.Message{
-		ID: w.firingID(due) + "/differs", Moment: event.MomentAttention, Subject: w.subject("differs between controllers, give all controllers the same files"),
+		ID: w.messageIDPrefix(due) + "/differs", Moment: event.MomentAttention, Subject: w.subject("differs between controllers, give all controllers the same files"),
 		Body: "Any controller may start the next run, and that controller uses its own files.\n" + c.Text,
 	}
 }
 
-func (w *worker) takenOver(dead schedule.Claim) notify.Message {
+func (w *worker) takeoverMessage(dead schedule.Claim) notify.Message {
 	body := fmt.Sprintf("%s stopped during %s, and %s has taken over the run. The cluster needs no action. Check the controller that stopped.",
 		dead.Controller, w.sch.Runbook, w.c.Owner)
 	if dead.HandedOver {
@@ -222,6 +224,6 @@ func (w *worker) takenOver(dead schedule.Claim) notify.Message {
 	if dead.Failure != "" {
 		body = fmt.Sprintf("%s could not resume %s, and %s is trying again. Cause: %s", dead.Controller, w.sch.Runbook, w.c.Owner, dead.Failure)
 	}
-	id := fmt.Sprintf("%s/takeover/%s", w.firingID(dead.Due), dead.Token)
+	id := fmt.Sprintf("%s/takeover/%s", w.messageIDPrefix(dead.Due), dead.Token)
 	return notify.Message{ID: id, Moment: event.MomentTakeover, Subject: w.subject("was taken over"), Body: body}
 }

@@ -24,8 +24,8 @@ const (
 	routineFor = 5 * time.Minute
 )
 
-// monitored is what a monitor remembers between ticks.
-type monitored struct {
+// soakMonitorState is what a monitor remembers between ticks.
+type soakMonitorState struct {
 	// Until is the end of the soak. It is needed when the cluster falls silent.
 	Until time.Time `json:"until,omitzero"`
 	// RoutineSince is since when every check has found a routine fault.
@@ -38,16 +38,16 @@ type monitored struct {
 
 func isMonitor(sch schedule.Schedule) bool { return strings.HasPrefix(sch.Name, monitorPrefix) }
 
-// monitorOf is the job that notifies incidents during the soak of a schedule's cluster. It has no firings. It decides
+// soakMonitorJob is the job that notifies incidents during the soak of a schedule's cluster. It has no firings. It decides
 // nothing: a cluster that is about to start checks for itself.
-func monitorOf(sch schedule.Schedule) schedule.Schedule {
+func soakMonitorJob(sch schedule.Schedule) schedule.Schedule {
 	return schedule.Schedule{Name: monitorPrefix + sch.Name, Cluster: sch.Cluster, Location: time.UTC}
 }
 
 func (s *Scheduler) monitors() (all []schedule.Schedule) {
 	for _, d := range s.doc.Schedules {
 		if s.isMonitored(d.Schedule) {
-			all = append(all, monitorOf(d.Schedule))
+			all = append(all, soakMonitorJob(d.Schedule))
 		}
 	}
 	return all
@@ -63,7 +63,7 @@ func (s *Scheduler) awaitingSoak(sch schedule.Schedule) (all []schedule.Schedule
 	for _, d := range s.doc.Schedules {
 		passed = passed || (d.Name == sch.Name && sch.Wave != nil)
 		laterWave := passed && d.Family == sch.Family && d.Wave != sch.Wave
-		if (laterWave && sch.Wave.Soak > 0) || heeds(d.Schedule, sch) {
+		if (laterWave && sch.Wave.Soak > 0) || waitsForSoakOf(d.Schedule, sch) {
 			all = append(all, d.Schedule)
 		}
 	}
@@ -77,7 +77,7 @@ func (s *Scheduler) soakEnd(m schedule.Member) time.Time {
 	}
 	ends := []time.Time{{}}
 	for _, next := range s.awaitingSoak(m.Schedule) {
-		if heeds(next, m.Schedule) {
+		if waitsForSoakOf(next, m.Schedule) {
 			ends = append(ends, next.Ready(*m.Green))
 		} else {
 			ends = append(ends, m.Soaked())
@@ -95,7 +95,7 @@ func (w *worker) wakeMonitor() {
 	if err != nil {
 		return // no tick works without that folder
 	}
-	job := monitorOf(w.sch)
+	job := soakMonitorJob(w.sch)
 	c, err := loadCursor(dir, job, w.c.Now())
 	c.NotBefore = time.Time{}
 	if err := errors.Join(err, c.save(dir, job.Name)); err != nil {
@@ -113,7 +113,7 @@ func (s *Scheduler) monitorSoak(ctx context.Context, dir string, job schedule.Sc
 	if err != nil {
 		return err
 	}
-	w := s.worker(sch, nil)
+	w := s.newWorker(sch, nil)
 	defer w.board.close()
 	began := s.c.Now()
 	m := w.checkSoak(ctx, &c.Soak)
@@ -145,11 +145,11 @@ func hasFinalFault(m schedule.Member) bool {
 }
 
 // checkSoak reads the worker's cluster and no other. Outside a soak it reads only the board, and finds no fault.
-func (w *worker) checkSoak(ctx context.Context, state *monitored) schedule.Member {
-	m := w.member(ctx)
+func (w *worker) checkSoak(ctx context.Context, state *soakMonitorState) schedule.Member {
+	m := w.readMember(ctx)
 	if end := w.soakEnd(m); m.Unread == "" && !end.Equal(state.Until) {
 		w.clearSoakAlert(ctx, state)
-		*state = monitored{Until: end}
+		*state = soakMonitorState{Until: end}
 	}
 	if !m.Now.Before(state.Until) {
 		m.Unread = ""
@@ -175,15 +175,15 @@ func (w *worker) checkSoak(ctx context.Context, state *monitored) schedule.Membe
 
 // openIncidents also stores them on the cluster, so that the hold outlasts a fault without a trace, such as a paused VM.
 func (w *worker) openIncidents(ctx context.Context, m schedule.Member) ([]incident.Incident, error) {
-	record, err := w.soakOf(ctx, m, true)
+	record, err := w.readSoakRecord(ctx, m, true)
 	if err != nil {
 		return nil, err
 	}
-	found := soak.Open(w.happened(ctx, m, record, true), w.policy(m.Cluster))
-	resolved := w.soak().Resolved(ctx, record.Open, found)
+	found := soak.Open(w.incidentsSinceUpgrade(ctx, m, record, true), w.policy(m.Cluster))
+	resolved := w.soakStore().Resolved(ctx, record.Open, found)
 	record.Open = incident.Without(record.Open, resolved)
 	if len(found)+len(resolved) > 0 {
-		err = w.soak().Update(ctx, func(stored *soak.Record) {
+		err = w.soakStore().Update(ctx, func(stored *soak.Record) {
 			if stored.Run == record.Run {
 				stored.Open = incident.Without(stored.Open, resolved)
 				stored.Remember(found, false)

@@ -25,7 +25,7 @@ func hasMessage(b *schedule.Board, id string) bool {
 }
 
 // updateSoakAlert notifies the first fault of a soak, and the first that cannot pass. A crash loop thus sends one message.
-func (w *worker) updateSoakAlert(ctx context.Context, m schedule.Member, state *monitored) {
+func (w *worker) updateSoakAlert(ctx context.Context, m schedule.Member, state *soakMonitorState) {
 	switch {
 	case !hasFault(m):
 		w.clearSoakAlert(ctx, state)
@@ -35,8 +35,8 @@ func (w *worker) updateSoakAlert(ctx context.Context, m schedule.Member, state *
 }
 
 // sendSoakAlert uses the board of the first cluster that waits, since the soaking cluster may be down.
-func (w *worker) sendSoakAlert(ctx context.Context, m schedule.Member, state *monitored) {
-	next := w.worker(w.awaitingSoak(w.sch)[0], nil)
+func (w *worker) sendSoakAlert(ctx context.Context, m schedule.Member, state *soakMonitorState) {
+	next := w.newWorker(w.awaitingSoak(w.sch)[0], nil)
 	defer next.board.close()
 	hold := schedule.IncidentsOf(m.Cluster, m.Incidents)
 	if m.Unread != "" {
@@ -46,7 +46,7 @@ func (w *worker) sendSoakAlert(ctx context.Context, m schedule.Member, state *mo
 	hold.Of = next.sch
 	message := next.soakAlert(m, hold)
 	message.ID = soakAlertID(hold)
-	err := next.decide(ctx, func(b *schedule.Board, _ time.Time, post post) error {
+	err := next.updateAndNotify(ctx, func(b *schedule.Board, _ time.Time, post postFunc) error {
 		history := b.Entry(next.sch.Name).History
 		if len(history) == 0 || history[len(history)-1].Reason != hold.Reason { // else a scheduled run has reported it
 			post(message)
@@ -54,7 +54,7 @@ func (w *worker) sendSoakAlert(ctx context.Context, m schedule.Member, state *mo
 		return nil
 	})
 	if err != nil {
-		next.postHere(message)
+		next.postLocally(message)
 	}
 	next.outbox.Flush(ctx)
 	state.Message = message.ID
@@ -66,7 +66,7 @@ func (w *worker) sendSoakAlert(ctx context.Context, m schedule.Member, state *mo
 func (w *worker) soakAlert(soaking schedule.Member, hold schedule.Hold) notify.Message {
 	r := schedule.Rollout{soaking}
 	if w.sch.Wave != nil {
-		w.passed = &passedOver{Turn: schedule.Turn{Hold: hold}, rollout: r}
+		w.skippedByWave = &waveSkip{Turn: schedule.Turn{Hold: hold}, rollout: r}
 		return w.heldMessage(schedule.Outcome{Reason: hold.Reason})
 	}
 	lines := append([]string{"Schedule " + w.sch.Name + " is on hold: " + hold.Reason + "."}, w.Advice(r, hold)...)
@@ -74,7 +74,7 @@ func (w *worker) soakAlert(soaking schedule.Member, hold schedule.Hold) notify.M
 }
 
 // clearSoakAlert forgets the message of a fault that is over, so that its return is notified.
-func (w *worker) clearSoakAlert(ctx context.Context, state *monitored) {
+func (w *worker) clearSoakAlert(ctx context.Context, state *soakMonitorState) {
 	if state.Message == "" {
 		return
 	}

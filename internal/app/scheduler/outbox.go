@@ -15,9 +15,9 @@ const outboxPrefix = "outbox@"
 
 func isOutbox(sch schedule.Schedule) bool { return strings.HasPrefix(sch.Name, outboxPrefix) }
 
-// outboxes stand for the work of flushing each cluster's outbox, and that of the hosts without a cluster. They have no
+// outboxJobs stand for the work of flushing each cluster's outbox, and that of the hosts without a cluster. They have no
 // firings.
-func (s *Scheduler) outboxes() []schedule.Schedule {
+func (s *Scheduler) outboxJobs() []schedule.Schedule {
 	all := []schedule.Schedule{{Name: outboxPrefix, Location: time.UTC}}
 	for _, c := range s.doc.Site.Clusters {
 		all = append(all, schedule.Schedule{Name: outboxPrefix + c.Name, Cluster: c.Name, Location: time.UTC})
@@ -27,7 +27,7 @@ func (s *Scheduler) outboxes() []schedule.Schedule {
 
 // dueOutboxes are those with something to send now. It connects to nothing.
 func (s *Scheduler) dueOutboxes() []schedule.Schedule {
-	return slices.DeleteFunc(s.outboxes(), func(sch schedule.Schedule) bool {
+	return slices.DeleteFunc(s.outboxJobs(), func(sch schedule.Schedule) bool {
 		return !s.c.Outbox(s.doc, s.site, sch.Cluster, nil).Due()
 	})
 }
@@ -47,7 +47,7 @@ func Flush(ctx context.Context, c *controller.Controller, site controller.Reques
 		return err
 	}
 	for _, sch := range due {
-		w := s.worker(sch, nil)
+		w := s.newWorker(sch, nil)
 		w.outbox.Flush(ctx)
 		w.board.close()
 	}

@@ -26,29 +26,29 @@ var (
 // settleWithin bounds what is done for a firing after its run, also after an interrupt.
 const settleWithin = 5 * time.Minute
 
-// perform starts or resumes the run of a claim that this process holds, and settles the firing.
-func (w *worker) perform(ctx context.Context, claim schedule.Claim) error {
+// runClaim starts or resumes the run of a claim that this process holds, and settles the firing.
+func (w *worker) runClaim(ctx context.Context, claim schedule.Claim) error {
 	holding, release := context.WithCancel(context.WithoutCancel(ctx))
 	var renewer conc.WaitGroup
-	renewer.Go(func() { w.keep(holding) })
+	renewer.Go(func() { w.renewClaim(holding) })
 	defer renewer.Wait()
 	defer release()
 
-	o, moment, failure := w.run(ctx, claim)
-	w.ran = o.Run
+	o, moment, failure := w.startOrResume(ctx, claim)
+	w.lastRunID = o.Run
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleWithin)
 	defer cancel()
 	if locked, ok := errors.AsType[*lockedOut](failure); ok {
-		return w.standBack(ctx, claim, locked.LockedError)
+		return w.postponeForLease(ctx, claim, locked.LockedError)
 	}
-	handedOver := w.signals.HandingOver() && w.status(o.Run) == ""
+	handedOver := w.signals.HandingOver() && w.localRunStatus(o.Run) == ""
 	if handedOver || o.Status == "" {
 		release()
 		renewer.Wait() // a renewal under way would bring the claim back
 	}
 	if handedOver {
 		w.restarting = controller.ExitCode(failure) == engine.ExitRestarting
-		err := w.holding(ctx, func(e *schedule.Entry, now time.Time) {
+		err := w.updateClaimedEntry(ctx, func(e *schedule.Entry, now time.Time) {
 			e.Claim.Expires, e.Claim.HandedOver, e.Claim.Restart = now, true, w.restarting
 		})
 		if w.restarting && claim.StartedBy != "" {
@@ -60,7 +60,7 @@ func (w *worker) perform(ctx context.Context, claim schedule.Claim) error {
 		if failure == nil {
 			return nil
 		}
-		return errors.Join(failure, w.holding(ctx, func(e *schedule.Entry, now time.Time) {
+		return errors.Join(failure, w.updateClaimedEntry(ctx, func(e *schedule.Entry, now time.Time) {
 			e.Claim.Expires, e.Claim.Failure = now, w.c.Secrets.Redact(transport.Explain(failure))
 		}))
 	}
@@ -70,56 +70,56 @@ func (w *worker) perform(ctx context.Context, claim schedule.Claim) error {
 	}
 	o.Reason = w.c.Secrets.Redact(o.Reason)
 	report := moment != "" && claim.StartedBy == ""
-	err := w.decide(ctx, func(b *schedule.Board, now time.Time, post post) error {
-		e, err := w.held(b)
+	err := w.updateAndNotify(ctx, func(b *schedule.Board, now time.Time, post postFunc) error {
+		e, err := w.claimedEntry(b)
 		if err != nil {
 			return err
 		}
 		o.Ended = now
-		if w.passed != nil {
-			news := e.SettleSkip(o) && !hasMessage(b, soakAlertID(w.passed.Hold))
-			unattended := claim.StartedBy == "" || w.passed.endedSoak
-			if news && w.passed.speaks && unattended {
+		if w.skippedByWave != nil {
+			news := e.SettleSkip(o) && !hasMessage(b, soakAlertID(w.skippedByWave.Hold))
+			unattended := claim.StartedBy == "" || w.skippedByWave.endedSoak
+			if news && w.skippedByWave.reportsHold && unattended {
 				post(w.heldMessage(o))
 			}
 		} else {
 			e.Settle(o)
 			if report {
-				post(w.outcome(o, moment))
+				post(w.outcomeMessage(o, moment))
 			}
 		}
-		if w.found != nil {
+		if w.driftReport != nil {
 			w.storeDrift(b, o.Due, now, post)
 		}
 		return nil
 	})
 	if report && err != nil && !errors.Is(err, errClaimLost) {
-		w.postHere(w.outcome(o, moment))
+		w.postLocally(w.outcomeMessage(o, moment))
 	}
-	if w.passed != nil && w.passed.endedSoak {
+	if w.skippedByWave != nil && w.skippedByWave.endedSoak {
 		w.outbox.Flush(ctx)
 	}
 	return cmp.Or(failure, err)
 }
 
-// request is what a claim asks of the controller.
-func (w *worker) request(claim schedule.Claim) controller.Request {
+// requestForClaim is what a claim asks of the controller.
+func (w *worker) requestForClaim(claim schedule.Claim) controller.Request {
 	r := w.Request(w.sch)
 	if w.approved != nil && claim.Run == "" {
 		r = *w.approved
 	}
 	r.BeginBy = claim.Deadline.In(w.sch.Location)
 	if claim.StartedBy == "" {
-		r.Schedule, r.AutoApprove, r.Firing, r.FailedBefore = w.sch.Name, true, w.firingID(claim.Due), claim.AfterFailure
+		r.Schedule, r.AutoApprove, r.Firing, r.FailedBefore = w.sch.Name, true, w.messageIDPrefix(claim.Due), claim.AfterFailure
 		r.Claim = claim.Token
 	}
 	return r
 }
 
-// run returns the outcome of a claim, without a status if it has none yet. moment is "" if the run has sent its own messages.
-func (w *worker) run(ctx context.Context, claim schedule.Claim) (o schedule.Outcome, moment string, err error) {
-	o.Firing, w.found, w.passed = claim.Firing, nil, nil
-	r := w.request(claim)
+// startOrResume returns the outcome of a claim, without a status if it has none yet. moment is "" if the run has sent its own messages.
+func (w *worker) startOrResume(ctx context.Context, claim schedule.Claim) (o schedule.Outcome, moment string, err error) {
+	o.Firing, w.driftReport, w.skippedByWave = claim.Firing, nil, nil
+	r := w.requestForClaim(claim)
 	if w.sch.Wave != nil && !w.forced {
 		ctx = incident.WithElsewhere(ctx, w.incidentsElsewhere)
 	}
@@ -129,11 +129,11 @@ func (w *worker) run(ctx context.Context, claim schedule.Claim) (o schedule.Outc
 			return errWindowOver
 		}
 		started = true
-		return w.holding(ctx, func(e *schedule.Entry, now time.Time) { e.Claim.Run, e.Claim.Expires = id, now.Add(schedule.ClaimTTL) })
+		return w.updateClaimedEntry(ctx, func(e *schedule.Entry, now time.Time) { e.Claim.Run, e.Claim.Expires = id, now.Add(schedule.ClaimTTL) })
 	}
 	var locked *engine.LockedError // another run took the lease while this one was planned
 	r.Superseded = func(ctx context.Context) bool {
-		return locked != nil || errors.Is(w.holding(ctx, func(*schedule.Entry, time.Time) {}), errClaimLost)
+		return locked != nil || errors.Is(w.updateClaimedEntry(ctx, func(*schedule.Entry, time.Time) {}), errClaimLost)
 	}
 	if err := w.inheritAfter(ctx); err != nil {
 		return o, "", err
@@ -151,40 +151,40 @@ func (w *worker) run(ctx context.Context, claim schedule.Claim) (o schedule.Outc
 			o.Reason = "its controller stopped, and a person must choose whether to continue or to start over"
 			return o, string(event.Failed), err
 		}
-		o.Status = w.status(o.Run)
+		o.Status = w.localRunStatus(o.Run)
 		return o, "", err
 	}
 	if claim.StartedBy == "" {
-		if other := w.lease(ctx, claim); other != nil {
+		if other := w.findOtherLease(ctx, claim); other != nil {
 			return o, "", &lockedOut{other}
 		}
 		r.Locked = func(other *engine.LockedError) { locked = other }
-		if claim.AfterFailure && w.amend(ctx) == nil {
-			_ = w.holding(ctx, func(e *schedule.Entry, _ time.Time) { r.FailedBefore = e.Claim.AfterFailure }) // Starting reports a lost claim
+		if claim.AfterFailure && w.refreshOutcome(ctx) == nil {
+			_ = w.updateClaimedEntry(ctx, func(e *schedule.Entry, _ time.Time) { r.FailedBefore = e.Claim.AfterFailure }) // Starting reports a lost claim
 		}
 		if w.sch.After != nil {
-			w.amendOther(ctx, w.sch.After.Schedule)
+			w.refreshOutcomeOf(ctx, w.sch.After.Schedule)
 		}
-		if o.Reason, moment = w.unmet(ctx); o.Reason != "" {
+		if o.Reason, moment = w.checkAfterBlock(ctx); o.Reason != "" {
 			o.Status = event.Skipped
 			return o, moment, nil
 		}
 	}
-	if err := w.prepare(ctx, claim); err != nil {
+	if err := w.prepareNewRun(ctx, claim); err != nil {
 		return o, "", err
 	}
 	if err := w.inheritInWaves(ctx); err != nil {
 		return o, "", err
 	}
-	if w.passed != nil {
-		o.Status, o.Reason = event.Skipped, w.passed.Reason
+	if w.skippedByWave != nil {
+		o.Status, o.Reason = event.Skipped, w.skippedByWave.Reason
 		return o, "", nil
 	}
 	if claim.StartedBy == "" {
 		w.ping(ctx, notify.PingStart, w.sch.Terms())
 	}
 	if w.sch.Drift {
-		o, err = w.compare(ctx, claim)
+		o, err = w.checkDrift(ctx, claim)
 		return o, "", err
 	}
 	r.Tested = w.tested
@@ -192,7 +192,7 @@ func (w *worker) run(ctx context.Context, claim schedule.Claim) (o schedule.Outc
 	if locked != nil {
 		return o, "", &lockedOut{locked}
 	}
-	switch o.Status = w.status(o.Run); {
+	switch o.Status = w.localRunStatus(o.Run); {
 	case errors.Is(err, errWindowOver):
 		o.Status, o.Reason = schedule.Missed, err.Error()
 	case o.Run == "" && err != nil:
@@ -203,16 +203,16 @@ func (w *worker) run(ctx context.Context, claim schedule.Claim) (o schedule.Outc
 	return o, moment, err
 }
 
-// prepare does what other clusters need before a new run.
-func (w *worker) prepare(ctx context.Context, claim schedule.Claim) error {
+// prepareNewRun does what other clusters need before a new run.
+func (w *worker) prepareNewRun(ctx context.Context, claim schedule.Claim) error {
 	if w.sch.Wave != nil && !w.forced {
-		return w.awaitTurn(ctx, claim)
+		return w.awaitWaveStart(ctx, claim)
 	}
 	return w.closeSoak(ctx, w.readRollout(ctx, w.members))
 }
 
-// status is how a run of this machine ended; "" if it has not, or that cannot be read.
-func (w *worker) status(id string) event.Status {
+// localRunStatus is how a run of this machine ended; "" if it has not, or that cannot be read.
+func (w *worker) localRunStatus(id string) event.Status {
 	runs, err := w.c.Store()
 	if err != nil || id == "" {
 		return ""
@@ -224,11 +224,11 @@ func (w *worker) status(id string) event.Status {
 	return record.History.Status
 }
 
-// keep renews the claim until ctx ends. Losing it stops nothing: a run cannot start without its claim, and once it has started
+// renewClaim renews the claim until ctx ends. Losing it stops nothing: a run cannot start without its claim, and once it has started
 // the lease keeps it apart from its successor.
-func (w *worker) keep(ctx context.Context) {
+func (w *worker) renewClaim(ctx context.Context) {
 	for pause := schedule.RenewEvery; wait.Sleep(ctx, pause) == nil; {
-		switch err := w.holding(ctx, func(e *schedule.Entry, now time.Time) { e.Take(*e.Claim, now, w.me) }); {
+		switch err := w.updateClaimedEntry(ctx, func(e *schedule.Entry, now time.Time) { e.Take(*e.Claim, now, w.me) }); {
 		case errors.Is(err, errClaimLost):
 			return
 		case err != nil:
@@ -239,10 +239,10 @@ func (w *worker) keep(ctx context.Context) {
 	}
 }
 
-// holding changes the schedule's entry if this process still holds its claim.
-func (w *worker) holding(ctx context.Context, change func(e *schedule.Entry, now time.Time)) error {
+// updateClaimedEntry changes the schedule's entry if this process still holds its claim.
+func (w *worker) updateClaimedEntry(ctx context.Context, change func(e *schedule.Entry, now time.Time)) error {
 	return w.board.update(ctx, func(b *schedule.Board, now time.Time) error {
-		e, err := w.held(b)
+		e, err := w.claimedEntry(b)
 		if err == nil {
 			change(e, now)
 		}
@@ -250,8 +250,8 @@ func (w *worker) holding(ctx context.Context, change func(e *schedule.Entry, now
 	})
 }
 
-// held is the schedule's entry, if this process still holds its claim.
-func (w *worker) held(b *schedule.Board) (*schedule.Entry, error) {
+// claimedEntry is the schedule's entry, if this process still holds its claim.
+func (w *worker) claimedEntry(b *schedule.Board) (*schedule.Entry, error) {
 	e := b.Entry(w.sch.Name)
 	if e.Claim == nil || e.Claim.Token != w.me.Token {
 		return nil, errClaimLost

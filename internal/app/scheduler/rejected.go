@@ -16,11 +16,11 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 )
 
-// records are the rejected versions of some clusters, by their names.
-type records map[string]packages.Rejections
+// blockedByCluster are the rejected versions of some clusters, by their names.
+type blockedByCluster map[string]packages.Rejections
 
-// rejectedOn reads each cluster from its first node that answers. A silent cluster holds its followers in any case.
-func (s *Scheduler) rejectedOn(ctx context.Context, clusters []string) records {
+// readBlockedVersions reads each cluster from its first node that answers. A silent cluster holds its followers in any case.
+func (s *Scheduler) readBlockedVersions(ctx context.Context, clusters []string) blockedByCluster {
 	found := wait.All(clusters, maxConnections, func(cluster string) (record packages.Rejections) {
 		for _, h := range s.hosts(cluster) {
 			err := s.withRejections(ctx, h, func(_ context.Context, n *rejections.Node) error {
@@ -33,7 +33,7 @@ func (s *Scheduler) rejectedOn(ctx context.Context, clusters []string) records {
 		}
 		return record
 	})
-	all := records{}
+	all := blockedByCluster{}
 	for i, record := range found {
 		if len(record) > 0 {
 			all[clusters[i]] = record
@@ -61,7 +61,7 @@ func (s *Scheduler) withRejections(
 
 // inherited is a cluster's record with the rejections of those ahead. Each rollback is taken from its own cluster
 // where possible, so that no third one can lift it.
-func (all records) inherited(cluster string, own packages.Rejections, ahead []string) packages.Rejections {
+func (all blockedByCluster) inherited(cluster string, own packages.Rejections, ahead []string) packages.Rejections {
 	for _, other := range ahead {
 		own = own.Inherit(other, lists.Filter(all[other], func(r packages.Rejection) bool {
 			return r.Cluster != cluster && all[r.Cluster] == nil
@@ -70,9 +70,9 @@ func (all records) inherited(cluster string, own packages.Rejections, ahead []st
 	return own
 }
 
-// passOn writes the rejections of the clusters ahead to a cluster. They then hold for every upgrade there, also for
+// copyBlockedVersions writes the rejections of the clusters ahead to a cluster. They then hold for every upgrade there, also for
 // one that is typed or resumed.
-func (s *Scheduler) passOn(ctx context.Context, all records, cluster string, ahead []string) error {
+func (s *Scheduler) copyBlockedVersions(ctx context.Context, all blockedByCluster, cluster string, ahead []string) error {
 	if !slices.ContainsFunc(ahead, func(other string) bool { return all[other] != nil }) {
 		return nil
 	}
@@ -88,8 +88,8 @@ func (s *Scheduler) passOn(ctx context.Context, all records, cluster string, ahe
 	return fmt.Errorf("cluster %s: cannot block the package versions that other clusters have rolled back: %w", cluster, failures[0])
 }
 
-// ahead are the other clusters of a member's wave and of the earlier ones, as far as they answer.
-func ahead(r schedule.Rollout, m schedule.Member) (clusters []string) {
+// clustersAhead are the other clusters of a member's wave and of the earlier ones, as far as they answer.
+func clustersAhead(r schedule.Rollout, m schedule.Member) (clusters []string) {
 	for i, o := range r {
 		notLater := i < len(r.Before(m)) || o.Wave == m.Wave
 		if notLater && o.Cluster != m.Cluster && o.Unread == "" {
@@ -99,40 +99,40 @@ func ahead(r schedule.Rollout, m schedule.Member) (clusters []string) {
 	return clusters
 }
 
-// inherit is passOn for the worker's cluster.
-func (w *worker) inherit(ctx context.Context, clusters ...string) error {
-	return w.passOn(ctx, w.rejectedOn(ctx, clusters), w.sch.Cluster, clusters)
+// inheritBlockedVersions is passOn for the worker's cluster.
+func (w *worker) inheritBlockedVersions(ctx context.Context, clusters ...string) error {
+	return w.copyBlockedVersions(ctx, w.readBlockedVersions(ctx, clusters), w.sch.Cluster, clusters)
 }
 
 // inheritInWaves takes over what the clusters ahead in the waves have rejected.
 func (w *worker) inheritInWaves(ctx context.Context) error {
-	if w.sch.Wave == nil || w.place() < 0 {
+	if w.sch.Wave == nil || w.memberIndex() < 0 {
 		return nil
 	}
 	r := w.readBoards(ctx, w.members)
-	return w.inherit(ctx, ahead(r, r[w.place()])...)
+	return w.inheritBlockedVersions(ctx, clustersAhead(r, r[w.memberIndex()])...)
 }
 
 // inheritAfter takes over what the cluster of the after block has rejected.
 func (w *worker) inheritAfter(ctx context.Context) error {
 	for _, first := range w.doc.Schedules {
-		if heeds(w.sch, first.Schedule) && w.sch.Cluster != "" {
-			return w.inherit(ctx, first.Cluster)
+		if waitsForSoakOf(w.sch, first.Schedule) && w.sch.Cluster != "" {
+			return w.inheritBlockedVersions(ctx, first.Cluster)
 		}
 	}
 	return nil
 }
 
-// inherit precedes the plans of an upgrade in waves. Without keep nothing may be written, so it warns instead.
-func (u *Upgrade) inherit(ctx context.Context, r schedule.Rollout, keep bool) {
+// propagateBlockedVersions precedes the plans of an upgrade in waves. Without keep nothing may be written, so it warns instead.
+func (u *Upgrade) propagateBlockedVersions(ctx context.Context, r schedule.Rollout, keep bool) {
 	read := lists.Filter(r, func(m schedule.Member) bool { return m.Unread == "" })
-	all := u.s.rejectedOn(ctx, lists.Map(read, func(m schedule.Member) string { return m.Cluster }))
+	all := u.s.readBlockedVersions(ctx, lists.Map(read, func(m schedule.Member) string { return m.Cluster }))
 	for _, m := range read {
 		own := all[m.Cluster]
-		if u.lacks(m.Cluster) || (keep && u.s.passOn(ctx, all, m.Cluster, ahead(r, m)) == nil) {
+		if u.isUnselected(m.Cluster) || (keep && u.s.copyBlockedVersions(ctx, all, m.Cluster, clustersAhead(r, m)) == nil) {
 			continue
 		}
-		news := lists.Filter(all.inherited(m.Cluster, own, ahead(r, m)), func(one packages.Rejection) bool {
+		news := lists.Filter(all.inherited(m.Cluster, own, clustersAhead(r, m)), func(one packages.Rejection) bool {
 			return !one.Allowed && !own.Has(one.Package, one.Version)
 		})
 		if len(news) > 0 {

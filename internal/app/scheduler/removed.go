@@ -23,18 +23,18 @@ const sweepPrefix = "removed@"
 
 func isSweep(sch schedule.Schedule) bool { return strings.HasPrefix(sch.Name, sweepPrefix) }
 
-// sweepOf is the job that watches a cluster's claims of schedules that were renamed, removed or moved to another cluster.
+// sweepJob is the job that watches a cluster's claims of schedules that were renamed, removed or moved to another cluster.
 // It has no firings, and is due while its cursor exists.
-func sweepOf(cluster string) schedule.Schedule {
+func sweepJob(cluster string) schedule.Schedule {
 	return schedule.Schedule{Name: sweepPrefix + cluster, Cluster: cluster, Location: time.UTC}
 }
 
-func (s *Scheduler) sweeps() []schedule.Schedule {
-	return lists.Map(s.outboxes(), func(box schedule.Schedule) schedule.Schedule { return sweepOf(box.Cluster) })
+func (s *Scheduler) sweepJobs() []schedule.Schedule {
+	return lists.Map(s.outboxJobs(), func(box schedule.Schedule) schedule.Schedule { return sweepJob(box.Cluster) })
 }
 
 func requestSweep(dir, cluster string, now time.Time) error {
-	_, err := loadCursor(dir, sweepOf(cluster), now)
+	_, err := loadCursor(dir, sweepJob(cluster), now)
 	return err
 }
 
@@ -62,7 +62,7 @@ func (s *Scheduler) dueSweeps(dir string, now time.Time) ([]schedule.Schedule, e
 		}
 		err = errors.Join(err, failed)
 	}
-	return slices.DeleteFunc(s.sweeps(), func(sch schedule.Schedule) bool {
+	return slices.DeleteFunc(s.sweepJobs(), func(sch schedule.Schedule) bool {
 		_, missing := os.Stat(filepath.Join(dir, sch.Name+".json"))
 		return missing != nil || len(s.hosts(sch.Cluster)) == 0
 	}), err
@@ -88,9 +88,9 @@ func (w *worker) removedClaims(b *schedule.Board) []string {
 	})
 }
 
-// sweep settles and reports the dead runs of removed schedules. It does not resume them: the site no longer asks for them.
+// sweepRemovedClaims settles and reports the dead runs of removed schedules. It does not resume them: the site no longer asks for them.
 // It stays due while one of them has a claim.
-func (w *worker) sweep(ctx context.Context, dir string) error {
+func (w *worker) sweepRemovedClaims(ctx context.Context, dir string) error {
 	defer func() {
 		if w.outbox.Due() {
 			w.outbox.Flush(ctx)

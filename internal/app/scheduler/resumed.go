@@ -12,9 +12,9 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
-// openRun is the record of the run that a schedule's entry leaves unfinished. A person may have resumed it since, on any
+// readUnfinishedRun is the record of the run that a schedule's entry leaves unfinished. A person may have resumed it since, on any
 // machine. It is nil if there is no such run, or the nodes cannot say.
-func (s *Scheduler) openRun(ctx context.Context, sch schedule.Schedule, e *schedule.Entry, now time.Time) *journal.Record {
+func (s *Scheduler) readUnfinishedRun(ctx context.Context, sch schedule.Schedule, e *schedule.Entry, now time.Time) *journal.Record {
 	id := e.OpenRun(now)
 	if id == "" {
 		return nil
@@ -26,10 +26,10 @@ func (s *Scheduler) openRun(ctx context.Context, sch schedule.Schedule, e *sched
 	return record
 }
 
-// resumedEnd is how a run ended that a person has resumed, or that was rolled back; ok is false for all other runs.
-func resumedEnd(record *journal.Record) (o schedule.Outcome, ok bool) {
+// resumedOutcome is how a run ended that a person has resumed, or that was rolled back; ok is false for all other runs.
+func resumedOutcome(record *journal.Record) (o schedule.Outcome, ok bool) {
 	if isRolledBack(record) {
-		return rolledBackEnd(record), true
+		return rolledBackOutcome(record), true
 	}
 	if record == nil || record.State != journal.Over || len(record.Resumed) == 0 {
 		return o, false
@@ -43,8 +43,8 @@ func isRolledBack(record *journal.Record) bool {
 	return record != nil && record.State != journal.Running && len(record.Rollbacks) > 0
 }
 
-// replacement says which later run has done the work of an unfinished run; "" if none has.
-func (s *Scheduler) replacement(record *journal.Record) string {
+// describeReplacement says which later run has done the work of an unfinished run; "" if none has.
+func (s *Scheduler) describeReplacement(record *journal.Record) string {
 	store, err := s.c.Store()
 	if err != nil || record == nil {
 		return ""
@@ -55,7 +55,7 @@ func (s *Scheduler) replacement(record *journal.Record) string {
 	return ""
 }
 
-func rolledBackEnd(record *journal.Record) schedule.Outcome {
+func rolledBackOutcome(record *journal.Record) schedule.Outcome {
 	return schedule.Outcome{
 		Firing: schedule.Firing{Run: record.ID}, Status: event.Failed, Ended: record.History.Last,
 		Reason: record.Rollbacks.Text(record.ID),
@@ -70,22 +70,22 @@ func unchangedSince(t time.Time) transport.Command {
 	}
 }
 
-// resumed is resumedEnd with the versions that the run has left.
-func (w *worker) resumed(ctx context.Context, record *journal.Record) (schedule.Outcome, bool) {
-	o, ok := resumedEnd(record)
+// resumedOutcomeWithVersions is resumedEnd with the versions that the run has left.
+func (w *worker) resumedOutcomeWithVersions(ctx context.Context, record *journal.Record) (schedule.Outcome, bool) {
+	o, ok := resumedOutcome(record)
 	if ok && o.Succeeded() {
 		o.Versions = w.fingerprint(ctx, unchangedSince(o.Ended))
 	}
 	return o, ok
 }
 
-// amend brings the board up to date with the record of the schedule's last run.
-func (w *worker) amend(ctx context.Context) error {
+// refreshOutcome brings the board up to date with the record of the schedule's last run.
+func (w *worker) refreshOutcome(ctx context.Context) error {
 	b, now, err := w.board.read(ctx)
 	if err != nil {
 		return err
 	}
-	o, ok := w.resumed(ctx, w.openRun(ctx, w.sch, b.Entry(w.sch.Name), now))
+	o, ok := w.resumedOutcomeWithVersions(ctx, w.readUnfinishedRun(ctx, w.sch, b.Entry(w.sch.Name), now))
 	if !ok {
 		return nil
 	}
@@ -95,11 +95,11 @@ func (w *worker) amend(ctx context.Context) error {
 	})
 }
 
-// amendOther is amend for another schedule. Whoever reads its board next reports one that cannot be read.
-func (s *Scheduler) amendOther(ctx context.Context, name string) {
+// refreshOutcomeOf is amend for another schedule. Whoever reads its board next reports one that cannot be read.
+func (s *Scheduler) refreshOutcomeOf(ctx context.Context, name string) {
 	if sch, err := s.find(name); err == nil {
-		w := s.worker(sch, nil)
+		w := s.newWorker(sch, nil)
 		defer w.board.close()
-		_ = w.amend(ctx)
+		_ = w.refreshOutcome(ctx)
 	}
 }

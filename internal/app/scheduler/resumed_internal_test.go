@@ -11,7 +11,7 @@ import (
 
 func TestAnInterruptedRunThatWasRolledBackHasFailed(t *testing.T) {
 	fate := takeback.Fate{{Run: "01B", Hosts: []string{"pve1"}, Finished: true}}
-	o, ended := resumedEnd(&journal.Record{Info: journal.Info{State: journal.Interrupted, Rollbacks: fate}})
+	o, ended := resumedOutcome(&journal.Record{Info: journal.Info{State: journal.Interrupted, Rollbacks: fate}})
 	require.True(t, ended)
 	require.Equal(t, event.Failed, o.Status)
 	require.Equal(t, "run 01B rolled back the update on pve1", o.Reason)

@@ -28,9 +28,9 @@ const (
 
 func isReview(sch schedule.Schedule) bool { return strings.HasPrefix(sch.Name, reviewPrefix) }
 
-// reviews stand for controller.Review on each cluster with acceptances, guest policies or a scheduled upgrade. They have
+// reviewJobs stand for controller.Review on each cluster with acceptances, guest policies or a scheduled upgrade. They have
 // no firings. Their timing is a digest of what they review, so an edit or an expiry resets the cursor and makes them due.
-func (s *Scheduler) reviews() (all []schedule.Schedule) {
+func (s *Scheduler) reviewJobs() (all []schedule.Schedule) {
 	for _, cluster := range s.doc.Site.Clusters {
 		accepted := slices.Clone(controller.ReviewedAcceptances(s.doc, cluster.Name))
 		policies := s.doc.GuestPolicies(cluster.Name)
@@ -63,8 +63,8 @@ func (s *Scheduler) reviewedUpgrades(cluster string) (words []string) {
 	return words
 }
 
-// review does not fail for a cluster that cannot be checked, but sends a message.
-func (w *worker) review(ctx context.Context, dir string) error {
+// runReview does not fail for a cluster that cannot be checked, but sends a message.
+func (w *worker) runReview(ctx context.Context, dir string) error {
 	c, err := loadCursor(dir, w.sch, w.c.Now())
 	if err != nil {
 		return err
@@ -117,8 +117,8 @@ func (w *worker) isLockedOut(failure error) bool {
 // reportUnchecked sends one message for each week of a failure. The outbox drops the repetitions.
 func (w *worker) reportUnchecked(ctx context.Context, since time.Time, failure error) {
 	const week = 7 * 24 * time.Hour
-	w.outbox.Post(w.items(notify.Message{
-		ID: fmt.Sprintf("%s/%d", w.firingID(since), w.c.Now().Sub(since)/week), Moment: event.MomentAttention,
+	w.outbox.Post(w.outboxItems(notify.Message{
+		ID: fmt.Sprintf("%s/%d", w.messageIDPrefix(since), w.c.Now().Sub(since)/week), Moment: event.MomentAttention,
 		Subject: "pxrun: cluster " + w.sch.Cluster + ": the readiness check cannot run on " + w.c.Owner,
 		Body: fmt.Sprintf("The check has failed since %s, so the next upgrade may fail too. Run on that machine: %s\n%s",
 			w.sch.Stamp(since), w.command("schedule check"), transport.Explain(failure)),

@@ -45,28 +45,28 @@ func (s *Scheduler) Rollout(ctx context.Context, family string) (schedule.Rollou
 		defer cancel()
 	}
 	r := s.readBoards(reading, members)
-	s.askFirstWave(ctx, r)
-	s.examine(ctx, r, false)
+	s.readBegunRounds(ctx, r)
+	s.examineClusters(ctx, r, false)
 	return r, nil
 }
 
 // readRollout reads the boards of all clusters at once. A run that a person has resumed counts as it has ended.
 func (s *Scheduler) readRollout(ctx context.Context, members []schedule.Schedule) schedule.Rollout {
 	r := s.readBoards(ctx, members)
-	s.askFirstWave(ctx, r)
+	s.readBegunRounds(ctx, r)
 	return r
 }
 
 func (s *Scheduler) readBoards(ctx context.Context, members []schedule.Schedule) schedule.Rollout {
 	return wait.All(members, maxConnections, func(sch schedule.Schedule) schedule.Member {
-		w := s.worker(sch, nil)
+		w := s.newWorker(sch, nil)
 		defer w.board.close()
 		w.members = members
-		return w.member(ctx)
+		return w.readMember(ctx)
 	})
 }
 
-func (w *worker) member(ctx context.Context) schedule.Member {
+func (w *worker) readMember(ctx context.Context) schedule.Member {
 	m := schedule.Member{Schedule: w.sch, Now: w.c.Now()}
 	b, now, err := w.board.read(ctx)
 	if err != nil {
@@ -74,8 +74,8 @@ func (w *worker) member(ctx context.Context) schedule.Member {
 		return m
 	}
 	e := b.Entry(w.sch.Name)
-	record := w.openRun(ctx, w.sch, e, now)
-	if o, ok := w.resumed(ctx, record); ok {
+	record := w.readUnfinishedRun(ctx, w.sch, e, now)
+	if o, ok := w.resumedOutcomeWithVersions(ctx, record); ok {
 		e.Amend(o)
 	} else if record != nil && record.State == journal.Running { // its claim may have ended long ago
 		e.Take(schedule.Claim{Firing: schedule.Firing{Run: record.ID}}, now, schedule.Holder{Controller: record.LastBy()})
@@ -85,16 +85,16 @@ func (w *worker) member(ctx context.Context) schedule.Member {
 	return m
 }
 
-// askFirstWave finds out which rounds the clusters that do not answer have begun.
-func (s *Scheduler) askFirstWave(ctx context.Context, r schedule.Rollout) {
+// readBegunRounds finds out which rounds the clusters that do not answer have begun.
+func (s *Scheduler) readBegunRounds(ctx context.Context, r schedule.Rollout) {
 	silent := slices.ContainsFunc(r, func(m schedule.Member) bool { return m.Unread != "" })
 	first, found := lists.Find(r, func(m schedule.Member) bool { return r.First(m) && m.Unread == "" })
 	if !silent || !found {
 		return
 	}
-	w := s.worker(first.Schedule, nil)
+	w := s.newWorker(first.Schedule, nil)
 	defer w.board.close()
-	record, err := w.soak().Read(ctx)
+	record, err := w.soakStore().Read(ctx)
 	if err != nil || record.Began[first.Cluster] < first.Round.Number { // older versions take no notes
 		return
 	}
@@ -109,17 +109,17 @@ type leader struct {
 	nodes   map[string]packages.State
 }
 
-// examine notes what is wrong with the clusters that others wait for. With keep, they remember their incidents and
+// examineClusters notes what is wrong with the clusters that others wait for. With keep, they remember their incidents and
 // which are accepted. It returns the first wave; nil unless all of it is done and unchanged.
-func (s *Scheduler) examine(ctx context.Context, r schedule.Rollout, keep bool) (leaders []leader) {
+func (s *Scheduler) examineClusters(ctx context.Context, r schedule.Rollout, keep bool) (leaders []leader) {
 	type result struct {
 		member schedule.Member
 		nodes  map[string]packages.State
 	}
 	results := wait.All(r, maxConnections, func(m schedule.Member) result {
-		w := s.worker(m.Schedule, nil)
+		w := s.newWorker(m.Schedule, nil)
 		defer w.board.close()
-		nodes := w.examineOwn(ctx, r, &m, keep)
+		nodes := w.examineCluster(ctx, r, &m, keep)
 		return result{m, nodes}
 	})
 	for i, found := range results {
@@ -134,8 +134,8 @@ func (s *Scheduler) examine(ctx context.Context, r schedule.Rollout, keep bool) 
 	return leaders
 }
 
-// examineOwn is examine for the worker's cluster. It returns the packages of a good one of the first wave.
-func (w *worker) examineOwn(
+// examineCluster is examine for the worker's cluster. It returns the packages of a good one of the first wave.
+func (w *worker) examineCluster(
 	ctx context.Context, r schedule.Rollout, m *schedule.Member, keep bool,
 ) map[string]packages.State {
 	open := func(o schedule.Member) bool { return o.Cluster != m.Cluster && !r.Stage(o).Done() }
@@ -151,11 +151,11 @@ func (w *worker) examineOwn(
 	if !r.Stage(*m).Done() || !slices.ContainsFunc(r[len(r.Before(*m)):], waitsBehind) {
 		return nil
 	}
-	m.Unwell, m.Accept = w.unwell(ctx, m.Schedule)
+	m.Unwell, m.Accept = w.checkHealth(ctx, m.Schedule)
 	if !r.First(*m) {
 		return nil
 	}
-	nodes, stale, err := w.soaked(ctx, *m.Green, record)
+	nodes, stale, err := w.readSoakedPackages(ctx, *m.Green, record)
 	if err != nil {
 		m.Unwell = cmp.Or(m.Unwell, "the packages of cluster "+m.Cluster+" cannot be read")
 		return nil
@@ -167,16 +167,16 @@ func (w *worker) examineOwn(
 func (w *worker) findIncidents(
 	ctx context.Context, r schedule.Rollout, m *schedule.Member, keep bool,
 ) (soak.Record, error) {
-	record, err := w.soakOf(ctx, *m, keep)
+	record, err := w.readSoakRecord(ctx, *m, keep)
 	if err != nil {
 		return record, err
 	}
 	var found []incident.Incident
 	if r.Awaited(*m, record.Round) {
-		found = w.happened(ctx, *m, record, keep)
+		found = w.incidentsSinceUpgrade(ctx, *m, record, keep)
 	}
 	m.Soak = record.Round
-	m.Incidents, m.Stopped, err = w.soak().Holding(ctx, record, found, w.incidentPolicy(m.Cluster, m.Schedule), keep)
+	m.Incidents, m.Stopped, err = w.soakStore().Holding(ctx, record, found, w.incidentPolicy(m.Cluster, m.Schedule), keep)
 	return record, err
 }
 
@@ -188,7 +188,7 @@ func (w *worker) incidentsElsewhere(ctx context.Context) ([]incident.Incident, e
 	ctx, cancel := context.WithTimeout(ctx, elsewhereWithin)
 	defer cancel()
 	r := w.readBoards(ctx, w.members)
-	me := r[w.place()]
+	me := r[w.memberIndex()]
 	type look struct {
 		found []incident.Incident
 		err   error
@@ -201,13 +201,13 @@ func (w *worker) incidentsElsewhere(ctx context.Context) ([]incident.Incident, e
 		if m.Round.Number != me.Round.Number {
 			return look{}
 		}
-		other := w.worker(m.Schedule, nil)
+		other := w.newWorker(m.Schedule, nil)
 		defer other.board.close()
 		_, err := other.findIncidents(ctx, r, &m, true)
 		return look{m.Against(me), err}
 	})
 	var found []incident.Incident
-	unread := []error{w.inherit(ctx, ahead(r, me)...)} // the nodes to come leave out what was taken back meanwhile
+	unread := []error{w.inheritBlockedVersions(ctx, clustersAhead(r, me)...)} // the nodes to come leave out what was taken back meanwhile
 	for i, l := range looks {
 		found = append(found, l.found...)
 		if l.err != nil {
@@ -217,9 +217,9 @@ func (w *worker) incidentsElsewhere(ctx context.Context) ([]incident.Incident, e
 	return found, errors.Join(unread...)
 }
 
-// unwell says what pxrun status finds wrong with a cluster. It leaves out readings, so that it stays the same while
+// checkHealth says what pxrun status finds wrong with a cluster. It leaves out readings, so that it stays the same while
 // the trouble does. accept are the problems to accept, if that is enough.
-func (s *Scheduler) unwell(ctx context.Context, sch schedule.Schedule) (reason string, accept []string) {
+func (s *Scheduler) checkHealth(ctx context.Context, sch schedule.Schedule) (reason string, accept []string) {
 	status := s.c.StatusOver(ctx, s.net, s.doc, s.Request(sch))
 	if status.Code() == engine.ExitDone {
 		return "", nil

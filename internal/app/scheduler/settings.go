@@ -72,7 +72,7 @@ func (w *worker) checkApproval(ctx context.Context, r schedule.Rollout) schedule
 	if w.chosen != nil || r[0].Approval == nil {
 		return schedule.Hold{}
 	}
-	return r.ApprovalHold(r[w.place()], w.readSettingsHash(ctx, w.sch))
+	return r.ApprovalHold(r[w.memberIndex()], w.readSettingsHash(ctx, w.sch))
 }
 
 func hashOf(fingerprints map[string]string) string {

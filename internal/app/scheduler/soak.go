@@ -14,13 +14,13 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/packages"
 )
 
-// soak is the record that the schedule keeps on its cluster.
-func (w *worker) soak() soak.Cluster {
+// soakStore is the record that the schedule keeps on its cluster.
+func (w *worker) soakStore() soak.Cluster {
 	return soak.Of(w.doc.Site, w.sch.Cluster, w.sch.Name, w.board.Store, w.net.Open)
 }
 
-// heeds reports whether incidents on the cluster of first hold a schedule.
-func heeds(sch, first schedule.Schedule) bool {
+// waitsForSoakOf reports whether incidents on the cluster of first hold a schedule.
+func waitsForSoakOf(sch, first schedule.Schedule) bool {
 	follows := sch.After != nil && sch.After.Schedule == first.Name
 	return follows && !first.Drift && !sch.Drift && first.Cluster != "" && first.Cluster != sch.Cluster
 }
@@ -28,18 +28,18 @@ func heeds(sch, first schedule.Schedule) bool {
 // followers are the schedules whose after block heeds this one.
 func (w *worker) followers() (all []schedule.Schedule) {
 	for _, d := range w.doc.Schedules {
-		if heeds(d.Schedule, w.sch) {
+		if waitsForSoakOf(d.Schedule, w.sch) {
 			all = append(all, d.Schedule)
 		}
 	}
 	return all
 }
 
-func (w *worker) soaks() bool { return w.sch.Wave != nil || len(w.followers()) > 0 }
+func (w *worker) needsSoak() bool { return w.sch.Wave != nil || len(w.followers()) > 0 }
 
 // beginSoak marks the end of a good run. It returns the fingerprint for the board, which stays if the soak goes on.
 func (w *worker) beginSoak(ctx context.Context, run string) string {
-	if !w.soaks() {
+	if !w.needsSoak() {
 		return w.fingerprint(ctx)
 	}
 	u := soak.Upgrade{Run: run, Fingerprint: w.fingerprint(ctx)}
@@ -48,7 +48,7 @@ func (w *worker) beginSoak(ctx context.Context, run string) string {
 		return u.Fingerprint // soakOf makes up for the mark
 	}
 	u.Round, u.Ended = b.Round(w.sch.Name).Number, now
-	record, err := w.soak().Begin(ctx, u)
+	record, err := w.soakStore().Begin(ctx, u)
 	if err != nil {
 		w.c.View.Warn("cannot record the start time of the soak, so the time will be read from the nodes' logs: " + err.Error())
 		return u.Fingerprint
@@ -56,10 +56,10 @@ func (w *worker) beginSoak(ctx context.Context, run string) string {
 	return record.Fingerprint
 }
 
-// soakOf reads the record of the cluster's last good run. That run has left none if it was of an older version, was
+// readSoakRecord reads the record of the cluster's last good run. That run has left none if it was of an older version, was
 // resumed by hand, or lost its controller at the end. The record is then made from the nodes' logs; keep stores it.
-func (w *worker) soakOf(ctx context.Context, m schedule.Member, keep bool) (soak.Record, error) {
-	c, last := w.soak(), m.LastGood()
+func (w *worker) readSoakRecord(ctx context.Context, m schedule.Member, keep bool) (soak.Record, error) {
+	c, last := w.soakStore(), m.LastGood()
 	lacks := func(r soak.Record) bool { return m.Green != nil && r.Run != last.Run && r.Ended.Before(last.Ended) }
 	record, err := c.Read(ctx)
 	if err != nil || !lacks(record) {
@@ -87,29 +87,29 @@ func (w *worker) soakOf(ctx context.Context, m schedule.Member, keep bool) (soak
 // closeSoak precedes a run, which will replace the mark. What has happened since the old one stays on record, unless
 // all clusters have that update by now. r is nil without waves.
 func (w *worker) closeSoak(ctx context.Context, r schedule.Rollout) error {
-	if !w.soaks() {
+	if !w.needsSoak() {
 		return nil
 	}
-	m := w.member(ctx)
-	record, err := w.soakOf(ctx, m, true)
+	m := w.readMember(ctx)
+	record, err := w.readSoakRecord(ctx, m, true)
 	if err != nil {
 		return err
 	}
 	lacks := func(follower schedule.Schedule) bool { return !w.hasFollowed(ctx, follower, record) }
 	inWaves := w.sch.Wave != nil && (w.partial || r.Awaited(m, record.Round))
 	if !inWaves && !slices.ContainsFunc(w.followers(), lacks) {
-		return w.soak().Update(ctx, (*soak.Record).End)
+		return w.soakStore().Update(ctx, (*soak.Record).End)
 	}
-	found := soak.Open(w.happened(ctx, m, record, true), w.policy(w.sch.Cluster))
-	return w.soak().Update(ctx, func(stored *soak.Record) { stored.Remember(found, true) })
+	found := soak.Open(w.incidentsSinceUpgrade(ctx, m, record, true), w.policy(w.sch.Cluster))
+	return w.soakStore().Update(ctx, func(stored *soak.Record) { stored.Remember(found, true) })
 }
 
-// happened is nothing once a further run has begun: that run explains what it does, and watches for the rest.
-func (w *worker) happened(ctx context.Context, m schedule.Member, record soak.Record, keep bool) []incident.Incident {
+// incidentsSinceUpgrade is nothing once a further run has begun: that run explains what it does, and watches for the rest.
+func (w *worker) incidentsSinceUpgrade(ctx context.Context, m schedule.Member, record soak.Record, keep bool) []incident.Incident {
 	if m.Green == nil {
 		return nil
 	}
-	return w.soak().Since(ctx, record, w.policy(m.Cluster), keep)
+	return w.soakStore().Since(ctx, record, w.policy(m.Cluster), keep)
 }
 
 // hasFollowed reports whether a schedule has succeeded since another cluster got its packages.
@@ -120,8 +120,8 @@ func (s *Scheduler) hasFollowed(ctx context.Context, follower schedule.Schedule,
 	return err == nil && b.Entry(follower.Name).LastGood().Due.After(record.Since)
 }
 
-// soaked reads the packages that have soaked on the cluster. stale says why they are not those that its upgrade left.
-func (w *worker) soaked(
+// readSoakedPackages reads the packages that have soaked on the cluster. stale says why they are not those that its upgrade left.
+func (w *worker) readSoakedPackages(
 	ctx context.Context, green schedule.Green, record soak.Record,
 ) (states map[string]packages.State, stale string, err error) {
 	if green.Versions == "" {

@@ -64,20 +64,20 @@ func (s *Scheduler) List(ctx context.Context, names ...string) ([]Status, error)
 				local := s.c.ScheduleMemory(s.site, status.Name)
 				if err != nil {
 					status.Success = status.CountLost(local.Board(status.Name), local, status.Now, schedule.SkipPlanned)
-					status.Problem = s.problem(status.Schedule, status.Success, nil)
+					status.Problem = s.stalledFinding(status.Schedule, status.Success, nil)
 					continue
 				}
 				status.Found = driftOf(b, status.Schedule)
 				e := b.Entry(status.Name)
-				record := s.openRun(ctx, status.Schedule, e, now)
-				if o, ok := resumedEnd(record); ok {
+				record := s.readUnfinishedRun(ctx, status.Schedule, e, now)
+				if o, ok := resumedOutcome(record); ok {
 					e.Amend(o)
 				} else if record != nil && record.State == journal.Running && len(record.Resumed) > 0 {
 					status.Resuming = record.LastBy()
 				}
 				status.Success = status.CountLost(b, local, now, schedule.SkipPlanned)
-				status.Problem = s.problem(status.Schedule, status.Success, e)
-				status.Entry, status.Now, status.Asks = *e, now, s.asks(ctx, status.Schedule, e.Claim, now)
+				status.Problem = s.stalledFinding(status.Schedule, status.Success, e)
+				status.Entry, status.Now, status.Asks = *e, now, s.readOpenQuestion(ctx, status.Schedule, e.Claim, now)
 			}
 		})
 	}
@@ -85,8 +85,8 @@ func (s *Scheduler) List(ctx context.Context, names ...string) ([]Status, error)
 	return all, err
 }
 
-// asks is the open question of a live claim's run; "" if there is none, or the nodes cannot say.
-func (s *Scheduler) asks(ctx context.Context, sch schedule.Schedule, claim *schedule.Claim, now time.Time) string {
+// readOpenQuestion is the open question of a live claim's run; "" if there is none, or the nodes cannot say.
+func (s *Scheduler) readOpenQuestion(ctx context.Context, sch schedule.Schedule, claim *schedule.Claim, now time.Time) string {
 	if !claim.Live(now) || claim.Run == "" {
 		return ""
 	}

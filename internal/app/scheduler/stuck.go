@@ -64,9 +64,9 @@ func (s *Scheduler) reportStuck(ctx context.Context, cause error) error {
 	reason := s.c.Secrets.Redact(fmt.Sprintf("%s cannot start the run: %v", s.c.Owner, cause))
 	for _, sch := range all {
 		due, _ := ended(sch)
-		w := open.worker(sch, nil)
-		err := w.decide(ctx, func(b *schedule.Board, now time.Time, post post) error {
-			w.giveUp(b, due, now, reason, post)
+		w := open.newWorker(sch, nil)
+		err := w.updateAndNotify(ctx, func(b *schedule.Board, now time.Time, post postFunc) error {
+			w.reportUnstartable(b, due, now, reason, post)
 			return nil
 		})
 		if err != nil && now.Sub(sch.LatestStart(due)) < tickEvery {
@@ -78,16 +78,16 @@ func (s *Scheduler) reportStuck(ctx context.Context, cause error) error {
 	return open.Close()
 }
 
-// giveUp reports a firing past its window that this controller cannot start. It takes no claim.
-func (w *worker) giveUp(b *schedule.Board, due, now time.Time, reason string, post post) {
+// reportUnstartable reports a firing past its window that this controller cannot start. It takes no claim.
+func (w *worker) reportUnstartable(b *schedule.Board, due, now time.Time, reason string, post postFunc) {
 	e := b.Entry(w.sch.Name)
 	if !due.After(e.Settled) || e.Claim.Live(now) || now.Before(w.sch.LatestStart(due)) {
 		return
 	}
 	e.Obstacle = &schedule.Obstacle{Due: due, Reason: reason}
 	if e.Claim != nil || !w.sch.TooLate(due, now) {
-		post(w.late(due, reason))
+		post(w.lateMessage(due, reason))
 	} else if d := w.sch.Decide(b, due, now, w.me); d.Action == schedule.Drop {
-		post(w.outcome(d.Outcome, ""))
+		post(w.outcomeMessage(d.Outcome, ""))
 	}
 }

@@ -22,7 +22,7 @@ type successCheck struct {
 }
 
 // checkSuccess makes a change to the board, counts the lost runs before and after it, and posts their problem.
-func (w *worker) checkSuccess(b *schedule.Board, now time.Time, post post, change func() error) (successCheck, error) {
+func (w *worker) checkSuccess(b *schedule.Board, now time.Time, post postFunc, change func() error) (successCheck, error) {
 	if !w.hasSchedule(w.sch.Name, w.sch.Cluster) || !w.sch.Enabled {
 		return successCheck{}, change()
 	}
@@ -32,20 +32,20 @@ func (w *worker) checkSuccess(b *schedule.Board, now time.Time, post post, chang
 		return successCheck{}, err
 	}
 	e := b.Entry(w.sch.Name)
-	check := successCheck{count: w.sch.CountLost(b, local, now, w.skip()), pause: e.Pause}
-	if f := w.problem(w.sch, check.count, e); f != nil && f.Accepted == "" {
+	check := successCheck{count: w.sch.CountLost(b, local, now, w.classifySkip()), pause: e.Pause}
+	if f := w.stalledFinding(w.sch, check.count, e); f != nil && f.Accepted == "" {
 		check.problem = f.Saw
 		if check.notified = check.count.NeedsNotice(e, now); check.notified {
 			check.count.Notified = now.UTC()
-			post(w.stalled(*f, now))
+			post(w.stalledMessage(*f, now))
 		}
 	}
 	b.SetSuccess(w.sch.Name, check.count)
 	return check, nil
 }
 
-// problem is nil unless the count is stalled. e is nil if the board cannot be read.
-func (s *Scheduler) problem(sch schedule.Schedule, count schedule.Success, e *schedule.Entry) *pve.Finding {
+// stalledFinding is nil unless the count is stalled. e is nil if the board cannot be read.
+func (s *Scheduler) stalledFinding(sch schedule.Schedule, count schedule.Success, e *schedule.Entry) *pve.Finding {
 	if !count.Stalled() {
 		return nil
 	}
@@ -54,10 +54,10 @@ func (s *Scheduler) problem(sch schedule.Schedule, count schedule.Success, e *sc
 	return &f
 }
 
-// skip says how the run counts that the worker has skipped. A wave that only waits for another has lost nothing: the
+// classifySkip says how the run counts that the worker has skipped. A wave that only waits for another has lost nothing: the
 // other wave's schedule is checked too.
-func (w *worker) skip() schedule.Skip {
-	p := w.passed
+func (w *worker) classifySkip() schedule.Skip {
+	p := w.skippedByWave
 	switch {
 	case w.waiting:
 		return schedule.SkipWaiting
@@ -76,16 +76,16 @@ func (w *worker) skip() schedule.Skip {
 }
 
 // heldUntilDate reports whether the hold is a pause with an end.
-func (p *passedOver) heldUntilDate() bool {
+func (p *waveSkip) heldUntilDate() bool {
 	return p.Hold.Cause == schedule.Paused && slices.ContainsFunc(p.rollout, func(m schedule.Member) bool {
 		return m.Name == p.Hold.By.Name && !m.Pause.Endless()
 	})
 }
 
-func (w *worker) stalled(f pve.Finding, now time.Time) notify.Message {
+func (w *worker) stalledMessage(f pve.Finding, now time.Time) notify.Message {
 	body := fmt.Sprintf("%s.\nTo do: %s\nSee: %s\nThis message is repeated every week, until a run succeeds or you accept the problem %s.",
 		f.Saw, f.Remedy, f.Look, f.Name)
-	return notify.Message{ID: w.firingID(now) + "/stalled", Moment: event.MomentAttention, Subject: w.subject("is not succeeding"), Body: body}
+	return notify.Message{ID: w.messageIDPrefix(now) + "/stalled", Moment: event.MomentAttention, Subject: w.subject("is not succeeding"), Body: body}
 }
 
 // rememberCheck copies the result to this machine, if a timer runs here.

@@ -101,13 +101,13 @@ func (t Ticker) tick(ctx context.Context, running map[string]bool, started func(
 	if err != nil {
 		return err
 	}
-	if err = t.start(ctx, s, running, started); err != nil && ctx.Err() == nil {
+	if err = t.startDueJobs(ctx, s, running, started); err != nil && ctx.Err() == nil {
 		err = errors.Join(err, s.reportStuck(ctx, err))
 	}
 	return err
 }
 
-func (t Ticker) start(ctx context.Context, s *Scheduler, running map[string]bool, started func(name string, wait func() error)) error {
+func (t Ticker) startDueJobs(ctx context.Context, s *Scheduler, running map[string]bool, started func(name string, wait func() error)) error {
 	if err := s.refuseSensitiveVars(); err != nil {
 		return err
 	}
@@ -116,7 +116,7 @@ func (t Ticker) start(ctx context.Context, s *Scheduler, running map[string]bool
 		return err
 	}
 	now := s.c.Now()
-	jobs, others, err := s.pending(ctx, dir, now, running)
+	jobs, others, err := s.dueJobs(ctx, dir, now, running)
 	for _, j := range jobs {
 		limit := t.MaxRuns
 		if strings.HasPrefix(j.name, watchPrefix) { // runs that hang must not keep their own check from starting
@@ -153,20 +153,20 @@ func (s *Scheduler) refuseSensitiveVars() error {
 	return nil
 }
 
-// pending lists the schedules that need a process, and counts the processes of earlier ticks. Those that were never tried come
+// dueJobs lists the schedules that need a process, and counts the processes of earlier ticks. Those that were never tried come
 // first, so that clusters that do not answer keep nobody waiting; then the order is by due time, then that of the files.
-func (s *Scheduler) pending(ctx context.Context, dir string, now time.Time, running map[string]bool) (jobs []job, others int, err error) {
+func (s *Scheduler) dueJobs(ctx context.Context, dir string, now time.Time, running map[string]bool) (jobs []job, others int, err error) {
 	sweeps, err := s.dueSweeps(dir, now)
 	watches, unsaved := s.dueWatches(now)
 	err = errors.Join(err, unsaved)
-	for _, sch := range slices.Concat(s.timed(), s.dueOutboxes(), sweeps, s.reviews(), s.monitors(), watches) {
+	for _, sch := range slices.Concat(s.timedJobs(), s.dueOutboxes(), sweeps, s.reviewJobs(), s.monitors(), watches) {
 		c, failed := loadCursor(dir, sch, now)
 		if failed != nil {
 			err = errors.Join(err, failed)
 			continue
 		}
 		due, ok := now, true
-		if hasFirings(sch) {
+		if hasDueTimes(sch) {
 			due, ok = c.pending(sch, now)
 		}
 		if !ok || running[sch.Name] {
@@ -193,13 +193,13 @@ func (s *Scheduler) pending(ctx context.Context, dir string, now time.Time, runn
 	return jobs, others, err
 }
 
-func hasFirings(sch schedule.Schedule) bool {
+func hasDueTimes(sch schedule.Schedule) bool {
 	isCheck := isReview(sch) || isMonitor(sch) || isWatch(sch)
 	return !isCheck && !isOutbox(sch) && !isSweep(sch)
 }
 
-// timed is everything that a tick looks at: the schedules and the digests.
-func (s *Scheduler) timed() []schedule.Schedule {
+// timedJobs is everything that a tick looks at: the schedules and the digests.
+func (s *Scheduler) timedJobs() []schedule.Schedule {
 	all := lists.Map(s.doc.Schedules, func(d runbooks.Schedule) schedule.Schedule { return d.Schedule })
-	return append(all, s.digests()...)
+	return append(all, s.digestJobs()...)
 }

@@ -11,24 +11,24 @@ import (
 	"github.com/pxrun/pxrun/internal/base/wait"
 )
 
-// passedOver is a claim that it was not the turn of.
-type passedOver struct {
+// waveSkip is a claim that it was not the turn of.
+type waveSkip struct {
 	schedule.Turn
 	rollout schedule.Rollout
-	// speaks says that this is the one cluster that reports the hold.
-	speaks bool
+	// reportsHold says that this is the one cluster that reports the hold.
+	reportsHold bool
 	// endedSoak says that the hold came while this process was waiting for a soak.
 	endedSoak bool
 }
 
-// place is that of the worker's cluster in a rollout.
-func (w *worker) place() int {
+// memberIndex is that of the worker's cluster in a rollout.
+func (w *worker) memberIndex() int {
 	return slices.IndexFunc(w.members, func(o schedule.Schedule) bool { return o.Name == w.sch.Name })
 }
 
-// awaitTurn waits for the other clusters while that can lead to a run in time, and enters the round. It sets w.passed
+// awaitWaveStart waits for the other clusters while that can lead to a run in time, and enters the round. It sets w.passed
 // if the claim may not start its run.
-func (w *worker) awaitTurn(ctx context.Context, claim schedule.Claim) error {
+func (w *worker) awaitWaveStart(ctx context.Context, claim schedule.Claim) error {
 	if claim.ApprovedBy != "" {
 		if err := w.saveApproval(ctx); err != nil {
 			return err
@@ -36,19 +36,19 @@ func (w *worker) awaitTurn(ctx context.Context, claim schedule.Claim) error {
 	}
 	patience := schedule.Patience{Began: w.c.Now(), Window: claim.Deadline, Unattended: claim.StartedBy == ""}
 	// Each cluster has its own pace, so that two which gave way to each other do not meet again.
-	offset := time.Duration(w.place()+1) * time.Second
+	offset := time.Duration(w.memberIndex()+1) * time.Second
 	shown := ""
 	soaking := false
 	for {
 		r := w.readRollout(ctx, w.members)
-		turn, err := w.tryTurn(ctx, r, claim.Deadline, shown)
+		turn, err := w.tryWaveStart(ctx, r, claim.Deadline, shown)
 		if err != nil || turn.Reason == "" {
 			return err
 		}
 		pause := patience.Pause(turn, w.c.Now())
 		if pause == 0 {
-			w.passed = w.passOver(r, turn, claim.Deadline)
-			w.passed.endedSoak = soaking && turn.Held()
+			w.skippedByWave = w.newWaveSkip(r, turn, claim.Deadline)
+			w.skippedByWave.endedSoak = soaking && turn.Held()
 			return nil
 		}
 		soaking = soaking || !turn.Until.IsZero()
@@ -62,18 +62,18 @@ func (w *worker) awaitTurn(ctx context.Context, claim schedule.Claim) error {
 	}
 }
 
-// tryTurn enters the round, unless the turn that it returns has a reason. known is the reason of the last try.
-func (w *worker) tryTurn(
+// tryWaveStart enters the round, unless the turn that it returns has a reason. known is the reason of the last try.
+func (w *worker) tryWaveStart(
 	ctx context.Context, r schedule.Rollout, window time.Time, known string,
 ) (schedule.Turn, error) {
-	me := r[w.place()]
+	me := r[w.memberIndex()]
 	turn := r.Turn(me, w.chosen)
 	finished := !r.First(me) && r.Stage(me).Done()
 	stillQueued := turn.Reason == known && (turn.Soon || turn.Held())
 	if finished || stillQueued { // examining costs far more than reading
 		return turn, nil
 	}
-	leaders := w.examine(ctx, r, true)
+	leaders := w.examineClusters(ctx, r, true)
 	turn = r.Turn(me, w.chosen)
 	if turn.Reason != "" {
 		return turn, nil
@@ -91,38 +91,38 @@ func (w *worker) tryTurn(
 	if !r.First(me) {
 		w.tested = w.testedFor(ctx, me.Cluster, leaders)
 	}
-	entered, err := w.enter(ctx, r, turn.Round)
+	entered, err := w.enterRound(ctx, r, turn.Round)
 	if !entered {
 		turn.Reason, turn.Soon = "the upgrade of another cluster started at the same time", true
 	}
 	return turn, err
 }
 
-// passOver ends a wait. Where that holds the round, it says so.
-func (w *worker) passOver(r schedule.Rollout, turn schedule.Turn, window time.Time) *passedOver {
-	me := r[w.place()]
+// newWaveSkip ends a wait. Where that holds the round, it says so.
+func (w *worker) newWaveSkip(r schedule.Rollout, turn schedule.Turn, window time.Time) *waveSkip {
+	me := r[w.memberIndex()]
 	switch {
 	case turn.Hold.Cause == schedule.Unapproved:
-		return &passedOver{Turn: turn, rollout: r, speaks: true}
+		return &waveSkip{Turn: turn, rollout: r, reportsHold: true}
 	case turn.Held():
-		return &passedOver{Turn: turn, rollout: r, speaks: r.Held().Of.Cluster == me.Cluster}
+		return &waveSkip{Turn: turn, rollout: r, reportsHold: r.Held().Of.Cluster == me.Cluster}
 	case turn.Soon && window.IsZero():
 		turn.Reason = "cluster " + me.Cluster + " has waited " + humanize.Span(schedule.LongestWait) + ": " + turn.Reason
 	case r.First(me) && !r.Stage(me).Done(): // the whole round waits for its next firing
 		turn.Reason = "the time window of cluster " + me.Cluster + " ended before its upgrade could start"
 	default:
-		return &passedOver{Turn: turn, rollout: r}
+		return &waveSkip{Turn: turn, rollout: r}
 	}
 	turn.Hold = schedule.Hold{Cause: schedule.OutOfTime, Reason: turn.Reason, By: me.Schedule, Of: me.Schedule}
-	return &passedOver{Turn: turn, rollout: r, speaks: true}
+	return &waveSkip{Turn: turn, rollout: r, reportsHold: true}
 }
 
-// enter announces the run on the cluster's board, and then looks at the others again. Of two clusters that begin at
+// enterRound announces the run on the cluster's board, and then looks at the others again. Of two clusters that begin at
 // the same moment at least one sees the other, so the limit of a wave holds without a common lock.
-func (w *worker) enter(ctx context.Context, r schedule.Rollout, round int) (entered bool, err error) {
+func (w *worker) enterRound(ctx context.Context, r schedule.Rollout, round int) (entered bool, err error) {
 	announce := func(token string) error {
 		return w.board.update(ctx, func(b *schedule.Board, now time.Time) error {
-			if _, err := w.held(b); err != nil {
+			if _, err := w.claimedEntry(b); err != nil {
 				return err
 			}
 			if w.chosen != nil && b.Round(w.sch.Name).Number != round { // a person has started this round
@@ -135,27 +135,27 @@ func (w *worker) enter(ctx context.Context, r schedule.Rollout, round int) (ente
 	if err := w.closeSoak(ctx, r); err != nil {
 		return false, err
 	}
-	if err := w.tellFirstWave(ctx, r, round); err != nil {
+	if err := w.recordRoundOnFirstWave(ctx, r, round); err != nil {
 		return false, err
 	}
 	if err := announce(w.me.Token); err != nil {
 		return false, err
 	}
 	again := w.readRollout(ctx, w.members)
-	if turn := again.Turn(again[w.place()], w.chosen); turn.Reason == "" && turn.Round == round {
+	if turn := again.Turn(again[w.memberIndex()], w.chosen); turn.Reason == "" && turn.Round == round {
 		return true, nil
 	}
 	return false, announce("")
 }
 
-// tellFirstWave notes there that this cluster begins a round. If it falls silent, the update may be the cause.
-func (w *worker) tellFirstWave(ctx context.Context, r schedule.Rollout, round int) error {
+// recordRoundOnFirstWave notes there that this cluster begins a round. If it falls silent, the update may be the cause.
+func (w *worker) recordRoundOnFirstWave(ctx context.Context, r schedule.Rollout, round int) error {
 	for _, m := range r {
 		if !r.First(m) || m.Unread != "" {
 			continue
 		}
-		first := w.worker(m.Schedule, nil)
-		err := first.soak().Update(ctx, func(record *soak.Record) {
+		first := w.newWorker(m.Schedule, nil)
+		err := first.soakStore().Update(ctx, func(record *soak.Record) {
 			if record.Began == nil {
 				record.Began = map[string]int{}
 			}
@@ -169,10 +169,10 @@ func (w *worker) tellFirstWave(ctx context.Context, r schedule.Rollout, round in
 	return nil
 }
 
-// awaitOthers waits while another process works on the cluster's upgrade. The claim of a dead one ends by itself.
-func (w *worker) awaitOthers(ctx context.Context) (schedule.Member, error) {
+// awaitOtherClaim waits while another process works on the cluster's upgrade. The claim of a dead one ends by itself.
+func (w *worker) awaitOtherClaim(ctx context.Context) (schedule.Member, error) {
 	deadline := w.c.Now().Add(schedule.LongestWait)
-	m := w.member(ctx)
+	m := w.readMember(ctx)
 	if m.Claim.Live(m.Now) {
 		w.c.View.Info("waiting for " + m.Claim.Controller + ", which is working on this cluster or has just stopped; " +
 			"at most until " + w.sch.Stamp(deadline))
@@ -185,7 +185,7 @@ func (w *worker) awaitOthers(ctx context.Context) (schedule.Member, error) {
 		if err := wait.Sleep(ctx, watchEvery); err != nil {
 			return m, err
 		}
-		m = w.member(ctx)
+		m = w.readMember(ctx)
 	}
 	return m, nil
 }

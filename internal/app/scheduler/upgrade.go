@@ -33,7 +33,7 @@ type Upgrade struct {
 	partial bool
 
 	mu    sync.Mutex
-	holds []heldIn
+	holds []rolloutHold
 }
 
 // UpgradeOf prepares an upgrade by the schedule of a block; nil if that has no waves.
@@ -58,7 +58,7 @@ func (s *Scheduler) Upgrade(runbook string, clusters, allowed []string) (*Upgrad
 	s.applying = clusters
 	for _, family := range s.Families() {
 		u := s.UpgradeOf(family)
-		if u.members[0].Runbook == runbook && !slices.ContainsFunc(clusters, u.lacks) {
+		if u.members[0].Runbook == runbook && !slices.ContainsFunc(clusters, u.isUnselected) {
 			u.chosen, u.scheduled = clusters, false
 			return u, nil
 		}
@@ -83,7 +83,7 @@ func (s *Scheduler) Upgrade(runbook string, clusters, allowed []string) (*Upgrad
 	return u, nil
 }
 
-func (u *Upgrade) lacks(cluster string) bool { return !slices.Contains(u.chosen, cluster) }
+func (u *Upgrade) isUnselected(cluster string) bool { return !slices.Contains(u.chosen, cluster) }
 
 // Plan shows what the upgrade would do now. Clusters whose turn does not come within this command say why.
 func (u *Upgrade) Plan(ctx context.Context, signals *controller.Interrupts) ([]*controller.Part, error) {
@@ -96,9 +96,9 @@ func (u *Upgrade) Plan(ctx context.Context, signals *controller.Interrupts) ([]*
 
 // plan with keep lets the clusters remember their incidents, and which are accepted.
 func (u *Upgrade) plan(ctx context.Context, signals *controller.Interrupts, keep bool) error {
-	r, leaders := u.survey(ctx, keep)
-	u.inherit(ctx, r, keep)
-	leads := slices.ContainsFunc(r, func(m schedule.Member) bool { return r.First(m) && !u.lacks(m.Cluster) })
+	r, leaders := u.readClusters(ctx, keep)
+	u.propagateBlockedVersions(ctx, r, keep)
+	leads := slices.ContainsFunc(r, func(m schedule.Member) bool { return r.First(m) && !u.isUnselected(m.Cluster) })
 	if leads && r.Over(u.chosen) {
 		for _, m := range r {
 			if m.Stale != "" {
@@ -109,8 +109,8 @@ func (u *Upgrade) plan(ctx context.Context, signals *controller.Interrupts, keep
 	}
 	u.open = map[string]bool{}
 	for _, m := range r {
-		if !u.lacks(m.Cluster) {
-			u.parts = append(u.parts, u.part(ctx, r, m, leaders))
+		if !u.isUnselected(m.Cluster) {
+			u.parts = append(u.parts, u.newPart(ctx, r, m, leaders))
 		}
 	}
 	if keep {
@@ -119,10 +119,10 @@ func (u *Upgrade) plan(ctx context.Context, signals *controller.Interrupts, keep
 	return u.s.c.PlanMany(ctx, u.parts, signals)
 }
 
-// survey reads and examines the clusters. Absent ones that the command leaves out have no further part in it.
-func (u *Upgrade) survey(ctx context.Context, keep bool) (schedule.Rollout, []leader) {
+// readClusters reads and examines the clusters. Absent ones that the command leaves out have no further part in it.
+func (u *Upgrade) readClusters(ctx context.Context, keep bool) (schedule.Rollout, []leader) {
 	all := u.s.readRollout(ctx, u.members)
-	leaders := u.s.examine(ctx, all, keep)
+	leaders := u.s.examineClusters(ctx, all, keep)
 	r := all.Without(u.chosen)
 	if len(r) == len(all) {
 		return r, leaders
@@ -134,11 +134,11 @@ func (u *Upgrade) survey(ctx context.Context, keep bool) (schedule.Rollout, []le
 		}
 	}
 	u.members, u.partial = lists.Map(r, func(m schedule.Member) schedule.Schedule { return m.Schedule }), true
-	return r, u.s.examine(ctx, r, keep)
+	return r, u.s.examineClusters(ctx, r, keep)
 }
 
-// part is the share of one cluster, before it is planned.
-func (u *Upgrade) part(ctx context.Context, r schedule.Rollout, m schedule.Member, leaders []leader) *controller.Part {
+// newPart is the share of one cluster, before it is planned.
+func (u *Upgrade) newPart(ctx context.Context, r schedule.Rollout, m schedule.Member, leaders []leader) *controller.Part {
 	p := &controller.Part{Request: u.s.Request(m.Schedule), Note: "wave " + m.Wave.Name, Wave: len(r.Before(m))}
 	stage := r.Stage(m)
 	if stage.Done() {
@@ -154,11 +154,11 @@ func (u *Upgrade) part(ctx context.Context, r schedule.Rollout, m schedule.Membe
 	case hold.Cause != schedule.NoHold:
 		p.Held = hold.Reason
 		u.noteHold(r, hold)
-	case u.open[m.Cluster] && u.s.unfinished(ctx, m) != "":
+	case u.open[m.Cluster] && u.s.unfinishedRunID(ctx, m) != "":
 		p.Skip, p.Later, p.Note = true, true, "resumes its unfinished run"
 		return p
 	default:
-		p.Held = u.outOfReach(r, m)
+		p.Held = u.whyNotReached(r, m)
 	}
 	if r.First(m) {
 		return p
@@ -175,15 +175,15 @@ func (u *Upgrade) part(ctx context.Context, r schedule.Rollout, m schedule.Membe
 func (u *Upgrade) noteHold(r schedule.Rollout, h schedule.Hold) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	i := slices.IndexFunc(u.holds, func(o heldIn) bool { return o.Reason == h.Reason })
+	i := slices.IndexFunc(u.holds, func(o rolloutHold) bool { return o.Reason == h.Reason })
 	if i < 0 {
-		u.holds = append(u.holds, heldIn{h, r})
+		u.holds = append(u.holds, rolloutHold{h, r})
 	} else if known := u.holds[i]; known.By.Cluster == known.Of.Cluster {
-		u.holds[i] = heldIn{h, r}
+		u.holds[i] = rolloutHold{h, r}
 	}
 }
 
-type heldIn struct {
+type rolloutHold struct {
 	schedule.Hold
 	rollout schedule.Rollout
 }
@@ -192,13 +192,13 @@ func (u *Upgrade) showHolds() {
 	for _, h := range u.holds {
 		lasts := slices.ContainsFunc(u.parts, func(p *controller.Part) bool { return p.Held == h.Reason })
 		if lasts { // else a run of this command has ended it
-			u.s.c.View.Warn(h.Of.Cluster + " is on hold: " + u.s.explain(h.rollout, h.Hold))
+			u.s.c.View.Warn(h.Of.Cluster + " is on hold: " + u.s.explainHold(h.rollout, h.Hold))
 		}
 	}
 }
 
-// outOfReach says why this command will not get to a cluster that nothing holds; "" if it may.
-func (u *Upgrade) outOfReach(r schedule.Rollout, m schedule.Member) string {
+// whyNotReached says why this command will not get to a cluster that nothing holds; "" if it may.
+func (u *Upgrade) whyNotReached(r schedule.Rollout, m schedule.Member) string {
 	if reason := m.Blocked(&m.Entry, m.Now); u.scheduled && reason != "" {
 		return reason
 	}
@@ -207,7 +207,7 @@ func (u *Upgrade) outOfReach(r schedule.Rollout, m schedule.Member) string {
 		case stage == schedule.Soaking && o.Soaked().Sub(o.Now) > schedule.ShortSoak:
 			return "wave " + o.Wave.Name + " soaks until " + m.Stamp(o.Soaked())
 		case stage.Done():
-		case u.lacks(o.Cluster):
+		case u.isUnselected(o.Cluster):
 			return "wave " + o.Wave.Name + " must be upgraded first: add " + o.Cluster + " to --cluster"
 		case o.Wave.Soak > schedule.ShortSoak:
 			return "waits for wave " + o.Wave.Name + " and its soak of " + humanize.Span(o.Wave.Soak)
@@ -216,8 +216,8 @@ func (u *Upgrade) outOfReach(r schedule.Rollout, m schedule.Member) string {
 	return ""
 }
 
-// unfinished is the cluster's run that is under way, or has stopped halfway; "" if there is none.
-func (s *Scheduler) unfinished(ctx context.Context, m schedule.Member) string {
+// unfinishedRunID is the cluster's run that is under way, or has stopped halfway; "" if there is none.
+func (s *Scheduler) unfinishedRunID(ctx context.Context, m schedule.Member) string {
 	id := m.OpenRun(m.Now)
 	if m.Claim != nil {
 		id = cmp.Or(m.Claim.Run, id)
@@ -229,7 +229,7 @@ func (s *Scheduler) unfinished(ctx context.Context, m schedule.Member) string {
 	if err != nil { // without a record it has changed nothing, and a new run finds the lease of one that lives
 		return ""
 	}
-	halfway := record.History.Status != event.Deferred && controller.Incomplete(record.Info, true) && s.replacement(record) == ""
+	halfway := record.History.Status != event.Deferred && controller.Incomplete(record.Info, true) && s.describeReplacement(record) == ""
 	if halfway || record.State == journal.Running {
 		return id
 	}
@@ -250,13 +250,13 @@ func (u *Upgrade) Apply(ctx context.Context, signals *controller.Interrupts) err
 	for _, wave := range u.s.doc.Waves {
 		for _, begun := range []bool{true, false} { // a cluster that has failed holds the rest of its wave
 			runs := pool.New().WithMaxGoroutines(wave.MaxParallel)
-			for _, p := range u.due(wave, begun) {
+			for _, p := range u.partsToRun(wave, begun) {
 				runs.Go(func() {
 					if stopped.Load() || fan.Interrupted() {
 						p.Held = "not started"
 						return
 					}
-					p.Err = fan.Run(ctx, func(ctx context.Context, own *controller.Interrupts) error { return u.run(ctx, p, own) })
+					p.Err = fan.Run(ctx, func(ctx context.Context, own *controller.Interrupts) error { return u.runCluster(ctx, p, own) })
 					if p.Err != nil || p.Held != "" {
 						stopped.Store(true)
 					}
@@ -266,11 +266,11 @@ func (u *Upgrade) Apply(ctx context.Context, signals *controller.Interrupts) err
 		}
 	}
 	fan.Close()
-	return u.end(ctx, fan.Interrupted())
+	return u.reportOutcome(ctx, fan.Interrupted())
 }
 
-// due are the parts of a wave that are to run, and have or have not begun in this round.
-func (u *Upgrade) due(wave schedule.Wave, begun bool) []*controller.Part {
+// partsToRun are the parts of a wave that are to run, and have or have not begun in this round.
+func (u *Upgrade) partsToRun(wave schedule.Wave, begun bool) []*controller.Part {
 	return lists.Filter(u.parts, func(p *controller.Part) bool {
 		wanted := !p.Skip || p.Later
 		free := p.Held == "" && p.Code() == engine.ExitDone
@@ -281,7 +281,7 @@ func (u *Upgrade) due(wave schedule.Wave, begun bool) []*controller.Part {
 // updateReasons says what the clusters that are left wait for, now that others have run.
 func (u *Upgrade) updateReasons(ctx context.Context, left []*controller.Part) {
 	r := u.s.readRollout(ctx, u.members)
-	u.s.examine(ctx, r, true)
+	u.s.examineClusters(ctx, r, true)
 	for _, p := range left {
 		m := lists.First(r, func(m schedule.Member) bool { return m.Cluster == p.Request.Cluster })
 		switch turn := r.Turn(m, u.chosen); {
@@ -295,8 +295,8 @@ func (u *Upgrade) updateReasons(ctx context.Context, left []*controller.Part) {
 	}
 }
 
-// end shows what has become of each cluster. It is an error while one has yet to be upgraded.
-func (u *Upgrade) end(ctx context.Context, interrupted bool) error {
+// reportOutcome shows what has become of each cluster. It is an error while one has yet to be upgraded.
+func (u *Upgrade) reportOutcome(ctx context.Context, interrupted bool) error {
 	left := lists.Filter(u.parts, func(p *controller.Part) bool { return p.Held != "" })
 	began := slices.ContainsFunc(u.parts, func(p *controller.Part) bool { return p.Began })
 	if len(left) > 0 && began && !interrupted {
@@ -313,12 +313,12 @@ func (u *Upgrade) end(ctx context.Context, interrupted bool) error {
 	return controller.Exit(engine.ExitRefused)
 }
 
-// run takes the claim of one cluster, and starts or resumes its run.
-func (u *Upgrade) run(ctx context.Context, p *controller.Part, signals *controller.Interrupts) error {
+// runCluster takes the claim of one cluster, and starts or resumes its run.
+func (u *Upgrade) runCluster(ctx context.Context, p *controller.Part, signals *controller.Interrupts) error {
 	own := *u.s
 	own.c = u.s.c.For(p.Request.Cluster)
 	sch := u.members[slices.IndexFunc(u.members, func(o schedule.Schedule) bool { return o.Cluster == p.Request.Cluster })]
-	w := own.worker(sch, signals)
+	w := own.newWorker(sch, signals)
 	defer w.board.close()
 	if p.Later && !p.Skip {
 		p.Request.Saved = nil
@@ -328,16 +328,16 @@ func (u *Upgrade) run(ctx context.Context, p *controller.Part, signals *controll
 	if p.Skip { // its plan was not shown, so a new run asks
 		w.approved = nil
 	}
-	m, err := w.awaitOthers(ctx)
+	m, err := w.awaitOtherClaim(ctx)
 	if err != nil {
 		return err
 	}
 	claim := schedule.Claim{Firing: schedule.Firing{StartedBy: w.c.Owner}}
 	if u.open[sch.Cluster] {
-		claim.Run = own.unfinished(ctx, m)
+		claim.Run = own.unfinishedRunID(ctx, m)
 	}
-	ended, _ := w.record(ctx, m.OpenRun(m.Now)) // if it cannot be read, the run counts as interrupted
-	versions, done := w.leftBy(ctx, ended), false
+	ended, _ := w.readRunRecord(ctx, m.OpenRun(m.Now)) // if it cannot be read, the run counts as interrupted
+	versions, done := w.fingerprintAfter(ctx, ended), false
 	err = w.board.update(ctx, func(b *schedule.Board, now time.Time) error {
 		e := b.Entry(sch.Name)
 		if dead := e.Claim; dead != nil && !dead.Live(now) {
@@ -361,15 +361,15 @@ func (u *Upgrade) run(ctx context.Context, p *controller.Part, signals *controll
 		return nil
 	})
 	if err == nil && !done {
-		err = w.perform(ctx, claim)
+		err = w.runClaim(ctx, claim)
 	}
-	p.Began, p.Run = w.passed == nil, w.ran
-	if w.passed == nil {
+	p.Began, p.Run = w.skippedByWave == nil, w.lastRunID
+	if w.skippedByWave == nil {
 		return err
 	}
-	p.Held = w.passed.Reason
-	if w.passed.Held() {
-		u.noteHold(w.passed.rollout, w.passed.Hold)
+	p.Held = w.skippedByWave.Reason
+	if w.skippedByWave.Held() {
+		u.noteHold(w.skippedByWave.rollout, w.skippedByWave.Hold)
 	} else {
 		w.c.View.Warn("not started: " + p.Held)
 	}

@@ -18,13 +18,13 @@ const watchPrefix = "watch@"
 
 func isWatch(sch schedule.Schedule) bool { return strings.HasPrefix(sch.Name, watchPrefix) }
 
-// watchOf is the job that checks a schedule's last success when the schedule's own process does not: that process may
+// watchJob is the job that checks a schedule's last success when the schedule's own process does not: that process may
 // hang, crash, or fail to reach the cluster.
-func watchOf(d runbooks.Schedule) schedule.Schedule {
+func watchJob(d runbooks.Schedule) schedule.Schedule {
 	return schedule.Schedule{Name: watchPrefix + d.Name, Cluster: d.Cluster, Location: time.UTC}
 }
 
-func (s *Scheduler) watches() []schedule.Schedule { return lists.Map(s.doc.Schedules, watchOf) }
+func (s *Scheduler) watchJobs() []schedule.Schedule { return lists.Map(s.doc.Schedules, watchJob) }
 
 // dueWatches updates this machine's memory of each schedule, and lists the jobs that are due. It connects to nothing.
 func (s *Scheduler) dueWatches(now time.Time) (due []schedule.Schedule, err error) {
@@ -34,12 +34,12 @@ func (s *Scheduler) dueWatches(now time.Time) (due []schedule.Schedule, err erro
 		if local != old {
 			err = errors.Join(err, s.c.SaveScheduleMemory(s.site, d.Name, local))
 		}
-		if f := s.problem(d.Schedule, local.Success, nil); f != nil && f.Accepted != "" {
+		if f := s.stalledFinding(d.Schedule, local.Success, nil); f != nil && f.Accepted != "" {
 			local.Notified = now // no reminder is due
 		}
 		heard := len(s.doc.Notifies) > 0 || d.Ping != nil
 		if heard && d.CheckDue(local, now) {
-			due = append(due, watchOf(d))
+			due = append(due, watchJob(d))
 		}
 	}
 	return due, err
@@ -51,7 +51,7 @@ func (s *Scheduler) watchSuccess(ctx context.Context, job schedule.Schedule) err
 	if err != nil {
 		return err
 	}
-	w := s.worker(sch, nil)
+	w := s.newWorker(sch, nil)
 	defer w.board.close()
 	began := s.c.Now()
 	ended := sch.LastEnded(s.c.ScheduleMemory(s.site, sch.Name), began)
@@ -76,10 +76,10 @@ func (s *Scheduler) watchSuccess(ctx context.Context, job schedule.Schedule) err
 
 // checkOnBoard relies on decide for the check. ended is the due run whose window has just ended, or zero.
 func (w *worker) checkOnBoard(ctx context.Context, ended time.Time) error {
-	if err := w.amend(ctx); err != nil {
+	if err := w.refreshOutcome(ctx); err != nil {
 		return err
 	}
-	return w.decide(ctx, func(b *schedule.Board, now time.Time, post post) error {
+	return w.updateAndNotify(ctx, func(b *schedule.Board, now time.Time, post postFunc) error {
 		w.reportOverrun(b.Entry(w.sch.Name), ended, now, post)
 		return nil
 	})
@@ -90,18 +90,18 @@ func (w *worker) checkFromMemory(local schedule.Memory, cause error) schedule.Su
 	now := w.c.Now()
 	b := local.Board(w.sch.Name)
 	count := w.sch.CountLost(b, local, now, schedule.SkipPlanned)
-	if f := w.problem(w.sch, count, nil); f != nil && f.Accepted == "" && count.NeedsNotice(b.Entry(w.sch.Name), now) {
+	if f := w.stalledFinding(w.sch, count, nil); f != nil && f.Accepted == "" && count.NeedsNotice(b.Entry(w.sch.Name), now) {
 		count.Notified = now.UTC()
-		m := w.stalled(*f, now)
+		m := w.stalledMessage(*f, now)
 		m.Body += "\n" + transport.Explain(cause)
-		w.postHere(m)
+		w.postLocally(m)
 	}
 	return count
 }
 
 // reportOverrun posts that a run is still in progress at the end of its own window, or of the window of a later run.
 // The later run gets its outcome when the schedule's process is free again; the outbox then drops the repeated message.
-func (w *worker) reportOverrun(e *schedule.Entry, ended, now time.Time, post post) {
+func (w *worker) reportOverrun(e *schedule.Entry, ended, now time.Time, post postFunc) {
 	c := e.Claim
 	if ended.IsZero() || !c.Live(now) || c.StartedBy != "" || w.sch.Drift {
 		return
@@ -111,15 +111,15 @@ func (w *worker) reportOverrun(e *schedule.Entry, ended, now time.Time, post pos
 	switch {
 	case !ended.After(c.Due):
 		if pastDeadline {
-			post(w.late(c.Due, "it is still in progress on "+c.Controller))
+			post(w.lateMessage(c.Due, "it is still in progress on "+c.Controller))
 		}
 	case w.sch.Blocked(e, ended) != "":
 	case w.sch.Wave != nil && !pastDeadline: // the further start times of a wave are only chances to begin
 	case w.sch.TooLate(ended, now):
-		m := w.outcome(schedule.Outcome{Firing: schedule.Firing{Due: ended}, Status: schedule.LeftOut}, "")
+		m := w.outcomeMessage(schedule.Outcome{Firing: schedule.Firing{Due: ended}, Status: schedule.LeftOut}, "")
 		m.Body = w.sch.Runbook + " (due " + w.sch.Stamp(ended) + ") was left out: " + reason + ". See: " + w.command("schedule list")
 		post(m)
 	default:
-		post(w.late(ended, reason))
+		post(w.lateMessage(ended, reason))
 	}
 }

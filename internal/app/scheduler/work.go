@@ -25,16 +25,16 @@ type worker struct {
 	outbox  *notify.Outbox
 	signals *controller.Interrupts
 	// tested is what unmet has found on the cluster of the after block, for the next run.
-	tested  *module.TestedPackages
-	failing time.Time // since when this machine cannot reach the board
-	claimed bool      // see cursor.Claimed
+	tested       *module.TestedPackages
+	failingSince time.Time // since when this machine cannot reach the board
+	claimed      bool      // see cursor.Claimed
 	// removed is why a sweep does not resume the schedule's run. needsSweep says that the board has the claim of such a run.
 	removed    string
 	needsSweep bool
 	// restarting says that the run has ordered a restart of this machine.
 	restarting bool
-	// found is the comparison of the claim at hand; nil if there is none.
-	found *drift.Report
+	// driftReport is the comparison of the claim at hand; nil if there is none.
+	driftReport *drift.Report
 
 	// members are the schedules of an upgrade in waves, this one included; nil without waves. chosen are the clusters
 	// that a person has asked for, and approved the request with the plan that they have seen.
@@ -42,20 +42,20 @@ type worker struct {
 	chosen   []string
 	approved *controller.Request
 	// forced leaves the waves aside. passed is set if it was not the turn of the claim at hand.
-	forced bool
-	passed *passedOver
+	forced        bool
+	skippedByWave *waveSkip
 	// partial says that members lacks absent clusters.
 	partial bool
 	// hold has the incidents that unmet has found.
 	hold schedule.Hold
 	// waiting says that unmet has found only that the waiting period has not ended.
 	waiting bool
-	// ran is the run of the last claim.
-	ran string
+	// lastRunID is the run of the last claim.
+	lastRunID string
 }
 
-// worker connects to nothing yet. Its board must be closed.
-func (s *Scheduler) worker(sch schedule.Schedule, signals *controller.Interrupts) *worker {
+// newWorker connects to nothing yet. Its board must be closed.
+func (s *Scheduler) newWorker(sch schedule.Schedule, signals *controller.Interrupts) *worker {
 	st := s.store(sch.Cluster)
 	w := &worker{Scheduler: s, sch: sch, board: st, outbox: s.c.Outbox(s.doc, s.site, sch.Cluster, st.Store), signals: signals}
 	if sch.Wave != nil {
@@ -68,13 +68,13 @@ const (
 	// watchEvery and watchFor pace the watch over a claim that is about to expire, and over the lease of its run.
 	watchEvery = 5 * time.Second
 	watchFor   = 3 * time.Minute
-	// goingDown is how long a machine may still tick after a run has ordered its restart. It must not take that run over.
-	goingDown = 45 * time.Second
+	// shutdownGrace is how long a machine may still tick after a run has ordered its restart. It must not take that run over.
+	shutdownGrace = 45 * time.Second
 )
 
 // Work does what the pending firings of a schedule need now: ask, run, take over, report, or nothing.
 func (s *Scheduler) Work(ctx context.Context, name string, signals *controller.Interrupts) (err error) {
-	all := slices.Concat(s.timed(), s.outboxes(), s.sweeps(), s.reviews(), s.monitors(), s.watches())
+	all := slices.Concat(s.timedJobs(), s.outboxJobs(), s.sweepJobs(), s.reviewJobs(), s.monitors(), s.watchJobs())
 	i := slices.IndexFunc(all, func(sch schedule.Schedule) bool { return sch.Name == name })
 	if i < 0 {
 		return controller.Invalid("the site has no schedule %q", name)
@@ -88,17 +88,17 @@ func (s *Scheduler) Work(ctx context.Context, name string, signals *controller.I
 		return err
 	}
 	defer func() { err = errors.Join(err, lock.Close()) }()
-	w := s.worker(all[i], signals)
+	w := s.newWorker(all[i], signals)
 	defer w.board.close()
 	if isOutbox(w.sch) {
 		w.outbox.Flush(ctx)
 		return nil
 	}
 	if isSweep(w.sch) {
-		return w.sweep(ctx, dir)
+		return w.sweepRemovedClaims(ctx, dir)
 	}
 	if isReview(w.sch) {
-		return w.review(ctx, dir)
+		return w.runReview(ctx, dir)
 	}
 	if isMonitor(w.sch) {
 		return s.monitorSoak(ctx, dir, w.sch)
@@ -107,12 +107,12 @@ func (s *Scheduler) Work(ctx context.Context, name string, signals *controller.I
 		return s.watchSuccess(ctx, w.sch)
 	}
 	if s.c.ScheduleMemory(s.site, name).Lost > 0 {
-		_ = w.amend(ctx) // a person may have finished the lost run; follow reports an unreadable board
+		_ = w.refreshOutcome(ctx) // a person may have finished the lost run; follow reports an unreadable board
 	}
 	defer w.wakeMonitor() // another controller may have done the run
-	follow := w.follow
+	follow := w.handleDueRun
 	if isDigest(w.sch) {
-		follow = w.digest
+		follow = w.sendDigest
 	}
 	began := s.c.Now() // later firings are for later processes, which read the files anew
 	c, err := loadCursor(dir, w.sch, began)
@@ -122,12 +122,12 @@ func (s *Scheduler) Work(ctx context.Context, name string, signals *controller.I
 			break
 		}
 		var d schedule.Decision
-		w.failing, w.claimed = c.Failing, c.Claimed
+		w.failingSince, w.claimed = c.Failing, c.Claimed
 		d, err = follow(ctx, due)
-		c.Failing = w.failing
+		c.Failing = w.failingSince
 		c.Claimed = w.claimed && d.Action != schedule.Done
 		if w.restarting {
-			d.Until = w.c.Now().Add(goingDown)
+			d.Until = w.c.Now().Add(shutdownGrace)
 		}
 		if w.outbox.Due() {
 			w.outbox.Flush(ctx)
@@ -145,30 +145,30 @@ func (s *Scheduler) Work(ctx context.Context, name string, signals *controller.I
 	return err
 }
 
-// follow acts on a firing until it is Done, or must wait for a later tick.
-func (w *worker) follow(ctx context.Context, due time.Time) (schedule.Decision, error) {
+// handleDueRun acts on a firing until it is Done, or must wait for a later tick.
+func (w *worker) handleDueRun(ctx context.Context, due time.Time) (schedule.Decision, error) {
 	done, later := schedule.Decision{Action: schedule.Done}, schedule.Decision{Action: schedule.Wait}
 	watched := false // the claim's holder has had a chance to renew it while the board could be read
 	for began := w.c.Now(); ; {
 		var d schedule.Decision
-		err := w.decide(ctx, func(b *schedule.Board, now time.Time, post post) error {
+		err := w.updateAndNotify(ctx, func(b *schedule.Board, now time.Time, post postFunc) error {
 			w.needsSweep = len(w.removedClaims(b)) > 0
 			if e := b.Entry(w.sch.Name); !due.IsZero() && w.sch.Observe(e, due, now, w.me.Controller) {
-				post(w.differs(due, *e.Conflict))
+				post(w.conflictMessage(due, *e.Conflict))
 			}
 			w.loadSettings(ctx, b.Entry(w.sch.Name))
 			if d = w.sch.Decide(b, due, now, w.me); d.Action == schedule.Ask {
-				w.ask(b.Entry(w.sch.Name), d.Changed, post)
+				w.requestApproval(b.Entry(w.sch.Name), d.Changed, post)
 			} else if d.Action == schedule.Drop && (!w.sch.Drift || d.Outcome.Status != schedule.LeftOut) { // drift gives way to runs
-				post(w.outcome(d.Outcome, ""))
+				post(w.outcomeMessage(d.Outcome, ""))
 			}
 			w.claimed = b.Busy(now) != ""
 			return nil
 		})
 		if err != nil {
 			now := w.c.Now()
-			if w.failing.IsZero() || w.failing.After(now) {
-				w.failing = now
+			if w.failingSince.IsZero() || w.failingSince.After(now) {
+				w.failingSince = now
 			}
 			hasTime := due.IsZero() || (!w.sch.TooLate(due, now) && now.Before(w.sch.LatestStart(due)))
 			if hasTime && ctx.Err() == nil && w.isStartOverdue(due, now) {
@@ -178,7 +178,7 @@ func (w *worker) follow(ctx context.Context, due time.Time) (schedule.Decision, 
 				return later, err
 			}
 			watched = false
-			if now.Sub(w.failing) < watchFor { // this machine may have just started
+			if now.Sub(w.failingSince) < watchFor { // this machine may have just started
 				if err := wait.Sleep(ctx, schedule.RenewEvery); err != nil {
 					return later, err
 				}
@@ -190,7 +190,7 @@ func (w *worker) follow(ctx context.Context, due time.Time) (schedule.Decision, 
 			}
 			return done, err
 		}
-		w.failing = time.Time{}
+		w.failingSince = time.Time{}
 		pause := watchEvery
 		switch d.Action {
 		case schedule.Ask:
@@ -202,7 +202,7 @@ func (w *worker) follow(ctx context.Context, due time.Time) (schedule.Decision, 
 			return done, nil
 		case schedule.Start:
 			w.outbox.ReportUnreadable()
-			return later, w.perform(ctx, d.Claim) // the next tick reads on the board whether it is settled
+			return later, w.runClaim(ctx, d.Claim) // the next tick reads on the board whether it is settled
 		case schedule.Recover:
 			if !watched && !d.Claim.HandedOver { // it may have expired only because its host was restarted, or quorum was lost
 				pause = schedule.RenewEvery
@@ -210,7 +210,7 @@ func (w *worker) follow(ctx context.Context, due time.Time) (schedule.Decision, 
 			}
 			claim, err := w.takeOver(ctx, d.Claim)
 			if claim != nil {
-				return later, w.perform(ctx, *claim)
+				return later, w.runClaim(ctx, *claim)
 			}
 			if err != nil {
 				return later, err
@@ -232,20 +232,20 @@ func (w *worker) isStartOverdue(due, now time.Time) bool {
 	if due.IsZero() || w.claimed {
 		return false
 	}
-	return min(now.Sub(due), now.Sub(w.failing)) >= watchFor
+	return min(now.Sub(due), now.Sub(w.failingSince)) >= watchFor
 }
 
 // takeOver deals with an expired claim. It returns the claim if this process is to go on with it. It returns nil if the run still
 // lives, another controller was quicker, or the firing is settled now.
 func (w *worker) takeOver(ctx context.Context, dead schedule.Claim) (taken *schedule.Claim, err error) {
-	record, unreadable := w.record(ctx, dead.Run)
+	record, unreadable := w.readRunRecord(ctx, dead.Run)
 	if record != nil && record.State == journal.Running {
 		return nil, nil
 	}
-	versions := w.leftBy(ctx, record)
-	replaced := w.replacement(record)
+	versions := w.fingerprintAfter(ctx, record)
+	replaced := w.describeReplacement(record)
 	var stuck error
-	err = w.decide(ctx, func(b *schedule.Board, now time.Time, post post) error {
+	err = w.updateAndNotify(ctx, func(b *schedule.Board, now time.Time, post postFunc) error {
 		var settled *schedule.Outcome
 		taken, stuck = nil, nil
 		e := b.Entry(w.sch.Name)
@@ -255,9 +255,9 @@ func (w *worker) takeOver(ctx context.Context, dead schedule.Claim) (taken *sche
 		switch reason := cmp.Or(replaced, w.removed, w.sch.NoTakeover(b, now, record != nil || unreadable != nil)); {
 		case record != nil && record.State == journal.Over:
 			settled = &schedule.Outcome{Firing: dead.Firing, Ended: now, Status: record.History.Status, Versions: versions}
-			b.Outbox.Add(w.c.OwedBy(record, w.request(dead), w.outbox)...) // its controller may have died before it could tell
+			b.Outbox.Add(w.c.OwedBy(record, w.requestForClaim(dead), w.outbox)...) // its controller may have died before it could tell
 		case isRolledBack(record):
-			settled = new(rolledBackEnd(record))
+			settled = new(rolledBackOutcome(record))
 			settled.Firing = dead.Firing
 		case reason != "":
 			stopped := dead.Controller
@@ -269,7 +269,7 @@ func (w *worker) takeOver(ctx context.Context, dead schedule.Claim) (taken *sche
 			return unreadable
 		case unreadable != nil:
 			stuck = unreadable
-			post(w.late(dead.Due, w.c.Secrets.Redact(fmt.Sprintf("%s stopped, and %s cannot read the record of run %s: %v",
+			post(w.lateMessage(dead.Due, w.c.Secrets.Redact(fmt.Sprintf("%s stopped, and %s cannot read the record of run %s: %v",
 				dead.Controller, w.c.Owner, dead.Run, unreadable))))
 			return nil //nolint:nilerr // the message must be stored; stuck carries the error
 		default:
@@ -279,7 +279,7 @@ func (w *worker) takeOver(ctx context.Context, dead schedule.Claim) (taken *sche
 			}
 			taken = new(e.Take(next, now, w.me))
 			b.Outbox.Supersede(dead.Token, now)
-			post(w.takenOver(dead))
+			post(w.takeoverMessage(dead))
 			return nil
 		}
 		if record == nil && unreadable == nil {
@@ -287,7 +287,7 @@ func (w *worker) takeOver(ctx context.Context, dead schedule.Claim) (taken *sche
 		}
 		e.Settle(*settled)
 		if settled.Status == schedule.Interrupted {
-			post(w.outcome(*settled, ""))
+			post(w.outcomeMessage(*settled, ""))
 		}
 		b.Outbox.Withdraw(notify.QuestionsOf(dead.Run), now)
 		return nil
@@ -298,16 +298,16 @@ func (w *worker) takeOver(ctx context.Context, dead schedule.Claim) (taken *sche
 	return taken, stuck
 }
 
-// leftBy is the fingerprint of a run that has succeeded, although its controller did not live to say so.
-func (w *worker) leftBy(ctx context.Context, record *journal.Record) string {
+// fingerprintAfter is the fingerprint of a run that has succeeded, although its controller did not live to say so.
+func (w *worker) fingerprintAfter(ctx context.Context, record *journal.Record) string {
 	if record == nil || record.State != journal.Over || !(schedule.Outcome{Status: record.History.Status}).Succeeded() {
 		return ""
 	}
 	return w.fingerprint(ctx, unchangedSince(record.History.Last))
 }
 
-// record is the newest record of a run; nil if the run has changed nothing, and so left none.
-func (w *worker) record(ctx context.Context, id string) (*journal.Record, error) {
+// readRunRecord is the newest record of a run; nil if the run has changed nothing, and so left none.
+func (w *worker) readRunRecord(ctx context.Context, id string) (*journal.Record, error) {
 	if id == "" {
 		return nil, nil
 	}

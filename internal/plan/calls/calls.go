@@ -32,8 +32,8 @@ func KeysOf[V any](m map[string]V) Names {
 	return append(Names{}, slices.Sorted(maps.Keys(m))...)
 }
 
-// lacks says what is wrong with a name that is written out; "" if nothing is, or that is not known.
-func (n Names) lacks(written lua.Value, format string) string {
+// describeUnknown says what is wrong with a name that is written out; "" if nothing is, or that is not known.
+func (n Names) describeUnknown(written lua.Value, format string) string {
 	name, ok := written.(string)
 	if !ok || n == nil || slices.Contains(n, name) {
 		return ""
@@ -85,37 +85,37 @@ func argument(u lua.Use, i int) lua.Value {
 }
 
 func (p Place) problem(u lua.Use) string {
-	if problem := p.misplaced(u); problem != "" {
+	if problem := p.describeMisplacedCall(u); problem != "" {
 		return problem
 	}
 	if name, ok := strings.CutPrefix(u.Name, "args."); ok {
-		return p.Arguments.lacks(name, "The runbook declares no argument %q, so its value is nil.")
+		return p.Arguments.describeUnknown(name, "The runbook declares no argument %q, so its value is nil.")
 	}
 	first := argument(u, 0)
 	if u.Missing {
 		return fmt.Sprintf("require() finds no module %q, or the module has a syntax error.", first)
 	}
 	if table, _, inTable := strings.Cut(u.Name, "."); inTable && u.Called {
-		return functionsIn()[table].lacks(u.Name, "There is no function %s.")
+		return functionsByTable()[table].describeUnknown(u.Name, "There is no function %s.")
 	}
 	switch u.Name {
 	case "task":
-		return p.wrongTask(u)
+		return p.describeInvalidTask(u)
 	case "var":
-		return p.Variables.lacks(first, "The site has no variable %q.")
+		return p.Variables.describeUnknown(first, "The site has no variable %q.")
 	case "host":
-		return p.Hosts.lacks(first, "The site has no host %q.")
+		return p.Hosts.describeUnknown(first, "The site has no host %q.")
 	case "secret":
 		if p.Kind == Runbook {
-			return p.Secrets.lacks(first, "The site has no secret %q.")
+			return p.Secrets.describeUnknown(first, "The site has no secret %q.")
 		}
-		return p.Secrets.lacks(first, "The secret %q is not passed to the script. Add secrets = { %[1]s = secret.%[1]s } next to the \"script\" argument.")
+		return p.Secrets.describeUnknown(first, "The secret %q is not passed to the script. Add secrets = { %[1]s = secret.%[1]s } next to the \"script\" argument.")
 	}
 	return ""
 }
 
-// functionsIn has the functions of pxrun by the tables that they are in.
-var functionsIn = sync.OnceValue(func() map[string]Names {
+// functionsByTable has the functions of pxrun by the tables that they are in.
+var functionsByTable = sync.OnceValue(func() map[string]Names {
 	tables := map[string]Names{}
 	for _, f := range lua.Declare(lua.Environment{}).Funcs {
 		if table, _, ok := strings.Cut(f.Name, "."); ok {
@@ -125,19 +125,19 @@ var functionsIn = sync.OnceValue(func() map[string]Names {
 	return tables
 })
 
-var ofRunbooks = []string{"task", "step", "notify", "report.save", ":migrate"}
+var runbookOnlyFunctions = []string{"task", "step", "notify", "report.save", ":migrate"}
 
-func (p Place) misplaced(u lua.Use) string {
+func (p Place) describeMisplacedCall(u lua.Use) string {
 	name := strings.TrimPrefix(u.Name, ":")
 	switch {
-	case p.Kind != Runbook && slices.Contains(ofRunbooks, u.Name):
+	case p.Kind != Runbook && slices.Contains(runbookOnlyFunctions, u.Name):
 		return fmt.Sprintf(`%s works only in a runbook, and this script is used as %s. Declare it as runbook "NAME" { script = "FILE" }.`,
 			name, p.Kind)
-	case p.Kind == Gate && changes(u):
+	case p.Kind == Gate && isCertainChange(u):
 		return fmt.Sprintf("%s can make changes, but a gate must be read-only. Use query() for a read-only command. To make changes, use a hook.", name)
 	case (p.Kind == Gate || p.Kind == Module) && strings.HasPrefix(u.Name, "undo."):
 		return fmt.Sprintf("%s works only in a runbook, a lua task or a hook, and this script is used as %s.", name, p.Kind)
-	case p.Kind == Runbook && renews(u):
+	case p.Kind == Runbook && hasRenewOption(u):
 		return "The option \"renew\" of undo.call works only in a lua task or a hook, and this script is used as a runbook."
 	case p.Kind != Gate && u.Name == "retry":
 		return fmt.Sprintf("retry() works only in a gate, and this script is used as %s. Use wait() instead.", p.Kind)
@@ -151,14 +151,14 @@ func (p Place) misplaced(u lua.Use) string {
 	return ""
 }
 
-func renews(u lua.Use) bool {
+func hasRenewOption(u lua.Use) bool {
 	options, _ := argument(u, 2).(map[string]lua.Value)
 	_, set := options["renew"]
 	return set && u.Name == "undo.call"
 }
 
-// changes reports whether a call of a method is sure to count as a change.
-func changes(u lua.Use) bool {
+// isCertainChange reports whether a call of a method is sure to count as a change.
+func isCertainChange(u lua.Use) bool {
 	switch u.Name {
 	case ":write", ":start", ":shutdown", ":reboot", ":set", ":delete_snapshot", ":rollback":
 		return true
@@ -178,14 +178,14 @@ func changes(u lua.Use) bool {
 	return false
 }
 
-func (p Place) wrongTask(u lua.Use) string {
+func (p Place) describeInvalidTask(u lua.Use) string {
 	name, written := argument(u, 0).(string)
 	if !written || !slices.Contains(p.Tasks, name) {
-		return p.Tasks.lacks(argument(u, 0), "%q is neither a module nor a runbook.")
+		return p.Tasks.describeUnknown(argument(u, 0), "%q is neither a module nor a runbook.")
 	}
 	given, _ := argument(u, 1).(map[string]lua.Value)
 	for _, key := range KeysOf(given) {
-		if problem := p.ArgumentsOf(name).lacks(key, name+" takes no argument %q."); problem != "" {
+		if problem := p.ArgumentsOf(name).describeUnknown(key, name+" takes no argument %q."); problem != "" {
 			return problem
 		}
 	}

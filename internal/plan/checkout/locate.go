@@ -17,7 +17,7 @@ func (m *Manifest) Fix(typed []string) {
 	}
 }
 
-func (m *Manifest) moved(root, path string) string {
+func (m *Manifest) relocate(root, path string) string {
 	return filepath.Join(root, relative(m.Root, path))
 }
 
@@ -26,7 +26,7 @@ func (m *Manifest) Move(root string, paths []string) []string {
 	paths = slices.Clone(paths)
 	for i, path := range paths {
 		if !slices.Contains(m.Fixed, path) {
-			paths[i] = m.moved(root, path)
+			paths[i] = m.relocate(root, path)
 		}
 	}
 	return paths
@@ -38,27 +38,27 @@ func (m *Manifest) RootIn(dir string) string {
 	if below := filepath.Join(dir, relative(m.Dir, m.Root)); inside(m.Dir, m.Root) && hasSite(below) {
 		return below
 	}
-	if m.sharesFile(dir) {
+	if m.hasPlannedSiteFile(dir) {
 		return dir
 	}
-	return m.below(dir)
+	return m.findSiteBelow(dir)
 }
 
-// below finds another checkout's site under top, by the last folders of the path that it had for the plan.
-func (m *Manifest) below(top string) string {
+// findSiteBelow finds another checkout's site under top, by the last folders of the path that it had for the plan.
+func (m *Manifest) findSiteBelow(top string) string {
 	if inside(top, m.Root) { // what else lies there is another site of the same checkout
 		return ""
 	}
 	for tail := filepath.ToSlash(m.Root); tail != ""; _, tail, _ = strings.Cut(tail, "/") {
-		if root := filepath.Join(top, tail); m.sharesFile(root) {
+		if root := filepath.Join(top, tail); m.hasPlannedSiteFile(root) {
 			return root
 		}
 	}
 	return ""
 }
 
-// around finds the site in the Git checkout that holds a folder, or else in the folder.
-func (m *Manifest) around(dir string) string {
+// findSiteAround finds the site in the Git checkout that holds a folder, or else in the folder.
+func (m *Manifest) findSiteAround(dir string) string {
 	for top := dir; top != filepath.Dir(top); top = filepath.Dir(top) {
 		if _, err := os.Lstat(filepath.Join(top, ".git")); err == nil {
 			if inside(top, m.Root) {
@@ -81,15 +81,15 @@ func (m *Manifest) Find(dir, file string) string {
 	}
 	besideDir := filepath.Join(dir, relative(m.Dir, m.Root))
 	besideFile := filepath.Join(filepath.Dir(file), relative(filepath.Dir(m.File), m.Root))
-	for _, root := range []string{besideDir, m.around(dir), besideFile, filepath.Dir(file), m.around(filepath.Dir(file))} {
-		if m.sharesFile(root) {
+	for _, root := range []string{besideDir, m.findSiteAround(dir), besideFile, filepath.Dir(file), m.findSiteAround(filepath.Dir(file))} {
+		if m.hasPlannedSiteFile(root) {
 			return root
 		}
 	}
 	return m.Root
 }
 
-func (m *Manifest) sharesFile(dir string) bool {
+func (m *Manifest) hasPlannedSiteFile(dir string) bool {
 	return slices.ContainsFunc(siteFiles(dir), func(name string) bool { return m.Files[name].Sum != "" })
 }
 

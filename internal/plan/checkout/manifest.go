@@ -66,11 +66,11 @@ func (m *Manifest) matches(sum, name, content string) bool {
 	return ok && m.sum(method, name, content) == sum
 }
 
-// unplaced takes the path of the checkout at root out of a value. The checkout begins at the plan's working directory,
+// withoutCheckoutPath takes the path of the checkout at root out of a value. The checkout begins at the plan's working directory,
 // if the site was in that.
-func (m *Manifest) unplaced(root, value string) string {
+func (m *Manifest) withoutCheckoutPath(root, value string) string {
 	value = strings.ReplaceAll(value, root, "\x00root")
-	if top := m.moved(root, m.Dir); inside(m.Dir, m.Root) && top != "/" {
+	if top := m.relocate(root, m.Dir); inside(m.Dir, m.Root) && top != "/" {
 		value = strings.ReplaceAll(value, top, "\x00dir")
 	}
 	return value
@@ -91,7 +91,7 @@ func (r *Reads) Manifest(at Place, redact func(string) string) *Manifest {
 			continue
 		}
 		e.Sum = m.sum(method, name, in.content)
-		if bare := m.unplaced(at.Root, in.content); bare != in.content {
+		if bare := m.withoutCheckoutPath(at.Root, in.content); bare != in.content {
 			e.Moved = m.sum(method, name, bare)
 		}
 		m.Values[name] = e
@@ -175,7 +175,7 @@ func (m *Manifest) valueDiffers(name string, in input, at Place) string {
 		return ""
 	case !known:
 		return "was not set for the plan"
-	case m.matches(e.Sum, name, in.content), m.matches(e.Moved, name, m.unplaced(at.Root, in.content)):
+	case m.matches(e.Sum, name, in.content), m.matches(e.Moved, name, m.withoutCheckoutPath(at.Root, in.content)):
 		return ""
 	}
 	return "has a different value"

@@ -134,11 +134,11 @@ type scripted interface {
 }
 
 const (
-	// keptSize is the most that a site can read as text. Of a larger file, the digest is kept.
-	keptSize = 4 << 20
-	// hashedSize spares reading disk images twice: the change that uploads one has its checksum.
-	hashedSize = 256 << 20
-	unreadable = "\x00unreadable"
+	// maxKeptSize is the most that a site can read as text. Of a larger file, the digest is kept.
+	maxKeptSize = 4 << 20
+	// maxHashedSize spares reading disk images twice: the change that uploads one has its checksum.
+	maxHashedSize = 256 << 20
+	unreadable    = "\x00unreadable"
 )
 
 func contentOf(path string) string {
@@ -149,7 +149,7 @@ func contentOf(path string) string {
 	if err != nil || !info.Mode().IsRegular() {
 		return unreadable
 	}
-	if info.Size() > hashedSize {
+	if info.Size() > maxHashedSize {
 		return "\x00size " + strconv.FormatInt(info.Size(), 10)
 	}
 	f, err := os.Open(filepath.Clean(path))
@@ -158,7 +158,7 @@ func contentOf(path string) string {
 	}
 	defer f.Close() //nolint:errcheck // only read
 	sum := sha256.New()
-	head, err := io.ReadAll(io.TeeReader(io.LimitReader(f, keptSize), sum))
+	head, err := io.ReadAll(io.TeeReader(io.LimitReader(f, maxKeptSize), sum))
 	if err != nil {
 		return unreadable
 	}

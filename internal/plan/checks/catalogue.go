@@ -59,7 +59,7 @@ func vitalServices(check string) (patterns []string) {
 
 var catalogue = sync.OnceValue(func() map[string]Entry {
 	byName := map[string]Entry{}
-	for _, e := range slices.Concat(healthChecks, upkeepChecks, preflightChecks, upgradeChecks, incidentChecks) {
+	for _, e := range slices.Concat(healthChecks, maintenanceChecks, preflightChecks, upgradeChecks, incidentChecks) {
 		byName[e.Name] = e
 	}
 	return byName

@@ -55,8 +55,8 @@ var healthChecks = []Entry{
 	{Name: "out_of_service", Forms: []string{"out_of_service", "out_of_service:NODE"}, Accept: ByFullName},
 }
 
-// upkeepChecks are what only the command pxrun status adds: routine maintenance, and the records of runs.
-var upkeepChecks = []Entry{
+// maintenanceChecks are what only the command pxrun status adds: routine maintenance, and the records of runs.
+var maintenanceChecks = []Entry{
 	{Name: "guest_policy", Forms: []string{"guest_policy:ID", "guest_policy:ID:IDENTITY", "guest_policy:ID:downtime"}, Accept: ByFullName},
 	{Name: "packages", Forms: []string{"packages:NODE"}, Accept: ByFullName, Outage: everyProblem},
 	{Name: "updates", Forms: []string{"updates:NODE"}, Accept: ByPattern},

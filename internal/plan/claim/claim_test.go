@@ -95,23 +95,23 @@ func TestWhichObjectsAreTwins(t *testing.T) {
 	for name, c := range map[string]struct {
 		existing, planned []Thing
 		removed           string
-		want              []Twin
+		want              []Duplicate
 	}{
-		"of an existing one":      {[]Thing{old}, []Thing{twin}, "", []Twin{{0, old, []string{"MAC"}}}},
-		"of a planned one":        {nil, []Thing{twin, old}, "", []Twin{{1, twin, []string{"MAC"}}}},
+		"of an existing one":      {[]Thing{old}, []Thing{twin}, "", []Duplicate{{0, old, []string{"MAC"}}}},
+		"of a planned one":        {nil, []Thing{twin, old}, "", []Duplicate{{1, twin, []string{"MAC"}}}},
 		"other keys":              {[]Thing{thing("old", address)}, []Thing{twin}, "", nil},
 		"itself":                  {[]Thing{old}, []Thing{old}, "", nil},
 		"the original is removed": {[]Thing{old}, []Thing{twin}, "old", nil},
 		"it gives up the key":     {[]Thing{old}, []Thing{twin, thing("old", address)}, "", nil},
 		"twins before the plan":   {[]Thing{old, twin}, []Thing{twin}, "", nil},
 		"in two keys": {
-			[]Thing{old}, []Thing{thing("new", mac, address)}, "", []Twin{{0, old, []string{"MAC", "address"}}},
+			[]Thing{old}, []Thing{thing("new", mac, address)}, "", []Duplicate{{0, old, []string{"MAC", "address"}}},
 		},
 	} {
 		var sheet Sheet
 		for _, p := range c.planned {
 			Object{ID: p.ID, sheet: &sheet}.Keys("guest", p.Keys, func() []Thing { return c.existing })
 		}
-		assert.Equal(t, c.want, Twins(sheet.Naturals, func(id string) bool { return id == c.removed }), name)
+		assert.Equal(t, c.want, FindDuplicates(sheet.Naturals, func(id string) bool { return id == c.removed }), name)
 	}
 }

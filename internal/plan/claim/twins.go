@@ -26,16 +26,16 @@ func (o Object) Keys(kind string, keys []Key, existing func() []Thing) {
 	}
 }
 
-// Twin says that the Natural at an index gets keys which another object has.
-type Twin struct {
+// Duplicate says that the Natural at an index gets keys which another object has.
+type Duplicate struct {
 	At       int
 	Original Thing
 	Shared   []string
 }
 
-// Twins finds the objects that get a key of an existing object, or of one before them. It does not count an original
+// FindDuplicates finds the objects that get a key of an existing object, or of one before them. It does not count an original
 // that the plan removes or that gives up the key, nor a key that an object has had before.
-func Twins(planned []Natural, removed func(id string) bool) (twins []Twin) {
+func FindDuplicates(planned []Natural, removed func(id string) bool) (twins []Duplicate) {
 	will, had, listed := map[string][]Key{}, map[string][]Key{}, map[string]bool{}
 	for _, n := range planned {
 		will[n.ID] = n.Keys
@@ -64,9 +64,9 @@ func Twins(planned []Natural, removed func(id string) bool) (twins []Twin) {
 			if !taken || original.ID == n.ID || slices.Contains(had[n.ID], key) {
 				continue
 			}
-			at := own + slices.IndexFunc(twins[own:], func(t Twin) bool { return t.Original.ID == original.ID })
+			at := own + slices.IndexFunc(twins[own:], func(t Duplicate) bool { return t.Original.ID == original.ID })
 			if at < own {
-				at, twins = len(twins), append(twins, Twin{At: i, Original: original})
+				at, twins = len(twins), append(twins, Duplicate{At: i, Original: original})
 			}
 			twins[at].Shared = slices.Compact(append(twins[at].Shared, key.What))
 		}

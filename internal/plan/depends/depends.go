@@ -34,7 +34,7 @@ type Task struct {
 // Describe is the Task for some arguments, which may be cty.NilVal. nodes are those of the cluster in the inventory.
 func Describe(m module.Module, label string, args cty.Value, nodes []inventory.Host) Task {
 	t := Task{Module: m.Spec().Name, traits: traits.Of(m)}
-	made, uses := t.traits.Makes, values(args, nil)
+	made, uses := t.traits.Makes, argumentValues(args, nil)
 	for _, h := range nodes {
 		if made.Thing == traits.Members {
 			t.Makes = append(t.Makes, h.Name)
@@ -44,7 +44,7 @@ func Describe(m module.Module, label string, args cty.Value, nodes []inventory.H
 		}
 	}
 	t.Uses = strings.Join(uses, "\n")
-	for _, name := range values(args, made.Reads) {
+	for _, name := range argumentValues(args, made.Reads) {
 		if p, err := netip.ParsePrefix(name); err == nil {
 			name = p.Addr().String()
 		} else if isFile(made.Thing) {
@@ -99,8 +99,8 @@ func nounOf(thing traits.Thing) string {
 // isFile reports whether the names of a thing are paths or URLs.
 func isFile(thing traits.Thing) bool { return thing == traits.Path || thing == traits.Volume }
 
-// values are the texts and numbers in the wanted arguments. With nil they are all, and the keys of maps too.
-func values(v cty.Value, wanted func(argument string) bool) (all []string) {
+// argumentValues are the texts and numbers in the wanted arguments. With nil they are all, and the keys of maps too.
+func argumentValues(v cty.Value, wanted func(argument string) bool) (all []string) {
 	if v == cty.NilVal {
 		return nil
 	}

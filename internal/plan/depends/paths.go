@@ -17,7 +17,7 @@ func Paths(m module.Module, label string, args cty.Value) (paths []string) {
 		if made.Thing != traits.Path && made.Thing != traits.Tree {
 			continue
 		}
-		names := values(args, made.Reads)
+		names := argumentValues(args, made.Reads)
 		if len(names) == 0 && made.Reads(traits.Label) {
 			names = []string{label}
 		}
@@ -35,5 +35,5 @@ func Within(file string, paths []string) bool {
 
 // NamesPath reports whether an argument is within some paths.
 func NamesPath(args cty.Value, paths []string) bool {
-	return slices.ContainsFunc(values(args, nil), func(value string) bool { return Within(value, paths) })
+	return slices.ContainsFunc(argumentValues(args, nil), func(value string) bool { return Within(value, paths) })
 }

@@ -148,7 +148,7 @@ func mentions(text string, facts []any) bool {
 // holds, so the two must have the same numbers and as many clauses, and neither may be the other with something left out.
 func oldWording(text, old string) string {
 	clauses := func(s string) int { return strings.Count(s, ": ") + strings.Count(s, "; ") }
-	if strings.Contains(old, secret.Masked) || clauses(text) != clauses(old) || !slices.Equal(numbered(text), numbered(old)) ||
+	if strings.Contains(old, secret.Masked) || clauses(text) != clauses(old) || !slices.Equal(wordsWithDigits(text), wordsWithDigits(old)) ||
 		subsequence(text, old) || subsequence(old, text) {
 		return text
 	}
@@ -157,8 +157,8 @@ func oldWording(text, old string) string {
 
 var numberedWord = lazy.Compile(`[\w.+~-]*\d(?:[\w.+~-]*\w)?`)
 
-// numbered are the words with a digit, such as IDs, versions and sizes, in their order.
-func numbered(text string) []string { return numberedWord.FindAllString(text, -1) }
+// wordsWithDigits are the words with a digit, such as IDs, versions and sizes, in their order.
+func wordsWithDigits(text string) []string { return numberedWord.FindAllString(text, -1) }
 
 func subsequence(part, whole string) bool {
 	for i := 0; i < len(whole) && part != ""; i++ {

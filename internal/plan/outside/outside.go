@@ -65,16 +65,16 @@ func DoorOf(target any) Door {
 	if door, ok := target.(Door); ok {
 		return door
 	}
-	return open{}
+	return unrestrictedDoor{}
 }
 
-type open struct{}
+type unrestrictedDoor struct{}
 
-func (open) Send(ctx context.Context, _ Action, send func(context.Context) error) error {
+func (unrestrictedDoor) Send(ctx context.Context, _ Action, send func(context.Context) error) error {
 	return send(ctx)
 }
-func (open) LeaveOut(string) bool { return false }
-func (open) Incomplete() bool     { return false }
+func (unrestrictedDoor) LeaveOut(string) bool { return false }
+func (unrestrictedDoor) Incomplete() bool     { return false }
 
 // LeftOutError says that an action was not taken. It is no failure. What depends on the action is listed with Door.
 type LeftOutError struct{ Door Door }

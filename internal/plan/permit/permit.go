@@ -43,18 +43,18 @@ type scalar interface{ string | bool | int | int64 }
 // Set is `attribute = value`.
 func Set[V scalar](attribute string, value V) Permission {
 	word, _ := any(value).(string)
-	return assignment(attribute, source(value), word)
+	return assignment(attribute, hclLiteral(value), word)
 }
 
 // List is `attribute = [elements]`.
 func List[V scalar](attribute string, elements ...V) Permission {
-	return assignment(attribute, "["+strings.Join(lists.Map(elements, source), ", ")+"]", "")
+	return assignment(attribute, "["+strings.Join(lists.Map(elements, hclLiteral), ", ")+"]", "")
 }
 
 // Map is `attribute = { key = value }`, with further entries after it.
 func Map(attribute, key, value string, further ...Entry) Permission {
 	entries := lists.Map(append([]Entry{{key, value}}, further...), func(e Entry) string {
-		return source(e.Key) + " = " + source(e.Value)
+		return hclLiteral(e.Key) + " = " + hclLiteral(e.Value)
 	})
 	return assignment(attribute, "{ "+strings.Join(entries, ", ")+" }", value)
 }
@@ -71,7 +71,7 @@ const AcceptFlag = "--accept"
 func Accept(names ...string) Permission {
 	return Join(" ", lists.Map(names, func(name string) Permission {
 		text := AcceptFlag + " " + name
-		return Permission{text, link{setting: Setting{Attribute: AcceptFlag, Value: source(name), Word: name, To: len(text)}}}
+		return Permission{text, link{setting: Setting{Attribute: AcceptFlag, Value: hclLiteral(name), Word: name, To: len(text)}}}
 	})...)
 }
 
@@ -83,8 +83,8 @@ func assignment(attribute, value, word string) Permission {
 	return Permission{text, link{setting: Setting{Attribute: attribute, Value: value, Word: word, To: len(text)}}}
 }
 
-// source is a value in HCL.
-func source[V scalar](value V) string {
+// hclLiteral is a value in HCL.
+func hclLiteral[V scalar](value V) string {
 	text := fmt.Sprintf("%#v", value)
 	return strings.ReplaceAll(strings.ReplaceAll(text, "${", "$${"), "%{", "%%{")
 }

@@ -41,7 +41,7 @@ type Tracker struct {
 	Binding bool
 
 	mu      sync.Mutex
-	pending pending
+	pending skippedEffects
 	tasks   []namedTask // those with changes
 	calls   int         // that were planned and not made
 	pauses  int         // skipped since the last of those

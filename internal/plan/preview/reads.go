@@ -30,15 +30,15 @@ type Read struct {
 	Path string
 }
 
-// pending is what the run will have done by now, and the preview has not.
-type pending struct {
+// skippedEffects is what the run will have done by now, and the preview has not.
+type skippedEffects struct {
 	hosts   []string
 	guests  []int
 	outside bool
 	paused  bool
 }
 
-func (p *pending) add(about Subject, e Effect) {
+func (p *skippedEffects) add(about Subject, e Effect) {
 	switch {
 	case about.Guest != 0:
 		p.guests = lists.AppendNew(p.guests, about.Guest)
@@ -49,9 +49,9 @@ func (p *pending) add(about Subject, e Effect) {
 	}
 }
 
-func (p pending) doubt(r Read) string {
+func (p skippedEffects) doubt(r Read) string {
 	switch {
-	case p.changes(r):
+	case p.mayAffect(r):
 		return "reads data that the script's earlier changes may alter"
 	case p.paused:
 		return "reads data after a pause, which a plan skips"
@@ -59,7 +59,7 @@ func (p pending) doubt(r Read) string {
 	return ""
 }
 
-func (p pending) changes(r Read) bool {
+func (p skippedEffects) mayAffect(r Read) bool {
 	hosts := len(p.hosts) > 0
 	anything := hosts || len(p.guests) > 0 || p.outside
 	if r.Raw || certainty.IsShared(path.Clean(r.Path)) {

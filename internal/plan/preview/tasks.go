@@ -33,7 +33,7 @@ func Planned(ctx context.Context, tasks []Task) {
 	defer t.mu.Unlock()
 	earlier := t.tasks
 	for _, task := range tasks {
-		named := namedTask{task, thingsIn(task.Args)}
+		named := namedTask{task, objectNamesIn(task.Args)}
 		for i := 0; i < len(earlier) && call.Doubt == ""; i++ {
 			call.Doubt = named.doubtAfter(earlier[i])
 		}
@@ -46,19 +46,19 @@ func Planned(ctx context.Context, tasks []Task) {
 
 type namedTask struct {
 	Task
-	things []string
+	objectNames []string
 }
 
-// naming are the arguments by which modules are told what to work on.
-var naming = []string{"name", "names", "path", "id", "guest", "guests", "creates", "removes"}
+// objectArguments are the arguments by which modules are told what to work on.
+var objectArguments = []string{"name", "names", "path", "id", "guest", "guests", "creates", "removes"}
 
-func thingsIn(args cty.Value) (things []string) {
+func objectNamesIn(args cty.Value) (things []string) {
 	if args == cty.NilVal {
 		return nil
 	}
 	plain, _ := args.UnmarkDeep()
 	for name, v := range plain.AsValueMap() {
-		if !slices.Contains(naming, name) {
+		if !slices.Contains(objectArguments, name) {
 			continue
 		}
 		for _, part := range cty.DeepValues(v) {
@@ -89,11 +89,11 @@ func (t namedTask) doubtAfter(earlier namedTask) string {
 	if t.Drains && (earlier.Raw || earlier.aboutGuests()) {
 		return "drains a node whose guests may be affected by the script's earlier changes"
 	}
-	sharedFile := slices.ContainsFunc(t.things, func(name string) bool { return strings.HasPrefix(name, "/etc/pve/") })
+	sharedFile := slices.ContainsFunc(t.objectNames, func(name string) bool { return strings.HasPrefix(name, "/etc/pve/") })
 	samePlace := t.Whole || sharedFile || overlap(t.Hosts, earlier.Hosts)
 	sameModule := t.Module == earlier.Module
-	sameThing := overlap(t.things, earlier.things)
-	perhapsSame := sameModule && (len(t.things) == 0 || len(earlier.things) == 0)
+	sameThing := overlap(t.objectNames, earlier.objectNames)
+	perhapsSame := sameModule && (len(t.objectNames) == 0 || len(earlier.objectNames) == 0)
 	sameGuests := !sameModule && t.aboutGuests() && earlier.aboutGuests()
 	command := earlier.Raw && earlier.Module != guestMethod
 	switch {

@@ -24,7 +24,7 @@ func IsGuestPolicy(word string) bool { return slices.Contains(guestPolicies, wor
 
 func isPolicy(c module.Choice) bool { return IsGuestPolicy(c.Kind) }
 
-func isRoutine(s permit.Setting) bool {
+func isUsableInRemedy(s permit.Setting) bool {
 	if s.Attribute == "may_stop" { // it leaves a guest down
 		return false
 	}
@@ -91,14 +91,14 @@ func mergeValues(earlier, later cty.Value, offered string) cty.Value {
 	return later
 }
 
-// source is a value in HCL, on one line.
-func source(v cty.Value) string {
+// hclLiteral is a value in HCL, on one line.
+func hclLiteral(v cty.Value) string {
 	if !v.Type().IsObjectType() {
 		return string(hclwrite.TokensForValue(v).Bytes())
 	}
 	var entries []string
 	for key, element := range v.Elements() {
-		entries = append(entries, source(key)+" = "+source(element))
+		entries = append(entries, hclLiteral(key)+" = "+hclLiteral(element))
 	}
 	return "{ " + strings.Join(entries, ", ") + " }"
 }
@@ -111,11 +111,11 @@ func (a arguments) assignments() []string {
 		if a[name].Type() == cty.String {
 			return name + "=" + a[name].AsString()
 		}
-		return name + "=" + source(a[name])
+		return name + "=" + hclLiteral(a[name])
 	})
 }
 
 // attributes are the lines for the body of a block.
 func (a arguments) attributes() string {
-	return strings.Join(lists.Map(a.names(), func(name string) string { return name + " = " + source(a[name]) + "\n" }), "")
+	return strings.Join(lists.Map(a.names(), func(name string) string { return name + " = " + hclLiteral(a[name]) + "\n" }), "")
 }

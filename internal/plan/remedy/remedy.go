@@ -144,7 +144,7 @@ func NamesToAccept(r *module.Refusal) (names []string) {
 // Prefer chooses the first alternative of an override that a remedy can use. settable says whether an attribute has an argument.
 func Prefer(settings []permit.Setting, settable func(attribute string) bool) []permit.Setting {
 	unusable := func(s permit.Setting) bool {
-		return s.Attribute != permit.AcceptFlag && (!isRoutine(s) || !settable(s.Attribute))
+		return s.Attribute != permit.AcceptFlag && (!isUsableInRemedy(s) || !settable(s.Attribute))
 	}
 	return lists.First(permit.Alternatives(settings), func(group []permit.Setting) bool { return !slices.ContainsFunc(group, unusable) })
 }

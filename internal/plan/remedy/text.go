@@ -108,7 +108,7 @@ func (in Invocation) AcceptBlocks(names []string) string {
 
 func (in Invocation) acceptBlock(name string) string {
 	until := in.Today.Local().AddDate(0, 0, suggestedDays).Format(time.DateOnly)
-	text := fmt.Sprintf("accept %s {\nreason = \"known problem\" # say why\nuntil = %q\n", source(cty.StringVal(name)), until)
+	text := fmt.Sprintf("accept %s {\nreason = \"known problem\" # say why\nuntil = %q\n", hclLiteral(cty.StringVal(name)), until)
 	if in.Cluster != "" {
 		text += "cluster = cluster." + in.Cluster + "\n"
 	}
@@ -133,7 +133,7 @@ func (in Invocation) argumentsText(a arguments) string {
 		return fmt.Sprintf("# Add to a schedule that covers only cluster %s:\narguments = {\n%s}\n", in.Cluster, a.attributes())
 	}
 	return strings.Join(lists.Map(a.names(), func(name string) string {
-		return fmt.Sprintf("# Set in argument %q of runbook %q:\ndefault = %s\n", name, in.Runbook, source(a[name]))
+		return fmt.Sprintf("# Set in argument %q of runbook %q:\ndefault = %s\n", name, in.Runbook, hclLiteral(a[name]))
 	}), "")
 }
 

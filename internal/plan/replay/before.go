@@ -52,11 +52,11 @@ func (p *past) isAltered(read *pastCall) bool {
 
 // keepsAnswer reports whether a read is replayed although its code starts again.
 func (p *past) keepsAnswer(read *pastCall) bool {
-	return read.Kind == Read && !read.afresh && p.isAltered(read) && !p.isPoll(read)
+	return read.Kind == Read && !read.afresh && p.isAltered(read) && !p.repeatsEarlierPoll(read)
 }
 
-// isPolled reports whether a read is repeated in a loop: directly, or after a pause.
-func (p *past) isPolled(read *pastCall) bool {
+// isRepeatedLater reports whether a read is repeated in a loop: directly, or after a pause.
+func (p *past) isRepeatedLater(read *pastCall) bool {
 	direct, paused := true, false
 	for _, e := range p.entries[read.position+1:] {
 		if e.Scope != read.Scope || e.Kind != Read {
@@ -71,8 +71,8 @@ func (p *past) isPolled(read *pastCall) bool {
 	return false
 }
 
-// isPoll reports whether a read repeats an earlier one after a pause, with no change between them.
-func (p *past) isPoll(read *pastCall) bool {
+// repeatsEarlierPoll reports whether a read repeats an earlier one after a pause, with no change between them.
+func (p *past) repeatsEarlierPoll(read *pastCall) bool {
 	digest, _, _ := strings.Cut(read.Key, "#")
 	paused := false
 	for i := read.position - 1; i >= 0 && p.entries[i].Kind != Change; i-- {

@@ -27,7 +27,7 @@ type Call struct {
 	outcomeOf func(result any) Outcome
 	reported  bool
 	// held are the reads that are written only if the call succeeds.
-	held []unwritten
+	held []pendingEntry
 }
 
 type callKey struct{}
@@ -85,13 +85,13 @@ func (c *Call) Replay(line func() string) (string, error) {
 	if was == nil || was.Kind == Begun {
 		return "", nil
 	}
-	startsAgain := (was.void || s.detached) && was.Kind != Selection && s.rerun == nil
-	if surveys := s.trial != nil && s.trial.survey; startsAgain && !surveys && !s.past.keepsAnswer(was) {
+	startsAgain := (was.mustRepeat || s.detached) && was.Kind != Selection && s.rerun == nil
+	if surveys := s.dryRun != nil && s.dryRun.survey; startsAgain && !surveys && !s.past.keepsAnswer(was) {
 		return "", nil
 	}
 	value := s.valueOf(was.Entry)
 	if value == "" {
-		return "", s.handleLoss(was, line)
+		return "", s.handleLostResult(was, line)
 	}
 	if startsAgain && !was.revised {
 		s.warnOnce(line() + " reuses its first result, because the run's own changes may have altered the data. A new run reads the data again")
@@ -117,13 +117,13 @@ func (c *Call) Replay(line func() string) (string, error) {
 	return value, nil
 }
 
-// handleLoss decides whether a call may be made again, since this controller does not have its results.
-func (s *Scope) handleLoss(was *pastCall, line func() string) error {
+// handleLostResult decides whether a call may be made again, since this controller does not have its results.
+func (s *Scope) handleLostResult(was *pastCall, line func() string) error {
 	if s.rerun != nil {
 		return nil
 	}
 	isRead := was.Kind == Read || was.Kind == Selection
-	if isRead && s.trial == nil && s.past.isAltered(was) {
+	if isRead && s.dryRun == nil && s.past.isAltered(was) {
 		return ErrLost
 	}
 	s.detached = s.detached || was.Kind == Change
@@ -165,20 +165,20 @@ func (c *Call) Begin(ctx context.Context, raw bool) error {
 		c.visit.changes = true
 	}
 	if raw {
-		isGuard := func(e unwritten) bool {
+		isGuard := func(e pendingEntry) bool {
 			return e.guards && e.Scope == s.name && !c.Changes.alters(e.On)
 		}
-		c.held = slices.DeleteFunc(slices.Clone(s.waiting), func(e unwritten) bool { return !isGuard(e) })
+		c.held = slices.DeleteFunc(slices.Clone(s.waiting), func(e pendingEntry) bool { return !isGuard(e) })
 		s.waiting = slices.DeleteFunc(s.waiting, isGuard)
 	}
 	entries := s.takeWaiting()
 	for in := s; in != nil; in = in.outer {
 		if in.caller != nil && !in.caller.begun {
 			in.caller.begun = true
-			entries = append(entries, unwritten{Entry: in.caller.entry(Begun, "")})
+			entries = append(entries, pendingEntry{Entry: in.caller.entry(Begun, "")})
 		}
 	}
-	return s.write(ctx, append(entries, unwritten{Entry: c.entry(Begun, "")}))
+	return s.write(ctx, append(entries, pendingEntry{Entry: c.entry(Begun, "")}))
 }
 
 // Fail notes that a task of the call has failed or was refused. The steps around it are then not complete.
@@ -240,17 +240,17 @@ func (c *Call) End(ctx context.Context, o Outcome) error {
 		for _, e := range c.held {
 			s.add(e)
 		}
-		s.add(unwritten{Entry: c.entry(Failure, o.Value)})
+		s.add(pendingEntry{Entry: c.entry(Failure, o.Value)})
 	case c.failed: // a script that it has run has caught the failure
 	case changed && !o.Failed:
-		return s.write(ctx, append(c.held, unwritten{Entry: c.entry(Change, o.Value), private: o.Confidential}))
+		return s.write(ctx, append(c.held, pendingEntry{Entry: c.entry(Change, o.Value), private: o.Confidential}))
 	case o.Selects && c.first && !o.Failed:
-		s.add(unwritten{Entry: c.readEntry(Selection, o)})
+		s.add(pendingEntry{Entry: c.readEntry(Selection, o)})
 	default:
 		for _, e := range c.held {
 			s.add(e)
 		}
-		s.add(unwritten{Entry: c.readEntry(Read, o), private: !o.Harmless && !o.Textless, guards: !o.Harmless})
+		s.add(pendingEntry{Entry: c.readEntry(Read, o), private: !o.Harmless && !o.Textless, guards: !o.Harmless})
 	}
 	return nil
 }

@@ -34,7 +34,7 @@ func (l *Log) HasEntries() bool {
 func (s *Scope) RecordGuests(ctx context.Context, value string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.write(ctx, []unwritten{{Entry: Entry{Kind: Guests, Scope: s.name, Key: guestsKey, Value: value}}})
+	return s.write(ctx, []pendingEntry{{Entry: Entry{Kind: Guests, Scope: s.name, Key: guestsKey, Value: value}}})
 }
 
 // GuestsAtFailure returns the value that an earlier process gave to RecordGuests, or "". final reports that the run has

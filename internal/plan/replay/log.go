@@ -52,7 +52,7 @@ type Config struct {
 type Log struct {
 	cfg     Config
 	past    *past
-	trial   *trial // nil unless the pass is a trial
+	dryRun  *dryRun // nil unless the pass is a trial
 	planned map[address]string
 	// file is the key in Files to which this pass appends: one JSON object on each line.
 	file string
@@ -178,8 +178,8 @@ func (l *Log) valueOf(e Entry) string {
 	return values[e.Scope+"\n"+e.Key]
 }
 
-// unwritten is an entry that waits for the next change, or for the end of its step.
-type unwritten struct {
+// pendingEntry is an entry that waits for the next change, or for the end of its step.
+type pendingEntry struct {
 	Entry
 	// private says that the value may be confidential, and stays on the controller.
 	private bool
@@ -191,7 +191,7 @@ type unwritten struct {
 const maxInline = 64 << 10
 
 // write adds entries to the journal. Call it with mu held.
-func (l *Log) write(ctx context.Context, waiting []unwritten) error {
+func (l *Log) write(ctx context.Context, waiting []pendingEntry) error {
 	if len(waiting) == 0 {
 		return nil
 	}

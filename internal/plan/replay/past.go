@@ -13,8 +13,8 @@ type address struct{ scope, key string }
 type pastCall struct {
 	Entry
 	position int
-	// void says that the call must be made again, unless its step is complete.
-	void bool
+	// mustRepeat says that the call must be made again, unless its step is complete.
+	mustRepeat bool
 	// undone says that the reason is an undo, and afresh that even an altered answer is read again.
 	undone, afresh bool
 	// surelyUndone excludes the calls that only follow the first change after an `always` undo.
@@ -93,7 +93,7 @@ func readPast(entries []Entry) *past {
 			delete(undos, e.Key)
 		case Reverted:
 			if at, pending := undos[e.Key]; pending {
-				p.revert(at, i)
+				p.applyUndo(at, i)
 			}
 			delete(undos, e.Key)
 		default:
@@ -102,7 +102,7 @@ func readPast(entries []Entry) *past {
 		}
 	}
 	for _, at := range undos {
-		p.checkAgain(at)
+		p.recheckTemporaryChange(at)
 	}
 	return p
 }
@@ -113,7 +113,7 @@ func (p *past) index(position int, e Entry) {
 	case Clock:
 		p.clocks[e.Scope] = append(p.clocks[e.Scope], e.Value)
 	case Begun:
-		p.settleOldResume()
+		p.applyLegacyResume()
 		p.lastChange[e.On] = position
 		p.changes[e.Scope]++
 	case Change, Failure: // the guards of a command stand after its Begun
@@ -138,21 +138,21 @@ func (p *past) index(position int, e Entry) {
 func (p *past) retryFailures(end int) {
 	for _, c := range p.order[:end] {
 		if c != nil && c.Kind == Failure {
-			c.void = true
+			c.mustRepeat = true
 		}
 	}
 }
 
-// settleOldResume takes account of a resume by a release that recorded no decisions, and began each Restart again.
-func (p *past) settleOldResume() {
+// applyLegacyResume takes account of a resume by a release that recorded no decisions, and began each Restart again.
+func (p *past) applyLegacyResume() {
 	if p.ended <= p.settled {
 		return
 	}
 	for _, position := range p.raised {
 		e := p.entries[position]
 		for _, c := range p.order[:p.ended] {
-			if c != nil && e.Kind == Restart && position < p.ended && p.startsWith(c.Scope, e.Scope) {
-				c.void = true
+			if c != nil && e.Kind == Restart && position < p.ended && p.restartsWith(c.Scope, e.Scope) {
+				c.mustRepeat = true
 			}
 		}
 	}
@@ -178,7 +178,7 @@ func (p *past) applyDecision(position int, e Entry) {
 		c.atStop = e
 		c.stopPosition = position
 	default:
-		c.void = true
+		c.mustRepeat = true
 		c.afresh = c.afresh || e.Kind == Retry
 		if c.afresh || c.Kind == Change {
 			p.reopenSteps(e.Scope)
@@ -193,9 +193,9 @@ func (p *past) reopenSteps(scope string) {
 	}
 }
 
-// startsWith reports whether a scope starts again when another one does: it is that scope, one of its items, or a runbook
+// restartsWith reports whether a scope starts again when another one does: it is that scope, one of its items, or a runbook
 // that it has called. A step inside it has its own record.
-func (p *past) startsWith(scope, restarted string) bool {
+func (p *past) restartsWith(scope, restarted string) bool {
 	for _, outer := range p.outerScopes(scope) {
 		if outer == restarted || p.steps[outer].Kind == Step {
 			return outer == restarted
@@ -204,12 +204,12 @@ func (p *past) startsWith(scope, restarted string) bool {
 	return false
 }
 
-func (p *past) voidCalls(from, to int) {
+func (p *past) markCallsUndone(from, to int) {
 	always := p.entries[from].Kind == Undo && p.entries[to].Value == Always
 	first := true
 	for _, c := range p.order[from:to] {
 		if c != nil {
-			c.void = true
+			c.mustRepeat = true
 			c.undone = true
 			c.surelyUndone = c.surelyUndone || !always || first
 			first = first && (c.Kind != Change || c.On == People)
@@ -217,28 +217,28 @@ func (p *past) voidCalls(from, to int) {
 	}
 }
 
-// revert takes account of an undo that was registered at one position, and has run at another.
-func (p *past) revert(registered, now int) {
+// applyUndo takes account of an undo that was registered at one position, and has run at another.
+func (p *past) applyUndo(registered, now int) {
 	if p.entries[registered].Kind == Undo {
-		p.voidCalls(registered, now)
+		p.markCallsUndone(registered, now)
 		p.reopenLaterSteps(registered, now)
 		return
 	}
 	if begun := p.callOfTask(registered); begun >= 0 {
-		p.voidCalls(begun, now)
+		p.markCallsUndone(begun, now)
 		for _, step := range p.stepsAround(p.entries[begun].Scope) {
 			p.reopened[step] = true
 		}
 	}
 }
 
-// checkAgain lets the call that has made a temporary change find out whether that change is still in place.
-func (p *past) checkAgain(registered int) {
+// recheckTemporaryChange lets the call that has made a temporary change find out whether that change is still in place.
+func (p *past) recheckTemporaryChange(registered int) {
 	if p.entries[registered].Kind != Registered {
 		return
 	}
 	if begun := p.callOfTask(registered); begun >= 0 {
-		p.calls[address{p.entries[begun].Scope, p.entries[begun].Key}].void = true
+		p.calls[address{p.entries[begun].Scope, p.entries[begun].Key}].mustRepeat = true
 	}
 }
 

@@ -48,7 +48,7 @@ func TestWhichCallsAndStepsAResumeRepeats(t *testing.T) {
 		p := readPast(entriesOf(journal))
 		again := slices.Collect(maps.Keys(p.reopened))
 		for at, c := range p.calls {
-			if c.void {
+			if c.mustRepeat {
 				again = append(again, at.key)
 			}
 		}

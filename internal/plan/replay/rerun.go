@@ -49,8 +49,8 @@ func (s *Scope) Diverge(why Divergence) {
 	defer s.mu.Unlock()
 	if s.rerun.diverged == 0 {
 		s.rerun.diverged = why
-		if s.trial != nil && why == OtherCalls {
-			s.trial.diverged = append(s.trial.diverged, s.rerun.step)
+		if s.dryRun != nil && why == OtherCalls {
+			s.dryRun.diverged = append(s.dryRun.diverged, s.rerun.step)
 		}
 	}
 }

@@ -13,7 +13,7 @@ import (
 // Review is what a resume has decided before its first change.
 type Review struct {
 	Items   []resume.Item
-	entries []unwritten
+	entries []pendingEntry
 }
 
 // reviewer is the state of ReviewPast.
@@ -32,8 +32,8 @@ type reviewer struct {
 	// remarks explain, for a read in doubt, what the choices would do.
 	remarks map[*pastCall]string
 	// decided are the entries so far, and current is the trial with them.
-	decided []unwritten
-	current *trial
+	decided []pendingEntry
+	current *dryRun
 }
 
 func newReviewer(cfg Config, run RunTrial) *reviewer {
@@ -61,9 +61,9 @@ func ReviewPast(cfg Config, choice resume.Choice, afterCrash bool, run RunTrial)
 	}
 	r.choice = choice
 	r.afterCrash = afterCrash && !cfg.Edited
-	r.selectChecked()
-	r.runTrial(&trial{survey: true}, nil)
-	r.current = r.try()
+	r.selectCallsToRecheck()
+	r.executeDryRun(&dryRun{survey: true}, nil)
+	r.current = r.dryRunWith()
 	r.reopenEditedSteps()
 	beforeRetry := r.current
 	if r.past.ended > r.past.settled {
@@ -76,7 +76,7 @@ func ReviewPast(cfg Config, choice resume.Choice, afterCrash bool, run RunTrial)
 	r.reviewAnswers()
 	r.startOver()
 	if r.past.ended > r.past.settled {
-		r.decide(Entry{Kind: Settled})
+		r.addDecisions(Entry{Kind: Settled})
 	}
 	return Review{Items: r.items(), entries: r.decided}
 }
@@ -90,10 +90,10 @@ func (l *Log) RecordReview(ctx context.Context) error {
 	return l.write(ctx, l.cfg.Review.entries)
 }
 
-// try runs a trial with the decisions so far and with further entries.
-func (r *reviewer) try(more ...Entry) *trial { return r.runTrial(&trial{}, more) }
+// dryRunWith runs a trial with the decisions so far and with further entries.
+func (r *reviewer) dryRunWith(more ...Entry) *dryRun { return r.executeDryRun(&dryRun{}, more) }
 
-func (r *reviewer) runTrial(t *trial, more []Entry) *trial {
+func (r *reviewer) executeDryRun(t *dryRun, more []Entry) *dryRun {
 	t.findings = r.findings
 	t.reached = map[address]*visit{}
 	t.repeats = map[string]int{}
@@ -101,19 +101,19 @@ func (r *reviewer) runTrial(t *trial, more []Entry) *trial {
 	cfg.Write, cfg.Warn, cfg.Skip = nil, nil, nil
 	cfg.Past = slices.Concat(cfg.Past, entriesIn(r.decided), more)
 	root := New(cfg)
-	root.trial = t
+	root.dryRun = t
 	root.files = r.log.files
 	t.err = r.run(root)
 	return t
 }
 
-func entriesIn(all []unwritten) []Entry {
-	return lists.Map(all, func(e unwritten) Entry { return e.Entry })
+func entriesIn(all []pendingEntry) []Entry {
+	return lists.Map(all, func(e pendingEntry) Entry { return e.Entry })
 }
 
-func (r *reviewer) decide(entries ...Entry) {
+func (r *reviewer) addDecisions(entries ...Entry) {
 	for _, e := range entries {
-		r.decided = append(r.decided, unwritten{Entry: e, private: !isEffect(e.Value)})
+		r.decided = append(r.decided, pendingEntry{Entry: e, private: !isEffect(e.Value)})
 	}
 }
 
@@ -135,7 +135,7 @@ func (r *reviewer) actionFor(c *pastCall) resume.Action {
 // isFinishedChange reports whether a call has changed a machine or a server, and no earlier event has reverted it.
 func (r *reviewer) isFinishedChange(c *pastCall) bool {
 	v := r.current.reached[c.address()]
-	holds := !c.void || (v != nil && v.inFinishedStep)
+	holds := !c.mustRepeat || (v != nil && v.inFinishedStep)
 	return c.Kind == Change && c.On != People && holds
 }
 
@@ -173,13 +173,13 @@ func (r *reviewer) startOver() {
 			continue
 		}
 		c.redone = true
-		r.decide(c.decision(Redo, ""))
+		r.addDecisions(c.decision(Redo, ""))
 		if !r.facts[c].FollowsChange {
 			r.markFollowers(c)
 		}
 	}
 	if len(r.decided) > before {
-		r.current = r.try()
+		r.current = r.dryRunWith()
 	}
 }
 
@@ -209,7 +209,7 @@ func (r *reviewer) items() (items []resume.Item) {
 		if isRead && facts.Finished && !differs {
 			continue
 		}
-		if c.Kind == Change && c.void && !r.current.replays(c) {
+		if c.Kind == Change && c.mustRepeat && !r.current.replays(c) {
 			facts.Undone = c.undone
 			facts.FollowsChange = true
 		}

@@ -13,26 +13,26 @@ import (
 // RecordAnswers repeats the reads of a run that has stopped, and keeps the answers on the controller.
 func RecordAnswers(ctx context.Context, cfg Config, run RunTrial) error {
 	r := newReviewer(cfg, run)
-	r.selectChecked()
+	r.selectCallsToRecheck()
 	if len(r.checked) == 0 {
 		return nil
 	}
-	r.runTrial(&trial{survey: true, atStop: true}, nil)
+	r.executeDryRun(&dryRun{survey: true, atStop: true}, nil)
 	r.repeatCachedReads(ctx)
 	for _, c := range r.calls {
 		if sources := r.sources[c.address().digest()]; sources != "" {
-			r.decide(c.decision(Sources, sources))
+			r.addDecisions(c.decision(Sources, sources))
 		}
-		if now := r.answerOf(c); now.Value != "" && !now.Secret && !now.Unavailable {
-			r.decide(c.decision(AtStop, now.Value))
+		if now := r.presentAnswer(c); now.Value != "" && !now.Secret && !now.Unavailable {
+			r.addDecisions(c.decision(AtStop, now.Value))
 		}
 	}
 	r.log.cfg.Review.entries = r.decided
 	return r.log.RecordReview(ctx)
 }
 
-// selectChecked chooses the calls to repeat. After a crash, these are only the reads that a repeated change may depend on.
-func (r *reviewer) selectChecked() {
+// selectCallsToRecheck chooses the calls to repeat. After a crash, these are only the reads that a repeated change may depend on.
+func (r *reviewer) selectCallsToRecheck() {
 	nextChange := map[string]Kind{}       // by scope
 	reads := map[string]map[string]bool{} // by scope, the digests up to that change
 	for _, c := range slices.Backward(r.calls) {
@@ -42,16 +42,16 @@ func (r *reviewer) selectChecked() {
 			reads[c.Scope] = map[string]bool{}
 		}
 		lost := r.log.valueOf(c.Entry) == ""
-		earlierPoll := !lost && reads[c.Scope][at.digest()] && r.past.isPolled(c)
+		earlierPoll := !lost && reads[c.Scope][at.digest()] && r.past.isRepeatedLater(c)
 		reads[c.Scope][at.digest()] = true
-		needed := c.Kind == Read && (c.void || nextChange[c.Scope] == Begun || lost)
+		needed := c.Kind == Read && (c.mustRepeat || nextChange[c.Scope] == Begun || lost)
 		if c.Kind != Begun && c.Kind != Failure && !earlierPoll && (needed || !r.afterCrash) {
 			r.checked[at] = true
 		}
 	}
 }
 
-func (r *reviewer) answerOf(c *pastCall) Answer {
+func (r *reviewer) presentAnswer(c *pastCall) Answer {
 	if !r.checked[c.address()] {
 		return Answer{}
 	}
@@ -61,23 +61,23 @@ func (r *reviewer) answerOf(c *pastCall) Answer {
 	return r.present[c.address().digest()]
 }
 
-func (r *reviewer) firstOf(c *pastCall) string {
-	if isEffect(r.answerOf(c).Value) {
+func (r *reviewer) firstAnswer(c *pastCall) string {
+	if isEffect(r.presentAnswer(c).Value) {
 		return InEffect
 	}
 	return r.described[c.address()].First.Value
 }
 
 func (r *reviewer) hasNewAnswer(c *pastCall) bool {
-	now := r.answerOf(c).Value
-	return now != "" && !isEffect(now) && now != r.firstOf(c)
+	now := r.presentAnswer(c).Value
+	return now != "" && !isEffect(now) && now != r.firstAnswer(c)
 }
 
-// stopOf is the answer at the stop, or "".
-func (r *reviewer) stopOf(c *pastCall) string { return r.log.valueOf(c.atStop) }
+// answerAtStop is the answer at the stop, or "".
+func (r *reviewer) answerAtStop(c *pastCall) string { return r.log.valueOf(c.atStop) }
 
 func (r *reviewer) differenceOf(c *pastCall) (before, now string) {
-	answer, first := r.answerOf(c), r.described[c.address()].First
+	answer, first := r.presentAnswer(c), r.described[c.address()].First
 	switch {
 	case isEffect(answer.Value):
 		return InEffect, NotInEffect
@@ -92,28 +92,28 @@ func (r *reviewer) differenceOf(c *pastCall) (before, now string) {
 func (r *reviewer) reviewAnswers() {
 	var changed []*pastCall
 	for _, c := range r.calls {
-		now, v := r.answerOf(c).Value, r.current.reached[c.address()]
+		now, v := r.presentAnswer(c).Value, r.current.reached[c.address()]
 		switch {
 		case now == "" || !r.factsOf(c).Finished:
-		case v == nil && c.void:
-		case r.firstOf(c) == "":
+		case v == nil && c.mustRepeat:
+		case r.firstAnswer(c) == "":
 			r.reviewLostAnswer(c)
 		case v != nil && !v.replayed:
 		case isEffect(now):
 			r.reviewEffect(c)
 		case r.own[c.address()].Value != "": // guests are never looked up afresh, which would skip their identity check
-			if now != r.firstOf(c) && !r.afterCrash {
+			if now != r.firstAnswer(c) && !r.afterCrash {
 				changed = append(changed, c)
 			}
-		case now == r.firstOf(c):
-			r.reviewFirstAnswer(c)
+		case now == r.firstAnswer(c):
+			r.reviewUnchangedAnswer(c)
 		case v != nil && v.inFinishedStep && r.isResultOfStep(c):
 		case r.isConditionOfRepeatedWork(c):
-			r.decide(c.decision(Retry, ""))
-			r.current = r.try()
+			r.addDecisions(c.decision(Retry, ""))
+			r.current = r.dryRunWith()
 		case r.afterCrash || r.isOwnChange(c) || r.isOnlyVolatile(c):
-		case !c.void && !c.redone && r.looksReverted(c):
-			r.reviewFirstAnswer(c)
+		case !c.mustRepeat && !c.redone && r.looksReverted(c):
+			r.reviewUnchangedAnswer(c)
 		default:
 			r.removeOwnChanges(c)
 			changed = append(changed, c)
@@ -130,8 +130,8 @@ func (r *reviewer) isResultOfStep(c *pastCall) bool {
 	})
 }
 
-// changesOf lists the later changes that may have altered the answer of a call.
-func (r *reviewer) changesOf(c *pastCall) []*pastCall {
+// laterChangesAffecting lists the later changes that may have altered the answer of a call.
+func (r *reviewer) laterChangesAffecting(c *pastCall) []*pastCall {
 	subject := r.described[c.address()].Reads
 	if subject == "" {
 		subject = r.machineOf(c)
@@ -145,21 +145,21 @@ func (r *reviewer) changesOf(c *pastCall) []*pastCall {
 // isOwnChange reports whether the run accounts for a new answer. Without an answer from the stop, only a declared state
 // of the same file or guest does, if that state is still in effect.
 func (r *reviewer) isOwnChange(c *pastCall) bool {
-	if r.answerOf(c).Value == r.stopOf(c) {
+	if r.presentAnswer(c).Value == r.answerAtStop(c) {
 		return true
 	}
-	return c.On != Anything && slices.ContainsFunc(r.changesOf(c), func(later *pastCall) bool {
-		unseen := r.stopOf(c) == "" || later.position > c.stopPosition
-		return unseen && later.On == c.On && r.answerOf(later).Value == InEffect
+	return c.On != Anything && slices.ContainsFunc(r.laterChangesAffecting(c), func(later *pastCall) bool {
+		unseen := r.answerAtStop(c) == "" || later.position > c.stopPosition
+		return unseen && later.On == c.On && r.presentAnswer(later).Value == InEffect
 	})
 }
 
 func (r *reviewer) reviewEffect(c *pastCall) {
-	if r.afterCrash || r.answerOf(c).Value == InEffect || r.stopOf(c) == NotInEffect {
+	if r.afterCrash || r.presentAnswer(c).Value == InEffect || r.answerAtStop(c) == NotInEffect {
 		return
 	}
-	overwritten := slices.ContainsFunc(r.changesOf(c), func(later *pastCall) bool {
-		unseen := r.stopOf(c) == "" || later.position > c.stopPosition
+	overwritten := slices.ContainsFunc(r.laterChangesAffecting(c), func(later *pastCall) bool {
+		unseen := r.answerAtStop(c) == "" || later.position > c.stopPosition
 		return unseen && later.On == c.On && !r.described[later.address()].Command
 	})
 	if !overwritten {
@@ -167,23 +167,23 @@ func (r *reviewer) reviewEffect(c *pastCall) {
 	}
 }
 
-// reviewFirstAnswer handles a read that gives its first answer again.
-func (r *reviewer) reviewFirstAnswer(c *pastCall) {
+// reviewUnchangedAnswer handles a read that gives its first answer again.
+func (r *reviewer) reviewUnchangedAnswer(c *pastCall) {
 	v := r.current.reached[c.address()]
 	inFinishedStep := v != nil && v.inFinishedStep
-	if (c.void || c.redone) && !inFinishedStep { // no saved value is at stake
-		r.decide(c.decision(Retry, ""))
+	if (c.mustRepeat || c.redone) && !inFinishedStep { // no saved value is at stake
+		r.addDecisions(c.decision(Retry, ""))
 		return
 	}
-	if stop := r.stopOf(c); r.afterCrash || stop == r.firstOf(c) || (stop == "" && !r.guardsFinishedWork(c)) {
+	if stop := r.answerAtStop(c); r.afterCrash || stop == r.firstAnswer(c) || (stop == "" && !r.guardsFinishedWork(c)) {
 		return
 	}
 	staysFinished := func(later *pastCall) bool {
 		belongs := !inFinishedStep || r.past.isInside(later.Scope, r.past.stepAround(c.Scope))
 		return belongs && r.isFinishedChange(later) && r.actionFor(later) == resume.Skip
 	}
-	changes := r.changesOf(c)
-	changedSinceStop := r.stopOf(c) != "" && len(changes) > 0 && changes[len(changes)-1].position > c.stopPosition
+	changes := r.laterChangesAffecting(c)
+	changedSinceStop := r.answerAtStop(c) != "" && len(changes) > 0 && changes[len(changes)-1].position > c.stopPosition
 	if !changedSinceStop && slices.ContainsFunc(changes, staysFinished) {
 		r.noteReverted(c)
 	}
@@ -195,35 +195,35 @@ func (r *reviewer) guardsFinishedWork(c *pastCall) bool {
 	if found == "" {
 		return false
 	}
-	t := r.tryResults([]Entry{c.decision(Revised, found)})
+	t := r.dryRunWithResults([]Entry{c.decision(Revised, found)})
 	isSkipped := func(later *pastCall) bool { return r.current.replays(later) && t.reached[later.address()] == nil }
-	sameRest := t.failed() == r.current.failed() && slices.Equal(t.work(), r.current.work())
-	return sameRest && slices.ContainsFunc(r.changesOf(c), isSkipped)
+	sameRest := t.failed() == r.current.failed() && slices.Equal(t.remainingWork(), r.current.remainingWork())
+	return sameRest && slices.ContainsFunc(r.laterChangesAffecting(c), isSkipped)
 }
 
 func (r *reviewer) noteReverted(c *pastCall) {
 	r.factsOf(c).WorkReverted = true
 	if r.actionFor(c) == resume.StartOver {
-		r.decide(c.decision(Retry, ""))
+		r.addDecisions(c.decision(Retry, ""))
 		return
 	}
-	r.decide(c.decision(AtStop, r.answerOf(c).Value)) // a later resume does not ask the same question
+	r.addDecisions(c.decision(AtStop, r.presentAnswer(c).Value)) // a later resume does not ask the same question
 }
 
 // isConditionOfRepeatedWork reports whether the present answer only skips changes that the run has begun before, or
 // fails a check of a change that is made again. Such a read is no saved value, and is made afresh.
 func (r *reviewer) isConditionOfRepeatedWork(c *pastCall) bool {
 	isNew := func(at address) bool { return r.past.calls[at] == nil }
-	before := r.current.work()
+	before := r.current.remainingWork()
 	if c.Kind != Read || len(lists.Filter(before, isNew)) == len(before) {
 		return false
 	}
-	t := r.try(c.decision(Revised, r.answerOf(c).Value))
-	after := t.work()
+	t := r.dryRunWith(c.decision(Revised, r.presentAnswer(c).Value))
+	after := t.remainingWork()
 	if t.failed() && (!r.current.failed() || t.err.Error() != r.current.err.Error()) {
 		precedes := func(at address) bool { return !isNew(at) && r.past.calls[at].position < c.position }
 		checksRepeated := len(after) > 0 && precedes(after[len(after)-1])
-		return (c.void || c.redone) && checksRepeated && !t.crashed
+		return (c.mustRepeat || c.redone) && checksRepeated && !t.crashed
 	}
 	skipped := lists.Filter(r.calls, func(other *pastCall) bool {
 		at := other.address()
@@ -240,24 +240,24 @@ func (r *reviewer) reviewNewAnswers(changed []*pastCall) {
 	if len(changed) == 0 {
 		return
 	}
-	tryAnswers := func(calls ...*pastCall) *trial {
-		return r.try(lists.Map(calls, func(c *pastCall) Entry { return c.decision(Revised, r.answerOf(c).Value) })...)
+	tryAnswers := func(calls ...*pastCall) *dryRun {
+		return r.dryRunWith(lists.Map(calls, func(c *pastCall) Entry { return c.decision(Revised, r.presentAnswer(c).Value) })...)
 	}
 	var doubts, harmless, kept []*pastCall
 	for _, c := range changed {
 		t := tryAnswers(c)
-		saved := r.stopOf(c) != r.firstOf(c) && len(r.changesOf(c)) > 0
+		saved := r.answerAtStop(c) != r.firstAnswer(c) && len(r.laterChangesAffecting(c)) > 0
 		switch {
 		case r.passesCheck(t):
 			harmless = append(harmless, c)
-		case r.altersWork(t) || (saved && t.failed() && len(t.work()) > 0): // a trial that fails shows only a part
+		case r.altersWork(t) || (saved && t.failed() && len(t.remainingWork()) > 0): // a trial that fails shows only a part
 			doubts = append(doubts, c)
 			r.remarks[c] = r.describeOmitted(t)
 			if r.mayBeSavedValue(c, t) {
 				kept = append(kept, c)
 				c.keepsOld = true
 			}
-		case !saved && slices.Equal(t.work(), r.current.work()):
+		case !saved && slices.Equal(t.remainingWork(), r.current.remainingWork()):
 			harmless = append(harmless, c)
 		}
 	}
@@ -280,35 +280,35 @@ func (r *reviewer) reviewNewAnswers(changed []*pastCall) {
 		r.usePresentAnswer(c)
 	}
 	if len(doubts) > 0 {
-		r.updateRetries(r.try())
+		r.updateRetries(r.dryRunWith())
 	}
 }
 
 func (r *reviewer) usePresentAnswer(c *pastCall) {
-	if now := r.answerOf(c); now.Secret || now.Failed {
-		r.decide(c.decision(Retry, ""))
+	if now := r.presentAnswer(c); now.Secret || now.Failed {
+		r.addDecisions(c.decision(Retry, ""))
 	} else {
-		r.decide(c.decision(Revised, now.Value))
+		r.addDecisions(c.decision(Revised, now.Value))
 	}
 }
 
 // passesCheck reports whether a trial gets past a check that would stop the resume before its first change.
-func (r *reviewer) passesCheck(t *trial) bool {
-	return t.getsFurther(r.current) && len(r.current.work()) == 0
+func (r *reviewer) passesCheck(t *dryRun) bool {
+	return t.getsFurther(r.current) && len(r.current.remainingWork()) == 0
 }
 
 // altersWork reports whether a trial has other remaining work than the current one.
-func (r *reviewer) altersWork(t *trial) bool {
+func (r *reviewer) altersWork(t *dryRun) bool {
 	if r.passesCheck(t) {
 		return false
 	}
 	replaced := r.replacedIn(t)
-	remaining := lists.Filter(t.work(), func(at address) bool { return replaced[at] == nil })
-	return t.failed() != r.current.failed() || !slices.Equal(remaining, r.current.work())
+	remaining := lists.Filter(t.remainingWork(), func(at address) bool { return replaced[at] == nil })
+	return t.failed() != r.current.failed() || !slices.Equal(remaining, r.current.remainingWork())
 }
 
 // replacedIn finds the changes of a trial that stand in the place of finished ones, with other arguments.
-func (r *reviewer) replacedIn(t *trial) map[address]*pastCall {
+func (r *reviewer) replacedIn(t *dryRun) map[address]*pastCall {
 	before, after := r.current.visitsByScope(), t.visitsByScope()
 	if len(before) != len(after) {
 		return nil
@@ -327,9 +327,9 @@ func (r *reviewer) replacedIn(t *trial) map[address]*pastCall {
 }
 
 // keepFinished records the finished changes under the arguments that the present answers give them.
-func (r *reviewer) keepFinished(t *trial) {
+func (r *reviewer) keepFinished(t *dryRun) {
 	replaced := r.replacedIn(t)
-	for _, at := range t.work() {
+	for _, at := range t.remainingWork() {
 		if old := replaced[at]; old != nil {
 			r.recordUnder(at, old)
 		}
@@ -339,6 +339,6 @@ func (r *reviewer) keepFinished(t *trial) {
 // recordUnder lets a finished change stand for a call with other arguments.
 func (r *reviewer) recordUnder(at address, old *pastCall) {
 	e := Entry{Kind: Change, Scope: at.scope, Key: at.key, Value: r.log.valueOf(old.Entry), Tasks: old.Tasks, On: old.On}
-	r.decided = append(r.decided, unwritten{Entry: e, private: old.File != ""})
-	r.decide(old.decision(Redo, ""), Entry{Kind: AtStop, Scope: at.scope, Key: at.key, Value: NotInEffect})
+	r.decided = append(r.decided, pendingEntry{Entry: e, private: old.File != ""})
+	r.addDecisions(old.decision(Redo, ""), Entry{Kind: AtStop, Scope: at.scope, Key: at.key, Value: NotInEffect})
 }

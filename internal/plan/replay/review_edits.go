@@ -18,24 +18,24 @@ func (r *reviewer) reopenEditedSteps() {
 		for _, step := range r.current.diverged {
 			if _, recorded := r.past.completed[step]; recorded && !reopened[step] {
 				reopened[step] = true
-				r.decide(Entry{Kind: Reopened, Scope: step})
+				r.addDecisions(Entry{Kind: Reopened, Scope: step})
 			}
 		}
 		if len(reopened) == before {
 			return
 		}
-		r.current = r.try()
+		r.current = r.dryRunWith()
 	}
 }
 
 // reviewEdits adds the facts for edited changes. An edit of a loop also reaches the machines and items that are done.
-func (r *reviewer) reviewEdits(t *trial) {
+func (r *reviewer) reviewEdits(t *dryRun) {
 	removed := lists.Filter(r.calls, r.wasRemoved)
 	edits := r.findEdits(t)
 	for _, c := range lists.Filter(r.calls, r.hasOtherSources) {
 		removed = append(removed, c)
 		edits[c] = c.address()
-		r.decide(c.decision(Sources, r.sources[c.address().digest()]))
+		r.addDecisions(c.decision(Sources, r.sources[c.address().digest()]))
 	}
 	if len(edits) == 0 {
 		return
@@ -60,7 +60,7 @@ func (r *reviewer) reviewEdits(t *trial) {
 			r.recordUnder(at, old)
 		}
 	}
-	r.current = r.try()
+	r.current = r.dryRunWith()
 }
 
 // hasOtherSources reports whether a source file of a finished task was edited after the stop.
@@ -91,7 +91,7 @@ func (r *reviewer) markPreparations(edited *pastCall) {
 }
 
 // findEdits finds each new change that stands where a finished change stood, which the script no longer makes.
-func (r *reviewer) findEdits(t *trial) map[*pastCall]address {
+func (r *reviewer) findEdits(t *dryRun) map[*pastCall]address {
 	edits := map[*pastCall]address{}
 	passed := map[string]int{} // by scope, the position of the last recorded change
 	for _, v := range t.visits {
@@ -119,7 +119,7 @@ func (r *reviewer) findEdits(t *trial) map[*pastCall]address {
 
 // reviewAdditions puts finished work in doubt if an edit has inserted a change before it on the same machine. The new
 // change may need that work, as a new file needs a restart.
-func (r *reviewer) reviewAdditions(t *trial) {
+func (r *reviewer) reviewAdditions(t *dryRun) {
 	if !r.cfg.Edited {
 		return
 	}

@@ -24,32 +24,32 @@ func (r *reviewer) reviewFailures() {
 	for _, position := range r.past.raised {
 		failed = append(failed, r.findLastCheck(position, failed)...)
 	}
-	succeeding := r.tryResults(passing)
+	succeeding := r.dryRunWithResults(passing)
 	for _, c := range failed {
 		r.factsOf(c).Finished = false
-		r.decide(c.decision(Retry, ""))
+		r.addDecisions(c.decision(Retry, ""))
 	}
 	for _, c := range failed {
 		r.reviewChangesAfter(c, succeeding)
 	}
-	r.current = r.try()
+	r.current = r.dryRunWith()
 }
 
-// tryResults runs a trial with other results, which also replace those that completed steps have used.
-func (r *reviewer) tryResults(results []Entry) *trial {
+// dryRunWithResults runs a trial with other results, which also replace those that completed steps have used.
+func (r *reviewer) dryRunWithResults(results []Entry) *dryRun {
 	if len(results) == 0 {
 		return r.current
 	}
 	steps := lists.Map(results, func(e Entry) Entry { return Entry{Kind: Reopened, Scope: e.Scope} })
-	return r.try(append(steps, results...)...)
+	return r.dryRunWith(append(steps, results...)...)
 }
 
 // findCauses gives a better result for each call without which the script cannot get past its error.
 func (r *reviewer) findCauses() (causes []Entry) {
 	suspects := r.findSuspects()
-	best := r.tryResults(suspects)
+	best := r.dryRunWithResults(suspects)
 	for i, e := range suspects {
-		without := r.tryResults(slices.Delete(slices.Clone(suspects), i, i+1))
+		without := r.dryRunWithResults(slices.Delete(slices.Clone(suspects), i, i+1))
 		isCommand := r.past.calls[address{e.Scope, e.Key}].Kind == Change
 		otherError := best.failed() && without.failed() && best.err.Error() != without.err.Error()
 		if best.getsFurther(without) || (isCommand && otherError) {
@@ -62,7 +62,7 @@ func (r *reviewer) findCauses() (causes []Entry) {
 // findSuspects gives a success for each bad exit status and expired wait, and the present answer where that is new.
 func (r *reviewer) findSuspects() (suspects []Entry) {
 	for _, c := range r.calls {
-		d, now := r.described[c.address()], r.answerOf(c)
+		d, now := r.described[c.address()], r.presentAnswer(c)
 		var other Entry
 		switch {
 		case !r.current.replays(c):
@@ -76,7 +76,7 @@ func (r *reviewer) findSuspects() (suspects []Entry) {
 		default:
 			continue
 		}
-		if !r.stopsAt(c, r.tryResults([]Entry{other})) {
+		if !r.stopsAt(c, r.dryRunWithResults([]Entry{other})) {
 			suspects = append(suspects, other)
 		}
 	}
@@ -84,7 +84,7 @@ func (r *reviewer) findSuspects() (suspects []Entry) {
 }
 
 // stopsAt reports whether a trial fails directly after a call that the run had got past.
-func (r *reviewer) stopsAt(c *pastCall, t *trial) bool {
+func (r *reviewer) stopsAt(c *pastCall, t *dryRun) bool {
 	if !t.failed() || t.getsFurther(r.current) || t.err.Error() == r.current.err.Error() {
 		return false
 	}
@@ -109,10 +109,10 @@ func (r *reviewer) findBadOutputs() []Entry {
 				results = append(results, peer.decision(Revised, good.First.Value))
 			}
 		}
-		if best := r.tryResults(results); best.getsFurther(r.current) {
+		if best := r.dryRunWithResults(results); best.getsFurther(r.current) {
 			return lists.Filter(results, func(e Entry) bool {
 				others := lists.Filter(results, func(o Entry) bool { return o.Scope != e.Scope || o.Key != e.Key })
-				return best.getsFurther(r.tryResults(others))
+				return best.getsFurther(r.dryRunWithResults(others))
 			})
 		}
 	}
@@ -199,7 +199,7 @@ func (r *reviewer) partsOfCheck(earlier []*pastCall, last *pastCall) []*pastCall
 }
 
 // reviewChangesAfter adds the facts for a failure that changes have followed. succeeding is a trial without the failure.
-func (r *reviewer) reviewChangesAfter(failure *pastCall, succeeding *trial) {
+func (r *reviewer) reviewChangesAfter(failure *pastCall, succeeding *dryRun) {
 	step := r.past.stepAround(failure.Scope)
 	inStep := func(c *pastCall) bool { return r.past.isInside(c.Scope, step) }
 	isDone := func(c *pastCall) bool { return r.isFinishedChange(c) && r.factsOf(c).Finished }
@@ -252,10 +252,10 @@ func (r *reviewer) reviewAlwaysUndos() {
 		}
 		again := c.Entry
 		again.Value, again.File = r.log.valueOf(c.Entry), ""
-		r.decided = append(r.decided, unwritten{Entry: again, private: c.File != ""})
-		c.void = false
+		r.decided = append(r.decided, pendingEntry{Entry: again, private: c.File != ""})
+		c.mustRepeat = false
 	}
 	if len(r.decided) > before {
-		r.current = r.try()
+		r.current = r.dryRunWith()
 	}
 }

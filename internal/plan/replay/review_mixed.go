@@ -19,28 +19,28 @@ const maxMixedAnswer = 2 << 20
 
 // isMixed reports whether an answer that differs from the one at the stop may also show the run's own changes.
 func (r *reviewer) isMixed(c *pastCall) bool {
-	stop := r.stopOf(c)
-	return stop != "" && stop != r.firstOf(c) && len(r.changesOf(c)) > 0
+	stop := r.answerAtStop(c)
+	return stop != "" && stop != r.firstAnswer(c) && len(r.laterChangesAffecting(c)) > 0
 }
 
 // removeOwnChanges takes the run's own changes out of a present answer. No host has given the resulting answer, so it is
 // used only if each change that follows from it also follows from the first or the present answer.
 func (r *reviewer) removeOwnChanges(c *pastCall) {
-	now := r.answerOf(c)
+	now := r.presentAnswer(c)
 	if !r.isMixed(c) || now.Failed || len(now.Value) > maxMixedAnswer {
 		return
 	}
-	value := textdiff.Revert(r.firstOf(c), r.stopOf(c), now.Value)
+	value := textdiff.Revert(r.firstAnswer(c), r.answerAtStop(c), now.Value)
 	if value == now.Value || !json.Valid([]byte(value)) {
 		return
 	}
-	t := r.try(c.decision(Revised, value))
+	t := r.dryRunWith(c.decision(Revised, value))
 	if t.failed() && !r.current.failed() {
 		return
 	}
-	known := slices.Concat(r.current.work(), r.try(c.decision(Revised, now.Value)).work())
+	known := slices.Concat(r.current.remainingWork(), r.dryRunWith(c.decision(Revised, now.Value)).remainingWork())
 	digests := lists.Map(known, address.digest)
-	if !slices.ContainsFunc(t.work(), func(at address) bool { return !slices.Contains(digests, at.digest()) }) {
+	if !slices.ContainsFunc(t.remainingWork(), func(at address) bool { return !slices.Contains(digests, at.digest()) }) {
 		now.Value = value
 		r.own[c.address()] = now
 	}
@@ -51,18 +51,18 @@ func (r *reviewer) looksReverted(c *pastCall) bool {
 	if !r.isMixed(c) {
 		return false
 	}
-	atStop := r.try(c.decision(Revised, r.stopOf(c)))
+	atStop := r.dryRunWith(c.decision(Revised, r.answerAtStop(c)))
 	if atStop.failed() || len(atStop.visits) >= len(r.current.visits) {
 		return false
 	}
-	now := r.try(c.decision(Revised, r.answerOf(c).Value))
-	return !now.failed() && len(now.visits) == len(r.current.visits) && slices.Equal(now.work(), r.current.work())
+	now := r.dryRunWith(c.decision(Revised, r.presentAnswer(c).Value))
+	return !now.failed() && len(now.visits) == len(r.current.visits) && slices.Equal(now.remainingWork(), r.current.remainingWork())
 }
 
 // describeOmitted names the remaining work that a trial with a new answer leaves out, or returns "".
-func (r *reviewer) describeOmitted(t *trial) string {
-	omitted := lists.Filter(r.current.work(), func(at address) bool { return t.reached[at] == nil })
-	if t.failed() || len(t.work()) >= len(r.current.work()) {
+func (r *reviewer) describeOmitted(t *dryRun) string {
+	omitted := lists.Filter(r.current.remainingWork(), func(at address) bool { return t.reached[at] == nil })
+	if t.failed() || len(t.remainingWork()) >= len(r.current.remainingWork()) {
 		return ""
 	}
 	names := lists.Map(omitted, func(at address) string { return r.described[at].Work })
@@ -81,17 +81,17 @@ func (r *reviewer) repeatCachedReads(ctx context.Context) {
 	for _, c := range cached {
 		delete(r.present, c.address().digest())
 	}
-	r.runTrial(&trial{survey: true, atStop: true}, nil)
+	r.executeDryRun(&dryRun{survey: true, atStop: true}, nil)
 }
 
 // mayBeSavedValue reports whether the run may need a first answer that no host can give again: the run may have
 // overwritten it, or has used it in a command, like a date in a name. t has the present answer, and must pass its checks.
-func (r *reviewer) mayBeSavedValue(c *pastCall, t *trial) bool {
+func (r *reviewer) mayBeSavedValue(c *pastCall, t *dryRun) bool {
 	if t.failed() || r.own[c.address()].Value != "" {
 		return false
 	}
-	if r.stopOf(c) == "" {
-		return r.touchesAny(c, r.changesOf(c))
+	if r.answerAtStop(c) == "" {
+		return r.touchesAny(c, r.laterChangesAffecting(c))
 	}
 	isCommand := func(at address) bool { return r.described[at].Command }
 	return r.isMixed(c) && slices.ContainsFunc(slices.Collect(maps.Keys(r.replacedIn(t))), isCommand)
@@ -99,14 +99,14 @@ func (r *reviewer) mayBeSavedValue(c *pastCall, t *trial) bool {
 
 // keepFirstAnswer accepts the present answer as the run's own work, so that a later resume does not ask again.
 func (r *reviewer) keepFirstAnswer(c *pastCall) {
-	if now := r.answerOf(c); !now.Secret {
-		r.decide(c.decision(AtStop, now.Value))
+	if now := r.presentAnswer(c); !now.Secret {
+		r.addDecisions(c.decision(AtStop, now.Value))
 	}
 }
 
 // updateRetries corrects the descriptions of failed calls that new answers have altered or removed.
-func (r *reviewer) updateRetries(t *trial) {
-	before, after := r.current.work(), t.work()
+func (r *reviewer) updateRetries(t *dryRun) {
+	before, after := r.current.remainingWork(), t.remainingWork()
 	for i, at := range before {
 		c := r.past.calls[at]
 		switch {

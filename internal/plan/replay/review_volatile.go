@@ -10,11 +10,11 @@ import (
 
 // isOnlyVolatile reports whether the present answer of a volatile read leads to the same calls, apart from its own text.
 func (r *reviewer) isOnlyVolatile(c *pastCall) bool {
-	read, now := r.described[c.address()], r.answerOf(c)
+	read, now := r.described[c.address()], r.presentAnswer(c)
 	if !read.Volatile || now.Failed {
 		return false
 	}
-	t := r.try(c.decision(Revised, now.Value))
+	t := r.dryRunWith(c.decision(Revised, now.Value))
 	before, after := r.current.visitsByScope(), t.visitsByScope()
 	for i := range min(len(before), len(after)) {
 		old := before[i]
@@ -24,15 +24,15 @@ func (r *reviewer) isOnlyVolatile(c *pastCall) bool {
 		if !differOnlyIn(r.described[old.address], r.described[after[i].address], read.First.Text, now.Text) {
 			return false
 		}
-		if r.steersTrial(old) {
+		if r.steersDryRun(old) {
 			return true
 		}
 	}
 	return len(before) == len(after) && t.failed() == r.current.failed()
 }
 
-// steersTrial reports whether the rest of a trial says nothing if this call gets other arguments, and so loses its result.
-func (r *reviewer) steersTrial(v *visit) bool {
+// steersDryRun reports whether the rest of a trial says nothing if this call gets other arguments, and so loses its result.
+func (r *reviewer) steersDryRun(v *visit) bool {
 	wasChange := v.replayed && r.past.calls[v.address].Kind == Change
 	isRead := !v.changes && !wasChange && r.described[v.address].Reads != ""
 	return isRead || v.inFinishedStep || r.outputUsed[v.address]

@@ -18,7 +18,7 @@ type Scope struct {
 
 	// The other fields are guarded by the log's mutex.
 
-	waiting []unwritten
+	waiting []pendingEntry
 	size    int // of the values in waiting
 	// lag is how far the scope's clock is behind, in seconds, after a reading was replayed.
 	lag float64
@@ -65,10 +65,10 @@ func (s *Scope) Item(n int) *Scope {
 func (s *Scope) Leave() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.handOver()
+	s.moveWaitingToOuter()
 }
 
-func (s *Scope) handOver() {
+func (s *Scope) moveWaitingToOuter() {
 	for _, e := range s.waiting {
 		s.outer.add(e)
 	}
@@ -82,7 +82,7 @@ func (s *Scope) BeginStep(name string) *Scope {
 	defer s.mu.Unlock()
 	s.lag = 0
 	step.detached = s.redone[name]
-	step.add(unwritten{Entry: Entry{Kind: Step, Scope: name, Value: s.name}})
+	step.add(pendingEntry{Entry: Entry{Kind: Step, Scope: name, Value: s.name}})
 	return step
 }
 
@@ -92,13 +92,13 @@ func (s *Scope) EndStep(ctx context.Context, result string) (complete bool, err 
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.failed || !s.Records() { // what it has read counts once a change follows
-		s.handOver()
+		s.moveWaitingToOuter()
 		return !s.failed, nil
 	}
 	waiting := s.waiting
 	s.waiting = nil
 	if _, had := s.past.calls[address{s.name, ""}]; had || result != "" {
-		waiting = append(waiting, unwritten{Entry: Entry{Kind: Result, Scope: s.name, Value: result}})
+		waiting = append(waiting, pendingEntry{Entry: Entry{Kind: Result, Scope: s.name, Value: result}})
 	}
 	if len(waiting) == 1 && waiting[0].Kind == Step && len(s.turns) == 0 {
 		return true, nil
@@ -111,16 +111,16 @@ func (s *Scope) EndStep(ctx context.Context, result string) (complete bool, err 
 func (s *Scope) Abort(ctx context.Context, raisedHere, onPurpose bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	onLastRead := slices.ContainsFunc(s.waiting, func(e unwritten) bool {
+	onLastRead := slices.ContainsFunc(s.waiting, func(e pendingEntry) bool {
 		return e.Kind == Read && (e.guards || e.On != "" || e.Value == TimedOut)
 	})
 	failedBefore := s.failed
 	s.fail()
 	if s.outer != nil {
-		s.handOver()
+		s.moveWaitingToOuter()
 	}
-	if s.trial != nil && raisedHere {
-		s.trial.crashed = !onPurpose
+	if s.dryRun != nil && raisedHere {
+		s.dryRun.crashed = !onPurpose
 	}
 	failedRead := onLastRead && !failedBefore && s.outer != nil
 	if s.rerun != nil || (!raisedHere && !failedRead) {
@@ -132,7 +132,7 @@ func (s *Scope) Abort(ctx context.Context, raisedHere, onPurpose bool) error {
 	} else if !onPurpose {
 		e.Value = runtimeError
 	}
-	return s.write(ctx, []unwritten{{Entry: e}})
+	return s.write(ctx, []pendingEntry{{Entry: e}})
 }
 
 func (s *Scope) fail() {
@@ -159,7 +159,7 @@ const (
 )
 
 // add keeps an entry until the next change. Beyond the limits, a resume reads again.
-func (s *Scope) add(e unwritten) {
+func (s *Scope) add(e pendingEntry) {
 	if len(s.waiting) == 0 {
 		s.size = 0
 	}
@@ -169,7 +169,7 @@ func (s *Scope) add(e unwritten) {
 }
 
 // takeWaiting removes the waiting entries of the scope and of those around it, the oldest first.
-func (s *Scope) takeWaiting() (all []unwritten) {
+func (s *Scope) takeWaiting() (all []pendingEntry) {
 	for in := s; in != nil; in = in.outer {
 		all = append(in.waiting, all...)
 		in.waiting = nil
@@ -208,7 +208,7 @@ func (s *Scope) ReadClock(place string, actual float64, incomplete bool) (second
 		seconds = float64(int64((actual-s.lag)*1000+0.5)) / 1000
 	}
 	if !journaled && (s.Records() || !s.awaitsDeadline(address{s.name, digest}, incomplete)) {
-		s.add(unwritten{Entry: Entry{Kind: Clock, Scope: s.name, Key: key, Value: strconv.FormatFloat(seconds, 'f', -1, 64)}})
+		s.add(pendingEntry{Entry: Entry{Kind: Clock, Scope: s.name, Key: key, Value: strconv.FormatFloat(seconds, 'f', -1, 64)}})
 	}
 	return seconds, true
 }
@@ -237,7 +237,7 @@ func (s *Scope) awaitsDeadline(place address, incomplete bool) bool {
 func (s *Scope) NoteUndo(ctx context.Context, id string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.write(ctx, append(s.takeWaiting(), unwritten{Entry: Entry{Kind: Undo, Scope: s.name, Key: id}}))
+	return s.write(ctx, append(s.takeWaiting(), pendingEntry{Entry: Entry{Kind: Undo, Scope: s.name, Key: id}}))
 }
 
 // Poll is one attempt of a wait.

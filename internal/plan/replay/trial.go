@@ -68,7 +68,7 @@ type visit struct {
 	replayed, changes, inFinishedStep bool
 }
 
-type trial struct {
+type dryRun struct {
 	*findings
 	// survey replays everything, including failures. atStop also ends the script where its record ends.
 	survey, atStop bool
@@ -86,11 +86,11 @@ type trial struct {
 // ErrTrialEnded ends a trial that cannot show anything more.
 var ErrTrialEnded = errors.New("the trial has ended")
 
-// maxTrialRepeats is how often a trial makes one call that has no record. More calls are a loop that waits.
-const maxTrialRepeats = 500
+// maxDryRunRepeats is how often a trial makes one call that has no record. More calls are a loop that waits.
+const maxDryRunRepeats = 500
 
 // IsTrial reports whether the pass is a trial.
-func (l *Log) IsTrial() bool { return l.trial != nil }
+func (l *Log) IsTrial() bool { return l.dryRun != nil }
 
 // Recorded gives the call's recorded result, or "", and reports whether the call made a change.
 func (c *Call) Recorded() (value string, changed bool) {
@@ -105,7 +105,7 @@ func (c *Call) Recorded() (value string, changed bool) {
 
 // Visit adds the call to its trial, and reports whether the review needs the call's present answer.
 func (c *Call) Visit(describe func() Description) (needsAnswer bool) {
-	t, at := c.scope.trial, address{c.scope.name, c.key}
+	t, at := c.scope.dryRun, address{c.scope.name, c.key}
 	if _, known := t.described[at]; !known { // only the thread with the interpreter's turn uses this map
 		t.described[at] = describe()
 	}
@@ -138,31 +138,31 @@ func (c *Call) HasBegun() bool {
 func (c *Call) SetAnswer(a Answer) {
 	c.scope.mu.Lock()
 	defer c.scope.mu.Unlock()
-	c.scope.trial.present[c.Digest] = a
+	c.scope.dryRun.present[c.Digest] = a
 }
 
 // SetSources gives the review the identity of the task that a probe is for.
 func (c *Call) SetSources(identity string) {
 	c.scope.mu.Lock()
 	defer c.scope.mu.Unlock()
-	c.scope.trial.sources[c.Digest] = identity
+	c.scope.dryRun.sources[c.Digest] = identity
 }
 
 // SetOwnAnswer keeps an answer that was derived from the call's recorded result.
 func (c *Call) SetOwnAnswer(a Answer) {
 	c.scope.mu.Lock()
 	defer c.scope.mu.Unlock()
-	c.scope.trial.own[c.visit.address] = a
+	c.scope.dryRun.own[c.visit.address] = a
 }
 
 // KnownAnswer gives a trial the present answer to a read that is not replayed, or "". The error is ErrTrialEnded.
 func (c *Call) KnownAnswer(inParallel bool) (string, error) {
 	c.scope.mu.Lock()
 	defer c.scope.mu.Unlock()
-	t := c.scope.trial
+	t := c.scope.dryRun
 	t.repeats[c.Digest]++
 	beyondRecord := t.atStop && c.past() == nil && !inParallel
-	if beyondRecord || t.repeats[c.Digest] > maxTrialRepeats || len(t.repeats) > maxWaiting {
+	if beyondRecord || t.repeats[c.Digest] > maxDryRunRepeats || len(t.repeats) > maxWaiting {
 		return "", ErrTrialEnded
 	}
 	if value := t.present[c.Digest].Value; !isEffect(value) {
@@ -175,7 +175,7 @@ func (c *Call) KnownAnswer(inParallel bool) (string, error) {
 func (c *Call) NoteOutputUsed() {
 	c.scope.mu.Lock()
 	defer c.scope.mu.Unlock()
-	c.scope.trial.outputUsed[c.visit.address] = true
+	c.scope.dryRun.outputUsed[c.visit.address] = true
 }
 
 func isEffect(value string) bool { return value == InEffect || value == NotInEffect }
@@ -185,8 +185,8 @@ func (a address) digest() string {
 	return digest
 }
 
-// work lists the changes that the trial would make, in an order that does not depend on the timing of parallel items.
-func (t *trial) work() (changes []address) {
+// remainingWork lists the changes that the trial would make, in an order that does not depend on the timing of parallel items.
+func (t *dryRun) remainingWork() (changes []address) {
 	for _, v := range t.visits {
 		if v.changes && t.described[v.address].Machine != People {
 			changes = append(changes, v.address)
@@ -196,23 +196,23 @@ func (t *trial) work() (changes []address) {
 	return changes
 }
 
-func (t *trial) visitsByScope() []*visit {
+func (t *dryRun) visitsByScope() []*visit {
 	return slices.SortedStableFunc(slices.Values(t.visits), func(a, b *visit) int { return strings.Compare(a.scope, b.scope) })
 }
 
-func (t *trial) replays(c *pastCall) bool {
+func (t *dryRun) replays(c *pastCall) bool {
 	v := t.reached[c.address()]
 	return v != nil && v.replayed
 }
 
-func (t *trial) failed() bool { return t.err != nil }
+func (t *dryRun) failed() bool { return t.err != nil }
 
 // getsFurther reports whether the trial passes the point at which another trial has failed.
-func (t *trial) getsFurther(other *trial) bool {
+func (t *dryRun) getsFurther(other *dryRun) bool {
 	if !other.failed() || !t.failed() {
 		return other.failed()
 	}
-	if len(t.visits) <= len(other.visits) || len(t.work()) <= len(other.work()) {
+	if len(t.visits) <= len(other.visits) || len(t.remainingWork()) <= len(other.remainingWork()) {
 		return false
 	}
 	last := t.visits[len(t.visits)-1] // a detour that ends at the same check is no progress

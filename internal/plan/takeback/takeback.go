@@ -71,9 +71,9 @@ func OfOwnRun(t module.Target) bool {
 	return ok && part.RollsItselfBack()
 }
 
-// MayTell reports whether a host may be told what is rejected. A run's own rollback selects only the failed hosts, but
+// MayBlockVersionsOn reports whether a host may be told what is rejected. A run's own rollback selects only the failed hosts, but
 // may tell all that the run is for.
-func MayTell(t module.Target, host string) bool {
+func MayBlockVersionsOn(t module.Target, host string) bool {
 	if part, ok := t.(Informed); ok {
 		return part.InRun(host)
 	}
@@ -104,15 +104,15 @@ const (
 	Failed State = "failed"
 	// Done has its nodes back in service, and something else is wrong.
 	Done State = "done"
-	// Whole has also passed all checks of the cluster.
-	Whole State = "whole"
+	// Healthy has also passed all checks of the cluster.
+	Healthy State = "whole"
 )
 
 // Binds reports whether a resume goes on with the rollback, and not with the upgrade.
 func (s State) Binds() bool { return s != "" && s != Refused }
 
 // Over reports whether the nodes were taken back.
-func (s State) Over() bool { return s == Done || s == Whole }
+func (s State) Over() bool { return s == Done || s == Healthy }
 
 // Report is an event of a run that takes failed nodes back by itself. The summary of a failed upgrade has the last one.
 type Report struct {

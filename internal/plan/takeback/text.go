@@ -18,12 +18,12 @@ func (r *Report) Outcome() string {
 		Refused: "the rollback of " + hosts + " was refused",
 		Failed:  "the rollback of " + hosts + " failed",
 		Done:    "the update was rolled back on " + hosts + ", but the cluster needs attention",
-		Whole:   "the update was rolled back on " + hosts + ", and the cluster is healthy",
+		Healthy: "the update was rolled back on " + hosts + ", and the cluster is healthy",
 	}[r.State]
 }
 
 // LeftWhole reports whether the run's own rollback has left the cluster whole. r may be nil.
-func (r *Report) LeftWhole() bool { return r != nil && r.State == Whole }
+func (r *Report) LeftWhole() bool { return r != nil && r.State == Healthy }
 
 // Way is a command, with the words that lead to it.
 type Way struct{ Lead, Command string }
@@ -57,7 +57,7 @@ func (r *Report) allWays(run, flags string, resume Way) []Way {
 	case Done:
 		ways = []Way{{"To see the remaining problems:", strings.TrimSpace("pxrun status " + strings.TrimSpace(flags))}}
 		fallthrough
-	case Whole:
+	case Healthy:
 		lead = "The update is still installed on " + ahead + ". To roll it back there too:"
 	case Refused:
 		lead = "To roll back the update on " + ahead + ", fix the cause of the refusal, then run:"

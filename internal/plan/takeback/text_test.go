@@ -18,8 +18,8 @@ func TestTheWaysOn(t *testing.T) {
 		"a way back":           {&Report{Ahead: ahead}, []string{"resume", back}},
 		"none":                 {&Report{State: Refused}, []string{"resume"}},
 		"half way back":        {&Report{State: Failed, Ahead: ahead}, []string{"resume"}},
-		"all are back":         {&Report{State: Whole}, nil},
-		"an earlier node":      {&Report{State: Whole, Ahead: ahead}, []string{back}},
+		"all are back":         {&Report{State: Healthy}, nil},
+		"an earlier node":      {&Report{State: Healthy, Ahead: ahead}, []string{back}},
 		"something else fails": {&Report{State: Done}, []string{"pxrun status -i s"}},
 	} {
 		ways := tt.report.Ways("R", " -i s", Way{Command: "resume"})

@@ -11,8 +11,8 @@ const Opaque Effect = 1
 // Deferrer is a target that knows the effects of the modules in module.Situation.Deferred.
 type Deferrer interface{ DeferredEffects() Effect }
 
-// stamped is the Intent of a planned change, with the effects of its module.
-type stamped struct {
+// intentWithEffects is the Intent of a planned change, with the effects of its module.
+type intentWithEffects struct {
 	effects Effect
 	intent  any
 }
@@ -21,14 +21,14 @@ type stamped struct {
 // outside pxrun reads it directly.
 func Planned(name string, effects Effect, c module.Change) module.Planned {
 	if effects != Opaque {
-		c.Intent = stamped{effects, c.Intent}
+		c.Intent = intentWithEffects{effects, c.Intent}
 	}
 	return module.Planned{Module: name, Change: c}
 }
 
 // Unpack returns the effects and the Intent that Planned was given.
 func Unpack(p *module.Planned) (effects Effect, intent any) {
-	if s, ok := p.Intent.(stamped); ok {
+	if s, ok := p.Intent.(intentWithEffects); ok {
 		return s.effects, s.intent
 	}
 	return Opaque, p.Intent

@@ -2,8 +2,8 @@ package watch
 
 import "github.com/pxrun/pxrun/engine/module"
 
-// Sequel is what the engine tells a task that continues the work of a rolling block.
-type Sequel interface {
+// Continuation is what the engine tells a task that continues the work of a rolling block.
+type Continuation interface {
 	// OutOfTime says which limit of the run, or of its earlier blocks, has passed; "" if none has.
 	OutOfTime() string
 	// Unapproved reports whether no change of the task would be accepted: the approved plan has none, or the saved plan
@@ -13,7 +13,7 @@ type Sequel interface {
 
 // HeldBack says why such a task must not begin further work; "" if it may.
 func HeldBack(t module.Target) string {
-	s, ok := t.(Sequel)
+	s, ok := t.(Continuation)
 	switch {
 	case !ok:
 		return ""

@@ -80,7 +80,7 @@ func (r Report) mayHave(a checks.Acceptance) bool {
 	if !r.Quorate || r.Stale != "" {
 		return true
 	}
-	if r.Upkeep == nil && checks.IsUpkeep(checks.CheckOf(a.Name)) {
+	if r.Upkeep == nil && checks.IsMaintenanceCheck(checks.CheckOf(a.Name)) {
 		return true
 	}
 	unseen := slices.Concat(r.unseen, r.Upkeep.blindSpots())

@@ -133,7 +133,7 @@ func reject(ctx context.Context, t module.Target, host string, what func(package
 	notShared := own.Share(ctx)
 	var others []string
 	if t.Cluster() != nil && slices.Contains(t.Cluster().Nodes, host) {
-		others = lists.Filter(members.Peers(t, host)[1:], func(node string) bool { return takeback.MayTell(t, node) })
+		others = lists.Filter(members.Peers(t, host)[1:], func(node string) bool { return takeback.MayBlockVersionsOn(t, node) })
 	}
 	failures := wait.All(others, 64, func(node string) error {
 		n, err := read(ctx, t, node)
