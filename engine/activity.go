@@ -2,6 +2,8 @@ package engine
 
 import "github.com/pxrun/pxrun/internal/plan/watch"
 
+// beginActivity records what the run is doing on a host, for the checks that watch for incidents. The returned
+// function restores the previous activity.
 func (r *run) beginActivity(host string, a watch.Activity) (end func()) {
 	previous, _ := r.activity.Swap(host, a)
 	return func() { r.activity.Store(host, previous) }

@@ -8,7 +8,8 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lazy"
 )
 
-// advisedError is an error whose refusals went through Task.Advise. It has a text of its own, since wrapped errors are already formatted.
+// advisedError is an error whose advice was rewritten by Task.Advise. It stores the new message, because the messages
+// of wrapped errors are already formatted and still contain the old advice.
 type advisedError struct {
 	text  string
 	cause error
@@ -19,10 +20,11 @@ func (e *advisedError) Error() string { return e.text }
 // Unwrap gives the cause.
 func (e *advisedError) Unwrap() error { return e.cause }
 
-// nextStepLine is the line of an error that says how to go on.
+// nextStepLine matches the line of an error message that tells the user how to continue.
 var nextStepLine = lazy.Compile(`(?m)^ +next: .*`)
 
-// rewriteAdvice rewrites the next step of an error, and the fixes and overrides of its refusals, once.
+// rewriteAdvice adapts a module's advice to the runbook that uses the module. It passes the error's "next:" line, and
+// the fix and override of each refusal, through the task's Advise functions. An error is rewritten only once.
 func (n *node) rewriteAdvice(err error) error {
 	all := refusals(err)
 	for _, r := range all {

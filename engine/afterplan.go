@@ -7,7 +7,8 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 )
 
-// lateChecks wait until all tasks are planned, so that one question to a host can serve them all.
+// lateChecks collects the checks that modules postpone until all tasks are planned, so that one request to a host can
+// serve all of them.
 type lateChecks struct {
 	mu  sync.Mutex
 	all []lateCheck
@@ -18,8 +19,8 @@ type lateCheck struct {
 	check func(context.Context) error
 }
 
-// AfterPlan has a check run when the whole plan is made. Its error counts as that of the task's plan. The result is
-// false if the check will not run: while a plan is carried out, or if it only shows differences.
+// AfterPlan registers a check that runs when all tasks are planned. If the check fails, the task's plan fails.
+// AfterPlan returns false if the check will not run: during an apply, or in a drift comparison (Config.Compare).
 func (t *target) AfterPlan(check func(context.Context) error) bool {
 	if t.late == nil || t.e.cfg.Compare {
 		return false

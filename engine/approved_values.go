@@ -8,8 +8,9 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/traits"
 )
 
-// rejectChangedValues fails if the plan showed a general task as certain, and the task now has other arguments, another
-// script or another content. The error has no argument's value, because a value may be secret.
+// rejectChangedValues returns a StaleError if the approved plan showed a task as certain, but its arguments, script or
+// file content have changed since. It applies only to general-purpose modules (see isGeneral). The error omits the
+// values of arguments, because they may be secret.
 func (n *node) rejectChangedValues(hp *HostPlan, args any, changes []module.Change) error {
 	if hp == nil || len(changes) == 0 || !hp.hasCertainValues() {
 		return nil
@@ -21,7 +22,7 @@ func (n *node) rejectChangedValues(hp *HostPlan, args any, changes []module.Chan
 	if stale.Differences != nil {
 		return stale
 	}
-	if n.task.Sensitive { // its plan has no texts
+	if n.task.Sensitive { // the plan of a sensitive task has no content to compare
 		return nil
 	}
 	planned := make(map[string]string, len(hp.Changes))

@@ -10,7 +10,8 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
-// This file has what the plan, the run and the resume share about blocks and ignored failures. See ADR 130.
+// A block groups tasks as in Ansible: its rescue section runs if the body fails, and its always section runs in either
+// case. This file has the code for blocks and ignored failures that plans, runs and resumes share. See ADR 130.
 
 // Block turns the steps of a Parallel into a sequence: the body, then the rescue section, then the always section.
 type Block struct {
@@ -32,16 +33,16 @@ func (s *Parallel) sectionOf(step int) flow.Section {
 
 func (s *Parallel) hasSections() bool { return s.Block != nil && s.Block.Rescue+s.Block.Always > 0 }
 
-// nesting is where a task stands among blocks with sections, and among parallel steps.
+// nesting is the position of a task within parallel steps and within blocks that have a rescue or always section.
 type nesting struct {
-	// enclosing has all blocks around the task. place lacks those around its rolling block or built-in runbook, which
-	// handle failures themselves.
+	// enclosing lists all blocks around the task, outermost first. place omits the blocks outside the task's rolling block
+	// or built-in runbook, because rolling blocks and built-in runbooks handle failures themselves.
 	enclosing, place flow.Place
 	// branches has the index of the task's branch in each Parallel around it.
 	branches map[*Parallel]int
 }
 
-// flattenParallel adds the tasks of a Parallel, and tells them where they stand in it.
+// flattenParallel adds the tasks of a Parallel to the book, and records the section or branch of each task.
 func (b *book) flattenParallel(s *Parallel, rolling *Rolling) {
 	if s.hasSections() {
 		if b.sections == nil {
@@ -73,7 +74,7 @@ func (n *node) addEnclosingBlock(outer flow.Frame, rolling *Rolling) {
 	}
 }
 
-// markRescuingBlocks marks the blocks that rescue. One whose rescue tasks are all left out by tags does not.
+// markRescuingBlocks marks the blocks that have at least one rescue task which is not excluded by tags.
 func (b *book) markRescuingBlocks() {
 	for _, n := range b.nodes {
 		for _, frame := range n.place {
@@ -100,7 +101,7 @@ func (n *node) cleansUpAfter(earlier *node) bool {
 	return follows
 }
 
-// handledStatus is event.Ignored or event.Rescued if the runbook handles failures of the task, and otherwise "".
+// handledStatus returns event.Ignored or event.Rescued if the runbook handles failures of the task, and otherwise "".
 func (n *node) handledStatus() event.Status {
 	switch {
 	case n.task.OnFailure == Ignore:
@@ -111,15 +112,17 @@ func (n *node) handledStatus() event.Status {
 	return ""
 }
 
-// isInBlockOrIgnored reports whether the rules of blocks_resume.go apply to the task.
+// isInBlockOrIgnored reports whether the task is in a block or ignores failures. A resume may replay the failure of
+// such a task: see blocks_resume.go.
 func (n *node) isInBlockOrIgnored() bool { return len(n.place) > 0 || n.task.OnFailure == Ignore }
 
-// safeguardError is the objection of a safeguard that is not part of the task, such as the watch for incidents.
+// safeguardError wraps an error from a safety check outside the task, such as the watch for incidents. A runbook
+// cannot ignore or rescue it.
 type safeguardError struct{ error }
 
 func (e safeguardError) Unwrap() error { return e.error }
 
-// handlesError reports whether an error of the task is ignored or rescued.
+// handlesError reports whether the runbook ignores or rescues this error of the task.
 func (n *node) handlesError(err error) bool {
 	if replayed, ok := errors.AsType[*replayedError](err); ok && replayed.unhandled {
 		return false
@@ -170,7 +173,8 @@ func (l *blockFailures) failuresIn(block *flow.Block) []blockFailure {
 	return slices.Clip(l.all[block])
 }
 
-// failuresBefore lists the failures that decide on a task for a host. A task for a whole cluster follows all of its hosts.
+// failuresBefore lists the earlier failures that determine whether task n runs on a host. For a cluster-wide task, a
+// failure on any of its hosts counts.
 func (l *blockFailures) failuresBefore(n *node, host string) (found []flow.Failure) {
 	if len(n.place) == 0 {
 		return nil

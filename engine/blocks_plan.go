@@ -11,18 +11,19 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// plannedFailures are the failures in blocks that a plan is sure of, and those that the run may have. The latter
-// include the former.
+// plannedFailures holds the task failures in blocks that the plan predicts. The planner uses them to decide which
+// body, rescue and always tasks will run. Every certain failure is also listed as possible.
 type plannedFailures struct{ certain, possible blockFailures }
 
 // blockPrediction is the part of a HostPlan that is about blocks and ignored failures.
 type blockPrediction struct {
-	// cause is the error behind HostPlan.Error, and failedOutputs the outputs that the task has with it.
+	// cause is the error behind HostPlan.Error. failedOutputs are the outputs that the task produced when it failed.
 	cause         error
 	failedOutputs cty.Value
-	// failureDeferred says that the failure is left to the run, and handled that the runbook ignores or rescues it.
+	// failureDeferred means that planning the task failed, but that this does not block the plan. handled means that the
+	// runbook ignores or rescues the failure.
 	failureDeferred, handled bool
-	// isUnneededRescue marks the plan of a rescue task for which no failure is in sight. It stands for all items.
+	// isUnneededRescue marks the plan of a rescue task whose block is not expected to fail. The plan covers all items.
 	isUnneededRescue bool
 	// skippedByBlock says that the block skips the task on this host.
 	skippedByBlock bool
@@ -54,7 +55,8 @@ func (p *planner) planSkipInBlock(n *node, host string) []HostPlan {
 	return []HostPlan{hp}
 }
 
-// withRescueCondition makes the call of a rescue task one whose condition only the run knows.
+// withRescueCondition marks the condition of a rescue task as unknown, because only the run shows whether the block
+// fails. Other calls are returned unchanged.
 func (p *planner) withRescueCondition(n *node, c *call) *call {
 	block := n.place.RescueOf()
 	if block == nil || c.skip != "" {
@@ -66,8 +68,8 @@ func (p *planner) withRescueCondition(n *node, c *call) *call {
 	return &call{host: c.host, item: c.item, facts: c.facts, unknown: "it runs " + rescueCondition(block), unknownCondition: true}
 }
 
-// leavesFailureToRun reports whether an error of a task does not refuse the plan. A resume has to finish a block that
-// it is in the middle of, whatever fails there.
+// leavesFailureToRun reports whether the plan stays valid despite a task's error. That is the case if the runbook
+// handles the error, or if a resume is in the middle of the task's block and must finish it.
 func (p *planner) leavesFailureToRun(n *node, host string, err error) bool {
 	if err == nil || !n.isInBlockOrIgnored() {
 		return false
@@ -75,7 +77,8 @@ func (p *planner) leavesFailureToRun(n *node, host string, err error) bool {
 	return n.handlesError(err) || (statusOf(err) != event.Unreachable && p.b.past.isInsideBlock(n, host))
 }
 
-// adjustPlanForBlock completes the plan of a task whose failure is handled, or that an earlier failure may bypass.
+// adjustPlanForBlock defers a failure that the runbook handles. It also makes the task's changes conditional if an
+// earlier failure in the block may skip the task.
 func (p *planner) adjustPlanForBlock(n *node, hp *HostPlan) {
 	if hp.Error != "" && (p.leavesFailureToRun(n, hp.Host, hp.cause) || (hp.replaysFailure && len(n.place) > 0)) {
 		p.deferFailure(n, hp)
@@ -157,7 +160,8 @@ func (p *planner) noteUnknownHosts(n *node) {
 	p.noteBlockFailures(n, p.b.hosts, lists.Map(p.b.hosts, func(host string) HostPlan { return HostPlan{Host: host, Deferred: noHosts} }))
 }
 
-// droppedByTask is the path of the task in which a host leaves the run before n; "" if it takes part in n.
+// droppedByTask returns the path of the failed task that removes a host from the run before task n. It returns "" if
+// the host still runs n.
 func (p *planner) droppedByTask(n *node, host string) string {
 	step := p.dropped[host]
 	if step != "" && len(n.place) > 0 && n.sharesBlockWith(p.b.byPath(step)) && !p.unreachable(host) {

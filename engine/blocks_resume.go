@@ -12,10 +12,11 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// A resume replays the failures in a block, so that each host continues in the section in which it was cut off. Only
-// after a block has ended a run as failed is it tried again.
+// A resume replays the recorded failures in a block: the tasks fail again without being executed. Each host therefore
+// continues in the section (body, rescue or always) in which it was interrupted. A block is retried only if its
+// failure has ended the run.
 
-// tasksByBlock lists the tasks that the run includes of each outermost block.
+// tasksByBlock groups the selected tasks by their outermost block.
 func (b *book) tasksByBlock() map[*flow.Block][]*node {
 	all := map[*flow.Block][]*node{}
 	for _, n := range b.nodes {
@@ -55,8 +56,8 @@ func (w *pastWork) withoutFailedBlocks(entries []progress.Entry) (kept []progres
 	return kept
 }
 
-// findRetries gives the tasks that are open again after a run has ended. The value says that their completed work is
-// void too, because a rescue or always section may have reverted it.
+// findRetries returns the tasks to retry after the run has ended. The value is true if even the task's completed work
+// must be repeated, because a rescue or always section may have reverted it.
 func (w *pastWork) findRetries(x progress.Index) map[progress.Key]bool {
 	retries := map[progress.Key]bool{}
 	for block, all := range w.blocks {
@@ -123,8 +124,8 @@ func (w *pastWork) handledFailure(n *node, host string) string {
 	return w.progressOf(n, host).Failure
 }
 
-// shouldReplayInBlock reports whether a task fails again without being tried. An ignored failure is tried again if a check of
-// its result has ended the run.
+// shouldReplayInBlock reports whether the resume replays a task's failure instead of retrying the task. An ignored
+// failure is retried if a check of its result has ended the run.
 func (w *pastWork) shouldReplayInBlock(n *node, host string) bool {
 	t := w.progressOf(n, host)
 	if t.Failure == "" || (!t.Handled && len(n.place) == 0) {
@@ -165,7 +166,8 @@ func (w *pastWork) mayBeReverted(n *node, host string) bool {
 	})
 }
 
-// replayFailure gives an item of a failed task the end that it had. On another machine only the journal is known.
+// replayFailure restores the recorded outcome of one item of a failed task. Another controller lacks the stored
+// details, and uses the error text from the journal.
 func (w *pastWork) replayFailure(n *node, c *call, host string) (resumption, bool) {
 	t := w.progressOf(n, host)
 	f := w.loadFailure(n, c.host, c.item)

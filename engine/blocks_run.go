@@ -12,8 +12,9 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/flow"
 )
 
-// performBlock runs the steps of a block in order, and reports whether the run may go on. A task's failure ends the run
-// only after the outermost block. If anything else ends it, such as a rolling block, only the always section still runs.
+// performBlock runs the body, rescue and always sections of a block, and reports whether the run may continue. A
+// failed task ends the run only after the outermost block. If anything else ends the run, such as a rolling block,
+// only the always section still runs. If the parameter only is not nil, it restricts the hosts.
 func (r *run) performBlock(ctx context.Context, s *Parallel, only []string) bool {
 	if !s.hasSections() {
 		return r.steps(ctx, s.Steps, only)
@@ -42,8 +43,8 @@ func (b *book) nodesOf(step Step) []*node {
 	return lists.Map((&Runbook{Steps: []Step{step}}).Tasks(), func(t *Task) *node { return b.byTask[t] })
 }
 
-// mayBeginInBlock keeps a rolling block or a built-in runbook from starting after a failure whose host is still in the
-// run, or that is about to stop it.
+// mayBeginInBlock reports whether a step of a block may start. A rolling block or built-in runbook must not start
+// after an unrescued failure, unless on_failure has removed the failed host from the run.
 func (r *run) mayBeginInBlock(step Step, only []string) bool {
 	if inner, ok := step.(*Parallel); only != nil || (ok && inner.hasSections()) {
 		return true
@@ -113,7 +114,8 @@ func (r *run) stopForFailures(block *flow.Block, stops func(*node) bool) bool {
 	return false
 }
 
-// staysForBlock reports whether a host that has left the run in a task still goes through n, to finish their block.
+// staysForBlock reports whether a host that has failed in the task failedIn still runs task n, in order to finish the
+// block that contains both tasks.
 func (r *run) staysForBlock(n *node, host, failedIn string) bool {
 	if len(n.place) == 0 {
 		return false
@@ -158,13 +160,15 @@ func (r *run) skipInBlock(n *node, host string) *outcome {
 	return o
 }
 
-// skipsEverywhere reports whether no host gets to a task, so that its hosts need not be valid.
+// skipsEverywhere reports whether the block skips a task on all hosts. The task's hosts expression need not be valid
+// then.
 func (r *run) skipsEverywhere(n *node) bool {
 	runs := func(host string) bool { return r.failures.decide(n, host) == flow.Runs }
 	return len(n.place) > 0 && !slices.ContainsFunc(r.b.hosts, runs)
 }
 
-// recordBlockFailures marks the failures of a task that are ignored or rescued, and records those that its block must follow.
+// recordBlockFailures marks the outcomes whose failure is ignored or rescued, and records the failures that determine
+// which later tasks of the block run.
 func (r *run) recordBlockFailures(n *node, ended map[string]*outcome) {
 	if !n.isInBlockOrIgnored() {
 		return
@@ -193,8 +197,8 @@ func (r *run) recordBlockFailures(n *node, ended map[string]*outcome) {
 	}
 }
 
-// summarizeHandled gives a failure that was ignored, or whose rescue has succeeded, that status. It returns the status
-// that counts for the task. o may be nil.
+// summarizeHandled sets a host's summary to "ignored" or "rescued" if its failure was ignored or successfully rescued.
+// It returns the status that the host contributes to the task's status. o may be nil.
 func (r *run) summarizeHandled(n *node, o *outcome, h *event.HostSummary) event.Status {
 	past := r.b.past.handledFailure(n, h.Host)
 	switch {
@@ -225,7 +229,8 @@ func (r *run) hasRescued(n *node, host string) bool {
 	})
 }
 
-// performTasks performs the tasks of a hook outside their rolling block, and follows the blocks among them.
+// performTasks runs the tasks of a hook as an undo, outside their rolling block. Rescue and always sections within the
+// hook still apply.
 func (s siteUndo) performTasks(ctx context.Context, tasks []*node, host string) (first error) {
 	var failures blockFailures
 	var failed *node

@@ -7,7 +7,8 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 )
 
-// censusLog holds the censuses that modules have recorded in this process.
+// censusLog holds the censuses that modules have recorded in this process. A census lists the guests that were running
+// on a node at one time.
 type censusLog struct {
 	mu  sync.Mutex
 	all []module.Census

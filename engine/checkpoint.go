@@ -16,7 +16,7 @@ import (
 // Checkpoint divides the top-level steps of a runbook. While the steps before it have work to do, those after it are not
 // planned. When the run gets there, they get a plan and an approval of their own.
 type Checkpoint struct {
-	// Name says what comes next, for the question.
+	// Name describes the steps after the checkpoint in the approval prompt.
 	Name string
 }
 
@@ -25,8 +25,8 @@ func (*Checkpoint) step() {}
 // SecondPlan is TaskPlan.Deferred of the tasks after a Checkpoint.
 const SecondPlan = "gets a plan and an approval of its own when the tasks before it are done"
 
-// deferAfterCheckpoint reports whether the plan ends at c, and then lists the rest as deferred. Without a person, nobody would see
-// them in this plan either.
+// deferAfterCheckpoint reports whether the plan ends at c, and if so lists the remaining tasks as deferred. An
+// unattended takeover (Config.FinishBegun) always ends its plan there, because nobody would review those tasks.
 func (p *planner) deferAfterCheckpoint(c *Checkpoint, rest []Step) bool {
 	if p.e.cfg.Compare || (p.isEmptySoFar() && !p.e.cfg.FinishBegun) {
 		return false
@@ -44,7 +44,7 @@ func (p *planner) deferAfterCheckpoint(c *Checkpoint, rest []Step) bool {
 	return true
 }
 
-// passCheckpoint plans the steps after c and has them approved. It reports whether the run may go on.
+// passCheckpoint plans the steps after c and asks for their approval. It reports whether the run may continue.
 func (r *run) passCheckpoint(ctx context.Context, c *Checkpoint) bool {
 	if r.plan == nil || r.plan.until != c {
 		return true
@@ -63,7 +63,7 @@ func (r *run) passCheckpoint(ctx context.Context, c *Checkpoint) bool {
 
 func (r *run) planAfterCheckpoint(ctx context.Context, c *Checkpoint) error {
 	e, steps := r.e, r.b.rb.Steps
-	for _, n := range r.b.nodes { // what was evaluated may rest on the facts of another machine
+	for _, n := range r.b.nodes { // cached arguments may use the facts of a machine that has been replaced
 		n.mu.Lock()
 		clear(n.calls)
 		n.mu.Unlock()
@@ -110,7 +110,7 @@ func (r *run) approveSecondPlan(ctx context.Context, c *Checkpoint, p *Plan) (er
 	if err := p.Blocked(); err != nil || approved || p.Empty() {
 		return err
 	}
-	// The question holds the plan, since whoever answers elsewhere sees nothing else of it.
+	// The question includes the plan, because a person who answers from another terminal sees only the question.
 	var lines []string
 	for _, t := range p.Tasks {
 		if t.Deferred != "" {

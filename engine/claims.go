@@ -12,10 +12,11 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/claim"
 )
 
-// Sheet implements claim.Keeper.
+// Sheet implements claim.Keeper. While planning, a module lists its claims on the sheet: the values that its task
+// requires for the fields of an object. This file compares the claims to find tasks that contradict each other.
 func (t *target) Sheet() *claim.Sheet { return t.sheet }
 
-// claimOwner is a task for one host and item.
+// claimOwner identifies the task, host and for_each item that made a claim.
 type claimOwner struct {
 	n          *node
 	host, item string
@@ -37,16 +38,17 @@ type ownedClaim struct {
 	claim.Claim
 }
 
-// claimIndex are the claims of a plan that no later task has overridden, by object.
+// claimIndex holds the claims that no later task has overridden, by object ID. naturals are the created or changed
+// objects with their natural keys: values besides the ID that should be unique.
 type claimIndex struct {
 	claims        map[string][]ownedClaim
 	changing      map[claimOwner]bool
 	naturals      []claim.Natural
-	naturalOwners []claimOwner // of the naturals
+	naturalOwners []claimOwner // the owner of each entry in naturals
 }
 
-// checkClaims compares the claims of a task with those before it. It fails the plans that contradict one, unless the two tasks
-// are a procedure.
+// checkClaims compares a task's claims with those of earlier tasks. A contradiction fails the task's plan, unless the
+// two tasks form a deliberate sequence (see conflictFix), which only causes a warning.
 func (p *planner) checkClaims(ctx context.Context, n *node, plans []HostPlan) {
 	if p.owners.claims == nil {
 		p.owners.claims, p.owners.changing = map[string][]ownedClaim{}, map[claimOwner]bool{}
@@ -55,7 +57,7 @@ func (p *planner) checkClaims(ctx context.Context, n *node, plans []HostPlan) {
 	for i := range plans {
 		h := &plans[i]
 		sheet := h.sheet
-		if h.sheet = nil; sheet == nil || n.performsAction() { // a script may plan other modules, and set a thing back
+		if h.sheet = nil; sheet == nil || n.performsAction() { // a script may call other modules, and restore a value on purpose
 			continue
 		}
 		by := claimOwner{n, h.Host, h.Item}
@@ -91,8 +93,8 @@ func (p *planner) wasConditional(first, second *node) bool {
 	return len(first.task.refers(nil))+len(second.task.refers(nil)) > 0
 }
 
-// markAsForecast makes a forecast of a plan that was compared with a value which an earlier task is about to change. Without
-// changes it is deferred.
+// markAsForecast marks the changes as forecasts, because they were planned against a value that an earlier task is
+// about to change. A plan without changes is deferred instead.
 func (h *HostPlan) markAsForecast(why string) {
 	for i := range h.Changes {
 		h.Changes[i].Predicted = cmp.Or(h.Changes[i].Predicted, why)
@@ -104,7 +106,8 @@ func (h *HostPlan) markAsForecast(why string) {
 	}
 }
 
-// addClaims adds claims, and drops those that they contradict. It returns one such pair for each object and earlier owner.
+// addClaims adds the claims of a sheet, and removes the earlier claims that they contradict. It returns one pair of
+// earlier and new claim for each object and earlier owner.
 func (o *claimIndex) addClaims(by claimOwner, sheet *claim.Sheet) (pairs [][2]ownedClaim) {
 	slices.SortFunc(sheet.Claims, claim.Compare)
 	for _, c := range sheet.Claims {
@@ -116,7 +119,7 @@ func (o *claimIndex) addClaims(by claimOwner, sheet *claim.Sheet) (pairs [][2]ow
 				return false
 			}
 			if !c.Contradicts(was.Claim) {
-				return c.Removes() // its fields go with it
+				return c.Removes() // removing an object also removes the claims on its fields
 			}
 			if !slices.ContainsFunc(pairs, func(p [2]ownedClaim) bool { return p[0].by == was.by && p[0].ID == c.ID }) {
 				pairs = append(pairs, [2]ownedClaim{was, now})
@@ -130,7 +133,7 @@ func (o *claimIndex) addClaims(by claimOwner, sheet *claim.Sheet) (pairs [][2]ow
 	return pairs
 }
 
-// describeConflict shows two claims with their places.
+// describeConflict formats two contradicting claims, with the source positions of their tasks.
 func describeConflict(was, now ownedClaim) string {
 	wish := func(o ownedClaim) string {
 		if was.by.n == now.by.n && was.by.host != now.by.host {
@@ -141,7 +144,8 @@ func describeConflict(was, now ownedClaim) string {
 	return wish(was) + "\n" + wish(now)
 }
 
-// conflictFix says how to end the contradiction of two claims; "" if the later one may override the earlier.
+// conflictFix returns advice on resolving two contradicting claims, or "" if the later claim may override the earlier
+// one.
 func (b *book) conflictFix(was, now ownedClaim) string {
 	first, second := was.by.n, now.by.n
 	oneModule := first.spec.Name == second.spec.Name
@@ -164,7 +168,7 @@ func (b *book) conflictFix(was, now ownedClaim) string {
 		"(such as a command or a pause) between the two tasks"
 }
 
-// performsAction reports whether a task does something else than to declare a state.
+// performsAction reports whether a task does something other than declare a state, such as running a command.
 func (n *node) performsAction() bool {
 	_, works := n.task.Module.NewArgs().(claim.Work)
 	return works || n.spec.Purpose != module.State
@@ -192,7 +196,7 @@ func runInParallel(steps []Step, a, b *Task) bool {
 	return false
 }
 
-// warnOfDuplicateKeys warns of the objects that get a natural key of another.
+// warnOfDuplicateKeys warns about each object that would get the same natural key as another object.
 func (p *planner) warnOfDuplicateKeys(ctx context.Context) {
 	o := &p.owners
 	removed := func(id string) bool { return slices.ContainsFunc(o.claims[id], ownedClaim.Removes) }

@@ -8,8 +8,8 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 )
 
-// reasonNotCompared says why a comparison leaves a task out; "" if it plans it. A check outside of rolling blocks is planned,
-// since later tasks may use its outputs.
+// reasonNotCompared returns why a drift comparison (Config.Compare) skips a task, or "" if the task is compared.
+// Checks outside rolling blocks are not skipped, because later tasks may use their outputs.
 func (n *node) reasonNotCompared() string {
 	if n.spec.Purpose == module.Procedure || n.task.Aside || n.spec.Purpose == module.Check && n.block != nil {
 		return "the task has no desired state to compare"
@@ -17,8 +17,8 @@ func (n *node) reasonNotCompared() string {
 	return ""
 }
 
-// shouldAssumeChange reports whether later tasks are planned as if a change were made. In a comparison they must not react to
-// what is no difference.
+// shouldAssumeChange reports whether later tasks are planned as if the change had been made. A drift comparison
+// ignores changes that are not drift, such as commands.
 func (p *planner) shouldAssumeChange(n *node, c module.Change) bool {
 	if p.e.cfg.Compare && (c.Imperative || n.spec.Purpose != module.State) {
 		return false
@@ -26,8 +26,8 @@ func (p *planner) shouldAssumeChange(n *node, c module.Change) bool {
 	return c.Hook == "" && !c.Asks
 }
 
-// readCurrentResult is, in a comparison, the result of a task whose objects exist and differ: nothing changes, so tasks that refer
-// to it can be compared too. Otherwise it is nil, and they are deferred.
+// readCurrentResult reads the current outputs of a task whose objects exist but have drifted, so that a comparison can
+// also cover the tasks that use those outputs. In all other cases it returns nil, and those tasks are deferred.
 func (p *planner) readCurrentResult(ctx context.Context, n *node, t *target, args any, changes []module.Change) *HostResult {
 	if !p.e.cfg.Compare || slices.ContainsFunc(changes, func(c module.Change) bool { return c.Imperative || c.Action != module.Update }) {
 		return nil
@@ -39,7 +39,8 @@ func (p *planner) readCurrentResult(ctx context.Context, n *node, t *target, arg
 	return &HostResult{Status: event.OK, Outputs: n.encode(outputs)}
 }
 
-// declaredObjectIDs returns the IDs of a task's objects, not nil; or nil if its module does not tell them.
+// declaredObjectIDs returns the IDs of the objects that a task manages. The result is nil only if the module does not
+// report them.
 func (n *node) declaredObjectIDs(t *target, args any) (ids []string) {
 	if m, ok := n.task.Module.(module.Declarer); ok {
 		_ = guard(n.spec.Name, func() error { // after a panic the objects are not known

@@ -14,14 +14,15 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
-// This file finds the tasks that an earlier change of the run may affect. Package certainty decides; see ADR 123.
+// This file finds the tasks that an earlier change of the same run may affect, and marks their plans as conditional.
+// It compares footprints, which describe what a task reads and writes. Package certainty has the rules; see ADR 123.
 
 // prediction is the part of a HostPlan that only the planner and the approval use.
 type prediction struct {
 	footprint traits.Footprint
 	reader    certainty.Reader
-	// result is the task's result as far as it is certain; nil if nothing of it is. found is the result that a conditional
-	// task would have now.
+	// result holds the certain parts of the task's result, and is nil if there are none. found is the result that a
+	// conditional task would have in the host's current state.
 	result, found *HostResult
 	// guessed says that the task's condition, hosts, items or arguments are not known, so that later tasks must not build on
 	// its changes. argumentsUnknown says that the approval therefore covers the task as a whole.
@@ -30,7 +31,8 @@ type prediction struct {
 	plannedArgs any
 	// varies says that the changes use a volatile read, so that a saved plan does not compare their values.
 	varies bool
-	// unlisted are the changes that a deferred task would make with the present answers. Only a saved plan compares them.
+	// unlisted are the changes that a deferred task would make with the current outputs of earlier reads. They are not
+	// shown, and are used only to compare with a saved plan.
 	unlisted []module.Change
 	// stableReads are the names of the reads that the task uses, and that could be declared as volatile.
 	stableReads []string
@@ -41,7 +43,8 @@ type prediction struct {
 	blockPrediction
 }
 
-// isUnpredictable reports whether the plan cannot tell later tasks what this one will do.
+// isUnpredictable reports whether the task's changes are unknown or only guessed, so that later tasks cannot rely on
+// them.
 func (h HostPlan) isUnpredictable() bool { return h.Deferred != "" || h.guessed }
 
 // mayChange reports whether the run may make a change for this host and item.
@@ -58,13 +61,14 @@ func footprintOf(args any) traits.Footprint {
 	return traits.Footprint{}
 }
 
-// isGeneral reports whether the task is one of the general modules, which declare their footprints.
+// isGeneral reports whether the task uses a general-purpose module, such as those for commands and files, rather than
+// a module for Proxmox VE objects. The arguments of such a module declare its footprint.
 func (n *node) isGeneral() bool {
 	n.general.once.Do(func() { _, n.general.is = n.task.Module.NewArgs().(traits.Footprinter) })
 	return n.general.is
 }
 
-// footprint is that of a task with some arguments, which may be nil.
+// footprint returns what the task reads and writes with the given arguments, which may be nil.
 func (n *node) footprint(args any) traits.Footprint {
 	if f, declared := n.task.Module.(traits.Footprinter); declared {
 		return f.Footprint()
@@ -220,7 +224,7 @@ func (b *book) changeOf(n *node, subject, host string, f traits.Footprint) certa
 	}
 }
 
-// unlessDoneElsewhere is the condition of a task whose hosts can only leave each other less to do.
+// unlessDoneElsewhere is the condition shown for a change to a shared file, which another host may make first.
 const unlessDoneElsewhere = "unless another host has done so"
 
 // markSharedPaths makes a task conditional whose hosts change the same shared file at the same time.
@@ -271,7 +275,7 @@ func (p *planner) markConcurrent(tasks []TaskPlan, mayPrecede func(c *certainty.
 	}
 }
 
-// inheritedCause is the cause of a task whose result this one uses.
+// inheritedCause returns the change that made a task conditional whose result n uses, or nil.
 func (n *node) inheritedCause(causes map[string]*certainty.Change) *certainty.Change {
 	if len(causes) == 0 {
 		return nil
@@ -284,7 +288,7 @@ func (n *node) inheritedCause(causes map[string]*certainty.Change) *certainty.Ch
 	return nil
 }
 
-// makeConditionalLate makes a plan conditional whose result was already given out as certain.
+// makeConditionalLate makes a plan conditional after its result was already published to later tasks as certain.
 func (p *planner) makeConditionalLate(n *node, h *HostPlan, cause *certainty.Change) {
 	if h.Skipped != "" {
 		args, _ := n.argumentsOf(p.e.scope(p.b, n, p.b.host(h.Host), nil, p.results.view()))

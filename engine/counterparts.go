@@ -11,14 +11,15 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/undo"
 )
 
-// HookPoint is a place in a rolling block where hook blocks put steps.
+// HookPoint is a point in a rolling block at which the site's hooks run. Points can form pairs of a before hook and an
+// after hook. Once the before hook has made a change, the after hook is recorded as a pending undo until it has run.
 type HookPoint struct {
 	Name string // "before_drain"
-	// Counterpart is the later point whose steps are taken to end what these begin; nil if there is none.
+	// Counterpart is the matching after hook, which is assumed to revert this hook's changes. It is nil if there is none.
 	Counterpart *HookPoint
 }
 
-// matchingAfterHook is the point that must follow the task; nil if none must.
+// matchingAfterHook returns the hook that must follow the task's own hook, or nil.
 func (n *node) matchingAfterHook() *HookPoint {
 	if n.task.Point == nil {
 		return nil
@@ -26,7 +27,7 @@ func (n *node) matchingAfterHook() *HookPoint {
 	return n.task.Point.Counterpart
 }
 
-// afterHookTasks are the tasks of that point.
+// afterHookTasks returns the tasks of n's matching after hook.
 func (b *book) afterHookTasks(n *node) []*node {
 	if n.matchingAfterHook() == nil {
 		return nil
@@ -80,7 +81,7 @@ func (u *undos) recordHookTask(ctx context.Context, n *node, host string) {
 	u.hooked[event.Owed{Step: n.task.Path, Host: host}] = true
 	u.mu.Unlock()
 	missing := func(m *node) bool { return !u.hooked[event.Owed{Step: m.task.Path, Host: host}] }
-	_ = u.dropWhere(ctx, func(p pendingUndo) bool { // the list stays longer than it must be
+	_ = u.dropWhere(ctx, func(p pendingUndo) bool { // after an error, the journal only lists too many pending undos
 		o, opener := p.Undo.Origin, u.r.b.taskOfUndo(p.Pending)
 		if opener == nil || o.Always || o.Hook != "" || o.Host != host {
 			return false

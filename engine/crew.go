@@ -8,8 +8,8 @@ import (
 	"github.com/sourcegraph/conc/panics"
 )
 
-// workerPool keeps goroutines from one task to the next. A task needs a deep stack, and growing a new one for each host costs more than a
-// small task itself.
+// workerPool reuses goroutines from one task to the next. A task needs a deep stack, and growing a new stack for each
+// host costs more than running a small task.
 type workerPool struct {
 	idle       chan func()
 	goroutines conc.WaitGroup
@@ -17,13 +17,14 @@ type workerPool struct {
 
 func newWorkerPool() *workerPool { return &workerPool{idle: make(chan func())} }
 
-// stopWorkers ends the goroutines. No call of each may be under way.
+// stopWorkers ends the goroutines. It must not be called while the method each is running.
 func (c *workerPool) stopWorkers() {
 	close(c.idle)
 	c.goroutines.Wait()
 }
 
-// each calls do for 0 to n-1, at most limit at a time, and waits for all. Calls may overlap. A nil crew keeps no goroutines.
+// each calls do for 0 to n-1, at most limit at a time, and waits for all calls. It is safe for concurrent use. A nil
+// pool uses temporary goroutines.
 func (c *workerPool) each(n, limit int, do func(i int)) {
 	if c == nil {
 		c = newWorkerPool()

@@ -8,7 +8,9 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/rights"
 )
 
-// Declarations implements depends.Declarer. A task's problems are left to its own turn.
+// Declarations implements depends.Declarer, through which a module sees what other tasks declare. It yields the name
+// and the known arguments of each wanted task, restricted to a host unless host is "". Evaluation errors are ignored
+// here, and are reported when the task itself is planned.
 func (t *target) Declarations(host string, wanted func(args any) bool) iter.Seq2[string, any] {
 	results := t.results
 	if t.run != nil {
@@ -36,7 +38,7 @@ func (t *target) Declarations(host string, wanted func(args any) bool) iter.Seq2
 	}
 }
 
-// scopesOf has a scope for each item that is known, or the one of a task without items.
+// scopesOf returns one scope for each known for_each item, or only s for a task without for_each.
 func scopesOf(t *Task, s Scope) (all []Scope) {
 	if t.Items == nil {
 		return []Scope{s}
@@ -52,7 +54,8 @@ func scopesOf(t *Task, s Scope) (all []Scope) {
 	return all
 }
 
-// knownArguments is nil if the task is sure not to run, or wrong.
+// knownArguments evaluates a task's arguments as far as they are known. It returns nil if the task's condition is
+// false or its arguments are invalid.
 func knownArguments(t *Task, s Scope) any {
 	if t.When != nil {
 		if runs, unknown, _ := t.When(s); !runs && unknown == nil {
@@ -61,7 +64,7 @@ func knownArguments(t *Task, s Scope) any {
 	}
 	args, unknown, problems := t.Args(s)
 	switch {
-	case problems.HasErrors() && t.OnFailure == KeepGoing && t.KnownArgs != nil: // the run goes on, and must know of it
+	case problems.HasErrors() && t.OnFailure == KeepGoing && t.KnownArgs != nil: // the run continues, so other tasks need this declaration
 		return t.KnownArgs(s)
 	case problems.HasErrors():
 		return nil

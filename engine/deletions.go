@@ -10,9 +10,10 @@ import (
 	"github.com/zclconf/go-cty/cty/convert"
 )
 
-// This file makes a plan show the deletions of tasks that the run decides.
+// An approval never covers a deletion that the plan did not show. This file therefore adds placeholder deletions to
+// the plans of conditional and deferred tasks, whose real changes are known only during the run.
 
-// announceDeletion is the change by which a plan shows that a task deletes something that only the run will find.
+// announceDeletion returns the placeholder change for a deletion whose object only the run can find.
 func announceDeletion(hp *HostPlan) []module.Change {
 	host := cmp.Or(hp.reader.Host, hp.Host)
 	return []module.Change{{

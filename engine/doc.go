@@ -5,4 +5,9 @@
 // trip for each host, and asks every module what it would change. Apply goes through the same tasks again: each is
 // planned anew right before it acts, may do only what the plan announced, writes every change down before it makes it,
 // and has held only if a further plan finds nothing left to do.
+//
+// Read engine.go first, then book.go, which defines two types that most files use: a book is a runbook prepared for one
+// run, and a node is one of its tasks, not a Proxmox VE node. planning.go and plan_host.go create the plan. apply.go,
+// attempt.go and replan.go execute it, rolling.go runs rolling blocks, and target.go is what a module sees of the
+// engine. Larger features share a file prefix: start with blocks.go, followups.go, resume.go, saved.go or undo.go.
 package engine

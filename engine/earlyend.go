@@ -10,7 +10,7 @@ import (
 // earlyEndTimeout bounds how long reports may delay the end of a run.
 const earlyEndTimeout = 2 * time.Minute
 
-// reportEarlyEnd lets the tasks that were not reached report: see module.EarlyEndReporter.
+// reportEarlyEnd lets the tasks that a failed run has not reached report their findings. See module.EarlyEndReporter.
 func (r *run) reportEarlyEnd(ctx context.Context) {
 	if r.blocked() == nil || r.stopped() != nil || ctx.Err() != nil {
 		return

@@ -7,12 +7,13 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/traits"
 )
 
-// asPlanned is a change with the effects of its module, for later tasks.
+// asPlanned combines a change with the effects that its module declares. Later tasks see planned changes in this form.
 func asPlanned(m module.Module, c module.Change) module.Planned {
 	return traits.Planned(m.Spec().Name, traits.Of(m).Effects, c)
 }
 
-// deferredModules are those of the earlier tasks whose changes are not known yet.
+// deferredModules lists the modules of earlier tasks whose changes are not known yet, and their combined possible
+// effects.
 type deferredModules struct {
 	names   []string
 	effects traits.Effect

@@ -6,8 +6,8 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 )
 
-// recordOtherHostChanges keeps the changes of a task on hosts that are not its own, such as the arbiter of a QDevice. They count in the summary,
-// but give those hosts no result of the task.
+// recordOtherHostChanges stores the changes that a task makes outside its own hosts, for example on a QDevice's
+// server. They appear in the run's summary, but the other hosts get no task result.
 func (rec *record) recordOtherHostChanges(o *outcome, own []string) {
 	others := func(all []made) []made {
 		return slices.DeleteFunc(slices.Clone(all), func(m made) bool { return slices.Contains(own, m.host) })
@@ -18,7 +18,7 @@ func (rec *record) recordOtherHostChanges(o *outcome, own []string) {
 	rec.notDoneElsewhere = append(rec.notDoneElsewhere, others(o.notDone)...)
 }
 
-// summarizeOtherHosts adds them to the task's summary. rec.mu is held.
+// summarizeOtherHosts adds the changes on other hosts to the task's summary. The caller must hold rec.mu.
 func (rec *record) summarizeOtherHosts(step *event.StepSummary) {
 	row := func(host string, status event.Status) *event.HostSummary {
 		i := slices.IndexFunc(step.Hosts, func(h event.HostSummary) bool { return h.Host == host })

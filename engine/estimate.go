@@ -9,7 +9,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/progress"
 )
 
-// This file gives the progress display what lies ahead. No decision depends on it.
+// This file estimates the remaining time and work for the progress display. No decision depends on the estimates.
 
 // estimate is the time for a block with its soaks; 0 is unknown.
 func (b BlockPlan) estimate() time.Duration {
@@ -32,7 +32,8 @@ func (t TaskPlan) estimate() (longest time.Duration) {
 	return longest
 }
 
-// estimateFromCourse is the time for the hosts that the block of n has not begun, and for all later work.
+// estimateFromCourse estimates the time for the remaining hosts of n's rolling block, which c lists, and for all later
+// tasks.
 func (r *run) estimateFromCourse(n *node, c *module.Course) time.Duration {
 	rest := BlockPlan{Order: c.Order, Impact: c.Impact, Rounds: c.Rounds, Soak: n.block.Soak, TrialTime: n.block.canaryTestTime(c.Order, c.Trials)}
 	if rest.estimate() == 0 {
@@ -78,7 +79,7 @@ func (r *run) estimateOutsideBlock(from *node) (sum time.Duration) {
 	return sum
 }
 
-// phases gives event.NodeStarted.Phases.
+// phases lists the tasks that the progress display shows for a host (event.NodeStarted.Phases).
 func (g *rolling) phases() *[]progress.Phase {
 	if g.count > 1 {
 		return nil

@@ -10,8 +10,8 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// This file evaluates the expressions of tasks. It remembers a value only if that was computed without any result of an
-// earlier task. So nothing that the plan has read reaches the run.
+// This file evaluates the expressions of tasks. It caches a value only if no result of an earlier task was needed to
+// compute it. This ensures that the run never uses a value that was read during planning.
 
 type callKey struct{ host, item string }
 
@@ -25,9 +25,9 @@ type call struct {
 	unknownCondition bool
 	problems         diag.List
 	args             any
-	hooks            map[*Hook]any // their arguments
-	facts            cty.Value     // that it was evaluated with
-	loopItem         cty.Value     // of Task.LoopItem
+	hooks            map[*Hook]any // the evaluated arguments of each hook
+	facts            cty.Value     // the host facts used in the evaluation
+	loopItem         cty.Value     // the value of Task.LoopItem
 	probes           []module.Probe
 	probed           bool
 }
@@ -76,7 +76,7 @@ func sameFacts(a, b cty.Value) bool {
 	return a.RawEquals(b)
 }
 
-// evaluate makes a call anew. Without when, the task's condition is taken to hold.
+// evaluate evaluates the task without the cache. If when is nil, the task's condition is assumed to be true.
 func (n *node) evaluate(s Scope, when func(Scope) (bool, *Unknown, diag.List)) *call {
 	key := keyOf(s)
 	c := &call{host: key.host, item: key.item, each: s.Item, facts: s.Facts}
@@ -179,8 +179,9 @@ func (e *Engine) scope(b *book, n *node, h *inventory.Host, item *Item, results 
 	}
 }
 
-// visibleResults is what a task sees of the results. In a rolling block, another task of the block shows only the result of the
-// same host, since it depends on the order which other hosts have one. Its sums still cover all hosts so far.
+// visibleResults returns the results that a task's expressions can use on a host. Tasks of the same rolling block
+// expose only their result for that host, because the other hosts' results depend on the order of hosts. Aggregated
+// fields, such as Changed, still cover all hosts so far.
 func (b *book) visibleResults(n *node, host string, results map[string]TaskResult) map[string]TaskResult {
 	if n.block == nil || len(results) == 0 {
 		return results

@@ -30,7 +30,7 @@ func (e *Engine) factsFor(n *node, subject string) func(string) (cty.Value, erro
 	}
 }
 
-// factsOrError does not return facts that could not be refreshed.
+// factsOrError returns a host's cached facts, or an error if their last refresh failed.
 func (l *links) factsOrError(host string) (cty.Value, error) {
 	l.mu.Lock()
 	k := l.byHost[host]
@@ -73,7 +73,8 @@ func (e *Engine) gatherOtherFacts(ctx context.Context, b *book, n *node, s Scope
 	}
 }
 
-// refreshFacts keeps its error for the expressions that need the facts.
+// refreshFacts reads a host's facts. It also stores any error, so that the expressions that need the facts can report
+// it.
 func (e *Engine) refreshFacts(ctx context.Context, b *book, host string) error {
 	k, err := e.links.get(ctx, b.rb.Site, host)
 	if k == nil {

@@ -16,10 +16,10 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 )
 
-// findings keeps what each task has found, for each subject and item, when it was last planned. A book of a Series has
-// none: it shows no list, so its findings are warnings.
+// findings collects the problems that tasks report without stopping the run. It keeps those from the latest plan of
+// each task, host and item. A script (Series) shows no list of findings, so it has no collector and emits warnings.
 type findings struct {
-	changes atomic.Int64 // that the run has begun
+	changes atomic.Int64 // counts the changes that the run has begun
 
 	mu       sync.Mutex
 	last     map[approvedKey]taskFindings
@@ -27,7 +27,7 @@ type findings struct {
 	due      []followUpFinding
 }
 
-// followUpFinding is a finding until its completion is made.
+// followUpFinding reports a pending follow-up task. It is listed until that task has completed.
 type followUpFinding struct {
 	finding.Finding
 	completion completion
@@ -37,16 +37,17 @@ func newFindings() *findings {
 	return &findings{last: map[approvedKey]taskFindings{}, intended: map[[2]string]bool{}}
 }
 
-// taskFindings is what one plan of a task has found, with all that is needed to plan it again.
+// taskFindings holds the findings from one plan of a task, and the inputs needed to plan the task again.
 type taskFindings struct {
 	n       *node
 	asked   *call
 	hosts   []inventory.Host
-	changes int64 // begun by then
+	changes int64 // the value of findings.changes when the task was planned
 	found   []finding.Finding
 }
 
-// Found keeps a finding of a task that declares a state and is being planned. Any other is a warning.
+// Found reports a finding. It is listed if a task that declares a state is being planned, and is otherwise only a
+// warning.
 func (t *target) Found(f finding.Finding) {
 	if t.b.isOffline(f.Host) { // the plan names the skipped node once
 		return
@@ -61,7 +62,7 @@ func (t *target) Found(f finding.Finding) {
 	}
 }
 
-// Intended keeps a subject out of the list.
+// Intended marks an object's state as deliberate, so that findings about the object are not listed.
 func (t *target) Intended(subject, host string) {
 	if all := t.b.findings; all != nil {
 		all.mu.Lock()
@@ -105,7 +106,8 @@ func (t *target) reportPendingFollowUps(changes bool) {
 	}
 }
 
-// collectFindings runs a look at the target's task. Its findings replace those of the last, unless it fails without any.
+// collectFindings calls look, which plans the target's task. The new findings replace the task's previous findings,
+// unless look fails without reporting any.
 func (t *target) collectFindings(asked *call, look func() error) error {
 	all := t.b.findings
 	if all == nil || t.key.step == "" {
@@ -126,14 +128,14 @@ func (t *target) collectFindings(asked *call, look func() error) error {
 	return err
 }
 
-// keys are those of the sightings, in the order of the runbook.
+// keys returns the keys of all.last in the order of the runbook.
 func (all *findings) keys() []approvedKey {
 	return slices.SortedFunc(maps.Keys(all.last), func(a, b approvedKey) int {
 		return cmp.Or(all.last[a].n.index-all.last[b].n.index, cmp.Compare(a.host, b.host), cmp.Compare(a.item, b.item))
 	})
 }
 
-// listFindings is called while no task is planned or performed.
+// listFindings returns the current findings. It must not be called while a task is being planned or run.
 func (b *book) listFindings() []finding.Finding {
 	all := b.findings
 	if all == nil {
@@ -153,7 +155,8 @@ func (b *book) listFindings() []finding.Finding {
 	return finding.List(slices.DeleteFunc(found, intended), due)
 }
 
-// recheckFindings plans the tasks again whose findings are older than the run's last change, which may have mended them.
+// recheckFindings plans a task again if the run has made a change since the task's findings, because the change may
+// have fixed them.
 func (r *run) recheckFindings(ctx context.Context) {
 	all := r.b.findings
 	if all == nil || r.stopped() != nil {

@@ -13,16 +13,18 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// pendingFollowUps are the changes whose follow-ups may not have run (ADR 80). This file shows them to expressions.
-// followups_due.go decides which tasks run, and followups_notes.go reads and writes the notes on the hosts.
+// pendingFollowUps tracks the changes whose follow-up tasks (handlers) may not have run yet (ADR 80). A run writes a
+// note on the host before such a change, and a completion note after the follow-up. A random token links the notes of
+// one task and process. This file makes the pending changes visible to expressions. followups_due.go decides which
+// tasks run, and followups_notes.go reads and writes the notes.
 type pendingFollowUps struct {
-	// followers are, by the path of a task, those that ask whether it has changed. An after hook follows its own task.
+	// followers maps a task's path to the tasks that depend on its change. A task with an after hook follows itself.
 	followers map[string][]*node
 	// declared has each follow-up as the site declares it, with expressions that see no earlier change.
 	declared map[*node]*Task
 
 	mu sync.Mutex
-	// earlier are the changes that other processes have left, own those of this one.
+	// earlier are the changes that other processes have recorded, and own are the changes of this process.
 	earlier, own []followup.Note
 	completions  []followup.Note // of other processes
 	// completed has the completions of all processes, and completedNow those of this one.
@@ -35,6 +37,7 @@ type pendingFollowUps struct {
 	due                     *dueFollowUps                // nil until it is needed, and after more notes have been read
 }
 
+// completion records that the follow-up task with the path by has handled a token's changes for one host and item.
 type completion struct{ token, by, host, item string }
 
 func completionOf(n followup.Note) completion { return completion{n.Token, n.By, n.Host, n.Item} }
@@ -152,7 +155,8 @@ func (n *node) followedPaths() []string {
 	return n.task.Follows
 }
 
-// hostKey is a subject as notes have it: a task that runs once may have another one in the next run.
+// hostKey returns the host name under which a task's notes and outputs are stored. It is "" for a cluster-wide or
+// run_once task, which may run on a different host next time.
 func (n *node) hostKey(subject string) string {
 	if n.whole() || n.once() {
 		return ""
@@ -160,8 +164,8 @@ func (n *node) hostKey(subject string) string {
 	return subject
 }
 
-// pendingChanges are the earlier changes that a task has yet to follow up for a host and item. With no host, as for the expression
-// that gives its hosts, each change counts for its own.
+// pendingChanges returns the changes of earlier runs that a task has yet to follow up for a host and item. If host is
+// "", as when the task's hosts are evaluated, each change is checked for the host on which it was made.
 func (b *book) pendingChanges(n *node, host, item string) []followup.Note {
 	d := b.followUps
 	d.mu.Lock()
@@ -264,7 +268,8 @@ func withChange(result TaskResult, change followup.Note) TaskResult {
 	return sum
 }
 
-// completedTokens are the tokens with no pending follow-up: their task and all its follow-ups have ended well.
+// completedTokens returns the tokens whose notes can be removed, because the task and all its follow-ups have
+// succeeded.
 func (r *run) completedTokens() (tokens []string) {
 	d := r.b.followUps
 	d.mu.Lock()
@@ -294,7 +299,7 @@ func (r *run) completedTokens() (tokens []string) {
 	return tokens
 }
 
-// hasSucceeded reports whether a task is through on all of its hosts, and nothing of it was left out.
+// hasSucceeded reports whether a task has succeeded on all of its hosts, with none of its items excluded.
 func (r *run) hasSucceeded(n *node) bool {
 	n.mu.Lock()
 	hosts := n.hosts

@@ -10,8 +10,9 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// dueFollowUps says which follow-ups run because of earlier runs. It depends only on the runbook and the notes of other
-// processes, so the plan and all tasks of the run get the same answers.
+// dueFollowUps determines which follow-up tasks (handlers) must run because an earlier run made a change and did not
+// finish them. It depends only on the runbook and on the notes that other processes left on the hosts (see
+// pendingFollowUps), so the plan and the run reach the same decisions.
 type dueFollowUps struct {
 	b           *book
 	changes     []followup.Note
@@ -99,7 +100,8 @@ func (b *book) possibleHosts(n *node, s Scope) (hosts []string) {
 	return lists.Filter(hosts, func(host string) bool { return allows(own, host) && allows(over, host) })
 }
 
-// assumedScope has what the notes say about the tasks that n follows up. All other results are unknown.
+// assumedScope returns a scope in which the tasks that n follows up have the changes from the notes. All other results
+// are unknown.
 func (d *dueFollowUps) assumedScope(n *node) Scope {
 	s := Scope{Results: map[string]TaskResult{}}
 	changes := d.changesFor(n, "")
@@ -155,7 +157,7 @@ func (d *dueFollowUps) hasWorkLeft(f followUpOn, s Scope) bool {
 		return false
 	}
 	if f.n.place.RescueOf() != nil && slices.ContainsFunc(d.b.nodes[:f.n.index], d.isBodyOf(f.n)) {
-		return false // it is due when the body is
+		return false // a rescue task is due only when the body of its block is due
 	}
 	s = d.scopeOn(f, s)
 	s.Results = d.resultsOfChanged(s.Results, changes, f.host)
@@ -230,8 +232,9 @@ func (d *dueFollowUps) notCompleted(f followUpOn, item *Item) []followup.Note {
 	})
 }
 
-// markDependenciesRepeated marks what a follow-up needs, and what that needs in turn. A read that is repeated for the sake of its own
-// block does not start that block on further hosts, so withBlock is false for it.
+// markDependenciesRepeated recursively marks the follow-ups that f needs as repeated. withBlock includes the other
+// tasks of f's block. It is false for a read that is repeated only for its own block, because that read must not start
+// the block on further hosts.
 func (d *dueFollowUps) markDependenciesRepeated(f followUpOn, withBlock bool, expanded map[followUpOn]bool) {
 	if hadBlock, seen := expanded[f]; seen && (hadBlock || !withBlock) {
 		return

@@ -13,7 +13,9 @@ import (
 	ctyjson "github.com/zclconf/go-cty/cty/json"
 )
 
-// This file finds the items of notes again after a list has been edited. The key of a list's item is only its index.
+// The note of a pending follow-up (see pendingFollowUps) names a for_each item by its key. In a list, the key is the
+// index, which changes if the user edits the list between runs. This file finds such items again by a digest of their
+// value.
 
 // itemDigest identifies the value of an item, without the secrets in it. It is "" if the value is not known.
 func itemDigest(token string, value cty.Value) string {
@@ -55,7 +57,8 @@ func (b *book) evaluateDeclaredItems(n *node, s Scope) (items []*Item, known boo
 	return items, unknown == nil && !problems.HasErrors()
 }
 
-// listItem gives the value that identifies the item of a call, and the length of its list. Both are zero if the key does.
+// listItem returns the value of a call's list item and the length of the list. Both are zero if the key alone
+// identifies the item, as in a map.
 func (b *book) listItem(n *node, c *call) (value cty.Value, length int) {
 	if c.each == nil || !isIndex(c.item) {
 		return cty.NilVal, 0
@@ -165,7 +168,8 @@ func (b *book) renumberCalls(notes []followup.Note) []followup.Note {
 	})
 }
 
-// keyInResults is currentKey for a change in a list that results decide, which renumberItems could not evaluate.
+// keyInResults returns the current key of a changed item whose list depends on task results. renumberItems cannot
+// evaluate such a list.
 func (b *book) keyInResults(source *node, change followup.Note, s Scope) string {
 	if change.Digest == "" || source.task.Items == nil {
 		return change.Item

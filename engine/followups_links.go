@@ -9,7 +9,8 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/followup"
 )
 
-// This file says which follow-ups must not run without each other. It depends only on the runbook.
+// This file finds the dependencies between follow-up tasks (handlers). When an earlier run has left a follow-up
+// pending, the follow-ups that it depends on run again too. The dependencies follow from the runbook alone.
 
 // followUpHost is the host for which a follow-up is due: "" if the task runs once for all hosts.
 func (n *node) followUpHost(host string) string {
@@ -25,7 +26,8 @@ func (n *node) runsForAllHosts() bool { return n.block == nil && (n.whole() || n
 // hostsOverlap compares two hosts, of which "" means all.
 func hostsOverlap(a, b string) bool { return a == "" || b == "" || a == b }
 
-// seesChange reports whether a change concerns a follow-up on a host. Within a rolling block, each host has its own.
+// seesChange reports whether a change of the task source triggers follow-up n on a host. If both tasks are in the same
+// rolling block, only a change on that host counts.
 func (n *node) seesChange(source *node, change followup.Note, host string) bool {
 	return n.block == nil || source.block != n.block || hostsOverlap(change.Host, host)
 }

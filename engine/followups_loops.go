@@ -9,8 +9,9 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/followup"
 )
 
-// In a loop over results, a task's path has only the position of its item. This file keeps a note of an earlier run from
-// being applied to another item that has this position now.
+// In a loop over task results, a task's path contains only the index of its item, and the items may differ between
+// runs. This file prevents a pending follow-up of an earlier run (see pendingFollowUps) from being applied to a
+// different item that now has the same index.
 
 // hasOtherItem reports whether a task works on another item than it did when a note was written.
 func (b *book) hasOtherItem(n *node, note followup.Note, s Scope) bool {

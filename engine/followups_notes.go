@@ -17,7 +17,7 @@ import (
 	"github.com/sourcegraph/conc/iter"
 )
 
-// followUpProbes are the reads of readFollowUpNotes. A runbook without follow-ups makes none.
+// followUpProbes returns the commands to prefetch for readFollowUpNotes. A runbook without follow-up tasks needs none.
 func (b *book) followUpProbes() []command {
 	if len(b.followUps.followers) == 0 {
 		return nil
@@ -25,7 +25,8 @@ func (b *book) followUpProbes() []command {
 	return []command{followup.Read}
 }
 
-// readFollowUpNotes takes in the notes of a host.
+// readFollowUpNotes loads a host's notes into b.followUps. Notes are files in which runs record the changes that need
+// a follow-up task, and the follow-ups that have completed. See pendingFollowUps.
 func (e *Engine) readFollowUpNotes(ctx context.Context, b *book, k *link) {
 	d := b.followUps
 	_, reads := k.conns()
@@ -200,7 +201,7 @@ func (r *run) recordFinishedFollowUps(ctx context.Context, completedTokens []str
 func (r *run) finishedFollowUps(changes []followup.Note, host string) (notes []followup.Note) {
 	first := changes[0]
 	source := r.b.byPath(first.Step)
-	wasHidden := func(change followup.Note) bool { // from the conditions, by a failure or by the limit
+	wasHidden := func(change followup.Note) bool { // a failure or --limit hid the change from the follow-up's condition
 		succeeded := r.hasSucceededOn(source, change.Host) || r.hasSucceeded(source)
 		return !succeeded || !change.Within(r.e.cfg.Limit)
 	}
@@ -261,7 +262,8 @@ func (r *run) writeNotes(ctx context.Context, host string, notes ...followup.Not
 	return cmp.Or(err, errNoHostConnected)
 }
 
-// runIfConnected runs a command on a host, if that is connected, and leaves the reads that were fetched ahead as they are.
+// runIfConnected runs a command on a host without invalidating the prefetched reads. asked is false if the host is not
+// connected.
 func (r *run) runIfConnected(ctx context.Context, host string, c command) (asked bool, err error) {
 	k, err := r.e.links.of(r.b.rb.Site, host)
 	if err != nil {

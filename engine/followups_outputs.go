@@ -10,8 +10,8 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// withChangesAndOutputs is withChanges, and gives a command that its guard has kept from running the output with which it
-// made a pending change.
+// withChangesAndOutputs extends withChanges by restoring outputs. A command that ran in an earlier run may be skipped
+// now because of its creates or unless condition, but its pending follow-up task still needs the command's output.
 func (b *book) withChangesAndOutputs(s Scope, changes []followup.Note) Scope {
 	for _, change := range changes {
 		task := b.byPath(change.Step).task.Name
@@ -33,8 +33,8 @@ func (b *book) withChangesAndOutputs(s Scope, changes []followup.Note) Scope {
 	return b.withChanges(s, changes)
 }
 
-// loadEarlierOutput returns cty.NilVal unless only one run has made the change, with the task's present arguments, and
-// this controller has the output.
+// loadEarlierOutput returns the stored output of the command that made a pending change. It returns cty.NilVal if
+// several runs made the change, if the task's arguments have changed, or if this controller does not have the output.
 func (b *book) loadEarlierOutput(change followup.Note, s Scope) cty.Value {
 	source := b.byPath(change.Step)
 	if source.task.Items != nil || !source.outputsUsed() || !source.footprint(nil).OutputsOfChange {

@@ -9,8 +9,8 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// forecast is the result of a task whose changes are not made yet: the outputs that follow from its arguments. It is
-// nil if the module knows none.
+// forecast predicts a task's result before its changes are made. Only the outputs that follow from the arguments are
+// known. It returns nil if the module cannot predict any output.
 func (n *node) forecast(t *target, args any) *HostResult {
 	m, ok := n.task.Module.(module.Foreseer)
 	if !ok {
@@ -31,7 +31,7 @@ func (n *node) forecast(t *target, args any) *HostResult {
 	return &HostResult{Status: event.Deferred, Forecast: true, Outputs: cty.ObjectVal(outputs)}
 }
 
-// attributes takes outputs apart. Each keeps the marks of the whole.
+// attributes converts an object of outputs to a map. Each value inherits the object's cty marks, which flag secrets.
 func attributes(outputs cty.Value) map[string]cty.Value {
 	all := map[string]cty.Value{}
 	if outputs == cty.NilVal || outputs.IsNull() || !outputs.IsKnown() {
@@ -44,7 +44,7 @@ func attributes(outputs cty.Value) map[string]cty.Value {
 	return all
 }
 
-// joinResults is the result of a task on a host, from those of its items. Its outputs are those of the last one that ran.
+// joinResults combines the results of a task's for_each items on one host. Outputs comes from the last item that ran.
 func joinResults(items []*Item, results []HostResult) HostResult {
 	if len(items) == 1 && items[0] == nil {
 		return results[0]

@@ -7,7 +7,8 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 )
 
-// Gates implements module.Gated.
+// Gates implements module.Gated. It returns the site's own safety checks for this task, one for each gate, host and
+// item.
 func (t *target) Gates() (all []module.Gate) {
 	for _, task := range t.n.task.Gates {
 		n := &node{task: task, spec: task.Module.Spec(), calls: map[callKey]*call{}}
@@ -34,7 +35,7 @@ func (t *target) Gates() (all []module.Gate) {
 	return all
 }
 
-// needsGateCheck reports whether the task takes its host out of service, and no rolling block has asked the gates for it.
+// needsGateCheck reports whether the task drains its host and has gates, which must pass before the drain.
 func (n *node) needsGateCheck() bool { return n.drains() && len(n.task.Gates) > 0 }
 
 func (n *node) drains() bool {
@@ -42,7 +43,7 @@ func (n *node) drains() bool {
 	return rolls
 }
 
-// checkGates asks the gates of such a task about its host.
+// checkGates checks the gates for the host that the task is about to drain, and returns the first failure.
 func (t *target) checkGates(ctx context.Context) error {
 	if !t.n.needsGateCheck() {
 		return nil
@@ -58,14 +59,14 @@ func (t *target) checkGates(ctx context.Context) error {
 	return nil
 }
 
-// evaluateGate plans the target's task, which is a gate.
+// evaluateGate checks one gate by planning the gate's task. It returns nil if the gate passes or is skipped.
 func (t *target) evaluateGate(ctx context.Context, item *Item) error {
 	ctx, cancel := t.n.timeout(ctx)
 	defer cancel()
 	host := &t.hosts[0]
 	if t.n.task.NeedsFacts {
 		if k, err := t.e.links.get(ctx, t.b.rb.Site, host.Name); err == nil {
-			_ = t.e.gather(ctx, k) // told as a warning; the expression that needs them fails
+			_ = t.e.gather(ctx, k) // gather emits a warning, and an expression that needs the facts fails
 		}
 	}
 	scope := t.e.scope(t.b, t.n, host, item, nil)

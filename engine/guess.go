@@ -13,13 +13,15 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/traits"
 )
 
-// This file shows what a task will probably do that depends on a result which only the run has.
+// Some tasks depend on a result that is known only during the run. This file plans them with the likely results, which
+// assume that every planned change is made. A likely result is called doubtful if earlier changes will probably alter
+// it.
 
 // showsLikelyChanges reports whether the plan shows the likely changes of tasks that depend on results.
 func (p *planner) showsLikelyChanges() bool { return p.plan.Conditional && !p.weighs }
 
-// planLikelyChanges plans a task that uses a result which only the run has. If that is only its condition, the task is conditional.
-// Otherwise it is deferred, and the plan shows the changes that follow if every planned change is made.
+// planLikelyChanges plans a task that uses a result which is not known yet. If only the task's condition uses the
+// result, the task is conditional. Otherwise the task is deferred, and the plan shows its likely changes.
 func (p *planner) planLikelyChanges(ctx context.Context, t *target, s *subject, scope Scope, c *call) HostPlan {
 	n := t.n
 	deferred := HostPlan{Host: s.name, Item: c.item, Deferred: cmp.Or(c.unknown, s.assumption)}
@@ -49,7 +51,7 @@ func (p *planner) planLikelyChanges(ctx context.Context, t *target, s *subject, 
 	evidence.Cause = p.evidenceOf(n, s, asked, &hp).Cause
 	hp.guessed = true
 	hp.argumentsUnknown = certainty.Decide(evidence) == certainty.Unknown
-	t.sheet = nil // a task that may not run claims nothing, and asks no gates
+	t.sheet = nil // skip the conflict checks and gates for a task that may not run
 	t.late = nil
 	p.planCall(ctx, t, asked, certainty.Evidence{UnknownCondition: true, Cause: evidence.Cause}, &hp)
 	doubtful := p.usesDoubtful(n) && !p.savedPlanPredicts(n, &hp)
@@ -106,8 +108,8 @@ func (p *planner) savedPlanPredicts(n *node, hp *HostPlan) bool {
 	return saved.Skipped != "" || (hp.argumentsUnknown && len(saved.Changes) > 0)
 }
 
-// willFail reports whether the problem of a task that the planned changes call for must stop the plan, since none of
-// them can fix it.
+// willFail reports whether the planning error of a task that is expected to run must block the plan, because no
+// earlier change can fix the error.
 func (p *planner) willFail(n *node, s *subject, hp *HostPlan) bool {
 	if !n.isGeneral() || n.spec.Purpose != module.State || hp.argumentsUnknown || hp.footprint.Reads == traits.Anything {
 		return false

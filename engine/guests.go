@@ -16,16 +16,18 @@ import (
 // guestLoginTimeout is how long a task waits for a host that is a guest to accept a login.
 const guestLoginTimeout = 5 * time.Minute
 
-// guestChangeID is the ID of the changes that create or update a guest. Those of its other changes begin with it.
+// guestChangeID returns the ID of a change that creates or updates a guest. It is the prefix of the IDs of the guest's
+// other changes.
 func guestChangeID(g *inventory.Guest) string { return "guest/" + strconv.Itoa(g.ID) }
 
-// stoppedError is what dialling a guest gives that exists and does not run.
+// stoppedError is the connection error for a guest that exists but is not running.
 type stoppedError interface {
 	error
 	Stopped()
 }
 
-// reasonToAwaitGuest says why the plan leaves a guest that cannot be reached to the run; "" if nothing is going to bring it up.
+// reasonToAwaitGuest returns the reason for deferring a task on an unreachable guest, or "" if the guest is not
+// expected to start.
 func (p *planner) reasonToAwaitGuest(h inventory.Host, planned []module.Planned, unreachable error) string {
 	if h.Guest == nil {
 		return ""
@@ -38,7 +40,7 @@ func (p *planner) reasonToAwaitGuest(h inventory.Host, planned []module.Planned,
 		}
 		return c.Action != module.Delete && (c.ID == id || strings.HasPrefix(c.ID, id+"/"))
 	})
-	// A deferred task may create it, and it may still be booting when its run is resumed.
+	// A deferred task may create the guest. In a resumed run, the guest may still be booting.
 	_, lasting := errors.AsType[*module.FatalError](unreachable)
 	if coming || !lasting && (p.e.cfg.Past != nil || p.unsure) {
 		return awaitedGuest
@@ -60,7 +62,8 @@ func (t *target) connectWhenBooted(ctx context.Context, h inventory.Host) error 
 	return t.WaitFor(ctx, module.Condition{Name: fmt.Sprintf("%s accepts a login", h.Name), Check: connect, Timeout: guestLoginTimeout})
 }
 
-// disconnectRestartedGuest ends the connection to a guest that a change has started anew: its address and host key may be others.
+// disconnectRestartedGuest closes the connection to a guest that the change has started or restarted, because its
+// address and host key may have changed.
 func (r *run) disconnectRestartedGuest(c module.Change) {
 	id, what, _ := strings.Cut(strings.TrimPrefix(c.ID, "guest/"), "/")
 	if what, _, _ = strings.Cut(what, "["); what != "start" && what != "restart" {

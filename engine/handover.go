@@ -11,7 +11,8 @@ import (
 	"github.com/sourcegraph/conc"
 )
 
-// HandOver implements module.Attended.
+// HandOver implements module.Attended. It pauses the run until a person confirms that the manual work on a host is
+// done. A process that takes over the run reuses the earlier process's question or confirmation.
 func (t *target) HandOver(ctx context.Context, h module.Handover) error {
 	if !t.acts || t.e.cfg.Consent == nil {
 		return module.ErrUnattended
@@ -26,7 +27,7 @@ func (t *target) HandOver(ctx context.Context, h module.Handover) error {
 	case earlier.Question != nil && earlier.Question.Handover && earlier.Question.Number > 0:
 		paused.Number, paused.Again, since = earlier.Question.Number, true, earlier.AskedAt
 	}
-	defer t.e.links.anew() // hours may have passed
+	defer t.e.links.anew() // hours may have passed, so cached reads are outdated
 
 	return t.run.attend(ctx, workDays, func(waiting context.Context) error {
 		waiting, stop := context.WithCancel(waiting)

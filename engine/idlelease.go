@@ -13,12 +13,13 @@ import (
 const (
 	// leaseRetryInterval is the pause between attempts to get the lease back.
 	leaseRetryInterval = 15 * time.Second
-	// maxLeaseFailures is how often that may fail for another reason than a run that holds it: connections have been idle for hours.
+	// maxLeaseFailures limits the attempts that fail although no other run holds the lease. Some failures are expected,
+	// because the connections have been idle for hours.
 	maxLeaseFailures = 3
 )
 
-// releaseIdleLease gives the lease back while the block waits for its window. It returns nil and keeps the lease if other steps run beside the block, or
-// if temporary changes of this run are in place.
+// releaseIdleLease releases the lease while a rolling block waits for its window, and returns a function that takes it
+// again. It keeps the lease and returns nil if other steps run in parallel, or if the run has pending undos.
 func (g *rolling) releaseIdleLease() (retake func() error) {
 	r := g.r
 	inPlace := slices.ContainsFunc(r.undos.listPending(), func(p pendingUndo) bool { return p.Run == r.e.cfg.RunID })
@@ -28,7 +29,7 @@ func (g *rolling) releaseIdleLease() (retake func() error) {
 	return r.unlock()
 }
 
-// reacquireLease takes the lease again. A run that has it is waited for until the window closes.
+// reacquireLease takes the lease again. If another run holds the lease, it retries until the window closes.
 func (g *rolling) reacquireLease(ctx context.Context, retake func() error) error {
 	e := g.r.e
 	_, closes := g.b.Hours.At(e.cfg.Clock.Now())
@@ -55,7 +56,7 @@ func (g *rolling) reacquireLease(ctx context.Context, retake func() error) error
 	}
 }
 
-// releaseIdleLeases gives back the leases of a series for the wait of one task, unless other tasks rely on them.
+// releaseIdleLeases releases a script's leases while one task waits. It returns nil if other tasks still need them.
 func (s *Series) releaseIdleLeases(going context.Context, r *run) (retake func() error) {
 	s.holding <- struct{}{}
 	defer func() { <-s.holding }()

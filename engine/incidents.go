@@ -12,7 +12,8 @@ import (
 	"github.com/sourcegraph/conc"
 )
 
-// blockWatch is the watch of a rolling block, with the Roller's task, whose arguments its refusals name.
+// blockWatch watches a rolling block for incidents: failures after an upgrade, such as a crashed guest. n is the task
+// that drains and orders the block's hosts (its module.Roller). Refusals refer to the arguments of that task.
 type blockWatch struct {
 	watch.Watch
 	n     *node
@@ -21,7 +22,7 @@ type blockWatch struct {
 	changing sync.Map
 }
 
-// newBlockWatch is nil if a block is not watched.
+// newBlockWatch creates the incident watch for a rolling block. It returns nil if the block is not watched.
 func (e *Engine) newBlockWatch(b *book, block *Rolling, hosts []string, results map[string]TaskResult) *blockWatch {
 	n, roller := b.roller(block)
 	keeper, keeps := roller.(watch.Keeper)
@@ -31,7 +32,7 @@ func (e *Engine) newBlockWatch(b *book, block *Rolling, hosts []string, results 
 	var args []any
 	for _, host := range hosts {
 		c := n.callOf(e.scope(b, n, b.host(host), nil, results))
-		if !c.problems.HasErrors() && c.unknown == "" && c.skip == "" { // else the course reports it
+		if !c.problems.HasErrors() && c.unknown == "" && c.skip == "" { // Engine.course reports evaluation errors
 			args = append(args, c.args)
 		}
 	}
@@ -42,17 +43,19 @@ func (e *Engine) newBlockWatch(b *book, block *Rolling, hosts []string, results 
 	return &blockWatch{Watch: w, n: n, hosts: hosts}
 }
 
+// runCheck calls a method of the watch on behalf of the Roller's task, and converts a panic to an error.
 func (w *blockWatch) runCheck(ctx context.Context, t *target, question func(module.Target) error) error {
 	t.n, t.hosts = w.n, t.b.inventory(w.hosts)
 	return cause(ctx, w.n.rewriteAdvice(guard(w.n.spec.Name, func() error { return question(t) })))
 }
 
-// watchTarget is the target of a watch, as a host of its block sees it. It may write, to keep its record.
+// watchTarget returns the target on which the watch runs for one host. The target may write, so that the watch can
+// store its record.
 func (r *run) watchTarget(w *blockWatch, host string) *target {
 	return &target{e: r.e, b: r.b, run: r, acts: true, block: r.blockOf(w.n.block, host)}
 }
 
-// planCourseAndWatch plans the course of a block, and meanwhile asks its watch.
+// planCourseAndWatch plans the order of a block's hosts (its course), and concurrently checks for incidents.
 func (p *planner) planCourseAndWatch(ctx context.Context, block *Rolling, bp *BlockPlan, hosts []string, works map[string]*hostWork) {
 	w := p.e.newBlockWatch(p.b, block, hosts, p.results.view())
 	if w == nil {
@@ -79,7 +82,8 @@ func (p *planner) planCourseAndWatch(ctx context.Context, block *Rolling, bp *Bl
 	bp.Step, bp.Error, bp.Refused = w.n.task.Path, bp.Error+err.Error(), append(bp.Refused, refusals(err)...)
 }
 
-// nextCourseWithWatch asks the Roller, and meanwhile the watch. After an incident the course has only the hosts to finish.
+// nextCourseWithWatch asks the Roller which hosts may start next, and concurrently checks for incidents. After an
+// incident, only hosts with unfinished work remain.
 func (g *rolling) nextCourseWithWatch(ctx context.Context, t *target) (*module.Course, error) {
 	r := g.r
 	var finish []string
@@ -99,7 +103,7 @@ func (g *rolling) nextCourseWithWatch(ctx context.Context, t *target) (*module.C
 	}
 	beside.Wait() // also after a refusal: a node that is down may be about to boot, which the end of the block reports
 
-	incidents = cmp.Or(incidents, g.monitor.incident()) // a silent node may be back, but the soak was not served
+	incidents = cmp.Or(incidents, g.monitor.incident()) // an unreachable node may have recovered, but the soak ended early
 	if err != nil || incidents == nil {
 		return course, err
 	}
@@ -109,13 +113,14 @@ func (g *rolling) nextCourseWithWatch(ctx context.Context, t *target) (*module.C
 		return !cleanUp && !slices.Contains(finish, host)
 	})
 	if len(course.Next) == 0 {
-		g.watch = nil // it has said all
+		g.watch = nil // the incidents are reported here, so endWatch must not repeat them
 		return nil, incidents
 	}
 	return course, nil
 }
 
-// checkIncidentsBeforeWork asks the watch before the first work after a host's drain, and before any installation.
+// checkIncidentsBeforeWork checks for incidents before the first change after a host's drain, and before any package
+// installation.
 func (r *run) checkIncidentsBeforeWork(ctx context.Context, n *node, host string, changes []module.Change) error {
 	if n.block == nil || n.yields() || len(acts(changes)) == 0 {
 		return nil
@@ -141,7 +146,8 @@ func (r *run) checkWatchBeforeChange(ctx context.Context, w *blockWatch, host st
 	return w.runCheck(ctx, r.watchTarget(w, host), func(t module.Target) error { return w.BeforeChange(ctx, t, host) })
 }
 
-// endWatch makes a block fail after an incident, whatever else it has come to.
+// endWatch makes the final check for incidents. An incident fails the block even if the block was complete or
+// postponed.
 func (g *rolling) endWatch(ctx context.Context) {
 	r, w := g.r, g.w
 	if g.watch == nil || r.stopped() != nil || ctx.Err() != nil {
@@ -178,7 +184,8 @@ func (r *run) endWatch(ctx context.Context, w *blockWatch, how watch.Ending) err
 	return err
 }
 
-// endUnfinishedWatches is for a plan with nothing to do. An earlier run may have ended after its last host, before its watch.
+// endUnfinishedWatches makes the final check for incidents when the plan is empty. An earlier run may have stopped
+// between its last host and that check.
 func (r *run) endUnfinishedWatches(ctx, work context.Context) error {
 	for _, block := range RollingBlocks(r.b.rb.Steps) {
 		value, _ := r.b.unfinished.Load(block)
@@ -193,7 +200,7 @@ func (r *run) endUnfinishedWatches(ctx, work context.Context) error {
 		err = r.endWatch(work, w, watch.Complete)
 		release()
 		if err != nil {
-			r.e.tell(ctx, "", "", event.Warning{Text: err.Error()}) // no task has it
+			r.e.tell(ctx, "", "", event.Warning{Text: err.Error()}) // no task reports this error
 			return err
 		}
 	}

@@ -8,6 +8,8 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/expect"
 )
 
+// inPlaceRecord returns the journal record which says that the current rolling block works on a node in place, without
+// draining it.
 func (t *target) inPlaceRecord(node string) expect.InPlace {
 	if roller, _ := t.b.roller(t.n.block); roller != nil {
 		return expect.InPlace{Task: roller.task.Path, Node: node}
@@ -15,7 +17,8 @@ func (t *target) inPlaceRecord(node string) expect.InPlace {
 	return expect.InPlace{}
 }
 
-// KeepInPlace implements expect.Keeper.
+// KeepInPlace implements expect.Keeper. It records that a node is not drained. During planning, the record is held
+// back until the plan is approved.
 func (t *target) KeepInPlace(node string) {
 	t.e.packages.mu.Lock()
 	defer t.e.packages.mu.Unlock()
@@ -33,17 +36,18 @@ func (t *target) KeptInPlace(node string) bool {
 	return slices.Contains(t.e.packages.inPlace, t.inPlaceRecord(node))
 }
 
-// RunsLater serves expect.RunsLater.
+// RunsLater reports whether a later task may run the named module on a host. See expect.RunsLater.
 func (t *target) RunsLater(name, host string) bool {
 	return t.mayRunModule(name, host, func(n *node) bool { return n.index > t.n.index })
 }
 
-// RunsEarlierInBlock serves expect.RunsEarlierInBlock.
+// RunsEarlierInBlock reports whether an earlier task of the same rolling block may run the named module on a host.
 func (t *target) RunsEarlierInBlock(name, host string) bool {
 	return t.n.block != nil && t.mayRunModule(name, host, func(n *node) bool { return n.block == t.n.block && n.index < t.n.index })
 }
 
-// mayRunModule looks for a module among some tasks. A condition that is not known yet may hold.
+// mayRunModule reports whether a task selected by among may run the named module on a host. An unknown condition
+// counts as true.
 func (t *target) mayRunModule(name, host string, among func(*node) bool) bool {
 	return slices.ContainsFunc(t.b.nodes, func(n *node) bool {
 		if !among(n) || n.spec.Name != name || n.left != "" {
@@ -57,7 +61,7 @@ func (t *target) mayRunModule(name, host string, among func(*node) bool) bool {
 	})
 }
 
-// recordInPlace needs the lock of the packages.
+// recordInPlace stores new records and writes them to the journal. The caller must hold e.packages.mu.
 func (e *Engine) recordInPlace(ctx context.Context, records ...expect.InPlace) {
 	for _, record := range records {
 		if !slices.Contains(e.packages.inPlace, record) {
@@ -67,7 +71,8 @@ func (e *Engine) recordInPlace(ctx context.Context, records ...expect.InPlace) {
 	}
 }
 
-// publishBlockWork lets the tasks that serve a block see its work, before its Roller is asked.
+// publishBlockWork stores the planned changes of each host of a rolling block. Supporting tasks, such as the drain,
+// read them before the order of the hosts is decided.
 func (b *book) publishBlockWork(block *Rolling, hosts []string, works map[string]*hostWork) {
 	roll := module.Roll{Block: block.Name, Planning: true}
 	for _, host := range hosts {

@@ -12,19 +12,21 @@ import (
 )
 
 const (
-	// maxParallelItems bounds the items of one task that are under way, besides Config.Parallelism.
+	// maxParallelItems limits how many for_each items of a task run at once. Config.Parallelism also applies.
 	maxParallelItems = 16
-	// queuedItems is how many more items are begun than a slot holds, so that it is never idle while they read or start.
+	// queuedItems is how many items are started beyond the capacity of a slot (a named concurrency limit in Change.Slots).
+	// The extra items keep the slot busy while others are still reading or starting.
 	queuedItems = 3
 )
 
-// runsItemsInParallel reports whether the task's items run beside each other. Hooks and checks stand around one item at a time.
+// runsItemsInParallel reports whether the task's items run concurrently. A task with hooks or checks runs one item at
+// a time.
 func (n *node) runsItemsInParallel() bool {
 	return n.spec.ItemsAtOnce && n.task.Items != nil && len(n.task.hooks()) == 0
 }
 
-// performItems performs the items of a task for one subject. After a failure none is begun, and those under way go on to their end.
-// The outcome has the order of the items, whichever ended first.
+// performItems runs the for_each items of a task for the host subject. After a failure no further item starts, but
+// running items finish. The outcome lists the items in their declared order.
 func (r *run) performItems(ctx context.Context, n *node, subject string, on []inventory.Host, items []*Item) *outcome {
 	parts := make([]*outcome, len(items))
 	do := func(i int) bool {
@@ -51,7 +53,8 @@ func (r *run) performItems(ctx context.Context, n *node, subject string, on []in
 	return joined
 }
 
-// runItemsInParallel calls do for items until one fails. An item that would only queue for a slot lets others overtake it.
+// runItemsInParallel calls do concurrently for the items until one fails. Later items may overtake an item whose slot
+// is full.
 func (r *run) runItemsInParallel(ctx context.Context, n *node, subject string, items []*Item, do func(i int) bool) {
 	w := &slotPlan{held: map[string]int{}, entered: make([]bool, len(items))}
 	for _, item := range items {
@@ -91,9 +94,9 @@ func (r *run) runItemsInParallel(ctx context.Context, n *node, subject string, i
 	}
 }
 
-// slotLimits says how many items may be under way for each slot that the approved changes of one need. With a timeout
-// none queues, since the wait would count against it. Nor does one for a disruptive change:
-// it would follow one that has failed.
+// slotLimits returns, for each slot that an item's approved changes need, how many items may be running. No extra
+// items queue if the task has a timeout, because waiting would use it up. Disruptive changes do not queue either,
+// because a queued change would still run after another has failed.
 func (n *node) slotLimits(approved *HostPlan) map[string]int {
 	if approved == nil {
 		return nil
@@ -142,8 +145,8 @@ func (r *run) joinItems(n *node, subject string, items []*Item, parts []*outcome
 	return o
 }
 
-// appendItemChanges adds what one item plans to what the next ones build on: all changes on a host, configuration, hooks,
-// and all that items compete for, such as the memory of a node or the placement groups of a cluster.
+// appendItemChanges appends those changes of one item that the plans of later items must consider: changes on a host,
+// settings, hooks, and uses of shared resources, such as a node's memory or a cluster's placement groups.
 func (p *planner) appendItemChanges(planned []module.Planned, n *node, h HostPlan) []module.Planned {
 	for _, c := range h.Changes {
 		competes := n.spec.ItemsAtOnce || (n.spec.Scope == module.PerCluster && c.Intent != nil)

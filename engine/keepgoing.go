@@ -20,9 +20,11 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
+// keepsGoing reports whether the run continues after the task fails (keep_going). Each such failure is recorded as a
+// setback in book.ledger. Later tasks are skipped if they depend on the failed task, or if they are risky.
 func (n *node) keepsGoing() bool { return n.task.OnFailure == KeepGoing }
 
-// initSetbacks gives an empty ledger to a book with tasks that keep going.
+// initSetbacks creates the list of setbacks if any task uses keep_going.
 func (b *book) initSetbacks() {
 	if slices.ContainsFunc(b.nodes, (*node).keepsGoing) {
 		b.ledger = &salvage.Ledger{}
@@ -42,7 +44,7 @@ func isPartial(err error) bool { return errors.As(err, new(partialError)) }
 // failsAlone reports whether the other changes of a task go on after the error of one.
 func failsAlone(c module.Change, err error) bool { return c.Independent && isFailure(statusOf(err)) }
 
-// argumentsOf are those of a task as far as they are known, also as a value.
+// argumentsOf returns the known arguments of a task, as the module's struct and as a cty value.
 func (n *node) argumentsOf(s Scope) (args any, value cty.Value) {
 	_ = guard(n.spec.Name, func() error { // after a panic they are not known
 		if args = knownArguments(n.task, s); args != nil {
@@ -53,7 +55,7 @@ func (n *node) argumentsOf(s Scope) (args any, value cty.Value) {
 	return args, value
 }
 
-// recordSetback notes that a task which keeps going has failed for the host and item of a scope.
+// recordSetback records that a keep_going task has failed for the scope's host and item.
 func (b *book) recordSetback(n *node, s Scope, status event.Status, why string) {
 	args, value := n.argumentsOf(s)
 	label := cmp.Or(n.task.Label, n.task.Name)
@@ -78,8 +80,8 @@ func (b *book) recordSetback(n *node, s Scope, status event.Status, why string) 
 	b.ledger.Add(setback)
 }
 
-// failedDependency is the setback of something that a task builds on: a task that it refers to or that makes one of its paths,
-// or the guest that it works in. It is nil if there is none.
+// failedDependency returns the setback of something that the task needs: a task that it refers to, a task that creates
+// one of its paths, or the guest in which it runs. It returns nil if there is none.
 func (b *book) failedDependency(n *node, s Scope) *salvage.Setback {
 	if !n.keepsGoing() || s.Host == nil {
 		return nil
@@ -93,7 +95,7 @@ func (b *book) failedDependency(n *node, s Scope) *salvage.Setback {
 		if earlier == nil || earlier.index >= n.index || elsewhere {
 			return false
 		}
-		if slices.Contains(n.task.Handles, failed.Task) { // the task is there for this case
+		if slices.Contains(n.task.Handles, failed.Task) { // n exists to handle this failure
 			return false
 		}
 		refers := slices.ContainsFunc(n.task.refers(s.Item), func(r Ref) bool {
@@ -107,7 +109,7 @@ func (b *book) failedDependency(n *node, s Scope) *salvage.Setback {
 	})
 }
 
-// checkDependencies is why a task is not tried, or nil.
+// checkDependencies returns an error if the task must be skipped because a dependency has failed.
 func (b *book) checkDependencies(n *node, s Scope) error {
 	if lacks := b.failedDependency(n, s); lacks != nil {
 		return fmt.Errorf("the task depends on %s, which was skipped", lacks.Subject)
@@ -115,8 +117,9 @@ func (b *book) checkDependencies(n *node, s Scope) error {
 	return nil
 }
 
-// refuseRiskAfterSetback refuses harmful changes after a setback that would have ended any other run. After a failed check no data is
-// destroyed. Where guests run, no service is interrupted either, nor after a task that has failed at doing so.
+// refuseRiskAfterSetback refuses harmful changes after a failure that would have ended a run without keep_going. After
+// a failed safety check, it refuses destructive changes. If guests are running, it also refuses disruptive changes
+// after a failed safety check or a failed disruptive task.
 func (b *book) refuseRiskAfterSetback(n *node, changes []module.Change) error {
 	if !n.keepsGoing() {
 		return nil
@@ -147,7 +150,7 @@ func (b *book) refuseRiskAfterSetback(n *node, changes []module.Change) error {
 	return nil
 }
 
-// recordPlanSetbacks notes what cannot be planned of a task that keeps going. That does not block the plan.
+// recordPlanSetbacks records the planning errors of a keep_going task as setbacks. They do not block the plan.
 func (p *planner) recordPlanSetbacks(n *node, tp *TaskPlan) {
 	if !n.keepsGoing() {
 		return
@@ -194,7 +197,7 @@ func oneLineReason(refused module.Refusals, text string) string {
 	return first
 }
 
-// isEmptySoFar reports whether the plan is empty but for the tasks that it leaves out, and for memos.
+// isEmptySoFar reports whether the plan has no work yet, ignoring failed keep_going tasks and memo changes.
 func (p *planner) isEmptySoFar() bool {
 	rest := Plan{Blocks: p.plan.Blocks}
 	for _, tp := range p.plan.Tasks {
@@ -218,7 +221,8 @@ func withoutMemos(h HostPlan) HostPlan {
 	return h
 }
 
-// tryItem does an item, unless the plan has left it out. For a task that keeps going, it notes a failure.
+// tryItem calls do to run an item, unless planning the item has failed. It records the failure of a keep_going task as
+// a setback.
 func (r *run) tryItem(n *node, subject string, item *Item, do func() error) error {
 	planned := r.approved.of(n.task.Path, subject, cmp.Or(item, &Item{}).Key)
 	leftOut := n.keepsGoing() || !n.whole() // the plan of later tasks assumes the failure
@@ -266,8 +270,8 @@ func (b *book) markRepairedTasks() {
 	}
 }
 
-// staysInRun reports whether a host that has failed takes part in later tasks. A silent one that is no node does not:
-// each task would wait for it.
+// staysInRun reports whether a failed host takes part in later tasks. An unreachable host that is not a Proxmox VE
+// node is dropped, because every task would wait for it.
 func (r *run) staysInRun(n *node, host string, o *outcome) bool {
 	silent := o.status == event.Unreachable && !n.whole() && r.b.host(host).Node == nil
 	return isPartial(o.err) || (n.keepsGoing() && !silent)
@@ -278,7 +282,7 @@ func (b *book) keepsGoingPast(block *Rolling) bool {
 	return b.ledger != nil && !slices.ContainsFunc(b.under(&Parallel{Steps: block.Steps}), stops)
 }
 
-// rollAndKeepGoing does a block whose tasks all keep going. It still ends at a failure, but the run does not.
+// rollAndKeepGoing runs a rolling block whose tasks all use keep_going. A failure ends the block, but not the run.
 func (r *run) rollAndKeepGoing(ctx context.Context, block *Rolling, only []string) bool {
 	ofBlock := func(s salvage.Setback) bool { return s.Task != "" && r.b.byPath(s.Task).block == block }
 	if r.b.ledger.Find(ofBlock) != nil || r.rolling(ctx, block, only) {
@@ -294,7 +298,7 @@ func (r *run) rollAndKeepGoing(ctx context.Context, block *Rolling, only []strin
 	return true
 }
 
-// setbackError is the end of a run that has gone on without something; nil if it has not.
+// setbackError returns the final error of a run that has continued past failures, or nil if there were none.
 func (r *run) setbackError() *RunError {
 	all := r.b.ledger.All()
 	if len(all) == 0 {

@@ -9,8 +9,9 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 )
 
-// acquireGroupLease takes the lease of a group. A host may accept the login and then run no command: sudo refuses, or its shell is nologin. If the run can
-// do without it, it is left out like one that does not answer.
+// acquireGroupLease takes the lease for a group of hosts. A host may accept the login but run no command, because sudo
+// refuses or its shell is nologin. If dispensable allows it, that host is excluded like an unreachable host, and the
+// lease is taken without it.
 func (e *Engine) acquireGroupLease(ctx context.Context, runbook string, g leaseGroup, connect Connect, dispensable func(*transport.UnreachableError) bool) (Lease, error) {
 	for hosts := g.hosts; ; {
 		lease, err := e.cfg.Locker.Acquire(ctx, e.owner(runbook), g.cluster, hosts, connect)
@@ -46,7 +47,7 @@ func unreachableIn(err error) (all []*transport.UnreachableError) {
 	return all
 }
 
-// exclude keeps the rest of the run off a host, and reports whether the run knows it.
+// exclude marks a host as unreachable for the rest of the run. It returns false if the run has no link to the host.
 func (l *links) exclude(why *transport.UnreachableError) bool {
 	l.mu.Lock()
 	k := l.byHost[why.Host]

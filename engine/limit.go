@@ -7,8 +7,8 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
-// limitTo lowers the number of hosts that may be out at once; 0 changes nothing. A Roller decides again before each host,
-// and could otherwise take out more hosts than were approved.
+// limitTo lowers the number of hosts that a rolling block may take out of service at once; 0 changes nothing. The
+// block's module.Roller recomputes that number before each host, and could otherwise exceed what was approved.
 func (b *BlockPlan) limitTo(hosts int) {
 	if hosts > 0 && hosts < b.AtOnce {
 		b.AtOnce = hosts
@@ -21,7 +21,8 @@ func limitOf(blocks []BlockPlan, name string) int {
 	return lists.First(blocks, func(b BlockPlan) bool { return b.Name == name }).Limit
 }
 
-// earlierLimit binds a process that takes a run over, since nobody approves its plan.
+// earlierLimit returns the limit that an earlier process of the run has recorded, or 0. A takeover must keep that
+// limit, because nobody approves its plan.
 func earlierLimit(terms event.Terms, block string) int {
 	first, _ := terms.Find(func(h event.HostTerms) bool { return h.Block == block && h.Attempt.Limit > 0 })
 	return first.Attempt.Limit

@@ -8,7 +8,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 )
 
-// memory holds the values that tasks share: see module.Memory.
+// memory caches the values that tasks have read from hosts, so that other tasks can reuse them. See module.Memory.
 type memory struct{ values, counters sync.Map }
 
 type cachedValue struct {
@@ -19,7 +19,7 @@ type cachedValue struct {
 
 func (m *memory) clear() { m.values.Clear() }
 
-// Counter returns a number that tasks share. No change and no time makes the engine forget it.
+// Counter returns a named counter that all tasks share. Unlike a cached value, it is never invalidated.
 func (t *target) Counter(name string) *atomic.Int64 {
 	found, _ := t.e.links.memory.counters.LoadOrStore(name, new(atomic.Int64))
 	n, _ := found.(*atomic.Int64)
@@ -38,7 +38,7 @@ func (t *target) Remember(key string, lifetime module.Lifetime, read func() (any
 	}
 	epoch, still := l.calm.quiet()
 	value, err := read()
-	// What was read during a change may be from before or after it.
+	// Cache the value only if no change ran during the read. Otherwise the value may already be outdated.
 	if later, _ := l.calm.quiet(); err == nil && still && later == epoch {
 		l.memory.values.Store(key, cachedValue{value, now, writes})
 	}

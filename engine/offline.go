@@ -22,7 +22,8 @@ import (
 const (
 	// redialPause lies between two attempts to connect to a node that is off.
 	redialPause = 2 * time.Second
-	// assumedExcuse stands in for a missing acceptance, so that the refused plan shows what else is in the way.
+	// assumedExcuse replaces a missing --accept, so that planning continues and the refused plan also shows its other
+	// problems.
 	assumedExcuse = "caused by an offline node"
 )
 
@@ -124,8 +125,9 @@ func (o offlineNode) recordAcceptance(t *target) {
 	t.Record(o.name, accept.Excused(module.Reading{Gate: r.Gate, Saw: r.Saw, Want: r.Want}, o.problem(), o.excuse))
 }
 
-// hasWorkOnlyFor reports whether the whole run, or a command, check or procedure, has the named node and only silent
-// hosts. Later tasks may rely on such work, as on a backup. A declared state can wait until the node is online.
+// hasWorkOnlyFor reports whether skipping the unresponsive nodes would leave the run, or a command, check or procedure
+// on the named node, without any host. Later tasks may rely on such work, for example on a backup. A task that
+// declares a state can wait until the node is online.
 func (b *book) hasWorkOnlyFor(silent []string, name string) bool {
 	answers := func(host string) bool { return !slices.Contains(silent, host) }
 	onlyFor := func(hosts []string) bool { return slices.Contains(hosts, name) && !slices.ContainsFunc(hosts, answers) }
@@ -147,7 +149,9 @@ func (e *Engine) hasWorkedOn(name string) bool {
 	return e.cfg.Past != nil && slices.ContainsFunc(e.cfg.Past.Progress, func(p progress.Entry) bool { return p.Host == name })
 }
 
-// leaveOutByFinders also refuses a node that is off without an acceptance, and applies the old argument tolerate.
+// leaveOutByFinders excludes the offline nodes of a runbook whose tasks examine the whole cluster (see
+// offlineFinders). It refuses an offline node that the user has not accepted, either by name or with the older
+// argument tolerate.
 func (e *Engine) leaveOutByFinders(ctx context.Context, b *book, finders []*node) {
 	silent := e.unresponsiveNodes(ctx, b, b.rb.Cluster.Nodes)
 	if len(silent) == 0 {

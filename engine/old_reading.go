@@ -11,8 +11,8 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
-// warnOfLegacyResultScope names the hosts on which a task would have acted differently when changed, failed and status still
-// meant "on any host".
+// warnOfLegacyResultScope warns if a task would have acted differently in older versions of pxrun. There, a result's
+// changed, failed and status meant "on any host". Now they refer to the current host.
 func (p *planner) warnOfLegacyResultScope(ctx context.Context, n *node, plans []HostPlan) {
 	if p.weighs || p.e.cfg.Compare || n.whole() || n.once() {
 		return
@@ -41,8 +41,8 @@ func (p *planner) warnOfLegacyResultScope(ctx context.Context, n *node, plans []
 	}
 }
 
-// sourcesOutside are the tasks with these paths that do not share a rolling block with n. Those that do have always
-// answered for one host.
+// sourcesOutside returns the tasks with these paths that are not in n's rolling block. Within a rolling block, results
+// have always referred to the current host.
 func (p *planner) sourcesOutside(n *node, paths []string) (sources []*node) {
 	for _, path := range paths {
 		if source := p.b.byPath(path); source != nil && (n.block == nil || source.block != n.block) {
@@ -52,7 +52,8 @@ func (p *planner) sourcesOutside(n *node, paths []string) (sources []*node) {
 	return sources
 }
 
-// hostsAffectedByScope lists the hosts for which the results of the sources on all hosts lead to another call than their own.
+// hostsAffectedByScope evaluates the task with the old and the new meaning of results, and lists the hosts on which
+// the two differ.
 func (p *planner) hostsAffectedByScope(n *node, sources []*node, plans []HostPlan, results map[string]TaskResult) (hosts []string) {
 	if len(sources) == 0 {
 		return nil

@@ -12,7 +12,7 @@ import (
 // A run_once task acts on the first host that is still in the run. In a rolling block it acts once for the whole block, on
 // the first host for which its condition holds.
 
-// planOnce plans such a task for each host that may be the one.
+// planOnce plans a run_once task for each host that may end up running it.
 func (p *planner) planOnce(n *node, hosts []string, plan func(host string) []HostPlan) (all []HostPlan) {
 	for _, host := range hosts {
 		if p.droppedByTask(n, host) != "" && host != hosts[len(hosts)-1] {
@@ -33,7 +33,8 @@ func (p *planner) planOnce(n *node, hosts []string, plan func(host string) []Hos
 	return all
 }
 
-// losesOnlyItsHost reports whether the plan of such a task has failed because its host does not answer.
+// losesOnlyItsHost reports whether planning a run_once task failed because its host is unreachable, so that another
+// host can run it.
 func (n *node) losesOnlyItsHost(h HostPlan) bool {
 	return h.Unreachable && n.task.DelegatesOf(h.Host) == nil
 }
@@ -59,7 +60,7 @@ func (r *run) plannedFailure(n *node, host string) *HostPlan {
 	return nil
 }
 
-// performOnce performs such a task, and gives every host its outcome.
+// performOnce runs a run_once task, and stores an outcome for every host in ended.
 func (r *run) performOnce(ctx context.Context, n *node, hosts []string, ended map[string]*outcome) {
 	n.turn.Lock()
 	defer n.turn.Unlock()
@@ -88,7 +89,8 @@ func (r *run) performOnce(ctx context.Context, n *node, hosts []string, ended ma
 	}
 }
 
-// mayRunOnce reports whether such a task is a reason to start a host of its rolling block.
+// mayRunOnce reports whether a run_once task still has to run and is planned for the host. Its rolling block must then
+// start that host.
 func (r *run) mayRunOnce(n *node, host string) bool {
 	n.turn.Lock()
 	defer n.turn.Unlock()

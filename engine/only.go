@@ -28,12 +28,14 @@ type Ref struct {
 	Key string
 }
 
-// selection is the part of a runbook that runs. It has nodes of its own, which are never planned.
+// selection is the part of a runbook that --only selects. It has its own copy of the task list, which is never
+// planned.
 type selection struct {
 	b *book
-	// asked were named by the user. has are those and what they need; tasks has the path of each.
+	// asked lists what the user named. has also includes the dependencies, and tasks has the task paths of all entries of
+	// has.
 	asked []Ref
-	named []string // asked, in short
+	named []string // the short names of asked, for display
 	has   map[Ref]bool
 	tasks map[string]bool
 }
@@ -83,7 +85,7 @@ func (rb *Runbook) Selectors() (names []string) {
 	return slices.Compact(names)
 }
 
-// selectorOf is a reference as a selector.
+// selectorOf formats a reference as a value for --only.
 func (s *selection) selectorOf(r Ref) string {
 	if r.Key != "" && !strings.HasSuffix(r.Path, "["+r.Key+"]") {
 		r.Path += "[" + r.Key + "]"
@@ -91,7 +93,7 @@ func (s *selection) selectorOf(r Ref) string {
 	return strings.TrimPrefix(r.Path, s.b.rb.Name+"/")
 }
 
-// onlyFlag is the flag that adds a reference, for a shell.
+// onlyFlag returns the shell-quoted --only flag that selects a reference.
 func (s *selection) onlyFlag(r Ref) string {
 	return "--only " + shellescape.Quote(s.selectorOf(r))
 }
@@ -242,7 +244,8 @@ func (s *selection) anySelected(is func(*node) bool) bool {
 	return slices.ContainsFunc(s.b.nodes, func(n *node) bool { return s.tasks[n.task.Path] && is(n) })
 }
 
-// addDependencies adds what the selected tasks refer to, and what protects them. References lead backwards.
+// addDependencies selects the tasks that the selected tasks refer to, and their safeguards. It iterates backwards,
+// because tasks refer only to earlier tasks.
 func (s *selection) addDependencies() {
 	for _, n := range slices.Backward(s.b.nodes) {
 		if s.isRequiredSafeguard(n) {
@@ -270,9 +273,10 @@ func (t *Task) refers(item *Item) []Ref {
 	return t.Refers(item)
 }
 
-// isRequiredSafeguard reports whether a selected task must not run without n: in a rolling block its checks, hooks, drain and
-// release; elsewhere a gate before it, in its runbook, in a caller, or in a runbook of nothing but gates.
-// The rescue and always sections of its blocks belong to it too.
+// isRequiredSafeguard reports whether a selected task must not run without n. In a rolling block, the checks, hooks,
+// drain and return to service are required. Elsewhere, an earlier gate is required if it is in the same runbook, in a
+// calling runbook, or in a runbook that has only gates. Rescue and always sections of enclosing blocks are required
+// too.
 func (s *selection) isRequiredSafeguard(n *node) bool {
 	if len(n.place) > 0 && s.anySelected(n.cleansUpAfter) {
 		return true

@@ -43,7 +43,7 @@ func (t *target) readOutputs(ctx context.Context, args any) (cty.Value, error) {
 		switch {
 		case t.output != nil && t.output.value != nil:
 			return t.n.encode(t.output.value), nil
-		case !t.b.scripted: // a script gets the zero values, and can tell by changed
+		case !t.b.scripted: // a script gets zero values instead, and can test changed
 			return t.resumed.result.Outputs, nil
 		}
 	}
@@ -71,7 +71,8 @@ type storedOutputs struct {
 	// Arguments is a digest of the arguments that the task had.
 	Arguments string          `json:"arguments"`
 	Outputs   json.RawMessage `json:"outputs,omitempty"`
-	// Answer is the keyed digest of the answer of a read that may be secret. The other fields are then empty.
+	// Answer is a keyed digest of the output of a read-only task, if that output may be secret. The other fields are then
+	// empty.
 	Answer string `json:"answer,omitempty"`
 }
 
@@ -126,7 +127,8 @@ func (e *Engine) mayBeSecret(b *book, n *node, args any, outputs cty.Value) bool
 			return true
 		}
 	}
-	// The output of a change is in the host's log anyway. That of a read must not go to a task that treats it as a secret.
+	// The output of a change is in the host's log anyway. The output of a read counts as secret if a later task may use it
+	// as one.
 	return !footprintOf(args).OutputsOfChange && slices.ContainsFunc(b.usersOf(n), b.takesSecrets)
 }
 

@@ -14,7 +14,8 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/preview"
 )
 
-// outsideLog is what has left the run past its hosts, and what a rehearsal has kept in.
+// outsideLog lists the run's external actions, such as HTTP requests and messages, which do not go to its hosts. sent
+// has the actions that were performed, and leftOut those that a rehearsal has skipped.
 type outsideLog struct {
 	begun atomic.Int64
 
@@ -40,8 +41,8 @@ func (l *outsideLog) lists() (sent, leftOut []outside.Entry) {
 	return slices.Clone(l.sent), slices.Clone(l.leftOut)
 }
 
-// LeaveOut reports whether the run is a rehearsal, which reaches nothing but its hosts. If so, its summary lists what.
-// step is "" for what belongs to no task.
+// LeaveOut reports whether an external action must be skipped because the run is a rehearsal. If so, it adds the
+// description what to the run's summary. step is "" if the action belongs to no task.
 func (e *Engine) LeaveOut(step, what string) bool {
 	if e.cfg.Rehearsal {
 		e.outside.add(&e.outside.leftOut, outside.Entry{Step: step, What: what})
@@ -52,7 +53,7 @@ func (e *Engine) LeaveOut(step, what string) bool {
 // LeaveOut implements outside.Door.
 func (t *target) LeaveOut(what string) bool { return t.e.LeaveOut(t.n.task.Path, what) }
 
-// Incomplete implements outside.Door.
+// Incomplete implements outside.Door. It reports whether a rehearsal has skipped an external action of this task.
 func (t *target) Incomplete() bool {
 	_, leftOut := t.e.outside.lists()
 	return slices.ContainsFunc(leftOut, func(e outside.Entry) bool { return e.Step == t.n.task.Path })
@@ -81,8 +82,8 @@ func outsideChange(host string, a outside.Action) module.Change {
 	}
 }
 
-// sendExternal makes a change outside the hosts: first it is written down. It needs no lease, since a run may have to tell
-// somebody that the nodes are down.
+// sendExternal writes an external action to the journal, and then performs it. It needs no lease, because a run may
+// have to report that the nodes are down.
 func (r *run) sendExternal(ctx context.Context, n *node, c module.Change, a outside.Action, send func(context.Context) error) error {
 	if err := r.announce(ctx, n, c.Host, event.ChangeStarted{Change: c, Outside: a.Kind}); err != nil {
 		return err
@@ -100,8 +101,8 @@ func (r *run) sendExternal(ctx context.Context, n *node, c module.Change, a outs
 	return err
 }
 
-// Send is Do for a task without a host, whose one change lies outside. Its failure is the script's to judge: it does
-// not fail the series.
+// Send is like Do for a script's external action, which becomes a task without a host. A failure is returned to the
+// script, and does not fail the series.
 func (s *Series) Send(ctx context.Context, path string, a outside.Action, look Look, send func(context.Context) error) error {
 	door := s.Target().(*looking)
 	if s.e.cfg.Rehearsal {
@@ -109,7 +110,7 @@ func (s *Series) Send(ctx context.Context, path string, a outside.Action, look L
 	}
 	c := outsideChange(a.To, a)
 	if a.Kind == outside.Message {
-		c.Facts = []any{} // a reading in its subject does not make a saved plan stale
+		c.Facts = []any{} // a measured value in the subject must not make a saved plan stale
 	}
 	task := TaskPlan{Step: path, Module: a.Name, Hosts: []HostPlan{{Host: a.To, Changes: []module.Change{c}}}}
 	if a.Kind == outside.Request {
@@ -133,7 +134,7 @@ func (s *Series) Send(ctx context.Context, path string, a outside.Action, look L
 	return s.runWithTaskEvents(ctx, task, func() error { return door.run.sendExternal(ctx, &node{task: &Task{Path: path}}, c, a, send) })
 }
 
-// runWithTaskEvents tells of the beginning and the end of a task that no module performs.
+// runWithTaskEvents calls perform, and emits the start and end events of a task around the call.
 func (s *Series) runWithTaskEvents(ctx context.Context, task TaskPlan, perform func() error) error {
 	s.mu.Lock()
 	s.tasks++

@@ -12,14 +12,15 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/expect"
 )
 
-// packagePins are the package versions that bind the run.
+// packagePins holds the exact package versions that the run may install, and the nodes that it upgrades without a
+// drain.
 type packagePins struct {
 	mu sync.Mutex
 	event.Packages
 	inPlace []expect.InPlace
 }
 
-// proposedPackages are the sets that a plan shows. The lock of packageTerms guards them.
+// proposedPackages holds the versions that a plan shows, until the approval pins them. packagePins.mu guards it.
 type proposedPackages struct {
 	sets     map[event.TaskHost][]module.Version
 	inPlace  []expect.InPlace
@@ -49,7 +50,8 @@ func (e *Engine) approvePackages(ctx context.Context, b *book) {
 	b.proposed = proposedPackages{approved: true}
 }
 
-// pinVersions needs the lock. A journal that cannot take the record stops the run at its next change.
+// pinVersions pins package versions and writes them to the journal. The caller must hold e.packages.mu. If the journal
+// cannot be written, the run stops at its next change.
 func (e *Engine) pinVersions(ctx context.Context, sets map[event.TaskHost][]module.Version) {
 	for _, set := range (event.Packages{Sets: sets}).Grouped() {
 		e.packages.Packages = e.packages.With(set)
@@ -57,7 +59,8 @@ func (e *Engine) pinVersions(ctx context.Context, sets map[event.TaskHost][]modu
 	}
 }
 
-// packageSetKey finds the task whose set this one works on. Without one, the set is the asking task's own.
+// packageSetKey returns the key of a host's pinned versions. It names the next task that uses the module installer, or
+// the current task if there is none.
 func (t *target) packageSetKey(installer, host string) event.TaskHost {
 	return event.TaskHost{Task: cmp.Or(t.nextOf(host, installer), t.n).task.Path, Host: host}
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/reasons"
 )
 
-// applySelection leaves out of a task what the runbook's selection does not have.
+// applySelection applies --only to a task: it excludes the task, or restricts its for_each to the selected items.
 func (b *book) applySelection(n *node) {
 	s, t := b.rb.only, n.task
 	switch {
@@ -37,13 +37,15 @@ func (b *book) applySelection(n *node) {
 	}
 }
 
-// skipsRollingBlock reports whether the selection has no task of a block. Its hosts then get no turn, pause or soak.
+// skipsRollingBlock reports whether --only selects no task of a rolling block. Its pauses and soaks are then skipped
+// too.
 func (b *book) skipsRollingBlock(block *Rolling) bool {
 	s := b.rb.only // it knows tasks by their paths, since the steps may have been copied since
 	return s != nil && !slices.ContainsFunc(b.nodes, func(n *node) bool { return n.block == block && s.tasks[n.task.Path] })
 }
 
-// describeSelection describes the selection; nil without one. changed are the tasks and items that change something.
+// describeSelection summarizes what --only has selected, added and excluded, and which follow-up tasks stay pending.
+// changed lists the tasks and items with changes. It returns nil without --only.
 func (b *book) describeSelection(changed []Ref) *event.Partial {
 	s := b.rb.only
 	if s == nil {
@@ -130,7 +132,8 @@ func (p *planner) unselectedBefore(n *node) (all []unplannedTask) {
 	return all
 }
 
-// suggestUnselectedTasks adds to the problems of a plan the task that --only leaves out and that may make what they lack.
+// suggestUnselectedTasks adds a hint to the plan's errors if a task that --only excludes may create the missing
+// object.
 func (h *HostPlan) suggestUnselectedTasks(t depends.Task, left []unplannedTask) {
 	hint := func(saw string) string {
 		var flags []string

@@ -25,7 +25,7 @@ type subject struct {
 	// on are the machines that the task acts on, and planned the changes of the earlier tasks and items.
 	on      []inventory.Host
 	planned []module.Planned
-	// assumption is set if the task only probably has this host, or these items. It is the condition that the plan shows.
+	// assumption is the condition that the plan shows if the task's hosts or items are only guessed. Otherwise it is "".
 	assumption string
 	// likelyItems are the items by their keys, if all planned changes are made. It is nil until one is needed.
 	likelyItems map[string]*Item
@@ -83,8 +83,8 @@ func (p *planner) planHost(ctx context.Context, n *node, s *subject) (plans []Ho
 	return plans
 }
 
-// planItemUnlessIdle leaves out the tasks of a rolling block that serve others which have nothing to do on the host. What clears up
-// after an earlier run, or was left undone by it, is not left out.
+// planItemUnlessIdle plans an item, but skips the supporting tasks of a rolling block, such as the drain, on a host
+// that has no work. Tasks that an earlier run left unfinished, or that clean up after that run, are still planned.
 func (p *planner) planItemUnlessIdle(ctx context.Context, n *node, s *subject, item *Item) HostPlan {
 	idle := p.idle[s.name]
 	if idle == nil || n.block == nil || !n.yields() {
@@ -210,7 +210,7 @@ func (p *planner) planCall(ctx context.Context, t *target, c *call, evidence cer
 	defer cancel()
 	conditional := certainty.Decide(evidence) == certainty.Conditional
 	if p.plan.Conditional && evidence.Cause == nil && hp.footprint.Writes == traits.Listed {
-		t.deferred = p.deferredBesidesFiles // the others write other paths
+		t.deferred = p.deferredBesidesFiles // the deferred file tasks write other paths
 	}
 	hp.Changes, err = p.planChangesWithHooks(ctx, n, t, c)
 	hp.Gates = t.gates.said()
@@ -244,10 +244,10 @@ func (p *planner) planCall(ctx context.Context, t *target, c *call, evidence cer
 		p.predictOutputs(ctx, t, c, hp)
 		return
 	case evidence.Cause != nil && isRead(hp.footprint):
-		if outputs, err := t.readOutputs(ctx, c.args); err == nil { // before its time, it may well fail
+		if outputs, err := t.readOutputs(ctx, c.args); err == nil { // the read may fail until the earlier change is made
 			hp.result = &HostResult{Status: event.OK, Outputs: outputs}
 		}
-	case hp.guessed && isRead(hp.footprint): // its condition may protect it
+	case hp.guessed && isRead(hp.footprint): // do not run a read whose condition may be false
 	default:
 		p.predictOutputs(ctx, t, c, hp)
 	}
@@ -260,7 +260,8 @@ func (p *planner) planCall(ctx context.Context, t *target, c *call, evidence cer
 	}
 }
 
-// planChangesWithHooks are those of a task with what its hooks do around them, if its checks let them pass.
+// planChangesWithHooks returns the changes of a task and of its before and after hooks. It fails if a gate or check
+// refuses them.
 func (p *planner) planChangesWithHooks(ctx context.Context, n *node, t *target, c *call) ([]module.Change, error) {
 	changes, err := n.planPastHook(ctx, t, c)
 	if p.e.cfg.Compare {

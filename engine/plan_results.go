@@ -7,7 +7,8 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// This file predicts the results of tasks for the plan of later ones. No predicted result reaches the run.
+// This file predicts the results of tasks, so that later tasks can be planned. planner.results holds what is certain,
+// and planner.likely assumes that every planned change is made. The run never uses a predicted result.
 
 func (p *planner) putSkipped(n *node, hosts []string) {
 	skipped := make(map[string]HostResult, len(hosts))
@@ -20,7 +21,7 @@ func (p *planner) putSkipped(n *node, hosts []string) {
 	}
 }
 
-// putResults makes the predicted results of a task known to the later ones. The plans of a host stand together.
+// putResults publishes a task's predicted results to later tasks. plans must be grouped by host.
 func (p *planner) putResults(n *node, hosts []string, plans []HostPlan) {
 	if n.task.Unreferenced && !p.b.scripted {
 		return
@@ -60,7 +61,8 @@ func (p *planner) lacksResult(n *node, plans []HostPlan) bool {
 	return slices.ContainsFunc(plans, func(h HostPlan) bool { return h.result == nil })
 }
 
-// spreadResult gives all hosts the result of the one that acts for them. That is the last one that was planned.
+// spreadResult copies the result of a cluster-wide or run_once task to all hosts, from the last host for which it was
+// planned.
 func spreadResult(results map[string]HostResult, hosts []string) {
 	var shared HostResult
 	for _, host := range hosts {

@@ -29,7 +29,8 @@ func (t *target) Confirm(ctx context.Context, host, question string) error {
 	return t.run.askConfirmation(ctx, PausePoint{Host: host, Question: question})
 }
 
-// askConfirmation asks a person. Each question is a new one, so no answer to an earlier process counts.
+// askConfirmation waits until a person answers a question. Answers given to an earlier process of the run do not
+// count.
 func (r *run) askConfirmation(ctx context.Context, at PausePoint) error {
 	e := r.e
 	switch {
@@ -39,7 +40,7 @@ func (r *run) askConfirmation(ctx context.Context, at PausePoint) error {
 	case e.cfg.Consent == nil:
 		return module.ErrUnattended
 	}
-	defer e.links.anew() // hours may have passed
+	defer e.links.anew() // hours may have passed, so cached reads are outdated
 	return r.attend(ctx, answerDays, func(waiting context.Context) error {
 		now := e.cfg.Clock.Now()
 		until := WithinWindow(now.Add(answerDays*24*time.Hour), e.cfg.BeginBy)

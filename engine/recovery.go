@@ -16,13 +16,14 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
-// recovery reads the closing report of a run that recovers a cluster.
+// recovery builds the final report of a run that rebuilds a lost cluster. The report lists the state of each guest,
+// the skipped work, and the commands with which to continue.
 type recovery struct {
 	r      *run
-	report *salvage.Report // nil if the run is no recovery, or was stopped
+	report *salvage.Report // nil if the run is not a recovery, or was stopped
 }
 
-// recoveryReporters are the tasks that may have the table of a recovery.
+// recoveryReporters returns the selected tasks that can produce the final report of a recovery.
 func (b *book) recoveryReporters() []*node {
 	if b.ledger == nil || b.rb.Cluster == nil {
 		return nil
@@ -33,8 +34,8 @@ func (b *book) recoveryReporters() []*node {
 	})
 }
 
-// excludeUnreachableNodes takes the nodes that do not answer out of a recovery, as --limit would. They stay out if they come
-// back, since they have missed tasks. A drill changes no node, and has no checkpoint.
+// excludeUnreachableNodes removes unreachable nodes from a recovery, as --limit would. They stay excluded if they come
+// back, because they have missed tasks. It does nothing in a drill, which changes no node and has no checkpoint.
 func (e *Engine) excludeUnreachableNodes(ctx context.Context, b *book) {
 	inParts := slices.ContainsFunc(b.rb.Steps, func(s Step) bool { _, is := s.(*Checkpoint); return is })
 	if !inParts || len(b.recoveryReporters()) == 0 {
@@ -51,7 +52,7 @@ func (e *Engine) excludeUnreachableNodes(ctx context.Context, b *book) {
 		if !ok || b.ledger.Without(node) {
 			continue
 		}
-		if away.Phase == "host key" || away.Phase == "authenticate" { // it runs, and may be the old node
+		if away.Phase == "host key" || away.Phase == "authenticate" { // the machine is running, and may be the old node
 			continue
 		}
 		e.links.exclude(away)
@@ -66,7 +67,7 @@ func (e *Engine) excludeUnreachableNodes(ctx context.Context, b *book) {
 	}
 }
 
-// readReport asks the first task that has the table of a recovery for it.
+// readReport stores the report of the first task that produces one.
 func (c *recovery) readReport(ctx context.Context) {
 	r := c.r
 	closers := r.b.recoveryReporters()
@@ -97,7 +98,7 @@ func (c *recovery) readReport(ctx context.Context) {
 	}
 }
 
-// completeRecoveryReport adds to a report the commands of pxrun, and the setbacks that are no guest's.
+// completeRecoveryReport adds the pxrun commands to run next, and the failures that do not concern a single guest.
 func (b *book) completeRecoveryReport(n *node, report *salvage.Report) {
 	for i, g := range report.Guests {
 		if g.Refusal != nil {
@@ -128,7 +129,7 @@ func (b *book) completeRecoveryReport(n *node, report *salvage.Report) {
 	}
 }
 
-// commandsForRefusal are the fix and the override of a refusal as commands.
+// commandsForRefusal converts the fix and the override of a refusal into commands that the user can run.
 func (b *book) commandsForRefusal(n *node, refusal *module.Refusal) (ways []salvage.Way) {
 	choices := []module.Choice{{Text: refusal.Fix}}
 	if n.task.Choices != nil {
@@ -140,7 +141,7 @@ func (b *book) commandsForRefusal(n *node, refusal *module.Refusal) (ways []salv
 			settings = nil
 			ways = append(ways, salvage.Way{Text: c.Text})
 		} else {
-			if slices.Contains(lists.Map(settings, argumentName), argumentName(c.Arguments)) { // another value is another way
+			if slices.Contains(lists.Map(settings, argumentName), argumentName(c.Arguments)) { // a second value needs its own command
 				settings = nil
 				ways = append(ways, ways[len(ways)-1])
 			}
@@ -156,7 +157,8 @@ func (b *book) commandsForRefusal(n *node, refusal *module.Refusal) (ways []salv
 	return ways
 }
 
-// rerunCommand is the command of this run, with some arguments in place of its own.
+// rerunCommand returns the command line that repeats this run. settings are NAME=VALUE pairs that add or replace
+// arguments.
 func (b *book) rerunCommand(settings ...string) string {
 	kept := lists.Filter(b.rb.Given, func(given string) bool {
 		return !slices.Contains(lists.Map(settings, argumentName), argumentName(given))

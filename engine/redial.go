@@ -10,7 +10,8 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 )
 
-// Redialer is what a network must do for module.Redialer.
+// Redialer opens new connections to a host after a network change, possibly at a new address. The engine uses it to
+// implement module.Redialer.
 type Redialer interface {
 	DialAnew(ctx context.Context, h inventory.Host, address string) (transport.Conn, error)
 	Reconnect(host, address string)

@@ -9,11 +9,11 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 )
 
-// maxRedrains ends a race with somebody who keeps starting guests.
+// maxRedrains limits how often a host is drained again, in case somebody keeps starting guests on it.
 const maxRedrains = 3
 
-// attemptWithRedrain is attempt for a task that needs its host drained. People start guests on such a host, or move some
-// there. The block's Roller then drains it again, under the same policies.
+// attemptWithRedrain calls run.attempt. If the task needs a drained host, and somebody has started or migrated a guest
+// there since the drain, it runs the block's drain task (its Roller) again with the same policies, and retries.
 func (r *run) attemptWithRedrain(ctx context.Context, n *node, subject string, on []inventory.Host, item *Item, o *outcome) error {
 	for redrains := 0; ; redrains++ {
 		err := n.rewriteAdvice(r.attempt(ctx, n, subject, on, item, o))
@@ -36,6 +36,7 @@ func (r *run) attemptWithRedrain(ctx context.Context, n *node, subject string, o
 	}
 }
 
+// redrain plans and applies the drain task n again. The target look is read-only, and act may make changes.
 func (r *run) redrain(ctx context.Context, n *node, host string, on []inventory.Host, o *outcome) (changed bool, err error) {
 	unbounded := ctx
 	ctx, cancel := n.timeout(ctx)

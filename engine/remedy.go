@@ -16,7 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/remedy"
 )
 
-// acceptedLog collects the problems that tasks have excused.
+// acceptedLog collects the problems that tasks have found and that the user has accepted or overridden.
 type acceptedLog struct {
 	mu      sync.Mutex
 	byName  map[string]module.Reading
@@ -51,7 +51,8 @@ func (l *acceptedLog) list() []module.Reading {
 	})
 }
 
-// withRunbookArgument lets the record of an old override quote the runbook's argument in place of the task's.
+// withRunbookArgument rewrites the record of a legacy override to name the runbook argument that the user has set,
+// instead of the task's attribute.
 func (n *node) withRunbookArgument(record module.Record) module.Record {
 	r, ok := record.(module.Reading)
 	if !ok || !r.Legacy || n.task.Choices == nil {
@@ -71,7 +72,7 @@ func (e *Engine) warnOfUnmatched(ctx context.Context) {
 	}
 }
 
-// invocation is that of the configuration, with the names that have matched nothing so far.
+// invocation returns Config.Invocation, with the --accept names that have matched no problem so far.
 func (e *Engine) invocation() remedy.Invocation {
 	in := e.cfg.Invocation
 	in.Unmatched = lists.Filter(in.Accept, func(name string) bool {
@@ -81,7 +82,7 @@ func (e *Engine) invocation() remedy.Invocation {
 	return in
 }
 
-// addRemedy completes a plan with its accepted problems and its remedy.
+// addRemedy adds the accepted problems to a plan, and the remedy: the ways to continue if the plan is blocked.
 func (e *Engine) addRemedy(p *Plan) {
 	refused, failures := p.obstacles()
 	p.Accepted = e.accepted.list()
@@ -117,8 +118,8 @@ func (p *Plan) obstacles() (refused module.Refusals, failures []remedy.Obstacle)
 	return refused, failures
 }
 
-// remedyOfRun is that of a blocked plan, or else the one that resumes the run. A rollback, a recovery and a shutdown
-// under a deadline give their own advice.
+// remedyOfRun returns the advice on how to continue after a failure: the remedy of the blocked plan, or else how to
+// resume. It returns nil for a rollback, a recovery and an urgent shutdown, which give their own advice.
 func (e *Engine) remedyOfRun(s event.Summary, status event.Status, err error) *remedy.Remedy {
 	if !isFailure(status) || s.Rollback.Outcome() != "" || s.Recovery != nil {
 		return nil

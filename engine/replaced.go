@@ -9,7 +9,8 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 )
 
-// HostKeys is what a network must do for module.Replacer.
+// HostKeys reads and replaces the trusted SSH keys of hosts. The engine uses it to implement module.Replacer, for
+// hosts whose machine has been replaced.
 type HostKeys interface {
 	HostKey(ctx context.Context, h inventory.Host) (transport.HostKey, error)
 	TrustHostKey(ctx context.Context, h inventory.Host, key transport.HostKey) error

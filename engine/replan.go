@@ -16,8 +16,9 @@ const maxPasses = 5
 // errInvalidated ends a pass whose remaining changes must be planned again: see module.Change.Invalidates.
 var errInvalidated = errors.New("the remaining changes are out of date")
 
-// converge makes changes and proves them. Changes that come from planning again need the same checks as the first, and approval unless implied.
-// unbounded is ctx without the task's timeout.
+// converge applies a task's changes, and plans the task again to verify them. If the module allows further changes, it
+// applies those too. They must pass the same checks, and must be approved unless they are Change.Implied. look is the
+// read-only target for planning, act is the target that may write, and unbounded is ctx without the task's timeout.
 func (r *run) converge(ctx, unbounded context.Context, c *call, look, act *target, hp *HostPlan, changes []module.Change, o *outcome) error {
 	n := look.n
 	var applied []module.Change
@@ -61,7 +62,8 @@ func (r *run) converge(ctx, unbounded context.Context, c *call, look, act *targe
 	}
 }
 
-// rejectUnapproved refuses changes that the approved plan lacks. Auxiliary tasks of a rolling block are exempt: they follow what the others do.
+// rejectUnapproved refuses changes that are not in the approved plan. Supporting tasks of a rolling block, such as the
+// drain, are exempt, because their work depends on the other tasks.
 func (n *node) rejectUnapproved(hp *HostPlan, changes []module.Change) error {
 	if n.yields() && n.block != nil {
 		return nil
@@ -73,8 +75,8 @@ func isImplied(c module.Change) bool { return c.Implied }
 
 func isVerifiable(c module.Change) bool { return !c.Imperative }
 
-// repeatsAppliedChange reports whether a plan asks again for a change that was made. An implied one without an undo may recur, as following HA
-// guests does when another one arrives.
+// repeatsAppliedChange reports whether a new plan contains a change that was already applied, and so had no effect. An
+// implied change without an undo may recur, for example waiting for HA guests when another guest arrives.
 func repeatsAppliedChange(applied, planned []module.Change) bool {
 	return slices.ContainsFunc(planned, func(p module.Change) bool {
 		mayRecur := p.Recurs || (p.Implied && p.Undo == nil)

@@ -13,7 +13,8 @@ import (
 type Restarter interface {
 	// Check says why the run could not continue; nil if it could. It changes nothing, and is called often.
 	Check(ctx context.Context) error
-	// Prepare arranges for a later process to continue the run, unless this one ends it. It may be called again.
+	// Prepare arranges for a later process to resume the run if this process does not finish it. It may be called
+	// repeatedly.
 	Prepare(ctx context.Context) error
 	// HandOver closes Config.Shutdown.
 	HandOver()
@@ -64,14 +65,15 @@ func (e *Engine) restartingMachine() string {
 	return ""
 }
 
-// continuesAfterRestart reports whether a task that ends with a status is only left to the next process. Reported as
-// cancelled, a reboot would seem not to happen.
+// continuesAfterRestart reports whether a task was cancelled only because the controller's own machine reboots. The
+// next process continues that task. Reporting it as cancelled would suggest that the reboot does not happen.
 func (e *Engine) continuesAfterRestart(status event.Status) bool {
 	return status == event.Cancelled && e.restartingMachine() != "" && e.isHandingOver()
 }
 
-// madeBeforeRestart reports whether a task's changes act, cannot be read back, and were all made before the run restarted
-// its own machine. A run from another machine would make them once, so this one does not repeat them. Checks are repeated.
+// madeBeforeRestart reports whether a task's changes are imperative, have side effects, and were all made before the
+// run rebooted its own machine. They are not repeated, because a run from another machine would also make them only
+// once. Checks are repeated.
 func (t *target) madeBeforeRestart(changes []module.Change) bool {
 	past := t.e.cfg.Past
 	if past == nil || t.b.scripted {

@@ -17,10 +17,12 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// A resume reads the hosts again. That cannot show whether a command has run, nor what a task has found before later
-// tasks changed the host. This file answers both from the journal; see ADR 124.
+// A resume plans again from the current state of the hosts. That state does not show whether a command has run, or
+// what a task read before later tasks changed the host. This file gets both from the journal; see ADR 124. In the
+// resume files, a call is a task evaluated for one host and item. A read is a read-only command of the site, and its
+// answer is its output. A doubt is a case in which the user must choose between continuing and starting over.
 
-// pastWork is what the earlier processes of a run have done. Its methods take nil for a run that is not resumed.
+// pastWork describes what the earlier processes of a resumed run have done. It is nil if the run is not resumed.
 type pastWork struct {
 	e *Engine
 	b *book
@@ -42,8 +44,8 @@ type pastWork struct {
 	rolledBack sync.Map
 	// blocks has the tasks of each outermost block.
 	blocks map[*flow.Block][]*node
-	// cleanedUp has the finished tasks of blocks that have failed and cleaned up. awaitsRetry has all tasks of those
-	// blocks, with the number of the stop, until the block is begun again.
+	// cleanedUp has the finished tasks of failed blocks whose rescue or always section has run. awaitsRetry maps all tasks
+	// of those blocks to how often the run had stopped by then, until the block starts again.
 	cleanedUp   map[progress.Key]bool
 	awaitsRetry map[progress.Key]int
 	// edited says that the runbook was edited before this resume, or before an earlier one.
@@ -148,7 +150,7 @@ func (w *pastWork) taskOn(n *node, host string) (subject string, t progress.Task
 	return host, t
 }
 
-// resumption is what a resume makes of a task for one host and item.
+// resumption is the decision on how to resume a task for one host and item.
 type resumption struct {
 	// decision is the zero value for a task that is simply planned again. oldValue and newValue are what differs.
 	decision           resume.Decision
@@ -162,7 +164,8 @@ type resumption struct {
 	doubt      *certainty.Change
 	// made reports whether a change that cannot be read back was made and must not be repeated. It may be nil.
 	made func(id string) bool
-	// ownAnswer is the digest of the answer that the run's later work has given a read. It stands for the first answer.
+	// ownAnswer is the digest of the output that a read returns because of the run's own later changes. If the read
+	// returns that output again, its original output is used instead.
 	ownAnswer string
 	// ranUnchanged says that the command has run, and did not count as a change.
 	ranUnchanged bool
@@ -184,7 +187,8 @@ func (t *target) changedBefore() bool {
 	return t.resumed.result.Changed || (t.madeBefore && !t.resumed.ranUnchanged)
 }
 
-// decideResumption decides on a task, given its call and what the present process changes before it.
+// decideResumption decides whether a call is skipped, repeated or in doubt. fresh has the tasks that make changes in
+// this process.
 func (w *pastWork) decideResumption(n *node, c *call, s Scope, fresh *freshChanges) (r resumption) {
 	if w == nil || w.b.repeatsOnResume(n) {
 		return r
@@ -335,7 +339,8 @@ func (w *pastWork) reuseResult(pc pastCall) (r resumption) {
 	return r
 }
 
-// isRead reports whether a footprint is that of the site's own read.
+// isRead reports whether a footprint belongs to a read-only command of the site, which may read anything and writes
+// nothing.
 func isRead(f traits.Footprint) bool { return f.Reads == traits.Anything && f.Writes == traits.Nothing }
 
 // failedCheckUses reports whether an assertion has failed on the result of a task, and the run has ended. Somebody may
@@ -436,7 +441,8 @@ func (n *node) sharesWork(change *certainty.Change, host string) bool {
 	return n.isDelegated()
 }
 
-// hasRepairedFailure reports whether a task of a block has failed on a host whose turn then went on.
+// hasRepairedFailure reports whether a task of a rolling block has failed on a host, and a later task handles that
+// failure.
 func (w *pastWork) hasRepairedFailure(block *Rolling, host string) bool {
 	return w != nil && w.failed[host] && slices.ContainsFunc(w.b.nodes, func(n *node) bool {
 		return n.block == block && n.repaired && w.Tasks[progress.Key{Step: n.task.Path, Host: host}].Ending == progress.Failed

@@ -19,19 +19,21 @@ import (
 	ctyjson "github.com/zclconf/go-cty/cty/json"
 )
 
-// The plan of a resume checks the finished work that it is about to skip, and compares with resume_stop.go's record.
+// Before a resume skips finished work, it checks whether somebody has changed the hosts since the run stopped. It
+// repeats the read-only tasks (reads), and compares their outputs (answers) with the original outputs and with those
+// that resume_stop.go recorded. If a difference matters, the user must choose between continuing and starting over.
 
 // maxShownLength bounds a value in a question, in characters.
 const maxShownLength = 200
 
-// currentAnswerPrefix begins the occasion of a choice after which a read or check is made again.
+// currentAnswerPrefix starts the progress.Choice.Occasion of a choice after which a read or check runs again.
 const currentAnswerPrefix = "answer "
 
 func usesCurrentAnswer(c progress.Choice) bool {
 	return strings.HasPrefix(c.Occasion, currentAnswerPrefix)
 }
 
-// externalChange is what somebody has done to finished work since the run stopped.
+// externalChange describes how finished work has changed since the run stopped.
 type externalChange struct {
 	resume.History
 	oldValue, newValue string
@@ -39,7 +41,7 @@ type externalChange struct {
 	readsAgain, keepsOld bool
 }
 
-// resumeCall decides on a call for the plan, with the present state of its host.
+// resumeCall decides how the plan resumes a call, from both the journal and the current state of the host.
 func (p *planner) resumeCall(ctx context.Context, n *node, c *call, s Scope) resumption {
 	w := p.b.past
 	r := w.decideResumption(n, c, s, &p.fresh)
@@ -96,6 +98,7 @@ func (p *planner) resumeCall(ctx context.Context, n *node, c *call, s Scope) res
 	return r
 }
 
+// findInterference checks a finished call again, and compares its state with the state when the run stopped.
 func (w *pastWork) findInterference(ctx context.Context, pc pastCall, r resumption) (found externalChange) {
 	n := pc.n
 	atStop := w.stateAtStop(n, pc.work())
@@ -151,8 +154,8 @@ func (w *pastWork) compareAnswers(ctx context.Context, pc pastCall, first cty.Va
 	return found
 }
 
-// mayBeSavedValue reports whether the run may have overwritten what a read has found, so that no host can give the first
-// answer again. The present answer must pass the assertions.
+// mayBeSavedValue reports whether a read may have saved a value that the run then overwrote, so that the host can no
+// longer return the original. It is false if the current answer fails an assertion.
 func (w *pastWork) mayBeSavedValue(ctx context.Context, pc pastCall, present cty.Value) bool {
 	if !w.mayHaveOverwritten(pc) {
 		return false
@@ -199,8 +202,9 @@ func (w *pastWork) compareLostAnswer(ctx context.Context, pc pastCall) (found ex
 	return found
 }
 
-// differsInDetailOnly reports whether the first answer holds although the present one is new: a volatile read still leads
-// to the same decisions, or the read shows the run's own change as it did at the stop.
+// differsInDetailOnly reports whether the original answer stays valid although the current answer differs. That is the
+// case if a volatile read still leads to the same decisions, or if the difference is the run's own change, as recorded
+// when the run stopped.
 func (w *pastWork) differsInDetailOnly(ctx context.Context, pc pastCall, first, atStop, present cty.Value) bool {
 	if first == cty.NilVal {
 		return footprintOf(pc.c.args).Volatile
@@ -211,8 +215,9 @@ func (w *pastWork) differsInDetailOnly(ctx context.Context, pc pastCall, first, 
 	return atStop != cty.NilVal && !w.haveSameEffect(ctx, pc, first, atStop) && w.haveSameEffect(ctx, pc, atStop, present)
 }
 
-// haveSameEffect reports whether the users of a read act alike with two answers. The clock and random numbers belong to
-// the run, so only conditions and assertions count for a volatile read.
+// haveSameEffect reports whether the tasks that use a read behave the same with either answer. A run keeps its first
+// value of a volatile read, such as a time or a random number, so only conditions and assertions are compared for such
+// a read.
 func (w *pastWork) haveSameEffect(ctx context.Context, pc pastCall, one, other cty.Value) bool {
 	volatile := footprintOf(pc.c.args).Volatile
 	isAlike := func(a, b pastCall) bool {
@@ -247,7 +252,8 @@ func (n *node) isAssertion() bool {
 	return n.isGeneral() && n.spec.Purpose == module.Check && n.footprint(nil).Writes == traits.Nothing
 }
 
-// hasCommandAfter reports whether the run has finished work after a read that no plan would find reverted.
+// hasCommandAfter reports whether the run has finished an imperative task after a read. A plan cannot detect whether
+// such work was reverted.
 func (w *pastWork) hasCommandAfter(pc pastCall) bool {
 	return w.hasChangeAfter(pc, func(later *node) bool { return later.isGeneral() && later.isImperative(nil) })
 }
@@ -262,7 +268,7 @@ func (w *pastWork) hasChangeAfter(pc pastCall, counts func(*node) bool) bool {
 	})
 }
 
-// altersWork evaluates the users of a read with its first answer and with the new answers of its host.
+// altersWork reports whether the new answers on a read's host change what any task that uses the read would do.
 func (w *pastWork) altersWork(ctx context.Context, pc pastCall, outputs cty.Value) bool {
 	before := w.originalResults()
 	after := w.resultsWithAnswer(pc, outputs)

@@ -9,8 +9,9 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// The answers of reads stay on the controller. Another controller reads again, and may then see the run's own changes.
-// A checksum in the journal shows whether the present answer is the first one.
+// The output (answer) of a read-only task is stored only on the controller that ran it. Another controller that
+// resumes the run must repeat the read, and may then see the run's own changes. A checksum in the journal shows
+// whether the new output equals the original.
 
 func (e *Engine) checksumOf(n *node, outputs cty.Value) string {
 	return resume.Checksum(e.cfg.RunID, answerText(n, outputs))
@@ -41,8 +42,8 @@ func (o *outcome) checksums() *progress.Checksums {
 	return all
 }
 
-// confirmLostAnswer raises a doubt, even after a crash, if the remaining work would use an answer that the run may have
-// altered and that the journal does not confirm.
+// confirmLostAnswer repeats a read whose output is not stored here and may have been altered by the run. If the
+// checksum differs, it reports a changed answer, so that the user is asked even after a crash.
 func (w *pastWork) confirmLostAnswer(ctx context.Context, pc pastCall, r resumption) (found externalChange) {
 	if !w.needsLostAnswer(pc, r) {
 		return found

@@ -14,15 +14,18 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/resume"
 )
 
-// This file applies a person's choices to the doubts of a resume, keeps them for later resumes, and lists the decisions.
+// If a resume cannot determine whether finished work must run again (a doubt), the user chooses to continue or to
+// start over. This file applies those choices, records them for later resumes, and lists the decisions in the plan.
 
-// thisProcess is the position of a choice that is newer than the whole journal.
+// thisProcess is the journal position given to choices made in this process. It is later than every recorded position.
 const thisProcess = math.MaxInt
 
-// occasions has progress.Choice.Occasion for each reason.
+// occasions maps each reason for a doubt to a string that identifies this occurrence (progress.Choice.Occasion). A
+// recorded choice is reused only for the same occurrence.
 type occasions map[resume.Reason]string
 
-// isUserTask is false for the tasks of built-in runbooks and of hooks, which never cause a question.
+// isUserTask reports whether the task is neither in a built-in runbook nor in a hook. A resume asks only about such
+// tasks.
 func (n *node) isUserTask() bool { return n.task.Procedure == "" && !n.task.Aside }
 
 func (w *pastWork) mayAsk(n *node) bool { return n.isUserTask() && (!w.e.cfg.Replay || w.e.cfg.Edited) }
@@ -89,7 +92,7 @@ func (w *pastWork) choiceOn(pc pastCall) progress.Choice {
 	return progress.Choice{}
 }
 
-// choiceOnAnswer returns the choice by which a read that the call uses has got a new answer since the call's last change.
+// choiceOnAnswer finds a choice, made since the call's last change, that repeats a read whose output the call uses.
 func (w *pastWork) choiceOnAnswer(pc pastCall) (_ progress.Choice, found bool) {
 	for _, c := range slices.Backward(w.listChoices()) {
 		usesIt := func(r Ref) bool { return r.Path == c.Step }
@@ -196,7 +199,8 @@ func (p *planner) recordResumeDecision(n *node, r resumption, hp *HostPlan) {
 	}
 }
 
-// keepFinished corrects the decision about a call on a host that its rolling block leaves alone. A doubt stays.
+// keepFinished lists a call as finished because its rolling block skips the host. An unanswered doubt is left
+// unchanged.
 func (w *pastWork) keepFinished(n *node, hp HostPlan) {
 	if w == nil {
 		return

@@ -15,10 +15,11 @@ import (
 	ctyjson "github.com/zclconf/go-cty/cty/json"
 )
 
-// A run goes on past the failure of a task with keep_going, and later tasks build on that failure. If the run is then
-// killed, or ends in the middle of the repair, its resume replays the failure. Any other resume tries the task again.
+// A run continues after a keep_going task fails, and later tasks may handle (repair) that failure. If the run is then
+// killed, or ends during the repair, the resume replays the failure: it reports the stored error without running the
+// task. In all other cases, the resume retries the task.
 
-// replayedError is such a failure for one host and item, as it is stored and replayed.
+// replayedError is the stored failure of a task for one host and item.
 type replayedError struct {
 	Status  event.Status    `json:"status"`
 	Text    string          `json:"error"`
@@ -79,8 +80,9 @@ func (r *run) encodeFailure(n *node, o *outcome) []byte {
 	return data
 }
 
-// shouldReplayFailure reports whether a task has failed on a host, and the run was then killed, or has ended in the middle of the
-// tasks that handle the failure. A retry that passes would drop the rest of those, such as the start after a stop.
+// shouldReplayFailure reports whether a task has failed on a host, and the run was then killed or ended during the
+// tasks that handle the failure. A successful retry would skip the rest of those tasks, for example starting a service
+// that they have stopped.
 func (w *pastWork) shouldReplayFailure(n *node, host string) bool {
 	key := progress.Key{Step: n.task.Path, Host: host}
 	if w.Tasks[key].Ending != progress.Failed {
@@ -107,7 +109,7 @@ func (w *pastWork) revertsForRetry(n *node, change *certainty.Change) bool {
 	})
 }
 
-// failureToReplay is the failure of a call that still holds, or nil.
+// failureToReplay returns the stored failure of a call if the resume must replay it, and otherwise nil.
 func (w *pastWork) failureToReplay(n *node, c *call) *replayedError {
 	if !n.keepsGoing() || w.e.cfg.Outputs == nil {
 		return nil

@@ -12,7 +12,8 @@ import (
 
 // A person may have repaired a managed file since the run stopped, so a resume asks before it writes that file again.
 
-// changedFilePrefix begins the occasion of such a choice. The identity of the task's arguments follows.
+// changedFilePrefix starts the progress.Choice.Occasion of a choice about a changed file. A digest of the task's
+// arguments follows.
 const changedFilePrefix = "file "
 
 // overwritesRepair reports whether a finished, unedited call would write a file that somebody else has changed.
@@ -38,7 +39,8 @@ func (w *pastWork) overwritesRepair(ctx context.Context, pc pastCall, r resumpti
 	return wasInEffect && w.e.checkCall(ctx, w.b, n, pc.c).state == progress.Altered
 }
 
-// decideOnFile raises that doubt. Only the plan does so, and the run obeys the choice.
+// decideOnFile applies the user's choice to keep or overwrite a changed file, or marks the call as needing that
+// choice. Only the planner calls it. The run follows the recorded choice.
 func (w *pastWork) decideOnFile(pc pastCall) resumption {
 	decision := resume.Decide(resume.History{Finished: true, WorkReverted: true}, w.e.cfg.OnDoubt)
 	if decision.Action != resume.Ask {

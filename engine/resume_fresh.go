@@ -97,8 +97,8 @@ func (f *freshChanges) has(n *node, host string) bool {
 	return false
 }
 
-// reopensHost reports whether a command runs again even if its rolling block has finished the host. A mere repetition of
-// the rollout's preparation is no reason for that, but a corrected or restored file is.
+// reopensHost reports whether a command runs again on a host that its rolling block has already finished. A corrected
+// or restored file before the block causes that. Merely repeating a preparation, such as a temporary change, does not.
 func (w *pastWork) reopensHost(pc pastCall, decision resume.Decision, fresh *freshChanges) bool {
 	n := pc.n
 	if decision.Action != resume.StartOver || n.block == nil || !n.isUserTask() || !n.isImperative(pc.c.args) {
@@ -135,8 +135,8 @@ func (f *freshChanges) renewsOutputFor(b *book, n *node, host string) bool {
 	return false
 }
 
-// isStillValid reports whether work that a task did for a host at a position of the journal still counts: no task before it has
-// changed the host since.
+// isStillValid reports whether the work that a task did at a journal position is still valid: since then, no preceding
+// task has changed the host, and the user has not chosen to start over.
 func (w *pastWork) isStillValid(n *node, host string, position int) bool {
 	return position > 0 && !w.startsOver(n, host, position) && !slices.ContainsFunc(w.b.nodes[:n.index], func(earlier *node) bool {
 		redone := w.Tasks[progress.Key{Step: earlier.task.Path, Host: host}].LastChange > position
@@ -144,15 +144,16 @@ func (w *pastWork) isStillValid(n *node, host string, position int) bool {
 	})
 }
 
-// makesDueAgain reports whether a completed task has to run again when an earlier one changes its host once more. A run
-// goes on past a task that keeps going, so the retry of such a task, and what follows from it, concerns only their users.
+// makesDueAgain reports whether the completed task n must run again when an earlier task changes the host again. The
+// run had continued without a failed keep_going task, so its retry affects only the tasks that use its result or write
+// the same file.
 func (b *book) makesDueAgain(earlier, n *node, host string) bool {
 	switch {
 	case earlier.index >= n.index || !earlier.causesWork() || runInParallel(b.rb.Steps, earlier.task, n.task):
 		return false
-	case earlier.task.Aside: // a later hook may end what this one begins
+	case earlier.task.Aside: // a later hook may have to revert this hook's change
 		return n.task.Aside
-	case earlier.once() && len(earlier.task.Follows) > 0 && !n.once(): // it is no work for the host that happens to run it
+	case earlier.once() && len(earlier.task.Follows) > 0 && !n.once(): // the change is not specific to the host that runs the task
 		return slices.Contains(b.usersOf(earlier), n)
 	case b.past.retried[earlier.task.Path], b.past.actsOnNewAnswer(earlier, host):
 		usesIt := slices.Contains(b.usersOf(earlier), n) && !b.past.outlastsRetry(earlier, n, host)

@@ -14,9 +14,11 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// This file collects from the journal the facts on which resume.Decide works. resume_answers.go adds those from the hosts.
+// This file derives a resume.History for each task from the journal: whether the task has finished, was edited, or may
+// have been reverted. resume.Decide uses it to skip, repeat or ask. resume_answers.go adds what the hosts show, and
+// resume.go defines the terms.
 
-// pastCall is a call of a general task, with what the journal says about it.
+// pastCall is a task evaluated for one host and item, together with its progress in the journal.
 type pastCall struct {
 	n     *node
 	c     *call
@@ -40,6 +42,8 @@ func (pc pastCall) isFinishedCommand() bool {
 	return pc.c.runs() && pc.t.HasMade(pc.c.item) && footprintOf(pc.c.args).Writes == traits.Anything
 }
 
+// isUnguardedCommand reports whether a footprint belongs to a command without a guard, that is, without creates or
+// unless.
 func isUnguardedCommand(f traits.Footprint) bool {
 	return f.Writes == traits.Anything && f.Reads == traits.Nothing
 }
@@ -52,7 +56,8 @@ func (n *node) isImperative(args any) bool {
 	return n.causesWork() && f.Writes != traits.Nothing && !n.declaresState(f)
 }
 
-// historyOf returns the facts about a call, and what distinguishes each of its doubts from a later one.
+// historyOf returns the input of resume.Decide for a call, and the strings that identify this occurrence of each
+// doubt.
 func (w *pastWork) historyOf(pc pastCall, fresh *freshChanges) (resume.History, occasions) {
 	n := pc.n
 	h := resume.History{Finished: pc.t.IsDone() || (n.task.Items != nil && pc.t.HasMade(pc.c.item))}
@@ -80,7 +85,8 @@ func (w *pastWork) historyOf(pc pastCall, fresh *freshChanges) (resume.History, 
 	return h, when
 }
 
-// isDecidedByGuard reports whether the guard of a command has shown that its work was still in effect at the stop.
+// isDecidedByGuard reports whether a command's creates or unless condition showed that its work was still in effect
+// when the run stopped.
 func (w *pastWork) isDecidedByGuard(pc pastCall) bool {
 	return footprintOf(pc.c.args).Reads != traits.Nothing && w.stateAtStop(pc.n, pc.work()) == progress.Intact
 }
@@ -148,7 +154,8 @@ func (w *pastWork) compareArguments(pc pastCall) identity.Match {
 	if match == identity.Same || w.b.identities.Compare(w.Checks[pc.work()].Identity, c.args) == identity.Same {
 		return identity.Same
 	}
-	if match == identity.Unknown && !pc.n.isImperative(c.args) && w.storedArgumentsAre(pc, c.item) { // an earlier release
+	// older versions of pxrun recorded no identities
+	if match == identity.Unknown && !pc.n.isImperative(c.args) && w.storedArgumentsAre(pc, c.item) {
 		return identity.Same
 	}
 	return match
@@ -377,7 +384,7 @@ func (w *pastWork) lastReactionTo(n *node, host string) (position int) {
 	return position
 }
 
-// originalResults are the results that the tasks had when the run stopped.
+// originalResults returns the results that the tasks had when the run stopped.
 func (w *pastWork) originalResults() map[string]TaskResult {
 	w.first.once.Do(func() {
 		for _, n := range w.b.nodes {

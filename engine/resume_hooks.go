@@ -9,7 +9,8 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/progress"
 )
 
-// This file finds the hooks and checks of a rolling block that an interrupted or failed run has left due.
+// This file finds the hooks and checks of a rolling block that must still run because an earlier run was interrupted
+// or failed.
 
 // repeatsOnResume reports whether a task runs again whenever its host is started again. Checks and hooks that prepare
 // something do, since their effect may be gone. A hook that follows the work on the host does not.
@@ -22,8 +23,8 @@ func (b *book) repeatsOnResume(n *node) bool {
 	return !followsWork || n.task.Point == nil || !strings.HasPrefix(n.task.Point.Name, string(module.After))
 }
 
-// unfinishedTasks lists the hooks and checks that are still due on an idle host, because a run was cut off or failed after
-// it had changed that host. outOfService reports whether the block has something to clear up there.
+// unfinishedTasks lists the hooks and checks that must still run on a host with no other work, because a run stopped
+// after changing that host. outOfService reports whether the host still has to be returned to service.
 func (e *Engine) unfinishedTasks(b *book, p parts, host string, outOfService func() bool) (due []*node) {
 	if len(p.work) == 0 || b.scripted {
 		return nil
@@ -42,7 +43,7 @@ func (e *Engine) unfinishedTasks(b *book, p parts, host string, outOfService fun
 	}
 	released := b.past.leftOutOfService(p, host) && !outOfService()
 	for _, n := range b.under(&Parallel{Steps: block.Steps}) {
-		if released && !b.past.isFailedHookToRetry(n, host) { // a release or a rollback has ended the work on the host
+		if released && !b.past.isFailedHookToRetry(n, host) { // pxrun release or a rollback has ended the work on the host
 			continue
 		}
 		follows := n.index > p.work[first].index
@@ -63,8 +64,8 @@ func (w *pastWork) leftOutOfService(p parts, host string) bool {
 	return slices.ContainsFunc(w.b.under(&Parallel{Steps: p.work[0].block.Steps}), serves)
 }
 
-// isFailedHookToRetry reports whether a task belongs to a hook that has failed on a host, such as a smoke test, and that a
-// release does not run. A release runs the after hook of each before hook that has made a change.
+// isFailedHookToRetry reports whether a task belongs to a hook that has failed on a host, such as a smoke test, and
+// that pxrun release does not run. That command runs only the after hooks whose before hook has made a change.
 func (w *pastWork) isFailedHookToRetry(n *node, host string) bool {
 	if _, rolledBack := w.rolledBack.Load(host); rolledBack {
 		return false

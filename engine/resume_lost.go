@@ -15,7 +15,7 @@ import (
 
 // This file handles outputs that a resume does not have, because they were secret or are kept on another controller.
 
-// needsOutput reports whether a task that is still to be done may use what n has given on a host.
+// needsOutput reports whether an unfinished task may use the output of task n on a host.
 func (w *pastWork) needsOutput(n *node, host string) bool {
 	return n.outputsUsed() && slices.ContainsFunc(w.b.usersOf(n), func(user *node) bool {
 		if user.left != "" {
@@ -77,8 +77,8 @@ func (w *pastWork) getsNewOutput(block *Rolling) bool {
 	})
 }
 
-// checkGuardedUsers refuses to make an output again that a command with a guard has used. The guard would keep that command
-// from taking the new value, so a database and its client could end with different passwords.
+// checkGuardedUsers refuses to regenerate a lost output that a command with creates or unless has already used. That
+// command would not run with the new value, so a database and its client could end up with different passwords.
 func (w *pastWork) checkGuardedUsers(n *node, c *call, f traits.Footprint) error {
 	if !f.OutputsOfChange || f.Reads != traits.Nothing {
 		return nil
@@ -113,8 +113,8 @@ func (w *pastWork) noteLostOutput(n *node, host string) {
 	}
 }
 
-// checkCondition refuses to drop a task that has begun its work, only because its condition uses an output that was lost
-// and has been read anew. The tasks that had to follow it would be dropped too.
+// checkCondition refuses the resume if a task has already started, but its condition is now false because a lost
+// output was read again. Skipping the task would also skip the tasks that must follow it.
 func (w *pastWork) checkCondition(n *node, c *call, t progress.Task) error {
 	if c.skip == "" || !t.BegunItems[c.item] || w.e.cfg.Edited {
 		return nil
@@ -132,8 +132,8 @@ func (w *pastWork) checkCondition(n *node, c *call, t progress.Task) error {
 	return nil
 }
 
-// hasOverwrittenAnswer reports whether a read that is made again would give the run's own value instead of its first answer,
-// of which only a digest is stored. No choice can make that right.
+// hasOverwrittenAnswer reports whether repeating a read would return a value that the run itself has written, while
+// only a digest of the original output is stored. Neither continuing nor starting over would be correct.
 func (w *pastWork) hasOverwrittenAnswer(ctx context.Context, pc pastCall, decision resume.Decision) bool {
 	if f := footprintOf(pc.c.args); !isRead(f) || f.Volatile || pc.host != pc.c.host {
 		return false

@@ -9,20 +9,22 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/traits"
 )
 
-// When a resume restores a file or an object, or runs an added task, a later restart must follow, and a later backup must not.
-// Unless the command uses that task's result, only a person knows which kind it is.
+// When a resume restores a file or an object, or runs a newly added task, finished commands after it may have to run
+// again. A service restart must be repeated, for example, but a backup must not. Unless the command uses that task's
+// result, pxrun cannot distinguish the two cases, and asks the user.
 
 // causeOfWork says what the planned change of a task means for the finished commands after it.
 type causeOfWork int
 
 const (
-	// laterWorkFollows is an edit, a retry, or work that starts over.
+	// laterWorkFollows means that later commands run again. The change comes from an edit, a retry, or starting over.
 	laterWorkFollows causeOfWork = iota + 1
-	// laterWorkInDoubt is an added task, or a state that somebody has changed since the run stopped.
+	// laterWorkInDoubt means that the user is asked. The task is new, or restores a state that was changed after the run
+	// stopped.
 	laterWorkInDoubt
 )
 
-// recordCauseOfWork classifies a planned call.
+// recordCauseOfWork classifies the planned changes of a call, and stores the result in w.causes.
 func (w *pastWork) recordCauseOfWork(n *node, decision resume.Decision, hp *HostPlan) {
 	host, t := w.taskOn(n, hp.Host)
 	key := progress.Key{Step: n.task.Path, Host: hp.Host}
@@ -60,13 +62,14 @@ func (w *pastWork) isRepeatInDoubt(pc pastCall, fresh *freshChanges) (inDoubt bo
 	return inDoubt
 }
 
-// decideOnFollowing raises that doubt. Only the plan does so, and the run obeys the choice.
+// decideOnFollowing applies the user's choice on whether to repeat a finished command, or marks the call as needing
+// that choice. Only the planner calls it. The run follows the recorded choice.
 func (w *pastWork) decideOnFollowing(pc pastCall) resume.Decision {
 	occasion := strconv.Itoa(w.StopsBefore(thisProcess))
 	return w.decide(pc, resume.History{Finished: true, MayFollow: true}, occasions{resume.MayFollow: occasion})
 }
 
-// staysFinished reports whether somebody has chosen that a command does not follow a change at this position of the journal.
+// staysFinished reports whether the user has chosen not to repeat a command after the change at this journal position.
 func (w *pastWork) staysFinished(n *node, host string, position int) bool {
 	return slices.ContainsFunc(w.listChoices(), func(c progress.Choice) bool {
 		isAboutTask := c.Step == n.task.Path && c.Host == host && c.Reason == resume.MayFollow

@@ -17,11 +17,11 @@ import (
 	ctyjson "github.com/zclconf/go-cty/cty/json"
 )
 
-// A file or an answer may differ on a resume because later work of the run has changed it, or because a person has. To tell
-// these apart, a run that fails or is cancelled checks its finished tasks once more. The states go into the journal, and
-// the answers of reads stay on the controller.
+// On a resume, a file or the output (answer) of a read-only task may differ because of the run's own later work, or
+// because a person has changed the host. To distinguish the two, a run that fails or is cancelled checks its finished
+// tasks once more. Their states go into the journal, and the outputs stay on the controller.
 
-// stopCheckTimeout bounds that check.
+// stopCheckTimeout limits the check of finished tasks when a run stops.
 const stopCheckTimeout = 20 * time.Second
 
 // declaresState reports whether a task with this footprint brings a file, a unit or the like to a state.
@@ -29,7 +29,7 @@ func (n *node) declaresState(f traits.Footprint) bool {
 	return n.spec.Purpose == module.State && f.Reads == traits.System && !f.OutputsOfChange
 }
 
-// isCheckable reports whether the hosts can show that a finished call no longer holds.
+// isCheckable reports whether reading the host can show that a finished call is no longer in effect.
 func (n *node) isCheckable(c *call) bool {
 	f := footprintOf(c.args)
 	assertsFacts := n.task.NeedsFacts && n.spec.Purpose == module.Check && f.Writes == traits.Nothing
@@ -42,7 +42,8 @@ type checkResult struct {
 	outputs cty.Value
 }
 
-// checkCall repeats a read, or plans any other call.
+// checkCall determines whether a call is still in effect, by repeating a read or by planning any other call. The state
+// is "" if that cannot be determined.
 func (e *Engine) checkCall(ctx context.Context, b *book, n *node, c *call) checkResult {
 	on := n.actsOn(b, c.host)
 	if !c.runs() || ctx.Err() != nil || e.links.failed(on.Name) {
@@ -86,7 +87,8 @@ func (r *run) checkFinishedWork(ctx context.Context) {
 	}
 }
 
-// checkHost checks the states first, because the site's own reads may use up the time.
+// checkHost checks the finished tasks of one host. Declared states come first, because the site's own reads may use up
+// the timeout.
 func (r *run) checkHost(ctx context.Context, host string) (checks []progress.Check) {
 	for _, states := range []bool{true, false} {
 		for _, n := range r.b.nodes {
@@ -238,7 +240,8 @@ func (w *pastWork) loadAnswer(pc pastCall) (answer storedAnswer) {
 	return answer
 }
 
-// stateAtStop returns "" after a kill. Earlier releases have stored the states with the outputs.
+// stateAtStop returns the state that a call had when the run stopped, or "" if the run was killed. Older versions of
+// pxrun stored the states with the outputs instead of in the journal.
 func (w *pastWork) stateAtStop(n *node, work progress.Work) string {
 	if !w.e.cfg.Past.Ended {
 		return ""

@@ -19,18 +19,18 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
-// rollbackNote is in the plan of a block that takes failed hosts back.
+// rollbackNote is shown in the plan of a rolling block that rolls back failed hosts automatically.
 const rollbackNote = "If a node fails or has an incident after its installation, it is rolled back without another " +
 	"approval, even outside the window. The rollback may drain and reboot the node again, with the same guest policies. A VM that has " +
 	"started on a newer QEMU needs the policy \"shutdown\"."
 
-// rollbackLog is what the run has installed and taken back, in all its processes.
+// rollbackLog records what all processes of the run have installed and rolled back.
 type rollbackLog struct {
 	mu      sync.Mutex
 	history takeback.History
 	// upgrade is the run's own runbook.
 	upgrade *Runbook
-	// limit is that of the upgrade, once the rollback has replaced it.
+	// limit keeps the upgrade's --limit after the rollback has replaced Config.Limit.
 	limit *[]string
 }
 
@@ -51,7 +51,8 @@ func (e *Engine) reportRollback(ctx context.Context, report takeback.Report) {
 	e.tell(ctx, "", "", report)
 }
 
-// switchToRollback turns the engine to the rollback that the run has begun, and returns its runbook; nil if there is none.
+// switchToRollback reconfigures the engine for the rollback that the run has begun, and returns the rollback's
+// runbook, whose field rescue is set. It returns nil if no rollback is in progress.
 func (e *Engine) switchToRollback() *Runbook {
 	last, rb := e.rollbacks.read().Last, e.rollbacks.upgrade
 	block, found := lists.Find(RollingBlocks(rb.Steps), func(b *Rolling) bool { return b.Name == last.Block })
@@ -165,7 +166,7 @@ func (k *rollback) performSteps(ctx context.Context) {
 	back.rollback.recordEnd(ctx, back.blocked())
 }
 
-// firstOverride is one that the run's plan offers; "" if there is none.
+// firstOverride returns the first override that a refusal in the plan suggests, or "".
 func (k *rollback) firstOverride() string {
 	return cmp.Or(lists.Map(k.r.summary(k.r.plan, nil).Refused, func(one *module.Refusal) string { return one.Override })...)
 }
@@ -294,8 +295,8 @@ func (n *node) downgrades() bool {
 	return n.spec.Name == takeback.Module && n.spec.Purpose == module.Procedure && n.left == ""
 }
 
-// orphanedUndos are the undos that hooks of a failed turn have left on a host, if the block rolls it back. Their own turn
-// will never end, so they are paid when the host is back in service.
+// orphanedUndos returns the undos that hooks registered during a host's failed upgrade, if the block rolls that host
+// back. The upgrade will never finish, so these undos run when the host is back in service.
 func (e *Engine) orphanedUndos(b *book, block *Rolling, host string, all []pendingUndo) []pendingUndo {
 	if !b.rollsBack(block) {
 		return nil

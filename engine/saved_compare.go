@@ -8,9 +8,10 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 )
 
-// alignedWith copies p, and takes from a saved plan what may differ between versions of pxrun without being part of an approval: how
-// undos are run and tracked, the wording of why a change is a forecast, and the absence of tasks that change nothing. The saved digest covers
-// these, and cannot be computed again from a redacted file. The copy is only for comparing.
+// alignedWith returns a copy of p for comparison with a saved plan. The copy adopts the saved plan's details that may
+// differ between versions of pxrun and do not affect the approval: how undos are run and tracked, the reason given for
+// a forecast, and the absence of tasks without changes. This is needed because the saved digest covers these details,
+// and cannot be recomputed from a redacted file.
 func (p *Plan) alignedWith(saved *Plan) *Plan {
 	aligned := p.mergedWith(saved, alignChange)
 	aligned.Tasks = slices.DeleteFunc(aligned.Tasks, func(t TaskPlan) bool {
@@ -19,7 +20,8 @@ func (p *Plan) alignedWith(saved *Plan) *Plan {
 	return aligned
 }
 
-// mergedWith copies p, with each change merged with its counterpart in the saved plan, or with a zero change if it has none.
+// mergedWith copies p, and merges each change with the matching change of the saved plan, or with a zero change if
+// there is none.
 func (p *Plan) mergedWith(saved *Plan, merge func(now, saved module.Change) module.Change) *Plan {
 	merged, known := *p, saved.changesByKey()
 	merged.digest, merged.Tasks = "", nil

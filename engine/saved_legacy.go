@@ -7,9 +7,10 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/legacy"
 )
 
-// This file applies package legacy to whole plans.
+// This file keeps plans usable that older versions of pxrun have saved. Those plans have no reason codes, and their
+// digests may depend on the wording of messages.
 
-// addLegacyCodes completes a loaded plan that has only sentences.
+// addLegacyCodes derives the missing reason codes of a loaded plan from its messages.
 func (p *Plan) addLegacyCodes() {
 	for i := range p.Tasks {
 		t := &p.Tasks[i]
@@ -41,7 +42,7 @@ func (p *Plan) wordedLike(saved *Plan) *Plan {
 
 func factsDigest(c module.Change) string { return valueDigest(legacy.Facts(c)) }
 
-// digestWithoutWording is the digest without the wording; "" for a file that has none.
+// digestWithoutWording returns the plan's digest that ignores the wording of messages, or "" if a saved plan has none.
 func (p *Plan) digestWithoutWording() string {
 	if p.digest != "" {
 		return p.factsDigest

@@ -10,7 +10,8 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/legacy"
 )
 
-// planValues identifies what a plan does, whatever its wording.
+// planValues is a digest of what a plan does, independent of the wording of its messages. A saved plan is stale if a
+// new plan has a different digest.
 type planValues struct {
 	// ValuesDigest is empty in the files of earlier releases, and if a plan has hidden values but no key.
 	ValuesDigest string `json:"values_digest,omitempty"`

@@ -49,7 +49,7 @@ func (e *concealedError) Error() string {
 
 var errMaskedUndo = errors.New("the recorded command contained a secret, which was masked. The command cannot be run without the secret, so revert the change manually")
 
-// hasMaskedSecret reports whether a command from a journal has lost a part to the redactor.
+// hasMaskedSecret reports whether a secret in a command was masked when the command was written to the journal.
 func hasMaskedSecret(c transport.Command) bool {
 	return strings.Contains(c.Script+strings.Join(c.Argv, " ")+string(c.Stdin), secret.Masked)
 }

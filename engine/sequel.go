@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// OutOfTime implements watch.Sequel.
+// OutOfTime implements watch.Sequel, for tasks that run after a rolling block. It returns why no more work may start,
+// because a window has closed or stop_after has expired. It returns "" if there is still time.
 func (t *target) OutOfTime() string {
 	if t.run == nil {
 		return ""
@@ -36,7 +37,8 @@ func (b *Rolling) timeLimitReason(began, now time.Time) string {
 	return ""
 }
 
-// Unapproved implements watch.Sequel.
+// Unapproved implements watch.Sequel. It reports whether the approved plan shows no work for this task. During
+// planning, it reports whether a saved plan lacks the task.
 func (t *target) Unapproved() bool {
 	if t.run != nil {
 		h := t.run.approved[t.key]

@@ -10,7 +10,8 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 )
 
-// Preview starts a series that only plans. EndPreview must follow, and then Begin or Abandon, as after Plan.
+// Preview starts a Series that plans the tasks of a script without running them. The caller must call EndPreview, and
+// then Begin or Abandon, as after Plan.
 func (e *Engine) Preview(ctx context.Context, rb *Runbook) *Series {
 	s := e.newSeries(ctx, rb)
 	s.previews = true
@@ -18,7 +19,7 @@ func (e *Engine) Preview(ctx context.Context, rb *Runbook) *Series {
 	return s
 }
 
-// EndPreview ends a preview with the plan that was made of it. It returns ErrInterrupted if that is not whole.
+// EndPreview ends a preview whose resulting plan is p. It returns ErrInterrupted if the preview was cut short.
 func (s *Series) EndPreview(ctx context.Context, p *Plan) error {
 	s.close()
 	s.e.addRemedy(p)
@@ -32,7 +33,8 @@ func (s *Series) EndPreview(ctx context.Context, p *Plan) error {
 	return nil
 }
 
-// AfterStop sets a function that End calls with a preview, after the undos of a series that has failed or was cancelled.
+// AfterStop registers a function that End calls after the undos of a failed or cancelled series. The function gets a
+// read-only Series, with which it can inspect the hosts.
 func (s *Series) AfterStop(read func(*Series)) { s.afterStop = read }
 
 func (s *Series) readAfterStop(ctx context.Context) {
@@ -90,8 +92,8 @@ func previewedTasks(b *book, p *Plan) (tasks []preview.Task) {
 	return tasks
 }
 
-// scriptSums identify the plan of a script. Its functions may run in parallel, so the order and the numbers of its tasks
-// are no part of that.
+// scriptSums returns the sorted digests of the tasks in a script's plan. They omit the order and numbering of the
+// tasks, because a script's functions may run in parallel.
 func (p *Plan) scriptSums(digest func(module.Change) string) []string {
 	sums := []string{fmt.Sprintf("incomplete %t", len(p.Incomplete) > 0)}
 	for _, t := range p.Tasks {

@@ -6,8 +6,8 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 )
 
-// checkScheduleWindow keeps a script from taking a further host out of service after Config.BeginBy. A rolling block sees to that
-// itself.
+// checkScheduleWindow returns an error if a script is about to drain another host after the schedule's window has
+// ended (Config.BeginBy). Rolling blocks make this check themselves.
 func (s *Series) checkScheduleWindow(b *book) error {
 	end := s.e.cfg.BeginBy
 	if end.IsZero() || s.e.cfg.Clock.Now().Before(end) {

@@ -9,13 +9,15 @@ import (
 	"github.com/sourcegraph/conc"
 )
 
-// shutdownGrace is how long commands under way may still take at a shutdown. systemd allows a service 90 s by default.
+// shutdownGrace is how long running commands may continue after a shutdown begins. systemd allows a service 90 s by
+// default.
 const shutdownGrace = time.Minute
 
 // ErrHandedOver is why things stop when the controller shuts down: see Config.Shutdown. It is an ErrInterrupted.
 var ErrHandedOver = fmt.Errorf("%w: the controller is shutting down", ErrInterrupted)
 
-// isHandingOver reports whether the run is left to another process. A person's interrupt is final, whichever came first.
+// isHandingOver reports whether this process is shutting down and leaves the run to another process. It is false if
+// the user has interrupted the run, before or after the shutdown began.
 func (e *Engine) isHandingOver() bool {
 	select {
 	case <-e.cfg.Shutdown:
@@ -42,7 +44,7 @@ func (e *Engine) untilShutdown(ctx context.Context) (context.Context, func()) {
 	}
 }
 
-// emitHandedOver is the last event of a process that leaves the run unfinished.
+// emitHandedOver emits the last event of a process that leaves the run to another process.
 func (e *Engine) emitHandedOver(ctx context.Context) error {
 	last := event.HandedOver{BeginBy: e.cfg.BeginBy, Restart: e.restartingMachine()}
 	if err := e.cfg.Bus.Emit(context.WithoutCancel(ctx), "", "", last); err != nil {

@@ -17,13 +17,14 @@ const (
 	rehearsedPolls = 20
 )
 
-// soakMonitor checks a rolling block for incidents while any of its hosts soaks. Overlapping soaks share the checks.
-// The first incident ends all soaks of the block.
+// soakMonitor checks a rolling block for incidents, such as crashed guests, during a soak: the time for which an
+// upgraded host is watched before the next host starts. Overlapping soaks share the checks. The first incident ends
+// all soaks of the block.
 type soakMonitor struct {
 	r     *run
 	watch *blockWatch // nil if there is nothing to check
 	every time.Duration
-	// healthy ends with the first incident, whose refusal is the cause.
+	// healthy is cancelled by trip at the first incident, with the incident's refusal as the cause.
 	healthy context.Context
 	trip    context.CancelCauseFunc
 

@@ -10,23 +10,26 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 )
 
-// rollingSnapshot is all that decides what a rolling block may do next. A run that was never interrupted is only the simplest case:
-// its terms come from its own events.
+// rollingSnapshot holds all inputs for deciding what a rolling block does next: start a host, wait, ask for approval,
+// or stop. New and resumed runs use the same logic, because both compute their progress (event.Terms) from events.
 type rollingSnapshot struct {
 	block *Rolling
-	terms event.Terms // of this block's hosts
+	terms event.Terms // the saved progress of this block's hosts
 	now   time.Time
 	// began is when this process began the block, or its window opened.
 	began time.Time
-	// beginBy and unattended are Config.BeginBy and Config.FinishBegun.
+	// beginBy is the end of the schedule's window. unattended (Config.FinishBegun) means that this process has taken over
+	// the run automatically.
 	beginBy    time.Time
 	unattended bool
-	// notStarted are the hosts with work that have not begun in this process, idle those without, away those in their turn.
+	// notStarted are the hosts with work that this process has not begun, idle are the hosts without work, and inProgress
+	// are the hosts being worked on.
 	notStarted, idle, inProgress []string
-	// host is the candidate, and takes its expected time; "" asks what is due before one is chosen.
+	// host is the candidate to start next, and takes is its estimated duration. If host is "", decide returns what must
+	// happen before a candidate is chosen.
 	host  string
 	takes time.Duration
-	trial module.Trial // that the candidate has to wait for
+	trial module.Trial // the canary test that the candidate must wait for
 	// incident says that an incident has ended the soaks. Only hosts that have the update are candidates then.
 	incident bool
 }
@@ -36,7 +39,7 @@ type action int
 
 const (
 	proceed        action = iota
-	finishIdleHost        // serve the soak of an idle host whose turn was cut off, and do the tasks between hosts
+	finishIdleHost        // finish the soak of an interrupted host that has no work left, and run the tasks between hosts
 	countFailure          // count a host as failed, as the earlier process would have
 	awaitSoak             // wait for the rest of a host's soak
 	awaitWindow           // wait until the block's hours begin
@@ -45,16 +48,16 @@ const (
 	refuseRest
 )
 
-// rollingDecision is an action with what it needs.
+// rollingDecision is the next action of a rolling block, with its parameters.
 type rollingDecision struct {
 	action action
 	host   string
 	until  time.Time    // of awaitWindow
 	reason string       // of postponeRest and refuseRest
 	ask    event.Paused // of askApproval
-	// first says that the host to proceed with is the one after which an approval is due.
+	// first means that the other hosts need an approval after this host.
 	first bool
-	// trialLimit shortens the trial that it has to wait for; 0 does not.
+	// trialLimit shortens the canary test that the host waits for; 0 means no limit.
 	trialLimit time.Duration
 }
 
@@ -100,19 +103,20 @@ func (p rollingSnapshot) decide() rollingDecision {
 	return v
 }
 
-// mustFinishFirst reports whether a takeover has yet to finish a host. That comes first, whatever the time.
+// mustFinishFirst reports whether a takeover has yet to finish an interrupted host. That host comes first, even
+// outside the window.
 func (p rollingSnapshot) mustFinishFirst(h event.HostTerms) bool {
 	return p.unattended && h.Open && !h.Attempt.StartedAt.IsZero() && !h.Attempt.Failed && slices.Contains(p.notStarted, h.Host)
 }
 
-// hasSoakLeft reports whether another host's soak has time left that no turn of this process is serving.
+// hasSoakLeft reports whether another host has soak time left that this process is not already waiting for.
 func (p rollingSnapshot) hasSoakLeft(h event.HostTerms) bool {
 	served := h.Host == p.host || slices.Contains(p.inProgress, h.Host) || p.canaryCoversSoak(h.Host)
 	return !h.SoakSince.IsZero() && !served && p.now.Before(h.SoakSince.Add(p.block.Soak))
 }
 
-// hasOpenQuestion reports whether a question of an earlier process covers the candidate. One that has expired meanwhile stands for
-// a takeover, which then ends as the earlier process would have; a person gets a new one.
+// hasOpenQuestion reports whether an earlier process has asked for an approval that covers the candidate. A takeover
+// keeps an expired question, and so ends as the earlier process would have. A manual resume asks a new question.
 func (p rollingSnapshot) hasOpenQuestion(h event.HostTerms) bool {
 	q := h.Attempt.Question
 	return q != nil && !q.Handover && slices.Contains(q.Releases.Names(), p.host) && (p.unattended || p.now.Before(q.Until))
@@ -128,13 +132,13 @@ func (p rollingSnapshot) needsApproval(own event.HostTerms) bool {
 	}
 	pauses := p.block.Pause == BeforeHost || p.block.Pause == AfterFirst
 	if _, rejected := p.rejection(); rejected {
-		return pauses || p.unattended // a person who turns the pause off lifts it
+		return pauses || p.unattended // a manual run without a pause overrides the rejection
 	}
 	_, followsFirst := p.terms.Find(func(h event.HostTerms) bool { return h.Started || h.First })
 	return p.block.Pause == BeforeHost || p.block.Pause == AfterFirst && followsFirst && !own.First
 }
 
-// approvalQuestion asks for the candidate, and names every host that a yes releases.
+// approvalQuestion builds the request to approve the candidate. It names every host that the approval allows to start.
 func (p rollingSnapshot) approvalQuestion() event.Paused {
 	releases := []string{p.host}
 	if p.block.Pause != BeforeHost {
@@ -149,7 +153,8 @@ func (p rollingSnapshot) approvalQuestion() event.Paused {
 	return q
 }
 
-// checkTimeLimits holds the candidate against the schedule's window, the block's hours and stop_after.
+// checkTimeLimits checks whether the candidate can finish within the schedule's window, the block's hours and
+// stop_after.
 func (p rollingSnapshot) checkTimeLimits() rollingDecision {
 	late := func(format string, args ...any) rollingDecision {
 		return rollingDecision{action: postponeRest, reason: p.host + " was not started: " + fmt.Sprintf(format, args...)}
@@ -182,7 +187,8 @@ func (p rollingSnapshot) checkTimeLimits() rollingDecision {
 	return rollingDecision{}
 }
 
-// preferredHost is the candidate to go on with: one whose turn is open, else one that was asked about or approved, else the first.
+// preferredHost chooses the next host: a host with unfinished work, else a host whose approval was requested or given,
+// else the first candidate.
 func preferredHost(terms event.Terms, block string, candidates []string) string {
 	for _, wanted := range []func(event.HostTerms) bool{
 		func(h event.HostTerms) bool { return h.Open && h.Started && !h.Attempt.Failed },
@@ -195,8 +201,8 @@ func preferredHost(terms event.Terms, block string, candidates []string) string 
 	return candidates[0]
 }
 
-// blockProgress selects the terms of a block on some hosts: a script may run blocks of one name on several clusters. A person who
-// resumes begins a new attempt, with the whole of stop_after, and with another try for the hosts that failed.
+// blockProgress returns the saved progress of a block, restricted to the given hosts, because a script may run blocks
+// with the same name on several clusters. A manual resume resets the stop_after timer and retries the failed hosts.
 func blockProgress(all event.Terms, block string, hosts []string, unattended bool) event.Terms {
 	var own event.Terms
 	for _, h := range all.Hosts {

@@ -12,24 +12,26 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
-// canaryTestBefore is the trial that a host has to wait for; the zero Trial if there is none.
+// canaryTestBefore returns the canary test that a host must wait for, or the zero value. In a canary test
+// (module.Trial), the first upgraded host must run guests for the soak time before the second host is upgraded.
 func canaryTestBefore(trials []module.Trial, host string) module.Trial {
 	return lists.First(trials, func(t module.Trial) bool { return t.Second == host })
 }
 
-// canaryTestOf is the trial that proves a host; the zero Trial if there is none.
+// canaryTestOf returns the test in which the host is the canary, or the zero value.
 func canaryTestOf(trials []module.Trial, host string) module.Trial {
 	return lists.First(trials, func(t module.Trial) bool { return t.First == host })
 }
 
-// overlapsSoak reports whether the second host of a trial may be drained during the soak of the first, so that one wait
-// serves both. Tasks between hosts and approvals come after that soak and before that drain, which rules it out.
+// overlapsSoak reports whether the second host may be drained during the canary's soak, so that the soak and the
+// canary test share one wait. Approvals and tasks between hosts prevent this, because they come after the soak and
+// before the drain.
 func (b *Rolling) overlapsSoak(t module.Trial) bool {
 	pauses := b.Pause == BeforeHost || b.Pause == AfterFirst
 	return t.Loads && len(b.Between) == 0 && !pauses
 }
 
-// canaryTestTime is what trials add to the soaks between the hosts of an order.
+// canaryTestTime returns how much time the canary tests add to the soaks of the given hosts.
 func (b *Rolling) canaryTestTime(order []string, trials []module.Trial) (sum time.Duration) {
 	for _, host := range order {
 		sum += canaryTestBefore(trials, host).Wait
@@ -40,8 +42,8 @@ func (b *Rolling) canaryTestTime(order []string, trials []module.Trial) (sum tim
 	return sum
 }
 
-// shortCanaryWait is the wait of a trial that the time does not allow in full. spare is what the host's work leaves of that
-// time. Half of it is kept, since the work may take longer than estimated.
+// shortCanaryWait returns the duration of a canary test for which there is not enough time. spare is the time left
+// after the host's work. Half of it is kept in reserve, because the work may take longer than estimated.
 func shortCanaryWait(spare time.Duration) time.Duration {
 	return max(spare/2, time.Second).Round(time.Second)
 }
@@ -53,19 +55,20 @@ func shortCanaryWarning(t module.Trial, most time.Duration) string {
 		t.First, humanize.Span(most), t.Second)
 }
 
-// withCanaryTime is the position whose candidate also takes the time of its trial.
+// withCanaryTime returns a copy in which the candidate's duration includes the canary test.
 func (p rollingSnapshot) withCanaryTime() rollingSnapshot {
 	p.takes += p.trial.Wait
 	return p
 }
 
-// canaryCoversSoak reports whether the candidate's trial stands for the rest of a host's soak.
+// canaryCoversSoak reports whether the canary test before the candidate also covers the rest of a host's soak.
 func (p rollingSnapshot) canaryCoversSoak(host string) bool {
 	return host == p.trial.First && p.block.overlapsSoak(p.trial) && p.withCanaryTime().checkTimeLimits().action == proceed
 }
 
-// checkTimeWithCanary is inTime for the candidate and its trial. If they do not fit although no other host has used up
-// time, they would not in the next window either. The trial is then shortened, or the cluster would never be finished.
+// checkTimeWithCanary is checkTimeLimits including the canary test. If the work does not fit although no other host
+// has used any time, it would not fit in the next window either. The test is then shortened, so that the upgrade can
+// finish.
 func (p rollingSnapshot) checkTimeWithCanary() rollingDecision {
 	v := p.withCanaryTime().checkTimeLimits()
 	_, working := p.terms.Find(func(h event.HostTerms) bool { return !h.Attempt.StartedAt.IsZero() })
@@ -87,17 +90,17 @@ func (p rollingSnapshot) checkTimeWithCanary() rollingDecision {
 	return rollingDecision{trialLimit: shortCanaryWait(end.Sub(done))}
 }
 
-// activeCanaryTest is a trial whose second host is in its turn. No further host begins until it has passed.
+// activeCanaryTest is a canary test whose second host has started. No further host starts until the test has passed.
 type activeCanaryTest struct {
 	module.Trial
 	g      *rolling
-	limit  time.Duration // of the wait; 0 is none
+	limit  time.Duration // the longest wait; 0 means no limit
 	passed chan struct{}
 	// stopChecks ends the checks for incidents. They begin with the second host's drain, during which the first soaks.
 	stopChecks func()
 }
 
-// startCanaryTest opens the trial that a host has to wait for, if there is one.
+// startCanaryTest starts the canary test that a host must wait for, if there is one.
 func (g *rolling) startCanaryTest(ctx context.Context, host string, limit time.Duration) {
 	t := canaryTestBefore(g.trials, host)
 	if t.Await == nil {
@@ -108,7 +111,7 @@ func (g *rolling) startCanaryTest(ctx context.Context, host string, limit time.D
 	g.r.records[n.index].trial.Store(g.trial)
 }
 
-// canaryPassed is closed when the open trial has passed. Without one it never is.
+// canaryPassed returns a channel that is closed when the active canary test passes, or nil if no test is active.
 func (g *rolling) canaryPassed() <-chan struct{} {
 	if g.trial == nil {
 		return nil
@@ -116,7 +119,7 @@ func (g *rolling) canaryPassed() <-chan struct{} {
 	return g.trial.passed
 }
 
-// pendingCanaryTest is the trial that a task has to wait for on a host; nil if there is none.
+// pendingCanaryTest returns the canary test that a task must wait for on a host, or nil.
 func (r *run) pendingCanaryTest(n *node, host string) *activeCanaryTest {
 	if t := r.records[n.index].trial.Load(); t != nil && t.Second == host {
 		return t
@@ -168,7 +171,7 @@ func (t *activeCanaryTest) sleep(ctx context.Context, look *target, until string
 	return err
 }
 
-// convergeAgain makes the changes that were left for after a trial, and those that have become due during it.
+// convergeAgain plans the drain task again after a canary test, and applies the postponed and newly needed changes.
 func (r *run) convergeAgain(ctx, unbounded context.Context, c *call, look, act *target, o *outcome) error {
 	changes, err := look.n.plan(ctx, look, c)
 	if err != nil || len(changes) == 0 {
@@ -177,7 +180,7 @@ func (r *run) convergeAgain(ctx, unbounded context.Context, c *call, look, act *
 	return r.convergeLate(ctx, unbounded, c, look, act, changes, o)
 }
 
-// convergeLate makes changes that a Roller's task has planned after its first ones were done.
+// convergeLate checks and applies the additional changes of a drain task that has already run once.
 func (r *run) convergeLate(
 	ctx, unbounded context.Context, c *call, look, act *target, changes []module.Change, o *outcome,
 ) error {

@@ -14,18 +14,18 @@ import (
 	"github.com/sourcegraph/conc/iter"
 )
 
-// gateOrHook is one gate or hook. hook is nil unless it is a check, before or after block of the node's task.
+// gateOrHook is a gate or hook that TryGates tests. hook is set only for a check, before or after block inside task n.
 type gateOrHook struct {
 	tryout.Subject
 	n    *node
 	hook *Hook
-	// afterChanges says that a run changes something before it gets here.
+	// afterChanges means that a real run makes changes before it reaches this gate or hook.
 	afterChanges bool
 }
 
-// TryGates tries the gates and hooks that the site has in a runbook, once on each of their hosts, whether or not a run
-// would have work there. It changes nothing, and does not wait for a closed gate. own tells the site's tasks from
-// built-in ones, and wanted selects what is tried.
+// TryGates tests the site's gates and hooks in a runbook once on each of their hosts, even where a run would have no
+// work. It changes nothing, and does not wait for a failing gate. own reports whether a task is the site's rather than
+// built in, and wanted selects what to test.
 func (e *Engine) TryGates(ctx context.Context, rb *Runbook, own func(*Task) bool, wanted func(tryout.Subject) bool) ([]tryout.Result, diag.List) {
 	b, problems := e.readBook(rb)
 	if problems.HasErrors() {
@@ -42,7 +42,7 @@ func (e *Engine) TryGates(ctx context.Context, rb *Runbook, own func(*Task) bool
 	return results, nil
 }
 
-// gatesAndHooks lists the gates and hooks of the site in the order of a run.
+// gatesAndHooks lists the site's gates and hooks in execution order.
 func (b *book) gatesAndHooks(own func(*Task) bool) (all []gateOrHook) {
 	late := false
 	for _, n := range b.nodes {
@@ -191,7 +191,7 @@ func tryModule(ctx context.Context, t *target, m module.Module, args any) (answe
 // cannotStart reports whether the shell did not find a command or could not execute it.
 func cannotStart(exit *transport.ExitError) bool { return exit.Exit == 126 || exit.Exit == 127 }
 
-// answerOfError tells a check that is closed from one that does not work. late says that a run changes something
+// answerOfError distinguishes a check that fails from a check that is broken. late means that a real run makes changes
 // before the check, so that a command which fails now may succeed then.
 func answerOfError(err error, late bool) tryout.Answer {
 	if refused := refusals(err); len(refused) > 0 {

@@ -9,8 +9,9 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 )
 
-// awaitInstallations holds the undo of a script back while packages are being installed by a command that was left running.
-// The undo might stop the container in which that happens. Another process may have left one on any host.
+// awaitInstallations delays a script's undo until package installations that were left running have finished, because
+// the undo might stop the container in which one runs. After a resume, or for another run's undo, it checks all
+// connected hosts, because the other process may have left an installation on any of them.
 func (e *Engine) awaitInstallations(ctx context.Context, site *inventory.Site, p event.Pending) error {
 	anywhere := p.Run != e.cfg.RunID || e.cfg.Past != nil
 	for _, h := range site.Hosts {
@@ -26,8 +27,8 @@ func (e *Engine) awaitInstallations(ctx context.Context, site *inventory.Site, p
 			continue
 		}
 		warn := func(text string) { e.tell(ctx, p.Step, h.Name, event.Warning{Text: text}) }
-		_, err = raw.Run(ctx, command{Argv: []string{"true"}, Sheltered: true, Warn: warn}) // such a command waits first
-		if errors.Is(err, transport.ErrInstalling) || ctx.Err() != nil {                    // a host that is down holds nothing back
+		_, err = raw.Run(ctx, command{Argv: []string{"true"}, Sheltered: true, Warn: warn}) // a Sheltered command waits for installations
+		if errors.Is(err, transport.ErrInstalling) || ctx.Err() != nil {                    // an unreachable host does not delay the undo
 			return err
 		}
 	}

@@ -9,15 +9,16 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 )
 
-// pendingUndo is a temporary change in place. begun orders it among the changes of this process; 0 is an earlier one.
+// pendingUndo is a temporary change that has not been reverted yet. begun is the value of undoLog.changeCounter when
+// the change began, or 0 if an earlier process made it.
 type pendingUndo struct {
 	event.Pending
 	begun int
 	// on is the host that the change is about; the undo may run on another one.
 	on string
-	// prepares and interim are those of module.Change.
+	// prepares and interim are copied from module.Change.
 	prepares, interim bool
-	// failed says that this process has tried the undo of a script in vain.
+	// failed means that this process has run the undo of a script, and the undo has failed.
 	failed bool
 }
 
@@ -26,7 +27,7 @@ type pendingUndo struct {
 type undoLog struct {
 	mu            sync.Mutex
 	pending       []pendingUndo // temporary changes in place
-	changeCounter int           // orders what is begun on hosts
+	changeCounter int           // a logical clock; the three maps below hold its values
 
 	lastBlockWork    map[string]int     // by host: when work of a rolling block was last begun
 	lastIrreversible map[string]int     // by host: when a change without an undo was last begun, or one failed
@@ -42,7 +43,7 @@ func newUndoLog(inherited []pendingUndo) *undoLog {
 	}
 }
 
-// listPending are the temporary changes that are in place now, oldest first.
+// listPending returns a copy of the pending undos, oldest first.
 func (l *undoLog) listPending() []pendingUndo {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -95,7 +96,7 @@ func (l *undoLog) restoreBaseline(host string, before hostBaseline) {
 	l.lastIrreversible[host], l.lastBlockWork[host] = before.settled, before.worked
 }
 
-// endRenewal returns when the change of an undo is no longer renewed.
+// endRenewal stops renewing a temporary change that expires by itself, and waits until the renewal has ended.
 func (l *undoLog) endRenewal(id string) {
 	l.mu.Lock()
 	end := l.renewals[id]

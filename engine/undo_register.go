@@ -15,20 +15,21 @@ import (
 	"github.com/sourcegraph/conc"
 )
 
-// needsNewerVersion is the command of an undo that is found in the site. Only a pxrun that knows no origins runs it,
-// and so keeps the undo on record.
+// needsNewerVersion is the placeholder command of an undo whose real code is in the site's files. Only an older pxrun
+// that does not know undo.Origin runs it. The command fails, so the undo stays pending.
 const needsNewerVersion = "echo 'only a newer pxrun can revert this' >&2; exit 1"
 
-// undoID is the same whenever a script registers the same undo. It does not begin with a host: what does is taken for
-// a part of that host's drain.
+// undoID returns a stable ID for a script's undo. The ID must not begin with a host name, because such IDs are treated
+// as part of that host's drain.
 func undoID(o undo.Origin) string {
 	return "script:" + path.Join(o.Host, o.Task, o.Item, o.Hook, cmp.Or(o.Key, string(o.Kind)))
 }
 
-// declaredPath is the path by which origins know the task.
+// declaredPath returns the path that identifies the task in an undo.Origin.
 func (n *node) declaredPath() string { return cmp.Or(n.task.Declared, n.task.Path) }
 
-// completeOrigin fills in where an undo comes from. host is the one that the script or hook acts on.
+// completeOrigin fills in the task, host, item and hook that register an undo. host is the host that the script or
+// hook acts on.
 func (t *target) completeOrigin(o undo.Origin, host string, side module.Hook) undo.Origin {
 	o.Host, o.Task, o.Item, o.Hook = t.asked.host, t.n.declaredPath(), t.asked.item, string(side)
 	if t.n.whole() {
@@ -57,7 +58,7 @@ func (t *target) RegisterUndo(ctx context.Context, req undo.Request) error {
 	if req.Renew != nil {
 		t.run.undos.startRenewal(t.n, origin, req)
 	}
-	// The hook has said itself what takes it back.
+	// The hook has registered its own undo, so its matching after hook is no longer needed as an undo.
 	counterpart := undoID(t.completeOrigin(undo.Origin{Kind: undo.Counterpart}, t.Host().Name, t.side))
 	return t.run.undos.dropWhere(ctx, func(p pendingUndo) bool { return p.ID == counterpart })
 }
@@ -179,6 +180,6 @@ func (u *undos) startRenewal(n *node, o undo.Origin, req undo.Request) {
 		if !u.mayRevert() {
 			cancel()
 		}
-		renewing.Wait() // before an undo it runs to its end: a request that is cut off could still arrive
+		renewing.Wait() // let a running renewal finish, because a cancelled request could arrive after the undo
 	}
 }

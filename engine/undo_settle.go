@@ -11,17 +11,18 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/undo"
 )
 
-// workEnding is how the task, turn or run that an undo belongs to has ended.
+// workEnding says how the work that registered an undo has ended. That work is a task, a host's pass through a rolling
+// block, or the run.
 type workEnding int
 
 const (
 	notEnded  workEnding = iota
-	reverting            // it has failed, and pxrun's own temporary changes are still to be reverted
+	reverting            // the work has failed, and pxrun has yet to revert its own temporary changes
 	workFailed
 	workSucceeded
 )
 
-// undoAction is what becomes of an undo.
+// undoAction says whether a pending undo is kept, run or discarded.
 type undoAction int
 
 const (
@@ -30,13 +31,13 @@ const (
 	dropUndo
 )
 
-// undoFacts decide on the undo of a hook or script.
+// undoFacts holds the inputs for deciding what happens to the undo of a hook or script.
 type undoFacts struct {
 	kind   undo.Kind
 	always bool
-	// afterHookPending says that its hook has a counterpart, which has not run; leftOut, that the user has excluded that.
+	// afterHookPending means that the matching after hook has not run. leftOut means that the user has excluded that hook.
 	afterHookPending, leftOut bool
-	// hasLaterChanges says that something came after its change, and is not reverted.
+	// hasLaterChanges means that a later change, which may depend on this change, has not been reverted.
 	hasLaterChanges bool
 }
 
@@ -52,13 +53,13 @@ func (f undoFacts) decideUndoAction(end workEnding) undoAction {
 		return keepUndo
 	case end == workSucceeded: // a resume has found nothing else to do
 		return runUndo
-	case f.hasLaterChanges, f.kind == undo.Counterpart: // a counterpart was written for a success, so a person decides
+	case f.hasLaterChanges, f.kind == undo.Counterpart: // an after hook assumes success, so the user decides
 		return keepUndo
 	}
 	return runUndo
 }
 
-// factsOf looks at an undo. n is its task, or nil for a runbook's own script.
+// factsOf collects the undoFacts of an undo. n is its task, or nil for a runbook's own script.
 func (u *undos) factsOf(p pendingUndo, n *node) undoFacts {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -80,8 +81,8 @@ func (u *undos) factsOf(p pendingUndo, n *node) undoFacts {
 	return f
 }
 
-// isBlockedByOtherUndo reports whether another temporary change must be reverted before an undo is paid. For an undo of the whole
-// run, that includes what the run has in place on any host.
+// isBlockedByOtherUndo reports whether another temporary change must be reverted before the undo p may run. If p
+// belongs to the whole run (ofRun), the run's temporary changes on all hosts count.
 func isBlockedByOtherUndo(all []pendingUndo, p pendingUndo, ofRun bool) bool {
 	at := slices.IndexFunc(all, p.is)
 	for i, q := range all {
@@ -92,7 +93,7 @@ func isBlockedByOtherUndo(all []pendingUndo, p pendingUndo, ofRun bool) bool {
 			}
 			continue
 		}
-		stillOut := q.begun == 0 // since an earlier process
+		stillOut := q.begun == 0 // left in place by an earlier process
 		if (ofRun && sameRun && later) || (!ofRun && sameHost && (later || stillOut)) {
 			return true
 		}
@@ -221,8 +222,8 @@ func (u *undos) resolveRunbookUndos(ctx context.Context) {
 	})
 }
 
-// resolveScriptUndos settles the undos of a runbook's own script, and those that its tasks had to leave. It returns the
-// script's error, or else that of an undo.
+// resolveScriptUndos runs or drops the undos of a runbook's own script, and those that its tasks have left pending. It
+// returns the script's error, or else the error of an undo.
 func (s *Series) resolveScriptUndos(r *run, failed error) error {
 	left := r.undos.pendingScriptUndos()
 	notBegun := failed != nil && len(s.done) == 0 // such as a resume whose plan is refused

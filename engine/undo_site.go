@@ -20,10 +20,11 @@ type undoFunctionRunner interface {
 // siteUndo runs one undo whose code is in the site, in a run that serves only this undo.
 type siteUndo struct{ r *run }
 
-// runSiteUndo pays an undo whose code is in the site: the record only says whose it is. during is the run under way, or nil.
+// runSiteUndo runs an undo whose code is in the site's files: a script's function or an after hook. The undo's record
+// only names the task that registered it. during is the current run, or nil.
 func (e *Engine) runSiteUndo(ctx context.Context, during *run, p event.Pending) error {
 	o := *p.Undo.Origin
-	if o.Host != p.Undo.Host { // only that one was checked against the source of the record
+	if o.Host != p.Undo.Host { // only p.Undo.Host was checked against the source of the record
 		return fmt.Errorf("the undo's record refers to both %s and %s", p.Undo.Host, o.Host)
 	}
 	o.Trusted = o.Trusted || (e.cfg.RecordedHere != nil && e.cfg.RecordedHere(p.Run))
@@ -56,7 +57,7 @@ func (e *Engine) runSiteUndo(ctx context.Context, during *run, p event.Pending) 
 	return s.runMatchingAfterHook(ctx, n, o.Host)
 }
 
-// newUndoRun makes a run for one undo. It has a stopper of its own, since an undo is paid after an interrupt too.
+// newUndoRun creates a run that executes one undo. It has its own stopper, because undos also run after an interrupt.
 func (e *Engine) newUndoRun(ctx context.Context, during *run, p event.Pending) (*run, error) {
 	fresh := &state{undoLog: newUndoLog(nil), owed: map[event.Owed]bool{}}
 	if during != nil && during.b.taskOfUndo(p) != nil {
@@ -78,7 +79,7 @@ func (e *Engine) newUndoRun(ctx context.Context, during *run, p event.Pending) (
 	return e.newRun(b, newStopper(), fresh), nil
 }
 
-// actingHost is the host that the task acts on for a subject.
+// actingHost returns the host on which the task acts for the host subject: its delegate, or else subject itself.
 func (n *node) actingHost(subject string) string {
 	if !n.whole() {
 		return n.machineOf(subject)

@@ -13,13 +13,15 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// unplannedTask is a task that could not be planned for a host and item. step is the one whose problem is shown for it.
+// unplannedTask is a task that could not be planned for a host and item. step is the path of the task that is reported
+// as the cause.
 type unplannedTask struct {
 	depends.Task
 	step string
 }
 
-// collapseDependentErrors takes from the plans of a task the problems that follow from earlier tasks, so that one mistake gives one message.
+// collapseDependentErrors removes the planning errors of a task that only result from an earlier task's error, so that
+// one mistake produces one message.
 func (p *planner) collapseDependentErrors(n *node, hosts []HostPlan) {
 	tasks, left := map[int]depends.Task{}, sync.OnceValue(func() []unplannedTask { return p.unselectedBefore(n) })
 	for i := range hosts {
@@ -37,7 +39,7 @@ func (p *planner) collapseDependentErrors(n *node, hosts []HostPlan) {
 		p.told.follow(n.task.Path, hosts)
 	}
 	for i := range hosts {
-		// A run goes on without a task that may fail, so what later tasks lack is then their own problem.
+		// The run continues past a task that may fail, so later tasks must report their own errors.
 		if h := &hosts[i]; h.args != nil && n.task.OnFailure != Continue && !n.keepsGoing() {
 			p.failed = append(p.failed, unplannedTask{tasks[i], cmp.Or(h.Follows, n.task.Path)})
 		}
@@ -45,6 +47,7 @@ func (p *planner) collapseDependentErrors(n *node, hosts []HostPlan) {
 	}
 }
 
+// describeDependencies describes what a task creates and needs, so that its errors can be matched with other tasks.
 func (p *planner) describeDependencies(n *node, h *HostPlan) depends.Task {
 	var nodes []inventory.Host
 	if c := p.b.rb.Cluster; c != nil {
@@ -60,7 +63,8 @@ func (p *planner) describeDependencies(n *node, h *HostPlan) depends.Task {
 	return t
 }
 
-// attributeToEarlierTask leaves a plan the refusals that are its own. If it has none, it names the earlier task instead.
+// attributeToEarlierTask removes the refusals that an earlier task's failure explains. If none remain, the plan's
+// error names that earlier task instead.
 func (p *planner) attributeToEarlierTask(t depends.Task, h *HostPlan) {
 	first := ""
 	follows := func(saw string) bool {

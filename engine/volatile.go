@@ -9,7 +9,8 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
-// This file handles the tasks whose arguments may have other values in the run without making the plan stale.
+// A volatile read is a read-only task whose output differs every time, such as the current time. This file lets the
+// tasks that use such an output get different arguments in the run, without making the plan stale.
 
 // markVolatile makes the changes of a task conditional if the task uses a volatile read.
 func (p *planner) markVolatile(n *node, hp *HostPlan) {

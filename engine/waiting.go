@@ -11,13 +11,14 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 )
 
-// A wait reports a new reading at most every newReadingEvery, and repeats one every sameReadingEvery.
+// A wait emits a changed status at most once per newReadingEvery, and repeats an unchanged status once per
+// sameReadingEvery.
 const (
 	newReadingEvery  = 2 * time.Second
 	sameReadingEvery = 15 * time.Second
 )
 
-// reportWait emits what a wait has just seen, if that is due after its last report.
+// reportWait emits the latest failed check of a wait, unless the previous report is too recent.
 func (t *target) reportWait(ctx context.Context, last *event.Waiting, saw error, waited time.Duration) {
 	reading, gates := readingOf(saw)
 	since := waited - last.Duration
@@ -28,7 +29,8 @@ func (t *target) reportWait(ctx context.Context, last *event.Waiting, saw error,
 	t.e.tell(ctx, t.n.task.Path, t.Host().Name, *last)
 }
 
-// readingOf is what a failed check saw, and which gates it found closed. The advice of a refusal is left for when the wait has failed.
+// readingOf returns what a failed check observed, and the gates that failed. It omits a refusal's advice, which is
+// shown only if the wait fails.
 func readingOf(saw error) (reading string, gates []string) {
 	reading = saw.Error()
 	if refusals, ok := errors.AsType[module.Refusals](saw); ok {
@@ -48,7 +50,7 @@ func readingOf(saw error) (reading string, gates []string) {
 func (t *target) ReportWait(ctx context.Context, name string, limit time.Duration) (saw func(error), end func(error)) {
 	began, last, over := t.e.cfg.Clock.Now(), event.Waiting{For: name, Limit: limit}, event.Waited{For: name}
 	saw = func(err error) {
-		if over.Looks++; over.Looks == 1 { // the next look may be a long way off
+		if over.Looks++; over.Looks == 1 { // report the first check at once, because the next may be much later
 			last.Duration = -sameReadingEvery
 		}
 		t.reportWait(ctx, &last, err, t.e.cfg.Clock.Now().Sub(began))

@@ -36,7 +36,8 @@ func stringArithmetic() map[string]lua.LGFunction {
 	return methods
 }
 
-// call takes the two operands. A third argument is the left one once more, read after the right one; see inRegister.
+// call applies the operator to the two operands on the stack. If there is a third argument, it replaces the left
+// operand: Lua reads a local variable only after it has evaluated the right operand (see inRegister).
 func (o operator) call(l *lua.LState) int {
 	left, right := l.Get(1), l.Get(2)
 	if l.GetTop() > 2 {

@@ -2,8 +2,8 @@ package lua
 
 import "bytes"
 
-// normalizeBlanks replaces what Lua skips and the parser refuses: form feeds, vertical tabs, and the bracket of a comment such
-// as `--[== title`, which only looks like a long one. Every byte keeps its place.
+// normalizeBlanks puts spaces in place of characters that Lua 5.1 ignores but gopher-lua's parser rejects: form feeds,
+// vertical tabs, and the bracket in a short comment such as `--[== title`. Byte offsets do not change.
 func normalizeBlanks(src []byte) []byte {
 	src = bytes.Clone(src)
 	for rest := src; len(rest) > 0; {

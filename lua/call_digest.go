@@ -9,8 +9,8 @@ import (
 	"github.com/pxrun/pxrun/internal/base/secret"
 )
 
-// callTexts lists a call's function and arguments, so that equal lists mean the same work. It leaves out the options that
-// say nothing about that work, and that may differ in each pass: time limits, and headers with their session tokens.
+// callTexts flattens a call's function name and arguments into strings. A resume recognizes a recorded call by their
+// digest. Timeouts and headers (with their session tokens) are omitted, because they may differ for the same work.
 func callTexts(name string, args []Value) []string {
 	texts := []string{name}
 	for i, arg := range args {

@@ -10,7 +10,7 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// callHint says what a script may have meant that has called a function which does not exist.
+// callHint returns a "Did you mean" hint for a call of a function that does not exist.
 func (s *session) callHint(l *lua.LState, name string) string {
 	globals := l.G.Global
 	if owner := s.globalTableLacking(l, name); owner != "" {
@@ -25,7 +25,7 @@ func (s *session) callHint(l *lua.LState, name string) string {
 	return cmp.Or(s.suggestQualifiedName(name), diag.DidYouMean(name, all))
 }
 
-// suggestQualifiedName lists the functions of a name in global tables.
+// suggestQualifiedName returns a hint that lists the functions with this name in all global tables, or "".
 func (s *session) suggestQualifiedName(name string) string {
 	var found []string
 	for _, global := range s.globalNames() {

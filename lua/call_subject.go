@@ -12,7 +12,8 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/replay"
 )
 
-// changedSubject is what a call may change.
+// changedSubject returns the host, file, guest or other thing that a call of the script API may change. Package replay
+// uses these subjects to relate a script's reads to its changes when a run is resumed.
 func changedSubject(name string, args []Value) replay.Subject {
 	about, found := subjectOf(args)
 	switch {
@@ -30,7 +31,8 @@ func changedSubject(name string, args []Value) replay.Subject {
 	return replay.Subject("host/" + about.Host)
 }
 
-// readSubject is what a call has read if it has changed nothing; "" for a call that is made for its effect.
+// readSubject returns the thing that a call has read, assuming that the call changed nothing. It returns "" for a
+// function that is called only for its effect.
 func readSubject(name string, args, results []Value) replay.Subject {
 	switch source := sourceOf(name); {
 	case name == "cluster:guest":
@@ -58,7 +60,8 @@ func isCommand(name string) bool {
 // commandLine is the text of a command that is given as a string or as a list of words.
 func commandLine(command Value) string { return strings.Trim(fmt.Sprint(command), "[]") }
 
-// isVolatile gives replay.Description.Volatile.
+// isVolatile reports whether a call runs a command whose output differs each time, such as date. A command task can
+// declare this; otherwise the text of the command decides.
 func isVolatile(name string, args []Value) bool {
 	if name != "task" || args[0] != "command" {
 		return isCommand(name) && len(args) > 1 && commandtext.IsVolatile(commandLine(args[1]))

@@ -8,8 +8,9 @@ import (
 	"github.com/yuin/gopher-lua/ast"
 )
 
-// A table constructor that the compiler cannot be trusted with becomes a call: {a, [k] = v, f()} is ({})("ik*", a, k, v, f()).
-// The letters of the first argument say what the others are.
+// gopher-lua miscompiles some table constructors, and others have a size that is known only at run time. The rewriter
+// turns both kinds into calls of session.fill, whose hidden Lua name is ({}). For example, {a, [k] = v, f()} becomes
+// ({})("ik*", a, k, v, f()). Each letter of the first argument describes one field:
 const (
 	listItem  = 'i'
 	keyFirst  = 'k' // a key and its value
@@ -24,8 +25,8 @@ const maxFields = 16
 // maxBatches is how many batches of items the compiler can number.
 const maxBatches = 511
 
-// table rewrites a table constructor. Its size is charged by the block. Computed keys, which may be any number, and an
-// end of unknown length are charged as the table is made.
+// table rewrites a table constructor. Its fixed size is added to the memory cost of the enclosing block f. Computed
+// keys, which may be any number, and a final call or `...` count against the memory limit when the table is built.
 func (r *rewriter) table(e *ast.TableExpr, f *frame) ast.Expr {
 	items, computed := 0, false
 	for i, field := range e.Fields {
@@ -86,10 +87,10 @@ func (r *rewriter) tableByCalls(e *ast.TableExpr) ast.Expr {
 type constructor struct {
 	session *session
 	table   *lua.LTable
-	items   int // how many it has been given
+	items   int // the number of list items added so far
 }
 
-// fill is ({}).
+// fill builds a table from the arguments of a rewritten constructor.
 func (s *session) fill(l *lua.LState) int {
 	layout := l.CheckString(1)
 	keys := strings.Count(layout, string(keyFirst)) + strings.Count(layout, string(keyLast))
@@ -130,7 +131,7 @@ func (c *constructor) addItem(value lua.LValue) {
 
 func (c *constructor) addField(l *lua.LState, key, value lua.LValue) {
 	if name, ok := key.(lua.LString); ok {
-		c.table.RawSetString(string(name), value) // the block has paid for it
+		c.table.RawSetString(string(name), value) // the memory cost of the enclosing block includes this field
 		return
 	}
 	// Lua stores items in batches, so those of an unfinished batch replace a later field with their index.

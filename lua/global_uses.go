@@ -28,7 +28,8 @@ type globalRead struct {
 	line int
 }
 
-// scanCode finds the plain reads and assignments. The compiler has decided which names are global.
+// scanCode finds the reads and assignments of globals in the bytecode, where the compiler has already resolved which
+// names are global. The top 6 bits of an instruction are its opcode, and the low 18 bits index the name.
 func (u *globalUses) scanCode(main *lua.FunctionProto) {
 	first := map[string]int{}
 	u.reads = map[globalRead]bool{}
@@ -61,7 +62,7 @@ func (u *globalUses) scanCode(main *lua.FunctionProto) {
 	slices.SortStableFunc(u.read, func(a, b globalRead) int { return a.line - b.line })
 }
 
-// assign notes an assignment to a global. An update cannot give it its first value.
+// assign records an assignment to a global. An update such as x = x + 1 does not count as defining the global.
 func (u *globalUses) assign(at globalRead) {
 	if u.updates[at] > 0 {
 		u.updates[at]--

@@ -8,7 +8,8 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/replay"
 )
 
-// guestHistory has the fields of the guest with one ID at three times. atFailure is nil if it was not recorded.
+// guestHistory lets a resume check that a guest ID still means the guest that the script selected. It has the guest's
+// fields at the selection, at the failure of the run (nil if not recorded), and now.
 type guestHistory struct {
 	selected, atFailure, now map[string]Value
 	// final means that the run has changed nothing since atFailure.

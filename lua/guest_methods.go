@@ -184,7 +184,7 @@ func optionsParam(fields ...Param) Param {
 // oneResult is the result of a function with one value.
 func oneResult[T any](v T, err error) ([]Value, error) { return []Value{v}, err }
 
-// parameters writes values as Proxmox VE's programs take them.
+// parameters converts Lua values to Proxmox VE parameters: booleans become 0 or 1, and lists are joined with ";".
 func parameters(given map[string]Value) (map[string]string, error) {
 	if err := writable(given); err != nil {
 		return nil, err

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// RestartableGuest is a Guest that also has the methods reboot and rollback. With unchecked, they do not ask whether it can
-// start again.
+// RestartableGuest is a Guest that also has the methods reboot and rollback. If unchecked is true, the methods skip the
+// check that the guest can start again.
 type RestartableGuest interface {
 	Guest
 	Reboot(ctx context.Context, timeout time.Duration, force, unchecked bool) (bool, error)
@@ -24,7 +24,7 @@ func allowParam() Param {
 	}
 }
 
-// restartable returns the guest of a call, and whether its options allow one that cannot start.
+// restartable returns the guest on which a method was called, and whether the options contain allow = {"cannot_start"}.
 func restartable(args []Value, options map[string]Value) (g RestartableGuest, unchecked bool, err error) {
 	allowed, _ := options["allow"].([]string)
 	for _, word := range allowed {

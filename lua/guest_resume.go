@@ -122,7 +122,8 @@ func (s *session) loadGuestStates() (err error) {
 	return err
 }
 
-// readGuests keeps the interpreter's turn, so that no other item of a parallel starts a change meanwhile.
+// readGuests reads the cluster's guests. It holds the interpreter lock (session.turn) throughout, so that no other
+// thread of parallel() starts a change meanwhile.
 func (s *session) readGuests() (guestsByID, error) {
 	ctx, cancel := context.WithTimeout(s.meter.ctx, guestReadTimeout)
 	defer cancel()
@@ -163,10 +164,12 @@ func (s *session) recordGuestsAtFailure() {
 	}
 }
 
-// selectingFields are those by which a script's own code chooses guests. A guest's methods check its status themselves.
+// selectingFields are the fields by which scripts typically filter guests. The status is omitted, because a guest's
+// methods check it themselves.
 var selectingFields = []string{"name", "tags", "pool", "template"}
 
-// currentGuestsAnswer gives a recorded list or lookup with the fields that somebody has changed since the failure.
+// currentGuestsAnswer returns the recorded result of cluster:guests or cluster:guest, updated with the fields that
+// somebody has changed since the run failed.
 func (s *session) currentGuestsAnswer(l *lua.LState, text string) replay.Answer {
 	var stored storedResults
 	if json.Unmarshal([]byte(text), &stored) != nil || s.environment().Cluster == nil || s.loadGuestStates() != nil {
@@ -185,7 +188,7 @@ func (s *session) currentGuestsAnswer(l *lua.LState, text string) replay.Answer 
 		}
 	}
 	answer := s.answerFromStored(l, nil, stored.text())
-	answer.Unavailable = true // the entry with the guests at the failure serves as the answer at the stop
+	answer.Unavailable = true // recordGuestsAtFailure already saves the state at the time of a failure
 	return answer
 }
 

@@ -16,7 +16,7 @@ import (
 // Guest is a VM or container. Every method that takes a context finds it on the node that has it at that moment.
 // Those that return a boolean report whether they changed anything.
 type Guest interface {
-	// Fields are those that Declare names, as the last call saw them.
+	// Fields returns the fields listed in guestFields, as the latest method call read them.
 	Fields() map[string]Value
 	// Host is the node of Fields; nil if the script does not have that host.
 	Host() Host
@@ -92,7 +92,7 @@ func (s *session) guestMetatable() *lua.LTable {
 	return meta
 }
 
-// withFieldRefresh updates a guest's table with what a method has seen.
+// withFieldRefresh wraps a guest method so that each call copies the guest's current fields to its Lua table.
 func (s *session) withFieldRefresh(method lua.LGFunction) lua.LGFunction {
 	return func(l *lua.LState) int {
 		n := method(l)

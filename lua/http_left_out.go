@@ -10,17 +10,18 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// skippedResponse stands for the response to a request that a rehearsal has left out. The script goes on as long as it
-// can do with the status 200, so that what it does to hosts is rehearsed. Where it needs more, it ends without failing.
+// skippedResponse replaces the response to an HTTP request that a rehearsal (a run on a simulated cluster) did not
+// send. Its status is 200, so that the script continues and its work on hosts is rehearsed. If the script reads any
+// other field, the script ends without failing.
 type skippedResponse struct {
 	door outside.Door
-	// request tells it from other requests. It is never shown.
+	// request identifies the request, to count repetitions. It is never shown.
 	request string
 }
 
-// skippedRequests are the requests of a session that were left out.
+// skippedRequests tracks the HTTP requests that a session did not send.
 type skippedRequests struct {
-	door    outside.Door // nil if there is none
+	door    outside.Door // collects the skipped work for the report; nil until a request is skipped
 	repeats map[string]int
 	// assumed says that the script has read a status.
 	assumed bool
@@ -53,8 +54,8 @@ func (s *session) skippedResponseTable(l *lua.LState, r skippedResponse) (lua.LV
 	return response, s.meter.alloc(2*tableCost + objectCost + int64(len(r.request)))
 }
 
-// tolerateSkippedRequests turns the end of a script that may be due to a missing answer into an entry of what was left out. An error of
-// a host or of a limit stays one.
+// tolerateSkippedRequests reports a script as skipped if its result or error may be due to a missing response. Errors
+// from hosts and exceeded limits are returned unchanged.
 func (s *session) tolerateSkippedRequests(result Result, err error) (Result, error) {
 	if s.omitted.door == nil {
 		return result, err

@@ -56,7 +56,8 @@ func listFuncs() []Func {
 // keyed is an item with its value of `by`.
 type keyed struct{ item, key lua.LValue }
 
-// keyedItems reads the arguments items and by.
+// keyedItems pairs each item of the list in argument 1 with its key. Argument 2, `by`, is the field name or function
+// that yields the key.
 func (s *session) keyedItems(l *lua.LState, optional bool) []keyed {
 	t, by := l.CheckTable(1), l.Get(2)
 	if by != lua.LNil || !optional {

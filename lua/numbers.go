@@ -26,7 +26,7 @@ func formatNumber(n float64) string {
 	return strconv.FormatFloat(n, 'g', 14, 64)
 }
 
-// stringOf is v.String(), which would format numbers as Go does.
+// stringOf is like v.String(), but formats numbers as Lua does.
 func stringOf(v lua.LValue) string {
 	if n, ok := v.(lua.LNumber); ok {
 		return formatNumber(float64(n))

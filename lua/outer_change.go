@@ -8,8 +8,9 @@ import (
 	"github.com/yuin/gopher-lua/ast"
 )
 
-// findOuterChange finds a line at which a step's function, or a function of the script that it can call, changes a variable
-// or table from outside. It gives 0 if the text shows none.
+// findOuterChange returns a line at which a step's function, or a function that it can call, modifies a variable or
+// table declared outside that function. It returns 0 if the source shows none. A resume cannot simply skip such a step,
+// because the modification would be lost.
 func (s *session) findOuterChange(f *lua.LFunction) (line int) {
 	if s.functionTexts == nil {
 		s.functionTexts = map[int][]*ast.FunctionExpr{}
@@ -35,7 +36,8 @@ func (s *session) reachableFunctions(f *lua.LFunction) []*lua.LFunction {
 	return all
 }
 
-// reachableFrom also gives the set of all tables and functions on the way.
+// reachableFrom returns the Lua functions that f can reach through upvalues and globals, and the set of all tables and
+// functions that the search visited.
 func (s *session) reachableFrom(f *lua.LFunction) (all []*lua.LFunction, seen map[lua.LValue]bool) {
 	seen = map[lua.LValue]bool{s.state.G.Global: true}
 	for queue := []lua.LValue{f}; len(queue) > 0; queue = queue[1:] {
@@ -102,7 +104,8 @@ func firstOuterChange(f *ast.FunctionExpr) (line int) {
 	return line
 }
 
-// ownVariables has the parameters and locals of a function. One is true unless it may hold a table from outside.
+// ownVariables returns the parameters and locals of a function. A name maps to false if the variable may refer to a
+// table that was created outside the function.
 func ownVariables(f *ast.FunctionExpr) map[string]bool {
 	own := map[string]bool{}
 	declare := func(names []string, values []ast.Expr) {
@@ -135,7 +138,7 @@ func ownVariables(f *ast.FunctionExpr) map[string]bool {
 	return own
 }
 
-// rootName is a of a.b[c]; "" for an expression that begins with no variable.
+// rootName returns "a" for the expression a.b[c], and "" if the expression does not begin with a variable.
 func rootName(e ast.Expr) string {
 	switch e := e.(type) {
 	case *ast.IdentExpr:

@@ -12,8 +12,9 @@ const (
 
 var fieldOrMethod = lazy.Compile(`\.(\w+)\s*=[^=]|:\s*(\w+)`)
 
-// nameUses lets a script keep its own fields on guests. A method whose name it assigns and never calls reads as nil, as
-// `g.snapshots = g.snapshots or {}` expects.
+// nameUses finds the field names that a script assigns and the method names that it calls. Scripts may add their own
+// fields to guest tables, so a guest method whose name is assigned and never called is hidden. Otherwise `g.snapshots =
+// g.snapshots or {}` would find the method instead of nil.
 func nameUses(src []byte) map[string]nameUse {
 	uses := map[string]nameUse{}
 	for _, m := range fieldOrMethod.FindAllSubmatch(src, -1) {
@@ -26,7 +27,7 @@ func nameUses(src []byte) map[string]nameUse {
 	return uses
 }
 
-// addNameUses adds a script, a library or a line of the prompt to what the session has loaded.
+// addNameUses merges the name uses of a script, a library or a line of the interactive prompt into the session.
 func (s *session) addNameUses(script *Script) {
 	if s.uses == nil {
 		s.uses = make(map[string]nameUse, len(script.uses))

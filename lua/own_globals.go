@@ -27,7 +27,7 @@ func assignedGlobals(proto *lua.FunctionProto) []string {
 	return names
 }
 
-// clearShadowedGlobals leaves to a script the names that it assigns.
+// clearShadowedGlobals sets the API globals that the script assigns to nil, once, unless Call.Globals provides them.
 func (s *session) clearShadowedGlobals(script *Script) {
 	for _, name := range script.assigns {
 		if _, given := s.call.Globals[name]; !given && !slices.Contains(s.yielded, name) {

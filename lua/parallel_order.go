@@ -7,9 +7,10 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// itemOrder lets the threads of a parallel go on in the order that the run has recorded. The session's turn guards it.
+// itemOrder makes the threads of Lua's parallel(), one per item, continue in the recorded order when a run is resumed.
+// Only one thread runs Lua code at a time, under the lock session.turn, which also guards this struct.
 type itemOrder struct {
-	// positions has the replay.Turn that each thread is in or is heading for.
+	// positions has, for each thread, the position of its current or next operation in the recorded order.
 	positions map[*lua.LState]int
 	moved     *sync.Cond
 }
@@ -28,8 +29,9 @@ func (o *itemOrder) isNext(position int) bool {
 	return true
 }
 
-// keepOrder precedes anything that lets other items run. The returned function follows it, and waits for the item's turn.
-// The thread with the lowest position never waits here, so the script's time limit bounds that wait.
+// keepOrder must be called before an operation that lets other threads run. Call the returned function afterwards: it
+// blocks until this thread is next in the order. The thread with the lowest position never blocks here, so the script's
+// time limit bounds the wait.
 func (s *session) keepOrder(l *lua.LState, label string) (awaitTurn func()) {
 	if s.order == nil || s.root == nil || s.waits[l] > 0 {
 		return func() {}
@@ -37,7 +39,7 @@ func (s *session) keepOrder(l *lua.LState, label string) (awaitTurn func()) {
 	turn := s.scopeOf(l).NextTurn(label)
 	s.order.move(l, turn.Position)
 	return func() {
-		cause, explained := s.cause, s.explained // of an error that this thread is raising
+		cause, explained := s.cause, s.explained // other threads may overwrite this thread's error state
 		for !s.order.isNext(turn.Position) {
 			s.order.moved.Wait()
 		}

@@ -2,8 +2,9 @@ package lua
 
 import "math"
 
-// Go's powers and logarithms miss the nearest number by several bits, where C's rarely miss it at all. Scripts notice:
-// math.floor(math.log10(1000)) would be 2. So they are computed with twice the precision, and rounded once.
+// Go's powers and logarithms can be wrong in the last few bits, whereas C's are almost always correctly rounded.
+// Scripts would notice: math.floor(math.log10(1000)) would be 2. This file computes them in double-double arithmetic,
+// and rounds once.
 
 // precise is the sum of a number and its rounding error.
 type precise struct{ high, low float64 }

@@ -9,7 +9,7 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// sourceOf says where a function gets its answer, if it is not skipped; 0 for one that reads nothing.
+// sourceOf returns the kind of thing that an API function reads, or 0 if the function reads nothing.
 func sourceOf(function string) preview.Source {
 	switch function {
 	case "host:run", "host:query", "host:read", "host:facts":
@@ -42,7 +42,8 @@ func subjectOf(values []Value) (about preview.Subject, found bool) {
 	return about, found
 }
 
-// callInPreview calls a function of the API, and notes what the plan cannot know of its results.
+// callInPreview calls an API function during a preview, which runs the script with its changes skipped in order to make
+// the plan. If the real run may get a different result, it records a gap: a line from which the plan is incomplete.
 func (s *session) callInPreview(l *lua.LState, f *Func, name string, args []Value, perform func(context.Context) ([]Value, error)) ([]Value, error) {
 	if s.wide {
 		s.preview.NoteBranch()
@@ -83,7 +84,7 @@ func (s *session) callInPreview(l *lua.LState, f *Func, name string, args []Valu
 	return values, err
 }
 
-// noteGap notes that the plan is incomplete from the line at hand. In a loop without an end, that ends the script.
+// noteGap records that the plan is incomplete from the current line on. It ends a script that is in an endless loop.
 func (s *session) noteGap(l *lua.LState, why string) {
 	gap := preview.Gap{Why: why}
 	gap.File, gap.Line = s.currentLine(l)
@@ -92,7 +93,8 @@ func (s *session) noteGap(l *lua.LState, why string) {
 	}
 }
 
-// watchGlobals covers the functions of Lua by which a script gets at a skipped call without reading a field.
+// watchGlobals wraps the Lua functions, such as pairs and pcall, through which a script can depend on the outcome of a
+// skipped call without indexing its result. The wrappers record a gap.
 func (s *session) watchGlobals() {
 	around := func(name string, wrapper func(l *lua.LState, original lua.LGFunction) int) {
 		if f, ok := s.state.GetGlobal(name).(*lua.LFunction); ok && f.IsG {

@@ -7,18 +7,19 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// placeholder is the result of a call that a preview has skipped. Its table has only the known fields. Asking it for
-// another is a gap of the plan, and fills in the guessed ones.
+// placeholder is the result of a call that was skipped because the script is only being planned (a preview). Its Lua
+// table starts with the known fields. If the script reads another field, the guessed fields are filled in, and the plan
+// is marked as incomplete from that line on (a gap).
 type placeholder struct {
 	function string
 	call     string // see session.lastCall
 	known    map[string]Value
 	guessed  map[string]Value
-	// onUse is set for a replayed result that a trial watches. Its use is no gap.
+	// onUse, if set, is called instead of recording a gap. See watchResult.
 	onUse func()
 }
 
-// placeholders marks the results of a skipped call.
+// placeholders replaces the tables among the results of a skipped call with placeholders.
 func (s *session) placeholders(l *lua.LState, function string, call *preview.Call, values []Value) []Value {
 	for i, v := range values {
 		switch v := v.(type) {
@@ -28,7 +29,7 @@ func (s *session) placeholders(l *lua.LState, function string, call *preview.Cal
 				p.known = map[string]Value{"changed": changed}
 			}
 			values[i] = p
-		case string: // it cannot tell when it is used
+		case string: // the use of a string cannot be detected, so assume that it is used
 			s.noteGap(l, unknownResultReason(function, ""))
 		}
 	}
@@ -63,7 +64,7 @@ func (s *session) placeholderTable(l *lua.LState, p placeholder) (lua.LValue, er
 	return t, nil
 }
 
-// resolvePlaceholder makes a plain table of a placeholder that the script looks into. It leaves other tables alone.
+// resolvePlaceholder fills in the guessed fields of t and records the use. It does nothing if t is not a placeholder.
 func (s *session) resolvePlaceholder(l *lua.LState, t *lua.LTable, field string) {
 	p, ok := s.unread[t]
 	if !ok {
@@ -86,7 +87,7 @@ func (s *session) resolvePlaceholder(l *lua.LState, t *lua.LTable, field string)
 	s.noteGap(l, unknownResultReason(p.function, field))
 }
 
-// resolvePlaceholdersIn reveals the placeholders in a value that leaves the script.
+// resolvePlaceholdersIn resolves all placeholders nested in a value that the script passes to Go.
 func (s *session) resolvePlaceholdersIn(l *lua.LState, v lua.LValue) {
 	if len(s.unread) == 0 {
 		return

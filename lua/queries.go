@@ -32,7 +32,7 @@ func hostByName(env Environment) Func {
 	}
 }
 
-// query makes the short, read-only form of a run method. object is Lua for its example.
+// query builds the read-only method `query` from a `run` method. object is the receiver in the documentation's example.
 func query(run Func, object string) Func {
 	options := slices.DeleteFunc(slices.Clone(run.Params[1].Fields), func(p Param) bool { return p.Name == "changes" })
 	return Func{

@@ -47,7 +47,8 @@ func (s *session) position(l *lua.LState, level int) string {
 	}
 }
 
-// isOperator reports whether a function stands for what is no call in Lua.
+// isOperator reports whether f is a helper that the rewriter inserts for an operator or for memory accounting. The
+// script's author sees no call there, so its stack frame does not count as a level.
 func (s *session) isOperator(f lua.LValue) bool {
 	same := func(e entry) bool { return e.value == f }
 	return slices.Contains(s.charges, f) || slices.ContainsFunc(s.script.runtime.library.arithmetic, same)

@@ -7,8 +7,8 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// randomOf is the source of a thread's random numbers. In a runbook, each step and each item of a parallel has its own.
-// Their numbers then depend neither on which steps a resume skips, nor on the order of the items.
+// randomOf returns the random number generator of a Lua thread. In a runbook, each step and each item of parallel() has
+// its own generator, so the numbers depend neither on which steps a resume skips nor on the order of the items.
 func (s *session) randomOf(l *lua.LState) *rand.Rand {
 	if s.random[s.randomScope(l)] == nil {
 		s.seedRandom(l, 0)

@@ -17,7 +17,8 @@ import (
 
 // This file records the calls of a runbook's script, and replays those that an earlier process of the run has made.
 
-// scopeOf is the scope that a thread is in; nil for a script that is not recorded.
+// scopeOf returns the part of the call record to which a thread's calls belong: that of the script, a step or an item
+// of parallel(). It returns nil if the script is not recorded.
 func (s *session) scopeOf(l *lua.LState) *replay.Scope { return s.scopes[l] }
 
 // isRerun reports whether a thread is in a completed step, whose function runs again only for its variables.
@@ -36,7 +37,7 @@ func (s *session) currentLine(l *lua.LState) (file string, line int) {
 	}
 }
 
-// currentLineKey identifies that line by its text, so that an edit of other lines does not change it.
+// currentLineKey identifies the current line by its text, so that edits of other lines do not change the key.
 func (s *session) currentLineKey(l *lua.LState) string {
 	file, line := s.currentLine(l)
 	if s.lines == nil {
@@ -73,10 +74,10 @@ func timeNow(s *session, l *lua.LState, _ []Value) int {
 
 var errDiverged = errors.New("the step made different calls when it was completed")
 
-// raiseDiverged leaves the function of a completed step. pcall does not catch it.
+// raiseDiverged aborts the replay of a completed step whose calls differ from the record. pcall cannot catch the error.
 func (s *session) raiseDiverged(l *lua.LState) {
 	why := replay.OtherCalls
-	if s.waits[l] > 0 { // only its last attempt is recorded
+	if s.waits[l] > 0 { // inside a wait, only the last attempt is recorded
 		why = replay.Lost
 	}
 	s.scopeOf(l).Diverge(why)

@@ -14,7 +14,8 @@ const (
 	collectionSteps = 500_000
 )
 
-// refundable is a string whose bytes were charged.
+// refundable is a string that the meter has counted against the script's memory limit. Its size is subtracted again
+// (refunded) after the string has been garbage collected.
 type refundable struct {
 	data weak.Pointer[byte]
 	size int64

@@ -123,7 +123,7 @@ func csvText(rows [][]string) (string, error) {
 	return text.String(), err
 }
 
-// reportDeliveryFuncs are the functions by which a runbook's results leave the run.
+// reportDeliveryFuncs returns the Lua functions report.save and notify.
 func reportDeliveryFuncs(env Environment) []Func {
 	const rules = " Secrets are masked. `--check` only lists the action. In `pxrun test`, the text is written to the run's output instead. Only available in runbooks."
 	return []Func{

@@ -13,7 +13,8 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// This file makes Lua values of what the encoder has written. That may come from a node, so nothing of it is assumed.
+// This file decodes the JSON that stored.go writes back into Lua values. The JSON may come from a run record on a node,
+// so it is not trusted.
 
 var errDamaged = errors.New("the record is damaged")
 
@@ -23,13 +24,13 @@ type decoder struct {
 	l *lua.LState
 	// decodeHook, if set, is asked first for each object. It reports whether it has decoded the object itself.
 	decodeHook func(stored map[string]any, old lua.LValue) (v lua.LValue, done bool, err error)
-	// compare, if set, is told each string together with the value in its place.
+	// compare, if set, is called with each decoded string and the value that the string replaces.
 	compare func(text string, old lua.LValue)
 
 	tables map[float64]*lua.LTable
 }
 
-// decode makes a value. old is what the script has in that place, or lua.LNil.
+// decode converts a stored value to a Lua value. old is the current value of the variable or field, or lua.LNil.
 func (d *decoder) decode(stored any, old lua.LValue) (lua.LValue, error) {
 	object, isObject := stored.(map[string]any)
 	if !isObject {

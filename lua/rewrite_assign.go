@@ -7,7 +7,8 @@ import (
 	"github.com/yuin/gopher-lua/ast"
 )
 
-// assign rewrites an assignment.
+// assign rewrites an assignment in the syntax tree, so that it is evaluated in Lua 5.1's order and new table fields
+// count against the memory limit. Where gopher-lua would miscompile the assignment, it uses temporary variables.
 func (r *rewriter) assign(s *ast.AssignStmt, f *frame) ast.Stmt {
 	r.exprs(s.Lhs, f)
 	r.exprs(s.Rhs, f)
@@ -78,7 +79,7 @@ func (r *rewriter) assignInSteps(s *ast.AssignStmt) ast.Stmt {
 	return doBlock(s, steps...)
 }
 
-// assignment sets one variable, or one field with its charge.
+// assignment builds a statement that sets one variable or field. A field is set by a helper that counts its memory.
 func assignment(target, value ast.Expr) ast.Stmt {
 	if field, ok := target.(*ast.AttrGetExpr); ok {
 		return at(&ast.FuncCallStmt{Expr: call(setName, target, field.Object, field.Key, single(value))}, target)

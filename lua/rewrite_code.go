@@ -7,13 +7,15 @@ import (
 	"github.com/yuin/gopher-lua/ast"
 )
 
-// Marks stand for instructions that no syntax tree can ask for.
+// The rewriter needs two VM instructions that Lua syntax cannot express. It inserts reads of these globals as markers,
+// and patchBytecode replaces them after compilation.
 const (
 	closeMark = "(close)" // closes the upvalues of all locals that are out of scope
 	skipMark  = "(skip)"  // skips the next instruction
 )
 
-// markerStatement compiles to one instruction, which reads a global into the first free register. tame replaces it.
+// markerStatement returns a statement that compiles to one instruction, which reads the named global into the first
+// free register.
 func markerStatement(name string, like ast.PositionHolder) ast.Stmt {
 	return doBlock(like, declaration(like, []string{name}, variable(name, like)))
 }
@@ -29,9 +31,9 @@ func withOpcode(instruction uint32, opcode int) uint32 {
 	return instruction&(1<<opcodeShift-1) | uint32(opcode)<<opcodeShift
 }
 
-// patchBytecode replaces the marks in compiled functions, and takes two things out. Tail calls: the interpreter counts them without
-// end and then lists each in an error's trace; as calls they count against the depth. And the table `arg` of functions with
-// `...`, which would be allocated at each call.
+// patchBytecode replaces the markers in a compiled function and its nested functions. It also turns tail calls into
+// ordinary calls, which count against the depth limit: gopher-lua allows unlimited tail calls and lists each in an
+// error's trace. Finally, it disables the table `arg` of variadic functions, which would be allocated at each call.
 func patchBytecode(proto *lua.FunctionProto) {
 	proto.IsVarArg &^= lua.VarArgNeedsArg
 	for i, instruction := range proto.Code {

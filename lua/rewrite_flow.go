@@ -2,12 +2,13 @@ package lua
 
 import "github.com/yuin/gopher-lua/ast"
 
-// The compiler has two faults with jumps.
+// This file rewrites loops and conditions to work around two bugs in gopher-lua's compiler.
 //
-// It closes too few upvalues on a break, and too many on a goto. So they are closed where such a jump arrives.
+// The compiler closes too few upvalues on a break, and too many on a goto. So the rewritten code closes them at the
+// jump's target.
 //
-// It sends a backward jump astray whose target is another jump. So no statement may begin with a jump: a break gets an
-// instruction in front, and no constant is tested.
+// The compiler miscompiles a backward jump whose target is another jump. So no statement may begin with a jump: an
+// instruction is inserted before each break, and constant conditions are replaced.
 
 // constantTruth is whether a constant counts as true.
 func constantTruth(e ast.Expr) (truth, constant bool) {
@@ -20,7 +21,7 @@ func constantTruth(e ast.Expr) (truth, constant bool) {
 	return false, false
 }
 
-// nonConstantCondition hides a constant condition in a comparison.
+// nonConstantCondition replaces a constant condition with 1 == 1 or 1 ~= 1.
 func nonConstantCondition(e ast.Expr) ast.Expr {
 	truth, constant := constantTruth(e)
 	if !constant {
@@ -65,7 +66,7 @@ func (r *rewriter) loop(s ast.Stmt, f *frame) ast.Stmt {
 	case *ast.WhileStmt:
 		condition := frame{names: f.names}
 		s.Condition = r.expr(s.Condition, &condition)
-		if !is[*ast.TrueExpr](s.Condition) { // that is not tested at all
+		if !is[*ast.TrueExpr](s.Condition) { // `while true` compiles to no test
 			s.Condition = nonConstantCondition(s.Condition)
 		}
 		f.cost += condition.cost

@@ -6,10 +6,10 @@ import (
 	"github.com/yuin/gopher-lua/ast"
 )
 
-// scope is the local variables that are visible at a place.
+// scope tracks the visible local variables while the rewriter (rewrite.go) walks a script's syntax tree.
 type scope struct {
 	locals []string // the outermost first
-	own    int      // where those of the innermost function begin
+	own    int      // the index in locals of the innermost function's first variable
 }
 
 // maxLocals is more than the compiler accepts in a function.
@@ -20,8 +20,8 @@ func (s *scope) declare(names ...string) {
 	s.locals = append(s.locals, names[:min(room, len(names))]...)
 }
 
-// inRegister reports whether an expression is a local of the innermost function. As an operand, table or key, Lua reads
-// it only when the operation is performed: `t[n] = f()` sees what f has made of n.
+// inRegister reports whether an expression is a local of the innermost function, which lives in a VM register. Lua
+// reads such a variable only when it performs the operation: if f changes n, `t[n] = f()` uses the new value.
 func (s *scope) inRegister(e ast.Expr) bool {
 	name, ok := e.(*ast.IdentExpr)
 	return ok && slices.Contains(s.locals[s.own:], name.Value)
@@ -43,7 +43,8 @@ func (r *rewriter) local(s *ast.LocalAssignStmt, f *frame) []ast.Stmt {
 	return []ast.Stmt{s}
 }
 
-// singleLocal rewrites `local f = value`. If the value is a function, the compiler would let it see the new f.
+// singleLocal rewrites `local f = value`. In Lua, the new f is not visible inside the value, but gopher-lua makes it
+// visible if the value is a function.
 func (r *rewriter) singleLocal(s *ast.LocalAssignStmt, f *frame) []ast.Stmt {
 	itself := selfName(s.Names[0])
 	outer := r.scope
@@ -64,7 +65,8 @@ func (r *rewriter) singleLocal(s *ast.LocalAssignStmt, f *frame) []ast.Stmt {
 
 func selfName(name string) string { return "(function " + name + ")" }
 
-// callee lets `local f = function() f() end` call itself where Lua would fail for want of another f. Sites rely on that.
+// callee rewrites the name in a call so that `local f = function() f() end` calls itself if no other f exists. Standard
+// Lua would fail, but existing sites rely on this behavior.
 func (r *rewriter) callee(e ast.Expr) ast.Expr {
 	name, ok := e.(*ast.IdentExpr)
 	if !ok || slices.Contains(r.locals, name.Value) || !slices.Contains(r.locals, selfName(name.Value)) {

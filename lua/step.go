@@ -14,6 +14,8 @@ import (
 // maxStepName bounds the names of steps, in bytes.
 const maxStepName = 100
 
+// stepBuiltin implements Lua's step(name, fn). It calls fn and stores the results in the journal. If the step was
+// completed before a resume, the step is replayed instead.
 func stepBuiltin(env Environment) builtin {
 	return func(s *session, l *lua.LState, args []Value) int {
 		name, f := args[0].(string), args[1].(*Function).f
@@ -134,7 +136,8 @@ func callForResults(l *lua.LState, f *lua.LFunction) []lua.LValue {
 
 // stepResults are the two forms in which the results of a step are kept.
 type stepResults struct {
-	// plain is the first result as ordinary JSON, for the readers of events. exact is "" if plain has everything.
+	// plain is the first result as ordinary JSON, for the readers of events. exact has all results in the lossless encoding
+	// of stored.go, or is "" if plain loses nothing.
 	plain Value
 	exact string
 	// guest finds the script's own table for a stored guest, or nil. Guests are not copied, so that they work as keys.

@@ -10,8 +10,9 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// repeatStep gives the results of a completed step. Its function runs again on the recorded results of its calls, so that
-// the variables outside it get the values that it gave them. If that is not possible and it changes any, the script ends.
+// repeatStep returns the results of a step that was completed before a resume. The step's function runs again, with its
+// calls answered from the record, to repeat its assignments to outer variables. If the function has such assignments
+// and cannot be replayed, the script fails.
 func (s *session) repeatStep(l *lua.LState, name string, f *lua.LFunction, plain Value) []lua.LValue {
 	if s.root == nil {
 		return s.restoreResults(l, name, stepResults{plain: plain})

@@ -13,13 +13,13 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// This file writes Lua values as JSON, exactly. nil, booleans, finite numbers and UTF-8 strings stand for themselves.
-// Everything else is an object; see docs/internals/compatibility.md.
+// This file encodes Lua values as JSON without loss, for the journal. nil, booleans, finite numbers and UTF-8 strings
+// become plain JSON values. Everything else becomes an object; see docs/internals/compatibility.md.
 
 // storedTable is a table. One that occurs again is {"ref": ID}.
 type storedTable struct {
 	ID int `json:"id"`
-	// Items have the keys 1 to n. Pairs are the other keys and their values in turn, in the order of pairs.
+	// Items has the values of the keys 1 to n. Pairs alternates the other keys and their values, in iteration order.
 	Items []any `json:"items,omitempty"`
 	Pairs []any `json:"pairs,omitempty"`
 	// List says that an empty table is a list, and Guest has the fields of the guest that the table is.
@@ -154,7 +154,7 @@ func (e *encoder) addField(path string, stored *storedTable, k, v lua.LValue) er
 	return err
 }
 
-// keySuffix makes the path of a field that of its key.
+// keySuffix is appended to the path of a field to refer to the field's key instead of its value.
 const keySuffix = " (its key)"
 
 // fieldPath names a field of a table.

@@ -16,12 +16,15 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// This file describes the calls of a trial to package replay, and gets their present answers.
+// A trial is a dry run of a script against its recorded calls. Package replay uses trials to decide what a resume can
+// skip. This file describes each call to that package, and finds the call's current answer: the result that a read
+// returns now, or whether a change is still in effect.
 
 // declarativeCalls make a change only if the state that they declare is not in effect.
 var declarativeCalls = []string{"task", "host:write", "guest:set", "guest:start", "guest:shutdown", "guest:snapshot"}
 
-// visitCall adds a call to its trial.
+// visitCall registers a call with the trial. If the trial needs the current answer, visitCall probes for it without
+// making a change.
 func (s *session) visitCall(l *lua.LState, f *Func, name string, args []Value, call *replay.Call) {
 	stored, changed := call.Recorded()
 	if !call.Visit(func() replay.Description { return s.describeCall(l, name, args, stored) }) {
@@ -102,7 +105,8 @@ func (s *session) encodeAnswer(l *lua.LState, name string, args, values []Value,
 	return answer
 }
 
-// answerFromStored makes a comparable answer from the text of storedResults.
+// answerFromStored builds an answer from the JSON of storedResults. The answer includes two variants with altered
+// strings, with which a trial can test whether the script depends on the result.
 func (s *session) answerFromStored(l *lua.LState, args []Value, text string) (a replay.Answer) {
 	var stored storedResults
 	if json.Unmarshal([]byte(text), &stored) != nil {

@@ -12,11 +12,11 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// Undos keep what takes the changes of a script back.
+// Undos stores the undos that a script registers to revert its changes.
 type Undos interface {
-	// Register returns when the undo is on record.
+	// Register returns after the undo has been recorded.
 	Register(ctx context.Context, u Undo) error
-	// Drop takes the undo with an ID off the record unpaid, if it is there.
+	// Drop removes the undo with this ID, if it exists, without running it.
 	Drop(ctx context.Context, id string) error
 }
 
@@ -34,15 +34,15 @@ type Undo struct {
 	// Renew is the interval at which the script is to run again; 0 for never.
 	Renew time.Duration
 
-	// Always says that it is paid after a success too.
+	// Always means that the undo also runs after a success.
 	Always bool
-	// Steps are those in which it is registered, the innermost first.
+	// Steps names the steps that enclose the registration, the innermost first.
 	Steps []string
 }
 
 var errNoUndos = errors.New("only available in lua tasks, hooks and runbooks, and not inside an undo function")
 
-// undoFuncs are the functions by which a script says how its changes are taken back.
+// undoFuncs returns the functions of the Lua table `undo`.
 func undoFuncs(env Environment) []Func {
 	always := Param{
 		Name: "always", Type: typeBool, Optional: true, Default: false,
@@ -106,7 +106,7 @@ func undoFuncs(env Environment) []Func {
 
 var undoIDForm = lazy.Compile(`^[0-9a-f]{16}$`)
 
-// undoRegistrationBuiltin makes a function that registers the undo which read finds in its arguments.
+// undoRegistrationBuiltin implements undo.run and undo.call. read builds the undo from the call's arguments.
 func undoRegistrationBuiltin(env Environment, name string, read func(*session, []Value) (Undo, error)) builtin {
 	return func(s *session, l *lua.LState, args []Value) int {
 		if env.Undos == nil {

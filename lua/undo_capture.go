@@ -12,15 +12,16 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// This file records the variables that the function of an undo uses. Code and secrets are not recorded: the script's
-// preamble makes them again.
+// An undo function may run later in another process, so this file records the variables that the function uses.
+// Functions and secrets are not recorded. They are recreated by running the script's preamble again: the code before
+// the first call that may access a host or a server.
 
 // undoRecord is what a function of undo.define needs from its run.
 type undoRecord struct {
-	// Function has the local variables from outside the function. Globals has names and values in turn.
+	// Function has the function's upvalues. Globals alternates names and values.
 	Function any   `json:"function,omitempty"`
 	Globals  []any `json:"globals,omitempty"`
-	// Modules has the names and values of the loaded modules in turn, if the function uses require.
+	// Modules alternates the names and values of the loaded modules, if the function uses require.
 	Modules []any `json:"modules,omitempty"`
 	// Private names the file on the controller for each {"private": INDEX}.
 	Private map[int]string `json:"private,omitempty"`
@@ -32,7 +33,7 @@ type undoRecord struct {
 	Now      float64   `json:"now"`
 }
 
-// storedFunction has the names and values of a function's upvalues in turn.
+// storedFunction alternates the names and values of a function's upvalues.
 type storedFunction struct {
 	Upvalues []any `json:"upvalues"`
 }
@@ -61,7 +62,7 @@ type capture struct {
 	reached
 }
 
-// reached is what the latest encoding has come across.
+// reached lists the functions, variables and tables that the latest encodeVariables visited.
 type reached struct {
 	functions  map[*lua.LFunction]bool
 	globals    []string
@@ -93,7 +94,7 @@ type slot struct {
 	path       string
 	value      lua.LValue
 	isVariable bool
-	// follows says that value follows the script's assignments, and updated that it has done so.
+	// follows means that later assignments by the script are copied to value. updated means that this has happened.
 	follows, updated bool
 	warned           bool
 }
@@ -110,7 +111,7 @@ func (s *session) newCapture(l *lua.LState, name string, preamble map[string]lua
 	return &capture{s: s, l: l, name: name, preamble: preamble, slots: map[slotKey]*slot{}, tables: map[*lua.LTable]*capturedTable{}}
 }
 
-// scanUndoVariables finds what a function of undo.define can reach now.
+// scanUndoVariables finds the variables that the named undo function can currently reach, without recording them.
 func (s *session) scanUndoVariables(l *lua.LState, name string) *capture {
 	c := s.newCapture(l, name, map[string]lua.LValue{})
 	c.scanOnly = true

@@ -10,15 +10,16 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// This file keeps the record of an undo current. A variable or field that is empty at the registration is one in which
-// the script notes its progress, so the record follows it. Any other keeps its value.
+// This file updates the recorded variables of an undo function (see undo_capture.go) after undo.call has registered it.
+// A variable or field (a slot) that is empty at the registration is assumed to track the script's progress, as in
+// `stopped = {}`, so later assignments are recorded. Other slots keep the value from the registration.
 
-// undoRecorder is the part of Undos that only pxrun's own have.
+// undoRecorder has the additional methods of pxrun's own implementation of Undos.
 type undoRecorder = undo.Recorder
 
 // following is the state of a capture after its registration.
 type following struct {
-	// id is that of the undo, and call its function and values.
+	// id is the undo's ID. call identifies its function and argument values.
 	id, call string
 	// registered is false while the registration is written, during which the other functions of a parallel go on.
 	registered bool
@@ -51,7 +52,8 @@ func (s *session) undoID(identity string) string {
 	}
 }
 
-// startTracking adds a registration. What the script has assigned for it does not reach the function's earlier ones.
+// startTracking begins to track the variables of a new registration. Assignments that prepared this registration are
+// not copied to earlier registrations of the same function.
 func (s *session) startTracking(c *capture) {
 	s.undos.followed = slices.DeleteFunc(s.undos.followed, func(old *capture) bool { return old.id == c.id })
 	for _, old := range s.undos.followed {
@@ -95,12 +97,12 @@ func (c *capture) addNewFields() {
 	}
 }
 
-// applyAssignments takes the script's assignments into the record, and returns the slots whose assignments it has left out.
-// Before a mere read, a slot is not emptied: the script may be preparing its next registration.
+// applyAssignments copies the script's assignments to the record, and returns the changed slots that keep their old
+// value. Before a read-only call, no slot is emptied, because the script may be preparing its next registration.
 func (c *capture) applyAssignments(l *lua.LState, beforeRead bool) (kept []*slot, err error) {
 	c.l = l
 	c.addNewFields()
-	// Once the script reuses a value, its other variables may be about something else too.
+	// If the script has overwritten an untracked variable, its other assignments may not be meant for this undo either.
 	reused := slices.ContainsFunc(c.usedSlots, func(at *slot) bool { return !at.follows && c.differs(at) })
 	for _, at := range c.usedSlots {
 		isAddition := !at.isVariable && isEmpty(at.value)
@@ -116,7 +118,7 @@ func (c *capture) applyAssignments(l *lua.LState, beforeRead bool) (kept []*slot
 			c.s.undos.updated[c.id] = true
 		}
 	}
-	if c.s.preview != nil { // it has no record, and must not read results that are not known yet
+	if c.s.preview != nil { // a preview stores no record, and must not read results that are not known yet
 		return kept, nil
 	}
 	if c.outdated || c.hasUnrecordedModule() {
@@ -133,8 +135,8 @@ func (c *capture) applyAssignments(l *lua.LState, beforeRead bool) (kept []*slot
 	return kept, nil
 }
 
-// markFirstChange notes the first change after the registration. A variable that the script has set to false, 0 or "" for the
-// registration, and has left so until now, holds an old value and not progress.
+// markFirstChange is called at the first change after the registration. It stops tracking the variables that the script
+// set to false, 0 or "" before the registration and has not assigned since: they hold a value to restore.
 func (c *capture) markFirstChange() {
 	c.begun = true
 	for _, at := range c.usedSlots {
@@ -173,7 +175,8 @@ func (c *capture) warnOfIgnoredAssignments(keeper undoRecorder, kept []*slot) {
 	keeper.Warn(text)
 }
 
-// noteAssignments precedes each call that leaves the script, also a replayed one, so that a resume gets the same records.
+// noteAssignments updates all tracked undos before each call that accesses the outside world. It also runs before
+// replayed calls, so that a resume produces the same records.
 func (s *session) noteAssignments(l *lua.LState, changes bool) error {
 	keeper, ok := s.environment().Undos.(undoRecorder)
 	for _, c := range s.undos.followed {

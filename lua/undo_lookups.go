@@ -7,9 +7,10 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// This file records what var, hosts and the fields of hosts give, so that an undo gets the same after the site was edited.
+// This file records the results of var() and hosts() and the fields of hosts, so that an undo function sees the values
+// of its original run even after the site was edited.
 
-// lookup is a call of one of those.
+// lookup is a call of var() or hosts().
 type lookup struct {
 	f    *Func
 	args []Value
@@ -30,7 +31,8 @@ func (s *session) noteLookup(f *Func, args []Value) {
 	}
 }
 
-// addLiteralLookups remembers the calls whose arguments the script's text has, since the function may make them first.
+// addLiteralLookups adds the lookups with literal arguments in the script's source. The undo function may make a lookup
+// that the script has not made yet.
 func (s *session) addLiteralLookups() {
 	for _, use := range s.script.Uses() {
 		i := slices.IndexFunc(s.call.API.Funcs, func(f Func) bool { return f.Name == use.Name })
@@ -44,7 +46,7 @@ func (s *session) addLiteralLookups() {
 	}
 }
 
-// captureLookups leaves out the calls that fail, and the results that may be secret.
+// captureLookups stores the results of the lookups in the undo's record, except for failures and possible secrets.
 func (c *capture) captureLookups() {
 	s := c.s
 	if !s.undos.scanned {

@@ -7,7 +7,8 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// This file lets require give the function of an undo the modules as they were in its run.
+// An undo function may run later in another process. This file records the state of the Lua modules that the script has
+// loaded, and restores it, so that require returns the same values as in the original run.
 
 func modulePath(name string) string { return fmt.Sprintf("require(%q)", name) }
 
@@ -21,7 +22,8 @@ func (c *capture) encodeModule(name string) error {
 	return err
 }
 
-// noteModule follows the loading of a module. An undo can load the module again, so its code counts as preamble.
+// noteModule is called after require has loaded a module. While an undo runs, it restores the module's state. Otherwise
+// it marks the module's functions as values that need no recording, because an undo can load the module again.
 func (s *session) noteModule(l *lua.LState, name string) error {
 	if due := s.undos.invocation; due != nil && due.restorer != nil {
 		return s.restoreModule(name)

@@ -17,14 +17,15 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// undoState is what a session knows of the functions that are undos.
+// undoState is a session's state for the functions of undo.define. Script.Undo explains how they run, and what the
+// preamble is.
 type undoState struct {
 	defined map[string]*Function
 	// preambleEndedBy names the call that has ended the script's preamble; "" until then.
 	preambleEndedBy string
 	// fromPrompt says that the code comes from a prompt, and cannot be read again.
 	fromPrompt bool
-	// invocation is nil unless the session only serves to call one of the functions.
+	// invocation is set only in a session that Script.Undo has started to run an undo function.
 	invocation *undoInvocation
 
 	// preambles has what cannot be recorded of each function's variables, as it was when the preamble ended.
@@ -38,21 +39,21 @@ type undoState struct {
 	private  []privateText
 	followed []*capture
 	lookups  map[string]lookup
-	scanned  bool // lookups has those of the script's text
+	scanned  bool // addLiteralLookups has run
 	// readings are the times that the preamble has read, and lastReading the latest of all.
 	readings    []float64
 	lastReading float64
 }
 
-// undoInvocation is a call from a record.
+// undoInvocation is the execution of one recorded undo.call.
 type undoInvocation struct {
 	function string
 	values   map[string]Value
 	named    []string // texts of the site that may name servers
 	inputs   undo.Inputs
 	record   undoRecord
-	// hasValues says that the function gets words from a record that a node could have forged. unverified says that it
-	// gets other texts from such a record too.
+	// hasValues means that the function gets single words (see plainWord) from a record that a node could have forged.
+	// unverified means that it gets arbitrary strings from such a record.
 	hasValues, unverified bool
 	firstReading          float64
 
@@ -69,8 +70,8 @@ var errUndone = errors.New("the undo has finished")
 // Undo calls a function that the script has given to undo.define. For that it runs the script's preamble: all that
 // comes before the first call that may reach a host or a server.
 //
-// The values may come from a node, and must not lead a request astray. If there are any, the function can only ask
-// servers that the script's files or one of the texts in named spell out.
+// The values may come from a node, and must not be able to redirect an HTTP request. If there are any values, the
+// function can only contact servers that appear in the script's files or in one of the strings in named.
 func (s *Script) Undo(ctx context.Context, call Call, function string, values map[string]Value, named []string) error {
 	if err := checkUndoValues(values); err != nil {
 		return fmt.Errorf("cannot use the recorded values of %q: %w", function, err)
@@ -132,7 +133,8 @@ func (s *session) beforeCall(l *lua.LState, f *Func, name string, args []Value) 
 	}
 }
 
-// endPreamble calls the function that is due, if one is, and then ends the script.
+// endPreamble marks the end of the preamble. In a session of Script.Undo, it calls the undo function and ends the
+// script.
 func (s *session) endPreamble(l *lua.LState, by string) {
 	s.undos.preambleEndedBy = by
 	if s.undos.invocation == nil && len(s.undos.defined) > 0 {
@@ -209,7 +211,7 @@ func checkUndoValues(values map[string]Value) error {
 
 var writtenURL = lazy.Compile(`https?://(?:[^\s/@"']+@)?(\[[\w:.]+\]|[\w.-]+)`)
 
-// checkServer refuses an address unless one of the texts is its server, or has a URL of it.
+// checkServer refuses a URL unless a string in named equals the URL's host, or contains a URL with that host.
 func checkServer(address string, named []string) error {
 	parsed, err := url.Parse(address)
 	if err != nil || parsed.Host == "" {

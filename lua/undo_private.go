@@ -14,7 +14,8 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// This file keeps texts that may be undeclared secrets out of the record of an undo. They stay on the controller.
+// The variables of an undo function are recorded in the journal, which is copied to nodes. This file detects strings
+// that may be undeclared secrets, such as the content of a protected file, and stores them only on the controller.
 
 // textSource is a text that may come from files: the result of read, or of a command that names paths.
 type textSource struct {
@@ -38,7 +39,8 @@ var (
 // minConfidential is the length below which a part of a protected file is an ordinary value, such as "yes" or "1500".
 const minConfidential = 5
 
-// noteSource remembers where the result on top of the stack comes from. It returns results, their number.
+// noteSource remembers the files from which a call's result on the stack may come. results is the number of results,
+// and is returned unchanged.
 func (s *session) noteSource(l *lua.LState, name string, args []Value, results int) int {
 	if len(s.undos.defined) == 0 || results == 0 {
 		return results

@@ -9,7 +9,8 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// This file gives the function of an undo the variables of its run, and limits what it may reach with them.
+// This file restores the recorded variables of an undo function before it runs (see Script.Undo). A record from a node
+// could be forged, so the file also restricts the hosts and servers that the function may access.
 
 // newRestorer makes a decoder that takes code and secrets from the preamble that has just run.
 func (s *session) newRestorer(l *lua.LState) *decoder {
@@ -26,7 +27,7 @@ func (s *session) newRestorer(l *lua.LState) *decoder {
 		if f, stillIs := old.(*lua.LFunction); isFunction && stillIs && !f.IsG {
 			return f, true, restoreUpvalues(d, f, upvalues)
 		}
-		// old is nil if the script has lost it, and fails only if it is still used.
+		// old is nil if an edit has removed the value from the script. That fails only if the value is still used.
 		return old, true, restoreUpvalues(d, &lua.LFunction{Proto: &lua.FunctionProto{}}, upvalues)
 	}
 	return d
@@ -92,7 +93,8 @@ func (s *session) refuseUnrecorded(l *lua.LState) error {
 	return nil
 }
 
-// classifyRestoredText takes account of a recorded string that the site does not give by itself.
+// classifyRestoredText notes for checkAccess how far a recorded string can be trusted. A string that equals old, the
+// value that the script has just computed itself, needs no restriction.
 func (due *undoInvocation) classifyRestoredText(text string, old lua.LValue) {
 	switch {
 	case old == lua.LString(text):
@@ -105,7 +107,8 @@ func (due *undoInvocation) classifyRestoredText(text string, old lua.LValue) {
 	}
 }
 
-// replayClock gives the preamble its readings again. For the function, the time goes on from the registration.
+// replayClock returns the recorded clock readings while the preamble runs. Inside the undo function, the clock
+// continues from the time of the registration.
 func (due *undoInvocation) replayClock(actual float64) float64 {
 	if !due.called && len(due.record.Readings) > 0 {
 		reading := due.record.Readings[0]

@@ -13,7 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/diag"
 )
 
-// providedTo says which scripts get the globals that others lack.
+// providedTo has hints for the globals that only some kinds of script get.
 var providedTo = map[string]string{
 	"checking": " It is defined only in runbooks.",
 	"self":     " It is defined only in gates, hooks, lua tasks, and functions declared with a colon.",

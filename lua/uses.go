@@ -25,8 +25,8 @@ type Use struct {
 	Missing bool
 }
 
-// Uses lists them for the script, and for those parts of the files that it requires which it can come to. Nothing is
-// executed.
+// Uses lists the external names that the script uses, including those in the reachable parts of the files that it
+// requires. Nothing is executed.
 func (s *Script) Uses() []Use {
 	files, _ := s.withRequired()
 	own := map[string]bool{}
@@ -63,16 +63,16 @@ func (s *Script) statements() []ast.Stmt {
 	return chunk
 }
 
-// section is a statement at the top of a file.
+// section is a top-level statement of a file.
 type section struct {
 	file *Script
-	// defines is the name of a library's function; "" for code that counts anyway.
+	// defines names the function that the statement defines in a required file. It is "" for code that is always reachable.
 	defines  string
 	mentions []string
 	uses     []Use
 }
 
-// reachableUses are the uses of all sections but the functions that no other reachable section mentions.
+// reachableUses collects the uses of the sections. It skips the functions that no reachable section mentions.
 func reachableUses(waiting []*section) (uses []Use) {
 	mentioned := map[string]bool{"": true}
 	for before := 0; before != len(waiting); {
@@ -114,7 +114,7 @@ func definedFunction(statement ast.Stmt) string {
 	return ""
 }
 
-// lastName is c of a.b.c.
+// lastName returns "c" for the expression a.b.c.
 func lastName(expr ast.Expr) string {
 	switch e := expr.(type) {
 	case *ast.IdentExpr:

@@ -18,11 +18,12 @@ var acceptSchema = &hcl.BodySchema{Attributes: []hcl.AttributeSchema{
 	{Name: "reason", Required: true}, {Name: "until"}, {Name: "cluster"}, {Name: "intermittent"},
 }}
 
+// loadAcceptances reads the accept blocks. Each lets runs continue despite one named problem.
 func (l *loader) loadAcceptances() {
 	for _, b := range l.decls.accepts {
 		a := l.loadAcceptance(b)
 		same := func(other checks.Acceptance) bool { return other.Name == a.Name && other.Cluster == a.Cluster }
-		if first, found := lists.Find(l.accepted, same); found { // no error: a pasted remedy may renew one that has expired
+		if first, found := lists.Find(l.accepted, same); found { // only a warning: the new block may renew an expired one
 			detail := fmt.Sprintf("%q is also accepted at %s. Remove one of the two blocks.", a.Name, first.Place)
 			l.report(diag.Warning("Problem accepted twice", detail, b.LabelRanges[0]))
 		}
@@ -32,7 +33,7 @@ func (l *loader) loadAcceptances() {
 	}
 }
 
-// checkAcceptedNode warns of a name whose node the site lacks.
+// checkAcceptedNode warns if the accepted problem's name contains a node that is not in the site.
 func (l *loader) checkAcceptedNode(a checks.Acceptance, at hcl.Range) {
 	node := checks.NodeOf(a.Name)
 	if node == "" || l.site == nil {
@@ -87,7 +88,7 @@ func (a attributes) isNull(name string) bool {
 	return given && a.eval(attr.Expr).IsNull()
 }
 
-// checkAcceptedGuest warns of a name that has a bare ID in the place of a guest, and so matches no problem.
+// checkAcceptedGuest warns if a problem name has "101" instead of "vm101" or "ct101", and so matches no problem.
 func (l *loader) checkAcceptedGuest(name string, at hcl.Range) {
 	parts := strings.Split(name, ":")
 	for _, form := range checks.EntryFor(name).Forms {

@@ -18,20 +18,23 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// advice translates fixes and overrides for a task of a built-in runbook. A module names its own attributes; the user can
-// only give the runbook's arguments.
+// advice rewrites the fix and the override that a refusal suggests. A module suggests setting its own attributes, but
+// the user of a built-in runbook cannot edit the task. So "attribute = value" becomes the runbook's matching argument,
+// or "--arg name=value".
 type advice struct {
 	runbook string
 	// arguments maps each attribute of the module, and of its rolling block, to the argument that sets it; "" if none does.
 	arguments map[string]string
-	// flags says that arguments are given with --arg. values are those that they have now.
+	// flags means that the arguments are given with --arg. values has the arguments' current values.
 	flags  bool
 	values cty.Value
-	// passed is builder.passed.
+	// passed maps the arguments of a called runbook to the arguments of the outermost runbook that supply them. It is nil
+	// in the outermost runbook.
 	passed map[string]string
 }
 
-// attachAdvice sets Advise and Choices. The former stays nil for a task of the site's own files, which includes hooks.
+// attachAdvice sets the task's Advise functions and Choices. A task or hook in the site's own files gets no Advise
+// functions, because the user can edit its attributes.
 func (bu *builder) attachAdvice(t *engine.Task, task *hcl.Block, p position) {
 	a := advice{
 		arguments: map[string]string{}, passed: bu.passed,
@@ -73,7 +76,7 @@ func plainArguments(b *hcl.Block) map[string]string {
 	return names
 }
 
-// passedBy is builder.passed for the runbook that a task uses.
+// passedBy computes advice.passed for the runbook that a task calls.
 func (bu *builder) passedBy(task *hcl.Block) map[string]string {
 	passed := plainArguments(task)
 	for name, argument := range passed {
@@ -102,13 +105,15 @@ func argumentIn(attr *hclsyntax.Attribute) string {
 	return ""
 }
 
-// No punctuation may stick to a flag that is pasted: several flags follow each other, and a remark becomes a comment.
+// Users paste suggested flags into a shell, so no punctuation may follow a flag. These patterns find separators, which
+// are removed, and remarks, which become shell comments.
 var (
 	flagSeparator = lazy.Compile(`[,;] ((?:or )?--arg )`)
 	flagRemark    = lazy.Compile(`(--arg \w+=(?:(?:'[^']*'|\\')+|[^\s']+))[,:;] `)
 )
 
-// settingsOf are those of a refusal's override. Its text is read only if the module has given no value.
+// settingsOf returns the settings that a refusal's override suggests. It parses the override's text only if the module
+// has attached no structured settings.
 func settingsOf(r *module.Refusal) []permit.Setting {
 	if p, ok := permit.Of(r); ok {
 		return p.Settings()
@@ -126,7 +131,7 @@ func fixSettings(r *module.Refusal) []permit.Setting {
 
 func (a advice) rewriteFix(r *module.Refusal) string { return a.translate(r.Fix, fixSettings(r)) }
 
-// knownSettings are the settings of attributes that the task has.
+// knownSettings keeps the settings whose attribute is in a.arguments.
 func (a advice) knownSettings(settings []permit.Setting) []permit.Setting {
 	return lists.Filter(settings, func(s permit.Setting) bool {
 		_, known := a.arguments[s.Attribute]
@@ -186,7 +191,7 @@ func moveFlagsOutOfComments(text string) string {
 // choices offers each setting of a refusal that an argument of the outermost runbook can make.
 func (a advice) choices(r *module.Refusal) []module.Choice {
 	a.flags = false
-	override, _ := permit.Of(r) // a mere text has no settings, so no remedy uses it
+	override, _ := permit.Of(r) // an override that is only text yields no preferred settings
 	settable := func(attribute string) bool { return outermostArgument(a.passed, a.arguments[attribute]) != "" }
 	preferred := remedy.Prefer(override.Settings(), settable)
 	return append(a.choicesIn(r.Fix, fixSettings(r), nil, false), a.choicesIn(r.Override, settingsOf(r), preferred, true)...)

@@ -18,9 +18,9 @@ type binding struct {
 	ref
 	expr hcl.Expression
 	env  *environment
-	// uses includes what the expression uses through other bindings.
+	// uses lists the expression's dependencies (host, facts, task results), including those of the bindings it refers to.
 	uses uses
-	// results are uses.tasks as the users of the binding see them, without repetitions.
+	// results has the entries of uses.tasks, deduplicated and marked as indirect, for expressions that use the binding.
 	results []taskUse
 	// accept converts and validates the value of an argument. It is nil for a local value.
 	accept func(cty.Value) (cty.Value, diag.List)
@@ -35,7 +35,7 @@ type binding struct {
 	cache sync.Map
 }
 
-// bindings are those of one use of a runbook, by "local" or "arg" and then by name.
+// bindings holds the bindings of one call of a runbook, by kind ("local" or "arg") and then by name.
 type bindings map[string]map[string]*binding
 
 func (all bindings) add(b *binding) {
@@ -71,7 +71,7 @@ func (b *binding) String() string {
 	return b.ref.String()
 }
 
-// collectUses sets uses and results. Those of the bindings that the expression refers to must be set already.
+// collectUses sets b.uses and b.results. It must already have run for the bindings that the expression refers to.
 func (b *binding) collectUses() {
 	b.uses = b.env.usesIn("", nil, b.expr)
 	syntax, ok := b.expr.(hclsyntax.Expression)
@@ -113,7 +113,7 @@ func (l *loader) checkBindings(t hcl.Traversal, sc scope) diag.List {
 	return nil
 }
 
-// unavailableResultError is the error for a value that uses the result although it is needed before the run.
+// unavailableResultError reports that a value which is needed before the run depends on this task result.
 func (t taskUse) unavailableResultError(user string, at hcl.Range) diag.List {
 	return diag.Error("Task result not available", fmt.Sprintf("%s depends on %s (%s), but this value is needed before any task runs.",
 		user, t.written, place(t.reference.SourceRange())), at)

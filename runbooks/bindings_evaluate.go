@@ -11,9 +11,10 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// HCL has no lazy variables. So the bindings that an expression refers to are evaluated first, and one that fails is
-// left out of its object. The reference then fails as the binding's own expression would: try() catches the error, and
-// a branch that is not taken ignores it. explainFailedBinding restores the original message.
+// A binding is a local value or an argument that is evaluated on use, but HCL has no lazy variables. So the bindings
+// that an expression refers to are evaluated first, and a binding that fails is omitted from the object `local` or
+// `arg`. The reference then fails as the binding's own expression would: try() catches the error, and an untaken branch
+// ignores it. explainFailedBinding restores the original message.
 
 // boundValue is the outcome of evaluating a binding.
 type boundValue struct {
@@ -42,8 +43,8 @@ func failuresIn(ctx *hcl.EvalContext) bindingFailures {
 	return bindingFailures{}
 }
 
-// withBindings is the base context with the local values and arguments that u refers to. done has those that were
-// evaluated for this moment already; it may be nil.
+// withBindings returns the base context plus the local values and arguments that u refers to. m has the current host,
+// facts and task results. done caches the bindings already evaluated for m, and may be nil.
 func (e *environment) withBindings(m moment, u uses, done map[*binding]boundValue) *hcl.EvalContext {
 	if len(u.named) == 0 {
 		return e.base
@@ -136,7 +137,8 @@ func (b *binding) isAlias() bool {
 	return !diags.HasErrors() && len(t) > 1
 }
 
-// continuedBy is the reading of an alias, whose user decides which attributes are taken and which are tested for null.
+// continuedBy extends the reading (see results_reading.go) of an alias with that of the expression which uses the
+// alias, because that expression decides which attributes are read and which are tested for null.
 func (how reading) continuedBy(user reading, alias string) reading {
 	how.nullable = maps.Clone(user.nullable)
 	if user.nullable[alias] {

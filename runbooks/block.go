@@ -21,7 +21,8 @@ var (
 	}
 )
 
-// withoutBlocks replaces each block among steps by the steps in all of its sections.
+// withoutBlocks flattens a list of steps: each `block` is replaced by the steps of its body, rescue and always
+// sections.
 func withoutBlocks(steps hcl.Blocks) (all hcl.Blocks) {
 	for _, b := range steps {
 		if b.Type != "block" && !slices.Contains(sectionNames, b.Type) {
@@ -34,7 +35,8 @@ func withoutBlocks(steps hcl.Blocks) (all hcl.Blocks) {
 	return all
 }
 
-// block builds a block. One that only groups its steps leaves nothing but those.
+// block builds the steps of `block "NAME" { … }`. If the block has no rescue or always section and is not inside a
+// parallel block, its steps are returned without a wrapper.
 func (bu *builder) block(b *hcl.Block, p position) ([]engine.Step, map[string]taskInfo) {
 	content, diags := contentOf(b, blockSchema)
 	bu.l.report(diags)

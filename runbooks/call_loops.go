@@ -14,8 +14,9 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// The tasks of a run are fixed before it starts. So a loop over results reserves one call of its runbook, a slot, for
-// each item that it may get, and the run skips the slots that stay empty. See ADR 141.
+// This file implements a task that calls a runbook with a for_each that depends on earlier results. The tasks of a run
+// are fixed before it starts, when the items are still unknown. So the builder reserves one call of the runbook, a
+// slot, for each possible item, and the run skips the slots that stay empty. See ADR 141.
 
 const (
 	// itemKind is the kind of the bindings that hold the items of slots. No expression can write this name.
@@ -28,7 +29,7 @@ const (
 type resultLoop struct {
 	forEach  *hclsyntax.Attribute
 	evaluate func(engine.Scope) ([]engine.Item, *engine.Unknown, diag.List)
-	// slots are the keys that the items can have, or with numbered their positions.
+	// slots has the possible keys of the items or, if numbered is set, the positions "0", "1" and so on.
 	slots    []string
 	numbered bool
 }
@@ -130,7 +131,7 @@ func (r *resultLoop) assignItems(m moment) (map[string]engine.Item, diag.List) {
 	return bySlot, nil
 }
 
-// bindSlot declares the binding that holds the value of each for a slot. The value is null if the slot is empty.
+// bindSlot declares the lazily evaluated value of `each` for a slot. The value is null if the slot is empty.
 func (bu *builder) bindSlot(r *resultLoop, call *hcl.Block, slot string) *binding {
 	b := &binding{ref: ref{itemKind, call.Labels[1] + "[" + slot + "]"}, expr: r.forEach.Expr, env: bu.env}
 	b.collectUses()
@@ -163,7 +164,8 @@ func dependingOnSlot(slot *binding, expr hclsyntax.Expression, value func(cty.Va
 	return r
 }
 
-// bindEachToSlot gives each the item of a slot. In an empty slot that is an error, which the skipped tasks ignore.
+// bindEachToSlot returns a rewrite that binds `each` to the slot's item. In an empty slot the expression fails, but the
+// slot's tasks are skipped and ignore the error.
 func bindEachToSlot(slot *binding) func(*hclsyntax.Attribute) hclsyntax.Expression {
 	return func(attr *hclsyntax.Attribute) hclsyntax.Expression {
 		if !slices.ContainsFunc(attr.Expr.Variables(), isEach) {
@@ -175,7 +177,7 @@ func bindEachToSlot(slot *binding) func(*hclsyntax.Attribute) hclsyntax.Expressi
 	}
 }
 
-// onlyIfFilled is the position of steps that run only where a slot has an item.
+// onlyIfFilled returns p with the added condition that the slot has an item. Steps built at p inherit the condition.
 func (bu *builder) onlyIfFilled(r *resultLoop, slot *binding, call *hcl.Block, p position) position {
 	when := r.forEach.AsHCLAttribute()
 	when.Expr = dependingOnSlot(slot, r.forEach.Expr, func(each cty.Value, _ *hcl.EvalContext) (cty.Value, diag.List) {
@@ -237,7 +239,8 @@ func identifyItem(slot *binding, outer func(engine.Scope) cty.Value) func(engine
 	}
 }
 
-// hoistCondition takes a condition that does not use each out of body, so that for_each need not be valid where it is false.
+// hoistCondition moves a `when` that does not use `each` from body to p, so that for_each need not be valid on hosts
+// where the condition is false.
 func (bu *builder) hoistCondition(body *hclsyntax.Body, p position) position {
 	if when := body.Attributes["when"]; when != nil && !slices.ContainsFunc(when.Expr.Variables(), isEach) {
 		p.inherited = bu.inherit(hcl.Attributes{"when": when.AsHCLAttribute()}, p, "")

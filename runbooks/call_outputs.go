@@ -81,7 +81,8 @@ func (bu *builder) declareOutput(block *hcl.Block, end position) *binding {
 
 func (o runbookOutputs) names() []string { return slices.Sorted(maps.Keys(o.byName)) }
 
-// calls lists the shapes of the single calls that a task makes: one for each item, or its own.
+// calls returns one taskShape (the static description of a result) for each runbook call that the task makes: one per
+// for_each item, or s itself without for_each.
 func (s *taskShape) calls() []*taskShape {
 	if s.byItem == nil {
 		return []*taskShape{s}
@@ -89,7 +90,7 @@ func (s *taskShape) calls() []*taskShape {
 	return valuesOf(slices.Sorted(maps.Keys(s.byItem)), func(key string) *taskShape { return s.byItem[key] })
 }
 
-// addOutputs adds what the outputs of called runbooks use, as far as the references may read them.
+// addOutputs adds the facts and task results on which the referenced outputs of called runbooks depend.
 func (u *uses) addOutputs() {
 	for _, t := range u.tasks {
 		for _, shape := range t.shapes() {
@@ -165,7 +166,7 @@ func (s *taskShape) isSkipped(m moment) (skipped, known bool) {
 	return !holds, unknown == nil || (ran && !result.Forecast)
 }
 
-// onHost is the same moment on another host.
+// onHost returns a copy of the evaluation scope m for the named host.
 func (e *environment) onHost(m moment, name string) moment {
 	m.AllHosts = false
 	if m.Host == nil || m.Host.Name != name {
@@ -173,7 +174,7 @@ func (e *environment) onHost(m moment, name string) moment {
 		m.Host = &host
 		m.Facts = cty.NilVal
 		if m.FactsOf != nil {
-			m.Facts, _ = m.FactsOf(name) // without them, an output that uses them stays unknown
+			m.Facts, _ = m.FactsOf(name) // on an error, outputs that use facts stay unknown
 		}
 	}
 	return m

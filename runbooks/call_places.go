@@ -12,9 +12,11 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// This file refuses the steps of a called runbook that are unsafe at the place of the call. See ADR 141.
+// A task can call another runbook from inside a rolling block, a parallel block or a loop over results. This file
+// refuses the steps of the called runbook that would be unsafe there. See ADR 141.
 
-// callPlaces describe, for messages, the outermost call inside each kind of construct. A text is empty without such a call.
+// callPlaces records the constructs from which the current runbook is called. Each string is a sentence for error
+// messages that describes the outermost such call, or is empty if there is none.
 type callPlaces struct {
 	rolling, parallel, loop string
 	// numbered says that the names of the tasks contain an item's position, which may differ between runs.

@@ -9,14 +9,15 @@ import (
 // builtInFolder is where built-in runbooks appear to be in diagnostics.
 const builtInFolder = "built-in/"
 
-// callSite is a use of a runbook: by a task, or by the command line, which has no place.
+// callSite has the arguments and the source range of a runbook call. The range is zero for the command line.
 type callSite struct {
 	values map[string]given
 	at     hcl.Range
 }
 
-// relocateDiagnostics moves the problems from index first on out of built-in files, to the argument that caused them or else to the call.
-// In any file, it notes which --arg has caused them.
+// relocateDiagnostics adjusts l.diags[first:]. A diagnostic in a built-in file, which the user cannot edit, is moved to
+// the argument that caused it, or else to the call. In any file, a diagnostic caused by --arg is tagged with the
+// argument's name.
 func (l *loader) relocateDiagnostics(first int, call callSite) {
 	for _, d := range l.diags[first:] {
 		if d.Subject == nil || l.src.files[d.Subject.Filename] == nil {

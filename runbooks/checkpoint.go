@@ -12,12 +12,13 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/traits"
 )
 
-// applyRunbook is the task that applies a runbook of the site, chosen by its attribute name, after an engine.Checkpoint.
-// With the attribute part it applies one of partNames, and the checkpoint follows the first.
-// Its tasks then keep going, as they do with on_failure.
+// applyRunbook is a special task type that runs the site's runbook given in `name`, after an engine.Checkpoint at which
+// the user approves a new plan. A recovery sets `part` to run only one of partNames; the checkpoint then follows the
+// first part. With `part` or `on_failure`, the run continues after failed tasks.
 const applyRunbook = "apply_runbook"
 
-// isApplyRunbook reports whether a block is that task. A site's own module or runbook of the same name comes first in its files.
+// isApplyRunbook reports whether a block is an apply_runbook task. In the site's files, the site's own module or
+// runbook of that name takes precedence.
 func (bu *builder) isApplyRunbook(b *hcl.Block) bool {
 	return b.Type == "task" && b.Labels[0] == applyRunbook && (!bu.l.shadows(applyRunbook) || bu.l.isBuiltIn(b.DefRange.Filename) || bu.l.refersOutsideLibrary(b))
 }
@@ -37,7 +38,7 @@ func (bu *builder) buildApplyRunbook(b *hcl.Block, p position) ([]engine.Step, m
 		l.report(diag.Error(diag.Unknown("part"), "The parts are "+strings.Join(partNames, ", ")+".",
 			content.Attributes["part"].Expr.Range()))
 		return nil, nil
-	case i > 0: // the first part has built its steps
+	case i > 0: // the task for the first part has built the steps of all parts
 		return bu.parts[traits.BeforeRestore+traits.Part(i)], map[string]taskInfo{b.Labels[1]: {any: true}}
 	}
 	if lib := l.libraries.byFile[b.DefRange.Filename]; lib != nil {
@@ -46,7 +47,7 @@ func (bu *builder) buildApplyRunbook(b *hcl.Block, p position) ([]engine.Step, m
 	called, found := l.decls.runbooks.get(name)
 	if !found {
 		isCalled := bu.env.base.Variables["arg"].IsWhollyKnown() || (name != "" && len(bu.env.bindings["arg"]) > 0)
-		if isCalled && !diags.HasErrors() { // else nobody runs it now
+		if isCalled && !diags.HasErrors() { // otherwise the calling runbook is only being validated
 			l.report(diag.Error(diag.Unknown("runbook"),
 				fmt.Sprintf("The site has no runbook %q. Specify the runbook that sets up the cluster. Available: %s.",
 					name, cmp.Or(strings.Join(l.decls.runbooks.order, ", "), "none")), content.Attributes["name"].Expr.Range()))

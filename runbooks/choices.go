@@ -19,7 +19,8 @@ var argumentSchema = &hcl.BodySchema{
 	Blocks:     variableSchema.Blocks,
 }
 
-// declareChoices reads what only an argument has. Its type and default are known by then.
+// declareChoices reads the attributes `choices` and `group` of an argument block. The type and the default must have
+// been read already.
 func (v *Variable) declareChoices(content *hcl.BodyContent) (diags diag.List) {
 	if a, ok := content.Attributes["group"]; ok {
 		diags = gohcl.DecodeExpression(a.Expr, nil, &v.group)
@@ -48,7 +49,7 @@ func (v *Variable) declareChoices(content *hcl.BodyContent) (diags diag.List) {
 	}
 	v.choices = Words(list)
 	if why := v.choiceViolation(v.Default); why != "" {
-		v.choices = nil // said once
+		v.choices = nil // avoids a second error about the default
 		return wrong("The default " + why)
 	}
 	return diags
@@ -60,8 +61,8 @@ func isClusterNodes(expr hcl.Expression) bool {
 	return len(t) == 2 && t.RootName() == "cluster" && name == "nodes"
 }
 
-// choiceViolation says why a value, or an item of it, is not allowed; "" if it is. Null always is, and so is the empty
-// string if the default is null.
+// choiceViolation explains why a value, or one of its elements, is not among the choices. It returns "" for a valid
+// value. Null is always valid, and so is the empty string if the default is null.
 func (v *Variable) choiceViolation(val cty.Value) string {
 	if len(v.choices) == 0 {
 		return ""
@@ -91,7 +92,7 @@ func (e *environment) selectsNodes(pattern string) bool {
 	return err == nil && len(names) > 0 && !slices.ContainsFunc(names, func(name string) bool { return !slices.Contains(e.nodes, name) })
 }
 
-// Words are the texts of a string, number or boolean, or of those in a list or set. What is null or unknown has none.
+// Words converts a string, number or boolean, or a list or set of them, to strings. It omits null and unknown values.
 func Words(val cty.Value) (words []string) {
 	if val, _ = val.Unmark(); val.IsNull() || !val.IsKnown() {
 		return nil
@@ -106,7 +107,7 @@ func Words(val cty.Value) (words []string) {
 	return words
 }
 
-// aboutArgument is the Extra of a problem that a value from --arg has caused, or the lack of one.
+// aboutArgument is stored in a diagnostic's Extra field. It names the --arg whose value or absence caused the problem.
 type aboutArgument string
 
 func tagWithArgument(argument string, diags diag.List) diag.List {

@@ -9,8 +9,8 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// HCL converts a string to a number for < and >, but not for ==, != and contains(). There, values of different types
-// are never equal.
+// HCL converts a string to a number for < and >, but not for ==, != and contains(), where values of different types are
+// never equal. This file warns of such comparisons, using each operand's shape: its statically known structure.
 
 // resultTypes are the types of the functions that usually stand in a comparison.
 var resultTypes = map[string]cty.Type{
@@ -22,7 +22,7 @@ var resultTypes = map[string]cty.Type{
 
 var primitiveTypes = map[string]cty.Type{"string": cty.String, "number": cty.Number, "bool": cty.Bool}
 
-// compare follows both sides of == or !=.
+// compare checks both operands of == or !=, and warns if their types cannot match.
 func (c *attributeCheck) compare(e *hclsyntax.BinaryOpExpr, locals map[string]*shape) {
 	left, right := c.follow(e.LHS, locals), c.follow(e.RHS, locals)
 	c.warnOfTypes(c.typeOf(e.LHS, left, locals), c.source(e.LHS), e.RHS)

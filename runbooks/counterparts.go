@@ -7,7 +7,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 )
 
-// hookPlace is a side of a task in a rolling block, named by the task's module.
+// hookPlace says where hooks run in a rolling block: before or after the task with the given module.
 type hookPlace struct {
 	side   module.Hook
 	module string
@@ -19,7 +19,8 @@ var (
 	beforeRelease = hookPlace{module.Before, "release"}
 	afterRelease  = hookPlace{module.After, "release"}
 
-	// matchingPlaces are the counterparts of the places around a drain, the likelier first: a release ends a drain.
+	// matchingPlaces maps a hook around the drain to the hooks around the return to service ("release") that may revert its
+	// work, the likelier first.
 	matchingPlaces = map[hookPlace][]hookPlace{
 		beforeDrain: {afterRelease, beforeRelease},
 		afterDrain:  {beforeRelease, afterRelease},
@@ -32,7 +33,8 @@ type placedHook struct {
 	point *engine.HookPoint
 }
 
-// registerHookPoint tells the tasks of hooks where they stand. Hooks that only check are part of no pair.
+// registerHookPoint sets Task.Point for the hook tasks at one place, and saves the place for pairHooks unless all its
+// tasks are checks.
 func (l *loader) registerHookPoint(block *engine.Rolling, at hookPlace, name string, steps []engine.Step) {
 	point, acts := &engine.HookPoint{Name: name}, false
 	for _, t := range tasksIn(steps...) {
@@ -48,7 +50,8 @@ func (l *loader) registerHookPoint(block *engine.Rolling, at hookPlace, name str
 	l.placedHooks[block] = append(l.placedHooks[block], placedHook{at, point})
 }
 
-// pairHooks gives each hook of a block its counterpart. They are in the order in which they run.
+// pairHooks links each hook of a rolling block to the later hook that is assumed to revert its work, such as one that
+// restarts a stopped service. hooks must be in the order of execution.
 func pairHooks(hooks []placedHook) {
 	for i, h := range hooks {
 		h.point.Counterpart = matchingAfterHook(h.hookPlace, hooks[i+1:])
@@ -61,7 +64,7 @@ func matchingAfterHook(at hookPlace, later []placedHook) *engine.HookPoint {
 			return later[i].point
 		}
 	}
-	if at.side == module.After || at == beforeRelease { // these end something themselves
+	if at.side == module.After || at == beforeRelease { // these hooks revert the work of others
 		return nil
 	}
 	for _, h := range later {

@@ -60,7 +60,7 @@ func (l *loader) defaultsIn(b, runbook *hcl.Block) map[string]given {
 	return values
 }
 
-// fillDefaults adds the defaults of a runbook to the arguments that are given.
+// fillDefaults returns a copy of values in which missing arguments have the runbook's defaults.
 func (d siteDefaults) fillDefaults(values map[string]given, runbook string) map[string]given {
 	all := map[string]given{}
 	maps.Copy(all, d[runbook])

@@ -54,7 +54,7 @@ func (d siteDefaults) overlaidWith(cluster siteDefaults) siteDefaults {
 	return all
 }
 
-// effectiveDefaults are those for the cluster of the runbook that is built.
+// effectiveDefaults returns the site's defaults, overridden by the defaults for the runbook's cluster.
 func (bu *builder) effectiveDefaults() siteDefaults {
 	if bu.cluster == nil {
 		return bu.l.defaults

@@ -103,7 +103,7 @@ func (bu *builder) requireDelegates(t *engine.Task, problems delegateProblems, w
 	})
 }
 
-// possibleDelegates are the delegates of a task for its hosts. If those are nil, they may be any.
+// possibleDelegates returns the delegate_to targets of a task for the given hosts, or for all hosts if hosts is nil.
 func possibleDelegates(t *engine.Task, hosts []string) []string {
 	if hosts == nil {
 		hosts = slices.Sorted(maps.Keys(t.Delegates))

@@ -12,7 +12,8 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// dynamic is a dynamic block of the right form.
+// dynamic is a parsed `dynamic "TYPE" { … }` block. As in Terraform, it generates one block for each element of
+// for_each.
 type dynamic struct {
 	block    *hclsyntax.Block
 	header   hcl.BlockHeaderSchema // of the blocks that it generates
@@ -30,7 +31,7 @@ func generatedBlockType(b *hclsyntax.Block) string {
 	return b.Labels[0]
 }
 
-// iteratorOf is the name by which a dynamic block refers to its element; "" if that is no name.
+// iteratorOf returns the name of a dynamic block's iterator variable, or "" if the name is invalid.
 func iteratorOf(b *hclsyntax.Block) string {
 	if attr := b.Body.Attributes["iterator"]; attr != nil {
 		return hcl.ExprAsKeyword(attr.Expr)
@@ -74,7 +75,7 @@ func readDynamic(b *hclsyntax.Block, header hcl.BlockHeaderSchema) (*dynamic, di
 	return d, nil
 }
 
-// contentScope is the scope of the labels and the content.
+// contentScope adds the iterator to sc, for checking the labels and the content.
 func (d *dynamic) contentScope(l *loader, sc scope) scope {
 	collection, _ := l.shapeIn(d.forEach, sc) // checked with for_each
 	iterators := map[string]*shape{}
@@ -84,7 +85,8 @@ func (d *dynamic) contentScope(l *loader, sc scope) scope {
 	return sc
 }
 
-// checkBodyStatically checks what is wrong in a body whatever the host, and finds its dynamic blocks and its references.
+// checkBodyStatically adds the errors that do not depend on a host to a.wrong, and the body's dynamic blocks to
+// a.dynamics. It returns the references in the body.
 func (a *arguments) checkBodyStatically(l *loader, body *hclsyntax.Body, known *schema.Body, sc scope) (used []hcl.Traversal) {
 	refer := func(expr hcl.Expression, sc scope) {
 		a.wrong = append(a.wrong, l.check(expr, sc)...)
@@ -138,7 +140,7 @@ func (a *arguments) dynamicIn(b *hclsyntax.Block, known *schema.Body) (*dynamic,
 	}
 	at := &hcl.Diagnostic{Subject: &b.LabelRanges[0]}
 	p := a.placeOf(at)
-	meant := withBody(b, &hclsyntax.Body{}) // it gets the message of a block that is written out
+	meant := withBody(b, &hclsyntax.Body{}) // report the same error as for a static block of this type
 	if meant.Type, meant.TypeRange, meant.Labels = b.Labels[0], *at.Subject, nil; len(b.Body.Blocks) > 0 {
 		meant.Body = b.Body.Blocks[0].Body
 	}

@@ -16,14 +16,15 @@ import (
 // maxGeneratedBlocks bounds the blocks of one evaluation of a task, which nested dynamic blocks multiply.
 const maxGeneratedBlocks = 10000
 
-// expansion turns the dynamic blocks of a task into plain ones. HCL's extension is applied to one block at a time:
-// for a whole body it names no element in errors, refuses labels that are not known yet, and has no budget.
+// expansion turns the dynamic blocks of a task into plain blocks. It applies HCL's dynblock extension to one block at a
+// time. On a whole body, dynblock would not name the element in errors, would reject unknown labels, and would ignore
+// the evaluation limits.
 type expansion struct {
 	evaluate evaluation
-	dynamics map[*hclsyntax.Block]*dynamic // nil for one that is wrong
+	dynamics map[*hclsyntax.Block]*dynamic // nil for an invalid block
 	blocks   int
-	// elements names the element of each generated block, and unknown has the types of block of which some are not
-	// known yet. Both go by the path in the decoded value.
+	// elements describes the for_each element of each generated block, for errors. unknown marks the block types whose
+	// blocks are not all known yet. Both are keyed by the path in the decoded value.
 	elements map[string]string
 	unknown  map[string]bool
 }
@@ -128,8 +129,8 @@ func (d *dynamic) element(iterator cty.Value) string {
 	return fmt.Sprintf("%s of dynamic %q", name, d.header.Type)
 }
 
-// expand returns a body without dynamic blocks. element names what the body was generated for, if it was. Its
-// attributes are evaluated then, because only ctx has the iterators.
+// expand returns the body with its dynamic blocks expanded. For a generated body, element describes the for_each
+// element, and the attributes are evaluated at once, because only ctx has the iterator variables.
 func (x *expansion) expand(
 	body *hclsyntax.Body, known *schema.Body, ctx *hcl.EvalContext, path cty.Path, element string,
 ) (plain *hclsyntax.Body, diags diag.List) {

@@ -82,7 +82,8 @@ func (d *Document) parts() map[string][]hclsyntax.Node {
 	return parts
 }
 
-// sourceWalk follows references from a runbook.
+// sourceWalk collects the parts of a site that a runbook depends on, by following references. Its reach methods add the
+// content of each part to found, under the part's name.
 type sourceWalk struct {
 	d     *Document
 	parts map[string][]hclsyntax.Node
@@ -108,7 +109,7 @@ func (w *sourceWalk) reachRun(rb *engine.Runbook) {
 		w.reach("host." + name)
 		if h, ok := w.d.Site.Host(name); ok && h.Cluster != "" {
 			w.reach("cluster." + h.Cluster)
-		} else if h.Guest != nil { // and a guest in a group
+		} else if h.Guest != nil { // a guest is declared in a group
 			for _, group := range h.Groups {
 				w.reach("group." + group)
 			}
@@ -123,7 +124,8 @@ func (w *sourceWalk) reachRun(rb *engine.Runbook) {
 	w.reachFiles()
 }
 
-// reach takes a part in, with all that it refers to. A name without a dot stands for all of its kind.
+// reach adds the named part and everything that it refers to. A name without a dot, such as "gate", means all parts of
+// that kind.
 func (w *sourceWalk) reach(name string) {
 	kind, label, named := strings.Cut(name, ".")
 	if _, seen := w.found[name]; seen || kind == "secret" {
@@ -165,7 +167,7 @@ func (w *sourceWalk) reach(name string) {
 	}
 }
 
-// reachScript takes in the modules, runbooks and hosts that a runbook's script names. s may be nil.
+// reachScript adds the modules, runbooks and hosts that a runbook's script names. s may be nil.
 func (w *sourceWalk) reachScript(s *Script) {
 	if s == nil {
 		return
@@ -179,7 +181,7 @@ func (w *sourceWalk) reachScript(s *Script) {
 	}
 }
 
-// appendNode appends what a block or an attribute says, and reaches what it refers to.
+// appendNode appends the tokens of a block or an attribute to content, and adds the parts that the node refers to.
 func (w *sourceWalk) appendNode(content []byte, node hclsyntax.Node) []byte {
 	switch n := node.(type) {
 	case *hclsyntax.Block:
@@ -220,7 +222,7 @@ func (w *sourceWalk) appendNode(content []byte, node hclsyntax.Node) []byte {
 func (w *sourceWalk) reachReferences(expr hclsyntax.Expression) {
 	for _, t := range expr.Variables() {
 		if t.RootName() == "local" && w.d.libraryOf[t.SourceRange().Filename] != nil {
-			continue // reachLibrary takes in its locals
+			continue // reachLibrary adds the library's locals
 		}
 		if label, ok := step(t, 1); ok {
 			w.reach(t.RootName() + "." + label)
@@ -244,7 +246,8 @@ func (w *sourceWalk) reachReferences(expr hclsyntax.Expression) {
 	})
 }
 
-// reachFiles takes in the files that the site has read, but for those that only other parts name, such as a schedule's calendar.
+// reachFiles adds the files that the site has read, except files that only unrelated parts name, such as a schedule's
+// calendar.
 func (w *sourceWalk) reachFiles() {
 	var own, others [][]byte
 	for _, content := range w.found {

@@ -10,7 +10,8 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// statusAttributes lists the attributes of a result that answer one question.
+// statusAttributes lists the attributes of task.NAME that reveal one outcome: a change or a failure. This file finds
+// the expressions that read them. For example, `when = task.conf.changed` makes a task a follow-up of conf.
 type statusAttributes []string
 
 var (
@@ -18,7 +19,7 @@ var (
 	failureAttributes = statusAttributes{"failed", "any_failed", "status"}
 )
 
-// tasksTestedByBody are the paths of the earlier tasks of which an attribute in a task's body asks a question.
+// tasksTestedByBody returns the paths of the earlier tasks whose attributes q are read in a task's body.
 func (bu *builder) tasksTestedByBody(body hcl.Body, q statusAttributes) (paths []string) {
 	syntax, ok := body.(*hclsyntax.Body)
 	if !ok {
@@ -27,7 +28,8 @@ func (bu *builder) tasksTestedByBody(body hcl.Body, q statusAttributes) (paths [
 	return slices.Compact(slices.Sorted(slices.Values(bu.tasksTestedInBlocks(syntax, q, "each", map[string][]hcl.Traversal{}))))
 }
 
-// tasksTestedInBlocks is askedBy for a body and its blocks. iterator is the name for the elements of the body's for_each.
+// tasksTestedInBlocks applies tasksTestedByExpr to a body and its nested blocks. iterator names the variable of the
+// body's for_each. sources maps each enclosing iterator to the references in its for_each.
 func (bu *builder) tasksTestedInBlocks(body *hclsyntax.Body, q statusAttributes, iterator string, sources map[string][]hcl.Traversal) (paths []string) {
 	inside := sources
 	if forEach := body.Attributes["for_each"]; forEach != nil {
@@ -47,7 +49,8 @@ func (bu *builder) tasksTestedInBlocks(body *hclsyntax.Body, q statusAttributes,
 	return paths
 }
 
-// resultsIn are the references of an expression that may lead to tasks, also through iterators, whose own are in sources.
+// resultsIn returns the references in an expression that may lead to task results. An iterator is replaced by its entry
+// in sources.
 func resultsIn(expr hcl.Expression, sources map[string][]hcl.Traversal) (used []hcl.Traversal) {
 	seen := map[string]bool{}
 	for _, t := range expr.Variables() {
@@ -60,7 +63,7 @@ func resultsIn(expr hcl.Expression, sources map[string][]hcl.Traversal) (used []
 	return used
 }
 
-// linkRollingFollowUps makes the tasks of a block follow up those whose changes choose its hosts.
+// linkRollingFollowUps makes the tasks of a rolling block follow-ups of the tasks whose changes its `over` tests.
 func (bu *builder) linkRollingFollowUps(r *engine.Rolling, over hcl.Expression, p position) {
 	if syntax, ok := over.(hclsyntax.Expression); ok {
 		for _, t := range (&engine.Runbook{Steps: r.Steps}).Tasks() {
@@ -70,7 +73,8 @@ func (bu *builder) linkRollingFollowUps(r *engine.Rolling, over hcl.Expression, 
 	}
 }
 
-// tasksTestedByExpr are the paths of the tasks of which an expression asks a question, also through iterators.
+// tasksTestedByExpr returns the paths of the tasks whose attributes q an expression reads, directly or through
+// iterators.
 func (bu *builder) tasksTestedByExpr(expr hclsyntax.Expression, q statusAttributes, sources map[string][]hcl.Traversal) (paths []string) {
 	asks := q.areReadBy(expr)
 	for _, t := range bu.env.usesOf(resultsIn(expr, sources)).tasks {
@@ -95,7 +99,7 @@ func passesWholeResult(item hclsyntax.ObjectConsItem) bool {
 	return ok && reference.Traversal.RootName() == "task" && len(reference.Traversal) == 2
 }
 
-// areReadBy reports whether an expression takes one of the attributes of any value, also of a loop's variable.
+// areReadBy reports whether an expression reads one of the attributes from any value, including a loop variable.
 func (q statusAttributes) areReadBy(expr hclsyntax.Expression) (asks bool) {
 	_ = hclsyntax.VisitAll(expr, func(n hclsyntax.Node) hcl.Diagnostics {
 		if literal, ok := n.(*hclsyntax.LiteralValueExpr); ok { // as in lookup(task.conf, "changed", false)

@@ -14,7 +14,7 @@ var (
 	csvDecodeFunc  = stringFunc(cty.DynamicPseudoType, []string{"str"}, func(a []string) (cty.Value, error) { return decodeCSV(a[0]) })
 )
 
-// timeAddFunc takes durations as every other place does.
+// timeAddFunc is timeadd, with the duration syntax that the rest of pxrun accepts.
 var timeAddFunc = stringFunc(cty.String, []string{"timestamp", "duration"}, func(a []string) (cty.Value, error) {
 	d, err := input.Duration(a[1])
 	if err != nil {

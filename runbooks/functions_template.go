@@ -16,8 +16,8 @@ type functionUser interface {
 	UseFunctions(map[string]function.Function)
 }
 
-// legacyTemplateFunctions keeps the results of existing templates. In the module template, replace takes "/var/" literally,
-// coalesce accepts an empty string, and one secret element does not make the result of length or lookup secret.
+// legacyTemplateFunctions keep the behavior of earlier releases in the `template` module: replace treats "/var/" as
+// literal text, coalesce accepts an empty string, and one secret element does not make length or lookup secret.
 var legacyTemplateFunctions = map[string]function.Function{
 	"replace":  stdlib.ReplaceFunc,
 	"coalesce": stdlib.CoalesceFunc,
@@ -46,14 +46,15 @@ func withFallback(first, second function.Function) function.Function {
 	})
 }
 
-// templateFunctions adapts the functions of a file to the module template.
+// templateFunctions returns the functions of an HCL file, adapted for the `template` module.
 func templateFunctions(ofFile map[string]function.Function, secrets *secret.Redactor) map[string]function.Function {
 	all := maps.Clone(ofFile)
 	maps.Copy(all, secrets.Watch(legacyTemplateFunctions))
 	return all
 }
 
-// BindFunctions completes the arguments that a script in dir has given to a module. user is nil for a script of the site.
+// BindFunctions supplies the HCL functions to module arguments that render a template, for a task that a Lua script in
+// dir has created. user is the script's library, or nil for a script of the site.
 func (d *Document) BindFunctions(args any, dir string, user *library.Library) {
 	if template, ok := args.(functionUser); ok {
 		around := d.around

@@ -67,7 +67,7 @@ func (l *loader) guestIDs(attr *hcl.Attribute) map[string]cty.Value {
 		}
 	}
 	if !v.IsWhollyKnown() {
-		return nil // reported where it comes from
+		return nil // the cause of the unknown value is reported elsewhere
 	}
 	if t := v.Type(); v.IsNull() || v.ContainsMarked() || !t.IsObjectType() && !t.IsMapType() {
 		l.report(wrongType("guests", "tag(…) or a non-secret map of names to IDs, such as { web1 = 101 }", v, at))

@@ -13,7 +13,8 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// A group with guests = tag(…) is pending until Options.TaggedGuests has its guests. Its hosts are unknown until then.
+// The members of a group with guests = tag(…) must be read from the cluster. Until the caller loads the site again with
+// them in Options.TaggedGuests, the group is pending, and its hosts are unknown.
 
 // guestTagForm matches the tags that Proxmox VE accepts.
 var guestTagForm = lazy.Compile(`^\w[\w+.-]*$`)
@@ -67,7 +68,8 @@ func (s *skeleton) shareLogin(g *groupDecl, name string) {
 	}
 }
 
-// countGuestNames counts who has or may get each name, in lower case.
+// countGuestNames counts, for each lower-case name, the hosts, groups, clusters and tagged guests that have or may get
+// it.
 func (l *loader) countGuestNames() map[string]int {
 	if len(l.opts.TaggedGuests) == 0 {
 		return nil
@@ -89,7 +91,7 @@ func (l *loader) countGuestNames() map[string]int {
 	return counts
 }
 
-// object is the group in expressions.
+// object returns the value of group.NAME in expressions.
 func (g *groupDecl) object(host func(name string) cty.Value) cty.Value {
 	v := groupObject(g.group, host)
 	if !g.pending {

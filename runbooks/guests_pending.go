@@ -11,12 +11,13 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// This file finds out whether a command uses a group whose guests have not been selected yet.
+// The members of a group with guests = tag(…) are unknown until they have been read from the cluster. This file finds
+// out which tags a command needs to have read.
 
 // pendingGroups are the groups that lack guests: those with a tag, and those that contain one.
 type pendingGroups []*groupDecl
 
-// awaitsGuests is why the hosts of a pattern are unknown that may match the guests of a pending group.
+// awaitsGuests is the reason given for an unknown host list whose pattern may match the guests of a pending group.
 var awaitsGuests = &engine.Unknown{Reason: "the guests are selected by tag when the run starts"}
 
 func (s *skeleton) pendingGroups() pendingGroups {

@@ -14,8 +14,9 @@ import (
 	"github.com/pxrun/pxrun/internal/base/words"
 )
 
-// hint says what an unknown name may have been meant to be. A slip in one of our own names comes first, then what other
-// tools call so, and a wider guess only after these: sport is source_ports, although it looks like ports.
+// hint suggests a replacement for an unknown attribute or block name in the body that p describes. It prefers a close
+// typo of a valid name, then the equivalent of another tool's name, and only then a looser match. For example, "sport"
+// means source_ports, although it resembles "ports".
 func (p bodyPlace) hint(name string, isBlock bool) string {
 	var forms []string
 	if slip := diag.Slip(name, p.known(isBlock)); slip != "" {
@@ -48,7 +49,7 @@ func didYouMean(form, remark string) string {
 	return strings.TrimSuffix(form+" "+remark, " ")
 }
 
-// meaning is what other tools mean by a name here.
+// meaning looks up pxrun's equivalent for a name from another tool, such as Terraform or Ansible.
 func (p bodyPlace) meaning(name string) words.Meaning {
 	m, found := p.words.Meaning(name)
 	if ours := synonyms[name]; !found && slices.Contains(p.known(false), ours) {
@@ -63,7 +64,8 @@ func (p bodyPlace) suggestedNames(name string, isBlock bool) []string {
 	return []string{diag.Slip(name, known), cmp.Or(p.meaning(name).Name, diag.Suggest(name, known))}
 }
 
-// blockContentHint translates the arguments of a block that cannot be read, so that they do not take another attempt.
+// blockContentHint suggests pxrun's names for the arguments inside an invalid block, so that the user can fix
+// everything in one edit.
 func (p bodyPlace) blockContentHint(at hcl.Range) string {
 	body, _ := p.body.(*hclsyntax.Body)
 	if body == nil {
@@ -83,7 +85,8 @@ func (p bodyPlace) blockContentHint(at hcl.Range) string {
 	return ""
 }
 
-// translations are for the arguments of a block and of those in it. They belong into inside, or around it.
+// translations returns "X becomes Y" for the arguments of b and its nested blocks. inside and around are the
+// vocabularies of the block and of the enclosing body.
 func translations(b *hclsyntax.Block, around, inside *words.Place) (all []string) {
 	for _, name := range slices.Sorted(maps.Keys(b.Body.Attributes)) {
 		m, ok := inside.Listed(b.Type + "." + name)

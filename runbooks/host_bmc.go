@@ -14,7 +14,8 @@ var bmcSchema = &hcl.BodySchema{Attributes: []hcl.AttributeSchema{
 	{Name: "interface"}, {Name: "via"}, {Name: "power_cycle"},
 }}
 
-// loadBMCs comes last: a secret that only they use may be missing. A plan that needs it warns.
+// loadBMCs reads the nodes' bmc blocks. It runs last, so that a secret which only these blocks use may be missing. A
+// plan that needs such a secret warns.
 func (l *loader) loadBMCs() {
 	l.optional = true
 	for _, h := range l.skeleton.hosts {

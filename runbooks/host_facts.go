@@ -11,8 +11,9 @@ import (
 	"github.com/zclconf/go-cty/cty/function"
 )
 
-// HCL has no lazy attributes, and a run must not contact every host of the site. So HOST.facts becomes a function call
-// wherever the syntax shows that HOST is a host. Other attributes with the name facts belong to the site.
+// Facts must be read on demand, because a run must not contact every host of the site, but HCL has no lazy attributes.
+// So this file rewrites X.facts to a function call wherever the syntax shows that X is a host. Other attributes named
+// facts are the user's data, and stay unchanged.
 
 const (
 	// factsName names that function, and the variable with its factsSource. No file can write this name.
@@ -64,7 +65,7 @@ var rootRoles = map[string]inventoryRole{"host": roleHosts, "group": roleGroups,
 
 func (r inventoryRole) element() inventoryRole { return r.attribute("") }
 
-// attribute takes "" for a name that is computed.
+// attribute returns the role of an attribute of r. name is "" for a computed key.
 func (r inventoryRole) attribute(name string) inventoryRole {
 	switch {
 	case name == "vars", name == "name", name == "value": // the iterator of a dynamic block may be called host
@@ -81,7 +82,8 @@ func (r inventoryRole) attribute(name string) inventoryRole {
 	return roleNone
 }
 
-// loopVariable is the innermost name that the loops around an expression define; nil outside of loops.
+// loopVariable is a linked list of the loop variables around an expression, the innermost first. It is nil outside
+// loops.
 type loopVariable struct {
 	name  string
 	role  inventoryRole

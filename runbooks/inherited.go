@@ -15,14 +15,15 @@ import (
 
 type hostSelector = func(engine.Scope) ([]string, *engine.Unknown, diag.List)
 
-// inherited is what tasks get from the blocks around them, and from the tasks that use their runbook.
+// inherited has the `when`, `hosts` and `tags` that a task inherits from enclosing blocks, and from the tasks that call
+// its runbook.
 type inherited struct {
 	when condition
-	// hasItem is the part of when that is false in an empty slot of a loop over results.
+	// hasItem is the part of when that is false if a loop over results has no item for this call (see call_loops.go).
 	hasItem condition
 	// off says that the condition is false on every host.
 	off bool
-	// hosts limit those of the tasks; nil does not. replacesHosts says that they take the place of the runbook's.
+	// hosts, if not nil, restricts the tasks' hosts. replacesHosts means that it also replaces the runbook's hosts.
 	hosts         hostSelector
 	replacesHosts bool
 	// settings has the tags, the text of the condition and the references of the expressions; nil if there are none.
@@ -69,7 +70,8 @@ func (bu *builder) inherit(attrs hcl.Attributes, p position, name string) inheri
 	return in
 }
 
-// applyToTask adds everything but the hosts to a task whose own condition is given, and returns its whole condition.
+// applyToTask adds the inherited settings, except hosts, to a task. It returns the task's own condition combined with
+// the inherited condition.
 func (in inherited) applyToTask(t *engine.Task, own condition) condition {
 	t.Blocks = in.blocks
 	outer := in.settings
@@ -134,7 +136,8 @@ func (c condition) isFalse(s engine.Scope) bool {
 
 func (in inherited) isFalse(s engine.Scope) bool { return in.when.isFalse(s) }
 
-// emptyWhereSkipped lets a list be invalid or unknown where the inherited condition is false.
+// emptyWhereSkipped wraps a list of hosts or items: where the inherited condition is false, an invalid or unknown list
+// becomes empty.
 func emptyWhereSkipped[T any](
 	in inherited, list func(engine.Scope) ([]T, *engine.Unknown, diag.List),
 ) func(engine.Scope) ([]T, *engine.Unknown, diag.List) {
@@ -150,7 +153,7 @@ func emptyWhereSkipped[T any](
 	}
 }
 
-// limitHosts keeps those of some hosts that are inherited too, and warns if none remains.
+// limitHosts intersects a step's own hosts with the inherited hosts, and warns if none remains.
 func (bu *builder) limitHosts(in inherited, own hostSelector, at hcl.Range) hostSelector {
 	own = emptyWhereSkipped(in, own)
 	if in.hosts == nil {
@@ -178,7 +181,8 @@ func (bu *builder) limitHosts(in inherited, own hostSelector, at hcl.Range) host
 	return limited
 }
 
-// limitRolling keeps a rolling block to the inherited hosts. Hosts on which the condition is false before the run get no turn.
+// limitRolling restricts a rolling block to the inherited hosts, and drops the hosts on which the inherited condition
+// is false before the run.
 func (bu *builder) limitRolling(r *engine.Rolling, in inherited) {
 	over := bu.hostsWithItem(in.hasItem, bu.limitHosts(in, r.Over, r.Range))
 	r.Over = over
@@ -194,8 +198,8 @@ func (bu *builder) limitRolling(r *engine.Rolling, in inherited) {
 	}
 }
 
-// switchOff gives a task whose inherited condition is false everywhere such a condition of its own, so that its
-// settings need not be valid.
+// switchOff returns a copy of a task block with when = false, so that its settings need not be valid. It is for tasks
+// whose inherited condition is false on every host.
 func (bu *builder) switchOff(b *hcl.Block) *hcl.Block {
 	body, isSyntax := withTrue(b.Body, "when").(*hclsyntax.Body)
 	m, _ := bu.resolve(b)

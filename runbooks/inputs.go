@@ -22,7 +22,8 @@ func (d *Document) Inputs(key []byte) map[string]string {
 	return prints
 }
 
-// reportReads tells a plan that is saved or applied of the site's files, and of all that they go on to read.
+// reportReads registers the site's files, and all files and inputs that are read later, with the context's checkout
+// recorder. A saved plan uses that record to detect changed inputs.
 func (l *loader) reportReads() {
 	reads := checkout.Of(l.ctx)
 	for _, name := range l.src.order {

@@ -12,10 +12,12 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// The engine has one set of hosts, one timeout and so on for a task. So a task whose settings use each becomes one
-// task for each item, and so does the use of a runbook.
+// This file expands for_each while the site is loaded. An engine.Task has only one value for each setting, such as
+// hosts or timeout. So a task block whose settings use `each` becomes one engine.Task per item. A task that calls a
+// runbook is also expanded per item.
 
-// rewriteSettings is a task's body with other expressions for what is fixed before the run.
+// rewriteSettings returns a copy of a task's body with expr applied to the settings that are fixed before the run. The
+// module's arguments and the task's `when` and `for_each` stay unchanged.
 func rewriteSettings(
 	body *hclsyntax.Body, common *hcl.BodySchema, expr func(*hclsyntax.Attribute) hclsyntax.Expression,
 ) *hclsyntax.Body {
@@ -36,7 +38,7 @@ func rewriteSettings(
 			return withBody(b, only(b.Body, settings))
 		case slices.Contains(task.known(true), generatedBlockType(b)):
 			inner := rewriteAttributes(b.Body, expr)
-			if iteratorOf(b) != "each" { // which hides the task's
+			if iteratorOf(b) != "each" { // an iterator of that name shadows the task's `each`
 				inner.Blocks = valuesOf(inner.Blocks, func(c *hclsyntax.Block) *hclsyntax.Block {
 					return withBody(c, only(c.Body, settings))
 				})
@@ -48,7 +50,7 @@ func rewriteSettings(
 	return other
 }
 
-// tasks builds what a task block stands for.
+// tasks builds the engine tasks for a task block: one task, or one per item if the settings use `each`.
 func (bu *builder) tasks(b *hcl.Block, p position) (all []*engine.Task) {
 	if bu.l.hasTooManyErrors() {
 		return nil
@@ -105,7 +107,7 @@ func eachOf(item *engine.Item) cty.Value {
 	return cty.ObjectVal(map[string]cty.Value{"key": cty.StringVal(item.Key), "value": item.Value})
 }
 
-// expandEach is expand for each item of the task's for_each, if it has one.
+// expandEach builds the steps of a called runbook, once for each for_each item of the calling task b, or just once.
 func (bu *builder) expandEach(called, b *hcl.Block, p position) (steps []engine.Step, made map[string]taskInfo) {
 	body, isSyntax := b.Body.(*hclsyntax.Body)
 	content, _, _ := called.Body.PartialContent(runbookSchema) // expand reports what is wrong
@@ -163,8 +165,8 @@ func (bu *builder) expandEach(called, b *hcl.Block, p position) (steps []engine.
 	return steps, map[string]taskInfo{b.Labels[1]: {any: true}}
 }
 
-// forEach builds something for each item, up to the first that is wrong. Without items it builds it for nil, so that it
-// is checked.
+// forEach evaluates for_each and calls build for each item, until an item has an error. Without items, it calls build
+// once with nil, so that the block is still validated.
 func (bu *builder) forEach(attr *hclsyntax.Attribute, p position, build func(item *engine.Item, each cty.Value)) {
 	l := bu.l
 	sc, u := bu.scope(p, ""), bu.env.usesOf(attr.Expr.Variables())

@@ -7,7 +7,8 @@ import (
 	"github.com/pxrun/pxrun/internal/base/diag"
 )
 
-// skipInvalidItems gives a host no items if for_each is invalid there and the task's condition is false.
+// skipInvalidItems wraps t.Items so that an error in for_each is ignored on hosts where the task's condition is false.
+// when lists what the condition depends on.
 func skipInvalidItems(t *engine.Task, when uses) {
 	evaluate := t.Items
 	if evaluate == nil {
@@ -33,7 +34,8 @@ func (u uses) awaitsRun(m moment) bool {
 	return (u.facts && !hasFacts(m.Facts)) || slices.ContainsFunc(u.tasks, func(t taskUse) bool { return !t.known(m) })
 }
 
-// dryRunEachHost is dryRun for a task whose items are not known without a host. It stops at the first host with an error.
+// dryRunEachHost validates a task's arguments at load time, host by host, because its for_each depends on the host. It
+// stops at the first host with an error.
 func (bu *builder) dryRunEachHost(t *engine.Task, a *arguments, when condition, hosts []string) {
 	var undecided []string
 	checked := false

@@ -13,7 +13,7 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// all are the engine's tasks that a task block stands for.
+// all returns the shapes of the engine tasks that were built from one task block.
 func (s *taskShape) all() []*taskShape {
 	if s.parts != nil {
 		return s.parts
@@ -21,8 +21,8 @@ func (s *taskShape) all() []*taskShape {
 	return []*taskShape{s}
 }
 
-// joinedValue is task.NAME of a task that was built for each item. If an item runs on the current host, those for other hosts
-// count as skipped there.
+// joinedValue returns the value of task.NAME for a block that became one engine task per item (see items.go). If any
+// item runs on the current host, the items of other hosts count as skipped there.
 func (s *taskShape) joinedValue(m moment, how reading, byHost bool) cty.Value {
 	unordered := how
 	unordered.onlyLoopsOverItems = false
@@ -37,7 +37,8 @@ func (s *taskShape) joinedValue(m moment, how reading, byHost bool) cty.Value {
 		for _, name := range part.outputs {
 			delete(attrs, name)
 		}
-		// An item of one other host can be used, unless it depends on the order of the hosts whether it has run.
+		// An item that ran on exactly one other host stays visible, except within the same rolling block, where its presence
+		// would depend on the order of the hosts.
 		sameBlock := part.block != nil && part.block == how.block
 		if part.items && (sameBlock || len(m.Results[part.name].Hosts) > 1) {
 			attrs["items"] = cty.EmptyObjectVal
@@ -75,7 +76,7 @@ func joinAttribute(name string, values []cty.Value) cty.Value {
 	return last
 }
 
-// statusRank is lowest for a failure.
+// statusRank orders statuses for merging: failures are lowest, followed by changed, ok and skipped.
 func statusRank(status cty.Value) int {
 	return slices.Index([]event.Status{event.Changed, event.OK, event.Skipped}, event.Status(status.AsString()))
 }
@@ -94,7 +95,7 @@ func mergeObjects(objects []cty.Value, merge func(name string, values []cty.Valu
 	return cty.ObjectVal(merged)
 }
 
-// explainItemKey says which keys there are if HCL has missed one in the items of a task.
+// explainItemKey rewrites HCL's error about a missing key in task.NAME.items, and lists the available keys.
 func explainItemKey(d *hcl.Diagnostic) {
 	if (d.Summary != diag.InvalidIndex && d.Summary != diag.UnsupportedAttribute) || d.Subject == nil {
 		return

@@ -12,13 +12,13 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// A task that uses a runbook can loop over values that the inventory has for each host. Each key of any host then becomes
-// a use of the runbook, which the hosts without that key skip.
+// A task that calls a runbook can have a for_each that differs between hosts, such as self.vars.disks. The builder then
+// makes one call for each key that any host has, and the hosts without that key skip the call.
 
 // hostItems are the items of such a task.
 type hostItems struct {
 	forEach *hclsyntax.Attribute
-	// each has the value of each, by key and then by host.
+	// each has the values of the HCL variable `each`, by key and then by host.
 	each map[string]map[string]cty.Value
 	// invalid says why for_each has no value for a host that the run may or may not select.
 	invalid map[string]diag.List
@@ -86,7 +86,8 @@ func callForItem(b *hcl.Block, body *hclsyntax.Body, key string) *hcl.Block {
 	return &one
 }
 
-// possibleHosts are the hosts of some steps. If results decide on them, they are all hosts of the site.
+// possibleHosts returns the hosts of the steps. If they depend on task results, it returns all hosts of the site and
+// false.
 func (l *loader) possibleHosts(steps []engine.Step) (hosts []string, certain bool) {
 	selectors := valuesOf(tasksIn(steps...), func(t *engine.Task) hostSelector { return t.Hosts })
 	for _, block := range engine.RollingBlocks(steps) {
@@ -109,7 +110,7 @@ func (h *hostItems) keys() []engine.Item {
 	}))
 }
 
-// bindEach gives each the value that the current host has for a key.
+// bindEach returns a rewrite that binds `each` to the current host's item with this key.
 func (h *hostItems) bindEach(key string) func(*hclsyntax.Attribute) hclsyntax.Expression {
 	return func(attr *hclsyntax.Attribute) hclsyntax.Expression {
 		if !slices.ContainsFunc(attr.Expr.Variables(), isEach) {
@@ -125,7 +126,7 @@ func (h *hostItems) bindEach(key string) func(*hclsyntax.Attribute) hclsyntax.Ex
 	}
 }
 
-// onlyHostsWith is the position of steps that run only on the hosts that have a key.
+// onlyHostsWith returns p with the added condition that the host has the key. Steps built at p inherit the condition.
 func (bu *builder) onlyHostsWith(h *hostItems, key string, p position) position {
 	when := h.forEach.AsHCLAttribute()
 	when.Expr = dependingOnHost(h.forEach.Expr, func(host string, _ *hcl.EvalContext) (cty.Value, diag.List) {

@@ -10,7 +10,8 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/traits"
 )
 
-// keepGoing lets a recovery go on without any task of the site, except one on which all others rest (ADR 117).
+// keepGoing lets the recovery of a lost cluster continue when one of the site's tasks fails, unless all other tasks
+// depend on that task (ADR 117).
 func (l *loader) keepGoing(steps []engine.Step) {
 	for _, t := range tasksIn(steps...) {
 		if !traits.Of(t.Module).CarriesAll && t.OnFailure != engine.Ignore {
@@ -22,7 +23,8 @@ func (l *loader) keepGoing(steps []engine.Step) {
 	}
 }
 
-// failWithoutSecret makes a secret that was not read the problem of a task that uses it, which would else be deferred.
+// failWithoutSecret makes a task fail if it uses a secret that could not be read. Otherwise the task's arguments would
+// merely be unknown, and the plan would defer the task.
 func (l *loader) failWithoutSecret(t *engine.Task) {
 	a, evaluate := l.argumentsOf[t], t.Args
 	if a == nil {
@@ -48,13 +50,14 @@ func (l *loader) failWithoutSecret(t *engine.Task) {
 	}
 }
 
-// isRecovery reports whether the files are loaded for the built-in runbook of a recovery, or of its end.
+// isRecovery reports whether the site is loaded for the built-in runbook recover or recover_complete.
 func (l *loader) isRecovery() bool {
 	_, own := l.decls.runbooks.get(l.opts.Runbook)
 	return !own && (l.opts.Runbook == "recover" || l.opts.Runbook == "recover_complete")
 }
 
-// recordUnreadSecret notes why a secret has no value. That is an error of the files, unless it is excused or this is a recovery.
+// recordUnreadSecret reports why a secret could not be read. If excused is set, or in a recovery, it saves the reason
+// in l.unread instead of failing the load.
 func (l *loader) recordUnreadSecret(name string, why diag.List, excused bool) {
 	if !excused && !l.isRecovery() {
 		l.report(why)
@@ -64,7 +67,7 @@ func (l *loader) recordUnreadSecret(name string, why diag.List, excused bool) {
 	l.unread[name] = why
 }
 
-// givenArguments are those of the command line that may be shown, each once, as NAME=VALUE.
+// givenArguments returns the command line's arguments as NAME=VALUE, without duplicates and sensitive arguments.
 func (l *loader) givenArguments(declared []*Variable) (given []string) {
 	values := map[string]string{}
 	for _, a := range l.opts.Arguments {

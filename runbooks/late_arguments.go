@@ -10,8 +10,9 @@ import (
 	"github.com/zclconf/go-cty/cty/function"
 )
 
-// readCallArgument reads one attribute of a task that uses a runbook. ok is false if the argument keeps its default.
-// sc is the scope of that task.
+// readCallArgument reads one argument from a task that calls a runbook; sc is that task's scope. An argument that
+// depends on the host or on a task result is late: it becomes a binding, which is evaluated on use. ok is false if the
+// argument keeps its default.
 func (bu *builder) readCallArgument(declared *Variable, content *hcl.BodyContent, sc scope) (g given, ok bool) {
 	attr := content.Attributes[declared.Name]
 	if attr == nil {
@@ -59,7 +60,8 @@ type lateArgument struct {
 	libraries libraries
 }
 
-// accept is binding.accept. It changes only its own copy of the receiver, so hosts can call it at once.
+// accept converts and validates one value of the argument. It changes only its copy of the receiver, so it is safe for
+// concurrent use.
 func (a lateArgument) accept(value cty.Value) (cty.Value, diag.List) {
 	v := &a.declared
 	a.libraries.grantPaths(v, given{value: value, at: a.given.at})

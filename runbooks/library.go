@@ -19,7 +19,7 @@ import (
 
 var librarySchema = &hcl.BodySchema{Attributes: []hcl.AttributeSchema{{Name: "source", Required: true}, {Name: "commit"}, {Name: "folder"}}}
 
-// libraries are those that the site has loaded. They do not change once they are read.
+// libraries holds the libraries that the site has loaded. It does not change after readLibraries.
 type libraries struct {
 	all library.Set
 	// byFile finds the library of an HCL file, and decls what a library declares.
@@ -49,7 +49,7 @@ func LibrarySources(ctx context.Context, paths []string, home string) ([]library
 	return all, diag.Sort(problems)
 }
 
-// librarySource reads a library block. Only literal strings are the same on every machine.
+// librarySource reads a library block. It accepts only literal strings, so that every machine loads the same library.
 func librarySource(b *hcl.Block, home string) (library.Source, diag.List) {
 	content, diags := contentOf(b, librarySchema)
 	texts := map[string]string{}
@@ -88,7 +88,7 @@ func libraryProblem(b *hcl.Block, err error) diag.List {
 	return diag.Error(summary, fmt.Sprintf("The library %q cannot be used: %v.%s", b.Labels[0], err, remedy), b.DefRange)
 }
 
-// readLibraries adds their declarations to the site's, and their problems to those of its files.
+// readLibraries loads each library, and adds its declarations and diagnostics to the site's.
 func (l *loader) readLibraries() {
 	l.libraries = libraries{byFile: map[string]*library.Library{}, byName: map[string]*library.Library{}, decls: map[*library.Library]*declarations{}}
 	for _, name := range l.decls.libraries.order {

@@ -14,8 +14,8 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/library"
 )
 
-// adoptDeclarations renames the blocks of a library to LIBRARY.NAME, which no block of a site can be named. Its runbooks
-// stay out of the site's order: like the built-in ones, they are built only where they are used.
+// adoptDeclarations adds a library's blocks to the site as LIBRARY.NAME, which cannot collide with the site's names.
+// The runbooks are omitted from decls.runbooks.order, so they are built only when used, like built-in runbooks.
 func (l *loader) adoptDeclarations(lib *library.Library, own *declarations) {
 	lib.Tasks = map[string]bool{}
 	for _, name := range slices.Concat(own.runbooks.order, own.modules.order) {
@@ -65,7 +65,7 @@ func (l *loader) qualifyTasks(lib *library.Library, runbook string, body hcl.Bod
 	}
 }
 
-// withoutLibrary is a name as its own library writes it.
+// withoutLibrary strips the prefix from LIBRARY.NAME.
 func withoutLibrary(name string) string { return name[strings.LastIndexByte(name, '.')+1:] }
 
 // refersOutsideLibrary reports whether a task of a library names something else than the library's own runbooks and modules.
@@ -74,7 +74,7 @@ func (l *loader) refersOutsideLibrary(task *hcl.Block) bool {
 	return lib != nil && !strings.HasPrefix(task.Labels[0], lib.Name+".")
 }
 
-// resolveBuiltIn is builder.resolve without the site's names.
+// resolveBuiltIn finds a built-in module or runbook, ignoring the site's own.
 func (l *loader) resolveBuiltIn(name string) (module.Module, *hcl.Block) {
 	if m, ok := l.opts.Modules.Get(name); ok {
 		return m, nil
@@ -143,7 +143,7 @@ func (l *loader) scheduledRunbook(expr hcl.Expression) string {
 	return l.nameReference(expr, "runbook", known, usage)
 }
 
-// checkScheduledLibraries builds the libraries' runbooks that schedules name, only for their problems.
+// checkScheduledLibraries validates the library runbooks that schedules name, by building and discarding them.
 func (l *loader) checkScheduledLibraries() {
 	runbooks, infos := l.runbooks, l.infos
 	defer func() { l.runbooks, l.infos = runbooks, infos }()
@@ -156,7 +156,7 @@ func (l *loader) checkScheduledLibraries() {
 	}
 }
 
-// describeLibraryRunbooks reads their descriptions, arguments and scripts, without building them.
+// describeLibraryRunbooks reads the description, arguments and script of each library runbook, without building it.
 func (l *loader) describeLibraryRunbooks() {
 	for _, name := range l.libraries.runbooks {
 		b := l.decls.runbooks.byName[name]
@@ -177,7 +177,8 @@ func (l *loader) calledTasks(script scriptFile) []string {
 	return valuesOf(calls.Tasks(script.uses), l.libraries.all.Holding(script.code.Name).Qualify)
 }
 
-// placeInLibrary takes the site's names from a runbook's script if that belongs to a library.
+// placeInLibrary adjusts the names against which a script is validated: a library's script cannot use the site's
+// secrets, variables, modules or runbooks.
 func (l *loader) placeInLibrary(place calls.Place, s *Script) calls.Place {
 	if s.Code == nil {
 		return place

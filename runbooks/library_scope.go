@@ -31,10 +31,11 @@ func (l *loader) checkLibraryReference(t hcl.Traversal) diag.List {
 	return diag.Error("Not allowed in a library", detail, t.SourceRange())
 }
 
-// localsOfLibrary ends the kind of a ref to a library's local value. The library's name precedes it.
+// localsOfLibrary is the suffix of ref.kind for a library's local value, as in "LIBRARY.local".
 const localsOfLibrary = ".local"
 
-// kindAt is the kind of ref that a reference's root means in a file.
+// kindAt returns the ref.kind for the first name of a reference. In a library's file, "local" means that library's
+// locals.
 func (l *loader) kindAt(root, filename string) string {
 	if lib := l.libraries.byFile[filename]; lib != nil && root == "local" {
 		return lib.Name + localsOfLibrary
@@ -120,7 +121,7 @@ func (l *loader) optionsFor(script string) Options {
 	return o
 }
 
-// decodeInto decodes evaluated arguments, and keeps those of a library's task to the library's files.
+// decodeInto decodes evaluated arguments into args. A library's task may only name files that the library may read.
 func (a *arguments) decodeInto(v cty.Value, args any) []*schema.Error {
 	wrong := a.module.Args().DecodeIn(a.dir, v, args)
 	if template, ok := args.(functionUser); ok {

@@ -7,7 +7,8 @@ import (
 	"github.com/pxrun/pxrun/engine"
 )
 
-// reachLibrary takes in the whole contents of a library; "" stands for all libraries.
+// reachLibrary adds a library's digest to the sources that are fingerprinted for a runbook (see Document.Sources). The
+// name "" adds all libraries.
 func (w *sourceWalk) reachLibrary(name string) {
 	for _, lib := range w.d.Libraries {
 		part := "library." + lib.Name
@@ -21,7 +22,8 @@ func (w *sourceWalk) reachLibrary(name string) {
 	}
 }
 
-// reachLibraries takes in the libraries that no name in the files leads to: a script and apply_runbook may compute one.
+// reachLibraries adds the libraries that may be used through a computed name, by a script or by apply_runbook. A script
+// runbook has no steps, and may use any library.
 func (w *sourceWalk) reachLibraries(rb *engine.Runbook) {
 	if len(rb.Steps) == 0 {
 		w.reachLibrary("")
@@ -33,7 +35,7 @@ func (w *sourceWalk) reachLibraries(rb *engine.Runbook) {
 	}
 }
 
-// reachLibraryOf takes in the library of a part such as runbook.LIBRARY.NAME.
+// reachLibraryOf adds the library to which a name such as runbook.LIBRARY.NAME belongs.
 func (w *sourceWalk) reachLibraryOf(kind, label string) {
 	name, _, qualified := strings.Cut(label, ".")
 	if qualified && (kind == "runbook" || kind == "module" || kind == "gate") {

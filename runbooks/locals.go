@@ -8,7 +8,8 @@ import (
 	"github.com/pxrun/pxrun/internal/base/diag"
 )
 
-// declareLocals makes bindings of the locals blocks of a runbook. Its arguments must be bound already.
+// declareLocals declares a runbook's local values as bindings, which are evaluated on use. The runbook's arguments must
+// be bound already.
 func (bu *builder) declareLocals(content *hcl.BodyContent) {
 	declared := &declarations{locals: map[string]*hcl.Attribute{}}
 	for _, b := range content.Blocks.OfType("locals") {
@@ -89,8 +90,8 @@ func (bu *builder) checkTaskNames(b *binding) {
 	}
 }
 
-// localShape is the shape of a runbook's local value. Its first use checks the attributes that it takes of results,
-// because the tasks are not built yet when it is declared.
+// localShape returns the statically known structure of a runbook's local value. The value's references to task results
+// are checked here, on first use, because the tasks are not built yet when the value is declared.
 func (c *attributeCheck) localShape(name string) *shape {
 	b := c.sc.bindings["local"][name]
 	if b == nil || b.invalid || c.sc.tasks == nil || c.sc.tasks.unordered {

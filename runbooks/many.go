@@ -19,19 +19,20 @@ func (l *loader) clusterVars(c *clusterDecl) cty.Value {
 	return cty.ObjectVal(c.vars)
 }
 
-// hasVars reports whether cluster.NAME.vars exists. In a site without any, the objects keep the attributes that a
-// for expression has always seen.
+// hasVars reports whether cluster.NAME.vars exists. If no cluster of the site sets vars, the attribute is omitted, so
+// that existing for expressions over a cluster see no new key.
 func (s *skeleton) hasVars(c *clusterDecl) bool {
 	_, taken := c.node("vars")
 	return !taken && slices.ContainsFunc(s.clusters, func(o *clusterDecl) bool { return o.content.Attributes["vars"] != nil })
 }
 
-// isCurrentClusterAttribute reports whether cluster.NAME is a part of the cluster at hand, and no cluster.
+// isCurrentClusterAttribute reports whether cluster.NAME means an attribute of the current cluster rather than a
+// cluster.
 func (s *skeleton) isCurrentClusterAttribute(name string) bool {
 	return name == "nodes" || name == "name" || name == "vars" && s.clusterBy[name] == nil
 }
 
-// clustersSeenFrom is the object cluster for a runbook or schedule that works on c.
+// clustersSeenFrom returns the HCL variable `cluster` for a runbook or schedule that works on c.
 func (l *loader) clustersSeenFrom(c *clusterDecl) cty.Value {
 	if seen, known := l.seenFrom[c]; known {
 		return seen
@@ -113,7 +114,7 @@ func (l *loader) clustersToBuildFor(b *hcl.Block) []string {
 	return l.many[b]
 }
 
-// rejectConflictingAttributes refuses other attributes beside one.
+// rejectConflictingAttributes reports each of the other attributes that is set together with attr.
 func rejectConflictingAttributes(attr *hcl.Attribute, content *hcl.BodyContent, others ...string) (diags diag.List) {
 	for _, name := range others {
 		if other := content.Attributes[name]; other != nil {
@@ -132,7 +133,8 @@ func (l *loader) allowedClusters(b *hcl.Block) []string {
 	return l.clustersToBuildFor(b)
 }
 
-// rejectOtherCluster refuses a cluster that a runbook of several is not for. who would lead it there.
+// rejectOtherCluster returns an error if cluster is not one of the runbook's clusters. who names the caller in the
+// message.
 func rejectOtherCluster(runbook string, clusters []string, cluster, who string, at hcl.Range) diag.List {
 	if clusters == nil || slices.Contains(clusters, cluster) {
 		return nil
@@ -145,8 +147,8 @@ func rejectOtherCluster(runbook string, clusters []string, cluster, who string, 
 		runbook, enumerate(clusters), who, where), at)
 }
 
-// skipCallOnCluster reports whether a used runbook has no part on the cluster that is built. It has one on another cluster
-// of its caller, or that is reported.
+// skipCallOnCluster reports whether a call is omitted because the called runbook is not for the current cluster. That
+// is an error unless the runbook is for another of the caller's clusters.
 func (bu *builder) skipCallOnCluster(called, task *hcl.Block) bool {
 	l, cluster := bu.l, ""
 	if bu.cluster != nil {
@@ -162,8 +164,8 @@ func (bu *builder) skipCallOnCluster(called, task *hcl.Block) bool {
 	return refused != nil
 }
 
-// loadForClusters builds a runbook of several clusters for the chosen one. Without a choice it checks it for each, and
-// keeps it for the first.
+// loadForClusters builds a multi-cluster runbook for Options.Cluster. If no cluster is chosen, it builds the runbook
+// for each cluster: the first build goes to l.runbooks, and the others to l.further.
 func (l *loader) loadForClusters(b *hcl.Block, clusters []string) {
 	name, chosen := b.Labels[0], l.opts.Cluster
 	if slices.Contains(clusters, chosen) {

@@ -15,7 +15,7 @@ import (
 // mostKeys is how many keys a message lists.
 const mostKeys = 12
 
-// explainMissingKey says which keys there are if HCL has missed one in an object or map, such as the row of a CSV file.
+// explainMissingKey adds the available keys to HCL's error about a missing key in an object or map, such as a CSV row.
 func explainMissingKey(d *hcl.Diagnostic) {
 	missed := []string{diag.InvalidIndex, diag.UnsupportedAttribute, diag.MissingMapElement}
 	if !slices.Contains(missed, d.Summary) || d.Subject == nil || d.EvalContext == nil {
@@ -44,8 +44,8 @@ func listKeys(keys []string) string {
 	return text
 }
 
-// failedLookup evaluates the expression of a diagnostic up to the step that failed, and gives that step's key if it is
-// written out. The value is unknown where it cannot be had, or is a variable's, which is never printed.
+// failedLookup returns the collection in which a diagnostic's lookup failed, and the key if it is a literal. The
+// collection is unknown if it cannot be evaluated, or comes from var.NAME, whose values are never printed.
 func failedLookup(d *hcl.Diagnostic) (collection cty.Value, key string) {
 	var source hcl.Expression
 	var steps hcl.Traversal

@@ -9,8 +9,8 @@ import (
 	"github.com/pxrun/pxrun/internal/base/diag"
 )
 
-// namesakes are the task blocks of a runbook by their written names. As in Terraform, tasks of different modules may
-// share one. The first keeps it in the run, and each other is NAME-MODULE.
+// namesakes groups the task blocks of a runbook by name. As in Terraform, tasks of different modules may have the same
+// name. In the run, the first task keeps the name, and the others are called NAME-MODULE.
 type namesakes map[string][]*hcl.Block
 
 // rename returns a block under the name that it has in the run.
@@ -35,7 +35,7 @@ func (n namesakes) isLaterDuplicate(b *hcl.Block, name string) bool {
 	return slices.IndexFunc(n[name], func(other *hcl.Block) bool { return other.DefRange == b.DefRange }) > 0
 }
 
-// add notes a task, unless one of its module has the name already.
+// add registers a task block, unless a task with the same module and name is registered.
 func (n namesakes) add(b *hcl.Block) {
 	if name := b.Labels[1]; !slices.ContainsFunc(n[name], func(other *hcl.Block) bool { return other.Labels[0] == b.Labels[0] }) {
 		n[name] = append(n[name], b)

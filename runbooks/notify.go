@@ -13,14 +13,14 @@ import (
 	"github.com/pxrun/pxrun/internal/base/secret"
 )
 
-// Notify tells somebody about runs.
+// Notify is a notify block: a destination for notifications about runs.
 type Notify struct {
 	Name string
-	// URL is where to, as shoutrrr writes it. Secret, since most services put a token into it.
+	// URL is the destination, in the format of the shoutrrr library. It is secret, because it usually contains a token.
 	URL secret.String
 	// Unreadable says why the secret of the URL could not be read. The URL is then empty.
 	Unreadable string
-	// On are the moments of runs that are told: see event.Moments.
+	// On lists the events that cause a notification: see event.Moments.
 	On    []string
 	Range diag.Range
 }
@@ -72,7 +72,7 @@ func (l *loader) readMessageURL(a attributes, name string, into *secret.String) 
 	return problems
 }
 
-// describeUnread also covers the secrets of a block that an earlier block has failed to read.
+// describeUnread explains why a block's secrets could not be read, including secrets that an earlier block tried first.
 func (l *loader) describeUnread(body hcl.Body, problems diag.List) string {
 	for name := range l.secretsIn(body) {
 		problems = append(problems, l.unread[name]...)
@@ -84,7 +84,7 @@ func (l *loader) describeUnread(body hcl.Body, problems diag.List) string {
 	return strings.TrimSuffix(strings.Join(causes, " "), ".")
 }
 
-// reportUnreadNotifies reports errors only if no notify block is left to report a failure.
+// reportUnreadNotifies reports unreadable URLs: as errors if no notify block is usable, and otherwise as warnings.
 func (l *loader) reportUnreadNotifies(problems diag.List) {
 	if !slices.ContainsFunc(l.notifies, func(n Notify) bool { return !n.URL.Empty() }) {
 		l.report(problems)

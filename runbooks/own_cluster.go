@@ -11,7 +11,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/diag"
 )
 
-// ownCluster is the cluster that a runbook names, and where. The zero value names none, and allows every cluster.
+// ownCluster is the value and source range of a runbook's `cluster` attribute. The zero value allows every cluster.
 type ownCluster struct {
 	runbook, name string
 	at            hcl.Range
@@ -30,7 +30,8 @@ func (l *loader) ownClusterOf(runbook *hcl.Block) (own ownCluster) {
 	return own
 }
 
-// requireSameCluster refuses another cluster. who is what would lead the runbook there, and stands at at.
+// requireSameCluster returns an error if the runbook would run on another cluster than its own. who and at describe the
+// caller, for the message.
 func (o ownCluster) requireSameCluster(cluster, who string, at hcl.Range) diag.List {
 	if o.name == "" || cluster == "" || cluster == o.name {
 		return nil
@@ -54,10 +55,11 @@ func (bu *builder) warnOfHosts(names []string, attr *hcl.Attribute) diag.List {
 	return nil
 }
 
-// clusterBoundModules are the modules that work on one host, but by way of the runbook's cluster.
+// clusterBoundModules work on one host, but also use the runbook's cluster.
 var clusterBoundModules = []string{"drain", "fence_device", "handover", "release"}
 
-// restrictToCluster refuses a task that would work on the runbook's cluster where it names another, or the reverse.
+// restrictToCluster refuses a task whose module acts on the run's cluster, if the task's hosts or its runbook belong to
+// a different cluster.
 func (bu *builder) restrictToCluster(t *engine.Task, block *engine.Rolling) {
 	if bu.cluster == nil || len(bu.l.skeleton.clusters) < 2 {
 		return
@@ -112,8 +114,8 @@ func (l *loader) clustersOf(names []string) (clusters []string) {
 	return clusters
 }
 
-// checkCallCluster refuses a task that would have the runbook which inner builds work on a cluster that it does not name: a used
-// runbook gets the cluster of its caller, and also the hosts unless it has its own.
+// checkCallCluster refuses a call that would run a runbook on a cluster for which it was not written. A called runbook
+// inherits its caller's cluster, and also the hosts unless it has its own. inner builds the called runbook.
 func (bu *builder) checkCallCluster(inner *builder, called, task *hcl.Block, p position) diag.List {
 	content, _, _ := called.Body.PartialContent(runbookSchema)
 	own, targets := bu.l.ownClusterOf(called), bu.l.clustersOf(bu.hostsAt(p))

@@ -10,11 +10,12 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/traits"
 )
 
-// partNames are the names of the parts, from traits.BeforeRestore on.
+// partNames names the three phases in which the recovery of a lost cluster applies the site's runbook: before the
+// guests are restored, before they start, and after they have started. The order is that of traits.Part.
 var partNames = []string{"frame", "guests", "rest"}
 
-// splitIntoRecoveryParts sorts the steps of a site into the parts of a recovery (ADR 92). Within a part they keep their order,
-// but for the network.
+// splitIntoRecoveryParts assigns each step to a phase (ADR 92). Within a phase the steps keep their order, except that
+// network steps move forward. uses[i] lists the steps that step i depends on.
 func (l *loader) splitIntoRecoveryParts(steps []engine.Step) map[traits.Part][]engine.Step {
 	parts, fixed := make([]traits.Part, len(steps)), make([]bool, len(steps))
 	uses, stepOf, usual := make([][]int, len(steps)), map[string]int{}, traits.BeforeRestore
@@ -31,7 +32,7 @@ func (l *loader) splitIntoRecoveryParts(steps []engine.Step) map[traits.Part][]e
 			parts[i], fixed[i], stepOf[t.Path] = max(parts[i], part), fixed[i] && sure, i
 			if pool := poolOf(t); pool != "" {
 				pools[pool] = i
-				if parent, nested := pools[path.Dir(pool)]; nested { // that may have to wait for its guests
+				if parent, nested := pools[path.Dir(pool)]; nested { // the parent pool may have to wait for its guests
 					uses[i] = append(uses[i], parent)
 				}
 			}
@@ -43,7 +44,7 @@ func (l *loader) splitIntoRecoveryParts(steps []engine.Step) map[traits.Part][]e
 			}
 		}
 	}
-	for i := range slices.Backward(steps) { // a step takes along what it refers to, if that can move
+	for i := range slices.Backward(steps) { // move a step's movable dependencies forward to its phase
 		for _, used := range uses[i] {
 			if !fixed[used] {
 				parts[used] = min(parts[used], parts[i])
@@ -72,8 +73,8 @@ func poolOf(t *engine.Task) (pool string) {
 	return pool
 }
 
-// postponeLateSteps moves the Late steps after the start, back to the last one that an earlier part may need. They may need
-// guests themselves, such as a directory or a metric server.
+// postponeLateSteps moves steps with the trait Late behind the start of the guests, because they may need a guest, such
+// as a directory or metric server. It works backwards, and stops where an earlier phase may need such a step.
 func postponeLateSteps(steps []engine.Step, parts []traits.Part, uses [][]int) {
 	needed := map[int]bool{}
 	for i, step := range slices.Backward(steps) {
@@ -93,8 +94,8 @@ func postponeLateSteps(steps []engine.Step, parts []traits.Part, uses [][]int) {
 	}
 }
 
-// networkFirst orders the indexes of steps so that the network comes before whatever needs it. The site of a running
-// cluster may have it anywhere. A step never passes one that it refers to, nor another one of the network.
+// networkFirst returns the step indexes with the network steps ahead of the steps that need the network. A site written
+// for a running cluster may have them anywhere. A step never overtakes its dependencies or another network step.
 func networkFirst(steps []engine.Step, uses [][]int) []int {
 	var front, back []int
 	stuck := false
@@ -118,10 +119,11 @@ func hasTrait(step engine.Step, is func(traits.Traits) bool) bool {
 	return slices.ContainsFunc(tasksIn(step), func(t *engine.Task) bool { return is(traits.Of(t.Module)) })
 }
 
+// partOf returns the phase of a task, and whether the task must stay in that phase.
 func (l *loader) partOf(t *engine.Task) (part traits.Part, fixed bool) {
 	hosts := possibleDelegates(t, nil)
 	if t.Hosts != nil {
-		own, _, _ := t.Hosts(engine.Scope{}) // hosts that only a run knows are taken for nodes
+		own, _, _ := t.Hosts(engine.Scope{}) // hosts that are unknown before the run are assumed to be nodes
 		hosts = slices.Concat(own, possibleDelegates(t, own))
 	}
 	if slices.ContainsFunc(hosts, func(name string) bool { h, _ := l.site.Host(name); return h.Guest != nil }) {

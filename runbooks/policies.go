@@ -15,12 +15,13 @@ import (
 // stays on its node would be lost.
 var runbooksInheritingPolicies = []string{"maintenance", takeback.Runbook, "rolling_reboot", "rolling_restart", "major_upgrade"}
 
-// inheritedBy is what a built-in runbook takes from the defaults of the upgrade.
+// inheritedBy returns the arguments that a built-in runbook inherits from the defaults block of rolling_upgrade.
 func (d siteDefaults) inheritedBy(runbook string) map[string]given {
 	inherited := map[string]given{}
 	for name, g := range d[takeback.Upgrade] {
 		policy := slices.Contains(runbooksInheritingPolicies, runbook) && stock.Inherited.Includes(name)
-		// Without the upgrade's overrides too, the rollback that messages advise would be refused.
+		// The rollback also inherits the upgrade's overrides. Otherwise pxrun would refuse the rollback command that it
+		// suggests.
 		advised := runbook == takeback.Runbook && stock.Advised.Includes(name)
 		if policy || advised {
 			g.from = fmt.Sprintf("defaults %q", takeback.Upgrade)

@@ -33,7 +33,7 @@ func nameArgument(m module.Module) string {
 	return ""
 }
 
-// namedAfterTask reports whether the task leaves the name of its object to its own.
+// namedAfterTask reports whether the object that the task manages, such as a VM, gets the task's name by default.
 func (a *arguments) namedAfterTask() bool {
 	name := nameArgument(a.module)
 	if name == "" {
@@ -47,7 +47,8 @@ func (a *arguments) namedAfterTask() bool {
 	return true
 }
 
-// warnOfPrefix tells a runbook that has not chosen plain_names which objects its task renames.
+// warnOfPrefix warns that objects named after the tasks of a called runbook get the calling task's name as a prefix. It
+// is silent if the caller sets plain_names.
 func (bu *builder) warnOfPrefix(call *hcl.Block, steps []engine.Step) {
 	if bu.plainNames != nil || strings.HasSuffix(call.Labels[1], "]") { // items need their prefix
 		return

@@ -12,7 +12,8 @@ import (
 	"github.com/zclconf/go-cty/cty/convert"
 )
 
-// addTaskReferences adds the references in a task's body, or in the hosts of its block, to Task.Refers.
+// addTaskReferences extends t.Refers, which tells the engine the earlier tasks and for_each items whose results t uses.
+// node is the task's body, or the `over` expression of its rolling block.
 func (bu *builder) addTaskReferences(t *engine.Task, node hclsyntax.Node, p position) {
 	before, env := t.Refers, bu.env
 	indirect := env.refsInBindings(node)
@@ -20,7 +21,7 @@ func (bu *builder) addTaskReferences(t *engine.Task, node hclsyntax.Node, p posi
 		if before != nil {
 			refs = before(item)
 		}
-		keys := map[hcl.Range]hcl.Expression{} // of task.NAME.items[KEY], by the place of task.NAME.items
+		keys := map[hcl.Range]hcl.Expression{} // the KEY of each task.NAME.items[KEY], by the range of task.NAME.items
 		_ = hclsyntax.VisitAll(node, func(n hclsyntax.Node) hcl.Diagnostics {
 			switch n := n.(type) {
 			case *hclsyntax.Attribute:
@@ -72,10 +73,10 @@ func (e *environment) refsInBindings(node hclsyntax.Node) (refs []engine.Ref) {
 	return refs
 }
 
-// refs are the references to an item of a task, or for "" to all of it.
+// refs returns the references to the task's item with this key, or to the whole task if key is "".
 func (s *taskShape) refs(key string) (refs []engine.Ref) {
 	if s.loop != nil && s.loop.numbered {
-		key = "" // any slot may hold the item
+		key = "" // any of the reserved calls may get the item; see call_loops.go
 	}
 	if s.usesRunbook && key != "" {
 		return cmp.Or(s.byItem[key], s).refs("")

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// reservedNames are the built-in modules and runbooks of release fe67627. The list never grows: a site may have given
-// any other name to a runbook or module of its own before a built-in one got it, and keeps it.
+// reservedNames are the built-in modules and runbooks of release fe67627, which a site cannot redefine. The list must
+// never grow: existing sites may already use the name of a newer built-in for their own runbook or module.
 var reservedNames = strings.Fields(`
 	assert backup_job boot_ready ceph_crush ceph_flag ceph_fs ceph_init ceph_install ceph_keys ceph_mds ceph_mgr
 	ceph_mon ceph_osd ceph_pool ceph_upgrade_daemons ceph_upgrade_finish ceph_upgrade_packages cluster_create command

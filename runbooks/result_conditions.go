@@ -24,7 +24,7 @@ func commandResultValue(r traits.CommandResult) cty.Value {
 
 func commandResultType() cty.Type { return commandResultValue(traits.CommandResult{}).Type() }
 
-// forArgument is the scope of one argument of a module.
+// forArgument returns the scope for one argument of a module. In a condition, the scope includes `result`.
 func (sc scope) forArgument(f *schema.Field) scope {
 	if f.Type == traits.ConditionType {
 		sc.iterators = map[string]*shape{resultName: shapeOf(commandResultType())}
@@ -54,7 +54,8 @@ type resultCondition struct {
 	name, source string
 }
 
-// Value binds the expression to everything but the result. It is unknown until all of that is known.
+// Value returns a traits.Condition that captures ctx, for the module to evaluate when the command has finished. The
+// value is unknown while any reference other than `result` is unknown.
 func (c *resultCondition) Value(ctx *hcl.EvalContext) (cty.Value, hcl.Diagnostics) {
 	v, diags := c.evaluate(ctx, cty.UnknownVal(commandResultType()))
 	if diags.HasErrors() || v.IsKnown() {

@@ -11,8 +11,9 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// This file makes task.NAME of the engine's results. An output that a task does not have is left out of the object, so
-// that using it is an error: see explainMissingOutputs.
+// This file converts the engine's results to the HCL value task.NAME. A taskShape describes the task, a moment has the
+// current host and the results so far, and a reading says how the expression uses the value. A missing output is
+// omitted from the object, so that using it is an error: see explainMissingOutputs.
 
 // hasOwnResult reports whether changed, failed and status are those of the current host. Otherwise they mean "on any host".
 func (s *taskShape) hasOwnResult(m moment) bool {
@@ -46,7 +47,7 @@ func (s *taskShape) visibleResult(m moment) *engine.HostResult {
 	return nil
 }
 
-// value is task.NAME. Its results by host are made only if byHost asks for them.
+// value returns task.NAME. It includes the attribute `results` only if byHost is set.
 func (s *taskShape) value(m moment, how reading, byHost bool) cty.Value {
 	if s.usesRunbook {
 		return s.runbookCallValue(m, how, byHost)
@@ -181,8 +182,8 @@ func isFailedStatus(status cty.Value) bool {
 	return slices.Contains([]event.Status{event.Failed, event.Refused, event.Unreachable}, event.Status(status.AsString()))
 }
 
-// withItemStatus completes the attributes of an item. Only an expression that asks for failed and status gets them, and
-// a module's own outputs of these names go first.
+// withItemStatus adds `failed` and `status` to an item's attributes if the expression reads them. A module's own
+// outputs with these names take precedence.
 func (how reading) withItemStatus(parts map[string]cty.Value, status cty.Value, outputs []string) map[string]cty.Value {
 	how.addNulls(parts, outputs)
 	failed := cty.UnknownVal(cty.Bool)
@@ -197,8 +198,8 @@ func (how reading) withItemStatus(parts map[string]cty.Value, status cty.Value, 
 	return parts
 }
 
-// itemsOfAll gives the items of a task where no single host answers. An item has changed or failed if it has on any host.
-// Its outputs are those in here, which may be nil.
+// itemsOfAll merges a task's items across all hosts. An item has changed or failed if it has on any host. The outputs
+// come from here, which may be nil.
 func (s *taskShape) itemsOfAll(result engine.TaskResult, here *engine.HostResult, how reading) items {
 	all := itemResults(here, s.outputs, how)
 	for _, r := range result.Hosts {

@@ -11,22 +11,23 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// reading is how some expressions treat the results of tasks, as far as their syntax shows.
+// reading describes how the expressions of a task use the results of earlier tasks, judging by their syntax. results.go
+// adapts task.NAME to it: for example, a missing output is null only for expressions that test for null.
 type reading struct {
-	// task is the name of the task that they belong to; "" for the hosts of a block.
+	// task names the task that contains the expressions. It is "" for the hosts of a block.
 	task string
-	// block is the rolling block that they stand in; nil for none.
+	// block is the enclosing rolling block, or nil.
 	block *engine.Rolling
-	// names are all attribute names that they take of any value. nullable are those that they test for null.
+	// names has all attribute names that the expressions read from any value. nullable has the names tested for null.
 	names, nullable map[string]bool
-	// takesAllItems says that they use the items of a task as a whole. onlyLoopsOverItems says that they do so only in for
-	// expressions, and usesItemKeys that a key matters: in such a loop, or as an index.
+	// takesAllItems means that task.NAME.items is used as a whole, and onlyLoopsOverItems that this happens only in for
+	// expressions. usesItemKeys means that a key is used, in such a loop or as an index.
 	takesAllItems, onlyLoopsOverItems, usesItemKeys bool
 	// selectsItems says that the expression is the for_each of a task.
 	selectsItems bool
 }
 
-// readingOf looks at an expression or a body.
+// readingOf analyzes an expression or a body.
 func readingOf(task string, block *engine.Rolling, syntax any) reading {
 	how := reading{task: task, block: block, names: map[string]bool{}, nullable: map[string]bool{}}
 	node, ok := syntax.(hclsyntax.Node)
@@ -65,7 +66,7 @@ func readingOf(task string, block *engine.Rolling, syntax any) reading {
 	return how
 }
 
-// stepsOf lists the names that a reference takes, with "" for a number.
+// stepsOf lists the attribute names in a reference, with "" for a numeric index.
 func stepsOf(n hclsyntax.Node) (names []string) {
 	var t hcl.Traversal
 	switch n := n.(type) {
@@ -187,7 +188,7 @@ func (e *environment) explainMissingOutputs(diags diag.List, m moment, u uses) d
 	return diags
 }
 
-// sourceOf is the task whose output a diagnostic misses. It has no name if there is none.
+// sourceOf finds the task whose missing output caused a diagnostic. It returns the zero value if there is none.
 func (e *environment) sourceOf(d *hcl.Diagnostic, u uses, output string) taskUse {
 	for _, t := range slices.Concat(e.usesOf(d.Expression.Variables()).tasks, u.tasks) {
 		if shape := t.env.tasks[t.name]; shape != nil && !shape.usesRunbook && slices.Contains(shape.all()[0].outputs, output) {

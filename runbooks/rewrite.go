@@ -13,7 +13,8 @@ import (
 // evaluation gives the value of an expression.
 type evaluation = func(hcl.Expression, *hcl.EvalContext) (cty.Value, diag.List)
 
-// replaced is an expression that is evaluated in another way. Its place and its parts stay as the user wrote them.
+// replaced wraps an HCL expression with a custom evaluation. The source range and the syntax tree stay as the user
+// wrote them, for diagnostics.
 type replaced struct {
 	hclsyntax.ParenthesesExpr
 	value   evaluation
@@ -36,12 +37,12 @@ func (r *replaced) Variables() []hcl.Traversal {
 	return append(all, r.implied...)
 }
 
-// withFixedValue is an expression whose value is known already.
+// withFixedValue wraps expr so that it always evaluates to v.
 func withFixedValue(expr hclsyntax.Expression, v cty.Value) hclsyntax.Expression {
 	return replace(expr, func(hcl.Expression, *hcl.EvalContext) (cty.Value, diag.List) { return v, nil })
 }
 
-// withBoundName is an expression in which a name has a value.
+// withBoundName wraps expr so that it is evaluated with the variable name set to v.
 func withBoundName(expr hclsyntax.Expression, name string, v cty.Value) hclsyntax.Expression {
 	r := replace(expr, func(expr hcl.Expression, ctx *hcl.EvalContext) (cty.Value, diag.List) {
 		return expr.Value(withName(ctx, name, v))
@@ -56,7 +57,7 @@ func withName(ctx *hcl.EvalContext, name string, v cty.Value) *hcl.EvalContext {
 	return ctx
 }
 
-// rewriteAttributes is a copy of a body with other expressions for its own attributes.
+// rewriteAttributes returns a copy of body with expr applied to each attribute. Nested blocks stay unchanged.
 func rewriteAttributes(body *hclsyntax.Body, expr func(*hclsyntax.Attribute) hclsyntax.Expression) *hclsyntax.Body {
 	other := *body
 	other.Attributes = make(hclsyntax.Attributes, len(body.Attributes))
@@ -73,7 +74,7 @@ func withBody(b *hclsyntax.Block, body *hclsyntax.Body) *hclsyntax.Block {
 	return &other
 }
 
-// annotateErrors adds to errors what they are about.
+// annotateErrors appends "This applies to <what>." to each error, in place.
 func annotateErrors(diags diag.List, what string) diag.List {
 	for _, d := range diags {
 		if note := " This applies to " + what + "."; what != "" && d.Severity == hcl.DiagError && !strings.Contains(d.Detail, note) {

@@ -16,7 +16,9 @@ import (
 	ctyjson "github.com/zclconf/go-cty/cty/json"
 )
 
-// attachRollback gives the block of the rolling upgrade its rollback: the built-in runbook, with the same arguments.
+// attachRollback prepares the rollback of a failed node in the built-in rolling_upgrade. It sets the flags for the
+// suggested rollback command. If on_node_failure asks for a rollback, it also builds the steps of the built-in rollback
+// runbook, with the upgrade's arguments.
 func (bu *builder) attachRollback(r *engine.Rolling, b *hcl.Block, content *hcl.BodyContent) {
 	wanted := r.OnHostFailure == takeback.Runbook
 	if bu.hooksOf != takeback.Upgrade || !bu.l.isBuiltIn(b.DefRange.Filename) {
@@ -50,15 +52,15 @@ func (bu *builder) attachRollback(r *engine.Rolling, b *hcl.Block, content *hcl.
 	}
 	called, _ := bu.l.stockRunbook(takeback.Runbook)
 	caller := *bu
-	caller.info = &RunbookInfo{} // its tasks cannot be selected
-	caller.calls = nil           // its overrides are flags of the advised command
-	caller.noDefaults = true     // it has the upgrade's arguments
+	caller.info = &RunbookInfo{} // the rollback's tasks cannot be selected
+	caller.calls = nil           // so that refusals suggest overrides as --arg flags
+	caller.noDefaults = true     // the rollback gets the upgrade's arguments instead
 	r.Rollback, _ = caller.expand(called, &hcl.Block{
 		Type: "task", Labels: []string{takeback.Runbook, takeback.Runbook}, Body: &hclsyntax.Body{Attributes: attributes},
 		DefRange: b.DefRange, LabelRanges: []hcl.Range{b.DefRange, b.DefRange},
 	}, position{})
 	bu.checks = caller.checks
-	delete(bu.env.tasks, takeback.Runbook) // it is no step, and has no result
+	delete(bu.env.tasks, takeback.Runbook) // the rollback is not a step, and has no result
 }
 
 var rollbackArguments = sync.OnceValue(func() []Argument { return BuiltInArguments(takeback.Runbook) })

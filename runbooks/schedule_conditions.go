@@ -32,7 +32,7 @@ func (l scheduleLoader) blackout(b *hcl.Block, s Schedule) (all schedule.Blackou
 	return all
 }
 
-// calendar reads an iCalendar file as file() finds it.
+// calendar reads the blackout periods from an iCalendar file. The path is resolved as in the HCL function file().
 func (l scheduleLoader) calendar(file string, zone *time.Location, at hcl.Range) schedule.Blackout {
 	key := [2]string{filepath.Join(filepath.Dir(at.Filename), file), zone.String()}
 	events, known := l.calendars[key]
@@ -40,7 +40,7 @@ func (l scheduleLoader) calendar(file string, zone *time.Location, at hcl.Range)
 		return events
 	}
 	files := fileReader{dir: filepath.Dir(l.src.open(at.Filename)), home: l.around.home, seen: l.around.seen}
-	text, err := files.read(file, func(raw []byte) ([]byte, error) { return raw, nil }) // it is UTF-8 only once it is unfolded
+	text, err := files.read(file, func(raw []byte) ([]byte, error) { return raw, nil }) // no UTF-8 check: line folding may split a character
 	if err == nil {
 		events, err = schedule.ParseCalendar([]byte(text), zone)
 	}

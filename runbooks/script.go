@@ -27,13 +27,13 @@ type Script struct {
 	Args cty.Value
 	// Hosts are those that the runbook names; nil if it has no such attribute.
 	Hosts []string
-	// Installs says that it names a module or a runbook that installs updates.
+	// Installs means that the script names a module or a runbook that installs updates.
 	Installs bool
 
 	tasks []string // the modules and runbooks that it names
 }
 
-// scriptFile is what all builds of a runbook share.
+// scriptFile is a compiled script with the external names that it uses. All builds of a runbook share it.
 type scriptFile struct {
 	code *lua.Script
 	uses []lua.Use
@@ -99,7 +99,7 @@ func (bu *builder) script(runbook *hcl.Block) *Script {
 		l.report(diag.Error("Which cluster?",
 			`The site has several clusters. Add cluster = cluster.<name>, clusters = ["*"] or hosts = … to the runbook.`, runbook.DefRange))
 	}
-	bu.gateTasks("") // their scripts are among the sources of its plans
+	bu.gateTasks("") // reads the gates' scripts, which are inputs of the runbook's plans
 	l.report(calls.Check(file.uses, bu.placeOfRunbook(s)))
 	return s
 }

@@ -9,7 +9,8 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// placeInSite is what every script of the runbook has.
+// placeInSite returns the variables and hosts that every Lua script of the runbook can use. Package calls validates a
+// script's calls against such a Place without running the script.
 func (bu *builder) placeInSite() calls.Place {
 	return calls.Place{NoCluster: bu.cluster == nil, Variables: calls.KeysOf(bu.l.variableBy), Hosts: bu.env.hostNames.hosts}
 }
@@ -26,7 +27,7 @@ func (bu *builder) placeOfRunbook(s *Script) calls.Place {
 	return l.placeInLibrary(place, s)
 }
 
-// argumentsInLua are those that a script can give a module or a runbook.
+// argumentsInLua returns the argument names that Lua's task() accepts for a module or a runbook.
 func (l *loader) argumentsInLua(task string) calls.Names {
 	names := calls.Names{}
 	if m, ok := l.tasks.Get(task); ok {
@@ -47,7 +48,7 @@ func (l *loader) argumentsInLua(task string) calls.Names {
 // callChecker is implemented by the arguments of modules that run a script.
 type callChecker interface{ CheckCalls(calls.Place) diag.List }
 
-// checkCalls names the calls that cannot work in the script of a task, a hook or a gate.
+// checkCalls reports the invalid calls in the script of a task, a hook or a gate.
 func (bu *builder) checkCalls(a *arguments, s engine.Scope) diag.List {
 	if _, scripted := a.module.NewArgs().(callChecker); !scripted {
 		return nil
@@ -62,7 +63,7 @@ func (bu *builder) checkCalls(a *arguments, s engine.Scope) diag.List {
 	return a.known(s).(callChecker).CheckCalls(place)
 }
 
-// keysIn are those of a map whose values need not be known.
+// keysIn returns the keys of a map whose values may be unknown. It returns nil if the keys are unknown too.
 func keysIn(v cty.Value) calls.Names {
 	switch {
 	case v == cty.NilVal || v.IsNull():

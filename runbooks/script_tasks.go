@@ -6,11 +6,11 @@ import (
 	"github.com/pxrun/pxrun/internal/base/diag"
 )
 
-// Guard gives a task that a script has made the safeguards of one in the files: the gate blocks, and the refusal to work
-// on another cluster than the run's. The task has its hosts and its path.
+// Guard adds the safeguards of an HCL task to a task that a Lua script has created: the site's gate blocks, and the
+// refusal to work on another cluster than the run's. t.Hosts and t.Path must be set.
 func (d *Document) Guard(t *engine.Task, cluster string) diag.List { return d.guard(t, cluster) }
 
-// guard is Document.Guard.
+// guard implements Document.Guard. It runs after the load, so it collects its diagnostics in a copy of the loader.
 func (l *loader) guard(t *engine.Task, cluster string) diag.List {
 	l.afterLoad.Lock()
 	defer l.afterLoad.Unlock()

@@ -6,8 +6,8 @@ import (
 	"sync"
 )
 
-// KeptSecrets lets the loads of one command share what they have read: a secret's command runs once, and a passphrase is asked
-// for once. The zero value is ready, and is safe for concurrent use.
+// KeptSecrets caches secrets across the loads of one command, so that a secret's command runs once and a passphrase is
+// asked for once. The zero value is ready, and is safe for concurrent use.
 type KeptSecrets struct {
 	mu    sync.Mutex
 	reads map[string]cachedSecret
@@ -16,11 +16,11 @@ type KeptSecrets struct {
 type cachedSecret struct {
 	raw []byte
 	err error
-	// asked says that a passphrase could be asked for.
+	// asked means that a passphrase prompt was available for this read.
 	asked bool
 }
 
-// read is that of r. A nil receiver keeps nothing.
+// read caches r.read. A read that failed without a prompt is retried if r has one. A nil receiver caches nothing.
 func (k *KeptSecrets) read(ctx context.Context, r secretReader, source string, words []string, identity string) ([]byte, error) {
 	if k == nil {
 		return r.read(ctx, source, words, identity)

@@ -13,9 +13,9 @@ import (
 	"github.com/zclconf/go-cty/cty/function"
 )
 
-// Shared returns a Load for the clusters of one site. It reads the files and the inventory once, and builds a runbook
-// once for each cluster that it works on, so it misses later edits. Its documents have the digests of Load's, and have
-// parts in common: nothing in them may be changed. It is safe for concurrent use.
+// Shared returns a caching version of Load, for loading one site once per cluster. The function reads the files and the
+// inventory once, and builds each runbook once per cluster, so it misses later edits. Its documents have the same
+// digests as those of Load. They share data, and must not be modified. The function is safe for concurrent use.
 //
 // The options that describe the process, such as Modules, Environ and Now, must be the same in all calls.
 func Shared(ctx context.Context) func(paths []string, o Options) (*Document, diag.List) {
@@ -35,7 +35,7 @@ type shared struct {
 	sites map[string][]*sharedSite // by the options that shape them
 }
 
-// load gives no document where a limit is exceeded: only a load of its own tells whether that concerns a cluster.
+// load returns nil if a limit is exceeded, because only a separate Load can tell whether this cluster alone exceeds it.
 func (s *shared) load(ctx context.Context, paths []string, o Options) (*Document, diag.List) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -53,7 +53,7 @@ func (s *shared) load(ctx context.Context, paths []string, o Options) (*Document
 	return site.document(o)
 }
 
-// sharedSite is a site that is loaded but for its runbooks.
+// sharedSite is a site that has been loaded except for its runbooks, which are built on demand.
 type sharedSite struct {
 	base *loader
 	// unread are the secrets that were not read, by the runbooks that use them.
@@ -63,10 +63,10 @@ type sharedSite struct {
 
 type buildKey struct{ runbook, cluster string }
 
-// build is one runbook, with a loader that has only what building it has added.
+// build is a cached runbook. Its loader has only the results of building that runbook.
 type build struct {
 	*loader
-	// Plans add to the loader's own records.
+	// read and given are copies of the files and inputs that the build used. Later plans add to the loader's own lists.
 	read, given filesSeen
 }
 
@@ -109,7 +109,7 @@ func (s *sharedSite) document(o Options) (*Document, diag.List) {
 	wanted := l.wanted()
 	l.infos = slices.Grow(l.infos, len(wanted))
 	for _, name := range wanted {
-		if name == o.Runbook { // it has the arguments
+		if name == o.Runbook { // not cached, because it depends on the given arguments
 			l.buildRunbook(name)
 		} else {
 			l.mergeBuild(s.build(name, o))
@@ -121,7 +121,7 @@ func (s *sharedSite) document(o Options) (*Document, diag.List) {
 	return l.document(), l.shown()
 }
 
-// build is a runbook of the files other than the one that is run.
+// build returns the cached build of a runbook other than Options.Runbook, and creates it on first use.
 func (s *sharedSite) build(name string, o Options) *build {
 	key := buildKey{runbook: name}
 	if many := s.base.clustersToBuildFor(s.base.decls.runbooks.byName[name]); many != nil {
@@ -140,7 +140,7 @@ func (s *sharedSite) build(name string, o Options) *build {
 	return s.builds[key]
 }
 
-// branch is a loader for runbooks on the site of l, which has none. afterLoad guards the caches that they share.
+// branch copies a loader that has built no runbooks yet. The lock afterLoad guards the caches that the copies share.
 func (l *loader) branch(o Options) *loader {
 	b := *l
 	b.opts, b.diags, b.errors = o, nil, 0
@@ -154,7 +154,7 @@ func (l *loader) branch(o Options) *loader {
 	return &b
 }
 
-// mergeBuild does to a loader what building the runbook would.
+// mergeBuild adds a cached build to l, as if l had built the runbook itself.
 func (l *loader) mergeBuild(b *build) {
 	l.mergeDiagnosticsAndInputs(b.diags, &b.read, &b.given)
 	l.runbooks, l.infos = append(l.runbooks, b.runbooks...), append(l.infos, b.infos...)

@@ -14,7 +14,8 @@ import (
 	"github.com/zclconf/go-cty/cty/convert"
 )
 
-// Tasks lists what all runbooks declare, without running anything. running are those that the command at hand plans.
+// Tasks returns a function that searches all runbooks for the tasks of given modules on given hosts, without running
+// anything. It shows which objects the site declares. running names the runbooks that the current command plans.
 func (d *Document) Tasks(running ...string) rights.Site {
 	return func(hosts []string, modules ...string) (all rights.Tasks) {
 		for _, first := range d.built {
@@ -40,7 +41,8 @@ func (d *Document) infoOf(runbook string) RunbookInfo {
 	return lists.First(d.Runbooks, func(r RunbookInfo) bool { return r.Name == runbook })
 }
 
-// dependsOnCaller reports whether a runbook gets its arguments or its cluster from those that use it, which have its tasks.
+// dependsOnCaller reports whether a runbook gets its arguments or its cluster from calling runbooks. The search finds
+// its tasks in those callers.
 func (d *Document) dependsOnCaller(rb *engine.Runbook) bool {
 	used := slices.ContainsFunc(d.Runbooks, func(r RunbookInfo) bool { return slices.Contains(r.Uses, rb.Name) })
 	return used && (rb.Cluster == nil || len(d.infoOf(rb.Name).Arguments) > 0)
@@ -71,7 +73,7 @@ func (s taskSearch) all() (all rights.Tasks) {
 	return all
 }
 
-// matchingHosts keeps the wanted ones of some hosts. nil stands for those of the runbook.
+// matchingHosts returns the given hosts that the search is for. nil means the runbook's hosts.
 func (s taskSearch) matchingHosts(hosts []string) []string {
 	if hosts == nil && s.rb.Cluster == nil {
 		return s.hosts
@@ -82,7 +84,7 @@ func (s taskSearch) matchingHosts(hosts []string) []string {
 	return lists.Filter(hosts, func(name string) bool { return slices.Contains(s.hosts, name) })
 }
 
-// hostsOf are those for which a task's arguments are evaluated. Hosts that only a run knows may be any.
+// hostsOf returns the hosts for which the search evaluates a task. If the task's hosts are unknown, any host may match.
 func (s taskSearch) hostsOf(t *engine.Task) []string {
 	var own []string
 	if t.Hosts != nil {
@@ -120,7 +122,7 @@ func itemsOn(t *engine.Task, host engine.Scope) (all rights.Tasks) {
 		switch {
 		case !switchedOff(t, scope):
 			all = append(all, withValues(blank, t.Values(scope)))
-		case switchedOff(t, engine.Scope{Results: host.Results}): // a switch, and no choice among hosts or items
+		case switchedOff(t, engine.Scope{Results: host.Results}): // off regardless of host and item
 			named := withValues(blank, t.Values(scope)).Values
 			all = append(all, rights.Task{Module: blank.Module, Label: blank.Label, Values: named, Off: true})
 		}
@@ -128,7 +130,7 @@ func itemsOn(t *engine.Task, host engine.Scope) (all rights.Tasks) {
 	return all
 }
 
-// values is engine.Task.Values.
+// values implements engine.Task.Values: it returns the evaluated arguments, or an unknown value after an error.
 func (a *arguments) values(s engine.Scope) cty.Value {
 	v, _, problems := a.read(s)
 	if problems.HasErrors() {
@@ -192,7 +194,7 @@ func (s taskSearch) ofScript(script *Script) (all rights.Tasks) {
 	return all
 }
 
-// ofSchedules stands for what the runbook declares when a schedule gives it arguments.
+// ofSchedules returns the tasks that the runbook may have when a schedule passes arguments to it.
 func (s taskSearch) ofSchedules() rights.Tasks {
 	gives := func(sch Schedule) bool { return sch.Runbook == s.rb.Name && len(sch.Arguments) > 0 }
 	if !slices.ContainsFunc(s.d.Schedules, gives) || len(s.matchingHosts(nil)) == 0 {
@@ -201,7 +203,7 @@ func (s taskSearch) ofSchedules() rights.Tasks {
 	return s.ofCalled(s.rb.Name)
 }
 
-// ofCalled are the tasks of a runbook that something else runs, perhaps with arguments of its own.
+// ofCalled returns the tasks of a runbook that a script or a schedule runs, possibly with other arguments.
 func (s taskSearch) ofCalled(runbook string) rights.Tasks {
 	called, found := lists.Find(s.d.built, func(rb *engine.Runbook) bool { return rb.Name == runbook })
 	if !found || s.d.ScriptOf(runbook) != nil {
@@ -214,6 +216,7 @@ func (s taskSearch) ofCalled(runbook string) rights.Tasks {
 	return s.all()
 }
 
+// opaqueTasks returns a task with unknown arguments for each of the modules that the search is for.
 func (s taskSearch) opaqueTasks(modules []string) (all rights.Tasks) {
 	for _, name := range modules {
 		if slices.Contains(s.modules, name) {

@@ -9,10 +9,11 @@ import (
 	"github.com/zclconf/go-cty/cty/convert"
 )
 
-// knownIDs stands in for the results of tasks whose output id is their argument id, so that task.NAME.id needs no run.
+// knownIDs simulates task results for Document.Tasks, which evaluates arguments without a run. The output `id` of a
+// task equals its argument `id`, so task.NAME.id can be predicted.
 type knownIDs struct {
 	host    string
-	waiting map[string]*engine.Task // by path
+	waiting map[string]*engine.Task // the tasks without a simulated result yet, by path
 	results map[string]engine.TaskResult
 }
 
@@ -24,7 +25,7 @@ func newKnownIDs(tasks []*engine.Task, host string) knownIDs {
 	return k
 }
 
-// resultsFor has at least those that a task refers to.
+// resultsFor simulates the results of the tasks that t refers to, and returns all results simulated so far.
 func (k knownIDs) resultsFor(t *engine.Task) map[string]engine.TaskResult {
 	paths := []string{t.ItemsOf}
 	if t.Refers != nil {
@@ -71,7 +72,7 @@ func (k knownIDs) add(t *engine.Task) {
 	k.results[t.Name] = engine.TaskResult{Status: event.Deferred, Forecast: true, Hosts: hosts}
 }
 
-// outputsWithID leaves all other outputs unknown.
+// outputsWithID returns a task's outputs with `id` predicted and all others unknown.
 func outputsWithID(t *engine.Task, scope engine.Scope) map[string]cty.Value {
 	types, outputs := t.Module.Outputs().Type().AttributeTypes(), map[string]cty.Value{}
 	for name := range types {

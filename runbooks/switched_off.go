@@ -23,8 +23,8 @@ type conditionCheck struct {
 	items []*engine.Item // one nil if there are none, or they are not known
 }
 
-// mayRun reports whether the task may run for any of the hosts and items that share the values of one evaluation.
-// u is what that evaluation has used of its scope.
+// mayRun reports whether the condition may be true for any host and item that get the same arguments as s. u says
+// whether the arguments depend on the item.
 func (c conditionCheck) mayRun(s engine.Scope, u uses) bool {
 	if c.when.evaluate == nil {
 		return true
@@ -68,7 +68,7 @@ func (c conditionCheck) awaitsFacts(s engine.Scope) bool {
 	return unknown != nil
 }
 
-// preview is arguments.preview without the invalid values of a task that is skipped.
+// preview validates a task's arguments at load time, but ignores invalid values if the task will be skipped.
 func (c conditionCheck) preview(a *arguments, s engine.Scope) diag.List {
 	diags := a.preview(s)
 	switch {
@@ -101,7 +101,8 @@ func (a *arguments) withUnknownValues() *arguments {
 	return other
 }
 
-// withUnknownAttributes leaves dynamic blocks as they are, because arguments.dynamics finds them by their address.
+// withUnknownAttributes returns a copy of body in which all values are unknown. Dynamic blocks are not copied, because
+// their pointers are the keys of arguments.dynamics.
 func withUnknownAttributes(body *hclsyntax.Body) *hclsyntax.Body {
 	other := rewriteAttributes(body, func(attr *hclsyntax.Attribute) hclsyntax.Expression {
 		return withFixedValue(attr.Expr, cty.DynamicVal)

@@ -10,7 +10,8 @@ import (
 // rangeOrDate matches a subtraction that was probably meant as text, such as 8000-8100 or 2027-02-01.
 var rangeOrDate = lazy.Compile(`^[\d.]+( ?- ?[\d.]+)+$`)
 
-// prepareBody adds to a parsed body what HCL lacks: the spelling of numbers, and the attribute facts of hosts.
+// prepareBody rewrites a parsed body in place. Numbers remember their source text, which HCL would discard, and
+// HOST.facts becomes a function call (see host_facts.go).
 func prepareBody(body *hclsyntax.Body, src []byte) {
 	for _, attr := range body.Attributes {
 		prepareExpression(&attr.Expr, src, nil)
@@ -46,7 +47,7 @@ func prepareExpression(slot *hclsyntax.Expression, src []byte, loops *loopVariab
 	*slot = loops.withFactsCall(*slot)
 }
 
-// childSlots are the parts of an expression, without the collection of a loop.
+// childSlots returns pointers to the subexpressions of expr, except the collection of a loop.
 func childSlots(expr hclsyntax.Expression) (slots []*hclsyntax.Expression) {
 	var list []hclsyntax.Expression
 	switch e := expr.(type) {

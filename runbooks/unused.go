@@ -2,8 +2,9 @@ package runbooks
 
 import "slices"
 
-// checkUnused builds the built-in runbooks that the files' hooks and gates extend, only for their problems. With several
-// clusters it takes the first, and each that has defaults of its own.
+// checkUnused validates the site's hooks, gates and defaults even if the current command does not use them. It builds
+// the built-in runbooks that they extend, and keeps only the diagnostics. It does so for the first cluster, and for
+// each cluster that has its own defaults.
 func (l *loader) checkUnused() {
 	names := slices.Clone(l.decls.defaults.order)
 	for _, b := range l.decls.hooks {

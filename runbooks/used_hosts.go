@@ -50,7 +50,7 @@ func (bu *builder) hostsAt(p position) []string {
 	return sharedHosts(over, bu.knownHosts())
 }
 
-// withinCaller keeps those of the runbook's own hosts that its caller has too, in the caller's order.
+// withinCaller intersects the runbook's own hosts with its caller's hosts, in the caller's order.
 func (bu *builder) withinCaller(own []string) []string {
 	if bu.callerHosts == nil || own == nil {
 		return own
@@ -58,7 +58,8 @@ func (bu *builder) withinCaller(own []string) []string {
 	return slices.DeleteFunc(slices.Clone(bu.callerHosts), func(host string) bool { return !slices.Contains(own, host) })
 }
 
-// chooseHosts gives a used runbook its own hosts attribute, or else that of its caller. A rolling block replaces the latter.
+// chooseHosts gives a called runbook its own hosts attribute, or else the caller's. If the call is inside the caller's
+// rolling block, that block selects the hosts instead of the caller's attribute.
 func (bu *builder) chooseHosts(caller *builder, content *hcl.BodyContent, p position) {
 	if bu.hosts = content.Attributes["hosts"]; bu.hosts == nil && caller.hosts != nil && !p.ownsRolling() {
 		bu.hosts = caller.hosts
@@ -69,9 +70,9 @@ func (bu *builder) chooseHosts(caller *builder, content *hcl.BodyContent, p posi
 // hasOwnHosts reports whether the runbook has a hosts attribute that is not inherited.
 func (bu *builder) hasOwnHosts() bool { return bu.hosts != nil && bu.hostsOwner == nil }
 
-// limitOwnHosts keeps a used runbook that names hosts to those that its caller has too. Earlier releases ran it on all
-// hosts of the caller, so running it on others would surprise a site, and running it on fewer gets a warning. Hosts that
-// the caller passes as an argument are not limited. A task with for_each gets one message.
+// limitOwnHosts restricts a called runbook with its own hosts attribute to the hosts that the caller has too. Earlier
+// releases ran it on all the caller's hosts, so additional hosts would be a surprise, and fewer hosts cause a warning.
+// Hosts that the caller passes as an argument are not restricted. A task with for_each gets one message.
 func (bu *builder) limitOwnHosts(inner *builder, content *hcl.BodyContent, task *hcl.Block, p position) {
 	if !inner.hasOwnHosts() || !tasksWithoutHosts(content.Blocks) {
 		return
@@ -102,7 +103,8 @@ func (bu *builder) limitOwnHosts(inner *builder, content *hcl.BodyContent, task 
 	bu.l.report(diag.Warning("Called runbook has its own hosts", text+" The runbook runs only on "+summarizeHosts(shared)+". "+remedy, task.DefRange))
 }
 
-// getsHostsFromCaller reports whether a runbook without hosts is only checked by itself, and is there to be used by others.
+// getsHostsFromCaller reports whether the runbook may lack hosts, because other runbooks call it and it is currently
+// built only for validation.
 func (bu *builder) getsHostsFromCaller() bool {
 	outermost, _, _ := strings.Cut(bu.name, "/")
 	return bu.l.opts.Runbook != outermost && bu.l.usedAsTask[outermost]
@@ -134,8 +136,8 @@ func summarizeHosts(names []string) string {
 	return enumerate(names)
 }
 
-// clusterOfCalledRunbook finds a cluster for a runbook that has none: that of a used runbook which runs on its own hosts.
-// Those hosts may be cluster.nodes, and the run needs the lease of that cluster. It returns nil if there is none.
+// clusterOfCalledRunbook finds a cluster for a runbook that names none: the cluster of a called runbook with its own
+// hosts. Those hosts may be cluster.nodes, and the run needs that cluster's lease. It returns nil if there is none.
 func (l *loader) clusterOfCalledRunbook(content *hcl.BodyContent, visited map[*hcl.Block]bool) (found *clusterDecl) {
 	for _, task := range taskBlocksIn(content.Blocks...) {
 		called, ok := l.decls.runbooks.get(task.Labels[0])

@@ -10,7 +10,8 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// runbookCallShape is the shape of a task that uses a runbook, from the shapes of that runbook's tasks or of the task's items.
+// runbookCallShape describes the result of a task that calls a runbook. inner describes the called runbook's tasks or,
+// with for_each, the call for each item.
 func runbookCallShape(inner map[string]*taskShape) *taskShape {
 	s := &taskShape{usesRunbook: true, parts: []*taskShape{}}
 	for _, name := range slices.Sorted(maps.Keys(inner)) {
@@ -19,7 +20,8 @@ func runbookCallShape(inner map[string]*taskShape) *taskShape {
 	return s
 }
 
-// runbookCallValue is task.NAME of such a task. It has changed or failed where any of the runbook's tasks has.
+// runbookCallValue returns task.NAME for a task that calls a runbook. The call has changed or failed on a host if any
+// of the runbook's tasks has.
 func (s *taskShape) runbookCallValue(m moment, how reading, byHost bool) cty.Value {
 	summed := m
 	summed.Results = nil
@@ -67,7 +69,7 @@ func (s *taskShape) addItemsOrOutputs(attrs map[string]cty.Value, m moment, how 
 	attrs["items"] = how.itemsValue(all)
 }
 
-// combinedResult reports false while a task of the runbook has no result.
+// combinedResult merges the results of the called runbook's tasks. It returns false while any task has no result.
 func (s *taskShape) combinedResult(m moment) (engine.TaskResult, bool) {
 	hosts := map[string]engine.HostResult{}
 	all := engine.HostResult{Status: event.Skipped}

@@ -14,7 +14,8 @@ var waveSchema = &hcl.BodySchema{
 	Attributes: []hcl.AttributeSchema{{Name: "clusters", Required: true}, {Name: "soak"}, {Name: "max_parallel"}},
 }
 
-// loadWaves reads the wave blocks. A cluster belongs to the first that has it, so "*" can stand for the rest.
+// loadWaves reads the wave blocks. A cluster belongs to the first wave that matches it, so a final "*" selects the
+// rest.
 func (l *loader) loadWaves() {
 	for _, name := range l.decls.waves.order {
 		content, diags := contentOf(l.decls.waves.byName[name], waveSchema)
@@ -90,7 +91,7 @@ func (l scheduleLoader) schedulesPerCluster(block Schedule, content *hcl.BodyCon
 				if first == "" || first == w.Name {
 					first = w.Name
 				} else {
-					s.Cron, s.Approval = s.laterCron, nil // the approval of the first wave is that of all
+					s.Cron, s.Approval = s.laterCron, nil // the approval of the first wave covers all waves
 				}
 				ordered = append(ordered, s)
 			}
@@ -105,7 +106,7 @@ func (l scheduleLoader) schedulesPerCluster(block Schedule, content *hcl.BodyCon
 	return ordered
 }
 
-// rejectLaterWaves refuses what only a schedule in waves can have.
+// rejectLaterWaves reports the argument later_waves in a schedule that does not run in waves.
 func (l scheduleLoader) rejectLaterWaves(content *hcl.BodyContent) {
 	if attr := content.Attributes["later_waves"]; attr != nil {
 		l.report(diag.Error("Invalid schedule",

@@ -2,7 +2,8 @@ package event
 
 import "github.com/pxrun/pxrun/internal/plan/replay"
 
-// addCalls collects History.Calls.
+// addCalls updates History.Calls from one journal event. History.Calls is the log from which a resumed Lua script
+// learns which of its calls, steps and undos have already run.
 func (f *Folding) addCalls(e Event) {
 	h := &f.h
 	switch b := e.Body.(type) {
@@ -37,7 +38,8 @@ func (f *Folding) addCalls(e Event) {
 	}
 }
 
-// addCall adds an entry that stands for another event, if the run is that of a script which has recorded something.
+// addCall appends an entry that was derived from an event. It does nothing unless a script has already recorded a
+// call.
 func (h *History) addCall(e replay.Entry) {
 	if len(h.Calls) > 0 {
 		h.Calls = append(h.Calls, e)

@@ -9,7 +9,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/replay"
 )
 
-// HookState says whether the after hook of a task was still due on a host at some time.
+// HookState records whether a task's after hook still had to run on a host at the time At.
 type HookState struct {
 	Step string    `json:"step"`
 	Host string    `json:"host"`
@@ -30,7 +30,8 @@ func (f *Folding) hookStates() []HookState {
 	})
 }
 
-// Reverted notes that another run has taken a temporary change of this one back: what made it must run again.
+// Reverted records that another run has reverted a temporary change of this run. A resume must then repeat the work
+// that made the change.
 func (h *History) Reverted(p Pending) {
 	h.addCall(replay.Entry{Kind: replay.Reverted, Key: p.callKey()})
 	if p.Undo.Origin == nil {
@@ -42,7 +43,7 @@ func (h *History) Reverted(p Pending) {
 	})
 }
 
-// forgetStepResults forgets the results of the steps in which a script has registered the undo.
+// forgetStepResults deletes the results of the Lua steps that registered the undo, so that a resume runs them again.
 func (p Pending) forgetStepResults(stages map[string]any) {
 	if p.Undo.Origin == nil {
 		return

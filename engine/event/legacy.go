@@ -6,7 +6,8 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/legacy"
 )
 
-// withLegacyCodes completes an event of an earlier release, which has only sentences.
+// withLegacyCodes adds the machine-readable reason codes to an event from an older pxrun, which recorded only
+// messages.
 func withLegacyCodes(body Body) Body {
 	switch b := body.(type) {
 	case StepPlanned:

@@ -8,7 +8,8 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 )
 
-// Packages are the package versions that bind a run. The zero value binds to none. Values are never changed in place.
+// Packages holds the package versions to which a run is pinned. The zero value pins nothing. Values are never changed
+// in place.
 type Packages struct {
 	Sets   map[TaskHost][]module.Version
 	Tested *module.TestedPackages
@@ -17,7 +18,7 @@ type Packages struct {
 // TaskHost is a task, by its path, on one host.
 type TaskHost struct{ Task, Host string }
 
-// With returns the versions that bind the run after an event.
+// With returns a copy of p that includes the versions which an event pins.
 func (p Packages) With(body Body) Packages {
 	switch b := body.(type) {
 	case module.TestedPackages:

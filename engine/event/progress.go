@@ -6,7 +6,8 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/progress"
 )
 
-// addProgress notes what an event says about a task on a host.
+// addProgress converts a journal event into an entry of History.Progress, from which a resume learns how far each task
+// got on each host.
 func (f *Folding) addProgress(e Event) {
 	entry := progress.Entry{Step: e.Step, Host: e.Host}
 	switch b := e.Body.(type) {

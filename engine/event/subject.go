@@ -6,8 +6,9 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 )
 
-// Subject is the host that a temporary change belongs to. Parts of a drain are reverted by commands on another node, since the
-// drained one may be down. Releasing that other node must not return the drained one to service.
+// Subject returns the host that a temporary change concerns, which may differ from the host that runs the undo. Parts
+// of a drain are reverted from another node, because the drained node may be down. Running pxrun release for that
+// other node must not return the drained node to service.
 func (p Pending) Subject() string {
 	if p.Undo.Origin != nil {
 		return p.Undo.Origin.Host
@@ -18,7 +19,7 @@ func (p Pending) Subject() string {
 	return p.Undo.Host
 }
 
-// Left is the entry of Summary.Left.
+// Left returns the undo as an entry of Summary.Left, the list of temporary changes that were left in place.
 func (p Pending) Left() module.Undo {
 	u := p.Undo
 	u.About = p.Subject()

@@ -8,50 +8,52 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/reasons"
 )
 
-// Terms are what a run was granted and what it still owes in its rolling blocks. They are folded from its events, so every
-// process of the run has the same. The zero value is a run that has not begun.
+// Terms is the saved progress of a run's rolling blocks: the approvals, rejections, soaks and unfinished work of each
+// host. It is computed from the run's events, so a resumed process gets the same state. The zero value is a run that
+// has not begun.
 type Terms struct {
 	Hosts []HostTerms
 	// Questions counts the questions that the run has asked.
 	Questions int
 }
 
-// Obligation is the part of a host's terms that passes to the next run: see Terms.Owed.
+// Obligation is the part of a host's progress that the next run inherits. See Terms.Owed.
 type Obligation struct {
 	Block string `json:"block"`
 	Host  string `json:"host"`
-	// First says that the host went first, and that all others need an approval.
+	// First means that this host was started first, and that the other hosts still need an approval.
 	First bool `json:"first,omitempty"`
-	// RejectedBy is who refused to let the host start. The start of a new host, which needs a yes then, clears it.
+	// RejectedBy names the person who rejected the host's start. Starting a new host then needs an approval, and clears
+	// the field.
 	RejectedBy string `json:"rejected_by,omitempty"`
-	// SoakSince is the start of a soak that was not served to its end.
+	// SoakSince is the start time of an unfinished soak.
 	SoakSince time.Time `json:"soak_since,omitzero"`
-	// Unclosed and Served carry Open and Soaked to the next run.
+	// Unclosed and Served pass HostTerms.Open and HostTerms.Soaked to the next run.
 	Unclosed bool `json:"unclosed,omitempty"`
 	Served   bool `json:"served,omitempty"`
 }
 
-// HostTerms are the terms of one host in one rolling block.
+// HostTerms is the saved progress of one host in one rolling block.
 type HostTerms struct {
 	Obligation
 	Approved, Started, Soaked bool
 	// Open says that the host has started, and that its tasks, its soak or the tasks between hosts are not done.
 	Open bool
-	// Attempt is what only binds processes that take over. The end of the run clears it.
+	// Attempt matters only to a process that takes over an interrupted run. The end of the run clears it.
 	Attempt Attempt
 }
 
 // Attempt is what happened to a host since the run began, or was last resumed after an end.
 type Attempt struct {
 	StartedAt time.Time
-	// Limit is that of NodeStarted.
+	// Limit is NodeStarted.Limit, the most hosts that may be out of service at once.
 	Limit int
 	// Failed and Rejected end the block.
 	Failed, Rejected bool
 	// Question is the open question about the host, asked at AskedAt; nil if there is none.
 	Question *Paused
 	AskedAt  time.Time
-	// WorkDone says that a person has confirmed the end of manual work in the host's present turn.
+	// WorkDone means that a person has confirmed that the current manual work on the host is finished.
 	WorkDone bool
 }
 
@@ -74,8 +76,8 @@ func (t Terms) Clone() Terms {
 	return t
 }
 
-// Owed is what binds the next run of the same runbook and cluster: an approval that was not given, a rejection, the rest of a
-// soak, the tasks between hosts. An approval that was given does not pass on: the next run has a plan of its own.
+// Owed returns what the next run of the same runbook and cluster inherits: missing approvals, rejections, unfinished
+// soaks and pending tasks between hosts. Granted approvals are not inherited, because the next run has its own plan.
 func (t Terms) Owed() []Obligation {
 	var owed []Obligation
 	for _, h := range t.Hosts {
@@ -105,7 +107,7 @@ func (t *Terms) each(change func(*HostTerms)) {
 	}
 }
 
-// Add takes the next event in.
+// Add updates the progress with the next event.
 func (t *Terms) Add(e Event) {
 	switch b := e.Body.(type) {
 	case Inherited:
@@ -154,7 +156,7 @@ func (t *Terms) inherit(owed Obligation) {
 	}
 }
 
-// revokeApprovals takes back the approvals of a block.
+// revokeApprovals clears the approvals of all hosts of a block.
 func (t *Terms) revokeApprovals(block string) {
 	t.each(func(h *HostTerms) { h.Approved = h.Approved && h.Block != block })
 }
@@ -222,7 +224,7 @@ func (t *Terms) recordRejection(host string, b Rejected) {
 	h := t.ensureHost(b.Block, host)
 	q := h.Attempt.Question
 	if h.Attempt.Question = nil; q != nil && (q.Handover || q.Confirm) {
-		return // the work is not done; that forbids nothing
+		return // declining a confirmation does not reject the host
 	}
 	h.RejectedBy, h.Attempt.Rejected = b.By, true
 	t.revokeApprovals(b.Block)

@@ -2,10 +2,11 @@ package module
 
 import "time"
 
-// Impact is what a change, or the course of a rolling block, means for those who use the hosts. The summary at the end
-// of a plan is made of it. It is an estimate, so it is neither saved nor compared.
+// Impact describes how a change or a rolling block affects the users of the hosts. The summary at the end of a plan is
+// built from it. It is an estimate, so it is neither saved nor compared.
 type Impact struct {
-	// Takes is about how long it takes; 0 is unknown. That of a Course covers all tasks of its block, without soaks.
+	// Takes is the estimated duration; 0 means unknown. In a Course, it covers all tasks of the rolling block, without
+	// soaks.
 	Takes time.Duration
 	// Excludes names waits of unknown length that Takes leaves out: "the manual work".
 	Excludes []string
@@ -19,7 +20,7 @@ type Impact struct {
 	Moves int
 	// Migrations say which guests move, from where to where.
 	Migrations []Moved
-	// Disks are the disks of the change's host that are taken, each with its use: "OSD: sdb".
+	// Disks lists the disks that the change puts to use on its host, each with its purpose: "OSD: sdb".
 	Disks []string
 	// On and Off name what is switched on or off: "the firewall of the cluster".
 	On, Off string
@@ -30,9 +31,9 @@ type Impact struct {
 	// with their Effects: "the HA daemons restart".
 	Packages []Version
 	Effects  []string
-	// Permanent names what stays although the change is neither Final nor destructive: "larger disks".
+	// Permanent names an irreversible effect of a change that is neither Final nor destructive: "larger disks".
 	Permanent string
-	// WayBack says how the rest of the change can be taken back.
+	// WayBack describes how to roll back the reversible part of the change.
 	WayBack string
 	// Opaque says that the change runs the user's commands, so that nothing is known of its impact.
 	Opaque bool

@@ -30,7 +30,7 @@ func Remember[T any](t Target, key string, lifetime Lifetime, read func() (T, er
 	return value, err
 }
 
-// Note remembers a fact across settings, for Noted.
+// Note caches a named flag with the lifetime AcrossSettings. Noted reads the flag.
 func Note(t Target, fact string) {
 	_, _ = Remember(t, fact, AcrossSettings, func() (bool, error) { return true, nil }) // it cannot fail
 }

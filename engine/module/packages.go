@@ -31,14 +31,15 @@ func (PackageSet) Kind() string { return "package_set" }
 // Kind names the record.
 func (TestedPackages) Kind() string { return "tested_packages" }
 
-// PackageKeeper is a Target that keeps the package versions of its run, across a resume too. installer is the name of the
-// module that installs them: they belong to the first task of that module on the host, from the asking task on.
+// PackageKeeper is a Target that pins the package versions of its run, also across a resume. installer names the
+// module that installs the packages. The versions are stored for the next task on the host that uses this module,
+// which may be the calling task.
 type PackageKeeper interface {
 	// PinnedPackages returns the set of a host, and whether it has one.
 	PinnedPackages(installer, host string) ([]Version, bool)
 	// PinPackages records the sets of some hosts at once. While the plan is being made, they count from its approval on.
 	PinPackages(installer string, byHost map[string][]Version)
-	// NextModule returns which of some modules comes first on a host, from the asking task on; "" if none does.
+	// NextModule returns which of the given modules runs next on a host, starting at the calling task; "" if none does.
 	NextModule(host string, among ...string) string
 	// TestedPackages is nil if the run is not bound to another cluster.
 	TestedPackages() *TestedPackages

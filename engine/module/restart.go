@@ -9,8 +9,9 @@ import (
 type Restartable interface {
 	// CanRestart says why the run could not continue after such a restart; nil if it could. It changes nothing.
 	CanRestart(ctx context.Context) error
-	// Restart arranges for the run to continue, calls order, and hands the run over. order must leave this process
-	// some seconds. The error is never nil: the change ends with it, and the next process reads the outcome.
+	// Restart prepares the run to be resumed, calls order to schedule the reboot, and hands the run over. The reboot must
+	// be delayed by a few seconds. Restart always returns an error, which ends the change. The next process checks the
+	// outcome.
 	Restart(ctx context.Context, machine string, order func() error) error
 }
 

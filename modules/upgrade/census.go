@@ -11,7 +11,8 @@ import (
 // censusRefresh is the age in seconds at which a census is recorded again although nothing has changed. It narrows down when a node failed.
 const censusRefresh = 120
 
-// recordCensus puts what runs on each node into the run's journal. It reads nothing.
+// recordCensus writes a census of each node, the list of its running guests, to the run's journal. It uses the cluster
+// state that w already holds, and reads nothing from the nodes.
 func (w *world) recordCensus(t module.Target) {
 	keeper, ok := t.(module.CensusKeeper)
 	if !ok || t.Run() == "" {
@@ -46,24 +47,26 @@ func (w *world) recordCensus(t module.Target) {
 
 // guestHistory is what the censuses of a run say about a guest that ran at some time during it.
 type guestHistory struct {
-	// initial is set if it ran when the run first saw its node. afterBoot is set if it was first seen on a node that had restarted.
+	// initial is set if the guest was running when the run first read its node. afterBoot is set if the guest was first
+	// seen on a node that had rebooted.
 	initial, afterBoot bool
-	// node is where it last ran, without a known break from since to until.
+	// node is where the guest last ran. No interruption is known between the Unix times since and until.
 	node         string
 	since, until int64
 	running      bool
-	// lostWithNode is set if it has not run since its node went down under it.
+	// lostWithNode is set if the guest went down with its node and has not run since.
 	lostWithNode bool
 	outages      []outage
 }
 
-// outage is a time for which a guest was down with its node: at most from when it was last seen to when it was seen again.
+// outage is a period in which a guest was down with its node. maxDuration is the time from the last census that listed
+// the guest to the next census that listed it again.
 type outage struct {
 	node        string
 	maxDuration time.Duration
 }
 
-// guestHistories follows each guest through the run, by ID.
+// guestHistories returns the history of each guest in this run, by guest ID.
 func guestHistories(t module.Target) map[int]*guestHistory {
 	if keeper, ok := t.(module.CensusKeeper); ok {
 		return buildGuestHistories(keeper.Censuses())
@@ -103,7 +106,7 @@ func (h *guestHistory) addCensus(c module.Census) {
 	h.node, h.until, h.running, h.lostWithNode = c.Node, c.At, true, false
 }
 
-// lastNode is where the guest last ran; "" if it was never seen to.
+// lastNode returns the node on which the guest last ran, or "" if the guest was never seen running.
 func (h *guestHistory) lastNode() string {
 	if h == nil {
 		return ""

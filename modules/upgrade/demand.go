@@ -15,7 +15,8 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
-// demandOf is what an installation asks of the task's host. Origins are read only where a drain may depend on them.
+// demandOf returns the demand of an installation: whether it requires a drain or a reboot of the task's host. The
+// packages' origins are read only if the decision to drain may depend on them.
 func demandOf(ctx context.Context, t module.Target, s packages.State, sim packages.Simulation) packages.Demand {
 	d, host := s.Demand(sim), t.Host().Name
 	if b := t.Block(); b == nil || !b.Planning || expect.KeptInPlace(t, host) {
@@ -40,13 +41,15 @@ func installsOnlyShownPackages(c module.Change, s packages.State) bool {
 	return c.Predicted == "" || c.Code == reasons.AfterDownload
 }
 
-// demand is that of an upgrade. known says that no package is added to it.
+// demand returns whether the upgrade requires a drain or a reboot. known means that no more packages will be added to
+// the upgrade.
 func (a upgradeArgs) demand(ctx context.Context, t module.Target, s packages.State, known bool) packages.Demand {
 	sim := s.Upgrade
 	sim.Installs = lists.Filter(sim.Installs, func(c packages.Change) bool { return !slices.Contains(a.Hold, c.Name) })
 	d := demandOf(ctx, t, s, sim)
 	d.Unsure = !known
-	// Newer lists only add to an upgrade. A hold, other sources or staging's versions may also take from it.
+	// Newer package lists only add packages to an upgrade. A hold, changed apt sources or the versions of a staging
+	// cluster may also remove some.
 	mayShrink := len(sim.Installs) < len(s.Upgrade.Installs) || s.Estimated() || planned(t, forecast.Sources)
 	if mayShrink {
 		d.Reboot, d.MayReboot = nil, slices.Concat(d.Reboot, d.MayReboot)
@@ -54,7 +57,8 @@ func (a upgradeArgs) demand(ctx context.Context, t module.Target, s packages.Sta
 	return d
 }
 
-// demand is that of a rollback. What it removes came with the upgrade, so no older guest depends on it.
+// demand returns whether the rollback requires a drain or a reboot. Removals are ignored: those packages came with the
+// upgrade, so no older guest depends on them.
 func (b rollback) demand(ctx context.Context, t module.Target) packages.Demand {
 	d := demandOf(ctx, t, b.state, packages.Simulation{Installs: b.Packages.Installs})
 	if b.Kernel != "" {
@@ -72,7 +76,8 @@ func (b rollback) demand(ctx context.Context, t module.Target) packages.Demand {
 	return d
 }
 
-// sumOfDemands adds up what some changes ask of a node. It is unsure if an installation does not say.
+// sumOfDemands combines the reasons for a drain or a reboot from several changes. The result is Unsure if an
+// installation declares no demand.
 func sumOfDemands(changes forecast.Earlier) (sum packages.Demand) {
 	sum.Unsure = changes.Awaits(forecast.Upgrades)
 	for c := range changes.All() {

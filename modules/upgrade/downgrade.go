@@ -53,7 +53,8 @@ func (a *downgradeArgs) Validate() error {
 	return errors.Join(errs...)
 }
 
-// asUpgradeArgs is an upgrade with the same gates.
+// asUpgradeArgs returns upgrade arguments with the same gate settings, so that a rollback can reuse the upgrade's
+// gates.
 func (a downgradeArgs) asUpgradeArgs() *upgradeArgs {
 	return &upgradeArgs{Tolerate: a.Tolerate, Ignore: a.Ignore}
 }
@@ -72,7 +73,8 @@ func downgrade() module.Module {
 	})
 }
 
-// rollbackIntent is the intent of a downgrade: what was asked for.
+// rollbackIntent identifies the requested rollback. A later task uses it to see that the same rollback is already
+// planned.
 type rollbackIntent string
 
 func (a downgradeArgs) intent() rollbackIntent {
@@ -81,7 +83,7 @@ func (a downgradeArgs) intent() rollbackIntent {
 
 func planDowngrade(ctx context.Context, t module.Target, a downgradeArgs) ([]module.Change, error) {
 	host := t.Host().Name
-	if takeback.OfOwnRun(t) { // if its installation has changed nothing, the last upgrade is a good one
+	if takeback.OfOwnRun(t) { // name the run: if it installed nothing, the default would roll back an earlier, good upgrade
 		a.Run = t.Run()
 	}
 	b, err := a.readRollback(ctx, t)
@@ -116,10 +118,10 @@ func planDowngrade(ctx context.Context, t module.Target, a downgradeArgs) ([]mod
 	return []module.Change{c}, nil
 }
 
-// removedAfterReboot marks a removal that rests on a reboot although its packages are known.
+// removedAfterReboot is the reason why a kernel's removal is a forecast although its packages are known.
 const removedAfterReboot = "the kernel is removed after the reboot"
 
-// predictKernelRemoval foresees the removal of the kernel that still runs.
+// predictKernelRemoval returns the forecast that the running kernel is removed after a planned reboot.
 func (a downgradeArgs) predictKernelRemoval(t module.Target, b rollback) []module.Change {
 	if len(b.Later) == 0 || !planned(t, forecast.Reboots) {
 		return nil

@@ -13,7 +13,7 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/rejected"
 )
 
-// apply rejects the new versions, has a job install the old ones, and sees to the kernel of the next boot.
+// apply blocks the new versions, installs the old versions in a background job, and sets the kernel of the next boot.
 func (a downgradeArgs) apply(ctx context.Context, t module.Target) error {
 	host := t.Host().Name
 	b, err := a.prepare(ctx, t)
@@ -46,8 +46,8 @@ func (a downgradeArgs) apply(ctx context.Context, t module.Target) error {
 	return rejected.Settle(ctx, t, host)
 }
 
-// beginInstall is beforeInstall, except for the removal of a kernel after the reboot. The note of that reboot must stay, or it
-// counts as an incident.
+// beginInstall calls beforeInstall, unless the rollback only removes a kernel after the reboot. In that case the node
+// must keep pxrun's record of the reboot, or the reboot would count as an incident.
 func (b rollback) beginInstall(ctx context.Context, t module.Target) (writable bool, _ error) {
 	booted := b.Kernel == "" || b.Kernel == b.state.Boot.Running
 	if booted && len(b.Packages.Installs) == 0 {
@@ -56,7 +56,7 @@ func (b rollback) beginInstall(ctx context.Context, t module.Target) (writable b
 	return beforeInstall(ctx, t, b.state)
 }
 
-// prepare waits for an installation that is still running, and reads the gates.
+// prepare waits for an installation that is still running, and checks the gates.
 func (a downgradeArgs) prepare(ctx context.Context, t module.Target) (rollback, error) {
 	b, err := a.readRollback(ctx, t)
 	if err != nil {
@@ -84,7 +84,7 @@ func (a downgradeArgs) prepare(ctx context.Context, t module.Target) (rollback, 
 	return b, nil
 }
 
-// install runs the job and proves it. It returns what is left to do.
+// install runs the background job and verifies its result. It returns the remaining part of the rollback.
 func (b rollback) install(ctx context.Context, t module.Target) (rollback, error) {
 	host := t.Host().Name
 	c := b.Restore()

@@ -20,13 +20,13 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
-// recordInstalling tells the run that a node gets its upgrade now, and whether its messages may advise a rollback.
+// recordInstalling records that a node's installation begins, and whether the run's messages may recommend a rollback.
 func recordInstalling(ctx context.Context, t module.Target, host string) {
 	r, err := members.Try(ctx, t, host, transport.Command{Script: wayback.HasArchives, Timeout: askTimeout})
 	t.Record(host, takeback.Installing{WayBack: err == nil && r.Exit == 0 && t.Cluster() != nil})
 }
 
-// recordRestoring records which runs lose their update on the node.
+// recordRestoring records the runs whose upgrades are being rolled back on the node.
 func (b rollback) recordRestoring(t module.Target) {
 	r := takeback.Restoring{Partial: b.request.KernelOnly || len(b.request.Packages) > 0}
 	for _, record := range b.records {
@@ -50,8 +50,8 @@ for unit in ` + strings.Join(pve.Services, " ") + ` qmeventd spiceproxy pve-fire
 	timeout -k 5 90 systemctl start "$unit" && echo "$unit"
 done 2>/dev/null; true`
 
-// startDaemons follows a downgrade, whose packages restart only the daemons that run.
-// node_healthy reports what stays down.
+// startDaemons starts the daemons that are down after a rollback, because packages restart only running daemons. The
+// module node_healthy reports any daemon that stays down.
 func startDaemons(ctx context.Context, t module.Target, host string) {
 	start := transport.Command{Script: startDaemonsScript, Mutates: true, Timeout: 10 * time.Minute}
 	r, _ := members.Try(ctx, t, host, start)
@@ -61,7 +61,7 @@ func startDaemons(ctx context.Context, t module.Target, host string) {
 	}
 }
 
-// removeLeftoverFallback ends the attempt of a new kernel that the upgrade has left open.
+// removeLeftoverFallback removes the fallback kernel pins that the upgrade has left on the node.
 func removeLeftoverFallback(ctx context.Context, t module.Target, host string) error {
 	s, err := readStart(ctx, t, host)
 	if err != nil || s.pinned == nil {
@@ -74,15 +74,16 @@ func removeLeftoverFallback(ctx context.Context, t module.Target, host string) e
 	return err
 }
 
-// hasCrashedSince reports whether a guest has died on its node since a time, in seconds.
+// hasCrashedSince reports whether a guest has crashed on its node since the given Unix time.
 func hasCrashedSince(ctx context.Context, t module.Target, g guest.Guest, since int64) bool {
 	r := incident.Look(ctx, []string{g.Node}, t.Conn, pve.WantedCluster(t.Cluster(), t.Site()), incident.Mark{})
 	return r.Crashed(strings.ReplaceAll(g.SID(), ":", ""), time.Unix(since, 0))
 }
 
-// warnOfCrashed names the guests that were down when a rollback began, and have crashed. They may be its reason.
+// warnOfCrashed warns about guests that had crashed and were down when a rollback began. The crashes may be the reason
+// for the rollback.
 func warnOfCrashed(ctx context.Context, t module.Target, guests []guest.Guest) {
-	if !takeback.In(t) || takeback.OfOwnRun(t) { // that one starts them
+	if !takeback.In(t) || takeback.OfOwnRun(t) { // a run that rolls back its own upgrade starts these guests
 		return
 	}
 	var nodes []string

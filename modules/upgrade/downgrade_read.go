@@ -21,7 +21,7 @@ import (
 
 const rollbackGate = "roll back the upgrade"
 
-// rollback is the plan of one host, with what it was made from.
+// rollback is the rollback plan of one host, with the inputs from which the plan was computed.
 type rollback struct {
 	wayback.Plan
 	state            packages.State
@@ -45,7 +45,7 @@ func (a downgradeArgs) readRollback(ctx context.Context, t module.Target) (b rol
 	return b, nil
 }
 
-// findUpgrades returns the upgrades of the host that are to be taken back.
+// findUpgrades returns the records of the host's upgrades that must be rolled back.
 func (a downgradeArgs) findUpgrades(ctx context.Context, t module.Target, own wayback.Host) ([]wayback.Record, error) {
 	cluster := []wayback.Host{own}
 	named := a.Run != "" && len(a.objections(cluster)) == 0
@@ -65,7 +65,8 @@ func (a downgradeArgs) objections(cluster []wayback.Host) packages.Objections {
 	return wayback.Unknown(cluster, a.Run, a.Packages)
 }
 
-// readCluster leaves out a node that does not answer only if it may be away, or if the run is named.
+// readCluster reads the upgrade history of every node. It skips an unreachable node only if that node is allowed to be
+// down, or if the argument "run" names the upgrade.
 func (a downgradeArgs) readCluster(ctx context.Context, t module.Target, own wayback.Host) ([]wayback.Host, error) {
 	host := t.Host().Name
 	if t.Cluster() == nil || !slices.Contains(t.Cluster().Nodes, host) {
@@ -93,7 +94,8 @@ func (a downgradeArgs) readCluster(ctx context.Context, t module.Target, own way
 	return iter.Mapper[string, wayback.Host]{MaxGoroutines: 64}.MapErr(offline.Without(t, t.Cluster().Nodes), read)
 }
 
-// check refuses what the plan objects to, damaged archives, and what apt would not do as planned.
+// check refuses the rollback if its plan has objections, if a package archive is damaged, or if apt would deviate from
+// the plan.
 func (b rollback) check(ctx context.Context, t module.Target) error {
 	host := t.Host().Name
 	r, err := members.Exec(ctx, t, host, b.Verify())

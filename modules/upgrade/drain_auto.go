@@ -17,11 +17,11 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
-// drainAuto is the mode that drains a node only if its work needs that.
+// drainAuto is the mode that drains a node only if the node's update requires a drain.
 const drainAuto = "auto"
 
-// minimalWork is the work of a node under drainAuto. open is its ledger, if it has one. kept says that the run is bound
-// to leave its guests in place.
+// minimalWork decides whether a node needs a drain in the mode drainAuto. open is the node's drain record, or nil.
+// kept means that the run has already committed to leaving the node's guests in place.
 func minimalWork(h module.RollHost, open *ledger, kept bool) rolling.Work {
 	w, changes := workOf(h), forecast.Work(h)
 	d := sumOfDemands(changes)
@@ -50,17 +50,17 @@ func minimalWork(h module.RollHost, open *ledger, kept bool) rolling.Work {
 	return w
 }
 
-// workFor is what is done on a node under these arguments.
+// workFor returns the planned work on a node, taking the drain mode into account.
 func (a drainArgs) workFor(t module.Target, h module.RollHost, open *ledger) rolling.Work {
 	if a.Mode != drainAuto {
 		return workOf(h)
 	}
 	w := minimalWork(h, open, expect.KeptInPlace(t, h.Name))
-	w.MayStay = w.MayStay && !module.Performing(t) // what is still unknown then is drained
+	w.MayStay = w.MayStay && !module.Performing(t) // during the run, an undecided node is drained
 	return w
 }
 
-// workForTaskNode is work for the task's node. Outside of a rolling block nothing is known of it.
+// workForTaskNode calls workFor for the task's node. Outside a rolling block, the work is unknown.
 func (a drainArgs) workForTaskNode(t module.Target, open *ledger) rolling.Work {
 	h, found := blockwatch.RollOf(t).Find(t.Host().Name)
 	if !found {
@@ -71,7 +71,8 @@ func (a drainArgs) workForTaskNode(t module.Target, open *ledger) rolling.Work {
 
 func inPlaceID(node string) string { return node + "/in-place" }
 
-// predictDrain is the drain in the plan of a block. The block's course says where the guests would go now.
+// predictDrain returns the forecast that represents the drain in a rolling block's plan. The block's module.Course
+// shows where the guests would migrate at present.
 func (a drainArgs) predictDrain(ctx context.Context, t module.Target) ([]module.Change, error) {
 	node := t.Host().Name
 	c := module.Change{
@@ -100,7 +101,8 @@ func (a drainArgs) predictDrain(ctx context.Context, t module.Target) ([]module.
 	return []module.Change{c}, nil
 }
 
-// planWithoutDrain begins the turn of a node that keeps its guests: it passes the gates, and writes the ledger and the baseline.
+// planWithoutDrain begins the work on a node that keeps its guests. It checks the gates, and returns the change that
+// writes the drain record and the baseline.
 func (e emptying) planWithoutDrain(ctx context.Context, t module.Target) (_ []module.Change, waited bool, _ error) {
 	expect.KeepInPlace(t, e.node)
 	if e.old != nil && e.old.Run == t.Run() {
@@ -134,7 +136,7 @@ func (e emptying) planWithoutDrain(ctx context.Context, t module.Target) (_ []mo
 	return []module.Change{c}, waited, nil
 }
 
-// refuseUndrained stops an installation that has come to need a drain after the node was approved without one.
+// refuseUndrained refuses an installation that now requires a drain, although the approved plan showed none.
 func refuseUndrained(host, gate string, d packages.Demand) module.Refusals {
 	if len(d.Drain) == 0 {
 		return nil
@@ -146,8 +148,8 @@ func refuseUndrained(host, gate string, d packages.Demand) module.Refusals {
 	}}
 }
 
-// deferDrainObstacles turns into warnings what stands only against a drain that may not be needed. The run proves all nodes
-// again when their packages are known, before it changes the first.
+// deferDrainObstacles turns obstacles into warnings if they only prevent a drain that may not be needed. The run
+// simulates all drains again when the packages are known, before it changes the first node.
 func deferDrainObstacles(p *rolling.Proof, nodes []rolling.Node) {
 	var warnings []string
 	p.Blocks = slices.DeleteFunc(p.Blocks, func(b rolling.Block) bool {
@@ -171,7 +173,7 @@ func maySkipDrain(nodes []rolling.Node, name string) bool {
 	return slices.ContainsFunc(nodes, func(n rolling.Node) bool { return n.Name == name && n.Work.MayStay })
 }
 
-// withoutOptionalDrains is a proof without the rounds whose drains may not be needed.
+// withoutOptionalDrains returns the simulated run p without the batches whose drains may not be needed.
 func withoutOptionalDrains(p rolling.Proof, nodes []rolling.Node) rolling.Proof {
 	p.Rounds = lists.Filter(p.Rounds, func(r rolling.Round) bool {
 		return slices.ContainsFunc(r.Nodes, func(name string) bool { return !maySkipDrain(nodes, name) })
@@ -179,7 +181,7 @@ func withoutOptionalDrains(p rolling.Proof, nodes []rolling.Node) rolling.Proof 
 	return p
 }
 
-// hasRunStartedNode reports whether a run has had a node's turn.
+// hasRunStartedNode reports whether the given run has started work on any node.
 func (w *world) hasRunStartedNode(run string) bool {
 	for _, l := range w.latest {
 		if l.Run == run {
@@ -189,7 +191,7 @@ func (w *world) hasRunStartedNode(run string) bool {
 	return false
 }
 
-// describeAutoSavings is the line that says what drainAuto would spare a run; none if nothing.
+// describeAutoSavings returns a line that says what drainAuto would avoid in this run, or nil if it avoids nothing.
 func (w *world) describeAutoSavings(s rolling.Situation, r module.Roll, usual rolling.Proof) []string {
 	s.Nodes = slices.Clone(s.Nodes)
 	spared, verb := 0, "would avoid"

@@ -33,7 +33,8 @@ func (b blockArgs) of(host string) drainArgs {
 	return b.fallback
 }
 
-// sharedOverrides lists the overrides that all of the hosts have. What concerns the whole cluster would stop any host that lacks its override.
+// sharedOverrides lists the overrides that all of the hosts have. Only these can excuse a cluster-wide problem, which
+// would stop any host that lacks the override.
 func (b blockArgs) sharedOverrides(hosts []string, list func(drainArgs) []string) []string {
 	if len(hosts) == 0 {
 		return list(b.fallback)
@@ -43,7 +44,7 @@ func (b blockArgs) sharedOverrides(hosts []string, list func(drainArgs) []string
 	})
 }
 
-// settings are those of each host, or nil if all have the same arguments.
+// settings returns the drain settings of each host, or nil if all hosts have the same arguments.
 func (b blockArgs) settings(w *world, hosts []string) map[string]rolling.Settings {
 	if !slices.ContainsFunc(hosts, func(host string) bool { return !reflect.DeepEqual(b.of(host), b.fallback) }) {
 		return nil
@@ -60,7 +61,7 @@ func (b blockArgs) settings(w *world, hosts []string) map[string]rolling.Setting
 	return out
 }
 
-// gatePolicy is what the gates of all of the hosts let pass.
+// gatePolicy returns a policy that accepts only the problems that all of the hosts accept.
 func (b blockArgs) gatePolicy(t module.Target, hosts []string) checks.Policy {
 	return gatePolicy(t,
 		b.sharedOverrides(hosts, func(a drainArgs) []string { return a.Tolerate }),

@@ -81,7 +81,8 @@ func (e emptying) planSuspendHA(g guest.Guest) module.Change {
 	}
 }
 
-// resumeHA hands suspended guests back to the HA manager, except those whose start does that.
+// resumeHA returns the changes that let HA manage the suspended guests again. It skips a guest if a change in starts
+// already does so.
 func (f filling) resumeHA(starts []module.Change) (out []module.Change) {
 	for _, g := range f.w.Guests {
 		id := suspendHAChangeID(f.node, g.SID())

@@ -24,7 +24,8 @@ import (
 // orphanedLockChecks is how often in a row a lock must be seen without its task: the task may end between the two reads.
 const orphanedLockChecks = 3
 
-// awaitUnlocked waits until nothing holds the guest: a backup, a snapshot. pxrun never takes a lock away.
+// awaitUnlocked waits until the guest is no longer locked, for example by a backup or a snapshot. It never removes the
+// lock.
 func (e emptying) awaitUnlocked(ctx context.Context, t module.Target, which guest.Guest) error {
 	orphaned := 0
 	locked := func(ctx context.Context) error {
@@ -52,14 +53,16 @@ func (e emptying) awaitUnlocked(ctx context.Context, t module.Target, which gues
 	})
 }
 
-// mayHaveRunningTask reports whether a task is running for a guest, or a node cannot tell.
+// mayHaveRunningTask reports whether a Proxmox VE task is running for a guest. It is also true if a node cannot be
+// read.
 func mayHaveRunningTask(ctx context.Context, t module.Target, g guest.Guest) bool {
 	f := gates.Read(ctx, t, g.Node, gates.ReadOptions{NoCeph: true})
 	return f.WorkersErr != nil || slices.ContainsFunc(f.States, func(s pve.NodeState) bool { return s.Err != nil }) ||
 		slices.ContainsFunc(f.Workers, func(w gates.Worker) bool { return w.ID == strconv.Itoa(g.ID) && w.Type != "vncproxy" })
 }
 
-// orphanedLockError explains the lock of a migration that has died. One that died at the switch-over has left its VM paused.
+// orphanedLockError explains the lock left by an interrupted migration. An interruption at the switch-over also leaves
+// the VM paused.
 func orphanedLockError(ctx context.Context, t module.Target, g guest.Guest) error {
 	saw, cure := "", fmt.Sprintf("%s unlock %d", g.Kind.Tool(), g.ID)
 	if g.Kind == guest.VM {
@@ -73,7 +76,7 @@ func orphanedLockError(ctx context.Context, t module.Target, g guest.Guest) erro
 		"  next: check that the guest is not running on another node; then, on %s: %s\n  then: pxrun resume", g, saw, g.Node, cure)
 }
 
-// lockedGuests are those whose locks the drains of a run would wait for.
+// lockedGuests returns the IDs of the guests whose locks the drains of the simulated run p would wait for.
 func lockedGuests(p rolling.Proof) (ids []int) {
 	for _, step := range p.Steps() {
 		for _, g := range step.Guests {
@@ -105,7 +108,8 @@ func (w *world) refuseStaleLocks(ctx context.Context, t module.Target, ids []int
 	return refusals
 }
 
-// hasStaleLock is false in doubt. It reads the lock again, because the task may have ended after the first read.
+// hasStaleLock reports whether a guest is certainly locked without a running task. It reads the lock again, because
+// the task may have ended after the first read.
 func (w *world) hasStaleLock(ctx context.Context, t module.Target, g guest.Guest) bool {
 	ctx = transport.Afresh(ctx)
 	f := gates.Read(ctx, t, g.Node, gates.ReadOptions{NoCeph: true, NoGuests: true})

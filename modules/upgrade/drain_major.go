@@ -9,8 +9,9 @@ import (
 // usualMajorPackages is about how many packages the step from 8 to 9 upgrades or adds. It only serves the estimate of time.
 const usualMajorPackages = 750
 
-// withMajorUpgrade corrects the work of a node that gets Proxmox VE 9. Its reboot is certain. Before the download its versions are
-// unknown, which makes them count as newer than any node's: no guest is planned to move from it to a node of 8.
+// withMajorUpgrade adjusts the planned work of a node that is upgraded to Proxmox VE 9, which makes a possible reboot
+// certain. Before the download, the new versions are unknown and count as newer than those of any other node. The plan
+// therefore migrates no guest from this node to a Proxmox VE 8 node.
 func withMajorUpgrade(w rolling.Work, h module.RollHost) rolling.Work {
 	for c := range forecast.Work(h).All() {
 		if !c.Does(forecast.NextRelease) || c.ID != c.Host+"/"+Job {

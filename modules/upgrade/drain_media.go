@@ -16,7 +16,8 @@ import (
 
 const listImagesWithin = 20 * time.Second
 
-// migratingGuests are the guests that a run migrates, unless their drain ignores failed starts.
+// migratingGuests returns the IDs of the guests that migrate in the simulated run p. It skips drains that ignore the
+// gate gates.CannotStart.
 func (b blockArgs) migratingGuests(p rolling.Proof) (ids []int) {
 	for _, step := range p.Steps() {
 		ignored := slices.Contains(b.of(step.Node).Ignore, gates.CannotStart)

@@ -16,8 +16,8 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
-// assumeRejoined takes drained nodes that have dropped out of the cluster for members, since a rollback is about to mend
-// them. That only serves the proof: the gates read the cluster as it is.
+// assumeRejoined treats drained nodes that have dropped out of the cluster as online, because a rollback is about to
+// repair them. This only affects the simulation of the drains. The gates read the real state of the cluster.
 func (w *world) assumeRejoined(nodes []string) {
 	for i, member := range w.Members.Nodes {
 		n := w.answers[member.Name]
@@ -44,14 +44,14 @@ func (w *world) refuseDisconnectedNodes(nodes []string) (out module.Refusals) {
 	return out
 }
 
-// undrainedRollbackAdvice is the way back for a node that cannot be drained.
+// undrainedRollbackAdvice tells the user how to roll back a node that cannot be drained.
 func undrainedRollbackAdvice(node string) string {
 	return "If this fails because of the update, first roll back without a drain. Use a runbook with: " +
 		`task "downgrade" "now" { hosts = ["` + node + `"] }`
 }
 
-// planHAAgentStarts starts the HA agents that are down on nodes in service. Without its agent, a node does not enter
-// maintenance, and freezes the HA guests that it gets.
+// planHAAgentStarts returns changes that start the stopped HA agents of nodes in service. Without its agent, a node
+// does not enter maintenance mode, and HA guests that arrive there are frozen.
 func (w *world) planHAAgentStarts(ctx context.Context, t module.Target, nodes []string) (changes []module.Change) {
 	if !slices.ContainsFunc(w.Guests, guest.Guest.ByHA) {
 		return nil
@@ -82,7 +82,8 @@ func (w *world) planHAAgentStarts(ctx context.Context, t module.Target, nodes []
 	return changes
 }
 
-// nodesAwaitingRollback are the nodes that a rollback is yet to begin; none in any other block.
+// nodesAwaitingRollback returns the nodes whose rollback has not begun. It returns nil if the rolling block is not a
+// rollback.
 func nodesAwaitingRollback(t module.Target, r module.Roll) (nodes []string) {
 	for _, h := range r.Hosts {
 		if takeback.Tolerates(t).BrokenNodes && h.Idle == "" && !slices.Contains(slices.Concat(r.Away, r.Done, r.Failed), h.Name) {
@@ -103,8 +104,8 @@ func (w *world) hasCephDaemonDown(node string) bool {
 	})
 }
 
-// prioritizeBrokenCephNodes lets the nodes go first whose Ceph daemons are down. Until they are back, Ceph can spare no other, so it is
-// left to the gates of each drain.
+// prioritizeBrokenCephNodes puts the nodes whose Ceph daemons are down first. Until these daemons run again, Ceph
+// tolerates the loss of no other node. The simulation therefore ignores Ceph, and the gates of each drain check it.
 func (w *world) prioritizeBrokenCephNodes(s *rolling.Situation, nodes []string) {
 	broken := lists.Filter(nodes, w.hasCephDaemonDown)
 	if len(broken) == 0 {
@@ -116,7 +117,7 @@ func (w *world) prioritizeBrokenCephNodes(s *rolling.Situation, nodes []string) 
 	}
 }
 
-// drainedAmong are the nodes that have a ledger.
+// drainedAmong returns those of the nodes that have a drain record.
 func drainedAmong(ctx context.Context, t module.Target, nodes []string) []string {
 	return lists.Filter(nodes, func(node string) bool {
 		l, err := readLedger(ctx, t, node)
@@ -124,8 +125,9 @@ func drainedAmong(ctx context.Context, t module.Target, nodes []string) []string
 	})
 }
 
-// courseWithoutClusterState is for a rollback where no node can tell the state of the guests, as on a single node without pmxcfs.
-// A node that is drained already needs none of that. Otherwise the course fails with unread.
+// courseWithoutClusterState orders the nodes of a rollback when no node can report the state of the guests, as on a
+// single node without pmxcfs. It starts with an already drained node, which does not need that state. If no such node
+// can start, it returns the read error unread.
 func courseWithoutClusterState(ctx context.Context, t module.Target, r module.Roll, unread error) (module.Course, error) {
 	left := nodesAwaitingRollback(t, r)
 	drained := drainedAmong(ctx, t, left)
@@ -138,7 +140,8 @@ func courseWithoutClusterState(ctx context.Context, t module.Target, r module.Ro
 	return c, nil
 }
 
-// drainWithoutClusterState is the drain of that course. It only takes the ledger over.
+// drainWithoutClusterState plans the drain of a node that courseWithoutClusterState has chosen. It only assigns the
+// existing drain record to this run.
 func drainWithoutClusterState(ctx context.Context, t module.Target, args drainArgs, unread error) ([]module.Change, error) {
 	if !takeback.Tolerates(t).NoQuorum {
 		return nil, unread

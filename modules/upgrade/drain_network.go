@@ -13,7 +13,7 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/moves"
 )
 
-// routes are the ways that the guests of a drained node take, and take back.
+// routes returns the source and target of each migration of a drain, including the migrations back to the node.
 func (a drainArgs) routes(plans []rolling.Plan) []moves.Route {
 	var routes []moves.Route
 	for _, p := range plans {
@@ -30,7 +30,7 @@ func (a drainArgs) routes(plans []rolling.Plan) []moves.Route {
 	return routes
 }
 
-// routes are the ways that guests take in a whole run.
+// routes returns the source and target of each migration in the simulated run p.
 func (b blockArgs) routes(p rolling.Proof) []moves.Route {
 	var routes []moves.Route
 	for _, step := range p.Steps() {
@@ -41,7 +41,8 @@ func (b blockArgs) routes(p rolling.Proof) []moves.Route {
 	return routes
 }
 
-// tryRoutes refuses routes that the migration network does not carry, and a firewall that keeps a node from rejoining Ceph.
+// tryRoutes tests the migration network on each route, and refuses the routes that fail. It also refuses a firewall
+// that would keep a node from rejoining Ceph.
 func (w *world) tryRoutes(
 	ctx context.Context, t module.Target, policy checks.Policy, routes []moves.Route,
 ) (module.Refusals, error) {

@@ -18,26 +18,26 @@ func (w *world) isInHAMaintenance(node string) bool {
 	return w.HA != nil && w.HA.Manager != nil && slices.Contains(w.HA.Manager.Maintenance, node)
 }
 
-// deleteRecordChangeID identifies the last change of a release, which deletes the node's drain record.
+// deleteRecordChangeID identifies the last change of a node's return to service, which deletes the drain record.
 func deleteRecordChangeID(node string) string { return node + "/forget" }
 
-// followsRelease reports whether the plan first releases another node that is drained now. The present state of the cluster
-// then says nothing about this drain, whose gates and targets are left to the run.
+// followsRelease reports whether the plan first returns another drained node to service. The present state of the
+// cluster then says nothing about this drain, so its gates and targets are evaluated during the run.
 func followsRelease(t module.Target) bool {
 	return !module.Performing(t) && forecast.Of(t).Some(func(c forecast.Change) bool {
 		return c.Host != t.Host().Name && c.ID == deleteRecordChangeID(c.Host)
 	})
 }
 
-// addAbsences tells a simulation which nodes are absent, and which of them may be.
+// addAbsences adds to the simulation's input which nodes are absent, and which absences the policy tolerates.
 func (w *world) addAbsences(s *rolling.Situation, policy checks.Policy) {
 	s.Accepted = policy
 	s.Absent = w.seen.Absent(s.Away)
 	s.Tolerated = lists.Filter(w.Names(), func(node string) bool { return policy.Allows(s.AbsenceOf(node)) })
 }
 
-// previewNodeCount is how many nodes' gates together see all problems of the cluster. A gate leaves out its own node, and a
-// link has two ends.
+// previewNodeCount is the number of nodes whose gates must be checked to find all problems of the cluster. A gate
+// ignores its own node, so a broken link between two nodes needs a third node to report it.
 const previewNodeCount = 3
 
 // previewGates refuses a plan for the lasting problems at which the gates of some nodes would stop the run.
@@ -46,7 +46,7 @@ func (w *world) previewGates(t module.Target, r module.Roll, nodes []string) (re
 	f.HA = w.HA
 	o := gateOptions{
 		Away:   slices.Concat(r.Away, r.Failed, slices.Collect(maps.Keys(w.ledgers))),
-		Ours:   nodes, // their own drain refuses a foreign maintenance
+		Ours:   nodes, // the drain of each node refuses a maintenance mode that pxrun did not enable
 		Policy: blockArgsOf(r.Hosts).gatePolicy(t, nodes),
 	}
 	doubt := ""
@@ -68,7 +68,8 @@ func (w *world) previewGates(t module.Target, r module.Roll, nodes []string) (re
 
 const unlessRepaired = "unless an earlier task fixes it"
 
-// reportPreview records an excused problem, and refuses any other. With a doubt that the run will meet it, it only warns.
+// reportPreview records an accepted problem, and refuses any other. If the run may not encounter the problem, doubt
+// states the condition, and reportPreview only warns.
 func reportPreview(t module.Target, v gates.Verdict, node, gate, doubt string) module.Refusals {
 	switch {
 	case !v.Stops():

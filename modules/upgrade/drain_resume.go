@@ -13,8 +13,8 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
-// readClusterWithRecords is look for those who choose nodes and targets: it also reads which nodes a drain has left out of service.
-// Without HA only their ledgers tell.
+// readClusterWithRecords reads the cluster state and each node's drain record. Callers that choose nodes and migration
+// targets need the records: without HA, nothing else shows that a drain has left a node out of service.
 func readClusterWithRecords(ctx context.Context, t module.Target, avoid string, away []string) (*world, error) {
 	var mu sync.Mutex
 	ledgers, latest, errs := map[string]*ledger{}, map[string]*ledger{}, map[string]error{}
@@ -42,20 +42,21 @@ func readClusterWithRecords(ctx context.Context, t module.Target, avoid string, 
 	w.addRecordedServers(slices.Collect(maps.Values(ledgers))...)
 	for node, err := range errs {
 		if n := w.Nodes[node]; n != nil && n.Err == nil {
-			n.Err = err // it may be out, so it neither goes nor gets guests
+			n.Err = err // the node may be out of service, so it is neither drained nor used as a target
 		}
 	}
 	return w, nil
 }
 
-// drainRecordConn reads a node's ledger in the round trip of another read. A look uses all four sessions of a connection already.
+// drainRecordConn is a connection that reads the node's drain record in the same round trip as another command.
+// Reading the cluster state already uses all four sessions of a connection.
 type drainRecordConn struct {
 	transport.Conn
 	node      string
 	onRecords func(open, closed *ledger, err error)
 }
 
-// Run runs c behind the read of the ledger.
+// Run reads the drain record and then runs c, in one batch.
 func (w drainRecordConn) Run(ctx context.Context, c transport.Command) (transport.Result, error) {
 	results, err := w.Batch(ctx, []transport.Command{ledgerProbe, c})
 	if len(results) == 0 {
@@ -69,7 +70,7 @@ func (w drainRecordConn) Run(ctx context.Context, c transport.Command) (transpor
 	return results[1], nil
 }
 
-// addEarlierDrains tells a proof what earlier drains of these nodes have done to guests.
+// addEarlierDrains adds to the simulation's input what earlier drains of these nodes have done to guests.
 func (w *world) addEarlierDrains(s *rolling.Situation, nodes []string) {
 	s.Displaced = map[int]string{}
 	s.Loads = map[string]guest.Load{}

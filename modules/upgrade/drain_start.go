@@ -17,7 +17,8 @@ import (
 	"github.com/pxrun/pxrun/modules/provision"
 )
 
-// guestsToStop are the guests that a drain shuts down, and those that go down with their node if that reboots.
+// guestsToStop returns the IDs of the guests that a drain shuts down. If the node reboots, it includes the guests that
+// go down with the node.
 func (a drainArgs) guestsToStop(plans []rolling.Plan, reboots bool) (ids []int) {
 	for _, p := range plans {
 		withNode := p.Deferred || p.Fate == rolling.Stays && p.Policy == rolling.Leave
@@ -28,7 +29,7 @@ func (a drainArgs) guestsToStop(plans []rolling.Plan, reboots bool) (ids []int) 
 	return ids
 }
 
-// guestsToStop are the guests that stop in a whole run.
+// guestsToStop returns the IDs of all guests that stop in the simulated run p.
 func (b blockArgs) guestsToStop(p rolling.Proof) (ids []int) {
 	for _, step := range p.Steps() {
 		if a := b.of(step.Node); !slices.Contains(a.Ignore, gates.CannotStart) { // its drain records what is ignored
@@ -94,5 +95,5 @@ func mayStayDown(t module.Target, l ledger, g guest.Guest) bool {
 	return takenDown && !g.ByHA() && accept.PolicyOf(t).Allows(pve.CannotStartProblem(problemSubject(g)))
 }
 
-// problemSubject is a guest as the names of problems have it.
+// problemSubject returns the form in which a guest appears in a problem's name.
 func problemSubject(g guest.Guest) string { return rolling.GuestProblem(g.SID()).Subject }

@@ -1,7 +1,7 @@
 package upgrade
 
-// A guest that reboots has no process for a moment: qmeventd starts a VM some seconds after the task qmreboot has ended.
-// A look at the processes alone would take it for stopped.
+// A restarting guest briefly has no process: qmeventd starts a VM some seconds after the task qmreboot has ended. A
+// check of the processes alone would treat the guest as stopped, so this file also reads the task log.
 
 import (
 	"context"
@@ -28,8 +28,8 @@ const (
 // startTasksScript prints the node's time, then its running and recent tasks that start a guest.
 const startTasksScript = `date +%s; grep -sE '^UPID(:[^:]*){4}:(qm|vz)(start|reboot):' /var/log/pve/tasks/active || :`
 
-// startAges says how long ago each guest's last start or reboot has ended well; 0 while it goes on. A task without an
-// end that is older than startLimit was left by a crash.
+// startAges returns, by guest ID, the time since the last successful start or restart, or 0 if that task is still
+// running. An unfinished task that is older than startLimit was left by a crash.
 func startAges(text string) map[int]time.Duration {
 	first, rest, _ := strings.Cut(text, "\n")
 	now, _ := strconv.ParseInt(first, 10, 64) // without it, nothing is recent
@@ -52,7 +52,7 @@ func startAges(text string) map[int]time.Duration {
 	return ages
 }
 
-// startedWithin returns those of some guests of a node that are being started, or were a short time ago.
+// startedWithin returns the given guests that are starting on the node, or were started within the given duration.
 func startedWithin(
 	ctx context.Context, t module.Target, node string, guests []guest.Guest, within time.Duration,
 ) ([]guest.Guest, error) {
@@ -67,7 +67,7 @@ func startedWithin(
 	}), nil
 }
 
-// readClusterAfterStarts is lookWithLedgers at a time when no guest of the node is about to run.
+// readClusterAfterStarts repeats readClusterWithRecords until no guest of the node is about to start.
 func readClusterAfterStarts(ctx context.Context, t module.Target, node string, away []string) (*world, error) {
 	for waited := time.Duration(0); ; waited += 2 * time.Second {
 		w, err := readClusterWithRecords(ctx, t, node, away)

@@ -14,7 +14,8 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 )
 
-// reusedGuestIDs are the guests, by ID, that have the ID of another guest's policy and are not confirmed for it.
+// reusedGuestIDs holds the guests that reuse the ID of an earlier guest with a guest policy. The user has not
+// confirmed that the policy also applies to the new guest.
 type reusedGuestIDs map[int]pve.Finding
 
 func (w *world) findReusedGuestIDs(t module.Target) {
@@ -27,7 +28,8 @@ func (w *world) findReusedGuestIDs(t module.Target) {
 	}
 }
 
-// dropUnconfirmedPolicies removes their policies. The policy block stays: it stops no guest, and cannot go unnoticed.
+// dropUnconfirmedPolicies removes the policies of these guests from p. It keeps the policy "block", which stops no
+// guest and cannot go unnoticed.
 func (s reusedGuestIDs) dropUnconfirmedPolicies(p rolling.Policies) rolling.Policies {
 	maps.DeleteFunc(p.Guests, func(id int, policy rolling.Policy) bool {
 		_, replaced := s[id]
@@ -44,7 +46,8 @@ func (s reusedGuestIDs) warnOfUnconfirmedPolicies(t module.Target, args drainArg
 	}
 }
 
-// refuse is refusalsOf, with the confirmation that an advised policy needs in order to apply.
+// refuse converts the obstacles to a drain into refusals. If a refusal recommends a policy for a reused ID, it adds a
+// refusal that asks for the confirmation of that policy.
 func (s reusedGuestIDs) refuse(blocks []rolling.Block) module.Refusals {
 	all := refusalsOf(blocks)
 	var advised []permit.Setting

@@ -7,8 +7,8 @@ import (
 	"sync"
 )
 
-// suspectMigrations are the moves of a drain whose task has failed. It takes a while to see what has become of such a guest, and no
-// other sets out for its target meanwhile.
+// suspectMigrations holds a drain's migrations whose Proxmox VE task has failed. Finding out what happened to such a
+// guest takes time. Meanwhile, no other migration to the same target starts.
 type suspectMigrations struct {
 	mu  sync.Mutex
 	all []*suspectMigration
@@ -17,7 +17,7 @@ type suspectMigrations struct {
 type suspectMigration struct {
 	guest, target string
 	settled       chan struct{}
-	failed        bool // valid once it is settled
+	failed        bool // valid after settled is closed
 }
 
 func (d *suspectMigrations) register(one *suspectMigration) {
@@ -26,7 +26,8 @@ func (d *suspectMigrations) register(one *suspectMigration) {
 	d.all = append(d.all, one)
 }
 
-// await waits for the doubts about a target, each of which ends with its move. It fails if one of those has.
+// await waits for the outcome of each suspect migration to target. It returns an error if any of them has really
+// failed.
 func (d *suspectMigrations) await(ctx context.Context, target string) error {
 	d.mu.Lock()
 	all := slices.Clone(d.all)

@@ -17,15 +17,16 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 )
 
-// drainHistory are the latest ledgers of a cluster's nodes. They tell any run, on any machine, which node has gone first.
+// drainHistory holds the latest drain record of each node. From these records, any run on any controller can determine
+// the canary: the node that was upgraded first.
 type drainHistory struct {
-	finished []*ledger // of the block's nodes that need nothing more
-	waiting  []*ledger // of those with work
-	outside  []*ledger // of nodes that --limit leaves out, and that may have the update
+	finished []*ledger // nodes of the rolling block that need no more work
+	waiting  []*ledger // nodes of the rolling block that still need work
+	outside  []*ledger // nodes that --limit excludes, and that may have the update
 }
 
-// pendingCanary is the node that has gone first and that no second one has followed; "" if there is none. opening says that
-// this run has finished no node.
+// pendingCanary returns the node that was upgraded first, if no second node has followed it, and otherwise "". opening
+// is true if this run has not finished any node.
 func (t drainHistory) pendingCanary(run string) (node string, opening bool) {
 	ofRun := func(run string) func(*ledger) bool { return func(l *ledger) bool { return l.Run == run } }
 	switch own := lists.Filter(t.finished, ofRun(run)); {
@@ -48,12 +49,12 @@ func (t drainHistory) pendingCanary(run string) (node string, opening bool) {
 	return latest.Node, true
 }
 
-// drainHistoryOf sorts the latest ledgers by what a block has to do with their nodes.
+// drainHistoryOf groups the latest drain records by the state of their nodes in the rolling block.
 func (w *world) drainHistoryOf(t module.Target, r module.Roll, left []rolling.Node) (all drainHistory) {
 	for _, node := range slices.Sorted(maps.Keys(w.latest)) {
 		l := w.latest[node]
 		switch h, inBlock := r.Find(node); {
-		case l.InPlace: // the first node that is drained is still to be proved
+		case l.InPlace: // a node that was not drained does not count as the canary
 		case slices.Contains(r.Done, node), r.Planning && h.Idle != "":
 			all.finished = append(all.finished, l)
 		case inBlock:
@@ -73,18 +74,19 @@ func (w *world) lacksPlannedVersions(node string, others []rolling.Node) bool {
 	})
 }
 
-// readSoak is what the proof of a block has to arrange.
+// readSoak returns the simulation's input for the soak: its duration, the canary, and the guests that already run
+// there.
 func (w *world) readSoak(ctx context.Context, t module.Target, r module.Roll, left []rolling.Node) (*rolling.Soak, error) {
 	s := &rolling.Soak{Seconds: r.Soak.Seconds()}
 	s.First, s.Opening = w.drainHistoryOf(t, r, left).pendingCanary(t.Run())
 	if s.Opening && r.Soak == 0 {
-		s.First = "" // such a block, as that of a maintenance, need not continue an earlier run
+		s.First = "" // a block without a soak, such as a maintenance, need not continue an earlier run
 	}
 	if s.First == "" || len(r.Away) > 0 {
 		return s, nil
 	}
 	if n := w.Nodes[s.First]; n != nil && n.Err == nil && (r.Soak == 0 || len(n.Running) == 0) {
-		// No age matters, which saves a round trip.
+		// The guests' uptimes do not matter here, which saves a round trip.
 		s.Ran = canaryGuestsOf(guest.Uptimes{Running: n.Running}, w.Site, w.latest[s.First])
 		return s, nil
 	}
@@ -93,7 +95,7 @@ func (w *world) readSoak(ctx context.Context, t module.Target, r module.Roll, le
 	return s, err
 }
 
-// readCanaryGuests reads the guests that prove a finished node.
+// readCanaryGuests reads the running guests that show that an upgraded node works.
 func (w *world) readCanaryGuests(ctx context.Context, t module.Target, node string) ([]rolling.Witness, error) {
 	conn, err := t.Conn(ctx, node)
 	if err != nil {
@@ -106,7 +108,8 @@ func (w *world) readCanaryGuests(ctx context.Context, t module.Target, node stri
 	return canaryGuestsOf(u, w.Site, w.latest[node]), nil
 }
 
-// canaryGuestsOf leaves out paused guests, and those that have run on through the node's turn: they use the old programs.
+// canaryGuestsOf returns the guests that test the new versions. It omits paused guests, and guests that kept running
+// during the node's upgrade and so still use the old programs.
 func canaryGuestsOf(u guest.Uptimes, site *guest.Site, turn *ledger) (all []rolling.Witness) {
 	for _, id := range slices.Sorted(maps.Keys(u.Running)) {
 		g, known := site.Guest(id)
@@ -122,13 +125,13 @@ func canaryGuestsOf(u guest.Uptimes, site *guest.Site, turn *ledger) (all []roll
 	return all
 }
 
-// canarySoaksOf are the trials of a proof for the engine.
+// canarySoaksOf converts the canary soaks of the simulated run p to the engine's type, module.Trial.
 func (w *world) canarySoaksOf(p rolling.Proof) (all []module.Trial) {
 	for _, trial := range p.Trials {
 		out := module.Trial{
 			First: trial.First, Second: trial.Second, Wait: rolling.Duration(trial.Wait), Loads: trial.Loads,
 		}
-		// The HA manager may close a gap, against the prediction.
+		// A gap is a guest type that the canary is not expected to run. The HA manager may still move such a guest there.
 		if trial.Loads || trial.Wait > 0 || len(trial.Gaps) > 0 {
 			out.Await = func(ctx context.Context, t module.Target, sleep func(string, time.Duration) error) error {
 				return w.awaitCanarySoak(ctx, t, trial, sleep)
@@ -139,8 +142,8 @@ func (w *world) canarySoaksOf(p rolling.Proof) (all []module.Trial) {
 	return all
 }
 
-// awaitCanarySoak waits for what the guests on the first node lack of the soak time. Whether one that is gone afterwards has
-// crashed or was stopped is for the look for incidents to say.
+// awaitCanarySoak waits until the canary's guests have run for the soak time. If a guest is gone afterwards, the check
+// for incidents decides whether it crashed or was stopped.
 func (w *world) awaitCanarySoak(
 	ctx context.Context, t module.Target, trial rolling.Trial, sleep func(string, time.Duration) error,
 ) error {

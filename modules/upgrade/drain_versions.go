@@ -11,16 +11,16 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 )
 
-// olderScript defines older, for an undo, which moves no VM to an older node: nothing depends on that move.
-// It prints in what a node ($1) is
-// older than another ($2), or nothing. It also defines on, which reaches other nodes as a migration does
-// (pve-cluster 9, SSHInfo.pm, ssh_info_to_ssh_opts).
+// olderScript defines two shell functions for undos. "older" prints the software in which a node ($1) is older than
+// another ($2), or nothing. An undo never migrates a VM to an older node, because nothing depends on that migration.
+// "on" runs a command on another node, and connects as a migration does (pve-cluster 9, SSHInfo.pm,
+// ssh_info_to_ssh_opts).
 //
 //go:embed drain_older.sh
 var olderScript string
 
-// strandedGuests are the guests that this run moved off the node in a drain that was reverted, and that could not return then. They
-// enter the new ledger, so that bring_home applies to them once the node is upgraded.
+// strandedGuests returns the guests that could not return to the node when an earlier drain of this run was reverted.
+// They are added to the new drain record, so that bring_home applies to them once the node is upgraded.
 func (e emptying) strandedGuests(run string) []ledgerGuest {
 	out := []ledgerGuest{}
 	if e.closed == nil || e.closed.Run != run {
@@ -35,7 +35,8 @@ func (e emptying) strandedGuests(run string) []ledgerGuest {
 	return out
 }
 
-// addDowngrades gives the nodes of a block the versions that they go back to, as the block's proof had them.
+// addDowngrades sets the older versions that the nodes will have after a rollback, as in the simulation of the whole
+// rolling block.
 func (w *world) addDowngrades(t module.Target, nodes []rolling.Node) {
 	roll := blockwatch.RollOf(t)
 	for i, n := range nodes {
@@ -50,8 +51,8 @@ func (w *world) addDowngrades(t module.Target, nodes []rolling.Node) {
 	}
 }
 
-// expectCurrentVersions fills in the versions of nodes with old package lists from a node that is known to have
-// nothing to install. They are going to catch up with that node, and not to overtake it.
+// expectCurrentVersions fills in the target versions of nodes whose package lists are old. It assumes that they will
+// get the same versions as a node that is known to be up to date, and no newer ones.
 func (w *world) expectCurrentVersions(nodes []rolling.Node) {
 	var current guest.Versions
 	for _, n := range nodes {

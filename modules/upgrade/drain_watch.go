@@ -7,12 +7,13 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/incidents"
 )
 
-// watchingDrain has the rolling block of a drain watched for incidents.
+// watchingDrain wraps the drain module, so that the engine checks for incidents during the drain's rolling block.
 type watchingDrain struct{ module.Roller }
 
 var _ blockwatch.Keeper = watchingDrain{}
 
-// Watch leaves out manual work and a node that leaves for good. They spread nothing, and are how an incident is mended.
+// Watch returns the incident watcher. It returns nil for manual work and for a node's permanent removal: neither
+// spreads a bad update, and both are ways to fix an incident.
 func (watchingDrain) Watch(t module.Target, args []any) blockwatch.Watch {
 	tasks, ok := t.(module.PackageKeeper)
 	manual := ok && tasks.NextModule(t.Host().Name, "handover", "upgrade", "major_install", "release") == "handover"

@@ -18,21 +18,23 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/moves"
 )
 
-// ordersScript defines last_order, which reads a node's task log and prints the last order for a guest since a time. A
-// stop between stopall and the node's boot is part of a reboot. Earlier boots show only as the task startall.
-// The log is rotated at 50 kB (libpve-common-perl 9, RESTEnvironment.pm, active_workers).
+// ordersScript defines the shell function last_order. An order is a deliberate start or stop of a guest. last_order
+// reads a node's task log and prints a guest's last order since a given time. A stop between stopall and the node's
+// boot is part of a reboot. Earlier boots show only as the task startall. The log is rotated at 50 kB
+// (libpve-common-perl 9, RESTEnvironment.pm, active_workers).
 var ordersScript = "task_log=" + shellescape.Quote(tasksFile) + "\n" + ordersFile
 
 //go:embed guest_orders.sh
 var ordersFile string
 
-// tasksFile tells a power-off from a crash by the traces that package incident describes. It is shell because undos
-// need it too. An end that the journal does not explain counts as a crash.
+// tasksFile is the script that distinguishes a guest's power-off from a crash, by the evidence that package incident
+// describes. It is a shell script because undos need it too. A stop that the system journal does not explain counts as
+// a crash.
 //
 //go:embed guest_tasks.sh
 var tasksFile string
 
-// What last_order prints, besides nothing.
+// The outputs of last_order. It prints nothing if there was no order.
 const (
 	orderStart       = "start"
 	orderStop        = "stop"
@@ -47,8 +49,8 @@ func lastOrder(ctx context.Context, t module.Target, node string, id int, since 
 	return r.Out(), err
 }
 
-// stoppedByHand reports whether somebody has stopped a guest since a time, by a task or from inside. That may have
-// been on one of the earlier nodes, before it was moved.
+// stoppedByHand reports whether somebody has stopped a guest since the given Unix time, with a Proxmox VE task or from
+// inside the guest. earlier lists nodes on which the guest may have been stopped before it was migrated.
 func stoppedByHand(ctx context.Context, t module.Target, g guest.Guest, since int64, earlier ...string) (bool, error) {
 	if g.ByHA() { // the tasks of the HA manager look like a person's
 		return g.Managed.State == "stopped" || g.Managed.State == "disabled", nil
@@ -81,7 +83,8 @@ func isLockedByRunningTask(ctx context.Context, t module.Target, g guest.Guest) 
 	})
 }
 
-// whyMigrationIsObsolete says why a move that has failed is not needed any more; "" if it is. since is when it was decided.
+// whyMigrationIsObsolete explains why a failed migration is no longer needed, or returns "" if it is still needed.
+// since is the Unix time at which the migration was planned.
 func whyMigrationIsObsolete(ctx context.Context, t module.Target, j *moves.Move, failed error, since int64) string {
 	if errors.Is(failed, moves.ErrStopped) {
 		return j.Guest.String() + " is no longer running, so it stays on " + j.Guest.Node
@@ -109,13 +112,15 @@ func whyMigrationIsObsolete(ctx context.Context, t module.Target, j *moves.Move,
 	return ""
 }
 
-// restartedInPlace reports whether somebody has started a guest on the node that it was to leave at a time.
+// restartedInPlace reports whether somebody has started a guest on the migration's source node since the given Unix
+// time.
 func restartedInPlace(ctx context.Context, t module.Target, j *moves.Move, since int64) bool {
 	order, _ := lastOrder(ctx, t, j.Guest.Node, j.Guest.ID, since) // in doubt the move has failed
 	return order == orderStart && !j.DownOnTarget
 }
 
-// wasChangedExternally reports whether somebody has removed, moved or stopped a guest that was to be started at a time.
+// wasChangedExternally reports whether somebody has removed, migrated or stopped a guest that pxrun meant to start.
+// Only a stop after the Unix time since counts.
 func wasChangedExternally(ctx context.Context, t module.Target, was guest.Guest, since int64) bool {
 	site, err := moves.Read(ctx, t, was.Node)
 	if err != nil {

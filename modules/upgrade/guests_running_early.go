@@ -10,10 +10,11 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/guest"
 )
 
-// lossReporter makes guests_running a module.EarlyEndReporter: the failure of a node usually ends the run too.
+// lossReporter wraps the module guests_running, so that stopped guests are reported even if the run ends before that
+// task. A node failure that stops guests usually ends the run too.
 type lossReporter struct{ module.Module }
 
-// ReportEarlyEnd names the guests that ran, and do not now.
+// ReportEarlyEnd warns about the guests that were running earlier in the run and are now down.
 func (lossReporter) ReportEarlyEnd(ctx context.Context, t module.Target) {
 	if len(guestHistories(t)) == 0 {
 		return

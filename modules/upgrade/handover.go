@@ -89,13 +89,13 @@ func planHandover(ctx context.Context, t module.Target, args handoverArgs) ([]mo
 	}}, nil
 }
 
-// manualHandover is the handover of one node.
+// manualHandover is the state of one node's handover to a person for manual work.
 type manualHandover struct {
 	host string
 	args handoverArgs
 	// resumed says that the node was handed over before, so somebody may be working on it.
 	resumed bool
-	// state is what reserve has found, for the person.
+	// state is the message for the person. reserve sets it from the results of the gates.
 	state string
 }
 

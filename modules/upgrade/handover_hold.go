@@ -15,8 +15,8 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
-// confirmedFile names the last run in which the work was confirmed as done. It outlives the hold, so that resuming that run does not
-// drain the node again.
+// confirmedFile names the last run in which the manual work was confirmed as done. The file outlives the node's
+// reservation, so that resuming that run does not drain the node again.
 const confirmedFile = notesDir + "/handover-done"
 
 // HoldID is the id of the temporary change that reserves a host for manual work.
@@ -30,7 +30,8 @@ func reservationUndo(host string) *module.Undo {
 	}
 }
 
-// readHandover returns the run that holds the node, and the last one whose work was confirmed; "" for none.
+// readHandover returns the run that has reserved the node, and the last run whose manual work was confirmed. Each is
+// "" if there is no such run.
 func readHandover(ctx context.Context, t module.Target, host string) (heldBy, confirmedIn string, err error) {
 	conn, err := t.Conn(ctx, host)
 	if err != nil {
@@ -82,7 +83,8 @@ func (w *world) refuseReserved(node, run string, earlier forecast.Earlier) modul
 	}}
 }
 
-// refuseAnyReserved keeps a block from starting while a node may lose its power at any moment.
+// refuseAnyReserved keeps a rolling block from starting while any node is reserved for manual work. Such a node may
+// lose power at any time.
 func (w *world) refuseAnyReserved(run string, r module.Roll) module.Refusals {
 	var all module.Refusals
 	for _, s := range w.states {

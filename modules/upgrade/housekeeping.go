@@ -13,13 +13,14 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/rejected"
 )
 
-// housekeeping is what the first of packages_download and upgrade does on a host before its own work.
+// housekeeping updates a host's blocked versions and removes its old kernels. The task packages_download or upgrade
+// does this before its own work, whichever runs first.
 type housekeeping struct {
 	allow         []string
 	removeKernels bool
 }
 
-// planBefore plans the housekeeping, and then the task's own changes on the state that it leaves.
+// planBefore plans the housekeeping. It then calls own to plan the task's changes for the resulting package state.
 func (h housekeeping) planBefore(
 	ctx context.Context, t module.Target, own func(packages.State) ([]module.Change, error),
 ) ([]module.Change, error) {
@@ -71,14 +72,15 @@ func downloadPlanned(t module.Target) bool {
 	})
 }
 
-// blockedVersionsFirst marks an upgrade that apt has worked out with outdated pins.
+// blockedVersionsFirst is the reason why an upgrade is a forecast if apt simulated it with outdated pins.
 const blockedVersionsFirst = "apt's list of blocked versions is updated first, so the versions may differ"
 
 func awaitsBlockedVersions(s packages.State) bool { return s.MayOfferOthers() && !s.Terms.Pinned }
 
-// readRefreshed reads a host after a refresh. New lists may have further versions that a rejection covers.
+// readRefreshed reads a host's packages after a refresh of the package lists. New lists may contain more versions that
+// must be blocked, so it also updates apt's pins.
 func readRefreshed(ctx context.Context, t module.Target, host string) (packages.State, error) {
-	const rounds = 20 // apt shows one of them at a time
+	const rounds = 20 // apt shows only one such version at a time
 	s, err := readPackagesOf(ctx, t, host)
 	for round := 0; err == nil && s.Misinformed() && round < rounds; round++ {
 		if err := rejected.Spread(ctx, t, host, s.Boot.Rejected); err != nil {
@@ -89,7 +91,8 @@ func readRefreshed(ctx context.Context, t module.Target, host string) (packages.
 	return s, err
 }
 
-// approvedKernels leaves a kernel that has become old during the run to the next one: no plan has shown its removal.
+// approvedKernels keeps only the kernels whose removal the approved plan shows. A kernel that has become old during
+// the run is left for the next run.
 func approvedKernels(t module.Target, old packages.OldKernels) packages.OldKernels {
 	approved := module.SituationOf(t).Approved
 	if !module.Performing(t) || len(approved) == 0 {
@@ -121,8 +124,8 @@ func removeKernels(host string, s packages.State, old packages.OldKernels) modul
 	}
 }
 
-// reconcilePins ends the pins that a change of packages has made needless, and restores a pin that an update of the boot
-// loader has dropped. before is the state that it began with.
+// reconcilePins removes the pins that a package change has made unnecessary, and restores a pin that an update of the
+// boot loader has dropped. before is the state before the package change.
 func reconcilePins(ctx context.Context, t module.Target, before packages.State) error {
 	if len(before.Boot.Rejected) == 0 && !before.Boot.Fixed() {
 		return nil

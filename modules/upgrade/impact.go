@@ -21,7 +21,7 @@ func packageVersions(s packages.Simulation) []module.Version {
 	return list
 }
 
-// impactOf sums up a proof for the end of a plan.
+// impactOf summarizes the migrations, downtimes and warnings of the simulated run p for the end of a plan.
 func impactOf(p rolling.Proof, nodes []rolling.Node) module.Impact {
 	duration := func(seconds float64) time.Duration { return time.Duration(seconds * float64(time.Second)) }
 	impact := module.Impact{Takes: duration(p.Seconds), Moves: p.Moves, Warnings: slices.Clone(p.Warnings)}

@@ -62,7 +62,8 @@ func (a MajorArgs) limits() packages.Limits {
 
 const majorGate = "upgrade to Proxmox VE 9"
 
-// majorDownloadModule has the traits, since major_install shares the arguments.
+// majorDownloadModule declares the module's traits. MajorArgs cannot declare them, because major_install shares that
+// type.
 type majorDownloadModule struct{ module.Module }
 
 // Traits implements traits.Declarer.
@@ -121,7 +122,8 @@ func planMajorDownload(ctx context.Context, t module.Target, args MajorArgs) ([]
 	return []module.Change{c}, nil
 }
 
-// preview derives the sources of a node of 8, and judges the staged upgrade unless it says why that is not known yet.
+// preview derives the new apt sources of a Proxmox VE 8 node, and checks the staged upgrade. If the upgrade cannot be
+// checked yet, predicted gives the reason.
 func (a MajorArgs) preview(ctx context.Context, t module.Target, s major.AptState) (sources major.Sources, predicted string, err error) {
 	if planned(t, forecast.Sources) {
 		return sources, "an earlier task changes the repositories", nil
@@ -156,7 +158,8 @@ func (a MajorArgs) hasCurrentLists(s major.AptState, sources major.Sources) bool
 	return s.Fetched == sources.Digest() && (s.FetchedAge <= a.MaxAge || s.Staged.Terms.Pinned)
 }
 
-// checkMajorUpgrade refuses an upgrade that does not lead to a whole node of 9. options are those of its simulation.
+// checkMajorUpgrade refuses an upgrade that would not result in a complete Proxmox VE 9 node. options are the apt
+// options with which the upgrade was simulated.
 func checkMajorUpgrade(ctx context.Context, t module.Target, s packages.State, l packages.Limits, options []string) (major.Removals, error) {
 	var relations major.Relations
 	if len(s.Upgrade.Removes) > 0 {
@@ -168,7 +171,8 @@ func checkMajorUpgrade(ctx context.Context, t module.Target, s packages.State, l
 	return major.SortRemovals(s, relations), asError(refused(t.Host().Name, majorGate, major.JudgeUpgrade(s, relations, l, options)))
 }
 
-// stageUpgrade fetches the lists of 9 beside the live ones, judges the upgrade, and fills apt's cache.
+// stageUpgrade fetches the package lists of Proxmox VE 9 into a separate folder, checks the upgrade, and fills apt's
+// cache.
 func (a MajorArgs) stageUpgrade(ctx context.Context, t module.Target, live packages.State, sources major.Sources) error {
 	host := t.Host().Name
 	if rs := refused(host, majorGate, major.PackageBlockers(live)); len(rs) > 0 {
@@ -218,7 +222,8 @@ func (a MajorArgs) newDownloader() apt.Stock {
 
 func fetchStaged(ctx context.Context, t module.Target, sources major.Sources) error {
 	host := t.Host().Name
-	// An update that an earlier run began may still run. It has read its sources already, and the job below follows it.
+	// An earlier run's apt-get update may still be running. It has already read its sources, and the job below waits for
+	// it.
 	if err := members.Do(ctx, t, host, transport.Command{Script: major.ClearStagedScript, Mutates: true}); err != nil {
 		return err
 	}

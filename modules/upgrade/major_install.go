@@ -105,7 +105,8 @@ func oneNodeOnly(t module.Target, changes ...module.Change) ([]module.Change, er
 	return changes, nil
 }
 
-// switchChange is planned on a switched node too: it is safe to repeat, and brings the judged lists and the undo.
+// switchChange returns the change that switches the apt sources. It is also planned if they are already switched: it
+// is safe to repeat, installs the checked package lists, and registers the undo.
 func (a majorInstallArgs) switchChange(host string, s major.AptState, sources major.Sources, predicted string) module.Change {
 	c := module.Change{
 		ID: host + "/sources", Host: host, Action: module.Update, Summary: "switch the apt sources to trixie", Prepares: true,
@@ -134,7 +135,8 @@ func (a majorInstallArgs) switchChange(host string, s major.AptState, sources ma
 	return c
 }
 
-// install runs the upgrade, or takes it up. Its error is Untouched only if the node still has all packages of 8.
+// install starts or resumes the upgrade. Its error is Untouched only if the node still has all packages of Proxmox VE
+// 8.
 func (a majorInstallArgs) install(ctx context.Context, t module.Target) error {
 	s, err := readAptState(ctx, t)
 	if err != nil {
@@ -180,7 +182,7 @@ func majorCommand() transport.Command {
 // resumeFreeRoot caps min_free_root for an upgrade that has already used part of that space.
 const resumeFreeRoot = 1024 * mib
 
-// resume takes up an upgrade that still runs, or was interrupted.
+// resume continues an upgrade that is still running or was interrupted.
 func (a majorInstallArgs) resume(ctx context.Context, t module.Target, s major.AptState) error {
 	host := t.Host().Name
 	if _, running := s.Live.Running(Job); running {
@@ -224,7 +226,8 @@ func disableStrayEnterprise(ctx context.Context, t module.Target, s major.AptSta
 	return nil
 }
 
-// finishMajor removes the staging folder last: until then, every run checks the filter again.
+// finishMajor cleans up after the installation. It removes the staging folder last, because every run checks LVM's
+// filter again while that folder exists.
 func finishMajor(ctx context.Context, t module.Target) error {
 	s, err := readAptState(ctx, t)
 	if err != nil {

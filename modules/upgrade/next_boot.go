@@ -23,7 +23,8 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/rejected"
 )
 
-// nextBoot is what decides whether a drained node may return to service with the kernel of its next boot.
+// nextBoot is the boot state of a drained node. It decides whether the kernel of the next boot is safe enough for the
+// node to return to service.
 type nextBoot struct {
 	start
 	// drain is nil if the node is in service, or if its record is damaged.
@@ -51,8 +52,8 @@ var nextBootProbe = sync.OnceValue(func() transport.Command {
 	}
 })
 
-// restorePinScript is for the automatic revert, which has only a shell. That revert follows no installation, so at most
-// an earlier update of the boot loader has dropped pxrun's pin.
+// restorePinScript restores pxrun's kernel pin in the automatic revert of a drain, which can only run shell commands.
+// That revert never follows an installation, so only an earlier update of the boot loader can have dropped the pin.
 const restorePinScript = `if [ -e ` + packages.StayFile + ` ] && [ ! -e ` + pinsFile + ` ] && [ -s /etc/kernel/proxmox-boot-uuids ]; then
 	proxmox-boot-tool refresh >/dev/null 2>&1 ||
 		echo "` + module.UndoCaveat + `proxmox-boot-tool refresh has failed, so the next boot may use a rejected kernel"
@@ -98,7 +99,7 @@ func (n nextBoot) hazards() (all []bootHazard) {
 	if n.bootReadErr != nil {
 		return []bootHazard{n.unreadable(n.bootReadErr)}
 	}
-	if n.pinned != nil && !n.fellBack() { // the end of the attempt makes its kernel the default
+	if n.pinned != nil && !n.fellBack() { // removing the fallback pins makes the new kernel the default
 		n.OneShotPin = n.pinned.New
 	}
 	problem := checks.Problem{Check: "rejected", Node: n.node}
@@ -183,7 +184,8 @@ func (n nextBoot) refusals(accepted func(checks.Problem) bool) (all module.Refus
 	return all
 }
 
-// mustRemoveFallback reports whether an open attempt with a fallback kernel would undo the remedy of a hazard.
+// mustRemoveFallback reports whether the node has a hazard and still has fallback kernel pins, which would undo the
+// hazard's remedy.
 func (n nextBoot) mustRemoveFallback() bool {
 	return n.bootReadErr == nil && n.pinned != nil && len(n.hazards()) > 0
 }

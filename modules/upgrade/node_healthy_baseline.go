@@ -11,11 +11,12 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/gates"
 )
 
-// baselineFile holds the health of a node from before its drain. It counts as long as the ledger exists, whatever run looks.
+// baselineFile holds the health of a node from before its drain. It is valid for every run as long as the drain record
+// exists.
 const baselineFile = notesDir + "/baseline"
 
-// withBaseline extends the script that writes the ledger: the first write also records the baseline, in the same round trip. Later
-// ones must not, or what the upgrade broke would pass as old.
+// withBaseline extends the script that writes the drain record, so that the first write also records the baseline in
+// the same round trip. Later writes must keep the baseline, or damage from the upgrade would count as an old problem.
 func withBaseline(script string) string {
 	return `first=; [ -e ` + ledgerFile + ` ] || { first=1; rm -f ` + baselineFile + `; }
 ` + script + ` || exit

@@ -50,7 +50,8 @@ func mayBeDrained(ctx context.Context, t module.Target, host string) bool {
 	return err != nil || l != nil
 }
 
-// confirmUpgraded asks pve8to9 about a node that has passed all other checks. Waiting cannot help that.
+// confirmUpgraded runs pve8to9 on a node that has passed all other checks. It runs only once, because waiting does not
+// fix the failures that pve8to9 reports.
 func confirmUpgraded(ctx context.Context, t module.Target, host string, policy checks.Policy) error {
 	failures := strings.Join(checkerFailures(ctx, t, host), "; ")
 	if ctx.Err() != nil {

@@ -14,7 +14,7 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
-// refuseStoppedServices keeps a run from draining a node that would lack a service when it is to return.
+// refuseStoppedServices refuses the plan if a stopped service would later prevent the node's return to service.
 func refuseStoppedServices(ctx context.Context, t module.Target, args nodeHealthyArgs) error {
 	host := t.Host().Name
 	manualWork := forecast.Of(t).On(host).Changes(HoldID(host))

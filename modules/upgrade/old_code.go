@@ -44,7 +44,7 @@ func oldCode() module.Module {
 	})
 }
 
-// nodeCode is what a node runs.
+// nodeCode holds a node's boot state and its outdated processes.
 type nodeCode struct {
 	boot packages.Boot
 	old  oldcode.Processes

@@ -56,7 +56,7 @@ func planOldCodeRestart(ctx context.Context, t module.Target, a oldCodeRestartAr
 		return lists.Map(old, func(p oldcode.Process) module.Change { return restartService(host, p) }), nil
 	case t.Block() == nil:
 		return nil, errors.New(`of = "vms" needs a rolling block with a drain: use the runbook rolling_restart`)
-	case module.Performing(t): // the drain's policies have left them, and old_code reports that
+	case module.Performing(t): // the guest policies kept these VMs on the node, and old_code reports them
 		return nil, nil
 	}
 	return []module.Change{{
@@ -97,7 +97,8 @@ func runsNewCode(ctx context.Context, t module.Target, host, service string) err
 	return members.Do(ctx, t, host, active)
 }
 
-// guestsToDrain are the guests that have to leave some nodes; nil stands for all.
+// guestsToDrain returns the IDs of the nodes' VMs with an outdated QEMU if OnlyOld is set. Otherwise it returns nil,
+// which means all guests.
 func (a drainArgs) guestsToDrain(ctx context.Context, t module.Target, nodes ...string) (map[int]bool, error) {
 	if !a.OnlyOld {
 		return nil, nil

@@ -38,7 +38,8 @@ func (e emptying) stoppedMeanwhile(ctx context.Context, t module.Target) ([]gues
 
 func onbootID(node, sid string) string { return node + "/onboot/" + sid }
 
-// suspendOnboot keeps those guests stopped over a restart, and enters them in the ledger.
+// suspendOnboot returns changes that turn off onboot for the guests that the node's boot must not start. It adds these
+// guests to the drain record.
 func (e emptying) suspendOnboot(l *ledger) []module.Change {
 	var out []module.Change
 	for _, g := range e.guestsNotToAutostart(l) {

@@ -11,7 +11,8 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 )
 
-// locateController is where pxrun itself runs, and whether the run could continue after a restart of that.
+// locateController finds the node or guest on which pxrun itself runs, and checks whether the run could continue after
+// that machine restarts.
 func (d drainer) locateController(ctx context.Context, t module.Target, w *world, r module.Roll, args blockArgs) rolling.Own {
 	var own rolling.Own
 	if id := d.ownBootID(); id != "" {
@@ -42,18 +43,19 @@ func (d drainer) locateController(ctx context.Context, t module.Target, w *world
 	return own
 }
 
-// isControllerGuest reports whether a guest has one of the identities that ownMachine lists.
+// isControllerGuest reports whether pxrun runs in the guest g. ids are the identities that ownMachine lists.
 func isControllerGuest(g guest.Guest, ids []string) bool {
 	return slices.Contains(ids, g.UUID) || slices.ContainsFunc(g.MACs, func(mac string) bool { return slices.Contains(ids, mac) })
 }
 
-// announceControllerRestart adds to a course what it does to the machine that pxrun runs on.
+// announceControllerRestart adds a note to the rolling block's plan if the block may restart the machine on which
+// pxrun runs.
 func announceControllerRestart(c *module.Course, own rolling.Own, r module.Roll) {
 	h, inBlock := r.Find(own.Node)
 	if own.Obstacle != "" || !inBlock {
 		return
 	}
-	if own.Container { // HA or the release of any node may move it
+	if own.Container { // HA, or any node's return to service, may migrate the container
 		c.Restarts = fmt.Sprintf("ct %d", own.Guest)
 	}
 	if h.CleanUp || !slices.Contains(c.Order, own.Node) {
@@ -73,8 +75,9 @@ func announceControllerRestart(c *module.Course, own rolling.Own, r module.Roll)
 	c.Showing.Lead = append(c.Showing.Lead, note)
 }
 
-// ownMachine lists the identities of the machine that pxrun runs on, separated by spaces: the UUID of its board, and its
-// MAC addresses. A container has only those, since LXC gives it a boot ID of its own.
+// ownMachine returns a function that lists the identities of the machine on which pxrun runs, separated by spaces: the
+// mainboard's UUID and the MAC addresses. Only the MAC addresses identify a container, since LXC gives it its own boot
+// ID.
 func ownMachine(read func(string) ([]byte, error)) func() string {
 	return func() string {
 		files := []string{"/sys/class/dmi/id/product_uuid"}

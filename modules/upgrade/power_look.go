@@ -21,13 +21,15 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
-// powerNode is what a node says of itself without /etc/pve.
+// powerNode is the state that a node can report without /etc/pve, during the stop or start of a whole cluster.
 type powerNode struct {
 	bootID  string
 	running []string // "vm:100"
-	// monitor and ceph say what it has of Ceph; ha that an HA service has not ended, haOff that one is not active.
+	// monitor and ceph mean that the node has a Ceph monitor and a Ceph configuration. ha means that an HA service has not
+	// stopped yet, and haOff that an HA service is not active.
 	monitor, ceph, ha, haOff bool
-	// offScheduled says that it has an order, going that this powers it off now, stopping that it shuts down for whatever reason.
+	// offScheduled means that pxrun has scheduled the node's power-off, and poweringOff that this power-off has begun.
+	// stopping means that the node is shutting down for any reason.
 	offScheduled, poweringOff, stopping bool
 	record                              string
 }
@@ -63,7 +65,8 @@ func readPowerNode(ctx context.Context, t module.Target, node string) (powerNode
 	return n, nil
 }
 
-// isRebooting reports whether a node is going down by somebody else's will. That ends its order.
+// isRebooting reports whether something other than pxrun is shutting the node down, which cancels the scheduled
+// power-off.
 func (n powerNode) isRebooting() bool { return n.stopping && !n.poweringOff }
 
 func outputOf(ctx context.Context, t module.Target, host, what string, c transport.Command) (string, error) {
@@ -77,7 +80,7 @@ func outputOf(ctx context.Context, t module.Target, host, what string, c transpo
 	return string(r.Stdout), nil
 }
 
-// onEach works on all nodes at once, for a limited time.
+// onEach calls do for all nodes in parallel, with a timeout.
 func onEach(ctx context.Context, nodes []string, within time.Duration, do func(ctx context.Context, node string) error) error {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
@@ -89,18 +92,18 @@ func runOnEach(ctx context.Context, t module.Target, nodes []string, what string
 	return onEach(ctx, nodes, c.Timeout+time.Minute, func(ctx context.Context, node string) error { return runOn(ctx, t, node, what, c) })
 }
 
-// powerView is as much of a cluster as could be read.
+// powerView is the state of a cluster that is stopping or starting, as far as it could be read.
 type powerView struct {
-	nodes                map[string]powerNode // those that answer
+	nodes                map[string]powerNode // the reachable nodes
 	up, unreachableNodes []string
-	unreachableErr       error // of those that are away
+	unreachableErr       error // the errors of the unreachable nodes
 	record               power.Record
-	// site is that of a quorate node if there is one. It is empty if no node can read /etc/pve.
+	// site holds the guests' configuration, from a node with quorum if possible. It is empty if no node can read /etc/pve.
 	site    *guest.Site
 	servers infra.Servers
 }
 
-// readPowerNodes asks nodes, each for a limited time.
+// readPowerNodes reads the nodes in parallel, with a timeout.
 func readPowerNodes(ctx context.Context, t module.Target, nodes []string, within time.Duration) *powerView {
 	v := &powerView{nodes: map[string]powerNode{}, record: power.Record{}, site: &guest.Site{}}
 	var mu sync.Mutex
@@ -124,13 +127,13 @@ func readPowerNodes(ctx context.Context, t module.Target, nodes []string, within
 	return v
 }
 
-// readPowerView is lookAtNodes with the guests' configuration.
+// readPowerView calls readPowerNodes, and also reads the guests' configuration.
 func readPowerView(ctx context.Context, t module.Target, nodes []string, within time.Duration) *powerView {
 	v := readPowerNodes(ctx, t, nodes, within)
 	ctx, cancel := context.WithTimeout(ctx, 2*within)
 	defer cancel()
 	var mu sync.Mutex
-	_, _ = members.Ask(ctx, v.up, func(ctx context.Context, node string) (*guest.Site, error) { // an empty site tells of a failure
+	_, _ = members.Ask(ctx, v.up, func(ctx context.Context, node string) (*guest.Site, error) { // a failure leaves v.site empty
 		conn, err := t.Conn(ctx, node)
 		if err != nil {
 			return nil, err
@@ -158,7 +161,8 @@ func (v *powerView) quorate() bool {
 	return v.site.Members != nil && (v.site.Quorate || v.site.Members.Cluster == nil)
 }
 
-// runs reports whether a guest runs: anywhere on the nodes that answer, or else as the cluster has heard.
+// runs reports whether a guest is running on any reachable node. If the guest's node is unreachable, it also uses the
+// cluster's status.
 func (v *powerView) runs(g guest.Guest) bool {
 	if _, answers := v.nodes[g.Node]; !answers && v.site.Online(g.Node) {
 		if running, _ := v.site.Runs(g); running {
@@ -233,7 +237,7 @@ func guestList(guests []guest.Guest) string {
 	return strings.Join(lists.Map(guests, guest.Guest.String), ", ")
 }
 
-// forGuestsByNode works on guests: on all nodes at once, and on each node in order.
+// forGuestsByNode calls do for each guest. Nodes are processed in parallel, and the guests of one node in order.
 func forGuestsByNode(ctx context.Context, guests []guest.Guest, do func(context.Context, guest.Guest) error) error {
 	var nodes []string
 	for _, g := range guests {

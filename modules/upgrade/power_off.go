@@ -70,7 +70,7 @@ func powerOff(ownBootID, ownMachine func() string) module.Module {
 
 const stopGate = "stop the cluster"
 
-// stopping is one stop of a cluster.
+// stopping holds the state of one shutdown of a whole cluster.
 type stopping struct {
 	args    powerOffArgs
 	all     []string
@@ -81,7 +81,7 @@ type stopping struct {
 	power.Stop
 }
 
-// readAndSchedule reads the cluster and lays out the stop.
+// readAndSchedule reads the cluster, and decides in which order the guests and the nodes shut down.
 func (s *stopping) readAndSchedule(ctx context.Context, t module.Target, within time.Duration) {
 	s.powerView = readPowerViewWithServers(ctx, t, s.all, within)
 	needed, servers := s.lastGuests()
@@ -106,7 +106,8 @@ func (s *stopping) readAndSchedule(ctx context.Context, t module.Target, within 
 	s.Waves = slices.DeleteFunc(waves, func(nodes []string) bool { return len(nodes) == 0 })
 }
 
-// wasRunning reports whether a guest is to run again. Of a node that has just died, the cluster remembers that for some minutes.
+// wasRunning reports whether a guest counts as running, so that cluster_start must start it. If a node has just
+// failed, the cluster keeps the status of its guests for some minutes.
 func (s *stopping) wasRunning(g guest.Guest) bool {
 	return s.runs(g) && !onlyForBackup(g) || slices.Contains(s.unreachableNodes, g.Node) && g.Status == "running"
 }
@@ -125,7 +126,8 @@ func (s *stopping) mustStayStopped(g guest.Guest) bool {
 	return !slices.ContainsFunc(s.Last, func(l guest.Guest) bool { return l.ID == g.ID })
 }
 
-// autostartsToDisable are the guests whose onboot is turned off, and those that HA is told to leave stopped.
+// autostartsToDisable returns the guests whose onboot must be turned off, and the HA guests that must be set to
+// stopped.
 func (s *stopping) autostartsToDisable() (onboots, resources []guest.Guest) {
 	return s.guestsWhere(func(g guest.Guest) bool {
 			return g.Autostarts() && s.mustStayStopped(g) && slices.Contains(s.up, g.Node)
@@ -135,7 +137,8 @@ func (s *stopping) autostartsToDisable() (onboots, resources []guest.Guest) {
 		})
 }
 
-// shutdownRecord are what the record must hold before anything changes, with all that it held.
+// shutdownRecord returns the record that must be on the nodes before anything changes. It includes all existing
+// entries.
 func (s *stopping) shutdownRecord() power.Record {
 	r := power.Record{}
 	r.Add(s.record.String())
@@ -151,7 +154,7 @@ func (s *stopping) shutdownRecord() power.Record {
 	for _, g := range s.guestsWhere(s.wasRunning) {
 		add(power.Ran, g.SID())
 	}
-	for _, g := range s.guestsWhere(onlyForBackup) { // done outweighs what its node notes
+	for _, g := range s.guestsWhere(onlyForBackup) { // an entry marked as done overrides the entry that the node writes itself
 		r[power.Entry{Stop: s.ID, Kind: power.Ran, Name: g.SID()}] = true
 	}
 	for _, name := range s.servesEntries() {
@@ -176,7 +179,7 @@ func (s *stopping) plan(ctx context.Context, t module.Target) ([]module.Change, 
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
-	if len(asked) > 0 && module.Performing(t) { // they may have been waited for
+	if len(asked) > 0 && module.Performing(t) { // the gates may have waited, so the state may be outdated
 		if s.readAndSchedule(ctx, t, 30*time.Second); len(s.up) == 0 {
 			return nil, s.unreachableErr
 		}
@@ -240,7 +243,8 @@ func (s *stopping) steps(c *ceph.Cluster) (out []module.Change) {
 	return out
 }
 
-// powerOff gives the orders of a planned stop. A node that has restarted meanwhile runs HA and guests again.
+// powerOff schedules the power-off of each node in a planned stop. It fails if a node has rebooted meanwhile, because
+// that node runs HA and guests again.
 func (s *stopping) powerOff(ctx context.Context, t module.Target) error {
 	if err := s.checkNoReboots(ctx, t); err != nil {
 		return fmt.Errorf("%w\nNo node was powered off. When all nodes are up, run: pxrun apply cluster_stop", err)
@@ -255,7 +259,7 @@ func (s *stopping) powerOff(ctx context.Context, t module.Target) error {
 	return nil
 }
 
-// checkNoReboots fails unless all nodes are still in the boot in which the stop found them.
+// checkNoReboots fails if a node is unreachable, is rebooting, or has rebooted since the stop began.
 func (s *stopping) checkNoReboots(ctx context.Context, t module.Target) error {
 	v := readPowerNodes(ctx, t, s.up, powerReadTimeout)
 	err := v.unreachableErr
@@ -303,7 +307,7 @@ func (s *stopping) warnOfForcedStops(t module.Target, r power.Record, guests []g
 }
 
 func (s *stopping) disableAutostarts(ctx context.Context, t module.Target) error {
-	if !s.quorate() { // /etc/pve is read-only: the start deals with what the boot does
+	if !s.quorate() { // /etc/pve is read-only, so cluster_start must handle the guests that the boot starts
 		return nil
 	}
 	onboots, resources := s.autostartsToDisable()
@@ -329,7 +333,7 @@ func (s *stopping) setNoout(ctx context.Context, t module.Target, via string) er
 	return runOn(ctx, t, via, "set noout", nooutCommand("set"))
 }
 
-// powerOffSummary says what happens after the run.
+// powerOffSummary describes the shutdowns that happen after the run has ended.
 func (s *stopping) powerOffSummary() string {
 	var waves []string
 	for i, nodes := range s.Waves {
@@ -341,7 +345,7 @@ func (s *stopping) powerOffSummary() string {
 	return "end the run and power off " + strings.Join(waves, "; ")
 }
 
-// powerOffFacts are the values that ending shows.
+// powerOffFacts returns the values that powerOffSummary shows.
 func (s *stopping) powerOffFacts() []any {
 	facts := []any{guestList(s.Last)}
 	for i, nodes := range s.Waves {

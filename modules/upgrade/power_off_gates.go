@@ -19,7 +19,7 @@ import (
 	"github.com/sourcegraph/conc/iter"
 )
 
-// undeclaredNodes are the members of the cluster that the site lacks.
+// undeclaredNodes returns the cluster members that the site does not declare.
 func (s *stopping) undeclaredNodes() []string { return without(s.site.Names(), s.all) }
 
 func without(names, others []string) []string {
@@ -30,7 +30,8 @@ func (s *stopping) policy(t module.Target) checks.Policy {
 	return gatePolicy(t, nil, nil, s.args.Ignore)
 }
 
-// shutdownProblem is a problem that only the stop of a whole cluster minds, or that only such a stop may accept.
+// shutdownProblem returns a problem that matters only for the stop of a whole cluster, or that only such a stop may
+// accept.
 func shutdownProblem(subject string) checks.Problem {
 	return checks.Problem{Check: "shutdown", Subject: subject}
 }
@@ -41,7 +42,8 @@ func siteGateProblem(g module.Gate) checks.Problem {
 	return p
 }
 
-// findProblems lists the problems of the cluster. The gate of each is its word in the old argument ignore.
+// findProblems lists the problems that affect a stop of the cluster. The Gate of each verdict is the name that the
+// older argument "ignore" uses for it. silence is the error from reading Ceph.
 func (s *stopping) findProblems(c *ceph.Cluster, silence error, policy checks.Policy) (all []gates.Verdict) {
 	add := func(gate string, p checks.Problem, saw, want, look string) {
 		p.Legacy = gate
@@ -97,7 +99,8 @@ func (s *stopping) findProblems(c *ceph.Cluster, silence error, policy checks.Po
 	return gates.Decide("", policy, append(all, s.serverVerdicts()...)...)
 }
 
-// siteGates are the gate blocks to ask, for the nodes that answer. A stop that is half done would close them itself.
+// siteGates returns the site's gate blocks for the reachable nodes. It returns none after a partial stop, which would
+// itself make these gates fail.
 func (s *stopping) siteGates(t module.Target) []module.Gate {
 	all := slices.DeleteFunc(module.GatesOf(t), func(g module.Gate) bool {
 		return slices.Contains(s.unreachableNodes, g.Host) || s.policy(t).Allows(siteGateProblem(g)) // asking may take long
@@ -112,7 +115,7 @@ func (s *stopping) siteGates(t module.Target) []module.Gate {
 	return all
 }
 
-// checkSiteGates asks all at once, and returns those that are closed.
+// checkSiteGates checks the gates in parallel, and returns a refusal for each closed gate.
 func checkSiteGates(ctx context.Context, all []module.Gate) module.Refusals {
 	closed := iter.Mapper[module.Gate, *module.Refusal]{MaxGoroutines: len(all)}.Map(all, func(g *module.Gate) *module.Refusal {
 		err := g.Ask(ctx)

@@ -21,8 +21,9 @@ import (
 // urgentTimeout is how long a node may take to answer under a deadline.
 const urgentTimeout = 5 * time.Second
 
-// planUrgent covers whatever is found when the changes are made: no plan may be stale under a deadline. The stop itself fails for
-// no single node, so that the summary tells those that go off from those that may not.
+// planUrgent plans an emergency stop with a deadline. Its first change covers any state of the cluster, so that the
+// plan cannot become stale. That change does not fail because of a single node. Each node has its own confirmation
+// instead, so that the summary shows which nodes power off and which may not.
 func (s *stopping) planUrgent(ctx context.Context, t module.Target) ([]module.Change, error) {
 	h := &emergencyStop{stopping: s, boots: map[string]string{}}
 	summary := fmt.Sprintf("shut down all guests and power off %s within %s, even if gates are closed or other runs are active",
@@ -59,7 +60,8 @@ func (s *stopping) timetable() map[string]any {
 	return table
 }
 
-// emergencyStop is a stop under a deadline. The nodes have their orders, and the controller only spares them needless waits.
+// emergencyStop is a cluster stop with a deadline. Each node gets a schedule that it follows without the controller.
+// The controller only signals when a stage has finished early, so that the nodes need not wait.
 type emergencyStop struct {
 	*stopping
 	t     module.Target
@@ -67,8 +69,8 @@ type emergencyStop struct {
 
 	mu          sync.Mutex
 	scheduled   []string
-	poweringOff []string          // those that were seen to power off
-	boots       map[string]string // in which nodes were seen with their order
+	poweringOff []string          // the nodes that were seen powering off
+	boots       map[string]string // by node, the boot ID with which its scheduled power-off was seen
 }
 
 func (h *emergencyStop) spent() time.Duration { return module.SituationOf(h.t).Elapsed - h.began }
@@ -85,7 +87,7 @@ func (h *emergencyStop) warnAndContinue(host, what string) {
 
 var errSlowGate = errors.New("no response within " + urgentTimeout.String())
 
-// begin reads the cluster, and tells what would have refused a planned stop.
+// begin reads the cluster, and warns about the problems that would have prevented a planned stop.
 func (h *emergencyStop) begin(ctx context.Context, t module.Target) {
 	h.t = t
 	h.readAndSchedule(ctx, t, urgentTimeout)
@@ -108,12 +110,12 @@ func (h *emergencyStop) stopCluster(ctx context.Context, t module.Target) error 
 	defer retries.Wait()
 	defer chores.Wait()
 	defer cancel()
-	_ = onEach(ctx, h.up, 3*urgentTimeout, h.schedulePowerOff) // it is tried again
+	_ = onEach(ctx, h.up, 3*urgentTimeout, h.schedulePowerOff) // failures are retried below
 	for _, node := range h.all {
 		retries.Go(func() {
 			for t.Sleep(beside, time.Second) == nil {
 				if !slices.Contains(h.scheduledNodes(), node) {
-					_ = onEach(beside, []string{node}, 3*urgentTimeout, h.schedulePowerOff) // told below
+					_ = onEach(beside, []string{node}, 3*urgentTimeout, h.schedulePowerOff) // confirm reports a lasting failure
 				}
 			}
 		})
@@ -134,7 +136,7 @@ func (h *emergencyStop) stopCluster(ctx context.Context, t module.Target) error 
 	return nil
 }
 
-// confirm is the run's last look at a node.
+// confirm checks for the last time that a node is going to power off.
 func (h *emergencyStop) confirm(ctx context.Context, node string) error {
 	const byHand = "\nIf the node is still on, power it off manually"
 	ordered := h.scheduledNodes()
@@ -162,7 +164,8 @@ func (h *emergencyStop) confirm(ctx context.Context, node string) error {
 
 var errPowerOffCancelled = errors.New("the power-off was cancelled: the nodes stay on")
 
-// updateScheduledNodes finds the nodes that have lost their order. One that has restarted gets it again.
+// updateScheduledNodes finds the nodes that have lost their scheduled power-off. A node that has rebooted is scheduled
+// again. Without a reboot, somebody has cancelled the power-off.
 func (h *emergencyStop) updateScheduledNodes(ordered []string, v *powerView) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -183,14 +186,14 @@ func (h *emergencyStop) updateScheduledNodes(ordered []string, v *powerView) err
 	return nil
 }
 
-// uncertainNodes are the nodes that may be losing their order.
+// uncertainNodes returns the nodes that may lose their scheduled power-off, because they are unreachable or rebooting.
 func (h *emergencyStop) uncertainNodes(v *powerView) []string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return union(without(v.unreachableNodes, h.poweringOff), v.nodesWhere(powerNode.isRebooting))
 }
 
-// schedulePowerOff gives a node the record and its order.
+// schedulePowerOff writes the shutdown record to a node, and schedules the node's power-off.
 func (h *emergencyStop) schedulePowerOff(ctx context.Context, node string) error {
 	if _, err := h.t.Conn(ctx, node); err != nil {
 		return err
@@ -209,7 +212,8 @@ func (h *emergencyStop) schedulePowerOff(ctx context.Context, node string) error
 	return nil
 }
 
-// prepareNextBoot are what the next boot profits from, and no node waits for.
+// prepareNextBoot disables autostarts and sets Ceph's noout flag. Both help at the next boot, but no node's schedule
+// depends on them.
 func (h *emergencyStop) prepareNextBoot(ctx context.Context) {
 	var holding conc.WaitGroup
 	defer holding.Wait()
@@ -229,8 +233,9 @@ func (h *emergencyStop) prepareNextBoot(ctx context.Context) {
 	}
 }
 
-// awaitStage waits until a stage is down or has had its time, and tells the nodes. The last one also waits for HA and the chores,
-// and for half of the guests' time for nodes without an order: they may be restarting.
+// awaitStage waits until a stage's guests are down or its time is up, and signals the nodes to continue. The last
+// stage also waits for HA to stop and for prepareNextBoot, whose end closes chores. For half of the guests' time, it
+// also waits for nodes without a scheduled power-off, which may be rebooting.
 func (h *emergencyStop) awaitStage(ctx context.Context, stage int, chores <-chan struct{}) error {
 	last, kept, seen := stage == len(h.Stages)-1, h.Kept(stage), power.Record{}
 	var withdrawn error
@@ -281,9 +286,10 @@ func (h *emergencyStop) awaitStage(ctx context.Context, stage int, chores <-chan
 			return stop
 		}
 		h.warnAndContinue("", err.Error())
-		return nil // the nodes know the time
+		return nil // the nodes continue on their own schedule
 	}
-	_ = onEach(ctx, h.scheduledNodes(), urgentTimeout, func(ctx context.Context, node string) error { // or the node waits for its time
+	// without the signal, a node follows its schedule
+	_ = onEach(ctx, h.scheduledNodes(), urgentTimeout, func(ctx context.Context, node string) error {
 		return runOn(ctx, h.t, node, "signal the next stage", h.Signal(stage))
 	})
 	return nil

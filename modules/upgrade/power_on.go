@@ -41,7 +41,7 @@ func powerOn() module.Module {
 	}, module.Funcs[powerOnArgs, struct{}]{Plan: planPowerOn})
 }
 
-// nodesExceptDead are the nodes of the cluster but the dead ones.
+// nodesExceptDead returns the cluster's nodes without those in the argument "dead".
 func nodesExceptDead(t module.Target, dead []string) ([]string, error) {
 	nodes, err := wholeCluster(t, startGate)
 	for _, node := range dead {

@@ -40,7 +40,8 @@ func powerRestore() module.Module {
 	}, module.Funcs[powerRestoreArgs, struct{}]{Plan: planPowerRestore})
 }
 
-// clusterRestore is one start of a cluster. A guest that fails is only a warning until the last step, so that the others start.
+// clusterRestore holds the state of one start of a whole cluster. Until the last step, a guest's failure only causes a
+// warning, so that the other guests start.
 type clusterRestore struct {
 	args powerRestoreArgs
 	all  []string
@@ -82,7 +83,7 @@ func planPowerRestore(ctx context.Context, t module.Target, args powerRestoreArg
 	return r.steps(), nil
 }
 
-// warnOfStopProblems tells what went wrong in the stop, whose output nobody may have seen.
+// warnOfStopProblems repeats the problems of the cluster's stop, because its output may not have been read.
 func (r clusterRestore) warnOfStopProblems(t module.Target) {
 	if hard := r.guestsWhere(func(g guest.Guest) bool { return r.record.Has(power.Hard, g.SID()) }); len(hard) > 0 {
 		t.Warn("", "the cluster stop forced "+guestList(hard)+" to power off: check the guest file systems and databases")
@@ -93,7 +94,8 @@ func (r clusterRestore) warnOfStopProblems(t module.Target) {
 	}
 }
 
-// shouldRun reports whether the record has a guest run. One that HA was stopping anyway stays stopped.
+// shouldRun reports whether a guest must run according to the shutdown record. A guest that HA was stopping anyway
+// stays stopped.
 func (r clusterRestore) shouldRun(g guest.Guest) bool {
 	switch {
 	case slices.Contains(r.args.Skip, g.ID), g.Template:
@@ -105,7 +107,7 @@ func (r clusterRestore) shouldRun(g guest.Guest) bool {
 	return r.record.Has(power.Ran, g.SID())
 }
 
-// needsStart reports whether a wanted guest is not yet as it was.
+// needsStart reports whether a guest should run, but is not running or lacks the HA state "started".
 func (r clusterRestore) needsStart(g guest.Guest) bool {
 	notRequested := g.ByHA() && g.Managed.State != "started"
 	return r.shouldRun(g) && (!r.runs(g) || notRequested)
@@ -196,13 +198,13 @@ func (r clusterRestore) awaitCeph(ctx context.Context, t module.Target) error {
 
 func (r clusterRestore) unsetNoout(ctx context.Context, t module.Target) error {
 	err := runOn(ctx, t, r.cephNodes()[0], "unset noout", nooutCommand("unset"))
-	if err == nil { // at once: a noout that is there later is somebody else's
+	if err == nil { // record it now, because a noout flag that is found later was set by somebody else
 		err = r.markDone(ctx, t, func(e power.Entry) bool { return e.Kind == power.Flag })
 	}
 	return onlyWarn(ctx, t, err)
 }
 
-// markDone marks entries as done on the nodes that answer.
+// markDone marks entries of the shutdown record as done on the reachable nodes.
 func (r clusterRestore) markDone(ctx context.Context, t module.Target, done func(power.Entry) bool) error {
 	for e, was := range r.record {
 		r.record[e] = was || done(e)
@@ -210,7 +212,7 @@ func (r clusterRestore) markDone(ctx context.Context, t module.Target, done func
 	return runOnEach(ctx, t, r.up, "write the shutdown record", power.Append(r.record))
 }
 
-// verifyAndCloseRecord reads the cluster again, settles what holds, and fails if anything is left.
+// verifyAndCloseRecord reads the cluster again, marks the restored entries as done, and fails if any entry remains.
 func (r clusterRestore) verifyAndCloseRecord(ctx context.Context, t module.Target) error {
 	r.powerView = readPowerView(ctx, t, r.all, powerReadTimeout)
 	if !r.quorate() || r.site.Missing("configs") != "" {
@@ -253,7 +255,7 @@ func (r clusterRestore) verifyAndCloseRecord(ctx context.Context, t module.Targe
 			"If a node stays off, add --arg 'dead=[\"NODE\"]' to let HA recover its guests. "+
 			"To leave a guest stopped, add --arg 'skip=[ID]'", strings.Join(left, "\n"))
 	}
-	if len(r.up) < len(t.Cluster().Nodes) { // the marks must outweigh the file of a node that returns
+	if len(r.up) < len(t.Cluster().Nodes) { // keep the record: its done entries must override the old copy on a node that returns
 		return nil
 	}
 	return runOnEach(ctx, t, r.up, "remove the shutdown record", transport.Command{Argv: []string{"rm", "-f", power.File}, Mutates: true, Timeout: time.Minute})

@@ -14,7 +14,8 @@ import (
 	"github.com/sourcegraph/conc/pool"
 )
 
-// startOnceScript starts a guest unless the boot has. A backup's lock cannot have outlived the stop of its guest.
+// startOnceScript starts a guest unless the node's boot has already started it. It removes a backup lock from a
+// stopped guest, because no backup can have survived the stop.
 var startOnceScript = guest.StartFunc + guest.RunningFunc + awaitBootScript + `if running_guests | grep -qx "$3"; then
 	[ "$1" = qm ] && qm status "$2" | grep -q prelaunch || exit 0 # a backup's QEMU does not run the guest
 elif [ "$4" = backup ]; then

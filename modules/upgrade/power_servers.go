@@ -15,7 +15,8 @@ import (
 	"github.com/sourcegraph/conc"
 )
 
-// readPowerViewWithServers is lookAtCluster with the guests that the cluster depends on.
+// readPowerViewWithServers calls readPowerView, and also finds the servers: infrastructure guests that the cluster
+// depends on.
 func readPowerViewWithServers(ctx context.Context, t module.Target, nodes []string, within time.Duration) *powerView {
 	var locations []infra.Location
 	var unread error
@@ -34,7 +35,8 @@ func readPowerViewWithServers(ctx context.Context, t module.Target, nodes []stri
 	return v
 }
 
-// orderServers puts the servers that are found, declared or on record ahead of their clients.
+// orderServers makes servers start before the guests that depend on them. A server is detected, declared in the site,
+// or listed in the shutdown record.
 func (v *powerView) orderServers(t module.Target, locations []infra.Location) {
 	now := *v.site
 	now.Nodes = map[string]*guest.Node{} // the status in the cluster is some seconds old
@@ -61,7 +63,8 @@ func (v *powerView) orderServers(t module.Target, locations []infra.Location) {
 	v.servers.Order()
 }
 
-// servesEntries are the names of the entries that orderServers reads.
+// servesEntries returns the shutdown record's entries for servers, in the form "server=role". orderServers reads them
+// when the cluster starts.
 func (v *powerView) servesEntries() (names []string) {
 	for id, roles := range v.servers.Roles {
 		for _, role := range roles {
@@ -89,7 +92,7 @@ func (s *stopping) lastGuests() (last, servers []int) {
 	return last, servers
 }
 
-// serverVerdicts are for the servers that cluster_start could not start.
+// serverVerdicts reports the servers that cluster_start could not start, because their dependencies are circular.
 func (s *stopping) serverVerdicts() (all []gates.Verdict) {
 	for _, g := range s.servers.Guests() {
 		if s.runs(g) && s.servers.Circular(g) {

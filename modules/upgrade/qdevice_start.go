@@ -31,7 +31,7 @@ const restoreVoteScript = `if [ -n "$(` + startQDeviceScript + `)" ]; then
 fi`
 
 // refuseQDeviceStop refuses a plan whose installation stops the QDevice daemon of a node that HA would then fence.
-// clusterGates repeats the check before the installation.
+// checkClusterGates repeats the check before the installation.
 func (a upgradeArgs) refuseQDeviceStop(ctx context.Context, t module.Target, gate string, installs packages.Simulation) module.Refusals {
 	if _, replaced := installs.Find(qdevice); !replaced || slices.Contains(a.Hold, qdevice) {
 		return nil

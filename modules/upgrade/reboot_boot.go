@@ -12,8 +12,8 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/gates"
 )
 
-// planNextBoot refuses, in the plan, a node that would not come back as it is. While a block is carried out, the
-// check is left to the moment before the node goes down. repin says that the task repairs the boot loader's default.
+// planNextBoot refuses the plan if the node would not boot correctly. While a rolling block runs, this check is
+// postponed until just before the node goes down. repin means that the task repairs the boot loader's default.
 func planNextBoot(ctx context.Context, t module.Target, host string, decided map[string]string, repin bool) module.Refusals {
 	earlier := forecast.Of(t).On(host)
 	if earlier.Will(forecast.RepairsBoot) || module.Performing(t) && t.Block() != nil {
@@ -21,14 +21,14 @@ func planNextBoot(ctx context.Context, t module.Target, host string, decided map
 	}
 	ahead := plannedBootChanges(earlier)
 	ahead.Repin = repin
-	if ahead.Packages && takeback.Tolerates(t).UntriedVersions { // it returns to a kernel that has run
+	if ahead.Packages && takeback.Tolerates(t).UntriedVersions { // a rollback returns to a kernel that has already run
 		ahead.Drivers = true
 		ahead.Unsure = false
 	}
 	return gates.NextBoot(ctx, t, host, decided, ahead)
 }
 
-// plannedBootChanges is what planned changes will install on a host.
+// plannedBootChanges returns which boot-related packages the earlier changes will install on a host.
 func plannedBootChanges(earlier forecast.Earlier) (ahead boot.Ahead) {
 	ahead.Packages = earlier.Will(forecast.Upgrades)
 	for c, versions := range forecast.Each[forecast.Packages](earlier) {

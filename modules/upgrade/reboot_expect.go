@@ -67,7 +67,8 @@ func (d decision) warnOfSkippedReboot(t module.Target) {
 	}
 }
 
-// displayText words a predicted reboot by what is known of it. Its summary stays, since old saved plans compare that.
+// displayText describes a predicted reboot according to its likelihood. The change's summary must stay the same,
+// because old saved plans compare it.
 func (d decision) displayText(host string) string {
 	switch {
 	case d.predicted == "" || d.expected.Likelihood == expect.Possible:

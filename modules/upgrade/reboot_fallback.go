@@ -13,7 +13,8 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/rejected"
 )
 
-// networkTimeout is how long a new kernel has to bring up the network. Two self-tests must fit into return_within as well.
+// networkTimeout is how long a new kernel may take to bring up the network. return_within must also cover two power-on
+// self-tests.
 func (a *rebootArgs) networkTimeout() time.Duration { return max(a.Return/4, 2*time.Minute) }
 
 // fellBack reports whether the node has tried the new kernel and runs another.
@@ -22,7 +23,7 @@ func (s start) fellBack() bool {
 	return p != nil && !p.Untried && s.BootID != p.BootID && s.Running != p.New
 }
 
-// skippedNewKernel reports whether the node was restarted for the attempt, and its boot loader has not made it.
+// skippedNewKernel reports whether the node was rebooted to try the new kernel, but the boot loader did not try it.
 func (s start) skippedNewKernel() bool {
 	p := s.pinned
 	return p != nil && p.Untried && s.BootID != p.BootID && s.sent != nil && s.sent.BootID == p.BootID
@@ -39,14 +40,15 @@ func planFallback(ctx context.Context, t module.Target, host string) (mayCycle b
 		return false, nil
 	}
 	if !module.Performing(t) {
-		verifyPowerSwitch(ctx, t, host) // for its warning: the proof that counts is the one right before the reboot
+		verifyPowerSwitch(ctx, t, host) // only for the warning: the decisive check is the one right before the reboot
 	}
 	return powercycle.Allowed(t, host) != nil, nil
 }
 
 const manualPowerCycleWarning = "if the new kernel hangs, you must power-cycle the node manually: "
 
-// verifyPowerSwitch returns nil if the power must not be cycled, with a warning if the site expects otherwise.
+// verifyPowerSwitch checks the host's BMC and returns its power switch. It returns nil if pxrun must not cycle the
+// power, and warns if the site allows a power cycle but the check fails.
 func verifyPowerSwitch(ctx context.Context, t module.Target, host string) *powercycle.Switch {
 	bmc := powercycle.Allowed(t, host)
 	if bmc == nil {
@@ -59,7 +61,7 @@ func verifyPowerSwitch(ctx context.Context, t module.Target, host string) *power
 	return p
 }
 
-// allowPowerCycle allows the one power cycle, also to a process that resumes the run.
+// allowPowerCycle permits a single power cycle. The permission also applies to a process that resumes the run.
 func allowPowerCycle(ctx context.Context, t module.Target, p *powercycle.Switch, after time.Duration) {
 	if p == nil {
 		return
@@ -69,6 +71,7 @@ func allowPowerCycle(ctx context.Context, t module.Target, p *powercycle.Switch,
 	}
 }
 
+// pinFallbackChange returns the change that boots the new kernel once, and the running kernel on later boots.
 func pinFallbackChange(host string, s start, next string, args rebootArgs) module.Change {
 	return module.Change{
 		ID: host + "/pin", Host: host, Action: module.Update, Prepares: true,
@@ -85,12 +88,13 @@ func pinFallbackChange(host string, s start, next string, args rebootArgs) modul
 	}
 }
 
+// unpinFallbackChange returns the change that checks which kernel has booted, and removes the fallback pins.
 func unpinFallbackChange(host string, planned start, args rebootArgs, d decision) module.Change {
 	c := module.Change{
 		ID: host + "/unpin", Host: host, Action: module.Update, Predicted: d.predicted,
 		Summary: "check the kernel, and remove the kernel pins on " + host,
 		Undoes:  []string{host + "/pin"},
-		// An attempt of an earlier run hides the reasons for this run's reboot.
+		// Fallback pins from an earlier run hide the reasons for this run's reboot.
 		Invalidates: func() bool { return !d.restart },
 	}
 	p := planned.pinned
@@ -114,8 +118,8 @@ func unpinFallbackChange(host string, planned start, args rebootArgs, d decision
 	return c
 }
 
-// awaitKernelCheck reads a node once it has judged its new kernel. One that answers SSH may still lack its cluster network,
-// and then restarts once more.
+// awaitKernelCheck waits until pxrun-fallback.service has checked the new kernel, and then reads the node. A node that
+// answers SSH may still lack its cluster network, and then reboots once more.
 func awaitKernelCheck(ctx context.Context, t module.Target, host string, args rebootArgs) (start, error) {
 	err := t.WaitFor(ctx, module.Condition{
 		Name: host + " has checked its network", Timeout: args.networkTimeout() + args.Return, Every: time.Second,
@@ -133,13 +137,15 @@ func awaitKernelCheck(ctx context.Context, t module.Target, host string, args re
 	return readStart(ctx, t, host)
 }
 
-// removeFallbackPins takes the fallback off a node. It returns a fellBackError if the new kernel has failed.
+// removeFallbackPins removes the fallback from a node. If the new kernel has failed, it blocks that kernel and returns
+// a fellBackError.
 func removeFallbackPins(ctx context.Context, t module.Target, host string, s start) error {
 	const what = "remove the kernel pins"
 	if !s.fellBack() {
 		return runOn(ctx, t, host, what, fallback.End(""))
 	}
-	// The other nodes learn of it first: after a cut, the note brings pxrun back here.
+	// Block the kernel on the other nodes first. After an interruption, the remaining record of the pins makes pxrun
+	// repeat this step.
 	good, bad := s.pinned.Old, s.pinned.New
 	if err := rejected.Kernel(ctx, t, host, good, bad); err != nil {
 		return err
@@ -172,6 +178,6 @@ func (e fellBackError) Error() string {
 		"pxrun release returns the node to service in its current state"
 }
 
-// untriedHelp is what to do about a boot loader that has passed over the attempt.
+// untriedHelp is the advice for a boot loader that did not try the new kernel.
 const untriedHelp = "the boot loader did not try the new kernel; it may be unable to write to the EFI system " +
 	"partition. Run pxrun release, then start again without fallback_kernel"

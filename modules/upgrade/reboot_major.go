@@ -16,7 +16,8 @@ import (
 // rebootMajor is the mode that restarts a node exactly once, between the installation of Proxmox VE 9 and its first boot.
 const rebootMajor = "major_upgrade"
 
-// decideReboot reads what the mode needs besides s, and decides.
+// decideReboot decides whether the node must reboot. In the mode rebootMajor, it first reads the stage of the major
+// upgrade.
 func decideReboot(ctx context.Context, t module.Target, s start, args rebootArgs) (decision, error) {
 	host := t.Host().Name
 	s.node = host
@@ -38,7 +39,8 @@ func decideReboot(ctx context.Context, t module.Target, s start, args rebootArgs
 	return decideMajor(s, stage, args, t.Run(), !module.Performing(t) || forecast.Of(t).Any())
 }
 
-// decideMajor decides by the node's stage. ahead says that earlier tasks have not had their turn yet.
+// decideMajor decides on the reboot from the stage of the major upgrade. ahead means that earlier tasks have not run
+// yet.
 func decideMajor(s start, stage major.Stage, args rebootArgs, run string, ahead bool) (decision, error) {
 	switch {
 	case stage == major.New:

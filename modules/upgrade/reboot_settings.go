@@ -22,7 +22,7 @@ func (s start) newSettingsSince() bool {
 	return slices.ContainsFunc(s.Settings, func(d kernel.Difference) bool { return !d.Missed && !d.AtOnce })
 }
 
-// refuseMissedSettings names the kernel settings that a node has come back without.
+// refuseMissedSettings returns a refusal that lists the kernel settings that are not in effect after the reboot.
 func refuseMissedSettings(s start) error {
 	all := slices.DeleteFunc(slices.Clone(s.Settings), func(d kernel.Difference) bool { return !isMissedSetting(d) })
 	return accept.Named(&module.Refusal{
@@ -37,7 +37,8 @@ func missedProblem(host string) checks.Problem {
 	return boot.Problem(host, major.Finding{Name: missedSettings, Kind: major.Decision})
 }
 
-// withoutAcceptedSettings leaves out the missed kernel settings if a policy excuses them, and then returns the record of that.
+// withoutAcceptedSettings removes the missed kernel settings from s if the policy accepts them. It then also returns a
+// reading that records the acceptance.
 func (s start) withoutAcceptedSettings(policy checks.Policy) (start, *module.Reading) {
 	all := lists.Filter(s.Settings, isMissedSetting)
 	why, excused := policy.Excuses(missedProblem(s.node))

@@ -17,7 +17,7 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/incidents"
 )
 
-// deferredStops are the changes that a drain with defer_stops has left for the moment before a reboot.
+// deferredStops plans the guest shutdowns that a drain with defer_stops has postponed until just before the reboot.
 func deferredStops(ctx context.Context, t module.Target, node string, args rebootArgs) ([]module.Change, error) {
 	b, c := t.Block(), t.Cluster()
 	if b == nil || c == nil || len(c.Nodes) > 2 || !slices.Contains(c.Nodes, node) {
@@ -100,8 +100,8 @@ func checkGuestTools(ctx context.Context, t module.Target, node string, stopping
 	return nil
 }
 
-// ensureGuestsStopped looks at the node, or else the stopped guests would count as lost with it. One that has come up again, by a
-// reboot that was under way, is shut down once more.
+// ensureGuestsStopped reads the node again, which records that the guests have stopped. Otherwise they would count as
+// having gone down with the node. A guest that was restarting and has come up again is shut down once more.
 func (e emptying) ensureGuestsStopped(ctx context.Context, t module.Target, stopped []guest.Guest) error {
 	w, err := readClusterAfterStarts(ctx, t, e.node, t.Block().Out())
 	if err != nil {
@@ -135,7 +135,7 @@ func predictStops(ctx context.Context, t module.Target, node string) []module.Ch
 	}}
 }
 
-// checkRebootGates reads the gates of a reboot while the guests that are about to stop still run.
+// checkRebootGates checks the gates of a reboot before the guests in running are stopped.
 func (e emptying) checkRebootGates(ctx context.Context, t module.Target, args rebootArgs, running []string) error {
 	o := gateOptionsOf(ctx, t, e.node, args)
 	o.Stay, o.Settle = append(o.Stay, running...), e.gateWait(true)

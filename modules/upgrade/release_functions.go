@@ -13,7 +13,8 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/moves"
 )
 
-// functionTest is the test of a node's functions that precedes all changes of one release.
+// functionTest tests that a node's functions, such as the tools qm and pct, work. It runs once, before any change that
+// returns the node to service.
 type functionTest struct {
 	begun atomic.Bool
 	// done is closed when the fields below are set. Changes of one group wait for it in parallel.
@@ -23,7 +24,7 @@ type functionTest struct {
 	tolerated []string
 }
 
-// hasBrokenTool reports whether the tool fails that would have to unlock and start a guest on the node.
+// hasBrokenTool reports whether the tool that unlocks and starts the guest, qm or pct, is broken on the node.
 func (test *functionTest) hasBrokenTool(g guest.Guest) bool {
 	return slices.Contains(test.tolerated, g.Kind.Tool())
 }

@@ -16,7 +16,8 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/gates"
 )
 
-// serverLocator collects where the nodes find their servers.
+// serverLocator collects the locations of the servers that the nodes use, such as storage servers. They show which
+// guests are infrastructure guests, which this package calls servers.
 type serverLocator struct {
 	t  module.Target
 	mu sync.Mutex
@@ -57,8 +58,8 @@ func (w *world) addRecordedServers(records ...*ledger) {
 	w.servers.Exports = exports
 }
 
-// outage is what the drain itself takes down, and what the node serves if the work will take it down.
-// The gates of the reboot judge the guests that stay.
+// outage returns the infrastructure services that the drain interrupts. If the node will reboot or leave permanently,
+// it includes the node's own services. The gates of the reboot check the guests that stay on the node.
 func (e emptying) outage(plans []rolling.Plan, work rolling.Work) infra.Outage {
 	o := e.w.outage(e.node, func(g guest.Guest) infra.Fate {
 		return lists.First(plans, func(p rolling.Plan) bool { return p.ID == g.ID }).Interruption(false)
@@ -82,7 +83,7 @@ func (w *world) outage(node string, fate func(guest.Guest) infra.Fate) infra.Out
 	return o
 }
 
-// withOutage reads what the cluster would lose with the guests that stay on a node that goes down.
+// withOutage sets o.Outage to the services that the cluster loses when the node goes down with its remaining guests.
 func withOutage(ctx context.Context, t module.Target, node string, o gateOptions) (gateOptions, error) {
 	inCluster := t.Cluster() != nil && slices.Contains(t.Cluster().Nodes, node)
 	if !inCluster || !o.Empty || len(o.Stay) == 0 {

@@ -18,7 +18,8 @@ import (
 )
 
 const (
-	// serverBootTimeout is how long a server that was started may take until it serves.
+	// serverBootTimeout is how long a server (an infrastructure guest) may take from its start until it provides its
+	// service.
 	serverBootTimeout = 10 * time.Minute
 	// serverWaitLimit bounds awaitScript.
 	serverWaitLimit = serverBootTimeout + 2*time.Minute
@@ -40,7 +41,8 @@ func mountTest(m infra.Mount) string {
 	return "timeout -s KILL 30 " + shellescape.QuoteCommand([]string{"sh", "-c", script, "sh", m.Path, inFstab}) + " >/dev/null 2>&1"
 }
 
-// startTests pass when a guest's node has the shares and storages that the guest gets from servers in the cluster.
+// startTests returns shell tests that pass when a guest's node has the shares and storages that the guest needs from
+// servers in the cluster.
 func startTests(servers infra.Servers, g guest.Guest) []string {
 	return append(lists.Map(servers.MountsOf(g), mountTest), lists.Map(servers.StoragesOf(g), storageTest)...)
 }
@@ -57,7 +59,8 @@ func awaitScript(tests []string) string {
 `, int(serverBootTimeout.Seconds()), strings.Join(tests, " && "))
 }
 
-// awaitTests only warns if a service stays away: a start or a gate that needs it fails with a better message.
+// awaitTests waits until the shell tests pass on a node. A timeout is only a warning, because a start or a gate that
+// needs the service fails with a better message.
 func awaitTests(ctx context.Context, t module.Target, node, what string, tests []string) error {
 	if len(tests) == 0 {
 		return nil
@@ -111,7 +114,8 @@ func (f filling) awaitServers(ctx context.Context, t module.Target) error {
 // basicChecks pass on a node that can start guests. The others may need a guest: storages, mounts and the clock.
 var basicChecks = []string{checkKernel, gates.WellAnswers, gates.WellPmxcfs, gates.WellMember, gates.WellServices, gates.WellNetwork}
 
-// startServers starts the servers that went down for the node ahead of its release, because its checks need them.
+// startServers starts the infrastructure guests that went down with the node. They start before the node returns to
+// service, because the node's health checks need them.
 func (w *waiting) startServers(ctx context.Context) error {
 	l, _ := readLedger(ctx, w.t, w.host) // the checks report a node that does not answer
 	if !slices.ContainsFunc(l.Servers(), ledgerGuest.DownWithNode) || (l.Run != w.t.Run() && !w.args.OnlyDrained) {

@@ -31,7 +31,8 @@ func startupGroup(group string, g guest.Guest) string {
 	return fmt.Sprintf("%s/%d", group, g.Startup.Order)
 }
 
-// planShutdowns shuts guests down as stopall does, but never by force, and turns off onboot where a boot must not start a guest.
+// planShutdowns returns changes that shut guests down as stopall does, but never by force. They also turn off onboot
+// for the guests that the node's boot must not start.
 func (e emptying) planShutdowns(l *ledger, guests []guest.Guest) []module.Change {
 	if e.w.isSmallCluster() || slices.ContainsFunc(guests, func(g guest.Guest) bool { return g.Startup.Ordered || g.Startup.Lead > 0 }) {
 		slices.SortFunc(guests, func(a, b guest.Guest) int { return guest.StartOrder(b, a) })
@@ -42,7 +43,7 @@ func (e emptying) planShutdowns(l *ledger, guests []guest.Guest) []module.Change
 		c := e.stop(g)
 		stop := c.Apply
 		c.Apply = func(ctx context.Context, t module.Target) error {
-			for _, other := range locked { // no guest is down while the lock of another is waited for
+			for _, other := range locked { // wait for all locks first, so that no guest is down during the wait
 				if err := e.awaitUnlocked(ctx, t, other); err != nil {
 					return err
 				}
@@ -57,7 +58,8 @@ func (e emptying) planShutdowns(l *ledger, guests []guest.Guest) []module.Change
 	return append(out, e.suspendOnboot(l)...)
 }
 
-// guestsNotToAutostart are the guests that the node's boot must not start. pxrun may need one to reach the node at all.
+// guestsNotToAutostart returns the guests that the node's boot must not start. It omits guests that provide network
+// access or DNS, because pxrun may need them to reach the node.
 func (e emptying) guestsNotToAutostart(l *ledger) []guest.Guest {
 	byOrder := lists.Map(e.guestsDelayedByOrder(l), guest.Guest.SID)
 	return lists.Filter(e.w.Guests, func(g guest.Guest) bool {
@@ -68,8 +70,9 @@ func (e emptying) guestsNotToAutostart(l *ledger) []guest.Guest {
 	})
 }
 
-// guestsDelayedByOrder are those that are held back whatever they depend on. On a small site these are all that did not run, and
-// those that come after a guest which only release will start.
+// guestsDelayedByOrder returns the guests that the boot must not start, regardless of their dependencies. In a small
+// cluster, these are the guests that were not running, and those ordered after a guest that only the task release will
+// start.
 func (e emptying) guestsDelayedByOrder(l *ledger) []guest.Guest {
 	if !e.w.isSmallCluster() {
 		return e.keepStopped
@@ -86,8 +89,8 @@ func (e emptying) guestsDelayedByOrder(l *ledger) []guest.Guest {
 	})
 }
 
-// withStartOrder makes the command that starts a guest keep the start order: it follows the guests that the boot starts, and
-// waits the guest's delay afterwards.
+// withStartOrder extends a guest's start command to keep the startup order. The command first waits for the guests
+// that the boot starts, and afterwards for the guest's startup delay.
 func (w *world) withStartOrder(g guest.Guest, c transport.Command) transport.Command {
 	if tests := startTests(w.servers, g); len(tests) > 0 {
 		c.Script = awaitScript(tests) + c.Script
@@ -103,7 +106,7 @@ func (w *world) withStartOrder(g guest.Guest, c transport.Command) transport.Com
 	return c
 }
 
-// inStartOrder are the guests of the ledger in the order in which startall would start them.
+// inStartOrder returns the guests of the drain record in the order in which startall would start them.
 func (f filling) inStartOrder() []ledgerGuest {
 	bySID := map[string]guest.Guest{}
 	for _, g := range f.w.Guests {
@@ -114,7 +117,8 @@ func (f filling) inStartOrder() []ledgerGuest {
 	})
 }
 
-// maxParallelStarts is how many guests start at once in the stage of a guest. A start delay holds up the next guest.
+// maxParallelStarts returns how many guests with the startup order of g may start at once. If any has a startup delay,
+// they start one by one.
 func (f filling) maxParallelStarts(g guest.Guest) int {
 	if slices.ContainsFunc(f.w.Guests, func(o guest.Guest) bool {
 		return o.Node == f.node && o.Startup.Up > 0 && o.Startup.Compare(g.Startup) == 0

@@ -98,7 +98,8 @@ func readNodePackages(ctx context.Context, t module.Target) ([]packages.Node, er
 	})
 }
 
-// warnOfOldProblems names the problems that a node may keep. A drained node may keep only those that its drain has recorded.
+// warnOfOldProblems warns about existing problems that will not prevent the node's return to service. On a drained
+// node, only the problems in the baseline count.
 func warnOfOldProblems(ctx context.Context, t module.Target, host string, found gates.Baseline) {
 	if len(found.Problems()) == 0 || module.Performing(t) {
 		return
@@ -167,7 +168,7 @@ func planUpgradeCheck(ctx context.Context, t module.Target, a upgradeCheckArgs) 
 	if err := a.checkUpgrades(t, nodes); err != nil || !module.Performing(t) {
 		return nil, err
 	}
-	// What was just fetched and compared is pinned for all nodes at once. Older lists are for the task upgrade to judge.
+	// Pin the versions that were just fetched and compared, for all nodes at once. The task upgrade handles older lists.
 	if !slices.ContainsFunc(nodes, func(n packages.Node) bool { return n.ListAge > freshLists }) {
 		minorUpgrade.Pin(t, nodes...)
 	}
@@ -197,13 +198,14 @@ func pinsPlanned(t module.Target, host string) bool {
 	return forecast.Of(t).On(host).Some(func(c forecast.Change) bool { return c.Code == reasons.OutdatedPins })
 }
 
-// laggingPackages leaves out nodes on which apt cannot say what it would install.
+// laggingPackages returns the packages that would be older on one node than on another. It skips nodes on which apt
+// cannot simulate the upgrade.
 func (a upgradeCheckArgs) laggingPackages(nodes []packages.Node) []packages.Lag {
 	known := slices.DeleteFunc(slices.Clone(nodes), func(n packages.Node) bool { return !n.IsNode() || n.Unknown != "" })
 	return packages.Lags(known, slices.Concat(a.Different, a.Hold))
 }
 
-// nodesWithOldLists are the nodes whose package lists lack something that the newer lists of another node have.
+// nodesWithOldLists returns the nodes whose package lists lack versions that another node's newer lists have.
 func (a upgradeCheckArgs) nodesWithOldLists(nodes []packages.Node) []string {
 	var hosts []string
 	for _, l := range a.laggingPackages(nodes) {
@@ -214,7 +216,8 @@ func (a upgradeCheckArgs) nodesWithOldLists(nodes []packages.Node) []string {
 	return slices.Compact(hosts)
 }
 
-// refreshAndDownload fetches the lists of a node and what they bring, so that it is not downloaded while the node is out of service.
+// refreshAndDownload fetches a node's package lists and updates, so that nothing is downloaded while the node is out
+// of service.
 func (a upgradeCheckArgs) refreshAndDownload(ctx context.Context, t module.Target, host string) error {
 	if minorUpgrade.Bind(t, host, packages.State{}).Terms.Pinned {
 		return nil
@@ -225,7 +228,8 @@ func (a upgradeCheckArgs) refreshAndDownload(ctx context.Context, t module.Targe
 	return downloadArgs{MaxAge: freshLists, Hold: a.Hold, Repos: a.Repos, MinFreeRoot: a.MinFreeRoot}.download(ctx, t, host, checkGate)
 }
 
-// recheck judges after a refresh. That may have overtaken the node with the newest lists, which then follows.
+// recheck compares the nodes again after a refresh. The node that had the newest lists may now be behind, and is then
+// refreshed too.
 func (a upgradeCheckArgs) recheck(ctx context.Context, t module.Target) error {
 	nodes, err := readNodePackages(ctx, t)
 	if err != nil {
@@ -248,8 +252,8 @@ func (a upgradeCheckArgs) recheck(ctx context.Context, t module.Target) error {
 	return nil
 }
 
-// checkUpgrades refuses an upgrade that would stop at a node or leave the nodes different. In a plan the task upgrade raises its own
-// objections.
+// checkUpgrades refuses an upgrade that would fail on a node or leave the nodes with different versions. During
+// planning, the task upgrade reports the objections for each node itself.
 func (a upgradeCheckArgs) checkUpgrades(t module.Target, nodes []packages.Node) error {
 	if module.Performing(t) {
 		t.Record("", module.VersionCheck{Differ: packages.Differences(nodes, a.Hold)})

@@ -15,7 +15,7 @@ import (
 	"github.com/sourcegraph/conc/iter"
 )
 
-// prepare puts the set of the host in stock, and reads the gates right before the upgrade.
+// prepare downloads the host's planned package versions, and checks the gates right before the upgrade.
 func (a upgradeArgs) prepare(ctx context.Context, t module.Target, gate string, s packages.State) (packages.State, error) {
 	host := t.Host().Name
 	if rs := together(t, host); len(rs) > 0 {
@@ -39,7 +39,8 @@ func (a upgradeArgs) prepare(ctx context.Context, t module.Target, gate string, 
 	return s, a.checkClusterGates(ctx, t, gate, s)
 }
 
-// downloadPackages fetches lists that are old, unless the host has its set already, and has apt work out what the set needs.
+// downloadPackages fetches the host's planned package versions. It first refreshes old package lists, unless the
+// versions are already fixed.
 func (a upgradeArgs) downloadPackages(ctx context.Context, t module.Target, host string, s packages.State) (packages.State, error) {
 	gate := "upgrade " + host
 	judge := func(s packages.State) packages.Objections { return s.Objections(a.limits()) }
@@ -68,8 +69,8 @@ func (a upgradeArgs) downloadPackages(ctx context.Context, t module.Target, host
 	return minorStock(t, host, gate, a.Hold, a.Other, a.limits(), judge).Fill(ctx, t, host, s)
 }
 
-// downloadForLaterHosts lets the first host of a rolling block do for the others what packages_download has not done: all get their sets
-// before any is changed. A host that cannot be read now is left to its own turn.
+// downloadForLaterHosts runs on the first host of a rolling block. It fetches the packages that packages_download has
+// not fetched for the other hosts, before any host is changed. An unreadable host is skipped until its own upgrade.
 func (a upgradeArgs) downloadForLaterHosts(ctx context.Context, t module.Target) error {
 	b := t.Block()
 	if b == nil || len(b.Done)+len(b.Away) > 0 {
@@ -93,8 +94,8 @@ func (a upgradeArgs) downloadForLaterHosts(ctx context.Context, t module.Target)
 	return err
 }
 
-// checkClusterGates are those of the cluster: nobody else is away, the quorum bears that corosync restarts here, and a node that a
-// rolling run has drained is empty still.
+// checkClusterGates checks that no other node is out of service, that the quorum tolerates a restart of corosync on
+// this node, and that a node that this run has drained is still empty.
 func (a upgradeArgs) checkClusterGates(ctx context.Context, t module.Target, gate string, s packages.State) error {
 	host := t.Host().Name
 	if !s.IsNode() {
@@ -153,11 +154,11 @@ func (a upgradeArgs) checkClusterGates(ctx context.Context, t module.Target, gat
 	return &blockwatch.DrainedError{Cause: refusals, Passed: occupied && becomesEmpty(ctx, t, host, o)}
 }
 
-// guestTaskTimeout is how long a task may be at work on a guest of a drained node.
+// guestTaskTimeout is how long to wait for a Proxmox VE task on a guest of a drained node.
 const guestTaskTimeout = 5 * time.Minute
 
-// becomesEmpty waits for such tasks. A backup of a stopped VM leaves the node empty; a guest that arrives can be drained
-// only when it is there.
+// becomesEmpty waits for the tasks on the node's guests, and reports whether the node is then empty. A backup of a
+// stopped VM leaves the node empty. An incoming guest can be drained only after it has arrived.
 func becomesEmpty(ctx context.Context, t module.Target, host string, o gateOptions) bool {
 	o.Only, o.Settle = []string{gates.Guests}, guestTaskTimeout
 	refusals, _, err := gates.Check(ctx, t, host, o)

@@ -25,7 +25,7 @@ type summary struct {
 	Kept     []string          `json:"kept,omitempty"`
 }
 
-// verifyAndRecordUpgrade proves what the job has done, records it, and turns what apt complained of into the error.
+// verifyAndRecordUpgrade verifies and records the result of the upgrade job, and returns apt's failure as an error.
 func verifyAndRecordUpgrade(ctx context.Context, t module.Target, before packages.State, r transport.Result) error {
 	host := t.Host().Name
 	after, earlier, err := readOutcome(ctx, t)
@@ -54,12 +54,12 @@ func verifyAndRecordUpgrade(ctx context.Context, t module.Target, before package
 	}
 	err = verifyInstallation(r, after, missing)
 	if r.Exit != 0 && len(done.Packages) == 0 && len(after.Versions) == len(before.Versions) && len(after.Unfinished) == 0 && !after.Interrupted {
-		return module.Untouched(err) // it did not get dpkg's lock, say
+		return module.Untouched(err) // for example, apt did not get dpkg's lock
 	}
 	return err
 }
 
-// verifyInstallation is nil when all of an upgrade can be seen to be there.
+// verifyInstallation returns an error unless the upgrade is completely installed and the node can boot.
 func verifyInstallation(r transport.Result, after packages.State, missing []string) error {
 	if r.Exit != 0 {
 		err := apt.Error(r, transport.Command{Argv: []string{"apt-get", "dist-upgrade"}})
@@ -110,8 +110,8 @@ func failedUpgradeAdvice(after packages.State, out string) string {
 
 func orAbsent(version string) string { return cmp.Or(version, "not installed") }
 
-// keptConfigFiles are the configuration files that were kept although their package brought others: those that dpkg told of, and those whose
-// new version lies beside them since.
+// keptConfigFiles returns the configuration files that dpkg kept although their package has a new version. They are
+// named in dpkg's output, or a new version has appeared next to them.
 func keptConfigFiles(before, after packages.State, out string) []string {
 	var list []string
 	for line := range strings.Lines(out) {
@@ -139,7 +139,8 @@ func reportKeptConfigFiles(t module.Target, before, after packages.State, r tran
 	return paths
 }
 
-// newConfigPath is where the new version of a kept file lies. A .dpkg-new says nothing: every configuration file of an unpacked package has one.
+// newConfigPath returns the path of the package's version of a kept file, or "". It ignores .dpkg-new files, because
+// every configuration file of an unpacked package has one.
 func newConfigPath(after packages.State, path string) string {
 	for _, suffix := range []string{".dpkg-dist", ".ucf-dist"} {
 		if slices.Contains(after.Offered, path+suffix) {
@@ -149,7 +150,7 @@ func newConfigPath(after packages.State, path string) string {
 	return ""
 }
 
-// parseJobDuration is how long the job says that it took.
+// parseJobDuration returns the duration that the job has printed in its output.
 func parseJobDuration(out string) (time.Duration, bool) {
 	_, rest, ok := strings.Cut(out, "pxrun: took ")
 	word, _, found := strings.Cut(rest, " ")
@@ -157,7 +158,8 @@ func parseJobDuration(out string) (time.Duration, bool) {
 	return time.Duration(n) * time.Second, ok && found && err == nil && n >= 0
 }
 
-// writeUpgradeSummary leaves on the node what this run has done, also before it was resumed, for the outputs of the task.
+// writeUpgradeSummary stores on the node what this run has installed, including before a resume. The task's outputs
+// are read from this summary.
 func writeUpgradeSummary(ctx context.Context, t module.Target, earlier, done summary) error {
 	for _, c := range earlier.Packages {
 		if !slices.ContainsFunc(done.Packages, func(d packages.Change) bool { return d.Name == c.Name }) {
@@ -183,7 +185,8 @@ func writeUpgradeSummary(ctx context.Context, t module.Target, earlier, done sum
 	return nil
 }
 
-// readOutcome reads the host's packages, and what this run has done to them: nothing when another run was the last.
+// readOutcome reads the host's packages and this run's upgrade summary. The summary is empty if another run made the
+// last upgrade.
 func readOutcome(ctx context.Context, t module.Target) (packages.State, summary, error) {
 	s, err := readPackages(ctx, t)
 	return s, summaryOfRun(t, s), err

@@ -23,8 +23,8 @@ func readRollbackArchive(ctx context.Context, t module.Target, host string, prob
 	return wayback.Read(r)
 }
 
-// prepareRollback keeps what takes the upgrade of a state back. A failure is only a warning, unless the upgrade needs the
-// space of earlier archives.
+// prepareRollback archives the installed package versions that a rollback of the upgrade would need. A failure is only
+// a warning, unless the upgrade needs the disk space of earlier archives.
 func prepareRollback(ctx context.Context, t module.Target, host string, s packages.State, l packages.Limits) error {
 	if s.Upgrade.Nothing() {
 		return nil
@@ -63,7 +63,7 @@ func keepOldVersions(ctx context.Context, t module.Target, host string, s packag
 	return r.Err(c)
 }
 
-// describeRollback lets the plan of an upgrade say what can be taken back.
+// describeRollback adds to an upgrade's plan which packages can be rolled back.
 func describeRollback(ctx context.Context, t module.Target, s packages.State, l packages.Limits, impact *module.Impact) {
 	if module.Performing(t) {
 		return

@@ -42,7 +42,8 @@ var argumentsByTrait = sync.OnceValue(func() map[Trait][]string {
 	return names
 })
 
-// selectArguments expands the words of a shared line. "@drain -containers" selects all arguments with that trait, except one.
+// selectArguments expands the argument list of a sharedLine. For example, "@drain -containers" selects all arguments
+// with the trait @drain, except containers.
 func selectArguments(words string) (names []string) {
 	for word := range strings.FieldsSeq(words) {
 		if omitted, ok := strings.CutPrefix(word, "-"); ok {

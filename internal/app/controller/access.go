@@ -19,7 +19,8 @@ const (
 	surveysAtOnce = 32
 )
 
-// siteTasks is nil for a script, whose own tasks only its run knows.
+// siteTasks returns the tasks that the site declares. It returns nil for a script, whose tasks are known only at run
+// time.
 func (s *session) siteTasks() rights.Site {
 	if s.script != nil || s.book == nil {
 		return nil
@@ -27,7 +28,8 @@ func (s *session) siteTasks() rights.Site {
 	return s.doc.Tasks(s.book.Name)
 }
 
-// undeclaredAccess surveys the hosts that a plan has reached, if it is about access or serves a comparison.
+// undeclaredAccess lists the access rights that exist on the plan's hosts but that no task declares. It only checks if
+// the runbook manages access, or if the plan is for a drift check.
 func (s *session) undeclaredAccess(ctx context.Context, plan *engine.Plan) []rights.Right {
 	info := lists.First(s.doc.Runbooks, func(r runbooks.RunbookInfo) bool { return r.Name == s.book.Name })
 	declares := func(kind rights.Surveyor) bool {
@@ -53,7 +55,8 @@ func (s *session) undeclaredAccess(ctx context.Context, plan *engine.Plan) []rig
 	return s.surveyAccess(ctx, conns, append([]string{s.book.Name}, s.compared...), declares)
 }
 
-// surveyAccess asks each kind of access on each host, or on one node of each cluster. What cannot be read is listed too.
+// surveyAccess asks every module that manages access for the undeclared rights, on each host or on one node per
+// cluster. A failed read also becomes an entry of the result.
 func (s *session) surveyAccess(
 	ctx context.Context, conns map[string]transport.Conn, running []string, everything func(rights.Surveyor) bool,
 ) []rights.Right {

@@ -55,7 +55,7 @@ func (c *Controller) Apply(ctx context.Context, r Request, signals *Interrupts) 
 	return run.ID(), s.planAndApply(ctx, run)
 }
 
-// newRunMeta is the record of a new run.
+// newRunMeta returns the journal metadata of a new run.
 func (s *session) newRunMeta() (journal.Meta, error) {
 	switch {
 	case s.req.Script.File != "":
@@ -66,7 +66,7 @@ func (s *session) newRunMeta() (journal.Meta, error) {
 	return s.meta("apply")
 }
 
-// planAndApply plans, shows, asks and applies.
+// planAndApply creates the plan, shows it, asks for approval and applies it.
 func (s *session) planAndApply(ctx context.Context, run *journal.Run) error {
 	defer s.noteHandover()
 	if s.req.Script.Stepwise {
@@ -162,7 +162,7 @@ func needsErrorMessage(err error) bool {
 	return !errors.As(err, &blocked) && !errors.As(err, &run) && !errors.Is(err, engine.ErrInterrupted)
 }
 
-// agree asks whether the plan is to be applied. Nobody is asked about nothing, or about a plan that cannot be.
+// agree asks for approval of the plan, unless the plan is empty, blocked or already approved.
 func (s *session) agree(ctx context.Context, plan *engine.Plan) error {
 	if s.req.AutoApprove || s.req.agreed || plan.Empty() || plan.Blocked() != nil {
 		return nil //nolint:nilerr // the engine refuses a blocked plan
@@ -170,8 +170,8 @@ func (s *session) agree(ctx context.Context, plan *engine.Plan) error {
 	return s.c.View.Suspend(func() error { return s.c.Prompter.ApprovePlan(ctx) })
 }
 
-// reviewLatePlan shows a plan that is made while the run is under way. Only --auto-approve, typed by a person, covers it: a saved plan,
-// a schedule or a click in the server did not show it.
+// reviewLatePlan shows a plan that is created during the run. Only an --auto-approve typed by a person approves it,
+// because a saved plan, a schedule or the web page did not show it.
 func (s *session) reviewLatePlan(plan *engine.Plan) (approved bool, err error) {
 	return s.req.approvesAnyPlan() && !s.req.unattended() && !s.signals.HandsOver.Load(), s.showPlan(plan)
 }

@@ -13,8 +13,8 @@ import (
 // recoverWithin is how long Ceph's recovery is waited for.
 const recoverWithin = 5 * time.Minute
 
-// awaitCeph waits for Ceph to recover from a reboot, as the run itself would have done had it not been cut off. A run that has ended by
-// failing has waited already.
+// awaitCeph makes a resume wait for Ceph to recover from a reboot, as the run would have done without the
+// interruption. A failed run has already waited.
 func (s *session) awaitCeph(ctx context.Context, past event.History) error {
 	if past.Ended && past.Status != event.Cancelled {
 		return nil
@@ -28,7 +28,8 @@ func (s *session) awaitCeph(ctx context.Context, past event.History) error {
 	return nil
 }
 
-// describeCephRecovery says that placement groups are not clean; "" if they are, or the node cannot tell.
+// describeCephRecovery returns a message while placement groups are not clean. It returns "" if they are clean or
+// cannot be read.
 func (s *session) describeCephRecovery(ctx context.Context, h inventory.Host) string {
 	conn, err := s.net.Open(ctx, h)
 	if err != nil {

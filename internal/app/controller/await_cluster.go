@@ -14,26 +14,28 @@ import (
 )
 
 const (
-	// membershipChangeTimeout is how long after it was begun a change of a cluster's members is waited for, its cluster included: a QDevice may take five minutes.
+	// membershipChangeTimeout limits the wait for a change of cluster membership and for the cluster to settle, counted
+	// from the start of the change. A QDevice may take five minutes.
 	membershipChangeTimeout = 6 * time.Minute
 	// settleWithin is how long a cluster may take after the job's end to be quorate and complete.
 	settleWithin = time.Minute
 )
 
-// newMembershipCheck makes a look at a cluster whose members runs were changing. It says what is still going on there: a job of the runs, and for some time
-// after its end a cluster that has not settled. The connections are kept: a node that joins refuses new logins for some seconds.
+// newMembershipCheck returns a check for a cluster whose membership the given runs were changing. The check returns a
+// reason to keep waiting, or "": a job is still running, or has just ended and the cluster has not settled.
+// Connections are reused, because a joining node refuses new logins for some seconds.
 func (s *session) newMembershipCheck(runs []string) func(context.Context, inventory.Host) string {
-	var ended time.Time // when no job was at work any more
+	var ended time.Time // when the check first found no running job
 	return func(ctx context.Context, h inventory.Host) string {
 		var mu sync.Mutex
 		var jobs []detach.Left
-		// The jobs of a node are listed before its state is read: the state is that after their end.
+		// List a node's jobs before reading its state, so that the state includes the effect of finished jobs.
 		states := pve.ReadCluster(ctx, s.together(h), pve.Options{Brief: true}, func(ctx context.Context, name string) (transport.Conn, error) {
 			conn, err := s.net.Conn(ctx, name)
 			if err != nil {
 				return nil, err
 			}
-			left, _ := (&detach.Runner{}).List(ctx, conn) // a node that cannot list them is seen to be unwell by its state
+			left, _ := (&detach.Runner{}).List(ctx, conn) // the node's state reveals such a failure
 			mu.Lock()
 			defer mu.Unlock()
 			jobs = append(jobs, left...)

@@ -12,11 +12,12 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 )
 
-// minRebootWait is the least time in which a node can show that it is back.
+// minRebootWait is the shortest time that a rebooting node gets to respond.
 const minRebootWait = 20 * time.Second
 
-// powerCycleHungNodes makes the power cycle that a run had not made yet when it was cut off during a reboot. The waits for such a
-// node begin anew. It returns what it has done, for the journal.
+// powerCycleHungNodes power-cycles the nodes that have not returned from a reboot, if the interrupted run was allowed
+// to do so. cut lists the interrupted changes; the wait for a power-cycled node starts again. The result has messages
+// for the journal.
 func (s *session) powerCycleHungNodes(ctx context.Context, run string, cut []event.Unfinished) (done []string, _ error) {
 	hosts := &dialer{s: s}
 	defer hosts.close()
@@ -47,7 +48,7 @@ func (s *session) powerCycleHungNodes(ctx context.Context, run string, cut []eve
 	return done, nil
 }
 
-// dialer is powercycle.Hosts before the engine has its connections.
+// dialer implements powercycle.Hosts for use before the engine has connected.
 type dialer struct {
 	s    *session
 	mu   sync.Mutex

@@ -9,7 +9,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/changelog"
 )
 
-// How long a changelog is waited for: by a command, and where nothing else waits.
+// Timeouts for fetching a changelog, in a command and in the background.
 const (
 	changelogTimeout           = 4 * time.Second
 	backgroundChangelogTimeout = 15 * time.Second
@@ -20,7 +20,7 @@ type ChangelogView interface {
 	Changelogs(r changelog.Report) error
 }
 
-// UpdatesOf needs the plan as it was made: a saved one lacks the versions.
+// UpdatesOf lists the package updates of a plan. Do not pass a saved plan, which lacks the versions.
 func UpdatesOf(plan *engine.Plan) changelog.Updates {
 	updates := changelog.Updates{}
 	for _, t := range plan.Tasks {
@@ -43,7 +43,8 @@ func (c *Controller) Changelogs(ctx context.Context, r Request, updates changelo
 	return reader.Report(c.Secrets.Redact), err
 }
 
-// showPlanChangelogs follow the plan, if they were asked for. Those of several clusters are left to PlanMany.
+// showPlanChangelogs shows the changelogs of the plan's updates, if requested. PlanMany does this for several
+// clusters.
 func (s *session) showPlanChangelogs(ctx context.Context, plan *engine.Plan) error {
 	if !s.req.Changelogs || s.req.amongOthers {
 		return nil

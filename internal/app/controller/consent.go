@@ -15,7 +15,8 @@ import (
 	"github.com/sourcegraph/conc"
 )
 
-// Approve answers the question of the run that word names, or of the only one that waits. If r names a site, the run may be another machine's.
+// Approve answers the question of a waiting run. word is the run ID as the user typed it, or "" for the only waiting
+// run. If r names a site, the run may belong to another controller.
 func (c *Controller) Approve(ctx context.Context, r Request, word string, yes bool) (id string, q journal.Question, err error) {
 	return c.ApproveOnly(ctx, r, word, "", yes)
 }
@@ -55,7 +56,7 @@ func (c *Controller) ApproveOnly(ctx context.Context, r Request, word, question 
 	return id, q, err
 }
 
-// Asks is the open question of a live run, as far as the store knows; "" if it has none.
+// Asks returns the open question of a running run according to the local store, or "".
 func (c *Controller) Asks(id string) string {
 	store, err := c.Store()
 	if err != nil {
@@ -75,8 +76,8 @@ func (c *Controller) Asks(id string) string {
 
 var errNobodyWaits = Invalid("no run is waiting for approval\nSee: pxrun runs")
 
-// interruptedQuestionError is the error for an answer to a run that was interrupted while it waited; nil if it was not. Without an id it
-// looks at the newest run.
+// interruptedQuestionError returns the error for an answer to a run that was interrupted while it waited, or nil for
+// any other run. An empty id means the newest run.
 func interruptedQuestionError(store *journal.Store, id, flags string) error {
 	if id == "" {
 		newest, _ := store.Latest(func(m journal.Meta) bool { return store.InScope(m.ID) })
@@ -114,7 +115,7 @@ func (s *session) answerOnNodes(ctx context.Context, store *journal.Store, word,
 	return id, q, s.nodes().Answer(ctx, run.Meta, journal.Answer{Number: q.Number, PID: q.PID, Yes: yes, By: s.c.Owner, At: s.c.Now()})
 }
 
-// waitingRun finds the run that a word means; without one, the only one that waits.
+// waitingRun resolves a run ID that the user typed. If word is empty, it returns the only waiting run.
 func waitingRun(store *journal.Store, word string) (string, error) {
 	if word != "" {
 		id, err := store.Find(word)
@@ -133,7 +134,8 @@ func waitingRun(store *journal.Store, word string) (string, error) {
 	return "", Invalid("%d runs are waiting; specify one: %s\nTo see their questions: pxrun runs", len(waiting), strings.Join(waiting, ", "))
 }
 
-// newApprovalWaiter waits until somebody lets the run go on: at its own terminal, or by `pxrun approve`.
+// newApprovalWaiter returns the function that blocks a paused run until somebody answers: at the run's terminal, or
+// with `pxrun approve` on this or another controller.
 func (s *session) newApprovalWaiter(run *journal.Run) func(context.Context, engine.PausePoint) (string, error) {
 	return func(ctx context.Context, p engine.PausePoint) (string, error) {
 		ctx, cancel := context.WithCancel(ctx)

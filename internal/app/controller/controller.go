@@ -29,7 +29,8 @@ type Controller struct {
 	// Environ and Home are what a site's files can see of the machine.
 	Environ []string
 	Home    string
-	// Version identifies the build in records. Release is what a site's required version is held against; "" for a build without one.
+	// Version identifies the build in records. Release is compared with a site's required version; it is "" for an
+	// unreleased build.
 	Version, Release string
 	// Owner names this controller in leases and records: user@host.
 	Owner string
@@ -40,7 +41,8 @@ type Controller struct {
 
 	// Connect prepares the connections to a site's hosts.
 	Connect func(ctx context.Context, doc *runbooks.Document, r Request, warn func(string)) (Network, error)
-	// ExpectKeys tells all networks of hosts that a key has opened before: they ask for no password there. It may be nil.
+	// ExpectKeys names hosts that have accepted an SSH key before, so that no network asks for their password. It may be
+	// nil.
 	ExpectKeys func(hosts []string)
 	// LabRuns reports whether the lab of a site is still there.
 	LabRuns func(ctx context.Context, doc *runbooks.Document) bool
@@ -63,8 +65,8 @@ type Controller struct {
 	// while it runs. Afterwards Approve answers the run's questions, and Cancel stops it.
 	Detach func(run *journal.Run) error
 
-	// Boot resumes a run that restarts this machine; nil if nothing can. With Supervised no run needs it: the service that
-	// has started this process does that.
+	// Boot resumes a run that reboots this machine; nil if that is not possible. If Supervised is true, the service that
+	// started this process resumes the run instead.
 	Boot       Boot
 	Supervised bool
 
@@ -94,7 +96,7 @@ type Network interface {
 type View interface {
 	// Report receives the events of a run. run is nil if nothing is recorded.
 	Report(run *journal.Run) event.Sink
-	// Suspend keeps the report still while f shows or asks something.
+	// Suspend pauses the report's output while f prints or asks something.
 	Suspend(f func() error) error
 	Plan(p *engine.Plan) error
 	Problems(problems diag.List) error
@@ -120,21 +122,22 @@ type Prompter interface {
 	ChooseRun(ctx context.Context, unfinished []journal.Info) (string, error)
 }
 
-// Interrupts carries requests to stop to the engine. The first lets the changes under way finish; the second stops at once.
+// Interrupts carries requests to stop to the engine. The first lets the changes in
+// progress finish; the second stops at once.
 type Interrupts struct {
 	C       chan struct{}
 	working atomic.Bool
-	// HandsOver says that a signal means a shutdown of the machine: no person sits in front of this process.
+	// HandsOver is true for an unattended process, where a signal means that the machine is shutting down.
 	HandsOver atomic.Bool
 	// ExpectsRestart says that the run restarts this machine: SIGTERM then hands over, and a lost terminal means nothing.
 	ExpectsRestart atomic.Bool
 
 	shutdown chan struct{}
 	once     sync.Once
-	command  *Interrupts // those that a Fan passes on to these; else nil
+	command  *Interrupts // the parent from which a Fan forwards interrupts, or nil
 }
 
-// NewInterrupts has room for both requests.
+// NewInterrupts returns Interrupts whose channel can buffer both stop requests.
 func NewInterrupts() *Interrupts {
 	return &Interrupts{C: make(chan struct{}, 2), shutdown: make(chan struct{})}
 }

@@ -29,7 +29,8 @@ func (s *session) mirrorTo(run *journal.Run) *records.Mirror {
 	})
 }
 
-// custody takes the leases of a run, and sees to it that only the controller with the newest journal acts.
+// custody is the engine.Locker of a recorded run. It takes the leases, and ensures that only the controller with the
+// newest journal changes hosts, because another controller may have resumed the same run.
 type custody struct {
 	s      *session
 	run    *journal.Run
@@ -39,7 +40,7 @@ type custody struct {
 
 // Acquire implements engine.Locker.
 func (k *custody) Acquire(ctx context.Context, o engine.Owner, cl *inventory.Cluster, hosts []inventory.Host, connect engine.Connect) (engine.Lease, error) {
-	if err := k.s.mirror.Err(); err != nil { // it must not compete with its successor
+	if err := k.s.mirror.Err(); err != nil { // do not compete with a controller that has taken the run over
 		return nil, err
 	}
 	held, err := k.acquireAfterExpiry(ctx, func() (engine.Lease, error) { return k.leases.Acquire(ctx, o, cl, hosts, connect) })
@@ -62,7 +63,8 @@ func (k *custody) Acquire(ctx context.Context, o engine.Owner, cl *inventory.Clu
 	return held, nil
 }
 
-// acquireAfterExpiry waits for the end of a lease that another controller of the same run has left, and refuses if that one renews it.
+// acquireAfterExpiry retries take until the lease of the run's previous controller has expired. It fails if that
+// controller renews the lease.
 func (k *custody) acquireAfterExpiry(ctx context.Context, take func() (engine.Lease, error)) (engine.Lease, error) {
 	const slack = 10 * time.Second // the end is known only roughly
 	var end time.Time
@@ -85,8 +87,9 @@ func (k *custody) acquireAfterExpiry(ctx context.Context, take func() (engine.Le
 	}
 }
 
-// claimRecords checks, under the lease, that nobody has continued the journals that this process acts on. Runs that other controllers watch are put
-// on record at once; any other with its first change.
+// claimRecords checks, under the lease, that no other controller has continued the journals that this process relies
+// on. It then starts the run record of a scheduled or resumed run, which other controllers watch. Other runs start
+// their record with the first change.
 func (k *custody) claimRecords(ctx context.Context, hosts []string) error {
 	s, meta := k.s, k.run.Meta()
 	s.mirror.Cover(hosts)

@@ -19,8 +19,8 @@ const (
 	scheduledCancelPoll = 2 * time.Second
 )
 
-// detacher is the sink that calls Controller.Detach when the work begins. That is after the lease is taken, so a run that is refused ends
-// in front of whoever started it.
+// detacher is the event sink that calls Controller.Detach when the work begins. The lease is taken by then, so a
+// refused run still ends in the user's terminal.
 type detacher struct {
 	s        *session
 	detach   func(*journal.Run) error
@@ -30,21 +30,21 @@ type detacher struct {
 	watching sync.WaitGroup
 }
 
-// newCancelWatcher is the detacher for a run of a schedule, which is in the background already and only has to heed Cancel.
+// newCancelWatcher returns a detacher that only watches for Cancel. A scheduled run is already in the background.
 func (s *session) newCancelWatcher() *detacher {
 	d := &detacher{s: s, detach: func(*journal.Run) error { return nil }, poll: scheduledCancelPoll}
 	d.armed.Store(true)
 	return d
 }
 
-// detachAtStart says that the run is approved and has work to do.
+// detachAtStart makes the run detach when its work begins. Call it once a plan with changes is approved.
 func (s *session) detachAtStart() {
 	if s.detacher != nil {
 		s.detacher.armed.Store(true)
 	}
 }
 
-// detachNow is for a script, which may read or wait for hours before its first task.
+// detachNow detaches immediately, because a script may read or wait for hours before its first task.
 func (s *session) detachNow(ctx context.Context) error {
 	if s.detacher == nil {
 		return nil

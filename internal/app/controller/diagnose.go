@@ -36,7 +36,8 @@ type Diagnosis struct {
 	PlanErr error
 }
 
-// Tap returns the connection to a node for a phase of Diagnose. connect reaches the node itself.
+// Tap lets the caller of Diagnose wrap or replace the connection to a node in each phase. connect reaches the real
+// node.
 type Tap func(ctx context.Context, phase string, node inventory.Host, connect engine.Connect) (transport.Conn, error)
 
 // Diagnose makes the reads of status and of an upgrade's plan on one cluster. Each node answers every read itself, since

@@ -7,7 +7,8 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
-// dialingOnce does not repeat a failed login: each costs a timeout, and sshd locks an address out after a few refusals.
+// dialingOnce is a Network that tries each host only once. Every failed login costs a timeout, and sshd locks an
+// address out after a few refusals.
 type dialingOnce struct {
 	Network
 	attempts sync.Map // of *dialAttempt, by host

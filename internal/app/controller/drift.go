@@ -163,7 +163,7 @@ func isPart(doc *runbooks.Document, part runbooks.RunbookInfo) bool {
 	})
 }
 
-// whyExcludedFromDrift says why a runbook is compared only if it is named; "" if it is compared anyway.
+// whyExcludedFromDrift returns the reason why a drift check skips a runbook that the user has not named, or "".
 func whyExcludedFromDrift(doc *runbooks.Document, info runbooks.RunbookInfo) string {
 	if doc.ScriptOf(info.Name) != nil {
 		return "it is a script"
@@ -192,7 +192,8 @@ func checkTagsOf(doc *runbooks.Document, names, tags []string) error {
 	return nil
 }
 
-// compareRunbooks plans the runbooks of SecretsOf, one after the other. It returns all of the site but their parts.
+// compareRunbooks plans the runbooks in Request.SecretsOf and adds their differences to report. It returns the site's
+// runbooks, planned or not, except those that are compared as part of another runbook.
 func (s *session) compareRunbooks(ctx context.Context, report *drift.Report) (all []drift.Planned, err error) {
 	for _, info := range s.doc.Runbooks {
 		// Only findUndeclared asks for runbooks that are not planned, and only for those that may concern its cluster.
@@ -233,7 +234,7 @@ func (s *session) planToCompare(ctx context.Context, book *engine.Runbook) (*eng
 	return plan, errors.Join(err, s.engine.Close(), bus.Close())
 }
 
-// findUndeclared looks at the cluster of the named runbook, or at all.
+// findUndeclared reports the objects that no task declares, in the named runbook's cluster or in all clusters.
 func (s *session) findUndeclared(ctx context.Context, report *drift.Report, all []drift.Planned) {
 	clusters := s.doc.Site.Clusters
 	if book, _ := s.doc.Runbook(s.req.Runbook); book != nil && book.Cluster != nil {

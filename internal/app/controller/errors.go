@@ -28,7 +28,7 @@ func (e *Error) Error() string {
 // Unwrap gives the cause.
 func (e *Error) Unwrap() error { return e.Cause }
 
-// Fail gives an error its class.
+// Fail attaches an exit code to an error.
 func Fail(code int, cause error) error { return &Error{code, cause} }
 
 // Exit ends an operation with a code and says nothing more.
@@ -39,7 +39,7 @@ func Exit(code int) error {
 	return &Error{Code: code}
 }
 
-// Invalid is an error in what the user gave.
+// Invalid returns an error for invalid user input.
 func Invalid(format string, args ...any) error {
 	return Fail(engine.ExitInvalid, fmt.Errorf(format, args...))
 }
@@ -69,7 +69,8 @@ func (e *ScriptError) Error() string { return e.Cause.Error() }
 // Unwrap gives the cause.
 func (e *ScriptError) Unwrap() error { return e.Cause }
 
-// exitAfterReport ends the command after a run whose report has told err, but for an end that is not in the journal.
+// exitAfterReport returns only the exit code, because the run's report has already shown err. A failure to record the
+// end of the run is returned with its message.
 func exitAfterReport(code int, err error) error {
 	if unrecorded, ok := errors.AsType[*engine.UnrecordedError](err); ok {
 		return Fail(code, unrecorded)

@@ -19,7 +19,8 @@ type Fan struct {
 	runs map[*Interrupts]context.CancelCauseFunc
 }
 
-// Fan takes the interrupts until Close. Meanwhile they do not end the command's context: whoever waits watches Stopped.
+// Fan forwards interrupts to the runs until Close is called. Meanwhile they do not cancel the command's context, so
+// callers must check Interrupted.
 func (i *Interrupts) Fan() *Fan {
 	f := &Fan{command: i, closed: make(chan struct{}), runs: map[*Interrupts]context.CancelCauseFunc{}}
 	f.stopped, f.stop = context.WithCancel(context.Background())
@@ -40,7 +41,7 @@ func (i *Interrupts) Fan() *Fan {
 	return f
 }
 
-// forwardInterrupt does for each run what the command line does for its only one.
+// forwardInterrupt sends an interrupt or a handover to every run. It cancels a run whose engine is not listening.
 func (f *Fan) forwardInterrupt(handOver bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

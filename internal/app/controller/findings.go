@@ -16,7 +16,7 @@ import (
 	"github.com/pxrun/pxrun/runbooks"
 )
 
-// findingsCache are the findings of a cluster's runbooks, by their names, as last seen. Status shows them (ADR 84).
+// findingsCache holds the latest findings on a cluster, by runbook name. pxrun status shows them (ADR 84).
 type findingsCache map[string]cachedFindings
 
 type cachedFindings struct {
@@ -25,7 +25,8 @@ type cachedFindings struct {
 	LabID    string            `json:"lab_id,omitempty"`
 }
 
-// loadFindingsCache knows a cluster by its name and first address, so that it does not matter how the files were named.
+// loadFindingsCache returns a cluster's cache and a function that saves it. The key is the cluster's name and first
+// address, so the paths of the site files do not matter.
 func (c *Controller) loadFindingsCache(site *inventory.Site, cluster *inventory.Cluster, lab bool) (findingsCache, func(findingsCache)) {
 	var first inventory.Host
 	if len(cluster.Nodes) > 0 {
@@ -45,7 +46,7 @@ func (s *session) coversWholeRunbook() bool {
 	return !rollsBack && len(s.req.Limit)+len(s.req.Tags)+len(s.req.SkipTags)+len(s.req.Only) == 0
 }
 
-// saveFindings keeps the findings of a plan, or those at the end of its run, if the whole runbook was looked at.
+// saveFindings caches the findings of a plan or a finished run, if it covered the whole runbook.
 func (s *session) saveFindings(plan *engine.Plan, found []finding.Finding) {
 	if s.book.Cluster == nil || s.req.Rehearsal || !s.coversWholeRunbook() {
 		return
@@ -61,7 +62,8 @@ func (s *session) saveFindings(plan *engine.Plan, found []finding.Finding) {
 	save(looks)
 }
 
-// latestFindings joins the newest look at each runbook: this machine's, or that of a drift schedule on the board, which may be nil.
+// latestFindings merges the newest findings of each runbook, from the local cache or from a drift schedule on the
+// board. board may be nil.
 func (m *Monitor) latestFindings(s *monitoredSite, cluster *inventory.Cluster, board *schedule.Board) *health.Declared {
 	looks, _ := m.c.loadFindingsCache(s.doc.Site, cluster, s.Request.Lab)
 	looks.dropOtherLabs(labOf(s.net))

@@ -29,8 +29,9 @@ type Followed struct {
 	Killed bool
 }
 
-// Follow hands sink the events of a run's latest process, past and future, until it ends. It does not close the sink. word names the run;
-// "" means the one that is running, or else the last. If r names a site, the run may be another controller's.
+// Follow streams the past and future events of a run's latest process to sink, until that process ends. It does not
+// close the sink. word is the run ID as the user typed it; "" means the running run, or else the last. If r names a
+// site, the run may belong to another controller.
 func (c *Controller) Follow(ctx context.Context, r Request, word string, sink event.Sink) (Followed, error) {
 	store, err := c.SiteStore(ctx, r)
 	if err != nil {
@@ -135,7 +136,7 @@ func onOtherController(run journal.Info) bool {
 	return run.Remote != nil && !run.Remote.Closed && !run.Remote.Diverged
 }
 
-// forwardNewEvents hands the sink what is new in the journal.
+// forwardNewEvents sends the journal's new events to the sink.
 func (f *follower) forwardNewEvents(ctx context.Context) (journal.Info, error) {
 	tail, err := f.store.Tail(f.ID, f.offset)
 	if err != nil {

@@ -5,7 +5,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/journal"
 )
 
-// pendingAfterHooks are the after hooks that earlier runs of the same site have left due.
+// pendingAfterHooks returns the `after` hooks that earlier runs of the same site should have run but did not.
 func (s *session) pendingAfterHooks() map[event.Owed]string {
 	due, err := s.readDueHooks()
 	if err != nil {

@@ -18,18 +18,18 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
-// incidentGate passes an update from cluster to cluster where no waves do, and stops it after an incident. The clusters keep
-// the marks, so that repeating the command forgets nothing. A nil relay lets all pass.
+// incidentGate stops an update of several clusters without waves as soon as an updated cluster has an incident. The
+// baselines are stored on the clusters, so they survive a repeated command. A nil gate lets every cluster start.
 type incidentGate struct {
 	c        *Controller
 	net      Network
 	policies map[string]checks.Policy
-	flags    string // that find the site
+	flags    string // the flags that select the site in suggested commands
 	names    []string
 	clusters map[string]soak.Cluster
 
 	mu sync.Mutex
-	// pending have yet to get the update.
+	// pending lists the clusters that have not received the update yet.
 	pending []string
 }
 
@@ -41,7 +41,7 @@ func (c *Controller) updatesOrDrainsNodes(p *Part) bool {
 	})
 }
 
-// newIncidentGate is nil if the parts pass no update on. It must be closed.
+// newIncidentGate returns nil unless the command updates several clusters. The caller must close the gate.
 func (c *Controller) newIncidentGate(ctx context.Context, parts []*Part) (*incidentGate, error) {
 	parts = lists.Filter(parts, func(p *Part) bool { return !p.Skip && p.Request.Cluster != "" })
 	if len(parts) < 2 || !slices.ContainsFunc(parts, c.updatesOrDrainsNodes) {
@@ -84,7 +84,7 @@ func (y *incidentGate) close() {
 	_ = y.net.Close() // every write was confirmed or reported
 }
 
-// checkCanStart says why a cluster may not begin, and shows the way on; "" if it may.
+// checkCanStart returns the reason why cluster next must not start, or "". It also shows the remedy.
 func (y *incidentGate) checkCanStart(ctx context.Context, next string) string {
 	if y == nil {
 		return ""
@@ -101,7 +101,7 @@ func (y *incidentGate) checkCanStart(ctx context.Context, next string) string {
 	return ""
 }
 
-// describeBlocker is what one cluster has against the next: a reason, and then advice.
+// describeBlocker returns why cluster name blocks cluster next, followed by lines of advice, or nil.
 func (y *incidentGate) describeBlocker(ctx context.Context, name, next string) []string {
 	open, err := y.readBlockingIncidents(ctx, name, next)
 	switch {
@@ -121,10 +121,11 @@ func (y *incidentGate) describeBlocker(ctx context.Context, name, next string) [
 	return nil
 }
 
-// readBlockingIncidents are those of a cluster that hold the next. That one only remembers its own, before its mark goes.
+// readBlockingIncidents returns the incidents of cluster name that block cluster next. A cluster does not block
+// itself: its incidents are only stored, because its upgrade will replace the baseline.
 func (y *incidentGate) readBlockingIncidents(ctx context.Context, name, next string) ([]incident.Incident, error) {
 	cluster := y.clusters[name]
-	defer cluster.Store.Close() // its nodes may boot before the next look
+	defer cluster.Store.Close() // the nodes may reboot before the next check
 	record, err := cluster.Read(ctx)
 	if err != nil {
 		return nil, err
@@ -140,7 +141,8 @@ func (y *incidentGate) readBlockingIncidents(ctx context.Context, name, next str
 	return slices.Concat(ofSoak, stopped), err
 }
 
-// recordUpdated notes that a cluster has got the update: it is watched for those that follow, and nothing is for it any more.
+// recordUpdated starts watching an updated cluster for incidents on behalf of the pending clusters, and removes it
+// from the waiting lists of the other clusters.
 func (y *incidentGate) recordUpdated(ctx context.Context, p *Part) {
 	if y == nil {
 		return
@@ -155,7 +157,7 @@ func (y *incidentGate) recordUpdated(ctx context.Context, p *Part) {
 			y.c.View.Warn("new incidents on cluster " + done + " cannot be distinguished from earlier incidents: " + err.Error())
 		}
 	}
-	wait.All(y.names, len(y.names), func(name string) error { // a record that stays as it is only holds more
+	wait.All(y.names, len(y.names), func(name string) error { // errors are safe to ignore: an old record only blocks more
 		return y.clusters[name].Update(ctx, func(r *soak.Record) {
 			awaited := len(r.For) > 0
 			r.For = lists.Filter(r.For, other)

@@ -20,7 +20,8 @@ import (
 	"github.com/pxrun/pxrun/lua"
 )
 
-// How journal.Meta's Withheld and Unconfirmed begin.
+// Prefixes of the entries in journal.Meta.Withheld (sensitive options, which are not recorded) and Unconfirmed
+// (options from a node's record, which the user must repeat).
 const (
 	flagVar     = "--var "
 	flagArg     = "--arg "
@@ -41,7 +42,7 @@ func siteRoot(files []string) string {
 	return filepath.Dir(files[0])
 }
 
-// exportMeta is an invocation as nodes may have it: without paths of this machine, and without values that hold a secret.
+// exportMeta prepares a run's metadata for storage on nodes. It removes local paths and values that contain a secret.
 func exportMeta(m journal.Meta, redact func(string) string) journal.Meta {
 	root := siteRoot(m.Files)
 	relative := func(path string) string {
@@ -81,8 +82,9 @@ func exportMeta(m journal.Meta, redact func(string) string) journal.Meta {
 // risky matches values that could name a script or a file outside the site, or mean something to a shell.
 var risky = lazy.Compile(`\.\.|\.lua|(^|[^\w])[/~]|[\\$;|&<>()\x60[:cntrl:]]`)
 
-// localizeMeta makes an invocation from a node usable with the site in files. The node is not trusted to name anything on this machine: what
-// could do so is left out and listed in Unconfirmed, unless local, this machine's earlier record of the run, has it too.
+// localizeMeta adapts run metadata from a node to the local site in files. The node is not trusted, so options that
+// could name a local file or program move to Unconfirmed. They are kept if local, this machine's earlier record of the
+// run, has them too.
 func localizeMeta(m journal.Meta, local *journal.Meta, files []string) journal.Meta {
 	known := cmp.Or(local, &journal.Meta{})
 	root, out := siteRoot(files), m

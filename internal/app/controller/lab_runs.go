@@ -2,7 +2,7 @@ package controller
 
 import "github.com/pxrun/pxrun/internal/app/journal"
 
-// FollowsLab reports whether Follow would show a run in the lab. For a run that is not known here yet, r decides.
+// FollowsLab reports whether Follow would show a run in the lab. For an unknown run, it returns r.Lab.
 func (c *Controller) FollowsLab(r Request, word string) bool {
 	store, err := c.Store()
 	if err != nil {
@@ -15,7 +15,8 @@ func (c *Controller) FollowsLab(r Request, word string) bool {
 	return run.Lab
 }
 
-// FlagsOfRun complete the commands in the report of a recorded run. For a run that is not known here yet, r decides.
+// FlagsOfRun returns the flags to append to the commands that a run's report suggests. For an unknown run, it returns
+// the flags of r.
 func (c *Controller) FlagsOfRun(r Request, word string) string {
 	store, err := c.Store()
 	if err != nil {
@@ -32,7 +33,7 @@ func (c *Controller) FlagsOfRun(r Request, word string) string {
 	return flags
 }
 
-// rejectRealRunInLab refuses to let a request for the lab act on a run of real hosts.
+// rejectRealRunInLab fails if a request with --lab refers to a run on real hosts.
 func (c *Controller) rejectRealRunInLab(r Request, store *journal.Store, id string) error {
 	if !r.Lab || c.Sandboxed || isLabRun(store, id) {
 		return nil

@@ -23,7 +23,8 @@ func (s *session) libraryOf(script *runbooks.Script) *library.Library {
 	return s.doc.Libraries.Holding(script.Code.Name)
 }
 
-// resolveCall finds what a script's task(written) can mean: the site's name for it, and the modules and runbooks to look in.
+// resolveCall resolves the name that a script passes to task(). It returns the qualified name, and the modules and
+// runbooks that the script may call.
 func (s *session) resolveCall(script *runbooks.Script, written string) (name string, modules module.Registry, books []string) {
 	lib := s.libraryOf(script)
 	name = lib.Qualify(written)
@@ -54,7 +55,8 @@ func withoutLibraries(folders []string) []string {
 	})
 }
 
-// filesThatMentionLibraries spares the server parsing all of its sites whenever it looks for new ones.
+// filesThatMentionLibraries lists the site files that contain the word "library". This filter saves the server from
+// parsing all sites whenever it scans for new ones.
 func filesThatMentionLibraries(folder string) (files []string) {
 	entries, _ := os.ReadDir(folder)
 	for _, e := range entries {

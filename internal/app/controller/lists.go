@@ -8,7 +8,8 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/packages"
 )
 
-// listRefresher is nil unless the plan is for an upgrade that a person is starting now.
+// listRefresher returns the refresher of apt's package lists. It returns nil unless a person is starting an upgrade
+// now.
 func (s *session) listRefresher() *packages.Refresher {
 	r := s.req
 	typed := r.beforeApply || (s.recorded && !r.unattended())

@@ -133,7 +133,7 @@ func (c *Controller) prepare(ctx context.Context, r Request) (*session, error) {
 	return s, s.limitTo(r.Limit)
 }
 
-// selectTasks is what --only selects of a runbook.
+// selectTasks returns the part of a runbook that --only selects.
 func (r Request) selectTasks(book *engine.Runbook) (*engine.Runbook, error) {
 	if len(r.Only) > 0 && len(r.Tags) > 0 {
 		return nil, Invalid("--only and --tags both select tasks: use one of them")
@@ -145,7 +145,7 @@ func (r Request) selectTasks(book *engine.Runbook) (*engine.Runbook, error) {
 	return part, nil
 }
 
-// limitTo leaves all hosts out but those that patterns stand for. None leave out nothing.
+// limitTo restricts the run to the hosts that match patterns. Without patterns, all hosts stay selected.
 func (s *session) limitTo(patterns []string) (err error) {
 	if len(patterns) > 0 {
 		s.req.Limit, err = SelectHosts(s.doc.Site, patterns)
@@ -153,8 +153,8 @@ func (s *session) limitTo(patterns []string) (err error) {
 	return err
 }
 
-// checkTags refuses tags that no task of the runbook bears: with a slip of the hand nothing would run and all would
-// seem well, or a task that is to be left out would run.
+// checkTags rejects tags that no task of the runbook has. Otherwise a typo would silently skip all tasks, or run a
+// task that should be skipped.
 func checkTags(doc *runbooks.Document, runbook string, wanted []string) error {
 	info := infoOf(doc, runbook)
 	if info.Name == "" {
@@ -190,7 +190,7 @@ func tagsOnAllClusters(doc *runbooks.Document, info runbooks.RunbookInfo) []stri
 	return tags
 }
 
-// runbookName is name, or else that of the only runbook, or site.
+// runbookName returns name if it is set. The default is the only runbook, or the runbook named "site".
 func runbookName(doc *runbooks.Document, name string) (string, error) {
 	switch names := doc.RunbookNames(); {
 	case name != "":

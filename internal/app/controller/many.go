@@ -17,13 +17,13 @@ import (
 	"github.com/sourcegraph/conc/pool"
 )
 
-// Part is one cluster's share of a command on several. Request.Cluster names the cluster.
+// Part holds the request, plan and result for one cluster of a command that works on several clusters.
 type Part struct {
 	Request Request
 	// Note is a short text for the cluster's line in tables, such as its wave.
 	Note string
-	// Skip gives the cluster its line, with the Note, and no plan. Later says that it will be run all the same, so that the
-	// approval is for it too.
+	// Skip lists the cluster with its Note, but does not plan it. Later means that the cluster will still run, so the
+	// approval must cover it.
 	Skip, Later bool
 	// Wave orders the parts: a cluster that cannot be planned holds those of higher waves. AtOnce is how many of its wave may run
 	// together; 0 means one.
@@ -35,7 +35,7 @@ type Part struct {
 	Nodes []string
 	// Held says which other cluster keeps this one from being run.
 	Held string
-	// Began says that Apply was called, and Run is the id that it gave. Err is then its error, and before that the plan's.
+	// Began is true once Apply was called, and Run is the run's ID. Err is the error of Apply, or until then of planning.
 	Began bool
 	Run   string
 	Err   error
@@ -57,8 +57,8 @@ type ManyView interface {
 	Outcome(parts []*Part) error
 }
 
-// Loads is what the loads of one command share: the secrets that they read, so that none is asked for twice, and the value of
-// timestamp(), which would make each plan stale.
+// Loads is shared when one command loads the site several times. It caches secrets, so that none is asked for twice,
+// and fixes timestamp(), whose change would make each plan stale.
 type Loads struct {
 	Time     time.Time
 	secrets  runbooks.KeptSecrets
@@ -101,18 +101,18 @@ func (p *Part) Code() int {
 	return engine.ExitDone
 }
 
-// Ready reports whether the cluster has a plan with something to do, and nothing stands against it.
+// Ready reports whether the cluster has a plan with changes that is neither blocked nor on hold.
 func (p *Part) Ready() bool {
 	return p.shouldRun() && !p.Plan.Empty()
 }
 
-// shouldRun reports whether the cluster gets a run. A script gets one without any change, for what it prints.
+// shouldRun reports whether the cluster gets a run. A script runs even without changes, because it may print output.
 func (p *Part) shouldRun() bool {
 	planned := !p.Began && p.Plan != nil && p.Code() == engine.ExitDone && p.Held == ""
 	return planned && (p.Plan.Script || !p.Plan.Empty())
 }
 
-// Worst is the most serious exit status of the parts. As for one cluster, a difference counts before what is unknown.
+// Worst returns the most serious exit code of the parts. As for a single cluster, drift ranks above an unknown state.
 func Worst(parts []*Part) int {
 	for _, code := range []int{
 		engine.ExitRestarting, engine.ExitInterrupted, engine.ExitPartly, engine.ExitChanges, engine.ExitFailed, engine.ExitInvalid,
@@ -125,8 +125,8 @@ func Worst(parts []*Part) int {
 	return engine.ExitDone
 }
 
-// ReadMany calls read for all parts at once, but for those to skip, and keeps its errors in the parts. It fails only if it is
-// interrupted, or if the same thing is wrong with the files or arguments for every cluster.
+// ReadMany calls read in parallel for all parts that are not skipped, and stores each error in its part. It fails only
+// if it is interrupted, or if all clusters report the same invalid input.
 func (c *Controller) ReadMany(ctx context.Context, parts []*Part, read func(one *Controller, p *Part) error) error {
 	c.ReadSecretsOnce()
 	parts = slices.DeleteFunc(slices.Clone(parts), func(p *Part) bool { return p.Skip })
@@ -147,7 +147,8 @@ func (c *Controller) ReadMany(ctx context.Context, parts []*Part, read func(one 
 	return nil
 }
 
-// PlanMany plans the clusters at once, and shows one plan. What stands against a single cluster is in its part, and is no error.
+// PlanMany plans the clusters in parallel and shows a combined plan. The problem of a single cluster is stored in its
+// part, not returned.
 func (c *Controller) PlanMany(ctx context.Context, parts []*Part, signals *Interrupts) error {
 	signals.SetWorking(false) // plans change nothing, so an interrupt simply ends ctx
 	changelogs := changelog.NewReader(changelogTimeout)
@@ -185,8 +186,8 @@ func (c *Controller) PlanMany(ctx context.Context, parts []*Part, signals *Inter
 	return err
 }
 
-// AgreeMany asks once whether the plan of PlanMany is to be applied. Each part's Request is then ready for Apply, which asks no
-// more and keeps to the plan that was shown. Nobody is asked about nothing.
+// AgreeMany asks for one approval of all plans from PlanMany, unless there is nothing to do. Apply then follows each
+// part's plan without asking again.
 func (c *Controller) AgreeMany(ctx context.Context, parts []*Part) error {
 	if slices.ContainsFunc(parts, func(p *Part) bool { return (p.Ready() || p.Later) && !p.Request.AutoApprove }) {
 		if c.Prompter == nil {
@@ -220,7 +221,7 @@ func (c *Controller) Outcome(parts []*Part) error {
 	case code == engine.ExitDone && slices.ContainsFunc(parts, (*Part).Ready):
 		code = engine.ExitInterrupted // between two runs
 	case changed && slices.Contains([]int{engine.ExitFailed, engine.ExitInvalid, engine.ExitRefused, engine.ExitUnreachable}, code):
-		code = engine.ExitPartly // those say that nothing was changed
+		code = engine.ExitPartly // the other codes would claim that nothing was changed
 	}
 	return Exit(code)
 }

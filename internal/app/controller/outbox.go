@@ -41,8 +41,9 @@ func SchedulesOn(doc *runbooks.Document, cluster string) (all []schedule.Schedul
 	return all
 }
 
-// Outbox keeps and sends the messages about a cluster of a site; "" stands for hosts without one. To send, doc must be
-// loaded with its secrets. Hosts without a cluster share a box only if they have a board for their schedules.
+// Outbox returns the notification queue of a cluster; "" stands for hosts without a cluster. Sending requires that doc
+// was loaded with its secrets. For hosts without a cluster, controllers share the queue only if a schedule provides a
+// board.
 func (c *Controller) Outbox(doc *runbooks.Document, r Request, cluster string, shared *board.Store) *notify.Outbox {
 	box := &notify.Outbox{
 		Send: c.sender(), Owner: c.Owner, Now: c.Now, Redact: c.Secrets.Redact, Trouble: func(text string) { c.View.Warn(text) },
@@ -50,7 +51,7 @@ func (c *Controller) Outbox(doc *runbooks.Document, r Request, cluster string, s
 	if c.Sandboxed || len(doc.Notifies) == 0 {
 		return box
 	}
-	box.Targets, _ = notifyTargets(doc, nil) // no name, so no unknown one
+	box.Targets, _ = notifyTargets(doc, nil) // cannot fail without names
 	box.CommandFlags = c.CommandFlags(r) + ClusterFlag(cluster, len(doc.Site.Clusters))
 	box.Pages = c.readPages(doc)
 	box.Pages.Cluster = cluster
@@ -66,8 +67,8 @@ func (c *Controller) Outbox(doc *runbooks.Document, r Request, cluster string, s
 	return box
 }
 
-// outboxFile is "" without a state folder. A site is known by the file of its first notify block, so it does not matter
-// whether a command names the site by its folder or by its files.
+// outboxFile returns the path of the local outbox, or "" without a state folder. The file of the first notify block
+// identifies the site, whether a command names the site's folder or its files.
 func (c *Controller) outboxFile(doc *runbooks.Document, r Request, cluster string) string {
 	state, err := c.StateDir()
 	site, unknown := filepath.Abs(doc.Notifies[0].Range.Filename)

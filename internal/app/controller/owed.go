@@ -14,11 +14,12 @@ import (
 	"github.com/pxrun/pxrun/internal/app/records"
 )
 
-// planWithObligations plans, and binds the run to what other runs have left owed. Planning has asked the nodes for such runs on
-// its way, so only tasks that are owed cost a second plan.
+// planWithObligations creates the plan and inherits the obligations of earlier runs. An obligation is something that a
+// rolling block left pending: an approval, a rejection, a soak, or the tasks between two hosts. Planning already finds
+// such runs on the nodes, so a second plan is needed only for pending tasks.
 func (s *session) planWithObligations(ctx context.Context) (*engine.Plan, error) {
 	plan, err := s.plan(ctx)
-	if err != nil || len(plan.Blocks) == 0 || plan.Script { // a script binds its blocks when it comes to them
+	if err != nil || len(plan.Blocks) == 0 || plan.Script { // a script inherits obligations when it reaches each block
 		return plan, err
 	}
 	blocks, tasksOf := engine.RollingBlocks(s.book.Steps), ""
@@ -51,8 +52,8 @@ func (s *session) recordBlockOrigins(blocks []*engine.Rolling) error {
 	return nil
 }
 
-// inheritObligations binds rolling blocks to what the last run of their runbook on the cluster has left owed. tasksOf is a run that
-// has left tasks between hosts; "" if none has.
+// inheritObligations passes to the engine what the runbook's previous run on the cluster left pending. tasksOf is the
+// ID of a run with pending tasks between hosts, or "".
 func (s *session) inheritObligations(ctx context.Context, blocks []*engine.Rolling) (tasksOf string, err error) {
 	all, err := s.readObligations(ctx, blocks)
 	if err != nil {
@@ -72,7 +73,7 @@ func (s *session) inheritObligations(ctx context.Context, blocks []*engine.Rolli
 	return tasksOf, nil
 }
 
-// readObligations returns what is owed for each block, by the records of all machines.
+// readObligations returns the pending obligations of each block, from the run records of all controllers.
 func (s *session) readObligations(ctx context.Context, blocks []*engine.Rolling) ([]event.Inherited, error) {
 	store, err := s.c.Store()
 	if err != nil {
@@ -94,7 +95,7 @@ func (s *session) readObligations(ctx context.Context, blocks []*engine.Rolling)
 	if err != nil || !slices.ContainsFunc(all, func(o event.Inherited) bool { return len(o.Terms) > 0 }) {
 		return all, err
 	}
-	later := func(id string) bool { // another machine may have settled it since
+	later := func(id string) bool { // a later run of another controller may have fulfilled them
 		return slices.ContainsFunc(all, func(o event.Inherited) bool { return len(o.Terms) > 0 && id > o.From })
 	}
 	if err := s.c.warnIfInconclusive(s.pullRecords(ctx, nodes, later)); err != nil {
@@ -103,11 +104,12 @@ func (s *session) readObligations(ctx context.Context, blocks []*engine.Rolling)
 	return findEarlierObligations(store, s.run.Meta(), blocks)
 }
 
-// hasWorkAfterHost reports whether something is due after a host's own tasks.
+// hasWorkAfterHost reports whether a soak or further tasks follow the work on each host.
 func hasWorkAfterHost(b *engine.Rolling) bool { return b.Soak > 0 || len(b.Between) > 0 }
 
-// findEarlierObligations reads for each block what its predecessor has left owed: the run that last worked with its runbook on the same
-// machines, directly, as a task or from a script. A block that the run has had before inherits only what happened since.
+// findEarlierObligations returns, for each block, the obligations of the last run that used the block's runbook on the
+// same machines: directly, as a task or from a script. If the current run has had the block before, only newer runs
+// count.
 func findEarlierObligations(store *journal.Store, mine journal.Meta, blocks []*engine.Rolling) ([]event.Inherited, error) {
 	runs, err := store.List()
 	if err != nil {
@@ -154,7 +156,8 @@ func lastStart(m journal.Meta) time.Time {
 	return m.Created
 }
 
-// matchingBlockNames are the names that a block had in another run. A block of its runbook that is gone counts as renamed.
+// matchingBlockNames returns the names that block b had in another run. A block of the same runbook that no longer
+// exists is assumed to have been renamed to b.
 func matchingBlockNames(origins map[string]string, b *engine.Rolling, present []*engine.Rolling) (names []string) {
 	for name, origin := range origins {
 		gone := !slices.ContainsFunc(present, func(p *engine.Rolling) bool { return p.Origin == origin })
@@ -165,7 +168,7 @@ func matchingBlockNames(origins map[string]string, b *engine.Rolling, present []
 	return names
 }
 
-// obligationsForBlock gives what the named blocks of another run owe to a block of this one.
+// obligationsForBlock transfers the pending obligations of another run's named blocks to block b.
 func obligationsForBlock(b *engine.Rolling, names []string, terms event.Terms) (owed []event.Obligation) {
 	for _, o := range terms.Owed() {
 		if !slices.Contains(names, o.Block) {

@@ -75,7 +75,8 @@ func matchCluster(term, cluster string) (without, matches bool) {
 	return without, matches
 }
 
-// Check refuses a term that stands for none of the names, and a selection that leaves none. whose says what they are of.
+// Check fails if a pattern matches none of names, or if all clusters are excluded. whose names the site or runbook in
+// the error.
 func (s ClusterChoice) Check(names []string, whose string) error {
 	for _, term := range s {
 		if !slices.ContainsFunc(names, func(name string) bool { _, ok := matchCluster(term, name); return ok }) {
@@ -95,9 +96,10 @@ func clusterNames(site *inventory.Site) []string {
 // Split says how a request is divided among clusters.
 type Split struct {
 	Clusters ClusterChoice
-	// Drift says that a request without a runbook is for all that declare a state, and Undeclared that each cluster counts even so.
+	// Drift means that a request without a runbook covers all runbooks that declare a state. Undeclared also includes
+	// clusters without such a runbook.
 	Drift, Undeclared bool
-	// After spares reading the files again. It may be nil.
+	// After is the error that led to the split, or nil. Its document is reused, so the files are not read again.
 	After *SeveralError
 }
 
@@ -176,7 +178,8 @@ func hasDriftRunbook(doc *runbooks.Document, cluster string) bool {
 	})
 }
 
-// skipOutside skips the clusters of which --limit has no node. A limit without any of their nodes is for all, or for none.
+// skipOutside skips the clusters that have no node in --limit. If the limit has no node of any selected cluster,
+// nothing is skipped, and the limit must include a host outside all clusters.
 func skipOutside(parts []*Part, site *inventory.Site, limit []string) error {
 	if len(limit) == 0 {
 		return nil

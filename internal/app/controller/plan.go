@@ -72,7 +72,7 @@ func (c *Controller) planAndSave(ctx context.Context, r Request, signals *Interr
 	return plan, cmp.Or(err, s.showPlanChangelogs(ctx, plan))
 }
 
-// plan makes the plan and tells problems of the runbook's expressions.
+// plan creates the plan and reports problems in the runbook's expressions.
 func (s *session) plan(ctx context.Context) (*engine.Plan, error) {
 	if s.script != nil {
 		return s.previewScript(ctx)

@@ -35,7 +35,8 @@ func (c *Controller) Readiness(ctx context.Context, net Network, doc *runbooks.D
 	return v.readiness(ctx)
 }
 
-// upgradeRequests are those of the cluster's schedules, or else that of an upgrade with the site's defaults.
+// upgradeRequests returns a request for each upgrade schedule of the cluster. Without schedules, it returns one for
+// the default upgrade.
 func upgradeRequests(doc *runbooks.Document, r Request) (all []Request) {
 	r.Runbook, r.Arguments = defaultUpgradeRunbook, nil
 	r.ArgumentsInFile, r.ArgumentsOf = true, ""
@@ -80,7 +81,8 @@ func unknownReadiness(requests []Request, reason error) []readiness.Readiness {
 	})
 }
 
-// planReadiness works over the connections of a site that is open. leased says that a run has prevented the plans.
+// planReadiness plans an assumed kernel update for each request, over existing connections. leased is true if a run
+// holds the lease, which prevents the check.
 func (c *Controller) planReadiness(
 	ctx context.Context, connect engine.Connect, site *inventory.Site, requests []Request,
 ) (answers []readiness.Readiness, leased bool) {
@@ -126,7 +128,8 @@ func (c *Controller) loadUpgrade(ctx context.Context, r Request) (*session, erro
 	return c.loadUpgrade(ctx, called)
 }
 
-// planAssumedUpdate completes answer. Unlike the session's own site, site has its secrets.
+// planAssumedUpdate plans a hypothetical kernel update and fills in answer. Unlike the session's inventory, site
+// includes its secrets.
 func (s *session) planAssumedUpdate(ctx context.Context, connect engine.Connect, site *inventory.Site, answer *readiness.Readiness) error {
 	assumed := assumedUpdate{refused: map[string]module.Refusals{}, blocks: map[string]*engine.Rolling{}}
 	book := *s.book
@@ -197,7 +200,7 @@ func refuseUnreachable(away engine.Away) *module.Refusal {
 	return &module.Refusal{Host: away.Host, Gate: "connect", Saw: away.Error, Problem: name}
 }
 
-// borrowedConn leaves closing to the network.
+// borrowedConn is a connection that the Network owns, so Close does nothing.
 type borrowedConn struct{ transport.Conn }
 
 // Close implements transport.Conn.

@@ -9,7 +9,7 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
-// runningError is the run during which no readiness is planned.
+// runningError reports that the readiness check was cancelled because a run is in progress.
 type runningError struct{ run string }
 
 // Error implements error.

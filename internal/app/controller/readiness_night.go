@@ -16,7 +16,8 @@ import (
 	"github.com/pxrun/pxrun/runbooks"
 )
 
-// nextRun has what decides about the next upgrade besides its plan.
+// nextRun holds the facts outside the plan that can block the next scheduled upgrade, such as a pause or a
+// half-installed node.
 type nextRun struct {
 	doc    *runbooks.Document
 	report health.Report
@@ -27,12 +28,13 @@ type nextRun struct {
 	onTimer bool
 }
 
-// scheduleNamed is the zero value for "".
+// scheduleNamed returns the named schedule, or the zero value.
 func scheduleNamed(doc *runbooks.Document, name string) schedule.Schedule {
 	return lists.First(doc.Schedules, func(s runbooks.Schedule) bool { return s.Name == name }).Schedule
 }
 
-// addObstacles adds to the answer of a plan. It does not modify the answer's lists, which a monitor reuses.
+// addObstacles adds those facts to the result of a readiness plan. It does not modify the answer's slices, which a
+// Monitor reuses.
 func (n nextRun) addObstacles(answer readiness.Readiness) readiness.Readiness {
 	answer = n.withHalfInstalled(answer)
 	if answer.Schedule == "" {
@@ -70,7 +72,7 @@ func (a *assumedUpdate) refuseWithoutApprover(doc *runbooks.Document, plan *engi
 		}
 		return block.Pause == engine.BeforeHost || (block.Pause == engine.AfterFirst && len(planned.Order) > 1)
 	})
-	all, _ := notifyTargets(doc, nil) // no name, so no unknown one
+	all, _ := notifyTargets(doc, nil) // cannot fail without names
 	if !asks || len(notify.Approvers(all, nil)) > 0 {
 		return nil
 	}
@@ -95,7 +97,7 @@ func (n nextRun) lacksApprover(sch schedule.Schedule) bool {
 	if sch.Approval == nil {
 		return false
 	}
-	all, _ := notifyTargets(n.doc, nil) // no name, so no unknown one
+	all, _ := notifyTargets(n.doc, nil) // cannot fail without names
 	receives := func(t notify.Target) bool { return !n.onTimer || t.Unreadable == "" }
 	return !slices.ContainsFunc(notify.Approvers(all, sch.Approval.Ask), receives)
 }

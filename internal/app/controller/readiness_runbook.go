@@ -47,7 +47,8 @@ func upgradeCall(doc *runbooks.Document, name string) (lua.Use, bool) {
 	return lists.Find(script.Code.Uses(), func(u lua.Use) bool { return u.Name == "task" && isRollingUpgrade(doc, calledName(u)) })
 }
 
-// assumedUpdate turns the steps of an upgrade into those of an assumed kernel update.
+// assumedUpdate rewrites an upgrade runbook for the readiness check. The rewritten steps plan a hypothetical kernel
+// update, which shows whether the nodes could be drained and rebooted even if no update is pending.
 type assumedUpdate struct {
 	mu    sync.Mutex
 	holds []string
@@ -71,7 +72,7 @@ func (a *assumedUpdate) packageRefusals() (all module.Refusals) {
 // decidingModules can refuse an upgrade whatever its packages are. None of them asks apt or runs code of the site.
 var decidingModules = []string{"preflight", "drain", "reboot", "node_healthy", "release"}
 
-// rewrite copies the steps, since documents share them.
+// rewrite returns the steps for the readiness plan. It works on copies, because documents share the originals.
 func (a *assumedUpdate) rewrite(steps []engine.Step) (kept []engine.Step) {
 	for _, step := range steps {
 		switch s := step.(type) {
@@ -145,7 +146,8 @@ func uncheckedParts(doc *runbooks.Document, book *engine.Runbook) (parts []strin
 type assumingModule struct {
 	module.Module
 	shared *assumedUpdate
-	// choices is that of the task, or nil. The engine never sees the package faults, so it cannot add their choices.
+	// choices is the task's Choices, or nil. The engine never sees the package faults, so this module adds their remedies
+	// itself.
 	choices func(*module.Refusal) []module.Choice
 }
 

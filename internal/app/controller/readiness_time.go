@@ -16,7 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 )
 
-// windowGate is also the engine's gate for a block in which no host fits.
+// windowGate must match the gate name that the engine uses when no host fits into the window.
 const windowGate = "the window is too short"
 
 // addTimeReview compares the estimates of a plan with the schedule's window and the time limits. sch may be the zero value.

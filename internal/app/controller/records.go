@@ -52,8 +52,8 @@ func (c *Controller) RecordOver(ctx context.Context, net Network, doc *runbooks.
 	return store.Load(id)
 }
 
-// Runs is the store, brought up to date with the nodes if r names a site. word is the run that the caller is after; "" for any. That nodes
-// cannot be read is only a warning if the store has something to show.
+// Runs returns the journal store, updated from the nodes if r names a site. word is the wanted run ID, possibly
+// partial; "" means any. Unreadable nodes cause only a warning if the store has a matching run.
 func (c *Controller) Runs(ctx context.Context, r Request, word string) (*journal.Store, error) {
 	store, err := c.SiteStore(ctx, r)
 	if err != nil || len(r.Files) == 0 {
@@ -108,7 +108,7 @@ func matchRunIDs(ids ...string) func(string) bool {
 	return func(id string) bool { return slices.Contains(ids, id) }
 }
 
-// matchPartialID selects the runs that a word may mean.
+// matchPartialID returns a filter for the run IDs that the user's input may refer to.
 func matchPartialID(word string) func(string) bool {
 	return func(id string) bool { return word == "last" || strings.Contains(id, strings.ToUpper(word)) }
 }
@@ -160,13 +160,14 @@ func (s *session) pullRecords(ctx context.Context, from records.Nodes, wanted fu
 	})
 }
 
-// inheritPendingUndos hands the engine what runs of other machines have left in place. It connects to nothing unless planning has come across such a run.
+// inheritPendingUndos passes the pending undos of other runs to the engine. It reads the nodes only if planning has
+// found such a run of another controller.
 func (s *session) inheritPendingUndos(ctx context.Context, run *journal.Run) {
 	store, err := s.c.Store()
 	if err != nil || len(run.Meta().Resumed) > 0 { // resuming has read the nodes
 		return
 	}
-	if hosts := s.mirror.Unsettled(store); len(hosts) > 0 { // none if they were read for the run's terms
+	if hosts := s.mirror.Unsettled(store); len(hosts) > 0 { // empty if readObligations has pulled the records
 		if err := s.pullRecords(ctx, records.Nodes{Site: s.doc.Site, Hosts: hosts, Connect: s.mirror.Conn}, matchRunIDs()); err != nil {
 			s.note(err.Error())
 		}
@@ -174,9 +175,9 @@ func (s *session) inheritPendingUndos(ctx context.Context, run *journal.Run) {
 	s.engine.Inherit(s.pendingUndosOfOtherRuns(run))
 }
 
-// syncJournal makes sure that the local journal of a run is the newest, and that no other controller still works on it. One whose heartbeat has
-// not expired is watched until it beats again or expires. Nodes that cannot be read are left to the lease.
-// wanted selects the records to copy, and must include the run.
+// syncJournal fetches the newest journal of a run, and fails if another controller still works on it. If that
+// controller's heartbeat is fresh, it waits until the heartbeat is renewed or expires. Unreadable nodes are ignored,
+// because the lease still protects them. wanted selects the records to copy, and must include the run.
 func (s *session) syncJournal(ctx context.Context, store *journal.Store, id string, wanted func(string) bool) (journal.Info, error) {
 	record, err := store.Load(id)
 	if err != nil {

@@ -13,7 +13,8 @@ import (
 	"github.com/pxrun/pxrun/runbooks"
 )
 
-// acceptances are those in force. One that expires during a run lasts until that run is finished.
+// acceptances returns the acceptances in force. An acceptance that expires during a run lasts until the run is
+// finished.
 func (s *session) acceptances() []checks.Acceptance {
 	at := s.c.Now()
 	if s.past != nil && s.past.Changes > 0 {
@@ -93,7 +94,8 @@ func (s *session) repeatCommand(scheduleName string, typed []string) string {
 	return strings.Join(append(lists.Map(words, shellescape.Quote), given.flags()...), " ") + s.c.Hint(r)
 }
 
-// CommandFlags are Hint with the variables, for suggest.Complete. The value of a --var is never printed.
+// CommandFlags returns the flags of Hint plus the variable options, for suggest.Complete. The value of a --var is
+// never printed.
 func (c *Controller) CommandFlags(r Request) string {
 	files, _ := Absolute(r.VarFiles) // they were read
 	vars := lists.Map(r.Vars, func(v string) string { return assignedName(v) + "=..." })

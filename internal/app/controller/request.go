@@ -37,13 +37,14 @@ type Request struct {
 	Question string `json:",omitempty"`
 	// Unsaved are texts that an editor has not written yet, by path.
 	Unsaved map[string][]byte
-	// CheckUnused is that of runbooks.Options.
+	// CheckUnused is passed on to runbooks.Options.
 	CheckUnused bool `json:"-"`
 	// SecretsOf are the runbooks whose secrets are read; nil means all.
 	SecretsOf []string
-	// optionalNotify and withoutGates are those of runbooks.Options.
+	// optionalNotify and withoutGates are passed on to runbooks.Options.
 	optionalNotify, withoutGates bool
-	// guests are those that tags have selected. The site is loaded again for them, and keptSecrets spares it a second prompt.
+	// guests are the guests that tags have selected. Selecting them reloads the site, and keptSecrets avoids a second
+	// prompt for secrets.
 	guests      taggedGuests
 	keptSecrets *runbooks.KeptSecrets
 	// timestamp is the value of timestamp() in the run. It is zero until a new run is prepared.
@@ -58,29 +59,30 @@ type Request struct {
 	Only        []string
 	Parallelism int
 	AutoApprove bool
-	// Changelogs shows those of the package updates after the plan.
+	// Changelogs shows the changelogs of the package updates after the plan.
 	Changelogs bool `json:",omitempty"`
 	// Saved is the plan to apply exactly; nil for whatever the plan is now.
 	Saved  *SavedPlan
 	Script Script
-	// amongOthers says that the plan is shown with those of other clusters, and agreed that it was approved with them.
+	// amongOthers is true if the plan is shown together with other clusters' plans. agreed is true once they are all
+	// approved.
 	amongOthers, agreed bool
 	// beforeApply says that the plan is made for a run that follows.
 	beforeApply bool
 	// Scripted tells Connect that a script decides on the commands.
 	Scripted bool `json:"-"`
-	// apart says that Parts has made the request, so that it is for Cluster and nothing else.
+	// apart is true if Parts created the request, which then covers only Cluster.
 	apart bool
 
 	// Cluster is the cluster to run the runbook on; "" for its own.
 	Cluster string
 	// Schedule names the schedule that starts the run; "" if a person does.
 	Schedule string
-	// Firing identifies the schedule's firing in messages, and Claim this process's claim on it. FailedBefore says that the
-	// firing before did not end well.
+	// Firing identifies the scheduled run in messages, and Claim is the token of this process's claim. FailedBefore is
+	// true if the previous scheduled run did not succeed.
 	Firing, Claim string
 	FailedBefore  bool
-	// Takeover says that no person has asked for this resume, though no schedule drives it.
+	// Takeover marks an automatic resume outside a schedule, such as after a reboot.
 	Takeover bool
 	// KeepSources refuses a resume if the site has changed since the approval; AcceptChanges lets AutoApprove cover that.
 	KeepSources, AcceptChanges bool
@@ -90,14 +92,15 @@ type Request struct {
 	Tested *module.TestedPackages `json:"-"`
 	// Starting is called with the run's id once the plan is approved. An error abandons the run. May be nil.
 	Starting func(ctx context.Context, id string) error `json:"-"`
-	// Locked is called after each attempt to take the run's first lease, with that of the run in the way, or nil. May be nil.
+	// Locked is called after each attempt to take the run's first lease. other describes the run that holds the lease, or
+	// is nil. Locked may be nil.
 	Locked func(other *engine.LockedError) `json:"-"`
 	// Superseded reports whether another controller has taken the run over. If so, its failure here is not notified. May be nil.
 	Superseded func(ctx context.Context) bool `json:"-"`
 
 	// Lab is recorded and passed to Connect, so that a run in a lab is never resumed or reverted on real hosts.
 	Lab bool
-	// Rehearsal records the run as one.
+	// Rehearsal records the run as a rehearsal.
 	Rehearsal bool
 }
 
@@ -133,7 +136,7 @@ func (r Request) withRecordedSite(m journal.Meta) Request {
 	return r
 }
 
-// withRecordedRun is the request of a recorded run, with the values of r on top.
+// withRecordedRun returns the request of a recorded run, overridden by the values of r.
 func (r Request) withRecordedRun(m journal.Meta) Request {
 	if len(r.Files) > 0 && (m.Holder != "" || slices.ContainsFunc(m.Files, missing)) {
 		m.Files = nil // they only say where the site was when the record was read
@@ -154,7 +157,7 @@ func (r Request) withRecordedRun(m journal.Meta) Request {
 	return r
 }
 
-// meta is what resume needs to know of this invocation.
+// meta returns the journal metadata that a resume needs to repeat this invocation.
 func (s *session) meta(command string) (journal.Meta, error) {
 	files, err := Absolute(s.req.Paths())
 	if err != nil {
@@ -186,7 +189,7 @@ func (s *session) meta(command string) (journal.Meta, error) {
 	return m, nil
 }
 
-// Absolute makes paths that hold in any folder.
+// Absolute converts paths to absolute paths.
 func Absolute(paths []string) ([]string, error) {
 	var all []string
 	for _, p := range paths {

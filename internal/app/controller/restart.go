@@ -17,13 +17,14 @@ import (
 	"github.com/sourcegraph/conc/iter"
 )
 
-// Boot has the next boot of this machine call ResumeAfterBoot.
+// Boot arranges for ResumeAfterBoot to be called at the next boot, for a run that reboots its own controller.
 type Boot interface {
 	// Check says why that would not work for a run. It changes nothing.
 	Check(m journal.Meta) error
 	Install(m journal.Meta) error
 	Remove(run string) error
-	// Controller is the one of that process: it has no terminal and no agent, and little of the environment.
+	// Controller returns a controller as it will be after the boot: without terminal, SSH agent and most environment
+	// variables.
 	Controller() *Controller
 }
 
@@ -54,7 +55,7 @@ func (k *restarter) Check(ctx context.Context) error {
 	return k.obstacle
 }
 
-// checkResumable does what the process after the boot will do first.
+// checkResumable verifies that the process after the boot will be able to load the site and log in.
 func (k *restarter) checkResumable(ctx context.Context) error {
 	s := k.s
 	m, err := s.meta("apply")
@@ -88,7 +89,8 @@ func (k *restarter) checkResumable(ctx context.Context) error {
 	return s.checkWithController(ctx, s.c.Boot.Controller(), Request{}.withRecordedRun(m))
 }
 
-// checkWithController checks that another controller reads the site as this session has, and can log in to the run's cluster.
+// checkWithController checks that another controller reads the site as this session
+// has, and can log in to the run's cluster.
 func (s *session) checkWithController(ctx context.Context, later *Controller, r Request) error {
 	const without = "without your terminal, SSH agent and environment"
 	if r.Runbook != "" {
@@ -180,7 +182,7 @@ func (k *restarter) Prepare(ctx context.Context) error {
 // HandOver implements engine.Restarter.
 func (k *restarter) HandOver() { k.s.signals.HandOver() }
 
-// finish reports whether the run waits for the restart. If not, it takes the preparations back.
+// finish reports whether the run is waiting for the reboot. If it is not, finish reverts Prepare.
 func (k *restarter) finish() bool {
 	if k == nil || !k.prepared {
 		return false

@@ -35,7 +35,7 @@ func (c *Controller) Resume(ctx context.Context, word string, r Request, signals
 	return err
 }
 
-// errOutdated says that the invocation must be read again.
+// errOutdated means that the run's metadata has changed and must be read again.
 var errOutdated = Fail(engine.ExitRefused, errors.New("another controller has resumed the run in the meantime; try again"))
 
 // Incomplete reports whether a run was approved, and stopped before it had done everything.
@@ -119,7 +119,8 @@ func (c *Controller) resume(ctx context.Context, store *journal.Store, id string
 	return s.resumeOrAsk(ctx, store, info, asked, signals)
 }
 
-// expectKeys precedes the first login for runs that go on here: a node of theirs may be booting, and refuse keys for now.
+// expectKeys tells the network which hosts accepted an SSH key in the given runs. Call it before the first login: a
+// booting node may refuse keys for a while, which must not cause a password prompt.
 func (c *Controller) expectKeys(store *journal.Store, runs ...string) {
 	if c.ExpectKeys == nil {
 		return
@@ -214,7 +215,7 @@ func (s *session) takeOver(ctx context.Context, store *journal.Store, known jour
 	return nil
 }
 
-// recordResume records who resumes, and for a record from the nodes what this machine has made of the invocation.
+// recordResume records who resumes the run. For a record from the nodes, it also stores the local paths and options.
 func (s *session) recordResume(run *journal.Run) error {
 	now, err := s.meta("resume")
 	if err != nil {

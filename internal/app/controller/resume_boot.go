@@ -29,7 +29,7 @@ const (
 	controllerWithin = 10 * time.Minute
 )
 
-// ResumeAfterBoot continues a run that has restarted this machine, under the terms that it was approved with.
+// ResumeAfterBoot continues a run that has rebooted this machine, with its saved settings and approval.
 func (c *Controller) ResumeAfterBoot(ctx context.Context, id string, signals *Interrupts) error {
 	store, err := c.Store()
 	if err != nil {
@@ -63,7 +63,8 @@ func (c *Controller) ResumeAfterBoot(ctx context.Context, id string, signals *In
 	}
 }
 
-// requestAfterBoot decides by the age of a run how far it may go on.
+// requestAfterBoot builds the resume request. The length of the interruption decides whether the run continues fully,
+// only finishes its current node, or is refused.
 func requestAfterBoot(record *journal.Record, now time.Time) (Request, error) {
 	r := Request{Takeover: true, AutoApprove: true, BeginBy: record.HandedOver.BeginBy}
 	away := now.Sub(record.History.Last)

@@ -13,7 +13,8 @@ import (
 	"github.com/pxrun/pxrun/internal/app/journal"
 )
 
-// findRun is chooseRun after a look at the nodes, if r names a site and the state folder does not settle the matter.
+// findRun selects the run to resume. Unless word names a local run, it first fetches the records from the site's
+// nodes.
 func (c *Controller) findRun(ctx context.Context, store *journal.Store, word string, r Request) (string, error) {
 	if run, known := namedRun(store, word); known {
 		return run.ID, nil
@@ -46,7 +47,8 @@ func (c *Controller) hasHosts(ctx context.Context, r Request) bool {
 	return err == nil && !problems.HasErrors() && len(doc.Site.Hosts) > 0
 }
 
-// resumeCandidates are the runs that resume may mean: those of r's site if there are any. Whether another controller lives is found out later.
+// resumeCandidates lists the runs that could be resumed, preferring those of r's site. Runs of other controllers count
+// as interrupted; syncJournal later checks whether they are still running.
 func resumeCandidates(store *journal.Store, r Request) ([]journal.Info, error) {
 	runs, err := store.List()
 	runs = slices.DeleteFunc(runs, func(run journal.Info) bool {
@@ -101,8 +103,8 @@ func (c *Controller) chooseRun(ctx context.Context, store *journal.Store, word s
 	return c.Prompter.ChooseRun(ctx, open)
 }
 
-// unfinishedRuns lists the runs to go on with, the newest first, one for each invocation. A repetition that failed before it changed anything
-// gives way to the run that it repeated. A run that was successfully repeated does not count.
+// unfinishedRuns lists the runs to resume, newest first and one per invocation. If a repetition failed before it
+// changed anything, the earlier run is listed instead. A run that was repeated successfully is omitted.
 func unfinishedRuns(runs []journal.Info) []journal.Info {
 	var open, succeeded []journal.Info
 	for _, r := range runs {
@@ -136,12 +138,13 @@ func sameInvocation(a, b journal.Meta) bool {
 		slices.Equal(a.Only, b.Only)
 }
 
-// endedBeforeFirstTask tells a run that ended before its first task: refused, not approved, or not to be planned.
+// endedBeforeFirstTask reports whether a run was refused, was not approved, or could not be planned.
 func endedBeforeFirstTask(r journal.Info) bool {
 	return r.State == journal.Over && r.Ended != nil && !wentWell(r.Ended.Status) && !r.Ended.Began && !r.Waited && r.Ended.Status != event.Deferred && r.Ended.Changes == 0
 }
 
-// nothingToResume names the newest runs that were passed over, since one of them may be meant.
+// nothingToResume returns the error for a resume without a candidate. It lists the newest runs that stopped before
+// their first task, which the user may have meant.
 func nothingToResume(runs []journal.Info) error {
 	const most = 3
 	var text strings.Builder

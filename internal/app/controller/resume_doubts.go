@@ -83,7 +83,8 @@ func (c *Controller) resolveDoubts(ctx context.Context, r Request, try func(resu
 	return try(choice)
 }
 
-// containsWork ignores the values: a counter differs at each read, and the person approves the plan with the latest ones.
+// containsWork reports whether all current doubts were shown. It ignores their values: a counter differs at each read,
+// and the user approves the plan with the latest values.
 func containsWork(shown, now []resume.Item) bool {
 	for _, doubt := range now {
 		same := func(d resume.Item) bool {

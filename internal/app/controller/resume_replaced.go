@@ -56,7 +56,7 @@ func (c *Controller) refuseReplaced(store *journal.Store, run journal.Meta) erro
 		"To repeat the work, start a new run. To list the remaining temporary changes: pxrun release%s", run.ID, later, run.Runbook, c.Flags)
 }
 
-// mayReplace compares the invocations of two runs.
+// mayReplace reports whether later is a successful run of the same runbook that selected at least the tasks of old.
 func mayReplace(later, old journal.Meta) bool {
 	if !hasSucceeded(later) || !later.Created.After(old.Created) || !sameProgram(later, old) {
 		return false
@@ -84,7 +84,7 @@ func selectsAll(later, old []string) bool {
 	return len(later) == 0 || (len(old) > 0 && containsAll(later, old))
 }
 
-// coversWork compares the journals of two runs of one runbook or script.
+// coversWork reports whether the journals show that later did all the work of old.
 func coversWork(later, old *journal.Record) bool {
 	if later.Ended == nil || later.Ended.At.Before(old.History.Last) {
 		return false

@@ -23,7 +23,7 @@ type Selection struct {
 	All   bool
 	// Unfinished are the hosts that may return to service in the middle of an installation.
 	Unfinished []string
-	// Forget takes what hooks and scripts have left off the record, and reverts nothing.
+	// Forget discards the pending undos of hooks and scripts without running them.
 	Forget bool
 }
 
@@ -71,7 +71,8 @@ func (c *Controller) Revert(ctx context.Context, r Request, o Selection) error {
 	return cmp.Or(err, context.Cause(ctx))
 }
 
-// loadStoreForRevert is the store with the records of r's site. If the selection means changes in a lab, only the lab is asked.
+// loadStoreForRevert returns the store, updated with the records of r's site. If the selected changes are in a lab, it
+// reads only the lab.
 func (c *Controller) loadStoreForRevert(ctx context.Context, r Request, o Selection) (*journal.Store, error) {
 	store, err := c.SiteStore(ctx, r)
 	if err != nil {
@@ -122,11 +123,12 @@ func (s *session) stillPending(ctx context.Context, store *journal.Store, o Sele
 	return slices.DeleteFunc(choosePending(store, pending, o), func(p event.Pending) bool { return !slices.Contains(runs, p.Run) }), err
 }
 
-// revertOnSite undoes temporary changes in a run of its own, so that the journal knows what was taken back.
+// revertOnSite reverts the chosen temporary changes in a new run, so that the journal records the undos. It returns
+// the drained nodes whose undos are in no journal.
 func (c *Controller) revertOnSite(
 	ctx context.Context, store *journal.Store, r Request, o Selection, left, chosen []event.Pending,
 ) (_ []orphanedDrain, err error) {
-	r.SecretsOf = []string{} // none but the inventory's must be there
+	r.SecretsOf = []string{} // only the inventory's secrets are required
 	site := r
 	site.Arguments, site.Script = nil, Script{} // they are for the runbooks that declare undos
 	doc, err := c.Load(ctx, site, true)
@@ -213,7 +215,7 @@ func (s *session) revertScope(ctx context.Context, store *journal.Store, o Selec
 	return found.orphans, Fail(engine.ExitRefused, errors.Join(unfit.err(), err))
 }
 
-// runUndos is the recorded part of a release.
+// runUndos runs or forgets the permitted undos in a recorded run, and then verifies the nodes.
 func (s *session) runUndos(ctx context.Context, o Selection, scope releaseScope, unfit unfitNodes) ([]orphanedDrain, error) {
 	c, site := s.c, s.doc.Site
 	meta := journal.Meta{
@@ -246,7 +248,7 @@ func (s *session) runUndos(ctx context.Context, o Selection, scope releaseScope,
 	return found.orphans, err
 }
 
-// releaseJobs clears away what ended jobs have left on the named hosts, or those of the named runs on all nodes.
+// releaseJobs removes the files of finished background jobs: on the named hosts, and for the named runs on all nodes.
 func (s *session) releaseJobs(ctx context.Context, store *journal.Store, o Selection) (int, error) {
 	runs, err := store.List()
 	if err != nil {

@@ -14,8 +14,8 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 )
 
-// validateWords refuses words that name neither a run, nor a host of the site, nor something that is left: with a slip of the hand
-// nothing would be taken back, and all would seem well.
+// validateWords rejects arguments that name no run, host or pending undo. Otherwise a typo would revert nothing and
+// look like a success.
 func (o Selection) validateWords(store *journal.Store, pending []event.Pending, site *inventory.Site) error {
 	for _, word := range o.Words {
 		if _, err := store.Find(word); err == nil || slices.ContainsFunc(pending, func(p event.Pending) bool { return matchesUndo(p, word) }) {
@@ -31,12 +31,12 @@ func (o Selection) validateWords(store *journal.Store, pending []event.Pending, 
 	return nil
 }
 
-// matchesUndo reports whether a word of the command line means something that is left by its host or its id.
+// matchesUndo reports whether a command-line argument names the host or ID of a pending undo.
 func matchesUndo(p event.Pending, word string) bool {
 	return p.Subject() == word || strings.HasPrefix(p.ID, word+"/")
 }
 
-// rejectActiveRuns refuses to take back what a run has set that is still at work.
+// rejectActiveRuns fails if a chosen undo belongs to a run that is still running.
 func rejectActiveRuns(store *journal.Store, chosen []event.Pending) error {
 	runs, err := store.List()
 	if err != nil {
@@ -82,8 +82,8 @@ func listsDrain(store *journal.Store, run string, p event.Pending) bool {
 	return listed && err == nil && sameMachines(earlier.Meta, record.Meta)
 }
 
-// affectedHosts are the hosts on which a dead run may hold a lease: for a run or everything that is left all of the site, for hosts those of
-// their clusters.
+// affectedHosts lists the hosts on which a dead run may hold a lease. For a run ID or --all, these are all hosts of
+// the site. Otherwise they are the selected hosts and the nodes of their clusters.
 func (o Selection) affectedHosts(store *journal.Store, site *inventory.Site, chosen []event.Pending) []string {
 	words := slices.Clone(o.Words)
 	for _, p := range chosen {

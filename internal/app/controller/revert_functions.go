@@ -15,7 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/incident"
 )
 
-// functionRetryTimeout is how long a failed function is tested again, because the node may be booting.
+// functionRetryTimeout is how long a failed test of a node's API or tools is retried, because the node may be booting.
 const functionRetryTimeout = time.Minute
 
 // checkFunctions refuses a node whose API or tools have stopped working during its drain, or that endangers its guests.
@@ -36,7 +36,8 @@ func (s *session) checkFunctions(ctx context.Context, node string) unfitNode {
 	return unfitNode{refusals: refusals, permits: startsGuest}
 }
 
-// requiredFunctions must work even if their failure is old or accepted. Without pct, a returning container stays down.
+// requiredFunctions lists the tools that must work even if their failure is old or accepted. Without pct, a returning
+// container stays down.
 func requiredFunctions(r *drainrecord.Record) []string {
 	for _, g := range r.Guests {
 		if strings.HasPrefix(g.SID, "ct:") && !g.DownWithNode() {

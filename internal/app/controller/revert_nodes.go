@@ -15,7 +15,8 @@ import (
 	"github.com/pxrun/pxrun/modules/upgrade"
 )
 
-// releaseScope is what a release covers. Several runs can share one drain, so a drained node is released as a whole.
+// releaseScope lists the undos and nodes that `pxrun release` works on. Several runs can share one drain, so returning
+// a node to service includes the undos of all those runs.
 type releaseScope struct {
 	// undos are in the order of their changes.
 	undos []event.Pending
@@ -126,8 +127,8 @@ func refuseReserved(undos, chosen []event.Pending) error {
 	return nil
 }
 
-// inDrainOrder moves what the hooks of a later run did before its drain to before the node's first drain. Undos run in
-// reverse, so the undos of those hooks find the node in service.
+// inDrainOrder reorders the undos of runs that share a drain. If a later run's hook ran before that run's drain, its
+// undo moves before the node's first drain. Undos run in reverse, so the hook's undo then finds the node in service.
 func inDrainOrder(undos []event.Pending) (ordered []event.Pending) {
 	for _, p := range undos {
 		ofNode := func(q event.Pending) bool { return isDrain(q) && q.Subject() == p.Subject() }

@@ -9,8 +9,8 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 )
 
-// loadUndoRunbook implements engine.Config.Declaring. It reads the site as a resume of the undo's run would, so a record from
-// the nodes chooses no more here than it does there.
+// loadUndoRunbook loads the runbook that declares a pending undo; see engine.Config.Declaring. It reads the site as a
+// resume would, so the same restrictions apply to an untrusted record from the nodes.
 func (s *session) loadUndoRunbook(ctx context.Context, p event.Pending) (book *engine.Runbook, err error) {
 	err = s.c.View.Suspend(func() error { // a passphrase may be asked for
 		book, err = s.readDeclaring(ctx, p)

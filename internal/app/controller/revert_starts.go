@@ -20,9 +20,9 @@ func startsGuestOn(node string) func(event.Pending) bool {
 	return func(p event.Pending) bool { return startsGuest(p) && p.Subject() == node }
 }
 
-// addMissingGuestStarts returns the undos of a scope, with starts for the stopped guests that no journal would start: those with
-// the policy leave, and those of a lost journal. On a fit node the last undo starts such guests, which is too late only
-// for a server.
+// addMissingGuestStarts returns the scope's undos, plus starts for stopped guests that no journal would start: guests
+// with the policy "leave", and guests of a lost journal. On a healthy node the last undo starts them anyway, which is
+// too late only for a storage server.
 func (s *session) addMissingGuestStarts(ctx context.Context, scope releaseScope, unfit unfitNodes) []event.Pending {
 	undos := scope.undos
 	for _, f := range scope.drained {

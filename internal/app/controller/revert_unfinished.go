@@ -7,7 +7,8 @@ import (
 	"github.com/pxrun/pxrun/modules/upgrade"
 )
 
-// findUntestedInstall is the last run that has installed packages on a node, if the node has not returned to service since; else "".
+// findUntestedInstall is the last run that has installed packages on a node, if the node
+// has not returned to service since; else "".
 func findUntestedInstall(events []event.Event, node string) (run string) {
 	for _, e := range events {
 		switch b := e.Body.(type) {
@@ -24,8 +25,8 @@ func findUntestedInstall(events []event.Event, node string) (run string) {
 	return run
 }
 
-// findUnfinishedInstall is the run that has begun to install packages on a node, if no installation has succeeded since; else "".
-// A release upgrade ends only with the restart, before which its boot is checked.
+// findUnfinishedInstall returns the ID of the run whose package installation on node has begun, if none has succeeded
+// since; otherwise "". A major upgrade is finished only at the reboot, before which the boot setup is checked.
 func findUnfinishedInstall(events []event.Event, node string) (run string) {
 	var before string
 	var begun module.Change

@@ -24,7 +24,8 @@ const (
 	reportWithin = 45 * time.Second
 )
 
-// review looks for the conditions of a cluster that are notified once. Its request names the cluster.
+// review is a periodic check of one cluster for problems such as stale acceptances or a blocked upgrade. Each problem
+// is a schedule.Condition on the board, so that it is notified only once. req names the cluster.
 type review struct {
 	c     *Controller
 	doc   *runbooks.Document
@@ -94,7 +95,7 @@ func (v review) notifyOnce(ctx context.Context, seen []schedule.Condition) error
 	return err
 }
 
-// message takes its subject from the first line of the news.
+// message builds one notification from the texts in news. Their first line becomes the subject.
 func (v review) message(news []string) notify.Message {
 	subject, _, _ := strings.Cut(news[0], "\n")
 	subject = "pxrun: cluster " + v.req.Cluster + ": " + subject
@@ -108,7 +109,7 @@ func (v review) message(news []string) notify.Message {
 	return notify.Message{ID: "conditions/" + rand.Text(), Moment: event.MomentAttention, Subject: subject, Body: body}
 }
 
-// activeConditions are the known conditions with a prefix, without it.
+// activeConditions returns the names of the true conditions that have a prefix, with the prefix removed.
 func (v review) activeConditions(prefix string) (names []string) {
 	for _, name := range slices.Sorted(maps.Keys(v.known)) {
 		if rest, found := strings.CutPrefix(name, prefix); found && v.known[name].Holds {
@@ -118,7 +119,7 @@ func (v review) activeConditions(prefix string) (names []string) {
 	return names
 }
 
-// report reads a cluster once.
+// report returns the health report of a cluster, which is cached during the review.
 func (v review) report(ctx context.Context, cluster string) health.Report {
 	if _, read := v.reports[cluster]; !read {
 		ctx, cancel := context.WithTimeout(ctx, reportWithin)

@@ -16,14 +16,15 @@ import (
 	"github.com/pxrun/pxrun/runbooks"
 )
 
-// acceptanceQuietPeriod is longer than the cycle of a server that wakes once a month.
+// acceptanceQuietPeriod suppresses notifications about a problem that comes and goes. It exceeds the cycle of a server
+// that runs once a month.
 const acceptanceQuietPeriod = 35 * 24 * time.Hour
 
 // expiryNoticeDays is how long before its expiry an acceptance is notified. An acceptance ends at midnight, so a
 // notification at its expiry would come too late for that night's run.
 const expiryNoticeDays = 7
 
-// clustersOf are those that can have the problem of an acceptance.
+// clustersOf lists the clusters on which the accepted problem can occur.
 func clustersOf(site *inventory.Site, a checks.Acceptance) []string {
 	if a.Cluster != "" {
 		return []string{a.Cluster}
@@ -34,7 +35,8 @@ func clustersOf(site *inventory.Site, a checks.Acceptance) []string {
 	return clusterNames(site)
 }
 
-// ReviewedAcceptances are those that the review of a cluster covers. One for several clusters belongs to the first.
+// ReviewedAcceptances returns the acceptances that a cluster's review checks. An acceptance for several clusters is
+// checked with the first of them.
 func ReviewedAcceptances(doc *runbooks.Document, cluster string) []checks.Acceptance {
 	return lists.Filter(doc.Acceptances, func(a checks.Acceptance) bool {
 		return len(doc.Notifies) > 0 && slices.Index(clustersOf(doc.Site, a), cluster) == 0

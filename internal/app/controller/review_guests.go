@@ -26,7 +26,8 @@ func policyIDs(entries []guestrule.Entry) (ids []int) {
 	return ids
 }
 
-// addGuestPolicyRead lets the read of the guests that have policies travel with the lookout. The result gives its findings.
+// addGuestPolicyRead adds a read of the guests that have policies to the lookout's batch of commands. After the batch
+// has run, the returned function gives the findings.
 func addGuestPolicyRead(lookout *records.Lookout, entries []guestrule.Entry) func(nodes []string) []pve.Finding {
 	place := len(lookout.Also)
 	if len(entries) > 0 {
@@ -70,7 +71,7 @@ func (v review) trackPolicyGuests(ctx context.Context) ([]schedule.Condition, er
 		}
 	}
 	for id, now := range state.Present {
-		if now.ID == id { // so that its next deletion is news
+		if now.ID == id { // clear the condition, so that the next deletion is notified
 			seen = append(seen, schedule.Condition{Name: guestpolicy.Check + ":" + strconv.Itoa(id)})
 		}
 	}

@@ -68,7 +68,7 @@ func (n nextRun) withoutIntendedPause(answer readiness.Readiness) readiness.Read
 	return answer
 }
 
-// incompleteCheckConditions report a check that could not be completed.
+// incompleteCheckConditions returns the condition that reports a readiness check which could not be completed.
 func incompleteCheckConditions(answer readiness.Readiness) []schedule.Condition {
 	if answer.Postponed {
 		return nil
@@ -81,7 +81,8 @@ func incompleteCheckConditions(answer readiness.Readiness) []schedule.Condition 
 	return []schedule.Condition{unchecked}
 }
 
-// obstacleConditions has one condition for each problem. Each new problem is news, and so is the end of the last one.
+// obstacleConditions returns one condition per problem. A notification is sent for each new problem, and when the last
+// problem is gone.
 func obstacleConditions(answer readiness.Readiness, known schedule.Conditions) (seen []schedule.Condition) {
 	prefix := "obstacle " + answer.Schedule + " "
 	names, text := answer.Names(), answer.Text()

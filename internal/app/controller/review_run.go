@@ -53,7 +53,8 @@ func (p *runProblems) Handle(_ context.Context, e event.Event) error {
 // Close implements event.Sink.
 func (*runProblems) Close() error { return nil }
 
-// hiddenProblems compares the problems of a run with those of its runbook's earlier runs.
+// hiddenProblems returns conditions for the problems that an override has hidden in a run, and clears the conditions
+// of problems that are gone.
 func (v review) hiddenProblems(ctx context.Context, run runProblems) (seen []schedule.Condition) {
 	prefix := "problem " + run.runbook + " "
 	for _, name := range slices.Sorted(maps.Keys(run.hidden)) {
@@ -89,7 +90,7 @@ func (v review) hiddenNews(runbook string, r module.Reading) string {
 		v.c.AcceptBlocks(v.doc.Site, v.req.Cluster, r.Problem)
 }
 
-// afterRun does on the cluster what follows from the end of a run.
+// afterRun clears the cluster's earlier failure in its wave, and reviews its acceptances and guest policies.
 func (s *session) afterRun() {
 	reached := slices.Contains([]event.Status{event.OK, event.Changed, event.Refused, event.Failed, event.Deferred}, s.problems.status)
 	trial := s.req.Rehearsal || s.c.Sandboxed
@@ -110,7 +111,7 @@ func (s *session) afterRun() {
 	}
 }
 
-// needsReview spares the runs that only configure something, and sites that have nothing to review.
+// needsReview is false for runs that only configure something, and for sites with nothing to review.
 func (s *session) needsReview() bool {
 	cluster := s.book.Cluster.Name
 	guarded := slices.ContainsFunc(s.book.Tasks(), func(t *engine.Task) bool {
@@ -124,7 +125,8 @@ func (s *session) needsReview() bool {
 	return confirms || (concerned && len(s.doc.GuestPolicies(cluster))+len(ReviewedAcceptances(s.doc, cluster)) > 0)
 }
 
-// clearWaveFailure lets a successful run of one cluster stand in for its failed run in the waves.
+// clearWaveFailure records a successful run on the board, so that the cluster's earlier failure no longer blocks the
+// waves.
 func (s *session) clearWaveFailure(ctx context.Context) error {
 	cluster := s.book.Cluster.Name
 	o := schedule.Outcome{Firing: schedule.Firing{Run: s.run.ID(), StartedBy: s.c.Owner}, Status: s.problems.status}

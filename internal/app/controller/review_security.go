@@ -19,7 +19,7 @@ const (
 	heldBackFor = 14 * 24 * time.Hour
 	// upgradeEndsWithin is the time that a scheduled run gets to install an update.
 	upgradeEndsWithin = 24 * time.Hour
-	// The first condition dates a missing update, and the second records that it was reported.
+	// Prefixes of condition names. The first records since when an update is missing, and the second that it was reported.
 	missingPrefix  = "security missing "
 	heldBackPrefix = "security held "
 )
@@ -51,7 +51,8 @@ func (v review) heldBackConditions(ctx context.Context, holds []string, now time
 	return seen
 }
 
-// isOverdue spares an update that only waits for a schedule with a long interval.
+// isOverdue reports whether a security update has been missing for too long. An update that only waits for an
+// infrequent schedule is not overdue.
 func isOverdue(fix health.MissingFix, since, now time.Time, schedules []runbooks.Schedule) bool {
 	passedOver := slices.ContainsFunc(schedules, func(sch runbooks.Schedule) bool { return now.Sub(sch.Next(since)) > upgradeEndsWithin })
 	return now.Sub(since) > heldBackFor && (fix.Blocked() || passedOver)

@@ -10,7 +10,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/checkout"
 )
 
-// checkoutPlace is where the session's site lies.
+// checkoutPlace returns the site's root, the working directory and the home directory.
 func (s *session) checkoutPlace() (checkout.Place, error) {
 	paths, err := Absolute([]string{siteRoot(s.req.Paths()), "."})
 	if err != nil {
@@ -31,7 +31,8 @@ func (s *session) manifest(file string) (*checkout.Manifest, error) {
 	return m, err
 }
 
-// portable reports whether the plan is compared by its manifest. Others need the key of the state folder. p may be nil.
+// portable reports whether the plan has a manifest of its inputs, so that another checkout can apply it. Other plans
+// need the key in the state folder. p may be nil.
 func (p *SavedPlan) portable() bool { return p != nil && p.Checkout != nil && p.Inputs != nil }
 
 // checkCheckout refuses a saved plan whose inputs differ here. It is called before anything is dialled, and again for
@@ -102,7 +103,8 @@ func (p *SavedPlan) locate(dir, file string, given []string) {
 	p.VarFiles = m.Move(root, p.VarFiles)
 }
 
-// locateOld is for a plan without a manifest. It stays with its folder, unless that is gone or -i names another.
+// locateOld finds the site of a plan without a manifest. It keeps the recorded folder, unless that is gone or -i names
+// another.
 func (p *SavedPlan) locateOld(dir string, given []string) {
 	if len(given) == 0 && !missing(p.Paths[0]) {
 		return

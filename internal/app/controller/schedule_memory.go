@@ -28,7 +28,8 @@ func (c *Controller) ScheduleFolder(r Request) (string, error) {
 	return filepath.Join(state, "schedules", fmt.Sprintf("%.8x", sha256.Sum256(fmt.Append(nil, paths, r.Lab)))), nil
 }
 
-// ScheduleMemory is the zero value on a machine without a timer. The next tick replaces a damaged file.
+// ScheduleMemory reads this machine's state of a schedule. It returns the zero value on a machine without a timer. The
+// next tick replaces a damaged file.
 func (c *Controller) ScheduleMemory(r Request, name string) (m schedule.Memory) {
 	dir, err := c.ScheduleFolder(r)
 	if err != nil {

@@ -12,7 +12,8 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/replay"
 )
 
-// approveChanges decides whether a task of the script may make its changes. call is the one that has asked for the task, or nil.
+// approveChanges returns an error unless a script's task may make its changes. call is the script call that created
+// the task, or nil.
 func (s *scriptRun) approveChanges(ctx context.Context, p *engine.Plan, call *replay.Call) error {
 	s.asking.Lock()
 	defer s.asking.Unlock()
@@ -50,7 +51,7 @@ func (s *scriptRun) ask(ctx context.Context, p *engine.Plan) error {
 	})
 }
 
-// approvesAnyPlan reports whether the approval is for whatever the plan is, not for one that somebody has read.
+// approvesAnyPlan reports whether the approval was given in advance, rather than for a plan that somebody has read.
 func (r Request) approvesAnyPlan() bool { return r.AutoApprove && (r.Saved == nil || r.agreed) }
 
 // markReadInRun shows changes as conditional, because a run that is approved in advance uses current values.
@@ -102,7 +103,7 @@ func newShownChanges(p *engine.Plan, stemOf func(string) string, readings []repl
 	return &shownChanges{left: changesByHost(p, stemOf), blocks: p.Blocks, incomplete: len(p.Incomplete) > 0, readings: readings}
 }
 
-// limitBlocks keeps rolling blocks, which are planned again when the script comes to them, to the hosts at once that were shown.
+// limitBlocks caps the parallelism of rolling blocks at the approved value, because the run plans each block again.
 func (s *shownChanges) limitBlocks(p *engine.Plan) {
 	for i, now := range p.Blocks {
 		for _, shown := range s.blocks {
@@ -126,8 +127,8 @@ func withCall(p *engine.Plan, call *replay.Call) *engine.Plan {
 	return &marked
 }
 
-// consumeApproved crosses off what a task is about to do, and lists what the plan did not show. A command that was shown once is
-// approved once.
+// consumeApproved removes a task's changes from the approved list, and returns those that the plan did not show. A
+// command that was shown once may run once.
 func (s *shownChanges) consumeApproved(p *engine.Plan, stemOf func(string) string) (unshown []string) {
 	for _, now := range changesByHost(p, stemOf) {
 		i := slices.IndexFunc(s.left, func(was hostChanges) bool { return was.covers(now) })
@@ -171,8 +172,8 @@ func (h hostChanges) sameTask(now hostChanges) bool {
 	return h.stem == now.stem && h.call == now.call && (h.Host == "" || (h.Host == now.Host && h.Item == now.Item))
 }
 
-// covers is the engine's rule for a task of the files. A script computes the arguments of its tasks, so those, the commands
-// and the new values must be the same too.
+// covers reports whether the approved changes h include now. It extends the engine's rule for HCL tasks: a script
+// computes its arguments, so the arguments, commands and new values must match too.
 func (h hostChanges) covers(now hostChanges) bool {
 	if !h.sameTask(now) || !h.Covers(now.Changes) {
 		return false

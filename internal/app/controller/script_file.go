@@ -59,7 +59,7 @@ func (c *Controller) prepareFile(ctx context.Context, r Request) (*session, erro
 
 // prepareSite loads the site and chooses the cluster. name is that of the runbook that it will be for.
 func (c *Controller) prepareSite(ctx context.Context, r Request, name string) (*session, error) {
-	r.SecretsOf = []string{} // none but the inventory's must be there; the script asks for those that it needs
+	r.SecretsOf = []string{} // only the inventory's secrets are required; the script asks for others
 	r.keptSecrets = &runbooks.KeptSecrets{}
 	doc, err := c.Load(ctx, r, true)
 	if err != nil {
@@ -79,7 +79,7 @@ func (c *Controller) prepareSite(ctx context.Context, r Request, name string) (*
 	return s, s.limitTo(r.Limit)
 }
 
-// What the journal's Extra has of a script.
+// Keys in journal.Meta.Extra that describe a script.
 const (
 	extraScript = "script"
 	extraHTTP   = "http"
@@ -107,7 +107,7 @@ func (s *session) fileMeta() (journal.Meta, error) {
 
 var namedWord = lazy.Compile(`^[A-Za-z_][A-Za-z0-9_-]*=`)
 
-// scriptArgsTable is the script's table args.
+// scriptArgsTable converts command-line arguments to the Lua table args.
 func scriptArgsTable(words []string) lua.Table {
 	t := lua.Table{Named: map[string]lua.Value{}}
 	for _, word := range words {

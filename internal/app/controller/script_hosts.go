@@ -9,7 +9,8 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 )
 
-// targetsHost reports whether a host is one of the runbook's own: one that it names, or else any but a node of another cluster.
+// targetsHost reports whether the runbook lists a host. Without a list, all hosts count except nodes of other
+// clusters.
 func (s *scriptRun) targetsHost(host string) bool {
 	if s.current.Hosts != nil {
 		return slices.Contains(s.current.Hosts, host)
@@ -26,7 +27,7 @@ func (s *session) otherClusterOf(host string) string {
 	return h.Cluster
 }
 
-// addSafeguards gives a task of the script the safeguards that it would have in the files.
+// addSafeguards gives a script's task the safeguards that the same task would have in HCL.
 func (s *scriptRun) addSafeguards(t *engine.Task) error {
 	if s.book.Cluster == nil {
 		return nil

@@ -14,7 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/replay"
 )
 
-// interpretRecorded runs the script with its record.
+// interpretRecorded runs the script and records its calls, so that a resume can replay them.
 func (s *scriptRun) interpretRecorded(ctx context.Context) error {
 	log := s.newLog()
 	if err := log.RecordReview(ctx); err != nil {
@@ -27,7 +27,7 @@ func (s *scriptRun) interpretRecorded(ctx context.Context) error {
 	return cmp.Or(err, earlierFailures(log.ReplayedFailures()))
 }
 
-// replayConfig has the record of the run's earlier processes.
+// replayConfig returns the replay settings, with the calls that earlier processes of the run have recorded.
 func (s *session) replayConfig() replay.Config {
 	cfg := replay.Config{Seed: s.seed(), Redact: s.c.Secrets.Redact}
 	if s.past != nil {
@@ -64,7 +64,8 @@ func (s *scriptRun) newLog() *replay.Scope {
 	return replay.New(cfg)
 }
 
-// earlierFailures fails a resumed run whose script has caught failures before the kill, as they would have failed that run.
+// earlierFailures returns an error if the script caught failures before it was killed. They would have failed the
+// original run, so they also fail the resume.
 func earlierFailures(lines []string) error {
 	if len(lines) == 0 {
 		return nil

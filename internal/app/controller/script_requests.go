@@ -12,7 +12,7 @@ import (
 	"github.com/pxrun/pxrun/lua"
 )
 
-// sendHTTPRequest gets every HTTP request of a script.
+// sendHTTPRequest handles every HTTP request of a script.
 func (s *scriptRun) sendHTTPRequest(ctx context.Context, r lua.Request, send func(context.Context) error) error {
 	a := outside.HTTP(r.Method, r.Server, r.Changes)
 	if r.Changes && s.previews {
@@ -21,7 +21,8 @@ func (s *scriptRun) sendHTTPRequest(ctx context.Context, r lua.Request, send fun
 	return s.runExternalAction(ctx, a, send)
 }
 
-// runExternalAction makes a task of what a script sends past the hosts.
+// runExternalAction runs an action that does not go through a host, such as an HTTP request. Unless it only reads, the
+// action becomes a task.
 func (s *scriptRun) runExternalAction(ctx context.Context, a outside.Action, send func(context.Context) error) error {
 	if a.Reads {
 		return outside.DoorOf(s.series.Target()).Send(ctx, a, send)
@@ -59,11 +60,11 @@ func (s *scriptRun) recordOnHosts(ctx context.Context) error {
 	return s.mirror.Start(ctx)
 }
 
-// approveSending asks as for any task if somebody is there. Without a terminal it lets the action pass: jobs in cron
-// that change no host have no --auto-approve.
+// approveSending asks for approval of an external action, as for any task. Without a plan or a terminal it allows the
+// action, because cron jobs that change no host do not pass --auto-approve.
 func (s *scriptRun) approveSending(ctx context.Context, a outside.Action, p *engine.Plan) (err error) {
 	planned := s.shown != nil
-	if planned && a.Kind.Informs() { // it tells of what the run has found, which the plan may not have
+	if planned && a.Kind.Informs() { // a report or message depends on results that the plan may lack
 		return nil
 	}
 	if planned || s.c.Prompter != nil || s.req.AutoApprove {

@@ -46,7 +46,8 @@ func (s *session) recordAnswers(series *engine.Series) {
 	_ = replay.RecordAnswers(ctx, cfg, s.newTrialRunner(ctx, series)) // without them, the resume compares with the first answers
 }
 
-// newTrialRunner runs trials of the script in a preview.
+// newTrialRunner returns a function that runs a trial: a silent pass through the script that changes nothing. A resume
+// uses trials to compare the script's calls with the recorded calls.
 func (s *session) newTrialRunner(ctx context.Context, series *engine.Series) replay.RunTrial {
 	began := module.WallTime(series.Target())
 	identities := &identity.Digester{Store: s.run}

@@ -13,7 +13,7 @@ import (
 	"github.com/pxrun/pxrun/modules/scripts"
 )
 
-// calledUndos are those of a script that another script has called.
+// calledUndos registers the undos of a script that another script has called.
 type calledUndos struct {
 	lua.Undos
 	run *scriptRun
@@ -30,7 +30,8 @@ func (c calledUndos) Register(ctx context.Context, u lua.Undo) error {
 	return c.Undos.Register(ctx, u)
 }
 
-// undoBook stands for the session's script in the payment of its undos: one task without a path, as their origins have it.
+// undoBook wraps the session's script in a runbook, so that the engine can run the script's undos. The only task has
+// no path, which matches the origin recorded in those undos.
 func (s *session) undoBook(host string) (*engine.Runbook, error) {
 	m, known := s.c.Modules.Get("lua")
 	if !known || s.script == nil || s.script.Code == nil {

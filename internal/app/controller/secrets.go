@@ -9,7 +9,8 @@ import (
 	"github.com/pxrun/pxrun/runbooks"
 )
 
-// publicNames are what output is useless without, even if a secret document repeats them.
+// publicNames lists the names and addresses that are never masked, even if a secret contains them. Output would be
+// useless without them.
 func publicNames(doc *runbooks.Document) []string {
 	if doc == nil || doc.Site == nil {
 		return nil

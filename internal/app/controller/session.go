@@ -61,7 +61,7 @@ type session struct {
 	recorded  bool            // the run is in the journal and ends with a summary
 	restarter *restarter      // nil until the engine is made
 	began     time.Time       // of the command; zero unless it is an apply
-	urgent    bool            // see hurry
+	urgent    bool            // see markUrgent
 	// messages is the bus's sink for the notify blocks; nil if there is none.
 	messages event.Sink
 	problems runProblems
@@ -134,7 +134,7 @@ func (c *Controller) createRun(store *journal.Store, m journal.Meta) (*journal.R
 	return run, nil
 }
 
-// startRecordedEngine makes the engine of a run that is written down, that others are kept off, and that can be resumed.
+// startRecordedEngine creates the engine for a run that has a journal, takes leases and can be resumed.
 func (s *session) startRecordedEngine(run *journal.Run, past *event.History, cfg engine.Config, signals *Interrupts) error {
 	c := s.c
 	if err := s.digestSources(); err != nil {
@@ -187,8 +187,9 @@ func (s *session) startRecordedEngine(run *journal.Run, past *event.History, cfg
 	return nil
 }
 
-// pendingUndosOfOtherRuns are the temporary changes that other runs of the same cluster have left in place: a task that takes one back for good
-// crosses it off. Runs that share no file with this one may be about other machines of the same names.
+// pendingUndosOfOtherRuns returns the temporary changes that other runs have left on the cluster. A task that reverts
+// such a change permanently also clears its undo. Runs that share no file with this run are ignored, because their
+// host names may mean other machines.
 func (s *session) pendingUndosOfOtherRuns(run *journal.Run) []event.Pending {
 	store, err := s.c.Store()
 	if err != nil {
@@ -283,7 +284,7 @@ func (s *session) lastWarnings(ctx context.Context, status event.Status) []strin
 	return nil
 }
 
-// note tells the user something that concerns no host in particular.
+// note shows a warning that concerns no particular host.
 func (s *session) note(text string) {
 	if s.bus != nil {
 		_ = s.bus.Emit(context.Background(), "", "", event.Warning{Text: text})

@@ -17,7 +17,7 @@ import (
 
 const includeOmitted = "To read all files of the site, specify its folder instead of a file."
 
-// omittedFiles lie beside the files of r and add to the same site, but are not read.
+// omittedFiles lists the files in the same folders as r.Files that belong to the same site, but that r does not read.
 func omittedFiles(r Request) []string {
 	var beside []string
 	for _, file := range lists.Filter(r.Files, isRegularFile) {

@@ -35,7 +35,7 @@ type ClusterStatus struct {
 	LastSuccess map[string]time.Time
 }
 
-// Code is the exit status. Upkeep and accepted problems have no part in it.
+// Code returns the exit code. Maintenance findings (Report.Upkeep) and accepted problems do not affect it.
 func (s ClusterStatus) Code() int {
 	r := s.Report
 	r.Findings = lists.Filter(r.Findings, func(f pve.Finding) bool { return f.Accepted == "" })
@@ -70,7 +70,7 @@ type Monitor struct {
 	Timeout time.Duration
 	// Clusters are those to read, of each site.
 	Clusters ClusterChoice
-	// Pending replaces the store's Pending, which reads every run. Its giver keeps the store up to date. May be nil.
+	// Pending, if set, replaces Store.Pending, which reads every run. The caller must then keep the store up to date.
 	Pending func() ([]event.Pending, error)
 	// Readiness adds to each report whether an update with a reboot could run. BeforeReadiness, unless nil, gets the
 	// status before the wait for a new answer.
@@ -91,12 +91,13 @@ type monitoredSite struct {
 	backups   sync.Map // of *health.BackupLists, by cluster
 	reports   sync.Map // the latest health.Report, by cluster
 	states    sync.Map // the latest []pve.NodeState, by cluster
-	readiness sync.Map // of *keptReadiness, by cluster
+	readiness sync.Map // of *cachedReadiness, by cluster
 	// boards has the *schedule.Board of the last reading of each cluster; nil if that was not read.
 	boards sync.Map
 }
 
-// Monitor reads nothing yet. A request's Cluster selects that cluster. The caller closes the monitor.
+// Monitor creates a monitor without reading anything. A request's Cluster limits it to that cluster. The caller closes
+// the monitor.
 func (c *Controller) Monitor(sites ...Site) *Monitor {
 	m := &Monitor{c: c}
 	for _, site := range sites {
@@ -148,7 +149,7 @@ func (m *Monitor) open(ctx context.Context, s *monitoredSite, check func(diag.Li
 	return err
 }
 
-// firstError stands for all problems of a site where there is one line for it.
+// firstError returns the first error of a site, for output that has only one line per site.
 func firstError(problems diag.List) error {
 	if errs := problems.Errs(); len(errs) > 0 {
 		return Invalid("%s", strings.TrimPrefix(errs[0].Error(), "<nil>: "))
@@ -269,7 +270,8 @@ func (m *Monitor) leftInCluster(site *monitoredSite, cluster *inventory.Cluster)
 	}), err
 }
 
-// ranElsewhere reports whether a run had other files and another cluster: many sites have a host pve1. In doubt it did not.
+// ranElsewhere reports whether a run used other files and another cluster. Host names cannot decide this, because many
+// sites have a pve1. In doubt it returns false.
 func ranElsewhere(run journal.Meta, path, cluster string) bool {
 	sameSite := slices.ContainsFunc(run.Files, func(f string) bool { return f == path || filepath.Dir(f) == path || f == filepath.Dir(path) })
 	return !sameSite && run.Cluster != "" && run.Cluster != cluster

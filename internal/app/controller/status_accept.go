@@ -11,7 +11,8 @@ func (m *Monitor) policy(s *monitoredSite, cluster string) checks.Policy {
 	return m.c.Accepts(s.doc, Request{Cluster: cluster, Accept: s.Request.Accept})
 }
 
-// staleAcceptances are those that apply to a cluster, judged by the latest report of each cluster of the site.
+// staleAcceptances returns a cluster's acceptances that have expired or whose problem is gone, judged by the latest
+// reports of all clusters.
 func (m *Monitor) staleAcceptances(s *monitoredSite, cluster string) []health.StaleAcceptance {
 	var reports []health.Report
 	for _, kept := range s.reports.Range {

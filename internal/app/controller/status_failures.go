@@ -22,7 +22,8 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// predictFailures follows a reading of the cluster's health. It asks only for what reads does not have yet.
+// predictFailures predicts the effect of each single failure. Call it after reading the cluster's health. It reuses
+// the results cached in reads.
 func (m *Monitor) predictFailures(ctx context.Context, s *monitoredSite, cluster *inventory.Cluster, reads *sharedReads) failure.Forecast {
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(m.Timeout, readinessWithin))
 	defer cancel()

@@ -7,7 +7,8 @@ import (
 	"github.com/pxrun/pxrun/runbooks"
 )
 
-// StatusOver reads one cluster of a site that is open. The report is not folded, so another policy can judge it.
+// StatusOver reads a cluster's status over existing connections. It skips Report.Folded, so that the caller can apply
+// other acceptances to the individual findings.
 func (c *Controller) StatusOver(ctx context.Context, net Network, doc *runbooks.Document, r Request) ClusterStatus {
 	cluster, err := ChooseCluster(doc, r.Cluster)
 	if err != nil {

@@ -40,7 +40,8 @@ func readinessBasis(r health.Report) string {
 	return fmt.Sprint(r.Guests.Total, r.Guests.Running, placement, lists.Map(r.Findings, func(f pve.Finding) string { return f.Name }))
 }
 
-// readWithReadiness may reuse a plan, but takes pauses and the states of the nodes from each reading.
+// readWithReadiness reads a cluster's status and adds the readiness check, if enabled. It may reuse a cached plan, but
+// pauses and node states are always fresh.
 func (m *Monitor) readWithReadiness(ctx context.Context, planner *Controller, s *monitoredSite, cluster *inventory.Cluster) ClusterStatus {
 	if !m.Readiness {
 		status := m.readCluster(ctx, s, cluster, s.net.Conn)
@@ -59,7 +60,8 @@ func (m *Monitor) readWithReadiness(ctx context.Context, planner *Controller, s 
 	return complete(m.readWithPlans(ctx, planner, s, cluster, complete))
 }
 
-// readWithPlans plans after the reading of health, with its connections and answers. planner loads the site for that.
+// readWithPlans reads the cluster's health, and then plans its upgrades with the same connections and read results.
+// planner loads the site for the plans.
 func (m *Monitor) readWithPlans(
 	ctx context.Context, planner *Controller, s *monitoredSite, cluster *inventory.Cluster, complete func(ClusterStatus) ClusterStatus,
 ) ClusterStatus {

@@ -18,15 +18,15 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
-// readsOfHealthAndPlan are the reads that the readiness check takes from the reading of health, a moment earlier.
-// The read "id" has the node's clock, and "guests" must match the guests' configurations.
+// readsOfHealthAndPlan lists the reads whose results the readiness check reuses from the health check. It excludes
+// "id", which has the node's clock, and "guests", which must match the guests' configurations.
 func readsOfHealthAndPlan() []frame.Read {
 	node := slices.DeleteFunc(pve.NodeReads(), func(r frame.Read) bool { return r.Name == "id" || r.Name == "guests" })
 	return slices.Concat(node, health.LocalReads(), packages.BootReads(), packages.ESPReads(), boot.PendingReads(),
 		[]frame.Read{health.SpaceRead, major.UnfinishedRead})
 }
 
-// sharedReads keeps the answers that the readiness check gets, so that the table of failures need not ask again.
+// sharedReads caches command results of the readiness check, so that predictFailures need not run the commands again.
 type sharedReads struct {
 	dial    engine.Connect
 	answers sync.Map // of transport.Result, by sharedRead

@@ -58,7 +58,7 @@ func (m *Monitor) readRecords(ctx context.Context, s *monitoredSite, cluster *in
 	}
 }
 
-// undelivered are the messages that could not be sent. Without the board, those of this machine are all that is known.
+// undelivered returns the messages that could not be sent. Without the board, it knows only this machine's messages.
 func (m *Monitor) undelivered(s *monitoredSite, cluster *inventory.Cluster, seen *records.Lookout) []outbox.Item {
 	if len(s.doc.Notifies) == 0 {
 		return nil
@@ -70,7 +70,8 @@ func (m *Monitor) undelivered(s *monitoredSite, cluster *inventory.Cluster, seen
 	return m.c.Outbox(s.doc, s.Request, cluster.Name, nil).Waiting(shared)
 }
 
-// peekedBoard is nil if it was not asked for, or no node has it.
+// peekedBoard returns the schedule board that was fetched with the status reads. It is nil if it was not requested or
+// no node has it.
 func peekedBoard(s *monitoredSite, cluster *inventory.Cluster, seen *records.Lookout) (found *schedule.Board) {
 	for _, node := range cluster.Nodes {
 		for _, answer := range seen.Answers[node] {

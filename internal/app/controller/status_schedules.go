@@ -17,7 +17,7 @@ import (
 // CheckSchedule is the catalogue's check of a schedule's last success.
 const CheckSchedule = "schedule"
 
-// StalledFinding describes a schedule whose count is stalled. e is nil if the board cannot be read.
+// StalledFinding describes a schedule whose last due runs have not succeeded. e is nil if the board cannot be read.
 func (c *Controller) StalledFinding(doc *runbooks.Document, r Request, sch schedule.Schedule, count schedule.Success, e *schedule.Entry) pve.Finding {
 	last := "no successful run is recorded"
 	if !count.Last.IsZero() {

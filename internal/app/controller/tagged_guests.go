@@ -18,7 +18,8 @@ import (
 	"github.com/pxrun/pxrun/runbooks"
 )
 
-// taggedGuests is runbooks.Options.TaggedGuests. A saved plan and the record of a run keep it.
+// taggedGuests holds the names of the guests that tags have selected, by cluster, tag and guest ID. Saved plans and
+// run records store it.
 type taggedGuests map[string]map[string]map[int]string
 
 // extraGuests is the key of a run's taggedGuests in the journal's Extra.

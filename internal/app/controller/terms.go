@@ -24,8 +24,9 @@ func addsArguments(had, given []string) bool {
 	return slices.ContainsFunc(given, func(argument string) bool { return !slices.Contains(had, argument) })
 }
 
-// mayAcceptChanges reports whether a resume brings a person's approval of a new plan. After a failure or a cancellation an edit is
-// the expected fix, so --auto-approve is enough. After a crash or the end of a window nobody was asked for one.
+// mayAcceptChanges reports whether a resume may use edited files. After a failure or a cancellation, an edit is the
+// expected fix, so --auto-approve is enough. After a crash or the end of a window, a person must approve the edit
+// explicitly.
 func mayAcceptChanges(r Request, run journal.Info) bool {
 	fixExpected := run.Ended != nil && run.Ended.Status != event.Deferred
 	return !r.unattended() && !r.KeepSources && (!r.AutoApprove || r.AcceptChanges || fixExpected)

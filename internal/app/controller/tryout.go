@@ -102,7 +102,8 @@ func (s *session) tryCalledRunbooks(ctx context.Context, wanted func(tryout.Subj
 	return results
 }
 
-// requestOfCall has the arguments that a call spells out. The others keep their defaults.
+// requestOfCall builds the request for a runbook that a script calls. It passes the literal arguments; computed
+// arguments keep their defaults.
 func (s *session) requestOfCall(name string, call lua.Use) Request {
 	r := s.req
 	r.Runbook, r.Arguments, r.ArgumentsInFile = name, nil, true

@@ -9,7 +9,7 @@ import (
 	"github.com/pxrun/pxrun/engine"
 )
 
-// showPlanWithAdvice shows the plan of a runbook, and the way around hosts that do not answer.
+// showPlanWithAdvice shows a plan, followed by advice about unreachable hosts.
 func (s *session) showPlanWithAdvice(plan *engine.Plan) error {
 	if s.req.amongOthers && (!s.recorded || s.req.Saved != nil && plan.Blocked() == nil) {
 		return nil // see PlanMany
@@ -21,7 +21,8 @@ func (s *session) showPlanWithAdvice(plan *engine.Plan) error {
 	return err
 }
 
-// unreachableHostsAdvice says how to go on with a plan that unreachable hosts stand against; "" if there is nothing to say.
+// unreachableHostsAdvice explains how to apply a plan without its unreachable hosts. It returns "" if there is no
+// advice.
 func (s *session) unreachableHostsAdvice(plan *engine.Plan) string {
 	away, needy, more := plan.Unreached()
 	answers := func(host string) bool { return !slices.Contains(away, host) }

@@ -11,8 +11,8 @@ import (
 	"github.com/pxrun/pxrun/internal/base/safefile"
 )
 
-// aptCache loads apt's last answers of a kind for a cluster; save stores answers if they are others. A cache that cannot be
-// read or written only costs time, so errors are ignored.
+// aptCache loads cached apt results for a cluster. save writes them if they have changed. Errors are ignored, because
+// a missing cache only costs time.
 func aptCache[M ~map[string]V, V any](c *Controller, r Request, kind, cluster string) (cache M, save func(M)) {
 	paths, err := Absolute(r.Paths())
 	if err != nil {
@@ -21,7 +21,7 @@ func aptCache[M ~map[string]V, V any](c *Controller, r Request, kind, cluster st
 	return loadCache[M](c, kind, fmt.Sprintf("%q %q %t", paths, cluster, r.Lab))
 }
 
-// loadCache reads a file of the state folder's cache. One that cannot be read or written is as none.
+// loadCache reads a cache file from the state folder. An unreadable file counts as empty, and save ignores errors.
 func loadCache[M ~map[string]V, V any](c *Controller, kind, about string) (cache M, save func(M)) {
 	dir, err := c.StateDir()
 	if err != nil {

@@ -19,8 +19,9 @@ import (
 // urgentDial is how long an urgent run waits for a login. Its task tries again.
 const urgentDial = 8 * time.Second
 
-// markUrgent makes a run urgent if its runbook is: it takes no lease and leaves no record on nodes, so that neither another run
-// nor a node can hold it up, and no controller takes it over when the power is back.
+// markUrgent marks the run as urgent if its runbook is, such as a shutdown after a power failure. An urgent run takes
+// no lease and writes no record to nodes, so nothing can delay it, and no controller resumes it when the power
+// returns.
 func (s *session) markUrgent(began time.Time) {
 	s.began, s.urgent = began, len(s.req.Tags)+len(s.req.SkipTags)+len(s.req.Only) == 0 && s.book.Urgent()
 	if s.urgent && len(s.book.Steps) == 1 {
@@ -28,8 +29,8 @@ func (s *session) markUrgent(began time.Time) {
 	}
 }
 
-// emergencyStopFile is the file by which nodes that power off under a deadline end a run, lest it moves guests or restarts a node.
-// It is "" for a runbook that stops or starts the cluster itself.
+// emergencyStopFile returns the file by which nodes announce an emergency shutdown. The file stops a run from
+// migrating guests or rebooting nodes. The result is "" for a runbook that stops or starts the cluster itself.
 func emergencyStopFile(book *engine.Runbook) string {
 	for _, t := range book.Tasks() {
 		if _, stops := t.Module.NewArgs().(module.Urgency); stops || t.Module.Spec().Wakes {
@@ -72,8 +73,8 @@ func checkWritable(dir string) error {
 	return errors.Join(err, f.Close(), os.Remove(f.Name()))
 }
 
-// loadToRun is Load, except that an urgent runbook does without the notify blocks whose secrets it lacks, and if need be without
-// the gate blocks: a UPS daemon passes no environment.
+// loadToRun is like Load, but an urgent runbook continues without the notify blocks whose secrets are missing, and if
+// necessary without the gate blocks. A UPS daemon passes no environment variables.
 func (c *Controller) loadToRun(ctx context.Context, r Request) (*runbooks.Document, error) {
 	doc, problems, err := c.Read(ctx, r, true)
 	if err != nil {

@@ -34,8 +34,9 @@ func (v Versions) Untested(updates map[string]string) []string {
 	return untested
 }
 
-// Ready is the start of the day on which the other schedule has been green for long enough. Days are calendar days, so a run
-// that ends on Monday at 03:00 allows one on Thursday at 02:00 after three days.
+// Ready returns the start of the day on which the waiting period of the after block ends. g is the other schedule's
+// series of successes. Days are calendar days: with three days, a run that ends on Monday at 03:00 allows a run on
+// Thursday at 02:00.
 func (s Schedule) Ready(g Green) time.Time {
 	return firstInstant(wallClock(g.Since.In(s.Location)).Truncate(24*time.Hour).AddDate(0, 0, s.After.Days), s.Location)
 }

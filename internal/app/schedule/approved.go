@@ -7,11 +7,12 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
-// approvedPrefix cannot begin the name of a schedule.
+// approvedPrefix marks internal board entries. No schedule can have a name with this prefix.
 const approvedPrefix = "approved@"
 
-// Approved has a hash of each cluster's settings at the last approved start of a schedule of the first wave. It is nil
-// after a manual start, and on the boards of earlier releases. It is stored as SetDrift stores its state.
+// Approved returns the hash of each cluster's settings at the last approved start of a first-wave schedule. It returns
+// nil after a manual start, and for boards of earlier releases. The hashes are stored in the pause of an internal
+// entry, which older releases preserve; see SetDrift.
 func (b *Board) Approved(name string) map[string]string {
 	e := b.Schedules[approvedPrefix+name]
 	if e == nil || e.Pause == nil {

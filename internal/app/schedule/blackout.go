@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// Blackout is the times in which nothing starts.
+// Blackout lists the periods in which a schedule starts no run.
 type Blackout []Period
 
 // Period is a span of time that may repeat.
@@ -38,7 +38,8 @@ func (s *series) excludes(wall time.Time) bool {
 	return slices.ContainsFunc(s.exceptRules, func(r *rule) bool { return slices.Collect(r.between(wall, wall)) != nil })
 }
 
-// occurrencesNear yields the start and end of each occurrence that begins between two times, and of some others, in any order.
+// occurrencesNear yields the start and end of each occurrence that begins between from and to, in any order. It may
+// also yield occurrences outside that range.
 func (p Period) occurrencesNear(from, to time.Time) iter.Seq2[time.Time, time.Time] {
 	return func(yield func(begins, ends time.Time) bool) {
 		s := p.repeat

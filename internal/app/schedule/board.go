@@ -13,7 +13,8 @@ import (
 // Format is the version of a stored Board.
 const Format = 1
 
-// Board is what the controllers of one cluster share. It is replaced as a whole, and only by one who has seen its last revision.
+// Board is the schedule state that all controllers of a cluster share. It is written as a whole, and only by a
+// controller that has read the latest revision.
 type Board struct {
 	Format    int               `json:"format"`
 	Revision  string            `json:"revision"`
@@ -26,29 +27,30 @@ type Board struct {
 
 // Entry is the state of one schedule.
 type Entry struct {
-	// Settled is the last firing that has an outcome.
+	// Settled is the due time of the latest scheduled run that has an outcome.
 	Settled  time.Time `json:"settled,omitzero"`
 	Pause    *Pause    `json:"pause,omitempty"`
 	Question *Question `json:"question,omitempty"`
 	Claim    *Claim    `json:"claim,omitempty"`
 	Green    *Green    `json:"green,omitempty"`
 	History  []Outcome `json:"history,omitempty"` // oldest first
-	// Forgotten is the end of the newest firing that History no longer holds.
+	// Forgotten is the end time of the newest run that was trimmed from History.
 	Forgotten time.Time `json:"forgotten,omitzero"`
 	// PauseScope belongs to Pause, and AskedSettings has the fingerprints for Question. Earlier releases drop both.
 	PauseScope    *PauseScope       `json:"pause_scope,omitempty"`
 	AskedSettings map[string]string `json:"asked_settings,omitempty"`
 	// ResumedBy lifted the last pause.
 	ResumedBy string `json:"resumed_by,omitempty"`
-	// Obstacle is why the pending firing has not started.
+	// Obstacle is why the pending scheduled run has not started.
 	Obstacle *Obstacle `json:"obstacle,omitempty"`
-	// Definitions are by controller. Timing is that of the one that came last.
+	// Definitions has each controller's version of the schedule. Timing is the cron expression and time zone of the
+	// controller that wrote last.
 	Definitions map[string]Definition `json:"definitions,omitempty"`
 	Timing      string                `json:"timing,omitempty"`
 	Conflict    *Conflict             `json:"conflict,omitempty"`
 }
 
-// Obstacle keeps a firing from starting for now.
+// Obstacle keeps a scheduled run from starting for now.
 type Obstacle struct {
 	Due    time.Time `json:"due"`
 	Reason string    `json:"reason"`
@@ -56,7 +58,7 @@ type Obstacle struct {
 	Locked string `json:"locked,omitempty"`
 }
 
-// Pause keeps firings from starting.
+// Pause keeps scheduled runs from starting.
 type Pause struct {
 	By     string    `json:"by"`
 	Until  time.Time `json:"until,omitzero"` // zero: until it is resumed
@@ -78,13 +80,14 @@ func (p *Pause) Describe(s Schedule) string {
 	return text
 }
 
-// Question is the request for an approval of one firing.
+// Question is the request for an approval of one scheduled run.
 type Question struct {
 	Due   time.Time `json:"due"`
 	Until time.Time `json:"until"`
 	By    string    `json:"by,omitempty"` // "" while nobody has answered
 	Yes   bool      `json:"yes,omitempty"`
-	// Terms are what is asked about, and AskedBy is the controller that asked. Both are "" in questions of older versions.
+	// Terms describes the run to approve; see Schedule.Terms. AskedBy is the controller that asked. Both are "" in
+	// requests of older releases.
 	Terms   string `json:"terms,omitempty"`
 	AskedBy string `json:"asked_by,omitempty"`
 	// Message is the ID of the request in the outbox; "" if no notify block gets it.
@@ -98,10 +101,10 @@ type Question struct {
 // Covers reports whether the question is about what a schedule would do.
 func (q *Question) Covers(s Schedule) bool { return q.Terms == "" || q.Terms == s.Terms() }
 
-// QuestionPrefix begins the ID of every request for the approval of a firing.
+// QuestionPrefix begins the ID of every request for the approval of a scheduled run.
 const QuestionPrefix = "approval/"
 
-// Firing says who started what.
+// Firing identifies one scheduled run: when it was due, and who started, approved and ran it.
 type Firing struct {
 	Due        time.Time `json:"due"`
 	StartedBy  string    `json:"started_by,omitempty"` // a person; "" for the timer
@@ -112,7 +115,7 @@ type Firing struct {
 	Takeovers int    `json:"takeovers,omitempty"`
 }
 
-// Claim is a firing that one process works on.
+// Claim reserves a scheduled run for one process, its holder.
 type Claim struct {
 	Firing
 	Token    string    `json:"token"` // identifies the process
@@ -120,12 +123,14 @@ type Claim struct {
 	Deadline time.Time `json:"deadline,omitzero"`
 	// Failure is why the holder could not go on with the run.
 	Failure string `json:"failure,omitempty"`
-	// HandedOver says that the holder has given the claim up for a shutdown. Handovers counts such among the Takeovers.
+	// HandedOver is true if the holder released the claim because of a shutdown. Handovers counts the Takeovers that had
+	// this cause.
 	HandedOver bool `json:"handed_over,omitempty"`
 	Handovers  int  `json:"handovers,omitempty"`
-	// Restart says that the run itself restarts the holder's machine. It is then still under way, so a pause does not hold it.
+	// Restart is true if the run itself reboots the holder's machine. The run then counts as in progress, so a pause does
+	// not stop it.
 	Restart bool `json:"restart,omitempty"`
-	// AfterFailure says that the firing before did not end well.
+	// AfterFailure is true if the previous scheduled run did not succeed.
 	AfterFailure bool `json:"after_failure,omitempty"`
 }
 
@@ -135,7 +140,7 @@ const (
 	RenewEvery = 30 * time.Second
 )
 
-// Successor is the claim for the controller that goes on with an expired one.
+// Successor returns the claim for a controller that takes over this expired claim.
 func (c *Claim) Successor() Claim {
 	next := *c
 	next.Takeovers++
@@ -155,7 +160,7 @@ type Green struct {
 	Versions string    `json:"versions,omitempty"` // see Fingerprint
 }
 
-// Outcome is how a firing ended: with the status of its run, or with one of those below.
+// Outcome is how a scheduled run ended: with the status of its run, or with one of those below.
 type Outcome struct {
 	Firing
 	Ended  time.Time    `json:"ended"`
@@ -165,14 +170,14 @@ type Outcome struct {
 	Versions string `json:"-"`
 }
 
-// The outcomes that no run has.
+// Statuses that only the scheduler assigns. LeftOut means that another run occupied the cluster.
 const (
 	Missed      event.Status = "missed"
 	LeftOut     event.Status = "left out"
 	Interrupted event.Status = "interrupted"
 )
 
-// Succeeded reports whether the firing's run did everything.
+// Succeeded reports whether the scheduled run's run did everything.
 func (o Outcome) Succeeded() bool { return o.Status == event.OK || o.Status == event.Changed }
 
 // Limits that keep a board far below the size of a file in /etc/pve.
@@ -224,7 +229,7 @@ func (b *Board) Entry(name string) *Entry {
 	return b.Schedules[name]
 }
 
-// driftPrefix cannot begin the name of a schedule.
+// driftPrefix marks internal board entries. No schedule can have a name with this prefix.
 const driftPrefix = "drift@"
 
 // Drift is the stored state of a schedule's comparisons: see drift.State.
@@ -241,7 +246,7 @@ func (b *Board) SetDrift(name, state string) {
 	b.Entry(driftPrefix + name).Pause = &Pause{Reason: state}
 }
 
-// Settle records the outcome of a firing.
+// Settle records the outcome of a scheduled run, and clears its claim, approval request and obstacle.
 func (e *Entry) Settle(o Outcome) {
 	if e.Claim != nil && e.Claim.Due.Equal(o.Due) && e.Claim.StartedBy == o.StartedBy {
 		e.Claim = nil
@@ -267,7 +272,7 @@ func (e *Entry) Settle(o Outcome) {
 	e.keepLast(historyLength)
 }
 
-// lastTried is the index in History of the last firing that had a run, or failed to start one; -1 if there is none.
+// lastTried is the index in History of the last scheduled run that had a run, or failed to start one; -1 if there is none.
 func (e *Entry) lastTried() int {
 	for i, o := range slices.Backward(e.History) {
 		if o.Run != "" || o.Status == event.Failed {
@@ -277,7 +282,7 @@ func (e *Entry) lastTried() int {
 	return -1
 }
 
-// LastGood is the last firing in the history that has succeeded; the zero value if there is none.
+// LastGood is the last scheduled run in the history that has succeeded; the zero value if there is none.
 func (e *Entry) LastGood() Outcome {
 	for _, o := range slices.Backward(e.History) {
 		if o.Succeeded() {
@@ -287,13 +292,14 @@ func (e *Entry) LastGood() Outcome {
 	return Outcome{}
 }
 
-// failedLast reports whether the last firing that was tried did not end well.
+// failedLast reports whether the last scheduled run that was tried did not end well.
 func (e *Entry) failedLast() bool {
 	i := e.lastTried()
 	return i >= 0 && !e.History[i].Succeeded() && e.History[i].Status != event.Deferred
 }
 
-// OpenRun is the last run of the schedule if it has neither succeeded nor a controller; else "".
+// OpenRun returns the ID of the schedule's last run if it has not succeeded and no controller works on it; otherwise
+// "".
 func (e *Entry) OpenRun(now time.Time) string {
 	if e.Claim != nil && e.Claim.Run != "" {
 		if e.Claim.Live(now) {
@@ -307,7 +313,8 @@ func (e *Entry) OpenRun(now time.Time) string {
 	return ""
 }
 
-// Amend gives the firing of OpenRun the outcome with which that run has ended since. Of o's Firing only Run counts.
+// Amend updates the outcome of the run that OpenRun returned, for example after a manual resume. Only the field Run of
+// o.Firing is used.
 func (e *Entry) Amend(o Outcome) {
 	i := e.lastTried()
 	switch {

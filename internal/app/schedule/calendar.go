@@ -137,7 +137,8 @@ func (c *calendarReader) readSingleTime(e *component, name string, series calend
 	return c.readTime(all[0], all[0].value, series)
 }
 
-// readTime reads one value of a property. Without a zone it has that of the series. A series of whole days needs none.
+// readTime parses one value of a property. A value without a time zone gets the zone of the series. A series of whole
+// days needs no zone.
 func (c *calendarReader) readTime(p property, value string, series calendarTime) (calendarTime, error) {
 	m, err := parseCalendarTime(value, series.loc)
 	if id := p.parameters["TZID"]; err == nil && id != "" && !m.date && !m.utc && (!series.date || p.name == "RDATE") {
@@ -149,7 +150,8 @@ func (c *calendarReader) readTime(p property, value string, series calendarTime)
 	return m, nil
 }
 
-// readRepetitions fills s. It returns the repetitions that have a length of their own.
+// readRepetitions adds an event's rules, dates and exceptions to s. It returns the occurrences that have their own
+// length.
 func (c *calendarReader) readRepetitions(e *component, start calendarTime, s *series) (extra []Period, _ error) {
 	for _, p := range slices.Concat(e.all("RRULE"), e.all("EXRULE")) {
 		r, err := c.rule(p, start)

@@ -8,13 +8,15 @@ import (
 	"time"
 )
 
-// Condition is one observation of a named state that is notified once. A state that could not be read has none.
+// Condition is one observation of a named state, such as "the upgrade is blocked". A notification is sent only when
+// Holds changes. If the state cannot be read, create no Condition.
 type Condition struct {
 	Name  string
 	Holds bool
-	// News is sent if the observation differs from the last one. If it is empty, the change is only recorded.
+	// News is the notification text for a change of Holds. If it is empty, the change is only recorded.
 	News string
-	// Calm is for a state that may come and go. After its second change, nothing is sent until it has lasted this long.
+	// Calm suppresses notifications about a flapping state. After the second change, nothing is sent until the state has
+	// been stable for this long.
 	Calm time.Duration
 }
 
@@ -41,7 +43,8 @@ const (
 	keepConditions = 100 * 24 * time.Hour
 )
 
-// Conditions are stored as SetDrift stores its state, and for the same reason.
+// Conditions returns the stored observations. They are kept in the pause of an internal entry, which older releases
+// preserve; see SetDrift.
 func (b *Board) Conditions() (Conditions, error) {
 	var stored Conditions
 	if e := b.Schedules[conditionsEntry]; e != nil && e.Pause != nil {

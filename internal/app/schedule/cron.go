@@ -93,8 +93,8 @@ func hasYear(text string) bool {
 	return len(text) >= 4 && strings.Trim(text[:4], "0123456789") == ""
 }
 
-// startsWithSecond tells the six fields of Spring and Quartz from a line with a star too many and from a line of AWS.
-// Read with a second, those would fire every hour.
+// startsWithSecond reports whether six fields are in the format of Spring or Quartz. They could also be an AWS line,
+// or have one star too many. Reading the first field of those as seconds would start a run every hour.
 func startsWithSecond(fields []string) bool {
 	_, notSecond := secondField.number(fields[0])
 	_, notHour := hourField.values(fields[1])

@@ -10,18 +10,18 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 )
 
-// Action is what a controller does next about a firing.
+// Action is what a controller does next about a scheduled run.
 type Action int
 
 // The actions.
 const (
-	Done    Action = iota // the firing is settled
-	Wait                  // look again at a later tick
-	Watch                 // look again in a moment
+	Done    Action = iota // the scheduled run has an outcome
+	Wait                  // check again at a later tick
+	Watch                 // check again in a few seconds
 	Ask                   // send the request for an approval
-	Start                 // the claim is this controller's
+	Start                 // this controller has the claim and starts the run
 	Recover               // a claim has expired: find out what became of its run
-	Drop                  // the firing was settled without a run: report that
+	Drop                  // the run was skipped or missed: report the outcome
 )
 
 // Decision is an action with what it needs.
@@ -34,13 +34,13 @@ type Decision struct {
 	Outcome  Outcome   // of Drop
 }
 
-// Holder is a process that may claim firings.
+// Holder is a process that may claim scheduled runs.
 type Holder struct{ Controller, Token string }
 
 const (
-	// renewalOverdue is how little time a claim has left when a renewal has failed to come.
+	// renewalOverdue is the remaining lifetime below which a claim must have missed a renewal.
 	renewalOverdue = ClaimTTL - RenewEvery - 10*time.Second
-	// takeoverGrace is how long other schedules leave the cluster to whoever takes a dead run over.
+	// takeoverGrace is how long other schedules wait after a claim has expired, so that its run can be taken over.
 	takeoverGrace = 5 * time.Minute
 	// finishWithin is how long after its controller died, or its window ended, a run is still taken over. Later a person decides.
 	finishWithin = time.Hour
@@ -50,7 +50,8 @@ const (
 	askAgain = 10 * time.Minute
 )
 
-// Decide says what to do about a firing, and writes that on the board. The decision counts once the board is stored.
+// Decide chooses the next action for the run that is due at due, and updates b. The decision is valid only after the
+// board has been stored.
 func (s Schedule) Decide(b *Board, due, now time.Time, h Holder) Decision {
 	e := b.Entry(s.Name)
 	drop := func(status event.Status, reason string) Decision {
@@ -71,8 +72,8 @@ func (s Schedule) Decide(b *Board, due, now time.Time, h Holder) Decision {
 	if q != nil && !q.Due.Equal(due) {
 		q = nil
 	}
-	// A question binds every controller, whatever its files say. Only the one that asked may take it back, when its own
-	// files have changed, and not after a rejection.
+	// An approval request binds every controller, whatever its files say. Only the controller that asked may withdraw the
+	// request, when its own files have changed, and not after a rejection.
 	var changed []string
 	if q != nil && q.AskedBy == h.Controller && (q.By == "" || q.Yes) {
 		changed = s.ChangedSettings(e)
@@ -122,7 +123,7 @@ func (s Schedule) Decide(b *Board, due, now time.Time, h Holder) Decision {
 // decideByClaim decides about a scheduled run that a controller has already claimed or finished.
 func (e *Entry) decideByClaim(due, now time.Time, h Holder) (decision Decision, decided bool) {
 	switch c := e.Claim; {
-	case c.Live(now.Add(-ClaimTTL)) && c.Failure != "" && c.Controller == h.Controller: // another one may do better
+	case c.Live(now.Add(-ClaimTTL)) && c.Failure != "" && c.Controller == h.Controller: // let another controller try first
 		return Decision{Action: Wait}, true
 	case c != nil && !c.Live(now):
 		return Decision{Action: Recover, Claim: *c}, true
@@ -194,10 +195,10 @@ func (s Schedule) Blocked(e *Entry, t time.Time) string {
 	return ""
 }
 
-// approvalDeadline is the end of a question that is sent at now.
+// approvalDeadline returns the expiry of an approval request that is sent at now.
 func (s Schedule) approvalDeadline(due, now time.Time) time.Time {
 	last := s.LatestStart(due)
-	if !now.Before(last) { // it is caught up
+	if !now.Before(last) { // a missed run is being caught up
 		last = s.LatestStart(now)
 	}
 	if end := now.Add(s.Approval.Timeout); s.Approval.Timeout > 0 && end.Before(last) {
@@ -216,7 +217,7 @@ func (e *Entry) Take(c Claim, now time.Time, h Holder) Claim {
 // Abandoned reports whether a claim has expired, and no controller has taken it over in the usual time.
 func (c *Claim) Abandoned(now time.Time) bool { return c != nil && !c.Live(now.Add(-takeoverGrace)) }
 
-// Busy names the schedule that has the cluster at now; "" if none has.
+// Busy returns the name of the schedule whose claim occupies the cluster at now, or "".
 func (b *Board) Busy(now time.Time) string {
 	for _, name := range slices.Sorted(maps.Keys(b.Schedules)) {
 		c := b.Entry(name).Claim
@@ -241,7 +242,7 @@ func (b *Board) occupant(from, to time.Time) string {
 	return ""
 }
 
-// MayBeRunning reports whether a firing is so recent that its run could need a takeover.
+// MayBeRunning reports whether a scheduled run is so recent that its run could need a takeover.
 func (s Schedule) MayBeRunning(now time.Time) bool {
 	due := s.Next(now.Add(-finishWithin - s.LatestStart(now).Sub(now)))
 	return s.Enabled && !due.IsZero() && due.Before(now)

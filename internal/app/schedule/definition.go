@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// Terms say what a firing does: runbook, cluster and arguments. An approval is for these and for the Settings.
+// Terms describes a scheduled run by its runbook, cluster and arguments. An approval covers this text and the
+// Settings.
 func (s Schedule) Terms() string {
 	text := s.describeWork()
 	if s.Cluster != "" {
@@ -28,7 +29,7 @@ const maxTerms = 200
 
 func (s Schedule) timing() string { return fmt.Sprintf("at %q %s", s.Cron, s.Location) }
 
-// definition has all in which controllers must agree.
+// definition describes all properties of the schedule on which controllers must agree.
 func (s Schedule) definition() string {
 	parts := []string{s.Terms(), s.timing()}
 	if s.Window > 0 {
@@ -59,7 +60,8 @@ func (s Schedule) definition() string {
 // Definition is a schedule as one controller has it.
 type Definition struct {
 	Text string `json:"text"`
-	// Since and At are the first and the latest time that the controller came with it; it does so once for each firing.
+	// Since and At are the first and the latest time that the controller recorded this text. It does so once per scheduled
+	// run.
 	Since time.Time `json:"since"`
 	At    time.Time `json:"at"`
 	Due   time.Time `json:"due"`
@@ -72,9 +74,9 @@ const (
 	forgetAfter = 35 * 24 * time.Hour
 )
 
-// Observe notes a controller's definition of the schedule when it comes for a firing. It reports whether that has shown
-// a new Conflict: another controller has come with another definition since this one has had its own. An edit that
-// reaches all controllers between two firings is no conflict.
+// Observe records a controller's definition of the schedule for a due run. It reports whether there is a new Conflict:
+// another controller has recorded a different definition since this controller first recorded its own. An edit that
+// reaches all controllers between two runs is not a conflict.
 func (s Schedule) Observe(e *Entry, due, now time.Time, controller string) bool {
 	mine, text := e.Definitions[controller], s.definition()
 	unchanged := mine.Text == text && mine.Due.Equal(due)
@@ -117,7 +119,7 @@ type Conflict struct {
 	Text string    `json:"text"`
 }
 
-// claimWithin is how long after its time a firing is claimed if any timer works.
+// claimWithin is how long after its time a scheduled run is claimed if any timer works.
 const claimWithin = 3 * time.Minute
 
 // OverdueRun is a due run that should have a claim or an outcome by now, and has neither. c is from CountLost.
@@ -146,7 +148,7 @@ func (s Schedule) Overdue(e *Entry, now time.Time) (last time.Time, ok bool) {
 	if !s.Enabled || e.Claim != nil || from.IsZero() || retimed {
 		return last, false
 	}
-	for _, span := range []time.Duration{time.Hour, 24 * time.Hour, forgetAfter} { // spares counting the firings of years
+	for _, span := range []time.Duration{time.Hour, 24 * time.Hour, forgetAfter} { // spares counting the scheduled runs of years
 		if t := now.Add(-span); t.After(from) && s.Next(t).Before(now.Add(-claimWithin)) {
 			from = t
 			break

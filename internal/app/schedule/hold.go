@@ -23,36 +23,38 @@ const (
 	Changed
 	Paused
 	Disabled
-	// OutOfTime is a cluster that has stopped waiting for its turn.
+	// OutOfTime means that a cluster gave up waiting for other clusters.
 	OutOfTime
 	// Unapproved is a cluster whose settings were edited after the approval of the first wave.
 	Unapproved
 )
 
-// Hold keeps a cluster from its turn until a person acts. The zero value is none.
+// Hold is a reason why a cluster may not start its upgrade until a person acts, such as an incident in an earlier
+// wave. The zero value means no hold.
 type Hold struct {
 	Cause  Cause
 	Reason string
-	// By is the cluster that has the cause, and Of the one that waits.
+	// By is the schedule of the cluster that causes the hold. Of is the schedule that has to wait.
 	By, Of    Schedule
 	Incidents []incident.Incident
 	// Accept are the problems of an unhealthy cluster, if accepting them ends the hold.
 	Accept []string
 }
 
-// Has reports whether the cluster has got the update of a round, so that nothing can keep it from that any more.
+// Has reports whether the cluster has already installed the update of a round.
 func (m Member) Has(round int) bool {
 	return m.Round.Number > round || (m.Round.Number == round && m.Green != nil)
 }
 
-// Awaited reports whether a cluster of the same or a later wave has yet to get what m got in a round.
+// Awaited reports whether another cluster of m's wave or a later wave still lacks the update of a round.
 func (r Rollout) Awaited(m Member, round int) bool {
 	return slices.ContainsFunc(r[len(r.Before(m)):], func(o Member) bool {
 		return o.Cluster != m.Cluster && !o.Has(round)
 	})
 }
 
-// Hold is what keeps a cluster from its turn in the current round, even if some others are run before it.
+// Hold returns what blocks m in the current round. run lists the clusters that will be upgraded first; holds that
+// their upgrade would end are ignored.
 func (r Rollout) Hold(m Member, run []string) Hold { return r.holdInRound(r.Round(), m, run) }
 
 func (r Rollout) holdInRound(round int, m Member, run []string) Hold {
@@ -74,7 +76,8 @@ func (r Rollout) holdInRound(round int, m Member, run []string) Hold {
 	return Hold{}
 }
 
-// holdCausedBy is what one cluster has against m. One of the same wave counts only with what the update may have done to it.
+// holdCausedBy returns the hold that cluster o puts on m. earlier is true if o is in an earlier wave. Within one wave,
+// only problems that the update may have caused count.
 func (r Rollout) holdCausedBy(round int, o, m Member, earlier bool) Hold {
 	stage, cluster := r.stageIn(round, o), "cluster "+o.Cluster
 	incidents := o.Against(m)
@@ -102,7 +105,8 @@ func (r Rollout) holdCausedBy(round int, o, m Member, earlier bool) Hold {
 	return Hold{}
 }
 
-// Against are the cluster's incidents that concern another: that one has yet to get the update.
+// Against returns the incidents of m that block another cluster. Incidents of the soak count only if the other cluster
+// still lacks that update.
 func (m Member) Against(other Member) []incident.Incident {
 	if other.Has(m.Soak) {
 		return m.Stopped
@@ -121,7 +125,7 @@ func UnreadableHold(cluster string) Hold {
 	return Hold{Cause: Unreadable, Reason: "cluster " + cluster + " cannot be read"}
 }
 
-// IncidentsOf is the hold by the incidents of a cluster. Its reason stays the same while they do.
+// IncidentsOf returns the hold for a cluster's open incidents. The same incidents always give the same Reason.
 func IncidentsOf(cluster string, open []incident.Incident) Hold {
 	const named = 3
 	names := lists.Map(open, func(i incident.Incident) string { return i.Problem().Name() })
@@ -133,7 +137,7 @@ func IncidentsOf(cluster string, open []incident.Incident) Hold {
 	return Hold{Cause: HasIncidents, Reason: reason, Incidents: open}
 }
 
-// Held is what holds the round, for the first cluster that would otherwise fire.
+// Held returns the hold of the first waiting cluster whose schedule would otherwise start a run.
 func (r Rollout) Held() Hold {
 	for _, m := range r {
 		fires := m.Enabled && m.Blocked(&m.Entry, m.Now) == ""
@@ -144,15 +148,15 @@ func (r Rollout) Held() Hold {
 	return Hold{}
 }
 
-// Absent reports whether a cluster cannot take its turn: it does not answer, or it is paused or disabled.
+// Absent reports whether a cluster cannot be upgraded now because it is unreachable, paused or disabled.
 func (r Rollout) Absent(m Member) bool {
 	resting := m.Pause.Covers(m.Now) || !m.Enabled
 	harmed := len(m.Incidents)+len(m.Stopped) > 0
 	return m.Unread != "" || (resting && !harmed && r.Stage(m) == Waiting)
 }
 
-// Without leaves out the absent clusters that a person has not chosen. The first wave stays if none of it would be
-// left, since nothing would be tested.
+// Without removes the absent clusters that are not in chosen. It never removes the whole first wave, because no
+// cluster would then test the update.
 func (r Rollout) Without(chosen []string) Rollout {
 	stays := func(m Member) bool { return slices.Contains(chosen, m.Cluster) || !r.Absent(m) }
 	led := slices.ContainsFunc(r, func(m Member) bool { return r.First(m) && stays(m) })

@@ -128,7 +128,7 @@ func parseProperty(text string) (p property, ok bool) {
 
 var parameterForm = lazy.Compile(`; *([\w-]+)=("[^"]*"|[^;]*)`)
 
-// calendarTime is a date or a time as a calendar writes it.
+// calendarTime is an iCalendar DATE or DATE-TIME value.
 type calendarTime struct {
 	wall time.Time
 	loc  *time.Location
@@ -153,7 +153,8 @@ func parseCalendarTime(text string, loc *time.Location) (m calendarTime, err err
 
 func (m calendarTime) instant() time.Time { return instant(m.wall, m.loc) }
 
-// wallTimeIn is m on the wall clock of the series that begins at start. Programs mix dates and times, though they should not.
+// wallTimeIn converts m to the wall clock of the series that begins at start. Calendar programs mix dates and times,
+// although they should not.
 func (m calendarTime) wallTimeIn(start calendarTime) time.Time {
 	switch {
 	case m.date:

@@ -2,8 +2,8 @@ package schedule
 
 import "time"
 
-// Memory is what one machine knows about a schedule without a login. It says when the check of the last success is due,
-// and stands in for a board that cannot be read.
+// Memory is the state of a schedule that a controller keeps in its state folder. It tells a tick, without a login,
+// when to check that the schedule still succeeds. It also replaces a board that cannot be read.
 type Memory struct {
 	// Success and Pause are copies from the board.
 	Success
@@ -18,13 +18,13 @@ type Memory struct {
 	Active bool `json:"active,omitempty"`
 	// Enabled is when the schedule came back after it was disabled or removed. No run was due in between.
 	Enabled time.Time `json:"enabled,omitzero"`
-	// Missing is since when the notification that the schedule is gone cannot be sent.
+	// Missing is when a tick first found the schedule gone. It limits the retries of that notification.
 	Missing time.Time `json:"missing,omitzero"`
 	// Checked is the time of the last check outside a run.
 	Checked time.Time `json:"checked,omitzero"`
 }
 
-// Remember adapts a memory to the schedule as a tick has read it.
+// Remember returns m updated to the current definition of the schedule.
 func (s Schedule) Remember(m Memory, now time.Time) Memory {
 	now = now.UTC()
 	if m.Cluster != s.Cluster {
@@ -47,7 +47,8 @@ func (s Schedule) Remember(m Memory, now time.Time) Memory {
 	return m
 }
 
-// Continues reports whether the schedule still has the remembered runs. Reaching its last date is no change.
+// Continues reports whether the schedule that m describes is still in effect. A schedule that has simply reached its
+// last date counts as in effect.
 func (s Schedule) Continues(m Memory, now time.Time) bool {
 	movedToThePast := m.Timing != s.timing() && s.Next(now).IsZero()
 	return s.Enabled && s.Cluster == m.Cluster && !movedToThePast
@@ -58,7 +59,7 @@ func (s Schedule) Replaces(m Memory) bool {
 	return s.Enabled && s.Runbook == m.Runbook && s.Cluster == m.Cluster && s.Drift == m.Drift
 }
 
-// Board stands in for the board of the named schedule.
+// Board builds a substitute board with the remembered pause, for use when the real board cannot be read.
 func (m Memory) Board(name string) *Board {
 	return &Board{Schedules: map[string]*Entry{name: {Pause: m.Pause}}}
 }

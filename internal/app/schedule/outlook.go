@@ -9,12 +9,12 @@ import (
 
 const (
 	wordsLayout = "Monday, 2 January 2006 at 15:04 MST"
-	// maxSkipped is how many firings in blackouts Outlook counts.
+	// maxSkipped is how many scheduled runs in blackouts Outlook counts.
 	maxSkipped = 1000
 )
 
-// Outlook is the next firing that no blackout skips, or the zero time, and words that follow the schedule's name. They
-// name the firing after it too, which shows a schedule that fires more often than was meant.
+// Outlook returns the next due time outside blackouts, or the zero time, and a phrase to print after the schedule's
+// name. The phrase also names the following run, which reveals a schedule that runs more often than intended.
 func (s Schedule) Outlook(now time.Time) (due time.Time, words string) {
 	if !s.Enabled {
 		return due, "is disabled"

@@ -6,17 +6,17 @@ import (
 )
 
 const (
-	// ShortSoak is how long a soak is waited for without a window, and LongestWait how long other runs are.
+	// Without a window, a cluster waits at most ShortSoak for a soak, and LongestWait for the runs of other clusters.
 	ShortSoak   = time.Hour
 	LongestWait = 12 * time.Hour
-	// bootWithin is how long a silent cluster is waited for: its only node may be booting.
+	// bootWithin limits the wait for an unreachable cluster, whose only node may be rebooting.
 	bootWithin = 15 * time.Minute
-	// wavePollInterval paces the wait for other clusters, and examineEvery the looks at those that soak.
+	// The intervals between checks of other clusters that are being upgraded, and of clusters that soak.
 	wavePollInterval = 30 * time.Second
 	soakPollInterval = time.Minute
 )
 
-// Patience decides how long a cluster waits for its turn.
+// Patience decides how long a cluster waits for the clusters that are ahead of it in the waves.
 type Patience struct {
 	Began time.Time
 	// Window is the end of the window; zero without one.
@@ -27,7 +27,7 @@ type Patience struct {
 	busy time.Time
 }
 
-// Pause is the time until the next look; 0 if waiting leads to no run in time.
+// Pause returns the time until the next check. It returns 0 if waiting would not let the run start in time.
 func (p *Patience) Pause(t Turn, now time.Time) time.Duration {
 	if t.Soon {
 		p.busy = now

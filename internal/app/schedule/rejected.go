@@ -2,8 +2,8 @@ package schedule
 
 import "strings"
 
-// rejectedBy begins the reason of a firing that a person has said no to. It is a stored format, and must stay: boards
-// have no other mark of a rejection, and older controllers would drop a further field.
+// rejectedBy is the prefix of Outcome.Reason for a run that a person has rejected. It is a stored format and must not
+// change: the board records a rejection nowhere else, and older controllers would drop a new field.
 const rejectedBy = "rejected by "
 
 func (o Outcome) rejected() bool { return strings.HasPrefix(o.Reason, rejectedBy) }

@@ -6,11 +6,12 @@ import (
 	"time"
 )
 
-// reviewPrefix cannot begin the name of a schedule.
+// reviewPrefix marks internal board entries. No schedule can have a name with this prefix.
 const reviewPrefix = "review@"
 
-// ClaimReview reports whether a controller is the first within a period to check the cluster. Controllers with different
-// settings check separately. The claim is stored as SetDrift stores its state, and for the same reason.
+// ClaimReview reserves the periodic check of the cluster (Controller.Review) for a controller. It returns false if a
+// controller with the same settings has claimed the check within period. The claim is stored in the pause of an
+// internal entry, which older releases preserve; see SetDrift.
 func (b *Board) ClaimReview(settings, controller string, now time.Time, period time.Duration) bool {
 	own, until := reviewPrefix+settings, now.Add(period).UTC()
 	maps.DeleteFunc(b.Schedules, func(name string, e *Entry) bool {

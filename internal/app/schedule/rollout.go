@@ -14,14 +14,15 @@ import (
 type Round struct {
 	Number  int
 	Entered time.Time
-	// Token is that of the claim that is about to start its run; "" while the cluster gives way to others.
+	// Token identifies the claim that is about to start its run. It is "" while the cluster waits for others.
 	Token string
 }
 
-// roundPrefix cannot begin the name of a schedule.
+// roundPrefix marks internal board entries. No schedule can have a name with this prefix.
 const roundPrefix = "round@"
 
-// Round is that of a schedule. It is stored as SetDrift stores its state, and for the same reason.
+// Round returns the round that a schedule entered last. It is stored in the pause of an internal entry, which older
+// releases preserve; see SetDrift.
 func (b *Board) Round(name string) Round {
 	e := b.Schedules[roundPrefix+name]
 	if e == nil || e.Pause == nil {
@@ -31,7 +32,7 @@ func (b *Board) Round(name string) Round {
 	return Round{number, e.Pause.Until, e.Pause.By}
 }
 
-// Enter stores a schedule's round. What the cluster has passed before does not count for it.
+// Enter stores a schedule's round. It clears Green, because earlier successes do not count for the new round.
 func (b *Board) Enter(name string, r Round) {
 	b.Entry(roundPrefix + name).Pause = &Pause{Reason: strconv.Itoa(r.Number), Until: r.Entered, By: r.Token}
 	b.Entry(name).Green = nil
@@ -45,15 +46,16 @@ type Member struct {
 	Now   time.Time
 	// Unread is why its board could not be read.
 	Unread string
-	// Unwell is what is wrong with its health, and Stale why its versions do not count as tested. Only clusters
-	// that others wait for are examined.
+	// Unwell describes the cluster's health problem. Stale is why its package versions do not count as tested. Both are
+	// set only for clusters that others wait for.
 	Unwell, Stale string
 	// Accept are the problems behind Unwell, if all of them can be accepted.
 	Accept []string
-	// Incidents are those since its upgrade in round Soak. Stopped are those at which an update has stopped halfway.
+	// Incidents occurred since the cluster's upgrade in round number Soak. Stopped lists the incidents that stopped an
+	// upgrade halfway.
 	Incidents, Stopped []incident.Incident
 	Soak               int
-	// Began is the last round that an unread cluster has begun, as the first wave knows; nil if that does not.
+	// Began is the last round that an unreadable cluster has begun, according to the first wave's record; nil if unknown.
 	Began *int
 	// Approved is from Board.Approved.
 	Approved map[string]string
@@ -78,7 +80,7 @@ const (
 // Done reports whether the cluster has had its upgrade.
 func (s Stage) Done() bool { return s == Soaking || s == Upgraded }
 
-// Round is the newest that any cluster has entered.
+// Round returns the number of the newest round that any cluster has entered.
 func (r Rollout) Round() (round int) {
 	for _, m := range r {
 		round = max(round, m.Round.Number)
@@ -99,7 +101,7 @@ func (r Rollout) Next() Rollout {
 // First reports whether a cluster is of the first wave.
 func (r Rollout) First(m Member) bool { return m.Wave == r[0].Wave }
 
-// Stage is that of a cluster in the current round.
+// Stage returns the progress of a cluster in the current round.
 func (r Rollout) Stage(m Member) Stage { return r.stageIn(r.Round(), m) }
 
 func (r Rollout) stageIn(round int, m Member) Stage {
@@ -127,15 +129,15 @@ func (r Rollout) stageIn(round int, m Member) Stage {
 	return Waiting
 }
 
-// isRoundUncertain reports whether the round is in doubt: a cluster of the first wave may have begun a new one, and is silent.
+// isRoundUncertain reports whether an unreadable cluster of the first wave may have begun a new round.
 func (r Rollout) isRoundUncertain() bool {
 	return slices.ContainsFunc(r, func(m Member) bool {
 		return m.Unread != "" && r.First(m) && (m.Began == nil || *m.Began > r.Round())
 	})
 }
 
-// failedInRound reports whether a run has ended badly since the cluster entered its round. One that the window or a
-// person kept from starting has not.
+// failedInRound reports whether the cluster's last run in its round has failed. A missed or skipped run is not a
+// failure.
 func (m Member) failedInRound() bool {
 	if !m.failedLast() {
 		return false
@@ -147,7 +149,7 @@ func (m Member) failedInRound() bool {
 // Soaked is the end of the soak of a cluster that is done.
 func (m Member) Soaked() time.Time { return m.Green.Since.Add(m.Wave.Soak) }
 
-// rejection says who has said no to a firing, unless a later one has run.
+// rejection returns the text "rejected by NAME" of the latest rejected run, or "" if a run has started since.
 func (e *Entry) rejection() string {
 	for _, o := range slices.Backward(e.History) {
 		if o.rejected() {
@@ -167,12 +169,12 @@ func (r Rollout) Before(m Member) Rollout {
 
 // Turn says whether a cluster may start its run.
 type Turn struct {
-	// Reason is why it may not; "" if it may.
+	// Reason is why the cluster may not start; "" if it may.
 	Reason string
-	// Round is the one that it would enter.
+	// Round is the number of the round that the cluster would enter.
 	Round int
 	Hold  Hold
-	// Soon says that runs under way are all it waits for, Until when a soak ends.
+	// Soon is true if the cluster only waits for runs in progress. Until is the end of the soak that it waits for.
 	Soon  bool
 	Until time.Time
 }
@@ -180,7 +182,8 @@ type Turn struct {
 // Held reports whether a person must act.
 func (t Turn) Held() bool { return t.Hold.Cause != NoHold }
 
-// Turn decides for a cluster. chosen are the clusters that a person has asked for; nil for a firing.
+// Turn decides whether m may start its upgrade. chosen lists the clusters that a person has selected; it is nil for a
+// scheduled run.
 func (r Rollout) Turn(m Member, chosen []string) Turn {
 	t := Turn{Round: r.Round()}
 	if r.First(m) && (t.Round == 0 || (r.Stage(m).Done() && r.Over(chosen))) {
@@ -201,7 +204,8 @@ func (r Rollout) Turn(m Member, chosen []string) Turn {
 	return t
 }
 
-// setWaitReason fills in what a cluster waits for in the normal course.
+// setWaitReason records in t the ordinary reasons to wait: an earlier wave, a soak, or the wave's limit of parallel
+// runs.
 func (r Rollout) setWaitReason(m Member, t *Turn) {
 	running, earlier := 0, r.Before(m)
 	for _, o := range r {
@@ -224,9 +228,9 @@ func (r Rollout) setWaitReason(m Member, t *Turn) {
 	}
 }
 
-// Over reports whether the first wave may begin a new round. It does not move on while later waves are on their way
-// to its versions. A firing leaves behind a round that is stuck; a person takes that up again, unless its versions
-// are rejected or gone.
+// Over reports whether the first wave may begin a new round. It may not while later waves still have to install its
+// versions. A scheduled run abandons a stuck round. A manual run continues that round, unless the first wave was
+// rejected or its versions have changed.
 func (r Rollout) Over(chosen []string) bool {
 	open := slices.DeleteFunc(slices.Clone(r), func(m Member) bool {
 		leftOut := chosen != nil && !slices.Contains(chosen, m.Cluster)
@@ -241,8 +245,8 @@ func (r Rollout) Over(chosen []string) bool {
 	return len(open) == 0 || abandoned || slices.ContainsFunc(r, void)
 }
 
-// SettleSkip is Settle for a firing that is not the cluster's turn. It replaces the skip before it, so that nights of
-// waiting do not push the runs out of the history. It reports whether the reason is new.
+// SettleSkip is like Settle, for a run that was skipped to wait for other clusters. It replaces a preceding skip, so
+// that many nights of waiting do not push real runs out of the history. It reports whether the reason is new.
 func (e *Entry) SettleSkip(o Outcome) (news bool) {
 	n := len(e.History)
 	var last Outcome

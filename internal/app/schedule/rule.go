@@ -135,7 +135,8 @@ func (r *rule) matches(day time.Time) bool {
 	})
 }
 
-// selects reports whether a list names the nth of count things, from the start or from the end. No list names all.
+// selects reports whether list includes position n of count items. Negative entries count from the end. A nil list
+// includes all positions.
 func selects(list []int, n, count int) bool {
 	return list == nil || slices.Contains(list, n) || slices.Contains(list, n-count-1)
 }

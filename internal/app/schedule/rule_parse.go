@@ -18,7 +18,7 @@ const (
 
 var (
 	ruleWeekdays = []string{"SU", "MO", "TU", "WE", "TH", "FR", "SA"}
-	// ignoredParts change nothing. Some programs write such a COUNT for "no limit".
+	// ignoredParts have no effect on a rule. Some programs write COUNT=0 or COUNT=-1 for "no limit".
 	ignoredParts = []string{"", "RSCALE=GREGORIAN", "SKIP=OMIT", "COUNT=-1", "COUNT=0"}
 	errTooMuch   = errors.New("the calendar has too many repetitions to count; use UNTIL instead of COUNT, or export fewer events")
 )
@@ -140,7 +140,7 @@ func (r *rule) readTimes(p *ruleParts, wholeDays bool) {
 	}
 }
 
-// applyDefaults takes from the start what the rule leaves open, and checks that its parts fit its frequency.
+// applyDefaults derives the missing parts of a rule from its start date, and checks that the parts fit the frequency.
 func (r *rule) applyDefaults(p *ruleParts) {
 	noDay := r.weekdays == nil && r.monthDays == nil && r.yearDays == nil
 	switch r.frequency {
@@ -190,7 +190,7 @@ func (c *calendarReader) endAfter(r *rule, count int, startCounts bool) error {
 	return c.chargeWork(r, r.start, searched)
 }
 
-// chargeWork books the work of going through a rule from one time to another.
+// chargeWork counts the cost of evaluating a rule between two times, and fails if the total exceeds maxWork.
 func (c *calendarReader) chargeWork(r *rule, from, to time.Time) error {
 	if c.work += max(0, min(daysBetween(from, to), daysBetween(from, endOfTime))) * len(r.times); c.work > maxWork {
 		return errTooMuch

@@ -1,5 +1,5 @@
-// Package schedule decides when a runbook runs by itself. It holds pure functions on schedules, on the board that controllers
-// share, and on the time. Package scheduler acts on what they say.
+// Package schedule decides when scheduled runs start. It has pure functions of a schedule, the time, and the board
+// that controllers share. Package scheduler carries the decisions out.
 package schedule
 
 import (
@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Schedule runs a runbook at certain times. Each of those times is a firing.
+// Schedule runs a runbook at certain times. Go names call one scheduled run a "firing".
 type Schedule struct {
 	Name, Runbook string
 	Cluster       string   // "" if the runbook works on hosts alone
@@ -18,9 +18,9 @@ type Schedule struct {
 
 	Cron     string
 	Location *time.Location
-	// Window is how long after a firing nodes may be at work; 0 for no limit.
+	// Window is how long after the due time a run may work on nodes; 0 for no limit.
 	Window time.Duration
-	// CatchUp runs a missed firing as soon as possible.
+	// CatchUp runs a missed scheduled run as soon as possible.
 	CatchUp  bool
 	Blackout Blackout
 	Approval *Approval
@@ -30,34 +30,35 @@ type Schedule struct {
 	// Formerly names the schedules that this one has replaced, as far as this machine's timer has seen.
 	Formerly []string
 
-	// Family is the name of the block, if that has several clusters and so makes a schedule for each.
+	// Family is the name of the schedule block if the block has several clusters. Such a block yields one Schedule per
+	// cluster.
 	Family string
-	// Wave is that of the cluster, if the family upgrades in waves.
+	// Wave is the cluster's wave, or nil if the block does not upgrade in waves.
 	Wave *Wave
 }
 
-// Approval makes each firing wait for a person.
+// Approval makes each scheduled run wait for a person.
 type Approval struct {
-	// Ask names the notify blocks that get the question; none means those that hear of paused runs.
+	// Ask names the notify blocks that receive the request. The default is all blocks that subscribe to "paused".
 	Ask []string
-	// Before is how long before the firing the question is sent.
+	// Before is how long before the scheduled run the question is sent.
 	Before time.Duration
-	// Timeout is how long an answer is waited for from then on; 0 for as long as the firing may start.
+	// Timeout is how long an answer is waited for from then on; 0 for as long as the scheduled run may start.
 	Timeout time.Duration
 }
 
-// After makes each firing depend on the results of another schedule.
+// After makes each scheduled run depend on the results of another schedule.
 type After struct {
 	Schedule     string
 	Days         int
 	SameVersions bool
 }
 
-// lateStart is how late a firing without a window may start.
+// lateStart is how late a scheduled run without a window may start.
 const lateStart = time.Hour
 
-// Next is the first firing after t; the zero time if there is none. It counts on the wall clock: a time that a clock change
-// repeats fires the first time only, and one that is skipped fires at the change.
+// Next returns the first due time after t, or the zero time. It uses the wall clock: a time that a clock change
+// repeats is due only once, at its first occurrence, and a skipped time is due at the change.
 func (s Schedule) Next(t time.Time) time.Time {
 	cron, err := parseCron(s.Cron)
 	if err != nil { // reported when the site was loaded
@@ -75,8 +76,8 @@ func (s Schedule) Next(t time.Time) time.Time {
 	return time.Time{}
 }
 
-// Pending is the firing that needs attention at now, given the last one that is settled. Of many that have passed only the last
-// two count: one stands for all that were missed, and one may still run.
+// Pending returns the due time that needs attention at now. settled is the last due time that has an outcome. If many
+// have passed, only the last two count: one represents all missed runs, and the other may still start.
 func (s Schedule) Pending(settled, now time.Time) (due time.Time, ok bool) {
 	due = s.Next(settled)
 	if !s.Enabled || due.IsZero() || now.Before(s.firstActionAt(due)) {
@@ -88,7 +89,7 @@ func (s Schedule) Pending(settled, now time.Time) (due time.Time, ok bool) {
 	return due, true
 }
 
-// firstActionAt is when a firing first needs a controller.
+// firstActionAt returns when a controller must first act on a run: at the approval request, or else at the due time.
 func (s Schedule) firstActionAt(due time.Time) time.Time {
 	if s.Approval != nil {
 		return due.Add(-s.Approval.Before)
@@ -101,10 +102,10 @@ func (s Schedule) isSuperseded(due, now time.Time) bool {
 	return !next.IsZero() && !now.Before(next)
 }
 
-// LatestStart is when a firing stops being on time.
+// LatestStart is when a scheduled run stops being on time.
 func (s Schedule) LatestStart(due time.Time) time.Time { return due.Add(cmp.Or(s.Window, lateStart)) }
 
-// TooLate reports whether a firing may not start any more.
+// TooLate reports whether a scheduled run may not start any more.
 func (s Schedule) TooLate(due, now time.Time) bool {
 	expired := !s.CatchUp && !now.Before(s.LatestStart(due))
 	return s.isSuperseded(due, now) || expired
@@ -113,7 +114,8 @@ func (s Schedule) TooLate(due, now time.Time) bool {
 // horizon is how far a run without a window looks for the next blackout.
 const horizon = 31 * 24 * time.Hour
 
-// Deadline ends the window of a firing that starts at now: at its length, or earlier at a blackout. A missed firing that is
+// Deadline ends the window of a scheduled run that starts at now: at its length, or earlier
+// at a blackout. A missed scheduled run that is
 // caught up gets a whole window. The zero time is no limit.
 func (s Schedule) Deadline(due, now time.Time) (end time.Time) {
 	if !now.Before(s.LatestStart(due)) {
@@ -133,5 +135,5 @@ func (s Schedule) Deadline(due, now time.Time) (end time.Time) {
 // TimeLayout is how the times of schedules are shown.
 const TimeLayout = "Mon 2006-01-02 15:04 MST"
 
-// Stamp writes a time as people at the site read it.
+// Stamp formats a time in the schedule's time zone.
 func (s Schedule) Stamp(t time.Time) string { return t.In(s.Location).Format(TimeLayout) }

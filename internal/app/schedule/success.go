@@ -9,11 +9,12 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 )
 
-// Success is the last success of a schedule, and the count of the due runs that have not succeeded since (ADR 135).
+// Success tracks a schedule's last success, and counts the "lost" runs since: runs that were due but did not succeed
+// (ADR 135).
 type Success struct {
 	// Last is the end of the last successful run; zero if none is known.
 	Last time.Time `json:"last,omitzero"`
-	// Counted is the time up to which the due runs of Timing are counted in Lost.
+	// Timing is the cron expression and time zone. Lost includes the runs that were due up to Counted.
 	Timing  string    `json:"timing"`
 	Counted time.Time `json:"counted"`
 	Lost    int       `json:"lost,omitempty"`
@@ -24,7 +25,7 @@ type Success struct {
 	Notified time.Time `json:"notified,omitzero"`
 }
 
-// Skip says how a skipped run counts.
+// Skip says whether a skipped run counts as lost.
 type Skip int
 
 const (
@@ -39,7 +40,7 @@ const (
 )
 
 const (
-	// successPrefix cannot begin the name of a schedule.
+	// successPrefix marks internal board entries. No schedule can have a name with this prefix.
 	successPrefix = "success@"
 	stalledFrom   = 2
 	// maxCounted bounds the work for a frequent schedule whose timer has been off for months.
@@ -54,7 +55,8 @@ const (
 // Stalled reports whether so many runs in a row are lost that the schedule has a problem.
 func (c Success) Stalled() bool { return c.Lost >= stalledFrom }
 
-// Success is stored as SetDrift stores its state, and for the same reason. A damaged record is rebuilt from the history.
+// Success returns a schedule's stored count. It is kept in the pause of an internal entry, which older releases
+// preserve; see SetDrift. CountLost rebuilds a damaged record from the history.
 func (b *Board) Success(name string) (c Success) {
 	e := b.Schedules[successPrefix+name]
 	if e == nil || e.Pause == nil || json.Unmarshal([]byte(e.Pause.Reason), &c) != nil {
@@ -181,7 +183,7 @@ func (s Schedule) isPlannedBreak(e *Entry, t time.Time) bool {
 // Endless reports whether there is a pause, and only a person can end it.
 func (p *Pause) Endless() bool { return p != nil && p.Until.IsZero() }
 
-// outcomeDeadline is when a due run that has not started is lost.
+// outcomeDeadline returns the time at which a due run that has not started counts as lost.
 func (s Schedule) outcomeDeadline(due time.Time) time.Time {
 	return sooner(s.LatestStart(due), s.Next(due)).Add(outcomeWithin)
 }

@@ -2,7 +2,7 @@ package schedule
 
 import "time"
 
-// What a clock shows is held as a time in UTC, where every day has 24 hours.
+// This package represents a wall-clock time as a time.Time in UTC, where every day has 24 hours.
 
 const (
 	oneDay = 24 * time.Hour

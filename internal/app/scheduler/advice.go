@@ -20,7 +20,8 @@ import (
 	"github.com/pxrun/pxrun/runbooks/stock"
 )
 
-// Advice has the details of a hold and the ways on, one on a line. The terminal, the notification and the page show it.
+// Advice returns the details of a hold and the commands that resolve it, one per line. The terminal, notifications and
+// the web page show these lines.
 func (s *Scheduler) Advice(r schedule.Rollout, h schedule.Hold) []string {
 	switch h.Cause {
 	case schedule.HasIncidents:
@@ -67,7 +68,7 @@ func (s *Scheduler) acceptanceAdvice(h schedule.Hold) []string {
 	return append(lines, strings.Split(s.c.AcceptBlocks(s.doc.Site, h.By.Cluster, h.Accept...), "\n")...)
 }
 
-// continueCommand is the command that takes the round up, with the cluster that holds it.
+// continueCommand returns the command that continues the round, including the cluster that causes the hold.
 func (s *Scheduler) continueCommand(h schedule.Hold) string {
 	switch {
 	case s.applying != nil:
@@ -78,7 +79,7 @@ func (s *Scheduler) continueCommand(h schedule.Hold) string {
 	return s.commandWithOptions("schedule run", h.Of.Family)
 }
 
-// skipClusterAdvice is the way on without an absent cluster.
+// skipClusterAdvice explains how to continue without an unreachable or paused cluster.
 func (s *Scheduler) skipClusterAdvice(r schedule.Rollout, h schedule.Hold) string {
 	var others []string
 	for _, m := range r {
@@ -111,7 +112,7 @@ func (s *Scheduler) applyCommand(sch schedule.Schedule, clusters ...string) stri
 	return s.commandWithOptions(words...)
 }
 
-// rollbackCommand is the command that takes a schedule's last upgrade back, under its policies.
+// rollbackCommand returns the command that rolls back a schedule's last upgrade, with the same guest policies.
 func (s *Scheduler) rollbackCommand(sch schedule.Schedule) string {
 	words := []string{"apply", takeback.Runbook, "--cluster", shellescape.Quote(sch.Cluster)}
 	for _, a := range s.Request(sch).Arguments {
@@ -123,8 +124,8 @@ func (s *Scheduler) rollbackCommand(sch schedule.Schedule) string {
 	return s.commandWithOptions(words...)
 }
 
-// commandWithOptions is command with the variables and acceptances of this one. Values are never printed, so a --var is left
-// to the reader.
+// commandWithOptions formats a command with the current --var-file and --accept options. It omits --var, because
+// values are never printed.
 func (s *Scheduler) commandWithOptions(words ...string) string {
 	files, _ := controller.Absolute(s.site.VarFiles) // they were read
 	for _, file := range files {
@@ -136,7 +137,7 @@ func (s *Scheduler) commandWithOptions(words ...string) string {
 	return s.command(words...)
 }
 
-// explainHold is a hold with its advice, for the terminal.
+// explainHold formats a hold and its advice for the terminal.
 func (s *Scheduler) explainHold(r schedule.Rollout, h schedule.Hold) string {
 	lines := append([]string{h.Reason}, s.Advice(r, h)...)
 	if len(s.site.Vars) > 0 {
@@ -167,7 +168,7 @@ func (s *Scheduler) AddHolds(ctx context.Context, all []Status) {
 	}
 }
 
-// heldMessage tells once that the later waves do not go on.
+// heldMessage builds the notification that this wave and all later waves are on hold.
 func (w *worker) heldMessage(o schedule.Outcome) notify.Message {
 	lines := slices.Concat(
 		[]string{"Wave " + w.sch.Wave.Name + " and all later waves are on hold: " + o.Reason + "."},

@@ -23,8 +23,9 @@ import (
 	"github.com/sourcegraph/conc/pool"
 )
 
-// checkAfterBlock says why the schedule's after block holds a firing back, and at which moment that is reported; "" if it does not. Waiting
-// out the days is normal. Everything else would keep the cluster from its updates unnoticed.
+// checkAfterBlock returns the reason why the schedule's after block prevents a run, or "", and the notification event
+// for it. An unfinished waiting period is an ordinary skip. Any other reason needs attention, because the cluster
+// would silently miss its updates.
 func (w *worker) checkAfterBlock(ctx context.Context) (reason, moment string) {
 	w.tested, w.hold = nil, schedule.Hold{}
 	w.waiting = false
@@ -68,7 +69,8 @@ func (w *worker) checkAfterBlock(ctx context.Context) (reason, moment string) {
 	return "", ""
 }
 
-// holdOnIncidents sets w.hold if the first schedule's cluster has had incidents with an update that this one has yet to get.
+// holdOnIncidents sets w.hold if the cluster of first, the schedule in the after block, has had incidents with an
+// update that the worker's cluster still lacks.
 func (w *worker) holdOnIncidents(ctx context.Context, first *worker, m schedule.Member) (soak.Record, error) {
 	if !waitsForSoakOf(w.sch, first.sch) {
 		return soak.Record{}, nil
@@ -112,7 +114,8 @@ func (w *worker) testedVersions(
 	return testedBy([]leader{{first.sch.Cluster, states}}), nil
 }
 
-// testedFor is what the leaders have tested for a cluster; nil without leaders.
+// testedFor returns the package versions that the first wave's clusters have tested for a cluster; nil without
+// leaders.
 func (s *Scheduler) testedFor(ctx context.Context, cluster string, leaders []leader) *module.TestedPackages {
 	if len(leaders) == 0 {
 		return nil
@@ -124,7 +127,8 @@ func (s *Scheduler) testedFor(ctx context.Context, cluster string, leaders []lea
 	return testedBy(leaders)
 }
 
-// mostSimilarLeaders prefers the leaders that have the release of some nodes, and of these the ones that have their repositories.
+// mostSimilarLeaders narrows leaders to those with the same Debian release as nodes, and then to those with the same
+// repositories. A filter that would leave no leader is skipped.
 func mostSimilarLeaders(leaders []leader, nodes map[string]packages.State) []leader {
 	for _, trait := range []func(packages.State) string{
 		func(s packages.State) string { return s.OS.Codename },
@@ -193,7 +197,8 @@ func pinsPackages(step engine.Step) bool {
 	return false
 }
 
-// requireTestedVersions is for a runbook that upgrades in its own way, as with a command. It fails unless apt offers the tested versions.
+// requireTestedVersions fails unless apt offers only tested versions. It is for runbooks that cannot pin versions,
+// such as those that upgrade with a command.
 func (w *worker) requireTestedVersions(ctx context.Context, first schedule.Schedule, tested schedule.Versions) error {
 	states, err := w.readPackages(ctx, w.sch.Cluster, refreshLists)
 	if err != nil {
@@ -230,7 +235,8 @@ func (w *worker) fingerprint(ctx context.Context, checks ...transport.Command) s
 	return versionsOf(states).Fingerprint()
 }
 
-// versionsOf counts a running kernel that is not the newest like a package: the days of a kernel begin with its boot.
+// versionsOf returns the package versions by node. A running kernel that is not the newest is listed like a package,
+// because a kernel's waiting period starts when it boots.
 func versionsOf(states map[string]packages.State) schedule.Versions {
 	versions := schedule.Versions{}
 	for host, s := range states {

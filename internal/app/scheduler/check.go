@@ -59,7 +59,7 @@ func Check(ctx context.Context, c *controller.Controller, site controller.Reques
 		return []Finding{{CheckFailed, "files", "the site does not load",
 			"correct the files, or let this user read them. A service has its own /tmp, and does not get your environment variables: use --var-file or --env-file"}}, err
 	}
-	enabled, _ := s.Schedules() // no name, so no unknown one
+	enabled, _ := s.Schedules() // cannot fail without names
 	if len(enabled) == 0 {
 		if hint := controller.OmittedFilesHint(site, "schedule check"); hint != "" {
 			return s.checkUnscheduled(ctx), controller.Invalid("%s", hint)
@@ -106,7 +106,7 @@ func Check(ctx context.Context, c *controller.Controller, site controller.Reques
 }
 
 func (s *Scheduler) checkState() Finding {
-	state, _ := s.c.StateDir() // folder fails with it
+	state, _ := s.c.StateDir() // s.folder returns the same error
 	own, err := s.folder()
 	for _, dir := range []string{state, own} {
 		if err == nil {

@@ -21,7 +21,8 @@ func (k checker) checkGates(ctx context.Context, c *controller.Controller, sch s
 	return gateFindings(results)
 }
 
-// gateFindings makes one finding of the hosts on which a gate or hook ended alike. Readings of a pass are left out.
+// gateFindings merges the hosts on which a gate or hook had the same result into one finding. It omits the readings of
+// gates that pass.
 func gateFindings(results []tryout.Result) []Finding {
 	var kinds []Finding
 	hosts := map[Finding][]string{}

@@ -16,8 +16,8 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 )
 
-// checkReadiness never fails the check: updates without a reboot may still work, and an obstacle may be gone by the night.
-// explained are the names of the problems that it describes, by cluster.
+// checkReadiness reports obstacles to an upgrade as warnings, never as failures: updates without a reboot may still
+// work, and an obstacle may be gone before the next run. explained lists the reported problems by cluster.
 func (s *Scheduler) checkReadiness(ctx context.Context, clusters []*inventory.Cluster) (found []Finding, explained map[string][]string) {
 	answers := wait.All(clusters, checkAtOnce, func(cluster *inventory.Cluster) []readiness.Readiness {
 		r := s.site

@@ -14,14 +14,16 @@ import (
 	"github.com/pxrun/pxrun/internal/base/safefile"
 )
 
-// cursor is how far this machine has followed a schedule. It only saves connections: the board decides.
+// cursor is a local file that records how far this machine has processed a schedule. It only lets a tick avoid
+// connections; the board is authoritative.
 type cursor struct {
-	// Timing is the schedule as it was. After a change, its past firings are not missed ones.
+	// Timing is the schedule's cron expression, zone, cluster and enabled flag. A change resets the cursor, so that
+	// earlier due times do not count as missed.
 	Timing  string    `json:"timing"`
 	Settled time.Time `json:"settled"`
-	// NotBefore is when the pending firing needs the next look.
+	// NotBefore is the time of the next check of the pending run.
 	NotBefore time.Time `json:"not_before,omitzero"`
-	// Terms are those of the schedule at that look. Others need a new approval, and so a look at once.
+	// Terms is Schedule.Terms at the last check. A change needs a new approval, and so causes a check at once.
 	Terms string `json:"terms,omitempty"`
 	// Settings is a hash of the settings at the last tick that awaited an approved run. It has the same effect as Terms.
 	Settings string `json:"settings,omitempty"`
@@ -29,14 +31,14 @@ type cursor struct {
 	Failing time.Time `json:"failing,omitzero"`
 	// Claimed says that the cluster had a scheduled run when the board was last read. That run may reboot the only node.
 	Claimed bool `json:"claimed,omitempty"`
-	// Orphan says that the timing changed while a firing was pending, or that this machine began to follow the schedule soon
-	// after one. Its run may still need a takeover.
+	// Orphan is true if an earlier run may still need a takeover: the timing changed while a run was pending, or this
+	// machine first saw the schedule shortly after a due time.
 	Orphan bool `json:"orphan,omitempty"`
 	// Soak is the state of a monitor.
 	Soak soakMonitorState `json:"soak,omitzero"`
 }
 
-// firstLookBack lets the first tick of a schedule see a firing of the same minute.
+// firstLookBack lets the first tick of a schedule see a scheduled run of the same minute.
 const firstLookBack = 90 * time.Second
 
 // folder creates the site's controller.ScheduleFolder.
@@ -71,7 +73,8 @@ func loadCursor(dir string, sch schedule.Schedule, now time.Time) (cursor, error
 	return c, c.save(dir, sch.Name)
 }
 
-// pending is the firing to look at. The zero time stands for that of an earlier timing: it is followed, but never started.
+// pending returns the due time to check. The zero time stands for an orphaned run, which may be taken over but is
+// never started.
 func (c cursor) pending(sch schedule.Schedule, now time.Time) (time.Time, bool) {
 	due, ok := sch.Pending(c.Settled, now)
 	if !ok && c.Orphan && !isDigest(sch) {

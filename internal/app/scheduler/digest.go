@@ -16,13 +16,13 @@ import (
 
 const (
 	digestCron = "0 8 * * MON"
-	// digestPrefix cannot begin the name of a schedule.
+	// digestPrefix marks the names of internal jobs. No schedule can have a name with this prefix.
 	digestPrefix = "digest@"
 )
 
 func isDigest(sch schedule.Schedule) bool { return strings.HasPrefix(sch.Name, digestPrefix) }
 
-// digestJobs time the weekly digest of each cluster that has schedules, if anybody asks for it.
+// digestJobs returns a weekly job for each cluster with schedules, if a notify block subscribes to the digest.
 func (s *Scheduler) digestJobs() []schedule.Schedule {
 	if !slices.ContainsFunc(s.doc.Notifies, func(n runbooks.Notify) bool { return slices.Contains(n.On, event.MomentDigest) }) {
 		return nil
@@ -71,7 +71,7 @@ func (w *worker) sendDigest(ctx context.Context, due time.Time) (schedule.Decisi
 	return schedule.Decision{Action: schedule.Done}, nil
 }
 
-// digestOf tells what the schedules of one cluster have done since a time. runs is the command that lists their runs.
+// digestOf builds the summary of a cluster's scheduled runs since a time. runs is the command that lists them.
 func digestOf(week []Status, since time.Time, runs string) notify.Message {
 	var body strings.Builder
 	firings, succeeded, which, troubled := 0, 0, "", false

@@ -16,7 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/finding"
 )
 
-// checkDrift is the work of a drift schedule's claim. The outcome has no status if it was interrupted.
+// checkDrift runs the drift check of a claimed scheduled run. The outcome has no status if the check was interrupted.
 func (w *worker) checkDrift(ctx context.Context, claim schedule.Claim) (schedule.Outcome, error) {
 	o := schedule.Outcome{Firing: claim.Firing}
 	found, err := w.c.Drift(ctx, w.requestForClaim(claim), w.sch.Undeclared, w.signals)
@@ -79,7 +79,7 @@ func (w *worker) storeDrift(b *schedule.Board, due, now time.Time, post postFunc
 
 func unknownText(u drift.Unknown) string { return u.Label() + ": " + oneLine(u.Reason) }
 
-// formatLines lists the first items.
+// formatLines formats up to 30 items, one per line, and counts the rest.
 func formatLines[T any](items []T, text func(T) string) string {
 	const most = 30
 	var b strings.Builder
@@ -92,7 +92,7 @@ func formatLines[T any](items []T, text func(T) string) string {
 	return b.String()
 }
 
-// driftOf is the stored state of a drift schedule; nil before its first firing.
+// driftOf is the stored state of a drift schedule; nil before its first scheduled run.
 func driftOf(b *schedule.Board, sch schedule.Schedule) *drift.State {
 	state, err := drift.ParseState(b.Drift(sch.Name))
 	if !sch.Drift || err != nil || state.Checked.IsZero() {

@@ -51,7 +51,8 @@ func (s *Scheduler) successorOf(old schedule.Memory) (runbooks.Schedule, bool) {
 	})
 }
 
-// pauseInheritors names the schedules that inherit the pause of a schedule which has just left the site. If no new schedule has
+// pauseInheritors names the schedules that inherit the pause of a schedule which has
+// just left the site. If no new schedule has
 // the same runbook, the runbook may have been renamed too, so all new schedules of the cluster count.
 func (s *Scheduler) pauseInheritors(name string, old schedule.Memory) (heirs []string) {
 	if s.hasSchedule(name, old.Cluster) {

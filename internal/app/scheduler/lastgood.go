@@ -18,8 +18,8 @@ import (
 	"github.com/pxrun/pxrun/internal/base/safefile"
 )
 
-// lastGood is the site as a tick last loaded it. When the files break, it still says whom to tell; nothing is ever run from it.
-// The time of its file is that of the last tick.
+// lastGood is a copy of the site's files from the last tick that could load them. If the files break, the copy
+// supplies the notify blocks; nothing is ever run from it. Its modification time is the time of the last tick.
 type lastGood struct {
 	Files map[string][]byte `json:"files"`
 	// ReportAt is when broken files are reported next; zero while they load.

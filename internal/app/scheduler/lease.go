@@ -9,11 +9,11 @@ import (
 	"github.com/pxrun/pxrun/internal/app/schedule"
 )
 
-// lockedOut says that a firing has changed nothing, because another run has the lease.
+// lockedOut is the error of a scheduled run that changed nothing because another run holds the lease.
 type lockedOut struct{ *engine.LockedError }
 
-// findOtherLease is that of another run on the hosts of a firing; nil if none is seen. A cluster's lease shows on each node. Of
-// other hosts only the one is asked at which the firing was locked out before.
+// findOtherLease returns another run's lease on the schedule's hosts, or nil. Any node shows a cluster's lease.
+// Without a cluster, only the host that blocked the previous attempt is checked.
 func (w *worker) findOtherLease(ctx context.Context, claim schedule.Claim) *engine.LockedError {
 	b, _, err := w.board.read(ctx)
 	if err != nil {
@@ -28,7 +28,8 @@ func (w *worker) findOtherLease(ctx context.Context, claim schedule.Claim) *engi
 	return nil
 }
 
-// postponeForLease gives a claim up, so that the firing waits for another run. It is planned anew when that has ended.
+// postponeForLease releases the claim while another run holds the lease. The scheduled run is planned again after that
+// run has ended.
 func (w *worker) postponeForLease(ctx context.Context, claim schedule.Claim, other *engine.LockedError) error {
 	reason := fmt.Sprintf("run %s of %s (%s) has the lease on %s", other.Owner.Run, other.Owner.Controller, other.Owner.Runbook, other.Host)
 	w.c.View.Info("schedule " + w.sch.Name + " is waiting: " + reason)

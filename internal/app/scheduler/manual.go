@@ -31,8 +31,8 @@ func (s *Scheduler) editEntry(ctx context.Context, name string, change func(sch 
 
 var errNotAsked = errors.New("is not waiting for an approval")
 
-// Each edits a schedule, or all that a block with several clusters makes. A cluster that fails keeps none of the
-// others from it. An answer is for those that have asked.
+// Each calls edit for the named schedule, or for every schedule of a block with several clusters. A failure on one
+// cluster does not stop the others. For an approval, schedules without a request are skipped.
 func (s *Scheduler) Each(name string, edit func(name string) (Status, error)) (edited []Status, err error) {
 	all, err := s.Schedules(name)
 	for _, sch := range all {
@@ -53,7 +53,7 @@ func (s *Scheduler) Each(name string, edit func(name string) (Status, error)) (e
 }
 
 // Pause keeps a schedule from starting, on all controllers. until is a date, a time or a duration; "" is for ever. A run that
-// is under way goes on.
+// is in progress goes on.
 func (s *Scheduler) Pause(ctx context.Context, name, until, reason string) (Status, error) {
 	return s.editEntry(ctx, name, func(sch schedule.Schedule, b *schedule.Board, now time.Time) (err error) {
 		e := b.Entry(name)
@@ -96,7 +96,7 @@ func (s *Scheduler) Approve(ctx context.Context, name string, yes bool) (Status,
 	return s.ApproveOnly(ctx, name, time.Time{}, yes)
 }
 
-// ApproveOnly is Approve for the firing that is due at a time; the zero time stands for any.
+// ApproveOnly is Approve for the scheduled run that is due at a time; the zero time stands for any.
 func (s *Scheduler) ApproveOnly(ctx context.Context, name string, due time.Time, yes bool) (Status, error) {
 	status, err := s.editEntry(ctx, name, func(sch schedule.Schedule, b *schedule.Board, now time.Time) error {
 		e := b.Entry(name)
@@ -114,7 +114,7 @@ func (s *Scheduler) ApproveOnly(ctx context.Context, name string, due time.Time,
 			return refused("the approval request expired %s\nTo start the run now: %s", sch.Stamp(q.Until), s.command("schedule run", name))
 		case q.By != "" && !q.Yes && q.By != s.c.Owner:
 			if !yes {
-				return nil // the rejection stays theirs to withdraw
+				return nil // only the person who rejected first may withdraw the rejection
 			}
 			return refused("%s has rejected this run", q.By)
 		}

@@ -16,7 +16,7 @@ import (
 	"github.com/pxrun/pxrun/runbooks"
 )
 
-// command is a command line that works on the site.
+// command formats a pxrun command line with the flags that select the site.
 func (s *Scheduler) command(words ...string) string {
 	return "pxrun " + strings.Join(words, " ") + s.c.Hint(s.site)
 }
@@ -32,12 +32,12 @@ func (w *worker) subject(what string) string {
 	return "pxrun: schedule " + w.sch.Name + onClusterSuffix(w.sch.Cluster) + " " + what
 }
 
-// messageIDPrefix begins the IDs of the messages about a firing.
+// messageIDPrefix returns the prefix of the IDs of all messages about a scheduled run.
 func (w *worker) messageIDPrefix(due time.Time) string {
 	return fmt.Sprintf("%s/%d", w.sch.Name, due.Unix())
 }
 
-// outboxItems routes a message to the blocks that ask for its moment, or to those that only names.
+// outboxItems addresses a message to the notify blocks named in only, or else to those that subscribe to its event.
 func (w *worker) outboxItems(m notify.Message, only ...string) []outbox.Item {
 	if w.site.Lab {
 		m.Subject = "[lab] " + m.Subject
@@ -55,8 +55,9 @@ func (w *worker) outboxItems(m notify.Message, only ...string) []outbox.Item {
 // postFunc puts a message into the outbox of a board, and reports whether any block gets it.
 type postFunc func(m notify.Message, only ...string) bool
 
-// updateAndNotify changes the board. The messages that change posts are stored in the same write, so no decision is without its
-// message. They are logged here, and sent by the next flush. The monitor hears of a firing that change settles.
+// updateAndNotify applies change to the board. Messages that change posts are stored in the same write, so a decision
+// never loses its message. They are logged now and sent by the next flush. If change records an outcome, the
+// monitoring service gets a ping.
 func (w *worker) updateAndNotify(ctx context.Context, change func(b *schedule.Board, now time.Time, post postFunc) error) error {
 	var posted []notify.Message
 	var settled *schedule.Outcome
@@ -93,7 +94,7 @@ func (w *worker) updateAndNotify(ctx context.Context, change func(b *schedule.Bo
 	if settled != nil {
 		signal := notify.PingFailure
 		trouble := slices.ContainsFunc(posted, func(m notify.Message) bool { return m.Moment == event.MomentAttention })
-		trouble = trouble || (w.skippedByWave != nil && w.skippedByWave.Held()) // also on the nights after its message
+		trouble = trouble || (w.skippedByWave != nil && w.skippedByWave.Held()) // a hold counts on every run, although it is notified once
 		harmlessSkip := settled.Status == event.Skipped && !trouble && check.problem == ""
 		if settled.Succeeded() || harmlessSkip {
 			signal = notify.PingSuccess
@@ -105,8 +106,8 @@ func (w *worker) updateAndNotify(ctx context.Context, change func(b *schedule.Bo
 	return nil
 }
 
-// ping signals the schedule's monitor, if it has one. A ping is not kept: a late one would be wrong, and the monitor
-// alarms when it stays away.
+// ping signals the schedule's monitoring service, if it has one. A failed ping is not queued: a late ping would be
+// wrong, and the service raises an alarm for a missing ping.
 func (w *worker) ping(ctx context.Context, signal, text string) {
 	i := slices.IndexFunc(w.doc.Schedules, func(d runbooks.Schedule) bool { return d.Name == w.sch.Name })
 	if i < 0 || w.doc.Schedules[i].Ping == nil {
@@ -151,7 +152,8 @@ func (w *worker) requestApproval(e *schedule.Entry, changed string, post postFun
 	}
 }
 
-// outcomeMessage is the message for an outcome that no run reports. moment may be "" for that of its status.
+// outcomeMessage builds the notification for an outcome that no run has reported. moment is the notification event; ""
+// selects it by the status.
 func (w *worker) outcomeMessage(o schedule.Outcome, moment string) notify.Message {
 	what, usual := "ended with status "+string(o.Status), string(event.Failed)
 	switch {
@@ -186,7 +188,7 @@ func (w *worker) outcomeMessage(o schedule.Outcome, moment string) notify.Messag
 	}
 }
 
-// reportUnknown reports, once, a firing that is due while this controller cannot read the board.
+// reportUnknown reports, once, a scheduled run that is due while this controller cannot read the board.
 func (w *worker) reportUnknown(due time.Time, cause error) {
 	if _, free := w.sch.Blackout.Covers(due); free {
 		return
@@ -201,7 +203,7 @@ func (w *worker) reportUnknown(due time.Time, cause error) {
 	})
 }
 
-// lateMessage is the message for a firing whose window has passed, and that may still be started or taken over.
+// late is the message for a scheduled run whose window has passed, and that may still be started or taken over.
 func (w *worker) lateMessage(due time.Time, reason string) notify.Message {
 	body := fmt.Sprintf("%s (due %s) did not finish within its time window: %s. See: %s",
 		w.sch.Runbook, w.sch.Stamp(due), strings.TrimSuffix(oneLine(reason), "."), w.command("schedule list"))

@@ -16,21 +16,22 @@ import (
 )
 
 const (
-	// monitorPrefix cannot begin the name of a schedule.
+	// monitorPrefix marks the names of internal jobs. No schedule can have a name with this prefix.
 	monitorPrefix = "soak@"
-	// confirmAfter is the time between two checks that must both find a fault that may pass.
+	// confirmAfter is the delay before a second check, which must confirm a fault that may be temporary.
 	confirmAfter = 20 * time.Second
 	// routineFor is how long a routine fault, such as a silent guest agent, is not notified.
 	routineFor = 5 * time.Minute
 )
 
-// soakMonitorState is what a monitor remembers between ticks.
+// soakMonitorState is what the soak monitor stores between ticks.
 type soakMonitorState struct {
-	// Until is the end of the soak. It is needed when the cluster falls silent.
+	// Until is the end of the soak. It is stored in case the cluster becomes unreachable.
 	Until time.Time `json:"until,omitzero"`
 	// RoutineSince is since when every check has found a routine fault.
 	RoutineSince time.Time `json:"routine_since,omitzero"`
-	// Message is the ID of the last notification, which is on the board of schedule Board. Final says that its fault cannot pass.
+	// Message is the ID of the last notification, and Board names the schedule whose board has it. Final is true if the
+	// notified fault is permanent.
 	Message string `json:"message,omitempty"`
 	Board   string `json:"board,omitempty"`
 	Final   bool   `json:"final,omitempty"`
@@ -38,8 +39,8 @@ type soakMonitorState struct {
 
 func isMonitor(sch schedule.Schedule) bool { return strings.HasPrefix(sch.Name, monitorPrefix) }
 
-// soakMonitorJob is the job that notifies incidents during the soak of a schedule's cluster. It has no firings. It decides
-// nothing: a cluster that is about to start checks for itself.
+// soakMonitorJob returns the internal job that notifies incidents during the soak of a schedule's cluster. The job has
+// no due times and blocks nothing: each cluster checks for incidents itself before it starts.
 func soakMonitorJob(sch schedule.Schedule) schedule.Schedule {
 	return schedule.Schedule{Name: monitorPrefix + sch.Name, Cluster: sch.Cluster, Location: time.UTC}
 }
@@ -173,7 +174,8 @@ func (w *worker) checkSoak(ctx context.Context, state *soakMonitorState) schedul
 	return m
 }
 
-// openIncidents also stores them on the cluster, so that the hold outlasts a fault without a trace, such as a paused VM.
+// openIncidents returns the cluster's open incidents. It also stores them on the cluster, so that the hold remains
+// after a fault that leaves no trace, such as a paused VM.
 func (w *worker) openIncidents(ctx context.Context, m schedule.Member) ([]incident.Incident, error) {
 	record, err := w.readSoakRecord(ctx, m, true)
 	if err != nil {

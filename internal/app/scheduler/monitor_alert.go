@@ -15,7 +15,8 @@ import (
 	"github.com/pxrun/pxrun/internal/app/schedule"
 )
 
-// soakAlertID is the same for all controllers, and for the scheduled run that meets the hold later.
+// soakAlertID returns the message ID for a hold. All controllers and later scheduled runs compute the same ID, so the
+// hold is notified once.
 func soakAlertID(h schedule.Hold) string {
 	return fmt.Sprintf("%s%s/%.8x", monitorPrefix, h.By.Name, sha256.Sum256([]byte(h.Reason)))
 }
@@ -24,7 +25,8 @@ func hasMessage(b *schedule.Board, id string) bool {
 	return b.Outbox.Reached(id) || slices.ContainsFunc(b.Outbox.Waiting, func(i outbox.Item) bool { return i.ID == id })
 }
 
-// updateSoakAlert notifies the first fault of a soak, and the first that cannot pass. A crash loop thus sends one message.
+// updateSoakAlert notifies the first fault of a soak, and the first permanent fault. A crash loop thus sends one
+// message.
 func (w *worker) updateSoakAlert(ctx context.Context, m schedule.Member, state *soakMonitorState) {
 	switch {
 	case !hasFault(m):
@@ -34,7 +36,7 @@ func (w *worker) updateSoakAlert(ctx context.Context, m schedule.Member, state *
 	}
 }
 
-// sendSoakAlert uses the board of the first cluster that waits, since the soaking cluster may be down.
+// sendSoakAlert posts the alert on the board of the first waiting cluster, because the soaking cluster may be down.
 func (w *worker) sendSoakAlert(ctx context.Context, m schedule.Member, state *soakMonitorState) {
 	next := w.newWorker(w.awaitingSoak(w.sch)[0], nil)
 	defer next.board.close()
@@ -81,7 +83,7 @@ func (w *worker) clearSoakAlert(ctx context.Context, state *soakMonitorState) {
 	if sch, err := w.find(state.Board); err == nil {
 		st := w.store(sch.Cluster)
 		defer st.close()
-		_ = st.update(ctx, func(b *schedule.Board, _ time.Time) error { // otherwise only the very same fault is not repeated
+		_ = st.update(ctx, func(b *schedule.Board, _ time.Time) error { // an error only suppresses a second alert for the same fault
 			maps.DeleteFunc(b.Outbox.Sent, func(key string, _ time.Time) bool { return strings.HasPrefix(key, state.Message+" ") })
 			return nil
 		})

@@ -10,13 +10,13 @@ import (
 	"github.com/pxrun/pxrun/internal/app/schedule"
 )
 
-// outboxPrefix cannot begin the name of a schedule.
+// outboxPrefix marks the names of internal jobs. No schedule can have a name with this prefix.
 const outboxPrefix = "outbox@"
 
 func isOutbox(sch schedule.Schedule) bool { return strings.HasPrefix(sch.Name, outboxPrefix) }
 
-// outboxJobs stand for the work of flushing each cluster's outbox, and that of the hosts without a cluster. They have no
-// firings.
+// outboxJobs returns the internal jobs that flush the outboxes: one per cluster, and one for hosts without a cluster.
+// The jobs have no due times.
 func (s *Scheduler) outboxJobs() []schedule.Schedule {
 	all := []schedule.Schedule{{Name: outboxPrefix, Location: time.UTC}}
 	for _, c := range s.doc.Site.Clusters {
@@ -25,7 +25,7 @@ func (s *Scheduler) outboxJobs() []schedule.Schedule {
 	return all
 }
 
-// dueOutboxes are those with something to send now. It connects to nothing.
+// dueOutboxes returns the outbox jobs that have messages to send now. It connects to no host.
 func (s *Scheduler) dueOutboxes() []schedule.Schedule {
 	return slices.DeleteFunc(s.outboxJobs(), func(sch schedule.Schedule) bool {
 		return !s.c.Outbox(s.doc, s.site, sch.Cluster, nil).Due()

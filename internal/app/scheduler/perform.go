@@ -23,10 +23,11 @@ var (
 	errWindowOver = errors.New("the schedule's window ended before the run could start")
 )
 
-// settleWithin bounds what is done for a firing after its run, also after an interrupt.
+// settleWithin bounds what is done for a scheduled run after its run, also after an interrupt.
 const settleWithin = 5 * time.Minute
 
-// runClaim starts or resumes the run of a claim that this process holds, and settles the firing.
+// runClaim starts or resumes the run that this process has claimed. It renews the claim meanwhile, and records the
+// outcome on the board.
 func (w *worker) runClaim(ctx context.Context, claim schedule.Claim) error {
 	holding, release := context.WithCancel(context.WithoutCancel(ctx))
 	var renewer conc.WaitGroup
@@ -44,7 +45,7 @@ func (w *worker) runClaim(ctx context.Context, claim schedule.Claim) error {
 	handedOver := w.signals.HandingOver() && w.localRunStatus(o.Run) == ""
 	if handedOver || o.Status == "" {
 		release()
-		renewer.Wait() // a renewal under way would bring the claim back
+		renewer.Wait() // a renewal in progress would bring the claim back
 	}
 	if handedOver {
 		w.restarting = controller.ExitCode(failure) == engine.ExitRestarting
@@ -102,7 +103,7 @@ func (w *worker) runClaim(ctx context.Context, claim schedule.Claim) error {
 	return cmp.Or(failure, err)
 }
 
-// requestForClaim is what a claim asks of the controller.
+// requestForClaim builds the controller request for a claimed run.
 func (w *worker) requestForClaim(claim schedule.Claim) controller.Request {
 	r := w.Request(w.sch)
 	if w.approved != nil && claim.Run == "" {
@@ -116,7 +117,8 @@ func (w *worker) requestForClaim(claim schedule.Claim) controller.Request {
 	return r
 }
 
-// startOrResume returns the outcome of a claim, without a status if it has none yet. moment is "" if the run has sent its own messages.
+// startOrResume executes a claimed run and returns its outcome, which has no status if the run has not ended. moment
+// is the event to notify, or "" if the run has sent its own messages.
 func (w *worker) startOrResume(ctx context.Context, claim schedule.Claim) (o schedule.Outcome, moment string, err error) {
 	o.Firing, w.driftReport, w.skippedByWave = claim.Firing, nil, nil
 	r := w.requestForClaim(claim)
@@ -203,7 +205,7 @@ func (w *worker) startOrResume(ctx context.Context, claim schedule.Claim) (o sch
 	return o, moment, err
 }
 
-// prepareNewRun does what other clusters need before a new run.
+// prepareNewRun waits until the waves let the cluster start, and closes the soak of its previous upgrade.
 func (w *worker) prepareNewRun(ctx context.Context, claim schedule.Claim) error {
 	if w.sch.Wave != nil && !w.forced {
 		return w.awaitWaveStart(ctx, claim)
@@ -224,8 +226,8 @@ func (w *worker) localRunStatus(id string) event.Status {
 	return record.History.Status
 }
 
-// renewClaim renews the claim until ctx ends. Losing it stops nothing: a run cannot start without its claim, and once it has started
-// the lease keeps it apart from its successor.
+// renewClaim renews the claim until ctx ends. Losing the claim does not stop the run: a run cannot start without its
+// claim, and afterwards the lease excludes a second controller.
 func (w *worker) renewClaim(ctx context.Context) {
 	for pause := schedule.RenewEvery; wait.Sleep(ctx, pause) == nil; {
 		switch err := w.updateClaimedEntry(ctx, func(e *schedule.Entry, now time.Time) { e.Take(*e.Claim, now, w.me) }); {
@@ -250,7 +252,7 @@ func (w *worker) updateClaimedEntry(ctx context.Context, change func(e *schedule
 	})
 }
 
-// claimedEntry is the schedule's entry, if this process still holds its claim.
+// claimedEntry returns the schedule's entry, or errClaimLost if this process no longer holds the claim.
 func (w *worker) claimedEntry(b *schedule.Board) (*schedule.Entry, error) {
 	e := b.Entry(w.sch.Name)
 	if e.Claim == nil || e.Claim.Token != w.me.Token {

@@ -16,10 +16,12 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 )
 
-// blockedByCluster are the rejected versions of some clusters, by their names.
+// blockedByCluster holds the blocked package versions by cluster name. A version is blocked ("rejected" in package
+// packages) after a rollback, and clusters that upgrade later inherit the block.
 type blockedByCluster map[string]packages.Rejections
 
-// readBlockedVersions reads each cluster from its first node that answers. A silent cluster holds its followers in any case.
+// readBlockedVersions reads each cluster from its first reachable node. An unreachable cluster is skipped, because it
+// puts the later clusters on hold anyway.
 func (s *Scheduler) readBlockedVersions(ctx context.Context, clusters []string) blockedByCluster {
 	found := wait.All(clusters, maxConnections, func(cluster string) (record packages.Rejections) {
 		for _, h := range s.hosts(cluster) {
@@ -59,8 +61,8 @@ func (s *Scheduler) withRejections(
 	return use(ctx, n)
 }
 
-// inherited is a cluster's record with the rejections of those ahead. Each rollback is taken from its own cluster
-// where possible, so that no third one can lift it.
+// inherited adds the blocked versions of the clusters in ahead to own. Where possible, each entry comes from the
+// cluster that rolled it back, so that a third cluster cannot unblock the version.
 func (all blockedByCluster) inherited(cluster string, own packages.Rejections, ahead []string) packages.Rejections {
 	for _, other := range ahead {
 		own = own.Inherit(other, lists.Filter(all[other], func(r packages.Rejection) bool {
@@ -70,8 +72,8 @@ func (all blockedByCluster) inherited(cluster string, own packages.Rejections, a
 	return own
 }
 
-// copyBlockedVersions writes the rejections of the clusters ahead to a cluster. They then hold for every upgrade there, also for
-// one that is typed or resumed.
+// copyBlockedVersions writes the blocked versions of the clusters in ahead to a cluster. They then apply to every
+// upgrade there, including manual and resumed runs.
 func (s *Scheduler) copyBlockedVersions(ctx context.Context, all blockedByCluster, cluster string, ahead []string) error {
 	if !slices.ContainsFunc(ahead, func(other string) bool { return all[other] != nil }) {
 		return nil
@@ -88,7 +90,7 @@ func (s *Scheduler) copyBlockedVersions(ctx context.Context, all blockedByCluste
 	return fmt.Errorf("cluster %s: cannot block the package versions that other clusters have rolled back: %w", cluster, failures[0])
 }
 
-// clustersAhead are the other clusters of a member's wave and of the earlier ones, as far as they answer.
+// clustersAhead lists the other readable clusters of m's wave and of earlier waves.
 func clustersAhead(r schedule.Rollout, m schedule.Member) (clusters []string) {
 	for i, o := range r {
 		notLater := i < len(r.Before(m)) || o.Wave == m.Wave
@@ -99,12 +101,12 @@ func clustersAhead(r schedule.Rollout, m schedule.Member) (clusters []string) {
 	return clusters
 }
 
-// inheritBlockedVersions is passOn for the worker's cluster.
+// inheritBlockedVersions copies the blocked versions of the given clusters to the worker's cluster.
 func (w *worker) inheritBlockedVersions(ctx context.Context, clusters ...string) error {
 	return w.copyBlockedVersions(ctx, w.readBlockedVersions(ctx, clusters), w.sch.Cluster, clusters)
 }
 
-// inheritInWaves takes over what the clusters ahead in the waves have rejected.
+// inheritInWaves copies the blocked versions from the clusters of the same and earlier waves.
 func (w *worker) inheritInWaves(ctx context.Context) error {
 	if w.sch.Wave == nil || w.memberIndex() < 0 {
 		return nil
@@ -113,7 +115,7 @@ func (w *worker) inheritInWaves(ctx context.Context) error {
 	return w.inheritBlockedVersions(ctx, clustersAhead(r, r[w.memberIndex()])...)
 }
 
-// inheritAfter takes over what the cluster of the after block has rejected.
+// inheritAfter copies the blocked versions from the cluster of the schedule in the after block.
 func (w *worker) inheritAfter(ctx context.Context) error {
 	for _, first := range w.doc.Schedules {
 		if waitsForSoakOf(w.sch, first.Schedule) && w.sch.Cluster != "" {
@@ -123,7 +125,8 @@ func (w *worker) inheritAfter(ctx context.Context) error {
 	return nil
 }
 
-// propagateBlockedVersions precedes the plans of an upgrade in waves. Without keep nothing may be written, so it warns instead.
+// propagateBlockedVersions copies blocked versions to the selected clusters before they are planned. If keep is false,
+// it writes nothing and only warns.
 func (u *Upgrade) propagateBlockedVersions(ctx context.Context, r schedule.Rollout, keep bool) {
 	read := lists.Filter(r, func(m schedule.Member) bool { return m.Unread == "" })
 	all := u.s.readBlockedVersions(ctx, lists.Map(read, func(m schedule.Member) string { return m.Cluster }))

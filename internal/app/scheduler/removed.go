@@ -18,13 +18,13 @@ import (
 	"github.com/pxrun/pxrun/runbooks"
 )
 
-// sweepPrefix cannot begin the name of a schedule.
+// sweepPrefix marks the names of internal jobs. No schedule can have a name with this prefix.
 const sweepPrefix = "removed@"
 
 func isSweep(sch schedule.Schedule) bool { return strings.HasPrefix(sch.Name, sweepPrefix) }
 
-// sweepJob is the job that watches a cluster's claims of schedules that were renamed, removed or moved to another cluster.
-// It has no firings, and is due while its cursor exists.
+// sweepJob returns the internal job that cleans up a cluster's claims of schedules that were renamed, removed or moved
+// to another cluster. The job is due as long as its cursor file exists.
 func sweepJob(cluster string) schedule.Schedule {
 	return schedule.Schedule{Name: sweepPrefix + cluster, Cluster: cluster, Location: time.UTC}
 }
@@ -68,7 +68,7 @@ func (s *Scheduler) dueSweeps(dir string, now time.Time) ([]schedule.Schedule, e
 	}), err
 }
 
-// cluster is the last but one word of the timing.
+// cluster extracts the cluster's name from Timing, where it is the second to last word.
 func (c cursor) cluster() string {
 	words := strings.Split(c.Timing, " ")
 	return words[max(0, len(words)-2)]
@@ -88,8 +88,8 @@ func (w *worker) removedClaims(b *schedule.Board) []string {
 	})
 }
 
-// sweepRemovedClaims settles and reports the dead runs of removed schedules. It does not resume them: the site no longer asks for them.
-// It stays due while one of them has a claim.
+// sweepRemovedClaims records and reports the dead runs of removed schedules. It does not resume them, because the site
+// no longer declares them. The job stays due while such a claim exists.
 func (w *worker) sweepRemovedClaims(ctx context.Context, dir string) error {
 	defer func() {
 		if w.outbox.Due() {

@@ -12,8 +12,8 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
-// readUnfinishedRun is the record of the run that a schedule's entry leaves unfinished. A person may have resumed it since, on any
-// machine. It is nil if there is no such run, or the nodes cannot say.
+// readUnfinishedRun returns the record of the run that the board lists as unfinished. A person may have resumed that
+// run since, on any machine. It returns nil if there is no such run, or the record cannot be read.
 func (s *Scheduler) readUnfinishedRun(ctx context.Context, sch schedule.Schedule, e *schedule.Entry, now time.Time) *journal.Record {
 	id := e.OpenRun(now)
 	if id == "" {
@@ -26,7 +26,8 @@ func (s *Scheduler) readUnfinishedRun(ctx context.Context, sch schedule.Schedule
 	return record
 }
 
-// resumedOutcome is how a run ended that a person has resumed, or that was rolled back; ok is false for all other runs.
+// resumedOutcome returns the outcome of a run that was resumed manually or rolled back. ok is false for all other
+// runs.
 func resumedOutcome(record *journal.Record) (o schedule.Outcome, ok bool) {
 	if isRolledBack(record) {
 		return rolledBackOutcome(record), true
@@ -62,7 +63,7 @@ func rolledBackOutcome(record *journal.Record) schedule.Outcome {
 	}
 }
 
-// unchangedSince fails on a node whose packages were changed after a time: they are not what a run has left then.
+// unchangedSince returns a command that fails if the node's packages have changed after t.
 func unchangedSince(t time.Time) transport.Command {
 	return transport.Command{
 		Script: `[ "$(stat -c %Y /var/lib/dpkg/status)" -le "$1" ] || { echo 'they have changed since the run ended' >&2; exit 1; }`,
@@ -70,7 +71,7 @@ func unchangedSince(t time.Time) transport.Command {
 	}
 }
 
-// resumedOutcomeWithVersions is resumedEnd with the versions that the run has left.
+// resumedOutcomeWithVersions adds the fingerprint of the installed packages to a successful resumedOutcome.
 func (w *worker) resumedOutcomeWithVersions(ctx context.Context, record *journal.Record) (schedule.Outcome, bool) {
 	o, ok := resumedOutcome(record)
 	if ok && o.Succeeded() {
@@ -95,7 +96,8 @@ func (w *worker) refreshOutcome(ctx context.Context) error {
 	})
 }
 
-// refreshOutcomeOf is amend for another schedule. Whoever reads its board next reports one that cannot be read.
+// refreshOutcomeOf calls refreshOutcome for the named schedule. It ignores errors, because the next reader of that
+// board reports them.
 func (s *Scheduler) refreshOutcomeOf(ctx context.Context, name string) {
 	if sch, err := s.find(name); err == nil {
 		w := s.newWorker(sch, nil)

@@ -18,9 +18,9 @@ import (
 )
 
 const (
-	// reviewPrefix cannot begin the name of a schedule.
+	// reviewPrefix marks the names of internal jobs. No schedule can have a name with this prefix.
 	reviewPrefix = "review@"
-	// reviewEvery is below the hour from which loadCursor distrusts a time.
+	// reviewEvery is just under an hour, because loadCursor takes a time further in the future for a wrong clock.
 	reviewEvery = 59 * time.Minute
 	// outageGrace lets a single node reboot before a failed review is reported.
 	outageGrace = 15 * time.Minute
@@ -28,8 +28,9 @@ const (
 
 func isReview(sch schedule.Schedule) bool { return strings.HasPrefix(sch.Name, reviewPrefix) }
 
-// reviewJobs stand for controller.Review on each cluster with acceptances, guest policies or a scheduled upgrade. They have
-// no firings. Their timing is a digest of what they review, so an edit or an expiry resets the cursor and makes them due.
+// reviewJobs returns an internal job that calls Controller.Review for each cluster with acceptances, guest policies or
+// a scheduled upgrade. The job's Cron is a hash of those settings, so an edit or an expiry resets the cursor and makes
+// the job due.
 func (s *Scheduler) reviewJobs() (all []schedule.Schedule) {
 	for _, cluster := range s.doc.Site.Clusters {
 		accepted := slices.Clone(controller.ReviewedAcceptances(s.doc, cluster.Name))
@@ -63,7 +64,7 @@ func (s *Scheduler) reviewedUpgrades(cluster string) (words []string) {
 	return words
 }
 
-// runReview does not fail for a cluster that cannot be checked, but sends a message.
+// runReview runs a review job. If the cluster cannot be checked, it sends a notification instead of failing.
 func (w *worker) runReview(ctx context.Context, dir string) error {
 	c, err := loadCursor(dir, w.sch, w.c.Now())
 	if err != nil {
@@ -90,8 +91,8 @@ func (w *worker) runReview(ctx context.Context, dir string) error {
 	return c.save(dir, w.sch.Name)
 }
 
-// reviewOnce leaves the review to a controller that has begun it within the last hour. The claim proves this
-// controller's login in either case.
+// reviewOnce reviews the cluster, unless a controller has begun a review within the last hour. In both cases, the
+// access to the board verifies that this controller can log in.
 func (w *worker) reviewOnce(ctx context.Context) error {
 	claimed := false
 	err := w.board.update(ctx, func(b *schedule.Board, now time.Time) error {

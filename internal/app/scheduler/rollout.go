@@ -50,7 +50,7 @@ func (s *Scheduler) Rollout(ctx context.Context, family string) (schedule.Rollou
 	return r, nil
 }
 
-// readRollout reads the boards of all clusters at once. A run that a person has resumed counts as it has ended.
+// readRollout reads the boards of all clusters in parallel. A manually resumed run counts with its final outcome.
 func (s *Scheduler) readRollout(ctx context.Context, members []schedule.Schedule) schedule.Rollout {
 	r := s.readBoards(ctx, members)
 	s.readBegunRounds(ctx, r)
@@ -85,7 +85,7 @@ func (w *worker) readMember(ctx context.Context) schedule.Member {
 	return m
 }
 
-// readBegunRounds finds out which rounds the clusters that do not answer have begun.
+// readBegunRounds sets Member.Began from the first wave's record, if some cluster is unreachable.
 func (s *Scheduler) readBegunRounds(ctx context.Context, r schedule.Rollout) {
 	silent := slices.ContainsFunc(r, func(m schedule.Member) bool { return m.Unread != "" })
 	first, found := lists.Find(r, func(m schedule.Member) bool { return r.First(m) && m.Unread == "" })
@@ -95,7 +95,7 @@ func (s *Scheduler) readBegunRounds(ctx context.Context, r schedule.Rollout) {
 	w := s.newWorker(first.Schedule, nil)
 	defer w.board.close()
 	record, err := w.soakStore().Read(ctx)
-	if err != nil || record.Began[first.Cluster] < first.Round.Number { // older versions take no notes
+	if err != nil || record.Began[first.Cluster] < first.Round.Number { // older releases do not record this
 		return
 	}
 	for i, m := range r {
@@ -103,14 +103,15 @@ func (s *Scheduler) readBegunRounds(ctx context.Context, r schedule.Rollout) {
 	}
 }
 
-// leader is a cluster with the packages that have soaked on its nodes.
+// leader is a cluster that upgrades first, with the packages that have soaked on its nodes.
 type leader struct {
 	cluster string
 	nodes   map[string]packages.State
 }
 
-// examineClusters notes what is wrong with the clusters that others wait for. With keep, they remember their incidents and
-// which are accepted. It returns the first wave; nil unless all of it is done and unchanged.
+// examineClusters adds to r the incidents and health problems of the clusters that others wait for. If keep is true,
+// it stores the incidents and their acceptances on the clusters. It returns the first wave's clusters, or nil unless
+// all of them are upgraded and unchanged.
 func (s *Scheduler) examineClusters(ctx context.Context, r schedule.Rollout, keep bool) (leaders []leader) {
 	type result struct {
 		member schedule.Member
@@ -134,7 +135,8 @@ func (s *Scheduler) examineClusters(ctx context.Context, r schedule.Rollout, kee
 	return leaders
 }
 
-// examineCluster is examine for the worker's cluster. It returns the packages of a good one of the first wave.
+// examineCluster examines the worker's cluster and updates m. It returns the packages if the cluster is in the first
+// wave, upgraded and unchanged.
 func (w *worker) examineCluster(
 	ctx context.Context, r schedule.Rollout, m *schedule.Member, keep bool,
 ) map[string]packages.State {
@@ -180,10 +182,10 @@ func (w *worker) findIncidents(
 	return record, err
 }
 
-// elsewhereWithin bounds the look at other clusters, during which a node is drained.
+// elsewhereWithin limits the check of other clusters, because a node stays drained meanwhile.
 const elsewhereWithin = 2 * time.Minute
 
-// incidentsElsewhere are those of the other clusters that have begun the round of a run that is under way.
+// incidentsElsewhere returns the incidents of the other clusters in the same round. A running upgrade calls it.
 func (w *worker) incidentsElsewhere(ctx context.Context) ([]incident.Incident, error) {
 	ctx, cancel := context.WithTimeout(ctx, elsewhereWithin)
 	defer cancel()
@@ -207,7 +209,7 @@ func (w *worker) incidentsElsewhere(ctx context.Context) ([]incident.Incident, e
 		return look{m.Against(me), err}
 	})
 	var found []incident.Incident
-	unread := []error{w.inheritBlockedVersions(ctx, clustersAhead(r, me)...)} // the nodes to come leave out what was taken back meanwhile
+	unread := []error{w.inheritBlockedVersions(ctx, clustersAhead(r, me)...)} // the remaining nodes skip versions that were rolled back meanwhile
 	for i, l := range looks {
 		found = append(found, l.found...)
 		if l.err != nil {
@@ -217,8 +219,8 @@ func (w *worker) incidentsElsewhere(ctx context.Context) ([]incident.Incident, e
 	return found, errors.Join(unread...)
 }
 
-// checkHealth says what pxrun status finds wrong with a cluster. It leaves out readings, so that it stays the same while
-// the trouble does. accept are the problems to accept, if that is enough.
+// checkHealth returns the reason why pxrun status finds a cluster unhealthy, or "". The reason omits measured values,
+// so it stays the same while the problem lasts. accept lists the problems to accept, if that would end the hold.
 func (s *Scheduler) checkHealth(ctx context.Context, sch schedule.Schedule) (reason string, accept []string) {
 	status := s.c.StatusOver(ctx, s.net, s.doc, s.Request(sch))
 	if status.Code() == engine.ExitDone {

@@ -1,5 +1,6 @@
-// Package scheduler runs schedules without a daemon. A tick looks at the clock and starts a process for each firing that needs
-// one. That process agrees with the other controllers through a board on the cluster, and runs the runbook if the firing is its own.
+// Package scheduler runs schedules without a daemon. A timer calls Ticker.Tick, which starts a process for each
+// schedule that is due. That process calls Scheduler.Work: it tries to claim the run on the cluster's board, which all
+// controllers share, and runs the runbook if it gets the claim.
 package scheduler
 
 import (
@@ -23,7 +24,8 @@ type Scheduler struct {
 	doc  *runbooks.Document
 	me   schedule.Holder
 	net  controller.Network // nil unless opened
-	// applying are the clusters of a pxrun apply, to which the arguments of schedules do not apply; else nil.
+	// applying lists the clusters of a manual `pxrun apply`, which ignores the arguments of schedules. Otherwise it is
+	// nil.
 	applying []string
 }
 
@@ -41,7 +43,7 @@ func Open(ctx context.Context, c *controller.Controller, site controller.Request
 	if _, err := soak.Accepted(site.Arguments); err != nil {
 		return nil, controller.Invalid("--arg %w", err)
 	}
-	site.SecretsOf = []string{} // a run reads those of its runbook
+	site.SecretsOf = []string{} // each run reads the secrets of its own runbook
 	doc, err := c.Load(ctx, site, true)
 	if err != nil {
 		return nil, err
@@ -93,7 +95,7 @@ func (s *Scheduler) find(name string) (schedule.Schedule, error) {
 	return found[0], nil
 }
 
-// Request is what a schedule asks of the controller. Arguments of the command line win over its own.
+// Request builds the controller request for a schedule. Command-line arguments override the schedule's arguments.
 func (s *Scheduler) Request(sch schedule.Schedule) controller.Request {
 	r := s.site
 	r.Runbook, r.Cluster = sch.Runbook, sch.Cluster

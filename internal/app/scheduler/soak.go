@@ -14,18 +14,20 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/packages"
 )
 
-// soakStore is the record that the schedule keeps on its cluster.
+// soakStore gives access to the schedule's soak record on its cluster. The record has the baseline of the last upgrade
+// and the incidents since.
 func (w *worker) soakStore() soak.Cluster {
 	return soak.Of(w.doc.Site, w.sch.Cluster, w.sch.Name, w.board.Store, w.net.Open)
 }
 
-// waitsForSoakOf reports whether incidents on the cluster of first hold a schedule.
+// waitsForSoakOf reports whether sch has an after block for first, such that incidents on the cluster of first block
+// sch.
 func waitsForSoakOf(sch, first schedule.Schedule) bool {
 	follows := sch.After != nil && sch.After.Schedule == first.Name
 	return follows && !first.Drift && !sch.Drift && first.Cluster != "" && first.Cluster != sch.Cluster
 }
 
-// followers are the schedules whose after block heeds this one.
+// followers returns the schedules whose after block waits for this schedule's soak.
 func (w *worker) followers() (all []schedule.Schedule) {
 	for _, d := range w.doc.Schedules {
 		if waitsForSoakOf(d.Schedule, w.sch) {
@@ -37,7 +39,8 @@ func (w *worker) followers() (all []schedule.Schedule) {
 
 func (w *worker) needsSoak() bool { return w.sch.Wave != nil || len(w.followers()) > 0 }
 
-// beginSoak marks the end of a good run. It returns the fingerprint for the board, which stays if the soak goes on.
+// beginSoak records the baseline after a successful run. It returns the package fingerprint for the board, which is
+// unchanged if the earlier soak continues.
 func (w *worker) beginSoak(ctx context.Context, run string) string {
 	if !w.needsSoak() {
 		return w.fingerprint(ctx)
@@ -45,7 +48,7 @@ func (w *worker) beginSoak(ctx context.Context, run string) string {
 	u := soak.Upgrade{Run: run, Fingerprint: w.fingerprint(ctx)}
 	b, now, err := w.board.read(ctx)
 	if err != nil {
-		return u.Fingerprint // soakOf makes up for the mark
+		return u.Fingerprint // readSoakRecord rebuilds the missing baseline
 	}
 	u.Round, u.Ended = b.Round(w.sch.Name).Number, now
 	record, err := w.soakStore().Begin(ctx, u)
@@ -56,8 +59,9 @@ func (w *worker) beginSoak(ctx context.Context, run string) string {
 	return record.Fingerprint
 }
 
-// readSoakRecord reads the record of the cluster's last good run. That run has left none if it was of an older version, was
-// resumed by hand, or lost its controller at the end. The record is then made from the nodes' logs; keep stores it.
+// readSoakRecord reads the soak record of the cluster's last successful run. The record is missing if that run used an
+// older release, was resumed manually, or lost its controller at the end. It is then rebuilt from the nodes' logs, and
+// stored if keep is true.
 func (w *worker) readSoakRecord(ctx context.Context, m schedule.Member, keep bool) (soak.Record, error) {
 	c, last := w.soakStore(), m.LastGood()
 	lacks := func(r soak.Record) bool { return m.Green != nil && r.Run != last.Run && r.Ended.Before(last.Ended) }
@@ -84,8 +88,8 @@ func (w *worker) readSoakRecord(ctx context.Context, m schedule.Member, keep boo
 	})
 }
 
-// closeSoak precedes a run, which will replace the mark. What has happened since the old one stays on record, unless
-// all clusters have that update by now. r is nil without waves.
+// closeSoak must be called before a run, which will replace the baseline. It stores the incidents since the old
+// baseline, unless all clusters have that update by now. r is nil without waves.
 func (w *worker) closeSoak(ctx context.Context, r schedule.Rollout) error {
 	if !w.needsSoak() {
 		return nil
@@ -104,7 +108,8 @@ func (w *worker) closeSoak(ctx context.Context, r schedule.Rollout) error {
 	return w.soakStore().Update(ctx, func(stored *soak.Record) { stored.Remember(found, true) })
 }
 
-// incidentsSinceUpgrade is nothing once a further run has begun: that run explains what it does, and watches for the rest.
+// incidentsSinceUpgrade returns the incidents since the record's baseline. It returns nil once another run has begun,
+// because that run causes expected changes and watches for incidents itself.
 func (w *worker) incidentsSinceUpgrade(ctx context.Context, m schedule.Member, record soak.Record, keep bool) []incident.Incident {
 	if m.Green == nil {
 		return nil
@@ -120,7 +125,8 @@ func (s *Scheduler) hasFollowed(ctx context.Context, follower schedule.Schedule,
 	return err == nil && b.Entry(follower.Name).LastGood().Due.After(record.Since)
 }
 
-// readSoakedPackages reads the packages that have soaked on the cluster. stale says why they are not those that its upgrade left.
+// readSoakedPackages reads the packages that have soaked on the cluster. If they differ from those that the upgrade
+// installed, stale gives the reason.
 func (w *worker) readSoakedPackages(
 	ctx context.Context, green schedule.Green, record soak.Record,
 ) (states map[string]packages.State, stale string, err error) {

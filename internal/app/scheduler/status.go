@@ -26,14 +26,14 @@ type Status struct {
 	Undelivered []outbox.Item
 	// Resuming names the person who works on its last run now.
 	Resuming string
-	// Asks is what its run waits for; "" if that has no open question.
+	// Asks is the open question of the schedule's run, or "".
 	Asks string
-	// Held says what keeps it from its turn in the waves, and the ways on. Only AddHolds sets it.
+	// Held explains why the waves block the schedule, and how to continue. Only AddHolds sets it.
 	Held string
-	// Found is what a drift schedule has found; nil before its first firing.
+	// Found is what a drift schedule has found; nil before its first scheduled run.
 	Found *drift.State
-	// Success counts the runs since the last success, and Problem is set if they are too many. Only List sets both. With
-	// Err, they rest on this machine's memory.
+	// Success counts the runs since the last success, and Problem is set if there are too many. Only List sets them. If
+	// Err is set, they come from the local state folder.
 	Success schedule.Success
 	Problem *pve.Finding
 	// Err is why the state is not known.
@@ -41,7 +41,7 @@ type Status struct {
 }
 
 // List reads the state of the named schedules, or of all. Each cluster is asked once, and again for the record of a
-// run that is under way or had not succeeded.
+// run that is in progress or had not succeeded.
 func (s *Scheduler) List(ctx context.Context, names ...string) ([]Status, error) {
 	schedules, err := s.Schedules(names...)
 	all, byCluster := make([]Status, len(schedules)), map[string][]*Status{}
@@ -85,7 +85,8 @@ func (s *Scheduler) List(ctx context.Context, names ...string) ([]Status, error)
 	return all, err
 }
 
-// readOpenQuestion is the open question of a live claim's run; "" if there is none, or the nodes cannot say.
+// readOpenQuestion returns the question that a claimed run waits on; "" if there is none, or the record cannot be
+// read.
 func (s *Scheduler) readOpenQuestion(ctx context.Context, sch schedule.Schedule, claim *schedule.Claim, now time.Time) string {
 	if !claim.Live(now) || claim.Run == "" {
 		return ""
@@ -135,7 +136,7 @@ func (s Status) AwaitsApproval() bool {
 	return s.Question != nil && s.Question.By == "" && s.Now.Before(s.Question.Until)
 }
 
-// NextRun is the next firing outside of blackouts and the pause; the zero time if none is in sight.
+// NextRun is the next scheduled run outside of blackouts and the pause; the zero time if none is in sight.
 func (s Status) NextRun() time.Time {
 	due := s.Now
 	if s.Pause.Covers(due) {
@@ -148,7 +149,7 @@ func (s Status) NextRun() time.Time {
 	return due
 }
 
-// Describe tells an outcome of the schedule in one line.
+// Describe formats an outcome of the schedule as one line.
 func (s Status) Describe(o schedule.Outcome) string {
 	parts := []string{s.Stamp(o.Due) + ": " + string(o.Status)}
 	for _, p := range [][2]string{{"", oneLine(o.Reason)}, {"started by ", o.StartedBy}, {"approved by ", o.ApprovedBy}, {"run ", o.Run}} {

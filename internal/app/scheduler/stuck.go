@@ -32,7 +32,7 @@ func OpenOrOffline(ctx context.Context, c *controller.Controller, site controlle
 	return s, nil
 }
 
-// offline is a network that reaches nobody.
+// offline is a controller.Network on which every connection fails with cause.
 type offline struct{ cause error }
 
 func (o offline) Dial(context.Context, inventory.Host) (transport.Conn, error) { return nil, o.cause }
@@ -40,11 +40,12 @@ func (o offline) Open(context.Context, inventory.Host) (transport.Conn, error) {
 func (o offline) Conn(context.Context, string) (transport.Conn, error)         { return nil, o.cause }
 func (offline) Close() error                                                   { return nil }
 
-// A tick that can store nothing does not remember what it has reported. It reports for stuckFor after the end of a
-// window, and the board drops the repetitions. Without a board it reports in the first tick only.
+// stuckFor is how long after the end of a window reportStuck reports a run. A tick that cannot write files cannot
+// remember its reports, so the board drops the duplicates. Without a board, only the first tick reports.
 const stuckFor = 10 * time.Minute
 
-// reportStuck is for a tick that cannot start processes, as on a full disk. It reports the firings whose window has just
+// reportStuck is for a tick that cannot start processes, as on a full disk. It
+// reports the scheduled runs whose window has just
 // ended, unless another controller has run them.
 func (s *Scheduler) reportStuck(ctx context.Context, cause error) error {
 	now := s.c.Now()
@@ -52,7 +53,7 @@ func (s *Scheduler) reportStuck(ctx context.Context, cause error) error {
 		due = sch.Next(now.Add(-stuckFor - sch.LatestStart(now).Sub(now)))
 		return due, sch.Enabled && !due.IsZero() && !now.Before(sch.LatestStart(due))
 	}
-	all, _ := s.Schedules() // no name, so no unknown one
+	all, _ := s.Schedules() // cannot fail without names
 	all = slices.DeleteFunc(all, func(sch schedule.Schedule) bool { _, ok := ended(sch); return !ok })
 	if len(all) == 0 {
 		return nil
@@ -78,7 +79,7 @@ func (s *Scheduler) reportStuck(ctx context.Context, cause error) error {
 	return open.Close()
 }
 
-// reportUnstartable reports a firing past its window that this controller cannot start. It takes no claim.
+// reportUnstartable reports a scheduled run past its window that this controller cannot start. It takes no claim.
 func (w *worker) reportUnstartable(b *schedule.Board, due, now time.Time, reason string, post postFunc) {
 	e := b.Entry(w.sch.Name)
 	if !due.After(e.Settled) || e.Claim.Live(now) || now.Before(w.sch.LatestStart(due)) {

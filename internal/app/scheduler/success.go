@@ -21,7 +21,8 @@ type successCheck struct {
 	notified bool
 }
 
-// checkSuccess makes a change to the board, counts the lost runs before and after it, and posts their problem.
+// checkSuccess calls change, and counts the lost runs (due, but not successful) before and after it. It posts a
+// notification if too many runs in a row are lost.
 func (w *worker) checkSuccess(b *schedule.Board, now time.Time, post postFunc, change func() error) (successCheck, error) {
 	if !w.hasSchedule(w.sch.Name, w.sch.Cluster) || !w.sch.Enabled {
 		return successCheck{}, change()
@@ -44,7 +45,7 @@ func (w *worker) checkSuccess(b *schedule.Board, now time.Time, post postFunc, c
 	return check, nil
 }
 
-// stalledFinding is nil unless the count is stalled. e is nil if the board cannot be read.
+// stalledFinding returns the finding for too many lost runs, or nil. e is nil if the board cannot be read.
 func (s *Scheduler) stalledFinding(sch schedule.Schedule, count schedule.Success, e *schedule.Entry) *pve.Finding {
 	if !count.Stalled() {
 		return nil
@@ -54,8 +55,8 @@ func (s *Scheduler) stalledFinding(sch schedule.Schedule, count schedule.Success
 	return &f
 }
 
-// classifySkip says how the run counts that the worker has skipped. A wave that only waits for another has lost nothing: the
-// other wave's schedule is checked too.
+// classifySkip decides whether the run that the worker has skipped counts as lost. Waiting for another wave does not
+// count, because that wave's schedule has its own check.
 func (w *worker) classifySkip() schedule.Skip {
 	p := w.skippedByWave
 	switch {

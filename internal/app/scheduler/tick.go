@@ -35,25 +35,26 @@ const (
 	tickEvery = time.Minute
 	// refillAfter lets processes that end together share one reading of the site.
 	refillAfter = time.Second
-	// retryAfter is the least time between two processes for a firing. It is below tickEvery, since timers are not exact.
+	// retryAfter is the least time between two processes for a scheduled run. It is
+	// below tickEvery, since timers are not exact.
 	retryAfter = 30 * time.Second
 )
 
-// job is a schedule with a pending firing.
+// job is a schedule with a pending scheduled run.
 type job struct {
 	name   string
 	due    time.Time
 	cursor cursor
 }
 
-// Tick looks once, and does not wait for what it starts. It connects to nothing, unless it cannot start
-// processes and has to report that.
+// Tick checks once for due schedules, and does not wait for the processes that it starts. It connects to no host,
+// unless it has to report that it cannot start processes.
 func (t Ticker) Tick(ctx context.Context) error {
 	return t.tick(ctx, map[string]bool{}, func(string, func() error) {})
 }
 
-// Supervise ticks until all processes that it started have ended: each minute, and whenever one makes room. When ctx ends, it
-// starts no more.
+// Supervise ticks every minute and whenever a process ends, until all processes that it started have ended. It starts
+// no more processes after ctx ends.
 func (t Ticker) Supervise(ctx context.Context) error {
 	type end struct {
 		name string
@@ -153,8 +154,9 @@ func (s *Scheduler) refuseSensitiveVars() error {
 	return nil
 }
 
-// dueJobs lists the schedules that need a process, and counts the processes of earlier ticks. Those that were never tried come
-// first, so that clusters that do not answer keep nobody waiting; then the order is by due time, then that of the files.
+// dueJobs lists the jobs that need a process, and counts the running processes of earlier ticks. Untried jobs come
+// first, so that unreachable clusters do not delay others. Further ties go by due time, then by the order in the
+// files.
 func (s *Scheduler) dueJobs(ctx context.Context, dir string, now time.Time, running map[string]bool) (jobs []job, others int, err error) {
 	sweeps, err := s.dueSweeps(dir, now)
 	watches, unsaved := s.dueWatches(now)
@@ -198,7 +200,7 @@ func hasDueTimes(sch schedule.Schedule) bool {
 	return !isCheck && !isOutbox(sch) && !isSweep(sch)
 }
 
-// timedJobs is everything that a tick looks at: the schedules and the digests.
+// timedJobs returns the jobs that have due times: the site's schedules and the digests.
 func (s *Scheduler) timedJobs() []schedule.Schedule {
 	all := lists.Map(s.doc.Schedules, func(d runbooks.Schedule) schedule.Schedule { return d.Schedule })
 	return append(all, s.digestJobs()...)

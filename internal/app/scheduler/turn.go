@@ -11,23 +11,23 @@ import (
 	"github.com/pxrun/pxrun/internal/base/wait"
 )
 
-// waveSkip is a claim that it was not the turn of.
+// waveSkip describes why the waves did not let a claimed run start.
 type waveSkip struct {
 	schedule.Turn
 	rollout schedule.Rollout
-	// reportsHold says that this is the one cluster that reports the hold.
+	// reportsHold is true for the one cluster that notifies the hold.
 	reportsHold bool
 	// endedSoak says that the hold came while this process was waiting for a soak.
 	endedSoak bool
 }
 
-// memberIndex is that of the worker's cluster in a rollout.
+// memberIndex returns the index of the worker's cluster in a rollout.
 func (w *worker) memberIndex() int {
 	return slices.IndexFunc(w.members, func(o schedule.Schedule) bool { return o.Name == w.sch.Name })
 }
 
-// awaitWaveStart waits for the other clusters while that can lead to a run in time, and enters the round. It sets w.passed
-// if the claim may not start its run.
+// awaitWaveStart waits until the waves let the cluster start, and enters the round. If the run cannot start in time,
+// it sets w.skippedByWave.
 func (w *worker) awaitWaveStart(ctx context.Context, claim schedule.Claim) error {
 	if claim.ApprovedBy != "" {
 		if err := w.saveApproval(ctx); err != nil {
@@ -35,7 +35,7 @@ func (w *worker) awaitWaveStart(ctx context.Context, claim schedule.Claim) error
 		}
 	}
 	patience := schedule.Patience{Began: w.c.Now(), Window: claim.Deadline, Unattended: claim.StartedBy == ""}
-	// Each cluster has its own pace, so that two which gave way to each other do not meet again.
+	// Each cluster polls at a different interval, so that two clusters that collided do not collide again.
 	offset := time.Duration(w.memberIndex()+1) * time.Second
 	shown := ""
 	soaking := false
@@ -62,7 +62,8 @@ func (w *worker) awaitWaveStart(ctx context.Context, claim schedule.Claim) error
 	}
 }
 
-// tryWaveStart enters the round, unless the turn that it returns has a reason. known is the reason of the last try.
+// tryWaveStart enters the round if the cluster may start. Otherwise the result has a Reason. known is the reason from
+// the previous attempt.
 func (w *worker) tryWaveStart(
 	ctx context.Context, r schedule.Rollout, window time.Time, known string,
 ) (schedule.Turn, error) {
@@ -98,7 +99,7 @@ func (w *worker) tryWaveStart(
 	return turn, err
 }
 
-// newWaveSkip ends a wait. Where that holds the round, it says so.
+// newWaveSkip describes a wait that was given up. If that blocks the round, the result has a hold.
 func (w *worker) newWaveSkip(r schedule.Rollout, turn schedule.Turn, window time.Time) *waveSkip {
 	me := r[w.memberIndex()]
 	switch {
@@ -108,7 +109,7 @@ func (w *worker) newWaveSkip(r schedule.Rollout, turn schedule.Turn, window time
 		return &waveSkip{Turn: turn, rollout: r, reportsHold: r.Held().Of.Cluster == me.Cluster}
 	case turn.Soon && window.IsZero():
 		turn.Reason = "cluster " + me.Cluster + " has waited " + humanize.Span(schedule.LongestWait) + ": " + turn.Reason
-	case r.First(me) && !r.Stage(me).Done(): // the whole round waits for its next firing
+	case r.First(me) && !r.Stage(me).Done(): // the whole round waits for its next scheduled run
 		turn.Reason = "the time window of cluster " + me.Cluster + " ended before its upgrade could start"
 	default:
 		return &waveSkip{Turn: turn, rollout: r}
@@ -117,8 +118,8 @@ func (w *worker) newWaveSkip(r schedule.Rollout, turn schedule.Turn, window time
 	return &waveSkip{Turn: turn, rollout: r, reportsHold: true}
 }
 
-// enterRound announces the run on the cluster's board, and then looks at the others again. Of two clusters that begin at
-// the same moment at least one sees the other, so the limit of a wave holds without a common lock.
+// enterRound announces the run on the cluster's board, and then reads the other boards again. If two clusters begin at
+// the same time, at least one sees the other, so the wave's limit needs no shared lock.
 func (w *worker) enterRound(ctx context.Context, r schedule.Rollout, round int) (entered bool, err error) {
 	announce := func(token string) error {
 		return w.board.update(ctx, func(b *schedule.Board, now time.Time) error {
@@ -148,7 +149,8 @@ func (w *worker) enterRound(ctx context.Context, r schedule.Rollout, round int) 
 	return false, announce("")
 }
 
-// recordRoundOnFirstWave notes there that this cluster begins a round. If it falls silent, the update may be the cause.
+// recordRoundOnFirstWave stores on the first wave's clusters that this cluster begins a round. If this cluster later
+// becomes unreachable, the others know that the update may be the cause.
 func (w *worker) recordRoundOnFirstWave(ctx context.Context, r schedule.Rollout, round int) error {
 	for _, m := range r {
 		if !r.First(m) || m.Unread != "" {
@@ -169,7 +171,8 @@ func (w *worker) recordRoundOnFirstWave(ctx context.Context, r schedule.Rollout,
 	return nil
 }
 
-// awaitOtherClaim waits while another process works on the cluster's upgrade. The claim of a dead one ends by itself.
+// awaitOtherClaim waits while another process has the claim on the cluster's upgrade. The claim of a dead process
+// expires.
 func (w *worker) awaitOtherClaim(ctx context.Context) (schedule.Member, error) {
 	deadline := w.c.Now().Add(schedule.LongestWait)
 	m := w.readMember(ctx)

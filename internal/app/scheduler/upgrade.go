@@ -18,8 +18,8 @@ import (
 	"github.com/sourcegraph/conc/pool"
 )
 
-// Upgrade is a pass through the waves that a person has asked for. It uses the claims and rounds of a schedule, so
-// that a command and a firing go on from each other.
+// Upgrade is a manually started upgrade of several clusters in waves. It uses the same claims and rounds as a
+// schedule, so manual and scheduled runs can continue each other's work.
 type Upgrade struct {
 	s       *Scheduler
 	members []schedule.Schedule
@@ -29,7 +29,7 @@ type Upgrade struct {
 	parts     []*controller.Part
 	// open are the clusters whose run of this round is resumed if it is unfinished.
 	open map[string]bool
-	// partial says that members lacks absent clusters.
+	// partial is true if unreachable, paused or disabled clusters were removed from members.
 	partial bool
 
 	mu    sync.Mutex
@@ -85,7 +85,7 @@ func (s *Scheduler) Upgrade(runbook string, clusters, allowed []string) (*Upgrad
 
 func (u *Upgrade) isUnselected(cluster string) bool { return !slices.Contains(u.chosen, cluster) }
 
-// Plan shows what the upgrade would do now. Clusters whose turn does not come within this command say why.
+// Plan shows what the upgrade would do now, and why it would not reach some clusters.
 func (u *Upgrade) Plan(ctx context.Context, signals *controller.Interrupts) ([]*controller.Part, error) {
 	err := u.plan(ctx, signals, false)
 	if err == nil {
@@ -94,7 +94,7 @@ func (u *Upgrade) Plan(ctx context.Context, signals *controller.Interrupts) ([]*
 	return u.parts, err
 }
 
-// plan with keep lets the clusters remember their incidents, and which are accepted.
+// plan plans the selected clusters. If keep is true, it also stores incidents and their acceptances on the clusters.
 func (u *Upgrade) plan(ctx context.Context, signals *controller.Interrupts, keep bool) error {
 	r, leaders := u.readClusters(ctx, keep)
 	u.propagateBlockedVersions(ctx, r, keep)
@@ -119,7 +119,7 @@ func (u *Upgrade) plan(ctx context.Context, signals *controller.Interrupts, keep
 	return u.s.c.PlanMany(ctx, u.parts, signals)
 }
 
-// readClusters reads and examines the clusters. Absent ones that the command leaves out have no further part in it.
+// readClusters reads and examines all clusters. It drops those that are absent (see Rollout.Absent) and not selected.
 func (u *Upgrade) readClusters(ctx context.Context, keep bool) (schedule.Rollout, []leader) {
 	all := u.s.readRollout(ctx, u.members)
 	leaders := u.s.examineClusters(ctx, all, keep)
@@ -137,7 +137,7 @@ func (u *Upgrade) readClusters(ctx context.Context, keep bool) (schedule.Rollout
 	return r, u.s.examineClusters(ctx, r, keep)
 }
 
-// newPart is the share of one cluster, before it is planned.
+// newPart prepares one cluster for planning, or marks it as skipped or on hold.
 func (u *Upgrade) newPart(ctx context.Context, r schedule.Rollout, m schedule.Member, leaders []leader) *controller.Part {
 	p := &controller.Part{Request: u.s.Request(m.Schedule), Note: "wave " + m.Wave.Name, Wave: len(r.Before(m))}
 	stage := r.Stage(m)
@@ -171,7 +171,8 @@ func (u *Upgrade) newPart(ctx context.Context, r schedule.Rollout, m schedule.Me
 	return p
 }
 
-// noteHold keeps the advice for the end of the command. A hold on others says more than one on the cluster itself.
+// noteHold saves a hold, whose advice is shown at the end of the command. Of two holds with the same reason, it
+// prefers the one that blocks another cluster.
 func (u *Upgrade) noteHold(r schedule.Rollout, h schedule.Hold) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -197,7 +198,7 @@ func (u *Upgrade) showHolds() {
 	}
 }
 
-// whyNotReached says why this command will not get to a cluster that nothing holds; "" if it may.
+// whyNotReached returns the reason why this command will not reach a cluster that is not on hold, or "".
 func (u *Upgrade) whyNotReached(r schedule.Rollout, m schedule.Member) string {
 	if reason := m.Blocked(&m.Entry, m.Now); u.scheduled && reason != "" {
 		return reason
@@ -216,7 +217,7 @@ func (u *Upgrade) whyNotReached(r schedule.Rollout, m schedule.Member) string {
 	return ""
 }
 
-// unfinishedRunID is the cluster's run that is under way, or has stopped halfway; "" if there is none.
+// unfinishedRunID returns the cluster's run that is in progress or has stopped halfway, or "".
 func (s *Scheduler) unfinishedRunID(ctx context.Context, m schedule.Member) string {
 	id := m.OpenRun(m.Now)
 	if m.Claim != nil {
@@ -226,7 +227,7 @@ func (s *Scheduler) unfinishedRunID(ctx context.Context, m schedule.Member) stri
 		return ""
 	}
 	record, err := s.c.RecordOver(ctx, s.net, s.doc, s.Request(m.Schedule), id)
-	if err != nil { // without a record it has changed nothing, and a new run finds the lease of one that lives
+	if err != nil { // a run without a record has changed nothing, and a live run's lease stops a new run
 		return ""
 	}
 	halfway := record.History.Status != event.Deferred && controller.Incomplete(record.Info, true) && s.describeReplacement(record) == ""
@@ -269,7 +270,8 @@ func (u *Upgrade) Apply(ctx context.Context, signals *controller.Interrupts) err
 	return u.reportOutcome(ctx, fan.Interrupted())
 }
 
-// partsToRun are the parts of a wave that are to run, and have or have not begun in this round.
+// partsToRun returns the runnable parts of a wave. begun selects either those that have begun in this round, or the
+// others.
 func (u *Upgrade) partsToRun(wave schedule.Wave, begun bool) []*controller.Part {
 	return lists.Filter(u.parts, func(p *controller.Part) bool {
 		wanted := !p.Skip || p.Later
@@ -295,7 +297,7 @@ func (u *Upgrade) updateReasons(ctx context.Context, left []*controller.Part) {
 	}
 }
 
-// reportOutcome shows what has become of each cluster. It is an error while one has yet to be upgraded.
+// reportOutcome shows the result of each cluster. It returns an error if any cluster still needs the upgrade.
 func (u *Upgrade) reportOutcome(ctx context.Context, interrupted bool) error {
 	left := lists.Filter(u.parts, func(p *controller.Part) bool { return p.Held != "" })
 	began := slices.ContainsFunc(u.parts, func(p *controller.Part) bool { return p.Began })

@@ -13,7 +13,7 @@ import (
 	"github.com/pxrun/pxrun/runbooks"
 )
 
-// watchPrefix cannot begin the name of a schedule.
+// watchPrefix marks the names of internal jobs. No schedule can have a name with this prefix.
 const watchPrefix = "watch@"
 
 func isWatch(sch schedule.Schedule) bool { return strings.HasPrefix(sch.Name, watchPrefix) }
@@ -74,7 +74,8 @@ func (s *Scheduler) watchSuccess(ctx context.Context, job schedule.Schedule) err
 	return err
 }
 
-// checkOnBoard relies on decide for the check. ended is the due run whose window has just ended, or zero.
+// checkOnBoard checks the last success, which updateAndNotify does on every update, and reports a run that overruns.
+// ended is the due time whose window has just ended, or zero.
 func (w *worker) checkOnBoard(ctx context.Context, ended time.Time) error {
 	if err := w.refreshOutcome(ctx); err != nil {
 		return err
@@ -85,7 +86,8 @@ func (w *worker) checkOnBoard(ctx context.Context, ended time.Time) error {
 	})
 }
 
-// checkFromMemory sends no ping, because another controller may reach the cluster and succeed.
+// checkFromMemory counts the lost runs from local state when the board cannot be read. It sends no ping, because
+// another controller may reach the cluster and succeed.
 func (w *worker) checkFromMemory(local schedule.Memory, cause error) schedule.Success {
 	now := w.c.Now()
 	b := local.Board(w.sch.Name)

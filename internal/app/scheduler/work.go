@@ -17,14 +17,14 @@ import (
 	"github.com/pxrun/pxrun/internal/base/wait"
 )
 
-// worker follows one schedule in a process of its own.
+// worker does the work of one schedule: it claims due runs on the board, runs them and records their outcomes.
 type worker struct {
 	*Scheduler
 	sch     schedule.Schedule
 	board   *store
 	outbox  *notify.Outbox
 	signals *controller.Interrupts
-	// tested is what unmet has found on the cluster of the after block, for the next run.
+	// tested has the package versions that earlier clusters have tested. The next run installs these versions.
 	tested       *module.TestedPackages
 	failingSince time.Time // since when this machine cannot reach the board
 	claimed      bool      // see cursor.Claimed
@@ -33,28 +33,28 @@ type worker struct {
 	needsSweep bool
 	// restarting says that the run has ordered a restart of this machine.
 	restarting bool
-	// driftReport is the comparison of the claim at hand; nil if there is none.
+	// driftReport is the result of the current drift check, or nil.
 	driftReport *drift.Report
 
-	// members are the schedules of an upgrade in waves, this one included; nil without waves. chosen are the clusters
-	// that a person has asked for, and approved the request with the plan that they have seen.
+	// members are the schedules of an upgrade in waves, including this one; nil without waves. In a manual upgrade, chosen
+	// lists the selected clusters, and approved is the request with the plan that the user has approved.
 	members  []schedule.Schedule
 	chosen   []string
 	approved *controller.Request
-	// forced leaves the waves aside. passed is set if it was not the turn of the claim at hand.
+	// forced ignores the waves. skippedByWave is set if the waves did not let the current run start.
 	forced        bool
 	skippedByWave *waveSkip
-	// partial says that members lacks absent clusters.
+	// partial is true if unreachable, paused or disabled clusters were removed from members.
 	partial bool
-	// hold has the incidents that unmet has found.
+	// hold has the incidents that checkAfterBlock has found.
 	hold schedule.Hold
-	// waiting says that unmet has found only that the waiting period has not ended.
+	// waiting is true if only the waiting period of the after block prevents the run.
 	waiting bool
-	// lastRunID is the run of the last claim.
+	// lastRunID is the ID of the run for the last claim.
 	lastRunID string
 }
 
-// newWorker connects to nothing yet. Its board must be closed.
+// newWorker returns a worker without connecting. The caller must close its board.
 func (s *Scheduler) newWorker(sch schedule.Schedule, signals *controller.Interrupts) *worker {
 	st := s.store(sch.Cluster)
 	w := &worker{Scheduler: s, sch: sch, board: st, outbox: s.c.Outbox(s.doc, s.site, sch.Cluster, st.Store), signals: signals}
@@ -65,14 +65,14 @@ func (s *Scheduler) newWorker(sch schedule.Schedule, signals *controller.Interru
 }
 
 const (
-	// watchEvery and watchFor pace the watch over a claim that is about to expire, and over the lease of its run.
+	// watchEvery and watchFor are the interval and the limit for polling an expiring claim and its run's lease.
 	watchEvery = 5 * time.Second
 	watchFor   = 3 * time.Minute
 	// shutdownGrace is how long a machine may still tick after a run has ordered its restart. It must not take that run over.
 	shutdownGrace = 45 * time.Second
 )
 
-// Work does what the pending firings of a schedule need now: ask, run, take over, report, or nothing.
+// Work does what the pending scheduled runs of a schedule need now: ask, run, take over, report, or nothing.
 func (s *Scheduler) Work(ctx context.Context, name string, signals *controller.Interrupts) (err error) {
 	all := slices.Concat(s.timedJobs(), s.outboxJobs(), s.sweepJobs(), s.reviewJobs(), s.monitors(), s.watchJobs())
 	i := slices.IndexFunc(all, func(sch schedule.Schedule) bool { return sch.Name == name })
@@ -107,14 +107,14 @@ func (s *Scheduler) Work(ctx context.Context, name string, signals *controller.I
 		return s.watchSuccess(ctx, w.sch)
 	}
 	if s.c.ScheduleMemory(s.site, name).Lost > 0 {
-		_ = w.refreshOutcome(ctx) // a person may have finished the lost run; follow reports an unreadable board
+		_ = w.refreshOutcome(ctx) // a person may have finished the lost run; handleDueRun reports an unreadable board
 	}
 	defer w.wakeMonitor() // another controller may have done the run
 	follow := w.handleDueRun
 	if isDigest(w.sch) {
 		follow = w.sendDigest
 	}
-	began := s.c.Now() // later firings are for later processes, which read the files anew
+	began := s.c.Now() // later scheduled runs are for later processes, which read the files anew
 	c, err := loadCursor(dir, w.sch, began)
 	for settled := true; settled && err == nil; {
 		due, ok := c.pending(w.sch, began)
@@ -145,7 +145,8 @@ func (s *Scheduler) Work(ctx context.Context, name string, signals *controller.I
 	return err
 }
 
-// handleDueRun acts on a firing until it is Done, or must wait for a later tick.
+// handleDueRun carries out the decisions of Schedule.Decide until the run has an outcome or must wait for a later
+// tick.
 func (w *worker) handleDueRun(ctx context.Context, due time.Time) (schedule.Decision, error) {
 	done, later := schedule.Decision{Action: schedule.Done}, schedule.Decision{Action: schedule.Wait}
 	watched := false // the claim's holder has had a chance to renew it while the board could be read
@@ -235,8 +236,8 @@ func (w *worker) isStartOverdue(due, now time.Time) bool {
 	return min(now.Sub(due), now.Sub(w.failingSince)) >= watchFor
 }
 
-// takeOver deals with an expired claim. It returns the claim if this process is to go on with it. It returns nil if the run still
-// lives, another controller was quicker, or the firing is settled now.
+// takeOver handles an expired claim. It returns a new claim if this process must continue the run. It returns nil if
+// the run is still alive, another controller was quicker, or the outcome is now recorded.
 func (w *worker) takeOver(ctx context.Context, dead schedule.Claim) (taken *schedule.Claim, err error) {
 	record, unreadable := w.readRunRecord(ctx, dead.Run)
 	if record != nil && record.State == journal.Running {
@@ -255,13 +256,13 @@ func (w *worker) takeOver(ctx context.Context, dead schedule.Claim) (taken *sche
 		switch reason := cmp.Or(replaced, w.removed, w.sch.NoTakeover(b, now, record != nil || unreadable != nil)); {
 		case record != nil && record.State == journal.Over:
 			settled = &schedule.Outcome{Firing: dead.Firing, Ended: now, Status: record.History.Status, Versions: versions}
-			b.Outbox.Add(w.c.OwedBy(record, w.requestForClaim(dead), w.outbox)...) // its controller may have died before it could tell
+			b.Outbox.Add(w.c.OwedBy(record, w.requestForClaim(dead), w.outbox)...) // its controller may have died before it sent the messages
 		case isRolledBack(record):
 			settled = new(rolledBackOutcome(record))
 			settled.Firing = dead.Firing
 		case reason != "":
 			stopped := dead.Controller
-			if dead.Failure != "" { // the claim is that of a successor, which lives
+			if dead.Failure != "" { // the claim belongs to a successor, which is still alive
 				stopped = "its controller"
 			}
 			settled = &schedule.Outcome{Firing: dead.Firing, Ended: now, Status: schedule.Interrupted, Reason: stopped + " stopped, and " + reason}
@@ -298,7 +299,8 @@ func (w *worker) takeOver(ctx context.Context, dead schedule.Claim) (taken *sche
 	return taken, stuck
 }
 
-// fingerprintAfter is the fingerprint of a run that has succeeded, although its controller did not live to say so.
+// fingerprintAfter returns the package fingerprint of a successful run whose controller died before it recorded the
+// outcome.
 func (w *worker) fingerprintAfter(ctx context.Context, record *journal.Record) string {
 	if record == nil || record.State != journal.Over || !(schedule.Outcome{Status: record.History.Status}).Succeeded() {
 		return ""

@@ -1,5 +1,6 @@
-// Package ability declares the abilities of the engine's target that belong to no other package of internal/plan.
-// engine/abilities.go lists all abilities.
+// Package ability declares optional interfaces ("abilities") that the engine's module.Target implements, and that
+// modules obtain by type assertion. It holds those that fit no other package of internal/plan. engine/abilities.go
+// lists all abilities.
 package ability
 
 import (

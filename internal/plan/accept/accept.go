@@ -8,10 +8,11 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 )
 
-// Informed is a target that knows the acceptances of its run.
+// Informed is a module.Target that provides the acceptances of its run.
 type Informed interface{ AcceptPolicy() checks.Policy }
 
-// PolicyOf is what the site and the command accept for the task's cluster, and what a rollback tolerates.
+// PolicyOf returns the problems that the site and the command line accept for the task's cluster. During a rollback,
+// it includes the problems that a rollback tolerates.
 func PolicyOf(t module.Target) (policy checks.Policy) {
 	if informed, ok := t.(Informed); ok {
 		policy = informed.AcceptPolicy()
@@ -34,7 +35,7 @@ func Named(r *module.Refusal, p checks.Problem) *module.Refusal {
 	return r
 }
 
-// Excused is the record of a problem that did not stop a task.
+// Excused adds to the reading r the problem's name and the reason why the problem did not stop the task.
 func Excused(r module.Reading, p checks.Problem, why checks.Excuse) module.Reading {
 	r.Problem = p.Name()
 	r.Override = why.Text

@@ -13,7 +13,7 @@ import (
 	"github.com/pxrun/pxrun/lua"
 )
 
-// Kind is what a script is used as, in the words of a message.
+// Kind is the role in which a site uses a script. The values appear in messages.
 type Kind string
 
 // The kinds.
@@ -24,15 +24,16 @@ const (
 	Module  Kind = "a module"
 )
 
-// Names are those that a script can ask for. nil means that they are not known.
+// Names lists the valid names of one kind, such as the site's hosts. nil means that the names are not known.
 type Names []string
 
-// KeysOf are the names in a map, which may be none.
+// KeysOf returns the sorted keys of a map. The result is never nil.
 func KeysOf[V any](m map[string]V) Names {
 	return append(Names{}, slices.Sorted(maps.Keys(m))...)
 }
 
-// describeUnknown says what is wrong with a name that is written out; "" if nothing is, or that is not known.
+// describeUnknown returns a message if written is a string literal that is missing from n. It returns "" if the name
+// is valid or cannot be checked.
 func (n Names) describeUnknown(written lua.Value, format string) string {
 	name, ok := written.(string)
 	if !ok || n == nil || slices.Contains(n, name) {
@@ -41,19 +42,20 @@ func (n Names) describeUnknown(written lua.Value, format string) string {
 	return fmt.Sprintf(format, name) + diag.DidYouMean(name, n)
 }
 
-// Place is what a script has where it is used.
+// Place describes where a script is used, and which features and names are available there.
 type Place struct {
 	Kind      Kind
 	HTTP      bool
 	NoCluster bool
 
 	Secrets, Variables, Arguments, Hosts Names
-	// Tasks are the modules and runbooks, and ArgumentsOf gives what one of them takes.
+	// Tasks are the names of the modules and runbooks. ArgumentsOf returns the argument names of one of them.
 	Tasks       Names
 	ArgumentsOf func(task string) Names
 }
 
-// Check gives warnings, since a script may never come to such a call.
+// Check reports the calls that cannot work in the place p. They are only warnings, because the script may never reach
+// them.
 func Check(uses []lua.Use, p Place) (found diag.List) {
 	told := map[string]bool{}
 	for _, u := range uses {
@@ -114,7 +116,7 @@ func (p Place) problem(u lua.Use) string {
 	return ""
 }
 
-// functionsByTable has the functions of pxrun by the tables that they are in.
+// functionsByTable returns the names of pxrun's Lua functions, by the Lua table that contains them.
 var functionsByTable = sync.OnceValue(func() map[string]Names {
 	tables := map[string]Names{}
 	for _, f := range lua.Declare(lua.Environment{}).Funcs {
@@ -162,7 +164,7 @@ func isCertainChange(u lua.Use) bool {
 	switch u.Name {
 	case ":write", ":start", ":shutdown", ":reboot", ":set", ":delete_snapshot", ":rollback":
 		return true
-	case ":snapshot": // that of a cluster has no argument, and only reads
+	case ":snapshot": // a cluster's snapshot method has no argument, and only reads
 		return len(u.Args) > 0
 	case ":query":
 		command, _ := argument(u, 0).(string)

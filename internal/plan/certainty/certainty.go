@@ -16,7 +16,8 @@ type Level int
 const (
 	// Certain means that no earlier change can affect the task. The approval covers exactly the planned changes.
 	Certain Level = iota
-	// Conditional means that the arguments are known, but the run decides what is needed. The approval covers reaching them.
+	// Conditional means that the arguments are known, but the run decides which changes are needed. The approval covers
+	// any change needed to reach the declared state.
 	Conditional
 	// Unknown means that an argument depends on a result that only the run has.
 	Unknown
@@ -97,8 +98,8 @@ func (c Change) Affects(r Reader) bool {
 	return c.Host == r.Host || r.SeesOtherHosts()
 }
 
-// IsDirect reports whether the change may bring or remove exactly what an affected task needs: it is the site's own code,
-// or it names the task's path.
+// IsDirect reports whether the change may create or remove exactly what an affected task needs. That is true of the
+// site's own code, and of a change that names the task's path.
 func (c Change) IsDirect() bool { return c.Reach == traits.Anything || c.Reach == traits.Listed }
 
 // bypassesForecasts reports whether the change may alter Proxmox VE's objects without a module that knows them.

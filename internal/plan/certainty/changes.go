@@ -11,7 +11,8 @@ import (
 type Changes struct {
 	mu  sync.RWMutex
 	all []*Change
-	// byHost and unforeseen are indexes, so that a reader need not go through the changes of all hosts and objects.
+	// byHost and unforeseen are indexes that avoid a search of all changes. unforeseen holds the changes for which
+	// bypassesForecasts is true.
 	byHost     map[string][]*Change
 	unforeseen []*Change
 }
@@ -33,7 +34,8 @@ func (cs *Changes) Add(c Change) {
 	}
 }
 
-// Affecting returns the newest change that counts and may affect a reader, or nil. A direct change goes before any other.
+// Affecting returns the newest change that passes the filter counts and may affect the reader, or nil. It prefers a
+// change for which IsDirect is true.
 func (cs *Changes) Affecting(r Reader, counts func(*Change) bool) (found *Change) {
 	for _, c := range slices.Backward(cs.candidates(r)) {
 		if !c.Affects(r) || !counts(c) {

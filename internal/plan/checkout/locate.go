@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// Fix notes which paths of the command line stay where they are: those that are absolute, and outside the checkout.
+// Fix records the command-line paths that do not move with the checkout: absolute paths outside the checkout.
 func (m *Manifest) Fix(typed []string) {
 	for _, path := range typed {
 		within := inside(m.Root, path) || (inside(m.Dir, m.Root) && inside(m.Dir, path))
@@ -21,7 +21,7 @@ func (m *Manifest) relocate(root, path string) string {
 	return filepath.Join(root, relative(m.Root, path))
 }
 
-// Move gives the counterparts of the plan's paths for the site at root.
+// Move translates the paths of a saved plan to another checkout, whose site is at root.
 func (m *Manifest) Move(root string, paths []string) []string {
 	paths = slices.Clone(paths)
 	for i, path := range paths {
@@ -44,9 +44,10 @@ func (m *Manifest) RootIn(dir string) string {
 	return m.findSiteBelow(dir)
 }
 
-// findSiteBelow finds another checkout's site under top, by the last folders of the path that it had for the plan.
+// findSiteBelow searches for the site of another checkout under top. It tries ever shorter suffixes of the site's path
+// at the time of the plan.
 func (m *Manifest) findSiteBelow(top string) string {
-	if inside(top, m.Root) { // what else lies there is another site of the same checkout
+	if inside(top, m.Root) { // any other match there would be a different site of the same checkout
 		return ""
 	}
 	for tail := filepath.ToSlash(m.Root); tail != ""; _, tail, _ = strings.Cut(tail, "/") {
@@ -57,7 +58,7 @@ func (m *Manifest) findSiteBelow(top string) string {
 	return ""
 }
 
-// findSiteAround finds the site in the Git checkout that holds a folder, or else in the folder.
+// findSiteAround searches for the site in the Git checkout that contains dir, or in dir if there is no such checkout.
 func (m *Manifest) findSiteAround(dir string) string {
 	for top := dir; top != filepath.Dir(top); top = filepath.Dir(top) {
 		if _, err := os.Lstat(filepath.Join(top, ".git")); err == nil {
@@ -70,8 +71,9 @@ func (m *Manifest) findSiteAround(dir string) string {
 	return m.RootIn(dir)
 }
 
-// Find chooses the checkout for a plan in file that is applied from dir: the one of dir, the one around the file, or
-// the one in which the plan was made. It does not compare contents, or an edit would lead on to another checkout.
+// Find returns the site's root for a saved plan in file that is applied from dir. It tries the checkout of dir, then
+// the checkout that contains the file, then the one in which the plan was made. It does not compare contents, because
+// an edit would then make it choose another checkout.
 func (m *Manifest) Find(dir, file string) string {
 	if dir == m.Dir && hasSite(m.Root) {
 		return m.Root

@@ -13,13 +13,13 @@ import (
 
 // Place is where a site lies. Its paths are absolute.
 type Place struct {
-	// Root is the folder of the site's first path, Dir the working directory, Home that of the user.
+	// Root is the folder of the site's first path, Dir the working directory, and Home the user's home folder.
 	Root string `json:"root"`
 	Dir  string `json:"dir"`
 	Home string `json:"home,omitempty"`
 }
 
-// Manifest has a fingerprint of each input of a plan. Checking it needs nothing of the machine that made it.
+// Manifest holds a fingerprint of each input of a saved plan. It can be checked on any machine.
 type Manifest struct {
 	Place
 	// File is where the plan was saved.
@@ -27,7 +27,7 @@ type Manifest struct {
 	// Fixed are the paths of the command line that do not move with the checkout.
 	Fixed []string `json:"fixed,omitempty"`
 	Salt  string   `json:"salt"`
-	// Files are named as seen from Root.
+	// Files is keyed by paths relative to Root.
 	Files  map[string]Entry `json:"files"`
 	Values map[string]Entry `json:"values,omitempty"`
 }
@@ -35,10 +35,10 @@ type Manifest struct {
 // Entry is one input.
 type Entry struct {
 	Sum string `json:"sum"`
-	// Moved is the fingerprint of a value that has the checkout's path in it, without that path.
+	// Moved is set if the value contains the checkout's path. It is the fingerprint of the value without that path.
 	Moved    string `json:"moved,omitempty"`
 	Optional bool   `json:"optional,omitempty"`
-	// Late says that planning read it, not the load.
+	// Late means that the input was read during planning, after the site was loaded.
 	Late bool `json:"late,omitempty"`
 }
 
@@ -66,8 +66,8 @@ func (m *Manifest) matches(sum, name, content string) bool {
 	return ok && m.sum(method, name, content) == sum
 }
 
-// withoutCheckoutPath takes the path of the checkout at root out of a value. The checkout begins at the plan's working directory,
-// if the site was in that.
+// withoutCheckoutPath replaces the path of the checkout at root with a placeholder in a value. If the site was inside
+// the plan's working directory, that directory counts as the top of the checkout.
 func (m *Manifest) withoutCheckoutPath(root, value string) string {
 	value = strings.ReplaceAll(value, root, "\x00root")
 	if top := m.relocate(root, m.Dir); inside(m.Dir, m.Root) && top != "/" {
@@ -99,7 +99,8 @@ func (r *Reads) Manifest(at Place, redact func(string) string) *Manifest {
 	return m
 }
 
-// methodFor never shortens the fingerprint of a file: it must also stand against an edit that is made to match it.
+// methodFor chooses how an input is fingerprinted. A file never gets a short fingerprint, because somebody could craft
+// an edit that matches it.
 func methodFor(in input, redact func(string) string) string {
 	switch {
 	case in.kind == Private, in.kind == Secret:
@@ -112,7 +113,8 @@ func methodFor(in input, redact func(string) string) string {
 	return short
 }
 
-// nameOf finds a file of another checkout: beside the site, at the same absolute path, or in the home folder.
+// nameOf returns the manifest's key for a file of another checkout. It tries the same path relative to the site, the
+// same absolute path, and the same path in the home folder.
 func (m *Manifest) nameOf(at Place, path string) string {
 	names := []string{relative(at.Root, path), relative(m.Root, path)}
 	if inside(at.Home, path) {
@@ -126,8 +128,8 @@ func (m *Manifest) nameOf(at Place, path string) string {
 	return names[0]
 }
 
-// Differences names the inputs that are not as they were for the plan. It shows no value. Planning reads further
-// inputs, which are missed only once it is done.
+// Differences lists the inputs that differ from those of the saved plan, without their values. Inputs that are read
+// during planning count as missing only if planned is true.
 func (m *Manifest) Differences(r *Reads, at Place, planned bool) (all []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

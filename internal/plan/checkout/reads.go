@@ -23,13 +23,15 @@ type Kind int
 const (
 	// Public values get a full fingerprint.
 	Public Kind = iota
-	// Private values get one that is slow to compute, and too short to identify them.
+	// Private values get a fingerprint that is slow to compute, and too short to identify the value.
 	Private
-	// Secret values are private, and compared only if both sides have read them: a load fails without those it needs.
+	// Secret values are Private, and are compared only if both checkouts have read them. Loading a site fails anyway if a
+	// required secret is missing.
 	Secret
 	// file was read by the load.
 	file
-	// named is a file that a task names. When that is found out varies, so it is compared only if both sides know it.
+	// named is a file that a task's arguments name. Such files are discovered at varying times, so they are compared only
+	// if both checkouts know them.
 	named
 )
 
@@ -62,7 +64,7 @@ func Of(ctx context.Context) *Reads {
 	return r
 }
 
-// add keeps the first content of a name, and reports whether this was it.
+// add records the content of an input unless its name is already known. It reports whether it has recorded the input.
 func (r *Reads) add(name string, kind Kind, content func() string) bool {
 	if r == nil {
 		return false
@@ -81,7 +83,8 @@ func (r *Reads) add(name string, kind Kind, content func() string) bool {
 	return true
 }
 
-// Loaded says that the site is read. Later arguments are those that a script gives to other runbooks.
+// Loaded marks the end of loading the site. Later runbook arguments are ignored: they come from a script that calls
+// other runbooks.
 func (r *Reads) Loaded() {
 	if r != nil {
 		r.mu.Lock()
@@ -100,7 +103,7 @@ func (r *Reads) File(path string, text []byte) {
 	r.add(path, file, func() string { return string(text) })
 }
 
-// Named reads a file that the site refers to. That it is missing counts as its content.
+// Named reads and records a file that the site refers to. A missing file is recorded as unreadable.
 func (r *Reads) Named(path string) bool {
 	return r.add(path, named, func() string { return contentOf(path) })
 }
@@ -134,9 +137,11 @@ type scripted interface {
 }
 
 const (
-	// maxKeptSize is the most that a site can read as text. Of a larger file, the digest is kept.
+	// maxKeptSize is the size of the largest file that a site can read as text. For a larger file, only the digest is
+	// kept.
 	maxKeptSize = 4 << 20
-	// maxHashedSize spares reading disk images twice: the change that uploads one has its checksum.
+	// maxHashedSize avoids reading disk images twice. For a larger file only the size is kept, because the change that
+	// uploads the file has its checksum.
 	maxHashedSize = 256 << 20
 	unreadable    = "\x00unreadable"
 )

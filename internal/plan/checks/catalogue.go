@@ -37,11 +37,11 @@ type Entry struct {
 	// Outage are patterns of the problems whose acceptance can leave a node unbootable or unreachable, or a guest down.
 	// Only pxrun explain shows how to accept those (ADR 133). NoOutage are exceptions from these patterns.
 	Outage, NoOutage []string
-	// Redundancy says that it finds a lost part of a node that has a spare.
+	// Redundancy means that the check finds the loss of a redundant part of a node, such as a mirrored disk.
 	Redundancy bool
-	// Transient says that its problems end by themselves.
+	// Transient means that the check's problems end without intervention.
 	Transient bool
-	// Unread says that its problem is a node that runs, but cannot be read.
+	// Unread means that the check reports a node that is running but cannot be read.
 	Unread bool
 }
 
@@ -65,7 +65,7 @@ var catalogue = sync.OnceValue(func() map[string]Entry {
 	return byName
 })
 
-// entryOf gives an entry that accepts nothing for a check that is not in the catalogue.
+// entryOf returns a check's entry. An unknown check gets the zero Entry, whose problems cannot be accepted.
 func entryOf(check string) Entry { return catalogue()[check] }
 
 // EntryFor is the entry for the name of a problem.

@@ -55,7 +55,7 @@ var healthChecks = []Entry{
 	{Name: "out_of_service", Forms: []string{"out_of_service", "out_of_service:NODE"}, Accept: ByFullName},
 }
 
-// maintenanceChecks are what only the command pxrun status adds: routine maintenance, and the records of runs.
+// maintenanceChecks are made only by the command pxrun status. They cover routine maintenance and the records of runs.
 var maintenanceChecks = []Entry{
 	{Name: "guest_policy", Forms: []string{"guest_policy:ID", "guest_policy:ID:IDENTITY", "guest_policy:ID:downtime"}, Accept: ByFullName},
 	{Name: "packages", Forms: []string{"packages:NODE"}, Accept: ByFullName, Outage: everyProblem},

@@ -13,8 +13,8 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
-// Overrides are the old override arguments of a task. Each keeps the reach that it was released with: it counts for that
-// task only, and may excuse what no acceptance can.
+// Overrides are a task's old override arguments, which predate acceptances. Each keeps its released meaning: it
+// applies only to that task, and may excuse a problem that cannot be accepted.
 type Overrides struct {
 	// Ignore and the keys of Decided are compared with Problem.Legacy.
 	Ignore  []string
@@ -30,7 +30,7 @@ type Overrides struct {
 // NoLegacy is the Legacy of a problem that no old override argument could excuse.
 const NoLegacy = "-"
 
-// With translates the old override arguments.
+// With returns a policy that also excuses the problems that the old override arguments name.
 func (p Policy) With(o Overrides) Policy {
 	each := func(argument string, words []string, matches func(word string, problem Problem) bool) {
 		for _, word := range words {
@@ -100,14 +100,15 @@ func isFailedUnit(pattern string, p Problem) bool {
 	return p.Check == "units" && (matched || pattern == strings.TrimSuffix(p.Subject, ".service"))
 }
 
-// WithIncidents translates accept_incidents.
+// WithIncidents returns a policy that also excuses the incidents in the old argument accept_incidents.
 func (p Policy) WithIncidents(names []string) Policy {
 	quoted := lists.Map(names, strconv.Quote)
 	excuse := Excuse{Text: "accept_incidents = [" + strings.Join(quoted, ", ") + "]", Legacy: true}
 	return p.with(excuse, func(problem Problem) bool { return isIncidentIn(names, problem) })
 }
 
-// isIncidentIn takes an incident's name, or patterns that together match all its former names.
+// isIncidentIn reports whether names contains the incident's name, or patterns that together match all its former
+// names.
 func isIncidentIn(names []string, p Problem) bool {
 	named := func(name string) bool {
 		return name == p.Name() || (!strings.HasPrefix(name, formerRedundancy) && covers(name, p))
@@ -123,7 +124,7 @@ func isIncidentIn(names []string, p Problem) bool {
 	return len(p.Former) > 0 && (slices.ContainsFunc(names, named) || !slices.ContainsFunc(p.Former, unmatched))
 }
 
-// formerRedundancy began the name of every incident of a lost disk, path, link or daemon.
+// formerRedundancy is the prefix that earlier releases gave to every incident of a lost disk, path, link or daemon.
 const formerRedundancy = "redundancy:"
 
 // formerNames translate the rest of such a name. The first match counts.

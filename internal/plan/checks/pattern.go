@@ -11,7 +11,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
-// pattern is the name in an acceptance.
+// pattern is the parsed name in an acceptance: SERIES[+LEVEL][@TIME], where the series is CHECK[:NODE][:SUBJECT].
 type pattern struct{ series, level, at string }
 
 func parsePattern(name string) (p pattern) {
@@ -44,8 +44,8 @@ func glob(pattern, name string) bool {
 	return ok
 }
 
-// covers reports whether a name in an acceptance covers the problem itself. A name covers the milder levels of its
-// problem, and without a time every repetition. A final * also matches the level.
+// covers reports whether the name in an acceptance matches the problem, ignoring the problem's causes. A name also
+// covers milder levels. A name without a time covers every occurrence. A final * also matches the level.
 func covers(name string, p Problem) bool {
 	e := entryOf(p.Check)
 	if !p.Acceptable() || (e.Accept == ByFullName && strings.Contains(name, "*")) {

@@ -64,12 +64,12 @@ type rule struct {
 	matches func(Problem) bool
 }
 
-// PolicyOf takes the acceptances that are for a cluster.
+// PolicyOf returns the policy made of the acceptances that apply to a cluster.
 func PolicyOf(inForce []Acceptance, cluster string) Policy {
 	return Policy{accepted: lists.Filter(inForce, func(a Acceptance) bool { return a.Cluster == "" || a.Cluster == cluster })}
 }
 
-// Observed calls matched for each acceptance that covers a problem which the policy is asked about.
+// Observed returns a policy that calls matched whenever an acceptance covers a queried problem.
 func (p Policy) Observed(matched func(Acceptance)) Policy {
 	p.matched = matched
 	return p
@@ -84,12 +84,12 @@ func (p Policy) with(excuse Excuse, matches func(Problem) bool) Policy {
 type Excuse struct {
 	// Text is what the user sees beside the problem.
 	Text string
-	// Acceptance is set if one covers the problem. Legacy says that an old override argument does.
+	// Acceptance is set if an acceptance covers the problem. Legacy means that an old override argument covers it.
 	Acceptance *Acceptance
 	Legacy     bool
 }
 
-// Excuses is the one decision whether a problem stops a task.
+// Excuses reports whether a task may continue despite the problem, and why. All such decisions are made here.
 func (p Policy) Excuses(problem Problem) (Excuse, bool) {
 	for _, a := range p.accepted {
 		if p.matched != nil && a.Covers(problem) {

@@ -14,7 +14,8 @@ import (
 type Problem struct {
 	// Check is a name in the catalogue. Node is empty for a problem of the whole cluster.
 	Check, Node string
-	// Subject tells the problems of one check and node apart. It holds no reading, and survives a reboot.
+	// Subject distinguishes the problems of one check and node. It contains no measured value, and is the same after a
+	// reboot.
 	Subject string
 	// Level says how bad the problem is. 0 and 1 are its mildest form; see Entry.Levels.
 	Level int
@@ -29,18 +30,18 @@ type Problem struct {
 	BeforeDrain bool
 	// Parts together explain this problem. Accepting all of them accepts it too.
 	Parts []Problem
-	// Former are the names by which accept_incidents knows an incident: one for each lost part.
+	// Former are the incident's names in the old argument accept_incidents: one for each lost part.
 	Former []string
-	// LegacyNode is the node by which tolerate knows the problem, if that is not Node.
+	// LegacyNode is the node that the old argument tolerate must list to excuse the problem, if it differs from Node.
 	LegacyNode string
-	// Legacy is the word by which the old override arguments of the reporting task know the problem.
+	// Legacy is the problem's name in the old override arguments of the reporting task.
 	Legacy string
 }
 
 // Diagnosis is what a check saw, what must hold, the command that shows it, and what removes the cause.
 type Diagnosis struct {
 	Saw, Want, Look, Fix string
-	// Allow is the word by which an argument of the task lets it pass, if there is one.
+	// Allow is the value, if any, with which an argument of the task overrides the check.
 	Allow string
 }
 
@@ -96,7 +97,8 @@ func RisksOutage(name string) bool {
 	return Parse(name, node).RisksOutage()
 }
 
-// matchesAny takes patterns of the catalogue. A pattern without a level matches all levels.
+// matchesAny reports whether one of the catalogue's patterns matches the problem. A pattern without a level matches
+// all levels.
 func (p Problem) matchesAny(patterns []string) bool {
 	if p.Node != "" {
 		p.Node = "NODE"

@@ -5,7 +5,8 @@ import (
 	"strings"
 )
 
-// ForRepairOf adds what the maintenance of a node tolerates: the redundancy that this node has lost.
+// ForRepairOf returns a policy for the maintenance of a node. It also excuses that node's lost redundancy, such as a
+// failed disk, which the maintenance may repair.
 func (p Policy) ForRepairOf(node string) Policy {
 	own := func(problem Problem) bool {
 		otherFault := problem.Check == "zfs" && strings.Contains(problem.Subject, ":") // such as a suspended or full pool

@@ -2,8 +2,8 @@ package checks
 
 import "slices"
 
-// Skipping excuses the absence of a node that the run leaves out, with all that it explains. That includes the time in
-// which the node is back in the cluster and not yet reachable.
+// Skipping returns a policy that also excuses the absence of a skipped node, and all problems caused by that absence.
+// This includes the time in which the node has rejoined the cluster but is not yet reachable.
 func (p Policy) Skipping(node string, why Excuse) Policy {
 	return p.with(why, func(problem Problem) bool { return isCausedByAbsence(node, problem) })
 }

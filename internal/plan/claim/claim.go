@@ -1,5 +1,6 @@
-// Package claim lets a task say what it manages, also when it has nothing to change. Modules make claims while they
-// plan, and the engine compares those of all tasks. The package makes no calls.
+// Package claim detects tasks that contradict each other. A claim is a value that a task wants an object to have, even
+// if nothing has to change. Modules make claims while they plan, and the engine compares the claims of all tasks. The
+// package does not contact hosts.
 package claim
 
 import (
@@ -14,36 +15,39 @@ import (
 	"github.com/pxrun/pxrun/internal/base/secret"
 )
 
-// Sheet takes the claims of one task for one host and item.
+// Sheet collects the claims of one task for one host and item.
 type Sheet struct {
 	Claims   []Claim
 	Naturals []Natural
 }
 
-// Keeper is a Target that takes claims. It has no sheet while a plan is carried out.
+// Keeper is a module.Target that collects claims. Sheet returns nil while a plan is applied.
 type Keeper interface{ Sheet() *Sheet }
 
-// Work is implemented by the arguments of a task that does work which it cannot declare, such as a command. A value may
-// be set for the time of such a task.
+// Work is implemented by the arguments of a task whose effect cannot be declared, such as a command. A runbook may set
+// a value before such a task and change it again afterwards.
 type Work interface{ Works() }
 
 // Object is something that tasks manage.
 type Object struct {
 	// ID is the same in all modules: the path in the API, where there is one. Name is for messages.
 	ID, Name string
-	// Same, if set, reports whether two spellings mean the same. It is enough that one of two claims says so.
+	// Same, if set, reports whether two spellings of a value are equivalent. It suffices if the Same of either claim
+	// returns true.
 	Same func(field, a, b string) bool
-	// Hidden values are not shown. Sole says that two tasks of one module cannot manage it one after the other.
+	// Hidden keeps the values out of messages. Sole means that two tasks of one module cannot manage the object in
+	// sequence.
 	Hidden, Sole bool
-	// Fix, if set, says how to end a contradiction with a later task.
+	// Fix, if set, tells the user how to resolve a contradiction with a later task.
 	Fix string
-	// Advice replaces the usual way to end a contradiction. Unlike Fix, it lets a later task override where it usually may.
+	// Advice replaces the default advice for a contradiction. Unlike Fix, it does not prevent a later task from overriding
+	// the value where that is normally allowed.
 	Advice string
 
 	sheet *Sheet
 }
 
-// Claim is the value that a task wants for a field. An empty one must not be set.
+// Claim is the value that a task wants for a field. An empty Value means that the field must be unset.
 type Claim struct {
 	Object
 	Field, Value string
@@ -52,7 +56,7 @@ type Claim struct {
 	broken func(by Claim) bool
 }
 
-// Of is an object of the task's cluster.
+// Of returns an object of the task's cluster, on which the task can make claims.
 func Of(t module.Target, id, name string) Object {
 	o := Object{ID: id, Name: name}
 	if k, ok := t.(Keeper); ok {
@@ -164,7 +168,7 @@ func (c Claim) Contradicts(other Claim) bool {
 	return c.broken != nil && c.broken(other) || other.broken != nil && other.broken(c)
 }
 
-// longestShown is the length up to which a message has a value.
+// longestShown is the length of the longest value that a message shows.
 const longestShown = 60
 
 // String is the claim for people: state = "stopped".

@@ -11,30 +11,31 @@ type Thing struct {
 	Keys     []Key
 }
 
-// Natural is an object that a task creates or changes, as it will be.
+// Natural is an object that a task creates or changes, with the natural keys that it will have afterwards.
 type Natural struct {
 	Thing
 	kind     string
 	existing func() []Thing
 }
 
-// Keys says which natural keys an object will have. existing lists the objects of its kind as they are. It is called once
-// for the kind, when the plan is complete, and must make no calls.
+// Keys declares the natural keys that an object will have. existing lists the present objects of the same kind. It is
+// called once for each kind, when the plan is complete, and must not contact hosts.
 func (o Object) Keys(kind string, keys []Key, existing func() []Thing) {
 	if o.sheet != nil {
 		o.sheet.Naturals = append(o.sheet.Naturals, Natural{Thing{o.ID, o.Name, keys}, kind, existing})
 	}
 }
 
-// Duplicate says that the Natural at an index gets keys which another object has.
+// Duplicate reports that the planned object at index At would share the keys in Shared with the object Original.
 type Duplicate struct {
 	At       int
 	Original Thing
 	Shared   []string
 }
 
-// FindDuplicates finds the objects that get a key of an existing object, or of one before them. It does not count an original
-// that the plan removes or that gives up the key, nor a key that an object has had before.
+// FindDuplicates finds the planned objects that would share a key with an existing object or an earlier planned one.
+// It ignores an original that the plan removes or that gives up the key, and a key that the planned object already
+// has.
 func FindDuplicates(planned []Natural, removed func(id string) bool) (twins []Duplicate) {
 	will, had, listed := map[string][]Key{}, map[string][]Key{}, map[string]bool{}
 	for _, n := range planned {

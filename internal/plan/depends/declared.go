@@ -2,10 +2,10 @@ package depends
 
 import "iter"
 
-// Declarer is a target that knows the other tasks of its runbook, also the later ones.
+// Declarer is a module.Target that can list all tasks of its runbook, including later ones.
 type Declarer interface {
-	// Declarations yields the name and the arguments of each task and item whose type of arguments is wanted. An
-	// argument that rests on a task which has yet to run has its zero value. A host, if given, selects the tasks that run on it.
+	// Declarations yields the name and the arguments of each task and item for which wanted is true. An argument that
+	// depends on a task that has not run has its zero value. If host is set, only the tasks on that host are listed.
 	Declarations(host string, wanted func(args any) bool) iter.Seq2[string, any]
 }
 

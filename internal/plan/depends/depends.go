@@ -1,6 +1,6 @@
-// Package depends tells whether a problem of a plan may follow from an earlier task that could not be planned. Such a
-// task has no changes to forecast from, so its arguments must say what it would have made. The answer only chooses
-// which problems are shown first: a plan that has one is never applied.
+// Package depends determines whether a problem in a plan may be caused by an earlier task that could not be planned.
+// Such a task has no changes, so its arguments must show what it would have created. The answer only decides which
+// problems are shown first: a plan with any problem is never applied.
 package depends
 
 import (
@@ -22,10 +22,11 @@ type Task struct {
 	Module string
 	// Host is "" for a task that works on a whole cluster.
 	Host string
-	// Makes are the names of what it would make, and Uses is a line for each value that it is given.
+	// Makes are the names of the objects that the task would create. Uses has one line for each value in its arguments.
 	Makes []string
 	Uses  string
-	// Unreached says that it only lacks a host which --limit can leave out. What it has made before is then still there.
+	// Unreached means that the task failed only for an unreachable host that --limit can exclude. The objects that it
+	// created in earlier runs then still exist.
 	Unreached bool
 
 	traits traits.Traits
@@ -58,8 +59,8 @@ func Describe(m module.Module, label string, args cty.Value, nodes []inventory.H
 	return t
 }
 
-// Explains reports whether what a later task saw may follow from t. It does if the later task rests on all that t does,
-// or if it names something that t makes, and its problem is about that.
+// Explains reports whether the failure of t may have caused a later task's problem, whose text is saw. That is so if
+// the later task depends on t's whole module, or if both its arguments and its problem name an object that t creates.
 func (t Task) Explains(later Task, saw string) bool {
 	thing := t.traits.Makes.Thing
 	carried := t.traits.CarriesAll && later.Host == ""
@@ -75,14 +76,15 @@ func (t Task) Explains(later Task, saw string) bool {
 	})
 }
 
-// Provides is Explains for a task that is left out, and has most often done its work in an earlier run. With byName,
-// the later task must name something that it makes.
+// Provides is like Explains for a task t that is excluded from the run, and has usually done its work in an earlier
+// run. With byName, the later task must name an object that t creates.
 func (t Task) Provides(later Task, saw string, byName bool) bool {
 	t.Unreached = byName || (t.traits.CarriesAll && !strings.Contains(saw, "cluster"))
 	return t.Explains(later, saw)
 }
 
-// nounOf is what a problem says if it is about such a thing; "" if it may give only the name.
+// nounOf returns the words that appear in any problem about this kind of object, or "" if a problem may give only the
+// object's name.
 func nounOf(thing traits.Thing) string {
 	switch thing {
 	case traits.Path, traits.Volume, traits.Guest:
@@ -99,7 +101,8 @@ func nounOf(thing traits.Thing) string {
 // isFile reports whether the names of a thing are paths or URLs.
 func isFile(thing traits.Thing) bool { return thing == traits.Path || thing == traits.Volume }
 
-// argumentValues are the texts and numbers in the wanted arguments. With nil they are all, and the keys of maps too.
+// argumentValues returns the strings and numbers in the wanted arguments. If wanted is nil, it covers all arguments
+// and includes the keys of maps.
 func argumentValues(v cty.Value, wanted func(argument string) bool) (all []string) {
 	if v == cty.NilVal {
 		return nil
@@ -137,17 +140,17 @@ func mentions(text, name string) bool {
 // OnAll marks the error of unreachable hosts that a task needs even if --limit leaves them out.
 func OnAll(err error) error { return onAllError{err} }
 
-// IsOnAll reports whether an error has that mark.
+// IsOnAll reports whether an error was marked with OnAll.
 func IsOnAll(err error) bool { return errors.As(err, new(onAllError)) }
 
 type onAllError struct{ error }
 
 func (e onAllError) Unwrap() error { return e.error }
 
-// Later marks the error of a read that an earlier task of the plan may mend. The plan leaves the read to the run.
+// Later marks the error of a read that an earlier task of the plan may fix. The read is then postponed to the run.
 func Later(err error) error { return laterError{err} }
 
-// IsLater reports whether an error has that mark.
+// IsLater reports whether an error was marked with Later.
 func IsLater(err error) bool { return errors.As(err, new(laterError)) }
 
 type laterError struct{ error }

@@ -1,10 +1,10 @@
 package depends
 
-// Recoverer is the arguments of a task that may be a step of a recovery.
+// Recoverer is implemented by the arguments of a task that may be a step of a recovery.
 type Recoverer interface{ Recovers() bool }
 
-// InRecovery reports whether a target's runbook recovers a cluster, or completes that. The site then describes what
-// has existed, so what would be a mistake in a new object is no reason to refuse.
+// InRecovery reports whether the target's runbook recovers a cluster or completes a recovery. The site then describes
+// objects that existed before, so modules accept settings that they would refuse for a new object.
 func InRecovery(target any) bool {
 	for _, args := range Declared[Recoverer](target) {
 		if args.Recovers() {

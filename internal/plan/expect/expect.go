@@ -1,12 +1,13 @@
-// Package expect is what a plan promises about a node's turn: whether it reboots, and whether its guests stay (ADR 114).
+// Package expect holds what a plan promises about the work on a node: whether the node reboots, and whether its guests
+// stay on it (ADR 114).
 package expect
 
 import "github.com/pxrun/pxrun/engine/module"
 
-// Likelihood is how far a plan knows of a reboot.
+// Likelihood is how sure a plan is that a node reboots.
 type Likelihood int
 
-// The likelihoods. An unexpected reboot is made only if it turns out to be due on a drained node.
+// The likelihoods. An Unexpected reboot happens only if it turns out to be necessary on a drained node.
 const (
 	Possible Likelihood = iota
 	Certain
@@ -20,7 +21,8 @@ type Reboot struct {
 	Why string
 }
 
-// InPlace is recorded when it is settled that a node keeps its guests. That binds the run, across a resume too.
+// InPlace records the decision to upgrade a node without a drain. The run must keep to this decision, even after a
+// resume.
 type InPlace struct {
 	// Task is the path of the block's drain.
 	Task string `json:"task"`
@@ -30,20 +32,21 @@ type InPlace struct {
 // Kind names the record.
 func (InPlace) Kind() string { return "in_place" }
 
-// Keeper is a target that keeps those records.
+// Keeper is a module.Target that stores InPlace records.
 type Keeper interface {
 	KeepInPlace(node string)
 	KeptInPlace(node string) bool
 }
 
-// KeepInPlace settles that the task's block does not drain a node. In a plan, that counts from its approval on.
+// KeepInPlace decides that the task's rolling block does not drain a node. During planning, the decision takes effect
+// when the plan is approved.
 func KeepInPlace(t module.Target, node string) {
 	if k, ok := t.(Keeper); ok {
 		k.KeepInPlace(node)
 	}
 }
 
-// KeptInPlace reports whether that is settled.
+// KeptInPlace reports whether KeepInPlace was called for the node.
 func KeptInPlace(t module.Target, node string) bool {
 	k, ok := t.(Keeper)
 	return ok && k.KeptInPlace(node)
@@ -61,7 +64,8 @@ func RunsEarlierInBlock(t module.Target, name, node string) bool {
 	return ok && ahead.RunsEarlierInBlock(name, node)
 }
 
-// RunsLater reports whether a later task with a module may run, as far as the selection and its condition tell.
+// RunsLater reports whether a later task with the named module may run on the node, judging by the task selection and
+// that task's condition.
 func RunsLater(t module.Target, name, node string) bool {
 	ahead, ok := t.(Lookahead)
 	return ok && ahead.RunsLater(name, node)

@@ -6,7 +6,8 @@ import (
 	"sync"
 )
 
-// Devices collects what declared guests have beyond their tasks, where that is no finding.
+// Devices collects descriptions of devices that declared guests have but their tasks do not declare, where these are
+// not reported as findings.
 type Devices struct {
 	// OfAllGuests includes the guests whose tasks do not ask for a report.
 	OfAllGuests bool
@@ -22,20 +23,20 @@ func WithDevices(ctx context.Context, d *Devices) context.Context {
 	return context.WithValue(ctx, devicesKey{}, d)
 }
 
-// DevicesOf is nil if nobody asks for them.
+// DevicesOf returns the collector that WithDevices has set, or nil.
 func DevicesOf(ctx context.Context) *Devices {
 	d, _ := ctx.Value(devicesKey{}).(*Devices)
 	return d
 }
 
-// Add notes a statement.
+// Add records one description.
 func (d *Devices) Add(text string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.all = append(d.all, text)
 }
 
-// List has each statement once, sorted.
+// List returns the descriptions, sorted and without duplicates.
 func (d *Devices) List() []string {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -1,4 +1,5 @@
-// Package finding holds what is declared and not in effect, where no change of a plan mends it.
+// Package finding describes problems that do not stop a run: something that the site declares is not in effect, and no
+// planned change fixes it.
 package finding
 
 import (
@@ -20,11 +21,11 @@ const (
 	Unreachable State = "unreachable"
 	Overruled   State = "overruled"
 	Failing     State = "failing"
-	// Outdated is old code. pxrun status reads that anew, so it is not remembered.
+	// Outdated is an outdated process or kernel. It is not stored, because pxrun status checks for it each time.
 	Outdated State = "outdated"
 )
 
-// Severity has the words of the checks of pxrun status.
+// Severity uses the same values as the checks of pxrun status.
 type Severity string
 
 // The severities.
@@ -40,7 +41,7 @@ func (s State) severity() Severity {
 	return Warning
 }
 
-// Finding is one such thing.
+// Finding describes one declared object or setting that is not in effect.
 type Finding struct {
 	// Subject is what an admin calls it: "storage pbs", "VM 101". Host is "" if it is the whole cluster's.
 	Subject string `json:"subject"`
@@ -67,7 +68,7 @@ func (f Finding) Statement() string {
 	return f.Text + "; " + f.Fix
 }
 
-// Line is the finding as every list words it.
+// Line formats the finding for a list.
 func (f Finding) Line() string {
 	if f.Host == "" {
 		return f.Statement()
@@ -81,7 +82,7 @@ func (f Finding) Map(text func(string) string) Finding {
 	return f
 }
 
-// List is one list of several: the critical findings first, and once what several tasks have seen.
+// List merges lists of findings. It removes duplicates, and puts critical findings first.
 func List(parts ...[]Finding) (all []Finding) {
 	seen := map[[2]string]bool{}
 	for _, f := range slices.Concat(parts...) {
@@ -102,7 +103,7 @@ type Collector interface {
 	Intended(subject, host string)
 }
 
-// Report hands a finding to a target. One that keeps none shows it as a warning.
+// Report passes a finding to the target. If the target is not a Collector, the finding becomes a warning.
 func Report(t Target, f Finding) {
 	f.Severity = cmp.Or(f.Severity, f.State.severity())
 	if c, ok := t.(Collector); ok {
@@ -117,14 +118,16 @@ func SwitchedOff(t Target, subject, on string) {
 	Report(t, Finding{Subject: subject, State: Disabled, Text: subject + " is disabled", Fix: on + " enables it"})
 }
 
-// Intended says that the task declares a subject as off. What any task of the runbook finds of it is then no finding.
+// Intended records that the task deliberately turns a subject off. This suppresses the findings about that subject
+// from all tasks of the runbook.
 func Intended(t Target, subject, host string) {
 	if c, ok := t.(Collector); ok {
 		c.Intended(subject, host)
 	}
 }
 
-// Refuse reports what a task is refused for, and returns the refusal. A comparison has its answer, so it gets none.
+// Refuse reports a refusal as a finding, and returns the refusal. If the plan only compares the cluster with the site,
+// the finding is sufficient and Refuse returns nil.
 func Refuse(t module.Target, subject string, state State, r *module.Refusal) error {
 	Report(t, Finding{Subject: subject, Host: r.Host, State: state, Text: subject + ": " + r.Saw, Fix: r.Fix})
 	if module.SituationOf(t).Comparing {

@@ -13,7 +13,7 @@ const (
 	Always
 )
 
-// Block identifies a block by its address.
+// Block is a runbook's block of tasks. Blocks are compared by pointer.
 type Block struct {
 	Name string
 	// Rescues says that the run includes a task of its rescue section.
@@ -29,7 +29,7 @@ type Frame struct {
 // Place lists the sections that enclose a task, the outermost first.
 type Place []Frame
 
-// Outermost is nil outside of all blocks.
+// Outermost returns the outermost block around the task, or nil if there is none.
 func (p Place) Outermost() *Block {
 	if len(p) == 0 {
 		return nil

@@ -76,7 +76,7 @@ func (change Note) sameChange(other Note) bool {
 	return change.Token == other.Token && change.Host == other.Host && change.Item == other.Item && change.At == other.At
 }
 
-// Within reports whether a run with this limit has all hosts that the change's own run had.
+// Within reports whether a run with the given --limit includes all hosts of the run that made the change.
 func (change Note) Within(limit []string) bool {
 	outside := func(host string) bool { return !slices.Contains(limit, host) }
 	return len(limit) == 0 || (len(change.Limit) > 0 && !slices.ContainsFunc(change.Limit, outside))
@@ -91,7 +91,8 @@ const (
 var Read = transport.Command{Timeout: timeout, Script: "# read which follow-ups are due\n" + folder +
 	`for f in "$d"/*; do if [ -e "$f" ]; then cat "$f" && echo || exit; fi; done`}
 
-// Parse returns the notes. A line that a power cut has torn is none: its change was not begun.
+// Parse returns the notes in the output of Read. It skips a line that a power cut has truncated, because that line's
+// change had not begun.
 func Parse(output string) (notes []Note) {
 	for line := range strings.Lines(output) {
 		var n Note
@@ -121,7 +122,8 @@ while [ $# -gt 0 ]; do printf '%s\n' "$2" >>"$d/$1"; sync "$d/$1" "$d"; shift 2;
 	return c
 }
 
-// The endings of the two files of a token. All its changes must be removed before any completion, or they are due again.
+// The suffixes of a token's two files. All files of changes must be removed before any file of completions, or the
+// follow-up tasks would become pending again.
 const (
 	ChangesSuffix     = ".owed"
 	CompletionsSuffix = ".paid"

@@ -44,8 +44,9 @@ const (
 	Unknown
 )
 
-// Digester makes the identities of one run. Identities go into the journal, which many people can read. So arguments
-// that may be secret are digested with a key that stays on the controller. A Digester is safe for concurrent use.
+// Digester computes the identities of one run. An identity is a digest of a task's arguments. Identities go into the
+// journal, which many people can read, so arguments that may be secret are digested with a key that stays on the
+// controller. A Digester is safe for concurrent use.
 type Digester struct {
 	// Store keeps the key. It may be nil.
 	Store progress.Outputs

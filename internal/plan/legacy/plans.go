@@ -88,7 +88,8 @@ func mapProse(values any, keys []string, replace func(key, text string) string) 
 	return fields
 }
 
-// WithReleasedPhrases gives a change the texts of its saved counterpart where they differ only in known phrases.
+// WithReleasedPhrases copies texts from the matching change of a saved plan to c, where they differ only in known
+// phrases.
 func WithReleasedPhrases(c, saved module.Change) module.Change {
 	return mergeTexts(c, saved, func(text, old string) string {
 		if isTranslation(text, old) {
@@ -109,8 +110,8 @@ func mergeTexts(c, saved module.Change, choose func(text, old string) string) mo
 	return c
 }
 
-// WithSavedWording gives a change the texts of its saved counterpart where they are only worded differently. A file without a
-// facts digest is compared this way: its digest covers the old texts, and the file itself holds them.
+// WithSavedWording copies texts from the matching change of a saved plan to c, where they differ only in wording. This
+// is needed for a saved plan without a facts digest, whose digest covers the old texts.
 func WithSavedWording(c, saved module.Change) module.Change {
 	if !hadFacts(c) || !mentions(saved.Summary+"\n"+saved.Final, c.Facts) {
 		return c
@@ -157,7 +158,7 @@ func oldWording(text, old string) string {
 
 var numberedWord = lazy.Compile(`[\w.+~-]*\d(?:[\w.+~-]*\w)?`)
 
-// wordsWithDigits are the words with a digit, such as IDs, versions and sizes, in their order.
+// wordsWithDigits returns the words that contain a digit, such as IDs, versions and sizes, in order.
 func wordsWithDigits(text string) []string { return numberedWord.FindAllString(text, -1) }
 
 func subsequence(part, whole string) bool {

@@ -4,7 +4,8 @@ import "strings"
 
 // Some changes have a sentence in Before or After. Such a sentence is a stored value, and keeps its released wording.
 
-// DisplayedTie returns the note about a guest's option as a refusal shows it.
+// DisplayedTie converts a stored note about an option that ties a guest to its node into the wording that refusals
+// show.
 func DisplayedTie(note string) string {
 	return strings.NewReplacer(
 		"cannot tell what its option", "cannot determine whether the guest's option",

@@ -137,8 +137,8 @@ func (d *download) readBlobs(ctx context.Context) error {
 	return err
 }
 
-// writeFiles writes in place, because /etc/pve cannot rename a folder that has files. Until the proof is written, the
-// library counts as not fetched.
+// writeFiles writes directly to the final folder, because /etc/pve cannot rename a folder that contains files. The
+// library counts as fetched only when proofFile exists, which is written last.
 //
 //nolint:gosec // the user of a timer or server must be able to read the files
 func (d *download) writeFiles() error {

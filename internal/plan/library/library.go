@@ -91,8 +91,8 @@ type Scripted interface {
 	LocateScript(Set)
 }
 
-// Bind completes the decoded arguments of a task that stands in the library user, or in the site if user is nil.
-// It returns the paths that the task may not use.
+// Bind completes the decoded arguments of a task. user is the library that contains the task, or nil for the site.
+// Bind returns an error for each path that the task may not use.
 func (s Set) Bind(user *Library, body *schema.Body, args any) (wrong []*schema.Error) {
 	if scripted, ok := args.(Scripted); ok {
 		scripted.LocateScript(s)

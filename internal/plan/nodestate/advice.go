@@ -7,7 +7,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 )
 
-// Command is a way to go on after a run has stopped.
+// Command is a pxrun command with which the user can continue after a run has stopped.
 type Command int
 
 // The commands.
@@ -34,7 +34,8 @@ func (n Node) Fits(c Command) bool {
 	}
 }
 
-// Releasable reports whether a release fits every node that a run has left unfinished. The run "" stands for all runs.
+// Releasable reports whether pxrun release may be advised for every node that a run has left unfinished. An empty run
+// means all runs.
 func (all Nodes) Releasable(run string) bool {
 	return !slices.ContainsFunc(all, func(n Node) bool {
 		concerned := n.Run != "" && (run == "" || n.Run == run)

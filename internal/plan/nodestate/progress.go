@@ -13,8 +13,8 @@ import (
 // DrainID is the ID of the change that writes a node's drain record, and of its undo.
 func DrainID(node string) string { return node + "/ledger" }
 
-// Progress is what the events of one run say about the nodes that it has drained. It stands in where a node cannot be
-// read. The zero value is ready.
+// Progress derives the states of drained nodes from the events of one run. It is used when a node cannot be read. The
+// zero value is ready to use.
 type Progress struct {
 	nodes   map[string]progress
 	modules map[string]string // by step
@@ -30,7 +30,7 @@ type progress struct {
 	inPlace bool
 }
 
-// Clone returns a copy that later events leave alone.
+// Clone returns an independent copy.
 func (p Progress) Clone() Progress {
 	return Progress{nodes: maps.Clone(p.nodes), modules: maps.Clone(p.modules)}
 }

@@ -56,7 +56,7 @@ func HowToInclude(t module.Target, node string) string {
 	return "add the node to --limit"
 }
 
-// Skipped is such a node in a plan or a summary.
+// Skipped describes a skipped offline node in a plan or a summary.
 type Skipped struct {
 	Node    string `json:"node"`
 	Problem string `json:"problem"`

@@ -1,5 +1,5 @@
-// Package outside describes what a run does past its hosts: requests, messages and files of the controller. All of it
-// goes through a Door, which records it, or leaves it out in a rehearsal.
+// Package outside describes a run's effects outside its hosts: HTTP requests, messages, and files on the controller.
+// Each such action goes through a Door, which records it, or skips it in a rehearsal.
 package outside
 
 import (
@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// Kind is the way by which something leaves a run.
+// Kind is the type of an external action.
 type Kind string
 
 // The kinds.
@@ -19,18 +19,18 @@ const (
 	File    Kind = "file"
 )
 
-// Informs reports whether the kind only carries results to people. That leaves nothing half done.
+// Informs reports whether the kind only delivers results to people. Such an action cannot leave work half done.
 func (k Kind) Informs() bool { return k == Message || k == File }
 
-// Action is one thing that leaves a run. All of it may be shown and recorded.
+// Action is one external action. All its fields are safe to show and to record.
 type Action struct {
 	Kind Kind
-	// Name is that of its task: "post". To is the server, or "controller".
+	// Name is the name of the action's task, such as "post". To is the server, or "controller".
 	Name, To string
 	Summary  string
 	// Path is where a file is saved.
 	Path string
-	// Reads says that it changes nothing.
+	// Reads means that the action changes nothing.
 	Reads bool
 }
 
@@ -50,17 +50,17 @@ func (a Action) String() string {
 	return a.Summary
 }
 
-// Door is a target that knows what may leave its run.
+// Door is implemented by a module.Target that controls the external actions of its run.
 type Door interface {
 	// Send records an action and calls send. In a rehearsal it lists the action instead, and returns a *LeftOutError.
 	Send(ctx context.Context, a Action, send func(context.Context) error) error
-	// LeaveOut reports whether something must stay undone because it is outside. If so, the run lists it.
+	// LeaveOut reports whether the caller must skip an external action. If so, the run lists it with the description what.
 	LeaveOut(what string) bool
-	// Incomplete reports whether something of the task was left out, so that its effect cannot be expected.
+	// Incomplete reports whether an action of the task was skipped, so that the task's effect cannot be expected.
 	Incomplete() bool
 }
 
-// DoorOf returns the door of a module's target. One that belongs to no run lets everything through.
+// DoorOf returns the Door of a module's target. For a target outside a run, it returns a Door that allows everything.
 func DoorOf(target any) Door {
 	if door, ok := target.(Door); ok {
 		return door
@@ -76,12 +76,13 @@ func (unrestrictedDoor) Send(ctx context.Context, _ Action, send func(context.Co
 func (unrestrictedDoor) LeaveOut(string) bool { return false }
 func (unrestrictedDoor) Incomplete() bool     { return false }
 
-// LeftOutError says that an action was not taken. It is no failure. What depends on the action is listed with Door.
+// LeftOutError reports that a rehearsal has skipped an action. It is not a failure. The caller uses Door to list the
+// work that depends on the action.
 type LeftOutError struct{ Door Door }
 
 func (*LeftOutError) Error() string { return "a rehearsal does not contact external services" }
 
-// NeverLeft reports whether an error proves that the action had no effect. After a time-out, nobody knows.
+// NeverLeft reports whether an error proves that the action had no effect. A timeout does not prove that.
 func (a Action) NeverLeft(err error) bool {
 	if a.Kind == File {
 		return err != nil

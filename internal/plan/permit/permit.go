@@ -1,5 +1,5 @@
-// Package permit holds the override of a refusal as a value: which attributes to set to what, within the words around
-// them. The text, the flags for a built-in runbook and the choices on a page are all made from it.
+// Package permit represents the override of a refusal as structured data: a sentence, and the attribute settings that
+// it mentions. The message, the flags for a built-in runbook and the choices on a web page are all derived from it.
 package permit
 
 import (
@@ -11,7 +11,8 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
-// Permission is an override. The zero value is none. Equal permissions are ==, and so are refusals that hold them.
+// Permission is an override. The zero value means no override. Permissions are comparable with ==, so that refusals
+// that hold them stay comparable.
 type Permission struct {
 	text string
 	last any // a link, or nil: a slice would not be comparable
@@ -75,7 +76,7 @@ func Accept(names ...string) Permission {
 	})...)
 }
 
-// Text is words that set nothing, whatever they look like.
+// Text returns a permission without settings, even if the words look like an assignment.
 func Text(words string) Permission { return Permission{text: words} }
 
 func assignment(attribute, value, word string) Permission {
@@ -83,7 +84,7 @@ func assignment(attribute, value, word string) Permission {
 	return Permission{text, link{setting: Setting{Attribute: attribute, Value: value, Word: word, To: len(text)}}}
 }
 
-// hclLiteral is a value in HCL.
+// hclLiteral formats a value as HCL.
 func hclLiteral[V scalar](value V) string {
 	text := fmt.Sprintf("%#v", value)
 	return strings.ReplaceAll(strings.ReplaceAll(text, "${", "$${"), "%{", "%%{")
@@ -123,7 +124,7 @@ func (p Permission) Settings() (all []Setting) {
 	return all
 }
 
-// Alternatives are the groups of settings of which each is enough, the least disruptive first.
+// Alternatives splits settings into groups, each of which is sufficient alone. The least disruptive group comes first.
 func Alternatives(settings []Setting) (groups [][]Setting) {
 	for i, s := range settings {
 		if i == 0 || s.Instead {
@@ -163,13 +164,14 @@ func Offer[R *module.Refusal | *module.Listed](refusal R, p Permission) {
 	}
 }
 
-// With is Offer within an expression.
+// With calls Offer and returns r.
 func With(r *module.Refusal, p Permission) *module.Refusal {
 	Offer(r, p)
 	return r
 }
 
-// Of is the override of a refusal. ok is false if it was given, or replaced since, as a text; p is then that text.
+// Of returns the override of a refusal. If the override was set or later replaced as plain text, ok is false and p
+// holds only that text.
 func Of(r *module.Refusal) (p Permission, ok bool) {
 	if p, ok = r.Permission.(Permission); ok && p.text == r.Override {
 		return p, true

@@ -2,7 +2,7 @@ package preview
 
 import "context"
 
-// Subject is what a call is about. The zero value is nothing in particular.
+// Subject is the host or guest that a call works on. The zero value means neither.
 type Subject struct {
 	Host  string
 	Guest int
@@ -11,30 +11,31 @@ type Subject struct {
 // Call is one call of a function of pxrun by the script.
 type Call struct {
 	Subject
-	// Literal says that the arguments are the command or the content.
+	// Literal means that the call's arguments contain the exact command or file content.
 	Literal bool
 	// Skipped says that the call was planned and not made, so that its results are placeholders.
 	Skipped bool
-	// Unsure says that it is not even known whether it will change anything.
+	// Unsure means that the plan cannot tell whether the call will change anything.
 	Unsure bool
-	// Doubt is why the run may plan it differently, as Gap.Why; "" if there is no reason.
+	// Doubt explains why the run may plan the call differently, in the form of Gap.Why. It is "" if there is no such
+	// reason.
 	Doubt string
 }
 
 type callKey struct{}
 
-// In gives the context for the function.
+// In returns a context that carries the call, for the function being called.
 func (c *Call) In(ctx context.Context) context.Context { return context.WithValue(ctx, callKey{}, c) }
 
 // Effect is what a call would have changed.
 type Effect struct {
 	// Hosts are empty for a change outside the site.
 	Hosts []string
-	// Unsure is that of Call.
+	// Unsure has the same meaning as Call.Unsure.
 	Unsure bool
 }
 
-// Skip notes that the call at hand has only been planned. It does nothing outside a preview.
+// Skip records that the current call was only planned and not executed. It does nothing outside a preview.
 func Skip(ctx context.Context, e Effect) {
 	t := Of(ctx)
 	call, ok := ctx.Value(callKey{}).(*Call)

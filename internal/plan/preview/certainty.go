@@ -6,7 +6,8 @@ import "context"
 type Certainty struct {
 	// AfterRead says that the arguments may come from a host or from the clock.
 	AfterRead bool
-	// Fixed says that the run makes this literal call before it reaches any gap, even if the plan is incomplete.
+	// Fixed means that the run is sure to make this exact call, even if the plan is incomplete: no Gap or branch precedes
+	// it.
 	Fixed bool
 }
 

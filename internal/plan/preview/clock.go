@@ -9,8 +9,8 @@ import (
 // maxStillReads is how often a clock is read before it begins to move, which ends a loop that waits for a deadline.
 const maxStillReads = 1000
 
-// Clock is the time of a preview. It stands still but for the pauses that it skips, so that a saved plan comes out the same
-// when it is made again.
+// Clock is the simulated time of a preview. It advances only by the sleeps that the preview skips, so that recreating
+// a saved plan gives the same result.
 type Clock struct {
 	tracker *Tracker
 

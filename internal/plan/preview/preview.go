@@ -1,5 +1,6 @@
-// Package preview follows a script whose changes are only planned, and finds the places where it uses a value that a plan
-// cannot know. The interpreter reports the calls, and whoever plans a change reports that. Both find it in the context.
+// Package preview tracks a Lua script while its changes are only planned, and finds the lines that use a value that a
+// plan cannot know. The interpreter reports the script's calls, and the code that plans a change reports that change.
+// Both find the Tracker in the context.
 package preview
 
 import (
@@ -10,7 +11,7 @@ import (
 	"sync"
 )
 
-// Gap is a place from which the run may go another way than its plan.
+// Gap is a line of the script after which the run may deviate from its plan.
 type Gap struct {
 	File string `json:"file"`
 	Line int    `json:"line"`
@@ -34,17 +35,18 @@ const (
 
 // Tracker is the state of one preview. It is safe for concurrent use.
 type Tracker struct {
-	// Patient lets a script really wait while nothing is planned, since all that it sees then is true.
+	// Patient makes the script's sleeps real until the first change is planned. Up to then, everything that the script
+	// reads is accurate.
 	Patient bool
-	// Binding says that a complete plan was approved, so that the run refuses any other change. Reads then count only for their
-	// own machine, as they did in the saved plans of earlier releases.
+	// Binding means that a complete plan was approved, so that the run refuses any other change. A read is then assumed to
+	// depend only on its own machine, as in the saved plans of earlier releases.
 	Binding bool
 
 	mu      sync.Mutex
 	pending skippedEffects
-	tasks   []namedTask // those with changes
-	calls   int         // that were planned and not made
-	pauses  int         // skipped since the last of those
+	tasks   []namedTask // the planned tasks that have changes
+	calls   int         // the number of calls that were planned but not executed
+	pauses  int         // the number of sleeps skipped since the last such call
 	gaps    []Gap
 	repeats map[repeat]int
 
@@ -63,13 +65,13 @@ func (t *Tracker) In(ctx context.Context) context.Context {
 	return context.WithValue(ctx, trackerKey{}, t)
 }
 
-// Of is nil outside a preview.
+// Of returns the context's Tracker, or nil outside a preview.
 func Of(ctx context.Context) *Tracker {
 	t, _ := ctx.Value(trackerKey{}).(*Tracker)
 	return t
 }
 
-// Gaps has each line once, in the order in which the script came to them.
+// Gaps returns one gap for each affected line, in the order in which the script reached them.
 func (t *Tracker) Gaps() []Gap {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -105,7 +107,7 @@ func (t *Tracker) Skipped() int {
 // Waits reports whether the script's pauses take place.
 func (t *Tracker) Waits() bool { return t.Patient && t.Skipped() == 0 }
 
-// SkipPause notes a pause that does not take place. It returns ErrEndless if the script does little else.
+// SkipPause records a skipped sleep. It returns ErrEndless after more than maxPauses sleeps without a change.
 func (t *Tracker) SkipPause() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -117,7 +119,8 @@ func (t *Tracker) SkipPause() error {
 	return nil
 }
 
-// Doubt says why the run may read something else than the preview; "" if the script gives no reason for that.
+// Doubt explains why a read may return a different value in the run than in the preview. It returns "" if the script's
+// earlier calls cannot cause a difference.
 func (t *Tracker) Doubt(r Read) string {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -20,7 +20,7 @@ const (
 	Server
 )
 
-// Read is a call that only looks.
+// Read describes a script's call that changes nothing.
 type Read struct {
 	Source Source
 	Subject
@@ -30,7 +30,8 @@ type Read struct {
 	Path string
 }
 
-// skippedEffects is what the run will have done by now, and the preview has not.
+// skippedEffects holds the changes and sleeps that the preview has skipped so far, and that the run will have
+// performed at this point.
 type skippedEffects struct {
 	hosts   []string
 	guests  []int

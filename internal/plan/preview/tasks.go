@@ -14,15 +14,17 @@ type Task struct {
 	Hosts  []string
 	// Args is an object; cty.NilVal if they are not known.
 	Args cty.Value
-	// Whole says that it works on the cluster, and Drains that it takes a node out of service.
+	// Whole means that the task works on the whole cluster, and Drains that it takes a node out of service.
 	Whole, Drains bool
-	// Idle says that for some host it has found nothing to do, or a problem.
+	// Idle means that on some host the task found nothing to do, or found a problem.
 	Idle bool
-	// Changes says that it has any. Raw and Moves say that one is the user's own command, or moves guests.
+	// Changes means that the task has changes. Raw means that one is the user's own command, and Moves that one migrates
+	// guests.
 	Changes, Raw, Moves bool
 }
 
-// Planned notes the tasks of the call at hand, and gives it a Doubt if those of earlier calls may alter their plans.
+// Planned records the tasks of the current call. It sets the call's Doubt if the tasks of earlier calls may alter
+// their plans.
 func Planned(ctx context.Context, tasks []Task) {
 	t := Of(ctx)
 	call, ok := ctx.Value(callKey{}).(*Call)
@@ -49,7 +51,7 @@ type namedTask struct {
 	objectNames []string
 }
 
-// objectArguments are the arguments by which modules are told what to work on.
+// objectArguments are the module arguments that name the object to work on.
 var objectArguments = []string{"name", "names", "path", "id", "guest", "guests", "creates", "removes"}
 
 func objectNamesIn(args cty.Value) (things []string) {

@@ -23,7 +23,8 @@ const (
 type Check struct {
 	Work
 	State string `json:"state,omitempty"`
-	// Identity is that of the arguments with the facts of that time. It is set only for a task that uses facts.
+	// Identity is the digest of the task's arguments, evaluated with the host's facts at the time of the check. It is set
+	// only for a task that uses facts.
 	Identity string `json:"identity,omitempty"`
 }
 

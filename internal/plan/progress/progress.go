@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// Kind is what an Entry says.
+// Kind is the type of an Entry.
 type Kind int
 
 // The kinds. Completed, Skipped and Failed are the ends of a task on a host.
@@ -50,7 +50,7 @@ type Task struct {
 	// LastChange is when the task last began a change, and End when it last ended, with the kind Ending.
 	LastChange, End int
 	Ending          Kind
-	// Failure and Handled are those of the last end, unless a change was begun since.
+	// Failure and Handled describe the task's last end. They are cleared when another change begins.
 	Failure string
 	Handled bool
 	// Made has the changes that succeeded and were not begun again, by their IDs.
@@ -60,10 +60,11 @@ type Task struct {
 	BegunItems, ChangedItems map[string]bool
 	// UnchangedItems has the keys of the items whose command has run and did not count as a change.
 	UnchangedItems map[string]bool
-	// Identities are those with which the items were last performed. MadeWith lists, by identity, the items that made a change.
+	// Identities holds the digest of the arguments with which each item last ran. MadeWith lists, by that digest, the
+	// items that made a change.
 	Identities Identities
 	MadeWith   map[string][]string
-	// Checksums are those of the answers that the items last read.
+	// Checksums holds the checksum of the value that each item last read.
 	Checksums Checksums
 }
 
@@ -207,8 +208,8 @@ func addRunEntry(x *Index, e Entry, position int) bool {
 	return true
 }
 
-// Rewind opens tasks again: their failures no longer hold, and they were never skipped. Where the value is true, their
-// completed work is forgotten too.
+// Rewind returns the entries with the given tasks reopened: their error texts and skips are removed. If a task's value
+// in the map is true, its completed work is removed too.
 func Rewind(entries []Entry, tasks map[Key]bool) (kept []Entry) {
 	for _, e := range entries {
 		void, reopened := tasks[Key{e.Step, e.Host}]
@@ -224,8 +225,8 @@ func Rewind(entries []Entry, tasks map[Key]bool) (kept []Entry) {
 	return kept
 }
 
-// addItems adds the key with which the ID of an item's change ends, in brackets. A key may itself contain a bracket, so
-// every ending counts.
+// addItems adds to items the item key in a change's ID, which ends in "[key]". A key may itself contain a bracket, so
+// every possible suffix is added.
 func addItems(items map[string]bool, id string) {
 	items[""] = true
 	rest, found := strings.CutSuffix(id, "]")

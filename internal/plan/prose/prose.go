@@ -1,5 +1,5 @@
-// Package prose reads what exists only as a sentence: remedies, the texts of Lua and third-party modules, and those in
-// the records of runs. No safeguard may rest on it.
+// Package prose extracts information from free text: remedies, the messages of Lua and third-party modules, and texts
+// in run records. The results are guesses, so no safety check may depend on them.
 package prose
 
 import (
@@ -24,7 +24,7 @@ var adviceWord = lazy.Compile(adviceString +
 // firstWord matches a string, or the value of the first entry of a map.
 var firstWord = lazy.Compile(`^(?:\{ "\w+" = )?"(\w+)"`)
 
-// Settings are what looks like an attribute in a fix, or in an override that is no value. A plain word such as "wait"
+// Settings finds the words that look like attributes in the text of a fix or an override. A plain word such as "wait"
 // counts only in "wait = 1" or "a longer wait".
 func Settings(fix string) (all []permit.Setting) {
 	for _, at := range adviceWord.Compiled().FindAllStringSubmatchIndex(fix, -1) {
@@ -44,7 +44,8 @@ func Settings(fix string) (all []permit.Setting) {
 	return all
 }
 
-// NamesItsHost reports whether a change says that it is about its host, and is not merely made there.
+// NamesItsHost reports whether a change's summary mentions its host. If so, the change is about that host, and is not
+// merely executed there.
 func NamesItsHost(c module.Change) bool {
 	separates := func(r rune) bool { return strings.ContainsRune(" ,:;()", r) }
 	return slices.Contains(strings.FieldsFunc(c.Summary, separates), c.Host)

@@ -53,7 +53,7 @@ type Readiness struct {
 	Temporary []string `json:"-"`
 	// Unchecked are the parts of a run that the answer does not cover, such as "your gates".
 	Unchecked []string `json:"unchecked,omitempty"`
-	// Postponed says that the Reason ends by itself, as a run does.
+	// Postponed means that the Reason is temporary, such as another active run.
 	Postponed bool `json:"-"`
 }
 

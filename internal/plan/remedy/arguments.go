@@ -69,7 +69,8 @@ func mergeChoices(choices []module.Choice) arguments {
 	return merged
 }
 
-// mergeValues lets an entry of a later map win only if it has the offered policy. Its other entries repeat the present value.
+// mergeValues combines two values of one argument. In maps, a later entry replaces an earlier one only if it has the
+// offered policy, because the later map's other entries only repeat the current setting.
 func mergeValues(earlier, later cty.Value, offered string) cty.Value {
 	switch a, b := earlier.Type(), later.Type(); {
 	case a.IsObjectType() && b.IsObjectType():
@@ -91,7 +92,7 @@ func mergeValues(earlier, later cty.Value, offered string) cty.Value {
 	return later
 }
 
-// hclLiteral is a value in HCL, on one line.
+// hclLiteral formats a value as HCL, on one line.
 func hclLiteral(v cty.Value) string {
 	if !v.Type().IsObjectType() {
 		return string(hclwrite.TokensForValue(v).Bytes())

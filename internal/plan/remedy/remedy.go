@@ -12,9 +12,9 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/permit"
 )
 
-// Remedy is all that a refused plan or run needs in order to pass.
+// Remedy lists what the user can do so that a refused plan or run passes.
 type Remedy struct {
-	// Obstacles must be removed first: the rest of the remedy does not get past them.
+	// Obstacles must be fixed in any case, because no option overrides them.
 	Obstacles []Obstacle `json:"obstacles,omitempty"`
 	// Fixes remove the causes of the other problems.
 	Fixes []Obstacle `json:"fixes,omitempty"`

@@ -20,9 +20,11 @@ import (
 // suggestedDays is how long a suggested accept block lasts.
 const suggestedDays = 30
 
-// Invocation says how a plan or run was asked for.
+// Invocation describes the command or schedule that started a plan or run. A remedy uses it to build a command line
+// and HCL that the user can copy.
 type Invocation struct {
-	// Again repeats the command, without Accept and Arguments. Resume continues its run, and is used if Again is empty.
+	// Again is the original command line, without Accept and Arguments. Resume is the command that resumes the run, and is
+	// used if Again is empty.
 	Again, Resume string
 	// Accept and Arguments are the values of --accept and --arg. Recorded are the names that a resumed run had already.
 	Accept, Arguments, Recorded []string
@@ -115,7 +117,7 @@ func (in Invocation) acceptBlock(name string) string {
 	return text + "}\n"
 }
 
-// argumentsText sets arguments where they take effect, and reach no other cluster.
+// argumentsText returns HCL that sets the arguments in a place where they take effect and affect no other cluster.
 func (in Invocation) argumentsText(a arguments) string {
 	hidden := lists.Filter(a.names(), func(name string) bool { return slices.Contains(in.ScheduleSets, name) })
 	ownSchedule := in.Schedule != "" && !in.SharedSchedule

@@ -2,8 +2,8 @@ package replay
 
 import "strings"
 
-// This file decides which reads have seen a state that the run itself has changed since. Asking again would give the
-// script its own temporary value.
+// This file decides which recorded reads saw a state that the run itself has changed since. A resume must replay such
+// a read: repeating it would give the script its own temporary value instead of the original one.
 
 // Subject is what a call reads or changes: "host/NAME", "host/NAME/FILE", "guest/ID", or one of the constants.
 type Subject string
@@ -11,7 +11,7 @@ type Subject string
 // The subjects without a name. A read without a Subject may always be made again.
 const (
 	Anything Subject = "*"
-	// Server is changed by a request. People are told by a message or a report, which alters no answer.
+	// Server is the subject of an HTTP request. People is the subject of a message or a report, which affects no read.
 	Server Subject = "server"
 	People Subject = "people"
 )
@@ -50,7 +50,7 @@ func (p *past) isAltered(read *pastCall) bool {
 	return false
 }
 
-// keepsAnswer reports whether a read is replayed although its code starts again.
+// keepsAnswer reports whether a read returns its recorded result even though the code around it starts over.
 func (p *past) keepsAnswer(read *pastCall) bool {
 	return read.Kind == Read && !read.afresh && p.isAltered(read) && !p.repeatsEarlierPoll(read)
 }

@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// Call is one call of a function that reads or changes something outside the script. Its methods take nil for a script
-// that is not recorded.
+// Call is one call of a function that reads or changes something outside the script. A script that is not recorded has
+// a nil *Call, which the methods that it reaches accept.
 type Call struct {
 	scope *Scope
 	// Digest identifies the function and its arguments. An approval covers only a call with the same digest.
@@ -15,7 +15,7 @@ type Call struct {
 	// Changes is what the call may change.
 	Changes Subject
 	probe   bool
-	visit   *visit // nil outside a trial
+	visit   *visit // nil outside a dry run
 	key     string
 	first   bool
 
@@ -23,7 +23,7 @@ type Call struct {
 
 	tasks         []string
 	begun, failed bool
-	// outcomeOf makes the outcome of what Report is given. reported says that the journal has that outcome.
+	// outcomeOf converts the argument of Report to an Outcome. reported means that this outcome is in the journal.
 	outcomeOf func(result any) Outcome
 	reported  bool
 	// held are the reads that are written only if the call succeeds.
@@ -50,7 +50,7 @@ func (s *Scope) Start(texts []string) *Call {
 	return c
 }
 
-// Unrecorded begins a call that every pass makes again. Only its approval needs it.
+// Unrecorded begins a call that is never replayed. The Call only provides the digest for the approval.
 func (s *Scope) Unrecorded(texts []string) *Call {
 	return &Call{scope: s, Digest: s.digest(texts), begun: true}
 }
@@ -75,8 +75,8 @@ var ErrLost = errors.New("the run cannot be resumed: the run's own changes may h
 // IsRecorded reports whether an earlier process has made the call.
 func (c *Call) IsRecorded() bool { return c.past() != nil }
 
-// Replay gives the results that an earlier process has recorded, or "" if the call must be made. line is for a warning.
-// The error is ErrLost.
+// Replay returns the results that an earlier process has recorded, or "" if the call must be executed. line returns
+// the script's position for a warning. The only possible error is ErrLost.
 func (c *Call) Replay(line func() string) (string, error) {
 	s := c.scope
 	was := c.past()
@@ -117,7 +117,7 @@ func (c *Call) Replay(line func() string) (string, error) {
 	return value, nil
 }
 
-// handleLostResult decides whether a call may be made again, since this controller does not have its results.
+// handleLostResult decides whether a call may run again when this controller lacks its recorded results.
 func (s *Scope) handleLostResult(was *pastCall, line func() string) error {
 	if s.rerun != nil {
 		return nil
@@ -147,9 +147,9 @@ func (c *Call) AddTask(stem string) {
 	c.tasks = append(c.tasks, stem)
 }
 
-// Begin precedes a change. It records what the script has read so far. raw says that the change is a command or a request,
-// which cannot tell itself whether it is needed: the reads just before it stay open as its guard, unless it may
-// alter their answers.
+// Begin must be called before a change. It writes the script's reads so far to the journal. raw means that the change
+// is a command or a request, which cannot itself tell whether it is needed. The reads just before it may be its
+// condition, so they are held back until the call ends, unless the change may alter their results.
 func (c *Call) Begin(ctx context.Context, raw bool) error {
 	if c == nil {
 		return nil
@@ -198,26 +198,26 @@ type Outcome struct {
 	Value string
 	// Comparable is the text from which Entry.Checksum is made; "" if the results may be secret.
 	Comparable string
-	// Failed says that it has raised an error. Selects says that it lists guests.
+	// Failed means that the call raised an error. Selects means that the call lists guests.
 	Failed, Selects bool
-	// Harmless says that the value may be in the journal although the call made no change. Confidential says that it
-	// must not be there although the call made one.
+	// By default, the journal holds the results of changes but not of reads. Harmless allows a read's value in the
+	// journal, and Confidential keeps a change's value out of it.
 	Harmless, Confidential bool
-	// Textless says that the answer of a host is only a status, which the journal may have too.
+	// Textless means that the host's answer is only a status, which is also allowed in the journal.
 	Textless bool
 	// Read is what the call has read, if it made no change.
 	Read Subject
 }
 
-// Expect says how Report records a result.
+// Expect sets the function with which Report converts a result to an Outcome.
 func (c *Call) Expect(outcomeOf func(result any) Outcome) {
 	if c != nil {
 		c.outcomeOf = outcomeOf
 	}
 }
 
-// Report records the result of a command or request that has succeeded, before the journal calls its change done. A kill
-// between the two would otherwise repeat it.
+// Report records the result of a successful command or request, before the journal marks its change as done. In the
+// other order, a kill between the two writes would make a resume repeat the call.
 func (c *Call) Report(ctx context.Context, result any) {
 	if c == nil || c.outcomeOf == nil || !c.scope.Records() {
 		return
@@ -241,7 +241,7 @@ func (c *Call) End(ctx context.Context, o Outcome) error {
 			s.add(e)
 		}
 		s.add(pendingEntry{Entry: c.entry(Failure, o.Value)})
-	case c.failed: // a script that it has run has caught the failure
+	case c.failed: // a nested script has caught the failure
 	case changed && !o.Failed:
 		return s.write(ctx, append(c.held, pendingEntry{Entry: c.entry(Change, o.Value), private: o.Confidential}))
 	case o.Selects && c.first && !o.Failed:

@@ -16,7 +16,7 @@ const (
 	// Begun says that a call is about to make a change, and Change has the results of that call.
 	Begun  Kind = "begun"
 	Change Kind = "change"
-	// Failure has the error of a call whose task has failed. It holds until the run has Ended.
+	// Failure holds the error of a call whose task has failed. The error is replayed until an Ended entry follows.
 	Failure Kind = "failure"
 	// Step says that a step begins. Its Value is the scope around it.
 	Step Kind = "step"
@@ -30,9 +30,9 @@ const (
 	Recheck Kind = "recheck"
 	// AtStop has the answer that a call gave when the run had stopped.
 	AtStop Kind = "at_stop"
-	// Sources has the identity of a task's arguments with the contents of its source files, at the same time.
+	// Sources holds a digest of a task's arguments and source files, taken when the run stopped.
 	Sources Kind = "sources"
-	// Turns has the IDs of turns in its Value, in their order and with blanks between them.
+	// Turns records the order in which parallel items ran. Value holds the ID of each Turn, separated by spaces.
 	Turns Kind = "turns"
 	// Guests has the state of the script's guests at the time when the script failed.
 	Guests Kind = "guests"
@@ -42,7 +42,8 @@ const (
 
 // The kinds that record the decisions of a resume.
 const (
-	// Retry says that a call is made again. So does Redo, except that a read keeps an answer which the run has altered.
+	// Retry and Redo both make a call run again. With Redo, a read keeps its recorded result if the run itself has changed
+	// the data since.
 	Retry Kind = "retry"
 	Redo  Kind = "redo"
 	// Revised replaces the answer to a read.
@@ -81,7 +82,7 @@ type Entry struct {
 	Kind Kind `json:"kind"`
 	// Scope is the name of a step, or "" outside steps. "/#2" is appended for the second item of a parallel.
 	Scope string `json:"scope,omitempty"`
-	// Key tells a call from the others of its scope: a digest of its arguments, and how many such calls came before.
+	// Key identifies a call within its scope: a digest of its arguments, and a count of the calls with that digest.
 	Key string `json:"key,omitempty"`
 	// Value has the results. If it is empty, they are in the controller's File, or were not stored.
 	Value string `json:"value,omitempty"`

@@ -21,7 +21,7 @@ type Files interface {
 	LoadOutputs(key string) ([]byte, bool)
 }
 
-// Config is what a Log works with.
+// Config holds the inputs and callbacks of a Log.
 type Config struct {
 	// Sleep waits on the clock of the run. Only RecordAnswers uses it.
 	Sleep func(context.Context, time.Duration) error
@@ -44,7 +44,7 @@ type Config struct {
 	Redact func(string) string
 	// Warn tells the user of a call that cannot be replayed.
 	Warn func(text string)
-	// Skip is told the tasks of each call that is replayed.
+	// Skip is called for each task of a replayed call.
 	Skip func(task string)
 }
 
@@ -52,7 +52,7 @@ type Config struct {
 type Log struct {
 	cfg     Config
 	past    *past
-	dryRun  *dryRun // nil unless the pass is a trial
+	dryRun  *dryRun // nil unless the pass is a dry run
 	planned map[address]string
 	// file is the key in Files to which this pass appends: one JSON object on each line.
 	file string
@@ -70,7 +70,7 @@ type Log struct {
 	// readings are the clock readings of a plan that a change follows.
 	readings []Entry
 	loops    map[address]clockLoop
-	// turns are those that the journal does not have yet.
+	// turns holds the ID of each Turn that is not yet in the journal.
 	turns []string
 	// redone has the steps that Reopen has accepted.
 	redone map[string]bool
@@ -97,7 +97,7 @@ func New(cfg Config) *Scope {
 // Seed is the seed of the run's random numbers.
 func (l *Log) Seed() uint64 { return l.cfg.Seed }
 
-// Readings are what a plan gives to Config.Planned of its run.
+// Readings returns a plan's clock readings. The run receives them as Config.Planned.
 func (l *Log) Readings() []Entry {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -140,7 +140,7 @@ func (l *Log) digest(texts []string) string {
 	return hex.EncodeToString(sum.Sum(nil)[:16])
 }
 
-// nextKey counts a call. Call it with mu held.
+// nextKey counts a call and returns its Entry.Key. Call it with mu held.
 func (l *Log) nextKey(scope, digest string) (key string, first bool) {
 	at := address{scope, digest}
 	l.counts[at]++
@@ -178,7 +178,7 @@ func (l *Log) valueOf(e Entry) string {
 	return values[e.Scope+"\n"+e.Key]
 }
 
-// pendingEntry is an entry that waits for the next change, or for the end of its step.
+// pendingEntry is an entry that is written to the journal with the next change, or at the end of its step.
 type pendingEntry struct {
 	Entry
 	// private says that the value may be confidential, and stays on the controller.

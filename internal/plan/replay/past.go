@@ -5,19 +5,23 @@ import (
 	"strings"
 )
 
-// This file decides which entries of a journal still hold.
+// This file reads the journal entries of a run's earlier processes, and decides which recorded results are still
+// valid.
 
+// address identifies a call across passes through a script, by Entry.Scope and Entry.Key.
 type address struct{ scope, key string }
 
 // pastCall is the latest entry of a call.
 type pastCall struct {
 	Entry
 	position int
-	// mustRepeat says that the call must be made again, unless its step is complete.
+	// mustRepeat means that the call must run again, unless its step is complete.
 	mustRepeat bool
-	// undone says that the reason is an undo, and afresh that even an altered answer is read again.
+	// undone means that an undo is the reason for mustRepeat. afresh means that a read is repeated even if the run itself
+	// has changed the data.
 	undone, afresh bool
-	// surelyUndone excludes the calls that only follow the first change after an `always` undo.
+	// surelyUndone is like undone, but for an `always` undo it covers only the calls up to the first change after the
+	// undo's registration.
 	surelyUndone bool
 	// revised says that a resume has replaced the answer, and redone that the present review has added a Redo.
 	revised, redone bool
@@ -29,7 +33,7 @@ type pastCall struct {
 
 func (c *pastCall) address() address { return address{c.Scope, c.Key} }
 
-// decision makes an entry about the call.
+// decision returns an entry that records a resume's decision about the call.
 func (c *pastCall) decision(kind Kind, value string) Entry {
 	return Entry{Kind: kind, Scope: c.Scope, Key: c.Key, Value: value}
 }
@@ -38,7 +42,7 @@ func (c *pastCall) decision(kind Kind, value string) Entry {
 type past struct {
 	entries []Entry
 	calls   map[address]*pastCall
-	// order has the element of calls for each of the entries, or nil.
+	// order is parallel to entries. It holds the pastCall of each entry, or nil if the entry is not a call.
 	order []*pastCall
 	steps map[string]Entry
 	// reopened has the steps that were completed, and whose work an undo has reverted since.
@@ -48,12 +52,13 @@ type past struct {
 	lastChange map[Subject]int
 	completed  map[string]int
 	ended      int
-	// settled is the position up to which failures have been decided on. raised has those of the later errors.
+	// settled is the position up to which a resume has handled the failures. raised holds the positions of the script's
+	// later errors.
 	settled int
 	raised  []int
 	// clocks has the readings of each scope, in order.
 	clocks map[string][]string
-	// changes counts those of each step's last attempt.
+	// changes counts the changes in the last attempt of each step.
 	changes map[string]int
 	turns   map[string]int
 }
@@ -65,7 +70,7 @@ func readPast(entries []Entry) *past {
 		steps: map[string]Entry{}, reopened: map[string]bool{}, clocks: map[string][]string{},
 		lastChange: map[Subject]int{}, completed: map[string]int{}, changes: map[string]int{}, turns: map[string]int{},
 	}
-	undos := map[string]int{} // the positions of those that are pending
+	undos := map[string]int{} // the positions of the pending undos
 	for i, e := range entries {
 		p.index(i, e)
 		switch e.Kind {
@@ -107,7 +112,7 @@ func readPast(entries []Entry) *past {
 	return p
 }
 
-// index notes where an entry stands.
+// index adds the entry at a position to the lookup tables.
 func (p *past) index(position int, e Entry) {
 	switch e.Kind {
 	case Clock:
@@ -116,7 +121,7 @@ func (p *past) index(position int, e Entry) {
 		p.applyLegacyResume()
 		p.lastChange[e.On] = position
 		p.changes[e.Scope]++
-	case Change, Failure: // the guards of a command stand after its Begun
+	case Change, Failure: // the reads that a command depends on are written after its Begun
 		p.lastChange[e.On] = position
 	case Step:
 		delete(p.changes, e.Scope)
@@ -134,7 +139,7 @@ func (p *past) index(position int, e Entry) {
 	}
 }
 
-// retryFailures takes account of the end of a run at a position.
+// retryFailures marks the calls that failed before the position end, so that they run again.
 func (p *past) retryFailures(end int) {
 	for _, c := range p.order[:end] {
 		if c != nil && c.Kind == Failure {
@@ -143,7 +148,8 @@ func (p *past) retryFailures(end int) {
 	}
 }
 
-// applyLegacyResume takes account of a resume by a release that recorded no decisions, and began each Restart again.
+// applyLegacyResume reproduces the effect of a resume by an older release, which recorded no decisions and repeated
+// every scope with a Restart.
 func (p *past) applyLegacyResume() {
 	if p.ended <= p.settled {
 		return
@@ -193,8 +199,8 @@ func (p *past) reopenSteps(scope string) {
 	}
 }
 
-// restartsWith reports whether a scope starts again when another one does: it is that scope, one of its items, or a runbook
-// that it has called. A step inside it has its own record.
+// restartsWith reports whether scope starts over when the scope restarted does. This holds for that scope itself, its
+// parallel items and the runbooks that it has called, but not for a nested step, which has its own record.
 func (p *past) restartsWith(scope, restarted string) bool {
 	for _, outer := range p.outerScopes(scope) {
 		if outer == restarted || p.steps[outer].Kind == Step {
@@ -217,7 +223,8 @@ func (p *past) markCallsUndone(from, to int) {
 	}
 }
 
-// applyUndo takes account of an undo that was registered at one position, and has run at another.
+// applyUndo invalidates the calls that an undo has reverted. registered and now are the positions at which the undo
+// was registered and run.
 func (p *past) applyUndo(registered, now int) {
 	if p.entries[registered].Kind == Undo {
 		p.markCallsUndone(registered, now)
@@ -232,7 +239,8 @@ func (p *past) applyUndo(registered, now int) {
 	}
 }
 
-// recheckTemporaryChange lets the call that has made a temporary change find out whether that change is still in place.
+// recheckTemporaryChange repeats the call that made a temporary change, so that the call checks whether the change is
+// still in place.
 func (p *past) recheckTemporaryChange(registered int) {
 	if p.entries[registered].Kind != Registered {
 		return
@@ -253,8 +261,9 @@ func (p *past) callOfTask(registered int) int {
 	return -1
 }
 
-// reopenLaterSteps handles an undo that was registered outside the steps which then made changes. It may have reverted any
-// of them, so they all run again. An `always` undo that its own scope follows with a change belongs to that change.
+// reopenLaterSteps reopens the steps that made changes after an undo was registered outside them, because the undo may
+// have reverted any of them. There is one exception: if the first change after an `always` undo is outside those
+// steps, the undo belongs to that change alone.
 func (p *past) reopenLaterSteps(registered, now int) {
 	scope := p.entries[registered].Scope
 	around := p.stepsAround(scope)

@@ -16,9 +16,9 @@ const (
 // rerun is a pass through the function of a completed step, in which every call must be replayed.
 type rerun struct {
 	diverged Divergence
-	// advanced says that it has passed a change, an inner step or a parallel.
+	// advanced means that the pass has gone past a change, an inner step or a parallel.
 	advanced bool
-	// revised says that it has got an answer which a resume has replaced.
+	// revised means that the pass has received a result that a resume has replaced.
 	revised bool
 	step    string
 }
@@ -55,7 +55,7 @@ func (s *Scope) Diverge(why Divergence) {
 	}
 }
 
-// Divergence is what Diverge was told in the completed step that the scope is in, or 0.
+// Divergence returns the reason passed to Diverge in the enclosing completed step, or 0.
 func (s *Scope) Divergence() Divergence {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -78,7 +78,8 @@ func (s *Scope) FollowsRetry() bool {
 	return recorded && completed < s.past.ended && !s.cfg.Edited && !s.HasNewAnswer()
 }
 
-// Reopen lets a completed step with OtherCalls run again. It reports false if that would repeat a part of its work.
+// Reopen allows a completed step that has diverged with OtherCalls to run again. It returns false if that would repeat
+// a part of the step's work.
 func (s *Scope) Reopen() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -8,7 +8,8 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/resume"
 )
 
-// This file collects the facts about each recorded call, and turns the decisions of package resume into entries.
+// Before a Lua runbook is resumed, a review decides what happens to each recorded call. It collects facts about the
+// calls with dry runs of the script (see dryRun), passes them to resume.Decide, and stores the decisions as entries.
 
 // Review is what a resume has decided before its first change.
 type Review struct {
@@ -22,16 +23,16 @@ type reviewer struct {
 	cfg    Config
 	run    RunTrial
 	choice resume.Choice
-	// afterCrash says that nobody has interfered, so that only a lost answer causes a question.
+	// afterCrash means that the run crashed and nobody has intervened since. Only a lost result then causes a question.
 	afterCrash bool
-	// log has the record without the decisions. calls are its latest entries, in order.
+	// log holds the recorded entries without this review's decisions. calls holds the latest entry of each call, in order.
 	log   *Log
 	past  *past
 	calls []*pastCall
 	facts map[*pastCall]*resume.History
 	// remarks explain, for a read in doubt, what the choices would do.
 	remarks map[*pastCall]string
-	// decided are the entries so far, and current is the trial with them.
+	// decided holds the decisions so far, and current is the dry run that includes them.
 	decided []pendingEntry
 	current *dryRun
 }
@@ -90,7 +91,7 @@ func (l *Log) RecordReview(ctx context.Context) error {
 	return l.write(ctx, l.cfg.Review.entries)
 }
 
-// dryRunWith runs a trial with the decisions so far and with further entries.
+// dryRunWith performs a dry run with the decisions so far and the additional entries.
 func (r *reviewer) dryRunWith(more ...Entry) *dryRun { return r.executeDryRun(&dryRun{}, more) }
 
 func (r *reviewer) executeDryRun(t *dryRun, more []Entry) *dryRun {
@@ -153,7 +154,7 @@ func (r *reviewer) shareMachine(a, b *pastCall) bool {
 	return r.machineOf(a).alters(r.machineOf(b)) || r.machineOf(b).alters(r.machineOf(a))
 }
 
-// callsAfter lists the calls that have followed one. The other items of its parallel do not depend on it.
+// callsAfter lists the calls that followed c. It omits the other items of the same parallel, which do not depend on c.
 func (r *reviewer) callsAfter(c *pastCall) []*pastCall {
 	item := r.past.itemAround(c.Scope)
 	return lists.Filter(r.calls, func(later *pastCall) bool {
@@ -183,6 +184,7 @@ func (r *reviewer) startOver() {
 	}
 }
 
+// markFollowers marks the later work on the same machine as c, so that it starts over too.
 func (r *reviewer) markFollowers(c *pastCall) {
 	facts := r.facts[c]
 	if c.Kind != Change && !facts.AnswerChanged && !facts.WorkReverted {

@@ -8,7 +8,8 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/resume"
 )
 
-// This file compares the answers that a script has got with those at the stop and with the present ones.
+// This file decides whether a resume can still use the recorded result ("answer") of each read. It compares three
+// values: the first answer, which the script received; the answer when the run stopped; and the present answer.
 
 // RecordAnswers repeats the reads of a run that has stopped, and keeps the answers on the controller.
 func RecordAnswers(ctx context.Context, cfg Config, run RunTrial) error {
@@ -31,7 +32,8 @@ func RecordAnswers(ctx context.Context, cfg Config, run RunTrial) error {
 	return r.log.RecordReview(ctx)
 }
 
-// selectCallsToRecheck chooses the calls to repeat. After a crash, these are only the reads that a repeated change may depend on.
+// selectCallsToRecheck chooses the calls whose present answers are needed. After a crash, these are only the reads
+// that a repeated change may depend on.
 func (r *reviewer) selectCallsToRecheck() {
 	nextChange := map[string]Kind{}       // by scope
 	reads := map[string]map[string]bool{} // by scope, the digests up to that change
@@ -73,7 +75,7 @@ func (r *reviewer) hasNewAnswer(c *pastCall) bool {
 	return now != "" && !isEffect(now) && now != r.firstAnswer(c)
 }
 
-// answerAtStop is the answer at the stop, or "".
+// answerAtStop returns the answer that was recorded when the run stopped, or "".
 func (r *reviewer) answerAtStop(c *pastCall) string { return r.log.valueOf(c.atStop) }
 
 func (r *reviewer) differenceOf(c *pastCall) (before, now string) {
@@ -89,6 +91,8 @@ func (r *reviewer) differenceOf(c *pastCall) (before, now string) {
 	return first.Text, answer.Text
 }
 
+// reviewAnswers compares each finished call's present answer with its first answer, and decides what a difference
+// means.
 func (r *reviewer) reviewAnswers() {
 	var changed []*pastCall
 	for _, c := range r.calls {
@@ -142,8 +146,8 @@ func (r *reviewer) laterChangesAffecting(c *pastCall) []*pastCall {
 	})
 }
 
-// isOwnChange reports whether the run accounts for a new answer. Without an answer from the stop, only a declared state
-// of the same file or guest does, if that state is still in effect.
+// isOwnChange reports whether the run's own changes explain a new answer. If no answer at the stop confirms that, a
+// later call must have declared a state of the same file or guest that is still in effect.
 func (r *reviewer) isOwnChange(c *pastCall) bool {
 	if r.presentAnswer(c).Value == r.answerAtStop(c) {
 		return true
@@ -154,6 +158,7 @@ func (r *reviewer) isOwnChange(c *pastCall) bool {
 	})
 }
 
+// reviewEffect checks whether somebody has reverted the state that a finished call declared.
 func (r *reviewer) reviewEffect(c *pastCall) {
 	if r.afterCrash || r.presentAnswer(c).Value == InEffect || r.answerAtStop(c) == NotInEffect {
 		return
@@ -167,11 +172,12 @@ func (r *reviewer) reviewEffect(c *pastCall) {
 	}
 }
 
-// reviewUnchangedAnswer handles a read that gives its first answer again.
+// reviewUnchangedAnswer handles a read whose present answer equals its first answer. If the run had changed that data,
+// somebody may have reverted the run's work.
 func (r *reviewer) reviewUnchangedAnswer(c *pastCall) {
 	v := r.current.reached[c.address()]
 	inFinishedStep := v != nil && v.inFinishedStep
-	if (c.mustRepeat || c.redone) && !inFinishedStep { // no saved value is at stake
+	if (c.mustRepeat || c.redone) && !inFinishedStep { // repeating the read loses no original value
 		r.addDecisions(c.decision(Retry, ""))
 		return
 	}
@@ -211,7 +217,8 @@ func (r *reviewer) noteReverted(c *pastCall) {
 }
 
 // isConditionOfRepeatedWork reports whether the present answer only skips changes that the run has begun before, or
-// fails a check of a change that is made again. Such a read is no saved value, and is made afresh.
+// fails the check of a change that is repeated. Such a read is a condition rather than a value to restore, so it runs
+// again.
 func (r *reviewer) isConditionOfRepeatedWork(c *pastCall) bool {
 	isNew := func(at address) bool { return r.past.calls[at] == nil }
 	before := r.current.remainingWork()
@@ -250,7 +257,7 @@ func (r *reviewer) reviewNewAnswers(changed []*pastCall) {
 		switch {
 		case r.passesCheck(t):
 			harmless = append(harmless, c)
-		case r.altersWork(t) || (saved && t.failed() && len(t.remainingWork()) > 0): // a trial that fails shows only a part
+		case r.altersWork(t) || (saved && t.failed() && len(t.remainingWork()) > 0): // a failing dry run shows only a part of the work
 			doubts = append(doubts, c)
 			r.remarks[c] = r.describeOmitted(t)
 			if r.mayBeSavedValue(c, t) {
@@ -276,7 +283,7 @@ func (r *reviewer) reviewNewAnswers(changed []*pastCall) {
 		doubts = slices.DeleteFunc(doubts, func(c *pastCall) bool { return slices.Contains(kept, c) })
 		r.keepFinished(tryAnswers(doubts...))
 	}
-	for _, c := range slices.Concat(doubts, harmless) { // a trial does not see what depends on the output of a change
+	for _, c := range slices.Concat(doubts, harmless) { // a dry run cannot see what depends on the output of a change
 		r.usePresentAnswer(c)
 	}
 	if len(doubts) > 0 {
@@ -292,12 +299,12 @@ func (r *reviewer) usePresentAnswer(c *pastCall) {
 	}
 }
 
-// passesCheck reports whether a trial gets past a check that would stop the resume before its first change.
+// passesCheck reports whether a dry run gets past a check that would stop the resume before its first change.
 func (r *reviewer) passesCheck(t *dryRun) bool {
 	return t.getsFurther(r.current) && len(r.current.remainingWork()) == 0
 }
 
-// altersWork reports whether a trial has other remaining work than the current one.
+// altersWork reports whether the remaining work in the dry run t differs from that in r.current.
 func (r *reviewer) altersWork(t *dryRun) bool {
 	if r.passesCheck(t) {
 		return false
@@ -307,7 +314,8 @@ func (r *reviewer) altersWork(t *dryRun) bool {
 	return t.failed() != r.current.failed() || !slices.Equal(remaining, r.current.remainingWork())
 }
 
-// replacedIn finds the changes of a trial that stand in the place of finished ones, with other arguments.
+// replacedIn maps each change of a dry run to the finished change that it replaces: the same call with different
+// arguments.
 func (r *reviewer) replacedIn(t *dryRun) map[address]*pastCall {
 	before, after := r.current.visitsByScope(), t.visitsByScope()
 	if len(before) != len(after) {
@@ -336,7 +344,8 @@ func (r *reviewer) keepFinished(t *dryRun) {
 	}
 }
 
-// recordUnder lets a finished change stand for a call with other arguments.
+// recordUnder copies the result of the finished change old to the call at, so that this call counts as finished
+// despite its different arguments.
 func (r *reviewer) recordUnder(at address, old *pastCall) {
 	e := Entry{Kind: Change, Scope: at.scope, Key: at.key, Value: r.log.valueOf(old.Entry), Tasks: old.Tasks, On: old.On}
 	r.decided = append(r.decided, pendingEntry{Entry: e, private: old.File != ""})

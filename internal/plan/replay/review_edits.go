@@ -8,7 +8,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/resume"
 )
 
-// This file finds the finished changes whose arguments were edited.
+// This file handles a resume after the script was edited. It finds the finished changes that the edit affects.
 
 // reopenEditedSteps lets the completed steps run that now make other calls. Their finished calls are still replayed.
 func (r *reviewer) reopenEditedSteps() {
@@ -28,7 +28,8 @@ func (r *reviewer) reopenEditedSteps() {
 	}
 }
 
-// reviewEdits adds the facts for edited changes. An edit of a loop also reaches the machines and items that are done.
+// reviewEdits records which finished changes were edited. An edit inside a loop also affects the machines and items
+// that are already done.
 func (r *reviewer) reviewEdits(t *dryRun) {
 	removed := lists.Filter(r.calls, r.wasRemoved)
 	edits := r.findEdits(t)
@@ -76,7 +77,8 @@ func (r *reviewer) wasRemoved(c *pastCall) bool {
 	return r.cfg.Edited && !stillMade && (failed || r.isFinishedChange(c))
 }
 
-// markPreparations puts the earlier commands on a machine in doubt, if a later change may have ended their effect.
+// markPreparations marks the earlier commands on the same machine as possible preparations for the edited call, so
+// that the user is asked about them. It does so only if a later change may have ended their effect.
 func (r *reviewer) markPreparations(edited *pastCall) {
 	if !r.touchesAny(edited, lists.Filter(r.callsAfter(edited), r.isFinishedChange)) {
 		return
@@ -90,7 +92,7 @@ func (r *reviewer) markPreparations(edited *pastCall) {
 	}
 }
 
-// findEdits finds each new change that stands where a finished change stood, which the script no longer makes.
+// findEdits maps each recorded change that the script no longer makes to the new change at the same position.
 func (r *reviewer) findEdits(t *dryRun) map[*pastCall]address {
 	edits := map[*pastCall]address{}
 	passed := map[string]int{} // by scope, the position of the last recorded change

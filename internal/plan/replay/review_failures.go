@@ -7,8 +7,8 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/resume"
 )
 
-// This file finds what has failed in the last attempt, and what the script has changed afterwards. If the script has
-// raised an error itself, trials with other results show which results have caused that error.
+// This file finds the calls that failed in the last attempt, and the changes that the script made afterwards. If the
+// script raised an error itself, dry runs with substituted results show which results caused the error.
 
 func (r *reviewer) reviewFailures() {
 	failed := lists.Filter(r.calls, func(c *pastCall) bool { return c.Kind == Failure && c.position > r.past.settled })
@@ -35,7 +35,7 @@ func (r *reviewer) reviewFailures() {
 	r.current = r.dryRunWith()
 }
 
-// dryRunWithResults runs a trial with other results, which also replace those that completed steps have used.
+// dryRunWithResults performs a dry run with substituted results, which also apply inside completed steps.
 func (r *reviewer) dryRunWithResults(results []Entry) *dryRun {
 	if len(results) == 0 {
 		return r.current
@@ -44,7 +44,8 @@ func (r *reviewer) dryRunWithResults(results []Entry) *dryRun {
 	return r.dryRunWith(append(steps, results...)...)
 }
 
-// findCauses gives a better result for each call without which the script cannot get past its error.
+// findCauses returns the substituted results that the script needs to get past its error. Their calls are the causes
+// of the error.
 func (r *reviewer) findCauses() (causes []Entry) {
 	suspects := r.findSuspects()
 	best := r.dryRunWithResults(suspects)
@@ -59,7 +60,8 @@ func (r *reviewer) findCauses() (causes []Entry) {
 	return causes
 }
 
-// findSuspects gives a success for each bad exit status and expired wait, and the present answer where that is new.
+// findSuspects returns a substitute for each result that may have caused the error: a success for a bad exit status or
+// an expired wait, and the present answer for a read whose answer has changed.
 func (r *reviewer) findSuspects() (suspects []Entry) {
 	for _, c := range r.calls {
 		d, now := r.described[c.address()], r.presentAnswer(c)
@@ -83,7 +85,7 @@ func (r *reviewer) findSuspects() (suspects []Entry) {
 	return suspects
 }
 
-// stopsAt reports whether a trial fails directly after a call that the run had got past.
+// stopsAt reports whether a dry run fails directly after a call that the real run got past.
 func (r *reviewer) stopsAt(c *pastCall, t *dryRun) bool {
 	if !t.failed() || t.getsFurther(r.current) || t.err.Error() == r.current.err.Error() {
 		return false
@@ -128,8 +130,8 @@ func (r *reviewer) peersOf(c *pastCall) []*pastCall {
 	})
 }
 
-// findLastCheck explains the error at a position by the last result that its scope has examined, unless a known failure
-// explains it.
+// findLastCheck returns the calls that probably caused the error at a position: those whose results the scope examined
+// last. It returns nil if a known failure explains the error.
 func (r *reviewer) findLastCheck(position int, known []*pastCall) []*pastCall {
 	raised := r.past.entries[position]
 	isInside := func(c *pastCall) bool { return r.past.isInside(c.Scope, raised.Scope) }
@@ -146,7 +148,7 @@ func (r *reviewer) findLastCheck(position int, known []*pastCall) []*pastCall {
 	if raised.Kind == Recheck || explained || len(calls) == 0 {
 		return nil
 	}
-	if raised.Value == runtimeError { // nobody cleans up before such an error
+	if raised.Value == runtimeError { // a script does not clean up before an unintended error
 		if r.cfg.Edited && !r.current.crashed {
 			return nil
 		}
@@ -176,7 +178,8 @@ func (r *reviewer) mayBeSilentCheck(c *pastCall) bool {
 	return c.Kind == Change && (r.outputUsed[c.address()] || r.described[c.address()].Unchecked)
 }
 
-// partsOfCheck adds the reads directly before a read, or the runs of a command that had the same result elsewhere.
+// partsOfCheck returns last with the other calls of the same check. For a read, these are the reads directly before
+// it. For a command, they are its runs on other machines that had the same result.
 func (r *reviewer) partsOfCheck(earlier []*pastCall, last *pastCall) []*pastCall {
 	parts := []*pastCall{last}
 	if r.wasRemoved(last) && slices.ContainsFunc(earlier, r.wasRemoved) {
@@ -198,7 +201,8 @@ func (r *reviewer) partsOfCheck(earlier []*pastCall, last *pastCall) []*pastCall
 	return parts
 }
 
-// reviewChangesAfter adds the facts for a failure that changes have followed. succeeding is a trial without the failure.
+// reviewChangesAfter handles the changes that followed a failure, which may have cleaned up earlier work. succeeding
+// is a dry run without the failure.
 func (r *reviewer) reviewChangesAfter(failure *pastCall, succeeding *dryRun) {
 	step := r.past.stepAround(failure.Scope)
 	inStep := func(c *pastCall) bool { return r.past.isInside(c.Scope, step) }

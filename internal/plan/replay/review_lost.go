@@ -28,7 +28,7 @@ func (r *reviewer) reviewLostAnswer(c *pastCall) {
 	confirmed := r.isConfirmed(c)
 	if !confirmed {
 		if r.afterCrash && !r.cfg.Attended && r.choice == "" {
-			return // handleLoss refuses
+			return // handleLostResult refuses the resume
 		}
 		*r.factsOf(c) = resume.History{Finished: true, AnswerChanged: true}
 	}
@@ -69,7 +69,8 @@ func (r *reviewer) isConfirmed(c *pastCall) bool {
 	})
 }
 
-// followsPollInDoubt reports whether a loop may now end before a read. A later line would then get that read's answer.
+// followsPollInDoubt reports whether c repeats an earlier read of a polling loop whose answer has changed. The loop
+// may now end sooner, and a later line would then wrongly receive the recorded answer of c.
 func (r *reviewer) followsPollInDoubt(c *pastCall) bool {
 	return slices.ContainsFunc(r.calls, func(earlier *pastCall) bool {
 		isSameRead := earlier.Scope == c.Scope && earlier.address().digest() == c.address().digest()

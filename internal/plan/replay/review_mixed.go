@@ -12,7 +12,8 @@ import (
 	"github.com/pxrun/pxrun/internal/base/textdiff"
 )
 
-// This file handles answers that mix the run's own changes with others, such as a list of guests with their uptimes.
+// This file handles "mixed" answers in a resume: results of reads that differ both because of the run's own changes
+// and for other reasons, such as a list of guests with their uptimes.
 
 // maxMixedAnswer is the size of the largest answer that is compared word by word.
 const maxMixedAnswer = 2 << 20
@@ -46,7 +47,8 @@ func (r *reviewer) removeOwnChanges(c *pastCall) {
 	}
 }
 
-// looksReverted reports whether the script can distinguish a mixed answer from the one at the stop, but not from the first.
+// looksReverted reports whether the script behaves with the present answer as it did with the first answer, and
+// differently with the answer at the stop. This suggests that somebody has reverted the run's work.
 func (r *reviewer) looksReverted(c *pastCall) bool {
 	if !r.isMixed(c) {
 		return false
@@ -59,7 +61,7 @@ func (r *reviewer) looksReverted(c *pastCall) bool {
 	return !now.failed() && len(now.visits) == len(r.current.visits) && slices.Equal(now.remainingWork(), r.current.remainingWork())
 }
 
-// describeOmitted names the remaining work that a trial with a new answer leaves out, or returns "".
+// describeOmitted names the remaining work that a dry run with a new answer leaves out, or returns "".
 func (r *reviewer) describeOmitted(t *dryRun) string {
 	omitted := lists.Filter(r.current.remainingWork(), func(at address) bool { return t.reached[at] == nil })
 	if t.failed() || len(t.remainingWork()) >= len(r.current.remainingWork()) {
@@ -84,8 +86,9 @@ func (r *reviewer) repeatCachedReads(ctx context.Context) {
 	r.executeDryRun(&dryRun{survey: true, atStop: true}, nil)
 }
 
-// mayBeSavedValue reports whether the run may need a first answer that no host can give again: the run may have
-// overwritten it, or has used it in a command, like a date in a name. t has the present answer, and must pass its checks.
+// mayBeSavedValue reports whether the run may still need a first answer that cannot be read again. The run may have
+// overwritten the value, or used it in a command, like a date in a name. t is the dry run with the present answer, and
+// must not have failed.
 func (r *reviewer) mayBeSavedValue(c *pastCall, t *dryRun) bool {
 	if t.failed() || r.own[c.address()].Value != "" {
 		return false

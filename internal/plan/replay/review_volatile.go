@@ -6,7 +6,8 @@ import (
 	"unicode"
 )
 
-// The clock and random numbers belong to the run, so only conditions and checks count for a read that contains them.
+// This file handles volatile reads, whose answers contain the time or random numbers. A resume keeps their first
+// answers. A new answer matters only if it changes the outcome of a condition or a check in the script.
 
 // isOnlyVolatile reports whether the present answer of a volatile read leads to the same calls, apart from its own text.
 func (r *reviewer) isOnlyVolatile(c *pastCall) bool {
@@ -31,7 +32,8 @@ func (r *reviewer) isOnlyVolatile(c *pastCall) bool {
 	return len(before) == len(after) && t.failed() == r.current.failed()
 }
 
-// steersDryRun reports whether the rest of a trial says nothing if this call gets other arguments, and so loses its result.
+// steersDryRun reports whether the script may depend on the call's result. With different arguments the call has no
+// recorded result, so the rest of the dry run is then meaningless.
 func (r *reviewer) steersDryRun(v *visit) bool {
 	wasChange := v.replayed && r.past.calls[v.address].Kind == Change
 	isRead := !v.changes && !wasChange && r.described[v.address].Reads != ""

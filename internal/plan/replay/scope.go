@@ -13,7 +13,7 @@ type Scope struct {
 	*Log
 	name  string
 	outer *Scope
-	// caller is the call of task that runs the scope's script.
+	// caller is the call of the Lua function task() that runs the scope's script.
 	caller *Call
 
 	// The other fields are guarded by the log's mutex.
@@ -37,7 +37,7 @@ type scopeKey struct{}
 // In returns a context for the script that the scope belongs to.
 func (s *Scope) In(ctx context.Context) context.Context { return context.WithValue(ctx, scopeKey{}, s) }
 
-// Of is the scope of a script's context; nil for a script that is no runbook.
+// Of returns the scope in a script's context, or nil if the script is not a runbook.
 func Of(ctx context.Context) *Scope {
 	s, _ := ctx.Value(scopeKey{}).(*Scope)
 	return s
@@ -61,7 +61,7 @@ func (s *Scope) Item(n int) *Scope {
 	return item
 }
 
-// Leave ends a scope that is no step. What it has read is written with the next change of the scope around it.
+// Leave ends a scope that is not a step. Its reads are written with the next change of the enclosing scope.
 func (s *Scope) Leave() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -91,7 +91,7 @@ func (s *Scope) BeginStep(name string) *Scope {
 func (s *Scope) EndStep(ctx context.Context, result string) (complete bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.failed || !s.Records() { // what it has read counts once a change follows
+	if s.failed || !s.Records() { // the step's reads are written when a change follows
 		s.moveWaitingToOuter()
 		return !s.failed, nil
 	}
@@ -158,7 +158,7 @@ const (
 	maxWaitingSize = 32 << 20
 )
 
-// add keeps an entry until the next change. Beyond the limits, a resume reads again.
+// add buffers an entry until the next change. Entries beyond the limits are dropped, so a resume repeats those reads.
 func (s *Scope) add(e pendingEntry) {
 	if len(s.waiting) == 0 {
 		s.size = 0
@@ -177,9 +177,9 @@ func (s *Scope) takeWaiting() (all []pendingEntry) {
 	return all
 }
 
-// ReadClock gives the time for a place in the script, in seconds: the one that an earlier pass had there, or else actual.
-// After a replayed reading, the clock goes on from it until a step begins or ends, so that deadlines keep their length.
-// incomplete says that this is a plan which has met something that it cannot know.
+// ReadClock returns the time in seconds for a place in the script: the time that an earlier pass read there, or else
+// actual. After a replayed reading, the clock continues from that reading until a step begins or ends, so that
+// timeouts keep their length. incomplete means that this pass is a plan that has used a value that it cannot know.
 func (s *Scope) ReadClock(place string, actual float64, incomplete bool) (seconds float64, ok bool) {
 	digest := s.digest([]string{"clock", place})
 	s.mu.Lock()
@@ -219,7 +219,8 @@ type clockLoop struct {
 	calls, idle int
 }
 
-// maxIdleReadings is how often a complete plan may read the clock at one place, and do nothing new, before that is a wait.
+// maxIdleReadings is how often a complete plan may read the clock at one place without making a new call. Beyond that,
+// the loop counts as waiting for a deadline.
 const maxIdleReadings = 500
 
 // awaitsDeadline reports whether a plan reads the clock in a loop that only repeats its calls. The clock of a plan stands

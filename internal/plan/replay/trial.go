@@ -6,9 +6,10 @@ import (
 	"strings"
 )
 
-// This file has the trial: a pass through a script that changes nothing, and shows which calls follow from a record.
+// This file implements dry runs, which exported names also call trials. A dry run executes a script with recorded or
+// substituted results and changes nothing. It shows which calls a resume would make.
 
-// RunTrial runs the script in the scope of a trial, and returns the error that has ended the script.
+// RunTrial runs the script in the scope of a dry run, and returns the error that ended the script.
 type RunTrial func(*Scope) error
 
 // Answer is the result of a read.
@@ -48,7 +49,8 @@ type Description struct {
 	AsSuccess string
 }
 
-// findings are what all trials of one review share. One trial runs at a time, and the mutex of its log guards them.
+// findings is shared by all dry runs of one review. Only one dry run is active at a time, and the mutex of its log
+// guards the fields.
 type findings struct {
 	described  map[address]Description
 	outputUsed map[address]bool
@@ -62,15 +64,16 @@ type findings struct {
 	checked map[address]bool
 }
 
-// visit is one call of a trial.
+// visit is one call in a dry run.
 type visit struct {
 	address
 	replayed, changes, inFinishedStep bool
 }
 
+// dryRun holds the settings and the results of one dry run.
 type dryRun struct {
 	*findings
-	// survey replays everything, including failures. atStop also ends the script where its record ends.
+	// survey replays every recorded call, including failures. atStop also ends the script after the last recorded call.
 	survey, atStop bool
 
 	visits  []*visit
@@ -83,13 +86,14 @@ type dryRun struct {
 	crashed bool
 }
 
-// ErrTrialEnded ends a trial that cannot show anything more.
+// ErrTrialEnded ends a dry run that cannot show anything more.
 var ErrTrialEnded = errors.New("the trial has ended")
 
-// maxDryRunRepeats is how often a trial makes one call that has no record. More calls are a loop that waits.
+// maxDryRunRepeats limits how often a dry run makes the same unrecorded call. More repetitions indicate a waiting
+// loop.
 const maxDryRunRepeats = 500
 
-// IsTrial reports whether the pass is a trial.
+// IsTrial reports whether the pass is a dry run.
 func (l *Log) IsTrial() bool { return l.dryRun != nil }
 
 // Recorded gives the call's recorded result, or "", and reports whether the call made a change.
@@ -103,10 +107,10 @@ func (c *Call) Recorded() (value string, changed bool) {
 	return c.scope.valueOf(was.Entry), was.Kind == Change
 }
 
-// Visit adds the call to its trial, and reports whether the review needs the call's present answer.
+// Visit adds the call to its dry run, and reports whether the review needs the call's present answer.
 func (c *Call) Visit(describe func() Description) (needsAnswer bool) {
 	t, at := c.scope.dryRun, address{c.scope.name, c.key}
-	if _, known := t.described[at]; !known { // only the thread with the interpreter's turn uses this map
+	if _, known := t.described[at]; !known { // only the thread that holds the interpreter uses this map
 		t.described[at] = describe()
 	}
 	c.scope.mu.Lock()
@@ -119,7 +123,7 @@ func (c *Call) Visit(describe func() Description) (needsAnswer bool) {
 	return t.checked[at] && !answered && !hasOwn
 }
 
-// Probe makes a call that asks for the present answer. The tasks of a probe are planned, unlike others in a trial.
+// Probe returns a call that fetches the present answer. Unlike other calls in a dry run, its tasks are really planned.
 func (c *Call) Probe() *Call {
 	return &Call{scope: c.scope.inner(c.scope.name), Digest: c.Digest, probe: true}
 }
@@ -134,7 +138,7 @@ func (c *Call) HasBegun() bool {
 	return c.begun
 }
 
-// SetAnswer keeps the call's present answer for all trials.
+// SetAnswer stores the call's present answer for all dry runs.
 func (c *Call) SetAnswer(a Answer) {
 	c.scope.mu.Lock()
 	defer c.scope.mu.Unlock()
@@ -155,7 +159,8 @@ func (c *Call) SetOwnAnswer(a Answer) {
 	c.scope.dryRun.own[c.visit.address] = a
 }
 
-// KnownAnswer gives a trial the present answer to a read that is not replayed, or "". The error is ErrTrialEnded.
+// KnownAnswer returns the present answer to a read that a dry run does not replay, or "". The only possible error is
+// ErrTrialEnded.
 func (c *Call) KnownAnswer(inParallel bool) (string, error) {
 	c.scope.mu.Lock()
 	defer c.scope.mu.Unlock()
@@ -185,7 +190,8 @@ func (a address) digest() string {
 	return digest
 }
 
-// remainingWork lists the changes that the trial would make, in an order that does not depend on the timing of parallel items.
+// remainingWork lists the changes that the dry run would make, in an order that does not depend on the timing of
+// parallel items.
 func (t *dryRun) remainingWork() (changes []address) {
 	for _, v := range t.visits {
 		if v.changes && t.described[v.address].Machine != People {
@@ -207,7 +213,7 @@ func (t *dryRun) replays(c *pastCall) bool {
 
 func (t *dryRun) failed() bool { return t.err != nil }
 
-// getsFurther reports whether the trial passes the point at which another trial has failed.
+// getsFurther reports whether this dry run passes the point at which the other one failed.
 func (t *dryRun) getsFurther(other *dryRun) bool {
 	if !other.failed() || !t.failed() {
 		return other.failed()

@@ -2,8 +2,8 @@ package replay
 
 import "math"
 
-// Turn is a point at which an item of a parallel goes on after the others could run. The items share variables, so a
-// resume must pass these points in the recorded order.
+// Turn is a point at which an item of a Lua parallel() continues after yielding to the other items. The items share
+// variables, so a resume must pass these points in the recorded order.
 type Turn struct {
 	log *Log
 	id  string
@@ -26,7 +26,7 @@ func (s *Scope) NextTurn(label string) Turn {
 	return t
 }
 
-// Take notes that the item goes on now. The next entries take that to the journal.
+// Take records that the item continues now. The turn is written to the journal with the next entries.
 func (t Turn) Take() {
 	l := t.log
 	l.mu.Lock()

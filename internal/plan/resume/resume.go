@@ -40,7 +40,7 @@ type Choice string
 
 // The choices. With both, the remaining work uses the present answers of the hosts, except for Item.KeepsOld.
 const (
-	// ChoiceContinue leaves the work in doubt finished.
+	// ChoiceContinue treats the work in doubt as finished.
 	ChoiceContinue Choice = "continue"
 	// ChoiceStartOver repeats the work in doubt.
 	ChoiceStartOver Choice = "start-over"

@@ -1,5 +1,5 @@
-// Package rights holds the access that exists and that no task declares, and what all runbooks of a site declare
-// (ADR 120). Modules know what a right is; this package knows no module.
+// Package rights finds undeclared access: users, keys and permissions that exist although no task in any of the site's
+// runbooks declares them (ADR 120). Modules define what counts as a right; this package depends on no module.
 package rights
 
 import (
@@ -27,19 +27,19 @@ type Right struct {
 	// RevokedBy is the module whose task would revoke it. It is "" if none would, and Stays then says why.
 	RevokedBy string `json:"revoked_by,omitempty"`
 	Stays     string `json:"stays,omitempty"`
-	// Doubt is a runbook that may declare it, with values that only its run knows.
+	// Doubt names a runbook that may declare the right, with values that are known only when that runbook runs.
 	Doubt string `json:"may_be_declared_by,omitempty"`
-	// Grave says that its holder can gain every other right.
+	// Grave means that the holder of this right can gain every other right.
 	Grave bool `json:"grave,omitempty"`
 }
 
 // Unread is the Object of an entry that stands for a read which has failed.
 const Unread = "unknown"
 
-// Revocable reports whether a complete list ends the right.
+// Revocable reports whether a task that revokes undeclared access would revoke this right.
 func (r Right) Revocable() bool { return r.RevokedBy != "" && r.Doubt == "" }
 
-// Line is the right as every list words it.
+// Line formats the right for a list.
 func (r Right) Line() string {
 	text := r.Text
 	if len(r.Hosts) > 0 {
@@ -61,7 +61,7 @@ func (r Right) Map(text func(string) string) Right {
 	return r
 }
 
-// List is one list of several: the grave rights first, and once what several hosts have.
+// List merges lists of rights. It combines equal rights on several hosts, and puts the Grave rights first.
 func List(parts ...[]Right) (all []Right) {
 	places := map[[4]string]int{}
 	for _, r := range slices.Concat(parts...) {
@@ -77,7 +77,7 @@ func List(parts ...[]Right) (all []Right) {
 	return append(grave, lists.Filter(all, func(r Right) bool { return !r.Grave })...)
 }
 
-// Survey is the question of what a host, or its cluster, has beyond the files.
+// Survey is the input of a search for undeclared access on a host or in its cluster.
 type Survey struct {
 	Host      inventory.Host
 	Conn      transport.Conn
@@ -95,19 +95,19 @@ func (s Survey) Peers() []string {
 	return []string{s.Host.Name}
 }
 
-// Surveyor is implemented by the arguments of a module that completes a list. It is asked of zero arguments: on each
-// host for a PerHost module, else on one node.
+// Surveyor is implemented by the arguments of a module that revokes undeclared access. Its methods are called on the
+// zero value: on each host for a PerHost module, and otherwise on one node.
 type Surveyor interface {
-	// Granting names the modules whose tasks are the list, and the module itself.
+	// Granting names the modules whose tasks declare this kind of access, and the module itself.
 	Granting() []string
-	// Survey leaves out what a running task ends or reports.
+	// Survey lists the undeclared rights, except those that a task of the current command revokes or reports.
 	Survey(ctx context.Context, s Survey) ([]Right, error)
 }
 
 // Informed is a target that knows the whole site.
 type Informed interface{ SiteTasks() Site }
 
-// SurveyOf prepares the survey of a task. It refuses where other runbooks are not known.
+// SurveyOf prepares the survey for a task. It returns a refusal if the site's other runbooks are not known.
 func SurveyOf(t module.Target, conn transport.Conn) (Survey, error) {
 	informed, ok := t.(Informed)
 	if !ok || informed.SiteTasks() == nil {
@@ -119,7 +119,7 @@ func SurveyOf(t module.Target, conn transport.Conn) (Survey, error) {
 	return Survey{Host: t.Host(), Conn: conn, Inventory: t.Site(), Declared: informed.SiteTasks(), Everything: true}, nil
 }
 
-// ReportDoubt makes a finding of a right that a complete list can neither accept nor revoke.
+// ReportDoubt reports a finding for a right that is not revoked because a runbook may declare it.
 func ReportDoubt(t module.Target, host string, r Right, holder string) {
 	revoke := `ignore_runbooks = ["` + r.Doubt + `"] revokes it`
 	if strings.HasPrefix(module.SituationOf(t).Step, r.Doubt+"/") { // its own runbook always counts
@@ -135,7 +135,7 @@ func ReportDoubt(t module.Target, host string, r Right, holder string) {
 func Kept(patterns []string, names ...string) bool {
 	for _, pattern := range patterns {
 		for _, name := range names {
-			if matches, _ := path.Match(pattern, name); matches || pattern == name { // a malformed one is a plain name
+			if matches, _ := path.Match(pattern, name); matches || pattern == name { // a malformed pattern is a plain name
 				return true
 			}
 		}

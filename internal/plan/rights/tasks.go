@@ -6,24 +6,26 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
-// Site lists the tasks of some modules that work on any of some hosts, from all runbooks, whatever a run selects.
+// Site returns the tasks that use one of the modules on any of the hosts. It covers all runbooks, regardless of what
+// the run selects.
 type Site func(hosts []string, modules ...string) Tasks
 
 // Task is a task, or one of its items, as far as it is known without a run.
 type Task struct {
 	Runbook, Module, Label string
-	// Running says that the command at hand plans its runbook.
+	// Running means that the current command plans the task's runbook.
 	Running bool
 	// Values has the arguments that are given, each as a list. Unknown names those that only a run knows.
 	Values  map[string][]string
 	Unknown []string
 	// Opaque says that no argument is known.
 	Opaque bool
-	// Off says that its condition is false for all hosts and items. A run with other values may have granted what it names.
+	// Off means that the task's condition is false for all hosts and items. A run with other values may still have granted
+	// the access.
 	Off bool
 }
 
-// Open reports whether only a run knows an argument.
+// Open reports whether an argument's value is known only during a run.
 func (t Task) Open(name string) bool { return t.Opaque || slices.Contains(t.Unknown, name) }
 
 // Gives reports whether an argument is known to be written, even as an empty list.
@@ -46,7 +48,7 @@ func (all Tasks) Of(module string) Tasks {
 	return lists.Filter(all, func(t Task) bool { return t.Module == module })
 }
 
-// Values joins those of an argument.
+// Values returns the values of an argument from all tasks.
 func (all Tasks) Values(name string) (values []string) {
 	for _, t := range all {
 		values = append(values, t.Values[name]...)
@@ -54,12 +56,13 @@ func (all Tasks) Values(name string) (values []string) {
 	return values
 }
 
-// Running reports whether the command at hand plans one of the tasks.
+// Running reports whether the current command plans one of the tasks.
 func (all Tasks) Running() bool {
 	return slices.ContainsFunc(all, func(t Task) bool { return t.Running })
 }
 
-// Counted leaves out the runbooks that the tasks of a completing module ignore. A running one always counts.
+// Counted removes the tasks of the runbooks that the given module's tasks list in ignore_runbooks. The runbook of the
+// current command is never removed.
 func (all Tasks) Counted(module string) Tasks {
 	ignored := lists.Filter(all.Of(module), func(t Task) bool { return !t.Off }).Values("ignore_runbooks")
 	return lists.Filter(all, func(t Task) bool { return t.Running || !slices.Contains(ignored, t.Runbook) })
@@ -80,18 +83,18 @@ func (all Tasks) Index(name string) func(value string) Tasks {
 // With are the values that the arguments of a task must have to declare something.
 type With map[string]string
 
-// Verdict is what the tasks say of a right.
+// Verdict says whether the tasks declare a right.
 type Verdict struct {
-	// Declared says that a task grants it, and Removed that a running one takes it away.
+	// Declared means that a task grants the right, and Removed that a task of the current command revokes it.
 	Declared, Removed bool
 	// Doubt is a runbook that may grant it.
 	Doubt string
 }
 
-// Settled reports whether a task looks after the right.
+// Settled reports whether a task grants or revokes the right.
 func (v Verdict) Settled() bool { return v.Declared || v.Removed }
 
-// Judge looks for the tasks that have all of some values.
+// Judge returns the verdict on the right that the wanted argument values identify.
 func (all Tasks) Judge(wanted With) (v Verdict) {
 	for _, t := range all {
 		sure, possible := true, true

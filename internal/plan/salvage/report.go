@@ -12,10 +12,10 @@ type Report struct {
 	Guests []Guest `json:"guests,omitempty"`
 	// Unread is why the guests could not be read.
 	Unread string `json:"unread,omitempty"`
-	// LeftOut are the tasks, nodes and storages without which the run went on. Again tries them anew.
+	// LeftOut are the tasks, nodes and storages that the run skipped. Again is the command that retries them.
 	LeftOut []Problem `json:"left_out,omitempty"`
 	Again   Way       `json:"again,omitzero"`
-	// ByHand is what only a person can do.
+	// ByHand lists the remaining manual steps.
 	ByHand []Way `json:"by_hand,omitempty"`
 }
 
@@ -42,18 +42,18 @@ type Guest struct {
 	Node  string `json:"node,omitempty"`
 	Why   string `json:"why,omitempty"`
 	Next  []Way  `json:"next,omitempty"`
-	// Refusal has a fix and an override, of which the engine makes Next.
+	// Refusal provides the fix and the override from which the engine builds Next.
 	Refusal *module.Refusal `json:"-"`
 }
 
-// Problem is a setback that is no guest's.
+// Problem describes a skipped task, node or storage.
 type Problem struct {
 	Subject string   `json:"subject"`
 	Hosts   []string `json:"hosts,omitempty"`
 	Why     string   `json:"why"`
 }
 
-// Way is something to do, most often with a command.
+// Way is a next step for the user, usually with a command.
 type Way struct {
 	Text    string `json:"text"`
 	Command string `json:"command,omitempty"`
@@ -61,7 +61,7 @@ type Way struct {
 	Node string `json:"node,omitempty"`
 }
 
-// Typed is the command. flags find the site.
+// Typed returns the command as the user must type it. flags select the site, and are appended to a pxrun command.
 func (w Way) Typed(flags string) string {
 	if w.Node != "" || w.Command == "" {
 		return w.Command
@@ -80,10 +80,10 @@ func (w Way) Lead() string {
 	return w.Text + ":"
 }
 
-// Chore is what a person must do for an object, on any node.
+// Chore is a manual step that a recovered object needs. Its command can run on any node.
 type Chore struct {
 	Object, Text, Command string
-	// Done, if set, is a read that succeeds once it is done.
+	// Done, if set, is a read-only command that succeeds once the step is done.
 	Done []string
 }
 

@@ -1,4 +1,5 @@
-// Package salvage holds what a run has left out in order to go on, and the table with which a recovery ends (ADR 117).
+// Package salvage supports a recovery, which continues after failures. It records what the run has skipped, and
+// defines the final report (ADR 117).
 package salvage
 
 import (
@@ -11,13 +12,13 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 )
 
-// Setback is a task, a guest, a node or a storage without which the run goes on.
+// Setback is a task, a guest, a node or a storage that the run skips because of a problem.
 type Setback struct {
 	// Subject is what an admin calls it, and Why the problem.
 	Subject, Why string
 	// Host is "" if it concerns the whole cluster.
 	Host string
-	// Failed is false if it was only refused.
+	// Failed is true for a failure, and false for a refusal.
 	Failed bool
 
 	// Task is the path of a task, and Args are its arguments as far as they are known.
@@ -30,14 +31,15 @@ type Setback struct {
 	// After is the setback because of which the task was not tried, or nil.
 	After *Setback
 
-	// Guest is not restored, or not started. Refusal says how to go on with it.
+	// Guest is the ID of a guest that was not restored or not started. Refusal tells the user how to proceed.
 	Guest   int
 	Refusal *module.Refusal
-	// Node does not answer, and the backups on Storage cannot be listed.
+	// Node names an unreachable node, and Storage a storage whose backups cannot be listed.
 	Node, Storage string
 }
 
-// Ledger only grows, so a run does nothing that its plan has left out. It is nil in a run that stops at a failure.
+// Ledger collects the setbacks of a recovery. Setbacks are never removed, so the run also skips everything that its
+// plan has skipped. A run that stops at its first failure has a nil Ledger.
 type Ledger struct {
 	// Lifeless says that no guest runs yet, so that a disruptive change harms nobody.
 	Lifeless atomic.Bool
@@ -48,7 +50,7 @@ type Ledger struct {
 	created  []Incomplete
 }
 
-// Keeper is the engine's target.
+// Keeper is a module.Target that provides the run's Ledger.
 type Keeper interface{ Ledger() *Ledger }
 
 // Of returns the ledger of a target's run, or nil.
@@ -59,7 +61,7 @@ func Of(target any) *Ledger {
 	return nil
 }
 
-// Add notes a setback, unless its subject has such a one on that host.
+// Add records a setback, unless one with the same Subject, Host and Failed exists.
 func (l *Ledger) Add(s Setback) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -99,7 +101,7 @@ func (l *Ledger) Without(node string) bool {
 	return node != "" && l.Find(func(s Setback) bool { return s.Node == node }) != nil
 }
 
-// Remark notes for the table what is special about a guest, and is no failure.
+// Remark records a note about a guest for the final report. A remark is not a failure.
 func (l *Ledger) Remark(guest int, text string) {
 	if l == nil {
 		return
@@ -119,9 +121,9 @@ func (l *Ledger) RemarkOn(guest int) string {
 	return l.remarks[guest]
 }
 
-// Incomplete is the arguments of a task whose object comes back without something that only a person can give it.
+// Incomplete is implemented by the arguments of a task whose recovered object needs a manual step.
 type Incomplete interface {
-	// Chore has no text if nothing is lacking.
+	// Chore returns the manual step. Its Text is empty if none is needed.
 	Chore() Chore
 }
 
@@ -141,8 +143,9 @@ func (l *Ledger) Created() []Incomplete {
 	return slices.Clip(l.created)
 }
 
-// Closer is the arguments of a task that can tell what has become of the guests. The engine asks it when the run ends.
+// Closer is implemented by the arguments of a task that can report the final state of the guests. The engine calls it
+// when the run ends.
 type Closer interface {
-	// Close returns nil if the task has nothing to tell.
+	// Close returns nil if the task has nothing to report.
 	Close(ctx context.Context, t module.Target) *Report
 }

@@ -62,7 +62,7 @@ func (f Fate) Remaining(upgraded []string) []string {
 	return lists.Filter(upgraded, func(host string) bool { return !f.On(host).Finished || f.On(host).Partial })
 }
 
-// Unfinished returns the run of the last rollback, unless that has finished.
+// Unfinished returns the run ID of the last rollback if that rollback has not finished, and otherwise "".
 func (f Fate) Unfinished() string {
 	if len(f) == 0 || f[len(f)-1].Finished {
 		return ""
@@ -114,7 +114,8 @@ func (r Rollback) text(upgrade string) string {
 	return "run " + r.Run + " started to roll back " + what + ", but has not finished"
 }
 
-// Ways are the commands that fit an upgrade after a rollback. flags find the site.
+// Ways returns the commands to suggest for an upgrade that was rolled back. flags are the command-line flags that
+// select the site.
 func (f Fate) Ways(upgrade, runbook, cluster string, upgraded []string, flags string) (ways []Way) {
 	if run := f.Unfinished(); run != "" {
 		return []Way{{"To see the progress of the rollback, and how to continue it:", "pxrun runs show " + run + flags}}

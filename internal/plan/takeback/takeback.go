@@ -1,4 +1,5 @@
-// Package takeback is what the engine, modules and reports share about taking an upgrade back (ADR 111).
+// Package takeback holds what the engine, the modules and the reports share about the rollback of an upgrade (ADR
+// 111).
 package takeback
 
 import (
@@ -11,7 +12,7 @@ import (
 const (
 	// Runbook is the built-in runbook, and the value of on_node_failure that runs it.
 	Runbook = "rollback"
-	// Upgrade is the built-in runbook that has that value.
+	// Upgrade is the built-in runbook that has the argument on_node_failure.
 	Upgrade = "rolling_upgrade"
 	// Module installs the older versions.
 	Module = "downgrade"
@@ -36,7 +37,7 @@ func NoteRolledBack(t module.Target, host string) {
 	}
 }
 
-// In reports whether a task is part of a rollback. What is wrong with a node may then be the reason for the run.
+// In reports whether a task is part of a rollback. A node's problems may then be the very reason for the run.
 func In(t module.Target) bool {
 	part, ok := t.(Informed)
 	return ok && part.RollsBack()
@@ -45,12 +46,12 @@ func In(t module.Target) bool {
 // Tolerances are the conditions in which a rollback continues, while any other run would stop, wait or warn.
 type Tolerances struct {
 	NoQuorum        bool // the cluster's state cannot be read
-	BrokenNodes     bool // nodes are silent, out of service or without their daemons, until the run repairs them
+	BrokenNodes     bool // nodes are unreachable, out of service or without their daemons, until the run repairs them
 	BrokenTools     bool // a node's tools, such as qm, fail
-	BrokenBaseline  bool // the first reading has the update's damage, so it does not show which tools must work
+	BrokenBaseline  bool // the baseline includes the update's damage, so it does not show which tools must work
 	DistantTrouble  bool // an incident is unconfirmed, or in another cluster
-	UntriedVersions bool // the versions have run before, so they need no new trial
-	PendingReboot   bool // the upgrade has left the notes of a reboot
+	UntriedVersions bool // the versions have run before, so they need no new test
+	PendingReboot   bool // the upgrade has left the records of a reboot
 	CostlyPolicies  bool // guest policies and time limits may cause more downtime than necessary
 }
 
@@ -65,14 +66,14 @@ func Tolerates(t module.Target) Tolerances {
 	}
 }
 
-// OfOwnRun reports whether a task is part of the rollback by which a run takes its own upgrade back.
+// OfOwnRun reports whether a task is part of a run's automatic rollback of its own upgrade.
 func OfOwnRun(t module.Target) bool {
 	part, ok := t.(Informed)
 	return ok && part.RollsItselfBack()
 }
 
-// MayBlockVersionsOn reports whether a host may be told what is rejected. A run's own rollback selects only the failed hosts, but
-// may tell all that the run is for.
+// MayBlockVersionsOn reports whether the run may write blocked versions to a host. An automatic rollback selects only
+// the failed hosts, but may write to all hosts of the original run.
 func MayBlockVersionsOn(t module.Target, host string) bool {
 	if part, ok := t.(Informed); ok {
 		return part.InRun(host)
@@ -80,52 +81,53 @@ func MayBlockVersionsOn(t module.Target, host string) bool {
 	return t.Selected(host)
 }
 
-// Command takes the last upgrade back.
+// Command rolls back the last upgrade.
 const Command = "pxrun apply " + Runbook
 
 // Installing is recorded when a host begins to install an upgrade.
 type Installing struct {
-	// WayBack says that a rollback has something to take back.
+	// WayBack means that the old versions are archived, so that a rollback is possible.
 	WayBack bool `json:"way_back"`
 }
 
 // Kind names the record.
 func (Installing) Kind() string { return "installing" }
 
-// State is how far a run has got with its own rollback.
+// State is the progress of a run's automatic rollback.
 type State string
 
 const (
-	// Started is under way, or was cut off.
+	// Started means that the rollback is running or was interrupted.
 	Started State = "started"
-	// Refused has changed nothing.
+	// Refused means that the rollback was refused before it changed anything.
 	Refused State = "refused"
-	// Failed has stopped before its nodes were back in service.
+	// Failed means that the rollback stopped before its nodes were back in service.
 	Failed State = "failed"
-	// Done has its nodes back in service, and something else is wrong.
+	// Done means that the nodes are back in service, but the cluster has other problems.
 	Done State = "done"
-	// Healthy has also passed all checks of the cluster.
+	// Healthy means that the nodes are back in service, and the cluster has passed all checks.
 	Healthy State = "whole"
 )
 
 // Binds reports whether a resume goes on with the rollback, and not with the upgrade.
 func (s State) Binds() bool { return s != "" && s != Refused }
 
-// Over reports whether the nodes were taken back.
+// Over reports whether the nodes were rolled back.
 func (s State) Over() bool { return s == Done || s == Healthy }
 
-// Report is an event of a run that takes failed nodes back by itself. The summary of a failed upgrade has the last one.
+// Report is the event that describes a run's automatic rollback of failed nodes. The summary of a failed upgrade
+// contains the last Report.
 type Report struct {
 	// State is "" if the run has not tried.
 	State State    `json:"state,omitempty"`
 	Block string   `json:"block,omitempty"`
 	Hosts []string `json:"hosts,omitempty"`
-	// Cause is what has gone wrong with the upgrade, and Problem what has with the rollback.
+	// Cause is the failure of the upgrade, and Problem is the failure of the rollback.
 	Cause   string `json:"cause,omitempty"`
 	Problem string `json:"problem,omitempty"`
-	// Override is that of its refusal.
+	// Override is the override that a refused rollback offers.
 	Override string `json:"override,omitempty"`
-	// Ahead are the hosts that have the run's upgrade, and a way back.
+	// Ahead lists the hosts that still have the run's upgrade and can be rolled back.
 	Ahead []string `json:"ahead,omitempty"`
 	// Flags are what Command needs to find the cluster, and to treat its guests as the run did. Each begins with a space.
 	Flags string `json:"flags,omitempty"`
@@ -134,7 +136,7 @@ type Report struct {
 // Kind names the event.
 func (Report) Kind() string { return "rollback" }
 
-// History is folded from the events of a run.
+// History holds the installations and rollbacks found in the events of a run.
 type History struct {
 	Installs map[string]Installing // by host
 	Last     Report
@@ -157,7 +159,7 @@ func (h History) With(host string, body any) History {
 	return h
 }
 
-// Ahead is Report.Ahead.
+// Ahead returns the hosts that still have the run's upgrade and can be rolled back.
 func (h History) Ahead() []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(h.Installs)), func(host string) bool {
 		back := h.Last.State.Over() && slices.Contains(h.Last.Hosts, host)

@@ -22,10 +22,10 @@ func (r *Report) Outcome() string {
 	}[r.State]
 }
 
-// LeftWhole reports whether the run's own rollback has left the cluster whole. r may be nil.
+// LeftWhole reports whether the run's automatic rollback has left the cluster healthy. r may be nil.
 func (r *Report) LeftWhole() bool { return r != nil && r.State == Healthy }
 
-// Way is a command, with the words that lead to it.
+// Way is a suggested command, with the sentence that introduces it.
 type Way struct{ Lead, Command string }
 
 func (w Way) String() string { return w.Lead + " " + w.Command }
@@ -35,11 +35,12 @@ const IncidentFix = "find out whether the update is the cause. If so, roll it ba
 
 var incidentCommand = lazy.Compile(IncidentFix + ": " + Command + `(?: --cluster [\w-]+)?`)
 
-// WithoutCommand removes that command from a text, for a report that ends with the command for its own run.
+// WithoutCommand removes the general rollback command after IncidentFix from a text. It is for reports that end with
+// the exact command for their run.
 func WithoutCommand(text string) string { return incidentCommand.ReplaceAllString(text, IncidentFix) }
 
-// Ways are the ways on after a run that has failed. resume is the usual one, or empty if it would be refused. flags find
-// the site. r may be nil.
+// Ways returns the commands to suggest after a failed run. resume is the usual suggestion, or empty if a resume would
+// be refused. flags are the command-line flags that select the site. r may be nil.
 func (r *Report) Ways(run, flags string, resume Way) []Way {
 	return slices.DeleteFunc(r.allWays(run, flags, resume), func(w Way) bool { return w.Command == "" })
 }

@@ -2,7 +2,8 @@ package traits
 
 import "github.com/pxrun/pxrun/engine/module"
 
-// Effect is a set of things that a task may do. The engine only passes it on: modules/internal/forecast names them.
+// Effect is a bit set of the actions that a task may perform, such as a reboot. The engine only passes it on. Package
+// modules/internal/forecast defines the bits.
 type Effect uint32
 
 // Opaque is the effect of the user's own code, which may do anything.
@@ -11,14 +12,14 @@ const Opaque Effect = 1
 // Deferrer is a target that knows the effects of the modules in module.Situation.Deferred.
 type Deferrer interface{ DeferredEffects() Effect }
 
-// intentWithEffects is the Intent of a planned change, with the effects of its module.
+// intentWithEffects wraps the Intent of a planned change to add the effects of its module.
 type intentWithEffects struct {
 	effects Effect
 	intent  any
 }
 
-// Planned is a change of a module as later tasks see it. The Intent of an opaque module stays as it is: one from
-// outside pxrun reads it directly.
+// Planned returns a module's change in the form that later tasks see. The Intent of an Opaque module is not wrapped,
+// because third-party modules read it directly.
 func Planned(name string, effects Effect, c module.Change) module.Planned {
 	if effects != Opaque {
 		c.Intent = intentWithEffects{effects, c.Intent}

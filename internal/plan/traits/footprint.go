@@ -7,7 +7,7 @@ type Reach int
 const (
 	// Nothing is the reach of a task that only evaluates its arguments, or that acts whatever the state is.
 	Nothing Reach = iota
-	// Listed is only the listed paths. A task that changes nothing but lets time pass has this reach without any path.
+	// Listed covers only the listed paths. A task that only waits has this reach without any path.
 	Listed
 	// Objects is what Proxmox VE manages. Its modules tell each other of their changes through forecasts.
 	Objects
@@ -20,7 +20,8 @@ const (
 // Footprint says what one task reads and may change, given its arguments. The plan uses it to find the tasks that an
 // earlier change may affect.
 type Footprint struct {
-	// Reads is what the task's plan and outputs depend on. With System, ReadPaths are the files and directories among that.
+	// Reads is what the task's plan and outputs depend on. With System, ReadPaths lists the files and directories that the
+	// task reads.
 	Reads     Reach
 	ReadPaths []string
 	// Volatile says that the read gives a different answer each time, as a clock does.

@@ -5,10 +5,10 @@ import (
 	"sync"
 )
 
-// Thing is a kind of thing that tasks make or need. Any noun will do, if refusals use it too: "realm".
+// Thing is a kind of object that tasks create or need. It can be any noun that refusals also use, such as "realm".
 type Thing string
 
-// The things that several packages know. A lab lists what it assumes by these words.
+// The kinds that several packages use. A lab also uses these words to list the objects that it assumes to exist.
 const (
 	Bridge   Thing = "bridge"
 	Storage  Thing = "storage"
@@ -29,7 +29,7 @@ const (
 	DirMapping Thing = "directory-mapping"
 )
 
-// Ref says which arguments name a thing.
+// Ref says which arguments of a module name an object of one kind.
 type Ref struct {
 	// Thing may be empty if refusals give only the name.
 	Thing Thing

@@ -1,33 +1,38 @@
-// Package traits is what a module says of itself, beside its arguments: what it makes and needs, its topic, and its
-// place in a recovery and an import. Whoever would keep a table of modules asks here instead (ADR 104).
+// Package traits holds the metadata that a module declares about itself: what it creates and needs, its topic, and its
+// role in a recovery and an import. Other packages query the traits instead of keeping their own tables of modules
+// (ADR 104).
 package traits
 
 import "github.com/pxrun/pxrun/engine/module"
 
 // Traits hold for all tasks of a module. Only Topic is required.
 type Traits struct {
-	// Topic is its heading in lists of modules. Rank 1 is the most used there; those without one follow by name.
+	// Topic is the module's heading in lists of modules. Rank orders the modules of a topic, with 1 for the most used.
+	// Modules without a rank follow by name.
 	Topic Topic
 	Rank  int
 
-	// Effects are what later tasks may expect of it, even before it is planned.
+	// Effects are the actions that later tasks may expect from the module, even before its task is planned.
 	Effects Effect
-	// Makes is what a task declares. If the task cannot be planned, later problems about that are traced to it.
+	// Makes is the object that a task declares. If the task cannot be planned, later problems with that object are
+	// attributed to the task.
 	Makes Ref
-	// AlsoMakes is what comes with it, and Needs what must exist. A site's lab gets what is needed and not made.
+	// AlsoMakes are further objects that the task creates, and Needs are objects that must exist. A site's lab provides
+	// the needed objects that no task creates.
 	AlsoMakes, Needs []Ref
 	// RestsOn are the modules whose failure explains any problem of this one, whatever the tasks name.
 	RestsOn []string
-	// CarriesAll says that every module that works on a whole cluster rests on this one.
+	// CarriesAll means that every module that works on a whole cluster depends on this module.
 	CarriesAll bool
-	// Guards says that its tasks stop a run before later ones do harm, so --only keeps them.
+	// Guards means that the module's tasks stop a run before later tasks do harm, so --only keeps them.
 	Guards bool
-	// NeedsEveryNode says that its runbook never skips a node that is off, even if that is accepted.
+	// NeedsEveryNode means that a runbook with this module never skips an offline node, even if that problem is accepted.
 	NeedsEveryNode bool
-	// Finds says that its findings are listed, although it declares no state.
+	// Finds means that the module's findings are listed, although the module declares no state.
 	Finds bool
 
-	// Part is when a recovery applies its tasks. A task that has the argument GuestArgument is in BeforeStart.
+	// Part is the phase in which a recovery applies the module's tasks. A task that sets the argument named by
+	// GuestArgument is in BeforeStart.
 	Part          Part
 	GuestArgument string
 	// MakesNetwork says that a recovery applies its tasks before the first one that NeedsNetwork.
@@ -44,14 +49,14 @@ type Traits struct {
 type Import struct {
 	// Runbook takes the tasks when a site is split. The default is "settings", and "site" is the main one.
 	Runbook string
-	// First says that storages or guests rest on the objects, so that they are written before those.
+	// First means that storages or guests depend on the objects, so that their tasks are written first.
 	First bool
 	// Files are patterns of the files in /etc/pve that the tasks stand for. They are not noted as left out.
 	Files []string
 }
 
-// Declarer is implemented by the arguments of a built-in module, or by the module if it shares them with another.
-// It is asked of zero arguments.
+// Declarer is implemented by the arguments of a built-in module, or by the module itself if it shares its argument
+// type with another module. Traits is called on the zero value of the arguments.
 type Declarer interface{ Traits() Traits }
 
 // Of returns the traits of a module. One that declares none, such as one written in Lua, may do anything.

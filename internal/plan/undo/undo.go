@@ -9,20 +9,21 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
-// Kind says how an undo is paid.
+// Kind says how an undo is executed.
 type Kind string
 
-// The kinds. Only a command is on record itself: the others are found in the site.
+// The kinds. Only a Command is stored in full. The code of the other kinds is looked up in the site.
 const (
 	Command     Kind = "command"
-	Function    Kind = "function"    // of the script that registered it
-	Counterpart Kind = "counterpart" // of a hook that has registered nothing
+	Function    Kind = "function"    // a function of the script that registered the undo
+	Counterpart Kind = "counterpart" // the matching `after` hook of a hook that has registered no undo
 )
 
-// Origin says where in a site an undo comes from. It is on record, so it has no code and no secret.
+// Origin says where in a site an undo comes from. It is stored in the run's records, so it contains no code and no
+// secret.
 type Origin struct {
 	Kind Kind `json:"kind"`
-	// Key tells the undo from the others of its script.
+	// Key distinguishes the undo from the other undos of its script.
 	Key string `json:"key,omitempty"`
 	// Host is the host that the task ran for. A command may run on another.
 	Host string `json:"host"`
@@ -31,9 +32,9 @@ type Origin struct {
 	Item string `json:"item,omitempty"`
 	// Hook is "before" or "after" for the script of such a block of the task.
 	Hook string `json:"hook,omitempty"`
-	// Steps are those of a Lua runbook in which it was registered. A resume repeats them once it is paid.
+	// Steps are the steps of a Lua runbook in which the undo was registered. A resume repeats them after the undo has run.
 	Steps []string `json:"steps,omitempty"`
-	// Always says that it is paid after a success too.
+	// Always means that the undo also runs after a success.
 	Always bool `json:"always,omitempty"`
 
 	Function string         `json:"function,omitempty"`
@@ -42,7 +43,7 @@ type Origin struct {
 	Record string `json:"record,omitempty"`
 	// Limit has the hosts of a run with --limit.
 	Limit []string `json:"limit,omitempty"`
-	// Trusted says that this machine has written the record. One from the nodes may be forged.
+	// Trusted means that this machine has written the record. A record from the nodes may be forged.
 	Trusted bool `json:"-"`
 }
 
@@ -56,24 +57,25 @@ type Request struct {
 	// Command is run on the host On.
 	On      string
 	Command transport.Command
-	// Renew, if set, is called at intervals of Every until the undo is settled.
+	// Renew, if set, is called at intervals of Every while the undo is pending.
 	Renew func(context.Context) error
 	Every time.Duration
 }
 
 // Keeper is a module.Target that keeps the undos of its script.
 type Keeper interface {
-	// RegisterUndo returns when the undo is on record.
+	// RegisterUndo returns when the undo is stored.
 	RegisterUndo(ctx context.Context, r Request) error
-	// DropUndo takes an undo off the record unpaid. One that is not there is no error: a resumed script drops it again.
+	// DropUndo removes an undo without running it. A missing undo is not an error, because a resumed script drops it
+	// again.
 	DropUndo(ctx context.Context, key string) error
-	// UpdateUndo replaces the Record of an undo, if that undo is still on record.
+	// UpdateUndo replaces the Record of an undo that is still pending.
 	UpdateUndo(ctx context.Context, key, record string) error
 	// SaveUndoText stores a text on the controller, outside the journal.
 	SaveUndoText(name, text string) error
 }
 
-// Recorder is what a script needs to keep the variables of its undos on record.
+// Recorder is what a script needs to store the variables that its undo functions use.
 type Recorder interface {
 	Update(ctx context.Context, key, record string) error
 	IsSecret(text string) bool

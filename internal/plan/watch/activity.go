@@ -2,7 +2,8 @@ package watch
 
 import "github.com/pxrun/pxrun/engine/module"
 
-// Activity is what a run is doing to a host right now. It decides what the host's silence means.
+// Activity is what a run is currently doing to a host. It determines whether an unresponsive host counts as an
+// incident.
 type Activity int
 
 const (
@@ -28,7 +29,7 @@ func ActivityOf(t module.Target, host string) Activity {
 	return Idle
 }
 
-// ExpectReboot excuses the silence of a host until end is called.
+// ExpectReboot marks a host as rebooting until end is called, so that it is allowed to be unreachable.
 func ExpectReboot(t module.Target, host string) (end func()) {
 	if keeper, ok := t.(ActivityKeeper); ok {
 		return keeper.BeginActivity(host, Rebooting)

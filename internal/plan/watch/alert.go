@@ -5,7 +5,7 @@ type Alert struct {
 	// Names are the names of the problems, and Saw describes each.
 	Names []string `json:"names"`
 	Saw   []string `json:"saw"`
-	// MayPass says that the run is waiting for these faults to pass, and has not stopped.
+	// MayPass means that the run has not stopped, and is waiting for these faults to clear.
 	MayPass bool `json:"may_pass,omitempty"`
 }
 

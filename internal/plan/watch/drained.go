@@ -3,7 +3,8 @@ package watch
 // DrainedError is a refusal of a task that needs its host drained. The engine then checks that the drain still holds.
 type DrainedError struct {
 	Cause error
-	// Passed says that the host has become empty by itself since. The task begins anew, as all that it had seen is old.
+	// Passed means that the host has since become empty without a new drain. The task then starts again, because
+	// everything that it has read is outdated.
 	Passed bool
 }
 

@@ -2,16 +2,17 @@ package watch
 
 import "github.com/pxrun/pxrun/engine/module"
 
-// Continuation is what the engine tells a task that continues the work of a rolling block.
+// Continuation is implemented by the module.Target of a task that continues the work of an earlier rolling block.
 type Continuation interface {
-	// OutOfTime says which limit of the run, or of its earlier blocks, has passed; "" if none has.
+	// OutOfTime names the time limit of the run, or of its earlier blocks, that has expired. It returns "" if none has.
 	OutOfTime() string
 	// Unapproved reports whether no change of the task would be accepted: the approved plan has none, or the saved plan
 	// is older than the task.
 	Unapproved() bool
 }
 
-// HeldBack says why such a task must not begin further work; "" if it may.
+// HeldBack explains why a task that continues a rolling block must not begin more work. It returns "" if the task may
+// continue.
 func HeldBack(t module.Target) string {
 	s, ok := t.(Continuation)
 	switch {

@@ -1,4 +1,5 @@
-// Package watch is how the engine has a rolling block watched for incidents, without knowing what they are (ADR 100).
+// Package watch defines the interfaces through which the engine checks for incidents during a rolling block. Modules
+// implement the checks, so the engine need not know what an incident is (ADR 100).
 package watch
 
 import (
@@ -10,30 +11,32 @@ import (
 // Gate is the gate of every refusal that reports an incident. Decisions read the code of the refusal.
 const Gate = "an incident stops the update"
 
-// Keeper is a Roller that watches its block.
+// Keeper is implemented by a module.Roller, the module that orders a rolling block's hosts, if it also checks for
+// incidents.
 type Keeper interface {
-	// Watch gets the arguments of the Roller's task on each host. It is nil if the block spreads no update.
+	// Watch receives the arguments of the Roller's task on each host. It returns nil if the block installs no update.
 	Watch(t module.Target, args []any) Watch
 }
 
-// Watch lasts for one plan of a block, or for one pass through it. Its refusals are the open incidents.
+// Watch checks for incidents during one plan or one execution of a rolling block. Its methods return unresolved
+// incidents as refusals.
 type Watch interface {
-	// Plan judges what has happened since an unfinished update began. It writes nothing.
+	// Plan checks for incidents since an unfinished update began. It writes nothing.
 	Plan(ctx context.Context, t module.Target) error
-	// Unfinished reports whether the last call has met such an update.
+	// Unfinished reports whether the last call found an unfinished update.
 	Unfinished() bool
 	// BeforeTurn is called before a host is chosen. The hosts in finish may go on despite the error: they have the
 	// update already, and are out of service.
 	BeforeTurn(ctx context.Context, t module.Target) (finish []string, err error)
 	// BeforeChange is called before a host gets the update.
 	BeforeChange(ctx context.Context, t module.Target, host string) error
-	// Poll is called repeatedly during a soak. It waits for a fault that may pass, as the calls above do.
+	// Poll is called repeatedly during a soak. Like the methods above, it waits for a temporary fault to clear.
 	Poll(ctx context.Context, t module.Target) error
-	// End is called after the last turn, unless the run was interrupted.
+	// End is called after the work on the last host, unless the run was interrupted.
 	End(ctx context.Context, t module.Target, how Ending) error
 	// Suspects has the first open incident of each node, as of the last call.
 	Suspects() map[string]string
-	// Remaining refuses the incidents that the cluster has on record, after End.
+	// Remaining returns refusals for the incidents that are still recorded in the cluster after End.
 	Remaining(ctx context.Context, t module.Target) error
 }
 
@@ -41,9 +44,9 @@ type Watch interface {
 type Ending int
 
 const (
-	// Complete says that all its hosts are through.
+	// Complete means that all hosts of the block are finished.
 	Complete Ending = iota
-	// Postponed says that some are left for the next run.
+	// Postponed means that some hosts are left for the next run.
 	Postponed
 	// Failed says that a host has failed or was refused. It may be in any state.
 	Failed
@@ -52,7 +55,7 @@ const (
 // RollKeeper is a target that keeps the last input of its block's Roller.
 type RollKeeper interface{ LastRoll() module.Roll }
 
-// RollOf is what the Roller of the task's block was last asked in this run; the zero value if nothing.
+// RollOf returns the last input that the Roller of the task's block received in this run, or the zero value.
 func RollOf(t module.Target) module.Roll {
 	if keeper, ok := t.(RollKeeper); ok {
 		return keeper.LastRoll()
