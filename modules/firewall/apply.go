@@ -9,7 +9,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	fw "github.com/pxrun/pxrun/internal/pve/firewall"
-	"github.com/pxrun/pxrun/modules/internal/trial"
+	"github.com/pxrun/pxrun/modules/internal/guarded"
 )
 
 // try makes the change under a guard on each node that loads the file.
@@ -25,14 +25,14 @@ func (w *world) try(ctx context.Context, t module.Target, want fw.File) error {
 	if err != nil {
 		return module.Untouched(err)
 	}
-	file := trial.File{Path: w.at.path()}
+	file := guarded.File{Path: w.at.path()}
 	if old, exists := w.texts[file.Path]; exists {
 		file.Old = append([]byte{}, old...)
 	}
 	if text := want.Rewrite(w.texts[file.Path]); text != "" {
 		file.New = []byte(text)
 	}
-	before, err := trial.Baseline(ctx, t, w.affected()...)
+	before, err := guarded.Baseline(ctx, t, w.affected()...)
 	if err != nil {
 		return module.Untouched(err)
 	}
@@ -40,8 +40,8 @@ func (w *world) try(ctx context.Context, t module.Target, want fw.File) error {
 	if len(now.failing()) > 0 {
 		restore = "load_as_before"
 	}
-	return trial.Run(ctx, t, trial.Trial{
-		Name: name, Nodes: w.affected(), Files: []trial.File{file},
+	return guarded.Run(ctx, t, guarded.Trial{
+		Name: name, Nodes: w.affected(), Files: []guarded.File{file},
 		Activate: daemonScript + "load" + w.untrack(), Rescue: "pve-firewall stop", Restore: daemonScript + restore,
 		Prove: before.Prove, Reverted: before.Reverted,
 	})
@@ -71,7 +71,7 @@ func (w *world) fencing(ctx context.Context, t module.Target) error {
 	if !slices.Contains(w.AllowClosed, fw.Corosync) {
 		return nil // the plan has proved them
 	}
-	r, err := trial.Fencing(ctx, t, w.affected()[0], w.at == clusterPlace)
+	r, err := guarded.Fencing(ctx, t, w.affected()[0], w.at == clusterPlace)
 	switch {
 	case r == nil:
 		return err
@@ -88,7 +88,7 @@ func (w *world) fencing(ctx context.Context, t module.Target) error {
 // awaitTrials waits until no node has an open trial, whose files would not be final.
 func awaitTrials(ctx context.Context, t module.Target, nodes []string) error {
 	for _, node := range nodes {
-		if err := trial.Check(ctx, t, node); err != nil {
+		if err := guarded.Check(ctx, t, node); err != nil {
 			return err
 		}
 	}

@@ -20,10 +20,10 @@ import (
 	fw "github.com/pxrun/pxrun/internal/pve/firewall"
 	"github.com/pxrun/pxrun/modules/internal/flows"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/guarded"
 	"github.com/pxrun/pxrun/modules/internal/held"
 	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/pxrun/pxrun/modules/internal/precheck"
-	"github.com/pxrun/pxrun/modules/internal/trial"
 )
 
 //go:embed firewall.md
@@ -63,7 +63,7 @@ func probes(t module.Target, a args) []module.Probe {
 			list = append(list, module.Probe{Host: p.Host, Command: filesProbe(a.place(), a.place().patterns())})
 		}
 		if a.Guest == 0 {
-			list = append(list, module.Probe{Host: p.Host, Command: nodeProbe()}, module.Probe{Host: p.Host, Command: trial.Probe()})
+			list = append(list, module.Probe{Host: p.Host, Command: nodeProbe()}, module.Probe{Host: p.Host, Command: guarded.Probe()})
 		}
 	}
 	return list

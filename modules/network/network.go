@@ -16,8 +16,8 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/interfaces"
 	"github.com/pxrun/pxrun/modules/internal/flows"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/guarded"
 	"github.com/pxrun/pxrun/modules/internal/members"
-	"github.com/pxrun/pxrun/modules/internal/trial"
 )
 
 //go:embed network.md
@@ -34,7 +34,7 @@ func nodeNetworks() module.Module {
 		Scope: module.PerHost, Risk: module.RiskDisruptive, InTurn: true, ExplicitFacts: true,
 	}, module.Funcs[networkArgs, struct{}]{
 		Probes: func(t module.Target, _ networkArgs) []module.Probe {
-			own := []module.Probe{{Host: t.Host().Name, Command: trial.Probe()}, {Host: t.Host().Name, Command: networkProbe()}}
+			own := []module.Probe{{Host: t.Host().Name, Command: guarded.Probe()}, {Host: t.Host().Name, Command: networkProbe()}}
 			return append(own, flows.Probes(t, t.Host().Name)...)
 		},
 		Plan: planNetwork,
@@ -95,7 +95,7 @@ func planNetwork(ctx context.Context, t module.Target, args networkArgs) ([]modu
 }
 
 func (w *rewiring) read(ctx context.Context) error {
-	if err := trial.Check(ctx, w.t, w.host); err != nil {
+	if err := guarded.Check(ctx, w.t, w.host); err != nil {
 		return err
 	}
 	conn, err := w.t.Conn(ctx, w.host)

@@ -15,11 +15,11 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/interfaces"
 	"github.com/pxrun/pxrun/internal/pve/reach"
 	"github.com/pxrun/pxrun/internal/remote/transport"
-	"github.com/pxrun/pxrun/modules/internal/trial"
+	"github.com/pxrun/pxrun/modules/internal/guarded"
 )
 
 func (w *rewiring) apply(ctx context.Context, t module.Target) error {
-	before, err := trial.Baseline(ctx, t, w.host)
+	before, err := guarded.Baseline(ctx, t, w.host)
 	if err != nil {
 		return module.Untouched(err)
 	}
@@ -29,12 +29,12 @@ func (w *rewiring) apply(ctx context.Context, t module.Target) error {
 	}
 	large := w.largePackets(ctx, t)
 	var joined []string
-	change := trial.Trial{
+	change := guarded.Trial{
 		Name: "network", Nodes: []string{w.host}, Within: w.args.Within,
 		Snapshot: w.snapshot(),
 		Activate: "ifreload -a" + tagBridges(w.New) + "\nsh snapshot announce",
 		Restore:  "rc=0\nsh snapshot restore || rc=$?" + tagBridges(w.Old),
-		Files:    []trial.File{{Path: interfaces.Path, Old: []byte(w.file.String()), New: []byte(w.merged.String())}},
+		Files:    []guarded.File{{Path: interfaces.Path, Old: []byte(w.file.String()), New: []byte(w.merged.String())}},
 		Prove: func(ctx context.Context, fresh map[string]transport.Conn) error {
 			conn := fresh[w.host]
 			// Large packets come first: where they are dropped, corosync and Ceph may hang, and would hide the cause.
@@ -55,7 +55,7 @@ func (w *rewiring) apply(ctx context.Context, t module.Target) error {
 		},
 	}
 	if w.newHosts != w.hosts {
-		change.Files = append(change.Files, trial.File{Path: hostsPath, Old: []byte(w.hosts), New: []byte(w.newHosts)})
+		change.Files = append(change.Files, guarded.File{Path: hostsPath, Old: []byte(w.hosts), New: []byte(w.newHosts)})
 	}
 	if w.restartsPmxcfs() {
 		change.Activate += "\nsystemctl restart pve-cluster"
@@ -65,7 +65,7 @@ func (w *rewiring) apply(ctx context.Context, t module.Target) error {
 	if w.moves {
 		change.Address = map[string]string{w.host: t.Host().Address}
 	}
-	if err := trial.Run(ctx, t, change); err != nil {
+	if err := guarded.Run(ctx, t, change); err != nil {
 		for _, id := range joined {
 			t.Warn(w.host, "guest "+id+" started during the failed change, and may still use the MTU or the VLAN uplink of that change: "+
 				"stop and start the guest")

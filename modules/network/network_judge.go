@@ -17,8 +17,8 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/interfaces"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/guarded"
 	"github.com/pxrun/pxrun/modules/internal/members"
-	"github.com/pxrun/pxrun/modules/internal/trial"
 )
 
 // refuse notes a problem, or warns of it if the task allows it.
@@ -121,7 +121,7 @@ func (w *rewiring) judgeFencing(ctx context.Context) error {
 	if w.state.LocalConf == nil {
 		return nil
 	}
-	r, err := trial.Fencing(ctx, w.t, w.host, false)
+	r, err := guarded.Fencing(ctx, w.t, w.host, false)
 	if r != nil {
 		w.refuse(interfaces.Problem{Saw: r.Saw, Want: r.Want, Fix: r.Fix, Allow: "fencing"}, r.Look)
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/pve/sshd"
 	"github.com/pxrun/pxrun/internal/remote/transport"
-	"github.com/pxrun/pxrun/modules/internal/trial"
+	"github.com/pxrun/pxrun/modules/internal/guarded"
 )
 
 // readLimit bounds reads that a hung pmxcfs or file server would hold up.
@@ -33,7 +33,7 @@ if [ "${user:-root}" != root ] && entry=$(getent passwd "$user"); then
 	set -- "$@" "${home%/*}" "$home" "$home/.ssh" "$home"/.ssh/* "$home/.bashrc"
 fi
 for f; do if [ -L "$f" ]; then printf 'link %s\nto ' "$f"; readlink -m -- "$f"; fi; done
-if [ -e ` + trial.OpenLink + ` ]; then echo trial; fi
+if [ -e ` + guarded.OpenLink + ` ]; then echo trial; fi
 LC_ALL=C grep -ahiE -e '^[[:space:]]*(Include|Host[KC]|Authorized|TrustedUser|RevokedKeys|ForceCommand)' \
 	-e '^[^#]*pam_.*[[:space:]=]/' -e '^([^#]*[[:space:]])?(\.|source)[[:space:]]' ` + sshd.Main + ` ` + sshd.Main + `.d/* \
 	/etc/pam.d/sshd /etc/pam.d/sudo /etc/pam.d/common-* "$home/.bashrc" 2>/dev/null
@@ -135,7 +135,7 @@ func New(ctx context.Context, t module.Target, allowed []string) (*Guard, error)
 		case "to":
 			g.links = append(g.links, [2]string{link, rest})
 		case "trial":
-			err = trial.Check(ctx, t, g.host())
+			err = guarded.Check(ctx, t, g.host())
 		default:
 			g.config += line
 		}

@@ -12,7 +12,7 @@ import (
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/remote/transport"
-	"github.com/pxrun/pxrun/modules/internal/trial"
+	"github.com/pxrun/pxrun/modules/internal/guarded"
 )
 
 // wayBack is how a change is undone, as scripts that run with sh -e in a private directory.
@@ -52,7 +52,7 @@ func (g *Guard) protect(ctx context.Context, c *module.Change, f *facts, way way
 		}
 		return g.on(t).try(ctx, f, way, change)
 	}
-	return trial.Check(ctx, g.t, g.host())
+	return guarded.Check(ctx, g.t, g.host())
 }
 
 // on is the guard with the target that makes a change.
@@ -78,7 +78,7 @@ func (g *Guard) try(ctx context.Context, f *facts, way wayBack, change func(cont
 	}
 	var failed error
 	tries := 0
-	err = trial.Run(ctx, g.t, trial.Trial{
+	err = guarded.Run(ctx, g.t, guarded.Trial{
 		Name: "login", Nodes: []string{g.host()}, Save: way.save, Activate: way.activate, Restore: way.undo + "\n" + way.reactivate,
 		Make: func(ctx context.Context) error { failed = change(ctx, g.t); return failed },
 		Prove: func(ctx context.Context, fresh map[string]transport.Conn) error {

@@ -1,6 +1,6 @@
-// Package trial makes a change that can lock pxrun out. A guard on each node makes the change, and reverts it unless pxrun
+// Package guarded makes a change that can lock pxrun out. A guard on each node makes the change, and reverts it unless pxrun
 // confirms it in time over a new connection. See docs/adr/0061-a-guard-on-the-node-reverts.md.
-package trial
+package guarded
 
 import (
 	"cmp"

@@ -1,4 +1,4 @@
-package trial
+package guarded
 
 import (
 	"net/netip"
