@@ -27,6 +27,7 @@ func TestEverydayFileTasks(t *testing.T) {
 		"copy":         {"echo a >y; ln -s y l; echo old >x", copyOf("l", "x") + " | backup = true", "cat x x.pxrun~", "a old"},
 		"binary copy":  {`printf 'a\0b' >y`, copyOf("y", "x") + ` | mode = "0750"`, "cmp x y; stat -c %a x", "750"},
 		"private copy": {"echo a >y; chmod 600 y", copyOf("y", "x"), "stat -c %a x", "600"},
+		"set-user-ID":  {"mkdir d; touch d/x; chmod 6775 d/x", ownTree("d") + ` | mode = "go-w"`, "stat -c %a d/x", "755"},
 		"linked dir":   {"mkdir d; ln -s d/ l", folder("l") + ` | mode = "0700"`, "stat -c %a d; readlink l", "700 d/"},
 		"linked file":  {"echo a >x; ln -s x l", fileAt("l", `mode = "+x"`), "stat -c %a x; cat l", "755 a"},
 		"tree":         {"mkdir -p d/e k; touch d/e/x k/x; ln -s ../k d/l", fileAt("d", closed), "stat -c %a d d/e d/e/x k k/x", "700 700 600 755 644"},
@@ -52,6 +53,7 @@ func TestEverydayTasksKeepTheGuards(t *testing.T) {
 		"a user's link":  {"mkdir d; ln -s d l; chown -h nobody l", folder("l") + ` | owner = "nobody"`, "does not own its target"},
 		"linked key":     {"mkdir /etc/corosync; cd /etc/corosync; touch authkey; ln -s $PWD/authkey /srv/l", fileAt("l", `mode = "a+r"`), "separate"},
 		"copy on a key":  {"echo k >x; echo a >y; echo 'safe /dev/sdb /srv/x' >/etc/crypttab", copyOf("y", "x"), "key of safe"},
+		"stale source":   {"mkdir d; echo stale >d/y; echo 'nas:/x /srv/d nfs noauto' >>/etc/fstab", copyOf("d/y", "x"), "is not mounted"},
 		"no source":      {"", copyOf("y", "x"), "does not exist"},
 		"loop of links":  {"ln -s y y", copyOf("y", "x"), "not a regular file"},
 		"into a folder":  {"mkdir d; touch y", copyOf("y", "d"), "add the file's name"},
@@ -66,6 +68,15 @@ func TestEverydayTasksKeepTheGuards(t *testing.T) {
 			require.ErrorContains(t, err, tt.problem)
 		})
 	}
+}
+
+func TestACopyDoesNotFillTheFileSystem(t *testing.T) {
+	s := simulatedScratch(t)
+	s.sh(`printf 'a\0b' >y; echo old >x; mkdir -p /usr/local/bin; cd /usr/local/bin; printf '#!/bin/sh\necho Avail; echo 2\n' >df; chmod +x df`)
+	plans, err := s.planAll(copyOf("y", "x"))
+	require.NoError(t, err)
+	requireRefusal(t, testkit.Apply(t.Context(), s.Target, plans[0]), "2 bytes free")
+	require.Equal(t, "old", s.sh("cat x"))
 }
 
 func TestACopyOfAPlannedFileCanBeEdited(t *testing.T) {

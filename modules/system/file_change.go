@@ -63,12 +63,18 @@ func compareFile(have state, a fileArgs, want content) (fileWork, error) {
 		replace: a.State == "link" && have.target != a.Target,
 		content: want.given && (want.coming != "" || have.size != want.size || have.sum != want.sum),
 		mode:    a.Mode != "" && a.Mode.bits() != have.mode,
-		owner:   a.Owner != "" && a.Owner != have.owner && a.Owner != have.uid || a.Group != "" && a.Group != have.group && a.Group != have.gid,
+		owner:   a.changesOwner(have),
 	}
 	if w.replace || w.content || w.mode || w.owner {
 		w.action = module.Update
 	}
 	return w, nil
+}
+
+// changesOwner reports whether the task gives a path another owner or group.
+func (a fileArgs) changesOwner(have state) bool {
+	differs := func(want, name, id string) bool { return want != "" && want != name && want != id }
+	return differs(a.Owner, have.owner, have.uid) || differs(a.Group, have.group, have.gid)
 }
 
 func removal(have state, a fileArgs) (fileWork, error) {

@@ -131,6 +131,9 @@ func (a fileArgs) modeFor(have state, want content) fileMode {
 	switch {
 	case have.kind == a.State && have.mode != 0:
 		start, _ = strconv.ParseUint(safefile.FormatMode(have.mode), 8, 12) // these are octal digits
+		if a.State == "file" && a.changesOwner(have) {
+			start &^= permissionBits['s'] // as chown does: the program must not gain the new owner's rights
+		}
 	case a.State == "directory":
 		start = 0o755
 	case want.secret:

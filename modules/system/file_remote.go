@@ -3,8 +3,11 @@ package system
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"path"
 	"strconv"
+	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/safefile"
@@ -23,7 +26,13 @@ func inspectInput(ctx context.Context, t module.Target, argument, name string) (
 		return state{}, "", err
 	}
 	file = end.planned
+	coming, err = needMount(t, "read "+name, file.path, file.unmounted)
+	if refusal, refused := errors.AsType[*module.Refusal](err); refused {
+		refusal.Saw = "the file system of " + name + " is not mounted, so a file at that path may be outdated"
+	}
 	switch {
+	case err != nil || coming != "":
+		return file, coming, err
 	case file.rewritten:
 		return file, "an earlier task writes " + name, nil
 	case file.kind == "file":
@@ -62,6 +71,9 @@ var copyScript = safefile.Script("copy a file on the host", `replace "$1" "$2" "
 
 // copyOnHost writes a content that stays on the host.
 func (w fileWork) copyOnHost(ctx context.Context, t module.Target, a fileArgs, want content) error {
+	if err := checkSpaceForCopy(ctx, t, path.Dir(a.Path), want); err != nil {
+		return module.Untouched(err)
+	}
 	mode := a.newMode(w, want)
 	if err := want.mark(ctx, t, a.Path, mode); err != nil {
 		return err
@@ -75,4 +87,25 @@ func (w fileWork) copyOnHost(ctx context.Context, t module.Target, a fileArgs, w
 		return fmt.Errorf("cannot copy %s to %s: %w", want.remote, a.Path, err)
 	}
 	return nil
+}
+
+// checkSpaceForCopy refuses a copy that would fill a file system, which stops the guests that have disks on it.
+func checkSpaceForCopy(ctx context.Context, t module.Target, dir string, want content) error {
+	r, err := run(ctx, t, uncached(transport.Command{Argv: []string{"df", "-B1", "--output=avail", dir}}))
+	if err != nil {
+		return fmt.Errorf("cannot read the free space in %s: %w", dir, err)
+	}
+	_, number, _ := strings.Cut(r.Out(), "\n")
+	free, err := strconv.ParseInt(strings.TrimSpace(number), 10, 64)
+	if err != nil {
+		return fmt.Errorf("cannot read the free space in %s: %w", dir, err)
+	}
+	if want.size < free {
+		return nil
+	}
+	return &module.Refusal{
+		Host: t.Host().Name, Gate: "copy " + want.remote, Look: "df -h " + dir,
+		Saw: fmt.Sprintf("the copy needs %d bytes, and %s has %d bytes free", want.size, dir, free),
+		Fix: "free up space, or choose another path. A copy of a sparse file takes its full size",
+	}
 }
