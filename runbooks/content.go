@@ -121,6 +121,8 @@ func (p bodyPlace) list(blocks bool) string {
 	switch {
 	case len(known) == 0 && blocks:
 		return " It takes no blocks."
+	case len(known) == 0 && len(p.known(true)) == 0:
+		return " It takes no arguments."
 	case len(known) == 0:
 		return " Only blocks are allowed here: " + enumerate(p.known(true)) + "."
 	case p.more != "" && !blocks:
