@@ -210,6 +210,9 @@ func (w *pastWork) decideResumption(n *node, c *call, s Scope, fresh *freshChang
 		return w.skipCall(pc, resume.Decision{Action: resume.Skip, Reason: resume.WorkReverted})
 	}
 	r = w.resumeGeneral(pc, fresh)
+	if moved := w.checkSameLoopItem(pc, r.decision); moved != nil {
+		return resumption{problem: moved}
+	}
 	if w.reopensHost(pc, r.decision, fresh) {
 		w.reopened.Store(blockHost{n.block, c.host}, true)
 	}
