@@ -99,13 +99,15 @@ func TestEndAfterAnIncident(t *testing.T) {
 		s.breakLab(lab.Fault{Kind: "guest-crash", Package: "pve-qemu-kvm", Phase: "guest:arrived:vm", After: 3 * time.Minute})
 		out := s.run(engine.ExitPartly, "apply rolling_upgrade --auto-approve --arg soak=10m")
 		out.from(`^Failed`).withoutTimes().expect("end-incident") // HA may have restarted the guest by now
+		body := s.inbox.messages[len(s.inbox.messages)-1].body
+		require.LessOrEqual(t, strings.Count(body, "\n")+1, messageLines+strings.Count(body, " DOWN"), body)
 	})
 }
 
 func TestAGuestThatFailsToStartIsNotifiedDuringTheRun(t *testing.T) {
 	onLab(t, notifiedSite, func(s *site) {
 		s.breakLab(lab.Fault{Kind: "fail", Match: "qm start 103", Every: true, Value: "startup failed"})
-		s.run(engine.ExitPartly, quickUpgrade+` --arg guests={"103"="shutdown"}`).from(` DOWN`).withoutTimes().expect("end-guest-down")
+		s.run(engine.ExitPartly, quickUpgrade+` --arg guests={"103"="shutdown"}`).from(` DOWN\.`).withoutTimes().expect("end-guest-down")
 		s.expectMessages("messages-guest-down")
 		require.Greater(t, time.Since(s.inbox.messages[0].at), 4*time.Minute, "the run waits five minutes for the start")
 	})

@@ -10,7 +10,9 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/pve/rolling"
 )
 
 // turn tells of hosts whose turn in a rolling block begins and ends, and of guests on their way.
@@ -104,13 +106,32 @@ func (v *planView) blocks() {
 		case b.Showing == nil:
 		case v.short && b.Rounds > 0:
 			v.paragraph()
-			v.shortShowing(*b.Showing)
+			v.shortShowing(withOwnTasks(*b.Showing))
 		default:
 			v.paragraph()
-			v.WriteString(v.Showing(*b.Showing))
+			v.WriteString(v.Showing(withOwnTasks(*b.Showing)))
 		}
 		v.idle(b)
 	}
+}
+
+// withOwnTasks corrects the work of the nodes that get no packages and no reboot. A rollout does not know the block's other tasks.
+func withOwnTasks(s module.Showing) module.Showing {
+	none := rolling.Work{Reboot: rolling.No}.String()
+	s.Tables = lists.Map(s.Tables, func(t module.Table) module.Table {
+		work := slices.IndexFunc(t.Columns, func(c module.Column) bool { return c.Name == "work" })
+		if work < 0 {
+			return t
+		}
+		t.Rows = lists.Map(t.Rows, slices.Clone)
+		for _, row := range t.Rows {
+			if work < len(row) && row[work] == none {
+				row[work] = "tasks only"
+			}
+		}
+		return t
+	})
+	return s
 }
 
 // idle names the hosts that a block leaves alone, once for each reason.

@@ -40,7 +40,7 @@ func (l Look) refusalScreen(p *engine.Plan) string {
 		v.writeRefusals(problems)
 		v.writeOffers(offers)
 		v.paragraph()
-		v.line("%s Nothing was changed. -v shows more options.", v.paint(bad, "This plan cannot be applied."))
+		v.line("%s -v shows more options.", v.paint(bad, "This plan cannot be applied."))
 		last := len(offers) - 1
 		fits := strings.Count(ansi.Hardwrap(v.String(), l.Width, true), "\n") <= refusalLines
 		if fits || last < 0 || offers[last].Kind == remedy.KindPolicy { // a policy is the only fix for its guests
@@ -105,7 +105,7 @@ func (v *planView) adviceFor(r *module.Refusal) string {
 	return strings.Join(lines, "\n")
 }
 
-// writeOffers shows each option with its risks. Commands are not wrapped, so that they can be copied.
+// writeOffers shows the options that help a refused plan.
 func (v *planView) writeOffers(offers []remedy.Option) {
 	if len(offers) == 0 {
 		return
@@ -119,10 +119,15 @@ func (v *planView) writeOffers(offers []remedy.Option) {
 		if o.Kind == remedy.KindPolicy {
 			title = "To set a policy for these guests"
 		}
-		v.line("%s", v.paint(strong, title+":"))
-		for _, risk := range o.Risks {
-			v.hanging("  ", plain, "Risk of "+risk)
-		}
-		v.line("  %s", Clean(v.Advice(cmp.Or(o.Command, "Add these flags: "+o.Flags))))
+		v.lines(v.offerLines(title, o))
 	}
+}
+
+// offerLines show an option with its risks. The command is not wrapped, so that it can be copied.
+func (l Look) offerLines(title string, o remedy.Option) []string {
+	lines := []string{l.paint(strong, title+":")}
+	for _, risk := range o.Risks {
+		lines = append(lines, l.beside("  ", plain, "Risk of "+risk)...)
+	}
+	return append(lines, "  "+Clean(l.Advice(cmp.Or(o.Command, "Add these flags: "+o.Flags))))
 }

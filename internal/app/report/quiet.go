@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
 )
 
 // quietSink writes nothing but warnings, and the problems and summary of a run that did not end well.
@@ -25,7 +26,7 @@ func (q *quietSink) Handle(_ context.Context, e event.Event) error {
 	s := q.t.see(e)
 	var lines []string
 	switch b := e.Body.(type) {
-	case event.Warning, event.Interrupted, event.Paused, event.HandedOver:
+	case event.Warning, event.Interrupted, event.Paused, event.HandedOver, module.Downtime:
 		lines = q.t.lines(e, s)
 	case event.UndoDone:
 		if b.Error != "" {

@@ -8,6 +8,7 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/reasons"
+	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/stretchr/testify/require"
 )
 
@@ -54,6 +55,30 @@ func TestTheLiveViewOfARollingBlock(t *testing.T) {
 	require.Contains(t, frameAt(20, "pve1", event.Waited{For: event.SoakOver, Code: reasons.Soak}, event.NodeDone{Status: event.OK}, event.Paused{Reason: "approve pve2"}),
 		"1 of 3 hosts done  10:00\n  approve pve2")
 	require.Contains(t, frameAt(30, "pve2", event.NodeStarted{Index: 2, Of: 3}, event.NodeDone{Status: event.Failed}), "1 of 3 hosts done")
+}
+
+func TestEachFailedStartIsShownAtOnce(t *testing.T) {
+	failed := module.Downtime{Guest: "vm 100", Least: true, Error: "no memory"}
+	planned := module.Downtime{Guest: "vm 100", Least: true}
+	started := module.Downtime{Guest: "vm 100"}
+	var out strings.Builder
+	for _, sink := range []event.Sink{NewPlain(&out, Options{}), NewQuiet(&out, Options{})} {
+		var shown []int
+		for _, d := range []module.Downtime{planned, failed, failed, started, failed} {
+			out.Reset()
+			require.NoError(t, sink.Handle(t.Context(), event.Event{Host: "pve1", Body: d}))
+			shown = append(shown, strings.Count(out.String(), d.Guest))
+		}
+		require.Equal(t, []int{0, 1, 0, 0, 1}, shown)
+	}
+}
+
+func TestABatchWithoutPackagesStillHasWork(t *testing.T) {
+	none := rolling.Work{Reboot: rolling.No}.String()
+	table := module.Table{Columns: []module.Column{{Name: "work"}}, Rows: [][]string{{none}, {"reboot"}}}
+	shown := withOwnTasks(module.Showing{Tables: []module.Table{table}})
+	require.Equal(t, [][]string{{"tasks only"}, {"reboot"}}, shown.Tables[0].Rows)
+	require.Equal(t, none, table.Rows[0][0], "the plan stays as it is")
 }
 
 func TestASummaryNamesTheReasonAndTheState(t *testing.T) {

@@ -64,7 +64,7 @@ func shortOutage(r health.Report, f pve.Finding) pve.Finding {
 		}
 	}
 	if len(guests) > 0 {
-		effects = append(effects, "guests on "+f.Node+": "+hostList(guests, shortStops))
+		effects = append(effects, "guests on "+f.Node+", probably down: "+hostList(guests, shortStops))
 	}
 	if more := len(f.Consequences) - 1; more > 1 {
 		f.Consequences = []string{fmt.Sprintf("%s (-v shows %d more)", f.Consequences[0], more)}

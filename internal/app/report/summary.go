@@ -449,6 +449,13 @@ func (t transcript) waysForward(s event.Summary, withRemedy bool, resume takebac
 	if t.Level < Verbose && !t.Replay {
 		r = summary.ForThisRun(r)
 	}
+	onlyCommands := withRemedy && len(ways) > 0 && len(r.Causes()) == 0
+	if onlyCommands && t.isScreen() { // they need no numbered steps
+		for _, o := range r.Offers() {
+			lines = append(lines, t.offerLines(o.Title(), o)...)
+		}
+		return lines
+	}
 	if all := t.remedyLines(r, lists.Map(ways, takeback.Way.String)...); withRemedy && len(all) > 0 {
 		return all[1:]
 	}

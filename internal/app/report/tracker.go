@@ -59,6 +59,7 @@ type tracker struct {
 	raw        rawChanges
 	planning   bool            // tasks are being planned, before the first one acts
 	acted      bool            // the first task that acts has been announced
+	shownDown  []int           // guests whose failed start was shown
 	restored   int             // temporary changes that were taken back
 	dialled    map[string]bool // hosts whose first connection has succeeded or failed
 	stopping   bool            // the run was interrupted

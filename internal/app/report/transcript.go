@@ -9,6 +9,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/app/summary"
 	"github.com/pxrun/pxrun/internal/plan/prose"
 )
 
@@ -75,6 +76,8 @@ func (t transcript) lines(e event.Event, s *stepState) []string {
 		}
 	case event.UndoDone:
 		return t.undone(e, b)
+	case module.Downtime:
+		return t.announceOutages(b)
 	case event.StageStarted:
 		return append(t.opening(event.StepStarted{}), t.paint(accent, t.pick("▸", ">"))+" step "+t.paint(strong, Clean(b.Stage)))
 	case event.StageDone:
@@ -100,6 +103,22 @@ func (t transcript) lines(e event.Event, s *stepState) []string {
 		}
 	}
 	return nil
+}
+
+// announceOutages shows each guest that has failed to start, once for each outage. Its task may wait for minutes before it fails.
+func (t transcript) announceOutages(d module.Downtime) (lines []string) {
+	if d.Error == "" && len(t.shownDown) == 0 {
+		return nil
+	}
+	var down []int
+	for _, o := range t.overall.Down().Failed() {
+		down = append(down, o.ID)
+		if !slices.Contains(t.shownDown, o.ID) {
+			lines = append(lines, t.beside(t.statusSymbol(event.Failed)+" ", bad, summary.Outages{o}.Text()+": "+o.Error)...)
+		}
+	}
+	t.shownDown = down
+	return lines
 }
 
 // opening is the heading of what is done, before its first task.

@@ -64,7 +64,7 @@ func ForThisRun(r *remedy.Remedy) *remedy.Remedy {
 	brief.Fixes = lists.Filter(r.Fixes, func(o remedy.Obstacle) bool {
 		repeated := named[o.Problem]
 		named[o.Problem] = repeated || (o.Problem != "" && o.Fix != "")
-		return !repeated
+		return !repeated && !onlyAdvisesRollback(o, r)
 	})
 	brief.Options = lists.Map(r.Offers(), func(o remedy.Option) remedy.Option {
 		if o.Kind == remedy.KindAccept && o.Command != "" {
@@ -73,4 +73,11 @@ func ForThisRun(r *remedy.Remedy) *remedy.Remedy {
 		return o
 	})
 	return &brief
+}
+
+// onlyAdvisesRollback reports whether a fix adds nothing to the rollback command that BesideRollback has made room for,
+// and an option names its problem.
+func onlyAdvisesRollback(fix remedy.Obstacle, r *remedy.Remedy) bool {
+	named := slices.ContainsFunc(r.Offers(), func(o remedy.Option) bool { return slices.Contains(o.Accept, fix.Problem) })
+	return named && fix.Risk == "" && fix.Fix == takeback.IncidentFix
 }
