@@ -1,6 +1,7 @@
 package report
 
 import (
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -70,6 +71,18 @@ func TestEachFailedStartIsShownAtOnce(t *testing.T) {
 			shown = append(shown, strings.Count(out.String(), d.Guest))
 		}
 		require.Equal(t, []int{0, 1, 0, 0, 1}, shown)
+	}
+}
+
+func TestAGuestThatIsDownStaysOnTheScreen(t *testing.T) {
+	view := transcript{Options{Look: Look{Width: 80}}, newTracker()}
+	view.see(event.Event{Host: "pve1", Body: module.Downtime{Guest: "vm 100", Least: true}})
+	end := event.RunDone{Status: event.Failed}
+	for i := range 30 {
+		end.Summary.Left = append(end.Summary.Left, module.Undo{Host: "web" + strconv.Itoa(i), Summary: "start unit " + strconv.Itoa(i)})
+		lines := view.summary(event.Event{}, end)
+		visible := strings.Join(lines[max(len(lines)-23, 0):], "\n")
+		require.Equal(t, 1, strings.Count(visible, "vm 100"), visible)
 	}
 }
 

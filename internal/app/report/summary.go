@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/charmbracelet/x/ansi"
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/summary"
@@ -20,6 +21,9 @@ const tableHosts = 20
 
 // notDoneLines is how much of a long list of what was not done is shown without -v.
 const notDoneLines = 4
+
+// visibleLines is how much of a summary a terminal of 24 lines shows above the prompt.
+const visibleLines = 23
 
 // rehearsal is the command whose cluster ends with the run, so that nothing can be resumed or reverted.
 const rehearsal = "rehearse"
@@ -83,7 +87,12 @@ func (t transcript) summary(e event.Event, b event.RunDone) []string {
 	if lines[0] == "" {
 		lines = lines[1:]
 	}
-	return slices.Concat([]string{""}, t.beside(t.statusSymbol(event.Failed)+" ", bad, run.Down.Text()+"."), lines)
+	down := t.beside(t.statusSymbol(event.Failed)+" ", bad, run.Down.Text()+".")
+	lines = slices.Concat([]string{""}, down, lines)
+	if t.Width > 0 && strings.Count(ansi.Hardwrap(strings.Join(lines, "\n"), t.Width, true), "\n") > visibleLines {
+		lines = append(lines, down...) // the first line may have left the screen
+	}
+	return lines
 }
 
 // result says how the run has ended, where the hosts stand, and what to do next.
@@ -437,6 +446,8 @@ func releaseAgain(left []module.Undo) string {
 	return strings.Join(words, " ")
 }
 
+func hasAdvice(o remedy.Obstacle) bool { return o.Problem != "" || o.Fix != "" }
+
 // waysForward are the commands after a failure, within the remedy or on their own.
 func (t transcript) waysForward(s event.Summary, withRemedy bool, resume takeback.Way) (lines []string) {
 	r, ways := t.overall.Run().Next(s, t.run, t.Site+t.Flags, resume)
@@ -449,10 +460,13 @@ func (t transcript) waysForward(s event.Summary, withRemedy bool, resume takebac
 	if t.Level < Verbose && !t.Replay {
 		r = summary.ForThisRun(r)
 	}
-	onlyCommands := withRemedy && len(ways) > 0 && len(r.Causes()) == 0
-	if onlyCommands && t.isScreen() { // they need no numbered steps
+	onlyCommands := withRemedy && len(ways) > 0 && !slices.ContainsFunc(slices.Concat(r.Obstacles, r.Fixes), hasAdvice)
+	if onlyCommands && t.isScreen() && len(r.Offers()) > 0 { // they need no numbered steps
 		for _, o := range r.Offers() {
 			lines = append(lines, t.offerLines(o.Title(), o)...)
+		}
+		for _, o := range r.Obstacles { // the whole error is above
+			lines = append(lines, t.fit("  This still needs a fix: "+Clean(summary.Gist(o.String())), t.Width))
 		}
 		return lines
 	}
