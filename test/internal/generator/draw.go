@@ -43,8 +43,21 @@ func draw(seed uint64, basic bool) *Program {
 		d.drawBlock()
 		d.drawStep()
 	}
+	if d.extra(12) {
+		d.drawLastFailure()
+	}
 	d.dropUnknownTags()
 	return d.Program
+}
+
+// drawLastFailure adds a failing command that no block catches, and a task after it. Both are otherwise rare.
+func (d *drawer) drawLastFailure() {
+	t := d.newTask()
+	d.drawFailingCommand(t)
+	d.addTask(t)
+	next := d.newTask()
+	d.drawCommand(next)
+	d.addTask(next)
 }
 
 func (d *drawer) chance(percent int) bool { return d.IntN(100) < percent }

@@ -92,7 +92,7 @@ func (d *drawer) output(user *Task) Expr {
 	if strings.HasSuffix(source.Text.HCL, ">&2") && d.chance(60) {
 		return spell("task.%s.stderr", "(%s.stderr | trim)", source.Name)
 	}
-	if d.hasRunOnAllHosts(source) && d.chance(25) {
+	if d.hasRunOnAllHosts(source) && (d.chance(25) || d.extra(35)) {
 		return stdoutOn(source, pick(d, Hosts))
 	}
 	return stdout(source)

@@ -14,9 +14,9 @@ func TestASeedRepeatsItsProgram(t *testing.T) {
 	require.NotEqual(t, Draw(7), Draw(8))
 }
 
-func TestAThousandProgramsUseEachFeature(t *testing.T) {
+func TestThreeHundredProgramsUseEachFeature(t *testing.T) {
 	var texts []string
-	for seed := range uint64(1000) {
+	for seed := range uint64(300) {
 		p := Draw(seed + 1)
 		texts = append(texts, p.Runbook()+strings.Join(p.Flags(), " "))
 	}
