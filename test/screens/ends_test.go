@@ -68,6 +68,25 @@ func (s *site) breakLab(f lab.Fault) {
 	require.NoError(s.t, err)
 }
 
+// breakLabDuringInstallation adds a fault as soon as dpkg has begun its work on a node.
+func (s *site) breakLabDuringInstallation(node string, f lab.Fault) (stop func()) {
+	ctx, cancel := context.WithCancel(s.t.Context())
+	var watcher sync.WaitGroup
+	watcher.Go(func() {
+		for s.lab.Clock().Sleep(ctx, 100*time.Millisecond) == nil {
+			if _, err := s.lab.Machine(node).FS.ReadFile("/var/log/dpkg.log"); err == nil {
+				_, err = s.lab.AddFault(f)
+				assert.NoError(s.t, err)
+				return
+			}
+		}
+	})
+	return func() {
+		cancel()
+		watcher.Wait()
+	}
+}
+
 func TestEndOfAFailedAndResumedUpgrade(t *testing.T) {
 	onLab(t, notifiedSite, func(s *site) {
 		s.breakLab(lab.Fault{Kind: "fail", Target: "pve2", Phase: "apt:setup:pve-manager"})
@@ -96,11 +115,21 @@ func TestEndOfARefusedUpgrade(t *testing.T) {
 
 func TestEndAfterAnIncident(t *testing.T) {
 	onLab(t, notifiedSite, func(s *site) {
-		s.breakLab(lab.Fault{Kind: "guest-crash", Package: "pve-qemu-kvm", Phase: "guest:arrived:vm", After: 3 * time.Minute})
+		s.breakLab(lab.Fault{Kind: "guest-crash", Value: "100", Package: "pve-qemu-kvm", Phase: "guest:arrived:vm", After: 3 * time.Minute})
 		out := s.run(engine.ExitPartly, "apply rolling_upgrade --auto-approve --arg soak=10m")
 		out.from(`^Failed`).withoutTimes().expect("end-incident") // HA may have restarted the guest by now
 		body := s.inbox.messages[len(s.inbox.messages)-1].body
 		require.LessOrEqual(t, strings.Count(body, "\n")+1, messageLines+strings.Count(body, " DOWN"), body)
+	})
+}
+
+func TestEndAfterAnIncidentAndAFailedInstallation(t *testing.T) {
+	onLab(t, threeNodes, func(s *site) {
+		defer s.breakLabDuringInstallation("pve2", lab.Fault{Kind: "guest-crash", Target: "pve1", Value: "103"})()
+		s.breakLab(lab.Fault{Kind: "fail", Target: "pve2", Phase: "apt:setup:pve-manager"})
+		end := s.run(engine.ExitPartly, quickUpgrade).from(` DOWN\.\nFailed`)
+		assert.Less(t, end.height(), lines, "the prompt needs a line:\n%s", end.text)
+		end.withoutTimes().expect("end-incident-and-failure")
 	})
 }
 

@@ -69,9 +69,10 @@ func (s screen) from(pattern string) screen {
 func (s screen) expect(name string) {
 	s.site.t.Helper()
 	s.expectLong(name)
-	height := strings.Count(ansi.Hardwrap(s.text, columns, true), "\n")
-	assert.LessOrEqual(s.site.t, height, lines, "%s does not fit the terminal:\n%s", name, s.text)
+	assert.LessOrEqual(s.site.t, s.height(), lines, "%s does not fit the terminal:\n%s", name, s.text)
 }
+
+func (s screen) height() int { return strings.Count(ansi.Hardwrap(s.text, columns, true), "\n") }
 
 // expectLong is expect for output that may scroll.
 func (s screen) expectLong(name string) {

@@ -16,7 +16,12 @@ var itemPosition = lazy.Compile(`\[\d+\]/`)
 func foldLoops(tasks []engine.TaskPlan) (kept []engine.TaskPlan) {
 	first := map[string]int{}
 	for _, t := range tasks {
-		mayRun := func(h engine.HostPlan) bool { return h.Skipped == "" || h.Condition != "" || h.Code != "" }
+		mayRun := func(h engine.HostPlan) bool {
+			if t.Block != "" && h.Code == reasons.DoneBefore { // a finished host has this code even without an item
+				return false
+			}
+			return h.Skipped == "" || h.Condition != "" || h.Code != ""
+		}
 		switch {
 		case t.Code != reasons.LoopItem && t.Code != reasons.UnknownItem, hasErrors(t):
 		case t.Deferred == "" && !slices.ContainsFunc(t.Hosts, mayRun):

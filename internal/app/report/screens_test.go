@@ -104,3 +104,20 @@ func TestASummaryNamesTheReasonAndTheState(t *testing.T) {
 	text := strings.Join(view.summary(event.Event{}, event.RunDone{Status: event.Refused, Reason: "no quorum", Summary: event.Summary{Left: left}}), "\n")
 	require.Contains(t, text, "Reason: no quorum\n\nLeft in place:\n  pve1  pve1 is in maintenance; not migrated back: vm 100\n  web1  to do: start nginx")
 }
+
+func TestOnlyEmptySlotsAreNotCountedAsSkipped(t *testing.T) {
+	seen := newTracker()
+	var steps []event.StepSummary
+	add := func(path string, start event.StepStarted, onFirst event.Status) {
+		seen.see(event.Event{Step: path, Body: start})
+		hosts := []event.HostSummary{{Host: "a", Status: onFirst}, {Host: "b", Status: event.Skipped}}
+		steps = append(steps, event.StepSummary{Step: path, Hosts: hosts})
+	}
+	add("fixed[0]/task", event.StepStarted{}, event.Skipped)
+	add("each[0]/optional", event.StepStarted{Reserved: true}, event.Skipped)
+	add("each[0]/inner[0]/task", event.StepStarted{Reserved: true}, event.Failed)
+	add("each[1]/optional", event.StepStarted{Planning: true}, event.Skipped)
+	tallies := tally(seen.withoutEmptySlots(steps), nil)
+	require.Equal(t, map[event.Status]int{event.Skipped: 2, event.Failed: 1}, tallies[0].counts)
+	require.Equal(t, map[event.Status]int{event.Skipped: 1}, tallies[1].counts)
+}

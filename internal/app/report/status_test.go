@@ -10,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/app/report"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/failure"
 	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/stretchr/testify/require"
 )
@@ -81,4 +82,23 @@ func TestASilentClusterIsUnknown(t *testing.T) {
 		require.Contains(t, out.String(), "Cluster lab: state unknown")
 		require.NotRegexp(t, "does not exist|cluster_create", out.String())
 	}
+}
+
+func TestTheTerminalExplainsEachFatalLossOfALocation(t *testing.T) {
+	because := func(reasons ...string) failure.Outcome { return failure.Outcome{Reasons: reasons} }
+	var r health.Report
+	r.Failures = []failure.Row{
+		{Kind: failure.Location, Parts: []string{"north"}, Outcome: because("quorum is lost with 2 of 5 votes", "pool vms has too few copies for writes")},
+		{Kind: failure.Location, Parts: []string{"east", "west"}, Outcome: because("vm 100 cannot be recovered")},
+		{Kind: failure.Location, Parts: []string{"south"}, Survived: true, Outcome: because("vm 101 restarts")},
+		{Kind: failure.Link, Parts: []string{"0"}, Outcome: because("all nodes are fenced")},
+	}
+	var out strings.Builder
+	require.NoError(t, report.Readiness(&out, r, report.Look{Width: 80}))
+	golden(t, "status-locations.txt", out.String())
+
+	out.Reset()
+	r.Findings = []pve.Finding{{Name: "offline:pve2"}}
+	require.NoError(t, report.Readiness(&out, r, report.Look{Width: 80}))
+	require.Empty(t, out.String(), "an outage needs the room")
 }

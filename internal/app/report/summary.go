@@ -45,7 +45,7 @@ func (h hostTally) troubled() bool {
 	return h.counts[event.Failed]+h.counts[event.Refused]+h.counts[event.Unreachable]+h.counts[event.Cancelled]+h.counts[event.NotRun] > 0
 }
 
-func tally(s event.Summary, order []string) []hostTally {
+func tally(steps []event.StepSummary, order []string) []hostTally {
 	byHost := map[string]*hostTally{}
 	var tallies []*hostTally
 	get := func(host string) *hostTally {
@@ -58,7 +58,7 @@ func tally(s event.Summary, order []string) []hostTally {
 	for _, host := range order {
 		get(host)
 	}
-	for _, step := range s.Steps {
+	for _, step := range steps {
 		for _, h := range step.Hosts {
 			t := get(h.Host)
 			t.counts[h.Status]++
@@ -80,31 +80,40 @@ func (t transcript) summary(e event.Event, b event.RunDone) []string {
 		return nil
 	}
 	run := t.overall.EndedBy(b)
-	lines := t.result(e, b, run)
-	if len(run.Down) == 0 || t.RolledBack {
-		return lines
+	lines := t.result(e, b, run, t.standing(run, b.Summary.Nodes))
+	var down []string
+	if len(run.Down) > 0 && !t.RolledBack {
+		if lines[0] == "" {
+			lines = lines[1:]
+		}
+		down = t.beside(t.statusSymbol(event.Failed)+" ", bad, run.Down.Text()+".")
+		lines = slices.Concat([]string{""}, down, lines)
 	}
-	if lines[0] == "" {
-		lines = lines[1:]
+	if len(b.Summary.Nodes) > 0 && t.Level < Verbose && t.overflows(lines) {
+		compact := t.result(e, b, run, t.compactStanding(run, b.Summary.Nodes))
+		lines = slices.Concat([]string{""}, down, lists.Filter(compact, func(line string) bool { return line != "" }))
 	}
-	down := t.beside(t.statusSymbol(event.Failed)+" ", bad, run.Down.Text()+".")
-	lines = slices.Concat([]string{""}, down, lines)
-	if t.Width > 0 && strings.Count(ansi.Hardwrap(strings.Join(lines, "\n"), t.Width, true), "\n") > visibleLines {
+	if t.overflows(lines) {
 		lines = append(lines, down...) // the first line may have left the screen
 	}
 	return lines
 }
 
+// overflows reports whether a summary, without its empty first line, is too long for the terminal.
+func (t transcript) overflows(lines []string) bool {
+	return t.Width > 0 && strings.Count(ansi.Hardwrap(strings.Join(lines, "\n"), t.Width, true), "\n") > visibleLines
+}
+
 // result says how the run has ended, where the hosts stand, and what to do next.
-func (t transcript) result(e event.Event, b event.RunDone, run summary.Run) []string {
+func (t transcript) result(e event.Event, b event.RunDone, run summary.Run, standing []string) []string {
 	b.Duration = b.Elapsed(cmp.Or(t.Started, t.first), e.Time)
-	tallies := tally(b.Summary, t.hosts)
+	tallies := tally(t.withoutEmptySlots(b.Summary.Steps), t.hosts)
 	if t.start.Command == "" && b.Status == event.Changed { // release: a run without tasks
-		return []string{"", t.paint(good, "Done.") + " " + Count(t.restored, "temporary change") + " reverted." + t.paint(dim, fmt.Sprintf("  %s, run %s", Duration(b.Duration), e.Run))}
+		return []string{"", t.paint(good, "Done.") + " " + t.revertedText() + "." + t.paint(dim, fmt.Sprintf("  %s, run %s", Duration(b.Duration), e.Run))}
 	}
 	if b.Status == event.Deferred {
 		return slices.Concat(t.hang("", t.verdict(b, tallies)), wrap(Clean(b.Reason), t.Width),
-			t.standing(run, b.Summary.Nodes), t.left(b.Summary), t.next(b))
+			standing, t.left(b.Summary), t.next(b))
 	}
 	if !t.acted && (b.Status == event.OK || b.Status == event.Changed) {
 		return slices.Concat(t.hang(t.verdict(b, tallies)), t.partial(b.Summary.Partial), t.offline(b.Summary.Offline),
@@ -127,7 +136,7 @@ func (t transcript) result(e event.Event, b event.RunDone, run summary.Run) []st
 	if t.RolledBack {
 		return lines
 	}
-	lines = append(lines, t.standing(run, b.Summary.Nodes)...)
+	lines = append(lines, standing...)
 	lines = append(lines, t.partial(b.Summary.Partial)...)
 	lines = append(lines, t.offline(b.Summary.Offline)...)
 	if showsTasks {
@@ -172,8 +181,8 @@ func (t transcript) verdict(b event.RunDone, tallies []hostTally) string {
 		}
 		changed += "; " + Count(t.broken, "change") + was + " started and may be incomplete"
 	}
-	switch restored := Count(t.restored, "temporary change") + " reverted"; {
-	case t.restored == 0:
+	switch restored := t.revertedText(); {
+	case t.restored+t.incomplete == 0:
 	case done == 0 && t.broken == 0 && sent == "":
 		changed = restored
 	default:
@@ -201,6 +210,18 @@ func (t transcript) verdict(b event.RunDone, tallies []hostTally) string {
 		}
 		return t.paint(statusRole(b.Status), strings.ToUpper(word[:1])+word[1:]+":") + " " + changed + "." + tail
 	}
+}
+
+// revertedText counts the completed and the incomplete undos separately.
+func (t transcript) revertedText() string {
+	reverted := Count(t.restored, "temporary change") + " reverted"
+	switch {
+	case t.incomplete == 0:
+		return reverted
+	case t.restored == 0:
+		return Count(t.incomplete, "temporary change") + " not fully reverted"
+	}
+	return fmt.Sprintf("%s, %d not fully reverted", reverted, t.incomplete)
 }
 
 // table has a row for each host: its share of the changes, and its tasks by how they ended.
@@ -340,6 +361,16 @@ func (t transcript) standing(run summary.Run, nodes nodestate.Nodes) (lines []st
 		return nil
 	}
 	return append([]string{""}, lines...)
+}
+
+// compactStanding has the facts of standing in fewer lines.
+func (t transcript) compactStanding(run summary.Run, nodes nodestate.Nodes) []string {
+	states := strings.Join(run.Hosts.Lines(), "; ") + "."
+	lines := t.beside("Nodes: ", plain, strings.Join(append([]string{states}, nodes.Cautions()...), " "))
+	for _, line := range run.Installed.Lines() {
+		lines = append(lines, t.beside("", plain, line)...)
+	}
+	return lines
 }
 
 // causes repeats why the run has stopped, since the error itself may have left the screen.

@@ -61,6 +61,7 @@ type tracker struct {
 	acted      bool            // the first task that acts has been announced
 	shownDown  []int           // guests whose failed start was shown
 	restored   int             // temporary changes that were taken back
+	incomplete int             // undos that did only a part of their work
 	dialled    map[string]bool // hosts whose first connection has succeeded or failed
 	stopping   bool            // the run was interrupted
 	over       bool            // the summary is written
@@ -147,9 +148,7 @@ func (t *tracker) see(e event.Event) *stepState {
 	case event.HostConnected:
 		t.dialled[e.Host] = true
 	case event.UndoDone:
-		if b.Error == "" && !b.ByChange {
-			t.restored++
-		}
+		t.countUndo(b)
 	case event.StepStarted:
 		s = t.begin(e, b)
 	case event.StepPlanned:
@@ -194,6 +193,16 @@ func (t *tracker) see(e event.Event) *stepState {
 		}
 	}
 	return s
+}
+
+func (t *tracker) countUndo(u event.UndoDone) {
+	switch {
+	case u.Error != "", u.ByChange:
+	case u.Code == reasons.IncompleteUndo:
+		t.incomplete++
+	default:
+		t.restored++
+	}
 }
 
 func (t *tracker) begin(e event.Event, b event.StepStarted) *stepState {
