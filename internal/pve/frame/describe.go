@@ -1,10 +1,15 @@
 package frame
 
-import "github.com/pxrun/pxrun/internal/remote/transport"
+import (
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/remote/transport"
+)
 
 // Commands returns the command of each read of a script, by name. It is nil for a script that is not from this package.
 func Commands(script string) map[string]string {
-	l, ok := parseListing(script)
+	reads, _, _ := strings.Cut(script, frameTail) // the script may be unbuffered, or part of a larger one
+	l, ok := parseListing(reads + bufferedTail)
 	if !ok {
 		return nil
 	}

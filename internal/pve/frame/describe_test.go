@@ -21,5 +21,7 @@ func TestCommandsFindsEveryReadOfAScript(t *testing.T) {
 	}
 	require.Equal(t, want, frame.Commands(frame.Script(reads...)))
 	require.Equal(t, want, frame.Commands(frame.Unless(frame.Script(reads...), reads[2], `[ "$a" = b ]`)))
+	require.Equal(t, want, frame.Commands(frame.Unbuffered(reads...)))
+	require.Equal(t, want, frame.Commands("ls | {\n"+frame.Script(reads...)+"} 3<&0\n"))
 	require.Nil(t, frame.Commands("c other 5 true\n"))
 }
