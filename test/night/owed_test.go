@@ -212,7 +212,7 @@ func TestScenarioAnUpgradeByHandInMidRunSendsAMessage(t *testing.T) {
 					n.labs[0].Machine(node).Shell(t.Context(), "apt-get update && apt-get -y install libc6", machine.Proc{})
 				})
 				n.ends("nightly", "changed")
-				n.received("pager", `package versions differ\n.*now differ in .*libc6.*; \S+ on `+node+`\)`)
+				n.received("pager", `package versions differ\n(?s:.*)now differ in .*libc6.*; \S+ on `+node+`\)`)
 			})
 		})
 	}
@@ -226,6 +226,6 @@ func TestScenarioAHoldInMidRunSendsAMessage(t *testing.T) {
 		n.until(func() bool { return n.drained("pve1") })
 		n.labs[0].Machine("pve2").Shell(t.Context(), "apt-mark hold libc6", machine.Proc{})
 		n.ends("nightly", "changed")
-		n.received("pager", "package versions differ\n.*pve2 did not get .*libc6")
+		n.received("pager", "package versions differ\n(?s:.*)pve2 did not get .*libc6")
 	})
 }
