@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-const armCPU = "arch: aarch64\ncpus: 8\n"
+const armCPU = "processor\t: 0\nCPU implementer\t: 0x41\nCPU part\t: 0xd0c\n\narch: aarch64\ncpus: 8\n"
 
 func TestNewVMsOnARM(t *testing.T) {
 	mixed := canned.All(canned.Read("cpu", "arch: x86_64\nflags: lm vmx\ncpus: 8\n"), canned.Read("cpu@pve1", armCPU))
@@ -37,6 +37,14 @@ func TestNewVMsOnARM(t *testing.T) {
 		},
 	}.Run(t, vmModule(), "id = 200", idle, canned.Read("cpu", armCPU),
 		canned.Says("qemu/cpu", `[{"name":"max"},{"name":"neoverse-n1"}]`))
+}
+
+func TestANodeWithUnreadOutputIsNotCalledOffline(t *testing.T) {
+	const fix = "fix: .*pxrun doctor --report"
+	canned.Table{
+		"a new VM": {Refused: fix},
+		"a clone":  {Given: canned.Guest(900, "pve1", "template: 1"), Args: "clone = 900", Refused: fix},
+	}.Run(t, vmModule(), "id = 200", idle, canned.Read("cpu", "something new\n"))
 }
 
 func TestAnARMNodeRefusesAnX86Template(t *testing.T) {

@@ -2,6 +2,7 @@ package provision
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/base/unread"
 	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/guest"
@@ -154,8 +156,14 @@ func (p *planning) warnOfMemory(g guest.Guest) {
 	}
 }
 
+// reportOutput is the fix for a node that responds with output that pxrun does not understand.
+const reportOutput = "report the output: " + unread.ReportCommand
+
 // unfit says why a node cannot get the guest. HA has a say only where pxrun chooses.
 func (p *planning) unfit(node *guest.Node, n needs, ranks map[string]int, choosing bool) lack {
+	if output, ok := errors.AsType[*unread.Error](node.Err); ok {
+		return lack{saw: output.Summary(), fix: "choose another node, or " + reportOutput}
+	}
 	switch {
 	case node.Err != nil:
 		return lack{saw: node.Err.Error(), look: "pvecm status", fix: "bring the node back online, or choose another node"}

@@ -3,12 +3,14 @@ package provision
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/unread"
 	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/api"
@@ -217,6 +219,9 @@ func (p *planning) nodeOf(g guest.Guest) (*guest.Node, guest.Detail) {
 
 // busy is why a guest cannot be changed now; nil if it can.
 func (p *planning) busy(node *guest.Node, d guest.Detail) *module.Refusal {
+	if output, ok := errors.AsType[*unread.Error](node.Err); ok {
+		return p.refuse(fmt.Sprintf("%s is on %s: %s", d, d.Node, output.Summary()), "the state of the node", reportOutput)
+	}
 	if node.Err != nil {
 		r := p.refuse(fmt.Sprintf("%s is on %s: %v", d, d.Node, node.Err), "a reachable node", "bring the node back")
 		r.Look = "pvecm status"
