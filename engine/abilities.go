@@ -32,15 +32,16 @@ type abilities interface {
 	module.Target
 
 	// The task and its run.
-	module.Companions  // all hosts of the task
-	module.Phased      // whether the plan is being made or applied
-	module.Situated    // the task's place in the run, and its approved changes
-	module.Guarded     // whether a change may still begin
-	module.Gated       // the site's gate blocks
-	module.WallClock   // the time of day
-	watch.Continuation // the run's time limits, and whether the task has an approval
-	accept.Informed    // the problems that the site and the command accept
-	offline.Informed   // the nodes that the run skips because they are off
+	module.Companions   // all hosts of the task
+	module.Phased       // whether the plan is being made or applied
+	module.Situated     // the task's place in the run, and its approved changes
+	module.Guarded      // whether a change may still begin
+	module.Gated        // the site's gate blocks
+	module.WallClock    // the time of day
+	watch.Continuation  // the run's time limits, and whether the task has an approval
+	accept.Informed     // the problems that the site and the command accept
+	offline.Informed    // the nodes that the run skips because they are off
+	ability.Conditional // whether the task has a "when"
 
 	// Other tasks.
 	traits.Deferrer  // the effects of earlier tasks that cannot be planned yet
@@ -134,7 +135,7 @@ func (t *target) WallTime() time.Time {
 	return time.Now()
 }
 
-// HasCondition tells a module that the task, or a block around it, has a "when".
+// HasCondition implements ability.Conditional.
 func (t *target) HasCondition() bool { return t.n.task.When != nil }
 
 // Situation implements module.Situated.

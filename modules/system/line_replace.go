@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/ability"
 	"github.com/pxrun/pxrun/internal/plan/claim"
 )
 
@@ -90,7 +91,7 @@ func replaceUnlessInserted(re *regexp.Regexp, text, template string) string {
 }
 
 func isConditional(t module.Target) bool {
-	task, knows := t.(interface{ HasCondition() bool })
+	task, knows := t.(ability.Conditional)
 	return knows && task.HasCondition()
 }
 

@@ -20,3 +20,9 @@ type CounterKeeper interface {
 	// Counter returns the number with a name. It starts at 0, and is kept until the process ends.
 	Counter(name string) *atomic.Int64
 }
+
+// Conditional is a target that knows whether its task depends on a condition.
+type Conditional interface {
+	// HasCondition reports whether the task, or a block around it, has a "when".
+	HasCondition() bool
+}
