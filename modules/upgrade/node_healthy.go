@@ -155,7 +155,7 @@ func judgeHealth(t module.Target, host string, args nodeHealthyArgs, f gates.Fac
 	policy := args.policy(t)
 	all := gates.Well(f, gates.WellOptions{
 		Away: t.Block().Out(), Policy: policy, MaxOffset: args.MaxOffset,
-		Before: gates.ParseBaseline(frame.Stored(f.Own.Get(baselineRead.Name))),
+		Before: storedBaseline(f.Own),
 	})
 	if args.UpgradedTo != nil && f.Err == nil {
 		all = append(all, decideOutcome(host, policy, upgradedVerdicts(f.Own)...)...)

@@ -25,6 +25,11 @@ func withBaseline(script string) string {
 
 var baselineRead = frame.Read{Name: "baseline", Seconds: 10, Command: `sh -c '[ -e ` + ledgerFile + ` ] && cat ` + baselineFile + `'`}
 
+// storedBaseline parses the answer to baselineRead.
+func storedBaseline(answers frame.Answers) gates.Baseline {
+	return gates.ParseBaseline(frame.Stored(answers.Get(baselineRead.Name)))
+}
+
 // Unfinished returns the installation that has begun on a drained node since its drain, and has not ended.
 func Unfinished(ctx context.Context, conn transport.Conn) (major.Unfinished, error) {
 	answers, err := frame.Ask(ctx, conn, transport.Command{Script: frame.Script(major.UnfinishedRead, baselineRead), Timeout: time.Minute})
@@ -32,5 +37,5 @@ func Unfinished(ctx context.Context, conn transport.Conn) (major.Unfinished, err
 		return major.Unfinished{}, err
 	}
 	u, err := major.ParseUnfinished(answers.Get(major.UnfinishedRead.Name))
-	return gates.ParseBaseline(frame.Stored(answers.Get(baselineRead.Name))).Since(u), err
+	return storedBaseline(answers).Since(u), err
 }

@@ -107,7 +107,7 @@ func warnOfOldProblems(ctx context.Context, t module.Target, host string, found 
 	if mayBeDrained(ctx, t, host) {
 		result, _ := members.Try(ctx, t, host, transport.Command{Script: frame.Script(baselineRead)})
 		answers, _ := frame.Split(result) // an unread record excuses nothing
-		found = found.Within(gates.ParseBaseline(frame.Stored(answers.Get(baselineRead.Name))))
+		found = found.Within(storedBaseline(answers))
 	}
 	if known := found.Problems(); len(known) > 0 {
 		t.Warn(host, fmt.Sprintf("%s: this problem exists before the drain, so it will not prevent the node's return to service (%s)",

@@ -271,7 +271,7 @@ func TestAnswersHaveOneReader(t *testing.T) {
 			"internal/pve/frame/frame.go", "internal/pve/frame/pack.go", "internal/pve/frame/split.go",
 			"internal/testkit/canned/reads.go", // it plays the node, and reads no answer
 		},
-		regexp.MustCompile(`frame\.Stored\(`): {"modules/upgrade/node_healthy.go", "modules/upgrade/node_healthy_baseline.go"},
+		regexp.MustCompile(`frame\.Stored\(`): {"modules/upgrade/node_healthy_baseline.go"},
 		regexp.MustCompile(`Abridge: +true|\.Abridge\b.* = `): {
 			"cli/exec.go", "internal/testkit/conformance.go", "lua/remote.go", "modules/guest/move_disk_act.go",
 			"modules/internal/moves/move.go", "modules/system/command.go", "modules/system/guards.go",
@@ -290,6 +290,7 @@ func TestAnswersHaveOneReader(t *testing.T) {
 }
 
 func TestTheManualHasShortLinesAndNamesNoTests(t *testing.T) {
+	aboutTests := []string{formatsPage, "docs/internals/recipes.md", "docs/internals/testing.md"}
 	testName := regexp.MustCompile(`\b(Test|Fuzz|Benchmark)[A-Z]\w+|\w_test\.go`)
 	texts(t, func(path, text string) {
 		if !strings.HasPrefix(path, "docs/") && path != "README.md" || filepath.Ext(path) != ".md" {
@@ -299,7 +300,7 @@ func TestTheManualHasShortLinesAndNamesNoTests(t *testing.T) {
 			if width := utf8.RuneCountInString(line); width > docwidth.Limit {
 				t.Errorf("%s:%d has %d columns", path, i+1, width)
 			}
-			if found := testName.FindString(line); found != "" && path != formatsPage {
+			if found := testName.FindString(line); found != "" && !slices.Contains(aboutTests, path) {
 				t.Errorf("%s:%d names a Go test: %s", path, i+1, found)
 			}
 		}

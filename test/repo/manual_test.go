@@ -61,6 +61,7 @@ var storedPhrases = strings.NewReplacer(
 	"# keep the way back", "",
 	"$1 is still at work", "",
 	"take an upgrade back", "",
+	"take back the upgrade", "",
 	"its creation was cut off, or is under way", "",
 )
 

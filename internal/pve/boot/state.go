@@ -70,7 +70,7 @@ func script(name, text string) frame.Read {
 var required = []frame.Read{
 	script("boot_packages", `command -v dpkg-query >/dev/null || exit 0
 dpkg-query -W -f '${Package} ${Version} ${db:Status-Status}\n'`),
-	script("boot_loader", loaderScript),
+	script("boot_loader", strings.TrimSpace(loaderScript)),
 	script("boot_staged", stagedScript),
 	script("boot_network", networkScript),
 	script("boot_hooks", hooksScript),
