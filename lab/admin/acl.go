@@ -5,14 +5,17 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
 // aclPaths may be granted on, whether or not their object exists.
-var aclPaths = regexp.MustCompile(strings.ReplaceAll(`^/(|access(/(groups|realm)(/N)?)?|(nodes|storage)(/N)?|pool(/N){0,3}|`+
-	`vms(/[1-9]\d\d+)?|mapping(/N){0,2}|sdn(/zones(/N(/N(/[1-9]\d{0,3})?)?)?|`+
-	`/(controllers|dns|fabrics|ipams|prefix-lists|route-maps)(/N)?)?)$`, "N", `[\w.-]+`))
+var aclPaths = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(strings.ReplaceAll(`^/(|access(/(groups|realm)(/N)?)?|(nodes|storage)(/N)?|pool(/N){0,3}|`+
+		`vms(/[1-9]\d\d+)?|mapping(/N){0,2}|sdn(/zones(/N(/N(/[1-9]\d{0,3})?)?)?|`+
+		`/(controllers|dns|fabrics|ipams|prefix-lists|route-maps)(/N)?)?)$`, "N", `[\w.-]+`))
+})
 
 func (a access) addACL() {
 	a.read("acl list", "/access/acl", "path roleid type ugid propagate", nil, listACL)
@@ -51,7 +54,7 @@ func updateACL(c call) (any, error) {
 		return nil, pvetool.Invalid("users", "either 'users', 'groups' or 'tokens' is required.")
 	}
 	path := normalPath(c.get("path"))
-	if c.get("path") == "" || !c.Options.Is("delete") && !aclPaths.MatchString(path) {
+	if c.get("path") == "" || !c.Options.Is("delete") && !aclPaths().MatchString(path) {
 		return nil, pvetool.Invalid("path", "invalid ACL path '"+c.get("path")+"'")
 	}
 	var subjects []string

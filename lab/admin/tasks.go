@@ -6,15 +6,18 @@ import (
 	"io/fs"
 	"regexp"
 	"strings"
+	"sync"
 
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
-var upidFields = regexp.MustCompile(`^UPID:([^:/]+):([[:xdigit:]]{8}):([[:xdigit:]]{8,9}):([[:xdigit:]]{8}):([^:/]+):([^:/]*):([^:/]+):$`)
+var upidFields = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^UPID:([^:/]+):([[:xdigit:]]{8}):([[:xdigit:]]{8,9}):([[:xdigit:]]{8}):([^:/]+):([^:/]*):([^:/]+):$`)
+})
 
 // readTaskLog returns the lines of the log of the task in a request's path.
 func readTaskLog(r pvetool.Request) ([]string, error) {
-	if !upidFields.MatchString(r.Path["upid"]) {
+	if !upidFields().MatchString(r.Path["upid"]) {
 		return nil, pvetool.Invalid("upid", "unable to parse worker upid")
 	}
 	text, err := r.Proc.View().ReadFile(pvetool.LogPath(r.Path["upid"]))
@@ -36,7 +39,7 @@ func taskStatus(_ context.Context, r pvetool.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := upidFields.FindStringSubmatch(r.Path["upid"])
+	f := upidFields().FindStringSubmatch(r.Path["upid"])
 	task := pvetool.Object{
 		"upid": f[0], "node": f[1], "pid": hex(f[2]), "pstart": hex(f[3]), "starttime": hex(f[4]),
 		"type": f[5], "id": f[6], "user": f[7], "status": "stopped",

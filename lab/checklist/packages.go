@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/pxrun/pxrun/lab/machine"
 )
@@ -54,7 +55,9 @@ func (r *run) kernel() {
 
 var (
 	sourceLine  = regexp.MustCompile(`^deb\s+(?:\[.*?\]\s+)?\w+://\S+\s+([^\s#]+)\s*([^\s#]*)`)
-	debianSuite = regexp.MustCompile(`^(trixie|bookworm|bullseye|buster|stretch|jessie)(-(proposed|updates|backports|debug|security))*$`)
+	debianSuite = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(`^(trixie|bookworm|bullseye|buster|stretch|jessie)(-(proposed|updates|backports|debug|security))*$`)
+	})
 )
 
 func (r *run) repositories() {
@@ -69,7 +72,7 @@ func (r *run) repositories() {
 				testSuite, testName = source[1], source[2]
 			}
 			const place = "\n    found suite %s at in %s:%d"
-			switch suite := debianSuite.FindStringSubmatch(source[1]); {
+			switch suite := debianSuite().FindStringSubmatch(source[1]); {
 			case suite == nil:
 				unusual += fmt.Sprintf(place, source[1], file, i+1)
 			case first == "":

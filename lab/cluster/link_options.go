@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
@@ -28,10 +29,12 @@ func checkClusterName(value string) string {
 	return ""
 }
 
-var fingerprint = regexp.MustCompile(`^([A-Fa-f0-9]{2}:){31}[A-Fa-f0-9]{2}$`)
+var fingerprint = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^([A-Fa-f0-9]{2}:){31}[A-Fa-f0-9]{2}$`)
+})
 
 func checkFingerprint(value string) string {
-	if !fingerprint.MatchString(value) {
+	if !fingerprint().MatchString(value) {
 		return "value does not match the regex pattern"
 	}
 	return ""

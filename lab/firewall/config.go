@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"regexp"
 	"strings"
+	"sync"
 )
 
 // config is what cluster.fw and one node's host.fw say.
@@ -32,7 +33,9 @@ const clusterFile = "firewall/cluster.fw"
 
 var (
 	plainSection  = regexp.MustCompile(`(?i)^\[(options|rules)\]$`)
-	sharedSection = regexp.MustCompile(`(?i)^\[(?:(aliases)\]$|(group|ipset)\s+(\S+)\]\s*(?:#.*)?$)`)
+	sharedSection = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(`(?i)^\[(?:(aliases)\]$|(group|ipset)\s+(\S+)\]\s*(?:#.*)?$)`)
+	})
 	clusterOption = regexp.MustCompile(
 		`(?i)^(enable:\s*\d+|ebtables:\s*[01]|policy_(in|out|forward):\s*(ACCEPT|DROP|REJECT)|log_ratelimit:\s*\S+)$`)
 	hostOption = regexp.MustCompile(
@@ -56,7 +59,7 @@ func (c *config) read(s *scope, file string, text []byte) {
 		}
 		if m := plainSection.FindStringSubmatch(line); m != nil {
 			section = strings.ToLower(m[1])
-		} else if m := sharedSection.FindStringSubmatch(line); m != nil && s == &c.cluster {
+		} else if m := sharedSection().FindStringSubmatch(line); m != nil && s == &c.cluster {
 			section, name = strings.ToLower(m[1]+m[2]), strings.ToLower(m[3])
 			c.open(section, name)
 		} else if complaint := c.add(s, section, name, line); complaint != "" {

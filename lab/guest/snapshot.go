@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/pxrun/pxrun/lab/pvetool"
@@ -17,7 +18,9 @@ import (
 
 // Snapshots follow pve-guest-common 6.0.2, AbstractConfig.pm. They hold the config; the lab's disks have no content.
 
-var snapshotName = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_-]{1,39}$`)
+var snapshotName = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_-]{1,39}$`)
+})
 
 // disksOf lists the volumes in use that hold a guest's data.
 func (k *kind) disksOf(values map[string]string) []drive {
@@ -42,7 +45,7 @@ func (c *call) changeUnlocked(ctx context.Context, edit func(*Config) error) err
 func takeSnapshot(ctx context.Context, c *call) int {
 	name := c.args[0]
 	switch {
-	case !snapshotName.MatchString(name):
+	case !snapshotName().MatchString(name):
 		return c.fail(pvetool.Invalid("snapname", "invalid format - invalid configuration ID '"+name+"'"))
 	case name == "current" || strings.EqualFold(name, "pending"):
 		return c.fail(fmt.Errorf("unable to use snapshot name '%s' (reserved name)", strings.ToLower(name)))

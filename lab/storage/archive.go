@@ -108,7 +108,7 @@ func archivedConfig(kind, text string) string {
 	}
 	for line := range strings.Lines(text) {
 		key, value, _ := strings.Cut(strings.TrimSpace(line), ": ")
-		if diskKey.MatchString(key) && !strings.Contains(value, "media=cdrom") && !strings.Contains(value, "backup=0") {
+		if diskKey().MatchString(key) && !strings.Contains(value, "media=cdrom") && !strings.Contains(value, "backup=0") {
 			d, _ := diskOf(value) // a device has no storage
 			text += fmt.Sprintf("#qmdump#map:%s:drive-%[1]s:%s:%s:\n", key, d.storage, cmp.Or(extension(d.name), "raw"))
 		}

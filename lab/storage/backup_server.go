@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/lab/pvetool"
@@ -94,7 +95,9 @@ func fingerprint(of string) string {
 }
 
 // repository is [[USER@REALM[!TOKEN]@]HOST:][PORT:]STORE. An IPv6 address is in brackets.
-var repository = regexp.MustCompile(`^(?:(?:([^\s:/]+@[\w.-]+(?:![\w.-]+)?)@)?([A-Za-z0-9.-]+|\[[0-9A-Fa-f:.]+\]):)?(?:\d{1,5}:)?(\w[\w.-]*)$`)
+var repository = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^(?:(?:([^\s:/]+@[\w.-]+(?:![\w.-]+)?)@)?([A-Za-z0-9.-]+|\[[0-9A-Fa-f:.]+\]):)?(?:\d{1,5}:)?(\w[\w.-]*)$`)
+})
 
 // backupClient is proxmox-backup-client, of which only the list of snapshots in JSON and small files are simulated.
 func (n *Node) backupClient(ctx context.Context, p *machine.Proc) int {
@@ -110,7 +113,7 @@ func (n *Node) backupClient(ctx context.Context, p *machine.Proc) int {
 	if !lists && !blob {
 		return machine.Omitted(ctx, p)
 	}
-	at := repository.FindStringSubmatch(o.Values["repository"])
+	at := repository().FindStringSubmatch(o.Values["repository"])
 	if at == nil {
 		return pvetool.Die(p, pvetool.ExitDie, "Error: unable to parse repository url '%s'", o.Values["repository"])
 	}

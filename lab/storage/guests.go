@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/pxrun/pxrun/lab/internal/lists"
 	"github.com/pxrun/pxrun/lab/internal/perl"
@@ -33,7 +34,9 @@ type disk struct {
 	size          int64
 }
 
-var diskKey = regexp.MustCompile(`^(?:(?:ide|sata|scsi|virtio|mp)\d+|efidisk0|tpmstate0|rootfs)$`)
+var diskKey = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^(?:(?:ide|sata|scsi|virtio|mp)\d+|efidisk0|tpmstate0|rootfs)$`)
+})
 
 // anyGuest stands for all guests where one can be named.
 const anyGuest = 0
@@ -87,7 +90,7 @@ func guests(v *vfs.View, only int) []guestConfig {
 // disksOf lists the volumes among a guest's options, by key.
 func disksOf(values map[string]string) (disks []disk) {
 	for _, key := range slices.Sorted(maps.Keys(values)) {
-		if d, ok := diskOf(values[key]); ok && diskKey.MatchString(key) && !strings.Contains(values[key], "media=cdrom") {
+		if d, ok := diskOf(values[key]); ok && diskKey().MatchString(key) && !strings.Contains(values[key], "media=cdrom") {
 			disks = append(disks, d)
 		}
 	}
@@ -116,7 +119,7 @@ func (g guestConfig) replicatedDrives() (drives []string) {
 	sections := []map[string]string{g.config.Values, g.config.Pending}
 	for _, values := range slices.AppendSeq(sections, maps.Values(g.config.Snapshots)) {
 		for _, key := range slices.Sorted(maps.Keys(values)) {
-			isDrive := diskKey.MatchString(key) || key == "vmstate" || strings.HasPrefix(key, "unused")
+			isDrive := diskKey().MatchString(key) || key == "vmstate" || strings.HasPrefix(key, "unused")
 			if o := pvecfg.Properties(values[key]); isDrive && o["media"] != "cdrom" && o["replicate"] != "0" {
 				drives = append(drives, values[key])
 			}

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/pxrun/pxrun/lab/cluster"
@@ -76,7 +77,9 @@ func (n *Node) changeJobs(ctx context.Context, p *machine.Proc, edit func([]job,
 	})
 }
 
-var jobID = regexp.MustCompile(`^[1-9][0-9]{2,8}-\d{1,9}$`)
+var jobID = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^[1-9][0-9]{2,8}-\d{1,9}$`)
+})
 
 func jobOptions(more ...string) map[string]pvetool.Option {
 	known := map[string]pvetool.Option{
@@ -256,7 +259,7 @@ func (n *Node) pvesrJob(ctx context.Context, p *machine.Proc, command string, ar
 	if words > 0 && perr == nil {
 		id = o.Positional[0]
 	}
-	if perr == nil && id != "" && !jobID.MatchString(id) {
+	if perr == nil && id != "" && !jobID().MatchString(id) {
 		perr = perl.Refused("id: invalid format - invalid replication job id '" + id + "'")
 	}
 	if perr != nil {

@@ -4,13 +4,16 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"sync"
 
 	"github.com/pxrun/pxrun/lab/internal/pvecfg"
 	"github.com/pxrun/pxrun/lab/pvetool"
 	"github.com/pxrun/pxrun/lab/vfs"
 )
 
-var guestConfigPath = regexp.MustCompile(`^/etc/pve/nodes/([^/]+)/(?:qemu-server|lxc)/(\d+)\.conf$`)
+var guestConfigPath = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^/etc/pve/nodes/([^/]+)/(?:qemu-server|lxc)/(\d+)\.conf$`)
+})
 
 // leaveVolumes keeps local volumes on their node when another node takes their guest's config, as HA does. Those that
 // only a config names would follow it.
@@ -18,7 +21,7 @@ func (n *Node) leaveVolumes(change vfs.Mutation) {
 	if change.Op != vfs.OpRename {
 		return
 	}
-	from := guestConfigPath.FindStringSubmatch(change.Path)
+	from := guestConfigPath().FindStringSubmatch(change.Path)
 	if from == nil || from[1] == n.n.Name() {
 		return
 	}
