@@ -93,10 +93,26 @@ func typePage(ts *testscript.TestScript, neg bool, args []string) {
 // varying matches the parts of a line that differ between runs: site paths, run IDs, user@host, weekdays, durations and numbers.
 var varying = regexp.MustCompile(`-i /\S+|\b[0-9A-Z]{26}\b|[\w.-]+@[\w.-]+|\b(Mon|Tue|Wed|Thu|Fri|Sat|Sun)\b|(\d[\d.]*(ms|s|m|h)?)+`)
 
+// runRow matches a row of "pxrun runs" on a terminal. A run from before midnight has a date.
+var runRow = regexp.MustCompile(`^ +[0-9A-Z]{6,} +(?:today|[A-Z][a-z]{2} +\d+) (.* )(\S+)\s*$`)
+
+// maskRunRow hides the short ID, the day and the user's name in such a row.
+func maskRunRow(line string) string {
+	row := runRow.FindStringSubmatch(line)
+	if row == nil {
+		return line
+	}
+	actor := row[2]
+	if actor != "schedule" {
+		actor = "USER"
+	}
+	return "RUN DAY " + row[1] + actor
+}
+
 // checkShown fails if a line that a page shows is not printed. It ignores the order of the lines, because the order of the nodes varies.
 func checkShown(shown, printed string) error {
 	mask := func(line string) string {
-		return strings.Join(strings.Fields(varying.ReplaceAllString(line, "#")), " ")
+		return strings.Join(strings.Fields(varying.ReplaceAllString(maskRunRow(line), "#")), " ")
 	}
 	allowed := append(lists.Map(strings.Split(printed, "\n"), mask), "", "…")
 	for line := range strings.Lines(shown) {
