@@ -8,6 +8,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/summary"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/reasons"
 	"github.com/pxrun/pxrun/internal/plan/watch"
 )
 
@@ -184,7 +185,7 @@ func (t *tracker) observe(e event.Event) {
 			t.results = lists.AppendNew(t.results, b.Text)
 		}
 	case event.UndoDone:
-		if b.Error == "" && !b.ByChange {
+		if b.Error == "" && !b.ByChange && b.Code != reasons.IncompleteUndo {
 			t.reverted++
 		}
 	case module.NodeDown:
