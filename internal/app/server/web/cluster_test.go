@@ -51,7 +51,8 @@ func TestScenarioClusterPage(t *testing.T) {
 
 		assert.Contains(t, w.get(path), `name="arg.node" value="pve2"`)
 		form := w.formOn(w.get(path), "/plans", "arg.node=pve2")
-		plan := w.plan(form)
+		plan, err := w.Fleet.AwaitPlan(t.Context(), w.plan(form).ID)
+		require.NoError(t, err)
 		assert.Equal(t, []string{"maintenance", "lab", "pve2"}, []string{plan.Runbook, plan.Cluster, plan.Values["node"]})
 		assert.Contains(t, w.get("/plans"), "<code>node=pve2</code>")
 		w.role = access.Operate
