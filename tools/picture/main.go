@@ -62,8 +62,8 @@ const gap = "\x1b[2m⋮\x1b[m"
 // parts are what the picture shows, in this order, in a screen without styles.
 var parts = []*regexp.Regexp{
 	regexp.MustCompile(`(?m)^\$ .*\n`),
-	regexp.MustCompile(`(?m)^(Proxmox VE .*\n(.+\n)*\n)?  How long.*\n(  .+\n)*`),
-	regexp.MustCompile(`(?m)^▸ (.*\n)+?✓ .*\n`), // the first node
+	regexp.MustCompile(`(?m)^(Proxmox VE .*\n(.+\n)*\n)?  How long.*\n(  What .+\n)*`), // the rollback command names a temporary folder
+	regexp.MustCompile(`(?m)^▸ (.*\n)+?✓ .*\n`),                                        // the first node
 	regexp.MustCompile(`(?m)^✓ pve\d .*\n`),
 	regexp.MustCompile(`(?m)^✓ pve\d .*\n`),
 	regexp.MustCompile(`(?m)^Done\..*\n(.+\n)*`),
