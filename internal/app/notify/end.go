@@ -92,7 +92,9 @@ func (t *tracker) describeWork(b event.RunDone, run summary.Run) (work, effect s
 		return "It took " + took + ".", ": " + installed
 	case changes > 0:
 		work = report.Count(changes, "change") + " in " + took + "."
-		effect = ": " + report.Count(changes, "change")
+		if !run.Drains { // the count would be that of pxrun's own steps, which a resume may repeat
+			effect = ": " + report.Count(changes, "change")
+		}
 	case t.reverted == 0 && !t.began:
 		return "Nothing was changed.", ": no changes"
 	}
