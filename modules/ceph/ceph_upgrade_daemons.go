@@ -107,7 +107,7 @@ func (u *upgrade) restarts(t module.Target, start time.Duration) []module.Change
 func (u *upgrade) blocked(changes []module.Change, o checks.Diagnosis) []module.Change {
 	changes[0].Predicted = o.Saw + " until an earlier task has run"
 	for i := range changes {
-		changes[i].Apply = func(context.Context, module.Target) error { return module.Untouched(u.refusal("", o)) }
+		changes[i].Apply = func(context.Context, module.Target) error { return module.Untouched(o.Refusal("", u.gate)) }
 	}
 	return changes
 }

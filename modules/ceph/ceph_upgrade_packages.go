@@ -138,7 +138,7 @@ func (in installer) objections(host string, s packages.State, about ...string) m
 // selection simulates the upgrade of Ceph's packages alone, on a node whose lists are fresh.
 func (in installer) selection(ctx context.Context, t module.Target, host string, s packages.State) (packages.Simulation, error) {
 	if o := in.judgeOffer(s); o != nil {
-		return packages.Simulation{}, in.refusal(host, *o)
+		return packages.Simulation{}, o.Refusal(host, in.gate)
 	}
 	simulate := apt.Get(packages.Simulate("--only-upgrade", "install")...)
 	simulate.Timeout = 5 * time.Minute
@@ -162,7 +162,7 @@ func (in installer) judge(host string, s packages.State) error {
 	refusals := in.objections(host, s, "removals", "space")
 	for _, touch := range s.Upgrade.Touches() {
 		if slices.Contains([]string{"corosync", "pmxcfs", "ha", "network"}, touch.Code) {
-			refusals = append(refusals, in.refusal(host, updatesFirst("the installation would also upgrade "+touch.Code+" on a node that is not drained")))
+			refusals = append(refusals, updatesFirst("the installation would also upgrade "+touch.Code+" on a node that is not drained").Refusal(host, in.gate))
 		}
 	}
 	if len(refusals) > 0 {
@@ -183,7 +183,7 @@ func (in installer) stock(ctx context.Context, t module.Target, host string, s p
 		Refresh: func(ctx context.Context) error { return refresh(ctx, t, host) },
 		Judge: func(_ context.Context, s packages.State) error {
 			if o := in.judgeOffer(s); o != nil {
-				return in.refusal(host, *o)
+				return o.Refusal(host, in.gate)
 			}
 			return in.judge(host, s)
 		},

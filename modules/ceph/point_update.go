@@ -113,7 +113,7 @@ func (p *pointUpdate) survey(ctx context.Context, t module.Target) error {
 	}
 	p.step = ceph.Step{From: p.running.MonRelease, To: p.running.MonRelease}
 	if o := judgePoint(all, p.step.To, p.Optional); o != nil && len(p.outdated) > 0 {
-		return module.Refusals{p.refusal("", *o)}
+		return module.Refusals{o.Refusal("", p.gate)}
 	}
 	return nil
 }

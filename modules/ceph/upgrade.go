@@ -144,12 +144,8 @@ func (u *upgrade) locate() {
 
 func (u *upgrade) object(host string, o *checks.Diagnosis) {
 	if o != nil {
-		u.refusals.Add(u.refusal(host, *o))
+		u.refusals.Add(o.Refusal(host, u.gate))
 	}
-}
-
-func (u *upgrade) refusal(host string, o checks.Diagnosis) *module.Refusal {
-	return &module.Refusal{Host: host, Gate: u.gate, Saw: o.Saw, Want: o.Want, Look: o.Look, Fix: o.Fix}
 }
 
 // noWayBack is the Final of every change that may start a daemon on the new release.

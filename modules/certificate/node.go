@@ -198,7 +198,7 @@ func (n *node) unverifiable(allow []string) *module.Refusal {
 }
 
 func (n *node) refuse(f checks.Diagnosis) *module.Refusal {
-	r := &module.Refusal{Host: n.name, Gate: "certificate of " + n.name, Saw: f.Saw, Want: f.Want, Fix: f.Fix}
+	r := f.Refusal(n.name, "certificate of "+n.name)
 	if f.Allow != "" {
 		permit.Offer(r, permit.List("allow", f.Allow))
 	}

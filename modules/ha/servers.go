@@ -40,13 +40,11 @@ func refuseLostServers(ctx context.Context, t module.Target, node, gate string, 
 	})
 	var refusals module.Refusals
 	for _, h := range outage.Harms {
-		fix := "migrate " + h.Server.String() + " to another node first"
+		h.Fix = "migrate " + h.Server.String() + " to another node first"
 		if h.Server.ID == 0 {
-			fix = "move the clients' data to a storage that " + node + " does not serve, or shut the clients down first"
+			h.Fix = "move the clients' data to a storage that " + node + " does not serve, or shut the clients down first"
 		}
-		refusals = append(refusals, accept.RefuseProblem(t, accept.PolicyOf(t), h.Problem, &module.Refusal{
-			Host: node, Gate: gate, Saw: h.Saw, Want: h.Want, Look: h.Look, Fix: fix,
-		})...)
+		refusals = append(refusals, accept.RefuseProblem(t, accept.PolicyOf(t), h.Problem, h.Refusal(node, gate))...)
 	}
 	ballot := votesOf(states, t.Cluster().Name)
 	withDevice := failure.VotesWithout(ballot, failure.Loss{Nodes: []string{node}})

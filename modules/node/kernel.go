@@ -196,7 +196,7 @@ func planKernel(ctx context.Context, t module.Target, a kernelArgs) ([]module.Ch
 	}
 	switch {
 	case refusal != nil:
-		return nil, &module.Refusal{Host: host, Gate: "kernel settings of " + host, Saw: refusal.Saw, Fix: refusal.Fix}
+		return nil, refusal.Refusal(host, "kernel settings of "+host)
 	case !p.Empty():
 		return []module.Change{kernelChange(host, p)}, nil
 	case len(p.Reboot) > 0:

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
@@ -78,10 +79,10 @@ func (p *planning) lacksArchitecture(node *guest.Node, need architecture) lack {
 	if need.name == "" || node.Arch == "" || node.Arch == need.name || slices.Contains(p.Allow, cannotStart) {
 		return lack{}
 	}
-	return lack{
-		saw:      fmt.Sprintf("the node's architecture is %s, and %s is for %s", node.Arch, need.of, need.name),
-		look:     "uname -m",
-		fix:      "use an image, a template or a backup for " + node.Arch + ", or choose another node",
-		override: permit.List("allow", cannotStart),
-	}
+	return lack{Diagnosis: checks.Diagnosis{
+		Saw:      fmt.Sprintf("the node's architecture is %s, and %s is for %s", node.Arch, need.of, need.name),
+		Look:     "uname -m",
+		Fix:      "use an image, a template or a backup for " + node.Arch + ", or choose another node",
+		Override: permit.List("allow", cannotStart),
+	}}
 }

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/api"
@@ -208,11 +209,11 @@ func (p *planning) source() (src blueprint, known bool, err error) {
 	}
 	g, there := p.Guest(p.Clone)
 	if !there || p.earlier.removes(guestID(p.Clone)) {
-		return src, false, p.require("", lack{
-			saw: fmt.Sprintf("there is no guest %d to clone", p.Clone), look: "pvesh get /cluster/resources --type vm",
-			fix:    "correct the \"clone\" argument, or put the template's task before this task",
-			coming: p.mayProvide(0, forecast.Need{Thing: traits.Guest, Name: strconv.Itoa(p.Clone)}),
-		})
+		coming := p.mayProvide(0, forecast.Need{Thing: traits.Guest, Name: strconv.Itoa(p.Clone)})
+		return src, false, p.require("", lack{coming: coming, Diagnosis: checks.Diagnosis{
+			Saw: fmt.Sprintf("there is no guest %d to clone", p.Clone), Look: "pvesh get /cluster/resources --type vm",
+			Fix: "correct the \"clone\" argument, or put the template's task before this task",
+		}})
 	}
 	src = blueprint{g, guestconf.Parse(g.Kind, p.texts[g.ID])}
 	if g.Kind == guest.CT && g.Lock == "disk" { // it is being cloned, and this clone waits

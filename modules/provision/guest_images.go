@@ -210,9 +210,9 @@ func (p *planning) planDownloads(node string, edit *guestconf.Edit, starts bool)
 
 func (p *planning) planDownload(node string, d *download, field string) ([]module.Change, error) {
 	f, _ := d.file() // locateDownloads has checked it
-	if l := p.lacksStorage(node, f.storage, f.content); l.saw != "" && l.coming == "" || d.store.root() == "" {
-		l.saw = cmp.Or(l.saw, "storage "+f.storage+" is not a file-based storage")
-		l.fix, l.coming = "set image_storage to a storage on the node that allows the content type "+f.content, p.whyComing(l)
+	if l := p.lacksStorage(node, f.storage, f.content); l.Saw != "" && l.coming == "" || d.store.root() == "" {
+		l.Saw = cmp.Or(l.Saw, "storage "+f.storage+" is not a file-based storage")
+		l.Fix, l.coming = "set image_storage to a storage on the node that allows the content type "+f.content, p.whyComing(l)
 		return nil, p.require(node, l)
 	}
 	plan := imagePlan{imageFile: f, reader: p.From, forecast: d.store.forecast, places: []imagePlace{d.store.place(f, node)}}

@@ -9,10 +9,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
@@ -82,9 +81,9 @@ func needsOf(kind guest.Kind, params url.Values) needs {
 
 // lack is something that a node does not have. An earlier task may provide it: then coming says so.
 type lack struct {
-	saw, look, fix, coming string
-	override               permit.Permission
-	redirect               string // the fix in a recovery, which can take another storage or bridge
+	checks.Diagnosis
+	coming   string
+	redirect string // the fix in a recovery, which can take another storage or bridge
 	// needs are what the path of an earlier change must bring to end it. Without any, that is anySetup.
 	needs []forecast.Need
 }
@@ -93,10 +92,10 @@ type lack struct {
 func (p *planning) lacks(node *guest.Node, n needs) (found lack) {
 	ends := func(l lack) bool {
 		l.coming = p.whyComing(l)
-		if l.saw != "" && (found.saw == "" || l.coming == "") {
+		if l.Saw != "" && (found.Saw == "" || l.coming == "") {
 			found = l
 		}
-		return l.saw != "" && l.coming == ""
+		return l.Saw != "" && l.coming == ""
 	}
 	content := map[guest.Kind]string{guest.VM: "images", guest.CT: "rootdir"}[p.kind]
 	_ = slices.ContainsFunc(n.storages, func(name string) bool { return ends(p.lacksStorage(node.Name, name, content)) }) ||
@@ -113,12 +112,12 @@ func (p *planning) lacksTie(node *guest.Node, n needs) lack {
 	if !choosing {
 		fit = guest.Fits(p.ctx, n.guest, []*guest.Node{node}, p.t.Conn)[node.Name]
 	}
-	l := lack{saw: fit.Absent, fix: "add the missing resource to the node, change the option, or choose another node"}
+	l := lack{Diagnosis: checks.Diagnosis{Saw: fit.Absent, Fix: "add the missing resource to the node, change the option, or choose another node"}}
 	g, _ := p.Guest(p.ID)
 	if runs := !p.template() && cmp.Or(p.State, g.Status, stateRunning) == stateRunning; choosing || runs {
-		l.saw = cmp.Or(l.saw, fit.Lacks)
+		l.Saw = cmp.Or(l.Saw, fit.Lacks)
 	}
-	if l.saw == "" {
+	if l.Saw == "" {
 		return l
 	}
 	l.needs = setupAt(cmp.Or(fit.AbsentName, fit.LacksName))
@@ -173,7 +172,7 @@ func awaits(earlier forecast.Earlier, thing traits.Thing) bool {
 
 // whyComing is the reason why earlier tasks may end a lack; "" if they cannot.
 func (p *planning) whyComing(l lack) string {
-	if l.saw == "" || l.coming != "" {
+	if l.Saw == "" || l.coming != "" {
 		return l.coming
 	}
 	if l.needs == nil {
@@ -193,22 +192,22 @@ func (p *planning) storage(name string) (s config.Section, there, planned bool) 
 }
 
 func (p *planning) lacksStorage(node, name, content string) lack {
-	l := lack{look: "cat /etc/pve/storage.cfg", needs: []forecast.Need{{Thing: traits.Storage, Name: name}}}
+	l := lack{needs: []forecast.Need{{Thing: traits.Storage, Name: name}}, Diagnosis: checks.Diagnosis{Look: "cat /etc/pve/storage.cfg"}}
 	switch s, there, planned := p.storage(name); {
 	case !there:
 		names := lists.Map(p.Storages, func(s config.Section) string { return s.ID })
-		l.saw = strings.TrimSuffix(fmt.Sprintf("there is no storage %s.%s", name, diag.DidYouMean(name, names)), ".")
-		l.fix = "correct the name, or put a \"storage\" task before this one"
+		l.Saw = strings.TrimSuffix(fmt.Sprintf("there is no storage %s.%s", name, diag.DidYouMean(name, names)), ".")
+		l.Fix = "correct the name, or put a \"storage\" task before this one"
 		l.redirect = p.redirectAdvice("storages", name)
 	case s.Is("disable"):
-		l.saw, l.fix = fmt.Sprintf("storage %s is disabled", name), "enable the storage"
+		l.Saw, l.Fix = fmt.Sprintf("storage %s is disabled", name), "enable the storage"
 	case len(storage.NodesOf(s, []string{node})) == 0:
-		l.saw, l.fix = fmt.Sprintf("storage %s is available only on %s", name, s.Values["nodes"]), "choose another storage or node"
+		l.Saw, l.Fix = fmt.Sprintf("storage %s is available only on %s", name, s.Values["nodes"]), "choose another storage or node"
 	case storage.Rejects(s, content):
-		l.saw, l.fix = fmt.Sprintf("storage %s does not allow the content type %s", name, content), "add "+content+" to the storage's content types, or choose another storage"
+		l.Saw, l.Fix = fmt.Sprintf("storage %s does not allow the content type %s", name, content), "add "+content+" to the storage's content types, or choose another storage"
 	case planned:
-		l.saw = fmt.Sprintf("storage %s is created by an earlier task", name)
-		l.coming = l.saw
+		l.Saw = fmt.Sprintf("storage %s is created by an earlier task", name)
+		l.coming = l.Saw
 	}
 	return l
 }
@@ -217,7 +216,9 @@ func (p *planning) lacksBridge(node *guest.Node, name string) lack {
 	if slices.Contains(node.Interfaces, name) {
 		return lack{}
 	}
-	l := lack{saw: "there is no bridge " + name, look: "ip link show type bridge", fix: "correct the name, or create the bridge first"}
+	l := lack{Diagnosis: checks.Diagnosis{
+		Saw: "there is no bridge " + name, Look: "ip link show type bridge", Fix: "correct the name, or create the bridge first",
+	}}
 	l.redirect = p.redirectAdvice("bridges", name)
 	earlier, what := forecast.Of(p.t), "the bridge "+name
 	l.needs = []forecast.Need{{Thing: traits.Bridge, Name: name, Host: node.Name}}
@@ -241,11 +242,10 @@ func (p *planning) lacksMapping(node, name string) lack {
 	if slices.Contains(p.mapped(name), node) {
 		return lack{}
 	}
-	return lack{
-		saw: "there is no device for the mapping " + name, look: "cat /etc/pve/mapping/*.cfg",
-		fix:   "correct the name, or map a device with an earlier mapping_pci, mapping_usb or mapping_dir task",
-		needs: []forecast.Need{{Thing: forecast.AnyMapping, Name: path.Base(name)}},
-	}
+	return lack{needs: []forecast.Need{{Thing: forecast.AnyMapping, Name: path.Base(name)}}, Diagnosis: checks.Diagnosis{
+		Saw: "there is no device for the mapping " + name, Look: "cat /etc/pve/mapping/*.cfg",
+		Fix: "correct the name, or map a device with an earlier mapping_pci, mapping_usb or mapping_dir task",
+	}}
 }
 
 func (p *planning) lacksFile(node, volume string) lack {
@@ -260,12 +260,12 @@ func (p *planning) lacksFile(node, volume string) lack {
 	id, look := "image/"+volume, "pvesm list "+store
 	ways := []forecast.Need{{Thing: traits.Volume, Name: volume}, {Thing: traits.Storage, Name: store}}
 	switch {
-	case l.saw != "" && l.coming == "", p.Fetches(volume):
+	case l.Saw != "" && l.coming == "", p.Fetches(volume):
 		return l
 	case p.earlier.makes(id) || p.earlier.makes(id+"@"+node):
-		return lack{saw: volume + " is missing", coming: volume + " is created by an earlier task"}
+		return lack{coming: volume + " is created by an earlier task", Diagnosis: checks.Diagnosis{Saw: volume + " is missing"}}
 	case p.earlier.removes(id) || p.earlier.removes(id+"@"+node):
-		return lack{saw: "an earlier task removes " + volume, look: look, fix: "keep the file, or use another file", needs: ways}
+		return lack{needs: ways, Diagnosis: checks.Diagnosis{Saw: "an earlier task removes " + volume, Look: look, Fix: "keep the file, or use another file"}}
 	}
 	if s, _, _ := p.storage(store); storage.Shared(s) && len(storage.NodesOf(s, []string{p.From})) > 0 {
 		node = p.From // one listing serves all nodes
@@ -276,24 +276,24 @@ func (p *planning) lacksFile(node, volume string) lack {
 	case l.coming != "":
 		return l
 	case err != nil:
-		return lack{saw: fmt.Sprintf("storage %s cannot be listed: %v", store, err), look: look, fix: "make the storage available"}
+		return lack{Diagnosis: checks.Diagnosis{
+			Saw: fmt.Sprintf("storage %s cannot be listed: %v", store, err), Look: look, Fix: "make the storage available",
+		}}
 	}
-	return lack{
-		saw: "there is no " + volume, look: look, fix: "correct the name, or put an \"image\" task before this one",
-		needs: ways,
-	}
+	return lack{needs: ways, Diagnosis: checks.Diagnosis{
+		Saw: "there is no " + volume, Look: look, Fix: "correct the name, or put an \"image\" task before this one",
+	}}
 }
 
 // require refuses a lack, or makes the plan a forecast.
 func (p *planning) require(node string, l lack) error {
-	if l.saw == "" || l.coming != "" {
+	if l.Saw == "" || l.coming != "" {
 		p.forecast = cmp.Or(p.forecast, l.coming)
 		return nil
 	}
-	l.fix = cmp.Or(l.redirect, l.fix)
-	return permit.With(&module.Refusal{
-		Host: node, Gate: p.gate, Saw: l.saw, Want: "all resources that the guest needs", Look: l.look, Fix: l.fix,
-	}, l.override)
+	l.Fix = cmp.Or(l.redirect, l.Fix)
+	l.Want = "all resources that the guest needs"
+	return l.Refusal(node, p.gate)
 }
 
 func (p *planning) lacksPool(name string) lack {
@@ -302,10 +302,9 @@ func (p *planning) lacksPool(name string) lack {
 	case name == "" || there && !p.earlier.removes(id):
 		return lack{}
 	case p.earlier.makes(id):
-		return lack{saw: "there is no pool " + name, coming: "pool " + name + " is created by an earlier task"}
+		return lack{coming: "pool " + name + " is created by an earlier task", Diagnosis: checks.Diagnosis{Saw: "there is no pool " + name}}
 	}
-	return lack{
-		saw: "there is no pool " + name, look: "pveum pool list", fix: "correct the name, or put a \"pool\" task before this one",
-		coming: p.mayProvide(0, forecast.Need{Thing: traits.Pool, Name: name}),
-	}
+	return lack{coming: p.mayProvide(0, forecast.Need{Thing: traits.Pool, Name: name}), Diagnosis: checks.Diagnosis{
+		Saw: "there is no pool " + name, Look: "pveum pool list", Fix: "correct the name, or put a \"pool\" task before this one",
+	}}
 }

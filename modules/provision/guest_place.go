@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/unread"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/guest"
@@ -48,7 +49,7 @@ func (p *planning) place(n needs, only string) (string, error) {
 		return p.best(p.nodes, n)
 	}
 	nodes := slices.Collect(maps.Values(p.capacityOf(p.nodes).nodes))
-	nodes = slices.DeleteFunc(nodes, func(node *guest.Node) bool { return p.lacksArchitecture(node, n.arch).saw != "" })
+	nodes = slices.DeleteFunc(nodes, func(node *guest.Node) bool { return p.lacksArchitecture(node, n.arch).Saw != "" })
 	n.fits = guest.Fits(p.ctx, n.guest, nodes, p.t.Conn)
 	own := n.guest.Own()
 	if len(own) == 0 {
@@ -88,7 +89,7 @@ func (p *planning) best(nodes []string, n needs) (string, error) {
 	free := func(node string) int64 { return (c.free[node] - p.earlier.placed[node]) >> 28 } // not by every page
 	best := -1
 	for i, node := range nodes {
-		if lacks[i].saw != "" && lacks[i].coming == "" {
+		if lacks[i].Saw != "" && lacks[i].coming == "" {
 			continue
 		}
 		if best < 0 || cmp.Or(
@@ -115,16 +116,16 @@ func (p *planning) noNodeFits(nodes []string, lacks []lack, brief bool) *module.
 	by := map[string][]string{}
 	var redirect string
 	for i, l := range lacks {
-		by[l.saw] = append(by[l.saw], nodes[i])
+		by[l.Saw] = append(by[l.Saw], nodes[i])
 		redirect = cmp.Or(redirect, l.redirect)
 	}
 	lines := lists.Map(slices.Sorted(maps.Keys(by)), func(saw string) string { return strings.Join(by[saw], ", ") + ": " + saw })
 	if brief && len(by) == 1 {
-		lines = []string{lacks[0].saw}
+		lines = []string{lacks[0].Saw}
 	}
-	r := p.refuse(strings.Join(lines, "\n"), "a node that has all resources that the guest needs", cmp.Or(redirect, lacks[0].fix))
-	r.Look = lacks[0].look
-	permit.Offer(r, lacks[0].override)
+	r := p.refuse(strings.Join(lines, "\n"), "a node that has all resources that the guest needs", cmp.Or(redirect, lacks[0].Fix))
+	r.Look = lacks[0].Look
+	permit.Offer(r, lacks[0].Override)
 	return r
 }
 
@@ -162,31 +163,35 @@ const reportOutput = "report the output: " + unread.ReportCommand
 // unfit says why a node cannot get the guest. HA has a say only where pxrun chooses.
 func (p *planning) unfit(node *guest.Node, n needs, ranks map[string]int, choosing bool) lack {
 	if output, ok := errors.AsType[*unread.Error](node.Err); ok {
-		return lack{saw: output.Summary(), fix: "choose another node, or " + reportOutput}
+		return lack{Diagnosis: checks.Diagnosis{Saw: output.Summary(), Fix: "choose another node, or " + reportOutput}}
 	}
 	switch {
 	case node.Err != nil:
-		return lack{saw: node.Err.Error(), look: "pvecm status", fix: "bring the node back online, or choose another node"}
+		return lack{Diagnosis: checks.Diagnosis{Saw: node.Err.Error(), Look: "pvecm status", Fix: "bring the node back online, or choose another node"}}
 	case !p.t.Selected(node.Name):
-		return lack{saw: "the node is " + offline.WhyExcluded(p.t, node.Name), fix: offline.HowToInclude(p.t, node.Name)}
+		return lack{Diagnosis: checks.Diagnosis{Saw: "the node is " + offline.WhyExcluded(p.t, node.Name), Fix: offline.HowToInclude(p.t, node.Name)}}
 	case n.readers != nil && !slices.Contains(n.readers, node.Name):
-		return lack{saw: "only " + strings.Join(n.readers, ", ") + " can read the guest's backup", fix: "choose a node that can read the backup, or share the storage"}
+		return lack{Diagnosis: checks.Diagnosis{
+			Saw: "only " + strings.Join(n.readers, ", ") + " can read the guest's backup", Fix: "choose a node that can read the backup, or share the storage",
+		}}
 	case choosing && ranks[node.Name] < 0:
-		return lack{saw: "HA rules or maintenance mode exclude this node", look: "ha-manager status", fix: "set the \"node\" argument"}
+		return lack{Diagnosis: checks.Diagnosis{
+			Saw: "HA rules or maintenance mode exclude this node", Look: "ha-manager status", Fix: "set the \"node\" argument",
+		}}
 	}
 	if choosing {
 		if by, err := held.By(p.ctx, p.t, held.Node(node.Name)); err != nil || by != "" {
-			return lack{saw: cmp.Or(by, fmt.Sprint(err)), look: "pxrun status", fix: "apply again when a node is back in service"}
+			return lack{Diagnosis: checks.Diagnosis{Saw: cmp.Or(by, fmt.Sprint(err)), Look: "pxrun status", Fix: "apply again when a node is back in service"}}
 		}
 	}
-	if l := p.lacksArchitecture(node, n.arch); l.saw != "" {
+	if l := p.lacksArchitecture(node, n.arch); l.Saw != "" {
 		return l
 	}
 	l := p.lacks(node, n)
-	if l.saw != "" && l.coming == "" {
+	if l.Saw != "" && l.coming == "" {
 		return l
 	}
-	if flaw := p.flawOn(node, n.proposal); flaw.saw != "" {
+	if flaw := p.flawOn(node, n.proposal); flaw.Saw != "" {
 		return flaw
 	}
 	return l

@@ -61,7 +61,7 @@ func (p *planning) catalog(r *restoring) (*catalog, error) {
 	for _, name := range r.from {
 		if !slices.ContainsFunc(sources, func(s backupSource) bool { return s.storage == name }) {
 			l := p.lacksStorage(p.From, name, "backup")
-			return nil, p.refuse(cmp.Or(l.saw, "no node in the run can read storage "+name), "a storage with backups", l.fix)
+			return nil, p.refuse(cmp.Or(l.Saw, "no node in the run can read storage "+name), "a storage with backups", l.Fix)
 		}
 	}
 	if len(unseen) > 0 {
@@ -176,7 +176,7 @@ func (p *planning) foreseeRestore(c *catalog, b storage.Backup, begun bool) (*re
 		return nil, err
 	}
 	for _, v := range r.Config.Guest(p.ID, node).Volumes {
-		if v.CDROM && strings.Contains(v.File, ":iso/") && p.lacksFile(node, v.File).saw != "" {
+		if v.CDROM && strings.Contains(v.File, ":iso/") && p.lacksFile(node, v.File).Saw != "" {
 			r.Eject(v.Key)
 		}
 	}
@@ -250,12 +250,12 @@ func (p *planning) lacksRoom(node *guest.Node, sizes map[string]int64) lack {
 	host := &nodeHost{planning: p, node: node}
 	for _, name := range slices.Sorted(maps.Keys(sizes)) {
 		if left, known := host.left(name); known && sizes[name] > left {
-			return lack{
-				saw: fmt.Sprintf("storage %s will have %s free, but the guest's disks need up to %s", name, guest.FormatBytes(max(left, 0)),
+			return lack{Diagnosis: checks.Diagnosis{
+				Saw: fmt.Sprintf("storage %s will have %s free, but the guest's disks need up to %s", name, guest.FormatBytes(max(left, 0)),
 					guest.FormatBytes(sizes[name])),
-				look: "pvesm status", fix: "free up space, or use another storage",
-				override: permit.Set("overcommit", true).Then(", if the storage is thin-provisioned"),
-			}
+				Look: "pvesm status", Fix: "free up space, or use another storage",
+				Override: permit.Set("overcommit", true).Then(", if the storage is thin-provisioned"),
+			}}
 		}
 	}
 	return lack{}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
@@ -117,7 +118,7 @@ func (p *planning) flawOn(node *guest.Node, pr *guestconf.Proposal) lack {
 		if p.mends(f) == "" {
 			r := p.refusalOf(node.Name, f)
 			override, _ := permit.Of(r)
-			return lack{saw: r.Saw, fix: r.Fix, override: override}
+			return lack{Diagnosis: checks.Diagnosis{Saw: r.Saw, Fix: r.Fix, Override: override}}
 		}
 	}
 	return lack{}
@@ -169,10 +170,10 @@ func (h *nodeHost) unmet(c guestconf.Config) []guestconf.Flaw {
 		}
 	}
 	l := h.lacks(h.node, n)
-	if l.saw == "" || l.coming != "" {
+	if l.Saw == "" || l.coming != "" {
 		return nil
 	}
-	return []guestconf.Flaw{{Saw: l.saw, Fix: l.fix}}
+	return []guestconf.Flaw{{Diagnosis: checks.Diagnosis{Saw: l.Saw, Fix: l.Fix}}}
 }
 
 // missingFiles are the flaws of an existing guest whose CD images or snippets are gone.
@@ -180,10 +181,10 @@ func (h *nodeHost) missingFiles(g guest.Guest, files []string) []guestconf.Flaw 
 	var missing, drives []string
 	for _, file := range files {
 		l := h.lacksFile(g.Node, file)
-		if l.saw == "" || l.coming != "" {
+		if l.Saw == "" || l.coming != "" {
 			continue
 		}
-		missing = lists.AppendNew(missing, l.saw)
+		missing = lists.AppendNew(missing, l.Saw)
 		for _, v := range g.Volumes {
 			if v.File == file && v.CDROM && !v.Detached {
 				drives = lists.AppendNew(drives, v.Key)
@@ -197,7 +198,7 @@ func (h *nodeHost) missingFiles(g guest.Guest, files []string) []guestconf.Flaw 
 	if len(drives) > 0 {
 		fix = g.EjectAdvice(drives...)
 	}
-	return []guestconf.Flaw{{Saw: strings.Join(missing, "; "), Fix: fix}}
+	return []guestconf.Flaw{{Diagnosis: checks.Diagnosis{Saw: strings.Join(missing, "; "), Fix: fix}}}
 }
 
 // overdrawn finds the storages that cannot take what this task and the earlier ones allocate.
@@ -213,7 +214,9 @@ func (h *nodeHost) overdrawn(pr *guestconf.Proposal) (flaws []guestconf.Flaw) {
 			if before > 0 {
 				saw += fmt.Sprintf(" in addition to the %s that earlier tasks need", guest.FormatBytes(before))
 			}
-			flaws = append(flaws, guestconf.Flaw{Saw: saw, Fix: "free up space, or use another storage", AtWrite: true, OfSetup: true})
+			flaws = append(flaws, guestconf.Flaw{AtWrite: true, OfSetup: true, Diagnosis: checks.Diagnosis{
+				Saw: saw, Fix: "free up space, or use another storage",
+			}})
 		}
 	}
 	return flaws
@@ -252,10 +255,10 @@ func (p *planning) judgeLiveClone(src blueprint) error {
 	node, _ := p.nodeOf(src.Guest)
 	host := &nodeHost{planning: p, node: node}
 	if key := src.config.Unmirrorable(host, host.Storage(p.Storage)); key != "" && !slices.Contains(p.Allow, cannotWrite) {
-		return p.refusalOf(src.Node, guestconf.Flaw{
+		return p.refusalOf(src.Node, guestconf.Flaw{AtWrite: true, Diagnosis: checks.Diagnosis{
 			Saw: fmt.Sprintf("%s is running, and its %s uses an aio mode that storage %s does not support", src, key, p.Storage),
-			Fix: "shut down the source VM first, or restart it with aio=threads for that disk", AtWrite: true,
-		})
+			Fix: "shut down the source VM first, or restart it with aio=threads for that disk",
+		}})
 	}
 	return nil
 }

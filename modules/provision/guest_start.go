@@ -91,10 +91,10 @@ func (p *planning) admitCommand(g guest.Guest) error {
 		return err
 	}
 	said := strings.TrimSpace(string(r.Stderr))
-	refusal := p.refusalOf(g.Node, guestconf.Flaw{
+	refusal := p.refusalOf(g.Node, guestconf.Flaw{Diagnosis: checks.Diagnosis{
 		Saw: said[strings.LastIndexByte(said, '\n')+1:],
 		Fix: fmt.Sprintf("the VM is still running. Correct the task, or discard a pending change with: qm set %d --revert OPTION", g.ID),
-	})
+	}})
 	refusal.Look = fmt.Sprint("qm pending ", g.ID)
 	return refusal
 }

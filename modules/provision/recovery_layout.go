@@ -8,6 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/depends"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/ha"
@@ -151,14 +152,14 @@ func (p *planning) placeRecovered(r *restoration, toStart needs) (string, error)
 // firstHome is the first that can take the guest. away names an earlier one, and says why it cannot.
 func (p *planning) firstHome(homes []home, n needs) (found home, away string) {
 	for _, h := range homes {
-		l := lack{saw: "it is not a node of the cluster"}
+		l := lack{Diagnosis: checks.Diagnosis{Saw: "it is not a node of the cluster"}}
 		if slices.Contains(p.nodes, h.node) {
 			l = p.unfit(p.capacityOf([]string{h.node}).nodes[h.node], n, p.haRanks(n.rules), !h.fixed)
 		}
-		if l.saw == "" || l.coming != "" || h.only {
+		if l.Saw == "" || l.coming != "" || h.only {
 			return h, away
 		}
-		away = cmp.Or(away, h.node+": "+l.saw)
+		away = cmp.Or(away, h.node+": "+l.Saw)
 	}
 	return home{}, away
 }

@@ -302,8 +302,8 @@ type startingTask interface{ Starts(sid string) bool }
 
 // admitRelease judges a finished guest before the terms end, and the site's tasks may start it.
 func (r *recovery) admitRelease(g guest.Guest, from held.Source) module.Refusals {
-	if w := r.misfit(g, from); from.Backup != "" && w.why != "" {
-		saw := fmt.Sprintf("%s: %s", g, w.why)
+	if w := r.misfit(g, from); from.Backup != "" && w.Saw != "" {
+		saw := fmt.Sprintf("%s: %s", g, w.Saw)
 		return module.Refusals{r.refuse(saw, "guests that match the recovery's settings", "run pxrun apply recover again")}
 	}
 	for task, args := range depends.Declared[startingTask](r.t) {
@@ -316,13 +316,13 @@ func (r *recovery) admitRelease(g guest.Guest, from held.Source) module.Refusals
 		saw := fmt.Sprintf("the task %s would make HA start %s, which the recovery has left stopped", task, g)
 		stopped := arrival{blueprint: blueprint{g, guestconf.Parse(g.Kind, r.texts[g.ID])}}
 		w := r.addressTaken(stopped, r.addressesInUse())
-		if w.why == "" && from.Retired && !r.wanted(g.ID) {
-			w.why = string(stopAbandoned)
-			w.fix = fmt.Sprintf("start the guest yourself on %s: %s start %d", g.Node, g.Kind.Tool(), g.ID)
+		if w.Saw == "" && from.Retired && !r.wanted(g.ID) {
+			w.Saw = string(stopAbandoned)
+			w.Fix = fmt.Sprintf("start the guest yourself on %s: %s start %d", g.Node, g.Kind.Tool(), g.ID)
 		}
-		if w.why != "" {
-			fix := "remove the guest from that task; or " + w.fix
-			return module.Refusals{r.refuse(saw+": "+w.why, "only guests that are meant to run", fix)}
+		if w.Saw != "" {
+			fix := "remove the guest from that task; or " + w.Fix
+			return module.Refusals{r.refuse(saw+": "+w.Saw, "only guests that are meant to run", fix)}
 		}
 		r.warnOnce(saw)
 	}

@@ -53,7 +53,7 @@ func (p *planning) createAtHome() {
 func (p *planning) leaveEjected(g guest.Guest, have guestconf.Config) {
 	images := p.want.ISOs(have)
 	for _, slot := range slices.Sorted(maps.Keys(images)) {
-		if depends.InRecovery(p.t) && p.lacksFile(g.Node, images[slot]).saw != "" {
+		if depends.InRecovery(p.t) && p.lacksFile(g.Node, images[slot]).Saw != "" {
 			p.want, _ = p.want.Without(slot)
 			p.warnOnce(fmt.Sprintf("%s of %s stays empty: upload %s, or remove that image from the task", slot, g, images[slot]))
 		}

@@ -115,8 +115,8 @@ func (r *recovery) row(id int) salvage.Guest {
 // beforeStart says what a person must see to before starting a guest that is restored and stopped.
 func (r *recovery) beforeStart(g guest.Guest) string {
 	stopped := arrival{blueprint: blueprint{g, guestconf.Parse(g.Kind, r.texts[g.ID])}}
-	if taken := r.addressTaken(stopped, r.addressesInUse()); taken.why != "" {
-		return taken.why + ". If the guest should run, give it another address. Then"
+	if taken := r.addressTaken(stopped, r.addressesInUse()); taken.Saw != "" {
+		return taken.Saw + ". If the guest should run, give it another address. Then"
 	}
 	p := r.of(g.ID)
 	p.kind = g.Kind

@@ -14,6 +14,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
@@ -25,17 +26,10 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
-// withholding is why a restored guest must not start, and how to go on. Such a guest keeps its mark, so that neither a
-// boot, nor its task, nor HA starts it.
-type withholding struct {
-	why, fix string
-	other    permit.Permission
-}
-
-// withhold tells of a guest that does not start.
-func (r *recovery) withhold(g guest.Guest, w withholding) {
-	if !r.setAside(g, permit.With(r.refuse(w.why, "a guest that belongs in this recovery", w.fix), w.other)) {
-		r.warnOnce(fmt.Sprintf("%s is skipped: %s; %s", g, w.why, w.fix))
+// withhold reports why a restored guest must not start. The guest stays marked, so that no boot, task or HA starts it.
+func (r *recovery) withhold(g guest.Guest, w checks.Diagnosis) {
+	if !r.setAside(g, permit.With(r.refuse(w.Saw, "a guest that belongs in this recovery", w.Fix), w.Override)) {
+		r.warnOnce(fmt.Sprintf("%s is skipped: %s; %s", g, w.Saw, w.Fix))
 	}
 }
 
@@ -67,7 +61,7 @@ func (r *recovery) withheld(marked map[int]blueprint) (map[int]restraint, error)
 	for _, a := range arrivals {
 		w := cmp.Or(r.misfit(a.Guest, a.source), r.unchosen(a.Guest))
 		mayRun := (a.starts || a.mark.onboot) && !a.Template
-		var clash withholding
+		var clash checks.Diagnosis
 		if mayRun {
 			w = cmp.Or(w, r.foreign(a, others))
 			clash = r.addressTaken(a, users)
@@ -76,12 +70,12 @@ func (r *recovery) withheld(marked map[int]blueprint) (map[int]restraint, error)
 			w = cmp.Or(w, clash)
 		}
 		switch {
-		case w.why != "":
+		case w.Saw != "":
 			all[a.ID] = keepsMark
 			r.withhold(a.Guest, w)
-		case clash.why != "":
+		case clash.Saw != "":
 			all[a.ID] = losesOnboot
-			r.warnOnce(fmt.Sprintf("%s is restored with onboot disabled: %s", a.Guest, clash.why))
+			r.warnOnce(fmt.Sprintf("%s is restored with onboot disabled: %s", a.Guest, clash.Saw))
 		case mayRun:
 			if !a.starts {
 				r.warnOnce(fmt.Sprintf("%s is stopped now, but will start when its node boots. To prevent that start: "+
@@ -143,7 +137,7 @@ func (r *recovery) sourceOf(id int, volume string, record held.Recovery) held.So
 }
 
 // misfit judges the backup that a guest came from by the terms.
-func (r *recovery) misfit(g guest.Guest, from held.Source) withholding {
+func (r *recovery) misfit(g guest.Guest, from held.Source) checks.Diagnosis {
 	how, at := r.of(g.ID).restore, time.Unix(from.Time, 0)
 	var why string
 	keep := permit.Map("backups", strconv.Itoa(g.ID), from.Backup).Then(", if you trust that backup")
@@ -152,15 +146,15 @@ func (r *recovery) misfit(g guest.Guest, from held.Source) withholding {
 		why = fmt.Sprintf("it was restored from a backup created at %s, which is after %s", moment(at), moment(how.before))
 		keep = permit.Set("restore_before", moment(at)).Then(", but only if you trust the backups of all guests up to that time")
 	case named == from.Backup:
-		return withholding{}
+		return checks.Diagnosis{}
 	case named != "":
 		why = fmt.Sprintf("it was restored from %s instead of %s", from.Backup, named)
 	case from.Time == 0 && !how.before.IsZero():
 		why = fmt.Sprintf("it was restored from %s, which may be newer than %s", from.Backup, moment(how.before))
 	default:
-		return withholding{}
+		return checks.Diagnosis{}
 	}
-	return withholding{why, destroyAdvice(g) + ", then run the recovery again", keep}
+	return checks.Diagnosis{Saw: why, Fix: destroyAdvice(g) + ", then run the recovery again", Override: keep}
 }
 
 // destroyAdvice spares the volumes that no backup holds. A restore adds those that have survived to the config as
@@ -191,11 +185,11 @@ func (r *recovery) stillChosen(g guest.Guest) bool {
 	return r.chosen(g.ID, r.pools[g.ID], (&candidate{planning: r.of(g.ID), archived: g}).tags)
 }
 
-func (r *recovery) unchosen(g guest.Guest) withholding {
+func (r *recovery) unchosen(g guest.Guest) checks.Diagnosis {
 	if r.stillChosen(g) {
-		return withholding{}
+		return checks.Diagnosis{}
 	}
-	return withholding{"it is no longer selected", destroyAdvice(g), r.choosing(g.ID)}
+	return checks.Diagnosis{Saw: "it is no longer selected", Fix: destroyAdvice(g), Override: r.choosing(g.ID)}
 }
 
 // choosing are the arguments that choose a guest, and change nothing for the others.
@@ -222,22 +216,22 @@ func (r *recovery) choosing(id int) permit.Permission {
 }
 
 // foreign withholds a guest that another cluster has, or may have.
-func (r *recovery) foreign(a arrival, others neighbours) withholding {
+func (r *recovery) foreign(a arrival, others neighbours) checks.Diagnosis {
 	if t, _ := others.twinOf(a.config.Identity(a.ID)); t.active {
-		return withholding{
-			why: "it is a copy of " + t.String(),
-			fix: destroyAdvice(a.Guest) + "; or shut down the original guest and disable its onboot option",
+		return checks.Diagnosis{
+			Saw: "it is a copy of " + t.String(),
+			Fix: destroyAdvice(a.Guest) + "; or shut down the original guest and disable its onboot option",
 		}
 	}
 	silent := others.silent()
 	if len(silent) == 0 || r.vouched(a.ID) {
-		return withholding{}
+		return checks.Diagnosis{}
 	}
 	names := slices.Concat(r.Unasked, lists.Map(silent, func(n neighbour) string { return n.name }))
-	return withholding{
-		fmt.Sprintf("the site does not declare the guest, and pxrun cannot check whether the original is in cluster %s", silent[0].name),
-		"run the recovery again when that cluster is reachable",
-		permit.List("unasked_clusters", names...).Then(", if none of the restored guests belongs to that cluster"),
+	return checks.Diagnosis{
+		Saw:      fmt.Sprintf("the site does not declare the guest, and pxrun cannot check whether the original is in cluster %s", silent[0].name),
+		Fix:      "run the recovery again when that cluster is reachable",
+		Override: permit.List("unasked_clusters", names...).Then(", if none of the restored guests belongs to that cluster"),
 	}
 }
 
@@ -257,13 +251,13 @@ func (r *recovery) addressesInUse() map[guestconf.Endpoint]guest.Guest {
 	return users
 }
 
-func (r *recovery) addressTaken(a arrival, users map[guestconf.Endpoint]guest.Guest) (w withholding) {
+func (r *recovery) addressTaken(a arrival, users map[guestconf.Endpoint]guest.Guest) (w checks.Diagnosis) {
 	for _, e := range a.config.Endpoints() {
 		if user, taken := users[e]; taken && user.ID != a.ID {
-			w.why = fmt.Sprintf("%s already uses the address %s", user, e.Address)
-			w.fix = "give one of the two guests another address, or disconnect one guest from the network"
+			w.Saw = fmt.Sprintf("%s already uses the address %s", user, e.Address)
+			w.Fix = "give one of the two guests another address, or disconnect one guest from the network"
 			if r.declared[a.ID] == nil {
-				w.other = permit.List("stay_stopped", a.ID).Then(", to keep the guest stopped even when its node boots")
+				w.Override = permit.List("stay_stopped", a.ID).Then(", to keep the guest stopped even when its node boots")
 			}
 			break
 		}
@@ -291,7 +285,7 @@ func (r *recovery) planAmendments(c *catalog, record *held.Recovery, restores bo
 		if !there || g.Unfinished || creationLock(g) {
 			continue
 		}
-		if w := r.misfit(g, record.Sources[id]); w.why != "" {
+		if w := r.misfit(g, record.Sources[id]); w.Saw != "" {
 			changes = append(changes, r.recalling(g, record.Sources[id], w))
 		} else if !r.stillChosen(g) {
 			r.warnOnce(g.String() + " is no longer selected, but has already been recovered. pxrun does not change this guest")
@@ -321,9 +315,9 @@ func (r *recovery) nameUntouched(c *catalog, record *held.Recovery, restores boo
 }
 
 // recalling gives a finished guest its mark again. Whether to stop one that runs is for a person to decide.
-func (r *recovery) recalling(g guest.Guest, from held.Source, w withholding) module.Change {
+func (r *recovery) recalling(g guest.Guest, from held.Source, w checks.Diagnosis) module.Change {
 	if _, d := r.nodeOf(g); d.Running() {
-		w.why += ", and it is still running"
+		w.Saw += ", and it is still running"
 	}
 	r.withhold(g, w)
 	summary := fmt.Sprintf("keep %s from starting, even when its node boots", g)

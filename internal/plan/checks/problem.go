@@ -38,13 +38,6 @@ type Problem struct {
 	Legacy string
 }
 
-// Diagnosis is what a check saw, what must hold, the command that shows it, and what removes the cause.
-type Diagnosis struct {
-	Saw, Want, Look, Fix string
-	// Allow is the value, if any, with which an argument of the task overrides the check.
-	Allow string
-}
-
 // Name is CHECK[:NODE][:SUBJECT][+LEVEL][@TIME].
 func (p Problem) Name() string {
 	name := p.series()

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 )
@@ -48,7 +49,7 @@ type Proposal struct {
 
 // Flaw is a reason for which Proxmox VE refuses a config.
 type Flaw struct {
-	Saw, Fix string
+	checks.Diagnosis
 	// AtWrite says that the task's own call is refused. Otherwise it is the guest's next start.
 	AtWrite bool
 	// OfSetup says that it rests on the node's files, storages or network, which another task can change.
@@ -110,7 +111,7 @@ func (p Proposal) Flaws(host Host) (flaws []Flaw) {
 			s := &subject{Proposal: p, host: host, key: key}
 			s.p = formatOf(p.After.Kind, key).parse(cmp.Or(p.Edit.Set[key], p.After.Next[key]))
 			if saw := r.saw(s); saw != "" {
-				flaws = append(flaws, Flaw{Saw: saw, Fix: r.fix, AtWrite: at != atStart, OfSetup: s.ofSetup, Path: s.path})
+				flaws = append(flaws, Flaw{AtWrite: at != atStart, OfSetup: s.ofSetup, Path: s.path, Diagnosis: checks.Diagnosis{Saw: saw, Fix: r.fix}})
 			}
 		}
 	}

@@ -216,13 +216,13 @@ func (s Servers) WithNodeDown(o Outage, node string, runsOn func(guest.Guest) st
 	if len(clients) == 0 {
 		return o
 	}
-	o.Harms = append(slices.Clip(o.Harms), Harm{
-		Node: node, Clients: clients, Problem: checks.Problem{Check: Check, Node: node, Subject: "clients"},
+	problem := checks.Problem{Check: Check, Node: node, Subject: "clients"}
+	o.Harms = append(slices.Clip(o.Harms), Harm{Node: node, Clients: clients, Problem: problem, Diagnosis: checks.Diagnosis{
 		Saw: fmt.Sprintf("%s serves %s, and would go down while its clients are running: %s",
 			node, s.ServedBy(node), strings.Join(lists.Map(clients, guest.Guest.String), ", ")),
 		Want: "clients that stop before their server", Look: "cat /etc/pve/storage.cfg /proc/mounts",
 		Fix: "move the clients' data to a storage that " + node + " does not serve. Alternatively, run the clients on " + node +
 			" with the guest policy \"shutdown\", or shut them down yourself",
-	})
+	}})
 	return o
 }

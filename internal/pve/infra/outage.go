@@ -27,6 +27,7 @@ const (
 
 // Harm is a reason not to let a server go down.
 type Harm struct {
+	checks.Diagnosis
 	// Node is the server's node. Server is the zero value if that node itself is the server.
 	Node    string
 	Server  guest.Guest
@@ -34,8 +35,6 @@ type Harm struct {
 	Problem checks.Problem
 	// MustStay says that there is no harm if the server goes down with its node, whose boot starts it.
 	MustStay bool
-
-	Saw, Want, Look, Fix string
 }
 
 // Outage is what a cluster loses with some guests.
@@ -110,12 +109,10 @@ func (s Servers) locksOut(server guest.Guest, fate Fate) bool {
 }
 
 func harmOf(server guest.Guest, topic string) Harm {
-	return Harm{
-		Node:    server.Node,
-		Server:  server,
-		Problem: checks.Problem{Check: Check, Subject: fmt.Sprintf("%s%d:%s", server.Kind, server.ID, topic)},
-		Look:    fmt.Sprintf("%s config %d", server.Kind.Tool(), server.ID),
-	}
+	problem := checks.Problem{Check: Check, Subject: fmt.Sprintf("%s%d:%s", server.Kind, server.ID, topic)}
+	return Harm{Node: server.Node, Server: server, Problem: problem, Diagnosis: checks.Diagnosis{
+		Look: fmt.Sprintf("%s config %d", server.Kind.Tool(), server.ID),
+	}}
 }
 
 func (s Servers) abandoned(server guest.Guest, clients []guest.Guest) Harm {

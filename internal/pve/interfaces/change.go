@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 )
 
 // Change is a node's way from one configuration to another.
@@ -20,13 +21,13 @@ type Change struct {
 }
 
 // Problems finds what the change breaks. What was wrong before, and is not touched, does not stand in its way.
-func (c Change) Problems() []Problem {
+func (c Change) Problems() []checks.Diagnosis {
 	nics := slices.DeleteFunc(slices.Clone(c.Links), func(l Link) bool {
 		i, ok := c.Old.Get(l.Name)
 		return ok && i.Kind != NIC && i.Kind != Other
 	})
 	before := c.Old.Problems(nics)
-	problems := slices.DeleteFunc(c.New.Problems(nics), func(p Problem) bool { return slices.Contains(before, p) })
+	problems := slices.DeleteFunc(c.New.Problems(nics), func(p checks.Diagnosis) bool { return slices.Contains(before, p) })
 	for _, old := range c.Old {
 		if p, bad := c.guestProblem(old); bad {
 			problems = append(problems, p)
@@ -113,15 +114,15 @@ func (c Change) leadsTo(bridge, lower string) bool {
 	return below[lower] != 0 || taggedOf(bridge) == lower
 }
 
-func (c Change) guestProblem(old Interface) (Problem, bool) {
+func (c Change) guestProblem(old Interface) (checks.Diagnosis, bool) {
 	if old.Kind != Bridge && old.Kind != Other {
-		return Problem{}, false
+		return checks.Diagnosis{}, false
 	}
 	guests := c.guestsOn(old.Name)
 	if len(guests) == 0 {
-		return Problem{}, false
+		return checks.Diagnosis{}, false
 	}
-	p := Problem{Want: "running guests keep their network", Fix: "migrate or stop the guests first", Allow: "guests:" + old.Name}
+	p := checks.Diagnosis{Want: "running guests keep their network", Fix: "migrate or stop the guests first", Allow: "guests:" + old.Name}
 	now, stays := c.New.Get(old.Name)
 	lost := cmp.Or(lostTag(old.vids(), now.vids()), lostTag(c.Old.trunk(old), c.New.trunk(now)))
 	move, moves := c.guestsMove(old)
@@ -139,7 +140,7 @@ func (c Change) guestProblem(old Interface) (Problem, bool) {
 		p.Saw = move.String()
 		p.Fix += "; if the VLAN change is intended, check that the switch carries the guests' network in the new VLAN, and use the override"
 	default:
-		return Problem{}, false
+		return checks.Diagnosis{}, false
 	}
 	p.Saw = fmt.Sprintf("%s %s; running guests use it: %s", old.Name, p.Saw, strings.Join(guests, ", "))
 	return p, true

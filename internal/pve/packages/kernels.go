@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 )
 
@@ -41,14 +42,13 @@ func (b Boot) NeedsPackage(name string) string {
 func (b Boot) KernelRemovals(names []string) (out Objections) {
 	for _, name := range names {
 		if why := b.NeedsPackage(name); why != "" {
-			out = append(out, Objection{
-				About: "removals",
-				Saw:   "apt would remove " + name + ", and that kernel " + why,
-				Want:  "no removal of a kernel that is running, pinned or needed for a rollback",
-				Look:  "uname -r; proxmox-boot-tool kernel list",
+			out = append(out, Objection{About: "removals", Diagnosis: checks.Diagnosis{
+				Saw:  "apt would remove " + name + ", and that kernel " + why,
+				Want: "no removal of a kernel that is running, pinned or needed for a rollback",
+				Look: "uname -r; proxmox-boot-tool kernel list",
 				Fix: "omit or hold the package that causes the removal; " +
 					"to remove kernels that are no longer needed, run: " + HowToRemoveKernels,
-			})
+			}})
 		}
 	}
 	return out

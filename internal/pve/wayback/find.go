@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 )
 
@@ -46,10 +47,10 @@ func Unknown(cluster []Host, run string, names []string) packages.Objections {
 			upgraded = append(upgraded, namesIn(h.Find(cluster, run))...)
 		}
 	}
-	o := packages.Objection{
+	o := packages.Objection{Diagnosis: checks.Diagnosis{
 		Want: "a minor upgrade for which the old package versions were saved",
 		Look: "less /var/log/apt/history.log", Fix: "install the old versions with the \"package\" module",
-	}
+	}}
 	if len(runs) > 0 {
 		o.Fix = "set the \"run\" argument to one of " + strings.Join(runs, ", ") + ", or " + o.Fix
 	}

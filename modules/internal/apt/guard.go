@@ -10,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -43,7 +44,7 @@ func (r Request) guard(ctx context.Context, t module.Target, host, gate string, 
 		return nil
 	}
 	return module.Refusals(lists.Map(objections, func(o packages.Objection) *module.Refusal {
-		return &module.Refusal{Host: host, Gate: gate, Saw: o.Saw, Want: o.Want, Look: o.Look, Fix: o.Fix}
+		return o.Refusal(host, gate)
 	}))
 }
 
@@ -52,7 +53,7 @@ func (r Request) objections(e Effects, boot packages.Boot, held []string) packag
 	for _, name := range e.changed() {
 		from, to := e.Upgrades[name], e.Installs[name]
 		rejection, rejected := boot.Rejected.Find(name, to)
-		o := packages.Objection{Look: "apt-cache policy " + name}
+		o := packages.Objection{Diagnosis: checks.Diagnosis{Look: "apt-cache policy " + name}}
 		switch {
 		case slices.Contains(held, name):
 			o.Saw, o.Want = "apt would change "+name+", which is on hold", "no change to a package on hold"

@@ -13,10 +13,9 @@ func RefuseObjection(host, gate string, o packages.Objection) *module.Refusal {
 	if objectionProblem(host, o).RisksOutage() {
 		o.Override = permit.Permission{}
 	}
-	return permit.With(&module.Refusal{
-		Host: host, Gate: gate, Saw: o.Saw, Want: o.Want, Look: o.Look, Fix: o.Fix,
-		Problem: objectionProblem(host, o).Name(),
-	}, o.Override)
+	r := o.Refusal(host, gate)
+	r.Problem = objectionProblem(host, o).Name()
+	return r
 }
 
 // objectionProblem gives a lack of space the name that status has for it.

@@ -89,11 +89,11 @@ func (r *reader) readClients(ctx context.Context) {
 	}
 	site, err := r.readGuests(ctx)
 	if err != nil {
-		r.f.served.Harms = []infra.Harm{{
-			Problem: checks.Problem{Check: "unverified", Node: r.node, Subject: infra.Check},
-			Saw:     "the node serves a storage, and its clients cannot be read: " + err.Error(),
-			Want:    "the list of guests that use the storage", Look: "pxrun status", Fix: "plan again when /etc/pve is readable",
-		}}
+		problem := checks.Problem{Check: "unverified", Node: r.node, Subject: infra.Check}
+		r.f.served.Harms = []infra.Harm{{Problem: problem, Diagnosis: checks.Diagnosis{
+			Saw:  "the node serves a storage, and its clients cannot be read: " + err.Error(),
+			Want: "the list of guests that use the storage", Look: "pxrun status", Fix: "plan again when /etc/pve is readable",
+		}}}
 		return
 	}
 	servers := infra.New(site, nil)

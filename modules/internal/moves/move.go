@@ -3,6 +3,7 @@
 package moves
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -82,14 +83,8 @@ const settledLooks = 6
 func (m *Move) Refused() module.Refusals {
 	var out module.Refusals
 	for _, r := range m.Reasons {
-		fix := r.Fix
-		if fix == "" {
-			fix = "exclude the guest"
-		}
-		out = append(out, permit.With(&module.Refusal{
-			Host: m.Guest.Node, Gate: fmt.Sprintf("migrate %s to %s", m.Guest, m.Target), Saw: r.Saw, Want: r.Want,
-			Look: r.Look, Fix: fix,
-		}, r.Override))
+		r.Fix = cmp.Or(r.Fix, "exclude the guest")
+		out = append(out, r.Refusal(m.Guest.Node, fmt.Sprintf("migrate %s to %s", m.Guest, m.Target)))
 	}
 	return out
 }
