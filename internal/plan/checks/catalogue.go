@@ -39,6 +39,10 @@ type Entry struct {
 	Outage, NoOutage []string
 	// Redundancy means that the check finds the loss of a redundant part of a node, such as a mirrored disk.
 	Redundancy bool
+	// Reads names the reads of a check that needs only one node's answers. The package health judges each of them.
+	Reads []string
+	// OwnNode means that the outage of another node cannot cause the problems that Reads find.
+	OwnNode bool
 	// Transient means that the check's problems end without intervention.
 	Transient bool
 	// Unread means that the check reports a node that is running but cannot be read.
@@ -70,6 +74,9 @@ func entryOf(check string) Entry { return catalogue()[check] }
 
 // EntryFor is the entry for the name of a problem.
 func EntryFor(name string) Entry { return entryOf(CheckOf(name)) }
+
+// OfStatus lists the health checks of pxrun status, in the order of their table.
+func OfStatus() []Entry { return healthChecks }
 
 // All lists the checks by name.
 func All() []Entry {

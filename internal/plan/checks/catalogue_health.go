@@ -20,7 +20,6 @@ var healthChecks = []Entry{
 	{Name: "ceph", Forms: []string{"ceph:CHECK", "ceph:CHECK:SUBJECT"}, Accept: ByFullName},
 	{Name: "ceph_unavailable", Forms: []string{"ceph_unavailable", "ceph_unavailable:CHECK"}},
 	{Name: "ceph_flags", Forms: []string{"ceph_flags:FLAG", "ceph_flags:FLAG:SUBJECT"}, Accept: ByFullName},
-	{Name: "storage", Forms: []string{"storage:STORAGE", "storage:NODE:STORAGE"}, Accept: ByPattern},
 	{Name: "storage_full", Forms: []string{"storage_full:STORAGE", "storage_full:NODE:STORAGE"}, Accept: ByPattern, Levels: []string{"critical"}},
 	{
 		Name: "disk", Forms: []string{"disk:NODE:MOUNT"}, Accept: ByPattern, Levels: []string{"critical"},
@@ -28,13 +27,14 @@ var healthChecks = []Entry{
 	},
 	{
 		Name: "zfs", Forms: []string{"zfs:NODE:POOL", "zfs:NODE:POOL:FAULT"}, Accept: ByFullName, Redundancy: true,
-		Outage: []string{"zfs:NODE:rpool", "zfs:NODE:*:suspended"},
+		Outage: []string{"zfs:NODE:rpool", "zfs:NODE:*:suspended"}, OwnNode: true, Reads: []string{"h_zfs"},
 	},
-	{Name: "raid", Forms: []string{"raid:NODE:ARRAY"}, Accept: ByFullName, Redundancy: true},
-	{Name: "multipath", Forms: []string{"multipath:NODE:LUN"}, Accept: ByFullName, Redundancy: true},
-	{Name: "bonds", Forms: []string{"bonds:NODE:BOND"}, Accept: ByPattern, Redundancy: true},
-	{Name: "sshd", Forms: []string{"sshd:NODE"}, Accept: ByPattern, FailsLater: []string{"*"}},
-	{Name: "reloads", Forms: []string{"reloads:NODE:SERVICE"}, Accept: ByPattern},
+	{Name: "raid", Forms: []string{"raid:NODE:ARRAY"}, Accept: ByFullName, Redundancy: true, OwnNode: true, Reads: []string{"h_raid", "h_btrfs"}},
+	{Name: "multipath", Forms: []string{"multipath:NODE:LUN"}, Accept: ByFullName, Redundancy: true, OwnNode: true, Reads: []string{"h_multipath"}},
+	{Name: "bonds", Forms: []string{"bonds:NODE:BOND"}, Accept: ByPattern, Redundancy: true, Reads: []string{"h_bonds"}},
+	{Name: "storage", Forms: []string{"storage:STORAGE", "storage:NODE:STORAGE"}, Accept: ByPattern, Reads: []string{"h_shares"}},
+	{Name: "sshd", Forms: []string{"sshd:NODE"}, Accept: ByPattern, FailsLater: []string{"*"}, Reads: []string{"h_sshd"}},
+	{Name: "reloads", Forms: []string{"reloads:NODE:SERVICE"}, Accept: ByPattern, OwnNode: true, Reads: []string{"h_reloads"}},
 	{Name: "certificate", Forms: []string{"certificate:NODE", "certificate:NODE:web", "certificate:ca"}, Accept: ByPattern, Levels: []string{"expired"}},
 	{Name: "replication", Forms: []string{"replication:NODE:ID"}, Accept: ByFullName},
 	{

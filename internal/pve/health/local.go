@@ -7,68 +7,57 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
-	"github.com/pxrun/pxrun/internal/pve/sshd"
 )
 
-// The checks that need only one node's answers.
+// Other packages treat the findings of these two local checks specially.
 const (
-	CheckZFS       = "zfs"
-	CheckRAID      = "raid"
-	CheckMultipath = "multipath"
-	CheckBonds     = "bonds"
-	CheckShares    = "shares"
-	CheckSSHD      = "sshd"
-	CheckReloads   = "reloads"
+	CheckZFS    = "zfs"
+	CheckShares = "shares"
 )
 
-// localCheck is one of them. judge gets the answer to read; its findings need neither Node nor Check, and are warnings
-// unless they say otherwise.
+// localCheck implements a check that needs only one node's answer to a read.
 type localCheck struct {
+	// name defaults to the name of the catalogue's entry that lists the read. look is the default Look of the findings.
 	name, look string
 	read       frame.Read
-	judge      func(l Local, text string) []pve.Finding
-	cause      cause
+	// judge gets the answer. Its findings need neither Node nor Check, and are warnings by default.
+	judge func(l Local, text string) []pve.Finding
 }
 
-// cause is where the findings of a check can come from.
-type cause int
+var localByRead = map[string]localCheck{}
 
-const (
-	anyNode cause = iota
-	ownNode
-)
+// registerLocal is called by the file that implements a check. The catalogue cannot import that code.
+func registerLocal(c localCheck) { localByRead[c.read.Name] = c }
 
-var localChecks = []localCheck{
-	{CheckZFS, "zpool status", zfsRead, Local.zfs, ownNode},
-	{CheckRAID, "cat /proc/mdstat", raidRead, Local.raid, ownNode},
-	{CheckRAID, "btrfs filesystem show", btrfsRead, Local.btrfs, ownNode},
-	{CheckMultipath, "multipath -ll", multipathRead, Local.multipath, ownNode},
-	{CheckBonds, "cat /proc/net/bonding/*", bondsRead, Local.bonds, anyNode},
-	{CheckShares, "cat /proc/mounts", sharesRead, Local.shares, anyNode},
-	{CheckSSHD, "sshd -T", sshd.MigrationRead(), Local.migration, anyNode},
-	{CheckReloads, "systemctl status", reloadsRead, Local.reloads, ownNode},
-}
+// localChecks returns the implementations of the catalogue's local checks, in the catalogue's order.
+var localChecks = sync.OnceValue(func() (all []localCheck) {
+	for _, entry := range checks.OfStatus() {
+		for _, read := range entry.Reads {
+			c := localByRead[read]
+			c.name = cmp.Or(c.name, entry.Name)
+			all = append(all, c)
+		}
+	}
+	return all
+})
 
 // LocalChecks are the names of the checks of Local.Findings.
 func LocalChecks() (names []string) {
-	for _, c := range localChecks {
+	for _, c := range localChecks() {
 		names = append(names, c.name)
 	}
 	return slices.Compact(names)
 }
 
-// OfOwnNode reports whether a finding cannot come from another node's outage.
-func OfOwnNode(f pve.Finding) bool {
-	return slices.ContainsFunc(localChecks, func(c localCheck) bool { return c.name == f.Check && c.cause == ownNode })
-}
-
 // LocalReads are the reads whose answers LocalOf understands. Read includes them.
 func LocalReads() (reads []frame.Read) {
-	for _, c := range localChecks {
+	for _, c := range localChecks() {
 		reads = append(reads, c.read)
 	}
 	return reads
@@ -97,7 +86,7 @@ func LocalOf(host string, answers frame.Answers) Local {
 
 // Findings are those that Judge reports of the node under LocalChecks.
 func (l Local) Findings() (all []pve.Finding) {
-	for _, c := range localChecks {
+	for _, c := range localChecks() {
 		all = append(all, c.findings(l)...)
 	}
 	return all
@@ -107,7 +96,7 @@ func (l Local) Findings() (all []pve.Finding) {
 // earlier reading cannot tell, as that of the zero value, its severity decides.
 func (l Local) Since(before Local) (stopping, tolerated []pve.Finding) {
 	l.paths = mostPaths([]Node{before.node})
-	for _, c := range localChecks {
+	for _, c := range localChecks() {
 		old := c.findings(before)
 		compared := before.node.answers.Has(c.read.Name)
 		for _, f := range c.findings(l) {

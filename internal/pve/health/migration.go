@@ -5,6 +5,10 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/sshd"
 )
 
+func init() {
+	registerLocal(localCheck{read: sshd.MigrationRead(), judge: Local.migration, look: "sshd -T"})
+}
+
 func (Local) migration(text string) []pve.Finding {
 	why, look := sshd.AgainstMigration(text)
 	if why == "" {

@@ -29,6 +29,12 @@ exit 0`)
 	unnamedArray = lazy.Compile(`^md1[0-2]\d$`)
 )
 
+func init() {
+	registerLocal(localCheck{read: raidRead, judge: Local.raid, look: "cat /proc/mdstat"})
+	registerLocal(localCheck{read: multipathRead, judge: Local.multipath, look: "multipath -ll"})
+	registerLocal(localCheck{read: bondsRead, judge: Local.bonds, look: "cat /proc/net/bonding/*"})
+}
+
 // raid counts the losses of unnamed arrays together, as "md": their numbers change with a boot.
 func (Local) raid(text string) (found []pve.Finding) {
 	saw := map[string][]string{}

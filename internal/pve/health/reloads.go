@@ -10,6 +10,10 @@ import (
 var reloadsRead = read("h_reloads", "systemctl show -p Id,ActiveState,ReloadResult "+
 	"pvedaemon pveproxy pvestatd pvescheduler spiceproxy pve-firewall")
 
+func init() {
+	registerLocal(localCheck{read: reloadsRead, judge: Local.reloads, look: "systemctl status"})
+}
+
 // reloads finds daemons that look well only because their old process has survived a failed reload.
 func (Local) reloads(text string) (found []pve.Finding) {
 	for block := range strings.SplitSeq(text, "\n\n") {

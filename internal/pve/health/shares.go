@@ -30,6 +30,10 @@ var sharesScript = shares.IsShare + `while read -r source at kind rest; do
 done </proc/mounts
 wait`
 
+func init() {
+	registerLocal(localCheck{name: CheckShares, read: sharesRead, judge: Local.shares, look: "cat /proc/mounts"})
+}
+
 // deadShares says what is wrong with shares, by their mount points. The text may be that of a read that timed out.
 func deadShares(text string) map[string]string {
 	dead := map[string]string{}

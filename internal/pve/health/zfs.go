@@ -26,6 +26,8 @@ const (
 	poolOnline = "ONLINE"
 )
 
+func init() { registerLocal(localCheck{read: zfsRead, judge: Local.zfs, look: "zpool status"}) }
+
 // Pool is an imported ZFS pool.
 type Pool struct {
 	Name    string

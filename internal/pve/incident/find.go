@@ -146,7 +146,7 @@ func (s search) findings() (all []candidate) {
 		switch {
 		case f.Degraded:
 			i.Kind = Redundancy
-			all = append(all, candidate{Incident: i.ofState(f.Problem(), f.Check+"-", losses...), shared: !health.OfOwnNode(f)})
+			all = append(all, candidate{Incident: i.ofState(f.Problem(), f.Check+"-", losses...), shared: !checks.EntryFor(f.Check).OwnNode})
 		case health.IsDeadStorage(f):
 			i.Kind = Storage
 			for _, l := range losses {
