@@ -40,7 +40,8 @@ type form struct {
 	program string
 	weight  Weight
 	shape   shape
-	// hides are the problems that would follow from the missing answer, as prefixes of CHECK:SUBJECT.
+	// hides are the problems that would follow from the missing answer, as prefixes of CHECK:SUBJECT. A check whose
+	// entry in the catalogue lists the read need not be named.
 	hides string
 	// exit is a status besides 0 with which the program prints an answer.
 	exit int
@@ -144,6 +145,9 @@ func (l List) Has(read string) bool {
 func (l List) Explains(node string, p checks.Problem) bool {
 	if p.Node != node && p.Node != "" {
 		return false
+	}
+	if p.Subject == "unread" && slices.ContainsFunc(checks.EntryFor(p.Check).Reads, l.Has) {
+		return true
 	}
 	matches := func(prefix string) bool { return strings.HasPrefix(p.Check+":"+p.Subject, prefix) }
 	return slices.ContainsFunc(l, func(u Unread) bool { return slices.ContainsFunc(strings.Fields(u.hides), matches) })

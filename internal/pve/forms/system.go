@@ -32,10 +32,10 @@ func systemForms() []form {
 			hides: "read:addr hostname: inventory: link_setup: links: configuration:",
 		},
 		{reads: "interfaces+cpu well_network", program: "/proc/net/dev", weight: Essential, shape: some(`^\s*\S+:( *\d|\s*$)`), hides: "unverified:network"},
-		{reads: "h_bonds", program: "/proc/net/bonding", shape: sections("@ ", "@ ", bond), hides: "bonds:unread"},
-		{reads: "h_bonds", program: "ovs-appctl bond/show", shape: where(`^member \S+: `, `: (en|dis)abled$`), hides: "bonds:unread"},
+		{reads: "h_bonds", program: "/proc/net/bonding", shape: sections("@ ", "@ ", bond)},
+		{reads: "h_bonds", program: "ovs-appctl bond/show", shape: where(`^member \S+: `, `: (en|dis)abled$`)},
 		{reads: "units+id units+well_failed", program: "systemctl show", weight: Essential, shape: units, hides: "services:"},
-		{reads: "h_reloads", program: "systemctl show", shape: units, hides: "reloads:unread"},
+		{reads: "h_reloads", program: "systemctl show", shape: units},
 		{
 			reads: "h_failed well_failed", program: "systemctl list-units --failed", hides: "unverified:units",
 			shape: rows(`^[●×* ]*\S+\.[a-z]+( |$)`),
@@ -46,7 +46,7 @@ func systemForms() []form {
 		},
 		{reads: journal, program: "journalctl -n 1 -o json", shape: entries},
 		{reads: "i_boot_errors", program: "journalctl -n 1 -o json", weight: Minor, shape: entries, partial: true},
-		{reads: "h_sshd", program: "sshd -T", shape: sections("@ ", "@ ", some(`(?i)^(port|permit\w+|\w+forwarding) \S`)), hides: "sshd:unread"},
+		{reads: "h_sshd", program: "sshd -T", shape: sections("@ ", "@ ", some(`(?i)^(port|permit\w+|\w+forwarding) \S`))},
 		{reads: "h_cert", program: "openssl x509 -enddate", shape: value(`^notAfter=\w{3} +\d+ [\d:]+ \d+ GMT$`), hides: "certificate:unread"},
 	}
 }
