@@ -42,7 +42,7 @@ type arguments struct {
 	libraries library.Set
 	library   *library.Library // nil for a task of the site
 
-	dynamics  map[*hclsyntax.Block]*dynamic
+	dynamics  map[*hclsyntax.Block]*dynamicBlock
 	budget    *budget.Budget
 	expanding sync.Mutex // or each host could use the whole budget at once
 
@@ -69,7 +69,7 @@ type locator func(*schema.Error) *hcl.Diagnostic
 
 // read evaluates the arguments.
 func (a *arguments) read(s engine.Scope) (cty.Value, locator, diag.List) {
-	ctx, body, x := a.env.context(s, a.uses), a.body, &expansion{}
+	ctx, body, x := a.env.context(s, a.uses), a.body, &blockExpander{}
 	var diags diag.List
 	if syntax, ok := body.(*hclsyntax.Body); ok && len(a.dynamics) > 0 {
 		a.expanding.Lock()
@@ -304,7 +304,7 @@ func (bu *builder) dryRunItems(a *arguments, when condition, hosts []string, lis
 		return diags
 	}))
 	bu.l.report(firstWrong(bu.l.site.Host, hosts, items, a.uses, func(s engine.Scope) diag.List {
-		return check.preview(a, s)
+		return check.validateArguments(a, s)
 	}))
 }
 

@@ -20,12 +20,12 @@ type binding struct {
 	env  *environment
 	// uses lists the expression's dependencies (host, facts, task results), including those of the bindings it refers to.
 	uses uses
-	// results has the entries of uses.tasks, deduplicated and marked as indirect, for expressions that use the binding.
-	results []taskUse
-	// accept converts and validates the value of an argument. It is nil for a local value.
-	accept func(cty.Value) (cty.Value, diag.List)
+	// taskResults has the entries of uses.tasks, deduplicated and marked as indirect, for expressions that use the binding.
+	taskResults []taskUse
+	// validate converts and validates the value of an argument. It is nil for a local value.
+	validate func(cty.Value) (cty.Value, diag.List)
 	// compute, if set, gives the value in place of expr.
-	compute func(moment) boundValue
+	compute func(moment) bindingResult
 	// invalid says that an error in the expression has been reported. The value is then unknown.
 	invalid bool
 
@@ -89,7 +89,7 @@ func (b *binding) collectUses() {
 		anywhere.reference = nil
 		if !seen[anywhere] {
 			seen[anywhere] = true
-			b.results = append(b.results, t)
+			b.taskResults = append(b.taskResults, t)
 		}
 	}
 }
@@ -102,8 +102,8 @@ func (l *loader) checkBindings(t hcl.Traversal, sc scope) diag.List {
 		case b.uses.self && !sc.self:
 			return diag.Error("Reference to self not allowed here", fmt.Sprintf("%s depends on self (%s), but this value must be the same for all hosts.",
 				b, place(b.expr.Range())), at)
-		case len(b.results) > 0 && sc.tasks == nil:
-			return b.results[0].unavailableResultError(b.String(), at)
+		case len(b.taskResults) > 0 && sc.tasks == nil:
+			return b.taskResults[0].unavailableResultError(b.String(), at)
 		case b.kind == "local":
 			if diags := l.checkResultsOf(b, sc, at); diags != nil {
 				return diags
@@ -121,7 +121,7 @@ func (t taskUse) unavailableResultError(user string, at hcl.Range) diag.List {
 
 // checkResultsOf checks that the tasks which a local value uses have ended at the place where it is used.
 func (l *loader) checkResultsOf(b *binding, sc scope, at hcl.Range) diag.List {
-	for _, t := range b.results {
+	for _, t := range b.taskResults {
 		if t.env != b.env {
 			continue // it comes from an argument, which was checked in the caller
 		}

@@ -16,8 +16,8 @@ import (
 // `arg`. The reference then fails as the binding's own expression would: try() catches the error, and an untaken branch
 // ignores it. explainFailedBinding restores the original message.
 
-// boundValue is the outcome of evaluating a binding.
-type boundValue struct {
+// bindingResult is the outcome of evaluating a binding.
+type bindingResult struct {
 	value   cty.Value
 	failure *hcl.Diagnostic
 	// rejection says that an argument violates its declaration. try() does not catch that.
@@ -45,12 +45,12 @@ func failuresIn(ctx *hcl.EvalContext) bindingFailures {
 
 // withBindings returns the base context plus the local values and arguments that u refers to. m has the current host,
 // facts and task results. done caches the bindings already evaluated for m, and may be nil.
-func (e *environment) withBindings(m moment, u uses, done map[*binding]boundValue) *hcl.EvalContext {
+func (e *environment) withBindings(m moment, u uses, done map[*binding]bindingResult) *hcl.EvalContext {
 	if len(u.named) == 0 {
 		return e.base
 	}
 	if done == nil {
-		done = map[*binding]boundValue{}
+		done = map[*binding]bindingResult{}
 	}
 	objects := e.fixedValues(u.named)
 	failures := &bindingFailures{byRef: map[ref]*hcl.Diagnostic{}}
@@ -94,9 +94,9 @@ func (e *environment) fixedValues(refs []ref) map[string]map[string]cty.Value {
 }
 
 // value evaluates the binding, unless its value is in done or in the cache.
-func (b *binding) value(m moment, user reading, done map[*binding]boundValue) boundValue {
+func (b *binding) value(m moment, user resultUsage, done map[*binding]bindingResult) bindingResult {
 	if b.invalid {
-		return boundValue{value: cty.DynamicVal}
+		return bindingResult{value: cty.DynamicVal}
 	}
 	if v, found := done[b]; found {
 		return v
@@ -109,18 +109,18 @@ func (b *binding) value(m moment, user reading, done map[*binding]boundValue) bo
 	if b.uses.self && m.Host != nil {
 		host = m.Host.Name
 	}
-	seesResults := len(b.results) > 0 && len(m.Results) > 0
+	seesResults := len(b.taskResults) > 0 && len(m.Results) > 0
 	seesFacts := b.uses.facts && (hasFacts(m.Facts) || m.FactsOf != nil)
 	mayChange := seesResults || seesFacts
 	if cached, found := b.cache.Load(host); found && !mayChange {
-		return cached.(boundValue)
+		return cached.(bindingResult)
 	}
 	u := b.uses
 	u.reading.task = user.task
 	u.reading.block = user.block
 	u.reading.selectsItems = user.selectsItems
 	if seesResults && b.isAlias() {
-		u.reading = u.reading.continuedBy(user, b.name)
+		u.reading = u.reading.throughAlias(user, b.name)
 		return b.evaluate(m, u, done)
 	}
 	v := b.evaluate(m, u, done)
@@ -137,9 +137,9 @@ func (b *binding) isAlias() bool {
 	return !diags.HasErrors() && len(t) > 1
 }
 
-// continuedBy extends the reading (see results_reading.go) of an alias with that of the expression which uses the
+// throughAlias extends the reading (see results_reading.go) of an alias with that of the expression which uses the
 // alias, because that expression decides which attributes are read and which are tested for null.
-func (how reading) continuedBy(user reading, alias string) reading {
+func (how resultUsage) throughAlias(user resultUsage, alias string) resultUsage {
 	how.nullable = maps.Clone(user.nullable)
 	if user.nullable[alias] {
 		maps.Copy(how.nullable, how.names)
@@ -149,13 +149,13 @@ func (how reading) continuedBy(user reading, alias string) reading {
 	return how
 }
 
-func (b *binding) evaluate(m moment, u uses, done map[*binding]boundValue) boundValue {
+func (b *binding) evaluate(m moment, u uses, done map[*binding]bindingResult) bindingResult {
 	ctx := b.env.withMoment(b.env.withBindings(m, u, done), m, u)
 	value, diags := b.expr.Value(ctx)
-	v := boundValue{value: value, rejection: failuresIn(ctx).rejection}
+	v := bindingResult{value: value, rejection: failuresIn(ctx).rejection}
 	v.failure = firstError(b.env.explainMissingOutputs(diags, m, u))
-	if v.failure == nil && b.accept != nil {
-		v.value, diags = b.accept(value)
+	if v.failure == nil && b.validate != nil {
+		v.value, diags = b.validate(value)
 		v.failure = firstError(diags)
 		v.rejection = cmp.Or(v.rejection, v.failure)
 	}

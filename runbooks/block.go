@@ -21,16 +21,16 @@ var (
 	}
 )
 
-// withoutBlocks flattens a list of steps: each `block` is replaced by the steps of its body, rescue and always
+// flattenBlocks flattens a list of steps: each `block` is replaced by the steps of its body, rescue and always
 // sections.
-func withoutBlocks(steps hcl.Blocks) (all hcl.Blocks) {
+func flattenBlocks(steps hcl.Blocks) (all hcl.Blocks) {
 	for _, b := range steps {
 		if b.Type != "block" && !slices.Contains(sectionNames, b.Type) {
 			all = append(all, b)
 			continue
 		}
 		content, _, _ := b.Body.PartialContent(blockSchema)
-		all = append(all, withoutBlocks(content.Blocks)...)
+		all = append(all, flattenBlocks(content.Blocks)...)
 	}
 	return all
 }

@@ -135,14 +135,14 @@ func (bu *builder) onlyHostsWith(h *hostItems, key string, p position) position 
 		return knownUnless(host == "", cty.BoolVal(has)), diags
 	})
 	p.inherited = bu.inherit(hcl.Attributes{"when": when}, p, "")
-	p.inherited.settings.Condition += fmt.Sprintf(" has the key %q", key)
+	p.inherited.taskFields.Condition += fmt.Sprintf(" has the key %q", key)
 	return p
 }
 
 // dependingOnHost evaluates an expression with the name of the current host, which is "" if there is none.
 func dependingOnHost(expr hclsyntax.Expression, value func(string, *hcl.EvalContext) (cty.Value, diag.List)) hclsyntax.Expression {
 	name := hcl.Traversal{hcl.TraverseRoot{Name: "self", SrcRange: expr.Range()}, hcl.TraverseAttr{Name: "name", SrcRange: expr.Range()}}
-	r := replace(expr, func(_ hcl.Expression, ctx *hcl.EvalContext) (cty.Value, diag.List) {
+	r := wrapExpr(expr, func(_ hcl.Expression, ctx *hcl.EvalContext) (cty.Value, diag.List) {
 		if host, _ := name.TraverseAbs(ctx); host.IsKnown() {
 			return value(host.AsString(), ctx)
 		}

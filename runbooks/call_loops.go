@@ -50,7 +50,7 @@ func (bu *builder) loopOverResults(body *hclsyntax.Body, p position) *resultLoop
 		count := defaultMaxItems
 		bu.attributes(&hcl.BodyContent{Attributes: hcl.Attributes{limit.Name: limit.AsHCLAttribute()}}).whole(limit.Name, 1, 1000, &count)
 		if loop.numbered {
-			loop.slots = positions(count)
+			loop.slots = numberedSlots(count)
 		}
 	}
 	return loop
@@ -60,7 +60,7 @@ func itemKeys(items []engine.Item) []string {
 	return valuesOf(items, func(item engine.Item) string { return item.Key })
 }
 
-func positions(count int) (all []string) {
+func numberedSlots(count int) (all []string) {
 	for i := range count {
 		all = append(all, strconv.Itoa(i))
 	}
@@ -74,7 +74,7 @@ func (e *environment) possibleSlots(expr hcl.Expression) (slots []string, number
 		if loop.KeyExpr != nil && loop.KeyVar != "" && hcl.ExprAsKeyword(loop.KeyExpr) == loop.KeyVar {
 			return slots, numbered
 		}
-		return positions(len(slots)), true
+		return numberedSlots(len(slots)), true
 	}
 	if t, diags := hcl.AbsTraversalForExpr(expr); !diags.HasErrors() && len(t) == 3 && t.RootName() == "task" {
 		name, _ := step(t, 1)
@@ -87,7 +87,7 @@ func (e *environment) possibleSlots(expr hcl.Expression) (slots []string, number
 			return itemKeys(items), false
 		}
 	}
-	return positions(defaultMaxItems), true
+	return numberedSlots(defaultMaxItems), true
 }
 
 // possibleSlots gives the slots for a loop over the items of this task.
@@ -96,13 +96,13 @@ func (s *taskShape) possibleSlots() (slots []string, numbered bool) {
 		slots, _ = inNumericOrder(slices.Sorted(maps.Keys(s.byItem)))
 		return slots, s.loop != nil && s.loop.numbered
 	}
-	for _, part := range s.all() {
+	for _, part := range s.engineTasks() {
 		if !part.items {
-			return positions(defaultMaxItems), true
+			return numberedSlots(defaultMaxItems), true
 		}
 		items, unknown, _ := part.task.Items(engine.Scope{})
 		if unknown != nil {
-			return positions(defaultMaxItems), true
+			return numberedSlots(defaultMaxItems), true
 		}
 		slots = append(slots, itemKeys(items)...)
 	}
@@ -135,15 +135,15 @@ func (r *resultLoop) assignItems(m moment) (map[string]engine.Item, diag.List) {
 func (bu *builder) bindSlot(r *resultLoop, call *hcl.Block, slot string) *binding {
 	b := &binding{ref: ref{itemKind, call.Labels[1] + "[" + slot + "]"}, expr: r.forEach.Expr, env: bu.env}
 	b.collectUses()
-	b.compute = func(m moment) boundValue {
+	b.compute = func(m moment) bindingResult {
 		items, diags := r.assignItems(m)
 		if items == nil {
-			return boundValue{value: cty.DynamicVal, failure: firstError(diags)}
+			return bindingResult{value: cty.DynamicVal, failure: firstError(diags)}
 		}
 		if item, filled := items[slot]; filled {
-			return boundValue{value: eachOf(&item)}
+			return bindingResult{value: eachOf(&item)}
 		}
-		return boundValue{value: cty.NullVal(cty.DynamicPseudoType)}
+		return bindingResult{value: cty.NullVal(cty.DynamicPseudoType)}
 	}
 	bu.env.bindings.add(b)
 	return b
@@ -152,7 +152,7 @@ func (bu *builder) bindSlot(r *resultLoop, call *hcl.Block, slot string) *bindin
 // dependingOnSlot evaluates an expression with the value of a slot's binding.
 func dependingOnSlot(slot *binding, expr hclsyntax.Expression, value func(cty.Value, *hcl.EvalContext) (cty.Value, diag.List)) hclsyntax.Expression {
 	reference := hcl.Traversal{hcl.TraverseRoot{Name: slot.kind, SrcRange: expr.Range()}, hcl.TraverseAttr{Name: slot.name, SrcRange: expr.Range()}}
-	r := replace(expr, func(_ hcl.Expression, ctx *hcl.EvalContext) (cty.Value, diag.List) {
+	r := wrapExpr(expr, func(_ hcl.Expression, ctx *hcl.EvalContext) (cty.Value, diag.List) {
 		if failure := failuresIn(ctx).byRef[slot.ref]; failure != nil {
 			return cty.DynamicVal, diag.List{new(*failure)}
 		}
@@ -184,8 +184,8 @@ func (bu *builder) onlyIfFilled(r *resultLoop, slot *binding, call *hcl.Block, p
 		return knownUnless(!each.IsKnown(), cty.BoolVal(!each.IsNull())), nil
 	})
 	p.inherited = bu.inherit(hcl.Attributes{"when": when}, p, "")
-	p.inherited.settings.Condition += " has this item"
-	p.inherited.settings.LoopItem = identifyItem(slot, p.inherited.settings.LoopItem)
+	p.inherited.taskFields.Condition += " has this item"
+	p.inherited.taskFields.LoopItem = identifyItem(slot, p.inherited.taskFields.LoopItem)
 	p.inherited.hasItem = p.inherited.when
 	p.calledIn.loop = describeCall(call, "a loop over results")
 	p.calledIn.numbered = p.calledIn.numbered || r.numbered

@@ -69,7 +69,7 @@ func (bu *builder) declareOutput(block *hcl.Block, end position) *binding {
 	b.invalid = false
 	b.collectUses()
 	if sensitive {
-		b.accept = func(v cty.Value) (cty.Value, diag.List) {
+		b.validate = func(v cty.Value) (cty.Value, diag.List) {
 			if v.IsWhollyKnown() {
 				bu.l.hidden.add(v)
 			}
@@ -90,28 +90,28 @@ func (s *taskShape) calls() []*taskShape {
 	return valuesOf(slices.Sorted(maps.Keys(s.byItem)), func(key string) *taskShape { return s.byItem[key] })
 }
 
-// addOutputs adds the facts and task results on which the referenced outputs of called runbooks depend.
-func (u *uses) addOutputs() {
+// addOutputDependencies adds the facts and task results on which the referenced outputs of called runbooks depend.
+func (u *uses) addOutputDependencies() {
 	for _, t := range u.tasks {
 		for _, shape := range t.shapes() {
 			for _, call := range shape.calls() {
-				u.addOutputsOf(call.returns, t.attr)
+				u.addDependenciesOf(call.returns, t.attr)
 			}
 		}
 	}
 }
 
-func (u *uses) addOutputsOf(outputs runbookOutputs, attr string) {
+func (u *uses) addDependenciesOf(outputs runbookOutputs, attr string) {
 	for _, name := range outputs.names() {
 		if b := outputs.byName[name]; slices.Contains([]string{"", "items", "results", name}, attr) {
 			u.facts = u.facts || b.uses.facts || outputs.when.facts
-			u.tasks = append(u.tasks, b.results...)
+			u.tasks = append(u.tasks, b.taskResults...)
 		}
 	}
 }
 
 // addRunbookOutputs adds the outputs of a call to the attributes of its result. An output without a value is left out.
-func (s *taskShape) addRunbookOutputs(attrs map[string]cty.Value, m moment, how reading) {
+func (s *taskShape) addRunbookOutputs(attrs map[string]cty.Value, m moment, how resultUsage) {
 	for name := range s.returns.byName {
 		if v, missing := s.outputValue(name, m, how); missing == "" {
 			attrs[name] = v
@@ -121,7 +121,7 @@ func (s *taskShape) addRunbookOutputs(attrs map[string]cty.Value, m moment, how 
 }
 
 // outputValue evaluates an output for the current host, or for the only host of the call. missing says why it has no value.
-func (s *taskShape) outputValue(name string, m moment, how reading) (v cty.Value, missing string) {
+func (s *taskShape) outputValue(name string, m moment, how resultUsage) (v cty.Value, missing string) {
 	b, when := s.returns.byName[name], s.returns.when
 	result, ran := s.combinedResult(m)
 	needsHost := b.uses.self || when.self
@@ -141,7 +141,7 @@ func (s *taskShape) outputValue(name string, m moment, how reading) (v cty.Value
 	case skipped:
 		return v, `The call was skipped. Give both tasks the same condition, or write try(…, DEFAULT).`
 	}
-	bound := b.value(m, how, map[*binding]boundValue{})
+	bound := b.value(m, how, map[*binding]bindingResult{})
 	if bound.failure != nil {
 		return v, fmt.Sprintf("Its expression (%s) fails: %s", place(b.expr.Range()), bound.failure.Detail)
 	}
@@ -181,7 +181,7 @@ func (e *environment) onHost(m moment, name string) moment {
 }
 
 // explainRunbookOutput rewrites HCL's message about an attribute that the result of a call lacks, and reports whether it did.
-func (e *environment) explainRunbookOutput(d *hcl.Diagnostic, m moment, how reading, name string) bool {
+func (e *environment) explainRunbookOutput(d *hcl.Diagnostic, m moment, how resultUsage, name string) bool {
 	used := e.usesOf(d.Expression.Variables()).tasks
 	if len(used) == 0 || slices.Contains(resultAttributes, name) {
 		return false

@@ -15,9 +15,9 @@ import (
 // A task can call another runbook from inside a rolling block, a parallel block or a loop over results. This file
 // refuses the steps of the called runbook that would be unsafe there. See ADR 141.
 
-// callPlaces records the constructs from which the current runbook is called. Each string is a sentence for error
+// enclosingCalls records the constructs from which the current runbook is called. Each string is a sentence for error
 // messages that describes the outermost such call, or is empty if there is none.
-type callPlaces struct {
+type enclosingCalls struct {
 	rolling, parallel, loop string
 	// numbered says that the names of the tasks contain an item's position, which may differ between runs.
 	numbered bool
@@ -43,7 +43,7 @@ func describeCall(call *hcl.Block, construct string) string {
 }
 
 // describe names a call that restricts the steps; "" if there is none.
-func (c callPlaces) describe() string { return cmp.Or(c.loop, c.rolling, c.parallel) }
+func (c enclosingCalls) describe() string { return cmp.Or(c.loop, c.rolling, c.parallel) }
 
 // checkBuiltInCall refuses a built-in runbook that changes a cluster, unless it runs alone and the plan knows its arguments.
 func (bu *builder) checkBuiltInCall(called, call *hcl.Block, p position) diag.List {

@@ -15,14 +15,14 @@ import (
 func runbookCallShape(inner map[string]*taskShape) *taskShape {
 	s := &taskShape{usesRunbook: true, parts: []*taskShape{}}
 	for _, name := range slices.Sorted(maps.Keys(inner)) {
-		s.parts = append(s.parts, inner[name].all()...)
+		s.parts = append(s.parts, inner[name].engineTasks()...)
 	}
 	return s
 }
 
 // runbookCallValue returns task.NAME for a task that calls a runbook. The call has changed or failed on a host if any
 // of the runbook's tasks has.
-func (s *taskShape) runbookCallValue(m moment, how reading, byHost bool) cty.Value {
+func (s *taskShape) runbookCallValue(m moment, how resultUsage, byHost bool) cty.Value {
 	summed := m
 	summed.Results = nil
 	if result, ran := s.combinedResult(m); ran {
@@ -43,7 +43,7 @@ func (s *taskShape) runbookCallValue(m moment, how reading, byHost bool) cty.Val
 }
 
 // addItemsOrOutputs completes the attributes of a call's result. As with a module, a loop that reads outputs does not get skipped items.
-func (s *taskShape) addItemsOrOutputs(attrs map[string]cty.Value, m moment, how reading) {
+func (s *taskShape) addItemsOrOutputs(attrs map[string]cty.Value, m moment, how resultUsage) {
 	if s.byItem == nil {
 		s.addRunbookOutputs(attrs, m, how)
 		return
@@ -53,7 +53,7 @@ func (s *taskShape) addItemsOrOutputs(attrs map[string]cty.Value, m moment, how 
 	if calls == nil {
 		return
 	}
-	all := items{}
+	all := itemsByKey{}
 	for key, call := range calls {
 		if outputs := call.returns.names(); len(outputs) > 0 && !how.seesAllItems(outputs) {
 			skipped, known := call.isSkipped(m)

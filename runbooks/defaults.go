@@ -96,7 +96,7 @@ func (d *Document) SetsDefault(runbook, argument string) bool {
 // TakesDefaults reports whether a defaults block can set the arguments of a runbook, and whether the site has that block.
 func (d *Document) TakesDefaults(runbook string) (can, has bool) {
 	can = slices.Contains(stockNames(), runbook)
-	for _, part := range d.parts()["runbook."+runbook] {
+	for _, part := range d.declarationsByName()["runbook."+runbook] {
 		if b, ok := part.(*hclsyntax.Block); ok {
 			can = can && b.Type != "runbook"
 			has = has || b.Type == "defaults"

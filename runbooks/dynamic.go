@@ -12,9 +12,9 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// dynamic is a parsed `dynamic "TYPE" { … }` block. As in Terraform, it generates one block for each element of
+// dynamicBlock is a parsed `dynamic "TYPE" { … }` block. As in Terraform, it generates one block for each element of
 // for_each.
-type dynamic struct {
+type dynamicBlock struct {
 	block    *hclsyntax.Block
 	header   hcl.BlockHeaderSchema // of the blocks that it generates
 	forEach  hclsyntax.Expression
@@ -51,7 +51,7 @@ func dynamicSchema(labelled bool) *hcl.BodySchema {
 }
 
 // readDynamic checks the form of a dynamic block. It returns nil if that is wrong.
-func readDynamic(b *hclsyntax.Block, header hcl.BlockHeaderSchema) (*dynamic, diag.List) {
+func readDynamic(b *hclsyntax.Block, header hcl.BlockHeaderSchema) (*dynamicBlock, diag.List) {
 	if len(b.Body.Blocks) != 1 || b.Body.Blocks[0].Type != "content" {
 		return nil, diag.Error("One content block needed", fmt.Sprintf("Put the arguments and blocks of each %s in "+
 			"a single content { … } block, next to for_each.", header.Type), b.DefRange())
@@ -60,7 +60,7 @@ func readDynamic(b *hclsyntax.Block, header hcl.BlockHeaderSchema) (*dynamic, di
 		return nil, diags
 	}
 	attrs := b.Body.Attributes
-	d := &dynamic{block: b, header: header, forEach: attrs["for_each"].Expr, iterator: iteratorOf(b)}
+	d := &dynamicBlock{block: b, header: header, forEach: attrs["for_each"].Expr, iterator: iteratorOf(b)}
 	d.content = b.Body.Blocks[0].Body
 	if d.iterator == "" {
 		return nil, diag.Error("Invalid iterator", "The iterator must be a name without quotes, such as iterator = item.",
@@ -76,7 +76,7 @@ func readDynamic(b *hclsyntax.Block, header hcl.BlockHeaderSchema) (*dynamic, di
 }
 
 // contentScope adds the iterator to sc, for checking the labels and the content.
-func (d *dynamic) contentScope(l *loader, sc scope) scope {
+func (d *dynamicBlock) contentScope(l *loader, sc scope) scope {
 	collection, _ := l.shapeIn(d.forEach, sc) // checked with for_each
 	iterators := map[string]*shape{}
 	maps.Copy(iterators, sc.iterators)
@@ -128,7 +128,7 @@ func (a *arguments) checkBodyStatically(l *loader, body *hclsyntax.Body, known *
 }
 
 // dynamicIn reads a dynamic block in a body of the module.
-func (a *arguments) dynamicIn(b *hclsyntax.Block, known *schema.Body) (*dynamic, diag.List) {
+func (a *arguments) dynamicIn(b *hclsyntax.Block, known *schema.Body) (*dynamicBlock, diag.List) {
 	if len(b.Labels) != 1 {
 		return nil, diag.Error("Wrong number of labels", `A dynamic block must have the form dynamic "<type of block>" { … }. `+
 			"To give labels to the generated blocks, set labels = [ … ].", b.DefRange())

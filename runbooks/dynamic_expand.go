@@ -16,12 +16,12 @@ import (
 // maxGeneratedBlocks bounds the blocks of one evaluation of a task, which nested dynamic blocks multiply.
 const maxGeneratedBlocks = 10000
 
-// expansion turns the dynamic blocks of a task into plain blocks. It applies HCL's dynblock extension to one block at a
+// blockExpander turns the dynamic blocks of a task into plain blocks. It applies HCL's dynblock extension to one block at a
 // time. On a whole body, dynblock would not name the element in errors, would reject unknown labels, and would ignore
 // the evaluation limits.
-type expansion struct {
+type blockExpander struct {
 	evaluate evaluation
-	dynamics map[*hclsyntax.Block]*dynamic // nil for an invalid block
+	dynamics map[*hclsyntax.Block]*dynamicBlock // nil for an invalid block
 	blocks   int
 	// elements describes the for_each element of each generated block, for errors. unknown marks the block types whose
 	// blocks are not all known yet. Both are keyed by the path in the decoded value.
@@ -29,14 +29,14 @@ type expansion struct {
 	unknown  map[string]bool
 }
 
-// generated is a block with the content as it was written, and the value of its iterator.
-type generated struct {
+// generatedBlock is a block with the content as it was written, and the value of its iterator.
+type generatedBlock struct {
 	block    *hclsyntax.Block
 	iterator cty.Value
 }
 
 // generate makes the blocks of a dynamic block. It returns none after an error, or if they are not known yet.
-func (x *expansion) generate(d *dynamic, ctx *hcl.EvalContext) (all []generated, known bool, diags diag.List) {
+func (x *blockExpander) generate(d *dynamicBlock, ctx *hcl.EvalContext) (all []generatedBlock, known bool, diags diag.List) {
 	at := d.forEach.Range()
 	v, diags := x.evaluate(d.forEach, ctx)
 	v, marks := v.Unmark()
@@ -57,15 +57,15 @@ func (x *expansion) generate(d *dynamic, ctx *hcl.EvalContext) (all []generated,
 	label := func(expr hcl.Expression, ctx *hcl.EvalContext) (cty.Value, diag.List) {
 		if known {
 			iterator := ctx.Variables[d.iterator].WithMarks(marks) // the extension marks it only in the content
-			text, wrong := x.label(expr, withName(ctx, d.iterator, iterator))
-			diags = append(diags, annotateErrors(wrong, d.element(iterator))...)
+			text, wrong := x.evaluateLabel(expr, withName(ctx, d.iterator, iterator))
+			diags = append(diags, annotateErrors(wrong, d.describeElement(iterator))...)
 			if known = text.IsKnown(); known {
 				return text, nil
 			}
 		}
 		return cty.StringVal(""), nil
 	}
-	content, more := dynblock.Expand(d.skeleton(v.WithMarks(marks), label), ctx).
+	content, more := dynblock.Expand(d.dynblockInput(v.WithMarks(marks), label), ctx).
 		Content(&hcl.BodySchema{Blocks: []hcl.BlockHeaderSchema{d.header}})
 	if diags = append(diags, more...); !known || diags.HasErrors() {
 		return nil, false, diags
@@ -76,20 +76,20 @@ func (x *expansion) generate(d *dynamic, ctx *hcl.EvalContext) (all []generated,
 		iterator, _ := inner.Attributes[d.iterator].Expr.Value(ctx)
 		block := withBody(d.block, d.content)
 		block.Type, block.TypeRange, block.Labels, block.LabelRanges = b.Type, b.TypeRange, b.Labels, b.LabelRanges
-		all = append(all, generated{block, iterator})
+		all = append(all, generatedBlock{block, iterator})
 	}
 	return all, true, diags
 }
 
-// skeleton is the block as the extension gets it: with its collection evaluated, and the iterator as its only content.
-func (d *dynamic) skeleton(collection cty.Value, label evaluation) hcl.Body {
+// dynblockInput is the block as the extension gets it: with its collection evaluated, and the iterator as its only content.
+func (d *dynamicBlock) dynblockInput(collection cty.Value, label evaluation) hcl.Body {
 	body := rewriteAttributes(d.block.Body, func(attr *hclsyntax.Attribute) hclsyntax.Expression {
 		switch attr.Name {
 		case "for_each":
 			return withFixedValue(attr.Expr, collection)
 		case "labels":
 			return &hclsyntax.TupleConsExpr{Exprs: valuesOf(d.labels, func(expr hcl.Expression) hclsyntax.Expression {
-				return replace(expr.(hclsyntax.Expression), label)
+				return wrapExpr(expr.(hclsyntax.Expression), label)
 			})}
 		}
 		return attr.Expr
@@ -100,8 +100,8 @@ func (d *dynamic) skeleton(collection cty.Value, label evaluation) hcl.Body {
 	return &hclsyntax.Body{Blocks: hclsyntax.Blocks{withBody(d.block, body)}}
 }
 
-// label evaluates a label. One that is wrong is unknown.
-func (x *expansion) label(expr hcl.Expression, ctx *hcl.EvalContext) (cty.Value, diag.List) {
+// evaluateLabel evaluates a label. One that is wrong is unknown.
+func (x *blockExpander) evaluateLabel(expr hcl.Expression, ctx *hcl.EvalContext) (cty.Value, diag.List) {
 	v, diags := x.evaluate(expr, ctx)
 	switch text, err := convert.Convert(v, cty.String); {
 	case diags.HasErrors():
@@ -116,8 +116,8 @@ func (x *expansion) label(expr hcl.Expression, ctx *hcl.EvalContext) (cty.Value,
 	return cty.DynamicVal, diags
 }
 
-// element names an element by its key or index, if that can be shown.
-func (d *dynamic) element(iterator cty.Value) string {
+// describeElement names an element by its key or index, if that can be shown.
+func (d *dynamicBlock) describeElement(iterator cty.Value) string {
 	name := "an element"
 	switch key := iterator.GetAttr("key"); {
 	case key.IsMarked() || key.IsNull():
@@ -131,7 +131,7 @@ func (d *dynamic) element(iterator cty.Value) string {
 
 // expand returns the body with its dynamic blocks expanded. For a generated body, element describes the for_each
 // element, and the attributes are evaluated at once, because only ctx has the iterator variables.
-func (x *expansion) expand(
+func (x *blockExpander) expand(
 	body *hclsyntax.Body, known *schema.Body, ctx *hcl.EvalContext, path cty.Path, element string,
 ) (plain *hclsyntax.Body, diags diag.List) {
 	plain = rewriteAttributes(body, func(attr *hclsyntax.Attribute) hclsyntax.Expression {
@@ -163,14 +163,14 @@ func (x *expansion) expand(
 			add(b, ctx, element)
 			continue
 		}
-		all, complete := []generated(nil), false
+		all, complete := []generatedBlock(nil), false
 		if d != nil {
 			var wrong diag.List
 			all, complete, wrong = x.generate(d, ctx)
 			diags = append(diags, annotateErrors(wrong, element)...)
 		}
 		for _, g := range all {
-			name := d.element(g.iterator)
+			name := d.describeElement(g.iterator)
 			if element != "" {
 				name += " in " + element
 			}
@@ -187,7 +187,7 @@ func (x *expansion) expand(
 }
 
 // withUnknown puts the blocks that are not known yet into the decoded value. The others can be checked already.
-func (x *expansion) withUnknown(v cty.Value) cty.Value {
+func (x *blockExpander) withUnknown(v cty.Value) cty.Value {
 	if len(x.unknown) == 0 {
 		return v
 	}
@@ -204,7 +204,7 @@ func (x *expansion) withUnknown(v cty.Value) cty.Value {
 }
 
 // elementAt names the element that a part of the decoded value was generated for; "" for none.
-func (x *expansion) elementAt(path cty.Path) string {
+func (x *blockExpander) elementAt(path cty.Path) string {
 	for i := len(path); i > 0; i-- {
 		if name := x.elements[schema.FormatPath(path[:i])]; name != "" {
 			return name

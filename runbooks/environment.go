@@ -200,7 +200,7 @@ func (t taskUse) known(m moment) bool {
 		return false
 	}
 	shape := t.env.tasks[t.name]
-	return shape != nil && !slices.ContainsFunc(shape.all(), func(part *taskShape) bool { return !part.known(m, t) })
+	return shape != nil && !slices.ContainsFunc(shape.engineTasks(), func(part *taskShape) bool { return !part.known(m, t) })
 }
 
 func (s *taskShape) known(m moment, t taskUse) bool {
@@ -208,7 +208,7 @@ func (s *taskShape) known(m moment, t taskUse) bool {
 	if !ran || t.attr == "" {
 		return ran && !result.Forecast
 	}
-	v := s.value(m, reading{}, t.results)
+	v := s.value(m, resultUsage{}, t.results)
 	return !v.Type().HasAttribute(t.attr) || v.GetAttr(t.attr).IsWhollyKnown()
 }
 

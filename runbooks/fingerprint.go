@@ -22,7 +22,7 @@ import (
 // cannot change what the run does: comments and layout, SSH settings, secrets, schedules, notifications, and all that the
 // runbook does not refer to. salt keeps fingerprints of different runs apart.
 func (d *Document) Sources(rb *engine.Runbook, salt string) map[string]string {
-	w := d.newSourceWalk(d.parts())
+	w := d.newSourceWalk(d.declarationsByName())
 	w.reachRun(rb)
 	prints := make(map[string]string, len(w.found))
 	for name, content := range w.found {
@@ -54,9 +54,9 @@ func hostsOfSteps(steps []engine.Step) (hosts []string) {
 	return hosts
 }
 
-// parts are the top-level blocks and the local values of the files, by the names that refer to them. The hooks and defaults of a
+// declarationsByName are the top-level blocks and the local values of the files, by the names that refer to them. The hooks and defaults of a
 // runbook count as the runbook.
-func (d *Document) parts() map[string][]hclsyntax.Node {
+func (d *Document) declarationsByName() map[string][]hclsyntax.Node {
 	parts := map[string][]hclsyntax.Node{}
 	for _, file := range d.filesWithLibraries() {
 		body, ok := d.Files[file].Body.(*hclsyntax.Body)

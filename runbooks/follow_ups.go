@@ -83,7 +83,7 @@ func (bu *builder) tasksTestedByExpr(expr hclsyntax.Expression, q statusAttribut
 			continue
 		}
 		for _, shape := range t.shapes() {
-			paths = append(paths, valuesOf(shape.all(), func(s *taskShape) string { return s.task.Path })...)
+			paths = append(paths, valuesOf(shape.engineTasks(), func(s *taskShape) string { return s.task.Path })...)
 		}
 	}
 	return paths
@@ -108,7 +108,7 @@ func (q statusAttributes) areReadBy(expr hclsyntax.Expression) (asks bool) {
 		if object, ok := n.(*hclsyntax.ObjectConsExpr); ok && slices.Equal(q, changeAttributes) {
 			asks = asks || slices.ContainsFunc(object.Items, passesWholeResult)
 		}
-		asks = asks || slices.ContainsFunc(stepsOf(n), func(name string) bool { return slices.Contains(q, name) })
+		asks = asks || slices.ContainsFunc(attributeNamesIn(n), func(name string) bool { return slices.Contains(q, name) })
 		return nil
 	})
 	return asks

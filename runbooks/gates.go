@@ -78,7 +78,7 @@ func inPlaceOf(b *hcl.Block, kind, name string) *hcl.Block {
 
 // bound builds what the gate blocks of the files ask in a rolling block: before a host is begun, and before another one is. They
 // are about guests, so a runbook without a cluster has none.
-func (bu *builder) bound(r *engine.Rolling, in inherited) (before, between []engine.Step) {
+func (bu *builder) bound(r *engine.Rolling, in inheritedSettings) (before, between []engine.Step) {
 	if bu.cluster == nil {
 		return nil, nil
 	}

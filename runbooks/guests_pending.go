@@ -70,7 +70,7 @@ func (d *Document) TagsToSelect(runbooks, patterns []string) map[string][]string
 	if len(d.pending) == 0 {
 		return nil
 	}
-	w := &sourceWalk{d: d, parts: d.parts(), found: map[string][]byte{}}
+	w := &sourceWalk{d: d, parts: d.declarationsByName(), found: map[string][]byte{}}
 	all := false
 	for _, term := range input.List(strings.Join(patterns, ",")) {
 		if name := strings.TrimPrefix(term, "group:"); d.pending.hasTagGroup(name) {

@@ -15,25 +15,25 @@ import (
 
 type hostSelector = func(engine.Scope) ([]string, *engine.Unknown, diag.List)
 
-// inherited has the `when`, `hosts` and `tags` that a task inherits from enclosing blocks, and from the tasks that call
+// inheritedSettings has the `when`, `hosts` and `tags` that a task inherits from enclosing blocks, and from the tasks that call
 // its runbook.
-type inherited struct {
+type inheritedSettings struct {
 	when condition
 	// hasItem is the part of when that is false if a loop over results has no item for this call (see call_loops.go).
 	hasItem condition
-	// off says that the condition is false on every host.
-	off bool
+	// alwaysSkipped says that the condition is false on every host.
+	alwaysSkipped bool
 	// hosts, if not nil, restricts the tasks' hosts. replacesHosts means that it also replaces the runbook's hosts.
 	hosts         hostSelector
 	replacesHosts bool
-	// settings has the tags, the text of the condition and the references of the expressions; nil if there are none.
-	settings *engine.Task
+	// taskFields has the tags, the text of the condition and the references of the expressions; nil if there are none.
+	taskFields *engine.Task
 	// blocks are the paths of the blocks.
 	blocks []string
 }
 
 // inherit adds the attributes when, hosts and tags to what the steps at a position inherit.
-func (bu *builder) inherit(attrs hcl.Attributes, p position, name string) inherited {
+func (bu *builder) inherit(attrs hcl.Attributes, p position, name string) inheritedSettings {
 	in := p.inherited
 	if len(attrs) == 0 {
 		return in
@@ -54,12 +54,12 @@ func (bu *builder) inherit(attrs hcl.Attributes, p position, name string) inheri
 	t.Handles = bu.tasksTestedByBody(body, failureAttributes)
 	bu.addTaskReferences(t, body, p)
 	in.when = in.applyToTask(t, own)
-	in.settings = t
-	in.off = in.isFalse(engine.Scope{})
+	in.taskFields = t
+	in.alwaysSkipped = in.isFalse(engine.Scope{})
 	if attr := attrs["hosts"]; attr != nil {
 		var hosts hostSelector
 		build := func() { hosts = bu.hostsFunc(attr, p, name) }
-		if in.off {
+		if in.alwaysSkipped {
 			bu.l.quietly(build)
 		} else {
 			build()
@@ -72,9 +72,9 @@ func (bu *builder) inherit(attrs hcl.Attributes, p position, name string) inheri
 
 // applyToTask adds the inherited settings, except hosts, to a task. It returns the task's own condition combined with
 // the inherited condition.
-func (in inherited) applyToTask(t *engine.Task, own condition) condition {
+func (in inheritedSettings) applyToTask(t *engine.Task, own condition) condition {
 	t.Blocks = in.blocks
-	outer := in.settings
+	outer := in.taskFields
 	if outer == nil {
 		return own
 	}
@@ -134,12 +134,12 @@ func (c condition) isFalse(s engine.Scope) bool {
 	return !holds && unknown == nil && !diags.HasErrors()
 }
 
-func (in inherited) isFalse(s engine.Scope) bool { return in.when.isFalse(s) }
+func (in inheritedSettings) isFalse(s engine.Scope) bool { return in.when.isFalse(s) }
 
 // emptyWhereSkipped wraps a list of hosts or items: where the inherited condition is false, an invalid or unknown list
 // becomes empty.
 func emptyWhereSkipped[T any](
-	in inherited, list func(engine.Scope) ([]T, *engine.Unknown, diag.List),
+	in inheritedSettings, list func(engine.Scope) ([]T, *engine.Unknown, diag.List),
 ) func(engine.Scope) ([]T, *engine.Unknown, diag.List) {
 	if list == nil || in.when.evaluate == nil {
 		return list
@@ -154,7 +154,7 @@ func emptyWhereSkipped[T any](
 }
 
 // limitHosts intersects a step's own hosts with the inherited hosts, and warns if none remains.
-func (bu *builder) limitHosts(in inherited, own hostSelector, at hcl.Range) hostSelector {
+func (bu *builder) limitHosts(in inheritedSettings, own hostSelector, at hcl.Range) hostSelector {
 	own = emptyWhereSkipped(in, own)
 	if in.hosts == nil {
 		return own
@@ -183,7 +183,7 @@ func (bu *builder) limitHosts(in inherited, own hostSelector, at hcl.Range) host
 
 // limitRolling restricts a rolling block to the inherited hosts, and drops the hosts on which the inherited condition
 // is false before the run.
-func (bu *builder) limitRolling(r *engine.Rolling, in inherited) {
+func (bu *builder) limitRolling(r *engine.Rolling, in inheritedSettings) {
 	over := bu.hostsWithItem(in.hasItem, bu.limitHosts(in, r.Over, r.Range))
 	r.Over = over
 	if in.when.evaluate == nil {
@@ -220,7 +220,7 @@ func (bu *builder) switchOff(b *hcl.Block) *hcl.Block {
 }
 
 // inheritFromCall takes when, hosts and tags out of a task that uses a runbook, unless they are arguments of that runbook.
-func (bu *builder) inheritFromCall(b *hcl.Block, declared []*Variable, p position) (*hcl.Block, inherited) {
+func (bu *builder) inheritFromCall(b *hcl.Block, declared []*Variable, p position) (*hcl.Block, inheritedSettings) {
 	body, isSyntax := b.Body.(*hclsyntax.Body)
 	if !isSyntax {
 		return b, p.inherited
@@ -234,7 +234,7 @@ func (bu *builder) inheritFromCall(b *hcl.Block, declared []*Variable, p positio
 		}
 	}
 	in := bu.inherit(attrs, p, b.Labels[1])
-	if in.off { // its arguments need not be valid
+	if in.alwaysSkipped { // its arguments need not be valid
 		rest = withUnknownAttributes(rest)
 	}
 	call := *b
@@ -243,7 +243,7 @@ func (bu *builder) inheritFromCall(b *hcl.Block, declared []*Variable, p positio
 }
 
 // forBuiltIn makes the inherited condition the same for all hosts, since a built-in runbook runs whole or not at all.
-func (bu *builder) forBuiltIn(in inherited, call *hcl.Block) inherited {
+func (bu *builder) forBuiltIn(in inheritedSettings, call *hcl.Block) inheritedSettings {
 	if in.hosts != nil || in.when.self {
 		bu.l.report(diag.Error("Built-in runbook limited to some hosts", fmt.Sprintf("The tasks of %q depend on each other for safety, so the runbook cannot run partially. "+
 			"Do not restrict the runbook with \"hosts\", or with a \"when\" condition that uses \"self\". "+

@@ -50,8 +50,8 @@ func rewriteSettings(
 	return other
 }
 
-// tasks builds the engine tasks for a task block: one task, or one per item if the settings use `each`.
-func (bu *builder) tasks(b *hcl.Block, p position) (all []*engine.Task) {
+// buildTasks builds the engine tasks for a task block: one task, or one per item if the settings use `each`.
+func (bu *builder) buildTasks(b *hcl.Block, p position) (all []*engine.Task) {
 	if bu.l.hasTooManyErrors() {
 		return nil
 	}
@@ -72,7 +72,7 @@ func (bu *builder) tasks(b *hcl.Block, p position) (all []*engine.Task) {
 	}
 	whole := &taskShape{}
 	valid, _ := bu.withoutInvalidSettings(b, cty.NilVal)
-	bu.forEach(valid.Body.(*hclsyntax.Body).Attributes["for_each"], p, func(item *engine.Item, each cty.Value) {
+	bu.buildFixedItems(valid.Body.(*hclsyntax.Body).Attributes["for_each"], p, func(item *engine.Item, each cty.Value) {
 		one := *b
 		one.Body = rewriteSettings(body, commonSchema(m), bindEach(each))
 		t := bu.conditionalTask(&one, p, each)
@@ -107,8 +107,8 @@ func eachOf(item *engine.Item) cty.Value {
 	return cty.ObjectVal(map[string]cty.Value{"key": cty.StringVal(item.Key), "value": item.Value})
 }
 
-// expandEach builds the steps of a called runbook, once for each for_each item of the calling task b, or just once.
-func (bu *builder) expandEach(called, b *hcl.Block, p position) (steps []engine.Step, made map[string]taskInfo) {
+// buildRunbookCalls builds the steps of a called runbook, once for each for_each item of the calling task b, or just once.
+func (bu *builder) buildRunbookCalls(called, b *hcl.Block, p position) (steps []engine.Step, made map[string]taskInfo) {
 	body, isSyntax := b.Body.(*hclsyntax.Body)
 	content, _, _ := called.Body.PartialContent(runbookSchema) // expand reports what is wrong
 	declares := func(name string) bool {
@@ -156,7 +156,7 @@ func (bu *builder) expandEach(called, b *hcl.Block, p position) (steps []engine.
 	case byHost != nil:
 		bu.buildEach(byHost.keys(), byHost.forEach, build)
 	default:
-		bu.forEach(body.Attributes["for_each"], p, build)
+		bu.buildFixedItems(body.Attributes["for_each"], p, build)
 	}
 	bu.env.tasks[b.Labels[1]] = runbookCallShape(byItem)
 	bu.env.tasks[b.Labels[1]].byItem = byItem
@@ -165,9 +165,9 @@ func (bu *builder) expandEach(called, b *hcl.Block, p position) (steps []engine.
 	return steps, map[string]taskInfo{b.Labels[1]: {any: true}}
 }
 
-// forEach evaluates for_each and calls build for each item, until an item has an error. Without items, it calls build
+// buildFixedItems evaluates for_each and calls build for each item, until an item has an error. Without items, it calls build
 // once with nil, so that the block is still validated.
-func (bu *builder) forEach(attr *hclsyntax.Attribute, p position, build func(item *engine.Item, each cty.Value)) {
+func (bu *builder) buildFixedItems(attr *hclsyntax.Attribute, p position, build func(item *engine.Item, each cty.Value)) {
 	l := bu.l
 	sc, u := bu.scope(p, ""), bu.env.usesOf(attr.Expr.Variables())
 	sc.self = true
@@ -238,7 +238,7 @@ func (bu *builder) withCommonBlocks(body *hclsyntax.Body, common *hcl.BodySchema
 		if bu.l.report(diags); diags.HasErrors() {
 			continue
 		}
-		x := &expansion{evaluate: bu.l.src.budget.Together()}
+		x := &blockExpander{evaluate: bu.l.src.budget.Together()}
 		ctx := bu.env.fixedContext(bodyVariables(b.Body))
 		all, _, diags := x.generate(d, withName(ctx, "each", each)) // only a secret that was not read is unknown
 		bu.l.report(diags)

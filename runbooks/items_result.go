@@ -13,8 +13,8 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// all returns the shapes of the engine tasks that were built from one task block.
-func (s *taskShape) all() []*taskShape {
+// engineTasks returns the shapes of the engine tasks that were built from one task block.
+func (s *taskShape) engineTasks() []*taskShape {
 	if s.parts != nil {
 		return s.parts
 	}
@@ -23,7 +23,7 @@ func (s *taskShape) all() []*taskShape {
 
 // joinedValue returns the value of task.NAME for a block that became one engine task per item (see items.go). If any
 // item runs on the current host, the items of other hosts count as skipped there.
-func (s *taskShape) joinedValue(m moment, how reading, byHost bool) cty.Value {
+func (s *taskShape) joinedValue(m moment, how resultUsage, byHost bool) cty.Value {
 	unordered := how
 	unordered.onlyLoopsOverItems = false
 	runsHere := slices.ContainsFunc(s.parts, func(part *taskShape) bool { return part.hasOwnResult(m) })

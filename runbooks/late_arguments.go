@@ -46,7 +46,7 @@ func (bu *builder) bindLateArguments(declared []*Variable, values, defaults map[
 		if fallback, set := defaults[v.Name]; set {
 			a.declared.Default = fallback.value
 		}
-		g.late.accept = a.accept
+		g.late.validate = a.accept
 		bu.env.bindings.add(g.late)
 	}
 }

@@ -19,7 +19,7 @@ import (
 //
 // The options that describe the process, such as Modules, Environ and Now, must be the same in all calls.
 func Shared(ctx context.Context) func(paths []string, o Options) (*Document, diag.List) {
-	s := &shared{sites: map[string][]*sharedSite{}}
+	s := &siteCache{sites: map[string][]*sharedSite{}}
 	return func(paths []string, o Options) (*Document, diag.List) {
 		if o.Cluster != "" && !o.CheckUnused && len(o.Unsaved) == 0 {
 			if doc, problems := s.load(ctx, paths, o); doc != nil {
@@ -30,13 +30,13 @@ func Shared(ctx context.Context) func(paths []string, o Options) (*Document, dia
 	}
 }
 
-type shared struct {
+type siteCache struct {
 	mu    sync.Mutex
 	sites map[string][]*sharedSite // by the options that shape them
 }
 
 // load returns nil if a limit is exceeded, because only a separate Load can tell whether this cluster alone exceeds it.
-func (s *shared) load(ctx context.Context, paths []string, o Options) (*Document, diag.List) {
+func (s *siteCache) load(ctx context.Context, paths []string, o Options) (*Document, diag.List) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	key := fmt.Sprintf("%q %q %q %q", o.BaseDir, paths, o.Vars, o.VarFiles) +
@@ -58,20 +58,20 @@ type sharedSite struct {
 	base *loader
 	// unread are the secrets that were not read, by the runbooks that use them.
 	unread map[string][]string
-	builds map[buildKey]*build
+	builds map[buildKey]*cachedBuild
 }
 
 type buildKey struct{ runbook, cluster string }
 
-// build is a cached runbook. Its loader has only the results of building that runbook.
-type build struct {
+// cachedBuild is a cached runbook. Its loader has only the results of building that runbook.
+type cachedBuild struct {
 	*loader
-	// read and given are copies of the files and inputs that the build used. Later plans add to the loader's own lists.
-	read, given filesSeen
+	// files and given are copies of the files and inputs that the build used. Later plans add to the loader's own lists.
+	files, inputs filesSeen
 }
 
 func newSharedSite(l *loader) *sharedSite {
-	s := &sharedSite{base: l, unread: map[string][]string{}, builds: map[buildKey]*build{}}
+	s := &sharedSite{base: l, unread: map[string][]string{}, builds: map[buildKey]*cachedBuild{}}
 	l.load(func() {
 		for _, name := range l.decls.runbooks.order {
 			l.clustersToBuildFor(l.decls.runbooks.byName[name])
@@ -103,7 +103,7 @@ func (s *sharedSite) missingSecrets(o Options) (names []string) {
 func (s *sharedSite) document(o Options) (*Document, diag.List) {
 	s.base.afterLoad.Lock()
 	defer s.base.afterLoad.Unlock()
-	l := s.base.branch(o)
+	l := s.base.copyForBuild(o)
 	l.mergeDiagnosticsAndInputs(s.base.diags, s.base.around.seen, s.base.around.inputs)
 	l.secretText = maps.Clone(l.secretText)
 	wanted := l.wanted()
@@ -122,7 +122,7 @@ func (s *sharedSite) document(o Options) (*Document, diag.List) {
 }
 
 // build returns the cached build of a runbook other than Options.Runbook, and creates it on first use.
-func (s *sharedSite) build(name string, o Options) *build {
+func (s *sharedSite) build(name string, o Options) *cachedBuild {
 	key := buildKey{runbook: name}
 	if many := s.base.clustersToBuildFor(s.base.decls.runbooks.byName[name]); many != nil {
 		key.cluster = o.Cluster
@@ -131,17 +131,17 @@ func (s *sharedSite) build(name string, o Options) *build {
 		}
 	}
 	if s.builds[key] == nil {
-		b := &build{loader: s.base.branch(o)}
+		b := &cachedBuild{loader: s.base.copyForBuild(o)}
 		b.buildRunbook(name)
-		b.read.addAll(b.around.seen)
-		b.given.addAll(b.around.inputs)
+		b.files.addAll(b.around.seen)
+		b.inputs.addAll(b.around.inputs)
 		s.builds[key] = b
 	}
 	return s.builds[key]
 }
 
-// branch copies a loader that has built no runbooks yet. The lock afterLoad guards the caches that the copies share.
-func (l *loader) branch(o Options) *loader {
+// copyForBuild copies a loader that has built no runbooks yet. The lock afterLoad guards the caches that the copies share.
+func (l *loader) copyForBuild(o Options) *loader {
 	b := *l
 	b.opts, b.diags, b.errors = o, nil, 0
 	b.src = new(*l.src)
@@ -155,8 +155,8 @@ func (l *loader) branch(o Options) *loader {
 }
 
 // mergeBuild adds a cached build to l, as if l had built the runbook itself.
-func (l *loader) mergeBuild(b *build) {
-	l.mergeDiagnosticsAndInputs(b.diags, &b.read, &b.given)
+func (l *loader) mergeBuild(b *cachedBuild) {
+	l.mergeDiagnosticsAndInputs(b.diags, &b.files, &b.inputs)
 	l.runbooks, l.infos = append(l.runbooks, b.runbooks...), append(l.infos, b.infos...)
 	maps.Copy(l.further, b.further)
 	for _, block := range b.stock {

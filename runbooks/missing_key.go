@@ -12,8 +12,8 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// mostKeys is how many keys a message lists.
-const mostKeys = 12
+// maxListedKeys is how many keys a message lists.
+const maxListedKeys = 12
 
 // explainMissingKey adds the available keys to HCL's error about a missing key in an object or map, such as a CSV row.
 func explainMissingKey(d *hcl.Diagnostic) {
@@ -37,9 +37,9 @@ func explainMissingKey(d *hcl.Diagnostic) {
 }
 
 func listKeys(keys []string) string {
-	text := "Available keys: " + enumerate(valuesOf(keys[:min(len(keys), mostKeys)], strconv.Quote)) + "."
-	if len(keys) > mostKeys {
-		text += fmt.Sprintf(" There are %d more.", len(keys)-mostKeys)
+	text := "Available keys: " + enumerate(valuesOf(keys[:min(len(keys), maxListedKeys)], strconv.Quote)) + "."
+	if len(keys) > maxListedKeys {
+		text += fmt.Sprintf(" There are %d more.", len(keys)-maxListedKeys)
 	}
 	return text
 }

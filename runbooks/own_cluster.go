@@ -141,5 +141,5 @@ func (bu *builder) checkCallCluster(inner *builder, called, task *hcl.Block, p p
 
 // usesCallersTargets reports whether a runbook uses the hosts or the cluster that it is given.
 func usesCallersTargets(runbook *hcl.Block, content *hcl.BodyContent) bool {
-	return tasksWithoutHosts(content.Blocks) || usesOwnCluster(runbook.Body) || len(withoutBlocks(content.Blocks).OfType("rolling")) > 0
+	return tasksWithoutHosts(content.Blocks) || usesOwnCluster(runbook.Body) || len(flattenBlocks(content.Blocks).OfType("rolling")) > 0
 }

@@ -349,7 +349,7 @@ func (n *taskNames) refer(t hcl.Traversal) {
 		if shape == nil {
 			continue
 		}
-		for _, part := range shape.all() {
+		for _, part := range shape.engineTasks() {
 			part.task.Unreferenced = false
 			if shape.returns.byName[attr] != nil {
 				continue // the output block has marked what it reads

@@ -48,7 +48,7 @@ func (s *taskShape) visibleResult(m moment) *engine.HostResult {
 }
 
 // value returns task.NAME. It includes the attribute `results` only if byHost is set.
-func (s *taskShape) value(m moment, how reading, byHost bool) cty.Value {
+func (s *taskShape) value(m moment, how resultUsage, byHost bool) cty.Value {
 	if s.usesRunbook {
 		return s.runbookCallValue(m, how, byHost)
 	}
@@ -105,7 +105,7 @@ func (s *taskShape) unknownValue() cty.Value {
 }
 
 // hostResult is task.NAME.results[HOST].
-func (s *taskShape) hostResult(r *engine.HostResult, how reading) cty.Value {
+func (s *taskShape) hostResult(r *engine.HostResult, how resultUsage) cty.Value {
 	parts := make(map[string]cty.Value, 5+len(s.outputs))
 	s.addOutputs(parts, r, how)
 	addStatus(parts, *r)
@@ -130,7 +130,7 @@ func addStatus(parts map[string]cty.Value, r engine.HostResult) {
 }
 
 // addOutputs adds the outputs of a module on a host. r may be nil.
-func (s *taskShape) addOutputs(parts map[string]cty.Value, r *engine.HostResult, how reading) {
+func (s *taskShape) addOutputs(parts map[string]cty.Value, r *engine.HostResult, how resultUsage) {
 	how.addNulls(parts, s.outputs)
 	if r == nil || r.Outputs == cty.NilVal {
 		return
@@ -144,12 +144,12 @@ func (s *taskShape) addOutputs(parts map[string]cty.Value, r *engine.HostResult,
 	}
 }
 
-// items are the attributes of each item of a task, by its key. They are nil while the keys are not known.
-type items map[string]map[string]cty.Value
+// itemsByKey are the attributes of each item of a task, by its key. They are nil while the keys are not known.
+type itemsByKey map[string]map[string]cty.Value
 
 // itemResults gives the items of a task on one host. r may be nil.
-func itemResults(r *engine.HostResult, outputs []string, how reading) items {
-	all := items{}
+func itemResults(r *engine.HostResult, outputs []string, how resultUsage) itemsByKey {
+	all := itemsByKey{}
 	if r == nil {
 		return all
 	}
@@ -184,7 +184,7 @@ func isFailedStatus(status cty.Value) bool {
 
 // withItemStatus adds `failed` and `status` to an item's attributes if the expression reads them. A module's own
 // outputs with these names take precedence.
-func (how reading) withItemStatus(parts map[string]cty.Value, status cty.Value, outputs []string) map[string]cty.Value {
+func (how resultUsage) withItemStatus(parts map[string]cty.Value, status cty.Value, outputs []string) map[string]cty.Value {
 	how.addNulls(parts, outputs)
 	failed := cty.UnknownVal(cty.Bool)
 	if status.IsKnown() {
@@ -200,7 +200,7 @@ func (how reading) withItemStatus(parts map[string]cty.Value, status cty.Value, 
 
 // itemsOfAll merges a task's items across all hosts. An item has changed or failed if it has on any host. The outputs
 // come from here, which may be nil.
-func (s *taskShape) itemsOfAll(result engine.TaskResult, here *engine.HostResult, how reading) items {
+func (s *taskShape) itemsOfAll(result engine.TaskResult, here *engine.HostResult, how resultUsage) itemsByKey {
 	all := itemResults(here, s.outputs, how)
 	for _, r := range result.Hosts {
 		theirs := itemResults(&r, s.outputs, how)
@@ -237,7 +237,7 @@ func valueMap(object cty.Value) map[string]cty.Value {
 }
 
 // itemsValue makes task.NAME.items.
-func (how reading) itemsValue(all items) cty.Value {
+func (how resultUsage) itemsValue(all itemsByKey) cty.Value {
 	if all == nil {
 		return cty.DynamicVal
 	}
@@ -250,7 +250,7 @@ func (how reading) itemsValue(all items) cty.Value {
 
 // inOrder lets a for expression visit the items of a list in the order of that list. HCL visits the keys of an object in
 // the order of texts, where 10 comes before 2.
-func (how reading) inOrder(object cty.Value) cty.Value {
+func (how resultUsage) inOrder(object cty.Value) cty.Value {
 	const firstMisplaced = 10
 	if !how.onlyLoopsOverItems || !object.IsKnown() || !object.Type().IsObjectType() {
 		return object

@@ -11,9 +11,9 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// reading describes how the expressions of a task use the results of earlier tasks, judging by their syntax. results.go
+// resultUsage describes how the expressions of a task use the results of earlier tasks, judging by their syntax. results.go
 // adapts task.NAME to it: for example, a missing output is null only for expressions that test for null.
-type reading struct {
+type resultUsage struct {
 	// task names the task that contains the expressions. It is "" for the hosts of a block.
 	task string
 	// block is the enclosing rolling block, or nil.
@@ -27,16 +27,16 @@ type reading struct {
 	selectsItems bool
 }
 
-// readingOf analyzes an expression or a body.
-func readingOf(task string, block *engine.Rolling, syntax any) reading {
-	how := reading{task: task, block: block, names: map[string]bool{}, nullable: map[string]bool{}}
+// analyzeResultUsage analyzes an expression or a body.
+func analyzeResultUsage(task string, block *engine.Rolling, syntax any) resultUsage {
+	how := resultUsage{task: task, block: block, names: map[string]bool{}, nullable: map[string]bool{}}
 	node, ok := syntax.(hclsyntax.Node)
 	if !ok {
 		return how
 	}
 	wholes, loops := 0, 0
 	_ = hclsyntax.VisitAll(node, func(n hclsyntax.Node) hcl.Diagnostics {
-		steps := stepsOf(n)
+		steps := attributeNamesIn(n)
 		for i, name := range steps {
 			how.names[name] = true
 			how.usesItemKeys = how.usesItemKeys || (name == "items" && i < len(steps)-1)
@@ -66,8 +66,8 @@ func readingOf(task string, block *engine.Rolling, syntax any) reading {
 	return how
 }
 
-// stepsOf lists the attribute names in a reference, with "" for a numeric index.
-func stepsOf(n hclsyntax.Node) (names []string) {
+// attributeNamesIn lists the attribute names in a reference, with "" for a numeric index.
+func attributeNamesIn(n hclsyntax.Node) (names []string) {
 	var t hcl.Traversal
 	switch n := n.(type) {
 	case *hclsyntax.ScopeTraversalExpr:
@@ -83,7 +83,7 @@ func stepsOf(n hclsyntax.Node) (names []string) {
 }
 
 func endsInItems(n hclsyntax.Node) bool {
-	steps := stepsOf(n)
+	steps := attributeNamesIn(n)
 	return len(steps) > 0 && steps[len(steps)-1] == "items"
 }
 
@@ -108,9 +108,9 @@ func isNullLiteral(expr hclsyntax.Expression) bool {
 	return ok && literal.Val.IsNull()
 }
 
-func (how reading) addNullable(expr hclsyntax.Expression) {
+func (how resultUsage) addNullable(expr hclsyntax.Expression) {
 	_ = hclsyntax.VisitAll(expr, func(n hclsyntax.Node) hcl.Diagnostics {
-		for _, name := range stepsOf(n) {
+		for _, name := range attributeNamesIn(n) {
 			how.nullable[name] = true
 		}
 		return nil
@@ -118,7 +118,7 @@ func (how reading) addNullable(expr hclsyntax.Expression) {
 }
 
 // addNulls gives null for each missing output that the expressions test for null.
-func (how reading) addNulls(parts map[string]cty.Value, outputs []string) {
+func (how resultUsage) addNulls(parts map[string]cty.Value, outputs []string) {
 	for _, name := range outputs {
 		if _, has := parts[name]; !has && how.nullable[name] {
 			parts[name] = cty.NullVal(cty.DynamicPseudoType)
@@ -128,7 +128,7 @@ func (how reading) addNulls(parts map[string]cty.Value, outputs []string) {
 
 // seesAllItems reports whether task.NAME.items includes the items that were skipped or have failed. They may have no
 // outputs, so a loop gets them only if it asks for nothing but their status.
-func (how reading) seesAllItems(outputs []string) bool {
+func (how resultUsage) seesAllItems(outputs []string) bool {
 	asksForStatus := how.names["changed"] || how.names["failed"] || how.names["status"]
 	takesOutputs := slices.ContainsFunc(outputs, func(name string) bool { return how.names[name] })
 	return !how.takesAllItems || (asksForStatus && !takesOutputs)
@@ -136,7 +136,7 @@ func (how reading) seesAllItems(outputs []string) bool {
 
 // seesFailedItem reports whether task.NAME.items includes a failed item with these attributes. A for_each that never
 // checks the outcome does not get the item, because its task would act as if the item had succeeded.
-func (how reading) seesFailedItem(parts map[string]cty.Value, outputs []string) bool {
+func (how resultUsage) seesFailedItem(parts map[string]cty.Value, outputs []string) bool {
 	asksForStatus := how.names["status"] && !slices.Contains(outputs, "status")
 	if asksForStatus || how.names["failed"] || how.names["exit"] {
 		return true
@@ -150,7 +150,7 @@ func (how reading) seesFailedItem(parts map[string]cty.Value, outputs []string) 
 }
 
 // forItemsOf returns the reading of a for_each, extended by the attributes that the task's body takes of each.value.
-func (how reading) forItemsOf(task hcl.Body) reading {
+func (how resultUsage) forItemsOf(task hcl.Body) resultUsage {
 	how.selectsItems = true
 	body, isSyntax := task.(*hclsyntax.Body)
 	if !isSyntax || how.names == nil {
@@ -191,7 +191,7 @@ func (e *environment) explainMissingOutputs(diags diag.List, m moment, u uses) d
 // sourceOf finds the task whose missing output caused a diagnostic. It returns the zero value if there is none.
 func (e *environment) sourceOf(d *hcl.Diagnostic, u uses, output string) taskUse {
 	for _, t := range slices.Concat(e.usesOf(d.Expression.Variables()).tasks, u.tasks) {
-		if shape := t.env.tasks[t.name]; shape != nil && !shape.usesRunbook && slices.Contains(shape.all()[0].outputs, output) {
+		if shape := t.env.tasks[t.name]; shape != nil && !shape.usesRunbook && slices.Contains(shape.engineTasks()[0].outputs, output) {
 			return t
 		}
 	}
@@ -203,7 +203,7 @@ func (e *environment) missingOutput(m moment, user, source, output string, resul
 	if user != "" {
 		text = fmt.Sprintf("Task %q uses the output %q of task %q", user, output, source)
 	}
-	shape := e.tasks[source].all()[0]
+	shape := e.tasks[source].engineTasks()[0]
 	isTask := result.Type().HasAttribute("any_changed")
 	if isTask && shape.visibleResult(m) == nil && len(m.Results[shape.name].Hosts) > 1 {
 		return text + fmt.Sprintf(`, which ran on several other hosts. Specify the host: task.%s.results["HOST"].%s.`, source, output)

@@ -13,38 +13,38 @@ import (
 // evaluation gives the value of an expression.
 type evaluation = func(hcl.Expression, *hcl.EvalContext) (cty.Value, diag.List)
 
-// replaced wraps an HCL expression with a custom evaluation. The source range and the syntax tree stay as the user
+// wrappedExpr wraps an HCL expression with a custom evaluation. The source range and the syntax tree stay as the user
 // wrote them, for diagnostics.
-type replaced struct {
+type wrappedExpr struct {
 	hclsyntax.ParenthesesExpr
 	value   evaluation
 	bound   string          // a name that value provides
 	implied []hcl.Traversal // references that value needs besides the written ones
 }
 
-func replace(expr hclsyntax.Expression, value evaluation) *replaced {
-	return &replaced{ParenthesesExpr: hclsyntax.ParenthesesExpr{Expression: expr, SrcRange: expr.Range()}, value: value}
+func wrapExpr(expr hclsyntax.Expression, value evaluation) *wrappedExpr {
+	return &wrappedExpr{ParenthesesExpr: hclsyntax.ParenthesesExpr{Expression: expr, SrcRange: expr.Range()}, value: value}
 }
 
-func (r *replaced) UnwrapExpression() hcl.Expression { return r.Expression }
+func (r *wrappedExpr) UnwrapExpression() hcl.Expression { return r.Expression }
 
-func (r *replaced) Value(ctx *hcl.EvalContext) (cty.Value, hcl.Diagnostics) {
+func (r *wrappedExpr) Value(ctx *hcl.EvalContext) (cty.Value, hcl.Diagnostics) {
 	return r.value(r.Expression, ctx)
 }
 
-func (r *replaced) Variables() []hcl.Traversal {
+func (r *wrappedExpr) Variables() []hcl.Traversal {
 	all := slices.DeleteFunc(r.Expression.Variables(), func(t hcl.Traversal) bool { return t.RootName() == r.bound })
 	return append(all, r.implied...)
 }
 
 // withFixedValue wraps expr so that it always evaluates to v.
 func withFixedValue(expr hclsyntax.Expression, v cty.Value) hclsyntax.Expression {
-	return replace(expr, func(hcl.Expression, *hcl.EvalContext) (cty.Value, diag.List) { return v, nil })
+	return wrapExpr(expr, func(hcl.Expression, *hcl.EvalContext) (cty.Value, diag.List) { return v, nil })
 }
 
 // withBoundName wraps expr so that it is evaluated with the variable name set to v.
 func withBoundName(expr hclsyntax.Expression, name string, v cty.Value) hclsyntax.Expression {
-	r := replace(expr, func(expr hcl.Expression, ctx *hcl.EvalContext) (cty.Value, diag.List) {
+	r := wrapExpr(expr, func(expr hcl.Expression, ctx *hcl.EvalContext) (cty.Value, diag.List) {
 		return expr.Value(withName(ctx, name, v))
 	})
 	r.bound = name

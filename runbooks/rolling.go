@@ -88,7 +88,7 @@ func (bu *builder) rolling(b *hcl.Block, p position) (engine.Step, map[string]ta
 	r.Between = append(r.Between, released...)
 	r.Notes = bu.notes
 	bu.attachRollback(r, b, content)
-	if outer := p.inherited.settings; outer != nil { // the tags that select an upgrade select its rollback
+	if outer := p.inherited.taskFields; outer != nil { // the tags that select an upgrade select its rollback
 		for _, t := range (&engine.Runbook{Steps: r.Rollback}).Tasks() {
 			t.Tags = append(t.Tags, outer.Tags...)
 		}

@@ -294,7 +294,7 @@ func (l *loader) clusterReference(attr *hcl.Attribute) *clusterDecl {
 
 // collectTasks lists all tasks first, so that a reference to a later one can be told from one to none at all.
 func (bu *builder) collectTasks(blocks hcl.Blocks) {
-	for _, b := range withoutBlocks(blocks) {
+	for _, b := range flattenBlocks(blocks) {
 		switch b.Type {
 		case "task":
 			if _, called := bu.calledBy(b); !called && !bu.isApplyRunbook(b) { // the name of those precedes that of objects
@@ -335,8 +335,8 @@ type position struct {
 	rolling   *engine.Rolling
 	parallel  *engine.Parallel
 	hook      bool // inside of a hook
-	inherited inherited
-	calledIn  callPlaces
+	inherited inheritedSettings
+	calledIn  enclosingCalls
 }
 
 // with is the position after some tasks.
@@ -403,12 +403,12 @@ func (bu *builder) step(b *hcl.Block, p position) ([]engine.Step, map[string]tas
 		return []engine.Step{s}, made
 	}
 	if called, ok := bu.calledBy(b); ok {
-		return bu.expandEach(called, b, p)
+		return bu.buildRunbookCalls(called, b, p)
 	}
-	if p.inherited.off {
+	if p.inherited.alwaysSkipped {
 		b = bu.switchOff(b)
 	}
-	tasks := bu.tasks(b, p)
+	tasks := bu.buildTasks(b, p)
 	if len(tasks) == 0 {
 		// A task that is wrong still has a name that later ones may use.
 		return nil, map[string]taskInfo{b.Labels[1]: {any: true}}

@@ -105,11 +105,11 @@ func (l scheduleLoader) evaluate(s Schedule, content *hcl.BodyContent) Schedule 
 	for _, inner := range content.Blocks {
 		switch {
 		case inner.Type == "blackout":
-			s.Blackout = append(s.Blackout, l.blackout(inner, s)...)
+			s.Blackout = append(s.Blackout, l.loadBlackout(inner, s)...)
 		case inner.Type == "approval" && s.Approval == nil:
-			s.Approval = l.approval(inner)
+			s.Approval = l.loadApproval(inner)
 		case inner.Type == "after" && s.After == nil:
-			s.After = l.after(inner)
+			s.After = l.loadAfter(inner)
 		default:
 			l.report(diag.Error("Duplicate block", fmt.Sprintf("A schedule can have at most one %s block.", inner.Type), inner.DefRange))
 		}

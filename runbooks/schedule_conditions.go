@@ -12,7 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/diag"
 )
 
-func (l scheduleLoader) blackout(b *hcl.Block, s Schedule) (all schedule.Blackout) {
+func (l scheduleLoader) loadBlackout(b *hcl.Block, s Schedule) (all schedule.Blackout) {
 	content, diags := contentOf(b, blackoutSchema)
 	l.report(diags)
 	a, zone := l.attributes(content, scope{cluster: l.skeleton.clusterBy[s.Cluster]}), s.Location
@@ -27,13 +27,13 @@ func (l scheduleLoader) blackout(b *hcl.Block, s Schedule) (all schedule.Blackou
 	}
 	file := ""
 	if at, ok := a.text("calendar", &file); ok {
-		all = append(all, l.calendar(file, zone, at)...)
+		all = append(all, l.loadCalendar(file, zone, at)...)
 	}
 	return all
 }
 
-// calendar reads the blackout periods from an iCalendar file. The path is resolved as in the HCL function file().
-func (l scheduleLoader) calendar(file string, zone *time.Location, at hcl.Range) schedule.Blackout {
+// loadCalendar reads the blackout periods from an iCalendar file. The path is resolved as in the HCL function file().
+func (l scheduleLoader) loadCalendar(file string, zone *time.Location, at hcl.Range) schedule.Blackout {
 	key := [2]string{filepath.Join(filepath.Dir(at.Filename), file), zone.String()}
 	events, known := l.calendars[key]
 	if known {
@@ -53,7 +53,7 @@ func (l scheduleLoader) calendar(file string, zone *time.Location, at hcl.Range)
 	return events
 }
 
-func (l scheduleLoader) approval(b *hcl.Block) *schedule.Approval {
+func (l scheduleLoader) loadApproval(b *hcl.Block) *schedule.Approval {
 	content, diags := contentOf(b, approvalSchema)
 	l.report(diags)
 	approval, a := &schedule.Approval{}, l.attributes(content, scope{})
@@ -79,7 +79,7 @@ func (l scheduleLoader) approval(b *hcl.Block) *schedule.Approval {
 	return approval
 }
 
-func (l scheduleLoader) after(b *hcl.Block) *schedule.After {
+func (l scheduleLoader) loadAfter(b *hcl.Block) *schedule.After {
 	content, diags := contentOf(b, afterSchema)
 	l.report(diags)
 	after, a := &schedule.After{SameVersions: true}, l.attributes(content, scope{})

@@ -19,7 +19,7 @@ import (
 // Sources covers, the defaults in effect, and the accepted problems. The result does not depend on secrets.
 // The files and environment variables of hooks are included only if the document was loaded for the schedule's runbook.
 func (d *Document) ScheduleSettings(s Schedule) map[string]string {
-	parts := d.parts()
+	parts := d.declarationsByName()
 	for name, nodes := range parts { // defaults count by value, and only if they apply to this run
 		parts[name] = slices.DeleteFunc(nodes, isDefaultsBlock)
 	}

@@ -22,10 +22,10 @@ func (d *Document) Tasks(running ...string) rights.Site {
 			runs := slices.Contains(running, first.Name)
 			for _, rb := range append([]*engine.Runbook{first}, d.further[first.Name]...) {
 				search := taskSearch{d, rb, hosts, modules}
-				found := search.ofSchedules()
+				found := search.findInScheduledRuns()
 				scheduled := len(found)
 				if runs || !d.dependsOnCaller(rb) {
-					found = append(found, search.all()...)
+					found = append(found, search.findTasks()...)
 				}
 				for i, t := range found {
 					t.Runbook, t.Running = rb.Name, runs && i >= scheduled && !t.Off
@@ -55,9 +55,9 @@ type taskSearch struct {
 	hosts, modules []string
 }
 
-func (s taskSearch) all() (all rights.Tasks) {
+func (s taskSearch) findTasks() (all rights.Tasks) {
 	if script := s.d.ScriptOf(s.rb.Name); script != nil {
-		return s.ofScript(script)
+		return s.findInScript(script)
 	}
 	tasks := s.rb.Tasks()
 	ids := newKnownIDs(tasks, s.hosts[0])
@@ -169,8 +169,8 @@ func knownTexts(v cty.Value) (texts []string) {
 	return nil
 }
 
-// ofScript reads the calls of task() as they are written.
-func (s taskSearch) ofScript(script *Script) (all rights.Tasks) {
+// findInScript reads the calls of task() as they are written.
+func (s taskSearch) findInScript(script *Script) (all rights.Tasks) {
 	if script.Code == nil {
 		return s.opaqueTasks(s.modules)
 	}
@@ -188,23 +188,23 @@ func (s taskSearch) ofScript(script *Script) (all rights.Tasks) {
 		case slices.Contains(s.modules, name):
 			all = append(all, withFields(rights.Task{Module: name, Opaque: !written}, fields))
 		default:
-			all = append(all, s.ofCalled(name)...)
+			all = append(all, s.findInCalledRunbook(name)...)
 		}
 	}
 	return all
 }
 
-// ofSchedules returns the tasks that the runbook may have when a schedule passes arguments to it.
-func (s taskSearch) ofSchedules() rights.Tasks {
+// findInScheduledRuns returns the tasks that the runbook may have when a schedule passes arguments to it.
+func (s taskSearch) findInScheduledRuns() rights.Tasks {
 	gives := func(sch Schedule) bool { return sch.Runbook == s.rb.Name && len(sch.Arguments) > 0 }
 	if !slices.ContainsFunc(s.d.Schedules, gives) || len(s.matchingHosts(nil)) == 0 {
 		return nil
 	}
-	return s.ofCalled(s.rb.Name)
+	return s.findInCalledRunbook(s.rb.Name)
 }
 
-// ofCalled returns the tasks of a runbook that a script or a schedule runs, possibly with other arguments.
-func (s taskSearch) ofCalled(runbook string) rights.Tasks {
+// findInCalledRunbook returns the tasks of a runbook that a script or a schedule runs, possibly with other arguments.
+func (s taskSearch) findInCalledRunbook(runbook string) rights.Tasks {
 	called, found := lists.Find(s.d.built, func(rb *engine.Runbook) bool { return rb.Name == runbook })
 	if !found || s.d.ScriptOf(runbook) != nil {
 		return nil
@@ -213,7 +213,7 @@ func (s taskSearch) ofCalled(runbook string) rights.Tasks {
 		return s.opaqueTasks(lists.Map(called.Tasks(), func(t *engine.Task) string { return t.Module.Spec().Name }))
 	}
 	s.rb = called
-	return s.all()
+	return s.findTasks()
 }
 
 // opaqueTasks returns a task with unknown arguments for each of the modules that the search is for.

@@ -36,13 +36,13 @@ func (k knownIDs) resultsFor(t *engine.Task) map[string]engine.TaskResult {
 	for _, path := range paths {
 		if earlier := k.waiting[path]; earlier != nil {
 			delete(k.waiting, path)
-			k.add(earlier)
+			k.simulateResult(earlier)
 		}
 	}
 	return k.results
 }
 
-func (k knownIDs) add(t *engine.Task) {
+func (k knownIDs) simulateResult(t *engine.Task) {
 	if !t.Module.Outputs().Type().HasAttribute("id") || t.Values == nil {
 		return
 	}

@@ -68,8 +68,8 @@ func (c conditionCheck) awaitsFacts(s engine.Scope) bool {
 	return unknown != nil
 }
 
-// preview validates a task's arguments at load time, but ignores invalid values if the task will be skipped.
-func (c conditionCheck) preview(a *arguments, s engine.Scope) diag.List {
+// validateArguments validates a task's arguments at load time, but ignores invalid values if the task will be skipped.
+func (c conditionCheck) validateArguments(a *arguments, s engine.Scope) diag.List {
 	diags := a.preview(s)
 	switch {
 	case !diags.HasErrors():
@@ -86,7 +86,7 @@ func (c conditionCheck) preview(a *arguments, s engine.Scope) diag.List {
 func (a *arguments) withUnknownValues() *arguments {
 	other := &arguments{
 		env: a.env, module: a.module, body: a.body, spec: a.spec, task: a.task, label: a.label, dir: a.dir,
-		wrong: a.wrong, budget: a.budget, dynamics: map[*hclsyntax.Block]*dynamic{},
+		wrong: a.wrong, budget: a.budget, dynamics: map[*hclsyntax.Block]*dynamicBlock{},
 	}
 	if body, ok := a.body.(*hclsyntax.Body); ok {
 		other.body = withUnknownAttributes(body)

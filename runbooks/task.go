@@ -299,10 +299,10 @@ func (bu *builder) arguments(t *engine.Task, b *hcl.Block, rest hcl.Body, sc sco
 	}
 	if body, ok := rest.(*hclsyntax.Body); ok {
 		a.body = bu.l.withResultConditions(body, t.Module.Args())
-		a.dynamics, a.budget = map[*hclsyntax.Block]*dynamic{}, bu.l.src.budget
+		a.dynamics, a.budget = map[*hclsyntax.Block]*dynamicBlock{}, bu.l.src.budget
 		a.uses = bu.env.usesOf(a.checkBodyStatically(bu.l, body, t.Module.Args(), sc))
 		if len(a.uses.tasks) > 0 {
-			a.uses.reading = readingOf(t.Name, p.rolling, ownPart(body, t.Module))
+			a.uses.reading = analyzeResultUsage(t.Name, p.rolling, ownPart(body, t.Module))
 		}
 	}
 	bu.l.report(a.wrong)

@@ -84,7 +84,7 @@ func (s *taskShape) refs(key string) (refs []engine.Ref) {
 	if s.items {
 		return []engine.Ref{{Path: s.task.Path, Key: key}}
 	}
-	for _, part := range s.all() {
+	for _, part := range s.engineTasks() {
 		if key == "" || !part.items || strings.HasSuffix(part.name, "["+key+"]") {
 			refs = append(refs, engine.Ref{Path: part.task.Path})
 		}
@@ -136,8 +136,8 @@ func (bu *builder) itemsSource(forEach hcl.Expression) string {
 	}
 	name, _ := step(t, 1)
 	if part, _ := step(t, 2); part == "items" && bu.env.tasks[name] != nil {
-		if shape := bu.env.tasks[name]; !shape.usesRunbook && shape.all()[0].items {
-			return cmp.Or(shape.path, shape.all()[0].task.Path)
+		if shape := bu.env.tasks[name]; !shape.usesRunbook && shape.engineTasks()[0].items {
+			return cmp.Or(shape.path, shape.engineTasks()[0].task.Path)
 		}
 	}
 	return ""

@@ -15,7 +15,7 @@ import (
 type uses struct {
 	self, facts, each bool
 	tasks             []taskUse
-	reading           reading
+	reading           resultUsage
 	// named are the references to local and arg, as far as the runbook has bindings of that kind.
 	named []ref
 	// arguments says that arg is used. secrets are the names of the secrets that are used.
@@ -76,7 +76,7 @@ func (e *environment) usesOf(traversals []hcl.Traversal) uses {
 			u.addNamed(refOf(t), e.bindings)
 		}
 	}
-	u.addOutputs()
+	u.addOutputDependencies()
 	return u
 }
 
@@ -91,7 +91,7 @@ func (u *uses) addNamed(r ref, all bindings) {
 		u.facts = u.facts || b.uses.facts
 		u.arguments = u.arguments || b.uses.arguments
 		u.secrets = lists.AppendNew(u.secrets, b.uses.secrets...)
-		u.tasks = append(u.tasks, b.results...)
+		u.tasks = append(u.tasks, b.taskResults...)
 	}
 }
 
@@ -104,7 +104,7 @@ func (u uses) takesAllItems() bool {
 func (e *environment) usesIn(task string, block *engine.Rolling, expr hcl.Expression) uses {
 	u := e.usesOf(expr.Variables())
 	if len(u.tasks) > 0 {
-		u.reading = readingOf(task, block, expr)
+		u.reading = analyzeResultUsage(task, block, expr)
 	}
 	return u
 }
