@@ -8,16 +8,24 @@ import (
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
+	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/zclconf/go-cty/cty"
 )
 
+// A runbook's value cannot be computed while the site is loaded if it depends on the host or on a task's result:
+//
+//	locals { release = trimspace(task.uname.stdout) }
+//
+// Such a value is kept as a binding. This file records what each binding depends on, and checks that the binding is
+// used only where those dependencies are available. bindings_evaluate.go computes the values.
+
 // binding is a named expression that is evaluated only when it is used, in the environment where it was written.
 // It is a local value of a runbook, or an argument that depends on the host or on a result.
 type binding struct {
-	ref
+	ref  // the kind and the name, such as local.release
 	expr hcl.Expression
-	env  *environment
+	env  *environment // the variables and tasks of the runbook that contains expr
 	// uses lists the expression's dependencies (host, facts, task results), including those of the bindings it refers to.
 	uses uses
 	// taskResults has the entries of uses.tasks, deduplicated and marked as indirect, for expressions that use the binding.
@@ -25,10 +33,11 @@ type binding struct {
 	// validate converts and validates the value of an argument. It is nil for a local value.
 	validate func(cty.Value) (cty.Value, diag.List)
 	// compute, if set, gives the value in place of expr.
-	compute func(moment) bindingResult
+	compute func(engine.Scope) bindingResult
 	// invalid says that an error in the expression has been reported. The value is then unknown.
 	invalid bool
 
+	// shape caches the statically known structure of the value, once hasShape is set.
 	shape    *shape
 	hasShape bool
 	// cache holds the values that were computed without facts and results, by host name.
@@ -45,7 +54,8 @@ func (all bindings) add(b *binding) {
 	all[b.kind][b.name] = b
 }
 
-// refOf gives the first two steps of a reference. The name is "" if the reference takes the whole object.
+// refOf returns the kind and the name in a reference: "local" and "x" for local.x.y. The name is "" if the reference is
+// to the whole object, as in keys(local).
 func refOf(t hcl.Traversal) ref {
 	name, _ := step(t, 1)
 	return ref{t.RootName(), name}
@@ -81,20 +91,21 @@ func (b *binding) collectUses() {
 	asksChange := changeAttributes.areReadBy(syntax)
 	asksFailure := failureAttributes.areReadBy(syntax)
 	seen := map[taskUse]bool{}
-	for _, t := range b.uses.tasks {
-		t.indirect = true
-		t.asksChange = t.asksChange || asksChange
-		t.asksFailure = t.asksFailure || asksFailure
-		anywhere := t
-		anywhere.reference = nil
-		if !seen[anywhere] {
-			seen[anywhere] = true
-			b.taskResults = append(b.taskResults, t)
+	for _, use := range b.uses.tasks {
+		use.indirect = true
+		use.asksChange = use.asksChange || asksChange
+		use.asksFailure = use.asksFailure || asksFailure
+		withoutPosition := use
+		withoutPosition.reference = nil
+		if !seen[withoutPosition] {
+			seen[withoutPosition] = true
+			b.taskResults = append(b.taskResults, use)
 		}
 	}
 }
 
-// checkBindings reports the bindings in a reference that need a host or a result which the scope does not have.
+// checkBindings validates a reference to a binding. It returns an error if the binding needs the current host or a
+// task's result, and sc, which lists what is available at the reference, does not offer that.
 func (l *loader) checkBindings(t hcl.Traversal, sc scope) diag.List {
 	at := t.SourceRange()
 	for _, b := range sc.bindings.find(refOf(t)) {
@@ -114,9 +125,9 @@ func (l *loader) checkBindings(t hcl.Traversal, sc scope) diag.List {
 }
 
 // unavailableResultError reports that a value which is needed before the run depends on this task result.
-func (t taskUse) unavailableResultError(user string, at hcl.Range) diag.List {
+func (t taskUse) unavailableResultError(valueName string, at hcl.Range) diag.List {
 	return diag.Error("Task result not available", fmt.Sprintf("%s depends on %s (%s), but this value is needed before any task runs.",
-		user, t.written, place(t.reference.SourceRange())), at)
+		valueName, t.written, place(t.reference.SourceRange())), at)
 }
 
 // checkResultsOf checks that the tasks which a local value uses have ended at the place where it is used.

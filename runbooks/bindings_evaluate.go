@@ -7,18 +7,23 @@ import (
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
+	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/zclconf/go-cty/cty"
 )
 
-// A binding is a local value or an argument that is evaluated on use, but HCL has no lazy variables. So the bindings
-// that an expression refers to are evaluated first, and a binding that fails is omitted from the object `local` or
-// `arg`. The reference then fails as the binding's own expression would: try() catches the error, and an untaken branch
-// ignores it. explainFailedBinding restores the original message.
+// A binding is a local value or a runbook argument that is evaluated only when it is used, for example `locals { disk =
+// self.vars.disk }`. On a host without that variable, `try(local.disk, "sda")` must still work.
+//
+// HCL has no lazy variables. So withBindings evaluates the bindings before the expression that refers to them, and
+// omits a binding that fails from the object `local` or `arg`. The reference then fails as the binding's own expression
+// would: try() catches the error, and an untaken branch ignores it. If the error reaches the user, explainFailedBinding
+// replaces HCL's "no such attribute" with the original message.
 
 // bindingResult is the outcome of evaluating a binding.
 type bindingResult struct {
-	value   cty.Value
+	value cty.Value
+	// failure is the error that prevented a value, or nil.
 	failure *hcl.Diagnostic
 	// rejection says that an argument violates its declaration. try() does not catch that.
 	rejection *hcl.Diagnostic
@@ -34,29 +39,21 @@ const failuresVariable = "#"
 
 var failuresType = cty.Capsule("failures", reflect.TypeFor[bindingFailures]())
 
-func failuresIn(ctx *hcl.EvalContext) bindingFailures {
-	for ; ctx != nil; ctx = ctx.Parent() {
-		if v, found := ctx.Variables[failuresVariable]; found {
-			return *v.EncapsulatedValue().(*bindingFailures)
-		}
-	}
-	return bindingFailures{}
-}
-
-// withBindings returns the base context plus the local values and arguments that u refers to. m has the current host,
-// facts and task results. done caches the bindings already evaluated for m, and may be nil.
-func (e *environment) withBindings(m moment, u uses, done map[*binding]bindingResult) *hcl.EvalContext {
-	if len(u.named) == 0 {
+// withBindings returns the runbook's HCL context plus the local values and arguments that an expression needs. deps
+// lists the expression's dependencies, and current has the host, its facts and the task results so far. evaluated
+// caches the bindings for this one evaluation, and may be nil.
+func (e *environment) withBindings(current engine.Scope, deps uses, evaluated map[*binding]bindingResult) *hcl.EvalContext {
+	if len(deps.named) == 0 {
 		return e.base
 	}
-	if done == nil {
-		done = map[*binding]bindingResult{}
+	if evaluated == nil {
+		evaluated = map[*binding]bindingResult{}
 	}
-	objects := e.fixedValues(u.named)
+	objects := e.fixedValues(deps.named)
 	failures := &bindingFailures{byRef: map[ref]*hcl.Diagnostic{}}
-	for _, r := range u.named {
+	for _, r := range deps.named {
 		for _, b := range e.bindings.find(r) {
-			v := b.value(m, u.reading, done)
+			v := b.value(current, deps.reading, evaluated)
 			objects[b.kind][b.name] = v.value
 			failures.rejection = cmp.Or(failures.rejection, v.rejection)
 			if v.failure != nil {
@@ -76,6 +73,15 @@ func (e *environment) withBindings(m moment, u uses, done map[*binding]bindingRe
 	return &hcl.EvalContext{Variables: variables, Functions: e.base.Functions}
 }
 
+func failuresIn(ctx *hcl.EvalContext) bindingFailures {
+	for ; ctx != nil; ctx = ctx.Parent() {
+		if v, found := ctx.Variables[failuresVariable]; found {
+			return *v.EncapsulatedValue().(*bindingFailures)
+		}
+	}
+	return bindingFailures{}
+}
+
 // fixedValues picks the site's local values and the constant arguments that some references read.
 func (e *environment) fixedValues(refs []ref) map[string]map[string]cty.Value {
 	objects := map[string]map[string]cty.Value{}
@@ -93,38 +99,39 @@ func (e *environment) fixedValues(refs []ref) map[string]map[string]cty.Value {
 	return objects
 }
 
-// value evaluates the binding, unless its value is in done or in the cache.
-func (b *binding) value(m moment, user resultUsage, done map[*binding]bindingResult) bindingResult {
+// value evaluates the binding for an expression whose use of task results is described by consumer. A value that cannot
+// change during the run is cached for each host.
+func (b *binding) value(current engine.Scope, consumer resultUsage, evaluated map[*binding]bindingResult) bindingResult {
 	if b.invalid {
 		return bindingResult{value: cty.DynamicVal}
 	}
-	if v, found := done[b]; found {
+	if v, found := evaluated[b]; found {
 		return v
 	}
 	if b.compute != nil {
-		done[b] = b.compute(m)
-		return done[b]
+		evaluated[b] = b.compute(current)
+		return evaluated[b]
 	}
 	host := ""
-	if b.uses.self && m.Host != nil {
-		host = m.Host.Name
+	if b.uses.self && current.Host != nil {
+		host = current.Host.Name
 	}
-	seesResults := len(b.taskResults) > 0 && len(m.Results) > 0
-	seesFacts := b.uses.facts && (hasFacts(m.Facts) || m.FactsOf != nil)
+	seesResults := len(b.taskResults) > 0 && len(current.Results) > 0
+	seesFacts := b.uses.facts && (hasFacts(current.Facts) || current.FactsOf != nil)
 	mayChange := seesResults || seesFacts
 	if cached, found := b.cache.Load(host); found && !mayChange {
 		return cached.(bindingResult)
 	}
-	u := b.uses
-	u.reading.task = user.task
-	u.reading.block = user.block
-	u.reading.selectsItems = user.selectsItems
+	deps := b.uses
+	deps.reading.task = consumer.task
+	deps.reading.block = consumer.block
+	deps.reading.selectsItems = consumer.selectsItems
 	if seesResults && b.isAlias() {
-		u.reading = u.reading.throughAlias(user, b.name)
-		return b.evaluate(m, u, done)
+		deps.reading = deps.reading.throughAlias(consumer, b.name)
+		return b.evaluate(current, deps, evaluated)
 	}
-	v := b.evaluate(m, u, done)
-	done[b] = v
+	v := b.evaluate(current, deps, evaluated)
+	evaluated[b] = v
 	if !mayChange && v.failure == nil {
 		b.cache.Store(host, v)
 	}
@@ -137,23 +144,23 @@ func (b *binding) isAlias() bool {
 	return !diags.HasErrors() && len(t) > 1
 }
 
-// throughAlias extends the reading (see results_reading.go) of an alias with that of the expression which uses the
-// alias, because that expression decides which attributes are read and which are tested for null.
-func (how resultUsage) throughAlias(user resultUsage, alias string) resultUsage {
-	how.nullable = maps.Clone(user.nullable)
-	if user.nullable[alias] {
-		maps.Copy(how.nullable, how.names)
+// throughAlias combines how an alias uses a task's result with how the consumer uses the alias. With `out =
+// task.a.stdout`, the expression `local.out == null` thus counts as a test of stdout for null.
+func (usage resultUsage) throughAlias(consumer resultUsage, alias string) resultUsage {
+	usage.nullable = maps.Clone(consumer.nullable)
+	if consumer.nullable[alias] {
+		maps.Copy(usage.nullable, usage.names)
 	}
-	how.names = maps.Clone(how.names)
-	maps.Copy(how.names, user.names)
-	return how
+	usage.names = maps.Clone(usage.names)
+	maps.Copy(usage.names, consumer.names)
+	return usage
 }
 
-func (b *binding) evaluate(m moment, u uses, done map[*binding]bindingResult) bindingResult {
-	ctx := b.env.withMoment(b.env.withBindings(m, u, done), m, u)
+func (b *binding) evaluate(current engine.Scope, deps uses, evaluated map[*binding]bindingResult) bindingResult {
+	ctx := b.env.withMoment(b.env.withBindings(current, deps, evaluated), current, deps)
 	value, diags := b.expr.Value(ctx)
 	v := bindingResult{value: value, rejection: failuresIn(ctx).rejection}
-	v.failure = firstError(b.env.explainMissingOutputs(diags, m, u))
+	v.failure = firstError(b.env.explainMissingOutputs(diags, current, deps))
 	if v.failure == nil && b.validate != nil {
 		v.value, diags = b.validate(value)
 		v.failure = firstError(diags)

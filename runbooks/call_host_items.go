@@ -12,8 +12,12 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// A task that calls a runbook can have a for_each that differs between hosts, such as self.vars.disks. The builder then
-// makes one call for each key that any host has, and the hosts without that key skip the call.
+// A task that calls a runbook can have a for_each that differs between hosts, such as self.vars.disks. But all hosts of
+// a run share one list of steps. So the builder makes one call for each key that any host has, and adds a condition by
+// which the other hosts skip that call. If pve1 has the keys a and call, and pve2 has only call, there are two calls, and
+// pve2 skips the first.
+//
+// buildRunbookCalls collects the keys with itemsByHost, and then uses bindEach and onlyHostsWith for each key.
 
 // hostItems are the items of such a task.
 type hostItems struct {
@@ -26,63 +30,65 @@ type hostItems struct {
 
 // itemsByHost evaluates for_each for each host of a task that uses a runbook. It returns nil unless for_each depends on
 // the host, and on nothing that only a run knows.
-func (bu *builder) itemsByHost(called, b *hcl.Block, body *hclsyntax.Body, p position) *hostItems {
+func (bu *builder) itemsByHost(called, call *hcl.Block, body *hclsyntax.Body, pos position) *hostItems {
 	attr := body.Attributes["for_each"]
 	if u := bu.env.usesOf(attr.Expr.Variables()); !u.self || u.facts || len(u.tasks) > 0 {
 		return nil
 	}
-	all := &hostItems{forEach: attr, each: map[string]map[string]cty.Value{}, invalid: map[string]diag.List{}}
-	before := bu.l.errors
-	sc := bu.scope(p, "")
+	collected := &hostItems{forEach: attr, each: map[string]map[string]cty.Value{}, invalid: map[string]diag.List{}}
+	errorsBefore := bu.l.errors
+	sc := bu.scope(pos, "")
 	sc.self = true
-	evaluate := bu.itemsFunc(attr.AsHCLAttribute(), nil, sc, p)
-	steps := bu.stepsOfAnyItem(called, b, body, p)
-	hosts, certain := bu.l.possibleHosts(steps)
+	evaluate := bu.itemsFunc(attr.AsHCLAttribute(), nil, sc, pos)
+	steps := bu.stepsOfAnyItem(called, call, body, pos)
+	hosts, hostsAreKnown := bu.l.possibleHosts(steps)
 	for _, name := range hosts {
 		host, _ := bu.l.site.Host(name)
-		on := engine.Scope{Host: &host}
-		if bu.l.errors > before || !slices.ContainsFunc(tasksIn(steps...), func(t *engine.Task) bool { return !switchedOff(t, on) }) {
+		onHost := engine.Scope{Host: &host}
+		mayRun := func(t *engine.Task) bool { return !switchedOff(t, onHost) }
+		if bu.l.errors > errorsBefore || !slices.ContainsFunc(tasksIn(steps...), mayRun) {
 			continue
 		}
-		items, _, diags := evaluate(on)
+		items, _, diags := evaluate(onHost)
 		diags = annotateErrors(diags, name)
-		if certain {
+		if hostsAreKnown {
 			bu.l.report(diags)
 		} else {
-			all.invalid[name] = diags
+			collected.invalid[name] = diags
 		}
 		for _, item := range items {
-			if all.each[item.Key] == nil {
-				all.each[item.Key] = map[string]cty.Value{}
+			if collected.each[item.Key] == nil {
+				collected.each[item.Key] = map[string]cty.Value{}
 			}
-			all.each[item.Key][name] = eachOf(&item)
+			collected.each[item.Key][name] = eachOf(&item)
 		}
 	}
 	for _, name := range hosts {
-		if len(all.each) == 0 && bu.l.errors == before { // there is no step that could fail in the run
-			bu.l.report(all.invalid[name])
+		if len(collected.each) == 0 && bu.l.errors == errorsBefore { // there is no step that could fail in the run
+			bu.l.report(collected.invalid[name])
 		}
 	}
-	return all
+	return collected
 }
 
-// stepsOfAnyItem builds the runbook for an unknown item, without adding it to the caller.
-func (bu *builder) stepsOfAnyItem(called, b *hcl.Block, body *hclsyntax.Body, p position) []engine.Step {
+// stepsOfAnyItem builds the called runbook for a placeholder item, only to find out which hosts it runs on. It uses a
+// copy of the builder, so that the steps are not added to the caller.
+func (bu *builder) stepsOfAnyItem(called, call *hcl.Block, body *hclsyntax.Body, pos position) []engine.Step {
 	caller := *bu
 	caller.info = &RunbookInfo{}
 	caller.blockNames = map[string]bool{}
 	caller.checks = nil
-	steps, _ := caller.expand(called, callForItem(b, rewriteAttributes(body, bindEach(cty.DynamicVal)), "0"), p)
-	delete(bu.env.tasks, b.Labels[1]+"[0]")
+	steps, _ := caller.expand(called, callForItem(call, rewriteAttributes(body, bindEach(cty.DynamicVal)), "0"), pos)
+	delete(bu.env.tasks, call.Labels[1]+"[0]")
 	return steps
 }
 
 // callForItem is the task that uses a runbook for one item. It removes for_each from body.
-func callForItem(b *hcl.Block, body *hclsyntax.Body, key string) *hcl.Block {
+func callForItem(call *hcl.Block, body *hclsyntax.Body, key string) *hcl.Block {
 	delete(body.Attributes, "for_each")
-	one := *b
+	one := *call
 	one.Body = body
-	one.Labels = []string{b.Labels[0], b.Labels[1] + "[" + key + "]"}
+	one.Labels = []string{call.Labels[0], call.Labels[1] + "[" + key + "]"}
 	return &one
 }
 
@@ -126,17 +132,17 @@ func (h *hostItems) bindEach(key string) func(*hclsyntax.Attribute) hclsyntax.Ex
 	}
 }
 
-// onlyHostsWith returns p with the added condition that the host has the key. Steps built at p inherit the condition.
-func (bu *builder) onlyHostsWith(h *hostItems, key string, p position) position {
+// onlyHostsWith returns pos with the added condition that the host has the key. Steps built at pos inherit the condition.
+func (bu *builder) onlyHostsWith(h *hostItems, key string, pos position) position {
 	when := h.forEach.AsHCLAttribute()
 	when.Expr = dependingOnHost(h.forEach.Expr, func(host string, _ *hcl.EvalContext) (cty.Value, diag.List) {
 		_, has := h.each[key][host]
 		diags := valuesOf(h.invalid[host], func(d *hcl.Diagnostic) *hcl.Diagnostic { return new(*d) })
 		return knownUnless(host == "", cty.BoolVal(has)), diags
 	})
-	p.inherited = bu.inherit(hcl.Attributes{"when": when}, p, "")
-	p.inherited.taskFields.Condition += fmt.Sprintf(" has the key %q", key)
-	return p
+	pos.inherited = bu.inherit(hcl.Attributes{"when": when}, pos, "")
+	pos.inherited.taskFields.Condition += fmt.Sprintf(" has the key %q", key)
+	return pos
 }
 
 // dependingOnHost evaluates an expression with the name of the current host, which is "" if there is none.

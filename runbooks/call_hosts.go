@@ -11,6 +11,59 @@ import (
 	"github.com/pxrun/pxrun/internal/base/diag"
 )
 
+// This file decides on which hosts a runbook runs when a task of another runbook calls it. Without a `hosts` attribute,
+// the called runbook inherits the caller's. With one, it runs on the hosts that both runbooks select.
+//
+// Each runbook has its own builder. builder.hosts is the attribute in effect, and builder.hostsOwner is the builder of
+// the caller from which the attribute was inherited, or nil.
+
+// chooseHosts gives a called runbook its own hosts attribute, or else the caller's. If the call is inside the caller's
+// rolling block, that block selects the hosts instead of the caller's attribute.
+func (bu *builder) chooseHosts(caller *builder, content *hcl.BodyContent, pos position) {
+	if bu.hosts = content.Attributes["hosts"]; bu.hosts == nil && caller.hosts != nil && !pos.ownsRolling() {
+		bu.hosts = caller.hosts
+		bu.hostsOwner = cmp.Or(caller.hostsOwner, caller)
+	}
+}
+
+// hasOwnHosts reports whether the runbook has a hosts attribute that is not inherited.
+func (bu *builder) hasOwnHosts() bool { return bu.hosts != nil && bu.hostsOwner == nil }
+
+// limitOwnHosts restricts a called runbook with its own hosts attribute to the hosts that the caller has too. Earlier
+// releases ran it on all the caller's hosts, so additional hosts would be a surprise, and fewer hosts cause a warning.
+// Hosts that the caller passes as an argument are not restricted. A task with for_each gets one message.
+func (bu *builder) limitOwnHosts(callee *builder, content *hcl.BodyContent, task *hcl.Block, pos position) {
+	if !callee.hasOwnHosts() || !tasksWithoutHosts(content.Blocks) {
+		return
+	}
+	usesArgument := callee.env.usesOf(callee.hosts.Expr.Variables()).arguments
+	sameAttribute := bu.hosts != nil && bu.hosts.Range == callee.hosts.Range // apply_runbook copies it to the caller
+	if usesArgument || sameAttribute {
+		return
+	}
+	calleeHosts, callerHosts := callee.knownHosts(), bu.hostsAt(pos)
+	if bu.hosts == nil && bu.cluster != nil && pos.rolling == nil {
+		callerHosts = bu.cluster.nodeNames()
+	}
+	callee.callerHosts = callerHosts
+	shared := callee.withinCaller(calleeHosts)
+	dropsHosts := calleeHosts != nil && callerHosts != nil && len(shared) != len(callerHosts)
+	if !dropsHosts || slices.Contains(bu.warnedOfHosts, task.DefRange) {
+		return
+	}
+	bu.warnedOfHosts = append(bu.warnedOfHosts, task.DefRange)
+	text := fmt.Sprintf("The runbook %q is for %s (%s), but its caller runs on %s.",
+		callee.hooksOf, summarizeHosts(calleeHosts), place(callee.hosts.Range), summarizeHosts(callerHosts))
+	remedy := fmt.Sprintf("To use all hosts of the calling runbook, remove \"hosts\" from the runbook %q.", callee.hooksOf)
+	if len(shared) == 0 && len(calleeHosts) > 0 {
+		bu.l.report(diag.Error("Called runbook is for other hosts",
+			text+" "+remedy+" To keep the hosts of the called runbook, add these hosts to the calling runbook. "+
+				"Alternatively, set \"hosts\" in each task of the called runbook.", task.DefRange))
+		return
+	}
+	bu.l.report(diag.Warning("Called runbook has its own hosts", text+" The runbook runs only on "+summarizeHosts(shared)+". "+remedy, task.DefRange))
+}
+
 // runbookHosts evaluates the hosts attribute that applies to the runbook, once for all tasks. An inherited attribute
 // is evaluated in the runbook that contains it, with the arguments of that runbook.
 func (bu *builder) runbookHosts(task string) func(engine.Scope) ([]string, *engine.Unknown, diag.List) {
@@ -31,20 +84,20 @@ func (bu *builder) knownHosts() (names []string) {
 	if bu.hosts == nil {
 		return nil
 	}
-	probe := *cmp.Or(bu.hostsOwner, bu)
+	ownerCopy := *cmp.Or(bu.hostsOwner, bu)
 	bu.l.quietly(func() {
-		names, _, _ = probe.hostsFunc(bu.hosts, position{}, "")(engine.Scope{})
+		names, _, _ = ownerCopy.hostsFunc(bu.hosts, position{}, "")(engine.Scope{})
 	})
-	return probe.withinCaller(names)
+	return ownerCopy.withinCaller(names)
 }
 
 // hostsAt is knownHosts for a step that may be in a rolling block.
-func (bu *builder) hostsAt(p position) []string {
-	if p.rolling == nil {
+func (bu *builder) hostsAt(pos position) []string {
+	if pos.rolling == nil {
 		return bu.knownHosts()
 	}
-	over, _, _ := p.rolling.Over(engine.Scope{})
-	if p.ownsRolling() {
+	over, _, _ := pos.rolling.Over(engine.Scope{})
+	if pos.ownsRolling() {
 		return over
 	}
 	return sharedHosts(over, bu.knownHosts())
@@ -58,51 +111,6 @@ func (bu *builder) withinCaller(own []string) []string {
 	return slices.DeleteFunc(slices.Clone(bu.callerHosts), func(host string) bool { return !slices.Contains(own, host) })
 }
 
-// chooseHosts gives a called runbook its own hosts attribute, or else the caller's. If the call is inside the caller's
-// rolling block, that block selects the hosts instead of the caller's attribute.
-func (bu *builder) chooseHosts(caller *builder, content *hcl.BodyContent, p position) {
-	if bu.hosts = content.Attributes["hosts"]; bu.hosts == nil && caller.hosts != nil && !p.ownsRolling() {
-		bu.hosts = caller.hosts
-		bu.hostsOwner = cmp.Or(caller.hostsOwner, caller)
-	}
-}
-
-// hasOwnHosts reports whether the runbook has a hosts attribute that is not inherited.
-func (bu *builder) hasOwnHosts() bool { return bu.hosts != nil && bu.hostsOwner == nil }
-
-// limitOwnHosts restricts a called runbook with its own hosts attribute to the hosts that the caller has too. Earlier
-// releases ran it on all the caller's hosts, so additional hosts would be a surprise, and fewer hosts cause a warning.
-// Hosts that the caller passes as an argument are not restricted. A task with for_each gets one message.
-func (bu *builder) limitOwnHosts(inner *builder, content *hcl.BodyContent, task *hcl.Block, p position) {
-	if !inner.hasOwnHosts() || !tasksWithoutHosts(content.Blocks) {
-		return
-	}
-	usesArgument := inner.env.usesOf(inner.hosts.Expr.Variables()).arguments
-	if usesArgument || (bu.hosts != nil && bu.hosts.Range == inner.hosts.Range) { // the latter is apply_runbook
-		return
-	}
-	own, callers := inner.knownHosts(), bu.hostsAt(p)
-	if bu.hosts == nil && bu.cluster != nil && p.rolling == nil {
-		callers = bu.cluster.nodeNames()
-	}
-	inner.callerHosts = callers
-	shared := inner.withinCaller(own)
-	if own == nil || callers == nil || len(shared) == len(callers) || slices.Contains(bu.warnedOfHosts, task.DefRange) {
-		return
-	}
-	bu.warnedOfHosts = append(bu.warnedOfHosts, task.DefRange)
-	text := fmt.Sprintf("The runbook %q is for %s (%s), but its caller runs on %s.",
-		inner.hooksOf, summarizeHosts(own), place(inner.hosts.Range), summarizeHosts(callers))
-	remedy := fmt.Sprintf("To use all hosts of the calling runbook, remove \"hosts\" from the runbook %q.", inner.hooksOf)
-	if len(shared) == 0 && len(own) > 0 {
-		bu.l.report(diag.Error("Called runbook is for other hosts",
-			text+" "+remedy+" To keep the hosts of the called runbook, add these hosts to the calling runbook. "+
-				"Alternatively, set \"hosts\" in each task of the called runbook.", task.DefRange))
-		return
-	}
-	bu.l.report(diag.Warning("Called runbook has its own hosts", text+" The runbook runs only on "+summarizeHosts(shared)+". "+remedy, task.DefRange))
-}
-
 // getsHostsFromCaller reports whether the runbook may lack hosts, because other runbooks call it and it is currently
 // built only for validation.
 func (bu *builder) getsHostsFromCaller() bool {
@@ -110,7 +118,7 @@ func (bu *builder) getsHostsFromCaller() bool {
 	return bu.l.opts.Runbook != outermost && bu.l.usedAsTask[outermost]
 }
 
-// findCalledRunbooks fills loader.usedAsTask.
+// findCalledRunbooks records in l.usedAsTask the runbooks and modules that a hook or another runbook uses.
 func (l *loader) findCalledRunbooks() {
 	l.usedAsTask = map[string]bool{}
 	for _, task := range taskBlocksIn(l.decls.hooks...) {
@@ -136,25 +144,14 @@ func summarizeHosts(names []string) string {
 	return enumerate(names)
 }
 
-// clusterOfCalledRunbook finds a cluster for a runbook that names none: the cluster of a called runbook with its own
-// hosts. Those hosts may be cluster.nodes, and the run needs that cluster's lease. It returns nil if there is none.
-func (l *loader) clusterOfCalledRunbook(content *hcl.BodyContent, visited map[*hcl.Block]bool) (found *clusterDecl) {
-	for _, task := range taskBlocksIn(content.Blocks...) {
-		called, ok := l.decls.runbooks.get(task.Labels[0])
-		if !ok || visited[called] {
-			continue
-		}
-		visited[called] = true
-		inner, _, _ := called.Body.PartialContent(runbookSchema)
-		if inner.Attributes["hosts"] != nil && usesCallersTargets(called, inner) {
-			l.quietly(func() { found = l.runbookCluster(inner, called.Body) })
-		}
-		if found == nil {
-			found = l.clusterOfCalledRunbook(inner, visited)
-		}
-		if found != nil {
-			return found
+// checkHostsAreFixed refuses a result of the caller in the hosts attribute of a runbook.
+func (bu *builder) checkHostsAreFixed() {
+	for _, t := range bu.env.usesOf(bu.hosts.Expr.Variables()).tasks {
+		if t.env != bu.env {
+			diags := t.unavailableResultError("The hosts attribute of the runbook", bu.hosts.Expr.Range())
+			diags[0].Detail += " Set \"hosts\" in each task of that runbook instead."
+			bu.l.report(diags)
+			return
 		}
 	}
-	return nil
 }

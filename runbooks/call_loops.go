@@ -14,9 +14,13 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// This file implements a task that calls a runbook with a for_each that depends on earlier results. The tasks of a run
-// are fixed before it starts, when the items are still unknown. So the builder reserves one call of the runbook, a
-// slot, for each possible item, and the run skips the slots that stay empty. See ADR 141.
+// A task can call a runbook once for each item of an earlier task's result:
+//
+//	task "check_disk" "disks" { for_each = split("\n", task.list.stdout) }
+//
+// The tasks of a run are fixed before it starts, when these items are still unknown. So the builder reserves one call
+// of the runbook, a slot, for each possible item (ADR 141). This file decides which slots there are, and assigns the
+// items to them during the run. call_slots.go makes each call use its item, or skip an empty slot.
 
 const (
 	// itemKind is the kind of the bindings that hold the items of slots. No expression can write this name.
@@ -34,13 +38,13 @@ type resultLoop struct {
 	numbered bool
 }
 
-// loopOverResults reads for_each and max_items.
-func (bu *builder) loopOverResults(body *hclsyntax.Body, p position) *resultLoop {
+// loopOverResults reads for_each and max_items from the body of the calling task, and chooses the slots.
+func (bu *builder) loopOverResults(body *hclsyntax.Body, pos position) *resultLoop {
 	attr := body.Attributes["for_each"]
-	sc := bu.scope(p, "")
+	sc := bu.scope(pos, "")
 	sc.self = true
-	loop := &resultLoop{forEach: attr, evaluate: bu.itemsFunc(attr.AsHCLAttribute(), body, sc, p)}
-	items, unknown, diags := emptyWhereSkipped(p.inherited, loop.evaluate)(engine.Scope{})
+	loop := &resultLoop{forEach: attr, evaluate: bu.itemsFunc(attr.AsHCLAttribute(), body, sc, pos)}
+	items, unknown, diags := emptyWhereSkipped(pos.inherited, loop.evaluate)(engine.Scope{})
 	bu.l.report(diags)
 	loop.slots = itemKeys(items)
 	if unknown != nil {
@@ -48,7 +52,8 @@ func (bu *builder) loopOverResults(body *hclsyntax.Body, p position) *resultLoop
 	}
 	if limit := body.Attributes["max_items"]; limit != nil {
 		count := defaultMaxItems
-		bu.attributes(&hcl.BodyContent{Attributes: hcl.Attributes{limit.Name: limit.AsHCLAttribute()}}).whole(limit.Name, 1, 1000, &count)
+		content := &hcl.BodyContent{Attributes: hcl.Attributes{limit.Name: limit.AsHCLAttribute()}}
+		bu.attributes(content).whole(limit.Name, 1, 1000, &count)
 		if loop.numbered {
 			loop.slots = numberedSlots(count)
 		}
@@ -67,11 +72,14 @@ func numberedSlots(count int) (all []string) {
 	return all
 }
 
-// possibleSlots derives the slots from the collection that an expression filters or maps.
+// possibleSlots derives the slots from the syntax of for_each. A for expression has at most as many items as its
+// collection, and task.NAME.items has at most the items of that task. If nothing is known, there are defaultMaxItems
+// numbered slots.
 func (e *environment) possibleSlots(expr hcl.Expression) (slots []string, numbered bool) {
 	if loop, ok := hcl.UnwrapExpression(expr).(*hclsyntax.ForExpr); ok {
 		slots, numbered = e.possibleSlots(loop.CollExpr)
-		if loop.KeyExpr != nil && loop.KeyVar != "" && hcl.ExprAsKeyword(loop.KeyExpr) == loop.KeyVar {
+		keepsKeys := loop.KeyExpr != nil && loop.KeyVar != "" && hcl.ExprAsKeyword(loop.KeyExpr) == loop.KeyVar
+		if keepsKeys { // { for k, v in … : k => … }
 			return slots, numbered
 		}
 		return numberedSlots(len(slots)), true
@@ -110,9 +118,9 @@ func (s *taskShape) possibleSlots() (slots []string, numbered bool) {
 }
 
 // assignItems gives the items by their slots; nil while they are not known. It fails if any item has no slot.
-func (r *resultLoop) assignItems(m moment) (map[string]engine.Item, diag.List) {
-	m.AllHosts = false // all tasks of a host must see the same items
-	items, unknown, diags := r.evaluate(m)
+func (r *resultLoop) assignItems(current engine.Scope) (map[string]engine.Item, diag.List) {
+	current.AllHosts = false // all tasks of a host must see the same items
+	items, unknown, diags := r.evaluate(current)
 	if unknown != nil || diags.HasErrors() {
 		return nil, diags
 	}
@@ -131,122 +139,14 @@ func (r *resultLoop) assignItems(m moment) (map[string]engine.Item, diag.List) {
 	return bySlot, nil
 }
 
-// bindSlot declares the lazily evaluated value of `each` for a slot. The value is null if the slot is empty.
-func (bu *builder) bindSlot(r *resultLoop, call *hcl.Block, slot string) *binding {
-	b := &binding{ref: ref{itemKind, call.Labels[1] + "[" + slot + "]"}, expr: r.forEach.Expr, env: bu.env}
-	b.collectUses()
-	b.compute = func(m moment) bindingResult {
-		items, diags := r.assignItems(m)
-		if items == nil {
-			return bindingResult{value: cty.DynamicVal, failure: firstError(diags)}
-		}
-		if item, filled := items[slot]; filled {
-			return bindingResult{value: eachOf(&item)}
-		}
-		return bindingResult{value: cty.NullVal(cty.DynamicPseudoType)}
-	}
-	bu.env.bindings.add(b)
-	return b
-}
-
-// dependingOnSlot evaluates an expression with the value of a slot's binding.
-func dependingOnSlot(slot *binding, expr hclsyntax.Expression, value func(cty.Value, *hcl.EvalContext) (cty.Value, diag.List)) hclsyntax.Expression {
-	reference := hcl.Traversal{hcl.TraverseRoot{Name: slot.kind, SrcRange: expr.Range()}, hcl.TraverseAttr{Name: slot.name, SrcRange: expr.Range()}}
-	r := wrapExpr(expr, func(_ hcl.Expression, ctx *hcl.EvalContext) (cty.Value, diag.List) {
-		if failure := failuresIn(ctx).byRef[slot.ref]; failure != nil {
-			return cty.DynamicVal, diag.List{new(*failure)}
-		}
-		each, _ := reference.TraverseAbs(ctx)
-		return value(each, ctx)
-	})
-	r.bound = "each"
-	r.implied = []hcl.Traversal{reference}
-	return r
-}
-
-// bindEachToSlot returns a rewrite that binds `each` to the slot's item. In an empty slot the expression fails, but the
-// slot's tasks are skipped and ignore the error.
-func bindEachToSlot(slot *binding) func(*hclsyntax.Attribute) hclsyntax.Expression {
-	return func(attr *hclsyntax.Attribute) hclsyntax.Expression {
-		if !slices.ContainsFunc(attr.Expr.Variables(), isEach) {
-			return attr.Expr
-		}
-		return dependingOnSlot(slot, attr.Expr, func(each cty.Value, ctx *hcl.EvalContext) (cty.Value, diag.List) {
-			return attr.Expr.Value(withName(ctx, "each", each))
-		})
-	}
-}
-
-// onlyIfFilled returns p with the added condition that the slot has an item. Steps built at p inherit the condition.
-func (bu *builder) onlyIfFilled(r *resultLoop, slot *binding, call *hcl.Block, p position) position {
-	when := r.forEach.AsHCLAttribute()
-	when.Expr = dependingOnSlot(slot, r.forEach.Expr, func(each cty.Value, _ *hcl.EvalContext) (cty.Value, diag.List) {
-		return knownUnless(!each.IsKnown(), cty.BoolVal(!each.IsNull())), nil
-	})
-	p.inherited = bu.inherit(hcl.Attributes{"when": when}, p, "")
-	p.inherited.taskFields.Condition += " has this item"
-	p.inherited.taskFields.LoopItem = identifyItem(slot, p.inherited.taskFields.LoopItem)
-	p.inherited.hasItem = p.inherited.when
-	p.calledIn.loop = describeCall(call, "a loop over results")
-	p.calledIn.numbered = p.calledIn.numbered || r.numbered
-	return p
-}
-
-// hostsWithItem keeps a rolling block in a slot from visiting the hosts on which that slot is empty.
-func (bu *builder) hostsWithItem(hasItem condition, over hostSelector) hostSelector {
-	if hasItem.evaluate == nil || hasItem.facts {
-		return over
-	}
-	return func(s engine.Scope) ([]string, *engine.Unknown, diag.List) {
-		names, unknown, diags := over(s)
-		if unknown != nil || diags.HasErrors() {
-			return nil, unknown, diags
-		}
-		kept := []string{}
-		for _, name := range names {
-			holds, undecided, problems := hasItem.evaluate(bu.env.onHost(s, name))
-			if undecided != nil {
-				return nil, undecided, diags
-			}
-			if holds || problems.HasErrors() { // the host's first task reports the error
-				kept = append(kept, name)
-			}
-		}
-		return kept, nil, diags
-	}
-}
-
-// identifyItem makes engine.Task.LoopItem. outer is that of an enclosing loop, or nil. An item that may contain a task's
-// result differs between runs, so only its key identifies it.
-func identifyItem(slot *binding, outer func(engine.Scope) cty.Value) func(engine.Scope) cty.Value {
-	return func(m moment) cty.Value {
-		identity := slot.compute(m).value
-		if identity.IsKnown() && !identity.IsNull() {
-			key, value := identity.GetAttr("key"), identity.GetAttr("value")
-			_, isIndex := inNumericOrder([]string{key.AsString()})
-			if !isIndex || (slot.uses.takesAllItems() && !value.Type().IsPrimitiveType()) {
-				identity = key
-			}
-		}
-		if outer == nil || identity.IsNull() {
-			return identity
-		}
-		enclosing := outer(m)
-		if enclosing.IsNull() {
-			return enclosing
-		}
-		return cty.TupleVal([]cty.Value{enclosing, identity})
-	}
-}
-
-// hoistCondition moves a `when` that does not use `each` from body to p, so that for_each need not be valid on hosts
+// hoistCondition moves a `when` that does not use `each` from body to pos, so that for_each need not be valid on hosts
 // where the condition is false.
-func (bu *builder) hoistCondition(body *hclsyntax.Body, p position) position {
+func (bu *builder) hoistCondition(body *hclsyntax.Body, pos position) position {
 	if when := body.Attributes["when"]; when != nil && !slices.ContainsFunc(when.Expr.Variables(), isEach) {
-		p.inherited = bu.inherit(hcl.Attributes{"when": when.AsHCLAttribute()}, p, "")
+		pos.inherited = bu.inherit(hcl.Attributes{"when": when.AsHCLAttribute()}, pos, "")
 		delete(body.Attributes, "when")
 	}
-	return p
+	return pos
 }
 
 // slotItems stand for the slots while the runbook is built.
@@ -255,11 +155,11 @@ func (r *resultLoop) slotItems() []engine.Item {
 }
 
 // callsByKey gives the calls of a task by the keys of their items; nil while those are not known.
-func (s *taskShape) callsByKey(m moment) map[string]*taskShape {
+func (s *taskShape) callsByKey(current engine.Scope) map[string]*taskShape {
 	if s.loop == nil {
 		return s.byItem
 	}
-	items, diags := s.loop.assignItems(m)
+	items, diags := s.loop.assignItems(current)
 	if items == nil && !diags.HasErrors() {
 		return nil
 	}

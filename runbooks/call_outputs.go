@@ -1,17 +1,26 @@
 package runbooks
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/hashicorp/hcl/v2"
-	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/zclconf/go-cty/cty"
 )
+
+// A runbook returns values to its caller through output blocks:
+//
+//	runbook "probe" {
+//	  task "command" "uname" { run = "uname -r" }
+//	  output "kernel" { value = task.uname.stdout }
+//	}
+//
+// After `task "probe" "p" {}`, the caller can read task.p.kernel. This file reads and checks the output blocks while
+// the site is loaded. Each output becomes a binding: an expression that is evaluated only when it is used.
+// call_output_values.go evaluates the outputs during the run.
 
 var (
 	outputSchema = &hcl.BodySchema{Attributes: []hcl.AttributeSchema{{Name: "value", Required: true}, {Name: "description"}, {Name: "sensitive"}}}
@@ -47,36 +56,38 @@ func (bu *builder) declareOutputs(content *hcl.BodyContent, end position) runboo
 	return outputs
 }
 
+// declareOutput checks one output block. After an error, it returns a binding that is marked invalid, so that
+// references to the output cause no further errors.
 func (bu *builder) declareOutput(block *hcl.Block, end position) *binding {
-	b := &binding{ref: ref{"output", block.Labels[0]}, env: bu.env, invalid: true}
+	output := &binding{ref: ref{"output", block.Labels[0]}, env: bu.env, invalid: true}
 	content, diags := contentOf(block, outputSchema)
 	bu.l.report(diags)
 	if diags.HasErrors() {
-		return b
+		return output
 	}
 	var sensitive bool
 	settings := bu.attributes(content)
-	settings.text("description", new(string))
+	settings.text("description", new(string)) // only validated
 	settings.flag("sensitive", &sensitive)
-	b.expr = content.Attributes["value"].Expr
+	output.expr = content.Attributes["value"].Expr
 	sc := bu.scope(end, "")
 	sc.self = true
-	diags = bu.l.check(b.expr, sc)
+	diags = bu.l.check(output.expr, sc)
 	bu.l.report(diags)
 	if diags.HasErrors() {
-		return b
+		return output
 	}
-	b.invalid = false
-	b.collectUses()
+	output.invalid = false
+	output.collectUses()
 	if sensitive {
-		b.validate = func(v cty.Value) (cty.Value, diag.List) {
+		output.validate = func(v cty.Value) (cty.Value, diag.List) {
 			if v.IsWhollyKnown() {
 				bu.l.hidden.add(v)
 			}
 			return v.Mark(secret.Mark), nil
 		}
 	}
-	return b
+	return output
 }
 
 func (o runbookOutputs) names() []string { return slices.Sorted(maps.Keys(o.byName)) }
@@ -90,7 +101,8 @@ func (s *taskShape) calls() []*taskShape {
 	return valuesOf(slices.Sorted(maps.Keys(s.byItem)), func(key string) *taskShape { return s.byItem[key] })
 }
 
-// addOutputDependencies adds the facts and task results on which the referenced outputs of called runbooks depend.
+// addOutputDependencies completes the dependencies of an expression. An expression that reads task.p.kernel also
+// depends on the facts and task results that the output "kernel" reads.
 func (u *uses) addOutputDependencies() {
 	for _, t := range u.tasks {
 		for _, shape := range t.shapes() {
@@ -101,106 +113,14 @@ func (u *uses) addOutputDependencies() {
 	}
 }
 
+// addDependenciesOf adds the dependencies of the outputs that task.NAME.ATTR can reach. attr is "" for task.NAME itself.
 func (u *uses) addDependenciesOf(outputs runbookOutputs, attr string) {
+	reachesAll := attr == "" || attr == "items" || attr == "results"
 	for _, name := range outputs.names() {
-		if b := outputs.byName[name]; slices.Contains([]string{"", "items", "results", name}, attr) {
-			u.facts = u.facts || b.uses.facts || outputs.when.facts
-			u.tasks = append(u.tasks, b.taskResults...)
+		if reachesAll || attr == name {
+			output := outputs.byName[name]
+			u.facts = u.facts || output.uses.facts || outputs.when.facts
+			u.tasks = append(u.tasks, output.taskResults...)
 		}
 	}
-}
-
-// addRunbookOutputs adds the outputs of a call to the attributes of its result. An output without a value is left out.
-func (s *taskShape) addRunbookOutputs(attrs map[string]cty.Value, m moment, how resultUsage) {
-	for name := range s.returns.byName {
-		if v, missing := s.outputValue(name, m, how); missing == "" {
-			attrs[name] = v
-		}
-	}
-	how.addNulls(attrs, s.returns.names())
-}
-
-// outputValue evaluates an output for the current host, or for the only host of the call. missing says why it has no value.
-func (s *taskShape) outputValue(name string, m moment, how resultUsage) (v cty.Value, missing string) {
-	b, when := s.returns.byName[name], s.returns.when
-	result, ran := s.combinedResult(m)
-	needsHost := b.uses.self || when.self
-	if !ran && needsHost {
-		return cty.DynamicVal, ""
-	}
-	hosts := slices.Collect(maps.Keys(result.Hosts))
-	switch elsewhere := m.Host == nil || !slices.Contains(hosts, m.Host.Name); {
-	case elsewhere && len(hosts) == 1:
-		m = b.env.onHost(m, hosts[0])
-	case elsewhere && needsHost && len(s.parts) > 0:
-		return v, `The runbook did not run on this host. Specify the host with results["HOST"].`
-	}
-	switch skipped, known := s.isSkipped(m); {
-	case !known:
-		return cty.DynamicVal, ""
-	case skipped:
-		return v, `The call was skipped. Give both tasks the same condition, or write try(…, DEFAULT).`
-	}
-	bound := b.value(m, how, map[*binding]bindingResult{})
-	if bound.failure != nil {
-		return v, fmt.Sprintf("Its expression (%s) fails: %s", place(b.expr.Range()), bound.failure.Detail)
-	}
-	return bound.value, ""
-}
-
-// isSkipped reports whether the condition of a call has kept it from running on the current host. The results count first,
-// because a call may make its own condition false.
-func (s *taskShape) isSkipped(m moment) (skipped, known bool) {
-	if s.returns.when.evaluate == nil {
-		return false, true
-	}
-	result, ran := s.combinedResult(m)
-	status := result.Status
-	if m.Host != nil {
-		status = cmp.Or(result.Hosts[m.Host.Name].Status, status)
-	}
-	if ran && status != event.Skipped && !result.Forecast {
-		return status == event.NotRun, true
-	}
-	holds, unknown, _ := s.returns.when.evaluate(m)
-	return !holds, unknown == nil || (ran && !result.Forecast)
-}
-
-// onHost returns a copy of the evaluation scope m for the named host.
-func (e *environment) onHost(m moment, name string) moment {
-	m.AllHosts = false
-	if m.Host == nil || m.Host.Name != name {
-		host, _ := e.site.Host(name)
-		m.Host = &host
-		m.Facts = cty.NilVal
-		if m.FactsOf != nil {
-			m.Facts, _ = m.FactsOf(name) // on an error, outputs that use facts stay unknown
-		}
-	}
-	return m
-}
-
-// explainRunbookOutput rewrites HCL's message about an attribute that the result of a call lacks, and reports whether it did.
-func (e *environment) explainRunbookOutput(d *hcl.Diagnostic, m moment, how resultUsage, name string) bool {
-	used := e.usesOf(d.Expression.Variables()).tasks
-	if len(used) == 0 || slices.Contains(resultAttributes, name) {
-		return false
-	}
-	t := used[0]
-	shape := t.env.tasks[t.name]
-	if shape == nil || !shape.usesRunbook || len(shape.calls()) == 0 {
-		return false
-	}
-	call := cmp.Or(shape.byItem[t.item], shape.calls()[0])
-	d.Summary = "Missing output"
-	switch {
-	case call.returns.byName[name] == nil:
-		d.Detail = fmt.Sprintf("The runbook that task %q calls has no output %q.%s", t.name, name, suggestion(name, call.returns.names()))
-	case shape.byItem != nil && t.attr == name:
-		d.Detail = fmt.Sprintf("Task %q has for_each. Specify the item: task.%[1]s.items[KEY].%s.", t.name, name)
-	default:
-		_, missing := call.outputValue(name, m, how)
-		d.Detail = fmt.Sprintf("The output %q of task %q has no value. %s", name, t.name, cmp.Or(missing, "Write try(…, DEFAULT)."))
-	}
-	return true
 }

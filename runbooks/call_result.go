@@ -10,6 +10,12 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
+// A task that calls a runbook is replaced by that runbook's tasks, so the engine has no result for the call itself.
+// This file derives one, so that later tasks can read task.NAME.changed and the like.
+//
+// A taskShape is what the builder knows about a task before it runs. For a call, s.parts are the called runbook's
+// tasks, and s.byItem has one call for each item of for_each. usage says which attributes the reading expression uses.
+
 // runbookCallShape describes the result of a task that calls a runbook. inner describes the called runbook's tasks or,
 // with for_each, the call for each item.
 func runbookCallShape(inner map[string]*taskShape) *taskShape {
@@ -22,19 +28,20 @@ func runbookCallShape(inner map[string]*taskShape) *taskShape {
 
 // runbookCallValue returns task.NAME for a task that calls a runbook. The call has changed or failed on a host if any
 // of the runbook's tasks has.
-func (s *taskShape) runbookCallValue(m moment, how resultUsage, byHost bool) cty.Value {
-	summed := m
+func (s *taskShape) runbookCallValue(current engine.Scope, usage resultUsage, withHostResults bool) cty.Value {
+	// Present the combined result as that of an ordinary task without a name, to get the standard attributes.
+	summed := current
 	summed.Results = nil
-	if result, ran := s.combinedResult(m); ran {
+	if result, ran := s.combinedResult(current); ran {
 		summed.Results = map[string]engine.TaskResult{"": result}
 	}
-	attrs := (&taskShape{}).value(summed, how, byHost).AsValueMap()
-	s.addItemsOrOutputs(attrs, m, how)
-	if byHost && attrs["results"].IsKnown() {
+	attrs := (&taskShape{}).value(summed, usage, withHostResults).AsValueMap()
+	s.addItemsOrOutputs(attrs, current, usage)
+	if withHostResults && attrs["results"].IsKnown() {
 		results := valueMap(attrs["results"])
 		for host, result := range results {
 			own := result.AsValueMap()
-			s.addItemsOrOutputs(own, s.env.onHost(m, host), how)
+			s.addItemsOrOutputs(own, s.env.onHost(current, host), usage)
 			results[host] = cty.ObjectVal(own)
 		}
 		attrs["results"] = cty.ObjectVal(results)
@@ -42,21 +49,22 @@ func (s *taskShape) runbookCallValue(m moment, how resultUsage, byHost bool) cty
 	return cty.ObjectVal(attrs)
 }
 
-// addItemsOrOutputs completes the attributes of a call's result. As with a module, a loop that reads outputs does not get skipped items.
-func (s *taskShape) addItemsOrOutputs(attrs map[string]cty.Value, m moment, how resultUsage) {
+// addItemsOrOutputs adds the runbook's outputs to attrs or, if the call has for_each, the attribute `items`. Skipped
+// items have no outputs, so they are omitted if the expression loops over the items and reads outputs.
+func (s *taskShape) addItemsOrOutputs(attrs map[string]cty.Value, current engine.Scope, usage resultUsage) {
 	if s.byItem == nil {
-		s.addRunbookOutputs(attrs, m, how)
+		s.addRunbookOutputs(attrs, current, usage)
 		return
 	}
 	attrs["items"] = cty.DynamicVal
-	calls := s.callsByKey(m)
+	calls := s.callsByKey(current)
 	if calls == nil {
 		return
 	}
 	all := itemsByKey{}
 	for key, call := range calls {
-		if outputs := call.returns.names(); len(outputs) > 0 && !how.seesAllItems(outputs) {
-			skipped, known := call.isSkipped(m)
+		if outputs := call.returns.names(); len(outputs) > 0 && !usage.seesAllItems(outputs) {
+			skipped, known := call.isSkipped(current)
 			if !known {
 				return
 			}
@@ -64,17 +72,17 @@ func (s *taskShape) addItemsOrOutputs(attrs map[string]cty.Value, m moment, how 
 				continue
 			}
 		}
-		all[key] = call.runbookCallValue(m, how, false).AsValueMap()
+		all[key] = call.runbookCallValue(current, usage, false).AsValueMap()
 	}
-	attrs["items"] = how.itemsValue(all)
+	attrs["items"] = usage.itemsValue(all)
 }
 
 // combinedResult merges the results of the called runbook's tasks. It returns false while any task has no result.
-func (s *taskShape) combinedResult(m moment) (engine.TaskResult, bool) {
+func (s *taskShape) combinedResult(current engine.Scope) (engine.TaskResult, bool) {
 	hosts := map[string]engine.HostResult{}
 	all := engine.HostResult{Status: event.Skipped}
 	for _, part := range s.parts {
-		result, ran := m.Results[part.name]
+		result, ran := current.Results[part.name]
 		if !ran {
 			return engine.TaskResult{}, false
 		}
@@ -90,6 +98,7 @@ func (s *taskShape) combinedResult(m moment) (engine.TaskResult, bool) {
 	return engine.TaskResult{Status: all.Status, Changed: all.Changed, Failed: all.Failed, Forecast: all.Forecast, Hosts: hosts}, true
 }
 
+// addResult merges r into sum. The status of a failure wins, and otherwise the status that is later in order.
 func addResult(sum, r engine.HostResult) engine.HostResult {
 	order := []event.Status{"", event.Skipped, event.NotRun, event.OK, event.Changed}
 	if r.Failed || (!sum.Failed && slices.Index(order, r.Status) > slices.Index(order, sum.Status)) {

@@ -4,7 +4,11 @@ import (
 	"strings"
 
 	"github.com/hashicorp/hcl/v2"
+	"github.com/pxrun/pxrun/internal/base/diag"
 )
+
+// An invalid argument of a built-in runbook is noticed only inside that runbook, in the task to which it is passed. The
+// user has never seen that file. This file makes such diagnostics point to the argument that the user wrote.
 
 // builtInFolder is where built-in runbooks appear to be in diagnostics.
 const builtInFolder = "built-in/"
@@ -25,9 +29,11 @@ func (l *loader) relocateDiagnostics(first int, call callSite) {
 		}
 		at, detail := call.at, d.Detail
 		if attr := l.src.files[d.Subject.Filename].AttributeAtPos(d.Subject.Start); attr != nil {
-			if name, g, ok := call.argumentIn(attr.Expr); ok {
-				if at = g.at; g.from == "--arg" {
-					d.Extra, name = aboutArgument(name), "--arg "+name
+			if name, argument, ok := call.argumentIn(attr.Expr); ok {
+				at = argument.at
+				if argument.from == "--arg" {
+					d.Extra = aboutArgument(name)
+					name = "--arg " + name
 				}
 				detail = withArgumentName(detail, attr.Name, name)
 			}
@@ -36,7 +42,9 @@ func (l *loader) relocateDiagnostics(first int, call callSite) {
 			continue
 		}
 		d.Detail = detail
-		if d.Subject, d.Context = &at, nil; at == (hcl.Range{}) {
+		d.Subject = &at
+		d.Context = nil
+		if at == (hcl.Range{}) {
 			d.Subject = nil
 		}
 	}
@@ -51,8 +59,8 @@ func (l *loader) isBuiltIn(file string) bool {
 func (c callSite) argumentIn(expr hcl.Expression) (string, given, bool) {
 	for _, t := range expr.Variables() {
 		name, _ := step(t, 1)
-		if g, ok := c.values[name]; ok && t.RootName() == "arg" {
-			return name, g, true
+		if argument, ok := c.values[name]; ok && t.RootName() == "arg" {
+			return name, argument, true
 		}
 	}
 	return "", given{}, false
@@ -64,4 +72,20 @@ func withArgumentName(detail, inner, outer string) string {
 		return outer + rest
 	}
 	return outer + ": " + detail
+}
+
+// aboutArgument is stored in a diagnostic's Extra field. It names the --arg whose value or absence caused the problem.
+type aboutArgument string
+
+func tagWithArgument(argument string, diags diag.List) diag.List {
+	for _, d := range diags {
+		d.Extra = aboutArgument(argument)
+	}
+	return diags
+}
+
+// ArgumentAtFault names the argument of Options.Runbook that has caused a problem; "" if none is known to have.
+func ArgumentAtFault(d *hcl.Diagnostic) string {
+	name, _ := d.Extra.(aboutArgument)
+	return string(name)
 }

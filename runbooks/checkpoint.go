@@ -12,18 +12,30 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/traits"
 )
 
-// applyRunbook is a special task type that runs the site's runbook given in `name`, after an engine.Checkpoint at which
-// the user approves a new plan. A recovery sets `part` to run only one of partNames; the checkpoint then follows the
-// first part. With `part` or `on_failure`, the run continues after failed tasks.
+// Some built-in runbooks, such as the recovery of a lost cluster, also run the site's own setup runbook:
+//
+//	task "apply_runbook" "site" { name = "setup" }
+//
+// apply_runbook is not a module. The builder replaces the task with an engine.Checkpoint, at which the user approves a
+// new plan, followed by the steps of the named runbook.
+//
+// A recovery applies the runbook in three parts (see partNames), with one task for each `part`. The checkpoint then
+// follows the first part. With `part` or `on_failure`, the run continues after failed tasks.
+
+// applyRunbook is the first label of such a task.
 const applyRunbook = "apply_runbook"
 
 // isApplyRunbook reports whether a block is an apply_runbook task. In the site's files, the site's own module or
 // runbook of that name takes precedence.
 func (bu *builder) isApplyRunbook(b *hcl.Block) bool {
-	return b.Type == "task" && b.Labels[0] == applyRunbook && (!bu.l.shadows(applyRunbook) || bu.l.isBuiltIn(b.DefRange.Filename) || bu.l.refersOutsideLibrary(b))
+	if b.Type != "task" || b.Labels[0] != applyRunbook {
+		return false
+	}
+	return !bu.l.shadows(applyRunbook) || bu.l.isBuiltIn(b.DefRange.Filename) || bu.l.refersOutsideLibrary(b)
 }
 
-func (bu *builder) buildApplyRunbook(b *hcl.Block, p position) ([]engine.Step, map[string]taskInfo) {
+// buildApplyRunbook returns the steps that replace the task b, and the tasks that later steps can refer to.
+func (bu *builder) buildApplyRunbook(b *hcl.Block, pos position) ([]engine.Step, map[string]taskInfo) {
 	l := bu.l
 	content, diags := contentOf(b, &hcl.BodySchema{Attributes: []hcl.AttributeSchema{
 		{Name: "name", Required: true}, {Name: "part"}, {Name: "on_failure"},
@@ -33,45 +45,52 @@ func (bu *builder) buildApplyRunbook(b *hcl.Block, p position) ([]engine.Step, m
 	bu.attributes(content).oneOf("on_failure", &onFailure, string(engine.KeepGoing))
 	bu.attributes(content).text("name", &name)
 	bu.attributes(content).text("part", &part)
-	switch i := slices.Index(partNames, part); {
-	case i < 0 && part != "":
+	switch partIndex := slices.Index(partNames, part); {
+	case partIndex < 0 && part != "":
 		l.report(diag.Error(diag.Unknown("part"), "The parts are "+strings.Join(partNames, ", ")+".",
 			content.Attributes["part"].Expr.Range()))
 		return nil, nil
-	case i > 0: // the task for the first part has built the steps of all parts
-		return bu.parts[traits.BeforeRestore+traits.Part(i)], map[string]taskInfo{b.Labels[1]: {any: true}}
+	case partIndex > 0: // the task for the first part has built the steps of all parts
+		return bu.parts[traits.BeforeRestore+traits.Part(partIndex)], map[string]taskInfo{b.Labels[1]: {any: true}}
 	}
 	if lib := l.libraries.byFile[b.DefRange.Filename]; lib != nil {
 		name = lib.Name + "." + name
 	}
 	called, found := l.decls.runbooks.get(name)
 	if !found {
-		isCalled := bu.env.base.Variables["arg"].IsWhollyKnown() || (name != "" && len(bu.env.bindings["arg"]) > 0)
-		if isCalled && !diags.HasErrors() { // otherwise the calling runbook is only being validated
+		hasArguments := bu.env.base.Variables["arg"].IsWhollyKnown() || (name != "" && len(bu.env.bindings["arg"]) > 0)
+		if hasArguments && !diags.HasErrors() { // otherwise the calling runbook is only being validated
 			l.report(diag.Error(diag.Unknown("runbook"),
 				fmt.Sprintf("The site has no runbook %q. Specify the runbook that sets up the cluster. Available: %s.",
 					name, cmp.Or(strings.Join(l.decls.runbooks.order, ", "), "none")), content.Attributes["name"].Expr.Range()))
 		}
 		return nil, nil
 	}
-	if where := p.insideCall(b).calledIn.describe(); where != "" {
+	if where := pos.insideCall(b).calledIn.describe(); where != "" {
 		l.report(diag.Error("Step not allowed in this block", where+" apply_runbook needs a separate approval, so it cannot run there.", b.DefRange))
 		return nil, nil
 	}
-	own, _, _ := called.Body.PartialContent(runbookSchema)
-	l.askForSecrets(called.Body)
-	caller := *bu
-	caller.hosts, caller.hostsOwner = own.Attributes["hosts"], nil
-	call := &hcl.Block{Type: b.Type, Labels: []string{name, b.Labels[1]}, Body: hcl.EmptyBody(), DefRange: b.DefRange, LabelRanges: b.LabelRanges}
-	steps, made := caller.expand(called, call, p)
-	bu.checks = caller.checks
+	steps, tasks := bu.expandOnOwnHosts(name, called, b, pos)
 	if part != "" || onFailure != "" {
 		l.keepGoing(steps)
 	}
 	if part != "" {
 		delete(bu.env.tasks, b.Labels[1]) // its tasks run later
 		bu.parts = l.splitIntoRecoveryParts(steps)
-		return append(bu.parts[traits.BeforeRestore], &engine.Checkpoint{Name: "the recovery of the guests"}), made
+		return append(bu.parts[traits.BeforeRestore], &engine.Checkpoint{Name: "the recovery of the guests"}), tasks
 	}
-	return append([]engine.Step{&engine.Checkpoint{Name: fmt.Sprintf("the runbook %q", name)}}, steps...), made
+	return append([]engine.Step{&engine.Checkpoint{Name: fmt.Sprintf("the runbook %q", name)}}, steps...), tasks
+}
+
+// expandOnOwnHosts builds the named runbook as if task called it without arguments, and without restricting its hosts.
+func (bu *builder) expandOnOwnHosts(name string, called, task *hcl.Block, pos position) ([]engine.Step, map[string]taskInfo) {
+	content, _, _ := called.Body.PartialContent(runbookSchema)
+	bu.l.askForSecrets(called.Body)
+	caller := *bu
+	caller.hosts = content.Attributes["hosts"]
+	caller.hostsOwner = nil
+	call := &hcl.Block{Type: task.Type, Labels: []string{name, task.Labels[1]}, Body: hcl.EmptyBody(), DefRange: task.DefRange, LabelRanges: task.LabelRanges}
+	steps, tasks := caller.expand(called, call, pos)
+	bu.checks = caller.checks
+	return steps, tasks
 }

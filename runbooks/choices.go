@@ -14,6 +14,10 @@ import (
 	"github.com/zclconf/go-cty/cty/convert"
 )
 
+// An argument block of a runbook can restrict its values, with `choices = ["stop", "skip"]` or `choices =
+// cluster.nodes`. This file reads that attribute and checks values against it. Arguments are represented by the type
+// Variable.
+
 var argumentSchema = &hcl.BodySchema{
 	Attributes: slices.Concat(variableSchema.Attributes, []hcl.AttributeSchema{{Name: "choices"}, {Name: "group"}}),
 	Blocks:     variableSchema.Blocks,
@@ -22,35 +26,36 @@ var argumentSchema = &hcl.BodySchema{
 // declareChoices reads the attributes `choices` and `group` of an argument block. The type and the default must have
 // been read already.
 func (v *Variable) declareChoices(content *hcl.BodyContent) (diags diag.List) {
-	if a, ok := content.Attributes["group"]; ok {
-		diags = gohcl.DecodeExpression(a.Expr, nil, &v.group)
+	if attr, ok := content.Attributes["group"]; ok {
+		diags = gohcl.DecodeExpression(attr.Expr, nil, &v.group)
 	}
-	a, ok := content.Attributes["choices"]
+	attr, ok := content.Attributes["choices"]
 	if !ok {
 		return diags
 	}
-	wrong := func(detail string) diag.List {
-		return append(diags, diag.Error("Invalid choices", detail, a.Expr.Range())...)
+	invalid := func(detail string) diag.List {
+		return append(diags, diag.Error("Invalid choices", detail, attr.Expr.Range())...)
 	}
 	element := v.typ
 	if element.IsListType() || element.IsSetType() {
 		element = element.ElementType()
 	}
 	if element != cty.String && element != cty.Number {
-		return wrong(fmt.Sprintf("Choices need the type string or number, or a list or set of strings or numbers. However, the type of %q is %s.", v.Name, v.Type))
+		return invalid(fmt.Sprintf("Choices need the type string or number, or a list or set of strings or numbers. However, the type of %q is %s.", v.Name, v.Type))
 	}
-	if v.nodes = isClusterNodes(a.Expr); v.nodes {
+	if v.nodes = isClusterNodes(attr.Expr); v.nodes {
 		return diags
 	}
-	list, more := a.Expr.Value(nil)
+	list, evalDiags := attr.Expr.Value(nil)
 	list, err := convert.Convert(list, cty.List(element))
-	if more.HasErrors() || err != nil || list.IsNull() || list.LengthInt() == 0 || slices.ContainsFunc(list.AsValueSlice(), cty.Value.IsNull) {
-		return wrong(fmt.Sprintf("Write a list of constants of the type %s, or cluster.nodes.", element.FriendlyName()))
+	isList := !evalDiags.HasErrors() && err == nil && !list.IsNull()
+	if !isList || list.LengthInt() == 0 || slices.ContainsFunc(list.AsValueSlice(), cty.Value.IsNull) {
+		return invalid(fmt.Sprintf("Write a list of constants of the type %s, or cluster.nodes.", element.FriendlyName()))
 	}
 	v.choices = Words(list)
 	if why := v.choiceViolation(v.Default); why != "" {
 		v.choices = nil // avoids a second error about the default
-		return wrong("The default " + why)
+		return invalid("The default " + why)
 	}
 	return diags
 }
@@ -68,10 +73,11 @@ func (v *Variable) choiceViolation(val cty.Value) string {
 		return ""
 	}
 	for _, word := range Words(val) {
-		if slices.Contains(v.choices, word) || word == "" && v.Default != cty.NilVal && v.Default.IsNull() {
+		meansUnset := word == "" && v.Default != cty.NilVal && v.Default.IsNull()
+		if slices.Contains(v.choices, word) || meansUnset {
 			continue
 		}
-		if v.selects != nil && v.selects(word) {
+		if v.selects != nil && v.selects(word) { // a group or a pattern of nodes
 			continue
 		}
 		allowed := strings.Join(v.choices, ", ")
@@ -105,20 +111,4 @@ func Words(val cty.Value) (words []string) {
 		words = []string{text.AsString()}
 	}
 	return words
-}
-
-// aboutArgument is stored in a diagnostic's Extra field. It names the --arg whose value or absence caused the problem.
-type aboutArgument string
-
-func tagWithArgument(argument string, diags diag.List) diag.List {
-	for _, d := range diags {
-		d.Extra = aboutArgument(argument)
-	}
-	return diags
-}
-
-// ArgumentAtFault names the argument of Options.Runbook that has caused a problem; "" if none is known to have.
-func ArgumentAtFault(d *hcl.Diagnostic) string {
-	name, _ := d.Extra.(aboutArgument)
-	return string(name)
 }

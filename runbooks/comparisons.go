@@ -9,8 +9,11 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// HCL converts a string to a number for < and >, but not for ==, != and contains(), where values of different types are
-// never equal. This file warns of such comparisons, using each operand's shape: its statically known structure.
+// HCL converts a string to a number for < and >, but not for ==, != and contains(). So `task.count.stdout == 3` is
+// always false. This file warns of such comparisons while the site is loaded.
+//
+// attributeCheck walks an expression, and its method follow returns an operand's shape: the statically known type, or
+// nil. locals has the shapes of the enclosing loop variables.
 
 // resultTypes are the types of the functions that usually stand in a comparison.
 var resultTypes = map[string]cty.Type{

@@ -10,6 +10,10 @@ import (
 	"github.com/pxrun/pxrun/internal/base/diag"
 )
 
+// A block such as `defaults "rolling_upgrade" { … }` sets arguments for every use of a built-in runbook.
+// This file evaluates those blocks. Each value is kept as a `given`, which also records where it was written, for
+// messages.
+
 // siteDefaults are the values of the defaults blocks, by runbook and argument.
 type siteDefaults map[string]map[string]given
 
@@ -42,6 +46,7 @@ func (l *loader) evaluateDefaults(blocks *named) siteDefaults {
 	return all
 }
 
+// defaultsIn evaluates the defaults block b, which may set only the arguments that the runbook declares.
 func (l *loader) defaultsIn(b, runbook *hcl.Block) map[string]given {
 	declared, _ := contentOf(runbook, runbookSchema)
 	schema := &hcl.BodySchema{}
@@ -94,13 +99,13 @@ func (d *Document) SetsDefault(runbook, argument string) bool {
 }
 
 // TakesDefaults reports whether a defaults block can set the arguments of a runbook, and whether the site has that block.
-func (d *Document) TakesDefaults(runbook string) (can, has bool) {
-	can = slices.Contains(stockNames(), runbook)
+func (d *Document) TakesDefaults(runbook string) (allowed, hasBlock bool) {
+	allowed = slices.Contains(stockNames(), runbook)
 	for _, part := range d.declarationsByName()["runbook."+runbook] {
 		if b, ok := part.(*hclsyntax.Block); ok {
-			can = can && b.Type != "runbook"
-			has = has || b.Type == "defaults"
+			allowed = allowed && b.Type != "runbook"
+			hasBlock = hasBlock || b.Type == "defaults"
 		}
 	}
-	return can, has
+	return allowed, hasBlock
 }

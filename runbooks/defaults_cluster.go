@@ -9,6 +9,9 @@ import (
 	"github.com/pxrun/pxrun/internal/base/diag"
 )
 
+// A defaults block sets arguments of a built-in runbook for the whole site. With `cluster = cluster.NAME`, the block
+// applies only to that cluster, and its values override those for the whole site.
+
 var defaultsSelector = &hcl.BodySchema{Attributes: []hcl.AttributeSchema{{Name: "cluster"}}}
 
 // splitClusterDefaults returns the cluster to which a defaults block is limited, and the block without that attribute.

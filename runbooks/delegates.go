@@ -11,6 +11,10 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
+// With delegate_to, a task is evaluated for each of its hosts, but acts on another host: the delegate. The delegate is
+// either fixed (Task.DelegateTo), or differs by host, as with `delegate_to = self.vars.proxy` (Task.Delegates). Both
+// forms are resolved while the site is loaded.
+
 // delegateProblems has the diagnostics of delegate_to, by host.
 type delegateProblems map[string]diag.List
 
@@ -18,13 +22,13 @@ const unknownDelegate = "Delegate not known"
 
 // setDelegates evaluates delegate_to. If it uses self, it is evaluated for every host of the site, because a result may
 // select the task's hosts. A problem then counts only for a host that runs the task: see requireDelegates.
-func (bu *builder) setDelegates(t *engine.Task, content *hcl.BodyContent, p position) delegateProblems {
+func (bu *builder) setDelegates(t *engine.Task, content *hcl.BodyContent, pos position) delegateProblems {
 	attr := content.Attributes["delegate_to"]
 	if attr == nil {
 		return nil
 	}
-	u := bu.env.usesOf(attr.Expr.Variables())
-	if !u.self {
+	deps := bu.env.usesOf(attr.Expr.Variables())
+	if !deps.self {
 		if v, _, ok := bu.attributes(content).value(attr.Name); ok {
 			name, diags := bu.selectDelegate(v, attr)
 			t.DelegateTo = name
@@ -34,24 +38,29 @@ func (bu *builder) setDelegates(t *engine.Task, content *hcl.BodyContent, p posi
 	}
 	unknown := diag.Error(unknownDelegate, "pxrun must know the delegate before it connects to any host. "+
 		"delegate_to can use self.name and self.vars, but no facts or results.", attr.Expr.Range())
-	sc := bu.scope(p, t.Name)
+	sc := bu.scope(pos, t.Name)
 	sc.self = true
-	wrong := bu.l.check(attr.Expr, sc)
-	if len(u.tasks) > 0 {
-		wrong = unknown
+	invalid := bu.l.check(attr.Expr, sc)
+	if len(deps.tasks) > 0 {
+		invalid = unknown
 	}
-	if bu.l.report(wrong); wrong.HasErrors() {
+	if bu.l.report(invalid); invalid.HasErrors() {
 		return nil
 	}
+	return bu.setDelegatesByHost(t, attr, deps, unknown)
+}
+
+// setDelegatesByHost fills t.Delegates. unknown is the error for a delegate that cannot be determined yet.
+func (bu *builder) setDelegatesByHost(t *engine.Task, attr *hcl.Attribute, deps uses, unknown diag.List) delegateProblems {
 	t.Delegates = map[string]string{}
 	problems := delegateProblems{}
 	for _, host := range bu.l.site.Hosts {
-		v, diags := bu.env.value(attr.Expr, moment{Host: &host}, u)
+		v, diags := bu.env.value(attr.Expr, engine.Scope{Host: &host}, deps)
 		switch {
 		case diags.HasErrors(), v.IsNull():
 		case namesKnown(v) || v.IsWhollyKnown():
 			t.Delegates[host.Name], diags = bu.selectDelegate(v, attr)
-		case u.facts:
+		case deps.facts:
 			bu.l.report(unknown)
 			return nil
 		default: // the site is loaded again with the missing argument or secret
@@ -85,6 +94,7 @@ func (bu *builder) requireDelegates(t *engine.Task, problems delegateProblems, w
 		}
 		return evaluate(s)
 	}
+	// For the hosts that are already known to run the task, report the problem at the end of the load.
 	bu.checks = append(bu.checks, func() {
 		hosts, _, _ := t.Hosts(engine.Scope{})
 		if hosts == nil && block != nil {

@@ -12,6 +12,16 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
+// This file parses and checks the dynamic blocks in a task while the site is loaded:
+//
+//	dynamic "disk" {
+//	  for_each = var.disks
+//	  content { … disk.value … }
+//	}
+//
+// The entry point is checkBodyStatically. Its receiver holds the unevaluated module arguments of one task, and a scope
+// lists the names that an expression may use. dynamic_expand.go generates the blocks later, for each host.
+
 // dynamicBlock is a parsed `dynamic "TYPE" { … }` block. As in Terraform, it generates one block for each element of
 // for_each.
 type dynamicBlock struct {
@@ -21,6 +31,108 @@ type dynamicBlock struct {
 	iterator string
 	labels   []hcl.Expression
 	content  *hclsyntax.Body
+}
+
+// checkBodyStatically adds the errors that do not depend on a host to a.wrong, and the body's dynamic blocks to
+// a.dynamics. It returns the references in the body.
+func (a *arguments) checkBodyStatically(l *loader, body *hclsyntax.Body, bodySchema *schema.Body, sc scope) (used []hcl.Traversal) {
+	for _, f := range bodySchema.Fields() {
+		if attr := body.Attributes[f.Name]; attr != nil {
+			used = append(used, a.checkReferences(l, attr.Expr, sc.forArgument(f))...)
+		}
+	}
+	for _, b := range body.Blocks {
+		if f, declared := bodySchema.Field(b.Type); declared && f.Block {
+			used = append(used, a.checkBodyStatically(l, b.Body, f.Body, sc)...)
+		}
+		if b.Type == "dynamic" {
+			used = append(used, a.checkDynamic(l, b, bodySchema, sc)...)
+		}
+	}
+	return used
+}
+
+// checkReferences checks the references in an expression, and returns those that are not to an iterator.
+func (a *arguments) checkReferences(l *loader, expr hcl.Expression, sc scope) []hcl.Traversal {
+	a.wrong = append(a.wrong, l.check(expr, sc)...)
+	return sc.outer(expr.Variables())
+}
+
+// checkDynamic checks one dynamic block, and returns its references. a.dynamics gets nil if the block has an error.
+func (a *arguments) checkDynamic(l *loader, b *hclsyntax.Block, bodySchema *schema.Body, sc scope) []hcl.Traversal {
+	firstNew := len(a.wrong)
+	d, diags := a.dynamicIn(b, bodySchema)
+	a.wrong = append(a.wrong, diags...)
+	a.dynamics[b] = nil
+	if d == nil { // the block is malformed, but its content may have further errors
+		hasContent := len(b.Body.Blocks) == 1 && b.Body.Blocks[0].Type == "content"
+		if f, declared := bodySchema.Field(generatedBlockType(b)); declared && f.Block && hasContent {
+			a.wrong = append(a.wrong, a.checkContent(b.Body.Blocks[0].Body, f.Body)...)
+		}
+		return nil
+	}
+	used := a.checkReferences(l, d.forEach, sc)
+	inside := d.contentScope(l, sc)
+	for _, label := range d.labels {
+		used = append(used, a.checkReferences(l, label, inside)...)
+	}
+	f, _ := bodySchema.Field(d.header.Type)
+	used = append(used, a.checkBodyStatically(l, d.content, f.Body, inside)...)
+	a.wrong = append(a.wrong, a.checkContent(d.content, f.Body)...)
+	if !a.wrong[firstNew:].HasErrors() {
+		a.dynamics[b] = d
+	}
+	return used
+}
+
+// dynamicIn reads a dynamic block in a body of the module.
+func (a *arguments) dynamicIn(b *hclsyntax.Block, bodySchema *schema.Body) (*dynamicBlock, diag.List) {
+	if len(b.Labels) != 1 {
+		return nil, diag.Error("Wrong number of labels", `A dynamic block must have the form dynamic "<type of block>" { … }. `+
+			"To give labels to the generated blocks, set labels = [ … ].", b.DefRange())
+	}
+	for _, header := range hcldec.ImpliedSchema(bodySchema.Spec()).Blocks {
+		if header.Type == b.Labels[0] {
+			return readDynamic(b, header)
+		}
+	}
+	// The module has no such block type. Report the same error as for a static block of that type.
+	at := &hcl.Diagnostic{Subject: &b.LabelRanges[0]}
+	p := a.placeOf(at)
+	static := withBody(b, &hclsyntax.Body{})
+	static.Type = b.Labels[0]
+	static.TypeRange = *at.Subject
+	static.Labels = nil
+	if len(b.Body.Blocks) > 0 {
+		static.Body = b.Body.Blocks[0].Body
+	}
+	p.body = &hclsyntax.Body{Blocks: hclsyntax.Blocks{static}}
+	return nil, diag.List{p.unknown(at)}
+}
+
+// readDynamic checks the form of a dynamic block. It returns nil if that is wrong.
+func readDynamic(b *hclsyntax.Block, header hcl.BlockHeaderSchema) (*dynamicBlock, diag.List) {
+	if len(b.Body.Blocks) != 1 || b.Body.Blocks[0].Type != "content" {
+		return nil, diag.Error("One content block needed", fmt.Sprintf("Put the arguments and blocks of each %s in "+
+			"a single content { … } block, next to for_each.", header.Type), b.DefRange())
+	}
+	if _, diags := contentOf(b.AsHCLBlock(), dynamicSchema(len(header.LabelNames) > 0)); diags.HasErrors() {
+		return nil, diags
+	}
+	attrs := b.Body.Attributes
+	d := &dynamicBlock{block: b, header: header, forEach: attrs["for_each"].Expr, iterator: iteratorOf(b)}
+	d.content = b.Body.Blocks[0].Body
+	if d.iterator == "" {
+		return nil, diag.Error("Invalid iterator", "The iterator must be a name without quotes, such as iterator = item.",
+			attrs["iterator"].Expr.Range())
+	}
+	if labels := attrs["labels"]; labels != nil {
+		if d.labels, _ = hcl.ExprList(labels.Expr); len(d.labels) != len(header.LabelNames) { // nil if it is no list
+			return nil, diag.Error("Wrong number of labels", fmt.Sprintf("labels must be a list in brackets with the %s of each "+
+				"%s, such as labels = [%s.key].", enumerate(header.LabelNames), header.Type, d.iterator), labels.Expr.Range())
+		}
+	}
+	return d, nil
 }
 
 // generatedBlockType is the type of the blocks that a dynamic block stands for; "" for any other block.
@@ -50,31 +162,6 @@ func dynamicSchema(labelled bool) *hcl.BodySchema {
 	return s
 }
 
-// readDynamic checks the form of a dynamic block. It returns nil if that is wrong.
-func readDynamic(b *hclsyntax.Block, header hcl.BlockHeaderSchema) (*dynamicBlock, diag.List) {
-	if len(b.Body.Blocks) != 1 || b.Body.Blocks[0].Type != "content" {
-		return nil, diag.Error("One content block needed", fmt.Sprintf("Put the arguments and blocks of each %s in "+
-			"a single content { … } block, next to for_each.", header.Type), b.DefRange())
-	}
-	if _, diags := contentOf(b.AsHCLBlock(), dynamicSchema(len(header.LabelNames) > 0)); diags.HasErrors() {
-		return nil, diags
-	}
-	attrs := b.Body.Attributes
-	d := &dynamicBlock{block: b, header: header, forEach: attrs["for_each"].Expr, iterator: iteratorOf(b)}
-	d.content = b.Body.Blocks[0].Body
-	if d.iterator == "" {
-		return nil, diag.Error("Invalid iterator", "The iterator must be a name without quotes, such as iterator = item.",
-			attrs["iterator"].Expr.Range())
-	}
-	if labels := attrs["labels"]; labels != nil {
-		if d.labels, _ = hcl.ExprList(labels.Expr); len(d.labels) != len(header.LabelNames) { // nil if it is no list
-			return nil, diag.Error("Wrong number of labels", fmt.Sprintf("labels must be a list in brackets with the %s of each "+
-				"%s, such as labels = [%s.key].", enumerate(header.LabelNames), header.Type, d.iterator), labels.Expr.Range())
-		}
-	}
-	return d, nil
-}
-
 // contentScope adds the iterator to sc, for checking the labels and the content.
 func (d *dynamicBlock) contentScope(l *loader, sc scope) scope {
 	collection, _ := l.shapeIn(d.forEach, sc) // checked with for_each
@@ -85,77 +172,15 @@ func (d *dynamicBlock) contentScope(l *loader, sc scope) scope {
 	return sc
 }
 
-// checkBodyStatically adds the errors that do not depend on a host to a.wrong, and the body's dynamic blocks to
-// a.dynamics. It returns the references in the body.
-func (a *arguments) checkBodyStatically(l *loader, body *hclsyntax.Body, known *schema.Body, sc scope) (used []hcl.Traversal) {
-	refer := func(expr hcl.Expression, sc scope) {
-		a.wrong = append(a.wrong, l.check(expr, sc)...)
-		used = append(used, sc.outer(expr.Variables())...)
-	}
-	for _, f := range known.Fields() {
-		if attr := body.Attributes[f.Name]; attr != nil {
-			refer(attr.Expr, sc.forArgument(f))
-		}
-	}
-	for _, b := range body.Blocks {
-		if f, own := known.Field(b.Type); own && f.Block {
-			used = append(used, a.checkBodyStatically(l, b.Body, f.Body, sc)...)
-		}
-		if b.Type != "dynamic" {
-			continue
-		}
-		before := len(a.wrong)
-		d, diags := a.dynamicIn(b, known)
-		a.wrong, a.dynamics[b] = append(a.wrong, diags...), nil
-		if d == nil {
-			if f, own := known.Field(generatedBlockType(b)); own && f.Block && len(b.Body.Blocks) == 1 && b.Body.Blocks[0].Type == "content" {
-				a.wrong = append(a.wrong, a.checkContent(b.Body.Blocks[0].Body, f.Body)...)
-			}
-			continue
-		}
-		refer(d.forEach, sc)
-		inside := d.contentScope(l, sc)
-		for _, label := range d.labels {
-			refer(label, inside)
-		}
-		f, _ := known.Field(d.header.Type)
-		used = append(used, a.checkBodyStatically(l, d.content, f.Body, inside)...)
-		if a.wrong = append(a.wrong, a.checkContent(d.content, f.Body)...); !a.wrong[before:].HasErrors() {
-			a.dynamics[b] = d
-		}
-	}
-	return used
-}
-
-// dynamicIn reads a dynamic block in a body of the module.
-func (a *arguments) dynamicIn(b *hclsyntax.Block, known *schema.Body) (*dynamicBlock, diag.List) {
-	if len(b.Labels) != 1 {
-		return nil, diag.Error("Wrong number of labels", `A dynamic block must have the form dynamic "<type of block>" { … }. `+
-			"To give labels to the generated blocks, set labels = [ … ].", b.DefRange())
-	}
-	for _, header := range hcldec.ImpliedSchema(known.Spec()).Blocks {
-		if header.Type == b.Labels[0] {
-			return readDynamic(b, header)
-		}
-	}
-	at := &hcl.Diagnostic{Subject: &b.LabelRanges[0]}
-	p := a.placeOf(at)
-	meant := withBody(b, &hclsyntax.Body{}) // report the same error as for a static block of this type
-	if meant.Type, meant.TypeRange, meant.Labels = b.Labels[0], *at.Subject, nil; len(b.Body.Blocks) > 0 {
-		meant.Body = b.Body.Blocks[0].Body
-	}
-	p.body = &hclsyntax.Body{Blocks: hclsyntax.Blocks{meant}}
-	return nil, diag.List{p.unknown(at)}
-}
-
 // checkContent checks names and literal values. The collection may be empty or unknown until the run.
-func (a *arguments) checkContent(content *hclsyntax.Body, known *schema.Body) diag.List {
+func (a *arguments) checkContent(content *hclsyntax.Body, bodySchema *schema.Body) diag.List {
 	body := literalsOf(content)
-	v, diags := hcldec.Decode(body, known.Spec(), nil)
+	v, diags := hcldec.Decode(body, bodySchema.Spec(), nil)
 	diags = a.explain(diags)
-	for _, e := range known.DecodeIn(a.dir, v, known.New()) {
-		at := known.RangeOf(body, e.Path)
-		if e.Summary != schema.NotKnown && !e.Whole && !a.follows(e, diags) && !overlaps(diags, at) {
+	for _, e := range bodySchema.DecodeIn(a.dir, v, bodySchema.New()) {
+		at := bodySchema.RangeOf(body, e.Path)
+		concernsLiteral := e.Summary != schema.NotKnown && !e.Whole
+		if concernsLiteral && !a.follows(e, diags) && !overlaps(diags, at) { // report each mistake once
 			diags = append(diags, diag.Error(e.Summary, a.detail(e), at)...)
 		}
 	}

@@ -17,6 +17,10 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
+// A resume must notice if the site was edited after the run began. So a run stores a fingerprint of each part of the
+// site that it depends on. A part is a top-level block, a local value, a variable or a file. sourceWalk finds the parts
+// by following references, starting from the runbook.
+
 // Sources fingerprints each part of the site that shapes a runbook, by names such as "runbook.site", "var.size" and
 // "gates/pg.lua". Other machines get the same result for the same site. So it leaves out what may differ between them, or
 // cannot change what the run does: comments and layout, SSH settings, secrets, schedules, notifications, and all that the
@@ -33,29 +37,8 @@ func (d *Document) Sources(rb *engine.Runbook, salt string) map[string]string {
 	return prints
 }
 
-// hostsOfSteps are the hosts that steps name, as far as that is known before they run.
-func hostsOfSteps(steps []engine.Step) (hosts []string) {
-	for _, step := range steps {
-		var named []string
-		switch s := step.(type) {
-		case *engine.Task:
-			if s.Hosts != nil {
-				named, _, _ = s.Hosts(engine.Scope{})
-			}
-			hosts = append(hosts, possibleDelegates(s, named)...)
-		case *engine.Parallel:
-			named = hostsOfSteps(s.Steps)
-		case *engine.Rolling:
-			named, _, _ = s.Over(engine.Scope{})
-			hosts = append(hosts, hostsOfSteps(slices.Concat(s.Steps, s.Between))...)
-		}
-		hosts = append(hosts, named...)
-	}
-	return hosts
-}
-
-// declarationsByName are the top-level blocks and the local values of the files, by the names that refer to them. The hooks and defaults of a
-// runbook count as the runbook.
+// declarationsByName returns the top-level blocks and the local values of the files, by the names that refer to them.
+// The hooks and defaults of a runbook count as the runbook.
 func (d *Document) declarationsByName() map[string][]hclsyntax.Node {
 	parts := map[string][]hclsyntax.Node{}
 	for _, file := range d.filesWithLibraries() {
@@ -230,6 +213,11 @@ func (w *sourceWalk) reachReferences(expr hclsyntax.Expression) {
 			w.reach(t.RootName())
 		}
 	}
+	w.reachEnvironment(expr)
+}
+
+// reachEnvironment adds the variables that an expression reads with env("NAME"), except inside sensitive(…).
+func (w *sourceWalk) reachEnvironment(expr hclsyntax.Expression) {
 	var hidden []hcl.Range
 	_ = hclsyntax.VisitAll(expr, func(n hclsyntax.Node) hcl.Diagnostics {
 		switch call, ok := n.(*hclsyntax.FunctionCallExpr); {
@@ -249,20 +237,20 @@ func (w *sourceWalk) reachReferences(expr hclsyntax.Expression) {
 // reachFiles adds the files that the site has read, except files that only unrelated parts name, such as a schedule's
 // calendar.
 func (w *sourceWalk) reachFiles() {
-	var own, others [][]byte
+	var reachedTexts, siteTexts [][]byte
 	for _, content := range w.found {
-		own = append(own, content)
+		reachedTexts = append(reachedTexts, content)
 	}
 	for _, file := range w.d.Names {
-		others = append(others, w.d.Files[file].Bytes)
+		siteTexts = append(siteTexts, w.d.Files[file].Bytes)
 	}
 	for path, sum := range w.d.reads {
-		names := func(text []byte) bool { return bytes.Contains(text, []byte(filepath.Base(path))) }
-		named := slices.ContainsFunc(own, names)
-		if w.isCoveredByLibrary(path, named) {
+		mentionsFile := func(text []byte) bool { return bytes.Contains(text, []byte(filepath.Base(path))) }
+		mentionedByRunbook := slices.ContainsFunc(reachedTexts, mentionsFile)
+		if w.isCoveredByLibrary(path, mentionedByRunbook) {
 			continue
 		}
-		if named || !slices.ContainsFunc(others, names) {
+		if mentionedByRunbook || !slices.ContainsFunc(siteTexts, mentionsFile) {
 			w.found[relative(w.d.folder(), w.d.locate(path))] = sum[:]
 			if w.d.seen.readsVariables(path) {
 				w.reach("var")

@@ -10,8 +10,13 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// statusAttributes lists the attributes of task.NAME that reveal one outcome: a change or a failure. This file finds
-// the expressions that read them. For example, `when = task.conf.changed` makes a task a follow-up of conf.
+// A task with `when = task.conf.changed` is a follow-up of the task conf, like a handler in Ansible. The engine must
+// know that, so that the follow-up still runs if an earlier run stopped between the two tasks. Likewise, a task that
+// tests task.conf.failed handles that failure. This file finds both relations in the syntax of a task's expressions,
+// for engine.Task.Follows and engine.Task.Handles.
+
+// statusAttributes lists the attributes of task.NAME that reveal one outcome: a change or a failure. The main attribute
+// comes first.
 type statusAttributes []string
 
 var (
@@ -19,18 +24,19 @@ var (
 	failureAttributes = statusAttributes{"failed", "any_failed", "status"}
 )
 
-// tasksTestedByBody returns the paths of the earlier tasks whose attributes q are read in a task's body.
-func (bu *builder) tasksTestedByBody(body hcl.Body, q statusAttributes) (paths []string) {
+// tasksTestedByBody returns the sorted paths of the earlier tasks that a task's body tests for the outcome.
+func (bu *builder) tasksTestedByBody(body hcl.Body, outcome statusAttributes) (paths []string) {
 	syntax, ok := body.(*hclsyntax.Body)
 	if !ok {
 		return nil
 	}
-	return slices.Compact(slices.Sorted(slices.Values(bu.tasksTestedInBlocks(syntax, q, "each", map[string][]hcl.Traversal{}))))
+	paths = bu.tasksTestedInBlocks(syntax, outcome, "each", map[string][]hcl.Traversal{})
+	return slices.Compact(slices.Sorted(slices.Values(paths)))
 }
 
 // tasksTestedInBlocks applies tasksTestedByExpr to a body and its nested blocks. iterator names the variable of the
 // body's for_each. sources maps each enclosing iterator to the references in its for_each.
-func (bu *builder) tasksTestedInBlocks(body *hclsyntax.Body, q statusAttributes, iterator string, sources map[string][]hcl.Traversal) (paths []string) {
+func (bu *builder) tasksTestedInBlocks(body *hclsyntax.Body, outcome statusAttributes, iterator string, sources map[string][]hcl.Traversal) (paths []string) {
 	inside := sources
 	if forEach := body.Attributes["for_each"]; forEach != nil {
 		inside = maps.Clone(sources)
@@ -38,13 +44,13 @@ func (bu *builder) tasksTestedInBlocks(body *hclsyntax.Body, q statusAttributes,
 	}
 	for name, attr := range body.Attributes {
 		if name == "for_each" {
-			paths = append(paths, bu.tasksTestedByExpr(attr.Expr, q, sources)...)
+			paths = append(paths, bu.tasksTestedByExpr(attr.Expr, outcome, sources)...)
 		} else {
-			paths = append(paths, bu.tasksTestedByExpr(attr.Expr, q, inside)...)
+			paths = append(paths, bu.tasksTestedByExpr(attr.Expr, outcome, inside)...)
 		}
 	}
 	for _, b := range body.Blocks {
-		paths = append(paths, bu.tasksTestedInBlocks(b.Body, q, iteratorOf(b), inside)...)
+		paths = append(paths, bu.tasksTestedInBlocks(b.Body, outcome, iteratorOf(b), inside)...)
 	}
 	return paths
 }
@@ -54,32 +60,36 @@ func (bu *builder) tasksTestedInBlocks(body *hclsyntax.Body, q statusAttributes,
 func resultsIn(expr hcl.Expression, sources map[string][]hcl.Traversal) (used []hcl.Traversal) {
 	seen := map[string]bool{}
 	for _, t := range expr.Variables() {
-		if root := t.RootName(); root == "task" || root == itemKind || (sources[root] == nil && (root == "local" || root == "arg")) {
+		root := t.RootName()
+		isLocalOrArgument := sources[root] == nil && (root == "local" || root == "arg")
+		if root == "task" || root == itemKind || isLocalOrArgument {
 			used = append(used, t)
 		} else if !seen[root] {
-			used, seen[root] = append(used, sources[root]...), true
+			seen[root] = true
+			used = append(used, sources[root]...)
 		}
 	}
 	return used
 }
 
 // linkRollingFollowUps makes the tasks of a rolling block follow-ups of the tasks whose changes its `over` tests.
-func (bu *builder) linkRollingFollowUps(r *engine.Rolling, over hcl.Expression, p position) {
+func (bu *builder) linkRollingFollowUps(r *engine.Rolling, over hcl.Expression, pos position) {
 	if syntax, ok := over.(hclsyntax.Expression); ok {
 		for _, t := range (&engine.Runbook{Steps: r.Steps}).Tasks() {
-			t.Follows = slices.Compact(slices.Sorted(slices.Values(append(bu.tasksTestedByExpr(syntax, changeAttributes, nil), t.Follows...))))
-			bu.addTaskReferences(t, syntax, p)
+			follows := append(bu.tasksTestedByExpr(syntax, changeAttributes, nil), t.Follows...)
+			t.Follows = slices.Compact(slices.Sorted(slices.Values(follows)))
+			bu.addTaskReferences(t, syntax, pos)
 		}
 	}
 }
 
-// tasksTestedByExpr returns the paths of the tasks whose attributes q an expression reads, directly or through
+// tasksTestedByExpr returns the paths of the tasks that an expression tests for the outcome, directly or through
 // iterators.
-func (bu *builder) tasksTestedByExpr(expr hclsyntax.Expression, q statusAttributes, sources map[string][]hcl.Traversal) (paths []string) {
-	asks := q.areReadBy(expr)
+func (bu *builder) tasksTestedByExpr(expr hclsyntax.Expression, outcome statusAttributes, sources map[string][]hcl.Traversal) (paths []string) {
+	isTested := outcome.areReadBy(expr)
 	for _, t := range bu.env.usesOf(resultsIn(expr, sources)).tasks {
-		answers := slices.Contains([]string{"", "results", "items"}, t.attr) || slices.Contains(q, t.attr)
-		if !answers || !(asks || q.areReadInBinding(t)) {
+		exposesOutcome := slices.Contains([]string{"", "results", "items"}, t.attr) || slices.Contains(outcome, t.attr)
+		if !exposesOutcome || !(isTested || outcome.areReadInBinding(t)) {
 			continue
 		}
 		for _, shape := range t.shapes() {
@@ -89,8 +99,10 @@ func (bu *builder) tasksTestedByExpr(expr hclsyntax.Expression, q statusAttribut
 	return paths
 }
 
-func (q statusAttributes) areReadInBinding(t taskUse) bool {
-	return (t.asksChange && slices.Equal(q, changeAttributes)) || (t.asksFailure && slices.Equal(q, failureAttributes))
+// areReadInBinding reports whether the test is inside a local value or an argument through which the task is
+// referenced.
+func (outcome statusAttributes) areReadInBinding(t taskUse) bool {
+	return (t.asksChange && slices.Equal(outcome, changeAttributes)) || (t.asksFailure && slices.Equal(outcome, failureAttributes))
 }
 
 // passesWholeResult recognises { conf = task.conf }, with which a template can read any attribute of the result.
@@ -100,16 +112,16 @@ func passesWholeResult(item hclsyntax.ObjectConsItem) bool {
 }
 
 // areReadBy reports whether an expression reads one of the attributes from any value, including a loop variable.
-func (q statusAttributes) areReadBy(expr hclsyntax.Expression) (asks bool) {
+func (outcome statusAttributes) areReadBy(expr hclsyntax.Expression) (isTested bool) {
 	_ = hclsyntax.VisitAll(expr, func(n hclsyntax.Node) hcl.Diagnostics {
 		if literal, ok := n.(*hclsyntax.LiteralValueExpr); ok { // as in lookup(task.conf, "changed", false)
-			asks = asks || literal.Val.RawEquals(cty.StringVal(q[0]))
+			isTested = isTested || literal.Val.RawEquals(cty.StringVal(outcome[0]))
 		}
-		if object, ok := n.(*hclsyntax.ObjectConsExpr); ok && slices.Equal(q, changeAttributes) {
-			asks = asks || slices.ContainsFunc(object.Items, passesWholeResult)
+		if object, ok := n.(*hclsyntax.ObjectConsExpr); ok && slices.Equal(outcome, changeAttributes) {
+			isTested = isTested || slices.ContainsFunc(object.Items, passesWholeResult)
 		}
-		asks = asks || slices.ContainsFunc(attributeNamesIn(n), func(name string) bool { return slices.Contains(q, name) })
+		isTested = isTested || slices.ContainsFunc(attributeNamesIn(n), func(name string) bool { return slices.Contains(outcome, name) })
 		return nil
 	})
-	return asks
+	return isTested
 }

@@ -25,7 +25,8 @@ var (
 	alternatives   = lazy.Compile(`^(.*)\{([^{}]*)\}(.*)$`)
 )
 
-// setFunc is fileset. The list of names is an input of a saved plan, as the content of a file is.
+// setFunc returns the HCL function fileset(path, pattern), which lists the matching files below a folder. A pattern may
+// contain *, ?, […], {a,b} and **. The list is recorded in r.seen, so that a saved plan becomes stale if it changes.
 func (r fileReader) setFunc() function.Function {
 	return stringFunc(cty.Set(cty.String), []string{"path", "pattern"}, func(a []string) (cty.Value, error) {
 		search := fileSearch{root: r.locate(a[0]), library: r.library, found: map[string]bool{}}
@@ -52,6 +53,7 @@ type fileSearch struct {
 	steps   int
 }
 
+// addPattern adds the files that match a pattern. It first expands {a,b} into one pattern for each alternative.
 func (s *fileSearch) addPattern(pattern string) error {
 	if s.steps++; s.steps > maxSearchSteps {
 		return errLargeSearch

@@ -15,49 +15,72 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
+// A guest policy says what a drain does with a guest that cannot migrate live, as in guests = { "104" = "shutdown" }.
+// This file lists the guest IDs for which the site has a policy, so that the controller can check them against the
+// cluster.
+
 const policiesArgument = "guests"
 
-// GuestPolicies are the policies by guest ID that the site's defaults, schedules and tasks have for a cluster.
-func (d *Document) GuestPolicies(cluster string) (all []guestrule.Entry) {
-	add := func(v cty.Value, place string, shared bool) {
-		for _, id := range policyIDs(v) {
-			e := guestrule.Entry{ID: id, Place: place}
-			if !shared || len(d.Site.Clusters) == 1 {
-				e.Cluster = cluster
+// GuestPolicies lists the guests for which the site's defaults, schedules and tasks have a policy in a cluster.
+func (d *Document) GuestPolicies(cluster string) []guestrule.Entry {
+	configured := d.policyEntries(cluster, d.policiesInDefaultsAndSchedules(cluster))
+	configuredIDs := lists.Map(configured, func(e guestrule.Entry) int { return e.ID })
+	// A task may have got its policies from the defaults or a schedule.
+	isNew := func(e guestrule.Entry) bool { return !slices.Contains(configuredIDs, e.ID) }
+	return slices.Concat(configured, lists.Filter(d.policyEntries(cluster, d.policiesInTasks(cluster)), isNew))
+}
+
+// policySource is one value of the argument `guests`.
+type policySource struct {
+	value  cty.Value
+	place  string // for messages
+	shared bool   // it may also apply to other clusters
+}
+
+func (d *Document) policyEntries(cluster string, sources []policySource) (entries []guestrule.Entry) {
+	for _, source := range sources {
+		for _, id := range policyIDs(source.value) {
+			entry := guestrule.Entry{ID: id, Place: source.place}
+			if !source.shared || len(d.Site.Clusters) == 1 {
+				entry.Cluster = cluster
 			}
-			all = lists.AppendNew(all, e)
+			entries = lists.AppendNew(entries, entry)
 		}
 	}
+	return entries
+}
+
+func (d *Document) policiesInDefaultsAndSchedules(cluster string) (sources []policySource) {
 	defaults := d.defaults.overlaidWith(d.clusterDefaults[cluster])
 	for _, runbook := range slices.Sorted(maps.Keys(defaults)) {
-		if g, set := defaults[runbook][policiesArgument]; set {
-			_, own := d.clusterDefaults[cluster][runbook][policiesArgument]
-			add(g.value, "the defaults at "+place(g.at), !own)
+		if argument, set := defaults[runbook][policiesArgument]; set {
+			_, forCluster := d.clusterDefaults[cluster][runbook][policiesArgument]
+			sources = append(sources, policySource{value: argument.value, place: "the defaults at " + place(argument.at), shared: !forCluster})
 		}
 	}
 	for _, s := range d.Schedules {
 		if s.Cluster == cluster {
-			add(s.policies(), "the schedule at "+place(s.Range), s.Family != "")
+			sources = append(sources, policySource{value: s.policies(), place: "the schedule at " + place(s.Range), shared: s.Family != ""})
 		}
 	}
-	known := lists.Map(all, func(e guestrule.Entry) int { return e.ID })
-	declared := len(all)
+	return sources
+}
+
+func (d *Document) policiesInTasks(cluster string) (sources []policySource) {
 	for _, rb := range d.Builds() {
 		if info := d.infoOf(rb.Name); !info.BuiltIn && rb.Cluster != nil && rb.Cluster.Name == cluster {
 			for _, v := range d.drainPolicies(rb) {
-				add(v, fmt.Sprintf("runbook %q", rb.Name), len(info.Clusters) > 1)
+				sources = append(sources, policySource{value: v, place: fmt.Sprintf("runbook %q", rb.Name), shared: len(info.Clusters) > 1})
 			}
 		}
 	}
-	// A task may have got its policies from the defaults or a schedule.
-	own := lists.Filter(all[declared:], func(e guestrule.Entry) bool { return !slices.Contains(known, e.ID) })
-	return slices.Concat(all[:declared], own)
+	return sources
 }
 
 func (s Schedule) policies() cty.Value {
 	for _, argument := range s.Arguments {
 		if text, found := strings.CutPrefix(argument, policiesArgument+"="); found {
-			expr, _ := hclsyntax.ParseExpression([]byte(text), "", hcl.InitialPos) // what is no literal is unknown
+			expr, _ := hclsyntax.ParseExpression([]byte(text), "", hcl.InitialPos) // anything but a literal evaluates to unknown
 			v, _ := expr.Value(nil)
 			return v
 		}

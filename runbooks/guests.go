@@ -11,6 +11,10 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
+// A group can declare guests as hosts, so that tasks can run inside them: `group "web" { guests = { web1 = 101 } }`.
+// This file adds those guests to the skeleton, which is the list of all hosts, groups and clusters before their
+// attributes are evaluated. guests_by_tag.go handles `guests = tag("web")`.
+
 // The IDs that Proxmox VE allows for guests.
 const (
 	firstGuestID = 100
@@ -19,7 +23,7 @@ const (
 
 // declareGuests adds the guests of groups to the hosts. It comes before anything is evaluated that may list hosts.
 func (l *loader) declareGuests() {
-	taken := map[inventory.Guest]string{}
+	hostNameOf := map[inventory.Guest]string{}
 	for _, g := range l.skeleton.groups {
 		attr, given := g.content.Attributes["guests"]
 		if !given {
@@ -34,16 +38,16 @@ func (l *loader) declareGuests() {
 		for _, name := range slices.Sorted(maps.Keys(ids)) {
 			id, diags := wholeNumber("The ID of "+name, ids[name], firstGuestID, lastGuestID, attr.Expr.Range())
 			guest := inventory.Guest{Cluster: cluster, ID: id}
-			if other, twice := taken[guest]; twice && !diags.HasErrors() {
+			if other, twice := hostNameOf[guest]; twice && !diags.HasErrors() {
 				diags = diag.Error("Duplicate guest",
 					fmt.Sprintf("%s and %s are both guest %d. Remove one of the names. "+
 						"Otherwise, pxrun would change the same guest twice.", other, name, id), attr.Expr.Range())
 			}
-			taken[guest] = name
+			hostNameOf[guest] = name
 			l.report(append(diags, l.skeleton.addGuest(g, name, guest, attr.Expr.Range())...))
 		}
 	}
-	l.declareTaggedGuests(taken)
+	l.declareTaggedGuests(hostNameOf)
 }
 
 func (l *loader) checkPlainGroup(g *groupDecl) {
@@ -57,6 +61,8 @@ func (l *loader) checkPlainGroup(g *groupDecl) {
 	}
 }
 
+// guestIDs evaluates the attribute `guests`. No group has been evaluated before, so an evaluated group shows that the
+// attribute depends on it, which is an error.
 func (l *loader) guestIDs(attr *hcl.Attribute) map[string]cty.Value {
 	v, at := l.eval(attr.Expr, scope{constant: true}), attr.Expr.Range()
 	for r := range l.evaluation.done {
@@ -69,7 +75,8 @@ func (l *loader) guestIDs(attr *hcl.Attribute) map[string]cty.Value {
 	if !v.IsWhollyKnown() {
 		return nil // the cause of the unknown value is reported elsewhere
 	}
-	if t := v.Type(); v.IsNull() || v.ContainsMarked() || !t.IsObjectType() && !t.IsMapType() {
+	isMap := v.Type().IsObjectType() || v.Type().IsMapType()
+	if v.IsNull() || v.ContainsMarked() || !isMap {
 		l.report(wrongType("guests", "tag(…) or a non-secret map of names to IDs, such as { web1 = 101 }", v, at))
 		return nil
 	}
@@ -100,6 +107,8 @@ func (s *skeleton) addGuest(g *groupDecl, name string, guest inventory.Guest, at
 		return diag.Error("Duplicate name", fmt.Sprintf("The guest %q has the same name as a host, group or cluster, so --limit %s would be ambiguous.", name, name), at)
 	}
 	h := &hostDecl{name: name, guest: &guest, block: g.block, content: &hcl.BodyContent{Blocks: g.content.Blocks}}
-	s.hosts, s.hostBy[name], g.guests = append(s.hosts, h), h, append(g.guests, name)
+	s.hosts = append(s.hosts, h)
+	s.hostBy[name] = h
+	g.guests = append(g.guests, name)
 	return checkName("host", name, at)
 }

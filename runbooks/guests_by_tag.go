@@ -13,13 +13,15 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// The members of a group with guests = tag(…) must be read from the cluster. Until the caller loads the site again with
-// them in Options.TaggedGuests, the group is pending, and its hosts are unknown.
+// A group with `guests = tag("web")` contains the guests that have this tag in Proxmox VE. The loader contacts no host,
+// so such a site is loaded twice. In the first load the group is pending: its hosts are unknown. The controller then
+// reads the guests, and passes them to the second load in Options.TaggedGuests, where they become hosts.
 
 // guestTagForm matches the tags that Proxmox VE accepts.
 var guestTagForm = lazy.Compile(`^\w[\w+.-]*$`)
 
-// tagIn returns the tag if guests is the result of tag(). Unless expr is that call, { tag = "101" } is a guest named "tag".
+// tagIn returns the tag if the attribute `guests` selects by tag. tag("web") evaluates to { tag = "web" }, which looks
+// like a map of names to IDs. So a value that is a valid ID counts as a tag only if expr is a call of tag().
 func tagIn(guests map[string]cty.Value, expr hcl.Expression) (tag string, found bool) {
 	v, found := guests["tag"]
 	if !found || len(guests) > 1 || v.IsNull() || v.Type() != cty.String {
@@ -40,22 +42,23 @@ func (l *loader) declareTag(g *groupDecl, cluster, tag string, at hcl.Range) {
 }
 
 // declareTaggedGuests adds the selected guests to their groups. A guest that is a host already keeps its name and login.
-func (l *loader) declareTaggedGuests(taken map[inventory.Guest]string) {
-	bearers := l.countGuestNames()
+func (l *loader) declareTaggedGuests(hostNameOf map[inventory.Guest]string) {
+	nameCounts := l.countGuestNames()
 	for _, g := range l.skeleton.groups {
 		selected := l.opts.TaggedGuests[g.cluster][g.tag]
 		for _, id := range slices.Sorted(maps.Keys(selected)) {
 			guest := inventory.Guest{Cluster: g.cluster, ID: id}
-			if name, isHost := taken[guest]; isHost {
+			if name, isHost := hostNameOf[guest]; isHost {
 				g.guests = append(g.guests, name)
 				l.skeleton.shareLogin(g, name)
 				continue
 			}
+			// Take the first candidate that is a unique and valid host name, or else the last.
 			names := guestname.Candidates(selected[id], id, g.cluster)
-			for len(names) > 1 && (bearers[strings.ToLower(names[0])] > 1 || checkName("host", names[0], hcl.Range{}) != nil) {
+			for len(names) > 1 && (nameCounts[strings.ToLower(names[0])] > 1 || checkName("host", names[0], hcl.Range{}) != nil) {
 				names = names[1:]
 			}
-			taken[guest] = names[0]
+			hostNameOf[guest] = names[0]
 			l.report(l.skeleton.addGuest(g, names[0], guest, g.block.DefRange))
 		}
 	}

@@ -11,14 +11,54 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// The members of a group with guests = tag(…) are unknown until they have been read from the cluster. This file finds
-// out which tags a command needs to have read.
+// The members of a group with guests = tag(…) are unknown until they have been read from the cluster. Until then, the
+// group is pending. A command should contact only the clusters whose guests it may use, so the controller asks
+// TagsToSelect which tags to read, and then loads the site again.
 
 // pendingGroups are the groups that lack guests: those with a tag, and those that contain one.
 type pendingGroups []*groupDecl
 
 // awaitsGuests is the reason given for an unknown host list whose pattern may match the guests of a pending group.
 var awaitsGuests = &engine.Unknown{Reason: "the guests are selected by tag when the run starts"}
+
+// TagsToSelect lists by cluster the tags that Options.TaggedGuests needs before the runbooks can run, or the host
+// patterns can be read. A cluster comes with all of its tags, since a guest gets the variables of all its groups.
+func (d *Document) TagsToSelect(runbooks, patterns []string) map[string][]string {
+	if len(d.pending) == 0 {
+		return nil
+	}
+	// The walk follows references, and so finds the groups that are used by name.
+	w := d.newSourceWalk(d.declarationsByName())
+	needsAllClusters := false
+	for _, term := range input.List(strings.Join(patterns, ",")) {
+		if name := strings.TrimPrefix(term, "group:"); d.pending.hasTagGroup(name) {
+			w.reach("group." + name)
+		} else if _, err := inventory.Select(d.Site, term); err != nil || d.pending.mayMatch(patterns) {
+			needsAllClusters = true // an unknown name may be that of a guest
+		}
+	}
+	for _, rb := range d.built {
+		if slices.Contains(runbooks, rb.Name) {
+			w.reach("runbook." + rb.Name)
+			w.reach("gate")
+			needsAllClusters = needsAllClusters || hostsAwaitGuests(rb) || d.varsAwaitGuests(rb)
+		}
+	}
+	usedClusters := map[string]bool{}
+	for _, g := range d.pending {
+		if _, reached := w.found["group."+g.name]; reached {
+			usedClusters[g.cluster] = true
+			needsAllClusters = needsAllClusters || g.content.Attributes["hosts"] != nil // its members may be guests of any cluster
+		}
+	}
+	tags := map[string][]string{}
+	for _, g := range d.pending {
+		if g.tag != "" && (needsAllClusters || usedClusters[g.cluster]) {
+			tags[g.cluster] = lists.AppendNew(tags[g.cluster], g.tag)
+		}
+	}
+	return tags
+}
 
 func (s *skeleton) pendingGroups() pendingGroups {
 	return lists.Filter(s.groups, func(g *groupDecl) bool { return g.pending })
@@ -30,13 +70,13 @@ func (p pendingGroups) mayMatch(patterns []string) bool {
 	if len(p) == 0 || len(terms) == 0 {
 		return false
 	}
-	startsFromAll := true
+	startsFromAll := true // a list with only exclusions means "all hosts except these"
 	for _, term := range terms {
 		name, excludes := strings.CutPrefix(term, "!")
 		startsFromAll = startsFromAll && excludes
-		isWide := name == "all" || strings.ContainsAny(name, "*?[")
+		isWildcard := name == "all" || strings.ContainsAny(name, "*?[")
 		isNamed := func(g *groupDecl) bool { return g.name == strings.TrimPrefix(name, "group:") }
-		if (isWide && !excludes) || slices.ContainsFunc(p, isNamed) {
+		if (isWildcard && !excludes) || slices.ContainsFunc(p, isNamed) {
 			return true
 		}
 	}
@@ -62,44 +102,6 @@ func patternsIn(v cty.Value) (patterns []string) {
 		}
 	}
 	return patterns
-}
-
-// TagsToSelect lists by cluster the tags that Options.TaggedGuests needs before the runbooks can run, or the host
-// patterns can be read. A cluster comes with all of its tags, since a guest gets the variables of all its groups.
-func (d *Document) TagsToSelect(runbooks, patterns []string) map[string][]string {
-	if len(d.pending) == 0 {
-		return nil
-	}
-	w := &sourceWalk{d: d, parts: d.declarationsByName(), found: map[string][]byte{}}
-	all := false
-	for _, term := range input.List(strings.Join(patterns, ",")) {
-		if name := strings.TrimPrefix(term, "group:"); d.pending.hasTagGroup(name) {
-			w.reach("group." + name)
-		} else if _, err := inventory.Select(d.Site, term); err != nil || d.pending.mayMatch(patterns) {
-			all = true // an unknown name may be that of a guest
-		}
-	}
-	for _, rb := range d.built {
-		if slices.Contains(runbooks, rb.Name) {
-			w.reach("runbook." + rb.Name)
-			w.reach("gate")
-			all = all || hostsAwaitGuests(rb) || d.varsAwaitGuests(rb)
-		}
-	}
-	used := map[string]bool{}
-	for _, g := range d.pending {
-		if _, reached := w.found["group."+g.name]; reached {
-			used[g.cluster] = true
-			all = all || g.content.Attributes["hosts"] != nil
-		}
-	}
-	tags := map[string][]string{}
-	for _, g := range d.pending {
-		if g.tag != "" && (all || used[g.cluster]) {
-			tags[g.cluster] = lists.AppendNew(tags[g.cluster], g.tag)
-		}
-	}
-	return tags
 }
 
 func (p pendingGroups) hasTagGroup(name string) bool {

@@ -14,27 +14,31 @@ import (
 	"github.com/pxrun/pxrun/internal/base/words"
 )
 
+// This file writes the "Did you mean …?" part of the error about an unknown argument or block. The receiver, bodyPlace,
+// describes the HCL body with the error: p.known lists its valid block or argument names, and p.words translates the
+// names that Terraform, Ansible and Proxmox VE use. A form is a suggestion as it is shown to the user.
+
 // hint suggests a replacement for an unknown attribute or block name in the body that p describes. It prefers a close
 // typo of a valid name, then the equivalent of another tool's name, and only then a looser match. For example, "sport"
 // means source_ports, although it resembles "ports".
 func (p bodyPlace) hint(name string, isBlock bool) string {
 	var forms []string
-	if slip := diag.Slip(name, p.known(isBlock)); slip != "" {
-		forms = append(forms, strconv.Quote(slip))
+	if typo := diag.Slip(name, p.known(isBlock)); typo != "" {
+		forms = append(forms, strconv.Quote(typo))
 	}
-	m := p.meaning(name)
-	if m.Form != "" && !slices.Contains(forms, strconv.Quote(m.Name)) {
-		forms = append(forms, m.Form)
+	translation := p.meaning(name)
+	if translation.Form != "" && !slices.Contains(forms, strconv.Quote(translation.Name)) {
+		forms = append(forms, translation.Form)
 	}
-	if len(forms) > 0 || m.Remark != "" {
-		return didYouMean(strings.Join(forms, " or "), m.Remark)
+	if len(forms) > 0 || translation.Remark != "" {
+		return didYouMean(strings.Join(forms, " or "), translation.Remark)
 	}
 	if hint := p.equivalent(name); hint != "" {
 		return hint
 	}
 	guess := diag.DidYouMean(name, p.known(isBlock))
-	if other := diag.Suggest(name, p.known(!isBlock)); guess == "" && other != "" {
-		guess = didYouMean(p.form(other, !isBlock), "")
+	if ofOtherKind := diag.Suggest(name, p.known(!isBlock)); guess == "" && ofOtherKind != "" {
+		guess = didYouMean(p.form(ofOtherKind, !isBlock), "")
 	}
 	if guess = cmp.Or(guess, p.list(isBlock)); p.words.Open() {
 		guess += fmt.Sprintf(" To set another Proxmox VE option, use options = { %s = … }.", name)

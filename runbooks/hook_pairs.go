@@ -7,6 +7,10 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 )
 
+// A site's hooks often come in pairs: one stops a service before a node's drain, and another starts it after the node
+// has returned to service. The site does not declare these pairs. This file infers them from the hooks' places in the
+// rolling block, and passes them to the engine in HookPoint.Counterpart.
+
 // hookPlace says where hooks run in a rolling block: before or after the task with the given module.
 type hookPlace struct {
 	side   module.Hook
@@ -36,12 +40,12 @@ type placedHook struct {
 // registerHookPoint sets Task.Point for the hook tasks at one place, and saves the place for pairHooks unless all its
 // tasks are checks.
 func (l *loader) registerHookPoint(block *engine.Rolling, at hookPlace, name string, steps []engine.Step) {
-	point, acts := &engine.HookPoint{Name: name}, false
+	point, mayChange := &engine.HookPoint{Name: name}, false
 	for _, t := range tasksIn(steps...) {
 		t.Point = point
-		acts = acts || t.Module.Spec().Purpose != module.Check
+		mayChange = mayChange || t.Module.Spec().Purpose != module.Check
 	}
-	if !acts {
+	if !mayChange {
 		return
 	}
 	if l.placedHooks == nil {
@@ -58,6 +62,8 @@ func pairHooks(hooks []placedHook) {
 	}
 }
 
+// matchingAfterHook chooses the hook that reverts the hooks at a place: one from matchingPlaces or, for a `before`
+// hook, the next hook that typically reverts something. It returns nil if there is none.
 func matchingAfterHook(at hookPlace, later []placedHook) *engine.HookPoint {
 	for _, wanted := range matchingPlaces[at] {
 		if i := slices.IndexFunc(later, func(h placedHook) bool { return h.hookPlace == wanted }); i >= 0 {

@@ -11,13 +11,17 @@ import (
 	"github.com/zclconf/go-cty/cty/function"
 )
 
-// Facts must be read on demand, because a run must not contact every host of the site, but HCL has no lazy attributes.
-// So this file rewrites X.facts to a function call wherever the syntax shows that X is a host. Other attributes named
-// facts are the user's data, and stay unchanged.
+// An expression can read the facts of another host, as in host.pve2.facts. Facts must be read on demand, because a run
+// must not contact every host of the site, but HCL has no lazy attributes. So after parsing, withFactsCall rewrites
+// X.facts to a call of factsFunc.
+//
+// That is right only if X is a host, because the user's own data may also have an attribute named facts. roleOf infers
+// this from the syntax: in `[for n in cluster.nodes : n.facts]`, cluster.nodes has roleHosts, so n has roleHost.
 
 const (
 	// factsName names that function, and the variable with its factsSource. No file can write this name.
 	factsName = "host.NAME.facts"
+	// splatItem names the implicit loop variable in an expression such as cluster.nodes[*].facts.
 	splatItem = "*"
 )
 
@@ -135,7 +139,7 @@ func (r inventoryRole) after(steps hcl.Traversal) inventoryRole {
 	return r
 }
 
-// withFactsCall replaces a reference that leads through the facts of a host.
+// withFactsCall rewrites HOST.facts.REST to factsFunc(HOST, source).REST. It returns any other expression unchanged.
 func (v *loopVariable) withFactsCall(expr hclsyntax.Expression) hclsyntax.Expression {
 	var steps hcl.Traversal
 	var source hclsyntax.Expression

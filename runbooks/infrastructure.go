@@ -12,7 +12,8 @@ import (
 
 var serverRole = lazy.Compile(`^(qdevice|gateway|dns|access|storage:[A-Za-z][\w.-]*|guest:[1-9]\d{2,8})$`)
 
-// infrastructureOf evaluates what a cluster declares its guests to provide.
+// infrastructureOf evaluates a cluster's attribute `infrastructure`, which names the guests that the cluster itself
+// needs, such as a router or a storage server. It returns their roles by guest ID.
 func (l *loader) infrastructureOf(c *clusterDecl) map[int][]string {
 	attribute := c.content.Attributes["infrastructure"]
 	if attribute == nil {

@@ -1,7 +1,6 @@
 package runbooks
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 
@@ -10,34 +9,64 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/zclconf/go-cty/cty"
 )
 
-type hostSelector = func(engine.Scope) ([]string, *engine.Unknown, diag.List)
+// A block, or a task that calls a runbook, passes its `when`, `hosts` and `tags` on to all tasks inside:
+//
+//	block "web" {
+//	  when = var.enabled
+//	  task "service" "nginx" { when = task.conf.changed }
+//	}
+//
+// The engine knows nothing of this inheritance. The builder calls inherit when it enters the block, carries the result
+// in its position, and calls applyToTask for each task. Here, nginx gets the conjunction of both conditions.
+// inherited_hosts.go restricts the hosts.
 
-// inheritedSettings has the `when`, `hosts` and `tags` that a task inherits from enclosing blocks, and from the tasks that call
-// its runbook.
+// inheritedSettings combines the settings of all blocks and calls around a step.
 type inheritedSettings struct {
+	// when is the conjunction of their conditions. Its evaluate function is nil if there is no condition.
 	when condition
 	// hasItem is the part of when that is false if a loop over results has no item for this call (see call_loops.go).
 	hasItem condition
-	// alwaysSkipped says that the condition is false on every host.
+	// alwaysSkipped means that the condition is false on every host.
 	alwaysSkipped bool
 	// hosts, if not nil, restricts the tasks' hosts. replacesHosts means that it also replaces the runbook's hosts.
 	hosts         hostSelector
 	replacesHosts bool
-	// taskFields has the tags, the text of the condition and the references of the expressions; nil if there are none.
+	// taskFields never runs. It holds the fields that applyToTask merges into real tasks: the tags, the text of the
+	// condition, and the dependencies on earlier tasks. It is nil if nothing is inherited.
 	taskFields *engine.Task
-	// blocks are the paths of the blocks.
+	// blocks are the paths of the enclosing blocks, the outermost first.
 	blocks []string
 }
 
-// inherit adds the attributes when, hosts and tags to what the steps at a position inherit.
-func (bu *builder) inherit(attrs hcl.Attributes, p position, name string) inheritedSettings {
-	in := p.inherited
+// inherit returns the settings for the steps inside the named block or call: those that are already inherited at pos,
+// combined with attrs.
+func (bu *builder) inherit(attrs hcl.Attributes, pos position, name string) inheritedSettings {
+	inherited := pos.inherited
 	if len(attrs) == 0 {
-		return in
+		return inherited
 	}
+	fields, when := bu.readAsTask(attrs, pos, name)
+	inherited.when = inherited.applyToTask(fields, when)
+	inherited.taskFields = fields
+	inherited.alwaysSkipped = inherited.isFalse(engine.Scope{})
+	if attr := attrs["hosts"]; attr != nil {
+		var hosts hostSelector
+		if inherited.alwaysSkipped { // the hosts need not be valid, so discard their diagnostics
+			bu.l.quietly(func() { hosts = bu.hostsFunc(attr, pos, name) })
+		} else {
+			hosts = bu.hostsFunc(attr, pos, name)
+		}
+		inherited.hosts = bu.limitHosts(inherited, hosts, attr.Range)
+		inherited.replacesHosts = true
+	}
+	return inherited
+}
+
+// readAsTask reads the attributes of a block or call with the code for a task's attributes. It returns a placeholder task
+// with the tags and dependencies, and the condition.
+func (bu *builder) readAsTask(attrs hcl.Attributes, pos position, name string) (*engine.Task, condition) {
 	content := &hcl.BodyContent{Attributes: attrs}
 	body := &hclsyntax.Body{Attributes: hclsyntax.Attributes{}}
 	for key, attr := range attrs {
@@ -46,35 +75,21 @@ func (bu *builder) inherit(attrs hcl.Attributes, p position, name string) inheri
 		}
 	}
 	t := &engine.Task{Name: bu.prefix + name}
-	bu.constants(t, content)
-	sc := bu.scope(p, "")
-	sc.self = true
-	own := bu.when(t, content, sc, p)
+	bu.constants(t, content) // sets the tags
+	available := bu.scope(pos, "")
+	available.self = true // the condition may depend on the host
+	when := bu.when(t, content, available, pos)
 	t.Follows = bu.tasksTestedByBody(body, changeAttributes)
 	t.Handles = bu.tasksTestedByBody(body, failureAttributes)
-	bu.addTaskReferences(t, body, p)
-	in.when = in.applyToTask(t, own)
-	in.taskFields = t
-	in.alwaysSkipped = in.isFalse(engine.Scope{})
-	if attr := attrs["hosts"]; attr != nil {
-		var hosts hostSelector
-		build := func() { hosts = bu.hostsFunc(attr, p, name) }
-		if in.alwaysSkipped {
-			bu.l.quietly(build)
-		} else {
-			build()
-		}
-		in.hosts = bu.limitHosts(in, hosts, attr.Range)
-		in.replacesHosts = true
-	}
-	return in
+	bu.addTaskReferences(t, body, pos)
+	return t, when
 }
 
 // applyToTask adds the inherited settings, except hosts, to a task. It returns the task's own condition combined with
 // the inherited condition.
-func (in inheritedSettings) applyToTask(t *engine.Task, own condition) condition {
-	t.Blocks = in.blocks
-	outer := in.taskFields
+func (inherited inheritedSettings) applyToTask(t *engine.Task, own condition) condition {
+	t.Blocks = inherited.blocks
+	outer := inherited.taskFields
 	if outer == nil {
 		return own
 	}
@@ -89,7 +104,7 @@ func (in inheritedSettings) applyToTask(t *engine.Task, own condition) condition
 		}
 		return append(outer.Refers(nil), refers(item)...)
 	}
-	if in.when.evaluate == nil {
+	if inherited.when.evaluate == nil {
 		return own
 	}
 	if t.Condition == "" {
@@ -97,14 +112,15 @@ func (in inheritedSettings) applyToTask(t *engine.Task, own condition) condition
 	} else {
 		t.Condition = outer.Condition + ", and if " + t.Condition
 	}
-	both := in.when.and(own)
+	both := inherited.when.and(own)
 	t.When = both.evaluate
 	t.NeedsFacts = t.NeedsFacts || both.facts
-	t.Items = emptyWhereSkipped(in, t.Items)
+	t.Items = emptyWhereSkipped(inherited, t.Items)
 	return both
 }
 
-// and evaluates the inner condition only where the outer one may hold.
+// and returns the conjunction of two conditions, each of which is true, false or not known yet. Like &&, it does not
+// evaluate inner if c is false.
 func (c condition) and(inner condition) condition {
 	if inner.evaluate == nil {
 		return c
@@ -126,6 +142,7 @@ func (c condition) and(inner condition) condition {
 	return both
 }
 
+// isFalse reports whether the condition is certainly false. With an empty scope, that means false on every host.
 func (c condition) isFalse(s engine.Scope) bool {
 	if c.evaluate == nil {
 		return false
@@ -134,96 +151,14 @@ func (c condition) isFalse(s engine.Scope) bool {
 	return !holds && unknown == nil && !diags.HasErrors()
 }
 
-func (in inheritedSettings) isFalse(s engine.Scope) bool { return in.when.isFalse(s) }
+func (inherited inheritedSettings) isFalse(s engine.Scope) bool { return inherited.when.isFalse(s) }
 
-// emptyWhereSkipped wraps a list of hosts or items: where the inherited condition is false, an invalid or unknown list
-// becomes empty.
-func emptyWhereSkipped[T any](
-	in inheritedSettings, list func(engine.Scope) ([]T, *engine.Unknown, diag.List),
-) func(engine.Scope) ([]T, *engine.Unknown, diag.List) {
-	if list == nil || in.when.evaluate == nil {
-		return list
-	}
-	return func(s engine.Scope) ([]T, *engine.Unknown, diag.List) {
-		all, unknown, diags := list(s)
-		if (diags.HasErrors() && in.isFalse(s)) || (unknown != nil && in.isFalse(engine.Scope{Host: s.Host})) {
-			return []T{}, nil, nil
-		}
-		return all, unknown, diags
-	}
-}
-
-// limitHosts intersects a step's own hosts with the inherited hosts, and warns if none remains.
-func (bu *builder) limitHosts(in inheritedSettings, own hostSelector, at hcl.Range) hostSelector {
-	own = emptyWhereSkipped(in, own)
-	if in.hosts == nil {
-		return own
-	}
-	limited := func(s engine.Scope) ([]string, *engine.Unknown, diag.List) {
-		outer, outerUnknown, outerDiags := in.hosts(s)
-		names, unknown, diags := own(s)
-		unknown = cmp.Or(outerUnknown, unknown)
-		diags = slices.Concat(outerDiags, diags)
-		switch {
-		case unknown != nil || diags.HasErrors():
-			return nil, unknown, diags
-		case names == nil || slices.Equal(names, outer):
-			return outer, nil, diags
-		}
-		return slices.DeleteFunc(slices.Clone(names), func(host string) bool { return !slices.Contains(outer, host) }), nil, diags
-	}
-	outer, _, _ := in.hosts(engine.Scope{})
-	names, _, _ := own(engine.Scope{})
-	if shared, _, _ := limited(engine.Scope{}); len(shared) == 0 && len(names) > 0 && len(outer) > 0 {
-		bu.l.report(diag.Warning("No hosts", fmt.Sprintf("This step selects %s, but its block or calling task is limited to %s, so nothing will be done here. "+
-			"Use delegate_to to act on another host.", summarizeHosts(names), summarizeHosts(outer)), at))
-	}
-	return limited
-}
-
-// limitRolling restricts a rolling block to the inherited hosts, and drops the hosts on which the inherited condition
-// is false before the run.
-func (bu *builder) limitRolling(r *engine.Rolling, in inheritedSettings) {
-	over := bu.hostsWithItem(in.hasItem, bu.limitHosts(in, r.Over, r.Range))
-	r.Over = over
-	if in.when.evaluate == nil {
-		return
-	}
-	r.Over = func(s engine.Scope) ([]string, *engine.Unknown, diag.List) {
-		names, unknown, diags := over(s)
-		return slices.DeleteFunc(slices.Clone(names), func(name string) bool {
-			host, _ := bu.l.site.Host(name)
-			return in.isFalse(engine.Scope{Host: &host})
-		}), unknown, diags
-	}
-}
-
-// switchOff returns a copy of a task block with when = false, so that its settings need not be valid. It is for tasks
-// whose inherited condition is false on every host.
-func (bu *builder) switchOff(b *hcl.Block) *hcl.Block {
-	body, isSyntax := withTrue(b.Body, "when").(*hclsyntax.Body)
-	m, _ := bu.resolve(b)
-	if !isSyntax || m == nil {
-		return b
-	}
-	if _, own := m.Args().Field("when"); own {
-		return b
-	}
-	off := *b
-	off.Body = rewriteAttributes(body, func(attr *hclsyntax.Attribute) hclsyntax.Expression {
-		if attr.Name == "when" {
-			return withFixedValue(attr.Expr, cty.False)
-		}
-		return attr.Expr
-	})
-	return &off
-}
-
-// inheritFromCall takes when, hosts and tags out of a task that uses a runbook, unless they are arguments of that runbook.
-func (bu *builder) inheritFromCall(b *hcl.Block, declared []*Variable, p position) (*hcl.Block, inheritedSettings) {
+// inheritFromCall is inherit for a task that calls a runbook. It also returns the task without when, hosts and tags, so
+// that only the runbook's arguments remain. An attribute that the runbook declares as an argument is not inherited.
+func (bu *builder) inheritFromCall(b *hcl.Block, declared []*Variable, pos position) (*hcl.Block, inheritedSettings) {
 	body, isSyntax := b.Body.(*hclsyntax.Body)
 	if !isSyntax {
-		return b, p.inherited
+		return b, pos.inherited
 	}
 	rest := rewriteAttributes(body, func(attr *hclsyntax.Attribute) hclsyntax.Expression { return attr.Expr })
 	attrs := hcl.Attributes{}
@@ -233,26 +168,26 @@ func (bu *builder) inheritFromCall(b *hcl.Block, declared []*Variable, p positio
 			delete(rest.Attributes, attr.Name)
 		}
 	}
-	in := bu.inherit(attrs, p, b.Labels[1])
-	if in.alwaysSkipped { // its arguments need not be valid
+	inherited := bu.inherit(attrs, pos, b.Labels[1])
+	if inherited.alwaysSkipped { // its arguments need not be valid
 		rest = withUnknownAttributes(rest)
 	}
 	call := *b
 	call.Body = rest
-	return &call, in
+	return &call, inherited
 }
 
 // forBuiltIn makes the inherited condition the same for all hosts, since a built-in runbook runs whole or not at all.
-func (bu *builder) forBuiltIn(in inheritedSettings, call *hcl.Block) inheritedSettings {
-	if in.hosts != nil || in.when.self {
+func (bu *builder) forBuiltIn(inherited inheritedSettings, call *hcl.Block) inheritedSettings {
+	if inherited.hosts != nil || inherited.when.self {
 		bu.l.report(diag.Error("Built-in runbook limited to some hosts", fmt.Sprintf("The tasks of %q depend on each other for safety, so the runbook cannot run partially. "+
 			"Do not restrict the runbook with \"hosts\", or with a \"when\" condition that uses \"self\". "+
 			"Select nodes with the runbook's arguments, or with --limit.", call.Labels[0]), call.DefRange))
 	}
-	if evaluate := in.when.evaluate; evaluate != nil {
-		in.when.evaluate = func(s engine.Scope) (bool, *engine.Unknown, diag.List) {
+	if evaluate := inherited.when.evaluate; evaluate != nil {
+		inherited.when.evaluate = func(s engine.Scope) (bool, *engine.Unknown, diag.List) {
 			return evaluate(engine.Scope{Results: s.Results})
 		}
 	}
-	return in
+	return inherited
 }

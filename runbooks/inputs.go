@@ -51,3 +51,17 @@ func (d *Document) SensitiveArgument(runbook, name string) bool {
 		return rb.Name == runbook && slices.ContainsFunc(rb.Arguments, func(a Argument) bool { return a.Name == name && a.Sensitive })
 	})
 }
+
+// givenArguments returns the command line's arguments as NAME=VALUE, without duplicates and sensitive arguments.
+func (l *loader) givenArguments(declared []*Variable) (given []string) {
+	values := map[string]string{}
+	for _, taskArguments := range l.opts.Arguments {
+		values[taskArguments.Name] = taskArguments.Value
+	}
+	for _, v := range declared {
+		if value, ok := values[v.Name]; ok && !v.Sensitive {
+			given = append(given, v.Name+"="+value)
+		}
+	}
+	return given
+}

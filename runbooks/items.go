@@ -1,7 +1,6 @@
 package runbooks
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 
@@ -12,174 +11,86 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// This file expands for_each while the site is loaded. An engine.Task has only one value for each setting, such as
-// hosts or timeout. So a task block whose settings use `each` becomes one engine.Task per item. A task that calls a
-// runbook is also expanded per item.
-
-// rewriteSettings returns a copy of a task's body with expr applied to the settings that are fixed before the run. The
-// module's arguments and the task's `when` and `for_each` stay unchanged.
-func rewriteSettings(
-	body *hclsyntax.Body, common *hcl.BodySchema, expr func(*hclsyntax.Attribute) hclsyntax.Expression,
-) *hclsyntax.Body {
-	only := func(body *hclsyntax.Body, names []string) *hclsyntax.Body {
-		return rewriteAttributes(body, func(attr *hclsyntax.Attribute) hclsyntax.Expression {
-			if attr.Name != "when" && attr.Name != "for_each" && slices.Contains(names, attr.Name) {
-				return expr(attr)
-			}
-			return attr.Expr
-		})
-	}
-	task := bodyPlace{schema: common}
-	settings := []string{"timeout", "attempts", "delay"}
-	other := only(body, task.known(false))
-	other.Blocks = valuesOf(body.Blocks, func(b *hclsyntax.Block) *hclsyntax.Block {
-		switch {
-		case slices.Contains(task.known(true), b.Type):
-			return withBody(b, only(b.Body, settings))
-		case slices.Contains(task.known(true), generatedBlockType(b)):
-			inner := rewriteAttributes(b.Body, expr)
-			if iteratorOf(b) != "each" { // an iterator of that name shadows the task's `each`
-				inner.Blocks = valuesOf(inner.Blocks, func(c *hclsyntax.Block) *hclsyntax.Block {
-					return withBody(c, only(c.Body, settings))
-				})
-			}
-			return withBody(b, inner)
-		}
-		return b
-	})
-	return other
-}
+// Normally the engine runs a task's for_each itself. But an engine.Task has only one value for each setting, such as
+// hosts, timeout or retry. So if a setting uses `each`, as in `hosts = each.value.node`, the builder expands the loop
+// while the site is loaded, and builds one engine.Task named NAME[KEY] for each item.
 
 // buildTasks builds the engine tasks for a task block: one task, or one per item if the settings use `each`.
-func (bu *builder) buildTasks(b *hcl.Block, p position) (all []*engine.Task) {
+func (bu *builder) buildTasks(b *hcl.Block, pos position) []*engine.Task {
 	if bu.l.hasTooManyErrors() {
 		return nil
 	}
 	body, isSyntax := b.Body.(*hclsyntax.Body)
-	m, _ := bu.resolve(b)
-	perItem := false
-	if isSyntax && m != nil && body.Attributes["for_each"] != nil {
-		rewriteSettings(body, commonSchema(m), func(attr *hclsyntax.Attribute) hclsyntax.Expression {
-			perItem = perItem || slices.ContainsFunc(attr.Expr.Variables(), isEach)
-			return attr.Expr
-		})
+	mod, _ := bu.resolve(b)
+	hasLoop := isSyntax && mod != nil && body.Attributes["for_each"] != nil
+	if hasLoop && settingsUseEach(body, commonSchema(mod)) {
+		return bu.buildTaskPerItem(b, body, commonSchema(mod), pos)
 	}
-	if !perItem {
-		if t := bu.conditionalTask(b, p, cty.NilVal); t != nil {
-			all = append(all, t)
-		}
-		return all
+	if t := bu.conditionalTask(b, pos, cty.NilVal); t != nil {
+		return []*engine.Task{t}
 	}
-	whole := &taskShape{}
-	valid, _ := bu.withoutInvalidSettings(b, cty.NilVal)
-	bu.buildFixedItems(valid.Body.(*hclsyntax.Body).Attributes["for_each"], p, func(item *engine.Item, each cty.Value) {
-		one := *b
-		one.Body = rewriteSettings(body, commonSchema(m), bindEach(each))
-		t := bu.conditionalTask(&one, p, each)
-		shape := bu.env.tasks[b.Labels[1]]
-		whole.path = t.Path
-		if item == nil {
-			t.Hosts = func(engine.Scope) ([]string, *engine.Unknown, diag.List) { return []string{}, nil, nil }
-		} else {
-			t.Items = func(engine.Scope) ([]engine.Item, *engine.Unknown, diag.List) { return []engine.Item{*item}, nil, nil }
-			t.Path, t.Name = t.Path+"["+item.Key+"]", t.Name+"["+item.Key+"]"
-		}
-		for _, gate := range t.Gates {
-			gate.Path = t.Path
-		}
-		shape.name = t.Name
-		all, whole.parts = append(all, t), append(whole.parts, shape)
+	return nil
+}
+
+// settingsUseEach reports whether a setting depends on the item. common is the schema of the settings that all tasks have.
+func settingsUseEach(body *hclsyntax.Body, common *hcl.BodySchema) (found bool) {
+	rewriteSettings(body, common, func(attr *hclsyntax.Attribute) hclsyntax.Expression {
+		found = found || slices.ContainsFunc(attr.Expr.Variables(), isEach)
+		return attr.Expr
 	})
-	bu.env.tasks[b.Labels[1]] = whole
-	return all
+	return found
 }
 
-func isEach(t hcl.Traversal) bool { return t.RootName() == "each" }
-
-func bindEach(each cty.Value) func(*hclsyntax.Attribute) hclsyntax.Expression {
-	return func(attr *hclsyntax.Attribute) hclsyntax.Expression { return withBoundName(attr.Expr, "each", each) }
+// buildTaskPerItem builds the tasks NAME[KEY]. It registers them together under NAME, so that later expressions see
+// one result.
+func (bu *builder) buildTaskPerItem(b *hcl.Block, body *hclsyntax.Body, common *hcl.BodySchema, pos position) (tasks []*engine.Task) {
+	name := b.Labels[1]
+	combined := &taskShape{}
+	valid, _ := bu.withoutInvalidSettings(b, cty.NilVal)
+	bu.buildFixedItems(valid.Body.(*hclsyntax.Body).Attributes["for_each"], pos, func(item *engine.Item, each cty.Value) {
+		itemBlock := *b
+		itemBlock.Body = rewriteSettings(body, common, bindEach(each))
+		t := bu.conditionalTask(&itemBlock, pos, each)
+		combined.path = t.Path
+		restrictToItem(t, item)
+		shape := bu.env.tasks[name]
+		shape.name = t.Name
+		combined.parts = append(combined.parts, shape)
+		tasks = append(tasks, t)
+	})
+	bu.env.tasks[name] = combined
+	return tasks
 }
 
-func eachOf(item *engine.Item) cty.Value {
+// restrictToItem makes a task run for one item, and names it after the item. With a nil item, the task runs on no host.
+func restrictToItem(t *engine.Task, item *engine.Item) {
 	if item == nil {
-		return cty.DynamicVal
+		t.Hosts = func(engine.Scope) ([]string, *engine.Unknown, diag.List) { return []string{}, nil, nil }
+	} else {
+		t.Items = func(engine.Scope) ([]engine.Item, *engine.Unknown, diag.List) { return []engine.Item{*item}, nil, nil }
+		t.Path += "[" + item.Key + "]"
+		t.Name += "[" + item.Key + "]"
 	}
-	return cty.ObjectVal(map[string]cty.Value{"key": cty.StringVal(item.Key), "value": item.Value})
-}
-
-// buildRunbookCalls builds the steps of a called runbook, once for each for_each item of the calling task b, or just once.
-func (bu *builder) buildRunbookCalls(called, b *hcl.Block, p position) (steps []engine.Step, made map[string]taskInfo) {
-	body, isSyntax := b.Body.(*hclsyntax.Body)
-	content, _, _ := called.Body.PartialContent(runbookSchema) // expand reports what is wrong
-	declares := func(name string) bool {
-		return slices.ContainsFunc(content.Blocks.OfType("argument"), func(a *hcl.Block) bool { return a.Labels[0] == name })
+	for _, gate := range t.Gates {
+		gate.Path = t.Path
 	}
-	if !isSyntax || declares("for_each") || body.Attributes["for_each"] == nil {
-		return bu.expand(called, b, p)
-	}
-	body = rewriteAttributes(body, func(attr *hclsyntax.Attribute) hclsyntax.Expression { return attr.Expr })
-	var loop *resultLoop
-	if u := bu.env.usesOf(body.Attributes["for_each"].Expr.Variables()); len(u.tasks) > 0 && !u.facts { // an item could change facts
-		if !declares("when") {
-			p = bu.hoistCondition(body, p)
-		}
-		loop = bu.loopOverResults(body, p)
-	}
-	if !declares("max_items") { // whether an argument holds results depends on the caller
-		delete(body.Attributes, "max_items")
-	}
-	byItem := map[string]*taskShape{}
-	byHost := bu.itemsByHost(called, b, body, p)
-	build := func(item *engine.Item, each cty.Value) {
-		key := cmp.Or(item, &engine.Item{Key: "0"}).Key
-		bind, at := bindEach(each), p
-		if byHost != nil {
-			bind = byHost.bindEach(key)
-			at = bu.onlyHostsWith(byHost, key, p)
-		}
-		if loop != nil {
-			slot := bu.bindSlot(loop, b, key)
-			bind = bindEachToSlot(slot)
-			at = bu.onlyIfFilled(loop, slot, b, p)
-		}
-		one := callForItem(b, rewriteAttributes(body, bind), key)
-		more, _ := bu.expand(called, one, at)
-		if item != nil {
-			steps = append(steps, more...)
-			byItem[key] = bu.env.tasks[one.Labels[1]]
-		}
-		delete(bu.env.tasks, one.Labels[1])
-	}
-	switch {
-	case loop != nil:
-		bu.buildEach(loop.slotItems(), loop.forEach, build)
-	case byHost != nil:
-		bu.buildEach(byHost.keys(), byHost.forEach, build)
-	default:
-		bu.buildFixedItems(body.Attributes["for_each"], p, build)
-	}
-	bu.env.tasks[b.Labels[1]] = runbookCallShape(byItem)
-	bu.env.tasks[b.Labels[1]].byItem = byItem
-	bu.env.tasks[b.Labels[1]].loop = loop
-	bu.env.tasks[b.Labels[1]].env = bu.env
-	return steps, map[string]taskInfo{b.Labels[1]: {any: true}}
 }
 
 // buildFixedItems evaluates for_each and calls build for each item, until an item has an error. Without items, it calls build
 // once with nil, so that the block is still validated.
-func (bu *builder) buildFixedItems(attr *hclsyntax.Attribute, p position, build func(item *engine.Item, each cty.Value)) {
+func (bu *builder) buildFixedItems(attr *hclsyntax.Attribute, pos position, build func(item *engine.Item, each cty.Value)) {
 	l := bu.l
-	sc, u := bu.scope(p, ""), bu.env.usesOf(attr.Expr.Variables())
+	sc, deps := bu.scope(pos, ""), bu.env.usesOf(attr.Expr.Variables())
 	sc.self = true
-	items, _, diags := bu.itemsFunc(attr.AsHCLAttribute(), nil, sc, p)(engine.Scope{})
+	items, _, diags := bu.itemsFunc(attr.AsHCLAttribute(), nil, sc, pos)(engine.Scope{})
 	l.report(diags)
-	if !diags.HasErrors() && (u.self || u.facts) {
+	if !diags.HasErrors() && (deps.self || deps.facts) {
 		items = nil
 		l.report(diag.Error("Items depend on the host", "These items determine the run's steps, hosts or settings, so they must be known before the run. "+
 			"In a module's task, use each.key and each.value only in the arguments and in the \"when\" condition. "+
 			"In a task that calls a runbook, for_each can use self.vars and results, but not "+
 			"facts. Pass facts as an argument, and put for_each on the tasks inside the called runbook.", attr.Expr.Range()))
-	} else if !diags.HasErrors() && len(u.tasks) > 0 {
+	} else if !diags.HasErrors() && len(deps.tasks) > 0 {
 		items = nil
 		l.report(diag.Error("Items not known before the run", "for_each cannot use a task's result here, because the items "+
 			"determine the steps, hosts or settings of the run. Iterate over a variable or local value, and look the result "+
@@ -188,7 +99,8 @@ func (bu *builder) buildFixedItems(attr *hclsyntax.Attribute, p position, build 
 	bu.buildEach(items, attr, build)
 }
 
-// buildEach is forEach for items that are evaluated already.
+// buildEach calls build for items that are already evaluated. It names the item in each error, including the errors of
+// the checks that build defers in bu.checks, and skips all further work after the first error.
 func (bu *builder) buildEach(items []engine.Item, attr *hclsyntax.Attribute, build func(item *engine.Item, each cty.Value)) {
 	l := bu.l
 	if l.taskCount += len(items); l.taskCount > maxExpandedTasks && len(items) > 0 {
@@ -199,55 +111,67 @@ func (bu *builder) buildEach(items []engine.Item, attr *hclsyntax.Attribute, bui
 	if len(items) == 0 {
 		build(nil, cty.DynamicVal)
 	}
-	wrong := false
-	about := func(item engine.Item, do func()) {
-		if first := len(l.diags); !wrong {
+	failed := false
+	runForItem := func(item engine.Item, do func()) {
+		if first := len(l.diags); !failed {
 			do()
-			wrong = annotateErrors(l.diags[first:], fmt.Sprintf("the item %q", item.Key)).HasErrors()
+			failed = annotateErrors(l.diags[first:], fmt.Sprintf("the item %q", item.Key)).HasErrors()
 		}
 	}
 	for _, item := range items {
 		first := len(bu.checks)
-		about(item, func() { build(&item, eachOf(&item)) })
+		runForItem(item, func() { build(&item, eachOf(&item)) })
 		for i, check := range bu.checks[first:] {
-			bu.checks[first+i] = func() { about(item, check) }
+			bu.checks[first+i] = func() { runForItem(item, check) }
 		}
 	}
 }
 
-// withCommonBlocks generates the retry, check, before and after blocks of a task, which are fixed before the run.
-// each is cty.NilVal if they do not depend on the item.
-func (bu *builder) withCommonBlocks(body *hclsyntax.Body, common *hcl.BodySchema, each cty.Value) *hclsyntax.Body {
-	plain := *body
-	plain.Blocks = nil
-	for _, b := range body.Blocks {
-		i := slices.IndexFunc(common.Blocks, func(h hcl.BlockHeaderSchema) bool { return h.Type == generatedBlockType(b) })
-		if i < 0 {
-			plain.Blocks = append(plain.Blocks, b)
-			continue
-		}
-		d, diags := readDynamic(b, common.Blocks[i])
-		if d != nil {
-			sc := bu.fixedScope()
-			sc.each = each != cty.NilVal
-			diags = bu.l.check(d.forEach, sc)
-			for _, label := range d.labels {
-				diags = append(diags, bu.l.check(label, d.contentScope(bu.l, sc))...)
+// rewriteSettings returns a copy of a task's body with expr applied to the settings that are fixed before the run. The
+// module's arguments and the task's `when` and `for_each` stay unchanged.
+func rewriteSettings(
+	body *hclsyntax.Body, common *hcl.BodySchema, expr func(*hclsyntax.Attribute) hclsyntax.Expression,
+) *hclsyntax.Body {
+	rewriteNamed := func(body *hclsyntax.Body, names []string) *hclsyntax.Body {
+		return rewriteAttributes(body, func(attr *hclsyntax.Attribute) hclsyntax.Expression {
+			if attr.Name != "when" && attr.Name != "for_each" && slices.Contains(names, attr.Name) {
+				return expr(attr)
 			}
-		}
-		if bu.l.report(diags); diags.HasErrors() {
-			continue
-		}
-		x := &blockExpander{evaluate: bu.l.src.budget.Together()}
-		ctx := bu.env.fixedContext(bodyVariables(b.Body))
-		all, _, diags := x.generate(d, withName(ctx, "each", each)) // only a secret that was not read is unknown
-		bu.l.report(diags)
-		for _, g := range all {
-			g.block.Body = rewriteAttributes(d.content, func(attr *hclsyntax.Attribute) hclsyntax.Expression {
-				return withBoundName(attr.Expr, d.iterator, g.iterator)
-			})
-			plain.Blocks = append(plain.Blocks, g.block)
-		}
+			return attr.Expr
+		})
 	}
-	return &plain
+	task := bodyPlace{schema: common}
+	nestedSettings := []string{"timeout", "attempts", "delay"}
+	rewritten := rewriteNamed(body, task.known(false))
+	rewritten.Blocks = valuesOf(body.Blocks, func(b *hclsyntax.Block) *hclsyntax.Block {
+		switch {
+		case slices.Contains(task.known(true), b.Type):
+			return withBody(b, rewriteNamed(b.Body, nestedSettings))
+		case slices.Contains(task.known(true), generatedBlockType(b)):
+			inner := rewriteAttributes(b.Body, expr)
+			if iteratorOf(b) != "each" { // an iterator of that name shadows the task's `each`
+				inner.Blocks = valuesOf(inner.Blocks, func(c *hclsyntax.Block) *hclsyntax.Block {
+					return withBody(c, rewriteNamed(c.Body, nestedSettings))
+				})
+			}
+			return withBody(b, inner)
+		}
+		return b
+	})
+	return rewritten
+}
+
+func isEach(t hcl.Traversal) bool { return t.RootName() == "each" }
+
+// bindEach returns a rewrite for attributes that gives the variable `each` a fixed value.
+func bindEach(each cty.Value) func(*hclsyntax.Attribute) hclsyntax.Expression {
+	return func(attr *hclsyntax.Attribute) hclsyntax.Expression { return withBoundName(attr.Expr, "each", each) }
+}
+
+// eachOf returns the HCL variable `each` for an item, or an unknown value for nil.
+func eachOf(item *engine.Item) cty.Value {
+	if item == nil {
+		return cty.DynamicVal
+	}
+	return cty.ObjectVal(map[string]cty.Value{"key": cty.StringVal(item.Key), "value": item.Value})
 }

@@ -7,6 +7,13 @@ import (
 	"github.com/pxrun/pxrun/internal/base/diag"
 )
 
+// A task's for_each can depend on the host, and need not be valid on a host that skips the task:
+//
+//	when     = can(self.vars.disks)
+//	for_each = self.vars.disks
+//
+// This file suppresses the error on such hosts, and validates the items of the other hosts.
+
 // skipInvalidItems wraps t.Items so that an error in for_each is ignored on hosts where the task's condition is false.
 // when lists what the condition depends on.
 func skipInvalidItems(t *engine.Task, when uses) {
@@ -14,14 +21,15 @@ func skipInvalidItems(t *engine.Task, when uses) {
 	if evaluate == nil {
 		return
 	}
-	t.Items = func(m moment) ([]engine.Item, *engine.Unknown, diag.List) {
-		items, unknown, diags := evaluate(m)
-		if !diags.HasErrors() || m.Host == nil || t.When == nil {
+	t.Items = func(current engine.Scope) ([]engine.Item, *engine.Unknown, diag.List) {
+		items, unknown, diags := evaluate(current)
+		if !diags.HasErrors() || current.Host == nil || t.When == nil {
 			return items, unknown, diags
 		}
-		m.Item = nil
-		holds, undecided, problems := t.When(m)
-		needsItem := undecided != nil && when.each && !when.awaitsRun(m)
+		// There are no items, so evaluate the condition without one. If only an item could decide it, the error stands.
+		current.Item = nil
+		holds, undecided, problems := t.When(current)
+		needsItem := undecided != nil && when.each && !when.awaitsRun(current)
 		if holds || needsItem || problems.HasErrors() {
 			return nil, nil, diags
 		}
@@ -30,8 +38,8 @@ func skipInvalidItems(t *engine.Task, when uses) {
 }
 
 // awaitsRun reports whether facts or results are still missing.
-func (u uses) awaitsRun(m moment) bool {
-	return (u.facts && !hasFacts(m.Facts)) || slices.ContainsFunc(u.tasks, func(t taskUse) bool { return !t.known(m) })
+func (u uses) awaitsRun(current engine.Scope) bool {
+	return (u.facts && !hasFacts(current.Facts)) || slices.ContainsFunc(u.tasks, func(t taskUse) bool { return !t.known(current) })
 }
 
 // dryRunEachHost validates a task's arguments at load time, host by host, because its for_each depends on the host. It
@@ -55,7 +63,7 @@ func (bu *builder) dryRunEachHost(t *engine.Task, a *arguments, when condition, 
 			return
 		}
 	}
-	if !checked || len(undecided) > 0 {
+	if !checked || len(undecided) > 0 { // validate what does not depend on the item
 		bu.dryRunItems(a, when, undecided, nil)
 	}
 }

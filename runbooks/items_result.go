@@ -1,17 +1,16 @@
 package runbooks
 
 import (
-	"fmt"
-	"maps"
 	"slices"
 
-	"github.com/hashicorp/hcl/v2"
-	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
-	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/zclconf/go-cty/cty"
 )
+
+// A task block with for_each becomes several engine tasks if its settings differ by item, as with `hosts =
+// each.value.node` (see items.go). Later expressions still expect a single result, task.NAME, so this file merges the
+// results. The taskShape describes the block, and its parts describe the engine tasks.
 
 // engineTasks returns the shapes of the engine tasks that were built from one task block.
 func (s *taskShape) engineTasks() []*taskShape {
@@ -23,37 +22,46 @@ func (s *taskShape) engineTasks() []*taskShape {
 
 // joinedValue returns the value of task.NAME for a block that became one engine task per item (see items.go). If any
 // item runs on the current host, the items of other hosts count as skipped there.
-func (s *taskShape) joinedValue(m moment, how resultUsage, byHost bool) cty.Value {
-	unordered := how
+func (s *taskShape) joinedValue(current engine.Scope, usage resultUsage, withHostResults bool) cty.Value {
+	unordered := usage // the items must stay keyed objects until they are merged
 	unordered.onlyLoopsOverItems = false
-	runsHere := slices.ContainsFunc(s.parts, func(part *taskShape) bool { return part.hasOwnResult(m) })
-	sum := joinResults(valuesOf(s.parts, func(part *taskShape) cty.Value {
-		v := part.value(m, unordered, byHost)
-		if _, ran := m.Results[part.name]; !ran || !runsHere || part.hasOwnResult(m) {
-			return v
+	runsHere := slices.ContainsFunc(s.parts, func(part *taskShape) bool { return part.hasOwnResult(current) })
+	var results []cty.Value
+	for _, part := range s.parts {
+		result := part.value(current, unordered, withHostResults)
+		if _, ran := current.Results[part.name]; ran && runsHere && !part.hasOwnResult(current) {
+			result = part.asSkipped(result, current, usage)
 		}
-		attrs := v.AsValueMap()
-		addStatus(attrs, engine.HostResult{Status: event.Skipped})
-		for _, name := range part.outputs {
-			delete(attrs, name)
-		}
-		// An item that ran on exactly one other host stays visible, except within the same rolling block, where its presence
-		// would depend on the order of the hosts.
-		sameBlock := part.block != nil && part.block == how.block
-		if part.items && (sameBlock || len(m.Results[part.name].Hosts) > 1) {
-			attrs["items"] = cty.EmptyObjectVal
-		}
-		return cty.ObjectVal(attrs)
-	})).AsValueMap()
-	if items, has := sum["items"]; has && s.parts[0].items {
-		sum["items"] = how.inOrder(items)
+		results = append(results, result)
 	}
-	return cty.ObjectVal(sum)
+	joined := joinResults(results).AsValueMap()
+	if items, has := joined["items"]; has && s.parts[0].items {
+		joined["items"] = usage.inOrder(items)
+	}
+	return cty.ObjectVal(joined)
+}
+
+// asSkipped converts the result of an item that ran on other hosts to what the current host sees: skipped, without outputs.
+func (s *taskShape) asSkipped(result cty.Value, current engine.Scope, usage resultUsage) cty.Value {
+	attrs := result.AsValueMap()
+	addStatus(attrs, engine.HostResult{Status: event.Skipped})
+	for _, name := range s.outputs {
+		delete(attrs, name)
+	}
+	// An item that ran on exactly one other host stays visible, except within the same rolling block, where its presence
+	// would depend on the order of the hosts.
+	sameBlock := s.block != nil && s.block == usage.block
+	if s.items && (sameBlock || len(current.Results[s.name].Hosts) > 1) {
+		attrs["items"] = cty.EmptyObjectVal
+	}
+	return cty.ObjectVal(attrs)
 }
 
 // joinResults makes one result of several, as the engine does for the items of one task.
 func joinResults(results []cty.Value) cty.Value { return mergeObjects(results, joinAttribute) }
 
+// joinAttribute merges the values that one attribute has in several results. For a module's output, the last value that
+// is not null wins.
 func joinAttribute(name string, values []cty.Value) cty.Value {
 	last := values[len(values)-1]
 	switch {
@@ -93,37 +101,4 @@ func mergeObjects(objects []cty.Value, merge func(name string, values []cty.Valu
 		merged[name] = merge(name, values)
 	}
 	return cty.ObjectVal(merged)
-}
-
-// explainItemKey rewrites HCL's error about a missing key in task.NAME.items, and lists the available keys.
-func explainItemKey(d *hcl.Diagnostic) {
-	if (d.Summary != diag.InvalidIndex && d.Summary != diag.UnsupportedAttribute) || d.Subject == nil {
-		return
-	}
-	expr := d.Expression
-	if index, ok := expr.(*hclsyntax.IndexExpr); ok {
-		expr = index.Collection
-	}
-	reference, ok := expr.(*hclsyntax.ScopeTraversalExpr)
-	if !ok {
-		return
-	}
-	t := slices.DeleteFunc(slices.Clone(reference.Traversal), func(s hcl.Traverser) bool {
-		return s.SourceRange().Start.Byte >= d.Subject.Start.Byte
-	})
-	if name, _ := step(t, max(len(t)-1, 0)); name != "items" || t.RootName() != "task" {
-		return
-	}
-	items, diags := t.TraverseAbs(d.EvalContext)
-	if diags.HasErrors() || !items.Type().IsObjectType() || items.IsMarked() {
-		return
-	}
-	keys := slices.Sorted(maps.Keys(items.Type().AttributeTypes()))
-	has := "No item has run."
-	if len(keys) > 0 {
-		has = listKeys(keys)
-	}
-	d.Summary, d.Detail = diag.Unknown("item"),
-		fmt.Sprintf("%s has no such key. %s For a list, the key is the item's "+
-			"index. With for_each = toset(…), the key is the item's value.", written(t), has)
 }

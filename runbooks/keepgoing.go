@@ -10,6 +10,9 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/traits"
 )
 
+// The recovery of a lost cluster should restore as much as it can. So a failed task does not stop the run, and a secret
+// that cannot be read fails only the tasks that use it, instead of the whole load.
+
 // keepGoing lets the recovery of a lost cluster continue when one of the site's tasks fails, unless all other tasks
 // depend on that task (ADR 117).
 func (l *loader) keepGoing(steps []engine.Step) {
@@ -26,17 +29,17 @@ func (l *loader) keepGoing(steps []engine.Step) {
 // failWithoutSecret makes a task fail if it uses a secret that could not be read. Otherwise the task's arguments would
 // merely be unknown, and the plan would defer the task.
 func (l *loader) failWithoutSecret(t *engine.Task) {
-	a, evaluate := l.argumentsOf[t], t.Args
-	if a == nil {
+	taskArguments, evaluate := l.argumentsOf[t], t.Args
+	if taskArguments == nil {
 		return
 	}
 	var problems diag.List
-	direct := slices.Sorted(maps.Keys(maps.Collect(l.secretsIn(a.body))))
-	for _, name := range lists.AppendNew(direct, a.uses.secrets...) {
+	direct := slices.Sorted(maps.Keys(maps.Collect(l.secretsIn(taskArguments.body))))
+	for _, name := range lists.AppendNew(direct, taskArguments.uses.secrets...) {
 		problems = append(problems, l.unread[name]...)
 	}
-	needsNoRun := len(a.uses.tasks) == 0 && !a.uses.facts
-	if len(problems) == 0 && needsNoRun { // a local value may bring the secret
+	knownBeforeRun := len(taskArguments.uses.tasks) == 0 && !taskArguments.uses.facts
+	if len(problems) == 0 && knownBeforeRun { // a local value may bring the secret
 		for _, name := range slices.Sorted(maps.Keys(l.unread)) {
 			problems = append(problems, l.unread[name]...)
 		}
@@ -56,27 +59,13 @@ func (l *loader) isRecovery() bool {
 	return !own && (l.opts.Runbook == "recover" || l.opts.Runbook == "recover_complete")
 }
 
-// recordUnreadSecret reports why a secret could not be read. If excused is set, or in a recovery, it saves the reason
+// recordUnreadSecret reports why a secret could not be read. If isOptional is set, or in a recovery, it saves the reason
 // in l.unread instead of failing the load.
-func (l *loader) recordUnreadSecret(name string, why diag.List, excused bool) {
-	if !excused && !l.isRecovery() {
+func (l *loader) recordUnreadSecret(name string, why diag.List, isOptional bool) {
+	if !isOptional && !l.isRecovery() {
 		l.report(why)
 		return
 	}
 	l.unread = maps.Collect(maps.All(l.unread)) // copies of the loader share the old map
 	l.unread[name] = why
-}
-
-// givenArguments returns the command line's arguments as NAME=VALUE, without duplicates and sensitive arguments.
-func (l *loader) givenArguments(declared []*Variable) (given []string) {
-	values := map[string]string{}
-	for _, a := range l.opts.Arguments {
-		values[a.Name] = a.Value
-	}
-	for _, v := range declared {
-		if value, ok := values[v.Name]; ok && !v.Sensitive {
-			given = append(given, v.Name+"="+value)
-		}
-	}
-	return given
 }

@@ -10,44 +10,47 @@ import (
 	"github.com/zclconf/go-cty/cty/function"
 )
 
-// readCallArgument reads one argument from a task that calls a runbook; sc is that task's scope. An argument that
-// depends on the host or on a task result is late: it becomes a binding, which is evaluated on use. ok is false if the
+// A task that calls a runbook can pass an argument that depends on the host or on a task's result, such as `disk =
+// self.vars.disk`. Such a late argument has no value while the site is loaded. It becomes a binding, an expression that
+// is evaluated on use, and its type and validation rules are checked then.
+
+// readCallArgument reads one argument from the calling task. sc lists what that task may refer to. ok is false if the
 // argument keeps its default.
-func (bu *builder) readCallArgument(declared *Variable, content *hcl.BodyContent, sc scope) (g given, ok bool) {
+func (bu *builder) readCallArgument(declared *Variable, content *hcl.BodyContent, sc scope) (passed given, ok bool) {
 	attr := content.Attributes[declared.Name]
 	if attr == nil {
-		return g, false
+		return passed, false
 	}
-	g = given{value: cty.DynamicVal, from: "the task", at: attr.Expr.Range(), wider: refersToObject(attr.Expr)}
+	passed = given{value: cty.DynamicVal, from: "the task", at: attr.Expr.Range(), wider: refersToObject(attr.Expr)}
 	if bu.env.usesOf(attr.Expr.Variables()).constant() {
-		g.value, _, ok = bu.attributes(content).value(attr.Name)
+		passed.value, _, ok = bu.attributes(content).value(attr.Name)
 		// A runbook that is only checked does not know its own arguments, but it does pass them on.
-		return g, ok || (!g.value.IsKnown() && declared.Default == cty.NilVal)
+		return passed, ok || (!passed.value.IsKnown() && declared.Default == cty.NilVal)
 	}
 	sc.self = true
 	diags := bu.l.check(attr.Expr, sc)
 	bu.l.report(diags)
 	if !diags.HasErrors() {
-		g.late = &binding{ref: ref{"arg", attr.Name}, expr: attr.Expr, env: bu.env}
-		g.late.collectUses()
+		passed.late = &binding{ref: ref{"arg", attr.Name}, expr: attr.Expr, env: bu.env}
+		passed.late.collectUses()
 	}
-	return g, true
+	return passed, true
 }
 
 // bindLateArguments makes the arguments that depend on the host or on a result known to the runbook's expressions.
 // defaults are the values that the site gives them in place of null.
 func (bu *builder) bindLateArguments(declared []*Variable, values, defaults map[string]given) {
 	for _, v := range declared {
-		g := values[v.Name]
-		if g.late == nil {
+		passed := values[v.Name]
+		if passed.late == nil {
 			continue
 		}
-		a := lateArgument{declared: *v, given: g, functions: bu.l.functions(v.Range.Filename), hidden: bu.l.hidden, libraries: bu.l.libraries}
+		a := lateArgument{declared: *v, given: passed, functions: bu.l.functions(v.Range.Filename), hidden: bu.l.hidden, libraries: bu.l.libraries}
 		if fallback, set := defaults[v.Name]; set {
 			a.declared.Default = fallback.value
 		}
-		g.late.validate = a.accept
-		bu.env.bindings.add(g.late)
+		passed.late.validate = a.accept
+		bu.env.bindings.add(passed.late)
 	}
 }
 
@@ -87,16 +90,4 @@ func (a lateArgument) accept(value cty.Value) (cty.Value, diag.List) {
 		a.hidden.add(v.Value)
 	}
 	return v.Value, nil
-}
-
-// checkHostsAreFixed refuses a result of the caller in the hosts attribute of a runbook.
-func (bu *builder) checkHostsAreFixed() {
-	for _, t := range bu.env.usesOf(bu.hosts.Expr.Variables()).tasks {
-		if t.env != bu.env {
-			diags := t.unavailableResultError("The hosts attribute of the runbook", bu.hosts.Expr.Range())
-			diags[0].Detail += " Set \"hosts\" in each task of that runbook instead."
-			bu.l.report(diags)
-			return
-		}
-	}
 }

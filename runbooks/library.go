@@ -17,6 +17,9 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
+// A library is a folder or git repository with runbooks, modules and gates that several sites share. A site names it in
+// a block `library "NAME" { source = … }`. This file reads those blocks and parses the libraries' files.
+
 var librarySchema = &hcl.BodySchema{Attributes: []hcl.AttributeSchema{{Name: "source", Required: true}, {Name: "commit"}, {Name: "folder"}}}
 
 // libraries holds the libraries that the site has loaded. It does not change after readLibraries.
@@ -28,6 +31,50 @@ type libraries struct {
 	decls  map[*library.Library]*declarations
 	// runbooks have the form LIBRARY.RUNBOOK.
 	runbooks []string
+}
+
+// readLibraries loads each library, and adds its declarations and diagnostics to the site's.
+func (l *loader) readLibraries() {
+	l.libraries = libraries{byFile: map[string]*library.Library{}, byName: map[string]*library.Library{}, decls: map[*library.Library]*declarations{}}
+	for _, name := range l.decls.libraries.order {
+		b := l.decls.libraries.byName[name]
+		source, diags := librarySource(b, l.opts.Home)
+		l.src.add(diags)
+		if diags.HasErrors() {
+			continue
+		}
+		if err := l.readLibrary(source); err != nil {
+			l.src.add(libraryProblem(b, err))
+		}
+	}
+}
+
+func (l *loader) readLibrary(source library.Source) error {
+	dir := source.Dir()
+	source.Base = l.src.open(source.Base)
+	lib, err := library.Open(source)
+	if err != nil {
+		return err
+	}
+	if lib.Files, err = l.src.readLibraryFiles(dir); err != nil {
+		return err
+	}
+	l.around.seen.add(lib.Root, lib.Digest)
+	var bodies []hcl.Body
+	for _, name := range lib.Files {
+		l.libraries.byFile[name] = lib
+		if body, ok := l.src.files[name].Body.(*hclsyntax.Body); ok {
+			l.src.add(dropForbiddenBlocks(lib, body))
+			bodies = append(bodies, body)
+		}
+	}
+	decls, diags := declare(bodies)
+	l.src.add(diags)
+	l.libraries.all = append(l.libraries.all, lib)
+	l.libraries.byName[lib.Name] = lib
+	l.libraries.decls[lib] = decls
+	l.adoptDeclarations(lib, decls)
+	return nil
 }
 
 // LibrarySources lists the library blocks of a site. It evaluates nothing else, so it works before they are fetched.
@@ -86,50 +133,6 @@ func libraryProblem(b *hcl.Block, err error) diag.List {
 		summary, remedy = "Library altered", "\nTo discard the changes: "+fetch
 	}
 	return diag.Error(summary, fmt.Sprintf("The library %q cannot be used: %v.%s", b.Labels[0], err, remedy), b.DefRange)
-}
-
-// readLibraries loads each library, and adds its declarations and diagnostics to the site's.
-func (l *loader) readLibraries() {
-	l.libraries = libraries{byFile: map[string]*library.Library{}, byName: map[string]*library.Library{}, decls: map[*library.Library]*declarations{}}
-	for _, name := range l.decls.libraries.order {
-		b := l.decls.libraries.byName[name]
-		source, diags := librarySource(b, l.opts.Home)
-		l.src.add(diags)
-		if diags.HasErrors() {
-			continue
-		}
-		if err := l.readLibrary(source); err != nil {
-			l.src.add(libraryProblem(b, err))
-		}
-	}
-}
-
-func (l *loader) readLibrary(source library.Source) error {
-	dir := source.Dir()
-	source.Base = l.src.open(source.Base)
-	lib, err := library.Open(source)
-	if err != nil {
-		return err
-	}
-	if lib.Files, err = l.src.readLibraryFiles(dir); err != nil {
-		return err
-	}
-	l.around.seen.add(lib.Root, lib.Digest)
-	var bodies []hcl.Body
-	for _, name := range lib.Files {
-		l.libraries.byFile[name] = lib
-		if body, ok := l.src.files[name].Body.(*hclsyntax.Body); ok {
-			l.src.add(dropForbiddenBlocks(lib, body))
-			bodies = append(bodies, body)
-		}
-	}
-	decls, diags := declare(bodies)
-	l.src.add(diags)
-	l.libraries.all = append(l.libraries.all, lib)
-	l.libraries.byName[lib.Name] = lib
-	l.libraries.decls[lib] = decls
-	l.adoptDeclarations(lib, decls)
-	return nil
 }
 
 // readLibraryFiles parses the files of a folder without making them files of the site. A folder may have none.

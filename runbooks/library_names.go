@@ -10,9 +10,13 @@ import (
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/diag"
-	"github.com/pxrun/pxrun/internal/plan/calls"
 	"github.com/pxrun/pxrun/internal/plan/library"
 )
+
+// A library is a folder of runbooks, modules and gates that several sites share. Inside the library "ops", a task
+// refers to the library's runbook as "backup", while the site calls it "ops.backup". This file rewrites the library's
+// names to the qualified form, and explains names that cannot be resolved. A task block's first label names its module
+// or runbook.
 
 // adoptDeclarations adds a library's blocks to the site as LIBRARY.NAME, which cannot collide with the site's names.
 // The runbooks are omitted from decls.runbooks.order, so they are built only when used, like built-in runbooks.
@@ -20,7 +24,7 @@ func (l *loader) adoptDeclarations(lib *library.Library, own *declarations) {
 	lib.Tasks = map[string]bool{}
 	for _, name := range slices.Concat(own.runbooks.order, own.modules.order) {
 		_, isModule := l.opts.Modules.Get(name)
-		lib.Tasks[name] = !isModule || !isReserved(name)
+		lib.Tasks[name] = !isModule || !isReserved(name) // a reserved built-in module takes precedence
 	}
 	adopt := func(into *named, b *hcl.Block) {
 		b.Labels[0] = lib.Name + "." + b.Labels[0] // the syntax tree has the same labels, for fingerprints and editors
@@ -44,7 +48,8 @@ func (l *loader) adoptDeclarations(lib *library.Library, own *declarations) {
 	l.decls.settings = append(l.decls.settings, own.settings...)
 }
 
-// qualifyTasks gives the library's prefix to the tasks that use its runbooks and modules.
+// qualifyTasks adds the library's prefix to the tasks that use its runbooks and modules. The exception is a runbook
+// that wraps a built-in module or runbook of the same name, and would otherwise call itself.
 func (l *loader) qualifyTasks(lib *library.Library, runbook string, body hcl.Body) {
 	syntax, ok := body.(*hclsyntax.Body)
 	if !ok {
@@ -122,80 +127,4 @@ func (l *loader) qualifiedName(name string) string {
 		}
 	}
 	return ""
-}
-
-// scheduledRunbook reads runbook.NAME or runbook.LIBRARY.NAME; "" if it is wrong.
-func (l *loader) scheduledRunbook(expr hcl.Expression) string {
-	known := slices.Concat(l.decls.runbooks.order, l.libraries.runbooks, stockNames())
-	t, _ := hcl.AbsTraversalForExpr(expr) // nameReference reports it
-	if prefix, _ := step(t, 1); len(t) == 3 && l.decls.libraries.byName[prefix] != nil {
-		short, _ := step(t, 2)
-		name := hcl.TraverseAttr{Name: prefix + "." + short, SrcRange: t[1:].SourceRange()}
-		if l.inUnusableLibrary(name.Name) {
-			return ""
-		}
-		expr = &hclsyntax.ScopeTraversalExpr{Traversal: hcl.Traversal{t[0], name}, SrcRange: expr.Range()}
-	}
-	usage := "Specify the schedule's runbook as runbook = runbook.<name>."
-	if len(l.decls.libraries.order) > 0 {
-		usage += " For a library's runbook, use runbook.<library>.<name>."
-	}
-	return l.nameReference(expr, "runbook", known, usage)
-}
-
-// checkScheduledLibraries validates the library runbooks that schedules name, by building and discarding them.
-func (l *loader) checkScheduledLibraries() {
-	runbooks, infos := l.runbooks, l.infos
-	defer func() { l.runbooks, l.infos = runbooks, infos }()
-	checked := map[string]bool{l.opts.Runbook: true}
-	for _, s := range l.schedules {
-		if !checked[s.Runbook] && slices.Contains(l.libraries.runbooks, s.Runbook) {
-			checked[s.Runbook] = true
-			l.loadRunbook(l.decls.runbooks.byName[s.Runbook], l.skeleton.clusterBy[s.Cluster])
-		}
-	}
-}
-
-// describeLibraryRunbooks reads the description, arguments and script of each library runbook, without building it.
-func (l *loader) describeLibraryRunbooks() {
-	for _, name := range l.libraries.runbooks {
-		b := l.decls.runbooks.byName[name]
-		content, diags := contentOf(b, runbookSchema)
-		l.report(diags)
-		info := RunbookInfo{Name: name, Range: b.DefRange, Arguments: argumentsOf(l.declareArguments(content))}
-		l.attributes(content, constantScope).text("description", &info.Description)
-		l.scriptOf(b)
-		l.libraryInfos = append(l.libraryInfos, info)
-	}
-}
-
-// calledTasks are the modules and runbooks that a script names, by the site's names for them.
-func (l *loader) calledTasks(script scriptFile) []string {
-	if script.code == nil {
-		return nil
-	}
-	return valuesOf(calls.Tasks(script.uses), l.libraries.all.Holding(script.code.Name).Qualify)
-}
-
-// placeInLibrary adjusts the names against which a script is validated: a library's script cannot use the site's
-// secrets, variables, modules or runbooks.
-func (l *loader) placeInLibrary(place calls.Place, s *Script) calls.Place {
-	if s.Code == nil {
-		return place
-	}
-	if lib := l.libraries.all.Holding(s.Code.Name); lib != nil {
-		place.Secrets, place.Variables = calls.Names{}, calls.Names{}
-		place.Tasks = slices.Concat(l.opts.Modules.Names(), slices.Sorted(maps.Keys(lib.Tasks)), stockNames())
-		place.ArgumentsOf = func(task string) calls.Names { return l.argumentsInLua(lib.Qualify(task)) }
-	}
-	return place
-}
-
-func (l *loader) libraryRunbookWithoutHosts(name string) diag.List {
-	detail := fmt.Sprintf("The runbook %q specifies no hosts. Use it as a task in a runbook of the site, "+
-		"and set \"hosts\" or \"cluster\" in that calling runbook.", name)
-	if len(l.skeleton.clusters) > 1 {
-		detail += " Or choose a cluster: pass --cluster, or set \"cluster\" in the schedule block."
-	}
-	return diag.Error("Runbook without hosts", detail, l.decls.runbooks.byName[name].DefRange)
 }

@@ -13,6 +13,11 @@ import (
 	"github.com/zclconf/go-cty/cty/function"
 )
 
+// A library is a folder of runbooks that several sites share, and is isolated from the site that uses it. It has its
+// own local values. It cannot read the site's variables, secrets or environment, and it can read only its own files and
+// the paths that the site passes as arguments. The loader applies these rules through the functions below, which find
+// the library by the name of the file that contains an expression.
+
 // declaredFor returns the declarations whose locals a file sees: those of its library, or else the site's.
 func (l *loader) declaredFor(filename string) *declarations {
 	if lib := l.libraries.byFile[filename]; lib != nil {

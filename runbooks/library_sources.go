@@ -7,6 +7,10 @@ import (
 	"github.com/pxrun/pxrun/engine"
 )
 
+// Document.Sources fingerprints the parts of a site that a runbook depends on, so that a resume notices edits. Its
+// sourceWalk follows references, and stores the content of each part that it reaches in w.found. This file adds
+// libraries to that walk. A library counts as a single part, with one digest for all its files.
+
 // reachLibrary adds a library's digest to the sources that are fingerprinted for a runbook (see Document.Sources). The
 // name "" adds all libraries.
 func (w *sourceWalk) reachLibrary(name string) {

@@ -13,6 +13,10 @@ import (
 	"github.com/zclconf/go-cty/cty/function"
 )
 
+// A command that works on many clusters loads the same site once for each cluster. This file avoids repeating the work,
+// with two levels of caching. siteCache keeps a sharedSite, the evaluated files and inventory, for each set of options.
+// Each sharedSite keeps a cachedBuild for each runbook and cluster, and assembles documents from them.
+
 // Shared returns a caching version of Load, for loading one site once per cluster. The function reads the files and the
 // inventory once, and builds each runbook once per cluster, so it misses later edits. Its documents have the same
 // digests as those of Load. They share data, and must not be modified. The function is safe for concurrent use.
@@ -66,7 +70,7 @@ type buildKey struct{ runbook, cluster string }
 // cachedBuild is a cached runbook. Its loader has only the results of building that runbook.
 type cachedBuild struct {
 	*loader
-	// files and given are copies of the files and inputs that the build used. Later plans add to the loader's own lists.
+	// files and inputs are copies of the files and inputs that the build used. Later plans add to the loader's own lists.
 	files, inputs filesSeen
 }
 
@@ -74,7 +78,7 @@ func newSharedSite(l *loader) *sharedSite {
 	s := &sharedSite{base: l, unread: map[string][]string{}, builds: map[buildKey]*cachedBuild{}}
 	l.load(func() {
 		for _, name := range l.decls.runbooks.order {
-			l.clustersToBuildFor(l.decls.runbooks.byName[name])
+			l.clustersToBuildFor(l.decls.runbooks.byName[name]) // fills a cache that all builds share
 		}
 	})
 	for name, b := range l.decls.runbooks.byName {
@@ -127,7 +131,7 @@ func (s *sharedSite) build(name string, o Options) *cachedBuild {
 	if many := s.base.clustersToBuildFor(s.base.decls.runbooks.byName[name]); many != nil {
 		key.cluster = o.Cluster
 		if s.base.skeleton.clusterBy[o.Cluster] != nil && !slices.Contains(many, o.Cluster) {
-			key.cluster = many[0]
+			key.cluster = many[0] // as in loadForClusters, if the runbook is not for the chosen cluster
 		}
 	}
 	if s.builds[key] == nil {
@@ -162,6 +166,7 @@ func (l *loader) mergeBuild(b *cachedBuild) {
 	for _, block := range b.stock {
 		l.src.files[block.DefRange.Filename] = b.src.files[block.DefRange.Filename]
 	}
+	// Count toward maxExpandedTasks as builder.expand does: only the first call of each runbook is free.
 	l.taskCount += b.taskCount
 	for used, tasks := range b.usedOnce {
 		l.taskCount += l.usedOnce[used]
@@ -169,11 +174,11 @@ func (l *loader) mergeBuild(b *cachedBuild) {
 	}
 }
 
-func (l *loader) mergeDiagnosticsAndInputs(problems diag.List, read, given *filesSeen) {
+func (l *loader) mergeDiagnosticsAndInputs(problems diag.List, files, inputs *filesSeen) {
 	for _, d := range problems {
 		l.diags = append(l.diags, new(*d))
 	}
 	l.errors += countErrors(problems)
-	l.around.seen.addAll(read)
-	l.around.inputs.addAll(given)
+	l.around.seen.addAll(files)
+	l.around.inputs.addAll(inputs)
 }

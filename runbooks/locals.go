@@ -8,6 +8,10 @@ import (
 	"github.com/pxrun/pxrun/internal/base/diag"
 )
 
+// Unlike the site's local values, those in a runbook's `locals` block may use the current host and task results. So
+// they are not evaluated while the site is loaded. This file only declares them, and checks their references and
+// cycles.
+
 // declareLocals declares a runbook's local values as bindings, which are evaluated on use. The runbook's arguments must
 // be bound already.
 func (bu *builder) declareLocals(content *hcl.BodyContent) {
@@ -24,7 +28,7 @@ func (bu *builder) declareLocals(content *hcl.BodyContent) {
 	slices.SortFunc(all, func(a, b *binding) int { return a.expr.Range().Start.Byte - b.expr.Range().Start.Byte })
 	walk := localsWalk{l: bu.l, scope: bu.fixedScope(), done: map[*binding]bool{}}
 	walk.scope.self = true
-	walk.scope.tasks = &taskNames{unordered: true}
+	walk.scope.tasks = &taskNames{unordered: true} // the order of tasks is checked where a value is used
 	for _, b := range all {
 		walk.visit(b)
 	}
@@ -63,6 +67,7 @@ func (w *localsWalk) visit(b *binding) {
 	}
 }
 
+// visitUsed visits the local values that b refers to. It returns an error for a cycle, or for a chain that is too long.
 func (w *localsWalk) visitUsed(b *binding) diag.List {
 	for _, t := range b.expr.Variables() {
 		for _, used := range w.scope.bindings.find(refOf(t)) {

@@ -78,3 +78,37 @@ func failedLookup(d *hcl.Diagnostic) (collection cty.Value, key string) {
 	}
 	return collection, key
 }
+
+// explainItemKey rewrites HCL's error about a missing key in task.NAME.items, and lists the available keys.
+func explainItemKey(d *hcl.Diagnostic) {
+	if (d.Summary != diag.InvalidIndex && d.Summary != diag.UnsupportedAttribute) || d.Subject == nil {
+		return
+	}
+	expr := d.Expression
+	if index, ok := expr.(*hclsyntax.IndexExpr); ok {
+		expr = index.Collection
+	}
+	reference, ok := expr.(*hclsyntax.ScopeTraversalExpr)
+	if !ok {
+		return
+	}
+	// Keep the part of the reference before the key that failed.
+	t := slices.DeleteFunc(slices.Clone(reference.Traversal), func(s hcl.Traverser) bool {
+		return s.SourceRange().Start.Byte >= d.Subject.Start.Byte
+	})
+	if name, _ := step(t, max(len(t)-1, 0)); name != "items" || t.RootName() != "task" {
+		return
+	}
+	items, diags := t.TraverseAbs(d.EvalContext)
+	if diags.HasErrors() || !items.Type().IsObjectType() || items.IsMarked() {
+		return
+	}
+	keys := slices.Sorted(maps.Keys(items.Type().AttributeTypes()))
+	has := "No item has run."
+	if len(keys) > 0 {
+		has = listKeys(keys)
+	}
+	d.Summary, d.Detail = diag.Unknown("item"),
+		fmt.Sprintf("%s has no such key. %s For a list, the key is the item's "+
+			"index. With for_each = toset(…), the key is the item's value.", written(t), has)
+}

@@ -13,38 +13,62 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// clusterVars evaluates the vars of a cluster.
-func (l *loader) clusterVars(c *clusterDecl) cty.Value {
-	l.attributes(c.content, scope{}).object("vars", &c.vars)
-	return cty.ObjectVal(c.vars)
-}
+// A runbook with `clusters = ["prod-*"]` applies to several clusters, but each run works on only one. So the loader
+// builds the runbook separately for each cluster. A runbook that names no cluster or hosts gets the clusters of the
+// runbooks that it calls.
 
-// hasVars reports whether cluster.NAME.vars exists. If no cluster of the site sets vars, the attribute is omitted, so
-// that existing for expressions over a cluster see no new key.
-func (s *skeleton) hasVars(c *clusterDecl) bool {
-	_, taken := c.node("vars")
-	return !taken && slices.ContainsFunc(s.clusters, func(o *clusterDecl) bool { return o.content.Attributes["vars"] != nil })
-}
-
-// isCurrentClusterAttribute reports whether cluster.NAME means an attribute of the current cluster rather than a
-// cluster.
-func (s *skeleton) isCurrentClusterAttribute(name string) bool {
-	return name == "nodes" || name == "name" || name == "vars" && s.clusterBy[name] == nil
-}
-
-// clustersSeenFrom returns the HCL variable `cluster` for a runbook or schedule that works on c.
-func (l *loader) clustersSeenFrom(c *clusterDecl) cty.Value {
-	if seen, known := l.seenFrom[c]; known {
-		return seen
+// loadForClusters builds a multi-cluster runbook for Options.Cluster. If no cluster is chosen, it builds the runbook
+// for each cluster: the first build goes to l.runbooks, and the others to l.further.
+func (l *loader) loadForClusters(b *hcl.Block, clusters []string) {
+	name, chosen := b.Labels[0], l.opts.Cluster
+	if slices.Contains(clusters, chosen) {
+		clusters = []string{chosen}
+	} else if l.skeleton.clusterBy[chosen] != nil {
+		clusters = clusters[:1] // the runbook is not for the chosen cluster, so one build is enough to validate it
+		if l.opts.Runbook == name {
+			l.report(rejectOtherCluster(name, l.clustersToBuildFor(b), chosen, "this run", b.DefRange))
+		}
 	}
-	clusters := l.values["cluster"].AsValueMap()
-	own := clusters[c.name]
-	clusters["nodes"], clusters["name"] = own.GetAttr("nodes"), own.GetAttr("name")
-	if l.skeleton.hasVars(c) && l.skeleton.isCurrentClusterAttribute("vars") {
-		clusters["vars"] = own.GetAttr("vars")
+	first, taskCountBefore, usedOnceBefore := len(l.runbooks), l.taskCount, l.usedOnce
+	l.forClusters(clusters, func(c *clusterDecl) {
+		l.taskCount, l.usedOnce = taskCountBefore, maps.Clone(usedOnceBefore) // the limit is that of one run
+		l.loadRunbook(b, c)                                                   // appends to l.runbooks and l.infos, where only the first build may stay
+		l.infos[first].Tags = lists.AppendNew(l.infos[first].Tags, l.infos[len(l.infos)-1].Tags...)
+		l.further[name] = append(l.further[name], l.runbooks[first+1:]...)
+		l.runbooks, l.infos = l.runbooks[:first+1], l.infos[:first+1]
+	})
+}
+
+// clustersToBuildFor lists the clusters that a runbook is built for, one at a time: those of its attribute clusters, or else
+// those of the runbooks that it uses. It is nil for a runbook that is built once.
+func (l *loader) clustersToBuildFor(b *hcl.Block) []string {
+	if clusters, known := l.many[b]; known {
+		return clusters
 	}
-	l.seenFrom[c] = cty.ObjectVal(clusters)
-	return l.seenFrom[c]
+	l.many[b] = nil // a runbook may use itself, which is reported later
+	content, _, _ := b.Body.PartialContent(runbookSchema)
+	if attr := content.Attributes["clusters"]; attr != nil {
+		l.report(rejectConflictingAttributes(attr, content, "cluster", "hosts"))
+		l.many[b] = l.selectClusters(attr)
+		return l.many[b]
+	}
+	if len(l.skeleton.clusters) < 2 || content.Attributes["cluster"] != nil || content.Attributes["hosts"] != nil {
+		return nil
+	}
+	var clusters []string
+	needed := false // runbooks whose tasks all name their hosts can share one run
+	for _, task := range taskBlocksIn(b) {
+		if called, ok := l.decls.runbooks.get(task.Labels[0]); ok {
+			inner, _, _ := called.Body.PartialContent(runbookSchema)
+			allowed := l.allowedClusters(called)
+			clusters = lists.AppendNew(clusters, allowed...)
+			needed = needed || (allowed != nil && usesCallersTargets(called, inner))
+		}
+	}
+	if needed {
+		l.many[b] = clusters
+	}
+	return l.many[b]
 }
 
 // selectClusters reads an attribute clusters: a cluster, a pattern, or a list of these. Each comes once, in the
@@ -71,7 +95,8 @@ func (l *loader) selectClusters(attr *hcl.Attribute) (chosen []string) {
 		pattern, found := item.AsString(), false
 		for _, name := range names {
 			if ok, _ := path.Match(pattern, name); ok { // a malformed pattern matches nothing
-				chosen, found = lists.AppendNew(chosen, name), true
+				chosen = lists.AppendNew(chosen, name)
+				found = true
 			}
 		}
 		if !found {
@@ -80,38 +105,6 @@ func (l *loader) selectClusters(attr *hcl.Attribute) (chosen []string) {
 		}
 	}
 	return chosen
-}
-
-// clustersToBuildFor lists the clusters that a runbook is built for, one at a time: those of its attribute clusters, or else
-// those of the runbooks that it uses. It is nil for a runbook that is built once.
-func (l *loader) clustersToBuildFor(b *hcl.Block) []string {
-	if clusters, known := l.many[b]; known {
-		return clusters
-	}
-	l.many[b] = nil // a runbook may use itself, which is reported later
-	content, _, _ := b.Body.PartialContent(runbookSchema)
-	if attr := content.Attributes["clusters"]; attr != nil {
-		l.report(rejectConflictingAttributes(attr, content, "cluster", "hosts"))
-		l.many[b] = l.selectClusters(attr)
-		return l.many[b]
-	}
-	if len(l.skeleton.clusters) < 2 || content.Attributes["cluster"] != nil || content.Attributes["hosts"] != nil {
-		return nil
-	}
-	var clusters []string
-	needed := false // runbooks whose tasks all name their hosts can share one run
-	for _, task := range taskBlocksIn(b) {
-		if called, ok := l.decls.runbooks.get(task.Labels[0]); ok {
-			inner, _, _ := called.Body.PartialContent(runbookSchema)
-			bound := l.allowedClusters(called)
-			clusters = lists.AppendNew(clusters, bound...)
-			needed = needed || bound != nil && usesCallersTargets(called, inner)
-		}
-	}
-	if needed {
-		l.many[b] = clusters
-	}
-	return l.many[b]
 }
 
 // rejectConflictingAttributes reports each of the other attributes that is set together with attr.
@@ -154,8 +147,8 @@ func (bu *builder) skipCallOnCluster(called, task *hcl.Block) bool {
 	if bu.cluster != nil {
 		cluster = bu.cluster.name
 	}
-	bound := l.allowedClusters(called)
-	if !slices.Contains(bound, cluster) && slices.ContainsFunc(bound, func(c string) bool { return slices.Contains(bu.many, c) }) {
+	allowed := l.allowedClusters(called)
+	if !slices.Contains(allowed, cluster) && slices.ContainsFunc(allowed, func(c string) bool { return slices.Contains(bu.many, c) }) {
 		bu.info.Uses = append(bu.info.Uses, called.Labels[0])
 		return true
 	}
@@ -164,46 +157,25 @@ func (bu *builder) skipCallOnCluster(called, task *hcl.Block) bool {
 	return refused != nil
 }
 
-// loadForClusters builds a multi-cluster runbook for Options.Cluster. If no cluster is chosen, it builds the runbook
-// for each cluster: the first build goes to l.runbooks, and the others to l.further.
-func (l *loader) loadForClusters(b *hcl.Block, clusters []string) {
-	name, chosen := b.Labels[0], l.opts.Cluster
-	if slices.Contains(clusters, chosen) {
-		clusters = []string{chosen}
-	} else if l.skeleton.clusterBy[chosen] != nil {
-		if clusters = clusters[:1]; l.opts.Runbook == name {
-			l.report(rejectOtherCluster(name, l.clustersToBuildFor(b), chosen, "this run", b.DefRange))
-		}
-	}
-	kept, tasks, used := len(l.runbooks), l.taskCount, l.usedOnce
-	l.forClusters(clusters, func(c *clusterDecl) {
-		l.taskCount, l.usedOnce = tasks, maps.Clone(used) // the limit is that of one run
-		l.loadRunbook(b, c)
-		l.infos[kept].Tags = lists.AppendNew(l.infos[kept].Tags, l.infos[len(l.infos)-1].Tags...)
-		l.further[name] = append(l.further[name], l.runbooks[kept+1:]...)
-		l.runbooks, l.infos = l.runbooks[:kept+1], l.infos[:kept+1]
-	})
-}
-
 // forClusters evaluates something for each cluster. A problem is reported once, and names the clusters that have
 // it, unless all do.
 func (l *loader) forClusters(clusters []string, evaluate func(c *clusterDecl)) {
 	var found diag.List
-	having := map[string][]string{}
+	clustersByProblem := map[string][]string{}
 	for _, name := range clusters {
-		known, errors := len(l.diags), l.errors
+		diagsBefore, errorsBefore := len(l.diags), l.errors
 		evaluate(l.skeleton.clusterBy[name])
-		for _, d := range l.diags[known:] {
-			if having[d.Error()] == nil {
+		for _, d := range l.diags[diagsBefore:] {
+			if clustersByProblem[d.Error()] == nil {
 				found = append(found, d)
 			}
-			having[d.Error()] = lists.AppendNew(having[d.Error()], name)
+			clustersByProblem[d.Error()] = lists.AppendNew(clustersByProblem[d.Error()], name)
 		}
-		l.diags, l.errors = l.diags[:known], errors
+		l.diags, l.errors = l.diags[:diagsBefore], errorsBefore
 	}
 	for _, d := range found {
-		if some := having[d.Error()]; len(some) < len(clusters) {
-			d.Detail += fmt.Sprintf(" This affects %s.", enumerate(some))
+		if affected := clustersByProblem[d.Error()]; len(affected) < len(clusters) {
+			d.Detail += fmt.Sprintf(" This affects %s.", enumerate(affected))
 		}
 	}
 	l.diags = append(l.diags, found...)

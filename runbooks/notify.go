@@ -27,6 +27,8 @@ type Notify struct {
 
 var notifySchema = &hcl.BodySchema{Attributes: []hcl.AttributeSchema{{Name: "url", Required: true}, {Name: "on"}}}
 
+// loadNotifies reads the notify blocks. A URL usually comes from a secret, which this machine may be unable to read.
+// Such problems are collected instead of reported at once, because one usable destination is enough.
 func (l *loader) loadNotifies() {
 	l.optional = l.opts.notifyIsOptional()
 	defer func() { l.optional = false }()

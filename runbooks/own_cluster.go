@@ -11,6 +11,10 @@ import (
 	"github.com/pxrun/pxrun/internal/base/diag"
 )
 
+// A run holds the lease of one cluster, and modules that change cluster settings act on that cluster. In a site with
+// several clusters, a runbook with `cluster = cluster.test` must therefore not be called from a runbook for "prod", and
+// a task must not drain a node of another cluster. This file detects such mismatches.
+
 // ownCluster is the value and source range of a runbook's `cluster` attribute. The zero value allows every cluster.
 type ownCluster struct {
 	runbook, name string
@@ -64,16 +68,23 @@ func (bu *builder) restrictToCluster(t *engine.Task, block *engine.Rolling) {
 	if bu.cluster == nil || len(bu.l.skeleton.clusters) < 2 {
 		return
 	}
-	spec, hosts := t.Module.Spec(), t.Hosts
-	whole := spec.Scope == module.PerCluster && spec.Name != "pause"
-	bound := whole || slices.Contains(clusterBoundModules, spec.Name)
-	if bound || spec.Name == "lua" { // a script gets the cluster as a global
+	spec := t.Module.Spec()
+	oncePerCluster := spec.Scope == module.PerCluster && spec.Name != "pause"
+	usesCluster := oncePerCluster || slices.Contains(clusterBoundModules, spec.Name)
+	if usesCluster || spec.Name == "lua" { // a script gets the cluster as a global
 		bu.l.report(bu.own.requireSameCluster(bu.cluster.name, "its caller", t.Range))
 	}
-	if !bound {
+	if !usesCluster {
 		return
 	}
-	judge := func(s engine.Scope, names []string) diag.List {
+	bu.requireHostsInCluster(t, block, oncePerCluster)
+}
+
+// requireHostsInCluster checks a task's hosts at the end of the load, and again whenever the engine evaluates them.
+// For a task that runs once per cluster, one host in the run's cluster is enough.
+func (bu *builder) requireHostsInCluster(t *engine.Task, block *engine.Rolling, oncePerCluster bool) {
+	spec, hosts := t.Module.Spec(), t.Hosts
+	checkHosts := func(s engine.Scope, names []string) diag.List {
 		if names == nil && block != nil {
 			names, _, _ = block.Over(s)
 		}
@@ -83,7 +94,7 @@ func (bu *builder) restrictToCluster(t *engine.Task, block *engine.Rolling) {
 		names = valuesOf(names, func(host string) string { return cmp.Or(t.Delegates[host], host) })
 		clusters := bu.l.clustersOf(names)
 		other := slices.IndexFunc(clusters, func(c string) bool { return c != bu.cluster.name })
-		if other < 0 || whole && slices.Contains(clusters, bu.cluster.name) {
+		if other < 0 || (oncePerCluster && slices.Contains(clusters, bu.cluster.name)) {
 			return nil
 		}
 		return diag.Error("Task for another cluster", fmt.Sprintf(
@@ -93,13 +104,13 @@ func (bu *builder) restrictToCluster(t *engine.Task, block *engine.Rolling) {
 	t.Hosts = func(s engine.Scope) ([]string, *engine.Unknown, diag.List) {
 		names, unknown, diags := hosts(s)
 		if unknown == nil {
-			diags = slices.Concat(diags, judge(s, names))
+			diags = slices.Concat(diags, checkHosts(s, names))
 		}
 		return names, unknown, diags
 	}
 	bu.checks = append(bu.checks, func() {
 		if names, unknown, _ := hosts(engine.Scope{}); unknown == nil {
-			bu.l.report(judge(engine.Scope{}, names))
+			bu.l.report(checkHosts(engine.Scope{}, names))
 		}
 	})
 }
@@ -116,23 +127,25 @@ func (l *loader) clustersOf(names []string) (clusters []string) {
 
 // checkCallCluster refuses a call that would run a runbook on a cluster for which it was not written. A called runbook
 // inherits its caller's cluster, and also the hosts unless it has its own. inner builds the called runbook.
-func (bu *builder) checkCallCluster(inner *builder, called, task *hcl.Block, p position) diag.List {
+func (bu *builder) checkCallCluster(inner *builder, called, task *hcl.Block, pos position) diag.List {
 	content, _, _ := called.Body.PartialContent(runbookSchema)
-	own, targets := bu.l.ownClusterOf(called), bu.l.clustersOf(bu.hostsAt(p))
-	var named []string
+	own := bu.l.ownClusterOf(called)
+	targets := bu.l.clustersOf(bu.hostsAt(pos)) // the clusters on which the caller would run the runbook
+	var intended []string                       // the clusters that the runbook names, in `cluster` or `hosts`
 	if inner.hasOwnHosts() {
-		named = bu.l.clustersOf(inner.knownHosts())
+		intended = bu.l.clustersOf(inner.knownHosts())
 		targets = slices.DeleteFunc(targets, func(c string) bool { return bu.cluster == nil || c != bu.cluster.name })
 	}
 	if bu.cluster != nil && (own.name != "" || bu.hosts == nil) {
 		targets = append(targets, bu.cluster.name)
 	}
 	if own.name != "" {
-		inner.own, named = own, append(named, own.name)
-	} else if len(named) > 0 {
-		own = ownCluster{called.Labels[0], named[0], content.Attributes["hosts"].Range}
+		inner.own = own
+		intended = append(intended, own.name)
+	} else if len(intended) > 0 {
+		own = ownCluster{called.Labels[0], intended[0], content.Attributes["hosts"].Range}
 	}
-	i := slices.IndexFunc(targets, func(c string) bool { return !slices.Contains(named, c) })
+	i := slices.IndexFunc(targets, func(c string) bool { return !slices.Contains(intended, c) })
 	if i < 0 || !usesCallersTargets(called, content) {
 		return nil
 	}
@@ -142,4 +155,27 @@ func (bu *builder) checkCallCluster(inner *builder, called, task *hcl.Block, p p
 // usesCallersTargets reports whether a runbook uses the hosts or the cluster that it is given.
 func usesCallersTargets(runbook *hcl.Block, content *hcl.BodyContent) bool {
 	return tasksWithoutHosts(content.Blocks) || usesOwnCluster(runbook.Body) || len(flattenBlocks(content.Blocks).OfType("rolling")) > 0
+}
+
+// clusterOfCalledRunbook finds a cluster for a runbook that names none: the cluster of a called runbook with its own
+// hosts. Those hosts may be cluster.nodes, and the run needs that cluster's lease. It returns nil if there is none.
+func (l *loader) clusterOfCalledRunbook(content *hcl.BodyContent, visited map[*hcl.Block]bool) (found *clusterDecl) {
+	for _, task := range taskBlocksIn(content.Blocks...) {
+		called, ok := l.decls.runbooks.get(task.Labels[0])
+		if !ok || visited[called] {
+			continue
+		}
+		visited[called] = true
+		inner, _, _ := called.Body.PartialContent(runbookSchema)
+		if inner.Attributes["hosts"] != nil && usesCallersTargets(called, inner) {
+			l.quietly(func() { found = l.runbookCluster(inner, called.Body) })
+		}
+		if found == nil {
+			found = l.clusterOfCalledRunbook(inner, visited)
+		}
+		if found != nil {
+			return found
+		}
+	}
+	return nil
 }

@@ -11,7 +11,7 @@ import (
 func Peek(paths []string) (names []string, isSite bool) {
 	files := slices.DeleteFunc(slices.Clone(paths), func(path string) bool {
 		info, err := os.Stat(path)
-		return err != nil || !info.IsDir() && !info.Mode().IsRegular()
+		return err != nil || (!info.IsDir() && !info.Mode().IsRegular())
 	})
 	decls, _ := declare(readSources(context.Background(), files, "", nil).bodies()) // Load reports what is wrong
 	return decls.runbooks.order, decls.blocks > 0 || len(files) < len(paths)

@@ -11,25 +11,16 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
+// A guest policy says what a drain does with a guest that cannot migrate live. A site usually sets its policies only
+// for rolling_upgrade, in a defaults block or a schedule. This file passes them on to the other built-in runbooks that
+// drain nodes. A runbook's own arguments take precedence, then the schedules, then the upgrade's defaults.
+//
+// takeback.Upgrade and takeback.Runbook are the names of the upgrade and rollback runbooks. A `given` is the value of
+// an argument with its source.
+
 // runbooksInheritingPolicies are the built-in runbooks that inherit the upgrade's guest policies. replace_node does not: a guest that
 // stays on its node would be lost.
 var runbooksInheritingPolicies = []string{"maintenance", takeback.Runbook, "rolling_reboot", "rolling_restart", "major_upgrade"}
-
-// inheritedBy returns the arguments that a built-in runbook inherits from the defaults block of rolling_upgrade.
-func (d siteDefaults) inheritedBy(runbook string) map[string]given {
-	inherited := map[string]given{}
-	for name, g := range d[takeback.Upgrade] {
-		policy := slices.Contains(runbooksInheritingPolicies, runbook) && stock.Inherited.Includes(name)
-		// The rollback also inherits the upgrade's overrides. Otherwise pxrun would refuse the rollback command that it
-		// suggests.
-		advised := runbook == takeback.Runbook && stock.Advised.Includes(name)
-		if policy || advised {
-			g.from = fmt.Sprintf("defaults %q", takeback.Upgrade)
-			inherited[name] = g
-		}
-	}
-	return inherited
-}
 
 // inheritPolicies adds the upgrade's values for the arguments that have none, and notes their sources for the plan.
 func (bu *builder) inheritPolicies(values map[string]given, declared []*Variable, runbook string) {
@@ -55,6 +46,22 @@ func (bu *builder) inheritPolicies(values map[string]given, declared []*Variable
 	for _, source := range slices.Sorted(maps.Keys(bySource)) {
 		bu.notes = append(bu.notes, takeback.PolicyNote(source, bySource[source]))
 	}
+}
+
+// inheritedBy returns the arguments that a built-in runbook inherits from the defaults block of rolling_upgrade.
+func (d siteDefaults) inheritedBy(runbook string) map[string]given {
+	inherited := map[string]given{}
+	for name, g := range d[takeback.Upgrade] {
+		policy := slices.Contains(runbooksInheritingPolicies, runbook) && stock.Inherited.Includes(name)
+		// The rollback also inherits the upgrade's overrides. Otherwise pxrun would refuse the rollback command that it
+		// suggests.
+		advised := runbook == takeback.Runbook && stock.Advised.Includes(name)
+		if policy || advised {
+			g.from = fmt.Sprintf("defaults %q", takeback.Upgrade)
+			inherited[name] = g
+		}
+	}
+	return inherited
 }
 
 // scheduledPolicies are the guest policies of a cluster's upgrade schedules, if all that set any agree. They are taken

@@ -11,40 +11,14 @@ import (
 	"github.com/pxrun/pxrun/internal/base/diag"
 )
 
+// Many modules name their object after the task: `task "vm" "db"` creates the VM "db". If the task "shop" calls the
+// runbook with that task, the VM is named "shop.db", so that two calls do not collide. Users may not expect that, so
+// this file warns about it.
+
 // namedBy are the arguments whose default is the task's name, for the modules that have no key in their pve tags.
 var namedBy = map[string]string{
 	"vm": "name", "container": "name", "ha_group": "name", "ha_rule": "name", "ceph_pool": "name", "ceph_fs": "name",
 	"storage": "id", "local_disk": "pool", "acme": "account",
-}
-
-// nameArgument is the argument of a module whose default is the task's name; "" if it has none.
-func nameArgument(m module.Module) string {
-	if t := reflect.TypeOf(m.NewArgs()); t.Kind() == reflect.Pointer && t.Elem().Kind() == reflect.Struct {
-		for _, f := range reflect.VisibleFields(t.Elem()) {
-			name, optional := strings.CutSuffix(f.Tag.Get("hcl"), ",optional")
-			if optional && strings.Contains(f.Tag.Get("pve"), ",key") {
-				return name
-			}
-		}
-	}
-	if _, has := m.Args().Field(namedBy[m.Spec().Name]); has {
-		return namedBy[m.Spec().Name]
-	}
-	return ""
-}
-
-// namedAfterTask reports whether the object that the task manages, such as a VM, gets the task's name by default.
-func (a *arguments) namedAfterTask() bool {
-	name := nameArgument(a.module)
-	if name == "" {
-		return false
-	}
-	content, _, _ := a.body.PartialContent(&hcl.BodySchema{Attributes: []hcl.AttributeSchema{{Name: name}}})
-	if attr := content.Attributes[name]; attr != nil {
-		v, diags := a.env.eval(attr.Expr)
-		return !diags.HasErrors() && v.IsNull()
-	}
-	return true
 }
 
 // warnOfPrefix warns that objects named after the tasks of a called runbook get the calling task's name as a prefix. It
@@ -66,9 +40,39 @@ func (bu *builder) warnOfPrefix(call *hcl.Block, steps []engine.Step) {
 	if len(named) > 1 {
 		more = fmt.Sprintf(" The same applies to %d more.", len(named)-1)
 	}
-	alone := strings.TrimPrefix(first.Label, bu.objectPrefix+call.Labels[1]+".")
+	unprefixed := strings.TrimPrefix(first.Label, bu.objectPrefix+call.Labels[1]+".")
 	bu.l.report(diag.Warning("Names get a prefix", fmt.Sprintf(
 		"The %s %q of the runbook %q is named %q when it is used here.%s To omit the prefix, write "+
 			"plain_names = true in the runbook %q. To keep the prefix, for example for existing objects, write plain_names = false.",
-		first.Module.Spec().Name, alone, call.Labels[0], first.Label, more, bu.hooksOf), call.DefRange))
+		first.Module.Spec().Name, unprefixed, call.Labels[0], first.Label, more, bu.hooksOf), call.DefRange))
+}
+
+// namedAfterTask reports whether the object that the task manages, such as a VM, gets the task's name by default.
+func (a *arguments) namedAfterTask() bool {
+	name := nameArgument(a.module)
+	if name == "" {
+		return false
+	}
+	content, _, _ := a.body.PartialContent(&hcl.BodySchema{Attributes: []hcl.AttributeSchema{{Name: name}}})
+	if attr := content.Attributes[name]; attr != nil {
+		v, diags := a.env.eval(attr.Expr)
+		return !diags.HasErrors() && v.IsNull()
+	}
+	return true
+}
+
+// nameArgument is the argument of a module whose default is the task's name; "" if it has none.
+func nameArgument(m module.Module) string {
+	if t := reflect.TypeOf(m.NewArgs()); t.Kind() == reflect.Pointer && t.Elem().Kind() == reflect.Struct {
+		for _, f := range reflect.VisibleFields(t.Elem()) {
+			name, optional := strings.CutSuffix(f.Tag.Get("hcl"), ",optional")
+			if optional && strings.Contains(f.Tag.Get("pve"), ",key") {
+				return name
+			}
+		}
+	}
+	if _, has := m.Args().Field(namedBy[m.Spec().Name]); has {
+		return namedBy[m.Spec().Name]
+	}
+	return ""
 }

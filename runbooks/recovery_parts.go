@@ -10,56 +10,80 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/traits"
 )
 
+// The recovery of a lost cluster applies the site's ordinary setup runbook, but cannot run it in one piece. For
+// example, storages must exist before the guests are restored, while a task inside a guest must wait until the guest
+// runs. This file sorts the runbook's steps into phases (traits.Part), using the traits that each module declares (ADR
+// 92).
+
 // partNames names the three phases in which the recovery of a lost cluster applies the site's runbook: before the
 // guests are restored, before they start, and after they have started. The order is that of traits.Part.
 var partNames = []string{"frame", "guests", "rest"}
 
-// splitIntoRecoveryParts assigns each step to a phase (ADR 92). Within a phase the steps keep their order, except that
-// network steps move forward. uses[i] lists the steps that step i depends on.
+// splitIntoRecoveryParts assigns each step to a phase. Within a phase the steps keep their order, except that
+// network steps move forward.
 func (l *loader) splitIntoRecoveryParts(steps []engine.Step) map[traits.Part][]engine.Step {
-	parts, fixed := make([]traits.Part, len(steps)), make([]bool, len(steps))
-	uses, stepOf, usual := make([][]int, len(steps)), map[string]int{}, traits.BeforeRestore
-	pools := map[string]int{}
-	for i, step := range steps {
-		parts[i], fixed[i] = traits.BeforeRestore, true
-		for _, t := range tasksIn(step) {
-			part, sure := l.partOf(t)
-			if !sure {
-				part = usual
-			} else if part == traits.BeforeStart {
-				usual = traits.AfterStart // a command after a guest may need it
+	parts, fixed := l.initialParts(steps)
+	dependencies := stepDependencies(steps)
+	for i := range slices.Backward(steps) { // move a step's movable dependencies forward to its phase
+		for _, used := range dependencies[i] {
+			if !fixed[used] {
+				parts[used] = min(parts[used], parts[i])
 			}
-			parts[i], fixed[i], stepOf[t.Path] = max(parts[i], part), fixed[i] && sure, i
+		}
+	}
+	postponeLateSteps(steps, parts, dependencies)
+	sorted := map[traits.Part][]engine.Step{}
+	for _, i := range networkFirst(steps, dependencies) {
+		for _, used := range dependencies[i] { // a step waits for the dependencies that could not move
+			parts[i] = max(parts[i], parts[used])
+		}
+		sorted[parts[i]] = append(sorted[parts[i]], steps[i])
+	}
+	return sorted
+}
+
+// initialParts returns, for each step, the latest phase of its tasks, and whether all of them require their phase.
+func (l *loader) initialParts(steps []engine.Step) (parts []traits.Part, fixed []bool) {
+	parts = slices.Repeat([]traits.Part{traits.BeforeRestore}, len(steps))
+	fixed = slices.Repeat([]bool{true}, len(steps))
+	defaultPart := traits.BeforeRestore
+	for i, step := range steps {
+		for _, t := range tasksIn(step) {
+			part, required := l.partOf(t)
+			if !required {
+				part = defaultPart
+				fixed[i] = false
+			} else if part == traits.BeforeStart {
+				defaultPart = traits.AfterStart // a command that follows a guest's task may need that guest
+			}
+			parts[i] = max(parts[i], part)
+		}
+	}
+	return parts, fixed
+}
+
+// stepDependencies returns, for each step, the indexes of the steps whose results or resource pools it needs.
+func stepDependencies(steps []engine.Step) [][]int {
+	dependencies := make([][]int, len(steps))
+	stepOfTask, stepOfPool := map[string]int{}, map[string]int{}
+	for i, step := range steps {
+		for _, t := range tasksIn(step) {
+			stepOfTask[t.Path] = i
 			if pool := poolOf(t); pool != "" {
-				pools[pool] = i
-				if parent, nested := pools[path.Dir(pool)]; nested { // the parent pool may have to wait for its guests
-					uses[i] = append(uses[i], parent)
+				stepOfPool[pool] = i
+				if parent, nested := stepOfPool[path.Dir(pool)]; nested { // the parent pool may have to wait for its guests
+					dependencies[i] = append(dependencies[i], parent)
 				}
 			}
 			if t.Refers == nil {
 				continue
 			}
 			for _, ref := range t.Refers(nil) {
-				uses[i] = append(uses[i], stepOf[ref.Path])
+				dependencies[i] = append(dependencies[i], stepOfTask[ref.Path])
 			}
 		}
 	}
-	for i := range slices.Backward(steps) { // move a step's movable dependencies forward to its phase
-		for _, used := range uses[i] {
-			if !fixed[used] {
-				parts[used] = min(parts[used], parts[i])
-			}
-		}
-	}
-	postponeLateSteps(steps, parts, uses)
-	sorted := map[traits.Part][]engine.Step{}
-	for _, i := range networkFirst(steps, uses) {
-		for _, used := range uses[i] {
-			parts[i] = max(parts[i], parts[used])
-		}
-		sorted[parts[i]] = append(sorted[parts[i]], steps[i])
-	}
-	return sorted
+	return dependencies
 }
 
 // poolOf is the resource pool that a task declares, if that is known without a run.
@@ -75,19 +99,19 @@ func poolOf(t *engine.Task) (pool string) {
 
 // postponeLateSteps moves steps with the trait Late behind the start of the guests, because they may need a guest, such
 // as a directory or metric server. It works backwards, and stops where an earlier phase may need such a step.
-func postponeLateSteps(steps []engine.Step, parts []traits.Part, uses [][]int) {
+func postponeLateSteps(steps []engine.Step, parts []traits.Part, dependencies [][]int) {
 	needed := map[int]bool{}
 	for i, step := range slices.Backward(steps) {
-		late := !hasTrait(step, func(t traits.Traits) bool { return t.Part != traits.Late })
-		needsAny := hasTrait(step, func(t traits.Traits) bool { return t.NeedsAny || t.Effects&traits.Opaque != 0 })
+		allLate := !hasTrait(step, func(t traits.Traits) bool { return t.Part != traits.Late })
+		mayNeedAnything := hasTrait(step, func(t traits.Traits) bool { return t.NeedsAny || t.Effects&traits.Opaque != 0 })
 		switch {
 		case parts[i] == traits.AfterStart:
-		case needsAny, late && needed[i]:
+		case mayNeedAnything, allLate && needed[i]:
 			return
-		case late:
+		case allLate:
 			parts[i] = traits.AfterStart
 		default:
-			for _, used := range uses[i] {
+			for _, used := range dependencies[i] {
 				needed[used] = true
 			}
 		}
@@ -96,13 +120,13 @@ func postponeLateSteps(steps []engine.Step, parts []traits.Part, uses [][]int) {
 
 // networkFirst returns the step indexes with the network steps ahead of the steps that need the network. A site written
 // for a running cluster may have them anywhere. A step never overtakes its dependencies or another network step.
-func networkFirst(steps []engine.Step, uses [][]int) []int {
+func networkFirst(steps []engine.Step, dependencies [][]int) []int {
 	var front, back []int
-	stuck := false
+	stuck := false // a network step could not move, so later ones must not either
 	for i, step := range steps {
 		makes := !hasTrait(step, func(t traits.Traits) bool { return !t.MakesNetwork })
 		needs := hasTrait(step, func(t traits.Traits) bool { return t.NeedsNetwork })
-		if makes && slices.ContainsFunc(uses[i], func(used int) bool { return slices.Contains(back, used) }) {
+		if makes && slices.ContainsFunc(dependencies[i], func(used int) bool { return slices.Contains(back, used) }) {
 			stuck = true
 		}
 		switch {
@@ -134,20 +158,6 @@ func (l *loader) partOf(t *engine.Task) (part traits.Part, fixed bool) {
 		return traits.BeforeStart, true
 	}
 	return declared.Part, declared.Part != traits.ByPlace && declared.Part != traits.Late
-}
-
-func tasksIn(steps ...engine.Step) (all []*engine.Task) {
-	for _, step := range steps {
-		switch s := step.(type) {
-		case *engine.Task:
-			all = append(all, s)
-		case *engine.Parallel:
-			all = append(all, tasksIn(s.Steps...)...)
-		case *engine.Rolling:
-			all = append(all, tasksIn(s.Steps...)...)
-		}
-	}
-	return all
 }
 
 // has reports whether one of the attributes is written in the task.

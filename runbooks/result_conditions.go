@@ -12,7 +12,9 @@ import (
 	"github.com/zclconf/go-cty/cty/convert"
 )
 
-// This file evaluates failed_when and changed_when, which see the result of their own command.
+// `failed_when = result.exit > 1` and changed_when read the result of their own command. But a task's arguments are
+// evaluated before the command runs. So this file wraps these expressions: they evaluate to a traits.Condition, a
+// callback that the module calls with the result.
 
 const resultName = "result"
 

@@ -1,18 +1,19 @@
 package runbooks
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/pxrun/pxrun/engine"
-	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/zclconf/go-cty/cty"
 )
 
-// resultUsage describes how the expressions of a task use the results of earlier tasks, judging by their syntax. results.go
-// adapts task.NAME to it: for example, a missing output is null only for expressions that test for null.
+// The value of task.NAME is adapted to the expression that reads it. If the task was skipped, task.a.stdout is an
+// error, but `task.a.stdout == null` is true. A loop over task.a.items gets the skipped items if it reads only their
+// status, but not if it reads their outputs. This file analyzes the syntax of expressions to make these decisions.
+
+// resultUsage describes how the expressions of a task use the results of earlier tasks.
 type resultUsage struct {
 	// task names the task that contains the expressions. It is "" for the hosts of a block.
 	task string
@@ -29,41 +30,42 @@ type resultUsage struct {
 
 // analyzeResultUsage analyzes an expression or a body.
 func analyzeResultUsage(task string, block *engine.Rolling, syntax any) resultUsage {
-	how := resultUsage{task: task, block: block, names: map[string]bool{}, nullable: map[string]bool{}}
+	usage := resultUsage{task: task, block: block, names: map[string]bool{}, nullable: map[string]bool{}}
 	node, ok := syntax.(hclsyntax.Node)
 	if !ok {
-		return how
+		return usage
 	}
-	wholes, loops := 0, 0
+	wholeUses := 0 // references to X.items without a key
+	loops := 0     // those of them that are the collection of a for expression
 	_ = hclsyntax.VisitAll(node, func(n hclsyntax.Node) hcl.Diagnostics {
 		steps := attributeNamesIn(n)
 		for i, name := range steps {
-			how.names[name] = true
-			how.usesItemKeys = how.usesItemKeys || (name == "items" && i < len(steps)-1)
+			usage.names[name] = true
+			usage.usesItemKeys = usage.usesItemKeys || (name == "items" && i < len(steps)-1)
 		}
 		if endsInItems(n) {
-			wholes++
+			wholeUses++
 		}
 		switch n := n.(type) {
 		case *hclsyntax.IndexExpr:
 			if endsInItems(n.Collection) {
-				wholes--
-				how.usesItemKeys = true
+				wholeUses-- // X.items[KEY]: the visit of X.items itself counts it as a whole
+				usage.usesItemKeys = true
 			}
 		case *hclsyntax.ForExpr:
 			if endsInItems(n.CollExpr) {
 				loops++
-				how.usesItemKeys = how.usesItemKeys || (n.KeyVar != "" && n.KeyVar != "_")
+				usage.usesItemKeys = usage.usesItemKeys || (n.KeyVar != "" && n.KeyVar != "_")
 			}
 		}
 		for _, tested := range testedForNull(n) {
-			how.addNullable(tested)
+			usage.addNullable(tested)
 		}
 		return nil
 	})
-	how.takesAllItems = wholes > 0
-	how.onlyLoopsOverItems = loops > 0 && loops == wholes
-	return how
+	usage.takesAllItems = wholeUses > 0
+	usage.onlyLoopsOverItems = loops > 0 && loops == wholeUses
+	return usage
 }
 
 // attributeNamesIn lists the attribute names in a reference, with "" for a numeric index.
@@ -108,110 +110,61 @@ func isNullLiteral(expr hclsyntax.Expression) bool {
 	return ok && literal.Val.IsNull()
 }
 
-func (how resultUsage) addNullable(expr hclsyntax.Expression) {
+func (usage resultUsage) addNullable(expr hclsyntax.Expression) {
 	_ = hclsyntax.VisitAll(expr, func(n hclsyntax.Node) hcl.Diagnostics {
 		for _, name := range attributeNamesIn(n) {
-			how.nullable[name] = true
+			usage.nullable[name] = true
 		}
 		return nil
 	})
 }
 
 // addNulls gives null for each missing output that the expressions test for null.
-func (how resultUsage) addNulls(parts map[string]cty.Value, outputs []string) {
+func (usage resultUsage) addNulls(attrs map[string]cty.Value, outputs []string) {
 	for _, name := range outputs {
-		if _, has := parts[name]; !has && how.nullable[name] {
-			parts[name] = cty.NullVal(cty.DynamicPseudoType)
+		if _, has := attrs[name]; !has && usage.nullable[name] {
+			attrs[name] = cty.NullVal(cty.DynamicPseudoType)
 		}
 	}
 }
 
 // seesAllItems reports whether task.NAME.items includes the items that were skipped or have failed. They may have no
 // outputs, so a loop gets them only if it asks for nothing but their status.
-func (how resultUsage) seesAllItems(outputs []string) bool {
-	asksForStatus := how.names["changed"] || how.names["failed"] || how.names["status"]
-	takesOutputs := slices.ContainsFunc(outputs, func(name string) bool { return how.names[name] })
-	return !how.takesAllItems || (asksForStatus && !takesOutputs)
+func (usage resultUsage) seesAllItems(outputs []string) bool {
+	asksForStatus := usage.names["changed"] || usage.names["failed"] || usage.names["status"]
+	takesOutputs := slices.ContainsFunc(outputs, func(name string) bool { return usage.names[name] })
+	return !usage.takesAllItems || (asksForStatus && !takesOutputs)
 }
 
 // seesFailedItem reports whether task.NAME.items includes a failed item with these attributes. A for_each that never
 // checks the outcome does not get the item, because its task would act as if the item had succeeded.
-func (how resultUsage) seesFailedItem(parts map[string]cty.Value, outputs []string) bool {
-	asksForStatus := how.names["status"] && !slices.Contains(outputs, "status")
-	if asksForStatus || how.names["failed"] || how.names["exit"] {
+func (usage resultUsage) seesFailedItem(attrs map[string]cty.Value, outputs []string) bool {
+	asksForStatus := usage.names["status"] && !slices.Contains(outputs, "status")
+	if asksForStatus || usage.names["failed"] || usage.names["exit"] {
 		return true
 	}
 	isMissing := func(name string) bool {
-		_, has := parts[name]
+		_, has := attrs[name]
 		return !has
 	}
 	hasOutputs := len(outputs) > 0 && !slices.ContainsFunc(outputs, isMissing)
-	return hasOutputs && !how.selectsItems
+	return hasOutputs && !usage.selectsItems
 }
 
 // forItemsOf returns the reading of a for_each, extended by the attributes that the task's body takes of each.value.
-func (how resultUsage) forItemsOf(task hcl.Body) resultUsage {
-	how.selectsItems = true
+func (usage resultUsage) forItemsOf(task hcl.Body) resultUsage {
+	usage.selectsItems = true
 	body, isSyntax := task.(*hclsyntax.Body)
-	if !isSyntax || how.names == nil {
-		return how
+	if !isSyntax || usage.names == nil {
+		return usage
 	}
 	for _, t := range bodyVariables(body) {
 		if !isEach(t) || len(t) < 3 {
 			continue
 		}
 		if name, _ := step(t, 2); name != "changed" { // changed is false for a success too, so it reveals no failure
-			how.names[name] = true
+			usage.names[name] = true
 		}
 	}
-	return how
-}
-
-// explainMissingOutputs rewrites HCL's messages about the outputs of tasks that did not run.
-func (e *environment) explainMissingOutputs(diags diag.List, m moment, u uses) diag.List {
-	for _, d := range diags {
-		if (d.Summary != diag.UnsupportedAttribute && d.Summary != diag.InvalidIndex) || d.EvalContext == nil {
-			continue
-		}
-		result, output := failedLookup(d)
-		if !result.Type().IsObjectType() || !result.Type().HasAttribute("changed") {
-			continue
-		}
-		if e.explainRunbookOutput(d, m, u.reading, output) {
-			continue
-		}
-		if source := e.sourceOf(d, u, output); source.name != "" {
-			d.Summary = "Missing output"
-			d.Detail = source.env.missingOutput(m, u.reading.task, source.name, output, result)
-		}
-	}
-	return diags
-}
-
-// sourceOf finds the task whose missing output caused a diagnostic. It returns the zero value if there is none.
-func (e *environment) sourceOf(d *hcl.Diagnostic, u uses, output string) taskUse {
-	for _, t := range slices.Concat(e.usesOf(d.Expression.Variables()).tasks, u.tasks) {
-		if shape := t.env.tasks[t.name]; shape != nil && !shape.usesRunbook && slices.Contains(shape.engineTasks()[0].outputs, output) {
-			return t
-		}
-	}
-	return taskUse{}
-}
-
-func (e *environment) missingOutput(m moment, user, source, output string, result cty.Value) string {
-	text := fmt.Sprintf("This expression uses the output %q of task %q", output, source)
-	if user != "" {
-		text = fmt.Sprintf("Task %q uses the output %q of task %q", user, output, source)
-	}
-	shape := e.tasks[source].engineTasks()[0]
-	isTask := result.Type().HasAttribute("any_changed")
-	if isTask && shape.visibleResult(m) == nil && len(m.Results[shape.name].Hosts) > 1 {
-		return text + fmt.Sprintf(`, which ran on several other hosts. Specify the host: task.%s.results["HOST"].%s.`, source, output)
-	}
-	where := ""
-	if isTask && shape.hasOwnResult(m) {
-		where = " on " + m.Host.Name
-	}
-	return text + ", which did not run" + where + ". Possible causes are a condition, a failure, --limit or --tags. " +
-		"Give both tasks the same condition, or write try(…, DEFAULT)."
+	return usage
 }

@@ -10,6 +10,9 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
+// The builder uses one parsed block many times, for example once for each for_each item, with another value of `each`.
+// These helpers return modified copies of HCL expressions and bodies, and leave the parsed file unchanged.
+
 // evaluation gives the value of an expression.
 type evaluation = func(hcl.Expression, *hcl.EvalContext) (cty.Value, diag.List)
 

@@ -16,13 +16,17 @@ import (
 	ctyjson "github.com/zclconf/go-cty/cty/json"
 )
 
-// attachRollback prepares the rollback of a failed node in the built-in rolling_upgrade. It sets the flags for the
-// suggested rollback command. If on_node_failure asks for a rollback, it also builds the steps of the built-in rollback
-// runbook, with the upgrade's arguments.
+// If a node fails in the built-in rolling_upgrade, pxrun suggests a rollback command or, if on_node_failure asks for
+// it, rolls the node back itself. Both need the upgrade's arguments, such as its guest policies. takeback.Upgrade and
+// takeback.Runbook are the names of the two built-in runbooks.
+
+// attachRollback sets r.RollbackFlags for the suggested command, and r.Rollback for an automatic rollback. b and
+// content are the HCL source of the rolling block r.
 func (bu *builder) attachRollback(r *engine.Rolling, b *hcl.Block, content *hcl.BodyContent) {
-	wanted := r.OnHostFailure == takeback.Runbook
-	if bu.hooksOf != takeback.Upgrade || !bu.l.isBuiltIn(b.DefRange.Filename) {
-		if wanted {
+	automatic := r.OnHostFailure == takeback.Runbook
+	isBuiltInUpgrade := bu.hooksOf == takeback.Upgrade && bu.l.isBuiltIn(b.DefRange.Filename)
+	if !isBuiltInUpgrade {
+		if automatic {
 			bu.l.report(diag.Error("Rollback not available", `Only the built-in "rolling_upgrade" can roll back a failed node. `+
 				`Use that runbook as a task, with hooks for your own steps. Alternatively, set on_node_failure to "stop" or "skip".`,
 				content.Attributes["on_node_failure"].Expr.Range()))
@@ -34,6 +38,19 @@ func (bu *builder) attachRollback(r *engine.Rolling, b *hcl.Block, content *hcl.
 			`", that command would run your runbook instead of the built-in rollback. Rename your runbook before you roll back an upgrade.`, own.LabelRanges[0]))
 	}
 	given := bu.givenForRollback()
+	for _, name := range slices.Sorted(maps.Keys(given)) {
+		text, err := ctyjson.SimpleJSONValue{Value: given[name]}.MarshalJSON() // fails for a secret or unknown value
+		if err == nil && stock.Advised.Includes(name) {
+			r.RollbackFlags += " --arg " + name + "=" + flagValue(string(text))
+		}
+	}
+	if automatic {
+		bu.buildRollbackSteps(r, b, given)
+	}
+}
+
+// buildRollbackSteps sets r.Rollback, by building a synthetic task that calls the rollback runbook with the arguments.
+func (bu *builder) buildRollbackSteps(r *engine.Rolling, b *hcl.Block, given map[string]cty.Value) {
 	attributes := hclsyntax.Attributes{}
 	for _, name := range slices.Sorted(maps.Keys(given)) {
 		value := &hclsyntax.LiteralValueExpr{Val: given[name], SrcRange: b.DefRange}
@@ -42,13 +59,6 @@ func (bu *builder) attachRollback(r *engine.Rolling, b *hcl.Block, content *hcl.
 			reference := hcl.Traversal{hcl.TraverseRoot{Name: "arg", SrcRange: b.DefRange}, hcl.TraverseAttr{Name: name, SrcRange: b.DefRange}}
 			attributes[name].Expr = &hclsyntax.ScopeTraversalExpr{Traversal: reference, SrcRange: b.DefRange}
 		}
-		// A value that is secret or unknown has no JSON.
-		if text, err := (ctyjson.SimpleJSONValue{Value: given[name]}).MarshalJSON(); err == nil && stock.Advised.Includes(name) {
-			r.RollbackFlags += " --arg " + name + "=" + flagValue(string(text))
-		}
-	}
-	if !wanted {
-		return
 	}
 	called, _ := bu.l.stockRunbook(takeback.Runbook)
 	caller := *bu
@@ -73,8 +83,8 @@ func (bu *builder) givenForRollback() map[string]cty.Value {
 			continue
 		}
 		v := values.GetAttr(a.Name)
-		usual, err := convert.Convert(a.Default, v.Type())
-		if err != nil || !v.RawEquals(usual) {
+		defaultValue, err := convert.Convert(a.Default, v.Type())
+		if err != nil || !v.RawEquals(defaultValue) {
 			given[a.Name] = v
 		}
 	}

@@ -12,6 +12,9 @@ import (
 	"github.com/pxrun/pxrun/internal/base/diag"
 )
 
+// This file reads the blocks inside a schedule that can hold back a run: `blackout` (dates without runs), `approval` (a
+// person must agree first) and `after` (another schedule must have succeeded first).
+
 func (l scheduleLoader) loadBlackout(b *hcl.Block, s Schedule) (all schedule.Blackout) {
 	content, diags := contentOf(b, blackoutSchema)
 	l.report(diags)
@@ -107,7 +110,9 @@ func (l scheduleLoader) checkAfter() {
 					"Use \"wave\" blocks to order the clusters.", s.After.Schedule), s.Range))
 			continue
 		}
-		if first := byName[s.After.Schedule]; s.After.SameVersions && (s.Cluster == "" || first.Cluster == "" || s.Cluster == first.Cluster) {
+		first := byName[s.After.Schedule]
+		onTwoClusters := s.Cluster != "" && first.Cluster != "" && s.Cluster != first.Cluster
+		if s.After.SameVersions && !onTwoClusters {
 			l.report(diag.Error("Versions cannot be compared", fmt.Sprintf("Versions can be compared only if %q and %q run on two different clusters. "+
 				"Set same_versions = false in the \"after\" block.", s.Name, first.Name), s.Range))
 		}

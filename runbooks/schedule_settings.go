@@ -15,6 +15,11 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 )
 
+// The approval of a scheduled run covers the settings that the approver has seen, and many of those are outside the
+// schedule block. This file fingerprints them, so that the scheduler notices a change. A sourceWalk follows the
+// references from the schedule's runbook, and collects the content of each block, value and file that it reaches in
+// w.found, by name.
+
 // ScheduleSettings fingerprints everything outside a schedule block that determines what its run does: the parts that
 // Sources covers, the defaults in effect, and the accepted problems. The result does not depend on secrets.
 // The files and environment variables of hooks are included only if the document was loaded for the schedule's runbook.

@@ -16,6 +16,9 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
+// A runbook can have `script = "FILE.lua"` instead of steps. This file compiles and checks that script while the site
+// is loaded. The controller runs it later.
+
 // Script is the body of a runbook that is written in Lua. Such a runbook has no steps.
 type Script struct {
 	// Code is nil without Options.Compile.

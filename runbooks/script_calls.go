@@ -1,6 +1,7 @@
 package runbooks
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/pxrun/pxrun/engine"
@@ -9,8 +10,11 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// placeInSite returns the variables and hosts that every Lua script of the runbook can use. Package calls validates a
-// script's calls against such a Place without running the script.
+// While the site is loaded, package calls checks Lua scripts without running them, and finds mistakes such as a
+// misspelled module in task("servcie"). It needs a calls.Place, which lists the hosts, variables, secrets and tasks
+// that the script may name. This file builds the Place for a script runbook, and for the script of a single task.
+
+// placeInSite returns the variables and hosts that every Lua script of the runbook can use.
 func (bu *builder) placeInSite() calls.Place {
 	return calls.Place{NoCluster: bu.cluster == nil, Variables: calls.KeysOf(bu.l.variableBy), Hosts: bu.env.hostNames.hosts}
 }
@@ -72,4 +76,26 @@ func keysIn(v cty.Value) calls.Names {
 		return calls.KeysOf(v.AsValueMap())
 	}
 	return nil
+}
+
+// calledTasks are the modules and runbooks that a script names, by the site's names for them.
+func (l *loader) calledTasks(script scriptFile) []string {
+	if script.code == nil {
+		return nil
+	}
+	return valuesOf(calls.Tasks(script.uses), l.libraries.all.Holding(script.code.Name).Qualify)
+}
+
+// placeInLibrary adjusts the names against which a script is validated: a library's script cannot use the site's
+// secrets, variables, modules or runbooks.
+func (l *loader) placeInLibrary(place calls.Place, s *Script) calls.Place {
+	if s.Code == nil {
+		return place
+	}
+	if lib := l.libraries.all.Holding(s.Code.Name); lib != nil {
+		place.Secrets, place.Variables = calls.Names{}, calls.Names{}
+		place.Tasks = slices.Concat(l.opts.Modules.Names(), slices.Sorted(maps.Keys(lib.Tasks)), stockNames())
+		place.ArgumentsOf = func(task string) calls.Names { return l.argumentsInLua(lib.Qualify(task)) }
+	}
+	return place
 }

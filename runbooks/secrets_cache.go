@@ -29,9 +29,11 @@ func (k *KeptSecrets) read(ctx context.Context, r secretReader, source string, w
 	defer k.mu.Unlock()
 	key := fmt.Sprintf("%q %q %q %q", r.dir, source, words, identity)
 	got, ok := k.reads[key]
-	if !ok || got.err != nil && !got.asked && r.prompt != nil {
+	retryWithPrompt := got.err != nil && !got.asked && r.prompt != nil
+	if !ok || retryWithPrompt {
 		got.raw, got.err = r.read(ctx, source, words, identity)
-		if got.asked = r.prompt != nil; k.reads == nil {
+		got.asked = r.prompt != nil
+		if k.reads == nil {
 			k.reads = map[string]cachedSecret{}
 		}
 		k.reads[key] = got

@@ -2,17 +2,20 @@ package runbooks
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/rights"
-	"github.com/pxrun/pxrun/lua"
 	"github.com/zclconf/go-cty/cty"
 	"github.com/zclconf/go-cty/cty/convert"
 )
+
+// Some decisions depend on what the whole site declares, and not only the current runbook: for example, whether any
+// task manages a user that exists in the cluster. This file searches all runbooks for such tasks, and evaluates their
+// arguments as far as that is possible without a run. A task whose arguments cannot be determined is returned as
+// Opaque, which means that it may declare any object of its module.
 
 // Tasks returns a function that searches all runbooks for the tasks of given modules on given hosts, without running
 // anything. It shows which objects the site declares. running names the runbooks that the current command plans.
@@ -20,15 +23,17 @@ func (d *Document) Tasks(running ...string) rights.Site {
 	return func(hosts []string, modules ...string) (all rights.Tasks) {
 		for _, first := range d.built {
 			runs := slices.Contains(running, first.Name)
-			for _, rb := range append([]*engine.Runbook{first}, d.further[first.Name]...) {
-				search := taskSearch{d, rb, hosts, modules}
+			for _, rb := range append([]*engine.Runbook{first}, d.further[first.Name]...) { // one build for each cluster
+				search := taskSearch{d: d, rb: rb, hosts: hosts, modules: modules}
 				found := search.findInScheduledRuns()
 				scheduled := len(found)
 				if runs || !d.dependsOnCaller(rb) {
 					found = append(found, search.findTasks()...)
 				}
 				for i, t := range found {
-					t.Runbook, t.Running = rb.Name, runs && i >= scheduled && !t.Off
+					fromSchedule := i < scheduled
+					t.Runbook = rb.Name
+					t.Running = runs && !fromSchedule && !t.Off
 					all = append(all, t)
 				}
 			}
@@ -93,7 +98,7 @@ func (s taskSearch) hostsOf(t *engine.Task) []string {
 		}
 	}
 	if slices.ContainsFunc(possibleDelegates(t, nil), func(host string) bool { return slices.Contains(s.hosts, host) }) {
-		s.hosts = nil
+		s.hosts = nil // any host may delegate to a searched host, so widen this copy of the search
 		for _, host := range s.d.Site.Hosts {
 			s.hosts = append(s.hosts, host.Name)
 		}
@@ -107,12 +112,12 @@ func (s taskSearch) hostsOf(t *engine.Task) []string {
 
 // itemsOn evaluates a task for one host. A condition that only a run knows counts as true.
 func itemsOn(t *engine.Task, host engine.Scope) (all rights.Tasks) {
-	blank := rights.Task{Module: t.Module.Spec().Name, Label: cmp.Or(t.Label, t.Name), Opaque: true}
+	opaque := rights.Task{Module: t.Module.Spec().Name, Label: cmp.Or(t.Label, t.Name), Opaque: true}
 	scopes := []engine.Scope{host}
 	if t.Items != nil {
 		items, unknown, problems := t.Items(host)
 		if unknown != nil || problems.HasErrors() {
-			return rights.Tasks{blank}
+			return rights.Tasks{opaque}
 		}
 		scopes = lists.Map(items, func(item engine.Item) engine.Scope {
 			return engine.Scope{Host: host.Host, Item: &item, Results: host.Results}
@@ -121,10 +126,10 @@ func itemsOn(t *engine.Task, host engine.Scope) (all rights.Tasks) {
 	for _, scope := range scopes {
 		switch {
 		case !switchedOff(t, scope):
-			all = append(all, withValues(blank, t.Values(scope)))
+			all = append(all, withValues(opaque, t.Values(scope)))
 		case switchedOff(t, engine.Scope{Results: host.Results}): // off regardless of host and item
-			named := withValues(blank, t.Values(scope)).Values
-			all = append(all, rights.Task{Module: blank.Module, Label: blank.Label, Values: named, Off: true})
+			named := withValues(opaque, t.Values(scope)).Values
+			all = append(all, rights.Task{Module: opaque.Module, Label: opaque.Label, Values: named, Off: true})
 		}
 	}
 	return all
@@ -139,6 +144,7 @@ func (a *arguments) values(s engine.Scope) cty.Value {
 	return v
 }
 
+// withValues returns t with the known parts of the evaluated arguments as strings, and the names of the unknown ones.
 func withValues(t rights.Task, args cty.Value) rights.Task {
 	args, _ = args.UnmarkDeep()
 	if !args.IsKnown() {
@@ -167,31 +173,6 @@ func knownTexts(v cty.Value) (texts []string) {
 		return []string{text.AsString()}
 	}
 	return nil
-}
-
-// findInScript reads the calls of task() as they are written.
-func (s taskSearch) findInScript(script *Script) (all rights.Tasks) {
-	if script.Code == nil {
-		return s.opaqueTasks(s.modules)
-	}
-	for _, use := range script.Code.Uses() {
-		args := slices.Concat(use.Args, make([]lua.Value, 2))
-		fields, written := args[1].(map[string]lua.Value)
-		_, ownHosts := fields["hosts"]
-		elsewhere := written && !ownHosts && len(s.matchingHosts(script.Hosts)) == 0
-		if use.Name != "task" || elsewhere {
-			continue
-		}
-		switch name, named := args[0].(string); {
-		case !named:
-			all = append(all, s.opaqueTasks(s.modules)...)
-		case slices.Contains(s.modules, name):
-			all = append(all, withFields(rights.Task{Module: name, Opaque: !written}, fields))
-		default:
-			all = append(all, s.findInCalledRunbook(name)...)
-		}
-	}
-	return all
 }
 
 // findInScheduledRuns returns the tasks that the runbook may have when a schedule passes arguments to it.
@@ -224,22 +205,4 @@ func (s taskSearch) opaqueTasks(modules []string) (all rights.Tasks) {
 		}
 	}
 	return all
-}
-
-func withFields(t rights.Task, fields map[string]lua.Value) rights.Task {
-	t.Values = map[string][]string{}
-	for name, field := range fields {
-		values, isList := field.([]lua.Value)
-		if !isList {
-			values = []lua.Value{field}
-		}
-		for _, v := range values {
-			if v == nil {
-				t.Unknown = append(t.Unknown, name)
-			} else {
-				t.Values[name] = append(t.Values[name], fmt.Sprint(v))
-			}
-		}
-	}
-	return t
 }

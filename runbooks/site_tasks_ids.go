@@ -9,8 +9,9 @@ import (
 	"github.com/zclconf/go-cty/cty/convert"
 )
 
-// knownIDs simulates task results for Document.Tasks, which evaluates arguments without a run. The output `id` of a
-// task equals its argument `id`, so task.NAME.id can be predicted.
+// knownIDs simulates task results for Document.Tasks, which lists the objects that a site declares without a run. An
+// argument such as `members = [task.web.id]` would then be unknown. But a task's output `id` equals its argument `id`,
+// or else its name, so this one output can be predicted.
 type knownIDs struct {
 	host    string
 	waiting map[string]*engine.Task // the tasks without a simulated result yet, by path
@@ -90,13 +91,4 @@ func outputsWithID(t *engine.Task, scope engine.Scope) map[string]cty.Value {
 		outputs["id"] = typed
 	}
 	return outputs
-}
-
-// switchedOff reports whether a task is sure not to run.
-func switchedOff(t *engine.Task, scope engine.Scope) bool {
-	if t.When == nil {
-		return false
-	}
-	runs, unknown, problems := t.When(scope)
-	return !runs && unknown == nil && !problems.HasErrors()
 }

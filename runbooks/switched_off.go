@@ -3,17 +3,23 @@ package runbooks
 import (
 	"slices"
 
-	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/zclconf/go-cty/cty"
-	"github.com/zclconf/go-cty/cty/convert"
 )
 
-// The values of a task whose condition is false need not be valid, because that is how a site switches an option off.
-// Its names are checked all the same: attributes, blocks and references.
+// A site switches an optional task off with a condition:
+//
+//	when   = var.server != null
+//	server = var.server.address
+//
+// The task's arguments need not be valid while the condition is false. This file validates the arguments at load time
+// accordingly: for a task that will be skipped, it replaces the values with unknown ones, which pass every check. The
+// names of attributes, blocks and references are still checked.
+//
+// c.when.self, .each, .facts and .tasks say whether the condition depends on the host, the item, facts or task results.
 
 // conditionCheck evaluates the condition of a task for its hosts and items while the site is loaded.
 type conditionCheck struct {
@@ -21,6 +27,20 @@ type conditionCheck struct {
 	find  func(string) (inventory.Host, bool)
 	hosts []string
 	items []*engine.Item // one nil if there are none, or they are not known
+}
+
+// validateArguments validates a task's arguments at load time, but ignores invalid values if the task will be skipped.
+func (c conditionCheck) validateArguments(a *arguments, s engine.Scope) diag.List {
+	diags := a.preview(s)
+	switch {
+	case !diags.HasErrors():
+		return diags
+	case !c.mayRun(s, a.uses):
+		return a.withUnknownValues().preview(engine.Scope{})
+	case c.awaitsFacts(s):
+		return a.preview(engine.Scope{Item: s.Item})
+	}
+	return diags
 }
 
 // mayRun reports whether the condition may be true for any host and item that get the same arguments as s. u says
@@ -68,20 +88,6 @@ func (c conditionCheck) awaitsFacts(s engine.Scope) bool {
 	return unknown != nil
 }
 
-// validateArguments validates a task's arguments at load time, but ignores invalid values if the task will be skipped.
-func (c conditionCheck) validateArguments(a *arguments, s engine.Scope) diag.List {
-	diags := a.preview(s)
-	switch {
-	case !diags.HasErrors():
-		return diags
-	case !c.mayRun(s, a.uses):
-		return a.withUnknownValues().preview(engine.Scope{})
-	case c.awaitsFacts(s):
-		return a.preview(engine.Scope{Item: s.Item})
-	}
-	return diags
-}
-
 // withUnknownValues returns arguments that have the same attributes and blocks, and no known value.
 func (a *arguments) withUnknownValues() *arguments {
 	other := &arguments{
@@ -114,80 +120,4 @@ func withUnknownAttributes(body *hclsyntax.Body) *hclsyntax.Body {
 		return withBody(b, withUnknownAttributes(b.Body))
 	})
 	return other
-}
-
-// withoutInvalidSettings replaces the invalid settings of a task whose condition is false on every host: for_each gives no
-// items, and the others are unknown. each is the item, or cty.NilVal. noHosts says that hosts was among the invalid settings.
-func (bu *builder) withoutInvalidSettings(b *hcl.Block, each cty.Value) (valid *hcl.Block, noHosts bool) {
-	body, isSyntax := b.Body.(*hclsyntax.Body)
-	if !isSyntax || body.Attributes["when"] == nil {
-		return b, false
-	}
-	m, _ := bu.resolve(b)
-	if m == nil {
-		return b, false
-	}
-	if each == cty.NilVal {
-		each = cty.DynamicVal
-	}
-	context := func(traversals []hcl.Traversal) *hcl.EvalContext {
-		ctx := bu.env.fixedContext(traversals).NewChild()
-		ctx.Variables = map[string]cty.Value{"self": cty.DynamicVal, "task": cty.DynamicVal, "each": each, factsName: cty.DynamicVal}
-		return ctx
-	}
-	when := body.Attributes["when"].Expr
-	if _, own := m.Args().Field("when"); own || !isFalse(when, context(when.Variables())) {
-		return b, false
-	}
-	ctx := context(bodyVariables(body))
-	common := commonSchema(m)
-	settings := rewriteSettings(body, common, func(attr *hclsyntax.Attribute) hclsyntax.Expression {
-		if bu.isValidSetting(attr, ctx) {
-			return attr.Expr
-		}
-		noHosts = noHosts || attr.Name == "hosts"
-		return withFixedValue(attr.Expr, cty.DynamicVal)
-	})
-	_, own := m.Args().Field("for_each")
-	if attr := settings.Attributes["for_each"]; attr != nil && !own && !bu.isValidSetting(attr, ctx) {
-		attr.Expr = withFixedValue(attr.Expr, cty.EmptyTupleVal)
-	}
-	valid = new(*b)
-	valid.Body = settings
-	return valid, noHosts
-}
-
-func isFalse(expr hcl.Expression, ctx *hcl.EvalContext) bool {
-	v, diags := expr.Value(ctx)
-	v, _ = v.Unmark()
-	v, err := convert.Convert(v, cty.Bool)
-	return !diags.HasErrors() && err == nil && v.RawEquals(cty.False)
-}
-
-func (bu *builder) isValidSetting(attr *hclsyntax.Attribute, ctx *hcl.EvalContext) bool {
-	v, diags := attr.Expr.Value(ctx)
-	v, _ = v.Unmark()
-	switch {
-	case slices.ContainsFunc(diags, func(d *hcl.Diagnostic) bool { return d.Summary == diag.UnknownVariable }):
-		return true // it uses the iterator of a dynamic block
-	case diags.HasErrors():
-		return false
-	case !v.IsKnown():
-		return true
-	case attr.Name == "for_each":
-		return !v.IsNull() && v.CanIterateElements()
-	case attr.Name == "hosts", attr.Name == "delegate_to":
-		_, diags = selectHosts(bu.l.site, v, placesIn(attr.Expr))
-	}
-	return !diags.HasErrors()
-}
-
-// conditionalTask is builder.task for a task that may be switched off.
-func (bu *builder) conditionalTask(b *hcl.Block, p position, each cty.Value) *engine.Task {
-	b, noHosts := bu.withoutInvalidSettings(b, each)
-	t := bu.task(b, p, each)
-	if t != nil && noHosts {
-		t.Hosts = func(engine.Scope) ([]string, *engine.Unknown, diag.List) { return []string{}, nil, nil }
-	}
-	return t
 }

@@ -14,6 +14,10 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
+// People who come from YAML, Jinja or the shell make typical mistakes in HCL, such as `name: value` or {{ item }}. The
+// parser's messages do not help with those. This file recognizes the mistakes in the source line, and says what to
+// write.
+
 var (
 	heredocSpace      = lazy.Compile(`(<<-?\w+)[ \t]+$`)
 	heredocShell      = lazy.Compile(`=\s*(<<-?)[ '"]+(\w+)['"]?\s*$`)

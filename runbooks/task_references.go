@@ -12,44 +12,64 @@ import (
 	"github.com/zclconf/go-cty/cty/convert"
 )
 
+// The engine never sees HCL, but must know which earlier tasks a task depends on. This file finds references such as
+// task.disks.items["a"] in a task's expressions, and converts them to engine.Ref values: the path of a task and, if
+// only one for_each item is read, its key.
+
 // addTaskReferences extends t.Refers, which tells the engine the earlier tasks and for_each items whose results t uses.
 // node is the task's body, or the `over` expression of its rolling block.
-func (bu *builder) addTaskReferences(t *engine.Task, node hclsyntax.Node, p position) {
-	before, env := t.Refers, bu.env
+func (bu *builder) addTaskReferences(t *engine.Task, node hclsyntax.Node, pos position) {
+	previous, env := t.Refers, bu.env
 	indirect := env.refsInBindings(node)
 	t.Refers = func(item *engine.Item) (refs []engine.Ref) {
-		if before != nil {
-			refs = before(item)
+		if previous != nil {
+			refs = previous(item)
 		}
-		keys := map[hcl.Range]hcl.Expression{} // the KEY of each task.NAME.items[KEY], by the range of task.NAME.items
-		_ = hclsyntax.VisitAll(node, func(n hclsyntax.Node) hcl.Diagnostics {
-			switch n := n.(type) {
-			case *hclsyntax.Attribute:
-				if n.Name == "for_each" && t.ItemsOf != "" && item != nil && forEachOf(node) == n {
-					keys[n.Expr.Range()] = &hclsyntax.LiteralValueExpr{Val: cty.StringVal(item.Key)}
-				}
-			case *hclsyntax.IndexExpr:
-				keys[n.Collection.Range()] = n.Key
-			case *hclsyntax.ScopeTraversalExpr:
-				if n.Traversal.RootName() != "task" {
-					break
-				}
-				key, used := env.itemKey(n.Traversal, keys[n.Range()], item)
-				name, named := step(n.Traversal, 1)
-				names := []string{name}
-				if !named {
-					names = p.visible.names()
-				}
-				for _, name := range names {
-					if shape := env.tasks[name]; used && shape != nil {
-						refs = append(refs, shape.refs(key)...)
-					}
-				}
-			}
-			return nil
-		})
+		refs = append(refs, env.directRefs(t, node, item, pos.visible)...)
 		return slices.Compact(append(refs, indirect...))
 	}
+}
+
+// directRefs returns the references that are written in node, for one item of t. item may be nil.
+func (e *environment) directRefs(t *engine.Task, node hclsyntax.Node, item *engine.Item, earlier visibleTasks) (refs []engine.Ref) {
+	// keys has the KEY of each task.NAME.items[KEY], by the range of task.NAME.items. The walk visits parents first.
+	keys := map[hcl.Range]hcl.Expression{}
+	_ = hclsyntax.VisitAll(node, func(n hclsyntax.Node) hcl.Diagnostics {
+		switch n := n.(type) {
+		case *hclsyntax.Attribute:
+			// With for_each = task.NAME.items, each item depends only on the item with the same key.
+			loopsOverTask := n.Name == "for_each" && t.ItemsOf != "" && forEachOf(node) == n
+			if loopsOverTask && item != nil {
+				keys[n.Expr.Range()] = &hclsyntax.LiteralValueExpr{Val: cty.StringVal(item.Key)}
+			}
+		case *hclsyntax.IndexExpr:
+			keys[n.Collection.Range()] = n.Key
+		case *hclsyntax.ScopeTraversalExpr:
+			if n.Traversal.RootName() != "task" {
+				break
+			}
+			if key, used := e.itemKey(n.Traversal, keys[n.Range()], item); used {
+				refs = append(refs, e.resolveTaskReference(n.Traversal, key, earlier)...)
+			}
+		}
+		return nil
+	})
+	return refs
+}
+
+// resolveTaskReference converts task.NAME. If the name is computed, the reference may mean any earlier task.
+func (e *environment) resolveTaskReference(reference hcl.Traversal, key string, earlier visibleTasks) (refs []engine.Ref) {
+	name, isLiteral := step(reference, 1)
+	names := []string{name}
+	if !isLiteral {
+		names = earlier.names()
+	}
+	for _, name := range names {
+		if shape := e.tasks[name]; shape != nil {
+			refs = append(refs, shape.refs(key)...)
+		}
+	}
+	return refs
 }
 
 // refsInBindings are the tasks that a body or an expression refers to through local values, arguments and outputs.
@@ -99,8 +119,8 @@ func forEachOf(node hclsyntax.Node) *hclsyntax.Attribute {
 	return nil
 }
 
-// itemKey is the key in task.NAME.items[KEY]; "" if the reference may mean any item. index is KEY if that is computed.
-// A null key is not used: it stands in a branch that is not taken.
+// itemKey returns the key in task.NAME.items[KEY], or "" if the reference may mean any item. index is the expression of
+// a computed KEY, or nil. used is false for a null key, which can occur only in a branch that is not taken.
 func (e *environment) itemKey(t hcl.Traversal, index hcl.Expression, item *engine.Item) (key string, used bool) {
 	if part, _ := step(t, 2); part != "items" {
 		return "", true
@@ -114,7 +134,7 @@ func (e *environment) itemKey(t hcl.Traversal, index hcl.Expression, item *engin
 			v = at.Key
 		}
 	} else if index != nil {
-		if computed, diags := index.Value(e.context(moment{Item: item}, e.usesOf(index.Variables()))); !diags.HasErrors() {
+		if computed, diags := index.Value(e.context(engine.Scope{Item: item}, e.usesOf(index.Variables()))); !diags.HasErrors() {
 			v = computed
 		}
 	}

@@ -2,11 +2,14 @@ package runbooks
 
 import "slices"
 
+// An expression may read task.NAME only if that task has ended: it must come earlier, and not be in another branch of
+// the same parallel block. The builder tracks both sets of tasks for each step, to check references.
+
 // visibleTasks is an immutable set of the tasks that have ended before a step. Consecutive steps share one log and differ only in how
 // much of it they see, so a runbook of n tasks costs n entries, not n sets.
 type visibleTasks struct {
 	log   *taskLog
-	count int
+	count int // the set contains the first count entries of the log
 	// outer is the set from which a branch began; nil outside of branches.
 	outer *visibleTasks
 }
@@ -78,5 +81,5 @@ func (o *otherBranches) has(name string) bool {
 		return false
 	}
 	branch, inside := o.branchOf[name]
-	return inside && branch != o.own || o.outer.has(name)
+	return (inside && branch != o.own) || o.outer.has(name)
 }

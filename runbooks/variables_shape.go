@@ -12,7 +12,10 @@ import (
 	"github.com/zclconf/go-cty/cty/convert"
 )
 
-// rejectUnknownAttributes finds attributes that converting a value to a type would drop.
+// These helpers fit a value that the user has given to the declared type of a variable or a runbook argument.
+
+// rejectUnknownAttributes returns an error if v has an attribute, at any depth, that the wanted type lacks. cty's
+// conversion would silently drop the attribute, and so hide a typo.
 func rejectUnknownAttributes(v cty.Value, want cty.Type) error {
 	v, _ = v.Unmark()
 	if v.IsNull() || !v.IsKnown() || !v.CanIterateElements() {
@@ -40,7 +43,8 @@ func rejectUnknownAttributes(v cty.Value, want cty.Type) error {
 	return nil
 }
 
-// plainList reads "a, b" for a variable of the given type, if that is a list or set of strings, numbers or booleans.
+// plainList parses the short form of a list on the command line, such as --var nodes=a,b. It returns false if the text
+// looks like HCL, or if t is not a list, set or tuple of strings, numbers or booleans.
 func plainList(text string, t cty.Type) (cty.Value, bool) {
 	element := cty.String
 	switch {

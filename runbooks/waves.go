@@ -1,6 +1,7 @@
 package runbooks
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -9,6 +10,9 @@ import (
 	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/pxrun/pxrun/internal/base/diag"
 )
+
+// A wave is a group of clusters that is upgraded before the next group, for example test before production. This file
+// reads the wave blocks, and applies their order to the schedules that install updates on several clusters.
 
 var waveSchema = &hcl.BodySchema{
 	Attributes: []hcl.AttributeSchema{{Name: "clusters", Required: true}, {Name: "soak"}, {Name: "max_parallel"}},
@@ -37,35 +41,6 @@ func (l *loader) loadWaves() {
 	}
 }
 
-// installsUpdates reports whether a runbook, or one that it uses, has a task that installs updates.
-func (l *loader) installsUpdates(runbook string) bool {
-	seen := map[*hcl.Block]bool{}
-	var in func(body hcl.Body) bool
-	var installs func(task string) bool
-	called := func(name string) bool {
-		b, ok := l.callable(name)
-		if !ok || seen[b] {
-			return false
-		}
-		seen[b] = true
-		return in(b.Body) || slices.ContainsFunc(l.calledTasks(l.scriptOf(b)), installs)
-	}
-	installs = func(task string) bool {
-		m, isModule := l.tasks.Get(task)
-		return (isModule && m.Spec().PinsPackages) || called(task)
-	}
-	in = func(body hcl.Body) bool {
-		syntax, ok := body.(*hclsyntax.Body)
-		return ok && slices.ContainsFunc(syntax.Blocks, func(b *hclsyntax.Block) bool {
-			if b.Type != "task" || len(b.Labels) == 0 {
-				return in(b.Body)
-			}
-			return installs(b.Labels[0])
-		})
-	}
-	return called(runbook)
-}
-
 // schedulesPerCluster makes a schedule for each cluster of a block that has several. They are named BLOCK.CLUSTER.
 func (l scheduleLoader) schedulesPerCluster(block Schedule, content *hcl.BodyContent, clusters []string) (all []Schedule) {
 	l.forClusters(clusters, func(c *clusterDecl) {
@@ -81,26 +56,32 @@ func (l scheduleLoader) schedulesPerCluster(block Schedule, content *hcl.BodyCon
 		l.report(diag.Error("Invalid schedule", "The site's waves already order the clusters of this schedule. Remove the schedule's \"after\" block.",
 			block.Range))
 	}
-	var ordered []Schedule
-	first := ""
-	for i, w := range l.waves {
-		for _, cluster := range w.Clusters {
-			if j := slices.Index(clusters, cluster); j >= 0 {
-				s := all[j]
-				s.Wave = &l.waves[i]
-				if first == "" || first == w.Name {
-					first = w.Name
-				} else {
-					s.Cron, s.Approval = s.laterCron, nil // the approval of the first wave covers all waves
-				}
-				ordered = append(ordered, s)
-			}
-		}
-	}
 	for _, s := range all {
 		if schedule.WaveOf(l.waves, s.Cluster) == nil {
 			l.report(diag.Error("Cluster in no wave", fmt.Sprintf(
 				"This schedule upgrades the cluster %q, which is not in any wave. Add the cluster to a wave.", s.Cluster), block.Range))
+		}
+	}
+	return l.orderByWave(all, clusters)
+}
+
+// orderByWave assigns the schedules to their waves, and returns them in that order. schedules[i] is for clusters[i].
+func (l scheduleLoader) orderByWave(schedules []Schedule, clusters []string) (ordered []Schedule) {
+	firstWave := ""
+	for i, wave := range l.waves {
+		for _, cluster := range wave.Clusters {
+			index := slices.Index(clusters, cluster)
+			if index < 0 {
+				continue
+			}
+			s := schedules[index]
+			s.Wave = &l.waves[i]
+			firstWave = cmp.Or(firstWave, wave.Name)
+			if wave.Name != firstWave {
+				s.Cron = s.laterCron
+				s.Approval = nil // the approval of the first wave covers all waves
+			}
+			ordered = append(ordered, s)
 		}
 	}
 	return ordered
@@ -112,4 +93,39 @@ func (l scheduleLoader) rejectLaterWaves(content *hcl.BodyContent) {
 		l.report(diag.Error("Invalid schedule",
 			"The argument later_waves needs \"wave\" blocks in the site, a schedule with several clusters, and a runbook that installs updates.", attr.Range))
 	}
+}
+
+// installsUpdates reports whether a runbook, or one that it uses, has a task that installs updates.
+func (l *loader) installsUpdates(runbook string) bool {
+	return updateSearch{l: l, visited: map[*hcl.Block]bool{}}.inRunbook(runbook)
+}
+
+// updateSearch looks for a task that installs updates. It visits each runbook once, because calls may form a cycle.
+type updateSearch struct {
+	l       *loader
+	visited map[*hcl.Block]bool
+}
+
+func (s updateSearch) inRunbook(name string) bool {
+	b, ok := s.l.callable(name)
+	if !ok || s.visited[b] {
+		return false
+	}
+	s.visited[b] = true
+	return s.inBody(b.Body) || slices.ContainsFunc(s.l.calledTasks(s.l.scriptOf(b)), s.inModuleOrRunbook)
+}
+
+func (s updateSearch) inModuleOrRunbook(name string) bool {
+	m, isModule := s.l.tasks.Get(name)
+	return (isModule && m.Spec().PinsPackages) || s.inRunbook(name)
+}
+
+func (s updateSearch) inBody(body hcl.Body) bool {
+	syntax, ok := body.(*hclsyntax.Body)
+	return ok && slices.ContainsFunc(syntax.Blocks, func(b *hclsyntax.Block) bool {
+		if b.Type != "task" || len(b.Labels) == 0 {
+			return s.inBody(b.Body)
+		}
+		return s.inModuleOrRunbook(b.Labels[0])
+	})
 }

@@ -9,6 +9,10 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lazy"
 )
 
+// Several built-in runbooks repeat arguments and tasks of rolling_upgrade. To write them only once, the embedded files
+// use four text macros: arguments, steps_without, task_of and settings_of. Source expands the macros before the HCL is
+// parsed or printed. The patterns rely on the files' standard indentation.
+
 // sharedLine is a line such as `arguments "rolling_upgrade" "policy soak" {}`. It is not part of the language: Source replaces it with the
 // declarations of those arguments in the named runbook, so that each is written once and every printed runbook is complete.
 var sharedLine = lazy.Compile(`(?m)^  arguments "(\w+)" "([\w @-]+)" \{\}\n`)
@@ -64,8 +68,10 @@ var taskLine = lazy.Compile(`(?m)^( +)task_of "(\w+)" "(\w+)" \{\}\n`)
 func withTasks(text []byte) []byte {
 	return taskLine.ReplaceAllFunc(text, func(line []byte) []byte {
 		labels := taskLine.FindStringSubmatch(string(line))
-		origin, _ := files.ReadFile(labels[2] + ".hcl") // then the task is not found
-		begin, end := labels[1]+`task "`+labels[3]+`" `, "\n"+labels[1]+"}\n"
+		indent, runbook, module := labels[1], labels[2], labels[3]
+		origin, _ := files.ReadFile(runbook + ".hcl") // after an error, the task is not found below
+		begin := indent + `task "` + module + `" `
+		end := "\n" + indent + "}\n"
 		_, rest, _ := bytes.Cut(origin, []byte("\n"+begin))
 		body, _, found := bytes.Cut(rest, []byte(end))
 		if !found {
@@ -87,24 +93,26 @@ func withSettings(text []byte) []byte {
 	return settingsTask.ReplaceAllFunc(text, func(task []byte) []byte {
 		parts := settingsTask.FindStringSubmatch(string(task))
 		header, own := parts[1], parts[2]
-		origin, _ := files.ReadFile(parts[3] + ".hcl") // then the task is not found
+		origin, _ := files.ReadFile(parts[3] + ".hcl") // after an error, the task is not found below
 		_, rest, _ := strings.Cut(string(origin), header)
 		body, _, found := strings.Cut(rest, "\n    }\n")
 		if !found {
 			return task
 		}
-		var settings [][]string
+		type setting struct{ name, expression string }
+		var settings []setting
 		width := 0
-		for _, setting := range passedArgument.FindAllStringSubmatch(body, -1) {
-			declared := bytes.Contains(text, []byte(`  argument "`+setting[3]+`" {`))
-			if declared && !strings.Contains(own, "      "+setting[1]+" ") {
-				settings = append(settings, setting)
-				width = max(width, len(setting[1]))
+		for _, match := range passedArgument.FindAllStringSubmatch(body, -1) {
+			name, expression, argument := match[1], match[2], match[3]
+			declared := bytes.Contains(text, []byte(`  argument "`+argument+`" {`))
+			if declared && !strings.Contains(own, "      "+name+" ") {
+				settings = append(settings, setting{name, expression})
+				width = max(width, len(name))
 			}
 		}
 		out := []byte(header + own)
-		for _, setting := range settings {
-			out = fmt.Appendf(out, "      %-*s = %s\n", width, setting[1], setting[2])
+		for _, s := range settings {
+			out = fmt.Appendf(out, "      %-*s = %s\n", width, s.name, s.expression)
 		}
 		return out
 	})

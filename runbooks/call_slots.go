@@ -1,0 +1,131 @@
+package runbooks
+
+import (
+	"slices"
+
+	"github.com/hashicorp/hcl/v2"
+	"github.com/hashicorp/hcl/v2/hclsyntax"
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/zclconf/go-cty/cty"
+)
+
+// If a task calls a runbook with a for_each over earlier results, the items are unknown when the steps are built. So a
+// fixed number of calls, the slots, is reserved (see call_loops.go). With 25 slots and 3 items, 22 slots stay empty.
+//
+// buildRunbookCalls prepares each slot in three steps. bindSlot declares a binding, a lazily evaluated value, that
+// looks up the slot's item during the run. bindEachToSlot makes `each` in the call's arguments read that binding.
+// onlyIfFilled adds the condition that skips an empty slot.
+
+// bindSlot declares the lazily evaluated value of `each` for a slot. The value is null if the slot is empty.
+func (bu *builder) bindSlot(r *resultLoop, call *hcl.Block, slot string) *binding {
+	b := &binding{ref: ref{itemKind, call.Labels[1] + "[" + slot + "]"}, expr: r.forEach.Expr, env: bu.env}
+	b.collectUses()
+	b.compute = func(current engine.Scope) bindingResult {
+		items, diags := r.assignItems(current)
+		if items == nil {
+			return bindingResult{value: cty.DynamicVal, failure: firstError(diags)}
+		}
+		if item, filled := items[slot]; filled {
+			return bindingResult{value: eachOf(&item)}
+		}
+		return bindingResult{value: cty.NullVal(cty.DynamicPseudoType)}
+	}
+	bu.env.bindings.add(b)
+	return b
+}
+
+// bindEachToSlot returns a rewrite that binds `each` to the slot's item. In an empty slot the expression fails, but the
+// slot's tasks are skipped and ignore the error.
+func bindEachToSlot(slot *binding) func(*hclsyntax.Attribute) hclsyntax.Expression {
+	return func(attr *hclsyntax.Attribute) hclsyntax.Expression {
+		if !slices.ContainsFunc(attr.Expr.Variables(), isEach) {
+			return attr.Expr
+		}
+		return dependingOnSlot(slot, attr.Expr, func(each cty.Value, ctx *hcl.EvalContext) (cty.Value, diag.List) {
+			return attr.Expr.Value(withName(ctx, "each", each))
+		})
+	}
+}
+
+// onlyIfFilled returns pos with the added condition that the slot has an item. Steps built at pos inherit the condition.
+func (bu *builder) onlyIfFilled(r *resultLoop, slot *binding, call *hcl.Block, pos position) position {
+	when := r.forEach.AsHCLAttribute()
+	when.Expr = dependingOnSlot(slot, r.forEach.Expr, func(each cty.Value, _ *hcl.EvalContext) (cty.Value, diag.List) {
+		return knownUnless(!each.IsKnown(), cty.BoolVal(!each.IsNull())), nil
+	})
+	pos.inherited = bu.inherit(hcl.Attributes{"when": when}, pos, "")
+	pos.inherited.taskFields.Condition += " has this item"
+	pos.inherited.taskFields.LoopItem = identifyItem(slot, pos.inherited.taskFields.LoopItem)
+	pos.inherited.hasItem = pos.inherited.when
+	pos.calledIn.loop = describeCall(call, "a loop over results")
+	pos.calledIn.numbered = pos.calledIn.numbered || r.numbered
+	return pos
+}
+
+// dependingOnSlot wraps expr so that it is evaluated by the function value, which gets the slot's `each`. The wrapper
+// declares a reference to the slot's binding, so that the binding is evaluated first.
+func dependingOnSlot(slot *binding, expr hclsyntax.Expression, value func(cty.Value, *hcl.EvalContext) (cty.Value, diag.List)) hclsyntax.Expression {
+	reference := hcl.Traversal{hcl.TraverseRoot{Name: slot.kind, SrcRange: expr.Range()}, hcl.TraverseAttr{Name: slot.name, SrcRange: expr.Range()}}
+	r := wrapExpr(expr, func(_ hcl.Expression, ctx *hcl.EvalContext) (cty.Value, diag.List) {
+		if failure := failuresIn(ctx).byRef[slot.ref]; failure != nil {
+			return cty.DynamicVal, diag.List{new(*failure)}
+		}
+		each, _ := reference.TraverseAbs(ctx)
+		return value(each, ctx)
+	})
+	r.bound = "each"
+	r.implied = []hcl.Traversal{reference}
+	return r
+}
+
+// hostsWithItem keeps a rolling block in a slot from visiting the hosts on which that slot is empty.
+func (bu *builder) hostsWithItem(hasItem condition, over hostSelector) hostSelector {
+	if hasItem.evaluate == nil || hasItem.facts {
+		return over
+	}
+	return func(s engine.Scope) ([]string, *engine.Unknown, diag.List) {
+		names, unknown, diags := over(s)
+		if unknown != nil || diags.HasErrors() {
+			return nil, unknown, diags
+		}
+		kept := []string{}
+		for _, name := range names {
+			holds, undecided, problems := hasItem.evaluate(bu.env.onHost(s, name))
+			if undecided != nil {
+				return nil, undecided, diags
+			}
+			if holds || problems.HasErrors() { // the host's first task reports the error
+				kept = append(kept, name)
+			}
+		}
+		return kept, nil, diags
+	}
+}
+
+// identifyItem returns the function for engine.Task.LoopItem, whose value identifies the slot's item in any run. outer
+// is the same function of an enclosing loop, or nil.
+//
+// An item of a map is identified by its key, and an item of a list by its index and value. A value that may contain a
+// task's result differs between runs, and is left out.
+func identifyItem(slot *binding, outer func(engine.Scope) cty.Value) func(engine.Scope) cty.Value {
+	return func(current engine.Scope) cty.Value {
+		identity := slot.compute(current).value
+		if identity.IsKnown() && !identity.IsNull() {
+			key, value := identity.GetAttr("key"), identity.GetAttr("value")
+			_, isIndex := inNumericOrder([]string{key.AsString()})
+			mayContainResult := slot.uses.takesAllItems() && !value.Type().IsPrimitiveType()
+			if !isIndex || mayContainResult {
+				identity = key
+			}
+		}
+		if outer == nil || identity.IsNull() {
+			return identity
+		}
+		enclosing := outer(current)
+		if enclosing.IsNull() {
+			return enclosing
+		}
+		return cty.TupleVal([]cty.Value{enclosing, identity})
+	}
+}
