@@ -72,11 +72,34 @@ func TestEverydayTasksKeepTheGuards(t *testing.T) {
 
 func TestACopyDoesNotFillTheFileSystem(t *testing.T) {
 	s := simulatedScratch(t)
-	s.sh(`printf 'a\0b' >y; echo old >x; mkdir -p /usr/local/bin; cd /usr/local/bin; printf '#!/bin/sh\necho Avail; echo 2\n' >df; chmod +x df`)
+	s.sh(`printf 'a\0b' >y; echo old >x; mkdir -p /usr/local/bin; cd /usr/local/bin; printf '#!/bin/sh\necho Size Avail; echo 9 2\n' >df; chmod +x df`)
 	plans, err := s.planAll(copyOf("y", "x"))
 	require.NoError(t, err)
 	requireRefusal(t, testkit.Apply(t.Context(), s.Target, plans[0]), "2 bytes free")
 	require.Equal(t, "old", s.sh("cat x"))
+}
+
+func TestACopyLeavesAReserveForGuests(t *testing.T) {
+	const mib, gib = 1 << 20, 1 << 30
+	s := simulatedScratch(t)
+	s.sh(`head -c 2097152 /dev/zero >large; printf 'a\0b' >small; mkdir -p /usr/local/bin`)
+	for _, c := range []struct {
+		source     string
+		size, free int64
+		fits       bool
+	}{
+		{"large", 1000 * gib, 51 * gib, true},
+		{"large", 1000 * gib, 50*gib + mib, false},
+		{"large", 10 * gib, gib, false},
+		{"large", 512 * mib, 200 * mib, true},
+		{"small", 1000 * gib, gib, true},
+	} {
+		s.sh(fmt.Sprintf(`rm -f x; cd /usr/local/bin; printf '#!/bin/sh\necho Size Avail; echo %d %d\n' >df; chmod +x df`, c.size, c.free))
+		plans, err := s.planAll(copyOf(c.source, "x"))
+		require.NoError(t, err)
+		err = testkit.Apply(t.Context(), s.Target, plans[0])
+		require.Equal(t, c.fits, err == nil, "%+v: %v", c, err)
+	}
 }
 
 func TestACopyOfAPlannedFileCanBeEdited(t *testing.T) {

@@ -89,23 +89,34 @@ func (w fileWork) copyOnHost(ctx context.Context, t module.Target, a fileArgs, w
 	return nil
 }
 
-// checkSpaceForCopy refuses a copy that would fill a file system, which stops the guests that have disks on it.
+// checkSpaceForCopy refuses a copy that would nearly fill a file system. Guests stop if their disks there cannot grow.
 func checkSpaceForCopy(ctx context.Context, t module.Target, dir string, want content) error {
-	r, err := run(ctx, t, uncached(transport.Command{Argv: []string{"df", "-B1", "--output=avail", dir}}))
+	r, err := run(ctx, t, uncached(transport.Command{Argv: []string{"df", "-B1", "--output=size,avail", dir}}))
 	if err != nil {
 		return fmt.Errorf("cannot read the free space in %s: %w", dir, err)
 	}
-	_, number, _ := strings.Cut(r.Out(), "\n")
-	free, err := strconv.ParseInt(strings.TrimSpace(number), 10, 64)
-	if err != nil {
+	var size, free int64
+	_, numbers, _ := strings.Cut(r.Out(), "\n")
+	if _, err := fmt.Sscan(numbers, &size, &free); err != nil {
 		return fmt.Errorf("cannot read the free space in %s: %w", dir, err)
 	}
-	if want.size < free {
+	reserve := reserveAfterCopy(want.size, size)
+	if want.size+reserve < free {
 		return nil
 	}
 	return &module.Refusal{
 		Host: t.Host().Name, Gate: "copy " + want.remote, Look: "df -h " + dir,
-		Saw: fmt.Sprintf("the copy needs %d bytes, and %s has %d bytes free", want.size, dir, free),
+		Saw: fmt.Sprintf("the copy needs %d bytes and a reserve of %d bytes, and %s has %d bytes free", want.size, reserve, dir, free),
 		Fix: "free up space, or choose another path. A copy of a sparse file takes its full size",
 	}
+}
+
+// reserveAfterCopy is the space that a copy must leave free: 5% of the file system, and at least 2 GiB. A small file
+// system, such as /boot, keeps a quarter instead. A small copy needs no reserve, so that a full host can still be repaired.
+func reserveAfterCopy(copySize, fileSystemSize int64) int64 {
+	const smallCopy, minReserve = 1 << 20, 2 << 30
+	if copySize <= smallCopy {
+		return 0
+	}
+	return max(fileSystemSize/20, min(minReserve, fileSystemSize/4))
 }
