@@ -87,9 +87,9 @@ func (t *tracker) finished(b event.RunDone, run summary.Run) ending {
 func (t *tracker) describeWork(b event.RunDone, run summary.Run) (work, effect string) {
 	changes := t.countChanges(b)
 	took := humanize.Span((t.earlier.took + b.Duration).Round(time.Second))
-	switch installed := run.Installed.Headline(); {
-	case installed != "":
-		return "It took " + took + ".", ": " + installed
+	switch named := effectOf(b.Summary, run); {
+	case named != "":
+		return "It took " + took + ".", ": " + named
 	case changes > 0:
 		work = report.Count(changes, "change") + " in " + took + "."
 		if !run.Drains { // the count would be that of pxrun's own steps, which a resume may repeat

@@ -1,0 +1,60 @@
+package notify
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/app/summary"
+	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/base/lists"
+)
+
+// moduleEffect describes what a module's successful change means for a cluster. HOSTS stands for the changed hosts.
+type moduleEffect struct{ module, text string }
+
+// moduleEffects are ordered by importance. A subject has the first that applies.
+var moduleEffects = []moduleEffect{
+	{"power_restore", "the guests are running again"},
+	{"power_off", "the nodes are powering off"},
+	{"power_on", "the nodes are on"},
+	{"replacement", "the node is replaced"},
+	{"restore_drill", "the test restores have passed"},
+	{"reboot", "HOSTS rebooted"},
+	{"old_code_restart", "outdated processes restarted"},
+	{"ceph_restart", "Ceph restarted"},
+	{"release", "HOSTS back in service"},
+	{"drain", "HOSTS drained"},
+}
+
+// effectOf names the effect of a successful run for its subject. It returns "" if only the number of changes is known.
+func effectOf(s event.Summary, run summary.Run) string {
+	if s.Recovery != nil && len(s.Recovery.Guests) > 0 {
+		return "guests: " + strings.Join(s.Recovery.Counts(), ", ")
+	}
+	installed := run.Installed.Headline()
+	if installed != "" && len(changedHosts(s, "replacement")) == 0 {
+		return installed
+	}
+	for _, effect := range moduleEffects {
+		if hosts := changedHosts(s, effect.module); len(hosts) > 0 {
+			return strings.Replace(effect.text, "HOSTS", humanize.Few(hosts, 3), 1)
+		}
+	}
+	if len(s.Steps) == 1 && s.Steps[0].Module == "health" && s.Steps[0].Status == event.OK {
+		return "the checks have passed"
+	}
+	return ""
+}
+
+func changedHosts(s event.Summary, module string) (hosts []string) {
+	for _, step := range s.Steps {
+		for _, h := range step.Hosts {
+			if step.Module == module && h.Status == event.Changed {
+				hosts = lists.AppendNew(hosts, h.Host)
+			}
+		}
+	}
+	slices.Sort(hosts)
+	return hosts
+}
