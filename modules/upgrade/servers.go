@@ -48,14 +48,16 @@ func (w *world) findServers(l *serverLocator) {
 	}
 	w.servers.Roles = gates.ServerRoles(l.t, w.Site, l.locations)
 	w.servers.Exports = infra.FindExports(w.Site, l.locations)
+	w.servers.ManualLogins = infra.FindManualLogins(w.Site, l.locations)
 	w.addRecordedServers()
 }
 
 // addRecordedServers adds the servers of drain records, which cannot be found while they are stopped, and sets the start order.
 func (w *world) addRecordedServers(records ...*ledger) {
-	exports := w.servers.Exports
+	before := w.servers
 	w.servers = drainrecord.OrderServers(w.Site, w.servers.Roles, records...)
-	w.servers.Exports = exports
+	w.servers.Exports = before.Exports
+	w.servers.ManualLogins = before.ManualLogins
 }
 
 // outage returns the infrastructure services that the drain interrupts. If the node will reboot or leave permanently,
@@ -67,12 +69,16 @@ func (e emptying) outage(plans []rolling.Plan, work rolling.Work) infra.Outage {
 	if work.Reboot != rolling.Yes && !e.args.Permanent {
 		return o
 	}
-	return e.w.servers.WithNodeDown(o, e.node, func(g guest.Guest) string {
+	runsOn := func(g guest.Guest) string {
 		if p, moves := lists.Find(plans, func(p rolling.Plan) bool { return p.ID == g.ID && p.Fate == rolling.Moves }); moves {
 			return p.To
 		}
 		return e.w.servers.RunsOn(g)
-	})
+	}
+	if !e.args.Permanent {
+		o = e.w.servers.WithLostLogins(o, e.node, runsOn)
+	}
+	return e.w.servers.WithNodeDown(o, e.node, runsOn)
 }
 
 func (w *world) outage(node string, fate func(guest.Guest) infra.Fate) infra.Outage {
@@ -102,6 +108,7 @@ func withOutage(ctx context.Context, t module.Target, node string, o gateOptions
 		}
 		return infra.WithNode
 	})
+	o.Outage = w.servers.WithLostLogins(o.Outage, node, w.servers.RunsOn)
 	return o, nil
 }
 

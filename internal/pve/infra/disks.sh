@@ -1,5 +1,6 @@
 # Locates the targets of the node's iSCSI and NVMe sessions, and prints what is on their disks: disk ADDRESS TYPE NAME.
-# It reads only sysfs and udev's database, so a dead target cannot block it. Without a session it starts no process.
+# It repeats a disk with the address "manual" if nothing logs in to its target after a boot.
+# It reads only sysfs, udev's database and configuration files, so a dead target cannot block it. Without a session it starts no process.
 describe_disk() {
 	[ -e "$2/dev" ] || return 0
 	uuid= filesystem= label=
@@ -23,6 +24,25 @@ describe_disk() {
 		describe_disk "$1" "/sys/class/block/${above##*/}"
 	done
 }
+# has_line PATTERN FILE... ignores comments.
+has_line() {
+	pattern=$1
+	shift
+	for config in "$@"; do
+		[ ! -f "$config" ] || while read -r line || [ -n "$line" ]; do
+			case "$line " in '#'*) ;; $pattern) return 0 ;; esac
+		done <"$config"
+	done
+	return 1
+}
+# logs_in_at_boot SESSION. A target's record is a file, or a folder with a file for each interface.
+logs_in_at_boot() {
+	[ -e "$1/targetname" ] && read -r iqn <"$1/targetname" || return 0
+	for records in "/etc/iscsi/nodes/$iqn" "/var/lib/iscsi/nodes/$iqn"; do
+		has_line 'node*.startup = automatic ' "$records"/* "$records"/*/* && return 0
+	done
+	[ -e /etc/iscsi/iscsi.initramfs ] || has_line "target*$iqn " /etc/pve/storage.cfg
+}
 targets=
 add_disk() {
 	case "$targets " in *" $1 "*) ;; *) targets="$targets $1" ;; esac
@@ -33,6 +53,7 @@ for file in /sys/class/iscsi_connection/connection*/persistent_address; do
 	session=${file##*/connection}
 	for disk in "/sys/class/iscsi_session/session${session%%:*}"/device/target*/*/block/*; do
 		add_disk "$portal" "${disk##*/}"
+		logs_in_at_boot "${disk%%/device/*}" || describe_disk manual "/sys/class/block/${disk##*/}"
 	done
 done
 for file in /sys/class/nvme/nvme*/address; do
@@ -42,6 +63,9 @@ for file in /sys/class/nvme/nvme*/address; do
 		disk=${disk##*/}
 		case $disk in *c*) disk=${disk%c*}n${disk##*n} ;; esac # nvme1c2n1 is one path of nvme1n1
 		add_disk "${portal%%,*}" "$disk"
+		# A discovery controller may announce other addresses than its own, so any entry counts.
+		has_line '-*' /etc/nvme/discovery.conf || has_line '*"traddr"*' /etc/nvme/config.json ||
+			describe_disk manual "/sys/class/block/$disk"
 	done
 done
 for portal in $targets; do

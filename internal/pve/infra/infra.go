@@ -70,7 +70,9 @@ func (r Roles) Has(id int, roles ...Role) bool {
 type Servers struct {
 	Roles
 	Exports
-	site *guest.Site
+	// ManualLogins is the result of FindManualLogins.
+	ManualLogins Exports
+	site         *guest.Site
 	// storages are those that fail without each server.
 	storages map[int][]config.Section
 	mounts   map[int][]Mount

@@ -33,6 +33,7 @@ const (
 	serverKind = "server" // a host of storage.cfg
 	mountKind  = "mount"  // the server of a mounted share; the location's host is the mount point
 	targetKind = "target" // an iSCSI or NVMe target; the location's host is a path that depends on its disks
+	manualKind = "manual" // like targetKind, for the targets that the node's boot does not log in to
 	ownKind    = "own"    // an address of the node itself
 )
 
@@ -63,6 +64,9 @@ func Parse(node string, r transport.Result) (all []Location, err error) {
 			mac: wordAfter(words[3:], "lladdr"), device: wordAfter(words[3:], "dev"),
 			node: node, routed: words[len(words)-1] == "routed",
 		})
+	}
+	for _, path := range disks[manualKind] {
+		all = append(all, Location{node: node, kind: manualKind, host: path})
 	}
 	if r.Exit != 0 {
 		err = fmt.Errorf("cannot locate the servers that the node depends on: exit %d", r.Exit)

@@ -62,6 +62,7 @@ func (m *sim) outage(s set) infra.Outage {
 	for _, at := range m.emptied(s.nodes) {
 		if p := &m.places[at]; p.node.Work.Reboot != No {
 			o = m.s.Servers.WithNodeDown(o, p.name, m.runsOn)
+			o = m.s.Servers.WithLostLogins(o, p.name, m.runsOn)
 		}
 	}
 	return o
