@@ -21,11 +21,12 @@ type Engine struct {
 	forks chan struct{} // one token for each host that is worked on
 	saved approved      // of Config.Saved
 
-	censuses  censusLog
-	rollbacks rollbackLog
-	packages  packagePins
-	outside   outsideLog
-	accepted  acceptedLog
+	censuses     censusLog
+	failedStarts failedStarts
+	rollbacks    rollbackLog
+	packages     packagePins
+	outside      outsideLog
+	accepted     acceptedLog
 
 	asking chan struct{} // one question at a time: see attend
 

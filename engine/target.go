@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/plan/claim"
 	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/plan/gueststart"
 	"github.com/pxrun/pxrun/internal/plan/progress"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
@@ -181,6 +182,14 @@ func (t *target) Record(host string, r module.Record) {
 	if reading, ok := r.(module.Reading); ok && reading.Override == assumedExcuse {
 		return
 	}
+	if report, ok := r.(gueststart.Report); ok {
+		if t.n.task.Sensitive && report.Cause != "" {
+			report.Cause = "the task is sensitive, so its output is hidden"
+		}
+		t.e.reportStart(t.n.task.Path, host, report)
+		return
+	}
+	t.e.failedStarts.observe(r)
 	r = t.n.withRunbookArgument(r)
 	t.e.censuses.add(r)
 	t.e.accepted.add(r)

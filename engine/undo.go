@@ -11,6 +11,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/gueststart"
 	"github.com/pxrun/pxrun/internal/plan/nodestate"
 	"github.com/pxrun/pxrun/internal/plan/prose"
 	"github.com/pxrun/pxrun/internal/plan/reasons"
@@ -106,13 +107,20 @@ func (u *undos) dropWhere(ctx context.Context, which func(pendingUndo) bool) err
 	return err
 }
 
-// putBack takes a temporary change back, and writes down that it did, or why it could not.
-func (e *Engine) putBack(ctx context.Context, site *inventory.Site, p event.Pending) error {
-	return e.putBackIn(ctx, nil, site, p)
+// undoResult is the outcome of an undo's command or function.
+type undoResult struct {
+	began  time.Time
+	stdout string
+	err    error
 }
 
-// putBackIn is putBack during a run, whose tasks and results the undo of a script may need.
+// putBackIn runs an undo and records the result. The undo of a script may need the tasks and results of the current run.
 func (e *Engine) putBackIn(ctx context.Context, during *run, site *inventory.Site, p event.Pending) error {
+	return e.recordUndo(ctx, site, p, e.attemptUndo(ctx, during, site, p))
+}
+
+// attemptUndo runs an undo once. during is the current run, or nil.
+func (e *Engine) attemptUndo(ctx context.Context, during *run, site *inventory.Site, p event.Pending) undoResult {
 	defer e.reportSlowUndo(ctx, p.Step, e.undoneOf(site, p))()
 	began := e.cfg.Clock.Now()
 	var out string
@@ -128,18 +136,24 @@ func (e *Engine) putBackIn(ctx context.Context, during *run, site *inventory.Sit
 	default:
 		out, err = e.takeBack(ctx, site, p)
 	}
-	failed := cause(ctx, err)
+	return undoResult{began: began, stdout: out, err: err}
+}
+
+// recordUndo writes the result of an undo to the journal, and returns its error.
+func (e *Engine) recordUndo(ctx context.Context, site *inventory.Site, p event.Pending, result undoResult) error {
+	failed := cause(ctx, result.err)
 	told := e.undoneOf(site, p)
 	if failed != nil {
 		told.Error = failed.Error()
-	} else if _, rest, ok := strings.Cut("\n"+out, "\n"+module.UndoCaveat); ok {
+	} else if _, rest, ok := strings.Cut("\n"+result.stdout, "\n"+module.UndoCaveat); ok {
 		caveat, _, _ := strings.Cut(rest, "\n")
 		told.Summary += prose.IncompleteUndo
 		told.Code = reasons.IncompleteUndo
 		e.tell(ctx, p.Step, told.About, event.Warning{Text: p.Undo.Summary + ": " + caveat})
 	} else if p.Undo.Guest != nil {
 		guest := *p.Undo.Guest
-		guest.Took = e.cfg.Clock.Now().Sub(began)
+		guest.Took = e.cfg.Clock.Now().Sub(result.began)
+		e.failedStarts.update(gueststart.Report{Guest: guest.Guest})
 		told.Guest = &guest
 	}
 	return cmp.Or(failed, e.cfg.Bus.Emit(ctx, p.Step, p.Undo.Host, told))
@@ -164,8 +178,8 @@ func (e *Engine) undoneOf(site *inventory.Site, p event.Pending) event.UndoDone 
 // revertSafeChanges reverts temporary changes of this run after the first interrupt, newest first. That is safe if
 // nothing else has changed or failed on the host since. A half-changed host stays out of service.
 func (u *undos) revertSafeChanges(ctx context.Context) {
-	r := u.r
 	kept, failing, told := map[string]bool{}, map[string]bool{}, map[string]bool{}
+	queue := u.newQueue(u.listPending(), u.isSafeToRevert)
 	for _, p := range slices.Backward(u.listPending()) {
 		if p.Undo.Origin != nil { // see resolveUndos
 			continue
@@ -173,24 +187,28 @@ func (u *undos) revertSafeChanges(ctx context.Context) {
 		if kept[about(p.Pending)] || failing[about(p.Pending)] && !p.Undo.Apart {
 			continue
 		}
-		u.mu.Lock()
-		unsettled := u.lastIrreversible[p.Undo.Host] < p.begun && u.lastIrreversible[p.on] < p.begun
-		safe := p.begun > 0 && (unsettled || u.onlyPrepared(p))
-		u.mu.Unlock()
-		_, out := r.droppedAt(p.Undo.Host)
-		_, alsoOut := r.droppedAt(p.on)
-		out = out || alsoOut
-		if !safe || out || ctx.Err() != nil {
+		if !u.isSafeToRevert(p) || ctx.Err() != nil {
 			kept[about(p.Pending)] = p.begun > 0
 			continue
 		}
 		u.reportRevert(ctx, p, told)
-		if r.e.putBack(ctx, r.b.rb.Site, p.Pending) != nil {
+		if queue.revert(ctx, p.Pending) != nil {
 			failing[about(p.Pending)] = true
 		} else {
 			u.removeWhere(func(q pendingUndo) bool { return q.begun == p.begun })
 		}
 	}
+}
+
+// isSafeToRevert reports whether this process has made a temporary change, and its host has not changed or failed since.
+func (u *undos) isSafeToRevert(p pendingUndo) bool {
+	u.mu.Lock()
+	unsettled := u.lastIrreversible[p.Undo.Host] < p.begun && u.lastIrreversible[p.on] < p.begun
+	safe := p.begun > 0 && (unsettled || u.onlyPrepared(p))
+	u.mu.Unlock()
+	_, out := u.r.droppedAt(p.Undo.Host)
+	_, alsoOut := u.r.droppedAt(p.on)
+	return safe && !out && !alsoOut
 }
 
 // reportRevert reports once for each host that its changes are being reverted, since migrating guests back takes time.
@@ -231,14 +249,19 @@ func (u *undos) revertPreparations(ctx context.Context, b *Rolling, host string)
 	ctx, stop := r.stopper.waiting(ctx)
 	defer stop()
 	failing, told := false, map[string]bool{}
-	for _, p := range slices.Backward(all) {
+	isPreparation := func(p pendingUndo) bool {
 		n := r.b.byPath(p.Step)
-		if failing && !p.Undo.Apart || p.begun == 0 || p.on != host || n == nil || n.block != b || !n.spec.Serves && !p.prepares {
+		inBlock := n != nil && n.block == b
+		return inBlock && p.begun > 0 && p.on == host && (n.spec.Serves || p.prepares)
+	}
+	queue := u.newQueue(all, isPreparation)
+	for _, p := range slices.Backward(all) {
+		if failing && !p.Undo.Apart || !isPreparation(p) {
 			continue
 		}
 		r.e.links.forget(everyHost)
 		u.reportRevert(ctx, p, told)
-		if r.e.putBack(ctx, r.b.rb.Site, p.Pending) != nil {
+		if queue.revert(ctx, p.Pending) != nil {
 			failing = true
 			continue
 		}
@@ -251,12 +274,12 @@ func (u *undos) revertPreparations(ctx context.Context, b *Rolling, host string)
 // same there. What cannot be taken back comes with the command for it.
 func (e *Engine) takeBack(ctx context.Context, site *inventory.Site, p event.Pending) (stdout string, err error) {
 	stdout, err = e.undoOn(ctx, site, p, p.Undo.Host)
-	if err == nil || ctx.Err() != nil {
+	if err == nil || ctx.Err() != nil || isGuestLocked(p, err) {
 		return stdout, err
 	}
 	for _, node := range e.standIns(site, p) {
-		if stdout, err := e.undoOn(ctx, site, p, node); err == nil {
-			return stdout, nil
+		if stdout, err := e.undoOn(ctx, site, p, node); err == nil || isGuestLocked(p, err) {
+			return stdout, err
 		}
 	}
 	where := p.Undo.Host
@@ -296,6 +319,9 @@ func (e *Engine) undoOn(ctx context.Context, site *inventory.Site, p event.Pendi
 	c := p.Undo.Command
 	c.Mutates = true
 	c.Sheltered = p.Undo.Origin != nil
+	if p.Undo.Origin == nil {
+		c.Output = e.listenForStarts(p.Step, host)
+	}
 	if c.Timeout <= 0 {
 		c.Timeout = 2 * time.Minute
 	}
@@ -305,6 +331,7 @@ func (e *Engine) undoOn(ctx context.Context, site *inventory.Site, p event.Pendi
 	if err != nil {
 		return "", err
 	}
+	res.Stdout = []byte(gueststart.WithoutReports(string(res.Stdout)))
 	err = res.Err(c)
 	if exit, ok := errors.AsType[*transport.ExitError](err); ok && c.Script != "" {
 		exit.Command = host // the beginning of a script tells nothing that the undo's summary does not
@@ -329,6 +356,7 @@ func (e *Engine) Undo(ctx context.Context, site *inventory.Site, pending []event
 	defer release()
 	var left []event.Pending
 	var errs []error
+	queue := e.newUndoQueue(site, pending, func() bool { return held.Err() == nil })
 	failed := map[string]bool{} // what stands before it of the same thing rests on what could not be taken back
 	for _, p := range slices.Backward(pending) {
 		drained := slices.ContainsFunc(left, func(q event.Pending) bool { return q.ID == nodestate.DrainID(p.Subject()) }) // by any run
@@ -338,7 +366,7 @@ func (e *Engine) Undo(ctx context.Context, site *inventory.Site, pending []event
 			left = append(left, p)
 			continue
 		}
-		if err := e.putBack(ctx, site, p); err != nil {
+		if err := queue.revert(ctx, p); err != nil {
 			if p.Undo.Origin == nil || !p.Undo.Origin.Always {
 				failed[about(p)] = true
 			}

@@ -1,13 +1,12 @@
 package guest
 
 import (
+	"cmp"
 	"context"
 	_ "embed"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -264,7 +263,7 @@ func (w *world) diskChanges(g guest.Guest, v guest.Volume, args moveDiskArgs) []
 			Undo: &module.Undo{Host: g.Node, Summary: fmt.Sprintf("start %s", g), State: g.String() + " is shut down", Command: transport.Command{
 				Script: guest.StartFunc + `pct status "$1" | grep -q running || start_guest pct "$1"`,
 				Argv:   []string{id}, Mutates: true, Timeout: 5 * time.Minute,
-			}},
+			}, Apart: true, Guest: &module.Moved{Guest: g.String(), From: g.Node, To: g.Node, Why: "put back"}},
 			Apply: func(ctx context.Context, t module.Target) error {
 				return moves.ShutDown(ctx, t, g, op, "stopped")
 			},
@@ -291,26 +290,19 @@ func speedOf(bwlimit int) guest.Speed {
 
 // startContainer starts a container and waits until it runs.
 func (w *world) startContainer(ctx context.Context, t module.Target, g guest.Guest) error {
-	argv := []string{"pct", "start", strconv.Itoa(g.ID)}
-	r, err := t.Detach(ctx, g.Node, module.Job{Name: fmt.Sprintf("%s-%d", argv[1], g.ID), Command: g.StartCommand(0), Timeout: 5 * time.Minute})
-	if err != nil {
-		return err
-	}
-	err = t.WaitFor(ctx, module.Condition{Name: g.String() + " runs", Timeout: time.Minute, Check: func(ctx context.Context) error {
+	failure := moves.Start{Guest: g, Command: g.StartCommand(5 * time.Minute), Job: fmt.Sprint("start-", g.ID)}.Run(ctx, t)
+	err := t.WaitFor(ctx, module.Condition{Name: g.String() + " runs", Timeout: time.Minute, Check: func(ctx context.Context) error {
 		now, err := again(ctx, t, w.actor, g.Node)
 		if err != nil {
 			return err
 		}
 		if running, known := now.Runs(g); !known || !running {
-			return errors.New("not running yet (check: pct status " + strconv.Itoa(g.ID) + ")")
+			return moves.RecordStart(ctx, t, g, cmp.Or(failure, fmt.Errorf("not running yet (check: pct status %d)", g.ID)))
 		}
 		return nil
 	}})
-	if err != nil && r.Exit != 0 {
-		var lines moves.Tail
-		lines.Add(string(r.Stdout))
-		lines.Add(string(r.Stderr))
-		return fmt.Errorf("%s: exit %d: %s", strings.Join(argv[:3], " "), r.Exit, moves.Because(lines.Text()))
+	if err != nil {
+		err = cmp.Or(failure, err)
 	}
-	return err
+	return moves.RecordStart(ctx, t, g, err)
 }

@@ -149,20 +149,19 @@ func (l *lifecycle) callStart(ctx context.Context, t module.Target, g guest.Gues
 	if !guest.FailedOnLock(failure) {
 		return failure
 	}
-	err := l.await(ctx, t, g.String()+" is unlocked", func(now observed) error {
-		if now.Lock != "" {
-			return failure
-		}
-		return nil
-	})
-	if err != nil {
-		return err
-	}
-	return members.Call(ctx, t, g.Node, start, nil)
+	return moves.Start{Guest: g, Command: g.StartCommand(powerWait)}.Run(ctx, t)
 }
 
 // switchTo starts a guest or shuts it down, with its HA state if it has one, and waits until its node confirms it.
 func (l *lifecycle) switchTo(ctx context.Context, t module.Target, d guest.Detail, state string) error {
+	err := l.applyState(ctx, t, d, state)
+	if state == stateRunning && !d.Running() {
+		return moves.RecordStart(ctx, t, d.Guest, err)
+	}
+	return err
+}
+
+func (l *lifecycle) applyState(ctx context.Context, t module.Target, d guest.Detail, state string) error {
 	op := l.toState(state)
 	step, err := op.Decide(d)
 	watch := keepWaiting
@@ -174,6 +173,8 @@ func (l *lifecycle) switchTo(ctx context.Context, t module.Target, d guest.Detai
 		return err
 	case step.Script != "":
 		err = moves.ShutDown(ctx, t, d.Guest, l.shutdown(), step.HAState)
+	case step.HAState == "started":
+		err = moves.Start{Guest: d.Guest, Command: d.HAStartCommand(powerWait)}.Run(ctx, t)
 	case step.HAState != "":
 		_, err = members.Run(ctx, t, d.Node, strings.Join(step.Argv[:2], " "), transport.Command{Argv: step.Argv})
 	case state == stateRunning:

@@ -412,7 +412,24 @@ func (l *lifecycle) restart(ctx context.Context, t module.Target, env guestconf.
 	if err != nil {
 		return err
 	}
-	return l.await(ctx, t, l.String()+" is running again", restarted)
+	return l.awaitRestart(ctx, t, restarted)
+}
+
+// awaitRestart waits for the start that follows a guest's shutdown. Proxmox VE does not repeat that start if a backup has
+// locked the guest in between.
+func (l *lifecycle) awaitRestart(ctx context.Context, t module.Target, restarted func(observed) error) error {
+	failure := l.await(ctx, t, l.String()+" is running again", restarted)
+	if failure == nil {
+		return nil
+	}
+	now, err := observe(ctx, t, l.ID)
+	if err != nil || now.Running() {
+		return failure
+	}
+	if guest.FailedOnLock(failure) {
+		return l.switchTo(ctx, t, now.Detail, stateRunning)
+	}
+	return moves.RecordStart(ctx, t, now.Guest, failure)
 }
 
 func (p *planning) planPool(g guest.Guest) ([]module.Change, error) {

@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/lua"
+	"github.com/pxrun/pxrun/modules/internal/moves"
 )
 
 const (
@@ -144,6 +145,9 @@ func (g *scriptGuest) plan(ctx context.Context, task guestTask) (*guestChange, e
 		if err := g.discardRestarts(ctx, a, d); err != nil {
 			return err
 		}
+		if _, starts := task.Operation.(guest.Start); starts {
+			return moves.RecordStart(ctx, a, d.Guest, g.startGuest(ctx, a, task, d))
+		}
 		r, err := a.Detach(ctx, d.Node, job)
 		if err == nil {
 			err = r.Err(command)
@@ -158,6 +162,22 @@ func (g *scriptGuest) plan(ctx context.Context, task guestTask) (*guestChange, e
 		}
 		return g.verify(ctx, a, task)
 	}}, nil
+}
+
+// startGuest starts the guest, after any task that has locked it, and verifies that the guest is running.
+func (g *scriptGuest) startGuest(ctx context.Context, a actor, task guestTask, d guest.Detail) error {
+	start := moves.Start{Guest: d.Guest, Command: d.StartCommand(guestJobTimeout), Job: changeJob(d)}
+	if d.ByHA() {
+		start.Command = d.HAStartCommand(guestJobTimeout)
+	}
+	if err := start.Run(ctx, a); err != nil {
+		return err
+	}
+	if !d.ByHA() {
+		return g.verify(ctx, a, task)
+	}
+	defer moves.NewHAStarts(d.Node, d.Guest).Watch(ctx, a)()
+	return g.awaitHA(ctx, a, task, "started")
 }
 
 func (g *scriptGuest) verify(ctx context.Context, a actor, task guestTask) error {

@@ -9,14 +9,13 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/moves"
 )
 
 // actor is the part of module.Target that changing a guest needs.
 type actor interface {
 	Selected(host string) bool
-	Conn(ctx context.Context, host string) (transport.Conn, error)
-	Detach(ctx context.Context, host string, j module.Job) (transport.Result, error)
-	WaitFor(ctx context.Context, c module.Condition) error
+	moves.Starter
 	Log(host, line string)
 	Warn(host, text string)
 }
@@ -81,9 +80,10 @@ type direct struct {
 	sleep   func(ctx context.Context, d time.Duration) error
 }
 
-func (direct) Selected(string) bool { return true }
-func (direct) Log(string, string)   {}
-func (direct) Warn(string, string)  {}
+func (direct) Selected(string) bool         { return true }
+func (direct) Log(string, string)           {}
+func (direct) Record(string, module.Record) {}
+func (direct) Warn(string, string)          {}
 
 func (d direct) Conn(ctx context.Context, host string) (transport.Conn, error) {
 	return d.connect(ctx, host)

@@ -8,6 +8,7 @@ if present "/etc/pve/nodes/$4/$conf/$2.conf"; then
 	exit 0
 fi
 present "/etc/pve/nodes/$3/$conf/$2.conf" || { echo "@caveat@$2 is no longer on $3, and is left where it is"; exit 0; }
+if grep -q '^lock: backup' "/etc/pve/nodes/$3/$conf/$2.conf"; then revive "$sid" "$4" "$3" || exit; fi
 grep -q '^lock:' "/etc/pve/nodes/$3/$conf/$2.conf" && { echo "$2 is locked" >&2; exit 1; }
 if [ "$kind" = lxc ]; then set -- "$@" --restart 1; else set -- "$@" --online 1 --with-local-disks 1; fi
 tool=$1 id=$2 from=$3 to=$4; shift 4
@@ -24,7 +25,7 @@ since=$(date +%s) log=/run/pxrun-back-$id.log
 systemd-run --quiet --collect --wait --unit="pxrun-back-$id" /bin/sh -c 'log=$1; shift; exec "$@" >"$log" 2>&1' sh "$log" pvesh create "/nodes/$from/$kind/$id/migrate" --target "$to" "$@"
 cat "$log"; rm -f "$log"
 if ! lost=$(revive "$sid" "$to" "$from" 2>&1); then
-	revive "$sid" "$from" "$to" >/dev/null 2>&1 || { echo "$lost" >&2; exit 1; }
+	revive "$sid" "$from" "$to" >/dev/null 2>&1 || { failure=$?; echo "$lost" >&2; exit "$failure"; }
 	echo "@caveat@$lost; it runs on $from again"
 	exit 0
 fi

@@ -98,6 +98,13 @@ func (f *evacuation) run(ctx context.Context, t module.Target) error {
 // awaitEmpty waits until no active service is left. The HA manager keeps trying to move a locked guest, such as one being backed up:
 // those attempts do not count, and the lock is waited for, once per guest.
 func (f *evacuation) awaitEmpty(ctx context.Context, t module.Target) error {
+	var containers []guest.Guest
+	for _, p := range f.expected {
+		if p.ByHA && p.Way == guest.Restart {
+			containers = append(containers, guest.Guest{ID: p.ID, Kind: p.Kind, Name: p.Name})
+		}
+	}
+	defer moves.NewHAStarts(f.actor, containers...).Watch(ctx, t)()
 	waited := map[string]bool{}
 	for {
 		var locked *guest.Guest
@@ -262,7 +269,7 @@ func (f *evacuation) deviated() bool {
 
 // left reports what is still on the node, or on its way to it; nil if the LRM has nothing left (reference §5.6).
 func (f *evacuation) left(ctx context.Context, t module.Target, s *ha.State) error {
-	if err := f.failedStart(s); err != nil {
+	if err := f.failedStart(t, s); err != nil {
 		return err
 	}
 	var here []string
@@ -301,11 +308,13 @@ func (f *evacuation) restarting(s *ha.State) (all []guest.Guest) {
 }
 
 // failedStart ends the drain at the first container that does not start. The HA manager would try the next node.
-func (f *evacuation) failedStart(s *ha.State) error {
+func (f *evacuation) failedStart(t module.Target, s *ha.State) error {
 	for _, g := range f.restarting(s) {
 		if svc := g.Managed.Service; svc.FailedOn != "" || svc.State == "error" {
-			return module.Fatal(fmt.Errorf("%s does not start on %s\n  next: fix the cause, or set the guest's policy to \"shutdown\"",
-				g, cmp.Or(svc.FailedOn, g.Node)))
+			err := fmt.Errorf("%s does not start on %s\n  next: fix the cause, or set the guest's policy to \"shutdown\"",
+				g, cmp.Or(svc.FailedOn, g.Node))
+			moves.RecordFailedStart(t, g.Node, g, err)
+			return module.Fatal(err)
 		}
 	}
 	return nil

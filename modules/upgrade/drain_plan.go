@@ -384,6 +384,7 @@ const startLimit = 5 * time.Minute
 var startScript = guest.StartFunc + endedScript + haStateScript +
 	`[ -e "` + stoppedNotes + `$3" ] || [ "$5" = ` + drainrecord.StoredStays + ` ] || exit 0
 if [ -n "$4" ] && [ "$4" != ignored ]; then
+	await_unlock "$1" "$2" || exit
 	ha-manager set "$3" --state "$4" || exit 1
 else
 	ended "$6" || exit 1
@@ -391,7 +392,7 @@ else
 	if [ "${managed:-ignored}" != ignored ]; then
 		echo "` + module.UndoCaveat + `$2 is left to the HA manager, in state $managed"
 	elif ! "$1" status "$2" | grep -qv -e stopped -e prelaunch; then # a paused VM is up; a backup's QEMU is not
-		start_guest "$1" "$2" || exit 1
+		start_guest "$1" "$2" || exit
 		"$1" status "$2" | grep -q running || { echo "$2 was started, and does not run" >&2; exit 1; }
 	fi
 fi

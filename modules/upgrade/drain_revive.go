@@ -2,11 +2,13 @@ package upgrade
 
 import (
 	_ "embed"
+	"strconv"
 	"time"
 
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/shellfile"
+	"github.com/pxrun/pxrun/internal/plan/gueststart"
 	"github.com/pxrun/pxrun/internal/pve/drainrecord"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 )
@@ -18,7 +20,7 @@ import (
 // revive skips a guest that a person has stopped or removed. A guest that is down on its migration target first
 // returns to its original node: the guest is known to run there, and a stopped VM may migrate to an older version.
 var reviveScript = haStateScript + haManagerScript + olderScript + ordersScript +
-	"\nstart_function=" + shellescape.Quote(guest.StartFunc) + "\n" +
+	"\nstart_function=" + shellescape.Quote(guest.StartFunc) + "\nlocked=" + strconv.Itoa(gueststart.LockedExit) + "\n" +
 	shellfile.Fill(reviveFile, "caveat", module.UndoCaveat, "stopped", stoppedNotes, "ledger", ledgerFile) + "\n"
 
 //go:embed drain_revive.sh
@@ -45,8 +47,11 @@ fi`
 // revertDrainRecordScript removes a claim ($1) on the drain record of a node ($2). The last claim is removed only when
 // all guests are running.
 var revertDrainRecordScript = restorePinScript + reviveAllScript + `others=$(ls ` + claimFiles + `* 2>/dev/null | grep -v -e "-$1\$")
-if [ -z "$others" ] && [ -e ` + ledgerFile + ` ] && ! lost=$(revive_all "$2" '[a-z]*' <` + ledgerFile + `); then
-	echo "$lost. Fix that and run pxrun release $2, or name the guest in may_stop of the runbook release_nodes" >&2
-	exit 1
+if [ -z "$others" ] && [ -e ` + ledgerFile + ` ]; then
+	lost=$(revive_all "$2" '[a-z]*' <` + ledgerFile + `) || {
+		failure=$?
+		echo "$lost. Fix that and run pxrun release $2, or name the guest in may_stop of the runbook release_nodes" >&2
+		exit "$failure"
+	}
 fi
 ` + unclaimLedgerScript

@@ -1,3 +1,5 @@
+eval "$start_function"
+exec 7>&1 # Reports must reach pxrun at once, even if a caller captures the output.
 since=
 # locate sets at and status: where the guest is, and how. A guest that was removed is "gone".
 locate() {
@@ -7,8 +9,16 @@ locate() {
 	[ -n "$at" ] || { status=gone; return 0; }
 	status=$(on "$at" "$tool status $id" 2>/dev/null | sed -n 's/^status: //p')
 	status=${status:-unknown}
+	[ "$status" != running ] || report_guest "$sid" "$at" >&7
 }
-down() { echo "${sid%:*} $id ran before, and $1" >&2; exit 1; }
+# down TEXT [STATUS] ends revive with a failure.
+down() {
+	cause="${sid%:*} $id ran before, and $1"
+	[ "$status" != stopped ] || report_guest "$sid" "$at" "$cause" >&7
+	echo "$cause" >&2
+	exit "${2:-1}"
+}
+in_backup() { grep -qs '^lock: backup' "/etc/pve/nodes/$at"/*/"$id.conf"; }
 within() {
 	rounds=$(($1 / 2))
 	shift
@@ -20,13 +30,18 @@ within() {
 }
 service_has() { read_file /etc/pve/ha/manager_status | tr -d ' \n' | grep -q "\"$sid\":{[^}]*\"$1\":\"$2\""; }
 rests_at_home() { service_has node "$home" && service_has state stopped; }
+ha_failed() { read_file /etc/pve/ha/manager_status | tr -d ' \n' | grep -q "\"$sid\":{[^}]*\"failed_nodes\""; }
 ha_done() {
 	locate
+	if [ "$status" = stopped ] && ha_failed; then report_guest "$sid" "$at" "the HA manager has failed to start the guest" >&7; fi
 	[ "$status" = running ] || service_has state error || [ "$(ha_state "$sid")" != started ]
 }
 # Only "disabled" ends the state error. The note tells a later attempt that no person has asked for that.
 by_ha() {
 	note=@stopped@$sid
+	if [ "$managed" = started ] && in_backup && on "$at" "$start_function is_held $tool $id"; then
+		down "cannot start until its backup ends" "$locked"
+	fi
 	within 300 ha_done
 	[ "$status" != running ] || return 0
 	if service_has state error && [ "$(ha_state "$sid")" = started ]; then
@@ -62,12 +77,13 @@ revive() (
 	if [ "${managed:-ignored}" != ignored ]; then by_ha; exit; fi
 	[ "$status" = stopped ] || down "its status on $at is $status (look: $tool status $id)"
 	if wanted_stopped; then echo "@caveat@$id was stopped on purpose, and stays so on $at"; exit 0; fi
-	if [ "$at" = "$away" ] && [ "$at" != "$home" ]; then
+	if [ "$at" = "$away" ] && [ "$at" != "$home" ] && ! in_backup; then
 		on "$at" "systemd-run --quiet --collect --wait --unit=pxrun-back-$id $tool migrate $id '$home'" 7200 >/dev/null 2>&1
 		locate
 	fi
-	said=$(on "$at" "$start_function start_guest $tool $id" 300 2>&1 | tail -n 1)
+	said=$(on "$at" "$start_function start_guest $tool $id" 300 2>&1 >/dev/null 7>&-)
+	[ $? = "$locked" ] && failure=$locked || failure=1
 	locate
-	[ "$status" = running ] || down "does not start on $at: $said"
+	[ "$status" = running ] || down "does not start on $at: $(printf '%s\n' "$said" | tail -n 1)" "$failure"
 	[ "$at" = "$home" ] || echo "@caveat@$id was started on $at, and stays there"
 )

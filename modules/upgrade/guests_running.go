@@ -268,6 +268,7 @@ func readBaseline(ctx context.Context, t module.Target) baseline {
 // changes start the guests that are known to have stopped unintentionally, and warn of the others.
 func (a guestsRunningArgs) changes(t module.Target, lost []lostGuest) []module.Change {
 	var out []module.Change
+	queue := &startQueue{}
 	for _, l := range lost {
 		g := l.guest
 		if l.cause == "" || !l.startable() {
@@ -278,20 +279,21 @@ func (a guestsRunningArgs) changes(t module.Target, lost []lostGuest) []module.C
 			ID: "guests/" + g.SID(), Host: g.Node, Action: module.Update, Group: "guests", Slots: map[string]int{"start on " + g.Node: 2},
 			Summary: fmt.Sprintf("start %s on %s again: it ran before, and %s", g, g.Node, l.cause), Before: "stopped", After: "running",
 			Facts: []any{g.String()},
-			Apply: func(ctx context.Context, t module.Target) error { return startAgain(ctx, t, g, a.Start) },
+			Apply: queue.add(g, func(ctx context.Context, t module.Target, onLocked func()) error {
+				return startAgain(ctx, t, g, a.Start, onLocked)
+			}).run,
 		})
 	}
 	return out
 }
 
 // startAgain starts a guest where it is, and proves that it runs.
-func startAgain(ctx context.Context, t module.Target, g guest.Guest, within time.Duration) error {
+func startAgain(ctx context.Context, t module.Target, g guest.Guest, within time.Duration, onLocked func()) error {
 	since := nodeTime(ctx, t, g.Node) / 1000
-	err := runOn(ctx, t, g.Node, "start "+g.String(), g.StartCommand(within))
+	err := moves.Start{Guest: g, Command: g.StartCommand(within), OnLocked: onLocked}.Run(ctx, t)
 	if err != nil {
 		within = min(within, standsStill/2) // long enough for a start that somebody else has begun
 	}
-	recorded := false
 	// What a program says of a start counts less than whether the process is there.
 	return t.WaitFor(ctx, module.Condition{Name: g.String() + " runs", Timeout: within, Every: 2 * time.Second, Check: func(ctx context.Context) error {
 		conn, failed := t.Conn(ctx, g.Node)
@@ -300,15 +302,13 @@ func startAgain(ctx context.Context, t module.Target, g guest.Guest, within time
 		}
 		running, failed := guest.ReadRunning(ctx, g.Node, conn)
 		if failed == nil && (running[g.ID] != "" || wasChangedExternally(ctx, t, g, since)) {
-			if recorded {
-				moves.RecordRecovery(t, g.Node, g)
-			}
+			moves.RecordRecovery(t, g.Node, g)
 			return nil
 		}
-		if err != nil && !recorded {
-			recorded = true
-			moves.RecordFailedStart(t, g.Node, g, err)
+		down := errors.Join(err, failed, fmt.Errorf("%s is not running (check: %s status %d)", g, g.Kind.Tool(), g.ID))
+		if err != nil || failed == nil {
+			moves.RecordFailedStart(t, g.Node, g, down)
 		}
-		return errors.Join(err, failed, fmt.Errorf("%s is not running (check: %s status %d)", g, g.Kind.Tool(), g.ID))
+		return down
 	}})
 }

@@ -151,9 +151,11 @@ func (r clusterRestore) steps() (out []module.Change) {
 			return runOn(ctx, t, r.site.From, "unfreeze HA resources", transport.Command{Script: thawScript, Argv: r.args.Dead, Mutates: true, Timeout: time.Minute})
 		}, r.args.Dead)
 	}
+	queue := &startQueue{servers: r.servers}
 	for _, stage := range power.Stages(r.guestsWhere(r.startable)) {
+		starts := r.queueStarts(queue, stage)
 		add(stageName(stage), "start "+guestList(stage), func(ctx context.Context, t module.Target) error {
-			return r.start(ctx, t, stage)
+			return r.start(ctx, t, starts)
 		}, guestList(stage))
 	}
 	if onboots := r.guestsWhere(func(g guest.Guest) bool { return r.record.Has(power.Onboot, g.SID()) && r.usable(g.Node) }); len(onboots) > 0 {

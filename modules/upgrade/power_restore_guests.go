@@ -8,59 +8,93 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/power"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/moves"
 	"github.com/sourcegraph/conc/pool"
 )
 
-// startOnceScript starts a guest unless the node's boot has already started it. It removes a backup lock from a
-// stopped guest, because no backup can have survived the stop.
+// removeBackupLockScript removes the lock ($4) of a backup that the cluster's stop has ended. A node catches up on missed
+// backups when it boots, so the lock may also belong to a running backup.
+const removeBackupLockScript = `[ "$4" != backup ] || has_backup || "$1" unlock "$2"
+`
+
+// startOnceScript starts a guest unless the node's boot has already started it.
 var startOnceScript = guest.StartFunc + guest.RunningFunc + awaitBootScript + `if running_guests | grep -qx "$3"; then
 	[ "$1" = qm ] && qm status "$2" | grep -q prelaunch || exit 0 # a backup's QEMU does not run the guest
-elif [ "$4" = backup ]; then
-	"$1" unlock "$2"
-fi
+else
+	` + removeBackupLockScript + `fi
 start_guest "$1" "$2"`
 
-func (r clusterRestore) start(ctx context.Context, t module.Target, stage []guest.Guest) error {
-	const atOnce = 4 // for each node
-	starts := pool.New().WithErrors().WithMaxGoroutines(atOnce * len(r.up))
-	begun := make([]bool, len(stage))
-	var delay time.Duration
-	for i, g := range stage {
-		delay = max(delay, g.Startup.Up)
-		starts.Go(func() error {
-			err := r.startOne(ctx, t, g)
-			begun[i] = err == nil
-			return err
+// prepareHAStartScript succeeds once no backup keeps the HA manager from starting a guest.
+var prepareHAStartScript = guest.StartFunc + `await_unlock "$1" "$2" || exit
+` + removeBackupLockScript
+
+// queueStarts adds the guests of one startup order to the queue.
+func (r clusterRestore) queueStarts(queue *startQueue, stage []guest.Guest) []*queuedStart {
+	return lists.Map(stage, func(g guest.Guest) *queuedStart {
+		start := queue.add(g, func(ctx context.Context, t module.Target, onLocked func()) error {
+			return moves.RecordStart(ctx, t, g, r.startOne(ctx, t, g, onLocked))
 		})
+		start.delay = g.Startup.Up
+		return start
+	})
+}
+
+// start starts the guests of one startup order, and waits for their longest startup delay.
+func (r clusterRestore) start(ctx context.Context, t module.Target, stage []*queuedStart) error {
+	const atOnce = 4 // for each node
+	guests := lists.Map(stage, func(s *queuedStart) guest.Guest { return s.guest })
+	defer moves.NewHAStarts(r.site.From, lists.Filter(guests, guest.Guest.ByHA)...).Watch(ctx, t)()
+	starts := pool.New().WithErrors().WithMaxGoroutines(atOnce * len(r.up))
+	var delay time.Duration
+	for _, s := range stage {
+		delay = max(delay, s.delay)
+		starts.Go(func() error { return s.run(ctx, t) })
 	}
 	failed := starts.Wait()
-	err := t.WaitFor(ctx, module.Condition{Name: "the guests are running", Timeout: r.args.StartWithin, Check: func(ctx context.Context) error {
-		now := readPowerNodes(ctx, t, r.up, powerReadTimeout)
-		for i, g := range stage {
-			if begun[i] && !now.runs(g) {
-				return fmt.Errorf("%s is not running", g)
-			}
-		}
-		return nil
-	}})
-	if err := onlyWarn(ctx, t, errors.Join(failed, err)); err != nil {
+	begun := lists.Filter(stage, func(s *queuedStart) bool { return s.err == nil })
+	if err := onlyWarn(ctx, t, errors.Join(failed, r.awaitRunning(ctx, t, begun))); err != nil {
 		return err
 	}
 	return t.Sleep(ctx, delay)
 }
 
-func (r clusterRestore) startOne(ctx context.Context, t module.Target, g guest.Guest) error {
+// awaitRunning waits until the guests are running, and reports those that are not.
+func (r clusterRestore) awaitRunning(ctx context.Context, t module.Target, starts []*queuedStart) error {
+	var down []*queuedStart
+	err := t.WaitFor(ctx, module.Condition{Name: "the guests are running", Timeout: r.args.StartWithin, Check: func(ctx context.Context) error {
+		now := readPowerNodes(ctx, t, r.up, powerReadTimeout)
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		if down = lists.Filter(starts, func(s *queuedStart) bool { return !now.runs(s.guest) }); len(down) > 0 {
+			return fmt.Errorf("%s is not running", down[0].guest)
+		}
+		return nil
+	}})
+	for _, s := range down {
+		moves.RecordFailedStart(t, s.guest.Node, s.guest, err)
+	}
+	return err
+}
+
+func (r clusterRestore) startOne(ctx context.Context, t module.Target, g guest.Guest, onLocked func()) error {
+	runScript := func(script string) error {
+		command := transport.Command{
+			Script: script, Argv: []string{g.Kind.Tool(), strconv.Itoa(g.ID), g.SID(), g.Lock}, Mutates: true, Timeout: awaitBootLimit + r.args.StartWithin,
+		}
+		return moves.Start{Guest: g, Command: command, OnLocked: onLocked}.Run(ctx, t)
+	}
 	if r.usable(g.Node) {
 		if err := awaitTests(ctx, t, g.Node, "the storages of "+g.String(), startTests(r.servers, g)); err != nil {
 			return err
 		}
 	}
-	if g.ByHA() && g.Lock == "backup" && r.usable(g.Node) {
-		unlock := transport.Command{Argv: []string{g.Kind.Tool(), "unlock", strconv.Itoa(g.ID)}, Mutates: true, Timeout: time.Minute}
-		if err := runOn(ctx, t, g.Node, "unlock "+g.String(), unlock); err != nil {
+	if g.ByHA() && r.usable(g.Node) {
+		if err := runScript(prepareHAStartScript); err != nil {
 			return err
 		}
 	}
@@ -72,9 +106,7 @@ func (r clusterRestore) startOne(ctx context.Context, t module.Target, g guest.G
 	if g.ByHA() {
 		return setHAState(ctx, t, r.site.From, g.SID(), "started")
 	}
-	return runOn(ctx, t, g.Node, "start "+g.String(), transport.Command{
-		Script: startOnceScript, Argv: []string{g.Kind.Tool(), strconv.Itoa(g.ID), g.SID(), g.Lock}, Mutates: true, Timeout: awaitBootLimit + r.args.StartWithin,
-	})
+	return runScript(startOnceScript)
 }
 
 // clearError takes a resource out of the state error, where HA puts it if its storage was late at the boot.

@@ -145,20 +145,12 @@ func failsBack(s *ha.State, sid string) bool {
 }
 
 // start starts a guest that was stopped for the node, and proves that it runs.
-func (f filling) start(ctx context.Context, t module.Target, g guest.Guest, d ledgerGuest) error {
-	if !onlyForBackup(g) && isLockedByRunningTask(ctx, t, g) { // such a VM starts within its backup
-		if err := (emptying{node: f.node, w: f.w, args: drainArgs{Lock: f.args.Move}}).awaitUnlocked(ctx, t, g); err != nil {
-			return err
-		}
-	}
+func (f filling) start(ctx context.Context, t module.Target, g guest.Guest, d ledgerGuest, onLocked func()) error {
 	stopped := f.stoppedAt(ctx, t, d.SID)
 	if f.going[d.SID] && f.recordAutostarts(ctx, t, d) {
 		stopped = 0
 	}
-	err := f.runStartScript(ctx, t, g, d)
-	if guest.FailedOnLock(err) && f.awaitLockingTask(ctx, t, g) {
-		err = f.runStartScript(ctx, t, g, d)
-	}
+	err := f.runStartScript(ctx, t, g, d, onLocked)
 	if failed := f.restoreHA(ctx, t, g); failed != nil {
 		return errors.Join(err, failed)
 	}
@@ -167,32 +159,22 @@ func (f filling) start(ctx context.Context, t module.Target, g guest.Guest, d le
 		return nil
 	}
 	if runs := f.upAgain(ctx, t, g, err); runs != nil {
-		return runs
+		return moves.RecordStart(ctx, t, g, runs)
 	}
 	f.recordDowntime(ctx, t, g, stopped)
 	return nil
 }
 
-// awaitLockingTask waits for a task that holds its lock for longer than a start may take. It reports whether the lock is gone.
-func (f filling) awaitLockingTask(ctx context.Context, t module.Target, g guest.Guest) bool {
-	site, err := moves.Read(ctx, t, f.w.actor)
-	if err != nil {
-		return false
-	}
-	if now, _ := site.Guest(g.ID); now.Lock != "" && f.w.hasStaleLock(ctx, t, now) {
-		return false
-	}
-	return emptying{node: f.node, w: f.w, args: drainArgs{Lock: f.args.Move}}.awaitUnlocked(ctx, t, g) == nil
-}
-
-func (f filling) runStartScript(ctx context.Context, t module.Target, g guest.Guest, d ledgerGuest) error {
+func (f filling) runStartScript(ctx context.Context, t module.Target, g guest.Guest, d ledgerGuest, onLocked func()) error {
 	if !g.ByHA() {
 		d.State = "" // it is started in place: the HA manager might move it first (ha-rebalance-on-start)
 	}
-	return runOn(ctx, t, f.node, "start "+g.String(), f.w.withStartOrder(g, transport.Command{
+	command := f.w.withStartOrder(g, transport.Command{
 		Script: startScript, Argv: []string{g.Kind.Tool(), strconv.Itoa(g.ID), d.SID, d.State, d.StoredFate(), shutDownUnit(f.node, g)}, Mutates: true,
 		Timeout: shutdownLimit(g, f.args.Shutdown) + f.args.Start, // it may be shutting down still
-	}))
+	})
+	g.Node = f.node
+	return moves.Start{Guest: g, Command: command, OnLocked: onLocked}.Run(ctx, t)
 }
 
 // recordDowntime reports how long a guest has been down. stopped is the result of stoppedAt.
@@ -200,6 +182,7 @@ func (f filling) recordDowntime(ctx context.Context, t module.Target, g guest.Gu
 	if now := nodeTime(ctx, t, f.node) / 1000; stopped > 0 && now > stopped {
 		t.Record(f.node, module.Downtime{Guest: g.String(), How: "stopped", Took: time.Duration(now-stopped) * time.Second})
 	}
+	moves.RecordRecovery(t, f.node, g)
 }
 
 // upAgain waits until a guest that was started runs. What a program says of a start counts less than that: err is what it said.
@@ -207,7 +190,6 @@ func (f filling) upAgain(ctx context.Context, t module.Target, g guest.Guest, er
 	if err == nil && !g.ByHA() {
 		return nil // startScript has seen it run; should it have stopped since, prove asks why
 	}
-	recorded := false
 	return t.WaitFor(ctx, module.Condition{Name: g.String() + " runs", Timeout: f.args.Start, Every: 2 * time.Second, Check: func(ctx context.Context) error {
 		site, failed := moves.Read(ctx, t, f.w.actor)
 		if failed != nil {
@@ -223,9 +205,7 @@ func (f filling) upAgain(ctx context.Context, t module.Target, g guest.Guest, er
 			return nil
 		}
 		down := errors.Join(err, fmt.Errorf("%s is not running (check: %s status %d)", g, g.Kind.Tool(), g.ID))
-		haGaveUp := at.ByHA() && at.Managed.Service.State == "error"
-		if !recorded && (err != nil || haGaveUp) {
-			recorded = true
+		if err != nil {
 			moves.RecordFailedStart(t, at.Node, g, down)
 		}
 		return down

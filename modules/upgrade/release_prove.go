@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/modules/internal/moves"
@@ -139,7 +140,7 @@ func (f filling) restartDead(ctx context.Context, t module.Target, dead []deadGu
 			continue
 		}
 		t.Warn(d.guest.Node, d.saw+": starting it again")
-		err := f.startOrRescue(ctx, t, d.guest)
+		err := f.startOrRescue(ctx, t, d.guest, nil)
 		returned := f.returnedFrom(d.guest) != ""
 		if returned {
 			failedReturns = errors.Join(failedReturns, err)
@@ -199,4 +200,24 @@ func (f filling) judgeDead(t module.Target, dead []deadGuest) error {
 	return module.Refusals{permit.WithFix(&module.Refusal{
 		Host: f.node, Gate: "return " + f.node + " to service (" + gate + ")", Saw: strings.Join(sawOf(refused), "; "), Want: want, Look: look,
 	}, permit.Attribute("may_stop").After(cure))}
+}
+
+// watchingHAStarts makes changes report the HA guests of the drain record that fail to start. The proof would find such
+// a guest only after all migrations.
+func (f filling) watchingHAStarts(changes []module.Change) []module.Change {
+	restarting := lists.Filter(f.w.Guests, func(g guest.Guest) bool {
+		if !g.ByHA() {
+			return false
+		}
+		d, ran := f.l.Find(g.SID())
+		return ran && (g.Kind == guest.CT || d.DownWithNode())
+	})
+	starts := moves.NewHAStarts(f.w.actor, restarting...)
+	for i, change := range changes {
+		changes[i].Apply = func(ctx context.Context, t module.Target) error {
+			defer starts.Watch(ctx, t)()
+			return change.Apply(ctx, t)
+		}
+	}
+	return changes
 }

@@ -71,7 +71,9 @@ func (f filling) startOnLastNode(ctx context.Context, t module.Target, site *gue
 	if !move.Can() && !g.ByHA() { // the HA manager applies its own rules
 		return "", errors.New(move.Reasons[0].Saw)
 	}
-	if err := f.refuseBusyGuest(ctx, t, g, last); err != nil {
+	if g.Lock == "backup" {
+		g.Lock = "" // the lock stays in place, and the start waits for its backup
+	} else if err := f.refuseBusyGuest(ctx, t, g, last); err != nil {
 		return "", err
 	}
 	t.Warn(f.node, fmt.Sprintf("%s is not running after its migration: starting it on %s, where it last ran", g, last))
@@ -105,11 +107,13 @@ func (f filling) startOnLastNode(ctx context.Context, t module.Target, site *gue
 
 // migrateAndStart starts an unlocked guest on its last node. If qm or pct cannot migrate the guest there, the API may.
 func (f filling) migrateAndStart(ctx context.Context, t module.Target, g guest.Guest, last string) error {
-	start := transport.Command{
+	start := moves.Start{Guest: g}
+	start.Guest.Node = last
+	start.Command = transport.Command{
 		Script: rescueScript, Argv: []string{g.SID(), last, f.node, strconv.FormatInt(f.l.Since, 10)},
 		Mutates: true, Timeout: f.args.Move + f.args.Start,
 	}
-	failure := runOn(ctx, t, last, "start "+g.String(), start)
+	failure := start.Run(ctx, t)
 	if failure == nil || g.ByHA() {
 		return failure
 	}
@@ -131,7 +135,7 @@ func (f filling) migrateAndStart(ctx context.Context, t module.Target, g guest.G
 	if err != nil {
 		return fmt.Errorf("%w\n%w (check: journalctl -u %s)", failure, err, unit)
 	}
-	return runOn(ctx, t, last, "start "+g.String(), start)
+	return start.Run(ctx, t)
 }
 
 // moveWhileStopped is the migration of a stopped guest to the node that has just run it, once its lock is removed.
@@ -210,10 +214,10 @@ func (f filling) returnedFrom(g guest.Guest) string {
 
 // startOrRescue starts a guest where it is. If the guest has just migrated back, it removes the lock of that migration
 // first, and rescues a guest that does not start.
-func (f filling) startOrRescue(ctx context.Context, t module.Target, g guest.Guest) error {
+func (f filling) startOrRescue(ctx context.Context, t module.Target, g guest.Guest, onLocked func()) error {
 	last := f.returnedFrom(g)
 	if last == "" {
-		return startAgain(ctx, t, g, f.args.Start)
+		return startAgain(ctx, t, g, f.args.Start, onLocked)
 	}
 	if g.Lock != "" {
 		if !isStoppedOn(f.w.Site, g, f.node, last) {
@@ -225,7 +229,7 @@ func (f filling) startOrRescue(ctx context.Context, t module.Target, g guest.Gue
 	}
 	err := unlockGuest(ctx, t, g)
 	if err == nil {
-		err = startAgain(ctx, t, g, f.args.Start)
+		err = startAgain(ctx, t, g, f.args.Start, onLocked)
 	}
 	if err != nil {
 		return f.rescue(ctx, t, g, last, err)

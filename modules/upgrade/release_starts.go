@@ -17,7 +17,7 @@ if [ ! -e "` + stoppedNotes + `$3" ]; then
 exit
 fi
 ` + startScript + `
-) || exit 1`
+) || exit`
 
 // StartUndos derives undos from a drain record, for the guests that went down with the node and are still stopped there.
 // Undos run from last to first, so the guests that others depend on are last. Each start waits for the guest's storages.

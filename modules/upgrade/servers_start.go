@@ -47,16 +47,17 @@ func startTests(servers infra.Servers, g guest.Guest) []string {
 	return append(lists.Map(servers.MountsOf(g), mountTest), lists.Map(servers.StoragesOf(g), storageTest)...)
 }
 
-// awaitScript waits until all tests pass. Its status says whether they did.
+// awaitScript waits until all tests pass, and meanwhile repeats the logins to remote disks. Its status says whether they did.
 func awaitScript(tests []string) string {
 	return fmt.Sprintf(`(
 	end=$(($(date +%%s) + %d))
 	until %s; do
 		[ "$(date +%%s)" -lt "$end" ] || { echo "no answer in time" >&2; exit 1; }
+		%s
 		sleep 3
 	done
 )
-`, int(serverBootTimeout.Seconds()), strings.Join(tests, " && "))
+`, int(serverBootTimeout.Seconds()), strings.Join(tests, " && "), infra.LoginScript)
 }
 
 // awaitTests waits until the shell tests pass on a node. A timeout is only a warning, because a start or a gate that
@@ -149,5 +150,5 @@ func (f filling) startServer(ctx context.Context, t module.Target, d ledgerGuest
 		}
 	}
 	module.Tell(t, f.node, fmt.Sprintf("starting %s, which provides %s", g, f.w.servers.Provides(g.ID)))
-	return f.start(ctx, t, g, d)
+	return f.start(ctx, t, g, d, nil)
 }

@@ -47,7 +47,7 @@ func TestAStartWaitsForABackupThatHasJustBegun(t *testing.T) {
 			tgt.Fault(lab.Fault{Kind: "slow", Target: "pve2", Phase: "backup:run", Value: "15m"})
 			return planAndApply(tgt, release(), "")
 		},
-		"after a crash": func(tgt *labkit.Target) error { return startAgain(tgt.TB.Context(), tgt, container, startLimit) },
+		"after a crash": func(tgt *labkit.Target) error { return startAgain(tgt.TB.Context(), tgt, container, startLimit, nil) },
 		"undo":          script(startScript, emptying{node: "pve2"}.startArgs(container)...),
 		"rescue":        script(reviveScript + "since=9999999999; revive ct:100 pve2"),
 		"cluster start": script(startOnceScript, "pct", "100", "ct:100", ""),

@@ -82,6 +82,8 @@ func (Start) Decide(d Detail) (*Step, error) {
 		return nil, fmt.Errorf("%s is disabled in HA; enable it with `ha-manager set %s --state stopped`", d, d.SID())
 	case d.Lock == "suspended": // a start is what resumes a hibernated VM
 		d.Lock = ""
+	case d.Lock == "backup": // the start waits for the backup if it must
+		d.Lock = ""
 	}
 	step := &Step{Summary: "start " + d.String(), Argv: d.command("start")}
 	if d.ByHA() {

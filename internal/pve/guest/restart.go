@@ -67,7 +67,7 @@ var rollbackScript = printTime + strings.Replace(shutdownScript, "\nwork\n", `
 roll_back() {
 	[ -z "$before" ] || dropped || return 1
 	"$tool" rollback "$id" "$1" || return 1
-	[ "$after" = stopped ] || is running || start_guest "$tool" "$id" 3600
+	[ "$after" = stopped ] || is running || start_guest "$tool" "$id" "$lock_timeout"
 }
 roll_back "$7"
 `, 1)

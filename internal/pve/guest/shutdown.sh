@@ -26,7 +26,7 @@ dropped() {
 work() {
 	[ -z "$before" ] || dropped || return 1
 	is stopped || "$tool" shutdown "$id" --timeout "$seconds" --forceStop "$force" || is stopped || return 3
-	[ "$after" != restart ] || start_guest "$tool" "$id" 3600 || return 1
+	[ "$after" != restart ] || start_guest "$tool" "$id" "$lock_timeout" || return 1
 }
 
 # The cluster's file system may be without quorum or locked for a moment.

@@ -6,13 +6,27 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/shellfile"
+	"github.com/pxrun/pxrun/internal/plan/gueststart"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
-// StartFunc defines the shell function start_guest, which waits for the locks of other tasks.
-//
 //go:embed start.sh
-var StartFunc string
+var startFile string
+
+// StartFunc defines the shell function start_guest and its helpers. It also sets lock_timeout, the number of seconds for
+// which a detached job waits for a lock.
+var StartFunc = shellfile.Fill(startFile, "locked", strconv.Itoa(gueststart.LockedExit)) +
+	"\nlock_timeout=" + strconv.Itoa(int(gueststart.LockTimeout.Seconds())) + "\n"
+
+// HAStartCommand asks the HA manager to start a guest, unless a running task has locked the guest. The manager would use
+// up its attempts on that lock, and leave the guest in the state error.
+func (g Guest) HAStartCommand(timeout time.Duration) transport.Command {
+	return transport.Command{
+		Script: StartFunc + `await_unlock "$1" "$2" && ha-manager set "$3" --state started`,
+		Argv:   []string{g.Kind.Tool(), strconv.Itoa(g.ID), g.SID()}, Mutates: true, Timeout: timeout,
+	}
+}
 
 // StartCommand starts a guest on its node with start_guest.
 func (g Guest) StartCommand(timeout time.Duration) transport.Command {

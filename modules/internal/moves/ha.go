@@ -38,6 +38,9 @@ func (m *Move) byHA(ctx context.Context, t module.Target, w *guest.Site) error {
 			return err // what it says of rules counts, although the command is queued all the same
 		}
 	}
+	if m.Guest.Kind == guest.CT { // a container restarts on its target
+		defer NewHAStarts(m.Actor, m.Guest).Watch(ctx, t)()
+	}
 	f := &following{m: m, since: since, tries: Attempts{}}
 	if err := t.WaitFor(ctx, module.Condition{Name: "the HA manager starts the migration of " + sid, Timeout: takeUpTime, Check: func(ctx context.Context) error {
 		return f.takenUp(ctx, t)
@@ -181,15 +184,17 @@ func (f *following) journal(ctx context.Context, t module.Target, wanted func(st
 	return out
 }
 
+// lastTaskScript prints the last task of guest $1 that has one of the types $2.
+const lastTaskScript = tasklog.LastFunc + `last_task "$2" "$1" 60`
+
 // task is how the last migration's task on the source ended, if it did not end well.
 func (f *following) task(ctx context.Context, t module.Target) string {
 	conn, err := t.Conn(ctx, f.m.Guest.Node)
 	if err != nil {
 		return ""
 	}
-	const script = tasklog.LastFunc + `last_task "$2" "$1" 60`
 	args := []string{strconv.Itoa(f.m.Guest.ID), map[string]string{"": "qmigrate|vzmigrate", "start": "qmstart|vzstart"}[f.work]}
-	r, err := conn.Run(ctx, transport.Command{Script: script, Argv: args})
+	r, err := conn.Run(ctx, transport.Command{Script: lastTaskScript, Argv: args})
 	task, log := tasklog.ParseLast(string(r.Stdout))
 	if err != nil || !task.Failed() || log == "" {
 		return ""

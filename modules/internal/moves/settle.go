@@ -110,6 +110,7 @@ func (s *settling) failure(ctx context.Context, t module.Target, state *ha.State
 	case v.FailedOn != "":
 		f.m.Guest.Node, f.work = v.FailedOn, "start"
 		err = fmt.Errorf("%s does not start on %s", f.m.Guest, v.FailedOn)
+		RecordFailedStart(t, v.FailedOn, f.m.Guest, err)
 	case v.Troubled():
 		err = fmt.Errorf("%s is in the HA state %s on %s", f.m.Guest, v.State, v.Node)
 	default:
