@@ -345,3 +345,15 @@ func TestLabDisksMove(t *testing.T) {
 		require.ErrorContains(t, err, "scsi0 is still fast:vm-100-disk-0")
 	})
 }
+
+func TestAContainerStartsAfterItsDiskMoveAndABackup(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		target := formed(t, labguest.Spec{ID: 201, Type: "lxc", Running: true, Disks: []labguest.Disk{{Storage: "local-lvm", SizeGiB: 1}}})
+		_, moveDisk := modules(t)
+		target.BeforeFirstStart("pve1", 201, func() { target.BeginBackup("pve1", 201, "12m") })
+		target.Converge(moveDisk, "guest = 201\ndisk = \"rootfs\"\nstorage = \"fast\"\nrestart = true")
+		require.Equal(t, "pve1", runs(target, 201))
+		require.Equal(t, []string{"down", "running"}, target.StartReports(201))
+	})
+}

@@ -61,3 +61,22 @@ func TestRebootAndRollback(t *testing.T) {
 		require.ErrorContains(t, run("100", `g:rollback("old")`), "had no effect")
 	})
 }
+
+func TestAScriptsStartOutlastsABackup(t *testing.T) {
+	for src, backupTakes := range map[string]string{`g:shutdown() g:start()`: "6m", `g:reboot()`: "6m", `g:snapshot("old") g:rollback("old")`: "70m"} {
+		t.Run(src, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				target := labkit.New(t, 1, func(s *lab.Spec) {
+					s.Hosts[0].Guests = []guest.Spec{{ID: 200, Type: "lxc", Running: true, Disks: []guest.Disk{{Storage: "local-lvm", SizeGiB: 1}}}}
+				})
+				target.BeforeFirstStart("pve1", 200, func() { target.BeginBackup("pve1", 200, backupTakes) })
+				script, problems := lua.New(nil).Compile("x.lua", []byte("local g = cluster():guest(200) "+src))
+				require.Empty(t, problems)
+				_, err := script.Run(t.Context(), newCall(target, access{changes: true}, nil, lastingScript))
+				require.NoError(t, err)
+				require.Equal(t, []string{"pve1"}, target.Lab.Guests().Where(200))
+				require.Equal(t, []string{"down", "running"}, target.StartReports(200))
+			})
+		})
+	}
+}

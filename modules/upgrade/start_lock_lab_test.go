@@ -2,17 +2,23 @@ package upgrade
 
 import (
 	"context"
-	"slices"
-	"sync/atomic"
+	"errors"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/gueststart"
 	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/infra"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
+	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/lab"
-	"github.com/pxrun/pxrun/lab/machine"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -20,53 +26,142 @@ import (
 const beginBackup = "systemd-run --quiet vzdump 100 --storage local; " +
 	"timeout 60 sh -c 'until grep -qs ^lock: /etc/pve/local/*/100.conf; do sleep 0.07; done'"
 
-// beforeFirstStart runs a script after all of pxrun's checks, just before guest 100 is started.
-func beforeFirstStart(tgt *labkit.Target, script string) (starts *atomic.Int32) {
-	starts = new(atomic.Int32)
-	tgt.Lab.Machine("pve2").BeforeExec(func(_ context.Context, p *machine.Proc) (int, bool) {
-		if slices.Equal(p.Args(), []string{"start", "100"}) && starts.Add(1) == 1 {
-			tgt.Must("pve2", script)
+// labWithContainers has the running containers 100 and 101 on pve2, which start in that order.
+func labWithContainers(t *testing.T) *labkit.Target {
+	t.Helper()
+	tgt := drainLab(t, nil)
+	for _, id := range []int{100, 101} {
+		spec := onSAN(id)
+		spec.Type = "lxc"
+		addGuest(t, tgt, "pve2", spec)
+	}
+	tgt.Must("pve2", "pct set 100 --startup order=1; pct set 101 --startup order=2")
+	return tgt
+}
+
+// downtimeSink passes the engine's reports of guests to a test's target.
+type downtimeSink struct{ tgt *labkit.Target }
+
+func (s downtimeSink) Handle(_ context.Context, e event.Event) error {
+	if d, ok := e.Body.(module.Downtime); ok {
+		s.tgt.Record(e.Host, gueststart.Report{Guest: d.Guest, Cause: d.Error})
+	}
+	return nil
+}
+
+func (downtimeSink) Close() error { return nil }
+
+// revertWithEngine runs the undos of changes as "pxrun release" does.
+func revertWithEngine(tgt *labkit.Target, changes []module.Change) error {
+	var pending []event.Pending
+	for _, c := range changes {
+		if c.Undo != nil {
+			pending = append(pending, event.Pending{ID: c.ID, Undo: *c.Undo})
 		}
-		return 0, false
+	}
+	e := engine.New(engine.Config{
+		Bus: event.NewBus(event.BusConfig{Sinks: []event.Sink{downtimeSink{tgt}}}),
+		Dial: func(ctx context.Context, h inventory.Host) (transport.Conn, error) {
+			return tgt.DialAnew(ctx, h.Name, "")
+		},
 	})
-	return starts
+	defer e.Close()
+	_, err := e.Undo(tgt.TB.Context(), tgt.Site(), pending)
+	return err
+}
+
+// startAsClusterStart starts all guests, each as a startup order of its own.
+func startAsClusterStart(tgt *labkit.Target, _ []module.Change) (err error) {
+	ctx, nodes := tgt.TB.Context(), tgt.Cluster().Nodes
+	r := clusterRestore{powerRestoreArgs{StartWithin: startLimit}, nodes, readPowerView(ctx, tgt, nodes, powerReadTimeout)}
+	for _, start := range r.queueStarts(&startQueue{}, r.site.Guests) {
+		err = errors.Join(err, r.start(ctx, tgt, []*queuedStart{start}))
+	}
+	return err
 }
 
 func TestAStartWaitsForABackupThatHasJustBegun(t *testing.T) {
 	t.Parallel()
-	container := guest.Guest{ID: 100, Kind: guest.CT, Node: "pve2"}
-	script := func(text string, args ...string) func(*labkit.Target) error {
-		return func(tgt *labkit.Target) error {
-			return runOn(tgt.TB.Context(), tgt, "pve2", "start", transport.Command{Script: text, Argv: args, Mutates: true, Timeout: time.Hour})
-		}
-	}
-	reboot, rebootArgs := guest.Shutdown{Timeout: time.Minute}.Command(container, "restart")
-	for name, start := range map[string]func(*labkit.Target) error{
-		"release": func(tgt *labkit.Target) error { return planAndApply(tgt, release(), "") },
-		"release, long backup": func(tgt *labkit.Target) error {
-			tgt.Fault(lab.Fault{Kind: "slow", Target: "pve2", Phase: "backup:run", Value: "15m"})
-			return planAndApply(tgt, release(), "")
+	for name, start := range map[string]func(tgt *labkit.Target, drain []module.Change) error{
+		"release":       func(tgt *labkit.Target, _ []module.Change) error { return planAndApply(tgt, release(), "") },
+		"undo":          revertWithEngine,
+		"cluster start": startAsClusterStart,
+		"undo of the drain record": func(tgt *labkit.Target, drain []module.Change) error {
+			tgt.Must("pve2", "rm /var/log/pve/tasks/index /var/log/pve/tasks/active") // as if the guests had crashed
+			return revertWithEngine(tgt, drain[:1])
 		},
-		"after a crash": func(tgt *labkit.Target) error { return startAgain(tgt.TB.Context(), tgt, container, startLimit, nil) },
-		"undo":          script(startScript, emptying{node: "pve2"}.startArgs(container)...),
-		"rescue":        script(reviveScript + "since=9999999999; revive ct:100 pve2"),
-		"cluster start": script(startOnceScript, "pct", "100", "ct:100", ""),
-		"reboot":        script(reboot, rebootArgs...),
+		"rescue": func(tgt *labkit.Target, _ []module.Change) error {
+			tgt.Must("pve2", "pct start 101")
+			f := filling{node: "pve2", l: ledger{Since: 9999999999}, args: releaseArgs{Start: startLimit}}
+			return f.migrateAndStart(tgt.TB.Context(), tgt, guest.Guest{ID: 100, Kind: guest.CT}, "pve2")
+		},
+		"after a crash": func(tgt *labkit.Target, _ []module.Change) error {
+			startOther := func() { tgt.Must("pve2", "pct start 101") }
+			return startAgain(tgt.TB.Context(), tgt, guest.Guest{ID: 100, Kind: guest.CT, Node: "pve2"}, startLimit, startOther)
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				tgt := drainLab(t, nil)
-				spec := onSAN(100)
-				spec.Type = "lxc"
-				addGuest(t, tgt, "pve2", spec)
-				tgt.Converge(drainModule(), `guests = { "100" = "shutdown" }`)
-				starts := beforeFirstStart(tgt, beginBackup)
-				require.NoError(t, start(tgt))
+				tgt := labWithContainers(t)
+				drain, err := tgt.Plan(drainModule(), `guests = { "100" = "shutdown", "101" = "shutdown" }`)
+				require.NoError(t, err)
+				require.NoError(t, tgt.Apply(drain))
+				var meanwhile sync.WaitGroup
+				defer meanwhile.Wait()
+				starts := tgt.BeforeFirstStart("pve2", 100, func() {
+					tgt.BeginBackup("pve2", 100, "12m")
+					meanwhile.Go(func() {
+						<-time.After(35 * time.Second)
+						assert.Equal(t, []string{"down"}, tgt.StartReports(100))
+						assert.NotEmpty(t, tgt.Lab.Guests().Where(101))
+					})
+				})
+				require.NoError(t, start(tgt, drain))
 				require.Equal(t, []string{"pve2"}, tgt.Lab.Guests().Where(100))
 				require.EqualValues(t, 2, starts.Load())
 			})
 		})
 	}
+}
+
+func TestAClusterStartKeepsTheLockOfARunningBackup(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		tgt := labWithContainers(t)
+		tgt.Must("pve2", "pct stop 100")
+		tgt.BeginBackup("pve2", 100, "2m")
+		require.NoError(t, startAsClusterStart(tgt, nil))
+		require.Equal(t, []string{"down", "running"}, tgt.StartReports(100))
+	})
+}
+
+func TestAFailedStartByHAIsReportedWhileHARetries(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		tgt := drainLab(t, nil)
+		addGuest(t, tgt, "pve2", onSAN(100))
+		tgt.Must("pve2", "ha-manager add vm:100 --state stopped --max_restart 10; sleep 90; "+
+			"sed -i '1i net5: virtio,bridge=gone' /etc/pve/qemu-server/100.conf")
+		var meanwhile sync.WaitGroup
+		meanwhile.Go(func() {
+			tgt.Eventually("pve2", "grep -q 'qmstart:100.*gone' /var/log/pve/tasks/index")
+			<-time.After(20 * time.Second)
+			assert.Equal(t, []string{"down"}, tgt.StartReports(100))
+			tgt.Must("pve2", "sed -i /^net5/d /etc/pve/qemu-server/100.conf")
+		})
+		require.NoError(t, startAsClusterStart(tgt, nil))
+		meanwhile.Wait()
+		require.Equal(t, []string{"down", "running"}, tgt.StartReports(100))
+	})
+}
+
+func TestTheWaitForARemoteDiskLogsInAgain(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		tgt := labkit.New(t, 1, nil)
+		tgt.Must("pve1", `cd /usr/local/sbin; printf '#!/bin/sh\n[ "$3" = --loginall=automatic ] && touch /dev/lun\n' >iscsiadm; chmod +x iscsiadm`)
+		tgt.Must("pve1", awaitScript([]string{mountTest(infra.Mount{Path: "/dev/lun"})}))
+	})
 }
 
 func TestAVMStartsOnceItsBackupRunsQEMU(t *testing.T) {
@@ -90,7 +185,7 @@ func TestAStartLeavesALockWithoutATask(t *testing.T) {
 		tgt := drainLab(t, nil)
 		addGuest(t, tgt, "pve2", onSAN(100))
 		tgt.Converge(drainModule(), `guests = { "100" = "shutdown" }`)
-		starts := beforeFirstStart(tgt, "qm set 100 --lock rollback")
+		starts := tgt.BeforeFirstStart("pve2", 100, func() { tgt.Must("pve2", "qm set 100 --lock rollback") })
 		require.True(t, guest.FailedOnLock(planAndApply(tgt, release(), "")))
 		require.EqualValues(t, 1, starts.Load())
 		tgt.Must("pve2", "qm config 100 | grep '^lock: rollback'")

@@ -1,6 +1,7 @@
 package infra
 
 import (
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -50,7 +51,7 @@ func locateTargets(t *testing.T, files map[string]string) []Location {
 		require.NoError(t, os.MkdirAll(filepath.Dir(filepath.Join(root, name)), 0o700))
 		require.NoError(t, os.WriteFile(filepath.Join(root, name), []byte(text+"\n"), 0o600))
 	}
-	script := strings.NewReplacer("/sys/", "sys/", "/run/", "run/", "/proc/", "proc/").Replace(disksScript)
+	script := strings.NewReplacer("/sys/", "sys/", "/run/", "run/", "/proc/", "proc/", "/etc/", "etc/", "/var/", "var/").Replace(disksScript)
 	shell := exec.CommandContext(t.Context(), "sh")
 	shell.Dir = root
 	shell.Stdin = strings.NewReader("PATH=\nlocate() { echo $1 $2 $2; }\n" + script)
@@ -88,6 +89,34 @@ func TestClientsOfRemoteDisksNeedTheirTarget(t *testing.T) {
 		for at, harmed := range map[string]bool{"pve2": depends, "pve3": client == "scsi0: san:a"} {
 			o := s.WithNodeDown(Outage{}, "pve1", func(guest.Guest) string { return at })
 			require.Equal(t, harmed, len(o.Harms) > 0, "a node serves %s on %s", client, at)
+		}
+	}
+}
+
+func TestARebootMustNotLoseTheLoginToAGuestsDisk(t *testing.T) {
+	const lun, namespace, record = "/dev/disk/by-id/scsi-36002", "/dev/nvme1n1", "iscsi/nodes/iqn.a/192.0.2.11,3260,1/default"
+	for _, c := range []struct {
+		disk, file, text string
+		refused          bool
+	}{
+		{lun, "etc/" + record, "node.startup = manual", true},
+		{lun, "etc/" + record, "node.startup = automatic", false},
+		{lun, "var/lib/" + record, "node.conn[0].startup = automatic", false},
+		{lun, "etc/pve/storage.cfg", "iscsi: san\n\ttarget iqn.a", false},
+		{lun, "etc/pve/storage.cfg", "iscsi: san\n\ttarget iqn.ab", true},
+		{namespace, "etc/nvme/discovery.conf", "# --traddr=ADDRESS", true},
+		{namespace, "etc/nvme/discovery.conf", "-t tcp -a 192.0.2.11", false},
+		{"/dev/nvme0n1", "etc/nvme/discovery.conf", "", false},
+	} {
+		files := maps.Clone(sessionFiles)
+		files["sys/class/iscsi_session/session3/targetname"] = "iqn.a"
+		files[c.file] = c.text
+		site := siteOf("scsi0: " + c.disk)
+		s := New(site, nil)
+		s.ManualLogins = FindManualLogins(site, locateTargets(t, files))
+		for at, refused := range map[string]bool{"pve2": c.refused, "pve3": false, "": false} {
+			o := s.WithLostLogins(Outage{}, "pve2", func(guest.Guest) string { return at })
+			require.Equal(t, refused, len(o.Harms) > 0, "%+v on %q", c, at)
 		}
 	}
 }

@@ -42,13 +42,13 @@ func (s Servers) WithLostLogins(o Outage, node string, runsOn func(guest.Guest) 
 	if len(clients) == 0 {
 		return o
 	}
-	o.Harms = append(slices.Clip(o.Harms), Harm{
-		Node: node, Problem: checks.Problem{Check: Check, Node: node, Subject: "login"},
+	problem := checks.Problem{Check: Check, Node: node, Subject: "login"}
+	o.Harms = append(slices.Clip(o.Harms), Harm{Node: node, Problem: problem, Diagnosis: checks.Diagnosis{
 		Saw: fmt.Sprintf("the boot of %s does not log in to an iSCSI or NVMe target, so these guests could not start again: %s",
 			node, strings.Join(lists.Map(clients, guest.Guest.String), ", ")),
 		Want: "a login at boot", Look: "iscsiadm --mode session; nvme list-subsys",
 		Fix: "run iscsiadm --mode node --targetname TARGET --op update --name node.startup --value automatic. " +
 			"For NVMe, add the target to /etc/nvme/discovery.conf, and enable nvmf-autoconnect.service",
-	})
+	}})
 	return o
 }
