@@ -178,7 +178,7 @@ func (n *network) login(ctx context.Context, h inventory.Host) (transport.Conn, 
 			return nil, err
 		}
 		conn = api.Serve(conn, h.Name, func(why error) { n.slow(h.Name, why) })
-		return n.logAnswers(h.Name, frame.Packing(h.Name, conn)), nil
+		return n.logAnswers(h.Name, frame.Rereading(frame.Packing(h.Name, conn))), nil
 	}
 	if n.sandbox == nil {
 		return dial()

@@ -162,6 +162,7 @@ func runRehearse(ctx context.Context, a *app, o rehearseOptions, faults []string
 		return err
 	}
 	a.readSecretsOnce()
+	a.Environ = controller.WithLabProxy(a.Environ)
 	o.run.site.vars, o.run.site.varFiles, o.run.site.paths = o.source.site.vars, o.source.site.varFiles, o.source.site.paths
 	r := rehearsal{from: o.file}
 	if len(o.source.site.paths)+len(a.global.inventory) > 0 || o.file == "" && o.source.host == "" {

@@ -176,3 +176,6 @@ func ReadDatacenter(ctx context.Context, node string, conn transport.Conn) (Data
 	}
 	return ParseDatacenter(text), nil
 }
+
+// ProxyVariable is the environment variable from which an imported site reads the option http_proxy, if that has a password.
+const ProxyVariable = "PVE_HTTP_PROXY"

@@ -31,6 +31,7 @@ const identityScript = `set -- $(uname -nrm)
 read -r boot </proc/sys/kernel/random/boot_id
 read -r machine 2>/dev/null </etc/machine-id
 printf "%s\n" "uid $(id -u)" "hostname $1" "kernel $2" "arch $3" "cpus $(nproc)" "time $(date +%s.%N)" "boot_id $boot" "machine_id $machine"
+printf "%s\n" "uname $*"
 if [ -e ` + RestartNote + ` ]; then sed -n "s/^/sent_/p" ` + RestartNote + `; fi
 if [ -e ` + HandoverNote + ` ]; then sed "s/^/handover /" ` + HandoverNote + `; fi`
 

@@ -21,6 +21,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/existing"
+	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -125,7 +126,8 @@ func (a configArgs) Validate() error {
 
 // askJSON asks the monitors. Without any, the answer stays as it is.
 func askJSON(ctx context.Context, s *reconcile.Session, answer any, question ...string) error {
-	const script = `timeout 10 grep -qs 'mon.host' /etc/pve/ceph.conf; case $? in 0) ;; 1|2) exit 0;; *) exit 1;; esac
+	const script = `timeout 10 sh -c '` + frame.Present + `present "$1" && grep -qs mon.host "$1"' sh /etc/pve/ceph.conf
+case $? in 0) ;; 1|2) exit 0;; *) exit 1;; esac
 (` + ceph.IfAble + `) || { printf elsewhere; exit 0; }
 exec ` + ceph.Concurrent + ` "$@" -f json`
 	out, err := s.Run(ctx, transport.Command{Script: script, Argv: question})

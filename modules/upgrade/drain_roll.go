@@ -3,7 +3,6 @@ package upgrade
 import (
 	"cmp"
 	"context"
-	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -17,7 +16,6 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
-	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/zclconf/go-cty/cty"
 )
 
@@ -354,18 +352,4 @@ func showingOf(p rolling.Proof) *module.Showing {
 		s.Tables = append(s.Tables, table)
 	}
 	return s
-}
-
-// refuseUnread refuses the nodes of a block whose guests are unknown because of unread output.
-func (w *world) refuseUnread(r module.Roll) (refusals module.Refusals) {
-	for _, h := range r.Hosts {
-		n := w.Nodes[h.Name]
-		if n == nil {
-			continue
-		}
-		if refusal, ok := errors.AsType[*module.Refusal](gates.RefuseUnread(h.Name, n.Err)); ok {
-			refusals = append(refusals, refusal)
-		}
-	}
-	return refusals
 }

@@ -136,7 +136,7 @@ func readStart(ctx context.Context, t module.Target, host string, more ...transp
 	}
 	kernels, err := packages.ReadBoot(results[0])
 	if err != nil {
-		return start{}, fmt.Errorf("%s: %w", host, err)
+		return start{}, gates.RefuseUnread(host, fmt.Errorf("%s: %w", host, err))
 	}
 	s := start{Boot: kernels, more: results[2:]}
 	if err := results[1].Err(notesProbe); err != nil {

@@ -81,6 +81,7 @@ func lookThrough(
 		all.Go(func() { settled = told.askCeph(ctx, t, []string{first}) })
 	}
 	all.Wait()
+	excuseUnread(t, nodes)
 	w.states = w.seen.States
 	for _, name := range w.actors(avoid, away) {
 		if name != first || site == nil {

@@ -93,6 +93,7 @@ func readNodePackages(ctx context.Context, t module.Target) ([]packages.Node, er
 		}
 		n.State = minorUpgrade.Bind(t, h.Name, afterHousekeeping(t, h.Name, n.State))
 		preview, _ := frame.Split(r[1]) // it only adds a warning
+		gates.WarnOfUnread(t, h.Name, n.NotUnderstood)
 		warnOfOldProblems(ctx, t, h.Name, gates.ParseBaseline(preview))
 		return n, nil
 	})

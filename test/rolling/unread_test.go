@@ -29,21 +29,15 @@ const (
 
 // formless are the reads that have no form, by the reason.
 var formless = map[string]string{
-	"pxrun wrote the file": `h_stop h_service h_lease h_update u_recovery qdevice_note rejected rejected_shared rejected_pins boot_notes
-		boot_settings stock summary summary_at records baseline sent policy_owners i_wayback rollback ceph_notes`,
-	"names of files, or whether files exist": `here certs h_osds u_keys templates offered interrupted subscription ceph_conf version
-		ceph_dirs keyring bridges zfs_module boot_flag boot_system`,
-	"free text, in which any line is valid": `keys hostkeys h_watchdog boot_pins ha_commands qemu_flags u_cron files conf f_scripts`,
-	"a search, which prints only the lines that match": `joining h_locks h_mons u_pools u_guest_lines u_backups u_subscription u_proxy_cert
-		u_versions selections unfinished busy unattended firewall sshd_limits boot_maps boot_bridges i_backups i_backup_jobs i_devices`,
-	"pxrun's script decides on the node, and prints its own words": `id h_jobs jobs h_shares h_btrfs old_code boot_shared boot_hooks
-		u_lists node_state age exposure nics wayback workers speeds running secure_boot i_running i_agents
-		f_requests f_tools f_reports f_nftables f_daemons f_wait`,
+	"pxrun wrote the file, and its parser handles damage": "h_stop h_service rejected rejected_shared baseline sent policy_owners",
+	"the text is only compared or searched, and any line is valid": `keys hostkeys h_watchdog h_osds u_keys rejected_pins stock
+		sshd_limits secure_boot f_scripts`,
+	"only the exit status or a match counts": "keyring firewall f_wait",
 }
 
 // embedded has unknown output for the reads whose scripts wrap the output of programs.
 var embedded = map[string]string{
-	"id": "time ", "h_bonds": "@ bond0\n", "h_sshd": "@ user=root\n", "ha_lrm": "#/etc/pve/nodes/pve1/\n", "ceph": "#status 0\n",
+	"h_bonds": "@ bond0\n", "h_sshd": "@ user=root\n", "ha_lrm": "#/etc/pve/nodes/pve1/\n", "ceph": "#status 0\n",
 	"boot_choice": "file @loader the EFI system partition A\n|", "boot_cards": "unread udevadm ", "boot_network": "unread ifquery ",
 	"boot_loader": "firmware ", "esps": "/dev/sda2: many clusters ", "boot_staged": "unit ", "uris": "a.deb ",
 }
@@ -104,7 +98,7 @@ func TestScenarioEveryReadHasAForm(t *testing.T) {
 			}
 		}
 		require.Empty(w.t, missing, "describe these reads in internal/pve/forms")
-		require.Greater(w.t, len(checked), 80)
+		require.Greater(w.t, len(checked), 140)
 	})
 }
 

@@ -13,7 +13,7 @@ fi
 file=$dir/${5:-pxrun-schedules.json}
 if [ -z "$new" ]; then
 	date +%s
-	if [ -e "$file" ]; then cat "$file"; else quorate; fi
+	if present "$file"; then read_file "$file"; else quorate; fi
 	exit
 fi
 guard=

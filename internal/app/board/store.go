@@ -14,11 +14,13 @@ import (
 	"reflect"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 )
@@ -30,9 +32,10 @@ import (
 // comparison is guarded by a lock directory, which pmxcfs grants to one node and frees 120 s after its holder died.
 //
 // An upgrade may unmount /etc/pve between any two lines. That must not read as an empty board, nor create folders in the mount point.
-//
+var boardScript = strings.Replace(boardFile, "\n", "\n"+frame.ReadFile+"\n", 1) // the title stays first
+
 //go:embed board.sh
-var boardScript string
+var boardFile string
 
 const (
 	exitConflict = 75 // of boardScript: another controller wrote first

@@ -51,6 +51,9 @@ func (c *Controller) Read(ctx context.Context, r Request, secrets bool) (*runboo
 		WithoutGates: r.withoutGates, Compile: scripts.CompileRunbook, InLibrary: scripts.InLibrary,
 		TaggedGuests: r.guests, Kept: r.keptSecrets, Now: func() time.Time { return c.timestampOf(r) },
 	}
+	if r.Lab {
+		opts.Environ = WithLabProxy(c.Environ)
+	}
 	if c.Loads != nil {
 		opts.Kept = &c.Loads.secrets
 	}

@@ -47,7 +47,7 @@ func (w *writer) datacenter() {
 		case name == "console" && value == "applet":
 			w.note("datacenter option \"console\" is not imported: its value is \"applet\", which Proxmox VE treats as \"html5\"")
 		case name == "http_proxy" && secret.MaskURL(value) != value:
-			const variable = "PVE_HTTP_PROXY"
+			const variable = pve.ProxyVariable
 			w.env = append(w.env, variable+"="+value)
 			w.root.AppendNewline()
 			set(w.root.AppendNewBlock("secret", []string{name}).Body(), "env", variable)

@@ -1,5 +1,7 @@
 package ceph
 
+import "github.com/pxrun/pxrun/internal/pve/frame"
+
 // AskFunctions defines two shell functions. q asks Ceph one question, with a time limit. settled does the same, and asks again for
 // half a minute while Ceph answers EAGAIN: a manager that has just taken over knows no placement group yet.
 const AskFunctions = `q() { timeout -k 2 15 ceph --connect-timeout 10 "$@" 2>&1 </dev/null; }
@@ -27,7 +29,7 @@ const SilenceRemedy = "start the Ceph monitors. If Ceph is no longer used and ha
 
 // IfAble ends a script with the status 3 on a node that cannot ask the cluster's Ceph. One that only computes has no
 // /etc/ceph/ceph.conf, or a file for another Ceph.
-const IfAble = `[ -e /etc/ceph/ceph.conf ] || exit 3
+const IfAble = frame.Reappears + `[ -e /etc/ceph/ceph.conf ] || { [ -L /etc/ceph/ceph.conf ] && reappears /etc/pve/ceph.conf; } || exit 3
 [ -L /etc/ceph/ceph.conf ] || ls -d /var/lib/ceph/mon/ceph-* >/dev/null 2>&1 || exit 3
 `
 

@@ -56,7 +56,9 @@ type entry struct {
 
 var byRead = sync.OnceValue(func() map[string][]entry {
 	index := map[string][]entry{}
-	for _, f := range slices.Concat(systemForms(), clusterForms(), storageForms(), packageForms(), bootForms()) {
+	ofPrograms := slices.Concat(systemForms(), clusterForms(), storageForms(), packageForms(), bootForms())
+	ofScripts := slices.Concat(identityForms(), nodeScriptForms(), guestScriptForms(), packageScriptForms(), incidentScriptForms())
+	for _, f := range slices.Concat(ofPrograms, ofScripts, recordForms()) {
 		for read := range strings.FieldsSeq(f.reads) {
 			name, beside, _ := strings.Cut(read, "+")
 			index[name] = append(index[name], entry{f, beside})
@@ -105,8 +107,11 @@ type Unread struct {
 // Subject is the name of the program or file.
 func (u Unread) Subject() string {
 	program, _, _ := strings.Cut(u.Program, " ")
-	return strings.TrimPrefix(path.Base(program), ".")
+	return strings.TrimLeft(path.Base(program), "*.")
 }
+
+// LooksLikeError reports whether the unknown line has a word that is typical of an error message.
+func (u Unread) LooksLikeError() bool { return errorWord.MatchString(u.Line) }
 
 // Saw is the text of a finding.
 func (u Unread) Saw() string { return "unread output: " + u.Summary() }

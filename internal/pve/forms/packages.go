@@ -1,12 +1,36 @@
 package forms
 
+import "github.com/pxrun/pxrun/internal/base/unread"
+
 const packageStates = `(installed|not-installed|config-files|half-installed|unpacked|half-configured|triggers-awaited|triggers-pending)`
+
+func simulation() shape {
+	const counts = `^\d+ upgraded, .* to remove`
+	return all(where(`^\d+ .*newly installed`, counts), some(counts), where(`^Inst `, `^Inst \S+ .*\(\S`))
+}
+
+// AptSimulation judges the output of an apt-get -s that has not run in a frame.
+func AptSimulation(text string) error {
+	if _, unknown := simulation()(text); unknown != "" {
+		return unread.Output("apt-get -s", unknown)
+	}
+	return nil
+}
+
+// AptState judges the package module's read, which has lines of dpkg-query, and then the output of apt-cache policy.
+func AptState(text string) error {
+	if _, unknown := prefixed("dpkg ", rows(`^`+packageStates+` \S`))(text); unknown != "" {
+		return unread.Output("dpkg-query -W", unknown)
+	}
+	if _, unknown := sections("#policy", "#", some(`^\s+Candidate: `))(text); unknown != "" {
+		return unread.Output("apt-cache policy", unknown)
+	}
+	return nil
+}
 
 // packageForms are those of apt and dpkg.
 func packageForms() []form {
 	const query = "dpkg-query -W"
-	const counts = `^\d+ upgraded, .* to remove`
-	simulation := all(where(`^\d+ .*newly installed`, counts), some(counts), where(`^Inst `, `^Inst \S+ .*\(\S`))
 	return []form{
 		{
 			reads: "packages+id installed+policy boot_packages", program: query, weight: Essential, exit: 1, hides: "read:packages release:",
@@ -22,11 +46,11 @@ func packageForms() []form {
 		{reads: "auto+zfs_pools", program: "apt-mark showauto", weight: Essential, shape: rows(`^[a-z0-9][\w.+:-]*$`)},
 		{reads: "policy+installed", program: "apt-cache policy", weight: Essential, shape: all(some(`^\s+Installed: `), some(`^\s+Candidate: `))},
 		{reads: "origins+installed", program: "apt-cache policy", weight: Essential, shape: some(`^Package files:|^ *-?\d+ \S*/`)},
-		{reads: "simulation+uris", program: "apt-get -s dist-upgrade", weight: Essential, shape: simulation},
+		{reads: "simulation+uris", program: "apt-get -s dist-upgrade", weight: Essential, shape: simulation()},
 		{reads: "uris", program: "apt-get --print-uris dist-upgrade", weight: Essential, shape: where(`^'|\.deb\b`, `^'.+' \S+ \d+`)},
 		{
 			reads: "u_updates", program: "apt list --upgradable", weight: Minor, hides: "updates:unread",
-			shape: rows(`^([\w-]+$|\S*_Packages|/|Listing|[^\s/]+/\S* \d|\S+: )`),
+			shape: rows(`^([\w-]+$|\S*_Packages|/|Listing|[^\s/]+/\S* \d|(E|Error): )`),
 		},
 		{reads: "i_packages", program: "/var/log/dpkg.log", shape: some(`^([-+]\d{4}$|\d{4}-\d\d-\d\d )`)},
 	}
@@ -39,7 +63,7 @@ func bootForms() []form {
 	drivers := all(some(driver+`|^Error! `), where(`^[^\s/,]+/\S+, .*: `, driver))
 	unit := prefixed("unit ", some(`^(enabled|linked|alias|masked|static|indirect|disabled|generated|transient|bad|not-found)`))
 	return []form{
-		{reads: "boot_kernel", program: "uname -r", weight: Essential, shape: all(some(`^\d+\.\d`), rows(`^(\d+\.\d|\S+$)`)), hides: "reboot:unread"},
+		{reads: "boot_kernel", program: "uname -r", weight: Essential, shape: all(some(`^\d+\.\d`), rows(`^(\d+\.\d|\S+$)`)), hides: "reboot:"},
 		{reads: "boot_since", program: "/proc/stat", weight: Essential, shape: some(`^btime \d+`), hides: "reboot:unread"},
 		{reads: "boot_files kernel_sizes", program: "ls /boot", weight: Essential, shape: rows(`^(\d+ )?/boot/`), hides: "reboot:unread"},
 		{reads: "boot_needrestart", program: "needrestart -b -r l", weight: Essential, shape: some(`^NEEDRESTART-`)},

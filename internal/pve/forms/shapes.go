@@ -17,7 +17,8 @@ var (
 	warning = lazy.Compile(`(?i)\b(warn|\w*warning|notice|deprecated)\b|^(\S+: )?([WN]|note|hint|info): | line \d+\.$|^Journal file |` +
 		`^\s+(LANG\w*|LC_\w+) = |are supported and installed|^ERROR: ld\.so: |no version information available`)
 	// complaint matches a tool's message about one of its arguments.
-	complaint = lazy.Compile(`^(sh|cat|grep|sed|ls|stat|readlink|df|dpkg-query|zpool|systemctl|journalctl): `)
+	complaint = lazy.Compile(`^(sh|environment|[gm]?awk|cat|cut|head|sort|grep|sed|ls|stat|readlink|pidof|df|dpkg-query|zpool|systemctl|journalctl): `)
+	errorWord = lazy.Compile(`(?i)\b(error|fail(ed|ure)|fatal|cannot|can't|could not|unable|denied|refused|not found|fault|killed)\b|^E: `)
 )
 
 // matcher compiles an expression when it is first needed.
@@ -148,3 +149,15 @@ func prefixed(prefix string, s shape) shape {
 
 // reported is for a script that parses a program's output itself. It prints unknown lines as "unread PROGRAM LINE".
 func reported(program string) shape { return prefixed("unread "+program+" ", rows(`^$`)) }
+
+// keywords is the text of a script whose lines start with one of some words, which are separated by spaces.
+func keywords(words string) shape { return some(`^(` + strings.ReplaceAll(words, " ", "|") + `)( |$)`) }
+
+// afterFirstLine judges all lines but the first.
+func afterFirstLine(s shape) shape {
+	return func(text string) (string, string) {
+		_, rest, _ := strings.Cut(text, firstContent(text))
+		_, unknown := s(rest)
+		return text, unknown
+	}
+}

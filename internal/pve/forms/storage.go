@@ -31,7 +31,7 @@ func osdDump() shape { return document("osds.*.osd=#", "osds.*.up=0|1", "osds.*.
 
 // storageForms are those of disks, storages and Ceph.
 func storageForms() []form {
-	pools := all(some(`^ *pool: \S`), some(`^\s*state: `), where(`^\s*state: `, `: +`+deviceStates),
+	pools := all(some(`^ *pool: \S|^no pools available`), some(`^\s*state: |^no pools available`), where(`^\s*state: `, `: +`+deviceStates),
 		where(`^\s+\S+ +\S+ +\d+ +\d+ +\d+(\s|$)`, `^\s+\S+ +`+deviceStates))
 	arrays := all(some(`^(Personalities|md\S+) :`), where(`^md`, `^md\S+ : (active|inactive|broken)\b`), where(`\[\d+/\d+\]`, `\] \[[U_]+\]`))
 	storages := all(some(`^\S+ +\S+ +(active|inactive|disabled) +\d+ +\d`), where(`^\S+ +\S+ +\S+ +\d+ +\d+ +\d`, `^\S+ +\S+ +(active|inactive|disabled) `))

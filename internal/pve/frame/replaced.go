@@ -5,10 +5,11 @@ package frame
 // the two exists, so the temporary file is tested first. A file that is really absent costs no process and no delay.
 const Reappears = `reappears() { for new in "$1".*; do [ ! -e "$new" ] || sleep 0.1; break; done; [ -e "$1" ]; }; `
 
-// ReadFile also defines "present FILE", which tests for a file of pmxcfs, and "read_file FILE", which prints one. Both wait
-// for a file that is being replaced.
-const ReadFile = Reappears + `present() { [ -e "$1" ] || reappears "$1"; }; ` +
-	`read_file() { cat "$1" 2>/dev/null || { reappears "$1" || :; cat "$1"; }; }; `
+// Present also defines "present FILE", which tests for a file of pmxcfs. It waits for a file that is being replaced.
+const Present = Reappears + `present() { [ -e "$1" ] || reappears "$1"; }; `
+
+// ReadFile also defines "read_file FILE", which prints such a file.
+const ReadFile = Present + `read_file() { cat "$1" 2>/dev/null || { reappears "$1" || :; cat "$1"; }; }; `
 
 // ReadIfPresent is a script that prints the file $1 of pmxcfs, or nothing if the file is absent.
 const ReadIfPresent = ReadFile + `if present "$1"; then read_file "$1"; fi`

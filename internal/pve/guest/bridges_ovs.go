@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/pve/forms"
 )
 
 // ovsPort is an interface of an Open vSwitch bridge.
@@ -97,4 +99,13 @@ func (n *Node) whyUnlisted(bridge string) string {
 		return ""
 	}
 	return fmt.Sprintf("cannot determine whether the bridge %s has an uplink on %s: ovs-vsctl printed %q", bridge, n.Name, n.ovs.line)
+}
+
+// AcceptUnread lets the bridges of Open vSwitch count as connected, if the policy accepts the unread output of ovs-vsctl.
+func (n *Node) AcceptUnread(policy checks.Policy) {
+	accepted := func(u forms.Unread) bool { return u.Read == "bridges" && policy.Allows(u.Problem(n.Name)) }
+	if slices.ContainsFunc(n.NotUnderstood, accepted) {
+		n.NotUnderstood = slices.DeleteFunc(slices.Clone(n.NotUnderstood), accepted)
+		n.ovs = ovsFailure{}
+	}
 }

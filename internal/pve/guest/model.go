@@ -10,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/forms"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/pve/storage"
@@ -196,6 +197,9 @@ type Node struct {
 	// StockSSHD says that its sshd is known to have no limits on forwarding.
 	StockSSHD bool
 	Err       error
+
+	// NotUnderstood is the unread output that has not been accepted.
+	NotUnderstood forms.List
 
 	// privateBridges are the bridges without an uplink, each with the node's addresses on it.
 	privateBridges map[string][]netip.Addr

@@ -107,7 +107,8 @@ func ParseNode(name string, answers frame.Answers) *Node {
 	n := &Node{Name: name, Running: map[int]Kind{}, Flags: map[string]bool{}}
 	n.StockSSHD = sshd.Unlimited(answers)
 	n.Running, n.Err = parseRunning(name, answers.Get("running").Text, answers.Get("running").RC)
-	if err := answers.NotUnderstood().Err(); err != nil {
+	n.NotUnderstood = answers.NotUnderstood()
+	if err := n.NotUnderstood.Err(); err != nil {
 		n.Err = fmt.Errorf("%s: %w", name, err)
 	}
 	n.Memory, n.Available, n.ARC = pve.ParseMemory(string(answers.Get("memory").Text))

@@ -27,7 +27,8 @@ const (
 	// PolicyOwnersFile is the record of package guestpolicy. It lies beside the board of the schedules.
 	PolicyOwnersFile = "pxrun-guest-policies.json"
 	// PolicyOwnersScript prints it, if it exists.
-	PolicyOwnersScript = `for d in /etc/pve/priv /var/lib/pxrun; do f=$d/` + PolicyOwnersFile + `; if [ -e "$f" ]; then cat "$f"; break; fi; done`
+	PolicyOwnersScript = frame.ReadFile + `for d in /etc/pve/priv /var/lib/pxrun; do f=$d/` + PolicyOwnersFile +
+		`; if present "$f"; then read_file "$f"; break; fi; done`
 )
 
 // reads are beside those of the HA manager, which bring the resources, the manager's status, .vmlist and .rrd.

@@ -18,11 +18,11 @@ const cephElsewhere = 3
 // cephRead asks Ceph on nodes with a monitor, and on a witness that has its configuration. A node that only computes
 // has none, and to find that out first would cost a round trip.
 func cephRead(witness bool) frame.Read {
-	able := `[ -d "$1" ] || exit 3; [ -e /etc/pve/ceph.conf ] || exit 0`
+	able := `[ -d "$1" ] || exit 3; present /etc/pve/ceph.conf || exit 0`
 	if witness {
-		able = `[ -e /etc/pve/ceph.conf ] || exit 0; [ -d "$1" ] || [ -L /etc/ceph/ceph.conf ] || exit 3`
+		able = `present /etc/pve/ceph.conf || exit 0; [ -d "$1" ] || [ -L /etc/ceph/ceph.conf ] || exit 3`
 	}
-	return frame.Read{Name: "h_ceph", Seconds: cephSeconds, Command: `sh -c 'set -- /var/lib/ceph/mon/ceph-*; ` + able + `
+	return frame.Read{Name: "h_ceph", Seconds: cephSeconds, Command: `sh -c 'set -- /var/lib/ceph/mon/ceph-*; ` + frame.Present + able + `
 ceph --connect-timeout 10 versions -f json 2>/dev/null |
 	{ s=$(ceph --connect-timeout 10 -s -f json </dev/null) || exit; printf "%s\n" "$s" "` + versionsMark + `"; cat
 	` + osdMapScript + `; }'`}

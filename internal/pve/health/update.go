@@ -9,13 +9,14 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/frame"
 )
 
 // UpdateFile is the record of an update that has not reached all nodes of its cluster. Its field "open" has the
 // incidents that stop it, and that hold other clusters too.
 const UpdateFile = "/etc/pve/priv/pxrun-update.json"
 
-var updateRead = script("h_update", `[ ! -e `+UpdateFile+` ] || cat `+UpdateFile)
+var updateRead = read("h_update", `sh -c '`+frame.ReadIfPresent+`' sh `+UpdateFile)
 
 // UpdateRecord is the content of UpdateFile; empty if the file is missing or was not read.
 func (s Snapshot) UpdateRecord() []byte {

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/frame"
 )
 
 const (
@@ -28,7 +29,8 @@ var Checklist = surveyReads{
 	scriptRead("virtual", 10, `systemd-detect-virt || true`),
 	scriptRead("microcode", 60, only8+`apt-cache policy intel-microcode amd64-microcode || true`),
 	scriptRead("free", 20, `df -Pk / | awk 'NR == 2 { print $4 }'`),
-	scriptRead("pools", 30, only8+`[ -e /etc/pve/ceph.conf ] || exit 0; timeout 15 ceph --connect-timeout 10 osd pool ls 2>/dev/null || echo `+poolsUnknown),
+	scriptRead("pools", 30, only8+frame.Present+
+		`present /etc/pve/ceph.conf || exit 0; timeout 15 ceph --connect-timeout 10 osd pool ls 2>/dev/null || echo `+poolsUnknown),
 	scriptRead("osds", 10, `ls /var/lib/ceph/osd 2>/dev/null || true`),
 	grepRead("vzdump.conf", "-h", `^(maxfiles|prune-backups):`, vzdumpConf),
 	grepRead("lvm.conf", "-l", thinOptionsLine, "/etc/lvm/lvm.conf /etc/lvm/lvmlocal.conf"),

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/forms"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/kernel"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -112,13 +113,15 @@ func ReadBoot(result transport.Result) (Boot, error) {
 // ParseBoot takes what BootReads brought. What could not be read is an error: it must not pass for "no restart needed".
 func ParseBoot(frames frame.Answers) (Boot, error) {
 	b := ParseNextBoot(frames)
+	for _, u := range frames.NotUnderstood() {
+		if u.Weight == forms.Essential && strings.HasPrefix(u.Read, "boot_") && u.Read != "boot_needrestart" {
+			return b, fmt.Errorf("cannot inspect the kernels: %w", u.Error)
+		}
+	}
 	for _, r := range kernelReads() {
 		a := frames.Get(r.Name)
 		if r.Name == "boot_needrestart" || r.Name == kernel.ChoiceRead.Name {
 			continue // an extra
-		}
-		if unknown := frames.NotUnderstood(); unknown.Has(r.Name) && unknown.Err() != nil {
-			return b, fmt.Errorf("cannot inspect the kernels: %w", unknown.Err())
 		}
 		if a.RC != 0 {
 			return b, fmt.Errorf("cannot inspect the kernels: reading %q failed: %s", r.Name, strings.TrimSpace(string(a.Text)))

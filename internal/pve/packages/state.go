@@ -12,6 +12,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/forms"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/remote/detach"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -37,6 +38,8 @@ type State struct {
 	// Upgrade is what apt-get dist-upgrade would do with these lists, and Unknown why that is not known.
 	Upgrade Simulation
 	Unknown string
+	// NotUnderstood is unread output that an upgrade can do without.
+	NotUnderstood forms.List
 	// Terms and Offer are set by Under. Stock is the content of StockFile.
 	Terms Terms
 	Offer Simulation
@@ -104,9 +107,10 @@ const listAge = `l=$(stat -c %Y ` + listsDir + ` 2>/dev/null) || l=0; ` +
 	`[ "$c" -le "$l" ] || l=0; done; echo $(($(date +%s) - l))`
 
 // busyCommand lists the host's own package managers. A process of a container has a second ID in NSpid.
+// It also prints the lines that describe no process, so that a new format is noticed.
 const busyCommand = `sh -c 'ps -e -o pid,comm,args | ` +
-	`grep -E "^ *[0-9]+ (apt|apt-get|dpkg|aptitude|unattended-upgr|unattended-upgrade) " | ` +
-	`while read -r pid rest; do case $rest in *NoLocking*) continue ;; esac; ` +
+	`grep -E "^ *[0-9]+ (apt|apt-get|dpkg|aptitude|unattended-upgr|unattended-upgrade) |^ *[^ 0-9]" | ` +
+	`while read -r pid rest; do case $pid,$rest in PID,* | *NoLocking*) continue ;; esac; ` +
 	`grep -qsE "^NSpid:.[0-9]+[^0-9]+[0-9]" "/proc/$pid/status" || printf "%s\n" "$pid $rest"; done; true'`
 
 // Simulate makes the arguments of an apt-get that takes no lock and writes nothing. Even a simulation writes the
@@ -168,7 +172,7 @@ func Read(result transport.Result) (State, error) {
 
 // Parse takes what Reads brought. A read that decides and failed is an error; a simulation that apt refuses is Unknown.
 func Parse(frames frame.Answers) (State, error) {
-	s := State{}
+	s := State{NotUnderstood: frames.NotUnderstood()}
 	if err := frames.NotUnderstood().Err(); err != nil {
 		return s, fmt.Errorf("cannot inspect the packages: %w", err)
 	}
@@ -182,7 +186,7 @@ func Parse(frames frame.Answers) (State, error) {
 		case "boot_notes", "rejected", "rejected_shared", "rejected_pins":
 			continue // most nodes lack them
 		}
-		if a.RC != 0 {
+		if a.RC != 0 && !s.NotUnderstood.Has(r.Name) {
 			return s, fmt.Errorf("cannot inspect the packages: reading %q failed: %s", r.Name, complaint(string(a.Text)))
 		}
 	}
@@ -223,10 +227,10 @@ func Parse(frames frame.Answers) (State, error) {
 	if s.Free, err = parseDF(text("df")); err != nil {
 		return s, err
 	}
-	s.Busy = parseBusy(text("busy"))
+	s.Busy = parseBusy(string(frames.Text("busy")))
 	u := text("unattended")
 	s.Unattended = strings.Contains(u, `"1"`) && strings.Contains(u, "\ninstalled")
-	s.Offered = strings.Fields(text("offered"))
+	s.Offered = strings.Fields(string(frames.Text("offered")))
 	slices.Sort(s.Offered)
 	s.Summary = frames.Text("summary")
 	stock := frames.Text("stock")

@@ -148,6 +148,9 @@ func Read(result transport.Result) (Host, error) {
 	if err != nil {
 		return Host{}, fmt.Errorf("cannot read %s: %w", Dir, err)
 	}
+	if err := answers.NotUnderstood().Err(); err != nil {
+		return Host{}, fmt.Errorf("cannot read %s: %w", Dir, err)
+	}
 	for _, name := range []string{"arch", "packages", "records", "files"} {
 		if a := answers.Get(name); a.RC != 0 {
 			return Host{}, fmt.Errorf("cannot read %s: reading %q failed: %s", Dir, name, packages.Complaint(a.Text))

@@ -4,6 +4,7 @@ import (
 	"os"
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/base/unread"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/apt"
 	"github.com/stretchr/testify/require"
@@ -40,4 +41,14 @@ func TestWhatCouldNotBeFetchedIsSeenAlthoughAptSucceeds(t *testing.T) {
 	r := transport.Result{Stderr: []byte("W: Failed to fetch http://deb.debian.org/debian/dists/trixie/InRelease  Temporary failure resolving 'deb.debian.org'\nW: Some index files failed to download. They have been ignored, or old ones used instead.\n")}
 	require.Len(t, apt.Unfetched(r), 1)
 	require.Contains(t, apt.Unfetched(r)[0], "Temporary failure resolving")
+}
+
+func TestUnknownPackageStatesAreUnread(t *testing.T) {
+	for _, text := range []string{"dpkg a new format", "#policy\ncurl:\n  Newest: 9"} {
+		_, err := apt.ParseState("age 1\n" + text)
+		require.ErrorAs(t, err, new(*unread.Error), text)
+	}
+	s, err := apt.ParseState("age 1\ndpkg installed curl 8 new\ndpkg not-installed a \n#policy\ncurl:\n  New: 1\n  Candidate: 9\n")
+	require.NoError(t, err)
+	require.Equal(t, map[string]string{"curl": "8"}, s.Installed)
 }

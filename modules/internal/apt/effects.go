@@ -8,6 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/pve/forms"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
@@ -31,6 +32,9 @@ func simulate(ctx context.Context, t module.Target, host string, w work) (Effect
 		if len(w.versions) > 0 && w.file == "" {
 			err = fmt.Errorf("%w; list the available versions with: apt-cache madison %s", err, strings.Join(w.names, " "))
 		}
+		return Effects{}, err
+	}
+	if err := forms.AptSimulation(string(r.Stdout)); err != nil {
 		return Effects{}, err
 	}
 	return ParseSimulation(string(r.Stdout)), checkNames(w.unknown, string(r.Stdout))

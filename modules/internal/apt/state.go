@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/forms"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
@@ -54,7 +55,7 @@ changed=$(stat -c %Y "$apt/sources.list" "$apt/sources.list.d" "$apt/sources.lis
 if [ "${changed:-0}" -gt "$fetched" ]; then fetched=0; fi
 echo "age $(($(date +%s) - fetched))"
 dpkg-query -W -f '${db:Status-Status} ${Package} ${Version}\n' "$@" 2>/dev/null | sed 's/^/dpkg /'
-if [ "$policy" = yes ]; then apt-cache policy "$@"; fi
+if [ "$policy" = yes ]; then echo "#policy"; apt-cache policy "$@"; fi
 `
 
 // Probe is the read that Plan and Read make.
@@ -78,6 +79,9 @@ func Read(ctx context.Context, t module.Target, host string, r Request) (State, 
 // ParseState reads what the script of Probe prints.
 func ParseState(out string) (State, error) {
 	s := State{Installed: map[string]string{}, Candidate: map[string]string{}, Unfinished: map[string]string{}}
+	if err := forms.AptState(out); err != nil {
+		return s, err
+	}
 	about, aged := "", false
 	for line := range strings.Lines(out) {
 		f := strings.Fields(line)
@@ -91,15 +95,15 @@ func ParseState(out string) (State, error) {
 				return s, fmt.Errorf("the age of the package lists cannot be parsed: %q", f[1])
 			}
 			s.ListAge, aged = time.Duration(min(max(seconds, 0), 1<<31))*time.Second, true
-		case f[0] == "dpkg" && len(f) == 4 && f[1] == "installed":
+		case f[0] == "dpkg" && len(f) >= 4 && f[1] == "installed":
 			s.Installed[f[2]] = f[3]
-		case f[0] == "dpkg" && len(f) == 4 && f[1] == "config-files":
+		case f[0] == "dpkg" && len(f) >= 4 && f[1] == "config-files":
 			s.Residual = append(s.Residual, f[2])
 		case f[0] == "dpkg" && len(f) >= 3 && f[1] != "not-installed":
 			s.Unfinished[f[2]] = f[1]
 		case !strings.HasPrefix(line, " ") && strings.HasSuffix(f[0], ":"):
 			about = strings.TrimSuffix(f[0], ":")
-		case f[0] == "Candidate:" && len(f) == 2 && f[1] != "(none)":
+		case f[0] == "Candidate:" && len(f) >= 2 && f[1] != "(none)":
 			s.Candidate[about] = f[1]
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/forms"
+	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
@@ -187,7 +188,7 @@ func CephBears(ctx context.Context, t module.Target, from, node string) Verdict 
 	if err != nil {
 		return silent(err.Error())
 	}
-	r, err := conn.Run(ctx, transport.Command{Script: "[ -e /etc/pve/ceph.conf ] || exit 4", Timeout: readSeconds * time.Second})
+	r, err := conn.Run(ctx, transport.Command{Script: frame.Present + "present /etc/pve/ceph.conf || exit 4", Timeout: readSeconds * time.Second})
 	switch {
 	case err != nil:
 		return silent(err.Error())

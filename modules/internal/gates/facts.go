@@ -82,7 +82,8 @@ var membership = func() []frame.Read {
 }()
 
 var (
-	cephRead = frame.Read{Name: "ceph_conf", Seconds: readSeconds, Pmxcfs: true, Command: `sh -c 'if [ -e /etc/pve/ceph.conf ]; then echo yes; else stat /etc/pve/local >/dev/null && echo no; fi'`}
+	cephRead = frame.Read{Name: "ceph_conf", Seconds: readSeconds, Pmxcfs: true, Command: `sh -c '` + frame.Present +
+		`if present /etc/pve/ceph.conf; then echo yes; else stat /etc/pve/local >/dev/null && echo no; fi'`}
 	ownReads = []frame.Read{
 		{Name: "version", Seconds: readSeconds, Command: `sh -c 'if [ -e /usr/bin/pveversion ]; then echo pve; fi'`},
 		{Name: "ceph_dirs", Seconds: readSeconds, Command: `sh -c 'for d in /var/lib/ceph/osd/ceph-* /var/lib/ceph/mon/ceph-*; do if [ -d "$d" ]; then echo "${d#/var/lib/ceph/}"; fi; done'`},

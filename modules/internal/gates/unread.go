@@ -34,7 +34,11 @@ func RefuseUnread(host string, err error) error {
 	if len(found) == 0 {
 		return err
 	}
-	u := found[0]
+	return UnreadRefusal(host, found[0])
+}
+
+// UnreadRefusal is the refusal for one unread output.
+func UnreadRefusal(host string, u forms.Unread) *module.Refusal {
 	return &module.Refusal{
 		Host: host, Gate: forms.Check, Saw: u.Saw(), Want: forms.Want, Look: u.Look(), Fix: forms.Remedy, Problem: u.Problem(host).Name(),
 	}
@@ -50,4 +54,13 @@ func (c CephFacts) explainSilence(node string, v Verdict) Verdict {
 	problem := u.Problem(node)
 	problem.Repairable = false
 	return closed(v.Gate, u.Saw(), forms.Want, u.Look(), forms.Remedy).about(problem)
+}
+
+// WarnOfUnread reports unread output that stops nothing.
+func WarnOfUnread(t module.Target, host string, found forms.List) {
+	for _, u := range found {
+		if u.Weight == forms.Minor {
+			t.Warn(host, u.Error.Error())
+		}
+	}
 }

@@ -74,7 +74,7 @@ func WellReads() []frame.Read {
 // storagesRead also activates the storages, as guests that come back need them. It comes last, since it may hang.
 var storagesRead = frame.Read{
 	Name: "well_storages", Seconds: 30, Pmxcfs: true,
-	Command: `sh -c 'if [ -e /etc/pve/storage.cfg ]; then exec pvesm status; fi'`,
+	Command: `sh -c '` + frame.Present + `if present /etc/pve/storage.cfg; then exec pvesm status; fi'`,
 }
 
 func systemReads() []frame.Read {

@@ -43,7 +43,8 @@ type port struct {
 
 var guestPort = lazy.Compile(`^(tap|veth|fwpr|fwln)\d+[ip]\d+$`)
 
-const withCeph = `sh -c 'if [ -e /etc/ceph/ceph.conf ]; then exec ceph --connect-timeout 4 "$@" -f json 2>/dev/null; fi' sh `
+const withCeph = `sh -c '` + frame.Reappears + `if [ -e /etc/ceph/ceph.conf ] || { [ -L /etc/ceph/ceph.conf ] && reappears /etc/pve/ceph.conf; }; ` +
+	`then exec ceph --connect-timeout 4 "$@" -f json 2>/dev/null; fi' sh `
 
 // readHealth reads a node's health, and tries whether it reaches some OSDs. The uptime is read first: nothing else is older.
 func readHealth(ctx context.Context, conn transport.Conn, osds []netip.AddrPort) (health, error) {

@@ -1,0 +1,123 @@
+package frame
+
+import (
+	"context"
+	"hash/maphash"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/pxrun/pxrun/internal/pve/forms"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+)
+
+// withoutStderr is the prefix of a command whose standard error is discarded.
+const withoutStderr = `sh -c '"$@" 2>/dev/null' sh `
+
+// Rereading returns a connection on which a warning does not make an answer unread. An answer mixes both output streams, so
+// a warning with unknown words looks like a new format. The connection repeats such a read without its standard error,
+// and uses the second answer if that is understood (ADR 145).
+func Rereading(next transport.Conn) transport.Conn {
+	return &rereading{Conn: next, seed: maphash.MakeSeed()}
+}
+
+type rereading struct {
+	transport.Conn
+	// understood has, by read, the hash of the last answer that was understood. Most answers repeat, and some are long.
+	understood sync.Map
+	seed       maphash.Seed
+}
+
+// Run implements transport.Conn.
+func (r *rereading) Run(ctx context.Context, c transport.Command) (transport.Result, error) {
+	result, err := r.Conn.Run(ctx, c)
+	if err != nil || c.Mutates {
+		return result, err
+	}
+	return r.removeWarnings(ctx, c, result), nil
+}
+
+// Batch implements transport.Conn. A read before a change is not repeated, because it would then see that change.
+func (r *rereading) Batch(ctx context.Context, cs []transport.Command) ([]transport.Result, error) {
+	results, err := r.Conn.Batch(ctx, cs)
+	if err != nil {
+		return results, err
+	}
+	for i, result := range slices.Backward(results) {
+		if cs[i].Mutates {
+			break
+		}
+		results[i] = r.removeWarnings(ctx, cs[i], result)
+	}
+	return results, nil
+}
+
+// removeWarnings replaces the answers that only their standard error has made unread.
+func (r *rereading) removeWarnings(ctx context.Context, c transport.Command, result transport.Result) transport.Result {
+	if c.Output != nil || !strings.Contains(c.Script, bufferedTail) {
+		return result
+	}
+	first, err := parse(result.Stdout)
+	if err != nil {
+		return result // Split reports the error
+	}
+	script := forms.Script(Of(first).Has)
+	unknown := r.findUnread(script, first)
+	if len(unknown) == 0 {
+		return result
+	}
+	second := r.repeatReads(ctx, c, unknown)
+	replacements := map[string]Answer{}
+	for _, u := range unknown {
+		answer, made := second[u.Read]
+		if !made || answer.RC != first[u.Read].RC {
+			continue
+		}
+		// Some scripts ignore the status of a program. Its error must not turn into an empty, healthy answer.
+		onlyAnError := len(answer.Text) == 0 && (answer.RC != 0 || u.LooksLikeError())
+		if _, remaining := script.Judge(u.Read, answer.RC, answer.Text); len(remaining) == 0 && !onlyAnError {
+			replacements[u.Read] = answer
+		}
+	}
+	return With(result, replacements)
+}
+
+func (r *rereading) findUnread(script forms.Script, answers map[string]Answer) (unknown forms.List) {
+	for name, answer := range answers {
+		hash := maphash.Bytes(r.seed, answer.Text)
+		if last, _ := r.understood.Load(name); last == hash || !script.Knows(name) {
+			continue
+		}
+		_, found := script.Judge(name, answer.RC, answer.Text)
+		if len(found) == 0 {
+			r.understood.Store(name, hash)
+		}
+		unknown = append(unknown, found...)
+	}
+	return unknown
+}
+
+// repeatReads makes some reads of a command again, without standard error. If that fails, it returns no answers.
+func (r *rereading) repeatReads(ctx context.Context, c transport.Command, unknown forms.List) map[string]Answer {
+	title, _, _ := strings.Cut(frameHead, "\n")
+	_, script, _ := strings.Cut(c.Script, title) // the script may be part of a larger one
+	script, _, _ = strings.Cut(script, bufferedTail)
+	l, ok := parseListing(title + script + bufferedTail)
+	if !ok {
+		return nil
+	}
+	var reads []Read
+	for _, listed := range l.reads {
+		if unknown.Has(listed.Name) {
+			listed.Command = withoutStderr + listed.Command
+			reads = append(reads, listed.Read)
+		}
+	}
+	c.Script = l.prelude + strings.TrimPrefix(Script(reads...), title+"\n")
+	result, err := r.Conn.Run(transport.Afresh(ctx), c)
+	if err != nil || result.Dropped > 0 {
+		return nil
+	}
+	answers, _ := parse(result.Stdout) // only complete answers are returned
+	return answers
+}
