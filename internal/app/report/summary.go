@@ -8,16 +8,10 @@ import (
 
 	"github.com/charmbracelet/x/ansi"
 	"github.com/pxrun/pxrun/engine/event"
-	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/summary"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/nodestate"
-	"github.com/pxrun/pxrun/internal/plan/remedy"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
 )
-
-// tableHosts is how many hosts without trouble the summary lists one by one.
-const tableHosts = 20
 
 // notDoneLines is how much of a long list of what was not done is shown without -v.
 const notDoneLines = 4
@@ -33,46 +27,6 @@ const (
 	afterUrgent  = "Do not resume this run: that would power the cluster off again. When the power is back:"
 	startCluster = "pxrun apply cluster_start"
 )
-
-// hostTally counts a host's tasks by how they ended.
-type hostTally struct {
-	host   string
-	counts map[event.Status]int
-	done   int // changes made
-}
-
-func (h hostTally) troubled() bool {
-	return h.counts[event.Failed]+h.counts[event.Refused]+h.counts[event.Unreachable]+h.counts[event.Cancelled]+h.counts[event.NotRun] > 0
-}
-
-func tally(steps []event.StepSummary, order []string) []hostTally {
-	byHost := map[string]*hostTally{}
-	var tallies []*hostTally
-	get := func(host string) *hostTally {
-		if byHost[host] == nil {
-			byHost[host] = &hostTally{host: host, counts: map[event.Status]int{}}
-			tallies = append(tallies, byHost[host])
-		}
-		return byHost[host]
-	}
-	for _, host := range order {
-		get(host)
-	}
-	for _, step := range steps {
-		for _, h := range step.Hosts {
-			t := get(h.Host)
-			t.counts[h.Status]++
-			t.done += len(h.Done)
-		}
-	}
-	var all []hostTally
-	for _, t := range tallies {
-		if len(t.counts) > 0 {
-			all = append(all, *t)
-		}
-	}
-	return all
-}
 
 // summary shows the end of a run, beginning with the guests that are down.
 func (t transcript) summary(e event.Event, b event.RunDone) []string {
@@ -224,66 +178,6 @@ func (t transcript) revertedText() string {
 	return fmt.Sprintf("%s, %d not fully reverted", reverted, t.incomplete)
 }
 
-// table has a row for each host: its share of the changes, and its tasks by how they ended.
-func (t transcript) table(tallies []hostTally) []string {
-	if len(tallies) == 0 {
-		return nil
-	}
-	columns := []event.Status{event.Skipped, event.Rescued, event.Ignored, event.Failed, event.Refused, event.Unreachable, event.Cancelled, event.NotRun}
-	columns = slices.DeleteFunc(columns, func(s event.Status) bool {
-		return !slices.ContainsFunc(tallies, func(h hostTally) bool { return h.counts[s] > 0 })
-	})
-	var shown []hostTally
-	hiddenChanges := 0
-	width := len("host")
-	for _, h := range tallies {
-		if len(tallies) > tableHosts && !h.troubled() {
-			hiddenChanges += h.done
-			continue
-		}
-		shown = append(shown, h)
-		width = max(width, textWidth(h.host))
-	}
-	head := []string{"", pad("host", width), changesColumn, tasksColumn}
-	for _, s := range columns {
-		head = append(head, statusWord(s))
-	}
-	lines := []string{"", t.paint(dim, strings.Join(head, "  ")+"    time")}
-	for _, h := range shown {
-		lines = append(lines, t.row(h, columns, width))
-	}
-	if hidden := len(tallies) - len(shown); hidden > 0 {
-		rest := fmt.Sprintf("  and %s without problems, with %s", Count(hidden, "host"), Count(hiddenChanges, "change"))
-		lines = append(lines, t.paint(dim, rest))
-	}
-	return lines
-}
-
-// The columns that the table always has.
-const (
-	changesColumn = "changes"
-	tasksColumn   = "tasks done"
-)
-
-func (t transcript) row(h hostTally, columns []event.Status, width int) string {
-	var row strings.Builder
-	figure := func(heading string, n int, r role) {
-		text := t.paint(r, fmt.Sprint(n))
-		if n == 0 {
-			text = t.paint(dim, t.pick("–", "-"))
-		}
-		row.WriteString("  " + pad("", len(heading)-textWidth(text)) + text)
-	}
-	row.WriteString("  " + pad(h.host, width))
-	figure(changesColumn, h.done, caution)
-	figure(tasksColumn, h.counts[event.Changed]+h.counts[event.OK], plain)
-	for _, s := range columns {
-		figure(statusWord(s), h.counts[s], statusRole(s))
-	}
-	fmt.Fprintf(&row, "  %6s", Duration(t.times[h.host]))
-	return row.String()
-}
-
 // notDone lists what was planned and did not happen. Hosts share a line where it is alike.
 func (t transcript) notDone(s event.Summary) []string {
 	if s.Rollback.LeftWhole() || abandoned(s) { // the rest of the upgrade is not owed, or one reason covers all tasks
@@ -384,125 +278,4 @@ func (t transcript) causes(run summary.Run) (lines []string) {
 		text += " (and " + Count(more, "more problem") + " above)"
 	}
 	return t.beside("Reason: ", plain, t.Advice(text))
-}
-
-func (t transcript) left(s event.Summary) []string {
-	if len(s.Left) == 0 {
-		return nil
-	}
-	lines := []string{t.paint(caution, "Left in place:")}
-	if len(s.Nodes) == 0 {
-		lines = slices.Insert(lines, 0, "")
-	}
-	for _, left := range summary.Leftovers(s, t.Level >= Verbose) {
-		lines = append(lines, t.beside("  "+left.Host+"  ", plain, left.Text)...)
-	}
-	return lines
-}
-
-func (t transcript) releaseAdvice(s event.Summary) []string {
-	if len(s.Left) == 0 || t.start.Command == "" || t.start.Command == rehearsal { // those of a release are other runs'
-		return nil
-	}
-	if summary.RulesOutRelease(s.Refused) || !s.Nodes.Releasable("") { // a later run may have taken over a node of this one
-		return nil
-	}
-	lead := "To revert the temporary changes"
-	if slices.ContainsFunc(s.Nodes, func(n nodestate.Node) bool { return n.Run == t.run && n.State == nodestate.Upgraded }) {
-		lead += " and keep the update"
-	}
-	return t.suggest(lead+":", "pxrun release "+t.run+t.Flags)
-}
-
-// abandoned reports whether a run ended before its first task: its plan could not be made, was stale, or nobody wanted
-// it. There is nothing to go on with then; what to do instead stands in the error.
-func abandoned(s event.Summary) bool {
-	return len(s.Steps) > 0 && !slices.ContainsFunc(s.Steps, func(step event.StepSummary) bool {
-		return step.Status != event.NotRun || step.Reason == "" || len(step.Hosts) > 0
-	})
-}
-
-func (t transcript) next(b event.RunDone) []string {
-	if b.Status == event.OK || b.Status == event.Changed || b.Status == event.Skipped {
-		return t.releaseAdvice(b.Summary)
-	}
-	var shown *remedy.Remedy
-	if t.acted || t.Replay || t.scripted() { // otherwise the plan has just shown it
-		shown = b.Summary.Remedy
-	}
-	if t.run == "" || t.start.Command == "exec" || t.start.Command == "repl" || abandoned(b.Summary) {
-		return append(t.remedyLines(shown), t.releaseAdvice(b.Summary)...)
-	}
-	lead, command := "Fix the cause, then run:", "pxrun resume "+t.run+t.Flags
-	switch {
-	case t.start.Command == "" && len(b.Summary.Refused) > 0: // the refusals of a release follow, with their own advice
-		return nil
-	case t.start.Command == "": // release
-		command = releaseAgain(b.Summary.Left) + t.Flags
-	case t.start.Command == rehearsal:
-		lead, command = "A rehearsal cannot be resumed. Repeat this command with the same arguments:", "pxrun rehearse"
-	case t.start.Urgent:
-		lead, command = afterUrgent, startCluster+t.Flags
-	case b.Status == event.Cancelled, b.Status == event.Deferred:
-		lead = "To continue:"
-	}
-	lines := []string{""}
-	if outcome := b.Summary.Rollback.Outcome(); outcome != "" {
-		lines = append(lines, wrap("The upgrade failed; "+outcome+".", t.Width)...)
-	}
-	if t.start.Command == rehearsal {
-		b.Summary.Rollback = nil
-	}
-	resume := takeback.Way{Lead: lead, Command: Look{Lab: t.Lab}.Advice(command)}
-	if t.start.Urgent {
-		resume.Command = t.Advice(command)
-	}
-	if shown != nil || !advises(b.Summary.Recovery) || t.start.Command == rehearsal {
-		lines = append(lines, t.waysForward(b.Summary, shown != nil, resume)...)
-	}
-	lines = append(lines, t.releaseAdvice(b.Summary)...)
-	brief := b.Status == event.Cancelled || len(b.Summary.Refused) > 0 || len(b.Summary.Nodes) > 0
-	if t.Logs != nil && (!brief || t.Level >= Verbose) {
-		lines = append(lines, "Logs: "+t.Logs(t.run))
-	}
-	return lines
-}
-
-// releaseAgain is the command for the hosts that a failed release has left changes on.
-func releaseAgain(left []module.Undo) string {
-	words := []string{"pxrun", "release"}
-	for _, undo := range left {
-		words = appendNew(words, cmp.Or(undo.About, undo.Host))
-	}
-	return strings.Join(words, " ")
-}
-
-func hasAdvice(o remedy.Obstacle) bool { return o.Problem != "" || o.Fix != "" }
-
-// waysForward are the commands after a failure, within the remedy or on their own.
-func (t transcript) waysForward(s event.Summary, withRemedy bool, resume takeback.Way) (lines []string) {
-	r, ways := t.overall.Run().Next(s, t.run, t.Site+t.Flags, resume)
-	for i, way := range ways {
-		if way.Command != resume.Command {
-			ways[i].Command = t.Advice(way.Command)
-		}
-		lines = append(lines, t.suggest(way.Lead, ways[i].Command)...)
-	}
-	if t.Level < Verbose && !t.Replay {
-		r = summary.ForThisRun(r)
-	}
-	onlyCommands := withRemedy && len(ways) > 0 && !slices.ContainsFunc(slices.Concat(r.Obstacles, r.Fixes), hasAdvice)
-	if onlyCommands && t.isScreen() && len(r.Offers()) > 0 { // they need no numbered steps
-		for _, o := range r.Offers() {
-			lines = append(lines, t.offerLines(o.Title(), o)...)
-		}
-		for _, o := range r.Obstacles { // the whole error is above
-			lines = append(lines, t.fit("  This still needs a fix: "+Clean(summary.Gist(o.String())), t.Width))
-		}
-		return lines
-	}
-	if all := t.remedyLines(r, lists.Map(ways, takeback.Way.String)...); withRemedy && len(all) > 0 {
-		return all[1:]
-	}
-	return lines
 }
