@@ -14,6 +14,8 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/prose"
 	"github.com/pxrun/pxrun/modules"
 	"github.com/pxrun/pxrun/modules/scripts"
 	"github.com/pxrun/pxrun/runbooks"
@@ -97,6 +99,13 @@ var neverShown = map[string]string{
 	"major_upgrade/reboot":   "guests mode",
 	// Its containers never move, and it sets allow_quorum_loss itself.
 	"rolling_restart/drain": "containers allow_quorum_loss",
+}
+
+// adviceForOtherTasks lists the files whose advice is plain text although it names an attribute. That attribute belongs to
+// another task or command, so a built-in runbook must not replace it with its own argument.
+var adviceForOtherTasks = []string{
+	"internal/pve/boot/survey.go", "internal/pve/guestconf/drive.go",
+	"internal/pve/packages/rejected.go", "modules/provision/guest_restore_passed.go",
 }
 
 func TestAdviceCanBeFollowed(t *testing.T) {
@@ -259,16 +268,21 @@ var onlyInACopy = regexp.MustCompile(`\(([\w, ]+) can be set only in your own co
 
 // arguments checks advice as a built-in runbook shows it, and gives each --arg to that runbook as a shell would.
 func (c adviceCheck) arguments(runbook string, task *engine.Task, a adviceText) {
-	if task.Advise == nil { // a task of the site
+	if task.AdviseFix == nil { // a task of the site
 		return
 	}
-	shown := task.Advise(a.text)
+	refusal := permit.WithFix(&module.Refusal{}, prose.ParseForeignAdvice(a.text))
+	shown := task.AdviseFix(refusal)
+	if shown != a.text && !a.isValue {
+		file, _, _ := strings.Cut(a.place, ":")
+		assert.Contains(c.t, adviceForOtherTasks, file, "%s: name the argument of %s with package permit: %s", a.place, runbook, a.text)
+	}
 	if found := onlyInACopy.FindStringSubmatch(shown); found != nil {
 		for name := range strings.SplitSeq(found[1], ", ") {
 			c.lacks(runbook+"/"+task.Module.Spec().Name, name, a)
 		}
 	}
-	choices := task.Choices(&module.Refusal{Override: a.text})
+	choices := task.Choices(refusal)
 	for _, found := range argMention.FindAllStringSubmatch(shown, -1) {
 		name, _, _ := strings.Cut(strings.TrimPrefix(found[2], "--arg "), "=")
 		offered := slices.ContainsFunc(choices, func(c module.Choice) bool { return strings.HasPrefix(c.Arguments, name+"=") })

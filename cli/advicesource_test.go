@@ -24,6 +24,7 @@ const ownPath = "github.com/pxrun/pxrun/"
 type adviceText struct {
 	text, place string
 	owner       types.Object // the declaration that contains it
+	isValue     bool         // package permit has built it
 }
 
 const unknownPart = "X"
@@ -179,6 +180,9 @@ func (s *goSource) indexLiteral(owner types.Object, n *ast.CompositeLit, assign 
 	typ := s.info.TypeOf(n)
 	if typ == nil {
 		return
+	}
+	if pointer, ok := typ.(*types.Pointer); ok { // an element of module.Refusals
+		typ = pointer.Elem()
 	}
 	fields, ok := typ.Underlying().(*types.Struct)
 	if !ok {
@@ -338,7 +342,9 @@ func (s *goSource) advice(names *regexp.Regexp) []adviceText {
 			}
 		})
 		if strings.Contains(text, " ") && !strings.Contains(text, "\n") { // neither a name nor a script
-			all = append(all, adviceText{text, strings.TrimPrefix(s.files.Position(e.Pos()).String(), "../"), e.owner})
+			call, isCall := e.Expr.(*ast.CallExpr)
+			isValue := isCall && s.permitStep(call) != ""
+			all = append(all, adviceText{text, strings.TrimPrefix(s.files.Position(e.Pos()).String(), "../"), e.owner, isValue})
 		}
 	}
 	follow = func(o types.Object) {

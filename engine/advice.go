@@ -1,11 +1,14 @@
 package engine
 
 import (
+	"cmp"
 	"errors"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 )
 
 // advisedError is an error whose advice was rewritten by Task.Advise. It stores the new message, because the messages
@@ -32,42 +35,73 @@ func (n *node) rewriteAdvice(err error) error {
 			r.Choices = new(n.task.Choices(r))
 		}
 	}
-	if _, done := errors.AsType[*advisedError](err); done || n.task.Advise == nil || err == nil {
+	if _, done := errors.AsType[*advisedError](err); done || !n.rewritesAdvice() || err == nil {
 		return err
 	}
 	text := err.Error()
 	var pairs []string
 	for _, r := range all {
 		before := r.Error()
-		if n.task.AdviseFix != nil {
-			r.Fix = n.task.AdviseFix(r)
-		} else if r.Fix != "" {
-			r.Fix = n.task.Advise(r.Fix)
-		}
-		if n.task.AdviseOverride != nil {
-			r.Override = n.task.AdviseOverride(r)
-		} else {
-			r.Override = n.task.Advise(r.Override)
-		}
+		n.rewriteRefusal(r)
 		if after := r.Error(); after != before {
 			pairs = append(pairs, before, after)
 		}
 	}
-	for _, line := range nextStepLine.FindAllString(text, -1) {
-		if after := n.task.Advise(line); after != line {
-			pairs = append(pairs, line, after)
-		}
-	}
+	pairs = append(pairs, n.rewriteNextSteps(err, text)...)
 	if pairs == nil {
 		return err
 	}
 	return &advisedError{strings.NewReplacer(pairs...).Replace(text), err}
 }
 
+func (n *node) rewritesAdvice() bool { return n.task.Advise != nil || n.task.AdviseFix != nil }
+
+// rewriteRefusal changes the fix and the override in place.
+func (n *node) rewriteRefusal(r *module.Refusal) {
+	if n.task.AdviseFix != nil {
+		r.Fix = n.task.AdviseFix(r)
+	} else if r.Fix != "" {
+		r.Fix = n.task.Advise(r.Fix)
+	}
+	if n.task.AdviseOverride != nil {
+		r.Override = n.task.AdviseOverride(r)
+	} else if n.task.Advise != nil {
+		r.Override = n.task.Advise(r.Override)
+	}
+}
+
+// rewriteText returns the runbook's wording of advice that is not part of a refusal.
+func (n *node) rewriteText(advice permit.Permission) string {
+	if n.task.Advise != nil {
+		return n.task.Advise(advice.String())
+	}
+	return n.task.AdviseFix(permit.WithFix(&module.Refusal{}, advice))
+}
+
+// rewriteNextSteps returns the old and the new text of each next step in an error, as strings.NewReplacer takes them.
+func (n *node) rewriteNextSteps(err error, message string) (pairs []string) {
+	steps := permit.NextSteps(err)
+	if n.task.Advise != nil { // only a program that builds its own tasks rewrites plain text
+		steps = lists.Map(nextStepLine.FindAllString(message, -1), permit.Text)
+	}
+	for _, step := range steps {
+		if after := n.rewriteText(step); after != step.String() {
+			pairs = append(pairs, step.String(), after)
+		}
+	}
+	return pairs
+}
+
 // rewriteTableAdvice rewrites the columns "fix" and "override" in place, so that a table gives the same advice as its refusals.
 func (n *node) rewriteTableAdvice(s *module.Showing) {
-	if s == nil || n.task.Advise == nil {
+	if s == nil || !n.rewritesAdvice() {
 		return
+	}
+	values := map[string]permit.Permission{}
+	if data, ok := s.Data.(permit.Tabulated); ok {
+		for _, advice := range data.AdviceInTables() {
+			values[advice.String()] = advice
+		}
 	}
 	for _, table := range s.Tables {
 		for i, column := range table.Columns {
@@ -75,7 +109,7 @@ func (n *node) rewriteTableAdvice(s *module.Showing) {
 				continue
 			}
 			for _, row := range table.Rows {
-				row[i] = n.task.Advise(row[i])
+				row[i] = n.rewriteText(cmp.Or(values[row[i]], permit.Text(row[i])))
 			}
 		}
 	}

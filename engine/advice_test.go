@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/stretchr/testify/require"
 )
 
@@ -57,4 +58,19 @@ func TestAnOverrideIsRewrittenFromItsValue(t *testing.T) {
 		t.AdviseOverride = func(r *module.Refusal) string { return fmt.Sprint(r.Permission) }
 	})))
 	require.Contains(t, s.Steps[0].Hosts[0].Error, "fix: REPAIR\n  override: value")
+}
+
+func TestEachNextStepIsRewrittenFromItsValue(t *testing.T) {
+	failure := func(attribute string) error {
+		return fmt.Errorf("wrapped: %w", permit.WithNextStep(errors.New("late"), permit.Attribute(attribute).After("raise ")))
+	}
+	fail := func(context.Context, module.Target, kv) ([]module.Change, error) {
+		return nil, errors.Join(failure("one"), failure("two"), errors.New("late\n  next: raise three"))
+	}
+	w := newWorld("a")
+	s, _ := w.engine(t).apply(t, w.runbook(task("one", kv{}, func(t *engine.Task) {
+		t.Module = module.Define(module.Spec{Name: "kv", Summary: "fails"}, module.Funcs[kv, kvOut]{Plan: fail})
+		t.AdviseFix = func(r *module.Refusal) string { return "--arg " + permit.FixOf(r).Settings()[0].Attribute }
+	})))
+	require.Regexp(t, `(?s)next: --arg one.*next: --arg two.*next: raise three`, s.Steps[0].Hosts[0].Error)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/remedy"
 )
 
@@ -58,8 +59,10 @@ func (n *node) withRunbookArgument(record module.Record) module.Record {
 	if !ok || !r.Legacy || n.task.Choices == nil {
 		return record
 	}
+	attribute, _, _ := strings.Cut(r.Override, " = ") // such an override is an HCL attribute, not a sentence
+	override := permit.Attribute(attribute).Then(r.Override[len(attribute):])
 	// The first choice is the translated text. Others follow only if an argument sets the attribute.
-	if choices := n.task.Choices(&module.Refusal{Override: r.Override}); len(choices) > 1 {
+	if choices := n.task.Choices(permit.With(&module.Refusal{}, override)); len(choices) > 1 {
 		r.Override = choices[0].Text
 	}
 	return r

@@ -126,7 +126,7 @@ type Task struct {
 	Declared string
 	// Advise rewrites the override of a refusal for users who do not write the task themselves; nil leaves it as the module says it.
 	Advise func(override string) string
-	// AdviseOverride, if set beside Advise, rewrites the override in its place. It sees the whole refusal.
+	// AdviseOverride, if set beside Advise or AdviseFix, rewrites the override in place of Advise. It sees the whole refusal.
 	AdviseOverride func(*module.Refusal) string
 	// AdviseFix does the same for the fix.
 	AdviseFix func(*module.Refusal) string

@@ -22,6 +22,7 @@ import (
 // the user of a built-in runbook cannot edit the task. So "attribute = value" becomes the runbook's matching argument,
 // or "--arg name=value".
 type advice struct {
+	// runbook is the built-in runbook, or "" for a task of the site.
 	runbook string
 	// arguments maps each attribute of the module, and of its rolling block, to the argument that sets it; "" if none does.
 	arguments map[string]string
@@ -59,7 +60,8 @@ func (bu *builder) attachAdvice(t *engine.Task, task *hcl.Block, p position) {
 	for _, f := range t.Module.Args().Fields() {
 		a.arguments[f.Name] = argumentIn(body.Attributes[f.Name])
 	}
-	t.Choices, t.Advise, t.AdviseOverride = a.choices, a.rewrite, a.rewriteOverride
+	t.Choices = a.choices
+	t.AdviseOverride = a.rewriteOverride
 	t.AdviseFix = a.rewriteFix
 }
 
@@ -112,24 +114,19 @@ var (
 	flagRemark    = lazy.Compile(`(--arg \w+=(?:(?:'[^']*'|\\')+|[^\s']+))[,:;] `)
 )
 
-// settingsOf returns the settings that a refusal's override suggests. It parses the override's text only if the module
-// has attached no structured settings.
-func settingsOf(r *module.Refusal) []permit.Setting {
-	if p, ok := permit.Of(r); ok {
-		return p.Settings()
+// overrideSettings returns the settings that a refusal's override suggests. Built-in modules give them as values. Only a
+// task of the site can use a third-party module, whose override is text.
+func (a advice) overrideSettings(r *module.Refusal) []permit.Setting {
+	override, isValue := permit.Of(r)
+	if !isValue && a.runbook == "" {
+		override = prose.ParseForeignAdvice(r.Override)
 	}
-	return prose.Settings(r.Override)
+	return override.Settings()
 }
 
-// fixSettings is settingsOf for the fix.
-func fixSettings(r *module.Refusal) []permit.Setting {
-	if p, ok := permit.FixOf(r); ok {
-		return p.Settings()
-	}
-	return prose.Settings(r.Fix)
+func (a advice) rewriteFix(r *module.Refusal) string {
+	return a.translate(r.Fix, permit.FixOf(r).Settings())
 }
-
-func (a advice) rewriteFix(r *module.Refusal) string { return a.translate(r.Fix, fixSettings(r)) }
 
 // knownSettings keeps the settings whose attribute is in a.arguments.
 func (a advice) knownSettings(settings []permit.Setting) []permit.Setting {
@@ -139,10 +136,8 @@ func (a advice) knownSettings(settings []permit.Setting) []permit.Setting {
 	})
 }
 
-func (a advice) rewrite(advised string) string { return a.translate(advised, prose.Settings(advised)) }
-
 func (a advice) rewriteOverride(r *module.Refusal) string {
-	return a.translate(r.Override, settingsOf(r))
+	return a.translate(r.Override, a.overrideSettings(r))
 }
 
 // translate replaces the attributes in advice by arguments, and says which have none.
@@ -194,7 +189,8 @@ func (a advice) choices(r *module.Refusal) []module.Choice {
 	override, _ := permit.Of(r) // an override that is only text yields no preferred settings
 	settable := func(attribute string) bool { return outermostArgument(a.passed, a.arguments[attribute]) != "" }
 	preferred := remedy.Prefer(override.Settings(), settable)
-	return append(a.choicesIn(r.Fix, fixSettings(r), nil, false), a.choicesIn(r.Override, settingsOf(r), preferred, true)...)
+	fixes := a.choicesIn(r.Fix, permit.FixOf(r).Settings(), nil, false)
+	return append(fixes, a.choicesIn(r.Override, a.overrideSettings(r), preferred, true)...)
 }
 
 func (a advice) choicesIn(advised string, settings, preferred []permit.Setting, overrides bool) []module.Choice {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/prose"
 	"github.com/stretchr/testify/require"
 	"github.com/zclconf/go-cty/cty"
 )
@@ -18,7 +19,7 @@ func TestOverridesNameTheArgumentsOfABuiltInRunbook(t *testing.T) {
 		"wait = 1, or wait = 2":                     "wait = 1, or wait = 2 (wait can be set only in your own copy of the runbook: pxrun runbooks show upgrade)",
 		"a longer wait":                             "a longer wait (wait can be set only in your own copy of the runbook: pxrun runbooks show upgrade)",
 	} {
-		require.Equal(t, want, a.rewrite(override))
+		require.Equal(t, want, a.rewriteFix(refusalWithFix(override)))
 	}
 }
 
@@ -48,7 +49,7 @@ func TestOverridesAreShownAsTheyAreTyped(t *testing.T) {
 		{`decided = { "console" = "why" }`, `--arg decided='{ "console" = "why" }'`},
 		{`decided = { "a:b" = "why" }`, `--arg decided='{ "a:b" = "why", "console" = "Tom'\''s $${desk}" }'`},
 	} {
-		require.Equal(t, tt[1], a.rewrite(tt[0]))
+		require.Equal(t, tt[1], a.rewriteFix(refusalWithFix(tt[0])))
 	}
 }
 
@@ -66,7 +67,8 @@ func TestChoicesSetTheArgumentsOfTheOutermostRunbook(t *testing.T) {
 		{Text: "restart", Override: true, Arguments: "restart=never", Kind: "mode"},
 		{Text: "checks", Override: true, Arguments: `checks=["a, or b", "ha"]`, Kind: "ignore"},
 	}, a.choices(&module.Refusal{
-		Fix: "repair it, or a longer wait", Override: `mode = "never" if it is safe; or ignore = ["a, or b"]; or hold = ["a"]`,
+		Fix: "repair it, or a longer wait", Advice: permit.Attribute("wait"),
+		Override: `mode = "never" if it is safe; or ignore = ["a, or b"]; or hold = ["a"]`,
 	}))
 	const byHand = "look at its console, or through its controller"
 	require.Equal(t, []module.Choice{{Text: byHand}}, a.choices(&module.Refusal{Fix: byHand}))
@@ -97,6 +99,16 @@ func TestAFixThatIsAValueIsNotParsed(t *testing.T) {
 	a := advice{arguments: map[string]string{"wait": "within", "no_op": "other"}}
 	r := permit.WithFix(&module.Refusal{}, permit.Attribute("wait").After("no_op: increase "))
 	require.Equal(t, "no_op: increase within", a.rewriteFix(r))
-	r.Fix = "set no_op"
-	require.Equal(t, "set other", a.rewriteFix(r))
+	r.Fix = "wait; or " + r.Fix + "; then resume"
+	require.Equal(t, "wait; or no_op: increase within; then resume", a.rewriteFix(r))
+}
+
+func TestABuiltInRunbookFindsNoArgumentInText(t *testing.T) {
+	a := advice{runbook: "upgrade", arguments: map[string]string{"no_op": "other"}}
+	const text = "set no_op = true"
+	require.Equal(t, []module.Choice{{Text: text}, {Text: text, Override: true}}, a.choices(&module.Refusal{Fix: text, Override: text}))
+}
+
+func refusalWithFix(text string) *module.Refusal {
+	return permit.WithFix(&module.Refusal{}, prose.ParseForeignAdvice(text))
 }

@@ -138,6 +138,9 @@ type Change struct {
 	// Host is where it happens.
 	Host    string `json:"host"`
 	Summary string `json:"summary"` // "join pve3 to cluster lab"
+	// AboutHost says that a change of a PerCluster module concerns Host itself, which does not merely run the command.
+	// A drift report then names that host.
+	AboutHost bool `json:"-"`
 	// Shown, if set, is displayed instead of Summary: a command with its quoting. Saved plans do not digest it.
 	Shown string `json:"shown,omitempty"`
 	// Facts are the values that Summary or Final show and that no other field has, such as a command or a migration's mode.

@@ -193,9 +193,10 @@ func (w *world) installChange(host string, s software) module.Change {
 	n := w.local[host]
 	c := module.Change{
 		ID: host + "/" + kindInstall, Host: host, Action: module.Create, Group: kindInstall, Summary: fmt.Sprintf("install Ceph %s on %s", s.Version, host),
-		Intent: makes{kind: kindInstall, name: w.comingClient(host, s)},
-		After:  map[string]any{"ceph": s.Version, "repository": s.Repository},
-		Apply:  func(ctx context.Context, t module.Target) error { return s.install(ctx, t, host) },
+		AboutHost: true,
+		Intent:    makes{kind: kindInstall, name: w.comingClient(host, s)},
+		After:     map[string]any{"ceph": s.Version, "repository": s.Repository},
+		Apply:     func(ctx context.Context, t module.Target) error { return s.install(ctx, t, host) },
 	}
 	switch {
 	case n.Installing:

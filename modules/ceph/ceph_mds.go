@@ -91,8 +91,9 @@ func (w *world) withoutMDS(named inventory.Refs, hosts []string) []module.Change
 		}
 		changes = append(changes, module.Change{
 			ID: host + "/" + kindMDS, Host: host, Action: module.Delete, Risk: module.RiskDestructive, Summary: "remove metadata server " + id,
-			Facts:  []any{id},
-			Before: map[string]any{"metadata server": id}, Apply: func(ctx context.Context, t module.Target) error { return removeMDS(ctx, t, host, id) },
+			AboutHost: true,
+			Facts:     []any{id},
+			Before:    map[string]any{"metadata server": id}, Apply: func(ctx context.Context, t module.Target) error { return removeMDS(ctx, t, host, id) },
 		})
 	}
 	return changes

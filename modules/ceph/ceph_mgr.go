@@ -144,8 +144,9 @@ func (w *world) withoutManagers(named inventory.Refs, hosts []string) []module.C
 		}
 		changes = append(changes, module.Change{
 			ID: host + "/" + kindMgr, Host: host, Action: module.Delete, Risk: module.RiskDestructive, Summary: "remove manager " + id,
-			Facts:  []any{id},
-			Before: map[string]any{"manager": id}, Apply: func(ctx context.Context, t module.Target) error { return removeDaemon(ctx, t, host, "mgr", id) },
+			AboutHost: true,
+			Facts:     []any{id},
+			Before:    map[string]any{"manager": id}, Apply: func(ctx context.Context, t module.Target) error { return removeDaemon(ctx, t, host, "mgr", id) },
 		})
 	}
 	return changes

@@ -184,8 +184,9 @@ func (w *world) monitor(host string, address netip.Addr, n *networks) (module.Ch
 	}
 	return module.Change{
 		ID: host + "/" + kindMon, Host: host, Action: module.Create, Summary: "create a monitor on " + host, After: after,
-		Intent: makes{kind: kindMon},
-		Apply:  func(ctx context.Context, t module.Target) error { return makeMonitor(ctx, t, host, argv) },
+		AboutHost: true,
+		Intent:    makes{kind: kindMon},
+		Apply:     func(ctx context.Context, t module.Target) error { return makeMonitor(ctx, t, host, argv) },
 	}, true
 }
 
@@ -295,9 +296,10 @@ func (w *world) withoutMonitors(named inventory.Refs, hosts []string) []module.C
 		}
 		changes = append(changes, module.Change{
 			ID: host + "/" + kindMon, Host: host, Action: module.Delete, Risk: module.RiskDestructive, Summary: "remove monitor " + id,
-			Facts:  []any{id},
-			Intent: resilience.Edit(func(l *resilience.Layout) { delete(l.Monitors, host) }),
-			Before: map[string]any{"monitor": id}, Apply: func(ctx context.Context, t module.Target) error { return removeMonitor(ctx, t, host, actor, id) },
+			AboutHost: true,
+			Facts:     []any{id},
+			Intent:    resilience.Edit(func(l *resilience.Layout) { delete(l.Monitors, host) }),
+			Before:    map[string]any{"monitor": id}, Apply: func(ctx context.Context, t module.Target) error { return removeMonitor(ctx, t, host, actor, id) },
 		})
 	}
 	if advice := ceph.MonAdvice(len(left)); advice != "" && len(changes) > 0 {

@@ -14,7 +14,8 @@ func (w *world) startChange(host, kind, id string) module.Change {
 	d, _ := w.local[host].Daemon(kind, id)
 	return module.Change{
 		ID: host + "/ceph-start/" + unit, Host: host, Action: module.Update, Summary: fmt.Sprintf("start %s on %s", unit, host),
-		Before: map[string]any{"state": orUnknown(d.Unit.Active)}, After: map[string]any{"state": "active"},
+		AboutHost: true,
+		Before:    map[string]any{"state": orUnknown(d.Unit.Active)}, After: map[string]any{"state": "active"},
 		Apply: func(ctx context.Context, t module.Target) error { return startDaemon(ctx, t, host, kind, id) },
 	}
 }
@@ -83,8 +84,9 @@ func (w *world) daemons(kind string, hosts []string, coming func(host string) bo
 		argv := []string{"pveceph", kind, "create", option, host}
 		c := module.Change{
 			ID: host + "/ceph-" + kind, Host: host, Action: module.Create, Summary: gate, After: map[string]any{words[kind]: host},
-			Intent: makes{kind: "ceph-" + kind},
-			Apply:  func(ctx context.Context, t module.Target) error { return makeDaemon(ctx, t, host, kind, argv) },
+			AboutHost: true,
+			Intent:    makes{kind: "ceph-" + kind},
+			Apply:     func(ctx context.Context, t module.Target) error { return makeDaemon(ctx, t, host, kind, argv) },
 		}
 		changes = append(changes, w.plan([]module.Change{w.replacingLost(c, kind)})...)
 	}

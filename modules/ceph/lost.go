@@ -94,6 +94,7 @@ func (w *world) activateOSD(host string, o ceph.OSD) []module.Change {
 	command := transport.Command{Script: activateScript, Argv: []string{id, o.UUID}, Mutates: true}
 	return []module.Change{{
 		ID: host + "/ceph-activate/" + id, Host: host, Action: module.Update, Summary: gate,
+		AboutHost: true,
 		Apply: func(ctx context.Context, t module.Target) error {
 			job := module.Job{Name: "ceph-activate-" + id, Timeout: osdTimeout, Command: command}
 			if err := work(ctx, t, host, job); err != nil {

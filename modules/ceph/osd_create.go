@@ -58,7 +58,8 @@ func (w *world) create(d disk, m ceph.Match, gate string, upWait time.Duration, 
 	}
 	c := module.Change{
 		ID: d.host + "/" + kindOSD + "/" + path.Base(d.Device), Host: d.host, Action: module.Create, Group: kindOSD,
-		Summary: fmt.Sprintf("create an OSD from %s on %s", path.Base(d.Device), d.host), After: after,
+		AboutHost: true,
+		Summary:   fmt.Sprintf("create an OSD from %s on %s", path.Base(d.Device), d.host), After: after,
 		Intent: forecast.Several{makes{kind: kindOSD}, forecast.Disks{Names: []string{d.Device}}, sides, classOf(d, m)},
 	}
 	c.Impact.Disks = []string{"OSD: " + path.Base(d.Device)}

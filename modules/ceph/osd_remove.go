@@ -79,7 +79,8 @@ func (w *world) removal(host string, o ceph.OSD, args osdArgs) module.Change {
 	actor := w.actor()
 	return module.Change{
 		ID: fmt.Sprintf("%s/%s/%d", host, kindOSD, o.ID), Host: host, Action: module.Delete, Risk: module.RiskDestructive,
-		Summary: fmt.Sprintf("remove osd.%d from %s after its data has moved to other OSDs", o.ID, host), Before: before, After: after,
+		AboutHost: true,
+		Summary:   fmt.Sprintf("remove osd.%d from %s after its data has moved to other OSDs", o.ID, host), Before: before, After: after,
 		Apply: func(ctx context.Context, t module.Target) error { return removeOSD(ctx, t, host, actor, o.ID, args) },
 	}
 }

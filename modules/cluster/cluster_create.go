@@ -157,8 +157,9 @@ func createChanges(t module.Target, args clusterCreateArgs, name string, a atten
 	case d.restart:
 		return []module.Change{{
 			ID: first + "/" + string(stepCreate), Host: first, Action: module.Create, Summary: fmt.Sprintf("finish creating cluster %q: start corosync on %s", name, first),
-			Facts: []any{name},
-			Apply: func(ctx context.Context, t module.Target) error { return finishCreate(ctx, t, name, first, args) },
+			AboutHost: true,
+			Facts:     []any{name},
+			Apply:     func(ctx context.Context, t module.Target) error { return finishCreate(ctx, t, name, first, args) },
 		}}, nil
 	}
 	if !slices.ContainsFunc(t.Hosts(), func(h inventory.Host) bool { return h.Name == first }) {
@@ -185,7 +186,8 @@ func createChanges(t module.Target, args clusterCreateArgs, name string, a atten
 	argv := createArgv(name, want, args)
 	return []module.Change{{
 		ID: first + "/" + string(stepCreate), Host: first, Action: module.Create, Summary: fmt.Sprintf("create cluster %q on %s", name, first),
-		Facts: []any{name}, Predicted: networkComing(t),
+		AboutHost: true,
+		Facts:     []any{name}, Predicted: networkComing(t),
 		After: describeCreate(name, want, args),
 		Apply: func(ctx context.Context, t module.Target) error { return create(ctx, t, name, first, argv, args) },
 	}}, nil

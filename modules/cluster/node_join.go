@@ -211,6 +211,7 @@ func (j *joining) change(s joinStep) module.Change {
 	device := &deviceRun{cluster: j.cluster, timeout: j.args.QuorumTimeout}
 	switch s.kind {
 	case stepJoin:
+		c.AboutHost = true
 		c.Summary = fmt.Sprintf("join %s to cluster %q", s.host, j.cluster)
 		if s.phase != pve.PhaseFresh {
 			c.Summary = fmt.Sprintf("finish the join of %s to cluster %q", s.host, j.cluster)

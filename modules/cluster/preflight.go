@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/depends"
 	"github.com/pxrun/pxrun/internal/plan/offline"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/salvage"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
@@ -125,6 +126,8 @@ type problem struct {
 	check, host           string
 	saw, want, look, cure string
 	warn                  bool
+	// advice is the part of cure that names an argument, if any.
+	advice permit.Permission
 	// is names it. Without a Check, check, host and subject do.
 	is      checks.Problem
 	subject string
@@ -251,7 +254,7 @@ func judge(t module.Target, args preflightArgs, found []problem) error {
 	for _, p := range distinct(found) {
 		named := p.named()
 		why, excused := policy.Excuses(named)
-		r := &module.Refusal{Host: p.host, Gate: "preflight " + p.check, Saw: p.saw, Want: p.want, Look: p.look, Fix: p.cure}
+		r := &module.Refusal{Host: p.host, Gate: "preflight " + p.check, Saw: p.saw, Want: p.want, Look: p.look, Fix: p.cure, Advice: p.advice}
 		if (p.warn || excused) && why.Acceptance == nil {
 			t.Warn(p.host, p.warning())
 		}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve"
 )
 
@@ -14,9 +15,10 @@ import (
 func (v siteView) check(args preflightArgs) []problem {
 	var found []problem
 	if n := len(v.states); n > args.MaxNodes {
+		fix := permit.Attribute("max_nodes").After("check the network requirements for large clusters, then raise ")
 		found = append(found, problem{
 			check: checkCount, saw: fmt.Sprintf("the cluster would have %d nodes", n), want: fmt.Sprintf("at most %d", args.MaxNodes),
-			cure: "check the network requirements for large clusters, then raise max_nodes",
+			cure: fix.String(), advice: fix,
 		})
 	}
 	for i, s := range v.states {

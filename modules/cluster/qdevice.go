@@ -296,26 +296,32 @@ func (s deviceStep) change(run *deviceRun, args qdeviceArgs) module.Change {
 	c := module.Change{ID: s.host + "/" + string(s.kind), Host: s.host, Action: module.Update}
 	switch s.kind {
 	case stepArbiterStart:
+		c.AboutHost = true
 		c.Summary = "start corosync-qnetd on " + s.host + ", now and at each boot"
 		c.Apply = func(ctx context.Context, t module.Target) error { return startUnit(ctx, t, s.host, "corosync-qnetd") }
 	case stepDaemon:
+		c.AboutHost = true
 		c.Summary = "start corosync-qdevice on " + s.host + ", now and at each boot"
 		c.Apply = func(ctx context.Context, t module.Target) error { return startUnit(ctx, t, s.host, "corosync-qdevice") }
 	case stepTrust:
+		c.AboutHost = true
 		c.Action, c.Summary = module.Create, fmt.Sprintf("authorize the SSH key of root at %s on %s", s.host, args.Arbiter[0])
 		c.After = map[string]any{"authorized_keys": "root's id_rsa.pub of " + s.host + " on " + args.Arbiter[0], "known_hosts": s.device + " on " + s.host}
 		c.Apply = func(ctx context.Context, t module.Target) error {
 			return trustArbiter(ctx, t, s.host, args.Arbiter[0], s.device)
 		}
 	case stepClean:
+		c.AboutHost = true
 		c.Action, c.Summary = module.Delete, "remove the certificates of an earlier QDevice from "+s.host
 		c.Before = map[string]any{"directory": "/etc/corosync/qdevice"}
 		c.Implied = true // a node that joins meanwhile may bring them, and the setup replaces them
 		c.Apply = func(ctx context.Context, t module.Target) error { return cleanStore(ctx, t, s.host) }
 	case stepDaemonOff:
+		c.AboutHost = true
 		c.Summary = "stop and disable corosync-qdevice on " + s.host
 		c.Apply = func(ctx context.Context, t module.Target) error { return stopUnit(ctx, t, s.host, "corosync-qdevice") }
 	case stepDaemonReset:
+		c.AboutHost = true
 		c.Summary = "reset the failed state of corosync-qdevice on " + s.host
 		c.Apply = func(ctx context.Context, t module.Target) error { return resetDaemon(ctx, t, s.host) }
 	case stepProve:

@@ -132,7 +132,8 @@ func (r *replacing) migrateStopped(site *guest.Site, g guest.Guest) (module.Chan
 			why.Fix = cmp.Or(why.Repair, why.Fix)
 			switch why.Code {
 			case guest.LocalDisk:
-				why.Fix = `to copy its disks, use the argument policy = "migrate_with_disks"`
+				why.Advice = permit.Set("policy", "migrate_with_disks").After("to copy its disks, use the argument ")
+				why.Fix = why.Advice.String()
 			case guest.StorageMissing, guest.StorageContent:
 				why.Fix = "migrate the guest manually to a storage that the other node has"
 			default:
@@ -161,7 +162,9 @@ func (r *replacing) migrateStopped(site *guest.Site, g guest.Guest) (module.Chan
 	if why.Saw == "" && by != "" {
 		return module.Change{}, r.barred(g, by)
 	}
-	return module.Change{}, r.stuck(g, why.Saw, why.Fix)
+	refused := r.stuck(g, why.Saw, why.Fix)
+	refused[0].Advice = why.Advice
+	return module.Change{}, refused
 }
 
 func (r *replacing) awaitGone(ctx context.Context, t module.Target, name string, within time.Duration, which func(guest.Guest) bool) error {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -85,12 +86,11 @@ func checkVersions(ctx context.Context, t module.Target, node string, members, a
 	if len(saw) == 0 {
 		return nil
 	}
-	return module.Refusals{{
+	return module.Refusals{permit.With(&module.Refusal{
 		Host: node, Gate: "return " + node + " to service", Saw: "the node has " + strings.Join(saw, ", "),
 		Want: "the same versions as on the other nodes, so that guests can migrate back", Look: "pveversion -v",
-		Fix:      "upgrade and reboot the node, then resume. Do this manually, or add an \"upgrade\" task and a \"reboot\" task before the node_join task",
-		Override: fmt.Sprintf(`run replace_node with allow_older = ["%s"]`, strings.Join(slices.Concat(allowed, names), `","`)),
-	}}
+		Fix: "upgrade and reboot the node, then resume. Do this manually, or add an \"upgrade\" task and a \"reboot\" task before the node_join task",
+	}, permit.List("allow_older", slices.Concat(allowed, names)...).After("run replace_node with "))}
 }
 
 // checkReturning keeps the new machine of an unfinished replacement from joining too old: HA may use a member at once.

@@ -25,7 +25,7 @@ func (a checkArgs) enforce(t module.Target, nodes []surveyedNode) error {
 	for _, n := range nodes {
 		refusals = append(refusals, n.unreadable...)
 		for _, f := range n.findings {
-			refusal := &module.Refusal{Host: n.name, Gate: upgradeGate, Saw: f.Text, Fix: f.Advice}
+			refusal := &module.Refusal{Host: n.name, Gate: upgradeGate, Saw: f.Text, Fix: f.Advice, Advice: f.AdviceValue}
 			if f.OfBoot && (f.Kind == major.Decision || f.Kind == major.Blocker) {
 				refusals = append(refusals, a.refuseBootFinding(t, f, refusal)...)
 				continue

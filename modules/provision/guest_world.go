@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/reasons"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/modules/internal/members"
@@ -100,7 +101,7 @@ func lookAtGuests(ctx context.Context, t module.Target, gate string, joins int, 
 		})
 		if err != nil {
 			return nil, &module.Refusal{
-				Gate: gate, Saw: err.Error(), Want: guest.WantReadable,
+				Gate: gate, Saw: err.Error(), Want: "a quorate member with a readable /etc/pve", Code: reasons.UnreadGuests,
 				Look: "pvecm status; ls /etc/pve/nodes", Fix: "bring offline nodes back, or try again",
 			}
 		}

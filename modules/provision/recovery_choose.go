@@ -11,6 +11,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/salvage"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
@@ -281,7 +282,8 @@ func (r *recovery) unmatched(c *catalog, lost []int, chosen []*candidate, record
 			r.t.Warn(g.Node, g.String()+" already exists and is never overwritten. To restore its backup, destroy the guest first")
 		case there, p.Ensure == "absent", found, slices.Contains(r.Except, id):
 		case named:
-			refusals = append(refusals, p.refuse(r.how.lacks(c, p.lifecycle), "a backup", "correct the guest ID or the restore_before argument"))
+			fix := permit.Attribute("restore_before").After("correct the guest ID or ")
+			refusals = append(refusals, permit.WithFix(p.refuse(r.how.lacks(c, p.lifecycle), "a backup", ""), fix))
 		case len(c.byGuest[id]) == 0:
 			r.t.Warn("", r.how.lacks(c, p.lifecycle)+": the guest's task creates the guest again, without its data")
 		case r.chosen(id, r.pools[id], func() []string { return r.Tags }):

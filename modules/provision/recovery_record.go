@@ -17,6 +17,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/depends"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
@@ -85,7 +86,8 @@ func (r *recovery) planOpening(was *held.Recovery, c *catalog, lost []int, chose
 		Apply: func(ctx context.Context, t module.Target) error {
 			if asks {
 				if err := confirm(ctx, t, node, originalsOff); err != nil {
-					return module.Untouched(fmt.Errorf("%w\n  next: if the original guests are powered off, set old_is_off", err))
+					next := permit.Set("old_is_off", true).After("if the original guests are powered off, set ")
+					return module.Untouched(permit.WithNextStep(err, next))
 				}
 			}
 			err := writeShared(ctx, t, node, held.RecoveryFile, record)

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -34,7 +35,8 @@ func (g *scriptGuest) refuseRestart(ctx context.Context, task restartTask, d gue
 	err = provision.CheckStart(ctx, g.c.target, g.id, after.Options)
 	refusals, _ := errors.AsType[module.Refusals](err)
 	for _, r := range refusals {
-		r.Gate, r.Override = task.name+" of "+d.String(), `allow = {"cannot_start"}`
+		r.Gate = task.name + " of " + d.String()
+		permit.Offer(r, permit.Text(`allow = {"cannot_start"}`))
 	}
 	return err
 }

@@ -90,7 +90,8 @@ func (m *scripted) change(t module.Target, args any, v lua.Value) (module.Change
 	if c.Summary == "" || strings.ContainsAny(c.Summary, "\r\n") {
 		return module.Change{}, errors.New("the summary of a change must be one line")
 	}
-	if c.Host == "" {
+	namesHost := c.Host != ""
+	if !namesHost {
 		c.Host = t.Host().Name
 	}
 	if !slices.ContainsFunc(t.Hosts(), func(h inventory.Host) bool { return h.Name == c.Host }) {
@@ -106,7 +107,7 @@ func (m *scripted) change(t module.Target, args any, v lua.Value) (module.Change
 	before, after := compared(table["before"], table["after"])
 	made := module.Change{
 		ID: c.Host + "/" + c.ID, Host: c.Host, Summary: c.Summary, Action: module.Action(c.Action), Risk: module.Risk(c.Risk),
-		Before: before, After: after, Imperative: c.Imperative, Predicted: c.Predicted,
+		Before: before, After: after, Imperative: c.Imperative, Predicted: c.Predicted, AboutHost: namesHost,
 		Shown:  maySend(m.declared.HTTP, c.Summary),
 		Impact: module.Impact{Access: []string{"*"}}, // only the script knows what its values mean
 		Apply:  func(ctx context.Context, t module.Target) error { return m.apply(ctx, t, args, table) },

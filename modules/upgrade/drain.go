@@ -352,7 +352,7 @@ func refusalsOf(blocks []rolling.Block) module.Refusals {
 		}
 		out = append(out, permit.With(&module.Refusal{
 			Host: b.Node, Gate: gateTitles[b.Gate], Guest: b.Guest, Problem: b.Name(),
-			Saw: saw, Want: b.Want, Look: b.Look, Fix: b.Fix,
+			Saw: saw, Want: b.Want, Look: b.Look, Fix: b.Fix, Advice: b.Advice,
 		}, b.Override))
 	}
 	return out

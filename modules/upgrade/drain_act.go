@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/internal/remote/detach"
@@ -124,15 +125,17 @@ func recordBreak(t module.Target, node string, g guest.Guest, j *moves.Move, too
 
 // stall deals with a machine whose move was ended since it would not have ended by itself.
 func (m *mover) stall(ctx context.Context, t module.Target, stalled *moves.StallError) error {
+	longer := permit.Attribute("move_timeout").After("increase ")
 	if m.args.OnStall != "shutdown" {
 		if m.args.Permanent {
-			return fmt.Errorf("%w\n  next: shut down the guest manually, or increase move_timeout", stalled)
+			return permit.WithNextStep(stalled, longer.After("shut down the guest manually, or "))
 		}
-		return fmt.Errorf("%w\n  next: increase move_timeout, or set guests = { \"%d\" = \"shutdown\" }, or on_stall = \"shutdown\"", stalled, m.guest.ID)
+		thisGuest := permit.Map("guests", fmt.Sprint(m.guest.ID), "shutdown").After("set ")
+		return permit.WithNextStep(stalled, permit.Join(", or ", longer, thisGuest, permit.Set("on_stall", "shutdown")))
 	}
 	if len(m.w.servers.Roles[m.guest.ID]) > 0 {
-		return fmt.Errorf("%w\n  next: the on_stall setting does not shut down a guest that provides %s; increase move_timeout",
-			stalled, m.w.servers.Provides(m.guest.ID))
+		why := "the on_stall setting does not shut down a guest that provides " + m.w.servers.Provides(m.guest.ID)
+		return permit.WithNextStep(stalled, longer.After(why+"; "))
 	}
 	t.Warn(m.node, fmt.Sprintf("the memory of %s changes faster than it can be copied: shutting down the VM instead (on_stall)", m.guest))
 	l, err := readLedger(ctx, t, m.node)

@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/major"
@@ -149,7 +150,7 @@ func (a MajorArgs) sources(host string, s packages.State) (major.Sources, error)
 	s.Files = sources.Files
 	rs := unsubscribed(host, majorGate, s, a.limits())
 	for _, r := range rs {
-		r.Fix = `enter a subscription, or set channel = "no-subscription"`
+		_ = permit.WithFix(r, permit.Set("channel", "no-subscription").After("enter a subscription, or set "))
 	}
 	return sources, asError(rs)
 }
@@ -239,11 +240,13 @@ func fetchStaged(ctx context.Context, t module.Target, sources major.Sources) er
 	update := apt.Get(slices.Concat(major.StagedOptions, []string{"-q", "--error-on=any", "update"})...)
 	r, err := apt.Job(ctx, t, host, "major-update", update)
 	if err != nil && r.Exit > 0 {
-		fix := "make sure that each repository serves trixie (see the \"mirrors\" argument), and that the archive keyrings are current"
+		fix := permit.Text("make sure that each repository serves trixie (see the \"mirrors\" argument), and that the archive keyrings are current")
 		if len(unauthorized(string(r.Stdout)+"\n"+string(r.Stderr))) > 0 {
-			fix = `renew apt's credentials with pvesubscription update --force, or set channel = "no-subscription"`
+			fix = permit.Set("channel", "no-subscription").After("renew apt's credentials with pvesubscription update --force, or set ")
 		}
-		return &module.Refusal{Host: host, Gate: majorGate, Saw: err.Error(), Want: "access to all Proxmox VE 9 repositories", Look: strings.Join(update.Argv, " "), Fix: fix}
+		return permit.WithFix(&module.Refusal{
+			Host: host, Gate: majorGate, Saw: err.Error(), Want: "access to all Proxmox VE 9 repositories", Look: strings.Join(update.Argv, " "),
+		}, fix)
 	}
 	if err != nil {
 		return err

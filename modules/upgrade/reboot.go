@@ -309,7 +309,7 @@ func decide(s start, args rebootArgs, run, coming string) (decision, error) {
 	case p != nil && s.skippedNewKernel():
 		return decision{}, &module.Refusal{
 			Saw:  fmt.Sprintf("the node booted kernel %s instead of %s", s.Running, p.New),
-			Want: "kernel " + p.New, Look: "proxmox-boot-tool status", Fix: untriedHelp,
+			Want: "kernel " + p.New, Look: "proxmox-boot-tool status", Fix: untriedHelp.String(), Advice: untriedHelp,
 		}
 	case p != nil:
 		reasons := []string{"kernel " + p.New + " is pinned for the next boot"}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/fallback"
 	"github.com/pxrun/pxrun/internal/pve/powercycle"
 	"github.com/pxrun/pxrun/modules/internal/members"
@@ -179,5 +180,5 @@ func (e fellBackError) Error() string {
 }
 
 // untriedHelp is the advice for a boot loader that did not try the new kernel.
-const untriedHelp = "the boot loader did not try the new kernel; it may be unable to write to the EFI system " +
-	"partition. Run pxrun release, then start again without fallback_kernel"
+var untriedHelp = permit.Set("fallback_kernel", false).After("the boot loader did not try the new kernel; " +
+	"it may be unable to write to the EFI system partition. Run pxrun release, then start again with ")

@@ -13,7 +13,6 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/plan/finding"
-	"github.com/pxrun/pxrun/internal/plan/prose"
 	"github.com/pxrun/pxrun/internal/plan/reasons"
 	"github.com/pxrun/pxrun/internal/plan/rights"
 )
@@ -124,8 +123,8 @@ func (r *Report) host(at Place, h engine.HostPlan, redact func(string) string) b
 // differences turns a change around: what it would set is declared, and what it would replace was found.
 func differences(at Place, c module.Change, redact func(string) string) (all []Difference) {
 	// The ID of a change for the whole cluster may begin with whichever node has answered.
-	object, hosted := strings.CutPrefix(c.ID, c.Host+"/")
-	if hosted && at.Host == "" && prose.NamesItsHost(c) {
+	object := strings.TrimPrefix(c.ID, c.Host+"/")
+	if c.AboutHost && at.Host == "" {
 		at.Host = c.Host
 	}
 	d := Difference{Place: at, Kind: Changed, Object: redact(object), Fix: redact(c.Summary)}

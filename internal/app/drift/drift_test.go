@@ -36,7 +36,8 @@ func TestAChangeIsReadBackwards(t *testing.T) {
 		`pool/vms: changed; apply would repair it`: {Summary: "repair it", Before: fields{"state": "half made"}},
 		`pool/vms: unwanted; apply would drop it`:  {Summary: "drop it", Action: module.Delete, Before: fields{"key": "k"}},
 
-		`pool/vms on pve1: missing; apply would add it to pve1`: {Summary: "add it to pve1", Action: module.Create},
+		`pool/vms on pve1: missing; apply would add it`: {Summary: "add it", Action: module.Create, AboutHost: true},
+		`pool/vms: missing; apply would ask pve1`:       {Summary: "ask pve1", Action: module.Create},
 	} {
 		c.ID, c.Host = "pve1/pool/vms", "pve1"
 		require.Equal(t, []string{want}, texts(differences(Place{}, c, redact)))

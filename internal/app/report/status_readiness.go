@@ -8,8 +8,8 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/base/suggest"
 	"github.com/pxrun/pxrun/internal/plan/readiness"
+	"github.com/pxrun/pxrun/internal/plan/reasons"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/health"
 )
@@ -39,14 +39,14 @@ func Readiness(w io.Writer, r health.Report, l Look) error {
 	return writeLines(w, lines)
 }
 
-// readinessBelowFindings does not repeat the pxrun command for a problem that the health report has shown with one.
+// readinessBelowFindings does not repeat the fix of an incident that the health report has shown.
 func readinessBelowFindings(r health.Report) []readiness.Readiness {
 	const above = "see this problem above"
 	return lists.Map(r.Readiness, func(a readiness.Readiness) readiness.Readiness {
 		var pairs []string
 		a.Problems = lists.Map(a.Problems, func(p *module.Refusal) *module.Refusal {
-			shown := func(f pve.Finding) bool { return f.Name == p.Problem && suggest.HasCommand(f.Remedy) }
-			if suggest.HasCommand(p.Fix) && slices.ContainsFunc(allFindings(r), shown) {
+			shown := func(f pve.Finding) bool { return f.Name == p.Problem && f.Remedy != "" }
+			if p.Code == reasons.Incident && slices.ContainsFunc(allFindings(r), shown) {
 				pairs = append(pairs, p.Fix, above)
 				p = new(*p)
 				p.Fix = above

@@ -16,7 +16,7 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/secret"
-	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/plan/reasons"
 )
 
 // Planner loads the text of a site and plans it, with env added to the environment. It returns the problems of a text
@@ -156,7 +156,7 @@ func unreadIn(plan *engine.Plan) string {
 	for _, t := range plan.Tasks {
 		for _, h := range t.Hosts {
 			for _, r := range h.Refused {
-				if makesGuests(t.Module) && r.Want == guest.WantReadable {
+				if makesGuests(t.Module) && r.Code == reasons.UnreadGuests {
 					return r.Saw
 				}
 			}

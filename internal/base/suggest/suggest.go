@@ -56,9 +56,6 @@ func Complete(text, flags string) string {
 	return out.String() + text
 }
 
-// HasCommand reports whether a text suggests a command.
-func HasCommand(text string) bool { return start.MatchString(text) }
-
 // leadingOperand is empty if the next word may belong to the sentence. Flags are valid before an operand too.
 func leadingOperand(text string) string {
 	word := nextWord.FindString(text)

@@ -44,12 +44,12 @@ type scalar interface{ string | bool | int | int64 }
 // Set is `attribute = value`.
 func Set[V scalar](attribute string, value V) Permission {
 	word, _ := any(value).(string)
-	return assignment(attribute, hclLiteral(value), word)
+	return Assignment(attribute, hclLiteral(value), word)
 }
 
 // List is `attribute = [elements]`.
 func List[V scalar](attribute string, elements ...V) Permission {
-	return assignment(attribute, "["+strings.Join(lists.Map(elements, hclLiteral), ", ")+"]", "")
+	return Assignment(attribute, "["+strings.Join(lists.Map(elements, hclLiteral), ", ")+"]", "")
 }
 
 // Map is `attribute = { key = value }`, with further entries after it.
@@ -57,7 +57,7 @@ func Map(attribute, key, value string, further ...Entry) Permission {
 	entries := lists.Map(append([]Entry{{key, value}}, further...), func(e Entry) string {
 		return hclLiteral(e.Key) + " = " + hclLiteral(e.Value)
 	})
-	return assignment(attribute, "{ "+strings.Join(entries, ", ")+" }", value)
+	return Assignment(attribute, "{ "+strings.Join(entries, ", ")+" }", value)
 }
 
 // Attribute names an attribute, and leaves its value to the user.
@@ -79,7 +79,8 @@ func Accept(names ...string) Permission {
 // Text returns a permission without settings, even if the words look like an assignment.
 func Text(words string) Permission { return Permission{text: words} }
 
-func assignment(attribute, value, word string) Permission {
+// Assignment is `attribute = value` for a value that is already HCL. word becomes Setting.Word.
+func Assignment(attribute, value, word string) Permission {
 	text := attribute + " = " + value
 	return Permission{text, link{setting: Setting{Attribute: attribute, Value: value, Word: word, To: len(text)}}}
 }
@@ -185,8 +186,19 @@ func WithFix(r *module.Refusal, p Permission) *module.Refusal {
 	return r
 }
 
-// FixOf is the fix of a refusal. ok is false if the fix was given, or replaced since, as a text.
-func FixOf(r *module.Refusal) (p Permission, ok bool) {
-	p, ok = r.Advice.(Permission)
-	return p, ok && p.text == r.Fix
+// FixOf returns the fix of a refusal. The fix keeps its settings if a caller has added words before or after it. A fix
+// that was given as plain text, or was replaced, has no settings.
+func FixOf(r *module.Refusal) Permission {
+	p, _ := r.Advice.(Permission)
+	before, after, found := strings.Cut(r.Fix, p.text)
+	if !found {
+		return Text(r.Fix)
+	}
+	return p.After(before).Then(after)
+}
+
+// Tabulated is the Data of a module.Showing whose tables repeat fixes and overrides.
+type Tabulated interface {
+	// AdviceInTables returns the values of those cells.
+	AdviceInTables() []Permission
 }

@@ -1,12 +1,9 @@
-// Package prose extracts information from free text: remedies, the messages of Lua and third-party modules, and texts
-// in run records. The results are guesses, so no safety check may depend on them.
+// Package prose has texts that the engine and its reports share, and parses the advice of third-party modules.
 package prose
 
 import (
-	"slices"
 	"strings"
 
-	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/reasons"
@@ -24,31 +21,34 @@ var adviceWord = lazy.Compile(adviceString +
 // firstWord matches a string, or the value of the first entry of a map.
 var firstWord = lazy.Compile(`^(?:\{ "\w+" = )?"(\w+)"`)
 
-// Settings finds the words that look like attributes in the text of a fix or an override. A plain word such as "wait"
-// counts only in "wait = 1" or "a longer wait".
-func Settings(fix string) (all []permit.Setting) {
-	for _, at := range adviceWord.Compiled().FindAllStringSubmatchIndex(fix, -1) {
-		if at[2] < 0 {
+// ParseForeignAdvice finds the attributes in an override of a third-party module, which can only give text. A plain word
+// such as "wait" counts only in "wait = 1" or "a longer wait". The result is a guess, so no safety check may depend on it.
+func ParseForeignAdvice(text string) (parsed permit.Permission) {
+	done := 0
+	for _, at := range adviceWord.Compiled().FindAllStringSubmatchIndex(text, -1) {
+		start, end, nameStart, nameEnd := at[0], at[1], at[2], at[3]
+		if nameStart < 0 {
 			continue
 		}
-		name, value := fix[at[2]:at[3]], strings.TrimPrefix(fix[at[3]:at[1]], " = ")
-		if len(name) == at[1]-at[0] && !strings.Contains(name, "_") {
+		name := text[nameStart:nameEnd]
+		if name == text[start:end] && !strings.Contains(name, "_") {
 			continue
 		}
-		s := permit.Setting{Attribute: name, Value: value, From: at[2], To: at[1]}
-		if m := firstWord.FindStringSubmatch(value); m != nil {
-			s.Word = m[1]
+		setting := permit.Attribute(name)
+		if value, hasValue := strings.CutPrefix(text[nameEnd:end], " = "); hasValue {
+			setting = permit.Assignment(name, value, wordOf(value))
 		}
-		all = append(all, s)
+		parsed = permit.Join("", parsed, setting.After(text[done:nameStart]))
+		done = end
 	}
-	return all
+	return parsed.Then(text[done:])
 }
 
-// NamesItsHost reports whether a change's summary mentions its host. If so, the change is about that host, and is not
-// merely executed there.
-func NamesItsHost(c module.Change) bool {
-	separates := func(r rune) bool { return strings.ContainsRune(" ,:;()", r) }
-	return slices.Contains(strings.FieldsFunc(c.Summary, separates), c.Host)
+func wordOf(value string) string {
+	if match := firstWord.FindStringSubmatch(value); match != nil {
+		return match[1]
+	}
+	return ""
 }
 
 // WithoutSubject shortens a sentence for a list that names its subject already.

@@ -42,6 +42,8 @@ const (
 	IncompleteUndo = "incomplete_undo"
 	// Incident marks a refusal that reports an incident.
 	Incident = "incident"
+	// UnreadGuests marks a refusal because no node could read the configurations of the guests.
+	UnreadGuests = "unread_guests"
 	// HeldBack marks the finding that updates depend on blocked versions.
 	HeldBack = "held_back"
 )

@@ -11,9 +11,6 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
-// WantReadable is what a task wants that is refused because ReadWhole failed on every node.
-const WantReadable = "a quorate member with a readable /etc/pve"
-
 // ReadWhole is Read with the guests' whole configs, by ID, and without the cluster's statistics. If IDs are given, it reads
 // only these guests, at a cost that does not grow with the cluster. The configs hold password hashes.
 func ReadWhole(ctx context.Context, node string, conn transport.Conn, ids ...int) (*Site, map[int]string, error) {

@@ -2,7 +2,10 @@
 // runs no command.
 package major
 
-import "github.com/pxrun/pxrun/internal/remote/transport"
+import (
+	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+)
 
 // Kind says who has to act on a Finding.
 type Kind int
@@ -28,6 +31,8 @@ type Finding struct {
 	Text string
 	// Advice says what the admin can do about it.
 	Advice string
+	// AdviceValue repeats Advice as a value, if Advice names an argument.
+	AdviceValue permit.Permission
 	// Repair is set for a Fixable finding.
 	Repair *Repair
 	// OfBoot says that it comes from the survey of the next boot.

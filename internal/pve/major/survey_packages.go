@@ -10,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/packages"
@@ -159,8 +160,10 @@ func rootSpaceFindings(df string) ([]Finding, error) {
 	if err != nil || free >= needed {
 		return nil, err
 	}
+	advice := permit.Attribute("min_free_root").Then(", a limit of the major_download task").
+		After("free up space (apt-get clean, old kernels, logs). To continue with less space, also set a lower ")
 	return []Finding{{
 		Name: "space:root", Kind: Decision, Text: fmt.Sprintf("%s free at /, and the upgrade needs %s in addition to the download", packages.Bytes(free), packages.Bytes(needed)),
-		Advice: "free up space (apt-get clean, old kernels, logs). To continue with less space, also set a lower min_free_root in the major_download task",
+		Advice: advice.String(), AdviceValue: advice,
 	}}, nil
 }

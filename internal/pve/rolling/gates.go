@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/failure"
 	"github.com/pxrun/pxrun/internal/pve/guest"
@@ -248,7 +249,9 @@ func (m *sim) own(at int, plans []Plan) *Block {
 				Fix:  "install pxrun on " + p.name + " itself and create the site there with pxrun init, or use another machine",
 			}
 			if m.s.DeferStops {
-				b.Fix += "; from this guest, only an upgrade without the reboot is possible, with the argument reboot = \"never\""
+				b.Advice = permit.Set("reboot", "never").
+					After(b.Fix + "; from this guest, only an upgrade without the reboot is possible, with the argument ")
+				b.Fix = b.Advice.String()
 			}
 			return b
 		case g.Fate == StopsIt || g.Fate == Stays && g.Policy == Leave || g.Way == guest.Restart && !own.Container:

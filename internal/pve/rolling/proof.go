@@ -191,6 +191,8 @@ type Block struct {
 	Look     string            `json:"look,omitempty"`
 	Fix      string            `json:"fix,omitempty"` // a remedy
 	Override permit.Permission `json:"override,omitzero"`
+	// Advice repeats Fix as a value, if Fix names arguments of the task.
+	Advice permit.Permission `json:"-"`
 	// ShortBytes and ShortVotes are how much is missing.
 	ShortBytes int64 `json:"short_bytes,omitempty"`
 	ShortVotes int   `json:"short_votes,omitempty"`

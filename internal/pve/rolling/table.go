@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 )
 
@@ -287,6 +288,14 @@ func (p Proof) Obstacles() Table {
 			cmp.Or(b.Look, "-"), cmp.Or(b.Fix, "-"), cmp.Or(b.Override.String(), "-"))
 	}
 	return t
+}
+
+// AdviceInTables implements permit.Tabulated for the table of Obstacles.
+func (p Proof) AdviceInTables() (all []permit.Permission) {
+	for _, b := range p.Blocks {
+		all = append(all, b.Advice, b.Override)
+	}
+	return all
 }
 
 // Idle lists the nodes on which nothing is to be done.

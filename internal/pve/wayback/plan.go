@@ -261,12 +261,15 @@ func (w *planner) againstKernel() obstacle {
 	return w.againstZFS("kernel "+old, w.first.ModuleFeatures)
 }
 
+var unreadPoolsFix = permit.Set("allow_unread_pools", true).After("make the zpool command work, or set ").
+	Then(" if no pool was created or upgraded since the package upgrade")
+
 func (w *planner) againstZFS(older string, known []string) obstacle {
 	const look = "zpool get all | grep feature@"
 	if w.zfs.unread != "" && !w.UnreadPools {
 		return obstacle{
 			"the features of the ZFS pools cannot be read: " + w.zfs.unread, look,
-			"make the zpool command work, or set allow_unread_pools = true if no pool was created or upgraded since the package upgrade",
+			unreadPoolsFix.String(),
 		}
 	}
 	if why := w.zfs.against(older, known); why != "" {
@@ -371,8 +374,9 @@ func (w *planner) object(p *Plan, asked, going []string) {
 	for _, o := range order {
 		objection := packages.Objection{Diagnosis: checks.Diagnosis{
 			Saw: "cannot be rolled back: " + refused[o].Texts()[0], Want: "old versions that are safe to install",
-			Look: cmp.Or(o.look, "less /var/log/apt/history.log"),
-			Fix:  cmp.Or(o.fix, "stay on these versions until an update corrects them"),
+			Look:   cmp.Or(o.look, "less /var/log/apt/history.log"),
+			Fix:    cmp.Or(o.fix, "stay on these versions until an update corrects them"),
+			Advice: unreadPoolsFix, // permit.FixOf ignores it for the other fixes, which name no argument
 		}}
 		if o.why == notKept && o.fix == "" {
 			objection.Fix = "if a repository still has the old version, install it with the \"package\" module"

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
@@ -38,6 +39,7 @@ func NotShutDown(g guest.Guest, op guest.Shutdown, cause error) error {
 	if op.Force {
 		return cause
 	}
-	return fmt.Errorf("%s has not shut down and is still running: %w\n"+
-		"  next: raise shutdown_timeout, or set force = true to power off the guest after the timeout", g, cause)
+	next := permit.Join(", or ", permit.Attribute("shutdown_timeout").After("raise "),
+		permit.Set("force", true).After("set ").Then(" to power off the guest after the timeout"))
+	return permit.WithNextStep(fmt.Errorf("%s has not shut down and is still running: %w", g, cause), next)
 }
