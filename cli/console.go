@@ -18,6 +18,7 @@ type console struct {
 	turn  chan struct{} // held while a question is open
 
 	streams     []*output.Held
+	waits       *output.Waits                   // nil if the command does not announce its waits
 	live        atomic.Pointer[report.Terminal] // nil without a live report
 	asking      atomic.Bool                     // a question is open
 	interrupted atomic.Bool                     // at a question for a secret
@@ -69,6 +70,7 @@ func (a *app) converse(ctx context.Context, ask func(screen io.Writer) error) er
 }
 
 func (c *console) withoutLive(f func() error) error {
+	defer c.waits.Pause()()
 	if live := c.live.Load(); live != nil {
 		return live.Suspend(f)
 	}

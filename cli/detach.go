@@ -49,6 +49,7 @@ func (a *app) startDetached(cmd *cobra.Command, order background.Order) error {
 	}
 	ctx, stop := interruptible(cmd.Context(), a.Streams)
 	defer stop()
+	a.console.waits.Close()
 	launcher := background.Launcher{Flags: workerFlags(cmd.Flags()), Environ: a.Environ, In: a.In, Out: output.Bare(a.Out), Err: output.Bare(a.Err)}
 	outcome, err := launcher.Start(ctx, order)
 	switch {

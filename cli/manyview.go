@@ -75,6 +75,7 @@ func (v *clusterView) Report(run *journal.Run) event.Sink {
 	if run != nil {
 		o.Logs, o.Started = func(string) string { return run.Dir() }, run.History().Started
 		o.Past = pastEvents(run)
+		o.EarlierRun = a.earlierRunReader(run.Meta())
 		if run.Meta().Command != "rehearse" {
 			v.all.mu.Lock()
 			a.surviveLostOutput(run)

@@ -59,6 +59,7 @@ type network struct {
 	close   func()             // of a lab made for this command; may be nil
 	lab     *labNotes          // nil for real hosts
 	trace   *output.Tracer
+	waits   *output.Waits
 	slow    func(host string, why error) // is told that a host's API is not reached by HTTPS
 
 	logAnswers func(host string, conn transport.Conn) transport.Conn
@@ -75,6 +76,7 @@ type network struct {
 func (a *app) network(ctx context.Context, doc *runbooks.Document, o networkOptions, note func(string)) (*network, error) {
 	n := &network{site: doc.Site, conns: map[string]transport.Conn{}, trace: a.tracer(), sandbox: a.practice, reinstall: o.reinstall}
 	n.logAnswers = a.logAnswers
+	n.waits = a.console.waits
 	n.slow = func(host string, why error) {
 		text := host + ": API calls use pvesh, which takes about a second per call: " + why.Error()
 		if a.logger.Debug(text); a.level() >= report.Verbose {
@@ -172,12 +174,13 @@ func (n *network) reached(h inventory.Host) inventory.Host {
 }
 
 func (n *network) login(ctx context.Context, h inventory.Host) (transport.Conn, error) {
+	defer n.waits.Await(h.Name)()
 	dial := func() (transport.Conn, error) {
 		conn, err := n.dialer.Dial(ctx, h)
 		if err != nil {
 			return nil, err
 		}
-		conn = api.Serve(conn, h.Name, func(why error) { n.slow(h.Name, why) })
+		conn = n.waits.Conn(h.Name, api.Serve(conn, h.Name, func(why error) { n.slow(h.Name, why) }))
 		return n.logAnswers(h.Name, frame.Rereading(frame.Packing(h.Name, conn))), nil
 	}
 	if n.sandbox == nil {

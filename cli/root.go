@@ -92,10 +92,12 @@ func (a *app) main(ctx context.Context, args []string) int {
 		if err := a.chooseLab(cmd, words); err != nil {
 			return err
 		}
+		a.announceWaits()
 		a.logFile, err = a.openLog()
 		return err
 	}
 	cmd, err := root.ExecuteContextC(ctx)
+	a.console.waits.Close()
 	if err = cmp.Or(err, a.helpErr); err != nil {
 		a.global.json = a.global.json || wantsJSON(args)
 		if a.command == "" && slices.Contains(args, "--lab") {

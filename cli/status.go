@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"strings"
 	"time"
@@ -93,6 +92,9 @@ ignores settings that pxrun has reported as "configured but not in effect".`, ex
 func runStatus(ctx context.Context, a *app, o statusOptions) (err error) {
 	ctx, stop := interruptible(ctx, a.Streams)
 	defer stop()
+	if o.prometheus {
+		a.console.waits.Close()
+	}
 	r := o.site.request(a)
 	r.Cluster, r.Lab = o.cluster.One(), o.network.lab
 	r.Accept = o.accept
@@ -222,18 +224,8 @@ func writeStatusObjects(out io.Writer, all []controller.ClusterStatus) error {
 func (a *app) writeStatus(out io.Writer, r health.Report, left []event.Pending) error {
 	err := output.Masked(out, &a.secrets, a.look(), func(w io.Writer, l report.Look) error {
 		l.Whole = a.level() >= report.Verbose
-		return report.Status(w, r, l)
+		return errors.Join(report.Status(w, r, l), report.TemporaryChanges(w, r.States, left, l))
 	})
-	for i, p := range left {
-		if i == 0 {
-			heading := "\nTemporary changes (if their run has ended, revert them with pxrun release):"
-			if !r.States.Releasable("") {
-				heading = "\nTemporary changes:"
-			}
-			_, _ = fmt.Fprintln(out, a.look().Advice(heading))
-		}
-		_, _ = fmt.Fprintln(out, a.look().Hang(fmt.Sprintf("  %s  %s (run %s)", p.Subject(), report.Clean(p.Undo.Describe()), p.Run)))
-	}
 	return cmp.Or(err, a.writeReadiness(out, r))
 }
 

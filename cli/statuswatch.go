@@ -30,6 +30,7 @@ func (a *app) watchStatus(ctx context.Context, s statusReader, o statusOptions) 
 		if err != nil {
 			return err
 		}
+		a.console.waits.Close() // from now on, the time in the picture shows its age
 		code = controller.StatusCode(all)
 		var picture bytes.Buffer
 		fmt.Fprintf(&picture, "%s, every %s\n\n", a.Now().Format(time.TimeOnly), humanize.Span(o.every))

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 
@@ -33,6 +34,7 @@ func (v *view) Report(run *journal.Run) (sink event.Sink) {
 	case run != nil:
 		o.Logs, o.Started = func(string) string { return run.Dir() }, run.History().Started
 		o.Past = pastEvents(run)
+		o.EarlierRun = v.earlierRunReader(run.Meta())
 		o.Look = v.lookFor(run.Meta().Cluster)
 		o.Site = controller.SiteFlags(run.Meta())
 		if run.Meta().Command != "rehearse" { // it changes nothing real, and its folder is temporary
@@ -57,6 +59,32 @@ func (v *view) Report(run *journal.Run) (sink event.Sink) {
 func pastEvents(run *journal.Run) []event.Event {
 	events, _, _ := journal.Read(io.NewSectionReader(run, 0, run.Size()))
 	return events
+}
+
+// earlierRunReader returns a function that loads the last run of the same runbook that succeeded with changes in one
+// attempt. The run only serves an estimate, so errors are ignored.
+func (a *app) earlierRunReader(this journal.Meta) func() []event.Event {
+	isComparable := func(m journal.Meta) bool {
+		sameWork := m.Runbook == this.Runbook && m.Command == this.Command && slices.Equal(m.Files, this.Files)
+		sameHosts := m.Cluster == this.Cluster && m.Lab == this.Lab
+		succeeded := m.Ended != nil && m.Ended.Status == event.Changed
+		return sameWork && sameHosts && succeeded && len(m.Resumed) == 0
+	}
+	return func() []event.Event {
+		store, err := a.store()
+		if err != nil {
+			return nil
+		}
+		earlier, found := store.Latest(isComparable)
+		if !found {
+			return nil
+		}
+		record, err := store.Load(earlier.ID)
+		if err != nil {
+			return nil
+		}
+		return record.Events
+	}
 }
 
 // flush writes the queued lines, so that a text from outside the run follows them.
@@ -141,6 +169,7 @@ func (a *app) warn(text string) {
 
 // sink is the report that the flags and the terminal call for.
 func (a *app) sink(o report.Options) (event.Sink, *report.Terminal) {
+	a.console.waits.Close()
 	switch {
 	case a.global.json:
 		return event.Buffered(report.NewJSON(a.Out), readerBacklog), nil
@@ -164,6 +193,7 @@ func (a *app) sink(o report.Options) (event.Sink, *report.Terminal) {
 // plainSink is the log of a command that is running. Only the streams of a process may be written from a timer, and the
 // prompt is idle between its commands.
 func (a *app) plainSink(out, notices io.Writer, o report.Options) event.Sink {
+	a.console.waits.Close()
 	if isProcess := a.SurviveBrokenPipe != nil; !isProcess || a.command == "repl" {
 		return report.NewPlain(out, o)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
@@ -116,6 +117,7 @@ func (e *Engine) open(ctx context.Context, rb *Runbook) (*book, diag.List) {
 	if !e.opened {
 		e.opened = true
 		started := event.RunStarted{Command: e.cfg.Command, Runbook: rb.Name, Tasks: len(b.nodes), Hosts: b.hosts, Urgent: e.cfg.Urgent}
+		started.Reserved = len(lists.Filter(b.nodes, func(n *node) bool { return n.task.LoopItem != nil }))
 		if rb.Cluster != nil {
 			started.Cluster = rb.Cluster.Name
 		}

@@ -170,7 +170,9 @@ func (p *planner) task(ctx context.Context, n *node, planned []module.Planned) [
 	}
 	hosts := p.prepare(n, &tp)
 	tp.On = hosts
-	p.tell(ctx, path, "", event.StepStarted{Index: p.b.before + n.index + 1, Module: n.spec.Name, Hosts: hosts, Planning: true})
+	p.tell(ctx, path, "", event.StepStarted{
+		Index: p.b.before + n.index + 1, Module: n.spec.Name, Hosts: hosts, Planning: true, Reserved: n.task.LoopItem != nil,
+	})
 	switch {
 	case tp.Skipped != "":
 		p.putSkipped(n, hosts)

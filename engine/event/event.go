@@ -48,6 +48,8 @@ type (
 		Cluster string   `json:"cluster,omitempty"`
 		Tasks   int      `json:"tasks"` // 0 if a script decides on them
 		Hosts   []string `json:"hosts"`
+		// Reserved counts those Tasks that loops over results skip if there is no item for them.
+		Reserved int `json:"reserved,omitempty"`
 		// Urgent says that the run powers a cluster off under a deadline. Nobody is to be told to resume it.
 		Urgent bool `json:"urgent,omitempty"`
 		// Script says that the body of the runbook is a script.

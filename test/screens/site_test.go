@@ -101,12 +101,16 @@ func (s *site) run(status int, line string) screen {
 func (s *site) runOn(out *terminal, status int, line string) screen {
 	s.t.Helper()
 	defer labkit.Limit(s.t)()
-	got := cli.Main(strings.Fields(line), cli.Streams{
+	got := cli.Main(strings.Fields(line), s.streams(out))
+	require.Equal(s.t, status, got, "pxrun %s\n%s", line, out)
+	return screen{s, out.String()}
+}
+
+func (s *site) streams(out *terminal) cli.Streams {
+	return cli.Streams{
 		Modules: builtIn, In: strings.NewReader(""), Out: out, Err: out, OutTerminal: true, ErrTerminal: true,
 		Width: func() int { return columns }, Height: func() int { return lines },
 		Environ: []string{"LC_ALL=C.UTF-8", "TERM=xterm", "NO_COLOR=1", "USER=admin", "NOTIFY_URL=to://ops"}, Home: s.home, Hostname: "desk",
 		Now: time.Now, Dial: s.controller.Dial, Signals: s.controller.Listen, Send: s.inbox.receive,
-	})
-	require.Equal(s.t, status, got, "pxrun %s\n%s", line, out)
-	return screen{s, out.String()}
+	}
 }

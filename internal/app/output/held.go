@@ -43,8 +43,11 @@ func (h *Held) Hold() (release func()) {
 	}
 }
 
-// Bare is the stream below a Held, for those who need the file itself, such as a child process.
+// Bare is the stream below a Held or a stream of Waits, for those who need the file itself, such as a child process.
 func Bare(w io.Writer) io.Writer {
+	if s, ok := w.(*watchedStream); ok {
+		w = s.to
+	}
 	if h, ok := w.(*Held); ok {
 		return h.To
 	}

@@ -77,7 +77,8 @@ func (t transcript) frameHead(b *bar, now time.Time) string {
 	case t.scripted():
 		lead = t.paint(accent, t.pick("▸", ">")) + " "
 	default:
-		lead = fmt.Sprintf("%s %d/%d  ", t.paint(accent, b.text(t.finished, t.start.Tasks)), min(t.finished, t.start.Tasks), t.start.Tasks)
+		tasks := t.taskProgress()
+		lead = fmt.Sprintf("%s %d/%d  ", t.paint(accent, b.text(tasks.Done, tasks.Of)), tasks.Done, tasks.Of)
 	}
 	return lead + t.fit(t.stage(), max(t.Width-1-ansi.StringWidth(lead+clock), 24)) + clock
 }

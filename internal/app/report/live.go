@@ -70,9 +70,9 @@ func (l *Live) Add(e event.Event) {
 // State is the run now. Later events do not change the value.
 func (l *Live) State() LiveState {
 	t := l.t
-	s := LiveState{Run: t.run, Status: l.status, Tasks: Progress{Of: t.start.Tasks}, Nodes: l.nodes}
+	s := LiveState{Run: t.run, Status: l.status, Tasks: Progress{Of: t.taskProgress().Of}, Nodes: l.nodes}
 	if !t.working.IsZero() {
-		s.Tasks.Done = t.finished
+		s.Tasks.Done = t.finished - t.inLoops
 	}
 	if l.status != "" {
 		return s

@@ -30,7 +30,7 @@ func TestTheLiveStateHasNodesDeadlinesAndClosedGates(t *testing.T) {
 	require.Equal(t, now.Add(59*time.Minute), s.Waits[0].Deadline)
 
 	look := Look{Width: 70}
-	screen := strings.Join(transcript{Options{Look: look}, live.t}.frame(newBar(look), now), "\n")
+	screen := strings.Join(transcript{Options: Options{Look: look}, tracker: live.t}.frame(newBar(look), now), "\n")
 	require.Contains(t, screen, "node 2 of 3")
 	require.Contains(t, screen, "(deadline 22:59:00)\n    closed gate tasks: a backup runs")
 

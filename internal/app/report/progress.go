@@ -54,10 +54,17 @@ func (t *tracker) trackProgress(e event.Event) {
 
 func (t *tracker) nodesDone() int { return max(t.rollout.started-len(t.turns)-t.rollout.failed, 0) }
 
+// taskProgress counts the tasks outside loops over results, since only the run finds out how many items those loops have.
+func (t *tracker) taskProgress() Progress {
+	total := t.start.Tasks - t.start.Reserved
+	return Progress{Done: min(t.finished-t.inLoops, total), Of: total}
+}
+
 // startWork restarts the counters once: planning and the time at the prompt are not part of the work.
 func (t *tracker) startWork(now time.Time) {
 	if t.working.IsZero() {
 		t.working, t.finished, t.times = now, 0, map[string]time.Duration{}
+		t.inLoops = 0
 	}
 }
 

@@ -3,6 +3,7 @@ package report_test
 import (
 	"bytes"
 	"fmt"
+	"io"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -120,5 +121,52 @@ func TestPhasesAndTheTimeLeft(t *testing.T) {
 		r.emit("", "pve2", event.NodeDone{Status: event.OK}, 0)
 		show("after the failure", r.emit("", "pve3", event.NodeDone{Status: event.Failed}, 3*time.Second))
 		golden(t, "phases.txt", frames.String())
+	})
+}
+
+func TestTheTimeLeftWithoutARollingBlock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log strings.Builder
+		var recorded []event.Event
+		for _, title := range []string{"first run", "second run"} {
+			earlier := recorded
+			o := options(report.Normal)
+			o.EarlierRun = func() []event.Event { return earlier }
+			r := &watchedRun{t: t}
+			r.sink = report.NewLog(io.Discard, r, o, func() bool { return false })
+			log.WriteString("# " + title + "\n")
+			emit := func(step string, body event.Body, wait time.Duration) {
+				recorded = append(recorded, event.Event{Step: step, Host: "pve1", Time: time.Now(), Body: body})
+				if notice, _, found := strings.Cut(r.emit(step, "pve1", body, wait), "\n"); found {
+					log.WriteString(notice + "\n")
+				}
+			}
+			emit("", threeHosts, 0)
+			for step, changes := range map[string]int{"short": 1, "items": 3, "idle": 0, "long": 1} {
+				emit(step, event.StepStarted{Planning: true}, 0)
+				emit(step, event.StepPlanned{Changes: make([]module.Change, changes)}, 0)
+				emit(step, event.StepDone{Status: event.Changed}, 0)
+			}
+			emit("short", event.StepStarted{}, 2*time.Minute)
+			emit("short", event.StepDone{Status: event.Changed}, 0)
+			emit("items", event.StepStarted{}, 3*time.Minute)
+			emit("items", event.ChangeDone{}, 6*time.Minute)
+			emit("items", event.StepDone{Status: event.Changed}, 0)
+			emit("long", event.StepStarted{}, 20*time.Minute)
+			emit("long", event.StepDone{Status: event.Changed}, 0)
+			require.NoError(t, r.sink.Close())
+		}
+		golden(t, "time-left.txt", log.String())
+	})
+}
+
+func TestReservedTasksAreNotCounted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := &watchedRun{t: t}
+		r.sink = report.NewTerminal(r, options(report.Normal))
+		defer r.sink.Close()
+		r.emit("", "", event.RunStarted{Command: "apply", Tasks: 27, Reserved: 25}, 0)
+		require.Contains(t, r.emit("each[0]/task", "", event.StepStarted{Reserved: true}, time.Second), " 2 tasks")
+		require.Contains(t, r.emit("each[0]/task", "", event.StepDone{Status: event.Skipped}, time.Second), " 0/2 ")
 	})
 }

@@ -42,7 +42,7 @@ func TestATableFitsEveryWidth(t *testing.T) {
 }
 
 func TestTheLiveViewOfARollingBlock(t *testing.T) {
-	view := transcript{Options{Look: Look{Width: 80}}, newTracker()}
+	view := newTranscript(Options{Look: Look{Width: 80}})
 	frameAt := func(minute int, host string, bodies ...event.Body) string {
 		now := time.Date(2026, 1, 3, 1, minute, 0, 0, time.Local)
 		for _, body := range bodies {
@@ -75,7 +75,7 @@ func TestEachFailedStartIsShownAtOnce(t *testing.T) {
 }
 
 func TestAGuestThatIsDownStaysOnTheScreen(t *testing.T) {
-	view := transcript{Options{Look: Look{Width: 80}}, newTracker()}
+	view := newTranscript(Options{Look: Look{Width: 80}})
 	view.see(event.Event{Host: "pve1", Body: module.Downtime{Guest: "vm 100", Least: true}})
 	end := event.RunDone{Status: event.Failed}
 	for i := range 30 {
@@ -95,7 +95,7 @@ func TestABatchWithoutPackagesStillHasWork(t *testing.T) {
 }
 
 func TestASummaryNamesTheReasonAndTheState(t *testing.T) {
-	view := transcript{Options{Replay: true}, newTracker()}
+	view := newTranscript(Options{Replay: true})
 	left := []module.Undo{
 		event.Pending{ID: "pve1/maintenance", Undo: module.Undo{Host: "pve2", State: "pve1 is in maintenance"}}.Left(),
 		event.Pending{ID: "pve1/drain/vm:100", Undo: module.Undo{Host: "pve2", Guest: &module.Moved{Guest: "vm 100", From: "pve3", To: "pve1"}}}.Left(),

@@ -14,24 +14,25 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/health"
 )
 
-// statusScreen is Status on a terminal. During an outage, routine maintenance is only counted.
+// statusScreen is Status on a terminal. During an outage or an unfinished upgrade, routine maintenance is only counted.
 func (l Look) statusScreen(r health.Report) []string {
-	outage := hasOutage(r)
+	isUrgent := hasOutage(r) || hasUnfinishedWork(r)
 	lines := l.statusHead(r)
 	lines[0] += l.labRemark()
-	if !outage {
+	if !isUrgent {
 		lines = append(lines, l.upkeepHead(r)...)
 	}
-	r.States = lists.Filter(r.States, isUnusualState)
+	stopped := stoppedNodes(r)
+	r.States = lists.Filter(r.States, func(n nodestate.Node) bool { return isUnusualState(n) && !hasNode(stopped, n.Name) })
 	lines = slices.Concat(lines, []string{""}, l.nodes(r).lines(), l.statesOfNodes(r))
 	declared := l.declared(r.Declared)
-	if open := unaccepted(r.Findings); len(open) > 0 {
-		lines = append(lines, l.findings(lists.Map(open, func(f pve.Finding) pve.Finding { return shortOutage(r, f) }))...)
+	if len(unaccepted(r.Findings)) > 0 {
+		lines = slices.Concat(lines, l.findings(shortFindings(r, stopped)), l.stoppedNodeLines(stopped))
 	} else if declared == nil {
 		verdict := withoutFindings(r)
 		lines = append(lines, "", l.paint(verdict.role, verdict.text))
 	}
-	lines = append(lines, l.dueLines(dueFindings(r.Upkeep), outage)...)
+	lines = append(lines, l.dueLines(dueFindings(r.Upkeep), isUrgent)...)
 	lines = append(lines, declared...)
 	if accepted := acceptedFindings(r); len(accepted) > 0 {
 		names := lists.Map(accepted, func(f pve.Finding) string { return f.Name })
@@ -74,8 +75,8 @@ func shortOutage(r health.Report, f pve.Finding) pve.Finding {
 }
 
 // dueLines list the maintenance that is due. Only a single finding has room for its fix.
-func (l Look) dueLines(due []pve.Finding, outage bool) []string {
-	if outage && len(due) > 0 {
+func (l Look) dueLines(due []pve.Finding, onlyCount bool) []string {
+	if onlyCount && len(due) > 0 {
 		return []string{l.paint(strong, "Maintenance:") + " " + Count(len(due), "item") + " due (see -v)"}
 	}
 	for i := range due {
@@ -94,6 +95,9 @@ func (l Look) dueLines(due []pve.Finding, outage bool) []string {
 
 // readinessScreen is Readiness on a terminal. It never explains how to upgrade during an outage.
 func (l Look) readinessScreen(r health.Report) (lines []string) {
+	if hasUnfinishedWork(r) { // the findings have said what comes first
+		return nil
+	}
 	label := l.paint(strong, "Readiness:") + " "
 	outage := hasOutage(r)
 	if !outage {

@@ -131,8 +131,23 @@ func (t transcript) waysForward(s event.Summary, withRemedy bool, resume takebac
 		}
 		return lines
 	}
+	if withRemedy && t.isScreen() && len(r.Offers()) == 0 { // a single step needs no number
+		return append(t.causeLines(r), lines...)
+	}
 	if all := t.remedyLines(r, lists.Map(ways, takeback.Way.String)...); withRemedy && len(all) > 0 {
 		return all[1:]
+	}
+	return lines
+}
+
+// causeLines say how to fix the problems that have stopped a run.
+func (t transcript) causeLines(r *remedy.Remedy) (lines []string) {
+	for _, c := range r.Map(t.Advice).Causes() {
+		text := c.Subject
+		if c.Fix != "" {
+			text += ": " + c.Fix
+		}
+		lines = append(lines, t.beside(t.paint(strong, "Fix:")+" ", plain, strings.TrimSpace(text+"\n"+c.Note))...)
 	}
 	return lines
 }

@@ -52,8 +52,20 @@ func (t *tracker) trackEstimate(e event.Event) {
 	}
 }
 
-// timeLeft describes the rest of the run, or is "" if that is unknown. A slow host does not use up the time of later hosts.
-func (t *tracker) timeLeft(now time.Time) string {
+// timeLeft describes the rest of the run, or is "" if that is unknown.
+func (t transcript) timeLeft(now time.Time) string {
+	if t.rolls || t.rollout.total > 0 || t.estimate.isPlanned {
+		return t.rolloutTimeLeft(now)
+	}
+	hasWorked := !t.working.IsZero() && now.Sub(t.working) >= estimateAfter
+	if !hasWorked || t.stopping || t.over || t.scripted() {
+		return ""
+	}
+	return t.taskTimes.describeRest(now, t.earlierTimes())
+}
+
+// rolloutTimeLeft is timeLeft for a run with a rolling block. A slow host does not use up the time of later hosts.
+func (t *tracker) rolloutTimeLeft(now time.Time) string {
 	est := t.estimate
 	mayEndEarly := t.stopping || (t.rollout.failed > 0 && len(t.turns) == 0)
 	if mayEndEarly || t.over || (!est.isPlanned && est.finished == 0) {

@@ -43,6 +43,8 @@ type Options struct {
 	Started time.Time
 	// Past are the events of those attempts. The summary includes their work.
 	Past []event.Event
+	// EarlierRun returns the events of the last run of the same runbook, for the estimate of the time left. It may be nil.
+	EarlierRun func() []event.Event
 }
 
 // tracker is what is known of a run from its events so far. It is a fold: no clock, no writer.
@@ -55,6 +57,7 @@ type tracker struct {
 	steps      map[string]*stepState
 	active     []*stepState
 	finished   int // steps
+	inLoops    int // finished steps that a loop had reserved
 	broken     int // changes that were begun and failed
 	raw        rawChanges
 	planning   bool            // tasks are being planned, before the first one acts
@@ -66,6 +69,7 @@ type tracker struct {
 	stopping   bool            // the run was interrupted
 	over       bool            // the summary is written
 	estimate   estimate
+	taskTimes  *taskTimes
 	times      map[string]time.Duration // of each host, all steps together
 	hosts      []string                 // in the order in which they were first heard of
 	places     map[string]int           // of each host in hosts, from 1
@@ -108,7 +112,7 @@ type hostState struct {
 func newTracker() *tracker {
 	return &tracker{
 		steps: map[string]*stepState{}, times: map[string]time.Duration{}, places: map[string]int{},
-		dialled:  map[string]bool{},
+		dialled: map[string]bool{}, taskTimes: newTaskTimes(),
 		warnedBy: map[string]string{}, planned: map[string]plannedCount{}, doneBefore: map[stepOnHost]bool{},
 	}
 }
@@ -129,6 +133,7 @@ func (t *tracker) see(e event.Event) *stepState {
 	t.turn(e, s)
 	t.trackPhases(e)
 	t.trackEstimate(e)
+	t.taskTimes.track(e)
 	t.trackWaits(e)
 	t.trackProgress(e)
 	switch b := e.Body.(type) {
@@ -186,6 +191,9 @@ func (t *tracker) see(e event.Event) *stepState {
 		}
 	case event.StepDone:
 		t.finished++
+		if s != nil && s.reserved {
+			t.inLoops++
+		}
 		t.active = slices.DeleteFunc(t.active, func(a *stepState) bool { return a == s })
 		if s != nil { // only this event's report needs the changes
 			kept := *s

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
@@ -17,10 +18,19 @@ import (
 type transcript struct {
 	Options
 	*tracker
+	// earlierTimes reads Options.EarlierRun at the first call.
+	earlierTimes func() map[string]time.Duration
 }
 
 func newTranscript(o Options) transcript {
-	t := transcript{o, newTracker()}
+	t := transcript{Options: o, tracker: newTracker()}
+	readEarlier := o.EarlierRun
+	t.earlierTimes = sync.OnceValue(func() map[string]time.Duration {
+		if readEarlier == nil {
+			return nil
+		}
+		return measureTasks(readEarlier())
+	})
 	for _, e := range o.Past {
 		t.overall.Add(e)
 	}
@@ -138,7 +148,10 @@ func (t transcript) opening(b event.StepStarted) []string {
 	}
 	size := Count(len(run.Hosts), "host")
 	if !t.scripted() {
-		size += ", " + Count(run.Tasks, "task")
+		size += ", " + Count(run.Tasks-run.Reserved, "task")
+	}
+	if run.Reserved > 0 {
+		size += " plus loops"
 	}
 	lines := []string{"", text + t.paint(dim, " ("+size+")") + t.where()}
 	if t.Logs != nil && (run.Command == "apply" || run.Command == "resume") { // said now: a terminal that hangs up shows nothing more

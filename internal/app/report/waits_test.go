@@ -11,7 +11,7 @@ import (
 
 func TestAWaitShowsItsLatestReadingAndItsLimit(t *testing.T) {
 	var log strings.Builder
-	sink := &plainSink{&log, transcript{Options{Look: Look{Width: 120}}, newTracker()}}
+	sink := &plainSink{&log, newTranscript(Options{Look: Look{Width: 120}})}
 	rowsAfter := func(waited time.Duration, body event.Body) string {
 		now := time.Date(2026, 3, 2, 0, 0, 0, 0, time.Local).Add(waited)
 		require.NoError(t, sink.Handle(t.Context(), event.Event{Time: now, Step: "verify", Host: "pve1", Body: body}))

@@ -163,7 +163,10 @@ func (s Step) migrations() string {
 	if back := homecomers(s.Home); back > 0 {
 		return fmt.Sprintf("%d out, %d back", s.MoveOuts, back)
 	}
-	return fmt.Sprint(s.MoveOuts)
+	if s.MoveOuts == 0 {
+		return "0"
+	}
+	return fmt.Sprintf("%d out", s.MoveOuts)
 }
 
 func (v Votes) String() string {

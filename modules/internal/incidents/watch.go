@@ -98,7 +98,7 @@ func (w *Watch) Plan(ctx context.Context, t module.Target) error {
 		return w.refuse(t, open)
 	}
 	for _, i := range w.record.Open {
-		t.Warn("", "no more nodes will be upgraded unless the incident "+i.Problem().Name()+" is accepted: "+i.String())
+		t.Warn("", "no more nodes will be upgraded unless the incident "+i.Problem().Name()+" is accepted: "+i.Event())
 	}
 	for _, i := range w.doubts {
 		t.Warn("", "no more nodes will be upgraded while this fault lasts: "+i.Event())
