@@ -65,7 +65,7 @@ func (s *Scheduler) acceptanceAdvice(h schedule.Hold) []string {
 		return lines
 	}
 	lines = append(lines, "For later runs, add this to the site:")
-	return append(lines, strings.Split(s.c.AcceptBlocks(s.doc.Site, h.By.Cluster, h.Accept...), "\n")...)
+	return append(lines, strings.Split(s.controller.AcceptBlocks(s.doc.Site, h.By.Cluster, h.Accept...), "\n")...)
 }
 
 // continueCommand returns the command that continues the round, including the cluster that causes the hold.
@@ -180,7 +180,7 @@ func (w *worker) heldMessage(o schedule.Outcome) notify.Message {
 		name = "schedule " + name
 	}
 	return notify.Message{
-		ID: w.messageIDPrefix(o.Due) + "/held", Moment: event.MomentAttention, Body: w.c.Secrets.Redact(strings.Join(lines, "\n")),
+		ID: w.messageIDPrefix(o.Due) + "/held", Moment: event.MomentAttention, Body: w.controller.Secrets.Redact(strings.Join(lines, "\n")),
 		Subject: "pxrun: the waves of " + name + " are on hold",
 	}
 }

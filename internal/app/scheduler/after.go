@@ -27,12 +27,12 @@ import (
 // for it. An unfinished waiting period is an ordinary skip. Any other reason needs attention, because the cluster
 // would silently miss its updates.
 func (w *worker) checkAfterBlock(ctx context.Context) (reason, moment string) {
-	w.tested, w.hold = nil, schedule.Hold{}
-	w.waiting = false
+	w.tested, w.afterHold = nil, schedule.Hold{}
+	w.inWaitingPeriod = false
 	if w.sch.After == nil {
 		return "", ""
 	}
-	sch, err := w.find(w.sch.After.Schedule)
+	sch, err := w.findSchedule(w.sch.After.Schedule)
 	if err != nil {
 		return err.Error(), event.MomentAttention
 	}
@@ -51,10 +51,10 @@ func (w *worker) checkAfterBlock(ctx context.Context) (reason, moment string) {
 	switch {
 	case err != nil:
 		return "schedule " + m.Name + ": " + err.Error(), event.MomentAttention
-	case w.hold.Cause != schedule.NoHold:
-		return w.hold.Reason, event.MomentAttention
+	case w.afterHold.Cause != schedule.NoHold:
+		return w.afterHold.Reason, event.MomentAttention
 	case m.Now.Before(w.sch.Ready(*m.Green)):
-		w.waiting = true
+		w.inWaitingPeriod = true
 		return fmt.Sprintf("the waiting period after schedule %s has not ended; it started %s",
 			m.Name, w.sch.Stamp(m.Green.Since)), event.MomentSkipped
 	case !w.sch.After.SameVersions:
@@ -86,8 +86,8 @@ func (w *worker) holdOnIncidents(ctx context.Context, first *worker, m schedule.
 	policy := w.incidentPolicy(m.Cluster, w.sch)
 	ofSoak, stopped, err := first.soakStore().Holding(ctx, current, first.incidentsSinceUpgrade(ctx, m, current, true), policy, true)
 	if open := slices.Concat(ofSoak, stopped); len(open) > 0 {
-		w.hold = schedule.IncidentsOf(m.Cluster, open)
-		w.hold.By, w.hold.Of = first.sch, w.sch
+		w.afterHold = schedule.IncidentsOf(m.Cluster, open)
+		w.afterHold.By, w.afterHold.Of = first.sch, w.sch
 	}
 	return record, err
 }
@@ -111,32 +111,32 @@ func (w *worker) testedVersions(
 	case !w.installsExactly(ctx):
 		return nil, w.requireTestedVersions(ctx, first.sch, versionsOf(states))
 	}
-	return testedBy([]leader{{first.sch.Cluster, states}}), nil
+	return testedBy([]firstWaveCluster{{first.sch.Cluster, states}}), nil
 }
 
 // testedFor returns the package versions that the first wave's clusters have tested for a cluster; nil without
 // leaders.
-func (s *Scheduler) testedFor(ctx context.Context, cluster string, leaders []leader) *module.TestedPackages {
+func (s *Scheduler) testedFor(ctx context.Context, cluster string, leaders []firstWaveCluster) *module.TestedPackages {
 	if len(leaders) == 0 {
 		return nil
 	}
-	if len(mostSimilarLeaders(leaders, leaders[0].nodes)) < len(leaders) {
+	if len(mostSimilarClusters(leaders, leaders[0].nodes)) < len(leaders) {
 		own, _ := s.readPackages(ctx, cluster) // its run reports the nodes that do not answer
-		leaders = mostSimilarLeaders(leaders, own)
+		leaders = mostSimilarClusters(leaders, own)
 	}
 	return testedBy(leaders)
 }
 
-// mostSimilarLeaders narrows leaders to those with the same Debian release as nodes, and then to those with the same
+// mostSimilarClusters narrows leaders to those with the same Debian release as nodes, and then to those with the same
 // repositories. A filter that would leave no leader is skipped.
-func mostSimilarLeaders(leaders []leader, nodes map[string]packages.State) []leader {
+func mostSimilarClusters(leaders []firstWaveCluster, nodes map[string]packages.State) []firstWaveCluster {
 	for _, trait := range []func(packages.State) string{
 		func(s packages.State) string { return s.OS.Codename },
 		func(s packages.State) string { return s.RepositoriesOf("pve") },
 	} {
 		own := lists.Map(slices.Collect(maps.Values(nodes)), trait)
 		shares := func(s packages.State) bool { return slices.Contains(own, trait(s)) }
-		same := lists.Filter(leaders, func(l leader) bool {
+		same := lists.Filter(leaders, func(l firstWaveCluster) bool {
 			return slices.ContainsFunc(slices.Collect(maps.Values(l.nodes)), shares)
 		})
 		if len(same) > 0 {
@@ -147,9 +147,9 @@ func mostSimilarLeaders(leaders []leader, nodes map[string]packages.State) []lea
 }
 
 // testedBy has the newest version of each package on the nodes of some clusters, and the kernels that these run.
-func testedBy(leaders []leader) *module.TestedPackages {
+func testedBy(leaders []firstWaveCluster) *module.TestedPackages {
 	tested := &module.TestedPackages{
-		By:       "cluster " + strings.Join(lists.Map(leaders, func(l leader) string { return l.cluster }), ", "),
+		By:       "cluster " + strings.Join(lists.Map(leaders, func(l firstWaveCluster) string { return l.cluster }), ", "),
 		Versions: map[string]string{}, Sources: map[string]string{},
 	}
 	keepNewest := func(versions map[string]string, name, version string) {
@@ -174,7 +174,7 @@ func testedBy(leaders []leader) *module.TestedPackages {
 
 // installsExactly reports whether the schedule's runbook upgrades with a module that keeps to the tested versions.
 func (w *worker) installsExactly(ctx context.Context) bool {
-	doc, problems, err := w.c.Read(ctx, w.Request(w.sch), false)
+	doc, problems, err := w.controller.Read(ctx, w.Request(w.sch), false)
 	if err != nil || problems.HasErrors() {
 		return false
 	}
@@ -219,8 +219,8 @@ func (w *worker) requireTestedVersions(ctx context.Context, first schedule.Sched
 	return nil
 }
 
-// fingerprint identifies the packages after a run; "" if no other schedule depends on them.
-func (w *worker) fingerprint(ctx context.Context, checks ...transport.Command) string {
+// readPackageFingerprint identifies the packages after a run; "" if no other schedule depends on them.
+func (w *worker) readPackageFingerprint(ctx context.Context, checks ...transport.Command) string {
 	leads := len(w.members) > 0 && w.members[0].Wave == w.sch.Wave
 	if !leads && !slices.ContainsFunc(w.doc.Schedules, func(other runbooks.Schedule) bool {
 		return other.After != nil && other.After.Schedule == w.sch.Name && other.After.SameVersions
@@ -229,7 +229,7 @@ func (w *worker) fingerprint(ctx context.Context, checks ...transport.Command) s
 	}
 	states, err := w.readPackages(ctx, w.sch.Cluster, checks...)
 	if err != nil {
-		w.c.View.Warn("the schedules that depend on " + w.sch.Name + " will wait for its next run: " + err.Error())
+		w.controller.View.Warn("the schedules that depend on " + w.sch.Name + " will wait for its next run: " + err.Error())
 		return ""
 	}
 	return versionsOf(states).Fingerprint()
@@ -256,7 +256,7 @@ func (s *Scheduler) readPackages(ctx context.Context, cluster string, before ...
 	for _, h := range s.hosts(cluster) {
 		p.Go(func() error {
 			state, err := s.packagesOf(ctx, h, before)
-			if s.isOff(h, err) {
+			if s.isAcceptedOffline(h, err) {
 				return nil
 			}
 			if err != nil {

@@ -129,17 +129,17 @@ func (w *worker) inheritAfter(ctx context.Context) error {
 // it writes nothing and only warns.
 func (u *Upgrade) propagateBlockedVersions(ctx context.Context, r schedule.Rollout, keep bool) {
 	read := lists.Filter(r, func(m schedule.Member) bool { return m.Unread == "" })
-	all := u.s.readBlockedVersions(ctx, lists.Map(read, func(m schedule.Member) string { return m.Cluster }))
+	all := u.scheduler.readBlockedVersions(ctx, lists.Map(read, func(m schedule.Member) string { return m.Cluster }))
 	for _, m := range read {
 		own := all[m.Cluster]
-		if u.isUnselected(m.Cluster) || (keep && u.s.copyBlockedVersions(ctx, all, m.Cluster, clustersAhead(r, m)) == nil) {
+		if u.isUnselected(m.Cluster) || (keep && u.scheduler.copyBlockedVersions(ctx, all, m.Cluster, clustersAhead(r, m)) == nil) {
 			continue
 		}
 		news := lists.Filter(all.inherited(m.Cluster, own, clustersAhead(r, m)), func(one packages.Rejection) bool {
 			return !one.Allowed && !own.Has(one.Package, one.Version)
 		})
 		if len(news) > 0 {
-			u.s.c.View.Warn(fmt.Sprintf("%s will skip the versions that are blocked on cluster %s: %s",
+			u.scheduler.controller.View.Warn(fmt.Sprintf("%s will skip the versions that are blocked on cluster %s: %s",
 				m.Cluster, news[0].Cluster, humanize.Few(lists.Map(news, packages.Rejection.String), 10)))
 		}
 	}

@@ -106,8 +106,8 @@ func Check(ctx context.Context, c *controller.Controller, site controller.Reques
 }
 
 func (s *Scheduler) checkState() Finding {
-	state, _ := s.c.StateDir() // s.folder returns the same error
-	own, err := s.folder()
+	state, _ := s.controller.StateDir() // s.folder returns the same error
+	own, err := s.createStateFolder()
 	for _, dir := range []string{state, own} {
 		if err == nil {
 			probe := dir + "/.check-" + rand.Text()
@@ -160,15 +160,15 @@ func (k checker) checkSchedule(ctx context.Context, sch schedule.Schedule) []Fin
 	subject := "schedule " + sch.Name
 	all := k.checkCluster(ctx, sch.Cluster)
 	if sch.After != nil {
-		if other, err := k.find(sch.After.Schedule); err == nil {
+		if other, err := k.findSchedule(sch.After.Schedule); err == nil {
 			all = append(all, k.checkCluster(ctx, other.Cluster)...)
 		}
 	}
 	if Failed(all) {
 		return append(all, Finding{Status: CheckWarning, Subject: subject, Detail: "not planned, because of the failures above"})
 	}
-	quiet := *k.c
-	quiet.View = quietView{k.c.View}
+	quiet := *k.controller
+	quiet.View = quietView{k.controller.View}
 	plan, err := quiet.Plan(ctx, k.Request(sch), "", controller.NewInterrupts())
 	see := "see " + k.command("schedule plan", sch.Name)
 	if err != nil {
@@ -178,7 +178,7 @@ func (k checker) checkSchedule(ctx context.Context, sch schedule.Schedule) []Fin
 		all = append(all, k.checkHosts(task.On)...)
 	}
 	all = append(all, k.checkGates(ctx, &quiet, sch)...)
-	next := sch.Next(k.c.Now())
+	next := sch.Next(k.controller.Now())
 	switch blocked := plan.Blocked(); {
 	case blocked != nil && plan.ExitCode(false) == engine.ExitRefused: // gates may be open by then
 		return append(all, Finding{CheckWarning, subject, "a run would be refused now: " + describeRefusals(plan, k.explained[sch.Cluster]), see})

@@ -26,7 +26,7 @@ func (s *Scheduler) checkLogin(ctx context.Context, h inventory.Host) Finding {
 	}
 	uid := strings.TrimSpace(string(r.Stdout))
 	switch {
-	case s.isOff(h, err):
+	case s.isAcceptedOffline(h, err):
 		return passed(subject, "the host is unreachable, and is accepted as offline")
 	case err != nil:
 		return Finding{CheckFailed, subject, strings.TrimPrefix(err.Error(), h.Name+": "), loginFix(err)}
@@ -56,7 +56,7 @@ func (k checker) checkHosts(names []string) []Finding {
 
 // checkCluster checks the hosts that keep a board, and the board.
 func (k checker) checkCluster(ctx context.Context, cluster string) []Finding {
-	st := k.store(cluster)
+	st := k.openBoard(cluster)
 	defer st.close()
 	names := st.Hosts()
 	all := k.checkHosts(names)

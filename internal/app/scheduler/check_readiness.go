@@ -22,7 +22,7 @@ func (s *Scheduler) checkReadiness(ctx context.Context, clusters []*inventory.Cl
 	answers := wait.All(clusters, checkAtOnce, func(cluster *inventory.Cluster) []readiness.Readiness {
 		r := s.site
 		r.Cluster = cluster.Name
-		return s.c.Readiness(ctx, s.net, s.doc, r)
+		return s.controller.Readiness(ctx, s.net, s.doc, r)
 	})
 	status := map[string]string{readiness.Ready: CheckOK, readiness.Blocked: CheckWarning, readiness.Unknown: CheckSkipped}
 	explained = map[string][]string{}
@@ -72,8 +72,8 @@ func (s *Scheduler) checkUnscheduled(ctx context.Context) (found []Finding) {
 	if len(s.doc.Site.Clusters) == 0 {
 		return nil
 	}
-	quiet := *s.c
-	quiet.View = quietView{s.c.View}
+	quiet := *s.controller
+	quiet.View = quietView{s.controller.View}
 	opened, err := Open(ctx, &quiet, s.site)
 	if err == nil {
 		found, _ = opened.checkReadiness(ctx, opened.doc.Site.Clusters)

@@ -41,9 +41,9 @@ type cursor struct {
 // firstLookBack lets the first tick of a schedule see a scheduled run of the same minute.
 const firstLookBack = 90 * time.Second
 
-// folder creates the site's controller.ScheduleFolder.
-func (s *Scheduler) folder() (string, error) {
-	dir, err := s.c.ScheduleFolder(s.site)
+// createStateFolder creates the site's controller.ScheduleFolder.
+func (s *Scheduler) createStateFolder() (string, error) {
+	dir, err := s.controller.ScheduleFolder(s.site)
 	if err != nil {
 		return "", err
 	}

@@ -40,7 +40,7 @@ func (s *Scheduler) digestJobs() []schedule.Schedule {
 
 // sendDigest sends the digest of a week, unless another controller has.
 func (w *worker) sendDigest(ctx context.Context, due time.Time) (schedule.Decision, error) {
-	if w.sch.TooLate(due, w.c.Now()) {
+	if w.sch.TooLate(due, w.controller.Now()) {
 		return schedule.Decision{Action: schedule.Done}, nil
 	}
 	for _, d := range w.doc.Schedules {
@@ -56,7 +56,7 @@ func (w *worker) sendDigest(ctx context.Context, due time.Time) (schedule.Decisi
 		var week []Status
 		for _, d := range w.doc.Schedules {
 			if d.Cluster == w.sch.Cluster {
-				count := d.CountLost(b, w.c.ScheduleMemory(w.site, d.Name), now, schedule.SkipPlanned)
+				count := d.CountLost(b, w.controller.ScheduleMemory(w.site, d.Name), now, schedule.SkipPlanned)
 				week = append(week, Status{Schedule: d.Schedule, Entry: *b.Entry(d.Name), Now: now, Success: count})
 			}
 		}

@@ -19,16 +19,16 @@ import (
 // checkDrift runs the drift check of a claimed scheduled run. The outcome has no status if the check was interrupted.
 func (w *worker) checkDrift(ctx context.Context, claim schedule.Claim) (schedule.Outcome, error) {
 	o := schedule.Outcome{Firing: claim.Firing}
-	found, err := w.c.Drift(ctx, w.requestForClaim(claim), w.sch.Undeclared, w.signals)
+	found, err := w.controller.Drift(ctx, w.requestForClaim(claim), w.sch.Undeclared, w.signals)
 	if ctx.Err() != nil || controller.ExitCode(err) == engine.ExitInterrupted {
 		return o, err
 	}
 	if err != nil {
 		found = &drift.Report{}
-		found.AddUnknown(drift.Place{}, err, w.c.Secrets.Redact)
+		found.AddUnknown(drift.Place{}, err, w.controller.Secrets.Redact)
 	}
 	if other := w.findOtherLease(ctx, claim); other != nil && claim.StartedBy == "" { // a run began meanwhile, and is half done
-		return o, &lockedOut{other}
+		return o, &leaseHeldError{other}
 	}
 	w.driftReport, o.Status, o.Reason = found, event.OK, found.Summary()
 	if len(found.Unknown) > 0 {
@@ -36,7 +36,7 @@ func (w *worker) checkDrift(ctx context.Context, claim schedule.Claim) (schedule
 		err = cmp.Or(err, fmt.Errorf("schedule %s: %s", w.sch.Name, o.Reason))
 	}
 	if claim.StartedBy != "" {
-		w.c.View.Info(fmt.Sprintf("%s: %s. See: %s", w.sch.Terms(), found.Summary(), w.command("schedule plan", w.sch.Name)))
+		w.controller.View.Info(fmt.Sprintf("%s: %s. See: %s", w.sch.Terms(), found.Summary(), w.command("schedule plan", w.sch.Name)))
 	}
 	return o, err
 }

@@ -19,10 +19,10 @@ import (
 // reportGone sends one message for each schedule that was removed or disabled, unless a new schedule does its work. Such
 // a schedule has no due runs, so the check of the last success cannot see it. Call reportGone before keepLastGood.
 func (s *Scheduler) reportGone(ctx context.Context) (err error) {
-	for _, name := range s.c.RememberedSchedules(s.site) {
-		local := s.c.ScheduleMemory(s.site, name)
+	for _, name := range s.controller.RememberedSchedules(s.site) {
+		local := s.controller.ScheduleMemory(s.site, name)
 		present := slices.ContainsFunc(s.doc.Schedules, func(d runbooks.Schedule) bool {
-			return d.Name == name && d.Continues(local, s.c.Now())
+			return d.Name == name && d.Continues(local, s.controller.Now())
 		})
 		if present || !local.Active {
 			continue
@@ -32,22 +32,22 @@ func (s *Scheduler) reportGone(ctx context.Context) (err error) {
 		if next, renamed := s.successorOf(local); !renamed {
 			failed = s.sendGone(ctx, name, local, heirs)
 		} else { // the count continues under the new name
-			local.Enabled = s.c.Now().Add(-firstLookBack).UTC() // the board may have an old count for that name
-			failed = s.c.SaveScheduleMemory(s.site, next.Name, local)
+			local.Enabled = s.controller.Now().Add(-firstLookBack).UTC() // the board may have an old count for that name
+			failed = s.controller.SaveScheduleMemory(s.site, next.Name, local)
 		}
 		for _, heir := range heirs {
 			err = errors.Join(err, s.saveFormerName(heir, name, local))
 		}
-		local.Missing = cmp.Or(local.Missing, s.c.Now())
-		local.Active = failed != nil && s.c.Now().Sub(local.Missing) < brokenRetry
-		err = errors.Join(err, failed, s.c.SaveScheduleMemory(s.site, name, local))
+		local.Missing = cmp.Or(local.Missing, s.controller.Now())
+		local.Active = failed != nil && s.controller.Now().Sub(local.Missing) < brokenRetry
+		err = errors.Join(err, failed, s.controller.SaveScheduleMemory(s.site, name, local))
 	}
 	return err
 }
 
 func (s *Scheduler) successorOf(old schedule.Memory) (runbooks.Schedule, bool) {
 	return lists.Find(s.doc.Schedules, func(d runbooks.Schedule) bool {
-		return d.Replaces(old) && !s.c.ScheduleMemory(s.site, d.Name).Active
+		return d.Replaces(old) && !s.controller.ScheduleMemory(s.site, d.Name).Active
 	})
 }
 
@@ -61,7 +61,7 @@ func (s *Scheduler) pauseInheritors(name string, old schedule.Memory) (heirs []s
 	_, keepsRunbook := s.successorOf(old)
 	for _, d := range s.doc.Schedules {
 		similar := d.Enabled && d.Cluster == old.Cluster && d.Drift == old.Drift
-		if !similar || s.c.ScheduleMemory(s.site, d.Name).Active {
+		if !similar || s.controller.ScheduleMemory(s.site, d.Name).Active {
 			continue
 		}
 		if d.Replaces(old) || (!keepsRunbook && !s.replacesAnother(d)) {
@@ -73,21 +73,21 @@ func (s *Scheduler) pauseInheritors(name string, old schedule.Memory) (heirs []s
 
 // replacesAnother reports whether a schedule with the same runbook has just left the site.
 func (s *Scheduler) replacesAnother(d runbooks.Schedule) bool {
-	return slices.ContainsFunc(s.c.RememberedSchedules(s.site), func(name string) bool {
-		old := s.c.ScheduleMemory(s.site, name)
+	return slices.ContainsFunc(s.controller.RememberedSchedules(s.site), func(name string) bool {
+		old := s.controller.ScheduleMemory(s.site, name)
 		return old.Active && d.Replaces(old) && !s.hasSchedule(name, old.Cluster)
 	})
 }
 
 func (s *Scheduler) saveFormerName(heir, name string, old schedule.Memory) error {
-	m := s.c.ScheduleMemory(s.site, heir)
+	m := s.controller.ScheduleMemory(s.site, heir)
 	if m.Cluster != old.Cluster {
 		m = schedule.Memory{Cluster: old.Cluster}
 	}
 	names := strings.Fields(m.Formerly + " " + old.Formerly + " " + name)
 	slices.Sort(names)
 	m.Formerly = strings.Join(slices.Compact(names), " ")
-	return s.c.SaveScheduleMemory(s.site, heir, m)
+	return s.controller.SaveScheduleMemory(s.site, heir, m)
 }
 
 func (s *Scheduler) sendGone(ctx context.Context, name string, local schedule.Memory, heirs []string) error {
@@ -96,11 +96,11 @@ func (s *Scheduler) sendGone(ctx context.Context, name string, local schedule.Me
 		what = "is disabled or has no future date"
 	}
 	m := notify.Message{
-		ID: name + "/gone/" + s.c.Now().UTC().Format(time.DateOnly), Moment: event.MomentAttention,
+		ID: name + "/gone/" + s.controller.Now().UTC().Format(time.DateOnly), Moment: event.MomentAttention,
 		Subject: "pxrun: schedule " + name + onClusterSuffix(local.Cluster) + " " + what,
 		Body: fmt.Sprintf("Schedule %s %s, so %s no longer starts its runbook %s.\n"+
 			"If you intended this, no action is needed. Otherwise check the site's files on that machine: %s",
-			name, what, s.c.Owner, local.Runbook, s.command("schedule list")),
+			name, what, s.controller.Owner, local.Runbook, s.command("schedule list")),
 	}
 	if len(heirs) > 0 {
 		m.Body += "\nIf the schedule was paused, the pause now applies to: " + strings.Join(heirs, ", ")
@@ -113,7 +113,7 @@ func (s *Scheduler) sendGone(ctx context.Context, name string, local schedule.Me
 		s.newWorker(box, nil).postLocally(m)
 		return nil
 	}
-	dir, err := s.folder()
+	dir, err := s.createStateFolder()
 	if err != nil {
 		return err
 	}

@@ -45,7 +45,7 @@ func (t Ticker) load(ctx context.Context) (*Scheduler, error) {
 			trouble = s.keepLastGood()
 		}
 	} else if ctx.Err() == nil {
-		trouble = (&Scheduler{c: t.Controller, site: t.Site}).reportBroken(ctx, err)
+		trouble = (&Scheduler{controller: t.Controller, site: t.Site}).reportBroken(ctx, err)
 	}
 	if trouble != nil {
 		t.Controller.View.Warn(trouble.Error())
@@ -54,7 +54,7 @@ func (t Ticker) load(ctx context.Context) (*Scheduler, error) {
 }
 
 func (s *Scheduler) keepLastGood() error {
-	dir, err := s.folder()
+	dir, err := s.createStateFolder()
 	if err != nil {
 		return err
 	}
@@ -66,16 +66,16 @@ func (s *Scheduler) keepLastGood() error {
 	for i, name := range s.doc.Names {
 		good.Files[paths[i]] = s.doc.Files[name].Bytes
 	}
-	return good.save(dir, s.c.Now())
+	return good.save(dir, s.controller.Now())
 }
 
 func (s *Scheduler) reportBroken(ctx context.Context, cause error) error {
-	dir, err := s.folder()
+	dir, err := s.createStateFolder()
 	if err != nil {
 		return err
 	}
 	good, ok := loadLastGood(dir)
-	now := s.c.Now()
+	now := s.controller.Now()
 	switch {
 	case !ok:
 		return nil
@@ -98,17 +98,17 @@ func (s *Scheduler) reportBroken(ctx context.Context, cause error) error {
 func (s *Scheduler) notifyLastGood(ctx context.Context, good lastGood, m notify.Message) error {
 	r := s.site
 	r.Files, r.Unsaved, r.SecretsOf = slices.Sorted(maps.Keys(good.Files)), good.Files, []string{}
-	doc, _, err := s.c.Read(ctx, r, true) // a calendar or a script may be what is broken: only the notify blocks matter
+	doc, _, err := s.controller.Read(ctx, r, true) // a calendar or a script may be what is broken: only the notify blocks matter
 	if err != nil {
 		return err
 	}
-	return s.c.Notify(ctx, doc, m)
+	return s.controller.Notify(ctx, doc, m)
 }
 
 func (s *Scheduler) sendBroken(ctx context.Context, good lastGood, cause error) error {
 	return s.notifyLastGood(ctx, good, notify.Message{
-		Moment: event.MomentMissed, Subject: "pxrun: schedules cannot run on " + s.c.Owner + ", fix the site's files",
-		Body: fmt.Sprintf("%s cannot load the site, so it cannot start any schedule. To see why, run on that machine: %s\n%s", s.c.Owner, s.command("schedule check"), cause),
+		Moment: event.MomentMissed, Subject: "pxrun: schedules cannot run on " + s.controller.Owner + ", fix the site's files",
+		Body: fmt.Sprintf("%s cannot load the site, so it cannot start any schedule. To see why, run on that machine: %s\n%s", s.controller.Owner, s.command("schedule check"), cause),
 	})
 }
 

@@ -9,8 +9,8 @@ import (
 	"github.com/pxrun/pxrun/internal/app/schedule"
 )
 
-// lockedOut is the error of a scheduled run that changed nothing because another run holds the lease.
-type lockedOut struct{ *engine.LockedError }
+// leaseHeldError is the error of a scheduled run that changed nothing because another run holds the lease.
+type leaseHeldError struct{ *engine.LockedError }
 
 // findOtherLease returns another run's lease on the schedule's hosts, or nil. Any node shows a cluster's lease.
 // Without a cluster, only the host that blocked the previous attempt is checked.
@@ -20,10 +20,10 @@ func (w *worker) findOtherLease(ctx context.Context, claim schedule.Claim) *engi
 		return nil //nolint:nilerr // the run finds the lease by itself then
 	}
 	if w.sch.Cluster != "" {
-		return w.c.Lease(ctx, w.net, w.board.Hosts()[0])
+		return w.controller.Lease(ctx, w.net, w.board.Hosts()[0])
 	}
 	if o := b.Entry(w.sch.Name).Obstacle; o != nil && o.Due.Equal(claim.Due) && o.Locked != "" {
-		return w.c.Lease(ctx, w.net, o.Locked)
+		return w.controller.Lease(ctx, w.net, o.Locked)
 	}
 	return nil
 }
@@ -32,7 +32,7 @@ func (w *worker) findOtherLease(ctx context.Context, claim schedule.Claim) *engi
 // run has ended.
 func (w *worker) postponeForLease(ctx context.Context, claim schedule.Claim, other *engine.LockedError) error {
 	reason := fmt.Sprintf("run %s of %s (%s) has the lease on %s", other.Owner.Run, other.Owner.Controller, other.Owner.Runbook, other.Host)
-	w.c.View.Info("schedule " + w.sch.Name + " is waiting: " + reason)
+	w.controller.View.Info("schedule " + w.sch.Name + " is waiting: " + reason)
 	return w.updateAndNotify(ctx, func(b *schedule.Board, now time.Time, post postFunc) error {
 		e, err := w.claimedEntry(b)
 		if err != nil {

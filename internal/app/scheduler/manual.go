@@ -15,11 +15,11 @@ import (
 
 // editEntry changes the entry of a schedule.
 func (s *Scheduler) editEntry(ctx context.Context, name string, change func(sch schedule.Schedule, b *schedule.Board, now time.Time) error) (status Status, err error) {
-	sch, err := s.find(name)
+	sch, err := s.findSchedule(name)
 	if err != nil {
 		return status, err
 	}
-	st := s.store(sch.Cluster)
+	st := s.openBoard(sch.Cluster)
 	defer st.close()
 	err = st.update(ctx, func(b *schedule.Board, now time.Time) error {
 		err := change(sch, b, now)
@@ -58,7 +58,7 @@ func (s *Scheduler) Pause(ctx context.Context, name, until, reason string) (Stat
 	return s.editEntry(ctx, name, func(sch schedule.Schedule, b *schedule.Board, now time.Time) (err error) {
 		e := b.Entry(name)
 		e.ResumedBy = ""
-		b.SetPause(sch, controller.SchedulesOn(s.doc, sch.Cluster), &schedule.Pause{By: s.c.Owner, Reason: s.c.Secrets.Redact(reason)})
+		b.SetPause(sch, controller.SchedulesOn(s.doc, sch.Cluster), &schedule.Pause{By: s.controller.Owner, Reason: s.controller.Secrets.Redact(reason)})
 		if until != "" {
 			e.Pause.Until, err = parseUntil(until, now.In(sch.Location))
 		}
@@ -85,7 +85,7 @@ func (s *Scheduler) Resume(ctx context.Context, name string) (Status, error) {
 	return s.editEntry(ctx, name, func(sch schedule.Schedule, b *schedule.Board, _ time.Time) error {
 		if e := b.Entry(name); e.Pause != nil {
 			b.SetPause(sch, controller.SchedulesOn(s.doc, sch.Cluster), nil)
-			e.ResumedBy = s.c.Owner
+			e.ResumedBy = s.controller.Owner
 		}
 		return nil
 	})
@@ -112,13 +112,13 @@ func (s *Scheduler) ApproveOnly(ctx context.Context, name string, due time.Time,
 			return refused("the approval request is for %s, but your files specify %s\nUse the same files as %s, or reject the request", q.Terms, sch.Terms(), q.AskedBy)
 		case yes && !now.Before(q.Until):
 			return refused("the approval request expired %s\nTo start the run now: %s", sch.Stamp(q.Until), s.command("schedule run", name))
-		case q.By != "" && !q.Yes && q.By != s.c.Owner:
+		case q.By != "" && !q.Yes && q.By != s.controller.Owner:
 			if !yes {
 				return nil // only the person who rejected first may withdraw the rejection
 			}
 			return refused("%s has rejected this run", q.By)
 		}
-		q.By, q.Yes = s.c.Owner, yes
+		q.By, q.Yes = s.controller.Owner, yes
 		return nil
 	})
 	if err != nil || !yes || status.AskedSettings == nil {
@@ -127,7 +127,7 @@ func (s *Scheduler) ApproveOnly(ctx context.Context, name string, due time.Time,
 	// This is not a refusal, because a person's shell often lacks the variables of the timer.
 	status.Settings = s.readSettings(ctx, status.Schedule)
 	if changed := status.ChangedSettings(&status.Entry); len(changed) > 0 {
-		s.c.View.Warn(fmt.Sprintf("the approval applies to the settings that %s had when it asked. Your settings differ: %s",
+		s.controller.View.Warn(fmt.Sprintf("the approval applies to the settings that %s had when it asked. Your settings differ: %s",
 			status.Question.AskedBy, strings.Join(changed, ", ")))
 	}
 	return status, nil
@@ -136,16 +136,16 @@ func (s *Scheduler) ApproveOnly(ctx context.Context, name string, due time.Time,
 // Run runs a schedule now, for a person, with a window that begins now. force overrides a blackout, a pause, an
 // after block and the waves.
 func (s *Scheduler) Run(ctx context.Context, name string, force bool, signals *controller.Interrupts) error {
-	sch, err := s.find(name)
+	sch, err := s.findSchedule(name)
 	if err != nil {
 		return err
 	}
-	if !s.site.AutoApprove && s.c.Prompter == nil && !sch.Drift {
+	if !s.site.AutoApprove && s.controller.Prompter == nil && !sch.Drift {
 		return controller.Invalid("no terminal to ask for approval.\nUse --auto-approve")
 	}
 	w := s.newWorker(sch, signals)
 	defer w.board.close()
-	w.forced, w.chosen = force, []string{sch.Cluster}
+	w.forced, w.selectedClusters = force, []string{sch.Cluster}
 	heldBack := func(reason string) error {
 		return refused("schedule %s may not start: %s\nOverride: --force", name, reason)
 	}
@@ -154,8 +154,8 @@ func (s *Scheduler) Run(ctx context.Context, name string, force bool, signals *c
 			s.refreshOutcomeOf(ctx, sch.After.Schedule)
 		}
 		reason, _ := w.checkAfterBlock(ctx)
-		if w.hold.Cause != schedule.NoHold {
-			reason = s.explainHold(nil, w.hold)
+		if w.afterHold.Cause != schedule.NoHold {
+			reason = s.explainHold(nil, w.afterHold)
 		}
 		if reason != "" {
 			return heldBack(reason)
@@ -173,7 +173,7 @@ func (s *Scheduler) Run(ctx context.Context, name string, force bool, signals *c
 		if dead := e.Claim; dead != nil {
 			e.Settle(schedule.Outcome{Firing: dead.Firing, Ended: now, Status: schedule.Interrupted, Reason: dead.Controller + " stopped"})
 		}
-		claim = e.Take(schedule.Claim{Firing: schedule.Firing{Due: now, StartedBy: s.c.Owner}, Deadline: sch.Deadline(now, now)}, now, s.me)
+		claim = e.Take(schedule.Claim{Firing: schedule.Firing{Due: now, StartedBy: s.controller.Owner}, Deadline: sch.Deadline(now, now)}, now, s.claimant)
 		return nil
 	})
 	if err != nil {

@@ -18,7 +18,7 @@ import (
 
 // command formats a pxrun command line with the flags that select the site.
 func (s *Scheduler) command(words ...string) string {
-	return "pxrun " + strings.Join(words, " ") + s.c.Hint(s.site)
+	return "pxrun " + strings.Join(words, " ") + s.controller.Hint(s.site)
 }
 
 func onClusterSuffix(cluster string) string {
@@ -42,7 +42,7 @@ func (w *worker) outboxItems(m notify.Message, only ...string) []outbox.Item {
 	if w.site.Lab {
 		m.Subject = "[lab] " + m.Subject
 	}
-	if _, err := w.find(w.sch.Name); err == nil { // internal jobs and removed schedules have no page
+	if _, err := w.findSchedule(w.sch.Name); err == nil { // internal jobs and removed schedules have no page
 		m.Schedule = w.sch.Name
 	}
 	to := notify.Recipients(w.outbox.Targets, m.Moment)
@@ -89,7 +89,7 @@ func (w *worker) updateAndNotify(ctx context.Context, change func(b *schedule.Bo
 	}
 	w.rememberCheck(w.sch.Name, check)
 	for _, m := range posted {
-		w.c.View.Info(m.Subject + "\n" + m.Body)
+		w.controller.View.Info(m.Subject + "\n" + m.Body)
 	}
 	if settled != nil {
 		signal := notify.PingFailure
@@ -116,14 +116,14 @@ func (w *worker) ping(ctx context.Context, signal, text string) {
 	if w.site.Lab {
 		text = "[lab] " + text
 	}
-	if err := w.c.Ping(ctx, *w.doc.Schedules[i].Ping, signal, text); err != nil {
-		w.c.View.Warn(fmt.Sprintf("schedule %s: its monitoring service was not notified of the %s: %v", w.sch.Name, signal, err))
+	if err := w.controller.Ping(ctx, *w.doc.Schedules[i].Ping, signal, text); err != nil {
+		w.controller.View.Warn(fmt.Sprintf("schedule %s: its monitoring service was not notified of the %s: %v", w.sch.Name, signal, err))
 	}
 }
 
 // postLocally logs a message and puts it into this machine's outbox, for when the board cannot be written.
 func (w *worker) postLocally(m notify.Message) {
-	w.c.View.Info(m.Subject + "\n" + m.Body)
+	w.controller.View.Info(m.Subject + "\n" + m.Body)
 	w.outbox.Post(w.outboxItems(m)...)
 }
 
@@ -144,7 +144,7 @@ func (w *worker) requestApproval(e *schedule.Entry, changed string, post postFun
 		body += "\nThe previous run: " + Status{Schedule: w.sch}.Describe(e.History[n-1])
 	}
 	m := notify.Message{
-		ID:     fmt.Sprintf("%s%s/%d", schedule.QuestionPrefix, w.messageIDPrefix(q.Due), w.c.Now().Unix()), // it may be asked anew
+		ID:     fmt.Sprintf("%s%s/%d", schedule.QuestionPrefix, w.messageIDPrefix(q.Due), w.controller.Now().Unix()), // it may be asked anew
 		Moment: event.MomentPaused, Subject: w.subject("needs an approval"), Body: body, Expires: q.Until,
 	}
 	if post(m, w.sch.Approval.Ask...) {
@@ -169,18 +169,18 @@ func (w *worker) outcomeMessage(o schedule.Outcome, moment string) notify.Messag
 	if o.Run == "" {
 		what += ", nothing was changed"
 		switch {
-		case moment == event.MomentAttention && w.hold.Cause != schedule.NoHold:
-			body += ".\n" + w.c.Secrets.Redact(strings.Join(w.Advice(nil, w.hold), "\n"))
+		case moment == event.MomentAttention && w.afterHold.Cause != schedule.NoHold:
+			body += ".\n" + w.controller.Secrets.Redact(strings.Join(w.Advice(nil, w.afterHold), "\n"))
 		case o.Status == event.Skipped:
 			body += ". To run it anyway: " + w.command("schedule run", w.sch.Name, "--force")
-		case w.removed == "":
+		case w.removalReason == "":
 			body += ". To run it now: " + w.command("schedule run", w.sch.Name)
 		}
 	} else {
 		what += ", resume it"
 		body += fmt.Sprintf(". To finish the run: %s\nA node may be out of service. See: %s", w.command("resume", o.Run), w.command("runs show", o.Run))
 	}
-	if next := w.sch.Next(w.c.Now()); !next.IsZero() {
+	if next := w.sch.Next(w.controller.Now()); !next.IsZero() {
 		body += "\nThe next run is " + w.sch.Stamp(next) + "."
 	}
 	return notify.Message{
@@ -194,8 +194,8 @@ func (w *worker) reportUnknown(due time.Time, cause error) {
 		return
 	}
 	body := fmt.Sprintf("%s could not reach the cluster to run %s (due %s). To see whether another controller ran it: %s\n%s",
-		w.c.Owner, w.sch.Runbook, w.sch.Stamp(due), w.command("schedule list"), transport.Explain(cause))
-	if end := w.sch.LatestStart(due); w.c.Now().Before(end) {
+		w.controller.Owner, w.sch.Runbook, w.sch.Stamp(due), w.command("schedule list"), transport.Explain(cause))
+	if end := w.sch.LatestStart(due); w.controller.Now().Before(end) {
 		body += "\nThe run can still start if the cluster is reachable before " + w.sch.Stamp(end) + "."
 	}
 	w.postLocally(notify.Message{
@@ -219,12 +219,12 @@ func (w *worker) conflictMessage(due time.Time, c schedule.Conflict) notify.Mess
 
 func (w *worker) takeoverMessage(dead schedule.Claim) notify.Message {
 	body := fmt.Sprintf("%s stopped during %s, and %s has taken over the run. The cluster needs no action. Check the controller that stopped.",
-		dead.Controller, w.sch.Runbook, w.c.Owner)
+		dead.Controller, w.sch.Runbook, w.controller.Owner)
 	if dead.HandedOver {
-		body = fmt.Sprintf("%s shut down during %s, and %s has taken over the run. No action needed.", dead.Controller, w.sch.Runbook, w.c.Owner)
+		body = fmt.Sprintf("%s shut down during %s, and %s has taken over the run. No action needed.", dead.Controller, w.sch.Runbook, w.controller.Owner)
 	}
 	if dead.Failure != "" {
-		body = fmt.Sprintf("%s could not resume %s, and %s is trying again. Cause: %s", dead.Controller, w.sch.Runbook, w.c.Owner, dead.Failure)
+		body = fmt.Sprintf("%s could not resume %s, and %s is trying again. Cause: %s", dead.Controller, w.sch.Runbook, w.controller.Owner, dead.Failure)
 	}
 	id := fmt.Sprintf("%s/takeover/%s", w.messageIDPrefix(dead.Due), dead.Token)
 	return notify.Message{ID: id, Moment: event.MomentTakeover, Subject: w.subject("was taken over"), Body: body}

@@ -17,7 +17,7 @@ import (
 func (s *Scheduler) policy(cluster string) checks.Policy {
 	r := s.site
 	r.Cluster = cluster
-	return s.c.Accepts(s.doc, r)
+	return s.controller.Accepts(s.doc, r)
 }
 
 // incidentPolicy adds the accept_incidents of the command and of a schedule.
@@ -33,7 +33,7 @@ type healthOverrides interface{ HealthOverrides() checks.Overrides }
 // healthPolicy adds the old overrides of the last health check in the schedule's runbook.
 func (s *Scheduler) healthPolicy(ctx context.Context, sch schedule.Schedule) checks.Policy {
 	policy := s.policy(sch.Cluster)
-	doc, problems, err := s.c.Read(ctx, s.Request(sch), false)
+	doc, problems, err := s.controller.Read(ctx, s.Request(sch), false)
 	if err != nil || problems.HasErrors() {
 		return policy
 	}
@@ -53,12 +53,12 @@ func (s *Scheduler) healthPolicy(ctx context.Context, sch schedule.Schedule) che
 	return policy.With(last)
 }
 
-func (s *Scheduler) mayBeOff(cluster, node string) bool {
+func (s *Scheduler) mayBeOffline(cluster, node string) bool {
 	return s.policy(cluster).Allows(pve.OfflineProblem(node))
 }
 
-// isOff reports whether an error is that of a node that is accepted as offline.
-func (s *Scheduler) isOff(h inventory.Host, err error) bool {
+// isAcceptedOffline reports whether an error is that of a node that is accepted as offline.
+func (s *Scheduler) isAcceptedOffline(h inventory.Host, err error) bool {
 	e, unreachable := errors.AsType[*transport.UnreachableError](err)
-	return unreachable && e.Phase != "authenticate" && s.mayBeOff(h.Cluster, h.Name)
+	return unreachable && e.Phase != "authenticate" && s.mayBeOffline(h.Cluster, h.Name)
 }

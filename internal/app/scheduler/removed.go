@@ -104,7 +104,7 @@ func (w *worker) sweepRemovedClaims(ctx context.Context, dir string) error {
 	for _, name := range names {
 		if claim := b.Entry(name).Claim; claim.Abandoned(now) {
 			gone := *w
-			gone.sch.Name, gone.removed = name, "the site of "+w.c.Owner+" does not have this schedule any more"
+			gone.sch.Name, gone.removalReason = name, "the site of "+w.controller.Owner+" does not have this schedule any more"
 			_, failed := gone.takeOver(ctx, *claim)
 			err = errors.Join(err, failed)
 		}

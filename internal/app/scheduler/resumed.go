@@ -19,7 +19,7 @@ func (s *Scheduler) readUnfinishedRun(ctx context.Context, sch schedule.Schedule
 	if id == "" {
 		return nil
 	}
-	record, err := s.c.RecordOver(ctx, s.net, s.doc, s.Request(sch), id)
+	record, err := s.controller.RecordOver(ctx, s.net, s.doc, s.Request(sch), id)
 	if err != nil {
 		return nil
 	}
@@ -46,7 +46,7 @@ func isRolledBack(record *journal.Record) bool {
 
 // describeReplacement says which later run has done the work of an unfinished run; "" if none has.
 func (s *Scheduler) describeReplacement(record *journal.Record) string {
-	store, err := s.c.Store()
+	store, err := s.controller.Store()
 	if err != nil || record == nil {
 		return ""
 	}
@@ -75,7 +75,7 @@ func unchangedSince(t time.Time) transport.Command {
 func (w *worker) resumedOutcomeWithVersions(ctx context.Context, record *journal.Record) (schedule.Outcome, bool) {
 	o, ok := resumedOutcome(record)
 	if ok && o.Succeeded() {
-		o.Versions = w.fingerprint(ctx, unchangedSince(o.Ended))
+		o.Versions = w.readPackageFingerprint(ctx, unchangedSince(o.Ended))
 	}
 	return o, ok
 }
@@ -99,7 +99,7 @@ func (w *worker) refreshOutcome(ctx context.Context) error {
 // refreshOutcomeOf calls refreshOutcome for the named schedule. It ignores errors, because the next reader of that
 // board reports them.
 func (s *Scheduler) refreshOutcomeOf(ctx context.Context, name string) {
-	if sch, err := s.find(name); err == nil {
+	if sch, err := s.findSchedule(name); err == nil {
 		w := s.newWorker(sch, nil)
 		defer w.board.close()
 		_ = w.refreshOutcome(ctx)

@@ -45,7 +45,7 @@ func (s *Scheduler) reviewJobs() (all []schedule.Schedule) {
 		for i := range policies {
 			policies[i].Place = ""
 		}
-		digest := sha256.Sum256(fmt.Appendf(nil, "%#v %d %v %q", accepted, len(checks.InForce(accepted, s.c.Now())), policies, upgrades))
+		digest := sha256.Sum256(fmt.Appendf(nil, "%#v %d %v %q", accepted, len(checks.InForce(accepted, s.controller.Now())), policies, upgrades))
 		all = append(all, schedule.Schedule{
 			Name: reviewPrefix + cluster.Name, Cluster: cluster.Name, Cron: fmt.Sprintf("%.8x", digest), Location: time.UTC,
 		})
@@ -66,18 +66,18 @@ func (s *Scheduler) reviewedUpgrades(cluster string) (words []string) {
 
 // runReview runs a review job. If the cluster cannot be checked, it sends a notification instead of failing.
 func (w *worker) runReview(ctx context.Context, dir string) error {
-	c, err := loadCursor(dir, w.sch, w.c.Now())
+	c, err := loadCursor(dir, w.sch, w.controller.Now())
 	if err != nil {
 		return err
 	}
 	failure := w.reviewOnce(ctx)
-	now := w.c.Now()
+	now := w.controller.Now()
 	c.NotBefore = now.Add(reviewEvery)
 	if failure == nil {
 		c.Failing = time.Time{}
 		return c.save(dir, w.sch.Name)
 	}
-	w.c.View.Warn("upgrade readiness, accepted problems and guest policies were not checked: " + transport.Explain(failure))
+	w.controller.View.Warn("upgrade readiness, accepted problems and guest policies were not checked: " + transport.Explain(failure))
 	if c.Failing.IsZero() || c.Failing.After(now) {
 		c.Failing = now
 	}
@@ -97,13 +97,13 @@ func (w *worker) reviewOnce(ctx context.Context) error {
 	claimed := false
 	err := w.board.update(ctx, func(b *schedule.Board, now time.Time) error {
 		w.shareCounts(b, now)
-		claimed = b.ClaimReview(w.sch.Cron, w.c.Owner, now, reviewEvery)
+		claimed = b.ClaimReview(w.sch.Cron, w.controller.Owner, now, reviewEvery)
 		return nil
 	})
 	if err != nil || !claimed {
 		return err
 	}
-	return w.c.Review(ctx, w.net, w.doc, w.Request(w.sch))
+	return w.controller.Review(ctx, w.net, w.doc, w.Request(w.sch))
 }
 
 // isLockedOut reports whether a failure to connect lasts until somebody acts.
@@ -119,8 +119,8 @@ func (w *worker) isLockedOut(failure error) bool {
 func (w *worker) reportUnchecked(ctx context.Context, since time.Time, failure error) {
 	const week = 7 * 24 * time.Hour
 	w.outbox.Post(w.outboxItems(notify.Message{
-		ID: fmt.Sprintf("%s/%d", w.messageIDPrefix(since), w.c.Now().Sub(since)/week), Moment: event.MomentAttention,
-		Subject: "pxrun: cluster " + w.sch.Cluster + ": the readiness check cannot run on " + w.c.Owner,
+		ID: fmt.Sprintf("%s/%d", w.messageIDPrefix(since), w.controller.Now().Sub(since)/week), Moment: event.MomentAttention,
+		Subject: "pxrun: cluster " + w.sch.Cluster + ": the readiness check cannot run on " + w.controller.Owner,
 		Body: fmt.Sprintf("The check has failed since %s, so the next upgrade may fail too. Run on that machine: %s\n%s",
 			w.sch.Stamp(since), w.command("schedule check"), transport.Explain(failure)),
 	})...)

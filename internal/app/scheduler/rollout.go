@@ -67,10 +67,10 @@ func (s *Scheduler) readBoards(ctx context.Context, members []schedule.Schedule)
 }
 
 func (w *worker) readMember(ctx context.Context) schedule.Member {
-	m := schedule.Member{Schedule: w.sch, Now: w.c.Now()}
+	m := schedule.Member{Schedule: w.sch, Now: w.controller.Now()}
 	b, now, err := w.board.read(ctx)
 	if err != nil {
-		m.Unread = oneLine(w.c.Secrets.Redact(transport.Explain(err)))
+		m.Unread = oneLine(w.controller.Secrets.Redact(transport.Explain(err)))
 		return m
 	}
 	e := b.Entry(w.sch.Name)
@@ -103,8 +103,8 @@ func (s *Scheduler) readBegunRounds(ctx context.Context, r schedule.Rollout) {
 	}
 }
 
-// leader is a cluster that upgrades first, with the packages that have soaked on its nodes.
-type leader struct {
+// firstWaveCluster is a cluster that upgrades first, with the packages that have soaked on its nodes.
+type firstWaveCluster struct {
 	cluster string
 	nodes   map[string]packages.State
 }
@@ -112,7 +112,7 @@ type leader struct {
 // examineClusters adds to r the incidents and health problems of the clusters that others wait for. If keep is true,
 // it stores the incidents and their acceptances on the clusters. It returns the first wave's clusters, or nil unless
 // all of them are upgraded and unchanged.
-func (s *Scheduler) examineClusters(ctx context.Context, r schedule.Rollout, keep bool) (leaders []leader) {
+func (s *Scheduler) examineClusters(ctx context.Context, r schedule.Rollout, keep bool) (leaders []firstWaveCluster) {
 	type result struct {
 		member schedule.Member
 		nodes  map[string]packages.State
@@ -126,10 +126,10 @@ func (s *Scheduler) examineClusters(ctx context.Context, r schedule.Rollout, kee
 	for i, found := range results {
 		r[i] = found.member
 		if r.First(found.member) {
-			leaders = append(leaders, leader{found.member.Cluster, found.nodes})
+			leaders = append(leaders, firstWaveCluster{found.member.Cluster, found.nodes})
 		}
 	}
-	if slices.ContainsFunc(leaders, func(l leader) bool { return l.nodes == nil }) {
+	if slices.ContainsFunc(leaders, func(l firstWaveCluster) bool { return l.nodes == nil }) {
 		return nil
 	}
 	return leaders
@@ -146,7 +146,7 @@ func (w *worker) examineCluster(
 	}
 	record, err := w.findIncidents(ctx, r, m, keep)
 	if err != nil {
-		m.Unread, m.Began = oneLine(w.c.Secrets.Redact(transport.Explain(err))), nil
+		m.Unread, m.Began = oneLine(w.controller.Secrets.Redact(transport.Explain(err))), nil
 		return nil
 	}
 	waitsBehind := func(o schedule.Member) bool { return o.Wave != m.Wave && open(o) }
@@ -182,12 +182,12 @@ func (w *worker) findIncidents(
 	return record, err
 }
 
-// elsewhereWithin limits the check of other clusters, because a node stays drained meanwhile.
-const elsewhereWithin = 2 * time.Minute
+// otherClustersTimeout limits the check of other clusters, because a node stays drained meanwhile.
+const otherClustersTimeout = 2 * time.Minute
 
 // incidentsElsewhere returns the incidents of the other clusters in the same round. A running upgrade calls it.
 func (w *worker) incidentsElsewhere(ctx context.Context) ([]incident.Incident, error) {
-	ctx, cancel := context.WithTimeout(ctx, elsewhereWithin)
+	ctx, cancel := context.WithTimeout(ctx, otherClustersTimeout)
 	defer cancel()
 	r := w.readBoards(ctx, w.members)
 	me := r[w.memberIndex()]
@@ -222,7 +222,7 @@ func (w *worker) incidentsElsewhere(ctx context.Context) ([]incident.Incident, e
 // checkHealth returns the reason why pxrun status finds a cluster unhealthy, or "". The reason omits measured values,
 // so it stays the same while the problem lasts. accept lists the problems to accept, if that would end the hold.
 func (s *Scheduler) checkHealth(ctx context.Context, sch schedule.Schedule) (reason string, accept []string) {
-	status := s.c.StatusOver(ctx, s.net, s.doc, s.Request(sch))
+	status := s.controller.StatusOver(ctx, s.net, s.doc, s.Request(sch))
 	if status.Code() == engine.ExitDone {
 		return "", nil
 	}

@@ -23,8 +23,8 @@ var (
 	errWindowOver = errors.New("the schedule's window ended before the run could start")
 )
 
-// settleWithin bounds what is done for a scheduled run after its run, also after an interrupt.
-const settleWithin = 5 * time.Minute
+// recordOutcomeTimeout bounds what is done for a scheduled run after its run, also after an interrupt.
+const recordOutcomeTimeout = 5 * time.Minute
 
 // runClaim starts or resumes the run that this process has claimed. It renews the claim meanwhile, and records the
 // outcome on the board.
@@ -37,9 +37,9 @@ func (w *worker) runClaim(ctx context.Context, claim schedule.Claim) error {
 
 	o, moment, failure := w.startOrResume(ctx, claim)
 	w.lastRunID = o.Run
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleWithin)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recordOutcomeTimeout)
 	defer cancel()
-	if locked, ok := errors.AsType[*lockedOut](failure); ok {
+	if locked, ok := errors.AsType[*leaseHeldError](failure); ok {
 		return w.postponeForLease(ctx, claim, locked.LockedError)
 	}
 	handedOver := w.signals.HandingOver() && w.localRunStatus(o.Run) == ""
@@ -62,14 +62,14 @@ func (w *worker) runClaim(ctx context.Context, claim schedule.Claim) error {
 			return nil
 		}
 		return errors.Join(failure, w.updateClaimedEntry(ctx, func(e *schedule.Entry, now time.Time) {
-			e.Claim.Expires, e.Claim.Failure = now, w.c.Secrets.Redact(transport.Explain(failure))
+			e.Claim.Expires, e.Claim.Failure = now, w.controller.Secrets.Redact(transport.Explain(failure))
 		}))
 	}
 	if o.Succeeded() && !w.sch.Drift {
 		o.Versions = w.beginSoak(ctx, o.Run)
 		defer w.wakeMonitor()
 	}
-	o.Reason = w.c.Secrets.Redact(o.Reason)
+	o.Reason = w.controller.Secrets.Redact(o.Reason)
 	report := moment != "" && claim.StartedBy == ""
 	err := w.updateAndNotify(ctx, func(b *schedule.Board, now time.Time, post postFunc) error {
 		e, err := w.claimedEntry(b)
@@ -127,7 +127,7 @@ func (w *worker) startOrResume(ctx context.Context, claim schedule.Claim) (o sch
 	}
 	started := false
 	r.Starting = func(ctx context.Context, id string) error {
-		if claim.Run == "" && !claim.Deadline.IsZero() && !w.c.Now().Before(claim.Deadline) { // BeginBy holds back only rolling blocks
+		if claim.Run == "" && !claim.Deadline.IsZero() && !w.controller.Now().Before(claim.Deadline) { // BeginBy holds back only rolling blocks
 			return errWindowOver
 		}
 		started = true
@@ -147,7 +147,7 @@ func (w *worker) startOrResume(ctx context.Context, claim schedule.Claim) (o sch
 		if claim.StartedBy == "" { // only a person changes the arguments that the run began with
 			r.Arguments, r.SpareArguments = nil, r.Arguments
 		}
-		err = w.c.Resume(ctx, claim.Run, r, w.signals)
+		err = w.controller.Resume(ctx, claim.Run, r, w.signals)
 		if len(controller.DoubtsOf(err)) > 0 { // every further takeover would meet the same doubts
 			o.Status = schedule.Interrupted
 			o.Reason = "its controller stopped, and a person must choose whether to continue or to start over"
@@ -158,7 +158,7 @@ func (w *worker) startOrResume(ctx context.Context, claim schedule.Claim) (o sch
 	}
 	if claim.StartedBy == "" {
 		if other := w.findOtherLease(ctx, claim); other != nil {
-			return o, "", &lockedOut{other}
+			return o, "", &leaseHeldError{other}
 		}
 		r.Locked = func(other *engine.LockedError) { locked = other }
 		if claim.AfterFailure && w.refreshOutcome(ctx) == nil {
@@ -190,9 +190,9 @@ func (w *worker) startOrResume(ctx context.Context, claim schedule.Claim) (o sch
 		return o, "", err
 	}
 	r.Tested = w.tested
-	o.Run, err = w.c.Apply(ctx, r, w.signals)
+	o.Run, err = w.controller.Apply(ctx, r, w.signals)
 	if locked != nil {
-		return o, "", &lockedOut{locked}
+		return o, "", &leaseHeldError{locked}
 	}
 	switch o.Status = w.localRunStatus(o.Run); {
 	case errors.Is(err, errWindowOver):
@@ -215,7 +215,7 @@ func (w *worker) prepareNewRun(ctx context.Context, claim schedule.Claim) error 
 
 // localRunStatus is how a run of this machine ended; "" if it has not, or that cannot be read.
 func (w *worker) localRunStatus(id string) event.Status {
-	runs, err := w.c.Store()
+	runs, err := w.controller.Store()
 	if err != nil || id == "" {
 		return ""
 	}
@@ -230,11 +230,11 @@ func (w *worker) localRunStatus(id string) event.Status {
 // claim, and afterwards the lease excludes a second controller.
 func (w *worker) renewClaim(ctx context.Context) {
 	for pause := schedule.RenewEvery; wait.Sleep(ctx, pause) == nil; {
-		switch err := w.updateClaimedEntry(ctx, func(e *schedule.Entry, now time.Time) { e.Take(*e.Claim, now, w.me) }); {
+		switch err := w.updateClaimedEntry(ctx, func(e *schedule.Entry, now time.Time) { e.Take(*e.Claim, now, w.claimant) }); {
 		case errors.Is(err, errClaimLost):
 			return
 		case err != nil:
-			pause = watchEvery
+			pause = pollInterval
 		default:
 			pause = schedule.RenewEvery
 		}
@@ -255,7 +255,7 @@ func (w *worker) updateClaimedEntry(ctx context.Context, change func(e *schedule
 // claimedEntry returns the schedule's entry, or errClaimLost if this process no longer holds the claim.
 func (w *worker) claimedEntry(b *schedule.Board) (*schedule.Entry, error) {
 	e := b.Entry(w.sch.Name)
-	if e.Claim == nil || e.Claim.Token != w.me.Token {
+	if e.Claim == nil || e.Claim.Token != w.claimant.Token {
 		return nil, errClaimLost
 	}
 	return e, nil

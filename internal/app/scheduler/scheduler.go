@@ -19,11 +19,11 @@ import (
 
 // Scheduler works on the schedules of one site.
 type Scheduler struct {
-	c    *controller.Controller
-	site controller.Request
-	doc  *runbooks.Document
-	me   schedule.Holder
-	net  controller.Network // nil unless opened
+	controller *controller.Controller
+	site       controller.Request
+	doc        *runbooks.Document
+	claimant   schedule.Holder
+	net        controller.Network // nil unless opened
 	// applying lists the clusters of a manual `pxrun apply`, which ignores the arguments of schedules. Otherwise it is
 	// nil.
 	applying []string
@@ -35,7 +35,7 @@ func Load(ctx context.Context, c *controller.Controller, site controller.Request
 	if err != nil {
 		return nil, err
 	}
-	return &Scheduler{c: c, site: site, doc: doc}, nil
+	return &Scheduler{controller: c, site: site, doc: doc}, nil
 }
 
 // Open reads a site and prepares its connections. Close must be called.
@@ -58,7 +58,7 @@ func Open(ctx context.Context, c *controller.Controller, site controller.Request
 	if err != nil {
 		return nil, err
 	}
-	return &Scheduler{c: c, site: site, doc: doc, net: network, me: schedule.Holder{Controller: c.Owner, Token: rand.Text()}}, nil
+	return &Scheduler{controller: c, site: site, doc: doc, net: network, claimant: schedule.Holder{Controller: c.Owner, Token: rand.Text()}}, nil
 }
 
 // Close closes the connections of an opened scheduler.
@@ -84,7 +84,7 @@ func (s *Scheduler) Schedules(names ...string) ([]schedule.Schedule, error) {
 	return chosen, nil
 }
 
-func (s *Scheduler) find(name string) (schedule.Schedule, error) {
+func (s *Scheduler) findSchedule(name string) (schedule.Schedule, error) {
 	found, err := s.Schedules(name)
 	if err != nil {
 		return schedule.Schedule{}, err

@@ -33,7 +33,7 @@ func (s *Scheduler) readSettings(ctx context.Context, sch schedule.Schedule) *sc
 
 // readFingerprints loads the site as the run would, because only that evaluates the hooks and the arguments.
 func (s *Scheduler) readFingerprints(ctx context.Context, sch schedule.Schedule) map[string]string {
-	doc, problems, err := s.c.Read(ctx, s.Request(sch), false)
+	doc, problems, err := s.controller.Read(ctx, s.Request(sch), false)
 	if err != nil || problems.HasErrors() { // the run fails for the same reason, and reports it
 		doc = s.doc
 	}
@@ -69,7 +69,7 @@ func (w *worker) saveApproval(ctx context.Context) error {
 
 // checkApproval compares the worker's settings with the approved settings. A manual start needs no approval.
 func (w *worker) checkApproval(ctx context.Context, r schedule.Rollout) schedule.Hold {
-	if w.chosen != nil || r[0].Approval == nil {
+	if w.selectedClusters != nil || r[0].Approval == nil {
 		return schedule.Hold{}
 	}
 	return r.ApprovalHold(r[w.memberIndex()], w.readSettingsHash(ctx, w.sch))

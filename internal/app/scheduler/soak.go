@@ -43,9 +43,9 @@ func (w *worker) needsSoak() bool { return w.sch.Wave != nil || len(w.followers(
 // unchanged if the earlier soak continues.
 func (w *worker) beginSoak(ctx context.Context, run string) string {
 	if !w.needsSoak() {
-		return w.fingerprint(ctx)
+		return w.readPackageFingerprint(ctx)
 	}
-	u := soak.Upgrade{Run: run, Fingerprint: w.fingerprint(ctx)}
+	u := soak.Upgrade{Run: run, Fingerprint: w.readPackageFingerprint(ctx)}
 	b, now, err := w.board.read(ctx)
 	if err != nil {
 		return u.Fingerprint // readSoakRecord rebuilds the missing baseline
@@ -53,7 +53,7 @@ func (w *worker) beginSoak(ctx context.Context, run string) string {
 	u.Round, u.Ended = b.Round(w.sch.Name).Number, now
 	record, err := w.soakStore().Begin(ctx, u)
 	if err != nil {
-		w.c.View.Warn("cannot record the start time of the soak, so the time will be read from the nodes' logs: " + err.Error())
+		w.controller.View.Warn("cannot record the start time of the soak, so the time will be read from the nodes' logs: " + err.Error())
 		return u.Fingerprint
 	}
 	return record.Fingerprint
@@ -100,7 +100,7 @@ func (w *worker) closeSoak(ctx context.Context, r schedule.Rollout) error {
 		return err
 	}
 	lacks := func(follower schedule.Schedule) bool { return !w.hasFollowed(ctx, follower, record) }
-	inWaves := w.sch.Wave != nil && (w.partial || r.Awaited(m, record.Round))
+	inWaves := w.sch.Wave != nil && (w.omitsClusters || r.Awaited(m, record.Round))
 	if !inWaves && !slices.ContainsFunc(w.followers(), lacks) {
 		return w.soakStore().Update(ctx, (*soak.Record).End)
 	}
@@ -119,7 +119,7 @@ func (w *worker) incidentsSinceUpgrade(ctx context.Context, m schedule.Member, r
 
 // hasFollowed reports whether a schedule has succeeded since another cluster got its packages.
 func (s *Scheduler) hasFollowed(ctx context.Context, follower schedule.Schedule, record soak.Record) bool {
-	st := s.store(follower.Cluster)
+	st := s.openBoard(follower.Cluster)
 	defer st.close()
 	b, _, err := st.read(ctx)
 	return err == nil && b.Entry(follower.Name).LastGood().Due.After(record.Since)
@@ -142,7 +142,7 @@ func (w *worker) readSoakedPackages(
 		return nil, stale, nil
 	}
 	maps.DeleteFunc(states, func(node string, _ packages.State) bool { // it has missed the upgrade, and catches up later
-		return record.Installed.Kernels[node] == "" && w.mayBeOff(w.sch.Cluster, node)
+		return record.Installed.Kernels[node] == "" && w.mayBeOffline(w.sch.Cluster, node)
 	})
 	if len(states) == 0 {
 		return nil, stale, nil

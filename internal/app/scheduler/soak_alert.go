@@ -31,7 +31,7 @@ func (w *worker) updateSoakAlert(ctx context.Context, m schedule.Member, state *
 	switch {
 	case !hasFault(m):
 		w.clearSoakAlert(ctx, state)
-	case state.Message == "", hasFinalFault(m) && !state.Final:
+	case state.Message == "", hasPermanentFault(m) && !state.Final:
 		w.sendSoakAlert(ctx, m, state)
 	}
 }
@@ -61,7 +61,7 @@ func (w *worker) sendSoakAlert(ctx context.Context, m schedule.Member, state *so
 	next.outbox.Flush(ctx)
 	state.Message = message.ID
 	state.Board = next.sch.Name
-	state.Final = hasFinalFault(m)
+	state.Final = hasPermanentFault(m)
 }
 
 // soakAlert is the message of a hold on the worker's schedule.
@@ -72,7 +72,7 @@ func (w *worker) soakAlert(soaking schedule.Member, hold schedule.Hold) notify.M
 		return w.heldMessage(schedule.Outcome{Reason: hold.Reason})
 	}
 	lines := append([]string{"Schedule " + w.sch.Name + " is on hold: " + hold.Reason + "."}, w.Advice(r, hold)...)
-	return notify.Message{Moment: event.MomentAttention, Subject: w.subject("is on hold"), Body: w.c.Secrets.Redact(strings.Join(lines, "\n"))}
+	return notify.Message{Moment: event.MomentAttention, Subject: w.subject("is on hold"), Body: w.controller.Secrets.Redact(strings.Join(lines, "\n"))}
 }
 
 // clearSoakAlert forgets the message of a fault that is over, so that its return is notified.
@@ -80,8 +80,8 @@ func (w *worker) clearSoakAlert(ctx context.Context, state *soakMonitorState) {
 	if state.Message == "" {
 		return
 	}
-	if sch, err := w.find(state.Board); err == nil {
-		st := w.store(sch.Cluster)
+	if sch, err := w.findSchedule(state.Board); err == nil {
+		st := w.openBoard(sch.Cluster)
 		defer st.close()
 		_ = st.update(ctx, func(b *schedule.Board, _ time.Time) error { // an error only suppresses a second alert for the same fault
 			maps.DeleteFunc(b.Outbox.Sent, func(key string, _ time.Time) bool { return strings.HasPrefix(key, state.Message+" ") })

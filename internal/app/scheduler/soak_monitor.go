@@ -45,7 +45,7 @@ func soakMonitorJob(sch schedule.Schedule) schedule.Schedule {
 	return schedule.Schedule{Name: monitorPrefix + sch.Name, Cluster: sch.Cluster, Location: time.UTC}
 }
 
-func (s *Scheduler) monitors() (all []schedule.Schedule) {
+func (s *Scheduler) soakMonitorJobs() (all []schedule.Schedule) {
 	for _, d := range s.doc.Schedules {
 		if s.isMonitored(d.Schedule) {
 			all = append(all, soakMonitorJob(d.Schedule))
@@ -92,34 +92,34 @@ func (w *worker) wakeMonitor() {
 	if !w.isMonitored(w.sch) {
 		return
 	}
-	dir, err := w.folder()
+	dir, err := w.createStateFolder()
 	if err != nil {
 		return // no tick works without that folder
 	}
 	job := soakMonitorJob(w.sch)
-	c, err := loadCursor(dir, job, w.c.Now())
+	c, err := loadCursor(dir, job, w.controller.Now())
 	c.NotBefore = time.Time{}
 	if err := errors.Join(err, c.save(dir, job.Name)); err != nil {
-		w.c.View.Warn("the health checks during the soak may start an hour late: " + err.Error())
+		w.controller.View.Warn("the health checks during the soak may start an hour late: " + err.Error())
 	}
 }
 
 // monitorSoak runs with every tick during a soak. Otherwise it runs hourly, for a soak that another machine has begun.
 func (s *Scheduler) monitorSoak(ctx context.Context, dir string, job schedule.Schedule) error {
-	sch, err := s.find(strings.TrimPrefix(job.Name, monitorPrefix))
+	sch, err := s.findSchedule(strings.TrimPrefix(job.Name, monitorPrefix))
 	if err != nil {
 		return err
 	}
-	c, err := loadCursor(dir, job, s.c.Now())
+	c, err := loadCursor(dir, job, s.controller.Now())
 	if err != nil {
 		return err
 	}
 	w := s.newWorker(sch, nil)
 	defer w.board.close()
-	began := s.c.Now()
+	began := s.controller.Now()
 	m := w.checkSoak(ctx, &c.Soak)
-	if hasFault(m) && !hasFinalFault(m) && c.Soak.Message == "" {
-		if err := wait.Sleep(ctx, confirmAfter-s.c.Now().Sub(began)); err != nil {
+	if hasFault(m) && !hasPermanentFault(m) && c.Soak.Message == "" {
+		if err := wait.Sleep(ctx, confirmAfter-s.controller.Now().Sub(began)); err != nil {
 			return err
 		}
 		m = w.checkSoak(ctx, &c.Soak)
@@ -133,15 +133,15 @@ func (s *Scheduler) monitorSoak(ctx context.Context, dir string, job schedule.Sc
 	}
 	pause := reviewEvery
 	if soaking || m.Claim.Live(m.Now) {
-		pause = watchEvery // the next tick
+		pause = pollInterval // the next tick
 	}
-	c.NotBefore = s.c.Now().Add(pause)
+	c.NotBefore = s.controller.Now().Add(pause)
 	return c.save(dir, job.Name)
 }
 
 func hasFault(m schedule.Member) bool { return m.Unread != "" || len(m.Incidents) > 0 }
 
-func hasFinalFault(m schedule.Member) bool {
+func hasPermanentFault(m schedule.Member) bool {
 	return slices.ContainsFunc(m.Incidents, func(i incident.Incident) bool { return !i.MayPass() })
 }
 

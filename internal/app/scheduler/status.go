@@ -46,22 +46,22 @@ func (s *Scheduler) List(ctx context.Context, names ...string) ([]Status, error)
 	schedules, err := s.Schedules(names...)
 	all, byCluster := make([]Status, len(schedules)), map[string][]*Status{}
 	for i, sch := range schedules {
-		all[i] = Status{Schedule: sch, Now: s.c.Now()}
+		all[i] = Status{Schedule: sch, Now: s.controller.Now()}
 		byCluster[sch.Cluster] = append(byCluster[sch.Cluster], &all[i])
 	}
 	p := pool.New().WithMaxGoroutines(maxConnections)
 	for cluster, statuses := range byCluster {
 		p.Go(func() {
-			st := s.store(cluster)
+			st := s.openBoard(cluster)
 			defer st.close()
 			b, now, err := st.read(ctx)
 			if err != nil {
 				b = &schedule.Board{}
 			}
-			undelivered := s.c.Outbox(s.doc, s.site, cluster, nil).Waiting(b.Outbox)
+			undelivered := s.controller.Outbox(s.doc, s.site, cluster, nil).Waiting(b.Outbox)
 			for _, status := range statuses {
 				status.Err, status.Undelivered = err, undelivered
-				local := s.c.ScheduleMemory(s.site, status.Name)
+				local := s.controller.ScheduleMemory(s.site, status.Name)
 				if err != nil {
 					status.Success = status.CountLost(local.Board(status.Name), local, status.Now, schedule.SkipPlanned)
 					status.Problem = s.stalledFinding(status.Schedule, status.Success, nil)
@@ -91,10 +91,10 @@ func (s *Scheduler) readOpenQuestion(ctx context.Context, sch schedule.Schedule,
 	if !claim.Live(now) || claim.Run == "" {
 		return ""
 	}
-	if _, err := s.c.RecordOver(ctx, s.net, s.doc, s.Request(sch), claim.Run); err != nil {
+	if _, err := s.controller.RecordOver(ctx, s.net, s.doc, s.Request(sch), claim.Run); err != nil {
 		return ""
 	}
-	return s.c.Asks(claim.Run)
+	return s.controller.Asks(claim.Run)
 }
 
 // State is one word for the state of the schedule, and a phrase with the details.

@@ -13,7 +13,9 @@ import (
 // store keeps the board of one cluster. It is safe for concurrent use.
 type store struct{ *board.Store }
 
-func (s *Scheduler) store(cluster string) *store { return &store{s.c.Board(s.doc, s.net, cluster)} }
+func (s *Scheduler) openBoard(cluster string) *store {
+	return &store{s.controller.Board(s.doc, s.net, cluster)}
+}
 
 func (st *store) close() { st.Close() }
 

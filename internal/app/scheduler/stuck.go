@@ -28,7 +28,7 @@ func OpenOrOffline(ctx context.Context, c *controller.Controller, site controlle
 	if doc, _, err := c.Read(ctx, site, true); err == nil && doc != nil { // with the secrets that can be read
 		s.doc.Notifies = doc.Notifies
 	}
-	s.net, s.me = offline{cause}, schedule.Holder{Controller: c.Owner}
+	s.net, s.claimant = offline{cause}, schedule.Holder{Controller: c.Owner}
 	return s, nil
 }
 
@@ -48,7 +48,7 @@ const stuckFor = 10 * time.Minute
 // reports the scheduled runs whose window has just
 // ended, unless another controller has run them.
 func (s *Scheduler) reportStuck(ctx context.Context, cause error) error {
-	now := s.c.Now()
+	now := s.controller.Now()
 	ended := func(sch schedule.Schedule) (due time.Time, ok bool) {
 		due = sch.Next(now.Add(-stuckFor - sch.LatestStart(now).Sub(now)))
 		return due, sch.Enabled && !due.IsZero() && !now.Before(sch.LatestStart(due))
@@ -58,11 +58,11 @@ func (s *Scheduler) reportStuck(ctx context.Context, cause error) error {
 	if len(all) == 0 {
 		return nil
 	}
-	open, err := OpenOrOffline(ctx, s.c, s.site)
+	open, err := OpenOrOffline(ctx, s.controller, s.site)
 	if err != nil {
 		return err
 	}
-	reason := s.c.Secrets.Redact(fmt.Sprintf("%s cannot start the run: %v", s.c.Owner, cause))
+	reason := s.controller.Secrets.Redact(fmt.Sprintf("%s cannot start the run: %v", s.controller.Owner, cause))
 	for _, sch := range all {
 		due, _ := ended(sch)
 		w := open.newWorker(sch, nil)
@@ -88,7 +88,7 @@ func (w *worker) reportUnstartable(b *schedule.Board, due, now time.Time, reason
 	e.Obstacle = &schedule.Obstacle{Due: due, Reason: reason}
 	if e.Claim != nil || !w.sch.TooLate(due, now) {
 		post(w.lateMessage(due, reason))
-	} else if d := w.sch.Decide(b, due, now, w.me); d.Action == schedule.Drop {
+	} else if d := w.sch.Decide(b, due, now, w.claimant); d.Action == schedule.Drop {
 		post(w.outcomeMessage(d.Outcome, ""))
 	}
 }

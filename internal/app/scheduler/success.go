@@ -27,7 +27,7 @@ func (w *worker) checkSuccess(b *schedule.Board, now time.Time, post postFunc, c
 	if !w.hasSchedule(w.sch.Name, w.sch.Cluster) || !w.sch.Enabled {
 		return successCheck{}, change()
 	}
-	local := w.c.ScheduleMemory(w.site, w.sch.Name)
+	local := w.controller.ScheduleMemory(w.site, w.sch.Name)
 	b.SetSuccess(w.sch.Name, w.sch.CountLost(b, local, now, schedule.SkipPlanned))
 	if err := change(); err != nil {
 		return successCheck{}, err
@@ -50,8 +50,8 @@ func (s *Scheduler) stalledFinding(sch schedule.Schedule, count schedule.Success
 	if !count.Stalled() {
 		return nil
 	}
-	f := s.c.StalledFinding(s.doc, s.site, sch, count, e)
-	f.Saw = s.c.Secrets.Redact(f.Saw)
+	f := s.controller.StalledFinding(s.doc, s.site, sch, count, e)
+	f.Saw = s.controller.Secrets.Redact(f.Saw)
 	return &f
 }
 
@@ -60,7 +60,7 @@ func (s *Scheduler) stalledFinding(sch schedule.Schedule, count schedule.Success
 func (w *worker) classifySkip() schedule.Skip {
 	p := w.skippedByWave
 	switch {
-	case w.waiting:
+	case w.inWaitingPeriod:
 		return schedule.SkipWaiting
 	case p == nil:
 		return schedule.SkipLost
@@ -91,14 +91,14 @@ func (w *worker) stalledMessage(f pve.Finding, now time.Time) notify.Message {
 
 // rememberCheck copies the result to this machine, if a timer runs here.
 func (w *worker) rememberCheck(name string, check successCheck) {
-	local := w.c.ScheduleMemory(w.site, name)
+	local := w.controller.ScheduleMemory(w.site, name)
 	if local.Timing == "" || local.Timing != check.count.Timing {
 		return
 	}
 	local.Success = check.count
 	local.Pause = check.pause
-	if err := w.c.SaveScheduleMemory(w.site, name, local); err != nil {
-		w.c.View.Warn("cannot save the schedule's last success in the state folder: " + err.Error())
+	if err := w.controller.SaveScheduleMemory(w.site, name, local); err != nil {
+		w.controller.View.Warn("cannot save the schedule's last success in the state folder: " + err.Error())
 	}
 }
 
@@ -109,7 +109,7 @@ func (w *worker) shareCounts(b *schedule.Board, now time.Time) {
 		if !d.Enabled || d.Cluster != w.sch.Cluster {
 			continue
 		}
-		local := w.c.ScheduleMemory(w.site, d.Name)
+		local := w.controller.ScheduleMemory(w.site, d.Name)
 		if b.Success(d.Name).Timing == "" {
 			b.SetSuccess(d.Name, d.CountLost(b, local, now, schedule.SkipPlanned))
 		}

@@ -29,10 +29,10 @@ func (s *Scheduler) watchJobs() []schedule.Schedule { return lists.Map(s.doc.Sch
 // dueWatches updates this machine's memory of each schedule, and lists the jobs that are due. It connects to nothing.
 func (s *Scheduler) dueWatches(now time.Time) (due []schedule.Schedule, err error) {
 	for _, d := range s.doc.Schedules {
-		old := s.c.ScheduleMemory(s.site, d.Name)
+		old := s.controller.ScheduleMemory(s.site, d.Name)
 		local := d.Remember(old, now.Add(-firstLookBack))
 		if local != old {
-			err = errors.Join(err, s.c.SaveScheduleMemory(s.site, d.Name, local))
+			err = errors.Join(err, s.controller.SaveScheduleMemory(s.site, d.Name, local))
 		}
 		if f := s.stalledFinding(d.Schedule, local.Success, nil); f != nil && f.Accepted != "" {
 			local.Notified = now // no reminder is due
@@ -47,27 +47,27 @@ func (s *Scheduler) dueWatches(now time.Time) (due []schedule.Schedule, err erro
 
 // watchSuccess does the work of a watch job.
 func (s *Scheduler) watchSuccess(ctx context.Context, job schedule.Schedule) error {
-	sch, err := s.find(strings.TrimPrefix(job.Name, watchPrefix))
+	sch, err := s.findSchedule(strings.TrimPrefix(job.Name, watchPrefix))
 	if err != nil {
 		return err
 	}
 	w := s.newWorker(sch, nil)
 	defer w.board.close()
-	began := s.c.Now()
-	ended := sch.LastEnded(s.c.ScheduleMemory(s.site, sch.Name), began)
+	began := s.controller.Now()
+	ended := sch.LastEnded(s.controller.ScheduleMemory(s.site, sch.Name), began)
 	unread := w.checkOnBoard(ctx, ended)
-	for unread != nil && s.c.Now().Sub(began) < watchFor { // this machine may have just started
+	for unread != nil && s.controller.Now().Sub(began) < pollLimit { // this machine may have just started
 		if err := wait.Sleep(ctx, schedule.RenewEvery); err != nil {
 			return err
 		}
 		unread = w.checkOnBoard(ctx, ended)
 	}
-	local := s.c.ScheduleMemory(s.site, sch.Name)
+	local := s.controller.ScheduleMemory(s.site, sch.Name)
 	if unread != nil {
 		local.Success = w.checkFromMemory(local, unread)
 	}
 	local.Checked = began.UTC()
-	err = s.c.SaveScheduleMemory(s.site, sch.Name, local)
+	err = s.controller.SaveScheduleMemory(s.site, sch.Name, local)
 	if w.outbox.Due() {
 		w.outbox.Flush(ctx)
 	}
@@ -89,7 +89,7 @@ func (w *worker) checkOnBoard(ctx context.Context, ended time.Time) error {
 // checkFromMemory counts the lost runs from local state when the board cannot be read. It sends no ping, because
 // another controller may reach the cluster and succeed.
 func (w *worker) checkFromMemory(local schedule.Memory, cause error) schedule.Success {
-	now := w.c.Now()
+	now := w.controller.Now()
 	b := local.Board(w.sch.Name)
 	count := w.sch.CountLost(b, local, now, schedule.SkipPlanned)
 	if f := w.stalledFinding(w.sch, count, nil); f != nil && f.Accepted == "" && count.NeedsNotice(b.Entry(w.sch.Name), now) {

@@ -112,11 +112,11 @@ func (t Ticker) startDueJobs(ctx context.Context, s *Scheduler, running map[stri
 	if err := s.refuseSensitiveVars(); err != nil {
 		return err
 	}
-	dir, err := s.folder()
+	dir, err := s.createStateFolder()
 	if err != nil {
 		return err
 	}
-	now := s.c.Now()
+	now := s.controller.Now()
 	jobs, others, err := s.dueJobs(ctx, dir, now, running)
 	for _, j := range jobs {
 		limit := t.MaxRuns
@@ -161,7 +161,7 @@ func (s *Scheduler) dueJobs(ctx context.Context, dir string, now time.Time, runn
 	sweeps, err := s.dueSweeps(dir, now)
 	watches, unsaved := s.dueWatches(now)
 	err = errors.Join(err, unsaved)
-	for _, sch := range slices.Concat(s.timedJobs(), s.dueOutboxes(), sweeps, s.reviewJobs(), s.monitors(), watches) {
+	for _, sch := range slices.Concat(s.timedJobs(), s.dueOutboxes(), sweeps, s.reviewJobs(), s.soakMonitorJobs(), watches) {
 		c, failed := loadCursor(dir, sch, now)
 		if failed != nil {
 			err = errors.Join(err, failed)

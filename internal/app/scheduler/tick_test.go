@@ -61,7 +61,7 @@ func TestATickStartsOnlyWhatIsDueAndNotAtWork(t *testing.T) {
 	require.Empty(t, tickAt(t, ticker, time.Hour))
 	require.Equal(t, []string{"s0", "s1"}, tickAt(t, ticker, 2*time.Hour))
 
-	dir, err := (&Scheduler{c: ticker.Controller, site: ticker.Site}).folder()
+	dir, err := (&Scheduler{controller: ticker.Controller, site: ticker.Site}).createStateFolder()
 	require.NoError(t, err)
 	atWork := workLock(dir, "s0")
 	require.NoError(t, atWork.Lock())

@@ -21,16 +21,16 @@ import (
 // Upgrade is a manually started upgrade of several clusters in waves. It uses the same claims and rounds as a
 // schedule, so manual and scheduled runs can continue each other's work.
 type Upgrade struct {
-	s       *Scheduler
-	members []schedule.Schedule
-	chosen  []string
+	scheduler        *Scheduler
+	members          []schedule.Schedule
+	selectedClusters []string
 	// scheduled says that the windows and blackouts of the schedule apply. Its pauses always do.
 	scheduled bool
 	parts     []*controller.Part
-	// open are the clusters whose run of this round is resumed if it is unfinished.
-	open map[string]bool
-	// partial is true if unreachable, paused or disabled clusters were removed from members.
-	partial bool
+	// begun are the clusters whose run of this round is resumed if it is unfinished.
+	begun map[string]bool
+	// omitsClusters is true if unreachable, paused or disabled clusters were removed from members.
+	omitsClusters bool
 
 	mu    sync.Mutex
 	holds []rolloutHold
@@ -41,10 +41,10 @@ func (s *Scheduler) UpgradeOf(family string) *Upgrade {
 	if !slices.Contains(s.Families(), family) {
 		return nil
 	}
-	u := &Upgrade{s: s, scheduled: true}
+	u := &Upgrade{scheduler: s, scheduled: true}
 	u.members, _ = s.Schedules(family) // it exists
 	for _, sch := range u.members {
-		u.chosen = append(u.chosen, sch.Cluster)
+		u.selectedClusters = append(u.selectedClusters, sch.Cluster)
 	}
 	return u
 }
@@ -59,11 +59,11 @@ func (s *Scheduler) Upgrade(runbook string, clusters, allowed []string) (*Upgrad
 	for _, family := range s.Families() {
 		u := s.UpgradeOf(family)
 		if u.members[0].Runbook == runbook && !slices.ContainsFunc(clusters, u.isUnselected) {
-			u.chosen, u.scheduled = clusters, false
+			u.selectedClusters, u.scheduled = clusters, false
 			return u, nil
 		}
 	}
-	u := &Upgrade{s: s, chosen: clusters}
+	u := &Upgrade{scheduler: s, selectedClusters: clusters}
 	for i, wave := range s.doc.Waves {
 		for _, cluster := range wave.Clusters {
 			if allowed == nil || slices.Contains(allowed, cluster) {
@@ -83,7 +83,9 @@ func (s *Scheduler) Upgrade(runbook string, clusters, allowed []string) (*Upgrad
 	return u, nil
 }
 
-func (u *Upgrade) isUnselected(cluster string) bool { return !slices.Contains(u.chosen, cluster) }
+func (u *Upgrade) isUnselected(cluster string) bool {
+	return !slices.Contains(u.selectedClusters, cluster)
+}
 
 // Plan shows what the upgrade would do now, and why it would not reach some clusters.
 func (u *Upgrade) Plan(ctx context.Context, signals *controller.Interrupts) ([]*controller.Part, error) {
@@ -99,54 +101,54 @@ func (u *Upgrade) plan(ctx context.Context, signals *controller.Interrupts, keep
 	r, leaders := u.readClusters(ctx, keep)
 	u.propagateBlockedVersions(ctx, r, keep)
 	leads := slices.ContainsFunc(r, func(m schedule.Member) bool { return r.First(m) && !u.isUnselected(m.Cluster) })
-	if leads && r.Over(u.chosen) {
+	if leads && r.Over(u.selectedClusters) {
 		for _, m := range r {
 			if m.Stale != "" {
-				u.s.c.View.Warn("starting a new round, with a new soak: " + m.Stale)
+				u.scheduler.controller.View.Warn("starting a new round, with a new soak: " + m.Stale)
 			}
 		}
 		r, leaders = r.Next(), nil
 	}
-	u.open = map[string]bool{}
+	u.begun = map[string]bool{}
 	for _, m := range r {
 		if !u.isUnselected(m.Cluster) {
 			u.parts = append(u.parts, u.newPart(ctx, r, m, leaders))
 		}
 	}
 	if keep {
-		return u.s.c.PlanManyToApply(ctx, u.parts, signals)
+		return u.scheduler.controller.PlanManyToApply(ctx, u.parts, signals)
 	}
-	return u.s.c.PlanMany(ctx, u.parts, signals)
+	return u.scheduler.controller.PlanMany(ctx, u.parts, signals)
 }
 
 // readClusters reads and examines all clusters. It drops those that are absent (see Rollout.Absent) and not selected.
-func (u *Upgrade) readClusters(ctx context.Context, keep bool) (schedule.Rollout, []leader) {
-	all := u.s.readRollout(ctx, u.members)
-	leaders := u.s.examineClusters(ctx, all, keep)
-	r := all.Without(u.chosen)
+func (u *Upgrade) readClusters(ctx context.Context, keep bool) (schedule.Rollout, []firstWaveCluster) {
+	all := u.scheduler.readRollout(ctx, u.members)
+	leaders := u.scheduler.examineClusters(ctx, all, keep)
+	r := all.Without(u.selectedClusters)
 	if len(r) == len(all) {
 		return r, leaders
 	}
 	for _, m := range all {
 		stays := slices.ContainsFunc(r, func(o schedule.Member) bool { return o.Cluster == m.Cluster })
 		if !stays && m.Unread != "" {
-			u.s.c.View.Warn("cluster " + m.Cluster + " cannot be read. The round continues without this cluster")
+			u.scheduler.controller.View.Warn("cluster " + m.Cluster + " cannot be read. The round continues without this cluster")
 		}
 	}
-	u.members, u.partial = lists.Map(r, func(m schedule.Member) schedule.Schedule { return m.Schedule }), true
-	return r, u.s.examineClusters(ctx, r, keep)
+	u.members, u.omitsClusters = lists.Map(r, func(m schedule.Member) schedule.Schedule { return m.Schedule }), true
+	return r, u.scheduler.examineClusters(ctx, r, keep)
 }
 
 // newPart prepares one cluster for planning, or marks it as skipped or on hold.
-func (u *Upgrade) newPart(ctx context.Context, r schedule.Rollout, m schedule.Member, leaders []leader) *controller.Part {
-	p := &controller.Part{Request: u.s.Request(m.Schedule), Note: "wave " + m.Wave.Name, Wave: len(r.Before(m))}
+func (u *Upgrade) newPart(ctx context.Context, r schedule.Rollout, m schedule.Member, leaders []firstWaveCluster) *controller.Part {
+	p := &controller.Part{Request: u.scheduler.Request(m.Schedule), Note: "wave " + m.Wave.Name, Wave: len(r.Before(m))}
 	stage := r.Stage(m)
 	if stage.Done() {
 		p.Skip, p.Note = true, "already upgraded in this round"
 		return p
 	}
-	u.open[m.Cluster] = stage == schedule.Running || stage == schedule.Failed
-	hold := r.Hold(m, u.chosen)
+	u.begun[m.Cluster] = stage == schedule.Running || stage == schedule.Failed
+	hold := r.Hold(m, u.selectedClusters)
 	if m.Pause.Covers(m.Now) {
 		hold = m.PauseHold()
 	}
@@ -154,7 +156,7 @@ func (u *Upgrade) newPart(ctx context.Context, r schedule.Rollout, m schedule.Me
 	case hold.Cause != schedule.NoHold:
 		p.Held = hold.Reason
 		u.noteHold(r, hold)
-	case u.open[m.Cluster] && u.s.unfinishedRunID(ctx, m) != "":
+	case u.begun[m.Cluster] && u.scheduler.unfinishedRunID(ctx, m) != "":
 		p.Skip, p.Later, p.Note = true, true, "resumes its unfinished run"
 		return p
 	default:
@@ -163,7 +165,7 @@ func (u *Upgrade) newPart(ctx context.Context, r schedule.Rollout, m schedule.Me
 	if r.First(m) {
 		return p
 	}
-	p.Request.Tested = u.s.testedFor(ctx, m.Cluster, leaders)
+	p.Request.Tested = u.scheduler.testedFor(ctx, m.Cluster, leaders)
 	if leaders == nil && p.Held == "" {
 		p.Later = true
 		p.Note += ", will be planned again with the versions of wave " + r[0].Wave.Name
@@ -193,7 +195,7 @@ func (u *Upgrade) showHolds() {
 	for _, h := range u.holds {
 		lasts := slices.ContainsFunc(u.parts, func(p *controller.Part) bool { return p.Held == h.Reason })
 		if lasts { // else a run of this command has ended it
-			u.s.c.View.Warn(h.Of.Cluster + " is on hold: " + u.s.explainHold(h.rollout, h.Hold))
+			u.scheduler.controller.View.Warn(h.Of.Cluster + " is on hold: " + u.scheduler.explainHold(h.rollout, h.Hold))
 		}
 	}
 }
@@ -226,7 +228,7 @@ func (s *Scheduler) unfinishedRunID(ctx context.Context, m schedule.Member) stri
 	if id == "" {
 		return ""
 	}
-	record, err := s.c.RecordOver(ctx, s.net, s.doc, s.Request(m.Schedule), id)
+	record, err := s.controller.RecordOver(ctx, s.net, s.doc, s.Request(m.Schedule), id)
 	if err != nil { // a run without a record has changed nothing, and a live run's lease stops a new run
 		return ""
 	}
@@ -243,12 +245,12 @@ func (u *Upgrade) Apply(ctx context.Context, signals *controller.Interrupts) err
 		return err
 	}
 	defer u.showHolds()
-	if err := u.s.c.AgreeMany(ctx, u.parts); err != nil {
+	if err := u.scheduler.controller.AgreeMany(ctx, u.parts); err != nil {
 		return err
 	}
 	fan := signals.Fan()
 	var stopped atomic.Bool
-	for _, wave := range u.s.doc.Waves {
+	for _, wave := range u.scheduler.doc.Waves {
 		for _, begun := range []bool{true, false} { // a cluster that has failed holds the rest of its wave
 			runs := pool.New().WithMaxGoroutines(wave.MaxParallel)
 			for _, p := range u.partsToRun(wave, begun) {
@@ -276,17 +278,17 @@ func (u *Upgrade) partsToRun(wave schedule.Wave, begun bool) []*controller.Part 
 	return lists.Filter(u.parts, func(p *controller.Part) bool {
 		wanted := !p.Skip || p.Later
 		free := p.Held == "" && p.Code() == engine.ExitDone
-		return wanted && free && u.open[p.Request.Cluster] == begun && slices.Contains(wave.Clusters, p.Request.Cluster)
+		return wanted && free && u.begun[p.Request.Cluster] == begun && slices.Contains(wave.Clusters, p.Request.Cluster)
 	})
 }
 
 // updateReasons says what the clusters that are left wait for, now that others have run.
 func (u *Upgrade) updateReasons(ctx context.Context, left []*controller.Part) {
-	r := u.s.readRollout(ctx, u.members)
-	u.s.examineClusters(ctx, r, true)
+	r := u.scheduler.readRollout(ctx, u.members)
+	u.scheduler.examineClusters(ctx, r, true)
 	for _, p := range left {
 		m := lists.First(r, func(m schedule.Member) bool { return m.Cluster == p.Request.Cluster })
-		switch turn := r.Turn(m, u.chosen); {
+		switch turn := r.Turn(m, u.selectedClusters); {
 		case m.Pause.Covers(m.Now):
 		case turn.Held():
 			p.Held = turn.Reason
@@ -304,7 +306,7 @@ func (u *Upgrade) reportOutcome(ctx context.Context, interrupted bool) error {
 	if len(left) > 0 && began && !interrupted {
 		u.updateReasons(ctx, left)
 	}
-	switch err := u.s.c.Outcome(u.parts); {
+	switch err := u.scheduler.controller.Outcome(u.parts); {
 	case err != nil || len(left) == 0:
 		return err
 	case interrupted:
@@ -317,16 +319,16 @@ func (u *Upgrade) reportOutcome(ctx context.Context, interrupted bool) error {
 
 // runCluster takes the claim of one cluster, and starts or resumes its run.
 func (u *Upgrade) runCluster(ctx context.Context, p *controller.Part, signals *controller.Interrupts) error {
-	own := *u.s
-	own.c = u.s.c.For(p.Request.Cluster)
+	own := *u.scheduler
+	own.controller = u.scheduler.controller.For(p.Request.Cluster)
 	sch := u.members[slices.IndexFunc(u.members, func(o schedule.Schedule) bool { return o.Cluster == p.Request.Cluster })]
 	w := own.newWorker(sch, signals)
 	defer w.board.close()
 	if p.Later && !p.Skip {
 		p.Request.Saved = nil
 	}
-	w.members, w.chosen, w.approved = u.members, u.chosen, &p.Request
-	w.partial = u.partial
+	w.members, w.selectedClusters, w.approved = u.members, u.selectedClusters, &p.Request
+	w.omitsClusters = u.omitsClusters
 	if p.Skip { // its plan was not shown, so a new run asks
 		w.approved = nil
 	}
@@ -334,8 +336,8 @@ func (u *Upgrade) runCluster(ctx context.Context, p *controller.Part, signals *c
 	if err != nil {
 		return err
 	}
-	claim := schedule.Claim{Firing: schedule.Firing{StartedBy: w.c.Owner}}
-	if u.open[sch.Cluster] {
+	claim := schedule.Claim{Firing: schedule.Firing{StartedBy: w.controller.Owner}}
+	if u.begun[sch.Cluster] {
 		claim.Run = own.unfinishedRunID(ctx, m)
 	}
 	ended, _ := w.readRunRecord(ctx, m.OpenRun(m.Now)) // if it cannot be read, the run counts as interrupted
@@ -349,7 +351,7 @@ func (u *Upgrade) runCluster(ctx context.Context, p *controller.Part, signals *c
 			}
 			e.Settle(o)
 		}
-		if done = u.open[sch.Cluster] && (e.Green != nil || m.Green != nil); done {
+		if done = u.begun[sch.Cluster] && (e.Green != nil || m.Green != nil); done {
 			return nil
 		}
 		if other := b.Busy(now); other != "" {
@@ -359,7 +361,7 @@ func (u *Upgrade) runCluster(ctx context.Context, p *controller.Part, signals *c
 		if u.scheduled {
 			claim.Deadline = sch.Deadline(now, now)
 		}
-		claim = e.Take(claim, now, w.me)
+		claim = e.Take(claim, now, w.claimant)
 		return nil
 	})
 	if err == nil && !done {
@@ -373,7 +375,7 @@ func (u *Upgrade) runCluster(ctx context.Context, p *controller.Part, signals *c
 	if w.skippedByWave.Held() {
 		u.noteHold(w.skippedByWave.rollout, w.skippedByWave.Hold)
 	} else {
-		w.c.View.Warn("not started: " + p.Held)
+		w.controller.View.Warn("not started: " + p.Held)
 	}
 	return err
 }

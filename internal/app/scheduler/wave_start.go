@@ -34,7 +34,7 @@ func (w *worker) awaitWaveStart(ctx context.Context, claim schedule.Claim) error
 			return err
 		}
 	}
-	patience := schedule.Patience{Began: w.c.Now(), Window: claim.Deadline, Unattended: claim.StartedBy == ""}
+	patience := schedule.Patience{Began: w.controller.Now(), Window: claim.Deadline, Unattended: claim.StartedBy == ""}
 	// Each cluster polls at a different interval, so that two clusters that collided do not collide again.
 	offset := time.Duration(w.memberIndex()+1) * time.Second
 	shown := ""
@@ -45,7 +45,7 @@ func (w *worker) awaitWaveStart(ctx context.Context, claim schedule.Claim) error
 		if err != nil || turn.Reason == "" {
 			return err
 		}
-		pause := patience.Pause(turn, w.c.Now())
+		pause := patience.Pause(turn, w.controller.Now())
 		if pause == 0 {
 			w.skippedByWave = w.newWaveSkip(r, turn, claim.Deadline)
 			w.skippedByWave.endedSoak = soaking && turn.Held()
@@ -53,7 +53,7 @@ func (w *worker) awaitWaveStart(ctx context.Context, claim schedule.Claim) error
 		}
 		soaking = soaking || !turn.Until.IsZero()
 		if turn.Reason != shown {
-			w.c.View.Info(w.sch.Cluster + " is waiting: " + turn.Reason)
+			w.controller.View.Info(w.sch.Cluster + " is waiting: " + turn.Reason)
 			shown = turn.Reason
 		}
 		if err := wait.Sleep(ctx, pause+offset); err != nil {
@@ -68,18 +68,18 @@ func (w *worker) tryWaveStart(
 	ctx context.Context, r schedule.Rollout, window time.Time, known string,
 ) (schedule.Turn, error) {
 	me := r[w.memberIndex()]
-	turn := r.Turn(me, w.chosen)
+	turn := r.Turn(me, w.selectedClusters)
 	finished := !r.First(me) && r.Stage(me).Done()
 	stillQueued := turn.Reason == known && (turn.Soon || turn.Held())
 	if finished || stillQueued { // examining costs far more than reading
 		return turn, nil
 	}
 	leaders := w.examineClusters(ctx, r, true)
-	turn = r.Turn(me, w.chosen)
+	turn = r.Turn(me, w.selectedClusters)
 	if turn.Reason != "" {
 		return turn, nil
 	}
-	if !window.IsZero() && !w.c.Now().Before(window) {
+	if !window.IsZero() && !w.controller.Now().Before(window) {
 		turn.Reason = "the time window ended before the upgrade could start"
 		return turn, nil
 	}
@@ -126,7 +126,7 @@ func (w *worker) enterRound(ctx context.Context, r schedule.Rollout, round int) 
 			if _, err := w.claimedEntry(b); err != nil {
 				return err
 			}
-			if w.chosen != nil && b.Round(w.sch.Name).Number != round { // a person has started this round
+			if w.selectedClusters != nil && b.Round(w.sch.Name).Number != round { // a person has started this round
 				b.SetApproved(w.sch.Name, nil)
 			}
 			b.Enter(w.sch.Name, schedule.Round{Number: round, Entered: now, Token: token})
@@ -139,11 +139,11 @@ func (w *worker) enterRound(ctx context.Context, r schedule.Rollout, round int) 
 	if err := w.recordRoundOnFirstWave(ctx, r, round); err != nil {
 		return false, err
 	}
-	if err := announce(w.me.Token); err != nil {
+	if err := announce(w.claimant.Token); err != nil {
 		return false, err
 	}
 	again := w.readRollout(ctx, w.members)
-	if turn := again.Turn(again[w.memberIndex()], w.chosen); turn.Reason == "" && turn.Round == round {
+	if turn := again.Turn(again[w.memberIndex()], w.selectedClusters); turn.Reason == "" && turn.Round == round {
 		return true, nil
 	}
 	return false, announce("")
@@ -174,18 +174,18 @@ func (w *worker) recordRoundOnFirstWave(ctx context.Context, r schedule.Rollout,
 // awaitOtherClaim waits while another process has the claim on the cluster's upgrade. The claim of a dead process
 // expires.
 func (w *worker) awaitOtherClaim(ctx context.Context) (schedule.Member, error) {
-	deadline := w.c.Now().Add(schedule.LongestWait)
+	deadline := w.controller.Now().Add(schedule.LongestWait)
 	m := w.readMember(ctx)
 	if m.Claim.Live(m.Now) {
-		w.c.View.Info("waiting for " + m.Claim.Controller + ", which is working on this cluster or has just stopped; " +
+		w.controller.View.Info("waiting for " + m.Claim.Controller + ", which is working on this cluster or has just stopped; " +
 			"at most until " + w.sch.Stamp(deadline))
 	}
 	for m.Claim.Live(m.Now) {
-		if !w.c.Now().Before(deadline) {
+		if !w.controller.Now().Before(deadline) {
 			return m, refused("%s is still working on this cluster after %s\nSee: %s",
 				m.Claim.Controller, humanize.Span(schedule.LongestWait), w.command("runs"))
 		}
-		if err := wait.Sleep(ctx, watchEvery); err != nil {
+		if err := wait.Sleep(ctx, pollInterval); err != nil {
 			return m, err
 		}
 		m = w.readMember(ctx)

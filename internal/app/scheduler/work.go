@@ -28,9 +28,9 @@ type worker struct {
 	tested       *module.TestedPackages
 	failingSince time.Time // since when this machine cannot reach the board
 	claimed      bool      // see cursor.Claimed
-	// removed is why a sweep does not resume the schedule's run. needsSweep says that the board has the claim of such a run.
-	removed    string
-	needsSweep bool
+	// removalReason is why a sweep does not resume the schedule's run. needsSweep says that the board has the claim of such a run.
+	removalReason string
+	needsSweep    bool
 	// restarting says that the run has ordered a restart of this machine.
 	restarting bool
 	// driftReport is the result of the current drift check, or nil.
@@ -38,26 +38,26 @@ type worker struct {
 
 	// members are the schedules of an upgrade in waves, including this one; nil without waves. In a manual upgrade, chosen
 	// lists the selected clusters, and approved is the request with the plan that the user has approved.
-	members  []schedule.Schedule
-	chosen   []string
-	approved *controller.Request
+	members          []schedule.Schedule
+	selectedClusters []string
+	approved         *controller.Request
 	// forced ignores the waves. skippedByWave is set if the waves did not let the current run start.
 	forced        bool
 	skippedByWave *waveSkip
-	// partial is true if unreachable, paused or disabled clusters were removed from members.
-	partial bool
-	// hold has the incidents that checkAfterBlock has found.
-	hold schedule.Hold
-	// waiting is true if only the waiting period of the after block prevents the run.
-	waiting bool
+	// omitsClusters is true if unreachable, paused or disabled clusters were removed from members.
+	omitsClusters bool
+	// afterHold has the incidents that checkAfterBlock has found.
+	afterHold schedule.Hold
+	// inWaitingPeriod is true if only the waiting period of the after block prevents the run.
+	inWaitingPeriod bool
 	// lastRunID is the ID of the run for the last claim.
 	lastRunID string
 }
 
 // newWorker returns a worker without connecting. The caller must close its board.
 func (s *Scheduler) newWorker(sch schedule.Schedule, signals *controller.Interrupts) *worker {
-	st := s.store(sch.Cluster)
-	w := &worker{Scheduler: s, sch: sch, board: st, outbox: s.c.Outbox(s.doc, s.site, sch.Cluster, st.Store), signals: signals}
+	st := s.openBoard(sch.Cluster)
+	w := &worker{Scheduler: s, sch: sch, board: st, outbox: s.controller.Outbox(s.doc, s.site, sch.Cluster, st.Store), signals: signals}
 	if sch.Wave != nil {
 		w.members, _ = s.Schedules(sch.Family) // Upgrade sets those of waves that have no schedule
 	}
@@ -65,21 +65,21 @@ func (s *Scheduler) newWorker(sch schedule.Schedule, signals *controller.Interru
 }
 
 const (
-	// watchEvery and watchFor are the interval and the limit for polling an expiring claim and its run's lease.
-	watchEvery = 5 * time.Second
-	watchFor   = 3 * time.Minute
+	// pollInterval and watchFor are the interval and the limit for polling an expiring claim and its run's lease.
+	pollInterval = 5 * time.Second
+	pollLimit    = 3 * time.Minute
 	// shutdownGrace is how long a machine may still tick after a run has ordered its restart. It must not take that run over.
 	shutdownGrace = 45 * time.Second
 )
 
 // Work does what the pending scheduled runs of a schedule need now: ask, run, take over, report, or nothing.
 func (s *Scheduler) Work(ctx context.Context, name string, signals *controller.Interrupts) (err error) {
-	all := slices.Concat(s.timedJobs(), s.outboxJobs(), s.sweepJobs(), s.reviewJobs(), s.monitors(), s.watchJobs())
+	all := slices.Concat(s.timedJobs(), s.outboxJobs(), s.sweepJobs(), s.reviewJobs(), s.soakMonitorJobs(), s.watchJobs())
 	i := slices.IndexFunc(all, func(sch schedule.Schedule) bool { return sch.Name == name })
 	if i < 0 {
 		return controller.Invalid("the site has no schedule %q", name)
 	}
-	dir, err := s.folder()
+	dir, err := s.createStateFolder()
 	if err != nil {
 		return err
 	}
@@ -106,7 +106,7 @@ func (s *Scheduler) Work(ctx context.Context, name string, signals *controller.I
 	if isWatch(w.sch) {
 		return s.watchSuccess(ctx, w.sch)
 	}
-	if s.c.ScheduleMemory(s.site, name).Lost > 0 {
+	if s.controller.ScheduleMemory(s.site, name).Lost > 0 {
 		_ = w.refreshOutcome(ctx) // a person may have finished the lost run; handleDueRun reports an unreadable board
 	}
 	defer w.wakeMonitor() // another controller may have done the run
@@ -114,7 +114,7 @@ func (s *Scheduler) Work(ctx context.Context, name string, signals *controller.I
 	if isDigest(w.sch) {
 		follow = w.sendDigest
 	}
-	began := s.c.Now() // later scheduled runs are for later processes, which read the files anew
+	began := s.controller.Now() // later scheduled runs are for later processes, which read the files anew
 	c, err := loadCursor(dir, w.sch, began)
 	for settled := true; settled && err == nil; {
 		due, ok := c.pending(w.sch, began)
@@ -127,7 +127,7 @@ func (s *Scheduler) Work(ctx context.Context, name string, signals *controller.I
 		c.Failing = w.failingSince
 		c.Claimed = w.claimed && d.Action != schedule.Done
 		if w.restarting {
-			d.Until = w.c.Now().Add(shutdownGrace)
+			d.Until = w.controller.Now().Add(shutdownGrace)
 		}
 		if w.outbox.Due() {
 			w.outbox.Flush(ctx)
@@ -150,15 +150,15 @@ func (s *Scheduler) Work(ctx context.Context, name string, signals *controller.I
 func (w *worker) handleDueRun(ctx context.Context, due time.Time) (schedule.Decision, error) {
 	done, later := schedule.Decision{Action: schedule.Done}, schedule.Decision{Action: schedule.Wait}
 	watched := false // the claim's holder has had a chance to renew it while the board could be read
-	for began := w.c.Now(); ; {
+	for began := w.controller.Now(); ; {
 		var d schedule.Decision
 		err := w.updateAndNotify(ctx, func(b *schedule.Board, now time.Time, post postFunc) error {
 			w.needsSweep = len(w.removedClaims(b)) > 0
-			if e := b.Entry(w.sch.Name); !due.IsZero() && w.sch.Observe(e, due, now, w.me.Controller) {
+			if e := b.Entry(w.sch.Name); !due.IsZero() && w.sch.Observe(e, due, now, w.claimant.Controller) {
 				post(w.conflictMessage(due, *e.Conflict))
 			}
 			w.loadSettings(ctx, b.Entry(w.sch.Name))
-			if d = w.sch.Decide(b, due, now, w.me); d.Action == schedule.Ask {
+			if d = w.sch.Decide(b, due, now, w.claimant); d.Action == schedule.Ask {
 				w.requestApproval(b.Entry(w.sch.Name), d.Changed, post)
 			} else if d.Action == schedule.Drop && (!w.sch.Drift || d.Outcome.Status != schedule.LeftOut) { // drift gives way to runs
 				post(w.outcomeMessage(d.Outcome, ""))
@@ -167,7 +167,7 @@ func (w *worker) handleDueRun(ctx context.Context, due time.Time) (schedule.Deci
 			return nil
 		})
 		if err != nil {
-			now := w.c.Now()
+			now := w.controller.Now()
 			if w.failingSince.IsZero() || w.failingSince.After(now) {
 				w.failingSince = now
 			}
@@ -179,7 +179,7 @@ func (w *worker) handleDueRun(ctx context.Context, due time.Time) (schedule.Deci
 				return later, err
 			}
 			watched = false
-			if now.Sub(w.failingSince) < watchFor { // this machine may have just started
+			if now.Sub(w.failingSince) < pollLimit { // this machine may have just started
 				if err := wait.Sleep(ctx, schedule.RenewEvery); err != nil {
 					return later, err
 				}
@@ -192,7 +192,7 @@ func (w *worker) handleDueRun(ctx context.Context, due time.Time) (schedule.Deci
 			return done, err
 		}
 		w.failingSince = time.Time{}
-		pause := watchEvery
+		pause := pollInterval
 		switch d.Action {
 		case schedule.Ask:
 			w.outbox.ReportUnreadable() // the request may be for that block alone
@@ -219,7 +219,7 @@ func (w *worker) handleDueRun(ctx context.Context, due time.Time) (schedule.Deci
 		case schedule.Watch:
 		}
 		watched = true
-		if w.c.Now().Sub(began) > watchFor {
+		if w.controller.Now().Sub(began) > pollLimit {
 			return later, nil
 		}
 		if err := wait.Sleep(ctx, pause); err != nil {
@@ -233,7 +233,7 @@ func (w *worker) isStartOverdue(due, now time.Time) bool {
 	if due.IsZero() || w.claimed {
 		return false
 	}
-	return min(now.Sub(due), now.Sub(w.failingSince)) >= watchFor
+	return min(now.Sub(due), now.Sub(w.failingSince)) >= pollLimit
 }
 
 // takeOver handles an expired claim. It returns a new claim if this process must continue the run. It returns nil if
@@ -253,10 +253,10 @@ func (w *worker) takeOver(ctx context.Context, dead schedule.Claim) (taken *sche
 		if e.Claim == nil || e.Claim.Token != dead.Token || e.Claim.Run != dead.Run || e.Claim.Live(now) {
 			return nil
 		}
-		switch reason := cmp.Or(replaced, w.removed, w.sch.NoTakeover(b, now, record != nil || unreadable != nil)); {
+		switch reason := cmp.Or(replaced, w.removalReason, w.sch.NoTakeover(b, now, record != nil || unreadable != nil)); {
 		case record != nil && record.State == journal.Over:
 			settled = &schedule.Outcome{Firing: dead.Firing, Ended: now, Status: record.History.Status, Versions: versions}
-			b.Outbox.Add(w.c.OwedBy(record, w.requestForClaim(dead), w.outbox)...) // its controller may have died before it sent the messages
+			b.Outbox.Add(w.controller.OwedBy(record, w.requestForClaim(dead), w.outbox)...) // its controller may have died before it sent the messages
 		case isRolledBack(record):
 			settled = new(rolledBackOutcome(record))
 			settled.Firing = dead.Firing
@@ -270,15 +270,15 @@ func (w *worker) takeOver(ctx context.Context, dead schedule.Claim) (taken *sche
 			return unreadable
 		case unreadable != nil:
 			stuck = unreadable
-			post(w.lateMessage(dead.Due, w.c.Secrets.Redact(fmt.Sprintf("%s stopped, and %s cannot read the record of run %s: %v",
-				dead.Controller, w.c.Owner, dead.Run, unreadable))))
+			post(w.lateMessage(dead.Due, w.controller.Secrets.Redact(fmt.Sprintf("%s stopped, and %s cannot read the record of run %s: %v",
+				dead.Controller, w.controller.Owner, dead.Run, unreadable))))
 			return nil //nolint:nilerr // the message must be stored; stuck carries the error
 		default:
 			next := dead.Successor()
 			if record == nil {
 				next.Run = ""
 			}
-			taken = new(e.Take(next, now, w.me))
+			taken = new(e.Take(next, now, w.claimant))
 			b.Outbox.Supersede(dead.Token, now)
 			post(w.takeoverMessage(dead))
 			return nil
@@ -305,7 +305,7 @@ func (w *worker) fingerprintAfter(ctx context.Context, record *journal.Record) s
 	if record == nil || record.State != journal.Over || !(schedule.Outcome{Status: record.History.Status}).Succeeded() {
 		return ""
 	}
-	return w.fingerprint(ctx, unchangedSince(record.History.Last))
+	return w.readPackageFingerprint(ctx, unchangedSince(record.History.Last))
 }
 
 // readRunRecord is the newest record of a run; nil if the run has changed nothing, and so left none.
@@ -313,7 +313,7 @@ func (w *worker) readRunRecord(ctx context.Context, id string) (*journal.Record,
 	if id == "" {
 		return nil, nil
 	}
-	record, err := w.c.Record(ctx, w.Request(w.sch), id)
+	record, err := w.controller.Record(ctx, w.Request(w.sch), id)
 	if _, missing := errors.AsType[*journal.NotFoundError](err); missing {
 		return nil, nil
 	}
