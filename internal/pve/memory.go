@@ -6,7 +6,7 @@ import (
 )
 
 // MemoryScript prints what ParseMemory reads. It has no single quote.
-const MemoryScript = `cat /proc/meminfo && { grep -sE "^(size|c_min) " /proc/spl/kstat/zfs/arcstats; :; }`
+const MemoryScript = `cat /proc/meminfo && { arc=/proc/spl/kstat/zfs/arcstats; [ ! -e $arc ] || grep -sE "^(size|c_min) " $arc; :; }`
 
 // ParseMemory gives a node's memory, what programs could get of it, and the size of ZFS's cache, in bytes. The kernel
 // counts that cache as used, although it shrinks to its minimum when memory is needed.

@@ -1,6 +1,7 @@
 package pve
 
 import (
+	"slices"
 	"strings"
 	"time"
 
@@ -30,21 +31,26 @@ type read struct {
 const identityScript = `set -- $(uname -nrm)
 read -r boot </proc/sys/kernel/random/boot_id
 read -r machine 2>/dev/null </etc/machine-id
-printf "%s\n" "uid $(id -u)" "hostname $1" "kernel $2" "arch $3" "cpus $(nproc)" "time $(date +%s.%N)" "boot_id $boot" "machine_id $machine"
+uid=0; [ -O /proc ] || uid=$(id -u)
+printf "%s\n" "uid $uid" "hostname $1" "kernel $2" "arch $3" "time $(date +%s.%N)" "boot_id $boot" "machine_id $machine"
 printf "%s\n" "uname $*"
 if [ -e ` + RestartNote + ` ]; then sed -n "s/^/sent_/p" ` + RestartNote + `; fi
 if [ -e ` + HandoverNote + ` ]; then sed "s/^/handover /" ` + HandoverNote + `; fi`
 
+// localLinkScript prints the target and the mode of pmxcfs's link to the node's folder. stat puts the target in quotes.
+const localLinkScript = `link=$(QUOTING_STYLE=shell-always stat -c "%N %a" /etc/pve/local) || exit
+case $link in *" -> "*) link=${link#* -> ?}; echo "${link%? *}"; echo "${link##* }" ;; *) echo "${link#?/etc/pve/local? }" ;; esac`
+
 // reads is everything that a snapshot holds. All are single files or programs in C, no interpreter is started: the
 // whole costs a node less than one call of pvesh.
 var reads = []read{
-	{"id", `sh -c '` + identityScript + `'`, true, true},
+	{"id", `sh -c 'echo "cpus $(nproc)"; ` + identityScript + `'`, true, true},
 	{"fqdn", `hostname -f`, false, true},
 	{"os", `cat /etc/os-release`, false, true},
 	{"mem", `sh -c '` + MemoryScript + `'`, false, true},
 	{"addr", `ip -j addr`, false, true},
-	{"resolve", `sh -c 'getent ahosts "$(hostname)"'`, false, false},
-	{"pmxcfs", `sh -c 'readlink /etc/pve/local; stat -c %a /etc/pve/local'`, true, false},
+	{"resolve", `sh -c 'read -r name </proc/sys/kernel/hostname; getent ahosts "$name"'`, false, false},
+	{"pmxcfs", `sh -c '` + localLinkScript + `'`, true, false},
 	{"members", `cat /etc/pve/.members`, true, false},
 	{"guests", `cat /etc/pve/.vmlist`, false, false},
 	{"conf", `cat /etc/pve/corosync.conf`, true, true},
@@ -54,7 +60,7 @@ var reads = []read{
 	{"here", `sh -c 'for f in /etc/corosync/authkey /var/lib/pve-cluster/config.db /etc/corosync/qdevice/net/nssdb /root/.ssh/id_rsa.pub; do if [ -e "$f" ]; then echo "$f"; fi; done'`, true, false},
 	{"quorum", `corosync-quorumtool -siH`, true, false},
 	{"links", `corosync-cfgtool -n`, false, false},
-	{"stats", `sh -c "corosync-cmapctl -m stats | grep -E 'link[0-9]\.(connected|latency_ave|latency_max|down_count|mtu) '"`, false, false},
+	{"stats", `sh -c 'corosync-cmapctl -m stats | grep -E "link[0-9]\.(connected|latency_ave|latency_max|down_count|mtu) "'`, false, false},
 	{"units", unitsCommand, false, false},
 	{"time", `chronyc -c tracking`, false, false},
 	{"packages", PackagesRead("proxmox-ve", "pve-manager", "pve-cluster", "pve-ha-manager", "libpve-storage-perl", "corosync", "corosync-qdevice").Command, false, true},
@@ -85,6 +91,19 @@ func script(want func(read) bool) string { return frame.Script(framed(want)...) 
 // NodeReads are the reads of a whole node state, whose answers NodeOf understands, for scripts that read more.
 func NodeReads() []frame.Read { return framed(func(read) bool { return true }) }
 
+// MembershipReads are the reads by which the nodes of a cluster are compared. Checks repeat them often.
+func MembershipReads() []frame.Read {
+	names := []string{"pmxcfs", "members", "conf", "localconf", "quorum", "links"}
+	return polled(func(r read) bool { return slices.Contains(names, r.name) })
+}
+
+// polled is like framed. It always reads the node's identity, but without the number of processors.
+func polled(want func(read) bool) []frame.Read {
+	identity := frame.Read{Name: "id", Seconds: readSeconds, Command: `sh -c '` + identityScript + `'`}
+	others := framed(func(r read) bool { return r.name != identity.Name && want(r) })
+	return append([]frame.Read{identity}, others...)
+}
+
 func framed(want func(read) bool) []frame.Read {
 	var chosen []frame.Read
 	for _, r := range reads {
@@ -98,8 +117,8 @@ func framed(want func(read) bool) []frame.Read {
 
 var (
 	fullScript  = script(func(read) bool { return true })
-	linksScript = script(func(r read) bool { return r.brief || r.name == "links" })
-	briefScript = script(func(r read) bool { return r.brief })
+	linksScript = frame.Script(polled(func(r read) bool { return r.brief || r.name == "links" })...)
+	briefScript = frame.Script(polled(func(r read) bool { return r.brief })...)
 	keysScript  = script(func(r read) bool { return r.brief || r.name == "keys" })
 	factsScript = script(func(r read) bool { return r.facts })
 )

@@ -20,8 +20,8 @@ for level in 2 3; do
 	new=$(cat $new 2>/dev/null | called | grep -vxF -e "$all") || break
 	all=$(printf '%s\n' "$all" "$new")
 done
-all=$(echo "$all" | sort -u)
-for f in $(grep -l frr $all 2>/dev/null); do awk -v f="$f" '{ print "hook", f, $0 }' "$f"; done
+with_frr=$(grep -l frr $all 2>/dev/null)
+[ -z "$with_frr" ] || for f in $(echo "$with_frr" | sort -u); do awk -v f="$f" '{ print "hook", f, $0 }' "$f"; done
 if [ -f /etc/network/interfaces.new ]; then
 	awk '$1 ~ /^(pre-|post-)?up$/ { print "hook /etc/network/interfaces.new", $0 }' /etc/network/interfaces.new
 fi

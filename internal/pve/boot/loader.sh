@@ -20,5 +20,8 @@ if mountpoint -q /boot/efi; then echo mounted; fi
 awk '$1 !~ /^#/ && $2 == "/boot/efi" { print "fstab" }' /etc/fstab
 o=$(debconf-show grub-efi-amd64 grub-efi-arm64 grub-pc 2>/dev/null)
 case $o in *"force_efi_extra_removable: true"*) echo removable;; esac
-for d in $(echo "$o" | sed -n 's|.*grub-pc/install_devices:||p' | tr , ' '); do if [ -e "$d" ]; then echo "disk $d"; else echo "lost $d"; fi; done
+for d in $(sed -n 's/,/ /g; s|.*grub-pc/install_devices:||p' <<EOF
+$o
+EOF
+); do if [ -e "$d" ]; then echo "disk $d"; else echo "lost $d"; fi; done
 if [ -f /boot/grub/grub.cfg ]; then awk '$1 == "linux" || $1 == "initrd" { for (i = 2; i <= NF; i++) { f = $i; sub(/.*\//, "", f); if (f ~ /^(vmlinuz|initrd)/) print "menu", f } }' /boot/grub/grub.cfg; fi

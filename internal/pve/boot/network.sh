@@ -1,11 +1,22 @@
 # Prints the network configuration that the next boot applies, and how it differs from the running state.
-files=$(for f in /etc/network/interfaces /etc/network/interfaces.d/*; do if [ -f "$f" ]; then awk '{ print }' "$f"; fi; done)
-printf '%s\n' "$files" | sed 's/^/conf /'
+set --
+for f in /etc/network/interfaces /etc/network/interfaces.d/*; do if [ -f "$f" ]; then set -- "$@" "$f"; fi; done
+files=$(grep -ah '' /dev/null "$@")
+# feed TEXT COMMAND... gives a text to a command, with one process less than a pipeline.
+feed() {
+	fed=$1
+	shift
+	"$@" <<EOF
+$fed
+EOF
+}
+feed "$files" sed 's/^/conf /'
 # ifquery -c does not miss an address whose stanza is gone, so those by which the node is known are looked for in $1.
 loses() {
 	for a in $(ip -o addr show | awk '/scope global/ && !/dynamic/ { sub(/\/.*/, "", $4); print $4 }'); do
+		if feed "$1" grep -qwiF "$a"; then continue; fi
 		if grep -qswF "$a" /etc/hosts /etc/corosync/corosync.conf && ! grep -qswF "$a" /etc/frr/frr.conf /etc/keepalived/keepalived.conf; then
-			printf '%s\n' "$1" | grep -qwiF "$a" || echo "loses $a"
+			echo "loses $a"
 		fi
 	done
 }
@@ -36,8 +47,7 @@ unknown() {
 }
 # plain succeeds if the files have no range, pattern or template, and include no other file.
 plain() {
-	! printf '%s\n' "$files" | grep -vE '^[[:space:]]*#|^source /etc/network/interfaces\.d/\*$' |
-		grep -qE '[[$%]|glob|regex|source'
+	feed "$files" awk '$1 ~ /^#/ || $0 == "source /etc/network/interfaces.d/*" { next } /\[|[$%]|glob|regex|source/ { exit 1 }'
 }
 # inputs prints what ifquery and loses compare, without timers and counters.
 inputs() {
@@ -54,7 +64,7 @@ if [ -n "${PXRUN_SETTLED:-}" ] && plain; then digest=$(inputs 2>&1 | sha256sum |
 # Each ifquery starts Python. If the first finds nothing wrong with plain files, the second would say nothing new.
 if [ -n "$digest" ] && [ "$digest" = "$PXRUN_SETTLED" ]; then
 	echo "settled $digest"
-elif ! checked=$(ifquery -c -a 2>/dev/null) || ! passed=$(printf '%s\n' "$checked" | grep -F '[pass]') ||
+elif ! checked=$(ifquery -c -a 2>/dev/null) || ! passed=$(feed "$checked" grep -F '[pass]') ||
 	! plain || [ -n "$(loses "$passed")" ]; then
 	if expanded=$(ifquery -a 2>&1); then k=conf; else k=broken; fi
 	printf '%s\n' "$expanded" | sed "s/^/$k /"

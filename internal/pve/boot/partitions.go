@@ -9,7 +9,7 @@ import (
 
 // partitionsScript finds boot partitions that no longer exist. It mounts nothing, since status runs it too.
 const partitionsScript = `uuids=/etc/kernel/proxmox-boot-uuids
-listed=$(cat $uuids 2>/dev/null)
+listed=; [ ! -e $uuids ] || listed=$(cat $uuids 2>/dev/null)
 for u in $listed; do
 	if [ -e "/dev/disk/by-uuid/$u" ]; then echo "esp-present $u"; else echo "esp-missing $u"; fi
 done

@@ -1,6 +1,6 @@
 # Prints the services that a node needs and that the next boot does not start. A disabled unit still starts if an
 # enabled one wants it, as pve-cluster wants corosync.
-node=$(hostname)
+read -r node </proc/sys/kernel/hostname
 systemctl show -p Id,ActiveState,UnitFileState,WantedBy,RequiredBy,TriggeredBy @services@ corosync-qdevice chrony \
 	multipathd frr openvswitch-switch ceph-mon.target ceph-osd.target "ceph-mon@${node%%.*}" 2>/dev/null | awk -F= '
 	function report() {

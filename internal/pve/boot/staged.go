@@ -13,8 +13,12 @@ import (
 
 // editedFunc defines edited FILE…, which succeeds if one of the files has changed since the boot. It goes by ctime,
 // which a restored backup cannot keep.
-const editedFunc = `booted=$(awk '$1 == "btime" { print $2 }' /proc/stat 2>/dev/null)
-edited() { for t in $(stat -c %Z "$@" 2>/dev/null); do [ "$t" -le "${booted:-0}" ] || return 0; done; return 1; }
+const editedFunc = `booted=
+edited() {
+	[ -n "$booted" ] || booted=$(awk '$1 == "btime" { print $2 }' /proc/stat 2>/dev/null)
+	for t in $(stat -c %Z "$@" 2>/dev/null); do [ "$t" -le "${booted:-0}" ] || return 0; done
+	return 1
+}
 `
 
 const interfaceFiles = "/etc/network/interfaces /etc/network/interfaces.d /etc/network/interfaces.d/*"

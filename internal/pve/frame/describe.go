@@ -1,15 +1,12 @@
 package frame
 
 import (
-	"strings"
-
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 // Commands returns the command of each read of a script, by name. It is nil for a script that is not from this package.
 func Commands(script string) map[string]string {
-	reads, _, _ := strings.Cut(script, frameTail) // the script may be unbuffered, or part of a larger one
-	l, ok := parseListing(reads + bufferedTail)
+	l, ok := parseListing(script)
 	if !ok {
 		return nil
 	}

@@ -28,6 +28,9 @@ type Read struct {
 	Command string
 	// Pmxcfs says that the command touches /etc/pve: when it does not answer once, it is not asked again.
 	Pmxcfs bool
+	// EmptyIf is an optional shell test. If it holds, the answer is empty and no process is started. The test has no time
+	// limit, so it may only look for files on the root file system. Reads of pmxcfs ignore it.
+	EmptyIf string
 }
 
 // File reads a file of /etc/pve.
@@ -54,8 +57,8 @@ func Grep(options, patterns string) string {
 	return "sh -c " + shellescape.Quote(Glob(patterns)+"[ $# = 0 ] || grep -aH "+options+` /dev/null "$@" || [ $? = 1 ] || exit 2`)
 }
 
-// Script makes the script of some reads. Its text is the same for the same reads, so that a module can list it as a probe. What
-// touches pmxcfs comes last. The first read may be a wait; the others keep their order only if they have the same limit.
+// Script makes the script of some reads. Its text is the same for the same reads, so that a module can list it as a probe. The
+// first read may be a wait. The others may be made in another order (see Packing).
 //
 // sed buffers the many small writes, each of which would be a packet. Unlike a command substitution it ends at the last marker, even if
 // a read that could not be killed holds the pipe open. What such a read prints later cannot reach the next command of the shell.

@@ -11,23 +11,30 @@ type listing struct {
 	// prelude is the title, with the lines that a caller has put below it.
 	prelude string
 	reads   []listedRead
+	// tail is the text after the last read. It includes the rest of a larger script that contains this one.
+	tail string
+	// unbundled makes pack read each file on its own.
+	unbundled bool
 }
 
 type listedRead struct {
 	Read
-	// condition is what Unless has put before the read.
+	// condition is the text "TEST || " that Unless or Read.EmptyIf has put before the read.
 	condition string
+	// bundled are the files of a bundle.
+	bundled []listedRead
 }
 
-// parseListing is the inverse of Script. ok is false for any other text.
+// parseListing is the inverse of Script and Unbuffered. ok is false for any other text.
 func parseListing(script string) (l listing, ok bool) {
 	_, head, _ := strings.Cut(frameHead, "\n")
 	prelude, body, hasHead := strings.Cut(script, head)
-	body, hasTail := strings.CutSuffix(body, bufferedTail)
+	body, rest, hasTail := strings.Cut(body, frameTail)
 	if !hasHead || !hasTail {
 		return l, false
 	}
 	l.prelude = prelude
+	l.tail = frameTail + rest
 	for _, line := range splitStatements(body) {
 		if group, isGroup := strings.CutPrefix(line, "p "); isGroup {
 			l.reads = append(l.reads, parseGroup(group)...)
@@ -42,7 +49,7 @@ func parseListing(script string) (l listing, ok bool) {
 			return l, false
 		}
 		seconds, _ := strconv.Atoi(words[2])
-		l.reads = append(l.reads, listedRead{Read{Name: words[1], Seconds: seconds, Command: words[3]}, line[:at]})
+		l.reads = append(l.reads, listedRead{Read: Read{Name: words[1], Seconds: seconds, Command: words[3]}, condition: line[:at]})
 	}
 	return l, true
 }

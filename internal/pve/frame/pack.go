@@ -33,7 +33,7 @@ printf '@@%s begin\n' "$N"
 // A worker that has used a tenth of its time leaves the next read to a new worker, so that slow reads do not add up.
 // A missing program is left to timeout, whose message callers know.
 const workerHead = `N=$1 LIMIT=$2 FIRST=$3 FOLDER=$PWD LATE= SEEN=; shift 3
-` + repeatable + `R() {
+` + repeatable + listPresent + `R() {
 	[ "$1" -ge "$FIRST" ] || return
 	read -r UP _ </proc/uptime || exit 1
 	[ "$UP" = "$SEEN" ] || yield_if_late "$1"
@@ -68,21 +68,49 @@ func (l listing) pack() string {
 		for n < min(len(reads), workerReads) && reads[n].Seconds == reads[0].Seconds {
 			n++
 		}
-		if first := reads[0]; n == 1 && !first.Pmxcfs {
-			b.WriteString(first.condition + first.line())
-		} else {
-			fmt.Fprintf(&b, "w %d %s \"$@\"\n", first.Seconds, shellescape.Quote(workerScript(reads[:n])))
-		}
+		b.WriteString(l.packGroup(reads[:n]))
 		reads = reads[n:]
 	}
-	b.WriteString(bufferedTail)
+	b.WriteString(l.tail)
 	return b.String()
 }
 
-// sortedByLimit moves each read up to those with the same limit. The first read stays first, and those of pmxcfs stay last.
+// packGroup returns the statement that makes some reads with the same time limit.
+func (l listing) packGroup(reads []listedRead) string {
+	first := reads[0]
+	if len(reads) == 1 && !first.Pmxcfs {
+		return first.condition + first.line()
+	}
+	if !l.unbundled {
+		reads = bundleFiles(reads)
+	}
+	return fmt.Sprintf("%sw %d %s \"$@\"\n", commonCondition(reads), first.Seconds, shellescape.Quote(workerScript(reads)))
+}
+
+// commonCondition returns the condition under which all reads are skipped, so that they need no worker.
+func commonCondition(reads []listedRead) string {
+	var tests []string
+	for _, r := range reads {
+		if r.condition == "" {
+			return ""
+		}
+		tests = append(tests, "{ "+r.condition+"false; }")
+	}
+	return strings.Join(tests, " && ") + " || "
+}
+
+// sortedByLimit moves each read up to those with the same limit. The first read stays first.
+//
+// Reads of pmxcfs stay last, because the later ones are given up after one has hung. Only their first group moves up, if it
+// can share the first worker.
 func (l listing) sortedByLimit() []listedRead {
+	firstPmxcfs := slices.IndexFunc(l.reads, func(r listedRead) bool { return r.Pmxcfs })
 	rank := func(r listedRead) int {
-		return slices.IndexFunc(l.reads, func(o listedRead) bool { return o.Seconds == r.Seconds && o.Pmxcfs == r.Pmxcfs })
+		first := slices.IndexFunc(l.reads, func(o listedRead) bool { return o.Seconds == r.Seconds && o.Pmxcfs == r.Pmxcfs })
+		if first == firstPmxcfs && r.Seconds == l.reads[0].Seconds {
+			return 0
+		}
+		return first
 	}
 	return slices.SortedStableFunc(slices.Values(l.reads), func(a, b listedRead) int { return rank(a) - rank(b) })
 }
@@ -96,6 +124,9 @@ func workerScript(reads []listedRead) string {
 			tries = 3
 		}
 		inlined := inlinedCommands.get(r.Command, inline)
+		if r.bundled != nil {
+			inlined = inlineBundle(r.bundled)
+		}
 		fmt.Fprintf(&b, "%s%sR %d %s %d %s\n", inlined.definition, r.condition, 150+i, r.Name, tries, inlined.call)
 	}
 	b.WriteString("exit 250\n")

@@ -20,7 +20,7 @@ type packing struct {
 }
 
 func canPack(c transport.Command) bool {
-	return !c.Mutates && c.Output == nil && strings.HasSuffix(c.Script, bufferedTail)
+	return !c.Mutates && c.Output == nil && strings.Contains(c.Script, bufferedTail)
 }
 
 // packWithout packs a command, and leaves out the reads that have an answer.
@@ -77,14 +77,15 @@ func (p packing) Batch(ctx context.Context, cs []transport.Command) ([]transport
 	return results, batchErr
 }
 
-// completeResult adds the known answers, and makes the reads that a killed worker has left, within the command's time.
+// completeResult adds the known answers, and makes the reads that a killed worker or a bundle has left, within the command's time.
 func (p packing) completeResult(ctx context.Context, c transport.Command, r transport.Result, known map[string]Answer) (transport.Result, error) {
 	limit := cmp.Or(c.Timeout, transport.DefaultTimeout)
 	for {
 		if len(known) > 0 {
 			r = With(r, known)
 		}
-		if !wasInterrupted(r.Stdout) {
+		var complete bool
+		if r, complete = unpack(r); complete {
 			phaseOf(ctx).keepAnswers(p.host, c, r)
 			return r, nil
 		}
@@ -92,11 +93,12 @@ func (p packing) completeResult(ctx context.Context, c transport.Command, r tran
 			return transport.Result{}, &transport.TimeoutError{Host: p.host, Command: c.String(), After: limit}
 		}
 		answers, _ := parse(r.Stdout) // a read without a complete answer is made again
-		delete(answers, interrupted)
-		rest := c // if workers achieve nothing on this host, the script runs as it is
+		rest := c                     // if workers achieve nothing on this host, the script runs as it is
 		if len(answers) > len(known) {
-			giveUpPmxcfs(c.Script, answers)
-			rest = packWithout(c, answers)
+			l, _ := parseListing(c.Script)
+			l.giveUpPmxcfs(answers)
+			l.unbundled = true
+			rest.Script = l.without(answers).pack()
 		}
 		rest.Timeout = limit - r.Duration
 		next, err := p.Conn.Run(ctx, rest)
@@ -111,14 +113,25 @@ func (p packing) completeResult(ctx context.Context, c transport.Command, r tran
 	}
 }
 
-func wasInterrupted(out []byte) bool {
-	marker, _, err := frameStart(out)
-	return err == nil && bytes.HasSuffix(out, []byte(marker+interrupted+"\n\n"+marker+"rc 0\n"+marker+"end\n"))
+// unpack turns the output of a packed script into that of the original. complete is false if some reads must be made again.
+func unpack(r transport.Result) (_ transport.Result, complete bool) {
+	marker, _, err := frameStart(r.Stdout)
+	if err != nil || r.Dropped > 0 {
+		return r, true // Split reports the error
+	}
+	killed := bytes.HasSuffix(r.Stdout, []byte(marker+interrupted+"\n\n"+marker+"rc 0\n"+marker+"end\n"))
+	answers, err := parse(r.Stdout)
+	if err != nil && !killed {
+		return r, true
+	}
+	delete(answers, interrupted)
+	complete = unbundle(answers, strings.Trim(marker, "@ "))
+	r.Stdout = []byte(marker + "begin\n" + marker + "end\n")
+	return With(r, answers), complete && !killed
 }
 
 // giveUpPmxcfs marks the remaining reads of pmxcfs as hung if one of them has hung: each would wait for its whole limit.
-func giveUpPmxcfs(script string, answers map[string]Answer) {
-	l, _ := parseListing(script)
+func (l listing) giveUpPmxcfs(answers map[string]Answer) {
 	if !slices.ContainsFunc(l.reads, func(r listedRead) bool { return r.Pmxcfs && answers[r.Name].Hung() }) {
 		return
 	}

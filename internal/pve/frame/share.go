@@ -3,6 +3,7 @@ package frame
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -10,7 +11,13 @@ import (
 )
 
 // line is how a script makes a read that does not touch pmxcfs.
-func (r Read) line() string { return fmt.Sprintf("c %s %d %s\n", r.Name, r.Seconds, r.Command) }
+func (r Read) line() string {
+	line := fmt.Sprintf("c %s %d %s\n", r.Name, r.Seconds, r.Command)
+	if r.EmptyIf == "" {
+		return line
+	}
+	return r.EmptyIf + ` && printf '@@%s ` + r.Name + `\n\n@@%s rc 0\n' "$N" "$N" || ` + line
+}
 
 // Without takes a read out of a script that Script has made, and reports whether it was there. Reads of pmxcfs stay.
 func Without(script string, r Read) (rest string, had bool) {
@@ -32,8 +39,13 @@ func With(r transport.Result, answers map[string]Answer) transport.Result {
 	if err != nil {
 		return r // Split reports it
 	}
-	out := []byte(marker + "begin\n")
+	size := len(r.Stdout)
 	for name, a := range answers {
+		size += 2*len(marker) + len(name) + len(a.Text) + len("\n\nrc 255\n")
+	}
+	out := append(make([]byte, 0, size), marker+"begin\n"...)
+	for _, name := range slices.Sorted(maps.Keys(answers)) {
+		a := answers[name]
 		out = fmt.Appendf(out, "%s%s\n%s\n%src %d\n", marker, name, a.Text, marker, a.RC)
 	}
 	r.Stdout = append(out, body...)

@@ -47,9 +47,9 @@ var (
 
 	requests = &runner{"f_requests", 20, []string{"perl", "-e", requestsScript}}
 	tools    = &runner{"f_tools", 25, []string{"perl", "-e", toolsScript}}
-	nftables = &runner{"f_nftables", 10, []string{"sh", "-c", nftablesScript}}
-	scripts  = &runner{"f_scripts", 10, []string{"sh", "-c", alteredScripts}}
-	reports  = &runner{"f_reports", 10, []string{"sh", "-c", reportsScript}}
+	nftables = &runner{"f_nftables", 10, []string{"sh", "-c", nftablesScript, "sh"}}
+	scripts  = &runner{"f_scripts", 10, []string{"sh", "-c", alteredScripts, "sh"}}
+	reports  = &runner{"f_reports", 10, []string{"sh", "-c", reportsScript, "sh"}}
 )
 
 const nftablesProgram = "/usr/libexec/proxmox/proxmox-firewall"

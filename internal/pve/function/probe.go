@@ -24,14 +24,14 @@ recent() {
 	[ "$age" -ge 0 ] && [ "$age" -lt 15 ]
 }
 reported() {
-	last=$(grep -a "^pve2*-node[^/]*/$node:" /etc/pve/.rrd | cut -d: -f4 | sort -n | tail -n 1)
-	[ "${last:-0}" -ge "$at" ]
+	awk -F: -v row="^pve2*-node[^/]*/$node:" -v at="$at" '$0 ~ row && $4 + 0 >= at + 0 { n++ } END { exit !n }' /etc/pve/.rrd 2>/dev/null
 }
 for daemon in pveproxy pvedaemon; do
 	at=$(changed "$daemon")
 	while recent && pgrep -O $((age + 2)) -fx "$daemon worker" >/dev/null; do sleep 1; done
 done
-node=$(uname -n | cut -d. -f1)
+read -r node </proc/sys/kernel/hostname
+node=${node%%.*}
 at=$(changed pvestatd)
 while recent && ! reported; do sleep 1; done
 echo "$node $at"`

@@ -23,12 +23,17 @@ const (
 )
 
 // memory tells what the node has, what its OSDs and the cache of ZFS take of it, and how many pages KSM saves.
-const memory = `sh -c '` + pve.MemoryScript + `; for k in $(ps -C ceph-osd -o rss=); do echo "osd: $k kB"; done; ` +
+const memory = `sh -c '` + pve.MemoryScript + `; [ ! -e /var/lib/ceph ] || for k in $(ps -C ceph-osd -o rss=); do echo "osd: $k kB"; done; ` +
 	`read -r k </sys/kernel/mm/ksm/pages_sharing && echo "ksm: $k"; :'`
+
+// cpuScript prints the first processor, the number of processors and the architecture. Linux has the file "arch" since 6.1.
+const cpuScript = `awk '!past { print } !NF { past = 1 } /^processor/ { n++ } END { print "cpus: " (n + 0) }' /proc/cpuinfo || exit
+read -r arch 2>/dev/null </proc/sys/kernel/arch || arch=$(uname -m)
+echo "arch: $arch"`
 
 const pageBytes = 4096
 
-var nodeProbe = nodeProbeWith(listRunning)
+var nodeProbe = nodeProbeWith(RunningScript + " && echo end")
 
 func nodeProbeWith(running string) transport.Command {
 	first := frame.Read{Name: "running", Seconds: readSeconds, Command: "sh -c " + shellescape.Quote(running)}
@@ -37,8 +42,7 @@ func nodeProbeWith(running string) transport.Command {
 
 var nodeReads = []frame.Read{
 	{Name: "memory", Seconds: readSeconds, Command: memory},
-	{Name: "cpu", Seconds: readSeconds, Command: `sh -c 'sed "/^$/q" /proc/cpuinfo && echo "arch: $(uname -m)" && ` +
-		`echo "cpus: $(grep -c ^processor /proc/cpuinfo)"'`},
+	{Name: "cpu", Seconds: readSeconds, Command: "sh -c " + shellescape.Quote(cpuScript)},
 	{Name: "qemu_flags", Seconds: readSeconds, Command: "cat " + qemuFlagsFile},
 	{Name: "interfaces", Seconds: readSeconds, Command: "cat /proc/net/dev"},
 	{Name: "speeds", Seconds: readSeconds, Command: `sh -c 'for f in /sys/class/net/*/speed; do s=; read -r s <"$f"; f=${f%/speed}; echo "${f##*/} $s"; done 2>/dev/null; :'`},

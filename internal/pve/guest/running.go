@@ -22,7 +22,10 @@ import (
 //     nothing: it is elsewhere with cgroup v1, and outlives a container that was killed.
 //
 // The exit status of grep is useless, since stale pid files name missing processes. The header of the last file shows that it read them all.
-const RunningFunc = `running_guests() (
+const RunningFunc = "running_guests() (" + RunningScript + "\n)\n"
+
+// RunningScript is the body of that function, for a read that needs no subshell.
+const RunningScript = `
 	set --
 	for f in /run/qemu-server/[1-9]*.pid; do
 		[ -r "$f" ] || [ ! -e "$f" ] || exit 1
@@ -38,9 +41,7 @@ const RunningFunc = `running_guests() (
 		Num) complete=1;;
 		esac
 	done
-	[ -n "$complete" ]
-)
-`
+	[ -n "$complete" ]`
 
 // listRunning ends with a line of its own, so that output that was cut off is not taken for an empty node.
 const listRunning = RunningFunc + "running_guests && echo end"

@@ -16,7 +16,7 @@ import (
 
 // sharesRead asks all mounted shares at once, and mounts nothing. It prints "asked PATH" and later "STATUS PATH" for
 // each, and stat's errors. Its own limit lies far behind that for a share.
-var sharesRead = frame.Read{Name: "h_shares", Seconds: 30, Command: "sh -c " + shellescape.Quote(sharesScript)}
+var sharesRead = frame.Read{Name: "h_shares", Seconds: 20, Command: "sh -c " + shellescape.Quote(sharesScript)}
 
 var sharesScript = shares.IsShare + `while read -r source at kind rest; do
 	is_share "$kind" || continue

@@ -13,6 +13,7 @@ import (
 // logs can be long, so it reads only the last ten, and all from the first failure on.
 func backupJobsScript(from int64) string {
 	return `grep -s '^storage:' /etc/vzdump.conf
+grep -aqsF :vzdump: /var/log/pve/tasks/index.1 /var/log/pve/tasks/index /var/log/pve/tasks/active || exit 0
 ` + tasksScript(from) + ` | grep -aF :vzdump: | awk '
 	{ split($1, upid, ":"); file[NR] = substr(upid[5], 8) "/" $1 }
 	!failed && NF > 2 && $NF != "OK" && $0 !~ / WARNINGS/ { failed = NR }

@@ -16,7 +16,7 @@ func backupsScript(successes bool) string {
 	if successes {
 		patterns += ` -e 'INFO: Finished Backup of VM'`
 	}
-	return `date +%z; grep -ahs ` + patterns + ` /var/log/vzdump/*.log; exit 0`
+	return `date +%z; set -- /var/log/vzdump/*.log; [ ! -e "$1" ] || grep -ahs ` + patterns + ` "$@"; exit 0`
 }
 
 const jobErrors = "job errors"

@@ -20,8 +20,8 @@ type installation struct {
 // packagesScript prints the node's time zone, and dpkg's installations from a time on, which is a shell word.
 func packagesScript(from string) string {
 	return `date +%z
-cat /var/log/dpkg.log.1 /var/log/dpkg.log 2>/dev/null |
-	awk -v from="$(date -d @` + from + ` +%F)" '$1 >= from && ($3 == "install" || $3 == "upgrade")'`
+set --; for f in /var/log/dpkg.log.1 /var/log/dpkg.log; do [ ! -r $f ] || set -- "$@" $f; done
+awk -v from="$(date -d @` + from + ` +%F)" '$1 >= from && ($3 == "install" || $3 == "upgrade")' /dev/null "$@"`
 }
 
 func parseInstallations(text string) []installation {
@@ -135,7 +135,7 @@ func (r Reading) Precedes(since Mark, i Incident) bool {
 
 const waysBackScript = `for dir in ` + packages.WayBackDir + `/*; do
 	set -- "$dir"/*.deb
-	if [ -e "$1" ] && [ ! -e "$dir/back" ]; then cut -d " " -f 1 "$dir/begun"; fi
+	if [ -e "$1" ] && [ ! -e "$dir/back" ]; then while read -r at _; do echo "$at"; done <"$dir/begun"; fi
 done 2>/dev/null; true`
 
 // canGoBack reports whether the node has kept old versions for what it has installed since a time.

@@ -117,11 +117,11 @@ func reads(since NodeMark, oldFaults bool) []frame.Read {
 		shell("i_tasks", tasksScript(tasksFrom)),
 		shell("i_packages", packagesScript(early)),
 		shell("i_wayback", waysBackScript),
-		shell("i_running", guest.RunningFunc+"running_guests"),
+		shell("i_running", guest.RunningScript),
 		shell("i_agents", pingAgents),
 		shell("i_backups", backupsScript(oldFaults)),
 		shell("i_replication", replicationScript),
-		shell("i_uptime", "cat /proc/uptime"),
+		shell("i_uptime", `read -r seconds </proc/uptime && echo "$seconds"`),
 	)
 }
 

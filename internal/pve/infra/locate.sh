@@ -35,33 +35,37 @@ if [ -n "$connection" ]; then
 	near access - "${connection%% *}"
 	router access - "${connection%% *}"
 fi
-ip -o addr | while read -r _ _ _ address _; do
-	printf '%s\n' "own - ${address%/*}"
-done
-{
-	ip -4 route show default
-	ip -6 route show default
-	grep -hsE '^[[:space:]]*(nameserver|host:|server|portal)[[:space:]]' \
-		/etc/resolv.conf /etc/corosync/corosync.conf /etc/pve/storage.cfg
-	grep -sE '^[^ ]+ [^ ]+ (nfs4?|cifs|smb3|fuse.sshfs) ' /proc/mounts | while read -r source point _ options _; do
-		case ,$options in
-		*,addr=*) host=,$options && host=${host##*,addr=} && host=${host%%,*} ;;
-		*) host=${source#//} && host=${host%%/*} && host=${host#*@} ;;
-		esac
-		printf '%s\n' "mount $point $host"
-	done
-} | {
-	seen=
-	while read -r key value hop _; do
-		case $seen in *"<$key $value $hop>"*) continue ;; esac
-		seen="$seen<$key $value $hop>"
-		case $key in
-		default | nexthop) [ "$value" != via ] || near gateway - "$hop" ;;
-		nameserver) near dns - "$value" ;;
-		host:) locate qdevice "$value" & ;;
-		mount) locate mount "$value" "$hop" & ;;
-		server | portal) locate server "$value" & ;;
-		esac
-	done
-	wait
+# A here-document feeds a loop without the process that a pipeline needs.
+addresses=$(ip -o addr)
+while read -r _ _ _ address _; do
+	[ -z "$address" ] || printf '%s\n' "own - ${address%/*}"
+done <<EOF
+$addresses
+EOF
+servers="$(ip -4 route show default)
+$(ip -6 route show default)
+$(grep -hsE '^[[:space:]]*(nameserver|host:|server|portal)[[:space:]]|^[^# ][^ ]* /[^ ]* (nfs4?|cifs|smb3|fuse.sshfs) ' \
+	/etc/resolv.conf /etc/corosync/corosync.conf /etc/pve/storage.cfg /proc/mounts)"
+# locate_share SOURCE POINT OPTIONS takes the fields of a line in /proc/mounts.
+locate_share() {
+	case ,$3 in
+	*,addr=*) host=,$3 && host=${host##*,addr=} && host=${host%%,*} ;;
+	*) host=${1#//} && host=${host%%/*} && host=${host#*@} ;;
+	esac
+	locate mount "$2" "$host"
 }
+seen=
+while read -r key value hop options _; do
+	case $seen in *"<$key $value $hop>"*) continue ;; esac
+	seen="$seen<$key $value $hop>"
+	case "$key $value" in
+	"default via" | "nexthop via") near gateway - "$hop" ;;
+	"nameserver "*) near dns - "$value" ;;
+	"host: "*) locate qdevice "$value" & ;;
+	"server "* | "portal "*) locate server "$value" & ;;
+	*" /"*) locate_share "$key" "$value" "$options" & ;;
+	esac
+done <<EOF
+$servers
+EOF
+wait

@@ -50,6 +50,7 @@ func Read(modules ...string) frame.Read {
 func NotedRead() frame.Read {
 	r := Read()
 	r.Command = "sh -c " + shellescape.Quote("[ -e "+noteFile+" ] || exit 0\n"+script+"exit 0")
+	r.EmptyIf = "[ ! -e " + noteFile + " ]"
 	return r
 }
 

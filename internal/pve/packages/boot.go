@@ -73,6 +73,11 @@ var staleDaemons = []string{"corosync", "pmxcfs"}
 const armedKernel = `f=` + kernel.FallbackNote + `; [ -e $f ] && grep -qx "tried maybe" $f && ` +
 	`grep -qx "boot_id $(cat /proc/sys/kernel/random/boot_id)" $f && sed -n "s/^new /next-boot-pin /p" $f`
 
+// staleLibraries prints the replaced libraries that the daemons in "$@" still use. Usually one grep shows that there are none.
+const staleLibraries = `maps=; for p in $(pidof "$@"); do maps="$maps /proc/$p/maps"; done
+grep -qs "\.so[^ ]* (deleted)$" /dev/null $maps || exit 0
+for n in "$@"; do for p in $(pidof $n); do sed -n "s|^.* \(/.*\.so[^ ]*\) (deleted)$|$n \1|p" /proc/$p/maps 2>/dev/null; done; done; true`
+
 // BootReads are the reads that ParseBoot needs.
 func BootReads() []frame.Read { return append(kernelReads(), rejectionReads...) }
 
@@ -88,11 +93,12 @@ func kernelReads() []frame.Read {
 	}
 	return append(NextBootReads(), []frame.Read{
 		{Name: "boot_kernel", Seconds: 10, Command: `sh -c 'uname -r; read -r id </proc/sys/kernel/random/boot_id && echo "$id"'`},
-		{Name: "boot_since", Seconds: 10, Command: `sh -c 'grep ^btime /proc/stat; stat -c "%Y %n" ` + strings.Join(info, " ") + ` 2>/dev/null; true'`},
-		{Name: "boot_maps", Seconds: 10, Command: `sh -c 'for n in ` + strings.Join(staleDaemons, " ") + `; do for p in $(pidof $n); do sed -n "s|^.* \(/.*\.so[^ ]*\) (deleted)$|$n \1|p" /proc/$p/maps 2>/dev/null; done; done; true'`},
+		{Name: "boot_since", Seconds: 10, Command: `sh -c 'grep ^btime /proc/stat; ` + frame.Glob(strings.Join(info, " ")) +
+			`[ $# = 0 ] || stat -c "%Y %n" "$@" 2>/dev/null; true'`},
+		{Name: "boot_maps", Seconds: 10, Command: `sh -c '` + staleLibraries + `' sh ` + strings.Join(staleDaemons, " ")},
 		{Name: "boot_flag", Seconds: 10, Command: `sh -c 'if [ -e /var/run/reboot-required ]; then echo required; cat /var/run/reboot-required.pkgs 2>/dev/null; fi; true'`},
 		kernel.NotedRead(),
-		{Name: "boot_needrestart", Seconds: 60, Command: `sh -c 'if command -v needrestart >/dev/null; then exec needrestart -b -r l; fi'`},
+		{Name: "boot_needrestart", Seconds: 60, Command: "needrestart -b -r l", EmptyIf: "! command -v needrestart >/dev/null"},
 	}...)
 }
 

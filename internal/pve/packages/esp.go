@@ -17,7 +17,10 @@ type ESP struct {
 }
 
 // espRead measures the partitions without mounting them: they are not mounted in normal operation, and a plan must not write.
-var espRead = frame.Read{Name: "esps", Seconds: 30, Command: `sh -c 'f=/etc/kernel/proxmox-boot-uuids; [ -s $f ] || exit 0; for u in $(cat $f); do echo "esp $u"; fsck.fat -n -v "/dev/disk/by-uuid/$u" | grep cluster; done'`}
+var espRead = frame.Read{
+	Name: "esps", Seconds: 30, EmptyIf: "[ ! -s /etc/kernel/proxmox-boot-uuids ]",
+	Command: `sh -c 'for u in $(cat /etc/kernel/proxmox-boot-uuids); do echo "esp $u"; fsck.fat -n -v "/dev/disk/by-uuid/$u" | grep cluster; done'`,
+}
 
 // kernelSizeRead measures the kernels in /boot, each with its initramfs.
 var kernelSizeRead = frame.Read{Name: "kernel_sizes", Seconds: 10, Command: `sh -c 'stat -c "%s %n" /boot/vmlinuz-* /boot/initrd.img-* 2>/dev/null; true'`}

@@ -14,9 +14,13 @@ done
 if grep -qs '^Origin: Ubuntu' "$lists"*Release; then set -- "$@" /etc/machine-id; fi
 # The status has holds and apt's own version, the configuration has the architectures, and the running kernel is never
 # removed. A large list counts by its size and its server's time, as in apt's own cache; its Release file has its sum.
-inputs=$(sha256sum "$status" "$@" && apt-config dump && uname -r)
-indexes=$(find -L "$lists" -maxdepth 1 -type f -name '*_*' \( -size +4M -printf '%p %s %T@\n' -o -exec sha256sum {} + \))
-{ printf '%s\n' "$inputs"; printf '%s\n' "$indexes" | LC_ALL=C sort; } | sha256sum
+for f in "$lists"*_*; do
+	if [ -f "$f" ]; then set -- "$@" "$f"; fi
+done
+files=$(find -L "$status" "$@" -maxdepth 0 \( -path "$lists*" -size +4M -printf '%p %s %T@\n' -o -exec sha256sum {} + \))
+settings=$(apt-config dump)
+read -r kernel </proc/sys/kernel/osrelease
+printf '%s\n' "$files" "$settings" "$kernel" | sha256sum
 cd "$archives"
 set -- *.deb
 if [ -e "$1" ]; then stat -L -c '%s %n' -- "$@"; fi

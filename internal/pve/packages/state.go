@@ -102,9 +102,9 @@ const (
 )
 
 // listAge prints how many seconds ago the lists were fetched; lists from before the last change of the sources count from 1970.
-const listAge = `l=$(stat -c %Y ` + listsDir + ` 2>/dev/null) || l=0; ` +
-	`for c in $(stat -c %Y /etc/apt/sources.list /etc/apt/sources.list.d /etc/apt/sources.list.d/* 2>/dev/null); do ` +
-	`[ "$c" -le "$l" ] || l=0; done; echo $(($(date +%s) - l))`
+const listAge = `l=0; [ ! -e ` + listsDir + ` ] || l=; ` +
+	`for c in $(stat -c %Y ` + listsDir + ` /etc/apt/sources.list /etc/apt/sources.list.d /etc/apt/sources.list.d/* 2>/dev/null); do ` +
+	`[ "$c" -le "${l:=$c}" ] || l=0; done; echo $(($(date +%s) - ${l:-0}))`
 
 // busyCommand lists the host's own package managers. A process of a container has a second ID in NSpid.
 // It also prints the lines that describe no process, so that a new format is noticed.
@@ -135,7 +135,8 @@ func Reads() []frame.Read {
 		wayBackRead,
 		exposureRead,
 		// pve-manager 9.2.11, PVE/API2/Subscription.pm, writes both; apt only needs the second.
-		{Name: "subscription", Seconds: 10, Command: `sh -c 'if [ -s /etc/subscription ] || grep -qs enterprise.proxmox.com /etc/apt/auth.conf /etc/apt/auth.conf.d/*.conf; then echo yes; fi'`},
+		{Name: "subscription", Seconds: 10, Command: `sh -c '` + frame.Glob("/etc/apt/auth.conf /etc/apt/auth.conf.d/*.conf") +
+			`if [ -s /etc/subscription ] || { [ $# != 0 ] && grep -qs enterprise.proxmox.com "$@"; }; then echo yes; fi'`},
 		{Name: "age", Seconds: 10, Command: `sh -c '` + listAge + `'`},
 		{Name: "simulation", Seconds: 240, Command: "apt-get " + strings.Join(Simulate(), " ") + " dist-upgrade"},
 		{Name: "uris", Seconds: 120, Command: `apt-get -y -qq -o Debug::NoLocking=1 --print-uris dist-upgrade`},

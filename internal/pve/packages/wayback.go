@@ -19,7 +19,9 @@ type WayBack struct {
 }
 
 var wayBackRead = frame.Read{Name: "wayback", Seconds: 10, Command: `sh -c 'cd ` + WayBackDir + ` || exit
-df -PB1 . | sed "1d; s/^/df /"; stat -c "size %s" ./*/*.deb 2>/dev/null; sed "s/^/current /" current 2>/dev/null; true'`}
+space=$(df -PB1 .) && printf "df %s\n" "${space#*Mounted on?}"
+stat -c "size %s" ./*/*.deb 2>/dev/null
+[ ! -r current ] || while read -r line; do printf "current %s\n" "$line"; done <current; true'`}
 
 func parseWayBack(text string) (w WayBack) {
 	for line := range strings.Lines(text) {

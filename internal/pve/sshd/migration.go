@@ -98,9 +98,9 @@ func AgainstMigration(answer string) (why, look string) {
 // LimitsRead costs one grep, and so can travel with frequent reads. Unlimited understands its answer.
 var LimitsRead = frame.Read{
 	Name: "sshd_limits", Seconds: 2, Pmxcfs: true,
-	Command: "sh -c " + shellescape.Quote(`exec grep -hsiE `+
+	Command: "sh -c " + shellescape.Quote(frame.Glob(Main+".d/*.conf")+`exec grep -hsiE `+
 		`'^[^#]*((tcp|local|disable|port-)forwarding|permit(open|root)|restrict|(allow|deny)users|match|include)' `+
-		Main+" "+Main+".d/*.conf /root/.ssh/authorized_keys"),
+		Main+` "$@" /root/.ssh/authorized_keys`),
 }
 
 // Unlimited reports whether these settings are as Proxmox VE installs them, so that MigrationRead is not needed.

@@ -1,6 +1,5 @@
 # ask sshd about the logins of live migrations
 [ -e /etc/pve/corosync.conf ] || exit 0
-PATH=$PATH:/usr/sbin
 self='' own='' peers=''
 while IFS='"' read -r _ name _ value _ _ _ key _ address _; do
 	if [ "$name" = nodename ]; then self=$value
@@ -25,6 +24,6 @@ differs=$(grep -hsiE '^[[:space:]]*(match|include|(allow|deny)users)' /etc/ssh/s
 for from in $peers; do
 	spec="user=root,${own:+laddr=$own,}lport=22,host=$from,addr=$from"
 	printf '\n@ %s\n' "$spec"
-	sshd -T -C "$spec" || exit
+	PATH=$PATH:/usr/sbin sshd -T -C "$spec" || exit
 	[ "$differs" != "Include /etc/ssh/sshd_config.d/*.conf" ] || break
 done

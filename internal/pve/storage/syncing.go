@@ -10,7 +10,7 @@ import (
 
 // SyncingCommand prints the state of a node's replication jobs, and the status of each process in it that exists.
 const SyncingCommand = `sh -c 'f=/var/lib/pve-manager/pve-replication-state.json; [ -e "$f" ] || exit 0
-state=$(tr -d "\n" <"$f"); printf "%s\n" "$state"
+state=; while IFS= read -r line || [ -n "$line" ]; do state=$state$line; done <"$f"; printf "%s\n" "$state"
 case $state in *pid*) ;; *) exit 0 ;; esac
 for p in $(grep -oE "\"pid\" *: *\"?[0-9]+" "$f" | grep -oE "[0-9]+$"); do
 	read -r stat <"/proc/$p/stat" && echo "$p ${stat##*) }"

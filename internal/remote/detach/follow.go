@@ -24,6 +24,7 @@ if [ "$nonce" != "$3" ]; then echo "replaced -"; exit 0; fi
 if [ -s "$1/rc" ]; then state=done; read -r rc <"$1/rc"
 elif running "$1" "$2"; then state=running; fi
 echo "$state $rc"
+[ -s "$1/out" ] || [ -s "$1/err" ] || exit 0
 set -- "$@" $(stat -c %s "$1/out" "$1/err")
 [ "$7" -lt "$4" ] || tail -c "+$4" "$1/out" | head -c "$6"
 [ "$8" -lt "$5" ] || tail -c "+$5" "$1/err" | head -c "$6" >&2
@@ -116,7 +117,7 @@ func Unhurried(ctx context.Context) context.Context {
 
 // leastPause is the shortest pause between two polls of an unhurried job, and 0 for any other.
 func leastPause(ctx context.Context, waited time.Duration) time.Duration {
-	const share, most = 4, 500 * time.Millisecond
+	const share, most = 4, time.Second
 	if ctx.Value(unhurriedKey{}) == nil {
 		return 0
 	}

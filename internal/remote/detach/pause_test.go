@@ -21,5 +21,5 @@ func TestPausesStayShortThroughASmallMigration(t *testing.T) {
 func TestOnlyAnUnhurriedJobHasLongerPauses(t *testing.T) {
 	require.Zero(t, leastPause(t.Context(), time.Minute))
 	require.Equal(t, 250*time.Millisecond, leastPause(Unhurried(t.Context()), time.Second))
-	require.Equal(t, 500*time.Millisecond, leastPause(Unhurried(t.Context()), time.Minute))
+	require.Equal(t, time.Second, leastPause(Unhurried(t.Context()), time.Minute))
 }

@@ -15,6 +15,9 @@ func (c conn) framed(script string) []byte {
 	usual := c.usualReads()
 	out := []byte("@@n begin\n")
 	for line := range strings.Lines(script) {
+		if _, read, conditional := strings.Cut(line, " || c "); conditional {
+			line = "c " + read
+		}
 		if !strings.HasPrefix(line, "c ") && !strings.HasPrefix(line, "r ") {
 			continue
 		}

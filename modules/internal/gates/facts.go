@@ -75,11 +75,7 @@ const (
 )
 
 // membership are the reads by which the nodes are compared.
-var membership = func() []frame.Read {
-	return slices.DeleteFunc(pve.NodeReads(), func(r frame.Read) bool {
-		return !slices.Contains([]string{"id", "pmxcfs", "members", "conf", "localconf", "quorum", "links"}, r.Name)
-	})
-}()
+var membership = pve.MembershipReads()
 
 var (
 	cephRead = frame.Read{Name: "ceph_conf", Seconds: readSeconds, Pmxcfs: true, Command: `sh -c '` + frame.Present +

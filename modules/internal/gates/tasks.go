@@ -53,11 +53,12 @@ func (w Worker) disturbsCeph() bool {
 const workers = `sh -c 'f=/var/log/pve/tasks/active; [ -e "$f" ] || exit 0
 while read -r upid rest; do
 	case $upid in UPID:*:*:*:*:*:*) ;; *) continue;; esac
-	old=$IFS; IFS=:; set -- $upid; IFS=$old
-	[ -n "$3" ] || continue
-	read -r stat <"/proc/$((0x$3))/stat" || continue
+	pid=${upid#*:*:} kind=${upid#*:*:*:*:*:}
+	pid=${pid%%:*}
+	case $pid in ""|*[!0-9A-Fa-f]*) continue;; esac
+	read -r stat <"/proc/$((0x$pid))/stat" || continue
 	echo "$upid ${stat##*) }"
-	case $6 in qmigrate|vzmigrate) ;; *) continue;; esac
+	case $kind in qmigrate:*|vzmigrate:*) ;; *) continue;; esac
 	grep -m 1 -o "to node .[A-Za-z0-9-]*" /var/log/pve/tasks/?/"$upid"
 done <"$f" 2>/dev/null; exit 0'`
 
