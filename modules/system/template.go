@@ -7,7 +7,9 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/input"
+	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/login"
@@ -60,6 +62,19 @@ func (a templateArgs) Validate() error {
 
 // TemplateFile lets the loader check the template for the syntax of other tools.
 func (a templateArgs) TemplateFile() string { return string(a.Source) }
+
+// fileCall matches a call of a function that reads local files, such as file, fileset or templatefile.
+var fileCall = lazy.Compile(`\b(?:template)?file\w*\s*\(`)
+
+// TextFromFiles implements identity.Renderer. A false match of fileCall only costs a rendering.
+func (a templateArgs) TextFromFiles() (secret.Text, bool) {
+	source, err := input.Load(string(a.Source), input.Template)
+	if err != nil || !fileCall.MatchString(string(source)) {
+		return secret.Text{}, false
+	}
+	text, err := schema.RenderTemplate(context.Background(), string(a.Source), string(source), a.Vars, a.Functions)
+	return text, err == nil
+}
 
 // file is the file that the template becomes, without its content.
 func (a templateArgs) file() fileArgs {

@@ -57,8 +57,44 @@ type Digester struct {
 	sources, suspect sync.Map
 }
 
+// Renderer is implemented by arguments with a template, which may read further files. The identity of such arguments has
+// a second part for the rendered text.
+type Renderer interface {
+	// TextFromFiles renders the template. It reports false if the template reads no file, or cannot be rendered.
+	TextFromFiles() (secret.Text, bool)
+}
+
+// partSeparator precedes the second part of an identity. Earlier releases recorded only the first part.
+const partSeparator = "+"
+
+// rendering is the input for the second part of an identity.
+type rendering struct{ Text secret.Text }
+
+func renderingOf(args any) (r rendering, readsFiles bool) {
+	if template, ok := args.(Renderer); ok {
+		r.Text, readsFiles = template.TextFromFiles()
+	}
+	return r, readsFiles
+}
+
 // Of returns the identity of a module's arguments.
 func (d *Digester) Of(args any, sensitive bool) string {
+	identity := d.partOf(args, sensitive)
+	if rendered, readsFiles := renderingOf(args); readsFiles {
+		identity += partSeparator + d.partOf(rendered, IsKeyed(identity))
+	}
+	return identity
+}
+
+// IsKeyed reports whether an identity belongs to arguments that may be secret.
+func IsKeyed(identity string) bool { return strings.Contains(identity, ":") }
+
+// Equal compares two identities from the same controller. The recorded one may lack its second part.
+func Equal(recorded, present string) bool {
+	return recorded == present || strings.HasPrefix(present, recorded+partSeparator)
+}
+
+func (d *Digester) partOf(args any, sensitive bool) string {
 	digest, private := d.digest(args)
 	if private || sensitive {
 		return d.Keyed(digest)
@@ -68,6 +104,15 @@ func (d *Digester) Of(args any, sensitive bool) string {
 
 // Compare reports whether arguments have a recorded identity.
 func (d *Digester) Compare(recorded string, args any) Match {
+	ofArguments, ofText, hasText := strings.Cut(recorded, partSeparator)
+	if match := d.comparePart(ofArguments, args); match != Same || !hasText {
+		return match
+	}
+	rendered, _ := renderingOf(args)
+	return d.comparePart(ofText, rendered)
+}
+
+func (d *Digester) comparePart(recorded string, args any) Match {
 	digest, _ := d.digest(args)
 	if keyID, _, isKeyed := strings.Cut(recorded, ":"); isKeyed {
 		if digest = d.Keyed(digest); !strings.HasPrefix(digest, keyID) {

@@ -64,3 +64,28 @@ func TestSecretsCannotBeTestedWithoutTheKey(t *testing.T) {
 func TestStoredIdentity(t *testing.T) {
 	assert.Equal(t, Same, new(Digester).Compare("1c907aca43491709", arguments{Run: "true", guards: guards{Unless: "false"}}))
 }
+
+type template struct {
+	arguments
+	text secret.Text
+}
+
+func (a template) TextFromFiles() (secret.Text, bool) { return a.text, a.text.Reveal() != "" }
+
+func TestStoredIdentityOfATemplate(t *testing.T) {
+	const withoutText = "1c907aca43491709"
+	var d Digester
+	args := arguments{Run: "true", guards: guards{Unless: "false"}}
+	first, edited := template{args, secret.Plain("a")}, template{args, secret.Plain("b")}
+	recorded := d.Of(first, false)
+	assert.Equal(t, withoutText+"+c33ea8a816ee9110", recorded)
+	assert.Equal(t, withoutText, d.Of(template{arguments: args}, false))
+	assert.Equal(t, Same, d.Compare(recorded, first))
+	assert.Equal(t, Different, d.Compare(recorded, edited))
+	assert.Equal(t, Same, d.Compare(withoutText, first))
+	assert.True(t, Equal(withoutText, recorded))
+	assert.False(t, Equal(recorded, d.Of(edited, false)))
+
+	hidden := template{args, secret.Hidden("a")}
+	assert.Equal(t, Unknown, new(Digester).Compare(d.Of(hidden, false), hidden))
+}
