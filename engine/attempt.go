@@ -11,7 +11,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/resume"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/sourcegraph/conc/pool"
 )
@@ -48,11 +47,9 @@ func (r *run) attempt(ctx context.Context, n *node, subject string, on []invento
 	}
 	c, err := r.evaluate(ctx, n, subject, item)
 	look.key = approvedKey{n.task.Path, subject, cmp.Or(item, &Item{}).Key}
-	look.resumed = r.b.past.decideResumption(n, c, r.e.scope(r.b, n, r.b.host(subject), item, r.results.view()), &r.fresh)
-	if look.resumed.decision.Action == resume.Ask {
-		return lateDoubtError(n, subject)
-	}
-	if refusal := r.b.past.checkOverwritten(n, c); refusal != nil {
+	scope := r.e.scope(r.b, n, r.b.host(subject), item, r.results.view())
+	look.resumed = r.b.past.decideResumption(n, c, scope, &r.fresh)
+	if refusal := r.checkResumedCall(ctx, n, c, scope, look.resumed); refusal != nil {
 		return refusal
 	}
 	act.identity = r.recordPerformedCall(o, look, c, item)

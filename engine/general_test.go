@@ -169,6 +169,13 @@ func (w *world) modules() module.Registry {
 	nothing := func(context.Context, module.Target, getArgs) ([]module.Change, error) { return nil, nil }
 	return module.NewRegistry(
 		module.Define(module.Spec{Name: "put"}, module.Funcs[putArgs, struct{}]{Plan: planPut}),
+		module.Define(module.Spec{Name: "file"}, module.Funcs[putArgs, kvOut]{
+			Plan: planPut,
+			Read: func(ctx context.Context, t module.Target, a putArgs) (kvOut, error) {
+				value, err := getKey(ctx, t, a.Key)
+				return kvOut{Value: value}, err
+			},
+		}),
 		module.Define(module.Spec{Name: "exec"}, module.Funcs[execArgs, kvOut]{Plan: planExec}),
 		module.Define(module.Spec{Name: "install"}, module.Funcs[installArgs, struct{}]{
 			Plan: func(ctx context.Context, t module.Target, a installArgs) ([]module.Change, error) {

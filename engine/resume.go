@@ -36,8 +36,10 @@ type pastWork struct {
 	retried map[string]bool
 	// lost has the paths of the tasks that run again for lack of their outputs.
 	lost sync.Map
-	// overwritten has the progress.Work of each read whose secret answer the run has replaced.
+	// overwritten has the progress.Work of each read whose lost answer the run has replaced.
 	overwritten sync.Map
+	// reviewed has the progress.Work of each call that the plan has compared with its host. The run checks the others.
+	reviewed sync.Map
 	// unneeded has the paths of the tasks whose outputs are lost, and are used only by completed tasks.
 	unneeded sync.Map
 	// rolledBack has the hosts on which another run has rolled this run's upgrade back.
@@ -82,6 +84,7 @@ func (e *Engine) readPastWork(b *book) *pastWork {
 		}
 	}
 	w.edited = e.cfg.Edited || w.WasEdited || slices.ContainsFunc(b.nodes, w.hasEditedSources)
+	w.answerLateDoubts()
 	w.retried = map[string]bool{}
 	for _, n := range b.nodes {
 		w.retried[n.task.Path] = len(w.failed) > 0 && w.isRetried(n)
@@ -225,19 +228,19 @@ func (w *pastWork) resumeGeneral(pc pastCall, fresh *freshChanges) resumption {
 	if choice.Action == resume.StartOver || usesCurrentAnswer(choice) {
 		return w.repeatCall(pc, choice.Decision)
 	}
-	h, when := w.historyOf(pc, fresh)
-	if decision, applies := w.decideOnRepetition(pc, h); applies {
+	h := w.historyOf(pc, fresh)
+	if decision, applies := w.decideOnRepetition(pc, h.History); applies {
 		if decision.Action == resume.StartOver {
 			return w.repeatCall(pc, decision)
 		}
 		return w.skipCall(pc, decision)
 	}
 	if !h.FollowsChange && !h.CleanedUp {
-		if r, applies := w.resumeWithOtherArguments(pc, h); applies {
+		if r, applies := w.resumeWithOtherArguments(pc, h.History); applies {
 			return r
 		}
 	}
-	decision := w.decide(pc, h, when)
+	decision := w.decide(pc, h.History, h.occasions)
 	if decision.Action == resume.StartOver {
 		return w.repeatCall(pc, decision)
 	}

@@ -4,10 +4,8 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 
-	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/plan/certainty"
@@ -31,71 +29,6 @@ const currentAnswerPrefix = "answer "
 
 func usesCurrentAnswer(c progress.Choice) bool {
 	return strings.HasPrefix(c.Occasion, currentAnswerPrefix)
-}
-
-// externalChange describes how finished work has changed since the run stopped.
-type externalChange struct {
-	resume.History
-	oldValue, newValue string
-	// readsAgain says that the read or check is made again after the choice. keepsOld is resume.Item.KeepsOld.
-	readsAgain, keepsOld bool
-}
-
-// resumeCall decides how the plan resumes a call, from both the journal and the current state of the host.
-func (p *planner) resumeCall(ctx context.Context, n *node, c *call, s Scope) resumption {
-	w := p.b.past
-	r := w.decideResumption(n, c, s, &p.fresh)
-	isSkipped := r.superseded && r.decision.Reason == resume.Finished && r.result.Status != event.Skipped
-	if w == nil || p.weighs || !n.isUserTask() || !c.runs() {
-		return r
-	}
-	pc := w.pastCallOf(n, c, s)
-	found := w.confirmLostAnswer(ctx, pc, r)
-	switch {
-	case found.AnswerChanged:
-	case w.hasOverwrittenAnswer(ctx, pc, r.decision):
-		w.overwritten.Store(pc.work(), true)
-		r.problem = w.checkOverwritten(n, c)
-		return r
-	case !w.mayAsk(n):
-		return r
-	case r.decision.Reason == resume.FollowsChange && w.isRepeatInDoubt(pc, &p.fresh):
-		if r.decision = w.decideOnFollowing(pc); r.decision.Action == resume.StartOver {
-			return r
-		}
-		return w.skipCall(pc, r.decision)
-	case pc.host != c.host || !n.isCheckable(c):
-		return r
-	case r.decision.Reason == resume.OutputLost:
-		found = w.compareLostAnswer(ctx, pc)
-	case w.overwritesRepair(ctx, pc, r, &p.fresh):
-		return w.decideOnFile(pc)
-	case isSkipped:
-		found = w.findInterference(ctx, pc, r)
-	default:
-		return r
-	}
-	found.Finished = true
-	occasion := strconv.Itoa(w.CheckCount[pc.work()])
-	if found.readsAgain {
-		occasion = currentAnswerPrefix + strconv.Itoa(pc.t.End)
-	}
-	decision := w.decide(pc, found.History, occasions{resume.Decide(found.History, "").Reason: occasion})
-	if decision.Reason == resume.Finished {
-		if !found.readsAgain || w.e.cfg.OnDoubt == "" {
-			return r
-		}
-		// The new answer is harmless alone, but may matter together with one that is in doubt.
-		decision.Reason = resume.AnswerChanged
-		w.addChoice(progress.Choice{Work: pc.work(), Decision: decision, Occasion: occasion})
-	}
-	r = w.decideResumption(n, c, s, &p.fresh)
-	r.decision = decision
-	r.oldValue = found.oldValue
-	r.newValue = found.newValue
-	r.keepsOld = found.keepsOld && decision.Action != resume.StartOver
-	r.doubt = nil
-	return r
 }
 
 // findInterference checks a finished call again, and compares its state with the state when the run stopped.

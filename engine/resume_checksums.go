@@ -2,10 +2,13 @@ package engine
 
 import (
 	"context"
+	"slices"
 
 	"github.com/pxrun/pxrun/internal/plan/certainty"
+	"github.com/pxrun/pxrun/internal/plan/identity"
 	"github.com/pxrun/pxrun/internal/plan/progress"
 	"github.com/pxrun/pxrun/internal/plan/resume"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/zclconf/go-cty/cty"
 )
 
@@ -64,6 +67,7 @@ func (w *pastWork) confirmLostAnswer(ctx context.Context, pc pastCall, r resumpt
 	found.newValue = "does not pass"
 	if now.state == progress.Intact {
 		found.newValue = w.showAnswer(pc, now.outputs)
+		found.overwritten = w.wouldPassOnOwnValue(ctx, pc, now.outputs)
 	}
 	return found
 }
@@ -71,7 +75,7 @@ func (w *pastWork) confirmLostAnswer(ctx context.Context, pc pastCall, r resumpt
 // needsLostAnswer reports whether a finished read is made again for later tasks, and nothing about its answer is stored here.
 func (w *pastWork) needsLostAnswer(pc pastCall, r resumption) bool {
 	n := pc.n
-	if f := footprintOf(pc.c.args); !isRead(f) || f.Volatile || r.result.Outputs != cty.NilVal {
+	if !isRead(footprintOf(pc.c.args)) || r.result.Outputs != cty.NilVal {
 		return false
 	}
 	isNeeded := false
@@ -80,8 +84,35 @@ func (w *pastWork) needsLostAnswer(pc pastCall, r resumption) bool {
 		isNeeded = w.needsOutput(n, pc.host)
 	case resume.FollowsChange:
 		hadAnswer := n.outputsUsed() && pc.t.Ending == progress.Completed
-		isNeeded = hadAnswer && w.isUnchangedRead(pc) && !w.startsOver(n, pc.host, pc.t.Latest())
+		isNeeded = hadAnswer && w.repeatsUneditedRead(pc) && !w.startsOver(n, pc.host, pc.t.Latest())
 	default:
 	}
 	return isNeeded && w.e.loadStored(n, approvedKey{n.task.Path, pc.host, pc.c.item}).Answer == ""
+}
+
+// repeatsUneditedRead reports whether a read runs again only because earlier work does. Its arguments may still differ,
+// for example by a new session token.
+func (w *pastWork) repeatsUneditedRead(pc pastCall) bool {
+	isEdited := w.edited && w.compareArguments(pc) == identity.Different
+	return !isEdited && !w.failedCheckUses(pc.n, pc.host)
+}
+
+// wouldPassOnOwnValue reports whether an answer that fails its checksum may be the run's own work, and would become an
+// argument of a change. A task that restores a saved value would then write the temporary value.
+func (w *pastWork) wouldPassOnOwnValue(ctx context.Context, pc pastCall, present cty.Value) bool {
+	n := pc.n
+	if pc.t.Checksums[pc.c.item] == "" || footprintOf(pc.c.args).Volatile || w.compareArguments(pc) == identity.Different {
+		return false
+	}
+	if n.task.OnFailure != Stop || len(n.place) > 0 { // The run would go on after a refusal, but not after a question.
+		return false
+	}
+	if atStop := w.Checks[pc.work()].Checksum; atStop != "" && atStop != w.e.checksumOf(n, present) {
+		return false // Somebody else has changed the value since.
+	}
+	passesOn := func(user *node) bool {
+		isLoop := user.task.Items != nil || user.task.LoopItem != nil // A list of remaining work is expected to shrink.
+		return !isLoop && user.footprint(nil).Writes != traits.Nothing && w.b.argumentsUseResults(user)
+	}
+	return slices.ContainsFunc(w.b.usersOf(n), passesOn) && w.isStableAnswer(ctx, pc, w.b.answerDigest(n, present))
 }

@@ -8,7 +8,6 @@ import (
 	"math"
 	"slices"
 
-	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/progress"
 	"github.com/pxrun/pxrun/internal/plan/resume"
@@ -154,16 +153,6 @@ func (p *Plan) rejectDoubts() error {
 	return &resume.DoubtError{Doubts: doubts}
 }
 
-// lateDoubtError stops a run at a doubt that depended on a result, so that the plan could not ask.
-func lateDoubtError(n *node, host string) error {
-	return safeguardError{&module.Refusal{
-		Host: host, Gate: "resume task " + n.task.Name,
-		Saw:  "the task has finished earlier in this run, but may have to run again",
-		Want: "a choice between continuing and starting over",
-		Fix:  "resume the run again, and answer the question",
-	}}
-}
-
 // recordResumeDecision adds the decision about a call to the plan. It leaves out the tasks that neither had nor have anything to do.
 func (p *planner) recordResumeDecision(n *node, r resumption, hp *HostPlan) {
 	w := p.b.past
@@ -222,6 +211,7 @@ func (w *pastWork) listDecisions() (items []resume.Item) {
 	if w == nil {
 		return nil
 	}
+	w.addLateDoubts()
 	byPlace := func(a, b decisionKey) int {
 		return cmp.Or(cmp.Compare(a.task, b.task), cmp.Compare(a.item, b.item), cmp.Compare(a.host, b.host))
 	}

@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"context"
 	"slices"
 	"strings"
 
@@ -11,41 +10,18 @@ import (
 )
 
 // A person may have repaired a managed file since the run stopped, so a resume asks before it writes that file again.
+// This file applies the answer, and resume_files_inspect.go finds the changed files.
 
 // changedFilePrefix starts the progress.Choice.Occasion of a choice about a changed file. A digest of the task's
-// arguments follows.
+// arguments follows, if they were known.
 const changedFilePrefix = "file "
-
-// overwritesRepair reports whether a finished, unedited call would write a file that somebody else has changed.
-func (w *pastWork) overwritesRepair(ctx context.Context, pc pastCall, r resumption, fresh *freshChanges) bool {
-	n := pc.n
-	if r.superseded || !n.isGeneral() || !n.writesFiles() || !n.declaresState(footprintOf(pc.c.args)) {
-		return false
-	}
-	if w.startsOver(n, pc.host, pc.t.Latest()) || w.isFileRewritten(pc, fresh) {
-		return false
-	}
-	atStop := w.stateAtStop(n, pc.work())
-	match := w.compareArguments(pc)
-	wasInEffect := false
-	switch r.decision.Reason {
-	case resume.Finished:
-		wasInEffect = atStop != progress.Altered && match != identity.Different && !w.usesLostOutput(n)
-	case resume.FollowsChange, resume.CleanedUp:
-		isConstant := !w.edited && !w.b.argumentsUseResults(n)
-		wasInEffect = atStop == progress.Intact && (match == identity.Same || isConstant)
-	default:
-	}
-	return wasInEffect && w.e.checkCall(ctx, w.b, n, pc.c).state == progress.Altered
-}
 
 // decideOnFile applies the user's choice to keep or overwrite a changed file, or marks the call as needing that
 // choice. Only the planner calls it. The run follows the recorded choice.
 func (w *pastWork) decideOnFile(pc pastCall) resumption {
 	decision := resume.Decide(resume.History{Finished: true, WorkReverted: true}, w.e.cfg.OnDoubt)
 	if decision.Action != resume.Ask {
-		occasion := changedFilePrefix + w.b.identities.Of(pc.c.args, pc.n.task.Sensitive)
-		w.addChoice(progress.Choice{Work: pc.work(), Decision: decision, Occasion: occasion})
+		w.addChoice(progress.Choice{Work: pc.work(), Decision: decision, Occasion: w.fileOccasion(pc)})
 	}
 	if decision.Action == resume.StartOver {
 		return w.repeatCall(pc, decision)
@@ -53,18 +29,43 @@ func (w *pastWork) decideOnFile(pc pastCall) resumption {
 	return w.skipCall(pc, decision)
 }
 
+func (w *pastWork) fileOccasion(pc pastCall) string {
+	if !pc.c.runs() {
+		return changedFilePrefix
+	}
+	return changedFilePrefix + w.b.identities.Of(pc.c.args, pc.n.task.Sensitive)
+}
+
+// choiceToKeepFile finds the choice to keep the call's file, unless the file was written or given up since.
+func (w *pastWork) choiceToKeepFile(pc pastCall) (_ progress.Choice, found bool) {
+	for _, c := range slices.Backward(w.listChoices()) {
+		if c.Work == pc.work() && strings.HasPrefix(c.Occasion, changedFilePrefix) {
+			return c, c.Action == resume.Skip && c.Position > pc.t.MadeAt(pc.c.item)
+		}
+	}
+	return progress.Choice{}, false
+}
+
 // keepsFile reports whether somebody has chosen to keep a changed file. The choice holds in later resumes, until the task
 // is edited or starts over.
 func (w *pastWork) keepsFile(pc pastCall, fresh *freshChanges) bool {
-	return pc.c.runs() && slices.ContainsFunc(w.listChoices(), func(c progress.Choice) bool {
-		arguments, isAboutFile := strings.CutPrefix(c.Occasion, changedFilePrefix)
-		if !isAboutFile || c.Work != pc.work() || c.Action != resume.Skip || c.Position < pc.t.MadeAt(pc.c.item) {
-			return false
-		}
-		match := w.b.identities.Compare(arguments, pc.c.args)
-		isUnedited := match == identity.Same || (match == identity.Unknown && !w.e.cfg.Edited)
-		return isUnedited && !w.startsOver(pc.n, pc.host, c.Position) && !w.isFileRewritten(pc, fresh)
-	})
+	choice, found := w.choiceToKeepFile(pc)
+	if !found || pc.c.skip != "" {
+		return false
+	}
+	return w.coversArguments(choice, pc) && !w.startsOver(pc.n, pc.host, choice.Position) && !w.isFileRewritten(pc, fresh)
+}
+
+// coversArguments reports whether the task is unedited since a choice about its file. New results are not an edit.
+func (w *pastWork) coversArguments(choice progress.Choice, pc pastCall) bool {
+	match := identity.Unknown
+	if pc.c.runs() {
+		match = w.b.identities.Compare(strings.TrimPrefix(choice.Occasion, changedFilePrefix), pc.c.args)
+	}
+	if match == identity.Same || choice.Position == thisProcess {
+		return true
+	}
+	return !w.e.cfg.Edited && (match == identity.Unknown || w.b.argumentsUseResults(pc.n))
 }
 
 // isFileRewritten reports whether an earlier task writes the call's file in this process.

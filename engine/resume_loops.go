@@ -1,10 +1,17 @@
 package engine
 
 import (
+	"maps"
+	"slices"
+	"strconv"
+
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/identity"
 	"github.com/pxrun/pxrun/internal/plan/resume"
+	"github.com/zclconf/go-cty/cty"
 )
+
+// The journal identifies the items of a list by their positions. This file handles a resume in which the list has changed.
 
 // checkSameLoopItem refuses to count one item's finished task for another item. The journal names the tasks of a runbook
 // that is called in a loop by position, so the other item would run only the later tasks: a removal without its backup.
@@ -32,4 +39,59 @@ func (w *pastWork) checkSameLoopItem(pc pastCall, decision resume.Decision) erro
 		Want: "the same items in the same order",
 		Fix:  "resume with --on-doubt=start-over, or start a new run",
 	}
+}
+
+// hasNewList reports whether a task loops over a list from a read that has got a new answer. An index may then mean another item.
+func (w *pastWork) hasNewList(pc pastCall) bool {
+	if pc.n.task.Items == nil || !pc.c.runs() {
+		return false
+	}
+	withoutAnswers := maps.Clone(pc.scope.Results)
+	for _, choice := range w.listChoices() {
+		if read := w.b.byPath(choice.Step); read != nil && usesCurrentAnswer(choice) {
+			delete(withoutAnswers, read.task.Name)
+		}
+	}
+	if len(withoutAnswers) == len(pc.scope.Results) {
+		return false
+	}
+	if _, unknown, _ := w.e.itemsOf(w.b, pc.n, pc.c.host, withoutAnswers); unknown == nil {
+		return false
+	}
+	items, _, _ := w.e.itemsOf(w.b, pc.n, pc.c.host, pc.scope.Results)
+	for i, item := range items {
+		if item.Key != strconv.Itoa(i) {
+			return false
+		}
+	}
+	return true
+}
+
+// resultOfMovedItem finds the result of a command that has run under another key, before its for_each was edited.
+func (w *pastWork) resultOfMovedItem(pc pastCall) (_ HostResult, found bool) {
+	if pc.n.task.Items == nil || !pc.c.runs() || !pc.n.isImperative(pc.c.args) {
+		return HostResult{}, false
+	}
+	own := w.b.identities.Of(pc.c.args, pc.n.task.Sensitive)
+	oldKeys := slices.Clone(pc.t.MadeWith[own])
+	if len(oldKeys) == 0 || !w.isStillValid(pc.n, pc.host, pc.t.LastChange) {
+		return HostResult{}, false
+	}
+	var newKeys []string
+	for _, other := range w.callsOf(pc.n, pc.c.host, pc.scope.Results) {
+		if !other.c.runs() || w.b.identities.Compare(own, other.c.args) != identity.Same {
+			continue
+		}
+		if i := slices.Index(oldKeys, other.c.item); i >= 0 {
+			oldKeys = slices.Delete(oldKeys, i, i+1)
+		} else {
+			newKeys = append(newKeys, other.c.item)
+		}
+	}
+	count := slices.Index(newKeys, pc.c.item)
+	if count < 0 || count >= len(oldKeys) {
+		return HostResult{}, false
+	}
+	result := w.itemResult(pc.n, pc.host, &call{item: oldKeys[count], args: pc.c.args}, pc.t)
+	return result, !pc.n.outputsUsed() || (result.Outputs != cty.NilVal && w.storedArgumentsAre(pc, oldKeys[count]))
 }

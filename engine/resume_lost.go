@@ -171,18 +171,16 @@ func (w *pastWork) isStableAnswer(ctx context.Context, pc pastCall, present stri
 	return again.state != progress.Intact || w.b.answerDigest(pc.n, again.outputs) == present
 }
 
-// checkOverwritten refuses a read for which the plan has found an overwritten answer.
+// checkOverwritten refuses a read whose answer was found to be overwritten.
 func (w *pastWork) checkOverwritten(n *node, c *call) error {
-	if w == nil {
-		return nil
-	}
 	if _, found := w.overwritten.Load(progress.Work{Step: n.task.Path, Host: c.host, Item: c.item}); !found {
 		return nil
 	}
 	return safeguardError{&module.Refusal{
 		Host: c.host, Gate: "resume task " + n.task.Name,
-		Saw:  "the task now reads a different value, which the run itself may have written. The first value was not saved, because it may be secret",
+		Saw: "the task now reads a different value, which the run itself may have written. " +
+			"The first value is not available, because it may be secret or is stored on another controller",
 		Want: "the value that the task read first",
-		Fix:  "restore that value on the host, and resume again. If the present value is correct, start a new run",
+		Fix:  "restore that value on the host, or resume on the controller that has it. If the present value is correct, start a new run",
 	}}
 }

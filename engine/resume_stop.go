@@ -40,6 +40,8 @@ func (n *node) isCheckable(c *call) bool {
 type checkResult struct {
 	state   string
 	outputs cty.Value
+	// onlyCreates says that an altered state needs no change to anything that exists.
+	onlyCreates bool
 }
 
 // checkCall determines whether a call is still in effect, by repeating a read or by planning any other call. The state
@@ -63,7 +65,8 @@ func (e *Engine) checkCall(ctx context.Context, b *book, n *node, c *call) check
 	case err != nil && (!isAnswer || n.declaresState(f)):
 		return checkResult{}
 	case err != nil, slices.ContainsFunc(changes, isVerifiable), len(changes) > 0 && !n.declaresState(f):
-		return checkResult{state: progress.Altered}
+		replaces := func(change module.Change) bool { return change.Action != module.Create }
+		return checkResult{state: progress.Altered, onlyCreates: !slices.ContainsFunc(changes, replaces)}
 	}
 	return result
 }
@@ -172,12 +175,16 @@ func (r *run) checkItem(ctx context.Context, n *node, done performedCall) progre
 	}
 	result := r.e.checkCall(ctx, r.b, n, c)
 	check.State = result.state
+	if result.state != "" && n.isUserTask() && n.managesFile() {
+		check.File = r.e.fingerprintFile(ctx, r.b, n, c)
+	}
 	if result.outputs == cty.NilVal || !n.outputsUsed() {
 		return check
 	}
 	result.outputs = r.e.withoutSecretStderr(n, result.outputs)
 	answer := storedAnswer{Digest: r.b.answerDigest(n, result.outputs), Stop: r.b.past.checkCount(check.Work) + 1}
 	if !r.e.mayBeSecret(r.b, n, c.args, result.outputs) {
+		check.Checksum = r.e.checksumOf(n, result.outputs)
 		answer.Outputs, _ = ctyjson.Marshal(result.outputs, cty.DynamicPseudoType) // it fails only for marked and unknown values
 	}
 	data, _ := json.Marshal(answer)                                          //nolint:errchkjson // the outputs are valid JSON

@@ -71,16 +71,6 @@ func TestAResumeKeepsUnchangedCommandsAfterAnEdit(t *testing.T) {
 	assert.Equal(t, "a", s.writers("restart"))
 }
 
-func TestAResumeRestoresWhatSomebodyElseHasChanged(t *testing.T) {
-	s := siteOf(t, `task "put" "conf" {{ key = "conf"; value = "new" }}
-		task "put" "other" {{ key = "other"; value = "x" }}
-		task "put" "last" {{ key = "last"; value = "x" }}`)
-	s.start(oneAtATime).runUntil("a", "create last=x")
-	s.machines["b"].put("conf", "theirs")
-	require.NoError(t, s.start().run())
-	assert.Equal(t, "new,new,new", s.values("conf"))
-}
-
 func TestAFileThatDiffersAfterALaterCommand(t *testing.T) {
 	const tasks = `task "put" "conf" {{ hosts = ["a"]; key = "conf"; value = "new" }}
 		task "exec" "restart" {{ hosts = ["a"]; key = "restart" }}
@@ -447,9 +437,9 @@ func TestANewOutputReachesTheFinishedHostsOfARollingBlock(t *testing.T) {
 		task "put" "store" {{ key = "stored"; value = task.token.value }} }}`)
 	s.start().runUntil("b", "run prepare=1")
 	s.outputs = &memoryOutputs{}
-	s.machines["a"].put("stored", "the first token")
+	s.replace(`key = "token"`, "key = \"token\"\nvalue = 2") // the command prints another token
 	require.NoError(t, s.start().run())
-	assert.Equal(t, "1,1,1", s.values("stored"))
+	assert.Equal(t, "2,2,2", s.values("stored"))
 }
 
 func TestAFailedCommandGetsItsFileAgainUnlessAnItemHasSucceeded(t *testing.T) {

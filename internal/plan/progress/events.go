@@ -1,6 +1,8 @@
 package progress
 
-import "github.com/pxrun/pxrun/internal/plan/resume"
+import (
+	"github.com/pxrun/pxrun/internal/plan/resume"
+)
 
 // Identities has the identity of a task's arguments by the key of each item; see package identity.
 type Identities map[string]string
@@ -26,6 +28,19 @@ type Check struct {
 	// Identity is the digest of the task's arguments, evaluated with the host's facts at the time of the check. It is set
 	// only for a task that uses facts.
 	Identity string `json:"identity,omitempty"`
+	// Checksum is the resume.Checksum of a read's answer, unless that answer may be secret.
+	Checksum string `json:"checksum,omitempty"`
+	// File is set for a task that manages a file.
+	File Fingerprint `json:"file,omitzero"`
+}
+
+// Fingerprint has the digests by which a resume recognises a managed file.
+type Fingerprint struct {
+	// Arguments is the identity of the task.
+	Arguments string `json:"arguments"`
+	Path      string `json:"path"`
+	// State covers the content, mode and owner. It is "" if the task's module does not report them.
+	State string `json:"state,omitempty"`
 }
 
 // Checked is the event with which a run that fails or is cancelled records the state of its finished work.
@@ -51,6 +66,8 @@ type Chosen struct {
 	// Edited says that the runbook or its arguments were edited.
 	Edited  bool     `json:"edited,omitempty"`
 	Choices []Choice `json:"choices,omitempty"`
+	// LateDoubts arose during the run, and have an event of their own. The next resume must ask about them.
+	LateDoubts []Choice `json:"late_doubts,omitempty"`
 }
 
 // Kind implements event.Body.

@@ -112,6 +112,8 @@ type Index struct {
 	// Choices are the answers to the doubts of earlier resumes, oldest first. WasEdited says that a resume followed an edit.
 	Choices   []Choice
 	WasEdited bool
+	// LateDoubts has the Chosen.LateDoubts that no choice has answered yet.
+	LateDoubts []Choice
 	// stops has the position of each RunEnded.
 	stops []int
 }
@@ -201,7 +203,9 @@ func addRunEntry(x *Index, e Entry, position int) bool {
 		for _, choice := range e.Chosen.Choices {
 			choice.Position = position
 			x.Choices = append(x.Choices, choice)
+			x.LateDoubts = slices.DeleteFunc(x.LateDoubts, func(doubt Choice) bool { return doubt.Work == choice.Work })
 		}
+		x.LateDoubts = append(x.LateDoubts, e.Chosen.LateDoubts...)
 	default:
 		return false
 	}

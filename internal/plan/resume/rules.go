@@ -65,14 +65,19 @@ func Decide(history History, choice Choice) Decision {
 			break
 		}
 	}
-	if decision.Action != Ask {
-		return decision
-	}
-	switch choice {
-	case ChoiceContinue:
-		decision.Action = Skip
-	case ChoiceStartOver:
-		decision.Action = StartOver
+	if decision.Action == Ask {
+		decision.Action = choice.Action()
 	}
 	return decision
+}
+
+// Action returns what the choice does with work in doubt.
+func (c Choice) Action() Action {
+	switch c {
+	case ChoiceContinue:
+		return Skip
+	case ChoiceStartOver:
+		return StartOver
+	}
+	return Ask
 }

@@ -1,0 +1,107 @@
+package engine
+
+import (
+	"slices"
+
+	"github.com/pxrun/pxrun/internal/plan/identity"
+	"github.com/pxrun/pxrun/internal/plan/progress"
+)
+
+// The user may edit the runbook or its source files before a resume. This file finds the finished calls that an edit
+// affects, by comparing their present arguments with the identities in the journal.
+
+// compareArguments compares a call with the one that the task last had.
+func (w *pastWork) compareArguments(pc pastCall) identity.Match {
+	c := pc.c
+	if pc.host != c.host && w.b.host(pc.host) != nil {
+		c = pc.n.evaluate(w.e.scope(w.b, pc.n, w.b.host(pc.host), pc.scope.Item, pc.scope.Results), nil)
+	}
+	if !c.runs() {
+		return identity.Unknown
+	}
+	match := w.b.identities.Compare(pc.t.Identities[c.item], c.args)
+	if match == identity.Same || w.b.identities.Compare(w.Checks[pc.work()].Identity, c.args) == identity.Same {
+		return identity.Same
+	}
+	// older versions of pxrun recorded no identities
+	if match == identity.Unknown && !pc.n.isImperative(c.args) && w.storedArgumentsAre(pc, c.item) {
+		return identity.Same
+	}
+	return match
+}
+
+// storedArgumentsAre reports whether the stored outputs of an item came from the call's present arguments.
+func (w *pastWork) storedArgumentsAre(pc pastCall, item string) bool {
+	return w.e.loadStored(pc.n, approvedKey{pc.n.task.Path, pc.host, item}).Arguments == valueDigest(pc.c.args)
+}
+
+// hasEditedSource finds the edit of a source file, which Config.Edited does not cover.
+func (w *pastWork) hasEditedSource(pc pastCall) bool {
+	return pc.c.runs() && identity.HasSource(pc.c.args) && !w.usesLostOutput(pc.n) && w.compareArguments(pc) == identity.Different
+}
+
+// hasEditedSources is hasEditedSource for the calls of a task that need no result.
+func (w *pastWork) hasEditedSources(n *node) bool {
+	return n.isGeneral() && slices.ContainsFunc(w.hostsOf[n.task.Path], func(host string) bool {
+		return w.b.host(host) != nil && slices.ContainsFunc(w.callsOf(n, host, nil), w.hasEditedSource)
+	})
+}
+
+// isBlockEdited reports whether a later task of the same block was edited, and needs what the block has cleaned up.
+func (w *pastWork) isBlockEdited(pc pastCall) bool {
+	return slices.ContainsFunc(w.blocks[pc.n.place.Outermost()], func(later *node) bool {
+		if later.index <= pc.n.index || !later.isGeneral() || later.cleansUpAfter(pc.n) {
+			return false
+		}
+		return slices.ContainsFunc(w.callsOf(later, pc.c.host, w.originalResults()), func(other pastCall) bool {
+			matters := other.t.Ending == progress.Failed || (later.causesWork() && !isRead(footprintOf(other.c.args)))
+			return matters && w.compareArguments(other) == identity.Different
+		})
+	})
+}
+
+// isInFinishedBlock reports whether a command would run again without an earlier command of its block, although later work
+// of that block may have reverted the earlier one. The block's rescue shows that these tasks belong together.
+func (w *pastWork) isInFinishedBlock(pc pastCall, fresh *freshChanges) bool {
+	n := pc.n
+	if n.place.Rescuer() == nil || !w.mayAsk(n) || !pc.isFinishedCommand() || w.mayBeReverted(n, pc.host) {
+		return false
+	}
+	staysFinished := func(earlier *node) bool {
+		if earlier.index >= n.index || !earlier.isGeneral() || fresh.has(earlier, pc.host) {
+			return false
+		}
+		return slices.ContainsFunc(w.callsOf(earlier, pc.host, w.originalResults()), func(other pastCall) bool {
+			return other.isFinishedCommand() && other.t.LastChange < pc.t.LastChange && !w.isDecidedByGuard(other)
+		})
+	}
+	mayHaveReverted := func(later *node) bool {
+		return later.index > n.index && !later.writesFiles() && w.hasChanged(later, pc.host)
+	}
+	tasks := w.blocks[n.place.Outermost()]
+	return !w.startsOver(n, pc.host, pc.t.Latest()) && slices.ContainsFunc(tasks, staysFinished) && slices.ContainsFunc(tasks, mayHaveReverted)
+}
+
+// mayBeRenamed reports whether a command has run as another task, which no longer has that command. The tasks of a called
+// runbook get other names when the call moves within its list.
+func (w *pastWork) mayBeRenamed(pc pastCall) bool {
+	if !w.edited || !pc.c.runs() || !pc.n.isUserTask() || !isUnguardedCommand(footprintOf(pc.c.args)) {
+		return false
+	}
+	own := w.b.identities.Of(pc.c.args, pc.n.task.Sensitive)
+	if pc.t.Identities[pc.c.item] == own {
+		return false
+	}
+	mayHaveCommand := func(other pastCall) bool {
+		return !other.c.runs() || w.b.identities.Compare(own, other.c.args) == identity.Same
+	}
+	for step := range w.hostsOf {
+		if step == pc.n.task.Path || len(w.Tasks[progress.Key{Step: step, Host: pc.host}].MadeWith[own]) == 0 {
+			continue
+		}
+		if n := w.b.byPath(step); n == nil || !slices.ContainsFunc(w.callsOf(n, pc.host, nil), mayHaveCommand) {
+			return true
+		}
+	}
+	return false
+}

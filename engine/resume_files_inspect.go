@@ -1,0 +1,188 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/plan/certainty"
+	"github.com/pxrun/pxrun/internal/plan/identity"
+	"github.com/pxrun/pxrun/internal/plan/progress"
+	"github.com/pxrun/pxrun/internal/plan/resume"
+	"github.com/pxrun/pxrun/inventory"
+)
+
+// This file finds out whether somebody else has changed a file that a resume would write again. There are two sources of
+// evidence. The call that wrote the file can be planned again, if its arguments are still known. And a run that stops
+// records a fingerprint of the file, which needs only the path.
+
+// fileFinding says what has happened to the file of a finished call, apart from the run's own changes.
+type fileFinding int
+
+const (
+	// fileUnknown means that there is no evidence, or that the call does not write a file again.
+	fileUnknown fileFinding = iota
+	fileUntouched
+	// fileMissing means that writing the file destroys nothing. A reboot may have removed the file.
+	fileMissing
+	fileChanged
+)
+
+// managesFile reports whether the task declares the state of a file, as the modules file, template and line do.
+func (n *node) managesFile() bool {
+	return n.isGeneral() && n.writesFiles() && n.declaresState(n.footprint(nil))
+}
+
+// inspectFile checks the file of a call that the journal alone would let run again. The call may be unevaluated.
+func (w *pastWork) inspectFile(ctx context.Context, pc pastCall, r resumption, fresh *freshChanges) fileFinding {
+	if !pc.n.managesFile() || pc.host != pc.c.host || !w.repeatsFileTask(pc, r) {
+		return fileUnknown
+	}
+	if w.startsOver(pc.n, pc.host, pc.t.Latest()) || w.isFileRewritten(pc, fresh) {
+		return fileUnknown
+	}
+	finding := w.findChangeOfFile(ctx, pc, r.decision)
+	if finding == fileChanged && pc.c.runs() { // The file may already have the content that the call now wants.
+		return w.compareFileWith(ctx, pc)
+	}
+	return finding
+}
+
+// repeatsFileTask reports whether a call that has succeeded may run again, although nobody has asked for that.
+func (w *pastWork) repeatsFileTask(pc pastCall, r resumption) bool {
+	switch r.decision.Reason {
+	case resume.Finished, resume.FollowsChange, resume.CleanedUp, resume.OutputLost:
+		return !r.superseded
+	case resume.Edited:
+		return !w.edited || w.b.argumentsUseResults(pc.n)
+	case resume.Failed: // A block that starts over also forgets the tasks that had nothing to do.
+		return pc.t.Latest() == 0 && w.stateAtStop(pc.n, pc.work()) != ""
+	default:
+		return false
+	}
+}
+
+func (w *pastWork) findChangeOfFile(ctx context.Context, pc pastCall, decision resume.Decision) fileFinding {
+	if _, wasKept := w.choiceToKeepFile(pc); wasKept { // An edit has ended that choice.
+		return fileChanged
+	}
+	// If a person can be asked, a difference in a file that the resume would simply restore needs no further evidence.
+	isRestored := decision.Reason == resume.Finished && pc.c.runs() && w.mayAsk(pc.n) && w.stateAtStop(pc.n, pc.work()) == ""
+	if original, found := w.originalCall(pc); found && (isRestored || w.shouldBeInEffect(original)) {
+		return w.compareFileWith(ctx, original)
+	}
+	return w.compareFingerprint(ctx, pc)
+}
+
+// originalCall returns the call with the arguments that it had before the resume.
+func (w *pastWork) originalCall(pc pastCall) (_ pastCall, found bool) {
+	if !pc.c.runs() || w.compareArguments(pc) == identity.Different {
+		pc.scope = w.e.scope(w.b, pc.n, w.b.host(pc.host), pc.scope.Item, w.originalResults())
+		pc.c = pc.n.evaluate(pc.scope, nil)
+	}
+	if !pc.c.runs() || pc.t.Ending == progress.Skipped {
+		return pc, false
+	}
+	match := w.compareArguments(pc)
+	if match == identity.Unknown { // A block that starts over has forgotten the identities of its tasks.
+		match = w.b.identities.Compare(w.Checks[pc.work()].File.Arguments, pc.c.args)
+	}
+	if match != identity.Unknown {
+		return pc, match == identity.Same
+	}
+	hasSameResults := pc.t.Latest() > 0 && !w.usesLostOutput(pc.n)
+	return pc, !w.edited && (hasSameResults || !w.b.argumentsUseResults(pc.n))
+}
+
+// shouldBeInEffect reports whether the run has left the file as the call declares it.
+func (w *pastWork) shouldBeInEffect(pc pastCall) bool {
+	if atStop := w.stateAtStop(pc.n, pc.work()); atStop != "" {
+		return atStop == progress.Intact
+	}
+	hasRun := pc.t.HasMade(pc.c.item) || pc.t.Identities[pc.c.item] != ""
+	return hasRun && !w.mayHaveAlteredFile(pc)
+}
+
+// mayHaveAlteredFile reports whether the run may have changed the file of a call after that call.
+func (w *pastWork) mayHaveAlteredFile(pc pastCall) bool {
+	n := pc.n
+	machine := n.actsOn(w.b, pc.host).Name
+	reader := n.readerOf(machine, footprintOf(pc.c.args))
+	finishedAt := cmp.Or(pc.t.MadeAt(pc.c.item), pc.t.End)
+	isLater := func(change *certainty.Change) bool {
+		if change.Task == n.index {
+			return change.Subject != pc.host
+		}
+		return w.progressOf(w.b.nodes[change.Task], change.Subject).LastChange > finishedAt
+	}
+	if n.task.After != nil || w.changed.Affecting(reader, isLater) != nil {
+		return true
+	}
+	return slices.ContainsFunc(w.callsOf(n, pc.host, pc.scope.Results), func(other pastCall) bool {
+		isOtherItem := other.c.item != pc.c.item && pc.t.BegunItems[other.c.item] && other.c.runs()
+		return isOtherItem && w.b.changeOf(n, pc.host, machine, footprintOf(other.c.args)).Affects(reader)
+	})
+}
+
+// compareFileWith plans a call, to see whether its file has the declared state.
+func (w *pastWork) compareFileWith(ctx context.Context, pc pastCall) fileFinding {
+	switch now := w.e.checkCall(ctx, w.b, pc.n, pc.c); {
+	case now.state == "":
+		return fileUnknown
+	case now.state == progress.Intact:
+		return fileUntouched
+	case now.onlyCreates:
+		return fileMissing
+	}
+	return fileChanged
+}
+
+// compareFingerprint compares the file of a call with the fingerprint from the time when the run stopped.
+func (w *pastWork) compareFingerprint(ctx context.Context, pc pastCall) fileFinding {
+	atStop := w.Checks[pc.work()].File
+	if atStop.State == "" || !w.e.cfg.Past.Ended {
+		return fileUnknown
+	}
+	args, _ := pc.n.argumentsOf(pc.scope) // Arguments that are not known yet have their zero values.
+	if args == nil || w.e.checksumOfPath(args) != atStop.Path {
+		return fileUnknown
+	}
+	state, ok := w.e.readFileState(ctx, w.b, pc.n, &call{host: pc.host, args: args})
+	switch match := w.b.identities.Compare(atStop.State, state); {
+	case !ok || match == identity.Unknown:
+		return fileUnknown
+	case match == identity.Same:
+		return fileUntouched
+	}
+	return fileChanged
+}
+
+// fingerprintFile describes the file of a finished call when the run stops.
+func (e *Engine) fingerprintFile(ctx context.Context, b *book, n *node, c *call) progress.Fingerprint {
+	f := progress.Fingerprint{Arguments: b.identities.Of(c.args, n.task.Sensitive), Path: e.checksumOfPath(c.args)}
+	if state, ok := e.readFileState(ctx, b, n, c); ok {
+		f.State = b.identities.Of(state, identity.IsKeyed(f.Arguments))
+	}
+	return f
+}
+
+func (e *Engine) checksumOfPath(args any) string {
+	return resume.Checksum(e.cfg.RunID, strings.Join(footprintOf(args).WritePaths, "\n"))
+}
+
+// fileState holds a checksum of the outputs of a file's task, which describe the content, mode and owner. It is a struct
+// so that package identity can digest it.
+type fileState struct{ Checksum string }
+
+func (e *Engine) readFileState(ctx context.Context, b *book, n *node, c *call) (_ fileState, ok bool) {
+	if len(n.task.Module.Outputs().Fields()) == 0 {
+		return fileState{}, false
+	}
+	t := &target{e: e, b: b, n: n, hosts: []inventory.Host{*n.actsOn(b, c.host)}, silent: true}
+	outputs, err := t.readOutputs(ctx, c.args)
+	if err != nil {
+		return fileState{}, false
+	}
+	return fileState{e.checksumOf(n, outputs)}, true
+}

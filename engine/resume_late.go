@@ -1,0 +1,82 @@
+package engine
+
+import (
+	"context"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/progress"
+	"github.com/pxrun/pxrun/internal/plan/resume"
+)
+
+// The plan of a resume cannot review a call that depends on the result of work which runs again. The run checks such a
+// call just before it acts. A run cannot ask, so it refuses the call and records a late doubt, which the next resume asks.
+
+// checkResumedCall returns the refusal of a call that must not run without a person's choice, or nil.
+func (r *run) checkResumedCall(ctx context.Context, n *node, c *call, s Scope, resumed resumption) error {
+	w := r.b.past
+	if w == nil {
+		return nil
+	}
+	pc := w.pastCallOf(n, c, s)
+	if resumed.decision.Action == resume.Ask {
+		return lateDoubtError(pc, "the task has finished earlier in this run, but may have to run again")
+	}
+	if _, reviewed := w.reviewed.LoadOrStore(pc.work(), true); reviewed || !n.isUserTask() || !c.runs() {
+		return w.checkOverwritten(n, c)
+	}
+	switch {
+	case w.inspectFile(ctx, pc, resumed, &r.fresh) == fileChanged:
+		r.recordLateDoubt(ctx, pc, resume.WorkReverted, w.fileOccasion(pc))
+		return lateDoubtError(pc, "the task would overwrite a file that has changed since the task ran")
+	case w.hasOverwrittenAnswer(ctx, pc, resumed.decision):
+		w.overwritten.Store(pc.work(), true)
+	case w.confirmLostAnswer(ctx, pc, resumed).AnswerChanged:
+		r.recordLateDoubt(ctx, pc, resume.AnswerChanged, currentAnswerPrefix)
+		return lateDoubtError(pc, "the run may have overwritten the value that the task read first, and this controller does not have that value")
+	}
+	return w.checkOverwritten(n, c)
+}
+
+// recordLateDoubt keeps the next resume from retrying the refused call like any other failure.
+func (r *run) recordLateDoubt(ctx context.Context, pc pastCall, reason resume.Reason, occasion string) {
+	doubt := progress.Choice{Work: pc.work(), Decision: resume.Decision{Action: resume.Ask, Reason: reason}, Occasion: occasion}
+	r.e.tell(ctx, "", "", progress.Chosen{LateDoubts: []progress.Choice{doubt}})
+}
+
+func lateDoubtError(pc pastCall, saw string) error {
+	return safeguardError{&module.Refusal{
+		Host: pc.c.host, Gate: "resume task " + pc.n.task.Name,
+		Saw:  saw,
+		Want: "a choice between continuing and starting over",
+		Fix:  "resume the run again, and answer the question",
+	}}
+}
+
+// answerLateDoubts applies the user's choice, if there is one, to the doubts that earlier resumes have left open.
+func (w *pastWork) answerLateDoubts() {
+	for _, doubt := range w.LateDoubts {
+		if doubt.Action = w.e.cfg.OnDoubt.Action(); doubt.Action != resume.Ask {
+			w.addChoice(doubt)
+		}
+	}
+}
+
+// addLateDoubts lists those doubts in the plan, even if this plan cannot evaluate their calls either.
+func (w *pastWork) addLateDoubts() {
+	for _, doubt := range w.LateDoubts {
+		n := w.b.byPath(doubt.Step)
+		if n == nil { // An edit has removed the task.
+			continue
+		}
+		item := resume.Item{Decision: doubt.Decision, Work: n.task.Name, Host: doubt.Host}
+		item.Action = w.e.cfg.OnDoubt.Action()
+		if doubt.Item != "" {
+			item.Work += "[" + doubt.Item + "]"
+		}
+		if doubt.Reason == resume.AnswerChanged {
+			item.Old = "(not recorded)"
+			item.New = "(read during the run, which may have overwritten the first value)"
+		}
+		w.decisions[decisionKey{n.index, doubt.Host, doubt.Item}] = item
+	}
+}

@@ -1,0 +1,112 @@
+package engine
+
+import (
+	"slices"
+	"strconv"
+
+	"github.com/pxrun/pxrun/internal/plan/identity"
+	"github.com/pxrun/pxrun/internal/plan/progress"
+	"github.com/pxrun/pxrun/internal/plan/traits"
+)
+
+// A finished command may have prepared work that the resume repeats, and a later task may have reverted that preparation.
+// In "stop the service, convert its data, start the service", the conversion must not be retried without the stop.
+// This file finds such commands, so that the user is asked about them.
+
+// isDecidedByGuard reports whether a command's creates or unless condition showed that its work was still in effect
+// when the run stopped.
+func (w *pastWork) isDecidedByGuard(pc pastCall) bool {
+	return footprintOf(pc.c.args).Reads != traits.Nothing && w.stateAtStop(pc.n, pc.work()) == progress.Intact
+}
+
+// failedBlockAfter identifies the failure of a later block that has cleaned up and is yet to start over, or returns "".
+func (w *pastWork) failedBlockAfter(pc pastCall) string {
+	latest := 0
+	for key, stop := range w.awaitsRetry {
+		if key.Host != pc.host && !pc.n.once() {
+			continue
+		}
+		if later := w.b.byPath(key.Step); later.index > pc.n.index && later.place.Outermost() != pc.n.enclosing.Outermost() {
+			latest = max(latest, stop)
+		}
+	}
+	if latest <= w.StopsBefore(pc.t.LastChange) {
+		return ""
+	}
+	return strconv.Itoa(latest)
+}
+
+// editedBlockAfter identifies a later finished task that runs again for an edit, although the tasks that clean up after it
+// have run. The result is "" if there is none.
+func (w *pastWork) editedBlockAfter(pc pastCall) string {
+	if !w.edited {
+		return ""
+	}
+	for _, later := range w.b.nodes[pc.n.index+1:] {
+		if !later.isGeneral() || w.progressOf(later, pc.host).LastChange < pc.t.LastChange {
+			continue
+		}
+		if !w.mayLackPreparation(later, pc) {
+			continue
+		}
+		for _, other := range w.callsOf(later, pc.host, w.originalResults()) {
+			if other.t.IsDone() && w.compareArguments(other) == identity.Different {
+				return w.b.identities.Of(other.c.args, later.task.Sensitive)
+			}
+		}
+	}
+	return ""
+}
+
+// mayLackPreparation reports whether work after a task may have reverted what an earlier call has prepared for that task.
+func (w *pastWork) mayLackPreparation(n *node, earlier pastCall) bool {
+	host := earlier.host
+	if w.mayBeReverted(n, host) || (n.keepsGoing() && w.lastReactionTo(n, host) > 0) {
+		return true
+	}
+	hasRunCommand := func(m *node) bool {
+		return m.isGeneral() && m.isUserTask() && !m.writesFiles() && m.causesWork() && w.progressOf(m, host).HasMade("")
+	}
+	if n.isImperative(nil) && hasRunCommand(n) && slices.ContainsFunc(w.b.nodes[n.index+1:], hasRunCommand) {
+		return true
+	}
+	block := n.place.Outermost()
+	return block == earlier.n.place.Outermost() && slices.ContainsFunc(w.blocks[block], func(later *node) bool {
+		return later.index > n.index && !later.writesFiles() && w.hasChanged(later, host)
+	})
+}
+
+// changesAfterFailure identifies a change that has followed a later failure which the resume retries. That change may have
+// reverted the call, as the start of a service reverts its stop. The result is "" if there is no such change.
+func (w *pastWork) changesAfterFailure(pc pastCall) string {
+	if !w.failed[pc.host] {
+		return ""
+	}
+	for _, later := range w.b.nodes[pc.n.index+1:] {
+		hasFailed := w.progressOf(later, pc.host).Ending == progress.Failed
+		isRetried := (hasFailed && !w.shouldReplayFailure(later, pc.host)) || (!hasFailed && w.failedCheckUses(later, pc.host))
+		if !isRetried || !later.isUserTask() {
+			continue
+		}
+		if position := w.lastReactionTo(later, pc.host); position > pc.t.LastChange {
+			return strconv.Itoa(w.StopsBefore(position))
+		}
+	}
+	return ""
+}
+
+// lastReactionTo is the position of the last change that depended on a task's result, or of the last command that has run
+// regardless of that result. It is 0 if there is neither.
+func (w *pastWork) lastReactionTo(n *node, host string) (position int) {
+	for _, later := range w.b.nodes[n.index+1:] {
+		t := w.progressOf(later, host)
+		if len(t.Made) == 0 || !later.causesWork() {
+			continue
+		}
+		depends := later.task.Condition != "" && slices.Contains(w.b.usersOf(n), later)
+		if depends || (n.keepsGoing() && later.isGeneral() && !later.writesFiles()) {
+			position = max(position, t.LastChange)
+		}
+	}
+	return position
+}

@@ -1,0 +1,100 @@
+package engine
+
+import (
+	"context"
+	"strconv"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/plan/progress"
+	"github.com/pxrun/pxrun/internal/plan/resume"
+)
+
+// The journal cannot show what has happened on the hosts since the run stopped. The plan of a resume therefore reviews
+// each call of the user's own tasks against its host, and may turn the journal's decision into a question or a refusal.
+// resume_late.go covers the calls that the plan cannot evaluate.
+
+// externalChange describes how finished work has changed since the run stopped.
+type externalChange struct {
+	resume.History
+	oldValue, newValue string
+	// readsAgain says that the read or check is made again after the choice. keepsOld is resume.Item.KeepsOld.
+	readsAgain, keepsOld bool
+	// overwritten says that neither choice is safe, because the run would pass on its own value for a lost one.
+	overwritten bool
+}
+
+// resumeCall decides how the plan resumes a call, from both the journal and the current state of the host.
+func (p *planner) resumeCall(ctx context.Context, n *node, c *call, s Scope) resumption {
+	w := p.b.past
+	r := w.decideResumption(n, c, s, &p.fresh)
+	if w == nil || p.weighs || !n.isUserTask() || c.skip != "" {
+		return r
+	}
+	pc := w.pastCallOf(n, c, s)
+	file := w.inspectFile(ctx, pc, r, &p.fresh)
+	if c.runs() || file != fileUnknown {
+		w.reviewed.Store(pc.work(), true)
+	}
+	switch {
+	case file == fileChanged, file == fileMissing && w.mayAsk(n):
+		return w.decideOnFile(pc)
+	case !c.runs():
+		return r
+	}
+	lost := w.confirmLostAnswer(ctx, pc, r)
+	switch {
+	case lost.overwritten, w.hasOverwrittenAnswer(ctx, pc, r.decision):
+		w.overwritten.Store(pc.work(), true)
+		r.problem = w.checkOverwritten(n, c)
+		return r
+	case lost.AnswerChanged:
+		return p.decideOnExternalChange(pc, r, lost)
+	case !w.mayAsk(n):
+		return r
+	}
+	return p.reviewAfterStop(ctx, pc, r)
+}
+
+// reviewAfterStop makes the checks that the replay of a crash omits, because they assume that a person has intervened.
+func (p *planner) reviewAfterStop(ctx context.Context, pc pastCall, r resumption) resumption {
+	w := p.b.past
+	staysFinished := r.superseded && r.decision.Reason == resume.Finished && r.result.Status != event.Skipped
+	switch {
+	case r.decision.Reason == resume.FollowsChange && w.isRepeatInDoubt(pc, &p.fresh):
+		if r.decision = w.decideOnFollowing(pc); r.decision.Action != resume.StartOver {
+			return w.skipCall(pc, r.decision)
+		}
+	case pc.host != pc.c.host || !pc.n.isCheckable(pc.c):
+	case r.decision.Reason == resume.OutputLost:
+		return p.decideOnExternalChange(pc, r, w.compareLostAnswer(ctx, pc))
+	case staysFinished:
+		return p.decideOnExternalChange(pc, r, w.findInterference(ctx, pc, r))
+	}
+	return r
+}
+
+// decideOnExternalChange applies the rules to what the host has shown. It returns r if that causes no doubt.
+func (p *planner) decideOnExternalChange(pc pastCall, r resumption, found externalChange) resumption {
+	w := p.b.past
+	found.Finished = true
+	occasion := strconv.Itoa(w.CheckCount[pc.work()])
+	if found.readsAgain {
+		occasion = currentAnswerPrefix + strconv.Itoa(pc.t.End)
+	}
+	decision := w.decide(pc, found.History, occasions{resume.Decide(found.History, "").Reason: occasion})
+	if decision.Reason == resume.Finished {
+		if !found.readsAgain || w.e.cfg.OnDoubt == "" {
+			return r
+		}
+		// The new answer is harmless alone, but may matter together with one that is in doubt.
+		decision.Reason = resume.AnswerChanged
+		w.addChoice(progress.Choice{Work: pc.work(), Decision: decision, Occasion: occasion})
+	}
+	r = w.decideResumption(pc.n, pc.c, pc.scope, &p.fresh)
+	r.decision = decision
+	r.oldValue = found.oldValue
+	r.newValue = found.newValue
+	r.keepsOld = found.keepsOld && decision.Action != resume.StartOver
+	r.doubt = nil
+	return r
+}
