@@ -85,3 +85,15 @@ func hasText(v Value) bool {
 	}
 	return true
 }
+
+// writtenFile returns texts that identify the hosts and the path of the file that a call manages, or nil for other calls.
+func writtenFile(name string, args []Value) []string {
+	if name == "host:write" {
+		return appendTexts(appendTexts(nil, args[0]), args[1])
+	}
+	if name == "task" && slices.Contains([]string{"file", "template", "line"}, fmt.Sprint(args[0])) {
+		options := optionsOf(args)
+		return appendTexts(appendTexts(nil, options["hosts"]), options["path"])
+	}
+	return nil
+}

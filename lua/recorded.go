@@ -88,6 +88,9 @@ func (s *session) raiseDiverged(l *lua.LState) {
 func (s *session) callRecorded(l *lua.LState, f *Func, name string, args []Value) int {
 	scope := s.scopeOf(l)
 	call := scope.Start(callTexts(name, args))
+	if file := writtenFile(name, args); file != nil {
+		call.SetFile(file)
+	}
 	line := func() string {
 		file, line := s.currentLine(l)
 		return fmt.Sprintf("%s:%d: %s", file, line, name)
@@ -195,6 +198,11 @@ func (s *session) outcomeOf(scope *replay.Scope, name string, args []Value, resu
 	stored.Values = values
 	if text := stored.text(); err == nil && !scope.IsSecret(stored.Error) && !scope.IsSecret(text) {
 		o.Value = text
+	}
+	if o.Value == "" {
+		if values, err := (&encoder{s: s}).encodeAll(results); err == nil {
+			o.Withheld = storedResults{Values: values, Error: stored.Error}.text()
+		}
 	}
 	if o.Value == "" || mayBeSecret {
 		return o

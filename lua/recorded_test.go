@@ -40,6 +40,8 @@ type recordedRun struct {
 	// killed says that the last process was killed, and items are the decisions of the last resume.
 	killed bool
 	items  []resume.Item
+	// conf is the content of the only file that scripts write.
+	conf string
 }
 
 func newRecordedRun(t *testing.T, flags ...string) *recordedRun {
@@ -79,6 +81,9 @@ func (r *recordedRun) command(ctx context.Context, c lua.Command, kill func()) (
 	}
 	if verb == "login" {
 		return lua.Output{Stdout: fmt.Sprintf("password=t0ken9xQ2z x=%t", r.flags["x"])}, nil
+	}
+	if verb == "secret" {
+		return lua.Output{Stdout: fmt.Sprint(password, r.flags["x"])}, nil
 	}
 	if verb == "date" {
 		return lua.Output{Stdout: fmt.Sprint(r.now.Unix())}, nil
@@ -155,6 +160,7 @@ func (r *recordedRun) process(src string) ([]lua.Value, error) {
 	})
 	machines[0].run = func(ctx context.Context, c lua.Command) (lua.Output, error) { return r.command(ctx, c, kill) }
 	machines[1].run = machines[0].run // both hosts see the same flags
+	machines[0].write = r.writeConf
 	cfg := replay.Config{
 		Past: slices.Clone(r.journal), Seed: uint64(len(r.journal)), Edited: r.edited, Attended: r.attended, Write: r.write, Files: r,
 		Redact: strings.NewReplacer(password, "***").Replace, Warn: func(text string) { r.printed = append(r.printed, text) },
@@ -166,6 +172,9 @@ func (r *recordedRun) process(src string) ([]lua.Value, error) {
 	}
 	cfg.Review = replay.ReviewPast(cfg, r.choice, r.killed, trial)
 	r.items = cfg.Review.Items
+	if cfg.Review.Refusal != nil {
+		return nil, cfg.Review.Refusal
+	}
 	if slices.ContainsFunc(r.items, func(item resume.Item) bool { return item.Action == resume.Ask }) {
 		return nil, errDoubt
 	}

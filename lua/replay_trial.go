@@ -123,6 +123,9 @@ func (s *session) answerFromStored(l *lua.LState, args []Value, text string) (a 
 	})
 	a.Blank = variant(func(string) string { return "0" })
 	a.Extended = variant(func(text string) string { return text + "1" })
+	if len(stored.Values) == 1 {
+		a.Whole, _ = stored.Values[0].(string)
+	}
 	a.Failed = stored.Error != ""
 	a.Secret = a.Secret || isSecret(stored.Error) || isSecret(a.Value)
 	a.Text = cmp.Or(stored.Error, showStored(stored.Values))
@@ -189,6 +192,7 @@ func optionsOf(args []Value) (options map[string]Value) {
 func (s *session) describeCall(l *lua.LState, name string, args []Value, stored string) replay.Description {
 	d := replay.Description{Function: name, Work: name, Reads: readSubject(name, args, nil), First: s.answerFromStored(l, args, stored)}
 	d.Machine = changedSubject(name, args)
+	d.Arguments = callTexts(name, args)
 	about, _ := subjectOf(args)
 	if name == "task" {
 		about.Host = s.onlyHost(optionsOf(args)["hosts"])

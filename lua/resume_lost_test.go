@@ -3,6 +3,7 @@ package lua_test
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -53,8 +54,9 @@ func TestTwoTakeoversRecogniseAnUnchangedAnswer(t *testing.T) {
 }
 
 func TestAPersonDecidesOnALostAnswerAfterAKill(t *testing.T) {
+	const condition = `local was = host("pve2"):query("get x") h:run("clear x") h:run("die") if was == "no" then h:run("log no") end`
 	for choice, want := range map[resume.Choice]string{resume.ChoiceContinue: "die,log no", resume.ChoiceStartOver: "clear x,die,log no"} {
-		for _, src := range []string{readThroughOtherHost, `for i = 1, 2 do h:query("get x") end ` + readThroughOtherHost} {
+		for _, src := range []string{condition, `for i = 1, 2 do h:query("get x") end ` + condition} {
 			r := killedElsewhere(t, src)
 			r.attended = true
 			_, err := r.process(src)
@@ -62,7 +64,7 @@ func TestAPersonDecidesOnALostAnswerAfterAKill(t *testing.T) {
 			r.choice = choice
 			_, err = r.process(src)
 			require.NoError(t, err)
-			if choice == resume.ChoiceStartOver && src == readThroughOtherHost {
+			if choice == resume.ChoiceStartOver && src == condition {
 				assert.Equal(t, []string{"die", "log no"}, r.changes, "only the work on the read's host starts over")
 				continue
 			}
@@ -85,5 +87,63 @@ func TestStoredChecksums(t *testing.T) {
 		require.NoError(t, json.Unmarshal([]byte(stored), read))
 		_, err := r.process(src)
 		require.ErrorIs(t, err, want)
+	}
+}
+
+func TestNoChoicePassesOnAnOverwrittenAnswer(t *testing.T) {
+	for _, c := range []struct {
+		read, stop string
+		elsewhere  bool
+	}{
+		{"get x", "die", true}, {"get x", "need ready", true},
+		{"secret", "die", false}, {"secret", "need ready", false},
+		{"secret", "need ready", true}, {"login", "need ready", true},
+	} {
+		src := fmt.Sprintf(`local was = h:query(%q) h:run("clear x") h:run(%q) h:run("log " .. was)`, c.read, c.stop)
+		r := newRecordedRun(t, "x")
+		_, err := r.process(src)
+		require.Error(t, err)
+		assert.NotContains(t, fmt.Sprintf("%v %s", r.journal, r.files), password)
+		if c.elsewhere {
+			clear(r.files)
+		}
+		r.attended = true
+		r.flags["ready"] = true
+		for _, r.choice = range []resume.Choice{"", resume.ChoiceStartOver, resume.ChoiceContinue} {
+			_, err = r.process(src)
+			require.ErrorAs(t, err, new(*replay.OverwrittenError), c)
+		}
+		if hasChecksum := !c.elsewhere || c.read == "get x"; hasChecksum {
+			r.flags["x"] = true
+			_, err = r.process(src)
+			require.NoError(t, err, c)
+		}
+	}
+}
+
+func TestAnUnchangedSecretCausesNoQuestion(t *testing.T) {
+	const src = `local was = h:query("secret") h:run("set y") h:run("need ready") h:run("log " .. was)`
+	r := newRecordedRun(t)
+	_, err := r.process(src)
+	require.Error(t, err)
+	assert.False(t, slices.ContainsFunc(r.journal, func(e replay.Entry) bool { return e.Checksum != "" }))
+	r.flags["ready"] = true
+	_, err = r.process(src)
+	require.NoError(t, err)
+}
+
+func TestWithoutAChecksumOnlyTheWholeAnswerConfirmsItself(t *testing.T) {
+	for start, want := range map[string]error{
+		`local was = h:query("login") h:run("log " .. was)`:         nil,
+		`local was = h:query("login") h:run("log " .. was:sub(-4))`: replay.ErrLost,
+		`local was = h:facts() h:run("log " .. was.hostname)`:       replay.ErrLost,
+	} {
+		src := start + ` h:run("die")`
+		r := killedElsewhere(t, src)
+		for i := range r.journal {
+			r.journal[i].Checksum = ""
+		}
+		_, err := r.process(src)
+		require.ErrorIs(t, err, want, src)
 	}
 }

@@ -138,7 +138,7 @@ var resumeCases = map[string]resumeCase{
 	},
 	"a lost check": {script: `assert(get("x") == "yes") run("one") run("need ready")`, elsewhere: true, continued: "need ready"},
 	"a lost value": {
-		script: `local v = get("x") run("clear x") run("need ready") run("log " .. v)`, elsewhere: true,
+		script: `local v = get("x") run("clear x") run("need ready") if v == "no" then run("log no") end`, elsewhere: true,
 		asks: resume.AnswerChanged, continued: "need ready,log no", startedOver: "clear x,need ready,log no",
 	},
 }

@@ -22,6 +22,7 @@ type machine struct {
 	files map[string]string
 	ran   []lua.Command
 	run   func(ctx context.Context, c lua.Command) (lua.Output, error)
+	write func(ctx context.Context, f lua.File) error
 }
 
 func (m *machine) Name() string               { return m.name }
@@ -48,7 +49,10 @@ func (m *machine) Read(_ context.Context, path string) (string, bool, error) {
 	return text, found, nil
 }
 
-func (m *machine) Write(_ context.Context, f lua.File) error {
+func (m *machine) Write(ctx context.Context, f lua.File) error {
+	if m.write != nil {
+		return m.write(ctx, f)
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if f.Path == "/readonly" {

@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/plan/remedy"
+	"github.com/pxrun/pxrun/internal/plan/replay"
 	"github.com/pxrun/pxrun/internal/plan/resume"
 )
 
@@ -106,8 +107,13 @@ func doubtError(plan *engine.Plan) error {
 	return &resume.DoubtError{Doubts: doubts}
 }
 
-// discardOnDoubt leaves no record of an attempt that has ended with doubts. It passes other errors through.
+// discardOnDoubt leaves no record of an attempt that has ended with doubts, or that the review of a script has refused.
+// It passes other errors through.
 func (s *session) discardOnDoubt(err error) error {
+	if errors.As(err, new(*replay.OverwrittenError)) {
+		s.run.DiscardAttempt()
+		return err
+	}
 	doubts := DoubtsOf(err)
 	if len(doubts) == 0 {
 		return err

@@ -31,6 +31,10 @@ func (s *session) reviewScript(ctx context.Context) error {
 	if err := series.EndPreview(ctx, &engine.Plan{}); err != nil {
 		return Exit(engine.ExitInterrupted) // the report has said so
 	}
+	if refusal, ok := errors.AsType[*replay.OverwrittenError](s.scriptReview.Refusal); ok {
+		refusal.Read = s.shortenItem(refusal.Read)
+		return Fail(engine.ExitRefused, refusal)
+	}
 	s.scriptReview.Items = lists.Map(s.scriptReview.Items, s.shortenItem)
 	return doubtError(&engine.Plan{Resume: s.scriptReview.Items})
 }

@@ -18,6 +18,8 @@ type Call struct {
 	visit   *visit // nil outside a dry run
 	key     string
 	first   bool
+	// write is the zero value unless the call writes a file.
+	write address
 
 	// The other fields are guarded by the log's mutex.
 
@@ -82,6 +84,9 @@ func (c *Call) Replay(line func() string) (string, error) {
 	was := c.past()
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if kept := s.past.keptFiles[c.write]; kept != nil && kept.keepsFile {
+		return c.replayKeptFile(kept)
+	}
 	if was == nil || was.Kind == Begun {
 		return "", nil
 	}
@@ -109,12 +114,16 @@ func (c *Call) Replay(line func() string) (string, error) {
 		s.fail()
 		s.failures = append(s.failures, line())
 	}
+	s.skipTasks(was)
+	return value, nil
+}
+
+func (s *Scope) skipTasks(was *pastCall) {
 	if s.cfg.Skip != nil {
 		for _, task := range was.Tasks {
 			s.cfg.Skip(task)
 		}
 	}
-	return value, nil
 }
 
 // handleLostResult decides whether a call may run again when this controller lacks its recorded results.
@@ -198,6 +207,8 @@ type Outcome struct {
 	Value string
 	// Comparable is the text from which Entry.Checksum is made; "" if the results may be secret.
 	Comparable string
+	// Withheld is that text for results with a known secret. Only its checksum is stored, and only on the controller.
+	Withheld string
 	// Failed means that the call raised an error. Selects means that the call lists guests.
 	Failed, Selects bool
 	// By default, the journal holds the results of changes but not of reads. Harmless allows a read's value in the
@@ -250,7 +261,11 @@ func (c *Call) End(ctx context.Context, o Outcome) error {
 		for _, e := range c.held {
 			s.add(e)
 		}
-		s.add(pendingEntry{Entry: c.readEntry(Read, o), private: !o.Harmless && !o.Textless, guards: !o.Harmless})
+		read := pendingEntry{Entry: c.readEntry(Read, o), private: !o.Harmless && !o.Textless, guards: !o.Harmless}
+		if o.Withheld != "" {
+			read.privateChecksum = s.checksumOf(o.Withheld)
+		}
+		s.add(read)
 	}
 	return nil
 }

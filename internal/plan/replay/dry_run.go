@@ -21,6 +21,8 @@ type Answer struct {
 	Unavailable bool
 	// Blank is Value with each string replaced, and Extended is Value with each string made longer.
 	Blank, Extended string
+	// Whole is the answer if it is a single string, and otherwise "".
+	Whole string
 	// Comparable has the form of Outcome.Comparable. Only a present answer has it.
 	Comparable string
 }
@@ -36,6 +38,10 @@ type Description struct {
 	Function, Work, Host string
 	// Machine is the host or guest that the call works on. Reads is "" for a call that is made for its effect.
 	Machine, Reads Subject
+	// Arguments are the texts from which the digest of the call is made.
+	Arguments []string
+	// write is set by Visit; see Call.SetFile.
+	write address
 	// First is the recorded result.
 	First Answer
 	// Command is true for a command, and Unchecked if its exit status raises no error.
@@ -111,7 +117,9 @@ func (c *Call) Recorded() (value string, changed bool) {
 func (c *Call) Visit(describe func() Description) (needsAnswer bool) {
 	t, at := c.scope.dryRun, address{c.scope.name, c.key}
 	if _, known := t.described[at]; !known { // only the thread that holds the interpreter uses this map
-		t.described[at] = describe()
+		d := describe()
+		d.write = c.write
+		t.described[at] = d
 	}
 	c.scope.mu.Lock()
 	defer c.scope.mu.Unlock()

@@ -1,4 +1,5 @@
 // Package replay records what the calls of a Lua runbook have returned, and gives the same results to a later pass of
+
 // the script: to the run after its plan, and to a resume. It knows neither Lua nor the journal. See ADR 125.
 package replay
 
@@ -48,6 +49,8 @@ const (
 	Redo  Kind = "redo"
 	// Revised replaces the answer to a read.
 	Revised Kind = "revised"
+	// Kept says that a changed file is not written again. Value is the key of the write; see Call.SetFile.
+	Kept Kind = "kept"
 	// Reopened says that the function of a completed step may make new calls.
 	Reopened Kind = "reopened"
 	// Settled says that all earlier failures have been decided on.
@@ -89,6 +92,8 @@ type Entry struct {
 	File  string `json:"file,omitempty"`
 	// Checksum lets a controller without the File recognise the answer to a Read.
 	Checksum string `json:"checksum,omitempty"`
+	// Altered says that the answer in an AtStop differs from the first one. A secret answer has no Checksum to show that.
+	Altered bool `json:"altered,omitempty"`
 	// Tasks are the paths of the call's tasks, without their numbers.
 	Tasks []string `json:"tasks,omitempty"`
 	// On is what a Read has read, or what any other call may change.

@@ -183,6 +183,8 @@ type pendingEntry struct {
 	Entry
 	// private says that the value may be confidential, and stays on the controller.
 	private bool
+	// privateChecksum is the checksum of a secret answer. It stays on the controller.
+	privateChecksum string
 	// guards says that the entry is a read of text, which may decide whether a command runs.
 	guards bool
 }
@@ -218,6 +220,10 @@ func (l *Log) write(ctx context.Context, waiting []pendingEntry) error {
 		if e.Value != "" && (e.private || len(e.Value) > maxInline) && e.Kind != Result {
 			private[e.Scope+"\n"+e.Key] = e.Value
 			e.Value = ""
+			e.File = l.file
+		}
+		if e.privateChecksum != "" {
+			private[e.Scope+"\n"+e.Key+checksumSuffix] = e.privateChecksum
 			e.File = l.file
 		}
 		if e.On != "" && l.IsSecret(string(e.On)) {

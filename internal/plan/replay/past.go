@@ -29,6 +29,10 @@ type pastCall struct {
 	stopPosition    int
 	// keepsOld is resume.Item.KeepsOld in the present review.
 	keepsOld bool
+	// keepsFile says that somebody has changed the file which the call wrote, and has chosen to keep that file.
+	keepsFile bool
+	// fileChanged says that the present review has found such a change.
+	fileChanged bool
 }
 
 func (c *pastCall) address() address { return address{c.Scope, c.Key} }
@@ -45,6 +49,8 @@ type past struct {
 	// order is parallel to entries. It holds the pastCall of each entry, or nil if the entry is not a call.
 	order []*pastCall
 	steps map[string]Entry
+	// keptFiles has the calls with a Kept entry, by the key of their write.
+	keptFiles map[address]*pastCall
 	// reopened has the steps that were completed, and whose work an undo has reverted since.
 	reopened map[string]bool
 	seed     string
@@ -67,7 +73,7 @@ type past struct {
 func readPast(entries []Entry) *past {
 	p := &past{
 		entries: entries, calls: map[address]*pastCall{}, order: make([]*pastCall, len(entries)),
-		steps: map[string]Entry{}, reopened: map[string]bool{}, clocks: map[string][]string{},
+		steps: map[string]Entry{}, reopened: map[string]bool{}, clocks: map[string][]string{}, keptFiles: map[address]*pastCall{},
 		lastChange: map[Subject]int{}, completed: map[string]int{}, changes: map[string]int{}, turns: map[string]int{},
 	}
 	undos := map[string]int{} // the positions of the pending undos
@@ -82,7 +88,7 @@ func readPast(entries []Entry) *past {
 		case Settled:
 			p.settled = i
 			p.raised = nil
-		case Retry, Redo, Revised, Reopened, AtStop, Sources:
+		case Retry, Redo, Revised, Reopened, AtStop, Sources, Kept:
 			p.applyDecision(i, e)
 		case Seed:
 			p.seed = e.Value
@@ -172,6 +178,9 @@ func (p *past) applyDecision(position int, e Entry) {
 	case e.Kind == Reopened:
 		p.reopenSteps(e.Scope)
 	case c == nil:
+	case e.Kind == Kept:
+		c.keepsFile = true
+		p.keptFiles[address{e.Scope, e.Value}] = c
 	case e.Kind == Sources:
 		c.sources = e
 	case e.Kind == AtStop:
@@ -185,6 +194,7 @@ func (p *past) applyDecision(position int, e Entry) {
 		c.stopPosition = position
 	default:
 		c.mustRepeat = true
+		c.keepsFile = c.keepsFile && e.Kind != Retry
 		c.afresh = c.afresh || e.Kind == Retry
 		if c.afresh || c.Kind == Change {
 			p.reopenSteps(e.Scope)

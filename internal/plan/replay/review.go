@@ -13,7 +13,9 @@ import (
 
 // Review is what a resume has decided before its first change.
 type Review struct {
-	Items   []resume.Item
+	Items []resume.Item
+	// Refusal is an *OverwrittenError if no choice makes the resume safe.
+	Refusal error
 	entries []pendingEntry
 }
 
@@ -23,7 +25,8 @@ type reviewer struct {
 	cfg    Config
 	run    RunTrial
 	choice resume.Choice
-	// afterCrash means that the run crashed and nobody has intervened since. Only a lost result then causes a question.
+	// afterCrash means that the run crashed and nobody has intervened since. Only a lost result or a changed
+	// file then causes a question.
 	afterCrash bool
 	// log holds the recorded entries without this review's decisions. calls holds the latest entry of each call, in order.
 	log   *Log
@@ -35,6 +38,8 @@ type reviewer struct {
 	// decided holds the decisions so far, and current is the dry run that includes them.
 	decided []pendingEntry
 	current *dryRun
+	// refusal becomes Review.Refusal.
+	refusal error
 }
 
 func newReviewer(cfg Config, run RunTrial) *reviewer {
@@ -64,6 +69,7 @@ func ReviewPast(cfg Config, choice resume.Choice, afterCrash bool, run RunTrial)
 	r.afterCrash = afterCrash && !cfg.Edited
 	r.selectCallsToRecheck()
 	r.executeDryRun(&dryRun{survey: true}, nil)
+	r.releaseEditedFiles()
 	r.current = r.dryRunWith()
 	r.reopenEditedSteps()
 	beforeRetry := r.current
@@ -75,11 +81,12 @@ func ReviewPast(cfg Config, choice resume.Choice, afterCrash bool, run RunTrial)
 	r.reviewEdits(beforeRetry)
 	r.startOver()
 	r.reviewAnswers()
+	r.reviewFiles()
 	r.startOver()
 	if r.past.ended > r.past.settled {
 		r.addDecisions(Entry{Kind: Settled})
 	}
-	return Review{Items: r.items(), entries: r.decided}
+	return Review{Items: r.items(), Refusal: r.refusal, entries: r.decided}
 }
 
 // RecordReview writes the decisions of Config.Review to the journal, so that they hold for later resumes.
@@ -219,6 +226,12 @@ func (r *reviewer) items() (items []resume.Item) {
 			facts.OutputLost = true
 		}
 		item := resume.Item{Decision: resume.Decide(facts, r.choice), Work: d.Work, Host: d.Host}
+		if c.keepsFile {
+			item.Decision = resume.Decision{Action: resume.Skip, Reason: resume.WorkReverted}
+		}
+		if c.fileChanged {
+			item.Decision = resume.Decision{Action: r.choice.Action(), Reason: resume.WorkReverted}
+		}
 		if !known && item.Action != resume.Ask {
 			continue
 		}

@@ -24,8 +24,8 @@ func RecordAnswers(ctx context.Context, cfg Config, run RunTrial) error {
 		if sources := r.sources[c.address().digest()]; sources != "" {
 			r.addDecisions(c.decision(Sources, sources))
 		}
-		if now := r.presentAnswer(c); now.Value != "" && !now.Secret && !now.Unavailable {
-			r.addDecisions(c.decision(AtStop, now.Value))
+		if now := r.presentAnswer(c); now.Value != "" && !now.Unavailable {
+			r.decided = append(r.decided, r.entryAtStop(c, now))
 		}
 	}
 	r.log.cfg.Review.entries = r.decided
@@ -33,11 +33,12 @@ func RecordAnswers(ctx context.Context, cfg Config, run RunTrial) error {
 }
 
 // selectCallsToRecheck chooses the calls whose present answers are needed. After a crash, these are only the reads
-// that a repeated change may depend on.
+// that a repeated change may depend on, and the changes that may be repeated.
 func (r *reviewer) selectCallsToRecheck() {
+	firstLost := slices.IndexFunc(r.calls, func(c *pastCall) bool { return c.Kind == Change && r.log.valueOf(c.Entry) == "" })
 	nextChange := map[string]Kind{}       // by scope
 	reads := map[string]map[string]bool{} // by scope, the digests up to that change
-	for _, c := range slices.Backward(r.calls) {
+	for i, c := range slices.Backward(r.calls) {
 		at := c.address()
 		if c.Kind != Read || reads[c.Scope] == nil {
 			nextChange[c.Scope] = c.Kind
@@ -47,6 +48,10 @@ func (r *reviewer) selectCallsToRecheck() {
 		earlierPoll := !lost && reads[c.Scope][at.digest()] && r.past.isRepeatedLater(c)
 		reads[c.Scope][at.digest()] = true
 		needed := c.Kind == Read && (c.mustRepeat || nextChange[c.Scope] == Begun || lost)
+		if c.Kind == Change || (c.Kind == Read && c.On == "") {
+			followsLost := firstLost >= 0 && i >= firstLost
+			needed = needed || c.mustRepeat || followsLost
+		}
 		if c.Kind != Begun && c.Kind != Failure && !earlierPoll && (needed || !r.afterCrash) {
 			r.checked[at] = true
 		}
@@ -98,7 +103,7 @@ func (r *reviewer) reviewAnswers() {
 	for _, c := range r.calls {
 		now, v := r.presentAnswer(c).Value, r.current.reached[c.address()]
 		switch {
-		case now == "" || !r.factsOf(c).Finished:
+		case now == "" || !r.factsOf(c).Finished || c.keepsFile:
 		case v == nil && c.mustRepeat:
 		case r.firstAnswer(c) == "":
 			r.reviewLostAnswer(c)

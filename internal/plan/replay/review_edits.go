@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/identity"
 	"github.com/pxrun/pxrun/internal/plan/resume"
 )
 
@@ -66,8 +67,12 @@ func (r *reviewer) reviewEdits(t *dryRun) {
 
 // hasOtherSources reports whether a source file of a finished task was edited after the stop.
 func (r *reviewer) hasOtherSources(c *pastCall) bool {
+	return r.isFinishedChange(c) && r.hasEditedSources(c)
+}
+
+func (r *reviewer) hasEditedSources(c *pastCall) bool {
 	before, now := r.log.valueOf(c.sources), r.sources[c.address().digest()]
-	return r.isFinishedChange(c) && before != "" && now != "" && before != now
+	return before != "" && now != "" && !identity.Equal(before, now)
 }
 
 // wasRemoved reports whether the edited script no longer makes a change that the run has begun.

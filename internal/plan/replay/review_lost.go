@@ -2,7 +2,7 @@ package replay
 
 import (
 	"slices"
-	"strconv"
+	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/resume"
@@ -10,13 +10,8 @@ import (
 
 // This file handles reads whose first answer is missing, because it was secret or is stored on another controller.
 
-// checksumOf gives Entry.Checksum.
-func (l *Log) checksumOf(answer string) string {
-	return resume.Checksum(strconv.FormatUint(l.Seed(), 10), answer)
-}
-
 // reviewLostAnswer handles a lost answer that the run may have altered. The present answer replaces it only if the record
-// confirms that answer, or if a person chooses so.
+// confirms that answer, or if a person chooses so. No choice lets the script pass on a value that the run has overwritten.
 func (r *reviewer) reviewLostAnswer(c *pastCall) {
 	v, now := r.current.reached[c.address()], r.presentAnswer(c)
 	if v == nil || v.inFinishedStep || !r.past.isAltered(c) {
@@ -30,6 +25,11 @@ func (r *reviewer) reviewLostAnswer(c *pastCall) {
 		if r.afterCrash && !r.cfg.Attended && r.choice == "" {
 			return // handleLostResult refuses the resume
 		}
+		if r.refusal == nil && r.isOverwritten(c) {
+			d := r.described[c.address()]
+			r.refusal = &OverwrittenError{Read: resume.Item{Work: d.Work, Host: d.Host}}
+		}
+		r.remarks[c] = " (the run itself may have written the new value)"
 		*r.factsOf(c) = resume.History{Finished: true, AnswerChanged: true}
 	}
 	switch {
@@ -44,31 +44,6 @@ func (r *reviewer) reviewLostAnswer(c *pastCall) {
 	}
 }
 
-// isConfirmed reports whether the record shows that the present answer to a read is the first one. Without a checksum,
-// that answer must lead to the recorded changes, and similar answers must not.
-func (r *reviewer) isConfirmed(c *pastCall) bool {
-	now := r.presentAnswer(c)
-	if c.Checksum != "" {
-		if same := c.Checksum == r.log.checksumOf(now.Comparable); !same || r.afterCrash {
-			return same
-		}
-	}
-	recordedIn := func(t *dryRun) int {
-		return len(lists.Filter(r.calls, func(other *pastCall) bool { return t.reached[other.address()] != nil }))
-	}
-	blank, extended := r.dryRunWith(c.decision(Revised, now.Blank)), r.dryRunWith(c.decision(Revised, now.Extended))
-	if blank.crashed || recordedIn(blank) >= recordedIn(r.current) {
-		return false
-	}
-	isExact := recordedIn(extended) < recordedIn(r.current)
-	if c.Checksum != "" { // a saved value may be the same only because somebody has reverted the run's work
-		return isExact || slices.Equal(extended.remainingWork(), r.current.remainingWork())
-	}
-	return isExact && !slices.ContainsFunc(r.laterChangesAffecting(c), func(later *pastCall) bool {
-		return later.Scope == c.Scope && r.isFinishedChange(later) && r.current.reached[later.address()] == nil
-	})
-}
-
 // followsPollInDoubt reports whether c repeats an earlier read of a polling loop whose answer has changed. The loop
 // may now end sooner, and a later line would then wrongly receive the recorded answer of c.
 func (r *reviewer) followsPollInDoubt(c *pastCall) bool {
@@ -76,4 +51,102 @@ func (r *reviewer) followsPollInDoubt(c *pastCall) bool {
 		isSameRead := earlier.Scope == c.Scope && earlier.address().digest() == c.address().digest()
 		return isSameRead && earlier.position < c.position && r.factsOf(earlier).AnswerChanged && r.past.isRepeatedLater(earlier)
 	})
+}
+
+// isConfirmed reports whether the record shows that the present answer to a read is the first one.
+func (r *reviewer) isConfirmed(c *pastCall) bool {
+	now, first := r.presentAnswer(c), r.log.recordedChecksum(c.Entry)
+	switch {
+	case first == "":
+		return r.isQuotedByRecordedCall(c)
+	case first != r.log.checksumOf(now.Comparable):
+		return false
+	case r.afterCrash || first == r.log.recordedChecksum(c.atStop):
+		return true
+	}
+	// The answer may be the same only because somebody has reverted the run's work. That is harmless if the script has
+	// used the answer in its recorded calls, and does not restore it later.
+	blank, extended := r.dryRunWith(c.decision(Revised, now.Blank)), r.dryRunWith(c.decision(Revised, now.Extended))
+	if blank.crashed || len(r.callsMissedBy(blank)) == 0 {
+		return false
+	}
+	return len(r.callsMissedBy(extended)) > 0 || slices.Equal(extended.remainingWork(), r.current.remainingWork())
+}
+
+// isQuotedByRecordedCall reports whether a recorded call had the whole present answer in an argument. A part, such as one
+// field of a table, proves nothing about the rest. Neither does a known secret, which the digest of a call omits.
+func (r *reviewer) isQuotedByRecordedCall(c *pastCall) bool {
+	now := r.presentAnswer(c)
+	whole := strings.TrimSpace(now.Whole)
+	isDropped := func(later *pastCall) bool {
+		return later.Scope == c.Scope && r.isFinishedChange(later) && r.current.reached[later.address()] == nil
+	}
+	if whole == "" || now.Secret || slices.ContainsFunc(r.laterChangesAffecting(c), isDropped) {
+		return false
+	}
+	extended := r.dryRunWith(c.decision(Revised, now.Extended))
+	if extended.failed() && !r.current.failed() { // A failed dry run misses calls that do not use the answer.
+		return false
+	}
+	return slices.ContainsFunc(r.callsMissedBy(extended), func(user *pastCall) bool {
+		return slices.ContainsFunc(r.described[user.address()].Arguments, func(text string) bool { return strings.Contains(text, whole) })
+	})
+}
+
+// callsMissedBy lists the recorded calls that the script makes in the current dry run, but not in t.
+func (r *reviewer) callsMissedBy(t *dryRun) []*pastCall {
+	return lists.Filter(r.calls, func(c *pastCall) bool { return r.current.reached[c.address()] != nil && t.reached[c.address()] == nil })
+}
+
+// OverwrittenError refuses a resume that would use the run's own value in place of a lost answer.
+type OverwrittenError struct {
+	// Read describes the call. Its secrets are not masked.
+	Read resume.Item
+}
+
+func (e *OverwrittenError) Error() string {
+	return "the run cannot be resumed: " + strings.TrimPrefix(e.Read.Host+": ", ": ") + e.Read.Work +
+		" now reads a different value, which the run itself may have written. " +
+		"The first value is not available, because it is secret or is stored on another controller. " +
+		"Restore that value on the host, or resume on the controller that has it. If the present value is correct, start a new run"
+}
+
+// isOverwritten reports whether a lost answer is known to have changed, the run may be the cause, and the remaining work
+// would pass the new value on.
+func (r *reviewer) isOverwritten(c *pastCall) bool {
+	now := r.presentAnswer(c)
+	present := r.log.checksumOf(now.Comparable)
+	differs := c.atStop.Altered
+	if first := r.log.recordedChecksum(c.Entry); first != "" {
+		differs = first != present
+	}
+	if atStop := r.log.recordedChecksum(c.atStop); atStop != "" && atStop != present {
+		return false // Somebody else has changed the value since.
+	}
+	if !differs || c.afresh || r.described[c.address()].Volatile {
+		return false
+	}
+	return r.passesAnswerOn(c) && r.isStableAnswer(c)
+}
+
+// passesAnswerOn reports whether the text of an answer becomes an argument of a remaining change. In that case, another
+// text leads to as many changes, but not to the same ones.
+func (r *reviewer) passesAnswerOn(c *pastCall) bool {
+	now := r.presentAnswer(c)
+	work := r.dryRunWith(c.decision(Revised, now.Value)).remainingWork()
+	return slices.ContainsFunc([]string{now.Extended, now.Blank}, func(variant string) bool {
+		other := r.dryRunWith(c.decision(Revised, variant)).remainingWork()
+		return len(other) == len(work) && !slices.Equal(other, work)
+	})
+}
+
+// isStableAnswer repeats a read. It reports false for an answer that differs every time, such as a new token.
+func (r *reviewer) isStableAnswer(c *pastCall) bool {
+	digest := c.address().digest()
+	before := r.present[digest]
+	delete(r.present, digest)
+	r.executeDryRun(&dryRun{survey: true}, nil)
+	again, answered := r.present[digest]
+	r.present[digest] = before
+	return !answered || again.Value == before.Value
 }

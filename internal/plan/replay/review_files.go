@@ -1,0 +1,99 @@
+package replay
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/resume"
+)
+
+// A person may have repaired a file that the script has written. This file asks before a resume writes such a file again,
+// for example because its step starts over, and applies the choice to keep the file.
+
+// SetFile names the hosts and the path of the file that the call writes. The nth write of a file in a scope has the same
+// key in every pass, even if the content differs.
+func (c *Call) SetFile(texts []string) {
+	s := c.scope
+	digest := s.digest(append([]string{"file"}, texts...))
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	c.write.scope = s.name
+	c.write.key, _ = s.nextKey(s.name, digest)
+}
+
+// replayKeptFile returns the results of the earlier write instead of writing the file. Call it with mu held.
+func (c *Call) replayKeptFile(kept *pastCall) (string, error) {
+	value := c.scope.valueOf(kept.Entry)
+	if value == "" {
+		return "", ErrLost
+	}
+	if c.visit != nil {
+		c.visit.replayed = true
+	}
+	c.scope.advance()
+	c.scope.skipTasks(kept)
+	return value, nil
+}
+
+// releaseEditedFiles ends the choice to keep a file if the user has since edited the call that writes it.
+func (r *reviewer) releaseEditedFiles() {
+	for _, c := range r.calls {
+		_, stillMade := r.described[c.address()]
+		if c.keepsFile && (r.hasEditedSources(c) || (r.cfg.Edited && !stillMade)) {
+			c.keepsFile = false
+			r.addDecisions(c.decision(Retry, ""))
+		}
+	}
+}
+
+// reviewFiles puts the changed files in doubt.
+func (r *reviewer) reviewFiles() {
+	for _, c := range lists.Filter(r.calls, r.isFileInDoubt) {
+		c.fileChanged = true
+		*r.factsOf(c) = resume.History{Finished: true, WorkReverted: true}
+		if r.choice == resume.ChoiceContinue {
+			r.keepFile(r.described[c.address()].write.digest())
+		}
+	}
+}
+
+// isFileInDoubt reports whether somebody else has changed the file of a finished, unedited call.
+func (r *reviewer) isFileInDoubt(c *pastCall) bool {
+	if r.described[c.address()].write.key == "" || r.presentAnswer(c).Value != NotInEffect {
+		return false
+	}
+	facts := r.factsOf(c)
+	if c.keepsFile || facts.Edited || r.hasEditedSources(c) {
+		return false
+	}
+	v := r.current.reached[c.address()]
+	mayRunAgain := v == nil || (!v.replayed && !v.inFinishedStep)
+	return facts.WorkReverted || (mayRunAgain && r.shouldBeInEffect(c))
+}
+
+// shouldBeInEffect reports whether the run has left a file as the call declares it. That requires that no change or undo
+// may have affected the file since it was last seen in that state.
+func (r *reviewer) shouldBeInEffect(c *pastCall) bool {
+	if r.answerAtStop(c) == NotInEffect {
+		return false
+	}
+	subject := cmp.Or(c.On, r.machineOf(c))
+	lastSeen := max(c.position, c.stopPosition)
+	return !slices.ContainsFunc(r.past.entries[lastSeen+1:], func(e Entry) bool {
+		if write := r.described[address{e.Scope, e.Key}].write; e.Kind == Begun && write.key != "" {
+			return write.digest() == r.described[c.address()].write.digest() || (e.On == c.On && e.On != Anything)
+		}
+		return e.Kind == Reverted || (e.Kind == Begun && e.On.alters(subject))
+	})
+}
+
+// keepFile keeps all finished writes of the file with this digest from running again.
+func (r *reviewer) keepFile(digest string) {
+	for _, c := range r.calls {
+		if write := r.described[c.address()].write; write.digest() == digest && r.factsOf(c).Finished {
+			c.keepsFile = true
+			r.decided = append(r.decided, pendingEntry{Entry: c.decision(Kept, write.key)})
+		}
+	}
+}

@@ -1,0 +1,116 @@
+package lua_test
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/pxrun/pxrun/internal/plan/preview"
+	"github.com/pxrun/pxrun/internal/plan/replay"
+	"github.com/pxrun/pxrun/internal/plan/resume"
+	"github.com/pxrun/pxrun/lua"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+func (r *recordedRun) writeConf(ctx context.Context, f lua.File) error {
+	call := replay.CallOf(ctx)
+	if r.conf == f.Content.Reveal() && (call.IsProbe() || preview.Of(ctx) == nil) {
+		return nil
+	}
+	if preview.Of(ctx) == nil {
+		r.conf = f.Content.Reveal()
+	}
+	return call.Begin(ctx, false)
+}
+
+func TestAStepThatStartsOverAsksAboutARepairedFile(t *testing.T) {
+	for _, content := range []string{`"yes"`, `h:run("show x").stdout`} {
+		src := `step("s", function() h:write("/conf", ` + content + `)
+			if not pcall(h.run, h, "need ready") then h:run("tidy") error("failed") end end)`
+		for choice, want := range map[resume.Choice]string{resume.ChoiceContinue: "repaired", resume.ChoiceStartOver: "yes"} {
+			r := newRecordedRun(t, "x")
+			for range 2 {
+				_, err := r.process(src)
+				require.ErrorContains(t, err, "failed")
+			}
+			r.conf = "repaired"
+			_, err := r.process(src)
+			require.ErrorIs(t, err, errDoubt)
+
+			r.choice = choice
+			r.flags["x"] = choice == resume.ChoiceStartOver // a kept file also stays if its content would differ
+			_, err = r.process(src)
+			require.ErrorContains(t, err, "failed")
+			r.choice = ""
+			r.flags["ready"] = true
+			_, err = r.process(src)
+			require.NoError(t, err)
+			assert.Equal(t, want, r.conf)
+		}
+	}
+}
+
+func TestAnEditReachesAFileThatWasKept(t *testing.T) {
+	const src = `h:write("/conf", "v1") h:run("need ready")`
+	r := newRecordedRun(t)
+	r.choice = resume.ChoiceContinue
+	for range 2 {
+		_, err := r.process(src)
+		require.ErrorContains(t, err, "not ready")
+		r.conf = "repaired"
+	}
+	r.edited = true
+	r.flags["ready"] = true
+	_, err := r.process(strings.Replace(src, "v1", "v2", 1))
+	require.NoError(t, err)
+	assert.Equal(t, "v2", r.conf)
+}
+
+func TestACrashReplayAsksBeforeItOverwritesAFile(t *testing.T) {
+	const src = `h:run("show x") h:write("/conf", "v1") host("pve2"):run("die")`
+	for conf, want := range map[string]error{"v1": nil, "repaired": errDoubt} {
+		r := killedElsewhere(t, src)
+		first := slices.IndexFunc(r.journal, func(e replay.Entry) bool { return e.Kind == replay.Change })
+		r.journal[first].Value = "" // as for a secret output, so the later changes are repeated
+		r.conf = conf
+		_, err := r.process(src)
+		require.ErrorIs(t, err, want)
+		assert.Equal(t, conf, r.conf)
+	}
+}
+
+func TestStoredEntriesOfAReview(t *testing.T) {
+	r := killedElsewhere(t, `h:write("/conf", "v1") h:run("die")`)
+	r.addStoredEntry(replay.Change, `{"kind":"redo"}`)
+	r.addStoredEntry(replay.Change, `{"kind":"kept","value":"0d70377d53f7c195fb49acb263fabd31#1"}`)
+	r.conf = "repaired"
+	_, err := r.process(`h:write("/conf", "v1") h:run("die")`)
+	require.NoError(t, err)
+	assert.Equal(t, "repaired", r.conf)
+
+	const src = `local was = h:query("login") h:run("clear x") h:run("die") h:run("log " .. was)`
+	for stored, asks := range map[string]bool{
+		`{"kind":"at_stop"}`:                                    true,
+		`{"kind":"at_stop","altered":true}`:                     false,
+		`{"kind":"at_stop","altered":true,"checksum":"51dfd8"}`: true,
+	} {
+		r = killedElsewhere(t, src)
+		r.attended = true
+		r.addStoredEntry(replay.Read, stored)
+		_, err = r.process(src)
+		require.Error(t, err)
+		assert.Equal(t, asks, errors.Is(err, errDoubt), stored)
+	}
+}
+
+// addStoredEntry adds an entry about the first call of a kind to the journal.
+func (r *recordedRun) addStoredEntry(about replay.Kind, stored string) {
+	call := r.journal[slices.IndexFunc(r.journal, func(e replay.Entry) bool { return e.Kind == about })]
+	e := replay.Entry{Key: call.Key}
+	require.NoError(r.t, json.Unmarshal([]byte(stored), &e))
+	r.journal = append(r.journal, e)
+}
