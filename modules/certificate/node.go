@@ -154,9 +154,8 @@ func (n *node) writable(changes []module.Change) ([]module.Change, error) {
 	if len(changes) == 0 || !n.readOnly {
 		return changes, nil
 	}
-	r := n.refuse(checks.Diagnosis{Saw: "the node has no quorum, so /etc/pve is read-only", Want: "a quorate node", Fix: "bring offline nodes back"})
-	r.Look = "pvecm status"
-	return nil, r
+	return nil, n.refuse(checks.Diagnosis{Saw: "the node has no quorum, so /etc/pve is read-only", Want: "a quorate node",
+		Look: "pvecm status", Fix: "bring offline nodes back"})
 }
 
 // onlyTask refuses a second task for the node's certificate: each run would undo the one with the other.
@@ -191,10 +190,9 @@ func (n *node) unverifiable(allow []string) *module.Refusal {
 	if n.served != nil || !n.running || n.hasCustom && !n.custom.hasKey(n.key) || slices.Contains(allow, "unverified") {
 		return nil
 	}
-	r := n.refuse(checks.Diagnosis{Allow: "unverified", Saw: "pveproxy runs, but a TLS handshake with " + n.address + " fails on the node",
-		Want: "a connection to verify the served certificate", Fix: "allow connections from the node itself in /etc/default/pveproxy"})
-	r.Look = n.look()
-	return r
+	return n.refuse(checks.Diagnosis{Allow: "unverified", Saw: "pveproxy runs, but a TLS handshake with " + n.address + " fails on the node",
+		Want: "a connection to verify the served certificate", Fix: "allow connections from the node itself in /etc/default/pveproxy",
+		Look: n.look()})
 }
 
 func (n *node) refuse(f checks.Diagnosis) *module.Refusal {

@@ -120,6 +120,7 @@ func (*replacing) configOf(g guest.Guest, node string) string {
 
 func (r *replacing) migrateStopped(site *guest.Site, g guest.Guest) (module.Change, module.Refusals) {
 	var why guest.Reason
+	var advice permit.Permission
 	var by string
 	for _, to := range r.targets(g) {
 		if rule := r.barring(site, g, to); rule != "" {
@@ -132,8 +133,8 @@ func (r *replacing) migrateStopped(site *guest.Site, g guest.Guest) (module.Chan
 			why.Fix = cmp.Or(why.Repair, why.Fix)
 			switch why.Code {
 			case guest.LocalDisk:
-				why.Advice = permit.Set("policy", "migrate_with_disks").After("to copy its disks, use the argument ")
-				why.Fix = why.Advice.String()
+				advice = permit.Set("policy", "migrate_with_disks").After("to copy its disks, use the argument ")
+				why.Fix = advice.String()
 			case guest.StorageMissing, guest.StorageContent:
 				why.Fix = "migrate the guest manually to a storage that the other node has"
 			default:
@@ -163,7 +164,7 @@ func (r *replacing) migrateStopped(site *guest.Site, g guest.Guest) (module.Chan
 		return module.Change{}, r.barred(g, by)
 	}
 	refused := r.stuck(g, why.Saw, why.Fix)
-	refused[0].Advice = why.Advice
+	refused[0].Advice = advice
 	return module.Change{}, refused
 }
 

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
@@ -44,8 +43,7 @@ func TestMovesOfEarlierTasksCount(t *testing.T) {
 		module.Change{ID: changeID(100), Intent: []rolling.Relocation{{Guest: guest.Guest{ID: 100}, To: "pve2"}}},
 		module.Change{ID: "guest/101/scsi0"}))
 	require.Equal(t, map[int]string{100: "pve2"}, coming)
-	offline := []guest.Reason{{Diagnosis: checks.Diagnosis{Saw: "pve3 is offline"}}}
-	steps := []step{{guest: guest.Guest{ID: 100, Kind: guest.VM, Node: "pve1"}, Move: guest.Move{Target: "pve3", Reasons: offline}}}
+	steps := []step{{guest: guest.Guest{ID: 100, Kind: guest.VM, Node: "pve1"}, Move: guest.Move{Target: "pve3", Reasons: []guest.Reason{{Saw: "pve3 is offline"}}}}}
 	require.Empty(t, refuse(steps, coming), "it is judged when it is there")
 	require.Len(t, refuse(steps, nil), 1)
 	w := &world{View: &members.View{}, actor: "pve1"}

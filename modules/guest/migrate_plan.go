@@ -11,7 +11,6 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/legacy"
 	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/plan/permit"
@@ -82,10 +81,8 @@ func (w *world) decide(chosen []guest.Guest, args migrateArgs, mine map[int]bool
 			continue
 		}
 		if to == "" {
-			m := guest.Move{Reasons: []guest.Reason{{Code: guest.NoTarget, Diagnosis: checks.Diagnosis{
-				Saw: "no target is specified for the guest", Want: "a node", Look: "pvecm nodes",
-				Fix: fmt.Sprintf("targets = { \"%d\" = \"…\" }", g.ID),
-			}}}}
+			m := guest.Move{Reasons: []guest.Reason{{Code: guest.NoTarget, Saw: "no target is specified for the guest", Want: "a node", Look: "pvecm nodes",
+				Fix: fmt.Sprintf("targets = { \"%d\" = \"…\" }", g.ID)}}}
 			out = append(out, step{guest: g, Move: m})
 			continue
 		}
@@ -97,17 +94,17 @@ func (w *world) decide(chosen []guest.Guest, args migrateArgs, mine map[int]bool
 		m := guest.CanMove(w.Site, g, to, o)
 		running, _ := w.Runs(g)
 		if running && g.Kind == guest.VM && !args.Live {
-			m.Reasons = append(m.Reasons, guest.Reason{Code: guest.NeedsRestart, Diagnosis: checks.Diagnosis{
-				Saw: "the VM is running, and live = false", Want: "a stopped VM",
+			m.Reasons = append(m.Reasons, guest.Reason{
+				Code: guest.NeedsRestart, Saw: "the VM is running, and live = false", Want: "a stopped VM",
 				Look: fmt.Sprintf("qm status %d", g.ID), Fix: "stop the VM", Override: permit.Set("live", true),
-			}})
+			})
 			m.Way = guest.Nowhere
 		}
 		if running && m.Can() {
 			promised[to] += g.Memory
 		}
 		if mine[g.ID] {
-			m.Notes = append(m.Notes, guest.Reason{Diagnosis: checks.Diagnosis{Saw: "its migration from an earlier run is still running; waiting for it"}})
+			m.Notes = append(m.Notes, guest.Reason{Saw: "its migration from an earlier run is still running; waiting for it"})
 		}
 		out = append(out, step{guest: g, Move: m, mine: mine[g.ID]})
 	}

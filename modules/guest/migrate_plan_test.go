@@ -3,7 +3,6 @@ package guest
 import (
 	"testing"
 
-	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/stretchr/testify/require"
@@ -12,7 +11,7 @@ import (
 func TestABridgeNoteLeavesASavedPlanValid(t *testing.T) {
 	plain := step{guest: guest.Guest{ID: 100, Node: "pve1"}, Move: guest.Move{Target: "pve2"}}
 	noted := plain
-	noted.Notes = []guest.Reason{{Code: guest.PrivateBridge, Diagnosis: checks.Diagnosis{Saw: "no ports"}}}
+	noted.Notes = []guest.Reason{{Code: guest.PrivateBridge, Saw: "no ports"}}
 	w := &world{View: &members.View{}, Site: &guest.Site{}}
 	changes := w.changes([]step{plain, noted}, migrateArgs{}, nil)
 	require.Equal(t, changes[0].After, changes[1].After)

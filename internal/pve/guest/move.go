@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve"
 )
@@ -63,10 +62,13 @@ const (
 
 // Reason is why a guest cannot move, or (as a note) what is to be known about it.
 type Reason struct {
-	checks.Diagnosis
 	Code Code
+	// Saw is what is the case, Want what would have to be, Look how to see for oneself, Fix the remedy.
+	Saw, Want, Look, Fix string
 	// Repair, if set, is Fix for those who do not choose the target.
 	Repair string
+	// Override is the argument that permits it.
+	Override permit.Permission
 	// Ignorable says that Options.Ignore can lift it.
 	Ignorable bool
 	// Drive, if set, is the CD drive whose medium is the cause. Ejecting the medium removes the reason.
@@ -194,12 +196,12 @@ type decision struct {
 }
 
 func (d *decision) no(code Code, saw, want, look, fix string) *Reason {
-	d.m.Reasons = append(d.m.Reasons, Reason{Code: code, Diagnosis: checks.Diagnosis{Saw: saw, Want: want, Look: look, Fix: fix}})
+	d.m.Reasons = append(d.m.Reasons, Reason{Code: code, Saw: saw, Want: want, Look: look, Fix: fix})
 	return &d.m.Reasons[len(d.m.Reasons)-1]
 }
 
 func (d *decision) note(code Code, saw string) {
-	d.m.Notes = append(d.m.Notes, Reason{Code: code, Diagnosis: checks.Diagnosis{Saw: saw}})
+	d.m.Notes = append(d.m.Notes, Reason{Code: code, Saw: saw})
 }
 
 // show is the command that shows the guest's config.

@@ -13,7 +13,6 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/wait"
-	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -98,11 +97,11 @@ func (v Versions) release() string {
 
 // Older is the reason against a target for which TooOld has one.
 func Older(g Guest, saw string) Reason {
-	return Reason{Code: OlderTarget, Diagnosis: checks.Diagnosis{
-		Saw: saw, Want: "a node of the same release that supports the VM's machine type",
+	return Reason{
+		Code: OlderTarget, Saw: saw, Want: "a node of the same release that supports the VM's machine type",
 		Look: fmt.Sprintf("qm status %d --verbose; pveversion -v", g.ID),
 		Fix:  "stop the VM. If the VM's config does not pin the machine version, the next start uses a machine type that the node supports",
-	}}
+	}
 }
 
 // ReadMachines fills Machines for the VMs of some nodes. That starts Perl, so only a node is asked that is ahead of

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
-	"github.com/pxrun/pxrun/internal/plan/checks"
 )
 
 // Preconditions are what Proxmox VE itself says of a machine's migration (reference §6.4). They are the authority on
@@ -109,26 +108,26 @@ func (m *Move) Add(p Preconditions, o Options) {
 	look := "pvesh get /nodes/$(hostname)/qemu/<id>/migrate"
 	if p.Refused != "" {
 		if !m.Has(IsLocked) {
-			m.Reasons = append(m.Reasons, Reason{Code: MoveRefused, Diagnosis: checks.Diagnosis{
-				Saw: "the migration check failed: " + p.Refused, Want: "a successful migration precondition check", Look: look,
-			}})
+			m.Reasons = append(m.Reasons, Reason{
+				Code: MoveRefused, Saw: "the migration check failed: " + p.Refused, Want: "a successful migration precondition check", Look: look,
+			})
 		}
 		m.Way = Nowhere
 		return
 	}
 	if p.Running && len(p.LocalResources) > 0 && !m.Has(LocalDevice) {
-		m.Reasons = append(m.Reasons, Reason{Code: LocalDevice, Diagnosis: checks.Diagnosis{
-			Saw: "Proxmox VE reports local resources that prevent live migration: " + strings.Join(p.LocalResources, ", "), Want: "no local resources",
+		m.Reasons = append(m.Reasons, Reason{
+			Code: LocalDevice, Saw: "Proxmox VE reports local resources that prevent live migration: " + strings.Join(p.LocalResources, ", "), Want: "no local resources",
 			Look: look, Fix: "stop the VM on its current node, or change its config",
-		}})
+		})
 		m.Way = Nowhere
 	}
 	if len(p.LocalMedia) > 0 && !m.Has(LocalMedium) {
-		m.Reasons = append(m.Reasons, Reason{Code: LocalMedium, Diagnosis: checks.Diagnosis{
-			Saw:  "Proxmox VE reports that the VM uses local media: " + strings.Join(p.LocalMedia, ", "),
+		m.Reasons = append(m.Reasons, Reason{
+			Code: LocalMedium, Saw: "Proxmox VE reports that the VM uses local media: " + strings.Join(p.LocalMedia, ", "),
 			Want: "an empty drive, or an image on a shared storage",
 			Look: look, Fix: "remove the media from the VM's drives, snapshots and pending changes",
-		}})
+		})
 		m.Way = Nowhere
 	}
 	for _, why := range p.Not[m.Target] {
@@ -137,10 +136,10 @@ func (m *Move) Add(p Preconditions, o Options) {
 		if mapped || known {
 			continue
 		}
-		m.Reasons = append(m.Reasons, Reason{Code: PreconditionsSaid, Diagnosis: checks.Diagnosis{
-			Saw:  "Proxmox VE rejects the target " + m.Target + ": " + why.Saw,
+		m.Reasons = append(m.Reasons, Reason{
+			Code: PreconditionsSaid, Saw: "Proxmox VE rejects the target " + m.Target + ": " + why.Saw,
 			Want: "a target that Proxmox VE allows", Look: look, Fix: "choose another target",
-		}})
+		})
 		m.Way = Nowhere
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/legacy"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 )
@@ -36,34 +35,32 @@ func (d *decision) ties() {
 func (d *decision) check(t Tie) Reason {
 	switch t.need {
 	case needUnknown:
-		return Reason{Code: UnknownOption, Diagnosis: checks.Diagnosis{
-			Saw:  "pxrun cannot tell what its option " + t.Option + " needs of a node",
+		return Reason{
+			Code: UnknownOption, Saw: "pxrun cannot tell what its option " + t.Option + " needs of a node",
 			Want: "options that are known to work on another node", Fix: "check that the option works on the other nodes",
-		}}
+		}
 	case needOwnDevice:
-		return Reason{Code: LocalDevice, Diagnosis: checks.Diagnosis{
-			Saw:  fmt.Sprintf("it uses local devices: %s (%s)", t.Option, t.what),
+		return Reason{
+			Code: LocalDevice, Saw: fmt.Sprintf("it uses local devices: %s (%s)", t.Option, t.what),
 			Want: "no local devices", Fix: "remove the device from the guest's config",
-		}}
+		}
 	case needOwnFolder:
-		return Reason{Code: LocalPath, Diagnosis: checks.Diagnosis{
-			Saw:  fmt.Sprintf("%s uses the local path %s", t.Option, t.what),
+		return Reason{
+			Code: LocalPath, Saw: fmt.Sprintf("%s uses the local path %s", t.Option, t.what),
 			Want: "a storage volume", Fix: "use a storage volume, or set shared=1 if all nodes have the same data at this path",
-		}}
+		}
 	case needStop:
-		return Reason{Code: LocalDevice, Diagnosis: checks.Diagnosis{
-			Saw: t.what, Want: "hardware that supports live migration", Fix: "change " + t.Option + " and restart the guest",
-		}}
+		return Reason{Code: LocalDevice, Saw: t.what, Want: "hardware that supports live migration", Fix: "change " + t.Option + " and restart the guest"}
 	default:
 	}
 	lacks := d.lacks(t)
 	if lacks == "" {
 		return Reason{}
 	}
-	return Reason{Code: TargetLacks, Diagnosis: checks.Diagnosis{
-		Saw:  fmt.Sprintf("%s %s, which its option %s needs", d.to, lacks, t.Option),
+	return Reason{
+		Code: TargetLacks, Saw: fmt.Sprintf("%s %s, which its option %s needs", d.to, lacks, t.Option),
 		Want: "a node that supports the guest's options", Fix: "add the missing resource to the target node, or change the option",
-	}}
+	}
 }
 
 // lacks says what the target is without: "has no /dev/dri". A node that was not asked lacks nothing but storages.

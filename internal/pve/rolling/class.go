@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 )
 
@@ -138,17 +137,17 @@ func (m *sim) ask(r *resident, to int, o guest.Options) guest.Move {
 		m.refused[m.pair(r, to)] = true
 	}
 	if len(r.Jobs) > 0 && r.Kind == guest.CT && !slices.ContainsFunc(r.Jobs, func(j guest.Job) bool { return j.Target == m.places[to].name }) {
-		move.Reasons = append(move.Reasons, guest.Reason{Code: guest.NotReplicated, Diagnosis: checks.Diagnosis{
-			Saw: "it is not replicated to " + m.places[to].name, Want: "a node to which the guest is replicated",
+		move.Reasons = append(move.Reasons, guest.Reason{
+			Code: guest.NotReplicated, Saw: "it is not replicated to " + m.places[to].name, Want: "a node to which the guest is replicated",
 			Look: "cat /etc/pve/replication.cfg",
-		}})
+		})
 		move.Way = guest.Nowhere
 	}
 	if short, storage := m.full(to, move); short > 0 {
-		move.Reasons = append(move.Reasons, guest.Reason{Code: guest.StorageMissing, Diagnosis: checks.Diagnosis{
-			Saw:  "storage " + storage + " of " + m.places[to].name + " needs " + guest.FormatBytes(short) + " more free space for the disks",
+		move.Reasons = append(move.Reasons, guest.Reason{
+			Code: guest.StorageMissing, Saw: "storage " + storage + " of " + m.places[to].name + " needs " + guest.FormatBytes(short) + " more free space for the disks",
 			Want: "space for the guest's disks", Look: "pvesm status --storage " + storage, Fix: "free up space",
-		}})
+		})
 		move.Way = guest.Nowhere
 	}
 	return move

@@ -17,6 +17,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/remote/detach"
@@ -75,8 +76,8 @@ func (e *StallError) Error() string {
 func (m *Move) Refused() module.Refusals {
 	var out module.Refusals
 	for _, r := range m.Reasons {
-		r.Fix = cmp.Or(r.Fix, "exclude the guest")
-		out = append(out, r.Refusal(m.Guest.Node, fmt.Sprintf("migrate %s to %s", m.Guest, m.Target)))
+		why := checks.Diagnosis{Saw: r.Saw, Want: r.Want, Look: r.Look, Fix: cmp.Or(r.Fix, "exclude the guest"), Override: r.Override}
+		out = append(out, why.Refusal(m.Guest.Node, fmt.Sprintf("migrate %s to %s", m.Guest, m.Target)))
 	}
 	return out
 }
