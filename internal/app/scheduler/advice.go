@@ -20,35 +20,40 @@ import (
 	"github.com/pxrun/pxrun/runbooks/stock"
 )
 
+// This file tells the user how to end a hold. A hold (schedule.Hold) keeps a cluster from starting its upgrade until a
+// person acts, for example because a guest has crashed on a cluster of an earlier wave. Hold.By is the schedule of the
+// cluster that causes the hold, and Hold.Of is the schedule that has to wait. A schedule.Rollout has the state of all
+// clusters of the upgrade.
+
 // Advice returns the details of a hold and the commands that resolve it, one per line. The terminal, notifications and
 // the web page show these lines.
-func (s *Scheduler) Advice(r schedule.Rollout, h schedule.Hold) []string {
-	switch h.Cause {
+func (s *Scheduler) Advice(rollout schedule.Rollout, hold schedule.Hold) []string {
+	switch hold.Cause {
 	case schedule.HasIncidents:
-		lines := append(soak.Details(h.Incidents),
-			"If the update is the cause, install a fixed version on that cluster before you accept the incident: "+s.applyCommand(h.By, h.By.Cluster))
-		if incident.WayBack(h.Incidents) {
-			lines = append(lines, "Or roll back the update: "+s.rollbackCommand(h.By))
+		lines := append(soak.Details(hold.Incidents),
+			"If the update is the cause, install a fixed version on that cluster before you accept the incident: "+s.applyCommand(hold.By, hold.By.Cluster))
+		if incident.WayBack(hold.Incidents) {
+			lines = append(lines, "Or roll back the update: "+s.rollbackCommand(hold.By))
 		}
-		return append(lines, explain.Acceptance("If the update is not the cause: "+s.continueCommand(h), soak.Names(h.Incidents))...)
+		return append(lines, explain.Acceptance("If the update is not the cause: "+s.continueCommand(hold), soak.Names(hold.Incidents))...)
 	case schedule.Unreadable:
-		silent := lists.First(r, func(m schedule.Member) bool { return m.Cluster == h.By.Cluster })
-		return []string{silent.Unread, "To see what to fix: " + s.command("status --cluster", h.By.Cluster), s.skipClusterAdvice(r, h)}
+		unreadable := lists.First(rollout, func(m schedule.Member) bool { return m.Cluster == hold.By.Cluster })
+		return []string{unreadable.Unread, "To see what to fix: " + s.command("status --cluster", hold.By.Cluster), s.skipClusterAdvice(rollout, hold)}
 	case schedule.Unhealthy:
-		look := "To see what to fix: " + s.command("status --cluster", h.By.Cluster)
-		return slices.Concat([]string{look}, s.acceptanceAdvice(h), []string{s.untestedUpgradeAdvice(h.Of)})
+		statusAdvice := "To see what to fix: " + s.command("status --cluster", hold.By.Cluster)
+		return slices.Concat([]string{statusAdvice}, s.acceptanceAdvice(hold), []string{s.untestedUpgradeAdvice(hold.Of)})
 	case schedule.Paused:
-		return []string{"To end the pause: " + s.command("schedule resume", h.By.Name), s.skipClusterAdvice(r, h)}
+		return []string{"To end the pause: " + s.command("schedule resume", hold.By.Name), s.skipClusterAdvice(rollout, hold)}
 	case schedule.Rejected, schedule.Changed:
-		return []string{"To start a new round now: " + s.continueCommand(h)}
+		return []string{"To start a new round now: " + s.continueCommand(hold)}
 	case schedule.HasFailed:
-		return []string{"Once the cause is fixed: " + s.continueCommand(h)}
+		return []string{"Once the cause is fixed: " + s.continueCommand(hold)}
 	case schedule.Disabled, schedule.OutOfTime:
-		return []string{"To continue now: " + s.continueCommand(h)}
+		return []string{"To continue now: " + s.continueCommand(hold)}
 	case schedule.Unapproved:
 		return []string{
-			"The hold ends if you revert the edit, or with the next approved run of schedule " + r[0].Name + ".",
-			"To see the plan and continue now: " + s.continueCommand(h),
+			"The hold ends if you revert the edit, or with the next approved run of schedule " + rollout[0].Name + ".",
+			"To see the plan and continue now: " + s.continueCommand(hold),
 		}
 	case schedule.NoHold:
 	}
@@ -56,43 +61,43 @@ func (s *Scheduler) Advice(r schedule.Rollout, h schedule.Hold) []string {
 }
 
 // acceptanceAdvice is the remedy for an unhealthy cluster, as a command and as text for the site.
-func (s *Scheduler) acceptanceAdvice(h schedule.Hold) []string {
-	if len(h.Accept) == 0 {
+func (s *Scheduler) acceptanceAdvice(hold schedule.Hold) []string {
+	if len(hold.Accept) == 0 {
 		return nil
 	}
-	lines := explain.Acceptance("To continue without a fix: "+s.continueCommand(h), h.Accept)
-	if slices.ContainsFunc(h.Accept, checks.RisksOutage) {
+	lines := explain.Acceptance("To continue without a fix: "+s.continueCommand(hold), hold.Accept)
+	if slices.ContainsFunc(hold.Accept, checks.RisksOutage) {
 		return lines
 	}
 	lines = append(lines, "For later runs, add this to the site:")
-	return append(lines, strings.Split(s.controller.AcceptBlocks(s.doc.Site, h.By.Cluster, h.Accept...), "\n")...)
+	return append(lines, strings.Split(s.controller.AcceptBlocks(s.doc.Site, hold.By.Cluster, hold.Accept...), "\n")...)
 }
 
 // continueCommand returns the command that continues the round, including the cluster that causes the hold.
-func (s *Scheduler) continueCommand(h schedule.Hold) string {
+func (s *Scheduler) continueCommand(hold schedule.Hold) string {
 	switch {
 	case s.applying != nil:
-		return s.applyCommand(h.Of, lists.AppendNew(slices.Clone(s.applying), h.By.Cluster)...)
-	case h.Of.Wave == nil:
-		return s.commandWithOptions("schedule run", h.Of.Name)
+		return s.applyCommand(hold.Of, lists.AppendNew(slices.Clone(s.applying), hold.By.Cluster)...)
+	case hold.Of.Wave == nil:
+		return s.commandWithOptions("schedule run", hold.Of.Name)
 	}
-	return s.commandWithOptions("schedule run", h.Of.Family)
+	return s.commandWithOptions("schedule run", hold.Of.Family)
 }
 
 // skipClusterAdvice explains how to continue without an unreachable or paused cluster.
-func (s *Scheduler) skipClusterAdvice(r schedule.Rollout, h schedule.Hold) string {
+func (s *Scheduler) skipClusterAdvice(rollout schedule.Rollout, hold schedule.Hold) string {
 	var others []string
-	for _, m := range r {
+	for _, m := range rollout {
 		wanted := s.applying == nil || slices.Contains(s.applying, m.Cluster)
-		if wanted && m.Cluster != h.By.Cluster && !r.Absent(m) {
+		if wanted && m.Cluster != hold.By.Cluster && !rollout.Absent(m) {
 			others = append(others, m.Cluster)
 		}
 	}
-	needed := slices.ContainsFunc(r.Without(others), func(m schedule.Member) bool { return m.Cluster == h.By.Cluster })
-	if needed || len(others) == 0 || h.By.Cluster == h.Of.Cluster {
-		return s.untestedUpgradeAdvice(h.Of)
+	needed := slices.ContainsFunc(rollout.Without(others), func(m schedule.Member) bool { return m.Cluster == hold.By.Cluster })
+	if needed || len(others) == 0 || hold.By.Cluster == hold.Of.Cluster {
+		return s.untestedUpgradeAdvice(hold.Of)
 	}
-	return "To continue without that cluster: " + s.applyCommand(h.Of, append(others, "!"+h.By.Cluster)...)
+	return "To continue without that cluster: " + s.applyCommand(hold.Of, append(others, "!"+hold.By.Cluster)...)
 }
 
 func (s *Scheduler) untestedUpgradeAdvice(sch schedule.Schedule) string {
@@ -138,8 +143,8 @@ func (s *Scheduler) commandWithOptions(words ...string) string {
 }
 
 // explainHold formats a hold and its advice for the terminal.
-func (s *Scheduler) explainHold(r schedule.Rollout, h schedule.Hold) string {
-	lines := append([]string{h.Reason}, s.Advice(r, h)...)
+func (s *Scheduler) explainHold(rollout schedule.Rollout, hold schedule.Hold) string {
+	lines := append([]string{hold.Reason}, s.Advice(rollout, hold)...)
 	if len(s.site.Vars) > 0 {
 		lines = append(lines, "Add the same --var options that you used for this command.")
 	}
@@ -156,14 +161,17 @@ func (s *Scheduler) AddHolds(ctx context.Context, all []Status) {
 		if rollouts[status.Family] == nil {
 			rollouts[status.Family], _ = s.Rollout(ctx, status.Family) // it exists
 		}
-		r := rollouts[status.Family]
-		m := lists.First(r, func(m schedule.Member) bool { return m.Name == status.Name })
-		switch h, first := r.Hold(m, nil), r.Held(); {
-		case h.Cause == schedule.NoHold || r.Stage(m) != schedule.Waiting:
-		case h.Reason == first.Reason && m.Name != first.Of.Name && len(all) >= len(r): // the advice is shown once
-			all[i].Held = h.Reason
+		rollout := rollouts[status.Family]
+		m := lists.First(rollout, func(m schedule.Member) bool { return m.Name == status.Name })
+		hold, firstHold := rollout.Hold(m, nil), rollout.Held()
+		listsAllClusters := len(all) >= len(rollout)
+		sameAsFirst := hold.Reason == firstHold.Reason && m.Name != firstHold.Of.Name
+		switch {
+		case hold.Cause == schedule.NoHold || rollout.Stage(m) != schedule.Waiting:
+		case sameAsFirst && listsAllClusters: // the advice is shown once
+			all[i].Held = hold.Reason
 		default:
-			all[i].Held = s.explainHold(r, h)
+			all[i].Held = s.explainHold(rollout, hold)
 		}
 	}
 }

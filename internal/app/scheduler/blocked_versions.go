@@ -16,8 +16,12 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 )
 
-// blockedByCluster holds the blocked package versions by cluster name. A version is blocked ("rejected" in package
-// packages) after a rollback, and clusters that upgrade later inherit the block.
+// When an upgrade is rolled back, the nodes record the bad package versions as blocked ("rejected" in Go names), and
+// later upgrades skip them. This file copies these blocks between clusters: if the test cluster has rolled back a
+// kernel, production must not install it. A cluster inherits from the clusters "ahead" of it, which are those of the
+// same or an earlier wave, or the cluster of the schedule that its after block names.
+
+// blockedByCluster holds the blocked package versions by cluster name.
 type blockedByCluster map[string]packages.Rejections
 
 // readBlockedVersions reads each cluster from its first reachable node. An unreachable cluster is skipped, because it
@@ -44,6 +48,7 @@ func (s *Scheduler) readBlockedVersions(ctx context.Context, clusters []string) 
 	return all
 }
 
+// withRejections connects to a node, reads its blocked versions, and calls use while the connection is open.
 func (s *Scheduler) withRejections(
 	ctx context.Context, h inventory.Host, use func(context.Context, *rejections.Node) error,
 ) error {
@@ -84,7 +89,7 @@ func (s *Scheduler) copyBlockedVersions(ctx context.Context, all blockedByCluste
 			return errors.Join(n.Keep(ctx, record), n.Share(ctx))
 		})
 	})
-	if len(failures) == 0 || slices.Contains(failures, nil) { // the others read the shared copy
+	if len(failures) == 0 || slices.Contains(failures, nil) { // one node is enough: the others read the shared copy
 		return nil
 	}
 	return fmt.Errorf("cluster %s: cannot block the package versions that other clusters have rolled back: %w", cluster, failures[0])
@@ -106,8 +111,8 @@ func (w *worker) inheritBlockedVersions(ctx context.Context, clusters ...string)
 	return w.copyBlockedVersions(ctx, w.readBlockedVersions(ctx, clusters), w.sch.Cluster, clusters)
 }
 
-// inheritInWaves copies the blocked versions from the clusters of the same and earlier waves.
-func (w *worker) inheritInWaves(ctx context.Context) error {
+// inheritBlockedFromWaves copies the blocked versions from the clusters of the same and earlier waves.
+func (w *worker) inheritBlockedFromWaves(ctx context.Context) error {
 	if w.sch.Wave == nil || w.memberIndex() < 0 {
 		return nil
 	}
@@ -115,32 +120,35 @@ func (w *worker) inheritInWaves(ctx context.Context) error {
 	return w.inheritBlockedVersions(ctx, clustersAhead(r, r[w.memberIndex()])...)
 }
 
-// inheritAfter copies the blocked versions from the cluster of the schedule in the after block.
-func (w *worker) inheritAfter(ctx context.Context) error {
-	for _, first := range w.doc.Schedules {
-		if waitsForSoakOf(w.sch, first.Schedule) && w.sch.Cluster != "" {
-			return w.inheritBlockedVersions(ctx, first.Cluster)
+// inheritBlockedFromPredecessor copies the blocked versions from the cluster of the schedule in the after block.
+func (w *worker) inheritBlockedFromPredecessor(ctx context.Context) error {
+	for _, predecessor := range w.doc.Schedules {
+		if waitsForSoakOf(w.sch, predecessor.Schedule) && w.sch.Cluster != "" {
+			return w.inheritBlockedVersions(ctx, predecessor.Cluster)
 		}
 	}
 	return nil
 }
 
-// propagateBlockedVersions copies blocked versions to the selected clusters before they are planned. If keep is false,
-// it writes nothing and only warns.
-func (u *Upgrade) propagateBlockedVersions(ctx context.Context, r schedule.Rollout, keep bool) {
-	read := lists.Filter(r, func(m schedule.Member) bool { return m.Unread == "" })
-	all := u.scheduler.readBlockedVersions(ctx, lists.Map(read, func(m schedule.Member) string { return m.Cluster }))
-	for _, m := range read {
-		own := all[m.Cluster]
-		if u.isUnselected(m.Cluster) || (keep && u.scheduler.copyBlockedVersions(ctx, all, m.Cluster, clustersAhead(r, m)) == nil) {
+// propagateBlockedVersions copies blocked versions to the selected clusters before they are planned. With readOnly, or
+// if the copy fails, it warns of the versions that the run will skip.
+func (u *Upgrade) propagateBlockedVersions(ctx context.Context, r schedule.Rollout, mode accessMode) {
+	readable := lists.Filter(r, func(m schedule.Member) bool { return m.Unread == "" })
+	blocked := u.scheduler.readBlockedVersions(ctx, lists.Map(readable, func(m schedule.Member) string { return m.Cluster }))
+	for _, m := range readable {
+		own := blocked[m.Cluster]
+		if u.isUnselected(m.Cluster) {
 			continue
 		}
-		news := lists.Filter(all.inherited(m.Cluster, own, clustersAhead(r, m)), func(one packages.Rejection) bool {
+		if mode == readWrite && u.scheduler.copyBlockedVersions(ctx, blocked, m.Cluster, clustersAhead(r, m)) == nil {
+			continue
+		}
+		newlyBlocked := lists.Filter(blocked.inherited(m.Cluster, own, clustersAhead(r, m)), func(one packages.Rejection) bool {
 			return !one.Allowed && !own.Has(one.Package, one.Version)
 		})
-		if len(news) > 0 {
+		if len(newlyBlocked) > 0 {
 			u.scheduler.controller.View.Warn(fmt.Sprintf("%s will skip the versions that are blocked on cluster %s: %s",
-				m.Cluster, news[0].Cluster, humanize.Few(lists.Map(news, packages.Rejection.String), 10)))
+				m.Cluster, newlyBlocked[0].Cluster, humanize.Few(lists.Map(newlyBlocked, packages.Rejection.String), 10)))
 		}
 	}
 }

@@ -51,8 +51,9 @@ func Failed(all []Finding) bool {
 	return slices.ContainsFunc(all, func(f Finding) bool { return f.Status == CheckFailed })
 }
 
-// Check proves that this process has what the enabled schedules need. It applies nothing and sends no message. The
-// findings are not redacted.
+// Check implements `pxrun schedule check`. It verifies that this process has what the enabled schedules need: files,
+// secrets, logins, and runbooks that can be planned. It applies nothing and sends no message. The findings are not
+// redacted.
 func Check(ctx context.Context, c *controller.Controller, site controller.Request) (all []Finding, err error) {
 	s, err := Load(ctx, c, site)
 	if err != nil {
@@ -72,11 +73,11 @@ func Check(ctx context.Context, c *controller.Controller, site controller.Reques
 		all = append(all, s.checkUnscheduled(ctx)...)
 		return append(all, Finding{CheckWarning, "schedules", "no schedule is enabled", "enable a schedule, then check again"}), nil
 	}
-	strict := site
+	withSecrets := site
 	for _, sch := range enabled {
-		strict.SecretsOf = append(strict.SecretsOf, sch.Runbook)
+		withSecrets.SecretsOf = append(withSecrets.SecretsOf, sch.Runbook)
 	}
-	if _, err := c.Load(ctx, strict, true); err != nil {
+	if _, err := c.Load(ctx, withSecrets, true); err != nil {
 		return append(all, Finding{CheckFailed, "secrets", "a scheduled run on this machine cannot read some secrets; the error below has the cause",
 			"each controller needs every secret in a file that this user can read. Copy a missing file to this machine, " +
 				"or keep it in /etc/pve/priv, which all nodes share. For a secret from a prompt or an environment variable, " +
@@ -86,6 +87,12 @@ func Check(ctx context.Context, c *controller.Controller, site controller.Reques
 		return all, err
 	}
 	all = append(append(all, passed("secrets", "all secrets that the schedules need can be read")), s.checkNotifies()...)
+	all = s.appendClusterChecks(ctx, all, enabled)
+	return all, errors.Join(context.Cause(ctx), s.Close())
+}
+
+// appendClusterChecks appends to all the results of the checks that connect to hosts.
+func (s *Scheduler) appendClusterChecks(ctx context.Context, all []Finding, enabled []schedule.Schedule) []Finding {
 	k := checker{Scheduler: s, logins: map[string]func() Finding{}}
 	for _, h := range s.doc.Site.Hosts {
 		k.logins[h.Name] = sync.OnceValue(func() Finding { return s.checkLogin(ctx, h) })
@@ -95,16 +102,18 @@ func Check(ctx context.Context, c *controller.Controller, site controller.Reques
 	}
 	ready, explained := s.checkReadiness(ctx, lists.Filter(s.doc.Site.Clusters, loggedIn))
 	k.explained = explained
-	found := iter.Mapper[schedule.Schedule, []Finding]{MaxGoroutines: checkAtOnce}.Map(enabled, func(sch *schedule.Schedule) []Finding { return k.checkSchedule(ctx, *sch) })
+	found := iter.Mapper[schedule.Schedule, []Finding]{MaxGoroutines: checkAtOnce}.Map(enabled, func(sch *schedule.Schedule) []Finding {
+		return k.checkSchedule(ctx, *sch)
+	})
 	for _, f := range slices.Concat(found...) {
 		if !slices.Contains(all, f) { // schedules share hosts and boards
 			all = append(all, f)
 		}
 	}
-	all = append(all, ready...)
-	return all, errors.Join(context.Cause(ctx), s.Close())
+	return append(all, ready...)
 }
 
+// checkState verifies that the state folder is writable.
 func (s *Scheduler) checkState() Finding {
 	state, _ := s.controller.StateDir() // s.folder returns the same error
 	own, err := s.createStateFolder()
@@ -120,8 +129,9 @@ func (s *Scheduler) checkState() Finding {
 	return passed("state folder", state)
 }
 
+// checkNotifies validates the URLs of the notify blocks and of the schedules' monitoring services.
 func (s *Scheduler) checkNotifies() (all []Finding) {
-	heard := false
+	failuresNotified := false
 	for _, n := range s.doc.Notifies {
 		f := passed("notify "+n.Name, "the URL is valid; to send a test message, run: pxrun notify test")
 		if err := (notify.Target{URL: n.URL, Unreadable: n.Unreadable}).Validate(); err != nil {
@@ -130,7 +140,8 @@ func (s *Scheduler) checkNotifies() (all []Finding) {
 		if n.Unreadable != "" {
 			f.Fix = "let this user read the secret, or use --credential " + secret.CredentialPrefix + "NAME=FILE"
 		}
-		all, heard = append(all, f), heard || slices.Contains(n.On, string(event.Failed))
+		all = append(all, f)
+		failuresNotified = failuresNotified || slices.Contains(n.On, string(event.Failed))
 	}
 	for _, d := range s.doc.Schedules {
 		if d.Ping == nil || !d.Enabled {
@@ -142,7 +153,7 @@ func (s *Scheduler) checkNotifies() (all []Finding) {
 		}
 		all = append(all, f)
 	}
-	if !heard {
+	if !failuresNotified {
 		all = append(all, Finding{CheckWarning, "notify", "nobody is notified if a run fails", `add a notify block, or add "failed" to the "on" list of an existing block`})
 	}
 	return all
@@ -156,6 +167,7 @@ type checker struct {
 	explained map[string][]string
 }
 
+// checkSchedule checks the hosts that a schedule needs, and plans its runbook.
 func (k checker) checkSchedule(ctx context.Context, sch schedule.Schedule) []Finding {
 	subject := "schedule " + sch.Name
 	all := k.checkCluster(ctx, sch.Cluster)

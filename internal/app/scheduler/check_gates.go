@@ -12,6 +12,9 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
+// This part of `pxrun schedule check` tries the site's own gates (checks that must pass before a run continues) and
+// hooks (tasks that run at fixed points of a runbook), so that a broken one is found before an unattended run.
+
 // checkGates tries the site's gates and hooks that a run of the schedule would meet.
 func (k checker) checkGates(ctx context.Context, c *controller.Controller, sch schedule.Schedule) []Finding {
 	results, err := c.TryGates(ctx, k.Request(sch))

@@ -14,6 +14,8 @@ import (
 	"github.com/sourcegraph/conc/iter"
 )
 
+// This part of `pxrun schedule check` verifies that an unattended run can log in to the hosts and use the board.
+
 const loginWithin = 15 * time.Second
 
 func (s *Scheduler) checkLogin(ctx context.Context, h inventory.Host) Finding {
@@ -57,7 +59,7 @@ func (k checker) checkHosts(names []string) []Finding {
 // checkCluster checks the hosts that keep a board, and the board.
 func (k checker) checkCluster(ctx context.Context, cluster string) []Finding {
 	st := k.openBoard(cluster)
-	defer st.close()
+	defer st.Close()
 	names := st.Hosts()
 	all := k.checkHosts(names)
 	if Failed(all) {

@@ -16,6 +16,9 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 )
 
+// This part of `pxrun schedule check` reports each cluster's readiness: whether an upgrade could start now, or would
+// be refused, for example because a guest cannot migrate.
+
 // checkReadiness reports obstacles to an upgrade as warnings, never as failures: updates without a reboot may still
 // work, and an obstacle may be gone before the next run. explained lists the reported problems by cluster.
 func (s *Scheduler) checkReadiness(ctx context.Context, clusters []*inventory.Cluster) (found []Finding, explained map[string][]string) {
@@ -39,7 +42,8 @@ func (s *Scheduler) checkReadiness(ctx context.Context, clusters []*inventory.Cl
 	return found, explained
 }
 
-// describeRefusals lists each refusal of a blocked plan once, and only names those that are explained elsewhere.
+// describeRefusals lists each refusal of a blocked plan once. It only names the problems in explained, because
+// checkReadiness has described them.
 func describeRefusals(plan *engine.Plan, explained []string) string {
 	var lines []string
 	add := func(failure string, refused module.Refusals) {
@@ -67,7 +71,7 @@ func describeRefusals(plan *engine.Plan, explained []string) string {
 	return strings.Join(lines, "\n")
 }
 
-// checkUnscheduled is the readiness of a site that has no enabled schedule.
+// checkUnscheduled checks the clusters' readiness for a site that has no enabled schedule.
 func (s *Scheduler) checkUnscheduled(ctx context.Context) (found []Finding) {
 	if len(s.doc.Site.Clusters) == 0 {
 		return nil

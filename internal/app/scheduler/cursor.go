@@ -1,12 +1,14 @@
 package scheduler
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/gofrs/flock"
@@ -14,16 +16,19 @@ import (
 	"github.com/pxrun/pxrun/internal/base/safefile"
 )
 
-// cursor is a local file that records how far this machine has processed a schedule. It only lets a tick avoid
-// connections; the board is authoritative.
+// cursor is a local file that records how far this machine has processed a schedule. The timer checks all schedules
+// every minute (a tick), and the cursor lets it see without a connection that nothing is due. The board is
+// authoritative.
 type cursor struct {
 	// Timing is the schedule's cron expression, zone, cluster and enabled flag. A change resets the cursor, so that
 	// earlier due times do not count as missed.
-	Timing  string    `json:"timing"`
+	Timing string `json:"timing"`
+	// Settled is the time up to which all due runs have an outcome.
 	Settled time.Time `json:"settled"`
 	// NotBefore is the time of the next check of the pending run.
 	NotBefore time.Time `json:"not_before,omitzero"`
-	// Terms is Schedule.Terms at the last check. A change needs a new approval, and so causes a check at once.
+	// Terms is the runbook, cluster and arguments at the last check. A change needs a new approval, and so
+	// causes a check at once.
 	Terms string `json:"terms,omitempty"`
 	// Settings is a hash of the settings at the last tick that awaited an approved run. It has the same effect as Terms.
 	Settings string `json:"settings,omitempty"`
@@ -34,14 +39,14 @@ type cursor struct {
 	// Orphan is true if an earlier run may still need a takeover: the timing changed while a run was pending, or this
 	// machine first saw the schedule shortly after a due time.
 	Orphan bool `json:"orphan,omitempty"`
-	// Soak is the state of a monitor.
+	// Soak is the state of the job that watches an upgraded cluster; other jobs leave it empty.
 	Soak soakMonitorState `json:"soak,omitzero"`
 }
 
 // firstLookBack lets the first tick of a schedule see a scheduled run of the same minute.
 const firstLookBack = 90 * time.Second
 
-// createStateFolder creates the site's controller.ScheduleFolder.
+// createStateFolder creates and returns the local folder for the cursors, locks and logs of the site's schedules.
 func (s *Scheduler) createStateFolder() (string, error) {
 	dir, err := s.controller.ScheduleFolder(s.site)
 	if err != nil {
@@ -50,7 +55,8 @@ func (s *Scheduler) createStateFolder() (string, error) {
 	return dir, os.MkdirAll(dir, 0o700)
 }
 
-// loadCursor reads a cursor, or starts one now.
+// loadCursor reads a schedule's cursor. If it is missing or no longer valid, loadCursor saves a new one that starts
+// now.
 func loadCursor(dir string, sch schedule.Schedule, now time.Time) (cursor, error) {
 	timing := fmt.Sprintf("%s %s %s %t", sch.Cron, sch.Location, sch.Cluster, sch.Enabled)
 	var c cursor
@@ -58,24 +64,27 @@ func loadCursor(dir string, sch schedule.Schedule, now time.Time) (cursor, error
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return c, err
 	}
-	ahead := time.Hour // a cursor further in the future was written while the clock was wrong
+	maxAhead := time.Hour // a cursor further in the future was written while the clock was wrong
 	if sch.Approval != nil {
-		ahead += sch.Approval.Before
+		maxAhead += sch.Approval.Before
 	}
-	if json.Unmarshal(text, &c) == nil && c.Timing == timing && max(c.Settled.Sub(now), c.NotBefore.Sub(now)) < ahead {
+	parsed := json.Unmarshal(text, &c) == nil
+	plausible := max(c.Settled.Sub(now), c.NotBefore.Sub(now)) < maxAhead
+	if parsed && plausible && c.Timing == timing {
 		if c.Terms != sch.Terms() {
 			c.Terms, c.NotBefore = sch.Terms(), time.Time{}
 		}
 		return c, nil
 	}
-	c = cursor{Timing: timing, Terms: sch.Terms(), Settled: now.Add(-firstLookBack), Orphan: c.Orphan || !c.NotBefore.IsZero()}
-	c.Orphan = c.Orphan || (len(text) == 0 && sch.MayBeRunning(now))
+	wasPending := c.Orphan || !c.NotBefore.IsZero()
+	firstSeenDuringRun := len(text) == 0 && sch.MayBeRunning(now)
+	c = cursor{Timing: timing, Terms: sch.Terms(), Settled: now.Add(-firstLookBack), Orphan: wasPending || firstSeenDuringRun}
 	return c, c.save(dir, sch.Name)
 }
 
 // pending returns the due time to check. The zero time stands for an orphaned run, which may be taken over but is
 // never started.
-func (c cursor) pending(sch schedule.Schedule, now time.Time) (time.Time, bool) {
+func (c *cursor) pending(sch schedule.Schedule, now time.Time) (time.Time, bool) {
 	due, ok := sch.Pending(c.Settled, now)
 	if !ok && c.Orphan && !isDigest(sch) {
 		return time.Time{}, true
@@ -83,7 +92,15 @@ func (c cursor) pending(sch schedule.Schedule, now time.Time) (time.Time, bool) 
 	return due, ok
 }
 
-func (c cursor) save(dir, name string) error {
+// advancePast records that the run of a due time has an outcome.
+func (c *cursor) advancePast(due time.Time) {
+	c.Settled = cmp.Or(due, c.Settled)
+	c.NotBefore = time.Time{}
+	c.Failing = time.Time{}
+	c.Orphan = false
+}
+
+func (c *cursor) save(dir, name string) error {
 	text, err := json.Marshal(c)
 	if err != nil {
 		return err
@@ -94,4 +111,17 @@ func (c cursor) save(dir, name string) error {
 // workLock is held by the process of this machine that works on a schedule.
 func workLock(dir, name string) *flock.Flock {
 	return flock.New(filepath.Join(dir, name+".lock"), flock.SetPermissions(0o600))
+}
+
+// cluster extracts the cluster's name from Timing, where it is the second to last word.
+func (c *cursor) cluster() string {
+	words := strings.Split(c.Timing, " ")
+	return words[max(0, len(words)-2)]
+}
+
+func removeCursor(dir, name string) error {
+	if err := os.Remove(filepath.Join(dir, name+".json")); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
 }

@@ -14,9 +14,13 @@ import (
 	"github.com/pxrun/pxrun/runbooks"
 )
 
+// The digest is a weekly notification that summarizes a cluster's scheduled runs. An internal job sends it: a schedule
+// that the site does not declare, but that the timer starts like any other. Board.Digest has the due time of the last
+// digest, so that only one controller sends it.
+
 const (
 	digestCron = "0 8 * * MON"
-	// digestPrefix marks the names of internal jobs. No schedule can have a name with this prefix.
+	// digestPrefix begins the names of these jobs. The site's own schedules cannot have such a name.
 	digestPrefix = "digest@"
 )
 
@@ -71,21 +75,23 @@ func (w *worker) sendDigest(ctx context.Context, due time.Time) (schedule.Decisi
 	return schedule.Decision{Action: schedule.Done}, nil
 }
 
-// digestOf builds the summary of a cluster's scheduled runs since a time. runs is the command that lists them.
-func digestOf(week []Status, since time.Time, runs string) notify.Message {
+// digestOf builds the summary of a cluster's scheduled runs since a time. runsCommand lists them.
+func digestOf(week []Status, since time.Time, runsCommand string) notify.Message {
 	var body strings.Builder
-	firings, succeeded, which, troubled := 0, 0, "", false
+	var total, succeeded int
+	qualifier := ""
+	troubled := false
 	for _, s := range week {
 		fmt.Fprintf(&body, "\n%s (%s)\n", s.Name, s.Runbook)
-		if s.Forgotten.After(since) {
-			which = "the last "
-			fmt.Fprintf(&body, "  earlier runs: %s\n", runs)
+		if s.Forgotten.After(since) { // the board's history does not cover the whole week
+			qualifier = "the last "
+			fmt.Fprintf(&body, "  earlier runs: %s\n", runsCommand)
 		}
 		expired := s.Claim != nil && !s.Claim.Live(s.Now)
 		troubled = troubled || expired || s.Success.Stalled()
 		for _, o := range s.History {
 			if o.Ended.After(since) {
-				firings++
+				total++
 				if o.Succeeded() {
 					succeeded++
 				}
@@ -99,9 +105,9 @@ func digestOf(week []Status, since time.Time, runs string) notify.Message {
 			fmt.Fprintf(&body, "  next: %s\n", s.Stamp(next))
 		}
 	}
-	verdict, advice := fmt.Sprintf("%d of %s%d runs succeeded", succeeded, which, firings), "Nothing to do."
-	if succeeded < firings || troubled {
-		advice = "The reasons are listed below. For details: " + runs
+	verdict, advice := fmt.Sprintf("%d of %s%d runs succeeded", succeeded, qualifier, total), "Nothing to do."
+	if succeeded < total || troubled {
+		advice = "The reasons are listed below. For details: " + runsCommand
 	}
 	return notify.Message{
 		Moment: event.MomentDigest, Subject: "pxrun: weekly summary" + onClusterSuffix(week[0].Cluster) + ": " + verdict,

@@ -16,29 +16,33 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/finding"
 )
 
+// A schedule with action = "drift" changes nothing. It compares the cluster with the site's files, and notifies the
+// differences (drift). The last result is stored on the board, so that only new and resolved differences are notified.
+
 // checkDrift runs the drift check of a claimed scheduled run. The outcome has no status if the check was interrupted.
 func (w *worker) checkDrift(ctx context.Context, claim schedule.Claim) (schedule.Outcome, error) {
-	o := schedule.Outcome{Firing: claim.Firing}
-	found, err := w.controller.Drift(ctx, w.requestForClaim(claim), w.sch.Undeclared, w.signals)
+	outcome := schedule.Outcome{Firing: claim.Firing}
+	report, err := w.controller.Drift(ctx, w.requestForClaim(claim), w.sch.Undeclared, w.signals)
 	if ctx.Err() != nil || controller.ExitCode(err) == engine.ExitInterrupted {
-		return o, err
+		return outcome, err
 	}
 	if err != nil {
-		found = &drift.Report{}
-		found.AddUnknown(drift.Place{}, err, w.controller.Secrets.Redact)
+		report = &drift.Report{}
+		report.AddUnknown(drift.Place{}, err, w.controller.Secrets.Redact)
 	}
-	if other := w.findOtherLease(ctx, claim); other != nil && claim.StartedBy == "" { // a run began meanwhile, and is half done
-		return o, &leaseHeldError{other}
+	if other := w.findOtherLease(ctx, claim); other != nil && startedByTimer(claim) { // a run began meanwhile, and is half done
+		return outcome, &leaseHeldError{other}
 	}
-	w.driftReport, o.Status, o.Reason = found, event.OK, found.Summary()
-	if len(found.Unknown) > 0 {
-		o.Status, o.Reason = event.Failed, o.Reason+": "+found.Unknown[0].Reason
-		err = cmp.Or(err, fmt.Errorf("schedule %s: %s", w.sch.Name, o.Reason))
+	w.driftReport = report
+	outcome.Status, outcome.Reason = event.OK, report.Summary()
+	if len(report.Unknown) > 0 {
+		outcome.Status, outcome.Reason = event.Failed, outcome.Reason+": "+report.Unknown[0].Reason
+		err = cmp.Or(err, fmt.Errorf("schedule %s: %s", w.sch.Name, outcome.Reason))
 	}
-	if claim.StartedBy != "" {
-		w.controller.View.Info(fmt.Sprintf("%s: %s. See: %s", w.sch.Terms(), found.Summary(), w.command("schedule plan", w.sch.Name)))
+	if !startedByTimer(claim) {
+		w.controller.View.Info(fmt.Sprintf("%s: %s. See: %s", w.sch.Terms(), report.Summary(), w.command("schedule plan", w.sch.Name)))
 	}
-	return o, err
+	return outcome, err
 }
 
 // storeDrift puts a comparison on the board, and posts what is new. Both are one write, under the claim, so that
@@ -48,32 +52,32 @@ func (w *worker) storeDrift(b *schedule.Board, due, now time.Time, post postFunc
 	if err != nil {
 		before = drift.State{} // all is reported anew
 	}
-	state, news := before.After(w.driftReport, now)
+	state, changes := before.After(w.driftReport, now)
 	b.SetDrift(w.sch.Name, state.Encode())
 	see := "To see all differences: " + w.command("schedule plan", w.sch.Name)
-	tell := func(id, moment, what string, body ...string) {
+	postMessage := func(id, moment, what string, body ...string) {
 		post(notify.Message{ID: w.messageIDPrefix(due) + "/" + id, Moment: moment, Subject: w.subject(what), Body: strings.Join(body, "")})
 	}
-	if len(news.New)+len(news.NewFindings) > 0 {
+	if len(changes.New)+len(changes.NewFindings) > 0 {
 		caveats := formatLines(state.Caveats, func(text string) string { return "Some of these objects may be declared by " + text })
-		tell("drift", event.MomentDrift, "found drift", formatLines(news.New, drift.Difference.Text), caveats,
-			formatLines(news.NewFindings, func(f finding.Finding) string { return "Not in effect: " + f.Line() }),
+		postMessage("drift", event.MomentDrift, "found drift", formatLines(changes.New, drift.Difference.Text), caveats,
+			formatLines(changes.NewFindings, func(f finding.Finding) string { return "Not in effect: " + f.Line() }),
 			"Nothing was changed. Current state: ", state.Summary(), ". ", see)
 	}
-	if len(news.Gone)+len(news.GoneFindings)+news.MoreGone > 0 {
+	if len(changes.Gone)+len(changes.GoneFindings)+changes.MoreGone > 0 {
 		more := ""
-		if news.MoreGone > 0 {
-			more = fmt.Sprintf("%d more are resolved.\n", news.MoreGone)
+		if changes.MoreGone > 0 {
+			more = fmt.Sprintf("%d more are resolved.\n", changes.MoreGone)
 		}
-		gone := formatLines(news.Gone, func(d drift.Difference) string { return "Resolved: " + d.Text() }) +
-			formatLines(news.GoneFindings, func(f finding.Finding) string { return "Resolved: " + f.Line() })
-		tell("drift-gone", event.MomentDrift, "found that drift is resolved", gone, more, "Current state: ", state.Summary(), ".")
+		gone := formatLines(changes.Gone, func(d drift.Difference) string { return "Resolved: " + d.Text() }) +
+			formatLines(changes.GoneFindings, func(f finding.Finding) string { return "Resolved: " + f.Line() })
+		postMessage("drift-gone", event.MomentDrift, "found that drift is resolved", gone, more, "Current state: ", state.Summary(), ".")
 	}
-	if news.Unreadable {
-		tell("drift-unknown", string(event.Failed), "could not compare everything", formatLines(state.Unknown, unknownText), see)
+	if changes.Unreadable {
+		postMessage("drift-unknown", string(event.Failed), "could not compare everything", formatLines(state.Unknown, unknownText), see)
 	}
-	if news.Readable {
-		tell("drift-known", event.MomentRecovered, "can compare everything again", "Current state: ", state.Summary(), ".")
+	if changes.Readable {
+		postMessage("drift-known", event.MomentRecovered, "can compare everything again", "Current state: ", state.Summary(), ".")
 	}
 }
 

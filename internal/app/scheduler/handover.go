@@ -17,7 +17,9 @@ const (
 	giveUpPoll   = 100 * time.Millisecond
 )
 
-// HandOver is Controller.HandOver, and also waits until the claims of scheduled runs are given up. That needs the network too.
+// HandOver is called before this machine shuts down. It stops the machine's detached and scheduled runs so that
+// another controller can continue them, and returns their IDs. It then waits until their processes have given up their
+// claims on the board, because they need the network for that.
 func HandOver(ctx context.Context, c *controller.Controller) ([]string, error) {
 	ids, err := c.HandOver(ctx)
 	if err != nil {
@@ -41,7 +43,8 @@ func HandOver(ctx context.Context, c *controller.Controller) ([]string, error) {
 	return ids, err
 }
 
-// awaitWorkers waits until no process of a state folder works on a schedule of that name.
+// awaitWorkers waits until no process on this machine works on the named schedule. Such a process holds a lock file in
+// its site's folder under the state folder.
 func awaitWorkers(ctx context.Context, state, name string) error {
 	sites, _ := os.ReadDir(filepath.Join(state, "schedules")) // none before the first tick
 	for _, site := range sites {

@@ -39,20 +39,21 @@ const (
 // load reads the site for a tick, and reports files that stay broken.
 func (t Ticker) load(ctx context.Context) (*Scheduler, error) {
 	s, err := Load(ctx, t.Controller, t.Site)
-	var trouble error
+	var warning error
 	if err == nil {
-		if trouble = s.reportGone(ctx); trouble == nil {
-			trouble = s.keepLastGood()
+		if warning = s.reportGone(ctx); warning == nil {
+			warning = s.keepLastGood()
 		}
 	} else if ctx.Err() == nil {
-		trouble = (&Scheduler{controller: t.Controller, site: t.Site}).reportBroken(ctx, err)
+		warning = (&Scheduler{controller: t.Controller, site: t.Site}).reportBroken(ctx, err)
 	}
-	if trouble != nil {
-		t.Controller.View.Warn(trouble.Error())
+	if warning != nil {
+		t.Controller.View.Warn(warning.Error())
 	}
 	return s, err
 }
 
+// keepLastGood saves the copy of the files that have just been loaded.
 func (s *Scheduler) keepLastGood() error {
 	dir, err := s.createStateFolder()
 	if err != nil {
@@ -69,6 +70,8 @@ func (s *Scheduler) keepLastGood() error {
 	return good.save(dir, s.controller.Now())
 }
 
+// reportBroken notifies that the site does not load: first after brokenGrace, and then every brokenRepeat. If sending
+// fails, it tries again after brokenRetry.
 func (s *Scheduler) reportBroken(ctx context.Context, cause error) error {
 	dir, err := s.createStateFolder()
 	if err != nil {

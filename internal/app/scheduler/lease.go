@@ -9,13 +9,17 @@ import (
 	"github.com/pxrun/pxrun/internal/app/schedule"
 )
 
+// A claim on the board only excludes other scheduled runs. A manual run may still hold the lease on the same hosts.
+// The scheduled run then does not fail: it gives up its claim, records the reason on the board (Entry.Obstacle), and
+// is tried again at a later tick.
+
 // leaseHeldError is the error of a scheduled run that changed nothing because another run holds the lease.
 type leaseHeldError struct{ *engine.LockedError }
 
 // findOtherLease returns another run's lease on the schedule's hosts, or nil. Any node shows a cluster's lease.
 // Without a cluster, only the host that blocked the previous attempt is checked.
 func (w *worker) findOtherLease(ctx context.Context, claim schedule.Claim) *engine.LockedError {
-	b, _, err := w.board.read(ctx)
+	b, _, err := w.board.Read(ctx)
 	if err != nil {
 		return nil //nolint:nilerr // the run finds the lease by itself then
 	}

@@ -7,11 +7,13 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/app/controller"
 	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/pxrun/pxrun/internal/base/input"
 )
+
+// This file implements `pxrun schedule pause`, `resume` and `approve`. Each edits the schedule's entry on the board,
+// so it takes effect on all controllers.
 
 // editEntry changes the entry of a schedule.
 func (s *Scheduler) editEntry(ctx context.Context, name string, change func(sch schedule.Schedule, b *schedule.Board, now time.Time) error) (status Status, err error) {
@@ -20,8 +22,8 @@ func (s *Scheduler) editEntry(ctx context.Context, name string, change func(sch 
 		return status, err
 	}
 	st := s.openBoard(sch.Cluster)
-	defer st.close()
-	err = st.update(ctx, func(b *schedule.Board, now time.Time) error {
+	defer st.Close()
+	err = st.Update(ctx, func(b *schedule.Board, now time.Time) error {
 		err := change(sch, b, now)
 		status = Status{Schedule: sch, Entry: *b.Entry(name), Now: now, Found: driftOf(b, sch)}
 		return err
@@ -99,26 +101,26 @@ func (s *Scheduler) Approve(ctx context.Context, name string, yes bool) (Status,
 // ApproveOnly is Approve for the scheduled run that is due at a time; the zero time stands for any.
 func (s *Scheduler) ApproveOnly(ctx context.Context, name string, due time.Time, yes bool) (Status, error) {
 	status, err := s.editEntry(ctx, name, func(sch schedule.Schedule, b *schedule.Board, now time.Time) error {
-		e := b.Entry(name)
-		q := e.Question
+		entry := b.Entry(name)
+		request := entry.Question
 		switch {
-		case !due.IsZero() && (q == nil || !q.Due.Equal(due)):
+		case !due.IsZero() && (request == nil || !request.Due.Equal(due)):
 			return refused("schedule %s is not waiting for an approval of %s", name, sch.Stamp(due))
-		case q == nil:
+		case request == nil:
 			return controller.Invalid("schedule %s %w", name, errNotAsked)
-		case e.Claim != nil && e.Claim.Due.Equal(q.Due):
-			return refused("the run has started already, approved by %s", q.By)
-		case yes && !q.Covers(sch):
-			return refused("the approval request is for %s, but your files specify %s\nUse the same files as %s, or reject the request", q.Terms, sch.Terms(), q.AskedBy)
-		case yes && !now.Before(q.Until):
-			return refused("the approval request expired %s\nTo start the run now: %s", sch.Stamp(q.Until), s.command("schedule run", name))
-		case q.By != "" && !q.Yes && q.By != s.controller.Owner:
+		case entry.Claim != nil && entry.Claim.Due.Equal(request.Due):
+			return refused("the run has started already, approved by %s", request.By)
+		case yes && !request.Covers(sch):
+			return refused("the approval request is for %s, but your files specify %s\nUse the same files as %s, or reject the request", request.Terms, sch.Terms(), request.AskedBy)
+		case yes && !now.Before(request.Until):
+			return refused("the approval request expired %s\nTo start the run now: %s", sch.Stamp(request.Until), s.command("schedule run", name))
+		case request.By != "" && !request.Yes && request.By != s.controller.Owner:
 			if !yes {
 				return nil // only the person who rejected first may withdraw the rejection
 			}
-			return refused("%s has rejected this run", q.By)
+			return refused("%s has rejected this run", request.By)
 		}
-		q.By, q.Yes = s.controller.Owner, yes
+		request.By, request.Yes = s.controller.Owner, yes
 		return nil
 	})
 	if err != nil || !yes || status.AskedSettings == nil {
@@ -131,66 +133,4 @@ func (s *Scheduler) ApproveOnly(ctx context.Context, name string, due time.Time,
 			status.Question.AskedBy, strings.Join(changed, ", ")))
 	}
 	return status, nil
-}
-
-// Run runs a schedule now, for a person, with a window that begins now. force overrides a blackout, a pause, an
-// after block and the waves.
-func (s *Scheduler) Run(ctx context.Context, name string, force bool, signals *controller.Interrupts) error {
-	sch, err := s.findSchedule(name)
-	if err != nil {
-		return err
-	}
-	if !s.site.AutoApprove && s.controller.Prompter == nil && !sch.Drift {
-		return controller.Invalid("no terminal to ask for approval.\nUse --auto-approve")
-	}
-	w := s.newWorker(sch, signals)
-	defer w.board.close()
-	w.forced, w.selectedClusters = force, []string{sch.Cluster}
-	heldBack := func(reason string) error {
-		return refused("schedule %s may not start: %s\nOverride: --force", name, reason)
-	}
-	if !force {
-		if sch.After != nil {
-			s.refreshOutcomeOf(ctx, sch.After.Schedule)
-		}
-		reason, _ := w.checkAfterBlock(ctx)
-		if w.afterHold.Cause != schedule.NoHold {
-			reason = s.explainHold(nil, w.afterHold)
-		}
-		if reason != "" {
-			return heldBack(reason)
-		}
-	}
-	var claim schedule.Claim
-	err = w.board.update(ctx, func(b *schedule.Board, now time.Time) error {
-		e := b.Entry(name)
-		if other := b.Busy(now); other != "" {
-			return refused("schedule %s is running on the cluster\nSee: %s", other, s.command("schedule list"))
-		}
-		if reason := sch.Blocked(e, now); reason != "" && !force {
-			return heldBack(reason)
-		}
-		if dead := e.Claim; dead != nil {
-			e.Settle(schedule.Outcome{Firing: dead.Firing, Ended: now, Status: schedule.Interrupted, Reason: dead.Controller + " stopped"})
-		}
-		claim = e.Take(schedule.Claim{Firing: schedule.Firing{Due: now, StartedBy: s.controller.Owner}, Deadline: sch.Deadline(now, now)}, now, s.claimant)
-		return nil
-	})
-	if err != nil {
-		return err
-	}
-	if sch.Drift { // a run sends its own messages; those of a comparison would wait for a tick
-		defer w.outbox.Flush(ctx)
-	}
-	switch err := w.runClaim(ctx, claim); {
-	case err != nil || w.skippedByWave == nil:
-		return err
-	case w.skippedByWave.Held():
-		return heldBack(s.explainHold(w.skippedByWave.rollout, w.skippedByWave.Hold))
-	}
-	return heldBack(w.skippedByWave.Reason)
-}
-
-func refused(format string, args ...any) error {
-	return controller.Fail(engine.ExitRefused, fmt.Errorf(format, args...))
 }

@@ -2,7 +2,6 @@ package scheduler
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,11 +9,13 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/app/notify"
-	"github.com/pxrun/pxrun/internal/app/outbox"
 	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/pxrun/pxrun/internal/remote/transport"
-	"github.com/pxrun/pxrun/runbooks"
 )
+
+// This file words the scheduler's notifications. Message.Moment is the kind of event, to which the site's notify
+// blocks subscribe. The outbox drops a message whose ID it already knows, so most IDs are built from the schedule's
+// name and the due time, which are the same on all controllers.
 
 // command formats a pxrun command line with the flags that select the site.
 func (s *Scheduler) command(words ...string) string {
@@ -35,96 +36,6 @@ func (w *worker) subject(what string) string {
 // messageIDPrefix returns the prefix of the IDs of all messages about a scheduled run.
 func (w *worker) messageIDPrefix(due time.Time) string {
 	return fmt.Sprintf("%s/%d", w.sch.Name, due.Unix())
-}
-
-// outboxItems addresses a message to the notify blocks named in only, or else to those that subscribe to its event.
-func (w *worker) outboxItems(m notify.Message, only ...string) []outbox.Item {
-	if w.site.Lab {
-		m.Subject = "[lab] " + m.Subject
-	}
-	if _, err := w.findSchedule(w.sch.Name); err == nil { // internal jobs and removed schedules have no page
-		m.Schedule = w.sch.Name
-	}
-	to := notify.Recipients(w.outbox.Targets, m.Moment)
-	if len(only) > 0 {
-		to = notify.Approvers(w.outbox.Targets, only)
-	}
-	return w.outbox.Items(m, to)
-}
-
-// postFunc puts a message into the outbox of a board, and reports whether any block gets it.
-type postFunc func(m notify.Message, only ...string) bool
-
-// updateAndNotify applies change to the board. Messages that change posts are stored in the same write, so a decision
-// never loses its message. They are logged now and sent by the next flush. If change records an outcome, the
-// monitoring service gets a ping.
-func (w *worker) updateAndNotify(ctx context.Context, change func(b *schedule.Board, now time.Time, post postFunc) error) error {
-	var posted []notify.Message
-	var settled *schedule.Outcome
-	var check successCheck
-	waiting := false
-	err := w.board.update(ctx, func(b *schedule.Board, now time.Time) (err error) {
-		posted, settled = nil, nil
-		e := b.Entry(w.sch.Name)
-		defer func(before time.Time) {
-			waiting = len(b.Outbox.Waiting) > 0
-			if e.Settled.After(before) {
-				settled = &e.History[len(e.History)-1]
-			}
-		}(e.Settled)
-		post := func(m notify.Message, only ...string) bool {
-			items := w.outboxItems(m, only...)
-			b.Outbox.Add(items...)
-			posted = append(posted, m)
-			return len(items) > 0
-		}
-		check, err = w.checkSuccess(b, now, post, func() error { return change(b, now, post) })
-		return err
-	})
-	if waiting {
-		w.outbox.Watch()
-	}
-	if err != nil {
-		return err
-	}
-	w.rememberCheck(w.sch.Name, check)
-	for _, m := range posted {
-		w.controller.View.Info(m.Subject + "\n" + m.Body)
-	}
-	if settled != nil {
-		signal := notify.PingFailure
-		trouble := slices.ContainsFunc(posted, func(m notify.Message) bool { return m.Moment == event.MomentAttention })
-		trouble = trouble || (w.skippedByWave != nil && w.skippedByWave.Held()) // a hold counts on every run, although it is notified once
-		harmlessSkip := settled.Status == event.Skipped && !trouble && check.problem == ""
-		if settled.Succeeded() || harmlessSkip {
-			signal = notify.PingSuccess
-		}
-		w.ping(ctx, signal, Status{Schedule: w.sch}.Describe(*settled))
-	} else if check.notified {
-		w.ping(ctx, notify.PingFailure, check.problem)
-	}
-	return nil
-}
-
-// ping signals the schedule's monitoring service, if it has one. A failed ping is not queued: a late ping would be
-// wrong, and the service raises an alarm for a missing ping.
-func (w *worker) ping(ctx context.Context, signal, text string) {
-	i := slices.IndexFunc(w.doc.Schedules, func(d runbooks.Schedule) bool { return d.Name == w.sch.Name })
-	if i < 0 || w.doc.Schedules[i].Ping == nil {
-		return
-	}
-	if w.site.Lab {
-		text = "[lab] " + text
-	}
-	if err := w.controller.Ping(ctx, *w.doc.Schedules[i].Ping, signal, text); err != nil {
-		w.controller.View.Warn(fmt.Sprintf("schedule %s: its monitoring service was not notified of the %s: %v", w.sch.Name, signal, err))
-	}
-}
-
-// postLocally logs a message and puts it into this machine's outbox, for when the board cannot be written.
-func (w *worker) postLocally(m notify.Message) {
-	w.controller.View.Info(m.Subject + "\n" + m.Body)
-	w.outbox.Post(w.outboxItems(m)...)
 }
 
 // requestApproval posts the request for an approval.
@@ -154,43 +65,43 @@ func (w *worker) requestApproval(e *schedule.Entry, changed string, post postFun
 
 // outcomeMessage builds the notification for an outcome that no run has reported. moment is the notification event; ""
 // selects it by the status.
-func (w *worker) outcomeMessage(o schedule.Outcome, moment string) notify.Message {
-	what, usual := "ended with status "+string(o.Status), string(event.Failed)
+func (w *worker) outcomeMessage(outcome schedule.Outcome, moment string) notify.Message {
+	what, defaultMoment := "ended with status "+string(outcome.Status), string(event.Failed)
 	switch {
-	case o.Status == event.Skipped:
-		what, usual = "was skipped", event.MomentSkipped
-	case slices.Contains([]event.Status{schedule.Missed, schedule.LeftOut}, o.Status):
-		what, usual = "was "+string(o.Status), event.MomentMissed
+	case outcome.Status == event.Skipped:
+		what, defaultMoment = "was skipped", event.MomentSkipped
+	case slices.Contains([]event.Status{schedule.Missed, schedule.LeftOut}, outcome.Status):
+		what, defaultMoment = "was "+string(outcome.Status), event.MomentMissed
 	}
-	body := fmt.Sprintf("%s (due %s) %s", cmp.Or(w.sch.Runbook, "The run"), w.sch.Stamp(o.Due), what)
-	if o.Reason != "" {
-		body += ": " + strings.TrimSuffix(oneLine(o.Reason), ".")
+	body := fmt.Sprintf("%s (due %s) %s", cmp.Or(w.sch.Runbook, "The run"), w.sch.Stamp(outcome.Due), what)
+	if outcome.Reason != "" {
+		body += ": " + strings.TrimSuffix(oneLine(outcome.Reason), ".")
 	}
-	if o.Run == "" {
+	if outcome.Run == "" {
 		what += ", nothing was changed"
 		switch {
 		case moment == event.MomentAttention && w.afterHold.Cause != schedule.NoHold:
 			body += ".\n" + w.controller.Secrets.Redact(strings.Join(w.Advice(nil, w.afterHold), "\n"))
-		case o.Status == event.Skipped:
+		case outcome.Status == event.Skipped:
 			body += ". To run it anyway: " + w.command("schedule run", w.sch.Name, "--force")
 		case w.removalReason == "":
 			body += ". To run it now: " + w.command("schedule run", w.sch.Name)
 		}
 	} else {
 		what += ", resume it"
-		body += fmt.Sprintf(". To finish the run: %s\nA node may be out of service. See: %s", w.command("resume", o.Run), w.command("runs show", o.Run))
+		body += fmt.Sprintf(". To finish the run: %s\nA node may be out of service. See: %s", w.command("resume", outcome.Run), w.command("runs show", outcome.Run))
 	}
 	if next := w.sch.Next(w.controller.Now()); !next.IsZero() {
 		body += "\nThe next run is " + w.sch.Stamp(next) + "."
 	}
 	return notify.Message{
-		ID: w.messageIDPrefix(o.Due) + "/" + string(o.Status), Moment: cmp.Or(moment, usual), Run: o.Run, Subject: w.subject(what), Body: body,
+		ID: w.messageIDPrefix(outcome.Due) + "/" + string(outcome.Status), Moment: cmp.Or(moment, defaultMoment), Run: outcome.Run, Subject: w.subject(what), Body: body,
 	}
 }
 
 // reportUnknown reports, once, a scheduled run that is due while this controller cannot read the board.
 func (w *worker) reportUnknown(due time.Time, cause error) {
-	if _, free := w.sch.Blackout.Covers(due); free {
+	if _, inBlackout := w.sch.Blackout.Covers(due); inBlackout {
 		return
 	}
 	body := fmt.Sprintf("%s could not reach the cluster to run %s (due %s). To see whether another controller ran it: %s\n%s",
@@ -203,7 +114,7 @@ func (w *worker) reportUnknown(due time.Time, cause error) {
 	})
 }
 
-// late is the message for a scheduled run whose window has passed, and that may still be started or taken over.
+// lateMessage is the message for a scheduled run whose window has passed, and that may still be started or taken over.
 func (w *worker) lateMessage(due time.Time, reason string) notify.Message {
 	body := fmt.Sprintf("%s (due %s) did not finish within its time window: %s. See: %s",
 		w.sch.Runbook, w.sch.Stamp(due), strings.TrimSuffix(oneLine(reason), "."), w.command("schedule list"))

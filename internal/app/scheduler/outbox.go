@@ -10,7 +10,10 @@ import (
 	"github.com/pxrun/pxrun/internal/app/schedule"
 )
 
-// outboxPrefix marks the names of internal jobs. No schedule can have a name with this prefix.
+// Notifications that could not be delivered wait in an outbox. Internal jobs retry them: schedules that the site does
+// not declare, but for which the timer starts a process like for any other.
+
+// outboxPrefix begins the names of these jobs. The site's own schedules cannot have such a name.
 const outboxPrefix = "outbox@"
 
 func isOutbox(sch schedule.Schedule) bool { return strings.HasPrefix(sch.Name, outboxPrefix) }
@@ -49,7 +52,7 @@ func Flush(ctx context.Context, c *controller.Controller, site controller.Reques
 	for _, sch := range due {
 		w := s.newWorker(sch, nil)
 		w.outbox.Flush(ctx)
-		w.board.close()
+		w.board.Close()
 	}
 	return s.Close()
 }

@@ -13,24 +13,30 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 )
 
-// policy is what the site and the command accept for a cluster.
+// A user can accept a named problem, such as an offline node, so that it does not stop upgrades. A checks.Policy is a
+// set of such acceptances. The scheduler checks clusters outside of any run, so it builds the policies here.
+
+// policy returns the acceptances for a cluster from the site's files and the command line.
 func (s *Scheduler) policy(cluster string) checks.Policy {
 	r := s.site
 	r.Cluster = cluster
 	return s.controller.Accepts(s.doc, r)
 }
 
-// incidentPolicy adds the accept_incidents of the command and of a schedule.
+// incidentPolicy is policy plus the incidents, such as a crashed guest, that the argument accept_incidents names on
+// the command line or in the schedule.
 func (s *Scheduler) incidentPolicy(cluster string, sch schedule.Schedule) checks.Policy {
-	typed, _ := soak.Accepted(s.site.Arguments) // Open has checked them
-	own, _ := soak.Accepted(sch.Arguments)      // a wrong name accepts nothing, and the runbook reports it
-	return s.policy(cluster).WithIncidents(append(typed, own...))
+	fromCommand, _ := soak.Accepted(s.site.Arguments) // Open has checked them
+	fromSchedule, _ := soak.Accepted(sch.Arguments)   // a wrong name accepts nothing, and the runbook reports it
+	return s.policy(cluster).WithIncidents(append(fromCommand, fromSchedule...))
 }
 
-// healthOverrides are the arguments of a task that judges a cluster as pxrun status does.
+// healthOverrides is implemented by the arguments of modules that check a cluster's health. Overrides are task
+// arguments that allow a problem; they are an older form of acceptances.
 type healthOverrides interface{ HealthOverrides() checks.Overrides }
 
-// healthPolicy adds the old overrides of the last health check in the schedule's runbook.
+// healthPolicy is policy plus the overrides of the last health check in the schedule's runbook. A problem that the
+// runbook tolerates thus does not block the later waves.
 func (s *Scheduler) healthPolicy(ctx context.Context, sch schedule.Schedule) checks.Policy {
 	policy := s.policy(sch.Cluster)
 	doc, problems, err := s.controller.Read(ctx, s.Request(sch), false)
@@ -43,7 +49,7 @@ func (s *Scheduler) healthPolicy(ctx context.Context, sch schedule.Schedule) che
 	}
 	var last checks.Overrides
 	for _, t := range rb.Tasks() {
-		if _, judges := t.Module.NewArgs().(healthOverrides); !judges {
+		if _, checksHealth := t.Module.NewArgs().(healthOverrides); !checksHealth {
 			continue
 		}
 		if args, known := doc.KnownArguments(t, engine.Scope{}).(healthOverrides); known {

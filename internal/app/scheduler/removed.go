@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
@@ -18,7 +17,13 @@ import (
 	"github.com/pxrun/pxrun/runbooks"
 )
 
-// sweepPrefix marks the names of internal jobs. No schedule can have a name with this prefix.
+// If a schedule is removed from the site while it has a run, and that run's controller dies, nobody would look at its
+// claim again, although a node may still be out of service. An internal job, the sweep, finds and reports such claims.
+//
+// Each job has a cursor, a local file NAME.json with its progress. A sweep is requested when a tick finds the cursor
+// of a schedule that the site no longer has, or when a worker sees such a schedule's claim on the board.
+
+// sweepPrefix begins the names of these jobs. The site's own schedules cannot have such a name.
 const sweepPrefix = "removed@"
 
 func isSweep(sch schedule.Schedule) bool { return strings.HasPrefix(sch.Name, sweepPrefix) }
@@ -33,6 +38,7 @@ func (s *Scheduler) sweepJobs() []schedule.Schedule {
 	return lists.Map(s.outboxJobs(), func(box schedule.Schedule) schedule.Schedule { return sweepJob(box.Cluster) })
 }
 
+// requestSweep makes a cluster's sweep due by creating its cursor.
 func requestSweep(dir, cluster string, now time.Time) error {
 	_, err := loadCursor(dir, sweepJob(cluster), now)
 	return err
@@ -47,7 +53,7 @@ func (s *Scheduler) dueSweeps(dir string, now time.Time) ([]schedule.Schedule, e
 	files, err := os.ReadDir(dir)
 	for _, file := range files {
 		name, isCursor := strings.CutSuffix(file.Name(), ".json")
-		if !isCursor || strings.Contains(name, "@") {
+		if !isCursor || strings.Contains(name, "@") { // only internal jobs have an @ in their names
 			continue
 		}
 		var c cursor
@@ -68,19 +74,6 @@ func (s *Scheduler) dueSweeps(dir string, now time.Time) ([]schedule.Schedule, e
 	}), err
 }
 
-// cluster extracts the cluster's name from Timing, where it is the second to last word.
-func (c cursor) cluster() string {
-	words := strings.Split(c.Timing, " ")
-	return words[max(0, len(words)-2)]
-}
-
-func removeCursor(dir, name string) error {
-	if err := os.Remove(filepath.Join(dir, name+".json")); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return nil
-}
-
 // removedClaims names the schedules that have a claim on the worker's board, but are not in the site.
 func (w *worker) removedClaims(b *schedule.Board) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(b.Schedules)), func(name string) bool {
@@ -96,7 +89,7 @@ func (w *worker) sweepRemovedClaims(ctx context.Context, dir string) error {
 			w.outbox.Flush(ctx)
 		}
 	}()
-	b, now, err := w.board.read(ctx)
+	b, now, err := w.board.Read(ctx)
 	if err != nil {
 		return err
 	}
@@ -122,7 +115,7 @@ func (w *worker) sweepRemovedClaims(ctx context.Context, dir string) error {
 // last schedule.
 func (w *worker) collectMessages(ctx context.Context) error {
 	var items []outbox.Item
-	err := w.board.update(ctx, func(b *schedule.Board, _ time.Time) error {
+	err := w.board.Update(ctx, func(b *schedule.Board, _ time.Time) error {
 		items, b.Outbox.Waiting = b.Outbox.Waiting, nil
 		return nil
 	})

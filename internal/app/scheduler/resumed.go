@@ -2,15 +2,17 @@ package scheduler
 
 import (
 	"context"
-	"strconv"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/app/controller"
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/app/schedule"
-	"github.com/pxrun/pxrun/internal/remote/transport"
 )
+
+// After a scheduled run has failed, a person may finish it with `pxrun resume`, or roll it back. The board may then
+// still show the failure. This file reads the real outcome from the run's record, and corrects the board's entry
+// (Entry.Amend), so that the schedules that wait for this run can continue.
 
 // readUnfinishedRun returns the record of the run that the board lists as unfinished. A person may have resumed that
 // run since, on any machine. It returns nil if there is no such run, or the record cannot be read.
@@ -36,8 +38,11 @@ func resumedOutcome(record *journal.Record) (o schedule.Outcome, ok bool) {
 		return o, false
 	}
 	last := record.Resumed[len(record.Resumed)-1]
-	o.Run, o.Status, o.Ended, o.Reason = record.ID, record.History.Status, record.History.Last, "resumed by "+last.Controller
-	return o, last.Schedule == ""
+	o.Run = record.ID
+	o.Status = record.History.Status
+	o.Ended = record.History.Last
+	o.Reason = "resumed by " + last.Controller
+	return o, last.Schedule == "" // otherwise it was a takeover, which records its own outcome
 }
 
 func isRolledBack(record *journal.Record) bool {
@@ -63,14 +68,6 @@ func rolledBackOutcome(record *journal.Record) schedule.Outcome {
 	}
 }
 
-// unchangedSince returns a command that fails if the node's packages have changed after t.
-func unchangedSince(t time.Time) transport.Command {
-	return transport.Command{
-		Script: `[ "$(stat -c %Y /var/lib/dpkg/status)" -le "$1" ] || { echo 'they have changed since the run ended' >&2; exit 1; }`,
-		Argv:   []string{strconv.FormatInt(t.Add(time.Minute).Unix(), 10)}, // the node's clock may be ahead
-	}
-}
-
 // resumedOutcomeWithVersions adds the fingerprint of the installed packages to a successful resumedOutcome.
 func (w *worker) resumedOutcomeWithVersions(ctx context.Context, record *journal.Record) (schedule.Outcome, bool) {
 	o, ok := resumedOutcome(record)
@@ -82,7 +79,7 @@ func (w *worker) resumedOutcomeWithVersions(ctx context.Context, record *journal
 
 // refreshOutcome brings the board up to date with the record of the schedule's last run.
 func (w *worker) refreshOutcome(ctx context.Context) error {
-	b, now, err := w.board.read(ctx)
+	b, now, err := w.board.Read(ctx)
 	if err != nil {
 		return err
 	}
@@ -90,7 +87,7 @@ func (w *worker) refreshOutcome(ctx context.Context) error {
 	if !ok {
 		return nil
 	}
-	return w.board.update(ctx, func(b *schedule.Board, _ time.Time) error {
+	return w.board.Update(ctx, func(b *schedule.Board, _ time.Time) error {
 		b.Entry(w.sch.Name).Amend(o)
 		return nil
 	})
@@ -101,7 +98,7 @@ func (w *worker) refreshOutcome(ctx context.Context) error {
 func (s *Scheduler) refreshOutcomeOf(ctx context.Context, name string) {
 	if sch, err := s.findSchedule(name); err == nil {
 		w := s.newWorker(sch, nil)
-		defer w.board.close()
+		defer w.board.Close()
 		_ = w.refreshOutcome(ctx)
 	}
 }

@@ -17,8 +17,13 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
+// The review is an hourly check of a cluster between its runs. It notifies the user if the next scheduled upgrade
+// would be refused, or if an accepted problem or a guest policy in the site is out of date. Controller.Review does the
+// checking, and this file decides when. The review is an internal job, which the timer starts like a schedule. Its
+// cursor, a local file, has the time of the next review (NotBefore), and since when reviews fail (Failing).
+
 const (
-	// reviewPrefix marks the names of internal jobs. No schedule can have a name with this prefix.
+	// reviewPrefix begins the names of these jobs. The site's own schedules cannot have such a name.
 	reviewPrefix = "review@"
 	// reviewEvery is just under an hour, because loadCursor takes a time further in the future for a wrong clock.
 	reviewEvery = 59 * time.Minute
@@ -66,36 +71,36 @@ func (s *Scheduler) reviewedUpgrades(cluster string) (words []string) {
 
 // runReview runs a review job. If the cluster cannot be checked, it sends a notification instead of failing.
 func (w *worker) runReview(ctx context.Context, dir string) error {
-	c, err := loadCursor(dir, w.sch, w.controller.Now())
+	progress, err := loadCursor(dir, w.sch, w.controller.Now())
 	if err != nil {
 		return err
 	}
 	failure := w.reviewOnce(ctx)
 	now := w.controller.Now()
-	c.NotBefore = now.Add(reviewEvery)
+	progress.NotBefore = now.Add(reviewEvery)
 	if failure == nil {
-		c.Failing = time.Time{}
-		return c.save(dir, w.sch.Name)
+		progress.Failing = time.Time{}
+		return progress.save(dir, w.sch.Name)
 	}
 	w.controller.View.Warn("upgrade readiness, accepted problems and guest policies were not checked: " + transport.Explain(failure))
-	if c.Failing.IsZero() || c.Failing.After(now) {
-		c.Failing = now
+	if progress.Failing.IsZero() || progress.Failing.After(now) {
+		progress.Failing = now
 	}
 	switch {
-	case ctx.Err() != nil, len(w.reviewedUpgrades(w.sch.Cluster)) == 0:
-	case w.isLockedOut(failure), now.Sub(c.Failing) >= outageGrace:
-		w.reportUnchecked(ctx, c.Failing, failure)
+	case ctx.Err() != nil, len(w.reviewedUpgrades(w.sch.Cluster)) == 0: // interrupted, or no upgrade is at risk
+	case w.isLockedOut(failure), now.Sub(progress.Failing) >= outageGrace:
+		w.reportUnchecked(ctx, progress.Failing, failure)
 	default:
-		c.NotBefore = c.Failing.Add(outageGrace)
+		progress.NotBefore = progress.Failing.Add(outageGrace)
 	}
-	return c.save(dir, w.sch.Name)
+	return progress.save(dir, w.sch.Name)
 }
 
 // reviewOnce reviews the cluster, unless a controller has begun a review within the last hour. In both cases, the
 // access to the board verifies that this controller can log in.
 func (w *worker) reviewOnce(ctx context.Context) error {
 	claimed := false
-	err := w.board.update(ctx, func(b *schedule.Board, now time.Time) error {
+	err := w.board.Update(ctx, func(b *schedule.Board, now time.Time) error {
 		w.shareCounts(b, now)
 		claimed = b.ClaimReview(w.sch.Cron, w.controller.Owner, now, reviewEvery)
 		return nil

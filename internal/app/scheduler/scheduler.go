@@ -10,19 +10,21 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/app/board"
 	"github.com/pxrun/pxrun/internal/app/controller"
 	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/pxrun/pxrun/internal/app/soak"
 	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/runbooks"
 )
 
 // Scheduler works on the schedules of one site.
 type Scheduler struct {
 	controller *controller.Controller
-	site       controller.Request
-	doc        *runbooks.Document
-	claimant   schedule.Holder
+	site       controller.Request // the site's paths and the command's options
+	doc        *runbooks.Document // the loaded site
+	claimant   schedule.Holder    // identifies this process in claims
 	net        controller.Network // nil unless opened
 	// applying lists the clusters of a manual `pxrun apply`, which ignores the arguments of schedules. Otherwise it is
 	// nil.
@@ -105,3 +107,16 @@ func (s *Scheduler) Request(sch schedule.Schedule) controller.Request {
 	}
 	return r
 }
+
+// openBoard gives access to the schedule board of a cluster. The caller must close it.
+func (s *Scheduler) openBoard(cluster string) *board.Store {
+	return s.controller.Board(s.doc, s.net, cluster)
+}
+
+// hosts are the nodes of a cluster; all hosts of the site for "".
+func (s *Scheduler) hosts(cluster string) []inventory.Host {
+	return slices.DeleteFunc(slices.Clone(s.doc.Site.Hosts), func(h inventory.Host) bool { return cluster != "" && h.Cluster != cluster })
+}
+
+// maxConnections bounds how many hosts are asked at once.
+const maxConnections = 32

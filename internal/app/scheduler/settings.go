@@ -12,6 +12,11 @@ import (
 	"github.com/pxrun/pxrun/runbooks"
 )
 
+// A schedule can require a person's approval some time before it runs. That approval must not cover later edits of the
+// site, such as another hook or argument. The request for approval therefore stores fingerprints (a hash for each
+// setting), which are compared again before the run. With waves, only the first wave asks, and its approval covers the
+// settings of all waves.
+
 // readSettings reads what an approval of the schedule covers. It reads no secrets, and connects to nothing.
 func (s *Scheduler) readSettings(ctx context.Context, sch schedule.Schedule) *schedule.Settings {
 	settings := &schedule.Settings{Fingerprints: s.readFingerprints(ctx, sch)}
@@ -40,7 +45,8 @@ func (s *Scheduler) readFingerprints(ctx context.Context, sch schedule.Schedule)
 	return doc.ScheduleSettings(runbooks.Schedule{Schedule: sch})
 }
 
-// loadSettings prepares a decision about an approval, which a controller with other files may have requested.
+// loadSettings sets w.sch.Settings if the schedule needs an approval, or if a controller with other files has
+// requested one.
 func (w *worker) loadSettings(ctx context.Context, e *schedule.Entry) {
 	needed := w.sch.Approval != nil || e.Question != nil
 	if needed && w.sch.Settings == nil {
@@ -48,7 +54,7 @@ func (w *worker) loadSettings(ctx context.Context, e *schedule.Entry) {
 	}
 }
 
-// readSettingsHash covers the settings and the schedule's own arguments.
+// readSettingsHash returns one hash of the settings and the schedule's own arguments.
 func (s *Scheduler) readSettingsHash(ctx context.Context, sch schedule.Schedule) string {
 	fingerprints := s.readFingerprints(ctx, sch)
 	fingerprints["arguments"] = sch.Terms()
@@ -61,13 +67,14 @@ func (w *worker) saveApproval(ctx context.Context) error {
 	for _, m := range w.members {
 		settings[m.Cluster] = w.readSettingsHash(ctx, m)
 	}
-	return w.board.update(ctx, func(b *schedule.Board, _ time.Time) error {
+	return w.board.Update(ctx, func(b *schedule.Board, _ time.Time) error {
 		b.SetApproved(w.sch.Name, settings)
 		return nil
 	})
 }
 
-// checkApproval compares the worker's settings with the approved settings. A manual start needs no approval.
+// checkApproval returns a hold, which blocks the run, if the worker's settings differ from the approved ones. A manual
+// start needs no approval.
 func (w *worker) checkApproval(ctx context.Context, r schedule.Rollout) schedule.Hold {
 	if w.selectedClusters != nil || r[0].Approval == nil {
 		return schedule.Hold{}

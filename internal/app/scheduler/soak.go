@@ -3,21 +3,22 @@ package scheduler
 import (
 	"context"
 	"errors"
-	"fmt"
-	"maps"
 	"slices"
-	"strings"
 
 	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/pxrun/pxrun/internal/app/soak"
 	"github.com/pxrun/pxrun/internal/pve/incident"
-	"github.com/pxrun/pxrun/internal/pve/packages"
 )
+
+// A soak is the time for which an upgraded cluster is watched before other clusters get the same update. These others
+// are later waves, or followers: schedules whose after block names this schedule. This file maintains the cluster's
+// soak.Record, which has the state right after the upgrade (the baseline) and the incidents since, such as a crashed
+// guest. A schedule.Member is the schedule's state on the board; its Green is nil unless the last run succeeded.
 
 // soakStore gives access to the schedule's soak record on its cluster. The record has the baseline of the last upgrade
 // and the incidents since.
 func (w *worker) soakStore() soak.Cluster {
-	return soak.Of(w.doc.Site, w.sch.Cluster, w.sch.Name, w.board.Store, w.net.Open)
+	return soak.Of(w.doc.Site, w.sch.Cluster, w.sch.Name, w.board, w.net.Open)
 }
 
 // waitsForSoakOf reports whether sch has an after block for first, such that incidents on the cluster of first block
@@ -45,45 +46,47 @@ func (w *worker) beginSoak(ctx context.Context, run string) string {
 	if !w.needsSoak() {
 		return w.readPackageFingerprint(ctx)
 	}
-	u := soak.Upgrade{Run: run, Fingerprint: w.readPackageFingerprint(ctx)}
-	b, now, err := w.board.read(ctx)
+	upgrade := soak.Upgrade{Run: run, Fingerprint: w.readPackageFingerprint(ctx)}
+	b, now, err := w.board.Read(ctx)
 	if err != nil {
-		return u.Fingerprint // readSoakRecord rebuilds the missing baseline
+		return upgrade.Fingerprint // readSoakRecord rebuilds the missing baseline
 	}
-	u.Round, u.Ended = b.Round(w.sch.Name).Number, now
-	record, err := w.soakStore().Begin(ctx, u)
+	upgrade.Round, upgrade.Ended = b.Round(w.sch.Name).Number, now
+	record, err := w.soakStore().Begin(ctx, upgrade)
 	if err != nil {
 		w.controller.View.Warn("cannot record the start time of the soak, so the time will be read from the nodes' logs: " + err.Error())
-		return u.Fingerprint
+		return upgrade.Fingerprint
 	}
 	return record.Fingerprint
 }
 
 // readSoakRecord reads the soak record of the cluster's last successful run. The record is missing if that run used an
 // older release, was resumed manually, or lost its controller at the end. It is then rebuilt from the nodes' logs, and
-// stored if keep is true.
-func (w *worker) readSoakRecord(ctx context.Context, m schedule.Member, keep bool) (soak.Record, error) {
-	c, last := w.soakStore(), m.LastGood()
-	lacks := func(r soak.Record) bool { return m.Green != nil && r.Run != last.Run && r.Ended.Before(last.Ended) }
-	record, err := c.Read(ctx)
-	if err != nil || !lacks(record) {
+// stored if mode is readWrite.
+func (w *worker) readSoakRecord(ctx context.Context, m schedule.Member, mode accessMode) (soak.Record, error) {
+	store, lastSuccess := w.soakStore(), m.LastGood()
+	isOutdated := func(r soak.Record) bool {
+		return m.Green != nil && r.Run != lastSuccess.Run && r.Ended.Before(lastSuccess.Ended)
+	}
+	record, err := store.Read(ctx)
+	if err != nil || !isOutdated(record) {
 		return record, err
 	}
-	u := soak.Upgrade{Run: last.Run, Ended: last.Ended, Round: m.Round.Number, Mark: c.MarkAt(ctx, last.Ended)}
-	if u.Mark.IsZero() {
+	upgrade := soak.Upgrade{Run: lastSuccess.Run, Ended: lastSuccess.Ended, Round: m.Round.Number, Mark: store.MarkAt(ctx, lastSuccess.Ended)}
+	if upgrade.Mark.IsZero() {
 		return record, errors.New("no node is reachable")
 	}
-	if u.Installed, err = c.Installed(ctx); err != nil {
+	if upgrade.Installed, err = store.Installed(ctx); err != nil {
 		return record, err
 	}
-	record.Follow(u)
-	whole := len(u.Mark.Nodes) == len(w.hosts(m.Cluster))
-	if !keep || !whole {
+	record.Follow(upgrade)
+	allNodesRead := len(upgrade.Mark.Nodes) == len(w.hosts(m.Cluster))
+	if mode == readOnly || !allNodesRead {
 		return record, nil
 	}
-	return record, c.Update(ctx, func(stored *soak.Record) {
-		if lacks(*stored) {
-			stored.Follow(u)
+	return record, store.Update(ctx, func(stored *soak.Record) {
+		if isOutdated(*stored) {
+			stored.Follow(upgrade)
 		}
 	})
 }
@@ -95,70 +98,32 @@ func (w *worker) closeSoak(ctx context.Context, r schedule.Rollout) error {
 		return nil
 	}
 	m := w.readMember(ctx)
-	record, err := w.readSoakRecord(ctx, m, true)
+	record, err := w.readSoakRecord(ctx, m, readWrite)
 	if err != nil {
 		return err
 	}
-	lacks := func(follower schedule.Schedule) bool { return !w.hasFollowed(ctx, follower, record) }
-	inWaves := w.sch.Wave != nil && (w.omitsClusters || r.Awaited(m, record.Round))
-	if !inWaves && !slices.ContainsFunc(w.followers(), lacks) {
+	lacksUpdate := func(follower schedule.Schedule) bool { return !w.hasFollowed(ctx, follower, record) }
+	awaitedByWaves := w.sch.Wave != nil && (w.omitsClusters || r.Awaited(m, record.Round))
+	if !awaitedByWaves && !slices.ContainsFunc(w.followers(), lacksUpdate) {
 		return w.soakStore().Update(ctx, (*soak.Record).End)
 	}
-	found := soak.Open(w.incidentsSinceUpgrade(ctx, m, record, true), w.policy(w.sch.Cluster))
+	found := soak.Open(w.incidentsSinceUpgrade(ctx, m, record, readWrite), w.policy(w.sch.Cluster))
 	return w.soakStore().Update(ctx, func(stored *soak.Record) { stored.Remember(found, true) })
 }
 
 // incidentsSinceUpgrade returns the incidents since the record's baseline. It returns nil once another run has begun,
 // because that run causes expected changes and watches for incidents itself.
-func (w *worker) incidentsSinceUpgrade(ctx context.Context, m schedule.Member, record soak.Record, keep bool) []incident.Incident {
+func (w *worker) incidentsSinceUpgrade(ctx context.Context, m schedule.Member, record soak.Record, mode accessMode) []incident.Incident {
 	if m.Green == nil {
 		return nil
 	}
-	return w.soakStore().Since(ctx, record, w.policy(m.Cluster), keep)
+	return w.soakStore().Since(ctx, record, w.policy(m.Cluster), mode == readWrite)
 }
 
-// hasFollowed reports whether a schedule has succeeded since another cluster got its packages.
+// hasFollowed reports whether follower has had a successful run since the upgrade that record describes.
 func (s *Scheduler) hasFollowed(ctx context.Context, follower schedule.Schedule, record soak.Record) bool {
 	st := s.openBoard(follower.Cluster)
-	defer st.close()
-	b, _, err := st.read(ctx)
+	defer st.Close()
+	b, _, err := st.Read(ctx)
 	return err == nil && b.Entry(follower.Name).LastGood().Due.After(record.Since)
-}
-
-// readSoakedPackages reads the packages that have soaked on the cluster. If they differ from those that the upgrade
-// installed, stale gives the reason.
-func (w *worker) readSoakedPackages(
-	ctx context.Context, green schedule.Green, record soak.Record,
-) (states map[string]packages.State, stale string, err error) {
-	if green.Versions == "" {
-		return nil, "the upgrade of cluster " + w.sch.Cluster + " has recorded no package versions", nil
-	}
-	states, err = w.readPackages(ctx, w.sch.Cluster)
-	if err != nil || versionsOf(states).Fingerprint() == green.Versions {
-		return states, "", err
-	}
-	stale = "the packages or running kernels of cluster " + w.sch.Cluster + " have changed since the cluster was upgraded"
-	if record.Fingerprint != green.Versions {
-		return nil, stale, nil
-	}
-	maps.DeleteFunc(states, func(node string, _ packages.State) bool { // it has missed the upgrade, and catches up later
-		return record.Installed.Kernels[node] == "" && w.mayBeOffline(w.sch.Cluster, node)
-	})
-	if len(states) == 0 {
-		return nil, stale, nil
-	}
-	var now soak.Installed
-	for node, s := range states {
-		now.Add(node, s.Boot.Running, s.Versions)
-		maps.DeleteFunc(s.Versions, func(name, _ string) bool { return record.Installed.Packages[name] == nil })
-	}
-	const named = 3
-	changes := record.Installed.Changes(now)
-	if len(changes) == 0 {
-		return states, "", nil
-	}
-	if len(changes) > named {
-		changes = append(changes[:named], fmt.Sprintf("and %d more", len(changes)-named))
-	}
-	return nil, stale + " (now " + strings.Join(changes, ", ") + ")", nil
 }

@@ -15,56 +15,51 @@ import (
 	"github.com/pxrun/pxrun/internal/app/schedule"
 )
 
-// soakAlertID returns the message ID for a hold. All controllers and later scheduled runs compute the same ID, so the
-// hold is notified once.
-func soakAlertID(h schedule.Hold) string {
-	return fmt.Sprintf("%s%s/%.8x", monitorPrefix, h.By.Name, sha256.Sum256([]byte(h.Reason)))
-}
-
-func hasMessage(b *schedule.Board, id string) bool {
-	return b.Outbox.Reached(id) || slices.ContainsFunc(b.Outbox.Waiting, func(i outbox.Item) bool { return i.ID == id })
-}
+// The soak monitor (soak_monitor.go) checks an upgraded cluster every minute while other clusters wait for it. This
+// file notifies the user when the monitor finds a fault: the cluster is unreachable, or has an incident such as a
+// crashed guest. The alert says that the next cluster is on hold, and how to continue. The monitor's state remembers
+// the alert between checks.
 
 // updateSoakAlert notifies the first fault of a soak, and the first permanent fault. A crash loop thus sends one
 // message.
-func (w *worker) updateSoakAlert(ctx context.Context, m schedule.Member, state *soakMonitorState) {
+func (w *worker) updateSoakAlert(ctx context.Context, soaking schedule.Member, state *soakMonitorState) {
 	switch {
-	case !hasFault(m):
+	case !hasFault(soaking):
 		w.clearSoakAlert(ctx, state)
-	case state.Message == "", hasPermanentFault(m) && !state.Final:
-		w.sendSoakAlert(ctx, m, state)
+	case state.Message == "", hasPermanentFault(soaking) && !state.Final:
+		w.sendSoakAlert(ctx, soaking, state)
 	}
 }
 
 // sendSoakAlert posts the alert on the board of the first waiting cluster, because the soaking cluster may be down.
-func (w *worker) sendSoakAlert(ctx context.Context, m schedule.Member, state *soakMonitorState) {
-	next := w.newWorker(w.awaitingSoak(w.sch)[0], nil)
-	defer next.board.close()
-	hold := schedule.IncidentsOf(m.Cluster, m.Incidents)
-	if m.Unread != "" {
-		hold = schedule.UnreadableHold(m.Cluster)
+func (w *worker) sendSoakAlert(ctx context.Context, soaking schedule.Member, state *soakMonitorState) {
+	waiting := w.newWorker(w.awaitingSoak(w.sch)[0], nil)
+	defer waiting.board.Close()
+	hold := schedule.IncidentsOf(soaking.Cluster, soaking.Incidents)
+	if soaking.Unread != "" {
+		hold = schedule.UnreadableHold(soaking.Cluster)
 	}
 	hold.By = w.sch
-	hold.Of = next.sch
-	message := next.soakAlert(m, hold)
+	hold.Of = waiting.sch
+	message := waiting.soakAlert(soaking, hold)
 	message.ID = soakAlertID(hold)
-	err := next.updateAndNotify(ctx, func(b *schedule.Board, _ time.Time, post postFunc) error {
-		history := b.Entry(next.sch.Name).History
+	err := waiting.updateAndNotify(ctx, func(b *schedule.Board, _ time.Time, post postFunc) error {
+		history := b.Entry(waiting.sch.Name).History
 		if len(history) == 0 || history[len(history)-1].Reason != hold.Reason { // else a scheduled run has reported it
 			post(message)
 		}
 		return nil
 	})
 	if err != nil {
-		next.postLocally(message)
+		waiting.postLocally(message)
 	}
-	next.outbox.Flush(ctx)
+	waiting.outbox.Flush(ctx)
 	state.Message = message.ID
-	state.Board = next.sch.Name
-	state.Final = hasPermanentFault(m)
+	state.Board = waiting.sch.Name
+	state.Final = hasPermanentFault(soaking)
 }
 
-// soakAlert is the message of a hold on the worker's schedule.
+// soakAlert builds the message that the worker's schedule is on hold because of the soaking cluster.
 func (w *worker) soakAlert(soaking schedule.Member, hold schedule.Hold) notify.Message {
 	r := schedule.Rollout{soaking}
 	if w.sch.Wave != nil {
@@ -75,18 +70,30 @@ func (w *worker) soakAlert(soaking schedule.Member, hold schedule.Hold) notify.M
 	return notify.Message{Moment: event.MomentAttention, Subject: w.subject("is on hold"), Body: w.controller.Secrets.Redact(strings.Join(lines, "\n"))}
 }
 
-// clearSoakAlert forgets the message of a fault that is over, so that its return is notified.
+// clearSoakAlert removes the alert of a fault that is over from the sent messages, so that the fault is notified again
+// if it returns.
 func (w *worker) clearSoakAlert(ctx context.Context, state *soakMonitorState) {
 	if state.Message == "" {
 		return
 	}
 	if sch, err := w.findSchedule(state.Board); err == nil {
 		st := w.openBoard(sch.Cluster)
-		defer st.close()
-		_ = st.update(ctx, func(b *schedule.Board, _ time.Time) error { // an error only suppresses a second alert for the same fault
+		defer st.Close()
+		_ = st.Update(ctx, func(b *schedule.Board, _ time.Time) error { // an error only suppresses a second alert for the same fault
 			maps.DeleteFunc(b.Outbox.Sent, func(key string, _ time.Time) bool { return strings.HasPrefix(key, state.Message+" ") })
 			return nil
 		})
 	}
 	state.Message = ""
+}
+
+// soakAlertID returns the message ID for a hold. All controllers and later scheduled runs compute the same ID, so the
+// hold is notified once.
+func soakAlertID(h schedule.Hold) string {
+	return fmt.Sprintf("%s%s/%.8x", monitorPrefix, h.By.Name, sha256.Sum256([]byte(h.Reason)))
+}
+
+// hasMessage reports whether a message was delivered or waits in the board's outbox.
+func hasMessage(b *schedule.Board, id string) bool {
+	return b.Outbox.Reached(id) || slices.ContainsFunc(b.Outbox.Waiting, func(i outbox.Item) bool { return i.ID == id })
 }

@@ -15,8 +15,13 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
+// A soak is the time for which an upgraded cluster is watched before other clusters get the same update. It can last
+// for days, so the soak monitor checks the cluster at every tick of the timer, and notifies a fault at once. A fault
+// is an unreachable cluster or an incident, such as a crashed guest. Each check is a new process, which calls
+// monitorSoak and keeps its state in a local file, the job's cursor.
+
 const (
-	// monitorPrefix marks the names of internal jobs. No schedule can have a name with this prefix.
+	// monitorPrefix begins the names of these jobs. The site's own schedules cannot have such a name.
 	monitorPrefix = "soak@"
 	// confirmAfter is the delay before a second check, which must confirm a fault that may be temporary.
 	confirmAfter = 20 * time.Second
@@ -35,6 +40,99 @@ type soakMonitorState struct {
 	Message string `json:"message,omitempty"`
 	Board   string `json:"board,omitempty"`
 	Final   bool   `json:"final,omitempty"`
+}
+
+// monitorSoak runs with every tick during a soak. Otherwise it runs hourly, for a soak that another machine has begun.
+func (s *Scheduler) monitorSoak(ctx context.Context, dir string, job schedule.Schedule) error {
+	sch, err := s.findSchedule(strings.TrimPrefix(job.Name, monitorPrefix))
+	if err != nil {
+		return err
+	}
+	progress, err := loadCursor(dir, job, s.controller.Now())
+	if err != nil {
+		return err
+	}
+	w := s.newWorker(sch, nil)
+	defer w.board.Close()
+	began := s.controller.Now()
+	cluster := w.checkSoak(ctx, &progress.Soak)
+	mayBeTemporary := hasFault(cluster) && !hasPermanentFault(cluster)
+	if mayBeTemporary && progress.Soak.Message == "" { // confirm it before the first alert
+		if err := wait.Sleep(ctx, confirmAfter-s.controller.Now().Sub(began)); err != nil {
+			return err
+		}
+		cluster = w.checkSoak(ctx, &progress.Soak)
+	}
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	soaking := cluster.Now.Before(progress.Soak.Until)
+	if soaking {
+		w.updateSoakAlert(ctx, cluster, &progress.Soak)
+	}
+	pause := reviewEvery
+	if soaking || cluster.Claim.Live(cluster.Now) {
+		pause = pollInterval // the next tick
+	}
+	progress.NotBefore = s.controller.Now().Add(pause)
+	return progress.save(dir, job.Name)
+}
+
+// checkSoak returns the state of the worker's cluster, with its faults in Unread and Incidents. Outside a soak it
+// reads only the board, and finds no fault.
+func (w *worker) checkSoak(ctx context.Context, state *soakMonitorState) schedule.Member {
+	m := w.readMember(ctx)
+	if end := w.soakEnd(m); m.Unread == "" && !end.Equal(state.Until) { // a soak has begun or was cut short
+		w.clearSoakAlert(ctx, state)
+		*state = soakMonitorState{Until: end}
+	}
+	if !m.Now.Before(state.Until) {
+		m.Unread = ""
+		return m
+	}
+	if m.Unread != "" {
+		return m
+	}
+	open, err := w.openIncidents(ctx, m)
+	if err != nil {
+		m.Unread = oneLine(transport.Explain(err))
+		return m
+	}
+	if !slices.ContainsFunc(open, incident.Incident.Routine) {
+		state.RoutineSince = time.Time{}
+	} else if state.RoutineSince.IsZero() {
+		state.RoutineSince = m.Now
+	}
+	lasted := m.Now.Sub(state.RoutineSince) >= routineFor
+	m.Incidents = lists.Filter(open, func(i incident.Incident) bool { return lasted || !i.Routine() })
+	return m
+}
+
+// openIncidents returns the cluster's open incidents. It also stores them on the cluster, so that the hold remains
+// after a fault that leaves no trace, such as a paused VM.
+func (w *worker) openIncidents(ctx context.Context, m schedule.Member) ([]incident.Incident, error) {
+	record, err := w.readSoakRecord(ctx, m, readWrite)
+	if err != nil {
+		return nil, err
+	}
+	found := soak.Open(w.incidentsSinceUpgrade(ctx, m, record, readWrite), w.policy(m.Cluster))
+	resolved := w.soakStore().Resolved(ctx, record.Open, found)
+	record.Open = incident.Without(record.Open, resolved)
+	if len(found)+len(resolved) > 0 {
+		err = w.soakStore().Update(ctx, func(stored *soak.Record) {
+			if stored.Run == record.Run {
+				stored.Open = incident.Without(stored.Open, resolved)
+				stored.Remember(found, false)
+			}
+		})
+	}
+	return soak.Open(record.With(found), w.incidentPolicy(m.Cluster, w.awaitingSoak(w.sch)[0])), err
+}
+
+func hasFault(m schedule.Member) bool { return m.Unread != "" || len(m.Incidents) > 0 }
+
+func hasPermanentFault(m schedule.Member) bool {
+	return slices.ContainsFunc(m.Incidents, func(i incident.Incident) bool { return !i.MayPass() })
 }
 
 func isMonitor(sch schedule.Schedule) bool { return strings.HasPrefix(sch.Name, monitorPrefix) }
@@ -58,12 +156,12 @@ func (s *Scheduler) isMonitored(sch schedule.Schedule) bool {
 	return len(s.doc.Notifies) > 0 && len(s.awaitingSoak(sch)) > 0
 }
 
-// awaitingSoak are the schedules that wait for the soak of another.
+// awaitingSoak returns the schedules that wait for the soak of sch: later waves, and those whose after block names it.
 func (s *Scheduler) awaitingSoak(sch schedule.Schedule) (all []schedule.Schedule) {
-	passed := false // the schedules of a family are in the order of their waves
+	reachedOwnWave := false // the schedules of a family are in the order of their waves
 	for _, d := range s.doc.Schedules {
-		passed = passed || (d.Name == sch.Name && sch.Wave != nil)
-		laterWave := passed && d.Family == sch.Family && d.Wave != sch.Wave
+		reachedOwnWave = reachedOwnWave || (d.Name == sch.Name && sch.Wave != nil)
+		laterWave := reachedOwnWave && d.Family == sch.Family && d.Wave != sch.Wave
 		if (laterWave && sch.Wave.Soak > 0) || waitsForSoakOf(d.Schedule, sch) {
 			all = append(all, d.Schedule)
 		}
@@ -102,95 +200,4 @@ func (w *worker) wakeMonitor() {
 	if err := errors.Join(err, c.save(dir, job.Name)); err != nil {
 		w.controller.View.Warn("the health checks during the soak may start an hour late: " + err.Error())
 	}
-}
-
-// monitorSoak runs with every tick during a soak. Otherwise it runs hourly, for a soak that another machine has begun.
-func (s *Scheduler) monitorSoak(ctx context.Context, dir string, job schedule.Schedule) error {
-	sch, err := s.findSchedule(strings.TrimPrefix(job.Name, monitorPrefix))
-	if err != nil {
-		return err
-	}
-	c, err := loadCursor(dir, job, s.controller.Now())
-	if err != nil {
-		return err
-	}
-	w := s.newWorker(sch, nil)
-	defer w.board.close()
-	began := s.controller.Now()
-	m := w.checkSoak(ctx, &c.Soak)
-	if hasFault(m) && !hasPermanentFault(m) && c.Soak.Message == "" {
-		if err := wait.Sleep(ctx, confirmAfter-s.controller.Now().Sub(began)); err != nil {
-			return err
-		}
-		m = w.checkSoak(ctx, &c.Soak)
-	}
-	if ctx.Err() != nil {
-		return context.Cause(ctx)
-	}
-	soaking := m.Now.Before(c.Soak.Until)
-	if soaking {
-		w.updateSoakAlert(ctx, m, &c.Soak)
-	}
-	pause := reviewEvery
-	if soaking || m.Claim.Live(m.Now) {
-		pause = pollInterval // the next tick
-	}
-	c.NotBefore = s.controller.Now().Add(pause)
-	return c.save(dir, job.Name)
-}
-
-func hasFault(m schedule.Member) bool { return m.Unread != "" || len(m.Incidents) > 0 }
-
-func hasPermanentFault(m schedule.Member) bool {
-	return slices.ContainsFunc(m.Incidents, func(i incident.Incident) bool { return !i.MayPass() })
-}
-
-// checkSoak reads the worker's cluster and no other. Outside a soak it reads only the board, and finds no fault.
-func (w *worker) checkSoak(ctx context.Context, state *soakMonitorState) schedule.Member {
-	m := w.readMember(ctx)
-	if end := w.soakEnd(m); m.Unread == "" && !end.Equal(state.Until) {
-		w.clearSoakAlert(ctx, state)
-		*state = soakMonitorState{Until: end}
-	}
-	if !m.Now.Before(state.Until) {
-		m.Unread = ""
-		return m
-	}
-	if m.Unread != "" {
-		return m
-	}
-	open, err := w.openIncidents(ctx, m)
-	if err != nil {
-		m.Unread = oneLine(transport.Explain(err))
-		return m
-	}
-	if !slices.ContainsFunc(open, incident.Incident.Routine) {
-		state.RoutineSince = time.Time{}
-	} else if state.RoutineSince.IsZero() {
-		state.RoutineSince = m.Now
-	}
-	lasted := m.Now.Sub(state.RoutineSince) >= routineFor
-	m.Incidents = lists.Filter(open, func(i incident.Incident) bool { return lasted || !i.Routine() })
-	return m
-}
-
-// openIncidents returns the cluster's open incidents. It also stores them on the cluster, so that the hold remains
-// after a fault that leaves no trace, such as a paused VM.
-func (w *worker) openIncidents(ctx context.Context, m schedule.Member) ([]incident.Incident, error) {
-	record, err := w.readSoakRecord(ctx, m, true)
-	if err != nil {
-		return nil, err
-	}
-	found := soak.Open(w.incidentsSinceUpgrade(ctx, m, record, true), w.policy(m.Cluster))
-	resolved := w.soakStore().Resolved(ctx, record.Open, found)
-	record.Open = incident.Without(record.Open, resolved)
-	if len(found)+len(resolved) > 0 {
-		err = w.soakStore().Update(ctx, func(stored *soak.Record) {
-			if stored.Run == record.Run {
-				stored.Open = incident.Without(stored.Open, resolved)
-				stored.Remember(found, false)
-			}
-		})
-	}
-	return soak.Open(record.With(found), w.incidentPolicy(m.Cluster, w.awaitingSoak(w.sch)[0])), err
 }

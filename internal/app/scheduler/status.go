@@ -14,9 +14,6 @@ import (
 	"github.com/sourcegraph/conc/pool"
 )
 
-// maxConnections bounds how many hosts are asked at once.
-const maxConnections = 32
-
 // Status is a schedule with its state on the cluster.
 type Status struct {
 	schedule.Schedule
@@ -51,38 +48,44 @@ func (s *Scheduler) List(ctx context.Context, names ...string) ([]Status, error)
 	}
 	p := pool.New().WithMaxGoroutines(maxConnections)
 	for cluster, statuses := range byCluster {
-		p.Go(func() {
-			st := s.openBoard(cluster)
-			defer st.close()
-			b, now, err := st.read(ctx)
-			if err != nil {
-				b = &schedule.Board{}
-			}
-			undelivered := s.controller.Outbox(s.doc, s.site, cluster, nil).Waiting(b.Outbox)
-			for _, status := range statuses {
-				status.Err, status.Undelivered = err, undelivered
-				local := s.controller.ScheduleMemory(s.site, status.Name)
-				if err != nil {
-					status.Success = status.CountLost(local.Board(status.Name), local, status.Now, schedule.SkipPlanned)
-					status.Problem = s.stalledFinding(status.Schedule, status.Success, nil)
-					continue
-				}
-				status.Found = driftOf(b, status.Schedule)
-				e := b.Entry(status.Name)
-				record := s.readUnfinishedRun(ctx, status.Schedule, e, now)
-				if o, ok := resumedOutcome(record); ok {
-					e.Amend(o)
-				} else if record != nil && record.State == journal.Running && len(record.Resumed) > 0 {
-					status.Resuming = record.LastBy()
-				}
-				status.Success = status.CountLost(b, local, now, schedule.SkipPlanned)
-				status.Problem = s.stalledFinding(status.Schedule, status.Success, e)
-				status.Entry, status.Now, status.Asks = *e, now, s.readOpenQuestion(ctx, status.Schedule, e.Claim, now)
-			}
-		})
+		p.Go(func() { s.readStatuses(ctx, cluster, statuses) })
 	}
 	p.Wait()
 	return all, err
+}
+
+// readStatuses fills in the statuses of one cluster's schedules from its board. If the board cannot be read, it uses
+// what this machine remembers.
+func (s *Scheduler) readStatuses(ctx context.Context, cluster string, statuses []*Status) {
+	store := s.openBoard(cluster)
+	defer store.Close()
+	b, now, err := store.Read(ctx)
+	if err != nil {
+		b = &schedule.Board{}
+	}
+	undelivered := s.controller.Outbox(s.doc, s.site, cluster, nil).Waiting(b.Outbox)
+	for _, status := range statuses {
+		status.Err, status.Undelivered = err, undelivered
+		memory := s.controller.ScheduleMemory(s.site, status.Name)
+		if err != nil {
+			status.Success = status.CountLost(memory.Board(status.Name), memory, status.Now, schedule.SkipPlanned)
+			status.Problem = s.stalledFinding(status.Schedule, status.Success, nil)
+			continue
+		}
+		status.Found = driftOf(b, status.Schedule)
+		entry := b.Entry(status.Name)
+		record := s.readUnfinishedRun(ctx, status.Schedule, entry, now)
+		if o, ok := resumedOutcome(record); ok {
+			entry.Amend(o)
+		} else if record != nil && record.State == journal.Running && len(record.Resumed) > 0 {
+			status.Resuming = record.LastBy()
+		}
+		status.Success = status.CountLost(b, memory, now, schedule.SkipPlanned)
+		status.Problem = s.stalledFinding(status.Schedule, status.Success, entry)
+		status.Entry = *entry
+		status.Now = now
+		status.Asks = s.readOpenQuestion(ctx, status.Schedule, entry.Claim, now)
+	}
 }
 
 // readOpenQuestion returns the question that a claimed run waits on; "" if there is none, or the record cannot be
@@ -100,7 +103,7 @@ func (s *Scheduler) readOpenQuestion(ctx context.Context, sch schedule.Schedule,
 // State is one word for the state of the schedule, and a phrase with the details.
 func (s Status) State() (word, detail string) {
 	due, overdue := s.OverdueRun(&s.Entry, s.Success, s.Now)
-	switch q := s.Question; {
+	switch approval := s.Question; {
 	case s.Err != nil:
 		return "unknown", transport.Explain(s.Err)
 	case s.Claim.Live(s.Now) && s.Asks != "":
@@ -120,11 +123,11 @@ func (s Status) State() (word, detail string) {
 	case s.Obstacle != nil:
 		return "blocked", s.Stamp(s.Obstacle.Due) + " has not started: " + oneLine(s.Obstacle.Reason)
 	case s.AwaitsApproval():
-		return "waiting", "waiting for an approval until " + s.Stamp(q.Until)
-	case q != nil && q.Yes:
-		return "approved", s.Stamp(q.Due) + " is approved by " + q.By
-	case q != nil && q.By != "":
-		return "rejected", s.Stamp(q.Due) + " is rejected by " + q.By
+		return "waiting", "waiting for an approval until " + s.Stamp(approval.Until)
+	case approval != nil && approval.Yes:
+		return "approved", s.Stamp(approval.Due) + " is approved by " + approval.By
+	case approval != nil && approval.By != "":
+		return "rejected", s.Stamp(approval.Due) + " is rejected by " + approval.By
 	case overdue:
 		return "overdue", s.Stamp(due) + " has not started yet"
 	}

@@ -11,6 +11,11 @@ import (
 	"github.com/pxrun/pxrun/internal/pve"
 )
 
+// A schedule can go without success for weeks although no run fails, for example if every run is skipped. The board
+// therefore counts each schedule's lost runs: those that were due since its last success (schedule.Success). With too
+// many, the schedule is stalled, and the user is notified every week. Each machine keeps a copy of the count
+// (schedule.Memory), in case the board cannot be read.
+
 // successCheck is the result of the check of a schedule's last success.
 type successCheck struct {
 	count schedule.Success
@@ -27,18 +32,19 @@ func (w *worker) checkSuccess(b *schedule.Board, now time.Time, post postFunc, c
 	if !w.hasSchedule(w.sch.Name, w.sch.Cluster) || !w.sch.Enabled {
 		return successCheck{}, change()
 	}
-	local := w.controller.ScheduleMemory(w.site, w.sch.Name)
-	b.SetSuccess(w.sch.Name, w.sch.CountLost(b, local, now, schedule.SkipPlanned))
+	memory := w.controller.ScheduleMemory(w.site, w.sch.Name)
+	b.SetSuccess(w.sch.Name, w.sch.CountLost(b, memory, now, schedule.SkipPlanned))
 	if err := change(); err != nil {
 		return successCheck{}, err
 	}
 	e := b.Entry(w.sch.Name)
-	check := successCheck{count: w.sch.CountLost(b, local, now, w.classifySkip()), pause: e.Pause}
-	if f := w.stalledFinding(w.sch, check.count, e); f != nil && f.Accepted == "" {
-		check.problem = f.Saw
-		if check.notified = check.count.NeedsNotice(e, now); check.notified {
+	check := successCheck{count: w.sch.CountLost(b, memory, now, w.classifySkip()), pause: e.Pause}
+	if stalled := w.stalledFinding(w.sch, check.count, e); stalled != nil && stalled.Accepted == "" {
+		check.problem = stalled.Saw
+		check.notified = check.count.NeedsNotice(e, now)
+		if check.notified {
 			check.count.Notified = now.UTC()
-			post(w.stalledMessage(*f, now))
+			post(w.stalledMessage(*stalled, now))
 		}
 	}
 	b.SetSuccess(w.sch.Name, check.count)
@@ -58,28 +64,28 @@ func (s *Scheduler) stalledFinding(sch schedule.Schedule, count schedule.Success
 // classifySkip decides whether the run that the worker has skipped counts as lost. Waiting for another wave does not
 // count, because that wave's schedule has its own check.
 func (w *worker) classifySkip() schedule.Skip {
-	p := w.skippedByWave
+	skip := w.skippedByWave
 	switch {
 	case w.inWaitingPeriod:
 		return schedule.SkipWaiting
-	case p == nil:
+	case skip == nil:
 		return schedule.SkipLost
-	case p.heldUntilDate():
-	case p.Held() && p.rollout.First(schedule.Member{Schedule: w.sch}):
+	case skip.heldUntilDate(): // the user has planned this wait
+	case skip.Held() && skip.rollout.First(schedule.Member{Schedule: w.sch}):
 		return schedule.SkipLost
-	case p.Held(): // a later wave may have many start times on one day
+	case skip.Held(): // a later wave may have many start times on one day
 		return schedule.SkipWaiting
 	}
-	if slices.ContainsFunc(p.rollout, func(m schedule.Member) bool { return m.Name == w.sch.Name && p.rollout.Stage(m).Done() }) {
+	if slices.ContainsFunc(skip.rollout, func(m schedule.Member) bool { return m.Name == w.sch.Name && skip.rollout.Stage(m).Done() }) {
 		return schedule.SkipUpToDate
 	}
 	return schedule.SkipPlanned
 }
 
 // heldUntilDate reports whether the hold is a pause with an end.
-func (p *waveSkip) heldUntilDate() bool {
-	return p.Hold.Cause == schedule.Paused && slices.ContainsFunc(p.rollout, func(m schedule.Member) bool {
-		return m.Name == p.Hold.By.Name && !m.Pause.Endless()
+func (skip *waveSkip) heldUntilDate() bool {
+	return skip.Hold.Cause == schedule.Paused && slices.ContainsFunc(skip.rollout, func(m schedule.Member) bool {
+		return m.Name == skip.Hold.By.Name && !m.Pause.Endless()
 	})
 }
 
@@ -91,28 +97,29 @@ func (w *worker) stalledMessage(f pve.Finding, now time.Time) notify.Message {
 
 // rememberCheck copies the result to this machine, if a timer runs here.
 func (w *worker) rememberCheck(name string, check successCheck) {
-	local := w.controller.ScheduleMemory(w.site, name)
-	if local.Timing == "" || local.Timing != check.count.Timing {
+	memory := w.controller.ScheduleMemory(w.site, name)
+	if memory.Timing == "" || memory.Timing != check.count.Timing {
 		return
 	}
-	local.Success = check.count
-	local.Pause = check.pause
-	if err := w.controller.SaveScheduleMemory(w.site, name, local); err != nil {
+	memory.Success = check.count
+	memory.Pause = check.pause
+	if err := w.controller.SaveScheduleMemory(w.site, name, memory); err != nil {
 		w.controller.View.Warn("cannot save the schedule's last success in the state folder: " + err.Error())
 	}
 }
 
-// shareCounts starts the count of new schedules on the board, so that every machine sees a first run that never starts.
-// It also copies the pauses to this machine, in case the cluster is switched off during a pause.
+// shareCounts is called by the hourly review of a cluster. It starts the count of new schedules on the board, so that
+// every machine notices a first run that never starts. It also copies the pauses to this machine, in case the cluster
+// is switched off during a pause.
 func (w *worker) shareCounts(b *schedule.Board, now time.Time) {
 	for _, d := range w.doc.Schedules {
 		if !d.Enabled || d.Cluster != w.sch.Cluster {
 			continue
 		}
-		local := w.controller.ScheduleMemory(w.site, d.Name)
+		memory := w.controller.ScheduleMemory(w.site, d.Name)
 		if b.Success(d.Name).Timing == "" {
-			b.SetSuccess(d.Name, d.CountLost(b, local, now, schedule.SkipPlanned))
+			b.SetSuccess(d.Name, d.CountLost(b, memory, now, schedule.SkipPlanned))
 		}
-		w.rememberCheck(d.Name, successCheck{count: local.Success, pause: b.Entry(d.Name).Pause})
+		w.rememberCheck(d.Name, successCheck{count: memory.Success, pause: b.Entry(d.Name).Pause})
 	}
 }

@@ -13,13 +13,17 @@ import (
 	"github.com/pxrun/pxrun/runbooks"
 )
 
-// watchPrefix marks the names of internal jobs. No schedule can have a name with this prefix.
+// A schedule's own process normally counts the lost runs (due, but not successful), and notifies the user if there are
+// too many. But that process may hang, crash, or fail to reach the cluster. The timer therefore starts a separate
+// watch job, which repeats the count and reports a run that has outlasted its time window. The schedule's memory, a
+// local copy of its state on the board, tells a tick when that job is due.
+
+// watchPrefix begins the names of these jobs. The site's own schedules cannot have such a name.
 const watchPrefix = "watch@"
 
 func isWatch(sch schedule.Schedule) bool { return strings.HasPrefix(sch.Name, watchPrefix) }
 
-// watchJob is the job that checks a schedule's last success when the schedule's own process does not: that process may
-// hang, crash, or fail to reach the cluster.
+// watchJob returns the watch job of a schedule.
 func watchJob(d runbooks.Schedule) schedule.Schedule {
 	return schedule.Schedule{Name: watchPrefix + d.Name, Cluster: d.Cluster, Location: time.UTC}
 }
@@ -30,15 +34,15 @@ func (s *Scheduler) watchJobs() []schedule.Schedule { return lists.Map(s.doc.Sch
 func (s *Scheduler) dueWatches(now time.Time) (due []schedule.Schedule, err error) {
 	for _, d := range s.doc.Schedules {
 		old := s.controller.ScheduleMemory(s.site, d.Name)
-		local := d.Remember(old, now.Add(-firstLookBack))
-		if local != old {
-			err = errors.Join(err, s.controller.SaveScheduleMemory(s.site, d.Name, local))
+		memory := d.Remember(old, now.Add(-firstLookBack))
+		if memory != old {
+			err = errors.Join(err, s.controller.SaveScheduleMemory(s.site, d.Name, memory))
 		}
-		if f := s.stalledFinding(d.Schedule, local.Success, nil); f != nil && f.Accepted != "" {
-			local.Notified = now // no reminder is due
+		if stalled := s.stalledFinding(d.Schedule, memory.Success, nil); stalled != nil && stalled.Accepted != "" {
+			memory.Notified = now // no reminder is due
 		}
-		heard := len(s.doc.Notifies) > 0 || d.Ping != nil
-		if heard && d.CheckDue(local, now) {
+		hasRecipients := len(s.doc.Notifies) > 0 || d.Ping != nil
+		if hasRecipients && d.CheckDue(memory, now) {
 			due = append(due, watchJob(d))
 		}
 	}
@@ -52,30 +56,30 @@ func (s *Scheduler) watchSuccess(ctx context.Context, job schedule.Schedule) err
 		return err
 	}
 	w := s.newWorker(sch, nil)
-	defer w.board.close()
+	defer w.board.Close()
 	began := s.controller.Now()
 	ended := sch.LastEnded(s.controller.ScheduleMemory(s.site, sch.Name), began)
-	unread := w.checkOnBoard(ctx, ended)
-	for unread != nil && s.controller.Now().Sub(began) < pollLimit { // this machine may have just started
+	boardErr := w.checkOnBoard(ctx, ended)
+	for boardErr != nil && s.controller.Now().Sub(began) < pollLimit { // this machine may have just started
 		if err := wait.Sleep(ctx, schedule.RenewEvery); err != nil {
 			return err
 		}
-		unread = w.checkOnBoard(ctx, ended)
+		boardErr = w.checkOnBoard(ctx, ended)
 	}
-	local := s.controller.ScheduleMemory(s.site, sch.Name)
-	if unread != nil {
-		local.Success = w.checkFromMemory(local, unread)
+	memory := s.controller.ScheduleMemory(s.site, sch.Name)
+	if boardErr != nil {
+		memory.Success = w.checkFromMemory(memory, boardErr)
 	}
-	local.Checked = began.UTC()
-	err = s.controller.SaveScheduleMemory(s.site, sch.Name, local)
+	memory.Checked = began.UTC()
+	err = s.controller.SaveScheduleMemory(s.site, sch.Name, memory)
 	if w.outbox.Due() {
 		w.outbox.Flush(ctx)
 	}
 	return err
 }
 
-// checkOnBoard checks the last success, which updateAndNotify does on every update, and reports a run that overruns.
-// ended is the due time whose window has just ended, or zero.
+// checkOnBoard updates the board, which counts the lost runs as every updateAndNotify does, and reports a run that
+// overruns. ended is the due time whose window has just ended, or zero.
 func (w *worker) checkOnBoard(ctx context.Context, ended time.Time) error {
 	if err := w.refreshOutcome(ctx); err != nil {
 		return err
@@ -88,13 +92,13 @@ func (w *worker) checkOnBoard(ctx context.Context, ended time.Time) error {
 
 // checkFromMemory counts the lost runs from local state when the board cannot be read. It sends no ping, because
 // another controller may reach the cluster and succeed.
-func (w *worker) checkFromMemory(local schedule.Memory, cause error) schedule.Success {
+func (w *worker) checkFromMemory(memory schedule.Memory, cause error) schedule.Success {
 	now := w.controller.Now()
-	b := local.Board(w.sch.Name)
-	count := w.sch.CountLost(b, local, now, schedule.SkipPlanned)
-	if f := w.stalledFinding(w.sch, count, nil); f != nil && f.Accepted == "" && count.NeedsNotice(b.Entry(w.sch.Name), now) {
+	b := memory.Board(w.sch.Name)
+	count := w.sch.CountLost(b, memory, now, schedule.SkipPlanned)
+	if stalled := w.stalledFinding(w.sch, count, nil); stalled != nil && stalled.Accepted == "" && count.NeedsNotice(b.Entry(w.sch.Name), now) {
 		count.Notified = now.UTC()
-		m := w.stalledMessage(*f, now)
+		m := w.stalledMessage(*stalled, now)
 		m.Body += "\n" + transport.Explain(cause)
 		w.postLocally(m)
 	}
@@ -104,18 +108,19 @@ func (w *worker) checkFromMemory(local schedule.Memory, cause error) schedule.Su
 // reportOverrun posts that a run is still in progress at the end of its own window, or of the window of a later run.
 // The later run gets its outcome when the schedule's process is free again; the outbox then drops the repeated message.
 func (w *worker) reportOverrun(e *schedule.Entry, ended, now time.Time, post postFunc) {
-	c := e.Claim
-	if ended.IsZero() || !c.Live(now) || c.StartedBy != "" || w.sch.Drift {
+	claim := e.Claim
+	runsUnattended := claim.Live(now) && startedByTimer(*claim)
+	if ended.IsZero() || !runsUnattended || w.sch.Drift {
 		return
 	}
-	reason := "the run that was due " + w.sch.Stamp(c.Due) + " is still in progress on " + c.Controller
-	pastDeadline := !c.Deadline.IsZero() && now.After(c.Deadline)
+	reason := "the run that was due " + w.sch.Stamp(claim.Due) + " is still in progress on " + claim.Controller
+	pastDeadline := !claim.Deadline.IsZero() && now.After(claim.Deadline)
 	switch {
-	case !ended.After(c.Due):
+	case !ended.After(claim.Due): // the run's own window has ended
 		if pastDeadline {
-			post(w.lateMessage(c.Due, "it is still in progress on "+c.Controller))
+			post(w.lateMessage(claim.Due, "it is still in progress on "+claim.Controller))
 		}
-	case w.sch.Blocked(e, ended) != "":
+	case w.sch.Blocked(e, ended) != "": // the later run would not have started anyway
 	case w.sch.Wave != nil && !pastDeadline: // the further start times of a wave are only chances to begin
 	case w.sch.TooLate(ended, now):
 		m := w.outcomeMessage(schedule.Outcome{Firing: schedule.Firing{Due: ended}, Status: schedule.LeftOut}, "")

@@ -11,6 +11,11 @@ import (
 	"github.com/pxrun/pxrun/internal/base/wait"
 )
 
+// In an upgrade in waves, each cluster has its own worker, and nothing coordinates them centrally. A worker that has
+// claimed its run polls the boards of all clusters (a schedule.Rollout), and Rollout.Turn says whether it may start.
+// It may have to wait for running upgrades (Turn.Soon), for the end of the soak in which an earlier wave is watched
+// (Turn.Until), or for a person to resolve a problem (Turn.Hold).
+
 // waveSkip describes why the waves did not let a claimed run start.
 type waveSkip struct {
 	schedule.Turn
@@ -34,27 +39,27 @@ func (w *worker) awaitWaveStart(ctx context.Context, claim schedule.Claim) error
 			return err
 		}
 	}
-	patience := schedule.Patience{Began: w.controller.Now(), Window: claim.Deadline, Unattended: claim.StartedBy == ""}
+	patience := schedule.Patience{Began: w.controller.Now(), Window: claim.Deadline, Unattended: startedByTimer(claim)}
 	// Each cluster polls at a different interval, so that two clusters that collided do not collide again.
 	offset := time.Duration(w.memberIndex()+1) * time.Second
-	shown := ""
-	soaking := false
+	lastReason := ""
+	waitedForSoak := false
 	for {
-		r := w.readRollout(ctx, w.members)
-		turn, err := w.tryWaveStart(ctx, r, claim.Deadline, shown)
+		rollout := w.readRollout(ctx, w.members)
+		turn, err := w.tryWaveStart(ctx, rollout, claim.Deadline, lastReason)
 		if err != nil || turn.Reason == "" {
 			return err
 		}
 		pause := patience.Pause(turn, w.controller.Now())
-		if pause == 0 {
-			w.skippedByWave = w.newWaveSkip(r, turn, claim.Deadline)
-			w.skippedByWave.endedSoak = soaking && turn.Held()
+		if pause == 0 { // give up waiting
+			w.skippedByWave = w.newWaveSkip(rollout, turn, claim.Deadline)
+			w.skippedByWave.endedSoak = waitedForSoak && turn.Held()
 			return nil
 		}
-		soaking = soaking || !turn.Until.IsZero()
-		if turn.Reason != shown {
+		waitedForSoak = waitedForSoak || !turn.Until.IsZero()
+		if turn.Reason != lastReason {
 			w.controller.View.Info(w.sch.Cluster + " is waiting: " + turn.Reason)
-			shown = turn.Reason
+			lastReason = turn.Reason
 		}
 		if err := wait.Sleep(ctx, pause+offset); err != nil {
 			return err
@@ -62,67 +67,68 @@ func (w *worker) awaitWaveStart(ctx context.Context, claim schedule.Claim) error
 	}
 }
 
-// tryWaveStart enters the round if the cluster may start. Otherwise the result has a Reason. known is the reason from
+// tryWaveStart enters the round if the cluster may start. Otherwise the result has a Reason. lastReason is from
 // the previous attempt.
 func (w *worker) tryWaveStart(
-	ctx context.Context, r schedule.Rollout, window time.Time, known string,
+	ctx context.Context, rollout schedule.Rollout, windowEnd time.Time, lastReason string,
 ) (schedule.Turn, error) {
-	me := r[w.memberIndex()]
-	turn := r.Turn(me, w.selectedClusters)
-	finished := !r.First(me) && r.Stage(me).Done()
-	stillQueued := turn.Reason == known && (turn.Soon || turn.Held())
+	own := rollout[w.memberIndex()]
+	turn := rollout.Turn(own, w.selectedClusters)
+	finished := !rollout.First(own) && rollout.Stage(own).Done()
+	stillQueued := turn.Reason == lastReason && (turn.Soon || turn.Held())
 	if finished || stillQueued { // examining costs far more than reading
 		return turn, nil
 	}
-	leaders := w.examineClusters(ctx, r, true)
-	turn = r.Turn(me, w.selectedClusters)
+	firstWave := w.examineClusters(ctx, rollout, readWrite)
+	turn = rollout.Turn(own, w.selectedClusters)
 	if turn.Reason != "" {
 		return turn, nil
 	}
-	if !window.IsZero() && !w.controller.Now().Before(window) {
+	if !windowEnd.IsZero() && !w.controller.Now().Before(windowEnd) {
 		turn.Reason = "the time window ended before the upgrade could start"
 		return turn, nil
 	}
-	turn.Hold = w.checkApproval(ctx, r)
+	turn.Hold = w.checkApproval(ctx, rollout)
 	if turn.Held() {
 		turn.Reason = turn.Hold.Reason
 		return turn, nil
 	}
 	w.tested = nil
-	if !r.First(me) {
-		w.tested = w.testedFor(ctx, me.Cluster, leaders)
+	if !rollout.First(own) {
+		w.tested = w.testedFor(ctx, own.Cluster, firstWave)
 	}
-	entered, err := w.enterRound(ctx, r, turn.Round)
+	entered, err := w.enterRound(ctx, rollout, turn.Round)
 	if !entered {
 		turn.Reason, turn.Soon = "the upgrade of another cluster started at the same time", true
 	}
 	return turn, err
 }
 
-// newWaveSkip describes a wait that was given up. If that blocks the round, the result has a hold.
-func (w *worker) newWaveSkip(r schedule.Rollout, turn schedule.Turn, window time.Time) *waveSkip {
-	me := r[w.memberIndex()]
+// newWaveSkip describes a wait that the worker has given up. If that blocks the round, the result
+// has a hold.
+func (w *worker) newWaveSkip(rollout schedule.Rollout, turn schedule.Turn, windowEnd time.Time) *waveSkip {
+	own := rollout[w.memberIndex()]
 	switch {
 	case turn.Hold.Cause == schedule.Unapproved:
-		return &waveSkip{Turn: turn, rollout: r, reportsHold: true}
+		return &waveSkip{Turn: turn, rollout: rollout, reportsHold: true}
 	case turn.Held():
-		return &waveSkip{Turn: turn, rollout: r, reportsHold: r.Held().Of.Cluster == me.Cluster}
-	case turn.Soon && window.IsZero():
-		turn.Reason = "cluster " + me.Cluster + " has waited " + humanize.Span(schedule.LongestWait) + ": " + turn.Reason
-	case r.First(me) && !r.Stage(me).Done(): // the whole round waits for its next scheduled run
-		turn.Reason = "the time window of cluster " + me.Cluster + " ended before its upgrade could start"
+		return &waveSkip{Turn: turn, rollout: rollout, reportsHold: rollout.Held().Of.Cluster == own.Cluster}
+	case turn.Soon && windowEnd.IsZero():
+		turn.Reason = "cluster " + own.Cluster + " has waited " + humanize.Span(schedule.LongestWait) + ": " + turn.Reason
+	case rollout.First(own) && !rollout.Stage(own).Done(): // the whole round waits for its next scheduled run
+		turn.Reason = "the time window of cluster " + own.Cluster + " ended before its upgrade could start"
 	default:
-		return &waveSkip{Turn: turn, rollout: r}
+		return &waveSkip{Turn: turn, rollout: rollout}
 	}
-	turn.Hold = schedule.Hold{Cause: schedule.OutOfTime, Reason: turn.Reason, By: me.Schedule, Of: me.Schedule}
-	return &waveSkip{Turn: turn, rollout: r, reportsHold: true}
+	turn.Hold = schedule.Hold{Cause: schedule.OutOfTime, Reason: turn.Reason, By: own.Schedule, Of: own.Schedule}
+	return &waveSkip{Turn: turn, rollout: rollout, reportsHold: true}
 }
 
 // enterRound announces the run on the cluster's board, and then reads the other boards again. If two clusters begin at
 // the same time, at least one sees the other, so the wave's limit needs no shared lock.
-func (w *worker) enterRound(ctx context.Context, r schedule.Rollout, round int) (entered bool, err error) {
+func (w *worker) enterRound(ctx context.Context, rollout schedule.Rollout, round int) (entered bool, err error) {
 	announce := func(token string) error {
-		return w.board.update(ctx, func(b *schedule.Board, now time.Time) error {
+		return w.board.Update(ctx, func(b *schedule.Board, now time.Time) error {
 			if _, err := w.claimedEntry(b); err != nil {
 				return err
 			}
@@ -133,10 +139,10 @@ func (w *worker) enterRound(ctx context.Context, r schedule.Rollout, round int) 
 			return nil
 		})
 	}
-	if err := w.closeSoak(ctx, r); err != nil {
+	if err := w.closeSoak(ctx, rollout); err != nil {
 		return false, err
 	}
-	if err := w.recordRoundOnFirstWave(ctx, r, round); err != nil {
+	if err := w.recordRoundOnFirstWave(ctx, rollout, round); err != nil {
 		return false, err
 	}
 	if err := announce(w.claimant.Token); err != nil {
@@ -146,7 +152,7 @@ func (w *worker) enterRound(ctx context.Context, r schedule.Rollout, round int) 
 	if turn := again.Turn(again[w.memberIndex()], w.selectedClusters); turn.Reason == "" && turn.Round == round {
 		return true, nil
 	}
-	return false, announce("")
+	return false, announce("") // withdraw the announcement
 }
 
 // recordRoundOnFirstWave stores on the first wave's clusters that this cluster begins a round. If this cluster later
@@ -163,32 +169,10 @@ func (w *worker) recordRoundOnFirstWave(ctx context.Context, r schedule.Rollout,
 			}
 			record.Began[w.sch.Cluster] = round
 		})
-		first.board.close()
+		first.board.Close()
 		if err != nil {
 			return err
 		}
 	}
 	return nil
-}
-
-// awaitOtherClaim waits while another process has the claim on the cluster's upgrade. The claim of a dead process
-// expires.
-func (w *worker) awaitOtherClaim(ctx context.Context) (schedule.Member, error) {
-	deadline := w.controller.Now().Add(schedule.LongestWait)
-	m := w.readMember(ctx)
-	if m.Claim.Live(m.Now) {
-		w.controller.View.Info("waiting for " + m.Claim.Controller + ", which is working on this cluster or has just stopped; " +
-			"at most until " + w.sch.Stamp(deadline))
-	}
-	for m.Claim.Live(m.Now) {
-		if !w.controller.Now().Before(deadline) {
-			return m, refused("%s is still working on this cluster after %s\nSee: %s",
-				m.Claim.Controller, humanize.Span(schedule.LongestWait), w.command("runs"))
-		}
-		if err := wait.Sleep(ctx, pollInterval); err != nil {
-			return m, err
-		}
-		m = w.readMember(ctx)
-	}
-	return m, nil
 }

@@ -1,0 +1,98 @@
+package scheduler
+
+import (
+	"context"
+	"slices"
+	"sync/atomic"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/app/controller"
+	"github.com/pxrun/pxrun/internal/app/schedule"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/sourcegraph/conc/pool"
+)
+
+// This file runs an Upgrade, which is an upgrade of several clusters in waves that a person has started. Each cluster
+// has a controller.Part with its plan and result. Part.Held is the reason why the cluster has to wait, such as an
+// incident in an earlier wave, or that wave's soak (the time for which it is watched after its upgrade).
+
+// Apply plans, asks once, and runs one wave after the other as far as the soaks allow.
+func (u *Upgrade) Apply(ctx context.Context, signals *controller.Interrupts) error {
+	if err := u.plan(ctx, signals, readWrite); err != nil {
+		return err
+	}
+	defer u.showHolds()
+	if err := u.scheduler.controller.AgreeMany(ctx, u.parts); err != nil {
+		return err
+	}
+	fan := signals.Fan()    // passes an interrupt on to all parallel runs
+	var stopped atomic.Bool // no further cluster starts after one has failed or had to wait
+	for _, wave := range u.scheduler.doc.Waves {
+		runnable := u.partsToRun(wave)
+		begun := lists.Filter(runnable, func(p *controller.Part) bool { return u.begun[p.Request.Cluster] })
+		fresh := lists.Filter(runnable, func(p *controller.Part) bool { return !u.begun[p.Request.Cluster] })
+		// Unfinished clusters go first, because a cluster that has failed puts the rest of its wave on hold.
+		for _, group := range [][]*controller.Part{begun, fresh} {
+			runs := pool.New().WithMaxGoroutines(wave.MaxParallel)
+			for _, p := range group {
+				runs.Go(func() {
+					if stopped.Load() || fan.Interrupted() {
+						p.Held = "not started"
+						return
+					}
+					p.Err = fan.Run(ctx, func(ctx context.Context, own *controller.Interrupts) error { return u.runCluster(ctx, p, own) })
+					if p.Err != nil || p.Held != "" {
+						stopped.Store(true)
+					}
+				})
+			}
+			runs.Wait()
+		}
+	}
+	fan.Close()
+	return u.reportOutcome(ctx, fan.Interrupted())
+}
+
+// partsToRun returns the parts of a wave that need a run and may start.
+func (u *Upgrade) partsToRun(wave schedule.Wave) []*controller.Part {
+	return lists.Filter(u.parts, func(p *controller.Part) bool {
+		wanted := !p.Skip || p.Later
+		unblocked := p.Held == "" && p.Code() == engine.ExitDone
+		return wanted && unblocked && slices.Contains(wave.Clusters, p.Request.Cluster)
+	})
+}
+
+// reportOutcome shows the result of each cluster. It returns an error if any cluster still needs the upgrade.
+func (u *Upgrade) reportOutcome(ctx context.Context, interrupted bool) error {
+	waiting := lists.Filter(u.parts, func(p *controller.Part) bool { return p.Held != "" })
+	began := slices.ContainsFunc(u.parts, func(p *controller.Part) bool { return p.Began })
+	if len(waiting) > 0 && began && !interrupted {
+		u.updateReasons(ctx, waiting)
+	}
+	switch err := u.scheduler.controller.Outcome(u.parts); {
+	case err != nil || len(waiting) == 0:
+		return err
+	case interrupted:
+		return controller.Exit(engine.ExitInterrupted)
+	case began:
+		return controller.Exit(engine.ExitPartly)
+	}
+	return controller.Exit(engine.ExitRefused)
+}
+
+// updateReasons says what the clusters that are left wait for, now that others have run.
+func (u *Upgrade) updateReasons(ctx context.Context, waiting []*controller.Part) {
+	rollout := u.scheduler.readRollout(ctx, u.members)
+	u.scheduler.examineClusters(ctx, rollout, readWrite)
+	for _, p := range waiting {
+		m := lists.First(rollout, func(m schedule.Member) bool { return m.Cluster == p.Request.Cluster })
+		switch verdict := rollout.Turn(m, u.selectedClusters); {
+		case m.Pause.Covers(m.Now): // the pause remains the reason
+		case verdict.Held():
+			p.Held = verdict.Reason
+			u.noteHold(rollout, verdict.Hold)
+		case !verdict.Until.IsZero(): // the cluster waits for the end of a soak
+			p.Held = verdict.Reason
+		}
+	}
+}
