@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"hash/maphash"
 	"regexp"
 	"sync"
 )
@@ -44,3 +45,35 @@ var compileLongest = memoized(func(expr string) (*regexp.Regexp, error) {
 	}
 	return re, err
 })
+
+// lineKey identifies a match of an expression against a line. With a hash, the key keeps no file's content alive.
+type lineKey struct {
+	re   *regexp.Regexp
+	hash uint64
+}
+
+// lineMatches holds the results of matchesLine for all machines of the process.
+var lineMatches = struct {
+	sync.Mutex
+	seed maphash.Seed
+	kept map[lineKey]bool
+}{seed: maphash.MakeSeed(), kept: map[lineKey]bool{}}
+
+// matchesLine is re.MatchString with a memo. A cluster that is polled has grep and sed search the same lines thousands of times.
+func matchesLine(re *regexp.Regexp, line string) bool {
+	key := lineKey{re, maphash.String(lineMatches.seed, line)}
+	lineMatches.Lock()
+	matched, found := lineMatches.kept[key]
+	lineMatches.Unlock()
+	if found {
+		return matched
+	}
+	matched = re.MatchString(line)
+	lineMatches.Lock()
+	defer lineMatches.Unlock()
+	if len(lineMatches.kept) >= memoEntries {
+		clear(lineMatches.kept)
+	}
+	lineMatches.kept[key] = matched
+	return matched
+}

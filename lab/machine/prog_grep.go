@@ -210,7 +210,7 @@ func (g *grep) search(name string, all []string) (count int, done bool) {
 	}
 	invert := g.opts.has("v")
 	for i, line := range all {
-		if g.pattern.MatchString(line) == invert {
+		if matchesLine(g.pattern, line) == invert {
 			if last >= 0 && i <= last+g.after && !silent && !g.opts.has("o") {
 				show(i, "-")
 			}

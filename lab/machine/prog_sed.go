@@ -375,7 +375,7 @@ func (s *sed) at(a *sedAddress) bool {
 	}
 	re := cmp.Or(a.re, s.last)
 	s.last = re
-	return re != nil && re.MatchString(s.pattern)
+	return re != nil && matchesLine(re, s.pattern)
 }
 
 func (s *sed) substitute(c *sedCommand) {

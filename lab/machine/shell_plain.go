@@ -87,16 +87,35 @@ func (s *shell) plainPart(part syntax.WordPart, split, quoted bool) (string, boo
 		}
 		return s.plainParts(part.Parts, split, true)
 	case *syntax.ParamExp:
-		if !isValue(part) {
+		value, ok := s.plainValue(part)
+		if !ok {
 			return "", false
 		}
-		v := shellEnv{s}.Get(part.Param.Value)
-		if !v.Set || v.Kind != expand.String {
-			return "", false
-		}
-		return v.Str, quoted || !split || v.Str != "" && !strings.ContainsAny(v.Str, " \t\n\\*?[") && s.vars["IFS"].value == " \t\n"
+		return value, quoted || !split || s.isOneField(value)
 	}
 	return "", false
+}
+
+// plainValue expands a variable that is set, and trims it if the expansion says so.
+func (s *shell) plainValue(p *syntax.ParamExp) (string, bool) {
+	bare := *p
+	bare.Exp = nil
+	if !isValue(&bare) {
+		return "", false
+	}
+	v := shellEnv{s}.Get(p.Param.Value)
+	if !v.Set || v.Kind != expand.String {
+		return "", false
+	}
+	if p.Exp != nil {
+		return s.trimPlainly(v.Str, p.Exp)
+	}
+	return v.Str, true
+}
+
+// isOneField reports whether splitting and pathname expansion leave a value as it is.
+func (s *shell) isOneField(value string) bool {
+	return value != "" && !strings.ContainsAny(value, " \t\n\\*?[") && s.vars["IFS"].value == " \t\n"
 }
 
 // expands reports whether text outside of quotes means more than itself.
