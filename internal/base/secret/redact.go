@@ -13,7 +13,9 @@ type Redactor struct {
 	commands *matcher // see RedactCommand
 	known    map[needle]bool
 	public   map[string]bool
-	learned  sync.Map // see Once
+	// learned is the state of Once. It is no sync.Map, because Go would compile that type's generic code again in each of the
+	// hundred packages whose types lead to a Redactor.
+	learned map[string]chan bool
 }
 
 // NewRedactor makes a redactor that knows some secrets.
@@ -80,11 +82,22 @@ func (r *Redactor) Public(texts ...string) {
 
 // Once calls learn for a source of secrets until it reports success. Other callers wait for it.
 func (r *Redactor) Once(source string, learn func() bool) {
-	open := make(chan bool, 1)
-	open <- false
-	stored, _ := r.learned.LoadOrStore(source, open)
-	done := stored.(chan bool)
+	done := r.learnedState(source)
 	done <- <-done || learn()
+}
+
+// learnedState returns a channel that holds whether a source has been learned. It is empty while a caller learns.
+func (r *Redactor) learnedState(source string) chan bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.learned == nil {
+		r.learned = map[string]chan bool{}
+	}
+	if r.learned[source] == nil {
+		r.learned[source] = make(chan bool, 1)
+		r.learned[source] <- false
+	}
+	return r.learned[source]
 }
 
 // Empty reports whether no secret is known.
