@@ -11,8 +11,12 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"strings"
+	"sync"
 	"time"
+
+	"github.com/sourcegraph/conc/stream"
 )
 
 const (
@@ -22,22 +26,11 @@ const (
 
 // tryAll reports on each safeguard, and fails unless all mutants are caught.
 func tryAll(ctx context.Context, root string, safeguards []safeguard, out io.Writer) error {
-	tests := map[string][]string{}
-	for _, s := range safeguards {
-		tests[s.folder()] = append(tests[s.folder()], s.test)
-	}
-	baselines := map[string]results{}
+	baselines := lazyBaselines(ctx, root, safeguards)
 	var survived, broken int
-	for _, s := range safeguards {
-		baseline, known := baselines[s.folder()]
-		if !known {
-			baseline = goTest(ctx, root, s.folder(), tests[s.folder()])
-			baselines[s.folder()] = baseline
-		}
-		caught, err := try(ctx, root, s, baseline)
+	report := func(s safeguard, caught bool, err error) {
 		switch {
-		case ctx.Err() != nil:
-			return ctx.Err()
+		case ctx.Err() != nil: // an interrupted test has no verdict
 		case err != nil:
 			broken++
 			fmt.Fprintf(out, "ERROR     %s\n  %s: %v\n", s.prevents, s.place, err)
@@ -48,11 +41,36 @@ func tryAll(ctx context.Context, root string, safeguards []safeguard, out io.Wri
 			fmt.Fprintf(out, "SURVIVED  %s\n  %s: %s passes without it\n", s.prevents, s.place, s.test)
 		}
 	}
+	// Compiling and linking one mutant is mostly serial work, so each processor gets its own. The stream reports in the list's order.
+	trials := stream.New().WithMaxGoroutines(runtime.GOMAXPROCS(0))
+	for _, s := range safeguards {
+		trials.Go(func() stream.Callback {
+			caught, err := try(ctx, root, s, baselines[s.folder()]())
+			return func() { report(s, caught, err) }
+		})
+	}
+	trials.Wait()
+	if err := ctx.Err(); err != nil {
+		return err
+	}
 	fmt.Fprintf(out, "%d of %d caught\n", len(safeguards)-survived-broken, len(safeguards))
 	if survived+broken > 0 {
 		return fmt.Errorf("%d survived, and %d could not be tried", survived, broken)
 	}
 	return nil
+}
+
+// lazyBaselines returns a function for each package that runs its listed tests once, with all safeguards in place.
+func lazyBaselines(ctx context.Context, root string, safeguards []safeguard) map[string]func() results {
+	tests := map[string][]string{}
+	for _, s := range safeguards {
+		tests[s.folder()] = append(tests[s.folder()], s.test)
+	}
+	baselines := map[string]func() results{}
+	for folder, names := range tests {
+		baselines[folder] = sync.OnceValue(func() results { return goTest(ctx, root, folder, names) })
+	}
+	return baselines
 }
 
 // try reports whether the test fails without the safeguard. Only the test's own verdict counts: `go test` also fails
