@@ -24,6 +24,9 @@ MAIN_JOBS := TestFreshNodesGetTheirNetworkAndFormACluster TestPoolsStoragesAndAG
   TestAPlannedStopAndStart TestServeSignsIn TestScripts/(drift|import|lua-run|status)$$ \
   TestEveryKindHasACase TestEveryStateModuleIsDrawn TestReference OfTheManual
 MAIN := '$(subst $() ,|,$(MAIN_JOBS))'
+# The packages that have such a test. Linking one of the others would take seconds, and run nothing.
+MAIN_NAMES := $(foreach job,$(MAIN_JOBS),$(firstword $(subst /, ,$(job))))
+MAIN_STORIES = $(filter $(STORIES),$(call having,$(subst $() ,\|,$(MAIN_NAMES)),$(STORIES:%='%/*_test.go')))
 # Their tests on the lab are left to `make scenarios`.
 LAB_MODULES = $(call having,labkit\.,'modules/*_test.go')
 
@@ -44,13 +47,15 @@ MANY  := -short -p $$(($(PROCESSORS) + 2)) -parallel 8 -timeout 1h
 # Packages run side by side, on one thread each: a second one costs a lab much processor time.
 # End-to-end tests and the soak use all processors.
 THREADS ?= $(if $(PACKAGES),$(PROCESSORS),1)
+# With few processors, whole packages keep them busy, and more threads for each compiler only add overhead.
+COMPILER_THREADS := $(shell echo $$((($(PROCESSORS) + 1) / 2)))
 CHECK := $(PLAIN) GOMAXPROCS=$(THREADS) $(GO) $(TEST) $(MANY)
 
 # Where goroutines share state. The race detector needs a C compiler, and a program with it sleeps a second before it ends, unless told not to.
 CONCURRENT := ./engine/... ./internal/remote/... ./internal/pve/lease ./lua/... \
   ./internal/app/journal ./internal/app/records ./internal/app/server/... ./internal/app/scheduler ./internal/app/controller
 # These have one goroutine, and take the detector minutes.
-SEQUENTIAL := TestRunawaysEndAtTheirLimit|TestGeneratedPrograms|TestSyntaxThatNests|TestWhatIsCharged|TestWrongArguments
+SEQUENTIAL := TestScenarioRunaways|TestScenarioGeneratedPrograms|TestSyntaxThatNests|TestWhatIsCharged|TestWrongArguments
 # Ciphers and hashes share nothing, and are many times slower with the detector.
 ARITHMETIC := crypto/internal/fips140/edwards25519/field crypto/internal/fips140/mlkem golang.org/x/crypto/blowfish
 UNWATCHED := $(foreach packages,$(ARITHMETIC),'-gcflags=$(packages)=-race=false -dwarf=false')
@@ -86,7 +91,7 @@ help: ## list the targets
 
 build: ## build the binary ./pxrun
 	@echo 'Compiling pxrun. The first time, this takes about 2 minutes on two processors.'
-	@$(PLAIN) $(GO) build $(STAMP) -ldflags '$(LDFLAGS)' -o pxrun .
+	@$(PLAIN) GOMAXPROCS=$(COMPILER_THREADS) $(GO) build -p $(PROCESSORS) $(STAMP) -ldflags '$(LDFLAGS)' -o pxrun .
 
 package: ## build a .deb, an archive and checksums in dist/; takes GOARCH, GOOS, VERSION, MAINTAINER
 	$(PLAIN) $(GO) build $(STAMP) -trimpath -ldflags '$(LDFLAGS)' -o '$(DIST)/pxrun' .
@@ -108,7 +113,7 @@ ifdef PACKAGES
 else
 	@$(CHECK) -skip '^TestScenario' $(filter-out $(STORIES) $(LAB_MODULES),$(ALL)) || failed=1; \
 	PXRUN_TEST_QUICK=1 $(CHECK) -skip '^TestScenario' $(LAB_MODULES) || failed=1; \
-	$(CHECK) -run $(MAIN) $(STORIES) && [ -z "$$failed" ]
+	$(CHECK) -run $(MAIN) $(MAIN_STORIES) && [ -z "$$failed" ]
 endif
 
 scenarios: stories simulations ## run all other stories on the lab

@@ -22,7 +22,7 @@ var (
 // programsPerProcess is how many programs one lua5.1 runs.
 const programsPerProcess = 250
 
-func TestGeneratedProgramsAgreeWithLua(t *testing.T) {
+func TestScenarioGeneratedProgramsAgreeWithLua(t *testing.T) {
 	rules := readGrammar()
 	end := *firstSeed + *programCount
 	for first := *firstSeed; first < end && !t.Failed(); first += programsPerProcess {

@@ -130,7 +130,7 @@ var runaways = map[string]string{
 	`while true do pcall(print, "again") end`: "output",
 }
 
-func TestRunawaysEndAtTheirLimit(t *testing.T) {
+func TestScenarioRunawaysEndAtTheirLimit(t *testing.T) {
 	for src, want := range runaways {
 		t.Run(src, func(t *testing.T) {
 			t.Parallel()

@@ -58,7 +58,7 @@ else
   run $plain "$go" test -vet=off -timeout 0 ./test/failures -seed $first -clusters 500
 fi
 # Five programs for each second take a few percent of the time.
-run $plain "$go" test -vet=off -timeout 0 ./lua -run TestGeneratedPrograms -seed $first -programs $((${total:-20000} * 5))
+run $plain "$go" test -vet=off -timeout 0 ./lua -run ProgramsAgreeWithLua -seed $first -programs $((${total:-20000} * 5))
 
 # Without a limit all safeguards are removed in turn, and with one those of a drawn topic.
 topics=()

@@ -184,7 +184,7 @@ func f(t m.Target, w wrapped, narrow Target, wide wider, p m.Phased, target, oth
 	}
 }`
 
-func TestModulesReachOnlyListedAbilities(t *testing.T) {
+func TestScenarioModulesReachOnlyListedAbilities(t *testing.T) {
 	c := compile(t, ".")
 	k := c.readContract(t)
 

@@ -107,7 +107,7 @@ func (c compiled) searchedIDs(files []*ast.File, info *types.Info) (places []str
 	return places
 }
 
-func TestModulesKnowEarlierTasksOnlyByTheForecast(t *testing.T) {
+func TestScenarioModulesKnowEarlierTasksOnlyByTheForecast(t *testing.T) {
 	c := compile(t, "./modules")
 	for path, names := range c.sources {
 		part := strings.TrimPrefix(path, self+"/")

@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"unicode/utf8"
 
@@ -33,9 +34,13 @@ type imported struct {
 	Imports    []string
 }
 
+var listPackages = sync.OnceValues(func() ([]byte, error) {
+	return exec.Command("go", "list", "-json=ImportPath,Imports", "./...").Output()
+})
+
 func packages(t *testing.T) []imported {
 	t.Helper()
-	out, err := exec.Command("go", "list", "-json=ImportPath,Imports", "./...").Output()
+	out, err := listPackages()
 	require.NoError(t, err)
 	var all []imported
 	for decoder := json.NewDecoder(bytes.NewReader(out)); decoder.More(); {
@@ -174,6 +179,11 @@ func texts(t *testing.T, f func(path, text string)) {
 	}))
 }
 
+// containsAny is a quick filter before a regular expression, which would take seconds for the whole repository.
+func containsAny(text string, parts ...string) bool {
+	return slices.ContainsFunc(parts, func(part string) bool { return strings.Contains(text, part) })
+}
+
 func TestFilesNameNoMachine(t *testing.T) {
 	// Folders of somebody's computer. Paths of the hosts that pxrun manages, such as /root/.ssh, are fine.
 	somewhere := regexp.MustCompile(`/home/[a-z]+/(src|work|go|code)|/Users/|(^|[\s"'=(])/(work|workspace|builds)/`)
@@ -182,6 +192,9 @@ func TestFilesNameNoMachine(t *testing.T) {
 			return
 		}
 		for i, line := range strings.Split(text, "\n") {
+			if !containsAny(line, "/home/", "/Users/", "/work", "/builds/") {
+				continue
+			}
 			if found := somewhere.FindString(line); found != "" {
 				t.Errorf("%s:%d: %s is a path of one machine", path, i+1, found)
 			}
@@ -190,9 +203,13 @@ func TestFilesNameNoMachine(t *testing.T) {
 }
 
 func TestNothingIsLeftForLater(t *testing.T) {
-	later := regexp.MustCompile(`\b(TODO|FIXME|XXX|HACK)\b`)
+	markers := []string{"TODO", "FIXME", "XXX", "HACK"}
+	later := regexp.MustCompile(`\b(` + strings.Join(markers, "|") + `)\b`)
 	texts(t, func(path, text string) {
 		if path == "test/repo/layout_test.go" || !strings.HasSuffix(path, ".go") && !strings.HasSuffix(path, ".md") && !strings.HasSuffix(path, ".hcl") {
+			return
+		}
+		if !containsAny(text, markers...) {
 			return
 		}
 		for i, line := range strings.Split(text, "\n") {
@@ -255,7 +272,7 @@ func TestOnlyTheControllerLoadsSitesAndStartsEngines(t *testing.T) {
 			return err
 		}
 		text, err := fs.ReadFile(os.DirFS("."), path)
-		if calls.Match(text) {
+		if containsAny(string(text), "engine.New(", "runbooks.Load(") && calls.Match(text) {
 			callers = append(callers, path)
 		}
 		return err

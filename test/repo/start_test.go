@@ -23,10 +23,10 @@ func TestLazyExpressionsAreValid(t *testing.T) {
 }
 
 // Every command pays for the variables of every package.
-func TestPackagesAllocateLittleAtTheStart(t *testing.T) {
+func TestScenarioPackagesAllocateLittleAtTheStart(t *testing.T) {
 	const limit = 3 << 20
 	program := filepath.Join(t.TempDir(), "pxrun") // not this test's own, which may have the race detector
-	build := exec.CommandContext(t.Context(), "go", "build", "-o", program, ".")
+	build := exec.CommandContext(t.Context(), "go", "build", "-ldflags=-s", "-o", program, ".")
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")
 	said, err := build.CombinedOutput()
 	require.NoError(t, err, "%s", said)
