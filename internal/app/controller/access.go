@@ -41,7 +41,7 @@ func (s *session) undeclaredAccess(ctx context.Context, plan *engine.Plan) []rig
 		kind, ok := m.NewArgs().(rights.Surveyor)
 		return ok && declares(kind)
 	})
-	if info.BuiltIn || s.req.Rehearsal || (!aboutAccess && s.compared == nil) {
+	if info.BuiltIn || s.req.Rehearsal || (!aboutAccess && s.driftRunbooks == nil) {
 		return nil
 	}
 	conns := map[string]transport.Conn{}
@@ -52,7 +52,7 @@ func (s *session) undeclaredAccess(ctx context.Context, plan *engine.Plan) []rig
 			conns[host.Name], _ = conn.(transport.Conn)
 		}
 	}
-	return s.surveyAccess(ctx, conns, append([]string{s.book.Name}, s.compared...), declares)
+	return s.surveyAccess(ctx, conns, append([]string{s.book.Name}, s.driftRunbooks...), declares)
 }
 
 // surveyAccess asks every module that manages access for the undeclared rights, on each host or on one node per

@@ -23,7 +23,7 @@ func (c *Controller) Apply(ctx context.Context, r Request, signals *Interrupts) 
 	defer func() { err = closeSession(s, err) }()
 	s.markUrgent(began)
 	c.warnOfOmittedFiles(r)
-	asksFirst := !s.req.AutoApprove && !r.agreed && !r.Script.Stepwise
+	asksFirst := !s.req.AutoApprove && !r.combinedPlanApproved && !r.Script.Stepwise
 	if asksFirst && c.Prompter == nil {
 		return "", Invalid("no terminal to ask for approval.\nUse --auto-approve, or apply a plan saved with: pxrun plan --out FILE")
 	}
@@ -105,7 +105,7 @@ func (s *session) planAndApply(ctx context.Context, run *journal.Run) error {
 		s.engine.Abandon(ctx, "it was stopped before the approval")
 		return err
 	}
-	if err := s.agree(ctx, plan); err != nil {
+	if err := s.askForApproval(ctx, plan); err != nil {
 		s.engine.Abandon(ctx, "the plan was not approved")
 		return err
 	}
@@ -162,9 +162,9 @@ func needsErrorMessage(err error) bool {
 	return !errors.As(err, &blocked) && !errors.As(err, &run) && !errors.Is(err, engine.ErrInterrupted)
 }
 
-// agree asks for approval of the plan, unless the plan is empty, blocked or already approved.
-func (s *session) agree(ctx context.Context, plan *engine.Plan) error {
-	if s.req.AutoApprove || s.req.agreed || plan.Empty() || plan.Blocked() != nil {
+// askForApproval asks for approval of the plan, unless the plan is empty, blocked or already approved.
+func (s *session) askForApproval(ctx context.Context, plan *engine.Plan) error {
+	if s.req.AutoApprove || s.req.combinedPlanApproved || plan.Empty() || plan.Blocked() != nil {
 		return nil //nolint:nilerr // the engine refuses a blocked plan
 	}
 	return s.c.View.Suspend(func() error { return s.c.Prompter.ApprovePlan(ctx) })

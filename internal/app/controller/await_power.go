@@ -19,7 +19,7 @@ const minRebootWait = 20 * time.Second
 // to do so. cut lists the interrupted changes; the wait for a power-cycled node starts again. The result has messages
 // for the journal.
 func (s *session) powerCycleHungNodes(ctx context.Context, run string, cut []event.Unfinished) (done []string, _ error) {
-	hosts := &dialer{s: s}
+	hosts := &powerCycleHosts{s: s}
 	defer hosts.close()
 	for i, u := range cut {
 		h, known := s.doc.Site.Host(u.Change.Host)
@@ -38,7 +38,7 @@ func (s *session) powerCycleHungNodes(ctx context.Context, run string, cut []eve
 			continue
 		}
 		if err := power.Cycle(ctx, hosts); err != nil {
-			s.note(h.Name + ": cannot power-cycle the node: " + err.Error())
+			s.warn(h.Name + ": cannot power-cycle the node: " + err.Error())
 			continue
 		}
 		s.c.View.Info("Power-cycling " + h.Name + ".")
@@ -48,16 +48,16 @@ func (s *session) powerCycleHungNodes(ctx context.Context, run string, cut []eve
 	return done, nil
 }
 
-// dialer implements powercycle.Hosts for use before the engine has connected.
-type dialer struct {
+// powerCycleHosts implements powercycle.Hosts for use before the engine has connected.
+type powerCycleHosts struct {
 	s    *session
 	mu   sync.Mutex
 	open []transport.Conn
 }
 
-func (d *dialer) Site() *inventory.Site { return d.s.doc.Site }
+func (d *powerCycleHosts) Site() *inventory.Site { return d.s.doc.Site }
 
-func (d *dialer) Conn(ctx context.Context, host string) (transport.Conn, error) {
+func (d *powerCycleHosts) Conn(ctx context.Context, host string) (transport.Conn, error) {
 	h, _ := d.Site().Host(host)
 	conn, err := d.s.net.Open(ctx, h)
 	if err == nil {
@@ -68,7 +68,7 @@ func (d *dialer) Conn(ctx context.Context, host string) (transport.Conn, error) 
 	return conn, err
 }
 
-func (d *dialer) close() {
+func (d *powerCycleHosts) close() {
 	for _, conn := range d.open {
 		_ = conn.Close() // every command has answered
 	}

@@ -46,7 +46,7 @@ func (c *Controller) Changelogs(ctx context.Context, r Request, updates changelo
 // showPlanChangelogs shows the changelogs of the plan's updates, if requested. PlanMany does this for several
 // clusters.
 func (s *session) showPlanChangelogs(ctx context.Context, plan *engine.Plan) error {
-	if !s.req.Changelogs || s.req.amongOthers {
+	if !s.req.Changelogs || s.req.inCombinedPlan {
 		return nil
 	}
 	reader := changelog.NewReader(changelogTimeout)

@@ -77,8 +77,8 @@ type Controller struct {
 
 	// Loads is nil unless the site is loaded for each of several clusters.
 	Loads *Loads
-	// shared loads the site while ReadMany reads several clusters. A run reads the files anew, and so sees an edit.
-	shared func([]string, runbooks.Options) (*runbooks.Document, diag.List)
+	// sharedLoader loads the site while ReadMany reads several clusters. A run reads the files anew, and so sees an edit.
+	sharedLoader func([]string, runbooks.Options) (*runbooks.Document, diag.List)
 }
 
 // Network reaches the hosts of a site.

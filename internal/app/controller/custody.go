@@ -23,7 +23,7 @@ import (
 // mirrorTo makes the mirror that keeps the run's record on nodes.
 func (s *session) mirrorTo(run *journal.Run) *records.Mirror {
 	return records.NewMirror(records.Config{
-		Run: run, Site: s.doc.Site, Connect: s.net.Conn, Warn: s.note,
+		Run: run, Site: s.doc.Site, Connect: s.net.Conn, Warn: s.warn,
 		Export:     func(m journal.Meta) journal.Meta { return exportMeta(m, s.c.Secrets.Redact) },
 		Disruptive: func(c module.Change) bool { return c.Action == module.Reboot || cluster.Reforms(c) },
 	})
@@ -76,7 +76,7 @@ func (k *custody) acquireAfterExpiry(ctx context.Context, take func() (engine.Le
 		}
 		if end.IsZero() {
 			end = other.Expires.Add(slack)
-			k.s.note(fmt.Sprintf("%s has the lease (lock) of this run until %s: waiting for the lease to expire", other.Owner.Controller, other.Expires.Format(time.TimeOnly)))
+			k.s.warn(fmt.Sprintf("%s has the lease (lock) of this run until %s: waiting for the lease to expire", other.Owner.Controller, other.Expires.Format(time.TimeOnly)))
 		}
 		if other.Expires.After(end) || time.Now().After(end) {
 			return nil, &engine.LostLeaseError{Cause: fmt.Errorf("%s is still working on this run", other.Owner.Controller)}

@@ -91,7 +91,7 @@ func (d *detacher) watch(ctx context.Context) {
 		if !cancelled || c.HandOver || sent == 1 && !c.Now {
 			continue
 		}
-		d.s.note("cancelled by " + c.By)
+		d.s.warn("cancelled by " + c.By)
 		for ; sent == 0 || sent == 1 && c.Now; sent++ {
 			select {
 			case d.s.signals.C <- struct{}{}:

@@ -68,9 +68,9 @@ func (c *Controller) DriftOfOne(ctx context.Context, r Request, undeclared bool,
 		r.Runbook = r.SecretsOf[0]
 	}
 	r.keptSecrets = &runbooks.KeptSecrets{}
-	s := &session{c: c, req: r, signals: signals, compared: r.SecretsOf}
+	s := &session{c: c, req: r, signals: signals, driftRunbooks: r.SecretsOf}
 	if r.Runbook != "" {
-		s.compared = []string{r.Runbook}
+		s.driftRunbooks = []string{r.Runbook}
 	}
 	if s.doc, err = c.Load(ctx, r, true); err != nil {
 		return nil, err
@@ -115,7 +115,7 @@ func (c *Controller) driftRunbooks(ctx context.Context, r Request, undeclared bo
 		return nil, nil, err
 	}
 	if problems.HasErrors() {
-		return nil, nil, c.check(problems)
+		return nil, nil, c.showProblems(problems)
 	}
 	names, cluster := []string{}, r.Cluster
 	if r.Runbook != "" || len(r.Only) > 0 {
@@ -135,7 +135,7 @@ func (c *Controller) driftRunbooks(ctx context.Context, r Request, undeclared bo
 		cluster = book.Cluster.Name // the other runbooks of the cluster declare objects too
 	}
 	for _, info := range doc.Runbooks {
-		whole := r.Runbook == "" && !r.apart // all of the site
+		whole := r.Runbook == "" && !r.splitByCluster // all of the site
 		elsewhere := !whole && !slices.Contains(clustersOfRunbook(info), cluster)
 		if info.BuiltIn || info.Name == r.Runbook || elsewhere || isPart(doc, info) {
 			continue
@@ -197,7 +197,7 @@ func checkTagsOf(doc *runbooks.Document, names, tags []string) error {
 func (s *session) compareRunbooks(ctx context.Context, report *drift.Report) (all []drift.Planned, err error) {
 	for _, info := range s.doc.Runbooks {
 		// Only findUndeclared asks for runbooks that are not planned, and only for those that may concern its cluster.
-		elsewhere := s.req.apart && info.Cluster != "" && info.Cluster != s.req.Cluster
+		elsewhere := s.req.splitByCluster && info.Cluster != "" && info.Cluster != s.req.Cluster
 		if elsewhere && !slices.Contains(s.req.SecretsOf, info.Name) {
 			continue
 		}
@@ -239,7 +239,7 @@ func (s *session) findUndeclared(ctx context.Context, report *drift.Report, all 
 	clusters := s.doc.Site.Clusters
 	if book, _ := s.doc.Runbook(s.req.Runbook); book != nil && book.Cluster != nil {
 		clusters = []*inventory.Cluster{book.Cluster}
-	} else if s.req.apart {
+	} else if s.req.splitByCluster {
 		clusters = slices.DeleteFunc(slices.Clone(clusters), func(c *inventory.Cluster) bool { return c.Name != s.req.Cluster })
 	}
 	for _, cluster := range clusters {
@@ -266,7 +266,7 @@ func (s *session) findUndeclared(ctx context.Context, report *drift.Report, all 
 			reached[name] = conns[i]
 		}
 		everything := func(rights.Surveyor) bool { return true }
-		report.Access = rights.List(report.Access, s.surveyAccess(ctx, reached, s.compared, everything))
+		report.Access = rights.List(report.Access, s.surveyAccess(ctx, reached, s.driftRunbooks, everything))
 		report.AddUndeclared(cluster.Name, all, existing.All(ctx, s.c.Modules.All(), nodes), s.c.Secrets.Redact)
 	}
 }

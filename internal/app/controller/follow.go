@@ -203,7 +203,7 @@ func (f *follower) result(run journal.Info) error {
 // recordedExit derives the exit code of a run whose record has none: one of another controller, or of an older version.
 func recordedExit(done event.RunDone) int {
 	status := done.Status
-	if wentWell(status) {
+	if isSuccess(status) {
 		return engine.ExitDone
 	}
 	if status == event.Deferred {

@@ -9,7 +9,7 @@ import (
 func (s *session) pendingAfterHooks() map[event.Owed]string {
 	due, err := s.readDueHooks()
 	if err != nil {
-		s.note("cannot check whether \"after\" hooks of an earlier run are still pending: " + err.Error())
+		s.warn("cannot check whether \"after\" hooks of an earlier run are still pending: " + err.Error())
 	}
 	return due
 }

@@ -146,7 +146,7 @@ func findEarlierObligations(store *journal.Store, mine journal.Meta, blocks []*e
 // fulfillsNoObligation reports whether a run did nothing, or succeeded with only a part of its runbook.
 func fulfillsNoObligation(m journal.Meta) bool {
 	partial := len(m.Limit)+len(m.Tags)+len(m.SkipTags)+len(m.Only) > 0
-	return m.Ended != nil && (!m.Ended.Began || partial && wentWell(m.Ended.Status) && m.Ended.Changes == 0)
+	return m.Ended != nil && (!m.Ended.Began || partial && isSuccess(m.Ended.Status) && m.Ended.Changes == 0)
 }
 
 func lastStart(m journal.Meta) time.Time {

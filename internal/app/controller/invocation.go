@@ -79,8 +79,8 @@ func exportMeta(m journal.Meta, redact func(string) string) journal.Meta {
 	return out
 }
 
-// risky matches values that could name a script or a file outside the site, or mean something to a shell.
-var risky = lazy.Compile(`\.\.|\.lua|(^|[^\w])[/~]|[\\$;|&<>()\x60[:cntrl:]]`)
+// unsafeValue matches values that could name a script or a file outside the site, or mean something to a shell.
+var unsafeValue = lazy.Compile(`\.\.|\.lua|(^|[^\w])[/~]|[\\$;|&<>()\x60[:cntrl:]]`)
 
 // localizeMeta adapts run metadata from a node to the local site in files. The node is not trusted, so options that
 // could name a local file or program move to Unconfirmed. They are kept if local, this machine's earlier record of the
@@ -95,7 +95,7 @@ func localizeMeta(m journal.Meta, local *journal.Meta, files []string) journal.M
 	}
 	for _, name := range slices.Sorted(maps.Keys(m.Vars)) {
 		value := m.Vars[name] // variables also reach the commands that read secrets, so they must be single words
-		if was, ok := known.Vars[name]; ok && was == value || !risky.MatchString(name+"="+value) && !strings.Contains(name+value, " ") {
+		if was, ok := known.Vars[name]; ok && was == value || !unsafeValue.MatchString(name+"="+value) && !strings.Contains(name+value, " ") {
 			out.Vars[name] = value
 		} else {
 			doubt(flagVar, name+"="+value)
@@ -104,7 +104,7 @@ func localizeMeta(m journal.Meta, local *journal.Meta, files []string) journal.M
 	for _, file := range m.VarFiles {
 		same := slices.IndexFunc(known.VarFiles, func(f string) bool { return filepath.Base(f) == filepath.Base(file) })
 		switch {
-		case filepath.IsLocal(file) && !missing(filepath.Join(root, file)):
+		case filepath.IsLocal(file) && !isMissingFile(filepath.Join(root, file)):
 			out.VarFiles = append(out.VarFiles, filepath.Join(root, file))
 		case same >= 0:
 			out.VarFiles = append(out.VarFiles, known.VarFiles[same])
@@ -112,7 +112,7 @@ func localizeMeta(m journal.Meta, local *journal.Meta, files []string) journal.M
 			doubt(flagVarFile, filepath.Base(file))
 		}
 	}
-	doubtful := func(arg string) bool { return risky.MatchString(arg) && !slices.Contains(known.Arguments, arg) }
+	doubtful := func(arg string) bool { return unsafeValue.MatchString(arg) && !slices.Contains(known.Arguments, arg) }
 	if m.Command != "run" {
 		out.Arguments = slices.DeleteFunc(slices.Clone(m.Arguments), doubtful)
 		for _, arg := range m.Arguments {
@@ -126,7 +126,7 @@ func localizeMeta(m journal.Meta, local *journal.Meta, files []string) journal.M
 	if rel := m.Extra[extraScript]; script == "" && filepath.IsLocal(rel) && hasDigest(filepath.Join(root, rel), m.Extra[extraDigest]) {
 		script = filepath.Join(root, rel)
 	}
-	if script == "" || slices.ContainsFunc(m.Arguments, risky.MatchString) || m.Extra[extraHTTP] == "true" {
+	if script == "" || slices.ContainsFunc(m.Arguments, unsafeValue.MatchString) || m.Extra[extraHTTP] == "true" {
 		script = ""
 		doubt(flagScript, filepath.Base(m.Extra[extraScript]))
 	}

@@ -22,14 +22,14 @@ func (c *Controller) Load(ctx context.Context, r Request, secrets bool) (*runboo
 	if err != nil {
 		return nil, err
 	}
-	if err := c.check(problems); err != nil {
+	if err := c.showProblems(problems); err != nil {
 		return nil, err
 	}
 	return doc, nil
 }
 
-// check shows problems, and fails if one of them is an error.
-func (c *Controller) check(problems diag.List) error { return Check(c.View, problems) }
+// showProblems shows problems, and fails if one of them is an error.
+func (c *Controller) showProblems(problems diag.List) error { return Check(c.View, problems) }
 
 // Check shows problems, and returns a *ProblemsError if one of them is an error.
 func Check(v View, problems diag.List) error {
@@ -84,8 +84,8 @@ func (c *Controller) Read(ctx context.Context, r Request, secrets bool) (*runboo
 func (c *Controller) fromFiles(
 	ctx context.Context, paths []string, o runbooks.Options,
 ) (*runbooks.Document, diag.List) {
-	if c.shared != nil {
-		return c.shared(paths, o)
+	if c.sharedLoader != nil {
+		return c.sharedLoader(paths, o)
 	}
 	return runbooks.Load(ctx, paths, o)
 }
@@ -159,7 +159,7 @@ func (s *session) limitTo(patterns []string) (err error) {
 // checkTags rejects tags that no task of the runbook has. Otherwise a typo would silently skip all tasks, or run a
 // task that should be skipped.
 func checkTags(doc *runbooks.Document, runbook string, wanted []string) error {
-	info := infoOf(doc, runbook)
+	info := runbookInfo(doc, runbook)
 	if info.Name == "" {
 		return nil
 	}
@@ -186,7 +186,7 @@ func tagsOnAllClusters(doc *runbooks.Document, info runbooks.RunbookInfo) []stri
 	}
 	used := slices.Clone(info.Uses)
 	for i := 0; i < len(used); i++ {
-		inner := infoOf(doc, used[i])
+		inner := runbookInfo(doc, used[i])
 		tags = lists.AppendNew(tags, inner.Tags...)
 		used = lists.AppendNew(used, inner.Uses...)
 	}
@@ -218,7 +218,7 @@ func (c *Controller) chooseRunbook(doc *runbooks.Document, name string) (*engine
 	if !slices.Contains(doc.RunbookNames(), name) && !runbooks.IsBuiltIn(name) && len(problems) == 1 {
 		problems[0].Detail += " To list them: pxrun runbooks" + c.Hint(Request{Files: doc.Names})
 	}
-	if err := c.check(problems); err != nil {
+	if err := c.showProblems(problems); err != nil {
 		return nil, err
 	}
 	return book, nil

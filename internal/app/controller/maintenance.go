@@ -10,7 +10,7 @@ import (
 func (c *Controller) Maintenance(ctx context.Context, r Request, node string) (Request, error) {
 	doc, problems, err := c.Read(ctx, Request{Files: r.Files, Vars: r.Vars, VarFiles: r.VarFiles}, false)
 	if problems.HasErrors() { // the run shows the warnings
-		err = c.check(problems)
+		err = c.showProblems(problems)
 	}
 	if err != nil {
 		return r, err

@@ -131,7 +131,7 @@ func (c *Controller) ReadMany(ctx context.Context, parts []*Part, read func(one 
 	c.ReadSecretsOnce()
 	parts = slices.DeleteFunc(slices.Clone(parts), func(p *Part) bool { return p.Skip })
 	all := *c
-	all.shared = runbooks.Shared(ctx)
+	all.sharedLoader = runbooks.Shared(ctx)
 	var reading sync.WaitGroup
 	for _, p := range parts {
 		reading.Go(func() { p.Err = read(all.For(p.Request.Cluster), p) })
@@ -153,7 +153,7 @@ func (c *Controller) PlanMany(ctx context.Context, parts []*Part, signals *Inter
 	signals.SetWorking(false) // plans change nothing, so an interrupt simply ends ctx
 	changelogs := changelog.NewReader(changelogTimeout)
 	err := c.ReadMany(ctx, parts, func(one *Controller, p *Part) (err error) {
-		p.Request.amongOthers = true
+		p.Request.inCombinedPlan = true
 		p.Plan, err = one.planAndSave(ctx, p.Request, NewInterrupts(), func(s *session, plan *engine.Plan) (err error) {
 			if s.book.Cluster != nil {
 				p.Nodes = s.book.Cluster.Nodes
@@ -200,7 +200,7 @@ func (c *Controller) AgreeMany(ctx context.Context, parts []*Part) error {
 	for _, p := range parts {
 		ready := p.Plan != nil && p.Code() == engine.ExitDone && p.Held == ""
 		if p.Later || ready {
-			p.Request.agreed, p.Request.Saved = true, p.saved
+			p.Request.combinedPlanApproved, p.Request.Saved = true, p.saved
 		}
 	}
 	return nil

@@ -24,10 +24,10 @@ func (s *session) readNodeStates(ctx context.Context, status event.Status) (all 
 	progress := s.run.History().Nodes
 	for _, cluster := range s.doc.Site.Clusters {
 		states := progress.List(cluster.Nodes)
-		if len(states) == 0 && !wentWell(status) && s.beganBesideDrain(cluster.Nodes) {
+		if len(states) == 0 && !isSuccess(status) && s.beganBesideDrain(cluster.Nodes) {
 			states = lists.Map(cluster.Nodes, func(name string) nodestate.Node { return nodestate.Node{Name: name, State: nodestate.Unknown} })
 		}
-		unfinished := !wentWell(status) || slices.ContainsFunc(states, func(n nodestate.Node) bool { return n.Run != "" })
+		unfinished := !isSuccess(status) || slices.ContainsFunc(states, func(n nodestate.Node) bool { return n.Run != "" })
 		if len(states) > 0 && unfinished && ctx.Err() == nil {
 			states = s.refreshNodeStates(ctx, states)
 		}

@@ -24,7 +24,7 @@ func (s *session) listRefresher() *packages.Refresher {
 	if !upgrades {
 		return nil
 	}
-	return &packages.Refresher{Warn: s.note}
+	return &packages.Refresher{Warn: s.warn}
 }
 
 // PlanManyToApply is PlanMany for a command that goes on to apply the plans.

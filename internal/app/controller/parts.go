@@ -31,14 +31,14 @@ func (e *SeveralError) Error() string {
 
 // requireSingleCluster refuses a runbook of several clusters, unless cluster is one of them.
 func requireSingleCluster(doc *runbooks.Document, runbook, cluster string) error {
-	if all := infoOf(doc, runbook).Clusters; len(all) > 1 && !slices.Contains(all, cluster) {
+	if all := runbookInfo(doc, runbook).Clusters; len(all) > 1 && !slices.Contains(all, cluster) {
 		return Fail(engine.ExitInvalid, &SeveralError{runbook, all, doc})
 	}
 	return nil
 }
 
-// infoOf is zero for a runbook that the document lacks.
-func infoOf(doc *runbooks.Document, runbook string) (info runbooks.RunbookInfo) {
+// runbookInfo is zero for a runbook that the document lacks.
+func runbookInfo(doc *runbooks.Document, runbook string) (info runbooks.RunbookInfo) {
 	if i := slices.IndexFunc(doc.Runbooks, func(r runbooks.RunbookInfo) bool { return r.Name == runbook }); i >= 0 {
 		info = doc.Runbooks[i]
 	}
@@ -111,7 +111,7 @@ func (c *Controller) Parts(ctx context.Context, r Request, split Split) ([]*Part
 	}
 	parts, err := splitByCluster(doc, r, split)
 	if err != nil && problems.HasErrors() { // otherwise each part reports them, if they concern its cluster
-		err = c.check(problems)
+		err = c.showProblems(problems)
 	}
 	return parts, err
 }
@@ -135,13 +135,13 @@ func splitByCluster(doc *runbooks.Document, r Request, split Split) (parts []*Pa
 		}
 	}
 	names, whose := clusterNames(doc.Site), "the site"
-	if info := infoOf(doc, r.Runbook); !info.BuiltIn && info.Cluster != "" {
+	if info := runbookInfo(doc, r.Runbook); !info.BuiltIn && info.Cluster != "" {
 		names, whose = clustersOfRunbook(info), fmt.Sprintf("runbook %q", r.Runbook)
 	}
 	if err := split.Clusters.Check(names, whose); err != nil {
 		return nil, err
 	}
-	r.apart = true
+	r.splitByCluster = true
 	if r.Runbook == "" && len(split.Clusters) == 0 && hasDriftRunbook(doc, "") {
 		names = append(names, "")
 	}

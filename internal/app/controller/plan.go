@@ -88,7 +88,7 @@ func (s *session) plan(ctx context.Context) (*engine.Plan, error) {
 	if ctx.Err() != nil || plan == nil && slices.ContainsFunc(problems, cut) {
 		return nil, Exit(engine.ExitInterrupted) // the report has said so
 	}
-	if err := s.c.View.Suspend(func() error { return s.c.check(problems) }); err != nil {
+	if err := s.c.View.Suspend(func() error { return s.c.showProblems(problems) }); err != nil {
 		return nil, err
 	}
 	if err := s.refuseOlderUpgrade(plan); err != nil {

@@ -32,7 +32,7 @@ func UpgradeSchedules(doc *runbooks.Document, cluster string) []runbooks.Schedul
 func isRollingUpgrade(doc *runbooks.Document, name string) bool {
 	book, _ := doc.Runbook(name)
 	if book == nil { // it is built only when it is named
-		return name == defaultUpgradeRunbook || slices.Contains(infoOf(doc, name).Uses, defaultUpgradeRunbook)
+		return name == defaultUpgradeRunbook || slices.Contains(runbookInfo(doc, name).Uses, defaultUpgradeRunbook)
 	}
 	modules := lists.Map(book.Tasks(), func(t *engine.Task) string { return t.Module.Spec().Name })
 	return slices.Contains(modules, "drain") && slices.Contains(modules, "upgrade")

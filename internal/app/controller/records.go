@@ -121,7 +121,7 @@ func (c *Controller) withSession(ctx context.Context, r Request, f func(*session
 		return err
 	}
 	if problems.HasErrors() { // warnings are for the commands that run something
-		return c.check(problems)
+		return c.showProblems(problems)
 	}
 	if site.Cluster = r.Cluster; r.Cluster != "" {
 		if _, err := ChooseCluster(doc, r.Cluster); err != nil {
@@ -169,7 +169,7 @@ func (s *session) inheritPendingUndos(ctx context.Context, run *journal.Run) {
 	}
 	if hosts := s.mirror.Unsettled(store); len(hosts) > 0 { // empty if readObligations has pulled the records
 		if err := s.pullRecords(ctx, records.Nodes{Site: s.doc.Site, Hosts: hosts, Connect: s.mirror.Conn}, matchRunIDs()); err != nil {
-			s.note(err.Error())
+			s.warn(err.Error())
 		}
 	}
 	s.engine.Inherit(s.pendingUndosOfOtherRuns(run))

@@ -37,7 +37,7 @@ func (s *session) describeInvocation(command string) remedy.Invocation {
 	if s.book.Cluster != nil && len(s.doc.Site.Clusters) > 1 {
 		in.Cluster = s.book.Cluster.Name
 		_, in.HasDefaults = s.doc.ClusterDefaults(in.Runbook, in.Cluster)
-		in.SharedRunbook = len(infoOf(s.doc, in.Runbook).Clusters) > 1
+		in.SharedRunbook = len(runbookInfo(s.doc, in.Runbook).Clusters) > 1
 		in.Accept = lists.Filter(in.Accept, func(name string) bool { // one command may cover several clusters
 			host, known := s.doc.Site.Host(checks.NodeOf(name))
 			return !known || host.Cluster == in.Cluster

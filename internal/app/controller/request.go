@@ -64,15 +64,15 @@ type Request struct {
 	// Saved is the plan to apply exactly; nil for whatever the plan is now.
 	Saved  *SavedPlan
 	Script Script
-	// amongOthers is true if the plan is shown together with other clusters' plans. agreed is true once they are all
+	// inCombinedPlan is true if the plan is shown together with other clusters' plans. agreed is true once they are all
 	// approved.
-	amongOthers, agreed bool
+	inCombinedPlan, combinedPlanApproved bool
 	// beforeApply says that the plan is made for a run that follows.
 	beforeApply bool
 	// Scripted tells Connect that a script decides on the commands.
 	Scripted bool `json:"-"`
-	// apart is true if Parts created the request, which then covers only Cluster.
-	apart bool
+	// splitByCluster is true if Parts created the request, which then covers only Cluster.
+	splitByCluster bool
 
 	// Cluster is the cluster to run the runbook on; "" for its own.
 	Cluster string
@@ -138,7 +138,7 @@ func (r Request) withRecordedSite(m journal.Meta) Request {
 
 // withRecordedRun returns the request of a recorded run, overridden by the values of r.
 func (r Request) withRecordedRun(m journal.Meta) Request {
-	if len(r.Files) > 0 && (m.Holder != "" || slices.ContainsFunc(m.Files, missing)) {
+	if len(r.Files) > 0 && (m.Holder != "" || slices.ContainsFunc(m.Files, isMissingFile)) {
 		m.Files = nil // they only say where the site was when the record was read
 	}
 	r = r.withRecordedSite(m)

@@ -46,7 +46,7 @@ func Incomplete(run journal.Info, hasPlan bool) bool {
 	case run.Ended == nil:
 		return hasPlan || run.Holder != "" // nodes have only approved runs
 	}
-	return !wentWell(run.Ended.Status) && (run.Ended.Began || run.Waited)
+	return !isSuccess(run.Ended.Status) && (run.Ended.Began || run.Waited)
 }
 
 func rolledBack(run journal.Info) bool { return len(run.Rollbacks) > 0 }
@@ -201,10 +201,10 @@ func (s *session) takeOver(ctx context.Context, store *journal.Store, known jour
 	}
 	owned = false
 	for _, text := range cycled {
-		s.note(text)
+		s.warn(text)
 	}
 	if run.Meta().Extra[extraDigest] != s.scriptDigest {
-		s.note(s.book.Name + " has changed since the run started; finished calls keep their results")
+		s.warn(s.book.Name + " has changed since the run started; finished calls keep their results")
 	}
 	if err := s.planAndApply(ctx, run); err != nil {
 		return err

@@ -111,7 +111,7 @@ func unfinishedRuns(runs []journal.Info) []journal.Info {
 		same := func(other journal.Info) bool { return sameInvocation(r.Meta, other.Meta) }
 		switch i := slices.IndexFunc(open, same); {
 		case r.State == journal.Running || endedBeforeFirstTask(r) || rolledBack(r):
-		case r.Ended != nil && wentWell(r.Ended.Status):
+		case r.Ended != nil && isSuccess(r.Ended.Status):
 			succeeded = append(succeeded, r)
 		case slices.ContainsFunc(succeeded, same):
 		case i < 0:
@@ -140,7 +140,7 @@ func sameInvocation(a, b journal.Meta) bool {
 
 // endedBeforeFirstTask reports whether a run was refused, was not approved, or could not be planned.
 func endedBeforeFirstTask(r journal.Info) bool {
-	return r.State == journal.Over && r.Ended != nil && !wentWell(r.Ended.Status) && !r.Ended.Began && !r.Waited && r.Ended.Status != event.Deferred && r.Ended.Changes == 0
+	return r.State == journal.Over && r.Ended != nil && !isSuccess(r.Ended.Status) && !r.Ended.Began && !r.Waited && r.Ended.Status != event.Deferred && r.Ended.Changes == 0
 }
 
 // nothingToResume returns the error for a resume without a candidate. It lists the newest runs that stopped before
@@ -174,4 +174,4 @@ func nothingToResume(runs []journal.Info) error {
 		"Apply again, or specify a run: pxrun resume %s", text.String(), newest)
 }
 
-func wentWell(s event.Status) bool { return s == event.OK || s == event.Changed || s == event.Skipped }
+func isSuccess(s event.Status) bool { return s == event.OK || s == event.Changed || s == event.Skipped }

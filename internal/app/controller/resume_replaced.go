@@ -21,7 +21,7 @@ var selectingArguments = []string{
 	"reboot", "run", "runbook", "skip", "start", "stop_after", "storage", "storages", "tags", "to",
 }
 
-func hasSucceeded(m journal.Meta) bool { return m.Ended != nil && wentWell(m.Ended.Status) }
+func hasSucceeded(m journal.Meta) bool { return m.Ended != nil && isSuccess(m.Ended.Status) }
 
 // ReplacedBy returns the ID of a later, successful run that has done the work of an unfinished run; "" if there is none.
 func ReplacedBy(store *journal.Store, run journal.Meta) string {

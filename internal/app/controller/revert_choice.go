@@ -128,7 +128,7 @@ func (c *Controller) releaseParts(store *journal.Store, req Request, o Selection
 	var parts []releasePart
 	add := func(r journal.Info, pending ...event.Pending) {
 		site := journal.Meta{Lab: r.Lab || req.Lab}
-		if len(req.Files) == 0 && !slices.ContainsFunc(slices.Concat(r.Files, r.VarFiles), missing) {
+		if len(req.Files) == 0 && !slices.ContainsFunc(slices.Concat(r.Files, r.VarFiles), isMissingFile) {
 			site.Files, site.VarFiles, site.Vars = r.Files, r.VarFiles, r.Vars
 		}
 		i := slices.IndexFunc(parts, func(p releasePart) bool { return sameSite(p.site, site) })
@@ -178,7 +178,7 @@ func clusterOfPending(site *inventory.Site, pending []event.Pending) string {
 	return cluster
 }
 
-func missing(file string) bool {
+func isMissingFile(file string) bool {
 	_, err := os.Stat(file)
 	return err != nil
 }

@@ -89,7 +89,7 @@ func (c *Controller) releaseOrphan(ctx context.Context, site Request, orphan orp
 	if err != nil {
 		return err
 	}
-	if !infoOf(doc, releaseRunbook).BuiltIn { // the site's runbook may do anything, so it needs an approval
+	if !runbookInfo(doc, releaseRunbook).BuiltIn { // the site's runbook may do anything, so it needs an approval
 		return Fail(engine.ExitRefused, fmt.Errorf("%s is still out of service, and the site has its own runbook %s\n"+
 			"Fix: pxrun apply %[2]s --limit %[1]s%[3]s", name, releaseRunbook, c.Hint(site)))
 	}

@@ -28,8 +28,8 @@ type runProblems struct {
 	hidden  map[string]module.Reading
 	refused []string
 	// status is empty until the run has ended. whole says that this process ran all of the runbook.
-	status event.Status
-	whole  bool
+	status          event.Status
+	ranWholeRunbook bool
 }
 
 // Handle implements event.Sink.
@@ -72,7 +72,7 @@ func (v review) hiddenProblems(ctx context.Context, run runProblems) (seen []sch
 			continue
 		}
 		// A run with nothing to do asks no gate, so its silence proves nothing.
-		asked := run.whole && run.status == event.Changed && !checks.Acceptance{Name: name}.SeenByStatus()
+		asked := run.ranWholeRunbook && run.status == event.Changed && !checks.Acceptance{Name: name}.SeenByStatus()
 		if asked || v.isGone(ctx, name, v.req.Cluster) {
 			seen = append(seen, schedule.Condition{Name: prefix + name})
 		}
@@ -99,7 +99,7 @@ func (s *session) afterRun() {
 	}
 	r := s.req
 	r.Cluster = s.book.Cluster.Name
-	s.problems.whole = s.coversWholeRunbook() && s.past == nil
+	s.problems.ranWholeRunbook = s.coversWholeRunbook() && s.past == nil
 	if err := s.clearWaveFailure(context.Background()); err != nil {
 		s.c.View.Warn("an earlier failure of this cluster may still block its wave (group of clusters): " + transport.Explain(err))
 	}

@@ -35,7 +35,7 @@ func (s *session) adoptRollback(ctx context.Context, plan *engine.Plan) {
 }
 
 func (s *session) isRollback() bool {
-	return s.book.Name == takeback.Runbook && infoOf(s.doc, takeback.Runbook).BuiltIn && s.book.Cluster != nil
+	return s.book.Name == takeback.Runbook && runbookInfo(s.doc, takeback.Runbook).BuiltIn && s.book.Cluster != nil
 }
 
 // narrowsRollback reports whether an argument limits a rollback to a part of the update.

@@ -63,7 +63,7 @@ func (s *session) policiesOf(upgrade *journal.Record) []string {
 func (c *Controller) RehearsedPolicies(ctx context.Context, doc *runbooks.Document, r Request, last string) []string {
 	s := &session{c: c, doc: doc, req: r}
 	id := cmp.Or(s.namedUpgrade(), last)
-	if r.Runbook != takeback.Runbook || !infoOf(doc, r.Runbook).BuiltIn || id == "" {
+	if r.Runbook != takeback.Runbook || !runbookInfo(doc, r.Runbook).BuiltIn || id == "" {
 		return nil
 	}
 	var upgrade *journal.Record
@@ -103,7 +103,7 @@ func advisedArguments(upgrade *journal.Record) (arguments []string) {
 	}
 	for _, found := range advisedArgument.FindAllStringSubmatch(flags, -1) {
 		argument := found[1] + strings.ReplaceAll(found[2], `'\''`, "'") + found[3]
-		if upgrade.Holder == "" || !risky.MatchString(argument) { // see localized
+		if upgrade.Holder == "" || !unsafeValue.MatchString(argument) { // see localized
 			arguments = append(arguments, argument)
 		}
 	}
@@ -153,7 +153,7 @@ func (s *session) findUpgrade(ctx context.Context) (record *journal.Record) {
 // warnOfUnreadRecords only warns, since a rollback must work without the records.
 func (s *session) warnOfUnreadRecords(err error) {
 	if err != nil {
-		s.note("the rollback might not use the upgrade's guest policies, because the run records cannot be read: " + err.Error())
+		s.warn("the rollback might not use the upgrade's guest policies, because the run records cannot be read: " + err.Error())
 	}
 }
 

@@ -74,18 +74,18 @@ func (p *SavedPlan) Locate(file string, r Request) error {
 	if p.Checkout == nil {
 		p.locateOld(paths[0], paths[2:])
 	} else {
-		p.locate(paths[0], paths[1], paths[2:])
+		p.locateByManifest(paths[0], paths[1], paths[2:])
 	}
-	if len(r.Files) == 0 && missing(p.Paths[0]) {
+	if len(r.Files) == 0 && isMissingFile(p.Paths[0]) {
 		return Invalid("the site of %s is not at %s.\nFix: change to the site's folder, or specify the folder with -i", file, p.Paths[0])
 	}
 	if len(r.VarFiles) > 0 { // they may replace a temporary file; the values are compared
-		p.VarFiles = slices.DeleteFunc(p.VarFiles, missing)
+		p.VarFiles = slices.DeleteFunc(p.VarFiles, isMissingFile)
 	}
 	return nil
 }
 
-func (p *SavedPlan) locate(dir, file string, given []string) {
+func (p *SavedPlan) locateByManifest(dir, file string, given []string) {
 	m := p.Checkout
 	var root string
 	switch {
@@ -106,7 +106,7 @@ func (p *SavedPlan) locate(dir, file string, given []string) {
 // locateOld finds the site of a plan without a manifest. It keeps the recorded folder, unless that is gone or -i names
 // another.
 func (p *SavedPlan) locateOld(dir string, given []string) {
-	if len(given) == 0 && !missing(p.Paths[0]) {
+	if len(given) == 0 && !isMissingFile(p.Paths[0]) {
 		return
 	}
 	m := &checkout.Manifest{Place: checkout.Place{Root: p.Paths[0]}}

@@ -87,7 +87,7 @@ func (s *session) applyWords(file string) string {
 // find that: a window or a pause alters none of them.
 func (s *session) checkInputs(saved SavedPlan) error {
 	c := s.c
-	if line := saved.describe(); line != "" && !s.req.agreed {
+	if line := saved.describe(); line != "" && !s.req.combinedPlanApproved {
 		c.View.Info(strings.TrimSuffix(line, "\n"))
 	}
 	if saved.portable() {

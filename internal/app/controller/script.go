@@ -94,10 +94,10 @@ func (s *session) runScript(ctx context.Context, obstacle error) error {
 		err = run.interpretRecorded(ctx)
 	}
 	if err != nil && !errors.Is(err, engine.ErrInterrupted) && !errors.Is(err, engine.ErrHandedOver) {
-		s.note(err.Error())
+		s.warn(err.Error())
 	}
 	for _, text := range run.notes.warnings(err) {
-		s.note(text)
+		s.warn(text)
 	}
 	summary, err := run.series.End(ctx, err)
 	code := engine.ExitCode(summary, err)

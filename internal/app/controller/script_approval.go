@@ -17,33 +17,33 @@ import (
 func (s *scriptRun) approveChanges(ctx context.Context, p *engine.Plan, call *replay.Call) error {
 	s.asking.Lock()
 	defer s.asking.Unlock()
-	if s.shown != nil {
-		s.shown.limitBlocks(p)
+	if s.approvedPlan != nil {
+		s.approvedPlan.limitBlocks(p)
 	}
 	if s.all || s.req.approvesAnyPlan() {
 		return nil
 	}
 	var unshown []string
-	if s.shown != nil {
-		if unshown = s.shown.consumeApproved(withCall(p, call), s.stemOf); len(unshown) == 0 {
+	if s.approvedPlan != nil {
+		if unshown = s.approvedPlan.consumeApproved(withCall(p, call), s.stemOf); len(unshown) == 0 {
 			return nil
 		}
 	}
-	attended := s.c.Prompter != nil && s.detacher == nil && !s.req.amongOthers
+	attended := s.c.Prompter != nil && s.detacher == nil && !s.req.inCombinedPlan
 	switch {
 	case attended:
 		return s.ask(ctx, p)
-	case s.shown == nil:
+	case s.approvedPlan == nil:
 		return errors.New("no terminal to ask for approval; use --auto-approve, or --check to preview the changes")
-	case s.shown.incomplete && !s.shown.replacesFixed(withCall(p, call), s.stemOf): // whoever approved the plan was told that more may come
+	case s.approvedPlan.incomplete && !s.approvedPlan.replacesFixed(withCall(p, call), s.stemOf): // whoever approved the plan was told that more may come
 		return nil
 	}
 	return &engine.StaleError{Differences: unshown}
 }
 
 func (s *scriptRun) ask(ctx context.Context, p *engine.Plan) error {
-	if s.shown != nil {
-		s.note("the script is about to make a change that was not in its plan")
+	if s.approvedPlan != nil {
+		s.warn("the script is about to make a change that was not in its plan")
 	}
 	return s.c.View.Suspend(func() (err error) {
 		s.all, err = s.c.Prompter.ApproveTask(ctx, p)
@@ -52,7 +52,9 @@ func (s *scriptRun) ask(ctx context.Context, p *engine.Plan) error {
 }
 
 // approvesAnyPlan reports whether the approval was given in advance, rather than for a plan that somebody has read.
-func (r Request) approvesAnyPlan() bool { return r.AutoApprove && (r.Saved == nil || r.agreed) }
+func (r Request) approvesAnyPlan() bool {
+	return r.AutoApprove && (r.Saved == nil || r.combinedPlanApproved)
+}
 
 // markReadInRun shows changes as conditional, because a run that is approved in advance uses current values.
 func markReadInRun(hosts []engine.HostPlan) {
@@ -65,7 +67,7 @@ func markReadInRun(hosts []engine.HostPlan) {
 
 // shownChanges are the parts of a script's approved plan that its run has not come to yet.
 type shownChanges struct {
-	left       []hostChanges
+	remaining  []hostChanges
 	blocks     []engine.BlockPlan
 	incomplete bool
 	// calls are the calls of the plan, by the paths of their tasks.
@@ -100,7 +102,7 @@ func changesByHost(p *engine.Plan, stemOf func(path string) string) (all []hostC
 }
 
 func newShownChanges(p *engine.Plan, stemOf func(string) string, readings []replay.Entry) *shownChanges {
-	return &shownChanges{left: changesByHost(p, stemOf), blocks: p.Blocks, incomplete: len(p.Incomplete) > 0, readings: readings}
+	return &shownChanges{remaining: changesByHost(p, stemOf), blocks: p.Blocks, incomplete: len(p.Incomplete) > 0, readings: readings}
 }
 
 // limitBlocks caps the parallelism of rolling blocks at the approved value, because the run plans each block again.
@@ -131,12 +133,12 @@ func withCall(p *engine.Plan, call *replay.Call) *engine.Plan {
 // command that was shown once may run once.
 func (s *shownChanges) consumeApproved(p *engine.Plan, stemOf func(string) string) (unshown []string) {
 	for _, now := range changesByHost(p, stemOf) {
-		i := slices.IndexFunc(s.left, func(was hostChanges) bool { return was.covers(now) })
+		i := slices.IndexFunc(s.remaining, func(was hostChanges) bool { return was.covers(now) })
 		switch {
 		case i < 0:
 			unshown = append(unshown, now.describe()...)
-		case s.left[i].Host != "": // a task that was deferred as a whole stands for all its hosts
-			s.left = slices.Delete(s.left, i, i+1)
+		case s.remaining[i].Host != "": // a task that was deferred as a whole stands for all its hosts
+			s.remaining = slices.Delete(s.remaining, i, i+1)
 		}
 	}
 	return unshown
@@ -145,7 +147,7 @@ func (s *shownChanges) consumeApproved(p *engine.Plan, stemOf func(string) strin
 // replacesFixed reports whether a task takes the place of a command or content from the certain part of the plan.
 func (s *shownChanges) replacesFixed(p *engine.Plan, stemOf func(string) string) bool {
 	return slices.ContainsFunc(changesByHost(p, stemOf), func(now hostChanges) bool {
-		return slices.ContainsFunc(s.left, func(was hostChanges) bool { return s.calls[was.path].Fixed && now.replaces(was) })
+		return slices.ContainsFunc(s.remaining, func(was hostChanges) bool { return s.calls[was.path].Fixed && now.replaces(was) })
 	})
 }
 

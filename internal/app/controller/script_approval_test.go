@@ -51,8 +51,8 @@ func TestWithoutAPersonAScriptKeepsToItsPlan(t *testing.T) {
 		if c.unseen {
 			s.req.Saved = nil
 		}
-		s.shown = newShownChanges(planOfChanges(touch, write("x"), remove("snap-1")), s.stemOf, nil)
-		s.shown.incomplete = c.incomplete
+		s.approvedPlan = newShownChanges(planOfChanges(touch, write("x"), remove("snap-1")), s.stemOf, nil)
+		s.approvedPlan.incomplete = c.incomplete
 		err := s.approveChanges(t.Context(), c.run, c.call)
 		if c.approved {
 			assert.NoError(t, err, name)
@@ -73,7 +73,7 @@ func TestAnErrorInACompletePreviewKeepsTheRunFromStarting(t *testing.T) {
 
 func TestAScriptTakesNoMoreHostsOutThanItsPlanShowed(t *testing.T) {
 	s := (&session{c: &Controller{}, req: Request{AutoApprove: true}}).newScriptRun(nil)
-	s.shown = newShownChanges(&engine.Plan{Blocks: []engine.BlockPlan{{Name: "nodes", AtOnce: 1, Limit: 1}}}, s.stemOf, nil)
+	s.approvedPlan = newShownChanges(&engine.Plan{Blocks: []engine.BlockPlan{{Name: "nodes", AtOnce: 1, Limit: 1}}}, s.stemOf, nil)
 	now := &engine.Plan{Blocks: []engine.BlockPlan{{Name: "nodes", AtOnce: 2}}}
 	assert.NoError(t, s.approveChanges(t.Context(), now, nil))
 	assert.Equal(t, 1, now.Blocks[0].Limit)
@@ -84,9 +84,9 @@ func TestTheCertainPartOfAnIncompletePlanIsBinding(t *testing.T) {
 		return planOfChanges(module.Change{Host: "a", Action: module.Run, Summary: text, Impact: module.Impact{Opaque: true}})
 	}
 	s := (&session{c: &Controller{}, req: Request{AutoApprove: true, Saved: &SavedPlan{}}}).newScriptRun(nil)
-	s.shown = newShownChanges(command("rm 1"), s.stemOf, nil)
-	s.shown.incomplete = true
-	s.shown.calls = map[string]plannedCall{"job/task": {Certainty: preview.Certainty{Fixed: true}}}
+	s.approvedPlan = newShownChanges(command("rm 1"), s.stemOf, nil)
+	s.approvedPlan.incomplete = true
+	s.approvedPlan.calls = map[string]plannedCall{"job/task": {Certainty: preview.Certainty{Fixed: true}}}
 	other := &replay.Call{Digest: "other"}
 	assert.IsType(t, &engine.StaleError{}, s.approveChanges(t.Context(), command("rm 2"), other))
 	assert.NoError(t, s.approveChanges(t.Context(), command("rm 1"), nil))

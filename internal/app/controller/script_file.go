@@ -45,7 +45,7 @@ func (c *Controller) prepareFile(ctx context.Context, r Request) (*session, erro
 		return nil, Invalid("%w", err)
 	}
 	script, problems := scripts.CompileRunbook(module.Script{Path: r.Script.File, Text: runbooks.Normalize(src)})
-	if err := c.check(problems); err != nil {
+	if err := c.showProblems(problems); err != nil {
 		return nil, err
 	}
 	s, err := c.prepareSite(ctx, r, filepath.Base(r.Script.File))

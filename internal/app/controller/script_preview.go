@@ -38,7 +38,7 @@ func (s *session) previewScript(ctx context.Context) (*engine.Plan, error) {
 	root := pass.newLog()
 	failure := pass.interpret(root.In(tracker.In(pass.series.Context())))
 	if errors.Is(failure, preview.ErrEndless) {
-		s.note(failure.Error())
+		s.warn(failure.Error())
 		failure = nil
 	}
 	plan := pass.series.Planned()
@@ -70,8 +70,8 @@ func (s *session) previewScript(ctx context.Context) (*engine.Plan, error) {
 	if onlyFailed { // there is no plan to show
 		return nil, Fail(ExitCode(failure), &ScriptError{failure})
 	}
-	s.shown = newShownChanges(plan, pass.stemOf, root.Readings())
-	s.shown.calls = pass.calls
+	s.approvedPlan = newShownChanges(plan, pass.stemOf, root.Readings())
+	s.approvedPlan.calls = pass.calls
 	return plan, nil
 }
 
@@ -95,17 +95,17 @@ func (s *scriptRun) addFailure(ctx context.Context, plan *engine.Plan, failure e
 		return
 	}
 	for _, text := range s.notes.warnings(failure) {
-		s.note(text)
+		s.warn(text)
 	}
 	if _, ofTask := errors.AsType[*engine.BlockedError](failure); ofTask {
-		s.note(failure.Error()) // the plan has the problem, but not its line
+		s.warn(failure.Error()) // the plan has the problem, but not its line
 		return
 	}
 	step := s.book.Name + "/script"
 	failed := engine.HostPlan{Host: "controller", Error: failure.Error(), Unreachable: ExitCode(failure) == engine.ExitUnreachable}
 	plan.Tasks = append(plan.Tasks, engine.TaskPlan{Step: step, Module: "lua", Hosts: []engine.HostPlan{failed}})
 	if s.req.Script.Stepwise {
-		s.note(failed.Error)
+		s.warn(failed.Error)
 	} else if !s.recorded { // programs read a plan in its events
 		_ = s.bus.Emit(ctx, step, failed.Host, event.HostDone{Status: event.Failed, Error: failed.Error})
 	}

@@ -56,8 +56,8 @@ func (s *scriptRun) newLog() *replay.Scope {
 	if s.previews {
 		return replay.New(cfg)
 	}
-	if s.shown != nil && !s.req.approvesAnyPlan() {
-		cfg.Planned = s.shown.readings
+	if s.approvedPlan != nil && !s.req.approvesAnyPlan() {
+		cfg.Planned = s.approvedPlan.readings
 	}
 	cfg.Write = s.writeBatch
 	cfg.Warn = func(text string) { _ = s.bus.Emit(context.Background(), "", "", event.Warning{Text: text}) }

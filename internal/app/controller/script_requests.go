@@ -63,7 +63,7 @@ func (s *scriptRun) recordOnHosts(ctx context.Context) error {
 // approveSending asks for approval of an external action, as for any task. Without a plan or a terminal it allows the
 // action, because cron jobs that change no host do not pass --auto-approve.
 func (s *scriptRun) approveSending(ctx context.Context, a outside.Action, p *engine.Plan) (err error) {
-	planned := s.shown != nil
+	planned := s.approvedPlan != nil
 	if planned && a.Kind.Informs() { // a report or message depends on results that the plan may lack
 		return nil
 	}

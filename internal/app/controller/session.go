@@ -41,8 +41,8 @@ type session struct {
 	uncached bool
 
 	// dialed has the connections of the engine, by host. compared are the runbooks of a comparison.
-	dialed   *sync.Map
-	compared []string
+	dialed        *sync.Map
+	driftRunbooks []string
 
 	c         *Controller
 	req       Request
@@ -74,7 +74,7 @@ type session struct {
 	scriptDigest string           // of a file that the site does not declare
 	past         *event.History   // nil unless the run is resumed
 	plannedAt    time.Time        // as the script's preview saw it
-	shown        *shownChanges    // nil unless the script has had a preview
+	approvedPlan *shownChanges    // nil unless the script has had a preview
 
 	// guestIdentities has the guests that this process has read.
 	guestIdentities guestIdentities
@@ -86,7 +86,7 @@ type session struct {
 // connect prepares the connections of the run.
 func (s *session) connect(ctx context.Context) (err error) {
 	s.req.Scripted = s.script != nil && s.script.Code != nil
-	s.net, err = s.c.Connect(ctx, s.doc, s.req, s.note)
+	s.net, err = s.c.Connect(ctx, s.doc, s.req, s.warn)
 	if net, ok := s.net.(interface {
 		Follow(*engine.Runbook) *engine.Runbook
 	}); ok && s.book != nil {
@@ -284,8 +284,8 @@ func (s *session) lastWarnings(ctx context.Context, status event.Status) []strin
 	return nil
 }
 
-// note shows a warning that concerns no particular host.
-func (s *session) note(text string) {
+// warn shows a warning that concerns no particular host.
+func (s *session) warn(text string) {
 	if s.bus != nil {
 		_ = s.bus.Emit(context.Background(), "", "", event.Warning{Text: text})
 		return

@@ -71,7 +71,7 @@ func (c *Controller) warnOfOmittedFiles(r Request) {
 // refuseOmittedAccess refuses a plan that revokes access only because the file that declares the access is not read.
 func (s *session) refuseOmittedAccess(ctx context.Context, plan *engine.Plan) error {
 	revoking := lists.Filter(plan.Tasks, s.mayRevoke)
-	if len(revoking) == 0 || s.compared != nil {
+	if len(revoking) == 0 || s.driftRunbooks != nil {
 		return nil
 	}
 	files := omittedFiles(s.req)

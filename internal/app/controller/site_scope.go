@@ -49,7 +49,7 @@ func (c *Controller) siteMatcher(ctx context.Context, r Request) func(journal.Me
 		switch {
 		case shareFiles(paths, lists.Map(m.Files, realPath)):
 			return true
-		case len(m.Files) == 0 || slices.ContainsFunc(m.Files, missing): // the site may have moved
+		case len(m.Files) == 0 || slices.ContainsFunc(m.Files, isMissingFile): // the site may have moved
 			return named && (m.Cluster == "" || slices.Contains(readOutline(paths...).names, "cluster."+m.Cluster))
 		}
 		return named && c.isCopyOfSite(ctx, r, m)

@@ -109,7 +109,7 @@ func (c *Controller) Monitor(sites ...Site) *Monitor {
 // Open loads the sites, shows their problems, and counts their clusters. Without it, Read loads them and returns problems as values.
 func (m *Monitor) Open(ctx context.Context) (clusters int, err error) {
 	for _, s := range m.sites {
-		if err := m.open(ctx, s, m.c.check); err != nil {
+		if err := m.open(ctx, s, m.c.showProblems); err != nil {
 			return 0, err
 		}
 		clusters += len(s.clusters)
@@ -176,7 +176,7 @@ func (m *Monitor) Read(ctx context.Context, ready func(ClusterStatus)) []Cluster
 			}
 			bySite[i] = make([]ClusterStatus, len(s.clusters))
 			planner := *m.c
-			planner.shared = runbooks.Shared(ctx)
+			planner.sharedLoader = runbooks.Shared(ctx)
 			for j, cluster := range s.clusters {
 				wg.Go(func() { bySite[i][j] = done(m.readWithReadiness(ctx, &planner, s, cluster)) })
 			}

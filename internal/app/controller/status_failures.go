@@ -92,7 +92,7 @@ func (r *sharedReads) readNode(ctx context.Context, host string, first bool) nod
 		_, known := r.answer(host, c)
 		return !known
 	})
-	conn, err := r.replay(ctx, host)
+	conn, err := r.connectCached(ctx, host)
 	if err == nil && len(missing) > 0 {
 		_, err = conn.Batch(ctx, missing)
 	}
@@ -105,7 +105,7 @@ func (r *sharedReads) readNode(ctx context.Context, host string, first bool) nod
 }
 
 func (r *sharedReads) readGuests(ctx context.Context, host string) (*guest.Site, error) {
-	conn, err := r.replay(ctx, host)
+	conn, err := r.connectCached(ctx, host)
 	if err != nil {
 		return nil, err
 	}
@@ -119,7 +119,7 @@ func (r *sharedReads) readGuests(ctx context.Context, host string) (*guest.Site,
 
 // readCeph returns nil for a cluster without Ceph.
 func (r *sharedReads) readCeph(ctx context.Context, hosts []string) (own *ceph.Cluster, err error) {
-	c, err := ceph.ReadAny(ctx, hosts, r.replay)
+	c, err := ceph.ReadAny(ctx, hosts, r.connectCached)
 	switch {
 	case err != nil:
 	case c.Answers:

@@ -29,13 +29,13 @@ var errReadinessLate = errors.New("planning timed out; use pxrun schedule check,
 
 // cachedReadiness is a monitor's last answer for a cluster.
 type cachedReadiness struct {
-	answers  []readiness.Readiness
-	forecast failure.Forecast
-	basis    string
-	until    time.Time
+	answers     []readiness.Readiness
+	forecast    failure.Forecast
+	fingerprint string
+	until       time.Time
 }
 
-func readinessBasis(r health.Report) string {
+func clusterFingerprint(r health.Report) string {
 	placement := lists.Map(r.GuestList, func(g health.Guest) string { return g.Node + "/" + g.HA })
 	return fmt.Sprint(r.Guests.Total, r.Guests.Running, placement, lists.Map(r.Findings, func(f pve.Finding) string { return f.Name }))
 }
@@ -78,8 +78,8 @@ func (m *Monitor) readWithPlans(
 	status := m.readCluster(ctx, s, cluster, connect)
 	status.Report.Readiness = kept.answers
 	status.Report.Forecast = kept.forecast
-	basis := readinessBasis(status.Report)
-	if !expired && basis == kept.basis {
+	basis := clusterFingerprint(status.Report)
+	if !expired && basis == kept.fingerprint {
 		return status
 	}
 	if m.BeforeReadiness != nil && ctx.Err() == nil {
@@ -97,7 +97,9 @@ func (m *Monitor) readWithPlans(
 	} else {
 		planning, cancel := context.WithTimeoutCause(ctx, cmp.Or(m.Timeout, readinessWithin), errReadinessLate)
 		defer cancel()
-		borrow := func(_ context.Context, host string) (transport.Conn, error) { return reads.connect(planning, host) }
+		borrow := func(_ context.Context, host string) (transport.Conn, error) {
+			return reads.connectRecording(planning, host)
+		}
 		planned, leased := planner.planReadiness(planning, borrow, s.doc.Site, requests)
 		status.Report.Readiness = planned
 		status.Report.Forecast = predict(!leased && planning.Err() == nil)
@@ -107,6 +109,6 @@ func (m *Monitor) readWithPlans(
 			return status
 		}
 	}
-	*kept = cachedReadiness{answers: status.Report.Readiness, forecast: status.Report.Forecast, basis: basis, until: m.c.Now().Add(readinessFor)}
+	*kept = cachedReadiness{answers: status.Report.Readiness, forecast: status.Report.Forecast, fingerprint: basis, until: m.c.Now().Add(readinessFor)}
 	return status
 }

@@ -34,12 +34,12 @@ type sharedReads struct {
 
 type sharedRead struct{ host, script string }
 
-func (r *sharedReads) connect(ctx context.Context, host string) (transport.Conn, error) {
+func (r *sharedReads) connectRecording(ctx context.Context, host string) (transport.Conn, error) {
 	conn, err := r.dial(ctx, host)
 	if err != nil {
 		return nil, err
 	}
-	return sharingConn{conn, r, host}, nil
+	return recordingConn{conn, r, host}, nil
 }
 
 func (r *sharedReads) answer(host string, c transport.Command) (transport.Result, bool) {
@@ -55,23 +55,23 @@ func (r *sharedReads) keepAnswer(host string, c transport.Command, result transp
 	}
 }
 
-// replay returns a connection that runs only the commands whose answers are not known yet.
-func (r *sharedReads) replay(ctx context.Context, host string) (transport.Conn, error) {
+// connectCached returns a connection that runs only the commands whose answers are not known yet.
+func (r *sharedReads) connectCached(ctx context.Context, host string) (transport.Conn, error) {
 	conn, err := r.dial(ctx, host)
 	if err != nil {
 		return nil, err
 	}
-	return replayingConn{sharingConn{conn, r, host}}, nil
+	return cachedConn{recordingConn{conn, r, host}}, nil
 }
 
-type sharingConn struct {
+type recordingConn struct {
 	transport.Conn
 	reads *sharedReads
 	host  string
 }
 
 // Run implements transport.Conn.
-func (c sharingConn) Run(ctx context.Context, command transport.Command) (transport.Result, error) {
+func (c recordingConn) Run(ctx context.Context, command transport.Command) (transport.Result, error) {
 	result, err := c.Conn.Run(ctx, command)
 	if err == nil {
 		c.reads.keepAnswer(c.host, command, result)
@@ -80,7 +80,7 @@ func (c sharingConn) Run(ctx context.Context, command transport.Command) (transp
 }
 
 // Batch implements transport.Conn.
-func (c sharingConn) Batch(ctx context.Context, commands []transport.Command) ([]transport.Result, error) {
+func (c recordingConn) Batch(ctx context.Context, commands []transport.Command) ([]transport.Result, error) {
 	results, err := c.Conn.Batch(ctx, commands)
 	if err == nil {
 		for i, result := range results {
@@ -90,12 +90,12 @@ func (c sharingConn) Batch(ctx context.Context, commands []transport.Command) ([
 	return results, err
 }
 
-type replayingConn struct{ sharingConn }
+type cachedConn struct{ recordingConn }
 
 // Run implements transport.Conn.
-func (c replayingConn) Run(ctx context.Context, command transport.Command) (transport.Result, error) {
+func (c cachedConn) Run(ctx context.Context, command transport.Command) (transport.Result, error) {
 	if result, known := c.reads.answer(c.host, command); known {
 		return result, nil
 	}
-	return c.sharingConn.Run(ctx, command)
+	return c.recordingConn.Run(ctx, command)
 }

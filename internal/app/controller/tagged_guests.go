@@ -91,7 +91,7 @@ func (s *session) selectTags(ctx context.Context, tags map[string][]string) (err
 		return err
 	}
 	if problems.HasErrors() { // the first load has shown the warnings
-		return s.c.check(problems)
+		return s.c.showProblems(problems)
 	}
 	s.doc = doc
 	s.req = r

@@ -38,7 +38,7 @@ func (c *Controller) TryGate(ctx context.Context, r Request, g GateRequest) ([]t
 		return nil, err
 	}
 	if problems.HasErrors() { // warnings are shown by the load that follows
-		return nil, c.check(problems)
+		return nil, c.showProblems(problems)
 	}
 	host, ok := doc.Site.Host(g.Host)
 	if !ok {
@@ -50,7 +50,7 @@ func (c *Controller) TryGate(ctx context.Context, r Request, g GateRequest) ([]t
 	if luafile.Is(g.Gate) || strings.HasPrefix(g.Gate, schema.BuiltIn) {
 		if src, err := os.ReadFile(g.Gate); err == nil { // the load reports a file that cannot be read
 			if _, problems := lua.New(nil).Compile(g.Gate, src); problems.HasErrors() {
-				return nil, c.check(problems)
+				return nil, c.showProblems(problems)
 			}
 		}
 		r, err = r.withScriptGate(g, host)

@@ -11,7 +11,7 @@ import (
 
 // showPlanWithAdvice shows a plan, followed by advice about unreachable hosts.
 func (s *session) showPlanWithAdvice(plan *engine.Plan) error {
-	if s.req.amongOthers && (!s.recorded || s.req.Saved != nil && plan.Blocked() == nil) {
+	if s.req.inCombinedPlan && (!s.recorded || s.req.Saved != nil && plan.Blocked() == nil) {
 		return nil // see PlanMany
 	}
 	err := s.showPlan(plan)
@@ -28,7 +28,7 @@ func (s *session) unreachableHostsAdvice(plan *engine.Plan) string {
 	answers := func(host string) bool { return !slices.Contains(away, host) }
 	names := strings.Join(away, ", ")
 	switch {
-	case len(away) == 0, s.req.Cluster != "" && !s.req.apart,
+	case len(away) == 0, s.req.Cluster != "" && !s.req.splitByCluster,
 		slices.ContainsFunc(plan.Blocks, func(b engine.BlockPlan) bool { return b.Error != "" }), // its gates say how
 		!slices.ContainsFunc(plan.Tasks, func(t engine.TaskPlan) bool { return slices.ContainsFunc(t.On, answers) }):
 		return ""

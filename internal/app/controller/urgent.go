@@ -96,7 +96,7 @@ func (c *Controller) loadToRun(ctx context.Context, r Request) (*runbooks.Docume
 			return nil, err
 		}
 	}
-	if err := c.check(problems); err != nil {
+	if err := c.showProblems(problems); err != nil {
 		return nil, err
 	}
 	return doc, nil
