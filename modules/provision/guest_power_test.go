@@ -13,7 +13,7 @@ import (
 func TestAStartOutlastsABackupThatBeganAfterThePlan(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		target := labkit.New(t, 1, func(s *lab.Spec) {
-			s.Hosts[0].Guests = []labguest.Spec{{ID: 200, Type: "lxc", Disks: []labguest.Disk{{Storage: "local-lvm", SizeGiB: 1}}}}
+			s.Hosts[0].Guests = []labguest.Spec{{ID: 200, Name: "task", Type: "lxc", Disks: []labguest.Disk{{Storage: "local-lvm", SizeGiB: 1}}}}
 		})
 		changes, err := target.Plan(containerModule(), "id = 200\nstate = \"running\"")
 		require.NoError(t, err)

@@ -146,7 +146,7 @@ func (g *scriptGuest) plan(ctx context.Context, task guestTask) (*guestChange, e
 			return err
 		}
 		if _, starts := task.Operation.(guest.Start); starts {
-			return moves.RecordStart(ctx, a, d.Guest, g.startGuest(ctx, a, task, d))
+			return moves.RecordStart(ctx, a, d.Guest, g.startGuest(ctx, a, task, d, step))
 		}
 		r, err := a.Detach(ctx, d.Node, job)
 		if err == nil {
@@ -165,12 +165,13 @@ func (g *scriptGuest) plan(ctx context.Context, task guestTask) (*guestChange, e
 }
 
 // startGuest starts the guest, after any task that has locked it, and verifies that the guest is running.
-func (g *scriptGuest) startGuest(ctx context.Context, a actor, task guestTask, d guest.Detail) error {
-	start := moves.Start{Guest: d.Guest, Command: d.StartCommand(guestJobTimeout), Job: changeJob(d)}
-	if d.ByHA() {
-		start.Command = d.HAStartCommand(guestJobTimeout)
+func (g *scriptGuest) startGuest(ctx context.Context, a actor, task guestTask, d guest.Detail, step *guest.Step) error {
+	job := module.Job{Name: changeJob(d), Command: d.StartJobCommand(guestJobTimeout), Timeout: guestJobTimeout}
+	r, err := moves.RunStartJob(ctx, a, d.Guest, job)
+	if err != nil {
+		return err
 	}
-	if err := start.Run(ctx, a); err != nil {
+	if err := r.Err(transport.Command{Argv: step.Argv}); err != nil {
 		return err
 	}
 	if !d.ByHA() {

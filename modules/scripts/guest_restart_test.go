@@ -69,6 +69,7 @@ func TestAScriptsStartOutlastsABackup(t *testing.T) {
 				target := labkit.New(t, 1, func(s *lab.Spec) {
 					s.Hosts[0].Guests = []guest.Spec{{ID: 200, Type: "lxc", Running: true, Disks: []guest.Disk{{Storage: "local-lvm", SizeGiB: 1}}}}
 				})
+				target.DetachOverSSH()
 				target.BeforeFirstStart("pve1", 200, func() { target.BeginBackup("pve1", 200, backupTakes) })
 				script, problems := lua.New(nil).Compile("x.lua", []byte("local g = cluster():guest(200) "+src))
 				require.Empty(t, problems)

@@ -60,6 +60,7 @@ func (v *powerView) orderServers(t module.Target, locations []infra.Location) {
 	}
 	v.servers = infra.New(v.site, roles)
 	v.servers.Exports = exports
+	v.servers.ManualLogins = infra.FindManualLogins(v.site, locations)
 	v.servers.Order()
 }
 
@@ -93,10 +94,16 @@ func (s *stopping) lastGuests() (last, servers []int) {
 }
 
 // serverVerdicts reports the servers that cluster_start could not start, because their dependencies are circular.
+// It also reports the guests whose disks need a manual login.
 func (s *stopping) serverVerdicts() (all []gates.Verdict) {
 	for _, g := range s.servers.Guests() {
 		if s.runs(g) && s.servers.Circular(g) {
 			all = append(all, gates.HarmVerdict(s.servers.Cycle(g)))
+		}
+	}
+	for _, node := range s.up {
+		for _, harm := range s.servers.WithLostLogins(infra.Outage{}, node, s.servers.RunsOn).Harms {
+			all = append(all, gates.HarmVerdict(harm))
 		}
 	}
 	return all

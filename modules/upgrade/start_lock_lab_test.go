@@ -14,9 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/gueststart"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/infra"
-	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
-	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -60,10 +58,8 @@ func revertWithEngine(tgt *labkit.Target, changes []module.Change) error {
 		}
 	}
 	e := engine.New(engine.Config{
-		Bus: event.NewBus(event.BusConfig{Sinks: []event.Sink{downtimeSink{tgt}}}),
-		Dial: func(ctx context.Context, h inventory.Host) (transport.Conn, error) {
-			return tgt.DialAnew(ctx, h.Name, "")
-		},
+		Bus:  event.NewBus(event.BusConfig{Sinks: []event.Sink{downtimeSink{tgt}}}),
+		Dial: labkit.SSH(tgt.TB, tgt.Lab).Dial,
 	})
 	defer e.Close()
 	_, err := e.Undo(tgt.TB.Context(), tgt.Site(), pending)
@@ -87,7 +83,7 @@ func TestAStartWaitsForABackupThatHasJustBegun(t *testing.T) {
 		"undo":          revertWithEngine,
 		"cluster start": startAsClusterStart,
 		"undo of the drain record": func(tgt *labkit.Target, drain []module.Change) error {
-			tgt.Must("pve2", "rm /var/log/pve/tasks/index /var/log/pve/tasks/active") // as if the guests had crashed
+			tgt.Must("pve2", `sed -i 's/"since":/&9/' `+ledgerFile) // the shutdowns then do not count as a person's
 			return revertWithEngine(tgt, drain[:1])
 		},
 		"rescue": func(tgt *labkit.Target, _ []module.Change) error {
@@ -144,7 +140,7 @@ func TestAFailedStartByHAIsReportedWhileHARetries(t *testing.T) {
 			"sed -i '1i net5: virtio,bridge=gone' /etc/pve/qemu-server/100.conf")
 		var meanwhile sync.WaitGroup
 		meanwhile.Go(func() {
-			tgt.Eventually("pve2", "grep -q 'qmstart:100.*gone' /var/log/pve/tasks/index")
+			tgt.Eventually("pve2", "grep qmstart:100 /var/log/pve/tasks/index | grep -qv OK$")
 			<-time.After(20 * time.Second)
 			assert.Equal(t, []string{"down"}, tgt.StartReports(100))
 			tgt.Must("pve2", "sed -i /^net5/d /etc/pve/qemu-server/100.conf")

@@ -56,7 +56,8 @@ func TestOperations(t *testing.T) {
 		command, refusal                 string
 	}{
 		{op: guest.Start{}, status: "running", lock: "backup"},
-		{op: guest.Start{}, lock: "backup", refusal: "locked (backup)"},
+		{op: guest.Start{}, lock: "rollback", refusal: "locked (rollback)"},
+		{op: guest.Start{}, lock: "backup", command: "qm start 100"},
 		{op: guest.Start{}, lock: "suspended", command: "qm start 100"},
 		{op: guest.Start{}, requested: "ignored", command: "qm start 100"},
 		{op: guest.Start{}, requested: "disabled", refusal: "disabled in HA"},

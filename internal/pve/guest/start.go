@@ -35,6 +35,17 @@ func (g Guest) StartCommand(timeout time.Duration) transport.Command {
 	}
 }
 
+// StartJobCommand is StartCommand or HAStartCommand for a detached job, which itself waits for a lock.
+func (g Guest) StartJobCommand(timeout time.Duration) transport.Command {
+	c := g.StartCommand(timeout)
+	c.Script += ` "$lock_timeout"`
+	if g.ByHA() {
+		c = g.HAStartCommand(timeout)
+		c.Script = StartFunc + `await_unlock "$1" "$2" "$lock_timeout" && ha-manager set "$3" --state started`
+	}
+	return c
+}
+
 // FailedOnLock reports whether Proxmox VE has refused an operation because of a guest's lock. It has no code for that.
 func FailedOnLock(err error) bool {
 	return err != nil && (strings.Contains(err.Error(), "is locked (") || strings.Contains(err.Error(), "can't lock file"))

@@ -5,10 +5,12 @@ report_guest() { printf 'pxrun-guest: %s@%s %s\n' "$1" "$2" "${3:-}"; }
 has_backup() { grep -qsE '^UPID(:[^:]*){4}:vzdump:[^ ]* [01]$' /var/log/pve/tasks/active; }
 has_task() { grep -sE "^UPID(:[^:]*){5}:$1:[^ ]* [01]\$" /var/log/pve/tasks/active | grep -qv 'proxy:'; }
 
+lock_of() { sed -n '/^\[/q; s/^lock: //p' /etc/pve/local/*/"$1.conf" 2>/dev/null; }
+
 # is_held TOOL ID tests whether a running task keeps a guest from starting, and sets the variable lock. A container
 # cannot start during its backup. A VM can, once the backup has started QEMU and the status is no longer "stopped".
 is_held() {
-	lock=$(sed -n '/^\[/q; s/^lock: //p' /etc/pve/local/*/"$2.conf" 2>/dev/null)
+	lock=$(lock_of "$2")
 	case $lock in
 	'' | suspended | mounted) return 1 ;;
 	backup | snapshot | snapshot-delete) has_backup || has_task "$2" || return 1 ;;
@@ -47,9 +49,10 @@ start_guest() (
 		*"already running"* | *"is locked ("* | *"can't lock file"*) sleep 2 ;;
 		*) break ;;
 		esac
+		if is_held "$1" "$2"; then continue; fi
 		case $("$1" status "$2") in
 		*running*) exit 0 ;;
-		*stopped*) is_held "$1" "$2" || [ -z "$lock" ] || break ;; # No task will remove this lock.
+		*stopped*) [ -z "$lock" ] || [ "$lock" != "$(lock_of "$2")" ] || break ;; # No task will remove this lock.
 		esac
 	done
 	report_failed_start "$1" "$2" "$(printf '%s\n' "${said:-$1 start failed}" | tail -n 1)"

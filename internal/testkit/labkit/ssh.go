@@ -10,7 +10,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/remote/detach"
 	"github.com/pxrun/pxrun/internal/remote/sshx"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/sourcegraph/conc"
 	"github.com/stretchr/testify/require"
@@ -55,4 +58,13 @@ func SSH(t testing.TB, l *lab.Lab) *sshx.Dialer {
 		pipes.Wait()
 	})
 	return d
+}
+
+// DetachOverSSH makes the jobs of the target's host real systemd units, whose output arrives while they run.
+func (t *Target) DetachOverSSH() {
+	conn, err := SSH(t.TB, t.Lab).Dial(t.TB.Context(), t.Of)
+	require.NoError(t.TB, err)
+	t.OnDetach = func(host string, j module.Job) (transport.Result, error) {
+		return new(detach.Runner).Run(t.TB.Context(), conn, host, t.RunID, j)
+	}
 }

@@ -87,9 +87,9 @@ func failureOf(r transport.Result) error {
 	return errors.New(output[strings.LastIndexByte(output, '\n')+1:])
 }
 
-// RunRestartJob runs a job that stops a guest and may start it again. Such a job cannot be repeated, so it waits for a
-// lock on the node. If the job has reported its guest as down, it is followed beyond its timeout.
-func RunRestartJob(ctx context.Context, t Starter, g guest.Guest, job module.Job) (transport.Result, error) {
+// RunStartJob runs a job that may start a guest, and that waits for a lock on the node. The guest then starts even if the
+// run has ended. If the job has reported its guest as down, it is followed beyond its timeout.
+func RunStartJob(ctx context.Context, t Starter, g guest.Guest, job module.Job) (transport.Result, error) {
 	var down atomic.Bool
 	job.Command.Output = func(_ transport.Stream, line string) {
 		if report, ok := gueststart.ParseReport(line); ok {
