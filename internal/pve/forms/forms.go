@@ -51,7 +51,8 @@ type form struct {
 
 type entry struct {
 	form
-	beside string
+	beside   string
+	flawless *memo
 }
 
 var byRead = sync.OnceValue(func() map[string][]entry {
@@ -61,7 +62,7 @@ var byRead = sync.OnceValue(func() map[string][]entry {
 	for _, f := range slices.Concat(ofPrograms, ofScripts, recordForms()) {
 		for read := range strings.FieldsSeq(f.reads) {
 			name, beside, _ := strings.Cut(read, "+")
-			index[name] = append(index[name], entry{f, beside})
+			index[name] = append(index[name], entry{f, beside, &memo{}})
 		}
 	}
 	return index
@@ -80,7 +81,7 @@ func (s Script) Knows(read string) bool { return slices.ContainsFunc(byRead()[re
 func (s Script) Judge(read string, exit int, answer []byte) (clean []byte, found List) {
 	for _, e := range byRead()[read] {
 		answered := exit == 0 || exit == e.exit
-		if !answered || !s.uses(e) {
+		if !answered || !s.uses(e) || e.isFlawless(answer) {
 			continue
 		}
 		text, unknown := e.shape(string(answer))

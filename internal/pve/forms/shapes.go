@@ -1,6 +1,7 @@
 package forms
 
 import (
+	"hash/maphash"
 	"regexp"
 	"strings"
 	"sync"
@@ -24,7 +25,11 @@ var (
 // matcher compiles an expression when it is first needed.
 func matcher(expression string) func(string) bool {
 	compiled := sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(expression) })
-	return func(line string) bool { return compiled().MatchString(strings.TrimRight(line, "\r\n")) }
+	var matched memo
+	return func(line string) bool {
+		line = strings.TrimRight(line, "\r\n")
+		return matched.recall(maphash.String(memoSeed, line), func() bool { return compiled().MatchString(line) })
+	}
 }
 
 // isNoise reports whether a line that is not data can be ignored.

@@ -2,10 +2,8 @@ package frame
 
 import (
 	"context"
-	"hash/maphash"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/pxrun/pxrun/internal/pve/forms"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -18,15 +16,10 @@ const withoutStderr = `sh -c '"$@" 2>/dev/null' sh `
 // a warning with unknown words looks like a new format. The connection repeats such a read without its standard error,
 // and uses the second answer if that is understood (ADR 145).
 func Rereading(next transport.Conn) transport.Conn {
-	return &rereading{Conn: next, seed: maphash.MakeSeed()}
+	return &rereading{Conn: next}
 }
 
-type rereading struct {
-	transport.Conn
-	// understood has, by read, the hash of the last answer that was understood. Most answers repeat, and some are long.
-	understood sync.Map
-	seed       maphash.Seed
-}
+type rereading struct{ transport.Conn }
 
 // Run implements transport.Conn.
 func (r *rereading) Run(ctx context.Context, c transport.Command) (transport.Result, error) {
@@ -62,7 +55,7 @@ func (r *rereading) removeWarnings(ctx context.Context, c transport.Command, res
 		return result // Split reports the error
 	}
 	script := forms.Script(Of(first).Has)
-	unknown := r.findUnread(script, first)
+	unknown := findUnread(script, first)
 	if len(unknown) == 0 {
 		return result
 	}
@@ -82,16 +75,9 @@ func (r *rereading) removeWarnings(ctx context.Context, c transport.Command, res
 	return With(result, replacements)
 }
 
-func (r *rereading) findUnread(script forms.Script, answers map[string]Answer) (unknown forms.List) {
+func findUnread(script forms.Script, answers map[string]Answer) (unknown forms.List) {
 	for name, answer := range answers {
-		hash := maphash.Bytes(r.seed, answer.Text)
-		if last, _ := r.understood.Load(name); last == hash || !script.Knows(name) {
-			continue
-		}
 		_, found := script.Judge(name, answer.RC, answer.Text)
-		if len(found) == 0 {
-			r.understood.Store(name, hash)
-		}
 		unknown = append(unknown, found...)
 	}
 	return unknown
