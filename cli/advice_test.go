@@ -55,16 +55,16 @@ var neverShown = map[string]string{
 	"container":   "cloud_init boot_order " + ofMigrations,
 	"api_object":  "restart overcommit " + ofMigrations,
 	"ha_resource": "restart overcommit " + ofMigrations,
-	"ha_rule":     "restart overcommit " + ofMigrations,
+	"ha_rule":     "restart overcommit force shutdown_timeout " + ofMigrations,
 	// policyAdvice and Move.Run replace the advice for a single migration; the release shows only what was seen.
 	"drain":   "restart target_storage with_local_disks allow", // allow as for power_off
 	"release": "restart target_storage with_local_disks ignore_options overcommit",
 	// It migrates only stopped guests, replaces the advice on storages, and shows no override of a migration.
 	"replacement": "restart target_storage ignore_options overcommit ensure",
 	// Each of its steps is given the arguments that it uses.
-	"replace_node/replacement": `with_local_disks policy=true abandon again fingerprint reused_addresses`,
+	"replace_node/replacement": `with_local_disks policy=true abandon again fingerprint reused_addresses allow_older`,
 	// permanent replaces the advice on guests. Its first step refuses a loss of quorum.
-	"replace_node/drain": "guests allow_quorum_loss",
+	"replace_node/drain": "guests on_stall allow_quorum_loss",
 	// These keep only some objections and gates, and ask for no space in /boot.
 	"packages_download":     "allow_removals min_free_boot",
 	"ceph_upgrade_packages": "hold min_free_boot min_free_root",
@@ -72,17 +72,18 @@ var neverShown = map[string]string{
 	"major_install":         "hold",
 	"upgrade_check":         "allow_other_versions",
 	// Only for a configured QDevice, and for migrations that pxrun makes itself.
-	"node_join": "ensure", "node_remove": "ensure", "ha_group": "restart overcommit " + ofMigrations,
+	"node_remove": "ensure", "ha_group": "restart overcommit force shutdown_timeout " + ofMigrations,
+	"node_join": "ensure allow_older", // an argument of replace_node, as the advice says
 	// It replaces the override of a guest that cannot start.
 	"power_off": "allow overcommit", // only a restore judges the full size of disks
 	"move_disk": "overcommit",
 	// The refusal names the guest whose own task has these.
-	"recovery": "allow boot_order cloud_init ensure full mac protection rename_from size storage unprivileged",
+	"recovery": "allow boot_order cloud_init ensure full mac protection rename_from size storage unprivileged force shutdown_timeout",
 	// Only the steps restore and start give this advice, and IDs are numbers.
 	"recover/recovery": `overcommit except guests guest_tags pools except=["X"] guests=["X"] ` +
-		`unasked_clusters stay_stopped stay_stopped=["X"] forget`, // the table takes the arguments of restore
-	"recover_complete/recovery": "overcommit reused_addresses except guests " + ofWithheld,
-	"recover_drill/recovery":    `overcommit reused_addresses except guests except=["X"] guests=["X"] ` + ofWithheld,
+		`unasked_clusters stay_stopped stay_stopped=["X"] forget old_is_off`, // the table takes the arguments of restore
+	"recover_complete/recovery": "old_is_off overcommit reused_addresses except guests " + ofWithheld,
+	"recover_drill/recovery":    `old_is_off overcommit reused_addresses except guests except=["X"] guests=["X"] ` + ofWithheld,
 	// They only revoke. revoked_keys is for the account task of root, as the advice says.
 	"access_complete":   "allow_missing expires ensure secret_file replace_file rotate id",
 	"accounts_complete": "create_groups revoked_keys allow_in_use gid system",

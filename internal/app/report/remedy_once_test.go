@@ -7,6 +7,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/readiness"
+	"github.com/pxrun/pxrun/internal/plan/reasons"
 	"github.com/pxrun/pxrun/internal/plan/remedy"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/pve"
@@ -16,7 +17,7 @@ import (
 
 func TestReadinessHasACommandOnlyIfStatusLacksIt(t *testing.T) {
 	const name = "crash:pve3:vm101"
-	refused := module.Refusals{permit.With(&module.Refusal{Problem: name, Fix: takeback.Command}, permit.Accept(name))}
+	refused := module.Refusals{permit.With(&module.Refusal{Problem: name, Code: reasons.Incident, Fix: takeback.Command}, permit.Accept(name))}
 	for finding, want := range map[string]int{name: 0, "kernel:pve1": 1} {
 		var r health.Report
 		r.Findings = []pve.Finding{{Name: finding, Remedy: takeback.Command}}

@@ -17,6 +17,7 @@ func TemporaryChanges(w io.Writer, nodes nodestate.Nodes, left []event.Pending, 
 	var lines, others []string
 	for _, p := range left {
 		if n := nodes.Of(p.Subject()); l.isScreen() && n.OutOfService && n.Run == p.Run {
+			p.Undo.About = n.Name // another node may run the undo
 			ofDrains.Left = append(ofDrains.Left, p.Undo)
 		} else {
 			others = append(others, l.Hang(fmt.Sprintf("  %s  %s (run %s)", p.Subject(), Clean(p.Undo.Describe()), p.Run)))
