@@ -97,7 +97,7 @@ func (p *Proc) psColumn(column string, one Process) string {
 	case "comm", "ucmd":
 		return lastName(one.Argv[0])
 	case "cmd", "args", "command":
-		return one.Command()
+		return strings.ReplaceAll(one.Command(), "\n", " ") // each process has one line
 	case "etimes":
 		return strconv.Itoa(int((p.Machine.Uptime() - one.Started).Seconds()))
 	case "etime":

@@ -311,5 +311,3 @@ type clock struct {
 	offset time.Duration // of the node's clock against the controller's
 	within time.Duration // how exact that is: half of the time that asking took
 }
-
-var errBadClock = errors.New("the date command did not print a valid time")

@@ -10,10 +10,12 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/base/unread"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/reach"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/sourcegraph/conc/pool"
 )
 
@@ -185,7 +187,7 @@ func readClock(ctx context.Context, t module.Target, host string, now func() tim
 	}
 	said, err := unixTime(r.Out())
 	if err != nil {
-		return clock{}, fmt.Errorf("%s: %w: %q", host, errBadClock, r.Out())
+		return clock{}, gates.RefuseUnread(host, unread.Output("date +%s.%N", r.Out()))
 	}
 	return clock{host: host, offset: said.Sub(before.Add(took / 2)), within: took / 2}, nil
 }

@@ -1,8 +1,6 @@
 package upgrade
 
 import (
-	"errors"
-
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/pve/forms"
@@ -18,20 +16,22 @@ func excuseUnread(t module.Target, nodes map[string]*guest.Node) {
 	}
 }
 
-// refuseUnread refuses the nodes of a block whose guests or bridges are unknown because of unread output.
-func (w *world) refuseUnread(r module.Roll) (refusals module.Refusals) {
+// refuseUnread refuses a block if unread output leaves the cluster's files, or a node's guests or bridges, unknown.
+func (w *world) refuseUnread(r module.Roll) module.Refusals {
+	refusals := refuseOutput(w.From, w.NotUnderstood)
 	for _, h := range r.Hosts {
-		n := w.Nodes[h.Name]
-		if n == nil {
-			continue
+		if n := w.Nodes[h.Name]; n != nil {
+			refusals = append(refusals, refuseOutput(h.Name, n.NotUnderstood)...)
 		}
-		if refusal, ok := errors.AsType[*module.Refusal](gates.RefuseUnread(h.Name, n.Err)); ok {
-			refusals = append(refusals, refusal)
-		}
-		for _, u := range n.NotUnderstood {
-			if u.Weight == forms.Needed {
-				refusals = append(refusals, accept.Named(gates.UnreadRefusal(h.Name, u), u.Problem(h.Name)))
-			}
+	}
+	return refusals
+}
+
+// refuseOutput returns a refusal for each unread output of a node that is not minor.
+func refuseOutput(node string, found forms.List) (refusals module.Refusals) {
+	for _, u := range found {
+		if u.Weight != forms.Minor {
+			refusals = append(refusals, accept.Named(gates.UnreadRefusal(node, u), u.Problem(node)))
 		}
 	}
 	return refusals

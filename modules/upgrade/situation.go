@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/failure"
+	"github.com/pxrun/pxrun/internal/pve/forms"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/infra"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
@@ -83,10 +84,12 @@ func lookThrough(
 	all.Wait()
 	excuseUnread(t, nodes)
 	w.states = w.seen.States
+	var unread module.Refusals
 	for _, name := range w.actors(avoid, away) {
 		if name != first || site == nil {
 			var err error
 			if site, err = moves.ReadFrom(ctx, t, name); err != nil {
+				unread = append(unread, refuseOutput(name, forms.In(err))...)
 				continue
 			}
 		}
@@ -101,6 +104,12 @@ func lookThrough(
 			w.askCeph(ctx, t, w.actors(avoid, nil))
 		}
 		return w, nil
+	}
+	for _, s := range w.states {
+		unread = append(unread, refuseOutput(s.Host, forms.In(s.NotUnderstood.Err()))...)
+	}
+	if len(unread) > 0 {
+		return nil, unread
 	}
 	return nil, module.Refusals{{
 		Host: avoid, Gate: "read the state of the guests", Saw: w.noActor(), Want: "a quorate node with a readable /etc/pve", Look: "pvecm status; ls /etc/pve/nodes", Fix: "bring offline nodes back",

@@ -53,7 +53,7 @@ func (a *upgradeArgs) StandingRefusals(ctx context.Context, t module.Target, sou
 	}
 	s, err := packages.ReadStanding(r)
 	if err != nil {
-		return nil, err
+		return nil, gates.RefuseUnread(host, err)
 	}
 	gate := "upgrade " + host
 	objections := packages.StandingObjections(s, a.limits())

@@ -16,7 +16,7 @@ printf '%s\n' '#PLANTED%3A note' 'cipassword: PLANTED' 'sshkeys: PLANTED' 'args:
 printf '%s\n' '#PLANTED' 'lxc.environment: A=PLANTED' 'lxc.hook.pre-start: /bin/true PLANTED' >>lxc/102.conf
 printf '%s\n' '#PLANTED' 'http_proxy: http://me:PLANTED@192.0.2.9:3128' >>datacenter.cfg
 printf '%s\n' 'user:me@pve:1:0:PLANTED:::PLANTED:PLANTED:' 'pool:shop:PLANTED:100::' >>user.cfg
-printf '\ncifs: old\n\tdisable\n\tserver 192.0.2.9\n\tshare PLANTEDinsite\n\tsubdir /PLANTEDinpriv\n\toptions pass=PLANTED\n' >>storage.cfg
+printf '\ncifs: old\n\tdisable\n\tserver 192.0.2.9\n\tshare PLANTEDinsite\n\tsubdir /PLANTEDinpriv\n\toptions pass=PLANTED\n\tlogin PLANTED\n' >>storage.cfg
 printf 'vzdump: b\n\tcomment PLANTED\n\tnotes-template PLANTED\n\tschedule sat\n\tall 1\n' >>jobs.cfg
 mkdir -p priv/storage; echo password=PLANTEDinpriv >priv/storage/old.pw
 printf '#PLANTED\niface wlan0 inet manual\n\twpa-psk PLANTED\n\tpost-up login -p PLANTED\n' >>/etc/network/interfaces

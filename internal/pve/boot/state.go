@@ -114,6 +114,9 @@ func Read(result transport.Result) (State, error) {
 func parse(frames frame.Answers, needed []frame.Read) (State, error) {
 	text := func(name string) string { return string(frames.Get(name).Text) + "\n" }
 	for _, r := range needed {
+		if err := frames.NotUnderstood().Err(); err != nil && frames.NotUnderstood().Has(r.Name) {
+			return State{}, err
+		}
 		if a := frames.Get(r.Name); a.RC != 0 {
 			said := strings.TrimSpace(text(r.Name))
 			return State{}, fmt.Errorf("reading %q failed (exit %d): %s", r.Name, a.RC, said[strings.LastIndexByte(said, '\n')+1:])

@@ -3,7 +3,7 @@ package forms
 const (
 	// membership are the problems of a node whose place in the cluster is unknown.
 	membership = "membership: quorum: qdevice: votes: join: configuration: inventory: pmxcfs: stale: links: unverified: " +
-		"read:quorum read:members read:conf read:localconf "
+		"reachable: read:quorum read:members read:conf read:localconf "
 	serviceStates = "stopped|request_stop|request_start|request_start_balance|started|fence|recovery|migrate|relocate|freeze|error|" +
 		"ignored|disabled|queued"
 	ofHA = "ha: failover:unread unverified:"

@@ -9,7 +9,7 @@ const (
 	wayBackDir   = "/var/lib/pxrun/wayback"
 	guestFiles   = "/etc/pve/nodes/*/*/*.conf"
 	// identity are the problems of a node whose name or kernel is unknown.
-	identity = "hostname: reboot: next_boot: old_code: root: read:id " + membership
+	identity = "hostname: reboot: next_boot: old_code: updates: root: read:id " + membership
 )
 
 // identityForms are those of the script that finds a node's name, kernel and user.
@@ -20,7 +20,6 @@ func identityForms() []form {
 	return []form{
 		part("uname -nrm", Essential, all(keywords("uid hostname time"), prefixed("uname ", some(`^\S+ \d+\.\d\S* \S`))), identity),
 		part("id -u", Essential, prefixed("uid ", some(`^\d+$`)), "root:"),
-		part("nproc", Minor, prefixed("cpus ", some(`^\d+$`)), ""),
 		{reads: "boot_staged", program: "hostname", shape: prefixed("hostname ", some(`^\S+$`)), partial: true, hides: "hostname: next_boot:hostname"},
 	}
 }
@@ -30,7 +29,7 @@ func nodeScriptForms() []form {
 	return []form{
 		{reads: "here+id", program: "ls /etc/corosync", weight: Essential, shape: rows(`^/`), hides: membership + "read:here"},
 		{reads: "certs+id", program: "ls /etc/pve/nodes", weight: Essential, shape: rows(`^/`), hides: membership + "read:certs certificate:"},
-		{reads: "joining+id", program: "pgrep -af pvecm", shape: some(`^\d+( |$)`), hides: "read:joining join:"},
+		{reads: "joining+id", program: "pgrep -af pvecm", weight: Essential, shape: some(`^\d+( |$)`), hides: membership + "read:joining"},
 		{reads: "version+ceph_dirs", program: "ls /usr/bin/pveversion", weight: Essential, shape: value(`^pve$`)},
 		{reads: "h_jobs", program: "/run/pxrun", shape: some(detachedJob), hides: "jobs:"},
 		{reads: "node_state", program: "stat /var/lib/dpkg/status", shape: keywords("dpkg begun back restoring archives manual boot_id now running")},
@@ -44,7 +43,7 @@ func nodeScriptForms() []form {
 		{reads: "ceph_dirs", program: "ls /var/lib/ceph", weight: Essential, shape: rows(`^(osd|mon)/`), hides: ofCeph},
 		{reads: "ceph_notes", program: "ceph config-key dump", weight: Essential, shape: all(keywords("daemons"), sections("daemons", "#", some(`^\{`)))},
 		{reads: "u_proxy_cert", program: "/etc/pve/local/pveproxy-ssl.pem", weight: Minor, shape: some(`BEGIN CERTIFICATE`), hides: "certificate:unread"},
-		{reads: "u_subscription", program: "/etc/subscription", weight: Minor, shape: keywords("present"), hides: "subscription:"},
+		{reads: "u_subscription", program: "/etc/subscription", weight: Minor, shape: keywords("present"), hides: "subscription: updates:"},
 	}
 }
 
@@ -73,13 +72,13 @@ func guestScriptForms() []form {
 // packageScriptForms are those of the state of the packages and of the next boot.
 func packageScriptForms() []form {
 	return []form{
-		{reads: "files+installed", program: "/etc/apt/sources.list.d", weight: Essential, shape: some(`^/etc/apt/`)},
+		{reads: "files+installed files+selections", program: "/etc/apt/sources.list.d", weight: Essential, shape: some(`^/etc/apt/`)},
 		{reads: "age+installed", program: "stat /var/lib/apt/lists", weight: Essential, shape: value(`^-?\d+$`)},
-		{reads: "subscription+installed", program: "ls /etc/subscription", weight: Essential, shape: value(`^yes$`)},
+		{reads: "subscription+installed subscription+selections", program: "ls /etc/subscription", weight: Essential, shape: value(`^yes$`)},
 		{reads: "interrupted+installed", program: "ls /var/lib/dpkg/updates", weight: Essential, shape: value(`^yes$`)},
 		{reads: "jobs+installed", program: "/run/pxrun", weight: Essential, shape: some(detachedJob)},
 		{reads: "nics+installed", program: "/etc/network/interfaces", weight: Essential, shape: keywords("card name conf")},
-		{reads: "busy+installed", program: "ps -e", weight: Minor, shape: rows(`^\s*\d+ `)},
+		{reads: "busy+installed busy+selections", program: "ps -e", weight: Minor, shape: rows(`^\s*\d+ `)},
 		{reads: "unattended+installed", program: "apt-config dump", weight: Minor, shape: rows(`^(?i:APT::)|^` + packageStates + `$`)},
 		{reads: "offered+installed", program: "find /etc", weight: Minor, shape: rows(`^/etc/`)},
 		{reads: "exposure", program: "/proc/*/maps", weight: Minor, shape: keywords("corosync pmxcfs nftables no-ha")},

@@ -13,7 +13,7 @@ func systemForms() []form {
 	bond := all(some(`^Bonding Mode: `), some(`^MII Status: `), where(`^MII Status: `, `: (up|down|going down|going back|unknown)$`),
 		where(`^\w+ Interface: `, `^Slave `))
 	return []form{
-		{reads: "id+pmxcfs", program: "date +%s.%N", weight: Essential, shape: prefixed("time ", some(`^\d+`)), partial: true, exit: 1},
+		{reads: "id+pmxcfs", program: "date +%s.%N", weight: Essential, shape: prefixed("time ", some(`^\d+`)), partial: true, exit: 1, hides: "updates:"},
 		{reads: "clock+id ha_time i_now", program: "date +%s", weight: Essential, shape: value(`^\d+$`), hides: "ha:"},
 		{reads: "h_storage_time", program: "stat -c %Y /etc/pve/storage.cfg", weight: Minor, shape: value(`^\d+$`)},
 		{reads: "fqdn+id", program: "hostname -f", weight: Minor, shape: value(`^\S+$`)},

@@ -4,7 +4,9 @@ import (
 	"net/netip"
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/stretchr/testify/require"
 )
 
@@ -99,4 +101,16 @@ func TestABridgeThatOpenVSwitchDoesNotListIsUnknown(t *testing.T) {
 			require.Equal(t, unknown, CanMove(s, g, "pve2", Options{}).Has(StateUnknown), listing)
 		}
 	}
+}
+
+func TestUnreadOutputOfOpenVSwitchIsAcceptedByName(t *testing.T) {
+	answers, err := frame.Split(frame.Join(map[string]frame.Answer{"cpu": {}, "bridges": {Text: []byte("*/bridge\nSwitch vmbr0\n")}}))
+	require.NoError(t, err)
+	n := ParseNode("pve1", answers)
+	n.AcceptUnread(checks.Policy{})
+	require.Len(t, n.NotUnderstood, 1)
+	require.NotEmpty(t, n.whyUnlisted("vmbr0"))
+	n.AcceptUnread(checks.PolicyOf(checks.FromFlags([]string{"read:pve1:ovs-vsctl"}), ""))
+	require.Empty(t, n.NotUnderstood)
+	require.Empty(t, n.whyUnlisted("vmbr0"))
 }

@@ -214,6 +214,8 @@ type Node struct {
 type Site struct {
 	// PolicyOwners is the text of PolicyOwnersFile. If there is one, Configs is the output of ConfigsCommand.
 	PolicyOwners, Configs string
+	// NotUnderstood is the unread output of the node From.
+	NotUnderstood forms.List
 
 	From     string
 	Now      time.Time

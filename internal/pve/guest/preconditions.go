@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/unread"
 )
 
 // Preconditions are what Proxmox VE itself says of a machine's migration (reference §6.4). They are the authority on
@@ -57,6 +58,8 @@ func ParsePreconditions(body string, exit int) Preconditions {
 		said := strings.Join(strings.Fields(body), " ")
 		if said == "" {
 			said = fmt.Sprintf("nothing (exit %d)", exit)
+		} else if exit == 0 {
+			said = unread.Output("pvesh get /nodes/NODE/qemu/ID/migrate", body).Error()
 		}
 		return Preconditions{Refused: said}
 	}

@@ -64,7 +64,7 @@ func Read(ctx context.Context, node string, conn transport.Conn) (*Site, error) 
 }
 
 func siteOf(node string, answers frame.Answers) *Site {
-	s := &Site{From: node, HA: ha.Of(node, answers), Nodes: map[string]*Node{}}
+	s := &Site{From: node, HA: ha.Of(node, answers), Nodes: map[string]*Node{}, NotUnderstood: answers.NotUnderstood()}
 	s.Unread = answers.Unread("members", "storages", "datacenter", "users", "mappings", "configs", "replication")
 	s.Now, s.Quorate = s.HA.Now, s.HA.Quorate
 	for name, why := range s.HA.Unread {

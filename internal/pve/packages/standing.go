@@ -43,7 +43,7 @@ func ReadStanding(result transport.Result) (State, error) {
 	s := State{
 		OS: pve.ParseOSRelease(frames.Text("os")), Files: pve.ParseSourceFiles(frames.Text("files")),
 		Subscribed: strings.TrimSpace(text("subscription")) == "yes",
-		Unfinished: ParseAudit(text("audit")), Busy: parseBusy(text("busy")), Installed: map[string]string{},
+		Unfinished: ParseAudit(text("audit")), Busy: parseBusy(string(frames.Text("busy"))), Installed: map[string]string{},
 	}
 	for line := range strings.Lines(text("selections")) {
 		if f := strings.Fields(line); len(f) == 3 {

@@ -20,10 +20,15 @@ func ReadFrom(ctx context.Context, t module.Target, host string) (*guest.Site, e
 	if err != nil {
 		return nil, err
 	}
+	why := site.Missing("configs", "members", "storages", "ha guests")
+	unusable := !site.Quorate || why != ""
+	if cause := site.NotUnderstood.Err(); cause != nil && unusable {
+		return nil, fmt.Errorf("%s: %w", host, cause)
+	}
 	if !site.Quorate {
 		return nil, fmt.Errorf("%s has no quorum: its information about the guests is stale", host)
 	}
-	if why := site.Missing("configs", "members", "storages", "ha guests"); why != "" {
+	if why != "" {
 		return nil, fmt.Errorf("%s: %s", host, why)
 	}
 	return site, nil
