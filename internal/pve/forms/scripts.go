@@ -20,6 +20,7 @@ func identityForms() []form {
 	return []form{
 		part("uname -nrm", Essential, all(keywords("uid hostname time"), prefixed("uname ", some(`^\S+ \d+\.\d\S* \S`))), identity),
 		part("id -u", Essential, prefixed("uid ", some(`^\d+$`)), "root:"),
+		part("nproc", Minor, prefixed("cpus ", some(`^\d+$`)), ""),
 		{reads: "boot_staged", program: "hostname", shape: prefixed("hostname ", some(`^\S+$`)), partial: true, hides: "hostname: next_boot:hostname"},
 	}
 }
