@@ -23,7 +23,7 @@ import (
 func readsOfHealthAndPlan() []frame.Read {
 	node := slices.DeleteFunc(pve.NodeReads(), func(r frame.Read) bool { return r.Name == "id" || r.Name == "guests" })
 	return slices.Concat(node, health.LocalReads(), packages.BootReads(), packages.ESPReads(), boot.PendingReads(),
-		[]frame.Read{health.SpaceRead, major.UnfinishedRead})
+		[]frame.Read{health.SpaceRead, health.StorageConfigRead, major.UnfinishedRead, {Command: health.FailedUnitsCommand}})
 }
 
 // sharedReads caches command results of the readiness check, so that predictFailures need not run the commands again.

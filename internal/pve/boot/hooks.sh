@@ -1,5 +1,5 @@
 called() {
-	sed 's/^[[:space:]]*#.*//' | grep -oE '[A-Za-z0-9_./+-]+' | sort -u | while read -r w; do
+	sed 's/^[[:space:]]*#.*//' "$@" 2>/dev/null | grep -oE '[A-Za-z0-9_./+-]+' | sort -u | while read -r w; do
 		case $w in /dev/*|/proc/*|/sys/*|/mnt/*|/etc/init.d/frr|/usr/lib/frr/*) continue;; /*) set -- "$w";;
 		*) set -- "/usr/local/bin/$w" "/usr/local/sbin/$w";; esac
 		for f in "$@"; do
@@ -17,7 +17,7 @@ lines=$(grep -hsE '^[[:space:]]*(pre-|post-)?up[[:space:]]' \
 [ -n "$all" ] || exit 0
 new=$all
 for level in 2 3; do
-	new=$(cat $new 2>/dev/null | called | grep -vxF -e "$all") || break
+	new=$(called $new | grep -vxF -e "$all") || break
 	all=$(printf '%s\n' "$all" "$new")
 done
 with_frr=$(grep -l frr $all 2>/dev/null)

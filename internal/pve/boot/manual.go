@@ -34,7 +34,11 @@ var (
 // bridgesRead names the bridges of the running guests, without those of snapshots.
 var bridgesRead = frame.Read{Name: "boot_bridges", Seconds: 20, Pmxcfs: true, Command: "sh -c " + shellescape.Quote(
 	guest.RunningFunc+`cd /etc/pve/local 2>/dev/null || exit 0
-grep -sE '^(\[|net[0-9]+:)' /dev/null $(running_guests | sed 's,^vm:,qemu-server/,; s,^ct:,lxc/,; s,$,.conf,') |
+configs=
+for g in $(running_guests); do
+	case $g in vm:*) configs="$configs qemu-server/${g#*:}.conf" ;; *) configs="$configs lxc/${g#*:}.conf" ;; esac
+done
+[ -z "$configs" ] || grep -sE '^(\[|net[0-9]+:)' /dev/null $configs |
 	awk -F: '$2 ~ /^\[/ { past[$1] = 1 } !($1 in past) && sub(/.*[ ,]bridge=/, "") { sub(/,.*/, ""); print "bridge", $0 }'`)}
 
 func (s State) proveServices() (f findings) {

@@ -13,12 +13,16 @@ EOF
 feed "$files" sed 's/^/conf /'
 # ifquery -c does not miss an address whose stanza is gone, so those by which the node is known are looked for in $1.
 loses() {
-	for a in $(ip -o addr show | awk '/scope global/ && !/dynamic/ { sub(/\/.*/, "", $4); print $4 }'); do
+	addresses=$(ip -o addr show)
+	while read -r _ _ _ a flags; do
+		case $flags in *dynamic*) continue ;; *"scope global"*) a=${a%/*} ;; *) continue ;; esac
 		if feed "$1" grep -qwiF "$a"; then continue; fi
 		if grep -qswF "$a" /etc/hosts /etc/corosync/corosync.conf && ! grep -qswF "$a" /etc/frr/frr.conf /etc/keepalived/keepalived.conf; then
 			echo "loses $a"
 		fi
-	done
+	done <<EOF
+$addresses
+EOF
 }
 # foreign INTERFACE ADDRESS succeeds for a running address that ifupdown2 did not set, as from SLAAC, keepalived or a hook.
 # An address that was only removed from the files is still in ifupdown2's saved state.
@@ -83,5 +87,7 @@ elif ! checked=$(ifquery -c -a 2>/dev/null) || ! passed=$(feed "$checked" grep -
 elif [ -n "$digest" ]; then
 	echo "settled $digest"
 fi
-sed -n '/^[^#]*"net"/s/.*[ ,]NAME:*="\([^"]*\)".*/rule \1/p' /etc/udev/rules.d/*.rules 2>/dev/null
-if grep -qE 'net\.ifnames=(0|no|off|false)' /proc/cmdline; then echo classic; fi
+set -- /etc/udev/rules.d/*.rules
+[ "$1" = '/etc/udev/rules.d/*.rules' ] || sed -n '/^[^#]*"net"/s/.*[ ,]NAME:*="\([^"]*\)".*/rule \1/p' "$@" 2>/dev/null
+read -r cmdline </proc/cmdline
+case $cmdline in *net.ifnames=0* | *net.ifnames=no* | *net.ifnames=off* | *net.ifnames=false*) echo classic ;; esac

@@ -9,7 +9,9 @@ if edited @interfaceFiles@; then echo "edited network"; fi
 if edited /var/lib/dpkg/info/grub-*.list; then echo "edited grub"; fi
 if [ -e /lib/systemd/system/pve-sdn-commit.service ]; then echo commits; fi
 echo "hostname $(hostname)"
-if [ -f /etc/hostname ]; then awk 'NF && $1 !~ /^#/ { print "nextname", $1; exit }' /etc/hostname; fi
+[ ! -f /etc/hostname ] || while read -r name _ || [ -n "$name" ]; do
+	case $name in '' | '#'*) ;; *) printf 'nextname %s\n' "$name" && break ;; esac
+done </etc/hostname
 case $(systemctl is-enabled ssh.service 2>/dev/null) in disabled|masked)
 	if systemctl is-active -q ssh.service && ! systemctl is-enabled -q ssh.socket 2>/dev/null; then echo nossh; fi;;
 esac

@@ -49,7 +49,7 @@ func shellScript(command string) (script, arguments string, ok bool) {
 		var part string
 		part, rest, _ = strings.Cut(rest, "'")
 		script += part
-		if rest == "" || strings.HasPrefix(rest, " sh ") {
+		if rest == "" || rest == " sh" || strings.HasPrefix(rest, " sh ") {
 			return script, strings.TrimPrefix(rest, " sh"), true
 		}
 		script += "'"

@@ -14,8 +14,9 @@ import (
 // backupTasksRead prints the last backup tasks, oldest first, then the task that each job has started last. A task that
 // fails on its storage, its lock or a hook script writes no log of a guest.
 var backupTasksRead = read("u_backup_tasks", "sh -c "+shellescape.Quote(
-	`cat /var/log/pve/tasks/index.1 /var/log/pve/tasks/index 2>/dev/null | grep -aF :vzdump: | tail -n 200
-grep -sHoE 'UPID:[^"]+' /var/lib/pve-manager/jobs/vzdump-*.json
+	`grep -ahsF :vzdump: /var/log/pve/tasks/index.1 /var/log/pve/tasks/index | tail -n 200
+set -- /var/lib/pve-manager/jobs/vzdump-*.json
+[ ! -e "$1" ] || grep -sHoE 'UPID:[^"]+' "$@"
 exit 0`))
 
 // backupTask is a task that has ended.

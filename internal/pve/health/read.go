@@ -38,7 +38,7 @@ func read(name, command string) frame.Read {
 
 // nodeReads are what a node alone can tell, beyond its state.
 var nodeReads = []frame.Read{
-	read("h_load", `cat /proc/uptime /proc/loadavg`),
+	script("h_load", `read -r up </proc/uptime && read -r load </proc/loadavg && printf "%s\n" "$up" "$load"`),
 	read("h_started", `grep -m 1 starttime /etc/pve/.version`),
 	SpaceRead,
 	journalRead,

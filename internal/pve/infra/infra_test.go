@@ -62,12 +62,12 @@ func TestFind(t *testing.T) {
 }
 
 func TestTheProbeInARealShell(t *testing.T) {
-	const mounts = `[ $3 != /proc/mounts ] || exec printf '%s\n' 'x:/a /a nfs4 rw,clientaddr=::1,addr=192.0.2.60,x 0 0' \
+	const mounts = `printf '%s\n' 'x:/a /a nfs4 rw,clientaddr=::1,addr=192.0.2.60,x 0 0' \
 	'//nas.lan/b /b cifs rw 0 0' 'me@[2001:db8::6]:/c /c fuse.sshfs rw 0 0'
 `
 	dir := t.TempDir()
 	for name, text := range map[string]string{
-		"grep":   mounts + "printf '%s\\n' 'nameserver 192.0.2.53' '  host: 198.51.100.5' '" + storages + "'",
+		"grep":   "{ " + mounts + "printf '%s\\n' 'nameserver 192.0.2.53' '  host: 198.51.100.5' '" + storages + `'; } | /bin/grep "$1" "$2"`,
 		"getent": "echo '192.0.2.60      STREAM nas.lan'",
 		"ip": `case $* in
 "-6 route show default") echo "default via fe80::1 dev vmbr0 proto ra";;

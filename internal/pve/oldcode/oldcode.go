@@ -25,8 +25,9 @@ import (
 const script = `groups=$(grep -sHE '^0::/(init\.scope|qemu\.slice/[0-9]+\.scope|system\.slice/.*\.service(/udev)?)$' ` +
 	`/proc/[0-9]*/cgroup)
 set -f
+maps=; for g in $groups; do maps="$maps ${g%%/cgroup:*}/maps"; done
 old=$(LC_ALL=C grep -sHE -m 4 ' r-xp .* /(usr|lib|lib64|bin|sbin|opt)/.* \(deleted\)$' /dev/null ` +
-	`$(printf '%s\n' "$groups" | sed 's|/cgroup:.*|/maps|'))
+	`$maps)
 [ -n "$old" ] || exit 0
 printf '%s\n' "$groups" "$old"
 units=$(printf '%s\n' "$groups" | sed -n 's|.*/\([^/]*\.service\).*|\1|p' | sort -u)
