@@ -190,7 +190,7 @@ func TestWhichManagerModulesAreNotSwitched(t *testing.T) {
 }
 
 func TestCephIsNotUpgradedOverAnInterruptedDpkg(t *testing.T) {
-	for interrupted, want := range map[string]string{"no": "", "yes": "dpkg has not finished"} {
+	for interrupted, want := range map[string]string{"": "", "yes": "dpkg has not finished"} {
 		in := installer{upgrade: &upgrade{world: healthy(t), running: &ceph.Running{Map: &ceph.OSDMap{}}}}
 		c := canned.New(t,
 			canned.Read("boot_kernel", "6.17.2-1-pve boot1"),

@@ -42,6 +42,17 @@ var embedded = map[string]string{
 	"boot_loader": "firmware ", "esps": "/dev/sda2: many clusters ", "boot_staged": "unit ", "uris": "a.deb ",
 }
 
+// recordedOutput is a connection that answers its first command with a text, and later commands with nothing.
+type recordedOutput struct {
+	transport.Conn
+	text io.Reader
+}
+
+func (r recordedOutput) Run(context.Context, transport.Command) (transport.Result, error) {
+	text, err := io.ReadAll(r.text)
+	return transport.Result{Stdout: text}, err
+}
+
 // recordScripts returns a function that lists the answers of all read scripts on a host.
 func (w *world) recordScripts(host string) func() []frame.Answers {
 	var mu sync.Mutex
@@ -59,7 +70,8 @@ func (w *world) recordScripts(host string) func() []frame.Answers {
 		mu.Lock()
 		defer mu.Unlock()
 		for _, out := range outputs {
-			if answers, err := frame.Split(transport.Result{Stdout: out.Bytes()}); err == nil { // a reboot cuts some
+			unpacking := frame.Packing(host, recordedOutput{text: bytes.NewReader(out.Bytes())})
+			if answers, err := frame.Ask(w.t.Context(), unpacking, transport.Command{Script: frame.Script()}); err == nil { // a reboot cuts some
 				scripts = append(scripts, answers)
 			}
 		}
@@ -190,6 +202,19 @@ func TestScenarioUnreadOutputIsAcceptedByName(t *testing.T) {
 		assert.ElementsMatch(w.t, want, names)
 		w.onProgram([]string{"pvesm"}, printUnknown) // only a run starts it
 		code, out := w.controller().upgrade(append(flags, "--accept", "read:pve1:pvesm")...)
+		require.Zero(w.t, code, out)
+	})
+}
+
+func TestScenarioAnyRemarkOnStandardErrorIsHarmless(t *testing.T) {
+	onSmallSite(t, three(), func(w *world, c *controller) {
+		w.must("pve1", "apt-get update")
+		others := strings.Fields("uname hostname date dpkg ps perl corosync-cmapctl")
+		w.onProgram(slices.Concat(acceptablePrograms, essentialPrograms, others), func(p *machine.Proc) bool {
+			_, err := io.WriteString(p.Stderr, "using the legacy configuration\n")
+			return err != nil
+		})
+		code, out := c.upgrade()
 		require.Zero(w.t, code, out)
 	})
 }
