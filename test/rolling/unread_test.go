@@ -206,12 +206,16 @@ func TestScenarioUnreadOutputIsAcceptedByName(t *testing.T) {
 	})
 }
 
-func TestScenarioAnyRemarkOnStandardErrorIsHarmless(t *testing.T) {
+func TestScenarioRemarksOnStandardErrorStopNoUpgrade(t *testing.T) {
 	onSmallSite(t, three(), func(w *world, c *controller) {
 		w.must("pve1", "apt-get update")
 		others := strings.Fields("uname hostname date dpkg ps perl corosync-cmapctl")
 		w.onProgram(slices.Concat(acceptablePrograms, essentialPrograms, others), func(p *machine.Proc) bool {
-			_, err := io.WriteString(p.Stderr, "using the legacy configuration\n")
+			remark := "using the legacy configuration\n"
+			if p.Name() == "journalctl" { // a search without a match fails, so only the words tell a warning from an error
+				remark = warningLine
+			}
+			_, err := io.WriteString(p.Stderr, remark)
 			return err != nil
 		})
 		code, out := c.upgrade()

@@ -86,3 +86,11 @@ func FuzzJudge(f *testing.F) {
 		}
 	})
 }
+
+func TestASimulationMustListWhatItCounts(t *testing.T) {
+	const counted = "0 upgraded, 0 newly installed, 1 to remove and 0 not upgraded.\n"
+	assert.NoError(t, AptSimulation(counted+"Remv a [1]\n"))
+	assert.NoError(t, AptSimulation("Inst a (1 Debian)\n"))
+	assert.Error(t, AptSimulation(counted+"Remove a [1]\n"))
+	assert.Error(t, AptSimulation("a new format\n"))
+}

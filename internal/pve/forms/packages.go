@@ -1,6 +1,10 @@
 package forms
 
-import "github.com/pxrun/pxrun/internal/base/unread"
+import (
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/base/unread"
+)
 
 const packageStates = `(installed|not-installed|config-files|half-installed|unpacked|half-configured|triggers-awaited|triggers-pending)`
 
@@ -9,9 +13,13 @@ func simulation() shape {
 	return all(where(`^\d+ .*newly installed`, counts), some(counts), where(`^Inst `, `^Inst \S+ .*\(\S`))
 }
 
-// AptSimulation judges the output of an apt-get -s that has not run in a frame.
+// AptSimulation judges the output of an apt-get -s that has not run in a frame. A quiet apt prints no counts.
 func AptSimulation(text string) error {
-	if _, unknown := simulation()(text); unknown != "" {
+	known := all(some(`^(Inst|Remv|Purg|Conf) |^0 upgraded, 0 newly installed`), where(`^Inst `, `^Inst \S+ .*\(\S`))
+	if !strings.Contains("\n"+text, "\nRemv ") && !strings.Contains("\n"+text, "\nPurg ") {
+		known = all(known, where(`^\d+ upgraded, `, ` 0 to remove`)) // no removal may go unnoticed
+	}
+	if _, unknown := known(text); unknown != "" {
 		return unread.Output("apt-get -s", unknown)
 	}
 	return nil

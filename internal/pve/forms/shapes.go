@@ -32,6 +32,9 @@ func matcher(expression string) func(string) bool {
 	}
 }
 
+// IsWarning reports whether a line has the words of a warning.
+func IsWarning(line string) bool { return warning.MatchString(strings.TrimRight(line, "\r\n")) }
+
 // isNoise reports whether a line that is not data can be ignored.
 func isNoise(line string) bool {
 	line = strings.TrimRight(line, " \t\r\n")

@@ -22,7 +22,7 @@ func Rereading(next transport.Conn) transport.Conn {
 type rereading struct{ transport.Conn }
 
 // Run implements transport.Conn.
-func (r *rereading) Run(ctx context.Context, c transport.Command) (transport.Result, error) {
+func (r rereading) Run(ctx context.Context, c transport.Command) (transport.Result, error) {
 	result, err := r.Conn.Run(ctx, c)
 	if err != nil || c.Mutates {
 		return result, err
@@ -31,7 +31,7 @@ func (r *rereading) Run(ctx context.Context, c transport.Command) (transport.Res
 }
 
 // Batch implements transport.Conn. A read before a change is not repeated, because it would then see that change.
-func (r *rereading) Batch(ctx context.Context, cs []transport.Command) ([]transport.Result, error) {
+func (r rereading) Batch(ctx context.Context, cs []transport.Command) ([]transport.Result, error) {
 	results, err := r.Conn.Batch(ctx, cs)
 	if err != nil {
 		return results, err
@@ -46,7 +46,7 @@ func (r *rereading) Batch(ctx context.Context, cs []transport.Command) ([]transp
 }
 
 // removeWarnings replaces the answers that only their standard error has made unread.
-func (r *rereading) removeWarnings(ctx context.Context, c transport.Command, result transport.Result) transport.Result {
+func (r rereading) removeWarnings(ctx context.Context, c transport.Command, result transport.Result) transport.Result {
 	if c.Output != nil || !strings.Contains(c.Script, bufferedTail) {
 		return result
 	}
@@ -84,7 +84,7 @@ func findUnread(script forms.Script, answers map[string]Answer) (unknown forms.L
 }
 
 // repeatReads makes some reads of a command again, without standard error. If that fails, it returns no answers.
-func (r *rereading) repeatReads(ctx context.Context, c transport.Command, unknown forms.List) map[string]Answer {
+func (r rereading) repeatReads(ctx context.Context, c transport.Command, unknown forms.List) map[string]Answer {
 	title, _, _ := strings.Cut(frameHead, "\n")
 	_, script, _ := strings.Cut(c.Script, title) // the script may be part of a larger one
 	script, _, _ = strings.Cut(script, bufferedTail)

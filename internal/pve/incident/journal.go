@@ -10,6 +10,7 @@ import (
 
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/pve/forms"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 )
 
@@ -123,7 +124,7 @@ func (n *node) readJournal(answers frame.Answers) {
 // file that a crash has cut.
 func noMatch(a frame.Answer) bool {
 	for line := range strings.Lines(strings.TrimSpace(string(a.Text))) {
-		if !strings.HasPrefix(line, "Journal file ") {
+		if !forms.IsWarning(line) {
 			return false
 		}
 	}

@@ -160,9 +160,10 @@ func Read(result transport.Result) (Host, error) {
 	h := Host{arch: strings.TrimSpace(text("arch")), zfs: parseZFS(answers), secureBoot: parseSecureBoot(answers)}
 	h.parsePackages(text("packages"), strings.Fields(text("auto")))
 	h.Records = parseRecords(text("records"), text("files"))
-	_, row, _ := strings.Cut(text("free"), "\n")
-	if f := strings.Fields(row); len(f) > 3 {
-		h.free = number(f[3])
+	for row := range strings.Lines(text("free")) {
+		if f := strings.Fields(row); len(f) > 3 && f[0] != "df:" {
+			h.free = number(f[3])
+		}
 	}
 	var summary struct {
 		Run      string            `json:"run"`
