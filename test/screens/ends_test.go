@@ -91,6 +91,7 @@ func TestEndOfAFailedAndResumedUpgrade(t *testing.T) {
 	onLab(t, notifiedSite, func(s *site) {
 		s.breakLab(lab.Fault{Kind: "fail", Target: "pve2", Phase: "apt:setup:pve-manager"})
 		s.run(engine.ExitPartly, quickUpgrade).from(`^Failed`).withoutTimes().expect("end-failed")
+		s.run(engine.ExitLeft, "status").inAnyOrder().expect("status-half-installed")
 		require.NoError(t, s.lab.ClearFault(0))
 		s.run(engine.ExitDone, "resume --auto-approve").from(`^Done`).withoutTimes().expect("end-done")
 		s.expectMessages("messages-failed-and-done")

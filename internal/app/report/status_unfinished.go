@@ -55,6 +55,10 @@ func shortFindings(r health.Report, stopped nodestate.Nodes) (short []pve.Findin
 			f.Look = ""
 			f.Name = ""
 			f.Saw = "run " + f.Run + " has not finished its work on this node"
+		case r.OutOfService[f.Node] && f.Remedy == r.States.Of(f.Node).NextStep(): // the node's own entry has this step
+			f.Look = ""
+			f.Name = ""
+			f.Remedy = ""
 		case isOpenIncident(f):
 			if showsRollback {
 				f.Remedy = "find the cause; see: pxrun explain " + f.Name
